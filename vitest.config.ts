@@ -2,16 +2,16 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
 import { LongFirstSequencer } from './test/support/runner/sequencer.ts';
-import { slowTests } from './test/support/runner/slow-tests.ts';
+import { listSlowTests } from './test/support/runner/slow-tests.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
-import { byTier, setting, tierOr } from './test/support/tier.ts';
+import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
 
 // Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
-const slow = slowTests();
+const slow = listSlowTests();
 // This test compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
-const alone = ['test/docs/install.test.ts'];
+const exclusiveTests = ['test/docs/install.test.ts'];
 const cores = availableParallelism();
 const timeouts = (ms: number) => {
   const limit = byTier({ ci: ms, soak: 30 * ms });
@@ -29,7 +29,7 @@ export default defineConfig({
           name: 'fast',
           include: ['test/**/*.test.ts'],
           exclude: slow,
-          env: { ROSTER_TEST_TIER: tierOr('quick') },
+          env: { ROSTER_TEST_TIER: readTier('quick') },
           pool: fastPool,
           maxWorkers: Math.min(cores + 1, 8),
           ...timeouts(60_000),
@@ -40,7 +40,7 @@ export default defineConfig({
         test: {
           name: 'slow',
           include: slow,
-          exclude: alone,
+          exclude: exclusiveTests,
           pool: slowPool,
           // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
@@ -50,7 +50,13 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'slow-alone', include: alone, pool: slowPool, sequence: { groupOrder: 2 }, ...timeouts(120_000) },
+        test: {
+          name: 'slow-alone',
+          include: exclusiveTests,
+          pool: slowPool,
+          sequence: { groupOrder: 2 },
+          ...timeouts(120_000),
+        },
       },
     ],
     sequence: { sequencer: LongFirstSequencer },
@@ -59,7 +65,7 @@ export default defineConfig({
     // Test files share a process because reloading the modules takes longer than most tests.
     isolate: false,
     // Tests that use real processes can flake on a busy machine. Retries are reported.
-    retry: setting('ROSTER_TEST_RETRIES', 0),
+    retry: readEnvInteger('ROSTER_TEST_RETRIES', 0),
     expect: { poll: { timeout: 45_000 } },
     reporters: ['default', './test/support/runner/reporter.ts'],
   },

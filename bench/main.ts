@@ -23,9 +23,9 @@ import { benchSnapshots } from './store/snapshots.ts';
 import { benchStart } from './store/start.ts';
 import { benchTable } from './suite/table.ts';
 import { takeEtcdFlag } from './support/etcd-binary.ts';
-import { endAllServers } from './support/servers.ts';
+import { killAllServers } from './support/servers.ts';
 
-const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
+const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   put: benchPut,
   catchup: benchCatchup,
   overwrite: benchOverwrite,
@@ -51,10 +51,10 @@ const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
 };
 
 const [name = '', ...args] = process.argv.slice(2);
-const bench = Object.hasOwn(benches, name) ? benches[name] : undefined;
+const bench = Object.hasOwn(benchmarks, name) ? benchmarks[name] : undefined;
 if (bench === undefined) {
   console.error(
-    `usage: npm run bench -- ${Object.keys(benches).join('|')} [options]\n` +
+    `usage: npm run bench -- ${Object.keys(benchmarks).join('|')} [options]\n` +
       '  --help after a name lists its options\n' +
       '  --etcd PATH compares with this etcd instead of the one on the PATH',
   );
@@ -62,7 +62,7 @@ if (bench === undefined) {
 } else {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
-      endAllServers();
+      killAllServers();
       process.exit(1);
     });
   }

@@ -2,21 +2,21 @@
 import { effect, signal } from '@preact/signals';
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { Bar, find, help, isTyped, openHelp } from './bar.tsx';
-import { trouble } from './fleet/trouble.ts';
+import { focusSearch, isHelpOpen, isTyping, openHelp, TopBar } from './bar.tsx';
+import { problemSummary } from './fleet/trouble.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
-import { useKeptPlace } from './keep-place.ts';
-import { Later } from './parts/later.tsx';
-import { address, go, route } from './routing/route.ts';
-import { SCREENS, type ScreenEntry, screenOf } from './screens.ts';
-import { shown } from './store/bytes.ts';
+import { useScrollRestoration } from './keep-place.ts';
+import { Lazy } from './parts/later.tsx';
+import { buildHref, navigate, route } from './routing/route.ts';
+import { findScreen, SCREENS, type ScreenEntry } from './screens.ts';
+import { toDisplayText } from './store/bytes.ts';
 import { startLive } from './store/live.ts';
-import { ownName } from './store/own-name.ts';
+import { displayName } from './store/own-name.ts';
 import { loadSession, mayChange, offline, session } from './store/session.ts';
-import { storeName } from './store/store-name.ts';
+import { getStoreName } from './store/store-name.ts';
 import { t } from './text/text.ts';
 
-const loaded = signal<ReadonlyMap<string, ComponentType>>(new Map());
+const loadedScreens = signal<ReadonlyMap<string, ComponentType>>(new Map());
 
 export function App(): JSX.Element {
   useEffect(() => {
@@ -26,46 +26,46 @@ export function App(): JSX.Element {
     return () => removeEventListener('keydown', onKey);
   }, []);
   const { value } = session;
-  const isIn = value !== undefined && (!value.auth || value.user !== null);
+  const hasAccess = value !== undefined && (!value.auth || value.user !== null);
   // Keeps the tab title in sync with the problems without re-rendering.
   useEffect(
     () =>
-      isIn
+      hasAccess
         ? effect(() => {
-            document.title = tabTitle();
+            document.title = formatTabTitle();
           })
         : undefined,
-    [isIn],
+    [hasAccess],
   );
-  useKeptPlace();
+  useScrollRestoration();
   if (value === undefined) return <Unreachable />;
-  if (!isIn) return <Later load={async () => (await import('./login.tsx')).Login} />;
-  const screen = screenOf(route.value.screen);
-  const needsName = ownName.value === undefined && !value.auth && mayChange();
+  if (!hasAccess) return <Lazy load={async () => (await import('./login.tsx')).Login} />;
+  const screen = findScreen(route.value.screen);
+  const needsName = displayName.value === undefined && !value.auth && mayChange();
   return (
     <>
       <button type="button" class="btn skip" onClick={() => focusOn(document.getElementById('main'))}>
         {t('Skip to content')}
       </button>
-      <Bar screen={screen} />
+      <TopBar screen={screen} />
       <Notice />
-      {needsName ? <Later load={async () => (await import('./name-question.tsx')).NameQuestion} /> : null}
+      {needsName ? <Lazy load={async () => (await import('./name-question.tsx')).NamePrompt} /> : null}
       <div data-screen={screen.name} key={screen.name}>
-        <Current screen={screen} />
+        <CurrentScreen screen={screen} />
       </div>
-      {help.value ? <Later load={async () => (await import('./help.tsx')).Help} /> : null}
+      {isHelpOpen.value ? <Lazy load={async () => (await import('./help.tsx')).Help} /> : null}
     </>
   );
 }
 
 /** The open item comes first because browsers truncate tab titles, followed by the most severe problem. */
-function tabTitle(): string {
+function formatTabTitle(): string {
   const { screen, chosen = '' } = route.value;
-  const { name, title } = screenOf(screen);
-  const open = shown(chosen.slice(chosen.lastIndexOf('/', chosen.length - 2) + 1));
-  const { title: wrong } = trouble.value;
-  const parts = name === 'overview' ? [wrong, t(title)] : [open === '' ? t(title) : open, wrong];
-  return [...parts, storeName()].filter((part) => part !== '').join(' · ');
+  const { name, title } = findScreen(screen);
+  const open = toDisplayText(chosen.slice(chosen.lastIndexOf('/', chosen.length - 2) + 1));
+  const { title: problemTitle } = problemSummary.value;
+  const parts = name === 'overview' ? [problemTitle, t(title)] : [open === '' ? t(title) : open, problemTitle];
+  return [...parts, getStoreName()].filter((part) => part !== '').join(' · ');
 }
 
 function Notice(): JSX.Element | null {
@@ -82,18 +82,18 @@ function Notice(): JSX.Element | null {
   ) : null;
 }
 
-function Current({ screen }: { screen: ScreenEntry }): JSX.Element {
+function CurrentScreen({ screen }: { screen: ScreenEntry }): JSX.Element {
   const [failed, setFailed] = useState(false);
   useEffect(() => {
-    if (loaded.value.has(screen.name)) return;
+    if (loadedScreens.value.has(screen.name)) return;
     screen.load().then(
       ({ Screen }) => {
-        loaded.value = new Map([...loaded.value, [screen.name, Screen]]);
+        loadedScreens.value = new Map([...loadedScreens.value, [screen.name, Screen]]);
       },
       () => setFailed(true),
     );
   }, [screen]);
-  const Screen = loaded.value.get(screen.name);
+  const Screen = loadedScreens.value.get(screen.name);
   if (Screen !== undefined) return <Screen />;
   return failed ? <Unreachable /> : <main id="main" aria-busy="true" />;
 }
@@ -114,10 +114,10 @@ function Unreachable(): JSX.Element {
 }
 
 function onKey(event: KeyboardEvent): void {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented || isTyped(event)) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented || isTyping(event)) return;
   const screen = SCREENS.find(({ shortcut }) => shortcut === event.key);
-  if (screen !== undefined) go(address(screen.name));
-  else if (event.key === '/') find();
+  if (screen !== undefined) navigate(buildHref(screen.name));
+  else if (event.key === '/') focusSearch();
   else if (event.key === '?') openHelp();
   else return;
   event.preventDefault();

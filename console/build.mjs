@@ -4,19 +4,19 @@ import { createRequire } from 'node:module';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
-import { packagesFrom, toolsFolder } from '../packaging/bundling.mjs';
+import { createPackageResolver, findToolsDirectory } from '../packaging/bundling.mjs';
 import { formatLicenses, Inventory, readNotice } from '../packaging/inventory.mjs';
 
 const root = fileURLToPath(new URL('.', import.meta.url));
 const outDir = fileURLToPath(new URL('../dist/console', import.meta.url));
 
-const files = (folder) =>
-  readdirSync(folder, { recursive: true, withFileTypes: true })
+const listFiles = (directory) =>
+  readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name));
 
 /** Each `NAME.woff2` has a `NAME.LICENSE`. */
-const fonts = files(join(root, 'styles/fonts'))
+const fonts = listFiles(join(root, 'styles/fonts'))
   .filter((path) => path.endsWith('.LICENSE'))
   .sort()
   .map((path) => {
@@ -30,7 +30,7 @@ const fonts = files(join(root, 'styles/fonts'))
  * Groups all modules that `path` imports into one named chunk. Many small files compress worse than one large file, and
  * the initial load should stay small.
  */
-function chunkOf(name, path) {
+function createChunkNamer(name, path) {
   let needed;
   return (id, context) => {
     if (needed === undefined) {
@@ -45,8 +45,8 @@ function chunkOf(name, path) {
  * The main chunk, which every visit loads, then the overview and the fleet model, which other screens need soon after.
  */
 const chunks = [
-  { name: chunkOf('main', 'main.tsx'), priority: 2 },
-  { name: chunkOf('fleet', 'screens/overview/overview.tsx'), priority: 1 },
+  { name: createChunkNamer('main', 'main.tsx'), priority: 2 },
+  { name: createChunkNamer('fleet', 'screens/overview/overview.tsx'), priority: 1 },
 ];
 
 /**
@@ -66,7 +66,7 @@ const scopeScreenStyles = {
 };
 
 const inventory = new Inventory(fonts);
-const tools = toolsFolder();
+const tools = findToolsDirectory();
 const vite = createRequire(join(tools, 'x.js')).resolve('vite/package.json');
 const { build } = await import(pathToFileURL(join(dirname(vite), 'dist/node/index.js')));
 await build({
@@ -74,9 +74,9 @@ await build({
   base: './',
   configFile: false,
   logLevel: 'warn',
-  plugins: [packagesFrom(tools), inventory.plugin()],
+  plugins: [createPackageResolver(tools), inventory.plugin()],
   resolve: { alias: { './yaml-package.ts': join(root, '../lib/formats/yaml-package.browser.ts') } },
-  worker: { format: 'es', plugins: () => [packagesFrom(tools), inventory.plugin()] },
+  worker: { format: 'es', plugins: () => [createPackageResolver(tools), inventory.plugin()] },
   css: { postcss: { plugins: [scopeScreenStyles] } },
   build: {
     rolldownOptions: {
@@ -92,7 +92,7 @@ await build({
 });
 inventory.save('console');
 writeFileSync(join(outDir, 'licenses.txt'), formatLicenses(inventory.components));
-for (const path of files(outDir)) {
+for (const path of listFiles(outDir)) {
   // Already compressed.
   if (path.endsWith('.woff2')) continue;
   const content = readFileSync(path);

@@ -2,16 +2,16 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { NAME_KEY, NAME_MAX as STORE_NAME_MAX } from '../model/store-name.ts';
-import { help } from './bar.tsx';
-import { Wrong } from './parts/wrong.tsx';
+import { isHelpOpen } from './bar.tsx';
+import { ErrorMessage } from './parts/wrong.tsx';
 import { fromText } from './store/bytes.ts';
-import { chooseName, NAME_MAX, ownName } from './store/own-name.ts';
+import { displayName, NAME_MAX, setDisplayName } from './store/own-name.ts';
 import { mayWriteKey } from './store/permissions.ts';
 import { loadSession, rpc, session } from './store/session.ts';
 import { LANGUAGES, type Language, language, loadLanguage, t } from './text/text.ts';
-import { chooseTheme, THEMES, themeName } from './theme.ts';
+import { getThemeName, setTheme, THEMES } from './theme.ts';
 
-const KEYS = [
+const SHORTCUTS = [
   ['/', 'Search keys and values'],
   ['0 … 9', 'Switch screens'],
   ['↑ ↓ ← →', 'Navigate, expand and collapse the key tree'],
@@ -19,7 +19,7 @@ const KEYS = [
   ['Esc', 'Leave the editor or close a dialog'],
 ] as const;
 
-async function nameStore(name: string): Promise<void> {
+async function saveClusterName(name: string): Promise<void> {
   const key = btoa(NAME_KEY);
   if (name === '') await rpc('kv/deleterange', { key });
   else await rpc('kv/put', { key, value: btoa(fromText(name)) });
@@ -28,7 +28,7 @@ async function nameStore(name: string): Promise<void> {
 
 export function Help(): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [chosen, choose] = useState(themeName());
+  const [selectedTheme, setSelectedTheme] = useState(getThemeName());
   useEffect(() => dialog.current!.showModal(), []);
   const [error, setError] = useState<unknown>();
   const { user, version, member, name } = session.value!;
@@ -37,7 +37,7 @@ export function Help(): JSX.Element {
       ref={dialog}
       aria-labelledby="help-title"
       onClose={() => {
-        help.value = false;
+        isHelpOpen.value = false;
       }}
     >
       <h2 id="help-title">{t('Settings and shortcuts')}</h2>
@@ -68,9 +68,9 @@ export function Help(): JSX.Element {
               <input
                 id="own-name"
                 class="field"
-                value={ownName.value ?? ''}
+                value={displayName.value ?? ''}
                 maxLength={NAME_MAX}
-                onChange={(event) => chooseName(event.currentTarget.value)}
+                onChange={(event) => setDisplayName(event.currentTarget.value)}
               />
             </dd>
           </>
@@ -82,11 +82,11 @@ export function Help(): JSX.Element {
           <select
             id="theme"
             class="field"
-            value={chosen}
+            value={selectedTheme}
             onChange={(event) => {
               const { value } = event.currentTarget;
-              chooseTheme(value);
-              choose(value);
+              setTheme(value);
+              setSelectedTheme(value);
             }}
           >
             {Object.entries(THEMES).map(([name, title]) => (
@@ -108,13 +108,13 @@ export function Help(): JSX.Element {
                 defaultValue={name}
                 placeholder={location.host}
                 maxLength={STORE_NAME_MAX}
-                onChange={(event) => void nameStore(event.currentTarget.value.trim()).catch(setError)}
+                onChange={(event) => void saveClusterName(event.currentTarget.value.trim()).catch(setError)}
               />
-              {error === undefined ? null : <Wrong what={t('Failed to save the name.')} error={error} />}
+              {error === undefined ? null : <ErrorMessage what={t('Failed to save the name.')} error={error} />}
             </dd>
           </>
         ) : null}
-        {KEYS.map(([keys, what]) => (
+        {SHORTCUTS.map(([keys, what]) => (
           <>
             <dt>
               <kbd>{keys}</kbd>

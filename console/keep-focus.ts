@@ -5,31 +5,31 @@
 
 /** The focused element and its ancestors, nearest first. Empty once the user has moved focus away. */
 let path: readonly Element[] = [];
-let waiting = false;
+let isRestoreScheduled = false;
 
-const isThere = (element: Element | undefined): boolean =>
+const isAvailable = (element: Element | undefined): boolean =>
   element?.isConnected === true && element.checkVisibility() && !element.matches(':disabled');
 
 export function keepFocus(): void {
   addEventListener('focusin', ({ target }) => {
-    const around: Element[] = [];
-    for (let at = target as Element | null; at !== null; at = at.parentElement) around.push(at);
-    path = around;
+    const ancestors: Element[] = [];
+    for (let at = target as Element | null; at !== null; at = at.parentElement) ancestors.push(at);
+    path = ancestors;
   });
   addEventListener('focusout', ({ relatedTarget }) => {
     if (relatedTarget !== null) return;
     // If the element still exists, the user clicked outside it.
     queueMicrotask(() => {
-      if (isThere(path[0])) path = [];
+      if (isAvailable(path[0])) path = [];
     });
   });
   // The browser only drops focus from a removed element when it next paints.
   new MutationObserver(() => {
-    if (waiting || path.length === 0) return;
-    waiting = true;
+    if (isRestoreScheduled || path.length === 0) return;
+    isRestoreScheduled = true;
     requestAnimationFrame(() =>
       setTimeout(() => {
-        waiting = false;
+        isRestoreScheduled = false;
         restore();
       }),
     );
@@ -39,21 +39,21 @@ export function keepFocus(): void {
 function restore(): void {
   const active = document.activeElement;
   if (path.length === 0 || (active !== null && active !== document.body)) return;
-  const [last, ...around] = path as readonly HTMLElement[];
+  const [last, ...ancestors] = path as readonly HTMLElement[];
   // Refocus a button that was disabled while its action ran.
-  if (isThere(last)) last!.focus({ preventScroll: true });
+  if (isAvailable(last)) last!.focus({ preventScroll: true });
   // A button that is still disabled will be re-enabled when its action finishes.
   if (last!.isConnected && last!.matches(':disabled')) return;
-  else if (!isThere(last)) focusOn(placeNear(around));
+  else if (!isAvailable(last)) focusOn(findNearestHeading(ancestors));
 }
 
 /** Returns the heading of the nearest enclosing section that still exists. */
-function placeNear(around: readonly Element[]): HTMLElement | null {
-  const parts = around.filter((element) => isThere(element) && element.matches('section, aside, dialog, main'));
+function findNearestHeading(ancestors: readonly Element[]): HTMLElement | null {
+  const parts = ancestors.filter((element) => isAvailable(element) && element.matches('section, aside, dialog, main'));
   const titles = [...parts, document.getElementById('main')].map((part) => [
     ...(part?.querySelectorAll('h1, h2') ?? []),
   ]);
-  return (titles.flat().find(isThere) ?? document.getElementById('main')) as HTMLElement | null;
+  return (titles.flat().find(isAvailable) ?? document.getElementById('main')) as HTMLElement | null;
 }
 
 /** Moves focus to a non-interactive element. */

@@ -7,18 +7,18 @@ import { route } from './routing/route.ts';
 
 const narrow = matchMedia('(max-width: 820px)');
 
-export function useKeptPlace(): void {
+export function useScrollRestoration(): void {
   const { screen, chosen } = route.value;
   const isList = chosen === undefined;
   /** Scroll position of each list. */
-  const places = useRef(new Map<string, number>());
+  const positions = useRef(new Map<string, number>());
   useLayoutEffect(() => {
     const main = document.getElementById('main');
     if (main === null || !narrow.matches) return;
-    main.scrollTop = isList ? (places.current.get(screen) ?? 0) : 0;
+    main.scrollTop = isList ? (positions.current.get(screen) ?? 0) : 0;
     if (!isList) return;
-    const note = () => places.current.set(screen, main.scrollTop);
-    main.addEventListener('scroll', note, { passive: true });
-    return () => main.removeEventListener('scroll', note);
+    const savePosition = () => positions.current.set(screen, main.scrollTop);
+    main.addEventListener('scroll', savePosition, { passive: true });
+    return () => main.removeEventListener('scroll', savePosition);
   }, [screen, isList]);
 }

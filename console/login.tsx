@@ -1,27 +1,34 @@
 /** The login screen. Names the cluster and, after a session expires, explains why and which drafts were preserved. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Wrong } from './parts/wrong.tsx';
-import { shown } from './store/bytes.ts';
+import { ErrorMessage } from './parts/wrong.tsx';
+import { toDisplayText } from './store/bytes.ts';
 import { session } from './store/session.ts';
-import { storeName } from './store/store-name.ts';
-import { type Answering, endedAt, keptTexts, lastUser, login, readAnswering } from './store/user.ts';
-import { t, time } from './text/text.ts';
+import { getStoreName } from './store/store-name.ts';
+import {
+  endedAt,
+  getLastUser,
+  listDraftKeys,
+  login,
+  readVoterReachability,
+  type VoterReachability,
+} from './store/user.ts';
+import { formatTime, t } from './text/text.ts';
 import './login.css';
 
 const REFRESH_MS = 3000;
 
 /** Whether the password would be sent over the network without TLS. */
-const isExposed = (): boolean =>
+const isInsecureConnection = (): boolean =>
   location.protocol === 'http:' && !/^(?:localhost|127\.[\d.]+|\[::1\]|.*\.localhost)$/.test(location.hostname);
 
 export function Login(): JSX.Element {
   const [error, setError] = useState<unknown>();
   const [busy, setBusy] = useState(false);
   const form = useRef<HTMLFormElement>(null);
-  const members = useAnswering();
+  const members = useMemberReachability();
   useEffect(() => {
-    document.title = `${t('Log in')} · ${storeName()}`;
+    document.title = `${t('Log in')} · ${getStoreName()}`;
     form.current!.querySelector<HTMLInputElement>('input:placeholder-shown')?.focus();
   }, []);
   const submit = (event: Event) => {
@@ -40,15 +47,15 @@ export function Login(): JSX.Element {
         ))}
       </div>
       <form ref={form} onSubmit={submit}>
-        <h1>{t('Log in to {name}', { name: storeName() })}</h1>
-        <Ended />
-        {error === undefined ? null : <Wrong what={t('Login failed.')} error={error} />}
+        <h1>{t('Log in to {name}', { name: getStoreName() })}</h1>
+        <SessionExpiredNotice />
+        {error === undefined ? null : <ErrorMessage what={t('Login failed.')} error={error} />}
         <label>
           {t('Username')}
           <input
             class="field"
             name="name"
-            defaultValue={lastUser()}
+            defaultValue={getLastUser()}
             placeholder=" "
             autocomplete="username"
             autocapitalize="off"
@@ -69,39 +76,41 @@ export function Login(): JSX.Element {
         <button type="submit" class="btn main" disabled={busy}>
           {t('Log in')}
         </button>
-        {isExposed() ? (
+        {isInsecureConnection() ? (
           <p class="warn">{t('This connection is not encrypted. Your password could be intercepted.')}</p>
         ) : null}
-        <p class="soft at">{placeText(members)}</p>
+        <p class="soft at">{describeConnection(members)}</p>
       </form>
     </main>
   );
 }
 
 /** Explains that the session expired and that drafts were preserved. */
-function Ended(): JSX.Element | null {
+function SessionExpiredNotice(): JSX.Element | null {
   if (session.value?.expired !== true) return null;
-  const [first, ...more] = keptTexts();
-  const ended =
+  const [first, ...more] = listDraftKeys();
+  const message =
     endedAt.value === undefined
       ? t('Your session has expired.')
-      : t('Your session expired at {time}.', { time: time(endedAt.value) });
+      : t('Your session expired at {time}.', { time: formatTime(endedAt.value) });
   return (
     <p class="soft">
-      {ended}{' '}
+      {message}{' '}
       {first === undefined
         ? t('Log in again to continue.')
         : more.length === 0
-          ? t('Your draft of {name} has been preserved.', { name: shown(first.slice(first.lastIndexOf('/') + 1)) })
+          ? t('Your draft of {name} has been preserved.', {
+              name: toDisplayText(first.slice(first.lastIndexOf('/') + 1)),
+            })
           : t('Your drafts of {n} keys have been preserved.', { n: more.length + 1 })}
     </p>
   );
 }
 
-function useAnswering(): Answering | undefined {
-  const [members, set] = useState<Answering>();
+function useMemberReachability(): VoterReachability | undefined {
+  const [members, setMembers] = useState<VoterReachability>();
   useEffect(() => {
-    const read = () => void readAnswering().then(set, () => set(undefined));
+    const read = () => void readVoterReachability().then(setMembers, () => setMembers(undefined));
     read();
     const timer = setInterval(read, REFRESH_MS);
     return () => clearInterval(timer);
@@ -109,14 +118,14 @@ function useAnswering(): Answering | undefined {
   return members;
 }
 
-function placeText(members: Answering | undefined): string {
-  const through = t('Connected to member {member}.', { member: session.value!.member });
-  if (members === undefined || members.all === 1) return through;
+function describeConnection(members: VoterReachability | undefined): string {
+  const connected = t('Connected to member {member}.', { member: session.value!.member });
+  if (members === undefined || members.all === 1) return connected;
   const { all, answering } = members;
-  if (answering === all) return `${through} ${t('All {n} members are reachable.', { n: all })}`;
-  const some = t('Reachable members: {n} of {all}.', { n: answering, all });
+  if (answering === all) return `${connected} ${t('All {n} members are reachable.', { n: all })}`;
+  const reachable = t('Reachable members: {n} of {all}.', { n: answering, all });
   const needed = Math.floor(all / 2) + 1;
   return answering >= needed
-    ? `${through} ${some}`
-    : `${through} ${some} ${t('Login is unavailable until {n} members are reachable.', { n: needed })}`;
+    ? `${connected} ${reachable}`
+    : `${connected} ${reachable} ${t('Login is unavailable until {n} members are reachable.', { n: needed })}`;
 }

@@ -1,9 +1,9 @@
 import { render } from 'preact';
 import { DEMO_MEMBER } from '../model/demo.ts';
 import { App } from './app.tsx';
-import { ownName } from './store/own-name.ts';
+import { displayName } from './store/own-name.ts';
 import { loadSession, session } from './store/session.ts';
-import { followUser } from './store/user.ts';
+import { trackUser } from './store/user.ts';
 import { loadLanguage } from './text/text.ts';
 import { applyTheme } from './theme.ts';
 import './styles/tokens.css';
@@ -15,8 +15,8 @@ import './styles/split.css';
 import './styles/narrow.css';
 
 applyTheme();
-followUser();
+trackUser();
 await Promise.all([loadLanguage(), loadSession()]);
 // The demo has a single user, so it does not ask for a display name.
-if (session.value?.member === DEMO_MEMBER) ownName.value ??= 'guest';
+if (session.value?.member === DEMO_MEMBER) displayName.value ??= 'guest';
 render(<App />, document.body);

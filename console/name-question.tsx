@@ -1,10 +1,10 @@
 /** Prompts once for a display name, shown next to the user's changes, while authentication is disabled. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { chooseName, NAME_MAX } from './store/own-name.ts';
+import { NAME_MAX, setDisplayName } from './store/own-name.ts';
 import { t } from './text/text.ts';
 
-export function NameQuestion(): JSX.Element {
+export function NamePrompt(): JSX.Element {
   const [text, setText] = useState('');
   return (
     <form
@@ -12,7 +12,7 @@ export function NameQuestion(): JSX.Element {
       aria-label={t('User')}
       onSubmit={(event) => {
         event.preventDefault();
-        chooseName(text);
+        setDisplayName(text);
       }}
     >
       <label for="name-question">{t('Display name (shown next to your changes)')}</label>
@@ -27,7 +27,7 @@ export function NameQuestion(): JSX.Element {
       <button type="submit" class="btn main" disabled={text.trim() === ''}>
         {t('Save name')}
       </button>
-      <button type="button" class="btn" onClick={() => chooseName('')}>
+      <button type="button" class="btn" onClick={() => setDisplayName('')}>
         {t('Skip')}
       </button>
     </form>

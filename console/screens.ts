@@ -1,7 +1,7 @@
 /** The screens, in navigation order. */
 import type { ComponentType } from 'preact';
 import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
-import type { Kind } from './fleet/problems.ts';
+import type { ProblemKind } from './fleet/problems.ts';
 import { isRoot, listReadable, mayRead, readable } from './store/permissions.ts';
 
 export interface ScreenEntry {
@@ -12,16 +12,16 @@ export interface ScreenEntry {
   /** Whether the screen appears in the top bar rather than under "More". */
   readonly first: boolean;
   /** The problem kind whose count appears next to the link. */
-  readonly problem?: Kind;
+  readonly problem?: ProblemKind;
   /** Whether the user has the permissions that the screen needs. */
   readonly allowed: () => boolean;
   readonly load: () => Promise<{ Screen: ComponentType }>;
 }
 
 const always = () => true;
-const readsSomething = () => readable.value.length > 0;
+const canReadAnything = () => readable.value.length > 0;
 /** The store lists leases only for users who may read the keys of every lease. */
-const readsAll = () => mayRead('');
+const canReadEverything = () => mayRead('');
 
 export const SCREENS: readonly ScreenEntry[] = [
   {
@@ -82,7 +82,7 @@ export const SCREENS: readonly ScreenEntry[] = [
     title: 'Watch',
     shortcut: '6',
     first: false,
-    allowed: readsSomething,
+    allowed: canReadAnything,
     load: () => import('./screens/watch/watch.tsx'),
   },
   {
@@ -90,7 +90,7 @@ export const SCREENS: readonly ScreenEntry[] = [
     title: 'Leases',
     shortcut: '7',
     first: false,
-    allowed: readsAll,
+    allowed: canReadEverything,
     load: () => import('./screens/leases/leases.tsx'),
   },
   {
@@ -106,11 +106,11 @@ export const SCREENS: readonly ScreenEntry[] = [
     title: 'Tools',
     shortcut: '9',
     first: false,
-    allowed: readsSomething,
+    allowed: canReadAnything,
     load: () => import('./screens/tools/tools.tsx'),
   },
 ];
 
-export function screenOf(name: string): ScreenEntry {
+export function findScreen(name: string): ScreenEntry {
   return SCREENS.find((screen) => screen.name === name) ?? SCREENS[0]!;
 }

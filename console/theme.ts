@@ -1,18 +1,18 @@
 /** Lets the user override the system's light or dark theme. */
-import { setting } from './preferences/settings.ts';
+import { createSetting } from './preferences/settings.ts';
 
-const theme = setting('theme');
+const theme = createSetting('theme');
 
 export const THEMES = { system: 'System', light: 'Light', dark: 'Dark' } as const;
 
-export const themeName = (): string => theme.read() ?? 'system';
+export const getThemeName = (): string => theme.read() ?? 'system';
 
-export function applyTheme(name = themeName()): void {
+export function applyTheme(name = getThemeName()): void {
   if (name === 'light' || name === 'dark') document.documentElement.dataset.theme = name;
   else delete document.documentElement.dataset.theme;
 }
 
-export function chooseTheme(name: string): void {
+export function setTheme(name: string): void {
   theme.write(name);
   applyTheme(name);
 }

@@ -4,14 +4,14 @@
  */
 
 /** Tracks problems until the returned function is called. */
-export function followTrouble(): () => void {
-  let over = false;
+export function trackProblems(): () => void {
+  let stopped = false;
   let stop = () => {};
-  void import('./fleet/trouble-feed.ts').then(({ feedTrouble }) => {
-    if (!over) stop = feedTrouble();
+  void import('./fleet/trouble-feed.ts').then(({ feedProblemSummary: feedTrouble }) => {
+    if (!stopped) stop = feedTrouble();
   });
   return () => {
-    over = true;
+    stopped = true;
     stop();
   };
 }

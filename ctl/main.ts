@@ -1,23 +1,23 @@
 #!/usr/bin/env node
 /** Entry point for rosterctl. Calls run.ts and exits when the command finishes. */
 import type { Writable } from 'node:stream';
-import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
+import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/host/stop-requests.ts';
 import { run } from './cli/run.ts';
 import { CommandError, Exit } from './context/context.ts';
-import { exactInput } from './input/raw-input.ts';
+import { recoverRawInput } from './input/raw-input.ts';
 
 /** Timeout for cleanup after a signal, such as releasing a lock. */
-const FAREWELL_MS = 7_000;
+const SHUTDOWN_TIMEOUT_MS = 7_000;
 
-const interrupted = new AbortController();
+const interruptController = new AbortController();
 const interrupt = (count: number, name: NodeJS.Signals) => {
   // A second signal exits immediately.
-  if (count > 1) process.exit(exitCodeOf(name));
-  interrupted.abort();
-  setTimeout(() => process.exit(Exit.INTERRUPTED), FAREWELL_MS).unref();
+  if (count > 1) process.exit(signalToExitCode(name));
+  interruptController.abort();
+  setTimeout(() => process.exit(Exit.INTERRUPTED), SHUTDOWN_TIMEOUT_MS).unref();
 };
 // rosterctl has nothing to reload, so SIGHUP always stops the command, even without a terminal.
-onStopRequest(interrupt, { names: stopSignals(true) });
+onStopRequest(interrupt, { names: listStopSignals(true) });
 // The pipe was closed (`rosterctl get ... | head`), so there is nothing left to do.
 process.stdout.on('error', () => process.exit(0));
 
@@ -26,15 +26,15 @@ process.exitCode = 1;
 // The standalone binary bundles this file as CommonJS, which does not support top-level `await`.
 void main().then(async (code) => {
   // Exit explicitly once all output is flushed, so that a leftover timer or connection cannot keep the process alive.
-  await Promise.all([process.stdout, process.stderr].map(written));
+  await Promise.all([process.stdout, process.stderr].map(flush));
   process.exit(code);
 });
 
 async function main(): Promise<number> {
   const { stdin, stdout, stderr } = process;
   try {
-    const { args, env } = exactInput(process.argv.slice(2), process.env);
-    return await run(args, { stdin, stdout, stderr, env, signal: interrupted.signal });
+    const { args, env } = recoverRawInput(process.argv.slice(2), process.env);
+    return await run(args, { stdin, stdout, stderr, env, signal: interruptController.signal });
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     stderr.write(`Error: ${error.message}\nhint: ${error.hint}\n`);
@@ -42,7 +42,7 @@ async function main(): Promise<number> {
   }
 }
 
-function written(stream: Writable): Promise<void> {
+function flush(stream: Writable): Promise<void> {
   return new Promise((resolve) => {
     stream.write('', () => resolve());
   });

@@ -6,7 +6,7 @@ import { networkInterfaces } from 'node:os';
 import type { Check } from '../health-checks/check.ts';
 import type { CheckDefinition } from '../health-checks/definition.ts';
 import type { Logger } from '../lib/host/log.ts';
-import { aborted, sleep } from '../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../lib/host/wait.ts';
 
 export const PROBE_INTERVAL_MS = 50;
 const PROBE_TIMEOUT_MS = 1_000;
@@ -28,9 +28,9 @@ export function observeChecks(checks: readonly Check[], report: (isHealthy: bool
 }
 
 /** Resolves with the first of `hosts` that accepts a connection. */
-export async function findListening(hosts: readonly string[], port: number): Promise<string | undefined> {
+export async function findListeningHost(hosts: readonly string[], port: number): Promise<string | undefined> {
   // Loaded lazily, so that a command without a port starts faster.
-  const [{ anyAddress }, { tcpProbe }] = await Promise.all([
+  const [{ resolveAnyAddress: anyAddress }, { tcpProbe }] = await Promise.all([
     import('../health-checks/forbidden.ts'),
     import('../health-checks/probes.ts'),
   ]);
@@ -49,7 +49,7 @@ export function watchLocalHealth(
   return async (signal, report) => {
     let ip = port === undefined ? '' : undefined;
     while (ip === undefined && !signal.aborted) {
-      ip = await findListening(listLocalAddresses(), port!);
+      ip = await findListeningHost(listLocalAddresses(), port!);
       if (ip === undefined) await sleep(PROBE_INTERVAL_MS, signal);
     }
     if (ip === undefined) return;
@@ -68,12 +68,13 @@ async function runChecks(
   address: { ip: string; port: number },
   { signal, report, log }: { signal: AbortSignal; report(isHealthy: boolean): void; log: Logger },
 ): Promise<void> {
-  const [{ makeCheck }, { guardedResolver }, { Heartbeats }, { RunningCheck }] = await Promise.all([
-    import('../health-checks/definition.ts'),
-    import('../health-checks/forbidden.ts'),
-    import('../health-checks/heartbeats.ts'),
-    import('../health-checks/running-check.ts'),
-  ]);
+  const [{ makeCheck }, { createGuardedResolver: guardedResolver }, { Heartbeats }, { RunningCheck }] =
+    await Promise.all([
+      import('../health-checks/definition.ts'),
+      import('../health-checks/forbidden.ts'),
+      import('../health-checks/heartbeats.ts'),
+      import('../health-checks/running-check.ts'),
+    ]);
   const context = { resolve: guardedResolver(), heartbeats: new Heartbeats() };
   const checks = definitions.map((definition) => makeCheck(definition, { name: '', id: '', ...address }, context));
   const running = observeChecks(checks, report).map((check) => {
@@ -83,6 +84,6 @@ async function runChecks(
     });
     return run;
   });
-  await aborted(signal);
+  await waitForAbort(signal);
   for (const run of running) run.close();
 }

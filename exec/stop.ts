@@ -8,7 +8,7 @@ import { StopRequests } from '../lib/host/stop-requests.ts';
 import { sleep } from '../lib/host/wait.ts';
 import { type Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
 
-export interface StopParts {
+export interface StopOptions {
   program: Program;
   /**
    * Marks the service as draining and resolves to the time to wait, in milliseconds. Undefined if there is no service.
@@ -20,29 +20,29 @@ export interface StopParts {
   onBegin(): void;
 }
 
-export class Stop {
-  readonly #parts: StopParts;
-  readonly #hurry = new AbortController();
+export class StopSequence {
+  readonly #options: StopOptions;
+  readonly #skipDrain = new AbortController();
   readonly #requests = new StopRequests();
-  #begun = false;
+  #hasStarted = false;
   #isRequested = false;
-  #delivered = false;
+  #isDelivered = false;
 
-  constructor(parts: StopParts) {
-    this.#parts = parts;
+  constructor(options: StopOptions) {
+    this.#options = options;
   }
 
-  get begun(): boolean {
-    return this.#begun;
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   /** Called after the command exits. */
   close(): void {
-    this.#hurry.abort();
+    this.#skipDrain.abort();
   }
 
   restart(): Promise<void> {
-    return this.#begin('SIGTERM', this.#parts.killAfterMs ?? STOP_TIMEOUT_MS);
+    return this.#begin('SIGTERM', this.#options.killAfterMs ?? STOP_TIMEOUT_MS);
   }
 
   /**
@@ -50,13 +50,13 @@ export class Stop {
    * the command.
    */
   async signal(name: NodeJS.Signals): Promise<void> {
-    const { program, log, killAfterMs } = this.#parts;
+    const { program, log, killAfterMs } = this.#options;
     if (!this.#requests.isNew(name)) return;
     if (!this.#isRequested) {
       this.#isRequested = true;
       await this.#begin(name, killAfterMs);
-    } else if (!this.#delivered) {
-      this.#hurry.abort();
+    } else if (!this.#isDelivered) {
+      this.#skipDrain.abort();
       this.#deliver(name, killAfterMs);
     } else {
       log.warn({ signal: name }, 'received another stop signal while the command is still running; killing it');
@@ -65,20 +65,20 @@ export class Stop {
   }
 
   async #begin(name: NodeJS.Signals, killAfterMs: number | undefined): Promise<void> {
-    const { log, drain } = this.#parts;
-    if (this.#begun) return;
-    this.#begun = true;
-    this.#parts.onBegin();
+    const { log, drain } = this.#options;
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
+    this.#options.onBegin();
     if (drain !== undefined) {
       const drainMs = await drain();
       log.info({ signal: name, drainMs }, 'draining the service before stopping');
-      await sleep(drainMs, this.#hurry.signal);
+      await sleep(drainMs, this.#skipDrain.signal);
     }
-    if (!this.#hurry.signal.aborted) this.#deliver(name, killAfterMs);
+    if (!this.#skipDrain.signal.aborted) this.#deliver(name, killAfterMs);
   }
 
   #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
-    this.#delivered = true;
-    this.#parts.program.stop(name, killAfterMs);
+    this.#isDelivered = true;
+    this.#options.program.stop(name, killAfterMs);
   }
 }

@@ -3,10 +3,10 @@
  * environment; any other exit is left to the service manager. Can run as PID 1 in a container.
  */
 import type { Environment } from '../lib/flags/environment.ts';
-import { type Logger, messageOf } from '../lib/host/log.ts';
-import { exitCodeOf, type Signals } from '../lib/host/stop-requests.ts';
+import { type Logger, toErrorMessage } from '../lib/host/log.ts';
+import { type Signals, signalToExitCode } from '../lib/host/stop-requests.ts';
 import { inheritDescriptors, withListenPid } from '../lib/process/descriptors.ts';
-import { collectOrphans } from '../lib/process/orphans.ts';
+import { startOrphanReaper } from '../lib/process/orphans.ts';
 import type { Exit } from '../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
 import type { SignalScope } from '../lib/process/signal-routing.ts';
@@ -14,7 +14,7 @@ import { isInteractive, SharedTerminal, takesOverTerminal } from '../lib/process
 import type { Updater } from './config/updater.ts';
 import type { HealthWatch } from './health.ts';
 import { SignalRelay } from './signal-relay.ts';
-import { Stop } from './stop.ts';
+import { StopSequence } from './stop.ts';
 
 /** As in env(1) and timeout(1): the wrapper failed, and the command never ran. */
 const EXIT_WRAPPER_FAILED = 125;
@@ -52,7 +52,7 @@ export class Supervisor {
   #terminal: SharedTerminal | undefined;
   #program: Program | undefined;
   /** Set while the command is running. */
-  #stop: Stop | undefined;
+  #stop: StopSequence | undefined;
   #stopSignal: NodeJS.Signals | undefined;
   /** When the command last received Ctrl-C from the terminal. An exit after that is not treated as a crash. */
   #interruptedMs: number | undefined;
@@ -68,10 +68,10 @@ export class Supervisor {
   async run(): Promise<number> {
     const { updater, registration, log, onConfigured } = this.#options;
     const relay = this.#relaySignals();
-    const stopReaping = await collectOrphans(log, { adopt: this.#terminal !== undefined });
+    const stopReaping = await startOrphanReaper(log, { adopt: this.#terminal !== undefined });
     try {
       const isConfigured = updater === undefined || (await this.#load(updater));
-      if (this.#stopSignal !== undefined) return exitCodeOf(this.#stopSignal);
+      if (this.#stopSignal !== undefined) return signalToExitCode(this.#stopSignal);
       if (!isConfigured) return EXIT_WRAPPER_FAILED;
       onConfigured?.();
       for (let isFirst = true; ; isFirst = false) {
@@ -99,7 +99,7 @@ export class Supervisor {
       return true;
     } catch (error) {
       if (this.#stopSignal === undefined)
-        this.#options.log.error({ reason: messageOf(error) }, 'cannot load the configuration');
+        this.#options.log.error({ reason: toErrorMessage(error) }, 'cannot load the configuration');
       return false;
     }
   }
@@ -110,7 +110,7 @@ export class Supervisor {
     updater?.noteStarted();
     const serving = new AbortController();
     const drain = registration && (() => registration.drain());
-    const stop = new Stop({ program, drain, killAfterMs, log, onBegin: () => serving.abort() });
+    const stop = new StopSequence({ program, drain, killAfterMs, log, onBegin: () => serving.abort() });
     this.#program = program;
     this.#stop = stop;
     this.#interruptedMs = undefined;
@@ -121,7 +121,7 @@ export class Supervisor {
     stop.close();
     serving.abort();
     await watched;
-    return { status, isRestart: stop.begun };
+    return { status, isRestart: stop.hasStarted };
   }
 
   #start(): Program {
@@ -140,7 +140,7 @@ export class Supervisor {
 
   /** As in a shell: 127 if the command does not exist, and 126 if it cannot be started for another reason. */
   #toStatus(exit: Exit): number {
-    if (exit.kind !== 'not started') return exit.kind === 'exited' ? exit.status : exitCodeOf(exit.signal);
+    if (exit.kind !== 'not started') return exit.kind === 'exited' ? exit.status : signalToExitCode(exit.signal);
     const { command, log } = this.#options;
     log.error({ command: command[0], reason: exit.error.message }, 'cannot start the command');
     return exit.error.code === 'ENOENT' ? 127 : 126;
@@ -156,8 +156,8 @@ export class Supervisor {
   }
 
   #applyChange(updater: Updater): void {
-    const action = updater.dueAction;
-    if (this.#stop === undefined || this.#stop.begun || action === undefined) return;
+    const action = updater.pendingAction;
+    if (this.#stop === undefined || this.#stop.hasStarted || action === undefined) return;
     const { revision } = updater;
     // After Ctrl-C, a server may be shutting down and must not be restarted, whereas an interactive program keeps
     // running.
@@ -180,7 +180,7 @@ export class Supervisor {
   #requestStop(name: NodeJS.Signals, wasSentToGroup: boolean): void {
     // Scripts often run `kill 0` on shutdown, which also signals the wrapper if they share a process group.
     if (wasSentToGroup && name === 'SIGTERM' && this.#isRestarting) return;
-    if (wasSentToGroup && name === 'SIGINT' && this.#stop?.begun === false) {
+    if (wasSentToGroup && name === 'SIGINT' && this.#stop?.hasStarted === false) {
       this.#interruptedMs = performance.now();
       return;
     }

@@ -100,7 +100,7 @@ export interface CheckFailure {
 export type Health = 'starting' | 'up' | 'failing';
 
 /** Derives health from probe results, using the `rise` and `fall` thresholds. */
-export class Verdict {
+export class HealthTracker {
   readonly #rise: number;
   readonly #fall: number;
   #streak = 0;

@@ -54,65 +54,65 @@ export interface CheckContext {
 }
 
 /** The service to check, with its registered address. */
-export interface CheckedPlace {
+export interface CheckTarget {
   readonly name: string;
   readonly id: string;
   readonly ip: string;
   readonly port: number;
 }
 
-export function makeCheck(definition: CheckDefinition, place: CheckedPlace, context: CheckContext): Check {
+export function makeCheck(definition: CheckDefinition, target: CheckTarget, context: CheckContext): Check {
   const { consul = false, command, timeout } = definition;
   const consulTimeout = command === undefined ? 10_000 : 30_000;
   const times = { ...definition, timeout: timeout ?? (consul ? consulTimeout : undefined) };
-  return timedCheck(probeOf(definition, place, context), times);
+  return buildCheck(createProbe(definition, target, context), times);
 }
 
 /** Builds a check from a probe and a definition's timing and threshold settings. */
-export function timedCheck(
+export function buildCheck(
   probe: Probe,
-  times: Pick<CheckDefinition, 'interval' | 'timeout' | 'rise' | 'fall' | 'grace' | 'initial'>,
+  settings: Pick<CheckDefinition, 'interval' | 'timeout' | 'rise' | 'fall' | 'grace' | 'initial'>,
 ): Check {
   return {
     probe,
-    intervalMs: times.interval ?? CHECK_DEFAULTS.intervalMs,
-    timeoutMs: times.timeout ?? CHECK_DEFAULTS.timeoutMs,
-    rise: times.rise ?? CHECK_DEFAULTS.rise,
-    fall: times.fall ?? CHECK_DEFAULTS.fall,
-    graceMs: times.grace ?? CHECK_DEFAULTS.graceMs,
-    initiallyUp: times.initial === undefined ? CHECK_DEFAULTS.initiallyUp : times.initial === 'up',
+    intervalMs: settings.interval ?? CHECK_DEFAULTS.intervalMs,
+    timeoutMs: settings.timeout ?? CHECK_DEFAULTS.timeoutMs,
+    rise: settings.rise ?? CHECK_DEFAULTS.rise,
+    fall: settings.fall ?? CHECK_DEFAULTS.fall,
+    graceMs: settings.grace ?? CHECK_DEFAULTS.graceMs,
+    initiallyUp: settings.initial === undefined ? CHECK_DEFAULTS.initiallyUp : settings.initial === 'up',
   };
 }
 
-function probeOf(definition: CheckDefinition, place: CheckedPlace, context: CheckContext): Probe {
+function createProbe(definition: CheckDefinition, target: CheckTarget, context: CheckContext): Probe {
   const { http, tcp, grpc, command, ttl, method = 'GET', headers = {}, tls = false, consul = false } = definition;
-  const choice = { skipVerify: definition.tls_skip_verify ?? false, serverName: definition.tls_server_name };
+  const tlsOptions = { skipVerify: definition.tls_skip_verify ?? false, serverName: definition.tls_server_name };
   if (http !== undefined) {
-    const url = http.startsWith('/') ? `${tls ? 'https' : 'http'}://${formatEndpoint(place)}${http}` : http;
-    const { accept_status: chosen, disable_redirects: stays = false } = definition;
+    const url = http.startsWith('/') ? `${tls ? 'https' : 'http'}://${formatEndpoint(target)}${http}` : http;
+    const { accept_status: customStatuses, disable_redirects: disableRedirects = false } = definition;
     // Consul does not support custom status codes.
-    const warns = consul && chosen === undefined;
-    const accepts = chosen ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
-    const redirectsMax = warns && !stays ? CONSUL_REDIRECTS_MAX : 0;
+    const warns = consul && customStatuses === undefined;
+    const accepts = customStatuses ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
+    const redirectsMax = warns && !disableRedirects ? CONSUL_REDIRECTS_MAX : 0;
     return httpProbe(
-      { url, method, headers, body: definition.body, ...choice, accepts, warns, redirectsMax },
+      { url, method, headers, body: definition.body, ...tlsOptions, accepts, warns, redirectsMax },
       context.resolve,
     );
   }
   if (command !== undefined) return commandProbe(command, consul);
   if (ttl !== undefined) {
-    return context.heartbeats.probe(`${place.name}/${place.id}`, ttl, definition.initial === 'up');
+    return context.heartbeats.probe(`${target.name}/${target.id}`, ttl, definition.initial === 'up');
   }
   if (grpc !== undefined) {
     const service = grpc === true ? '' : grpc;
-    return grpcProbe({ host: place.ip, port: place.port, tls, ...choice, service }, context.resolve);
+    return grpcProbe({ host: target.ip, port: target.port, tls, ...tlsOptions, service }, context.resolve);
   }
-  const [host, port] = typeof tcp === 'string' ? splitPlace(tcp) : [place.ip, place.port];
-  return tcpProbe({ host, port, tls, ...choice }, context.resolve);
+  const [host, port] = typeof tcp === 'string' ? splitHostPort(tcp) : [target.ip, target.port];
+  return tcpProbe({ host, port, tls, ...tlsOptions }, context.resolve);
 }
 
 /** Splits `host:port`; an IPv6 address is in brackets. */
-function splitPlace(text: string): [string, number] {
+function splitHostPort(text: string): [string, number] {
   const colon = text.lastIndexOf(':');
   return [text.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), Number(text.slice(colon + 1))];
 }

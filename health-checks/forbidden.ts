@@ -12,11 +12,13 @@ import { findLocalError } from '../lib/host/local-errors.ts';
 /** Resolves a check's host to one or more addresses to try. Rejects if they are all forbidden. */
 export type Resolver = (host: string) => Promise<readonly string[]>;
 
-export const anyAddress: Resolver = async (host) =>
-  isIP(host) === 0 ? (await lookup(host, { all: true }).catch(explainLookup)).map(({ address }) => address) : [host];
+export const resolveAnyAddress: Resolver = async (host) =>
+  isIP(host) === 0
+    ? (await lookup(host, { all: true }).catch(rethrowLookupError)).map(({ address }) => address)
+    : [host];
 
 /** When the process is out of file descriptors, glibc can falsely report that a name does not exist. */
-function explainLookup(error: unknown): never {
+function rethrowLookupError(error: unknown): never {
   try {
     closeSync(openSync(devNull, 'r'));
   } catch (cause) {
@@ -29,9 +31,12 @@ function explainLookup(error: unknown): never {
  * Filters out addresses for which `isBlocked` returns true. The probe connects directly to the returned addresses, so
  * DNS rebinding has no effect.
  */
-export function guardedResolver(rejects: (address: string) => boolean = isForbidden, resolve = anyAddress): Resolver {
+export function createGuardedResolver(
+  isBlocked: (address: string) => boolean = isForbidden,
+  resolve = resolveAnyAddress,
+): Resolver {
   return async (host) => {
-    const allowed = (await resolve(host)).filter((address) => !rejects(address));
+    const allowed = (await resolve(host)).filter((address) => !isBlocked(address));
     if (allowed.length > 0) return allowed;
     throw new Error(
       `${host} is a link-local or cloud metadata address; use --allow-link-local-checks to allow the check`,

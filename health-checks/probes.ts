@@ -4,20 +4,20 @@ import { request as httpsRequest } from 'node:https';
 import { connect, isIP, isIPv6, type LookupFunction } from 'node:net';
 import { connect as tlsConnect } from 'node:tls';
 import { Channel } from '../client/transport/grpc/channel.ts';
-import { messageOf } from '../lib/host/log.ts';
+import { toErrorMessage } from '../lib/host/log.ts';
 import { runCommand } from '../lib/process/command.ts';
 import { CheckWarning, type Probe } from './check.ts';
 import type { Resolver } from './forbidden.ts';
-import { STATUSES_DEFAULT, type StatusRanges, statusesText } from './statuses.ts';
+import { formatStatuses, STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
 
-export interface TlsChoice {
+export interface ProbeTlsOptions {
   /** Accept any certificate. */
   readonly skipVerify: boolean;
   /** The name to verify in the certificate. Defaults to the host. */
   readonly serverName?: string | undefined;
 }
 
-export interface HttpTarget extends TlsChoice {
+export interface HttpTarget extends ProbeTlsOptions {
   readonly url: string;
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -29,7 +29,7 @@ export interface HttpTarget extends TlsChoice {
   readonly redirectsMax?: number;
 }
 
-export interface PortTarget extends TlsChoice {
+export interface PortTarget extends ProbeTlsOptions {
   readonly host: string;
   readonly port: number;
   readonly tls: boolean;
@@ -38,31 +38,33 @@ export interface PortTarget extends TlsChoice {
 /** Maximum number of characters of a failed command's output to include in the reason. */
 const OUTPUT_CHARS_MAX = 200;
 const TOO_MANY_REQUESTS = 429;
-const GRPC_HEALTH = '/grpc.health.v1.Health/Check';
+const GRPC_HEALTH_PATH = '/grpc.health.v1.Health/Check';
 /** `status: SERVING` in a HealthCheckResponse. */
 const SERVING = Buffer.from([0x08, 0x01]);
 
 /** Describes the TLS options that differ from the defaults. */
-function choiceText({ skipVerify, serverName }: TlsChoice): string {
+function describeTlsOptions({ skipVerify, serverName }: ProbeTlsOptions): string {
   return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (certificate not verified)' : ''}`;
 }
 
 /** Makes Node.js try these addresses in turn (RFC 8305) instead of resolving the name again. */
 function dialOptions(addresses: readonly string[]): { autoSelectFamily: true; lookup: LookupFunction } {
   const all = addresses.map((address) => ({ address, family: isIP(address) }));
-  return { autoSelectFamily: true, lookup: (_host, _options, give) => process.nextTick(give, null, all) };
+  return { autoSelectFamily: true, lookup: (_host, _options, callback) => process.nextTick(callback, null, all) };
 }
 
 /** When all addresses fail, Node.js throws an AggregateError with an empty message. */
-function explain(error: Error): Error {
-  return error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; '), { cause: error }) : error;
+function flattenAggregateError(error: Error): Error {
+  return error instanceof AggregateError
+    ? new Error(error.errors.map(toErrorMessage).join('; '), { cause: error })
+    : error;
 }
 
 /** Passes if a connection can be established. With `tls`, the handshake must also succeed. */
 export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
   const { host, port, tls, skipVerify, serverName = isIP(host) === 0 ? host : undefined } = target;
   return {
-    text: `${tls ? 'tls' : 'tcp'} ${host}:${port}${choiceText(target)}`,
+    text: `${tls ? 'tls' : 'tcp'} ${host}:${port}${describeTlsOptions(target)}`,
     async run(timeoutMs) {
       const dial = dialOptions(await resolve(host));
       await new Promise<void>((done, fail) => {
@@ -77,7 +79,7 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
           socket.resume();
           done();
         });
-        socket.on('error', (error) => fail(explain(error)));
+        socket.on('error', (error) => fail(flattenAggregateError(error)));
       });
     },
   };
@@ -89,19 +91,19 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
  */
 export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
   const { url, method, accepts, warns = false, redirectsMax = 0 } = target;
-  const statuses = accepts === STATUSES_DEFAULT ? '' : ` for status ${statusesText(accepts)}`;
+  const statuses = accepts === STATUSES_DEFAULT ? '' : ` for status ${formatStatuses(accepts)}`;
   return {
-    text: `${method} ${url}${choiceText(target)}${statuses}`,
+    text: `${method} ${url}${describeTlsOptions(target)}${statuses}`,
     title: `${method} ${withoutSecrets(url)}`,
     details: warns ? [target.headers, redirectsMax, target.body] : target.headers,
     async run(timeoutMs) {
       const signal = AbortSignal.timeout(timeoutMs);
-      let step: HttpStep = { url, method, headers: target.headers, body: target.body };
+      let step: ProbeRequest = { url, method, headers: target.headers, body: target.body };
       for (let redirects = 0; ; redirects++) {
         const { status, location } = await send(step, target, resolve, signal).catch((error) => {
           throw signal.aborted ? new Error(`no response within ${timeoutMs} ms`) : error;
         });
-        const next = redirectsMax === 0 ? undefined : redirected(step, status, location);
+        const next = redirectsMax === 0 ? undefined : buildRedirectRequest(step, status, location);
         if (next === undefined) {
           if (accepts.some(([first, last]) => status >= first && status <= last)) return;
           throw warns && status === TOO_MANY_REQUESTS
@@ -122,7 +124,7 @@ function withoutSecrets(text: string): string {
   return `${protocol}//${host}${pathname}`;
 }
 
-interface HttpStep {
+interface ProbeRequest {
   readonly url: string;
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -130,7 +132,11 @@ interface HttpStep {
 }
 
 /** Returns the follow-up request for a redirect, or undefined if the response is not a redirect. */
-function redirected(step: HttpStep, status: number, location: string | undefined): HttpStep | undefined {
+function buildRedirectRequest(
+  step: ProbeRequest,
+  status: number,
+  location: string | undefined,
+): ProbeRequest | undefined {
   if (![301, 302, 303, 307, 308].includes(status) || location === undefined) return undefined;
   if (!URL.canParse(location, step.url)) throw new Error(`HTTP ${status} redirect to an invalid URL`);
   const url = new URL(location, step.url);
@@ -144,8 +150,8 @@ function redirected(step: HttpStep, status: number, location: string | undefined
 
 /** Sends one request and resolves to the response's status code and Location header. */
 async function send(
-  { url, method, headers, body }: HttpStep,
-  { skipVerify, serverName }: TlsChoice,
+  { url, method, headers, body }: ProbeRequest,
+  { skipVerify, serverName }: ProbeTlsOptions,
   resolve: Resolver,
   signal: AbortSignal,
 ): Promise<{ status: number; location: string | undefined }> {
@@ -167,7 +173,7 @@ async function send(
     const request = url.startsWith('https:')
       ? httpsRequest(url, { ...options, rejectUnauthorized: !skipVerify, servername: serverName } as object)
       : httpRequest(url, options as object);
-    request.on('error', (error) => fail(explain(error)));
+    request.on('error', (error) => fail(flattenAggregateError(error)));
     request.once('response', (response: IncomingMessage) => {
       response.destroy();
       done({ status: response.statusCode ?? 0, location: response.headers.location });
@@ -189,19 +195,19 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
       direct: true,
     });
   return {
-    text: `grpc ${host}:${port}/${service}${tls ? ' tls' : ''}${choiceText(target)}`,
+    text: `grpc ${host}:${port}/${service}${tls ? ' tls' : ''}${describeTlsOptions(target)}`,
     async run(timeoutMs) {
       const addresses = await resolve(host);
       const deadline = Date.now() + timeoutMs;
       const reasons: string[] = [];
       const errors: unknown[] = [];
-      for (const [at, address] of addresses.entries()) {
+      for (const [index, address] of addresses.entries()) {
         const channel = open(address);
-        const shareMs = (deadline - Date.now()) / (addresses.length - at);
+        const connectTimeoutMs = (deadline - Date.now()) / (addresses.length - index);
         try {
-          if (await channel.connect(Date.now() + shareMs)) {
-            const answer = await channel.unary({ path: GRPC_HEALTH, metadata: {}, deadline }, request);
-            if (!answer.equals(SERVING)) throw new Error('the gRPC health status is not SERVING');
+          if (await channel.connect(Date.now() + connectTimeoutMs)) {
+            const response = await channel.unary({ path: GRPC_HEALTH_PATH, metadata: {}, deadline }, request);
+            if (!response.equals(SERVING)) throw new Error('the gRPC health status is not SERVING');
             return;
           }
           reasons.push(channel.reason || `connection timed out after ${timeoutMs} ms`);

@@ -6,8 +6,8 @@ import {
   type CheckState,
   CheckWarning,
   type Health,
+  HealthTracker,
   ReportedFailure,
-  Verdict,
 } from './check.ts';
 
 /**
@@ -30,18 +30,18 @@ export class RunningCheck {
   readonly #check: Check;
   readonly #onChange: () => void;
   readonly #onLocalError: RunningCheckOptions['onLocalError'];
-  readonly #verdict: Verdict;
+  readonly #verdict: HealthTracker;
   readonly #startedMs = performance.now();
-  #decide: () => void = () => {};
-  #probes = 0;
+  #resolveDecided: () => void = () => {};
+  #probeCount = 0;
   #hasPassed = false;
   #reason = '';
   #localError: string | undefined;
   #failure: CheckFailure | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #running = false;
+  #isProbing = false;
   /** An update arrived after the current probe started, so its result may be stale. */
-  #again = false;
+  #needsRerun = false;
   /** The current probe started before {@link recheck}, so its result is discarded. */
   #isOutdated = false;
   /** No probe has passed since {@link recheck}. */
@@ -49,10 +49,10 @@ export class RunningCheck {
   readonly #closing = new AbortController();
   /** Number of probes after which {@link decided} resolves. */
   #probesNeeded: number;
-  readonly #forget: (() => void) | undefined;
+  readonly #unsubscribe: (() => void) | undefined;
   /** Resolves after enough probes for a healthy service to become `up`, or when the check is closed. */
   readonly decided = new Promise<void>((resolve) => {
-    this.#decide = resolve;
+    this.#resolveDecided = resolve;
   });
 
   /** `onChange` is called whenever `health` changes. */
@@ -60,13 +60,13 @@ export class RunningCheck {
     this.#check = check;
     this.#onChange = onChange;
     this.#onLocalError = onLocalError;
-    this.#verdict = new Verdict(check);
+    this.#verdict = new HealthTracker(check);
     this.#probesNeeded = check.rise;
     const inherited = check.probe.inheritedHealth?.();
     if (saved !== undefined) this.#restore(saved);
     else if (inherited !== undefined) this.#verdict.restore(inherited === 'up' ? 'up' : 'starting');
     void this.#probe();
-    this.#forget = check.probe.onNews?.(() => {
+    this.#unsubscribe = check.probe.onNews?.(() => {
       onNews?.();
       this.#probeSoon();
     });
@@ -101,23 +101,23 @@ export class RunningCheck {
 
   save(): CheckState {
     // Otherwise an agent in a crash loop would renew a restored `up` forever.
-    const isPresumed = this.isUnconfirmed || (this.health === 'up' && this.#hasPassed && this.#probes === 0);
+    const isPresumed = this.isUnconfirmed || (this.health === 'up' && this.#hasPassed && this.#probeCount === 0);
     return { ...this.#check.probe.save?.(), health: isPresumed ? 'unconfirmed' : this.health, failure: this.#failure };
   }
 
   /** Probes immediately. An `up` state is unconfirmed until the result arrives. */
   recheck(): void {
     if (this.health === 'up' && this.#hasPassed) this.#verdict.restore('unconfirmed');
-    this.#isOutdated = this.#running;
+    this.#isOutdated = this.#isProbing;
     this.#isRechecking = true;
     this.#probeSoon();
   }
 
   close(): void {
     this.#closing.abort();
-    this.#forget?.();
+    this.#unsubscribe?.();
     clearTimeout(this.#timer);
-    this.#decide();
+    this.#resolveDecided();
   }
 
   #restore(saved: CheckState): void {
@@ -130,15 +130,15 @@ export class RunningCheck {
 
   #probeSoon(): void {
     clearTimeout(this.#timer);
-    if (this.#running) this.#again = true;
+    if (this.#isProbing) this.#needsRerun = true;
     else void this.#probe();
   }
 
   async #probe(): Promise<void> {
     const { probe, timeoutMs, intervalMs } = this.#check;
     const startedMs = performance.now();
-    this.#running = true;
-    this.#again = false;
+    this.#isProbing = true;
+    this.#needsRerun = false;
     this.#isOutdated = false;
     let reason = '';
     let localError: string | undefined;
@@ -152,32 +152,32 @@ export class RunningCheck {
         reason = error instanceof Error ? error.message || error.name : String(error);
     }
     if (reason === '') this.#hasPassed = true;
-    this.#running = false;
+    this.#isProbing = false;
     if (this.#closing.signal.aborted) return;
     if (this.#isOutdated) return this.#probeSoon();
     this.#localError = localError;
-    if (localError === undefined) this.#count(reason, isReported);
+    if (localError === undefined) this.#recordResult(reason, isReported);
     else this.#onLocalError?.(localError);
-    if (this.#again) {
+    if (this.#needsRerun) {
       void this.#probe();
       return;
     }
-    const pauseMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
+    const delayMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
     const jitter = 1 - JITTER + 2 * JITTER * Math.random();
-    this.#timer = setTimeout(() => void this.#probe(), Math.max(0, pauseMs * jitter - (performance.now() - startedMs)));
+    this.#timer = setTimeout(() => void this.#probe(), Math.max(0, delayMs * jitter - (performance.now() - startedMs)));
   }
 
   /** `reason` is empty if the probe passed. */
-  #count(reason: string, isReported: boolean): void {
+  #recordResult(reason: string, isReported: boolean): void {
     const { probe, graceMs } = this.#check;
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
-    const counts = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
-    if (counts && this.#verdict.count(reason === '', isReported)) {
+    const shouldCount = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
+    if (shouldCount && this.#verdict.count(reason === '', isReported)) {
       const check = probe.title ?? probe.text;
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
       this.#onChange();
     }
-    if (++this.#probes >= this.#probesNeeded) this.#decide();
+    if (++this.#probeCount >= this.#probesNeeded) this.#resolveDecided();
   }
 }

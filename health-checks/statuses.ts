@@ -15,6 +15,6 @@ export function parseStatuses(text: string): StatusRanges | undefined {
   return ranges.every(([first, last]) => first <= last) ? ranges : undefined;
 }
 
-export function statusesText(ranges: StatusRanges): string {
+export function formatStatuses(ranges: StatusRanges): string {
   return ranges.map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`)).join(',');
 }

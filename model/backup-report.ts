@@ -1,5 +1,5 @@
 /** A member knows only that it sent a snapshot. This record confirms that a snapshot was also stored and verified. */
-import { isIntegerUpTo, objectOf } from './json.ts';
+import { isIntegerUpTo, parseObjectOrEmpty } from './json.ts';
 
 export const BACKUPS_PREFIX = '/_roster/backups/';
 export const BACKUP_REPORT_KEY = `${BACKUPS_PREFIX}latest`;
@@ -13,6 +13,6 @@ export function writeBackupReport({ savedMs }: BackupReport): string {
 }
 
 export function readBackupReport(text: string): BackupReport | undefined {
-  const { savedMs } = objectOf(text);
+  const { savedMs } = parseObjectOrEmpty(text);
   return isIntegerUpTo(savedMs, Number.MAX_SAFE_INTEGER) ? { savedMs } : undefined;
 }

@@ -10,9 +10,9 @@ export function tryParseJson(text: string): unknown {
 }
 
 /** Returns an empty object if `text` is not a JSON object. */
-export function objectOf(text: string): Readonly<Record<string, unknown>> {
-  const found = tryParseJson(text);
-  return isObject(found) ? found : {};
+export function parseObjectOrEmpty(text: string): Readonly<Record<string, unknown>> {
+  const parsed = tryParseJson(text);
+  return isObject(parsed) ? parsed : {};
 }
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -23,7 +23,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
  * Converts a scalar to a string. Returns '' for null, a missing field, and arrays and objects, on which `String` can
  * throw.
  */
-export function scalarText(value: unknown): string {
+export function stringifyScalar(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
 }
 

@@ -8,9 +8,9 @@ export const APPLY_PREFIX = '/roster/';
 export const MIGRATION_PREFIX = 'rosterctl-migration/';
 
 /** Schemas and releases must not cover these prefixes. */
-export const OWN_PREFIXES = [SYSTEM_PREFIX, APPLY_PREFIX];
+export const RESERVED_PREFIXES = [SYSTEM_PREFIX, APPLY_PREFIX];
 
 /** Returns the reserved prefix that contains `prefix` or is nested in it, if any. */
-export function ownPrefixAt(prefix: string): string | undefined {
-  return OWN_PREFIXES.find((own) => own.startsWith(prefix) || prefix.startsWith(own));
+export function findReservedPrefix(prefix: string): string | undefined {
+  return RESERVED_PREFIXES.find((reserved) => reserved.startsWith(prefix) || prefix.startsWith(reserved));
 }

@@ -3,7 +3,7 @@
  * not use Node.js APIs.
  */
 
-import { isObject, isOptionalString, isRecordOf, isStringList, objectOf } from './json.ts';
+import { isObject, isOptionalString, isRecordOf, isStringList, parseObjectOrEmpty } from './json.ts';
 import { parseReleaseReport, type Rejection } from './release-report.ts';
 
 /** Prefix of the published keys. Templates never see them. */
@@ -110,8 +110,8 @@ export interface PublishedTemplate {
 }
 
 const STATES: readonly unknown[] = ['ok', 'waiting', 'failed'];
-const ON_DISK: readonly unknown[] = [undefined, 'same', 'differs', 'missing'];
-const TEXTS = [
+const ON_DISK_STATES: readonly unknown[] = [undefined, 'same', 'differs', 'missing'];
+const STRING_FIELDS = [
   'resource',
   'template',
   'dest',
@@ -135,15 +135,15 @@ const isAppliedList = (value: unknown): boolean =>
 
 /** Returns undefined if `text` is not a valid record. */
 export function readPublished(text: string): PublishedTemplate | undefined {
-  const fields = objectOf(text);
+  const fields = parseObjectOrEmpty(text);
   const { state, onDisk, prefixes, reads = [], reloads, revision = 0, runs = {}, refuses = {} } = fields;
   const { services = {}, otherServices = {}, reloadConfirmed = false } = fields;
   const isValid =
     STATES.includes(state) &&
-    ON_DISK.includes(onDisk) &&
+    ON_DISK_STATES.includes(onDisk) &&
     [prefixes, reads].every(isStringList) &&
     [reloads, revision].every((value) => typeof value === 'number') &&
-    TEXTS.every((name) => isOptionalString(fields[name])) &&
+    STRING_FIELDS.every((name) => isOptionalString(fields[name])) &&
     isRecordOf(services, isAppliedList) &&
     typeof reloadConfirmed === 'boolean' &&
     isAppliedList(otherServices) &&
@@ -157,7 +157,7 @@ export function isReloadConfirmed({ reload, reloadConfirmed }: PublishedTemplate
 }
 
 /** Returns the node of the renderer that published `key`. */
-export function publishingNode(key: string): string {
+export function parsePublisherNode(key: string): string {
   const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
   return decodeName(node);
 }
@@ -172,6 +172,6 @@ export function decodeName(name: string): string {
 }
 
 /** Returns the key for one template. `node` is the renderer's hostname. */
-export function publishedKey(node: string, resource: string): string {
+export function formatPublishedKey(node: string, resource: string): string {
   return `${PUBLISHED_PREFIX}${encodeURIComponent(node)}/${encodeURIComponent(resource)}`;
 }

@@ -25,12 +25,12 @@ export function sha256(bytes: ByteText): string {
 
 function compress(hash: readonly number[], message: DataView, offset: number): number[] {
   const schedule: number[] = [];
-  const back = (distance: number): number => schedule.at(-distance) ?? 0;
+  const lookBack = (distance: number): number => schedule.at(-distance) ?? 0;
   let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = hash;
   for (const [round, constant] of ROUND_CONSTANTS.entries()) {
-    const s0 = rotate(back(15), 7) ^ rotate(back(15), 18) ^ (back(15) >>> 3);
-    const s1 = rotate(back(2), 17) ^ rotate(back(2), 19) ^ (back(2) >>> 10);
-    const word = round < 16 ? message.getInt32(offset + round * 4) : (back(16) + s0 + back(7) + s1) | 0;
+    const s0 = rotate(lookBack(15), 7) ^ rotate(lookBack(15), 18) ^ (lookBack(15) >>> 3);
+    const s1 = rotate(lookBack(2), 17) ^ rotate(lookBack(2), 19) ^ (lookBack(2) >>> 10);
+    const word = round < 16 ? message.getInt32(offset + round * 4) : (lookBack(16) + s0 + lookBack(7) + s1) | 0;
     schedule.push(word);
     const t1 = h + (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + ((e & f) ^ (~e & g)) + constant + word;
     const t2 = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { currentCommit } from './commit.mjs';
+import { readCurrentCommit } from './commit.mjs';
 import { readInventory } from './inventory.mjs';
 import { formatSbom, SBOM_FILE } from './sbom.mjs';
 import { installTools } from './tools.mjs';
@@ -20,11 +20,11 @@ const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 const { include, compilerOptions } = readJson('tsconfig.build.json');
 const hasTools = existsSync('node_modules/typescript');
 
-const settings = readdirSync('.').filter((name) => /^(?:package|tsconfig).*\.json$/.test(name));
+const configFiles = readdirSync('.').filter((name) => /^(?:package|tsconfig).*\.json$/.test(name));
 const sources = include.flatMap(listFiles);
 const scripts = listFiles('packaging').filter((path) => path.endsWith('.mjs'));
 const consoleSources = listFiles('console');
-const bundledSources = (name) => readInventory(name)?.sources ?? [];
+const listBundledSources = (name) => readInventory(name)?.sources ?? [];
 
 /** Build steps, in order. A step also runs whenever the step named in its `after` field runs. */
 const STEPS = [
@@ -32,14 +32,14 @@ const STEPS = [
   {
     name: 'bundle',
     after: 'compile',
-    inputs: () => [...scripts, ...bundledSources('programs'), ...bundledSources('threads')],
-    commit: currentCommit(),
+    inputs: () => [...scripts, ...listBundledSources('programs'), ...listBundledSources('threads')],
+    commit: readCurrentCommit(),
     run: (tools) => runNode(tools, 'packaging/bundle.mjs'),
   },
   {
     name: 'console',
     stamp: 'dist/console/.inputs',
-    inputs: () => [...scripts, ...consoleSources, ...bundledSources('console')],
+    inputs: () => [...scripts, ...consoleSources, ...listBundledSources('console')],
     run: (tools) => runNode(tools, 'console/build.mjs'),
   },
   { name: 'manuals', after: 'bundle', inputs: () => [], run: (tools) => runNode(tools, 'packaging/manuals.mjs') },
@@ -59,7 +59,7 @@ const hashFile = (path) => (existsSync(path) ? hash(readFileSync(path)) : 'missi
 /** Each input is hashed once, before any step runs, so that a file edited during the build triggers another build. */
 const inputHashes = new Map();
 function hashInputs({ inputs, commit }) {
-  const paths = [...new Set([...settings, ...inputs()])].sort();
+  const paths = [...new Set([...configFiles, ...inputs()])].sort();
   for (const path of paths) if (!inputHashes.has(path)) inputHashes.set(path, hashFile(path));
   return hash(JSON.stringify([commit, paths.map((path) => [path, inputHashes.get(path)])]));
 }
@@ -81,7 +81,7 @@ function isCurrent(step, installed) {
 /** Excludes the files that the simulator and the type checker keep in `dist`. */
 const listOutputs = () => listFiles('dist').filter((path) => !/^dist[\\/](?:sim[\\/]|\.[^\\/]*$)/.test(path));
 
-function areOutputsDamaged() {
+function hasModifiedOutputs() {
   if (!existsSync(OUTPUT_HASHES)) return false;
   return Object.entries(readJson(OUTPUT_HASHES)).some(([path, expected]) => hashFile(path) !== expected);
 }
@@ -111,7 +111,7 @@ function write(path, text) {
 
 function build() {
   const installed = hashInstalledVersions();
-  const isDamaged = areOutputsDamaged();
+  const isDamaged = hasModifiedOutputs();
   const stale = [];
   for (const step of STEPS)
     if (!isCurrent(step, installed) || isDamaged || stale.some(({ name }) => name === step.after)) stale.push(step);

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { formatLicenses, Inventory } from './inventory.mjs';
-import { bundleFor, GROUPS, OPTIONAL, plainRequire, rolldown } from './programs.mjs';
+import { CHUNK_GROUPS, createBundle, createPlainRequirePlugin, OPTIONAL, rolldown } from './programs.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -15,27 +15,34 @@ const ENTRIES = ['server/main.ts', 'ctl/main.ts', ...LIBRARIES, 'packaging/comma
 /** Native and rarely used packages. */
 const EXTERNAL = ['lmdb', 'koffi', 'bcryptjs', 'yaml', ...OPTIONAL];
 /** Maps each output name (the path in `dist`, without its extension) to its source file. */
-const inputOf = (paths) => Object.fromEntries(paths.map((path) => [path.replace(/\.\w+$/, ''), join(root, path)]));
+const toInputMap = (paths) => Object.fromEntries(paths.map((path) => [path.replace(/\.\w+$/, ''), join(root, path)]));
 
 const [programs, threads] = [new Inventory(), new Inventory()];
 
-const bundle = await bundleFor(inputOf(ENTRIES), EXTERNAL, [programs.plugin()]);
-const { output } = await bundle.generate({ chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } });
+const bundle = await createBundle(toInputMap(ENTRIES), EXTERNAL, [programs.plugin()]);
+const { output } = await bundle.generate({
+  chunkFileNames: 'chunks/[name].js',
+  codeSplitting: { groups: CHUNK_GROUPS },
+});
 
 /** The browser client is a single file that pages can load directly. */
-const page = await rolldown({ cwd: root, input: inputOf(['client/browser/index.ts']), plugins: [programs.plugin()] });
-output.push(...(await page.generate()).output);
+const browserBundle = await rolldown({
+  cwd: root,
+  input: toInputMap(['client/browser/index.ts']),
+  plugins: [programs.plugin()],
+});
+output.push(...(await browserBundle.generate()).output);
 
 /** For Jest and other tools that cannot `require` ES modules. Node.js itself always loads the ES modules above. */
-const commonjs = await bundleFor(inputOf(LIBRARIES), EXTERNAL, [programs.plugin()]);
+const commonjs = await createBundle(toInputMap(LIBRARIES), EXTERNAL, [programs.plugin()]);
 const names = { entryFileNames: '[name].cjs', chunkFileNames: 'chunks/[name].cjs' };
 output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, ...names })).output);
 
 /** Worker threads receive their code as a string, so this bundle inlines its dependencies. */
-const thread = await bundleFor(
+const thread = await createBundle(
   { 'threads/schemas': join(root, 'server/api/schemas/thread.ts') },
   [],
-  [plainRequire(), threads.plugin()],
+  [createPlainRequirePlugin(), threads.plugin()],
 );
 output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs' })).output);
 

@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /** Returns the checked-out commit, or '' if the sources are not a Git checkout. */
-export function currentCommit() {
+export function readCurrentCommit() {
   try {
     const options = { cwd: root, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] };
-    const [folder, id] = execFileSync('git', ['rev-parse', '--show-toplevel', '--short=7', 'HEAD'], options).split(
+    const [topLevel, id] = execFileSync('git', ['rev-parse', '--show-toplevel', '--short=7', 'HEAD'], options).split(
       '\n',
     );
-    return relative(folder, root) === '' ? id : '';
+    return relative(topLevel, root) === '' ? id : '';
   } catch {
     return '';
   }

@@ -8,17 +8,17 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const SEPARATOR = `\n${'-'.repeat(80)}\n\n`;
-const pathOf = (name) => join(root, 'dist/.build', `${name}.json`);
-const packageDirectoryOf = (id) => /^[^\0]*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id.replaceAll('\\', '/'))?.[0];
+const resolveInventoryPath = (name) => join(root, 'dist/.build', `${name}.json`);
+const findPackageDirectory = (id) => /^[^\0]*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id.replaceAll('\\', '/'))?.[0];
 
 export class Inventory {
   #packages = new Set();
   #sources = new Set();
-  #others;
+  #extraComponents;
 
   /** `extraComponents` lists components that the bundler does not recognize as packages. */
-  constructor(others = []) {
-    this.#others = others;
+  constructor(extraComponents = []) {
+    this.#extraComponents = extraComponents;
   }
 
   /** Returns a bundler plugin that adds a bundle's contents to this inventory. */
@@ -28,28 +28,34 @@ export class Inventory {
       name: 'inventory',
       generateBundle(_, bundle) {
         const included = Object.values(bundle).flatMap((chunk) => Object.keys(chunk.modules ?? {}));
-        for (const directory of included.map(packageDirectoryOf)) if (directory !== undefined) packages.add(directory);
+        for (const directory of included.map(findPackageDirectory))
+          if (directory !== undefined) packages.add(directory);
         // A module without code in the bundle can still supply an inlined constant.
         for (const id of this.getModuleIds())
-          if (isAbsolute(id) && packageDirectoryOf(id) === undefined) sources.add(relative(root, id.split('?')[0]));
+          if (isAbsolute(id) && findPackageDirectory(id) === undefined) sources.add(relative(root, id.split('?')[0]));
       },
     };
   }
 
   get components() {
-    return [...[...this.#packages].sort().map(describePackage), ...this.#others];
+    return [...[...this.#packages].sort().map(describePackage), ...this.#extraComponents];
   }
 
   /** Saves the inventory for {@link readInventory}. */
   save(name) {
-    mkdirSync(dirname(pathOf(name)), { recursive: true });
-    writeFileSync(pathOf(name), JSON.stringify({ sources: [...this.#sources].sort(), components: this.components }));
+    mkdirSync(dirname(resolveInventoryPath(name)), { recursive: true });
+    writeFileSync(
+      resolveInventoryPath(name),
+      JSON.stringify({ sources: [...this.#sources].sort(), components: this.components }),
+    );
   }
 }
 
 /** Returns the `sources` and `components` of a bundle in `dist`, or undefined if it has not been built yet. */
 export function readInventory(name) {
-  return existsSync(pathOf(name)) ? JSON.parse(readFileSync(pathOf(name), 'utf8')) : undefined;
+  return existsSync(resolveInventoryPath(name))
+    ? JSON.parse(readFileSync(resolveInventoryPath(name), 'utf8'))
+    : undefined;
 }
 
 /** Builds the component for the npm package in `directory`. */
@@ -57,24 +63,24 @@ export function describePackage(directory) {
   const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
   const files = readdirSync(directory).filter((file) => /^(?:licen[cs]e|notice)/i.test(file));
   const notice = readNotice(...files.map((file) => join(directory, file)));
-  return { type: 'library', name, version, purl: npmPurl(name, version), license, notice };
+  return { type: 'library', name, version, purl: formatNpmPurl(name, version), license, notice };
 }
 
-export const npmPurl = (name, version) => `pkg:npm/${name.replace('@', '%40')}@${encodeURIComponent(version)}`;
+export const formatNpmPurl = (name, version) => `pkg:npm/${name.replace('@', '%40')}@${encodeURIComponent(version)}`;
 
 export const readNotice = (...paths) => paths.map((path) => readFileSync(path, 'utf8').trim()).join('\n\n');
 
-export const referenceOf = ({ purl, name }) => purl ?? name;
+export const toBomRef = ({ purl, name }) => purl ?? name;
 
 /** Deduplicates components and sorts them in an order that is independent of paths and locale. */
-export function distinct(components) {
-  const byReference = new Map(components.map((component) => [referenceOf(component), component]));
+export function dedupeComponents(components) {
+  const byReference = new Map(components.map((component) => [toBomRef(component), component]));
   return [...byReference.keys()].sort().map((reference) => byReference.get(reference));
 }
 
 /** Returns the contents of `licenses.txt`. */
 export function formatLicenses(components) {
-  const entries = distinct(components).map(({ name, version, license, notice }) => {
+  const entries = dedupeComponents(components).map(({ name, version, license, notice }) => {
     const title = `${name}${version === undefined ? '' : ` ${version}`} (${license})`;
     return `${`${title}\n\n${notice}`.trim()}\n`;
   });

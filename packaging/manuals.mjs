@@ -8,17 +8,17 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import {
-  beyond,
+  buildFullProgram,
   Context,
-  completion,
-  completionScript,
-  fullProgram,
+  generateCompletion,
   listApis,
+  ROSTER_GROUPS,
+  renderCompletionScript,
   SHELLS,
-  version3,
+  V3_GROUPS,
 } from '../dist/packaging/commands.js';
 import { copyDeclarations } from './commonjs-types.mjs';
-import { bodyOf, manPage } from './man-page.mjs';
+import { formatManBody, formatManPage } from './man-page.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const { version, description, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -31,7 +31,7 @@ const COMPLETION_FILES = {
 const { env, stdin, stdout, stderr } = process;
 const context = new Context({ env, stdin, stdout, stderr, signal: new AbortController().signal });
 
-async function helpOf(...words) {
+async function readHelp(...words) {
   const args = [join(root, 'dist/server/main.js'), ...words, '--help'];
   // Node.js 20 would parse these certificates on every startup.
   const options = { env: { ...env, NODE_EXTRA_CA_CERTS: undefined } };
@@ -39,58 +39,59 @@ async function helpOf(...words) {
 }
 
 /** Parses lines of the form `  NAME  DESCRIPTION`. A description may span several lines. */
-function termsOf(help) {
+function parseTerms(help) {
   return [...help.matchAll(/^ {2}(?:-\w, )?([a-z-][\w-]*)(?: \S+)*?(?: {2,}|\n {6,})(\S.*(?:\n {6,}\S.*)*)/gm)].map(
     ([, word, text]) => ({ word, text: text.replace(/\s+/g, ' ') }),
   );
 }
 
 /** Returns the subcommands named in a command's usage lines or in its Commands section. */
-function subcommandsOf(command, help) {
+function parseSubcommands(command, help) {
   const used = [...help.matchAll(new RegExp(`^(?:usage:| {6}) roster ${command} ([a-z][a-z-]*)`, 'gm'))];
-  const listed = termsOf(/^Commands:\n([\s\S]*?)(?:\n\n|$)/m.exec(help)?.[0] ?? '').filter(
+  const listed = parseTerms(/^Commands:\n([\s\S]*?)(?:\n\n|$)/m.exec(help)?.[0] ?? '').filter(
     ({ word }) => word !== 'help',
   );
   return [...used.map(([, word]) => ({ word, text: '' })), ...listed];
 }
 
-const help = await helpOf();
-const commands = termsOf(help);
-const helps = await Promise.all(commands.map(async ({ word }) => (word === 'version' ? '' : helpOf(word))));
+const help = await readHelp();
+const commands = parseTerms(help);
+const helpTexts = await Promise.all(commands.map(async ({ word }) => (word === 'version' ? '' : readHelp(word))));
 const pages = [];
-const places = [{ path: '', words: commands, flags: [{ word: '--help', text: 'print help' }] }];
+const completionNodes = [{ path: '', words: commands, flags: [{ word: '--help', text: 'print help' }] }];
 for (const [i, { word: command, text: summary }] of commands.entries()) {
-  const subcommands = subcommandsOf(command, helps[i]);
-  const flags = termsOf(helps[i]).filter(({ word }) => word.startsWith('--'));
-  places.push({ path: command, words: subcommands, flags });
-  const parts = [helps[i]];
+  const subcommands = parseSubcommands(command, helpTexts[i]);
+  const flags = parseTerms(helpTexts[i]).filter(({ word }) => word.startsWith('--'));
+  completionNodes.push({ path: command, words: subcommands, flags });
+  const parts = [helpTexts[i]];
   for (const { word } of subcommands) {
-    const own = command === 'registrator' ? await helpOf(command, word) : undefined;
-    if (own !== undefined) parts.push(own);
-    places.push({
+    const subcommandHelp = command === 'registrator' ? await readHelp(command, word) : undefined;
+    if (subcommandHelp !== undefined) parts.push(subcommandHelp);
+    completionNodes.push({
       path: `${command} ${word}`,
       words: [],
-      flags: own === undefined ? flags : termsOf(own).filter((term) => term.word.startsWith('--')),
+      flags:
+        subcommandHelp === undefined ? flags : parseTerms(subcommandHelp).filter((term) => term.word.startsWith('--')),
     });
   }
-  if (helps[i] !== '') pages.push({ name: `roster-${command}`, summary, help: parts.join('\n') });
+  if (helpTexts[i] !== '') pages.push({ name: `roster-${command}`, summary, help: parts.join('\n') });
 }
 const names = ['roster', ...pages.map(({ name }) => name), 'rosterctl'];
 pages.push({ name: 'roster', summary: description, help });
 
 const files = new Map();
 for (const shell of SHELLS) {
-  const nameOf = COMPLETION_FILES[shell];
-  files.set(`completion/${shell}/${nameOf('roster')}`, completionScript(shell, 'roster', places));
-  files.set(`completion/${shell}/${nameOf('rosterctl')}`, await completion(shell, context, listApis()));
+  const toFileName = COMPLETION_FILES[shell];
+  files.set(`completion/${shell}/${toFileName('roster')}`, renderCompletionScript(shell, 'roster', completionNodes));
+  files.set(`completion/${shell}/${toFileName('rosterctl')}`, await generateCompletion(shell, context, listApis()));
 }
-files.set('man/rosterctl.1', await rosterctlPage());
+files.set('man/rosterctl.1', await formatRosterctlPage());
 for (const page of pages) {
   const others = names.filter((name) => name !== page.name);
-  files.set(`man/${page.name}.1`, manPage({ ...page, version, others }));
+  files.set(`man/${page.name}.1`, formatManPage({ ...page, version, others }));
 }
 for (const { types } of Object.values(exports)) if (existsSync(join(root, types))) copyDeclarations(join(root, types));
-for (const folder of ['man', 'completion']) rmSync(join(root, 'dist', folder), { recursive: true, force: true });
+for (const directory of ['man', 'completion']) rmSync(join(root, 'dist', directory), { recursive: true, force: true });
 for (const [name, content] of files) {
   const path = join(root, 'dist', name);
   mkdirSync(dirname(path), { recursive: true });
@@ -98,20 +99,21 @@ for (const [name, content] of files) {
 }
 
 /** Formats a single page with the usage, description and flags of every command. */
-async function rosterctlPage() {
-  const program = await fullProgram([...version3, ...beyond], context);
-  const leaves = (command) => (command.commands.length === 0 ? [command] : command.commands.flatMap(leaves));
-  const head = manPage({
+async function formatRosterctlPage() {
+  const program = await buildFullProgram([...V3_GROUPS, ...ROSTER_GROUPS], context);
+  const listLeafCommands = (command) =>
+    command.commands.length === 0 ? [command] : command.commands.flatMap(listLeafCommands);
+  const head = formatManPage({
     name: 'rosterctl',
     summary: program.description(),
     version,
     help: `Usage: rosterctl [flags] COMMAND [flags]\n\nGlobal flags:\n${program.helpInformation().split(/^Options:\n/m)[1]}`,
     others: [],
   });
-  const sections = program.commands.flatMap(leaves).flatMap((command) => {
+  const sections = program.commands.flatMap(listLeafCommands).flatMap((command) => {
     const [usage, ...rest] = command.helpInformation().split('\n');
     const title = usage.replace(/^Usage: /, '').replaceAll('-', '\\-');
-    return [`.SS "${title.replaceAll('"', '\\(dq')}"`, ...bodyOf(rest.join('\n'), '.PP\n')];
+    return [`.SS "${title.replaceAll('"', '\\(dq')}"`, ...formatManBody(rest.join('\n'), '.PP\n')];
   });
   return `${head}.SH COMMAND REFERENCE\n${sections.join('\n')}\n.SH SEE ALSO\n\\fBroster\\fR(1)\n`;
 }

@@ -2,7 +2,7 @@
  * Generates the software bill of materials (CycloneDX JSON), which lets vulnerability scanners see bundled packages.
  */
 import { readFileSync } from 'node:fs';
-import { distinct, npmPurl, referenceOf } from './inventory.mjs';
+import { dedupeComponents, formatNpmPurl, toBomRef } from './inventory.mjs';
 
 /** Scanners look for the suffix `.cdx.json`. */
 export const SBOM_FILE = 'roster.cdx.json';
@@ -10,8 +10,8 @@ export const SBOM_FILE = 'roster.cdx.json';
 /** Omits the serial number and timestamp, so that the output is reproducible. */
 export function formatSbom(components) {
   const { name, version, license } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
-  const product = toCycloneDx({ type: 'application', name, version, purl: npmPurl(name, version), license });
-  const parts = distinct(components).map(toCycloneDx);
+  const product = toCycloneDx({ type: 'application', name, version, purl: formatNpmPurl(name, version), license });
+  const parts = dedupeComponents(components).map(toCycloneDx);
   const sbom = {
     bomFormat: 'CycloneDX',
     specVersion: '1.5',
@@ -28,5 +28,5 @@ function toCycloneDx(component) {
   if (typeof license !== 'string') throw new Error(`cannot list ${name} in the SBOM: it declares no SPDX license`);
   const [, group, shortName] = /^(?:(@[^/]+)\/)?(.*)$/.exec(name);
   const licenses = [/^[\w.-]+$/.test(license) ? { license: { id: license } } : { expression: license }];
-  return { 'bom-ref': referenceOf(component), type, group, name: shortName, version, purl, cpe, licenses };
+  return { 'bom-ref': toBomRef(component), type, group, name: shortName, version, purl, cpe, licenses };
 }

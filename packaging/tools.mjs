@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** The flags override settings inherited from the parent npm command through the environment. */
-const INSTALL =
+const INSTALL_COMMAND =
   'npm ci --prefix . --global=false --dry-run=false --include=dev --include=optional --ignore-scripts --no-audit --no-fund';
 
 /**
@@ -28,6 +28,6 @@ export function installTools(sources) {
   );
   copyFileSync('package-lock.json', join(directory, 'package-lock.json'));
   // Keep stdout clean for the parent command, such as `npm pack --json`.
-  execSync(INSTALL, { cwd: directory, stdio: ['ignore', 2, 2] });
+  execSync(INSTALL_COMMAND, { cwd: directory, stdio: ['ignore', 2, 2] });
   return directory;
 }

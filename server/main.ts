@@ -1,22 +1,22 @@
 #!/usr/bin/env node
 import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
-import { similarNames } from '../core/util/similar-names.ts';
+import { findSimilarNames } from '../core/util/similar-names.ts';
 import { UsageError } from '../core/util/usage-error.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
-import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
+import { REPLACEMENT_CHARACTER, readArgumentBytes } from '../lib/host/raw-process.ts';
 /**
  * Entry point of `roster`. Dispatches commands and handles process-level concerns: signals, exit codes and fatal
  * errors.
  */
-import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
-import { aborted } from '../lib/host/wait.ts';
+import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/host/stop-requests.ts';
+import { waitForAbort } from '../lib/host/wait.ts';
 import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
 import type { AgentCliContext } from '../registrator/cli/context.ts';
 import { AuditLog } from './config/audit-log.ts';
 import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
-import { serveHelp } from './config/serve-help.ts';
+import { formatServeHelp } from './config/serve-help.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from './config/version.ts';
 import { ServiceManager } from './programs/service-manager/service-manager.ts';
 
@@ -73,7 +73,7 @@ const commands: Readonly<Record<string, Command>> = {
   async confd(args) {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
     requireSupportedPlatform('the renderer');
-    const { signal, manager, onReady } = await managed();
+    const { signal, manager, onReady } = await setUpService();
     // Otherwise a service that the renderer runs or reloads, such as HAProxy, would report its own state to the service
     // manager as the renderer's.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];
@@ -83,52 +83,52 @@ const commands: Readonly<Record<string, Command>> = {
     return runConfd(args, signal, { onReady, openLog: createLogger, onReload });
   },
   async gateway(args) {
-    const { signal, onReady } = await managed();
+    const { signal, onReady } = await setUpService();
     const { runGateway } = await import('./programs/tcp-gateway/command.ts');
     return runGateway(args, signal, onReady);
   },
   async 'grpc-proxy'(args) {
-    const { signal, onReady } = await managed();
+    const { signal, onReady } = await setUpService();
     const { runGrpcProxy } = await import('./programs/grpc-proxy/command.ts');
     return runGrpcProxy(args, signal, onReady);
   },
   async snapshot(args) {
     const { runSnapshotCommand } = await import('./programs/snapshot/snapshot.ts');
-    return say(await runSnapshotCommand(args, undefined, (line) => void process.stderr.write(`${line}\n`)));
+    return printOutput(await runSnapshotCommand(args, undefined, (line) => void process.stderr.write(`${line}\n`)));
   },
   async convert(args) {
     const { runConvertCommand } = await import('./programs/convert.ts');
-    return say(await runConvertCommand(args, (line) => void process.stderr.write(`roster: ${line}\n`)));
+    return printOutput(await runConvertCommand(args, (line) => void process.stderr.write(`roster: ${line}\n`)));
   },
   async recover(args) {
     const { runRecoverCommand } = await import('./programs/recover.ts');
-    return say(await runRecoverCommand(args));
+    return printOutput(await runRecoverCommand(args));
   },
   async init(args) {
     const { runInit } = await import('./programs/init/command.ts');
-    return say(await runInit(args));
+    return printOutput(await runInit(args));
   },
   async tls(args) {
     const { runTls } = await import('./programs/tls/command.ts');
-    return say(await runTls(args));
+    return printOutput(await runTls(args));
   },
   async join(args) {
-    endAtSignals();
+    exitOnSignals();
     // Exiting with 0 would report an unfinished join as a success.
-    onOutputGone = () => {};
+    onStdoutClosed = () => {};
     const { runJoin } = await import('./programs/join/command.ts');
-    await runJoin(args, process.env, (line) => void say(`${line}\n`));
+    await runJoin(args, process.env, (line) => void printOutput(`${line}\n`));
     return 0;
   },
   async config(args) {
     const { runConfigCommand } = await import('./programs/config.ts');
-    return say(runConfigCommand(args, process.env));
+    return printOutput(runConfigCommand(args, process.env));
   },
   version: async () =>
-    say(
+    printOutput(
       `roster ${ROSTER_VERSION}\netcd API ${ETCD_VERSION}\nnode ${process.version}\ncommit ${ROSTER_COMMIT || 'unknown'}\n`,
     ),
-  help: async () => say(help),
+  help: async () => printOutput(help),
 };
 
 /** For commands that handle stop signals themselves once they are loaded. */
@@ -137,22 +137,22 @@ async function runWithOwnSignals(
   load: () => Promise<(args: string[], context: AgentCliContext) => Promise<number>>,
 ): Promise<number> {
   const descriptors = listInheritedDescriptors();
-  const started = endAtSignals();
+  const removeExitHandlers = exitOnSignals();
   const run = await load();
   const manager = await connectServiceManager();
-  started();
+  removeExitHandlers();
   // The command installs its own handlers for graceful shutdown. Remove these on the first signal so that a second
   // signal terminates the process.
   const stopping = () => {
     for (const name of STOP_SIGNALS) process.off(name, stopping);
-    manager.stopping();
+    manager.notifyStopping();
   };
   for (const name of STOP_SIGNALS) process.on(name, stopping);
   const onHandedOver = (): void => void setTimeout(() => process.exit(0), HANDOVER_EXIT_MS).unref();
-  return run(args, { onReady: () => manager.ready(), onHandedOver, descriptors, openLog: createLogger });
+  return run(args, { onReady: () => manager.notifyReady(), onHandedOver, descriptors, openLog: createLogger });
 }
 
-function say(text: string): number {
+function printOutput(text: string): number {
   process.stdout.write(text);
   return 0;
 }
@@ -169,19 +169,19 @@ function connectServiceManager(): Promise<ServiceManager> {
 }
 
 /** Sets up a long-running command, which notifies the service manager when it is ready and when it is stopping. */
-async function managed(): Promise<{ signal: AbortSignal; manager: ServiceManager; onReady: () => void }> {
-  const signal = stopSignal();
+async function setUpService(): Promise<{ signal: AbortSignal; manager: ServiceManager; onReady: () => void }> {
+  const signal = createStopSignal();
   const manager = await connectServiceManager();
-  signal.addEventListener('abort', () => manager.stopping(), { once: true });
-  return { signal, manager, onReady: () => manager.ready() };
+  signal.addEventListener('abort', () => manager.notifyStopping(), { once: true });
+  return { signal, manager, onReady: () => manager.notifyReady() };
 }
 
 /**
  * Exits on SIGTERM or SIGINT until the returned function is called. Without a handler, PID 1 in a container ignores
  * these signals.
  */
-function endAtSignals(): () => void {
-  const end = (name: NodeJS.Signals) => process.exit(exitCodeOf(name));
+function exitOnSignals(): () => void {
+  const end = (name: NodeJS.Signals) => process.exit(signalToExitCode(name));
   for (const name of STOP_SIGNALS) process.on(name, end);
   return () => {
     for (const name of STOP_SIGNALS) process.off(name, end);
@@ -189,28 +189,28 @@ function endAtSignals(): () => void {
 }
 
 /** Called when the process reading stdout has exited (`roster dev | head`), leaving no reason to continue. */
-let onOutputGone = (): void => process.exit(0);
+let onStdoutClosed = (): void => process.exit(0);
 
 /** Returns a signal that is aborted by the first stop request. A second request exits the process immediately. */
-function stopSignal(names = stopSignals()): AbortSignal {
+function createStopSignal(names = listStopSignals()): AbortSignal {
   const controller = new AbortController();
   const stop = (count: number, name: NodeJS.Signals) => {
-    if (count > 1) process.exit(exitCodeOf(name));
+    if (count > 1) process.exit(signalToExitCode(name));
     controller.abort();
   };
   onStopRequest(stop, { names });
-  onOutputGone = () => controller.abort();
+  onStdoutClosed = () => controller.abort();
   return controller.signal;
 }
 
 async function serve(args: string[]): Promise<number> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return say(serveHelp());
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return printOutput(formatServeHelp());
   if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
-  const { signal, manager } = await managed();
+  const { signal, manager } = await setUpService();
   const configuration = readServeConfiguration(args, process.env);
   const { flags, access } = configuration;
   const log = createLogger({ level: flags['log-level'], format: flags['log-format'], outputs: flags['log-outputs'] });
-  tell(configuration, log);
+  logConfigWarnings(configuration, log);
   const audit = flags['audit-log'] === '' ? undefined : await AuditLog.open(flags['audit-log'], log);
   if (audit !== undefined) onHangup(manager, () => audit.reopen());
   const { startServer } = await import('./programs/serve/serve.ts');
@@ -219,7 +219,7 @@ async function serve(args: string[]): Promise<number> {
     access,
     expectsRetention: !configuration.origins.has('auto-compaction-retention'),
     ...(audit === undefined ? {} : { audit }),
-    onProgress: (status: string) => manager.working(status),
+    onProgress: (status: string) => manager.notifyProgress(status),
     onStatus: (status: string) => manager.status(status),
   };
   const server = await startServer(flags, log, signal, options).catch((error: unknown) => {
@@ -229,9 +229,9 @@ async function serve(args: string[]): Promise<number> {
   });
   if (server === undefined) return 0;
   tuneV8();
-  void server.joined.then(() => manager.ready(() => server.isAlive()));
-  const reason = await Promise.race([server.ended, aborted(signal).then(() => 'stopped' as const)]);
-  manager.stopping();
+  void server.joined.then(() => manager.notifyReady(() => server.isAlive()));
+  const reason = await Promise.race([server.ended, waitForAbort(signal).then(() => 'stopped' as const)]);
+  manager.notifyStopping();
   if (reason === 'stopped') log.info('stopping; waiting for in-flight requests');
   await server.stop();
   await audit?.close();
@@ -239,30 +239,30 @@ async function serve(args: string[]): Promise<number> {
 }
 
 /** Logs the settings that may not have the effect that the operator expects. */
-function tell({ ignored, older, warnings }: ServeConfiguration, log: Logger): void {
+function logConfigWarnings({ ignored, older, warnings }: ServeConfiguration, log: Logger): void {
   for (const warning of warnings) log.warn(warning);
   if (older.length > 0) log.warn({ flags: older }, 'some flags have been renamed');
   if (ignored.length > 0) log.warn({ flags: ignored }, 'ignoring flags that have no effect in Roster');
 }
 
 async function dev(args: string[]): Promise<number> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return say(devHelp);
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return printOutput(devHelp);
   if (args.length > 0) throw new UsageError(`roster dev takes no arguments, got ${JSON.stringify(args[0])}`);
   const { runDev } = await import('./programs/dev/dev.ts');
-  await runDev(stopSignal([...STOP_SIGNALS, 'SIGHUP']));
+  await runDev(createStopSignal([...STOP_SIGNALS, 'SIGHUP']));
   return 0;
 }
 
-async function demoService(): Promise<number> {
+async function startDemoService(): Promise<number> {
   const { runDemoService } = await import('./programs/dev/demo-service.ts');
   await runDemoService(process.env);
   return 0;
 }
 
 /** Node.js has already replaced any invalid UTF-8 bytes, so all that can be done is to warn. */
-function warnOfBytes(argv: readonly string[]): void {
-  if (!argv.some((arg) => arg.includes(REPLACEMENT))) return;
-  argumentBytes(argv)?.forEach((bytes, i) => {
+function warnAboutInvalidUtf8(argv: readonly string[]): void {
+  if (!argv.some((arg) => arg.includes(REPLACEMENT_CHARACTER))) return;
+  readArgumentBytes(argv)?.forEach((bytes, i) => {
     if (utf8ToText(bytes) !== undefined) return;
     process.stderr.write(
       `roster: argument ${i + 1} is not valid UTF-8; interpreting it as ${JSON.stringify(argv[i])}\n`,
@@ -274,22 +274,22 @@ async function main(argv: string[]): Promise<number> {
   const [first = 'help', ...rest] = argv;
   // `roster help serve` is `roster serve --help`.
   if (first === 'help' && rest.length > 0) return main([...rest, '--help']);
-  if (/^--?(?:help|h)$/.test(first)) return say(help);
+  if (/^--?(?:help|h)$/.test(first)) return printOutput(help);
   if (/^--?version$/.test(first)) return commands.version!([]);
   // `roster --data-dir X` means `roster serve --data-dir X`, so that unit files for etcd keep working.
   if (first.startsWith('-')) return serve(argv);
   // Internal to `roster dev`, so it is omitted from the help text.
-  if (first === 'demo-service') return demoService();
+  if (first === 'demo-service') return startDemoService();
   const command = Object.hasOwn(commands, first) ? commands[first] : undefined;
   if (command === undefined) {
-    const [meant] = similarNames(first, Object.keys(commands));
-    const guess = meant === undefined ? '' : `: did you mean ${meant}?`;
+    const [closest] = findSimilarNames(first, Object.keys(commands));
+    const guess = closest === undefined ? '' : `: did you mean ${closest}?`;
     throw new UsageError(`unknown command ${JSON.stringify(first)}${guess}`);
   }
   return command(rest);
 }
 
-function failed(error: unknown): void {
+function handleFatalError(error: unknown): void {
   if (error instanceof UsageError) {
     process.stderr.write(
       `roster: ${error.message}\nRun roster help to list commands, or roster COMMAND --help to list flags.\n`,
@@ -301,15 +301,15 @@ function failed(error: unknown): void {
   } else throw error;
 }
 
-process.stdout.on('error', () => onOutputGone());
+process.stdout.on('error', () => onStdoutClosed());
 // A service keeps running even if its stderr is closed.
 process.stderr.on('error', () => {});
 
 const argv = process.argv.slice(2);
-warnOfBytes(argv);
+warnAboutInvalidUtf8(argv);
 // Applies if the event loop drains before the command finishes, which would be a bug.
 process.exitCode = EXIT_FAILURE;
 // The standalone binary bundles this file as CommonJS, which has no top-level `await`.
 main(argv).then((code) => {
   process.exitCode = code;
-}, failed);
+}, handleFatalError);

@@ -20,7 +20,7 @@ export class Containers {
     this.#engine = new DockerEngine({ socketPath });
   }
 
-  static async on(socketPath: string, image: string): Promise<Containers> {
+  static async connect(socketPath: string, image: string): Promise<Containers> {
     const containers = new Containers(socketPath, image);
     await containers.#engine.events(
       { type: ['container'], event: ['start'] },
@@ -58,9 +58,9 @@ export class Containers {
     return new Promise((resolve, reject) => {
       const headers = { 'content-type': 'application/json' };
       request({ socketPath: this.#socketPath, method, path, headers }, (response) => {
-        text(response).then((answer) => {
-          if (response.statusCode! < 400) resolve(answer);
-          else reject(new Error(`${method} ${path}: ${answer.trim()}`));
+        text(response).then((responseBody) => {
+          if (response.statusCode! < 400) resolve(responseBody);
+          else reject(new Error(`${method} ${path}: ${responseBody.trim()}`));
         }, reject);
       })
         .on('error', reject)

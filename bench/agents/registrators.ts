@@ -5,13 +5,13 @@
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { short, table } from '../report/tables.ts';
+import { formatNumber, formatTable } from '../report/tables.ts';
 import { Histogram } from '../support/histogram.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { type Program, startProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { Containers } from './containers.ts';
-import { until } from './until.ts';
+import { waitUntil } from './until.ts';
 
 const help = `npm run bench -- registrators --docker SOCKET [options]
   --docker SOCKET      path of the socket of an engine on this machine, without other containers
@@ -21,9 +21,9 @@ const help = `npm run bench -- registrators --docker SOCKET [options]
   --seconds 30         duration of the measurement without changes`;
 
 const FLAGS = ['-ip', '10.0.0.7', '-ttl', '30', '-ttl-refresh', '10'];
-const PROGRESS_EVERY = 100;
+const PROGRESS_INTERVAL = 100;
 
-interface Side {
+interface AgentTarget {
   readonly name: string;
   start(args: readonly string[]): Promise<Program>;
 }
@@ -49,51 +49,54 @@ export async function benchRegistrators(args: string[]): Promise<void> {
   });
   if (values.help) return console.log(help);
   if (values.docker === undefined) throw new Error(`--docker is missing\n${help}`);
-  const sides = sidesOf(values.docker, values.registrator);
+  const targets = createTargets(values.docker, values.registrator);
   const count = Number(values.containers);
-  const containers = await Containers.on(values.docker, values.image);
-  const ends = [() => containers.close()];
+  const containers = await Containers.connect(values.docker, values.image);
+  const cleanups = [() => containers.close()];
   try {
     const store = await startServers('roster', 1);
-    ends.push(store.stop);
-    const start = async (side: Side): Promise<Agent> => {
-      const agent = await startAgent(side, `127.0.0.1:${store.members[0]!.port}`, `/agent${ends.length}/`);
-      ends.push(agent.stop);
+    cleanups.push(store.stop);
+    const start = async (target: AgentTarget): Promise<Agent> => {
+      const agent = await startAgent(target, `127.0.0.1:${store.members[0]!.port}`, `/agent${cleanups.length}/`);
+      cleanups.push(agent.stop);
       return agent;
     };
     const agents: Agent[] = [];
-    for (const side of sides) agents.push(await start(side));
-    const rows = [...(await starting(agents, containers, count)), ...(await idle(agents, Number(values.seconds)))];
+    for (const target of targets) agents.push(await start(target));
+    const rows = [
+      ...(await measureContainerStarts(agents, containers, count)),
+      ...(await measureIdle(agents, Number(values.seconds))),
+    ];
     for (const agent of agents) await agent.stop();
     const seconds: number[] = [];
-    for (const side of sides) {
+    for (const target of targets) {
       const startedMs = performance.now();
-      const agent = await start(side);
-      await until(`the keys of ${side.name}`, () => agent.seenAtMs.size === count);
+      const agent = await start(target);
+      await waitUntil(`the keys of ${target.name}`, () => agent.seenAtMs.size === count);
       seconds.push((performance.now() - startedMs) / 1000);
       await agent.stop();
     }
-    rows.push(['start of the agent to all keys, s', ...seconds.map(short)]);
-    console.log(`\n${table([`${count} containers`, ...sides.map(({ name }) => name)], rows, [1, 2])}`);
+    rows.push(['start of the agent to all keys, s', ...seconds.map(formatNumber)]);
+    console.log(`\n${formatTable([`${count} containers`, ...targets.map(({ name }) => name)], rows, [1, 2])}`);
   } finally {
-    for (const end of ends.reverse()) await end();
+    for (const cleanup of cleanups.reverse()) await cleanup();
   }
 }
 
-function sidesOf(socketPath: string, registrator: string | undefined): Side[] {
+function createTargets(socketPath: string, registrator: string | undefined): AgentTarget[] {
   const env = { DOCKER_HOST: `unix://${socketPath}`, GL_DISABLE_VERSION_CHECK: '1' };
   // Both agents log every registration.
   const options = { env, quiet: true };
-  const roster: Side = { name: 'Roster', start: (args) => startRoster(['registrator', ...args], options) };
+  const roster: AgentTarget = { name: 'Roster', start: (args) => startRoster(['registrator', ...args], options) };
   if (registrator === undefined) return [roster];
   return [roster, { name: 'registrator', start: (args) => startProgram(registrator, args, options) }];
 }
 
-async function startAgent(side: Side, endpoint: string, prefix: string): Promise<Agent> {
+async function startAgent(target: AgentTarget, endpoint: string, prefix: string): Promise<Agent> {
   const client = new Client({ endpoints: [endpoint] });
   const seenAtMs = new Map<string, number>();
   const writes = { count: 0 };
-  const program = await side.start([...FLAGS, `etcd://${endpoint}${prefix.slice(0, -1)}`]);
+  const program = await target.start([...FLAGS, `etcd://${endpoint}${prefix.slice(0, -1)}`]);
   const watching = (async () => {
     for await (const item of client.watch(prefix, { prefix: true, start_revision: 1 })) {
       if (item.kind !== 'events') continue;
@@ -113,46 +116,50 @@ async function startAgent(side: Side, endpoint: string, prefix: string): Promise
 }
 
 /** Runs `work` and returns the CPU time that each agent used during it, in milliseconds. */
-async function cpuMsDuring(agents: readonly Agent[], work: () => Promise<void>): Promise<number[]> {
-  const read = () => Promise.all(agents.map(({ pid }) => cpuSecondsOf(pid)));
+async function measureCpuMs(agents: readonly Agent[], work: () => Promise<void>): Promise<number[]> {
+  const read = () => Promise.all(agents.map(({ pid }) => readCpuSeconds(pid)));
   const before = await read();
   await work();
   return (await read()).map((seconds, i) => (seconds - before[i]!) * 1000);
 }
 
-async function starting(agents: readonly Agent[], containers: Containers, count: number): Promise<string[][]> {
+async function measureContainerStarts(
+  agents: readonly Agent[],
+  containers: Containers,
+  count: number,
+): Promise<string[][]> {
   const names = Array.from({ length: count }, (_, i) => `roster-bench-${i}`);
   const register = async (name: string): Promise<void> => {
     await containers.start(name);
-    await until(`the keys of ${name}`, () => agents.every(({ seenAtMs }) => seenAtMs.has(name)));
+    await waitUntil(`the keys of ${name}`, () => agents.every(({ seenAtMs }) => seenAtMs.has(name)));
   };
   // The first registration includes agent startup, so it is excluded from the measurement.
   await register(names.shift()!);
-  const cpuMs = await cpuMsDuring(agents, async () => {
+  const cpuMs = await measureCpuMs(agents, async () => {
     for (const [i, name] of names.entries()) {
-      if (i % PROGRESS_EVERY === 0) console.log(`${i} of ${count} containers`);
+      if (i % PROGRESS_INTERVAL === 0) console.log(`${i} of ${count} containers`);
       await register(name);
     }
   });
   const delays = agents.map(({ seenAtMs }) => {
     const times = new Histogram();
     for (const name of names) times.record(seenAtMs.get(name)! - containers.startedAtMs.get(name)!);
-    return `${short(times.percentile(0.5))} / ${short(times.percentile(0.99))}`;
+    return `${formatNumber(times.percentile(0.5))} / ${formatNumber(times.percentile(0.99))}`;
   });
   return [
     ['start of a container to its key, p50 / p99, ms', ...delays],
-    ['CPU for each container, ms', ...cpuMs.map((ms) => short(ms / names.length))],
+    ['CPU for each container, ms', ...cpuMs.map((ms) => formatNumber(ms / names.length))],
   ];
 }
 
-async function idle(agents: readonly Agent[], seconds: number): Promise<string[][]> {
+async function measureIdle(agents: readonly Agent[], seconds: number): Promise<string[][]> {
   console.log(`${seconds} s without a change`);
   const before = agents.map(({ writes }) => writes.count);
-  const cpuMs = await cpuMsDuring(agents, () => sleep(seconds * 1000));
-  const memory = await Promise.all(agents.map(({ pid }) => memoryOf(pid)));
+  const cpuMs = await measureCpuMs(agents, () => sleep(seconds * 1000));
+  const memory = await Promise.all(agents.map(({ pid }) => readMemory(pid)));
   return [
-    ['idle: % of a core', ...cpuMs.map((ms) => short(ms / seconds / 10))],
-    ['idle: writes a second', ...agents.map(({ writes }, i) => short((writes.count - before[i]!) / seconds))],
-    ['idle: MiB', ...memory.map(({ residentBytes }) => short(residentBytes / 2 ** 20))],
+    ['idle: % of a core', ...cpuMs.map((ms) => formatNumber(ms / seconds / 10))],
+    ['idle: writes a second', ...agents.map(({ writes }, i) => formatNumber((writes.count - before[i]!) / seconds))],
+    ['idle: MiB', ...memory.map(({ residentBytes }) => formatNumber(residentBytes / 2 ** 20))],
   ];
 }

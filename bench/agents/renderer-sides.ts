@@ -16,72 +16,72 @@ export interface KeyStore {
   stop(): Promise<void>;
 }
 
-export interface RendererSide {
+export interface RendererTarget {
   readonly name: string;
   startStore(): Promise<KeyStore>;
   /**
    * Writes the renderer's configuration to `directory`. Each service gets one file in `out`, rendered from the values
    * under /svc/NAME/. If `isShared` is set, every resource file requests all of /svc.
    */
-  configure(folder: string, out: string, services: readonly string[], isShared: boolean): Promise<void>;
-  start(folder: string, endpoint: string): Promise<Program>;
+  configure(directory: string, out: string, services: readonly string[], isShared: boolean): Promise<void>;
+  start(directory: string, endpoint: string): Promise<Program>;
 }
 
 /** Allows one connection per template, plus headroom for the puts. */
 const CONSUL_CONNECTIONS_MAX = 100_000;
 
-export function rosterSide(): RendererSide {
+export function createRosterTarget(): RendererTarget {
   return {
     name: 'Roster',
     startStore: startRosterStore,
-    configure: writeConfdFolder,
-    start: (folder, endpoint) => startRoster(['confd', ...confdFlags(folder, endpoint)]),
+    configure: writeConfdDirectory,
+    start: (directory, endpoint) => startRoster(['confd', ...buildConfdFlags(directory, endpoint)]),
   };
 }
 
-export function confdSide(program: string): RendererSide {
+export function createConfdTarget(program: string): RendererTarget {
   return {
     name: 'confd',
     startStore: startRosterStore,
-    configure: writeConfdFolder,
-    start: (folder, endpoint) => startProgram(program, confdFlags(folder, endpoint)),
+    configure: writeConfdDirectory,
+    start: (directory, endpoint) => startProgram(program, buildConfdFlags(directory, endpoint)),
   };
 }
 
-export function consulTemplateSide(program: string, consul: string): RendererSide {
+export function createConsulTemplateTarget(program: string, consul: string): RendererTarget {
   return {
     name: 'consul-template',
     startStore: () => startConsulStore(consul),
-    async configure(folder, out, services) {
+    async configure(directory, out, services) {
       const template = services.map((service) => ({
         contents: `{{range ls "svc/${service}"}}server {{.Value}};\n{{end}}`,
         destination: join(out, service),
       }));
-      await writeFile(join(folder, 'config.json'), JSON.stringify({ template }));
+      await writeFile(join(directory, 'config.json'), JSON.stringify({ template }));
     },
-    start: (folder, endpoint) =>
-      startProgram(program, ['-config', join(folder, 'config.json'), '-consul-addr', endpoint, '-log-level', 'err']),
+    start: (directory, endpoint) =>
+      startProgram(program, ['-config', join(directory, 'config.json'), '-consul-addr', endpoint, '-log-level', 'err']),
   };
 }
 
-function confdFlags(folder: string, endpoint: string): string[] {
-  return ['-watch', '-backend', 'etcdv3', '-confdir', folder, '-node', `http://${endpoint}`, '-log-level', 'error'];
+function buildConfdFlags(directory: string, endpoint: string): string[] {
+  return ['-watch', '-backend', 'etcdv3', '-confdir', directory, '-node', `http://${endpoint}`, '-log-level', 'error'];
 }
 
-async function writeConfdFolder(
-  folder: string,
+async function writeConfdDirectory(
+  directory: string,
   out: string,
   services: readonly string[],
   isShared: boolean,
 ): Promise<void> {
-  for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+  for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name));
   for (const service of services) {
     const template = `{{range getvs "/svc/${service}/*"}}server {{.}};\n{{end}}`;
-    await writeFile(join(folder, 'templates', `${service}.tmpl`), template);
+    await writeFile(join(directory, 'templates', `${service}.tmpl`), template);
     const dest = JSON.stringify(join(out, service));
     const scope = isShared ? '/svc' : `/svc/${service}`;
     const resource = `[template]\nsrc = "${service}.tmpl"\ndest = ${dest}\nkeys = ["${scope}"]\n`;
-    await writeFile(join(folder, 'conf.d', `${service}.toml`), resource);
+    await writeFile(join(directory, 'conf.d', `${service}.toml`), resource);
   }
 }
 

@@ -7,11 +7,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { sleep } from '../../lib/host/wait.ts';
-import { short, table } from '../report/tables.ts';
+import { formatNumber, formatTable } from '../report/tables.ts';
 import { median } from '../support/histogram.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
-import { confdSide, consulTemplateSide, type KeyStore, type RendererSide, rosterSide } from './renderer-sides.ts';
-import { PATIENCE_MS, until } from './until.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
+import {
+  createConfdTarget,
+  createConsulTemplateTarget,
+  createRosterTarget,
+  type KeyStore,
+  type RendererTarget,
+} from './renderer-sides.ts';
+import { WAIT_TIMEOUT_MS, waitUntil } from './until.ts';
 
 const help = `npm run bench -- renderers [options]
   --confd PATH             also measure this confd, on the same store
@@ -22,12 +28,19 @@ const help = `npm run bench -- renderers [options]
   --changes 40             changes for each row, unless they take more than 20 s`;
 
 const KEYS_PER_SERVICE = 10;
-const PUTS_TOGETHER = 60;
+const PUT_BATCH_SIZE = 60;
 const WARM_UP_CHANGES = 3;
 const CHANGES_MS_MAX = 20_000;
 /** Exceeds the 100 ms that consul-template waits between responses for the same keys. */
 const PAUSE_MS = 200;
-const HEAD = ['templates', 'renderer', 'start to all files, s', 'change to file, ms', 'CPU per change, ms', 'MiB'];
+const TABLE_HEADER = [
+  'templates',
+  'renderer',
+  'start to all files, s',
+  'change to file, ms',
+  'CPU per change, ms',
+  'MiB',
+];
 
 export async function benchRenderers(args: string[]): Promise<void> {
   const { values } = parseArgs({
@@ -44,69 +57,74 @@ export async function benchRenderers(args: string[]): Promise<void> {
   });
   if (values.help) return console.log(help);
   const { confd, 'consul-template': consulTemplate } = values;
-  const sides = [rosterSide()];
-  if (confd !== undefined) sides.push(confdSide(confd));
-  if (consulTemplate !== undefined) sides.push(consulTemplateSide(consulTemplate, values.consul));
+  const targets = [createRosterTarget()];
+  if (confd !== undefined) targets.push(createConfdTarget(confd));
+  if (consulTemplate !== undefined) targets.push(createConsulTemplateTarget(consulTemplate, values.consul));
   const rows: string[][] = [];
   for (const count of values.templates.split(',').map(Number)) {
-    for (const side of sides) {
-      const figures = await measure(side, count, Number(values.changes), values.shared);
-      rows.push([count.toLocaleString('en'), side.name, ...figures.map(short)]);
+    for (const target of targets) {
+      const metrics = await measure(target, count, Number(values.changes), values.shared);
+      rows.push([count.toLocaleString('en'), target.name, ...metrics.map(formatNumber)]);
       console.log(rows.at(-1)!.join('  '));
     }
   }
-  console.log(`\n${table(HEAD, rows, [0, 2, 3, 4, 5])}`);
+  console.log(`\n${formatTable(TABLE_HEADER, rows, [0, 2, 3, 4, 5])}`);
 }
 
 /** Returns the metrics for one table row. */
-async function measure(side: RendererSide, templates: number, changes: number, isShared: boolean): Promise<number[]> {
+async function measure(
+  target: RendererTarget,
+  templates: number,
+  changes: number,
+  isShared: boolean,
+): Promise<number[]> {
   // Pad names to equal length; otherwise confd's prefix read of /svc/s1 would also match /svc/s10.
   const services = Array.from({ length: templates }, (_, i) => `s${String(i).padStart(6, '0')}`);
-  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-renderers-'));
-  const ends = [() => rm(folder, { recursive: true, force: true })];
+  const directory = await mkdtemp(join(tmpdir(), 'roster-bench-renderers-'));
+  const cleanups = [() => rm(directory, { recursive: true, force: true })];
   try {
-    const out = join(folder, 'out');
+    const out = join(directory, 'out');
     await mkdir(out);
-    await side.configure(folder, out, services, isShared);
-    const store = await side.startStore();
-    ends.push(store.stop);
-    await fill(store, services);
+    await target.configure(directory, out, services, isShared);
+    const store = await target.startStore();
+    cleanups.push(store.stop);
+    await seedStore(store, services);
 
     const startedMs = performance.now();
-    const { pid, stop } = await side.start(folder, store.endpoint);
-    ends.push(stop);
-    await allWritten(side.name, out, services);
+    const { pid, stop } = await target.start(directory, store.endpoint);
+    cleanups.push(stop);
+    await waitForAllFiles(target.name, out, services);
     const startSeconds = (performance.now() - startedMs) / 1000;
 
     const change = async (n: number): Promise<number> => {
-      const ms = await changeToFileMs(store, out, services[n % templates]!, `10.9.0.1:${n}`);
-      await idle(pid);
+      const ms = await measureRenderLatencyMs(store, out, services[n % templates]!, `10.9.0.1:${n}`);
+      await waitForIdle(pid);
       return ms;
     };
-    await idle(pid);
+    await waitForIdle(pid);
     for (let n = 0; n < WARM_UP_CHANGES; n++) await change(n);
-    const cpuBefore = await cpuSecondsOf(pid);
+    const cpuBefore = await readCpuSeconds(pid);
     const times: number[] = [];
     for (const endMs = performance.now() + CHANGES_MS_MAX; times.length < changes && performance.now() < endMs; ) {
       times.push(await change(WARM_UP_CHANGES + times.length));
     }
-    const cpuMs = ((await cpuSecondsOf(pid)) - cpuBefore) * 1000;
-    return [startSeconds, median(times), cpuMs / times.length, (await memoryOf(pid)).residentBytes / 2 ** 20];
+    const cpuMs = ((await readCpuSeconds(pid)) - cpuBefore) * 1000;
+    return [startSeconds, median(times), cpuMs / times.length, (await readMemory(pid)).residentBytes / 2 ** 20];
   } finally {
-    for (const end of ends.reverse()) await end();
+    for (const cleanup of cleanups.reverse()) await cleanup();
   }
 }
 
-async function fill(store: KeyStore, services: readonly string[]): Promise<void> {
+async function seedStore(store: KeyStore, services: readonly string[]): Promise<void> {
   const pairs = services.flatMap((service) =>
     Array.from({ length: KEYS_PER_SERVICE }, (_, i) => [`/svc/${service}/i${i}`, `10.0.0.${i}:8080`] as const),
   );
-  for (let at = 0; at < pairs.length; at += PUTS_TOGETHER) await store.put(pairs.slice(at, at + PUTS_TOGETHER));
+  for (let at = 0; at < pairs.length; at += PUT_BATCH_SIZE) await store.put(pairs.slice(at, at + PUT_BATCH_SIZE));
 }
 
 /** Polls less often for large directories, to leave CPU time for the renderer. */
-function allWritten(renderer: string, out: string, services: readonly string[]): Promise<void> {
-  return until(`the files of ${renderer}`, async () => {
+function waitForAllFiles(renderer: string, out: string, services: readonly string[]): Promise<void> {
+  return waitUntil(`the files of ${renderer}`, async () => {
     await sleep(services.length / 50);
     const files = new Set(await readdir(out));
     return services.every((service) => files.has(service));
@@ -114,8 +132,8 @@ function allWritten(renderer: string, out: string, services: readonly string[]):
 }
 
 /** Measures the time from sending a put until the rendered file contains the value. */
-async function changeToFileMs(store: KeyStore, out: string, service: string, value: string): Promise<number> {
-  const watcher = watch(out, { signal: AbortSignal.timeout(PATIENCE_MS) });
+async function measureRenderLatencyMs(store: KeyStore, out: string, service: string, value: string): Promise<number> {
+  const watcher = watch(out, { signal: AbortSignal.timeout(WAIT_TIMEOUT_MS) });
   try {
     const written = new Promise<number>((resolve, reject) => {
       watcher.on('change', (_event, name) => {
@@ -133,10 +151,10 @@ async function changeToFileMs(store: KeyStore, out: string, service: string, val
 }
 
 /** Waits until the process is idle, so that a change does not queue behind the previous one. */
-function idle(pid: number): Promise<void> {
-  return until('an idle renderer', async () => {
-    const before = await cpuSecondsOf(pid);
+function waitForIdle(pid: number): Promise<void> {
+  return waitUntil('an idle renderer', async () => {
+    const before = await readCpuSeconds(pid);
     await sleep(PAUSE_MS);
-    return ((await cpuSecondsOf(pid)) - before) * 1000 < PAUSE_MS / 4;
+    return ((await readCpuSeconds(pid)) - before) * 1000 < PAUSE_MS / 4;
   });
 }

@@ -8,11 +8,11 @@ import { rpcs } from '../../core/rpc/table.ts';
 export type Screen = 'overview' | 'watch';
 
 /** Mirrors the values that the screens use (`console/fleet/changes.ts`, `console/screens/watch/watch-model.ts`). */
-const NEWEST = { overview: 40, watch: 200 } as const;
-const AUTHORS_MS = 1000;
-const MEMBERS_MS = 5000;
+const RECENT_CHANGE_LIMITS = { overview: 40, watch: 200 } as const;
+const AUTHORS_POLL_MS = 1000;
+const MEMBERS_POLL_MS = 5000;
 /** The overview watches services, agent reports, operator overrides and rendered files. */
-const FOLLOWED = [
+const WATCHED_PREFIXES = [
   '/services/',
   '/catalog/',
   '/_roster/failures/',
@@ -33,26 +33,26 @@ export class ConsolePage {
   readonly #socket: WebSocket;
   readonly #timers: readonly NodeJS.Timeout[];
   /** Changes awaiting the overview's next author lookup. */
-  #unknown: { readonly key: string; readonly revision: string }[] = [];
+  #unattributed: { readonly key: string; readonly revision: string }[] = [];
 
   private constructor(url: string, cookie: string, token: string, screen: Screen) {
     this.#url = url;
     this.#headers = { cookie, 'x-roster-token': token };
     this.#socket = new WebSocket(`${url.replace('http', 'ws')}/live`, { headers: { cookie } });
     this.#socket.on('open', () => {
-      this.#tell({ token });
+      this.#send({ token });
       const everything = { watch_id: '1', key: btoa('\0'), range_end: btoa('\0') };
-      this.#tell({ create_request: everything, newest: NEWEST[screen], people: screen === 'overview' });
-      if (screen === 'overview') this.#follow();
+      this.#send({ create_request: everything, newest: RECENT_CHANGE_LIMITS[screen], people: screen === 'overview' });
+      if (screen === 'overview') this.#startWatches();
     });
     this.#socket.on('message', (data: Buffer) => {
-      if (screen === 'overview') this.#take(data);
+      if (screen === 'overview') this.#handleMessage(data);
       // Skip JSON parsing, which would take CPU time away from the store.
       else for (let at = data.indexOf('"kv"'); at >= 0; at = data.indexOf('"kv"', at + 4)) this.changes++;
     });
     this.#timers = [
-      setInterval(() => void this.#get('/cluster'), MEMBERS_MS),
-      setInterval(() => void this.#askAuthors(), AUTHORS_MS),
+      setInterval(() => void this.#get('/cluster'), MEMBERS_POLL_MS),
+      setInterval(() => void this.#fetchAuthors(), AUTHORS_POLL_MS),
     ];
   }
 
@@ -63,7 +63,7 @@ export class ConsolePage {
     const { token } = (await response.json()) as { token: string };
     const page = new ConsolePage(url, cookie, token, screen);
     await new Promise((resolve, reject) => page.#socket.once('message', resolve).once('error', reject));
-    if (screen === 'overview') await page.#readFirst();
+    if (screen === 'overview') await page.#loadInitialData();
     return page;
   }
 
@@ -73,35 +73,35 @@ export class ConsolePage {
   }
 
   /** Issues the requests that the screen makes before its first render. */
-  async #readFirst(): Promise<void> {
+  async #loadInitialData(): Promise<void> {
     await Promise.all([
       this.#get('/cluster'),
       this.#call(rpcs.changes, { key: btoa('\0'), range_end: btoa('\0'), limit: '500' }),
-      ...FOLLOWED.map((prefix) => this.#call(rpcs.range, { ...rangeOf(prefix), serializable: true })),
+      ...WATCHED_PREFIXES.map((prefix) => this.#call(rpcs.range, { ...encodePrefixRange(prefix), serializable: true })),
     ]);
   }
 
-  #follow(): void {
-    for (const [i, prefix] of FOLLOWED.entries()) {
-      this.#tell({ create_request: { watch_id: String(i + 2), ...rangeOf(prefix), prev_kv: true } });
+  #startWatches(): void {
+    for (const [i, prefix] of WATCHED_PREFIXES.entries()) {
+      this.#send({ create_request: { watch_id: String(i + 2), ...encodePrefixRange(prefix), prev_kv: true } });
     }
   }
 
-  #take(data: Buffer): void {
+  #handleMessage(data: Buffer): void {
     const { responses = [] } = JSON.parse(data.toString()) as { responses?: readonly { events?: readonly Event[] }[] };
     for (const { kv } of responses.flatMap(({ events = [] }) => events)) {
       this.changes++;
-      this.#unknown.push({ key: kv.key, revision: kv.mod_revision });
+      this.#unattributed.push({ key: kv.key, revision: kv.mod_revision });
     }
   }
 
-  async #askAuthors(): Promise<void> {
-    const changes = this.#unknown.slice(-1000);
-    this.#unknown = [];
+  async #fetchAuthors(): Promise<void> {
+    const changes = this.#unattributed.slice(-1000);
+    this.#unattributed = [];
     if (changes.length > 0) await this.#call(rpcs.authors, { changes });
   }
 
-  #tell(message: object): void {
+  #send(message: object): void {
     this.#socket.send(JSON.stringify(message));
   }
 
@@ -117,7 +117,7 @@ export class ConsolePage {
   }
 }
 
-function rangeOf(prefix: string): { key: string; range_end: string } {
+function encodePrefixRange(prefix: string): { key: string; range_end: string } {
   const { key, range_end: end } = prefixRange(prefix);
   return { key: btoa(key), range_end: btoa(end) };
 }

@@ -7,7 +7,7 @@ import { median } from '../support/histogram.ts';
 import { Load } from '../support/load.ts';
 import { CONNECTIONS_MAX, randomPuts, warmUp } from '../support/puts.ts';
 import { type ClusterUnderTest, startServers } from '../support/servers.ts';
-import { clusterCpuSeconds } from '../workloads/section.ts';
+import { readClusterCpuSeconds } from '../workloads/section.ts';
 import { ConsolePage, type Screen } from './console-page.ts';
 import { measureWatchScreen } from './watch-screen.ts';
 
@@ -64,20 +64,20 @@ async function comparePuts(cluster: ClusterUnderTest, screen: Screen, consoles: 
   const { clients, rounds, seconds } = settings;
   const load = await Load.open({ ports: [port], clients, connections: CONNECTIONS_MAX, kinds: [randomPuts] });
   const run = async () => {
-    const before = await clusterCpuSeconds(cluster);
+    const before = await readClusterCpuSeconds(cluster);
     const { perSecond, latencyMs } = await load.run(seconds * 1000);
-    const cpuUs = (((await clusterCpuSeconds(cluster)) - before) * 1e6) / latencyMs.count;
+    const cpuUs = (((await readClusterCpuSeconds(cluster)) - before) * 1e6) / latencyMs.count;
     return { perSecond, p99: latencyMs.percentile(0.99), cpuUs };
   };
-  const alone: Awaited<ReturnType<typeof run>>[] = [];
-  const beside: typeof alone = [];
+  const baseline: Awaited<ReturnType<typeof run>>[] = [];
+  const withPages: typeof baseline = [];
   let changes = 0;
   try {
     await run();
     for (let i = 0; i < rounds; i++) {
-      alone.push(await run());
+      baseline.push(await run());
       const pages = await Promise.all(Array.from({ length: consoles }, () => ConsolePage.open(port, screen)));
-      beside.push(await run());
+      withPages.push(await run());
       for (const page of pages) {
         changes += page.changes;
         page.close();
@@ -86,16 +86,20 @@ async function comparePuts(cluster: ClusterUnderTest, screen: Screen, consoles: 
   } finally {
     load.close();
   }
-  const tell = (name: string, runs: typeof alone) => {
-    const of = (figure: 'perSecond' | 'p99' | 'cpuUs') => median(runs.map((one) => one[figure]));
-    const [rate, p99, cpu] = [of('perSecond').toFixed(0), of('p99').toFixed(2), of('cpuUs').toFixed(0)];
+  const report = (name: string, runs: typeof baseline) => {
+    const computeMedian = (metric: 'perSecond' | 'p99' | 'cpuUs') => median(runs.map((result) => result[metric]));
+    const [rate, p99, cpu] = [
+      computeMedian('perSecond').toFixed(0),
+      computeMedian('p99').toFixed(2),
+      computeMedian('cpuUs').toFixed(0),
+    ];
     console.log(`  ${name.padEnd(7)} ${rate.padStart(7)} puts/s   p99 ${p99} ms   ${cpu} us of processor time per put`);
   };
   console.log(`${clients} clients put, beside ${consoles} pages with the screen ${screen}`);
-  tell('alone', alone);
-  tell('beside', beside);
-  const ratios = beside.map(({ perSecond }, i) => perSecond / alone[i]!.perSecond);
+  report('alone', baseline);
+  report('beside', withPages);
+  const ratios = withPages.map(({ perSecond }, i) => perSecond / baseline[i]!.perSecond);
   const [low, high] = [Math.min(...ratios), Math.max(...ratios)].map((ratio) => ratio.toFixed(2));
-  const each = Math.round(changes / rounds / consoles / seconds);
-  console.log(`  ratio ${median(ratios).toFixed(2)} (${low} to ${high}); each page got ${each} changes/s\n`);
+  const changesPerPage = Math.round(changes / rounds / consoles / seconds);
+  console.log(`  ratio ${median(ratios).toFixed(2)} (${low} to ${high}); each page got ${changesPerPage} changes/s\n`);
 }

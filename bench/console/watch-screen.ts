@@ -4,12 +4,12 @@ import { Histogram } from '../support/histogram.ts';
 import { Load } from '../support/load.ts';
 import { randomPuts } from '../support/puts.ts';
 
-const KEY_PAUSE_MS = 100;
+const KEYSTROKE_INTERVAL_MS = 100;
 /** How long to wait for the page to render the final changes. */
-const SHOWN_MS = 30_000;
+const RENDER_TIMEOUT_MS = 30_000;
 
 /** Records the latency from each keystroke to the next frame. */
-const OBSERVE = `
+const LATENCY_PROBE_SCRIPT = `
   window.paints = [];
   addEventListener('keydown', ({ timeStamp }) => {
     requestAnimationFrame(() => {
@@ -41,17 +41,17 @@ export async function measureWatchScreen(
     await page.goto(`http://127.0.0.1:${port}/console/#/watch`);
     await page.getByText('0 changes').waitFor();
     await page.getByRole('searchbox').focus();
-    await page.evaluate(OBSERVE);
+    await page.evaluate(LATENCY_PROBE_SCRIPT);
     let ended = false;
     const writing = load.run(seconds * 1000, { perSecond }).finally(() => {
       ended = true;
     });
     for (let i = 0; !ended; i++) {
       await page.keyboard.press(i % 8 < 4 ? 'k' : 'Backspace');
-      await new Promise((resolve) => setTimeout(resolve, KEY_PAUSE_MS));
+      await new Promise((resolve) => setTimeout(resolve, KEYSTROKE_INTERVAL_MS));
     }
     const changes = (await writing).latencyMs.count;
-    await page.getByText(`${changes.toLocaleString('en-GB')} changes`).waitFor({ timeout: SHOWN_MS });
+    await page.getByText(`${changes.toLocaleString('en-GB')} changes`).waitFor({ timeout: RENDER_TIMEOUT_MS });
     const keyMs = new Histogram();
     for (const ms of await page.evaluate<number[]>('window.paints')) keyMs.record(ms);
     return { changes, keyMs };

@@ -5,9 +5,9 @@
 import { setMaxListeners } from 'node:events';
 import { Agent, request } from 'node:http';
 import { parseArgs } from 'node:util';
-import { type Side, startAgent, startConsul } from '../support/consul-sides.ts';
+import { type ConsulTarget, startAgent, startConsul } from '../support/consul-sides.ts';
 import { Histogram } from '../support/histogram.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 
 const help = `npm run bench -- consul [options]
   --consul consul     the Consul to compare with
@@ -26,7 +26,7 @@ interface Settings {
   readonly seconds: number;
 }
 
-interface Figures {
+interface Measurement {
   readonly p50: number;
   readonly p99: number;
   /** Percentage of one core, summed over all processes. */
@@ -50,24 +50,24 @@ export async function benchConsul(args: string[]): Promise<void> {
     Number,
   ) as [number, number, number, number];
   console.log(`${readers} blocking queries of ${services} services, of which ${changes} change each second\n`);
-  const results: Figures[] = [];
+  const results: Measurement[] = [];
   for (const start of [() => startConsul(values.consul, 2 * readers), startAgent]) {
-    const side = await start();
+    const target = await start();
     try {
-      results.push(await measure(side, { readers, services, changes, seconds }));
+      results.push(await measure(target, { readers, services, changes, seconds }));
     } finally {
-      await side.stop();
+      await target.stop();
     }
   }
-  const [consul, roster] = results as [Figures, Figures];
-  const ratio = (name: keyof Figures): string => (roster[name] / consul[name]).toFixed(2);
+  const [consul, roster] = results as [Measurement, Measurement];
+  const ratio = (name: keyof Measurement): string => (roster[name] / consul[name]).toFixed(2);
   console.log(`\nRoster / Consul: p50 ${ratio('p50')}, p99 ${ratio('p99')}, CPU ${ratio('cpu')} (agent and store)`);
 }
 
-async function measure(side: Side, { readers, services, changes, seconds }: Settings): Promise<Figures> {
+async function measure(target: ConsulTarget, { readers, services, changes, seconds }: Settings): Promise<Measurement> {
   const connections = new Agent({ keepAlive: true, maxFreeSockets: readers });
-  const over = new AbortController();
-  setMaxListeners(0, over.signal);
+  const stopReading = new AbortController();
+  setMaxListeners(0, stopReading.signal);
   /** Send time of each change, in milliseconds. */
   const sentMs: number[] = [];
   let latencies = new Histogram();
@@ -75,23 +75,25 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
     const at = sentMs.push(performance.now()) - 1;
     const name = `s${at % services}`;
     const service = { ID: name, Name: name, Port: 80, Meta: { change: String(at) } };
-    await ask(connections, side.port, 'PUT', 'agent/service/register', JSON.stringify(service));
+    await sendRequest(connections, target.port, 'PUT', 'agent/service/register', JSON.stringify(service));
   };
   for (let i = 0; i < services; i++) await change();
   const read = async (name: string): Promise<void> => {
-    for (let [index, last] = ['0', -1]; !over.signal.aborted; ) {
+    for (let [index, last] = ['0', -1]; !stopReading.signal.aborted; ) {
       const path = `health/service/${name}?passing&index=${index}&wait=1m`;
-      const answer = await ask(connections, side.port, 'GET', path, undefined, over.signal);
-      if (answer === undefined) return;
-      index = answer.index;
-      const [found] = JSON.parse(answer.text) as { Service: { Meta: { change: string } } }[];
+      const response = await sendRequest(connections, target.port, 'GET', path, undefined, stopReading.signal);
+      if (response === undefined) return;
+      index = response.index;
+      const [found] = JSON.parse(response.text) as { Service: { Meta: { change: string } } }[];
       const seen = Number(found?.Service.Meta.change ?? -1);
       if (seen !== last && last >= 0) latencies.record(performance.now() - sentMs[seen]!);
       last = seen;
     }
   };
   // Open the connections up front so that accepting them is excluded from the measurement.
-  await Promise.all(Array.from({ length: readers }, () => ask(connections, side.port, 'GET', 'catalog/datacenters')));
+  await Promise.all(
+    Array.from({ length: readers }, () => sendRequest(connections, target.port, 'GET', 'catalog/datacenters')),
+  );
   const reading = Array.from({ length: readers }, (_, i) => read(`s${i % services}`));
   const changing = new Set<Promise<void>>();
   const timer = setInterval(() => {
@@ -101,58 +103,58 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
   await new Promise((resolve) => setTimeout(resolve, WARM_UP_MS));
 
   latencies = new Histogram();
-  const pids = Object.entries(side.pids);
-  const before = await Promise.all(pids.map(([, pid]) => cpuSecondsOf(pid)));
+  const pids = Object.entries(target.pids);
+  const before = await Promise.all(pids.map(([, pid]) => readCpuSeconds(pid)));
   const [changesBefore, startMs] = [sentMs.length, performance.now()];
   await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
-  const tookSeconds = (performance.now() - startMs) / 1_000;
-  const made = sentMs.length - changesBefore;
+  const elapsedSeconds = (performance.now() - startMs) / 1_000;
+  const changeCount = sentMs.length - changesBefore;
   let cpu = 0;
   const used = await Promise.all(
     pids.map(async ([name, pid], i) => {
-      const share = (((await cpuSecondsOf(pid)) - before[i]!) / tookSeconds) * 100;
+      const share = (((await readCpuSeconds(pid)) - before[i]!) / elapsedSeconds) * 100;
       cpu += share;
-      const { residentBytes } = await memoryOf(pid);
+      const { residentBytes } = await readMemory(pid);
       return `${name} ${share.toFixed(1)} % of a core, ${Math.round(residentBytes / 2 ** 20)} MiB`;
     }),
   );
   clearInterval(timer);
-  over.abort();
+  stopReading.abort();
   await Promise.all([...reading, ...changing]);
   connections.destroy();
   const [p50, p99] = [0.5, 0.99].map((p) => latencies.percentile(p).toFixed(1));
-  const seen = `${latencies.count} answers to ${made} changes`;
-  console.log(`${side.name}: ${seen}, p50 ${p50} ms, p99 ${p99} ms, longest ${latencies.maxMs.toFixed(1)} ms`);
+  const seen = `${latencies.count} answers to ${changeCount} changes`;
+  console.log(`${target.name}: ${seen}, p50 ${p50} ms, p99 ${p99} ms, longest ${latencies.maxMs.toFixed(1)} ms`);
   console.log(`  ${used.join('; ')}`);
   return { p50: latencies.percentile(0.5), p99: latencies.percentile(0.99), cpu };
 }
 
-interface Answer {
+interface ConsulResponse {
   readonly index: string;
   readonly text: string;
 }
 
 /** Resolves to undefined if `signal` is aborted. */
-function ask(
+function sendRequest(
   agent: Agent,
   port: number,
   method: string,
   path: string,
   body?: string,
   signal?: AbortSignal,
-): Promise<Answer | undefined> {
+): Promise<ConsulResponse | undefined> {
   return new Promise((resolve, reject) => {
-    const failed = (error: Error): void => (signal?.aborted ? resolve(undefined) : reject(error));
+    const onError = (error: Error): void => (signal?.aborted ? resolve(undefined) : reject(error));
     const options = { agent, host: '127.0.0.1', port, method, path: `/v1/${path}`, ...(signal && { signal }) };
     const sent = request(options, (response) => {
       const chunks: Buffer[] = [];
-      response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', failed);
+      response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', onError);
       response.on('end', () => {
         const text = Buffer.concat(chunks).toString('utf8');
         if (response.statusCode === 200) resolve({ index: String(response.headers['x-consul-index']), text });
-        else failed(new Error(`${method} ${path}: ${response.statusCode} ${text}`));
+        else onError(new Error(`${method} ${path}: ${response.statusCode} ${text}`));
       });
     });
-    sent.on('error', failed).end(body);
+    sent.on('error', onError).end(body);
   });
 }

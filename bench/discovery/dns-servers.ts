@@ -14,10 +14,10 @@ export async function startAgent(endpoint: string): Promise<DnsServer> {
 }
 
 /** Without its cache, CoreDNS reads the store on every query. With it, an answer may be up to five seconds stale. */
-export async function startCoreDns(program: string, endpoint: string, caches: boolean): Promise<DnsServer> {
+export async function startCoreDns(program: string, endpoint: string, useCache: boolean): Promise<DnsServer> {
   const port = await steadyPort();
-  const plugins = ['bind 127.0.0.1', `etcd {\nendpoint http://${endpoint}\n}`, ...(caches ? ['cache 5'] : [])];
+  const plugins = ['bind 127.0.0.1', `etcd {\nendpoint http://${endpoint}\n}`, ...(useCache ? ['cache 5'] : [])];
   const corefile = `service.roster:${port} {\n${plugins.join('\n')}\n}\n`;
   const running = await startProgram(program, ['-quiet', '-conf', 'stdin'], { input: corefile });
-  return { name: caches ? 'CoreDNS, cache' : 'CoreDNS', port, ...running };
+  return { name: useCache ? 'CoreDNS, cache' : 'CoreDNS', port, ...running };
 }

@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { encode, type RecordType } from 'dns-packet';
 import { Client } from '../../client/index.ts';
 import { Histogram } from '../support/histogram.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { startServers } from '../support/servers.ts';
 import { type DnsServer, startAgent, startCoreDns } from './dns-servers.ts';
 
@@ -18,10 +18,10 @@ const help = `npm run bench -- dns [options]
   --changes 10        services that change each second during the measurements
   --coredns PATH      also measure this CoreDNS with its etcd plugin, without and with its cache`;
 
-const PER_NAME = 10;
+const INSTANCES_PER_NAME = 10;
 const START_TIMEOUT_MS = 30_000;
 /** If a datagram is lost, the client moves on to its next query after this timeout. */
-const LOST_AFTER_MS = 1_000;
+const QUERY_TIMEOUT_MS = 1_000;
 
 interface Settings {
   storePid: number;
@@ -47,37 +47,38 @@ export async function benchDns(args: string[]): Promise<void> {
   const servers = await startServers('roster', 1);
   const endpoint = `127.0.0.1:${servers.members[0]!.port}`;
   const client = new Client({ endpoints: [endpoint] });
-  const sides: DnsServer[] = [];
+  const targets: DnsServer[] = [];
   let timer: NodeJS.Timeout | undefined;
   try {
-    const put = (i: number, weight: number) => Promise.all(pairsOf(i, weight).map((pair) => client.put(...pair)));
+    const put = (i: number, weight: number) =>
+      Promise.all(buildServiceEntries(i, weight).map((pair) => client.put(...pair)));
     for (let i = 0; i < services; i++) await put(i, 1);
-    sides.push(await startAgent(endpoint));
+    targets.push(await startAgent(endpoint));
     const { coredns } = values;
     if (coredns !== undefined)
-      for (const caches of [false, true]) sides.push(await startCoreDns(coredns, endpoint, caches));
-    for (const { port } of sides) await answering(port);
+      for (const useCache of [false, true]) targets.push(await startCoreDns(coredns, endpoint, useCache));
+    for (const { port } of targets) await waitUntilReady(port);
     let changed = 0;
     if (changes > 0) timer = setInterval(() => void put(changed++ % services, changed), 1_000 / changes);
-    console.log(`${services} services, ${PER_NAME} for each name; ${changes} change each second\n`);
+    console.log(`${services} services, ${INSTANCES_PER_NAME} for each name; ${changes} change each second\n`);
     const settings = {
       storePid: servers.members[0]!.pid,
-      names: Math.ceil(services / PER_NAME),
+      names: Math.ceil(services / INSTANCES_PER_NAME),
       seconds: Number(values.seconds),
       clients: Number(values.clients),
     };
-    for (const type of ['A', 'SRV'] as const) for (const side of sides) await measure(side, type, settings);
+    for (const type of ['A', 'SRV'] as const) for (const side of targets) await measure(side, type, settings);
   } finally {
     clearInterval(timer);
-    for (const side of sides) await side.stop();
+    for (const side of targets) await side.stop();
     client.close();
     await servers.stop();
   }
 }
 
 /** Builds a service's key-value pairs for the `json` and `skydns` layouts. */
-function pairsOf(i: number, weight: number): [string, string][] {
-  const name = `s${Math.floor(i / PER_NAME)}`;
+function buildServiceEntries(i: number, weight: number): [string, string][] {
+  const name = `s${Math.floor(i / INSTANCES_PER_NAME)}`;
   const ip = `10.0.${i >> 8}.${i & 255}`;
   return [
     [`/catalog/${name}/${i}`, JSON.stringify({ name, id: String(i), ip, port: 80, state: 'up', weight })],
@@ -85,17 +86,17 @@ function pairsOf(i: number, weight: number): [string, string][] {
   ];
 }
 
-function query(name: string, type: RecordType, id: number): Buffer {
+function encodeQuery(name: string, type: RecordType, id: number): Buffer {
   return encode({ type: 'query', id, questions: [{ name: `${name}.service.roster`, type }] });
 }
 
 /** Sends a query and resolves to the response, or to undefined on timeout. */
-function ask(socket: Socket, port: number, bytes: Buffer): Promise<Buffer | undefined> {
+function sendQuery(socket: Socket, port: number, bytes: Buffer): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => {
       socket.off('message', done);
       resolve(undefined);
-    }, LOST_AFTER_MS);
+    }, QUERY_TIMEOUT_MS);
     const done = (response: Buffer): void => {
       clearTimeout(timer);
       resolve(response);
@@ -106,11 +107,11 @@ function ask(socket: Socket, port: number, bytes: Buffer): Promise<Buffer | unde
 }
 
 /** Waits until the server can resolve the first service. */
-async function answering(port: number): Promise<void> {
+async function waitUntilReady(port: number): Promise<void> {
   const deadline = Date.now() + START_TIMEOUT_MS;
   const socket = createSocket('udp4').on('error', () => {});
   for (;;) {
-    const response = await ask(socket, port, query('s0', 'A', 0));
+    const response = await sendQuery(socket, port, encodeQuery('s0', 'A', 0));
     if (response !== undefined && (response[3]! & 15) === 0) break;
     if (Date.now() > deadline) throw new Error('a DNS server did not start');
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -120,7 +121,7 @@ async function answering(port: number): Promise<void> {
 
 async function measure({ name, port, pid }: DnsServer, type: RecordType, settings: Settings): Promise<void> {
   const { storePid, names, seconds, clients } = settings;
-  const cpuSeconds = async () => (await cpuSecondsOf(pid)) + (await cpuSecondsOf(storePid));
+  const cpuSeconds = async () => (await readCpuSeconds(pid)) + (await readCpuSeconds(storePid));
   const latencies = new Histogram();
   let lost = 0;
   const cpuBefore = await cpuSeconds();
@@ -130,7 +131,7 @@ async function measure({ name, port, pid }: DnsServer, type: RecordType, setting
       const socket = createSocket('udp4');
       for (let i = at; performance.now() < untilMs; i++) {
         const startMs = performance.now();
-        const response = await ask(socket, port, query(`s${i % names}`, type, i & 0xffff));
+        const response = await sendQuery(socket, port, encodeQuery(`s${i % names}`, type, i & 0xffff));
         if (response === undefined) lost++;
         else if ((response[3]! & 15) !== 0) throw new Error(`the server refused a query for ${type}`);
         else latencies.record(performance.now() - startMs);
@@ -142,7 +143,7 @@ async function measure({ name, port, pid }: DnsServer, type: RecordType, setting
   const [p50, p99] = [0.5, 0.99].map((p) => latencies.percentile(p).toFixed(2));
   const rate = Math.round(latencies.count / seconds);
   const cost = Math.round(cpuUs / latencies.count);
-  const mib = Math.round((await memoryOf(pid)).residentBytes / 2 ** 20);
+  const mib = Math.round((await readMemory(pid)).residentBytes / 2 ** 20);
   console.log(
     `${type.padEnd(4)}${name.padEnd(16)}${rate} queries/s, p50 ${p50} ms, p99 ${p99} ms, ${lost} lost; ${cost} us of processor time for each, with the store's; ${mib} MiB`,
   );

@@ -4,7 +4,7 @@ import { decode, encode } from '../../core/wire/binary.ts';
 import { ClusterLoadAssignment, DiscoveryRequest, DiscoveryResponse } from '../../registrator/serve/xds/messages.ts';
 
 const PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources';
-const ENDPOINTS = `type.googleapis.com/${ClusterLoadAssignment.name}`;
+const ENDPOINTS_TYPE_URL = `type.googleapis.com/${ClusterLoadAssignment.name}`;
 /** The gRPC message prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5;
 
@@ -27,15 +27,15 @@ export class XdsClient {
       te: 'trailers',
     });
     this.#stream.on('error', fail).on('data', (chunk: Buffer) => this.#receive(chunk));
-    this.#ask('', '');
+    this.#sendRequest('', '');
   }
 
   close(): void {
     this.#session.destroy();
   }
 
-  #ask(response_nonce: string, version_info: string): void {
-    const request = { type_url: ENDPOINTS, resource_names: [...this.#names], response_nonce, version_info };
+  #sendRequest(response_nonce: string, version_info: string): void {
+    const request = { type_url: ENDPOINTS_TYPE_URL, resource_names: [...this.#names], response_nonce, version_info };
     const bytes = encode(DiscoveryRequest, request, PREFIX_BYTES);
     new DataView(bytes.buffer, bytes.byteOffset).setUint32(1, bytes.length - PREFIX_BYTES);
     this.#stream.write(bytes);
@@ -55,7 +55,7 @@ export class XdsClient {
         this.#onPorts(cluster_name, ports);
       }
       this.#received = this.#received.subarray(end);
-      this.#ask(nonce, version_info);
+      this.#sendRequest(nonce, version_info);
     }
   }
 }

@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
 import { Histogram } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { XdsClient } from './xds-client.ts';
@@ -20,10 +20,10 @@ const help = `npm run bench -- xds [options]
   --changes 10        services that change each second
   --seconds 30        duration of the measurement`;
 
-const PER_SERVICE = 10;
+const INSTANCES_PER_SERVICE = 10;
 /** An instance's port identifies its most recent change. */
 const FIRST_PORT = 10_000;
-const PORTS = 50_000;
+const PORT_COUNT = 50_000;
 const START_TIMEOUT_MS = 30_000;
 
 export async function benchXds(args: string[]): Promise<void> {
@@ -45,27 +45,27 @@ export async function benchXds(args: string[]): Promise<void> {
   const endpoint = `127.0.0.1:${servers.members[0]!.port}`;
   const store = new Client({ endpoints: [endpoint] });
   const port = await steadyPort();
-  const open: XdsClient[] = [];
+  const xdsClients: XdsClient[] = [];
   let agent: ChildProcess | undefined;
   try {
-    for (let i = 0; i < services * PER_SERVICE; i++) await store.put(...instance(i, 1 + i));
+    for (let i = 0; i < services * INSTANCES_PER_SERVICE; i++) await store.put(...buildInstanceEntry(i, 1 + i));
     agent = startAgent(endpoint, port);
-    await listening(port);
+    await waitForListener(port);
     let isReady = false;
     const probe = new XdsClient(port, ['s0'], () => {
       isReady = true;
     });
-    await until('the agent knows the services', () => isReady);
+    await waitUntil('the agent knows the services', () => isReady);
     probe.close();
-    const idle = await memoryOf(agent.pid!);
+    const idle = await readMemory(agent.pid!);
 
     const changedMs = new Map<number, number>();
     const latencies = new Histogram();
-    let first = 0;
+    let initialResponses = 0;
     let measuring = false;
     const onPorts = (_service: string, ports: readonly number[]): void => {
       if (!measuring) {
-        first++;
+        initialResponses++;
         return;
       }
       const newest = ports.reduce((a, b) => ((changedMs.get(a) ?? 0) > (changedMs.get(b) ?? 0) ? a : b));
@@ -74,46 +74,46 @@ export async function benchXds(args: string[]): Promise<void> {
     const startMs = performance.now();
     for (let i = 0; i < clients; i++) {
       const names = Array.from({ length: follow }, (_, j) => `s${(i + j) % services}`);
-      open.push(new XdsClient(port, names, onPorts));
+      xdsClients.push(new XdsClient(port, names, onPorts));
     }
-    await until('the first endpoints of all clients', () => first === clients * follow);
+    await waitUntil('the first endpoints of all clients', () => initialResponses === clients * follow);
     const allMs = performance.now() - startMs;
-    const full = await memoryOf(agent.pid!);
+    const full = await readMemory(agent.pid!);
 
     measuring = true;
-    const cpuBefore = await cpuSecondsOf(agent.pid!);
+    const cpuBefore = await readCpuSeconds(agent.pid!);
     const ownBefore = process.cpuUsage();
     const measureMs = performance.now();
     for (let n = 0; n < changes * seconds; n++) {
       const dueMs = measureMs + (n * 1_000) / changes;
       await new Promise((resolve) => setTimeout(resolve, Math.max(0, dueMs - performance.now())));
-      const changedPort = FIRST_PORT + (n % PORTS);
+      const changedPort = FIRST_PORT + (n % PORT_COUNT);
       changedMs.set(changedPort, performance.now());
       // Cycle through the services, changing a different instance on each pass.
-      const at = (n % services) * PER_SERVICE + (Math.floor(n / services) % PER_SERVICE);
-      await store.put(...instance(at, changedPort));
+      const at = (n % services) * INSTANCES_PER_SERVICE + (Math.floor(n / services) % INSTANCES_PER_SERVICE);
+      await store.put(...buildInstanceEntry(at, changedPort));
     }
     const expected = (clients * follow * changes * seconds) / services;
-    await until('the last change at all clients', () => latencies.count === expected);
-    const tookSeconds = (performance.now() - measureMs) / 1_000;
-    const cpu = (await cpuSecondsOf(agent.pid!)) - cpuBefore;
-    const own = process.cpuUsage(ownBefore);
-    const { peakBytes } = await memoryOf(agent.pid!);
+    await waitUntil('the last change at all clients', () => latencies.count === expected);
+    const elapsedSeconds = (performance.now() - measureMs) / 1_000;
+    const cpu = (await readCpuSeconds(agent.pid!)) - cpuBefore;
+    const clientCpu = process.cpuUsage(ownBefore);
+    const { peakBytes } = await readMemory(agent.pid!);
 
     const ms = (p: number): string => latencies.percentile(p).toFixed(1);
     const mib = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
-    const share = (used: number): string => `${((100 * used) / tookSeconds).toFixed(1)} % of a core`;
+    const share = (used: number): string => `${((100 * used) / elapsedSeconds).toFixed(1)} % of a core`;
     console.log(`${clients} clients follow ${follow} of ${services} services; ${changes} change each second
 all clients have all endpoints after ${Math.round(allMs)} ms
 a change reaches a client after ${ms(0.5)} ms (p50), ${ms(0.99)} ms (p99), ${latencies.maxMs.toFixed(1)} ms (longest); ${latencies.count} answers
-processor time: agent ${share(cpu)}, clients ${share((own.user + own.system) / 1e6)}
+processor time: agent ${share(cpu)}, clients ${share((clientCpu.user + clientCpu.system) / 1e6)}
 memory of the agent: ${mib(idle.residentBytes)} without clients, ${mib(full.residentBytes)} with them, ${mib(peakBytes)} at most`);
   } finally {
-    for (const client of open) client.close();
+    for (const client of xdsClients) client.close();
     if (agent !== undefined) {
-      const ended = new Promise((resolve) => agent!.once('exit', resolve));
+      const exited = new Promise((resolve) => agent!.once('exit', resolve));
       agent.kill('SIGTERM');
-      await ended;
+      await exited;
     }
     store.close();
     await servers.stop();
@@ -127,14 +127,14 @@ function startAgent(endpoint: string, port: number): ChildProcess {
   });
 }
 
-function instance(i: number, port: number): [string, string] {
-  const name = `s${Math.floor(i / PER_SERVICE)}`;
+function buildInstanceEntry(i: number, port: number): [string, string] {
+  const name = `s${Math.floor(i / INSTANCES_PER_SERVICE)}`;
   const ip = `10.0.${i >> 8}.${i & 255}`;
   return [`/catalog/${name}/${i}`, JSON.stringify({ name, id: String(i), ip, port, state: 'up', weight: 1 })];
 }
 
-async function listening(port: number): Promise<void> {
-  await until('the agent listens', () => {
+async function waitForListener(port: number): Promise<void> {
+  await waitUntil('the agent listens', () => {
     return new Promise((resolve) => {
       const socket = connect(port, '127.0.0.1', () => {
         socket.destroy();
@@ -145,10 +145,10 @@ async function listening(port: number): Promise<void> {
   });
 }
 
-async function until(what: string, look: () => boolean | Promise<boolean>): Promise<void> {
+async function waitUntil(description: string, condition: () => boolean | Promise<boolean>): Promise<void> {
   const deadline = performance.now() + START_TIMEOUT_MS;
-  while (!(await look())) {
-    if (performance.now() > deadline) throw new Error(`did not happen within ${START_TIMEOUT_MS} ms: ${what}`);
+  while (!(await condition())) {
+    if (performance.now() > deadline) throw new Error(`did not happen within ${START_TIMEOUT_MS} ms: ${description}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }

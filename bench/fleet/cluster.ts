@@ -6,10 +6,10 @@ import { Client } from '../../client/etcd/client.ts';
 import { prefixRange } from '../../client/kv/key.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { listGrants } from '../../model/access/presets.ts';
-import { bundleFiles, type Side } from '../../server/programs/setup/bundle.ts';
+import { resolveBundleFiles, type TlsPrefix } from '../../server/programs/setup/bundle.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { MemberUnderTest } from '../support/servers.ts';
-import { PASSWORD, type Plan, userOf } from './plan.ts';
+import { PASSWORD, type Plan, resolveUsername } from './plan.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const BCRYPT_COST = 10;
@@ -30,8 +30,8 @@ export interface Cluster {
 
 export const hashPassword = (): string => hashSync(PASSWORD, BCRYPT_COST);
 
-export const certificateFiles = ({ directory }: Plan, holder: string, side?: Side) =>
-  bundleFiles(join(directory, 'tls', holder), side);
+export const resolveCertificateFiles = ({ directory }: Plan, holder: string, side?: TlsPrefix) =>
+  resolveBundleFiles(join(directory, 'tls', holder), side);
 
 export async function startCluster(plan: Plan): Promise<Cluster> {
   const holders = NAMES.map((name) => `${name}=127.0.0.1,${AGENT_ADDRESS}`);
@@ -40,28 +40,28 @@ export async function startCluster(plan: Plan): Promise<Cluster> {
   }
   const members = NAMES.map((name, index) => createMember(plan, name, index));
   for (const member of members) member.start();
-  await Promise.all(members.map((member) => member.answering()));
+  await Promise.all(members.map((member) => member.waitUntilHealthy()));
   const client = new Client({ endpoints: LOCAL_ENDPOINTS, user: 'root', password: PASSWORD, timeoutMs: 30_000 });
   await enableAuth(plan, client);
   return { members, client };
 }
 
 /** Drops all packets between agents and members while `work` runs. */
-export async function partitioned(work: () => Promise<void>): Promise<void> {
+export async function withPartition(work: () => Promise<void>): Promise<void> {
   for (const side of ['-s', '-d']) execFileSync('iptables', ['-A', 'INPUT', side, AGENT_ADDRESS, '-j', 'DROP']);
   await work();
   execFileSync('iptables', ['-F', 'INPUT']);
 }
 
 function createMember(plan: Plan, name: string, index: number): MemberUnderTest {
-  const [client, peer] = [certificateFiles(plan, name), certificateFiles(plan, name, 'peer-')];
+  const [client, peer] = [resolveCertificateFiles(plan, name), resolveCertificateFiles(plan, name, 'peer-')];
   const dataDir = join(plan.directory, name);
   const settings = {
     name,
     'data-dir': dataDir,
     // A low cost speeds up user creation. The hashes are then replaced with a default-cost hash.
     'bcrypt-cost': 4,
-    'initial-cluster': NAMES.map((each, at) => `${each}=${PEER_URLS[at]}`).join(','),
+    'initial-cluster': NAMES.map((peerName, at) => `${peerName}=${PEER_URLS[at]}`).join(','),
     'listen-client-urls': `${AGENT_ENDPOINTS[index]},${LOCAL_ENDPOINTS[index]}`,
     'advertise-client-urls': AGENT_ENDPOINTS[index],
     'listen-peer-urls': PEER_URLS[index],
@@ -84,7 +84,7 @@ async function enableAuth(plan: Plan, client: Client): Promise<void> {
     await client.call(rpcs.roleGrantPermission, { name: 'agent', perm });
   }
   const hashedPassword = btoa(hashPassword());
-  const users = new Set(Array.from({ length: plan.agents }, (_, agent) => userOf(plan, agent))).add('root');
+  const users = new Set(Array.from({ length: plan.agents }, (_, agent) => resolveUsername(plan, agent))).add('root');
   for (const user of users) {
     await client.call(rpcs.userAdd, { name: user, password: PASSWORD });
     await client.call(rpcs.userChangePassword, { name: user, hashedPassword });

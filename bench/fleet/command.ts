@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { short, table } from '../report/tables.ts';
+import { formatNumber, formatTable } from '../report/tables.ts';
 import { type Outcome, PHASES } from './phases.ts';
 import { AUTH_METHODS, INSTANCES_PER_SERVICE, type Plan } from './plan.ts';
 import type { Job } from './site-main.ts';
@@ -30,23 +30,23 @@ Requires root, unshare, ip and iptables. A phase's time ends when every key is i
 the store and every agent is current. Its counts include the following 20 s, and
 cover the same time for every size, at least 80 s.`;
 
-const SITE_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
+const TESTBED_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
 const SANDBOX = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');
 const WINDOW_MS_MIN = 80_000;
 const MIB = 1024 * 1024;
 
 const COLUMNS: Readonly<Record<string, (outcome: Outcome) => string | number>> = {
-  seconds: ({ seconds }) => short(seconds),
+  seconds: ({ seconds }) => formatNumber(seconds),
   requests: ({ requests }) => requests,
-  MiB: ({ bytes }) => short(bytes / MIB),
-  'store CPU s': ({ storeCpuSeconds }) => short(storeCpuSeconds),
-  'agent CPU s': ({ agentCpuSeconds }) => short(agentCpuSeconds),
+  MiB: ({ bytes }) => formatNumber(bytes / MIB),
+  'store CPU s': ({ storeCpuSeconds }) => formatNumber(storeCpuSeconds),
+  'agent CPU s': ({ agentCpuSeconds }) => formatNumber(agentCpuSeconds),
   'keys written': ({ writtenKeys }) => writtenKeys,
   'keys lost': ({ deletedKeys }) => deletedKeys,
   'expired leases': ({ expiredLeases }) => expiredLeases,
   elections: ({ elections }) => elections,
   reloads: ({ reloads }) => reloads,
-  'member MiB': ({ residentBytes }) => short(residentBytes / MIB),
+  'member MiB': ({ residentBytes }) => formatNumber(residentBytes / MIB),
 };
 
 export async function benchFleet(args: string[]): Promise<void> {
@@ -77,7 +77,7 @@ export async function benchFleet(args: string[]): Promise<void> {
   const results: { agents: number; outcomes: Outcome[] }[] = [];
   for (const agents of sizes.toSorted((a, b) => b - a)) {
     const starting = Math.min(Number(values.starting), agents);
-    const outcomes = await runSite({ agents, starting, auth }, { phases, windowsMs, isVerbose: values.verbose });
+    const outcomes = await runTestbed({ agents, starting, auth }, { phases, windowsMs, isVerbose: values.verbose });
     windowsMs = outcomes.map(({ windowMs = 0 }) => windowMs);
     results.unshift({ agents, outcomes });
   }
@@ -88,20 +88,20 @@ export async function benchFleet(args: string[]): Promise<void> {
 }
 
 /** Runs the testbed in its own PID namespace, so the kernel kills all of its processes on exit. */
-async function runSite(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>): Promise<Outcome[]> {
+async function runTestbed(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>): Promise<Outcome[]> {
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
   const job: Job = { plan: { ...fleet, directory }, ...run };
-  const args = [...SANDBOX, 'ip link set lo up && "$@"', 'sh', process.execPath, SITE_MAIN, JSON.stringify(job)];
+  const args = [...SANDBOX, 'ip link set lo up && "$@"', 'sh', process.execPath, TESTBED_MAIN, JSON.stringify(job)];
   const env = {
     PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
     ROSTER_BENCH_NODE_FLAGS: process.env.ROSTER_BENCH_NODE_FLAGS,
   };
-  const site = spawn('unshare', args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn('unshare', args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
   process.once('exit', () => {
-    site.kill('SIGKILL');
+    child.kill('SIGKILL');
     rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
   });
-  const [stdout, [status]] = await Promise.all([text(site.stdout), once(site, 'exit')]);
+  const [stdout, [status]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
   if (status !== 0) throw new Error(`the run with ${fleet.agents} agents failed; see --help for its requirements`);
   return JSON.parse(stdout) as Outcome[];
 }
@@ -115,5 +115,5 @@ function formatOutcomes(phases: readonly string[], outcomes: readonly Outcome[],
     return [phases[index]!, ...cells, ...(base ? [growth('bytes'), growth('storeCpuSeconds')] : [])];
   });
   const remarks = outcomes.flatMap(({ remark }, index) => (remark ? `${phases[index]}: ${remark}` : []));
-  return [table(head, rows, [...head.keys()].slice(1)), '', ...remarks].join('\n');
+  return [formatTable(head, rows, [...head.keys()].slice(1)), '', ...remarks].join('\n');
 }

@@ -10,10 +10,17 @@ import type { Logger } from '../../lib/host/log.ts';
 import { startAgent } from '../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../registrator/agent/overrides.ts';
 import { OnDemandCatalog } from '../../registrator/catalog/on-demand.ts';
-import { defaultLayouts } from '../../registrator/layouts/layouts.ts';
+import { createDefaultLayouts } from '../../registrator/layouts/layouts.ts';
 import type { Sink } from '../../registrator/service/sink.ts';
 import type { Source } from '../../registrator/sources/source.ts';
-import { hostnameOf, INSTANCES_PER_SERVICE, instancesOf, type Plan, POPULAR_SERVICE, TTL_SECONDS } from './plan.ts';
+import {
+  buildInstances,
+  formatHostname,
+  INSTANCES_PER_SERVICE,
+  type Plan,
+  POPULAR_SERVICE,
+  TTL_SECONDS,
+} from './plan.ts';
 
 export interface Host {
   readonly ready: Promise<void>;
@@ -24,23 +31,23 @@ export interface Host {
   stop(): Promise<void>;
 }
 
-export interface HostParts {
+export interface HostDeps {
   readonly connection: ClientOptions;
   readonly log: Logger;
   /** Called with the highest weight in the popular service whenever that service changes. */
   onWeight(weight: number): void;
 }
 
-export async function startHost(plan: Plan, index: number, { connection, log, onWeight }: HostParts): Promise<Host> {
-  const [hostname, layouts, ttlSeconds] = [hostnameOf(index), defaultLayouts(), TTL_SECONDS];
+export async function startHost(plan: Plan, index: number, { connection, log, onWeight }: HostDeps): Promise<Host> {
+  const [hostname, layouts, ttlSeconds] = [formatHostname(index), createDefaultLayouts(), TTL_SECONDS];
   const stateDir = join(plan.directory, 'hosts', hostname);
   const client = new Client({ ...connection, endpoints: shuffleEndpoints(connection.endpoints) });
   let sink: Sink;
-  const setWeight = (weight: number): void => sink.set('bench', instancesOf(index, weight));
+  const setWeight = (weight: number): void => sink.set('bench', buildInstances(index, weight));
   const source: Source = {
     name: 'bench',
-    start(given) {
-      sink = given;
+    start(sourceSink) {
+      sink = sourceSink;
       setWeight(1);
       sink.ready();
     },
@@ -56,7 +63,7 @@ export async function startHost(plan: Plan, index: number, { connection, log, on
   const readers = () => ({ overrides: overrides.freshness, services: catalog.freshness });
   reporter.addSources({ readers, holds: () => catalog.holds });
   agent.node.reportTo(reporter);
-  const listPopular = () => catalog.named(POPULAR_SERVICE).filter(({ held }) => !held);
+  const listPopular = () => catalog.listByName(POPULAR_SERVICE).filter(({ held }) => !held);
   catalog.subscribe(POPULAR_SERVICE, () => onWeight(Math.max(...listPopular().map(({ weight }) => weight))));
   return {
     ready: agent.ready,

@@ -1,5 +1,5 @@
 /** Collects cumulative counters from the cluster members. */
-import { cpuSecondsOf } from '../support/proc.ts';
+import { readCpuSeconds } from '../support/proc.ts';
 import type { MemberUnderTest } from '../support/servers.ts';
 
 const METRICS = {
@@ -12,8 +12,8 @@ export type StoreCounts = Record<keyof typeof METRICS | 'storeCpuSeconds', numbe
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
-export async function totalCpuSeconds(pids: readonly number[]): Promise<number> {
-  return sum(await Promise.all(pids.map(cpuSecondsOf)));
+export async function readTotalCpuSeconds(pids: readonly number[]): Promise<number> {
+  return sum(await Promise.all(pids.map(readCpuSeconds)));
 }
 
 export class Meter {
@@ -29,7 +29,7 @@ export class Meter {
     for (const { pid, port } of this.#members) {
       const text = await (await fetch(`http://127.0.0.1:${port}/metrics`, { headers: { connection: 'close' } })).text();
       const counts = collect((name) => sum([...text.matchAll(METRICS[name])].map(([, value]) => Number(value))));
-      this.#readings.set(pid, { ...counts, storeCpuSeconds: await cpuSecondsOf(pid) });
+      this.#readings.set(pid, { ...counts, storeCpuSeconds: await readCpuSeconds(pid) });
     }
     const total = (name: keyof StoreCounts): number => sum([...this.#readings.values()].map((counts) => counts[name]));
     return { ...collect(total), storeCpuSeconds: total('storeCpuSeconds') };

@@ -20,10 +20,11 @@ export interface Plan {
   readonly directory: string;
 }
 
-export const hostnameOf = (agent: number): string => `host-${agent}`;
-export const userOf = ({ auth }: Plan, agent: number): string => (auth === 'passwords' ? hostnameOf(agent) : 'agent');
+export const formatHostname = (agent: number): string => `host-${agent}`;
+export const resolveUsername = ({ auth }: Plan, agent: number): string =>
+  auth === 'passwords' ? formatHostname(agent) : 'agent';
 
-export function instancesOf(agent: number, weight = 1): Service[] {
+export function buildInstances(agent: number, weight = 1): Service[] {
   return Array.from({ length: INSTANCES_PER_AGENT }, (_, index) => {
     const name = `service-${Math.floor(agent / INSTANCES_PER_SERVICE)}-${index}`;
     const port = 8_000 + index;
@@ -31,7 +32,7 @@ export function instancesOf(agent: number, weight = 1): Service[] {
     const ip = `127.1.${agent >> 8}.${agent & 255}`;
     return {
       name,
-      id: `${hostnameOf(agent)}:${name}:${port}`,
+      id: `${formatHostname(agent)}:${name}:${port}`,
       ip,
       port,
       protocol: 'tcp',

@@ -4,19 +4,19 @@ import { readFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { silentLogger } from '../../lib/host/log.ts';
-import { AGENT_ENDPOINTS, certificateFiles } from './cluster.ts';
+import { AGENT_ENDPOINTS, resolveCertificateFiles } from './cluster.ts';
 import { type Host, startHost } from './host.ts';
-import { PASSWORD, type Plan, userOf } from './plan.ts';
+import { PASSWORD, type Plan, resolveUsername } from './plan.ts';
 
 const PROGRESS_AGENTS = 200;
 
 const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: Plan; indexes: number[] };
-const files = certificateFiles(plan, 'agent');
+const files = resolveCertificateFiles(plan, 'agent');
 const identity = plan.auth === 'certificate' && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
 const tls = { ca: readFileSync(files.ca), ...identity };
 const hosts = new Map<number, Host>();
 const warnings = new Map<string, number>();
-let awaited: { readonly weight: number; readonly hosts: Set<number>; resolve(atMs: number): void } | undefined;
+let pendingChange: { readonly weight: number; readonly hosts: Set<number>; resolve(atMs: number): void } | undefined;
 let arrival: Promise<number> = Promise.resolve(0);
 
 function warn({ reason = '' }: { reason?: string }, message: string): void {
@@ -25,13 +25,13 @@ function warn({ reason = '' }: { reason?: string }, message: string): void {
 }
 
 async function start(index: number): Promise<Host> {
-  const credentials = !identity && { user: userOf(plan, index), password: PASSWORD };
+  const credentials = !identity && { user: resolveUsername(plan, index), password: PASSWORD };
   const host = await startHost(plan, index, {
     connection: { endpoints: AGENT_ENDPOINTS, tls, ...credentials },
     log: { ...silentLogger, warn, error: warn },
     onWeight(weight) {
-      if (weight === awaited?.weight && awaited.hosts.delete(index) && awaited.hosts.size === 0)
-        awaited.resolve(monotonicMs());
+      if (weight === pendingChange?.weight && pendingChange.hosts.delete(index) && pendingChange.hosts.size === 0)
+        pendingChange.resolve(monotonicMs());
     },
   });
   hosts.set(index, host);
@@ -58,7 +58,7 @@ const commands = {
   countUnsettled: (sinceMs: number): number => indexes.filter((index) => !hosts.get(index)?.isSettled(sinceMs)).length,
   expectWeight(weight: number): void {
     arrival = new Promise((resolve) => {
-      awaited = { weight, hosts: new Set(indexes), resolve };
+      pendingChange = { weight, hosts: new Set(indexes), resolve };
     });
   },
   /** Resolves with the time at which the last host saw the expected weight. */

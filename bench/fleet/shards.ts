@@ -2,8 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { PATIENCE_MS } from '../agents/until.ts';
-import { profilingFlags } from '../support/programs.ts';
+import { WAIT_TIMEOUT_MS } from '../agents/until.ts';
+import { readProfilingFlags } from '../support/programs.ts';
 import type { Plan } from './plan.ts';
 import type { Commands } from './shard-main.ts';
 
@@ -16,7 +16,7 @@ export class Shards {
     const count = Math.min(availableParallelism(), plan.agents);
     this.#children = Array.from({ length: count }, (_, shard) => {
       const indexes = [...Array(plan.agents).keys()].filter((index) => index % count === shard);
-      const execArgv = [...NODE_FLAGS, ...profilingFlags()];
+      const execArgv = [...NODE_FLAGS, ...readProfilingFlags()];
       return fork(new URL('shard-main.js', import.meta.url), [JSON.stringify({ plan, indexes })], { execArgv });
     });
   }
@@ -26,14 +26,14 @@ export class Shards {
   }
 
   /** Calls must not overlap. */
-  ask<Name extends keyof Commands>(
+  broadcast<Name extends keyof Commands>(
     name: Name,
     ...args: Parameters<Commands[Name]>
   ): Promise<Awaited<ReturnType<Commands[Name]>>[]> {
     return Promise.all(
       this.#children.map(async (child) => {
         child.send([name, ...args]);
-        const [{ result }] = await once(child, 'message', { signal: AbortSignal.timeout(PATIENCE_MS) });
+        const [{ result }] = await once(child, 'message', { signal: AbortSignal.timeout(WAIT_TIMEOUT_MS) });
         return result;
       }),
     );

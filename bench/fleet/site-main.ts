@@ -1,7 +1,7 @@
 /** Runs the phases for one fleet, inside the namespaces that `command.ts` creates. Prints the outcomes as JSON. */
 import { type Outcome, PHASES } from './phases.ts';
 import type { Plan } from './plan.ts';
-import { Site } from './site.ts';
+import { Testbed } from './site.ts';
 
 export interface Job {
   readonly plan: Plan;
@@ -12,15 +12,15 @@ export interface Job {
 }
 
 const { plan, phases, windowsMs, isVerbose } = JSON.parse(process.argv[2]!) as Job;
-const site = await Site.start(plan);
+const testbed = await Testbed.start(plan);
 const outcomes: Outcome[] = [];
 for (const [index, phase] of phases.entries()) {
   console.error(`${plan.agents} agents: ${phase}`);
-  outcomes.push(await PHASES[phase]!(site, windowsMs[index]!));
-  const [warnings = []] = await site.shards.ask('takeWarnings');
+  outcomes.push(await PHASES[phase]!(testbed, windowsMs[index]!));
+  const [warnings = []] = await testbed.shards.broadcast('takeWarnings');
   if (!isVerbose) continue;
   console.error(`  ${JSON.stringify(outcomes.at(-1))}`);
   for (const [text, count] of warnings) console.error(`  ${count}x ${text}`);
 }
-await site.stop();
+await testbed.stop();
 console.log(JSON.stringify(outcomes));

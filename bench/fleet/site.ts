@@ -7,29 +7,29 @@ import { sleep } from '../../lib/host/wait.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
-import { PATIENCE_MS } from '../agents/until.ts';
-import { memoryOf } from '../support/proc.ts';
+import { WAIT_TIMEOUT_MS } from '../agents/until.ts';
+import { readMemory } from '../support/proc.ts';
 import { type Cluster, startCluster } from './cluster.ts';
-import { Meter, type StoreCounts, sum, totalCpuSeconds } from './meter.ts';
+import { Meter, readTotalCpuSeconds, type StoreCounts, sum } from './meter.ts';
 import { INSTANCES_PER_AGENT, type Plan } from './plan.ts';
 import { type RenderedProxy, startProxy } from './proxy.ts';
 import { Shards } from './shards.ts';
 
 const POLL_MS = 500;
 const PROGRESS_MS = 10_000;
-const LAYOUTS = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
+const LAYOUT_PREFIXES = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
 
 type Counts = StoreCounts &
   Record<'seconds' | 'agentCpuSeconds' | 'reloads' | 'revisions' | 'elections' | 'deletedKeys', number>;
 
-export interface Figures extends Counts {
+export interface PhaseMetrics extends Counts {
   /** Number of instance keys written. */
   readonly writtenKeys: number;
   /** Resident memory of the largest member. */
   readonly residentBytes: number;
 }
 
-export class Site {
+export class Testbed {
   readonly plan: Plan;
   readonly cluster: Cluster;
   readonly shards: Shards;
@@ -45,23 +45,25 @@ export class Site {
     this.#meter = new Meter(cluster.members);
   }
 
-  static async start(plan: Plan): Promise<Site> {
-    const site = new Site(plan, await startCluster(plan), await startProxy(plan));
-    for (const prefix of [...LAYOUTS, NODES_PREFIX]) void site.#countDeletions(prefix);
-    await site.shards.ask('takeWarnings');
-    return site;
+  static async start(plan: Plan): Promise<Testbed> {
+    const testbed = new Testbed(plan, await startCluster(plan), await startProxy(plan));
+    for (const prefix of [...LAYOUT_PREFIXES, NODES_PREFIX]) void testbed.#countDeletions(prefix);
+    await testbed.shards.broadcast('takeWarnings');
+    return testbed;
   }
 
-  async measure(work: () => Promise<void>): Promise<Figures> {
-    const before = await this.#count();
+  async measure(work: () => Promise<void>): Promise<PhaseMetrics> {
+    const before = await this.#readCounts();
     await work();
-    const counts = await this.#count();
+    const counts = await this.#readCounts();
     for (const name of Object.keys(counts) as (keyof Counts)[]) counts[name] -= before[name];
     const { client, members } = this.cluster;
     const since = { min_mod_revision: before.revisions + 1, keys_only: true };
-    const written = await Promise.all(LAYOUTS.map((prefix) => client.range({ ...prefixRange(prefix), ...since })));
-    const memory = await Promise.all(members.map(({ pid }) => memoryOf(pid)));
-    const residentBytes = Math.max(...memory.map((each) => each.residentBytes));
+    const written = await Promise.all(
+      LAYOUT_PREFIXES.map((prefix) => client.range({ ...prefixRange(prefix), ...since })),
+    );
+    const memory = await Promise.all(members.map(({ pid }) => readMemory(pid)));
+    const residentBytes = Math.max(...memory.map((usage) => usage.residentBytes));
     return { ...counts, writtenKeys: sum(written.map(({ kvs }) => kvs.length)), residentBytes };
   }
 
@@ -70,7 +72,7 @@ export class Site {
    */
   settle(sinceMs = Date.now()): Promise<void> {
     return waitFor(async () => {
-      const unsettled = sum(await this.shards.ask('countUnsettled', sinceMs));
+      const unsettled = sum(await this.shards.broadcast('countUnsettled', sinceMs));
       if (unsettled > 0) return `${unsettled} agents`;
       const { agents } = this.plan;
       const missing = 3 * agents * INSTANCES_PER_AGENT + 2 * agents - (await this.#countKeys(MARKERS_PREFIX));
@@ -80,14 +82,14 @@ export class Site {
   }
 
   /** Waits until only the node records remain, since they survive an outage. */
-  expire(): Promise<void> {
+  waitForExpiry(): Promise<void> {
     return waitFor(async () => ((await this.#countKeys()) > this.plan.agents ? 'leases to expire' : undefined));
   }
 
   async stop(): Promise<void> {
     this.cluster.client.close();
     await Promise.all([this.shards.stop(), this.#proxy.stop()]);
-    await Promise.all(this.cluster.members.map((member) => member.end('SIGTERM')));
+    await Promise.all(this.cluster.members.map((member) => member.stop('SIGTERM')));
   }
 
   /**
@@ -101,20 +103,20 @@ export class Site {
     }
   }
 
-  async #countKeys(...others: string[]): Promise<number> {
-    const ranges = [...LAYOUTS, NODES_PREFIX, ...others].map(prefixRange);
+  async #countKeys(...extraPrefixes: string[]): Promise<number> {
+    const ranges = [...LAYOUT_PREFIXES, NODES_PREFIX, ...extraPrefixes].map(prefixRange);
     const responses = await Promise.all(
       ranges.map((range) => this.cluster.client.range({ ...range, count_only: true })),
     );
     return sum(responses.map(({ count }) => count));
   }
 
-  async #count(): Promise<Counts> {
+  async #readCounts(): Promise<Counts> {
     const { header } = await this.cluster.client.range({ key: '/', count_only: true });
     return {
       ...(await this.#meter.read()),
       seconds: performance.now() / 1_000,
-      agentCpuSeconds: await totalCpuSeconds(this.shards.pids),
+      agentCpuSeconds: await readTotalCpuSeconds(this.shards.pids),
       reloads: await this.#proxy.countReloads(),
       deletedKeys: this.#deletedKeys,
       revisions: header!.revision,
@@ -132,7 +134,7 @@ async function waitFor(findMissing: () => Promise<string | undefined>): Promise<
       return `the store (${error.message})`;
     });
     if (missing === undefined) return;
-    if (performance.now() - startMs > PATIENCE_MS) throw new Error(`gave up waiting for ${missing}`);
+    if (performance.now() - startMs > WAIT_TIMEOUT_MS) throw new Error(`gave up waiting for ${missing}`);
     if (performance.now() - reportedMs < PROGRESS_MS) continue;
     reportedMs = performance.now();
     console.error(`  waiting for ${missing}`);

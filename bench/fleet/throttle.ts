@@ -1,23 +1,23 @@
 import { getPriority, setPriority } from 'node:os';
 import { sleep } from '../../lib/host/wait.ts';
-import { totalCpuSeconds } from './meter.ts';
+import { readTotalCpuSeconds } from './meter.ts';
 
 const SAMPLE_MS = 20;
 /** Like a cgroup quota period: unused CPU time carries over for at most this long. */
 const PERIOD_SECONDS = 0.1;
 
 /** Limits the combined CPU usage of the processes to `cores` while `work` runs, by suspending them as needed. */
-export async function throttled(pids: readonly number[], cores: number, work: () => Promise<void>): Promise<void> {
+export async function withCpuLimit(pids: readonly number[], cores: number, work: () => Promise<void>): Promise<void> {
   const done = new AbortController();
   const signal = (name: NodeJS.Signals): void => {
     for (const pid of pids) process.kill(pid, name);
   };
-  const read = async (): Promise<number> => (performance.now() / 1_000) * cores - (await totalCpuSeconds(pids));
+  const read = async (): Promise<number> => (performance.now() / 1_000) * cores - (await readTotalCpuSeconds(pids));
   const limit = async (): Promise<void> => {
-    for (let [credit, before] = [0, await read()]; !done.signal.aborted; await sleep(SAMPLE_MS)) {
+    for (let [credit, previous] = [0, await read()]; !done.signal.aborted; await sleep(SAMPLE_MS)) {
       const now = await read();
-      credit = Math.min(credit + now - before, PERIOD_SECONDS * cores);
-      before = now;
+      credit = Math.min(credit + now - previous, PERIOD_SECONDS * cores);
+      previous = now;
       signal(credit < 0 ? 'SIGSTOP' : 'SIGCONT');
     }
     signal('SIGCONT');

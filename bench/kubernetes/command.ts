@@ -10,7 +10,7 @@ import { Client } from '../../client/etcd/client.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { Histogram } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { type Program, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { ControlPlane } from './control-plane.ts';
@@ -22,7 +22,7 @@ const help = `npm run bench -- kubernetes [options]     requires kube-apiserver 
   --pause 100         milliseconds between removals
   --idle 40           seconds without changes`;
 
-const SLICES = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
+const ENDPOINT_SLICES_PATH = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
 const TIMEOUT_MS = 120_000;
 /** The renderer limits additions to one per second, and each layout's key can count as a separate addition. */
 const ADDITION_PAUSE_MS = 2_100;
@@ -48,7 +48,7 @@ export async function benchKubernetes(args: string[]): Promise<void> {
   // Separate stores, so that the API server's own writes are not counted.
   const stores = [await startServers('roster', 1), await startServers('roster', 1)];
   const [backend, endpoint] = stores.map(({ members }) => `127.0.0.1:${members[0]!.port}`);
-  const run = new Run(settings, directory, endpoint!, await ControlPlane.create(directory, backend!));
+  const run = new BenchmarkRun(settings, directory, endpoint!, await ControlPlane.create(directory, backend!));
   try {
     await run.measure();
   } finally {
@@ -58,32 +58,32 @@ export async function benchKubernetes(args: string[]): Promise<void> {
   }
 }
 
-class Run {
+class BenchmarkRun {
   readonly #settings: Settings;
   readonly #directory: string;
   readonly #endpoint: string;
-  readonly #plane: ControlPlane;
+  readonly #controlPlane: ControlPlane;
   readonly #client: Client;
-  readonly #programs: Program[] = [];
+  readonly #processes: Program[] = [];
 
-  constructor(settings: Settings, directory: string, endpoint: string, plane: ControlPlane) {
+  constructor(settings: Settings, directory: string, endpoint: string, controlPlane: ControlPlane) {
     this.#settings = settings;
     this.#directory = directory;
     this.#endpoint = endpoint;
-    this.#plane = plane;
+    this.#controlPlane = controlPlane;
     this.#client = new Client({ endpoints: [endpoint] });
   }
 
   async measure(): Promise<void> {
     const { services, endpoints, changes, pause } = this.#settings;
-    await this.#plane.start();
+    await this.#controlPlane.start();
     await this.#createServices();
     console.log(`${services * endpoints} endpoints in ${services} Services`);
     const agent = [
       'registrator',
       '--kubernetes',
       '--kubeconfig',
-      this.#plane.adminConfig,
+      this.#controlPlane.adminConfig,
       '--endpoints',
       this.#endpoint,
     ];
@@ -96,7 +96,7 @@ class Run {
     await this.#measureChanges('removal to file', false, changes, pause);
     await this.#measureChanges('addition to file', true, Math.ceil(changes / 20), ADDITION_PAUSE_MS);
     for (const [role, { pid }] of Object.entries({ leader, standby })) {
-      const { residentBytes, peakBytes } = await memoryOf(pid);
+      const { residentBytes, peakBytes } = await readMemory(pid);
       report(`${role} memory`, `${residentBytes >>> 20} MiB, peak ${peakBytes >>> 20} MiB`);
     }
     await leader.stop();
@@ -105,8 +105,8 @@ class Run {
 
   async close(): Promise<void> {
     this.#client.close();
-    await Promise.all(this.#programs.map((program) => program.stop()));
-    await this.#plane.stop();
+    await Promise.all(this.#processes.map((program) => program.stop()));
+    await this.#controlPlane.stop();
   }
 
   async #createServices(): Promise<void> {
@@ -114,11 +114,11 @@ class Run {
     for (const name of ['conf.d', 'templates', 'out']) mkdirSync(path(name));
     for (let service = 0; service < this.#settings.services; service++) {
       const name = `s${service}`;
-      await this.#plane.request('POST', '/api/v1/namespaces/default/services', {
+      await this.#controlPlane.request('POST', '/api/v1/namespaces/default/services', {
         metadata: { name, annotations: { 'roster.register': 'true' } },
         spec: { clusterIP: 'None', ports: [{ port: 80 }] },
       });
-      await this.#plane.request('POST', SLICES, this.#buildSlice(service, true));
+      await this.#controlPlane.request('POST', ENDPOINT_SLICES_PATH, this.#buildSlice(service, true));
       writeFileSync(path(`templates/${name}`), `{{range service "${name}"}}server {{.Endpoint}};\n{{end}}`);
       writeFileSync(path(`conf.d/${name}.toml`), `[template]\nsrc = "${name}"\ndest = "${path(`out/${name}`)}"\n`);
     }
@@ -142,7 +142,7 @@ class Run {
     const listen = `127.0.0.1:${await steadyPort()}`;
     // The addresses are fictitious and must never be probed.
     const program = await startRoster([...args, '--no-hold-probes', '--listen', listen, '--log-level', 'warn']);
-    this.#programs.push(program);
+    this.#processes.push(program);
     const deadline = AbortSignal.timeout(TIMEOUT_MS);
     while (!(await fetch(`http://${listen}/ready`).catch(() => undefined))?.ok) {
       deadline.throwIfAborted();
@@ -154,9 +154,9 @@ class Run {
   async #measureIdle({ pid }: Program): Promise<void> {
     const { idle } = this.#settings;
     const readRevision = async (): Promise<number> => (await this.#client.txn({})).header!.revision;
-    const [revision, cpuSeconds] = [await readRevision(), await cpuSecondsOf(pid)];
+    const [revision, cpuSeconds] = [await readRevision(), await readCpuSeconds(pid)];
     await sleep(idle * 1_000);
-    const percent = (100 * ((await cpuSecondsOf(pid)) - cpuSeconds)) / idle;
+    const percent = (100 * ((await readCpuSeconds(pid)) - cpuSeconds)) / idle;
     report(`idle for ${idle} s`, `${(await readRevision()) - revision} writes, leader CPU ${percent.toFixed(1)}%`);
   }
 
@@ -183,7 +183,11 @@ class Run {
           resolve(performance.now());
       });
     });
-    const sent = this.#plane.request('PUT', `${SLICES}/${name}`, this.#buildSlice(service, isReady));
+    const sent = this.#controlPlane.request(
+      'PUT',
+      `${ENDPOINT_SLICES_PATH}/${name}`,
+      this.#buildSlice(service, isReady),
+    );
     const [renderedMs] = await Promise.all([rendered, sent]).finally(() => watcher.close());
     return renderedMs - sentMs;
   }

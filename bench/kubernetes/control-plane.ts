@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { freePort } from '../../lib/host/free-port.ts';
+import { findFreePort } from '../../lib/host/free-port.ts';
 import { sleep } from '../../lib/host/wait.ts';
 
 const START_TIMEOUT_MS = 180_000;
@@ -31,7 +31,7 @@ export class ControlPlane {
    * `store` is a `host:port` that several control planes can share. The caller is responsible for removing `directory`.
    */
   static async create(directory: string, store: string): Promise<ControlPlane> {
-    return new ControlPlane(directory, store, await freePort());
+    return new ControlPlane(directory, store, await findFreePort());
   }
 
   private constructor(directory: string, store: string, port: number) {

@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { sleep } from '../../lib/host/wait.ts';
 import { SYSTEMS, type SystemName } from './discovery.ts';
 import { formatReport, formatRun, type Run } from './report.ts';
-import { findObstacle, type Job, runInSandbox } from './sandbox.ts';
+import { findUnmetRequirement, type Job, runInSandbox } from './sandbox.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { DEADLINE_MS, REQUESTS_PER_SECOND, SLOW_MS } from './traffic.ts';
 
@@ -81,14 +81,14 @@ function planJobs(args: string[]): Plan | undefined {
     consulProgram: values.consul.includes('/') ? resolve(values.consul) : values.consul,
     logDirectory: values.logs === undefined ? undefined : resolve(values.logs),
   };
-  const obstacle = findObstacle([
+  const unmetRequirement = findUnmetRequirement([
     ...(scenarios.some((name) => SCENARIOS[name]!.dropsPackets) ? ['iptables'] : []),
     ...(systems.includes('consul') ? [settings.consulProgram] : []),
     ...(systems.includes('consul') && scenarios.some((name) => SCENARIOS[name]!.changesConfig)
       ? ['consul-template']
       : []),
   ]);
-  if (obstacle !== undefined) throw new Error(obstacle);
+  if (unmetRequirement !== undefined) throw new Error(unmetRequirement);
   return {
     jobs: scenarios.flatMap((scenario) => systems.map((system) => ({ scenario, system, ...settings }))),
     parallel,

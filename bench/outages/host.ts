@@ -67,7 +67,7 @@ export class Host {
   }
 
   /** Silently drops all IP packets. ARP still works, so peers see timeouts, as they do behind a router. */
-  async silence(): Promise<void> {
+  async dropAllPackets(): Promise<void> {
     await this.run('sh', '-c', 'iptables -w -P INPUT DROP && iptables -w -P OUTPUT DROP');
   }
 }

@@ -3,7 +3,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { describeOverload, type MachineLoad, monitorLoad } from './overload.ts';
 import { PROXIES, type ProxyName } from './proxies.ts';
 import type { Scenario } from './scenarios.ts';
-import { proxiesList, type Site, waitFor } from './site.ts';
+import { areProxiesInSync, type Site, waitFor } from './site.ts';
 import { type Outcome, SLOW_MS, startTraffic } from './traffic.ts';
 
 const BASELINE_MS = 2_000;
@@ -46,18 +46,21 @@ export async function measure(site: Site, scenario: Scenario, outageMs: number):
   await sleep(BASELINE_MS * (1 + Math.random()));
 
   const faultMs = performance.now();
-  const stopClock = timeWhile(() => !proxiesList(remaining));
+  const stopClock = timeWhile(() => !areProxiesInSync(remaining));
   await scenario.inject(site, outageMs);
   await sleep(scenario.observeMs);
   // Waiting for crashed applications would only inflate the failure count.
-  const correct = await waitFor(() => proxiesList(remaining), scenario.changesConfig ? RELOAD_MS : RECOVERY_TIMEOUT_MS);
+  const correct = await waitFor(
+    () => areProxiesInSync(remaining),
+    scenario.changesConfig ? RELOAD_MS : RECOVERY_TIMEOUT_MS,
+  );
   await sleep(RELOAD_MS);
   const incorrectSeconds = stopClock() / 1000;
   const outcomes = await Promise.all(traffic.map((stop) => stop()));
   const load = stopMonitor();
 
   if (correct) site.instances.at(-1)!.signal('SIGUSR2');
-  const recovered = correct && (await waitFor(() => proxiesList(remaining.slice(0, -1)), PROPAGATION_TIMEOUT_MS));
+  const recovered = correct && (await waitFor(() => areProxiesInSync(remaining.slice(0, -1)), PROPAGATION_TIMEOUT_MS));
   const failedEarly = outcomes.flat().some(({ ok, endedMs }) => !ok && endedMs < faultMs);
   const counts = Object.fromEntries(PROXIES.map(({ name }, i) => [name, countOutcomes(outcomes[i]!, faultMs)]));
   return {

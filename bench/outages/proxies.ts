@@ -23,7 +23,7 @@ const BASE = `${SITE_DIRECTORY}/proxy`;
 const NGINX_MODULES = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
 
 /** The first render happens before the proxy starts, so there may be no process to signal. */
-const reloadWith = (signal: string, pidFile: string): string =>
+const buildReloadCommand = (signal: string, pidFile: string): string =>
   `test ! -s ${pidFile} || kill -${signal} $(cat ${pidFile})`;
 
 const nginx: ReverseProxy = {
@@ -31,7 +31,7 @@ const nginx: ReverseProxy = {
   port: 80,
   file: `${BASE}/nginx.conf`,
   command: ['nginx', '-e', 'stderr', '-g', 'daemon off;', '-c', `${BASE}/nginx.conf`],
-  reloadCommand: reloadWith('HUP', `${BASE}/nginx.pid`),
+  reloadCommand: buildReloadCommand('HUP', `${BASE}/nginx.pid`),
   placeholder: '    server 127.0.0.1:1 down;\n',
   checkCommand: (file) => `nginx -e stderr -t -q -c ${file}`,
   serverLine: (_name, address) => `    server ${address};\n`,
@@ -58,7 +58,7 @@ const haproxy: ReverseProxy = {
   file: `${BASE}/haproxy.cfg`,
   // Without -n, HAProxy sizes its tables by the file descriptor limit, which is huge in some containers.
   command: ['haproxy', '-W', '-n', '1000', '-f', `${BASE}/haproxy.cfg`, '-p', `${BASE}/haproxy.pid`],
-  reloadCommand: reloadWith('USR2', `${BASE}/haproxy.pid`),
+  reloadCommand: buildReloadCommand('USR2', `${BASE}/haproxy.pid`),
   runtimeSocket: `${BASE}/admin.sock`,
   placeholder: '',
   checkCommand: (file) => `haproxy -c -f ${file}`,
@@ -83,7 +83,7 @@ ${serverLines}`,
 export const PROXIES: readonly ReverseProxy[] = [nginx, haproxy];
 
 /** Returns the sorted IP addresses of the instances in the proxy's configuration file. */
-export function listedAddresses({ file }: ReverseProxy): string[] {
+export function readListedAddresses({ file }: ReverseProxy): string[] {
   const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
   return [...text.matchAll(/^ *server .*\b(10(?:\.\d+){3}):\d+/gm)].map((match) => match[1]!).sort();
 }

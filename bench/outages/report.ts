@@ -1,5 +1,5 @@
 /** Formats progress lines and the final table. */
-import { table } from '../report/tables.ts';
+import { formatTable } from '../report/tables.ts';
 import { SYSTEMS, type SystemName } from './discovery.ts';
 import type { Counts, Result } from './measure.ts';
 import { PROXIES, PROXY_NAMES } from './proxies.ts';
@@ -52,5 +52,5 @@ export function formatReport(runs: readonly Run[]): string {
   const notes = runs.filter(
     ({ result }) => result instanceof Error || result.invalid !== undefined || !result.recovered,
   );
-  return [table(head, rows, numeric), ...notes.map(formatRun)].join('\n\n');
+  return [formatTable(head, rows, numeric), ...notes.map(formatRun)].join('\n\n');
 }

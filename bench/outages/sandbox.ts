@@ -24,7 +24,7 @@ export interface Job {
 }
 
 /** Describes why sites cannot run on this host, or returns undefined if they can. */
-export function findObstacle(programs: readonly string[]): string | undefined {
+export function findUnmetRequirement(programs: readonly string[]): string | undefined {
   const isMissing = (program: string): boolean =>
     spawnSync('sh', ['-c', 'command -v "$1"', 'sh', program], { env }).status !== 0;
   const missing = ['unshare', 'nsenter', 'ip', 'nginx', 'haproxy', ...programs].filter(isMissing);

@@ -6,7 +6,7 @@ import type { Site } from './site.ts';
 
 /** Longer than Roster's default TTL of 15 s, so that a delayed expiry is counted. */
 const PAST_TTL_MS = 20_000;
-const BRIEFLY_MS = 5_000;
+const SHORT_OBSERVATION_MS = 5_000;
 const DRAIN_MS = 3_000;
 /** Covers a rolling restart of three instances, as well as consul-template's splay. */
 const ROLLOUT_MS = 70_000;
@@ -76,7 +76,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   deletion: {
     title: 'Registrations deleted',
-    observeMs: BRIEFLY_MS,
+    observeMs: SHORT_OBSERVATION_MS,
     inject: ({ discovery }) => discovery.deleteRegistrations(),
   },
   drain: {
@@ -91,7 +91,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'process-killed': {
     title: 'Process killed',
-    observeMs: BRIEFLY_MS,
+    observeMs: SHORT_OBSERVATION_MS,
     removesInstance: true,
     inject: ({ instances }) => instances[0]!.stop('SIGKILL'),
   },
@@ -101,7 +101,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     observeMs: PAST_TTL_MS,
     removesInstance: true,
     async inject({ hosts, instances, discovery }) {
-      await hosts.services[0]!.silence();
+      await hosts.services[0]!.dropAllPackets();
       await Promise.all([instances[0]!.stop('SIGKILL'), discovery.agents[0]!.stop('SIGKILL')]);
     },
   },

@@ -5,7 +5,7 @@ import { DEFAULT_POLICY } from '../../model/rollouts/policy.ts';
 import { startConsul } from './consul.ts';
 import { type Discovery, type Hosts, INSTANCE_PORT, type SystemName } from './discovery.ts';
 import { createBridge, type Daemon, Host } from './host.ts';
-import { listedAddresses, PROXIES } from './proxies.ts';
+import { PROXIES, readListedAddresses } from './proxies.ts';
 import { startRoster } from './roster.ts';
 import { sendRequest } from './traffic.ts';
 
@@ -32,7 +32,7 @@ export async function startSite(system: SystemName, consulProgram: string, isSup
   const plain = isSupervised ? undefined : hosts.services.map((host) => host.start('web', command));
   const discovery = system === 'roster' ? startRoster(hosts) : startConsul(hosts, consulProgram);
   const instances = plain ?? (await startSupervised(hosts, discovery, [...command, '--configured']));
-  if (!(await waitFor(() => proxiesList(hosts.services), START_TIMEOUT_MS))) {
+  if (!(await waitFor(() => areProxiesInSync(hosts.services), START_TIMEOUT_MS))) {
     throw new Error('the instances were not rendered into the proxy configurations');
   }
   // Lets the last reload command finish, so that it cannot signal a proxy that is still starting.
@@ -57,9 +57,9 @@ async function startSupervised({ services }: Hosts, discovery: Discovery, comman
 }
 
 /** Whether both proxy configurations list exactly the instances on `hosts`. */
-export function proxiesList(hosts: readonly Host[]): boolean {
+export function areProxiesInSync(hosts: readonly Host[]): boolean {
   const expected = hosts.map(({ address }) => address).join();
-  return PROXIES.every((proxy) => listedAddresses(proxy).join() === expected);
+  return PROXIES.every((proxy) => readListedAddresses(proxy).join() === expected);
 }
 
 /** Polls until `condition` is true. Resolves to false on timeout. */

@@ -13,7 +13,7 @@ import { parseArgs, promisify } from 'node:util';
 import { Client } from '../../client/etcd/client.ts';
 import { Histogram } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
-import { difference, RenderSetup } from './render-setup.ts';
+import { diffTotals, RenderSetup } from './render-setup.ts';
 
 const help = `npm run bench -- haproxy [options]
   --servers 500       servers in HAProxy at any time
@@ -50,7 +50,7 @@ export async function benchHaproxy(args: string[]): Promise<void> {
   const [servers, flips, seconds, requests] = [values.servers, values.flips, values.seconds, values.requests].map(
     Number,
   );
-  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-haproxy-'));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-bench-haproxy-'));
   const backends = fork(fileURLToPath(new URL('many-servers.js', import.meta.url)), [String(servers! + SPARE_SERVERS)]);
   try {
     const ports = await new Promise<number[]>(
@@ -58,19 +58,19 @@ export async function benchHaproxy(args: string[]): Promise<void> {
     );
     await measure(
       { servers: servers!, flips: flips!, seconds: seconds!, requests: requests!, reload: values.reload },
-      folder,
+      directory,
       ports,
     );
   } finally {
     backends.kill();
-    await promisify(execFile)('/bin/sh', ['-c', `kill $(cat ${folder}/pid)`]).catch(() => {});
-    await rm(folder, { recursive: true, force: true });
+    await promisify(execFile)('/bin/sh', ['-c', `kill $(cat ${directory}/pid)`]).catch(() => {});
+    await rm(directory, { recursive: true, force: true });
   }
 }
 
-function configuration(folder: string, port: number): string {
+function buildConfigTemplate(directory: string, port: number): string {
   return `global
-  stats socket ${folder}/admin.sock mode 600 level admin
+  stats socket ${directory}/admin.sock mode 600 level admin
 defaults
   mode http
   timeout connect 2s
@@ -85,50 +85,50 @@ backend web
 {{end}}`;
 }
 
-async function measure(settings: Settings, folder: string, ports: readonly number[]): Promise<void> {
+async function measure(settings: Settings, directory: string, ports: readonly number[]): Promise<void> {
   const { servers, flips, seconds, requests, reload } = settings;
   const port = await steadyPort();
-  const socket = `${folder}/admin.sock`;
+  const socket = `${directory}/admin.sock`;
   const address = (i: number) => `127.0.0.1:${ports[i % ports.length]}`;
   const key = (i: number) => `/svc/s${i % ports.length}`;
   const setup = await RenderSetup.start({
     keys: new Map(Array.from({ length: servers }, (_, i) => [key(i), address(i)])),
-    templates: new Map([['haproxy.cfg', configuration(folder, port)]]),
+    templates: new Map([['haproxy.cfg', buildConfigTemplate(directory, port)]]),
     fields: {
-      reload_cmd: `haproxy -D -f {{dest}} -p ${folder}/pid -sf $(cat ${folder}/pid 2>/dev/null)`,
+      reload_cmd: `haproxy -D -f {{dest}} -p ${directory}/pid -sf $(cat ${directory}/pid 2>/dev/null)`,
       ...(reload ? {} : { haproxy_socket: socket }),
     },
   });
   const load = new RequestLoad(port);
   const client = new Client({ endpoints: [setup.endpoint] });
   try {
-    const before = await setup.totals();
+    const before = await setup.readTotals();
     const startedMs = performance.now();
     const writes: Promise<unknown>[] = [];
     await Promise.all([
       load.run(requests, seconds),
-      atRate(flips, seconds, (i) => {
+      runAtRate(flips, seconds, (i) => {
         writes.push(client.put(key(i + servers), address(i + servers)), client.delete(key(i)));
       }),
     ]);
     await Promise.all(writes);
-    const reached = (writes.length / 2 / (performance.now() - startedMs)) * 1_000;
+    const achievedRate = (writes.length / 2 / (performance.now() - startedMs)) * 1_000;
     const first = flips * seconds;
-    const wanted = new Map(Array.from({ length: servers }, (_, i) => [key(i + first).slice(5), address(i + first)]));
-    await setup.until(async () => (await differences(socket, wanted)) === 0);
-    const done = difference(before, await setup.totals());
-    console.log(`${flips * seconds} flips at ${reached.toFixed(1)}/s among ${servers} servers`);
-    console.log(`  ${done.writes} files written, ${done.liveChanges} live changes, ${done.reloads} reloads`);
-    const changes = done.liveChanges + done.reloads;
+    const expected = new Map(Array.from({ length: servers }, (_, i) => [key(i + first).slice(5), address(i + first)]));
+    await setup.waitUntil(async () => (await countMismatches(socket, expected)) === 0);
+    const delta = diffTotals(before, await setup.readTotals());
+    console.log(`${flips * seconds} flips at ${achievedRate.toFixed(1)}/s among ${servers} servers`);
+    console.log(`  ${delta.writes} files written, ${delta.liveChanges} live changes, ${delta.reloads} reloads`);
+    const changes = delta.liveChanges + delta.reloads;
     console.log(
-      `  ${((done.delaySeconds / changes) * 1_000).toFixed(0)} ms from a change until HAProxy used it, on average`,
+      `  ${((delta.delaySeconds / changes) * 1_000).toFixed(0)} ms from a change until HAProxy used it, on average`,
     );
-    console.log(`  ${((done.cpuSeconds / seconds) * 100).toFixed(0)} % of a core for the renderer`);
+    console.log(`  ${((delta.cpuSeconds / seconds) * 100).toFixed(0)} % of a core for the renderer`);
     const at = (p: number) => `${load.latencyMs.percentile(p).toFixed(1)} ms`;
-    console.log(`  ${load.latencyMs.count} requests, ${load.failed.length} failed; p50 ${at(0.5)}, p99 ${at(0.99)}`);
+    console.log(`  ${load.latencyMs.count} requests, ${load.failures.length} failed; p50 ${at(0.5)}, p99 ${at(0.99)}`);
     console.log('  HAProxy has the servers of the store at the end');
-    for (const text of load.failed.slice(0, 5)) console.log(`    ${text}`);
-    if (load.failed.length > 0) process.exitCode = 1;
+    for (const text of load.failures.slice(0, 5)) console.log(`    ${text}`);
+    if (load.failures.length > 0) process.exitCode = 1;
   } finally {
     load.close();
     client.close();
@@ -137,7 +137,7 @@ async function measure(settings: Settings, folder: string, ports: readonly numbe
 }
 
 /** Calls `run` at a fixed rate, without waiting for the work that it starts. */
-async function atRate(perSecond: number, seconds: number, run: (i: number) => void): Promise<void> {
+async function runAtRate(perSecond: number, seconds: number, run: (i: number) => void): Promise<void> {
   const startedMs = performance.now();
   for (let i = 0; i < perSecond * seconds; i++) {
     const waitMs = startedMs + (i * 1_000) / perSecond - performance.now();
@@ -149,7 +149,7 @@ async function atRate(perSecond: number, seconds: number, run: (i: number) => vo
 class RequestLoad {
   readonly latencyMs = new Histogram();
   /** The failure reason for each failed request. */
-  readonly failed: string[] = [];
+  readonly failures: string[] = [];
   readonly #agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS });
   readonly #port: number;
 
@@ -159,7 +159,7 @@ class RequestLoad {
 
   async run(perSecond: number, seconds: number): Promise<void> {
     const requests: Promise<void>[] = [];
-    await atRate(perSecond, seconds, () => void requests.push(this.#request()));
+    await runAtRate(perSecond, seconds, () => void requests.push(this.#request()));
     await Promise.all(requests);
   }
 
@@ -167,7 +167,7 @@ class RequestLoad {
     const sentMs = performance.now();
     return new Promise((resolve) => {
       const fail = (reason: string) => {
-        this.failed.push(reason);
+        this.failures.push(reason);
         resolve();
       };
       get({ host: '127.0.0.1', port: this.#port, agent: this.#agent }, (response) => {
@@ -188,8 +188,8 @@ class RequestLoad {
 }
 
 /** Counts the servers whose state in HAProxy differs from `expected`. */
-async function differences(socketPath: string, wanted: ReadonlyMap<string, string>): Promise<number> {
-  const answer = await new Promise<string>((resolve, reject) => {
+async function countMismatches(socketPath: string, expected: ReadonlyMap<string, string>): Promise<number> {
+  const response = await new Promise<string>((resolve, reject) => {
     let text = '';
     const socket = connect(socketPath, () => void socket.write('show servers state web\n'));
     socket.setEncoding('utf8').on('data', (chunk: string) => {
@@ -197,14 +197,15 @@ async function differences(socketPath: string, wanted: ReadonlyMap<string, strin
     });
     socket.on('error', reject).on('end', () => resolve(text));
   });
-  const [, names = '', ...lines] = answer.trim().split('\n');
+  const [, names = '', ...lines] = response.trim().split('\n');
   const columns = names.slice(2).split(' ');
-  const used = new Map<string, string>();
+  const active = new Map<string, string>();
   for (const line of lines) {
-    const words = line.split(' ');
-    const value = (name: string) => words[columns.indexOf(name)]!;
+    const fields = line.split(' ');
+    const value = (name: string) => fields[columns.indexOf(name)]!;
     // Removed servers with open connections stay in maintenance.
-    if (value('srv_admin_state') === '0') used.set(value('srv_name'), `${value('srv_addr')}:${value('srv_port')}`);
+    if (value('srv_admin_state') === '0') active.set(value('srv_name'), `${value('srv_addr')}:${value('srv_port')}`);
   }
-  return [...new Set([...wanted.keys(), ...used.keys()])].filter((name) => wanted.get(name) !== used.get(name)).length;
+  return [...new Set([...expected.keys(), ...active.keys()])].filter((name) => expected.get(name) !== active.get(name))
+    .length;
 }

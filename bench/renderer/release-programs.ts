@@ -6,7 +6,7 @@ import { connect, type RosterClient } from '../../client/index.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 
 /** Number of applications that start concurrently. */
-const STARTS_AT_ONCE = 50;
+const START_CONCURRENCY = 50;
 
 const [endpoint = '', prefix = '', first = '0', count = '0'] = process.argv.slice(2);
 const clients: RosterClient[] = [];
@@ -28,25 +28,25 @@ async function start(i: number): Promise<void> {
 /** Watches the release numbers of all configurations, not just the application's own. */
 async function watchAll(client: RosterClient): Promise<void> {
   await new Promise<void>((resolve, reject) => {
-    const follow = async () => {
+    const consumeEvents = async () => {
       const watch = client.etcd.watch(CONFIGURATIONS_PREFIX, { prefix: true, onCreated: () => resolve() });
       for await (const { kind } of watch) if (kind === 'events') events++;
     };
-    follow().catch(reject);
+    consumeEvents().catch(reject);
   });
 }
 
-async function answer(message: { arrivals?: string; watchAll?: true }): Promise<void> {
+async function handleMessage(message: { arrivals?: string; watchAll?: true }): Promise<void> {
   if (message.watchAll) await Promise.all(clients.map(watchAll));
   process.send!({ times: arrivals.get(message.arrivals ?? '') ?? [], events });
 }
 
-process.on('message', (message: Parameters<typeof answer>[0]) => void answer(message));
+process.on('message', (message: Parameters<typeof handleMessage>[0]) => void handleMessage(message));
 process.on('disconnect', () => process.exit());
 
 const waiting = Array.from({ length: Number(count) }, (_, i) => Number(first) + i);
 await Promise.all(
-  Array.from({ length: STARTS_AT_ONCE }, async () => {
+  Array.from({ length: START_CONCURRENCY }, async () => {
     for (let i = waiting.pop(); i !== undefined; i = waiting.pop()) await start(i);
   }),
 );

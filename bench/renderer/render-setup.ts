@@ -10,15 +10,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rpcs } from '../../core/rpc/table.ts';
 import { steadyPort } from '../support/ports.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { type ClusterUnderTest, startServers } from '../support/servers.ts';
 
 /** Timeout for the renderer to become ready, or for a change to reach its file. */
-const PATIENCE_MS = 120_000;
+const WAIT_TIMEOUT_MS = 120_000;
 const POLL_MS = 10;
 /** Number of puts per transaction when seeding the store. */
-const TXN_PUTS = 100;
+const PUTS_PER_TXN = 100;
 
 const running = new Set<ChildProcess>();
 process.once('exit', () => {
@@ -52,7 +52,7 @@ export interface Totals {
 }
 
 /** Scrapes the metrics at `url` and returns a function that sums a metric over all label sets. */
-async function metricsOf(url: string): Promise<(name: string) => number> {
+async function scrapeMetrics(url: string): Promise<(name: string) => number> {
   const text = await (await fetch(`${url}/metrics`)).text();
   return (name) => {
     const lines = text.matchAll(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, 'gm'));
@@ -62,22 +62,28 @@ async function metricsOf(url: string): Promise<(name: string) => number> {
 
 export class RenderSetup {
   readonly #store: ClusterUnderTest;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #renderer: ChildProcess;
   readonly #rendererUrl: string;
   /** Milliseconds from process start until every file was written. */
   readyMs = 0;
 
-  private constructor(store: ClusterUnderTest, folder: string, port: number, main: string, flags: readonly string[]) {
+  private constructor(
+    store: ClusterUnderTest,
+    directory: string,
+    port: number,
+    main: string,
+    flags: readonly string[],
+  ) {
     this.#store = store;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#rendererUrl = `http://127.0.0.1:${port}`;
     const node = `127.0.0.1:${store.members[0]!.port}`;
     const args = [
       'confd',
       '--watch',
       '--confdir',
-      folder,
+      directory,
       '--node',
       node,
       '--listen',
@@ -97,28 +103,30 @@ export class RenderSetup {
     templates,
     flags = [],
     main = ROSTER_MAIN,
-    fields: more = {},
+    fields: extraFields = {},
   }: RenderOptions): Promise<RenderSetup> {
     const store = await startServers('roster', 1);
-    const folder = await mkdtemp(join(tmpdir(), 'roster-bench-render-'));
+    const directory = await mkdtemp(join(tmpdir(), 'roster-bench-render-'));
     try {
-      for (const name of ['conf.d', 'templates', 'out', 'log']) await mkdir(join(folder, name));
+      for (const name of ['conf.d', 'templates', 'out', 'log']) await mkdir(join(directory, name));
       for (const [name, text] of templates) {
-        await writeFile(join(folder, 'templates', `${name}.tmpl`), text);
+        await writeFile(join(directory, 'templates', `${name}.tmpl`), text);
         const fields = {
           src: `${name}.tmpl`,
-          dest: join(folder, 'out', name),
+          dest: join(directory, 'out', name),
           engine: 'go',
-          reload_cmd: `echo >> ${join(folder, 'log', 'reloads')}`,
-          ...more,
+          reload_cmd: `echo >> ${join(directory, 'log', 'reloads')}`,
+          ...extraFields,
         };
         const lines = Object.entries(fields).map(([field, value]) => `${field} = ${JSON.stringify(value)}\n`);
-        await writeFile(join(folder, 'conf.d', `${name}.toml`), `[template]\nkeys = ["/svc"]\n${lines.join('')}`);
+        await writeFile(join(directory, 'conf.d', `${name}.toml`), `[template]\nkeys = ["/svc"]\n${lines.join('')}`);
       }
-      await fill(`http://127.0.0.1:${store.members[0]!.port}`, keys);
+      await seedStore(`http://127.0.0.1:${store.members[0]!.port}`, keys);
       const startedMs = performance.now();
-      const setup = new RenderSetup(store, folder, await steadyPort(), main, flags);
-      await setup.until(async () => (await fetch(`${setup.#rendererUrl}/ready`).catch(() => undefined))?.ok === true);
+      const setup = new RenderSetup(store, directory, await steadyPort(), main, flags);
+      await setup.waitUntil(
+        async () => (await fetch(`${setup.#rendererUrl}/ready`).catch(() => undefined))?.ok === true,
+      );
       setup.readyMs = performance.now() - startedMs;
       return setup;
     } catch (error) {
@@ -132,8 +140,8 @@ export class RenderSetup {
     return `127.0.0.1:${this.#store.members[0]!.port}`;
   }
 
-  target(name: string): string {
-    return join(this.#folder, 'out', name);
+  resolveTargetPath(name: string): string {
+    return join(this.#directory, 'out', name);
   }
 
   async put(key: string, value: string): Promise<void> {
@@ -148,16 +156,16 @@ export class RenderSetup {
    */
   async change(key: string, value: string, target: string): Promise<{ toFileMs: number; toReloadMs: number }> {
     const stop = new AbortController();
-    const timer = setTimeout(() => stop.abort(new Error(`${key} did not reach ${target}`)), PATIENCE_MS);
-    const seen = (folder: string, file: string) =>
+    const timer = setTimeout(() => stop.abort(new Error(`${key} did not reach ${target}`)), WAIT_TIMEOUT_MS);
+    const waitForFileChange = (directory: string, file: string) =>
       new Promise<number>((resolve, reject) => {
-        watch(join(this.#folder, folder), { signal: stop.signal }, (_event, name) => {
+        watch(join(this.#directory, directory), { signal: stop.signal }, (_event, name) => {
           if (name === file) resolve(performance.now());
         }).on('error', reject);
         stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error));
       });
     try {
-      const both = Promise.all([seen('out', target), seen('log', 'reloads')]);
+      const both = Promise.all([waitForFileChange('out', target), waitForFileChange('log', 'reloads')]);
       const sentMs = performance.now();
       await this.put(key, value);
       const [fileMs, reloadMs] = await both;
@@ -168,8 +176,8 @@ export class RenderSetup {
     }
   }
 
-  async until(condition: () => Promise<boolean>): Promise<void> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
+  async waitUntil(condition: () => Promise<boolean>): Promise<void> {
+    const deadlineMs = performance.now() + WAIT_TIMEOUT_MS;
     while (!(await condition())) {
       if (performance.now() > deadlineMs) throw new Error('the renderer did not get there in time');
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -177,19 +185,19 @@ export class RenderSetup {
   }
 
   /** Reads the totals once all pending reloads have completed. */
-  async totals(): Promise<Totals> {
-    await this.until(async () => {
+  async readTotals(): Promise<Totals> {
+    await this.waitUntil(async () => {
       const { resources } = (await (await fetch(`${this.#rendererUrl}/status`)).json()) as {
         resources: { state: string }[];
       };
       return resources.every(({ state }) => state === 'in sync');
     });
     const [renderer, store] = await Promise.all([
-      metricsOf(this.#rendererUrl),
-      metricsOf(`http://127.0.0.1:${this.#store.members[0]!.port}`),
+      scrapeMetrics(this.#rendererUrl),
+      scrapeMetrics(`http://127.0.0.1:${this.#store.members[0]!.port}`),
     ]);
     return {
-      cpuSeconds: await cpuSecondsOf(this.#renderer.pid!),
+      cpuSeconds: await readCpuSeconds(this.#renderer.pid!),
       bytes: store('etcd_network_client_grpc_sent_bytes_total'),
       renders: renderer('roster_confd_renders_total'),
       writes: renderer('roster_confd_writes_total'),
@@ -199,30 +207,30 @@ export class RenderSetup {
     };
   }
 
-  async peakBytes(): Promise<number> {
-    return (await memoryOf(this.#renderer.pid!)).peakBytes;
+  async readPeakBytes(): Promise<number> {
+    return (await readMemory(this.#renderer.pid!)).peakBytes;
   }
 
   async stop(): Promise<void> {
-    const gone = new Promise((resolve) => this.#renderer.once('exit', resolve));
-    if (this.#renderer.kill('SIGTERM')) await gone;
+    const exited = new Promise((resolve) => this.#renderer.once('exit', resolve));
+    if (this.#renderer.kill('SIGTERM')) await exited;
     running.delete(this.#renderer);
     await this.#store.stop();
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
   }
 }
 
 /** Returns the change in each counter between two readings. */
-export function difference(before: Totals, after: Totals): Totals {
+export function diffTotals(before: Totals, after: Totals): Totals {
   const entries = Object.entries(after).map(([name, value]) => [name, value - before[name as keyof Totals]]);
   return Object.fromEntries(entries) as Totals;
 }
 
-async function fill(url: string, keys: ReadonlyMap<string, string>): Promise<void> {
+async function seedStore(url: string, keys: ReadonlyMap<string, string>): Promise<void> {
   const encode = (text: string) => Buffer.from(text).toString('base64');
   const puts = [...keys].map(([key, value]) => ({ request_put: { key: encode(key), value: encode(value) } }));
-  for (let at = 0; at < puts.length; at += TXN_PUTS) {
-    const body = JSON.stringify({ success: puts.slice(at, at + TXN_PUTS) });
+  for (let at = 0; at < puts.length; at += PUTS_PER_TXN) {
+    const body = JSON.stringify({ success: puts.slice(at, at + PUTS_PER_TXN) });
     const response = await fetch(`${url}${rpcs.txn.http[0]}`, { method: 'POST', body });
     if (!response.ok) throw new Error(`filling the store: ${await response.text()}`);
     await response.arrayBuffer();

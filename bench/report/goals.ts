@@ -1,7 +1,7 @@
 /** Performance goals, and their evaluation against a run. */
-import type { Figures, Measurement, Work } from '../support/measurement.ts';
-import { OPEN_PUTS } from '../workloads/put.ts';
-import { matching, pairOf, ratiosOf, valuesOf } from './summary.ts';
+import type { Measurement, Metrics, Workload } from '../support/measurement.ts';
+import { OPEN_LOOP_PUTS } from '../workloads/put.ts';
+import { collectValues, compareServers, computeRatios, filterMeasurements } from './summary.ts';
 
 export type Verdict = 'met' | 'missed' | 'failed' | 'not measured';
 
@@ -17,10 +17,10 @@ export interface GoalRow {
 }
 
 /** A single client, so puts are sequential. */
-const ONE_CLIENT: Partial<Work> = { work: 'put', nodes: 3, clients: 1, valueBytes: 256 };
+const ONE_CLIENT: Partial<Workload> = { work: 'put', nodes: 3, clients: 1, valueBytes: 256 };
 
 /** Throughput goals, as minimum Roster-to-etcd ratios. */
-export const rates: readonly (readonly [what: string, wanted: Partial<Work>, atLeast: number])[] = [
+export const THROUGHPUT_GOALS: readonly (readonly [what: string, wanted: Partial<Workload>, atLeast: number])[] = [
   ['put, 1 node, 1 client', { work: 'put', nodes: 1, clients: 1, valueBytes: 256 }, 1],
   ['put, 1 node, 100 clients', { work: 'put', nodes: 1, clients: 100, valueBytes: 256 }, 2],
   ['put, 1 node, 1,000 clients', { work: 'put', nodes: 1, clients: 1000, valueBytes: 256 }, 2.5],
@@ -45,112 +45,120 @@ export const rates: readonly (readonly [what: string, wanted: Partial<Work>, atL
   ['watch fan-out, 10,000 watchers on one key', { work: 'watch fan-out', keys: 1, watchers: 10_000 }, 4],
 ];
 /** Goals for CPU time per put, as maximum ratios. */
-const costs: readonly (readonly [nodes: number, clients: number, atMost: number])[] = [
+const CPU_GOALS: readonly (readonly [nodes: number, clients: number, atMost: number])[] = [
   [1, 100, 0.25],
   [1, 1000, 0.25],
   [3, 100, 0.4],
   [3, 1000, 0.4],
 ];
-const P999_AT_MOST = 1;
-const DURATION_AT_MOST = 2;
-const MEMORY_AT_MOST = 1;
-const START_AT_MOST = 1;
-const COMPACTION_AT_MOST = 1.5;
-const LOOP_MS_AT_MOST = 20;
+const P999_RATIO_MAX = 1;
+const DURATION_RATIO_MAX = 2;
+const MEMORY_RATIO_MAX = 1;
+const STARTUP_RATIO_MAX = 1;
+const COMPACTION_RATIO_MAX = 1.5;
+const LOOP_DELAY_MS_MAX = 20;
 /** The sizes that the goals specify. Quick runs use smaller sizes. */
-const KEYS_WANTED = 1_000_000;
-const REVISIONS_WANTED = 1_000_000;
+const GOAL_KEYS = 1_000_000;
+const GOAL_REVISIONS = 1_000_000;
 
-export function goalRows(measurements: readonly Measurement[]): GoalRow[] {
+export function evaluateGoals(measurements: readonly Measurement[]): GoalRow[] {
   return [
-    ...rates.map(([what, wanted, atLeast]) => ratioRow(measurements, what, wanted, 'perSecond', { atLeast })),
-    ...rates.map(([what, wanted]) =>
-      ratioRow(measurements, `p99.9 of ${what}`, wanted, 'p999Ms', { atMost: P999_AT_MOST }),
+    ...THROUGHPUT_GOALS.map(([what, filter, atLeast]) =>
+      evaluateRatioGoal(measurements, what, filter, 'perSecond', { atLeast }),
     ),
-    ratioRow(measurements, 'p99 of put, 3 nodes, 1 client', ONE_CLIENT, 'p99Ms', { atMost: 1 }),
-    ratioRow(measurements, `p99.9 of ${OPEN_PUTS}`, { work: OPEN_PUTS }, 'p999Ms', { atMost: P999_AT_MOST }),
-    ...costs.map(([nodes, clients, atMost]) => {
-      const what = `processor time per put, ${nodes === 1 ? '1 node' : `${nodes} nodes`}, ${clients.toLocaleString('en')} clients`;
-      const wanted = { work: 'put', nodes, clients, valueBytes: 256 };
-      return ratioRow(measurements, what, wanted, 'cpuSecondsPer10k', { atMost });
+    ...THROUGHPUT_GOALS.map(([what, filter]) =>
+      evaluateRatioGoal(measurements, `p99.9 of ${what}`, filter, 'p999Ms', { atMost: P999_RATIO_MAX }),
+    ),
+    evaluateRatioGoal(measurements, 'p99 of put, 3 nodes, 1 client', ONE_CLIENT, 'p99Ms', { atMost: 1 }),
+    evaluateRatioGoal(measurements, `p99.9 of ${OPEN_LOOP_PUTS}`, { work: OPEN_LOOP_PUTS }, 'p999Ms', {
+      atMost: P999_RATIO_MAX,
     }),
-    largestRow(measurements, 'resident memory', 'stored keys', 'residentBytes', MEMORY_AT_MOST),
-    largestRow(measurements, 'start-up', 'start-up', 'startSeconds', START_AT_MOST),
+    ...CPU_GOALS.map(([nodes, clients, atMost]) => {
+      const what = `processor time per put, ${nodes === 1 ? '1 node' : `${nodes} nodes`}, ${clients.toLocaleString('en')} clients`;
+      const filter = { work: 'put', nodes, clients, valueBytes: 256 };
+      return evaluateRatioGoal(measurements, what, filter, 'cpuSecondsPer10k', { atMost });
+    }),
+    evaluateLargestStoreGoal(measurements, 'resident memory', 'stored keys', 'residentBytes', MEMORY_RATIO_MAX),
+    evaluateLargestStoreGoal(measurements, 'start-up', 'start-up', 'startSeconds', STARTUP_RATIO_MAX),
     ...['list of everything', 'snapshot', 'compaction', 'restore'].map((name) =>
-      ratioRow(measurements, `duration of a ${name}`, { work: `small puts: ${name}` }, 'tookSeconds', {
-        atMost: DURATION_AT_MOST,
+      evaluateRatioGoal(measurements, `duration of a ${name}`, { work: `small puts: ${name}` }, 'tookSeconds', {
+        atMost: DURATION_RATIO_MAX,
       }),
     ),
-    compactionRow(measurements),
-    loopRow(measurements),
+    evaluateCompactionGoal(measurements),
+    evaluateEventLoopGoal(measurements),
   ];
 }
 
 type Bounds = Pick<GoalRow['goal'], 'atLeast' | 'atMost'>;
 
-function ratioRow(
+function evaluateRatioGoal(
   measurements: readonly Measurement[],
   what: string,
-  wanted: Partial<Work>,
-  figure: keyof Figures,
+  filter: Partial<Workload>,
+  metric: keyof Metrics,
   bounds: Bounds,
 ): GoalRow {
-  const { ratio } = pairOf(measurements, wanted, figure);
-  const found = matching(measurements, wanted);
+  const { ratio } = compareServers(measurements, filter, metric);
+  const found = filterMeasurements(measurements, filter);
   return {
     what,
     reached: ratio,
-    rounds: ratiosOf(found, figure),
+    rounds: computeRatios(found, metric),
     goal: { ...bounds, unit: 'x' },
-    verdict: verdict(ratio, bounds, found),
+    verdict: computeVerdict(ratio, bounds, found),
   };
 }
 
 /** Evaluates the goal for the largest store that was measured. */
-function largestRow(
+function evaluateLargestStoreGoal(
   measurements: readonly Measurement[],
   what: string,
   work: string,
-  figure: keyof Figures,
+  metric: keyof Metrics,
   atMost: number,
 ): GoalRow {
-  const sizes = matching(measurements, { work }).map((measurement) => measurement.keys);
-  const keys = sizes.length === 0 ? KEYS_WANTED : Math.max(...sizes);
-  const named = `${what}, ${keys.toLocaleString('en')} keys of 256 B`;
-  return ratioRow(measurements, named, { work, keys }, figure, { atMost });
+  const sizes = filterMeasurements(measurements, { work }).map((measurement) => measurement.keys);
+  const keys = sizes.length === 0 ? GOAL_KEYS : Math.max(...sizes);
+  const label = `${what}, ${keys.toLocaleString('en')} keys of 256 B`;
+  return evaluateRatioGoal(measurements, label, { work, keys }, metric, { atMost });
 }
 
 /** Compares Roster's p99 latency during compaction with its idle p99. */
-function compactionRow(measurements: readonly Measurement[]): GoalRow {
-  const compacting = matching(measurements, { work: 'small puts: compaction' });
-  const idle = pairOf(measurements, { work: 'small puts: idle' }, 'p99Ms');
-  const during = pairOf(compacting, {}, 'p99Ms');
-  const revisions = compacting[0]?.keys ?? REVISIONS_WANTED;
-  const bounds = { atMost: COMPACTION_AT_MOST };
+function evaluateCompactionGoal(measurements: readonly Measurement[]): GoalRow {
+  const compacting = filterMeasurements(measurements, { work: 'small puts: compaction' });
+  const idle = compareServers(measurements, { work: 'small puts: idle' }, 'p99Ms');
+  const during = compareServers(compacting, {}, 'p99Ms');
+  const revisions = compacting[0]?.keys ?? GOAL_REVISIONS;
+  const bounds = { atMost: COMPACTION_RATIO_MAX };
   const reached = idle.roster === undefined || during.roster === undefined ? undefined : during.roster / idle.roster;
   return {
     what: `put p99 during compaction of ${revisions.toLocaleString('en')} revisions, times its own idle p99`,
     reached,
     goal: { ...bounds, unit: 'x' },
-    verdict: verdict(reached, bounds, compacting),
+    verdict: computeVerdict(reached, bounds, compacting),
   };
 }
 
 /** Uses the worst p99.9 event loop delay across all workloads that monitored it. */
-function loopRow(measurements: readonly Measurement[]): GoalRow {
-  const watched = measurements.filter(({ work }) => work.startsWith('small puts: '));
-  const seen = valuesOf(watched, 'roster', 'loopP999Ms');
-  const reached = seen.length === 0 ? undefined : Math.max(...seen);
-  const bounds = { atMost: LOOP_MS_AT_MOST };
+function evaluateEventLoopGoal(measurements: readonly Measurement[]): GoalRow {
+  const monitored = measurements.filter(({ work }) => work.startsWith('small puts: '));
+  const delays = collectValues(monitored, 'roster', 'loopP999Ms');
+  const reached = delays.length === 0 ? undefined : Math.max(...delays);
+  const bounds = { atMost: LOOP_DELAY_MS_MAX };
   return {
     what: 'longest event-loop turn p99.9: list, snapshot, compaction, restore',
     reached,
     goal: { ...bounds, unit: 'ms' },
-    verdict: verdict(reached, bounds, watched),
+    verdict: computeVerdict(reached, bounds, monitored),
   };
 }
 
-function verdict(reached: number | undefined, { atLeast, atMost }: Bounds, found: readonly Measurement[]): Verdict {
+function computeVerdict(
+  reached: number | undefined,
+  { atLeast, atMost }: Bounds,
+  found: readonly Measurement[],
+): Verdict {
   if (reached === undefined) return found.some(({ error }) => error !== undefined) ? 'failed' : 'not measured';
   const met = (atLeast === undefined || reached >= atLeast) && (atMost === undefined || reached <= atMost);
   return met ? 'met' : 'missed';

@@ -1,35 +1,35 @@
 /** Scaling charts: each plots one metric against one workload parameter. */
-import type { Figures, Measurement, Work } from '../support/measurement.ts';
-import { pairOf, worksOf } from './summary.ts';
-import { type Chart, lineChart } from './svg.ts';
+import type { Measurement, Metrics, Workload } from '../support/measurement.ts';
+import { compareServers, listWorkloads } from './summary.ts';
+import { type Chart, renderLineChart } from './svg.ts';
 
 type Axis = 'clients' | 'valueBytes' | 'keys' | 'watchers' | 'nodes';
 
-interface Growth {
+interface GrowthChartSpec {
   /** File name, without extension. */
   readonly name: string;
   readonly title: string;
   readonly axis: Axis;
   readonly xLabel: string;
   readonly yLabel: string;
-  readonly wanted: Partial<Work>;
-  readonly figure: keyof Figures;
+  readonly wanted: Partial<Workload>;
+  readonly figure: keyof Metrics;
   /** Converts the metric to the plotted value. */
-  readonly draw?: (value: number, work: Work) => number;
+  readonly draw?: (value: number, work: Workload) => number;
 }
 
 const MIB = 1024 * 1024;
-const mib = (bytes: number): number => bytes / MIB;
-const put = { work: 'put', valueBytes: 256 };
+const toMib = (bytes: number): number => bytes / MIB;
+const PUT_WORKLOAD = { work: 'put', valueBytes: 256 };
 
-const growths: readonly Growth[] = [
+const CHART_SPECS: readonly GrowthChartSpec[] = [
   {
     name: 'put-clients',
     title: 'Puts over clients, 1 node',
     axis: 'clients',
     xLabel: 'clients',
     yLabel: 'puts/s',
-    wanted: { ...put, nodes: 1 },
+    wanted: { ...PUT_WORKLOAD, nodes: 1 },
     figure: 'perSecond',
   },
   {
@@ -38,7 +38,7 @@ const growths: readonly Growth[] = [
     axis: 'clients',
     xLabel: 'clients',
     yLabel: 'puts/s',
-    wanted: { ...put, nodes: 3 },
+    wanted: { ...PUT_WORKLOAD, nodes: 3 },
     figure: 'perSecond',
   },
   {
@@ -47,7 +47,7 @@ const growths: readonly Growth[] = [
     axis: 'nodes',
     xLabel: 'nodes',
     yLabel: 'puts/s',
-    wanted: { ...put, clients: 100 },
+    wanted: { ...PUT_WORKLOAD, clients: 100 },
     figure: 'perSecond',
   },
   {
@@ -86,7 +86,7 @@ const growths: readonly Growth[] = [
     yLabel: 'MiB',
     wanted: { work: 'stored keys' },
     figure: 'residentBytes',
-    draw: mib,
+    draw: toMib,
   },
   {
     name: 'disk-keys',
@@ -96,7 +96,7 @@ const growths: readonly Growth[] = [
     yLabel: 'MiB',
     wanted: { work: 'stored keys' },
     figure: 'diskBytes',
-    draw: mib,
+    draw: toMib,
   },
   {
     name: 'start-keys',
@@ -110,25 +110,25 @@ const growths: readonly Growth[] = [
 ];
 
 /** Renders the charts, keyed by file name without extension. Omits charts with fewer than two points. */
-export function growthCharts(measurements: readonly Measurement[]): Map<string, { title: string; svg: string }> {
+export function renderGrowthCharts(measurements: readonly Measurement[]): Map<string, { title: string; svg: string }> {
   const charts = new Map<string, { title: string; svg: string }>();
-  for (const growth of growths) {
-    const chart = chartOf(growth, measurements);
+  for (const spec of CHART_SPECS) {
+    const chart = buildChart(spec, measurements);
     if (chart.series.some(({ points }) => points.length > 1))
-      charts.set(growth.name, { title: growth.title, svg: lineChart(chart) });
+      charts.set(spec.name, { title: spec.title, svg: renderLineChart(chart) });
   }
   return charts;
 }
 
-function chartOf(growth: Growth, measurements: readonly Measurement[]): Chart {
-  const { title, xLabel, yLabel, wanted, figure, axis, draw = (value) => value } = growth;
-  const fields = Object.entries(wanted) as [keyof Work, Work[keyof Work]][];
-  const works = worksOf(measurements).filter((work) => fields.every(([name, value]) => work[name] === value));
+function buildChart(spec: GrowthChartSpec, measurements: readonly Measurement[]): Chart {
+  const { title, xLabel, yLabel, wanted, figure, axis, draw = (value) => value } = spec;
+  const fields = Object.entries(wanted) as [keyof Workload, Workload[keyof Workload]][];
+  const workloads = listWorkloads(measurements).filter((work) => fields.every(([name, value]) => work[name] === value));
   const series = (['etcd', 'roster'] as const).map((server) => {
     // Several workloads may have the same x value: plot the highest.
     const points = new Map<number, number>();
-    for (const work of works) {
-      const value = pairOf(measurements, work, figure)[server];
+    for (const work of workloads) {
+      const value = compareServers(measurements, work, figure)[server];
       if (value === undefined) continue;
       points.set(work[axis], Math.max(points.get(work[axis]) ?? 0, draw(value, work)));
     }

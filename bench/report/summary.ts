@@ -1,8 +1,8 @@
 /** Aggregates measurements across rounds into one value per server, plus their ratio. */
 import { median } from '../support/histogram.ts';
-import type { Figures, Measurement, Subject, Work } from '../support/measurement.ts';
+import type { Measurement, Metrics, Subject, Workload } from '../support/measurement.ts';
 
-export interface Pair {
+export interface Comparison {
   /** Medians across rounds. When comparing against another checkout, that checkout takes etcd's place. */
   readonly etcd: number | undefined;
   readonly roster: number | undefined;
@@ -10,50 +10,59 @@ export interface Pair {
   readonly ratio: number | undefined;
 }
 
-export function matching(measurements: readonly Measurement[], wanted: Partial<Work>): Measurement[] {
-  const fields = Object.entries(wanted) as [keyof Work, Work[keyof Work]][];
+export function filterMeasurements(measurements: readonly Measurement[], filter: Partial<Workload>): Measurement[] {
+  const fields = Object.entries(filter) as [keyof Workload, Workload[keyof Workload]][];
   return measurements.filter((measurement) => fields.every(([name, value]) => measurement[name] === value));
 }
 
-export function valuesOf(measurements: readonly Measurement[], server: Subject, figure: keyof Figures): number[] {
+export function collectValues(measurements: readonly Measurement[], server: Subject, metric: keyof Metrics): number[] {
   return measurements.flatMap((measurement) => {
-    const value = measurement.server === server ? measurement.figures[figure] : undefined;
+    const value = measurement.server === server ? measurement.figures[metric] : undefined;
     return value === undefined ? [] : [value];
   });
 }
 
-export function pairOf(measurements: readonly Measurement[], wanted: Partial<Work>, figure: keyof Figures): Pair {
-  const found = matching(measurements, wanted);
-  const middle = (server: Subject): number | undefined => medianOf(valuesOf(found, server, figure));
-  return { etcd: middle(peerOf(found)), roster: middle('roster'), ratio: medianOf(ratiosOf(found, figure)) };
+export function compareServers(
+  measurements: readonly Measurement[],
+  filter: Partial<Workload>,
+  metric: keyof Metrics,
+): Comparison {
+  const found = filterMeasurements(measurements, filter);
+  const computeServerMedian = (server: Subject): number | undefined =>
+    computeMedian(collectValues(found, server, metric));
+  return {
+    etcd: computeServerMedian(findBaseline(found)),
+    roster: computeServerMedian('roster'),
+    ratio: computeMedian(computeRatios(found, metric)),
+  };
 }
 
 /** Returns the Roster-to-etcd ratio for each round of one workload. */
-export function ratiosOf(found: readonly Measurement[], figure: keyof Figures): number[] {
+export function computeRatios(found: readonly Measurement[], metric: keyof Metrics): number[] {
   const rounds = [...new Set(found.map(({ round }) => round))];
   return rounds.flatMap((round) => {
-    const ofRound = found.filter((measurement) => measurement.round === round);
-    const [peer] = valuesOf(ofRound, peerOf(found), figure);
-    const [roster] = valuesOf(ofRound, 'roster', figure);
-    return peer === undefined || roster === undefined || peer === 0 ? [] : [roster / peer];
+    const roundMeasurements = found.filter((measurement) => measurement.round === round);
+    const [baseline] = collectValues(roundMeasurements, findBaseline(found), metric);
+    const [roster] = collectValues(roundMeasurements, 'roster', metric);
+    return baseline === undefined || roster === undefined || baseline === 0 ? [] : [roster / baseline];
   });
 }
 
-function peerOf(found: readonly Measurement[]): Subject {
+function findBaseline(found: readonly Measurement[]): Subject {
   return found.some(({ server }) => server === 'before') ? 'before' : 'etcd';
 }
 
-export function medianOf(values: readonly number[]): number | undefined {
+export function computeMedian(values: readonly number[]): number | undefined {
   return values.length === 0 ? undefined : median(values);
 }
 
 /** Lists the distinct workloads in run order. */
-export function worksOf(measurements: readonly Measurement[]): Work[] {
-  const works = new Map<string, Work>();
+export function listWorkloads(measurements: readonly Measurement[]): Workload[] {
+  const workloads = new Map<string, Workload>();
   for (const { work, nodes, clients, valueBytes, keys, watchers } of measurements) {
-    const one = { work, nodes, clients, valueBytes, keys, watchers };
-    const name = JSON.stringify(one);
-    if (!works.has(name)) works.set(name, one);
+    const workload = { work, nodes, clients, valueBytes, keys, watchers };
+    const name = JSON.stringify(workload);
+    if (!workloads.has(name)) workloads.set(name, workload);
   }
-  return [...works.values()];
+  return [...workloads.values()];
 }

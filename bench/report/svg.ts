@@ -23,54 +23,54 @@ const COLORS = ['#b35900', '#0b6bcb', '#2f7d32', '#7b1fa2'];
 const Y_TICKS = 4;
 const LABEL_HEIGHT = 14;
 
-export function lineChart({ title, xLabel, yLabel, series }: Chart): string {
+export function renderLineChart({ title, xLabel, yLabel, series }: Chart): string {
   const xs = [...new Set(series.flatMap(({ points }) => points.map(([x]) => x)))].sort((a, b) => a - b);
-  const top = niceAbove(Math.max(0, ...series.flatMap(({ points }) => points.map(([, y]) => y))));
+  const top = roundUpAxisMax(Math.max(0, ...series.flatMap(({ points }) => points.map(([, y]) => y))));
   const [first, last] = [xs[0] ?? 1, xs.at(-1) ?? 1];
-  const across = (x: number): number =>
+  const scaleX = (x: number): number =>
     first === last
       ? (LEFT + WIDTH - RIGHT) / 2
-      : scaled(Math.log(x / first) / Math.log(last / first), LEFT, WIDTH - RIGHT);
-  const up = (y: number): number => scaled(y / top, HEIGHT - BOTTOM, TOP);
+      : interpolate(Math.log(x / first) / Math.log(last / first), LEFT, WIDTH - RIGHT);
+  const scaleY = (y: number): number => interpolate(y / top, HEIGHT - BOTTOM, TOP);
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="12">`,
-    `<title>${escaped(title)}</title>`,
+    `<title>${escapeXml(title)}</title>`,
     `<rect width="${WIDTH}" height="${HEIGHT}" fill="#fff"/>`,
-    text(WIDTH / 2, 20, title, 'middle', 'font-size="14"'),
-    text(WIDTH / 2, HEIGHT - 10, xLabel, 'middle'),
-    `<text transform="translate(14 ${HEIGHT / 2}) rotate(-90)" text-anchor="middle">${escaped(yLabel)}</text>`,
+    renderText(WIDTH / 2, 20, title, 'middle', 'font-size="14"'),
+    renderText(WIDTH / 2, HEIGHT - 10, xLabel, 'middle'),
+    `<text transform="translate(14 ${HEIGHT / 2}) rotate(-90)" text-anchor="middle">${escapeXml(yLabel)}</text>`,
   ];
   for (let tick = 0; tick <= Y_TICKS; tick++) {
     const y = (top * tick) / Y_TICKS;
-    parts.push(`<path d="M${LEFT} ${up(y)}H${WIDTH - RIGHT}" stroke="#ddd"/>`);
-    parts.push(text(LEFT - 6, up(y) + 4, compact(y), 'end'));
+    parts.push(`<path d="M${LEFT} ${scaleY(y)}H${WIDTH - RIGHT}" stroke="#ddd"/>`);
+    parts.push(renderText(LEFT - 6, scaleY(y) + 4, formatCompact(y), 'end'));
   }
-  for (const x of xs) parts.push(text(across(x), HEIGHT - BOTTOM + 18, compact(x), 'middle'));
-  const labels = apart(series.map(({ points }) => up(points.at(-1)?.[1] ?? 0)));
-  for (const [i, one] of series.entries())
-    parts.push(...curve(one, COLORS[i % COLORS.length]!, labels[i]!, across, up));
+  for (const x of xs) parts.push(renderText(scaleX(x), HEIGHT - BOTTOM + 18, formatCompact(x), 'middle'));
+  const labels = separateLabels(series.map(({ points }) => scaleY(points.at(-1)?.[1] ?? 0)));
+  for (const [i, line] of series.entries())
+    parts.push(...renderSeries(line, COLORS[i % COLORS.length]!, labels[i]!, scaleX, scaleY));
   return `${[...parts, '</svg>'].join('\n')}\n`;
 }
 
-function curve(
+function renderSeries(
   { name, points }: Series,
   color: string,
   labelY: number,
-  across: (x: number) => number,
-  up: (y: number) => number,
+  scaleX: (x: number) => number,
+  scaleY: (y: number) => number,
 ): string[] {
   const last = points.at(-1);
   if (last === undefined) return [];
-  const at = points.map(([x, y]) => `${across(x)} ${up(y)}`);
+  const coordinates = points.map(([x, y]) => `${scaleX(x)} ${scaleY(y)}`);
   return [
-    `<polyline points="${at.join(', ')}" fill="none" stroke="${color}" stroke-width="2"/>`,
-    ...points.map(([x, y]) => `<circle cx="${across(x)}" cy="${up(y)}" r="3" fill="${color}"/>`),
-    text(across(last[0]) + 8, labelY + 4, name, 'start', `fill="${color}"`),
+    `<polyline points="${coordinates.join(', ')}" fill="none" stroke="${color}" stroke-width="2"/>`,
+    ...points.map(([x, y]) => `<circle cx="${scaleX(x)}" cy="${scaleY(y)}" r="3" fill="${color}"/>`),
+    renderText(scaleX(last[0]) + 8, labelY + 4, name, 'start', `fill="${color}"`),
   ];
 }
 
 /** Shifts labels down so that they do not overlap. */
-function apart(heights: readonly number[]): number[] {
+function separateLabels(heights: readonly number[]): number[] {
   const moved = [...heights];
   const order = heights.map((_, i) => i).sort((a, b) => heights[a]! - heights[b]!);
   for (let i = 1; i < order.length; i++)
@@ -78,28 +78,28 @@ function apart(heights: readonly number[]): number[] {
   return moved;
 }
 
-function scaled(part: number, from: number, to: number): number {
-  return Math.round((from + part * (to - from)) * 10) / 10;
+function interpolate(fraction: number, from: number, to: number): number {
+  return Math.round((from + fraction * (to - from)) * 10) / 10;
 }
 
 /** Rounds up to 1, 2, 4 or 8 times a power of ten, so that the four axis ticks fall on round numbers. */
-function niceAbove(value: number): number {
+function roundUpAxisMax(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 4, 8, 10].map((factor) => factor * power).find((nice) => nice >= value) ?? 10 * power;
 }
 
-function compact(value: number): string {
-  const short = (divisor: number, unit: string): string => `${Number((value / divisor).toPrecision(3))}${unit}`;
-  if (value >= 1e6) return short(1e6, 'M');
-  if (value >= 1e4) return short(1e3, 'k');
+function formatCompact(value: number): string {
+  const abbreviate = (divisor: number, unit: string): string => `${Number((value / divisor).toPrecision(3))}${unit}`;
+  if (value >= 1e6) return abbreviate(1e6, 'M');
+  if (value >= 1e4) return abbreviate(1e3, 'k');
   return String(Number(value.toPrecision(3)));
 }
 
-function text(x: number, y: number, content: string, anchor: string, more = ''): string {
-  return `<text x="${x}" y="${y}" text-anchor="${anchor}"${more === '' ? '' : ` ${more}`}>${escaped(content)}</text>`;
+function renderText(x: number, y: number, content: string, anchor: string, attributes = ''): string {
+  return `<text x="${x}" y="${y}" text-anchor="${anchor}"${attributes === '' ? '' : ` ${attributes}`}>${escapeXml(content)}</text>`;
 }
 
-function escaped(content: string): string {
+function escapeXml(content: string): string {
   return content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('"', '&quot;');
 }

@@ -10,7 +10,7 @@ import { fill } from '../support/fill.ts';
 import { Lister, type ListerReport } from '../support/lister.ts';
 import { Load, type LoadResult } from '../support/load.ts';
 import type { LoopDelay } from '../support/loop-probe.ts';
-import { memoryOf } from '../support/proc.ts';
+import { readMemory } from '../support/proc.ts';
 import { PUT_PATH } from '../support/puts.ts';
 import { type ClusterUnderTest, type ServerName, serverNames, startServers } from '../support/servers.ts';
 
@@ -95,11 +95,12 @@ export async function benchBigRead(args: string[]): Promise<void> {
 async function compare(cluster: ClusterUnderTest, options: BigReadOptions): Promise<void> {
   const { name } = cluster;
   await fillStore(cluster, options);
-  const idle = await putLatencies(cluster, options, undefined);
-  tell(name, 'idle', idle);
-  const listing = await putLatencies(cluster, options, 'Range');
-  tell(name, 'Range', listing, idle);
-  if (name === 'roster') tell(name, 'RangeStream', await putLatencies(cluster, options, 'RangeStream'), idle);
+  const idle = await measurePutLatencies(cluster, options, undefined);
+  printPhase(name, 'idle', idle);
+  const listing = await measurePutLatencies(cluster, options, 'Range');
+  printPhase(name, 'Range', listing, idle);
+  if (name === 'roster')
+    printPhase(name, 'RangeStream', await measurePutLatencies(cluster, options, 'RangeStream'), idle);
   console.log();
 }
 
@@ -114,7 +115,7 @@ export async function fillStore(cluster: ClusterUnderTest, options: BigReadOptio
  * Measures small-put latency in a closed loop and an open loop, either on an idle server or while another client lists
  * all keys.
  */
-export async function putLatencies(
+export async function measurePutLatencies(
   cluster: ClusterUnderTest,
   { clients, rate, seconds, lists, megabytes }: BigReadOptions,
   method: 'Range' | 'RangeStream' | undefined,
@@ -133,47 +134,47 @@ export async function putLatencies(
     const measure = (perSecond?: number): Promise<LoadResult> => {
       const startMs = performance.now();
       const before = lister?.lists ?? 0;
-      const goesOn = (): boolean => {
-        const tookMs = performance.now() - startMs;
+      const shouldContinue = (): boolean => {
+        const elapsedMs = performance.now() - startMs;
         if (lister?.failed !== undefined) throw lister.failed;
-        const complete = lister === undefined || lister.lists - before >= lists || tookMs > PHASE_MS_MAX;
-        return tookMs < seconds * 1000 || !complete;
+        const complete = lister === undefined || lister.lists - before >= lists || elapsedMs > PHASE_MS_MAX;
+        return elapsedMs < seconds * 1000 || !complete;
       };
-      return load.run(goesOn, perSecond === undefined ? {} : { perSecond });
+      return load.run(shouldContinue, perSecond === undefined ? {} : { perSecond });
     };
     await load.run(1000);
-    member.beginLoop();
+    member.startLoopMonitor();
     const closed = await measure();
     const open = await measure(rate);
-    const loop = await member.endLoop();
+    const loop = await member.stopLoopMonitor();
     const listed = await lister?.stop();
-    return { closed, open, listed, loop, peakBytes: (await memoryOf(member.pid)).peakBytes };
+    return { closed, open, listed, loop, peakBytes: (await readMemory(member.pid)).peakBytes };
   } finally {
     load.close();
     await lister?.stop();
   }
 }
 
-function tell(name: ServerName, phase: string, now: PutLatencies, idle?: PutLatencies): void {
+function printPhase(name: ServerName, phase: string, current: PutLatencies, idle?: PutLatencies): void {
   const percentiles = ({ latencyMs }: LoadResult): string =>
     [0.5, 0.99, 0.999].map((p) => latencyMs.percentile(p).toFixed(2)).join(' / ');
-  const times = (of: (latencies: PutLatencies) => LoadResult): string =>
+  const formatSlowdown = (select: (latencies: PutLatencies) => LoadResult): string =>
     idle === undefined
       ? ''
-      : ` (p99 ${(of(now).latencyMs.percentile(0.99) / of(idle).latencyMs.percentile(0.99)).toFixed(1)}x)`;
+      : ` (p99 ${(select(current).latencyMs.percentile(0.99) / select(idle).latencyMs.percentile(0.99)).toFixed(1)}x)`;
   console.log(
-    `  ${name.padEnd(7)} ${phase.padEnd(12)} p50 / p99 / p99.9 ms: closed ${percentiles(now.closed)}${times((l) => l.closed)}, ` +
-      `${now.closed.perSecond.toFixed(0)}/s; open ${percentiles(now.open)}${times((l) => l.open)}, longest ${now.open.latencyMs.maxMs.toFixed(0)} ms; ` +
-      `peak memory ${(now.peakBytes / MIB).toFixed(0)} MiB`,
+    `  ${name.padEnd(7)} ${phase.padEnd(12)} p50 / p99 / p99.9 ms: closed ${percentiles(current.closed)}${formatSlowdown((l) => l.closed)}, ` +
+      `${current.closed.perSecond.toFixed(0)}/s; open ${percentiles(current.open)}${formatSlowdown((l) => l.open)}, longest ${current.open.latencyMs.maxMs.toFixed(0)} ms; ` +
+      `peak memory ${(current.peakBytes / MIB).toFixed(0)} MiB`,
   );
   const indent = ''.padEnd(22);
-  if (now.loop !== undefined)
+  if (current.loop !== undefined)
     console.log(
-      `${indent} turns of the event loop: p99.9 ${now.loop.p999Ms.toFixed(1)} ms, longest ${now.loop.maxMs.toFixed(0)} ms; ` +
-        `${now.loop.fullCollections} garbage collections of the whole heap`,
+      `${indent} turns of the event loop: p99.9 ${current.loop.p999Ms.toFixed(1)} ms, longest ${current.loop.maxMs.toFixed(0)} ms; ` +
+        `${current.loop.fullCollections} garbage collections of the whole heap`,
     );
-  if (now.listed === undefined) return;
-  const { lists, bytes, seconds, longestSeconds } = now.listed;
+  if (current.listed === undefined) return;
+  const { lists, bytes, seconds, longestSeconds } = current.listed;
   console.log(
     `${indent} ${lists} complete lists, ${(bytes / 1e6 / seconds).toFixed(0)} MB/s, the longest took ${longestSeconds.toFixed(1)} s`,
   );

@@ -12,7 +12,7 @@ import {
   serverNames,
   startServers,
 } from '../support/servers.ts';
-import { hasCaughtUp, hashOf, leaderOf } from '../support/status.ts';
+import { fetchHash, findLeader, waitForCatchUp } from '../support/status.ts';
 
 const help = `npm run bench -- catchup [options]
   --writes 200000     puts while the follower is down
@@ -22,7 +22,7 @@ const help = `npm run bench -- catchup [options]
   --only roster|etcd  measure only this server`;
 
 /** Number of clients that write while the follower is down. */
-const FILLING_CLIENTS = 200;
+const BACKLOG_CLIENTS = 200;
 
 interface Settings {
   writes: number;
@@ -55,39 +55,39 @@ export async function benchCatchup(args: string[]): Promise<void> {
     if (values.only !== undefined && values.only !== name) continue;
     const cluster = await startServers(name, 3, { folder: values.folder });
     try {
-      await catchUp(cluster, settings);
+      await measureCatchUp(cluster, settings);
     } finally {
       await cluster.stop();
     }
   }
 }
 
-async function catchUp(cluster: ClusterUnderTest, { writes, clients, seconds }: Settings): Promise<void> {
-  const leader = await leaderOf(cluster.members);
+async function measureCatchUp(cluster: ClusterUnderTest, { writes, clients, seconds }: Settings): Promise<void> {
+  const leader = await findLeader(cluster.members);
   const follower = cluster.members.find((member) => member !== leader)!;
   const ports = cluster.members.filter((member) => member !== follower).map(({ port }) => port);
   const put = { ports, kinds: [randomPuts] as const, connections: CONNECTIONS_MAX };
-  const filling = await Load.open({ ...put, clients: FILLING_CLIENTS });
+  const backlogLoad = await Load.open({ ...put, clients: BACKLOG_CLIENTS });
   const load = await Load.open({ ...put, clients });
   try {
     await load.run(2_000);
     const healthy = await load.run(seconds * 1000);
-    tell(cluster.name, 'all three up', healthy);
-    await follower.end('SIGKILL');
-    const filled = await filling.run((calls) => calls < writes);
+    printPhase(cluster.name, 'all three up', healthy);
+    await follower.stop('SIGKILL');
+    const filled = await backlogLoad.run((calls) => calls < writes);
     console.log(
       `  ${cluster.name.padEnd(7)} ${writes} puts at ${filled.perSecond.toFixed(0)}/s with the follower down`,
     );
     await load.run(2_000);
     const before = await load.run(seconds * 1000);
-    tell(cluster.name, 'follower down', before);
+    printPhase(cluster.name, 'follower down', before);
 
     let caughtUp = false;
     const startedMs = performance.now();
     follower.start();
     const [during, tookMs] = await Promise.all([
       load.run(() => !caughtUp),
-      hasCaughtUp(follower, leader)
+      waitForCatchUp(follower, leader)
         .then(
           () => performance.now() - startedMs,
           (error: unknown) => error,
@@ -97,28 +97,28 @@ async function catchUp(cluster: ClusterUnderTest, { writes, clients, seconds }: 
         }),
     ]);
     if (typeof tookMs !== 'number') throw tookMs;
-    tell(cluster.name, 'catching up', during);
-    const times = (other: LoadResult): string =>
+    printPhase(cluster.name, 'catching up', during);
+    const formatSlowdown = (other: LoadResult): string =>
       `${(during.latencyMs.percentile(0.99) / other.latencyMs.percentile(0.99)).toFixed(2)}x`;
     console.log(
-      `  ${cluster.name.padEnd(7)} caught up ${(tookMs / 1000).toFixed(1)} s after its start; p99 meanwhile ${times(before)} of that with the follower down, ${times(healthy)} of that with all three up; ${await sameHashes(cluster.members)}\n`,
+      `  ${cluster.name.padEnd(7)} caught up ${(tookMs / 1000).toFixed(1)} s after its start; p99 meanwhile ${formatSlowdown(before)} of that with the follower down, ${formatSlowdown(healthy)} of that with all three up; ${await verifyHashes(cluster.members)}\n`,
     );
   } finally {
-    filling.close();
+    backlogLoad.close();
     load.close();
   }
 }
 
-function tell(name: ServerName, what: string, { perSecond, latencyMs }: LoadResult): void {
+function printPhase(name: ServerName, phase: string, { perSecond, latencyMs }: LoadResult): void {
   const at = (p: number) => latencyMs.percentile(p).toFixed(2);
   console.log(
-    `  ${name.padEnd(7)} ${what.padEnd(13)} ${perSecond.toFixed(0).padStart(7)}/s   p50 ${at(0.5)} ms   p99 ${at(0.99)} ms   p99.9 ${at(0.999)} ms`,
+    `  ${name.padEnd(7)} ${phase.padEnd(13)} ${perSecond.toFixed(0).padStart(7)}/s   p50 ${at(0.5)} ms   p99 ${at(0.99)} ms   p99.9 ${at(0.999)} ms`,
   );
 }
 
-async function sameHashes(members: readonly MemberUnderTest[]): Promise<string> {
-  const { header } = await hashOf(members[0]!, 0);
-  const hashes = await Promise.all(members.map((member) => hashOf(member, header!.revision)));
+async function verifyHashes(members: readonly MemberUnderTest[]): Promise<string> {
+  const { header } = await fetchHash(members[0]!, 0);
+  const hashes = await Promise.all(members.map((member) => fetchHash(member, header!.revision)));
   const same = hashes.every(({ hash }) => hash === hashes[0]!.hash);
   if (!same) throw new Error(`the members' hashes differ: ${hashes.map(({ hash }) => hash).join()}`);
   return 'all three have the same hash';

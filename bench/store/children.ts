@@ -15,8 +15,8 @@ const help = `npm run bench -- children [options]
   --folder DIR        folder for the data directory (default: the system's temporary folder)`;
 
 /** Batch size and concurrency for seeding the store. */
-const TXN_PUTS = 100;
-const TXNS_AT_ONCE = 8;
+const PUTS_PER_TXN = 100;
+const TXN_CONCURRENCY = 8;
 const WARM_UP_REQUESTS = 50;
 /** Goal for the median latency. */
 const GOAL_MS = 20;
@@ -51,26 +51,26 @@ export async function benchChildren(args: string[]): Promise<void> {
 async function measure(url: string, settings: Settings): Promise<void> {
   const { keys, groups, requests } = settings;
   const startedMs = performance.now();
-  await fill(url, settings);
+  await seedStore(url, settings);
   const seconds = (performance.now() - startedMs) / 1000;
   console.log(`${keys} keys in ${groups} groups, written in ${seconds.toFixed(0)} s\n`);
-  await timed('one key, for comparison', requests, async () => {
+  await measureLatency('one key, for comparison', requests, async () => {
     const response = await fetch(`${url}/kv/b/group-0/key-0`);
     await response.text();
   });
   for (const path of ['/kv/b?children', '/kv/b?children&serializable', '/kv/b/group-0?children&limit=100']) {
-    const wanted = path.includes('limit') ? Math.min(100, Math.floor(keys / groups)) : groups;
-    const latencyMs = await timed(path, requests, async () => {
+    const expected = path.includes('limit') ? Math.min(100, Math.floor(keys / groups)) : groups;
+    const latencyMs = await measureLatency(path, requests, async () => {
       const response = await fetch(`${url}${path}`);
       const { children } = (await response.json()) as { children: object[] };
-      if (children.length !== wanted) throw new Error(`${path}: ${children.length} children instead of ${wanted}`);
+      if (children.length !== expected) throw new Error(`${path}: ${children.length} children instead of ${expected}`);
     });
     const verdict = latencyMs.percentile(0.5) < GOAL_MS ? 'below' : 'NOT BELOW';
     console.log(`  ${''.padEnd(34)} p50 is ${verdict} ${GOAL_MS} ms`);
   }
 }
 
-async function timed(name: string, requests: number, run: () => Promise<void>): Promise<Histogram> {
+async function measureLatency(name: string, requests: number, run: () => Promise<void>): Promise<Histogram> {
   const latencyMs = new Histogram();
   for (let i = 0; i < WARM_UP_REQUESTS + requests; i++) {
     const sentMs = performance.now();
@@ -82,12 +82,12 @@ async function timed(name: string, requests: number, run: () => Promise<void>): 
   return latencyMs;
 }
 
-async function fill(url: string, { keys, groups }: Settings): Promise<void> {
+async function seedStore(url: string, { keys, groups }: Settings): Promise<void> {
   let next = 0;
   const worker = async () => {
     while (next < keys) {
       const success: object[] = [];
-      for (; success.length < TXN_PUTS && next < keys; next++) {
+      for (; success.length < PUTS_PER_TXN && next < keys; next++) {
         const key = Buffer.from(`b/group-${next % groups}/key-${next}`).toString('base64');
         success.push({ request_put: { key, value: 'dmFsdWU=' } });
       }
@@ -96,5 +96,5 @@ async function fill(url: string, { keys, groups }: Settings): Promise<void> {
       await response.arrayBuffer();
     }
   };
-  await Promise.all(Array.from({ length: TXNS_AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: TXN_CONCURRENCY }, worker));
 }

@@ -13,7 +13,7 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { PutRequest, PutResponse } from '../../core/wire/messages.ts';
 import { unary } from '../../lib/grpc/call/service.ts';
-import { grpcHandler } from '../../lib/grpc/server/server.ts';
+import { createGrpcHandler } from '../../lib/grpc/server/server.ts';
 import { createListener } from '../../server/transport/listen/http2-listener.ts';
 
 const REQUEST_BYTES_MAX = 2 * 1024 * 1024;
@@ -27,19 +27,19 @@ async function listen(put: Put): Promise<number> {
   const onBug = (error: unknown): never => {
     throw error;
   };
-  const grpc = grpcHandler([method], { maxRequestBytes: REQUEST_BYTES_MAX, onBug });
+  const grpc = createGrpcHandler([method], { maxRequestBytes: REQUEST_BYTES_MAX, onBug });
   const listener = createListener({ http2: { onStream: grpc }, onHttp1: (socket) => socket.destroy() });
   return (await listener.listen(0, '127.0.0.1')).port;
 }
 
 /** Busy-waits to simulate the state machine's work for a put. */
-function work(microseconds: number): void {
+function simulateWork(microseconds: number): void {
   const endMs = performance.now() + microseconds / 1000;
   while (microseconds > 0 && performance.now() < endMs) {}
 }
 
 /** Concatenates messages, each with a length prefix. */
-function packed(messages: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+function packMessages(messages: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(messages.reduce((sum, { length }) => sum + 4 + length, 0));
   const view = new DataView(bytes.buffer);
   let at = 0;
@@ -51,7 +51,7 @@ function packed(messages: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-function* unpacked(bytes: Uint8Array): Generator<Uint8Array> {
+function* unpackMessages(bytes: Uint8Array): Generator<Uint8Array> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   for (let at = 0; at < bytes.length; ) {
     const end = at + 4 + view.getUint32(at);
@@ -64,30 +64,30 @@ function* unpacked(bytes: Uint8Array): Generator<Uint8Array> {
  * Runs a worker thread with its own connections. Batches each event loop iteration's requests into one message to the
  * main thread.
  */
-async function connectionWorker(): Promise<void> {
+async function runConnectionWorker(): Promise<void> {
   const port = parentPort!;
   let requests: Uint8Array[] = [];
   /** Pending callbacks in request order. The main thread responds in the same order. */
   const waiting: ((response: PutResponse) => void)[] = [];
   const send = (): void => {
-    const bytes = packed(requests);
+    const bytes = packMessages(requests);
     requests = [];
     port.postMessage(bytes, [bytes.buffer]);
   };
   port.on('message', (bytes: Uint8Array) => {
-    let answered = 0;
-    for (const response of unpacked(bytes)) waiting[answered++]!(decode(PutResponse, response));
-    waiting.splice(0, answered);
+    let completed = 0;
+    for (const response of unpackMessages(bytes)) waiting[completed++]!(decode(PutResponse, response));
+    waiting.splice(0, completed);
   });
-  const listening = await listen((request, done) => {
+  const listenPort = await listen((request, done) => {
     waiting.push(done);
     // Encoded here for the log; the state machine needs it decoded.
     if (requests.push(encode(PutRequest, request)) === 1) setImmediate(send);
   });
-  port.postMessage(listening);
+  port.postMessage(listenPort);
 }
 
-async function withWorkers(count: number, microseconds: number): Promise<number[]> {
+async function startWorkers(count: number, microseconds: number): Promise<number[]> {
   return Promise.all(
     Array.from({ length: count }, () => {
       const worker = new Worker(new URL(import.meta.url), { workerData: 'connections' });
@@ -96,13 +96,13 @@ async function withWorkers(count: number, microseconds: number): Promise<number[
           resolve(port);
           worker.on('message', (bytes: Uint8Array) => {
             const responses: Uint8Array[] = [];
-            for (const request of unpacked(bytes)) {
+            for (const request of unpackMessages(bytes)) {
               decode(PutRequest, request);
-              work(microseconds);
+              simulateWork(microseconds);
               responses.push(encode(PutResponse, { header }));
             }
-            const answer = packed(responses);
-            worker.postMessage(answer, [answer.buffer]);
+            const batch = packMessages(responses);
+            worker.postMessage(batch, [batch.buffer]);
           });
         });
       });
@@ -111,20 +111,20 @@ async function withWorkers(count: number, microseconds: number): Promise<number[
 }
 
 async function serve(workers: number, microseconds: number): Promise<void> {
-  const alone: Put = (_request, done) => {
-    work(microseconds);
+  const putInline: Put = (_request, done) => {
+    simulateWork(microseconds);
     done({ header, prev_kv: undefined });
   };
-  const ports = workers === 0 ? [await listen(alone)] : await withWorkers(workers, microseconds);
+  const ports = workers === 0 ? [await listen(putInline)] : await startWorkers(workers, microseconds);
   console.log(JSON.stringify(ports));
-  let before = performance.eventLoopUtilization();
+  let previous = performance.eventLoopUtilization();
   const lines = createInterface({ input: process.stdin });
   lines.on('line', () => {
-    console.log(performance.eventLoopUtilization(before).active);
-    before = performance.eventLoopUtilization();
+    console.log(performance.eventLoopUtilization(previous).active);
+    previous = performance.eventLoopUtilization();
   });
   lines.on('close', () => process.exit(0));
 }
 
 if (isMainThread) await serve(Number(process.argv[2]), Number(process.argv[3]));
-else if (workerData === 'connections') await connectionWorker();
+else if (workerData === 'connections') await runConnectionWorker();

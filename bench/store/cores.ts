@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { median } from '../support/histogram.ts';
 import { Load } from '../support/load.ts';
-import { cpuSecondsOf } from '../support/proc.ts';
+import { readCpuSeconds } from '../support/proc.ts';
 import { CONNECTIONS_MAX, randomPuts } from '../support/puts.ts';
 
 const help = `npm run bench -- cores [options]
@@ -19,7 +19,7 @@ const help = `npm run bench -- cores [options]
   --seconds 4        length of one run
   --rounds 3         runs of each, alternating`;
 
-interface Figures {
+interface Measurement {
   readonly perSecond: number;
   readonly p99Ms: number;
   /** CPU time per call across all server threads, in microseconds. */
@@ -41,23 +41,23 @@ export async function benchCores(args: string[]): Promise<void> {
     },
   });
   if (values.help) return console.log(help);
-  const numbers = (text: string): number[] => text.split(',').map(Number);
+  const parseNumbers = (text: string): number[] => text.split(',').map(Number);
   const [seconds, rounds] = [Number(values.seconds), Number(values.rounds)];
   console.log(`${availableParallelism()} cores, the load generator on one of them; medians of ${rounds} rounds\n`);
-  for (const micros of numbers(values.work)) {
-    for (const clients of numbers(values.clients)) {
+  for (const micros of parseNumbers(values.work)) {
+    for (const clients of parseNumbers(values.clients)) {
       console.log(`a put takes ${micros} us in the state machine; ${clients} client${clients === 1 ? '' : 's'}`);
-      const all = new Map<number, Figures[]>(numbers(values.workers).map((workers) => [workers, []]));
+      const all = new Map<number, Measurement[]>(parseNumbers(values.workers).map((workers) => [workers, []]));
       for (let round = 0; round < rounds; round++) {
-        for (const [workers, runs] of all) runs.push(await measured(workers, micros, clients, seconds));
+        for (const [workers, runs] of all) runs.push(await measure(workers, micros, clients, seconds));
       }
-      for (const [workers, runs] of all) tell(workers, runs);
+      for (const [workers, runs] of all) printResults(workers, runs);
       console.log();
     }
   }
 }
 
-async function measured(workers: number, micros: number, clients: number, seconds: number): Promise<Figures> {
+async function measure(workers: number, micros: number, clients: number, seconds: number): Promise<Measurement> {
   const program = fileURLToPath(new URL('./cores-server.js', import.meta.url));
   const server = spawn(process.execPath, [program, String(workers), String(micros)], {
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -69,10 +69,10 @@ async function measured(workers: number, micros: number, clients: number, second
     const load = await Load.open({ ports, clients, connections, kinds: [randomPuts] });
     try {
       await load.run(1000);
-      await busySince(server, lines);
-      const cpuBefore = await cpuSecondsOf(server.pid!);
+      await readBusyMs(server, lines);
+      const cpuBefore = await readCpuSeconds(server.pid!);
       const { perSecond, latencyMs } = await load.run(seconds * 1000);
-      const [busyMs, cpu] = [await busySince(server, lines), (await cpuSecondsOf(server.pid!)) - cpuBefore];
+      const [busyMs, cpu] = [await readBusyMs(server, lines), (await readCpuSeconds(server.pid!)) - cpuBefore];
       const calls = latencyMs.count;
       return {
         perSecond,
@@ -89,18 +89,18 @@ async function measured(workers: number, micros: number, clients: number, second
 }
 
 /** Returns the main thread's busy time since the previous call, in milliseconds. */
-async function busySince(server: ChildProcess, lines: AsyncIterator<string>): Promise<number> {
+async function readBusyMs(server: ChildProcess, lines: AsyncIterator<string>): Promise<number> {
   server.stdin!.write('\n');
   return Number((await lines.next()).value);
 }
 
-function tell(workers: number, runs: readonly Figures[]): void {
-  const middle = (of: (figures: Figures) => number): number => median(runs.map(of));
+function printResults(workers: number, runs: readonly Measurement[]): void {
+  const computeMedian = (select: (figures: Measurement) => number): number => median(runs.map(select));
   const name = workers === 0 ? 'one thread' : `${workers} worker${workers === 1 ? '' : 's'}`;
-  const main = middle(({ mainMicros }) => mainMicros);
+  const main = computeMedian(({ mainMicros }) => mainMicros);
   console.log(
-    `  ${name.padEnd(11)} ${middle(({ perSecond }) => perSecond).toFixed(0)}/s, p99 ${middle(({ p99Ms }) => p99Ms).toFixed(2)} ms; ` +
-      `a call: ${middle(({ cpuMicros }) => cpuMicros).toFixed(1)} us of all threads, ${main.toFixed(1)} us of the main one ` +
+    `  ${name.padEnd(11)} ${computeMedian(({ perSecond }) => perSecond).toFixed(0)}/s, p99 ${computeMedian(({ p99Ms }) => p99Ms).toFixed(2)} ms; ` +
+      `a call: ${computeMedian(({ cpuMicros }) => cpuMicros).toFixed(1)} us of all threads, ${main.toFixed(1)} us of the main one ` +
       `(alone it would reach ${(1e6 / main).toFixed(0)}/s)`,
   );
 }

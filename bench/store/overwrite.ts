@@ -10,10 +10,10 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../core/wire/messages.ts';
 import { Load, type LoadResult } from '../support/load.ts';
-import { diskBytesOf } from '../support/proc.ts';
+import { readDiskUsage } from '../support/proc.ts';
 import { CONNECTIONS_MAX, PUT_PATH } from '../support/puts.ts';
 import { type ClusterUnderTest, type MemberUnderTest, serverNames, startServers } from '../support/servers.ts';
-import { callOnce, statusOf } from '../support/status.ts';
+import { callOnce, fetchStatus } from '../support/status.ts';
 
 const help = `npm run bench -- overwrite [options]
   --writes 2000000     number of writes
@@ -27,7 +27,7 @@ const help = `npm run bench -- overwrite [options]
 
 const KEY = 'overwritten';
 const SAMPLE_MS = 500;
-const TELL_MS = 10_000;
+const PROGRESS_INTERVAL_MS = 10_000;
 const MIB = 1024 * 1024;
 
 export interface OverwriteOptions {
@@ -78,14 +78,17 @@ export async function benchOverwrite(args: string[]): Promise<void> {
     if (values.only !== undefined && values.only !== name) continue;
     const cluster = await startServers(name, 1, options);
     try {
-      tell(cluster.name, await overwrite(cluster, options, (line) => console.log(`  ${name.padEnd(7)} ${line}`)));
+      printResult(
+        cluster.name,
+        await measureOverwrites(cluster, options, (line) => console.log(`  ${name.padEnd(7)} ${line}`)),
+      );
     } finally {
       await cluster.stop();
     }
   }
 }
 
-function tell(name: string, result: OverwriteResult): void {
+function printResult(name: string, result: OverwriteResult): void {
   const mib = (bytes: number): string => `${(bytes / MIB).toFixed(0)} MiB`;
   const alarm = result.alarmed ? 'alarm NOSPACE raised' : 'no alarm';
   const end = result.refused === undefined ? `no write rejected, ${alarm}` : `REJECTED: ${result.refused}`;
@@ -98,7 +101,7 @@ function tell(name: string, result: OverwriteResult): void {
 }
 
 /** Stops early, without throwing, if the server runs out of space. */
-export async function overwrite(
+export async function measureOverwrites(
   cluster: ClusterUnderTest,
   { writes, valueBytes, clients }: OverwriteOptions,
   progress: (line: string) => void = () => {},
@@ -111,14 +114,14 @@ export async function overwrite(
     connections: CONNECTIONS_MAX,
     kinds: [{ path: PUT_PATH, request: () => put }],
   });
-  const sizes = new LargestSizes(member);
-  let over = false;
+  const sizes = new PeakSizeTracker(member);
+  let isDone = false;
   let calls = 0;
   const sampling = (async () => {
-    for (let toldMs = performance.now(); !over; await sleep(SAMPLE_MS)) {
+    for (let lastReportMs = performance.now(); !isDone; await sleep(SAMPLE_MS)) {
       await sizes.sample();
-      if (performance.now() - toldMs < TELL_MS) continue;
-      toldMs = performance.now();
+      if (performance.now() - lastReportMs < PROGRESS_INTERVAL_MS) continue;
+      lastReportMs = performance.now();
       progress(`${calls} writes so far`);
     }
     await sizes.sample();
@@ -127,13 +130,13 @@ export async function overwrite(
   sampling.catch(() => {});
   let result: LoadResult;
   try {
-    const goesOn = (made: number): boolean => {
-      calls = made;
-      return made < writes;
+    const shouldContinue = (callCount: number): boolean => {
+      calls = callCount;
+      return callCount < writes;
     };
-    result = await load.run(goesOn, { endsAt: (status) => status === GrpcStatus.RESOURCE_EXHAUSTED });
+    result = await load.run(shouldContinue, { endsAt: (status) => status === GrpcStatus.RESOURCE_EXHAUSTED });
   } finally {
-    over = true;
+    isDone = true;
     await sampling;
     load.close();
   }
@@ -153,7 +156,7 @@ export async function overwrite(
   };
 }
 
-class LargestSizes {
+class PeakSizeTracker {
   readonly #member: MemberUnderTest;
   dbSize = 0;
   dbSizeInUse = 0;
@@ -165,11 +168,11 @@ class LargestSizes {
   }
 
   async sample(): Promise<void> {
-    const status = await statusOf(this.#member);
+    const status = await fetchStatus(this.#member);
     this.dbSize = Math.max(this.dbSize, status.dbSize);
     this.alarmed ||= status.errors.some((error) => error.includes('NOSPACE'));
     this.dbSizeInUse = Math.max(this.dbSizeInUse, status.dbSizeInUse);
-    this.diskBytes = Math.max(this.diskBytes, await diskBytesOf(this.#member.dataDir));
+    this.diskBytes = Math.max(this.diskBytes, await readDiskUsage(this.#member.dataDir));
   }
 }
 
@@ -177,9 +180,9 @@ class LargestSizes {
  * Verifies that every acknowledged write created a version. When etcd runs out of space, it also creates versions for
  * some rejected writes.
  */
-async function checkVersion(member: MemberUnderTest, written: number, refused: boolean): Promise<void> {
+async function checkVersion(member: MemberUnderTest, written: number, wasRejected: boolean): Promise<void> {
   const { kvs } = decode(RangeResponse, await callOnce(member, rpcs.range, encode(RangeRequest, { key: KEY })));
   const version = kvs[0]?.version ?? 0;
-  if (version < written || (version > written && !refused))
+  if (version < written || (version > written && !wasRejected))
     throw new Error(`${written} writes were acknowledged, but the key has version ${version}`);
 }

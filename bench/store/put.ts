@@ -7,21 +7,21 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 import { SCHEMAS_PREFIX } from '../../model/schemas/schema.ts';
-import { etcdVersion } from '../support/etcd-binary.ts';
+import { readEtcdVersion } from '../support/etcd-binary.ts';
 import { median } from '../support/histogram.ts';
 import { type CallKind, type LoadOptions, type LoadResult, runLoad } from '../support/load.ts';
 import {
   CONNECTIONS_MAX,
+  createRandomPuts,
   KEY_SPACE,
   randomPuts,
-  randomPutsBelow,
   VALUE_BYTES,
   WARM_UP,
   warmUp,
 } from '../support/puts.ts';
 import { type ClusterUnderTest, serverNames, startServers } from '../support/servers.ts';
-import { callOnce, leaderOf } from '../support/status.ts';
-import { clusterCpuSeconds } from '../workloads/section.ts';
+import { callOnce, findLeader } from '../support/status.ts';
+import { readClusterCpuSeconds } from '../workloads/section.ts';
 
 const help = `npm run bench -- put [options]
   --nodes 1              members of each cluster, all on this machine
@@ -70,13 +70,13 @@ export async function benchPut(args: string[]): Promise<void> {
       clusters.push(await startServers(name, nodes, { folder, checkout }));
     }
     console.log(
-      `put, beside ${before ?? `etcd ${etcdVersion()}`}, ${VALUE_BYTES}-byte values, ${KEY_SPACE} keys, ${nodeText(nodes, values.target)}, ` +
+      `put, beside ${before ?? `etcd ${readEtcdVersion()}`}, ${VALUE_BYTES}-byte values, ${KEY_SPACE} keys, ${describeNodes(nodes, values.target)}, ` +
         `${values.rounds} rounds of ${values.seconds} s each, in turn, ` +
         (cold ? 'without a warm-up\n' : `after ${WARM_UP.seconds} s of ${WARM_UP.clients} clients\n`),
     );
     if (!cold) for (const cluster of clusters) await warmUp(cluster);
-    const kind = values.schemas === undefined ? randomPuts : randomPutsBelow(CONFIGURATION);
-    const rounds: Rounds = { count: Number(values.rounds), seconds: Number(values.seconds), kind, cold };
+    const kind = values.schemas === undefined ? randomPuts : createRandomPuts(CONFIG_PREFIX);
+    const rounds: RoundOptions = { count: Number(values.rounds), seconds: Number(values.seconds), kind, cold };
     if (values.rate !== undefined) rounds.perSecond = Number(values.rate);
     for (const schemas of values.schemas?.split(',').map(Number) ?? [undefined]) {
       if (schemas !== undefined) await setSchemas(clusters, schemas, values.checked);
@@ -89,7 +89,7 @@ export async function benchPut(args: string[]): Promise<void> {
   }
 }
 
-const CONFIGURATION = '/config/web/';
+const CONFIG_PREFIX = '/config/web/';
 const SCHEMA = Buffer.from('{"patternProperties": {"^key-": {"type": "string", "pattern": "^[a-z]+$"}}}');
 
 /** Writes `count` schemas to each cluster. etcd and older builds store them as ordinary keys. */
@@ -97,13 +97,13 @@ async function setSchemas(clusters: readonly ClusterUnderTest[], count: number, 
   console.log(`schemas: ${count}${checked && count > 0 ? ', one of them for the keys' : ''}`);
   for (const { members } of clusters) {
     for (let at = 0; at < count; at++) {
-      const key = SCHEMAS_PREFIX + (checked && at === 0 ? CONFIGURATION : `/config/other-${at}/`);
+      const key = SCHEMAS_PREFIX + (checked && at === 0 ? CONFIG_PREFIX : `/config/other-${at}/`);
       await callOnce(members[0]!, rpcs.put, encode(PutRequest, { key, value: SCHEMA }));
     }
   }
 }
 
-function nodeText(nodes: number, target: 'members' | 'leader'): string {
+function describeNodes(nodes: number, target: 'members' | 'leader'): string {
   if (nodes === 1) return '1 node';
   return `${nodes} nodes, ${target === 'leader' ? 'every call to the leader' : 'each client calls all members in turn'}`;
 }
@@ -113,7 +113,7 @@ interface Run extends LoadResult {
   readonly cpuMicrosPerPut: number;
 }
 
-interface Rounds {
+interface RoundOptions {
   count: number;
   seconds: number;
   kind: CallKind;
@@ -128,20 +128,20 @@ async function compare(
   clusters: readonly ClusterUnderTest[],
   target: 'members' | 'leader',
   clients: number,
-  { count, seconds: length, kind, cold, ...pace }: Rounds,
+  { count, seconds: length, kind, cold, ...pace }: RoundOptions,
 ): Promise<Results> {
   const results = new Map<string, Run[]>(clusters.map(({ name }) => [name, []]));
   const load = async (cluster: ClusterUnderTest, seconds: number): Promise<Run> => {
-    const called = target === 'leader' ? [await leaderOf(cluster.members)] : cluster.members;
+    const targets = target === 'leader' ? [await findLeader(cluster.members)] : cluster.members;
     const options: LoadOptions = {
-      ports: called.map(({ port }) => port),
+      ports: targets.map(({ port }) => port),
       clients,
       connections: CONNECTIONS_MAX,
       kinds: [kind],
     };
-    const before = await clusterCpuSeconds(cluster);
+    const before = await readClusterCpuSeconds(cluster);
     const result = await runLoad({ ...options, ...pace, seconds });
-    const cpuSeconds = (await clusterCpuSeconds(cluster)) - before;
+    const cpuSeconds = (await readClusterCpuSeconds(cluster)) - before;
     return { ...result, cpuMicrosPerPut: (cpuSeconds * 1e6) / result.latencyMs.count };
   };
   if (!cold) for (const cluster of clusters) await load(cluster, Math.min(2, length));
@@ -175,20 +175,20 @@ function report(results: Results, clients: number): void {
     ),
   );
   for (const [name, runs] of results) {
-    const cells = columns.map(([, of, digits]) => median(runs.map(of)).toFixed(digits));
+    const cells = columns.map(([, select, digits]) => median(runs.map(select)).toFixed(digits));
     console.log(row(name, cells));
   }
-  const peer = results.get('etcd') ?? results.get('before');
+  const baseline = results.get('etcd') ?? results.get('before');
   const roster = results.get('roster');
-  if (peer === undefined || roster === undefined) return;
-  const ratios = (of: (run: Run) => number): number[] => roster.map((run, i) => of(run) / of(peer[i]!));
+  if (baseline === undefined || roster === undefined) return;
+  const ratios = (select: (run: Run) => number): number[] => roster.map((run, i) => select(run) / select(baseline[i]!));
   const spread: readonly (readonly [string, (values: readonly number[]) => number])[] = [
     ['ratio', median],
     ['lowest', (values) => Math.min(...values)],
     ['highest', (values) => Math.max(...values)],
   ];
   for (const [name, pick] of spread) {
-    const cells = columns.map(([, of, , isRatio]) => (isRatio ? `${pick(ratios(of)).toFixed(2)}x` : ''));
+    const cells = columns.map(([, select, , isRatio]) => (isRatio ? `${pick(ratios(select)).toFixed(2)}x` : ''));
     console.log(row(name, cells).trimEnd());
   }
   console.log('');

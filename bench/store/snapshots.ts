@@ -9,10 +9,10 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { fill } from '../support/fill.ts';
 import { steadyPort } from '../support/ports.ts';
-import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { MemberUnderTest, type ServerName, startServers } from '../support/servers.ts';
-import { hashOf } from '../support/status.ts';
+import { fetchHash } from '../support/status.ts';
 
 const help = `npm run bench -- snapshots [options]
   --keys 1000000   number of keys
@@ -40,84 +40,88 @@ export async function benchSnapshots(args: string[]): Promise<void> {
     },
   });
   if (values.help) return console.log(help);
-  const folder = await mkdtemp(join(values.folder, 'roster-bench-snapshots-'));
+  const directory = await mkdtemp(join(values.folder, 'roster-bench-snapshots-'));
   try {
-    const first = join(folder, 'first.snap');
-    const second = join(folder, 'second.snap');
-    const cluster = await startServers('etcd', 1, { folder, flags: ['--quota-backend-bytes', QUOTA_BYTES] });
+    const first = join(directory, 'first.snap');
+    const second = join(directory, 'second.snap');
+    const cluster = await startServers('etcd', 1, { folder: directory, flags: ['--quota-backend-bytes', QUOTA_BYTES] });
     const [source] = cluster.members;
     let hash: number;
     try {
       await fill(source!, { keys: Number(values.keys), valueBytes: Number(values.value) });
-      hash = (await hashOf(source!, 0)).hash;
-      await save('etcd', source!, first);
+      hash = (await fetchHash(source!, 0)).hash;
+      await measureSave('etcd', source!, first);
     } finally {
       await cluster.stop();
     }
-    await status(first);
-    const roster = await restored('roster', folder, first);
+    await measureStatus(first);
+    const roster = await restoreAndStart('roster', directory, first);
     try {
-      await save('roster', roster, second);
-      await mustBeSame(roster, hash);
+      await measureSave('roster', roster, second);
+      await assertHash(roster, hash);
     } finally {
-      await roster.end('SIGTERM');
+      await roster.stop('SIGTERM');
     }
-    await status(second);
+    await measureStatus(second);
     for (const file of [first, second]) {
-      const etcd = await restored('etcd', folder, file);
+      const etcd = await restoreAndStart('etcd', directory, file);
       try {
-        await mustBeSame(etcd, hash);
+        await assertHash(etcd, hash);
       } finally {
-        await etcd.end('SIGTERM');
+        await etcd.stop('SIGTERM');
       }
     }
     console.log(`\n  HashKV is ${hash} on all of them`);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }
 
-async function save(name: ServerName, member: MemberUnderTest, file: string): Promise<void> {
-  const before = (await memoryOf(member.pid)).residentBytes;
-  const cpuBefore = await cpuSecondsOf(member.pid);
-  member.beginLoop();
+async function measureSave(name: ServerName, member: MemberUnderTest, file: string): Promise<void> {
+  const before = (await readMemory(member.pid)).residentBytes;
+  const cpuBefore = await readCpuSeconds(member.pid);
+  member.startLoopMonitor();
   const { seconds } = await run('etcdctl', ['--endpoints', `127.0.0.1:${member.port}`, 'snapshot', 'save', file]);
-  const loop = await member.endLoop();
-  const { peakBytes } = await memoryOf(member.pid);
-  const cpuSeconds = (await cpuSecondsOf(member.pid)) - cpuBefore;
-  const turns =
+  const loop = await member.stopLoopMonitor();
+  const { peakBytes } = await readMemory(member.pid);
+  const cpuSeconds = (await readCpuSeconds(member.pid)) - cpuBefore;
+  const loopSummary =
     loop === undefined ? '' : `; longest turn ${loop.maxMs.toFixed(0)} ms, p99.9 ${loop.p999Ms.toFixed(1)} ms`;
   const size = ((await stat(file)).size / MIB).toFixed(0);
-  tell(`${name}: snapshot save, ${size} MiB`, { seconds, cpuSeconds, peakBytes }, ` (${mib(before)} before${turns})`);
+  printCost(
+    `${name}: snapshot save, ${size} MiB`,
+    { seconds, cpuSeconds, peakBytes },
+    ` (${formatMib(before)} before${loopSummary})`,
+  );
 }
 
-async function status(file: string): Promise<void> {
-  tell('  etcdctl snapshot status', await run('etcdctl', ['snapshot', 'status', file]));
-  tell('  roster snapshot status', await run(process.execPath, [ROSTER_MAIN, 'snapshot', 'status', file]));
+async function measureStatus(file: string): Promise<void> {
+  printCost('  etcdctl snapshot status', await run('etcdctl', ['snapshot', 'status', file]));
+  printCost('  roster snapshot status', await run(process.execPath, [ROSTER_MAIN, 'snapshot', 'status', file]));
 }
 
 /** Restores `file` to a new data directory and starts a member on it. */
-async function restored(name: ServerName, folder: string, file: string): Promise<MemberUnderTest> {
+async function restoreAndStart(name: ServerName, directory: string, file: string): Promise<MemberUnderTest> {
   const [client, peer] = [await steadyPort(), await steadyPort()].map((port) => `http://127.0.0.1:${port}`);
-  const dataDir = join(folder, `${name}-${Math.random().toString(36).slice(2)}`);
+  const dataDir = join(directory, `${name}-${Math.random().toString(36).slice(2)}`);
   const member = ['--name', 'a', '--data-dir', dataDir, '--initial-cluster', `a=${peer}`].concat([
     '--initial-advertise-peer-urls',
     peer!,
   ]);
   const command = ['snapshot', 'restore', file, ...member];
   const cost = await (name === 'etcd' ? run('etcdctl', command) : run(process.execPath, [ROSTER_MAIN, ...command]));
-  tell(`${name}: snapshot restore`, cost);
+  printCost(`${name}: snapshot restore`, cost);
   const flags = ['--listen-client-urls', client!, '--advertise-client-urls', client!, '--listen-peer-urls', peer!];
   const port = Number(new URL(client!).port);
   const started = new MemberUnderTest(name, port, dataDir, [...member, ...flags, '--quota-backend-bytes', QUOTA_BYTES]);
   started.start();
-  await started.answering();
+  await started.waitUntilHealthy();
   return started;
 }
 
-async function mustBeSame(member: MemberUnderTest, hash: number): Promise<void> {
-  const other = (await hashOf(member, 0)).hash;
-  if (other !== hash) throw new Error(`HashKV is ${other}, but was ${hash}`);
+async function assertHash(member: MemberUnderTest, hash: number): Promise<void> {
+  const actual = (await fetchHash(member, 0)).hash;
+  if (actual !== hash) throw new Error(`HashKV is ${actual}, but was ${hash}`);
 }
 
 /** Runs a command to completion and returns its resource usage. Rejects if the command fails. */
@@ -127,7 +131,7 @@ async function run(program: string, args: readonly string[]): Promise<Cost> {
   let peakBytes = 0;
   let cpuSeconds = 0;
   const sampling = setInterval(() => {
-    Promise.all([memoryOf(child.pid!), cpuSecondsOf(child.pid!)]).then(
+    Promise.all([readMemory(child.pid!), readCpuSeconds(child.pid!)]).then(
       ([memory, seconds]) => {
         peakBytes = Math.max(peakBytes, memory.peakBytes || 0);
         cpuSeconds = Math.max(cpuSeconds, seconds);
@@ -144,11 +148,11 @@ async function run(program: string, args: readonly string[]): Promise<Cost> {
   return { seconds: (performance.now() - startedMs) / 1000, cpuSeconds, peakBytes };
 }
 
-function tell(what: string, { seconds, cpuSeconds, peakBytes }: Cost, more = ''): void {
+function printCost(label: string, { seconds, cpuSeconds, peakBytes }: Cost, suffix = ''): void {
   const times = `${seconds.toFixed(1).padStart(6)} s   cpu ${cpuSeconds.toFixed(1).padStart(5)} s`;
-  console.log(`  ${what.padEnd(34)} ${times}   peak ${mib(peakBytes).padStart(9)}${more}`);
+  console.log(`  ${label.padEnd(34)} ${times}   peak ${formatMib(peakBytes).padStart(9)}${suffix}`);
 }
 
-function mib(bytes: number): string {
+function formatMib(bytes: number): string {
   return `${(bytes / MIB).toFixed(0)} MiB`;
 }

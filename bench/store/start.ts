@@ -10,10 +10,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { etcdBinary } from '../support/etcd-binary.ts';
+import { getEtcdBinary } from '../support/etcd-binary.ts';
 import { median } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
-import { memoryOf } from '../support/proc.ts';
+import { readMemory } from '../support/proc.ts';
 
 const help = `npm run bench -- start [options]
   --file release/linux-x64/roster   the executable file; "npm run package" makes it
@@ -24,7 +24,7 @@ const help = `npm run bench -- start [options]
 const POLL_MS = 5;
 const START_MS_MAX = 60_000;
 
-interface Side {
+interface Target {
   readonly name: string;
   readonly server: readonly string[];
   readonly client: readonly string[];
@@ -52,69 +52,77 @@ export async function benchStart(args: string[]): Promise<void> {
     },
   });
   if (values.help) return console.log(help);
-  const compiled = (path: string): string[] => [process.execPath, fileURLToPath(new URL(path, import.meta.url))];
-  const sides: Side[] = [
+  const buildNodeCommand = (path: string): string[] => [
+    process.execPath,
+    fileURLToPath(new URL(path, import.meta.url)),
+  ];
+  const targets: Target[] = [
     { name: 'executable file', server: [values.file, 'serve'], client: [`${values.file}ctl`], file: values.file },
     {
       name: `npm, Node ${process.versions.node}`,
-      server: [...compiled('../../server/main.js'), 'serve'],
-      client: compiled('../../ctl/main.js'),
+      server: [...buildNodeCommand('../../server/main.js'), 'serve'],
+      client: buildNodeCommand('../../ctl/main.js'),
       file: undefined,
     },
-    { name: 'etcd, etcdctl', server: [etcdBinary()], client: [values.etcdctl], file: pathOf(etcdBinary()) },
+    {
+      name: 'etcd, etcdctl',
+      server: [getEtcdBinary()],
+      client: [values.etcdctl],
+      file: findExecutable(getEtcdBinary()),
+    },
   ];
-  const rounds = new Map<Side, Round[]>(sides.map((side) => [side, []]));
+  const rounds = new Map<Target, Round[]>(targets.map((target) => [target, []]));
   // The first round only warms the page cache.
   for (let i = 0; i <= Number(values.rounds); i++) {
-    for (const side of sides) {
-      const round = await measure(side);
-      if (i > 0) rounds.get(side)!.push(round);
+    for (const target of targets) {
+      const round = await measure(target);
+      if (i > 0) rounds.get(target)!.push(round);
     }
   }
   console.log('| | file | `version` | `get` | `serve` until healthy | memory | of it private |');
   console.log('| --- | ---: | ---: | ---: | ---: | ---: | ---: |');
   for (const [{ name, file }, all] of rounds) {
-    const of = (field: keyof Round): number => median(all.map((round) => round[field]));
+    const computeMedian = (field: keyof Round): number => median(all.map((round) => round[field]));
     const cells = [
-      file === undefined ? '' : megabytes(statSync(file).size),
-      ...(['versionMs', 'getMs', 'serveMs'] as const).map((field) => `${of(field).toFixed(0)} ms`),
-      ...(['residentBytes', 'privateBytes'] as const).map((field) => megabytes(of(field))),
+      file === undefined ? '' : formatMegabytes(statSync(file).size),
+      ...(['versionMs', 'getMs', 'serveMs'] as const).map((field) => `${computeMedian(field).toFixed(0)} ms`),
+      ...(['residentBytes', 'privateBytes'] as const).map((field) => formatMegabytes(computeMedian(field))),
     ];
     console.log(`| ${name} | ${cells.join(' | ')} |`);
   }
 }
 
-async function measure({ server, client }: Side): Promise<Round> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-start-'));
+async function measure({ server, client }: Target): Promise<Round> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-bench-start-'));
   const url = `http://127.0.0.1:${await steadyPort()}`;
   const peer = `http://127.0.0.1:${await steadyPort()}`;
-  const [program, ...words] = server as [string, ...string[]];
-  const flags = ['--data-dir', join(folder, 'data'), '--listen-client-urls', url, '--advertise-client-urls', url];
+  const [program, ...serverArgs] = server as [string, ...string[]];
+  const flags = ['--data-dir', join(directory, 'data'), '--listen-client-urls', url, '--advertise-client-urls', url];
   flags.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `default=${peer}`);
-  const beganMs = performance.now();
-  const child = spawn(program, [...words, ...flags], { stdio: 'ignore' });
-  const gone = once(child, 'exit');
+  const startMs = performance.now();
+  const child = spawn(program, [...serverArgs, ...flags], { stdio: 'ignore' });
+  const exited = once(child, 'exit');
   try {
-    await healthy(url);
-    const serveMs = performance.now() - beganMs;
-    const { residentBytes } = await memoryOf(child.pid!);
-    const privateBytes = privateBytesOf(child.pid!);
-    const versionMs = timeOf([...client, 'version']);
+    await waitUntilHealthy(url);
+    const serveMs = performance.now() - startMs;
+    const { residentBytes } = await readMemory(child.pid!);
+    const privateBytes = readPrivateBytes(child.pid!);
+    const versionMs = timeCommand([...client, 'version']);
     return {
       versionMs,
-      getMs: timeOf([...client, '--endpoints', url, 'get', 'key']),
+      getMs: timeCommand([...client, '--endpoints', url, 'get', 'key']),
       serveMs,
       residentBytes,
       privateBytes,
     };
   } finally {
     child.kill('SIGKILL');
-    await gone;
-    await rm(folder, { recursive: true, force: true });
+    await exited;
+    await rm(directory, { recursive: true, force: true });
   }
 }
 
-async function healthy(url: string): Promise<void> {
+async function waitUntilHealthy(url: string): Promise<void> {
   const deadline = Date.now() + START_MS_MAX;
   while (Date.now() < deadline) {
     const response = await fetch(`${url}/health`).catch(() => undefined);
@@ -124,22 +132,22 @@ async function healthy(url: string): Promise<void> {
   throw new Error(`nothing answers at ${url}`);
 }
 
-function timeOf([program, ...args]: readonly string[]): number {
-  const beganMs = performance.now();
+function timeCommand([program, ...args]: readonly string[]): number {
+  const startMs = performance.now();
   const { status, error } = spawnSync(program!, args, { stdio: 'ignore', env: { ...process.env, ETCDCTL_API: '3' } });
   if (status !== 0) throw new Error(`${program} ${args.join(' ')} failed`, { cause: error });
-  return performance.now() - beganMs;
+  return performance.now() - startMs;
 }
 
-function privateBytesOf(pid: number): number {
+function readPrivateBytes(pid: number): number {
   const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
   return Number(/^Anonymous:\s+(\d+) kB/m.exec(text)?.[1]) * 1024;
 }
 
-function pathOf(program: string): string {
+function findExecutable(program: string): string {
   const { stdout } = spawnSync('/bin/sh', ['-c', 'command -v "$1"', 'sh', program], { encoding: 'utf8' });
   if (stdout === '') throw new Error(`${program} is not installed`);
   return stdout.trim();
 }
 
-const megabytes = (bytes: number): string => `${Math.round(bytes / 1e6)} MB`;
+const formatMegabytes = (bytes: number): string => `${Math.round(bytes / 1e6)} MB`;

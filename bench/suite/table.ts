@@ -4,19 +4,19 @@
  */
 import { parseArgs } from 'node:util';
 import {
-  calmTable,
-  failures,
-  generatorTable,
-  goalTable,
-  machineLine,
-  rateTable,
-  short,
-  sizeTable,
+  describeMachine,
+  formatGeneratorTable,
+  formatGoalTable,
+  formatInterferenceTable,
+  formatNumber,
+  formatSizeTable,
+  formatThroughputTable,
+  listFailures,
 } from '../report/tables.ts';
-import { type Measurement, type Results, thisMachine, work } from '../support/measurement.ts';
-import { RESULTS_FOLDER, saveResults } from '../support/results.ts';
+import { createWorkload, type Measurement, type Results, readMachineInfo } from '../support/measurement.ts';
+import { RESULTS_DIRECTORY, saveResults } from '../support/results.ts';
 import { type ServerName, serverNames } from '../support/servers.ts';
-import { calmSection } from '../workloads/calm.ts';
+import { interferenceSection } from '../workloads/calm.ts';
 import { generatorSection } from '../workloads/generator.ts';
 import { leaseSection } from '../workloads/lease.ts';
 import { putSections } from '../workloads/put.ts';
@@ -34,7 +34,7 @@ const sections: readonly Section[] = [
   txnSection,
   leaseSection,
   watchSection,
-  calmSection,
+  interferenceSection,
   restoreSection,
   sizesSection,
 ];
@@ -71,7 +71,7 @@ const help = `npm run bench -- table [options]
   --folder DIR         folder for the data directories (default: the system's temporary folder)
   --before DIR         compare with another built checkout instead of etcd; saves nothing
   --only roster|etcd   measure only this server
-  --out ${RESULTS_FOLDER}  folder for the results`;
+  --out ${RESULTS_DIRECTORY}  folder for the results`;
 
 export async function benchTable(args: string[]): Promise<void> {
   const { values } = parseArgs({
@@ -84,7 +84,7 @@ export async function benchTable(args: string[]): Promise<void> {
       folder: { type: 'string' },
       before: { type: 'string' },
       only: { type: 'string' },
-      out: { type: 'string', default: RESULTS_FOLDER },
+      out: { type: 'string', default: RESULTS_DIRECTORY },
       help: { type: 'boolean', default: false },
     },
   });
@@ -95,21 +95,21 @@ export async function benchTable(args: string[]): Promise<void> {
     seconds: Number(values.seconds ?? base.seconds),
     rounds: Number(values.rounds ?? base.rounds),
   };
-  const wanted = values.sections?.split(',');
-  const unknown = wanted?.find((name) => !sections.some((section) => section.name === name));
+  const requested = values.sections?.split(',');
+  const unknown = requested?.find((name) => !sections.some((section) => section.name === name));
   if (unknown !== undefined) throw new Error(`unknown section ${unknown}\n${help}`);
-  const chosen = sections.filter(({ name }) => wanted === undefined || wanted.includes(name));
+  const selected = sections.filter(({ name }) => requested === undefined || requested.includes(name));
   const { quick, folder, before } = values;
   const compared = before === undefined ? serverNames : (['before', 'roster'] as const);
   const servers = compared.filter((name) => values.only === undefined || values.only === name);
-  const results = await runSections(chosen, scale, servers, { quick, folder, before });
+  const results = await runSections(selected, scale, servers, { quick, folder, before });
   if (before !== undefined) return printComparison(results);
   const path = await saveResults(results, values.out);
-  tell(results, path);
+  printSummary(results, path);
 }
 
 async function runSections(
-  chosen: readonly Section[],
+  selected: readonly Section[],
   scale: Scale,
   servers: readonly ServerName[],
   { quick, folder, before }: { quick: boolean } & Pick<SectionRun, 'folder' | 'before'>,
@@ -124,52 +124,55 @@ async function runSections(
     before,
     record: (measurement) => {
       measurements.push(measurement);
-      console.log(`    ${line(measurement)}`);
+      console.log(`    ${formatMeasurement(measurement)}`);
     },
     progress: (text) => console.log(`  ${text}`),
   };
-  const minutes = (seconds: number): string => `${Math.max(1, Math.round(seconds / 60))} min`;
-  for (const [i, section] of chosen.entries()) {
-    const left = chosen.slice(i).reduce((sum, { estimateSeconds }) => sum + estimateSeconds(scale), 0);
-    const here = minutes(section.estimateSeconds(scale));
-    console.log(`[${i + 1}/${chosen.length}] ${section.name}: about ${here}, of ${minutes(left)} remaining`);
+  const formatMinutes = (seconds: number): string => `${Math.max(1, Math.round(seconds / 60))} min`;
+  for (const [i, section] of selected.entries()) {
+    const remainingSeconds = selected.slice(i).reduce((sum, { estimateSeconds }) => sum + estimateSeconds(scale), 0);
+    const estimate = formatMinutes(section.estimateSeconds(scale));
+    console.log(
+      `[${i + 1}/${selected.length}] ${section.name}: about ${estimate}, of ${formatMinutes(remainingSeconds)} remaining`,
+    );
     try {
       await section.run(run);
     } catch (error) {
-      for (const server of servers) recordFailure(run, work(`section ${section.name}`), server, 0, error);
+      for (const server of servers) recordFailure(run, createWorkload(`section ${section.name}`), server, 0, error);
     }
   }
   const tookSeconds = (performance.now() - startMs) / 1000;
-  return { startedAt, tookSeconds, quick, machine: thisMachine(), measurements };
+  return { startedAt, tookSeconds, quick, machine: readMachineInfo(), measurements };
 }
 
-function line({ server, figures, error }: Measurement): string {
+function formatMeasurement({ server, figures, error }: Measurement): string {
   const name = server.padEnd(9);
   if (error !== undefined) return `${name} FAILED: ${error}`;
-  const said = Object.entries(figures).map(([figure, value]) =>
-    figure.endsWith('Bytes')
-      ? `${figure.replace('Bytes', '')} ${short(value / 1024 ** 2)} MiB`
-      : `${figure} ${short(value)}`,
+  const metrics = Object.entries(figures).map(([metric, value]) =>
+    metric.endsWith('Bytes')
+      ? `${metric.replace('Bytes', '')} ${formatNumber(value / 1024 ** 2)} MiB`
+      : `${metric} ${formatNumber(value)}`,
   );
-  return `${name} ${said.join('  ')}`;
+  return `${name} ${metrics.join('  ')}`;
 }
 
 function printFailures(measurements: readonly Measurement[]): void {
-  const failed = failures(measurements);
+  const failed = listFailures(measurements);
   if (failed.length > 0) console.log(`Failures:\n${failed.map((text) => `- ${text}`).join('\n')}\n`);
 }
 
 function printComparison({ measurements }: Results): void {
   console.log('\nCells show before / now.\n');
-  for (const format of [rateTable, sizeTable, calmTable]) console.log(`${format(measurements)}\n`);
+  for (const format of [formatThroughputTable, formatSizeTable, formatInterferenceTable])
+    console.log(`${format(measurements)}\n`);
   printFailures(measurements);
 }
 
-function tell(results: Results, path: string): void {
+function printSummary(results: Results, path: string): void {
   const { measurements } = results;
-  console.log(`\n${machineLine(results)}\n`);
-  console.log(`${goalTable(measurements)}\n`);
-  console.log(`The load generator alone:\n\n${generatorTable(measurements)}\n`);
+  console.log(`\n${describeMachine(results)}\n`);
+  console.log(`${formatGoalTable(measurements)}\n`);
+  console.log(`The load generator alone:\n\n${formatGeneratorTable(measurements)}\n`);
   printFailures(measurements);
   console.log(
     `saved as ${path}; npm run bench -- report ${path} writes bench/README.md and docs/performance.md from it`,

@@ -9,7 +9,7 @@ import { startServers } from './servers.ts';
 const START_TIMEOUT_MS = 30_000;
 const HOST = '127.0.0.1';
 
-export interface Side {
+export interface ConsulTarget {
   readonly name: string;
   readonly port: number;
   /** Process IDs, keyed by process name. */
@@ -18,13 +18,13 @@ export interface Side {
 }
 
 /** Starts a single server that persists to disk, as in production. */
-export async function startConsul(program: string, connectionsMax: number): Promise<Side> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-consul-'));
+export async function startConsul(program: string, connectionsMax: number): Promise<ConsulTarget> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-bench-consul-'));
   const [http, lan, wan, server] = await Promise.all([steadyPort(), steadyPort(), steadyPort(), steadyPort()]);
   const settings = {
     server: true,
     bootstrap_expect: 1,
-    data_dir: join(folder, 'data'),
+    data_dir: join(directory, 'data'),
     disable_update_check: true,
     bind_addr: HOST,
     client_addr: HOST,
@@ -33,37 +33,37 @@ export async function startConsul(program: string, connectionsMax: number): Prom
     limits: { http_max_conns_per_client: connectionsMax },
     ports: { http, serf_lan: lan, serf_wan: wan, server, dns: -1, grpc: -1 },
   };
-  await writeFile(join(folder, 'consul.json'), JSON.stringify(settings));
-  const child = await startProgram(program, ['agent', '-config-file', join(folder, 'consul.json')], { quiet: true });
+  await writeFile(join(directory, 'consul.json'), JSON.stringify(settings));
+  const child = await startProgram(program, ['agent', '-config-file', join(directory, 'consul.json')], { quiet: true });
   const stop = async (): Promise<void> => {
     await child.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   };
-  return ready({ name: 'Consul', port: http, pids: { server: child.pid }, stop });
+  return waitUntilReady({ name: 'Consul', port: http, pids: { server: child.pid }, stop });
 }
 
-export async function startAgent(): Promise<Side> {
+export async function startAgent(): Promise<ConsulTarget> {
   const servers = await startServers('roster', 1);
   const store = servers.members[0]!;
   const port = await steadyPort();
   const flags = ['--no-docker', '--hostname', 'bench', '--ip', HOST, '--allow-loopback', '--layout', 'json'];
-  const place = ['--endpoints', `${HOST}:${store.port}`, '--api', `${HOST}:${port}`, '--log-level', 'error'];
-  const child = await startRoster(['registrator', ...flags, ...place]);
+  const connectionFlags = ['--endpoints', `${HOST}:${store.port}`, '--api', `${HOST}:${port}`, '--log-level', 'error'];
+  const child = await startRoster(['registrator', ...flags, ...connectionFlags]);
   const stop = async (): Promise<void> => {
     await child.stop();
     await servers.stop();
   };
-  return ready({ name: 'Roster', port, pids: { agent: child.pid, store: store.pid }, stop });
+  return waitUntilReady({ name: 'Roster', port, pids: { agent: child.pid, store: store.pid }, stop });
 }
 
-async function ready(side: Side): Promise<Side> {
+async function waitUntilReady(target: ConsulTarget): Promise<ConsulTarget> {
   const deadline = Date.now() + START_TIMEOUT_MS;
   for (;;) {
-    const response = await fetch(`http://${HOST}:${side.port}/v1/catalog/services`).catch(() => undefined);
-    if (response?.ok) return side;
+    const response = await fetch(`http://${HOST}:${target.port}/v1/catalog/services`).catch(() => undefined);
+    if (response?.ok) return target;
     if (Date.now() > deadline) {
-      await side.stop();
-      throw new Error(`${side.name} did not start`);
+      await target.stop();
+      throw new Error(`${target.name} did not start`);
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }

@@ -6,13 +6,13 @@ import { createServer, type Socket } from 'node:net';
 import { FrameReader } from '../../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
+  encodeFrame,
+  encodeSettings,
   Flag,
   FrameType,
-  frame,
   INITIAL_WINDOW_BYTES,
   putUint32,
   Setting,
-  settingsPayload,
 } from '../../lib/grpc/http2/frames.ts';
 import { encodeHeaderBlock } from '../../lib/grpc/http2/hpack.ts';
 
@@ -31,13 +31,13 @@ const trailers = encodeHeaderBlock([
 ]);
 const message = Buffer.alloc(5 + REPLY_BYTES);
 putUint32(message, 1, REPLY_BYTES);
-const answer = Buffer.concat([
-  frame(FrameType.HEADERS, Flag.END_HEADERS, 0, headers),
-  frame(FrameType.DATA, 0, 0, message),
-  frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, 0, trailers),
+const response = Buffer.concat([
+  encodeFrame(FrameType.HEADERS, Flag.END_HEADERS, 0, headers),
+  encodeFrame(FrameType.DATA, 0, 0, message),
+  encodeFrame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, 0, trailers),
 ]);
 /** Offsets of the stream ID in the three frames. */
-const streamAt = [5, 9 + headers.length + 5, 9 + headers.length + 9 + message.length + 5];
+const streamIdOffsets = [5, 9 + headers.length + 5, 9 + headers.length + 9 + message.length + 5];
 
 function serve(socket: Socket): void {
   socket.setNoDelay(true);
@@ -45,22 +45,22 @@ function serve(socket: Socket): void {
   let prefaceLeft = CLIENT_PREFACE.length;
   let out: Buffer[] = [];
   let received = 0;
-  const control = (): void => {
+  const queueWindowUpdate = (): void => {
     const window = Buffer.alloc(4);
     putUint32(window, 0, received);
     received = 0;
-    out.push(frame(FrameType.WINDOW_UPDATE, 0, 0, window));
+    out.push(encodeFrame(FrameType.WINDOW_UPDATE, 0, 0, window));
   };
   const reader = new FrameReader(
     {
       frame(type, flags, stream, _bytes, start, end) {
         if (type === FrameType.SETTINGS && (flags & Flag.ACK) === 0)
-          out.push(frame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
+          out.push(encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
         if (type !== FrameType.DATA) return true;
         received += end - start;
         if ((flags & Flag.END_STREAM) === 0) return true;
-        const bytes = Buffer.from(answer);
-        for (const at of streamAt) putUint32(bytes, at, stream);
+        const bytes = Buffer.from(response);
+        for (const at of streamIdOffsets) putUint32(bytes, at, stream);
         out.push(bytes);
         return true;
       },
@@ -69,13 +69,13 @@ function serve(socket: Socket): void {
     FRAME_BYTES_MAX,
   );
   received = WINDOW_BYTES - INITIAL_WINDOW_BYTES;
-  out.push(frame(FrameType.SETTINGS, 0, 0, settingsPayload([[Setting.INITIAL_WINDOW_SIZE, WINDOW_BYTES]])));
-  control();
+  out.push(encodeFrame(FrameType.SETTINGS, 0, 0, encodeSettings([[Setting.INITIAL_WINDOW_SIZE, WINDOW_BYTES]])));
+  queueWindowUpdate();
   socket.on('data', (chunk: Buffer) => {
     const skipped = Math.min(prefaceLeft, chunk.length);
     prefaceLeft -= skipped;
     reader.push(chunk, skipped);
-    if (received > WINDOW_BYTES / 2) control();
+    if (received > WINDOW_BYTES / 2) queueWindowUpdate();
     if (out.length > 0) socket.write(out.length === 1 ? out[0]! : Buffer.concat(out));
     out = [];
   });

@@ -4,12 +4,12 @@ import { parseArgs } from 'node:util';
 
 let binary = 'etcd';
 
-export function etcdBinary(): string {
+export function getEtcdBinary(): string {
   return binary;
 }
 
 /** Returns the version, or `none` if the binary cannot be run. */
-export function etcdVersion(): string {
+export function readEtcdVersion(): string {
   try {
     return /etcd Version: (\S+)/.exec(execFileSync(binary, ['--version'], { encoding: 'utf8' }))?.[1] ?? 'unknown';
   } catch {

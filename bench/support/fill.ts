@@ -8,9 +8,9 @@ import type { MemberUnderTest } from './servers.ts';
 /** etcd limits a transaction to 128 operations and 1.5 MiB. */
 const OPERATIONS_MAX = 100;
 const REQUEST_BYTES_MAX = 512 * 1024;
-const FILLING_CLIENTS = 10;
+const FILL_CLIENTS = 10;
 
-export interface Filling {
+export interface FillOptions {
   readonly keys: number;
   readonly valueBytes: number;
   /** Prefix of all keys. Default: `fill-`. */
@@ -20,26 +20,26 @@ export interface Filling {
 }
 
 /** Returns the prefix followed by the zero-based index, padded to eight digits. */
-export function filledKey(i: number, prefix = 'fill-'): string {
+export function formatFillKey(i: number, prefix = 'fill-'): string {
   return `${prefix}${String(i).padStart(8, '0')}`;
 }
 
 /** Calls `progress` periodically with the completed fraction (0..1). */
 export async function fill(
   member: MemberUnderTest,
-  { keys, valueBytes, prefix, versions = 1 }: Filling,
-  progress: (part: number) => void = () => {},
+  { keys, valueBytes, prefix, versions = 1 }: FillOptions,
+  progress: (fraction: number) => void = () => {},
 ): Promise<void> {
   const value = Buffer.alloc(valueBytes, 'v');
-  const each = Math.max(1, Math.min(OPERATIONS_MAX, Math.floor(REQUEST_BYTES_MAX / (valueBytes + 64))));
-  const passCalls = Math.ceil(keys / each);
-  let made = 0;
+  const putsPerTxn = Math.max(1, Math.min(OPERATIONS_MAX, Math.floor(REQUEST_BYTES_MAX / (valueBytes + 64))));
+  const passCalls = Math.ceil(keys / putsPerTxn);
+  let requestCount = 0;
   const request = (): Uint8Array => {
-    const from = (made++ % passCalls) * each;
-    const count = Math.min(each, keys - from);
+    const from = (requestCount++ % passCalls) * putsPerTxn;
+    const count = Math.min(putsPerTxn, keys - from);
     const success = Array.from({ length: count }, (_, i) => ({
       request_put: {
-        key: filledKey(from + i, prefix),
+        key: formatFillKey(from + i, prefix),
         value,
         lease: 0n,
         prev_kv: false,
@@ -51,8 +51,8 @@ export async function fill(
   };
   const load = await Load.open({
     ports: [member.port],
-    clients: FILLING_CLIENTS,
-    connections: FILLING_CLIENTS,
+    clients: FILL_CLIENTS,
+    connections: FILL_CLIENTS,
     kinds: [{ path: rpcs.txn.path, request }],
   });
   const calls = passCalls * versions;

@@ -6,30 +6,30 @@ import { connect, type Socket } from 'node:net';
 import { FrameReader, type FrameSink } from '../../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
+  encodeFrame,
+  encodeSettings,
   Flag,
   FRAME_BYTES_MAX,
   FRAME_HEADER_BYTES,
   FrameType,
-  frame,
   INITIAL_WINDOW_BYTES,
   putFrameHeader,
   putUint32,
   readUint31,
   readUint32,
   Setting,
-  settingsPayload,
 } from '../../lib/grpc/http2/frames.ts';
 import { encodeHeaderBlock, HpackDecoder } from '../../lib/grpc/http2/hpack.ts';
-import { GRPC_PREFIX_BYTES, type StreamSink, UnaryReply, UnaryReplyBytes } from './grpc-sinks.ts';
+import { GRPC_PREFIX_BYTES, type StreamSink, UnaryReplyCollector, UnaryReplyCounter } from './grpc-sinks.ts';
 
 const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
 const HEADER_LIST_BYTES_MAX = 16_384;
 const RECEIVED_FRAME_BYTES_MAX = 1 << 20;
 
 /** `status` is the gRPC status (0 is OK), `reply` the encoded response message, `text` the status message. */
-export type CallDone = (status: number, reply: Buffer | undefined, text: string) => void;
+export type ReplyCallback = (status: number, reply: Buffer | undefined, text: string) => void;
 /** `replyBytes` is the length of the response message. */
-export type CallCounted = (status: number, replyBytes: number, text: string) => void;
+export type ReplySizeCallback = (status: number, replyBytes: number, text: string) => void;
 
 interface Stream {
   readonly sink: StreamSink;
@@ -40,14 +40,14 @@ interface Stream {
 }
 
 /** A frame that is waiting for flow-control credit. */
-interface Waiting {
+interface PendingFrame {
   readonly stream: Stream;
   readonly bytes: Buffer;
   readonly dataBytes: number;
 }
 
 /** Encodes an RPC's static header block. */
-export function callHeaders(path: string, authority: string): Buffer {
+export function encodeCallHeaders(path: string, authority: string): Buffer {
   return encodeHeaderBlock([
     [':method', 'POST'],
     [':scheme', 'http'],
@@ -67,7 +67,7 @@ export class GrpcConnection implements FrameSink {
   #sendWindow = INITIAL_WINDOW_BYTES;
   #peerStreamWindow = INITIAL_WINDOW_BYTES;
   #received = 0;
-  #waiting: Waiting[] = [];
+  #pending: PendingFrame[] = [];
   #out: Buffer[] = [];
   #flushing = false;
   onError: (error: Error) => void = () => {};
@@ -89,7 +89,7 @@ export class GrpcConnection implements FrameSink {
     socket.on('data', (chunk: Buffer) => this.#reader.push(chunk));
     socket.on('error', (error) => this.onError(error));
     socket.on('close', () => this.onError(new Error('connection closed')));
-    const settings = settingsPayload([
+    const settings = encodeSettings([
       [Setting.ENABLE_PUSH, 0],
       [Setting.INITIAL_WINDOW_SIZE, RECEIVE_WINDOW_BYTES],
     ]);
@@ -98,20 +98,20 @@ export class GrpcConnection implements FrameSink {
     socket.write(
       Buffer.concat([
         CLIENT_PREFACE,
-        frame(FrameType.SETTINGS, 0, 0, settings),
-        frame(FrameType.WINDOW_UPDATE, 0, 0, window),
+        encodeFrame(FrameType.SETTINGS, 0, 0, settings),
+        encodeFrame(FrameType.WINDOW_UPDATE, 0, 0, window),
       ]),
     );
   }
 
   /** Makes a unary call and returns its response message. */
-  call(headers: Buffer, message: Uint8Array, done: CallDone): void {
-    this.#sendMessage(this.#newStream(new UnaryReply(done)), headers, message, true);
+  call(headers: Buffer, message: Uint8Array, done: ReplyCallback): void {
+    this.#sendMessage(this.#newStream(new UnaryReplyCollector(done)), headers, message, true);
   }
 
   /** Makes a unary call and returns only the length of its response message. */
-  callCounted(headers: Buffer, message: Uint8Array, done: CallCounted): void {
-    this.#sendMessage(this.#newStream(new UnaryReplyBytes(done)), headers, message, true);
+  callCounted(headers: Buffer, message: Uint8Array, done: ReplySizeCallback): void {
+    this.#sendMessage(this.#newStream(new UnaryReplyCounter(done)), headers, message, true);
   }
 
   /** Opens a stream and sends its first message. Returns the stream ID to pass to `send`. */
@@ -156,33 +156,33 @@ export class GrpcConnection implements FrameSink {
     putUint32(bytes, at + 1, message.length);
     const taken = first - GRPC_PREFIX_BYTES;
     bytes.set(taken === message.length ? message : message.subarray(0, taken), at + GRPC_PREFIX_BYTES);
-    this.#waiting.push({ stream, bytes, dataBytes: first });
+    this.#pending.push({ stream, bytes, dataBytes: first });
     if (first < dataBytes) this.#sendRest(stream, message, taken, last);
-    this.#sendWaiting();
+    this.#sendPending();
   }
 
   #sendRest(stream: Stream, message: Uint8Array, from: number, last: boolean): void {
     for (let at = from; at < message.length; at += FRAME_BYTES_MAX) {
       const piece = message.subarray(at, at + FRAME_BYTES_MAX);
-      const ends = last && at + piece.length === message.length;
-      const bytes = frame(FrameType.DATA, ends ? Flag.END_STREAM : 0, stream.id, piece);
-      this.#waiting.push({ stream, bytes, dataBytes: piece.length });
+      const isLastFrame = last && at + piece.length === message.length;
+      const bytes = encodeFrame(FrameType.DATA, isLastFrame ? Flag.END_STREAM : 0, stream.id, piece);
+      this.#pending.push({ stream, bytes, dataBytes: piece.length });
     }
   }
 
   /** Sends frames in order, so a frame that is waiting on its stream's window blocks all later frames. */
-  #sendWaiting(): void {
-    const waiting = this.#waiting;
+  #sendPending(): void {
+    const pending = this.#pending;
     let sent = 0;
-    for (; sent < waiting.length; sent++) {
-      const { stream, bytes, dataBytes } = waiting[sent]!;
+    for (; sent < pending.length; sent++) {
+      const { stream, bytes, dataBytes } = pending[sent]!;
       if (dataBytes > this.#sendWindow || dataBytes > stream.sendWindow) break;
       this.#sendWindow -= dataBytes;
       stream.sendWindow -= dataBytes;
       this.#write(bytes);
     }
-    if (sent === waiting.length) waiting.length = 0;
-    else if (sent > 0) waiting.splice(0, sent);
+    if (sent === pending.length) pending.length = 0;
+    else if (sent > 0) pending.splice(0, sent);
   }
 
   #write(bytes: Buffer): void {
@@ -198,14 +198,14 @@ export class GrpcConnection implements FrameSink {
   }
 
   frame(type: number, flags: number, stream: number, bytes: Buffer, start: number, end: number): boolean {
-    if (type === FrameType.HEADERS) this.#headers(flags, stream, bytes, start, end);
-    else if (type === FrameType.DATA) this.#data(stream, bytes, start, end);
-    else if (type === FrameType.WINDOW_UPDATE) this.#windowUpdate(stream, readUint31(bytes, start));
+    if (type === FrameType.HEADERS) this.#onHeaders(flags, stream, bytes, start, end);
+    else if (type === FrameType.DATA) this.#onData(stream, bytes, start, end);
+    else if (type === FrameType.WINDOW_UPDATE) this.#onWindowUpdate(stream, readUint31(bytes, start));
     else if (type === FrameType.SETTINGS && (flags & Flag.ACK) === 0) {
-      this.#settings(bytes, start, end);
-      this.#write(frame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
+      this.#onSettings(bytes, start, end);
+      this.#write(encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
     } else if (type === FrameType.PING && (flags & Flag.ACK) === 0) {
-      this.#write(frame(FrameType.PING, Flag.ACK, 0, bytes.subarray(start, end)));
+      this.#write(encodeFrame(FrameType.PING, Flag.ACK, 0, bytes.subarray(start, end)));
     } else if (type === FrameType.RST_STREAM || type === FrameType.GOAWAY) {
       this.onError(new Error(`server sent frame type ${type} on stream ${stream}`));
     }
@@ -216,27 +216,27 @@ export class GrpcConnection implements FrameSink {
     this.onError(new Error('frame too large'));
   }
 
-  #settings(bytes: Buffer, start: number, end: number): void {
+  #onSettings(bytes: Buffer, start: number, end: number): void {
     for (let at = start; at + 6 <= end; at += 6) {
       if (bytes.readUInt16BE(at) !== Setting.INITIAL_WINDOW_SIZE) continue;
       const window = readUint32(bytes, at + 2);
       for (const stream of this.#streams.values()) stream.sendWindow += window - this.#peerStreamWindow;
       this.#peerStreamWindow = window;
     }
-    this.#sendWaiting();
+    this.#sendPending();
   }
 
-  #windowUpdate(streamId: number, credit: number): void {
+  #onWindowUpdate(streamId: number, credit: number): void {
     if (streamId === 0) this.#sendWindow += credit;
     else {
       const stream = this.#streams.get(streamId);
       if (stream === undefined) return;
       stream.sendWindow += credit;
     }
-    if (this.#waiting.length > 0) this.#sendWaiting();
+    if (this.#pending.length > 0) this.#sendPending();
   }
 
-  #headers(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
+  #onHeaders(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
     const list = this.#decoder.decode(bytes, start, end);
     if ((flags & Flag.END_STREAM) === 0) return;
     const stream = this.#streams.get(streamId);
@@ -245,25 +245,25 @@ export class GrpcConnection implements FrameSink {
     stream?.sink.end(status, status === 0 ? '' : decodeURIComponent(list.get('grpc-message') ?? ''));
   }
 
-  #data(streamId: number, bytes: Buffer, start: number, end: number): void {
+  #onData(streamId: number, bytes: Buffer, start: number, end: number): void {
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) {
       stream.sink.data(bytes, start, end);
       stream.received += end - start;
       if (stream.received >= RECEIVE_WINDOW_BYTES / 2) {
-        this.#credit(streamId, stream.received);
+        this.#sendWindowUpdate(streamId, stream.received);
         stream.received = 0;
       }
     }
     this.#received += end - start;
     if (this.#received < RECEIVE_WINDOW_BYTES / 2) return;
-    this.#credit(0, this.#received);
+    this.#sendWindowUpdate(0, this.#received);
     this.#received = 0;
   }
 
-  #credit(streamId: number, receivedBytes: number): void {
+  #sendWindowUpdate(streamId: number, receivedBytes: number): void {
     const payload = Buffer.alloc(4);
     putUint32(payload, 0, receivedBytes);
-    this.#write(frame(FrameType.WINDOW_UPDATE, 0, streamId, payload));
+    this.#write(encodeFrame(FrameType.WINDOW_UPDATE, 0, streamId, payload));
   }
 }

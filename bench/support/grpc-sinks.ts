@@ -10,7 +10,7 @@ export interface StreamSink {
 }
 
 /** Collects a unary response. */
-export class UnaryReply implements StreamSink {
+export class UnaryReplyCollector implements StreamSink {
   readonly #done: (status: number, reply: Buffer | undefined, text: string) => void;
   #parts: Buffer[] = [];
 
@@ -30,7 +30,7 @@ export class UnaryReply implements StreamSink {
 }
 
 /** Counts the bytes of a unary response. */
-export class UnaryReplyBytes implements StreamSink {
+export class UnaryReplyCounter implements StreamSink {
   readonly #done: (status: number, replyBytes: number, text: string) => void;
   #bytes = 0;
 
@@ -48,37 +48,37 @@ export class UnaryReplyBytes implements StreamSink {
 }
 
 /** Splits a stream's data into messages. */
-export class MessageCutter implements StreamSink {
-  readonly #message: (bytes: Buffer, start: number, end: number) => void;
-  readonly #end: (status: number, text: string) => void;
+export class MessageSplitter implements StreamSink {
+  readonly #onMessage: (bytes: Buffer, start: number, end: number) => void;
+  readonly #onEnd: (status: number, text: string) => void;
   /** Buffered bytes of an incomplete message. */
-  #rest: Buffer | undefined;
+  #partial: Buffer | undefined;
 
   constructor(
     message: (bytes: Buffer, start: number, end: number) => void,
     end: (status: number, text: string) => void,
   ) {
-    this.#message = message;
-    this.#end = end;
+    this.#onMessage = message;
+    this.#onEnd = end;
   }
 
   data(bytes: Buffer, start: number, end: number): void {
-    if (this.#rest !== undefined) {
-      bytes = Buffer.concat([this.#rest, bytes.subarray(start, end)]);
-      this.#rest = undefined;
+    if (this.#partial !== undefined) {
+      bytes = Buffer.concat([this.#partial, bytes.subarray(start, end)]);
+      this.#partial = undefined;
       start = 0;
       end = bytes.length;
     }
     while (end - start >= GRPC_PREFIX_BYTES) {
       const next = start + GRPC_PREFIX_BYTES + bytes.readUInt32BE(start + 1);
       if (next > end) break;
-      this.#message(bytes, start + GRPC_PREFIX_BYTES, next);
+      this.#onMessage(bytes, start + GRPC_PREFIX_BYTES, next);
       start = next;
     }
-    if (start < end) this.#rest = bytes.subarray(start, end);
+    if (start < end) this.#partial = bytes.subarray(start, end);
   }
 
   end(status: number, text: string): void {
-    this.#end(status, text);
+    this.#onEnd(status, text);
   }
 }

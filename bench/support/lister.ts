@@ -4,7 +4,7 @@ import { isMainThread, parentPort, Worker, workerData } from 'node:worker_thread
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { callHeaders, GrpcConnection } from './grpc-connection.ts';
+import { encodeCallHeaders, GrpcConnection } from './grpc-connection.ts';
 
 export type ListMethod = 'Range' | 'RangeStream';
 
@@ -17,13 +17,13 @@ export interface ListerReport {
   readonly longestSeconds: number;
 }
 
-interface Order {
+interface ListerConfig {
   readonly port: number;
   readonly method: ListMethod;
   readonly bytesMin: number;
 }
 
-interface ListDone {
+interface ListResult {
   readonly bytes: number;
   readonly seconds: number;
 }
@@ -41,12 +41,12 @@ export class Lister {
 
   /** A list response smaller than `bytesMin` is treated as an error. */
   constructor(port: number, method: ListMethod, bytesMin: number) {
-    const order: Order = { port, method, bytesMin };
-    this.#worker = new Worker(new URL(import.meta.url), { workerData: order });
+    const config: ListerConfig = { port, method, bytesMin };
+    this.#worker = new Worker(new URL(import.meta.url), { workerData: config });
     this.#worker.on('error', (error) => {
       this.failed = error instanceof Error ? error : new Error(String(error));
     });
-    this.#worker.on('message', ({ bytes, seconds }: ListDone) => {
+    this.#worker.on('message', ({ bytes, seconds }: ListResult) => {
       this.lists++;
       this.#bytes += bytes;
       this.#longestSeconds = Math.max(this.#longestSeconds, seconds);
@@ -66,9 +66,9 @@ export class Lister {
   }
 }
 
-async function listForever({ port, method, bytesMin }: Order): Promise<never> {
+async function listForever({ port, method, bytesMin }: ListerConfig): Promise<never> {
   const connection = await GrpcConnection.open(port);
-  const headers = callHeaders((method === 'Range' ? rpcs.range : rpcs.rangeStream).path, `127.0.0.1:${port}`);
+  const headers = encodeCallHeaders((method === 'Range' ? rpcs.range : rpcs.rangeStream).path, `127.0.0.1:${port}`);
   const everything = encode(RangeRequest, { key: '\0', range_end: '\0' });
   for (;;) {
     const startMs = performance.now();
@@ -80,9 +80,9 @@ async function listForever({ port, method, bytesMin }: Order): Promise<never> {
         else resolve(replyBytes);
       });
     });
-    const done: ListDone = { bytes, seconds: (performance.now() - startMs) / 1000 };
-    parentPort!.postMessage(done);
+    const result: ListResult = { bytes, seconds: (performance.now() - startMs) / 1000 };
+    parentPort!.postMessage(result);
   }
 }
 
-if (!isMainThread && parentPort !== null) await listForever(workerData as Order);
+if (!isMainThread && parentPort !== null) await listForever(workerData as ListerConfig);

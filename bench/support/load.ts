@@ -7,7 +7,7 @@
  *
  * With multiple members, calls are distributed round-robin, as in etcd's Go client.
  */
-import { callHeaders, GrpcConnection } from './grpc-connection.ts';
+import { encodeCallHeaders, GrpcConnection } from './grpc-connection.ts';
 import { Histogram } from './histogram.ts';
 
 /** An RPC and a generator for its requests. */
@@ -50,7 +50,7 @@ export interface LoadResult {
   ended?: { readonly status: number; readonly text: string };
 }
 
-interface Lane {
+interface Channel {
   readonly connection: GrpcConnection;
   /** Header blocks, indexed by call kind. */
   readonly headers: readonly Buffer[];
@@ -59,11 +59,11 @@ interface Lane {
 /**
  * Limit on in-flight calls in an open loop. Reaching it means the server cannot sustain the rate, and the run fails.
  */
-const UNANSWERED_MAX = 50_000;
+const IN_FLIGHT_MAX = 50_000;
 const TICK_MS = 1;
 const STALL_MS = 60_000;
 /** Timers can fire this late even when idle. Only calls sent later than this count the delay as latency. */
-const TIMER_COARSENESS_MS = 2;
+const TIMER_SLACK_MS = 2;
 
 /** Runs the load for `seconds`. Any failed call fails the run. */
 export async function runLoad(options: LoadOptions & { seconds: number } & RunOptions): Promise<LoadResult> {
@@ -79,26 +79,26 @@ export async function runLoad(options: LoadOptions & { seconds: number } & RunOp
 export class Load {
   readonly #options: LoadOptions;
   /** Indexed by member. */
-  readonly #lanes: readonly (readonly Lane[])[];
+  readonly #channels: readonly (readonly Channel[])[];
   /** The index of each kind, repeated according to its weight. */
-  readonly #lots: readonly number[];
+  readonly #weightedKinds: readonly number[];
 
-  private constructor(options: LoadOptions, lanes: readonly (readonly Lane[])[]) {
+  private constructor(options: LoadOptions, channels: readonly (readonly Channel[])[]) {
     this.#options = options;
-    this.#lanes = lanes;
-    this.#lots = options.kinds.flatMap(({ weight = 1 }, kind) => new Array<number>(weight).fill(kind));
+    this.#channels = channels;
+    this.#weightedKinds = options.kinds.flatMap(({ weight = 1 }, kind) => new Array<number>(weight).fill(kind));
   }
 
   static async open(options: LoadOptions): Promise<Load> {
     const { ports, kinds } = options;
-    const each = Math.ceil(Math.min(options.connections, options.clients) / ports.length);
-    const lanes: Lane[][] = [];
+    const connectionsPerMember = Math.ceil(Math.min(options.connections, options.clients) / ports.length);
+    const channels: Channel[][] = [];
     for (const port of ports) {
-      const headers = kinds.map(({ path }) => callHeaders(path, `127.0.0.1:${port}`));
-      const opening = Array.from({ length: each }, () => GrpcConnection.open(port));
-      lanes.push((await Promise.all(opening)).map((connection) => ({ connection, headers })));
+      const headers = kinds.map(({ path }) => encodeCallHeaders(path, `127.0.0.1:${port}`));
+      const opening = Array.from({ length: connectionsPerMember }, () => GrpcConnection.open(port));
+      channels.push((await Promise.all(opening)).map((connection) => ({ connection, headers })));
     }
-    return new Load(options, lanes);
+    return new Load(options, channels);
   }
 
   /**
@@ -120,7 +120,7 @@ export class Load {
       let ended: LoadResult['ended'];
       const run: Run = {
         latencyMs,
-        goesOn: (calls) => {
+        shouldContinue: (calls) => {
           if (ended !== undefined) return false;
           if (typeof end === 'number') return performance.now() < startMs + end;
           try {
@@ -130,11 +130,11 @@ export class Load {
             return false;
           }
         },
-        failed: (error, status, text = '') => {
+        fail: (error, status, text = '') => {
           if (status === undefined || options.endsAt?.(status, text) !== true) reject(error);
           else ended ??= { status, text };
         },
-        over: () => {
+        finish: () => {
           const seconds = (performance.now() - startMs) / 1000;
           const { user, system } = process.cpuUsage(cpu);
           const generatorCpuPart = (user + system) / 1e6 / seconds;
@@ -142,24 +142,24 @@ export class Load {
           resolve(ended === undefined ? result : { ...result, ended });
         },
       };
-      for (const { connection } of this.#lanes.flat()) connection.onError = reject;
-      if (options.perSecond === undefined) this.#closedLoop(run);
-      else this.#openLoop(run, startMs, options.perSecond);
+      for (const { connection } of this.#channels.flat()) connection.onError = reject;
+      if (options.perSecond === undefined) this.#runClosedLoop(run);
+      else this.#runOpenLoop(run, startMs, options.perSecond);
     });
     return running.finally(() => clearInterval(watchdog));
   }
 
   close(): void {
-    for (const { connection } of this.#lanes.flat()) connection.close();
+    for (const { connection } of this.#channels.flat()) connection.close();
   }
 
-  #closedLoop(run: Run): void {
+  #runClosedLoop(run: Run): void {
     const { clients } = this.#options;
     let running = clients;
     let calls = 0;
     const next = (client: number, call: number): void => {
-      if (!run.goesOn(calls)) {
-        if (--running === 0) run.over();
+      if (!run.shouldContinue(calls)) {
+        if (--running === 0) run.finish();
         return;
       }
       calls++;
@@ -168,47 +168,45 @@ export class Load {
     for (let client = 0; client < clients; client++) next(client, 0);
   }
 
-  #openLoop(run: Run, startMs: number, perSecond: number): void {
+  #runOpenLoop(run: Run, startMs: number, perSecond: number): void {
     const { clients } = this.#options;
     let calls = 0;
-    let answered = 0;
-    let due = true;
+    let completed = 0;
+    let isSending = true;
     const tick = (): void => {
       for (;;) {
         const dueMs = startMs + (calls * 1000) / perSecond;
         const nowMs = performance.now();
         if (dueMs > nowMs) break;
-        due = run.goesOn(calls);
-        if (!due) break;
-        if (calls - answered >= UNANSWERED_MAX) {
-          run.failed(
-            new Error(`the server cannot keep up with ${perSecond}/s: ${UNANSWERED_MAX} calls are unanswered`),
-          );
+        isSending = run.shouldContinue(calls);
+        if (!isSending) break;
+        if (calls - completed >= IN_FLIGHT_MAX) {
+          run.fail(new Error(`the server cannot keep up with ${perSecond}/s: ${IN_FLIGHT_MAX} calls are unanswered`));
           return;
         }
-        const sentMs = nowMs - dueMs < TIMER_COARSENESS_MS ? nowMs : dueMs;
+        const sentMs = nowMs - dueMs < TIMER_SLACK_MS ? nowMs : dueMs;
         this.#call(run, calls % clients, Math.floor(calls / clients), sentMs, () => {
-          answered++;
-          if (!due && answered === calls) run.over();
+          completed++;
+          if (!isSending && completed === calls) run.finish();
         });
         calls++;
       }
-      if (due) setTimeout(tick, TICK_MS);
-      else if (answered === calls) run.over();
+      if (isSending) setTimeout(tick, TICK_MS);
+      else if (completed === calls) run.finish();
     };
     tick();
   }
 
   #call(run: Run, client: number, call: number, sentMs: number, done: () => void): void {
-    const lots = this.#lots;
-    const kind = lots.length === 1 ? 0 : lots[Math.floor(Math.random() * lots.length)]!;
+    const weightedKinds = this.#weightedKinds;
+    const kind = weightedKinds.length === 1 ? 0 : weightedKinds[Math.floor(Math.random() * weightedKinds.length)]!;
     const { request, path, replyBytesMin = 0 } = this.#options.kinds[kind]!;
-    const lanes = this.#lanes[(client + call) % this.#lanes.length]!;
-    const { connection, headers } = lanes[client % lanes.length]!;
+    const channels = this.#channels[(client + call) % this.#channels.length]!;
+    const { connection, headers } = channels[client % channels.length]!;
     connection.callCounted(headers[kind]!, request(client), (status, replyBytes, text) => {
-      if (status !== 0) run.failed(new Error(`${path} answered gRPC status ${status}: ${text}`), status, text);
+      if (status !== 0) run.fail(new Error(`${path} answered gRPC status ${status}: ${text}`), status, text);
       else if (replyBytes < replyBytesMin)
-        run.failed(new Error(`${path} answered ${replyBytes} bytes, not ${replyBytesMin} or more`));
+        run.fail(new Error(`${path} answered ${replyBytes} bytes, not ${replyBytesMin} or more`));
       else run.latencyMs.record(performance.now() - sentMs);
       done();
     });
@@ -217,7 +215,7 @@ export class Load {
 
 interface Run {
   readonly latencyMs: Histogram;
-  goesOn(calls: number): boolean;
-  failed(error: Error, status?: number, text?: string): void;
-  over(): void;
+  shouldContinue(calls: number): boolean;
+  fail(error: Error, status?: number, text?: string): void;
+  finish(): void;
 }

@@ -31,18 +31,22 @@ if (process.send !== undefined) {
       if (entry.detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) fullCollections++;
     }
   });
-  process.on('message', (word) => {
-    if (word === 'begin') {
+  process.on('message', (message) => {
+    if (message === 'begin') {
       fullCollections = 0;
       collections.observe({ type: 'gc' });
       delay.reset();
       delay.enable();
-    } else if (word === 'end') {
+    } else if (message === 'end') {
       delay.disable();
       collections.disconnect();
-      const late = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e6 - RESOLUTION_MS);
-      const seen: LoopDelay = { p999Ms: late(delay.percentile(99.9)), maxMs: late(delay.max), fullCollections };
-      process.send?.(seen);
+      const toDelayMs = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e6 - RESOLUTION_MS);
+      const result: LoopDelay = {
+        p999Ms: toDelayMs(delay.percentile(99.9)),
+        maxMs: toDelayMs(delay.max),
+        fullCollections,
+      };
+      process.send?.(result);
     }
   });
   // The IPC channel must not keep the server alive.

@@ -2,12 +2,12 @@
  * The format of the measurements stored in bench/results/, including machine details. Contains no hostnames or paths.
  */
 import { cpus, release, totalmem } from 'node:os';
-import { etcdVersion } from './etcd-binary.ts';
+import { readEtcdVersion } from './etcd-binary.ts';
 import type { LoadResult } from './load.ts';
 import type { ServerName } from './servers.ts';
 
 /** A workload. Parameters that do not apply are 0. */
-export interface Work {
+export interface Workload {
   readonly work: string;
   readonly nodes: number;
   readonly clients: number;
@@ -17,7 +17,7 @@ export interface Work {
   readonly watchers: number;
 }
 
-export interface Figures {
+export interface Metrics {
   /** Requests or delivered events per second. */
   perSecond?: number;
   p50Ms?: number;
@@ -40,10 +40,10 @@ export interface Figures {
 /** `generator` is the load generator alone, run against a no-op server. */
 export type Subject = ServerName | 'generator';
 
-export interface Measurement extends Work {
+export interface Measurement extends Workload {
   readonly server: Subject;
   readonly round: number;
-  readonly figures: Figures;
+  readonly figures: Metrics;
   /** The reason the measurement failed, if it did. */
   readonly error?: string;
 }
@@ -65,13 +65,13 @@ export interface Results {
   readonly measurements: readonly Measurement[];
 }
 
-export function work(name: string, numbers: Partial<Omit<Work, 'work'>> = {}): Work {
-  return { work: name, nodes: 1, clients: 0, valueBytes: 0, keys: 0, watchers: 0, ...numbers };
+export function createWorkload(name: string, parameters: Partial<Omit<Workload, 'work'>> = {}): Workload {
+  return { work: name, nodes: 1, clients: 0, valueBytes: 0, keys: 0, watchers: 0, ...parameters };
 }
 
 /** `cpuSeconds` is the CPU time that the servers used during the run. */
-export function figuresOf({ perSecond, latencyMs, generatorCpuPart }: LoadResult, cpuSeconds?: number): Figures {
-  const figures: Figures = {
+export function computeMetrics({ perSecond, latencyMs, generatorCpuPart }: LoadResult, cpuSeconds?: number): Metrics {
+  const metrics: Metrics = {
     perSecond,
     p50Ms: latencyMs.percentile(0.5),
     p99Ms: latencyMs.percentile(0.99),
@@ -79,11 +79,11 @@ export function figuresOf({ perSecond, latencyMs, generatorCpuPart }: LoadResult
     maxMs: latencyMs.maxMs,
     generatorCpuPart,
   };
-  if (cpuSeconds !== undefined) figures.cpuSecondsPer10k = (cpuSeconds / latencyMs.count) * 10_000;
-  return figures;
+  if (cpuSeconds !== undefined) metrics.cpuSecondsPer10k = (cpuSeconds / latencyMs.count) * 10_000;
+  return metrics;
 }
 
-export function thisMachine(): Machine {
+export function readMachineInfo(): Machine {
   const processors = cpus();
   return {
     cores: processors.length,
@@ -91,6 +91,6 @@ export function thisMachine(): Machine {
     memoryBytes: totalmem(),
     kernel: release().replace(/-.*/, ''),
     node: process.versions.node,
-    etcd: etcdVersion(),
+    etcd: readEtcdVersion(),
   };
 }

@@ -12,14 +12,14 @@ export interface Memory {
   readonly peakBytes: number;
 }
 
-export async function memoryOf(pid: number): Promise<Memory> {
+export async function readMemory(pid: number): Promise<Memory> {
   const status = await readFile(`/proc/${pid}/status`, 'latin1');
   const read = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1]) * 1024;
   return { residentBytes: read('VmRSS'), peakBytes: read('VmHWM') };
 }
 
 /** Returns user plus system CPU time across all threads. */
-export async function cpuSecondsOf(pid: number): Promise<number> {
+export async function readCpuSeconds(pid: number): Promise<number> {
   const text = await readFile(`/proc/${pid}/stat`, 'latin1');
   // The second field is the name, in parentheses, which may contain spaces.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
@@ -27,11 +27,11 @@ export async function cpuSecondsOf(pid: number): Promise<number> {
 }
 
 /** Returns the allocated size of all files under a directory. Ignores files that are deleted during the scan. */
-export async function diskBytesOf(folder: string): Promise<number> {
+export async function readDiskUsage(directory: string): Promise<number> {
   let bytes = 0;
-  for (const entry of await readdir(folder, { withFileTypes: true }).catch(() => [])) {
-    const path = join(folder, entry.name);
-    if (entry.isDirectory()) bytes += await diskBytesOf(path);
+  for (const entry of await readdir(directory, { withFileTypes: true }).catch(() => [])) {
+    const path = join(directory, entry.name);
+    if (entry.isDirectory()) bytes += await readDiskUsage(path);
     else
       bytes +=
         STAT_BLOCK_BYTES *

@@ -37,24 +37,24 @@ export async function startProgram(
   });
   await once(child, 'spawn');
   running.add(child);
-  const ended = once(child, 'exit').then(() => running.delete(child));
+  const exited = once(child, 'exit').then(() => running.delete(child));
   child.stdin!.end(input);
   return {
     pid: child.pid!,
     async stop() {
       // consul-template ignores SIGTERM.
       child.kill('SIGINT');
-      await ended;
+      await exited;
     },
   };
 }
 
 /** Starts a `roster` subcommand. */
 export function startRoster(args: readonly string[], options?: ProgramOptions): Promise<Program> {
-  return startProgram(process.execPath, [...profilingFlags(), ROSTER_MAIN, ...args], options);
+  return startProgram(process.execPath, [...readProfilingFlags(), ROSTER_MAIN, ...args], options);
 }
 
 /** Set `ROSTER_BENCH_NODE_FLAGS="--cpu-prof"` to profile the Roster processes. */
-export function profilingFlags(): string[] {
+export function readProfilingFlags(): string[] {
   return (process.env.ROSTER_BENCH_NODE_FLAGS ?? '').split(' ').filter((flag) => flag !== '');
 }

@@ -13,7 +13,7 @@ export const CONNECTIONS_MAX = 100;
 
 const value = Buffer.alloc(VALUE_BYTES, 'v');
 
-function randomPut(prefix: string): Uint8Array {
+function encodeRandomPut(prefix: string): Uint8Array {
   const key = `${prefix}key-${String(Math.floor(Math.random() * KEY_SPACE)).padStart(6, '0')}`;
   return encode(PutRequest, { key, value });
 }
@@ -31,6 +31,9 @@ export async function warmUp({ members }: ClusterUnderTest, seconds: number = WA
   await runLoad({ ports, clients: WARM_UP.clients, connections: CONNECTIONS_MAX, kinds: [randomPuts], seconds });
 }
 
-export const randomPutsBelow = (prefix: string): CallKind => ({ path: PUT_PATH, request: () => randomPut(prefix) });
+export const createRandomPuts = (prefix: string): CallKind => ({
+  path: PUT_PATH,
+  request: () => encodeRandomPut(prefix),
+});
 
-export const randomPuts = randomPutsBelow('');
+export const randomPuts = createRandomPuts('');

@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Results } from './measurement.ts';
 
-export const RESULTS_FOLDER = 'bench/results';
+export const RESULTS_DIRECTORY = 'bench/results';
 
 /** Returns the path of the saved file. */
-export async function saveResults(results: Results, folder = RESULTS_FOLDER): Promise<string> {
-  await mkdir(folder, { recursive: true });
+export async function saveResults(results: Results, directory = RESULTS_DIRECTORY): Promise<string> {
+  await mkdir(directory, { recursive: true });
   const name = `${results.startedAt.slice(0, 16).replaceAll(':', '')}${results.quick ? '-quick' : ''}.json`;
-  const path = join(folder, name);
-  await writeFile(path, `${JSON.stringify(results, rounded, 2)}\n`);
+  const path = join(directory, name);
+  await writeFile(path, `${JSON.stringify(results, roundFloats, 2)}\n`);
   await format(path);
   return path;
 }
@@ -29,7 +29,7 @@ export async function format(path: string): Promise<void> {
  * JSON replacer that rounds non-integers to four significant digits, which is already beyond the measurements'
  * precision.
  */
-function rounded(_key: string, value: unknown): unknown {
+function roundFloats(_key: string, value: unknown): unknown {
   return typeof value === 'number' && !Number.isInteger(value) ? Number(value.toPrecision(4)) : value;
 }
 
@@ -38,9 +38,9 @@ export async function readResults(path: string): Promise<Results> {
 }
 
 /** Returns the path of the latest full run, or undefined if there is none. */
-export async function newestResults(folder = RESULTS_FOLDER): Promise<string | undefined> {
-  const names = await readdir(folder).catch(() => []);
+export async function findLatestResults(directory = RESULTS_DIRECTORY): Promise<string | undefined> {
+  const names = await readdir(directory).catch(() => []);
   const full = names.filter((name) => name.endsWith('.json') && !name.endsWith('-quick.json')).sort();
   const newest = full.at(-1);
-  return newest === undefined ? undefined : join(folder, newest);
+  return newest === undefined ? undefined : join(directory, newest);
 }

@@ -7,10 +7,10 @@ import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { etcdBinary } from './etcd-binary.ts';
+import { getEtcdBinary } from './etcd-binary.ts';
 import type { LoopDelay } from './loop-probe.ts';
 import { steadyPort } from './ports.ts';
-import { profilingFlags, ROSTER_MAIN } from './programs.ts';
+import { ROSTER_MAIN, readProfilingFlags } from './programs.ts';
 
 const START_TIMEOUT_MS = 120_000;
 const LOG_FLAGS = ['--log-level', 'error'];
@@ -29,7 +29,7 @@ export class MemberUnderTest {
   readonly #flags: readonly string[];
   readonly #main: string;
   #child: ChildProcess | undefined;
-  #gone: Promise<void> = Promise.resolve();
+  #exited: Promise<void> = Promise.resolve();
 
   /** `main` is Roster's compiled entry point. It is ignored for etcd. */
   constructor(server: ServerName, port: number, dataDir: string, flags: readonly string[], main = ROSTER_MAIN) {
@@ -50,38 +50,38 @@ export class MemberUnderTest {
   start(): void {
     const child =
       this.#server === 'etcd'
-        ? spawn(etcdBinary(), this.#flags, { stdio: 'ignore' })
-        : spawn(process.execPath, [...nodeFlags(), this.#main, 'serve', ...LOG_FLAGS, ...this.#flags], {
+        ? spawn(getEtcdBinary(), this.#flags, { stdio: 'ignore' })
+        : spawn(process.execPath, [...buildNodeFlags(), this.#main, 'serve', ...LOG_FLAGS, ...this.#flags], {
             stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
           });
     this.#child = child;
-    this.#gone = new Promise((resolve) => child.once('exit', () => resolve()).once('error', () => resolve()));
+    this.#exited = new Promise((resolve) => child.once('exit', () => resolve()).once('error', () => resolve()));
     child.once('exit', () => running.delete(child));
     running.add(child);
   }
 
   /** Starts monitoring the member's event loop. No-op for etcd. */
-  beginLoop(): void {
+  startLoopMonitor(): void {
     if (this.#server !== 'etcd') this.#child?.send('begin');
   }
 
   /** Returns the event loop delay since `startLoopMonitor`, or undefined for etcd. */
-  async endLoop(): Promise<LoopDelay | undefined> {
+  async stopLoopMonitor(): Promise<LoopDelay | undefined> {
     const child = this.#child;
     if (this.#server === 'etcd' || child === undefined) return undefined;
     return await new Promise<LoopDelay>((resolve, reject) => {
-      const gone = (): void => reject(new Error('roster exited while its event loop was monitored'));
-      child.once('exit', gone);
-      child.once('message', (seen) => {
-        child.off('exit', gone);
-        resolve(seen as LoopDelay);
+      const onExit = (): void => reject(new Error('roster exited while its event loop was monitored'));
+      child.once('exit', onExit);
+      child.once('message', (delay) => {
+        child.off('exit', onExit);
+        resolve(delay as LoopDelay);
       });
       child.send('end');
     });
   }
 
   /** Waits until the member has a leader and is serving requests. */
-  async answering(): Promise<void> {
+  async waitUntilHealthy(): Promise<void> {
     const deadline = Date.now() + START_TIMEOUT_MS;
     for (;;) {
       const ok = await fetch(`http://127.0.0.1:${this.port}/health`).then(
@@ -96,9 +96,9 @@ export class MemberUnderTest {
     }
   }
 
-  async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     this.#child?.kill(signal);
-    await this.#gone;
+    await this.#exited;
   }
 }
 
@@ -124,7 +124,7 @@ export async function startServers(
   { folder = tmpdir(), flags: extra = [], checkout }: ServerOptions = {},
 ): Promise<ClusterUnderTest> {
   const dataDir = await mkdtemp(join(folder, `roster-bench-${name}-`));
-  folders.add(dataDir);
+  dataDirectories.add(dataDir);
   const ports: { client: number; peer: number }[] = [];
   for (let i = 0; i < size; i++) ports.push({ client: await steadyPort(), peer: await steadyPort() });
   const url = (port: number): string => `http://127.0.0.1:${port}`;
@@ -138,30 +138,30 @@ export async function startServers(
     return new MemberUnderTest(name, client, memberDir, flags, main);
   });
   const stop = async (): Promise<void> => {
-    await Promise.all(members.map((member) => member.end('SIGTERM')));
+    await Promise.all(members.map((member) => member.stop('SIGTERM')));
     await rm(dataDir, { recursive: true, force: true });
-    folders.delete(dataDir);
+    dataDirectories.delete(dataDir);
   };
   try {
     for (const member of members) member.start();
-    await Promise.all(members.map((member) => member.answering()));
+    await Promise.all(members.map((member) => member.waitUntilHealthy()));
   } catch (error) {
-    await Promise.all(members.map((member) => member.end('SIGKILL')));
+    await Promise.all(members.map((member) => member.stop('SIGKILL')));
     await stop();
     throw error;
   }
   return { name, members, stop };
 }
 
-function nodeFlags(): string[] {
-  return ['--import', new URL('./loop-probe.js', import.meta.url).href, ...profilingFlags()];
+function buildNodeFlags(): string[] {
+  return ['--import', new URL('./loop-probe.js', import.meta.url).href, ...readProfilingFlags()];
 }
 
 const running = new Set<ChildProcess>();
-const folders = new Set<string>();
+const dataDirectories = new Set<string>();
 
 /** Kills all servers and removes their data. Called when a benchmark is interrupted. */
-export function endAllServers(): void {
+export function killAllServers(): void {
   for (const child of running) child.kill('SIGKILL');
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true });
+  for (const directory of dataDirectories) rmSync(directory, { recursive: true, force: true });
 }

@@ -1,11 +1,18 @@
 /** Runs the same load against each of a section's servers, alternating between them for several rounds. */
 import type { LoadResult } from '../support/load.ts';
-import { type Figures, figuresOf, type Work } from '../support/measurement.ts';
+import { computeMetrics, type Metrics, type Workload } from '../support/measurement.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
-import { clusterCpuSeconds, recorded, recordFailure, type SectionRun, warmUpSeconds, within } from './section.ts';
+import {
+  computeWarmUpSeconds,
+  measureAndRecord,
+  readClusterCpuSeconds,
+  recordFailure,
+  type SectionRun,
+  withTimeout,
+} from './section.ts';
 
 /** A load prepared for one cluster and reused across rounds. */
-export interface Prepared {
+export interface PreparedLoad {
   run(ms: number): Promise<LoadResult>;
   /** Called after each run. Rejects if the server's state does not match what it acknowledged. */
   verify?(): Promise<void>;
@@ -13,8 +20,8 @@ export interface Prepared {
 }
 
 export interface Comparison {
-  readonly what: Work;
-  prepare(cluster: ClusterUnderTest): Promise<Prepared>;
+  readonly what: Workload;
+  prepare(cluster: ClusterUnderTest): Promise<PreparedLoad>;
   /** Whether a run consumes the prepared state. Such a run ends on its own and has no warm-up. */
   readonly once?: boolean;
 }
@@ -27,23 +34,23 @@ export async function compare(
   clusters: readonly ClusterUnderTest[],
   comparison: Comparison,
 ): Promise<void> {
-  run.progress(describe(comparison.what));
-  if (comparison.once === true) await compareOnce(run, clusters, comparison);
-  else await compareKept(run, clusters, comparison);
+  run.progress(describeWorkload(comparison.what));
+  if (comparison.once === true) await compareWithFreshLoads(run, clusters, comparison);
+  else await compareWithReusedLoads(run, clusters, comparison);
 }
 
 /** Prepares a fresh load for every run. */
-async function compareOnce(
+async function compareWithFreshLoads(
   run: SectionRun,
   clusters: readonly ClusterUnderTest[],
   { what, prepare }: Comparison,
 ): Promise<void> {
   for (let round = 0; round < run.scale.rounds; round++) {
     for (const cluster of clusters) {
-      await recorded(run, what, cluster.name, round, async () => {
+      await measureAndRecord(run, what, cluster.name, round, async () => {
         const prepared = await prepare(cluster);
         try {
-          return await measured(cluster, prepared, run.scale.seconds * 1000);
+          return await measureRun(cluster, prepared, run.scale.seconds * 1000);
         } finally {
           prepared.close();
         }
@@ -53,50 +60,50 @@ async function compareOnce(
 }
 
 /** Prepares and warms up each load once. A server that fails is excluded from later rounds. */
-async function compareKept(
+async function compareWithReusedLoads(
   run: SectionRun,
   clusters: readonly ClusterUnderTest[],
   { what, prepare }: Comparison,
 ): Promise<void> {
   const { scale } = run;
-  const all = new Map<ClusterUnderTest, Prepared>();
+  const loads = new Map<ClusterUnderTest, PreparedLoad>();
   try {
     for (const cluster of clusters) {
       try {
         const prepared = await prepare(cluster);
-        all.set(cluster, prepared);
-        await within(GRACE_MS, 'the warm-up', prepared.run(warmUpSeconds(scale) * 1000));
+        loads.set(cluster, prepared);
+        await withTimeout(GRACE_MS, 'the warm-up', prepared.run(computeWarmUpSeconds(scale) * 1000));
       } catch (error) {
         recordFailure(run, what, cluster.name, 0, error);
-        drop(all, cluster);
+        dropLoad(loads, cluster);
       }
     }
     for (let round = 0; round < scale.rounds; round++) {
-      for (const [cluster, prepared] of all) {
-        const measure = (): Promise<Figures> => measured(cluster, prepared, scale.seconds * 1000);
-        if (!(await recorded(run, what, cluster.name, round, measure))) drop(all, cluster);
+      for (const [cluster, prepared] of loads) {
+        const measure = (): Promise<Metrics> => measureRun(cluster, prepared, scale.seconds * 1000);
+        if (!(await measureAndRecord(run, what, cluster.name, round, measure))) dropLoad(loads, cluster);
       }
     }
   } finally {
-    for (const cluster of [...all.keys()]) drop(all, cluster);
+    for (const cluster of [...loads.keys()]) dropLoad(loads, cluster);
   }
 }
 
-function drop(all: Map<ClusterUnderTest, Prepared>, cluster: ClusterUnderTest): void {
-  all.get(cluster)?.close();
-  all.delete(cluster);
+function dropLoad(loads: Map<ClusterUnderTest, PreparedLoad>, cluster: ClusterUnderTest): void {
+  loads.get(cluster)?.close();
+  loads.delete(cluster);
 }
 
-async function measured(cluster: ClusterUnderTest, prepared: Prepared, ms: number): Promise<Figures> {
-  const before = await clusterCpuSeconds(cluster);
-  const result = await within(ms + GRACE_MS, 'the run', prepared.run(ms));
-  const cpuSeconds = (await clusterCpuSeconds(cluster)) - before;
+async function measureRun(cluster: ClusterUnderTest, prepared: PreparedLoad, ms: number): Promise<Metrics> {
+  const before = await readClusterCpuSeconds(cluster);
+  const result = await withTimeout(ms + GRACE_MS, 'the run', prepared.run(ms));
+  const cpuSeconds = (await readClusterCpuSeconds(cluster)) - before;
   await prepared.verify?.();
-  return figuresOf(result, cpuSeconds);
+  return computeMetrics(result, cpuSeconds);
 }
 
 /** Describes a workload, omitting parameters that do not apply. */
-export function describe({ work, nodes, clients, valueBytes, keys, watchers }: Work): string {
+export function describeWorkload({ work, nodes, clients, valueBytes, keys, watchers }: Workload): string {
   const parts = [work];
   const add = (count: number, word: string): void => {
     if (count > 0) parts.push(`${count.toLocaleString('en')} ${word}${count === 1 ? '' : 's'}`);

@@ -2,29 +2,34 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Load } from '../support/load.ts';
-import { figuresOf, work } from '../support/measurement.ts';
-import { cpuSecondsOf } from '../support/proc.ts';
+import { computeMetrics, createWorkload } from '../support/measurement.ts';
+import { readCpuSeconds } from '../support/proc.ts';
 import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
-import { puts } from './put.ts';
-import { recorded, type Section, warmUpSeconds } from './section.ts';
+import { createPutCalls } from './put.ts';
+import { computeWarmUpSeconds, measureAndRecord, type Section } from './section.ts';
 
 export const generatorSection: Section = {
   name: 'generator',
-  estimateSeconds: (scale) => 1 + scale.clients.length * (warmUpSeconds(scale) + scale.seconds),
+  estimateSeconds: (scale) => 1 + scale.clients.length * (computeWarmUpSeconds(scale) + scale.seconds),
   async run(run) {
-    const { seconds, clients: all } = run.scale;
-    for (const clients of all) {
+    const { seconds, clients: clientCounts } = run.scale;
+    for (const clients of clientCounts) {
       run.progress(`${clients} clients, against a server that does nothing`);
-      const what = work('put', { clients, valueBytes: VALUE_BYTES });
-      await recorded(run, what, 'generator', 0, () =>
+      const workload = createWorkload('put', { clients, valueBytes: VALUE_BYTES });
+      await measureAndRecord(run, workload, 'generator', 0, () =>
         withEmptyServer(async (port, pid) => {
           const ports = [port];
-          const load = await Load.open({ ports, clients, connections: CONNECTIONS_MAX, kinds: [puts(VALUE_BYTES)] });
+          const load = await Load.open({
+            ports,
+            clients,
+            connections: CONNECTIONS_MAX,
+            kinds: [createPutCalls(VALUE_BYTES)],
+          });
           try {
-            await load.run(warmUpSeconds(run.scale) * 1000);
-            const before = await cpuSecondsOf(pid);
+            await load.run(computeWarmUpSeconds(run.scale) * 1000);
+            const before = await readCpuSeconds(pid);
             const result = await load.run(seconds * 1000);
-            return figuresOf(result, (await cpuSecondsOf(pid)) - before);
+            return computeMetrics(result, (await readCpuSeconds(pid)) - before);
           } finally {
             load.close();
           }

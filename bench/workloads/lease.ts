@@ -7,15 +7,15 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from '../../core/wire/messages.ts';
-import { callHeaders, GrpcConnection } from '../support/grpc-connection.ts';
-import { MessageCutter } from '../support/grpc-sinks.ts';
-import { work } from '../support/measurement.ts';
+import { encodeCallHeaders, GrpcConnection } from '../support/grpc-connection.ts';
+import { MessageSplitter } from '../support/grpc-sinks.ts';
+import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
-import { type Comparison, compare, type Prepared } from './compare.ts';
-import { unary } from './put.ts';
+import { type Comparison, compare, type PreparedLoad } from './compare.ts';
+import { prepareUnaryLoad } from './put.ts';
 import { RoundTrips } from './round-trips.ts';
-import { loadSeconds, type Section, together } from './section.ts';
+import { estimateLoadSeconds, type Section, withAllClusters } from './section.ts';
 
 /** Long enough that no lease expires during a run. */
 const TTL_SECONDS = 3600n;
@@ -25,28 +25,28 @@ const KEEP_ALIVE_CLIENTS = [100, 1000];
 const grantRequest = encode(LeaseGrantRequest, { TTL: TTL_SECONDS, ID: 0n });
 
 const grants: Comparison = {
-  what: work('lease grant', { clients: 100 }),
-  prepare: (cluster) => unary(cluster, 100, [{ path: GRANT_PATH, request: () => grantRequest }]),
+  what: createWorkload('lease grant', { clients: 100 }),
+  prepare: (cluster) => prepareUnaryLoad(cluster, 100, [{ path: GRANT_PATH, request: () => grantRequest }]),
 };
 
 /** Each client sends its next renewal as soon as the previous response arrives. */
-async function prepareKeepAlives(cluster: ClusterUnderTest, clients: number): Promise<Prepared> {
+async function prepareKeepAlives(cluster: ClusterUnderTest, clients: number): Promise<PreparedLoad> {
   const { port } = cluster.members[0]!;
   const authority = `127.0.0.1:${port}`;
   const opening = Array.from({ length: Math.min(clients, CONNECTIONS_MAX) }, () => GrpcConnection.open(port));
   const connections = await Promise.all(opening);
   const trips = new RoundTrips();
   for (const connection of connections) connection.onError = (error) => trips.fail(error);
-  const headers = callHeaders(rpcs.leaseKeepAlive.path, authority);
-  const keepers: KeepAliver[] = [];
+  const headers = encodeCallHeaders(rpcs.leaseKeepAlive.path, authority);
+  const renewers: LeaseRenewer[] = [];
   for (let client = 0; client < clients; client++) {
     const connection = connections[client % connections.length]!;
-    keepers.push(new KeepAliver(connection, headers, await grant(connection, authority), trips));
+    renewers.push(new LeaseRenewer(connection, headers, await grant(connection, authority), trips));
   }
   return {
     run: (ms) =>
       trips.run(ms, () => {
-        for (const keeper of keepers) keeper.next();
+        for (const renewer of renewers) renewer.sendNext();
       }),
     close: () => {
       for (const connection of connections) connection.close();
@@ -56,14 +56,14 @@ async function prepareKeepAlives(cluster: ClusterUnderTest, clients: number): Pr
 
 function grant(connection: GrpcConnection, authority: string): Promise<bigint> {
   return new Promise((resolve, reject) => {
-    connection.call(callHeaders(GRANT_PATH, authority), grantRequest, (status, reply, text) => {
+    connection.call(encodeCallHeaders(GRANT_PATH, authority), grantRequest, (status, reply, text) => {
       if (status !== 0 || reply === undefined) reject(new Error(`LeaseGrant answered gRPC status ${status}: ${text}`));
       else resolve(decode(LeaseGrantResponse, reply).ID);
     });
   });
 }
 
-class KeepAliver {
+class LeaseRenewer {
   readonly #connection: GrpcConnection;
   readonly #headers: Buffer;
   readonly #request: Uint8Array;
@@ -78,35 +78,35 @@ class KeepAliver {
     this.#trips = trips;
   }
 
-  next(): void {
-    if (!this.#trips.goesOn()) return;
+  sendNext(): void {
+    if (!this.#trips.tryStart()) return;
     this.#sentMs = performance.now();
     if (this.#stream !== undefined) {
       this.#connection.send(this.#stream, this.#request);
       return;
     }
-    const sink = new MessageCutter(
-      (bytes, start, end) => this.#answered(bytes, start, end),
+    const sink = new MessageSplitter(
+      (bytes, start, end) => this.#onResponse(bytes, start, end),
       (status, text) => this.#trips.fail(new Error(`LeaseKeepAlive ended with gRPC status ${status}: ${text}`)),
     );
     this.#stream = this.#connection.open(this.#headers, this.#request, sink);
   }
 
-  #answered(bytes: Buffer, start: number, end: number): void {
+  #onResponse(bytes: Buffer, start: number, end: number): void {
     if (decode(LeaseKeepAliveResponse, bytes, start, end).TTL <= 0) this.#trips.fail(new Error('a lease has expired'));
     this.#trips.record(performance.now() - this.#sentMs);
-    this.#trips.ended(() => this.next());
+    this.#trips.finish(() => this.sendNext());
   }
 }
 
 export const leaseSection: Section = {
   name: 'lease',
-  estimateSeconds: (scale) => loadSeconds(scale, 1 + KEEP_ALIVE_CLIENTS.length) + 4,
+  estimateSeconds: (scale) => estimateLoadSeconds(scale, 1 + KEEP_ALIVE_CLIENTS.length) + 4,
   run: (run) =>
-    together(run, 1, async (clusters) => {
+    withAllClusters(run, 1, async (clusters) => {
       for (const clients of KEEP_ALIVE_CLIENTS) {
-        const prepare = (cluster: ClusterUnderTest): Promise<Prepared> => prepareKeepAlives(cluster, clients);
-        await compare(run, clusters, { what: work('lease keep-alive', { clients }), prepare });
+        const prepare = (cluster: ClusterUnderTest): Promise<PreparedLoad> => prepareKeepAlives(cluster, clients);
+        await compare(run, clusters, { what: createWorkload('lease keep-alive', { clients }), prepare });
       }
       await compare(run, clusters, grants);
     }),

@@ -4,14 +4,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { fill, filledKey } from '../support/fill.ts';
+import { fill, formatFillKey } from '../support/fill.ts';
 import type { CallKind } from '../support/load.ts';
-import { work } from '../support/measurement.ts';
+import { createWorkload } from '../support/measurement.ts';
 import { VALUE_BYTES } from '../support/puts.ts';
 import { type Comparison, compare } from './compare.ts';
-import { unary } from './put.ts';
+import { prepareUnaryLoad } from './put.ts';
 import type { Section, SectionRun } from './section.ts';
-import { loadSeconds, together } from './section.ts';
+import { estimateLoadSeconds, withAllClusters } from './section.ts';
 
 const STORED_KEYS = 100_000;
 const FILL_SECONDS = 10;
@@ -19,12 +19,12 @@ const FILL_SECONDS = 10;
 const SETTLE_MS = 2000;
 
 /** Reads `keys` consecutive keys at a random position in the store. */
-export function ranges(keys: number, serializable: boolean, stored = STORED_KEYS): CallKind {
+export function createRangeCalls(keys: number, serializable: boolean, stored = STORED_KEYS): CallKind {
   const replyBytesMin = keys * VALUE_BYTES;
   const request = (): Uint8Array => {
     const from = Math.floor(Math.random() * (stored - keys + 1));
-    const range_end = keys === 1 ? '' : filledKey(from + keys);
-    return encode(RangeRequest, { key: filledKey(from), range_end, serializable });
+    const range_end = keys === 1 ? '' : formatFillKey(from + keys);
+    return encode(RangeRequest, { key: formatFillKey(from), range_end, serializable });
   };
   return { path: rpcs.range.path, request, replyBytesMin };
 }
@@ -36,7 +36,7 @@ interface RangeCase {
   readonly serializable: boolean;
 }
 
-const oneNode: readonly RangeCase[] = [
+const ONE_NODE_CASES: readonly RangeCase[] = [
   { keys: 1, clients: 1, serializable: false },
   { keys: 1, clients: 100, serializable: false },
   { keys: 1, clients: 1000, serializable: false },
@@ -47,31 +47,34 @@ const oneNode: readonly RangeCase[] = [
   { keys: 10_000, clients: 10, serializable: false },
   { keys: 10_000, clients: 10, serializable: true },
 ];
-const threeNodes: readonly RangeCase[] = [
+const THREE_NODE_CASES: readonly RangeCase[] = [
   { keys: 1, clients: 100, serializable: false },
   { keys: 1, clients: 1000, serializable: false },
   { keys: 1, clients: 1000, serializable: true },
 ];
 
-function rangeCase(nodes: number, { keys, clients, serializable }: RangeCase): Comparison {
+function createRangeComparison(nodes: number, { keys, clients, serializable }: RangeCase): Comparison {
   const name = `${serializable ? 'serializable' : 'linearizable'} range`;
   return {
-    what: work(name, { nodes, keys, clients, valueBytes: VALUE_BYTES }),
-    prepare: (cluster) => unary(cluster, clients, [ranges(keys, serializable)]),
+    what: createWorkload(name, { nodes, keys, clients, valueBytes: VALUE_BYTES }),
+    prepare: (cluster) => prepareUnaryLoad(cluster, clients, [createRangeCalls(keys, serializable)]),
   };
 }
 
-function rangeSection(nodes: number, cases: readonly RangeCase[]): Section {
+function createRangeSection(nodes: number, cases: readonly RangeCase[]): Section {
   return {
     name: nodes === 1 ? 'range' : `range-${nodes}`,
-    estimateSeconds: (scale) => loadSeconds(scale, cases.length, nodes) + 2 * nodes * FILL_SECONDS,
+    estimateSeconds: (scale) => estimateLoadSeconds(scale, cases.length, nodes) + 2 * nodes * FILL_SECONDS,
     run: (run: SectionRun) =>
-      together(run, nodes, async (clusters) => {
+      withAllClusters(run, nodes, async (clusters) => {
         for (const { members } of clusters) await fill(members[0]!, { keys: STORED_KEYS, valueBytes: VALUE_BYTES });
         await sleep(SETTLE_MS);
-        for (const each of cases) await compare(run, clusters, rangeCase(nodes, each));
+        for (const rangeSpec of cases) await compare(run, clusters, createRangeComparison(nodes, rangeSpec));
       }),
   };
 }
 
-export const rangeSections: readonly Section[] = [rangeSection(1, oneNode), rangeSection(3, threeNodes)];
+export const rangeSections: readonly Section[] = [
+  createRangeSection(1, ONE_NODE_CASES),
+  createRangeSection(3, THREE_NODE_CASES),
+];

@@ -5,9 +5,9 @@ import type { LoadResult } from '../support/load.ts';
 export class RoundTrips {
   #latencyMs = new Histogram();
   #endMs = 0;
-  #under = 0;
-  #over: (() => void) | undefined;
-  #failed: ((error: Error) => void) | undefined;
+  #inFlight = 0;
+  #resolve: (() => void) | undefined;
+  #reject: ((error: Error) => void) | undefined;
 
   /** `begin` must start each client's first round trip by calling `tryStart`. */
   async run(ms: number, begin: () => void): Promise<LoadResult> {
@@ -16,8 +16,8 @@ export class RoundTrips {
     const startMs = performance.now();
     this.#endMs = startMs + ms;
     await new Promise<void>((resolve, reject) => {
-      this.#over = resolve;
-      this.#failed = reject;
+      this.#resolve = resolve;
+      this.#reject = reject;
       begin();
     });
     const seconds = (performance.now() - startMs) / 1000;
@@ -27,9 +27,9 @@ export class RoundTrips {
   }
 
   /** Returns true if another round trip may start. The caller must then call `finish` when it completes. */
-  goesOn(): boolean {
+  tryStart(): boolean {
     if (performance.now() >= this.#endMs) return false;
-    this.#under++;
+    this.#inFlight++;
     return true;
   }
 
@@ -38,12 +38,12 @@ export class RoundTrips {
   }
 
   /** Completes a round trip. `next` starts another if time remains. */
-  ended(next: () => void): void {
+  finish(next: () => void): void {
     next();
-    if (--this.#under === 0) this.#over?.();
+    if (--this.#inFlight === 0) this.#resolve?.();
   }
 
   fail(error: Error): void {
-    this.#failed?.(error);
+    this.#reject?.(error);
   }
 }

@@ -2,8 +2,8 @@
  * A suite section: a group of workloads with dedicated servers. A failure is recorded without stopping the section. The
  * suite (bench/suite/table.ts) sets the order and scale of the sections.
  */
-import type { Figures, Measurement, Subject, Work } from '../support/measurement.ts';
-import { cpuSecondsOf } from '../support/proc.ts';
+import type { Measurement, Metrics, Subject, Workload } from '../support/measurement.ts';
+import { readCpuSeconds } from '../support/proc.ts';
 import { type ClusterUnderTest, type ServerName, startServers } from '../support/servers.ts';
 
 /** Sizing parameters for all workloads. */
@@ -44,32 +44,32 @@ export interface Section {
 }
 
 /** Large enough for all of a run's data, so that the run never triggers a quota alarm. */
-const ROOMY = ['--quota-backend-bytes', String(16 * 1024 ** 3)];
-const STARTING_SECONDS = 3;
+const QUOTA_FLAGS = ['--quota-backend-bytes', String(16 * 1024 ** 3)];
+const STARTUP_SECONDS = 3;
 
 /** Estimates a section's duration, including connection setup, warm-up, startup and shutdown. */
-export function loadSeconds(scale: Scale, cases: number, nodes = 1): number {
+export function estimateLoadSeconds(scale: Scale, cases: number, nodes = 1): number {
   const run = scale.seconds + 0.5;
-  return 2 * (STARTING_SECONDS * nodes + cases * (run * scale.rounds + warmUpSeconds(scale)));
+  return 2 * (STARTUP_SECONDS * nodes + cases * (run * scale.rounds + computeWarmUpSeconds(scale)));
 }
 
-export function warmUpSeconds(scale: Scale): number {
+export function computeWarmUpSeconds(scale: Scale): number {
   return Math.min(2, scale.seconds);
 }
 
-function start({ folder, before }: SectionRun, name: ServerName, nodes: number): Promise<ClusterUnderTest> {
-  return startServers(name, nodes, { folder, flags: ROOMY, checkout: name === 'before' ? before : undefined });
+function startCluster({ folder, before }: SectionRun, name: ServerName, nodes: number): Promise<ClusterUnderTest> {
+  return startServers(name, nodes, { folder, flags: QUOTA_FLAGS, checkout: name === 'before' ? before : undefined });
 }
 
 /** Runs `body` with all servers running, so that measurements can alternate between them. */
-export async function together(
+export async function withAllClusters(
   run: SectionRun,
   nodes: number,
   body: (clusters: readonly ClusterUnderTest[]) => Promise<void>,
 ): Promise<void> {
   const clusters: ClusterUnderTest[] = [];
   try {
-    for (const name of run.servers) clusters.push(await start(run, name, nodes));
+    for (const name of run.servers) clusters.push(await startCluster(run, name, nodes));
     await body(clusters);
   } finally {
     for (const cluster of clusters) await cluster.stop();
@@ -77,63 +77,69 @@ export async function together(
 }
 
 /** Runs `body` against each server in sequence. If it throws, `workload` is recorded as failed. */
-export async function oneByOne(
+export async function withEachCluster(
   run: SectionRun,
   nodes: number,
-  what: Work,
+  workload: Workload,
   body: (cluster: ClusterUnderTest) => Promise<void>,
 ): Promise<void> {
   for (const name of run.servers) {
     try {
-      const cluster = await start(run, name, nodes);
+      const cluster = await startCluster(run, name, nodes);
       try {
         await body(cluster);
       } finally {
         await cluster.stop();
       }
     } catch (error) {
-      recordFailure(run, what, name, 0, error);
+      recordFailure(run, workload, name, 0, error);
     }
   }
 }
 
 /** Records the metrics that `measure` returns, or its failure. Returns true on success. */
-export async function recorded(
+export async function measureAndRecord(
   run: SectionRun,
-  what: Work,
+  workload: Workload,
   server: Subject,
   round: number,
-  measure: () => Promise<Figures>,
+  measure: () => Promise<Metrics>,
 ): Promise<boolean> {
   try {
-    run.record({ ...what, server, round, figures: await measure() });
+    run.record({ ...workload, server, round, figures: await measure() });
     return true;
   } catch (error) {
-    recordFailure(run, what, server, round, error);
+    recordFailure(run, workload, server, round, error);
     return false;
   }
 }
 
-export function recordFailure(run: SectionRun, what: Work, server: Subject, round: number, error: unknown): void {
+export function recordFailure(
+  run: SectionRun,
+  workload: Workload,
+  server: Subject,
+  round: number,
+  error: unknown,
+): void {
   const text = error instanceof Error ? error.message : String(error);
-  run.record({ ...what, server, round, figures: {}, error: text });
+  run.record({ ...workload, server, round, figures: {}, error: text });
 }
 
 /** Returns the cumulative CPU time of all members. */
-export async function clusterCpuSeconds({ members }: ClusterUnderTest): Promise<number> {
+export async function readClusterCpuSeconds({ members }: ClusterUnderTest): Promise<number> {
   let seconds = 0;
-  for (const { pid } of members) seconds += await cpuSecondsOf(pid);
+  for (const { pid } of members) seconds += await readCpuSeconds(pid);
   return seconds;
 }
 
 /** Rejects if `promise` has not settled within `ms`. */
-export async function within<T>(ms: number, what: string, promise: Promise<T>): Promise<T> {
+export async function withTimeout<T>(ms: number, description: string, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${what} took longer than ${ms} ms`)), ms);
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`${description} took longer than ${ms} ms`)), ms);
   });
   try {
-    return await Promise.race([promise, late]);
+    return await Promise.race([promise, timeout]);
   } finally {
     clearTimeout(timer);
   }

@@ -4,30 +4,30 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { fill, filledKey } from '../support/fill.ts';
-import { type Figures, work } from '../support/measurement.ts';
-import { diskBytesOf, memoryOf } from '../support/proc.ts';
+import { fill, formatFillKey } from '../support/fill.ts';
+import { createWorkload, type Metrics } from '../support/measurement.ts';
+import { readDiskUsage, readMemory } from '../support/proc.ts';
 import { VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest, MemberUnderTest } from '../support/servers.ts';
 import { callOnce } from '../support/status.ts';
-import { oneByOne, recorded, type Section, type SectionRun } from './section.ts';
+import { measureAndRecord, type Section, type SectionRun, withEachCluster } from './section.ts';
 
 const SETTLE_MS = 3000;
 const POLL_MS = 5;
 const START_TIMEOUT_MS = 300_000;
-const STARTS = 3;
+const RESTART_COUNT = 3;
 /** Rough fill rate and startup overhead, used only to estimate the section's duration. */
 const KEYS_PER_SECOND = 15_000;
-const SECONDS_EACH = 25;
+const OVERHEAD_SECONDS = 25;
 
 export const sizesSection: Section = {
   name: 'sizes',
-  estimateSeconds: ({ sizes }) => 2 * sizes.reduce((sum, keys) => sum + keys / KEYS_PER_SECOND + SECONDS_EACH, 0),
+  estimateSeconds: ({ sizes }) => 2 * sizes.reduce((sum, keys) => sum + keys / KEYS_PER_SECOND + OVERHEAD_SECONDS, 0),
   async run(run) {
     for (const keys of run.scale.sizes) {
-      const what = work('stored keys', { keys, valueBytes: VALUE_BYTES });
+      const workload = createWorkload('stored keys', { keys, valueBytes: VALUE_BYTES });
       run.progress(`${keys.toLocaleString('en')} keys in the store`);
-      await oneByOne(run, 1, what, (cluster) => measureSize(run, cluster, keys));
+      await withEachCluster(run, 1, workload, (cluster) => measureSize(run, cluster, keys));
     }
   },
 };
@@ -35,23 +35,25 @@ export const sizesSection: Section = {
 async function measureSize(run: SectionRun, cluster: ClusterUnderTest, keys: number): Promise<void> {
   const { name } = cluster;
   const member = cluster.members[0]!;
-  await recorded(run, work('stored keys', { keys, valueBytes: VALUE_BYTES }), name, 0, async () => {
+  await measureAndRecord(run, createWorkload('stored keys', { keys, valueBytes: VALUE_BYTES }), name, 0, async () => {
     await fill(member, { keys, valueBytes: VALUE_BYTES });
     await sleep(SETTLE_MS);
-    const diskBytes = await diskBytesOf(member.dataDir);
-    return { ...(await memoryOf(member.pid)), diskBytes };
+    const diskBytes = await readDiskUsage(member.dataDir);
+    return { ...(await readMemory(member.pid)), diskBytes };
   });
-  for (let round = 0; round < STARTS; round++) {
-    await recorded(run, work('start-up', { keys, valueBytes: VALUE_BYTES }), name, round, () => restart(member, keys));
+  for (let round = 0; round < RESTART_COUNT; round++) {
+    await measureAndRecord(run, createWorkload('start-up', { keys, valueBytes: VALUE_BYTES }), name, round, () =>
+      measureRestart(member, keys),
+    );
   }
 }
 
 /** Measures the time from process start to the first linearizable read, with a warm page cache. */
-async function restart(member: MemberUnderTest, keys: number): Promise<Figures> {
-  await member.end('SIGTERM');
+async function measureRestart(member: MemberUnderTest, keys: number): Promise<Metrics> {
+  await member.stop('SIGTERM');
   const startMs = performance.now();
   member.start();
-  const last = encode(RangeRequest, { key: filledKey(keys - 1) });
+  const last = encode(RangeRequest, { key: formatFillKey(keys - 1) });
   for (;;) {
     const reply = await callOnce(member, rpcs.range, last).catch(() => undefined);
     if (reply !== undefined) {
@@ -63,6 +65,6 @@ async function restart(member: MemberUnderTest, keys: number): Promise<Figures> 
     await sleep(POLL_MS);
   }
   const startSeconds = (performance.now() - startMs) / 1000;
-  const { residentBytes, peakBytes } = await memoryOf(member.pid);
+  const { residentBytes, peakBytes } = await readMemory(member.pid);
   return { startSeconds, residentBytes, peakBytes };
 }

@@ -1,6 +1,6 @@
 /** Transactions, deletes, and a mix of all unary calls. */
 import { rpcs } from '../../core/rpc/table.ts';
-import { decode, defaults, encode } from '../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../core/wire/binary.ts';
 import {
   CompareResult,
   CompareTarget,
@@ -10,16 +10,16 @@ import {
   RangeResponse,
   TxnRequest,
 } from '../../core/wire/messages.ts';
-import { fill, filledKey } from '../support/fill.ts';
+import { fill, formatFillKey } from '../support/fill.ts';
 import { type CallKind, Load } from '../support/load.ts';
-import { work } from '../support/measurement.ts';
+import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
 import { callOnce } from '../support/status.ts';
-import { type Comparison, compare, type Prepared } from './compare.ts';
-import { puts, randomKey, unary } from './put.ts';
-import { ranges } from './range.ts';
-import { loadSeconds, type Scale, type Section, together } from './section.ts';
+import { type Comparison, compare, type PreparedLoad } from './compare.ts';
+import { createPutCalls, prepareUnaryLoad, randomKey } from './put.ts';
+import { createRangeCalls } from './range.ts';
+import { estimateLoadSeconds, type Scale, type Section, withAllClusters } from './section.ts';
 
 const TXN_PATH = rpcs.txn.path;
 const CLIENTS = 100;
@@ -30,12 +30,12 @@ const DELETES_PER_SECOND = 10_000;
 
 const value = Buffer.alloc(VALUE_BYTES, 'v');
 
-function putOperation(key: string): { request_put: PutRequest } {
-  return { request_put: { ...defaults(PutRequest), key, value } };
+function buildPutOperation(key: string): { request_put: PutRequest } {
+  return { request_put: { ...createDefaultMessage(PutRequest), key, value } };
 }
 
 /** Each client overwrites its own key, provided that the version still matches the client's last write. */
-async function prepareSwaps(cluster: ClusterUnderTest): Promise<Prepared> {
+async function prepareSwaps(cluster: ClusterUnderTest): Promise<PreparedLoad> {
   const versions = new Array<number>(CLIENTS).fill(0);
   const key = (client: number): string => `swap-${String(client).padStart(4, '0')}`;
   const swap: CallKind = {
@@ -52,33 +52,33 @@ async function prepareSwaps(cluster: ClusterUnderTest): Promise<Prepared> {
             range_end: '',
           },
         ],
-        success: [putOperation(key(client))],
+        success: [buildPutOperation(key(client))],
         failure: [],
       });
     },
   };
-  const load = await unary(cluster, CLIENTS, [swap]);
+  const load = await prepareUnaryLoad(cluster, CLIENTS, [swap]);
   const verify = async (): Promise<void> => {
     const everything = encode(RangeRequest, { key: 'swap-', range_end: 'swap.' });
     const { kvs } = decode(RangeResponse, await callOnce(cluster.members[0]!, rpcs.range, everything));
-    const wrong = kvs.filter((kv, client) => kv?.version !== versions[client]).length + CLIENTS - kvs.length;
-    if (wrong > 0) throw new Error(`${wrong} of ${CLIENTS} clients had compare-and-swaps that failed`);
+    const mismatches = kvs.filter((kv, client) => kv?.version !== versions[client]).length + CLIENTS - kvs.length;
+    if (mismatches > 0) throw new Error(`${mismatches} of ${CLIENTS} clients had compare-and-swaps that failed`);
   };
   return { ...load, verify };
 }
 
 /** An even split of reads and writes, like etcd's `benchmark txn-mixed`. */
-function mixedTxns(): [CallKind, CallKind] {
+function createMixedTxnCalls(): [CallKind, CallKind] {
   const read = (): Uint8Array => {
-    const key = filledKey(Math.floor(Math.random() * STORED_KEYS));
+    const key = formatFillKey(Math.floor(Math.random() * STORED_KEYS));
     return encode(TxnRequest, {
       compare: [],
-      success: [{ request_range: { ...defaults(RangeRequest), key } }],
+      success: [{ request_range: { ...createDefaultMessage(RangeRequest), key } }],
       failure: [],
     });
   };
   const write = (): Uint8Array =>
-    encode(TxnRequest, { compare: [], success: [putOperation(randomKey(STORED_KEYS))], failure: [] });
+    encode(TxnRequest, { compare: [], success: [buildPutOperation(randomKey(STORED_KEYS))], failure: [] });
   return [
     { path: TXN_PATH, request: read, replyBytesMin: VALUE_BYTES },
     { path: TXN_PATH, request: write },
@@ -86,24 +86,24 @@ function mixedTxns(): [CallKind, CallKind] {
 }
 
 /** A typical mix: mostly small reads, some lists, and writes. */
-function mixture(): [CallKind, ...CallKind[]] {
-  const [readTxn, writeTxn] = mixedTxns();
+function createMixedCalls(): [CallKind, ...CallKind[]] {
+  const [readTxn, writeTxn] = createMixedTxnCalls();
   return [
-    { ...ranges(1, false, STORED_KEYS), weight: 10 },
-    { ...ranges(1, true, STORED_KEYS), weight: 2 },
-    { ...ranges(100, false, STORED_KEYS), weight: 1 },
-    { ...puts(VALUE_BYTES), weight: 5 },
+    { ...createRangeCalls(1, false, STORED_KEYS), weight: 10 },
+    { ...createRangeCalls(1, true, STORED_KEYS), weight: 2 },
+    { ...createRangeCalls(100, false, STORED_KEYS), weight: 1 },
+    { ...createPutCalls(VALUE_BYTES), weight: 5 },
     { ...readTxn, weight: 1 },
     { ...writeTxn, weight: 1 },
   ];
 }
 
-async function prepareDeletes(cluster: ClusterUnderTest, keys: number): Promise<Prepared> {
+async function prepareDeletes(cluster: ClusterUnderTest, keys: number): Promise<PreparedLoad> {
   const member = cluster.members[0]!;
   const prefix = 'delete-';
   await fill(member, { keys, valueBytes: VALUE_BYTES, prefix });
   let next = 0;
-  const request = (): Uint8Array => encode(DeleteRangeRequest, { key: filledKey(next++, prefix) });
+  const request = (): Uint8Array => encode(DeleteRangeRequest, { key: formatFillKey(next++, prefix) });
   const kinds = [{ path: rpcs.deleteRange.path, request }] as const;
   const load = await Load.open({
     ports: [member.port],
@@ -114,31 +114,37 @@ async function prepareDeletes(cluster: ClusterUnderTest, keys: number): Promise<
   return {
     run: () => load.run((calls) => calls < keys),
     verify: async () => {
-      const left = encode(RangeRequest, { key: prefix, range_end: 'delete.', count_only: true });
-      const { count } = decode(RangeResponse, await callOnce(member, rpcs.range, left));
+      const countRequest = encode(RangeRequest, { key: prefix, range_end: 'delete.', count_only: true });
+      const { count } = decode(RangeResponse, await callOnce(member, rpcs.range, countRequest));
       if (count !== 0) throw new Error(`${count} of ${keys} deleted keys are still there`);
     },
     close: () => load.close(),
   };
 }
 
-function cases(scale: Scale): Comparison[] {
-  const numbers = { clients: CLIENTS, valueBytes: VALUE_BYTES };
+function createComparisons(scale: Scale): Comparison[] {
+  const parameters = { clients: CLIENTS, valueBytes: VALUE_BYTES };
   const deleted = DELETES_PER_SECOND * scale.seconds;
   return [
-    { what: work('txn compare-and-swap', numbers), prepare: prepareSwaps },
-    { what: work('txn mixed', numbers), prepare: (cluster) => unary(cluster, CLIENTS, mixedTxns()) },
-    { what: work('mixed load', numbers), prepare: (cluster) => unary(cluster, CLIENTS, mixture()) },
-    { what: work('delete', numbers), prepare: (cluster) => prepareDeletes(cluster, deleted), once: true },
+    { what: createWorkload('txn compare-and-swap', parameters), prepare: prepareSwaps },
+    {
+      what: createWorkload('txn mixed', parameters),
+      prepare: (cluster) => prepareUnaryLoad(cluster, CLIENTS, createMixedTxnCalls()),
+    },
+    {
+      what: createWorkload('mixed load', parameters),
+      prepare: (cluster) => prepareUnaryLoad(cluster, CLIENTS, createMixedCalls()),
+    },
+    { what: createWorkload('delete', parameters), prepare: (cluster) => prepareDeletes(cluster, deleted), once: true },
   ];
 }
 
 export const txnSection: Section = {
   name: 'txn',
-  estimateSeconds: (scale) => loadSeconds(scale, 5) + 2 * FILL_SECONDS,
+  estimateSeconds: (scale) => estimateLoadSeconds(scale, 5) + 2 * FILL_SECONDS,
   run: (run) =>
-    together(run, 1, async (clusters) => {
+    withAllClusters(run, 1, async (clusters) => {
       for (const { members } of clusters) await fill(members[0]!, { keys: STORED_KEYS, valueBytes: VALUE_BYTES });
-      for (const each of cases(run.scale)) await compare(run, clusters, each);
+      for (const comparison of createComparisons(run.scale)) await compare(run, clusters, comparison);
     }),
 };

@@ -19,7 +19,7 @@ const EVENTS = 11;
 
 let at = 0;
 
-function varint(bytes: Uint8Array): number {
+function readVarint(bytes: Uint8Array): number {
   let value = 0;
   for (let factor = 1; ; factor *= 128) {
     const byte = bytes[at++]!;
@@ -33,8 +33,8 @@ export function scanWatchResponse(bytes: Uint8Array, start: number, end: number)
   const scan: WatchScan = { watchId: 0, created: false, canceled: false, events: 0 };
   at = start;
   while (at < end) {
-    const tag = varint(bytes);
-    const value = varint(bytes);
+    const tag = readVarint(bytes);
+    const value = readVarint(bytes);
     const field = tag >>> 3;
     if ((tag & 7) === 2) at += value;
     if (field === EVENTS) scan.events++;

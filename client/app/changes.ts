@@ -6,15 +6,15 @@ import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { onAbort } from '../../lib/host/wait.ts';
-import { authorsOf } from '../history/authors.ts';
-import { checkCall, namesCheck } from '../kv/call-options.ts';
-import { keyBytes, watchRange } from '../kv/key.ts';
+import { fetchAuthors } from '../history/authors.ts';
+import { checkCallOptions, createOptionNameCheck } from '../kv/call-options.ts';
+import { keyBytes, resolveWatchRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { untilAnswered } from '../kv/until-answered.ts';
+import { retryTransient } from '../kv/until-answered.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorUpdate, mirror } from '../mirror/mirror.ts';
 import type { Author } from '../options/authorship.ts';
-import { type Entry, entryOf } from './entry.ts';
+import { type Entry, toEntry } from './entry.ts';
 
 export interface ChangesOptions {
   /** Treat the key as a prefix and watch all keys under it. */
@@ -37,7 +37,7 @@ export interface ChangesOptions {
   onFreshness?: (freshness: Freshness) => void;
 }
 
-const checkWatch = namesCheck<ChangesOptions>({
+const checkWatch = createOptionNameCheck<ChangesOptions>({
   prefix: 'call',
   initial: 'call',
   from: 'call',
@@ -47,7 +47,7 @@ const checkWatch = namesCheck<ChangesOptions>({
   onFreshness: 'call',
 });
 
-interface AfterGap {
+interface GapFlag {
   /**
    * Whether earlier changes to this key may have been missed, because the store compacted them before delivery or was
    * restored or rebuilt. If true, this change was detected by relisting the keys.
@@ -57,8 +57,8 @@ interface AfterGap {
 
 /** A change to one key. Changes from the same transaction share a revision. */
 export type Change =
-  | (Entry & AfterGap & { readonly type: 'put' })
-  | (AfterGap & {
+  | (Entry & GapFlag & { readonly type: 'put' })
+  | (GapFlag & {
       readonly type: 'delete';
       readonly key: string;
       readonly revision: number;
@@ -75,12 +75,12 @@ export class Changes implements AsyncIterableIterator<Change> {
 
   constructor(client: KeyCalls, key: string, options: ChangesOptions = {}) {
     checkWatch('watch', options);
-    checkCall(options);
+    checkCallOptions(options);
     const { prefix = false, initial = false, from, authors = false, signal, onUnreachable, onFreshness } = options;
     // Defer the callback so that an exception in it cannot propagate into the client's stream.
     this.#tracker = new FreshnessTracker((freshness) => onFreshness && process.nextTick(onFreshness, freshness));
     onAbort(this.#stop.signal, () => this.#tracker.close());
-    const steps = mirror(client, watchRange(key, { prefix }), {
+    const updates = mirror(client, resolveWatchRange(key, { prefix }), {
       signal: this.#stop.signal,
       tracker: this.#tracker,
       isFatal: () => true,
@@ -90,14 +90,14 @@ export class Changes implements AsyncIterableIterator<Change> {
       ...(from !== undefined && { revision: Math.max(from - 1, 1) }),
     });
     const stop = () => this.#stop.abort();
-    const forget = [onAbort(signal, stop), onAbort(client.closed, stop)];
+    const unsubscribers = [onAbort(signal, stop), onAbort(client.closed, stop)];
     // Start eagerly instead of on the first call to `next`.
-    const first = steps.next();
+    const first = updates.next();
     this.started = first.then(() => {});
     // The error surfaces through the iterator.
     this.started.catch(() => {});
-    const changes = changesOf(first, steps, initial, () => {
-      for (const one of forget) one();
+    const changes = streamChanges(first, updates, initial, () => {
+      for (const unsubscribe of unsubscribers) unsubscribe();
     });
     this.#changes = authors ? withAuthors(client, changes, this.#stop.signal, onUnreachable) : changes;
   }
@@ -135,7 +135,7 @@ async function* withAuthors(
       const mod_revision = gap && type === 'delete' ? 0 : revision;
       if (last?.revision !== revision || mod_revision === 0) {
         const pairs = [{ key: keyBytes(key), mod_revision }];
-        const [author] = await untilAnswered(signal, () => authorsOf(client, pairs, { signal }), onUnreachable);
+        const [author] = await retryTransient(signal, () => fetchAuthors(client, pairs, { signal }), onUnreachable);
         last = { revision, author: author! };
       }
       yield { ...change, author: last.author };
@@ -145,39 +145,39 @@ async function* withAuthors(
   }
 }
 
-async function* changesOf(
+async function* streamChanges(
   first: Promise<IteratorResult<MirrorUpdate, void>>,
-  steps: AsyncGenerator<MirrorUpdate, void, void>,
+  updates: AsyncGenerator<MirrorUpdate, void, void>,
   initial: boolean,
   onEnd: () => void,
 ): AsyncGenerator<Change, void, void> {
   /** The last known revision of each key. */
   let known: Map<ByteString, number> | undefined;
   try {
-    for (let step = await first; !step.done; step = await steps.next()) {
+    for (let step = await first; !step.done; step = await updates.next()) {
       const { value } = step;
       if (value.kind === 'progress') continue;
       if (value.kind === 'events') {
-        for (const { type, kv } of value.events) yield changeOf(known!, type === EventType.values.DELETE, kv);
+        for (const { type, kv } of value.events) yield applyEvent(known!, type === EventType.values.DELETE, kv);
       } else if (known === undefined) {
         known = new Map(value.kvs.map(({ key, mod_revision }) => [key, mod_revision]));
-        if (initial) for (const kv of value.kvs) yield { type: 'put', gap: false, ...entryOf(kv) };
-      } else yield* differences(known, value);
+        if (initial) for (const kv of value.kvs) yield { type: 'put', gap: false, ...toEntry(kv) };
+      } else yield* diffListing(known, value);
     }
   } finally {
     onEnd();
   }
 }
 
-function changeOf(known: Map<ByteString, number>, deleted: boolean, kv: KeyValue): Change {
+function applyEvent(known: Map<ByteString, number>, deleted: boolean, kv: KeyValue): Change {
   if (deleted) known.delete(kv.key);
   else known.set(kv.key, kv.mod_revision);
-  if (!deleted) return { type: 'put', gap: false, ...entryOf(kv) };
+  if (!deleted) return { type: 'put', gap: false, ...toEntry(kv) };
   return { type: 'delete', gap: false, key: byteStringToUtf8(kv.key), revision: kv.mod_revision };
 }
 
 /** Yields puts in revision order, followed by deletes, whose original revisions are no longer available. */
-function* differences(
+function* diffListing(
   known: Map<ByteString, number>,
   { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>,
 ): Generator<Change, void, void> {
@@ -186,7 +186,7 @@ function* differences(
   written.sort((a, b) => a.mod_revision - b.mod_revision);
   for (const kv of written) {
     known.set(kv.key, kv.mod_revision);
-    yield { type: 'put', gap: true, ...entryOf(kv) };
+    yield { type: 'put', gap: true, ...toEntry(kv) };
   }
   const present = new Set(kvs.map(({ key }) => key));
   for (const key of [...known.keys()]) {

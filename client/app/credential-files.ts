@@ -1,9 +1,9 @@
 /** Credential file loaders for applications, with runtime argument validation for JavaScript callers. */
 import * as files from '../../lib/host/credential-files.ts';
 import type { Pem } from '../../lib/host/pem.ts';
-import { namesCheck, wrong } from '../kv/call-options.ts';
+import { createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 
-const checkOptions = namesCheck<files.ReloadOptions>({ onProblem: 'call' });
+const checkOptions = createOptionNameCheck<files.ReloadOptions>({ onProblem: 'call' });
 const PATH_NAMES = ['ca', 'cert', 'key'];
 
 /**
@@ -13,7 +13,7 @@ const PATH_NAMES = ['ca', 'cert', 'key'];
 export function readTlsFiles(paths: files.TlsPaths, options: files.ReloadOptions = {}): Pem {
   // A misspelled `ca` would silently fall back to the system CAs.
   if (typeof paths !== 'object' || paths === null || Object.keys(paths).some((name) => !PATH_NAMES.includes(name))) {
-    throw wrong('paths', 'an object whose only properties are ca, cert and key', paths);
+    throw invalidOption('paths', 'an object whose only properties are ca, cert and key', paths);
   }
   checkOptions('readTlsFiles', options);
   return files.readTlsFiles(paths, { onProblem: options.onProblem });

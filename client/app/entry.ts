@@ -1,7 +1,7 @@
 /** The application-facing form of a key-value pair: strings, plus the raw bytes of the value. */
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
-import { textOf } from '../kv/key.ts';
+import { decodeText } from '../kv/key.ts';
 import type { Author } from '../options/authorship.ts';
 
 /** A key-value pair and its metadata. */
@@ -22,10 +22,10 @@ export interface Entry {
   readonly author?: Author;
 }
 
-export function entryOf({ key, value, mod_revision, create_revision, version, lease }: KeyValue): Entry {
+export function toEntry({ key, value, mod_revision, create_revision, version, lease }: KeyValue): Entry {
   return {
     key: byteStringToUtf8(key),
-    value: textOf(value),
+    value: decodeText(value),
     bytes: value,
     revision: mod_revision,
     createdRevision: create_revision,

@@ -1,9 +1,9 @@
 /** Paginated listing of the keys under a prefix, at a single revision. */
-import { conflicting } from '../kv/call-options.ts';
+import { conflictingOptionsError } from '../kv/call-options.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import type { PageOptions } from '../kv/pages.ts';
 import type { Entry } from './entry.ts';
-import { type EntryOptions, entriesWith, revisionAt } from './past.ts';
+import { buildEntries, type EntryOptions, resolveRevisionAt } from './past.ts';
 
 export type ListOptions = Omit<PageOptions, 'keysOnly'> & EntryOptions;
 
@@ -29,11 +29,11 @@ export class Listing implements AsyncIterable<Entry> {
   async *pages(): AsyncGenerator<Page, void, void> {
     const { at, authors = false, ...options } = this.#options;
     if (at !== undefined) {
-      if (options.revision) throw conflicting('at', 'revision');
-      options.revision = await revisionAt(this.#client, at, options);
+      if (options.revision) throw conflictingOptionsError('at', 'revision');
+      options.revision = await resolveRevisionAt(this.#client, at, options);
     }
     for await (const { kvs, revision } of this.#client.pages(this.#prefix, options)) {
-      yield { entries: await entriesWith(authors, this.#client, kvs, options), revision };
+      yield { entries: await buildEntries(authors, this.#client, kvs, options), revision };
     }
   }
 

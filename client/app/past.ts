@@ -2,14 +2,14 @@
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
-import { authorsOf, keepsNoHistory } from '../history/authors.ts';
-import { pastChanges } from '../history/past-changes.ts';
+import { fetchAuthors, isHistoryUnsupported } from '../history/authors.ts';
+import { listPastChanges } from '../history/past-changes.ts';
 import type { CallOptions } from '../kv/api.ts';
-import { CALL_NAMES, namesCheck, wrong } from '../kv/call-options.ts';
+import { CALL_OPTION_NAMES, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 import { keyBytes, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import type { Author } from '../options/authorship.ts';
-import { type Entry, entryOf } from './entry.ts';
+import { type Entry, toEntry } from './entry.ts';
 
 export interface GetOptions extends CallOptions {
   /**
@@ -43,52 +43,52 @@ export interface PastChange {
   readonly author: Author;
 }
 
-const checkHistory = namesCheck<HistoryOptions & { endpoint?: string }>({
+const checkHistory = createOptionNameCheck<HistoryOptions & { endpoint?: string }>({
   prefix: 'call',
   pageSize: 'call',
   own: 'call',
-  ...CALL_NAMES,
+  ...CALL_OPTION_NAMES,
 });
 
-export async function* historyOf(
+export async function* readHistory(
   client: KeyCalls,
   key: string,
   options: HistoryOptions = {},
 ): AsyncGenerator<PastChange, void, void> {
   checkHistory('history', options);
-  const { prefix = false, pageSize, own = false, ...call } = options;
+  const { prefix = false, pageSize, own = false, ...callOptions } = options;
   const range = prefix ? prefixRange(key) : { key: keyBytes(key), range_end: '' };
-  for await (const { changes } of pastChanges(client, range, { own, ...(pageSize && { pageSize }) }, call)) {
-    for (const { type, key: changed, revision, createdRevision, author } of changes) {
-      yield { type, key: byteStringToUtf8(changed), revision, created: createdRevision === revision, author };
+  for await (const { changes } of listPastChanges(client, range, { own, ...(pageSize && { pageSize }) }, callOptions)) {
+    for (const { type, key: changedKey, revision, createdRevision, author } of changes) {
+      yield { type, key: byteStringToUtf8(changedKey), revision, created: createdRevision === revision, author };
     }
   }
 }
 
 /** Returns the store's revision as of `time`. */
-export async function revisionAt(client: KeyCalls, time: Date, call?: CallOptions): Promise<number> {
-  if (!(time instanceof Date) || Number.isNaN(time.getTime())) throw wrong('at', 'a valid Date', time);
-  const answer = await client.revisionAt(time.getTime(), call).catch((error: unknown) => {
-    if (!keepsNoHistory(error)) throw error;
+export async function resolveRevisionAt(client: KeyCalls, time: Date, callOptions?: CallOptions): Promise<number> {
+  if (!(time instanceof Date) || Number.isNaN(time.getTime())) throw invalidOption('at', 'a valid Date', time);
+  const response = await client.revisionAt(time.getTime(), callOptions).catch((error: unknown) => {
+    if (!isHistoryUnsupported(error)) throw error;
     throw otherError(GrpcStatus.UNIMPLEMENTED, 'this cluster does not record timestamps; read at a revision instead', {
       cause: error,
     });
   });
-  if (answer.revision > 0) return answer.revision;
-  const first = answer.first_time_ms;
+  if (response.revision > 0) return response.revision;
+  const first = response.first_time_ms;
   const start = first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`;
   const text = `no history is available for ${time.toISOString()}: timestamped history starts ${start}`;
   throw new RosterError('Compacted', GrpcStatus.OUT_OF_RANGE, text);
 }
 
 /** Converts key-value pairs to entries, optionally looking up their authors. */
-export async function entriesWith(
-  authors: boolean,
+export async function buildEntries(
+  includeAuthors: boolean,
   client: KeyCalls,
   kvs: readonly KeyValue[],
-  call?: CallOptions,
+  callOptions?: CallOptions,
 ): Promise<Entry[]> {
-  if (!authors) return kvs.map(entryOf);
-  const found = await authorsOf(client, kvs, call);
-  return kvs.map((pair, index) => ({ ...entryOf(pair), author: found[index]! }));
+  if (!includeAuthors) return kvs.map(toEntry);
+  const authorList = await fetchAuthors(client, kvs, callOptions);
+  return kvs.map((pair, index) => ({ ...toEntry(pair), author: authorList[index]! }));
 }

@@ -9,8 +9,13 @@ import { Config, type ConfigOptions } from '../config/config.ts';
 import { Client, type ClientOptions } from '../etcd/client.ts';
 import { NamespacedClient } from '../etcd/namespaced-client.ts';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../kv/api.ts';
-import { CALL_NAMES, conflicting, namesCheck, wrong } from '../kv/call-options.ts';
-import { keyBytes, textOf } from '../kv/key.ts';
+import {
+  CALL_OPTION_NAMES,
+  conflictingOptionsError,
+  createOptionNameCheck,
+  invalidOption,
+} from '../kv/call-options.ts';
+import { decodeText, keyBytes } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';
 import type { KeepOptions } from '../presence/kept-keys.ts';
@@ -19,13 +24,13 @@ import { Changes, type ChangesOptions } from './changes.ts';
 import type { Entry } from './entry.ts';
 import { Listing, type ListOptions } from './listing.ts';
 import {
+  buildEntries,
   type EntryOptions,
-  entriesWith,
   type GetOptions,
   type HistoryOptions,
-  historyOf,
   type PastChange,
-  revisionAt,
+  readHistory,
+  resolveRevisionAt,
 } from './past.ts';
 import { type Operation, runTransaction, type Transaction, type TransactionResult } from './transaction.ts';
 import { type DeleteOptions, deleteText, type PutOptions, putText } from './writes.ts';
@@ -41,7 +46,7 @@ export interface ConnectOptions extends Partial<ClientOptions> {
 export type ConnectTarget = string | readonly string[] | ConnectOptions;
 
 /** Silently ignoring a misspelled `endpoints` would connect the application to the wrong store. */
-const checkConnect = namesCheck<ConnectOptions>(
+const checkConnect = createOptionNameCheck<ConnectOptions>(
   {
     endpoints: 'data',
     url: 'data',
@@ -57,20 +62,24 @@ const checkConnect = namesCheck<ConnectOptions>(
   { endpoints: ['host', 'hosts', 'server', 'servers', 'address'] },
 );
 
-const checkGet = namesCheck<GetOptions & { endpoint?: string }>({ at: 'call', ...CALL_NAMES });
-const checkEntry = namesCheck<EntryOptions & { endpoint?: string }>({ at: 'call', authors: 'call', ...CALL_NAMES });
-const checkList = namesCheck<ListOptions & { endpoint?: string }>({
+const checkGet = createOptionNameCheck<GetOptions & { endpoint?: string }>({ at: 'call', ...CALL_OPTION_NAMES });
+const checkEntry = createOptionNameCheck<EntryOptions & { endpoint?: string }>({
+  at: 'call',
+  authors: 'call',
+  ...CALL_OPTION_NAMES,
+});
+const checkList = createOptionNameCheck<ListOptions & { endpoint?: string }>({
   pageSize: 'call',
   revision: 'call',
   at: 'call',
   authors: 'call',
-  ...CALL_NAMES,
+  ...CALL_OPTION_NAMES,
 });
-const checkLease = namesCheck<KeepLeaseOptions>({
+const checkLease = createOptionNameCheck<KeepLeaseOptions>({
   onUnreachable: 'call',
   onResumed: 'call',
   onOverdue: 'call',
-  ...CALL_NAMES,
+  ...CALL_OPTION_NAMES,
 });
 
 /** Creates a client that connects lazily on its first call. The default endpoint is 127.0.0.1:2379. */
@@ -79,7 +88,7 @@ export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<
   if (isList(target)) return connect({ endpoints: target });
   checkConnect('connect', target);
   const { url, endpoints = [url ?? DEFAULT_ENDPOINT], ...options } = target;
-  if (url !== undefined && target.endpoints !== undefined) throw conflicting('url', 'endpoints');
+  if (url !== undefined && target.endpoints !== undefined) throw conflictingOptionsError('url', 'endpoints');
   return new RosterClient(new Client({ ...options, endpoints }));
 }
 
@@ -98,42 +107,42 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
   /** Returns the value as a string, or `undefined` if the key does not exist. */
   async get(key: string, options?: GetOptions): Promise<string | undefined> {
     const bytes = await this.getBytes(key, options);
-    return bytes === undefined ? undefined : textOf(bytes);
+    return bytes === undefined ? undefined : decodeText(bytes);
   }
 
   async getBytes(key: string, options?: GetOptions): Promise<Uint8Array | undefined> {
     checkGet('get', options);
-    return (await this.#pair(key, options))?.value;
+    return (await this.#getKeyValue(key, options))?.value;
   }
 
   /** Returns the value along with its revisions and lease. */
   async getEntry(key: string, options: EntryOptions = {}): Promise<Entry | undefined> {
     checkEntry('getEntry', options);
-    const { authors = false, ...get } = options;
-    const pair = await this.#pair(key, get);
-    return pair === undefined ? undefined : (await entriesWith(authors, this.etcd, [pair], get))[0];
+    const { authors = false, ...getOptions } = options;
+    const pair = await this.#getKeyValue(key, getOptions);
+    return pair === undefined ? undefined : (await buildEntries(authors, this.etcd, [pair], getOptions))[0];
   }
 
-  async #pair(key: string, { at, ...call }: GetOptions = {}): Promise<KeyValue | undefined> {
-    if (at === undefined) return this.etcd.get(textKey(key), call);
-    const revision = await revisionAt(this.etcd, at, call);
-    return (await this.etcd.range({ key: keyBytes(textKey(key)), revision }, call)).kvs[0];
+  async #getKeyValue(key: string, { at, ...callOptions }: GetOptions = {}): Promise<KeyValue | undefined> {
+    if (at === undefined) return this.etcd.get(validateKey(key), callOptions);
+    const revision = await resolveRevisionAt(this.etcd, at, callOptions);
+    return (await this.etcd.range({ key: keyBytes(validateKey(key)), revision }, callOptions)).kvs[0];
   }
 
   /** Resolves with the revision of the change. */
   async put(key: string, value: string | Uint8Array, options?: PutOptions): Promise<number> {
-    return putText(this.etcd, textKey(key), value, options);
+    return putText(this.etcd, validateKey(key), value, options);
   }
 
   /** Resolves with the number of deleted keys. With the `prefix` option, deletes all keys under `key`. */
   async delete(key: string, options?: DeleteOptions): Promise<number> {
-    return deleteText(this.etcd, textKey(key), options);
+    return deleteText(this.etcd, validateKey(key), options);
   }
 
   /** Lists the keys under `prefix` in key order, at a single revision. Pages are fetched lazily during iteration. */
   list(prefix: string, options: ListOptions = {}): Listing {
     checkList('list', options);
-    return new Listing(this.etcd, textKey(prefix), options);
+    return new Listing(this.etcd, validateKey(prefix), options);
   }
 
   /** Atomically checks conditions and applies operations. Build both with `key(...)` and `prefix(...)`. */
@@ -146,7 +155,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
 
   /** Yields every change exactly once and in order, across reconnects and store restarts. */
   watch(key: string, options?: ChangesOptions): Changes {
-    return new Changes(this.etcd, textKey(key), options);
+    return new Changes(this.etcd, validateKey(key), options);
   }
 
   /**
@@ -154,7 +163,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
    * long as the key exists. Earlier changes and deletions are retained until compaction.
    */
   history(key: string, options?: HistoryOptions): AsyncGenerator<PastChange, void, void> {
-    return historyOf(this.etcd, textKey(key), options);
+    return readHistory(this.etcd, validateKey(key), options);
   }
 
   /**
@@ -190,7 +199,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
    * conditions as `register`.
    */
   keep(key: string, value: string | Uint8Array, options: KeepOptions = {}): Promise<KeptKey> {
-    return new KeptKey(this.etcd, textKey(key), value, options).start();
+    return new KeptKey(this.etcd, validateKey(key), value, options).start();
   }
 
   /** Grants a lease and keeps it alive until it is revoked, closed or lost. */
@@ -204,7 +213,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
    * scoped client.
    */
   namespace(prefix: string): RosterClient {
-    return new RosterClient(new NamespacedClient(this.etcd, textKey(prefix)));
+    return new RosterClient(new NamespacedClient(this.etcd, validateKey(prefix)));
   }
 
   /** Cancels all calls and watches. Leases are left to expire. */
@@ -217,8 +226,8 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
   }
 }
 
-function textKey(key: string): string {
-  if (typeof key !== 'string') throw wrong('key', 'a string', key);
+function validateKey(key: string): string {
+  if (typeof key !== 'string') throw invalidOption('key', 'a string', key);
   return key;
 }
 

@@ -4,12 +4,12 @@
  */
 import type { Compare, RequestOp, ResponseOp } from '../../core/wire/messages.ts';
 import type { CallOptions } from '../kv/api.ts';
-import { checkCallNames, namesCheck, wrong } from '../kv/call-options.ts';
-import { keyBytes, prefixRange, valueBytes } from '../kv/key.ts';
+import { checkCallOptionNames, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
+import { encodeValue, keyBytes, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { type LeaseReference, leaseId } from '../kv/lease-reference.ts';
+import { type LeaseReference, toLeaseId } from '../kv/lease-reference.ts';
 import { absent, del, get, hasValue, present, put, unchanged } from '../kv/txn.ts';
-import { type Entry, entryOf } from './entry.ts';
+import { type Entry, toEntry } from './entry.ts';
 
 /** A precondition on the store's state. */
 export interface Condition {
@@ -39,7 +39,7 @@ export type TransactionResult<Do extends Operations, Else extends Operations> =
   | { readonly succeeded: true; readonly revision: number; readonly results: Results<Do> }
   | { readonly succeeded: false; readonly revision: number; readonly results: Results<Else> };
 
-const checkParts = namesCheck<Transaction<Operations, Operations>>(
+const checkParts = createOptionNameCheck<Transaction<Operations, Operations>>(
   { if: 'data', do: 'data', else: 'data' },
   {
     if: ['compare', 'conditions', 'when'],
@@ -47,7 +47,7 @@ const checkParts = namesCheck<Transaction<Operations, Operations>>(
     else: ['failure', 'otherwise'],
   },
 );
-const checkPut = namesCheck<{ lease?: LeaseReference }>({ lease: 'data' }, { lease: ['ttl'] });
+const checkPut = createOptionNameCheck<{ lease?: LeaseReference }>({ lease: 'data' }, { lease: ['ttl'] });
 
 type Range = ReturnType<typeof prefixRange>;
 
@@ -69,7 +69,7 @@ export class KeyParts {
 
   /** Holds if the key exists and has this value. */
   is(value: string | Uint8Array): Condition {
-    return { compare: hasValue(this.#range, valueBytes(value)) };
+    return { compare: hasValue(this.#range, encodeValue(value)) };
   }
 
   /** Holds if the key was last written at this revision, meaning that it has not changed since it was read. */
@@ -78,21 +78,21 @@ export class KeyParts {
   }
 
   get(): Operation<string | undefined> {
-    return { request: get(this.#range), resultOf: (response) => entriesOf(response)[0]?.value };
+    return { request: get(this.#range), resultOf: (response) => extractEntries(response)[0]?.value };
   }
 
   entry(): Operation<Entry | undefined> {
-    return { request: get(this.#range), resultOf: (response) => entriesOf(response)[0] };
+    return { request: get(this.#range), resultOf: (response) => extractEntries(response)[0] };
   }
 
   put(value: string | Uint8Array, options: { lease?: LeaseReference } = {}): Operation<undefined> {
     checkPut('key().put', options);
-    return { request: put(this.#range, valueBytes(value), leaseId(options.lease)), resultOf: () => undefined };
+    return { request: put(this.#range, encodeValue(value), toLeaseId(options.lease)), resultOf: () => undefined };
   }
 
   /** The result is the number of deleted keys: 0 or 1. */
   delete(): Operation<number> {
-    return deletionOf(this.#range);
+    return createDeleteOperation(this.#range);
   }
 }
 
@@ -109,12 +109,12 @@ export class PrefixParts {
   }
 
   list(): Operation<Entry[]> {
-    return { request: get(this.#range), resultOf: entriesOf };
+    return { request: get(this.#range), resultOf: extractEntries };
   }
 
   /** The result is the number of deleted keys. */
   delete(): Operation<number> {
-    return deletionOf(this.#range);
+    return createDeleteOperation(this.#range);
   }
 }
 
@@ -129,15 +129,18 @@ export async function runTransaction<Do extends Operations, Else extends Operati
   options?: CallOptions,
 ): Promise<TransactionResult<Do, Else>> {
   if (typeof transaction !== 'object' || transaction === null) {
-    throw wrong('transaction', 'an object with "if", "do" and "else" properties', transaction);
+    throw invalidOption('transaction', 'an object with "if", "do" and "else" properties', transaction);
   }
   checkParts('transaction', transaction);
-  checkCallNames('transaction', options);
-  const conditions = listed('if', 'compare', transaction.if).map(({ compare }) => compare);
-  const [success, failure] = [listed('do', 'request', transaction.do), listed('else', 'request', transaction.else)];
-  const requests = (operations: Operations) => operations.map(({ request }) => request);
+  checkCallOptionNames('transaction', options);
+  const conditions = validateParts('if', 'compare', transaction.if).map(({ compare }) => compare);
+  const [success, failure] = [
+    validateParts('do', 'request', transaction.do),
+    validateParts('else', 'request', transaction.else),
+  ];
+  const toRequests = (operations: Operations) => operations.map(({ request }) => request);
   const response = await client.txn(
-    { compare: conditions, success: requests(success), failure: requests(failure) },
+    { compare: conditions, success: toRequests(success), failure: toRequests(failure) },
     options,
   );
   const { succeeded, header, responses } = response;
@@ -145,11 +148,11 @@ export async function runTransaction<Do extends Operations, Else extends Operati
   return { succeeded, revision: header!.revision, results } as TransactionResult<Do, Else>;
 }
 
-function entriesOf(response: ResponseOp): Entry[] {
-  return response.response_range!.kvs.map(entryOf);
+function extractEntries(response: ResponseOp): Entry[] {
+  return response.response_range!.kvs.map(toEntry);
 }
 
-function deletionOf(range: Range): Operation<number> {
+function createDeleteOperation(range: Range): Operation<number> {
   return {
     request: del(range),
     resultOf: (response) => response.response_delete_range!.deleted,
@@ -158,15 +161,15 @@ function deletionOf(range: Range): Operation<number> {
 
 const EXAMPLES = { compare: "a condition like key('a').exists()", request: "an operation like key('a').put('1')" };
 
-function listed<Part extends object>(
+function validateParts<Part extends object>(
   name: string,
-  content: keyof typeof EXAMPLES,
+  field: keyof typeof EXAMPLES,
   parts: readonly Part[] | undefined,
 ): readonly Part[] {
   if (parts === undefined) return [];
-  if (!Array.isArray(parts)) throw wrong(name, 'an array', parts);
+  if (!Array.isArray(parts)) throw invalidOption(name, 'an array', parts);
   for (const [index, part] of parts.entries()) {
-    if (typeof part?.[content] !== 'object') throw wrong(`${name}[${index}]`, EXAMPLES[content], part);
+    if (typeof part?.[field] !== 'object') throw invalidOption(`${name}[${index}]`, EXAMPLES[field], part);
   }
   return parts;
 }

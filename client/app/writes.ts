@@ -2,11 +2,16 @@
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Compare, RequestOp, TxnResponse } from '../../core/wire/messages.ts';
 import type { CallOptions } from '../kv/api.ts';
-import { CALL_NAMES, conflicting, namesCheck, wrong } from '../kv/call-options.ts';
-import { keyBytes, prefixRange, valueBytes } from '../kv/key.ts';
+import {
+  CALL_OPTION_NAMES,
+  conflictingOptionsError,
+  createOptionNameCheck,
+  invalidOption,
+} from '../kv/call-options.ts';
+import { encodeValue, keyBytes, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { type LeaseReference, leaseId } from '../kv/lease-reference.ts';
-import { del, get, pairAt, put, unchanged } from '../kv/txn.ts';
+import { type LeaseReference, toLeaseId } from '../kv/lease-reference.ts';
+import { del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
 
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that it is deleted when the lease expires or is revoked. */
@@ -27,14 +32,14 @@ export interface DeleteOptions extends CallOptions {
   ifRevision?: number;
 }
 
-const checkPut = namesCheck<PutOptions & { endpoint?: string }>(
-  { lease: 'data', ttl: 'data', ifRevision: 'data', ...CALL_NAMES },
+const checkPut = createOptionNameCheck<PutOptions & { endpoint?: string }>(
+  { lease: 'data', ttl: 'data', ifRevision: 'data', ...CALL_OPTION_NAMES },
   { ttl: ['ex', 'expire', 'expires', 'expiresIn'], ifRevision: ['nx', 'ifNotExists'] },
 );
-const checkDelete = namesCheck<DeleteOptions & { endpoint?: string }>({
+const checkDelete = createOptionNameCheck<DeleteOptions & { endpoint?: string }>({
   prefix: 'data',
   ifRevision: 'data',
-  ...CALL_NAMES,
+  ...CALL_OPTION_NAMES,
 });
 
 /** Resolves with the revision of the change. */
@@ -45,20 +50,20 @@ export async function putText(
   options: PutOptions = {},
 ): Promise<number> {
   checkPut('put', options);
-  const { lease, ttl, ifRevision, ...call } = options;
+  const { lease, ttl, ifRevision, ...callOptions } = options;
   if (ttl === undefined) {
-    const id = leaseId(lease instanceof Promise ? await lease : lease);
-    return putOnce(client, key, value, id, ifRevision, call);
+    const id = toLeaseId(lease instanceof Promise ? await lease : lease);
+    return putOnce(client, key, value, id, ifRevision, callOptions);
   }
-  if (lease !== undefined) throw conflicting('ttl', 'lease');
-  if (!Number.isSafeInteger(ttl) || ttl < 1) throw wrong('ttl', 'a positive whole number of seconds', ttl);
-  const { ID: own } = await client.leaseGrant(ttl, call);
+  if (lease !== undefined) throw conflictingOptionsError('ttl', 'lease');
+  if (!Number.isSafeInteger(ttl) || ttl < 1) throw invalidOption('ttl', 'a positive whole number of seconds', ttl);
+  const { ID: ttlLease } = await client.leaseGrant(ttl, callOptions);
   try {
-    return await putOnce(client, key, value, own, ifRevision, call);
+    return await putOnce(client, key, value, ttlLease, ifRevision, callOptions);
   } catch (error) {
     // Revoke only if the put definitely failed. Otherwise, leave the lease to expire.
     if (!(error instanceof RosterError) || error.kind === 'refused')
-      await client.leaseRevoke(own, call).catch(() => {});
+      await client.leaseRevoke(ttlLease, callOptions).catch(() => {});
     throw error;
   }
 }
@@ -66,12 +71,12 @@ export async function putText(
 /** Resolves with the number of deleted keys. */
 export async function deleteText(client: KeyCalls, key: string, options: DeleteOptions = {}): Promise<number> {
   checkDelete('delete', options);
-  const { ifRevision, prefix = false, ...call } = options;
+  const { ifRevision, prefix = false, ...callOptions } = options;
   if (ifRevision === undefined) {
-    return (await client.deleteRange(prefix ? prefixRange(key) : { key: keyBytes(key) }, call)).deleted;
+    return (await client.deleteRange(prefix ? prefixRange(key) : { key: keyBytes(key) }, callOptions)).deleted;
   }
-  if (prefix) throw conflicting('ifRevision', 'prefix');
-  const { responses } = await onlyAt(client, key, ifRevision, del(key), call);
+  if (prefix) throw conflictingOptionsError('ifRevision', 'prefix');
+  const { responses } = await applyIfRevision(client, key, ifRevision, del(key), callOptions);
   return responses[0]!.response_delete_range!.deleted;
 }
 
@@ -81,27 +86,30 @@ async function putOnce(
   value: string | Uint8Array,
   lease: bigint,
   ifRevision: number | undefined,
-  call: CallOptions,
+  callOptions: CallOptions,
 ): Promise<number> {
   if (ifRevision !== undefined) {
-    return (await onlyAt(client, key, ifRevision, put(key, valueBytes(value), lease), call)).header!.revision;
+    return (await applyIfRevision(client, key, ifRevision, put(key, encodeValue(value), lease), callOptions)).header!
+      .revision;
   }
-  return (await client.putRequest({ key: keyBytes(key), value: valueBytes(value), lease }, call)).header!.revision;
+  return (await client.putRequest({ key: keyBytes(key), value: encodeValue(value), lease }, callOptions)).header!
+    .revision;
 }
 
 /** Applies the change only if the key is at `revision`. */
-async function onlyAt(
+async function applyIfRevision(
   client: KeyCalls,
   key: string,
   revision: number,
   change: RequestOp,
-  call: CallOptions,
+  callOptions: CallOptions,
 ): Promise<TxnResponse> {
-  if (!Number.isSafeInteger(revision) || revision < 0) throw wrong('ifRevision', 'a revision number or 0', revision);
+  if (!Number.isSafeInteger(revision) || revision < 0)
+    throw invalidOption('ifRevision', 'a revision number or 0', revision);
   const compare: Compare[] = [unchanged(key, revision)];
-  const response = await client.txn({ compare, success: [change], failure: [get(key)] }, call);
+  const response = await client.txn({ compare, success: [change], failure: [get(key)] }, callOptions);
   if (response.succeeded) return response;
-  const found = pairAt(response, 0);
+  const found = keyValueAt(response, 0);
   const state = found === undefined ? 'does not exist' : `is at revision ${found.mod_revision}`;
   const text = `condition not met: ${key} ${state} (expected revision ${revision}); read the key again and retry`;
   throw new RosterError('ConditionFailed', GrpcStatus.FAILED_PRECONDITION, text);

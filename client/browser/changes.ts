@@ -3,8 +3,8 @@
  * or the store was restored or rebuilt, it relists the keys and yields the differences.
  */
 import type { Author } from '../options/authorship.ts';
-import { authorField, type Entry, entryOf, keyOf, type WirePair } from './entry.ts';
-import { type Requests, StoreError } from './requests.ts';
+import { decodeKey, type Entry, parseAuthorField, toEntry, type WireKeyValue } from './entry.ts';
+import { type HttpTransport, StoreError } from './requests.ts';
 
 export interface WatchOptions {
   /** Treat the key as a prefix and watch all keys under it. */
@@ -17,7 +17,7 @@ export interface WatchOptions {
   signal?: AbortSignal;
 }
 
-interface AfterGap {
+interface GapFlag {
   /**
    * Whether earlier changes to this key may have been missed, because the store compacted them or was restored or
    * rebuilt.
@@ -27,8 +27,8 @@ interface AfterGap {
 
 /** A change to one key. Changes from the same transaction share a revision. */
 export type Change =
-  | (Entry & AfterGap & { readonly type: 'put' })
-  | (AfterGap & {
+  | (Entry & GapFlag & { readonly type: 'put' })
+  | (GapFlag & {
       readonly type: 'delete';
       readonly key: string;
       readonly revision: number;
@@ -42,14 +42,14 @@ export interface Listing {
   readonly revision: number;
 }
 
-type Event = WirePair & { readonly type: 'put' | 'delete' };
+type Event = WireKeyValue & { readonly type: 'put' | 'delete' };
 type Message =
   | { readonly type: 'watching' | 'progress' | 'keep-alive'; readonly revision?: number }
   | {
       readonly type: 'events';
       readonly revision: number;
       readonly events: readonly Event[];
-      readonly author?: WirePair['author'];
+      readonly author?: WireKeyValue['author'];
     }
   | { readonly type: 'compacted' }
   | { readonly type: 'failed'; readonly error: string; readonly code?: string };
@@ -63,16 +63,16 @@ interface Socket {
 type SocketClass = new (url: string, protocols?: readonly string[]) => Socket;
 
 /** Reconnect backoff, doubled after each failure, with jitter. */
-const PAUSE_MS_MIN = 100;
-const PAUSE_MS_MAX = 5_000;
+const BACKOFF_MS_MIN = 100;
+const BACKOFF_MS_MAX = 5_000;
 /**
  * Maximum number of revisions buffered for a slow consumer. At this limit, the watch is closed and resumes once the
  * consumer catches up.
  */
-export const WAITING_MAX = 1_000;
+export const BUFFERED_MESSAGES_MAX = 1_000;
 
-export async function* changesOf(
-  requests: Requests,
+export async function* streamChanges(
+  transport: HttpTransport,
   key: string,
   list: (at?: number) => Promise<Listing>,
   { prefix = false, initial = false, authors = false, signal }: WatchOptions,
@@ -92,48 +92,54 @@ export async function* changesOf(
       if (!(error instanceof StoreError) || error.code !== 'FutureRev') throw error;
     }
     // After a restore or rebuild, the same revision can hold a different value.
-    for (const each of known.keys()) known.set(each, 0);
+    for (const knownKey of known.keys()) known.set(knownKey, 0);
     return false;
   };
   for (let isFirst = true; ; isFirst = false) {
-    const listing = await patient(() => list(), signal);
+    const listing = await retryWithBackoff(() => list(), signal);
     if (listing === undefined) return;
     const { entries, revision } = listing;
     if (isFirst) {
       for (const entry of entries) known.set(entry.key, entry.revision);
       if (initial) for (const entry of entries) yield { type: 'put', gap: false, ...entry };
-    } else yield* differences(known, entries, revision);
-    for await (const event of events(requests, key, watch, revision + 1, isIntact, signal)) {
-      if (event.type === 'put') known.set(keyOf(event), event.modRevision);
-      else known.delete(keyOf(event));
+    } else yield* diffListing(known, entries, revision);
+    for await (const event of streamEvents(transport, key, watch, revision + 1, isIntact, signal)) {
+      if (event.type === 'put') known.set(decodeKey(event), event.modRevision);
+      else known.delete(decodeKey(event));
       yield event.type === 'put'
-        ? { type: 'put', gap: false, ...entryOf(event) }
-        : { type: 'delete', gap: false, key: keyOf(event), revision: event.modRevision, ...authorField(event) };
+        ? { type: 'put', gap: false, ...toEntry(event) }
+        : {
+            type: 'delete',
+            gap: false,
+            key: decodeKey(event),
+            revision: event.modRevision,
+            ...parseAuthorField(event),
+          };
     }
     if (signal?.aborted) return;
   }
 }
 
 /** Errors that reconnecting resolves: the member is shutting down, or the token has expired. */
-const PASSING: ReadonlySet<string | undefined> = new Set(['Stopped', 'InvalidAuthToken', 'AuthOldRevision']);
+const RETRYABLE_CODES: ReadonlySet<string | undefined> = new Set(['Stopped', 'InvalidAuthToken', 'AuthOldRevision']);
 
 /** Yields events starting at revision `next`, reconnecting as needed. Returns if changes have been lost. */
-async function* events(
-  requests: Requests,
+async function* streamEvents(
+  transport: HttpTransport,
   key: string,
   query: string,
   next: number,
   isIntact: (revision: number) => Promise<boolean>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Event, void> {
-  let pauseMs = PAUSE_MS_MIN;
+  let backoffMs = BACKOFF_MS_MIN;
   while (!signal?.aborted) {
-    const token = await patient(() => requests.token(), signal);
-    let isHeard = false;
-    for await (const message of messages(requests.urlOf(key, `${query}&rev=${next}`, 'ws'), token, signal)) {
-      isHeard = true;
+    const token = await retryWithBackoff(() => transport.token(), signal);
+    let wasAccepted = false;
+    for await (const message of readMessages(transport.buildUrl(key, `${query}&rev=${next}`, 'ws'), token, signal)) {
+      wasAccepted = true;
       if (message.type === 'events') {
-        pauseMs = PAUSE_MS_MIN;
+        backoffMs = BACKOFF_MS_MIN;
         // All changes of a revision have one author.
         const { author } = message;
         yield* author === undefined ? message.events : message.events.map((event) => ({ ...event, author }));
@@ -142,21 +148,21 @@ async function* events(
       else if (message.type === 'compacted') return;
       else if (message.type === 'failed') {
         const { error, code } = message;
-        if (!PASSING.has(code)) throw new StoreError('refused', error, code === undefined ? {} : { code });
-        isHeard = false;
+        if (!RETRYABLE_CODES.has(code)) throw new StoreError('refused', error, code === undefined ? {} : { code });
+        wasAccepted = false;
       }
     }
     // WebSocket does not expose why a connection was rejected. An HTTP request does, and it refreshes the token if that
     // was the cause.
-    if (!isHeard) await patient(() => requests.send(requests.urlOf(key, '?count')), signal);
-    await pause(pauseMs, signal);
-    pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
-    if (!(await patient(() => isIntact(next - 1), signal))) return;
+    if (!wasAccepted) await retryWithBackoff(() => transport.send(transport.buildUrl(key, '?count')), signal);
+    await sleepWithJitter(backoffMs, signal);
+    backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX);
+    if (!(await retryWithBackoff(() => isIntact(next - 1), signal))) return;
   }
 }
 
 /** Yields messages from one connection until it closes or the buffer fills up. */
-async function* messages(
+async function* readMessages(
   url: string,
   token: string | undefined,
   signal: AbortSignal | undefined,
@@ -165,7 +171,7 @@ async function* messages(
   if (WebSocket === undefined)
     throw new StoreError('refused', 'watches require WebSocket support (Node.js 22 or later)');
   const socket = new WebSocket(url, token === undefined ? [] : ['Bearer', token]);
-  const waiting: Message[] = [];
+  const buffered: Message[] = [];
   let isOpen = true;
   let wake = (): void => {};
   const close = (): void => {
@@ -175,15 +181,15 @@ async function* messages(
   };
   socket.onmessage = ({ data }) => {
     if (!isOpen) return;
-    waiting.push(JSON.parse(data) as Message);
-    if (waiting.length >= WAITING_MAX) close();
+    buffered.push(JSON.parse(data) as Message);
+    if (buffered.length >= BUFFERED_MESSAGES_MAX) close();
     wake();
   };
   socket.onclose = close;
   signal?.addEventListener('abort', close);
   try {
     while (!signal?.aborted) {
-      const message = waiting.shift();
+      const message = buffered.shift();
       if (message !== undefined) yield message;
       else if (!isOpen) return;
       else {
@@ -199,20 +205,20 @@ async function* messages(
 }
 
 /** Retries a request until the store responds. Resolves to undefined if the signal is aborted. */
-async function patient<T>(request: () => Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
-  for (let pauseMs = PAUSE_MS_MIN; !signal?.aborted; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+async function retryWithBackoff<T>(request: () => Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
+  for (let backoffMs = BACKOFF_MS_MIN; !signal?.aborted; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
     try {
       return await request();
     } catch (error) {
       if (!(error instanceof StoreError) || error.kind === 'refused') throw error;
-      await pause(pauseMs, signal);
+      await sleepWithJitter(backoffMs, signal);
     }
   }
   return undefined;
 }
 
 /** Sleeps for up to `ms`, with jitter. The shared `Backoff` and `sleep` helpers require Node.js. */
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+function sleepWithJitter(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       clearTimeout(timer);
@@ -225,7 +231,7 @@ function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
 }
 
 /** Yields puts in revision order, followed by deletes, whose original revisions are no longer available. */
-function* differences(
+function* diffListing(
   known: Map<string, number>,
   entries: readonly Entry[],
   revision: number,

@@ -17,7 +17,7 @@ export interface Entry {
   readonly author?: Author;
 }
 
-export interface WirePair {
+export interface WireKeyValue {
   readonly key: string;
   readonly keyEncoding?: string;
   readonly value?: string;
@@ -35,29 +35,29 @@ interface WireAuthor {
   readonly reason?: string;
 }
 
-export function entryOf(pair: WirePair): Entry {
+export function toEntry(pair: WireKeyValue): Entry {
   const { value = '', valueEncoding, createRevision = 0, modRevision, version = 0 } = pair;
   const bytes = valueEncoding === 'base64' ? fromBase64(value) : new TextEncoder().encode(value);
   return {
-    key: keyOf(pair),
+    key: decodeKey(pair),
     value: valueEncoding === 'base64' ? new TextDecoder().decode(bytes) : value,
     bytes,
     revision: modRevision,
     createdRevision: createRevision,
     version,
-    ...authorField(pair),
+    ...parseAuthorField(pair),
   };
 }
 
 /** The store returns null if the author is unknown, and omits the field if authors were not requested. */
-export function authorField({ author }: Pick<WirePair, 'author'>): { author?: Author } {
+export function parseAuthorField({ author }: Pick<WireKeyValue, 'author'>): { author?: Author } {
   if (author === undefined) return {};
   if (author === null) return { author: UNKNOWN_AUTHOR };
   const { time, name, kind, reason } = author;
   return { author: { time: new Date(time), name, kind, reason } };
 }
 
-export function keyOf({ key, keyEncoding }: Pick<WirePair, 'key' | 'keyEncoding'>): string {
+export function decodeKey({ key, keyEncoding }: Pick<WireKeyValue, 'key' | 'keyEncoding'>): string {
   return keyEncoding === 'base64' ? new TextDecoder().decode(fromBase64(key)) : key;
 }
 

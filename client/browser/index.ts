@@ -1,17 +1,17 @@
 /** The browser client: key-value operations and watches over HTTP and WebSocket, with no build step or dependencies. */
 
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
-import { type OptionNames, type OtherNames, optionCheck } from '../options/option-names.ts';
-import { type Change, changesOf, type Listing, type WatchOptions } from './changes.ts';
-import { authorField, type Entry, entryOf, keyOf, type WirePair } from './entry.ts';
-import { type Access, type RequestOptions, Requests, StoreError } from './requests.ts';
+import { createOptionValidator, type OptionAliases, type OptionNames } from '../options/option-names.ts';
+import { type Change, type Listing, streamChanges, type WatchOptions } from './changes.ts';
+import { decodeKey, type Entry, parseAuthorField, toEntry, type WireKeyValue } from './entry.ts';
+import { type ConnectionOptions, HttpTransport, type RequestOptions, StoreError } from './requests.ts';
 
 export type { Author } from '../options/authorship.ts';
 export type { Change, WatchOptions } from './changes.ts';
 export type { Entry } from './entry.ts';
 export { type ErrorKind, type RequestOptions, StoreError } from './requests.ts';
 
-export interface BrowserOptions extends Partial<Access> {}
+export interface BrowserOptions extends Partial<ConnectionOptions> {}
 
 export interface WriteOptions extends RequestOptions {
   /** A one-line reason, stored with the change. */
@@ -58,24 +58,34 @@ export interface PastChange {
   readonly author: Author;
 }
 
-const check = <Options extends object>(names: OptionNames<Options>, others?: OtherNames) =>
-  optionCheck(names, (text) => new StoreError('refused', text), others);
-const checkConnect = check<BrowserOptions>(
+const createOptionCheck = <Options extends object>(names: OptionNames<Options>, aliases?: OptionAliases) =>
+  createOptionValidator(names, (text) => new StoreError('refused', text), aliases);
+const checkConnect = createOptionCheck<BrowserOptions>(
   { url: 'data', token: 'call', user: 'call', password: 'call', author: 'call' },
   { url: ['endpoint', 'endpoints', 'host'] },
 );
-const checkGet = check<GetOptions>({ signal: 'call', at: 'call' });
-const checkEntry = check<EntryOptions>({ signal: 'call', at: 'call', authors: 'call' });
-const checkHistory = check<HistoryOptions>({ signal: 'call', prefix: 'call' });
-const checkPut = check<PutOptions>(
+const checkGet = createOptionCheck<GetOptions>({ signal: 'call', at: 'call' });
+const checkEntry = createOptionCheck<EntryOptions>({ signal: 'call', at: 'call', authors: 'call' });
+const checkHistory = createOptionCheck<HistoryOptions>({ signal: 'call', prefix: 'call' });
+const checkPut = createOptionCheck<PutOptions>(
   { signal: 'call', reason: 'call', ttl: 'data', ifRevision: 'data' },
   { ttl: ['lease'] },
 );
-const checkDelete = check<DeleteOptions>({ signal: 'call', reason: 'call', prefix: 'data', ifRevision: 'data' });
-const checkWatch = check<WatchOptions>({ signal: 'call', prefix: 'call', initial: 'call', authors: 'call' });
+const checkDelete = createOptionCheck<DeleteOptions>({
+  signal: 'call',
+  reason: 'call',
+  prefix: 'data',
+  ifRevision: 'data',
+});
+const checkWatch = createOptionCheck<WatchOptions>({
+  signal: 'call',
+  prefix: 'call',
+  initial: 'call',
+  authors: 'call',
+});
 
 /** Number of entries per page when listing. */
-const PAGE = 1_000;
+const PAGE_SIZE = 1_000;
 
 /** Creates a client for a cluster member. The URL defaults to the page's origin. */
 export function connect(target: string | BrowserOptions = {}): BrowserClient {
@@ -89,10 +99,10 @@ export function connect(target: string | BrowserOptions = {}): BrowserClient {
  * Provides the subset of the Node.js client's methods that works in a browser. Failed calls reject with a StoreError.
  */
 export class BrowserClient {
-  readonly #requests: Requests;
+  readonly #transport: HttpTransport;
 
-  constructor(access: Access) {
-    this.#requests = new Requests(access);
+  constructor(options: ConnectionOptions) {
+    this.#transport = new HttpTransport(options);
   }
 
   /** Returns the value as a string, or `undefined` if the key does not exist. */
@@ -105,20 +115,20 @@ export class BrowserClient {
   async getEntry(key: string, options: EntryOptions = {}): Promise<Entry | undefined> {
     checkEntry('getEntry', options);
     const { signal } = options;
-    const query = pastQuery(options).replace('&', '?');
-    const response = await this.#requests.send(this.#requests.urlOf(key, query), signal ? { signal } : {});
-    return response === undefined ? undefined : entryOf((await response.json()) as WirePair);
+    const query = buildHistoryQuery(options).replace('&', '?');
+    const response = await this.#transport.send(this.#transport.buildUrl(key, query), signal ? { signal } : {});
+    return response === undefined ? undefined : toEntry((await response.json()) as WireKeyValue);
   }
 
   /** Resolves with the revision of the change. */
   async put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<number> {
     checkPut('put', options);
     const { ttl, ifRevision, reason, signal } = options;
-    const url = this.#requests.urlOf(key, ttl === undefined ? '' : `?ttl=${ttl}`);
+    const url = this.#transport.buildUrl(key, ttl === undefined ? '' : `?ttl=${ttl}`);
     const body = typeof value === 'string' ? value : new Uint8Array(value);
-    const response = await this.#requests.send(url, {
+    const response = await this.#transport.send(url, {
       method: 'PUT',
-      headers: { ...conditionOf(ifRevision), ...this.#requests.authorship(reason) },
+      headers: { ...buildConditionHeaders(ifRevision), ...this.#transport.buildAuthorHeaders(reason) },
       body,
       ...(signal && { signal }),
     });
@@ -130,9 +140,9 @@ export class BrowserClient {
     checkDelete('delete', options);
     const { prefix, ifRevision, reason, signal } = options;
     const all = key === '' ? '&all' : '';
-    const response = await this.#requests.send(this.#requests.urlOf(key, prefix ? `?prefix${all}` : ''), {
+    const response = await this.#transport.send(this.#transport.buildUrl(key, prefix ? `?prefix${all}` : ''), {
       method: 'DELETE',
-      headers: { ...conditionOf(ifRevision), ...this.#requests.authorship(reason) },
+      headers: { ...buildConditionHeaders(ifRevision), ...this.#transport.buildAuthorHeaders(reason) },
       ...(signal && { signal }),
     });
     return response === undefined ? 0 : ((await response.json()) as { deleted: number }).deleted;
@@ -141,7 +151,7 @@ export class BrowserClient {
   /** Lists the keys under `prefix` in key order, at a single revision. Pages are fetched lazily during iteration. */
   async *list(prefix: string, options: EntryOptions = {}): AsyncGenerator<Entry, void> {
     checkEntry('list', options);
-    for await (const { entries } of this.#pages(prefix, options)) yield* entries;
+    for await (const { entries } of this.#fetchPages(prefix, options)) yield* entries;
   }
 
   /** Yields a key's past changes, newest first, with their author, time and reason. */
@@ -150,11 +160,11 @@ export class BrowserClient {
     const { prefix = false, signal } = options;
     for (let cursor: string | undefined = ''; cursor !== undefined; ) {
       const query: string = `?history${prefix ? '&prefix' : ''}${cursor === '' ? '' : `&cursor=${cursor}`}`;
-      const response = await this.#requests.send(this.#requests.urlOf(key, query), signal ? { signal } : {});
-      const page = (await response!.json()) as { changes: readonly (WirePair & PastChange)[]; next?: string };
+      const response = await this.#transport.send(this.#transport.buildUrl(key, query), signal ? { signal } : {});
+      const page = (await response!.json()) as { changes: readonly (WireKeyValue & PastChange)[]; next?: string };
       for (const change of page.changes) {
-        const { author = UNKNOWN_AUTHOR } = authorField(change as WirePair);
-        yield { type: change.type, key: keyOf(change), revision: change.modRevision, author };
+        const { author = UNKNOWN_AUTHOR } = parseAuthorField(change as WireKeyValue);
+        yield { type: change.type, key: decodeKey(change), revision: change.modRevision, author };
       }
       cursor = page.next;
     }
@@ -164,15 +174,16 @@ export class BrowserClient {
   watch(key: string, options: WatchOptions = {}): AsyncGenerator<Change, void> {
     checkWatch('watch', options);
     const { prefix = false, signal } = options;
-    const read = { ...(signal && { signal }), ...(options.authors && { authors: true }) };
-    const list = (revision?: number) => (prefix ? this.#all(key, read, revision) : this.#one(key, read, revision));
-    return changesOf(this.#requests, key, list, options);
+    const readOptions = { ...(signal && { signal }), ...(options.authors && { authors: true }) };
+    const list = (revision?: number) =>
+      prefix ? this.#listPrefix(key, readOptions, revision) : this.#listSingleKey(key, readOptions, revision);
+    return streamChanges(this.#transport, key, list, options);
   }
 
-  async #all(prefix: string, options: EntryOptions, atRevision?: number): Promise<Listing> {
+  async #listPrefix(prefix: string, options: EntryOptions, atRevision?: number): Promise<Listing> {
     const entries: Entry[] = [];
     let revision = 0;
-    for await (const page of this.#pages(prefix, options, atRevision)) {
+    for await (const page of this.#fetchPages(prefix, options, atRevision)) {
       for (const entry of page.entries) entries.push(entry);
       revision ||= page.revision;
     }
@@ -183,36 +194,36 @@ export class BrowserClient {
    * Reads a single key as a listing. A prefix query cannot do this, because matching only one key would require an
    * explicit range end.
    */
-  async #one(key: string, { signal, authors }: EntryOptions, atRevision?: number): Promise<Listing> {
-    const get = (query: string) => this.#requests.send(this.#requests.urlOf(key, query), signal ? { signal } : {});
+  async #listSingleKey(key: string, { signal, authors }: EntryOptions, atRevision?: number): Promise<Listing> {
+    const get = (query: string) => this.#transport.send(this.#transport.buildUrl(key, query), signal ? { signal } : {});
     const revision = atRevision ?? ((await (await get('?count'))!.json()) as { revision: number }).revision;
-    const response = await get(`?rev=${revision}${pastQuery({ authors })}`);
-    return { entries: response === undefined ? [] : [entryOf((await response.json()) as WirePair)], revision };
+    const response = await get(`?rev=${revision}${buildHistoryQuery({ authors })}`);
+    return { entries: response === undefined ? [] : [toEntry((await response.json()) as WireKeyValue)], revision };
   }
 
-  async *#pages(prefix: string, options: EntryOptions, atRevision?: number): AsyncGenerator<Listing, void> {
+  async *#fetchPages(prefix: string, options: EntryOptions, atRevision?: number): AsyncGenerator<Listing, void> {
     const { signal } = options;
-    const start = atRevision === undefined ? pastQuery({ at: options.at }) : `&rev=${atRevision}`;
+    const start = atRevision === undefined ? buildHistoryQuery({ at: options.at }) : `&rev=${atRevision}`;
     for (let cursor: string | undefined = ''; cursor !== undefined; ) {
       // The cursor encodes the revision.
-      const place: string = cursor === '' ? start : `&cursor=${encodeURIComponent(cursor)}`;
-      const url = this.#requests.urlOf(
+      const position: string = cursor === '' ? start : `&cursor=${encodeURIComponent(cursor)}`;
+      const url = this.#transport.buildUrl(
         prefix,
-        `?prefix&limit=${PAGE}${place}${pastQuery({ authors: options.authors })}`,
+        `?prefix&limit=${PAGE_SIZE}${position}${buildHistoryQuery({ authors: options.authors })}`,
       );
-      const response = await this.#requests.send(url, signal ? { signal } : {});
-      const page = (await response!.json()) as { kvs: readonly WirePair[]; next?: string; revision: number };
-      yield { entries: page.kvs.map(entryOf), revision: page.revision };
+      const response = await this.#transport.send(url, signal ? { signal } : {});
+      const page = (await response!.json()) as { kvs: readonly WireKeyValue[]; next?: string; revision: number };
+      yield { entries: page.kvs.map(toEntry), revision: page.revision };
       cursor = page.next;
     }
   }
 }
 
-function pastQuery({ at, authors }: { at?: Date | undefined; authors?: boolean | undefined }): string {
+function buildHistoryQuery({ at, authors }: { at?: Date | undefined; authors?: boolean | undefined }): string {
   return `${at === undefined ? '' : `&at=${at.toISOString()}`}${authors ? '&authors' : ''}`;
 }
 
-function conditionOf(revision: number | undefined): Record<string, string> {
+function buildConditionHeaders(revision: number | undefined): Record<string, string> {
   if (revision === undefined) return {};
   return revision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${revision}"` };
 }

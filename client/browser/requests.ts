@@ -1,6 +1,6 @@
 /** Browser requests to the store's plain HTTP API (docs/http.md). Nothing in this directory imports Node.js modules. */
 
-import { authorshipHeaders } from '../options/authorship.ts';
+import { buildAuthorshipHeaders } from '../options/authorship.ts';
 
 export interface RequestOptions {
   /** Cancels the request. */
@@ -23,15 +23,15 @@ export class StoreError extends Error {
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
 
-  constructor(kind: ErrorKind, message: string, more: { code?: string; status?: number; cause?: unknown } = {}) {
-    super(message, more.cause === undefined ? {} : { cause: more.cause });
+  constructor(kind: ErrorKind, message: string, details: { code?: string; status?: number; cause?: unknown } = {}) {
+    super(message, details.cause === undefined ? {} : { cause: details.cause });
     this.kind = kind;
-    this.code = more.code ?? '';
-    this.status = more.status ?? 0;
+    this.code = details.code ?? '';
+    this.status = details.status ?? 0;
   }
 }
 
-export interface Access {
+export interface ConnectionOptions {
   /** The address of a member, such as `https://store.example:2379`. */
   readonly url: string;
   /** A store-issued token or a JWT. */
@@ -48,21 +48,22 @@ export interface Access {
 const NOT_FOUND = 404;
 const UNAUTHORIZED = 401;
 /** Statuses for overload, no leader, a member that is shutting down, or a proxy with no available member. */
-const TRANSIENT = [429, 502, 503, 504];
+const TRANSIENT_STATUSES = [429, 502, 503, 504];
 
-const kindOf = ({ status }: Response): ErrorKind => (TRANSIENT.includes(status) ? 'unreachable' : 'refused');
+const classifyResponse = ({ status }: Response): ErrorKind =>
+  TRANSIENT_STATUSES.includes(status) ? 'unreachable' : 'refused';
 
-export class Requests {
-  readonly #access: Access;
+export class HttpTransport {
+  readonly #options: ConnectionOptions;
   #login: Promise<string> | undefined;
 
-  constructor(access: Access) {
-    this.#access = { ...access, url: access.url.replace(/\/+$/, '') };
+  constructor(options: ConnectionOptions) {
+    this.#options = { ...options, url: options.url.replace(/\/+$/, '') };
   }
 
   /** Returns the token to send, or undefined if there are no credentials. */
   token(): Promise<string | undefined> {
-    const { token, user } = this.#access;
+    const { token, user } = this.#options;
     if (user === undefined) return Promise.resolve(token);
     this.#login ??= this.#logIn().catch((error: unknown) => {
       this.#login = undefined;
@@ -72,15 +73,15 @@ export class Requests {
   }
 
   /** Builds the `http` or `ws` URL for a key or prefix. */
-  urlOf(key: string, query: string, protocol: 'http' | 'ws' = 'http'): string {
+  buildUrl(key: string, query: string, protocol: 'http' | 'ws' = 'http'): string {
     // Browsers treat these as relative path segments, however they are encoded.
     if (key === '.' || key === '..') throw new StoreError('refused', `the key "${key}" is not supported in browsers`);
-    return `${this.#access.url.replace(/^http/, protocol)}/kv/${encodeURIComponent(key)}${query}`;
+    return `${this.#options.url.replace(/^http/, protocol)}/kv/${encodeURIComponent(key)}${query}`;
   }
 
   /** Builds the author and reason headers for a write. */
-  authorship(reason: string | undefined): Record<string, string> {
-    return authorshipHeaders({ author: this.#access.author, reason }, (text) => new StoreError('refused', text));
+  buildAuthorHeaders(reason: string | undefined): Record<string, string> {
+    return buildAuthorshipHeaders({ author: this.#options.author, reason }, (text) => new StoreError('refused', text));
   }
 
   /**
@@ -90,28 +91,28 @@ export class Requests {
   async send(url: string, init: RequestInit = {}, isRetry = false): Promise<Response | undefined> {
     const token = await this.token();
     const headers = { accept: 'application/json', ...(token && { authorization: `Bearer ${token}` }), ...init.headers };
-    const response = await answered(url, { ...init, headers });
+    const response = await fetchOrThrow(url, { ...init, headers });
     if (response.ok) return response;
-    if (response.status === UNAUTHORIZED && this.#access.user !== undefined && !isRetry) {
+    if (response.status === UNAUTHORIZED && this.#options.user !== undefined && !isRetry) {
       this.#login = undefined;
       return this.send(url, init, true);
     }
-    const { error, code } = await problemOf(response);
+    const { error, code } = await parseErrorResponse(response);
     if (response.status === NOT_FOUND && code === 'KeyNotFound') return undefined;
-    throw new StoreError(kindOf(response), error, { code, status: response.status });
+    throw new StoreError(classifyResponse(response), error, { code, status: response.status });
   }
 
   async #logIn(): Promise<string> {
-    const { url, user, password = '' } = this.#access;
+    const { url, user, password = '' } = this.#options;
     const body = JSON.stringify({ name: user, password });
-    const response = await answered(`${url}/v3/auth/authenticate`, { method: 'POST', body });
+    const response = await fetchOrThrow(`${url}/v3/auth/authenticate`, { method: 'POST', body });
     if (response.ok) return ((await response.json()) as { token: string }).token;
-    const { error, code } = await problemOf(response);
-    throw new StoreError(kindOf(response), error, { code, status: response.status });
+    const { error, code } = await parseErrorResponse(response);
+    throw new StoreError(classifyResponse(response), error, { code, status: response.status });
   }
 }
 
-async function answered(url: string, init: RequestInit): Promise<Response> {
+async function fetchOrThrow(url: string, init: RequestInit): Promise<Response> {
   try {
     return await fetch(url, init);
   } catch (cause) {
@@ -120,7 +121,7 @@ async function answered(url: string, init: RequestInit): Promise<Response> {
   }
 }
 
-async function problemOf(response: Response): Promise<{ error: string; code: string }> {
+async function parseErrorResponse(response: Response): Promise<{ error: string; code: string }> {
   const body = (await response.json().catch(() => ({}))) as {
     error?: string;
     message?: string;

@@ -9,7 +9,7 @@
 import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { onAbort, within } from '../../lib/host/wait.ts';
+import { onAbort, withChildSignal } from '../../lib/host/wait.ts';
 import { type InstanceKey, readRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
@@ -52,7 +52,7 @@ interface LayoutState extends FeedLayout {
   readonly rereads: Map<string, AbortController>;
 }
 
-export interface FeedParts {
+export interface FeedDeps {
   readonly reader: CatalogReader;
   readonly skipped: SkippedKeys;
   readonly mirrorOptions: Pick<TailOptions, 'tracker' | 'onError' | 'onConfirmed' | 'isGrouped'>;
@@ -84,19 +84,26 @@ export const formatDirectory = (root: string, name: string): string =>
 export class CatalogFeed {
   readonly name: string;
   readonly #layouts: readonly LayoutState[];
-  readonly #parts: FeedParts;
+  readonly #deps: FeedDeps;
   readonly #stop = new AbortController();
 
-  constructor(name: string, layouts: readonly FeedLayout[], parts: FeedParts) {
+  constructor(name: string, layouts: readonly FeedLayout[], deps: FeedDeps) {
     this.name = name;
-    this.#parts = parts;
+    this.#deps = deps;
     // Documents are listed first: an older list of addresses could show an instance whose drain they no longer record.
     this.#layouts = layouts
       .toSorted((a, b) => Number(b.root === ROOTS.json) - Number(a.root === ROOTS.json))
-      .map((it) => ({ ...it, access: 'pending', revision: 0, updated: 0, tombstones: new Map(), rereads: new Map() }));
+      .map((layout) => ({
+        ...layout,
+        access: 'pending',
+        revision: 0,
+        updated: 0,
+        tombstones: new Map(),
+        rereads: new Map(),
+      }));
   }
 
-  get isAnswered(): boolean {
+  get hasResponded(): boolean {
     return this.#layouts.every(({ access }) => access !== 'pending');
   }
 
@@ -116,7 +123,9 @@ export class CatalogFeed {
 
   /** Whether the catalog has this layout's records, even if they are stale. */
   includes(root: string): boolean {
-    return this.#layouts.some((each) => each.root === root && (each.access === 'listed' || each.access === 'revoked'));
+    return this.#layouts.some(
+      (layout) => layout.root === root && (layout.access === 'listed' || layout.access === 'revoked'),
+    );
   }
 
   /**
@@ -124,7 +133,7 @@ export class CatalogFeed {
    */
   hidesDetails({ instances }: InstanceList): boolean {
     return this.#layouts.some((layout) => {
-      const readUntil = this.#parts.reader.blindSpots.get(this.#directoryOf(layout));
+      const readUntil = this.#deps.reader.blindSpots.get(this.#formatDirectory(layout));
       if (readUntil === undefined) return false;
       for (const { isMissing, record } of instances.values()) {
         const isBare = record.layout === 'address' && record.prefix !== layout.root;
@@ -135,14 +144,14 @@ export class CatalogFeed {
   }
 
   /** Runs until `signal` is aborted or, by default, until {@link close} is called. */
-  follow(signal: AbortSignal = this.#stop.signal): Promise<void> {
+  watch(signal: AbortSignal = this.#stop.signal): Promise<void> {
     const [first, ...others] = this.#layouts;
-    return within(signal, (until) => {
+    return withChildSignal(signal, (scopedSignal) => {
       return new Promise((resolve, reject) => {
-        const followOthers = (): void => {
-          for (const layout of others.splice(0)) this.#follow(layout, until).catch(reject);
+        const watchOthers = (): void => {
+          for (const layout of others.splice(0)) this.#watchLayout(layout, scopedSignal).catch(reject);
         };
-        this.#follow(first!, until, followOthers).then(resolve, reject);
+        this.#watchLayout(first!, scopedSignal, watchOthers).then(resolve, reject);
       });
     });
   }
@@ -153,25 +162,25 @@ export class CatalogFeed {
     for (const layout of this.#layouts) this.#setBlindSpot(layout, undefined);
   }
 
-  async #follow(layout: LayoutState, signal: AbortSignal, onAnswer?: () => void): Promise<void> {
-    const { reader, mirrorOptions } = this.#parts;
-    const range = prefixRange(this.#directoryOf(layout));
+  async #watchLayout(layout: LayoutState, signal: AbortSignal, onResponse?: () => void): Promise<void> {
+    const { reader, mirrorOptions } = this.#deps;
+    const range = prefixRange(this.#formatDirectory(layout));
     const onError = (error: RosterError): void => {
       if (isDenial(error) && layout.access === 'listed') this.#deny(layout, 'revoked');
       mirrorOptions.onError?.(error);
     };
     const onDenied = (): number => {
       this.#deny(layout, 'denied');
-      onAnswer?.();
+      onResponse?.();
       // Retry at the same short interval as a pending required layout, since access to both may be granted together.
-      return this.isAnswered || this.#parts.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
+      return this.hasResponded || this.#deps.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
     };
-    const toleratesDenial = layout.isOptional || this.#parts.onDenied !== undefined;
+    const toleratesDenial = layout.isOptional || this.#deps.onDenied !== undefined;
     const options = { ...mirrorOptions, source: layout, onError, ...(toleratesDenial && { onDenied }) };
     while (!signal.aborted) {
       // After a revocation, only a relist can restore the records that were dropped in the meantime.
       const relist = new AbortController();
-      const forget = onAbort(signal, () => relist.abort());
+      const unsubscribe = onAbort(signal, () => relist.abort());
       const onConfirmed = (): void => {
         mirrorOptions.onConfirmed?.();
         // Deferred, because the confirmation may belong to a list that is about to be applied.
@@ -180,35 +189,35 @@ export class CatalogFeed {
       for await (const update of mirror(reader.client, range, { ...options, signal: relist.signal, onConfirmed })) {
         if (signal.aborted || (layout.access === 'revoked' && update.kind !== 'list')) break;
         this.#apply(layout, update);
-        onAnswer?.();
-        if (update.kind === 'progress' && !this.#parts.reportsProgress) continue;
+        onResponse?.();
+        if (update.kind === 'progress' && !this.#deps.reportsProgress) continue;
         layout.updated = layout.revision;
         await this.#notify();
       }
-      forget();
+      unsubscribe();
     }
     cancelRereads(layout);
     mirrorOptions.tracker.forget(layout);
   }
 
   #notify(): void | Promise<void> {
-    this.#parts.skipped.flush();
-    if (this.isAnswered) return this.#parts.onUpdate(this);
+    this.#deps.skipped.flush();
+    if (this.hasResponded) return this.#deps.onUpdate(this);
   }
 
   #deny(layout: LayoutState, access: 'denied' | 'revoked'): void {
-    const { reader, onDenied } = this.#parts;
+    const { reader, onDenied } = this.#deps;
     layout.access = access;
     if (access === 'revoked') this.#setBlindSpot(layout, layout.revision);
     cancelRereads(layout);
-    for (const [key, { records, instance }] of this.#instancesIn(layout)) {
+    for (const [key, { records, instance }] of this.#listInstances(layout)) {
       // The record that another layout deleted may have been recreated. In that case, keep this record for its details.
       const isOutdated = layout.tombstones.has(formatKey(key)) && (records.length === 1 || instance.state !== 'up');
       if (isOutdated) reader.state.delete(key);
     }
     layout.tombstones.clear();
     this.#dropDenied();
-    if (access === 'denied' && !layout.isOptional) onDenied?.(this.#directoryOf(layout));
+    if (access === 'denied' && !layout.isOptional) onDenied?.(this.#formatDirectory(layout));
     void this.#notify();
   }
 
@@ -218,7 +227,7 @@ export class CatalogFeed {
   #dropDenied(): void {
     if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
     for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
-      for (const [key] of this.#instancesIn(layout)) this.#parts.reader.state.delete(key);
+      for (const [key] of this.#listInstances(layout)) this.#deps.reader.state.delete(key);
       this.#setBlindSpot(layout, 0);
     }
   }
@@ -241,7 +250,7 @@ export class CatalogFeed {
   }
 
   #replace(layout: LayoutState, { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>): void {
-    const { reader, skipped, onLost } = this.#parts;
+    const { reader, skipped, onLost } = this.#deps;
     const isReset = reader.beginList(revision, cause === 'start', cause === 'reset');
     // Revisions cannot be compared across a restore.
     if (isReset) for (const { tombstones } of this.#layouts) tombstones.clear();
@@ -253,13 +262,13 @@ export class CatalogFeed {
       if (key !== undefined) this.#put(layout, key, kv, revision, isReset);
     }
     const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
-    for (const [key, tracked] of this.#instancesIn(layout)) {
+    for (const [key, tracked] of this.#listInstances(layout)) {
       if (listed.has(formatKey(key))) continue;
       if (isReset) onLost?.(tracked);
       this.#delete(key, revision);
     }
     this.#dropDenied();
-    const directory = this.#directoryOf(layout);
+    const directory = this.#formatDirectory(layout);
     skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
   }
 
@@ -268,18 +277,18 @@ export class CatalogFeed {
     const text = byteStringToUtf8(kv.key);
     const key = splitInstanceKey(text);
     layout.rereads.get(text)?.abort();
-    if (isDeleted) this.#parts.skipped.set(text, undefined);
+    if (isDeleted) this.#deps.skipped.set(text, undefined);
     if (key?.prefix === layout.root && key.name !== '') return this.#supplies(key.name) ? key : undefined;
-    if (!isDeleted) this.#parts.skipped.set(text, 'the key must be <prefix>/<name>/<id>');
+    if (!isDeleted) this.#deps.skipped.set(text, 'the key must be <prefix>/<name>/<id>');
     return undefined;
   }
 
   /** `seenAt` is the latest revision at which the record is known to have existed in the store. */
   #put(layout: LayoutState, key: InstanceKey, kv: KeyValue, seenAt: number, isReset = false): void {
-    const { reader, skipped } = this.#parts;
+    const { reader, skipped } = this.#deps;
     const text = formatKey(key);
     // Replacing a usable record is safe: the update cannot resurrect the instance, and it may remove it.
-    if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#recordAt(key)?.instance.state !== 'up') {
+    if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#findRecord(key)?.instance.state !== 'up') {
       const record = readRegistration(key, toStoredValue(kv));
       if (!(record instanceof InvalidRecord)) reader.state.skip(record);
       void this.#reread(layout, key, kv.mod_revision);
@@ -291,27 +300,27 @@ export class CatalogFeed {
   }
 
   #delete(key: InstanceKey, revision: number): void {
-    const { state } = this.#parts.reader;
-    const wasWithdrawn = (this.#recordAt(key)?.instance.state ?? 'up') !== 'up';
+    const { state } = this.#deps.reader;
+    const wasUnavailable = (this.#findRecord(key)?.instance.state ?? 'up') !== 'up';
     state.delete(key);
     for (const other of this.#layouts) {
-      const twin = { ...key, prefix: other.root };
+      const counterpart = { ...key, prefix: other.root };
       if (other.root === key.prefix || other.access === 'denied') continue;
-      if (other.access === 'revoked') state.delete(twin);
+      if (other.access === 'revoked') state.delete(counterpart);
       else if (other.revision < revision) {
-        other.tombstones.set(formatKey(twin), revision);
+        other.tombstones.set(formatKey(counterpart), revision);
         // The deleted record was all that kept its counterpart in this layout out of the lists.
-        const uncovered = wasWithdrawn ? this.#recordAt(twin) : undefined;
+        const uncovered = wasUnavailable ? this.#findRecord(counterpart) : undefined;
         if (uncovered === undefined) continue;
-        state.delete(twin);
-        void this.#reread(other, twin, uncovered.modified);
+        state.delete(counterpart);
+        void this.#reread(other, counterpart, uncovered.modified);
       }
     }
   }
 
   /** Stores a record if it still exists in the store. Newer versions arrive through the watch. */
   async #reread(layout: LayoutState, key: InstanceKey, modified: number): Promise<void> {
-    const { reader, mirrorOptions } = this.#parts;
+    const { reader, mirrorOptions } = this.#deps;
     const text = formatKey(key);
     const deletedAt = layout.tombstones.get(text) ?? 0;
     const source = new AbortController();
@@ -327,25 +336,25 @@ export class CatalogFeed {
     await this.#notify();
   }
 
-  #directoryOf({ root }: FeedLayout): string {
+  #formatDirectory({ root }: FeedLayout): string {
     return formatDirectory(root, this.name);
   }
 
   #setBlindSpot(layout: FeedLayout, readUntil: number | undefined): void {
-    this.#parts.reader.setBlindSpot(this.#directoryOf(layout), readUntil);
+    this.#deps.reader.setBlindSpot(this.#formatDirectory(layout), readUntil);
   }
 
   #supplies(name: string): boolean {
-    return this.#parts.supplies?.(this, name) ?? true;
+    return this.#deps.supplies?.(this, name) ?? true;
   }
 
-  #recordAt(key: InstanceKey): Registration | undefined {
-    const tracked = this.#parts.reader.state.findList(key)?.instances.get(key.id);
+  #findRecord(key: InstanceKey): Registration | undefined {
+    const tracked = this.#deps.reader.state.findList(key)?.instances.get(key.id);
     return tracked?.records.find(({ prefix }) => prefix === key.prefix);
   }
 
-  #instancesIn({ root: prefix }: LayoutState): [InstanceKey, TrackedInstance][] {
-    const lists = this.#parts.reader.state.lists(this.name).filter(({ name }) => this.#supplies(name));
+  #listInstances({ root: prefix }: LayoutState): [InstanceKey, TrackedInstance][] {
+    const lists = this.#deps.reader.state.lists(this.name).filter(({ name }) => this.#supplies(name));
     return lists.flatMap(({ name, instances }) =>
       [...instances]
         .filter(([, { records }]) => records.some((record) => record.prefix === prefix))

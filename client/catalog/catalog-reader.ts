@@ -6,13 +6,18 @@ import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { CatalogState, type InstanceKey, readRegistration, type Settled } from '../../model/holds/catalog-state.ts';
+import {
+  CatalogState,
+  type InstanceKey,
+  readRegistration,
+  type SettleResult,
+} from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import { restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
 import type { StoredValue } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
-import { textOf } from '../kv/key.ts';
+import { decodeText } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import type { MirrorClient } from '../mirror/mirror.ts';
 import { BUMPED_REVISIONS_MIN } from '../watch/checkpoint.ts';
@@ -38,7 +43,7 @@ export interface HoldOptions {
   readonly storage?: CatalogStorage | undefined;
 }
 
-export interface CatalogReaderParts {
+export interface CatalogReaderDeps {
   readonly client: MirrorClient;
   readonly tracker: FreshnessTracker;
   readonly log: Logger;
@@ -46,14 +51,14 @@ export interface CatalogReaderParts {
   /** Default: 60 s or the maximum hold duration, whichever is shorter. */
   readonly guardMs?: number | undefined;
   /** Called for changes caused by markers, probes and deadlines rather than by the output's own keys. */
-  onChange(settled: Settled): void;
+  onChange(settled: SettleResult): void;
 }
 
 export const formatKey = ({ prefix, name, id }: InstanceKey): string => `${prefix}${name}/${id}`;
 
 export function toStoredValue(kv: KeyValue): StoredValue {
   return {
-    value: textOf(kv.value),
+    value: decodeText(kv.value),
     lease: kv.lease.toString(16),
     created: kv.create_revision,
     modified: kv.mod_revision,
@@ -63,12 +68,12 @@ export function toStoredValue(kv: KeyValue): StoredValue {
 export class CatalogReader {
   readonly state: CatalogState;
   readonly client: MirrorClient;
-  readonly #parts: CatalogReaderParts;
+  readonly #deps: CatalogReaderDeps;
   readonly #storage: CatalogStorage | undefined;
   readonly #mirrors: RecordMirrors;
   readonly #prober: Prober;
   readonly #saver: CatalogSaver | undefined;
-  readonly #settling = new ScheduledTask(() => this.#parts.onChange(this.settle()), { unref: true });
+  readonly #settleTask = new ScheduledTask(() => this.#deps.onChange(this.settle()), { unref: true });
   readonly #stop = new AbortController();
   /** Base for a clock that is monotonic, yet comparable across restarts. */
   readonly #originMs = Date.now() - performance.now();
@@ -81,34 +86,34 @@ export class CatalogReader {
   #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
   #firstListMs: number | undefined;
   #revision = 0;
-  #announcement: NodeJS.Timeout | undefined;
+  #announceTimer: NodeJS.Timeout | undefined;
   #wasDenied = false;
 
-  constructor({ maxMs, probe = probeTcp, storage }: HoldOptions, parts: CatalogReaderParts) {
-    const { client, tracker, log, mergesLayouts, guardMs = Math.min(GUARD_MS, maxMs ?? GUARD_MS) } = parts;
+  constructor({ maxMs, probe = probeTcp, storage }: HoldOptions, deps: CatalogReaderDeps) {
+    const { client, tracker, log, mergesLayouts, guardMs = Math.min(GUARD_MS, maxMs ?? GUARD_MS) } = deps;
     const policy = { maxMs: maxMs ?? (probe ? HOLD_MS_MAX : UNPROBED_HOLD_MS), isProbing: probe !== false, guardMs };
     this.state = new CatalogState(policy, mergesLayouts);
     this.client = client;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#storage = storage;
-    const onChange = (): void => parts.onChange(this.settle());
+    const onChange = (): void => deps.onChange(this.settle());
     this.#mirrors = new RecordMirrors({
       client,
       state: this.state,
       tracker,
       onChange,
-      onDenied: (prefix) => this.#warnOfDenial(prefix),
+      onDenied: (prefix) => this.#warnDenied(prefix),
     });
     if (maxMs === 0) this.#mirrors.close();
     this.#prober = new Prober(probe || probeTcp, (list, held, result) => {
-      this.state.noteProbe(list, held, result);
-      this.#settling.runIn(BATCH_MS);
+      this.state.recordProbe(list, held, result);
+      this.#settleTask.runIn(BATCH_MS);
     });
     this.#saver = storage && new CatalogSaver(storage, () => this.save(), log);
   }
 
   get holds(): HoldStatus[] {
-    return toHoldStatus(this.state.holding);
+    return toHoldStatus(this.state.listsWithHolds);
   }
 
   /** Maps each denied directory to the revision up to which the catalog has its records, or to 0 if it has none. */
@@ -120,12 +125,12 @@ export class CatalogReader {
     if (this.#blindSpots.get(directory) === readUntil) return;
     if (readUntil === undefined) this.#blindSpots.delete(directory);
     else this.#blindSpots.set(directory, readUntil);
-    this.#saver?.noteChange();
+    this.#saver?.markChanged();
   }
 
   /** Restores the catalog from storage. Resolves with the saved revision, if any. */
   async load(isRead: (key: InstanceKey) => boolean): Promise<number | undefined> {
-    const saved = this.#storage && (await loadCatalog(this.#storage, this.#parts.log));
+    const saved = this.#storage && (await loadCatalog(this.#storage, this.#deps.log));
     if (saved !== undefined) this.restore(saved, isRead);
     return saved?.revision;
   }
@@ -135,27 +140,27 @@ export class CatalogReader {
     this.#saved = { revision, confirmedMs };
     this.#blindSpots = new Map(Object.entries(saved.blindSpots ?? {}));
     this.#revision = revision;
-    this.#parts.tracker.resumeFrom(confirmedMs);
+    this.#deps.tracker.resumeFrom(confirmedMs);
     this.#mirrors.resumeFrom(confirmedMs);
     restoreCatalog(this.state, saved, isRead, this.#nowMs());
   }
 
   save(): SavedCatalog {
-    const saved = saveCatalog(this.state, this.#revision, this.#parts.tracker.freshness.confirmedAt?.getTime() ?? 0);
+    const saved = saveCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
     return this.#blindSpots.size === 0 ? saved : { ...saved, blindSpots: Object.fromEntries(this.#blindSpots) };
   }
 
   /** Must be called before the keys of a list are stored. Returns whether the store was restored or rebuilt. */
   beginList(revision: number, isFirst: boolean, isKnownReset: boolean): boolean {
-    if (this.#firstListMs === undefined) this.#followSaved();
+    if (this.#firstListMs === undefined) this.#watchSavedMarkers();
     this.#firstListMs ??= performance.now();
     // Only lists made at startup are compared with the saved revision. A range added later is no evidence of a reset.
     const isStartup = isFirst && performance.now() - this.#firstListMs < STARTUP_MS;
     const elapsed = isStartup && this.#saved !== undefined ? revision - this.#saved.revision : 0;
     const isReset = isKnownReset || elapsed < 0 || elapsed >= BUMPED_REVISIONS_MIN;
     if (isReset) {
-      this.#mirrors.noteReset();
-      this.#parts.tracker.noteReset();
+      this.#mirrors.recordReset();
+      this.#deps.tracker.noteReset();
     }
     this.#revision = revision;
     return isReset;
@@ -175,14 +180,14 @@ export class CatalogReader {
   }
 
   /** Must be called after each batch of keys. */
-  settle(): Settled {
+  settle(): SettleResult {
     const settled = this.state.settle(this.#nowMs());
-    this.#mirrors.follow(this.#leased);
+    this.#mirrors.watch(this.#leased);
     this.#leased.clear();
     for (const list of settled.lists) {
       if (list.held.length > 0 && (this.#demandsAll || this.#demanded.has(list))) this.#prober.add(list);
     }
-    if (settled.lists.length > 0) this.#saver?.noteChange();
+    if (settled.lists.length > 0) this.#saver?.markChanged();
     // Delay logging, because a hold often ends within milliseconds, when the marker is deleted or a probe's connection
     // is refused.
     const isUnannounced = ({ name, held }: InstanceList): boolean => held.length > 0 !== this.#announced.has(name);
@@ -197,36 +202,36 @@ export class CatalogReader {
    */
   demand(lists?: readonly InstanceList[]): Promise<void> | undefined {
     if (this.#demandsAll) return undefined;
-    const added = (lists ?? this.state.holding).filter((list) => !this.#demanded.has(list));
+    const added = (lists ?? this.state.listsWithHolds).filter((list) => !this.#demanded.has(list));
     this.#demandsAll = lists === undefined;
     for (const list of added) {
       this.#demanded.add(list);
       if (list.held.length > 0) this.#prober.add(list);
     }
-    return added.some(({ held }) => held.length > 0) ? this.verified(added) : undefined;
+    return added.some(({ held }) => held.length > 0) ? this.waitForVerification(added) : undefined;
   }
 
   /** Resolves when the held instances have been probed and their markers read, or after a short timeout. */
-  async verified(lists: readonly InstanceList[]): Promise<void> {
+  async waitForVerification(lists: readonly InstanceList[]): Promise<void> {
     const isPending = (list: InstanceList): boolean =>
-      list.held.some((held) => !this.state.records.isAnswered(list.name) || (list.needsProbe(held) && !held.isProbed));
+      list.held.some((held) => !this.state.records.hasResponse(list.name) || (list.needsProbe(held) && !held.isProbed));
     const endMs = performance.now() + FIRST_PROBE_WAIT_MS;
     const { signal } = this.#stop;
     while (lists.some(isPending) && performance.now() < endMs && !signal.aborted) await sleep(BATCH_MS, signal);
-    if (!signal.aborted) this.#parts.onChange(this.settle());
+    if (!signal.aborted) this.#deps.onChange(this.settle());
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
-    void this.#settling.close();
-    clearTimeout(this.#announcement);
+    void this.#settleTask.close();
+    clearTimeout(this.#announceTimer);
     this.#prober.close();
     this.#mirrors.close();
     await this.#saver?.close();
   }
 
   /** Deferred until the first list, which reveals whether missing markers were lost in a reset. */
-  #followSaved(): void {
+  #watchSavedMarkers(): void {
     for (const { name, instances } of this.state.lists()) {
       if ([...instances.values()].some(({ isMarked }) => isMarked)) this.#leased.add(name);
     }
@@ -237,18 +242,18 @@ export class CatalogReader {
   }
 
   #settleAt(dueMs: number): void {
-    if (Number.isFinite(dueMs)) this.#settling.runIn(Math.min(Math.ceil(dueMs - this.#nowMs()), TIMER_MS_MAX));
+    if (Number.isFinite(dueMs)) this.#settleTask.runIn(Math.min(Math.ceil(dueMs - this.#nowMs()), TIMER_MS_MAX));
   }
 
   #announceSoon(): void {
     if (this.#stop.signal.aborted) return;
-    this.#announcement ??= setTimeout(() => this.#announce(), FIRST_PROBE_WAIT_MS).unref();
+    this.#announceTimer ??= setTimeout(() => this.#announce(), FIRST_PROBE_WAIT_MS).unref();
   }
 
   #announce(): void {
-    this.#announcement = undefined;
-    const { log } = this.#parts;
-    const holding = new Map(this.state.holding.map((list) => [list.name, list.held.length]));
+    this.#announceTimer = undefined;
+    const { log } = this.#deps;
+    const holding = new Map(this.state.listsWithHolds.map((list) => [list.name, list.held.length]));
     for (const service of this.#announced) {
       if (holding.has(service)) continue;
       this.#announced.delete(service);
@@ -264,10 +269,10 @@ export class CatalogReader {
     }
   }
 
-  #warnOfDenial(prefix: string): void {
+  #warnDenied(prefix: string): void {
     if (this.#wasDenied) return;
     this.#wasDenied = true;
     const reason = `permission denied: the user needs read permission on ${prefix}`;
-    this.#parts.log.warn({ reason }, 'outage protection is off, so expired instances will not be held');
+    this.#deps.log.warn({ reason }, 'outage protection is off, so expired instances will not be held');
   }
 }

@@ -1,7 +1,7 @@
 /** Persists a reader's catalog to disk without slowing the reader down. */
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { readSavedCatalog, type SavedCatalog, writeSavedCatalog } from '../../model/holds/saved-catalog.ts';
@@ -9,7 +9,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 
 const SAVE_INTERVAL_MS_MIN = 1_000;
 /** Large catalogs are saved less often, so that saving takes at most this fraction of the time. */
-const SAVE_TIME_SHARE = 0.05;
+const SAVE_TIME_FRACTION = 0.05;
 
 export interface CatalogStorage {
   /** Resolves with undefined if nothing has been saved. */
@@ -17,14 +17,16 @@ export interface CatalogStorage {
   save(catalog: SavedCatalog): Promise<void>;
 }
 
-export function catalogFile(path: string): CatalogStorage {
+export function createCatalogFileStorage(path: string): CatalogStorage {
   return {
     async load() {
       try {
         return JSON.parse(await readFile(path, 'utf8')) as unknown;
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-        throw new Error(`${path}: ${error instanceof SyntaxError ? 'the file is not valid JSON' : messageOf(error)}`);
+        throw new Error(
+          `${path}: ${error instanceof SyntaxError ? 'the file is not valid JSON' : toErrorMessage(error)}`,
+        );
       }
     },
     async save(catalog) {
@@ -38,7 +40,7 @@ export function catalogFile(path: string): CatalogStorage {
 export async function loadCatalog(storage: CatalogStorage, log: Logger): Promise<SavedCatalog | undefined> {
   const found = await storage.load().then(
     (json) => (json === undefined ? undefined : readSavedCatalog(json)),
-    (error: unknown) => new InvalidRecord(messageOf(error)),
+    (error: unknown) => new InvalidRecord(toErrorMessage(error)),
   );
   if (!(found instanceof InvalidRecord)) return found;
   log.warn({ reason: found.reason }, 'cannot read the saved service catalog; starting without it');
@@ -51,7 +53,7 @@ export class CatalogSaver {
   readonly #log: Logger;
   readonly #saves = new ScheduledTask(() => this.#saveIfDue(), { unref: true });
   #nextMs = 0;
-  #isUsed = false;
+  #hasChanged = false;
   #hasFailed = false;
 
   constructor(storage: CatalogStorage, read: () => SavedCatalog, log: Logger) {
@@ -60,8 +62,8 @@ export class CatalogSaver {
     this.#log = log;
   }
 
-  noteChange(): void {
-    this.#isUsed = true;
+  markChanged(): void {
+    this.#hasChanged = true;
     this.#saves.runIn(this.#nextMs - performance.now());
   }
 
@@ -69,12 +71,12 @@ export class CatalogSaver {
   async close(): Promise<void> {
     if (this.#saves.isClosed) return;
     await this.#saves.close();
-    if (this.#isUsed) await this.#save();
+    if (this.#hasChanged) await this.#save();
   }
 
   /** Rechecks the due time, because a change made during a save is scheduled before that save updates it. */
   async #saveIfDue(): Promise<void> {
-    if (performance.now() < this.#nextMs) this.noteChange();
+    if (performance.now() < this.#nextMs) this.markChanged();
     else await this.#save();
   }
 
@@ -85,9 +87,9 @@ export class CatalogSaver {
       this.#hasFailed = false;
     } catch (error) {
       const message = 'cannot save the service catalog, so a restart during an outage will lose it; check --state-dir';
-      if (!this.#hasFailed) this.#log.warn({ reason: messageOf(error) }, message);
+      if (!this.#hasFailed) this.#log.warn({ reason: toErrorMessage(error) }, message);
       this.#hasFailed = true;
     }
-    this.#nextMs = startMs + Math.max(SAVE_INTERVAL_MS_MIN, (performance.now() - startMs) / SAVE_TIME_SHARE);
+    this.#nextMs = startMs + Math.max(SAVE_INTERVAL_MS_MIN, (performance.now() - startMs) / SAVE_TIME_FRACTION);
   }
 }

@@ -10,14 +10,14 @@ import {
   readWriterRecord,
   WRITERS_PREFIX,
 } from '../../model/services/hold-marker.ts';
-import { prefixRange, textOf } from '../kv/key.ts';
+import { decodeText, prefixRange } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
 
 /** Above this many writers, a single mirror covers all writer records. */
 export const SEPARATE_WRITERS_MAX = 64;
 
-export interface LostMarkerParts {
+export interface LostMarkerDeps {
   readonly client: MirrorClient;
   readonly tracker: FreshnessTracker;
   readonly signal: AbortSignal;
@@ -27,17 +27,17 @@ export interface LostMarkerParts {
 }
 
 /** Lost markers, keyed by their writer's record prefix. */
-type ByWriter = Map<string, LostMarker[]>;
+type MarkersByWriter = Map<string, LostMarker[]>;
 
 /** Watches the writers' records until each marker has been rewritten or is known to be deleted. */
-export async function followLostMarkers(markers: readonly LostMarker[], parts: LostMarkerParts): Promise<void> {
+export async function watchLostMarkers(markers: readonly LostMarker[], deps: LostMarkerDeps): Promise<void> {
   const byWriter = groupBy(markers, ({ origin }) => formatWriterPrefix(origin.writer));
-  if (byWriter.size > SEPARATE_WRITERS_MAX) await follow(WRITERS_PREFIX, byWriter, parts);
-  else await Promise.all([...byWriter].map((entry) => follow(entry[0], new Map([entry]), parts)));
+  if (byWriter.size > SEPARATE_WRITERS_MAX) await watchWriters(WRITERS_PREFIX, byWriter, deps);
+  else await Promise.all([...byWriter].map((entry) => watchWriters(entry[0], new Map([entry]), deps)));
 }
 
-async function follow(prefix: string, pending: ByWriter, parts: LostMarkerParts): Promise<void> {
-  const { client, tracker, signal, onDenied, onDeleted } = parts;
+async function watchWriters(prefix: string, pending: MarkersByWriter, deps: LostMarkerDeps): Promise<void> {
+  const { client, tracker, signal, onDenied, onDeleted } = deps;
   const options = { signal, tracker, source: pending, onDenied };
   for await (const update of mirror(client, prefixRange(prefix), options)) {
     let records: readonly KeyValue[] = [];
@@ -45,8 +45,8 @@ async function follow(prefix: string, pending: ByWriter, parts: LostMarkerParts)
     if (update.kind === 'events')
       records = update.events.filter(({ type }) => type === EventType.values.PUT).map(({ kv }) => kv);
     const deleted: LostMarker[] = [];
-    for (const each of records.flatMap((record) => findCovered(record, pending))) {
-      if (isStillLost(each) && (await isMissing(client, each, options))) deleted.push(each);
+    for (const marker of records.flatMap((record) => findCoveredMarkers(record, pending))) {
+      if (isStillLost(marker) && (await isMissing(client, marker, options))) deleted.push(marker);
     }
     if (signal.aborted) break;
     if (deleted.length > 0) onDeleted(deleted);
@@ -59,10 +59,10 @@ async function follow(prefix: string, pending: ByWriter, parts: LostMarkerParts)
   tracker.forget(pending);
 }
 
-function findCovered({ key, value }: KeyValue, pending: ByWriter): LostMarker[] {
+function findCoveredMarkers({ key, value }: KeyValue, pending: MarkersByWriter): LostMarker[] {
   const text = byteStringToUtf8(key);
   const markers = pending.get(text.slice(0, text.lastIndexOf('/') + 1));
-  const record = markers && readWriterRecord(textOf(value));
+  const record = markers && readWriterRecord(decodeText(value));
   return record === undefined ? [] : markers!.filter(({ origin }) => coversMarker(record, origin));
 }
 

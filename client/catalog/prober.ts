@@ -21,21 +21,21 @@ export type Probe = (ip: string, port: number, signal: AbortSignal) => Promise<P
 export const probeAnyAddress: Probe = (host, port, signal) =>
   new Promise((resolve) => {
     const socket = connect({ host, port }).unref();
-    let forget = (): void => {};
-    const end = (result: ProbeResult | undefined): void => {
+    let unsubscribe = (): void => {};
+    const finish = (result: ProbeResult | undefined): void => {
       clearTimeout(timer);
-      forget();
+      unsubscribe();
       socket.destroy();
       resolve(result);
     };
     // After a process stall, timers fire before sockets are polled, so give the socket one more chance.
-    const timer = setTimeout(() => setImmediate(end, 'timeout'), PROBE_TIMEOUT_MS).unref();
-    socket.on('connect', () => end('open'));
+    const timer = setTimeout(() => setImmediate(finish, 'timeout'), PROBE_TIMEOUT_MS).unref();
+    socket.on('connect', () => finish('open'));
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      if (findLocalError(error) !== undefined) end(undefined);
-      else end(error.code === 'ECONNREFUSED' ? 'refused' : 'timeout');
+      if (findLocalError(error) !== undefined) finish(undefined);
+      else finish(error.code === 'ECONNREFUSED' ? 'refused' : 'timeout');
     });
-    forget = onAbort(signal, () => end(undefined));
+    unsubscribe = onAbort(signal, () => finish(undefined));
   });
 
 /**

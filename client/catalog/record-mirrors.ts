@@ -7,10 +7,10 @@ import { ALL_SERVICES, formatRange, RECORD_PREFIXES, type RecordRange } from '..
 import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';
 import { HOLD_MS_MAX, WRITERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DENIED_RETRY_MS } from '../kv/denial.ts';
-import { prefixRange, textOf } from '../kv/key.ts';
+import { decodeText, prefixRange } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror } from '../mirror/mirror.ts';
-import { followLostMarkers } from './lost-markers.ts';
+import { watchLostMarkers } from './lost-markers.ts';
 
 /** Above this many services, the entire prefixes are mirrored instead. */
 export const SEPARATE_SERVICES_MAX = 16;
@@ -18,7 +18,7 @@ export const SEPARATE_SERVICES_MAX = 16;
 /** Permissions are granted one at a time, so saved holds survive the first denial for this long. */
 const GRANT_GRACE_MS = 5_000;
 
-export interface RecordMirrorParts {
+export interface RecordMirrorDeps {
   readonly client: MirrorClient;
   readonly state: CatalogState;
   readonly tracker: FreshnessTracker;
@@ -27,26 +27,26 @@ export interface RecordMirrorParts {
 }
 
 export class RecordMirrors {
-  readonly #parts: RecordMirrorParts;
-  readonly #followed = new Map<string, AbortController>();
+  readonly #deps: RecordMirrorDeps;
+  readonly #watched = new Map<string, AbortController>();
   #resetUntilMs = Number.NEGATIVE_INFINITY;
   #resumedFromMs: number | undefined;
   #isClosed = false;
 
-  constructor(parts: RecordMirrorParts) {
-    this.#parts = parts;
+  constructor(deps: RecordMirrorDeps) {
+    this.#deps = deps;
   }
 
-  follow(names: Iterable<string>): void {
-    if (this.#isClosed || this.#followed.has(ALL_SERVICES)) return;
-    let added = [...names].filter((name) => !this.#followed.has(name));
-    if (this.#followed.size + added.length > SEPARATE_SERVICES_MAX) {
-      for (const stop of this.#followed.values()) stop.abort();
+  watch(names: Iterable<string>): void {
+    if (this.#isClosed || this.#watched.has(ALL_SERVICES)) return;
+    let added = [...names].filter((name) => !this.#watched.has(name));
+    if (this.#watched.size + added.length > SEPARATE_SERVICES_MAX) {
+      for (const stop of this.#watched.values()) stop.abort();
       added = [ALL_SERVICES];
     }
     for (const name of added) {
       const stop = new AbortController();
-      this.#followed.set(name, stop);
+      this.#watched.set(name, stop);
       for (const prefix of RECORD_PREFIXES) void this.#run({ prefix, name }, stop.signal);
     }
   }
@@ -56,17 +56,17 @@ export class RecordMirrors {
     this.#resumedFromMs = confirmedMs;
   }
 
-  noteReset(): void {
+  recordReset(): void {
     this.#resetUntilMs = performance.now() + RESET_WINDOW_MS;
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const stop of this.#followed.values()) stop.abort();
+    for (const stop of this.#watched.values()) stop.abort();
   }
 
   async #run(range: RecordRange, signal: AbortSignal): Promise<void> {
-    const { client, state, tracker, onChange, onDenied } = this.#parts;
+    const { client, state, tracker, onChange, onDenied } = this.#deps;
     let hasGrace = this.#resumedFromMs !== undefined;
     const deny = (): number => {
       onDenied(range.prefix);
@@ -95,18 +95,18 @@ export class RecordMirrors {
       if (signal.aborted) break;
       if (update.kind === 'progress') continue;
       if (update.kind === 'list') {
-        const pairs = update.kvs.map(({ key, value }) => [byteStringToUtf8(key), textOf(value)] as const);
+        const pairs = update.kvs.map(({ key, value }) => [byteStringToUtf8(key), decodeText(value)] as const);
         const lost = state.replaceRecords(range, pairs);
         const isReset = update.cause === 'reset' || performance.now() < this.#resetUntilMs;
         search.abort();
         search = new AbortController();
         // After a gap this long, the record of a writer that shut down cleanly may have expired.
-        if (gapMs >= HOLD_MS_MAX && !isReset) for (const each of lost) state.retract(each);
-        else void this.#follow(lost, search.signal);
+        if (gapMs >= HOLD_MS_MAX && !isReset) for (const marker of lost) state.retract(marker);
+        else void this.#watchLostMarkers(lost, search.signal);
         this.#resumedFromMs = undefined;
       } else {
         for (const { type, kv } of update.events) {
-          const value = type === EventType.values.DELETE ? undefined : textOf(kv.value);
+          const value = type === EventType.values.DELETE ? undefined : decodeText(kv.value);
           state.setRecord(range.prefix, byteStringToUtf8(kv.key), value);
         }
       }
@@ -116,17 +116,17 @@ export class RecordMirrors {
     tracker.forget(range);
   }
 
-  #follow(lost: readonly LostMarker[], signal: AbortSignal): Promise<void> {
-    const { client, state, tracker, onChange } = this.#parts;
+  #watchLostMarkers(lost: readonly LostMarker[], signal: AbortSignal): Promise<void> {
+    const { client, state, tracker, onChange } = this.#deps;
     const onDeleted = (markers: readonly LostMarker[]): void => {
-      for (const each of markers) state.retract(each);
+      for (const marker of markers) state.retract(marker);
       onChange();
     };
     const onDenied = (): number => {
-      this.#parts.onDenied(WRITERS_PREFIX);
+      this.#deps.onDenied(WRITERS_PREFIX);
       onDeleted(lost);
       return DENIED_RETRY_MS;
     };
-    return followLostMarkers(lost, { client, tracker, signal, onDeleted, onDenied });
+    return watchLostMarkers(lost, { client, tracker, signal, onDeleted, onDenied });
   }
 }

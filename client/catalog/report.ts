@@ -11,14 +11,14 @@ export interface HoldStatus {
 }
 
 /** Maximum number of services to name in a summary. */
-const NAMED_MAX = 5;
+const NAMED_SERVICES_MAX = 5;
 
 /** Merges a service's lists from different prefixes into one status. */
 export function toHoldStatus(lists: readonly InstanceList[]): HoldStatus[] {
   const services = new Map<string, { ids: Set<string>; sinceMs: number }>();
   for (const list of lists) {
     const { name } = list;
-    for (const { instance, missingSinceMs } of list.listedHeld()) {
+    for (const { instance, missingSinceMs } of list.selectVisibleHeld()) {
       const { ids = new Set<string>(), sinceMs = missingSinceMs } = services.get(name) ?? {};
       services.set(name, { ids: ids.add(instance.id), sinceMs: Math.min(sinceMs, missingSinceMs) });
     }
@@ -41,9 +41,9 @@ export function mergeHolds(holds: readonly HoldStatus[]): HoldStatus[] {
 export function describeHolds(holds: readonly HoldStatus[]): string | undefined {
   if (holds.length === 0) return undefined;
   const named = holds
-    .slice(0, NAMED_MAX)
+    .slice(0, NAMED_SERVICES_MAX)
     .map(({ service, instances }) => `${JSON.stringify(service)} (${instances.length})`);
-  const more = holds.length > NAMED_MAX ? ` and ${holds.length - NAMED_MAX} more services` : '';
+  const more = holds.length > NAMED_SERVICES_MAX ? ` and ${holds.length - NAMED_SERVICES_MAX} more services` : '';
   return `holding expired instances of ${named.join(', ')}${more}; check their agents`;
 }
 

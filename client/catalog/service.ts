@@ -7,11 +7,11 @@ import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
-import { namesCheck, wrong } from '../kv/call-options.ts';
+import { createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
-import { SkippedKeys, warnOfSkipped } from '../mirror/skipped-keys.ts';
+import { SkippedKeys, warnAboutSkippedKeys } from '../mirror/skipped-keys.ts';
 import { CatalogFeed } from './catalog-feed.ts';
 import { CatalogReader } from './catalog-reader.ts';
 
@@ -36,7 +36,7 @@ export interface PickOptions {
   except?: Iterable<Pick<Instance, 'id'>>;
 }
 
-const checkResolve = namesCheck<ResolveOptions>({
+const checkResolve = createOptionNameCheck<ResolveOptions>({
   prefix: 'call',
   zone: 'call',
   keepMs: 'call',
@@ -44,7 +44,7 @@ const checkResolve = namesCheck<ResolveOptions>({
   snapshot: 'call',
   signal: 'call',
 });
-const checkPick = namesCheck<PickOptions>({ zone: 'call', except: 'call' });
+const checkPick = createOptionNameCheck<PickOptions>({ zone: 'call', except: 'call' });
 
 /** An instance that is available for use. */
 export interface ServiceInstance extends Instance {
@@ -59,7 +59,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   /** The prefixes of the layouts, each with a trailing slash. */
   readonly #roots: readonly string[];
   readonly #zone: string | undefined;
-  readonly #hasFile: boolean;
+  readonly #hasSnapshotFile: boolean;
   readonly #reader: CatalogReader;
   readonly #feed: CatalogFeed;
   #loading: Promise<void> | undefined;
@@ -70,7 +70,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
   readonly #worthSaving = new WeakSet<readonly ServiceInstance[]>();
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
-    if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'a service name', name);
+    if (typeof name !== 'string' || name === '' || name.includes('/'))
+      throw invalidOption('name', 'a service name', name);
     checkResolve('resolve', options);
     const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)]
       .flat()
@@ -83,14 +84,14 @@ export class Service extends Live<readonly ServiceInstance[]> {
     this.name = name;
     this.#roots = roots;
     this.#zone = options.zone;
-    this.#hasFile = options.snapshot !== undefined;
+    this.#hasSnapshotFile = options.snapshot !== undefined;
     const { keepMs, probe } = options;
     this.#reader = new CatalogReader(
       { maxMs: keepMs, ...(probe === false && { probe }) },
       {
         client,
         tracker: this.tracker,
-        log: warningLogger(name),
+        log: createWarningLogger(name),
         mergesLayouts: true,
         guardMs: keepMs,
         onChange: ({ lists }) => {
@@ -102,7 +103,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
     const layouts = roots.map((root) => ({ root }));
     this.#feed = new CatalogFeed(name, layouts, {
       reader: this.#reader,
-      skipped: new SkippedKeys(warnOfSkipped),
+      skipped: new SkippedKeys(warnAboutSkippedKeys),
       mirrorOptions: this.mirrorOptions(client.closed),
       onUpdate: () => this.#update(),
     });
@@ -117,8 +118,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
     const { zone = this.#zone, except = [] } = options;
     const failed = new Set(Array.from(except, ({ id }) => id));
     const usable = this.value.filter(({ id, weight }) => weight > 0 && !failed.has(id));
-    const near = zone === undefined ? [] : usable.filter(({ attrs }) => attrs.zone === zone);
-    const candidates = near.length > 0 ? near : usable;
+    const sameZone = zone === undefined ? [] : usable.filter(({ attrs }) => attrs.zone === zone);
+    const candidates = sameZone.length > 0 ? sameZone : usable;
     let ticket = Math.random() * candidates.reduce((sum, { weight }) => sum + weight, 0);
     const chosen = candidates.find(({ weight }) => {
       ticket -= weight;
@@ -139,14 +140,14 @@ export class Service extends Live<readonly ServiceInstance[]> {
     await this.#loading;
     // Clear any earlier failure, which `Live` recorded under the default source.
     this.tracker.forget(undefined);
-    await this.#feed.follow(signal);
+    await this.#feed.watch(signal);
   }
 
   /** If the store is unreadable, the initial value comes from the snapshot file. */
   protected interpret({ layers }: Snapshot): ServiceInstance[] {
-    if (this.#isLive) return this.#instances();
+    if (this.#isLive) return this.#buildInstances();
     // Only snapshot files from earlier versions contain instances that the reader has not already loaded.
-    for (const [index, { values }] of this.#lists().length === 0 ? layers.entries() : []) {
+    for (const [index, { values }] of this.#getLists().length === 0 ? layers.entries() : []) {
       for (const [id, value] of Object.entries(values)) {
         this.#reader.put(
           { prefix: this.#roots[index]!, name: this.name, id },
@@ -154,10 +155,10 @@ export class Service extends Live<readonly ServiceInstance[]> {
         );
       }
     }
-    for (const list of this.#lists())
+    for (const list of this.#getLists())
       for (const tracked of list.instances.values()) this.#reader.state.confirm(tracked);
     this.#reader.settle();
-    return this.#instances();
+    return this.#buildInstances();
   }
 
   protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {
@@ -167,32 +168,36 @@ export class Service extends Live<readonly ServiceInstance[]> {
   async #load(): Promise<void> {
     const saved = readSavedCatalog((await this.readSnapshot())?.catalog);
     if (!(saved instanceof InvalidRecord)) this.#reader.restore(saved, ({ name }) => name === this.name);
-    this.#wasMarked = this.#lists().some(({ instances }) => [...instances.values()].some(({ isMarked }) => isMarked));
+    this.#wasMarked = this.#getLists().some(({ instances }) =>
+      [...instances.values()].some(({ isMarked }) => isMarked),
+    );
   }
 
   async #update(): Promise<void> {
     this.#reader.settle();
-    if (!this.#isLive) await this.#reader.verified(this.#lists());
+    if (!this.#isLive) await this.#reader.waitForVerification(this.#getLists());
     this.#isLive = true;
     await this.#publish();
   }
 
   async #publish(): Promise<void> {
-    if (!this.#isLive) return this.revise(this.#instances());
+    if (!this.#isLive) return this.revise(this.#buildInstances());
     const revision = this.#feed.revision;
     await this.received(
-      this.#hasFile ? { revision, layers: this.#layers(), catalog: this.#reader.save() } : { revision, layers: [] },
+      this.#hasSnapshotFile
+        ? { revision, layers: this.#buildLayers(), catalog: this.#reader.save() }
+        : { revision, layers: [] },
     );
   }
 
-  #lists(): readonly InstanceList[] {
+  #getLists(): readonly InstanceList[] {
     return this.#reader.state.lists(this.name);
   }
 
-  #instances(): ServiceInstance[] {
-    const [list] = this.#lists();
+  #buildInstances(): ServiceInstance[] {
+    const [list] = this.#getLists();
     // Skip instances without a port, since callers need one to connect.
-    const instances = list?.guarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
+    const instances = list?.selectGuarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
     // Sort by layout and then ID, regardless of which layout was listed first. Held instances come last.
     const rank = ({ id, held }: ServiceInstance): number => {
       const records = list?.instances.get(id)?.records ?? [];
@@ -208,8 +213,10 @@ export class Service extends Live<readonly ServiceInstance[]> {
     return instances;
   }
 
-  #layers(): Snapshot['layers'] {
-    const records = this.#lists().flatMap(({ instances }) => [...instances.values()].flatMap((each) => each.records));
+  #buildLayers(): Snapshot['layers'] {
+    const records = this.#getLists().flatMap(({ instances }) =>
+      [...instances.values()].flatMap((tracked) => tracked.records),
+    );
     return this.#roots.map((root) => {
       const pairs = records.filter(({ prefix }) => prefix === root).map(({ instance, value }) => [instance.id, value]);
       return { prefix: `${root}${this.name}/`, values: Object.fromEntries(pairs) };
@@ -222,7 +229,7 @@ function toServiceInstance({ created: _created, modified: _modified, ...instance
 }
 
 /** The library has no logger, so warnings are emitted as process warnings. */
-function warningLogger(name: string): Logger {
+function createWarningLogger(name: string): Logger {
   const warn = ({ reason }: { reason?: string }, message: string): void => {
     process.emitWarning(`service ${name}: ${message}${reason === undefined ? '' : ` (${reason})`}`, 'RosterWarning');
   };

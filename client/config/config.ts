@@ -7,18 +7,18 @@ import { hostname } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { sleep, within } from '../../lib/host/wait.ts';
+import { sleep, withChildSignal } from '../../lib/host/wait.ts';
 import { isOption, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../model/schemas/schema.ts';
-import { checkName, namesCheck, wrong } from '../kv/call-options.ts';
-import { isDenial, rethrowNamed } from '../kv/denial.ts';
-import { type KeyRange, prefixRange, textOf } from '../kv/key.ts';
+import { checkName, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
+import { isDenial, rethrowWithDeniedRange } from '../kv/denial.ts';
+import { decodeText, type KeyRange, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
@@ -56,7 +56,7 @@ export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   secretKeyFile?: string;
 }
 
-const checkConfig = namesCheck<ConfigOptions<unknown>>({
+const checkConfig = createOptionNameCheck<ConfigOptions<unknown>>({
   schema: 'call',
   typed: 'call',
   snapshot: 'call',
@@ -80,10 +80,10 @@ export interface Evaluation {
   report(): void;
 }
 
-type Wait = (signal: AbortSignal) => Promise<void>;
+type WaitForChange = (signal: AbortSignal) => Promise<void>;
 
 /** Number of configurations whose reads this process has reported. */
-let told = 0;
+let reportedConfigCount = 0;
 
 export class Config<T = ConfigTree> extends Live<T> {
   readonly #client: KeyCalls;
@@ -93,7 +93,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #schema: StandardSchema<T> | undefined;
   readonly #secretKeyFile: string | undefined;
   readonly #service: string | undefined;
-  #hasTold = false;
+  #hasReportedReads = false;
   /** The most recently read keys. */
   #live: Snapshot | undefined;
   /** The rejected drift and its fallback. Cleared when the keys change. */
@@ -107,49 +107,49 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   constructor(client: KeyCalls, prefixes: string | readonly string[], options: ConfigOptions<T>) {
     checkConfig('config', options);
-    const folders = [prefixes].flat().map(folderOf);
+    const directories = [prefixes].flat().map(toDirectoryPrefix);
     const layersMax = options.instance === undefined ? LAYERS_MAX : RELEASED_LAYERS_MAX;
-    const schemaPrefixes = options.typed ? listSchemaLayers(folders) : [];
+    const schemaPrefixes = options.typed ? listSchemaLayers(directories) : [];
     if (options.typed && options.schema !== undefined) {
       throw otherError(GrpcStatus.INVALID_ARGUMENT, 'the options typed and schema cannot be combined');
     }
-    if (folders.length === 0 || folders.length + schemaPrefixes.length > layersMax) {
+    if (directories.length === 0 || directories.length + schemaPrefixes.length > layersMax) {
       throw otherError(GrpcStatus.INVALID_ARGUMENT, `a configuration requires between 1 and ${layersMax} prefixes`);
     }
     if (options.schema !== undefined && typeof options.schema?.['~standard']?.validate !== 'function') {
-      throw wrong('schema', 'a Standard Schema (for example, a Zod schema)', options.schema);
+      throw invalidOption('schema', 'a Standard Schema (for example, a Zod schema)', options.schema);
     }
     if (options.service !== undefined) checkName('service', options.service);
     if (
       options.secretKeyFile !== undefined &&
       (typeof options.secretKeyFile !== 'string' || options.secretKeyFile === '')
     ) {
-      throw wrong('secretKeyFile', 'a file path', options.secretKeyFile);
+      throw invalidOption('secretKeyFile', 'a file path', options.secretKeyFile);
     }
-    const instance = instanceOf(options);
-    super([...folders, ...schemaPrefixes], client.closed, options);
+    const instance = parseInstance(options);
+    super([...directories, ...schemaPrefixes], client.closed, options);
     this.#schemaPrefixes = schemaPrefixes;
     this.#instance = instance;
     this.#service = options.service;
     this.#client = client;
-    this.#prefixes = folders;
+    this.#prefixes = directories;
     this.#schema = options.schema;
     this.#secretKeyFile = options.secretKeyFile;
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
-    await this.#tell(signal);
-    this.#releases = await this.#followReleases();
+    await this.#reportReads(signal);
+    this.#releases = await this.#subscribeToReleases();
     try {
       while (!signal.aborted) {
         const read = await readConfirmed(this.mirrorOptions(signal), () => this.#read(signal));
         if (read === undefined) return;
-        this.#reevaluate = () => this.#useInTurn(read.snapshot, signal);
-        const keysChanged = await this.#followKeyFile();
+        this.#reevaluate = () => this.#enqueueApply(read.snapshot, signal);
+        const keysChanged = await this.#watchKeyFile();
         await this.#reevaluate();
-        await within(signal, (until) => {
-          const changed = waitForChange(this.#client, read.lists, this.mirrorOptions(until));
-          return keysChanged === undefined ? changed : Promise.race([changed, keysChanged(until)]);
+        await withChildSignal(signal, (scopedSignal) => {
+          const changed = waitForChange(this.#client, read.lists, this.mirrorOptions(scopedSignal));
+          return keysChanged === undefined ? changed : Promise.race([changed, keysChanged(scopedSignal)]);
         });
         await sleep(SETTLE_MS, signal);
       }
@@ -215,14 +215,14 @@ export class Config<T = ConfigTree> extends Live<T> {
     await this.#releases?.close();
   }
 
-  #useInTurn(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
-    const used = this.#evaluation.then(() => this.#use(snapshot, signal));
-    this.#evaluation = used.catch(() => {});
-    return used;
+  #enqueueApply(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+    const applied = this.#evaluation.then(() => this.#apply(snapshot, signal));
+    this.#evaluation = applied.catch(() => {});
+    return applied;
   }
 
   /** Applies this instance's canaries if they are valid, and otherwise the current keys. */
-  async #use(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+  async #apply(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     const releases = this.#releases;
     this.#live = snapshot;
     if (!isDeepStrictEqual(this.#drift?.layers, snapshot.layers)) this.#drift = undefined;
@@ -237,8 +237,8 @@ export class Config<T = ConfigTree> extends Live<T> {
       rejection ??= error;
     }
     const { stable, reason } = this.#drift ?? {};
-    if (stable !== undefined) releases?.startedWith(stable.runs);
-    const isValid = await this.received(stable?.state ?? snapshot, () => this.#startEarlier(snapshot, signal));
+    if (stable !== undefined) releases?.recordFallback(stable.runs);
+    const isValid = await this.received(stable?.state ?? snapshot, () => this.#startFromFallback(snapshot, signal));
     this.#settle({ keys: snapshot, isCurrent: isValid && stable === undefined, canaries: [] }, rejection, reason);
   }
 
@@ -246,22 +246,22 @@ export class Config<T = ConfigTree> extends Live<T> {
   #settle(used: Omit<Evaluation, 'releases' | 'report'>, rejection: Error | undefined, keysError = this.problem): void {
     const report =
       this.#releases?.settle(used.canaries, rejection, keysError, this.#schema !== undefined) ?? (() => {});
-    this.noteEvaluation({ ...used, releases: this.#releases?.listDue(used.canaries) ?? {}, report });
+    this.noteEvaluation({ ...used, releases: this.#releases?.listExpectedReleases(used.canaries) ?? {}, report });
   }
 
   /**
    * Falls back to released values, which are known to have worked, so that broken keys cannot prevent an application
    * from starting.
    */
-  async #startEarlier(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+  async #startFromFallback(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     for (const { state, runs } of (await this.#releases?.loadFallbacks(snapshot, signal)) ?? []) {
       if ((await this.tried(state)) !== undefined) continue;
-      this.#releases?.startedWith(runs);
+      this.#releases?.recordFallback(runs);
       return;
     }
   }
 
-  async #followReleases(): Promise<ReleaseSubscription | undefined> {
+  async #subscribeToReleases(): Promise<ReleaseSubscription | undefined> {
     if (this.#instance === undefined) return undefined;
     // Imported lazily, since most applications do not need it.
     const { ReleaseSubscription } = await import('./release-subscription.ts');
@@ -291,36 +291,36 @@ export class Config<T = ConfigTree> extends Live<T> {
   async #decrypt(layers: Snapshot['layers']): Promise<Snapshot['layers'] | undefined> {
     if (this.#secretKeyFile === undefined) return undefined;
     // Imported lazily, since most applications do not need it.
-    const { openLayers } = await import('../secrets/open-layers.ts');
+    const { decryptLayers: openLayers } = await import('../secrets/open-layers.ts');
     return openLayers(layers, this.#secretKeyFile);
   }
 
   /** Must be called before the key file is read, so that no later change is missed. */
-  async #followKeyFile(): Promise<Wait | undefined> {
+  async #watchKeyFile(): Promise<WaitForChange | undefined> {
     const file = this.#secretKeyFile;
     if (file === undefined) return undefined;
-    const { keysChanged, stampOf } = await import('../secrets/key-file.ts');
+    const { waitForKeyFileChange: keysChanged, readFileStamp: stampOf } = await import('../secrets/key-file.ts');
     const stamp = await stampOf(file);
     return (signal) => keysChanged(file, stamp, signal);
   }
 
-  async #tell(signal: AbortSignal): Promise<void> {
+  async #reportReads(signal: AbortSignal): Promise<void> {
     const service = this.#service;
-    if (service === undefined || this.#hasTold) return;
-    this.#hasTold = true;
+    if (service === undefined || this.#hasReportedReads) return;
+    this.#hasReportedReads = true;
     // Imported lazily, since most applications do not need it.
     const { keepReads } = await import('../presence/reads.ts');
     const keys = this.#prefixes.map((prefix) => prefix || '/');
-    keepReads(this.#client, service, `${hostname()}:${process.pid}:${++told}`, keys, { signal });
+    keepReads(this.#client, service, `${hostname()}:${process.pid}:${++reportedConfigCount}`, keys, { signal });
   }
 
   async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & KeyRange)[] }> {
     const prefixes = [...this.#prefixes, ...this.#schemaPrefixes];
-    const ranges = prefixes.map((prefix) => ({ ...defaults(RangeRequest), ...prefixRange(prefix) }));
+    const ranges = prefixes.map((prefix) => ({ ...createDefaultMessage(RangeRequest), ...prefixRange(prefix) }));
     const success = [...ranges, ...(this.#releases?.ranges() ?? [])].map((request_range) => ({ request_range }));
     const response = await this.#client.txn({ success }, { signal }).catch(async (error: unknown) => {
       if (!isDenial(error) || !(await this.#dropDeniedReleases(error, signal))) {
-        await rethrowNamed(error, this.#client, success, { signal });
+        await rethrowWithDeniedRange(error, this.#client, success, { signal });
       }
     });
     if (response === undefined) return this.#read(signal);
@@ -331,7 +331,7 @@ export class Config<T = ConfigTree> extends Live<T> {
       const pairs = kvs
         .map(({ key, value }) => [byteStringToUtf8(key), value] as const)
         .filter(([key]) => isOption(key, prefix, prefixes))
-        .map(([key, value]) => [key.slice(prefix.length), textOf(value)] as const);
+        .map(([key, value]) => [key.slice(prefix.length), decodeText(value)] as const);
       return { prefix, values: Object.fromEntries(pairs) };
     });
     const lists = toLists(
@@ -358,17 +358,17 @@ export class Config<T = ConfigTree> extends Live<T> {
   }
 }
 
-function instanceOf({ instance, labels }: ConfigOptions<unknown>): Instance | undefined {
+function parseInstance({ instance, labels }: ConfigOptions<unknown>): Instance | undefined {
   if (instance !== undefined) checkName('instance', instance);
   const isLabels = typeof labels === 'object' && labels !== null;
   if (labels !== undefined && !(isLabels && Object.values(labels).every((value) => typeof value === 'string'))) {
-    throw wrong('labels', 'an object with string values', labels);
+    throw invalidOption('labels', 'an object with string values', labels);
   }
   return instance === undefined ? undefined : { name: instance, labels: labels ?? {} };
 }
 
 /** Ensures a trailing slash. Without it, `config/web` would also match `config/website`. */
-export function folderOf(prefix: string): string {
-  if (typeof prefix !== 'string') throw wrong('prefix', 'a string', prefix);
+export function toDirectoryPrefix(prefix: string): string {
+  if (typeof prefix !== 'string') throw invalidOption('prefix', 'a string', prefix);
   return prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`;
 }

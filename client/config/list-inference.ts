@@ -43,8 +43,8 @@ export async function validateTree<T>(schema: StandardSchema<T>, tree: Tree): Pr
 function advance(searches: ReadonlyMap<Tree, Search>, rejected: ReadonlySet<Tree>): boolean {
   let hasAdvanced = false;
   for (const [directory, search] of searches) {
-    const isWrong = rejected.has(directory) || search.current.some((list) => rejected.has(list));
-    const next = isWrong ? search.remaining.shift() : undefined;
+    const isRejected = rejected.has(directory) || search.current.some((list) => rejected.has(list));
+    const next = isRejected ? search.remaining.shift() : undefined;
     if (next === undefined) continue;
     search.current = next;
     hasAdvanced = true;
@@ -61,7 +61,7 @@ function planGuesses(directory: Tree, issue: SchemaIssue, lists: ReadonlySet<Tre
       ? Array.from({ length: 2 ** groups.length - 1 }, (_, i) => groups.filter((_, bit) => (i + 1) & (1 << bit)).flat())
       : [...groups, ...groups.map((omitted) => groups.filter((group) => group !== omitted).flat()), groups.flat()];
   // If every guess fails, the last run determines the error message, so end with the shape that the schema expects.
-  return [...guesses, asksForList(issue) ? [directory] : []];
+  return [...guesses, expectsList(issue) ? [directory] : []];
 }
 
 /**
@@ -83,10 +83,10 @@ function groupCandidates(root: Tree, lists: ReadonlySet<Tree>): Tree[][] {
 /**
  * Issue messages are not standardized, so this heuristic only improves error messages and never determines validity.
  */
-const asksForList = ({ message }: SchemaIssue): boolean => /\b(?:array|list|tuple)\b/i.test(message);
+const expectsList = ({ message }: SchemaIssue): boolean => /\b(?:array|list|tuple)\b/i.test(message);
 
 function explainGap(issue: SchemaIssue, tree: Tree): SchemaIssue {
   const node = findNode(tree, readIssuePath(issue));
-  if (!asksForList(issue) || !isDirectory(node) || node.size === 0 || readList(node) !== undefined) return issue;
+  if (!expectsList(issue) || !isDirectory(node) || node.size === 0 || readList(node) !== undefined) return issue;
   return { path: issue.path, message: `${issue.message} (list items must be numbered from 0 with no gaps)` };
 }

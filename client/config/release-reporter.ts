@@ -19,12 +19,12 @@ import { KeptKey } from '../presence/kept-key.ts';
 import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 
 /** Instances that receive a release at the same time spread their reports over this window. */
-const SPREAD_MS = 2_000;
+const JITTER_MS = 2_000;
 
 export type ReportingInstance = Instance & Pick<SubscriberReport, 'restartsAtOnce'>;
 
 /** One reporter per client and instance name. */
-const reports = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
+const reporters = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
 
 export class ReleaseReporter {
   readonly #client: KeyCalls;
@@ -34,12 +34,12 @@ export class ReleaseReporter {
   readonly #services = new Map<string, string | undefined>();
   /** Subscriber keys, by prefix. */
   readonly #scoped = new Map<string, SubscriberKey>();
-  readonly #ended = new AbortController();
-  #users = 0;
+  readonly #stop = new AbortController();
+  #refCount = 0;
   #shared: KeptKey | undefined;
   #isSharedDenied = false;
   #hasWarned = false;
-  #due = false;
+  #isWriteScheduled = false;
 
   private constructor(client: KeyCalls, instance: ReportingInstance) {
     this.#client = client;
@@ -48,31 +48,31 @@ export class ReleaseReporter {
 
   /** Reference-counted: each `open` must be paired with a `close`. */
   static open(client: KeyCalls, instance: ReportingInstance): ReleaseReporter {
-    const known = reports.get(client) ?? new Map<string, ReleaseReporter>();
-    reports.set(client, known);
-    const report = known.get(instance.name) ?? new ReleaseReporter(client, instance);
-    known.set(instance.name, report);
-    report.#users++;
-    return report;
+    const byName = reporters.get(client) ?? new Map<string, ReleaseReporter>();
+    reporters.set(client, byName);
+    const reporter = byName.get(instance.name) ?? new ReleaseReporter(client, instance);
+    byName.set(instance.name, reporter);
+    reporter.#refCount++;
+    return reporter;
   }
 
   update(prefix: string, { runs, rejection }: Outcome, service: string | undefined): void {
     this.#services.set(prefix, service ?? this.#services.get(prefix));
-    const before = this.#content();
+    const previous = this.#serialize();
     if (runs !== undefined) this.#runs.set(prefix, runs);
     if (rejection === undefined) this.#rejections.delete(prefix);
     else this.#rejections.set(prefix, rejection);
-    if (this.#content() !== before || this.#shared === undefined) void this.#write();
+    if (this.#serialize() !== previous || this.#shared === undefined) void this.#write();
   }
 
   async close(): Promise<void> {
-    if (--this.#users > 0) return;
-    reports.get(this.#client)?.delete(this.#instance.name);
-    this.#ended.abort();
+    if (--this.#refCount > 0) return;
+    reporters.get(this.#client)?.delete(this.#instance.name);
+    this.#stop.abort();
     await Promise.all([this.#shared?.close(), ...Array.from(this.#scoped.values(), (key) => key.close())]);
   }
 
-  #content(): string {
+  #serialize(): string {
     const { labels } = this.#instance;
     const record: ApplicationReport = {
       runs: Object.fromEntries(this.#runs),
@@ -83,21 +83,21 @@ export class ReleaseReporter {
   }
 
   async #write(): Promise<void> {
-    const { signal } = this.#ended;
+    const { signal } = this.#stop;
     if (this.#shared === undefined) {
       const key = PROGRAMS_PREFIX + this.#instance.name;
-      this.#shared = new KeptKey(this.#client, key, this.#content(), { ttlSeconds: REPORT_TTL_SECONDS, signal });
+      this.#shared = new KeptKey(this.#client, key, this.#serialize(), { ttlSeconds: REPORT_TTL_SECONDS, signal });
       // Later errors are store problems, which are reported elsewhere.
       this.#shared.on('problem', () => {});
       this.#writeScoped();
-      await this.#shared.start().catch((error: Error) => this.#noteSharedError(error));
-    } else if (!this.#due) {
-      this.#due = true;
-      await sleep(Math.random() * SPREAD_MS, signal);
-      this.#due = false;
+      await this.#shared.start().catch((error: Error) => this.#handleSharedError(error));
+    } else if (!this.#isWriteScheduled) {
+      this.#isWriteScheduled = true;
+      await sleep(Math.random() * JITTER_MS, signal);
+      this.#isWriteScheduled = false;
       if (signal.aborted) return;
       this.#writeScoped();
-      await this.#shared.update(this.#content()).catch((error: Error) => this.#noteSharedError(error));
+      await this.#shared.update(this.#serialize()).catch((error: Error) => this.#handleSharedError(error));
     }
   }
 
@@ -107,7 +107,7 @@ export class ReleaseReporter {
     for (const [prefix, service] of this.#services) {
       const [runs, rejection] = [this.#runs.get(prefix) ?? 0, this.#rejections.get(prefix)];
       if (runs === 0 && !rejection?.release && !this.#scoped.has(prefix)) continue;
-      const options = { signal: this.#ended.signal, onDenied: () => this.#warnOfDenial() };
+      const options = { signal: this.#stop.signal, onDenied: () => this.#warnDenied() };
       const key =
         this.#scoped.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
       this.#scoped.set(prefix, key);
@@ -115,15 +115,15 @@ export class ReleaseReporter {
     }
   }
 
-  #noteSharedError(error: Error): void {
+  #handleSharedError(error: Error): void {
     if (isDenial(error)) {
       this.#isSharedDenied = true;
-      this.#warnOfDenial();
+      this.#warnDenied();
     } else if (!(error instanceof RosterError && error.status === GrpcStatus.CANCELLED)) warn(error.message);
   }
 
   /** Warns only if both kinds of report are denied, since either one is sufficient. */
-  #warnOfDenial(): void {
+  #warnDenied(): void {
     const denied = [...this.#scoped.values()].find(({ isDenied }) => isDenied);
     if (denied === undefined || !this.#isSharedDenied || this.#hasWarned) return;
     this.#hasWarned = true;

@@ -3,7 +3,7 @@
  * running.
  */
 import { byteStringToUtf8, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
 import { isOption } from '../../model/config/layers.ts';
 import {
@@ -17,7 +17,7 @@ import {
   type Outcome,
 } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
-import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { parseState } from '../../model/releases/state.ts';
 import { decodeValues } from '../../model/releases/values.ts';
@@ -26,7 +26,7 @@ import { prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { ClientStore } from '../kv/model-store.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
-import { SkippedKeys, warnOfSkipped } from '../mirror/skipped-keys.ts';
+import { SkippedKeys, warnAboutSkippedKeys } from '../mirror/skipped-keys.ts';
 import { ReleaseReporter, type ReportingInstance } from './release-reporter.ts';
 
 interface LayerAssignment extends Assignment {
@@ -47,7 +47,7 @@ export class ReleaseSubscription {
   readonly #prefixes: readonly string[];
   readonly #instance: Instance;
   readonly #reporter: ReleaseReporter;
-  readonly #skipped = new SkippedKeys((first) => warnOfSkipped({ ...first, key: byteStringToUtf8(first.key) }));
+  readonly #skipped = new SkippedKeys((first) => warnAboutSkippedKeys({ ...first, key: byteStringToUtf8(first.key) }));
   readonly #service: string | undefined;
   #ranges: readonly RangeRequest[];
   #assignments: readonly LayerAssignment[] = [];
@@ -56,12 +56,12 @@ export class ReleaseSubscription {
   readonly #failed = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
   #closed: Promise<void> | undefined;
   #lastWarning: string | undefined;
-  #startedWith: Fallback['runs'] | undefined;
+  #fallbackRuns: Fallback['runs'] | undefined;
 
   constructor(client: KeyCalls, prefixes: readonly string[], instance: ReportingInstance, service: string | undefined) {
     this.#service = service;
     this.#ranges = prefixes.map((prefix) => ({
-      ...defaults(RangeRequest),
+      ...createDefaultMessage(RangeRequest),
       ...prefixRange(CONFIGURATIONS_PREFIX + prefix),
     }));
     this.#client = client;
@@ -91,8 +91,8 @@ export class ReleaseSubscription {
       const bytes = utf8ToByteString(prefix);
       const { state, invalidKeys } = parseState(
         bytes,
-        records.get(configurationKey(bytes)),
-        records.get(canaryKey(bytes)),
+        records.get(formatConfigurationKey(bytes)),
+        records.get(formatCanaryKey(bytes)),
       );
       for (const key of invalidKeys) invalid.add(key);
       const previous = state.kind === 'unreleased' ? 0 : state.record.previous;
@@ -146,8 +146,8 @@ export class ReleaseSubscription {
   }
 
   /** Must be called before {@link settle} if the application started with a fallback. */
-  startedWith(runs: Fallback['runs']): void {
-    this.#startedWith = runs;
+  recordFallback(runs: Fallback['runs']): void {
+    this.#fallbackRuns = runs;
   }
 
   /** Returns false if no canary is in use. */
@@ -179,19 +179,19 @@ export class ReleaseSubscription {
       if (isShared && canary !== undefined && canaryError !== undefined) this.#warn(canaryError.message);
       const show = (reason: string | undefined): string | undefined => (isShared ? reason && HIDDEN_REASON : reason);
       const outcome = describeOutcome(assignment, { canaryError: show(canaryError?.message), error: show(error) });
-      return [prefix, { ...outcome, runs: outcome.runs ?? this.#startedWith?.get(prefix) }] as const;
+      return [prefix, { ...outcome, runs: outcome.runs ?? this.#fallbackRuns?.get(prefix) }] as const;
     });
-    this.#startedWith = undefined;
+    this.#fallbackRuns = undefined;
     return () => {
       for (const [prefix, outcome] of outcomes) this.report(prefix, outcome);
     };
   }
 
   /** Returns the release that each prefix should run. `running` lists the canaries in use. */
-  listDue(running: readonly string[]): Record<string, number> {
-    const findDue = ({ prefix, stable, canary }: LayerAssignment): number =>
+  listExpectedReleases(running: readonly string[]): Record<string, number> {
+    const findExpected = ({ prefix, stable, canary }: LayerAssignment): number =>
       running.includes(prefix) ? canary! : stable;
-    return Object.fromEntries(this.#assignments.map((assignment) => [assignment.prefix, findDue(assignment)]));
+    return Object.fromEntries(this.#assignments.map((assignment) => [assignment.prefix, findExpected(assignment)]));
   }
 
   report(prefix: string, outcome: Outcome): void {

@@ -7,7 +7,7 @@ import type { Member } from '../../model/rollouts/records.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { KeptKeys } from '../presence/kept-keys.ts';
-import type { WantedPairs } from '../presence/lease-writer.ts';
+import type { DesiredKeys } from '../presence/lease-writer.ts';
 
 export const REPORT_TTL_SECONDS = 30;
 const RETRY_MIN_MS = 1_000;
@@ -53,7 +53,7 @@ export class SubscriberKey extends KeptKeys {
     return leaveKey ? this.handOver() : super.close();
   }
 
-  protected override wanted(): WantedPairs {
+  protected override wanted(): DesiredKeys {
     return new Map([[this.key, Buffer.from(this.#text)]]);
   }
 

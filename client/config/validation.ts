@@ -7,7 +7,7 @@ import type { Layer } from '../live/snapshot-file.ts';
 import { validateTree } from './list-inference.ts';
 import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 
-const HIDDEN = 'the reason is hidden because it may contain a secret';
+const REDACTED_REASON = 'the reason is hidden because it may contain a secret';
 
 /** Rejects with an error that lists the invalid keys, or with any error that the schema throws. */
 export async function validate<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<T> {
@@ -17,7 +17,7 @@ export async function validate<T>(schema: StandardSchema<T>, layers: readonly La
   if (layers.every(({ values }) => Object.keys(values).length === 0)) {
     reasons.unshift(`no keys found under ${layers.map(({ prefix }) => prefix).join(' or ')}`);
   }
-  throw invalid(reasons);
+  throw invalidConfigError(reasons);
 }
 
 /**
@@ -30,20 +30,23 @@ export async function validateDecrypted<T>(
   decrypted: readonly Layer[],
   encrypted: readonly Layer[],
 ): Promise<T> {
-  const result = await attempt(schema, decrypted);
-  if (result === undefined) throw invalid([`the schema threw an error; ${HIDDEN}`]);
+  const result = await tryValidate(schema, decrypted);
+  if (result === undefined) throw invalidConfigError([`the schema threw an error; ${REDACTED_REASON}`]);
   if (result.issues === undefined) return result.value;
-  const { issues = [] } = (await attempt(schema, encrypted)) ?? {};
-  const harmless = new Set(issues.map((issue) => describeIssue(issue, encrypted)));
+  const { issues = [] } = (await tryValidate(schema, encrypted)) ?? {};
+  const safeReasons = new Set(issues.map((issue) => describeIssue(issue, encrypted)));
   const reasons = result.issues.map((issue) => {
     const reason = describeIssue(issue, encrypted);
-    return harmless.has(reason) ? reason : `${nearestStoredKey(issue, encrypted)}: ${HIDDEN}`;
+    return safeReasons.has(reason) ? reason : `${findNearestStoredKey(issue, encrypted)}: ${REDACTED_REASON}`;
   });
-  throw invalid([...new Set(reasons)]);
+  throw invalidConfigError([...new Set(reasons)]);
 }
 
 /** Returns undefined if the schema throws. */
-async function attempt<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<SchemaResult<T> | undefined> {
+async function tryValidate<T>(
+  schema: StandardSchema<T>,
+  layers: readonly Layer[],
+): Promise<SchemaResult<T> | undefined> {
   try {
     return await validateTree(schema, mergeLayers(layers));
   } catch {
@@ -53,24 +56,24 @@ async function attempt<T>(schema: StandardSchema<T>, layers: readonly Layer[]): 
 
 function describeIssue(issue: SchemaIssue, layers: readonly Layer[]): string {
   const name = readIssuePath(issue).join('/');
-  return `${storedKey(name, layers) ?? (name || 'all keys')}: ${issue.message}`;
+  return `${findStoredKey(name, layers) ?? (name || 'all keys')}: ${issue.message}`;
 }
 
 /**
  * Truncates the issue's path to a stored key, because the rest of the path may reveal the structure of a parsed secret.
  */
-function nearestStoredKey(issue: SchemaIssue, layers: readonly Layer[]): string {
+function findNearestStoredKey(issue: SchemaIssue, layers: readonly Layer[]): string {
   for (const names = readIssuePath(issue); names.length > 0; names.pop()) {
-    const key = storedKey(names.join('/'), layers);
+    const key = findStoredKey(names.join('/'), layers);
     if (key !== undefined) return key;
   }
   return 'a value';
 }
 
-function storedKey(name: string, layers: readonly Layer[]): string | undefined {
+function findStoredKey(name: string, layers: readonly Layer[]): string | undefined {
   const layer = layers.findLast(({ values }) => Object.hasOwn(values, name));
   return layer && layer.prefix + name;
 }
 
-const invalid = (reasons: readonly string[]): Error =>
+const invalidConfigError = (reasons: readonly string[]): Error =>
   otherError(GrpcStatus.FAILED_PRECONDITION, `invalid configuration: ${reasons.join('; ')}`);

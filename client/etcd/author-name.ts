@@ -4,21 +4,21 @@ import { hostname, userInfo } from 'node:os';
 const LENGTH_MAX = 128;
 
 /** Returns `user@host`. Under sudo, uses the invoking user. */
-export function ownName(env: Readonly<Record<string, string | undefined>> = process.env): string {
-  return nameHere(env.SUDO_USER || accountName());
+export function formatDefaultAuthor(env: Readonly<Record<string, string | undefined>> = process.env): string {
+  return qualifyWithHostname(env.SUDO_USER || readAccountName());
 }
 
 /** Returns the author name for an agent. Agents write unattended, so the OS account does not identify them. */
-export function agentName(program: 'registrator' | 'confd' | 'exec'): string {
-  return nameHere(program);
+export function formatAgentAuthor(program: 'registrator' | 'confd' | 'exec'): string {
+  return qualifyWithHostname(program);
 }
 
-function nameHere(name: string): string {
+function qualifyWithHostname(name: string): string {
   // Keep only printable ASCII. Other characters would need escaping and validation for no benefit.
   return `${name}@${hostname()}`.replace(/[^!-~]/g, '_').slice(0, LENGTH_MAX);
 }
 
-function accountName(): string {
+function readAccountName(): string {
   try {
     return userInfo().username;
   } catch {

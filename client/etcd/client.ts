@@ -3,7 +3,7 @@
  * for how long. Endpoints, watches and leases are implemented in separate files.
  */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import type { Callable } from '../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../core/rpc/rpc.ts';
 import { readOnlyTxn, rpcs } from '../../core/rpc/table.ts';
 import type {
   AuthorsRequest,
@@ -42,13 +42,13 @@ import type {
   WatchItem,
   WatchOptions,
 } from '../kv/api.ts';
-import { checkCall } from '../kv/call-options.ts';
-import { watchRange } from '../kv/key.ts';
+import { checkCallOptions } from '../kv/call-options.ts';
+import { resolveWatchRange } from '../kv/key.ts';
 import { KeyCalls } from '../kv/key-calls.ts';
-import { authorshipHeaders } from '../options/authorship.ts';
+import { buildAuthorshipHeaders } from '../options/authorship.ts';
 import {
   type ConnectionOptions,
-  cancelled,
+  canceledError,
   type Endpoint,
   type RequestMetadata,
   wasUnhandled,
@@ -59,7 +59,7 @@ import type { TlsOptions } from '../transport/tls.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
 import { Watch } from '../watch/watch.ts';
 import { WatchHub } from '../watch/watch-hub.ts';
-import { ownName } from './author-name.ts';
+import { formatDefaultAuthor } from './author-name.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
 export interface ClientOptions extends Credentials {
@@ -88,15 +88,18 @@ export class Client extends KeyCalls {
   readonly #dialTimeoutMs: number;
   readonly #watches: WatchHub;
   readonly #leases: LeaseKeeper;
-  readonly #life = new AbortController();
+  readonly #lifetime = new AbortController();
   readonly #options: ClientOptions;
   /** Cached metadata for writes that have no reason. */
-  readonly #authorship: RequestMetadata;
+  readonly #defaultMetadata: RequestMetadata;
 
   constructor(options: ClientOptions) {
     super();
     this.#options = options;
-    this.#authorship = authorshipHeaders({ author: options.author ?? ownName() }, refused);
+    this.#defaultMetadata = buildAuthorshipHeaders(
+      { author: options.author ?? formatDefaultAuthor() },
+      invalidArgumentError,
+    );
     this.#endpoints = new EndpointSet(options.endpoints, options.tls, options.connection, options);
     this.#timeoutMs = options.timeoutMs ?? 5_000;
     this.#dialTimeoutMs = options.dialTimeoutMs ?? 2_000;
@@ -104,7 +107,7 @@ export class Client extends KeyCalls {
       const { header } = await this.range({ key, count_only: true }, call);
       return header?.revision ?? 0;
     });
-    this.#leases = new LeaseKeeper(this.#endpoints, (id, options) => this.#revokeKept(id, options));
+    this.#leases = new LeaseKeeper(this.#endpoints, (id, options) => this.#revokeKeptLease(id, options));
   }
 
   /** The current auth token. Undefined before the first call, or if there are no credentials. */
@@ -127,7 +130,7 @@ export class Client extends KeyCalls {
   }
 
   txn(request: Partial<TxnRequest>, options?: DelegatedCall): Promise<TxnResponse> {
-    return this.#call(onlyReads(request) ? readOnlyTxn : rpcs.txn, request, options);
+    return this.#call(isReadOnly(request) ? readOnlyTxn : rpcs.txn, request, options);
   }
 
   async compact(revision: number, options?: CallTarget & { physical?: boolean }): Promise<void> {
@@ -147,13 +150,13 @@ export class Client extends KeyCalls {
   }
 
   watch(key: Key, options: WatchOptions = {}): AsyncIterableIterator<WatchItem> {
-    checkCall(options);
+    checkCallOptions(options);
     const { prefix: _prefix, rangeEnd: _rangeEnd, signal, ...rest } = options;
-    const { whole, onCreated, onUnreachable, heartbeat, history: given, ...request } = rest;
-    const range = watchRange(key, options);
-    this.#refuseWhenClosed();
+    const { whole, onCreated, onUnreachable, heartbeat, history: customHistory, ...request } = rest;
+    const range = resolveWatchRange(key, options);
+    this.#assertOpen();
     const start = { revision: 0, startRevision: request.start_revision, isFiltered: Boolean(request.filters?.length) };
-    const history = given ?? new Checkpoint(this, range, start);
+    const history = customHistory ?? new Checkpoint(this, range, start);
     const hooks = { whole, onCreated, onUnreachable, heartbeat, history };
     const watch = new Watch(this.#watches, { ...request, ...range }, hooks);
     this.#watches.add(watch);
@@ -168,12 +171,12 @@ export class Client extends KeyCalls {
   // ---- leases
 
   async keepLease(ttlSeconds: number, options?: KeepLeaseOptions): Promise<KeptLease> {
-    this.#leases.refuseWhenFull();
+    this.#leases.assertHasCapacity();
     let sentAt = this.#leases.nowMs();
     const granted = await this.#grant(ttlSeconds, options, () => {
       sentAt = this.#leases.nowMs();
     });
-    this.#refuseWhenClosed();
+    this.#assertOpen();
     return this.#leases.keep(granted.ID, granted.TTL, sentAt, options);
   }
 
@@ -182,10 +185,10 @@ export class Client extends KeyCalls {
    * lease has expired.
    */
   async resumeLease(id: bigint, options?: KeepLeaseOptions): Promise<KeptLease | undefined> {
-    this.#leases.refuseWhenFull();
+    this.#leases.assertHasCapacity();
     const sentAt = this.#leases.nowMs();
     const { TTL } = await this.leaseKeepAliveOnce(id, options);
-    this.#refuseWhenClosed();
+    this.#assertOpen();
     return TTL > 0 ? this.#leases.keep(id, TTL, sentAt, options) : undefined;
   }
 
@@ -221,13 +224,13 @@ export class Client extends KeyCalls {
   /** Renews a lease once. A TTL of 0 in the response means that the lease does not exist. */
   async leaseKeepAliveOnce(id: bigint, options?: CallTarget): Promise<LeaseKeepAliveResponse> {
     const deadline = Date.now() + (options?.timeoutMs ?? this.#timeoutMs);
-    for (let mayRepeat = true; ; mayRepeat = false) {
-      const endpoint = await this.#endpointFor(deadline, options, deadline);
+    for (let mayRetry = true; ; mayRetry = false) {
+      const endpoint = await this.#acquireEndpoint(deadline, options, deadline);
       const { token } = this.#endpoints.login;
       try {
-        return await keepAliveOn(endpoint, id, deadline, options?.signal);
+        return await sendKeepAlive(endpoint, id, deadline, options?.signal);
       } catch (error) {
-        if (mayRepeat && this.#endpoints.login.renewable(error, token)) continue;
+        if (mayRetry && this.#endpoints.login.invalidateRejectedToken(error, token)) continue;
         this.#endpoints.report(endpoint, error);
         throw error;
       }
@@ -250,13 +253,13 @@ export class Client extends KeyCalls {
   }
 
   get closed(): AbortSignal {
-    return this.#life.signal;
+    return this.#lifetime.signal;
   }
 
   /** Cancels all watches and calls, and stops all renewals. Leases are left to expire. */
   close(): void {
     if (this.closed.aborted) return;
-    this.#life.abort();
+    this.#lifetime.abort();
     this.#watches.close();
     this.#leases.close();
     this.#endpoints.close();
@@ -266,7 +269,7 @@ export class Client extends KeyCalls {
 
   /** Calls any unary RPC defined in rpcs.ts. */
   call<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     options?: CallTarget,
   ): Promise<Res> {
@@ -278,22 +281,22 @@ export class Client extends KeyCalls {
    * stream.
    */
   async *answers<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     options?: CallTarget,
   ): AsyncGenerator<Res, void> {
     const started = Date.now();
-    for (let mayRepeat = true; ; mayRepeat = false) {
-      const endpoint = await this.#endpointFor(started + this.#dialTimeoutMs, options, started + this.#timeoutMs);
+    for (let mayRetry = true; ; mayRetry = false) {
+      const endpoint = await this.#acquireEndpoint(started + this.#dialTimeoutMs, options, started + this.#timeoutMs);
       const { token } = this.#endpoints.login;
       try {
-        for await (const answer of endpoint.answers(method, request, options?.signal)) {
-          mayRepeat = false;
-          yield answer;
+        for await (const response of endpoint.serverStream(method, request, options?.signal)) {
+          mayRetry = false;
+          yield response;
         }
         return;
       } catch (error) {
-        if (mayRepeat && this.#endpoints.login.renewable(error, token)) continue;
+        if (mayRetry && this.#endpoints.login.invalidateRejectedToken(error, token)) continue;
         this.#endpoints.report(endpoint, error);
         throw error;
       }
@@ -301,7 +304,7 @@ export class Client extends KeyCalls {
   }
 
   async #call<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     options: CallTarget | undefined,
     onSend?: () => void,
@@ -309,10 +312,14 @@ export class Client extends KeyCalls {
     const started = Date.now();
     const deadline = started + (options?.timeoutMs ?? this.#timeoutMs);
     const backoff = new Backoff();
-    const metadata = method.writes ? this.#metadata(options) : undefined;
+    const metadata = method.writes ? this.#buildMetadata(options) : undefined;
     let renewed = false;
     for (;;) {
-      const endpoint = await this.#endpointFor(Math.min(deadline, started + this.#dialTimeoutMs), options, deadline);
+      const endpoint = await this.#acquireEndpoint(
+        Math.min(deadline, started + this.#dialTimeoutMs),
+        options,
+        deadline,
+      );
       const { token } = this.#endpoints.login;
       const isLate = Date.now() > (started + deadline) / 2;
       try {
@@ -321,7 +328,7 @@ export class Client extends KeyCalls {
       } catch (error) {
         if (this.closed.aborted) throw otherError(GrpcStatus.CANCELLED, 'the client is closed', { cause: error });
         if (!(error instanceof RosterError)) throw error;
-        if (!renewed && this.#endpoints.login.renewable(error, token)) {
+        if (!renewed && this.#endpoints.login.invalidateRejectedToken(error, token)) {
           renewed = true;
           continue;
         }
@@ -329,41 +336,41 @@ export class Client extends KeyCalls {
         if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) throw error;
         this.#endpoints.report(endpoint, error);
         if (error.status !== GrpcStatus.UNAVAILABLE) throw error;
-        const pause = backoff.next();
-        const mayRepeat = method.repeatable || wasUnhandled(error);
-        if (!mayRepeat || Date.now() + pause >= started + this.#dialTimeoutMs) throw error;
-        await sleep(pause, options?.signal);
+        const delayMs = backoff.next();
+        const mayRetry = method.repeatable || wasUnhandled(error);
+        if (!mayRetry || Date.now() + delayMs >= started + this.#dialTimeoutMs) throw error;
+        await sleep(delayMs, options?.signal);
       }
     }
   }
 
-  #metadata(options: DelegatedCall | undefined): RequestMetadata {
+  #buildMetadata(options: DelegatedCall | undefined): RequestMetadata {
     const { reason, authorToken } = options ?? {};
-    if (reason === undefined && authorToken === undefined) return this.#authorship;
+    if (reason === undefined && authorToken === undefined) return this.#defaultMetadata;
     return {
-      ...this.#authorship,
-      ...authorshipHeaders({ reason }, refused),
+      ...this.#defaultMetadata,
+      ...buildAuthorshipHeaders({ reason }, invalidArgumentError),
       ...(authorToken !== undefined && { [AUTHOR_TOKEN_HEADER]: authorToken }),
     };
   }
 
   /** Connects by `deadline` and authenticates by `callDeadline`. */
-  async #endpointFor(deadline: number, options: CallTarget | undefined, callDeadline: number): Promise<Endpoint> {
-    checkCall(options);
-    this.#refuseWhenClosed();
-    const only = options?.endpoint === undefined ? undefined : this.#endpoints.named(options.endpoint);
+  async #acquireEndpoint(deadline: number, options: CallTarget | undefined, callDeadline: number): Promise<Endpoint> {
+    checkCallOptions(options);
+    this.#assertOpen();
+    const pinned = options?.endpoint === undefined ? undefined : this.#endpoints.getOrCreate(options.endpoint);
     for (let until = deadline; ; until = Math.min(callDeadline, Date.now() + this.#dialTimeoutMs)) {
       try {
-        return await this.#endpoints.connected(until, options?.signal, only, callDeadline);
+        return await this.#endpoints.connect(until, options?.signal, pinned, callDeadline);
       } catch (error) {
         const isUnavailable = error instanceof RosterError && error.status === GrpcStatus.UNAVAILABLE;
         const hasTime = this.#options.dialTimeoutMs === undefined && until < callDeadline;
-        if (!isUnavailable || !hasTime || !(only ?? this.#endpoints).mayBeQueued) throw error;
+        if (!isUnavailable || !hasTime || !(pinned ?? this.#endpoints).mayBeQueued) throw error;
       }
     }
   }
 
-  #refuseWhenClosed(): void {
+  #assertOpen(): void {
     if (this.closed.aborted) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
   }
 
@@ -371,7 +378,7 @@ export class Client extends KeyCalls {
    * Also works after `close`, because `await using lock` releases the lock after the block's last statement, which may
    * have closed this client.
    */
-  async #revokeKept(id: bigint, options: CallOptions | undefined): Promise<void> {
+  async #revokeKeptLease(id: bigint, options: CallOptions | undefined): Promise<void> {
     const client = this.closed.aborted ? new Client(this.#options) : this;
     try {
       await client.leaseRevoke(id, options);
@@ -383,33 +390,35 @@ export class Client extends KeyCalls {
   }
 }
 
-const refused = (text: string) => otherError(GrpcStatus.INVALID_ARGUMENT, text);
+const invalidArgumentError = (text: string) => otherError(GrpcStatus.INVALID_ARGUMENT, text);
 
-function onlyReads(request: Partial<TxnRequest>): boolean {
-  const reads = (op: RequestOp): boolean =>
-    op.request_range !== undefined || (op.request_txn !== undefined && onlyReads(op.request_txn));
-  return (request.success ?? []).every(reads) && (request.failure ?? []).every(reads);
+function isReadOnly(request: Partial<TxnRequest>): boolean {
+  const isRead = (op: RequestOp): boolean =>
+    op.request_range !== undefined || (op.request_txn !== undefined && isReadOnly(op.request_txn));
+  return (request.success ?? []).every(isRead) && (request.failure ?? []).every(isRead);
 }
 
-async function keepAliveOn(
+async function sendKeepAlive(
   endpoint: Endpoint,
   id: bigint,
   deadline: number,
   signal: AbortSignal | undefined,
 ): Promise<LeaseKeepAliveResponse> {
   const stream = endpoint.stream(rpcs.leaseKeepAlive, { deadline });
-  const forget = onAbort(signal, () => stream.cancel());
+  const unsubscribe = onAbort(signal, () => stream.cancel());
   try {
     return await new Promise<LeaseKeepAliveResponse>((resolve, reject) => {
       stream.on('data', resolve);
-      stream.on('error', (error: Error) => reject(signal?.aborted ? cancelled(signal) : endpoint.errorOf(error)));
+      stream.on('error', (error: Error) =>
+        reject(signal?.aborted ? canceledError(signal) : endpoint.toRosterError(error)),
+      );
       stream.on('end', () =>
         reject(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the server closed the stream`)),
       );
       stream.write({ ID: id });
     });
   } finally {
-    forget();
+    unsubscribe();
     stream.cancel();
   }
 }

@@ -8,9 +8,9 @@ import { rpcs } from '../../core/rpc/table.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../core/wire/messages.ts';
 import { SleepAwareClock } from '../../lib/host/sleep-aware-clock.ts';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../kv/api.ts';
-import { checkedSignal } from '../kv/checked-signal.ts';
+import { withAbortCheck } from '../kv/checked-signal.ts';
 import type { EndpointSet } from '../transport/endpoint-set.ts';
-import { LastingStream } from '../transport/persistent-stream.ts';
+import { PersistentStream } from '../transport/persistent-stream.ts';
 
 /** Maximum number of leases that one client can keep alive. */
 export const KEPT_LEASES_MAX = 10_000;
@@ -22,7 +22,7 @@ const SILENCE_MS_MIN = 1_000;
 const CHECK_MS = 250;
 /** Safety margin before expiry at which a lease counts as lost, to allow for late timers and clock drift. */
 const MARGIN_MS_MIN = 50;
-const MARGIN_SHARE = 0.01;
+const MARGIN_FRACTION = 0.01;
 
 export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed' | 'onOverdue'>;
 
@@ -37,10 +37,10 @@ class Lease implements KeptLease {
   lostAt = 0;
   renewAt = 0;
   /** Whether the holder closed or revoked the lease, in which case it does not count as lost. */
-  isGivenUp = false;
+  isReleased = false;
   isInterrupted = false;
   /** Send time of the oldest unacknowledged renewal on the current stream. */
-  unansweredSince: number | undefined;
+  pendingSince: number | undefined;
 
   constructor(keeper: LeaseKeeper, id: bigint, ttlSeconds: number, sentAt: number, hooks: LeaseHooks) {
     this.hooks = hooks;
@@ -49,7 +49,7 @@ class Lease implements KeptLease {
     this.ttlSeconds = ttlSeconds;
     this.extend(sentAt, ttlSeconds);
     this.renewAt = sentAt + this.renewalMs;
-    checkedSignal(this.#lost.signal, () => keeper.check(this));
+    withAbortCheck(this.#lost.signal, () => keeper.check(this));
   }
 
   get lost(): AbortSignal {
@@ -62,17 +62,17 @@ class Lease implements KeptLease {
 
   /** Renewing early lets renewals share a packet and a round trip to the leader. */
   mayRenewEarly(now: number): boolean {
-    return this.unansweredSince === undefined && this.renewAt - now <= this.renewalMs / 2;
+    return this.pendingSince === undefined && this.renewAt - now <= this.renewalMs / 2;
   }
 
   /** Records that the server granted `ttlSeconds` in response to a request sent at `sentAt`. */
   extend(sentAt: number, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * 1_000;
-    this.lostAt = sentAt + ttlMs - Math.max(MARGIN_MS_MIN, ttlMs * MARGIN_SHARE);
+    this.lostAt = sentAt + ttlMs - Math.max(MARGIN_MS_MIN, ttlMs * MARGIN_FRACTION);
   }
 
   close(): void {
-    this.isGivenUp = true;
+    this.isReleased = true;
     this.#keeper.forget(this);
   }
 
@@ -82,11 +82,11 @@ class Lease implements KeptLease {
   }
 
   /** Called once the server may have expired the lease. */
-  becomeOverdue(): void {
+  markOverdue(): void {
     if (this.hooks.onOverdue === undefined) {
       const { code, status } = rosterError('LeaseNotFound');
       const text = `the lease was not renewed within its TTL of ${this.ttlSeconds} s, and may have expired`;
-      this.lose(new RosterError(code, status, text));
+      this.markLost(new RosterError(code, status, text));
       return;
     }
     this.lostAt = Number.POSITIVE_INFINITY;
@@ -94,7 +94,7 @@ class Lease implements KeptLease {
     this.hooks.onOverdue();
   }
 
-  lose(reason = rosterError('LeaseNotFound')): void {
+  markLost(reason = rosterError('LeaseNotFound')): void {
     this.close();
     this.#lost.abort(reason);
   }
@@ -103,7 +103,7 @@ class Lease implements KeptLease {
 export class LeaseKeeper {
   /** Revokes the lease on the server. Succeeds if the lease no longer exists. */
   readonly revoke: (id: bigint, options?: CallOptions) => Promise<void>;
-  readonly #stream: LastingStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
+  readonly #stream: PersistentStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #clock: { nowMs(): number };
   readonly #leases = new Map<bigint, Lease>();
   /** Send time of the first renewal since the latest response. */
@@ -117,12 +117,12 @@ export class LeaseKeeper {
   ) {
     this.revoke = revoke;
     this.#clock = clock;
-    this.#stream = new LastingStream(
+    this.#stream = new PersistentStream(
       endpoints,
       rpcs.leaseKeepAlive,
       {
-        opened: () => this.#opened(),
-        message: (response) => this.#answered(response),
+        opened: () => this.#onStreamOpened(),
+        message: (response) => this.#onResponse(response),
         broken: () => {
           for (const lease of this.#leases.values()) lease.isInterrupted = true;
         },
@@ -140,7 +140,7 @@ export class LeaseKeeper {
   }
 
   /** Throws RESOURCE_EXHAUSTED if the lease limit has been reached. Call this before granting a lease. */
-  refuseWhenFull(): void {
+  assertHasCapacity(): void {
     if (this.#leases.size < KEPT_LEASES_MAX) return;
     throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client can keep at most ${KEPT_LEASES_MAX} leases alive`);
   }
@@ -152,7 +152,7 @@ export class LeaseKeeper {
     this.#stream.start();
     // After a slow grant, or on a stream that may be dead, the usual schedule would leave little time to recover.
     if (this.nowMs() >= Math.min(lease.renewAt, this.#silentSince + SILENCE_MS_MIN)) this.#renew(lease);
-    this.#tickIn(0);
+    this.#scheduleTick(0);
     return lease;
   }
 
@@ -161,7 +161,7 @@ export class LeaseKeeper {
    * stopped.
    */
   check(lease: Lease): void {
-    if (!lease.isGivenUp && this.nowMs() >= lease.lostAt) lease.becomeOverdue();
+    if (!lease.isReleased && this.nowMs() >= lease.lostAt) lease.markOverdue();
   }
 
   forget(lease: Lease): void {
@@ -177,28 +177,28 @@ export class LeaseKeeper {
     for (const lease of [...this.#leases.values()]) this.forget(lease);
   }
 
-  #opened(): void {
+  #onStreamOpened(): void {
     for (const lease of this.#leases.values()) this.#renew(lease);
   }
 
   #renew(lease: Lease): void {
     const now = this.nowMs();
     lease.renewAt = now + lease.renewalMs;
-    lease.unansweredSince = this.#stream.send({ ID: lease.id }) ? now : undefined;
+    lease.pendingSince = this.#stream.send({ ID: lease.id }) ? now : undefined;
     this.#silentSince = Math.min(this.#silentSince, now);
   }
 
-  #answered(response: LeaseKeepAliveResponse): void {
+  #onResponse(response: LeaseKeepAliveResponse): void {
     this.#silentSince = Number.POSITIVE_INFINITY;
     const lease = this.#leases.get(response.ID);
     if (lease === undefined) return;
     if (response.TTL <= 0) {
-      lease.lose();
+      lease.markLost();
       return;
     }
-    if (lease.unansweredSince === undefined) return;
-    lease.extend(lease.unansweredSince, response.TTL);
-    lease.unansweredSince = undefined;
+    if (lease.pendingSince === undefined) return;
+    lease.extend(lease.pendingSince, response.TTL);
+    lease.pendingSince = undefined;
     if (!lease.isInterrupted) return;
     lease.isInterrupted = false;
     lease.hooks.onResumed?.();
@@ -210,13 +210,13 @@ export class LeaseKeeper {
     let next = now + CHECK_MS;
     const isSending = this.#isAnyDue(now);
     for (const lease of this.#leases.values()) {
-      if (now >= lease.lostAt) lease.becomeOverdue();
-      if (lease.isGivenUp) continue;
-      if (now >= lease.renewAt) this.#renewalDue(lease, now);
+      if (now >= lease.lostAt) lease.markOverdue();
+      if (lease.isReleased) continue;
+      if (now >= lease.renewAt) this.#handleDueRenewal(lease, now);
       else if (isSending && lease.mayRenewEarly(now)) this.#renew(lease);
       next = Math.min(next, lease.lostAt, lease.renewAt);
     }
-    if (this.#leases.size > 0) this.#tickIn(next - now);
+    if (this.#leases.size > 0) this.#scheduleTick(next - now);
   }
 
   #isAnyDue(now: number): boolean {
@@ -224,29 +224,29 @@ export class LeaseKeeper {
     return false;
   }
 
-  #tickIn(ms: number): void {
+  #scheduleTick(ms: number): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#tick(), Math.max(ms, 0));
   }
 
-  #renewalDue(lease: Lease, now: number): void {
-    if (lease.unansweredSince === undefined) {
+  #handleDueRenewal(lease: Lease, now: number): void {
+    if (lease.pendingSince === undefined) {
       this.#renew(lease);
       return;
     }
-    const silentUntil = lease.unansweredSince + SILENCE_MS_MIN;
+    const silentUntil = lease.pendingSince + SILENCE_MS_MIN;
     if (now < silentUntil) {
       lease.renewAt = silentUntil;
       return;
     }
     lease.renewAt = now + lease.renewalMs;
-    const { unansweredSince } = lease;
+    const { pendingSince: unansweredSince } = lease;
     // After a process stall, timers fire before sockets are polled, so let pending responses arrive first.
     setImmediate(() => {
-      if (lease.isGivenUp) return;
+      if (lease.isReleased) return;
       // The next stream renews every lease when it opens.
-      if (lease.unansweredSince === unansweredSince) this.#stream.restart();
-      else if (lease.unansweredSince === undefined) this.#renew(lease);
+      if (lease.pendingSince === unansweredSince) this.#stream.restart();
+      else if (lease.pendingSince === undefined) this.#renew(lease);
     });
   }
 }

@@ -25,112 +25,116 @@ export class Namespace {
   // ---- requests. Prefixing makes every key non-empty, so requests that the store would reject must be rejected here.
 
   range(request: m.RangeRequest): m.RangeRequest | RosterError {
-    return this.#checked(checkRange, request) ?? this.#within(request);
+    return this.#validate(checkRange, request) ?? this.#prefixRange(request);
   }
 
   put(request: m.PutRequest): m.PutRequest | RosterError {
-    return this.#checked(checkPut, request) ?? { ...request, key: this.#key(request.key) };
+    return this.#validate(checkPut, request) ?? { ...request, key: this.#prefixKey(request.key) };
   }
 
   deleteRange(request: m.DeleteRangeRequest): m.DeleteRangeRequest | RosterError {
-    return this.#checked(checkDeleteRange, request) ?? this.#within(request);
+    return this.#validate(checkDeleteRange, request) ?? this.#prefixRange(request);
   }
 
   txn(request: m.TxnRequest): m.TxnRequest | RosterError {
     // The store checks the number of operations.
     const check = (txn: m.TxnRequest) => checkTxn(txn, { maxTxnOps: Number.POSITIVE_INFINITY });
-    return this.#checked(check, request) ?? (this.#prefix === '' ? request : this.#txn(request));
+    return this.#validate(check, request) ?? (this.#prefix === '' ? request : this.#prefixTxn(request));
   }
 
   watch(request: m.WatchCreateRequest): m.WatchCreateRequest {
-    return this.#within(request);
+    return this.#prefixRange(request);
   }
 
   changes(request: ChangesRequest): ChangesRequest {
-    return this.#within(request);
+    return this.#prefixRange(request);
   }
 
   authors({ changes }: AuthorsRequest): AuthorsRequest {
-    return { changes: changes.map(({ key, revision }) => ({ key: this.#key(key), revision })) };
+    return { changes: changes.map(({ key, revision }) => ({ key: this.#prefixKey(key), revision })) };
   }
 
   // ---- responses
 
-  rangeAnswer(response: m.RangeResponse): m.RangeResponse {
+  stripRangeResponse(response: m.RangeResponse): m.RangeResponse {
     for (const kv of response.kvs) this.#strip(kv);
     return response;
   }
 
-  streamAnswer(response: m.RangeStreamResponse): m.RangeStreamResponse {
-    if (response.range_response !== undefined) this.rangeAnswer(response.range_response);
+  stripStreamResponse(response: m.RangeStreamResponse): m.RangeStreamResponse {
+    if (response.range_response !== undefined) this.stripRangeResponse(response.range_response);
     return response;
   }
 
-  putAnswer(response: m.PutResponse): m.PutResponse {
+  stripPutResponse(response: m.PutResponse): m.PutResponse {
     this.#strip(response.prev_kv);
     return response;
   }
 
-  deleteAnswer(response: m.DeleteRangeResponse): m.DeleteRangeResponse {
+  stripDeleteResponse(response: m.DeleteRangeResponse): m.DeleteRangeResponse {
     for (const kv of response.prev_kvs) this.#strip(kv);
     return response;
   }
 
-  txnAnswer(response: m.TxnResponse): m.TxnResponse {
+  stripTxnResponse(response: m.TxnResponse): m.TxnResponse {
     for (const op of response.responses) {
-      if (op.response_range !== undefined) this.rangeAnswer(op.response_range);
-      if (op.response_put !== undefined) this.putAnswer(op.response_put);
-      if (op.response_delete_range !== undefined) this.deleteAnswer(op.response_delete_range);
-      if (op.response_txn !== undefined) this.txnAnswer(op.response_txn);
+      if (op.response_range !== undefined) this.stripRangeResponse(op.response_range);
+      if (op.response_put !== undefined) this.stripPutResponse(op.response_put);
+      if (op.response_delete_range !== undefined) this.stripDeleteResponse(op.response_delete_range);
+      if (op.response_txn !== undefined) this.stripTxnResponse(op.response_txn);
     }
     return response;
   }
 
-  changesAnswer(response: ChangesResponse): ChangesResponse {
+  stripChangesResponse(response: ChangesResponse): ChangesResponse {
     for (const change of response.changes) change.key = change.key.slice(this.#prefix.length);
     return response;
   }
 
-  event(event: m.Event): void {
+  stripEvent(event: m.Event): void {
     this.#strip(event.kv);
     this.#strip(event.prev_kv);
   }
 
   /** Omits any of the lease's keys that are outside the namespace. */
-  leaseAnswer(response: m.LeaseTimeToLiveResponse): m.LeaseTimeToLiveResponse {
-    const own = response.keys.filter((key) => key.startsWith(this.#prefix));
-    return { ...response, keys: own.map((key) => key.slice(this.#prefix.length)) };
+  stripLeaseResponse(response: m.LeaseTimeToLiveResponse): m.LeaseTimeToLiveResponse {
+    const visible = response.keys.filter((key) => key.startsWith(this.#prefix));
+    return { ...response, keys: visible.map((key) => key.slice(this.#prefix.length)) };
   }
 
   // ---- internals
 
-  #checked<Req>(check: (request: Req) => RosterError | undefined, request: Req): RosterError | undefined {
+  #validate<Req>(check: (request: Req) => RosterError | undefined, request: Req): RosterError | undefined {
     return this.#prefix === '' ? undefined : check(request);
   }
 
-  #key(key: ByteString): ByteString {
+  #prefixKey(key: ByteString): ByteString {
     return this.#prefix + key;
   }
 
-  #within<Req extends { key: ByteString; range_end: ByteString }>(request: Req): Req {
+  #prefixRange<Req extends { key: ByteString; range_end: ByteString }>(request: Req): Req {
     if (this.#prefix === '') return request;
     const { range_end: end } = request;
-    const within = end === '' ? '' : end === OPEN_END ? this.#end : this.#key(end);
-    return { ...request, key: this.#key(request.key), range_end: within };
+    const rangeEnd = end === '' ? '' : end === OPEN_END ? this.#end : this.#prefixKey(end);
+    return { ...request, key: this.#prefixKey(request.key), range_end: rangeEnd };
   }
 
-  #txn(request: m.TxnRequest): m.TxnRequest {
-    const ops = (all: readonly m.RequestOp[]) => all.map((op) => this.#op(op));
+  #prefixTxn(request: m.TxnRequest): m.TxnRequest {
+    const prefixOps = (all: readonly m.RequestOp[]) => all.map((op) => this.#prefixOp(op));
     const { compare, success, failure } = request;
-    return { compare: compare.map((one) => this.#within(one)), success: ops(success), failure: ops(failure) };
+    return {
+      compare: compare.map((condition) => this.#prefixRange(condition)),
+      success: prefixOps(success),
+      failure: prefixOps(failure),
+    };
   }
 
-  #op(op: m.RequestOp): m.RequestOp {
+  #prefixOp(op: m.RequestOp): m.RequestOp {
     const { request_range: range, request_put: put, request_delete_range: del, request_txn: txn } = op;
-    if (range !== undefined) return { request_range: this.#within(range) };
-    if (put !== undefined) return { request_put: { ...put, key: this.#key(put.key) } };
-    if (del !== undefined) return { request_delete_range: this.#within(del) };
-    return txn === undefined ? op : { request_txn: this.#txn(txn) };
+    if (range !== undefined) return { request_range: this.#prefixRange(range) };
+    if (put !== undefined) return { request_put: { ...put, key: this.#prefixKey(put.key) } };
+    if (del !== undefined) return { request_delete_range: this.#prefixRange(del) };
+    return txn === undefined ? op : { request_txn: this.#prefixTxn(txn) };
   }
 
   #strip(kv: m.KeyValue | undefined): void {

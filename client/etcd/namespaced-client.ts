@@ -1,7 +1,7 @@
 /** A client scoped to a prefix, with keys relative to that prefix. It shares its parent client's connections. */
 import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import {
   type AuthorsRequest,
   type AuthorsResponse,
@@ -33,7 +33,7 @@ import type {
   WatchItem,
   WatchOptions,
 } from '../kv/api.ts';
-import { keyBytes, watchRange } from '../kv/key.ts';
+import { keyBytes, resolveWatchRange } from '../kv/key.ts';
 import { KeyCalls } from '../kv/key-calls.ts';
 import { Namespace } from './namespace.ts';
 
@@ -48,42 +48,47 @@ export class NamespacedClient extends KeyCalls {
   }
 
   async range(request: Partial<RangeRequest>, options?: CallTarget): Promise<RangeResponse> {
-    const inner = accepted(this.#namespace.range({ ...defaults(RangeRequest), ...request }));
-    return this.#namespace.rangeAnswer(await this.#client.range(inner, options));
+    const inner = throwIfError(this.#namespace.range({ ...createDefaultMessage(RangeRequest), ...request }));
+    return this.#namespace.stripRangeResponse(await this.#client.range(inner, options));
   }
 
   async putRequest(request: Partial<PutRequest>, options?: CallTarget): Promise<PutResponse> {
-    const inner = accepted(this.#namespace.put({ ...defaults(PutRequest), ...request }));
-    return this.#namespace.putAnswer(await this.#client.putRequest(inner, options));
+    const inner = throwIfError(this.#namespace.put({ ...createDefaultMessage(PutRequest), ...request }));
+    return this.#namespace.stripPutResponse(await this.#client.putRequest(inner, options));
   }
 
   async deleteRange(request: Partial<DeleteRangeRequest>, options?: CallTarget): Promise<DeleteRangeResponse> {
-    const inner = accepted(this.#namespace.deleteRange({ ...defaults(DeleteRangeRequest), ...request }));
-    return this.#namespace.deleteAnswer(await this.#client.deleteRange(inner, options));
+    const inner = throwIfError(
+      this.#namespace.deleteRange({ ...createDefaultMessage(DeleteRangeRequest), ...request }),
+    );
+    return this.#namespace.stripDeleteResponse(await this.#client.deleteRange(inner, options));
   }
 
   async txn(request: Partial<TxnRequest>, options?: CallTarget): Promise<TxnResponse> {
-    const inner = accepted(this.#namespace.txn({ compare: [], success: [], failure: [], ...request }));
-    return this.#namespace.txnAnswer(await this.#client.txn(inner, options));
+    const inner = throwIfError(this.#namespace.txn({ compare: [], success: [], failure: [], ...request }));
+    return this.#namespace.stripTxnResponse(await this.#client.txn(inner, options));
   }
 
   watch(key: Key, options: WatchOptions = {}): AsyncIterableIterator<WatchItem> {
     const { prefix: _prefix, rangeEnd: _rangeEnd, history, ...rest } = options;
-    const range = this.#namespace.watch({ ...defaults(WatchCreateRequest), ...watchRange(key, options) });
+    const range = this.#namespace.watch({
+      ...createDefaultMessage(WatchCreateRequest),
+      ...resolveWatchRange(key, options),
+    });
     const rangeEnd = fromByteString(range.range_end);
     const watch = this.#client.watch(fromByteString(range.key), {
       ...rest,
       rangeEnd,
       ...(history && { history: this.#stripHistory(history) }),
     });
-    const stripped = (result: IteratorResult<WatchItem>): IteratorResult<WatchItem> => {
+    const stripPrefix = (result: IteratorResult<WatchItem>): IteratorResult<WatchItem> => {
       if (!result.done && result.value.kind === 'events') {
-        for (const event of result.value.events) this.#namespace.event(event);
+        for (const event of result.value.events) this.#namespace.stripEvent(event);
       }
       return result;
     };
     return {
-      next: async () => stripped(await watch.next()),
+      next: async () => stripPrefix(await watch.next()),
       return: () => watch.return!(),
       [Symbol.asyncIterator]() {
         return this;
@@ -96,7 +101,7 @@ export class NamespacedClient extends KeyCalls {
     return {
       record: (revision, events, header) => {
         const copies = events.map(({ type, kv }) => ({ type, kv: { ...kv } }));
-        for (const event of copies) this.#namespace.event(event);
+        for (const event of copies) this.#namespace.stripEvent(event);
         history.record(revision, copies, header);
       },
       findReset: (signal) => history.findReset(signal),
@@ -107,8 +112,8 @@ export class NamespacedClient extends KeyCalls {
   }
 
   async changes(request: Partial<ChangesRequest>, options?: CallTarget): Promise<ChangesResponse> {
-    const inner = this.#namespace.changes({ ...defaults(ChangesRequest), ...request });
-    return this.#namespace.changesAnswer(await this.#client.changes(inner, options));
+    const inner = this.#namespace.changes({ ...createDefaultMessage(ChangesRequest), ...request });
+    return this.#namespace.stripChangesResponse(await this.#client.changes(inner, options));
   }
 
   authors(request: AuthorsRequest, options?: CallTarget): Promise<AuthorsResponse> {
@@ -155,7 +160,7 @@ export class NamespacedClient extends KeyCalls {
   close(): void {}
 }
 
-function accepted<Request>(request: Request | RosterError): Request {
+function throwIfError<Request>(request: Request | RosterError): Request {
   if (request instanceof RosterError) throw request;
   return request;
 }

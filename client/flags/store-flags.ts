@@ -6,19 +6,19 @@ import { randomInt } from 'node:crypto';
 import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { readWith } from '../../lib/cli/values.ts';
+import { toFlagParser } from '../../lib/cli/values.ts';
 import {
   type ConnectionSettings,
-  chooseLogin,
   DEFAULT_ENDPOINT,
   loadCredentials,
   loadTls,
+  selectAuthMethod,
   splitEndpoints,
   withEtcdctlVariables,
 } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { agentName } from '../etcd/author-name.ts';
+import { formatAgentAuthor } from '../etcd/author-name.ts';
 import { Client } from '../etcd/client.ts';
 import type { Credentials } from '../transport/login.ts';
 import type { TlsOptions } from '../transport/tls.ts';
@@ -31,7 +31,7 @@ export function addStoreFlags(command: Command, { redis = true } = {}): Command 
     .option(
       '--endpoints <list>',
       `comma-separated cluster endpoints${redis ? ', or redis://host:port' : ''} (default: ${DEFAULT_ENDPOINT})`,
-      readWith(parseEndpoints),
+      toFlagParser(parseEndpoints),
     )
     .option('--user <name:password>', 'authenticate as this user')
     .option('--password <password>', 'password, if not included in --user')
@@ -52,21 +52,25 @@ export interface StoreSettings extends Credentials {
  * Merges the flags with the environment variables, and loads the certificates and password.
  * @throws UsageError if a flag or environment variable is invalid
  */
-export function storeSettings(given: StoreFlags, env: Environment, log: Logger): StoreSettings {
-  const settings = withEtcdctlVariables(given, env);
+export function resolveStoreSettings(flags: StoreFlags, env: Environment, log: Logger): StoreSettings {
+  const settings = withEtcdctlVariables(flags, env);
   const { endpoints = [DEFAULT_ENDPOINT], insecureSkipTlsVerify } = settings;
   if (endpoints.length === 0) throw new UsageError('ETCDCTL_ENDPOINTS: expected at least one host:port');
   const onProblem = (message: string): void => log.warn({}, message);
   return asUsageError(() => {
     // The agent has no --insecure-transport, so skipping verification also selects TLS for endpoints without a scheme.
     const tls = loadTls(settings, { forceTls: insecureSkipTlsVerify, onProblem });
-    return { endpoints: [...endpoints], ...loadCredentials(chooseLogin(settings), { onProblem }), ...(tls && { tls }) };
+    return {
+      endpoints: [...endpoints],
+      ...loadCredentials(selectAuthMethod(settings), { onProblem }),
+      ...(tls && { tls }),
+    };
   });
 }
 
 /** @throws UsageError if a flag or environment variable is invalid */
 export function openStore(settings: StoreSettings, program: 'registrator' | 'exec' = 'registrator'): Client {
-  return asUsageError(() => new Client({ ...settings, author: agentName(program) }));
+  return asUsageError(() => new Client({ ...settings, author: formatAgentAuthor(program) }));
 }
 
 /**
@@ -79,14 +83,14 @@ export function shuffleEndpoints(endpoints: readonly string[]): string[] {
 }
 
 /** Returns a factory for clients that connect to the same store with different credentials. */
-export function storeForOthers({ endpoints: list, tls }: StoreSettings): (credentials: Credentials) => Client {
-  const author = agentName('registrator');
+export function createClientFactory({ endpoints: list, tls }: StoreSettings): (credentials: Credentials) => Client {
+  const author = formatAgentAuthor('registrator');
   return (credentials) => new Client({ endpoints: list, ...(tls && { tls }), author, ...credentials });
 }
 
-export function asUsageError<T>(attempt: () => T): T {
+export function asUsageError<T>(action: () => T): T {
   try {
-    return attempt();
+    return action();
   } catch (error) {
     throw error instanceof RosterError ? new UsageError(error.message) : error;
   }

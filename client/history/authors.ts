@@ -13,7 +13,7 @@ const KINDS: ReadonlyMap<number, Author['kind']> = new Map([
   [LEASE, 'lease'],
 ]);
 
-export function authorOf(wire: WireAuthor | undefined): Author {
+export function toAuthor(wire: WireAuthor | undefined): Author {
   if (wire === undefined || wire.time_ms === 0) return UNKNOWN_AUTHOR;
   const { time_ms, name, kind, reason } = wire;
   return {
@@ -25,7 +25,7 @@ export function authorOf(wire: WireAuthor | undefined): Author {
 }
 
 /** Returns one author per key-value pair or event, in input order. */
-export async function authorsOf(
+export async function fetchAuthors(
   client: KeyCalls,
   pairs: readonly { readonly key: ByteString; readonly mod_revision: number }[],
   options?: CallTarget,
@@ -34,15 +34,15 @@ export async function authorsOf(
   try {
     for (let at = 0; at < pairs.length; at += CHANGES_MAX) {
       const changes = pairs.slice(at, at + CHANGES_MAX).map(({ key, mod_revision: revision }) => ({ key, revision }));
-      for (const author of (await client.authors({ changes }, options)).authors) authors.push(authorOf(author));
+      for (const author of (await client.authors({ changes }, options)).authors) authors.push(toAuthor(author));
     }
   } catch (error) {
-    if (!keepsNoHistory(error)) throw error;
+    if (!isHistoryUnsupported(error)) throw error;
   }
   return pairs.map((_, index) => authors[index] ?? UNKNOWN_AUTHOR);
 }
 
 /** Whether `error` indicates that the store is etcd, or a Roster version before 0.2.0. */
-export function keepsNoHistory(error: unknown): boolean {
+export function isHistoryUnsupported(error: unknown): boolean {
   return error instanceof RosterError && error.status === GrpcStatus.UNIMPLEMENTED;
 }

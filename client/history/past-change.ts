@@ -10,7 +10,7 @@ export interface PastChange {
   readonly author: Author;
 }
 
-export interface PastPage {
+export interface HistoryPage {
   readonly changes: readonly PastChange[];
   /** Pass this as `cursor` to fetch the next page. Empty on the last page. */
   readonly next: string;

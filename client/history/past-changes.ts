@@ -5,14 +5,14 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import { CHANGES_DEFAULT } from '../../core/wire/history.ts';
 import { EventType } from '../../core/wire/messages.ts';
-import { isOwnRecord } from '../../model/records/system-keys.ts';
+import { isInternalRecord } from '../../model/records/system-keys.ts';
 import type { CallTarget } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { authorOf, keepsNoHistory } from './authors.ts';
-import type { PastChange, PastPage } from './past-change.ts';
-import { watchedChanges } from './watched-changes.ts';
+import { isHistoryUnsupported, toAuthor } from './authors.ts';
+import type { HistoryPage, PastChange } from './past-change.ts';
+import { replayChanges } from './watched-changes.ts';
 
-export interface PastOptions {
+export interface PastChangesOptions {
   readonly pageSize?: number;
   /** Include only changes at or after this revision. */
   readonly minRevision?: number;
@@ -27,38 +27,38 @@ interface Range {
 }
 
 /** Yields at least one page, which may be empty. */
-export async function* pastChanges(
+export async function* listPastChanges(
   client: KeyCalls,
   range: Range,
-  { pageSize = CHANGES_DEFAULT, minRevision = 0, cursor = '', own = false }: PastOptions = {},
-  call?: CallTarget,
-): AsyncGenerator<PastPage, void, void> {
-  const wanted = own || isOwnRecord(range.key) ? () => true : isForeign;
+  { pageSize = CHANGES_DEFAULT, minRevision = 0, cursor = '', own = false }: PastChangesOptions = {},
+  callOptions?: CallTarget,
+): AsyncGenerator<HistoryPage, void, void> {
+  const isIncluded = own || isInternalRecord(range.key) ? () => true : isUserChange;
   for (let from = cursor, isFirst = true; isFirst || from !== ''; isFirst = false) {
-    let page: PastPage;
+    let page: HistoryPage;
     try {
       const request = { ...range, limit: pageSize, min_revision: minRevision, cursor: from };
-      const { changes, next } = await client.changes(request, call);
+      const { changes, next } = await client.changes(request, callOptions);
       page = {
         changes: changes.map(({ type, key, revision, create_revision, author }) => ({
           type: type === EventType.values.DELETE ? 'delete' : 'put',
           key,
           revision,
           createdRevision: create_revision,
-          author: authorOf(author),
+          author: toAuthor(author),
         })),
         next,
       };
     } catch (error) {
-      if (!isFirst || !keepsNoHistory(error)) throw error;
-      for await (const other of watchedChanges(client, range, { pageSize, minRevision, cursor }, call)) {
-        yield { ...other, changes: other.changes.filter(wanted) };
+      if (!isFirst || !isHistoryUnsupported(error)) throw error;
+      for await (const replayed of replayChanges(client, range, { pageSize, minRevision, cursor }, callOptions)) {
+        yield { ...replayed, changes: replayed.changes.filter(isIncluded) };
       }
       return;
     }
-    yield { ...page, changes: page.changes.filter(wanted) };
+    yield { ...page, changes: page.changes.filter(isIncluded) };
     from = page.next;
   }
 }
 
-const isForeign = ({ key }: PastChange): boolean => !isOwnRecord(key);
+const isUserChange = ({ key }: PastChange): boolean => !isInternalRecord(key);

@@ -5,7 +5,7 @@ import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire
 import type { CallTarget, WatchItem } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { UNKNOWN_AUTHOR } from '../options/authorship.ts';
-import type { PastChange, PastPage } from './past-change.ts';
+import type { HistoryPage, PastChange } from './past-change.ts';
 
 /** Interval between watch progress requests. */
 const PROGRESS_MS = 50;
@@ -14,38 +14,38 @@ const PROGRESS_MS = 50;
  */
 const QUIET_MS = 1_000;
 /** Maximum number of changes to buffer. The newest are kept. */
-export const WATCHED_MAX = 100_000;
+export const REPLAYED_CHANGES_MAX = 100_000;
 
 interface Range {
   readonly key: ByteString;
   readonly range_end: ByteString;
 }
 
-export async function* watchedChanges(
+export async function* replayChanges(
   client: KeyCalls,
   range: Range,
   { pageSize, minRevision, cursor }: { pageSize: number; minRevision: number; cursor: string },
-  call: CallTarget = {},
-): AsyncGenerator<PastPage, void, void> {
-  const all = await changesOf(client, range, minRevision, call);
-  const [main, sub] = positionOf(cursor);
+  callOptions: CallTarget = {},
+): AsyncGenerator<HistoryPage, void, void> {
+  const all = await readAllChanges(client, range, minRevision, callOptions);
+  const [main, sub] = parseCursor(cursor);
   const first = all.findIndex(({ revision }) => revision >= main);
   let end = first < 0 ? all.length : Math.min(first + sub, all.length);
   do {
     const start = Math.max(end - pageSize, 0);
-    const next = start === 0 ? '' : cursorAt(all, start);
+    const next = start === 0 ? '' : formatCursor(all, start);
     yield { changes: all.slice(start, end).reverse(), next };
     end = start;
   } while (end > 0);
 }
 
 /** Returns the cursor for the position just before `all[index]`: its revision and its offset within that revision. */
-function cursorAt(all: readonly PastChange[], index: number): string {
+function formatCursor(all: readonly PastChange[], index: number): string {
   const { revision } = all[index]!;
   return `${revision}.${index - all.findIndex((change) => change.revision === revision)}`;
 }
 
-function positionOf(cursor: string): [main: number, sub: number] {
+function parseCursor(cursor: string): [main: number, sub: number] {
   if (cursor === '') return [Infinity, 0];
   const [, main, sub] = /^([1-9]\d{0,15})\.(\d{1,10})$/.exec(cursor) ?? [];
   if (main !== undefined) return [Number(main), Number(sub)];
@@ -53,39 +53,44 @@ function positionOf(cursor: string): [main: number, sub: number] {
 }
 
 /** Returns the changes, oldest first. */
-async function changesOf(client: KeyCalls, range: Range, minRevision: number, call: CallTarget): Promise<PastChange[]> {
-  const now = await client.range({ ...range, keys_only: true, limit: 1 }, call);
-  const last = now.header?.revision ?? 0;
+async function readAllChanges(
+  client: KeyCalls,
+  range: Range,
+  minRevision: number,
+  callOptions: CallTarget,
+): Promise<PastChange[]> {
+  const current = await client.range({ ...range, keys_only: true, limit: 1 }, callOptions);
+  const last = current.header?.revision ?? 0;
   // For a single existing key, the replay can stop at its last modification.
-  const end = (range.range_end === '' && now.kvs[0]?.mod_revision) || last;
+  const end = (range.range_end === '' && current.kvs[0]?.mod_revision) || last;
   const start = Math.max(minRevision, 1);
   for (let from = start; ; ) {
-    const found = end < from ? [] : await collected(client, range, { from, end, last }, call);
-    if (typeof found !== 'number') return from > start ? [...(await survivors(from)), ...found] : found;
+    const found = end < from ? [] : await collectEvents(client, range, { from, end, last }, callOptions);
+    if (typeof found !== 'number') return from > start ? [...(await readCompactedKeys(from)), ...found] : found;
     from = found;
   }
 
   /** Returns the latest change to each existing key whose history has been compacted. */
-  async function survivors(before: number): Promise<PastChange[]> {
+  async function readCompactedKeys(before: number): Promise<PastChange[]> {
     const { kvs } = await client.range(
       {
         ...range,
         keys_only: true,
         revision: last,
-        limit: WATCHED_MAX,
+        limit: REPLAYED_CHANGES_MAX,
         min_mod_revision: minRevision,
         max_mod_revision: before - 1,
         sort_target: SortTarget.values.MOD,
         sort_order: SortOrder.values.DESCEND,
       },
-      call,
+      callOptions,
     );
-    return kvs.map((kv) => changeOf('put', kv)).reverse();
+    return kvs.map((kv) => toPastChange('put', kv)).reverse();
   }
 }
 
 /** Returns the events, or the compact revision if the history has been compacted. */
-async function collected(
+async function collectEvents(
   client: KeyCalls,
   range: Range,
   { from, end, last }: { from: number; end: number; last: number },
@@ -106,9 +111,9 @@ async function collected(
         quietSince = performance.now();
         if (item.revision > last) break;
         for (const { type, kv } of item.events) {
-          changes.push(changeOf(type === EventType.values.DELETE ? 'delete' : 'put', kv));
+          changes.push(toPastChange(type === EventType.values.DELETE ? 'delete' : 'put', kv));
         }
-        if (changes.length > 2 * WATCHED_MAX) changes.splice(0, changes.length - WATCHED_MAX);
+        if (changes.length > 2 * REPLAYED_CHANGES_MAX) changes.splice(0, changes.length - REPLAYED_CHANGES_MAX);
         if (item.revision >= end) break;
       } else if (item.revision >= last && performance.now() - quietSince >= QUIET_MS) break;
     }
@@ -118,7 +123,7 @@ async function collected(
   return changes;
 }
 
-function changeOf(type: PastChange['type'], { key, mod_revision, create_revision }: KeyValue): PastChange {
+function toPastChange(type: PastChange['type'], { key, mod_revision, create_revision }: KeyValue): PastChange {
   const createdRevision = type === 'put' ? create_revision : 0;
   return { type, key, revision: mod_revision, createdRevision, author: UNKNOWN_AUTHOR };
 }

@@ -1,7 +1,7 @@
 /** Splits reads and writes into transactions that fit within the store's limits. */
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
-import { get, pairAt } from './txn.ts';
+import { get, keyValueAt } from './txn.ts';
 
 /** etcd allows 128 operations per transaction, and nested transactions share their parent's budget. */
 const BATCH_OPS_MAX = 100;
@@ -14,12 +14,12 @@ export type TxnClient = Pick<EtcdClient, 'txn'>;
 export function* splitIntoBatches<T>(
   items: readonly T[],
   itemsMax: number,
-  sizeOf: (item: T) => number,
+  measureSize: (item: T) => number,
 ): Generator<T[]> {
   let batch: T[] = [];
   let bytes = 0;
   for (const item of items) {
-    const size = sizeOf(item);
+    const size = measureSize(item);
     if (batch.length === itemsMax || (batch.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
       yield batch;
       batch = [];
@@ -39,7 +39,7 @@ export async function readInBatches(
   const found: (KeyValue | undefined)[] = [];
   for (const batch of splitIntoBatches(keys, BATCH_OPS_MAX, ({ length }) => length)) {
     const response = await client.txn({ success: batch.map((key) => get(key)) }, options);
-    found.push(...batch.map((_, index) => pairAt(response, index)));
+    found.push(...batch.map((_, index) => keyValueAt(response, index)));
   }
   return found;
 }

@@ -1,10 +1,10 @@
 /** Runtime argument validation for JavaScript callers, who get no compile-time checks. */
 import { GrpcStatus, otherError, type RosterError } from '../../core/errors.ts';
-import { type OptionNames, type OtherNames, optionCheck } from '../options/option-names.ts';
+import { createOptionValidator, type OptionAliases, type OptionNames } from '../options/option-names.ts';
 import type { CallOptions, CallTarget } from './api.ts';
 
 /** The options that every call accepts. */
-export const CALL_NAMES: OptionNames<CallTarget> = {
+export const CALL_OPTION_NAMES: OptionNames<CallTarget> = {
   signal: 'call',
   timeoutMs: 'call',
   reason: 'call',
@@ -12,52 +12,56 @@ export const CALL_NAMES: OptionNames<CallTarget> = {
 };
 
 /** Creates a validator that throws INVALID_ARGUMENT for an invalid option name. See option-names.ts. */
-export function namesCheck<Options extends object>(
+export function createOptionNameCheck<Options extends object>(
   names: OptionNames<Options>,
-  others?: OtherNames,
+  aliases?: OptionAliases,
 ): (call: string, options: Options | undefined) => void {
-  return optionCheck(names, (text) => otherError(GrpcStatus.INVALID_ARGUMENT, text), others);
+  return createOptionValidator(names, (text) => otherError(GrpcStatus.INVALID_ARGUMENT, text), aliases);
 }
 
-export const checkCallNames = namesCheck<CallTarget>(CALL_NAMES);
+export const checkCallOptionNames = createOptionNameCheck<CallTarget>(CALL_OPTION_NAMES);
 
 /** Throws INVALID_ARGUMENT, naming the invalid option. */
-export function checkCall({ signal, timeoutMs }: CallOptions = {}): void {
+export function checkCallOptions({ signal, timeoutMs }: CallOptions = {}): void {
   if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
     const hint = (signal as unknown) instanceof AbortController ? '; pass its .signal property' : '';
-    throw wrong('signal', 'an AbortSignal', signal, hint);
+    throw invalidOption('signal', 'an AbortSignal', signal, hint);
   }
   if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))) {
-    throw wrong('timeoutMs', 'a number of milliseconds', timeoutMs);
+    throw invalidOption('timeoutMs', 'a number of milliseconds', timeoutMs);
   }
 }
 
 /** Creates the error for an argument `name` that does not match the `expected` description. */
-export function wrong(name: string, wanted: string, got: unknown, hint = ''): RosterError {
-  const isObject = typeof got === 'object' && got !== null;
-  const told = isObject ? (got.constructor?.name ?? 'object') : typeof got === 'string' ? JSON.stringify(got) : got;
-  return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} must be ${wanted}, not ${String(told)}${hint}`);
+export function invalidOption(name: string, expected: string, actual: unknown, hint = ''): RosterError {
+  const isObject = typeof actual === 'object' && actual !== null;
+  const description = isObject
+    ? (actual.constructor?.name ?? 'object')
+    : typeof actual === 'string'
+      ? JSON.stringify(actual)
+      : actual;
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} must be ${expected}, not ${String(description)}${hint}`);
 }
 
 /** Creates the error for two mutually exclusive options. */
-export function conflicting(name: string, other: string): RosterError {
+export function conflictingOptionsError(name: string, other: string): RosterError {
   return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} and ${other} cannot be used together`);
 }
 
 /** Throws unless `name` is a valid key segment. */
-export function checkName(what: string, name: unknown): void {
+export function checkName(optionName: string, name: unknown): void {
   if (typeof name !== 'string' || name === '' || /[/\p{Cc}]/u.test(name)) {
-    throw wrong(what, 'a non-empty string without "/" or control characters', name);
+    throw invalidOption(optionName, 'a non-empty string without "/" or control characters', name);
   }
 }
 
 /** Throws unless `work` is a function. */
 export function checkWork(work: unknown): void {
-  if (typeof work !== 'function') throw wrong('work', 'a function', work);
+  if (typeof work !== 'function') throw invalidOption('work', 'a function', work);
 }
 
 /** Throws unless `signal` is an AbortSignal. Used for calls that can only be stopped by their signal. */
 export function checkSignal(signal: unknown): void {
-  if (signal === undefined) throw wrong('signal', 'an AbortSignal', signal);
-  checkCall({ signal: signal as AbortSignal });
+  if (signal === undefined) throw invalidOption('signal', 'an AbortSignal', signal);
+  checkCallOptions({ signal: signal as AbortSignal });
 }

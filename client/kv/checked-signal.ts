@@ -4,7 +4,7 @@
  */
 
 /** Makes `signal.aborted` and `signal.throwIfAborted()` call `check` first, which may abort the signal. */
-export function checkedSignal(signal: AbortSignal, check: () => void): AbortSignal {
+export function withAbortCheck(signal: AbortSignal, check: () => void): AbortSignal {
   return Object.defineProperties(signal, {
     aborted: {
       get: (): boolean => {
@@ -22,7 +22,7 @@ export function checkedSignal(signal: AbortSignal, check: () => void): AbortSign
 }
 
 /** Returns a signal that aborts when either `lost` or `other` does. Reading it also re-evaluates `lost`. */
-export function lostOr(lost: AbortSignal, other: AbortSignal | undefined): AbortSignal {
+export function combineWithLostSignal(lost: AbortSignal, other: AbortSignal | undefined): AbortSignal {
   if (other === undefined) return lost;
-  return checkedSignal(AbortSignal.any([lost, other]), () => void lost.aborted);
+  return withAbortCheck(AbortSignal.any([lost, other]), () => void lost.aborted);
 }

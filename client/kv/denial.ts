@@ -22,12 +22,12 @@ export function ignoreDenial(error: unknown): undefined {
 }
 
 /** Returns a copy of `error` whose message names the denied range. */
-export function nameDenial(
+export function annotateDenial(
   error: RosterError,
   access: 'read' | 'write',
   { key, range_end }: Partial<KeyRange>,
 ): RosterError {
-  const [start = '', end = ''] = [key, range_end].map((each) => JSON.stringify(byteStringToUtf8(each ?? '')));
+  const [start = '', end = ''] = [key, range_end].map((bound) => JSON.stringify(byteStringToUtf8(bound ?? '')));
   const isPrefix = range_end === prefixEnd(key ?? '');
   const range = isPrefix ? `the prefix ${start}` : range_end ? `the range from ${start} to ${end}` : `the key ${start}`;
   return new RosterError(error.code, error.status, `${error.message}: cannot ${access} ${range}`, { cause: error });
@@ -52,7 +52,7 @@ export async function filterReadable<R extends KeyRange>(
 }
 
 /** Rethrows `error`. A denial is first annotated with the first of `operations` that the user may not perform. */
-export async function rethrowNamed(
+export async function rethrowWithDeniedRange(
   error: unknown,
   client: Client,
   operations: readonly RequestOp[],
@@ -62,8 +62,8 @@ export async function rethrowNamed(
   for (const operation of operations) {
     if (operations.length > 1 && (await isPermitted(client, operation, options).catch(() => true))) continue;
     const { request_range, request_put, request_delete_range, request_txn } = operation;
-    if (request_txn !== undefined) return rethrowNamed(error, client, request_txn.success, options);
-    throw nameDenial(
+    if (request_txn !== undefined) return rethrowWithDeniedRange(error, client, request_txn.success, options);
+    throw annotateDenial(
       error,
       request_range ? 'read' : 'write',
       request_range ?? request_put ?? request_delete_range ?? {},

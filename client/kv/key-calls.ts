@@ -30,23 +30,23 @@ import type {
   WatchItem,
   WatchOptions,
 } from './api.ts';
-import { CALL_NAMES, namesCheck } from './call-options.ts';
-import { keyBytes, prefixRange, valueBytes } from './key.ts';
-import { leaseId } from './lease-reference.ts';
-import { PAGE_PAIRS, type PageOptions, readAll, readPages } from './pages.ts';
+import { CALL_OPTION_NAMES, createOptionNameCheck } from './call-options.ts';
+import { encodeValue, keyBytes, prefixRange } from './key.ts';
+import { toLeaseId } from './lease-reference.ts';
+import { DEFAULT_PAGE_SIZE, type PageOptions, readAll, readPages } from './pages.ts';
 
 /** A page of the key-value pairs under a prefix, in key order. */
-export interface PairPage {
+export interface KeyValuePage {
   readonly kvs: readonly KeyValue[];
   readonly revision: number;
 }
 
-const checkPut = namesCheck<CallTarget & { lease?: bigint }>(
-  { lease: 'data', ...CALL_NAMES },
+const checkPut = createOptionNameCheck<CallTarget & { lease?: bigint }>(
+  { lease: 'data', ...CALL_OPTION_NAMES },
   { lease: ['ttl'], txn: ['ifRevision'] },
 );
-const checkDelete = namesCheck<CallTarget & { prefix?: boolean }>(
-  { prefix: 'data', ...CALL_NAMES },
+const checkDelete = createOptionNameCheck<CallTarget & { prefix?: boolean }>(
+  { prefix: 'data', ...CALL_OPTION_NAMES },
   { txn: ['ifRevision'] },
 );
 
@@ -90,14 +90,17 @@ export abstract class KeyCalls implements EtcdClient {
    * Reads the keys under a prefix page by page, all at one revision. Always yields at least one page. Rejects with
    * Compacted if that revision is compacted mid-read.
    */
-  async *pages(prefix: Key, options: PageOptions = {}): AsyncGenerator<PairPage, void, void> {
-    const paged = { ...options, pageSize: options.pageSize ?? PAGE_PAIRS };
+  async *pages(prefix: Key, options: PageOptions = {}): AsyncGenerator<KeyValuePage, void, void> {
+    const paged = { ...options, pageSize: options.pageSize ?? DEFAULT_PAGE_SIZE };
     for await (const { kvs, revision } of readPages(this, prefixRange(prefix), paged)) yield { kvs, revision };
   }
 
   async put(key: Key, value: string | Uint8Array, options?: CallTarget & { lease?: bigint }): Promise<PutResponse> {
     checkPut('put', options);
-    return this.putRequest({ key: keyBytes(key), value: valueBytes(value), lease: leaseId(options?.lease) }, options);
+    return this.putRequest(
+      { key: keyBytes(key), value: encodeValue(value), lease: toLeaseId(options?.lease) },
+      options,
+    );
   }
 
   async delete(key: Key, options?: CallTarget & { prefix?: boolean }): Promise<DeleteRangeResponse> {

@@ -11,18 +11,21 @@ export interface KeyRange {
 
 /** Encodes a string key as UTF-8. Byte keys pass through unchanged. */
 export function keyBytes(key: Key): ByteString {
-  return typeof key === 'string' ? utf8ToByteString(key) : toByteString(checked(key, 'key'));
+  return typeof key === 'string' ? utf8ToByteString(key) : toByteString(validateBytes(key, 'key'));
 }
 
 /** Encodes a string value as UTF-8. Byte values pass through unchanged. */
-export function valueBytes(value: string | Uint8Array): Uint8Array {
-  return typeof value === 'string' ? Buffer.from(value, 'utf8') : checked(value, 'value');
+export function encodeValue(value: string | Uint8Array): Uint8Array {
+  return typeof value === 'string' ? Buffer.from(value, 'utf8') : validateBytes(value, 'value');
 }
 
 /** Runtime type check for JavaScript callers. */
-function checked(bytes: Uint8Array, what: string): Uint8Array {
+function validateBytes(bytes: Uint8Array, argumentName: string): Uint8Array {
   if (ArrayBuffer.isView(bytes)) return bytes;
-  throw otherError(GrpcStatus.INVALID_ARGUMENT, `${what} must be a string or a Uint8Array, not ${typeof bytes}`);
+  throw otherError(
+    GrpcStatus.INVALID_ARGUMENT,
+    `${argumentName} must be a string or a Uint8Array, not ${typeof bytes}`,
+  );
 }
 
 /** Returns the range of keys under `prefix`. An empty prefix matches all keys. */
@@ -32,13 +35,13 @@ export function prefixRange(prefix: Key): { key: ByteString; range_end: ByteStri
 }
 
 /** Returns the key range that a watch covers. */
-export function watchRange(
+export function resolveWatchRange(
   key: Key,
   { prefix, rangeEnd }: Pick<WatchOptions, 'prefix' | 'rangeEnd'>,
 ): { key: ByteString; range_end: ByteString } {
   return prefix ? prefixRange(key) : { key: keyBytes(key), range_end: keyBytes(rangeEnd ?? '') };
 }
 
-export function textOf(bytes: Uint8Array): string {
+export function decodeText(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('utf8');
 }

@@ -6,7 +6,7 @@ import type { Compare, KeyValue, RequestOp, TxnResponse } from '../../core/wire/
 import { nestWrites } from '../../model/nested-writes.ts';
 import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
-import { isDenial, nameDenial, rethrowNamed } from './denial.ts';
+import { annotateDenial, isDenial, rethrowWithDeniedRange } from './denial.ts';
 import { prefixRange } from './key.ts';
 import { readPages } from './pages.ts';
 import { del, get, nested, put, unchanged, unchangedSince } from './txn.ts';
@@ -15,11 +15,11 @@ type Client = Pick<EtcdClient, 'range' | 'txn'>;
 
 export class ClientStore implements Store {
   readonly #client: Client;
-  readonly #call: CallOptions;
+  readonly #callOptions: CallOptions;
 
-  constructor(client: Client, call: CallOptions = {}) {
+  constructor(client: Client, callOptions: CallOptions = {}) {
     this.#client = client;
-    this.#call = call;
+    this.#callOptions = callOptions;
   }
 
   async get(keys: readonly ByteString[], revision = 0): Promise<Lookup> {
@@ -32,9 +32,10 @@ export class ClientStore implements Store {
   async *list(prefix: ByteString, options: ListOptions = {}): AsyncGenerator<Entry[], void> {
     const range = prefixRange(fromByteString(prefix));
     try {
-      for await (const { kvs } of readPages(this.#client, range, { ...options, ...this.#call })) yield kvs.map(toEntry);
+      for await (const { kvs } of readPages(this.#client, range, { ...options, ...this.#callOptions }))
+        yield kvs.map(toEntry);
     } catch (error) {
-      throw isDenial(error) ? nameDenial(error, 'read', range) : error;
+      throw isDenial(error) ? annotateDenial(error, 'read', range) : error;
     }
   }
 
@@ -60,8 +61,10 @@ export class ClientStore implements Store {
   #txn(request: { compare?: Compare[]; success?: RequestOp[]; failure?: RequestOp[] }): Promise<TxnResponse> {
     const { success = [], failure = [] } = request;
     return this.#client
-      .txn(request, this.#call)
-      .catch((error: unknown) => rethrowNamed(error, this.#client, [...success, ...failure], this.#call));
+      .txn(request, this.#callOptions)
+      .catch((error: unknown) =>
+        rethrowWithDeniedRange(error, this.#client, [...success, ...failure], this.#callOptions),
+      );
   }
 }
 

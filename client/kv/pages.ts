@@ -5,13 +5,13 @@ import type { CallOptions, EtcdClient } from './api.ts';
 import type { KeyRange } from './key.ts';
 
 /** Default number of keys per page. */
-export const PAGE_PAIRS = 1_000;
+export const DEFAULT_PAGE_SIZE = 1_000;
 /** Maximum number of attempts that {@link readAll} makes when its revision keeps getting compacted. */
 export const LISTING_ATTEMPTS_MAX = 5;
 
-const ADAPTIVE = { firstPairs: 200, pairsMax: 5_000, targetBytes: 2 * 1024 * 1024 };
+const ADAPTIVE_PAGING = { firstPairs: 200, pairsMax: 5_000, targetBytes: 2 * 1024 * 1024 };
 /** Per-entry overhead of the fields other than the key and value. */
-const PAIR_BYTES = 32;
+const ENTRY_OVERHEAD_BYTES = 32;
 
 export interface PageOptions extends CallOptions {
   /** Maximum number of keys per page. Default 1,000. */
@@ -37,13 +37,13 @@ export interface RangePage {
 export async function* readPages(
   client: Pick<EtcdClient, 'range'>,
   { key, range_end }: KeyRange,
-  { pageSize, keysOnly = false, revision = 0, ...call }: PageOptions = {},
+  { pageSize, keysOnly = false, revision = 0, ...callOptions }: PageOptions = {},
 ): AsyncGenerator<RangePage, void, void> {
-  let limit = pageSize ?? ADAPTIVE.firstPairs;
-  let limitMax = ADAPTIVE.pairsMax;
+  let limit = pageSize ?? ADAPTIVE_PAGING.firstPairs;
+  let limitMax = ADAPTIVE_PAGING.pairsMax;
   for (let from = key; ; ) {
     const page = await client
-      .range({ key: from, range_end, limit, revision, keys_only: keysOnly }, call)
+      .range({ key: from, range_end, limit, revision, keys_only: keysOnly }, callOptions)
       .catch((error: unknown) => {
         if (error instanceof RosterError && error.status === GrpcStatus.RESOURCE_EXHAUSTED && limit > 1) return;
         throw error;
@@ -62,8 +62,8 @@ export async function* readPages(
     if (!page.more || last === undefined) return;
     from = `${last}\0`;
     if (pageSize !== undefined) continue;
-    const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length + PAIR_BYTES, 0);
-    limit = Math.min(Math.max(Math.floor((ADAPTIVE.targetBytes * kvs.length) / bytes), 1), limitMax);
+    const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length + ENTRY_OVERHEAD_BYTES, 0);
+    limit = Math.min(Math.max(Math.floor((ADAPTIVE_PAGING.targetBytes * kvs.length) / bytes), 1), limitMax);
   }
 }
 
@@ -77,7 +77,7 @@ export async function readAll(
     try {
       const kvs: KeyValue[] = [];
       let revision = 0;
-      for await (const page of readPages(client, range, { ...options, pageSize: PAGE_PAIRS })) {
+      for await (const page of readPages(client, range, { ...options, pageSize: DEFAULT_PAGE_SIZE })) {
         ({ revision } = page);
         for (const pair of page.kvs) kvs.push(pair);
       }

@@ -1,6 +1,6 @@
 /** Builders for the comparisons and operations of a transaction. */
 import { type ByteString, EMPTY_BYTES } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import {
   Compare,
   CompareResult,
@@ -27,15 +27,15 @@ export function put(
   lease = 0n,
   options: Partial<PutRequest> = {},
 ): RequestOp {
-  return { request_put: { ...defaults(PutRequest), ...options, key: toRange(target).key, value, lease } };
+  return { request_put: { ...createDefaultMessage(PutRequest), ...options, key: toRange(target).key, value, lease } };
 }
 
 export function get(target: Target, options: Partial<RangeRequest> = {}): RequestOp {
-  return { request_range: { ...defaults(RangeRequest), ...options, ...toRange(target) } };
+  return { request_range: { ...createDefaultMessage(RangeRequest), ...options, ...toRange(target) } };
 }
 
 export function del(target: Target): RequestOp {
-  return { request_delete_range: { ...defaults(DeleteRangeRequest), ...toRange(target) } };
+  return { request_delete_range: { ...createDefaultMessage(DeleteRangeRequest), ...toRange(target) } };
 }
 
 /** An unconditional nested transaction. */
@@ -78,12 +78,12 @@ export function hasLease(target: Target, lease: bigint): Compare {
 }
 
 /** Returns the key-value pair that the get operation at `index` found, if any. */
-export function pairAt(response: TxnResponse, index: number): KeyValue | undefined {
+export function keyValueAt(response: TxnResponse, index: number): KeyValue | undefined {
   return response.responses[index]?.response_range?.kvs[0];
 }
 
 function compare(target: Target, condition: Partial<Compare>): Compare {
-  return { ...defaults(Compare), ...toRange(target), ...condition };
+  return { ...createDefaultMessage(Compare), ...toRange(target), ...condition };
 }
 
 function toRange(target: Target): { key: ByteString; range_end: ByteString } {

@@ -8,7 +8,7 @@ import type { CallOptions } from './api.ts';
  * Retries a call while the store is unreachable or overloaded. The call must be safe to retry. `onUnreachable` receives
  * the error from each failed attempt.
  */
-export async function untilAnswered<T>(
+export async function retryTransient<T>(
   signal: AbortSignal,
   call: () => Promise<T>,
   onUnreachable?: (error: RosterError) => void,
@@ -20,29 +20,30 @@ export async function untilAnswered<T>(
       onRetry: (error) => onUnreachable?.(error as RosterError),
     });
   } catch (error) {
-    throw signal.aborted ? reasonOf(signal) : error;
+    throw signal.aborted ? toAbortError(signal) : error;
   }
 }
 
 /** Runs `work` with a signal that aborts when the caller's signal does, or after `timeoutMs` if set. */
-export async function limited<T>(
+export async function runWithDeadline<T>(
   { signal, timeoutMs }: CallOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const over = new AbortController();
-  const late = () => over.abort(otherError(GrpcStatus.DEADLINE_EXCEEDED, `no server responded within ${timeoutMs} ms`));
-  const timer = timeoutMs === undefined ? undefined : setTimeout(late, timeoutMs);
-  const forget = onAbort(signal, () => over.abort(signal!.reason));
+  const controller = new AbortController();
+  const onTimeout = () =>
+    controller.abort(otherError(GrpcStatus.DEADLINE_EXCEEDED, `no server responded within ${timeoutMs} ms`));
+  const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
+  const removeListener = onAbort(signal, () => controller.abort(signal!.reason));
   try {
-    return await work(over.signal);
+    return await work(controller.signal);
   } finally {
     clearTimeout(timer);
-    forget();
+    removeListener();
   }
 }
 
 /** Returns the error to throw when `signal` aborts a wait. */
-export function reasonOf(signal: AbortSignal): Error {
+export function toAbortError(signal: AbortSignal): Error {
   const reason: unknown = signal.reason;
   return reason instanceof Error ? reason : otherError(GrpcStatus.CANCELLED, 'the wait was canceled');
 }

@@ -26,7 +26,7 @@ export interface LiveEvents<T> {
   freshness: [freshness: Freshness];
 }
 
-interface Known<T> {
+interface LiveState<T> {
   readonly value: T;
   readonly revision: number;
   readonly source: 'store' | 'snapshot';
@@ -35,25 +35,25 @@ interface Known<T> {
 /** `for await` yields the current value, then the latest value after each change. */
 export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements AsyncIterable<T>, Disposable {
   readonly #stop = new AbortController();
-  readonly #ends: readonly (AbortSignal | undefined)[];
-  readonly #forget: (() => void)[] = [];
+  readonly #closeSignals: readonly (AbortSignal | undefined)[];
+  readonly #removeListeners: (() => void)[] = [];
   readonly #file: SnapshotFile | undefined;
   readonly #prefixes: readonly string[];
-  protected readonly tracker = new FreshnessTracker((freshness) => this.#freshnessChanged(freshness));
-  #known: Known<T> | undefined;
+  protected readonly tracker = new FreshnessTracker((freshness) => this.#onFreshnessChange(freshness));
+  #state: LiveState<T> | undefined;
   /** Set while the keys do not produce a valid value. */
-  #invalid: Error | undefined;
+  #validationError: Error | undefined;
   /** Set while the keys cannot be read. */
-  #unreadable: Error | undefined;
+  #readError: Error | undefined;
   /** Settles the promise that `start` awaits for the first value. */
-  #first: { resolve(): void; reject(error: Error): void } | undefined;
+  #firstValue: { resolve(): void; reject(error: Error): void } | undefined;
   readonly #changes = new Notifier();
 
   constructor(prefixes: readonly string[], closed: AbortSignal, options: LiveOptions) {
     super();
     this.#prefixes = prefixes;
     this.#file = options.snapshot === undefined ? undefined : new SnapshotFile(options.snapshot);
-    this.#ends = [closed, options.signal];
+    this.#closeSignals = [closed, options.signal];
   }
 
   /** Watches the prefixes until `signal` aborts, and calls `received` with each new state. */
@@ -66,22 +66,22 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   }
 
   get value(): T {
-    return this.#known!.value;
+    return this.#state!.value;
   }
 
   /** The store revision that the value reflects. */
   get revision(): number {
-    return this.#known!.revision;
+    return this.#state!.revision;
   }
 
   /** `snapshot` until the store has been reached. */
   get source(): 'store' | 'snapshot' {
-    return this.#known!.source;
+    return this.#state!.source;
   }
 
   /** Why the value may be out of date: the store is unreachable, or the stored keys are invalid. */
   get problem(): Error | undefined {
-    return this.#unreadable ?? this.#invalid;
+    return this.#readError ?? this.#validationError;
   }
 
   /** Whether the store has recently confirmed that the value is up to date. */
@@ -95,9 +95,9 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
    */
   async start(): Promise<this> {
     const first = new Promise<void>((resolve, reject) => {
-      this.#first = { resolve, reject };
+      this.#firstValue = { resolve, reject };
     });
-    for (const signal of this.#ends) this.#forget.push(onAbort(signal, () => this.close()));
+    for (const signal of this.#closeSignals) this.#removeListeners.push(onAbort(signal, () => this.close()));
     void this.#run();
     try {
       await first;
@@ -122,8 +122,10 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
     this.tracker.close();
-    for (const forget of this.#forget) forget();
-    this.#first?.reject(otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded'));
+    for (const removeListener of this.#removeListeners) removeListener();
+    this.#firstValue?.reject(
+      otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded'),
+    );
     this.#changes.notify();
   }
 
@@ -139,8 +141,8 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     try {
       const value = await this.interpret(snapshot);
       if (this.#stop.signal.aborted) return undefined;
-      this.#invalid = undefined;
-      this.#show({ value, revision: snapshot.revision, source: 'store' });
+      this.#validationError = undefined;
+      this.#publish({ value, revision: snapshot.revision, source: 'store' });
       return undefined;
     } catch (error) {
       return error as Error;
@@ -151,17 +153,17 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
    * Returns false if the state is invalid. If there is no value yet, `fallback` is then called to find another initial
    * state.
    */
-  protected async received(snapshot: Snapshot, instead?: () => Promise<void>): Promise<boolean> {
+  protected async received(snapshot: Snapshot, fallback?: () => Promise<void>): Promise<boolean> {
     let isValid = false;
     try {
       const value = await this.interpret(snapshot);
       if (this.#stop.signal.aborted) return false;
       isValid = true;
-      this.#invalid = undefined;
-      this.#show({ value, revision: snapshot.revision, source: 'store' });
+      this.#validationError = undefined;
+      this.#publish({ value, revision: snapshot.revision, source: 'store' });
       if (this.isWorthSaving(value) || (await this.readSnapshot()) === undefined) await this.saveSnapshot(snapshot);
     } catch (error) {
-      if (this.#known === undefined) await instead?.();
+      if (this.#state === undefined) await fallback?.();
       this.#fail(error as Error, 'invalid');
     }
     return isValid;
@@ -178,7 +180,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
 
   /** Changes the value locally, without an update from the store. */
   protected revise(value: T): void {
-    if (this.#known !== undefined && !this.#stop.signal.aborted) this.#show({ ...this.#known, value });
+    if (this.#state !== undefined && !this.#stop.signal.aborted) this.#publish({ ...this.#state, value });
   }
 
   /** Returns the options for mirroring the keys. */
@@ -188,14 +190,14 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       tracker: this.tracker,
       onError: (error) => this.#fail(error, 'unreadable'),
       onConfirmed: () => {
-        if (this.freshness.state === 'current') this.#unreadable = undefined;
+        if (this.freshness.state === 'current') this.#readError = undefined;
       },
     };
   }
 
-  #freshnessChanged(freshness: Freshness): void {
+  #onFreshnessChange(freshness: Freshness): void {
     // An unresponsive store raises no error, so create one here.
-    if (freshness.state === 'stale' && this.#unreadable === undefined) {
+    if (freshness.state === 'stale' && this.#readError === undefined) {
       this.#fail(otherError(GrpcStatus.UNAVAILABLE, freshness.reason), 'unreadable');
     }
     process.nextTick(() => (this as EventEmitter).emit('freshness', freshness));
@@ -204,10 +206,10 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   #fail(error: Error, kind: 'invalid' | 'unreadable'): void {
     if (this.#stop.signal.aborted) return;
     const isNew = this.problem?.message !== error.message;
-    if (kind === 'invalid') this.#invalid = error;
-    else this.#unreadable = error;
-    this.#first?.reject(error);
-    if (isNew && this.#known !== undefined) this.#report(error);
+    if (kind === 'invalid') this.#validationError = error;
+    else this.#readError = error;
+    this.#firstValue?.reject(error);
+    if (isNew && this.#state !== undefined) this.#report(error);
   }
 
   async #run(): Promise<void> {
@@ -230,28 +232,28 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       if (snapshot !== undefined) {
         const value = await this.interpret(snapshot);
         // The store may have responded in the meantime.
-        if (this.#known === undefined) this.#show({ value, revision: snapshot.revision, source: 'snapshot' });
+        if (this.#state === undefined) this.#publish({ value, revision: snapshot.revision, source: 'snapshot' });
       }
     } catch (error) {
       reason.message += `; ${(error as Error).message}`;
     }
-    if (this.#known === undefined) {
+    if (this.#state === undefined) {
       this.close();
       throw reason;
     }
     if (this.problem !== undefined) this.#report(this.problem);
   }
 
-  #show(known: Known<T>): void {
-    const before = this.#known;
-    const isSame = before !== undefined && isDeepStrictEqual(before.value, known.value);
-    this.#known = isSame ? { ...known, value: before.value } : known;
-    this.#first?.resolve();
-    this.#first = undefined;
+  #publish(state: LiveState<T>): void {
+    const previous = this.#state;
+    const isSame = previous !== undefined && isDeepStrictEqual(previous.value, state.value);
+    this.#state = isSame ? { ...state, value: previous.value } : state;
+    this.#firstValue?.resolve();
+    this.#firstValue = undefined;
     if (isSame) return;
     this.#changes.notify();
     // Deferred, so that an exception in a listener is not mistaken for a store error.
-    if (before !== undefined) process.nextTick(() => (this as EventEmitter).emit('change', known.value));
+    if (previous !== undefined) process.nextTick(() => (this as EventEmitter).emit('change', state.value));
   }
 
   /**
@@ -259,8 +261,8 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
    */
   #report(error: Error): void {
     process.nextTick(() => {
-      const isHeard = (this as EventEmitter).emit('problem', error);
-      if (!isHeard && !isTransient(error)) process.emitWarning(error.message, 'RosterWarning');
+      const hasListener = (this as EventEmitter).emit('problem', error);
+      if (!hasListener && !isTransient(error)) process.emitWarning(error.message, 'RosterWarning');
     });
   }
 }

@@ -37,14 +37,14 @@ export class SnapshotFile {
   async read(prefixes: readonly string[]): Promise<Snapshot | undefined> {
     const text = await readFile(this.path, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;
-      throw unusable(this.path, error.message);
+      throw unusableSnapshotError(this.path, error.message);
     });
     if (text === undefined) return undefined;
     const snapshot = tryParseJson(text) as (Snapshot & { format: number }) | undefined;
-    if (snapshot?.format !== FORMAT) throw unusable(this.path, 'unrecognized file format');
+    if (snapshot?.format !== FORMAT) throw unusableSnapshotError(this.path, 'unrecognized file format');
     const found = snapshot.layers.map(({ prefix }) => prefix);
     if (!isDeepStrictEqual(found, prefixes))
-      throw unusable(this.path, `it was saved for different prefixes: ${found.join(', ')}`);
+      throw unusableSnapshotError(this.path, `it was saved for different prefixes: ${found.join(', ')}`);
     return snapshot;
   }
 
@@ -72,6 +72,6 @@ export class SnapshotFile {
   }
 }
 
-function unusable(path: string, reason: string): Error {
+function unusableSnapshotError(path: string, reason: string): Error {
   return otherError(GrpcStatus.FAILED_PRECONDITION, `cannot use the snapshot ${path}: ${reason}`);
 }

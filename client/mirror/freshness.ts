@@ -3,7 +3,7 @@
  * enough.
  */
 import { RosterError } from '../../core/errors.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { HeartbeatGroup } from '../kv/api.ts';
 import { LagError } from '../watch/lag-error.ts';
@@ -83,7 +83,7 @@ export class FreshnessTracker {
       return {
         state: 'stale',
         cause: classify(error),
-        reason: messageOf(error),
+        reason: toErrorMessage(error),
         confirmedAt: confirmedAt ?? this.#savedAt,
       };
     if (confirmedAt !== undefined) return { state: 'current', confirmedAt };

@@ -6,9 +6,9 @@
 import { isTransient, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
-import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
+import { Backoff, sleep, waitForAbort, withChildSignal } from '../../lib/host/wait.ts';
 import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../kv/api.ts';
-import { isDenial, nameDenial } from '../kv/denial.ts';
+import { annotateDenial, isDenial } from '../kv/denial.ts';
 import type { KeyRange } from '../kv/key.ts';
 import { readAll } from '../kv/pages.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
@@ -89,7 +89,7 @@ export async function* mirror(
     cause = 'gap';
     // A caller with thousands of ranges is slow to start their watches, but that should not force it to reread them
     // all.
-    const isRecent = checkpoint === options.from || isJustListed(checkpoint);
+    const isRecent = checkpoint === options.from || isRecentlyListed(checkpoint);
     for await (const item of tail(client, checkpoint, options, isRecent)) {
       if (item.kind !== 'compacted') yield item;
       else if (item.reset) cause = 'reset';
@@ -103,7 +103,7 @@ export async function* tail(
   client: MirrorClient,
   checkpoint: Checkpoint,
   options: TailOptions,
-  isRecent = isJustListed(checkpoint),
+  isRecent = isRecentlyListed(checkpoint),
 ): AsyncGenerator<WatchItem, void, void> {
   const { signal, onError } = options;
   const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
@@ -123,7 +123,11 @@ export async function* tail(
         heartbeat: new TrackedHeartbeat(options, backoff, !mustVerify),
       });
     } catch (error) {
-      await pauseAfter(isDenial(error) ? nameDenial(error, 'read', checkpoint.range) : error, backoff, options);
+      await backOffAfterError(
+        isDenial(error) ? annotateDenial(error, 'read', checkpoint.range) : error,
+        backoff,
+        options,
+      );
       if (signal.aborted) return;
     }
   }
@@ -189,12 +193,12 @@ export async function waitForChange(
   options: TailOptions & { readonly endsOnReconnect?: boolean },
 ): Promise<void> {
   const History = options.endsOnReconnect ? UnverifiedCheckpoint : Checkpoint;
-  await within(options.signal, (signal) => {
+  await withChildSignal(options.signal, (signal) => {
     const watch = async (list: RangeList & KeyRange): Promise<void> => {
       const items = tail(client, new History(client, list, list), { ...options, signal });
       for await (const { kind } of items) if (kind !== 'progress') return;
     };
-    return Promise.race([aborted(signal), ...lists.map(watch)]);
+    return Promise.race([waitForAbort(signal), ...lists.map(watch)]);
   });
 }
 
@@ -210,20 +214,20 @@ export async function readConfirmed<T>(options: TailOptions, read: () => Promise
       confirm(options);
       return result;
     } catch (error) {
-      await pauseAfter(error, backoff, options);
+      await backOffAfterError(error, backoff, options);
     }
   }
   return undefined;
 }
 
-const isJustListed = ({ createdMs }: Checkpoint): boolean => performance.now() - createdMs <= UNWATCHED_MS_MAX;
+const isRecentlyListed = ({ createdMs }: Checkpoint): boolean => performance.now() - createdMs <= UNWATCHED_MS_MAX;
 
 function confirm({ tracker, source, onConfirmed }: TailOptions): void {
   tracker.confirm(source);
   onConfirmed?.();
 }
 
-async function pauseAfter(error: unknown, backoff: Backoff, options: TailOptions): Promise<void> {
+async function backOffAfterError(error: unknown, backoff: Backoff, options: TailOptions): Promise<void> {
   const { signal, tracker, source, isFatal, onDenied, onError } = options;
   if (signal.aborted) return;
   if (!(error instanceof RosterError)) throw error;

@@ -5,7 +5,7 @@ import { type Freshness, FreshnessTracker, type StaleCause } from './freshness.t
 /** The readers in a process, by name. The value is undefined for a reader that is not running. */
 export type Readers = Readonly<Record<string, Freshness | undefined>>;
 
-const CAUSES: Readonly<Record<StaleCause, string>> = {
+const CAUSE_DESCRIPTIONS: Readonly<Record<StaleCause, string>> = {
   starting: 'the store has not been read yet',
   unreachable: 'the store is unreachable',
   'no-leader': 'the cluster has no leader',
@@ -19,12 +19,12 @@ export function describeFreshness(reader: string, freshness: Freshness): string 
   if (freshness.state === 'current') return `${reader} is current`;
   const { cause, reason, confirmedAt } = freshness;
   const since = confirmedAt === undefined ? '' : `; last confirmed ${confirmedAt.toISOString().replace(/\.\d+/, '')}`;
-  return `${reader} is stale: ${CAUSES[cause]}${cause === 'starting' ? '' : ` (${reason})`}${since}`;
+  return `${reader} is stale: ${CAUSE_DESCRIPTIONS[cause]}${cause === 'starting' ? '' : ` (${reason})`}${since}`;
 }
 
 /** Describes the stale readers. Returns undefined if there are none. */
 export function describeStale(readers: Readers): string | undefined {
-  const stale = running(readers).filter(([, { state }]) => state === 'stale');
+  const stale = listRunningReaders(readers).filter(([, { state }]) => state === 'stale');
   return stale.length === 0 ? undefined : stale.map((entry) => describeFreshness(...entry)).join('. ');
 }
 
@@ -44,7 +44,7 @@ export function trackFreshness(reader: string, log: Logger): FreshnessTracker {
     if (freshness.state === 'current') log.info({ reader }, `${reader} is current again`);
     else {
       const { cause, reason, confirmedAt } = freshness;
-      log.warn({ reader, cause, reason, confirmedAt }, `${reader} is stale: ${CAUSES[cause]}`);
+      log.warn({ reader, cause, reason, confirmedAt }, `${reader} is stale: ${CAUSE_DESCRIPTIONS[cause]}`);
     }
   };
   return new FreshnessTracker(onChange, () =>
@@ -57,7 +57,7 @@ export function formatFreshnessMetrics(readers: Readers): string {
   const gauge = (name: string, help: string, read: (freshness: Freshness) => number): string[] => [
     `# HELP ${name} ${help}`,
     `# TYPE ${name} gauge`,
-    ...running(readers).map(([reader, freshness]) => `${name}{reader="${reader}"} ${read(freshness)}`),
+    ...listRunningReaders(readers).map(([reader, freshness]) => `${name}{reader="${reader}"} ${read(freshness)}`),
   ];
   return [
     ...gauge('roster_reader_stale', '1 while the reader cannot confirm that its data is current.', ({ state }) =>
@@ -72,6 +72,6 @@ export function formatFreshnessMetrics(readers: Readers): string {
   ].join('\n');
 }
 
-function running(readers: Readers): [string, Freshness][] {
+function listRunningReaders(readers: Readers): [string, Freshness][] {
   return Object.entries(readers).filter((entry): entry is [string, Freshness] => entry[1] !== undefined);
 }

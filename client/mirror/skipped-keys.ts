@@ -54,7 +54,7 @@ export class SkippedKeys {
 }
 
 /** Reports skipped keys as a process warning, because the client library has no logger. */
-export const warnOfSkipped: SkipReport = ({ key, reason, count }) => {
+export const warnAboutSkippedKeys: SkipReport = ({ key, reason, count }) => {
   const others = count > 1 ? ` and ${count - 1} more` : '';
   process.emitWarning(`skipped invalid record ${JSON.stringify(key)} (${reason})${others}`, 'RosterWarning');
 };

@@ -32,22 +32,25 @@ const FIELDS = {
   author: { header: 'x-roster-author', bytesMax: 128 },
   reason: { header: 'x-roster-reason', bytesMax: 512 },
 } as const;
-const CONTROL = /[\p{Cc}\p{Surrogate}\u2028\u2029]/u;
+const CONTROL_CHARACTERS = /[\p{Cc}\p{Surrogate}\u2028\u2029]/u;
 
 /**
  * Builds the authorship headers for a write. Throws the result of `createError` if a value is too long or spans
  * multiple lines.
  */
-export function authorshipHeaders(of: Authorship, refuse: (text: string) => Error): Record<string, string> {
+export function buildAuthorshipHeaders(
+  authorship: Authorship,
+  createError: (text: string) => Error,
+): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const name of ['author', 'reason'] as const) {
-    const text: unknown = of[name];
+    const text: unknown = authorship[name];
     if (text === undefined || text === '') continue;
-    if (typeof text !== 'string') throw refuse(`${name} must be a string, not ${typeof text}`);
+    if (typeof text !== 'string') throw createError(`${name} must be a string, not ${typeof text}`);
     const { header, bytesMax } = FIELDS[name];
-    if (CONTROL.test(text)) throw refuse(`${name} must be a single line of text`);
+    if (CONTROL_CHARACTERS.test(text)) throw createError(`${name} must be a single line of text`);
     const { length } = new TextEncoder().encode(text);
-    if (length > bytesMax) throw refuse(`${name} is too long: ${length} bytes (the limit is ${bytesMax})`);
+    if (length > bytesMax) throw createError(`${name} is too long: ${length} bytes (the limit is ${bytesMax})`);
     headers[header] = encodeURIComponent(text);
   }
   return headers;

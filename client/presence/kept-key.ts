@@ -1,11 +1,11 @@
 /** A single key that exists for as long as this process runs. Implements `client.keep`. */
-import { namesCheck } from '../kv/call-options.ts';
-import { valueBytes } from '../kv/key.ts';
+import { createOptionNameCheck } from '../kv/call-options.ts';
+import { encodeValue } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { KEEP_NAMES, type KeepOptions, KeptKeys } from './kept-keys.ts';
-import type { WantedPairs } from './lease-writer.ts';
+import type { DesiredKeys } from './lease-writer.ts';
 
-const checkKeep = namesCheck<KeepOptions>(KEEP_NAMES);
+const checkKeepOptions = createOptionNameCheck<KeepOptions>(KEEP_NAMES);
 
 export class KeptKey extends KeptKeys {
   readonly key: string;
@@ -13,11 +13,11 @@ export class KeptKey extends KeptKeys {
   #value: Uint8Array;
 
   constructor(client: KeyCalls, key: string, value: string | Uint8Array, options: KeepOptions) {
-    checkKeep('keep', options);
+    checkKeepOptions('keep', options);
     super(client, options);
     this.key = key;
     this.title = `key ${key}`;
-    this.#value = valueBytes(value);
+    this.#value = encodeValue(value);
   }
 
   /**
@@ -25,11 +25,11 @@ export class KeptKey extends KeptKeys {
    * recovery.
    */
   async update(value: string | Uint8Array): Promise<void> {
-    this.#value = valueBytes(value);
+    this.#value = encodeValue(value);
     return this.written();
   }
 
-  protected override wanted(): WantedPairs {
+  protected override wanted(): DesiredKeys {
     return new Map([[this.key, this.#value]]);
   }
 }

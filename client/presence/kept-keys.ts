@@ -4,12 +4,12 @@
  */
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
-import { aborted, Backoff, onAbort, sleep, within, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, onAbort, sleep, waitForAbort, withChildSignal, withTimeout } from '../../lib/host/wait.ts';
 import type { CallOptions, EtcdClient, WatchOptions } from '../kv/api.ts';
 import { isDenial } from '../kv/denial.ts';
 import { keyBytes } from '../kv/key.ts';
 import type { OptionNames } from '../options/option-names.ts';
-import { LeaseWriter, type WantedPairs } from './lease-writer.ts';
+import { type DesiredKeys, LeaseWriter } from './lease-writer.ts';
 
 /** Interval at which the keys are compared with the store. In between, watches report changes. */
 const VERIFY_MS = 30_000;
@@ -72,7 +72,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
   /** Describes the keys in error messages. */
   protected abstract readonly title: string;
   /** Returns the desired keys. Called before each reconciliation. */
-  protected abstract wanted(): WantedPairs;
+  protected abstract wanted(): DesiredKeys;
   /**
    * Updates the desired keys before shutdown, so that watchers can distinguish it from a crash. Returns false if
    * nothing changed.
@@ -234,11 +234,11 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
         }
       } catch (error) {
         if (!allowWriteOnly || !isDenial(error)) throw error;
-        await aborted(until);
+        await waitForAbort(until);
       }
     };
     const watched = watchPrefix === undefined ? keys : [watchPrefix];
-    await within(wake.signal, (until) =>
+    await withChildSignal(wake.signal, (until) =>
       Promise.race([
         sleep(VERIFY_MS, until),
         ...(revision === undefined ? [] : watched.map((key) => waitForChange(key, revision + 1, until))),

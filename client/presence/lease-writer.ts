@@ -4,16 +4,16 @@ import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
 import { isDenial } from '../kv/denial.ts';
-import { del, get, pairAt, put, unchanged } from '../kv/txn.ts';
+import { del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
 
 const BATCH_KEYS_MAX = 64;
 /** Number of past leases to remember. A key attached to one of them does not belong to another writer. */
 const OWN_LEASES_MAX = 16;
 
 /** The value of each key; `undefined` if the key should not exist. */
-export type WantedPairs = ReadonlyMap<string, Uint8Array | undefined>;
+export type DesiredKeys = ReadonlyMap<string, Uint8Array | undefined>;
 type Batch = (readonly [key: string, value: Uint8Array | undefined])[];
-type Stored = Pick<KeyValue, 'lease' | 'mod_revision'>;
+type StoredMetadata = Pick<KeyValue, 'lease' | 'mod_revision'>;
 
 export interface LeaseWriterOptions {
   readonly ttlSeconds: number;
@@ -23,7 +23,7 @@ export interface LeaseWriterOptions {
   readonly onLeaseInDoubt: () => void;
 }
 
-export interface Reconciled {
+export interface ReconcileResult {
   /** Changes after this revision have not been seen. Undefined if no key could be read. */
   revision: number | undefined;
   hasWritten: boolean;
@@ -40,7 +40,7 @@ export class LeaseWriter {
    */
   readonly #claimed = new Set<string>();
   /** The last write of each key, so that values never have to be read back. Undefined while its outcome is unknown. */
-  readonly #writes = new Map<string, (Stored & { value: Uint8Array }) | undefined>();
+  readonly #writes = new Map<string, (StoredMetadata & { value: Uint8Array }) | undefined>();
   #lease: KeptLease | undefined;
 
   constructor(client: Pick<EtcdClient, 'txn' | 'keepLease'>, options: LeaseWriterOptions) {
@@ -53,18 +53,18 @@ export class LeaseWriter {
   }
 
   /** Writes the desired keys and deletes keys that are no longer desired. */
-  async reconcile(readWanted: () => WantedPairs, signal: AbortSignal): Promise<Reconciled> {
+  async reconcile(getDesired: () => DesiredKeys, signal: AbortSignal): Promise<ReconcileResult> {
     const lease = await this.#ensureLease(signal);
-    const wanted = readWanted();
-    const dropped = [...this.#writes.keys()].filter((key) => !wanted.has(key));
-    for (const key of this.#claimed) if (!wanted.has(key)) this.#claimed.delete(key);
-    const result: Reconciled = { revision: undefined, hasWritten: false, conflict: undefined };
+    const desired = getDesired();
+    const dropped = [...this.#writes.keys()].filter((key) => !desired.has(key));
+    for (const key of this.#claimed) if (!desired.has(key)) this.#claimed.delete(key);
+    const result: ReconcileResult = { revision: undefined, hasWritten: false, conflict: undefined };
     try {
-      const pairs = [...wanted, ...dropped.map((key) => [key, undefined] as const)];
+      const pairs = [...desired, ...dropped.map((key) => [key, undefined] as const)];
       for (const batch of splitIntoBatches(pairs, BATCH_KEYS_MAX, ([, value]) => value?.length ?? 0)) {
-        let outcome: Reconciled | undefined;
+        let outcome: ReconcileResult | undefined;
         while (outcome === undefined) outcome = await this.#reconcileBatch(batch, lease.id, signal);
-        for (const [key] of batch) if (wanted.has(key)) this.#claimed.add(key);
+        for (const [key] of batch) if (desired.has(key)) this.#claimed.add(key);
         result.revision ??= outcome.revision;
         result.conflict ??= outcome.conflict;
         result.hasWritten ||= outcome.hasWritten;
@@ -81,7 +81,7 @@ export class LeaseWriter {
   }
 
   /** Resolves with undefined if a key has changed between the read and the write. */
-  async #reconcileBatch(batch: Batch, lease: bigint, signal: AbortSignal): Promise<Reconciled | undefined> {
+  async #reconcileBatch(batch: Batch, lease: bigint, signal: AbortSignal): Promise<ReconcileResult | undefined> {
     const read = await this.#client
       .txn({ success: batch.map(([key]) => get(key, { keys_only: true })) }, { signal })
       .catch((error: unknown) => {
@@ -92,7 +92,7 @@ export class LeaseWriter {
     const changes: Batch = [];
     let conflict: string | undefined;
     for (const [index, [key, value]] of batch.entries()) {
-      const stored = read === undefined ? this.#writes.get(key) : pairAt(read, index);
+      const stored = read === undefined ? this.#writes.get(key) : keyValueAt(read, index);
       if (read !== undefined) compare.push(unchanged(key, stored?.mod_revision ?? 0));
       if (this.#claimed.has(key) && this.#isForeign(stored)) conflict = key;
       else if (value !== undefined) {
@@ -115,12 +115,12 @@ export class LeaseWriter {
     return { revision: read && revision, hasWritten: true, conflict };
   }
 
-  #isLastWrite(key: string, value: Uint8Array, stored: Stored): boolean {
+  #isLastWrite(key: string, value: Uint8Array, stored: StoredMetadata): boolean {
     const last = this.#writes.get(key);
     return last?.mod_revision === stored.mod_revision && Buffer.compare(last.value, value) === 0;
   }
 
-  #isForeign(stored: Stored | undefined): boolean {
+  #isForeign(stored: StoredMetadata | undefined): boolean {
     return stored !== undefined && stored.lease !== 0n && !this.#ownLeases.includes(stored.lease);
   }
 

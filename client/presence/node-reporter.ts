@@ -7,7 +7,7 @@
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { ROSTER_VERSION } from '../../core/util/roster-version.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { encodeUtf8 } from '../../model/byte-text.ts';
 import {
@@ -25,15 +25,15 @@ import { sha256 } from '../../model/sha256.ts';
 import type { Client } from '../etcd/client.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
-import { textOf } from '../kv/key.ts';
-import { absent, del, get, hasLease, pairAt, put } from '../kv/txn.ts';
+import { decodeText } from '../kv/key.ts';
+import { absent, del, get, hasLease, keyValueAt, put } from '../kv/txn.ts';
 import { RETRY_MAX_MS } from '../mirror/mirror.ts';
 import type { Readers } from '../mirror/report.ts';
 import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
-import type { WantedPairs } from './lease-writer.ts';
+import type { DesiredKeys } from './lease-writer.ts';
 
 /** Maximum number of processes with the same name on one node. */
-export const NAMESAKES_MAX = 100;
+export const NAME_SLOTS_MAX = 100;
 /** Also the minimum interval between record updates, except for changes to its details. */
 const POLL_MS = 1_000;
 const RENEWAL_MS = NODE_RECORD_RENEWAL_SECONDS * 750;
@@ -70,13 +70,13 @@ export class NodeReporter extends KeptKeys {
   #sources: ReportSources = {};
   #slot = 1;
   /** A key that another process has taken over must be left out of one reconciliation before it can be reclaimed. */
-  #isRetaking = false;
+  #isReclaiming = false;
   /** Set while this process owns the keys. */
   #liveLease: bigint | undefined;
   #recordLease: bigint | undefined;
   #value = '';
   /** When the store first responded while a reader was stale, on the `performance.now()` clock. */
-  #answeredWhileStaleMs: number | undefined;
+  #respondedWhileStaleMs: number | undefined;
   #wasStale = false;
   #timers: NodeJS.Timeout[] | undefined;
   #isDenied = false;
@@ -108,12 +108,12 @@ export class NodeReporter extends KeptKeys {
   }
 
   /** Removes the records of dead processes that share this name. Intended for interchangeable processes. */
-  async forgetUnreachableNamesakes(options: CallOptions): Promise<void> {
+  async pruneDeadSiblings(options: CallOptions): Promise<void> {
     const prefix = formatNodeKey({ node: this.#options.node, process: this.#name, isLiveness: false });
     const { kvs } = await this.#client.getPrefix(prefix, options);
     for (const pair of kvs) {
-      const place = readNodeKey(pair.key);
-      const liveness = place && formatNodeKey({ ...place, isLiveness: true });
+      const nodeKey = readNodeKey(pair.key);
+      const liveness = nodeKey && formatNodeKey({ ...nodeKey, isLiveness: true });
       if (liveness === undefined || kvs.some(({ key }) => key === liveness)) continue;
       await this.#client.txn({ compare: [absent(liveness)], success: [del(pair)] }, options);
     }
@@ -129,8 +129,8 @@ export class NodeReporter extends KeptKeys {
     return isRestart ? this.handOver() : super.close();
   }
 
-  protected override wanted(): WantedPairs {
-    if (this.#isRetaking || this.#slot > NAMESAKES_MAX) return new Map();
+  protected override wanted(): DesiredKeys {
+    if (this.#isReclaiming || this.#slot > NAME_SLOTS_MAX) return new Map();
     return new Map([[this.#key(true), Buffer.from(String(this.#startedMs))]]);
   }
 
@@ -140,10 +140,10 @@ export class NodeReporter extends KeptKeys {
   }
 
   protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
-    if (this.#wasStale) this.#answeredWhileStaleMs ??= performance.now();
-    if (this.#slot > NAMESAKES_MAX) return;
-    if (!this.#isRetaking && lease !== undefined) return this.#writeRecord(lease, options);
-    if (this.#isRetaking) this.#isRetaking = false;
+    if (this.#wasStale) this.#respondedWhileStaleMs ??= performance.now();
+    if (this.#slot > NAME_SLOTS_MAX) return;
+    if (!this.#isReclaiming && lease !== undefined) return this.#writeRecord(lease, options);
+    if (this.#isReclaiming) this.#isReclaiming = false;
     else await this.#resolveConflict(options);
     this.reconcile();
   }
@@ -152,12 +152,12 @@ export class NodeReporter extends KeptKeys {
     if (this.#liveLease === undefined) return;
     try {
       const read = await this.#client.txn({ success: [get(this.#key(true)), get(this.#key(false))] }, options);
-      const [liveness, record] = [pairAt(read, 0), pairAt(read, 1)];
+      const [liveness, record] = [keyValueAt(read, 0), keyValueAt(read, 1)];
       if (liveness !== undefined && liveness.lease !== this.#liveLease) return;
       const lease = record?.lease || this.#recordLease;
       if (lease !== undefined) await this.#client.leaseRevoke(lease, options);
     } catch (error) {
-      this.#options.log.debug({ error: messageOf(error) }, 'cannot remove the node record');
+      this.#options.log.debug({ error: toErrorMessage(error) }, 'cannot remove the node record');
     }
   }
 
@@ -165,13 +165,13 @@ export class NodeReporter extends KeptKeys {
   protected override reportProblem({ cause }: Error): void {
     const { log } = this.#options;
     if (cause instanceof RosterError && cause.status === GrpcStatus.ALREADY_EXISTS) return;
-    this.#answeredWhileStaleMs = undefined;
+    this.#respondedWhileStaleMs = undefined;
     this.#isDenied = isDenial(cause);
     if (this.#isDenied && !this.#hasWarned) {
       const reason = `permission denied: the user needs readwrite permission on ${NODES_PREFIX}`;
       log.warn({ reason }, 'cannot report this node; rosterctl node list will not show its status');
       this.#hasWarned = true;
-    } else log.debug({ error: messageOf(cause) }, 'cannot report this node');
+    } else log.debug({ error: toErrorMessage(cause) }, 'cannot report this node');
   }
 
   #key(isLiveness: boolean): string {
@@ -184,10 +184,10 @@ export class NodeReporter extends KeptKeys {
     const stale = findStale(readers());
     const hasBecomeStale = stale.length > 0 && !this.#wasStale;
     this.#wasStale = stale.length > 0;
-    if (!this.#wasStale) this.#answeredWhileStaleMs = undefined;
+    if (!this.#wasStale) this.#respondedWhileStaleMs = undefined;
     // Report only persistent staleness. Otherwise, every process would write twice after each store outage.
     const { role, recoveryMs = 2 * RETRY_MAX_MS } = this.#options;
-    const isLasting = performance.now() - (this.#answeredWhileStaleMs ?? Number.POSITIVE_INFINITY) >= recoveryMs;
+    const isPersistent = performance.now() - (this.#respondedWhileStaleMs ?? Number.POSITIVE_INFINITY) >= recoveryMs;
     const counts: NodeRecord['services'] = services();
     const value = writeNodeRecord({
       role,
@@ -195,7 +195,7 @@ export class NodeReporter extends KeptKeys {
       instances: Object.values(counts).reduce((sum, count) => sum + count, 0),
       services: counts,
       uses: uses(),
-      stale: isLasting ? stale : [],
+      stale: isPersistent ? stale : [],
       holds: holds(),
       problems: this.#sources.problems?.(),
       details: this.#sources.details?.(),
@@ -213,11 +213,11 @@ export class NodeReporter extends KeptKeys {
   async #writeRecord(liveLease: bigint, options: CallOptions): Promise<void> {
     this.#liveLease = liveLease;
     const key = this.#key(false);
-    const stored = pairAt(await this.#client.txn({ success: [get(key)] }, options), 0);
+    const stored = keyValueAt(await this.#client.txn({ success: [get(key)] }, options), 0);
     if (stored === undefined || stored.lease !== this.#recordLease) {
       this.#recordLease = await this.#chooseLease([stored?.lease, this.#recordLease], options);
     }
-    if (stored?.lease === this.#recordLease && textOf(stored.value) === this.#value) return;
+    if (stored?.lease === this.#recordLease && decodeText(stored.value) === this.#value) return;
     const success = [put(key, Buffer.from(this.#value), this.#recordLease)];
     await this.#client.txn({ compare: [hasLease(this.#key(true), liveLease)], success }, options);
   }
@@ -232,14 +232,14 @@ export class NodeReporter extends KeptKeys {
 
   /** An older process can hold the key if it has just moved to this slot, or if a restore brought its key back. */
   async #resolveConflict(options: CallOptions): Promise<void> {
-    const holder = pairAt(await this.#client.txn({ success: [get(this.#key(true))] }, options), 0);
+    const holder = keyValueAt(await this.#client.txn({ success: [get(this.#key(true))] }, options), 0);
     if (holder === undefined) return;
-    this.#isRetaking = Number(textOf(holder.value)) < this.#startedMs;
-    if (this.#isRetaking) return;
+    this.#isReclaiming = Number(decodeText(holder.value)) < this.#startedMs;
+    if (this.#isReclaiming) return;
     this.#liveLease = undefined;
     this.#recordLease = undefined;
-    if (++this.#slot <= NAMESAKES_MAX) return;
-    this.#options.log.warn({}, `cannot report this node: more than ${NAMESAKES_MAX} processes have the same name`);
+    if (++this.#slot <= NAME_SLOTS_MAX) return;
+    this.#options.log.warn({}, `cannot report this node: more than ${NAME_SLOTS_MAX} processes have the same name`);
   }
 }
 

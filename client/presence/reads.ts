@@ -1,8 +1,8 @@
 /** Publishes the keys that an application reads, for operators to inspect. Purely informational. */
 import { hostname } from 'node:os';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { READS_MAX, READS_PREFIX, type ReadsRecord, readKeyFault } from '../../model/services/reads.ts';
-import { wrong } from '../kv/call-options.ts';
+import { findReadKeyError, READS_MAX, READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
+import { invalidOption } from '../kv/call-options.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { KeptKey } from './kept-key.ts';
 import type { KeepOptions } from './kept-keys.ts';
@@ -10,8 +10,8 @@ import type { KeepOptions } from './kept-keys.ts';
 /** Throws unless the `reads` option is a list of keys. */
 export function checkReads(reads: unknown): void {
   const isList = Array.isArray(reads) && reads.length <= READS_MAX;
-  if (isList && reads.every((key) => readKeyFault(key) === undefined)) return;
-  throw wrong('reads', `a list of up to ${READS_MAX} keys or prefixes (ending in "/")`, reads);
+  if (isList && reads.every((key) => findReadKeyError(key) === undefined)) return;
+  throw invalidOption('reads', `a list of up to ${READS_MAX} keys or prefixes (ending in "/")`, reads);
 }
 
 /**

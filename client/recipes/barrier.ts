@@ -5,12 +5,12 @@
  */
 
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease } from '../kv/api.ts';
-import { CALL_NAMES, checkCallNames, namesCheck, wrong } from '../kv/call-options.ts';
+import { CALL_OPTION_NAMES, checkCallOptionNames, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 import { prefixRange } from '../kv/key.ts';
 import { absent, put } from '../kv/txn.ts';
-import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
-import { etcdOf, nameOf } from './any-client.ts';
-import { untilDeleted, waitOnLease } from './line.ts';
+import { retryTransient, toAbortError } from '../kv/until-answered.ts';
+import { toEtcdClient, toRecipeName } from './any-client.ts';
+import { waitForDeletion, waitOnLease } from './line.ts';
 
 /** A barrier that is closed while its key exists. */
 export class Gate {
@@ -18,32 +18,32 @@ export class Gate {
   readonly #key: string;
 
   constructor(client: AnyClient, name: string) {
-    this.#client = etcdOf(client);
-    this.#key = nameOf(name);
+    this.#client = toEtcdClient(client);
+    this.#key = toRecipeName(name);
   }
 
   /** Closes the gate to clients that arrive from now on. Does nothing if it is already closed. */
   async shut(options?: CallOptions): Promise<void> {
-    checkCallNames('shut', options);
+    checkCallOptionNames('shut', options);
     await this.#client.txn({ compare: [absent(this.#key)], success: [put(this.#key)] }, options);
   }
 
   /** Opens the gate for all waiting clients. */
   async open(options?: CallOptions): Promise<void> {
-    checkCallNames('open', options);
+    checkCallOptionNames('open', options);
     await this.#client.delete(this.#key, options);
   }
 
   /** Resolves when the gate is open. */
   async pass(options: CallOptions = {}): Promise<void> {
-    checkCallNames('pass', options);
+    checkCallOptionNames('pass', options);
     const signal = options.signal ?? new AbortController().signal;
     for (;;) {
-      const { kvs, header } = await untilAnswered(signal, () =>
+      const { kvs, header } = await retryTransient(signal, () =>
         this.#client.range({ key: prefixRange(this.#key).key }, options),
       );
       if (kvs.length === 0) return;
-      await untilDeleted(this.#client, this.#key, header!.revision + 1, signal);
+      await waitForDeletion(this.#client, this.#key, header!.revision + 1, signal);
     }
   }
 }
@@ -63,7 +63,10 @@ export interface Participant {
 
 export const MEETING_TTL_SECONDS = 10;
 
-const checkMeeting = namesCheck<MeetingOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_NAMES });
+const checkMeetingOptions = createOptionNameCheck<MeetingOptions & CallTarget>({
+  ttlSeconds: 'call',
+  ...CALL_OPTION_NAMES,
+});
 
 /**
  * Enters the meeting `name` and resolves once all `size` participants have arrived. All of them can then proceed, even
@@ -75,37 +78,37 @@ export async function meet(
   size: number,
   options: MeetingOptions = {},
 ): Promise<Participant> {
-  const client = etcdOf(anyClient);
-  const waiting = `${nameOf(name)}/waiting/`;
+  const client = toEtcdClient(anyClient);
+  const waiting = `${toRecipeName(name)}/waiting/`;
   const full = `${name}/full`;
   // Without a valid size, the meeting would never begin.
-  if (size === undefined || !(Number(size) >= 0)) throw wrong('size', 'the number of participants', size);
-  checkMeeting('meet', options);
+  if (size === undefined || !(Number(size) >= 0)) throw invalidOption('size', 'the number of participants', size);
+  checkMeetingOptions('meet', options);
   return waitOnLease(client, options.ttlSeconds ?? MEETING_TTL_SECONDS, options, async (lease, signal) => {
-    const own = `${waiting}${lease.id.toString(16)}`;
-    await untilAnswered(signal, () => client.put(own, '', { lease: lease.id, signal }));
-    await untilFull(client, { waiting, full, size }, signal);
+    const ownKey = `${waiting}${lease.id.toString(16)}`;
+    await retryTransient(signal, () => client.put(ownKey, '', { lease: lease.id, signal }));
+    await waitForParticipants(client, { waiting, full, size }, signal);
     return { lost: lease.lost, leave: (call) => leave(client, lease, waiting, full, call) };
   });
 }
 
-async function untilFull(
+async function waitForParticipants(
   client: EtcdClient,
   { waiting, full, size }: { waiting: string; full: string; size: number },
   signal: AbortSignal,
 ): Promise<void> {
-  const { kvs: present } = await untilAnswered(signal, () => client.getPrefix(waiting, { signal }));
+  const { kvs: present } = await retryTransient(signal, () => client.getPrefix(waiting, { signal }));
   // The last participant to arrive marks the meeting as full, in case others only check after someone has left.
   if (present.length >= size) {
-    await untilAnswered(signal, () => client.put(full, '', { signal }));
+    await retryTransient(signal, () => client.put(full, '', { signal }));
     return;
   }
-  const { kvs, header } = await untilAnswered(signal, () => client.range({ key: prefixRange(full).key }, { signal }));
+  const { kvs, header } = await retryTransient(signal, () => client.range({ key: prefixRange(full).key }, { signal }));
   if (kvs.length > 0) return;
   for await (const item of client.watch(full, { start_revision: header!.revision + 1, signal })) {
     if (item.kind !== 'progress') return;
   }
-  throw reasonOf(signal);
+  throw toAbortError(signal);
 }
 
 async function leave(
@@ -115,14 +118,14 @@ async function leave(
   full: string,
   options: CallOptions = {},
 ): Promise<void> {
-  checkCallNames('leave', options);
+  checkCallOptionNames('leave', options);
   const signal = options.signal ?? new AbortController().signal;
   await lease.revoke(options);
   for (;;) {
-    const { kvs, revision } = await untilAnswered(signal, () => client.getPrefix(waiting, options));
+    const { kvs, revision } = await retryTransient(signal, () => client.getPrefix(waiting, options));
     const last = kvs.at(-1);
     if (last === undefined) break;
-    await untilDeleted(client, Buffer.from(last.key, 'latin1'), revision + 1, signal);
+    await waitForDeletion(client, Buffer.from(last.key, 'latin1'), revision + 1, signal);
   }
   await client.delete(full, options);
 }

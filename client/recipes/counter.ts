@@ -1,7 +1,7 @@
 /** A distributed counter. The value is stored as a decimal string, so any client can read it. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import type { AnyClient } from '../kv/api.ts';
-import { etcdOf, nameOf } from './any-client.ts';
+import { toEtcdClient, toRecipeName } from './any-client.ts';
 import { type AtomicallyOptions, atomically, type Memory } from './stm.ts';
 
 export class Counter {
@@ -10,8 +10,8 @@ export class Counter {
 
   /** A missing key counts as 0. */
   constructor(client: AnyClient, key: string) {
-    this.#client = etcdOf(client);
-    this.#key = nameOf(key);
+    this.#client = toEtcdClient(client);
+    this.#key = toRecipeName(key);
   }
 
   /**

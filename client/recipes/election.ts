@@ -5,13 +5,19 @@
 import { rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient } from '../kv/api.ts';
-import { CALL_NAMES, checkCallNames, checkSignal, checkWork, namesCheck } from '../kv/call-options.ts';
-import { lostOr } from '../kv/checked-signal.ts';
-import { valueBytes } from '../kv/key.ts';
+import {
+  CALL_OPTION_NAMES,
+  checkCallOptionNames,
+  checkSignal,
+  checkWork,
+  createOptionNameCheck,
+} from '../kv/call-options.ts';
+import { combineWithLostSignal } from '../kv/checked-signal.ts';
+import { encodeValue } from '../kv/key.ts';
 import { created, put } from '../kv/txn.ts';
-import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
-import { etcdOf, nameOf } from './any-client.ts';
-import { firstInLine, takePlace, untilFirst, waitOnLease } from './line.ts';
+import { retryTransient, toAbortError } from '../kv/until-answered.ts';
+import { toEtcdClient, toRecipeName } from './any-client.ts';
+import { joinQueue, readQueueHead, waitOnLease, waitUntilFirst } from './line.ts';
 
 export interface CampaignOptions extends CallOptions {
   /** The next candidate takes over after this many seconds without a lease renewal. Default 10. */
@@ -33,7 +39,10 @@ export interface Leadership {
 
 export const CAMPAIGN_TTL_SECONDS = 10;
 
-const checkCampaign = namesCheck<CampaignOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_NAMES });
+const checkCampaignOptions = createOptionNameCheck<CampaignOptions & CallTarget>({
+  ttlSeconds: 'call',
+  ...CALL_OPTION_NAMES,
+});
 
 /**
  * Waits until this client is elected. If `signal` aborts, withdraws the candidacy and rejects with the abort reason. A
@@ -46,20 +55,20 @@ export async function campaign(
   value: string | Uint8Array,
   options: CampaignOptions = {},
 ): Promise<Leadership> {
-  const client = etcdOf(anyClient);
-  const prefix = `${nameOf(name)}/`;
-  checkCampaign('campaign', options);
+  const client = toEtcdClient(anyClient);
+  const prefix = `${toRecipeName(name)}/`;
+  checkCampaignOptions('campaign', options);
   return waitOnLease(client, options.ttlSeconds ?? CAMPAIGN_TTL_SECONDS, options, async (lease, signal) => {
-    const { key, revision } = await takePlace(client, prefix, lease, valueBytes(value), signal);
-    await untilFirst(client, prefix, { key, revision }, signal);
+    const { key, revision } = await joinQueue(client, prefix, lease, encodeValue(value), signal);
+    await waitUntilFirst(client, prefix, { key, revision }, signal);
     return {
       key,
       revision,
       lost: lease.lost,
       proclaim: async (next, call) => {
-        checkCallNames('proclaim', call);
-        const still = { compare: [created(key, revision)], success: [put(key, valueBytes(next), lease.id)] };
-        if (!(await client.txn(still, call)).succeeded) throw rosterError('LeaseNotFound');
+        checkCallOptionNames('proclaim', call);
+        const updateIfLeader = { compare: [created(key, revision)], success: [put(key, encodeValue(next), lease.id)] };
+        if (!(await client.txn(updateIfLeader, call)).succeeded) throw rosterError('LeaseNotFound');
       },
       resign: (call) => lease.revoke(call),
     };
@@ -79,12 +88,12 @@ export async function lead<T>(
   options: CampaignOptions = {},
 ): Promise<T> {
   checkWork(work);
-  const { signal: own = new AbortController().signal } = options;
+  const { signal: callerSignal = new AbortController().signal } = options;
   let leadership = await campaign(client, name, value, options);
   for (;;) {
     const { lost } = leadership;
     try {
-      const result = await work(leadership, lostOr(lost, options.signal));
+      const result = await work(leadership, combineWithLostSignal(lost, options.signal));
       if (!lost.aborted) return result;
     } catch (error) {
       if (!lost.aborted) throw error;
@@ -93,15 +102,15 @@ export async function lead<T>(
         // The server is unreachable. Leadership ends when the lease expires.
       });
     }
-    if (own.aborted) throw reasonOf(own);
-    leadership = await untilAnswered(own, () => campaign(client, name, value, options));
+    if (callerSignal.aborted) throw toAbortError(callerSignal);
+    leadership = await retryTransient(callerSignal, () => campaign(client, name, value, options));
   }
 }
 
 /** Returns the current leader's key-value pair, if any. */
 export async function leaderOf(client: AnyClient, name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-  checkCallNames('leaderOf', options);
-  return (await firstInLine(etcdOf(client), `${nameOf(name)}/`, options)).first;
+  checkCallOptionNames('leaderOf', options);
+  return (await readQueueHead(toEtcdClient(client), `${toRecipeName(name)}/`, options)).first;
 }
 
 /**
@@ -113,19 +122,19 @@ export async function* observe(
   name: string,
   signal: AbortSignal,
 ): AsyncGenerator<KeyValue | undefined, void, void> {
-  const client = etcdOf(anyClient);
-  const prefix = `${nameOf(name)}/`;
+  const client = toEtcdClient(anyClient);
+  const prefix = `${toRecipeName(name)}/`;
   checkSignal(signal);
-  let told: { modRevision: number } | undefined;
+  let lastYielded: { modRevision: number } | undefined;
   while (!signal.aborted) {
-    const { first: leader, revision } = await untilAnswered(signal, () => firstInLine(client, prefix, { signal }));
+    const { first: leader, revision } = await retryTransient(signal, () => readQueueHead(client, prefix, { signal }));
     const modRevision = leader?.mod_revision ?? 0;
-    if (told?.modRevision !== modRevision) {
-      told = { modRevision };
+    if (lastYielded?.modRevision !== modRevision) {
+      lastYielded = { modRevision };
       yield leader;
     }
     if (leader === undefined) {
-      await untilCandidate(client, prefix, revision + 1, signal);
+      await waitForCandidate(client, prefix, revision + 1, signal);
       continue;
     }
     const key = Buffer.from(leader.key, 'latin1');
@@ -134,13 +143,13 @@ export async function* observe(
       if (item.kind !== 'events') continue;
       const { type, kv } = item.events.at(-1)!;
       if (type === EventType.values.DELETE) break;
-      told = { modRevision: kv!.mod_revision };
+      lastYielded = { modRevision: kv!.mod_revision };
       yield kv;
     }
   }
 }
 
-async function untilCandidate(
+async function waitForCandidate(
   client: EtcdClient,
   prefix: string,
   fromRevision: number,

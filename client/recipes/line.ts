@@ -6,37 +6,37 @@
 import { RosterError, rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
-import { lostOr } from '../kv/checked-signal.ts';
+import { combineWithLostSignal } from '../kv/checked-signal.ts';
 import { prefixRange } from '../kv/key.ts';
-import { absent, get, pairAt, put } from '../kv/txn.ts';
-import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
+import { absent, get, keyValueAt, put } from '../kv/txn.ts';
+import { retryTransient, toAbortError } from '../kv/until-answered.ts';
 
 /** A client's entry in the queue. */
-export interface Place {
+export interface QueueEntry {
   readonly key: string;
   /** The key's create revision. It increases with each new holder, so it can serve as a fencing token. */
   readonly revision: number;
 }
 
 /** Returns the queue key for the client that holds `lease`. */
-export function placeKey(prefix: string, lease: KeptLease): string {
+export function formatEntryKey(prefix: string, lease: KeptLease): string {
   return `${prefix}${lease.id.toString(16)}`;
 }
 
 /** Joins the queue, or finds this lease's existing entry. Retries until the store responds or `signal` aborts. */
-export async function takePlace(
+export async function joinQueue(
   client: EtcdClient,
   prefix: string,
   lease: KeptLease,
   value: Uint8Array,
   signal: AbortSignal,
-): Promise<Place> {
-  const key = placeKey(prefix, lease);
+): Promise<QueueEntry> {
+  const key = formatEntryKey(prefix, lease);
   // The key shows whether an earlier attempt succeeded, so it is safe to try again.
-  const response = await untilAnswered(signal, () =>
+  const response = await retryTransient(signal, () =>
     client.txn({ compare: [absent(key)], success: [put(key, value, lease.id)], failure: [get(key)] }, { signal }),
   );
-  const revision = response.succeeded ? response.header!.revision : pairAt(response, 0)!.create_revision;
+  const revision = response.succeeded ? response.header!.revision : keyValueAt(response, 0)!.create_revision;
   return { key, revision };
 }
 
@@ -45,30 +45,35 @@ export async function takePlace(
  * one client at a time. Rejects with LeaseNotFound if the entry no longer exists, or with the abort reason if `signal`
  * aborts.
  */
-export async function untilFirst(client: EtcdClient, prefix: string, place: Place, signal: AbortSignal): Promise<void> {
+export async function waitUntilFirst(
+  client: EtcdClient,
+  prefix: string,
+  entry: QueueEntry,
+  signal: AbortSignal,
+): Promise<void> {
   for (;;) {
-    const { kvs, header } = await untilAnswered(signal, () =>
+    const { kvs, header } = await retryTransient(signal, () =>
       client.range(
         {
           ...prefixRange(prefix),
           limit: 1,
-          max_create_revision: place.revision - 1,
+          max_create_revision: entry.revision - 1,
           sort_order: SortOrder.values.DESCEND,
           sort_target: SortTarget.values.CREATE,
         },
         { signal },
       ),
     );
-    const before = kvs[0];
-    if (before === undefined) break;
-    await untilDeleted(client, Buffer.from(before.key, 'latin1'), header!.revision + 1, signal);
+    const predecessor = kvs[0];
+    if (predecessor === undefined) break;
+    await waitForDeletion(client, Buffer.from(predecessor.key, 'latin1'), header!.revision + 1, signal);
   }
-  const own = await untilAnswered(signal, () => client.get(place.key, { signal }));
-  if (own?.create_revision !== place.revision) throw rosterError('LeaseNotFound');
+  const stored = await retryTransient(signal, () => client.get(entry.key, { signal }));
+  if (stored?.create_revision !== entry.revision) throw rosterError('LeaseNotFound');
 }
 
 /** Reads the oldest entry under `prefix`, if any, along with the store revision. */
-export async function firstInLine(
+export async function readQueueHead(
   client: EtcdClient,
   prefix: string,
   options?: CallOptions,
@@ -79,7 +84,7 @@ export async function firstInLine(
 }
 
 /** Resolves when `key` has been deleted at `fromRevision` or later, or when that revision is compacted. */
-export async function untilDeleted(
+export async function waitForDeletion(
   client: EtcdClient,
   key: string | Uint8Array,
   fromRevision: number,
@@ -89,7 +94,7 @@ export async function untilDeleted(
     if (item.kind === 'compacted') return;
     if (item.kind === 'events' && item.events.some(({ type }) => type === EventType.values.DELETE)) return;
   }
-  throw reasonOf(signal);
+  throw toAbortError(signal);
 }
 
 /**
@@ -102,22 +107,22 @@ export async function waitOnLease<T>(
   options: CallOptions,
   wait: (lease: KeptLease, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { signal: own = new AbortController().signal } = options;
+  const { signal: callerSignal = new AbortController().signal } = options;
   let lease = await client.keepLease(ttlSeconds, options);
   for (;;) {
     try {
-      return await wait(lease, whileKept(lease, options));
+      return await wait(lease, createLeaseSignal(lease, options));
     } catch (error) {
       await lease.revoke().catch(() => {
         // The server is unreachable: the key disappears when the lease expires.
       });
-      if (own.aborted || !(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
+      if (callerSignal.aborted || !(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
     }
-    lease = await untilAnswered(own, () => client.keepLease(ttlSeconds, options));
+    lease = await retryTransient(callerSignal, () => client.keepLease(ttlSeconds, options));
   }
 }
 
 /** Returns a signal that fires when the lease is lost or the caller aborts. */
-export function whileKept(lease: KeptLease, options: CallOptions | undefined): AbortSignal {
-  return lostOr(lease.lost, options?.signal);
+export function createLeaseSignal(lease: KeptLease, options: CallOptions | undefined): AbortSignal {
+  return combineWithLostSignal(lease.lost, options?.signal);
 }

@@ -5,11 +5,11 @@
  */
 
 import type { AnyClient, CallOptions, CallTarget, KeptLease } from '../kv/api.ts';
-import { CALL_NAMES, checkWork, namesCheck } from '../kv/call-options.ts';
-import { lostOr } from '../kv/checked-signal.ts';
-import { untilAnswered } from '../kv/until-answered.ts';
-import { etcdOf, nameOf } from './any-client.ts';
-import { firstInLine, type Place, takePlace, untilFirst, waitOnLease, whileKept } from './line.ts';
+import { CALL_OPTION_NAMES, checkWork, createOptionNameCheck } from '../kv/call-options.ts';
+import { combineWithLostSignal } from '../kv/checked-signal.ts';
+import { retryTransient } from '../kv/until-answered.ts';
+import { toEtcdClient, toRecipeName } from './any-client.ts';
+import { createLeaseSignal, joinQueue, type QueueEntry, readQueueHead, waitOnLease, waitUntilFirst } from './line.ts';
 
 export interface LockOptions extends CallOptions {
   /** The lock passes to the next waiter after this many seconds without a lease renewal. Default 10. */
@@ -39,7 +39,7 @@ export interface HeldLock extends AsyncDisposable {
 
 export const LOCK_TTL_SECONDS = 10;
 
-const checkLock = namesCheck<LockOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_NAMES });
+const checkLockOptions = createOptionNameCheck<LockOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_OPTION_NAMES });
 
 /**
  * Waits for the lock. If `signal` aborts, leaves the queue and rejects with the abort reason. A client that loses its
@@ -52,8 +52,8 @@ export function acquireLock(client: AnyClient, name: string, options?: LockOptio
 
 /** Waits until no writer holds the lock or is ahead in the queue. Multiple readers can hold it at the same time. */
 export function acquireReadLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
-  const places = (path: string) => ({ own: `${path}read/`, before: `${path}write/` });
-  return acquire(client, 'acquireReadLock', name, places, options);
+  const toPrefixes = (path: string) => ({ own: `${path}read/`, before: `${path}write/` });
+  return acquire(client, 'acquireReadLock', name, toPrefixes, options);
 }
 
 /** Waits until no other client holds the lock or is ahead in the queue. */
@@ -67,17 +67,17 @@ export async function tryLock(
   name: string,
   options: LockOptions = {},
 ): Promise<HeldLock | undefined> {
-  const client = etcdOf(anyClient);
-  const prefix = `${nameOf(name)}/`;
-  checkLock('tryLock', options);
+  const client = toEtcdClient(anyClient);
+  const prefix = `${toRecipeName(name)}/`;
+  checkLockOptions('tryLock', options);
   const lease = await client.keepLease(options.ttlSeconds ?? LOCK_TTL_SECONDS, options);
-  const signal = whileKept(lease, options);
+  const signal = createLeaseSignal(lease, options);
   let held = false;
   try {
-    const place = await takePlace(client, prefix, lease, new Uint8Array(0), signal);
-    const { first } = await untilAnswered(signal, () => firstInLine(client, prefix, { signal }));
-    held = first?.create_revision === place.revision;
-    return held ? heldLock(place, lease) : undefined;
+    const entry = await joinQueue(client, prefix, lease, new Uint8Array(0), signal);
+    const { first } = await retryTransient(signal, () => readQueueHead(client, prefix, { signal }));
+    held = first?.create_revision === entry.revision;
+    return held ? createHeldLock(entry, lease) : undefined;
   } finally {
     if (!held) await lease.revoke().catch(() => {});
   }
@@ -93,7 +93,7 @@ export async function withLock<T>(
   checkWork(work);
   const lock = await acquireLock(client, name, options);
   try {
-    return await work(lock, lostOr(lock.lost, options.signal));
+    return await work(lock, combineWithLostSignal(lock.lost, options.signal));
   } finally {
     await lock.release();
   }
@@ -104,20 +104,20 @@ async function acquire(
   anyClient: AnyClient,
   call: string,
   name: string,
-  places: (path: string) => { own: string; before: string },
+  toPrefixes: (path: string) => { own: string; before: string },
   options: LockOptions = {},
 ): Promise<HeldLock> {
-  const client = etcdOf(anyClient);
-  const { own, before } = places(`${nameOf(name)}/`);
-  checkLock(call, options);
+  const client = toEtcdClient(anyClient);
+  const { own, before } = toPrefixes(`${toRecipeName(name)}/`);
+  checkLockOptions(call, options);
   return waitOnLease(client, options.ttlSeconds ?? LOCK_TTL_SECONDS, options, async (lease, signal) => {
-    const place = await takePlace(client, own, lease, new Uint8Array(0), signal);
-    await untilFirst(client, before, place, signal);
-    return heldLock(place, lease);
+    const entry = await joinQueue(client, own, lease, new Uint8Array(0), signal);
+    await waitUntilFirst(client, before, entry, signal);
+    return createHeldLock(entry, lease);
   });
 }
 
-function heldLock(place: Place, lease: KeptLease): HeldLock {
+function createHeldLock(entry: QueueEntry, lease: KeptLease): HeldLock {
   const release = () => lease.revoke();
-  return { ...place, lost: lease.lost, release, [Symbol.asyncDispose]: release };
+  return { ...entry, lost: lease.lost, release, [Symbol.asyncDispose]: release };
 }

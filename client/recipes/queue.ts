@@ -5,32 +5,32 @@
 import { randomBytes } from 'node:crypto';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions, EtcdClient } from '../kv/api.ts';
-import { checkCallNames } from '../kv/call-options.ts';
-import { prefixRange, valueBytes } from '../kv/key.ts';
+import { checkCallOptionNames } from '../kv/call-options.ts';
+import { encodeValue, prefixRange } from '../kv/key.ts';
 import { absent, del, put, unchanged } from '../kv/txn.ts';
-import { limited, reasonOf, untilAnswered } from '../kv/until-answered.ts';
-import { etcdOf, nameOf } from './any-client.ts';
+import { retryTransient, runWithDeadline, toAbortError } from '../kv/until-answered.ts';
+import { toEtcdClient, toRecipeName } from './any-client.ts';
 
 /** Width of the zero-padded revision in a key, enough for 2^63. */
 const REVISION_DIGITS = 20;
 /** Random bytes that distinguish items enqueued at the same revision. */
-const CHANCE_BYTES = 8;
+const RANDOM_SUFFIX_BYTES = 8;
 /** Maximum number of items that a consumer tries per read, in case other consumers take the first ones. */
-const CANDIDATES = 16;
+const CANDIDATES_MAX = 16;
 
 export class Queue {
   readonly #client: EtcdClient;
   readonly #prefix: string;
 
   constructor(client: AnyClient, name: string) {
-    this.#client = etcdOf(client);
-    this.#prefix = `${nameOf(name)}/`;
+    this.#client = toEtcdClient(client);
+    this.#prefix = `${toRecipeName(name)}/`;
   }
 
   /** Enqueues an item exactly once, even across reconnects, and resolves with its key. */
   async put(value: string | Uint8Array, options?: CallOptions): Promise<string> {
-    checkCallNames('put', options);
-    return putLast(this.#client, this.#prefix, value, options);
+    checkCallOptionNames('put', options);
+    return appendItem(this.#client, this.#prefix, value, options);
   }
 
   /**
@@ -38,19 +38,19 @@ export class Queue {
    * if the response is lost, in which case the item may have been removed without being delivered.
    */
   async take(options: CallOptions = {}): Promise<KeyValue> {
-    checkCallNames('take', options);
+    checkCallOptionNames('take', options);
     const signal = options.signal ?? new AbortController().signal;
     for (;;) {
-      const read = () => this.#client.range({ ...prefixRange(this.#prefix), limit: CANDIDATES }, options);
-      const { kvs, header } = await untilAnswered(signal, read);
+      const read = () => this.#client.range({ ...prefixRange(this.#prefix), limit: CANDIDATES_MAX }, options);
+      const { kvs, header } = await retryTransient(signal, read);
       for (const item of kvs) if (await this.#claim(item, options)) return item;
-      if (kvs.length === 0) await this.#untilPut(header!.revision + 1, signal);
+      if (kvs.length === 0) await this.#waitForPut(header!.revision + 1, signal);
     }
   }
 
   /** The number of items in the queue. */
   async size(options?: CallOptions): Promise<number> {
-    checkCallNames('size', options);
+    checkCallOptionNames('size', options);
     return (await this.#client.range({ ...prefixRange(this.#prefix), count_only: true }, options)).count;
   }
 
@@ -60,12 +60,12 @@ export class Queue {
       .succeeded;
   }
 
-  async #untilPut(fromRevision: number, signal: AbortSignal): Promise<void> {
+  async #waitForPut(fromRevision: number, signal: AbortSignal): Promise<void> {
     for await (const item of this.#client.watch(this.#prefix, { prefix: true, start_revision: fromRevision, signal })) {
       if (item.kind === 'compacted') return;
       if (item.kind === 'events' && item.events.some(({ type }) => type === EventType.values.PUT)) return;
     }
-    throw reasonOf(signal);
+    throw toAbortError(signal);
   }
 }
 
@@ -74,20 +74,20 @@ export class Queue {
  * written exactly once, even across reconnects, unless the response is lost and the item is consumed before the retry,
  * in which case it is enqueued again.
  */
-export async function putLast(
+export async function appendItem(
   client: EtcdClient,
   prefix: string,
   value: string | Uint8Array,
   options: CallOptions = {},
 ): Promise<string> {
-  return limited(options, async (signal) => {
+  return runWithDeadline(options, async (signal) => {
     const read = () => client.range({ ...prefixRange(prefix), limit: 1, keys_only: true }, { signal });
-    const { header } = await untilAnswered(signal, read);
-    const place = String(header!.revision).padStart(REVISION_DIGITS, '0');
-    const key = `${prefix}${place}-${randomBytes(CHANCE_BYTES).toString('hex')}`;
+    const { header } = await retryTransient(signal, read);
+    const sequence = String(header!.revision).padStart(REVISION_DIGITS, '0');
+    const key = `${prefix}${sequence}-${randomBytes(RANDOM_SUFFIX_BYTES).toString('hex')}`;
     // No other client uses this key, so if it exists, an earlier attempt succeeded and its response was lost.
-    await untilAnswered(signal, () =>
-      client.txn({ compare: [absent(key)], success: [put(key, valueBytes(value))] }, { signal }),
+    await retryTransient(signal, () =>
+      client.txn({ compare: [absent(key)], success: [put(key, encodeValue(value))] }, { signal }),
     );
     return key;
   });

@@ -7,11 +7,11 @@ import { asBuffer, type ByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../kv/api.ts';
-import { CALL_NAMES, checkWork, namesCheck } from '../kv/call-options.ts';
-import { keyBytes, valueBytes } from '../kv/key.ts';
+import { CALL_OPTION_NAMES, checkWork, createOptionNameCheck } from '../kv/call-options.ts';
+import { encodeValue, keyBytes } from '../kv/key.ts';
 import { del, put, unchanged } from '../kv/txn.ts';
-import { reasonOf } from '../kv/until-answered.ts';
-import { etcdOf } from './any-client.ts';
+import { toAbortError } from '../kv/until-answered.ts';
+import { toEtcdClient } from './any-client.ts';
 
 /** The read/write interface passed to the `atomically` callback. */
 export interface Memory {
@@ -29,7 +29,10 @@ export interface AtomicallyOptions extends CallOptions {
 
 export const ATOMICALLY_ATTEMPTS_MAX = 100;
 
-const checkAtomically = namesCheck<AtomicallyOptions & CallTarget>({ attemptsMax: 'call', ...CALL_NAMES });
+const checkAtomicallyOptions = createOptionNameCheck<AtomicallyOptions & CallTarget>({
+  attemptsMax: 'call',
+  ...CALL_OPTION_NAMES,
+});
 
 /**
  * Runs `work` until its writes commit with none of the keys it read having changed, and resolves with its result.
@@ -40,13 +43,13 @@ export async function atomically<T>(
   work: (memory: Memory) => Promise<T>,
   options: AtomicallyOptions = {},
 ): Promise<T> {
-  const etcd = etcdOf(client);
+  const etcd = toEtcdClient(client);
   checkWork(work);
-  checkAtomically('atomically', options);
+  checkAtomicallyOptions('atomically', options);
   const { attemptsMax = ATOMICALLY_ATTEMPTS_MAX, signal } = options;
   const backoff = new Backoff();
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
-    if (signal?.aborted) throw reasonOf(signal);
+    if (signal?.aborted) throw toAbortError(signal);
     const memory = new Attempt(etcd, options);
     const result = await work(memory);
     if (await memory.commit()) return result;
@@ -61,8 +64,8 @@ class Attempt implements Memory {
   readonly #options: CallOptions;
   /** The revision of the first read. All later reads are pinned to it. */
   #revision = 0;
-  readonly #read = new Map<ByteString, KeyValue | undefined>();
-  readonly #written = new Map<ByteString, { op: RequestOp; value: Uint8Array | undefined }>();
+  readonly #readSet = new Map<ByteString, KeyValue | undefined>();
+  readonly #writeSet = new Map<ByteString, { op: RequestOp; value: Uint8Array | undefined }>();
 
   constructor(client: EtcdClient, options: CallOptions) {
     this.#client = client;
@@ -71,14 +74,14 @@ class Attempt implements Memory {
 
   async get(key: Key): Promise<Uint8Array | undefined> {
     const bytes = keyBytes(key);
-    const own = this.#written.get(bytes);
-    if (own !== undefined) return own.value;
-    if (!this.#read.has(bytes)) {
+    const pendingWrite = this.#writeSet.get(bytes);
+    if (pendingWrite !== undefined) return pendingWrite.value;
+    if (!this.#readSet.has(bytes)) {
       const { kvs, header } = await this.#client.range({ key: bytes, revision: this.#revision }, this.#options);
       if (this.#revision === 0) this.#revision = header!.revision;
-      this.#read.set(bytes, kvs[0]);
+      this.#readSet.set(bytes, kvs[0]);
     }
-    return this.#read.get(bytes)?.value;
+    return this.#readSet.get(bytes)?.value;
   }
 
   async getText(key: Key): Promise<string | undefined> {
@@ -87,21 +90,21 @@ class Attempt implements Memory {
   }
 
   put(key: Key, value: string | Uint8Array): void {
-    const bytes = valueBytes(value);
-    this.#written.set(keyBytes(key), { op: put(key, bytes), value: bytes });
+    const bytes = encodeValue(value);
+    this.#writeSet.set(keyBytes(key), { op: put(key, bytes), value: bytes });
   }
 
   delete(key: Key): void {
-    this.#written.set(keyBytes(key), { op: del(key), value: undefined });
+    this.#writeSet.set(keyBytes(key), { op: del(key), value: undefined });
   }
 
   /** Returns false if a key in the read set has changed. */
   async commit(): Promise<boolean> {
-    if (this.#written.size === 0) return true;
-    const compare = [...this.#read].map(([key, pair]) =>
+    if (this.#writeSet.size === 0) return true;
+    const compare = [...this.#readSet].map(([key, pair]) =>
       unchanged(Buffer.from(key, 'latin1'), pair?.mod_revision ?? 0),
     );
-    const success = [...this.#written.values()].map(({ op }) => op);
+    const success = [...this.#writeSet.values()].map(({ op }) => op);
     return (await this.#client.txn({ compare, success }, this.#options)).succeeded;
   }
 }

@@ -5,8 +5,8 @@
 import { asBuffer } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions } from '../kv/api.ts';
-import { checkCallNames, checkSignal } from '../kv/call-options.ts';
-import { etcdOf } from './any-client.ts';
+import { checkCallOptionNames, checkSignal } from '../kv/call-options.ts';
+import { toEtcdClient } from './any-client.ts';
 
 export type TopicItem =
   | { readonly kind: 'message'; readonly revision: number; readonly value: Uint8Array; readonly text: string }
@@ -20,8 +20,8 @@ export async function publish(
   value: string | Uint8Array,
   options?: CallOptions,
 ): Promise<number> {
-  checkCallNames('publish', options);
-  return (await etcdOf(client).put(topic, value, options)).header!.revision;
+  checkCallOptionNames('publish', options);
+  return (await toEtcdClient(client).put(topic, value, options)).header!.revision;
 }
 
 /**
@@ -34,7 +34,7 @@ export async function* subscribe(
   signal: AbortSignal,
   afterRevision = 0,
 ): AsyncGenerator<TopicItem, void, void> {
-  const etcd = etcdOf(client);
+  const etcd = toEtcdClient(client);
   checkSignal(signal);
   let next = afterRevision === 0 ? 0 : afterRevision + 1;
   while (!signal.aborted) {

@@ -10,13 +10,13 @@ import { GrpcStatus, otherError, RosterError, rosterError } from '../../core/err
 import { asBuffer, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease, WatchEvent } from '../kv/api.ts';
-import { CALL_NAMES, checkCallNames, namesCheck } from '../kv/call-options.ts';
+import { CALL_OPTION_NAMES, checkCallOptionNames, createOptionNameCheck } from '../kv/call-options.ts';
 import { prefixRange } from '../kv/key.ts';
-import { absent, created, del, get, pairAt, put, unchanged } from '../kv/txn.ts';
-import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
-import { etcdOf, nameOf } from './any-client.ts';
-import { whileKept } from './line.ts';
-import { putLast } from './queue.ts';
+import { absent, created, del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
+import { retryTransient, toAbortError } from '../kv/until-answered.ts';
+import { toEtcdClient, toRecipeName } from './any-client.ts';
+import { createLeaseSignal } from './line.ts';
+import { appendItem } from './queue.ts';
 
 export interface WorkQueueOptions {
   /** A worker's items become available to other workers after this many seconds without a lease renewal. Default 10. */
@@ -44,53 +44,56 @@ export const PRIORITY_MAX = 999;
 const PRIORITY_DEFAULT = 500;
 const PRIORITY_DIGITS = 3;
 /** Maximum number of unclaimed items that a worker tries before rereading the queue. */
-const CANDIDATES = 16;
+const CANDIDATES_MAX = 16;
 /** Size of the random token that distinguishes one worker's claims from each other. */
 const TOKEN_BYTES = 8;
 
-const checkQueue = namesCheck<WorkQueueOptions>({ ttlSeconds: 'call' });
-const checkPut = namesCheck<CallTarget & { priority?: number }>({ priority: 'data', ...CALL_NAMES });
+const checkQueueOptions = createOptionNameCheck<WorkQueueOptions>({ ttlSeconds: 'call' });
+const checkPutOptions = createOptionNameCheck<CallTarget & { priority?: number }>({
+  priority: 'data',
+  ...CALL_OPTION_NAMES,
+});
 
 export class WorkQueue implements AsyncDisposable {
   readonly #client: EtcdClient;
   readonly #name: string;
-  readonly #items: string;
-  readonly #claims: string;
+  readonly #itemsPrefix: string;
+  readonly #claimsPrefix: string;
   readonly #ttlSeconds: number;
-  readonly #ending = new AbortController();
+  readonly #closing = new AbortController();
   #lease: Promise<KeptLease> | undefined;
 
   constructor(client: AnyClient, name: string, options: WorkQueueOptions = {}) {
-    this.#client = etcdOf(client);
-    this.#name = nameOf(name);
-    checkQueue('WorkQueue', options);
-    this.#items = `${name}/items/`;
-    this.#claims = `${name}/claims/`;
+    this.#client = toEtcdClient(client);
+    this.#name = toRecipeName(name);
+    checkQueueOptions('WorkQueue', options);
+    this.#itemsPrefix = `${name}/items/`;
+    this.#claimsPrefix = `${name}/claims/`;
     this.#ttlSeconds = options.ttlSeconds ?? CLAIM_TTL_SECONDS;
   }
 
   /** Resolves with the item's ID once it is enqueued. `priority` ranges from 0 (highest) to 999 and defaults to 500. */
   async put(value: string | Uint8Array, options: CallOptions & { priority?: number } = {}): Promise<string> {
-    checkPut('put', options);
+    checkPutOptions('put', options);
     const { priority = PRIORITY_DEFAULT, ...call } = options;
     if (!Number.isInteger(priority) || priority < 0 || priority > PRIORITY_MAX) {
       throw otherError(GrpcStatus.INVALID_ARGUMENT, `priority must be an integer from 0 to 999, not ${priority}`);
     }
-    const place = `${this.#items}${String(priority).padStart(PRIORITY_DIGITS, '0')}/`;
-    return (await putLast(this.#client, place, value, call)).slice(this.#items.length);
+    const prefix = `${this.#itemsPrefix}${String(priority).padStart(PRIORITY_DIGITS, '0')}/`;
+    return (await appendItem(this.#client, prefix, value, call)).slice(this.#itemsPrefix.length);
   }
 
   /** Waits for an unclaimed item and claims it. Rejects if `signal` aborts (with its reason) or the queue is closed. */
-  async take(given: CallOptions = {}): Promise<Job> {
-    checkCallNames('take', given);
-    const { signal: own, ...call } = given;
-    const signal = AbortSignal.any([this.#ending.signal, ...(own ? [own] : [])]);
+  async take(callerOptions: CallOptions = {}): Promise<Job> {
+    checkCallOptionNames('take', callerOptions);
+    const { signal: own, ...call } = callerOptions;
+    const signal = AbortSignal.any([this.#closing.signal, ...(own ? [own] : [])]);
     const options = { ...call, signal };
     for (;;) {
-      if (signal.aborted) throw reasonOf(signal);
-      const lease = await untilAnswered(signal, () => this.#keptLease(options));
-      const { free, revision } = await untilAnswered(signal, () => this.#free(options));
-      if (free.length === 0) await this.#untilFree(revision + 1, signal);
+      if (signal.aborted) throw toAbortError(signal);
+      const lease = await retryTransient(signal, () => this.#ensureLease(options));
+      const { free, revision } = await retryTransient(signal, () => this.#listUnclaimed(options));
+      if (free.length === 0) await this.#waitForItem(revision + 1, signal);
       for (let next = 0; free.length > 0 && !lease.lost.aborted; next = Math.floor(Math.random() * free.length)) {
         const [item] = free.splice(next, 1);
         const job = await this.#claim(item!, lease, signal);
@@ -102,13 +105,13 @@ export class WorkQueue implements AsyncDisposable {
 
   /** The number of items, including those being worked on. */
   async size(options?: CallOptions): Promise<number> {
-    checkCallNames('size', options);
-    return (await this.#client.range({ ...prefixRange(this.#items), count_only: true }, options)).count;
+    checkCallOptionNames('size', options);
+    return (await this.#client.range({ ...prefixRange(this.#itemsPrefix), count_only: true }, options)).count;
   }
 
   /** Stops taking items and releases all of this worker's unfinished claims. */
   async close(): Promise<void> {
-    this.#ending.abort(otherError(GrpcStatus.CANCELLED, 'the queue is closed'));
+    this.#closing.abort(otherError(GrpcStatus.CANCELLED, 'the queue is closed'));
     const lease = this.#lease;
     this.#lease = undefined;
     await (await lease)?.revoke();
@@ -119,7 +122,7 @@ export class WorkQueue implements AsyncDisposable {
   }
 
   /** Returns the lease for this worker's claims, granting a new one if needed. */
-  async #keptLease(options: CallOptions): Promise<KeptLease> {
+  async #ensureLease(options: CallOptions): Promise<KeptLease> {
     for (;;) {
       const current = this.#lease;
       const lease = await current?.catch(() => undefined);
@@ -132,29 +135,32 @@ export class WorkQueue implements AsyncDisposable {
     }
   }
 
-  async #free(options: CallOptions): Promise<{ free: KeyValue[]; revision: number }> {
-    const claims = await this.#client.getPrefix(this.#claims, options);
-    const taken = new Set(claims.kvs.map((kv) => this.#idOf(kv)));
-    const { kvs } = await this.#client.range({ ...prefixRange(this.#items), limit: taken.size + CANDIDATES }, options);
-    return { free: kvs.filter((kv) => !taken.has(this.#idOf(kv))), revision: claims.revision };
+  async #listUnclaimed(options: CallOptions): Promise<{ free: KeyValue[]; revision: number }> {
+    const claims = await this.#client.getPrefix(this.#claimsPrefix, options);
+    const taken = new Set(claims.kvs.map((kv) => this.#parseItemId(kv)));
+    const { kvs } = await this.#client.range(
+      { ...prefixRange(this.#itemsPrefix), limit: taken.size + CANDIDATES_MAX },
+      options,
+    );
+    return { free: kvs.filter((kv) => !taken.has(this.#parseItemId(kv))), revision: claims.revision };
   }
 
   async #claim(item: KeyValue, lease: KeptLease, signal: AbortSignal): Promise<Job | undefined> {
-    const id = this.#idOf(item);
-    const claim = `${this.#claims}${id}`;
+    const id = this.#parseItemId(item);
+    const claim = `${this.#claimsPrefix}${id}`;
     const token = randomBytes(TOKEN_BYTES);
     const attempt = {
-      compare: [unchanged(`${this.#items}${id}`, item.mod_revision), absent(claim)],
+      compare: [unchanged(`${this.#itemsPrefix}${id}`, item.mod_revision), absent(claim)],
       success: [put(claim, token, lease.id)],
       failure: [get(claim)],
     };
     try {
-      const response = await untilAnswered(signal, () => this.#client.txn(attempt, { signal }));
-      if (response.succeeded) return this.#job(item, response.header!.revision, lease);
+      const response = await retryTransient(signal, () => this.#client.txn(attempt, { signal }));
+      if (response.succeeded) return this.#createJob(item, response.header!.revision, lease);
       // An earlier attempt may have succeeded even though its response was lost.
-      const other = pairAt(response, 0);
-      const isOwn = other !== undefined && token.equals(other.value);
-      return isOwn ? this.#job(item, other.create_revision, lease) : undefined;
+      const existingClaim = keyValueAt(response, 0);
+      const isOwn = existingClaim !== undefined && token.equals(existingClaim.value);
+      return isOwn ? this.#createJob(item, existingClaim.create_revision, lease) : undefined;
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
       this.#lease = undefined;
@@ -162,54 +168,54 @@ export class WorkQueue implements AsyncDisposable {
     }
   }
 
-  #job(item: KeyValue, claimRevision: number, lease: KeptLease): Job {
-    const id = this.#idOf(item);
-    const [key, claim] = [`${this.#items}${id}`, `${this.#claims}${id}`];
+  #createJob(item: KeyValue, claimRevision: number, lease: KeptLease): Job {
+    const id = this.#parseItemId(item);
+    const [key, claim] = [`${this.#itemsPrefix}${id}`, `${this.#claimsPrefix}${id}`];
     const compare = [created(claim, claimRevision)];
     return {
       id,
       value: asBuffer(item.value).toString('utf8'),
       bytes: item.value,
-      lost: AbortSignal.any([lease.lost, this.#ending.signal]),
+      lost: AbortSignal.any([lease.lost, this.#closing.signal]),
       done: async (options) => {
-        checkCallNames('done', options);
-        const signal = whileKept(lease, options);
+        checkCallOptionNames('done', options);
+        const signal = createLeaseSignal(lease, options);
         const success = [del(key), del(claim)];
-        const response = await untilAnswered(signal, () =>
+        const response = await retryTransient(signal, () =>
           this.#client.txn({ compare, success, failure: [get(key)] }, { ...options, signal }),
         );
         // While the claim is valid, no other worker can remove the item, so an earlier attempt must have removed it.
-        const wasDone = pairAt(response, 0) === undefined && !lease.lost.aborted;
+        const wasDone = keyValueAt(response, 0) === undefined && !lease.lost.aborted;
         if (!response.succeeded && !wasDone) throw rosterError('LeaseNotFound');
       },
       release: async (options) => {
-        checkCallNames('release', options);
+        checkCallOptionNames('release', options);
         await this.#client.txn({ compare, success: [del(claim)] }, options);
       },
     };
   }
 
   /** Resolves when an item is enqueued or released at or after `fromRevision`. */
-  async #untilFree(fromRevision: number, signal: AbortSignal): Promise<void> {
+  async #waitForItem(fromRevision: number, signal: AbortSignal): Promise<void> {
     const watch = this.#client.watch(`${this.#name}/`, { prefix: true, start_revision: fromRevision, signal });
     for await (const item of watch) {
-      if (item.kind === 'compacted' || (item.kind === 'events' && this.#frees(item.events))) return;
+      if (item.kind === 'compacted' || (item.kind === 'events' && this.#makesItemAvailable(item.events))) return;
     }
-    throw reasonOf(signal);
+    throw toAbortError(signal);
   }
 
-  #frees(events: readonly WatchEvent[]): boolean {
+  #makesItemAvailable(events: readonly WatchEvent[]): boolean {
     const isDeletion = ({ type }: WatchEvent) => type === EventType.values.DELETE;
-    const isItem = ({ kv }: WatchEvent) => byteStringToUtf8(kv.key).startsWith(this.#items);
+    const isItem = ({ kv }: WatchEvent) => byteStringToUtf8(kv.key).startsWith(this.#itemsPrefix);
     // Completing a job also deletes a claim, but deletes the item along with it.
     return (
       events.some((event) => isItem(event) !== isDeletion(event)) &&
-      !events.some((one) => isItem(one) && isDeletion(one))
+      !events.some((event) => isItem(event) && isDeletion(event))
     );
   }
 
-  #idOf({ key }: KeyValue): string {
+  #parseItemId({ key }: KeyValue): string {
     const text = byteStringToUtf8(key);
-    return text.slice(text.startsWith(this.#items) ? this.#items.length : this.#claims.length);
+    return text.slice(text.startsWith(this.#itemsPrefix) ? this.#itemsPrefix.length : this.#claimsPrefix.length);
   }
 }

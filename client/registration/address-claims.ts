@@ -14,7 +14,7 @@ import type { Instance } from '../../model/services/instance.ts';
 import type { CallOptions } from '../kv/api.ts';
 import { commitInBatches, readInBatches, type TxnClient } from '../kv/batches.ts';
 import { ignoreDenial } from '../kv/denial.ts';
-import { textOf } from '../kv/key.ts';
+import { decodeText } from '../kv/key.ts';
 import { del } from '../kv/txn.ts';
 
 export interface Eviction {
@@ -26,13 +26,13 @@ export interface Eviction {
 }
 
 /** Extracts the service name from `<name>/<id>`. */
-export const serviceOf = (fullName: string): string => fullName.slice(0, fullName.indexOf('/'));
+export const parseServiceName = (fullName: string): string => fullName.slice(0, fullName.indexOf('/'));
 
 export function listEvictions(addressRecords: readonly (KeyValue | undefined)[]): Eviction[] {
   return addressRecords
     .filter((record) => record !== undefined)
     .flatMap(({ key, value, lease }) =>
-      readAddressRecord(textOf(value)).map((name) => ({ name, addressKey: key, lease })),
+      readAddressRecord(decodeText(value)).map((name) => ({ name, addressKey: key, lease })),
     );
 }
 
@@ -43,7 +43,7 @@ export async function evictMarkers(
   options: CallOptions,
 ): Promise<void> {
   // Permissions are per service, and the address may have belonged to another team.
-  for (const group of groupBy(evictions, ({ name }) => serviceOf(name)).values()) {
+  for (const group of groupBy(evictions, ({ name }) => parseServiceName(name)).values()) {
     const deletions = group.map(({ name }) => del(MARKERS_PREFIX + name));
     await commitInBatches(client, deletions, options).catch(ignoreDenial);
   }

@@ -8,25 +8,25 @@ export interface DefaultRoute {
 }
 
 /** Kernel route flags (linux/route.h). */
-const UP = 0x1;
-const REJECT = 0x200;
+const RTF_UP = 0x1;
+const RTF_REJECT = 0x200;
 
 /**
  * Returns the default routes in order of preference, IPv4 before IPv6. Returns an empty list if the Linux `/proc` files
  * are missing.
  */
-export function defaultRoutes(read: (path: string) => string = readFileOrEmpty): DefaultRoute[] {
+export function readDefaultRoutes(read: (path: string) => string = readFileOrEmpty): DefaultRoute[] {
   return [...parseIPv4(read('/proc/net/route')), ...parseIPv6(read('/proc/net/ipv6_route'))].sort(
     (a, b) => a.family - b.family || a.metric - b.metric,
   );
 }
 
-const rows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(/\s+/));
-const isUsable = (flags: number): boolean => (flags & UP) !== 0 && (flags & REJECT) === 0;
+const splitRows = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(/\s+/));
+const isUsable = (flags: number): boolean => (flags & RTF_UP) !== 0 && (flags & RTF_REJECT) === 0;
 
 /** Columns: interface, destination, gateway, flags, references, uses, metric, mask, and more. */
 function parseIPv4(text: string): DefaultRoute[] {
-  return rows(text)
+  return splitRows(text)
     .filter(([, destination, , flags, , , , mask]) => {
       return destination === '00000000' && mask === '00000000' && isUsable(Number.parseInt(flags!, 16));
     })
@@ -38,7 +38,7 @@ function parseIPv4(text: string): DefaultRoute[] {
  * flags, interface.
  */
 function parseIPv6(text: string): DefaultRoute[] {
-  return rows(text)
+  return splitRows(text)
     .filter(([destination, length, , , , , , , flags]) => {
       return /^0+$/.test(destination!) && length === '00' && isUsable(Number.parseInt(flags!, 16));
     })

@@ -4,11 +4,11 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MARKER_TTL_SECONDS, MARKERS_PREFIX, readMarker } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../kv/api.ts';
-import { textOf } from '../kv/key.ts';
+import { decodeText } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { absent, del, unchanged } from '../kv/txn.ts';
 
-export interface Forgotten {
+export interface ForgetResult {
   /** The IDs of the expired instances whose markers were deleted. */
   readonly forgotten: string[];
   /** The IDs of the instances that are still registered and therefore keep their markers. */
@@ -20,18 +20,18 @@ export async function forgetInstances(
   name: string,
   id?: string,
   options: CallOptions = {},
-): Promise<Forgotten> {
+): Promise<ForgetResult> {
   const prefix = `${MARKERS_PREFIX}${name}/`;
-  const result: Forgotten = { forgotten: [], registered: [] };
+  const result: ForgetResult = { forgotten: [], registered: [] };
   for (const kv of (await client.getPrefix(prefix + (id ?? ''), options)).kvs) {
-    const found = byteStringToUtf8(kv.key).slice(prefix.length);
-    const marker = readMarker(textOf(kv.value));
+    const instanceId = byteStringToUtf8(kv.key).slice(prefix.length);
+    const marker = readMarker(decodeText(kv.value));
     const keys =
-      marker instanceof InvalidRecord ? [] : Object.keys(marker.leases).map((root) => `${root}${name}/${found}`);
-    if (keys.length === 0 || found !== (id ?? found)) continue;
+      marker instanceof InvalidRecord ? [] : Object.keys(marker.leases).map((root) => `${root}${name}/${instanceId}`);
+    if (keys.length === 0 || instanceId !== (id ?? instanceId)) continue;
     const compare = [unchanged(kv, kv.mod_revision), ...keys.map(absent)];
     const { succeeded } = await client.txn({ compare, success: [del(kv)] }, options);
-    (succeeded ? result.forgotten : result.registered).push(found);
+    (succeeded ? result.forgotten : result.registered).push(instanceId);
   }
   if (id === undefined) {
     // This service-wide record covers instances whose markers were lost in a restore or rebuild.

@@ -1,13 +1,13 @@
 /** Finds this host's externally reachable addresses, in order of preference. */
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { type DefaultRoute, defaultRoutes } from './default-routes.ts';
+import { type DefaultRoute, readDefaultRoutes } from './default-routes.ts';
 
 /**
  * Interfaces created by container engines, hypervisors and tunnels. Unless they carry a default route, their addresses
  * rank last, because other hosts can rarely reach them.
  */
-const INNER = /^(?:docker|br-|veth|virbr|cni|cbr|flannel|podman|lxc|lxd|u?tun|tap|wg|tailscale)/;
+const VIRTUAL_INTERFACE_PATTERN = /^(?:docker|br-|veth|virbr|cni|cbr|flannel|podman|lxc|lxd|u?tun|tap|wg|tailscale)/;
 
 export interface HostAddress {
   readonly ip: string;
@@ -20,10 +20,10 @@ export interface HostAddress {
  */
 export function hostAddresses(
   interfaces = networkInterfaces(),
-  routes: readonly DefaultRoute[] = defaultRoutes(),
+  routes: readonly DefaultRoute[] = readDefaultRoutes(),
 ): HostAddress[] {
-  const rankOf = (name: string, ip: string): number => {
-    const route = routes.findIndex((found) => routesAddress(found, { ip, interface: name }));
+  const computeRank = (name: string, ip: string): number => {
+    const route = routes.findIndex((found) => isRouteForAddress(found, { ip, interface: name }));
     return route >= 0 ? route : routes.length + Number(isVirtualInterface(name)) * 2 + Number(!isIPv4(ip));
   };
   const found = Object.entries(interfaces).flatMap(([name, addresses]) =>
@@ -32,15 +32,15 @@ export function hostAddresses(
       .map((entry) => ({
         ip: entry.address,
         interface: name,
-        rank: rankOf(name, entry.address),
+        rank: computeRank(name, entry.address),
       })),
   );
   return found.sort((a, b) => a.rank - b.rank).map(({ ip, interface: name }) => ({ ip, interface: name }));
 }
 
-export const isVirtualInterface = (name: string): boolean => INNER.test(name);
+export const isVirtualInterface = (name: string): boolean => VIRTUAL_INTERFACE_PATTERN.test(name);
 
-export const routesAddress = (route: DefaultRoute, address: HostAddress): boolean =>
+export const isRouteForAddress = (route: DefaultRoute, address: HostAddress): boolean =>
   route.interface === address.interface && route.family === (isIPv4(address.ip) ? 4 : 6);
 
 export function isLinkLocal(ip: string): boolean {

@@ -25,13 +25,13 @@ interface Marker extends Pick<MarkedInstance, 'leases'>, Pick<MarkerContent, 'fi
 }
 
 /** A marker without its origin, or the value of an address record. */
-export type Content = Marker | string;
+export type RecordContent = Marker | string;
 
 export class MarkerContents {
   readonly #instances = new Map<string, MarkedInstance>();
   /** This map and the next two are indexed by store key. */
-  readonly #markers = new Map<string, Content>();
-  readonly #addresses = new Map<string, Content>();
+  readonly #markers = new Map<string, RecordContent>();
+  readonly #addresses = new Map<string, RecordContent>();
   readonly #namesByAddress = new Map<string, Set<string>>();
 
   has(key: string): boolean {
@@ -45,8 +45,10 @@ export class MarkerContents {
   /**
    * Lists markers first, so that a writer claiming an address can find every marker that the address record references.
    */
-  listChanged(stored: ReadonlyMap<string, { readonly content: Content } | undefined>): [key: string, Content][] {
-    const changed: [string, Content][] = [];
+  listChanged(
+    stored: ReadonlyMap<string, { readonly content: RecordContent } | undefined>,
+  ): [key: string, RecordContent][] {
+    const changed: [string, RecordContent][] = [];
     for (const contents of [this.#markers, this.#addresses]) {
       for (const [key, content] of contents)
         if (!isSameContent(stored.get(key)?.content, content)) changed.push([key, content]);
@@ -64,11 +66,11 @@ export class MarkerContents {
       touched.set(key, names);
       return names;
     };
-    for (const [name, before] of this.#instances) {
-      if (isSameInstance(before, instances.get(name))) continue;
+    for (const [name, previous] of this.#instances) {
+      if (isSameInstance(previous, instances.get(name))) continue;
       this.#instances.delete(name);
       this.#markers.delete(MARKERS_PREFIX + name);
-      touch(before)?.delete(name);
+      touch(previous)?.delete(name);
     }
     for (const [name, instance] of instances) {
       if (this.#instances.has(name)) continue;
@@ -102,10 +104,10 @@ function isSameInstance(a: MarkedInstance, b: MarkedInstance | undefined): boole
   );
 }
 
-function isSameContent(stored: Content | undefined, wanted: Content): boolean {
-  if (stored === wanted) return true;
-  if (typeof stored !== 'object' || typeof wanted !== 'object') return false;
-  return stored.fixedMs === wanted.fixedMs && stored.node === wanted.node && hasSameLeases(stored, wanted);
+function isSameContent(stored: RecordContent | undefined, desired: RecordContent): boolean {
+  if (stored === desired) return true;
+  if (typeof stored !== 'object' || typeof desired !== 'object') return false;
+  return stored.fixedMs === desired.fixedMs && stored.node === desired.node && hasSameLeases(stored, desired);
 }
 
 /** Runs for every instance after each change, so a generic deep comparison would be too slow. */

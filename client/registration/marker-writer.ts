@@ -18,10 +18,10 @@ import {
 import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
 import { commitInBatches, readInBatches } from '../kv/batches.ts';
 import { isDenial } from '../kv/denial.ts';
-import { textOf, valueBytes } from '../kv/key.ts';
+import { decodeText, encodeValue } from '../kv/key.ts';
 import { del, hasLease, put } from '../kv/txn.ts';
-import { evictMarkers, ignoreRejection, listEvictions, serviceOf } from './address-claims.ts';
-import { type Content, type MarkedInstances, MarkerContents } from './marker-contents.ts';
+import { evictMarkers, ignoreRejection, listEvictions, parseServiceName } from './address-claims.ts';
+import { type MarkedInstances, MarkerContents, type RecordContent } from './marker-contents.ts';
 
 export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
   leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
@@ -37,8 +37,8 @@ export interface MarkerWriterEvents {
   onDuplicates?(fullNames: readonly string[]): void;
 }
 
-interface Written {
-  readonly content: Content;
+interface StoredRecord {
+  readonly content: RecordContent;
   readonly text: string;
 }
 
@@ -47,9 +47,9 @@ export class MarkerWriter {
   readonly #client: MarkerClient;
   readonly #writer: string;
   readonly #events: MarkerWriterEvents;
-  readonly #wanted = new MarkerContents();
+  readonly #desired = new MarkerContents();
   /** Indexed by key. The value is undefined if the key must be rewritten. */
-  readonly #stored = new Map<string, Written | undefined>();
+  readonly #stored = new Map<string, StoredRecord | undefined>();
   /** Maps each marker key in `#stored` to its instance name. */
   readonly #markerNames = new Map<string, string>();
   /**
@@ -107,7 +107,7 @@ export class MarkerWriter {
     for (const key of keys) this.#stored.set(key, undefined);
     await commitInBatches(
       this.#client,
-      keys.map((key) => this.#ifOwn(key, del(key))),
+      keys.map((key) => this.#guardByLease(key, del(key))),
       options,
     );
     this.#isRecordDue = true;
@@ -128,7 +128,7 @@ export class MarkerWriter {
     const unusable = [...this.#inherited].filter(([key]) => !usable.has(key.slice(MARKERS_PREFIX.length)));
     await commitInBatches(
       this.#client,
-      unusable.map(([key, lease]) => this.#ifOwn(key, del(key), lease)),
+      unusable.map(([key, lease]) => this.#guardByLease(key, del(key), lease)),
       options,
     );
     for (const [key] of unusable) this.#inherited.delete(key);
@@ -143,7 +143,7 @@ export class MarkerWriter {
     let [record, sentinel, ...markers] = await readInBatches(this.#client, [recordKey, sentinelKey, ...keys], options);
     if (this.#isOutdated(record)) return this.#startOver(options);
     if (sentinel === undefined) {
-      await commitInBatches(this.#client, [this.#ifOwn(recordKey, putSentinel(lease.id))], options).catch(
+      await commitInBatches(this.#client, [this.#guardByLease(recordKey, putSentinel(lease.id))], options).catch(
         ignoreRejection,
       );
       // Evictions go unnoticed while there is no sentinel.
@@ -164,7 +164,7 @@ export class MarkerWriter {
       this.#sinceMs = 0;
       this.#isRecordDue = true;
     }
-    this.#wanted.update(instances);
+    this.#desired.update(instances);
     if (!(await this.#write(options))) {
       await this.#startOver(options);
       return false;
@@ -199,9 +199,9 @@ export class MarkerWriter {
   /** Resolves with false if the store has lost the lease or the writer record. */
   async #write(options: CallOptions): Promise<boolean> {
     if (this.#lease?.lost.aborted) return false;
-    const wanted = this.#wanted;
-    const changed = wanted.listChanged(this.#stored);
-    const vacated = [...this.#stored.keys()].filter((key) => !wanted.has(key) && key.startsWith(ADDRESSES_PREFIX));
+    const desired = this.#desired;
+    const changed = desired.listChanged(this.#stored);
+    const vacated = [...this.#stored.keys()].filter((key) => !desired.has(key) && key.startsWith(ADDRESSES_PREFIX));
     if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
     // Keep the lease through a store outage of any length.
     this.#lease ??= await this.#client.keepLease(MARKER_TTL_SECONDS, { ...options, onOverdue() {} });
@@ -214,7 +214,7 @@ export class MarkerWriter {
     await this.#claim(found.slice(0, claimed.length), options);
     // Keeps `sinceMs` and `writtenMs` in order even if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
-    const written = changed.map(([key, content]): [string, Written] => {
+    const written = changed.map(([key, content]): [string, StoredRecord] => {
       if (typeof content === 'string') return [key, { content, text: content }];
       const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
       return [key, { content, text: writeMarker({ ...content, leases, writer: this.#writer, writtenMs }) }];
@@ -231,11 +231,11 @@ export class MarkerWriter {
         this.#client,
         [
           ...(this.#recordRevision === 0 ? [putSentinel(id)] : []),
-          ...vacated.map((key) => this.#ifOwn(key, del(key))),
-          ...written.map(([key, { text }]) => put(key, valueBytes(text), id)),
+          ...vacated.map((key) => this.#guardByLease(key, del(key))),
+          ...written.map(([key, { text }]) => put(key, encodeValue(text), id)),
           put(
             recordKey,
-            valueBytes(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs, digest: this.#digest })),
+            encodeValue(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs, digest: this.#digest })),
             id,
           ),
         ],
@@ -246,7 +246,7 @@ export class MarkerWriter {
       throw error;
     }
     for (const key of vacated) this.#stored.delete(key);
-    for (const [key, each] of written) this.#stored.set(key, each);
+    for (const [key, entry] of written) this.#stored.set(key, entry);
     this.#retracted.clear();
     this.#isRecordDue = false;
     return true;
@@ -254,13 +254,16 @@ export class MarkerWriter {
 
   async #claim(addressRecords: readonly (KeyValue | undefined)[], options: CallOptions): Promise<void> {
     const evictions = listEvictions(addressRecords).filter(
-      ({ name, lease }) => lease !== this.#lease?.id && !this.#wanted.has(MARKERS_PREFIX + name),
+      ({ name, lease }) => lease !== this.#lease?.id && !this.#desired.has(MARKERS_PREFIX + name),
     );
     if (evictions.length === 0) return;
     await evictMarkers(this.#client, evictions, options);
     const ownLeases = new Set((await this.#listRecords(options)).map(({ lease }) => lease));
     const duplicates = evictions.filter(({ name, addressKey, lease }) => {
-      return !ownLeases.has(lease) && this.#wanted.listNamesAt(addressKey).map(serviceOf).includes(serviceOf(name));
+      return (
+        !ownLeases.has(lease) &&
+        this.#desired.listNamesAt(addressKey).map(parseServiceName).includes(parseServiceName(name))
+      );
     });
     if (duplicates.length > 0) this.#events.onDuplicates?.(duplicates.map(({ name }) => name));
   }
@@ -272,7 +275,7 @@ export class MarkerWriter {
 
   /** Switches to a new lease, because a restore can resurrect deleted markers on the old one. */
   async #startOver(options: CallOptions): Promise<void> {
-    const others = (await this.#listRecords(options)).map(({ value }) => readWriterRecord(textOf(value)));
+    const others = (await this.#listRecords(options)).map(({ value }) => readWriterRecord(decodeText(value)));
     this.#lease?.close();
     this.#lease = undefined;
     this.#stored.clear();
@@ -316,7 +319,7 @@ export class MarkerWriter {
     return formatWriterPrefix(this.#writer) + id.toString(16);
   }
 
-  #ifOwn(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
+  #guardByLease(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
     return { request_txn: { compare: [hasLease(key, lease)], success: [operation], failure: [] } };
   }
 }
@@ -329,8 +332,8 @@ const putSentinel = (lease: bigint): RequestOp => put(formatSentinelKey(lease), 
  */
 function isSettled(found: KeyValue | undefined, written: string | undefined, lease: bigint): boolean {
   if (found === undefined || written === undefined) return false;
-  if (found.lease === lease) return textOf(found.value) === written;
-  const [theirs, ours] = [textOf(found.value), written].map(readPrefixes);
+  if (found.lease === lease) return decodeText(found.value) === written;
+  const [theirs, ours] = [decodeText(found.value), written].map(readPrefixes);
   return theirs!.length > 0 && !theirs!.some((prefix) => ours!.includes(prefix));
 }
 

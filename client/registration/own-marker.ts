@@ -18,12 +18,12 @@ export class OwnMarker {
 
   /** Must precede the write that takes the instance out of service. */
   retract(options: CallOptions): Promise<void> {
-    return this.#tolerate(() => this.#writer.retract(new Set(), options));
+    return this.#warnOnRejection(() => this.#writer.retract(new Set(), options));
   }
 
   /** `instance` is undefined if it is not usable. */
   publish(instance: MarkedInstance | undefined, options: CallOptions): Promise<void> {
-    return this.#tolerate(async () => {
+    return this.#warnOnRejection(async () => {
       await this.#writer.verify(options);
       if (instance === undefined) await this.#writer.retract(new Set(), options);
       const instances = new Map(instance && [[this.#fullName, instance]]);
@@ -38,7 +38,7 @@ export class OwnMarker {
     });
   }
 
-  async #tolerate(work: () => Promise<void>): Promise<void> {
+  async #warnOnRejection(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {

@@ -22,13 +22,13 @@ import {
   writeInstance,
 } from '../../model/services/layout.ts';
 import type { CallOptions } from '../kv/api.ts';
-import { checkName, namesCheck, wrong } from '../kv/call-options.ts';
-import { valueBytes } from '../kv/key.ts';
+import { checkName, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
+import { encodeValue } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import type { KeptKey } from '../presence/kept-key.ts';
 import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys } from '../presence/kept-keys.ts';
-import type { WantedPairs } from '../presence/lease-writer.ts';
+import type { DesiredKeys } from '../presence/lease-writer.ts';
 import { checkReads, keepReads } from '../presence/reads.ts';
 import { ignoreRejection, releaseAddresses } from './address-claims.ts';
 import { hostAddresses } from './host-address.ts';
@@ -68,11 +68,13 @@ export interface RegisterOptions extends InstanceDetails, KeepOptions {
 }
 
 /** These options are published with the instance, so they count as `data`. */
-const DETAILS: OptionNames<InstanceDetails> = { tags: 'data', attrs: 'data', weight: 'data' };
-const checkDetails = namesCheck<InstanceDetails>(DETAILS, { attrs: ['attributes', 'meta', 'metadata'] });
-const checkRegister = namesCheck<RegisterOptions>(
+const DETAIL_OPTION_NAMES: OptionNames<InstanceDetails> = { tags: 'data', attrs: 'data', weight: 'data' };
+const checkDetails = createOptionNameCheck<InstanceDetails>(DETAIL_OPTION_NAMES, {
+  attrs: ['attributes', 'meta', 'metadata'],
+});
+const checkRegisterOptions = createOptionNameCheck<RegisterOptions>(
   {
-    ...DETAILS,
+    ...DETAIL_OPTION_NAMES,
     ...KEEP_NAMES,
     port: 'data',
     address: 'data',
@@ -101,14 +103,15 @@ export class Registration extends KeptKeys {
   #hasClaimedAddress = false;
 
   constructor(client: KeyCalls, name: string, options: RegisterOptions) {
-    checkRegister('register', options);
+    checkRegisterOptions('register', options);
     const { port, address, protocol = 'tcp', layouts = Object.keys(DEFAULT_PREFIXES) } = options;
     checkName('name', name);
-    if (!Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port', 'an integer from 1 to 65535', port);
+    if (!Number.isInteger(port) || port < 1 || port > 65_535)
+      throw invalidOption('port', 'an integer from 1 to 65535', port);
     if (address !== undefined && !isInstanceAddress(address)) {
-      throw wrong('address', 'an IP address without a zone', address);
+      throw invalidOption('address', 'an IP address without a zone', address);
     }
-    if (!PROTOCOLS.includes(protocol)) throw wrong('protocol', `one of ${PROTOCOLS.join(', ')}`, protocol);
+    if (!PROTOCOLS.includes(protocol)) throw invalidOption('protocol', `one of ${PROTOCOLS.join(', ')}`, protocol);
     if (options.reads !== undefined) checkReads(options.reads);
     super(client, options);
     this.#client = client;
@@ -117,8 +120,8 @@ export class Registration extends KeptKeys {
     checkName('id', this.id);
     this.title = `service ${name} (${this.id})`;
     this.#options = options;
-    this.#layouts = layouts.map(layoutOf);
-    this.#details = detailsOf(options);
+    this.#layouts = layouts.map(parseLayout);
+    this.#details = mergeDetails(options);
     this.#marker = options.hold === true ? new OwnMarker(client, `${name}/${this.id}`) : undefined;
   }
 
@@ -137,7 +140,7 @@ export class Registration extends KeptKeys {
 
   /** The `ip:port` at which clients reach this instance. */
   get address(): string {
-    return formatEndpoint(this.#service());
+    return formatEndpoint(this.#buildDefinition());
   }
 
   /**
@@ -146,7 +149,7 @@ export class Registration extends KeptKeys {
    */
   async update(details: InstanceDetails): Promise<void> {
     checkDetails('update', details);
-    this.#details = detailsOf(details, this.#details);
+    this.#details = mergeDetails(details, this.#details);
     return this.written();
   }
 
@@ -159,12 +162,12 @@ export class Registration extends KeptKeys {
     return this.written();
   }
 
-  protected override wanted(): WantedPairs {
-    const service = this.#service();
+  protected override wanted(): DesiredKeys {
+    const service = this.#buildDefinition();
     return new Map(
       this.#layouts.map(([layout, prefix]) => {
         const value = writeInstance(layout, service);
-        return [formatInstanceKey(prefix, service), value === undefined ? undefined : valueBytes(value)];
+        return [formatInstanceKey(prefix, service), value === undefined ? undefined : encodeValue(value)];
       }),
     );
   }
@@ -175,13 +178,13 @@ export class Registration extends KeptKeys {
 
   protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
     if (this.#marker === undefined && !this.#hasClaimedAddress) {
-      const instances = new Map([[`${this.name}/${this.id}`, this.#service()]]);
+      const instances = new Map([[`${this.name}/${this.id}`, this.#buildDefinition()]]);
       await releaseAddresses(this.#client, instances, options).catch(ignoreRejection);
       this.#hasClaimedAddress = true;
     }
     if (lease === undefined || this.#state !== 'up') return this.#marker?.publish(undefined, options);
     const leases = new Map(this.#layouts.map(([, prefix]) => [`${prefix}/`, lease]));
-    await this.#marker?.publish({ ...this.#service(), leases }, options);
+    await this.#marker?.publish({ ...this.#buildDefinition(), leases }, options);
   }
 
   protected override async beforeRemoval(options: CallOptions): Promise<void> {
@@ -198,7 +201,7 @@ export class Registration extends KeptKeys {
     return true;
   }
 
-  #service(): InstanceDefinition {
+  #buildDefinition(): InstanceDefinition {
     const { port, protocol = 'tcp', address } = this.#options;
     const { name, id } = this;
     const origin = `program:${basename(process.argv[1] ?? process.execPath)}`;
@@ -206,7 +209,7 @@ export class Registration extends KeptKeys {
       name,
       id,
       node: hostname(),
-      ip: address ?? ownAddress(),
+      ip: address ?? detectHostAddress(),
       port,
       protocol,
       state: this.#state,
@@ -217,38 +220,46 @@ export class Registration extends KeptKeys {
 }
 
 /** Looked up on every reconciliation, because the host's address can change. */
-function ownAddress(): string {
+function detectHostAddress(): string {
   const [best] = hostAddresses();
   if (best !== undefined) return best.ip;
   const text = 'cannot find a routable IP address for this host; set the address option';
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
-function detailsOf(
+function mergeDetails(
   { tags, attrs, weight }: InstanceDetails,
-  before: Pick<InstanceDefinition, 'tags' | 'attrs'> = { tags: [], attrs: {} },
+  previous: Pick<InstanceDefinition, 'tags' | 'attrs'> = { tags: [], attrs: {} },
 ): Pick<InstanceDefinition, 'tags' | 'attrs'> {
   if (tags !== undefined && !(Array.isArray(tags) && tags.every((tag) => typeof tag === 'string'))) {
-    throw wrong('tags', 'a list of strings', tags);
+    throw invalidOption('tags', 'a list of strings', tags);
   }
-  if (attrs !== undefined && (typeof attrs !== 'object' || attrs === null)) throw wrong('attrs', 'an object', attrs);
+  if (attrs !== undefined && (typeof attrs !== 'object' || attrs === null))
+    throw invalidOption('attrs', 'an object', attrs);
   if (weight !== undefined && !(Number.isInteger(weight) && weight >= 0)) {
-    throw wrong('weight', 'a non-negative integer', weight);
+    throw invalidOption('weight', 'a non-negative integer', weight);
   }
   // The layouts store the weight as an attribute.
-  const { weight: weightBefore } = before.attrs;
-  const texts = Object.entries(attrs ?? before.attrs).map(([name, value]) => [name, String(value)]);
-  const own = weight ?? (attrs?.weight === undefined ? weightBefore : undefined);
+  const { weight: weightBefore } = previous.attrs;
+  const entries = Object.entries(attrs ?? previous.attrs).map(([name, value]) => [name, String(value)]);
+  const effectiveWeight = weight ?? (attrs?.weight === undefined ? weightBefore : undefined);
   return {
-    tags: tags ?? before.tags,
-    attrs: { ...Object.fromEntries(texts), ...(own !== undefined && { weight: String(own) }) },
+    tags: tags ?? previous.tags,
+    attrs: {
+      ...Object.fromEntries(entries),
+      ...(effectiveWeight !== undefined && { weight: String(effectiveWeight) }),
+    },
   };
 }
 
-function layoutOf(text: string): Layout {
+function parseLayout(text: string): Layout {
   const [, name, prefix] = /^(address|json)(?::(.+))?$/.exec(text) ?? [];
   if (name === undefined)
-    throw wrong('layouts', 'a list of "address" or "json", each with an optional prefix as in "json:/catalog"', text);
+    throw invalidOption(
+      'layouts',
+      'a list of "address" or "json", each with an optional prefix as in "json:/catalog"',
+      text,
+    );
   const layout = name as InstanceLayout;
   return [layout, normalizePrefix(prefix ?? DEFAULT_PREFIXES[layout])];
 }

@@ -1,6 +1,6 @@
 /** Loads a group's baseline values for an instance that starts while a change is untested or halted. */
 import { type ByteString, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import { releaseKey } from '../../model/releases/key-layout.ts';
+import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease } from '../../model/releases/release.ts';
 import { decodeValues } from '../../model/releases/values.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
@@ -59,11 +59,11 @@ async function readExact(
   client: EtcdClient,
   range: string,
   change: Change,
-  at: number,
+  atRevision: number,
   options: CallOptions,
 ): Promise<Pairs | undefined> {
   try {
-    const { kvs, revision } = await readAll(client, toKeyRange(range), { ...options, revision: at });
+    const { kvs, revision } = await readAll(client, toKeyRange(range), { ...options, revision: atRevision });
     // After a restore, a revision can belong to another history.
     if (!matchesStamps(await readStamps(client, [range], revision, options), change.stamps)) return undefined;
     return kvs.map(({ key, value }) => [key, toByteString(value)]);
@@ -79,11 +79,11 @@ async function readReleased(
   change: Change,
   options: CallOptions,
 ): Promise<Pairs | undefined> {
-  const [prefix, number] = Object.entries(change.releases).find(([each]) => range.startsWith(each)) ?? [];
+  const [prefix, number] = Object.entries(change.releases).find(([candidate]) => range.startsWith(candidate)) ?? [];
   if (prefix === undefined || !number) return undefined;
   const [bytes, start] = [utf8ToByteString(prefix), utf8ToByteString(range)];
   const store = new ClientStore(client, options);
-  const [entry] = (await readIfPermitted(store, store.get([releaseKey(bytes, number)])))?.entries ?? [];
+  const [entry] = (await readIfPermitted(store, store.get([formatReleaseKey(bytes, number)])))?.entries ?? [];
   const pairs = [...decodeValues(entry && parseRelease(entry.value), bytes)].filter(([key]) =>
     range.endsWith('/') ? key.startsWith(start) : key === start,
   );

@@ -7,13 +7,13 @@ import { hasCode } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
 import {
+  type BlockingHalt,
+  decideAction,
   decideBaseline,
-  decideMove,
   decideTurn,
   findHalt,
-  type Stoppage,
   type StoredHalt,
-  trackStoppage,
+  trackBlockingHalt,
 } from '../../model/rollouts/decisions.ts';
 import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
@@ -35,7 +35,7 @@ export interface CoordinatedInstance {
 }
 
 /** Triggers for the next pass, in addition to the ranges that every instance watches. */
-export interface Wait {
+export interface WakeCondition {
   readonly ranges?: readonly KeyRange[];
   readonly untilMs?: number | undefined;
 }
@@ -52,7 +52,7 @@ export class Coordinator {
   #localInputs = new Map<string, string | undefined>();
   /** The last halt cleared by an edit on this host. Hosts that have not received the edit yet will record it again. */
   #editedHalt: string | undefined;
-  #stopped: Stoppage | undefined;
+  #stopped: BlockingHalt | undefined;
 
   constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
     this.#client = client;
@@ -62,7 +62,7 @@ export class Coordinator {
   }
 
   /** Resolves with undefined if the group must be read again. */
-  async reconcile(group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
+  async reconcile(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     try {
       const hasChanged =
         (await this.#keepHalt(group, options)) ||
@@ -84,7 +84,7 @@ export class Coordinator {
     const known = this.#localInputs;
     this.#localInputs = new Map(group.halts.map(({ id }) => [id, known.get(id) ?? wanted?.local]));
     for (const halt of group.halts) {
-      if (!(await this.#isOver(halt, group, wanted, options))) continue;
+      if (!(await this.#isHaltObsolete(halt, group, wanted, options))) continue;
       await this.#store.deleteHalt(halt, options);
       return true;
     }
@@ -116,15 +116,15 @@ export class Coordinator {
     }
   }
 
-  async #isOver(
+  async #isHaltObsolete(
     halt: StoredHalt,
     group: GroupSnapshot,
     wanted: Change | undefined,
     options: CallOptions,
   ): Promise<boolean> {
     // Hosts may have different templates, so a template counts as a newer change only if it is known to have changed.
-    const before = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
-    if (wanted !== undefined && ![halt.change.local, before].includes(wanted.local) && this.#editedHalt !== halt.id) {
+    const previous = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
+    if (wanted !== undefined && ![halt.change.local, previous].includes(wanted.local) && this.#editedHalt !== halt.id) {
       this.#editedHalt = halt.id;
       return true;
     }
@@ -147,7 +147,7 @@ export class Coordinator {
   async #keepHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
-    this.#stopped = trackStoppage(this.#stopped, state, group, group.resumed);
+    this.#stopped = trackBlockingHalt(this.#stopped, state, group, group.resumed);
     if (this.#stopped === undefined || change === undefined) return false;
     if (!(await this.#needsHalt(change, group, options))) return false;
     await this.#store.putHalt({ ...this.#stopped.halt, change }, group, options);
@@ -208,10 +208,10 @@ export class Coordinator {
     return true;
   }
 
-  async #move(group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
+  async #move(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
-    const move = decideMove(state, group, performance.now());
+    const move = decideAction(state, group, performance.now());
     if (change !== undefined && state.wanted !== this.#outdated) {
       if (move.kind === 'queue') return this.#queue(change, group, options);
       if (move.kind !== 'stay') return this.#restart(move.kind, state, group, options);
@@ -220,7 +220,7 @@ export class Coordinator {
     return { untilMs: move.kind === 'stay' ? move.untilMs : undefined };
   }
 
-  async #queue(change: Change, group: GroupSnapshot, options: CallOptions): Promise<Wait | undefined> {
+  async #queue(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
     const lease = await this.#lease.acquire(options);
     if (group.ticket?.lease !== lease.id) {
@@ -251,7 +251,7 @@ export class Coordinator {
     const lease = kind === 'cure' ? undefined : await this.#lease.acquire(options);
     if (lease !== undefined && !(await this.#store.takeTurn(turn, lease.id, group, options))) return;
     const state = this.#instance.getState();
-    const isValid = state.wanted.id === wanted.id && decideMove(state, group, performance.now()).kind === kind;
+    const isValid = state.wanted.id === wanted.id && decideAction(state, group, performance.now()).kind === kind;
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
     this.#instance.dispatch(kind === 'cure' ? { kind } : { kind: 'turn', isAlone: group.members === 0 });

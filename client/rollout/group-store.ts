@@ -27,7 +27,7 @@ import {
 } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { isDenial, isPermitted } from '../kv/denial.ts';
-import { type KeyRange, keyBytes, prefixRange, textOf } from '../kv/key.ts';
+import { decodeText, type KeyRange, keyBytes, prefixRange } from '../kv/key.ts';
 import { del, get, present, put, unchanged, unchangedSince } from '../kv/txn.ts';
 
 export interface GroupSnapshot extends Group {
@@ -53,8 +53,8 @@ const COUNT = { count_only: true } as const;
 const SAMPLE_SIZE = 8;
 
 const encode = (record: Parameters<typeof formatRecord>[0]): Buffer => Buffer.from(formatRecord(record));
-const single = (key: string): KeyRange => ({ key: keyBytes(key), range_end: '' });
-const nameOf = ({ key }: KeyValue): string => byteStringToUtf8(key.slice(key.lastIndexOf('/') + 1));
+const toSingleKeyRange = (key: string): KeyRange => ({ key: keyBytes(key), range_end: '' });
+const parseRecordName = ({ key }: KeyValue): string => byteStringToUtf8(key.slice(key.lastIndexOf('/') + 1));
 
 export class GroupStore {
   readonly #client: EtcdClient;
@@ -73,7 +73,7 @@ export class GroupStore {
 
   /** The ranges that every instance watches. They change only a few times per rollout, regardless of group size. */
   get sharedRanges(): KeyRange[] {
-    return [this.#stateRange, ...(this.#resumeKey === undefined ? [] : [single(this.#resumeKey)])];
+    return [this.#stateRange, ...(this.#resumeKey === undefined ? [] : [toSingleKeyRange(this.#resumeKey)])];
   }
 
   /** The ranges that the instance at the head of the queue watches. */
@@ -113,11 +113,12 @@ export class GroupStore {
       turns: held - ownHeld.length,
       hasAbandonedTurns: held - ownHeld.length > alive - ownAlive.length,
       halts: halts.flatMap((stored) => {
-        const halt = parseHalt(textOf(stored.value));
-        return halt?.change.track === nameOf(stored) ? { ...halt, revision: stored.mod_revision } : [];
+        const halt = parseHalt(decodeText(stored.value));
+        return halt?.change.track === parseRecordName(stored) ? { ...halt, revision: stored.mod_revision } : [];
       }),
       baselines: new Map(baselines.flatMap(toBaselineEntry)),
-      resumed: this.#resumeKey === undefined ? undefined : resume.flatMap(({ value }) => parseResumed(textOf(value))),
+      resumed:
+        this.#resumeKey === undefined ? undefined : resume.flatMap(({ value }) => parseResumed(decodeText(value))),
       ticket: ticket[0],
       isTurnStored: ownHeld.length > 0,
       turnLease: ownAlive[0]?.lease,
@@ -132,7 +133,10 @@ export class GroupStore {
     const { responses } = await this.#client.txn({ success }, options);
     return responses
       .flatMap(({ response_range }) => response_range!.kvs)
-      .some((stored) => nameOf(stored) !== this.#id && isSameChange(parseTurn(textOf(stored.value))?.change, change));
+      .some(
+        (stored) =>
+          parseRecordName(stored) !== this.#id && isSameChange(parseTurn(decodeText(stored.value))?.change, change),
+      );
   }
 
   async enqueue(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
@@ -154,12 +158,12 @@ export class GroupStore {
   takeTurn(turn: Turn, lease: bigint, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const compare = [this.#turnsRange, this.#stateRange].map((range) => unchangedSince(range, snapshot.revision));
     compare.push(present(this.#key(snapshot.isTurnStored ? 'held' : 'queue')));
-    return this.#commit(compare, [del(this.#key('queue')), ...this.#turnWrites(turn, lease)], options);
+    return this.#commit(compare, [del(this.#key('queue')), ...this.#buildTurnWrites(turn, lease)], options);
   }
 
   /** Records a restart that is already in progress. */
   async keepTurn(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
-    await this.#commit([], [del(this.#key('queue')), ...this.#turnWrites(turn, lease)], options);
+    await this.#commit([], [del(this.#key('queue')), ...this.#buildTurnWrites(turn, lease)], options);
   }
 
   /** Gives up the ticket and the turn. This works even when the store is full. */
@@ -176,10 +180,10 @@ export class GroupStore {
     const [held = [], alive = []] = (await this.#client.txn({ success }, options)).responses.map(
       ({ response_range }) => response_range!.kvs,
     );
-    const names = new Set([this.#id, ...alive.map(nameOf)]);
+    const names = new Set([this.#id, ...alive.map(parseRecordName)]);
     return held
-      .filter((stored) => !names.has(nameOf(stored)))
-      .map((stored) => ({ stored, turn: parseTurn(textOf(stored.value)) }));
+      .filter((stored) => !names.has(parseRecordName(stored)))
+      .map((stored) => ({ stored, turn: parseTurn(decodeText(stored.value)) }));
   }
 
   /** Deletes an abandoned turn, unless its holder has come back. */
@@ -240,7 +244,7 @@ export class GroupStore {
     return this.#root + SECTIONS[section] + name;
   }
 
-  #turnWrites(turn: Turn, lease: bigint): RequestOp[] {
+  #buildTurnWrites(turn: Turn, lease: bigint): RequestOp[] {
     return [put(this.#key('held'), encode(turn)), put(this.#key('alive'), encode(undefined), lease)];
   }
 
@@ -250,9 +254,9 @@ export class GroupStore {
 }
 
 function toBaselineEntry(stored: KeyValue): [string, Baseline][] {
-  const baseline = parseBaseline(textOf(stored.value));
+  const baseline = parseBaseline(decodeText(stored.value));
   if (baseline === undefined) return [];
   // After a restore, an instance can record a revision that the store has not reached.
   const revision = Math.min(baseline.change.revision, stored.mod_revision);
-  return [[nameOf(stored), { ...baseline, change: { ...baseline.change, revision } }]];
+  return [[parseRecordName(stored), { ...baseline, change: { ...baseline.change, revision } }]];
 }

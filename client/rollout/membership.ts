@@ -12,7 +12,7 @@ import {
 } from '../../model/rollouts/records.ts';
 import { SubscriberKey } from '../config/subscriber-key.ts';
 import type { EtcdClient } from '../kv/api.ts';
-import type { WantedPairs } from '../presence/lease-writer.ts';
+import type { DesiredKeys } from '../presence/lease-writer.ts';
 
 export interface MemberStatus extends Pick<Member, 'state' | 'stamps' | 'reason' | 'halt'> {
   readonly releases: Readonly<Record<string, number>>;
@@ -39,7 +39,7 @@ class MemberKey extends SubscriberKey {
     this.reconcile();
   }
 
-  protected override wanted(): WantedPairs {
+  protected override wanted(): DesiredKeys {
     const pairs = new Map(super.wanted());
     if (this.#isUnhealthy) pairs.set(this.#markerPrefix + this.name, Buffer.from(formatRecord(undefined)));
     return pairs;
@@ -49,23 +49,23 @@ class MemberKey extends SubscriberKey {
 export class Membership {
   readonly #name: GroupName;
   readonly #instance: string;
-  readonly #own: MemberKey;
+  readonly #memberKey: MemberKey;
   /** Keyed by prefix, including the group's own prefix. */
   readonly #keys = new Map<string, SubscriberKey>();
 
   constructor(client: EtcdClient, name: GroupName, prefixes: readonly string[], instance: string) {
     this.#name = name;
     this.#instance = instance;
-    this.#own = new MemberKey(client, name, instance);
+    this.#memberKey = new MemberKey(client, name, instance);
     for (const prefix of prefixes) {
       const copy = formatGroupPrefix({ ...name, prefix }) + SECTIONS.readers + encodeURIComponent(instance);
-      this.#keys.set(prefix, prefix === name.prefix ? this.#own : new SubscriberKey(client, copy));
+      this.#keys.set(prefix, prefix === name.prefix ? this.#memberKey : new SubscriberKey(client, copy));
     }
   }
 
   /** The last segment of the member key. It has a suffix if another process uses the same instance name. */
   get keyName(): string {
-    return this.#own.name;
+    return this.#memberKey.name;
   }
 
   update({ releases, isUnhealthy, stamps, ...status }: MemberStatus): void {
@@ -80,7 +80,7 @@ export class Membership {
       };
       key.update({ runs: 0, labels: {}, node: '', rollout });
     }
-    this.#own.setUnhealthy(isUnhealthy);
+    this.#memberKey.setUnhealthy(isUnhealthy);
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,5 @@
 /** The values that an application offers to its rollout, and their position in the store's history. */
-import { canaryKey } from '../../model/releases/key-layout.ts';
+import { formatCanaryKey } from '../../model/releases/key-layout.ts';
 import { type Change, formatTrack } from '../../model/rollouts/change.ts';
 import type { Values } from '../../model/rollouts/instance.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
@@ -31,7 +31,7 @@ export async function readChange(
   { canaries, ...origin }: Origin,
   options: CallOptions,
 ): Promise<Change> {
-  const all = [...ranges, ...canaries.map(canaryKey)];
+  const all = [...ranges, ...canaries.map(formatCanaryKey)];
   const stamps = await readStamps(client, all, origin.revision, options).catch((error: unknown) => {
     if (!isHistoryLost(error)) throw error;
     // If the current stamps are newer than the values, another offer follows immediately.

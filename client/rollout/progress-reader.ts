@@ -44,11 +44,15 @@ export class ProgressReader {
     // Previously lifted halts stay in the list for as long as their records exist.
     const groups = summarizeRollouts(await listEntries(this.#store, SUBSCRIBERS_PREFIX + prefix));
     const ids = new Map<string, string[]>();
-    for (const { prefix: own, halts } of groups) {
-      for (const { record } of halts) if (record !== undefined) ids.set(own, [...(ids.get(own) ?? []), record.id]);
+    for (const { prefix: groupPrefix, halts } of groups) {
+      for (const { record } of halts)
+        if (record !== undefined) ids.set(groupPrefix, [...(ids.get(groupPrefix) ?? []), record.id]);
     }
-    for (const [own, resumed] of ids) {
-      const write = { key: utf8ToByteString(formatResumeKey(own)), value: utf8ToByteString(formatResumed(resumed)) };
+    for (const [groupPrefix, resumed] of ids) {
+      const write = {
+        key: utf8ToByteString(formatResumeKey(groupPrefix)),
+        value: utf8ToByteString(formatResumed(resumed)),
+      };
       await this.#store.commit({ conditions: [], writes: [write] });
     }
   }

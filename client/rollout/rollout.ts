@@ -4,8 +4,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import { isTransient } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { Backoff, sleep, within, withTimeout } from '../../lib/host/wait.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/host/wait.ts';
 import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
 import { decideStart, describeState, findHalt, type StoredHalt } from '../../model/rollouts/decisions.ts';
 import {
@@ -25,7 +25,7 @@ import { isDenial } from '../kv/denial.ts';
 import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
 import { type BaselineValues, loadBaseline } from './baseline.ts';
-import { Coordinator, type Wait } from './coordinator.ts';
+import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { type GroupSnapshot, GroupStore } from './group-store.ts';
 import { Membership } from './membership.ts';
 import { type Offer, type PacedValues, readChange, toValues } from './offer.ts';
@@ -126,9 +126,9 @@ export class Rollout<T> {
 
   /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
   async start(newest: Offer<T>, options: StartOptions<T>): Promise<void> {
-    const chosen = await within(this.#stop.signal, (signal) =>
+    const chosen = await withChildSignal(this.#stop.signal, (signal) =>
       withTimeout(
-        this.#chooseFirst(newest, options, { signal }).catch(() => {}),
+        this.#chooseInitialTarget(newest, options, { signal }).catch(() => {}),
         START_TIMEOUT_MS,
         signal,
       ),
@@ -162,9 +162,9 @@ export class Rollout<T> {
   }
 
   noteHealth(isHealthy: boolean): void {
-    const before = this.state;
+    const previous = this.state;
     this.#dispatch({ kind: 'health', isHealthy });
-    if (isHealthy || this.state === before || before.phase.kind !== 'probation') return;
+    if (isHealthy || this.state === previous || previous.phase.kind !== 'probation') return;
     void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
   }
 
@@ -196,7 +196,7 @@ export class Rollout<T> {
     return this.#closed;
   }
 
-  async #chooseFirst(
+  async #chooseInitialTarget(
     newest: Offer<T>,
     { running, loadFallback }: StartOptions<T>,
     call: CallOptions,
@@ -236,7 +236,7 @@ export class Rollout<T> {
     const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
     while (!signal.aborted) {
       try {
-        await this.#pass({ signal });
+        await this.#runPass({ signal });
         backoff.reset();
       } catch (error) {
         if (signal.aborted) return;
@@ -249,7 +249,7 @@ export class Rollout<T> {
     }
   }
 
-  async #pass(call: CallOptions): Promise<void> {
+  async #runPass(call: CallOptions): Promise<void> {
     const wake = new AbortController();
     this.#wake = wake;
     await this.#stampOffer(call);
@@ -257,7 +257,7 @@ export class Rollout<T> {
     this.#noteHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
     if (wait !== undefined && !wake.signal.aborted)
-      await within(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
+      await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
   }
 
   async #stampOffer(call: CallOptions): Promise<void> {
@@ -279,7 +279,7 @@ export class Rollout<T> {
 
   async #waitUntilDue(
     { revision, turns }: GroupSnapshot,
-    { ranges, untilMs }: Wait,
+    { ranges, untilMs }: WakeCondition,
     signal: AbortSignal,
   ): Promise<void> {
     const nowMs = performance.now();
@@ -293,20 +293,20 @@ export class Rollout<T> {
     ]);
   }
 
-  #dispatch(event: InstanceEvent<PacedValues<T>>, wakes = true): void {
-    const before = this.state;
+  #dispatch(event: InstanceEvent<PacedValues<T>>, shouldWake = true): void {
+    const previous = this.state;
     const { policy, log, onRestart } = this.#options;
-    const state = step(before, event, policy, performance.now());
+    const state = step(previous, event, policy, performance.now());
     this.#state = state;
     if (this.#stop.signal.aborted) return;
     this.#scheduleTick();
-    if (state === before) return;
+    if (state === previous) return;
     const { failure } = state;
-    if (failure !== undefined && failure.reason !== before.failure?.reason)
+    if (failure !== undefined && failure.reason !== previous.failure?.reason)
       log.error(this.#name, `this instance ${failure.reason}`);
-    if (wakes && event.kind !== 'started') this.#wake.abort();
+    if (shouldWake && event.kind !== 'started') this.#wake.abort();
     this.#publish();
-    if (state.startedMs === undefined && (before.startedMs !== undefined || before.target.id !== state.target.id))
+    if (state.startedMs === undefined && (previous.startedMs !== undefined || previous.target.id !== state.target.id))
       onRestart();
   }
 
@@ -356,7 +356,7 @@ export class Rollout<T> {
   #warn(error: unknown): void {
     // The configuration reader already reports outages.
     if (isTransient(error)) return;
-    const reason = messageOf(error);
+    const reason = toErrorMessage(error);
     const message = isDenial(error)
       ? `restarting without coordination; the user needs readwrite permission on ${formatGroupPrefix(this.#name)}`
       : 'cannot coordinate restarts; keeping the current values and retrying';

@@ -38,7 +38,7 @@ export async function readStamps(
     const stamps: [string, Stamp][] = [];
     for (const batch of splitIntoBatches(targets, BATCH_RANGES_MAX, ({ key }) => key.length)) {
       const { responses } = await client.txn(
-        { success: batch.map((each) => get(each, { ...LATEST, revision })) },
+        { success: batch.map((target) => get(target, { ...LATEST, revision })) },
         options,
       );
       for (const [index, { name }] of batch.entries()) {

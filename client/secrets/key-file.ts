@@ -10,7 +10,7 @@ import { SecretKeys } from './secret-keys.ts';
 const GROUP_READ = 0o040;
 const OTHERS_READ = 0o004;
 /** All group and other permission bits. */
-const NOT_OWNER = 0o077;
+const GROUP_OTHER_MASK = 0o077;
 /** The kubelet writes the files of a Secret into a directory like `..2026_01_31_12_00_00.123456789`. */
 const KUBERNETES_VOLUME = /\/\.\.\d{4}(?:_\d\d){5}\.\d+\//;
 /** Secrets are mounted as symlinks that get swapped, and only polling detects that on every platform. */
@@ -19,7 +19,7 @@ export const KEY_FILE_POLL_MS = 1_000;
 /** Detects key file contents passed in place of a path, which error messages must not echo. */
 const KEY_LINE = /^(?:[A-Za-z0-9-]{1,32} [\w-]{43}|cipher .+)$/m;
 
-const REASONS: Readonly<Record<string, string>> = {
+const ERRNO_MESSAGES: Readonly<Record<string, string>> = {
   ENOENT: 'no such file',
   EACCES: 'permission denied; change the file owner to this user, or set fsGroup in Kubernetes',
   EISDIR: 'it is a directory',
@@ -31,7 +31,7 @@ const REASONS: Readonly<Record<string, string>> = {
  * only its pod can access it.
  */
 async function isExposed(file: string, stats: Stats): Promise<boolean> {
-  const granted = stats.mode & NOT_OWNER;
+  const granted = stats.mode & GROUP_OTHER_MASK;
   if (process.platform === 'win32' || !stats.isFile() || granted === 0) return false;
   if (stats.uid !== 0 || (granted & ~(GROUP_READ | OTHERS_READ)) !== 0) return true;
   return (granted & OTHERS_READ) !== 0 && !KUBERNETES_VOLUME.test(await realpath(file));
@@ -43,7 +43,7 @@ function describeExposure({ mode, uid }: Stats): string {
   return `${problem}, chmod 640 to let its group read it, or "defaultMode: 0440" with fsGroup in Kubernetes`;
 }
 
-async function readText(file: string): Promise<string> {
+async function readKeyFile(file: string): Promise<string> {
   let reason: string;
   try {
     const stats = await stat(file);
@@ -52,7 +52,7 @@ async function readText(file: string): Promise<string> {
     else return decodeText(await readFile(file));
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;
-    reason = REASONS[code] ?? message;
+    reason = ERRNO_MESSAGES[code] ?? message;
   }
   const text = KEY_LINE.test(file)
     ? 'expected the path to the key file, not its contents'
@@ -62,25 +62,25 @@ async function readText(file: string): Promise<string> {
 
 /** Rejects if the file is exposed to other users. */
 export async function readSecretKeys(file: string): Promise<SecretKeys> {
-  return SecretKeys.parse(await readText(file), file);
+  return SecretKeys.parse(await readKeyFile(file), file);
 }
 
 /** Prepends a new key, making it the active encryption key. Creates the file if it does not exist. */
 export async function addSecretKey(file: string, name: string): Promise<void> {
-  const present = await stat(file).catch((error: NodeJS.ErrnoException) => {
+  const existing = await stat(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
-    throw unwritable(file, error);
+    throw keyFileWriteError(file, error);
   });
-  const text = SecretKeys.withNewKey(present === undefined ? '' : await readText(file), file, name);
+  const text = SecretKeys.withNewKey(existing === undefined ? '' : await readKeyFile(file), file, name);
   try {
-    if (present === undefined) await replaceFile(file, text);
-    else await replaceFile(await realpath(file), text, { prepare: (handle) => keepOwner(handle, present) });
+    if (existing === undefined) await replaceFile(file, text);
+    else await replaceFile(await realpath(file), text, { prepare: (handle) => keepOwner(handle, existing) });
   } catch (error) {
-    throw unwritable(file, error as Error);
+    throw keyFileWriteError(file, error as Error);
   }
 }
 
-const unwritable = (file: string, { message }: Error): Error =>
+const keyFileWriteError = (file: string, { message }: Error): Error =>
   otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the key file ${file}: ${message}`);
 
 /** The service must still be able to read the file, as its owner or through its group, after root has added a key. */
@@ -91,7 +91,7 @@ async function keepOwner(handle: FileHandle, { uid, gid, mode }: Stats): Promise
 }
 
 /** Returns a stamp that changes with the file's content, mode or owner. Call this before reading the file. */
-export function stampOf(file: string): Promise<string> {
+export function readFileStamp(file: string): Promise<string> {
   return stat(file, { bigint: true }).then(
     (stats) => (stats.isFile() ? [stats.ino, stats.ctimeNs, stats.size, stats.mode].join() : 'no regular file'),
     () => 'missing',
@@ -99,8 +99,8 @@ export function stampOf(file: string): Promise<string> {
 }
 
 /** Resolves when the file's stamp changes or `signal` aborts. */
-export async function keysChanged(file: string, stamp: string, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted && (await stampOf(file)) === stamp) {
+export async function waitForKeyFileChange(file: string, stamp: string, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted && (await readFileStamp(file)) === stamp) {
     await delay(KEY_FILE_POLL_MS, undefined, { signal, ref: false }).catch(() => {});
   }
 }

@@ -4,13 +4,13 @@ import type { Layer } from '../live/snapshot-file.ts';
 import { readSecretKeys } from './key-file.ts';
 
 /** Returns undefined if no value is encrypted. Rejects with the names of all values that cannot be decrypted. */
-export async function openLayers(layers: readonly Layer[], file: string): Promise<Layer[] | undefined> {
+export async function decryptLayers(layers: readonly Layer[], file: string): Promise<Layer[] | undefined> {
   const keys = await readSecretKeys(file);
   let hasSecrets = false;
   const reasons: string[] = [];
-  const openValue = (key: string, value: string): string => {
+  const decryptValue = (key: string, value: string): string => {
     try {
-      return keys.open(value, () => {
+      return keys.decrypt(value, () => {
         hasSecrets = true;
       });
     } catch (error) {
@@ -18,14 +18,14 @@ export async function openLayers(layers: readonly Layer[], file: string): Promis
       return value;
     }
   };
-  const opened = layers.map(({ prefix, values }) => ({
+  const decrypted = layers.map(({ prefix, values }) => ({
     prefix,
     values: Object.fromEntries(
-      Object.entries(values).map(([name, value]) => [name, openValue(prefix + name, value)] as const),
+      Object.entries(values).map(([name, value]) => [name, decryptValue(prefix + name, value)] as const),
     ),
   }));
   if (reasons.length > 0) {
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `invalid configuration: ${reasons.join('; ')}`);
   }
-  return hasSecrets ? opened : undefined;
+  return hasSecrets ? decrypted : undefined;
 }

@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { ENCRYPTED, SEALED } from '../../model/config/sealed-text.ts';
+import { ENCRYPTED_PATTERN, SEALED_PATTERN } from '../../model/config/sealed-text.ts';
 import { SpringCipher } from './spring-cipher.ts';
 
 const NONCE_BYTES = 12;
@@ -13,28 +13,31 @@ const KEY_BYTES = 32;
 const SPRING_PASSWORD = 'cipher';
 const SPRING_SALT = 'cipher-salt';
 
-interface KeyLines {
+interface ParsedKeyFile {
   readonly keys: ReadonlyMap<string, Uint8Array>;
   readonly spring: SpringCipher | undefined;
 }
 
-function parseLines(text: string, file: string): KeyLines {
+function parseKeyFile(text: string, file: string): ParsedKeyFile {
   const keys = new Map<string, Uint8Array>();
   const spring = new Map<string, string>();
   for (const [index, raw] of text.split(/\r\n?|\n/).entries()) {
     // This also removes a byte-order mark.
     const line = raw.trim();
     if (line === '' || line.startsWith('#')) continue;
-    const at = `${file}, line ${index + 1}`;
+    const location = `${file}, line ${index + 1}`;
     const [, name = '', secret = ''] = /^([A-Za-z0-9-]{1,32})\s+(.+)$/.exec(line) ?? [];
-    if (keys.has(name) || spring.has(name)) throw failed(`${at}: duplicate key name ${name}`);
+    if (keys.has(name) || spring.has(name)) throw preconditionError(`${location}: duplicate key name ${name}`);
     if (name === SPRING_SALT && !/^(?:[0-9a-f]{2})+$/i.test(secret)) {
-      throw failed(`${at}: expected Spring's encrypt.salt in hexadecimal`);
+      throw preconditionError(`${location}: expected Spring's encrypt.salt in hexadecimal`);
     }
     const key = Buffer.from(secret, 'base64url');
     if (name === SPRING_PASSWORD || name === SPRING_SALT) spring.set(name, secret);
     else if (/^[A-Za-z0-9_+/-]+=*$/.test(secret) && key.length === KEY_BYTES) keys.set(name, key);
-    else throw failed(`${at}: expected a name and a key, as written by "rosterctl config encrypt --new-key"`);
+    else
+      throw preconditionError(
+        `${location}: expected a name and a key, as written by "rosterctl config encrypt --new-key"`,
+      );
   }
   const password = spring.get(SPRING_PASSWORD);
   return { keys, spring: password === undefined ? undefined : new SpringCipher(password, spring.get(SPRING_SALT)) };
@@ -46,7 +49,7 @@ export class SecretKeys {
   readonly #keys: ReadonlyMap<string, Uint8Array>;
   readonly #spring: SpringCipher | undefined;
 
-  private constructor(file: string, { keys, spring }: KeyLines) {
+  private constructor(file: string, { keys, spring }: ParsedKeyFile) {
     this.#file = file;
     this.#keys = keys;
     this.#spring = spring;
@@ -54,26 +57,26 @@ export class SecretKeys {
 
   /** Parses the contents of a key file. Errors name `file` and the line number, and never include key material. */
   static parse(text: string, file: string): SecretKeys {
-    const lines = parseLines(text, file);
-    if (lines.keys.size === 0 && lines.spring === undefined) throw failed(`${file} contains no keys`);
+    const lines = parseKeyFile(text, file);
+    if (lines.keys.size === 0 && lines.spring === undefined) throw preconditionError(`${file} contains no keys`);
     return new SecretKeys(file, lines);
   }
 
   /** Returns the key file contents with a new key prepended. */
   static withNewKey(text: string, file: string, name: string): string {
-    if (parseLines(text, file).keys.has(name)) {
-      throw failed(`${file} already has a key named ${name}; choose a different name`);
+    if (parseKeyFile(text, file).keys.has(name)) {
+      throw preconditionError(`${file} already has a key named ${name}; choose a different name`);
     }
-    return SecretKeys.newLine(name) + text;
+    return SecretKeys.generateKeyLine(name) + text;
   }
 
   /** Generates a random key and formats it as a key file line. */
-  static newLine(name: string): string {
+  static generateKeyLine(name: string): string {
     if (!/^[A-Za-z0-9-]{1,32}$/.test(name)) {
-      throw failed(`invalid key name ${JSON.stringify(name)}: use 1 to 32 letters, digits or hyphens`);
+      throw preconditionError(`invalid key name ${JSON.stringify(name)}: use 1 to 32 letters, digits or hyphens`);
     }
     if (name === SPRING_PASSWORD || name === SPRING_SALT) {
-      throw failed(`the name ${name} is reserved for Spring's {cipher} values; choose a different name`);
+      throw preconditionError(`the name ${name} is reserved for Spring's {cipher} values; choose a different name`);
     }
     return `${name} ${randomBytes(KEY_BYTES).toString('base64url')}\n`;
   }
@@ -82,10 +85,12 @@ export class SecretKeys {
     return [...this.#keys.keys()];
   }
 
-  seal(text: string): string {
+  encrypt(text: string): string {
     const [first] = this.#keys;
     if (first === undefined) {
-      throw failed(`${this.#file} has no encryption key; add one with "rosterctl config encrypt --new-key NAME"`);
+      throw preconditionError(
+        `${this.#file} has no encryption key; add one with "rosterctl config encrypt --new-key NAME"`,
+      );
     }
     const [name, key] = first;
     const nonce = randomBytes(NONCE_BYTES);
@@ -98,12 +103,12 @@ export class SecretKeys {
    * Decrypts every encrypted value in `text` and passes each plaintext to `onDecrypted`. Throws if any value cannot be
    * decrypted.
    */
-  open(text: string, onOpened?: (secret: string) => void): string {
-    return text.replace(ENCRYPTED, (whole, name: string, data: string, hex: string | undefined) => {
+  decrypt(text: string, onDecrypted?: (secret: string) => void): string {
+    return text.replace(ENCRYPTED_PATTERN, (whole, name: string, data: string, hex: string | undefined) => {
       // Without the Spring password, leave the value for the application to decrypt.
       if (hex !== undefined && this.#spring === undefined) return whole;
-      const secret = hex === undefined ? this.#open(name, data) : this.#openSpring(hex);
-      onOpened?.(secret);
+      const secret = hex === undefined ? this.#decrypt(name, data) : this.#decryptSpring(hex);
+      onDecrypted?.(secret);
       return secret;
     });
   }
@@ -112,24 +117,28 @@ export class SecretKeys {
    * Re-encrypts every `sealed(...)` value in `text` with the first key. Spring values are left unchanged, because
    * Spring cannot read any other format.
    */
-  renew(text: string): string {
-    return text.replace(SEALED, (_, name: string, data: string) => this.seal(this.#open(name, data)));
+  reencrypt(text: string): string {
+    return text.replace(SEALED_PATTERN, (_, name: string, data: string) => this.encrypt(this.#decrypt(name, data)));
   }
 
-  #openSpring(hex: string): string {
+  #decryptSpring(hex: string): string {
     if (hex.length % 32 !== 0 || !/^[0-9a-f]+$/i.test(hex)) {
-      throw failed('cannot decrypt the {cipher} value: it is truncated or requires a keystore or RSA (not supported)');
+      throw preconditionError(
+        'cannot decrypt the {cipher} value: it is truncated or requires a keystore or RSA (not supported)',
+      );
     }
-    const secret = this.#spring?.open(hex);
+    const secret = this.#spring?.decrypt(hex);
     if (secret === undefined) {
-      throw failed(`cannot decrypt the {cipher} value: the password or salt in ${this.#file} does not match`);
+      throw preconditionError(
+        `cannot decrypt the {cipher} value: the password or salt in ${this.#file} does not match`,
+      );
     }
     return secret;
   }
 
-  #open(name: string, encoded: string): string {
+  #decrypt(name: string, encoded: string): string {
     const key = this.#keys.get(name);
-    if (key === undefined) throw failed(`encrypted with key ${name}, which is not in ${this.#file}`);
+    if (key === undefined) throw preconditionError(`encrypted with key ${name}, which is not in ${this.#file}`);
     const data = Buffer.from(encoded, 'base64url');
     const end = data.length - TAG_BYTES;
     try {
@@ -139,9 +148,11 @@ export class SecretKeys {
       decipher.setAAD(Buffer.from(name)).setAuthTag(data.subarray(end));
       return Buffer.concat([decipher.update(data.subarray(NONCE_BYTES, end)), decipher.final()]).toString('utf8');
     } catch {
-      throw failed(`cannot decrypt with key ${name} in ${this.#file}: the key is wrong or the value was modified`);
+      throw preconditionError(
+        `cannot decrypt with key ${name} in ${this.#file}: the key is wrong or the value was modified`,
+      );
     }
   }
 }
 
-const failed = (text: string): Error => otherError(GrpcStatus.FAILED_PRECONDITION, text);
+const preconditionError = (text: string): Error => otherError(GrpcStatus.FAILED_PRECONDITION, text);

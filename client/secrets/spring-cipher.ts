@@ -18,7 +18,7 @@ export class SpringCipher {
   }
 
   /** Returns undefined if the value was encrypted with a different password or salt. */
-  open(hex: string): string | undefined {
+  decrypt(hex: string): string | undefined {
     const data = Buffer.from(hex, 'hex');
     try {
       const decipher = createDecipheriv('aes-256-cbc', this.#key, data.subarray(0, IV_BYTES));

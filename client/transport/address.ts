@@ -39,7 +39,7 @@ export function parseEndpoint(name: string, tls: boolean): Address {
 }
 
 /** Returns the connect options for node:net and node:tls. */
-export function socketAddress({ host, target, path }: Address): { path: string } | { host: string; port: number } {
+export function toSocketAddress({ host, target, path }: Address): { path: string } | { host: string; port: number } {
   if (path !== undefined) return { path };
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(target.slice(host.length + 1)) };
 }

@@ -5,7 +5,7 @@
 
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { type ConnectionOptions, cancelled, Endpoint } from './endpoint.ts';
+import { type ConnectionOptions, canceledError, Endpoint } from './endpoint.ts';
 import type { DialRace } from './grpc/channel.ts';
 import { type Credentials, Login } from './login.ts';
 import type { TlsOptions } from './tls.ts';
@@ -13,28 +13,28 @@ import type { TlsOptions } from './tls.ts';
 /** Timeout for a login outside of a call. Servers with a high --bcrypt-cost take seconds per login, and queue them. */
 const LOGIN_MS_MAX = 60_000;
 /** Minimum delay between rounds and before failing, so that a caller that retries immediately does not spin. */
-const PAUSE_MS_MIN = 50;
+const RETRY_DELAY_MS_MIN = 50;
 /** Maximum number of endpoints, well above the size of any cluster. */
 export const ENDPOINTS_MAX = 64;
 
 class Race {
   winner: Endpoint | undefined;
-  readonly #over = new AbortController();
+  readonly #finished = new AbortController();
 
   enter(endpoint: Endpoint): DialRace {
     const win = (): void => {
       this.winner ??= endpoint;
-      this.#over.abort();
+      this.#finished.abort();
     };
-    return { signal: this.#over.signal, win };
+    return { signal: this.#finished.signal, win };
   }
 }
 
 export class EndpointSet {
   readonly #endpoints: readonly Endpoint[];
   /** Unlisted endpoints that individual calls have requested by name. */
-  readonly #others = new Map<string, Endpoint>();
-  readonly #make: (name: string) => Endpoint;
+  readonly #extraEndpoints = new Map<string, Endpoint>();
+  readonly #createEndpoint: (name: string) => Endpoint;
   /** The credentials, shared by all endpoints. */
   readonly login: Login;
   #current = 0;
@@ -59,8 +59,8 @@ export class EndpointSet {
       );
     }
     this.login = new Login(identity);
-    this.#make = (name) => new Endpoint(name, tls, connection, () => this.login.token);
-    this.#endpoints = names.map(this.#make);
+    this.#createEndpoint = (name) => new Endpoint(name, tls, connection, () => this.login.token);
+    this.#endpoints = names.map(this.#createEndpoint);
   }
 
   /** Whether a connection attempt is still pending, possibly waiting for its handshake. */
@@ -69,14 +69,14 @@ export class EndpointSet {
   }
 
   /** Returns the endpoint with this name, creating it if it is not in the list. */
-  named(name: string): Endpoint {
-    const known = this.#endpoints.find((endpoint) => endpoint.name === name) ?? this.#others.get(name);
+  getOrCreate(name: string): Endpoint {
+    const known = this.#endpoints.find((endpoint) => endpoint.name === name) ?? this.#extraEndpoints.get(name);
     if (known !== undefined) return known;
-    if (this.#others.size >= ENDPOINTS_MAX) {
+    if (this.#extraEndpoints.size >= ENDPOINTS_MAX) {
       throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client is limited to ${ENDPOINTS_MAX} additional endpoints`);
     }
-    const endpoint = this.#make(name);
-    this.#others.set(name, endpoint);
+    const endpoint = this.#createEndpoint(name);
+    this.#extraEndpoints.set(name, endpoint);
     return endpoint;
   }
 
@@ -85,7 +85,7 @@ export class EndpointSet {
    * UNAVAILABLE and the reason for each failure. Login may take until `callDeadline`, the deadline for the whole call.
    * If this rejects, nothing other than the login has been sent.
    */
-  async connected(
+  async connect(
     deadline: number,
     signal?: AbortSignal,
     only?: Endpoint,
@@ -102,11 +102,11 @@ export class EndpointSet {
         const isConnected = !race?.winner && (await next.connect(Date.now() + share, signal, race?.enter(next)));
         const endpoint = isConnected ? next : race?.winner;
         if (this.#closed) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
-        if (signal?.aborted) throw cancelled(signal);
+        if (signal?.aborted) throw canceledError(signal);
         if (endpoint !== undefined) {
           if (only === undefined) this.#current = candidates.indexOf(endpoint);
           try {
-            await this.login.on(endpoint, callDeadline, signal);
+            await this.login.ensureToken(endpoint, callDeadline, signal);
           } catch (error) {
             this.report(endpoint, error);
             throw error;
@@ -114,28 +114,30 @@ export class EndpointSet {
           return endpoint;
         }
       }
-      const pause = choosePause(candidates, deadline - Date.now(), round === 0);
-      if (pause === undefined) break;
-      await sleep(pause, signal);
+      const delayMs = computeRetryDelay(candidates, deadline - Date.now(), round === 0);
+      if (delayMs === undefined) break;
+      await sleep(delayMs, signal);
     }
-    const reasons = await Promise.all(candidates.map(async (one) => `${one.name}: ${await one.reason(callDeadline)}`));
+    const reasons = await Promise.all(
+      candidates.map(async (candidate) => `${candidate.name}: ${await candidate.reason(callDeadline)}`),
+    );
     throw otherError(GrpcStatus.UNAVAILABLE, reasons.join('; '));
   }
 
   /** Marks `endpoint` as failed, so that the next call starts with a different endpoint. */
-  failed(endpoint: Endpoint): void {
+  markFailed(endpoint: Endpoint): void {
     if (this.#endpoints[this.#current] === endpoint) this.#current = (this.#current + 1) % this.#endpoints.length;
   }
 
   /** Reports a failed call. If `endpoint` was unreachable, the next call starts with a different endpoint. */
   report(endpoint: Endpoint, error: unknown): void {
-    if (error instanceof RosterError && error.kind === 'unreachable') this.failed(endpoint);
+    if (error instanceof RosterError && error.kind === 'unreachable') this.markFailed(endpoint);
   }
 
   close(): void {
     this.#closed = true;
     for (const endpoint of this.#endpoints) endpoint.close();
-    for (const endpoint of this.#others.values()) endpoint.close();
+    for (const endpoint of this.#extraEndpoints.values()) endpoint.close();
   }
 }
 
@@ -143,10 +145,10 @@ export class EndpointSet {
  * Returns the delay before the next round, or undefined if there is no time for another. Channels back off with jitter,
  * so an earlier round would have nothing to try.
  */
-function choosePause(candidates: readonly Endpoint[], remainingMs: number, isFirst: boolean): number | undefined {
-  if (remainingMs <= PAUSE_MS_MIN) return undefined;
-  if (candidates.some(({ backoffMs }) => backoffMs === 0)) return PAUSE_MS_MIN;
+function computeRetryDelay(candidates: readonly Endpoint[], remainingMs: number, isFirst: boolean): number | undefined {
+  if (remainingMs <= RETRY_DELAY_MS_MIN) return undefined;
+  if (candidates.some(({ backoffMs }) => backoffMs === 0)) return RETRY_DELAY_MS_MIN;
   // Timers can fire a millisecond early.
-  const pauses = candidates.map(({ backoffMs }) => Math.ceil(backoffMs) + 1).filter((ms) => ms < remainingMs);
-  return isFirst || pauses.length > 0 ? Math.max(PAUSE_MS_MIN, ...pauses) : undefined;
+  const delays = candidates.map(({ backoffMs }) => Math.ceil(backoffMs) + 1).filter((ms) => ms < remainingMs);
+  return isFirst || delays.length > 0 ? Math.max(RETRY_DELAY_MS_MIN, ...delays) : undefined;
 }

@@ -3,16 +3,16 @@
  * RosterErrors. Never retries a call.
  */
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import type { Callable } from '../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../core/rpc/rpc.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { onAbort } from '../../lib/host/wait.ts';
-import { type Address, parseEndpoint, socketAddress } from './address.ts';
-import { whyNotConnected } from './connection-probe.ts';
+import { type Address, parseEndpoint, toSocketAddress } from './address.ts';
+import { diagnoseConnectionFailure } from './connection-probe.ts';
 import { Channel, type DialRace, type Request } from './grpc/channel.ts';
 import { GrpcError } from './grpc/grpc-error.ts';
 import { MessageStream } from './grpc/message-stream.ts';
 import type { ResponseBudget } from './grpc/response-budget.ts';
-import { connectionOptions, loadSecureContext, type TlsOptions } from './tls.ts';
+import { buildTlsConnectOptions, loadSecureContext, type TlsOptions } from './tls.ts';
 
 export type Duplex<Req, Res> = MessageStream<Req, Res>;
 
@@ -28,7 +28,7 @@ export interface StreamOptions {
 export type RequestMetadata = Readonly<Record<string, string>>;
 
 /** Failure reasons that need no further diagnosis. Any other reason triggers a connection probe. */
-const CLEAR = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ENOENT|EACCES|UNREACH|ETIMEDOUT|proxy|no response/i;
+const SELF_EXPLANATORY_REASONS = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ENOENT|EACCES|UNREACH|ETIMEDOUT|proxy|no response/i;
 /** Timeout for diagnosing a failed connection, in addition to the connect timeout. */
 const PROBE_MS_MAX = 1_000;
 /** A probe costs the server a TLS handshake, so all calls that fail within this interval share one probe. */
@@ -40,7 +40,7 @@ const KEEPALIVE_MS_MIN = 10_000;
  * Go and Raft library errors that etcd 3.4 returns with status UNKNOWN when it has no leader, is transferring
  * leadership, or is stopping. None of them is a rejection, and after the first two a write may still be applied.
  */
-const GIVEN_UP: ReadonlyMap<string, GrpcStatus> = new Map([
+const TRANSIENT_ERROR_STATUSES: ReadonlyMap<string, GrpcStatus> = new Map([
   ['context deadline exceeded', GrpcStatus.DEADLINE_EXCEEDED],
   ['context canceled', GrpcStatus.UNAVAILABLE],
   ['raft proposal dropped', GrpcStatus.UNAVAILABLE],
@@ -84,9 +84,9 @@ export class Endpoint {
     if (secure) loadSecureContext(this.#tls);
     const { keepaliveTimeMs, keepaliveTimeoutMs, sendBytesMax, receiveBytesMax, responseBudget } = connection;
     this.#channel = new Channel({
-      address: socketAddress(this.#address),
+      address: toSocketAddress(this.#address),
       authority: path === undefined ? target : host,
-      tls: secure ? () => connectionOptions(host, this.#tls) : undefined,
+      tls: secure ? () => buildTlsConnectOptions(host, this.#tls) : undefined,
       keepalive: {
         ...(keepaliveTimeMs && { timeMs: Math.max(keepaliveTimeMs, KEEPALIVE_MS_MIN) }),
         ...(keepaliveTimeoutMs && { timeoutMs: keepaliveTimeoutMs }),
@@ -116,9 +116,9 @@ export class Endpoint {
   async reason(deadline: number): Promise<string> {
     // Without a reason, the attempt is still pending, and a probe would only add to the load of a slow server.
     const reason = this.#channel.reason || 'no response';
-    if (CLEAR.test(reason)) return reason;
+    if (SELF_EXPLANATORY_REASONS.test(reason)) return reason;
     if (this.#probe?.reason !== reason || performance.now() >= this.#probe.untilMs) {
-      const result = whyNotConnected(this.#address, this.#tls, Math.min(deadline, Date.now() + PROBE_MS_MAX));
+      const result = diagnoseConnectionFailure(this.#address, this.#tls, Math.min(deadline, Date.now() + PROBE_MS_MAX));
       this.#probe = { reason, untilMs: performance.now() + PROBE_INTERVAL_MS, result };
     }
     return this.#probe.result;
@@ -126,70 +126,75 @@ export class Endpoint {
 
   /** Makes a single call without retries. Rejects with a RosterError. */
   async unary<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     deadline: number,
     signal?: AbortSignal,
     metadata: RequestMetadata = {},
   ): Promise<Res> {
-    if (signal?.aborted) throw cancelled(signal);
+    if (signal?.aborted) throw canceledError(signal);
     const message = encode(method.request, request);
     try {
-      const response = await this.#channel.unary(this.#request(method, metadata, deadline), message, signal);
+      const response = await this.#channel.unary(this.#buildRequest(method, metadata, deadline), message, signal);
       return decode(method.response, response);
     } catch (error) {
-      throw signal?.aborted ? cancelled(signal) : this.errorOf(error as Error);
+      throw signal?.aborted ? canceledError(signal) : this.toRosterError(error as Error);
     }
   }
 
   /** Opens a bidirectional stream. */
-  stream<Req extends object, Res extends object>(method: Callable<Req, Res>, options: StreamOptions): Duplex<Req, Res> {
+  stream<Req extends object, Res extends object>(
+    method: ClientRpc<Req, Res>,
+    options: StreamOptions,
+  ): Duplex<Req, Res> {
     const metadata = { ...options.metadata, ...(options.requireLeader && { hasleader: 'true' }) };
     const codec = {
       encode: (request: Req) => encode(method.request, request),
       decode: (bytes: Buffer) => decode(method.response, bytes),
     };
     return new MessageStream(codec, (events) =>
-      this.#channel.call(this.#request(method, metadata, options.deadline), events),
+      this.#channel.call(this.#buildRequest(method, metadata, options.deadline), events),
     );
   }
 
   /** Sends one request and returns a stream of responses. Fails with a RosterError. */
-  async *answers<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+  async *serverStream<Req extends object, Res extends object>(
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     signal?: AbortSignal,
   ): AsyncGenerator<Res, void> {
     const stream = this.stream(method, {});
-    const forget = onAbort(signal, () => stream.cancel());
+    const removeListener = onAbort(signal, () => stream.cancel());
     stream.write(request as Req);
     stream.end();
     try {
       yield* stream;
     } catch (error) {
-      throw signal?.aborted ? cancelled(signal) : this.errorOf(error as Error);
+      throw signal?.aborted ? canceledError(signal) : this.toRosterError(error as Error);
     } finally {
-      forget();
+      removeListener();
     }
   }
 
   /** Converts a call or stream error from this endpoint to a RosterError. */
-  errorOf(error: Error): RosterError {
+  toRosterError(error: Error): RosterError {
     if (error instanceof RosterError) return error;
     if (!(error instanceof GrpcError)) throw error;
     const { message } = error;
-    const status = (error.status === GrpcStatus.UNKNOWN && GIVEN_UP.get(message)) || error.status;
+    const status = (error.status === GrpcStatus.UNKNOWN && TRANSIENT_ERROR_STATUSES.get(message)) || error.status;
     const known = errorFromText(status, message, { cause: error });
     // Preserve the server's message. If there was no response, prefix it with the endpoint name.
-    const silent = status === GrpcStatus.UNAVAILABLE || status === GrpcStatus.DEADLINE_EXCEEDED;
-    return known.code === 'Other' && silent ? otherError(status, `${this.name}: ${message}`, { cause: error }) : known;
+    const isUnreachable = status === GrpcStatus.UNAVAILABLE || status === GrpcStatus.DEADLINE_EXCEEDED;
+    return known.code === 'Other' && isUnreachable
+      ? otherError(status, `${this.name}: ${message}`, { cause: error })
+      : known;
   }
 
   close(): void {
     this.#channel.close();
   }
 
-  #request({ path }: Callable, metadata: RequestMetadata, deadline: number | undefined): Request {
+  #buildRequest({ path }: ClientRpc, metadata: RequestMetadata, deadline: number | undefined): Request {
     const token = this.#token();
     return { path, metadata: token === undefined ? metadata : { ...metadata, token }, deadline };
   }
@@ -201,6 +206,6 @@ export function wasUnhandled({ cause }: RosterError): boolean {
 }
 
 /** Returns the error for a call that was aborted through its AbortSignal. */
-export function cancelled(signal: AbortSignal): RosterError {
+export function canceledError(signal: AbortSignal): RosterError {
   return otherError(GrpcStatus.CANCELLED, 'the call was canceled', { cause: signal.reason });
 }

@@ -1,8 +1,8 @@
 /** A plain HTTP request to a member's client port, using the client's TLS settings. */
 import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
-import { parseEndpoint, socketAddress } from './address.ts';
-import { connectionOptions, type TlsOptions } from './tls.ts';
+import { parseEndpoint, toSocketAddress } from './address.ts';
+import { buildTlsConnectOptions, type TlsOptions } from './tls.ts';
 
 export interface HttpResponse {
   readonly text: string;
@@ -17,14 +17,14 @@ export async function httpGet(
   signal: AbortSignal,
 ): Promise<HttpResponse> {
   const address = parseEndpoint(endpoint, tls !== undefined);
-  const where = socketAddress(address);
+  const target = toSocketAddress(address);
   const options = {
     path,
     signal,
     agent: false,
     headers: { host: address.path === undefined ? address.target : address.host },
-    ...('path' in where ? { socketPath: where.path } : where),
-    ...(address.secure && connectionOptions(address.host, tls ?? {})),
+    ...('path' in target ? { socketPath: target.path } : target),
+    ...(address.secure && buildTlsConnectOptions(address.host, tls ?? {})),
   };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     (address.secure ? secureRequest : plainRequest)(options, resolve).once('error', reject).end();

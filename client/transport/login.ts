@@ -5,11 +5,11 @@
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
-import { cancelled, type Endpoint } from './endpoint.ts';
+import { canceledError, type Endpoint } from './endpoint.ts';
 
 /** Backoff bounds for logins after the server reports too many requests. */
-const OVERLOAD_PAUSE_MS_MIN = 200;
-const OVERLOAD_PAUSE_MS_MAX = 10_000;
+const OVERLOAD_BACKOFF_MS_MIN = 200;
+const OVERLOAD_BACKOFF_MS_MAX = 10_000;
 /**
  * A call waits out the backoff only if that leaves this much time, or half of its remaining time if less, for the login
  * and the call itself.
@@ -25,7 +25,7 @@ export interface Credentials {
   token?: string;
 }
 
-export const currentPassword = (password: Credentials['password']): string | undefined =>
+export const resolvePassword = (password: Credentials['password']): string | undefined =>
   typeof password === 'function' ? password() : password;
 
 export class Login {
@@ -34,9 +34,9 @@ export class Login {
   #token: string | undefined;
   #done: boolean;
   #hasSucceeded = false;
-  #underWay: Promise<void> | undefined;
+  #pendingLogin: Promise<void> | undefined;
   /** Shared by all of the client's calls, because independent retries would multiply the load. */
-  readonly #backoff = new Backoff(OVERLOAD_PAUSE_MS_MIN, OVERLOAD_PAUSE_MS_MAX);
+  readonly #backoff = new Backoff(OVERLOAD_BACKOFF_MS_MIN, OVERLOAD_BACKOFF_MS_MAX);
   #overload: { readonly error: RosterError; readonly untilMs: number } | undefined;
 
   constructor({ user, password, token }: Credentials) {
@@ -55,18 +55,18 @@ export class Login {
    * Obtains a token from `endpoint` if there is none yet. Concurrent calls wait for the pending login, because a
    * password check can take the server seconds. Rejects with a RosterError if the login is rejected.
    */
-  async on(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+  async ensureToken(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
     while (!this.#done) {
-      if (this.#underWay === undefined) {
-        this.#underWay = this.#logIn(endpoint, deadline, signal).finally(() => {
-          this.#underWay = undefined;
+      if (this.#pendingLogin === undefined) {
+        this.#pendingLogin = this.#logIn(endpoint, deadline, signal).finally(() => {
+          this.#pendingLogin = undefined;
         });
-        return this.#underWay;
+        return this.#pendingLogin;
       }
-      const ended = this.#underWay.catch(ignorePassing).then(() => true);
+      const ended = this.#pendingLogin.catch(ignoreTransient).then(() => true);
       if (!(await withTimeout(ended, Math.max(deadline - Date.now(), 0), signal)))
-        throw signal?.aborted ? cancelled(signal) : slow(endpoint, started);
+        throw signal?.aborted ? canceledError(signal) : loginTimeoutError(endpoint, started);
     }
   }
 
@@ -86,11 +86,11 @@ export class Login {
   async #attempt(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
     try {
-      const request = { name: this.#user!, password: currentPassword(this.#password) ?? '' };
+      const request = { name: this.#user!, password: resolvePassword(this.#password) ?? '' };
       this.#token = (await endpoint.unary(rpcs.authenticate, request, deadline, signal)).token;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      if (error.status === GrpcStatus.DEADLINE_EXCEEDED) throw slow(endpoint, started, error);
+      if (error.status === GrpcStatus.DEADLINE_EXCEEDED) throw loginTimeoutError(endpoint, started, error);
       if (error.code === 'RequestTooManyRequests') {
         this.#overload = { error, untilMs: performance.now() + this.#backoff.next() };
         return;
@@ -113,7 +113,7 @@ export class Login {
    * Returns whether a request that used the token `sent` and failed with `error` may succeed after a new login. If so,
    * discards the token, unless another request has already discarded or replaced it.
    */
-  renewable(error: unknown, sent: string | undefined): boolean {
+  invalidateRejectedToken(error: unknown, sent: string | undefined): boolean {
     if (this.#user === undefined || !(error instanceof RosterError) || !NEEDS_LOGIN.has(error.code)) return false;
     if (sent === this.#token) {
       this.#token = undefined;
@@ -126,18 +126,18 @@ export class Login {
 /** `UserEmpty` means that a request had no token, for example because auth was off at the last login. */
 const NEEDS_LOGIN: ReadonlySet<string | undefined> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
 
-const PASSING: ReadonlySet<number> = new Set([
+const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([
   GrpcStatus.CANCELLED,
   GrpcStatus.DEADLINE_EXCEEDED,
   GrpcStatus.UNAVAILABLE,
 ]);
 
 /** A timeout or connection error in the call that performs the login must not fail the calls waiting for it. */
-function ignorePassing(error: unknown): void {
-  if (!(error instanceof RosterError && PASSING.has(error.status))) throw error;
+function ignoreTransient(error: unknown): void {
+  if (!(error instanceof RosterError && TRANSIENT_STATUSES.has(error.status))) throw error;
 }
 
-function slow(endpoint: Endpoint, started: number, cause?: RosterError): RosterError {
+function loginTimeoutError(endpoint: Endpoint, started: number, cause?: RosterError): RosterError {
   const seconds = ((Date.now() - started) / 1_000).toFixed(1);
   const text = `${endpoint.name}: authentication timed out after ${seconds} s`;
   return otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause });

@@ -3,13 +3,13 @@
  * failover. The owner sends the requests and resends them after a reconnect.
  */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import type { Callable } from '../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../core/rpc/rpc.ts';
 import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
 import type { Duplex, StreamOptions } from './endpoint.ts';
 import type { EndpointSet } from './endpoint-set.ts';
 
 /** Timeout for a single connection attempt, after which the owner is notified. */
-const CONNECT_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 5_000;
 
 export interface StreamOwner<Res> {
   /** A new stream is open. Requests sent on earlier streams must be resent. */
@@ -21,18 +21,18 @@ export interface StreamOwner<Res> {
   unreachable?(error: RosterError): void;
 }
 
-export class LastingStream<Req extends object, Res extends object> {
+export class PersistentStream<Req extends object, Res extends object> {
   readonly #endpoints: EndpointSet;
-  readonly #method: Callable<Req, Res>;
+  readonly #method: ClientRpc<Req, Res>;
   readonly #owner: StreamOwner<Res>;
   readonly #options: StreamOptions;
-  #life: AbortController | undefined;
+  #controller: AbortController | undefined;
   #stream: Duplex<Req, Res> | undefined;
   /** The token with which the stream was opened. */
   #token: string | undefined;
   #restartReason: RosterError | undefined;
 
-  constructor(endpoints: EndpointSet, method: Callable<Req, Res>, owner: StreamOwner<Res>, options: StreamOptions) {
+  constructor(endpoints: EndpointSet, method: ClientRpc<Req, Res>, owner: StreamOwner<Res>, options: StreamOptions) {
     this.#endpoints = endpoints;
     this.#method = method;
     this.#owner = owner;
@@ -41,15 +41,15 @@ export class LastingStream<Req extends object, Res extends object> {
 
   /** Opens the stream and keeps it open. Does nothing if it is already started. */
   start(): void {
-    if (this.#life !== undefined) return;
-    this.#life = new AbortController();
-    void this.#run(this.#life.signal);
+    if (this.#controller !== undefined) return;
+    this.#controller = new AbortController();
+    void this.#run(this.#controller.signal);
   }
 
   /** Closes the stream and does not reopen it. */
   stop(): void {
-    this.#life?.abort();
-    this.#life = undefined;
+    this.#controller?.abort();
+    this.#controller = undefined;
     this.#stream = undefined;
   }
 
@@ -61,7 +61,7 @@ export class LastingStream<Req extends object, Res extends object> {
 
   /** Reopens the stream if `error`, received in a response, requires a new login. Returns true in that case. */
   renewLogin(error: RosterError): boolean {
-    const renewable = this.#endpoints.login.renewable(error, this.#token);
+    const renewable = this.#endpoints.login.invalidateRejectedToken(error, this.#token);
     if (renewable) this.restart(otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error }));
     return renewable;
   }
@@ -76,7 +76,7 @@ export class LastingStream<Req extends object, Res extends object> {
   async #run(signal: AbortSignal): Promise<void> {
     const backoff = new Backoff();
     while (!signal.aborted) {
-      const error = await this.#once(signal, backoff);
+      const error = await this.#runOnce(signal, backoff);
       if (signal.aborted) return;
       this.#stream = undefined;
       this.#owner.broken(error);
@@ -85,13 +85,13 @@ export class LastingStream<Req extends object, Res extends object> {
   }
 
   /** Opens one stream, and resolves with the error that ended it. */
-  async #once(signal: AbortSignal, backoff: Backoff): Promise<RosterError> {
+  async #runOnce(signal: AbortSignal, backoff: Backoff): Promise<RosterError> {
     try {
-      const endpoint = await this.#endpoints.connected(Date.now() + CONNECT_MS, signal);
+      const endpoint = await this.#endpoints.connect(Date.now() + CONNECT_TIMEOUT_MS, signal);
       const { token } = this.#endpoints.login;
       const stream = endpoint.stream(this.#method, this.#options);
       const ended = new Promise<RosterError>((resolve) => {
-        stream.on('error', (error: Error) => resolve(endpoint.errorOf(error)));
+        stream.on('error', (error: Error) => resolve(endpoint.toRosterError(error)));
         stream.on('end', () =>
           resolve(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the server closed the stream`)),
         );
@@ -101,7 +101,7 @@ export class LastingStream<Req extends object, Res extends object> {
         backoff.reset();
         this.#owner.message(response);
       });
-      const forget = onAbort(signal, () => stream.cancel());
+      const removeListener = onAbort(signal, () => stream.cancel());
       if (!signal.aborted) {
         this.#stream = stream;
         this.#token = token;
@@ -109,13 +109,13 @@ export class LastingStream<Req extends object, Res extends object> {
         this.#owner.opened();
       }
       const error = await ended;
-      forget();
+      removeListener();
       if (signal.aborted) return error;
       // If the token expired in the meantime, the next attempt gets a new one.
-      if (this.#endpoints.login.renewable(error, token)) {
+      if (this.#endpoints.login.invalidateRejectedToken(error, token)) {
         return otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: ${error.message}`, { cause: error });
       }
-      this.#endpoints.failed(endpoint);
+      this.#endpoints.markFailed(endpoint);
       return this.#restartReason ?? error;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;

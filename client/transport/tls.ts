@@ -11,7 +11,7 @@ import nodeTls, {
   type SecureContext,
 } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import { checkPem, type Pem, pemOptions } from '../../lib/host/pem.ts';
+import { buildTlsOptions, checkPem, type Pem } from '../../lib/host/pem.ts';
 
 export interface TlsOptions extends Pem {
   /** Accepts any certificate. For testing only, because it offers no protection against impersonation. */
@@ -36,9 +36,9 @@ const contexts = new WeakMap<TlsOptions, { readonly pem: Pem; readonly context: 
  * Throws if the certificates are invalid. They are reparsed only when they change, because parsing would otherwise
  * dominate the cost of each reconnect attempt.
  */
-export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): SecureContext {
-  const known = contexts.get(tls);
-  if (known !== undefined && isDeepStrictEqual(known.pem, pem)) return known.context;
+export function loadSecureContext(tls: TlsOptions, pem = buildTlsOptions(tls)): SecureContext {
+  const cached = contexts.get(tls);
+  if (cached !== undefined && isDeepStrictEqual(cached.pem, pem)) return cached.context;
   checkPem(pem);
   const context = createSecureContext({ ...pem, ecdhCurve: chooseKeyExchange() });
   contexts.set(tls, { pem, context });
@@ -46,21 +46,21 @@ export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): Secur
 }
 
 /** Builds the node:tls options for a new connection to `host`. An IPv6 address includes its brackets. */
-export function connectionOptions(host: string, tls: TlsOptions): ConnectionOptions {
-  const pem = pemOptions(tls);
+export function buildTlsConnectOptions(host: string, tls: TlsOptions): ConnectionOptions {
+  const pem = buildTlsOptions(tls);
   return {
     // An HTTPS agent uses these fields to key its connection pool.
     ...pem,
     secureContext: loadSecureContext(tls, pem),
-    ...verification(host, tls),
+    ...buildVerificationOptions(host, tls),
     // RFC 6066 does not allow an IP address as the server name.
-    ...(addressOf(host) === undefined && { servername: host }),
+    ...(parseIpAddress(host) === undefined && { servername: host }),
   };
 }
 
-function verification(host: string, tls: TlsOptions): Verification {
+function buildVerificationOptions(host: string, tls: TlsOptions): Verification {
   if (tls.insecureSkipVerify) return { rejectUnauthorized: false, checkServerIdentity: () => undefined };
-  const address = addressOf(host);
+  const address = parseIpAddress(host);
   if (address === undefined) return {};
   // The certificate must be valid for the address, not for the name that was sent.
   return { checkServerIdentity: (_name, cert) => checkServerIdentity(address, cert) };
@@ -70,7 +70,7 @@ function verification(host: string, tls: TlsOptions): Verification {
  * Returns `host` as an IP address, or undefined if it is not one. The zone is dropped because it is local to this host,
  * so no certificate includes it.
  */
-function addressOf(host: string): string | undefined {
+function parseIpAddress(host: string): string | undefined {
   const address = host.replace(/^\[([^%]*)(?:%.*)?\]$/, '$1');
   return isIP(address) === 0 ? undefined : address;
 }

@@ -61,7 +61,7 @@ export class Checkpoint implements WatchHistory {
   #witness: { readonly key: ByteString; readonly fingerprint: Fingerprint | undefined } | undefined;
   #count: number | undefined;
   /** The fingerprint of every key, kept only while the range is small. */
-  #all: Map<ByteString, Fingerprint> | undefined;
+  #fingerprints: Map<ByteString, Fingerprint> | undefined;
 
   constructor(client: Pick<EtcdClient, 'range'>, range: KeyRange, start: CheckpointStart) {
     const { revision, kvs, startRevision = 0, isFiltered } = start;
@@ -76,7 +76,7 @@ export class Checkpoint implements WatchHistory {
     this.#lastWrite = newest?.mod_revision ?? 0;
     this.#witness = newest && { key: newest.key, fingerprint: takeFingerprint(newest) };
     this.#count = kvs.length;
-    if (kvs.length <= COMPARED_KEYS_MAX) this.#all = new Map(kvs.map((kv) => [kv.key, takeFingerprint(kv)]));
+    if (kvs.length <= COMPARED_KEYS_MAX) this.#fingerprints = new Map(kvs.map((kv) => [kv.key, takeFingerprint(kv)]));
   }
 
   /** All changes to the range up to this revision have been seen. */
@@ -97,16 +97,16 @@ export class Checkpoint implements WatchHistory {
     for (const event of events) {
       const { key, version } = event.kv;
       this.#count += isDeletion(event) ? -1 : Number(version === 1);
-      if (this.#count > COMPARED_KEYS_MAX) this.#all = undefined;
-      if (isDeletion(event)) this.#all?.delete(key);
-      else this.#all?.set(key, takeFingerprint(event.kv));
+      if (this.#count > COMPARED_KEYS_MAX) this.#fingerprints = undefined;
+      if (isDeletion(event)) this.#fingerprints?.delete(key);
+      else this.#fingerprints?.set(key, takeFingerprint(event.kv));
     }
   }
 
   async findReset(signal: AbortSignal): Promise<number | undefined> {
     if (this.#revision === 0) return undefined;
     let header: ResponseHeader | undefined;
-    const read: Read = async (request) => {
+    const read: RangeReader = async (request) => {
       const response = await this.#client.range(request, { signal });
       ({ header } = response);
       return response;
@@ -128,9 +128,9 @@ export class Checkpoint implements WatchHistory {
   }
 
   /** A restore preserves a prefix of the history, so one matching change implies that all earlier changes match too. */
-  async #compare(read: Read): Promise<boolean> {
+  async #compare(read: RangeReader): Promise<boolean> {
     const revision = this.#revision;
-    const all = this.#all;
+    const all = this.#fingerprints;
     if (all !== undefined && sumBytes(all.values()) <= COMPARED_BYTES_MAX) {
       const { kvs } = await read({ ...this.range, revision, limit: all.size + 1 });
       return kvs.length === all.size && kvs.every((kv) => matches(kv, all.get(kv.key)));
@@ -143,7 +143,7 @@ export class Checkpoint implements WatchHistory {
     return kvs.length === 0 && count === (this.#count ?? count);
   }
 
-  async #hasWitness(read: Read): Promise<boolean> {
+  async #hasWitness(read: RangeReader): Promise<boolean> {
     const revision = this.#isFiltered && this.#witness !== undefined ? this.#lastWrite : this.#revision;
     if (this.#witness === undefined) {
       // Fails if the store has not reached the revision.
@@ -164,7 +164,7 @@ export class Checkpoint implements WatchHistory {
   }
 }
 
-type Read = (request: Partial<RangeRequest>) => Promise<RangeResponse>;
+type RangeReader = (request: Partial<RangeRequest>) => Promise<RangeResponse>;
 
 const isDeletion = ({ type }: WatchEvent): boolean => type === EventType.values.DELETE;
 

@@ -10,7 +10,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { Backoff, sleep, within } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withChildSignal } from '../../lib/host/wait.ts';
 import type { CallOptions, HeartbeatGroup } from '../kv/api.ts';
 import { isDenial } from '../kv/denial.ts';
 import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.ts';
@@ -48,7 +48,7 @@ export class Heartbeat {
   readonly #signal: AbortSignal;
   readonly #backoff = new Backoff(100, 2_000);
   /** Watches that every heartbeat checks individually. */
-  readonly #single = new Set<Watch>();
+  readonly #ungrouped = new Set<Watch>();
   /** Idle watches, which are checked individually only when a heartbeat fails. The sets are never empty. */
   readonly #grouped = new Map<HeartbeatGroup, Set<Watch>>();
   /** Watches added after the latest heartbeat began, which it therefore cannot confirm. */
@@ -69,7 +69,7 @@ export class Heartbeat {
 
   /** Must be called when a watch that needs confirmations is created on the stream. */
   add(watch: Watch): void {
-    this.#single.add(watch);
+    this.#ungrouped.add(watch);
     this.#added.add(watch);
     this.#schedule(watch.isConfirmed ? watch.heartbeatIntervalMs : RESUME_DELAY_MS);
   }
@@ -77,7 +77,7 @@ export class Heartbeat {
   /** Must be called when a watch leaves the stream. */
   delete(watch: Watch): void {
     this.ungroup(watch);
-    this.#single.delete(watch);
+    this.#ungrouped.delete(watch);
     this.#added.delete(watch);
   }
 
@@ -87,13 +87,13 @@ export class Heartbeat {
     const members = group && this.#grouped.get(group);
     if (group === undefined || !members?.delete(watch)) return;
     if (members.size === 0) this.#grouped.delete(group);
-    this.#single.add(watch);
+    this.#ungrouped.add(watch);
     watch.heartbeat?.onGrouped?.(false);
   }
 
   #groupIfIdle(watch: Watch): void {
     const group = watch.heartbeat?.group;
-    if (group === undefined || !watch.isIdleSince(this.#sample) || !this.#single.delete(watch)) return;
+    if (group === undefined || !watch.isIdleSince(this.#sample) || !this.#ungrouped.delete(watch)) return;
     this.#grouped.set(group, (this.#grouped.get(group) ?? new Set<Watch>()).add(watch));
     watch.heartbeat?.onGrouped?.(true);
   }
@@ -106,15 +106,15 @@ export class Heartbeat {
   async #beat(): Promise<void> {
     this.#added.clear();
     const [someGroup = []] = this.#grouped.values();
-    const [first] = this.#single.size > 0 ? this.#single : someGroup;
+    const [first] = this.#ungrouped.size > 0 ? this.#ungrouped : someGroup;
     if (first === undefined) return;
     this.#isBeating = true;
     const earlier = this.#sample;
     const error = await this.#check(first.key);
     if (this.#signal.aborted) return;
     this.#failures = error === undefined ? 0 : this.#failures + 1;
-    let delayMs = error === undefined ? this.#confirm(earlier) : this.#doubt(first, error);
-    for (const watch of this.#single) delayMs = Math.min(delayMs, watch.heartbeatIntervalMs);
+    let delayMs = error === undefined ? this.#confirm(earlier) : this.#handleFailure(first, error);
+    for (const watch of this.#ungrouped) delayMs = Math.min(delayMs, watch.heartbeatIntervalMs);
     if (this.#grouped.size > 0) delayMs = Math.min(delayMs, HEARTBEAT_INTERVAL_MS);
     this.#isBeating = false;
     this.#schedule(Math.min(delayMs, this.#deferredMs));
@@ -124,7 +124,7 @@ export class Heartbeat {
   /** Returns the delay until a lagging watch should be checked again. */
   #confirm(earlier: RevisionSample): number {
     this.#backoff.reset();
-    const watches = [...this.#single].filter((watch) => !this.#added.has(watch));
+    const watches = [...this.#ungrouped].filter((watch) => !this.#added.has(watch));
     for (const watch of watches) {
       watch.confirm(earlier);
       this.#groupIfIdle(watch);
@@ -137,13 +137,13 @@ export class Heartbeat {
    * Returns the delay before an early retry. Rejections are not retried early, because each attempt may cost the server
    * a login.
    */
-  #doubt(checked: Watch, error: RosterError): number {
+  #handleFailure(checked: Watch, error: RosterError): number {
     // etcd keeps serving a watch after its permission is revoked. End only this watch, because the others may still be
     // permitted.
     if (isDenial(error)) checked.end(error);
     else {
       for (const members of this.#grouped.values()) for (const watch of members) this.ungroup(watch);
-      for (const watch of [...this.#single]) watch.doubt(error);
+      for (const watch of [...this.#ungrouped]) watch.markUnconfirmed(error);
     }
     return error.kind === 'unreachable' ? this.#backoff.next() : Number.POSITIVE_INFINITY;
   }
@@ -166,8 +166,8 @@ export class Heartbeat {
     if (revision < reported) return this.#restart(`the store revision decreased from ${reported} to ${revision}`);
     const needsProbe = host.revision < revision || host.isAwaitingAnswer;
     // Allow a slow member extra time, because reopening its stream would only add load.
-    const patienceMs = PROBE_TIMEOUT_MS + SLOW_READ_FACTOR * (atMs - startMs);
-    if (needsProbe && !(await this.#isResponsive(key, patienceMs)))
+    const probeTimeoutMs = PROBE_TIMEOUT_MS + SLOW_READ_FACTOR * (atMs - startMs);
+    if (needsProbe && !(await this.#isResponsive(key, probeTimeoutMs)))
       return this.#restart('the watch stream is not responding');
     if (host.revision > 0 && host.revision < this.#sample.revision) {
       return this.#restart(`the member serving the watch is stuck at revision ${host.revision}`);
@@ -179,7 +179,9 @@ export class Heartbeat {
   /** Any response counts, because the probe response may be queued behind many events. */
   async #isResponsive(key: ByteString, timeoutMs: number): Promise<boolean> {
     const before = this.#host.responses;
-    await within(this.#signal, (until) => Promise.race([this.#host.probe(key, until), sleep(timeoutMs, until)]));
+    await withChildSignal(this.#signal, (until) =>
+      Promise.race([this.#host.probe(key, until), sleep(timeoutMs, until)]),
+    );
     // After a process stall, timers run before sockets are read, so give a pending response a chance to arrive.
     await nextTurn();
     return this.#host.responses > before;

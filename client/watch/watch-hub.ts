@@ -9,7 +9,7 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import type { WatchRequest, WatchResponse } from '../../core/wire/messages.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import type { EndpointSet } from '../transport/endpoint-set.ts';
-import { LastingStream } from '../transport/persistent-stream.ts';
+import { PersistentStream } from '../transport/persistent-stream.ts';
 import { Heartbeat, type HeartbeatHost } from './heartbeat.ts';
 import { Watch, type WatchHost } from './watch.ts';
 
@@ -29,7 +29,7 @@ const VERIFYING_MAX = 32;
 const ALL_WATCHES = -1n;
 
 /** Retrying after these errors would not change the result. */
-const FINAL: ReadonlySet<number> = new Set([
+const PERMANENT_STATUSES: ReadonlySet<number> = new Set([
   GrpcStatus.UNIMPLEMENTED,
   GrpcStatus.PERMISSION_DENIED,
   GrpcStatus.UNAUTHENTICATED,
@@ -49,7 +49,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
   readonly readRevision: HeartbeatHost['readRevision'];
   revision = 0;
   responses = 0;
-  readonly #stream: LastingStream<WatchRequest, WatchResponse>;
+  readonly #stream: PersistentStream<WatchRequest, WatchResponse>;
   readonly #watches = new Set<Watch>();
   /**
    * Watches whose create request on the current stream is still pending, in the order that the server will respond. An
@@ -62,15 +62,15 @@ export class WatchHub implements WatchHost, HeartbeatHost {
 
   constructor(endpoints: EndpointSet, readRevision: HeartbeatHost['readRevision']) {
     this.readRevision = readRevision;
-    this.#stream = new LastingStream(
+    this.#stream = new PersistentStream(
       endpoints,
       rpcs.watch,
       {
-        opened: () => this.#opened(),
-        message: (response) => this.#received(response),
-        broken: (error) => this.#broken(error),
+        opened: () => this.#onOpen(),
+        message: (response) => this.#onResponse(response),
+        broken: (error) => this.#onStreamError(error),
         unreachable: (error) => {
-          for (const watch of [...this.#watches]) watch.unreachable(error);
+          for (const watch of [...this.#watches]) watch.reportUnreachable(error);
         },
       },
       { requireLeader: true, metadata: { [VERIFIES_HEADER]: 'true' } },
@@ -111,8 +111,8 @@ export class WatchHub implements WatchHost, HeartbeatHost {
 
   release(watch: Watch): void {
     this.#session?.heartbeat.delete(watch);
-    const place = this.#creating.indexOf(watch);
-    if (place !== -1) this.#creating[place] = undefined;
+    const index = this.#creating.indexOf(watch);
+    if (index !== -1) this.#creating[index] = undefined;
     const id = this.#ids.get(watch);
     if (id === undefined) return;
     this.#byId.delete(id);
@@ -124,7 +124,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     this.release(watch);
     this.#watches.delete(watch);
     if (this.#watches.size > 0) return;
-    this.#forgetStream();
+    this.#resetSession();
     this.#stream.stop();
   }
 
@@ -162,14 +162,14 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     }
   }
 
-  #opened(): void {
-    this.#forgetStream();
+  #onOpen(): void {
+    this.#resetSession();
     const life = new AbortController();
     this.#session = { life, heartbeat: new Heartbeat(this, life.signal), unverified: [], verifying: 0 };
     for (const watch of this.#watches) if (!watch.released) this.create(watch);
   }
 
-  #received(response: WatchResponse): void {
+  #onResponse(response: WatchResponse): void {
     this.responses++;
     // etcd's gRPC proxy synthesizes some headers, which have no cluster ID.
     if (response.header?.cluster_id) this.revision = Math.max(this.revision, response.header.revision);
@@ -179,7 +179,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
         if (!response.canceled) this.#stream.send({ cancel_request: { watch_id: response.watch_id } });
         return;
       }
-      if (response.canceled && this.#tokenIsOld(response)) return;
+      if (response.canceled && this.#renewExpiredToken(response)) return;
       if (!response.canceled) {
         this.#byId.set(response.watch_id, watch);
         this.#ids.set(watch, response.watch_id);
@@ -188,14 +188,14 @@ export class WatchHub implements WatchHost, HeartbeatHost {
       return;
     }
     if (response.watch_id === ALL_WATCHES) {
-      for (const watch of this.#byId.values()) watch.receiveAnswer(response.header?.revision ?? 0);
+      for (const watch of this.#byId.values()) watch.receiveProgressResponse(response.header?.revision ?? 0);
       return;
     }
     const watch = this.#byId.get(response.watch_id);
     if (watch === undefined) return;
     if (response.canceled && response.compact_revision === 0) {
       // A password change cancels the watches created with older tokens.
-      if (this.#tokenIsOld(response)) return;
+      if (this.#renewExpiredToken(response)) return;
       // The server has already removed the watch, so there is no need to cancel it. A compacted watch is different:
       // etcd still counts it as unsynced, and sends no progress notifications on this stream until it is canceled.
       this.#byId.delete(response.watch_id);
@@ -206,7 +206,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
   }
 
   /** If a new login would help, reopens the stream with all its watches and returns true. */
-  #tokenIsOld({ cancel_reason }: WatchResponse): boolean {
+  #renewExpiredToken({ cancel_reason }: WatchResponse): boolean {
     const error = errorFromText(
       GrpcStatus.UNAUTHENTICATED,
       cancel_reason.replace(/^rpc error: code = \w+ desc = /, ''),
@@ -214,15 +214,15 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     return this.#stream.renewLogin(error);
   }
 
-  #broken(error: RosterError): void {
-    this.#forgetStream();
+  #onStreamError(error: RosterError): void {
+    this.#resetSession();
     for (const watch of [...this.#watches]) {
-      if (FINAL.has(error.status)) watch.end(error);
+      if (PERMANENT_STATUSES.has(error.status)) watch.end(error);
       else watch.interrupt(error);
     }
   }
 
-  #forgetStream(): void {
+  #resetSession(): void {
     this.#session?.life.abort();
     this.#session = undefined;
     this.revision = 0;

@@ -4,7 +4,7 @@
  */
 import { errorFromText, GrpcStatus, isPermanent, otherError, type RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { type Event, type ResponseHeader, WatchCreateRequest, type WatchResponse } from '../../core/wire/messages.ts';
 import type { WatchEvent, WatchHeartbeat, WatchHistory, WatchItem } from '../kv/api.ts';
 import { LagError } from './lag-error.ts';
@@ -45,12 +45,12 @@ export interface WatchHost {
   remove(watch: Watch): void;
 }
 
-interface Waiting {
+interface Waiter {
   resolve(result: IteratorResult<WatchItem>): void;
   reject(error: RosterError): void;
 }
 
-interface Queued {
+interface QueuedItem {
   item: WatchItem;
   bytes: number;
 }
@@ -60,14 +60,14 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   readonly #request: WatchCreateRequest;
   readonly #hooks: WatchHooks;
   /** The first revision that is not queued yet; 0 until the server has reported the current one. */
-  #next: number;
-  #parts: Event[] = [];
-  #queue: Queued[] = [];
+  #nextRevision: number;
+  #fragments: Event[] = [];
+  #queue: QueuedItem[] = [];
   #queuedBytes = 0;
   #released = false;
-  #over = false;
+  #isEnded = false;
   #failure: RosterError | undefined;
-  #waiting: Waiting[] = [];
+  #waiters: Waiter[] = [];
   #isConfirmed: boolean;
   #mustVerify = false;
   #lastEventsMs = Number.NEGATIVE_INFINITY;
@@ -76,8 +76,8 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   constructor(host: WatchHost, request: Partial<WatchCreateRequest>, hooks: WatchHooks = {}) {
     this.#host = host;
-    this.#request = { ...defaults(WatchCreateRequest), ...request };
-    this.#next = this.#request.start_revision;
+    this.#request = { ...createDefaultMessage(WatchCreateRequest), ...request };
+    this.#nextRevision = this.#request.start_revision;
     this.#hooks = hooks;
     this.#isConfirmed = hooks.heartbeat?.isConfirmed ?? false;
   }
@@ -88,7 +88,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     const queued = this.#queue.shift();
     if (queued !== undefined) {
       this.#queuedBytes -= queued.bytes;
-      this.#takeUpAgain();
+      this.#resumeIfDrained();
       return Promise.resolve({ value: queued.item, done: false });
     }
     if (this.#failure !== undefined) {
@@ -96,9 +96,9 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
       this.#failure = undefined;
       return Promise.reject(failure);
     }
-    if (this.#over) return Promise.resolve({ value: undefined, done: true });
+    if (this.#isEnded) return Promise.resolve({ value: undefined, done: true });
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject });
+      this.#waiters.push({ resolve, reject });
     });
   }
 
@@ -114,8 +114,8 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     return this;
   }
 
-  #takeUpAgain(): void {
-    if (!this.#released || this.#over) return;
+  #resumeIfDrained(): void {
+    if (!this.#released || this.#isEnded) return;
     if (this.#queue.length > WATCH_QUEUE_ITEMS_MAX / 2 || this.#queuedBytes > WATCH_QUEUE_BYTES_MAX / 2) return;
     this.#released = false;
     this.#host.create(this);
@@ -140,10 +140,10 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   /** Called when the stream fails or cannot be opened. */
   interrupt(error: RosterError): void {
     this.#mustVerify = true;
-    this.doubt(error);
+    this.markUnconfirmed(error);
   }
 
-  unreachable(error: RosterError): void {
+  reportUnreachable(error: RosterError): void {
     this.#hooks.onUnreachable?.(error);
   }
 
@@ -154,7 +154,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
       if (isPermanent(error)) return undefined;
       throw error;
     });
-    if (signal.aborted || this.#over) return;
+    if (signal.aborted || this.#isEnded) return;
     this.#mustVerify = false;
     const compactRevision = current ?? this.#hooks.history?.unverifiedAt;
     if (compactRevision === undefined) return;
@@ -164,21 +164,21 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   /** Builds a request that resumes the watch without gaps or duplicates. */
   createRequest(): WatchCreateRequest {
-    this.#parts = [];
-    return { ...this.#request, start_revision: this.#next };
+    this.#fragments = [];
+    return { ...this.#request, start_revision: this.#nextRevision };
   }
 
   /** Handles a response for this watch. */
   receive(response: WatchResponse): void {
-    if (this.#over || this.#released) return;
-    if (response.canceled) this.#cancelledByServer(response);
-    else if (response.created) this.#created(response.header);
+    if (this.#isEnded || this.#released) return;
+    if (response.canceled) this.#onCanceled(response);
+    else if (response.created) this.#onCreated(response.header);
     else if (response.fragment) {
-      for (const event of response.events) this.#parts.push(event);
+      for (const event of response.events) this.#fragments.push(event);
     } else {
-      const all = this.#parts.length === 0 ? response.events : this.#parts.concat(response.events);
-      const events = all.filter(hasPair);
-      this.#parts = [];
+      const all = this.#fragments.length === 0 ? response.events : this.#fragments.concat(response.events);
+      const events = all.filter(hasKeyValue);
+      this.#fragments = [];
       this.#record(events, response.header);
       if (events.length > 0 && this.#hooks.whole) this.#receiveWhole(events, response.header);
       else if (events.length > 0) this.#receiveEvents(events);
@@ -191,22 +191,22 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
    * Handles the response to a progress request. Does not advance the watch's position, because etcd before 3.5 responds
    * before it has finished sending catch-up events.
    */
-  receiveAnswer(revision: number): void {
-    if (this.#over || this.#released || revision === 0) return;
+  receiveProgressResponse(revision: number): void {
+    if (this.#isEnded || this.#released || revision === 0) return;
     this.#pushProgress(revision);
   }
 
   /** Ends the watch. Queued items are still delivered, then `error`, if any. */
   end(error?: RosterError): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.#parts = [];
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#fragments = [];
     this.#host.remove(this);
     this.onEnd?.();
-    for (const waiting of this.#waiting.splice(0)) {
-      if (error === undefined) waiting.resolve({ value: undefined, done: true });
+    for (const waiter of this.#waiters.splice(0)) {
+      if (error === undefined) waiter.resolve({ value: undefined, done: true });
       else {
-        waiting.reject(error);
+        waiter.reject(error);
         error = undefined;
       }
     }
@@ -235,41 +235,41 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   /** Called when the stream is healthy. `earlier` is the sample from the previous heartbeat. */
   confirm(earlier: RevisionSample): void {
-    if (this.#over || this.#released) return;
-    if (this.#next <= earlier.revision && this.#lastEventsMs > earlier.atMs + LAG_MS_MAX) {
-      this.doubt(new LagError(`still receiving revision ${this.#next - 1}`));
+    if (this.#isEnded || this.#released) return;
+    if (this.#nextRevision <= earlier.revision && this.#lastEventsMs > earlier.atMs + LAG_MS_MAX) {
+      this.markUnconfirmed(new LagError(`still receiving revision ${this.#nextRevision - 1}`));
       return;
     }
     this.#isConfirmed = true;
     this.#hooks.heartbeat?.onConfirmed();
   }
 
-  doubt(error: Error): void {
-    if (this.#over) return;
+  markUnconfirmed(error: Error): void {
+    if (this.#isEnded) return;
     this.#isConfirmed = false;
     this.#hooks.heartbeat?.onUnconfirmed(error);
   }
 
   // ---- responses
 
-  #created(header: ResponseHeader | undefined): void {
+  #onCreated(header: ResponseHeader | undefined): void {
     const revision = header?.revision ?? 0;
     // A watch without a start revision begins after the revision at which the server created it. Record that revision,
     // so that a reconnect before the first event does not skip ahead.
-    if (this.#next === 0) this.#next = revision + 1;
-    this.#hooks.history?.record(Math.min(this.#next - 1, revision), [], header);
+    if (this.#nextRevision === 0) this.#nextRevision = revision + 1;
+    this.#hooks.history?.record(Math.min(this.#nextRevision - 1, revision), [], header);
     this.#hooks.onCreated?.(revision);
   }
 
   #record(events: readonly WatchEvent[], header: ResponseHeader | undefined): void {
-    const isRepeated = (events[0]?.kv.mod_revision ?? this.#next) < this.#next;
-    const fresh = isRepeated ? events.filter(({ kv }) => kv.mod_revision >= this.#next) : events;
+    const isRepeated = (events[0]?.kv.mod_revision ?? this.#nextRevision) < this.#nextRevision;
+    const fresh = isRepeated ? events.filter(({ kv }) => kv.mod_revision >= this.#nextRevision) : events;
     if (fresh.length > 0) this.#lastEventsMs = performance.now();
     const revision = events.at(-1)?.kv.mod_revision ?? header?.revision ?? 0;
     this.#hooks.history?.record(revision, fresh, header);
   }
 
-  #cancelledByServer(response: WatchResponse): void {
+  #onCanceled(response: WatchResponse): void {
     if (response.compact_revision > 0) {
       this.#push({ kind: 'compacted', compactRevision: response.compact_revision }, 0);
       this.end();
@@ -290,9 +290,9 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
       const revision = events[from]!.kv.mod_revision;
       let to = from;
       let bytes = 0;
-      while (to < events.length && events[to]!.kv.mod_revision === revision) bytes += sizeOf(events[to++]!);
-      if (revision >= this.#next) {
-        this.#next = revision + 1;
+      while (to < events.length && events[to]!.kv.mod_revision === revision) bytes += estimateEventSize(events[to++]!);
+      if (revision >= this.#nextRevision) {
+        this.#nextRevision = revision + 1;
         this.#push({ kind: 'events', revision, events: events.slice(from, to) }, bytes);
       }
       from = to;
@@ -300,17 +300,17 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   }
 
   #receiveWhole(all: readonly WatchEvent[], header: ResponseHeader | undefined): void {
-    const events = all.filter((event) => event.kv.mod_revision >= this.#next);
+    const events = all.filter((event) => event.kv.mod_revision >= this.#nextRevision);
     const revision = events.at(-1)?.kv.mod_revision;
     if (revision === undefined) return;
-    this.#next = revision + 1;
-    const bytes = events.reduce((sum, event) => sum + sizeOf(event), 0);
+    this.#nextRevision = revision + 1;
+    const bytes = events.reduce((sum, event) => sum + estimateEventSize(event), 0);
     this.#push({ kind: 'events', revision, events, ...(header && { header }) }, bytes);
   }
 
   #receiveProgress(revision: number): void {
     if (revision === 0) return;
-    if (revision >= this.#next) this.#next = revision + 1;
+    if (revision >= this.#nextRevision) this.#nextRevision = revision + 1;
     this.#pushProgress(revision);
   }
 
@@ -321,9 +321,9 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   }
 
   #push(item: WatchItem, bytes: number): void {
-    const waiting = this.#waiting.shift();
-    if (waiting !== undefined) {
-      waiting.resolve({ value: item, done: false });
+    const waiter = this.#waiters.shift();
+    if (waiter !== undefined) {
+      waiter.resolve({ value: item, done: false });
       return;
     }
     this.#queue.push({ item, bytes });
@@ -333,15 +333,15 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   #releaseWhenFull(): void {
     if (this.#queue.length <= WATCH_QUEUE_ITEMS_MAX && this.#queuedBytes <= WATCH_QUEUE_BYTES_MAX) return;
     this.#released = true;
-    this.doubt(new LagError('the application is consuming changes too slowly'));
+    this.markUnconfirmed(new LagError('the application is consuming changes too slowly'));
     this.#host.release(this);
   }
 }
 
 /** The schema makes `kv` optional, but servers always send it. */
-const hasPair = (event: Event): event is WatchEvent => event.kv !== undefined;
+const hasKeyValue = (event: Event): event is WatchEvent => event.kv !== undefined;
 
 /** Estimates an event's memory use, in bytes. */
-function sizeOf({ kv, prev_kv: before }: WatchEvent): number {
+function estimateEventSize({ kv, prev_kv: before }: WatchEvent): number {
   return 128 + kv.key.length + kv.value.length + (before === undefined ? 0 : before.key.length + before.value.length);
 }

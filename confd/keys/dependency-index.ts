@@ -10,15 +10,15 @@ interface GlobEntry<T> {
   readers: Set<T>;
 }
 
-function link<T>(index: Map<string, Set<T>>, at: string, reader: T): void {
-  const readers = index.get(at);
-  if (readers === undefined) index.set(at, new Set([reader]));
+function link<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
+  const readers = index.get(path);
+  if (readers === undefined) index.set(path, new Set([reader]));
   else readers.add(reader);
 }
 
-function unlink<T>(index: Map<string, Set<T>>, at: string, reader: T): void {
-  const readers = index.get(at);
-  if (readers?.delete(reader) && readers.size === 0) index.delete(at);
+function unlink<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
+  const readers = index.get(path);
+  if (readers?.delete(reader) && readers.size === 0) index.delete(path);
 }
 
 export class DependencyIndex<T> {
@@ -35,10 +35,10 @@ export class DependencyIndex<T> {
     for (const key of reads.keys) link(this.#keys, key, reader);
     for (const path of reads.names) link(this.#names, path, reader);
     for (const [id, read] of reads.globs) {
-      const here = this.#globs.get(read.directory) ?? new Map<string, GlobEntry<T>>();
-      this.#globs.set(read.directory, here);
-      const entry = here.get(id);
-      if (entry === undefined) here.set(id, { read, readers: new Set([reader]) });
+      const globs = this.#globs.get(read.directory) ?? new Map<string, GlobEntry<T>>();
+      this.#globs.set(read.directory, globs);
+      const entry = globs.get(id);
+      if (entry === undefined) globs.set(id, { read, readers: new Set([reader]) });
       else entry.readers.add(reader);
     }
   }
@@ -55,12 +55,12 @@ export class DependencyIndex<T> {
     for (const key of reads.keys) unlink(this.#keys, key, reader);
     for (const path of reads.names) unlink(this.#names, path, reader);
     for (const [id, read] of reads.globs) {
-      const here = this.#globs.get(read.directory);
-      const entry = here?.get(id);
-      if (here === undefined || entry === undefined) continue;
+      const globs = this.#globs.get(read.directory);
+      const entry = globs?.get(id);
+      if (globs === undefined || entry === undefined) continue;
       entry.readers.delete(reader);
-      if (entry.readers.size === 0) here.delete(id);
-      if (here.size === 0) this.#globs.delete(read.directory);
+      if (entry.readers.size === 0) globs.delete(id);
+      if (globs.size === 0) this.#globs.delete(read.directory);
     }
   }
 

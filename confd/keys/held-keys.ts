@@ -5,13 +5,18 @@ import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { type InstanceKey, readRegistration, type Settled, splitInstanceKey } from '../../model/holds/catalog-state.ts';
+import {
+  type InstanceKey,
+  readRegistration,
+  type SettleResult,
+  splitInstanceKey,
+} from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import type { Change, KeyTree } from './key-tree.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
-export interface HeldKeyParts {
+export interface HeldKeysDeps {
   readonly client: MirrorClient;
   readonly tracker: FreshnessTracker;
   readonly log: Logger;
@@ -23,15 +28,15 @@ export interface HeldKeyParts {
 
 export class HeldKeys {
   readonly #reader: CatalogReader;
-  readonly #parts: HeldKeyParts;
+  readonly #deps: HeldKeysDeps;
   /** The held keys in the tree. */
-  readonly #shown = new Map<InstanceList, Set<string>>();
+  readonly #heldKeys = new Map<InstanceList, Set<string>>();
   #loading: Promise<Change[]> | undefined;
 
-  constructor(options: HoldOptions, parts: HeldKeyParts) {
-    const { client, tracker, log } = parts;
-    const onChange = (settled: Settled): void => parts.onChange(this.#show(settled));
-    this.#parts = parts;
+  constructor(options: HoldOptions, deps: HeldKeysDeps) {
+    const { client, tracker, log } = deps;
+    const onChange = (settled: SettleResult): void => deps.onChange(this.#applyHolds(settled));
+    this.#deps = deps;
     this.#reader = new CatalogReader(options, { client, tracker, log, mergesLayouts: false, guardMs: 0, onChange });
     void this.#reader.demand();
   }
@@ -45,8 +50,8 @@ export class HeldKeys {
    * has an effect.
    */
   async load(isRead: (key: string) => boolean): Promise<void> {
-    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key))).then(() => this.#showSaved());
-    this.#parts.onChange((await this.#loading).splice(0));
+    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key))).then(() => this.#applySaved());
+    this.#deps.onChange((await this.#loading).splice(0));
   }
 
   beginList(revision: number, isFirst: boolean, isKnownReset: boolean): boolean {
@@ -54,8 +59,8 @@ export class HeldKeys {
   }
 
   /** Only directories that have had a leased instance are tracked. */
-  put(text: string, kv: KeyValue, isReset = false): void {
-    const key = splitInstanceKey(text);
+  put(fullKey: string, kv: KeyValue, isReset = false): void {
+    const key = splitInstanceKey(fullKey);
     if (key === undefined) return;
     const isTracked = this.#reader.state.findList(key) !== undefined;
     if (!isTracked && kv.lease === 0n) return;
@@ -67,28 +72,28 @@ export class HeldKeys {
     this.#reader.put(key, stored, isReset);
   }
 
-  delete(text: string): void {
-    const key = splitInstanceKey(text);
+  delete(fullKey: string): void {
+    const key = splitInstanceKey(fullKey);
     if (key !== undefined) this.#reader.state.delete(key);
   }
 
   /** Stops tracking a key that no resource requests anymore. */
-  forget(text: string): void {
-    const key = splitInstanceKey(text);
+  forget(fullKey: string): void {
+    const key = splitInstanceKey(fullKey);
     const list = key && this.#reader.state.findList(key);
     const tracked = key && list?.instances.get(key.id);
     if (list !== undefined && tracked !== undefined) this.#reader.state.release(list, tracked);
   }
 
   /** Whether the hold rules determine what happens when the key goes missing. */
-  isMarked(text: string): boolean {
-    const key = splitInstanceKey(text);
+  isMarked(fullKey: string): boolean {
+    const key = splitInstanceKey(fullKey);
     return key !== undefined && this.#reader.state.findList(key)?.instances.get(key.id)?.isMarked === true;
   }
 
   /** Must be called after each batch of keys. */
   settle(): Change[] {
-    return this.#show(this.#reader.settle());
+    return this.#applyHolds(this.#reader.settle());
   }
 
   close(): Promise<void> {
@@ -97,37 +102,37 @@ export class HeldKeys {
 
   /** Instances without a lease count toward the size of the list. */
   #trackSiblings({ prefix, name, id: own }: InstanceKey, isReset: boolean): void {
-    for (const { name: id, value } of this.#parts.tree.node(prefix + name)?.children?.values() ?? []) {
+    for (const { name: id, value } of this.#deps.tree.node(prefix + name)?.children?.values() ?? []) {
       if (typeof value === 'string' && id !== own)
         this.#reader.put({ prefix, name, id }, { value, lease: '0', created: 0, modified: 0 }, isReset);
     }
   }
 
-  #showSaved(): Change[] {
+  #applySaved(): Change[] {
     const changes: (Change | undefined)[] = [];
     for (const { prefix, name, instances } of this.#reader.state.lists()) {
       for (const [id, { isMissing, record }] of instances) {
-        if (!isMissing) changes.push(this.#parts.stored.set(formatKey({ prefix, name, id }), record.value));
+        if (!isMissing) changes.push(this.#deps.stored.set(formatKey({ prefix, name, id }), record.value));
       }
     }
     return changes.filter((change) => change !== undefined);
   }
 
-  #show({ lists }: Settled): Change[] {
-    const { stored, tree } = this.#parts;
+  #applyHolds({ lists }: SettleResult): Change[] {
+    const { stored, tree } = this.#deps;
     const changes: (Change | undefined)[] = [];
     for (const list of lists) {
       const { prefix } = list;
       const held = new Map<string, string>();
       for (const { instance, record } of list.selectHeld()) held.set(formatKey({ ...instance, prefix }), record.value);
-      for (const key of this.#shown.get(list) ?? []) {
+      for (const key of this.#heldKeys.get(list) ?? []) {
         if (!held.has(key) && tree.node(key)?.isHeld) changes.push(stored.delete(key));
       }
       // Do not overwrite a key that now holds something other than an instance.
       for (const [key, value] of held)
         if (tree.node(key)?.value === undefined) changes.push(stored.set(key, value, true));
-      if (held.size > 0) this.#shown.set(list, new Set(held.keys()));
-      else this.#shown.delete(list);
+      if (held.size > 0) this.#heldKeys.set(list, new Set(held.keys()));
+      else this.#heldKeys.delete(list);
     }
     return changes.filter((change) => change !== undefined);
   }

@@ -45,7 +45,7 @@ export interface KeySource {
 }
 
 /** Creates a key source for one renderer run. The renderer closes it. */
-export type OpenKeys = (log: Logger, options: { watch: boolean }) => KeySource;
+export type KeySourceFactory = (log: Logger, options: { watch: boolean }) => KeySource;
 
 /** The origin of the renderer's keys: an etcd v3 client, or a factory for any other source. */
-export type KeyOrigin = EtcdClient | OpenKeys;
+export type KeyOrigin = EtcdClient | KeySourceFactory;

@@ -31,7 +31,7 @@ interface Node extends KeyNode {
   sorted: Node[] | undefined;
 }
 
-function sameValue(a: KeyValueText | undefined, b: KeyValueText): boolean {
+function isSameValue(a: KeyValueText | undefined, b: KeyValueText): boolean {
   if (typeof a === 'string' || typeof b === 'string' || a === undefined) return a === b;
   return Buffer.compare(a, b) === 0;
 }
@@ -40,7 +40,7 @@ function sameValue(a: KeyValueText | undefined, b: KeyValueText): boolean {
  * Splits `/a/b` into segments. Returns undefined for a key that is relative, ends with a slash, or has an empty, `.` or
  * `..` segment.
  */
-function segmentsOf(key: string): string[] | undefined {
+function splitKey(key: string): string[] | undefined {
   return isCleanKey(key) ? key.slice(1).split('/') : undefined;
 }
 
@@ -71,7 +71,7 @@ function listAncestors({ parent }: KeyNode): string[] {
 export class KeyTree {
   readonly #root: Node = newNode(undefined, '');
   #size = 0;
-  #held = 0;
+  #heldCount = 0;
 
   /** Number of keys with a value. */
   get size(): number {
@@ -85,7 +85,7 @@ export class KeyTree {
   /** Returns the node at a path ('' or `/a/b`), or undefined if there is no key at or under it. */
   node(path: string): KeyNode | undefined {
     if (path === '') return this.#root;
-    const segments = segmentsOf(path);
+    const segments = splitKey(path);
     let node: Node | undefined = segments === undefined ? undefined : this.#root;
     for (const segment of segments ?? []) node = node?.children?.get(segment);
     return node;
@@ -103,7 +103,7 @@ export class KeyTree {
   set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
     const names: string[] = [];
     let node = this.#root;
-    for (const segment of segmentsOf(key) ?? []) {
+    for (const segment of splitKey(key) ?? []) {
       let child = node.children?.get(segment);
       if (child === undefined) {
         if (node.children === undefined) {
@@ -117,7 +117,7 @@ export class KeyTree {
       }
       node = child;
     }
-    if (sameValue(node.value, value) && node.isHeld === isHeld) return undefined;
+    if (isSameValue(node.value, value) && node.isHeld === isHeld) return undefined;
     const changed = this.#setHeld(node, isHeld);
     if (node.value === undefined) this.#size++;
     node.value = value;
@@ -148,8 +148,8 @@ export class KeyTree {
 
   /** While any key is held, a write can reveal or hide any ancestor directory for resources that opt out of holds. */
   #setHeld(node: Node, isHeld: boolean): string[] | undefined {
-    const wasHolding = this.#held > 0;
-    this.#held += Number(isHeld) - Number(node.isHeld);
+    const wasHolding = this.#heldCount > 0;
+    this.#heldCount += Number(isHeld) - Number(node.isHeld);
     node.isHeld = isHeld;
     return wasHolding || isHeld ? listAncestors(node) : undefined;
   }
@@ -157,11 +157,11 @@ export class KeyTree {
   /** Yields all keys at or under a path, in no particular order. */
   *keysUnder(path: string): Generator<string> {
     const start = this.node(path);
-    const waiting = start === undefined ? [] : [start];
-    for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
+    const stack = start === undefined ? [] : [start];
+    for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
       if (node.value !== undefined) yield node.path;
       // Push one at a time, because spreading a large directory could exceed the argument limit.
-      for (const child of node.children?.values() ?? []) waiting.push(child);
+      for (const child of node.children?.values() ?? []) stack.push(child);
     }
   }
 }

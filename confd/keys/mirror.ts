@@ -23,25 +23,25 @@ import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/
 import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
-import { valueText } from '../../lib/text/byte-text.ts';
+import { decodeValue } from '../../lib/text/byte-text.ts';
 import { isReport } from '../../model/records/system-keys.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
 import { findDirectoryScopes } from './narrow-scopes.ts';
 import { RetainedKeys } from './retained-keys.ts';
-import { inScope, mergeScopes, rangesWith, type ScopeRange } from './scope.ts';
+import { findRangesForScope, inScope, mergeScopes, type ScopeRange } from './scope.ts';
 import { listSmallRanges } from './small-ranges.ts';
 import { type Overlay, StoredKeys } from './stored-keys.ts';
 
 /** Maximum number of ranges listed concurrently. */
-const LISTS_AT_ONCE = 16;
+const CONCURRENT_LISTS_MAX = 16;
 /** Above this many keys, a warning reports the memory cost. The store's quota is the only hard limit. */
-const MANY_KEYS = 500_000;
+const KEY_COUNT_WARNING_THRESHOLD = 500_000;
 /** Maximum number of checks on whether idle ranges are up to date, after which they are relisted. */
 export const FENCES_MAX = 8;
 /** How long a lagging range may wait for its events before it is checked again. */
-export const FENCE_PAUSE_MS = 50;
+export const FENCE_DELAY_MS = 50;
 
 const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; list more specific prefixes in `keys` to load fewer';
 
@@ -61,17 +61,17 @@ interface MirrorRange extends ScopeRange {
   readonly stop: AbortController;
 }
 
-function unloaded({ start, end, scopes }: ScopeRange): MirrorRange {
+function createUnloadedRange({ start, end, scopes }: ScopeRange): MirrorRange {
   const stop = new AbortController();
   return { start, end, scopes, frontier: 0, lastWrite: 0, count: 0, checkpoint: undefined, toldMany: false, stop };
 }
 
 const isLoaded = (range: MirrorRange): boolean => range.checkpoint !== undefined;
 const toKeyRange = ({ start, end }: ScopeRange): KeyRange => ({ key: start, range_end: end });
-const nameOf = ({ start, scopes }: ScopeRange): string => JSON.stringify([start, scopes]);
+const formatRangeId = ({ start, scopes }: ScopeRange): string => JSON.stringify([start, scopes]);
 
 /** Decodes the key, or returns undefined if it is not valid UTF-8. */
-function keyText(key: ByteString): string | undefined {
+function decodeKey(key: ByteString): string | undefined {
   const text = byteStringToUtf8(key);
   return !text.includes('\ufffd') || utf8ToByteString(text) === key ? text : undefined;
 }
@@ -105,13 +105,13 @@ export class Mirror implements KeySource {
   readonly #directoryScopes = new Set<string>();
 
   constructor(client: ListingClient, log: Logger, options: MirrorOptions) {
-    this.#manyKeys = options.manyKeys ?? MANY_KEYS;
+    this.#manyKeys = options.manyKeys ?? KEY_COUNT_WARNING_THRESHOLD;
     this.#client = client;
     this.#log = log;
     this.tracker = trackFreshness('renderer', log);
     const keys = {
       scopes: () => this.#scopes,
-      under: (scope: string) => this.#stored.under(scope),
+      under: (scope: string) => this.#stored.keysUnder(scope),
       release: (released: readonly string[]) => this.#release(released),
     };
     this.#retained = new RetainedKeys(keys, options.retainMs);
@@ -148,22 +148,22 @@ export class Mirror implements KeySource {
 
   /** Sets the scopes to load. Unchanged ranges stay loaded; keys outside all scopes are dropped. */
   setScopes(scopes: Iterable<string>): void {
-    const before = new Map(this.#ranges.map((range) => [nameOf(range), range]));
+    const previous = new Map(this.#ranges.map((range) => [formatRangeId(range), range]));
     this.#scopes = [...new Set(scopes)];
     this.#ranges = mergeScopes(this.#scopes, this.#directoryScopes).map(
-      (range) => before.get(nameOf(range)) ?? unloaded(range),
+      (range) => previous.get(formatRangeId(range)) ?? createUnloadedRange(range),
     );
     // Ranges that are kept are deleted from the map, leaving only the removed ones.
-    const added = this.#ranges.filter((range) => !before.delete(nameOf(range)));
-    const gone = [...before.values()];
-    for (const range of gone) {
+    const added = this.#ranges.filter((range) => !previous.delete(formatRangeId(range)));
+    const removed = [...previous.values()];
+    for (const range of removed) {
       range.stop.abort();
       this.tracker.forget(range);
     }
     const dropped: Change[] = [];
-    for (const scope of gone.flatMap((range) => range.scopes)) {
-      for (const key of this.#stored.under(scope)) {
-        if (this.#rangeOf(key) !== undefined) continue;
+    for (const scope of removed.flatMap((range) => range.scopes)) {
+      for (const key of this.#stored.keysUnder(scope)) {
+        if (this.#findRange(key) !== undefined) continue;
         this.#held.forget(key);
         const change = this.#delete(key);
         if (change !== undefined) dropped.push(change);
@@ -186,7 +186,7 @@ export class Mirror implements KeySource {
   }
 
   revisionOf(scopes: readonly string[]): number | undefined {
-    const ranges = this.#rangesOf(scopes);
+    const ranges = this.#findRanges(scopes);
     const newest = Math.max(0, ...ranges.map((range) => range.lastWrite));
     if (ranges.some((range) => !isLoaded(range) || range.frontier < newest)) return undefined;
     return ranges.length === 0 ? 0 : Math.min(...ranges.map((range) => range.frontier));
@@ -205,7 +205,7 @@ export class Mirror implements KeySource {
       signal.throwIfAborted();
       const revision = this.revisionOf(scopes);
       if (revision !== undefined) return use(this.tree, revision);
-      const ranges = this.#rangesOf(scopes);
+      const ranges = this.#findRanges(scopes);
       if (!ranges.every(isLoaded)) {
         await this.#activity.next({ signal });
         continue;
@@ -224,7 +224,7 @@ export class Mirror implements KeySource {
       const behind = this.#ranges.filter((range) => range.frontier < revision);
       if (behind.length === 0) return;
       // Usually the events are already in flight.
-      if (this.watching) await this.#activity.next({ signal, timeoutMs: FENCE_PAUSE_MS });
+      if (this.watching) await this.#activity.next({ signal, timeoutMs: FENCE_DELAY_MS });
       if (this.watching && !behind.every(isLoaded)) continue;
       if (this.watching && fences++ < FENCES_MAX) await this.#fence(behind, signal);
       else await this.#list(behind, signal);
@@ -266,12 +266,12 @@ export class Mirror implements KeySource {
     this.#work.add(tracked);
   }
 
-  #rangeOf(key: string): MirrorRange | undefined {
-    return rangesWith(this.#ranges, key).find((range) => range.scopes.some((scope) => inScope(scope, key)));
+  #findRange(key: string): MirrorRange | undefined {
+    return findRangesForScope(this.#ranges, key).find((range) => range.scopes.some((scope) => inScope(scope, key)));
   }
 
-  #rangesOf(scopes: readonly string[]): MirrorRange[] {
-    return [...new Set(scopes.flatMap((scope) => rangesWith(this.#ranges, scope)))];
+  #findRanges(scopes: readonly string[]): MirrorRange[] {
+    return [...new Set(scopes.flatMap((scope) => findRangesForScope(this.#ranges, scope)))];
   }
 
   /** Lists new ranges at one revision, retrying until it succeeds, and then watches each of them. */
@@ -314,7 +314,7 @@ export class Mirror implements KeySource {
       const deleted = type === EventType.values.DELETE;
       if (deleted) range.count--;
       else if (kv.create_revision === kv.mod_revision) range.count++;
-      const key = this.#keyIn(range, kv.key);
+      const key = this.#toTreeKey(range, kv.key);
       if (key === undefined) continue;
       if (deleted) this.#held.delete(key);
       else this.#held.put(key, kv);
@@ -328,7 +328,7 @@ export class Mirror implements KeySource {
 
   #set(key: string, { value, lease }: KeyValue): Change | undefined {
     this.#retained.confirm(key, lease !== 0n);
-    return this.#stored.set(key, valueText(value));
+    return this.#stored.set(key, decodeValue(value));
   }
 
   #delete(key: string): Change | undefined {
@@ -342,8 +342,8 @@ export class Mirror implements KeySource {
   }
 
   /** Decodes the key, or returns undefined if it does not belong in the tree. */
-  #keyIn(range: MirrorRange, raw: ByteString): string | undefined {
-    const key = keyText(raw);
+  #toTreeKey(range: MirrorRange, raw: ByteString): string | undefined {
+    const key = decodeKey(raw);
     // Otherwise, a template that reads every key would be re-rendered endlessly by its own status reports.
     if (key !== undefined && isReport(key)) return undefined;
     if (key === undefined || !isCleanKey(key)) {
@@ -363,7 +363,7 @@ export class Mirror implements KeySource {
    */
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     try {
-      await this.#listAtOnce(ranges, signal);
+      await this.#listAtOneRevision(ranges, signal);
     } catch (error) {
       if (!isDenial(error)) throw error;
       const scopes = await findDirectoryScopes(
@@ -379,14 +379,14 @@ export class Mirror implements KeySource {
   }
 
   /** Lists `ranges` at one revision and updates the tree. Publishes only actual changes. */
-  async #listAtOnce(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
-    await this.#held.load((key) => this.#rangeOf(key) !== undefined);
+  async #listAtOneRevision(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
+    await this.#held.load((key) => this.#findRange(key) !== undefined);
     const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;
     while (lists.length < ranges.length) {
       // The first list pins the revision for the rest.
-      const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : LISTS_AT_ONCE));
-      const isFull = next.length === LISTS_AT_ONCE;
+      const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : CONCURRENT_LISTS_MAX));
+      const isFull = next.length === CONCURRENT_LISTS_MAX;
       const small = isFull ? await listSmallRanges(this.#client, next.map(toKeyRange), revision, signal) : [];
       lists.push(...(await Promise.all(next.map((range, at) => this.#listRange(range, small[at], revision, signal)))));
       revision = lists[0]?.list.revision ?? 0;
@@ -421,7 +421,7 @@ export class Mirror implements KeySource {
     const seen = new Map<string, KeyValue>();
     let isReset = cause === 'reset';
     for (const kv of kvs) {
-      const key = this.#keyIn(range, kv.key);
+      const key = this.#toTreeKey(range, kv.key);
       if (key === undefined) continue;
       seen.set(key, kv);
       const change = this.#set(key, kv);
@@ -431,7 +431,7 @@ export class Mirror implements KeySource {
       isReset ||= kv.mod_revision <= range.frontier;
     }
     const isMissing = (key: string): boolean => !seen.has(key) && !this.tree.node(key)?.isHeld;
-    const missing = range.scopes.flatMap((scope) => this.#stored.under(scope)).filter(isMissing);
+    const missing = range.scopes.flatMap((scope) => this.#stored.keysUnder(scope)).filter(isMissing);
     const unmarked = missing.filter((key) => !this.#held.isMarked(key));
     if (isReset) this.#retained.retainAfterReset(unmarked);
     else if (cause === 'gap') this.#retained.retainAfterGap(unmarked);
@@ -444,8 +444,8 @@ export class Mirror implements KeySource {
     }
     if (seen.size > this.#manyKeys && !range.toldMany) {
       range.toldMany = true;
-      const below = range.scopes.map((scope) => scope || '/').join(', ');
-      this.#log.warn({ keys: seen.size }, `more than ${this.#manyKeys} keys under ${below}: ${MANY_KEYS_ADVICE}`);
+      const prefixes = range.scopes.map((scope) => scope || '/').join(', ');
+      this.#log.warn({ keys: seen.size }, `more than ${this.#manyKeys} keys under ${prefixes}: ${MANY_KEYS_ADVICE}`);
     }
     range.count = kvs.length;
     range.frontier = revision;
@@ -459,16 +459,16 @@ export class Mirror implements KeySource {
     let revision = 0;
     for (const range of ranges) {
       const { frontier, count } = range;
-      const answer = await this.#client.range(
+      const response = await this.#client.range(
         { key: range.start, range_end: range.end, revision, min_mod_revision: frontier + 1, keys_only: true, limit: 1 },
         { signal },
       );
-      revision ||= answer.header?.revision ?? 0;
+      revision ||= response.header?.revision ?? 0;
       // Any later write either leaves a key with a newer mod_revision or reduces the key count.
-      const unchanged = answer.kvs.length === 0 && answer.count === count;
+      const unchanged = response.kvs.length === 0 && response.count === count;
       if (unchanged && range.frontier === frontier) this.#advance(range, revision);
       else if (!unchanged && range.frontier < revision) {
-        await this.#activity.next({ signal, timeoutMs: FENCE_PAUSE_MS });
+        await this.#activity.next({ signal, timeoutMs: FENCE_DELAY_MS });
       }
     }
   }

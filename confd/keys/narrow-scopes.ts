@@ -2,10 +2,10 @@
  * A user who can read only `/web/` is denied the default range for the scope `/web`, because that range includes
  * `/web-admin`.
  */
-import { ignoreDenial, isDenial, nameDenial } from '../../client/kv/denial.ts';
+import { annotateDenial, ignoreDenial, isDenial } from '../../client/kv/denial.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { RangeResponse } from '../../core/wire/messages.ts';
-import { rangeOf } from './scope.ts';
+import { scopeToRange } from './scope.ts';
 
 /**
  * Returns the scopes that the user can read only as a directory. Rejects with an error that names the range if the
@@ -17,10 +17,10 @@ export async function findDirectoryScopes(
   signal: AbortSignal,
 ): Promise<string[]> {
   const probe = (scope: string, isDirectory: boolean): Promise<RangeResponse> => {
-    const { start, end } = rangeOf(scope, isDirectory);
+    const { start, end } = scopeToRange(scope, isDirectory);
     const range = { key: start, range_end: end };
     return client.range({ ...range, count_only: true }, { signal }).catch((error: unknown) => {
-      throw isDenial(error) ? nameDenial(error, 'read', range) : error;
+      throw isDenial(error) ? annotateDenial(error, 'read', range) : error;
     });
   };
   const directories: string[] = [];

@@ -38,31 +38,31 @@ export class ReadError extends Error {
 }
 
 /** Transforms the value of a full key before a template receives it. */
-type OpenValue = (key: string, value: string) => string;
+type ValueTransform = (key: string, value: string) => string;
 
 export class Reader {
   readonly #tree: KeyTree;
   readonly #prefix: string;
   readonly #scopes: readonly string[];
-  readonly #open: OpenValue | undefined;
+  readonly #transform: ValueTransform | undefined;
   readonly #keys = new Set<string>();
   readonly #names = new Set<string>();
   readonly #globs = new Map<string, GlobRead>();
   readonly #outside = new Map<string, string>();
   #visited = 0;
-  #seesHeld = true;
+  #includesHeld = true;
 
   /** `prefix` and `scopes` are normalized paths ('' or `/a/b`). Scopes include the prefix. */
-  constructor(tree: KeyTree, prefix: string, scopes: readonly string[], open?: OpenValue) {
+  constructor(tree: KeyTree, prefix: string, scopes: readonly string[], transform?: ValueTransform) {
     this.#tree = tree;
     this.#prefix = prefix;
     this.#scopes = scopes;
-    this.#open = open;
+    this.#transform = transform;
   }
 
   /** Pass false to hide the keys of held instances from this reader. */
-  withHeld(seesHeld: boolean): this {
-    this.#seesHeld = seesHeld;
+  withHeld(includesHeld: boolean): this {
+    this.#includesHeld = includesHeld;
     return this;
   }
 
@@ -89,13 +89,13 @@ export class Reader {
   }
 
   exists(key: string): boolean {
-    return this.#valueNode(key) !== undefined;
+    return this.#findValueNode(key) !== undefined;
   }
 
   /** Returns the value of a key, or undefined if there is none. */
   value(key: string): string | undefined {
-    const node = this.#valueNode(key);
-    return node === undefined ? undefined : this.#text(node);
+    const node = this.#findValueNode(key);
+    return node === undefined ? undefined : this.#readText(node);
   }
 
   /** Returns the key-value pairs whose key (without the prefix) matches a Go glob, sorted by key. */
@@ -106,19 +106,19 @@ export class Reader {
       return [];
     }
     const directory = this.#prefix + glob.directory;
-    if (!this.#passable(directory)) this.#outside.set(pattern, glob.directory || '/');
+    if (!this.#isTraversable(directory)) this.#outside.set(pattern, glob.directory || '/');
     this.#globs.set(`${this.#prefix}\0${pattern}`, { prefix: this.#prefix, directory, glob });
     const start = this.#tree.node(directory);
     if (start === undefined) return [];
     const pairs: KeyPair[] = [];
     const add = (node: KeyNode) => {
-      if (this.#readable(node.path) && this.#hasValue(node))
-        pairs.push({ key: this.#strip(node.path), value: this.#text(node) });
+      if (this.#isReadable(node.path) && this.#hasValue(node))
+        pairs.push({ key: this.#stripPrefix(node.path), value: this.#readText(node) });
     };
     if (glob.segments === undefined) {
       for (const path of this.#tree.keysUnder(directory)) {
         this.#visited++;
-        if (glob.match(this.#strip(path))) add(this.#tree.node(path)!);
+        if (glob.match(this.#stripPrefix(path))) add(this.#tree.node(path)!);
       }
     } else this.#walk(start, glob.segments, 0, add);
     // Segment order matches key order only within one level, because "-" and "." sort before "/".
@@ -131,11 +131,11 @@ export class Reader {
    * itself a key, as confd does.
    */
   list(path: string, self = true): string[] {
-    const whole = this.#whole(path);
-    const names = this.#children(whole).map((node) => node.name);
-    this.#keys.add(whole);
-    if (self && whole !== this.#prefix && this.#readable(whole) && this.#hasValue(this.#tree.node(whole))) {
-      const own = basePath(whole);
+    const fullPath = this.#toFullPath(path);
+    const names = this.#listChildren(fullPath).map((node) => node.name);
+    this.#keys.add(fullPath);
+    if (self && fullPath !== this.#prefix && this.#isReadable(fullPath) && this.#hasValue(this.#tree.node(fullPath))) {
+      const own = basePath(fullPath);
       if (!names.includes(own)) names.push(own);
       sortText(names);
     }
@@ -144,69 +144,71 @@ export class Reader {
 
   /** Returns the sorted names of a path's subdirectories. */
   listDirectories(path: string): string[] {
-    return this.#children(this.#whole(path))
-      .filter(({ children }) => children !== undefined && (this.#seesHeld || [...children.values()].some(hasStoredKey)))
+    return this.#listChildren(this.#toFullPath(path))
+      .filter(
+        ({ children }) => children !== undefined && (this.#includesHeld || [...children.values()].some(hasStoredKey)),
+      )
       .map((node) => node.name);
   }
 
-  #whole(path: string): string {
+  #toFullPath(path: string): string {
     const trimmed = path.endsWith('/') ? path.slice(0, -1) : path;
     return this.#prefix + trimmed;
   }
 
-  #strip(path: string): string {
+  #stripPrefix(path: string): string {
     return path.slice(this.#prefix.length);
   }
 
-  #readable(path: string): boolean {
+  #isReadable(path: string): boolean {
     return this.#scopes.some((scope) => inScope(scope, path));
   }
 
   /** Returns whether a path is inside a scope or is an ancestor of one. */
-  #passable(path: string): boolean {
+  #isTraversable(path: string): boolean {
     return this.#scopes.some((scope) => inScope(scope, path) || inScope(path, scope));
   }
 
-  #valueNode(key: string): KeyNode | undefined {
-    const whole = this.#prefix + key;
-    this.#keys.add(whole);
+  #findValueNode(key: string): KeyNode | undefined {
+    const fullKey = this.#prefix + key;
+    this.#keys.add(fullKey);
     if (key === '') return undefined;
-    if (!this.#readable(whole)) {
+    if (!this.#isReadable(fullKey)) {
       this.#outside.set(key, key);
       return undefined;
     }
-    const node = this.#tree.node(whole);
+    const node = this.#tree.node(fullKey);
     return this.#hasValue(node) ? node : undefined;
   }
 
   #hasValue(node: KeyNode | undefined): boolean {
-    return node?.value !== undefined && (this.#seesHeld || !node.isHeld);
+    return node?.value !== undefined && (this.#includesHeld || !node.isHeld);
   }
 
-  #text(node: KeyNode): string {
+  #readText(node: KeyNode): string {
     // Callers pass only nodes with a value.
     const text = typeof node.value === 'string' ? node.value : bytesToText(node.value!);
-    return this.#open?.(node.path, text) ?? text;
+    return this.#transform?.(node.path, text) ?? text;
   }
 
-  #children(whole: string): readonly KeyNode[] {
-    this.#names.add(whole);
-    if (!this.#passable(whole)) {
-      const path = this.#strip(whole) || '/';
+  #listChildren(fullPath: string): readonly KeyNode[] {
+    this.#names.add(fullPath);
+    if (!this.#isTraversable(fullPath)) {
+      const path = this.#stripPrefix(fullPath) || '/';
       this.#outside.set(path, path);
     }
-    const node = this.#tree.node(whole);
+    const node = this.#tree.node(fullPath);
     if (node === undefined) return [];
     const all = this.#tree.children(node);
-    const children = this.#seesHeld ? all : all.filter(hasStoredKey);
-    if (this.#readable(whole)) return children;
-    return children.filter((child) => this.#readable(child.path) || this.#leadsToKeys(child));
+    const children = this.#includesHeld ? all : all.filter(hasStoredKey);
+    if (this.#isReadable(fullPath)) return children;
+    return children.filter((child) => this.#isReadable(child.path) || this.#leadsToKeys(child));
   }
 
   /** Returns whether an ancestor directory of a scope leads to existing keys. Directories that do not are hidden. */
   #leadsToKeys(node: KeyNode): boolean {
     return (
-      this.#passable(node.path) &&
+      this.#isTraversable(node.path) &&
       this.#scopes.some((scope) => {
         if (!inScope(node.path, scope)) return false;
         this.#names.add(scope);

@@ -2,32 +2,36 @@
 import type { Reads } from './reader.ts';
 
 /** Cached because a render's reads never change, but are requested again on every state change. */
-const known = new WeakMap<Reads, readonly string[]>();
+const summaryCache = new WeakMap<Reads, readonly string[]>();
 
 /** Returns at most `max` sorted entries. If there are more, the deepest keys are collapsed into their directories. */
-export function summaryOf(all: Iterable<Reads>, max: number): string[] {
+export function summarizeReads(all: Iterable<Reads>, max: number): string[] {
   const entries = new Set<string>();
   for (const reads of all) {
-    let summary = known.get(reads);
+    let summary = summaryCache.get(reads);
     if (summary === undefined) {
       const { keys, names, globs } = reads;
-      const folders = [...names, ...[...globs.values()].map(({ directory }) => directory)].map((path) => `${path}/`);
-      summary = folded(new Set([...keys, ...folders]), max);
-      known.set(reads, summary);
+      const directories = [...names, ...[...globs.values()].map(({ directory }) => directory)].map(
+        (path) => `${path}/`,
+      );
+      summary = collapseEntries(new Set([...keys, ...directories]), max);
+      summaryCache.set(reads, summary);
     }
     for (const entry of summary) entries.add(entry);
   }
-  return folded(entries, max).sort();
+  return collapseEntries(entries, max).sort();
 }
 
-function folded(entries: ReadonlySet<string>, max: number): string[] {
-  let left = [...entries].filter((entry) => !isCovered(entry, entries));
-  while (left.length > max) {
-    const deepest = left.reduce((most, entry) => Math.max(most, depthOf(entry)), 0);
-    const next = new Set(left.map((entry) => (depthOf(entry) === deepest ? folderOf(entry) : entry)));
-    left = [...next].filter((entry) => !isCovered(entry, next));
+function collapseEntries(entries: ReadonlySet<string>, max: number): string[] {
+  let remaining = [...entries].filter((entry) => !isCovered(entry, entries));
+  while (remaining.length > max) {
+    const deepest = remaining.reduce((most, entry) => Math.max(most, computeDepth(entry)), 0);
+    const next = new Set(
+      remaining.map((entry) => (computeDepth(entry) === deepest ? getParentDirectory(entry) : entry)),
+    );
+    remaining = [...next].filter((entry) => !isCovered(entry, next));
   }
-  return left;
+  return remaining;
 }
 
 /** Whether a directory in `entries` covers the entry. Listing a directory also reads the key of the same name. */
@@ -45,11 +49,11 @@ function isCovered(entry: string, entries: ReadonlySet<string>): boolean {
 }
 
 /** Returns the parent directory of a key or directory. */
-function folderOf(entry: string): string {
+function getParentDirectory(entry: string): string {
   if (entry === '/') return entry;
   return entry.slice(0, entry.lastIndexOf('/', entry.length - 2) + 1) || '/';
 }
 
-function depthOf(entry: string): number {
+function computeDepth(entry: string): number {
   return entry.split('/').length - (entry.endsWith('/') ? 1 : 0);
 }

@@ -1,16 +1,16 @@
 /** The key mirror for a renderer that can take part in canaries. */
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { aborted, within } from '../../lib/host/wait.ts';
+import { waitForAbort, withChildSignal } from '../../lib/host/wait.ts';
 import type { Instance } from '../../model/releases/canary.ts';
-import type { KeySource, OpenKeys } from './key-source.ts';
+import type { KeySource, KeySourceFactory } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
 import { CanaryOverlay } from './releases.ts';
 
 /** Canaries select this renderer by its node name or its labels. */
 export const openReleasedKeys =
-  (client: EtcdClient, name: string, hold?: MirrorOptions['hold'], labels: Instance['labels'] = {}): OpenKeys =>
+  (client: EtcdClient, name: string, hold?: MirrorOptions['hold'], labels: Instance['labels'] = {}): KeySourceFactory =>
   (log, options) =>
     new ReleasedMirror(client, log, { ...options, instance: { name, labels }, hold });
 
@@ -25,7 +25,7 @@ class ReleasedMirror extends Mirror implements KeySource {
   override setScopes(scopes: Iterable<string>): void {
     const all = [...scopes];
     super.setScopes(all);
-    this.releases.follow(all);
+    this.releases.setScopes(all);
   }
 
   override revisionOf(scopes: readonly string[]): number | undefined {
@@ -38,7 +38,8 @@ class ReleasedMirror extends Mirror implements KeySource {
     signal: AbortSignal,
     use: (tree: KeyTree, revision: number) => T,
   ): Promise<T> {
-    if (!this.releases.isKnown) await within(signal, (until) => Promise.race([this.releases.known, aborted(until)]));
+    if (!this.releases.isKnown)
+      await withChildSignal(signal, (until) => Promise.race([this.releases.known, waitForAbort(until)]));
     return super.snapshot(scopes, signal, use);
   }
 

@@ -4,7 +4,7 @@
  */
 
 import type { EtcdClient } from '../../client/kv/api.ts';
-import { DENIED_RETRY_MS, filterReadable, isDenial, rethrowNamed } from '../../client/kv/denial.ts';
+import { DENIED_RETRY_MS, filterReadable, isDenial, rethrowWithDeniedRange } from '../../client/kv/denial.ts';
 import { type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
 import { ClientStore } from '../../client/kv/model-store.ts';
 import { get } from '../../client/kv/txn.ts';
@@ -22,7 +22,7 @@ import {
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
-import { valueText } from '../../lib/text/byte-text.ts';
+import { decodeValue } from '../../lib/text/byte-text.ts';
 import { type Assignment, assignRelease, loadCanaryChanges } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CANARY_NAME } from '../../model/releases/key-layout.ts';
@@ -111,7 +111,7 @@ export class CanaryOverlay {
     this.#listeners.add(listener);
   }
 
-  follow(scopes: readonly string[]): void {
+  setScopes(scopes: readonly string[]): void {
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
     this.#scopes = scopes;
     this.#round.abort();
@@ -147,10 +147,12 @@ export class CanaryOverlay {
       const signal = AbortSignal.any([this.#stopped.signal, this.#round.signal]);
       const onDenied = (error: RosterError): number => this.#handleDenial(error);
       const options = { signal, tracker: this.#keys.tracker, source: this, onDenied };
-      const ranges = recordRanges(this.#scopes);
+      const ranges = listRecordRanges(this.#scopes);
       const lists = await readConfirmed(options, async () => {
         const { read, revision } = await this.#read(ranges, signal);
-        this.#records = new Map(read.flatMap(({ kvs }) => kvs).map((pair) => [nameOf(pair.key), textOf(pair)]));
+        this.#records = new Map(
+          read.flatMap(({ kvs }) => kvs).map((pair) => [toRecordName(pair.key), toRecordValue(pair)]),
+        );
         await this.#settle(revision, signal);
         return read;
       });
@@ -173,7 +175,7 @@ export class CanaryOverlay {
     } catch (error) {
       const readable = isDenial(error) ? await filterReadable(this.#client, separate, { signal }) : [];
       if (readable.length > 0 && readable.length <= READS_MAX) return list(readable);
-      return rethrowNamed(
+      return rethrowWithDeniedRange(
         error,
         this.#client,
         separate.map((range) => get(range)),
@@ -191,26 +193,26 @@ export class CanaryOverlay {
 
   /** Updates the keys that templates see to match the records at `revision`. */
   async #settle(revision: number, signal: AbortSignal): Promise<void> {
-    const wanted = this.#assign();
-    const changed = [...wanted.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
-    for (const state of changed) if (state.canary !== undefined) await this.#begin(state, state.canary, signal);
+    const desired = this.#assign();
+    const changed = [...desired.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
+    for (const state of changed) if (state.canary !== undefined) await this.#startCanary(state, state.canary, signal);
     this.#markKnown();
-    const gone = [...this.#states.keys()].filter((prefix) => !wanted.has(prefix));
+    const removed = [...this.#states.keys()].filter((prefix) => !desired.has(prefix));
     const others = changed.filter(({ canary }) => canary === undefined);
-    if (others.length + gone.length > 0) {
+    if (others.length + removed.length > 0) {
       // The keys of a stable release may arrive later than its number.
       await this.#keys.reach(revision, signal);
-      for (const prefix of [...gone, ...others.map((state) => state.prefix)]) this.#end(prefix);
+      for (const prefix of [...removed, ...others.map((state) => state.prefix)]) this.#endCanary(prefix);
       for (const state of others) this.#states.set(state.prefix, state);
     }
-    if (changed.length + gone.length > 0) this.#notify();
+    if (changed.length + removed.length > 0) this.#notify();
     if (![...this.#states.values()].some(isOverlaid)) return;
     await this.#keys.reach(revision, signal);
     this.#canaryRevision = revision;
     this.#notify();
   }
 
-  async #begin(state: State, release: number, signal: AbortSignal): Promise<void> {
+  async #startCanary(state: State, release: number, signal: AbortSignal): Promise<void> {
     const { prefix } = state;
     const loaded = await loadCanaryChanges(
       new ClientStore(this.#client, { signal }),
@@ -219,21 +221,21 @@ export class CanaryOverlay {
     );
     if ('why' in loaded) {
       this.#log.warn({ prefix, release, why: loaded.why }, 'cannot read the canary release; using the current values');
-      this.#end(prefix);
+      this.#endCanary(prefix);
       this.#states.set(prefix, { ...state, canaryError: loaded.why });
       return;
     }
     this.#states.set(prefix, state);
     this.#log.info({ prefix, release }, 'running a canary release');
     const toText = (bytes: ByteString | undefined) =>
-      bytes === undefined ? undefined : valueText(fromByteString(bytes));
+      bytes === undefined ? undefined : decodeValue(fromByteString(bytes));
     const changes = Array.from(loaded, ([key, { before, value }]) => {
       return [byteStringToUtf8(key), { before: toText(before), value: toText(value) }] as const;
     });
     this.#keys.replace(prefix, new Map(changes));
   }
 
-  #end(prefix: string): void {
+  #endCanary(prefix: string): void {
     const state = this.#states.get(prefix);
     this.#states.delete(prefix);
     if (state !== undefined && isOverlaid(state)) this.#keys.replace(prefix, undefined);
@@ -243,7 +245,7 @@ export class CanaryOverlay {
     const states = new Map<string, State>();
     const invalid = new Set<ByteString>();
     for (const [prefix, record] of this.#records) {
-      if (!prefix.endsWith('/') || !this.#isRead(prefix)) continue;
+      if (!prefix.endsWith('/') || !this.#overlapsScopes(prefix)) continue;
       const canary = this.#records.get(prefix + CANARY_NAME);
       const { state, invalidKeys } = parseState(utf8ToByteString(prefix), record, canary);
       for (const key of invalidKeys) invalid.add(key);
@@ -254,7 +256,7 @@ export class CanaryOverlay {
     return states;
   }
 
-  #isRead(prefix: string): boolean {
+  #overlapsScopes(prefix: string): boolean {
     const path = prefix.slice(0, -1);
     return this.#scopes.some((scope) => inScope(scope, path) || inScope(path, scope));
   }
@@ -266,17 +268,20 @@ const isOverlaid = ({ canary, canaryError }: State): boolean => canary !== undef
  * Returns the record ranges for every configuration that includes a key in `scopes`. Watching all other configurations
  * too would multiply the store's load on each release.
  */
-function recordRanges(scopes: readonly string[]): KeyRange[] {
-  const below = new Set(scopes.map((scope) => `${CONFIGURATIONS_PREFIX}${scope}/`));
-  const around = new Set(
+function listRecordRanges(scopes: readonly string[]): KeyRange[] {
+  const descendants = new Set(scopes.map((scope) => `${CONFIGURATIONS_PREFIX}${scope}/`));
+  const ancestors = new Set(
     scopes.flatMap((scope) => {
       const parts = scope.split('/').slice(0, -1);
-      const folders = parts.map((_, i) => `${CONFIGURATIONS_PREFIX}${parts.slice(0, i + 1).join('/')}/`);
-      return folders.slice(1).flatMap((folder) => [folder, folder + CANARY_NAME]);
+      const directories = parts.map((_, i) => `${CONFIGURATIONS_PREFIX}${parts.slice(0, i + 1).join('/')}/`);
+      return directories.slice(1).flatMap((directory) => [directory, directory + CANARY_NAME]);
     }),
   );
-  return [...[...below].map(prefixRange), ...Array.from(around, (key) => ({ key: keyBytes(key), range_end: '' }))];
+  return [
+    ...[...descendants].map(prefixRange),
+    ...Array.from(ancestors, (key) => ({ key: keyBytes(key), range_end: '' })),
+  ];
 }
 
-const nameOf = (key: ByteString): string => byteStringToUtf8(key).slice(CONFIGURATIONS_PREFIX.length);
-const textOf = ({ value }: Pick<KeyValue, 'value'>): ByteString => toByteString(value);
+const toRecordName = (key: ByteString): string => byteStringToUtf8(key).slice(CONFIGURATIONS_PREFIX.length);
+const toRecordValue = ({ value }: Pick<KeyValue, 'value'>): ByteString => toByteString(value);

@@ -7,7 +7,7 @@ import { inScope } from './scope.ts';
 /** A key is released on the second check that allows it, which gives all agents at least this long to re-register. */
 export const RETAIN_CHECK_MS = 15_000;
 
-export interface RetainingKeys {
+export interface RetentionHost {
   /** The scopes that the resources request. */
   scopes(): Iterable<string>;
   /** All keys in a scope, including the retained ones. */
@@ -26,13 +26,13 @@ interface Retention {
 }
 
 export class RetainedKeys {
-  readonly #source: RetainingKeys;
+  readonly #source: RetentionHost;
   readonly #checkMs: number;
   readonly #keys = new Map<string, Retention>();
   readonly #leased = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(source: RetainingKeys, checkMs = RETAIN_CHECK_MS) {
+  constructor(source: RetentionHost, checkMs = RETAIN_CHECK_MS) {
     this.#source = source;
     this.#checkMs = checkMs;
   }
@@ -90,9 +90,9 @@ export class RetainedKeys {
     const empty = this.#findEmptyScopes((key) => this.has(key));
     const released: string[] = [];
     for (const [key, retention] of this.#keys) {
-      const mayGo = !retention.isLasting || !empty.some((scope) => inScope(scope, key));
-      if (mayGo && retention.isDue) released.push(key);
-      retention.isDue = mayGo;
+      const canRelease = !retention.isLasting || !empty.some((scope) => inScope(scope, key));
+      if (canRelease && retention.isDue) released.push(key);
+      retention.isDue = canRelease;
     }
     for (const key of released) this.forget(key);
     this.#source.release(released);

@@ -12,14 +12,14 @@ import { cleanPath } from '../../lib/text/go-path.ts';
 export type PrefixMode = 'replace' | 'join';
 
 /** Normalizes a prefix or scope to `/a/b`, or '' for the root. */
-export function normalPath(path: string): string {
+export function normalizePath(path: string): string {
   const clean = cleanPath(`/${path}`);
   return clean === '/' ? '' : clean;
 }
 
-export function effectivePrefix(globalPrefix: string, ownPrefix: string, mode: PrefixMode): string {
-  if (mode === 'join') return normalPath(`${globalPrefix}/${ownPrefix}`);
-  return normalPath(globalPrefix !== '' ? globalPrefix : ownPrefix);
+export function resolveEffectivePrefix(globalPrefix: string, ownPrefix: string, mode: PrefixMode): string {
+  if (mode === 'join') return normalizePath(`${globalPrefix}/${ownPrefix}`);
+  return normalizePath(globalPrefix !== '' ? globalPrefix : ownPrefix);
 }
 
 export function inScope(scope: string, key: string): boolean {
@@ -34,7 +34,7 @@ export interface ScopeRange {
 }
 
 /** '0' is the character after '/', so `[/web, /web0)` covers `/web`, `/web/...` and little else. */
-export function rangeOf(scope: string, isDirectory = false): { start: ByteString; end: ByteString } {
+export function scopeToRange(scope: string, isDirectory = false): { start: ByteString; end: ByteString } {
   const path = utf8ToByteString(scope);
   return { start: isDirectory || scope === '' ? `${path}/` : path, end: `${path}0` };
 }
@@ -47,7 +47,7 @@ export function mergeScopes(scopes: Iterable<string>, directories: ReadonlySet<s
   const all = new Set(scopes);
   const ranges = [...all]
     .filter((scope) => !isInsideAny(scope, all))
-    .map((scope) => ({ ...rangeOf(scope, directories.has(scope)), scopes: [scope] }))
+    .map((scope) => ({ ...scopeToRange(scope, directories.has(scope)), scopes: [scope] }))
     .sort((a, b) => (a.start < b.start ? -1 : 1));
   const merged: { start: ByteString; end: ByteString; scopes: string[] }[] = [];
   for (const range of ranges) {
@@ -68,8 +68,8 @@ function isInsideAny(scope: string, others: ReadonlySet<string>): boolean {
 }
 
 /** Returns the ranges that contain keys in `scope`. `ranges` must be sorted by key and must not overlap. */
-export function rangesWith<T extends ScopeRange>(ranges: readonly T[], scope: string): T[] {
-  const { start, end } = rangeOf(scope);
+export function findRangesForScope<T extends ScopeRange>(ranges: readonly T[], scope: string): T[] {
+  const { start, end } = scopeToRange(scope);
   let first = 0;
   for (let last = ranges.length; first < last; ) {
     const middle = (first + last) >>> 1;
@@ -78,7 +78,7 @@ export function rangesWith<T extends ScopeRange>(ranges: readonly T[], scope: st
   }
   const found: T[] = [];
   for (let at = first; at < ranges.length && ranges[at]!.start < end; at++) {
-    if (ranges[at]!.scopes.some((held) => inScope(held, scope) || inScope(scope, held))) found.push(ranges[at]!);
+    if (ranges[at]!.scopes.some((other) => inScope(other, scope) || inScope(scope, other))) found.push(ranges[at]!);
   }
   return found;
 }

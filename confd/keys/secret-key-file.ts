@@ -1,16 +1,16 @@
 /**
  * The decryption keys from `--secret-key-file`. If the file becomes unusable, the previously loaded keys stay in use.
  */
-import { KEY_FILE_POLL_MS, readSecretKeys, stampOf } from '../../client/secrets/key-file.ts';
+import { KEY_FILE_POLL_MS, readFileStamp, readSecretKeys } from '../../client/secrets/key-file.ts';
 import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 
 export class SecretKeyFile {
   readonly #file: string;
   readonly #log: Logger;
   #stamp: string;
   #keys: SecretKeys;
-  #trouble: string | undefined;
+  #problem: string | undefined;
   #refreshing: Promise<void> | undefined;
   #onChange: (() => void) | undefined;
 
@@ -23,7 +23,7 @@ export class SecretKeyFile {
 
   /** Rejects if the file cannot be used. */
   static async read(file: string, log: Logger): Promise<SecretKeyFile> {
-    const stamp = await stampOf(file);
+    const stamp = await readFileStamp(file);
     return new SecretKeyFile(file, stamp, await readSecretKeys(file), log);
   }
 
@@ -32,12 +32,12 @@ export class SecretKeyFile {
   }
 
   /** Why the current file could not be loaded, if the previous keys are still in use. */
-  get trouble(): string | undefined {
-    return this.#trouble;
+  get problem(): string | undefined {
+    return this.#problem;
   }
 
   /** Calls `onChange` whenever the keys change. Returns a function that stops watching. */
-  follow(onChange: () => void): () => void {
+  watch(onChange: () => void): () => void {
     this.#onChange = onChange;
     const timer = setInterval(() => void this.refresh(), KEY_FILE_POLL_MS);
     return () => {
@@ -48,26 +48,26 @@ export class SecretKeyFile {
 
   /** Rereads the file if it has changed. Never rejects. */
   refresh(): Promise<void> {
-    this.#refreshing ??= this.#readAgain().finally(() => {
+    this.#refreshing ??= this.#reload().finally(() => {
       this.#refreshing = undefined;
     });
     return this.#refreshing;
   }
 
-  async #readAgain(): Promise<void> {
+  async #reload(): Promise<void> {
     const file = this.#file;
-    const stamp = await stampOf(file);
-    if (stamp === this.#stamp && this.#trouble === undefined) return;
+    const stamp = await readFileStamp(file);
+    if (stamp === this.#stamp && this.#problem === undefined) return;
     this.#stamp = stamp;
     try {
       this.#keys = await readSecretKeys(file);
     } catch (error) {
-      const trouble = `${messageOf(error)}; still using the previous decryption keys`;
-      if (trouble !== this.#trouble) this.#log.error({ file }, trouble);
-      this.#trouble = trouble;
+      const problem = `${toErrorMessage(error)}; still using the previous decryption keys`;
+      if (problem !== this.#problem) this.#log.error({ file }, problem);
+      this.#problem = problem;
       return;
     }
-    this.#trouble = undefined;
+    this.#problem = undefined;
     this.#log.info({ file, keys: this.#keys.names }, 'key file reloaded');
     this.#onChange?.();
   }

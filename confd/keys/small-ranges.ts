@@ -1,10 +1,10 @@
 /** Lists many small ranges in a single request, because per-request overhead far exceeds the cost of their keys. */
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { KeyRange } from '../../client/kv/key.ts';
-import { PAGE_PAIRS } from '../../client/kv/pages.ts';
+import { DEFAULT_PAGE_SIZE } from '../../client/kv/pages.ts';
 import type { RangeList } from '../../client/mirror/mirror.ts';
 import { RosterError } from '../../core/errors.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 
 /**
@@ -17,8 +17,10 @@ export async function listSmallRanges(
   revision: number,
   signal: AbortSignal,
 ): Promise<(RangeList | undefined)[]> {
-  const limit = Math.ceil(PAGE_PAIRS / ranges.length);
-  const success = ranges.map((range) => ({ request_range: { ...defaults(RangeRequest), ...range, revision, limit } }));
+  const limit = Math.ceil(DEFAULT_PAGE_SIZE / ranges.length);
+  const success = ranges.map((range) => ({
+    request_range: { ...createDefaultMessage(RangeRequest), ...range, revision, limit },
+  }));
   try {
     const { responses } = await client.txn({ success }, { signal });
     return responses.map(({ response_range: page }) => (page && !page.more ? { revision, kvs: page.kvs } : undefined));

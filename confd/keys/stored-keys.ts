@@ -12,7 +12,7 @@ type Value = KeyValueText | undefined;
 /** Indexed by key. `value` is visible for as long as the stored value equals `before`. */
 export type Overlay = ReadonlyMap<string, { readonly before: Value; readonly value: Value }>;
 
-interface Overlaid {
+interface OverlayEntry {
   readonly before: Value;
   readonly value: Value;
   stored: Value;
@@ -20,7 +20,7 @@ interface Overlaid {
 
 export class StoredKeys {
   readonly #tree: KeyTree;
-  readonly #overlaid = new Map<string, Overlaid>();
+  readonly #overlaid = new Map<string, OverlayEntry>();
 
   constructor(tree: KeyTree) {
     this.#tree = tree;
@@ -40,7 +40,7 @@ export class StoredKeys {
   }
 
   /** Returns all keys at or under a path. */
-  under(path: string): string[] {
+  keysUnder(path: string): string[] {
     const keys = [...this.#tree.keysUnder(path)].filter((key) => !this.#overlaid.has(key));
     for (const [key, { stored }] of this.#overlaid) if (stored !== undefined && inScope(path, key)) keys.push(key);
     return keys;
@@ -52,7 +52,7 @@ export class StoredKeys {
     for (const [key, { stored }] of this.#overlaid) {
       if (!key.startsWith(prefix) || overlay.has(key)) continue;
       this.#overlaid.delete(key);
-      changes.push(this.#show(key, stored));
+      changes.push(this.#writeToTree(key, stored));
     }
     for (const [key, change] of overlay) {
       if (!isCleanKey(key)) continue;
@@ -64,12 +64,12 @@ export class StoredKeys {
     return changes.filter((change) => change !== undefined);
   }
 
-  #store(key: string, overlaid: Overlaid, stored: Value): Change | undefined {
+  #store(key: string, overlaid: OverlayEntry, stored: Value): Change | undefined {
     overlaid.stored = stored;
-    return this.#show(key, isSame(stored, overlaid.before) ? overlaid.value : stored);
+    return this.#writeToTree(key, isSame(stored, overlaid.before) ? overlaid.value : stored);
   }
 
-  #show(key: string, value: Value): Change | undefined {
+  #writeToTree(key: string, value: Value): Change | undefined {
     return value === undefined ? this.#tree.delete(key) : this.#tree.set(key, value);
   }
 }

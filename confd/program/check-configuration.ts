@@ -4,10 +4,10 @@
  */
 
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
-import { messageOf } from '../../lib/host/log.ts';
-import { literalOutsideKeys } from '../render/outside-keys.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findPacingConflict } from '../render/pacing.ts';
-import { loadResources, templateFolder } from '../resources/conf-folder.ts';
+import { loadResources, resolveTemplateDir } from '../resources/conf-folder.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import type { Settings } from './settings.ts';
 
@@ -19,7 +19,7 @@ export async function checkConfiguration(
 ): Promise<boolean> {
   const problems: string[] = [];
   const notes: string[] = [...settings.warnings];
-  const templates = new TemplateCache(templateFolder(settings.confDir));
+  const templates = new TemplateCache(resolveTemplateDir(settings.confDir));
   const environment = settings.backends.includes('env') ? variables : undefined;
   let count = 0;
   try {
@@ -35,20 +35,20 @@ export async function checkConfiguration(
         try {
           const { warning } = await templates.load(src, engine);
           if (warning !== undefined) notes.push(`${src}: ${warning}`);
-          const outside = literalOutsideKeys(template, templates.textsOf(src));
+          const outside = describeLiteralOutsideKeys(template, templates.listSources(src));
           if (outside !== undefined) notes.push(`${file}: ${outside}`);
         } catch (error) {
-          problems.push(`${file}: ${messageOf(error)}`);
+          problems.push(`${file}: ${toErrorMessage(error)}`);
         }
       }
       const conflict = findPacingConflict(resource, templates);
       if (conflict !== undefined) problems.push(`${file}: ${conflict}`);
     }
   } catch (error) {
-    problems.push(messageOf(error));
+    problems.push(toErrorMessage(error));
   }
   if (settings.secretKeyFile !== undefined) {
-    await readSecretKeys(settings.secretKeyFile).catch((error: unknown) => problems.push(messageOf(error)));
+    await readSecretKeys(settings.secretKeyFile).catch((error: unknown) => problems.push(toErrorMessage(error)));
   }
   for (const note of notes) print(`warning: ${note}\n`);
   for (const problem of problems) print(`error: ${problem}\n`);

@@ -7,7 +7,7 @@ import { resolve } from 'node:path';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';
@@ -16,11 +16,11 @@ import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
 import { checkConfiguration } from './check-configuration.ts';
 import type { Monitor } from './monitor.ts';
-import { type BackendWorld, type OpenedBackends, openBackends } from './open-keys.ts';
-import { MissingKeysError, persist, requireKeys } from './persist.ts';
+import { type BackendDeps, type OpenedBackends, openBackends } from './open-keys.ts';
+import { MissingKeysError, requireKeys, retryUntilAvailable } from './persist.ts';
 import type { Publisher } from './publisher.ts';
 import { readSettings, type Settings } from './settings.ts';
-import { usage } from './settings-table.ts';
+import { formatUsage } from './settings-table.ts';
 
 /** The command's input and output. Every field has a default. */
 export interface ConfdIo {
@@ -38,7 +38,7 @@ export interface ConfdIo {
   /** Overrides the client created from --node. The caller must close it. */
   client?: EtcdClient;
   /** Overrides the system DNS resolver. */
-  resolveSrv?: BackendWorld['resolveSrv'];
+  resolveSrv?: BackendDeps['resolveSrv'];
   hooks?: RendererHooks;
   /** Called when every file has been rendered once or has failed. */
   onReady?: () => void;
@@ -64,33 +64,33 @@ interface Session {
  */
 export async function runConfd(argv: readonly string[], signal: AbortSignal, io: ConfdIo = {}): Promise<number> {
   const print = io.print ?? ((text: string) => void process.stdout.write(text));
-  const complain = io.complain ?? ((text: string) => void process.stderr.write(text));
+  const printError = io.complain ?? ((text: string) => void process.stderr.write(text));
   const environment = io.environment ?? process.env;
   const children = new SupervisedChildren();
   try {
     if (argv[0] === 'status') {
       const { runStatus } = await import('./status-command.ts');
-      return await runStatus(argv.slice(1), environment, print, complain);
+      return await runStatus(argv.slice(1), environment, print, printError);
     }
     const settings = await readSettings(argv, environment);
     if (settings === undefined) {
-      print(usage());
+      print(formatUsage());
       return 0;
     }
     if (settings.checkConfig) return (await checkConfiguration(settings, environment, print)) ? 0 : EXIT_FAILED;
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
-    return await runSessions(await begin(settings, limitMs, signal, io), argv, signal, io, children);
+    return await runSessions(await openSession(settings, limitMs, signal, io), argv, signal, io, children);
   } catch (error) {
     if (error instanceof UsageError) {
-      complain(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
+      printError(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
       return EXIT_USAGE;
     }
     if (!(error instanceof BackendError)) throw error;
-    complain(`roster confd: ${error.message}\n`);
+    printError(`roster confd: ${error.message}\n`);
     return EXIT_FAILED;
   } finally {
-    await children.stopLeft();
+    await children.stopOrphans();
   }
 }
 
@@ -98,16 +98,16 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
  * Opens the log and the backends, retrying transient failures for up to `limitMs`. Rejects with a {@link UsageError} or
  * a {@link BackendError}.
  */
-async function begin(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
+async function openSession(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
   const { logLevel: level, logFormat: format } = settings;
   const log = io.log ?? io.openLog?.({ level, format }) ?? silentLogger;
-  const world = {
+  const deps = {
     environment: io.environment ?? process.env,
     client: io.client,
     resolveSrv: io.resolveSrv ?? resolveSrv,
   };
   const keyFile = await readKeyFile(settings, log);
-  const opened = await persist(() => openBackends(settings, world, log), limitMs, signal, log);
+  const opened = await retryUntilAvailable(() => openBackends(settings, deps, log), limitMs, signal, log);
   for (const warning of settings.warnings) log.warn({}, warning);
   return { settings, opened, keyFile, log };
 }
@@ -115,7 +115,7 @@ async function begin(settings: Settings, limitMs: number, signal: AbortSignal, i
 async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {
   if (secretKeyFile === undefined) return undefined;
   return SecretKeyFile.read(secretKeyFile, log).catch((error: unknown) => {
-    throw new UsageError(messageOf(error));
+    throw new UsageError(toErrorMessage(error));
   });
 }
 
@@ -134,7 +134,7 @@ async function runSessions(
     const { log } = session;
     try {
       const settings = (await readSettings(argv, io.environment ?? process.env))!;
-      const fresh = await begin({ ...settings, onetime: false }, settings.timeoutMs, signal, io);
+      const fresh = await openSession({ ...settings, onetime: false }, settings.timeoutMs, signal, io);
       next?.opened.close();
       next = fresh;
       log.info(
@@ -143,7 +143,7 @@ async function runSessions(
       );
       restart.abort();
     } catch (error) {
-      log.error({ error: messageOf(error) }, 'cannot reload the configuration; keeping the previous settings');
+      log.error({ error: toErrorMessage(error) }, 'cannot reload the configuration; keeping the previous settings');
     }
   };
   let reloads = Promise.resolve();
@@ -223,7 +223,7 @@ async function runSession(
   try {
     if (settings.onetime) return await renderOnce(session, signal, io, monitor);
     const mode = settings.watch ? 'watch' : 'poll';
-    await makeRenderer(session, io, monitor).run({ mode, intervalMs: settings.intervalMs }, signal);
+    await createRenderer(session, io, monitor).run({ mode, intervalMs: settings.intervalMs }, signal);
     return 0;
   } finally {
     await listener?.close();
@@ -237,19 +237,19 @@ async function renderOnce(
   monitor: Monitor | undefined,
 ): Promise<number> {
   const { settings, opened, log } = session;
-  const shown = new Map<string, Uint8Array>();
-  const show = settings.stdout ? (dest: string, content: Uint8Array) => void shown.set(dest, content) : undefined;
+  const outputs = new Map<string, Uint8Array>();
+  const show = settings.stdout ? (dest: string, content: Uint8Array) => void outputs.set(dest, content) : undefined;
   const attempt = async () => {
     await requireKeys(opened.open, settings.require, signal, log);
-    return makeRenderer(session, io, monitor, show).once(signal);
+    return createRenderer(session, io, monitor, show).once(signal);
   };
   try {
-    const failed = await persist(attempt, settings.timeoutMs, signal, log);
-    printFiles(shown, io.printBytes ?? ((bytes) => void process.stdout.write(bytes)));
+    const failed = await retryUntilAvailable(attempt, settings.timeoutMs, signal, log);
+    printFiles(outputs, io.printBytes ?? ((bytes) => void process.stdout.write(bytes)));
     if (failed > 0) log.error({ failed }, 'some files could not be rendered');
     return failed > 0 ? EXIT_FAILED : 0;
   } catch (error) {
-    log.error({ error: messageOf(error) }, 'rendering failed');
+    log.error({ error: toErrorMessage(error) }, 'rendering failed');
     return error instanceof MissingKeysError ? EXIT_MISSING_KEYS : EXIT_FAILED;
   }
 }
@@ -262,7 +262,7 @@ function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8
   }
 }
 
-function makeRenderer(
+function createRenderer(
   { settings, opened, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
   io: ConfdIo,
   monitor: Monitor | undefined,
@@ -284,7 +284,7 @@ function makeRenderer(
     stopping,
     log,
     print: io.print ?? ((text) => void process.stdout.write(text)),
-    hooks: monitor?.hooks(io.hooks) ?? io.hooks ?? {},
+    hooks: monitor?.createHooks(io.hooks) ?? io.hooks ?? {},
     ...(settings.backends.includes('env') ? { environment: io.environment ?? process.env } : {}),
     ...(show === undefined ? {} : { show }),
     ...(publisher === undefined ? {} : { publisher }),

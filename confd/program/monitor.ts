@@ -7,7 +7,7 @@ import { formatHoldMetrics, type HoldStatus } from '../../client/catalog/report.
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import type { RendererHooks } from '../events.ts';
@@ -30,7 +30,7 @@ export interface StatusReport {
 }
 
 /** The part of the renderer that the monitor uses. */
-export interface Watched {
+export interface MonitoredRenderer {
   status(): ResourceStatus[];
   /** Whether the resource files have been read. */
   readonly isDefined: boolean;
@@ -54,41 +54,49 @@ export class Monitor {
   readonly #toFile: Histogram;
   readonly #toReload: Histogram;
   /** Targets that have been in sync at least once. */
-  readonly #seenGood = new Set<string>();
+  readonly #everInSync = new Set<string>();
   /** For each target, the time of the first change that has been written but not yet loaded. */
-  readonly #unloaded = new Map<string, number>();
-  #watched: Watched | undefined;
+  readonly #pendingReloads = new Map<string, number>();
+  #renderer: MonitoredRenderer | undefined;
   #wasDefined = false;
-  #measuresProcess = false;
+  #hasProcessMetrics = false;
 
   constructor() {
     const registers = [this.#registry];
-    const named = <T extends string>(name: string, help: string, labelNames: T[] = []) => ({
+    const metricOptions = <T extends string>(name: string, help: string, labelNames: T[] = []) => ({
       name: `roster_confd_${name}`,
       help,
       labelNames,
       registers,
     });
     this.#runs = new Counter(
-      named('renders_total', 'Total number of template renders, including renders that left the output unchanged.'),
+      metricOptions(
+        'renders_total',
+        'Total number of template renders, including renders that left the output unchanged.',
+      ),
     );
-    this.#writes = new Counter(named('writes_total', 'Total number of files written.'));
+    this.#writes = new Counter(metricOptions('writes_total', 'Total number of files written.'));
     this.#reloads = new Counter(
-      named('reloads_total', 'Total number of reloads, by result (ok or failed).', ['result']),
+      metricOptions('reloads_total', 'Total number of reloads, by result (ok or failed).', ['result']),
     );
     this.#liveChanges = new Counter(
-      named('live_changes_total', 'Total number of changes applied to a running service without a reload.'),
+      metricOptions('live_changes_total', 'Total number of changes applied to a running service without a reload.'),
     );
     this.#failures = new Counter(
-      named('failures_total', 'Total number of failures, by stage (render, guard, check, write or reload).', ['stage']),
+      metricOptions('failures_total', 'Total number of failures, by stage (render, guard, check, write or reload).', [
+        'stage',
+      ]),
     );
     const latency = { buckets: LATENCY_BUCKETS };
     this.#toFile = new Histogram({
-      ...named('change_to_file_seconds', 'Time from the first key change until the file was written, in seconds.'),
+      ...metricOptions(
+        'change_to_file_seconds',
+        'Time from the first key change until the file was written, in seconds.',
+      ),
       ...latency,
     });
     this.#toReload = new Histogram({
-      ...named(
+      ...metricOptions(
         'change_to_reload_seconds',
         'Time from the first key change until the service loaded the change, in seconds.',
       ),
@@ -96,19 +104,19 @@ export class Monitor {
     });
     const collectStates = (gauge: Gauge<'state'>) => {
       for (const state of ['in sync', 'waiting', 'reload pending', 'failed'] as const) {
-        const count = this.#report().resources.filter((resource) => resource.state === state).length;
+        const count = this.#buildReport().resources.filter((resource) => resource.state === state).length;
         gauge.set({ state: state.replace(' ', '_') }, count);
       }
     };
     new Gauge({
-      ...named('targets', 'Number of destination files, by state.', ['state']),
+      ...metricOptions('targets', 'Number of destination files, by state.', ['state']),
       collect() {
         collectStates(this);
       },
     });
-    const retainedKeys = () => this.#watched?.retainedKeys ?? 0;
+    const retainedKeys = () => this.#renderer?.retainedKeys ?? 0;
     new Gauge({
-      ...named(
+      ...metricOptions(
         'retained_keys',
         'Number of cached keys still in use that were lost when the cluster was restored or rebuilt.',
       ),
@@ -117,16 +125,17 @@ export class Monitor {
       },
     });
     const countHalted = () =>
-      new Set(this.#report().resources.flatMap(({ resource, rollout }) => (rollout === 'halted' ? resource : []))).size;
+      new Set(this.#buildReport().resources.flatMap(({ resource, rollout }) => (rollout === 'halted' ? resource : [])))
+        .size;
     new Gauge({
-      ...named('rollouts_halted', 'Number of resources whose update is blocked by a halted rollout.'),
+      ...metricOptions('rollouts_halted', 'Number of resources whose update is blocked by a halted rollout.'),
       collect() {
         this.set(countHalted());
       },
     });
-    const revision = () => this.#report().revision;
+    const revision = () => this.#buildReport().revision;
     new Gauge({
-      ...named('revision', 'Latest store revision reflected in a rendered file.'),
+      ...metricOptions('revision', 'Latest store revision reflected in a rendered file.'),
       collect() {
         this.set(revision());
       },
@@ -134,47 +143,47 @@ export class Monitor {
   }
 
   /** Sets the renderer whose status is reported. */
-  watch(renderer: Watched): void {
-    this.#watched = renderer;
+  watch(renderer: MonitoredRenderer): void {
+    this.#renderer = renderer;
   }
 
   /** Returns hooks that count events and forward them to `delegate`. */
-  hooks(others: RendererHooks = {}): RendererHooks {
+  createHooks(delegate: RendererHooks = {}): RendererHooks {
     const observe = (histogram: Histogram, sinceMs: number) => {
       histogram.observe(Math.max(0, Date.now() - sinceMs) / 1_000);
     };
     const observeLoaded = (dests: readonly string[]) => {
-      const changes = dests.flatMap((dest) => this.#unloaded.get(dest) ?? []);
+      const changes = dests.flatMap((dest) => this.#pendingReloads.get(dest) ?? []);
       if (changes.length > 0) observe(this.#toReload, Math.min(...changes));
-      for (const dest of dests) this.#unloaded.delete(dest);
+      for (const dest of dests) this.#pendingReloads.delete(dest);
     };
     return {
       onRun: (dest) => {
         this.#runs.inc();
-        others.onRun?.(dest);
+        delegate.onRun?.(dest);
       },
       onRender: (event) => {
         const { dest, changedAtMs, noop } = event;
         if (!noop) this.#writes.inc();
         if (!noop && changedAtMs !== undefined) {
           observe(this.#toFile, changedAtMs);
-          this.#unloaded.set(dest, Math.min(changedAtMs, this.#unloaded.get(dest) ?? changedAtMs));
+          this.#pendingReloads.set(dest, Math.min(changedAtMs, this.#pendingReloads.get(dest) ?? changedAtMs));
         }
-        others.onRender?.(event);
+        delegate.onRender?.(event);
       },
       onReload: (event) => {
         this.#reloads.inc({ result: event.ok ? 'ok' : 'failed' });
         if (event.ok) observeLoaded(event.dests);
-        others.onReload?.(event);
+        delegate.onReload?.(event);
       },
       onLiveChange: (dest) => {
         this.#liveChanges.inc();
         observeLoaded([dest]);
-        others.onLiveChange?.(dest);
+        delegate.onLiveChange?.(dest);
       },
       onFailure: (event) => {
         this.#failures.inc({ stage: event.stage });
-        others.onFailure?.(event);
+        delegate.onFailure?.(event);
       },
     };
   }
@@ -182,53 +191,53 @@ export class Monitor {
   /** Rejects with a {@link UsageError} if the address cannot be used. */
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
     const handler = createRouter({
-      '/health': (url) => json(reportHealth(url, this.#readers(), this.#watched?.trouble)),
-      '/ready': () => this.#readiness(),
-      '/metrics': () => this.#metrics(),
-      '/status': () => json(this.#report()),
+      '/health': (url) => json(reportHealth(url, this.#getReaders(), this.#renderer?.trouble)),
+      '/ready': () => this.#serveReadiness(),
+      '/metrics': () => this.#serveMetrics(),
+      '/status': () => json(this.#buildReport()),
     });
     const listener = await listenHttp(handler, parseListenFlag(address), { allowedHosts }).catch((error: unknown) => {
-      throw new UsageError(`--listen: ${messageOf(error)}`);
+      throw new UsageError(`--listen: ${toErrorMessage(error)}`);
     });
-    if (!this.#measuresProcess) collectDefaultMetrics({ register: this.#registry });
-    this.#measuresProcess = true;
+    if (!this.#hasProcessMetrics) collectDefaultMetrics({ register: this.#registry });
+    this.#hasProcessMetrics = true;
     return listener;
   }
 
-  #report(): StatusReport {
-    const resources = this.#watched?.status() ?? [];
-    const files = (this.#watched?.definitionErrors ?? []).map(({ file, message }) => ({ file, error: message }));
+  #buildReport(): StatusReport {
+    const resources = this.#renderer?.status() ?? [];
+    const files = (this.#renderer?.definitionErrors ?? []).map(({ file, message }) => ({ file, error: message }));
     const revision = Math.max(0, ...resources.map((resource) => resource.revision));
-    const { trouble, holds = [] } = this.#watched ?? {};
-    return { revision, resources, files, trouble, readers: this.#readers(), ...(holds.length > 0 && { holds }) };
+    const { trouble, holds = [] } = this.#renderer ?? {};
+    return { revision, resources, files, trouble, readers: this.#getReaders(), ...(holds.length > 0 && { holds }) };
   }
 
-  #readers(): Readers {
-    return { renderer: this.#watched?.freshness };
+  #getReaders(): Readers {
+    return { renderer: this.#renderer?.freshness };
   }
 
   /**
    * Returns the targets that have never been in sync. A target stays ready once it has been in sync, because its old
    * file remains if a new version fails. A target whose rollout deliberately keeps the old file also counts as ready.
    */
-  #unready(): string[] {
-    const { resources } = this.#report();
+  #listUnreadyTargets(): string[] {
+    const { resources } = this.#buildReport();
     for (const { dest, state, rollout } of resources) {
       const isKept = state === 'waiting' && (rollout === 'waiting' || rollout === 'halted');
-      if (state === 'in sync' || isKept) this.#seenGood.add(dest);
+      if (state === 'in sync' || isKept) this.#everInSync.add(dest);
     }
-    return resources.map(({ dest }) => dest).filter((dest) => !this.#seenGood.has(dest));
+    return resources.map(({ dest }) => dest).filter((dest) => !this.#everInSync.has(dest));
   }
 
-  async #metrics(): Promise<Reply> {
-    const readers = formatFreshnessMetrics(this.#readers()) + formatHoldMetrics(this.#watched?.holds ?? []);
+  async #serveMetrics(): Promise<Reply> {
+    const readers = formatFreshnessMetrics(this.#getReaders()) + formatHoldMetrics(this.#renderer?.holds ?? []);
     return { type: this.#registry.contentType, body: `${await this.#registry.metrics()}\n${readers}` };
   }
 
-  #readiness(): Reply {
+  #serveReadiness(): Reply {
     // A renderer that replaces another after a settings reload is ready immediately.
-    this.#wasDefined ||= this.#watched?.isDefined === true;
-    const missing = this.#wasDefined ? this.#unready() : ['the first render'];
+    this.#wasDefined ||= this.#renderer?.isDefined === true;
+    const missing = this.#wasDefined ? this.#listUnreadyTargets() : ['the first render'];
     return json({ ready: missing.length === 0, missing }, missing.length === 0 ? 200 : 503);
   }
 }

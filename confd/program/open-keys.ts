@@ -5,24 +5,24 @@
 import { join } from 'node:path';
 import type { RedisOptions } from 'ioredis';
 import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
-import { catalogFile } from '../../client/catalog/catalog-storage.ts';
-import { agentName } from '../../client/etcd/author-name.ts';
+import { createCatalogFileStorage } from '../../client/catalog/catalog-storage.ts';
+import { formatAgentAuthor } from '../../client/etcd/author-name.ts';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
-import { type Credentials, currentPassword } from '../../client/transport/login.ts';
+import { type Credentials, resolvePassword } from '../../client/transport/login.ts';
 import type { TlsOptions } from '../../client/transport/tls.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { loadTls } from '../../lib/flags/connection.ts';
 import { readPasswordFile } from '../../lib/host/credential-files.ts';
-import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
-import { pemOptions } from '../../lib/host/pem.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
+import { buildTlsOptions } from '../../lib/host/pem.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { EnvironmentBackend } from '../keys/backends/environment.ts';
 import { ListedKeys } from '../keys/backends/listed-keys.ts';
 import { MergedKeys } from '../keys/backends/merged-keys.ts';
 import { RedisBackend } from '../keys/backends/redis.ts';
-import type { KeySource, OpenKeys } from '../keys/key-source.ts';
+import type { KeySource, KeySourceFactory } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
 import { openReleasedKeys } from '../keys/released-mirror.ts';
 import type { ServiceOrigin } from '../services/service-catalog.ts';
@@ -33,7 +33,7 @@ const REDIS_COMMAND_TIMEOUT_MS = 10_000;
 const REDIS_DISCONNECT_TIMEOUT_MS = 100;
 
 /** Backend dependencies other than the settings. */
-export interface BackendWorld {
+export interface BackendDeps {
   environment: NodeJS.ProcessEnv;
   /** Overrides the client created from the configured endpoints. The caller must close it. */
   client?: EtcdClient | undefined;
@@ -41,7 +41,7 @@ export interface BackendWorld {
 }
 
 export interface OpenedBackends {
-  open: OpenKeys;
+  open: KeySourceFactory;
   /** The etcd client, if etcd is one of the backends. */
   store: EtcdClient | undefined;
   services: ServiceOrigin | undefined;
@@ -81,18 +81,18 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
       password: passwordFile === undefined ? password : readPasswordFile(passwordFile, { onProblem }),
     };
   } catch (error) {
-    throw new UsageError(messageOf(error));
+    throw new UsageError(toErrorMessage(error));
   }
 }
 
 /** Returns the nodes from the SRV records, in order of preference. Rejects if there are none. */
-async function lookUpNodes(record: string, world: BackendWorld): Promise<string[]> {
-  const refuse = (why: string) =>
-    new BackendError(`cannot discover servers from the SRV records for ${record}: ${why}`, true);
-  const found = await world.resolveSrv(record).catch((error: unknown) => {
-    throw refuse(messageOf(error));
+async function lookUpNodes(record: string, deps: BackendDeps): Promise<string[]> {
+  const discoveryError = (reason: string) =>
+    new BackendError(`cannot discover servers from the SRV records for ${record}: ${reason}`, true);
+  const found = await deps.resolveSrv(record).catch((error: unknown) => {
+    throw discoveryError(toErrorMessage(error));
   });
-  if (found.length === 0) throw refuse('no records found');
+  if (found.length === 0) throw discoveryError('no records found');
   return found
     .sort((a, b) => a.priority - b.priority || b.weight - a.weight)
     .map(({ name, port }) => `${name.replace(/\.$/, '')}:${port}`);
@@ -108,7 +108,7 @@ function connectStore(settings: Settings, endpoints: readonly string[], { tls, p
   try {
     return new Client({
       endpoints: endpoints.map((node) => withScheme(node, scheme)),
-      author: agentName('confd'),
+      author: formatAgentAuthor('confd'),
       ...(tls && { tls }),
       ...(username === undefined ? {} : { user: username, password: password ?? '' }),
       ...(authToken === undefined ? {} : { token: authToken }),
@@ -124,8 +124,8 @@ function connectStore(settings: Settings, endpoints: readonly string[], { tls, p
  * Parses a Redis server address: `host:port`, `host:port/db`, `/path/to/socket` or
  * `redis://user:password@host:port/db`. Use `rediss:` for TLS.
  */
-export function redisNode(node: string, defaults: RedisOptions): RedisOptions & { label: string } {
-  const refuse = () =>
+export function parseRedisNode(node: string, defaults: RedisOptions): RedisOptions & { label: string } {
+  const invalidAddressError = () =>
     new UsageError(`--node: ${node} is not a valid Redis address; expected an address such as 10.0.0.1:6379/0`);
   if (node.startsWith('/')) {
     const [, path = node, db] = /^(.+\.\w+)\/(\d+)$/.exec(node) ?? [];
@@ -136,10 +136,10 @@ export function redisNode(node: string, defaults: RedisOptions): RedisOptions & 
   try {
     url = new URL(scheme === undefined ? `redis://${node}` : node);
   } catch {
-    throw refuse();
+    throw invalidAddressError();
   }
   if (!['redis:', 'rediss:', 'http:', 'https:'].includes(url.protocol) || !/^(?:\/\d*)?$/.test(url.pathname))
-    throw refuse();
+    throw invalidAddressError();
   const secure = url.protocol === 'rediss:' || url.protocol === 'https:';
   return {
     ...defaults,
@@ -158,10 +158,10 @@ async function openRedis(
   settings: Settings,
   nodes: readonly string[],
   { tls: pem, password }: Secrets,
-): Promise<OpenKeys> {
+): Promise<KeySourceFactory> {
   const { username, clientInsecure, scheme, separator, backends } = settings;
-  const tls = { ...pemOptions(pem), ...(clientInsecure ? { rejectUnauthorized: false } : {}) };
-  const alone = !backends.includes('etcd');
+  const tls = { ...buildTlsOptions(pem), ...(clientInsecure ? { rejectUnauthorized: false } : {}) };
+  const ownsCredentials = !backends.includes('etcd');
   const defaults: RedisOptions = {
     lazyConnect: true,
     // The ready check requires permission for INFO. Reads that fail while the server loads its data are retried anyway.
@@ -174,16 +174,18 @@ async function openRedis(
     disconnectTimeout: REDIS_DISCONNECT_TIMEOUT_MS,
     ...(Object.keys(tls).length === 0 ? {} : { tls }),
     // If etcd is also a backend, the credentials belong to etcd.
-    ...(alone && username !== undefined ? { username } : {}),
+    ...(ownsCredentials && username !== undefined ? { username } : {}),
   };
-  const parsed = nodes.map((node) => redisNode(withScheme(node, node.startsWith('/') ? undefined : scheme), defaults));
+  const parsed = nodes.map((node) =>
+    parseRedisNode(withScheme(node, node.startsWith('/') ? undefined : scheme), defaults),
+  );
   const { Redis } = await import('ioredis');
   const connect = (node: RedisOptions) => {
-    const secret = node.password ?? (alone ? currentPassword(password) : undefined);
+    const secret = node.password ?? (ownsCredentials ? resolvePassword(password) : undefined);
     return new Redis({
       ...node,
       ...(secret !== undefined && { password: secret }),
-      ...(node.tls && { tls: { ...node.tls, ...pemOptions(pem) } }),
+      ...(node.tls && { tls: { ...node.tls, ...buildTlsOptions(pem) } }),
     });
   };
   const options = { nodes: parsed, separator, connect };
@@ -198,32 +200,35 @@ function withRedisPassword(settings: Settings): Settings {
 }
 
 /** A one-time run has no previous instances to hold, and a dry run must not modify a real run's state. */
-function holdOptions({ onetime, noop, maxHoldMs: maxMs, holdProbes, stateDir }: Settings, file: string): HoldOptions {
+function buildHoldOptions(
+  { onetime, noop, maxHoldMs: maxMs, holdProbes, stateDir }: Settings,
+  file: string,
+): HoldOptions {
   if (onetime || maxMs === 0) return { maxMs: 0 };
   return {
     maxMs,
     probe: holdProbes ? undefined : false,
-    storage: noop ? undefined : catalogFile(join(stateDir, file)),
+    storage: noop ? undefined : createCatalogFileStorage(join(stateDir, file)),
   };
 }
 
 /** Opens the backends. Rejects with a {@link UsageError}, or with a {@link BackendError} if the SRV lookup fails. */
 export async function openBackends(
-  given: Settings,
-  world: BackendWorld,
+  rawSettings: Settings,
+  deps: BackendDeps,
   logger = silentLogger,
 ): Promise<OpenedBackends> {
-  const settings = withRedisPassword(given);
+  const settings = withRedisPassword(rawSettings);
   const { backends, srvRecord } = settings;
   const first = backends.find((kind) => kind === 'etcd' || kind === 'redis');
   // Skip the secrets if no backend needs them, because sample data is often rendered on a host without certificates.
   const secrets = first === undefined ? {} : readSecrets(settings, logger);
-  const found = srvRecord === undefined || first === undefined ? undefined : await lookUpNodes(srvRecord, world);
-  let own: Client | undefined;
+  const found = srvRecord === undefined || first === undefined ? undefined : await lookUpNodes(srvRecord, deps);
+  let ownedClient: Client | undefined;
   let store: EtcdClient | undefined;
-  const open = async (kind: BackendKind): Promise<OpenKeys> => {
+  const open = async (kind: BackendKind): Promise<KeySourceFactory> => {
     if (kind === 'env') {
-      return (log, watch) => new ListedKeys(new EnvironmentBackend(world.environment), log, watch);
+      return (log, watch) => new ListedKeys(new EnvironmentBackend(deps.environment), log, watch);
     }
     if (kind === 'file') {
       const { FilesBackend } = await import('../keys/backends/files.ts');
@@ -232,18 +237,19 @@ export async function openBackends(
     }
     const nodes = kind === first ? found : undefined;
     if (kind === 'redis') return openRedis(settings, nodes ?? settings.redisNodes, secrets);
-    if (world.client === undefined) own = connectStore(settings, nodes ?? settings.endpoints, secrets);
-    const client = (world.client ?? own)!;
+    if (deps.client === undefined) ownedClient = connectStore(settings, nodes ?? settings.endpoints, secrets);
+    const client = (deps.client ?? ownedClient)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;
-    const hold = holdOptions(settings, 'catalog.json');
+    const hold = buildHoldOptions(settings, 'catalog.json');
     // Only a renderer that publishes its status can act as a canary.
     if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold, settings.labels);
     return (log, options) => new Mirror(client, log, { ...options, hold });
   };
-  const opened: OpenKeys[] = [];
+  const opened: KeySourceFactory[] = [];
   for (const kind of backends) opened.push(await open(kind));
-  const merged: OpenKeys = (log, watch) => new MergedKeys(opened.map((source): KeySource => source(log, watch)));
-  const services = store && { client: store, hold: holdOptions(settings, 'services.json') };
-  return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => own?.close() };
+  const merged: KeySourceFactory = (log, watch) =>
+    new MergedKeys(opened.map((source): KeySource => source(log, watch)));
+  const services = store && { client: store, hold: buildHoldOptions(settings, 'services.json') };
+  return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => ownedClient?.close() };
 }

@@ -4,29 +4,36 @@
  */
 
 import { isTransient } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { retry } from '../../lib/host/retry.ts';
 import { BackendError } from '../keys/backends/backend.ts';
-import type { OpenKeys } from '../keys/key-source.ts';
+import type { KeySourceFactory } from '../keys/key-source.ts';
 
 /** Thrown when required keys do not exist. */
 export class MissingKeysError extends Error {}
 
 function isRetryable(error: unknown): boolean {
-  return isTransient(error) || error instanceof MissingKeysError || (error instanceof BackendError && error.mayPass);
+  return (
+    isTransient(error) || error instanceof MissingKeysError || (error instanceof BackendError && error.isTransient)
+  );
 }
 
 /** Like {@link retry}, but logs the first failure. */
-export function persist<T>(attempt: () => Promise<T>, limitMs: number, signal: AbortSignal, log: Logger): Promise<T> {
+export function retryUntilAvailable<T>(
+  attempt: () => Promise<T>,
+  limitMs: number,
+  signal: AbortSignal,
+  log: Logger,
+): Promise<T> {
   const onRetry = (error: unknown, failures: number): void => {
-    if (failures === 1) log.warn({ error: messageOf(error) }, 'keys are not available yet; retrying');
+    if (failures === 1) log.warn({ error: toErrorMessage(error) }, 'keys are not available yet; retrying');
   };
   return retry(attempt, { signal, limitMs, isRetryable, onRetry });
 }
 
 /** Rejects with a {@link MissingKeysError} unless a key exists at or under each of `keys`. */
 export async function requireKeys(
-  open: OpenKeys,
+  open: KeySourceFactory,
   keys: readonly string[],
   signal: AbortSignal,
   log: Logger,

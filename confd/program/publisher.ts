@@ -5,13 +5,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { KeptKeys } from '../../client/presence/kept-keys.ts';
-import type { WantedPairs } from '../../client/presence/lease-writer.ts';
+import type { DesiredKeys } from '../../client/presence/lease-writer.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { isTransient } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
-import { type PublishedTemplate, publishedKey } from '../../model/renderer-report.ts';
+import { formatPublishedKey, type PublishedTemplate } from '../../model/renderer-report.ts';
 import type { StatusPublisher } from '../render/renderer.ts';
 import { SubscriberReports } from './subscriber-reports.ts';
 
@@ -50,7 +50,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   #read: () => readonly PublishedTemplate[] = () => [];
   /** Indexed by key, as of the last update. */
   #reports: ReadonlyMap<string, PublishedTemplate> = new Map();
-  #values: WantedPairs = new Map();
+  #values: DesiredKeys = new Map();
   #updatedAtMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
@@ -59,7 +59,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   /** The caller closes the client after {@link close}. */
   constructor(client: EtcdClient, options: PublisherOptions) {
     const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
-    const watchPrefix = publishedKey(options.node, '');
+    const watchPrefix = formatPublishedKey(options.node, '');
     super(client, { ttlSeconds: LEASE_SECONDS }, { watchPrefix, allowWriteOnly: true, backoff });
     this.#options = options;
     this.#subscribers = new SubscriberReports(client, options.node, options.identity ?? '', options.labels ?? {});
@@ -92,14 +92,14 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     ]);
   }
 
-  protected override wanted(): WantedPairs {
+  protected override wanted(): DesiredKeys {
     return this.#values;
   }
 
   /** Warns once. The renderer itself reports an unreachable store. */
   protected override reportProblem({ cause }: Error): void {
     const { log } = this.#options;
-    const fields = { error: messageOf(cause), prefix: publishedKey(this.#options.node, '') };
+    const fields = { error: toErrorMessage(cause), prefix: formatPublishedKey(this.#options.node, '') };
     if (this.#hasWarned || isTransient(cause)) {
       log.debug(fields, 'cannot publish template status');
       return;
@@ -112,7 +112,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     this.#timer = undefined;
     this.#updatedAtMs = performance.now();
     const reports = this.#read().map((template) => {
-      const key = publishedKey(this.#options.node, template.resource);
+      const key = formatPublishedKey(this.#options.node, template.resource);
       return [key, this.#addFailureTime(template, this.#reports.get(key))] as const;
     });
     const values = new Map(reports.map(([key, report]) => [key, Buffer.from(JSON.stringify(report))]));

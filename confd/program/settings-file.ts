@@ -2,20 +2,20 @@
 import { readFile } from 'node:fs/promises';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type FlagLayer, type GivenValue, parseValue } from '../../lib/flags/table.ts';
+import { type FlagLayer, type LazyFlagValue, parseValue } from '../../lib/flags/table.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { SETTINGS, type Setting } from './settings-table.ts';
 
 /** Rejects with a UsageError if the file is unreadable or invalid. */
 export async function readSettingsFile(path: string, mustExist: boolean): Promise<FlagLayer> {
-  const layer = new Map<string, GivenValue>();
+  const layer = new Map<string, LazyFlagValue>();
   let fields: Record<string, unknown>;
   try {
     fields = parseToml(decodeText(await readFile(path)));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT' && !mustExist) return layer;
-    throw new UsageError(`${path}: ${messageOf(error)}`);
+    throw new UsageError(`${path}: ${toErrorMessage(error)}`);
   }
   const settings = Object.entries<Setting<unknown>>(SETTINGS);
   for (const [field, item] of Object.entries(fields)) {

@@ -2,7 +2,7 @@
 import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
-import { wrapped } from '../../lib/flags/help.ts';
+import { wrapWords } from '../../lib/flags/help.ts';
 import type { Flag } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 
@@ -210,7 +210,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>
 };
 
 /** Returns the `--help` text. */
-export function usage(): string {
+export function formatUsage(): string {
   const sections = Object.entries(SECTIONS).map(([title, settings]) => {
     const lines = Object.entries(settings).map(([name, setting]) => describeSetting(name, setting));
     return `${title}:\n${lines.join('\n')}\n`;
@@ -224,7 +224,7 @@ ${sections.join('\n')}
 Flags can also be set in confd.toml or as environment variables, such as
 CONFD_LOG_LEVEL.
 Accepted for confd compatibility but ignored:
-${wrapped(Object.keys(IGNORED_SETTINGS), 2)}
+${wrapWords(Object.keys(IGNORED_SETTINGS), 2)}
 `;
 }
 
@@ -232,6 +232,6 @@ const HELP_COLUMN = 30;
 
 function describeSetting(name: string, { takes = '', help }: Pick<Setting<unknown>, 'takes' | 'help'>): string {
   const label = `  --${name} ${takes}`.trimEnd();
-  const text = wrapped(help.split(' '), HELP_COLUMN);
+  const text = wrapWords(help.split(' '), HELP_COLUMN);
   return label.length < HELP_COLUMN ? label + text.slice(label.length) : `${label}\n${text}`;
 }

@@ -6,11 +6,16 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { chooseLogin, DEFAULT_ENDPOINT, splitEndpoints, withEtcdctlVariables } from '../../lib/flags/connection.ts';
+import {
+  DEFAULT_ENDPOINT,
+  selectAuthMethod,
+  splitEndpoints,
+  withEtcdctlVariables,
+} from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { mergeLayers, type ParsedFlags, readArgumentLayer, readEnvironmentLayer } from '../../lib/flags/table.ts';
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
-import { normalPath } from '../keys/scope.ts';
+import { normalizePath } from '../keys/scope.ts';
 import { readSettingsFile } from './settings-file.ts';
 import { IGNORED_SETTINGS, SETTINGS } from './settings-table.ts';
 
@@ -18,7 +23,7 @@ import { IGNORED_SETTINGS, SETTINGS } from './settings-table.ts';
 const BACKENDS = { etcdv3: 'etcd', etcd: 'etcd', redis: 'redis', file: 'file', env: 'env' } as const;
 export type BackendKind = (typeof BACKENDS)[keyof typeof BACKENDS];
 
-const FOREIGN_BACKENDS = new Set('consul zookeeper vault dynamodb ssm rancher secretsmanager acm imds'.split(' '));
+const UNSUPPORTED_BACKENDS = new Set('consul zookeeper vault dynamodb ssm rancher secretsmanager acm imds'.split(' '));
 const WATCH_INTERVAL_MS = 60_000;
 const DEFAULT_REDIS = '127.0.0.1:6379';
 
@@ -86,7 +91,7 @@ type Flags = ParsedFlags<typeof SETTINGS>;
 
 /** As in confd's maintained fork, one backend can be given as a positional argument: `confd etcd --watch`. */
 function matchBackendOperand(word: string, earlier: readonly { name: string }[]): string | undefined {
-  const isBackend = Object.hasOwn(BACKENDS, word) || FOREIGN_BACKENDS.has(word);
+  const isBackend = Object.hasOwn(BACKENDS, word) || UNSUPPORTED_BACKENDS.has(word);
   return isBackend && !earlier.some(({ name }) => name === 'backend') ? 'backend' : undefined;
 }
 
@@ -144,7 +149,7 @@ function readLogin({ values, given }: Flags, etcdctl: Environment): Login {
   const overrides = given.has('password-file') && { passwordFile: values['password-file'], authJwtToken: '' };
   const settings = withEtcdctlVariables({ insecureSkipTlsVerify: false, ...overrides }, etcdctl);
   if (!settings.user && !settings.authJwtToken) return own;
-  const login = chooseLogin(settings);
+  const login = selectAuthMethod(settings);
   switch (login.kind) {
     case 'anonymous':
       return own;
@@ -161,7 +166,7 @@ function readLogin({ values, given }: Flags, etcdctl: Environment): Login {
 
 function readBackends({ values, given }: Flags): BackendKind[] {
   const source = given.get('backend') ?? '--backend';
-  const backends = values.backend.map((name) => backendKind(name, source));
+  const backends = values.backend.map((name) => parseBackendKind(name, source));
   if (new Set(backends).size < backends.length)
     throw new UsageError(`${source}: the same backend is specified more than once`);
   if (backends.includes('file') && values.file.length === 0) {
@@ -194,11 +199,11 @@ function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]
   return warnings;
 }
 
-function backendKind(name: string, from: string): BackendKind {
+function parseBackendKind(name: string, source: string): BackendKind {
   if (Object.hasOwn(BACKENDS, name)) return BACKENDS[name as keyof typeof BACKENDS];
   const known = Object.keys(BACKENDS).join(', ');
-  const problem = FOREIGN_BACKENDS.has(name) ? 'is not supported' : 'is not a known backend';
-  throw new UsageError(`${from}: ${JSON.stringify(name)} ${problem}; use one of ${known}`);
+  const problem = UNSUPPORTED_BACKENDS.has(name) ? 'is not supported' : 'is not a known backend';
+  throw new UsageError(`${source}: ${JSON.stringify(name)} ${problem}; use one of ${known}`);
 }
 
 /** @throws UsageError */
@@ -250,7 +255,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     secretKeyFile: values['secret-key-file'] || undefined,
     checkConfig: values['check-config'],
     stdout: values.stdout,
-    require: values.require.map(normalPath),
+    require: values.require.map(normalizePath),
     timeoutMs: values.timeout,
     listen: values.listen || undefined,
     allowedHosts: values['allow-host'],

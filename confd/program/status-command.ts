@@ -1,24 +1,24 @@
 /** `roster confd status`: prints the status of a running renderer as a table. */
 import { request } from 'node:http';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import type { StatusReport } from './monitor.ts';
 import { parseListenFlag, readSettings } from './settings.ts';
 
-const ANSWER_TIMEOUT_MS = 5_000;
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+const RESPONSE_TIMEOUT_MS = 5_000;
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
-function ask(address: string): Promise<StatusReport> {
-  const place = parseListenFlag(address);
-  const where = 'path' in place ? { socketPath: place.path } : place;
+function fetchStatus(address: string): Promise<StatusReport> {
+  const parsed = parseListenFlag(address);
+  const target = 'path' in parsed ? { socketPath: parsed.path } : parsed;
   return new Promise((resolve, reject) => {
-    const asked = request({ ...where, path: '/status', timeout: ANSWER_TIMEOUT_MS }, (response) => {
+    const statusRequest = request({ ...target, path: '/status', timeout: RESPONSE_TIMEOUT_MS }, (response) => {
       const chunks: Buffer[] = [];
       let size = 0;
       response.on('data', (chunk: Buffer) => {
         chunks.push(chunk);
         size += chunk.length;
-        if (size > ANSWER_BYTES_MAX) asked.destroy(new Error('the response is too large'));
+        if (size > RESPONSE_BYTES_MAX) statusRequest.destroy(new Error('the response is too large'));
       });
       response.on('end', () => {
         try {
@@ -31,13 +31,15 @@ function ask(address: string): Promise<StatusReport> {
       });
       response.on('error', reject);
     });
-    asked.on('timeout', () => asked.destroy(new Error(`no response within ${ANSWER_TIMEOUT_MS / 1_000} s`)));
-    asked.on('error', reject);
-    asked.end();
+    statusRequest.on('timeout', () =>
+      statusRequest.destroy(new Error(`no response within ${RESPONSE_TIMEOUT_MS / 1_000} s`)),
+    );
+    statusRequest.on('error', reject);
+    statusRequest.end();
   });
 }
 
-function seconds(untilMs: number, nowMs: number): string {
+function formatCountdown(untilMs: number, nowMs: number): string {
   return `in ${Math.max(0, Math.ceil((untilMs - nowMs) / 1_000))} s`;
 }
 
@@ -48,11 +50,11 @@ function describeState({ state, rollout }: StatusReport['resources'][number], is
 }
 
 /** Formats the report as a table. */
-export function statusTable({ resources, files, trouble, readers }: StatusReport, nowMs: number): string {
+export function formatStatusTable({ resources, files, trouble, readers }: StatusReport, nowMs: number): string {
   const isStale = readers?.renderer?.state === 'stale';
   const rows = resources.map((resource) => {
     const { dest, revision, nextRetryMs, error } = resource;
-    const retry = nextRetryMs === undefined ? '-' : seconds(nextRetryMs, nowMs);
+    const retry = nextRetryMs === undefined ? '-' : formatCountdown(nextRetryMs, nowMs);
     const lastError = error === undefined ? '-' : `${error.stage}: ${error.message.replace(/\s*\n\s*/g, ' ')}`;
     return [dest, describeState(resource, isStale), String(revision), retry, lastError];
   });
@@ -71,8 +73,8 @@ export function statusTable({ resources, files, trouble, readers }: StatusReport
   const halted = resources
     .filter(({ rollout }) => rollout === 'halted')
     .map(({ dest }) => `${dest}: the rollout is halted; "rosterctl failing" shows the cause and how to continue`);
-  const troubles = trouble === undefined ? [] : [trouble];
-  return `${[...lines, ...halted, ...unconfirmed, ...broken, ...troubles].join('\n')}\n`;
+  const problems = trouble === undefined ? [] : [trouble];
+  return `${[...lines, ...halted, ...unconfirmed, ...broken, ...problems].join('\n')}\n`;
 }
 
 /**
@@ -83,7 +85,7 @@ export async function runStatus(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
   print: (text: string) => void,
-  complain: (text: string) => void,
+  printError: (text: string) => void,
 ): Promise<number> {
   const json = argv.some((word) => /^--?json$/.test(word));
   const settings = await readSettings(
@@ -101,13 +103,13 @@ export async function runStatus(
   }
   let report: StatusReport;
   try {
-    report = await ask(settings.listen);
+    report = await fetchStatus(settings.listen);
   } catch (error) {
     if (error instanceof UsageError) throw error;
-    complain(`roster confd: cannot get the renderer status from ${settings.listen}: ${messageOf(error)}\n`);
+    printError(`roster confd: cannot get the renderer status from ${settings.listen}: ${toErrorMessage(error)}\n`);
     return 1;
   }
-  print(json ? `${JSON.stringify(report)}\n` : statusTable(report, Date.now()));
+  print(json ? `${JSON.stringify(report)}\n` : formatStatusTable(report, Date.now()));
   const { resources, files, trouble } = report;
   const hasFailed = resources.some(({ error, rollout }) => error !== undefined || rollout === 'halted');
   return files.length > 0 || trouble !== undefined || hasFailed ? 1 : 0;

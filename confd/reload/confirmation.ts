@@ -1,12 +1,12 @@
 /** `confirm_reload`: verifies that the service has loaded its files, which delivering a signal does not prove. */
-import { DockerEngine, engineAddress } from '../../lib/host/docker/engine.ts';
+import { DockerEngine, parseEngineAddress } from '../../lib/host/docker/engine.ts';
 import { locateEngine } from '../../lib/host/docker/locate.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import type { CommandResult } from '../../lib/process/command.ts';
 import { observeHaproxy } from './haproxy/observer.ts';
 import { tailContainerLog, tailLocalLog } from './nginx/log.ts';
-import { type NginxSite, observeNginx } from './nginx/observer.ts';
-import { readByPidFile, readInContainer, readUnder } from './nginx/processes.ts';
+import { type NginxTarget, observeNginx } from './nginx/observer.ts';
+import { readByPidFile, readByProcessGroup, readInContainer } from './nginx/processes.ts';
 import type { ChildGroup, Observation } from './observe/observation.ts';
 
 export type NginxLocation =
@@ -31,28 +31,28 @@ export interface Recipient {
  * Call this before the reload action, then call the returned function after it. Neither rejects: a service that cannot
  * be observed is still reloaded, but the reload counts as failed.
  */
-export async function observe(
+export async function observeReload(
   confirmation: Confirmation,
   recipient: Recipient,
   timeoutMs: number,
 ): Promise<Observation> {
-  const failure = (error: unknown): CommandResult => ({
+  const toFailure = (error: unknown): CommandResult => ({
     ok: false,
-    outcome: `cannot confirm the reload: ${messageOf(error)}`,
+    outcome: `cannot confirm the reload: ${toErrorMessage(error)}`,
     output: '',
   });
   try {
     if (confirmation.kind === 'status') return async (sent) => sent;
     const observation = await (confirmation.kind === 'haproxy'
       ? observeHaproxy(confirmation.socket, recipient.child, timeoutMs)
-      : observeNginx(nginxSite(confirmation.location, recipient), timeoutMs));
-    return (sent) => observation(sent).catch(failure);
+      : observeNginx(locateNginx(confirmation.location, recipient), timeoutMs));
+    return (sent) => observation(sent).catch(toFailure);
   } catch (error) {
-    return async (sent) => (sent.ok ? failure(error) : sent);
+    return async (sent) => (sent.ok ? toFailure(error) : sent);
   }
 }
 
-function nginxSite(location: NginxLocation, { isPidFile = false, child }: Recipient): NginxSite {
+function locateNginx(location: NginxLocation, { isPidFile = false, child }: Recipient): NginxTarget {
   if (location.kind === 'pidFile') {
     const { path } = location;
     return {
@@ -65,7 +65,7 @@ function nginxSite(location: NginxLocation, { isPidFile = false, child }: Recipi
   if (location.kind === 'child') {
     return {
       place: 'under exec_cmd',
-      read: async () => readUnder(child?.pid),
+      read: async () => readByProcessGroup(child?.pid),
       tailLog: tailLocalLog,
       signalsMaster: ({ pid }) => pid === child?.pid,
       isAlive: () => child?.pid !== undefined,
@@ -73,7 +73,7 @@ function nginxSite(location: NginxLocation, { isPidFile = false, child }: Recipi
   }
   const { name } = location;
   const { docker, tls } = locateEngine(process.env);
-  const engine = new DockerEngine(engineAddress(docker, tls));
+  const engine = new DockerEngine(parseEngineAddress(docker, tls));
   // A running reload always completes, and each call has its own timeout.
   const { signal } = new AbortController();
   return {

@@ -3,11 +3,11 @@
  * content.
  */
 import type { Command } from '../../lib/process/command.ts';
-import { judgeWords, type Piece, ShellScript, Slot } from './shell-script.ts';
+import { classifySlots, type Piece, ShellScript, Slot } from './shell-script.ts';
 
 const PLACEHOLDER = /(\{\{\s*\.?(?:src|dest)\s*\}\})/;
 /** Paths that are literal text in any language, provided that they do not contain the surrounding field separator. */
-const HARMLESS = /^[\p{L}\p{M}\p{N}_@%+=:,./ -]*$/u;
+const SAFE_PATH_PATTERN = /^[\p{L}\p{M}\p{N}_@%+=:,./ -]*$/u;
 
 interface Files {
   /** The staged file, for a check command. */
@@ -15,19 +15,19 @@ interface Files {
   readonly dest: string;
 }
 
-function piecesOf(text: string, files: Files): Piece[] {
+function splitPlaceholders(text: string, files: Files): Piece[] {
   return text.split(PLACEHOLDER).flatMap((part, index): Piece[] => {
     const name = part.includes('src') ? 'src' : 'dest';
     return index % 2 === 0 || files[name] === undefined ? [...part] : [new Slot(name)];
   });
 }
 
-function nameFor(slot: Slot, files: Files): string {
+function quotePath(slot: Slot, files: Files): string {
   const path = files[slot.name]!;
   // Only check commands receive paths derived from key names. All other paths come from the administrator.
   const isTrusted = files.src === undefined;
   const isSplit = slot.separator !== '' && path.includes(slot.separator);
-  if (!isTrusted && (isSplit || (slot.isForeign && !HARMLESS.test(path)))) {
+  if (!isTrusted && (isSplit || (slot.isForeign && !SAFE_PATH_PATTERN.test(path)))) {
     throw new Error(
       `{{${slot.name}}} is inside a string passed to another command, which could misinterpret the path ` +
         `${JSON.stringify(path)}; pass {{${slot.name}}} as a separate argument`,
@@ -41,11 +41,11 @@ function nameFor(slot: Slot, files: Files): string {
  * is left unchanged. Throws if a check command would place an unsafe path where it cannot be quoted.
  */
 export function fillCommand(command: Command, files: Files): Command {
-  const words = [command].flat().map((word) => piecesOf(word, files));
+  const words = [command].flat().map((word) => splitPlaceholders(word, files));
   if (typeof command === 'string') new ShellScript(words[0]!).read();
-  else judgeWords(words);
+  else classifySlots(words);
   const filled = words.map((word) =>
-    word.map((piece) => (piece instanceof Slot ? nameFor(piece, files) : piece)).join(''),
+    word.map((piece) => (piece instanceof Slot ? quotePath(piece, files) : piece)).join(''),
   );
   return typeof command === 'string' ? filled[0]! : filled;
 }

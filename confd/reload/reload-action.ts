@@ -5,11 +5,11 @@
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
-import { engineAddress } from '../../lib/host/docker/engine.ts';
+import { parseEngineAddress } from '../../lib/host/docker/engine.ts';
 import { locateEngine } from '../../lib/host/docker/locate.ts';
-import { messageOf } from '../../lib/host/log.ts';
-import { pemOptions } from '../../lib/host/pem.ts';
-import { type Command, type CommandResult, commandText, runCommand } from '../../lib/process/command.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { buildTlsOptions } from '../../lib/host/pem.ts';
+import { type Command, type CommandResult, formatCommand, runCommand } from '../../lib/process/command.ts';
 import { fillCommand } from './placeholders.ts';
 import type { ChildSpec } from './supervised-child.ts';
 
@@ -21,11 +21,11 @@ export type ReloadAction =
   | ({ readonly kind: 'child' } & ChildSpec);
 
 /** Maximum number of response bytes kept for the log. */
-const ANSWER_BYTES_MAX = 1_024;
+const RESPONSE_BYTES_MAX = 1_024;
 
 /** Describes an action in one line for the log. */
-export function actionText(action: ReloadAction): string {
-  if (action.kind === 'command' || action.kind === 'child') return commandText(action.command);
+export function describeAction(action: ReloadAction): string {
+  if (action.kind === 'command' || action.kind === 'child') return formatCommand(action.command);
   if (action.kind === 'process') return `${action.signal} to the process in ${action.pidFile}`;
   if (action.kind === 'container') return `${action.signal} to container ${action.name}`;
   // The query may contain a token.
@@ -37,7 +37,7 @@ export function fillAction(action: ReloadAction, dest: string): ReloadAction {
   return 'command' in action ? { ...action, command: fillCommand(action.command, { dest }) } : action;
 }
 
-type Call = Exclude<ReloadAction, { kind: 'command' | 'child' }>;
+type DirectAction = Exclude<ReloadAction, { kind: 'command' | 'child' }>;
 
 /** Runs an action to completion. Never rejects. */
 export async function runAction(
@@ -48,11 +48,11 @@ export async function runAction(
   try {
     return await perform(action, timeoutMs);
   } catch (error) {
-    return { ok: false, outcome: messageOf(error), output: '' };
+    return { ok: false, outcome: toErrorMessage(error), output: '' };
   }
 }
 
-function perform(action: Call, timeoutMs: number): Promise<CommandResult> {
+function perform(action: DirectAction, timeoutMs: number): Promise<CommandResult> {
   if (action.kind === 'process') return signalProcess(action.pidFile, action.signal);
   if (action.kind === 'http') return post(new URL(action.url), {}, timeoutMs);
   return signalContainer(action.name, action.signal, timeoutMs);
@@ -60,14 +60,14 @@ function perform(action: Call, timeoutMs: number): Promise<CommandResult> {
 
 async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: number): Promise<CommandResult> {
   const { docker, tls: certificates } = locateEngine(process.env);
-  const engine = engineAddress(docker, certificates);
+  const engine = parseEngineAddress(docker, certificates);
   const path = `/containers/${encodeURIComponent(name)}/kill?signal=${signal}`;
   if ('socketPath' in engine) return post(new URL(path, 'http://docker'), engine, timeoutMs);
   const { host, port, basePath = '', tls } = engine;
   const authority = `${host.includes(':') ? `[${host}]` : host}:${port}`;
   return post(
     new URL(`${tls === undefined ? 'http' : 'https'}://${authority}${basePath}${path}`),
-    pemOptions(tls),
+    buildTlsOptions(tls),
     timeoutMs,
   );
 }
@@ -90,14 +90,14 @@ function post(url: URL, options: RequestOptions, timeoutMs: number): Promise<Com
   const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
     const call = request(url, { method: 'POST', signal: AbortSignal.timeout(timeoutMs), ...options }, (response) => {
-      let said = '';
+      let body = '';
       response.on('data', (chunk: Buffer) => {
-        if (said.length < ANSWER_BYTES_MAX) said += chunk.toString('utf8', 0, ANSWER_BYTES_MAX - said.length);
+        if (body.length < RESPONSE_BYTES_MAX) body += chunk.toString('utf8', 0, RESPONSE_BYTES_MAX - body.length);
       });
       response.on('error', reject);
       response.on('end', () => {
         const { statusCode = 0 } = response;
-        resolve({ ok: statusCode >= 200 && statusCode < 300, outcome: `status ${statusCode}`, output: said });
+        resolve({ ok: statusCode >= 200 && statusCode < 300, outcome: `status ${statusCode}`, output: body });
       });
     });
     call.on('error', (error) => {

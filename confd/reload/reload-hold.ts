@@ -1,6 +1,6 @@
 /** Delays the next reload for files that remain on disk but that the running service has failed to load. */
 import { sleep } from '../../lib/host/wait.ts';
-import { holds, type Refusal, refusal } from './refusals.ts';
+import { createRejection, isBackingOff, type ReloadRejection } from './refusals.ts';
 import { HarmfulReloadError } from './reload.ts';
 
 /** Interval for checking whether the service was restarted externally, which ends the hold. */
@@ -8,7 +8,7 @@ const WATCH_MS = 1_000;
 
 export class ReloadHold {
   readonly #onReplaced: () => void;
-  #last: (Refusal & { readonly error: Error }) | undefined;
+  #last: (ReloadRejection & { readonly error: Error }) | undefined;
   #watch = new AbortController();
 
   constructor(onReplaced: () => void) {
@@ -24,7 +24,7 @@ export class ReloadHold {
     // A failed `haproxy -sf` removes the runtime socket, so later attempts cannot detect that HAProxy is running.
     if (!(error instanceof HarmfulReloadError) && this.#last === undefined) return;
     const earlier = this.#last?.contents === contents ? this.#last : undefined;
-    this.#last = { ...refusal(contents, nowMs, earlier), error };
+    this.#last = { ...createRejection(contents, nowMs, earlier), error };
     if (error instanceof HarmfulReloadError) void this.#endWhenReplaced(error);
   }
 
@@ -35,7 +35,7 @@ export class ReloadHold {
 
   /** Returns the last attempt's error if it is too early to retry these files. */
   reason(contents: string, nowMs: number): Error | undefined {
-    return holds(this.#last, contents, nowMs) ? this.#last?.error : undefined;
+    return isBackingOff(this.#last, contents, nowMs) ? this.#last?.error : undefined;
   }
 
   async #endWhenReplaced({ isReplaced }: HarmfulReloadError): Promise<void> {

@@ -34,7 +34,7 @@ export type Reload = 'none' | 'due' | 'running';
 
 export type ReloadEvent = 'want' | 'stage' | 'drop' | 'write' | 'match' | 'begin' | 'load' | 'fail' | 'restore';
 
-interface Arrow {
+interface Transition {
   /** The event applies only in these reload states. */
   readonly only?: readonly Reload[];
   /** Phases that are not listed are unchanged. */
@@ -45,7 +45,7 @@ interface Arrow {
 /** Builds a transition from every phase in which a target can be changed or compared with the file on disk. */
 const fromAny = <T extends Phase>(to: T) => ({ wanted: to, staged: to, written: to, loaded: to, refused: to });
 
-const ARROWS: Readonly<Record<ReloadEvent, Arrow>> = {
+const TRANSITIONS: Readonly<Record<ReloadEvent, Transition>> = {
   /** A render produced a new version. */
   want: { phase: { ...fromAny('wanted'), waiting: 'wanted' } },
   /** The version has passed its own check. */
@@ -102,7 +102,7 @@ export class ReloadState {
   }
 
   step(event: ReloadEvent): void {
-    const { only, phase, reload } = ARROWS[event];
+    const { only, phase, reload } = TRANSITIONS[event];
     if (only !== undefined && !only.includes(this.#reload)) return;
     this.#phase = phase[this.#phase] ?? this.#phase;
     this.#reload = reload ?? this.#reload;

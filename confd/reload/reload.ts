@@ -2,12 +2,12 @@
 
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep } from '../../lib/host/wait.ts';
-import { type Command, commandText, failureText, runCommand } from '../../lib/process/command.ts';
+import { type Command, describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { Verdict } from './observe/observation.ts';
 import type { ReloadAction } from './reload-action.ts';
-import { type Secrecy, shownResult } from './shown-output.ts';
+import { type RedactionPolicy, redactResult } from './shown-output.ts';
 
 /** The steps to run after a file changes. */
 export interface ReloadSteps {
@@ -53,48 +53,48 @@ export class HarmfulReloadError extends Error {
 }
 
 /** Delay between probe attempts. */
-const PROBE_PAUSE_MS = 500;
+const PROBE_INTERVAL_MS = 500;
 
 /** Retries a probe until it succeeds. Returns the last attempt's error on timeout. */
 async function probe(
   command: Command,
   timeoutMs: number,
   findFailure: () => Error | undefined,
-  secrecy: Secrecy,
+  secrecy: RedactionPolicy,
 ): Promise<Error | undefined> {
   const endMs = performance.now() + timeoutMs;
   for (;;) {
-    const result = shownResult(await runCommand(command, Math.max(1, endMs - performance.now())), secrecy);
+    const result = redactResult(await runCommand(command, Math.max(1, endMs - performance.now())), secrecy);
     const failure = findFailure();
     if (result.ok || failure !== undefined) return failure;
-    if (performance.now() + PROBE_PAUSE_MS >= endMs) {
-      return new Error(`the post-reload probe failed: ${failureText(commandText(command), result)}`);
+    if (performance.now() + PROBE_INTERVAL_MS >= endMs) {
+      return new Error(`the post-reload probe failed: ${describeCommandFailure(formatCommand(command), result)}`);
     }
-    await sleep(PROBE_PAUSE_MS);
+    await sleep(PROBE_INTERVAL_MS);
   }
 }
 
 /** Runs the action and waits for the probes. Returns the error if any of them failed. */
 export async function reload(
   { text, act, steps, dests, isConfirmed, findFailure }: ReloadPlan,
-  settings: Secrecy & { log: Logger; hooks: RendererHooks; stopping?: AbortSignal | undefined },
+  settings: RedactionPolicy & { log: Logger; hooks: RendererHooks; stopping?: AbortSignal | undefined },
 ): Promise<Error | undefined> {
   const { log, hooks, stopping } = settings;
-  const forget = onAbort(stopping, () =>
+  const removeListener = onAbort(stopping, () =>
     log.info({ command: text }, 'waiting for the reload command to finish; send a second signal to terminate it'),
   );
   const result = await act(Math.max(...steps.map(({ timeoutMs }) => timeoutMs)));
   let error: Error | undefined;
   if (!result.ok) {
-    const message = failureText(text, shownResult(result, settings));
+    const message = describeCommandFailure(text, redactResult(result, settings));
     error = result.isReplaced === undefined ? new Error(message) : new HarmfulReloadError(message, result.isReplaced);
   }
   const probes = new Map<string, ReloadSteps>();
-  for (const step of steps) if (step.probeCommand !== undefined) probes.set(commandText(step.probeCommand), step);
+  for (const step of steps) if (step.probeCommand !== undefined) probes.set(formatCommand(step.probeCommand), step);
   for (const { probeCommand, probeTimeoutMs } of probes.values()) {
     if (error === undefined) error = await probe(probeCommand!, probeTimeoutMs, findFailure, settings);
   }
-  forget();
+  removeListener();
   const outcome = result.ok && error !== undefined ? error.message : result.outcome;
   hooks.onReload?.({ command: text, dests, ok: error === undefined, outcome });
   const message = isConfirmed ? 'reloaded' : 'reload sent, not confirmed';

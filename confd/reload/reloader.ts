@@ -4,12 +4,12 @@
  */
 import type { Logger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
-import { observe } from './confirmation.ts';
+import { observeReload } from './confirmation.ts';
 import type { Verdict } from './observe/observation.ts';
 import { type ReloadSteps, reload } from './reload.ts';
-import { actionText, type ReloadAction, runAction } from './reload-action.ts';
+import { describeAction, type ReloadAction, runAction } from './reload-action.ts';
 import { ReloadHold } from './reload-hold.ts';
-import type { Secrecy } from './shown-output.ts';
+import type { RedactionPolicy } from './shown-output.ts';
 import type { SupervisedChild } from './supervised-child.ts';
 import type { SupervisedChildren } from './supervised-children.ts';
 
@@ -33,23 +33,23 @@ export interface Reloadable {
   /** `isConfirmed` is true if a successful reload proves that the service is using the files. */
   beginReload(isConfirmed: boolean): void;
   /** Marks the files as due again, because the reload failed or started before they were written. */
-  reloadAgain(): void;
+  markReloadDue(): void;
   /**
    * Called after a successful reload. If the files were restored first, `rejection` is why the service rejected the new
    * ones.
    */
-  finishReload(refusal?: Error): Promise<void>;
+  finishReload(rejection?: Error): Promise<void>;
   /** Called after the service has been reloaded for these files. */
   countReload(): void;
   /** Reports a reload failure that the files did not cause. */
-  reloadFailed(error: Error): void;
+  reportReloadFailure(error: Error): void;
   /** Restores the previous files. Resolves with false if none were kept. */
   restore(): Promise<boolean>;
   /** Updates the running service without a reload. Resolves with false if a reload is needed. */
   changeLive(): Promise<boolean>;
 }
 
-export interface ReloaderSettings extends Secrecy {
+export interface ReloaderSettings extends RedactionPolicy {
   noop: boolean;
   syncOnly: boolean;
   log: Logger;
@@ -115,7 +115,7 @@ export class Reloader {
   }
 
   /** Prevents the child process from being started. */
-  withoutChild(): void {
+  disableChild(): void {
     this.#child = undefined;
   }
 
@@ -124,7 +124,7 @@ export class Reloader {
     clearTimeout(this.#timer);
     this.#hold.clear();
     const { children } = this.#settings;
-    if (this.#child !== undefined && leaveChild) children.leave(this.#child);
+    if (this.#child !== undefined && leaveChild) children.release(this.#child);
     else if (this.#child !== undefined) await children.stop(this.#child);
   }
 
@@ -169,7 +169,7 @@ export class Reloader {
 
   #fail(members: readonly Reloadable[], error: Error): void {
     this.#failed = true;
-    for (const member of members) member.reloadFailed(error);
+    for (const member of members) member.reportReloadFailure(error);
   }
 
   /** Whether all files are written, so that the service can start. */
@@ -198,31 +198,31 @@ export class Reloader {
     const confirms = ({ probeCommand }: ReloadSteps): boolean => confirming.length > 0 || probeCommand !== undefined;
     for (const member of members) member.beginReload(confirms(member.reload));
     const plan = {
-      text: actionText(this.#action!),
-      act: (timeoutMs: number) => this.#act(confirming, timeoutMs),
+      text: describeAction(this.#action!),
+      act: (timeoutMs: number) => this.#runAndConfirm(confirming, timeoutMs),
       steps,
       dests,
       isConfirmed: steps.length > 0 && steps.every(confirms),
       findFailure: () => (members.some(({ takesTurns }) => takesTurns) ? this.#exit : undefined),
     };
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
-    if (error !== undefined) for (const member of members) member.reloadAgain();
+    if (error !== undefined) for (const member of members) member.markReloadDue();
     return error;
   }
 
   /** For each distinct confirmation among all members, the steps with the longest timeout. */
   get #confirmingSteps(): ReloadSteps[] {
-    const steps = [...this.#members].map((member) => member.reload).filter((each) => each.confirmation !== undefined);
+    const steps = [...this.#members].map((member) => member.reload).filter((step) => step.confirmation !== undefined);
     steps.sort((a, b) => a.timeoutMs - b.timeoutMs);
-    return [...new Map(steps.map((each) => [JSON.stringify(each.confirmation), each])).values()];
+    return [...new Map(steps.map((step) => [JSON.stringify(step.confirmation), step])).values()];
   }
 
   /** Takes no signal, because a running reload always completes. */
-  async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<Verdict> {
+  async #runAndConfirm(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<Verdict> {
     const action = this.#action!;
     const recipient = { isPidFile: action.kind === 'process', child: this.#child };
     const observations = await Promise.all(
-      confirming.map((steps) => observe(steps.confirmation!, recipient, steps.timeoutMs)),
+      confirming.map((steps) => observeReload(steps.confirmation!, recipient, steps.timeoutMs)),
     );
     const result = await (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
     this.#exit = undefined;
@@ -231,12 +231,16 @@ export class Reloader {
   }
 
   /** `rejection` is why the service rejected the new files of the members in `restored`. */
-  async #finish(members: readonly Reloadable[], restored: readonly Reloadable[] = [], refusal?: Error): Promise<void> {
+  async #finish(
+    members: readonly Reloadable[],
+    restored: readonly Reloadable[] = [],
+    rejection?: Error,
+  ): Promise<void> {
     for (const member of members) {
       // The files of a removed resource stay marked on disk.
       if (!this.#members.has(member)) continue;
-      if (member.isChanging) member.reloadAgain();
-      else await member.finishReload(restored.includes(member) ? refusal : undefined);
+      if (member.isChanging) member.markReloadDue();
+      else await member.finishReload(restored.includes(member) ? rejection : undefined);
     }
   }
 

@@ -31,25 +31,25 @@ const PLAIN = /^[\w@%+=:,./-]+$/;
 /** Placeholder for the unknown result of an expansion. */
 const EXPANDED = 'x';
 
-const escaping =
+const createEscaper =
   (special: RegExp): Quote =>
   (text) =>
     text.replace(special, '\\$&');
-const inWord: Quote = (text) => (PLAIN.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
-const inSingleQuotes: Quote = (text) => text.replaceAll("'", "'\\''");
-const inDoubleQuotes = escaping(/[\\"$`]/g);
-const inBackquotes = escaping(/[\\$`]/g);
-const inQuotedBackquotes = escaping(/[\\"$`]/g);
-const inComment: Quote = (text) => text.replaceAll('\n', ' ');
+const quoteInWord: Quote = (text) => (PLAIN.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+const escapeInSingleQuotes: Quote = (text) => text.replaceAll("'", "'\\''");
+const escapeInDoubleQuotes = createEscaper(/[\\"$`]/g);
+const escapeInBackquotes = createEscaper(/[\\$`]/g);
+const escapeInQuotedBackquotes = createEscaper(/[\\"$`]/g);
+const escapeInComment: Quote = (text) => text.replaceAll('\n', ' ');
 
 const SHELLS = /^(?:sh|bash|dash|ash|ksh|mksh|zsh)$/;
 /** Programs that pass the word after `-c` to a shell. */
-const SHELL_STARTERS = /^(?:su|runuser|sg|flock|script)$/;
+const SHELL_WRAPPERS = /^(?:su|runuser|sg|flock|script)$/;
 /** Programs that join their arguments into a new command. */
-const JOINERS = /^(?:eval|ssh|watch|parallel)$/;
+const EVAL_COMMANDS = /^(?:eval|ssh|watch|parallel)$/;
 /** Programs that treat their arguments as plain text. */
-const PRINTERS = /^(?:echo|printf|logger)$/;
-const BEFORE_A_PROGRAM = /^(?:if|then|elif|else|while|until|do|time|!|\{|[A-Za-z_]\w*=.*)$/s;
+const PRINT_COMMANDS = /^(?:echo|printf|logger)$/;
+const COMMAND_PREFIX = /^(?:if|then|elif|else|while|until|do|time|!|\{|[A-Za-z_]\w*=.*)$/s;
 /** Matches a word that uses a slot as a file path: `{{src}}.bak`, `--config={{src}}`. */
 const FILE_WORD = /^[\w@%+=:,./~-]*(?:\0[\w@%+=:,./~*?-]*)+$/;
 
@@ -57,15 +57,15 @@ function isSlot(piece: Piece | undefined): piece is Slot {
   return piece instanceof Slot;
 }
 
-function textOf(word: Word): string {
+function wordToString(word: Word): string {
   return word.map((piece) => (isSlot(piece) ? '\0' : piece)).join('');
 }
 
 /** Returns the index of the argument that this command passes to a shell as a script, or -1. */
-function scriptIndex(texts: readonly string[]): number {
+function findScriptIndex(texts: readonly string[]): number {
   for (const [index, text] of texts.entries()) {
     const program = text.slice(text.lastIndexOf('/') + 1);
-    if (SHELL_STARTERS.test(program)) {
+    if (SHELL_WRAPPERS.test(program)) {
       const option = texts.findIndex((word, at) => at > index && /^(?:-[A-Za-z]*c|--command)$/.test(word));
       if (option > 0) return option + 1;
     }
@@ -83,16 +83,16 @@ function scriptIndex(texts: readonly string[]): number {
 }
 
 /** Classifies the slots in a command's unquoted words by how the program uses them. */
-export function judgeWords(words: readonly Word[]): void {
+export function classifySlots(words: readonly Word[]): void {
   if (!words.some((word) => word.some(isSlot))) return;
-  const texts = words.map(textOf);
-  const script = scriptIndex(texts);
-  const program = texts.find((text) => !BEFORE_A_PROGRAM.test(text)) ?? '';
-  const joins = texts.findIndex((text) => JOINERS.test(text.slice(text.lastIndexOf('/') + 1)));
+  const texts = words.map(wordToString);
+  const script = findScriptIndex(texts);
+  const program = texts.find((text) => !COMMAND_PREFIX.test(text)) ?? '';
+  const evalIndex = texts.findIndex((text) => EVAL_COMMANDS.test(text.slice(text.lastIndexOf('/') + 1)));
   for (const [index, word] of words.entries()) {
     if (index === script) new ShellScript(word).read();
-    else if (!PRINTERS.test(program)) {
-      const isForeign = (joins >= 0 && index > joins) || !FILE_WORD.test(texts[index]!);
+    else if (!PRINT_COMMANDS.test(program)) {
+      const isForeign = (evalIndex >= 0 && index > evalIndex) || !FILE_WORD.test(texts[index]!);
       for (const [at, slot] of word.entries()) {
         if (!isSlot(slot)) continue;
         slot.isForeign ||= isForeign;
@@ -120,7 +120,7 @@ export class ShellScript {
 
   /** Parses the script and records the required quoting in each slot. */
   read(): void {
-    this.#commands(false);
+    this.#readCommands(false);
   }
 
   /** Skips the next piece if it is this character. */
@@ -131,28 +131,28 @@ export class ShellScript {
   }
 
   /** Parses to the end of the script or, inside a substitution, to its closing parenthesis. */
-  #commands(isInner: boolean): void {
+  #readCommands(isInner: boolean): void {
     let words: Word[] = [];
     let parentheses = 0;
     let cases = 0;
-    const end = () => {
-      const first = textOf(words.find((word) => !BEFORE_A_PROGRAM.test(textOf(word))) ?? []);
+    const endCommand = () => {
+      const first = wordToString(words.find((word) => !COMMAND_PREFIX.test(wordToString(word))) ?? []);
       if (first === 'case') cases++;
       if (first === 'esac') cases--;
-      judgeWords(words);
+      classifySlots(words);
       words = [];
     };
     while (this.#at < this.#pieces.length) {
       const piece = this.#pieces[this.#at]!;
       if (isSlot(piece) || !' \t\n;&|()<>#'.includes(piece)) {
-        words.push(this.#word());
+        words.push(this.#readWord());
         continue;
       }
       this.#at++;
-      if (piece === '#') this.#take('\n', inComment);
-      else if (piece === '<' || piece === '>') this.#redirection(piece);
+      if (piece === '#') this.#readUntil('\n', escapeInComment);
+      else if (piece === '<' || piece === '>') this.#readRedirection(piece);
       else if (!' \t'.includes(piece)) {
-        end();
+        endCommand();
         if (piece === '\n') this.#readHereDocuments();
         if (piece === '(') parentheses++;
         // An unmatched closing parenthesis may end a `case` pattern.
@@ -160,48 +160,48 @@ export class ShellScript {
         else if (piece === ')' && cases === 0 && isInner) return;
       }
     }
-    end();
+    endCommand();
   }
 
   /** Reads up to, but not including, `until`, and applies `quote` to every slot. */
-  #take(until: string, quote: Quote | undefined): Word {
+  #readUntil(until: string, quote: Quote | undefined): Word {
     const word: Word = [];
     for (; this.#at < this.#pieces.length && this.#pieces[this.#at] !== until; this.#at++) {
       const piece = this.#pieces[this.#at]!;
-      if (isSlot(piece)) this.#place(piece, quote);
+      if (isSlot(piece)) this.#addQuote(piece, quote);
       word.push(piece);
     }
     return word;
   }
 
   /** An undefined `quote` means that the slot cannot be quoted at this position. */
-  #place(slot: Slot, quote: Quote | undefined): void {
+  #addQuote(slot: Slot, quote: Quote | undefined): void {
     if (quote === undefined) slot.isForeign = true;
     else slot.quotes.push(quote);
   }
 
   /** Reads a redirection target, which is not a program argument. */
-  #redirection(operator: '<' | '>'): void {
-    const isHere = operator === '<' && this.#pieces[this.#at] === '<' && this.#pieces[this.#at + 1] !== '<';
+  #readRedirection(operator: '<' | '>'): void {
+    const isHereDocument = operator === '<' && this.#pieces[this.#at] === '<' && this.#pieces[this.#at + 1] !== '<';
     while (this.#skip('<') || this.#skip('>') || this.#skip('&') || this.#skip('|'));
-    const stripsTabs = isHere && this.#skip('-');
+    const stripsTabs = isHereDocument && this.#skip('-');
     while (this.#skip(' ') || this.#skip('\t'));
     const start = this.#at;
-    const word = this.#word();
-    if (!isHere) return;
+    const word = this.#readWord();
+    if (!isHereDocument) return;
     const isLiteral = this.#pieces
       .slice(start, this.#at)
       .some((piece) => piece === '\\' || piece === "'" || piece === '"');
-    this.#hereDocuments.push({ end: textOf(word), isLiteral, stripsTabs });
+    this.#hereDocuments.push({ end: wordToString(word), isLiteral, stripsTabs });
   }
 
   #readHereDocuments(): void {
     for (const { end, isLiteral, stripsTabs } of this.#hereDocuments) {
       while (this.#at < this.#pieces.length) {
-        const line = this.#take('\n', isLiteral ? undefined : inBackquotes);
+        const line = this.#readUntil('\n', isLiteral ? undefined : escapeInBackquotes);
         this.#at++;
         for (const piece of line) if (isSlot(piece)) piece.isForeign = true;
-        const text = textOf(line);
+        const text = wordToString(line);
         if ((stripsTabs ? text.replace(/^\t+/, '') : text) === end) break;
       }
     }
@@ -209,53 +209,53 @@ export class ShellScript {
   }
 
   /** Reads one word and returns it without its quotes. */
-  #word(): Word {
+  #readWord(): Word {
     const word: Word = [];
     for (;;) {
       const piece = this.#pieces[this.#at];
       if (piece === undefined || (!isSlot(piece) && ' \t\n;&|()<>'.includes(piece))) return word;
       this.#at++;
       if (isSlot(piece)) {
-        this.#place(piece, inWord);
+        this.#addQuote(piece, quoteInWord);
         word.push(piece);
       } else if (piece === "'") {
-        word.push(...this.#take("'", inSingleQuotes));
+        word.push(...this.#readUntil("'", escapeInSingleQuotes));
         this.#at++;
-      } else if (piece === '"') this.#quoted('"', word, true);
-      else this.#special(piece, word, false);
+      } else if (piece === '"') this.#readQuoted('"', word, true);
+      else this.#readSpecial(piece, word, false);
     }
   }
 
   /** Reads the rest of a double-quoted string or of `${...}`, up to `end`. */
-  #quoted(end: '"' | '}', word: Word, isQuoted: boolean): void {
+  #readQuoted(end: '"' | '}', word: Word, isQuoted: boolean): void {
     for (;;) {
       const piece = this.#pieces[this.#at++];
       if (piece === undefined || piece === end) return;
       if (isSlot(piece)) {
         // Shells disagree about single quotes in "${name:-...}".
-        this.#place(piece, end === '"' ? inDoubleQuotes : isQuoted ? undefined : inWord);
+        this.#addQuote(piece, end === '"' ? escapeInDoubleQuotes : isQuoted ? undefined : quoteInWord);
         word.push(piece);
-      } else if (piece === '"') this.#quoted('"', word, true);
+      } else if (piece === '"') this.#readQuoted('"', word, true);
       else if (piece === "'" && !isQuoted) {
-        word.push(...this.#take("'", inSingleQuotes));
+        word.push(...this.#readUntil("'", escapeInSingleQuotes));
         this.#at++;
-      } else this.#special(piece, word, isQuoted);
+      } else this.#readSpecial(piece, word, isQuoted);
     }
   }
 
   /** Handles backslashes and expansions, which are special both inside and outside double quotes. */
-  #special(piece: string, word: Word, isQuoted: boolean): void {
-    if (piece === '\\') this.#escaped(word, isQuoted);
-    else if (piece === '`') this.#backquotes(word, isQuoted);
-    else if (piece === '$') this.#expansion(word, isQuoted);
+  #readSpecial(piece: string, word: Word, isQuoted: boolean): void {
+    if (piece === '\\') this.#readEscape(word, isQuoted);
+    else if (piece === '`') this.#readBackquotes(word, isQuoted);
+    else if (piece === '$') this.#readExpansion(word, isQuoted);
     else word.push(piece);
   }
 
-  #escaped(word: Word, isQuoted: boolean): void {
+  #readEscape(word: Word, isQuoted: boolean): void {
     const next = this.#pieces[this.#at];
     if (isSlot(next)) {
       // The backslash would escape the first character of the quoted name.
-      this.#place(next, undefined);
+      this.#addQuote(next, undefined);
       this.#at++;
       word.push('\\', next);
     } else if (next === undefined) word.push('\\');
@@ -265,14 +265,14 @@ export class ShellScript {
     } else word.push('\\');
   }
 
-  #backquotes(word: Word, isQuoted: boolean): void {
+  #readBackquotes(word: Word, isQuoted: boolean): void {
     const inner: Piece[] = [];
-    const quote = isQuoted ? inQuotedBackquotes : inBackquotes;
+    const quote = isQuoted ? escapeInQuotedBackquotes : escapeInBackquotes;
     for (;;) {
       const piece = this.#pieces[this.#at++];
       if (piece === undefined || piece === '`') break;
       const next = this.#pieces[this.#at];
-      if (isSlot(piece)) this.#place(piece, quote);
+      if (isSlot(piece)) this.#addQuote(piece, quote);
       if (piece === '\\' && typeof next === 'string' && (isQuoted ? '$`\\"' : '$`\\').includes(next)) {
         inner.push(next);
         this.#at++;
@@ -282,18 +282,18 @@ export class ShellScript {
     word.push(EXPANDED);
   }
 
-  #expansion(word: Word, isQuoted: boolean): void {
+  #readExpansion(word: Word, isQuoted: boolean): void {
     const next = this.#pieces[this.#at];
     if (next === '(') {
       this.#at++;
-      if (this.#pieces[this.#at] === '(') this.#arithmetic();
-      else this.#commands(true);
+      if (this.#pieces[this.#at] === '(') this.#readArithmetic();
+      else this.#readCommands(true);
     } else if (next === '{') {
       this.#at++;
-      this.#quoted('}', [], isQuoted);
+      this.#readQuoted('}', [], isQuoted);
     } else if (next === "'" && !isQuoted) {
       this.#at++;
-      this.#ansiQuoted(word);
+      this.#readAnsiQuoted(word);
       return;
     } else if (typeof next === 'string' && /[\w@*#?$!-]/.test(next)) {
       this.#at++;
@@ -308,27 +308,27 @@ export class ShellScript {
   }
 
   /** Reads the rest of `$((...))`. */
-  #arithmetic(): void {
+  #readArithmetic(): void {
     let depth = 1;
     while (depth > 0 && this.#at < this.#pieces.length) {
       const piece = this.#pieces[this.#at++]!;
-      if (isSlot(piece)) this.#place(piece, undefined);
+      if (isSlot(piece)) this.#addQuote(piece, undefined);
       if (piece === '(') depth++;
       if (piece === ')') depth--;
     }
   }
 
   /** Reads the rest of `$'...'`, which dash parses as a dollar sign followed by a single-quoted string. */
-  #ansiQuoted(word: Word): void {
+  #readAnsiQuoted(word: Word): void {
     for (;;) {
       const piece = this.#pieces[this.#at++];
       if (piece === undefined || piece === "'") return;
-      if (isSlot(piece)) this.#place(piece, undefined);
+      if (isSlot(piece)) this.#addQuote(piece, undefined);
       word.push(piece);
       const next = this.#pieces[this.#at];
       if (piece !== '\\' || next === undefined) continue;
       this.#at++;
-      if (isSlot(next)) this.#place(next, undefined);
+      if (isSlot(next)) this.#addQuote(next, undefined);
       word.push(next);
     }
   }

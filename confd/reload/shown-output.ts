@@ -4,17 +4,17 @@
  */
 import type { CommandResult } from '../../lib/process/command.ts';
 
-export interface Secrecy {
+export interface RedactionPolicy {
   /** Whether any target may contain a decrypted secret. */
   readonly hasSecrets: boolean;
 }
 
 const HIDDEN = '(output hidden because it may contain a secret)';
 
-export function shownOutput(output: string, { hasSecrets }: Secrecy): string {
+export function redactOutput(output: string, { hasSecrets }: RedactionPolicy): string {
   return hasSecrets && output.trim() !== '' ? HIDDEN : output;
 }
 
-export function shownResult(result: CommandResult, secrecy: Secrecy): CommandResult {
-  return { ...result, output: shownOutput(result.output, secrecy) };
+export function redactResult(result: CommandResult, policy: RedactionPolicy): CommandResult {
+  return { ...result, output: redactOutput(result.output, policy) };
 }

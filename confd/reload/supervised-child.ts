@@ -5,8 +5,8 @@
 import type { StdioOptions } from 'node:child_process';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
-import { type Command, type CommandResult, commandText } from '../../lib/process/command.ts';
-import { exitText } from '../../lib/process/process-group.ts';
+import { type Command, type CommandResult, formatCommand } from '../../lib/process/command.ts';
+import { describeExit } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 
@@ -39,7 +39,7 @@ export class SupervisedChild {
   /** The most recent process, which may have exited. */
   #program: Program | undefined;
   #isRunning = false;
-  #wanted = false;
+  #shouldRun = false;
   /** Cancels the restart that follows an exit. */
   #restart = new AbortController();
   readonly #backoff = new Backoff(RESTART_MIN_MS, RESTART_MAX_MS);
@@ -51,7 +51,7 @@ export class SupervisedChild {
 
   /** Whether the child has been started and will be restarted if it exits. */
   get started(): boolean {
-    return this.#wanted;
+    return this.#shouldRun;
   }
 
   /** PID of the child's process group leader, if it is running. */
@@ -68,13 +68,17 @@ export class SupervisedChild {
     }
     await Promise.all([this.stop(), this.predecessors]);
     const program = this.#start();
-    this.#wanted = program.pid !== undefined;
-    return { ok: this.#wanted, outcome: this.#wanted ? 'started' : exitText(await program.ended), output: '' };
+    this.#shouldRun = program.pid !== undefined;
+    return {
+      ok: this.#shouldRun,
+      outcome: this.#shouldRun ? 'started' : describeExit(await program.ended),
+      output: '',
+    };
   }
 
   /** Resolves once the child's entire process group has exited. */
   async stop(): Promise<void> {
-    this.#wanted = false;
+    this.#shouldRun = false;
     this.#restart.abort();
     this.#program?.stop('SIGTERM', STOP_TIMEOUT_MS);
     await this.#program?.gone;
@@ -87,19 +91,19 @@ export class SupervisedChild {
     const startedMs = performance.now();
     this.#program = program;
     this.#isRunning = program.pid !== undefined;
-    if (this.#isRunning) log.info({ command: commandText(this.#command), pid: program.pid }, 'started');
+    if (this.#isRunning) log.info({ command: formatCommand(this.#command), pid: program.pid }, 'started');
     void program.ended.then((exit) => {
       this.#isRunning = false;
-      if (this.#wanted) void this.#startAgain(program, exitText(exit), performance.now() - startedMs);
+      if (this.#shouldRun) void this.#restartWithBackoff(program, describeExit(exit), performance.now() - startedMs);
     });
     return program;
   }
 
-  async #startAgain(previous: Program, outcome: string, ranMs: number): Promise<void> {
+  async #restartWithBackoff(previous: Program, outcome: string, ranMs: number): Promise<void> {
     if (ranMs > RESTART_MAX_MS) this.#backoff.reset();
     const pauseMs = this.#backoff.next();
     this.log.error(
-      { command: commandText(this.#command), outcome, pauseMs },
+      { command: formatCommand(this.#command), outcome, pauseMs },
       'the child process exited; restarting it',
     );
     this.#restart = new AbortController();

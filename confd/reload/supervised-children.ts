@@ -9,7 +9,7 @@ export class SupervisedChildren {
   /** Keyed by command and signal. */
   readonly #children = new Map<string, SupervisedChild>();
   /** Children that belong to a renderer. */
-  readonly #taken = new Set<SupervisedChild>();
+  readonly #owned = new Set<SupervisedChild>();
   readonly #new = new Set<SupervisedChild>();
 
   /** Returns the child for a command, which may already be running. */
@@ -20,7 +20,7 @@ export class SupervisedChildren {
     child.log = log;
     child.scope = scope;
     this.#children.set(id, child);
-    this.#taken.add(child);
+    this.#owned.add(child);
     return child;
   }
 
@@ -34,20 +34,20 @@ export class SupervisedChildren {
   }
 
   /** Called when a renderer shuts down. The child keeps running until another renderer acquires it or it is stopped. */
-  leave(child: SupervisedChild): void {
-    this.#taken.delete(child);
+  release(child: SupervisedChild): void {
+    this.#owned.delete(child);
   }
 
   /** Stops a child whose resource was removed. */
   async stop(child: SupervisedChild): Promise<void> {
-    this.#taken.delete(child);
+    this.#owned.delete(child);
     for (const [id, other] of this.#children) if (other === child) this.#children.delete(id);
     await child.stop();
   }
 
   /** Stops all children that no renderer owns. */
-  async stopLeft(): Promise<void> {
-    const left = [...this.#children.values()].filter((child) => !this.#taken.has(child));
-    await Promise.all(left.map((child) => this.stop(child)));
+  async stopOrphans(): Promise<void> {
+    const orphans = [...this.#children.values()].filter((child) => !this.#owned.has(child));
+    await Promise.all(orphans.map((child) => this.stop(child)));
   }
 }

@@ -10,25 +10,27 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
  * Returns the settings that determine which keys a template sees. With different keys, an old version could render an
  * empty list.
  */
-function view({ prefix, scopes, forEach }: TemplateResource): unknown {
+function pickKeySettings({ prefix, scopes, forEach }: TemplateResource): unknown {
   return { prefix, scopes, forEach };
 }
 
 export class AcceptedTemplates {
   /** Keyed by target path. */
-  readonly #kept = new Map<string, { readonly resource: TemplateResource; readonly template: CompiledTemplate }>();
+  readonly #entries = new Map<string, { readonly resource: TemplateResource; readonly template: CompiledTemplate }>();
 
   keep(resource: TemplateResource, template: CompiledTemplate): void {
-    this.#kept.set(resource.dest, { resource, template });
+    this.#entries.set(resource.dest, { resource, template });
   }
 
   find(resource: TemplateResource): CompiledTemplate | undefined {
-    const kept = this.#kept.get(resource.dest);
-    return kept !== undefined && isDeepStrictEqual(view(kept.resource), view(resource)) ? kept.template : undefined;
+    const entry = this.#entries.get(resource.dest);
+    return entry !== undefined && isDeepStrictEqual(pickKeySettings(entry.resource), pickKeySettings(resource))
+      ? entry.template
+      : undefined;
   }
 
   /** Drops every target that is not in `dests`. */
   retain(dests: ReadonlySet<string>): void {
-    for (const dest of this.#kept.keys()) if (!dests.has(dest)) this.#kept.delete(dest);
+    for (const dest of this.#entries.keys()) if (!dests.has(dest)) this.#entries.delete(dest);
   }
 }

@@ -21,7 +21,7 @@ import type { ServiceReader } from '../services/service-reader.ts';
 export type ServiceLists = ReadonlyMap<string, AppliedList>;
 
 /** Returns the layout and service of a path in the default layouts; {@link ALL_SERVICES} for the layout itself. */
-function locate(path: string): [InstanceLayout, string] | undefined {
+function parseServicePath(path: string): [InstanceLayout, string] | undefined {
   const layout = INSTANCE_LAYOUTS.find((each) => inScope(DEFAULT_PREFIXES[each], path));
   return layout && [layout, path.split('/', 3)[2] ?? ALL_SERVICES];
 }
@@ -37,7 +37,7 @@ function combine(a: AppliedList | undefined, b: AppliedList): AppliedList {
   return { address, json, held: merge('held'), unusable: merge('unusable') };
 }
 
-const unapplied = ({ address, json }: AppliedList): AppliedList => ({ address: address && '', json: json && '' });
+const markUnapplied = ({ address, json }: AppliedList): AppliedList => ({ address: address && '', json: json && '' });
 
 export class AppliedServices {
   readonly #tree: KeyTree;
@@ -53,13 +53,13 @@ export class AppliedServices {
   }
 
   /** Returns whether the key belongs to a service. */
-  noteKey(key: string): boolean {
-    const [, name] = locate(key) ?? [];
-    if (name !== undefined) this.noteService(name);
+  recordKeyChange(key: string): boolean {
+    const [, name] = parseServicePath(key) ?? [];
+    if (name !== undefined) this.recordServiceChange(name);
     return name !== undefined;
   }
 
-  noteService(name: string): void {
+  recordServiceChange(name: string): void {
     this.#lists.delete(name);
     this.#recent.delete(name);
     this.#recent.add(name);
@@ -82,7 +82,8 @@ export class AppliedServices {
     const catalog = this.#catalog;
     // A service with no instances appears in the report only if the template requests it by name.
     const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
-    const hasInstances = (name: string): boolean => catalog!.recordsOf(name).length + catalog!.heldIds(name).length > 0;
+    const hasInstances = (name: string): boolean =>
+      catalog!.listRecords(name).length + catalog!.listHeldIds(name).length > 0;
     for (const name of new Set([...used, ...others.filter(hasInstances)])) {
       const list = catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' };
       add(name, {
@@ -104,7 +105,7 @@ export class AppliedServices {
       if (name === ALL_SERVICES || !this.#catalog?.isPending(name)) continue;
       const earlier = applied?.get(name);
       if (earlier !== undefined) lists.set(name, earlier);
-      else lists.set(name, unapplied(current.get(name) ?? {}));
+      else lists.set(name, markUnapplied(current.get(name) ?? {}));
     }
     return lists;
   }
@@ -145,14 +146,14 @@ export class AppliedServices {
       ...[...reads.keys].filter((key) => !key.endsWith('/') && !isPlainValue(key)),
     ];
     const directories = new Map(
-      paths.flatMap((path) => [locate(path)].flatMap((use) => (use ? [[use.join('/'), use] as const] : []))),
+      paths.flatMap((path) => [parseServicePath(path)].flatMap((use) => (use ? [[use.join('/'), use] as const] : []))),
     );
     for (const [layout, name] of directories.values()) {
       const root = DEFAULT_PREFIXES[layout];
       const children = name === ALL_SERVICES ? [...(this.#tree.node(root)?.children?.keys() ?? [])] : [];
       const scoped =
         name === ALL_SERVICES
-          ? scopes.filter((scope) => inScope(root, scope)).flatMap((scope) => locate(scope)?.[1] ?? [])
+          ? scopes.filter((scope) => inScope(root, scope)).flatMap((scope) => parseServicePath(scope)?.[1] ?? [])
           : [];
       for (const each of new Set([name, ...children, ...scoped])) {
         if (scopes.some((scope) => inScope(scope, each === ALL_SERVICES ? root : `${root}/${each}`)))
@@ -163,18 +164,18 @@ export class AppliedServices {
 
   #fromCatalog(catalog: ServiceCatalog, name: string): AppliedList {
     const read = (): AppliedList => {
-      const records = catalog.recordsOf(name);
+      const records = catalog.listRecords(name);
       const [address, json] = INSTANCE_LAYOUTS.map((layout) =>
         digestInstances(records.filter((record) => record.layout === layout).map(({ instance }) => instance)),
       );
       return { address, json };
     };
-    const list = this.#cached(name, 'catalog', read);
+    const list = this.#getOrLoad(name, 'catalog', read);
     return catalog.hasDetails(name) ? list : { ...list, json: undefined };
   }
 
   #fromTree(layout: InstanceLayout, name: string): AppliedList {
-    return this.#cached(name, layout, () => {
+    return this.#getOrLoad(name, layout, () => {
       const directory = name === ALL_SERVICES ? undefined : this.#tree.node(`${DEFAULT_PREFIXES[layout]}/${name}`);
       const instances: Instance[] = [];
       const held: string[] = [];
@@ -187,7 +188,7 @@ export class AppliedServices {
     });
   }
 
-  #cached(name: string, source: InstanceLayout | 'catalog', read: () => AppliedList): AppliedList {
+  #getOrLoad(name: string, source: InstanceLayout | 'catalog', read: () => AppliedList): AppliedList {
     const lists = this.#lists.get(name) ?? {};
     this.#lists.set(name, lists);
     lists[source] ??= read();
@@ -197,7 +198,7 @@ export class AppliedServices {
 
 /** Returns the lists for an outdated file: the applied lists, plus any services that it has started using. */
 export function withUnapplied(applied: ServiceLists | undefined, current: ServiceLists): ServiceLists {
-  return new Map([...[...current].map(([name, list]) => [name, unapplied(list)] as const), ...(applied ?? [])]);
+  return new Map([...[...current].map(([name, list]) => [name, markUnapplied(list)] as const), ...(applied ?? [])]);
 }
 
 function limitIds({ address, json, held = [], unusable = [] }: AppliedList): AppliedList {

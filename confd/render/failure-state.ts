@@ -1,6 +1,6 @@
 /** The current failure of a target. A repeated failure is logged at debug level only. */
 
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import type { FailureStage, RendererHooks } from '../events.ts';
 
 export interface Failure {
@@ -9,13 +9,13 @@ export interface Failure {
 }
 
 export class FailureState {
-  readonly #place: { readonly resource: string; readonly dest: string };
+  readonly #target: { readonly resource: string; readonly dest: string };
   readonly #log: Logger;
   readonly #hooks: RendererHooks;
   #failure: Failure | undefined;
 
   constructor(resource: string, dest: string, settings: { log: Logger; hooks: RendererHooks }) {
-    this.#place = { resource, dest };
+    this.#target = { resource, dest };
     this.#log = settings.log;
     this.#hooks = settings.hooks;
   }
@@ -25,13 +25,13 @@ export class FailureState {
   }
 
   fail(stage: FailureStage, error: unknown): void {
-    const message = messageOf(error);
-    const fields = { ...this.#place, stage, error: message };
-    const again = this.#failure?.stage === stage && this.#failure.message === message;
-    if (again) this.#log.debug(fields, 'failed again');
+    const message = toErrorMessage(error);
+    const fields = { ...this.#target, stage, error: message };
+    const isRepeat = this.#failure?.stage === stage && this.#failure.message === message;
+    if (isRepeat) this.#log.debug(fields, 'failed again');
     else this.#log.error(fields, `${stage} failed`);
     this.#failure = { stage, message };
-    this.#hooks.onFailure?.({ ...this.#place, stage, message });
+    this.#hooks.onFailure?.({ ...this.#target, stage, message });
   }
 
   clear(): void {

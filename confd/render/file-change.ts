@@ -6,7 +6,7 @@ import type { FailureStage } from '../events.ts';
 import { CheckError } from '../targets/file-check.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
 
-export interface ChangeRules {
+export interface ChangeOptions {
   /** Runs a task within the concurrency limit. */
   run<T>(task: () => Promise<T>): Promise<T>;
   /** Aborts the checks. */
@@ -21,12 +21,13 @@ type Errors = Map<RenderUnit, unknown>;
 type Steps = readonly { readonly unit: RenderUnit; readonly step: Step }[];
 
 /** Writes each target's latest output to its file. Failures are reported in the target's status. */
-export async function changeFiles(units: readonly RenderUnit[], rules: ChangeRules): Promise<void> {
-  const errors = await attempt(units, rules);
+export async function changeFiles(units: readonly RenderUnit[], options: ChangeOptions): Promise<void> {
+  const errors = await tryChange(units, options);
   if (errors === undefined) return;
   const [error, ...others] = errors.values();
-  const isRefused = error instanceof CheckError && others.every((other) => other instanceof CheckError);
-  if (isRefused && wantAccepted(units, 'check', error) && (await attempt(units, rules)) === undefined) return;
+  const isRejected = error instanceof CheckError && others.every((other) => other instanceof CheckError);
+  if (isRejected && fallBackToAccepted(units, 'check', error) && (await tryChange(units, options)) === undefined)
+    return;
   for (const unit of units) unit.giveUp(errors.get(unit));
 }
 
@@ -34,28 +35,28 @@ export async function changeFiles(units: readonly RenderUnit[], rules: ChangeRul
  * Replaces the output of new template versions with that of the last accepted versions. Returns false if no fallback is
  * available.
  */
-export function wantAccepted(units: readonly RenderUnit[], stage: FailureStage, error: unknown): boolean {
+export function fallBackToAccepted(units: readonly RenderUnit[], stage: FailureStage, error: unknown): boolean {
   const outputs = units.map((unit) => (unit.isBlocked ? 'none' : unit.wanted.acceptedOutput));
   if (outputs.includes('none') || !outputs.includes('other')) return false;
-  for (const { wanted } of units) wanted.wantAccepted(stage, error);
+  for (const { wanted } of units) wanted.fallBackToAccepted(stage, error);
   return true;
 }
 
 /** Resolves with undefined on success, or with the errors of the units that prevented the change. */
-async function attempt(units: readonly RenderUnit[], rules: ChangeRules): Promise<Errors | undefined> {
+async function tryChange(units: readonly RenderUnit[], options: ChangeOptions): Promise<Errors | undefined> {
   const errors: Errors = new Map();
   const isRisky = units.some(({ wanted }) => wanted.acceptedOutput === 'other');
   const staged = await Promise.all(
     units.map((unit) =>
-      rules.run(() => unit.stage(isRisky, rules.signal)).catch((error: unknown) => void errors.set(unit, error)),
+      options.run(() => unit.stage(isRisky, options.signal)).catch((error: unknown) => void errors.set(unit, error)),
     ),
   );
   const steps = units.flatMap((unit, index) => {
     const step = staged[index];
     return step === undefined ? [] : [{ unit, step }];
   });
-  const isBlocked = rules.isBlocked() || units.some((unit) => unit.isBlocked);
-  if (errors.size === 0 && !isBlocked) await write(steps, rules, errors);
+  const isBlocked = options.isBlocked() || units.some((unit) => unit.isBlocked);
+  if (errors.size === 0 && !isBlocked) await write(steps, options, errors);
   if (errors.size === 0 && !isBlocked) {
     await Promise.all(steps.map(({ unit, step }) => unit.settle(step)));
     return undefined;
@@ -65,7 +66,7 @@ async function attempt(units: readonly RenderUnit[], rules: ChangeRules): Promis
 }
 
 /** Writes the files and checks them in place. Records failures in `errors`. */
-async function write(steps: Steps, rules: ChangeRules, errors: Errors): Promise<void> {
+async function write(steps: Steps, options: ChangeOptions, errors: Errors): Promise<void> {
   for (const { unit, step } of steps) {
     try {
       await unit.write(step);
@@ -74,6 +75,6 @@ async function write(steps: Steps, rules: ChangeRules, errors: Errors): Promise<
       return;
     }
   }
-  const error = await rules.run(() => rules.check(steps.map(({ step }) => step)));
+  const error = await options.run(() => options.check(steps.map(({ step }) => step)));
   if (error !== undefined) for (const { unit } of steps) errors.set(unit, error);
 }

@@ -6,25 +6,25 @@
  * also produces.
  */
 import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
-import { messageOf } from '../../lib/host/log.ts';
-import { isSealed } from '../../model/config/sealed-text.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { containsCiphertext } from '../../model/config/sealed-text.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
-import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
 import { ServiceReader } from '../services/service-reader.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import { TemplateError } from '../templates/handlebars.ts';
 import type { NameCache } from '../templates/name-lookups.ts';
-import type { RenderMoment } from '../templates/render-inputs.ts';
+import type { RenderInputs } from '../templates/render-inputs.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
-import { outsideKeys } from './outside-keys.ts';
+import { describeOutsideKeys } from './outside-keys.ts';
 
-const NOT_SHOWN = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
-const SECRET_OUTSIDE =
+const HIDDEN_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
+const SECRET_PATH_WARNING =
   'the template reads a path that is not listed in "keys"; the path is hidden because it may contain a secret';
 
-export class OpeningRender {
+export class DecryptingRender {
   readonly services: ServiceReader;
   readonly #catalog: ServiceCatalog | undefined;
   readonly #resource: TemplateResource;
@@ -33,10 +33,10 @@ export class OpeningRender {
   readonly #item: string | undefined;
   readonly #reader: Reader;
   /** Reader for the second run. Undefined until a secret has been decrypted. */
-  #sealedReader: Reader | undefined;
-  #sealedKey: string | undefined;
+  #ciphertextReader: Reader | undefined;
+  #encryptedKey: string | undefined;
   /** Why the current run could not decrypt a value. */
-  #refusal: Error | undefined;
+  #decryptError: Error | undefined;
 
   /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
@@ -50,8 +50,8 @@ export class OpeningRender {
     this.#tree = tree;
     this.#keys = keys;
     this.#item = item;
-    this.#reader = new Reader(tree, resource.prefix, readableScopes(resource), (key, value) =>
-      this.#open(key, value),
+    this.#reader = new Reader(tree, resource.prefix, listReadableScopes(resource), (key, value) =>
+      this.#decrypt(key, value),
     ).withHeld(resource.holds);
     this.#catalog = catalog;
     this.services = new ServiceReader(catalog, this.#reader, resource.holds);
@@ -64,7 +64,7 @@ export class OpeningRender {
 
   /** Whether a path in {@link reads} may be derived from a secret. */
   get hasSecretReads(): boolean {
-    const sealed = this.#sealedReader?.reads;
+    const sealed = this.#ciphertextReader?.reads;
     if (sealed === undefined) return false;
     return (['keys', 'names', 'globs'] as const).some((kind) =>
       [...this.reads[kind].keys()].some((path) => !sealed[kind].has(path)),
@@ -73,33 +73,33 @@ export class OpeningRender {
 
   /** The first key read that has an encrypted value. */
   get sealedKey(): string | undefined {
-    return this.#sealedKey;
+    return this.#encryptedKey;
   }
 
   /** Warning about reads that returned nothing because the resource does not request those keys. */
   get outside(): string | undefined {
-    const outside = outsideKeys(this.#resource, this.#reader);
-    if (outside === undefined || this.#sealedReader === undefined) return outside;
-    return outside === outsideKeys(this.#resource, this.#sealedReader) ? outside : SECRET_OUTSIDE;
+    const outside = describeOutsideKeys(this.#resource, this.#reader);
+    if (outside === undefined || this.#ciphertextReader === undefined) return outside;
+    return outside === describeOutsideKeys(this.#resource, this.#ciphertextReader) ? outside : SECRET_PATH_WARNING;
   }
 
   /** Throws if the template fails or reads a value that cannot be decrypted. */
   run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
-    this.#refusal = undefined;
-    const content = this.#attempt(template, this.#reader, { names, now, services: this.services });
-    const reader = this.#sealedReader;
+    this.#decryptError = undefined;
+    const content = this.#tryRender(template, this.#reader, { names, now, services: this.services });
+    const reader = this.#ciphertextReader;
     const services = reader && new ServiceReader(this.#catalog, reader, this.#resource.holds, false);
-    const sealed = reader && this.#attempt(template, reader, { names: names.known, now, services });
-    if (content instanceof Error) throw this.#shownError(content, sealed);
+    const sealed = reader && this.#tryRender(template, reader, { names: names.known, now, services });
+    if (content instanceof Error) throw this.#redactError(content, sealed);
     return {
       content,
-      sealed: sealed instanceof Error ? NOT_SHOWN : sealed,
-      readsSealed: this.#sealedKey !== undefined,
+      sealed: sealed instanceof Error ? HIDDEN_OUTPUT : sealed,
+      readsSealed: this.#encryptedKey !== undefined,
       outside: this.outside,
     };
   }
 
-  #attempt(template: CompiledTemplate, reader: Reader, moment: RenderMoment): Buffer | Error {
+  #tryRender(template: CompiledTemplate, reader: Reader, moment: RenderInputs): Buffer | Error {
     const key = this.#item;
     try {
       const item = key === undefined ? undefined : { key, value: reader.value(key) ?? '' };
@@ -109,27 +109,29 @@ export class OpeningRender {
     }
   }
 
-  #shownError(error: Error, sealed: Buffer | Error | undefined): Error {
-    if (this.#refusal !== undefined) return this.#refusal;
+  #redactError(error: Error, sealed: Buffer | Error | undefined): Error {
+    if (this.#decryptError !== undefined) return this.#decryptError;
     if (sealed === undefined) return error;
     if (sealed instanceof Error && sealed.message === error.message) return sealed;
-    const place = (error instanceof TemplateError ? error.place : undefined) ?? this.#resource.src;
-    return new Error(`${place}: error details are hidden because they may contain a secret`);
+    const location = (error instanceof TemplateError ? error.place : undefined) ?? this.#resource.src;
+    return new Error(`${location}: error details are hidden because they may contain a secret`);
   }
 
-  #open(key: string, value: string): string {
-    if (!isSealed(value)) return value;
-    this.#sealedKey ??= key;
+  #decrypt(key: string, value: string): string {
+    if (!containsCiphertext(value)) return value;
+    this.#encryptedKey ??= key;
     try {
-      const onOpened = () => {
-        this.#sealedReader ??= new Reader(this.#tree, this.#resource.prefix, readableScopes(this.#resource)).withHeld(
-          this.#resource.holds,
-        );
+      const onDecrypted = () => {
+        this.#ciphertextReader ??= new Reader(
+          this.#tree,
+          this.#resource.prefix,
+          listReadableScopes(this.#resource),
+        ).withHeld(this.#resource.holds);
       };
-      return this.#keys?.open(value, onOpened) ?? value;
+      return this.#keys?.decrypt(value, onDecrypted) ?? value;
     } catch (error) {
-      this.#refusal = new Error(`${key}: ${messageOf(error)}`);
-      throw this.#refusal;
+      this.#decryptError = new Error(`${key}: ${toErrorMessage(error)}`);
+      throw this.#decryptError;
     }
   }
 }

@@ -6,10 +6,10 @@ import { selectsVariable } from '../keys/backends/environment.ts';
 import { KeyTree } from '../keys/key-tree.ts';
 import { Reader } from '../keys/reader.ts';
 import { inScope } from '../keys/scope.ts';
-import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 
 /** Maximum number of paths listed in one message. */
-const NAMED_MAX = 5;
+const LISTED_PATHS_MAX = 5;
 
 const COMMENT = /\{\{[-~]?\s*(?:\/\*[\s\S]*?\*\/|!--[\s\S]*?--|![\s\S]*?)\s*[-~]?\}\}/g;
 const ACTION = /\{\{[\s\S]*?\}\}/g;
@@ -17,21 +17,22 @@ const CALL = /\b(gets?|getvs?|exists|ls|lsdir)\s+(?:"([^"\\\n]*)"|'([^'\\\n]*)'|
 
 /** Returns whether `keys` includes an environment variable, possibly unset, at or under this path. */
 function mayBeVariable({ variables, prefix, scopes }: TemplateResource, path: string): boolean {
-  const whole = prefix + path;
+  const fullPath = prefix + path;
   return (
-    variables !== undefined && scopes.some((scope) => selectsVariable(scope, whole) || selectsVariable(whole, scope))
+    variables !== undefined &&
+    scopes.some((scope) => selectsVariable(scope, fullPath) || selectsVariable(fullPath, scope))
   );
 }
 
 /** Returns a one-sentence warning about out-of-scope reads and how to fix them, or undefined if there are none. */
-export function outsideKeys(resource: TemplateResource, reader: Reader): string | undefined {
+export function describeOutsideKeys(resource: TemplateResource, reader: Reader): string | undefined {
   if (reader.outside.size === 0) return undefined;
   const { prefix } = resource;
   const paths = [...reader.outside.keys()].filter((path) => !mayBeVariable(resource, reader.outside.get(path)!));
   const [first] = paths;
   if (first === undefined) return undefined;
-  const named = paths.slice(0, NAMED_MAX).join(', ');
-  const more = paths.length > NAMED_MAX ? ` and ${paths.length - NAMED_MAX} more` : '';
+  const named = paths.slice(0, LISTED_PATHS_MAX).join(', ');
+  const more = paths.length > LISTED_PATHS_MAX ? ` and ${paths.length - LISTED_PATHS_MAX} more` : '';
   let remedy = `add ${JSON.stringify(reader.outside.get(first))} to "keys"`;
   if (!first.startsWith('/')) remedy = 'start the path with "/"';
   else if (prefix !== '' && inScope(prefix, first))
@@ -40,8 +41,8 @@ export function outsideKeys(resource: TemplateResource, reader: Reader): string 
 }
 
 /** Like {@link describeOutsideKeys}, but checks the literal paths in the template source without rendering it. */
-export function literalOutsideKeys(resource: TemplateResource, texts: readonly string[]): string | undefined {
-  const reader = new Reader(new KeyTree(), resource.prefix, readableScopes(resource));
+export function describeLiteralOutsideKeys(resource: TemplateResource, texts: readonly string[]): string | undefined {
+  const reader = new Reader(new KeyTree(), resource.prefix, listReadableScopes(resource));
   for (const text of texts) {
     for (const [action] of text.replace(COMMENT, '').matchAll(ACTION)) {
       for (const [, name = '', ...quoted] of action.matchAll(CALL)) {
@@ -52,5 +53,5 @@ export function literalOutsideKeys(resource: TemplateResource, texts: readonly s
       }
     }
   }
-  return outsideKeys(resource, reader);
+  return describeOutsideKeys(resource, reader);
 }

@@ -2,13 +2,13 @@
 import { createHash } from 'node:crypto';
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
 import { byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
-import { valueText } from '../../lib/text/byte-text.ts';
+import { decodeValue } from '../../lib/text/byte-text.ts';
 import { isCleanKey, KeyTree } from '../keys/key-tree.ts';
-import { inspectTarget, realTarget } from '../targets/target.ts';
+import { inspectTarget, resolveTarget } from '../targets/target.ts';
 import type { RenderUnit } from './render-unit.ts';
 import { TemplateRun } from './template-run.ts';
 import type { UnitSettings } from './unit-types.ts';
-import { type Output, versionOf } from './wanted-output.ts';
+import { hashContent, type Output } from './wanted-output.ts';
 
 /** One output for each target of the resource. */
 export type Files = readonly Output[];
@@ -39,7 +39,7 @@ export async function readFiles(
   for (const [index, { resource }] of units.entries()) {
     const { mode, uid, gid } = resource;
     const output = newest[index]!;
-    const current = await inspectTarget({ dest: await realTarget(resource.dest), mode, uid, gid }, output.content);
+    const current = await inspectTarget({ dest: await resolveTarget(resource.dest), mode, uid, gid }, output.content);
     const { content } = current;
     if (content === undefined) return undefined;
     isInSync &&= current.inSync;
@@ -47,7 +47,7 @@ export async function readFiles(
     // Unless a mode is configured, a file with secrets is never world-readable.
     const mayHaveSecrets = hasSecrets && (mode !== undefined || ((current.mode ?? 0) & READABLE_BY_OTHERS) === 0);
     const sealed = mayHaveSecrets ? Buffer.alloc(0) : undefined;
-    files.push({ ...output, content, sealed, outside: undefined, version: versionOf(content) });
+    files.push({ ...output, content, sealed, outside: undefined, version: hashContent(content) });
   }
   // A mode or owner change also triggers a reload, so it needs a turn.
   return { id: (isInSync ? '' : 'disk:') + identifyFiles(files), files, isReloadPending };
@@ -63,7 +63,7 @@ export async function renderBaseline(
   const tree = new KeyTree();
   for (const [bytes, value] of baseline.values) {
     const key = byteStringToUtf8(bytes);
-    if (isCleanKey(key)) tree.set(key, valueText(fromByteString(value)));
+    if (isCleanKey(key)) tree.set(key, decodeValue(fromByteString(value)));
   }
   const files: Output[] = [];
   for (const [index, { resource }] of units.entries()) {
@@ -75,7 +75,7 @@ export async function renderBaseline(
       rendered = run.render(output.template!, tree);
     }
     if (rendered === undefined) return undefined;
-    files.push({ ...output, ...rendered, version: versionOf(rendered.content), revision: baseline.change.revision });
+    files.push({ ...output, ...rendered, version: hashContent(rendered.content), revision: baseline.change.revision });
   }
   return files;
 }

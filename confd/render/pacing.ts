@@ -23,7 +23,7 @@ import type { UnitSettings } from './unit-types.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
 /** Consecutive probe failures before the service is considered unhealthy. */
-const PROBE_FALL = 2;
+const PROBE_FAILURE_THRESHOLD = 2;
 
 export interface RolloutStore {
   readonly client: EtcdClient;
@@ -58,7 +58,8 @@ const STAGE_REASONS: Partial<Record<Failure['stage'], string>> = {
 
 /** Returns the reason why the resource's loaded templates are incompatible with a rollout, if any. */
 export function findPacingConflict({ rollout, templates }: Resource, cache: TemplateCache): string | undefined {
-  if (rollout === undefined || !templates.some(({ src }) => cache.textsOf(src).some(listsServices))) return undefined;
+  if (rollout === undefined || !templates.some(({ src }) => cache.listSources(src).some(listsServices)))
+    return undefined;
   return 'max_parallel cannot be used with a template that lists services, because removing a dead instance must not wait for a turn';
 }
 
@@ -185,7 +186,7 @@ export class Pacing {
   }
 
   /** Called after each pass. `isCrashing` is true if the child process is crash-looping. */
-  noteSettled(isCrashing: boolean): void {
+  handleSettled(isCrashing: boolean): void {
     if (!this.#isStarted) return;
     const { target, startedMs } = this.#rollout.state;
     const isDue = this.#units.some(({ state }) => state.isDue);
@@ -197,12 +198,12 @@ export class Pacing {
       if (this.#writing !== target.id || (isDue && error === undefined)) return;
       this.#writing = undefined;
       this.#rollout.noteStarted();
-      if (error !== undefined) this.noteFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
+      if (error !== undefined) this.recordFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
     }
     if (!isDue && !isCrashing && error === undefined) this.#confirmHealth(startedMs === undefined);
   }
 
-  noteFailure(reason: string, cause: Failure): void {
+  recordFailure(reason: string, cause: Failure): void {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
     if (!this.isHolding) this.#cause = cause;
     void this.#rollout.noteExit({ reason, isClean: false });
@@ -260,7 +261,7 @@ export class Pacing {
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
       failures = ok ? 0 : failures + 1;
-      if (!ok && failures < PROBE_FALL) continue;
+      if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
       if (!ok && !this.isHolding) this.#cause = { stage: 'reload', message: 'probe_cmd failed' };
       this.#rollout.noteHealth(ok);
     }

@@ -1,10 +1,10 @@
 /** Builds the template status for `--publish`. publisher.ts writes it to the store. */
 import { relative } from 'node:path';
 import { OUTPUT_BYTES_MAX, PUBLISHED_READS_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
-import { summaryOf } from '../keys/reads-summary.ts';
-import { actionText, fillAction, type ReloadAction } from '../reload/reload-action.ts';
+import { summarizeReads } from '../keys/reads-summary.ts';
+import { describeAction, fillAction, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
-import { type KeptOutput, keptOutput, type OnDisk, type TargetHistory } from '../targets/target-history.ts';
+import { createExcerpt, type OnDisk, type OutputExcerpt, type TargetHistory } from '../targets/target-history.ts';
 import type { Failure } from './failure-state.ts';
 import type { KeyIndex, KeyReader, UnitStatus } from './unit-types.ts';
 
@@ -42,7 +42,7 @@ export interface DescribedReloads {
  */
 export function describeTemplate(
   template: DescribedTemplate,
-  folder: string,
+  directory: string,
   reloads: DescribedReloads,
   readBy: KeyIndex,
   rejection?: Failure,
@@ -53,30 +53,30 @@ export function describeTemplate(
   const statuses = template.status();
   const error = statuses.find((status) => status.error !== undefined)?.error ?? rejection;
   const isDone = statuses.every(({ state }) => state === 'in sync');
-  const told = (pick: (history: TargetHistory) => KeptOutput | undefined) =>
-    forEach === undefined ? histories[0] && pick(histories[0]) : joined(units, pick);
-  const output = told((history) => history.output);
-  const onDisk = worst(histories.map((history) => history.onDisk));
-  const current = onDisk === 'differs' ? told((history) => history.current) : undefined;
+  const collectOutput = (pick: (history: TargetHistory) => OutputExcerpt | undefined) =>
+    forEach === undefined ? histories[0] && pick(histories[0]) : joinOutputs(units, pick);
+  const output = collectOutput((history) => history.output);
+  const onDisk = findWorstState(histories.map((history) => history.onDisk));
+  const current = onDisk === 'differs' ? collectOutput((history) => history.current) : undefined;
   const reads = units.some((unit) => unit.hasSecretReads) ? [] : units.flatMap((unit) => readBy.get(unit) ?? []);
   return {
-    resource: `${relative(folder, file)}${index === 0 ? '' : `#${index + 1}`}`,
+    resource: `${relative(directory, file)}${index === 0 ? '' : `#${index + 1}`}`,
     template: src,
     dest,
     engine: template.engine,
     prefixes: scopes.map((scope) => scope || '/'),
-    reads: reads.length === 0 ? undefined : summaryOf(reads, PUBLISHED_READS_MAX),
+    reads: reads.length === 0 ? undefined : summarizeReads(reads, PUBLISHED_READS_MAX),
     ...template.describeServices(),
     state: error !== undefined ? 'failed' : isDone ? 'ok' : 'waiting',
-    revision: latest(histories.map(({ revision }) => revision)),
-    error: error && shortened(`${error.stage}: ${error.message}`),
-    nextRetry: error && isoTime(reloads.retryAtMs),
-    renderedAt: isoTime(latest(histories.map(({ renderedAtMs }) => renderedAtMs))),
-    writtenAt: isoTime(latest(histories.map(({ writtenAtMs }) => writtenAtMs))),
-    checkedAt: isoTime(latest(histories.map(({ checkedAtMs }) => checkedAtMs))),
-    reload: reloads.action && shortened(actionText(fillAction(reloads.action, dest))),
+    revision: findLatest(histories.map(({ revision }) => revision)),
+    error: error && truncateText(`${error.stage}: ${error.message}`),
+    nextRetry: error && toIsoTime(reloads.retryAtMs),
+    renderedAt: toIsoTime(findLatest(histories.map(({ renderedAtMs }) => renderedAtMs))),
+    writtenAt: toIsoTime(findLatest(histories.map(({ writtenAtMs }) => writtenAtMs))),
+    checkedAt: toIsoTime(findLatest(histories.map(({ checkedAtMs }) => checkedAtMs))),
+    reload: reloads.action && truncateText(describeAction(fillAction(reloads.action, dest))),
     reloadConfirmed: reloads.action && reloads.isConfirmed,
-    reloadedAt: isoTime(reloads.lastMs),
+    reloadedAt: toIsoTime(reloads.lastMs),
     reloads: reloads.count,
     onDisk,
     output: output?.text,
@@ -89,13 +89,13 @@ export function describeTemplate(
 /** Adds errors for invalid resource files, whose last valid version remains in use. */
 export function withFileErrors(
   templates: readonly PublishedTemplate[],
-  folder: string,
+  directory: string,
   errors: readonly { readonly file: string; readonly message: string }[],
 ): PublishedTemplate[] {
   const all = [...templates];
   for (const { file, message } of errors) {
-    const resource = relative(folder, file);
-    const failure = { state: 'failed', error: shortened(message) } as const;
+    const resource = relative(directory, file);
+    const failure = { state: 'failed', error: truncateText(message) } as const;
     const at = all.findIndex((template) => template.resource === resource);
     if (at === -1) all.push({ resource, prefixes: [], reloads: 0, ...failure });
     else all[at] = { ...all[at]!, ...failure };
@@ -104,37 +104,37 @@ export function withFileErrors(
 }
 
 /** Concatenates several files like `--stdout` does, each preceded by a header line with its path. */
-function joined(
+function joinOutputs(
   units: readonly DescribedUnit[],
-  pick: (history: TargetHistory) => KeptOutput | undefined,
-): KeptOutput | undefined {
-  const kept = units.flatMap(({ resource, history }) => {
+  pick: (history: TargetHistory) => OutputExcerpt | undefined,
+): OutputExcerpt | undefined {
+  const outputs = units.flatMap(({ resource, history }) => {
     const output = pick(history);
     return output === undefined ? [] : [{ dest: resource.dest, output }];
   });
-  if (kept.length === 0) return undefined;
+  if (outputs.length === 0) return undefined;
   let text = '';
-  for (const { dest, output } of kept) {
+  for (const { dest, output } of outputs) {
     text += `==> ${dest} <==\n${output.text}`;
     if (text.length > OUTPUT_BYTES_MAX) break;
   }
-  const all = keptOutput(Buffer.from(text));
-  return { text: all.text, truncated: all.truncated || kept.some(({ output }) => output.truncated) };
+  const all = createExcerpt(Buffer.from(text));
+  return { text: all.text, truncated: all.truncated || outputs.some(({ output }) => output.truncated) };
 }
 
-function shortened(text: string): string {
+function truncateText(text: string): string {
   return text.length > ERROR_LENGTH_MAX ? `${text.slice(0, ERROR_LENGTH_MAX)}...` : text;
 }
 
-function isoTime(ms: number | undefined): string | undefined {
+function toIsoTime(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : new Date(ms).toISOString();
 }
 
-function latest(values: readonly (number | undefined)[]): number | undefined {
+function findLatest(values: readonly (number | undefined)[]): number | undefined {
   const known = values.filter((value) => value !== undefined);
   return known.length === 0 ? undefined : Math.max(...known);
 }
 
-function worst(states: readonly (OnDisk | undefined)[]): OnDisk | undefined {
+function findWorstState(states: readonly (OnDisk | undefined)[]): OnDisk | undefined {
   return (['missing', 'differs', 'same'] as const).find((state) => states.includes(state));
 }

@@ -9,7 +9,7 @@ import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 export type Progress = 'pending' | 'failed' | 'done';
 
 /** Maximum number of configurations in one template's report. */
-const REPORTED_MAX = 100;
+const REPORTED_CONFIGS_MAX = 100;
 
 export class ReleaseReports {
   readonly #overlay: CanaryOverlay;
@@ -21,10 +21,10 @@ export class ReleaseReports {
   }
 
   /** Rejects the canaries that a failed template reads. */
-  judge(template: PublishedTemplate, progress: Progress): void {
+  rejectFailedCanaries(template: PublishedTemplate, progress: Progress): void {
     if (progress !== 'failed' || template.error === undefined) return;
     for (const { prefix } of this.#findAssignments(template)) {
-      this.#overlay.rejectCanary(prefix, `${template.resource}: ${showError(template, prefix)}`);
+      this.#overlay.rejectCanary(prefix, `${template.resource}: ${redactError(template, prefix)}`);
     }
   }
 
@@ -35,8 +35,8 @@ export class ReleaseReports {
   describe(template: PublishedTemplate, progress: Progress, running?: ReleaseReport['runs']): PublishedTemplate {
     const { resource } = template;
     const last = this.#reports.get(resource) ?? { runs: {}, refuses: {} };
-    const before = { ...last, runs: running ?? last.runs };
-    const report = progress === 'pending' ? before : this.#buildReport(template, progress, before);
+    const previous = { ...last, runs: running ?? last.runs };
+    const report = progress === 'pending' ? previous : this.#buildReport(template, progress, previous);
     this.#reports.set(resource, report);
     return {
       ...template,
@@ -45,18 +45,18 @@ export class ReleaseReports {
     };
   }
 
-  #buildReport(template: PublishedTemplate, progress: Progress, before: ReleaseReport): ReleaseReport {
+  #buildReport(template: PublishedTemplate, progress: Progress, previous: ReleaseReport): ReleaseReport {
     const runs: Record<string, number> = {};
     const refuses: Record<string, Rejection> = {};
     for (const assignment of this.#findAssignments(template)) {
       const { prefix, canaryError } = assignment;
-      const error = progress === 'failed' ? showError(template, prefix) : undefined;
+      const error = progress === 'failed' ? redactError(template, prefix) : undefined;
       const { runs: active, rejection } = describeOutcome(assignment, { canaryError, error });
-      const release = progress === 'done' ? active : before.runs[prefix];
+      const release = progress === 'done' ? active : previous.runs[prefix];
       if (release !== undefined) runs[prefix] = release;
       if (rejection === undefined) continue;
       // The error text can differ between attempts.
-      const earlier = before.refuses[prefix];
+      const earlier = previous.refuses[prefix];
       refuses[prefix] = earlier?.release === rejection.release ? earlier : rejection;
     }
     return { runs, refuses };
@@ -67,7 +67,7 @@ export class ReleaseReports {
     const paths = reads ?? prefixes.map((prefix) => (prefix.endsWith('/') ? prefix : `${prefix}/`));
     return this.#overlay.assignments
       .filter(({ prefix }) => paths.some((path) => path.startsWith(prefix) || isAncestor(path, prefix)))
-      .slice(0, REPORTED_MAX);
+      .slice(0, REPORTED_CONFIGS_MAX);
   }
 }
 
@@ -76,7 +76,7 @@ const isAncestor = (path: string, prefix: string): boolean => path.endsWith('/')
 /**
  * Hides the error if the template reads unrelated prefixes, because every subscriber to `prefix` can read the result.
  */
-function showError({ error, prefixes }: PublishedTemplate, prefix: string): string | undefined {
+function redactError({ error, prefixes }: PublishedTemplate, prefix: string): string | undefined {
   const isForeign = (path: string): boolean =>
     ![prefix, ...DEFAULT_ROOTS].some((own) => `${path}/`.startsWith(own)) && !isSameApplication(`${path}/`, prefix);
   return error !== undefined && prefixes.some(isForeign) ? HIDDEN_REASON : error;

@@ -62,7 +62,7 @@ export class ReloadGroup {
   #retryAtMs: number | undefined;
   readonly #backoff: Backoff;
   #running: Promise<void> | undefined;
-  #again = false;
+  #needsAnotherPass = false;
 
   constructor(action: ReloadAction | undefined, settings: GroupSettings) {
     this.#settings = settings;
@@ -101,7 +101,7 @@ export class ReloadGroup {
   }
 
   /** Called when one of a member's keys or services changes. Starts or schedules a pass. */
-  keysChanged(member: ResourceSet): void {
+  onKeysChanged(member: ResourceSet): void {
     const { leadingEdge, waitMinMs } = this.#settings.timing;
     const now = performance.now();
     const isIsolated = this.#deadlineMs === undefined && now - this.#changedMs >= waitMinMs;
@@ -137,9 +137,9 @@ export class ReloadGroup {
    * process.
    */
   async once(): Promise<boolean> {
-    this.#reloader.withoutChild();
+    this.#reloader.disableChild();
     for (const member of this.#members) this.#dirty.add(member);
-    await this.#pass(Number.POSITIVE_INFINITY);
+    await this.#runPass(Number.POSITIVE_INFINITY);
     return !this.#reloader.failed && [...this.#members].every((member) => !member.failed);
   }
 
@@ -166,7 +166,7 @@ export class ReloadGroup {
     this.#deadlineMs = undefined;
     if (this.#closed.signal.aborted) return;
     if (this.#running !== undefined) {
-      this.#again = true;
+      this.#needsAnotherPass = true;
       return;
     }
     this.#running = this.#loop();
@@ -174,26 +174,26 @@ export class ReloadGroup {
 
   async #loop(): Promise<void> {
     do {
-      this.#again = false;
-      await this.#pass(this.#settings.timing.patienceMs);
+      this.#needsAnotherPass = false;
+      await this.#runPass(this.#settings.timing.patienceMs);
       // Members whose output was rejected immediately re-render their last accepted templates with the current keys.
       for (const member of this.#members) {
-        if (!member.takeRefusal()) continue;
+        if (!member.takeRejection()) continue;
         this.#dirty.add(member);
-        this.#again = true;
+        this.#needsAnotherPass = true;
       }
-    } while (this.#again && !this.#closed.signal.aborted);
+    } while (this.#needsAnotherPass && !this.#closed.signal.aborted);
     // Cleared in the same tick as the last check of #needsAnotherPass, so that no pass request is lost.
     this.#running = undefined;
-    this.#planRetry();
+    this.#scheduleRetry();
   }
 
-  #planRetry(): void {
+  #scheduleRetry(): void {
     this.#settings.onSettled();
     clearTimeout(this.#retryTimer);
     this.#retryAtMs = undefined;
     if (this.#closed.signal.aborted) return;
-    const failed = [...this.#members].filter((member) => member.failed || member.setBack);
+    const failed = [...this.#members].filter((member) => member.failed || member.isUsingFallback);
     if (failed.length === 0 && !this.#reloader.failed) {
       this.#backoff.reset();
       return;
@@ -207,7 +207,7 @@ export class ReloadGroup {
     }, pauseMs);
   }
 
-  async #pass(patienceMs: number): Promise<void> {
+  async #runPass(patienceMs: number): Promise<void> {
     clearTimeout(this.#timer);
     this.#deadlineMs = undefined;
     // Apply live changes for members that finished after the last pass, before their files change again.
@@ -227,7 +227,7 @@ export class ReloadGroup {
     this.#collecting = false;
     await this.#reloader.reload();
     for (const member of this.#members)
-      if (!this.#applying.has(member)) member.pacing?.noteSettled(member.crash !== undefined);
+      if (!this.#applying.has(member)) member.pacing?.handleSettled(member.crash !== undefined);
   }
 
   /** Renders the members at a single revision. Returns the members that were rendered. */
@@ -274,7 +274,7 @@ export class ReloadGroup {
       // The pass has already reloaded without this member, so it needs another one.
       const needsPass = member.dueFiles.length > 0 || member.pacing !== undefined;
       if (postponed || (!this.#collecting && this.#members.has(member) && needsPass)) this.#kick();
-      else if (this.#running === undefined) this.#planRetry();
+      else if (this.#running === undefined) this.#scheduleRetry();
     });
     this.#applying.set(member, work);
   }

@@ -15,8 +15,8 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { type ServiceLists, withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { TemplateRun } from './template-run.ts';
-import type { KeyReader, UnitDuties, UnitSettings, UnitStatus } from './unit-types.ts';
-import { NO_FILE, type Output, versionOf, WantedOutput } from './wanted-output.ts';
+import type { KeyReader, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
+import { DesiredOutput, hashContent, NO_FILE, type Output } from './wanted-output.ts';
 
 /** An output that is staged and checked, or already written. */
 export interface Step {
@@ -25,7 +25,7 @@ export interface Step {
   isWritten: boolean;
 }
 
-function stageOf(error: unknown): FailureStage {
+function classifyFailure(error: unknown): FailureStage {
   if (error instanceof CheckError) return 'check';
   return error instanceof GuardError ? 'guard' : 'write';
 }
@@ -33,11 +33,11 @@ function stageOf(error: unknown): FailureStage {
 export class RenderUnit implements KeyReader {
   readonly resourceId: string;
   readonly resource: TemplateResource;
-  readonly wanted: WantedOutput;
+  readonly wanted: DesiredOutput;
   readonly state = new ReloadState();
   readonly file: TargetFile;
   readonly history: TargetHistory;
-  readonly #duties: UnitDuties;
+  readonly #requirements: UnitRequirements;
   readonly #settings: UnitSettings;
   readonly #failures: FailureState;
   /** The template that produced the file on disk. */
@@ -51,9 +51,9 @@ export class RenderUnit implements KeyReader {
   /** Whether the in-flight reload will confirm the file if it succeeds. */
   #isConfirming = false;
   /** Version of the last output recorded in the history. */
-  #toldVersion: string | undefined;
+  #recordedVersion: string | undefined;
   /** Forces a comparison with the disk, even if the output is unchanged. */
-  #compare = true;
+  #mustCompare = true;
   #revision = 0;
 
   /**
@@ -63,20 +63,20 @@ export class RenderUnit implements KeyReader {
   constructor(
     resourceId: string,
     resource: TemplateResource,
-    duties: UnitDuties,
+    requirements: UnitRequirements,
     settings: UnitSettings,
     accepted: CompiledTemplate | undefined,
     item?: string,
   ) {
     this.resourceId = resourceId;
     this.resource = resource;
-    this.#duties = duties;
+    this.#requirements = requirements;
     this.#settings = settings;
     const run = new TemplateRun(resource, settings, accepted, item);
-    const isChecked = duties.isJudged || (resource.checkCommand ?? resource.outputFormat) !== undefined;
-    this.wanted = new WantedOutput(run, isChecked && !settings.noop, (version) => this.state.want(version));
+    const isChecked = requirements.isJudged || (resource.checkCommand ?? resource.outputFormat) !== undefined;
+    this.wanted = new DesiredOutput(run, isChecked && !settings.noop, (version) => this.state.want(version));
     this.history = new TargetHistory(settings.keepOutput);
-    this.file = new TargetFile(resource, duties, settings, this.history);
+    this.file = new TargetFile(resource, requirements, settings, this.history);
     this.#failures = new FailureState(resource.file, resource.dest, settings);
   }
 
@@ -133,18 +133,20 @@ export class RenderUnit implements KeyReader {
 
   status(): UnitStatus {
     const { file, dest } = this.resource;
-    const error = this.#failures.failure ?? this.wanted.run.setback;
+    const error = this.#failures.failure ?? this.wanted.run.fallbackFailure;
     const { phase } = this.state;
     let state: UnitStatus['state'] = phase === 'loaded' ? 'in sync' : 'waiting';
     if (phase === 'written') state = 'reload pending';
     if (error !== undefined) state = 'failed';
     const status = { resource: file, dest, state, revision: this.#revision, error };
-    return state === 'in sync' && this.#duties.reloads ? { ...status, reloadConfirmed: this.isConfirmed } : status;
+    return state === 'in sync' && this.#requirements.reloads
+      ? { ...status, reloadConfirmed: this.isConfirmed }
+      : status;
   }
 
   /** Forces a new render and a comparison with the disk. */
   force(): void {
-    this.#compare = true;
+    this.#mustCompare = true;
     this.wanted.isStale = true;
   }
 
@@ -189,8 +191,8 @@ export class RenderUnit implements KeyReader {
       this.#failures.clear();
       return undefined;
     }
-    const compare = this.#compare;
-    this.#compare = false;
+    const compare = this.#mustCompare;
+    this.#mustCompare = false;
     if (!compare && this.state.phase === 'loaded') {
       this.#finish(output);
       this.#accept(output.template);
@@ -199,7 +201,7 @@ export class RenderUnit implements KeyReader {
       return undefined;
     }
     const file = await this.file.stage(output, isRisky, signal);
-    this.#isConfirmed ??= this.#duties.confirms && (await this.file.wasConfirmed());
+    this.#isConfirmed ??= this.#requirements.confirms && (await this.file.wasConfirmed());
     if (!file.current.inSync) this.state.step('stage');
     return { output, file, isWritten: false };
   }
@@ -217,7 +219,7 @@ export class RenderUnit implements KeyReader {
 
   /** Completes a change that has passed all checks. */
   async settle({ output, file }: Step): Promise<void> {
-    const isDue = (await this.file.settle(file)) || (this.#duties.confirms && !this.isConfirmed);
+    const isDue = (await this.file.settle(file)) || (this.#requirements.confirms && !this.isConfirmed);
     this.#finish(output);
     this.#writtenBy = output.template;
     this.#writtenVersion = output.version;
@@ -226,13 +228,13 @@ export class RenderUnit implements KeyReader {
     this.state.step(isDue ? 'write' : 'match');
     if (!isDue) this.#accept(output.template);
     if (this.#failures.failure?.stage !== 'reload' || !isDue) this.#failures.clear();
-    if (!file.current.inSync) this.#tell(output);
+    if (!file.current.inSync) this.#reportWrite(output);
   }
 
   /** Drops a change that cannot be completed, and restores the target if it is already written. Never rejects. */
   async drop({ file, isWritten }: Step): Promise<void> {
     this.state.step('drop');
-    this.#compare = true;
+    this.#mustCompare = true;
     try {
       await this.file.drop(file, isWritten);
     } catch (error) {
@@ -247,11 +249,11 @@ export class RenderUnit implements KeyReader {
   giveUp(error?: unknown): void {
     const { output } = this.wanted;
     if (output !== undefined) {
-      this.#tellHistory(output.insteadOf?.output ?? output);
-      this.#compare = true;
+      this.#recordHistory(output.insteadOf?.output ?? output);
+      this.#mustCompare = true;
       this.wanted.renderAgain();
     }
-    if (error !== undefined) this.fail(stageOf(error), error);
+    if (error !== undefined) this.fail(classifyFailure(error), error);
   }
 
   fail(stage: FailureStage, error: unknown): void {
@@ -277,7 +279,7 @@ export class RenderUnit implements KeyReader {
 
   /** Marks the written file as pending again if its reload must be confirmed. */
   resetConfirmation(): void {
-    if (!this.#duties.confirms) return;
+    if (!this.#requirements.confirms) return;
     this.#isConfirmed = false;
     this.#appliedServices = undefined;
     this.state.step('write');
@@ -291,7 +293,7 @@ export class RenderUnit implements KeyReader {
   /** Called when a reload has succeeded. Has no effect if the file was written again in the meantime. */
   async finishReload(): Promise<void> {
     if (this.state.reload !== 'running') return;
-    if (this.#duties.confirms) await this.file.confirm();
+    if (this.#requirements.confirms) await this.file.confirm();
     await this.file.accept();
     this.state.step('load');
     this.#isConfirmed = this.#isConfirming;
@@ -306,23 +308,23 @@ export class RenderUnit implements KeyReader {
 
   #finish(output: Output): void {
     this.wanted.finish();
-    this.#tellHistory(output);
+    this.#recordHistory(output);
   }
 
   /** Called only once the output is final, because a render may be superseded by a fallback to an earlier template. */
-  #tellHistory({ version, content, sealed, revision }: Output): void {
+  #recordHistory({ version, content, sealed, revision }: Output): void {
     // Re-encrypting a value with a new key changes the displayed output but not the file.
-    const told = sealed === undefined ? version : version + versionOf(sealed);
-    if (told !== this.#toldVersion) this.history.rendered(sealed ?? content, revision);
-    this.#toldVersion = told;
+    const displayVersion = sealed === undefined ? version : version + hashContent(sealed);
+    if (displayVersion !== this.#recordedVersion) this.history.recordRender(sealed ?? content, revision);
+    this.#recordedVersion = displayVersion;
   }
 
-  #tell({ content, revision, keys, changedAtMs }: Output): void {
+  #reportWrite({ content, revision, keys, changedAtMs }: Output): void {
     const { file, dest } = this.resource;
     const { noop, log, hooks } = this.#settings;
     const bytes = content?.length ?? 0;
-    const done = content === undefined ? ['would remove', 'removed'] : ['would write', 'written'];
-    log.info({ resource: file, dest, revision, bytes, noop }, done[noop ? 0 : 1]!);
+    const messages = content === undefined ? ['would remove', 'removed'] : ['would write', 'written'];
+    log.info({ resource: file, dest, revision, bytes, noop }, messages[noop ? 0 : 1]!);
     hooks.onRender?.({ resource: file, dest, revision, keys, bytes, changedAtMs, noop });
   }
 }

@@ -9,10 +9,10 @@ import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { describeStale } from '../../client/mirror/report.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
-import { collectOrphans } from '../../lib/process/orphans.ts';
+import { startOrphanReaper } from '../../lib/process/orphans.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RendererHooks } from '../events.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
@@ -24,16 +24,16 @@ import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { fillAction } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import {
-  type FolderWarning,
+  type DirectoryWarning,
   loadResources,
-  resourceFolder,
-  templateFolder,
-  watchFolders,
+  resolveResourceDir,
+  resolveTemplateDir,
+  watchDirectories,
 } from '../resources/conf-folder.ts';
 import { findUnpacedEdit } from '../resources/paced-edits.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
-import { dependencyOf } from '../services/service-reader.ts';
+import { toDependencyKey } from '../services/service-reader.ts';
 import { StaleStages } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
@@ -129,7 +129,7 @@ export class Renderer {
   readonly #staleStages = new StaleStages();
   readonly #children: SupervisedChildren;
   #definitionErrors: readonly { file: string; message: string }[] = [];
-  #warnings: readonly FolderWarning[] = [];
+  #warnings: readonly DirectoryWarning[] = [];
   readonly #closing = new Set<Promise<void>>();
   #mirror: KeySource | undefined;
   #catalog: ServiceCatalog | undefined;
@@ -143,7 +143,7 @@ export class Renderer {
     this.#options = options;
     this.#log = options.log;
     this.#children = options.children ?? new SupervisedChildren();
-    this.#templates = new TemplateCache(templateFolder(options.confDir));
+    this.#templates = new TemplateCache(resolveTemplateDir(options.confDir));
     this.#accepted = options.accepted ?? new AcceptedTemplates();
   }
 
@@ -157,7 +157,7 @@ export class Renderer {
     const stop = () => void this.#closeGroups();
     signal.addEventListener('abort', stop);
     try {
-      await this.#define(mirror);
+      await this.#loadDefinitions(mirror);
       await mirror.refresh(signal);
       await Promise.all([...this.#groups.values()].map((group) => group.once()));
       signal.throwIfAborted();
@@ -174,31 +174,31 @@ export class Renderer {
   /** Keeps all targets up to date until `signal` fires. Resolves once all in-flight reloads have finished. */
   async run(options: RunOptions, signal: AbortSignal): Promise<void> {
     const polling = options.mode === 'poll';
-    const stopCollecting = await collectOrphans(this.#log);
+    const stopCollecting = await startOrphanReaper(this.#log);
     const mirror = this.#begin(!polling);
     let timer: NodeJS.Timeout | undefined;
     let cycles: Promise<boolean> = Promise.resolve(true);
     const cycle = (reconcile: boolean): Promise<boolean> => {
-      cycles = cycles.then(() => this.#cycle(mirror, reconcile || polling, signal));
+      cycles = cycles.then(() => this.#runCycle(mirror, reconcile || polling, signal));
       return cycles;
     };
-    const folders = await watchFolders(
+    const watcher = await watchDirectories(
       this.#options.confDir,
       {
         onResources: () => {
           clearTimeout(timer);
           timer = setTimeout(() => void cycle(false), DEFINITIONS_WAIT_MS);
         },
-        onTemplate: (path) => this.#templateChanged(path),
+        onTemplate: (path) => this.#handleTemplateChange(path),
       },
       this.#log,
     );
-    const leaveKeyFile = this.#options.keyFile?.follow(() => {
+    const unwatchKeyFile = this.#options.keyFile?.watch(() => {
       for (const group of this.#groups.values()) group.runNow();
     });
     try {
       let listed = await cycle(false);
-      void this.#firstRenders(signal);
+      void this.#awaitFirstRenders(signal);
       const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
       while (!signal.aborted) {
         // If the store did not respond, retry with backoff instead of waiting for the full interval.
@@ -209,9 +209,9 @@ export class Renderer {
       }
     } finally {
       stopCollecting();
-      leaveKeyFile?.();
+      unwatchKeyFile?.();
       clearTimeout(timer);
-      await folders.close();
+      await watcher.close();
       await cycles;
       await this.#closeGroups();
       await Promise.all([mirror.close(), this.#catalog?.close()]);
@@ -226,7 +226,7 @@ export class Renderer {
     this.#catalog?.retain(new Set([...this.#sets.values()].flatMap(({ set }) => set.usedServices)));
   }
 
-  async #firstRenders(signal: AbortSignal): Promise<void> {
+  async #awaitFirstRenders(signal: AbortSignal): Promise<void> {
     const isWaiting = ({ set }: { set: ResourceSet }) =>
       !set.pacing?.isHolding && set.status().some(({ state }) => state === 'waiting');
     // Later resources finish last, so searching from the end usually stops immediately.
@@ -243,20 +243,21 @@ export class Renderer {
 
   /** Describes every template for `--publish`. */
   #describe(): PublishedTemplate[] {
-    const folder = resourceFolder(this.#options.confDir);
+    const directory = resolveResourceDir(this.#options.confDir);
     const templates = [...this.#sets.values()].flatMap((entry) =>
-      this.#eachTemplate([entry]).map(
-        ([template, progress]) => this.#reports?.describe(template, progress, findRunning(entry.set)) ?? template,
+      this.#listTemplates([entry]).map(
+        ([template, progress]) =>
+          this.#reports?.describe(template, progress, findRunningReleases(entry.set)) ?? template,
       ),
     );
-    return withFileErrors(templates, folder, this.#definitionErrors);
+    return withFileErrors(templates, directory, this.#definitionErrors);
   }
 
-  #eachTemplate(entries = [...this.#sets.values()]): [PublishedTemplate, Progress][] {
-    const folder = resourceFolder(this.#options.confDir);
+  #listTemplates(entries = [...this.#sets.values()]): [PublishedTemplate, Progress][] {
+    const directory = resolveResourceDir(this.#options.confDir);
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
-      return set.describe(folder, group.retryAtMs, this.#index).map((template): [PublishedTemplate, Progress] => {
+      return set.describe(directory, group.retryAtMs, this.#index).map((template): [PublishedTemplate, Progress] => {
         if (isSettled && (set.failed || set.rejection !== undefined)) return [template, 'failed'];
         const isWaiting = template.state === 'waiting' || set.pacing?.isHolding || set.pacing?.isVerifying;
         return [template, isSettled && !isWaiting ? 'done' : 'pending'];
@@ -265,13 +266,13 @@ export class Renderer {
   }
 
   /** Called when a change completes or fails. */
-  #settled(): void {
+  #handleSettled(): void {
     const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
     for (const entry of isCanary ? this.#sets.values() : []) {
       // The reason must not depend on whether the child exited before or after its reload finished.
       const crash = entry.set.failed ? undefined : entry.set.crash;
-      for (const [template, progress] of this.#eachTemplate([entry]))
-        this.#reports?.judge({ ...template, error: crash?.message ?? template.error }, progress);
+      for (const [template, progress] of this.#listTemplates([entry]))
+        this.#reports?.rejectFailedCanaries({ ...template, error: crash?.message ?? template.error }, progress);
     }
     this.#publish();
   }
@@ -280,17 +281,18 @@ export class Renderer {
     return [...this.#sets.values()].filter(({ set }) => members.has(set));
   }
 
-  #crashed(members: ReadonlySet<object>, outcome: string, isEarly: boolean): void {
-    for (const [template, progress] of this.#eachTemplate(this.#findSets(members))) {
+  #handleCrash(members: ReadonlySet<object>, outcome: string, isEarly: boolean): void {
+    for (const [template, progress] of this.#listTemplates(this.#findSets(members))) {
       // While a change is pending, the child still has the previous files.
-      if (progress === 'done') this.#reports?.judge({ ...template, error: `exec_cmd exited: ${outcome}` }, 'failed');
+      if (progress === 'done')
+        this.#reports?.rejectFailedCanaries({ ...template, error: `exec_cmd exited: ${outcome}` }, 'failed');
     }
-    for (const { set } of this.#findSets(members)) set.noteCrash(outcome, isEarly);
+    for (const { set } of this.#findSets(members)) set.recordCrash(outcome, isEarly);
     this.#publish();
   }
 
-  #recovered(members: ReadonlySet<object>): void {
-    for (const { set } of this.#findSets(members)) set.noteRecovery();
+  #handleRecovery(members: ReadonlySet<object>): void {
+    for (const { set } of this.#findSets(members)) set.recordRecovery();
     this.#publish();
   }
 
@@ -325,8 +327,8 @@ export class Renderer {
 
   /** Catalog holds that the key mirror does not already report. */
   get #catalogHolds(): HoldStatus[] {
-    const shown = new Set(this.#mirror?.holds?.map(({ service }) => service));
-    return this.#catalog?.holds.filter(({ service }) => !shown.has(service)) ?? [];
+    const reported = new Set(this.#mirror?.holds?.map(({ service }) => service));
+    return this.#catalog?.holds.filter(({ service }) => !reported.has(service)) ?? [];
   }
 
   /** Why the files may be outdated despite being in sync, or undefined if they are current. */
@@ -334,7 +336,7 @@ export class Renderer {
     const stale =
       this.#mirror?.freshness?.state === 'stale' ? undefined : describeStale({ renderer: this.#catalog?.freshness });
     const problems = [stale, this.#mirror?.trouble, describeHolds(this.#catalogHolds)];
-    return problems.filter(Boolean).join('. ') || this.#options.keyFile?.trouble;
+    return problems.filter(Boolean).join('. ') || this.#options.keyFile?.problem;
   }
 
   #begin(watch: boolean): KeySource {
@@ -343,8 +345,8 @@ export class Renderer {
     const mirror: KeySource =
       typeof origin === 'function' ? origin(this.#log, { watch }) : new Mirror(origin, this.#log, { watch });
     mirror.onChange((changes, revision) => {
-      this.#changed(changes, revision);
-      if (changes.filter(({ key }) => this.#applied?.noteKey(key)).length > 0) this.#publish();
+      this.#handleKeyChanges(changes, revision);
+      if (changes.filter(({ key }) => this.#applied?.recordKeyChange(key)).length > 0) this.#publish();
     });
     this.#mirror = mirror;
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
@@ -353,7 +355,7 @@ export class Renderer {
       this.#reports = new ReleaseReports(mirror.releases);
       mirror.releases.onChange(() => {
         for (const { set, group } of this.#paced.values()) group.schedule(set);
-        this.#settled();
+        this.#handleSettled();
       });
     }
     return mirror;
@@ -362,38 +364,38 @@ export class Renderer {
   #openCatalog(origin: ServiceOrigin | undefined): void {
     if (origin === undefined) return;
     this.#catalog = new ServiceCatalog(origin, this.#log, {
-      onTouch: (name) => this.#applied?.noteService(name),
+      onTouch: (name) => this.#applied?.recordServiceChange(name),
       onChange: (names) => {
-        this.#changed(names.map((name) => ({ key: dependencyOf(name), names: [] })));
+        this.#handleKeyChanges(names.map((name) => ({ key: toDependencyKey(name), names: [] })));
         this.#publish();
       },
     });
   }
 
-  #changed(changes: readonly Change[], revision?: number): void {
-    const concerned = new Set<string>();
+  #handleKeyChanges(changes: readonly Change[], revision?: number): void {
+    const affected = new Set<string>();
     for (const change of changes) {
       const found = new Set<KeyReader>();
       this.#index.collect(change, found);
       for (const reader of found) {
         reader.noteChange(change.key);
-        concerned.add(reader.resourceId);
+        affected.add(reader.resourceId);
       }
     }
-    for (const [id, { set }] of this.#paced) if (changes.some(({ key }) => set.pacing?.covers(key))) concerned.add(id);
-    this.#log.debug({ revision, keys: changes.length, resources: concerned.size }, 'keys changed');
-    for (const id of concerned) {
+    for (const [id, { set }] of this.#paced) if (changes.some(({ key }) => set.pacing?.covers(key))) affected.add(id);
+    this.#log.debug({ revision, keys: changes.length, resources: affected.size }, 'keys changed');
+    for (const id of affected) {
       const { set, group } = this.#sets.get(id) ?? {};
-      if (set !== undefined) group?.keysChanged(set);
+      if (set !== undefined) group?.onKeysChanged(set);
     }
   }
 
-  #templateChanged(path: string): void {
-    const concerned = this.#templates.touch(path);
+  #handleTemplateChange(path: string): void {
+    const affected = this.#templates.touch(path);
     // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
-    const mounted = isMountInternal(relative(templateFolder(this.#options.confDir), path));
+    const mounted = isMountInternal(relative(resolveTemplateDir(this.#options.confDir), path));
     for (const { set, group } of this.#sets.values()) {
-      if (mounted || set.resource.templates.some(({ src }) => concerned.has(src))) group.schedule(set);
+      if (mounted || set.resource.templates.some(({ src }) => affected.has(src))) group.schedule(set);
     }
   }
 
@@ -401,19 +403,19 @@ export class Renderer {
    * Reads conf.d again. With `reconcile`, also compares every target with the disk. Returns false if the keys could not
    * be listed.
    */
-  async #cycle(mirror: KeySource, reconcile: boolean, signal: AbortSignal): Promise<boolean> {
+  async #runCycle(mirror: KeySource, reconcile: boolean, signal: AbortSignal): Promise<boolean> {
     if (signal.aborted) return false;
     try {
-      await this.#define(mirror);
+      await this.#loadDefinitions(mirror);
     } catch (error) {
-      this.#log.error({ error: messageOf(error) }, 'cannot read the resource files');
+      this.#log.error({ error: toErrorMessage(error) }, 'cannot read the resource files');
     }
     let listed = true;
     try {
       if (!mirror.watching) await mirror.refresh(signal);
     } catch (error) {
       listed = false;
-      if (!signal.aborted) this.#log.error({ error: messageOf(error) }, 'cannot list the keys; retrying');
+      if (!signal.aborted) this.#log.error({ error: toErrorMessage(error) }, 'cannot list the keys; retrying');
     }
     if (reconcile) for (const group of this.#groups.values()) group.runNow();
     return listed;
@@ -422,7 +424,7 @@ export class Renderer {
   /**
    * Applies the current definitions in conf.d. If a file has become invalid, its last valid definition stays in use.
    */
-  async #define(mirror: KeySource): Promise<void> {
+  async #loadDefinitions(mirror: KeySource): Promise<void> {
     const { confDir, prefix = '', prefixMode = 'replace' } = this.#options;
     const loaded = await loadResources({
       confDir,
@@ -439,8 +441,8 @@ export class Renderer {
     const errors = [...loaded.errors, ...deferred];
     const resources = loaded.resources.filter((resource) => !deferred.some(({ file }) => file === resource.file));
     for (const { file, message } of warnings) {
-      const told = this.#warnings.some((earlier) => earlier.file === file && earlier.message === message);
-      if (!told) this.#log.warn({ file }, message);
+      const alreadyWarned = this.#warnings.some((earlier) => earlier.file === file && earlier.message === message);
+      if (!alreadyWarned) this.#log.warn({ file }, message);
     }
     this.#warnings = warnings;
     const known = new Set(this.#definitionErrors.map(({ message }) => message));
@@ -449,18 +451,18 @@ export class Renderer {
     }
     this.#definitionErrors = errors;
     const unusable = new Set(errors.map(({ file }) => file));
-    const wanted = new Map(resources.map((resource) => [resource.id, resource]));
-    const leaving: Promise<void>[] = [];
+    const desired = new Map(resources.map((resource) => [resource.id, resource]));
+    const removals: Promise<void>[] = [];
     for (const [id, { set, group }] of this.#sets) {
-      const resource = wanted.get(id);
+      const resource = desired.get(id);
       const { file } = set.resource;
       if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
       this.#sets.delete(id);
       this.#paced.delete(id);
-      leaving.push(group.remove(set));
+      removals.push(group.remove(set));
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
-    await Promise.all(leaving);
+    await Promise.all(removals);
     const added = resources.filter(({ id }) => !this.#sets.has(id)).map((resource) => this.#add(resource, mirror));
     for (const [key, group] of this.#groups) {
       if (group.size > 0) continue;
@@ -468,7 +470,7 @@ export class Renderer {
       this.#closeLater(group.close());
     }
     // A child may belong to one of the invalid files.
-    if (errors.length === 0) this.#closeLater(this.#children.stopLeft());
+    if (errors.length === 0) this.#closeLater(this.#children.stopOrphans());
     this.#children.startNewAfter(Promise.all(this.#closing));
     const sets = [...this.#sets.values()].map(({ set }) => set);
     const used = sets.flatMap(({ resource }) => resource.templates);
@@ -491,7 +493,7 @@ export class Renderer {
 
   #add(resource: Resource, mirror: KeySource): { set: ResourceSet; group: ReloadGroup } {
     for (const warning of resource.warnings) this.#log.warn({ file: resource.file }, warning);
-    const settings = this.#groupSettings(mirror);
+    const settings = this.#buildGroupSettings(mirror);
     const { action } = resource.reload;
     const filled = action && fillAction(action, resource.templates[0]!.dest);
     const groupKey = filled === undefined ? `alone ${resource.id}` : `reload ${JSON.stringify(filled)}`;
@@ -505,7 +507,7 @@ export class Renderer {
     return entry;
   }
 
-  #groupSettings(mirror: KeySource): GroupSettings {
+  #buildGroupSettings(mirror: KeySource): GroupSettings {
     const { noop = false, syncOnly = false, keepStageFile = false, hooks = {}, print = () => {}, show } = this.#options;
     return {
       noop,
@@ -528,21 +530,21 @@ export class Renderer {
       reloadSlots: this.#reloadSlots,
       children: this.#children,
       stopping: this.#options.stopping,
-      onSettled: () => this.#settled(),
-      onCrash: (members, outcome, isEarly) => this.#crashed(members, outcome, isEarly),
-      onRecovery: (members) => this.#recovered(members),
+      onSettled: () => this.#handleSettled(),
+      onCrash: (members, outcome, isEarly) => this.#handleCrash(members, outcome, isEarly),
+      onRecovery: (members) => this.#handleRecovery(members),
       rolloutStore: this.#options.rolloutStore,
     };
   }
 
   async #closeGroups(): Promise<void> {
     await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#closing]);
-    if (this.#options.children === undefined) await this.#children.stopLeft();
+    if (this.#options.children === undefined) await this.#children.stopOrphans();
   }
 }
 
 /** Returns the releases that the service is running, if they differ from the last render's. */
-function findRunning({ crash, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
+function findRunningReleases({ crash, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
   if (crash !== undefined) return {};
   return pacing?.heldReleases;
 }

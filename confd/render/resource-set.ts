@@ -4,22 +4,22 @@
  * reload.
  */
 
-import { messageOf } from '../../lib/host/log.ts';
-import { commandText, failureText, runCommand } from '../../lib/process/command.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { planChanges } from '../reload/haproxy/changes.ts';
 import { HaproxyRuntime } from '../reload/haproxy/runtime.ts';
-import { Refusals } from '../reload/refusals.ts';
+import { RejectionTracker } from '../reload/refusals.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { Reloadable } from '../reload/reloader.ts';
-import { shownOutput, shownResult } from '../reload/shown-output.ts';
-import { type Resource, readableScopes } from '../resources/template-resource.ts';
+import { redactOutput, redactResult } from '../reload/shown-output.ts';
+import { listReadableScopes, type Resource } from '../resources/template-resource.ts';
 import { CheckError } from '../targets/file-check.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { Failure } from './failure-state.ts';
-import { type ChangeRules, changeFiles, wantAccepted } from './file-change.ts';
+import { type ChangeOptions, changeFiles, fallBackToAccepted } from './file-change.ts';
 import { findPacingConflict, Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
@@ -36,11 +36,11 @@ export class ResourceSet implements Reloadable {
   #isChanging = false;
   #reloads = 0;
   #reloadedAtMs: number | undefined;
-  readonly #refusals = new Refusals();
+  readonly #rejections = new RejectionTracker();
   /** Whether the last restore reverted files produced by new template versions. */
   #restoredTemplates = false;
   /** Whether the service has just rejected new template versions. */
-  #isRefused = false;
+  #isRejected = false;
   /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
   #haproxy: HaproxyRuntime | undefined;
   #pacing: Pacing | undefined;
@@ -51,13 +51,13 @@ export class ResourceSet implements Reloadable {
     this.resource = resource;
     this.#cache = templates;
     this.#settings = settings;
-    const acts = !settings.syncOnly && !settings.noop;
-    const reloads = acts && resource.reload.action !== undefined;
+    const runsCommands = !settings.syncOnly && !settings.noop;
+    const reloads = runsCommands && resource.reload.action !== undefined;
     const duties = {
       reloads,
       // For HAProxy, the previous configuration also shows which servers have changed.
       restores:
-        acts &&
+        runsCommands &&
         (resource.reload.rollback ||
           resource.checkCommand !== undefined ||
           resource.reload.haproxySocket !== undefined),
@@ -98,20 +98,20 @@ export class ResourceSet implements Reloadable {
   }
 
   /** Called when the child process exits. `isEarly` means that it failed to start. */
-  noteCrash(outcome: string, isEarly: boolean): void {
+  recordCrash(outcome: string, isEarly: boolean): void {
     const cause = { stage: 'reload', message: `exec_cmd exited: ${outcome}` } as const;
     if (isEarly) this.#crash = cause;
-    this.#pacing?.noteFailure(`exited (${outcome})`, cause);
+    this.#pacing?.recordFailure(`exited (${outcome})`, cause);
   }
 
   /** Called once the child process has stayed up after a crash. */
-  noteRecovery(): void {
+  recordRecovery(): void {
     this.#crash = undefined;
-    this.#pacing?.noteSettled(false);
+    this.#pacing?.handleSettled(false);
   }
 
   get scopes(): string[] {
-    return this.resource.templates.flatMap(readableScopes);
+    return this.resource.templates.flatMap(listReadableScopes);
   }
 
   get reload(): ReloadSteps {
@@ -128,8 +128,8 @@ export class ResourceSet implements Reloadable {
   }
 
   /** Whether an earlier template version is in use because the latest is broken or was rejected. */
-  get setBack(): boolean {
-    return this.#targets.some((targets) => targets.setBack);
+  get isUsingFallback(): boolean {
+    return this.#targets.some((targets) => targets.isUsingFallback);
   }
 
   get isChanging(): boolean {
@@ -203,11 +203,11 @@ export class ResourceSet implements Reloadable {
   }
 
   /** Describes each template for `--publish`. `directory` contains the resource files. */
-  describe(folder: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
+  describe(directory: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
     const { action } = this.resource.reload;
     const { isConfirmed } = this;
     const reloads = { action, isConfirmed, count: this.#reloads, lastMs: this.#reloadedAtMs, retryAtMs };
-    return this.#targets.map((targets) => describeTemplate(targets, folder, reloads, index, this.rejection));
+    return this.#targets.map((targets) => describeTemplate(targets, directory, reloads, index, this.rejection));
   }
 
   /** Forces a new render and a comparison with the disk. */
@@ -239,7 +239,7 @@ export class ResourceSet implements Reloadable {
     if (conflict !== undefined) for (const unit of this.#units) unit.fail('guard', new Error(conflict));
     this.#pacing?.offer(
       revision,
-      this.resource.templates.flatMap(({ src }) => this.#cache.textsOf(src)),
+      this.resource.templates.flatMap(({ src }) => this.#cache.listSources(src)),
     );
   }
 
@@ -249,10 +249,10 @@ export class ResourceSet implements Reloadable {
     if (broken.length === 0) return;
     // Files that change together also roll back together, because they may reference each other.
     const { together } = this.resource;
-    const concerned = together ? this.#units.filter((unit) => !unit.isRemoved) : broken;
-    const all = concerned.every((unit) => unit.wanted.run.canRenderAccepted);
-    for (const unit of together && !all ? broken : concerned) {
-      const reads = unit.renderAccepted(together ? all : unit.wanted.run.canRenderAccepted, tree, revision);
+    const affected = together ? this.#units.filter((unit) => !unit.isRemoved) : broken;
+    const canAllFallBack = affected.every((unit) => unit.wanted.run.canRenderAccepted);
+    for (const unit of together && !canAllFallBack ? broken : affected) {
+      const reads = unit.renderAccepted(together ? canAllFallBack : unit.wanted.run.canRenderAccepted, tree, revision);
       if (reads !== undefined) index.set(unit, reads);
     }
   }
@@ -275,8 +275,8 @@ export class ResourceSet implements Reloadable {
       const isBlocked = () => this.#targets.some((targets) => targets.failed);
       await changeFiles(this.#units, { ...rules, isBlocked, run: (task) => slots.run(task) });
     } else {
-      const alone: ChangeRules = { ...rules, isBlocked: () => false, run: (task) => task() };
-      await Promise.all(this.#units.map((unit) => slots.run(() => changeFiles([unit], alone))));
+      const singleFileOptions: ChangeOptions = { ...rules, isBlocked: () => false, run: (task) => task() };
+      await Promise.all(this.#units.map((unit) => slots.run(() => changeFiles([unit], singleFileOptions))));
     }
     for (const targets of this.#targets) targets.finish();
   }
@@ -284,12 +284,12 @@ export class ResourceSet implements Reloadable {
   /** Falls back to the accepted template versions if the service rejected the latest. Returns whether to wait. */
   #mustWait(): boolean {
     const now = Date.now();
-    const { error } = this.#refusals;
-    if (this.#refusals.prefersAccepted(this.#templates, this.#contents, now)) {
+    const { error } = this.#rejections;
+    if (this.#rejections.prefersAccepted(this.#templates, this.#contents, now)) {
       const units = this.#units.filter((unit) => this.resource.together || !unit.isBlocked);
-      wantAccepted(units, 'reload', error);
+      fallBackToAccepted(units, 'reload', error);
     }
-    return this.#refusals.mustWait(this.#contents, now);
+    return this.#rejections.mustWait(this.#contents, now);
   }
 
   /** Runs the shared check on the files in place. Returns the error on failure. */
@@ -297,11 +297,11 @@ export class ResourceSet implements Reloadable {
     const { checkCommand, checkTimeoutMs } = this.resource;
     if (checkCommand === undefined || this.#settings.noop || this.#settings.syncOnly) return undefined;
     if (steps.every(({ file }) => file.current.inSync && !file.unproven)) return undefined;
-    const result = shownResult(await runCommand(checkCommand, checkTimeoutMs, this.#retired.signal), this.#settings);
-    for (const unit of this.#units) unit.history.checked();
-    const text = commandText(checkCommand);
+    const result = redactResult(await runCommand(checkCommand, checkTimeoutMs, this.#retired.signal), this.#settings);
+    for (const unit of this.#units) unit.history.recordCheck();
+    const text = formatCommand(checkCommand);
     this.#settings.log.debug({ command: text, ...result }, 'check');
-    return result.ok ? undefined : new CheckError(failureText(text, result));
+    return result.ok ? undefined : new CheckError(describeCommandFailure(text, result));
   }
 
   /** Changes the running service without a reload. Returns false if a reload is needed. */
@@ -317,11 +317,11 @@ export class ResourceSet implements Reloadable {
   async #updateHaproxy(haproxy: HaproxyRuntime, { resource: { dest }, file }: RenderUnit): Promise<boolean> {
     const { log, hooks } = this.#settings;
     try {
-      const { before, after } = await file.versions();
+      const { before, after } = await file.readVersions();
       if (before === undefined || after === undefined) return false;
       const changes = planChanges(before, after);
       if (typeof changes === 'string') {
-        log.info({ dest, reason: shownOutput(changes, this.#settings) }, 'HAProxy needs a reload');
+        log.info({ dest, reason: redactOutput(changes, this.#settings) }, 'HAProxy needs a reload');
         return false;
       }
       await haproxy.apply(changes);
@@ -329,7 +329,7 @@ export class ResourceSet implements Reloadable {
       hooks.onLiveChange?.(dest);
       return true;
     } catch (error) {
-      const reason = shownOutput(messageOf(error), this.#settings);
+      const reason = redactOutput(toErrorMessage(error), this.#settings);
       log.warn({ dest, error: reason }, 'cannot update HAProxy at runtime; falling back to a reload');
       return false;
     }
@@ -354,12 +354,12 @@ export class ResourceSet implements Reloadable {
     this.#reloadedAtMs = Date.now();
   }
 
-  reloadAgain(): void {
+  markReloadDue(): void {
     for (const unit of this.#dueUnits) unit.state.step('fail');
   }
 
-  reloadFailed(error: Error): void {
-    this.#refusals.blameService(this.#contents);
+  reportReloadFailure(error: Error): void {
+    this.#rejections.recordServiceFailure(this.#contents);
     for (const unit of this.#dueUnits) unit.fail('reload', error);
   }
 
@@ -371,32 +371,32 @@ export class ResourceSet implements Reloadable {
     if (this.#pacing !== undefined) return false;
     const due = this.#dueUnits;
     this.#restoredTemplates = due.some((unit) => unit.isByNewTemplate);
-    const isWorthIt = this.#restoredTemplates && !this.#refusals.isServiceToBlame(this.#contents);
-    if (!this.resource.reload.rollback && !isWorthIt) return false;
+    const shouldRestore = this.#restoredTemplates && !this.#rejections.isServiceAtFault(this.#contents);
+    if (!this.resource.reload.rollback && !shouldRestore) return false;
     const restored = await Promise.all(due.map((unit) => unit.restore()));
     return restored.some(Boolean);
   }
 
-  async finishReload(refusal?: Error): Promise<void> {
+  async finishReload(rejection?: Error): Promise<void> {
     const due = this.#dueUnits;
     for (const unit of due) await unit.finishReload();
     this.#trackHaproxy();
     for (const targets of this.#targets) targets.finish();
-    if (refusal !== undefined) return this.#refuse(due, refusal);
-    this.#refusals.load(!this.setBack);
+    if (rejection !== undefined) return this.#reject(due, rejection);
+    this.#rejections.recordLoad(!this.isUsingFallback);
   }
 
   /** Called when the service works with the previous files, which means that the new files are at fault. */
-  #refuse(units: readonly RenderUnit[], error: Error): void {
-    const refused = units.filter((unit) => unit.state.phase === 'refused');
-    if (refused.length === 0) return;
+  #reject(units: readonly RenderUnit[], error: Error): void {
+    const rejected = units.filter((unit) => unit.state.phase === 'refused');
+    if (rejected.length === 0) return;
     if (this.#restoredTemplates) {
-      this.#refusals.refuseTemplates(this.#templates, this.#contents, error, Date.now());
-      this.#isRefused = true;
-      for (const unit of refused) unit.wanted.run.setBack('reload', error);
+      this.#rejections.recordTemplateRejection(this.#templates, this.#contents, error, Date.now());
+      this.#isRejected = true;
+      for (const unit of rejected) unit.wanted.run.recordFallback('reload', error);
       return;
     }
-    this.#refusals.refuseKeys(this.#contents, Date.now());
+    this.#rejections.recordKeyRejection(this.#contents, Date.now());
     const message = `${error.message}; rolled back to the previous files`;
     for (const unit of units) unit.fail('reload', new Error(message));
   }
@@ -405,10 +405,10 @@ export class ResourceSet implements Reloadable {
    * Returns whether the service has rejected new template versions since the last call. The next render uses the
    * accepted versions.
    */
-  takeRefusal(): boolean {
-    const isRefused = this.#isRefused;
-    this.#isRefused = false;
-    return isRefused;
+  takeRejection(): boolean {
+    const isRejected = this.#isRejected;
+    this.#isRejected = false;
+    return isRejected;
   }
 
   /** Aborts current and future checks. Called when the resource is removed or redefined, or the renderer stops. */

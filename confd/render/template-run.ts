@@ -3,7 +3,7 @@
  * version.
  */
 
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import type { FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { Reads } from '../keys/reader.ts';
@@ -13,12 +13,12 @@ import { NameCache } from '../templates/name-lookups.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ServiceLists } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
-import { OpeningRender } from './opening-render.ts';
+import { DecryptingRender } from './opening-render.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 /** Wraps a broken template's error to note that the last accepted version is still in use. */
-export function earlierStays(error: unknown): Error {
-  return new Error(`${messageOf(error)}; still using the last working version`);
+export function createFallbackError(error: unknown): Error {
+  return new Error(`${toErrorMessage(error)}; still using the last working version`);
 }
 
 export interface Rendered extends FileContent {
@@ -32,7 +32,7 @@ export class TemplateRun {
   readonly #item: string | undefined;
   readonly #names = new NameCache();
   /** Why the latest template version is not in use while an earlier version keeps the file up to date. */
-  readonly #setback: FailureState;
+  readonly #fallbackFailure: FailureState;
   #accepted: CompiledTemplate | undefined;
   /**
    * The value of `datetime`. Pinned to the time of the last change, so that re-rendering for a disk comparison yields
@@ -42,7 +42,7 @@ export class TemplateRun {
   #newest: CompiledTemplate | undefined;
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
   #broken: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
-  #last: OpeningRender | undefined;
+  #last: DecryptingRender | undefined;
 
   /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
@@ -55,7 +55,7 @@ export class TemplateRun {
     this.#settings = settings;
     this.#accepted = accepted;
     this.#item = item;
-    this.#setback = new FailureState(resource.file, resource.dest, settings);
+    this.#fallbackFailure = new FailureState(resource.file, resource.dest, settings);
   }
 
   /** The last template version whose output was accepted. */
@@ -65,17 +65,17 @@ export class TemplateRun {
 
   accept(template: CompiledTemplate): void {
     this.#accepted = template;
-    if (template === this.#newest) this.#setback.clear();
+    if (template === this.#newest) this.#fallbackFailure.clear();
   }
 
   /** Records why the latest version's output is not in use. */
-  setBack(stage: FailureStage, error: unknown): void {
-    this.#setback.fail(stage, earlierStays(error));
+  recordFallback(stage: FailureStage, error: unknown): void {
+    this.#fallbackFailure.fail(stage, createFallbackError(error));
   }
 
   /** The latest version's failure, if an earlier version is in use. */
-  get setback(): FailureState['failure'] {
-    return this.#setback.failure;
+  get fallbackFailure(): FailureState['failure'] {
+    return this.#fallbackFailure.failure;
   }
 
   /** Whether the newest version failed in the last render. */
@@ -165,7 +165,7 @@ export class TemplateRun {
    */
   render(template: CompiledTemplate | Error, tree: KeyTree): Rendered | undefined {
     this.#broken = undefined;
-    this.#last = this.#newRender(tree);
+    this.#last = this.#createRender(tree);
     if (template instanceof Error) {
       this.#broken = { template: undefined, error: template };
       return undefined;
@@ -177,7 +177,7 @@ export class TemplateRun {
     try {
       const rendered = this.#run(template, this.#last);
       // A check or reload failure is cleared only by the next check or reload.
-      if (rendered !== undefined && this.setback?.stage === 'render') this.#setback.clear();
+      if (rendered !== undefined && this.fallbackFailure?.stage === 'render') this.#fallbackFailure.clear();
       return rendered;
     } catch (error) {
       if (!this.lacksNames) this.#broken = { template, error };
@@ -189,7 +189,7 @@ export class TemplateRun {
   tryAccepted(tree: KeyTree): Rendered | undefined {
     if (this.#accepted === undefined || this.#accepted === this.#newest) return undefined;
     try {
-      return this.#run(this.#accepted, this.#last ?? this.#newRender(tree));
+      return this.#run(this.#accepted, this.#last ?? this.#createRender(tree));
     } catch {
       return undefined;
     }
@@ -201,30 +201,30 @@ export class TemplateRun {
    */
   renderAccepted(tree: KeyTree): Rendered | undefined {
     // Track the reads of both versions, because a new key may fix the latest version.
-    this.#last ??= this.#newRender(tree);
+    this.#last ??= this.#createRender(tree);
     const rendered = this.#run(this.#accepted!, this.#last);
-    if (this.#broken?.template === undefined) this.#setback.clear();
-    else this.setBack('render', this.#broken.error);
+    if (this.#broken?.template === undefined) this.#fallbackFailure.clear();
+    else this.recordFallback('render', this.#broken.error);
     return rendered;
   }
 
   /** Called when the file is to be removed. */
   end(): void {
-    this.#setback.clear();
+    this.#fallbackFailure.clear();
   }
 
-  #newRender(tree: KeyTree): OpeningRender {
-    return new OpeningRender(this.#resource, tree, this.#settings.catalog, this.#settings.keyFile?.keys, this.#item);
+  #createRender(tree: KeyTree): DecryptingRender {
+    return new DecryptingRender(this.#resource, tree, this.#settings.catalog, this.#settings.keyFile?.keys, this.#item);
   }
 
-  #run(template: CompiledTemplate, render: OpeningRender): Rendered | undefined {
+  #run(template: CompiledTemplate, render: DecryptingRender): Rendered | undefined {
     this.#settings.hooks.onRun?.(this.#resource.dest);
     try {
       const content = render.run(template, this.#names, this.#now);
       return this.lacksNames ? undefined : { ...content, template, services: this.captureServices() };
     } catch (error) {
       const { outside } = this;
-      throw outside === undefined ? error : new Error(`${messageOf(error)}; ${outside}`, { cause: error });
+      throw outside === undefined ? error : new Error(`${toErrorMessage(error)}; ${outside}`, { cause: error });
     }
   }
 }

@@ -7,7 +7,7 @@ import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
-import { destOf, readableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';
 import { GuardError, guardCount, guardKeys } from '../targets/guards.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
@@ -16,8 +16,8 @@ import type { AcceptedTemplates } from './accepted-templates.ts';
 import { withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { RenderUnit } from './render-unit.ts';
-import { earlierStays } from './template-run.ts';
-import type { KeyIndex, KeyReader, UnitDuties, UnitSettings, UnitStatus } from './unit-types.ts';
+import { createFallbackError } from './template-run.ts';
+import type { KeyIndex, KeyReader, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
 
 function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error));
@@ -26,7 +26,7 @@ function asError(error: unknown): Error {
 export class TemplateTargets implements KeyReader {
   readonly resourceId: string;
   readonly resource: TemplateResource;
-  readonly #duties: UnitDuties;
+  readonly #requirements: UnitRequirements;
   readonly #settings: UnitSettings;
   readonly #cache: TemplateCache;
   /** Keyed by name, or by '' without `for_each`. */
@@ -34,7 +34,7 @@ export class TemplateTargets implements KeyReader {
   /** A failure that affects the entire `for_each`. */
   readonly #failures: FailureState;
   /** Why the template file is unusable while an earlier version keeps the targets up to date. */
-  readonly #setback: FailureState;
+  readonly #fallbackFailure: FailureState;
   readonly #accepted: AcceptedTemplates;
   #template: CompiledTemplate | Error | undefined;
   /** Names in the list on disk; undefined until it is read. */
@@ -43,28 +43,28 @@ export class TemplateTargets implements KeyReader {
   #listing: Reads | undefined;
   #isListingStale = false;
   #expanded = false;
-  #toldEmpty = false;
-  #toldSealed = false;
-  #toldOutside: CompiledTemplate | Error | undefined;
+  #warnedEmpty = false;
+  #warnedEncrypted = false;
+  #outsideWarnedFor: CompiledTemplate | Error | undefined;
 
   constructor(
     resourceId: string,
     resource: TemplateResource,
-    duties: UnitDuties,
+    requirements: UnitRequirements,
     settings: UnitSettings,
     cache: TemplateCache,
     accepted: AcceptedTemplates,
   ) {
     this.resourceId = resourceId;
     this.resource = resource;
-    this.#duties = duties;
+    this.#requirements = requirements;
     this.#settings = settings;
     this.#cache = cache;
     this.#accepted = accepted;
     this.#failures = new FailureState(resource.file, resource.dest, settings);
-    this.#setback = new FailureState(resource.file, resource.dest, settings);
+    this.#fallbackFailure = new FailureState(resource.file, resource.dest, settings);
     if (resource.forEach === undefined) {
-      this.#units.set('', new RenderUnit(resourceId, resource, duties, settings, accepted.find(resource)));
+      this.#units.set('', new RenderUnit(resourceId, resource, requirements, settings, accepted.find(resource)));
       this.#expanded = true;
     }
   }
@@ -93,10 +93,10 @@ export class TemplateTargets implements KeyReader {
   }
 
   /** Whether a newer template version exists but cannot be used. */
-  get setBack(): boolean {
+  get isUsingFallback(): boolean {
     return (
-      this.#setback.failure !== undefined ||
-      [...this.#units.values()].some(({ wanted }) => wanted.run.setback !== undefined)
+      this.#fallbackFailure.failure !== undefined ||
+      [...this.#units.values()].some(({ wanted }) => wanted.run.fallbackFailure !== undefined)
     );
   }
 
@@ -105,11 +105,13 @@ export class TemplateTargets implements KeyReader {
   }
 
   status(): UnitStatus[] {
-    const setback = this.#setback.failure;
+    const fallbackFailure = this.#fallbackFailure.failure;
     const units = [...this.#units.values()]
       .map((unit) => unit.status())
       .map((unit) =>
-        setback === undefined ? unit : { ...unit, state: 'failed' as const, error: unit.error ?? setback },
+        fallbackFailure === undefined
+          ? unit
+          : { ...unit, state: 'failed' as const, error: unit.error ?? fallbackFailure },
       );
     const error = this.#failures.failure;
     if (this.#expanded && error === undefined) return units;
@@ -131,8 +133,8 @@ export class TemplateTargets implements KeyReader {
     // Each file reports the services that it uses. Any other service counts as applied once no file additions or
     // removals are pending.
     const listed = applied.capture(this.resource, this.#listing, new Set());
-    const isUsed = new Set(files.flatMap((lists) => [...lists.keys()]));
-    const others = new Map([...listed].filter(([name]) => name === ALL_SERVICES || !isUsed.has(name)));
+    const usedServices = new Set(files.flatMap((lists) => [...lists.keys()]));
+    const others = new Map([...listed].filter(([name]) => name === ALL_SERVICES || !usedServices.has(name)));
     const isDone = !this.#isListingStale && this.status().every(({ state }) => state === 'in sync');
     return applied.describe([...files, isDone ? others : withUnapplied(undefined, others)]);
   }
@@ -159,20 +161,20 @@ export class TemplateTargets implements KeyReader {
   async load(hasAccepted: boolean): Promise<boolean> {
     const { src, engine, dest, forEach } = this.resource;
     try {
-      const asked = [...this.#units.values()]
+      const lookups = [...this.#units.values()]
         .filter(({ wanted }) => wanted.isStale)
         .map(({ wanted }) => wanted.run.resolveNames('all'));
-      const [template] = await Promise.all([this.#cache.load(src, engine).catch(asError), ...asked]);
+      const [template] = await Promise.all([this.#cache.load(src, engine).catch(asError), ...lookups]);
       if (forEach !== undefined) this.#listed ??= new Set(await readFileList(dest));
       if (template instanceof Error) {
         if (!hasAccepted) throw template;
-        this.#setback.fail('render', earlierStays(template));
+        this.#fallbackFailure.fail('render', createFallbackError(template));
       } else {
         if (template !== this.#template && template.warning !== undefined) {
           this.#settings.log.warn({ template: src }, template.warning);
         }
         if (template !== this.#template) this.force();
-        this.#setback.clear();
+        this.#fallbackFailure.clear();
       }
       this.#template = template;
       return true;
@@ -188,15 +190,15 @@ export class TemplateTargets implements KeyReader {
    */
   render(tree: KeyTree, revision: number, index: KeyIndex): void {
     const template = this.#template!;
-    this.#tellEmpty(tree);
+    this.#warnIfEmpty(tree);
     if (this.resource.forEach !== undefined && !this.#expand(tree, revision, index)) return;
     for (const unit of this.#units.values()) {
       const { wanted } = unit;
       if (!wanted.isStale) continue;
       wanted.render(template, tree, revision);
       if (wanted.run.reads !== undefined) index.set(unit, wanted.run.reads);
-      this.#tellOutside(wanted.run.outside);
-      this.#tellSealed(wanted.run.sealedKey);
+      this.#warnOutsideKeys(wanted.run.outside);
+      this.#warnEncrypted(wanted.run.sealedKey);
     }
   }
 
@@ -210,16 +212,16 @@ export class TemplateTargets implements KeyReader {
   }
 
   /** Warns once per template version about reads outside the resource's keys. */
-  #tellOutside(outside: string | undefined): void {
-    if (outside === undefined || this.#toldOutside === this.#template) return;
-    this.#toldOutside = this.#template;
+  #warnOutsideKeys(outside: string | undefined): void {
+    if (outside === undefined || this.#outsideWarnedFor === this.#template) return;
+    this.#outsideWarnedFor = this.#template;
     this.#settings.log.warn({ file: this.resource.file }, outside);
   }
 
   /** Warns once that the target receives ciphertext, which is correct only if its service has the decryption key. */
-  #tellSealed(key: string | undefined): void {
-    if (key === undefined || this.#toldSealed || this.#settings.keyFile !== undefined) return;
-    this.#toldSealed = true;
+  #warnEncrypted(key: string | undefined): void {
+    if (key === undefined || this.#warnedEncrypted || this.#settings.keyFile !== undefined) return;
+    this.#warnedEncrypted = true;
     this.#settings.log.warn(
       { file: this.resource.file },
       `${key} is left encrypted; set --secret-key-file to decrypt it`,
@@ -229,13 +231,13 @@ export class TemplateTargets implements KeyReader {
   /**
    * Warns when none of the requested keys exist, which often indicates a wrong prefix. `min_keys` has its own message.
    */
-  #tellEmpty(tree: KeyTree): void {
+  #warnIfEmpty(tree: KeyTree): void {
     const { file, scopes, minKeys } = this.resource;
     if (minKeys > 0 || scopes.length === 0) return;
-    const readable = readableScopes(this.resource);
-    const wasEmpty = this.#toldEmpty;
-    this.#toldEmpty = readable.every((scope) => (scope === '' ? tree.size === 0 : tree.node(scope) === undefined));
-    if (wasEmpty || !this.#toldEmpty) return;
+    const readable = listReadableScopes(this.resource);
+    const wasEmpty = this.#warnedEmpty;
+    this.#warnedEmpty = readable.every((scope) => (scope === '' ? tree.size === 0 : tree.node(scope) === undefined));
+    if (wasEmpty || !this.#warnedEmpty) return;
     this.#settings.log.warn({ file }, `no keys found under ${scopes.map((scope) => scope || '/').join(', ')}`);
   }
 
@@ -270,32 +272,39 @@ export class TemplateTargets implements KeyReader {
   /** Adds and removes targets to match the names under the path. Returns false if that would exceed a limit. */
   #expand(tree: KeyTree, revision: number, index: KeyIndex): boolean {
     const { forEach = '', prefix, dest } = this.resource;
-    const reader = new Reader(tree, prefix, readableScopes(this.resource)).withHeld(this.resource.holds);
+    const reader = new Reader(tree, prefix, listReadableScopes(this.resource)).withHeld(this.resource.holds);
     const names = new Set(reader.list(forEach, false));
     index.set(this, reader.reads);
     this.#listing = reader.reads;
     this.#isListingStale = false;
     const present = [...new Set([...this.#units.keys(), ...this.#listed!])];
-    const leaving = present.filter((name) => !names.has(name));
+    const removed = present.filter((name) => !names.has(name));
     try {
       guardKeys(this.resource, tree);
       if (names.size > FILES_MAX)
         throw new GuardError(`for_each would generate ${names.size} files; the limit is ${FILES_MAX}`);
-      guardCount(this.resource, present.length, leaving.length);
+      guardCount(this.resource, present.length, removed.length);
     } catch (error) {
       this.#fail('guard', error);
       return false;
     }
     this.#failures.clear();
     this.#expanded = true;
-    for (const name of [...names, ...leaving]) {
+    for (const name of [...names, ...removed]) {
       if (this.#units.has(name)) continue;
-      const resource = { ...this.resource, dest: destOf(dest, name) };
+      const resource = { ...this.resource, dest: expandDest(dest, name) };
       const item = `${forEach}/${name}`;
-      const unit = new RenderUnit(this.resourceId, resource, this.#duties, this.#settings, this.#acceptedVersion, item);
+      const unit = new RenderUnit(
+        this.resourceId,
+        resource,
+        this.#requirements,
+        this.#settings,
+        this.#acceptedVersion,
+        item,
+      );
       this.#units.set(name, unit);
     }
-    for (const name of leaving) {
+    for (const name of removed) {
       const unit = this.#units.get(name)!;
       unit.remove(revision);
       index.delete(unit);

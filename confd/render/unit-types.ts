@@ -5,7 +5,7 @@ import type { RendererHooks } from '../events.ts';
 import type { DependencyIndex } from '../keys/dependency-index.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
-import type { FileDuties, FileSettings } from '../targets/target-file.ts';
+import type { FileRequirements, FileSettings } from '../targets/target-file.ts';
 import type { AppliedServices } from './applied-services.ts';
 import type { Failure } from './failure-state.ts';
 
@@ -29,7 +29,7 @@ export interface UnitSettings extends FileSettings {
   show?: (dest: string, content: Buffer) => void;
 }
 
-export interface UnitDuties extends FileDuties {
+export interface UnitRequirements extends FileRequirements {
   /**
    * Whether anything other than the target's own checks can reject its content: a reload, or files that change with it.
    */

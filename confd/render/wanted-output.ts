@@ -22,14 +22,14 @@ export interface Output extends Partial<Rendered>, KeyChanges {
 
 export const NO_FILE = 'no file';
 
-export function versionOf(content: Buffer | undefined): string {
+export function hashContent(content: Buffer | undefined): string {
   return content === undefined ? NO_FILE : createHash('sha256').update(content).digest('base64');
 }
 
-export class WantedOutput {
+export class DesiredOutput {
   readonly run: TemplateRun;
   /** Whether the output can still be rejected after rendering. */
-  readonly #mayBeRefused: boolean;
+  readonly #mayBeRejected: boolean;
   /** Called with the version of each new desired output. */
   readonly #onVersion: (version: string) => void;
   readonly #changedKeys = new ChangedKeys();
@@ -37,9 +37,9 @@ export class WantedOutput {
   /** Whether the target must be rendered again. */
   isStale = true;
 
-  constructor(run: TemplateRun, mayBeRefused: boolean, onVersion: (version: string) => void) {
+  constructor(run: TemplateRun, mayBeRejected: boolean, onVersion: (version: string) => void) {
     this.run = run;
-    this.#mayBeRefused = mayBeRefused;
+    this.#mayBeRejected = mayBeRejected;
     this.#onVersion = onVersion;
   }
 
@@ -65,14 +65,14 @@ export class WantedOutput {
   render(template: CompiledTemplate | Error, tree: KeyTree, revision: number): void {
     const rendered = this.run.render(template, tree);
     if (rendered === undefined) return;
-    const accepted = this.#mayBeRefused ? this.run.tryAccepted(tree) : undefined;
-    if (!this.run.lacksNames) this.#want(rendered, revision, accepted);
+    const accepted = this.#mayBeRejected ? this.run.tryAccepted(tree) : undefined;
+    if (!this.run.lacksNames) this.#setOutput(rendered, revision, accepted);
   }
 
   /** Renders with the accepted version because the latest is broken. Throws if that also fails. */
   renderAccepted(tree: KeyTree, revision: number): void {
     const rendered = this.run.renderAccepted(tree);
-    if (rendered !== undefined) this.#want(rendered, revision);
+    if (rendered !== undefined) this.#setOutput(rendered, revision);
     // Retry the latest version in the next pass.
     this.isStale = true;
   }
@@ -80,7 +80,7 @@ export class WantedOutput {
   /** Called when the file must be removed. */
   remove(revision: number): void {
     this.run.end();
-    this.#want(undefined, revision);
+    this.#setOutput(undefined, revision);
   }
 
   /**
@@ -95,10 +95,10 @@ export class WantedOutput {
   }
 
   /** Switches to the accepted template version's output because the latest was rejected. */
-  wantAccepted(stage: FailureStage, error: unknown): void {
+  fallBackToAccepted(stage: FailureStage, error: unknown): void {
     const output = this.#output;
     if (output?.accepted === undefined) return;
-    const version = versionOf(output.accepted.content);
+    const version = hashContent(output.accepted.content);
     this.#output = { ...output, ...output.accepted, version, accepted: undefined, insteadOf: { output, stage, error } };
     this.#onVersion(version);
     // Retry the latest version in the next pass.
@@ -114,14 +114,14 @@ export class WantedOutput {
   /** Called when the output is in use. */
   finish(): void {
     const { stage, error } = this.#output?.insteadOf ?? {};
-    if (stage !== undefined) this.run.setBack(stage, error);
+    if (stage !== undefined) this.run.recordFallback(stage, error);
     this.#output = undefined;
   }
 
-  #want(rendered: Rendered | undefined, keysRevision: number, accepted?: Rendered): void {
+  #setOutput(rendered: Rendered | undefined, keysRevision: number, accepted?: Rendered): void {
     // This output supersedes an unapplied output and inherits its changed keys.
     if (this.#output !== undefined) this.#changedKeys.add(this.#output);
-    const version = versionOf(rendered?.content);
+    const version = hashContent(rendered?.content);
     const revision = Math.max(keysRevision, this.run.servicesRevision);
     this.#output = { ...rendered, ...this.#changedKeys.take(), version, accepted, revision };
     this.isStale = false;

@@ -6,14 +6,14 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { formatOf } from '../../lib/formats/format-of.ts';
+import { detectFormat } from '../../lib/formats/format-of.ts';
 import { readWholeFile } from '../../lib/host/file-calls.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
-import { isMountInternal, SETTLE_MS, settled } from '../../lib/host/settled.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { isMountInternal, SETTLE_MS, waitUntilSettled } from '../../lib/host/settled.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import { parseResources, type Resource, ResourceError } from './template-resource.ts';
 
-export interface ConfFolderSettings {
+export interface ConfDirSettings {
   confDir: string;
   prefix: string;
   prefixMode: PrefixMode;
@@ -25,11 +25,11 @@ export interface ConfFolderSettings {
   environment?: NodeJS.ProcessEnv | undefined;
 }
 
-export function resourceFolder(confDir: string): string {
+export function resolveResourceDir(confDir: string): string {
   return join(confDir, 'conf.d');
 }
 
-export function templateFolder(confDir: string): string {
+export function resolveTemplateDir(confDir: string): string {
   return join(confDir, 'templates');
 }
 
@@ -37,24 +37,24 @@ export interface LoadedResources {
   resources: Resource[];
   errors: ResourceError[];
   /** Warnings about files skipped because of their names, or about a directory with no resources. */
-  warnings: FolderWarning[];
+  warnings: DirectoryWarning[];
 }
 
-export interface FolderWarning {
+export interface DirectoryWarning {
   file: string;
   message: string;
 }
 
-const READS_AT_ONCE = 16;
+const READ_CONCURRENCY = 16;
 
 const isHidden = (name: string): boolean => name.split('/').some((part) => part.startsWith('.'));
 const EDITOR_BACKUP = /(?:~|#|\.bak|\.orig|\.swp)$/;
 
-async function skippedFiles(folder: string, names: readonly string[]): Promise<FolderWarning[]> {
-  const warnings: FolderWarning[] = [];
+async function findSkippedFiles(directory: string, names: readonly string[]): Promise<DirectoryWarning[]> {
+  const warnings: DirectoryWarning[] = [];
   for (const name of names) {
-    if (formatOf(name) === 'toml' || isHidden(name) || EDITOR_BACKUP.test(name)) continue;
-    const file = join(folder, name);
+    if (detectFormat(name) === 'toml' || isHidden(name) || EDITOR_BACKUP.test(name)) continue;
+    const file = join(directory, name);
     const found = await stat(file).catch(() => undefined);
     if (found?.isFile())
       warnings.push({ file, message: 'file skipped: template resource file names must end with .toml' });
@@ -62,12 +62,12 @@ async function skippedFiles(folder: string, names: readonly string[]): Promise<F
   return warnings;
 }
 
-async function listFolder(folder: string): Promise<string[]> {
+async function listDirectory(directory: string): Promise<string[]> {
   try {
-    return (await readdir(folder, { recursive: true })).sort();
+    return (await readdir(directory, { recursive: true })).sort();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    throw new Error(`${messageOf(error)}; set --confdir to the directory that contains conf.d`, { cause: error });
+    throw new Error(`${toErrorMessage(error)}; set --confdir to the directory that contains conf.d`, { cause: error });
   }
 }
 
@@ -77,33 +77,33 @@ async function* readAhead(
   mayBeChanging = false,
 ): AsyncGenerator<{ file: string; read: PromiseSettledResult<Buffer> }> {
   const readOne = async (file: string): Promise<Buffer> => {
-    if (mayBeChanging) await settled(file);
+    if (mayBeChanging) await waitUntilSettled(file);
     return readWholeFile(file);
   };
-  for (let at = 0; at < files.length; at += READS_AT_ONCE) {
-    const batch = files.slice(at, at + READS_AT_ONCE);
+  for (let at = 0; at < files.length; at += READ_CONCURRENCY) {
+    const batch = files.slice(at, at + READ_CONCURRENCY);
     const reads = await Promise.allSettled(batch.map(readOne));
     yield* reads.map((read, index) => ({ file: batch[index]!, read }));
   }
 }
 
 /** Reads all resource files in name order. Rejects only if `conf.d` itself cannot be read. */
-export async function loadResources(settings: ConfFolderSettings): Promise<LoadedResources> {
-  const folder = resourceFolder(settings.confDir);
-  const all = await listFolder(folder);
-  const names = all.filter((name) => formatOf(name) === 'toml' && !isMountInternal(name));
+export async function loadResources(settings: ConfDirSettings): Promise<LoadedResources> {
+  const directory = resolveResourceDir(settings.confDir);
+  const all = await listDirectory(directory);
+  const names = all.filter((name) => detectFormat(name) === 'toml' && !isMountInternal(name));
   const resources: Resource[] = [];
   const errors: ResourceError[] = [];
   const targets = new Map<string, string>();
   for await (const { file, read } of readAhead(
-    names.map((name) => join(folder, name)),
+    names.map((name) => join(directory, name)),
     settings.isRunning,
   )) {
     try {
       if (read.status === 'rejected') throw read.reason;
       const text = decodeText(read.value);
       const found = parseResources(file, text, {
-        templateDir: templateFolder(settings.confDir),
+        templateDir: resolveTemplateDir(settings.confDir),
         prefix: settings.prefix,
         prefixMode: settings.prefixMode,
         preview: settings.preview ?? false,
@@ -119,16 +119,16 @@ export async function loadResources(settings: ConfFolderSettings): Promise<Loade
       for (const dest of dests) targets.set(dest, file);
       resources.push(...found);
     } catch (error) {
-      errors.push(error instanceof ResourceError ? error : new ResourceError(file, messageOf(error)));
+      errors.push(error instanceof ResourceError ? error : new ResourceError(file, toErrorMessage(error)));
     }
   }
-  const warnings = await skippedFiles(folder, all);
+  const warnings = await findSkippedFiles(directory, all);
   if (resources.length === 0 && errors.length === 0)
-    warnings.push({ file: folder, message: 'no template resources found; nothing to render' });
+    warnings.push({ file: directory, message: 'no template resources found; nothing to render' });
   return { resources, errors, warnings };
 }
 
-export interface FolderEvents {
+export interface DirectoryEvents {
   /** Called when anything under conf.d is added, changed or removed. */
   onResources(): void;
   /** Called when a template is added, changed or removed. */
@@ -136,21 +136,21 @@ export interface FolderEvents {
 }
 
 /** Error codes for exhausted inotify instances or watches. Both are limited per user (fs.inotify.max_user_*). */
-const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
+const INOTIFY_LIMIT_CODES = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 const POLL_INTERVAL_MS = 1_000;
 
 /** Watches both directories until closed. Uses inotify, or polls every second if inotify instances are exhausted. */
-export async function watchFolders(
+export async function watchDirectories(
   confDir: string,
-  events: FolderEvents,
+  events: DirectoryEvents,
   log: Logger,
 ): Promise<{ close(): Promise<void> }> {
-  const templates = templateFolder(confDir);
-  let polls = false;
+  const templates = resolveTemplateDir(confDir);
+  let usePolling = false;
   const open = async (): Promise<FSWatcher> => {
-    const watcher = watch([resourceFolder(confDir), templates], {
+    const watcher = watch([resolveResourceDir(confDir), templates], {
       ignoreInitial: true,
-      usePolling: polls,
+      usePolling: usePolling,
       interval: POLL_INTERVAL_MS,
       awaitWriteFinish: { stabilityThreshold: SETTLE_MS, pollInterval: SETTLE_MS / 3 },
     });
@@ -159,15 +159,15 @@ export async function watchFolders(
       else events.onResources();
     });
     watcher.on('error', (error) => {
-      if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) {
+      if (!INOTIFY_LIMIT_CODES.has((error as NodeJS.ErrnoException).code)) {
         log.warn(
-          { error: messageOf(error) },
+          { error: toErrorMessage(error) },
           'cannot watch the configuration directory; changes will be picked up at the next interval',
         );
-      } else if (!polls) {
-        polls = true;
+      } else if (!usePolling) {
+        usePolling = true;
         log.warn(
-          { error: messageOf(error) },
+          { error: toErrorMessage(error) },
           'inotify instance limit reached; polling the configuration directory every second; raise the sysctl ' +
             'fs.inotify.max_user_instances',
         );
@@ -179,9 +179,9 @@ export async function watchFolders(
   };
   let current: Promise<FSWatcher> = Promise.resolve().then(open);
   // The watcher may be replaced while it starts.
-  for (let begun: typeof current | undefined; begun !== current; ) {
-    begun = current;
-    await begun;
+  for (let awaited: typeof current | undefined; awaited !== current; ) {
+    awaited = current;
+    await awaited;
   }
   return { close: async () => (await current).close() };
 }

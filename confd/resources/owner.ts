@@ -10,11 +10,11 @@ function lookup(file: string, name: string): number | undefined {
 }
 
 /** Returns the uid for a user name or numeric ID, or undefined if there is no such user. */
-export function userId(name: string): number | undefined {
+export function lookupUid(name: string): number | undefined {
   return /^\d+$/.test(name) ? Number(name) : lookup('/etc/passwd', name);
 }
 
 /** Returns the gid for a group name or numeric ID, or undefined if there is no such group. */
-export function groupId(name: string): number | undefined {
+export function lookupGid(name: string): number | undefined {
   return /^\d+$/.test(name) ? Number(name) : lookup('/etc/group', name);
 }

@@ -5,7 +5,7 @@ import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import { PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
-import { groupId, userId } from './owner.ts';
+import { lookupGid, lookupUid } from './owner.ts';
 
 /** Maximum number of backups. */
 const BACKUPS_MAX = 100;
@@ -21,7 +21,7 @@ const command = z
   .union([z.string(), z.array(z.string()).min(1)])
   .transform((value) => (value === '' ? undefined : value));
 /** Schema for a command that runs after the file has been replaced. */
-const laterCommand = command.refine((value) => !hasPlaceholder(value, 'src'), {
+const postWriteCommand = command.refine((value) => !hasPlaceholder(value, 'src'), {
   message:
     '{{src}} is only valid in check_cmd; use {{dest}}, because the staged file is already in place when this ' +
     'command runs',
@@ -38,12 +38,12 @@ const mode = z.union([
 ]);
 const id = z.int().min(0);
 /** Schema that resolves a user or group to its ID, with an error message in case it does not exist on this host. */
-const account = (find: (name: string) => number | undefined, what: string) =>
+const account = (find: (name: string) => number | undefined, kind: string) =>
   z.union([z.string(), id]).transform((name): { id: number | undefined; missing: string } => ({
     id: typeof name === 'number' ? name : find(name),
-    missing: `unknown ${what} ${JSON.stringify(name)}`,
+    missing: `unknown ${kind} ${JSON.stringify(name)}`,
   }));
-const share = z
+const percentage = z
   .string()
   .regex(/^(100|\d{1,2}(\.\d+)?)%$/, 'must be a percentage such as "50%"')
   .transform((text) => Number.parseFloat(text) / 100);
@@ -72,19 +72,19 @@ const signal = z.string().transform((text, context) => {
  * template in the resource file.
  */
 const reloadFields = {
-  reload_cmd: laterCommand.optional(),
+  reload_cmd: postWriteCommand.optional(),
   reload_cmd_timeout: duration.optional(),
   reload_url: z.url({ protocol: /^https?$/, error: 'must be an http or https URL' }).optional(),
   reload_pid_file: z.string().min(1).optional(),
   reload_container: z.string().min(1).optional(),
-  exec_cmd: laterCommand.optional(),
+  exec_cmd: postWriteCommand.optional(),
   reload_signal: signal.optional(),
   reload_signal_scope: z.enum(SIGNAL_SCOPES).optional(),
   haproxy_socket: z.string().min(1).optional(),
   confirm_reload: z.enum(['nginx', 'haproxy', 'status']).optional(),
   nginx_pid_file: z.string().min(1).optional(),
   min_reload_interval: duration.optional(),
-  probe_cmd: laterCommand.optional(),
+  probe_cmd: postWriteCommand.optional(),
   probe_cmd_timeout: duration.optional(),
   rollback: z.boolean().optional(),
   max_parallel: parallelism.optional(),
@@ -104,13 +104,13 @@ export const Template = z.object({
   mode: mode.optional(),
   uid: id.optional(),
   gid: id.optional(),
-  owner: account(userId, 'user').optional(),
-  group: account(groupId, 'group').optional(),
+  owner: account(lookupUid, 'user').optional(),
+  group: account(lookupGid, 'group').optional(),
   create_dest_dirs: z.boolean().default(true),
   backup: backup.default(0),
   min_keys: z.int().min(0).default(0),
   hold: z.boolean().default(true),
-  max_shrink: share.optional(),
+  max_shrink: percentage.optional(),
   check_cmd: command.optional(),
   check_cmd_timeout: duration.default(30_000),
   output_format: z.string().optional(),
@@ -118,7 +118,7 @@ export const Template = z.object({
 });
 
 /** Fields allowed at the top level of a resource file. */
-export const Shared = z.object({
+export const SharedSchema = z.object({
   check_cmd: command
     .refine((value) => !hasPlaceholder(value, 'src', 'dest'), {
       message:
@@ -129,4 +129,4 @@ export const Shared = z.object({
   check_cmd_timeout: duration.optional(),
   ...reloadFields,
 });
-export type SharedFields = z.infer<typeof Shared>;
+export type SharedFields = z.infer<typeof SharedSchema>;

@@ -1,6 +1,6 @@
 /** Validates the fields with which a resource opts in to rolling restarts. */
 import { basename } from 'node:path';
-import { ownPrefixAt } from '../../model/prefixes.ts';
+import { findReservedPrefix } from '../../model/prefixes.ts';
 import { DEFAULT_POLICY, isUnlimited, type RolloutPolicy } from '../../model/rollouts/policy.ts';
 import type { SharedFields } from './resource-fields.ts';
 
@@ -35,7 +35,7 @@ export function readRollout(
   if (templates.some(({ forEach }) => forEach !== undefined))
     throw new Error('max_parallel: cannot be combined with for_each');
   const scopes = templates.flatMap((template) => template.scopes);
-  if (scopes.length === 0 || scopes.some((scope) => ownPrefixAt(`${scope}/`) !== undefined))
+  if (scopes.length === 0 || scopes.some((scope) => findReservedPrefix(`${scope}/`) !== undefined))
     throw new Error('max_parallel: requires keys that name the configuration, such as ["/config/web"], and not "/"');
   if ((fields.probe_cmd ?? fields.exec_cmd ?? fields.confirm_reload) === undefined)
     warnings.push('max_parallel: without probe_cmd, a service that fails after its reload does not halt the rollout');

@@ -2,17 +2,17 @@
 import { join, resolve } from 'node:path';
 import type { z } from 'zod';
 import { FormatError } from '../../lib/formats/format-error.ts';
-import { type Format, formatOf } from '../../lib/formats/format-of.ts';
+import { detectFormat, type Format } from '../../lib/formats/format-of.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import type { Command } from '../../lib/process/command.ts';
-import { selectedVariables } from '../keys/backends/environment.ts';
-import { effectivePrefix, inScope, normalPath, type PrefixMode } from '../keys/scope.ts';
+import { listSelectedVariables } from '../keys/backends/environment.ts';
+import { inScope, normalizePath, type PrefixMode, resolveEffectivePrefix } from '../keys/scope.ts';
 import type { Confirmation, NginxLocation } from '../reload/confirmation.ts';
 import { fillCommand } from '../reload/placeholders.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import type { Engine } from '../templates/engine-choice.ts';
-import { hasPlaceholder, RELOAD_FIELDS, Shared, type SharedFields, Template } from './resource-fields.ts';
+import { hasPlaceholder, RELOAD_FIELDS, type SharedFields, SharedSchema, Template } from './resource-fields.ts';
 import { type RolloutSettings, readRollout } from './rollout-fields.ts';
 
 /** An invalid resource file. */
@@ -89,7 +89,7 @@ export interface Resource {
  * Returns the permission bits of `mode`. In TOML, a bare 644 is a decimal number, but users mean 0644. Decimal numbers
  * above 0777 are therefore read as octal digits, and smaller ones that look like a mode are rejected.
  */
-function modeBits(text: string, value: string | number | undefined): number | undefined {
+function parseMode(text: string, value: string | number | undefined): number | undefined {
   if (value === undefined || value === '') return undefined;
   if (typeof value === 'string') return Number.parseInt(value.replace('o', ''), 8);
   const isDecimal = new RegExp(`^\\s*mode\\s*=\\s*${value}\\s*(?:#.*)?$`, 'im').test(text);
@@ -107,13 +107,13 @@ function modeBits(text: string, value: string | number | undefined): number | un
 type Table = Readonly<Record<string, unknown>>;
 
 /** Lowercases all field names, because confd treats them as case-insensitive. */
-function lowerNames(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(lowerNames);
+function lowercaseKeys(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(lowercaseKeys);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name.toLowerCase(), lowerNames(item)]));
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name.toLowerCase(), lowercaseKeys(item)]));
 }
 
-function unknownFields(table: Table, known: object, where = ''): string[] {
+function findUnknownFields(table: Table, known: object, where = ''): string[] {
   return Object.keys(table)
     .filter((name) => !Object.hasOwn(known, name))
     .map((name) => `${where}${name}: unknown field ignored`);
@@ -133,43 +133,48 @@ export interface ResourceSettings {
 }
 
 /** Returns the reload method that the fields specify. Throws if they specify more than one. */
-function reloadAction(own: SharedFields): ReloadAction | undefined {
+function parseReloadAction(fields: SharedFields): ReloadAction | undefined {
   const actions: Readonly<Record<string, ReloadAction | undefined>> = {
-    reload_cmd: own.reload_cmd ? { kind: 'command', command: own.reload_cmd } : undefined,
-    reload_url: own.reload_url === undefined ? undefined : { kind: 'http', url: own.reload_url },
+    reload_cmd: fields.reload_cmd ? { kind: 'command', command: fields.reload_cmd } : undefined,
+    reload_url: fields.reload_url === undefined ? undefined : { kind: 'http', url: fields.reload_url },
     reload_pid_file:
-      own.reload_pid_file === undefined
+      fields.reload_pid_file === undefined
         ? undefined
-        : { kind: 'process', pidFile: own.reload_pid_file, signal: own.reload_signal ?? 'SIGHUP' },
+        : { kind: 'process', pidFile: fields.reload_pid_file, signal: fields.reload_signal ?? 'SIGHUP' },
     reload_container:
-      own.reload_container === undefined
+      fields.reload_container === undefined
         ? undefined
-        : { kind: 'container', name: own.reload_container, signal: own.reload_signal ?? 'SIGHUP' },
-    exec_cmd: own.exec_cmd
-      ? { kind: 'child', command: own.exec_cmd, signal: own.reload_signal, scope: own.reload_signal_scope ?? 'program' }
+        : { kind: 'container', name: fields.reload_container, signal: fields.reload_signal ?? 'SIGHUP' },
+    exec_cmd: fields.exec_cmd
+      ? {
+          kind: 'child',
+          command: fields.exec_cmd,
+          signal: fields.reload_signal,
+          scope: fields.reload_signal_scope ?? 'program',
+        }
       : undefined,
   };
   const [first, second] = Object.keys(actions).filter((name) => actions[name] !== undefined);
   if (second !== undefined) throw new Error(`${second}: cannot be combined with ${first}; choose one reload method`);
-  if (own.reload_signal !== undefined && !/^(?:reload_pid_file|reload_container|exec_cmd)$/.test(first ?? '')) {
+  if (fields.reload_signal !== undefined && !/^(?:reload_pid_file|reload_container|exec_cmd)$/.test(first ?? '')) {
     throw new Error('reload_signal: requires reload_pid_file, reload_container or exec_cmd');
   }
-  if (own.reload_signal_scope !== undefined && (first !== 'exec_cmd' || own.reload_signal === undefined)) {
+  if (fields.reload_signal_scope !== undefined && (first !== 'exec_cmd' || fields.reload_signal === undefined)) {
     throw new Error('reload_signal_scope: requires exec_cmd and reload_signal');
   }
   return first === undefined ? undefined : actions[first];
 }
 
 /** Returns undefined if the action does not identify a process. */
-function nginxLocation(action: ReloadAction): NginxLocation | undefined {
+function locateNginx(action: ReloadAction): NginxLocation | undefined {
   if (action.kind === 'process') return { kind: 'pidFile', path: action.pidFile };
   if (action.kind === 'container') return { kind: 'container', name: action.name };
   return action.kind === 'child' ? { kind: 'child' } : undefined;
 }
 
-function confirmation(own: SharedFields, action: ReloadAction | undefined): Confirmation | undefined {
-  const { confirm_reload: kind, nginx_pid_file: pidFile, haproxy_socket: socket } = own;
-  const location = action && nginxLocation(action);
+function parseConfirmation(fields: SharedFields, action: ReloadAction | undefined): Confirmation | undefined {
+  const { confirm_reload: kind, nginx_pid_file: pidFile, haproxy_socket: socket } = fields;
+  const location = action && locateNginx(action);
   if (pidFile !== undefined && (kind !== 'nginx' || location !== undefined)) {
     throw new Error('nginx_pid_file: requires confirm_reload = "nginx" with reload_cmd or reload_url');
   }
@@ -184,20 +189,20 @@ function confirmation(own: SharedFields, action: ReloadAction | undefined): Conf
   return kind && { kind };
 }
 
-function reloadSteps(own: SharedFields): ReloadSteps {
-  const action = reloadAction(own);
+function parseReloadSteps(fields: SharedFields): ReloadSteps {
+  const action = parseReloadAction(fields);
   for (const name of ['probe_cmd', 'rollback', 'haproxy_socket', 'confirm_reload'] as const) {
-    if (own[name] && action === undefined) throw new Error(`${name}: requires a reload method, such as reload_cmd`);
+    if (fields[name] && action === undefined) throw new Error(`${name}: requires a reload method, such as reload_cmd`);
   }
   return {
     action,
-    haproxySocket: own.haproxy_socket,
-    confirmation: confirmation(own, action),
-    timeoutMs: own.reload_cmd_timeout ?? 60_000,
-    minIntervalMs: own.min_reload_interval ?? 0,
-    probeCommand: own.probe_cmd,
-    probeTimeoutMs: own.probe_cmd_timeout ?? 10_000,
-    rollback: own.rollback ?? false,
+    haproxySocket: fields.haproxy_socket,
+    confirmation: parseConfirmation(fields, action),
+    timeoutMs: fields.reload_cmd_timeout ?? 60_000,
+    minIntervalMs: fields.min_reload_interval ?? 0,
+    probeCommand: fields.probe_cmd,
+    probeTimeoutMs: fields.probe_cmd_timeout ?? 10_000,
+    rollback: fields.rollback ?? false,
   };
 }
 
@@ -217,21 +222,21 @@ class ResourceFile {
   read(): Resource[] {
     const table = this.#parse();
     const { template, ...above } = table;
-    if (template === undefined) throw this.#error('the file has no [template] table');
+    if (template === undefined) throw this.#createError('the file has no [template] table');
     const list = Array.isArray(template) ? (template as unknown[]) : [template];
-    const place = (index: number) => (Array.isArray(template) ? `template ${index + 1}.` : 'template.');
-    const shared = this.#checked(Shared, above, '');
-    const templates = list.map((item, index) => this.#checked(Template, item, place(index)));
+    const formatLocation = (index: number) => (Array.isArray(template) ? `template ${index + 1}.` : 'template.');
+    const shared = this.#validate(SharedSchema, above, '');
+    const templates = list.map((item, index) => this.#validate(Template, item, formatLocation(index)));
     const warnings = this.#warnings;
-    warnings.push(...unknownFields(above, Shared.shape));
+    warnings.push(...findUnknownFields(above, SharedSchema.shape));
     list.forEach((item, index) => {
-      warnings.push(...unknownFields(item as Table, Template.shape, place(index)));
+      warnings.push(...findUnknownFields(item as Table, Template.shape, formatLocation(index)));
     });
-    const together = Object.keys(above).some((name) => Object.hasOwn(Shared.shape, name));
+    const together = Object.keys(above).some((name) => Object.hasOwn(SharedSchema.shape, name));
     if (!together) {
       return templates.map((own, index) =>
-        this.#at(place(index), () => {
-          const resource = this.#template(own, index);
+        this.#withLocation(formatLocation(index), () => {
+          const resource = this.#parseTemplate(own, index);
           return {
             id: `${this.#file}#${index}`,
             file: this.#file,
@@ -239,7 +244,7 @@ class ResourceFile {
             together: false,
             checkCommand: undefined,
             checkTimeoutMs: 0,
-            reload: this.#reloadOf(own, [resource]),
+            reload: this.#parseReload(own, [resource]),
             rollout: readRollout(own, [resource], warnings),
             warnings: index === 0 ? warnings : [],
           };
@@ -249,12 +254,14 @@ class ResourceFile {
     templates.forEach((own, index) => {
       const field = RELOAD_FIELDS.find((name) => (own as Table)[name] !== undefined);
       if (field !== undefined) {
-        throw this.#error(
-          `${place(index)}${field}: this field applies to all templates in the file; move it above the first template`,
+        throw this.#createError(
+          `${formatLocation(index)}${field}: this field applies to all templates in the file; move it above the first template`,
         );
       }
     });
-    const resources = templates.map((own, index) => this.#at(place(index), () => this.#template(own, index)));
+    const resources = templates.map((own, index) =>
+      this.#withLocation(formatLocation(index), () => this.#parseTemplate(own, index)),
+    );
     return [
       {
         id: `${this.#file}#all`,
@@ -263,8 +270,8 @@ class ResourceFile {
         together,
         checkCommand: shared.check_cmd,
         checkTimeoutMs: shared.check_cmd_timeout ?? 30_000,
-        reload: this.#at('', () => this.#reloadOf(shared, resources)),
-        rollout: this.#at('', () => readRollout(shared, resources, warnings)),
+        reload: this.#withLocation('', () => this.#parseReload(shared, resources)),
+        rollout: this.#withLocation('', () => readRollout(shared, resources, warnings)),
         warnings,
       },
     ];
@@ -272,113 +279,117 @@ class ResourceFile {
 
   #parse(): Table {
     try {
-      return lowerNames(parseToml(this.#text)) as Table;
+      return lowercaseKeys(parseToml(this.#text)) as Table;
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
-      throw this.#error(`line ${error.line}: ${error.reason}`);
+      throw this.#createError(`line ${error.line}: ${error.reason}`);
     }
   }
 
-  #error(message: string): ResourceError {
+  #createError(message: string): ResourceError {
     return new ResourceError(this.#file, message);
   }
 
   /** Prefixes any error thrown by `run` with the file and table. */
-  #at<T>(place: string, run: () => T): T {
+  #withLocation<T>(location: string, run: () => T): T {
     try {
       return run();
     } catch (error) {
-      throw this.#error(`${place}${(error as Error).message}`);
+      throw this.#createError(`${location}${(error as Error).message}`);
     }
   }
 
-  #checked<T extends z.ZodType>(schema: T, table: unknown, place: string): z.output<T> {
+  #validate<T extends z.ZodType>(schema: T, table: unknown, location: string): z.output<T> {
     const parsed = schema.safeParse(table);
     if (parsed.success) return parsed.data;
     const [issue] = parsed.error.issues;
-    const field = `${place}${issue!.path.join('.')}`.replace(/\.$/, '');
-    throw this.#error(field === '' ? issue!.message : `${field}: ${issue!.message}`);
+    const field = `${location}${issue!.path.join('.')}`.replace(/\.$/, '');
+    throw this.#createError(field === '' ? issue!.message : `${field}: ${issue!.message}`);
   }
 
   /** `templates` are the templates whose files share the reload. */
-  #reloadOf(own: SharedFields, templates: readonly TemplateResource[]): ReloadSteps {
-    const steps = reloadSteps(own);
+  #parseReload(fields: SharedFields, templates: readonly TemplateResource[]): ReloadSteps {
+    const steps = parseReloadSteps(fields);
     const [{ dest, forEach }, ...others] = templates as [TemplateResource, ...TemplateResource[]];
     if (others.length === 0 && forEach === undefined) {
       return { ...steps, probeCommand: steps.probeCommand && fillCommand(steps.probeCommand, { dest }) };
     }
     for (const name of ['reload_cmd', 'exec_cmd', 'probe_cmd'] as const) {
-      if (!hasPlaceholder(own[name], 'dest')) continue;
+      if (!hasPlaceholder(fields[name], 'dest')) continue;
       throw new Error(`${name}: {{dest}} cannot be used in a command that runs once for multiple files`);
     }
     return steps;
   }
 
-  #account(field: 'owner' | 'group', account: z.output<typeof Template>['owner']): number | undefined {
+  #resolveAccount(field: 'owner' | 'group', account: z.output<typeof Template>['owner']): number | undefined {
     if (account === undefined || account.id !== undefined) return account?.id;
     if (!this.#settings.preview) throw new Error(`${field}: ${account.missing}`);
     this.#warnings.push(`${field}: ${account.missing} on this host`);
     return undefined;
   }
 
-  #outputFormat(name: string | undefined): Format | undefined {
+  #parseOutputFormat(name: string | undefined): Format | undefined {
     if (name === undefined) return undefined;
-    const format = formatOf(`.${name}`);
+    const format = detectFormat(`.${name}`);
     if (format === undefined)
       this.#warnings.push(`output_format: ${name} is not validated; only json, yaml and toml are supported`);
     return format;
   }
 
-  #template(own: z.output<typeof Template>, index: number): TemplateResource {
-    if (own.uid !== undefined && own.owner !== undefined) throw new Error('owner: cannot be combined with uid');
-    if (own.gid !== undefined && own.group !== undefined) throw new Error('group: cannot be combined with gid');
-    if (own.for_each !== undefined && !NAME_PLACE.test(own.dest)) {
+  #parseTemplate(fields: z.output<typeof Template>, index: number): TemplateResource {
+    if (fields.uid !== undefined && fields.owner !== undefined) throw new Error('owner: cannot be combined with uid');
+    if (fields.gid !== undefined && fields.group !== undefined) throw new Error('group: cannot be combined with gid');
+    if (fields.for_each !== undefined && !NAME_PLACEHOLDER.test(fields.dest)) {
       throw new Error('dest: must contain {{name}} when for_each is set, so that each file has a unique path');
     }
     const { templateDir, environment } = this.#settings;
-    const prefix = effectivePrefix(this.#settings.prefix, own.prefix, own.prefix_mode ?? this.#settings.prefixMode);
-    const keys = own.for_each === undefined ? own.keys : [...own.keys, own.for_each];
-    const scopes = [...new Set(keys.map((key) => normalPath(`${prefix}/${key}`)))];
+    const prefix = resolveEffectivePrefix(
+      this.#settings.prefix,
+      fields.prefix,
+      fields.prefix_mode ?? this.#settings.prefixMode,
+    );
+    const keys = fields.for_each === undefined ? fields.keys : [...fields.keys, fields.for_each];
+    const scopes = [...new Set(keys.map((key) => normalizePath(`${prefix}/${key}`)))];
     return {
       file: this.#file,
       index,
-      src: join(templateDir, own.src),
-      engine: own.engine,
-      dest: resolve(own.dest),
-      forEach: own.for_each === undefined ? undefined : normalPath(own.for_each),
+      src: join(templateDir, fields.src),
+      engine: fields.engine,
+      dest: resolve(fields.dest),
+      forEach: fields.for_each === undefined ? undefined : normalizePath(fields.for_each),
       prefix,
       scopes,
-      variables: environment && selectedVariables(environment, scopes),
-      mode: modeBits(this.#text, own.mode),
-      uid: own.uid ?? this.#account('owner', own.owner),
-      gid: own.gid ?? this.#account('group', own.group),
-      createFolders: own.create_dest_dirs,
-      backups: own.backup,
-      minKeys: own.min_keys,
-      holds: own.hold,
-      maxShrink: own.max_shrink ?? 1,
-      outputFormat: this.#outputFormat(own.output_format),
-      checkCommand: own.check_cmd,
-      checkTimeoutMs: own.check_cmd_timeout,
+      variables: environment && listSelectedVariables(environment, scopes),
+      mode: parseMode(this.#text, fields.mode),
+      uid: fields.uid ?? this.#resolveAccount('owner', fields.owner),
+      gid: fields.gid ?? this.#resolveAccount('group', fields.group),
+      createFolders: fields.create_dest_dirs,
+      backups: fields.backup,
+      minKeys: fields.min_keys,
+      holds: fields.hold,
+      maxShrink: fields.max_shrink ?? 1,
+      outputFormat: this.#parseOutputFormat(fields.output_format),
+      checkCommand: fields.check_cmd,
+      checkTimeoutMs: fields.check_cmd_timeout,
     };
   }
 }
 
-const NAME_PLACE = /\{\{\s*\.?name\s*\}\}/;
+const NAME_PLACEHOLDER = /\{\{\s*\.?name\s*\}\}/;
 
 /** Returns the target path for one `for_each` name. */
-export function destOf(pattern: string, name: string): string {
-  return pattern.replace(new RegExp(NAME_PLACE, 'g'), () => name);
+export function expandDest(pattern: string, name: string): string {
+  return pattern.replace(new RegExp(NAME_PLACEHOLDER, 'g'), () => name);
 }
 
 /** Returns the scopes of everything that the template may read. */
-export function readableScopes({ scopes, variables = [] }: TemplateResource): string[] {
+export function listReadableScopes({ scopes, variables = [] }: TemplateResource): string[] {
   return [...scopes, ...variables.filter((key) => !scopes.some((scope) => inScope(scope, key)))];
 }
 
 /** Returns the directory that contains all of a pattern's targets. */
-export function folderOf(pattern: string): string {
-  const fixed = pattern.slice(0, pattern.search(NAME_PLACE));
+export function findBaseDirectory(pattern: string): string {
+  const fixed = pattern.slice(0, pattern.search(NAME_PLACEHOLDER));
   return fixed.slice(0, fixed.lastIndexOf('/')) || '/';
 }
 

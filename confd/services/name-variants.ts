@@ -16,14 +16,14 @@ export async function findNameVariants(client: MirrorClient, name: string, signa
     return ((await client.range(request, { signal }).catch(ignoreDenial))?.kvs.length ?? 0) > 0;
   };
   const search = async (root: string): Promise<string[]> => {
-    let starts = [''];
+    let prefixes = [''];
     for (const letter of `${name}/`) {
       const cases = [...new Set([letter, letter.toLowerCase(), letter.toUpperCase()])];
-      const longer = starts.flatMap((start) => cases.map((each) => start + each));
-      const found = await Promise.all(longer.map((start) => exists(`${root}/${start}`)));
-      starts = longer.filter((_, i) => found[i]).slice(0, VARIANTS_MAX);
+      const candidates = prefixes.flatMap((start) => cases.map((each) => start + each));
+      const found = await Promise.all(candidates.map((start) => exists(`${root}/${start}`)));
+      prefixes = candidates.filter((_, i) => found[i]).slice(0, VARIANTS_MAX);
     }
-    return starts.map((start) => start.slice(0, -1));
+    return prefixes.map((start) => start.slice(0, -1));
   };
   const found = await Promise.all(Object.values(DEFAULT_PREFIXES).map(search));
   return [...new Set(found.flat())].filter((other) => isVariant(name, other));

@@ -1,5 +1,5 @@
 /** Provides the instances for `service` and `services`. Starts watching a service when a template first requests it. */
-import { CatalogFeed, type FeedParts, formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
+import { CatalogFeed, type FeedDeps, formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { CatalogReader, type HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -10,7 +10,7 @@ import type { RosterError } from '../../core/errors.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
-import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
+import type { InstanceChange, SettleResult } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance, TrackedInstance } from '../../model/holds/tracked-instance.ts';
@@ -21,7 +21,7 @@ import { findNameVariants, isVariant } from './name-variants.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
 
 /** Maximum number of individually watched services. */
-export const FOLLOWED_SERVICES_MAX = 10_000;
+export const WATCHED_SERVICES_MAX = 10_000;
 
 /** Interval between searches for case variants of services that have no instances. */
 const VARIANTS_INTERVAL_MS = 5_000;
@@ -45,7 +45,7 @@ export class ServiceCatalog {
   readonly #listener: CatalogListener;
   readonly #tracker: FreshnessTracker;
   readonly #reader: CatalogReader;
-  readonly #parts: FeedParts;
+  readonly #parts: FeedDeps;
   readonly #pacer: ChangePacer;
   readonly #untagged: UntaggedWarning;
   readonly #activity = new Notifier();
@@ -68,7 +68,7 @@ export class ServiceCatalog {
   #variantsTimer: NodeJS.Timeout | undefined;
   #loading: Promise<unknown> | undefined;
   #failure: RosterError | undefined;
-  #givesUp = false;
+  #failFast = false;
   #hasWarned = false;
 
   constructor({ client, hold = {} }: ServiceOrigin, log: Logger, listener: CatalogListener) {
@@ -76,13 +76,13 @@ export class ServiceCatalog {
     this.#listener = listener;
     const tracker = trackFreshness('catalog', log);
     this.#tracker = tracker;
-    const onChange = (settled: Settled): void => this.#publish(settled);
+    const onChange = (settled: SettleResult): void => this.#publish(settled);
     this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, onChange });
     void this.#reader.demand();
     this.#pacer = new ChangePacer((names) => listener.onChange(names));
-    this.#untagged = new UntaggedWarning((name) => this.recordsOf(name), log);
+    this.#untagged = new UntaggedWarning((name) => this.listRecords(name), log);
     const onError = (error: RosterError): void => {
-      if (this.#givesUp && !this.#isLoaded) this.#failure = error;
+      if (this.#failFast && !this.#isLoaded) this.#failure = error;
       this.#activity.notify();
     };
     this.#parts = {
@@ -117,50 +117,51 @@ export class ServiceCatalog {
 
   /** Makes {@link load} stop at the first error. Used for one-time runs. */
   stopRetrying(): void {
-    this.#givesUp = true;
+    this.#failFast = true;
   }
 
   /** Returns false if the service has to be loaded first. Throws if a template must not use it. */
   request(name: string): boolean {
-    const feed = this.#feedOf(name);
+    const feed = this.#findFeed(name);
     if (feed === undefined || !this.#ready.has(feed)) {
       if (this.#failure !== undefined) throw new GoCallError(`cannot read the services: ${this.#failure.message}`);
-      if (feed === undefined && this.#feeds.size + this.#requested.size >= FOLLOWED_SERVICES_MAX) {
-        throw new GoCallError(`templates are limited to ${FOLLOWED_SERVICES_MAX} services`);
+      if (feed === undefined && this.#feeds.size + this.#requested.size >= WATCHED_SERVICES_MAX) {
+        throw new GoCallError(`templates are limited to ${WATCHED_SERVICES_MAX} services`);
       }
       if (feed === undefined) this.#requested.add(name);
       return false;
     }
-    if (feed.isDenied) throw denied(formatDirectory(ROOTS.address, name), 'cannot list the instances');
+    if (feed.isDenied) throw createPermissionError(formatDirectory(ROOTS.address, name), 'cannot list the instances');
     const isSeen = name === ALL_SERVICES ? this.#seen.size > 0 : this.#seen.has(name);
     if (isSeen || this.hasDetails(name)) return true;
-    throw denied(formatDirectory(ROOTS.json, name), 'cannot confirm that there are no instances');
+    throw createPermissionError(formatDirectory(ROOTS.json, name), 'cannot confirm that there are no instances');
   }
 
   /** Called when a template filters the service by tag or attribute. Throws if any are unknown. */
-  noteFilter(name: string): void {
-    if (this.#hidesDetails(name)) throw denied(formatDirectory(ROOTS.json, name), 'cannot filter the instances');
-    if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#givesUp);
+  checkFilter(name: string): void {
+    if (this.#hidesDetails(name))
+      throw createPermissionError(formatDirectory(ROOTS.json, name), 'cannot filter the instances');
+    if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#failFast);
   }
 
   /** Returns the error for a template that reads the service's tags or attributes, if any are unknown. */
   findDetailsError(name: string): GoCallError | undefined {
     if (!this.#hidesDetails(name)) return undefined;
-    return denied(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
+    return createPermissionError(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
   }
 
   hasDetails(name: string): boolean {
-    return this.#feedOf(name)?.includes(ROOTS.json) ?? false;
+    return this.#findFeed(name)?.includes(ROOTS.json) ?? false;
   }
 
   isReady(name: string): boolean {
-    const feed = this.#feedOf(name);
+    const feed = this.#findFeed(name);
     return feed !== undefined && this.#ready.has(feed);
   }
 
   /** Returns the latest store revision reflected in these services' lists, or 0 if there is none. */
   revisionOf(names: Iterable<string>): number {
-    return Math.max(0, ...[...names].map((name) => this.#feedOf(name)?.revision ?? 0));
+    return Math.max(0, ...[...names].map((name) => this.#findFeed(name)?.revision ?? 0));
   }
 
   /** Whether the service has a change that templates have not been notified of. */
@@ -177,7 +178,7 @@ export class ServiceCatalog {
       if (this.#feeds.has(name)) continue;
       const feed = new CatalogFeed(name, LAYOUTS, this.#parts);
       this.#feeds.set(name, feed);
-      void feed.follow();
+      void feed.watch();
     }
     this.#requested.clear();
     while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next({ signal });
@@ -185,16 +186,16 @@ export class ServiceCatalog {
 
   /** Returns the registered instances in any state, followed by the held instances that backfill the filtered list. */
   select(name: string, filter?: InstanceFilter): CatalogInstance[] {
-    const list = this.#listOf(name);
+    const list = this.#findList(name);
     if (list === undefined) return [];
     // Without a marker, only the guard keeps a restore from emptying the list.
-    const lost = list.guarded(filter).filter(({ id, held }) => held && this.#isLost(list, id));
+    const lost = list.selectGuarded(filter).filter(({ id, held }) => held && this.#isLost(list, id));
     return [...new Set([...list.select(filter), ...lost])];
   }
 
   /** Returns the IDs of the missing instances that any filter could select. */
-  heldIds(name: string): string[] {
-    const list = this.#listOf(name);
+  listHeldIds(name: string): string[] {
+    const list = this.#findList(name);
     if (list === undefined) return [];
     const held = new Set<TrackedInstance>(list.held.filter(({ isHidden }) => !isHidden));
     const isKept = (id: string, tracked: TrackedInstance): boolean =>
@@ -203,8 +204,8 @@ export class ServiceCatalog {
   }
 
   /** Returns the raw store records, before merging. */
-  recordsOf(name: string): InstanceRecord[] {
-    return [...(this.#listOf(name)?.instances.values() ?? [])].flatMap(({ records }) => records);
+  listRecords(name: string): InstanceRecord[] {
+    return [...(this.#findList(name)?.instances.values() ?? [])].flatMap(({ records }) => records);
   }
 
   names(): string[] {
@@ -212,7 +213,7 @@ export class ServiceCatalog {
   }
 
   /** Returns the services whose names differ from `name` only in case. */
-  variantsOf(name: string): string[] {
+  listVariants(name: string): string[] {
     return [
       ...new Set([...(this.#variants.get(name) ?? []), ...this.names().filter((other) => isVariant(name, other))]),
     ];
@@ -223,7 +224,7 @@ export class ServiceCatalog {
     if (!this.#isLoaded || this.#requested.size > 0) return;
     const all = this.#feeds.get(ALL_SERVICES);
     // The all-services feed skips services that have their own feed, so the feeds must be closed together.
-    if (all !== undefined && [...used].some((name) => this.#feedOf(name) === all)) return;
+    if (all !== undefined && [...used].some((name) => this.#findFeed(name) === all)) return;
     for (const [name, feed] of this.#feeds) {
       if (used.has(name)) continue;
       this.#feeds.delete(name);
@@ -254,20 +255,20 @@ export class ServiceCatalog {
     return this.#ready.size === this.#feeds.size;
   }
 
-  #feedOf(name: string): CatalogFeed | undefined {
+  #findFeed(name: string): CatalogFeed | undefined {
     const all = this.#feeds.get(ALL_SERVICES);
     // A user may be allowed to read one service although the whole prefix is denied.
     const isComplete = all?.includes(ROOTS.address) && all.includes(ROOTS.json);
     return this.#feeds.get(name) ?? (isComplete ? all : undefined);
   }
 
-  #listOf(name: string): InstanceList | undefined {
+  #findList(name: string): InstanceList | undefined {
     return name === ALL_SERVICES ? undefined : this.#reader.state.lists(name)[0];
   }
 
   #hidesDetails(name: string): boolean {
-    const list = this.#listOf(name);
-    return !this.hasDetails(name) || (list !== undefined && this.#feedOf(name)!.hidesDetails(list));
+    const list = this.#findList(name);
+    return !this.hasDetails(name) || (list !== undefined && this.#findFeed(name)!.hidesDetails(list));
   }
 
   #isLost(list: InstanceList, id: string): boolean {
@@ -277,10 +278,10 @@ export class ServiceCatalog {
 
   #update(feed: CatalogFeed): void {
     this.#publish(this.#reader.settle());
-    if (!feed.isDenied && !feed.includes(ROOTS.json)) this.#warnOfDenial(feed);
-    const told = this.#ready.get(feed);
-    if (told === undefined) void this.#verify(feed);
-    else if (told !== describeAccess(feed)) {
+    if (!feed.isDenied && !feed.includes(ROOTS.json)) this.#warnPermissionDenied(feed);
+    const reportedAccess = this.#ready.get(feed);
+    if (reportedAccess === undefined) void this.#verify(feed);
+    else if (reportedAccess !== describeAccess(feed)) {
       this.#markReady(feed);
       this.#pacer.add([feed.name], true);
     }
@@ -290,7 +291,7 @@ export class ServiceCatalog {
   async #verify(feed: CatalogFeed): Promise<void> {
     if (this.#verifying.has(feed)) return;
     this.#verifying.add(feed);
-    await this.#reader.verified(this.#reader.state.lists(feed.name));
+    await this.#reader.waitForVerification(this.#reader.state.lists(feed.name));
     await this.#loadVariants(feed);
     this.#verifying.delete(feed);
     this.#markReady(feed);
@@ -325,13 +326,13 @@ export class ServiceCatalog {
 
   /** Called when a template finds no instances under a name. Keeps searching until some appear. */
   watchVariants(): void {
-    if (this.#stop.signal.aborted || this.#givesUp) return;
+    if (this.#stop.signal.aborted || this.#failFast) return;
     this.#variantsTimer ??= setTimeout(() => void this.#searchVariants(), VARIANTS_INTERVAL_MS);
   }
 
   async #searchVariants(): Promise<void> {
     const isEmpty = (name: string): boolean =>
-      this.#needsVariants(name) && this.variantsOf(name).every((other) => this.select(other).length === 0);
+      this.#needsVariants(name) && this.listVariants(name).every((other) => this.select(other).length === 0);
     for (const name of [...this.#feeds.keys()].filter(isEmpty)) {
       // Ignore errors: the feeds already report an unreachable store, and the next search retries.
       if (await this.#findVariants(name).catch(() => false)) this.#pacer.add([name], true);
@@ -340,7 +341,7 @@ export class ServiceCatalog {
     if ([...this.#feeds.keys()].some(isEmpty)) this.watchVariants();
   }
 
-  #publish({ lists, changes }: Settled): void {
+  #publish({ lists, changes }: SettleResult): void {
     if (this.#stop.signal.aborted) return;
     const names = new Set<string>();
     let isUrgent = changes.some(isRemoval);
@@ -370,7 +371,7 @@ export class ServiceCatalog {
     return true;
   }
 
-  #warnOfDenial({ name }: CatalogFeed): void {
+  #warnPermissionDenied({ name }: CatalogFeed): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     const reason = `permission denied: the user needs read permission on ${formatDirectory(ROOTS.json, name)}`;
@@ -384,7 +385,7 @@ const describeAccess = (feed: CatalogFeed): string =>
 const hasAddressRecord = ({ lastRecords }: TrackedInstance): boolean =>
   lastRecords.some(({ layout }) => layout === 'address');
 
-const denied = (directory: string, problem: string): GoCallError =>
+const createPermissionError = (directory: string, problem: string): GoCallError =>
   new GoCallError(`${problem}: permission denied; grant read permission on ${directory}`);
 
 /**

@@ -9,13 +9,13 @@ import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } fro
 import { compareText, sortText } from '../../lib/text/go-path.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
-import { consulStatusOf } from '../../model/services/consul-view.ts';
+import { computeConsulStatus } from '../../model/services/consul-view.ts';
 import { formatEndpoint, type Instance, readWeightAttribute } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
 
 /** Returns the dependency key for a service. It ends with a slash, so it never collides with a key in the tree. */
-export const dependencyOf = (name: string): string => formatDirectory(ROOTS.address, name);
+export const toDependencyKey = (name: string): string => formatDirectory(ROOTS.address, name);
 
 export class ServiceReader implements ServiceSource {
   /** The names that the render requested, plus {@link ALL_SERVICES} for `services`. */
@@ -29,15 +29,15 @@ export class ServiceReader implements ServiceSource {
   readonly #listed = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
-  readonly #seesHeld: boolean;
+  readonly #includeHeld: boolean;
   readonly #mayLoad: boolean;
   #isIncomplete = false;
 
   /** `keys` records the dependencies. If `mayLoad` is false, the render sees only services that are already loaded. */
-  constructor(catalog: ServiceCatalog | undefined, keys: Reader, seesHeld: boolean, mayLoad = true) {
+  constructor(catalog: ServiceCatalog | undefined, keys: Reader, includeHeld: boolean, mayLoad = true) {
     this.#catalog = catalog;
     this.#keys = keys;
-    this.#seesHeld = seesHeld;
+    this.#includeHeld = includeHeld;
     this.#mayLoad = mayLoad;
   }
 
@@ -54,8 +54,8 @@ export class ServiceReader implements ServiceSource {
     const hasInstances = (each: string): boolean => catalog.select(each).length > 0;
     if (hasInstances(name)) return this.#select(catalog, query);
     // If all services are being watched, a new case variant arrives on that watch.
-    this.#keys.dependOn(dependencyOf(ALL_SERVICES));
-    const variants = catalog.variantsOf(name).filter((other) => this.#open(other) !== undefined);
+    this.#keys.dependOn(toDependencyKey(ALL_SERVICES));
+    const variants = catalog.listVariants(name).filter((other) => this.#open(other) !== undefined);
     const found = variants.filter(hasInstances);
     if (found.length === 0) {
       catalog.watchVariants();
@@ -68,7 +68,7 @@ export class ServiceReader implements ServiceSource {
   }
 
   #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery): ServiceInstance[] {
-    if (tags.length + attrs.length > 0) catalog.noteFilter(name);
+    if (tags.length + attrs.length > 0) catalog.checkFilter(name);
     const tagTests = tags.map((tag) => {
       const hasTag = (instance: Instance): boolean => instance.tags.includes(tag);
       if (catalog.select(name, hasTag).some(hasTag)) return hasTag;
@@ -81,7 +81,7 @@ export class ServiceReader implements ServiceSource {
       attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
     const selected = catalog
       .select(name, matches)
-      .filter(({ held }) => this.#seesHeld || !held)
+      .filter(({ held }) => this.#includeHeld || !held)
       .map(toServiceInstance)
       .filter(({ state, status }) => states.some((wanted) => [state, status, 'any'].includes(wanted)))
       .sort((a, b) => compareText(a.id, b.id));
@@ -101,7 +101,7 @@ export class ServiceReader implements ServiceSource {
     const catalog = this.#open(ALL_SERVICES);
     if (catalog === undefined) return [];
     return sortText(catalog.names()).flatMap((name) => {
-      const instances = catalog.select(name).filter(({ held }) => this.#seesHeld || !held);
+      const instances = catalog.select(name).filter(({ held }) => this.#includeHeld || !held);
       if (instances.length === 0) return [];
       this.#listed.add(name);
       for (const { id, held } of instances) if (held) addId(this.held, name, id);
@@ -114,7 +114,7 @@ export class ServiceReader implements ServiceSource {
     const catalog = this.#catalog;
     if (catalog === undefined) throw new GoCallError('services require the etcdv3 backend; add it to --backend');
     this.used.add(name);
-    this.#keys.dependOn(dependencyOf(name));
+    this.#keys.dependOn(toDependencyKey(name));
     if (this.#mayLoad ? catalog.request(name) : catalog.isReady(name)) return catalog;
     this.#isIncomplete = true;
     return undefined;
@@ -137,6 +137,6 @@ function toServiceInstance(instance: CatalogInstance): ServiceInstance {
 
 function toConsulStatus(instance: Instance): string {
   const { state } = instance;
-  if (state === 'up') return consulStatusOf(instance);
+  if (state === 'up') return computeConsulStatus(instance);
   return state === 'draining' || state === 'maintenance' ? 'maintenance' : 'critical';
 }

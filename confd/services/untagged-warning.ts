@@ -5,7 +5,7 @@ import type { InstanceRecord } from '../../model/services/layout.ts';
 
 /** The two layouts arrive on separate watches, so any instance can briefly lack its JSON document. */
 const CONFIRM_MS = 1_000;
-const NAMED_MAX = 5;
+const LISTED_INSTANCES_MAX = 5;
 
 export class UntaggedWarning {
   readonly #readRecords: (service: string) => readonly InstanceRecord[];
@@ -32,7 +32,7 @@ export class UntaggedWarning {
       }
       this.#warned.add(service);
       this.#log.warn(
-        { service, instances: ids.slice(0, NAMED_MAX) },
+        { service, instances: ids.slice(0, LISTED_INSTANCES_MAX) },
         'a template filter omits instances that have no tags or attributes in the store; upgrade their agents to 0.3.0 or add the json layout',
       );
     };

@@ -5,9 +5,9 @@ import { parseJson } from '../../lib/formats/json.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { commandText, failureText, runCommand } from '../../lib/process/command.ts';
+import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import { fillCommand } from '../reload/placeholders.ts';
-import { type Secrecy, shownResult } from '../reload/shown-output.ts';
+import { type RedactionPolicy, redactResult } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 
 export class CheckError extends Error {}
@@ -36,12 +36,12 @@ export function checkFormat({ outputFormat }: TemplateResource, content: Buffer,
 export async function checkFile(
   { checkCommand, checkTimeoutMs, dest }: TemplateResource,
   staged: string,
-  settings: Secrecy & { readonly log: Logger },
+  settings: RedactionPolicy & { readonly log: Logger },
   signal: AbortSignal,
 ): Promise<void> {
   if (checkCommand === undefined) return;
   const command = fillCommand(checkCommand, { src: staged, dest });
-  const result = shownResult(await runCommand(command, checkTimeoutMs, signal), settings);
-  settings.log.debug({ command: commandText(command), ...result }, 'check');
-  if (!result.ok) throw new CheckError(failureText(commandText(checkCommand), result));
+  const result = redactResult(await runCommand(command, checkTimeoutMs, signal), settings);
+  settings.log.debug({ command: formatCommand(command), ...result }, 'check');
+  if (!result.ok) throw new CheckError(describeCommandFailure(formatCommand(checkCommand), result));
 }

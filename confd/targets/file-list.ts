@@ -5,15 +5,15 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { folderOf } from '../resources/template-resource.ts';
-import { codeOf, stageFile, swapTarget } from './target.ts';
+import { findBaseDirectory } from '../resources/template-resource.ts';
+import { getErrorCode, stageFile, swapTarget } from './target.ts';
 
 /** Maximum number of files per `for_each`. */
 export const FILES_MAX = 10_000;
 
-function listPath(pattern: string): string {
+function getListPath(pattern: string): string {
   const hash = createHash('sha256').update(pattern).digest('hex').slice(0, 16);
-  return join(folderOf(pattern), `.roster-files-${hash}`);
+  return join(findBaseDirectory(pattern), `.roster-files-${hash}`);
 }
 
 /** Returns whether a stored name is a single path segment, as all names from keys are. */
@@ -23,18 +23,22 @@ function isName(name: unknown): name is string {
 
 export async function readFileList(pattern: string): Promise<string[]> {
   try {
-    const names: unknown = JSON.parse(await readFile(listPath(pattern), 'utf8'));
+    const names: unknown = JSON.parse(await readFile(getListPath(pattern), 'utf8'));
     return Array.isArray(names) ? names.filter(isName) : [];
   } catch (error) {
-    if (codeOf(error) === 'ENOENT' || error instanceof SyntaxError) return [];
+    if (getErrorCode(error) === 'ENOENT' || error instanceof SyntaxError) return [];
     throw error;
   }
 }
 
 export async function writeFileList(pattern: string, names: readonly string[]): Promise<void> {
-  const dest = listPath(pattern);
+  const dest = getListPath(pattern);
   const content = Buffer.from(`${JSON.stringify(names)}\n`);
-  await mkdir(folderOf(pattern), { recursive: true, mode: 0o755 });
-  const place = { dest, mode: 0o644, uid: undefined, gid: undefined };
-  await swapTarget(await stageFile(place, { mode: undefined, uid: undefined, gid: undefined }, content), dest, content);
+  await mkdir(findBaseDirectory(pattern), { recursive: true, mode: 0o755 });
+  const target = { dest, mode: 0o644, uid: undefined, gid: undefined };
+  await swapTarget(
+    await stageFile(target, { mode: undefined, uid: undefined, gid: undefined }, content),
+    dest,
+    content,
+  );
 }

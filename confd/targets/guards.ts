@@ -7,8 +7,8 @@ import type { TemplateResource } from '../resources/template-resource.ts';
 /** Thrown when a change exceeds its resource's limits. */
 export class GuardError extends Error {}
 
-function percent(share: number): string {
-  return `${Number((share * 100).toFixed(4))}%`;
+function formatPercent(fraction: number): string {
+  return `${Number((fraction * 100).toFixed(4))}%`;
 }
 
 /** Throws if the file would shrink by more than `max_shrink`. */
@@ -20,7 +20,7 @@ export function guardSize(resource: TemplateResource, before: Buffer | undefined
   if (size >= before.length * (1 - maxShrink)) return;
   throw new GuardError(
     `the file would shrink from ${before.length} to ${size} bytes, but max_shrink allows only ` +
-      `${percent(maxShrink)}; raise max_shrink to accept this change`,
+      `${formatPercent(maxShrink)}; raise max_shrink to accept this change`,
   );
 }
 
@@ -37,26 +37,27 @@ export function guardContent(before: Buffer | undefined, after: Buffer | undefin
 }
 
 /** Throws if the fraction of `for_each` files to remove exceeds `max_shrink`. */
-export function guardCount({ maxShrink }: TemplateResource, present: number, leaving: number): void {
-  if (leaving <= present * maxShrink) return;
+export function guardCount({ maxShrink }: TemplateResource, present: number, removed: number): void {
+  if (removed <= present * maxShrink) return;
   throw new GuardError(
-    `${leaving} of ${present} files would be removed, but max_shrink allows only ${percent(maxShrink)}; raise ` +
+    `${removed} of ${present} files would be removed, but max_shrink allows only ${formatPercent(maxShrink)}; raise ` +
       'max_shrink to accept this change',
   );
 }
 
-const countKeys = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
+const formatKeyCount = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
 
 /** Throws if a scope has fewer keys than required. */
 export function guardKeys({ minKeys, scopes, variables, holds }: TemplateResource, tree: KeyTree): void {
   if (minKeys === 0) return;
-  if (scopes.length === 0) throw new GuardError(`min_keys requires ${countKeys(minKeys)}, but "keys" lists no paths`);
+  if (scopes.length === 0)
+    throw new GuardError(`min_keys requires ${formatKeyCount(minKeys)}, but "keys" lists no paths`);
   for (const scope of scopes) {
     let found = 0;
     for (const key of tree.keysUnder(scope)) if ((holds || !tree.node(key)!.isHeld) && ++found === minKeys) break;
     // Environment variables can also be selected by name.
     found += variables?.filter((key) => !inScope(scope, key) && selectsVariable(scope, key)).length ?? 0;
     if (found < minKeys)
-      throw new GuardError(`${scope || '/'} has ${countKeys(found)}, but min_keys requires ${minKeys}`);
+      throw new GuardError(`${scope || '/'} has ${formatKeyCount(found)}, but min_keys requires ${minKeys}`);
   }
 }

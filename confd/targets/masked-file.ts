@@ -5,10 +5,11 @@
 
 const HIDDEN_LINE = '(hidden)\n';
 
-const linesOf = (content: Buffer | undefined): string[] => content?.toString('latin1').match(/[^\n]*\n|[^\n]+/g) ?? [];
+const splitLines = (content: Buffer | undefined): string[] =>
+  content?.toString('latin1').match(/[^\n]*\n|[^\n]+/g) ?? [];
 
 /** Returns the runs of adjacent lines that are not in `others`. */
-function runsOf(lines: readonly string[], others: readonly string[]): string[][] {
+function findUniqueRuns(lines: readonly string[], others: readonly string[]): string[][] {
   const common = new Set(others);
   const runs: string[][] = [[]];
   for (const line of lines) {
@@ -19,8 +20,8 @@ function runsOf(lines: readonly string[], others: readonly string[]): string[][]
 }
 
 /** Maps lines with secrets to their encrypted form. A multiline secret, such as a private key, is a single entry. */
-function sealedForms(opened: readonly string[], sealed: readonly string[]): Map<string, string> {
-  const [from, to] = [runsOf(opened, sealed), runsOf(sealed, opened)];
+function mapEncryptedLines(decrypted: readonly string[], encrypted: readonly string[]): Map<string, string> {
+  const [from, to] = [findUniqueRuns(decrypted, encrypted), findUniqueRuns(encrypted, decrypted)];
   const forms = new Map<string, string>();
   if (from.length !== to.length) return forms;
   for (const [index, run] of from.entries()) {
@@ -35,18 +36,18 @@ function sealedForms(opened: readonly string[], sealed: readonly string[]): Map<
  * `decrypted` and `encrypted` are the two forms of the current output. A secret that is unchanged on disk is shown in
  * its encrypted form.
  */
-export function maskedFile(onDisk: Buffer, opened: Buffer | undefined, sealed: Buffer | undefined): Buffer {
-  if (sealed !== undefined && opened?.equals(onDisk)) return sealed;
-  const sealedLines = linesOf(sealed);
-  const harmless = new Set(sealedLines);
-  const forms = sealedForms(linesOf(opened), sealedLines);
-  const masked = (run: readonly string[]) =>
+export function maskFile(onDisk: Buffer, decrypted: Buffer | undefined, encrypted: Buffer | undefined): Buffer {
+  if (encrypted !== undefined && decrypted?.equals(onDisk)) return encrypted;
+  const encryptedLines = splitLines(encrypted);
+  const safeLines = new Set(encryptedLines);
+  const forms = mapEncryptedLines(splitLines(decrypted), encryptedLines);
+  const maskRun = (run: readonly string[]) =>
     forms.get(run.join('')) ?? run.map((line) => forms.get(line) ?? HIDDEN_LINE).join('');
   const run: string[] = [];
   let text = '';
-  for (const line of linesOf(onDisk)) {
-    if (harmless.has(line)) text += masked(run.splice(0)) + line;
+  for (const line of splitLines(onDisk)) {
+    if (safeLines.has(line)) text += maskRun(run.splice(0)) + line;
     else run.push(line);
   }
-  return Buffer.from(text + masked(run), 'latin1');
+  return Buffer.from(text + maskRun(run), 'latin1');
 }

@@ -6,32 +6,36 @@
 import { constants as fsConstants } from 'node:fs';
 import { link, open, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { unlessMissing } from '../../lib/host/file-calls.ts';
-import { codeOf, exists, removeTarget, stageFile, swapTarget, type TargetState } from './target.ts';
+import { ignoreMissing } from '../../lib/host/file-calls.ts';
+import { exists, getErrorCode, removeTarget, stageFile, swapTarget, type TargetState } from './target.ts';
 
 /** Symlink target that indicates that there was no previous file. */
 const NO_FILE = 'no-file';
 
-function previousPath(dest: string): string {
+function getPreviousPath(dest: string): string {
   return join(dirname(dest), `.${basename(dest)}.roster-previous`);
 }
 
 /** Stages a copy with the mode and owner of the original. */
-function stageCopy(dest: string, like: Pick<TargetState, 'mode' | 'uid' | 'gid'>, content: Buffer): Promise<string> {
-  return stageFile({ dest, mode: undefined, uid: undefined, gid: undefined }, like, content);
+function stageCopy(
+  dest: string,
+  original: Pick<TargetState, 'mode' | 'uid' | 'gid'>,
+  content: Buffer,
+): Promise<string> {
+  return stageFile({ dest, mode: undefined, uid: undefined, gid: undefined }, original, content);
 }
 
 /** Returns whether the current version has not been accepted yet. */
 export function hasPrevious(dest: string): Promise<boolean> {
-  return exists(previousPath(dest));
+  return exists(getPreviousPath(dest));
 }
 
 /**
  * Saves the current version, unless an older version is already saved because the current version was never accepted.
  * Durable once the directory is synced.
  */
-export async function keepPrevious(dest: string, current: TargetState): Promise<void> {
-  const path = previousPath(dest);
+export async function savePrevious(dest: string, current: TargetState): Promise<void> {
+  const path = getPreviousPath(dest);
   if (await exists(path)) return;
   if (current.content === undefined) return symlink(NO_FILE, path);
   try {
@@ -46,14 +50,14 @@ export async function keepPrevious(dest: string, current: TargetState): Promise<
 /** Returns the saved content, or undefined if nothing is saved or there was no previous file. */
 export async function readPrevious(dest: string): Promise<Buffer | undefined> {
   try {
-    const file = await open(previousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
+    const file = await open(getPreviousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
     try {
       return await file.readFile();
     } finally {
       await file.close();
     }
   } catch (error) {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ELOOP') return undefined;
+    if (getErrorCode(error) === 'ENOENT' || getErrorCode(error) === 'ELOOP') return undefined;
     throw error;
   }
 }
@@ -61,7 +65,7 @@ export async function readPrevious(dest: string): Promise<Buffer | undefined> {
 /** Restores the saved version. Returns false if there is none. */
 export async function restorePrevious(dest: string): Promise<boolean> {
   try {
-    const file = await open(previousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
+    const file = await open(getPreviousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
     try {
       const { mode, uid, gid } = await file.stat();
       const content = await file.readFile();
@@ -70,23 +74,23 @@ export async function restorePrevious(dest: string): Promise<boolean> {
       await file.close();
     }
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
-    if (codeOf(error) !== 'ELOOP') throw error;
+    if (getErrorCode(error) === 'ENOENT') return false;
+    if (getErrorCode(error) !== 'ELOOP') throw error;
     await removeTarget(dest);
   }
   return true;
 }
 
 export async function dropPrevious(dest: string): Promise<void> {
-  await rm(previousPath(dest), { force: true });
+  await rm(getPreviousPath(dest), { force: true });
 }
 
 /** Copies the current content to `<dest>.bak`. With a `count` above 1, older backups become `.bak.2` and so on. */
-export async function keepBackup(dest: string, current: TargetState, count: number): Promise<void> {
+export async function createBackup(dest: string, current: TargetState, count: number): Promise<void> {
   if (current.content === undefined || count === 0) return;
   const path = (number: number) => (number === 1 ? `${dest}.bak` : `${dest}.bak.${number}`);
   for (let number = count - 1; number >= 1; number--) {
-    await rename(path(number), path(number + 1)).catch(unlessMissing);
+    await rename(path(number), path(number + 1)).catch(ignoreMissing);
   }
   await rename(await stageCopy(dest, current, current.content), path(1));
 }

@@ -1,7 +1,7 @@
 /** Removes staged files (target.ts) that a killed process left next to its targets. */
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { unlessMissing } from '../../lib/host/file-calls.ts';
+import { ignoreMissing } from '../../lib/host/file-calls.ts';
 
 /** A staged file older than this cannot belong to a running check, so the process that wrote it was killed. */
 export const STALE_STAGE_MS = 10 * 60_000;
@@ -21,33 +21,33 @@ export class StaleStages {
   readonly #listings = new Map<string, Listing>();
 
   async remove(dest: string, nowMs: number): Promise<void> {
-    const folder = dirname(dest);
-    for (const name of (await this.#stagesIn(folder, nowMs)).get(basename(dest)) ?? []) {
-      const path = join(folder, name);
-      const stat = await lstat(path).catch(unlessMissing);
+    const directory = dirname(dest);
+    for (const name of (await this.#getStages(directory, nowMs)).get(basename(dest)) ?? []) {
+      const path = join(directory, name);
+      const stat = await lstat(path).catch(ignoreMissing);
       if (stat?.isFile() && nowMs - stat.mtimeMs > STALE_STAGE_MS) await rm(path, { force: true });
     }
   }
 
-  #stagesIn(folder: string, nowMs: number): Listing['stages'] {
+  #getStages(directory: string, nowMs: number): Listing['stages'] {
     for (const [other, { atMs }] of this.#listings) {
       if (nowMs - atMs < STALE_STAGE_MS) break;
       this.#listings.delete(other);
     }
-    const known = this.#listings.get(folder);
+    const known = this.#listings.get(directory);
     if (known !== undefined) return known.stages;
-    const stages = listStages(folder).catch((error: unknown) => {
-      this.#listings.delete(folder);
+    const stages = listStages(directory).catch((error: unknown) => {
+      this.#listings.delete(directory);
       throw error;
     });
-    this.#listings.set(folder, { atMs: nowMs, stages });
+    this.#listings.set(directory, { atMs: nowMs, stages });
     return stages;
   }
 }
 
-async function listStages(folder: string): Listing['stages'] {
+async function listStages(directory: string): Listing['stages'] {
   const stages = new Map<string, string[]>();
-  for (const name of (await readdir(folder).catch(unlessMissing)) ?? []) {
+  for (const name of (await readdir(directory).catch(ignoreMissing)) ?? []) {
     const [, target] = STAGE_NAME.exec(name) ?? [];
     if (target !== undefined) stages.set(target, [...(stages.get(target) ?? []), name]);
   }

@@ -4,29 +4,29 @@
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
-import type { Secrecy } from '../reload/shown-output.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import type { RedactionPolicy } from '../reload/shown-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
 import { checkFile, checkFormat } from './file-check.ts';
 import { guardContent, guardSize } from './guards.ts';
-import { maskedFile } from './masked-file.ts';
-import { dropPrevious, hasPrevious, keepBackup, keepPrevious, readPrevious, restorePrevious } from './previous.ts';
+import { maskFile } from './masked-file.ts';
+import { createBackup, dropPrevious, hasPrevious, readPrevious, restorePrevious, savePrevious } from './previous.ts';
 import type { StaleStages } from './stale-stages.ts';
 import {
   clearPending,
-  createFolder,
+  createParentDirectory,
   dropStage,
   type FileAttributes,
   hasAttributes,
   inspectTarget,
   markPending,
-  realTarget,
   removeTarget,
+  resolveTarget,
   stageFile,
   swapTarget,
-  syncFolder,
-  type TargetPlace,
+  syncDirectory,
+  type TargetSpec,
   type TargetState,
 } from './target.ts';
 import type { TargetHistory } from './target-history.ts';
@@ -46,7 +46,7 @@ export interface FileContent {
   readonly outside: string | undefined;
 }
 
-export interface FileSettings extends Secrecy {
+export interface FileSettings extends RedactionPolicy {
   noop: boolean;
   syncOnly: boolean;
   keepStageFile: boolean;
@@ -59,7 +59,7 @@ export interface FileSettings extends Secrecy {
 }
 
 /** Follow-up steps required after the target changes. */
-export interface FileDuties {
+export interface FileRequirements {
   /** The service needs a reload. */
   readonly reloads: boolean;
   /** The replaced content may have to be restored. */
@@ -72,7 +72,7 @@ export interface StagedFile {
   readonly content: Buffer | undefined;
   /** The current and new content, in a form that is safe to display. */
   readonly shown: { readonly before: Buffer | undefined; readonly after: Buffer | undefined };
-  readonly place: TargetPlace;
+  readonly place: TargetSpec;
   readonly current: TargetState;
   /** Undefined if there is nothing to write. */
   readonly path: string | undefined;
@@ -85,22 +85,27 @@ export interface StagedFile {
 
 export class TargetFile {
   readonly #resource: TemplateResource;
-  readonly #duties: FileDuties;
+  readonly #requirements: FileRequirements;
   readonly #settings: FileSettings;
   readonly #history: TargetHistory;
   /** The target path with symlinks resolved. */
   #dest: string;
   #cleaned = false;
   /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
-  #stuck: FileAttributes | undefined;
+  #stuckAttributes: FileAttributes | undefined;
   /**
    * Whether the last staged version replaces a file that the service may have loaded fully, partially or not at all.
    */
   #followsUnproven = false;
 
-  constructor(resource: TemplateResource, duties: FileDuties, settings: FileSettings, history: TargetHistory) {
+  constructor(
+    resource: TemplateResource,
+    requirements: FileRequirements,
+    settings: FileSettings,
+    history: TargetHistory,
+  ) {
     this.#resource = resource;
-    this.#duties = duties;
+    this.#requirements = requirements;
     this.#settings = settings;
     this.#history = history;
     this.#dest = resource.dest;
@@ -114,18 +119,18 @@ export class TargetFile {
     const { content, sealed, outside } = wanted;
     const { mode, uid, gid } = this.#resource;
     const { noop, syncOnly, keepStageFile, log } = this.#settings;
-    const place = { dest: await realTarget(this.#resource.dest), mode, uid, gid };
+    const place = { dest: await resolveTarget(this.#resource.dest), mode, uid, gid };
     this.#dest = place.dest;
     if (!this.#cleaned && !noop) {
       await this.#settings.staleStages.remove(place.dest, Date.now());
       this.#cleaned = true;
     }
     const [current, hadPrevious] = await Promise.all([this.#inspect(place, content), hasPrevious(place.dest)]);
-    const shown = { before: this.#shownContent(current, wanted), after: sealed ?? content };
-    this.#history.compared({ ...current, content: shown.before });
-    const keepsPrevious = this.#duties.restores || (isRisky && this.#duties.reloads);
+    const shown = { before: this.#redactContent(current, wanted), after: sealed ?? content };
+    this.#history.recordComparison({ ...current, content: shown.before });
+    const keepsPrevious = this.#requirements.restores || (isRisky && this.#requirements.reloads);
     let unproven = hadPrevious;
-    if (unproven && this.#duties.reloads && !current.reloadPending) {
+    if (unproven && this.#requirements.reloads && !current.reloadPending) {
       // Left behind by version 0.1.0, which does not remove it after a reload. It may be much older than the current
       // file.
       await dropPrevious(place.dest);
@@ -139,8 +144,8 @@ export class TargetFile {
       if (content !== undefined) checkFormat(this.#resource, content, sealed !== undefined);
     }
     if (current.inSync || content === undefined || (noop && !keepStageFile)) return file;
-    if (this.#resource.createFolders && current.content === undefined) await createFolder(place.dest);
-    const staged = sealed === undefined ? place : { ...place, mode: mode ?? this.#modeForSecrets(current) };
+    if (this.#resource.createFolders && current.content === undefined) await createParentDirectory(place.dest);
+    const staged = sealed === undefined ? place : { ...place, mode: mode ?? this.#chooseSecretMode(current) };
     const path = await stageFile(staged, current, noop ? (sealed ?? content) : content);
     if (noop) {
       log.info({ staged: path }, 'keeping the staged file');
@@ -148,7 +153,7 @@ export class TargetFile {
     }
     try {
       if (!syncOnly && this.#resource.checkCommand !== undefined) {
-        await checkFile(this.#resource, path, this.#settings, signal).finally(() => this.#history.checked());
+        await checkFile(this.#resource, path, this.#settings, signal).finally(() => this.#history.recordCheck());
       }
       signal.throwIfAborted();
     } catch (error) {
@@ -162,29 +167,29 @@ export class TargetFile {
   async write({ content, place, current, path, keepsPrevious }: StagedFile): Promise<void> {
     const { dest } = place;
     if (current.inSync || this.#settings.noop) return;
-    const { reloads } = this.#duties;
+    const { reloads } = this.#requirements;
     // A backup must not stay readable when the mode of its target is tightened.
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
-    await keepBackup(dest, backup, this.#resource.backups);
-    if (keepsPrevious) await keepPrevious(dest, current);
+    await createBackup(dest, backup, this.#resource.backups);
+    if (keepsPrevious) await savePrevious(dest, current);
     if (reloads) await markPending(dest);
-    if (keepsPrevious || reloads) await syncFolder(dirname(dest));
+    if (keepsPrevious || reloads) await syncDirectory(dirname(dest));
     if (path === undefined || content === undefined) await removeTarget(dest);
     else await swapTarget(path, place, content);
-    this.#history.written();
+    this.#history.recordWrite();
     if (content !== undefined) await this.#verifyAttributes(place);
   }
 
   /** Called when the written version has passed all checks. Returns whether the service has to load it. */
   async settle({ shown, place: { dest }, current, keepsPrevious, unproven }: StagedFile): Promise<boolean> {
     if (this.#settings.noop && !current.inSync) {
-      const { previewOf } = await import('./diff.ts');
+      const { formatPreview: previewOf } = await import('./diff.ts');
       this.#settings.print(previewOf(dest, shown.before, shown.after));
     }
     // The marker file indicates a pending reload, possibly from before a restart.
-    if (this.#duties.reloads && (!current.inSync || current.reloadPending)) return true;
-    const leaves = current.reloadPending || unproven || (keepsPrevious && !current.inSync);
-    if (leaves && !this.#settings.noop) await this.accept();
+    if (this.#requirements.reloads && (!current.inSync || current.reloadPending)) return true;
+    const needsCleanup = current.reloadPending || unproven || (keepsPrevious && !current.inSync);
+    if (needsCleanup && !this.#settings.noop) await this.accept();
     return false;
   }
 
@@ -201,7 +206,7 @@ export class TargetFile {
   /** Restores the last accepted version. Returns false if none is saved. */
   async restore(): Promise<boolean> {
     if (!(await restorePrevious(this.#dest))) return false;
-    this.#history.restored();
+    this.#history.recordRestore();
     return true;
   }
 
@@ -218,19 +223,19 @@ export class TargetFile {
   /** Called when the service is confirmed to use the file on disk. Never rejects. */
   async confirm(): Promise<void> {
     await recordConfirmed(this.#dest).catch((error: unknown) => {
-      this.#settings.log.warn({ dest: this.#dest, error: messageOf(error) }, 'cannot record the confirmed reload');
+      this.#settings.log.warn({ dest: this.#dest, error: toErrorMessage(error) }, 'cannot record the confirmed reload');
     });
   }
 
   /** Returns the content that the service is using, if known, and the content on disk. */
-  async versions(): Promise<{ before: string | undefined; after: string | undefined }> {
+  async readVersions(): Promise<{ before: string | undefined; after: string | undefined }> {
     const [before, after] = await Promise.all([readPrevious(this.#dest), readFile(this.#dest)]);
     return { before: this.#followsUnproven ? undefined : before?.toString('latin1'), after: after.toString('latin1') };
   }
 
-  async #inspect(place: TargetPlace, content: Buffer | undefined): Promise<TargetState> {
+  async #inspect(place: TargetSpec, content: Buffer | undefined): Promise<TargetState> {
     const state = await inspectTarget(place, content);
-    if (this.#stuck === undefined || !hasAttributes(state, this.#stuck)) return state;
+    if (this.#stuckAttributes === undefined || !hasAttributes(state, this.#stuckAttributes)) return state;
     return { ...state, inSync: content !== undefined && state.content?.equals(content) === true };
   }
 
@@ -238,14 +243,14 @@ export class TargetFile {
    * Detects a file whose mode and owner cannot be changed, such as another user's mounted file or a file on a file
    * system without permissions. Never rejects.
    */
-  async #verifyAttributes(place: TargetPlace): Promise<void> {
+  async #verifyAttributes(place: TargetSpec): Promise<void> {
     if ((place.mode ?? place.uid ?? place.gid) === undefined) return;
     const state = await inspectTarget(place, undefined).catch(() => undefined);
     if (state?.mode === undefined) return;
     const { mode, uid, gid } = state;
-    const isKnown = this.#stuck !== undefined && hasAttributes(state, this.#stuck);
-    this.#stuck = hasAttributes(state, place) ? undefined : { mode, uid, gid };
-    if (this.#stuck === undefined || isKnown) return;
+    const isKnown = this.#stuckAttributes !== undefined && hasAttributes(state, this.#stuckAttributes);
+    this.#stuckAttributes = hasAttributes(state, place) ? undefined : { mode, uid, gid };
+    if (this.#stuckAttributes === undefined || isKnown) return;
     this.#settings.log.warn(
       { dest: place.dest, mode: mode.toString(8).padStart(4, '0'), uid, gid },
       'cannot change the mode or owner of the file; if it is mounted, change them on the host or mount its directory',
@@ -253,15 +258,15 @@ export class TargetFile {
   }
 
   /** Masks even without a key file, because another renderer may have written the decrypted values to this file. */
-  #shownContent({ content, inSync }: TargetState, wanted: Partial<FileContent>): Buffer | undefined {
+  #redactContent({ content, inSync }: TargetState, wanted: Partial<FileContent>): Buffer | undefined {
     const { hasSecrets, noop, keepOutput } = this.#settings;
     if (content === undefined || !(hasSecrets || wanted.readsSealed)) return content;
     const isShown = !inSync && (noop || keepOutput);
-    return isShown ? maskedFile(content, wanted.content, wanted.sealed ?? wanted.content) : Buffer.alloc(0);
+    return isShown ? maskFile(content, wanted.content, wanted.sealed ?? wanted.content) : Buffer.alloc(0);
   }
 
   /** Returns the mode for a file with secrets whose resource does not specify a mode. */
-  #modeForSecrets({ mode }: TargetState): number {
+  #chooseSecretMode({ mode }: TargetState): number {
     if (mode === undefined) return OWNER_ONLY;
     if ((mode & OTHERS) !== 0) {
       const text =
@@ -283,7 +288,7 @@ export class TargetFile {
       if (!isDue) await clearPending(dest);
       await dropPrevious(dest);
     } catch (error) {
-      this.#settings.log.warn({ dest, error: messageOf(error) }, 'cannot remove the reload marker');
+      this.#settings.log.warn({ dest, error: toErrorMessage(error) }, 'cannot remove the reload marker');
     }
   }
 }

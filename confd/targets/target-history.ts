@@ -4,13 +4,13 @@ import type { TargetState } from './target.ts';
 
 export type OnDisk = NonNullable<PublishedTemplate['onDisk']>;
 
-export interface KeptOutput {
+export interface OutputExcerpt {
   readonly text: string;
   readonly truncated: boolean;
 }
 
 /** Decodes `content`, truncating it if it exceeds the limit. */
-export function keptOutput(content: Buffer): KeptOutput {
+export function createExcerpt(content: Buffer): OutputExcerpt {
   const truncated = content.length > OUTPUT_BYTES_MAX;
   let end = Math.min(content.length, OUTPUT_BYTES_MAX);
   // Avoid splitting a UTF-8 character: 10xxxxxx is a continuation byte.
@@ -19,25 +19,25 @@ export function keptOutput(content: Buffer): KeptOutput {
 }
 
 /** The published state of the file on disk. */
-interface Disk {
+interface DiskState {
   readonly onDisk: OnDisk;
   /** The content, if it differs from the output and outputs are kept. */
-  readonly content: KeptOutput | undefined;
+  readonly content: OutputExcerpt | undefined;
   readonly writtenAtMs: number | undefined;
 }
 
 export class TargetHistory {
   readonly #keepsOutput: boolean;
   /** The output of the last render; undefined if it is not kept or the file is to be removed. */
-  output: KeptOutput | undefined;
+  output: OutputExcerpt | undefined;
   /** Store revision at which the output last changed. */
   revision: number | undefined;
   renderedAtMs: number | undefined;
   checkedAtMs: number | undefined;
   /** Undefined until the target has been compared. */
-  #disk: Disk | undefined;
+  #disk: DiskState | undefined;
   /** The disk state before the last write. */
-  #before: Disk | undefined;
+  #previousDisk: DiskState | undefined;
 
   constructor(keepsOutput: boolean) {
     this.#keepsOutput = keepsOutput;
@@ -52,42 +52,42 @@ export class TargetHistory {
   }
 
   /** The content on disk; undefined if it is not kept or there is none. */
-  get current(): KeptOutput | undefined {
+  get current(): OutputExcerpt | undefined {
     return this.#disk?.onDisk === 'same' ? this.output : this.#disk?.content;
   }
 
   /** Called when the output has changed. */
-  rendered(content: Buffer | undefined, revision: number): void {
-    this.output = this.#kept(content);
+  recordRender(content: Buffer | undefined, revision: number): void {
+    this.output = this.#captureExcerpt(content);
     this.revision = revision;
     this.renderedAtMs = Date.now();
   }
 
-  checked(): void {
+  recordCheck(): void {
     this.checkedAtMs = Date.now();
   }
 
-  compared({ inSync, content, modifiedMs }: Pick<TargetState, 'inSync' | 'content' | 'modifiedMs'>): void {
+  recordComparison({ inSync, content, modifiedMs }: Pick<TargetState, 'inSync' | 'content' | 'modifiedMs'>): void {
     const differs = content === undefined ? 'missing' : 'differs';
     this.#disk = {
       onDisk: inSync ? 'same' : differs,
-      content: inSync ? undefined : this.#kept(content),
+      content: inSync ? undefined : this.#captureExcerpt(content),
       writtenAtMs: modifiedMs,
     };
   }
 
   /** Called when the output is on disk. */
-  written(): void {
-    this.#before = this.#disk;
+  recordWrite(): void {
+    this.#previousDisk = this.#disk;
     this.#disk = { onDisk: 'same', content: undefined, writtenAtMs: Date.now() };
   }
 
   /** Called when the previous file has been restored. */
-  restored(): void {
-    this.#disk = this.#before ?? { onDisk: 'differs', content: undefined, writtenAtMs: undefined };
+  recordRestore(): void {
+    this.#disk = this.#previousDisk ?? { onDisk: 'differs', content: undefined, writtenAtMs: undefined };
   }
 
-  #kept(content: Buffer | undefined): KeptOutput | undefined {
-    return this.#keepsOutput && content !== undefined ? keptOutput(content) : undefined;
+  #captureExcerpt(content: Buffer | undefined): OutputExcerpt | undefined {
+    return this.#keepsOutput && content !== undefined ? createExcerpt(content) : undefined;
   }
 }

@@ -10,14 +10,14 @@ import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readlink, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { fileCallsFor, fsync } from '../../lib/host/file-calls.ts';
+import { fsync, selectFileCalls } from '../../lib/host/file-calls.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { GroupCommit } from './group-commit.ts';
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_RDONLY, O_WRONLY } = fsConstants;
 
 /** A target's path, mode and owner. An undefined mode or owner keeps the existing file's value. */
-export type TargetPlace = Pick<TemplateResource, 'dest' | 'mode' | 'uid' | 'gid'>;
+export type TargetSpec = Pick<TemplateResource, 'dest' | 'mode' | 'uid' | 'gid'>;
 
 /** The current state of the target file, compared with the desired state. */
 export interface TargetState {
@@ -36,26 +36,26 @@ export interface TargetState {
 
 export type FileAttributes = Pick<TargetState, 'mode' | 'uid' | 'gid'>;
 
-export const hasAttributes = (file: FileAttributes, wanted: FileAttributes): boolean =>
-  (['mode', 'uid', 'gid'] as const).every((name) => wanted[name] === undefined || wanted[name] === file[name]);
+export const hasAttributes = (file: FileAttributes, desired: FileAttributes): boolean =>
+  (['mode', 'uid', 'gid'] as const).every((name) => desired[name] === undefined || desired[name] === file[name]);
 
 /** Maximum number of symlinks followed from one target. */
 const LINKS_MAX = 40;
 
-export function codeOf(error: unknown): string | undefined {
+export function getErrorCode(error: unknown): string | undefined {
   return (error as NodeJS.ErrnoException | undefined)?.code;
 }
 
-function markerPath(dest: string): string {
+function getMarkerPath(dest: string): string {
   return join(dirname(dest), `.${basename(dest)}.roster-pending`);
 }
 
 async function lstat(path: string): Promise<Stats | undefined> {
-  return (await fileCallsFor(path)).lstat(path);
+  return (await selectFileCalls(path)).lstat(path);
 }
 
 async function rename(from: string, to: string): Promise<void> {
-  return (await fileCallsFor(to)).rename(from, to);
+  return (await selectFileCalls(to)).rename(from, to);
 }
 
 export async function exists(path: string): Promise<boolean> {
@@ -66,7 +66,7 @@ export async function exists(path: string): Promise<boolean> {
  * Resolves a symlinked target so that the link is preserved. Follows only links owned by root or the current user,
  * because in a shared directory other users could point them anywhere. Any other link is replaced.
  */
-export async function realTarget(dest: string): Promise<string> {
+export async function resolveTarget(dest: string): Promise<string> {
   let path = dest;
   for (let links = 0; links < LINKS_MAX; links++) {
     const stat = await lstat(path).catch(() => undefined);
@@ -77,40 +77,43 @@ export async function realTarget(dest: string): Promise<string> {
   throw new Error(`${dest}: too many symbolic links`);
 }
 
-export async function createFolder(dest: string): Promise<void> {
-  const folder = dirname(dest);
-  const stat = await (await fileCallsFor(dest)).lstat(folder);
-  if (!stat?.isDirectory()) await mkdir(folder, { recursive: true, mode: 0o755 });
+export async function createParentDirectory(dest: string): Promise<void> {
+  const directory = dirname(dest);
+  const stat = await (await selectFileCalls(dest)).lstat(directory);
+  if (!stat?.isDirectory()) await mkdir(directory, { recursive: true, mode: 0o755 });
 }
 
 /**
  * Compares the target with the `desired` content, which is undefined if the file should not exist. A symlink is not
  * followed and counts as different.
  */
-export async function inspectTarget(resource: TargetPlace, wanted: Buffer | undefined): Promise<TargetState> {
-  const [state, reloadPending] = await Promise.all([readTarget(resource, wanted), exists(markerPath(resource.dest))]);
+export async function inspectTarget(resource: TargetSpec, desired: Buffer | undefined): Promise<TargetState> {
+  const [state, reloadPending] = await Promise.all([
+    readTarget(resource, desired),
+    exists(getMarkerPath(resource.dest)),
+  ]);
   return { ...state, reloadPending };
 }
 
 async function readTarget(
-  resource: TargetPlace,
-  wanted: Buffer | undefined,
+  resource: TargetSpec,
+  desired: Buffer | undefined,
 ): Promise<Omit<TargetState, 'reloadPending'>> {
-  const nothing = {
-    inSync: wanted === undefined,
+  const missing = {
+    inSync: desired === undefined,
     content: undefined,
     mode: undefined,
     uid: undefined,
     gid: undefined,
     modifiedMs: undefined,
   };
-  const calls = await fileCallsFor(resource.dest);
+  const calls = await selectFileCalls(resource.dest);
   let fd: number;
   try {
     fd = await calls.open(resource.dest, O_RDONLY | O_NOFOLLOW | fsConstants.O_NONBLOCK);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return nothing;
-    if (codeOf(error) === 'ELOOP') return { ...nothing, inSync: false };
+    if (getErrorCode(error) === 'ENOENT') return missing;
+    if (getErrorCode(error) === 'ELOOP') return { ...missing, inSync: false };
     throw error;
   }
   try {
@@ -119,7 +122,7 @@ async function readTarget(
     const content = await calls.read(fd, stat);
     const mode = stat.mode & 0o7777;
     const { uid, gid, mtimeMs: modifiedMs } = stat;
-    const inSync = wanted !== undefined && content.equals(wanted) && hasAttributes({ mode, uid, gid }, resource);
+    const inSync = desired !== undefined && content.equals(desired) && hasAttributes({ mode, uid, gid }, resource);
     return { inSync, content, mode, uid, gid, modifiedMs };
   } finally {
     await calls.close(fd);
@@ -131,13 +134,13 @@ async function readTarget(
  * name already exists, even as a symlink. `random` generates the name's 16 hex digits.
  */
 export async function stageFile(
-  resource: TargetPlace,
+  resource: TargetSpec,
   current: Pick<TargetState, 'mode' | 'uid' | 'gid'>,
   content: Buffer,
   random: () => string = () => randomBytes(8).toString('hex'),
 ): Promise<string> {
   const path = join(dirname(resource.dest), `.${basename(resource.dest)}.${random()}`);
-  const calls = await fileCallsFor(path);
+  const calls = await selectFileCalls(path);
   const fd = await calls.open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   try {
     const [stat] = await Promise.all([calls.fstat(fd), calls.write(fd, content)]);
@@ -157,21 +160,21 @@ export async function stageFile(
   return path;
 }
 
-const folderSyncs = new GroupCommit(syncFolderNow);
+const directorySyncs = new GroupCommit(fsyncDirectory);
 
 /** Makes file creations, renames and removals in a directory durable. */
-export function syncFolder(folder: string): Promise<void> {
-  return folderSyncs.sync(folder);
+export function syncDirectory(directory: string): Promise<void> {
+  return directorySyncs.sync(directory);
 }
 
-async function syncFolderNow(folder: string): Promise<void> {
-  const calls = await fileCallsFor(`${folder}/.`);
-  const fd = await calls.open(folder, O_RDONLY);
+async function fsyncDirectory(directory: string): Promise<void> {
+  const calls = await selectFileCalls(`${directory}/.`);
+  const fd = await calls.open(directory, O_RDONLY);
   try {
     await fsync(fd);
   } catch (error) {
     // Some file systems do not support fsync on a directory, and there is no alternative.
-    if (codeOf(error) !== 'EINVAL' && codeOf(error) !== 'ENOTSUP') throw error;
+    if (getErrorCode(error) !== 'EINVAL' && getErrorCode(error) !== 'ENOTSUP') throw error;
   } finally {
     await calls.close(fd);
   }
@@ -181,7 +184,7 @@ async function syncFolderNow(folder: string): Promise<void> {
  * Overwrites a target that cannot be replaced by a rename, such as a file that is bind-mounted into a container. This
  * is not atomic, so the content is read back to verify it.
  */
-async function overwrite({ dest, mode, uid, gid }: TargetPlace, content: Buffer): Promise<void> {
+async function overwrite({ dest, mode, uid, gid }: TargetSpec, content: Buffer): Promise<void> {
   const file = await open(dest, fsConstants.O_RDWR | O_NOFOLLOW);
   try {
     // The content matters more, so ignore failures here. The caller verifies the resulting attributes.
@@ -204,35 +207,35 @@ async function overwrite({ dest, mode, uid, gid }: TargetPlace, content: Buffer)
  */
 export async function swapTarget(
   staged: string,
-  target: string | TargetPlace,
+  target: string | TargetSpec,
   content: Buffer,
   move = rename,
 ): Promise<void> {
-  const place = typeof target === 'string' ? { dest: target, mode: undefined, uid: undefined, gid: undefined } : target;
-  const { dest } = place;
+  const spec = typeof target === 'string' ? { dest: target, mode: undefined, uid: undefined, gid: undefined } : target;
+  const { dest } = spec;
   try {
     await move(staged, dest);
   } catch (error) {
-    if (codeOf(error) !== 'EBUSY') throw error;
-    await overwrite(place, content);
+    if (getErrorCode(error) !== 'EBUSY') throw error;
+    await overwrite(spec, content);
     await unlink(staged);
   }
-  await syncFolder(dirname(dest));
+  await syncDirectory(dirname(dest));
 }
 
 /** Durably removes the target. */
 export async function removeTarget(dest: string): Promise<void> {
   await rm(dest, { force: true });
-  await syncFolder(dirname(dest));
+  await syncDirectory(dirname(dest));
 }
 
 /** Creates the pending-reload marker. Durable after {@link syncDirectory}. */
 export async function markPending(dest: string): Promise<void> {
   let file: FileHandle;
   try {
-    file = await open(markerPath(dest), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
+    file = await open(getMarkerPath(dest), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   } catch (error) {
-    if (codeOf(error) === 'EEXIST') return;
+    if (getErrorCode(error) === 'EEXIST') return;
     throw error;
   }
   try {
@@ -244,7 +247,7 @@ export async function markPending(dest: string): Promise<void> {
 
 /** Removes the pending-reload marker. */
 export async function clearPending(dest: string): Promise<void> {
-  await rm(markerPath(dest), { force: true });
+  await rm(getMarkerPath(dest), { force: true });
 }
 
 export async function dropStage(staged: string): Promise<void> {

@@ -4,7 +4,7 @@
  * both and are treated as Handlebars, which was supported first.
  */
 import Handlebars from 'handlebars';
-import { expectFlat } from './handlebars-nesting.ts';
+import { checkNestingDepth } from './handlebars-nesting.ts';
 
 export type Engine = 'go' | 'handlebars';
 
@@ -50,7 +50,7 @@ const ESCAPED_CALL = new RegExp(`(?<!\\\\)\\\\(?=\\{\\{\\{?[~#&]?\\s*(?:${FUNCTI
  * Doubles the backslashes before calls, so that Handlebars prints them as text: `C:\srv\{{getv "/host"}}`. Other
  * escapes stay unchanged.
  */
-export function keepBackslashes(text: string): string {
+export function preserveBackslashes(text: string): string {
   return text.includes('\\{{') ? text.replace(ESCAPED_CALL, '\\\\') : text;
 }
 
@@ -63,13 +63,13 @@ function isCall(expression: Expression): expression is hbs.AST.SubExpression {
 }
 
 /** Returns whether a call uses only verbs that the original Handlebars printf supported, with one value per verb. */
-function suitsPrintf([format, ...values]: readonly Expression[]): boolean {
+function isLegacyPrintfCall([format, ...values]: readonly Expression[]): boolean {
   if (format?.type !== 'StringLiteral') return true;
   const verbs = [...(format as hbs.AST.StringLiteral).value.matchAll(/%(.?)/gs)].map(([, verb]) => verb);
   return verbs.every((verb) => /^[svd%]$/.test(verb!)) && verbs.filter((verb) => verb !== '%').length === values.length;
 }
 
-function renders(expression: Expression, calls: typeof SHARED_CALLS): boolean {
+function isRenderable(expression: Expression, calls: typeof SHARED_CALLS): boolean {
   if (!isCall(expression)) {
     const { type, parts } = expression as hbs.AST.PathExpression;
     return type !== 'PathExpression' || parts.length === 0;
@@ -78,31 +78,31 @@ function renders(expression: Expression, calls: typeof SHARED_CALLS): boolean {
   const name = (expression.path as hbs.AST.PathExpression).original;
   const range = Object.hasOwn(calls, name) ? calls[name]! : undefined;
   if (range === undefined || params.length < range[0] || params.length > range[1]) return false;
-  if (name === 'printf' && !suitsPrintf(params)) return false;
-  return params.every((param) => renders(param, { ...SHARED_CALLS, ...OBJECT_CALLS }));
+  if (name === 'printf' && !isLegacyPrintfCall(params)) return false;
+  return params.every((param) => isRenderable(param, { ...SHARED_CALLS, ...OBJECT_CALLS }));
 }
 
 /**
  * Returns the top-level calls of a block-free template that Handlebars can render, or undefined for any other input.
  */
-function plainCalls(text: string): readonly hbs.AST.MustacheStatement[] | undefined {
+function parsePlainCalls(text: string): readonly hbs.AST.MustacheStatement[] | undefined {
   let body: readonly hbs.AST.Statement[];
   try {
-    body = Handlebars.parse(expectFlat(keepBackslashes(text))).body;
+    body = Handlebars.parse(checkNestingDepth(preserveBackslashes(text))).body;
   } catch {
     return undefined;
   }
   const others = body.filter(({ type }) => type !== 'ContentStatement' && type !== 'CommentStatement');
   const calls = others.filter((item): item is hbs.AST.MustacheStatement => item.type === 'MustacheStatement');
-  const all = calls.length === others.length && calls.every((call) => renders(call as Expression, SHARED_CALLS));
+  const all = calls.length === others.length && calls.every((call) => isRenderable(call as Expression, SHARED_CALLS));
   return all ? calls : undefined;
 }
 
 /** Returns the language of the first syntax element that exists in only one language. */
-function firstSign(text: string): Engine | undefined {
-  const signs =
+function detectBySyntax(text: string): Engine | undefined {
+  const markers =
     /\{\{(?:(~?(?:[#!>^&{]|\/(?!\*)))|-?\s*(?:\/\*|[$.`]|(?:if|range|with|end|define|template|block|break|continue)\b))/;
-  const found = signs.exec(text);
+  const found = markers.exec(text);
   if (found === null) return undefined;
   return found[1] === undefined ? 'go' : 'handlebars';
 }
@@ -111,18 +111,18 @@ function firstSign(text: string): Engine | undefined {
 export function chooseEngine(text: string, isGo: boolean): Engine {
   // Fast path that avoids parsing most Go templates twice.
   if (isGo && GO_ACTION.test(text.slice(text.indexOf('{{')))) return 'go';
-  const plain = plainCalls(text) !== undefined;
+  const plain = parsePlainCalls(text) !== undefined;
   if (isGo) {
     // With any other escape, Handlebars would print the template source.
-    return plain && !/(?<!\\)\\\{\{/.test(keepBackslashes(text)) ? 'handlebars' : 'go';
+    return plain && !/(?<!\\)\\\{\{/.test(preserveBackslashes(text)) ? 'handlebars' : 'go';
   }
-  return firstSign(text) ?? (plain ? 'handlebars' : 'go');
+  return detectBySyntax(text) ?? (plain ? 'handlebars' : 'go');
 }
 
 /** Explains why the two languages render the text differently, or returns undefined if the output is the same. */
-export function difference(text: string): string | undefined {
+export function describeEngineDifference(text: string): string | undefined {
   if (text.includes('\\\\{{')) return 'two backslashes before {{ render as one in Handlebars but as two in Go';
-  const calls = plainCalls(text) ?? [];
+  const calls = parsePlainCalls(text) ?? [];
   if (calls.some(({ path }) => LIST_CALLS.has((path as hbs.AST.PathExpression).original))) {
     return 'lists render comma-separated in Handlebars but in brackets in Go';
   }

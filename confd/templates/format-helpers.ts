@@ -6,7 +6,7 @@ import { GoTime } from '../../lib/go-template/time.ts';
 import { GoList, GoMap, type GoValue } from '../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
 import { renderBudget } from './render-budget.ts';
-import { HelperError, textArgument } from './text-helpers.ts';
+import { expectString, HelperError } from './text-helpers.ts';
 
 /** Budget cost of converting one value. */
 const CONVERSION_STEPS = 4;
@@ -26,7 +26,7 @@ function toGo(value: unknown): GoValue {
  * Coerces a value for a format verb. Stored values are strings, so numeric verbs accept numeric strings, and string
  * verbs accept numbers.
  */
-function suited(value: unknown, verb: string): GoValue {
+function coerceForVerb(value: unknown, verb: string): GoValue {
   if (/[dboOcxXU]/.test(verb) && typeof value === 'string' && /^[+-]?\d{1,15}$/.test(value)) return BigInt(value);
   if (/[eEfFgG]/.test(verb) && value !== '' && Number.isFinite(Number(value))) return Number(value);
   if (/[sq]/.test(verb) && typeof value === 'number') return String(value);
@@ -35,7 +35,7 @@ function suited(value: unknown, verb: string): GoValue {
 
 /** Like Go's fmt.Sprintf, but throws on errors that Go reports inline in the output. */
 export function printf(format: unknown, ...values: unknown[]): string {
-  const text = textArgument('printf', format);
+  const text = expectString('printf', format);
   const verbs: string[] = [];
   for (const [, width, precision, verb = ''] of text.matchAll(/%[-+# 0]*(\*|\d*)(?:\.(\*|\d*))?(.?)/gsu)) {
     if (verb === '%') continue;
@@ -45,12 +45,12 @@ export function printf(format: unknown, ...values: unknown[]): string {
   }
   if (verbs.length > values.length) throw new HelperError('printf: too few arguments for the format string');
   if (verbs.length < values.length) throw new HelperError('printf: too many arguments for the format string');
-  const given = values.map((value, index) => suited(value, verbs[index]!));
+  const args = values.map((value, index) => coerceForVerb(value, verbs[index]!));
   try {
-    const printed = printFormat(textToByteString(text), given, renderBudget());
-    const mistake = /%!(.)\((?!BAD)/.exec(printed);
-    if (mistake !== null && !text.includes('%!') && !values.some((value) => String(value).includes('%!'))) {
-      throw new HelperError(`printf: an argument cannot be formatted with %${mistake[1]}`);
+    const printed = printFormat(textToByteString(text), args, renderBudget());
+    const badVerb = /%!(.)\((?!BAD)/.exec(printed);
+    if (badVerb !== null && !text.includes('%!') && !values.some((value) => String(value).includes('%!'))) {
+      throw new HelperError(`printf: an argument cannot be formatted with %${badVerb[1]}`);
     }
     return byteStringToText(printed);
   } catch (error) {
@@ -62,6 +62,6 @@ export function printf(format: unknown, ...values: unknown[]): string {
 export function formatTime(now: Date, layout?: unknown): string {
   const time = new GoTime(now);
   return byteStringToText(
-    layout === undefined ? time.toText() : time.format(textToByteString(textArgument('datetime', layout))),
+    layout === undefined ? time.toText() : time.format(textToByteString(expectString('datetime', layout))),
   );
 }

@@ -5,24 +5,24 @@
  */
 import Handlebars from 'handlebars';
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { BadPatternError } from '../../lib/text/glob.ts';
 import { sortText } from '../../lib/text/go-path.ts';
 import { type KeyPair, ReadError, type Reader } from '../keys/reader.ts';
-import { keepBackslashes } from './engine-choice.ts';
+import { preserveBackslashes } from './engine-choice.ts';
 import { formatTime, printf } from './format-helpers.ts';
-import { expectFlat } from './handlebars-nesting.ts';
+import { checkNestingDepth } from './handlebars-nesting.ts';
 import { renderBudget, withBudget } from './render-budget.ts';
-import type { RenderMoment } from './render-inputs.ts';
+import type { RenderInputs } from './render-inputs.ts';
 import { listInstances, listServices } from './service-helpers.ts';
 import {
-  bareRecord,
   contains,
+  createBareRecord,
+  expectString,
   HelperError,
   type HelperFunction,
-  joined,
+  joinText,
   PRINTED_OBJECT,
-  textArgument,
   textArity,
   textHelpers,
 } from './text-helpers.ts';
@@ -43,7 +43,7 @@ export class TemplateError extends Error {
   }
 }
 
-interface Render extends RenderMoment {
+interface RenderState extends RenderInputs {
   readonly keys: Reader;
   /** Values that `set` stores for `var`. */
   readonly variables: Map<string, unknown>;
@@ -52,16 +52,16 @@ interface Render extends RenderMoment {
 }
 
 /** The current render. Renders are synchronous, so there is at most one. */
-let active: Render | undefined;
+let active: RenderState | undefined;
 
-function current(name: string): Render {
+function requireActiveRender(name: string): RenderState {
   if (active === undefined) throw new HelperError(`${name}: can only be called during a render`);
   return active;
 }
 
 /** Reads keys and charges the cost to the render budget. */
 function read<T>(name: string, run: (keys: Reader) => T): T {
-  const { keys } = current(name);
+  const { keys } = requireActiveRender(name);
   const before = keys.visited;
   const result = run(keys);
   // The reader counts a key that matches a pattern twice.
@@ -70,58 +70,58 @@ function read<T>(name: string, run: (keys: Reader) => T): T {
   return result;
 }
 
-function pair({ key, value }: KeyPair): object {
-  return Object.assign(bareRecord([]), { key, value });
+function toPairRecord({ key, value }: KeyPair): object {
+  return Object.assign(createBareRecord([]), { key, value });
 }
 
 function getv(key: unknown, ...fallback: unknown[]): string {
-  const name = textArgument('getv', key);
+  const name = expectString('getv', key);
   const value = read('getv', (keys) => keys.value(name));
   if (value !== undefined) return value;
-  if (fallback.length > 0) return textArgument('getv', fallback[0]);
+  if (fallback.length > 0) return expectString('getv', fallback[0]);
   throw new ReadError(`getv: key does not exist: ${name}`);
 }
 
 function get(key: unknown): object {
-  const name = textArgument('get', key);
+  const name = expectString('get', key);
   const value = read('get', (keys) => keys.value(name));
   if (value === undefined) throw new ReadError(`get: key does not exist: ${name}`);
-  return pair({ key: name, value });
+  return toPairRecord({ key: name, value });
 }
 
 function getvs(pattern: unknown): string[] {
-  const pairs = read('getvs', (keys) => keys.glob(textArgument('getvs', pattern)));
+  const pairs = read('getvs', (keys) => keys.glob(expectString('getvs', pattern)));
   return sortText(pairs.map(({ value }) => value));
 }
 
 const storeHelpers: Readonly<Record<string, HelperFunction>> = {
   getv,
   get,
-  gets: (pattern) => read('gets', (keys) => keys.glob(textArgument('gets', pattern))).map(pair),
+  gets: (pattern) => read('gets', (keys) => keys.glob(expectString('gets', pattern))).map(toPairRecord),
   getvs,
-  ls: (path) => read('ls', (keys) => keys.list(textArgument('ls', path))),
-  lsdir: (path) => read('lsdir', (keys) => keys.listDirectories(textArgument('lsdir', path))),
-  exists: (key) => read('exists', (keys) => keys.exists(textArgument('exists', key))),
+  ls: (path) => read('ls', (keys) => keys.list(expectString('ls', path))),
+  lsdir: (path) => read('lsdir', (keys) => keys.listDirectories(expectString('lsdir', path))),
+  exists: (key) => read('exists', (keys) => keys.exists(expectString('exists', key))),
 };
 
 function setVariable(name: unknown, value: unknown): string {
-  current('set').variables.set(textArgument('set', name), value);
+  requireActiveRender('set').variables.set(expectString('set', name), value);
   return '';
 }
 
-function variable(name: unknown, ...fallback: unknown[]): unknown {
-  const { variables } = current('var');
-  const key = textArgument('var', name);
+function getVariable(name: unknown, ...fallback: unknown[]): unknown {
+  const { variables } = requireActiveRender('var');
+  const key = expectString('var', name);
   if (variables.has(key)) return variables.get(key);
   if (fallback.length > 0) return fallback[0];
   throw new HelperError(`var: variable ${key} is not set`);
 }
 
-function addresses(name: string, part: string): HelperFunction {
+function createLookupHelper(name: string, part: string): HelperFunction {
   return (host) =>
     sortText(
-      current(name)
-        .names.addresses(textArgument(name, host))
+      requireActiveRender(name)
+        .names.addresses(expectString(name, host))
         .filter((address) => address.includes(part)),
     );
 }
@@ -129,11 +129,11 @@ function addresses(name: string, part: string): HelperFunction {
 /** Functions whose result depends on the render, not only on the arguments. */
 const renderHelpers: Readonly<Record<string, HelperFunction>> = {
   set: setVariable,
-  var: variable,
-  datetime: (layout) => formatTime(current('datetime').now, layout),
-  lookupIP: addresses('lookupIP', ''),
-  lookupIPV4: addresses('lookupIPV4', '.'),
-  lookupIPV6: addresses('lookupIPV6', ':'),
+  var: getVariable,
+  datetime: (layout) => formatTime(requireActiveRender('datetime').now, layout),
+  lookupIP: createLookupHelper('lookupIP', ''),
+  lookupIPV4: createLookupHelper('lookupIPV4', '.'),
+  lookupIPV6: createLookupHelper('lookupIPV6', ':'),
 };
 
 /**
@@ -183,7 +183,7 @@ type Options = Handlebars.HelperOptions & { fn?: Handlebars.TemplateDelegate; in
 /**
  * The block form of a function: iterates over a list, branches on a boolean, and uses any other result as the context.
  */
-function block(context: unknown, result: unknown, options: Options): string {
+function renderBlock(context: unknown, result: unknown, options: Options): string {
   if (typeof result === 'boolean') return result ? options.fn(context) : options.inverse(context);
   if (!Array.isArray(result)) return options.fn(result);
   if (result.length === 0) return options.inverse(context);
@@ -203,24 +203,24 @@ function block(context: unknown, result: unknown, options: Options): string {
  * `{{#json (getv "/service")}}{{name}}{{/json}}` prints the service name.
  */
 function asHelper(name: string, run: (args: unknown[], hash: object) => unknown): Handlebars.HelperDelegate {
-  const [least, most] = arity[name] ?? [1, 1];
+  const [min, max] = arity[name] ?? [1, 1];
   return function (this: unknown, ...all: unknown[]): unknown {
     const options = all.pop() as Options;
     if (all.length === 0 && typeof this === 'object' && this !== null && Object.hasOwn(this, name)) {
       const field = (this as Record<string, unknown>)[name];
-      return options.fn === undefined ? field : block(this, field, options);
+      return options.fn === undefined ? field : renderBlock(this, field, options);
     }
-    if (all.length < least || all.length > most) {
+    if (all.length < min || all.length > max) {
       throw new HelperError(
-        `${name}: wrong number of arguments: expected ${least === most ? least : `${least} to ${most}`}, got ${all.length}`,
+        `${name}: wrong number of arguments: expected ${min === max ? min : `${min} to ${max}`}, got ${all.length}`,
       );
     }
     const budget = renderBudget();
     budget.spend(1);
     for (const value of all) if (typeof value === 'string') budget.read(value.length);
     const result = run(all, options.hash as object);
-    if (typeof result === 'string') budget.make(result.length, 0);
-    return options.fn === undefined ? result : block(this, result, options);
+    if (typeof result === 'string') budget.chargeString(result.length, 0);
+    return options.fn === undefined ? result : renderBlock(this, result, options);
   };
 }
 
@@ -228,7 +228,7 @@ function asHelper(name: string, run: (args: unknown[], hash: object) => unknown)
  * If the context has a `services` field, `{{#services}}` uses Handlebars' built-in block, which treats null and objects
  * differently.
  */
-function asServices(helper: Handlebars.HelperDelegate): Handlebars.HelperDelegate {
+function wrapServicesHelper(helper: Handlebars.HelperDelegate): Handlebars.HelperDelegate {
   return function (this: unknown, ...all: unknown[]): unknown {
     const [options] = all as [Options];
     const isBlock = all.length === 1 && options.fn !== undefined;
@@ -240,9 +240,9 @@ function asServices(helper: Handlebars.HelperDelegate): Handlebars.HelperDelegat
 
 /** Charges text to the budget before it is added to the output. */
 function write(length: number): void {
-  const render = current('template');
+  const render = requireActiveRender('template');
   render.written += length;
-  renderBudget().make(render.written, length);
+  renderBudget().chargeString(render.written, length);
 }
 
 /** Charges one program execution to the budget: a loop iteration, a branch or a partial. */
@@ -253,15 +253,15 @@ function begin(textLength: number): string {
 }
 
 /** Returns the text that Handlebars prints for a value. */
-function printed(value: unknown): string {
+function stringifyValue(value: unknown): string {
   if (value === undefined || value === null) return '';
-  if (Array.isArray(value)) return joined(value.map(printed), ',');
+  if (Array.isArray(value)) return joinText(value.map(stringifyValue), ',');
   return typeof value === 'string' ? value : String(value as number | boolean);
 }
 
 function print(value: unknown): string {
   renderBudget().spend(1);
-  const text = printed(value);
+  const text = stringifyValue(value);
   write(text.length);
   return text;
 }
@@ -278,8 +278,12 @@ function createEnvironment(): typeof Handlebars {
     );
   environment.registerHelper({
     [RENAMED.has!]: asHelper('has', ([item, within]) => contains('has', within, item)),
-    [RENAMED.service!]: asHelper('service', ([name], hash) => listInstances(current('service').services, name, hash)),
-    [RENAMED.services!]: asServices(asHelper('services', () => listServices(current('services').services))),
+    [RENAMED.service!]: asHelper('service', ([name], hash) =>
+      listInstances(requireActiveRender('service').services, name, hash),
+    ),
+    [RENAMED.services!]: wrapServicesHelper(
+      asHelper('services', () => listServices(requireActiveRender('services').services)),
+    ),
   });
   return environment;
 }
@@ -304,7 +308,7 @@ const RUNTIME_OPTIONS: Handlebars.RuntimeOptions = {
 };
 
 /** Throws if an object was printed, because its text would be meaningless. */
-function withoutObjects(output: string): string {
+function rejectPrintedObjects(output: string): string {
   const at = output.indexOf(PRINTED_OBJECT);
   if (at < 0) return output;
   const line = output.slice(0, at).split('\n').length;
@@ -315,16 +319,16 @@ function withoutObjects(output: string): string {
 }
 
 /** Returns the literal names after `{{>`, except those of inline partials. */
-export function partialNames(text: string): string[] {
+export function findPartialNames(text: string): string[] {
   const names = new Set<string>();
   const inline = new Set<string>(['@partial-block']);
-  const note = (statement: hbs.AST.PartialStatement | hbs.AST.PartialBlockStatement) => {
+  const recordName = (statement: hbs.AST.PartialStatement | hbs.AST.PartialBlockStatement) => {
     if (statement.name.type === 'PathExpression') names.add((statement.name as hbs.AST.PathExpression).original);
   };
   const visitor = new Handlebars.Visitor();
-  visitor.PartialStatement = note;
+  visitor.PartialStatement = recordName;
   visitor.PartialBlockStatement = (statement) => {
-    note(statement);
+    recordName(statement);
     visitor.accept(statement.program);
   };
   visitor.DecoratorBlock = ({ params, program }) => {
@@ -332,7 +336,7 @@ export function partialNames(text: string): string[] {
     visitor.accept(program);
   };
   try {
-    visitor.accept(environment.parse(expectFlat(keepBackslashes(text))));
+    visitor.accept(environment.parse(checkNestingDepth(preserveBackslashes(text))));
   } catch {
     // Compiling the template reports the error.
   }
@@ -357,12 +361,12 @@ export class Template {
   }
 
   /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid function call. */
-  render(keys: Reader, moment: RenderMoment): string {
-    active = { ...moment, keys, variables: new Map(), written: 0 };
-    const context = moment.item === undefined ? bareRecord([]) : pair(moment.item);
+  render(keys: Reader, inputs: RenderInputs): string {
+    active = { ...inputs, keys, variables: new Map(), written: 0 };
+    const context = inputs.item === undefined ? createBareRecord([]) : toPairRecord(inputs.item);
     const options = { ...RUNTIME_OPTIONS, partials: this.#partials };
     try {
-      return withoutObjects(withBudget(() => this.#run(context, options)));
+      return rejectPrintedObjects(withBudget(() => this.#run(context, options)));
     } catch (error) {
       const known =
         error instanceof ReadError ||
@@ -370,7 +374,7 @@ export class Template {
         error instanceof GoCallError ||
         error instanceof BadPatternError ||
         error instanceof Handlebars.Exception;
-      const text = known ? messageOf(error) : `template failed: ${messageOf(error)}`;
+      const text = known ? toErrorMessage(error) : `template failed: ${toErrorMessage(error)}`;
       const helper = Object.keys(environment.helpers).find((name) => text.startsWith(`${name}:`));
       const place = helper === undefined ? this.#name : `${this.#name}: ${helper}`;
       throw new TemplateError(`${this.#name}: ${text.replaceAll(PRINTED_OBJECT, 'an object')}`, {
@@ -385,16 +389,27 @@ export class Template {
 
 type Call = hbs.AST.MustacheStatement | hbs.AST.BlockStatement | hbs.AST.SubExpression;
 
-function pathTo(name: string, loc: hbs.AST.SourceLocation): hbs.AST.PathExpression {
+function createPath(name: string, loc: hbs.AST.SourceLocation): hbs.AST.PathExpression {
   return { type: 'PathExpression', data: false, depth: 0, parts: [name], original: name, loc };
 }
 
 type Path = hbs.AST.PathExpression;
 
 /** Returns a statement that prints the result of a helper with one argument. */
-function printing(name: string, value: hbs.AST.Expression, strip: hbs.AST.StripFlags): hbs.AST.MustacheStatement {
+function createHelperStatement(
+  name: string,
+  value: hbs.AST.Expression,
+  strip: hbs.AST.StripFlags,
+): hbs.AST.MustacheStatement {
   const { loc } = value;
-  const statement = { type: 'MustacheStatement', path: pathTo(name, loc), params: [value], escaped: false, strip, loc };
+  const statement = {
+    type: 'MustacheStatement',
+    path: createPath(name, loc),
+    params: [value],
+    escaped: false,
+    strip,
+    loc,
+  };
   return statement as unknown as hbs.AST.MustacheStatement;
 }
 
@@ -416,7 +431,7 @@ class Rewriter extends Handlebars.Visitor {
     const length = texts.reduce((sum, { value }) => sum + value.length, 0);
     const size = { type: 'NumberLiteral', value: length, original: length, loc } as hbs.AST.NumberLiteral;
     // Its empty string also stops Handlebars, which joins output with `+`, from adding two numbers.
-    body.unshift(printing(BEGIN, size, { open: false, close: false }));
+    body.unshift(createHelperStatement(BEGIN, size, { open: false, close: false }));
   }
   override MustacheStatement(statement: hbs.AST.MustacheStatement): void {
     super.MustacheStatement(statement);
@@ -427,7 +442,7 @@ class Rewriter extends Handlebars.Visitor {
     const call = { type: 'SubExpression', path, params, hash, loc } as hbs.AST.SubExpression;
     // A missing name is an error, as it is in a standalone statement.
     const value = isCall ? call : Object.assign(path, { strict: true });
-    Object.assign(statement, printing(PRINT, value, statement.strip), { hash: undefined });
+    Object.assign(statement, createHelperStatement(PRINT, value, statement.strip), { hash: undefined });
   }
   override BlockStatement(statement: hbs.AST.BlockStatement): void {
     super.BlockStatement(statement);
@@ -446,16 +461,16 @@ class Rewriter extends Handlebars.Visitor {
     const { original } = call.path as hbs.AST.PathExpression;
     if (!Object.hasOwn(RENAMED, original) || (original !== 'index' && this.#names.includes(original))) return;
     const isCall = call.params.length > 0 || (original === 'services' && call.type !== 'MustacheStatement');
-    if (isCall) call.path = pathTo(RENAMED[original]!, call.loc);
+    if (isCall) call.path = createPath(RENAMED[original]!, call.loc);
   }
 }
 
 function compile(name: string, text: string): Handlebars.TemplateDelegate {
   try {
-    const program = environment.parse(expectFlat(keepBackslashes(text)));
+    const program = environment.parse(checkNestingDepth(preserveBackslashes(text)));
     new Rewriter().accept(program);
     return environment.compile<object>(program, COMPILE_OPTIONS);
   } catch (error) {
-    throw new TemplateError(`${name}: ${messageOf(error)}`);
+    throw new TemplateError(`${name}: ${toErrorMessage(error)}`);
   }
 }

@@ -15,7 +15,7 @@ export interface NameResolver {
 }
 
 /** Uses the system resolver. SRV records come from the system's configured DNS servers. */
-export function systemResolver(): NameResolver {
+export function createSystemResolver(): NameResolver {
   // Created lazily, because it reads the system configuration and few templates need it.
   let resolver: Resolver | undefined;
   const dns = () => (resolver ??= new Resolver({ timeout: LOOKUP_TIMEOUT_MS / 2, tries: 2 }));
@@ -31,8 +31,8 @@ export function systemResolver(): NameResolver {
   };
 }
 
-async function answerOf<T>(asked: Promise<readonly T[]>): Promise<readonly T[]> {
-  return (await withTimeout(asked, LOOKUP_TIMEOUT_MS).catch(() => undefined)) ?? [];
+async function awaitAnswer<T>(query: Promise<readonly T[]>): Promise<readonly T[]> {
+  return (await withTimeout(query, LOOKUP_TIMEOUT_MS).catch(() => undefined)) ?? [];
 }
 
 interface Entry {
@@ -48,7 +48,7 @@ export class NameCache implements NameLookups {
   readonly #resolver: NameResolver;
   readonly #entries = new Map<string, Entry>();
 
-  constructor(resolver: NameResolver = systemResolver()) {
+  constructor(resolver: NameResolver = createSystemResolver()) {
     this.#resolver = resolver;
   }
 
@@ -58,11 +58,11 @@ export class NameCache implements NameLookups {
   }
 
   addresses(name: string): readonly string[] {
-    return this.#answer(`address ${name}`, () => this.#resolver.addresses(name)) as readonly string[];
+    return this.#getAnswer(`address ${name}`, () => this.#resolver.addresses(name)) as readonly string[];
   }
 
   services(name: string): readonly ServiceRecord[] {
-    return this.#answer(`service ${name}`, () => this.#resolver.services(name)) as readonly ServiceRecord[];
+    return this.#getAnswer(`service ${name}`, () => this.#resolver.services(name)) as readonly ServiceRecord[];
   }
 
   /** The cached results, for a render that must not trigger lookups. */
@@ -76,23 +76,23 @@ export class NameCache implements NameLookups {
 
   /** Resolves either the unresolved names or all names still in use. Never rejects. */
   async resolve(which: 'all' | 'unresolved'): Promise<void> {
-    const asked: Promise<void>[] = [];
+    const lookups: Promise<void>[] = [];
     for (const [id, entry] of this.#entries) {
       if (which === 'all' && !entry.wanted) this.#entries.delete(id);
       else if (which === 'all' || entry.answer === undefined) {
         if (which === 'all') entry.wanted = false;
-        asked.push(
-          answerOf(entry.ask()).then((answer) => {
+        lookups.push(
+          awaitAnswer(entry.ask()).then((answer) => {
             entry.answer = answer;
           }),
         );
       }
     }
-    await Promise.all(asked);
+    await Promise.all(lookups);
   }
 
-  #answer(id: string, ask: Entry['ask']): readonly unknown[] {
-    const entry = this.#entries.get(id) ?? { ask, answer: undefined, wanted: true };
+  #getAnswer(id: string, query: Entry['ask']): readonly unknown[] {
+    const entry = this.#entries.get(id) ?? { ask: query, answer: undefined, wanted: true };
     this.#entries.set(id, entry);
     entry.wanted = true;
     return entry.answer ?? [];

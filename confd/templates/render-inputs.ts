@@ -3,7 +3,7 @@ import type { ServiceSource } from '../../lib/go-template/services.ts';
 import type { KeyPair } from '../keys/reader.ts';
 
 /** Render inputs other than the keys. */
-export interface RenderMoment {
+export interface RenderInputs {
   readonly names: NameLookups;
   readonly services?: ServiceSource | undefined;
   readonly now: Date;

@@ -8,7 +8,7 @@ import {
   toTaggedQuery,
 } from '../../lib/go-template/services.ts';
 import { renderBudget } from './render-budget.ts';
-import { bareRecord, HelperError, textArgument } from './text-helpers.ts';
+import { createBareRecord, expectString, HelperError } from './text-helpers.ts';
 
 /** Budget cost of converting one instance. */
 const INSTANCE_STEPS = 8;
@@ -26,19 +26,19 @@ function read<T>(name: string, source: ServiceSource | undefined, run: (source: 
 /** `hash` contains the filters, each with a value or a list of values. */
 export function listInstances(source: ServiceSource | undefined, name: unknown, hash: object): object[] {
   const filters = Object.entries(hash).flatMap(([filter, values]: [string, unknown]) =>
-    [values].flat().map((value): ServiceFilter => [filter, textArgument('service', value)]),
+    [values].flat().map((value): ServiceFilter => [filter, expectString('service', value)]),
   );
   const all = read('service', source, (services) =>
-    services.instances(toTaggedQuery(services, textArgument('service', name), filters)),
+    services.instances(toTaggedQuery(services, expectString('service', name), filters)),
   );
   renderBudget().spend(all.length * INSTANCE_STEPS);
   return all.filter(hasPort).map(toRecord);
 }
 
 function toRecord({ detailsError, ...instance }: ServiceInstance): object {
-  const entries = Object.entries({ ...instance, attrs: bareRecord(Object.entries(instance.attrs)) });
-  if (detailsError === undefined) return bareRecord(entries);
-  const record = bareRecord(entries.filter(([field]) => !DETAIL_FIELDS.includes(field)));
+  const entries = Object.entries({ ...instance, attrs: createBareRecord(Object.entries(instance.attrs)) });
+  if (detailsError === undefined) return createBareRecord(entries);
+  const record = createBareRecord(entries.filter(([field]) => !DETAIL_FIELDS.includes(field)));
   const get = (): never => {
     throw detailsError;
   };
@@ -48,6 +48,6 @@ function toRecord({ detailsError, ...instance }: ServiceInstance): object {
 
 export function listServices(source: ServiceSource | undefined): string[] {
   const names = read('services', source, (services) => services.summaries()).map(({ name }) => name);
-  renderBudget().items(names.length);
+  renderBudget().chargeItems(names.length);
   return names;
 }

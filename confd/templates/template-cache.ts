@@ -3,12 +3,12 @@
  * inode changes, and recompiled when its content changes.
  */
 import { join, resolve } from 'node:path';
-import { includedNames } from '../../lib/go-template/include.ts';
+import { findIncludedFiles } from '../../lib/go-template/include.ts';
 import { readWholeFile, statFile } from '../../lib/host/file-calls.ts';
-import { settled } from '../../lib/host/settled.ts';
+import { waitUntilSettled } from '../../lib/host/settled.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { Engine } from './engine-choice.ts';
-import { partialNames, TemplateError } from './handlebars.ts';
+import { findPartialNames, TemplateError } from './handlebars.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 
 /** Maximum number of partials and included files per template, including nested files. */
@@ -18,7 +18,7 @@ const MISSING = 'missing';
 const SERVICE_CALL = /\{\{[^{}]{0,200}\bservice\s/;
 
 /** The content of a template and all of its dependencies. */
-class Contents {
+class TemplateSources {
   readonly main: Buffer;
   /** Partials of Handlebars templates, by name. */
   readonly partials = new Map<string, Buffer>();
@@ -29,14 +29,14 @@ class Contents {
     this.main = main;
   }
 
-  equals(other: Contents): boolean {
+  equals(other: TemplateSources): boolean {
     const same = (a: ReadonlyMap<string, Buffer>, b: ReadonlyMap<string, Buffer>) =>
       a.size === b.size && [...a].every(([name, content]) => b.get(name)?.equals(content));
     return this.main.equals(other.main) && same(this.partials, other.partials) && same(this.included, other.included);
   }
 
   /** Returns the name of a file that has become empty since an earlier version, or '' for the template itself. */
-  emptied(earlier: Contents): string | undefined {
+  findEmptiedFile(earlier: TemplateSources): string | undefined {
     if (this.main.length === 0 && earlier.main.length > 0) return '';
     for (const [name, content] of [...this.partials, ...this.included]) {
       const before = earlier.partials.get(name) ?? earlier.included.get(name);
@@ -50,7 +50,7 @@ interface CachedTemplate {
   path: string;
   /** The mtime, size and inode of every file that was read or probed. */
   stamps: ReadonlyMap<string, string>;
-  contents: Contents;
+  contents: TemplateSources;
   template: CompiledTemplate;
 }
 
@@ -62,13 +62,13 @@ async function readTemplateFile(path: string): Promise<Buffer> {
     : content;
 }
 
-async function stampOf(path: string): Promise<string> {
+async function readStamp(path: string): Promise<string> {
   const found = await statFile(path).catch(() => undefined);
   return found === undefined ? MISSING : `${found.mtimeMs}:${found.size}:${found.ino}`;
 }
 
 export class TemplateCache {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #cached = new Map<string, CachedTemplate>();
   /** Files read or probed by the last failed load, keyed by template path. */
   readonly #failed = new Map<string, ReadonlyMap<string, string>>();
@@ -76,8 +76,8 @@ export class TemplateCache {
   readonly #callingService = new Set<string>();
 
   /** `directory` contains the partials. */
-  constructor(folder: string) {
-    this.#folder = resolve(folder);
+  constructor(directory: string) {
+    this.#directory = resolve(directory);
   }
 
   /**
@@ -89,14 +89,14 @@ export class TemplateCache {
     const cached = this.#cached.get(id);
     if (cached !== undefined && (await this.#isCurrent(cached))) return cached.template;
     // A running renderer may see a file that is still being written.
-    if (cached !== undefined) await settled(path);
-    const stamps = new Map([[path, await stampOf(path)]]);
+    if (cached !== undefined) await waitUntilSettled(path);
+    const stamps = new Map([[path, await readStamp(path)]]);
     this.#failed.set(path, stamps);
-    const contents = new Contents(await readTemplateFile(path));
-    await this.#readOthers(path, contents, stamps, engine);
-    const emptied = cached && contents.emptied(cached.contents);
+    const contents = new TemplateSources(await readTemplateFile(path));
+    await this.#readDependencies(path, contents, stamps, engine);
+    const emptied = cached && contents.findEmptiedFile(cached.contents);
     if (emptied !== undefined) {
-      const file = emptied === '' ? path : join(this.#folder, emptied);
+      const file = emptied === '' ? path : join(this.#directory, emptied);
       throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
     const { main, partials, included } = contents;
@@ -115,7 +115,7 @@ export class TemplateCache {
   }
 
   /** Returns the sources of a loaded template and all of its dependencies. */
-  textsOf(path: string): string[] {
+  listSources(path: string): string[] {
     const cached = [...this.#cached.values()].find((entry) => entry.path === path);
     if (cached === undefined) return [];
     const { main, partials, included } = cached.contents;
@@ -135,52 +135,52 @@ export class TemplateCache {
 
   /** Invalidates a changed file, even if its mtime is unchanged. Returns the paths of all affected templates. */
   touch(path: string): Set<string> {
-    const concerned = new Set([path]);
+    const affected = new Set([path]);
     for (const cached of this.#cached.values()) {
       if (!cached.stamps.has(path)) continue;
       cached.stamps = new Map([[path, '']]);
-      concerned.add(cached.path);
+      affected.add(cached.path);
     }
-    for (const [template, stamps] of this.#failed) if (stamps.has(path)) concerned.add(template);
-    return concerned;
+    for (const [template, stamps] of this.#failed) if (stamps.has(path)) affected.add(template);
+    return affected;
   }
 
   async #isCurrent({ stamps }: CachedTemplate): Promise<boolean> {
-    for (const [path, stamp] of stamps) if ((await stampOf(path)) !== stamp) return false;
+    for (const [path, stamp] of stamps) if ((await readStamp(path)) !== stamp) return false;
     return true;
   }
 
   /** Recursively reads a template's partials and included files. */
-  async #readOthers(
+  async #readDependencies(
     path: string,
-    { main, partials, included }: Contents,
+    { main, partials, included }: TemplateSources,
     stamps: Map<string, string>,
     engine: Engine | undefined,
   ): Promise<void> {
-    const waiting = [main];
-    const keep = (files: Map<string, Buffer>, name: string, content: Buffer): void => {
+    const queue = [main];
+    const addFile = (files: Map<string, Buffer>, name: string, content: Buffer): void => {
       if (partials.size + included.size === PARTIALS_MAX) {
         throw new TemplateError(`${path}: too many partials; the limit is ${PARTIALS_MAX}`);
       }
       files.set(name, content);
-      waiting.push(content);
+      queue.push(content);
     };
-    for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+    for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
       const text = bytesToText(next);
-      for (const name of engine !== 'go' && /\{\{~?#?>/.test(text) ? partialNames(text) : []) {
-        if (!partials.has(name)) keep(partials, name, await this.#readPartial(path, name, stamps));
+      for (const name of engine !== 'go' && /\{\{~?#?>/.test(text) ? findPartialNames(text) : []) {
+        if (!partials.has(name)) addFile(partials, name, await this.#readPartial(path, name, stamps));
       }
-      for (const name of engine === 'handlebars' ? [] : includedNames(text)) {
+      for (const name of engine === 'handlebars' ? [] : findIncludedFiles(text)) {
         const content = included.has(name) ? undefined : await this.#readFile(name, [''], stamps);
-        if (content !== undefined) keep(included, name, content);
+        if (content !== undefined) addFile(included, name, content);
       }
     }
   }
 
   async #readPartial(path: string, name: string, stamps: Map<string, string>): Promise<Buffer> {
-    const file = join(this.#folder, name);
-    if (!file.startsWith(`${this.#folder}/`)) {
-      throw new TemplateError(`${path}: partial ${name} is outside ${this.#folder}`);
+    const file = join(this.#directory, name);
+    if (!file.startsWith(`${this.#directory}/`)) {
+      throw new TemplateError(`${path}: partial ${name} is outside ${this.#directory}`);
     }
     const content = await this.#readFile(name, ['', '.hbs'], stamps);
     if (content !== undefined) return content;
@@ -188,13 +188,17 @@ export class TemplateCache {
   }
 
   /** Returns the content of the first matching file in the template directory, or undefined. */
-  async #readFile(name: string, endings: readonly string[], stamps: Map<string, string>): Promise<Buffer | undefined> {
-    const file = join(this.#folder, name);
-    if (!file.startsWith(`${this.#folder}/`)) return undefined;
-    for (const ending of endings) {
-      const stamp = await stampOf(file + ending);
-      stamps.set(file + ending, stamp);
-      if (stamp !== MISSING) return readTemplateFile(file + ending);
+  async #readFile(
+    name: string,
+    extensions: readonly string[],
+    stamps: Map<string, string>,
+  ): Promise<Buffer | undefined> {
+    const file = join(this.#directory, name);
+    if (!file.startsWith(`${this.#directory}/`)) return undefined;
+    for (const extension of extensions) {
+      const stamp = await readStamp(file + extension);
+      stamps.set(file + extension, stamp);
+      if (stamp !== MISSING) return readTemplateFile(file + extension);
     }
     return undefined;
   }

@@ -7,22 +7,22 @@ import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { Reader } from '../keys/reader.ts';
-import { chooseEngine, difference, type Engine } from './engine-choice.ts';
+import { chooseEngine, describeEngineDifference, type Engine } from './engine-choice.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
-import type { RenderMoment } from './render-inputs.ts';
+import type { RenderInputs } from './render-inputs.ts';
 
 export interface CompiledTemplate {
   readonly engine: Engine;
   /** Set if the file is valid in both languages but renders differently. */
   readonly warning: string | undefined;
   /** Returns the content of the target. Throws {@link TemplateError}. */
-  render(keys: Reader, moment: RenderMoment): Buffer;
+  render(keys: Reader, moment: RenderInputs): Buffer;
 }
 
 const LANGUAGE = { go: 'a Go template', handlebars: 'Handlebars' } as const;
 
 /** Rejects UTF-16 text, because its `{{` would not be found. */
-function refuseWideText(path: string, bytes: Buffer): void {
+function rejectUtf16(path: string, bytes: Buffer): void {
   const mark = bytes.subarray(0, 2).toString('hex');
   if (mark === 'fffe' || mark === 'feff' || bytes.includes('{\0{')) {
     throw new TemplateError(`${path}: the file is encoded as UTF-16; save it as UTF-8`);
@@ -68,14 +68,14 @@ export function compileTemplate(
   partials: Partials = {},
   included: IncludedFiles = new Map(),
 ): CompiledTemplate {
-  refuseWideText(path, bytes);
+  rejectUtf16(path, bytes);
   const text = bytesToText(bytes);
   const named = engine ?? (/\.(?:hbs|handlebars)$/.test(path) ? 'handlebars' : undefined);
   const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included);
   const chosen = named ?? chooseEngine(text, go instanceof GoTemplate);
   if (chosen === 'handlebars') {
     const template = withHint(chosen, () => new Template(path, text, partials));
-    const differs = go instanceof GoTemplate ? difference(text) : undefined;
+    const differs = go instanceof GoTemplate ? describeEngineDifference(text) : undefined;
     return {
       engine: chosen,
       warning:

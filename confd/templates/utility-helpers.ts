@@ -6,23 +6,23 @@ import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import { interfaceAddress } from '../../lib/go-template/interface-address.ts';
+import { findInterfaceAddress } from '../../lib/go-template/interface-address.ts';
 import { findPattern, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
-import { wordFormats } from '../../lib/go-template/word-quoting.ts';
+import { quotingFunctions } from '../../lib/go-template/word-quoting.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { trimSpace } from '../../lib/text/runes.ts';
 import { renderBudget } from './render-budget.ts';
-import { HelperError, type HelperFunction, size, textArgument, truthy } from './text-helpers.ts';
+import { expectString, getLength, HelperError, type HelperFunction, isTruthy } from './text-helpers.ts';
 
 /** Maximum number of spaces that `indent` adds to a line. */
 const INDENT_MAX = 1_000;
-const MANY = Number.POSITIVE_INFINITY;
+const VARIADIC = Number.POSITIVE_INFINITY;
 
 /** Creates a helper that calls `run` with string arguments and prefixes pattern errors with the function name. */
-function matching<T>(name: string, run: (...texts: string[]) => T): (...args: unknown[]) => T {
+function createRegexHelper<T>(name: string, run: (...texts: string[]) => T): (...args: unknown[]) => T {
   return (...args) => {
     try {
-      return renderBudget().timed(() => run(...args.map((arg) => textArgument(name, arg))));
+      return renderBudget().chargeCpuTime(() => run(...args.map((arg) => expectString(name, arg))));
     } catch (error) {
       throw error instanceof PatternError ? new HelperError(`${name}: ${error.message}`) : error;
     }
@@ -34,29 +34,29 @@ function indent(name: string, columns: unknown, value: unknown): string {
   if (!Number.isInteger(count) || count < 0 || count > INDENT_MAX) {
     throw new HelperError(`${name}: expected a number of spaces from 0 to ${INDENT_MAX}`);
   }
-  const lines = textArgument(name, value).split('\n');
-  renderBudget().make(lines.reduce((length, line) => length + line.length + count + 1, 0));
+  const lines = expectString(name, value).split('\n');
+  renderBudget().chargeString(lines.reduce((length, line) => length + line.length + count + 1, 0));
   const space = ' '.repeat(count);
   return space + lines.join(`\n${space}`);
 }
 
 function index(value: unknown, ...keys: unknown[]): unknown {
-  return keys.reduce((of, key) => {
-    const known = Array.isArray(of)
-      ? Number.isInteger(key) && Object.hasOwn(of, key as number)
-      : typeof of === 'object' && of !== null && Object.hasOwn(of, String(key));
+  return keys.reduce((container, key) => {
+    const known = Array.isArray(container)
+      ? Number.isInteger(key) && Object.hasOwn(container, key as number)
+      : typeof container === 'object' && container !== null && Object.hasOwn(container, String(key));
     if (!known) throw new HelperError('index: key not found or index out of range');
-    return (of as Record<string, unknown>)[String(key)];
+    return (container as Record<string, unknown>)[String(key)];
   }, value);
 }
 
 function isEmpty(value: unknown): boolean {
-  if (typeof value === 'object' && value !== null) return size(value) === 0;
-  return !truthy(value);
+  if (typeof value === 'object' && value !== null) return getLength(value) === 0;
+  return !isTruthy(value);
 }
 
 function fileExists(path: unknown): boolean {
-  return statSync(textArgument('fileExists', path), { throwIfNoEntry: false }) !== undefined;
+  return statSync(expectString('fileExists', path), { throwIfNoEntry: false }) !== undefined;
 }
 
 function toJson(value: unknown, space?: number): string {
@@ -65,17 +65,17 @@ function toJson(value: unknown, space?: number): string {
     renderBudget().spend(1);
     if (typeof item === 'string') {
       length += item.length;
-      renderBudget().make(length, item.length);
+      renderBudget().chargeString(length, item.length);
     }
     return item;
   };
   return JSON.stringify(value, count, space) ?? 'null';
 }
 
-function wordHelper(name: string, run: (text: string) => string): HelperFunction {
+function createWordHelper(name: string, run: (text: string) => string): HelperFunction {
   return (value) => {
     try {
-      return byteStringToText(run(textToByteString(textArgument(name, value))));
+      return byteStringToText(run(textToByteString(expectString(name, value))));
     } catch (error) {
       throw error instanceof GoCallError ? new HelperError(`${name}: ${error.message}`) : error;
     }
@@ -85,28 +85,32 @@ function wordHelper(name: string, run: (text: string) => string): HelperFunction
 /** Functions by name, with their minimum and maximum number of arguments. */
 export const utilityHelpers: Readonly<Record<string, readonly [HelperFunction, number, number]>> = {
   ...Object.fromEntries(
-    Object.entries(wordFormats).map(([name, run]) => [name, [wordHelper(name, run), 1, 1]] as const),
+    Object.entries(quotingFunctions).map(([name, run]) => [name, [createWordHelper(name, run), 1, 1]] as const),
   ),
   default: [(fallback, value) => (isEmpty(value) ? fallback : value), 2, 2],
-  coalesce: [(...values) => values.find((value) => !isEmpty(value)) ?? '', 1, MANY],
-  ternary: [(yes, no, condition) => (truthy(condition) ? yes : no), 3, 3],
+  coalesce: [(...values) => values.find((value) => !isEmpty(value)) ?? '', 1, VARIADIC],
+  ternary: [(yes, no, condition) => (isTruthy(condition) ? yes : no), 3, 3],
   empty: [isEmpty, 1, 1],
-  index: [index, 2, MANY],
-  list: [(...values) => values, 0, MANY],
-  trim: [(text) => trimSpace(textArgument('trim', text)), 1, 1],
-  quote: [(text) => JSON.stringify(textArgument('quote', text)), 1, 1],
-  squote: [(text) => `'${textArgument('squote', text).replaceAll("'", "''")}'`, 1, 1],
+  index: [index, 2, VARIADIC],
+  list: [(...values) => values, 0, VARIADIC],
+  trim: [(text) => trimSpace(expectString('trim', text)), 1, 1],
+  quote: [(text) => JSON.stringify(expectString('quote', text)), 1, 1],
+  squote: [(text) => `'${expectString('squote', text).replaceAll("'", "''")}'`, 1, 1],
   indent: [(columns, text) => indent('indent', columns, text), 2, 2],
   nindent: [(columns, text) => `\n${indent('nindent', columns, text)}`, 2, 2],
-  hasPrefix: [(text, part) => textArgument('hasPrefix', text).startsWith(textArgument('hasPrefix', part)), 2, 2],
-  hasSuffix: [(text, part) => textArgument('hasSuffix', text).endsWith(textArgument('hasSuffix', part)), 2, 2],
-  regexMatch: [matching('regexMatch', (pattern, text) => findPattern(pattern!, text!) !== undefined), 2, 2],
-  regexFind: [matching('regexFind', (pattern, text) => findPattern(pattern!, text!) ?? ''), 2, 2],
-  regexReplaceAll: [matching('regexReplaceAll', (pattern, text, by) => replacePattern(pattern!, text!, by!)), 3, 3],
+  hasPrefix: [(text, part) => expectString('hasPrefix', text).startsWith(expectString('hasPrefix', part)), 2, 2],
+  hasSuffix: [(text, part) => expectString('hasSuffix', text).endsWith(expectString('hasSuffix', part)), 2, 2],
+  regexMatch: [createRegexHelper('regexMatch', (pattern, text) => findPattern(pattern!, text!) !== undefined), 2, 2],
+  regexFind: [createRegexHelper('regexFind', (pattern, text) => findPattern(pattern!, text!) ?? ''), 2, 2],
+  regexReplaceAll: [
+    createRegexHelper('regexReplaceAll', (pattern, text, by) => replacePattern(pattern!, text!, by!)),
+    3,
+    3,
+  ],
   sha256sum: [
     (text) =>
       createHash('sha256')
-        .update(textToBytes(textArgument('sha256sum', text)))
+        .update(textToBytes(expectString('sha256sum', text)))
         .digest('hex'),
     1,
     1,
@@ -115,6 +119,6 @@ export const utilityHelpers: Readonly<Record<string, readonly [HelperFunction, n
   toPrettyJson: [(value) => toJson(value, 2), 1, 1],
   hostname: [() => hostname(), 0, 0],
   fileExists: [fileExists, 1, 1],
-  lookupIfaceIPV4: [(device) => interfaceAddress(textArgument('lookupIfaceIPV4', device), 'IPv4'), 1, 1],
-  lookupIfaceIPV6: [(device) => interfaceAddress(textArgument('lookupIfaceIPV6', device), 'IPv6'), 1, 1],
+  lookupIfaceIPV4: [(device) => findInterfaceAddress(expectString('lookupIfaceIPV4', device), 'IPv4'), 1, 1],
+  lookupIfaceIPV6: [(device) => findInterfaceAddress(expectString('lookupIfaceIPV6', device), 'IPv6'), 1, 1],
 };

@@ -5,5 +5,5 @@ import type { Problem } from './problems.ts';
 
 const lookup = createLookup<typeof import('./causes.ts')>();
 
-export const findCauseLater = (problem: Problem): Cause | undefined =>
+export const findCauseLazily = (problem: Problem): Cause | undefined =>
   lookup('', () => import('./causes.ts'))?.findCause(problem);

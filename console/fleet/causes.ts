@@ -4,14 +4,14 @@ import { createLookup } from '../parts/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import { readChangesBetween } from './change-details.ts';
-import { type Change, changesByPeople } from './changes.ts';
-import { differenceOf } from './differences.ts';
+import { type Change, userChanges } from './changes.ts';
+import { lookupDifference } from './differences.ts';
 import { isSoleCause } from './effects.ts';
 import { files, type RenderedFile } from './files.ts';
 import { keysRead } from './keys-read.ts';
 import { readHealthyAt } from './past-instances.ts';
-import { type Phrase, phrase, span } from './phrase.ts';
-import { type Problem, personOf } from './problems.ts';
+import { buildPhrase, formatTimeSpan, type Phrase } from './phrase.ts';
+import { formatAuthorName, type Problem } from './problems.ts';
 import { failures } from './records.ts';
 import { findFailedRender } from './renders.ts';
 import { roots, type Service, services } from './services.ts';
@@ -30,7 +30,7 @@ const FAILURE_DELAY_MS_MAX = 15 * 60_000;
 export function findCause(problem: Problem): Cause | undefined {
   const found = findChange(problem);
   if (found === undefined || found.byProgram) return undefined;
-  const newest = changesByPeople.value.find(({ key }) => key === found.key);
+  const newest = userChanges.value.find(({ key }) => key === found.key);
   return { change: found, clause: describeCause(found, problem), canUndo: newest?.revision === found.revision };
 }
 
@@ -40,7 +40,7 @@ function findChange({ kind, subject, link, since }: Problem): Change | undefined
   const file = kind === 'file' ? files.value.find(({ id }) => id === link[1]) : undefined;
   const render = file && findFailedRender(file);
   if (render === undefined) return undefined;
-  const direct = changesByPeople.value.find((change) => isSoleCause(change, render));
+  const direct = userChanges.value.find((change) => isSoleCause(change, render));
   if (direct !== undefined) return direct;
   const service = findFailedService(file!);
   return service === undefined ? undefined : findServiceCause(service.name);
@@ -102,14 +102,18 @@ async function readServiceCause(
 function describeCause(change: Change, { kind, subject, since }: Problem): Phrase {
   if (kind !== 'service') return [];
   const path = toLossyText(change.key).split('/');
-  const values = { gap: span(since! - change.time!), who: personOf(change.author), key: path.at(-1)! };
-  const difference = differenceOf(change);
+  const values = {
+    gap: formatTimeSpan(since! - change.time!),
+    who: formatAuthorName(change.author),
+    key: path.at(-1)!,
+  };
+  const difference = lookupDifference(change);
   if (difference?.kind !== 'setting' || difference.name === '') {
-    return phrase(t(', {gap} after {who} changed {key}'), values);
+    return buildPhrase(t(', {gap} after {who} changed {key}'), values);
   }
   const named = { ...values, what: difference.name };
   // A setting under a directory named after the service belongs to that service.
   return path.includes(subject)
-    ? phrase(t(', {gap} after {who} changed its {what}'), named)
-    : phrase(t(', {gap} after {who} changed {what} in {key}'), named);
+    ? buildPhrase(t(', {gap} after {who} changed its {what}'), named)
+    : buildPhrase(t(', {gap} after {who} changed {what} in {key}'), named);
 }

@@ -3,7 +3,7 @@
 import { isReport } from '../../model/records/system-keys.ts';
 import type { Bytes } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
-import { type Change, PAGE, readChanges } from './changes.ts';
+import { type Change, PAGE_SIZE, readChanges } from './changes.ts';
 
 /**
  * Returns all changes from revision `first` to `last`, excluding reports, or undefined if there are too many to read.
@@ -17,14 +17,19 @@ export async function readChangesBetween(
   // The cursor is the position of a change, and the page begins just before it.
   const { changes: found, next } = await readChanges(
     prefix,
-    { limit: PAGE, from: first, cursor: `${last + 1}.0` },
+    { limit: PAGE_SIZE, from: first, cursor: `${last + 1}.0` },
     isKey,
   );
   return next === '' ? found.filter(({ key }) => !isReport(key)) : undefined;
 }
 
 /** Returns the values before and after a change. A value is undefined if the key did not exist. */
-export async function valuesOf({ key, revision: at, created, type }: Change): Promise<readonly (Bytes | undefined)[]> {
+export async function readChangeValues({
+  key,
+  revision: at,
+  created,
+  type,
+}: Change): Promise<readonly (Bytes | undefined)[]> {
   const [before, after] = await Promise.all([
     created ? undefined : readKey(key, at - 1),
     type === 'delete' ? undefined : readKey(key, at),

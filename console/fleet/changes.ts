@@ -10,7 +10,7 @@ import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { revision, watch } from '../store/live.ts';
 import { listReadable } from '../store/permissions.ts';
 import { rpc } from '../store/session.ts';
-import { shared } from '../store/shared.ts';
+import { withRefCount } from '../store/shared.ts';
 
 export interface Change {
   readonly type: 'put' | 'delete';
@@ -45,22 +45,24 @@ interface WireChange {
 }
 
 /** Maximum number of changes retained per kind (user or automated). */
-const KEPT_MAX = 100;
+const RETAINED_MAX = 100;
 /** Changes per request, and the maximum number of pages read to find enough user changes. */
-export const PAGE = 500;
+export const PAGE_SIZE = 500;
 const PAGES_MAX = 4;
 /** Each watch message contains at most this many of the latest changes, plus as many user changes. */
-const NEWEST = 40;
+const WATCH_BATCH_MAX = 40;
 /** Maximum number of changes per author lookup. */
-const ASKED_MAX = 1000;
+const AUTHOR_BATCH_MAX = 1000;
 /** Minimum interval between author lookups. */
-const ASK_MS = 1000;
+const AUTHOR_LOOKUP_INTERVAL_MS = 1000;
 
-const all = signal<readonly Change[]>([]);
+const allChanges = signal<readonly Change[]>([]);
 export const changesState = signal<'reading' | 'ready' | 'failed'>('reading');
 /** Newest first. */
-export const changes = computed(() => all.value.filter(({ key }) => !isReport(key)).slice(0, KEPT_MAX));
-export const changesByPeople = computed(() => all.value.filter(({ byProgram }) => !byProgram).slice(0, KEPT_MAX));
+export const changes = computed(() => allChanges.value.filter(({ key }) => !isReport(key)).slice(0, RETAINED_MAX));
+export const userChanges = computed(() =>
+  allChanges.value.filter(({ byProgram }) => !byProgram).slice(0, RETAINED_MAX),
+);
 
 export const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX);
 
@@ -68,7 +70,7 @@ export const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX
 const isBookkeeping = (key: Bytes, isNew: boolean): boolean =>
   key.startsWith(CONFIGURATIONS_PREFIX) || (isRelease(key) && !isNew);
 
-function changeOf({ type, key: name64, revision: at, create_revision: created, author = {} }: WireChange): Change {
+function parseChange({ type, key: name64, revision: at, create_revision: created, author = {} }: WireChange): Change {
   const { name = '', kind = 'UNKNOWN', reason = '', automated = false, time_ms: ms = '0' } = author;
   const key = atob(name64);
   const isNew = created === at;
@@ -99,59 +101,59 @@ export async function readChanges(
   { limit, from = 0, cursor = '' }: ChangesQuery,
   isKey = false,
 ): Promise<{ readonly changes: readonly Change[]; readonly next: string }> {
-  const answer = await rpc<{ changes?: readonly WireChange[]; next?: string }>('history/changes', {
+  const response = await rpc<{ changes?: readonly WireChange[]; next?: string }>('history/changes', {
     key: btoa(prefix === '' ? '\0' : prefix),
     range_end: isKey ? '' : btoa(prefixEnd(prefix)),
     limit: String(limit),
     min_revision: String(from),
     cursor,
   });
-  return { changes: (answer.changes ?? []).map(changeOf), next: answer.next ?? '' };
+  return { changes: (response.changes ?? []).map(parseChange), next: response.next ?? '' };
 }
 
-async function readEarlier(prefix: Bytes): Promise<void> {
+async function loadHistory(prefix: Bytes): Promise<void> {
   const found: Change[] = [];
-  let people = 0;
+  let userCount = 0;
   let cursor = '';
-  for (let page = 0; page < PAGES_MAX && people < KEPT_MAX; page++) {
-    const answer = await readChanges(prefix, { limit: PAGE, cursor });
-    for (const change of answer.changes) if (!change.byProgram) people++;
-    found.push(...answer.changes);
-    cursor = answer.next;
+  for (let page = 0; page < PAGES_MAX && userCount < RETAINED_MAX; page++) {
+    const response = await readChanges(prefix, { limit: PAGE_SIZE, cursor });
+    for (const change of response.changes) if (!change.byProgram) userCount++;
+    found.push(...response.changes);
+    cursor = response.next;
     if (cursor === '') break;
   }
-  add(found);
+  addChanges(found);
 }
 
 /** Merges changes into the list, ignoring duplicates. */
-export function add(found: readonly Change[]): void {
-  const known = new Map([...all.peek(), ...found].map((each) => [`${each.revision} ${each.key}`, each]));
+export function addChanges(found: readonly Change[]): void {
+  const known = new Map([...allChanges.peek(), ...found].map((each) => [`${each.revision} ${each.key}`, each]));
   const sorted = [...known.values()].sort((a, b) => b.revision - a.revision);
-  let people = 0;
-  let others = 0;
-  all.value = sorted.filter(({ byProgram }) => (byProgram ? ++others : ++people) <= KEPT_MAX);
+  let userCount = 0;
+  let automatedCount = 0;
+  allChanges.value = sorted.filter(({ byProgram }) => (byProgram ? ++automatedCount : ++userCount) <= RETAINED_MAX);
 }
 
 /** Watches the changes that the user may read. Returns a function that stops watching. */
-export const followChanges = shared(() => {
-  let over = false;
+export const watchChanges = withRefCount(() => {
+  let isStopped = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  let waiting: readonly {
+  let pending: readonly {
     readonly key: Bytes;
     readonly at: number;
     readonly type: 'put' | 'delete';
     created: boolean;
   }[] = [];
-  const ask = async () => {
-    const asked = waiting;
-    waiting = [];
-    const answer = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', {
-      changes: asked.map(({ key, at }) => ({ key: btoa(key), revision: String(at) })),
+  const fetchAuthors = async () => {
+    const batch = pending;
+    pending = [];
+    const response = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', {
+      changes: batch.map(({ key, at }) => ({ key: btoa(key), revision: String(at) })),
     });
-    const { authors = [] } = answer;
-    add(
-      asked.map(({ key, at, type, created }, i) =>
-        changeOf({
+    const { authors = [] } = response;
+    addChanges(
+      batch.map(({ key, at, type, created }, i) =>
+        parseChange({
           type: type === 'delete' ? 'DELETE' : 'PUT',
           key: btoa(key),
           revision: String(at),
@@ -162,12 +164,12 @@ export const followChanges = shared(() => {
     );
   };
   const prefixes = untracked(() => listReadable('')).filter((prefix) => !isReport(prefix));
-  const follow = (key: Bytes) =>
+  const watchPrefix = (key: Bytes) =>
     watch({
       key,
       end: prefixEnd(key),
       from: revision.peek() + 1,
-      newest: NEWEST,
+      newest: WATCH_BATCH_MAX,
       people: true,
       onChanges: (list) => {
         const found = list
@@ -178,27 +180,27 @@ export const followChanges = shared(() => {
             type,
             created: pair.createRevision === pair.modRevision,
           }));
-        waiting = [...waiting, ...found].slice(-ASKED_MAX);
+        pending = [...pending, ...found].slice(-AUTHOR_BATCH_MAX);
         timer ??= setTimeout(() => {
           timer = undefined;
-          void ask().catch(() => {});
-        }, ASK_MS);
+          void fetchAuthors().catch(() => {});
+        }, AUTHOR_LOOKUP_INTERVAL_MS);
       },
       onRefused: () => {
         changesState.value = 'failed';
       },
     });
-  const stops = prefixes.map(follow);
-  Promise.all(prefixes.map(readEarlier)).then(
+  const stops = prefixes.map(watchPrefix);
+  Promise.all(prefixes.map(loadHistory)).then(
     () => {
-      if (!over) changesState.value = 'ready';
+      if (!isStopped) changesState.value = 'ready';
     },
     () => {
-      if (!over) changesState.value = 'failed';
+      if (!isStopped) changesState.value = 'failed';
     },
   );
   return () => {
-    over = true;
+    isStopped = true;
     clearTimeout(timer);
     for (const stop of stops) stop();
   };

@@ -13,25 +13,26 @@ export type ValueDifference =
   | { readonly kind: 'bytes' };
 
 /** Maximum length of a value shown in the list. */
-const SHOWN_MAX = 40;
+const DISPLAY_LENGTH_MAX = 40;
 
 export function compareValues(before: Bytes | undefined, after: Bytes | undefined): ValueDifference {
   if (after === undefined) return { kind: 'deleted' };
-  if (before === undefined) return { kind: 'new', after: after.length <= SHOWN_MAX ? (toText(after) ?? '') : '' };
+  if (before === undefined)
+    return { kind: 'new', after: after.length <= DISPLAY_LENGTH_MAX ? (toText(after) ?? '') : '' };
   if (before === after) return { kind: 'same' };
   const [old, now] = [toText(before), toText(after)];
   if (old === undefined || now === undefined || CONTROL.test(old + now)) return { kind: 'bytes' };
-  return settingOf(old, now) ?? lineOf(old, now) ?? { kind: 'lines', lines: linesOf(old, now) };
+  return diffJsonSetting(old, now) ?? diffSingleLine(old, now) ?? { kind: 'lines', lines: countChangedLines(old, now) };
 }
 
-function lineOf(old: string, now: string): ValueDifference | undefined {
+function diffSingleLine(old: string, now: string): ValueDifference | undefined {
   const [before, after] = [old.trim(), now.trim()];
-  const isShort = [before, after].every((text) => text.length <= SHOWN_MAX && !text.includes('\n'));
+  const isShort = [before, after].every((text) => text.length <= DISPLAY_LENGTH_MAX && !text.includes('\n'));
   return isShort && before !== after ? { kind: 'setting', name: '', before, after } : undefined;
 }
 
 /** Finds the only setting that differs between two JSON documents. */
-function settingOf(old: string, now: string): ValueDifference | undefined {
+function diffJsonSetting(old: string, now: string): ValueDifference | undefined {
   let [before, after]: unknown[] = [];
   try {
     [before, after] = [JSON.parse(old), JSON.parse(now)];
@@ -50,22 +51,22 @@ function settingOf(old: string, now: string): ValueDifference | undefined {
   const [shownBefore, shownAfter] = [before, after].map((value) =>
     typeof value === 'string' ? value : (JSON.stringify(value) ?? ''),
   );
-  const isShort = shownBefore!.length <= SHOWN_MAX && shownAfter!.length <= SHOWN_MAX;
+  const isShort = shownBefore!.length <= DISPLAY_LENGTH_MAX && shownAfter!.length <= DISPLAY_LENGTH_MAX;
   return name !== '' && isShort ? { kind: 'setting', name, before: shownBefore!, after: shownAfter! } : undefined;
 }
 
-function linesOf(old: string, now: string): number {
+function countChangedLines(old: string, now: string): number {
   const [before, after] = [old.split('\n'), now.split('\n')];
-  return missing(after, before) || missing(before, after);
+  return countMissingLines(after, before) || countMissingLines(before, after);
 }
 
 /** Counts the entries of `lines` that are not in `others`. */
-function missing(lines: readonly string[], others: readonly string[]): number {
-  const left = new Map<string, number>();
-  for (const line of others) left.set(line, (left.get(line) ?? 0) + 1);
+function countMissingLines(lines: readonly string[], others: readonly string[]): number {
+  const remaining = new Map<string, number>();
+  for (const line of others) remaining.set(line, (remaining.get(line) ?? 0) + 1);
   return lines.filter((line) => {
-    const n = left.get(line) ?? 0;
-    left.set(line, n - 1);
+    const n = remaining.get(line) ?? 0;
+    remaining.set(line, n - 1);
     return n <= 0;
   }).length;
 }

@@ -6,7 +6,7 @@ import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { Mirror } from '../store/mirror.ts';
-import { list, t } from '../text/text.ts';
+import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
 import { failures, markers, nodeRecords, subscribers } from './records.ts';
 import { isFleetLoading, mirror, roots } from './services.ts';
@@ -21,10 +21,10 @@ const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] =
 ]);
 
 /** Set by deferred-problems.ts. */
-export const isDeferredKnown = signal(false);
+export const areDeferredProblemsLoaded = signal(false);
 
 export const isLoading = computed(
-  () => !isDeferredKnown.value || isFleetLoading.value || filesMirror.state.value === 'reading',
+  () => !areDeferredProblemsLoaded.value || isFleetLoading.value || filesMirror.state.value === 'reading',
 );
 
 /** Renderer and subscriber reports have no bearing on service health. */
@@ -38,7 +38,7 @@ export const blindSpots = computed(() => {
   const isPartial = sources.value.some(([source]) => source.isPartial);
   const scope = isPartial ? t('Showing only what you have permission to read.') : '';
   if (failed.length === 0) return scope;
-  const values = { prefixes: list(failed.flatMap(([, prefixes]) => prefixes)) };
+  const values = { prefixes: formatList(failed.flatMap(([, prefixes]) => prefixes)) };
   const warning = failed.every(([source]) => source.isDenied)
     ? t('Problems may be hidden: you do not have permission to read {prefixes}.', values)
     : t('Problems may be hidden: failed to read {prefixes}.', values);

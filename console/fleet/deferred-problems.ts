@@ -3,40 +3,40 @@ import { effect } from '@preact/signals';
 import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import type { GroupProgress } from '../../model/rollouts/progress.ts';
-import { fromText, visible } from '../store/bytes.ts';
+import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { mayRead } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
-import { isDeferredKnown } from './coverage.ts';
-import { phrase, plain } from './phrase.ts';
-import { deferredProblems, ended, type Problem } from './problems.ts';
-import { describeHalt, describeHalted } from './rollout-text.ts';
-import { areRolloutsKnown, followRollouts, rollouts } from './rollouts.ts';
+import { areDeferredProblemsLoaded } from './coverage.ts';
+import { buildPhrase, toPlainText } from './phrase.ts';
+import { deferredProblems, type Problem, withPeriod } from './problems.ts';
+import { describeHalt, describeHaltedRollout } from './rollout-text.ts';
+import { areRolloutsKnown, rollouts, watchRollouts } from './rollouts.ts';
 import { nodes } from './services.ts';
 
-export function followDeferredProblems(): () => void {
-  const leave = followRollouts();
-  const end = effect(() => {
+export function watchDeferredProblems(): () => void {
+  const stopRollouts = watchRollouts();
+  const stopEffect = effect(() => {
     const found = [...rollouts.value.flatMap(findHalt), ...nodes.value.flatMap(findAgentProblems)];
     if (found.length + deferredProblems.peek().length > 0) deferredProblems.value = found;
-    isDeferredKnown.value = areRolloutsKnown.value;
+    areDeferredProblemsLoaded.value = areRolloutsKnown.value;
   });
   return () => {
-    end();
-    leave();
+    stopEffect();
+    stopRollouts();
   };
 }
 
 function findHalt(group: GroupProgress): Problem[] {
   if (group.halts.length === 0) return [];
-  const sentence = describeHalted(group);
+  const sentence = describeHaltedRollout(group);
   return [
     {
       kind: 'rollout',
       level: 'bad',
-      subject: visible(group.prefix),
+      subject: escapeInvisible(group.prefix),
       since: undefined,
-      title: plain(sentence.filter(({ marked }) => marked)),
-      sentence: ended(sentence),
+      title: toPlainText(sentence.filter(({ marked }) => marked)),
+      sentence: withPeriod(sentence),
       why: group.halts.map(describeHalt).join(' '),
       link: ['releases', fromText(group.prefix)],
     },
@@ -46,9 +46,9 @@ function findHalt(group: GroupProgress): Problem[] {
 function findAgentProblems(node: NodeStatus): Problem[] {
   const { name } = node;
   return findTeamProblems(node, (prefix) => mayRead(fromText(prefix))).map(({ subject, reason }) => {
-    const sentence = phrase(t('*The agent on {name} has a problem* with {subject}'), {
+    const sentence = buildPhrase(t('*The agent on {name} has a problem* with {subject}'), {
       name,
-      subject: visible(subject),
+      subject: escapeInvisible(subject),
     });
     const common = {
       kind: 'node',
@@ -57,6 +57,6 @@ function findAgentProblems(node: NodeStatus): Problem[] {
       since: undefined,
       link: ['nodes', fromText(name)],
     } as const;
-    return { ...common, title: plain(sentence), sentence: ended(sentence), why: visible(reason) };
+    return { ...common, title: toPlainText(sentence), sentence: withPeriod(sentence), why: escapeInvisible(reason) };
   });
 }

@@ -3,7 +3,7 @@ import type { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { createLookup } from '../parts/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
-import { valuesOf } from './change-details.ts';
+import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';
 import { compareValues, type ValueDifference } from './compare-values.ts';
 
@@ -15,9 +15,9 @@ export type Difference = ValueDifference & {
 const lookup = createLookup<Difference>();
 
 /** Undefined until the values have been read. */
-export function differenceOf(change: Change): Difference | undefined {
+export function lookupDifference(change: Change): Difference | undefined {
   return lookup(`${change.revision} ${change.key}`, async () => {
-    const [before, after] = await valuesOf(change);
+    const [before, after] = await readChangeValues(change);
     const isOverride = after !== undefined && change.key.startsWith(OVERRIDES_PREFIX);
     return { ...compareValues(before, after), ...(isOverride && { override: readOverride(toLossyText(after)) }) };
   });

@@ -1,12 +1,12 @@
 /** Summarizes how a change affected its value: `port 8033 8034`, or the number of changed lines. */
 import type { JSX } from 'preact';
-import { count, t } from '../text/text.ts';
+import { pluralize, t } from '../text/text.ts';
 import type { Change } from './changes.ts';
-import { differenceOf } from './differences.ts';
+import { lookupDifference } from './differences.ts';
 
 /** Renders nothing until the values have been read. */
-export function Differs({ change }: { change: Change }): JSX.Element | null {
-  const found = differenceOf(change);
+export function DifferenceSummary({ change }: { change: Change }): JSX.Element | null {
+  const found = lookupDifference(change);
   if (found === undefined) return null;
   switch (found.kind) {
     case 'setting':
@@ -17,7 +17,7 @@ export function Differs({ change }: { change: Change }): JSX.Element | null {
         </>
       );
     case 'lines':
-      return <>{count(found.lines, '{n} line', '{n} lines')}</>;
+      return <>{pluralize(found.lines, '{n} line', '{n} lines')}</>;
     case 'new':
       return <>{t('Created')}</>;
     case 'deleted':

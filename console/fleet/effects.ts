@@ -4,9 +4,9 @@ import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { createLookup } from '../parts/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { readEffectiveOverride } from '../store/overrides.ts';
-import { valuesOf } from './change-details.ts';
+import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';
-import { files, type RenderedFile, readsBelow, readsService } from './files.ts';
+import { files, type RenderedFile, readsPrefix, readsService } from './files.ts';
 import { findRenderAfter, RENDER_DELAY_MS_MAX, type Render } from './renders.ts';
 import { roots } from './services.ts';
 
@@ -53,13 +53,13 @@ export const isConfirmed = ({ report }: Effect): boolean => isReloadConfirmed(re
 
 function findReaders(change: Change): RenderedFile[] {
   const key = toLossyText(change.key);
-  const [service] = toLossyText(findOverridden(change) ?? '').split('/');
-  return files.value.filter((file) => readsBelow(file, key) || (service !== '' && readsService(file, service!)));
+  const [service] = toLossyText(findOverriddenInstance(change) ?? '').split('/');
+  return files.value.filter((file) => readsPrefix(file, key) || (service !== '' && readsService(file, service!)));
 }
 
 /** An override affects files indirectly, through the keys that the agent then writes for the instance. */
 export function isSoleCause(change: Change, { inputs }: Render): boolean {
-  const instance = findOverridden(change);
+  const instance = findOverriddenInstance(change);
   const isApplied = ({ key, revision, time = 0 }: Change) =>
     instance !== undefined &&
     revision > change.revision &&
@@ -71,10 +71,10 @@ export function isSoleCause(change: Change, { inputs }: Render): boolean {
 const lookup = createLookup<boolean>();
 
 /** Returns `<name>/<id>` if the change drained or resumed an instance. */
-function findOverridden(change: Change): string | undefined {
+function findOverriddenInstance(change: Change): string | undefined {
   if (!change.key.startsWith(OVERRIDES_PREFIX)) return undefined;
   const changesState = lookup(`${change.revision} ${change.key}`, async () => {
-    const [before, after] = (await valuesOf(change)).map(readEffectiveOverride);
+    const [before, after] = (await readChangeValues(change)).map(readEffectiveOverride);
     return before!.state !== after!.state;
   });
   return changesState === true ? change.key.slice(OVERRIDES_PREFIX.length) : undefined;

@@ -3,12 +3,12 @@ import { computed } from '@preact/signals';
 import { readTime } from '../../model/fleet/instance-status.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-report.ts';
-import { pathOf, type Template, templates } from '../store/templates.ts';
+import { getTemplatePath, type Template, templates } from '../store/templates.ts';
 import { t } from '../text/text.ts';
-import { moment } from './phrase.ts';
+import { formatMoment } from './phrase.ts';
 import { prefixes } from './services.ts';
 
-export { followTemplates as followFiles, mirror as filesMirror } from '../store/templates.ts';
+export { mirror as filesMirror, watchTemplates as followFiles } from '../store/templates.ts';
 
 /**
  * - `failed`: the new content could not be rendered, was rejected, or is not loaded.
@@ -38,7 +38,7 @@ export interface RenderedFile extends Template {
   readonly keys: readonly string[];
 }
 
-const PROGRAMS = {
+const KNOWN_APPLICATIONS = {
   nginx: 'nginx',
   haproxy: 'HAProxy',
   envoy: 'Envoy',
@@ -47,12 +47,12 @@ const PROGRAMS = {
   redis: 'Redis',
 };
 
-const made = new WeakMap<Template, RenderedFile>();
+const fileCache = new WeakMap<Template, RenderedFile>();
 
-export const files = computed((): readonly RenderedFile[] => templates.value.map(fileOf));
+export const files = computed((): readonly RenderedFile[] => templates.value.map(toRenderedFile));
 
-function fileOf(template: Template): RenderedFile {
-  let file = made.get(template);
+function toRenderedFile(template: Template): RenderedFile {
+  let file = fileCache.get(template);
   if (file === undefined) {
     const { report, node: host } = template;
     const { state, onDisk = 'same', error, failedAt, writtenAt, reloadedAt, reload = '' } = report ?? {};
@@ -61,17 +61,17 @@ function fileOf(template: Template): RenderedFile {
     file = {
       ...template,
       host,
-      path: pathOf(template),
+      path: getTemplatePath(template),
       state: state === undefined ? 'unreadable' : state === 'ok' && onDisk !== 'same' ? onDisk : state,
       since: readTime(failedAt),
       writtenAt: readTime(writtenAt),
       reloadedAt: readTime(reloadedAt),
       isUnconfirmed: report !== undefined && isReloadConfirmed(report) === false,
       refused: error === undefined ? undefined : { step: error.slice(0, colon), message: error.slice(colon + 2) },
-      program: Object.entries(PROGRAMS).find(([name]) => action.includes(name))?.[1],
+      program: Object.entries(KNOWN_APPLICATIONS).find(([name]) => action.includes(name))?.[1],
       keys: report === undefined ? [] : listKeys(report, report.reads),
     };
-    made.set(template, file);
+    fileCache.set(template, file);
   }
   return file;
 }
@@ -87,27 +87,27 @@ export function listKeys(report: PublishedTemplate, keys = report.prefixes): str
 }
 
 /** Whether the file reads `prefix` or any key under it. */
-export function readsBelow({ keys }: RenderedFile, prefix: string): boolean {
+export function readsPrefix({ keys }: RenderedFile, prefix: string): boolean {
   return keys.some((key) => isWithin(prefix, key) || isWithin(key, prefix));
 }
 
-const isWithin = (key: string, folder: string) =>
-  key === folder || key.startsWith(folder.endsWith('/') ? folder : `${folder}/`);
+const isWithin = (key: string, directory: string) =>
+  key === directory || key.startsWith(directory.endsWith('/') ? directory : `${directory}/`);
 
 /** Whether the content of the file depends on the instances of a service. */
 export function readsService(file: RenderedFile, name: string): boolean {
-  return prefixes.value.some((prefix) => readsBelow(file, `${prefix.replace(/\/+$/, '')}/${name}/`));
+  return prefixes.value.some((prefix) => readsPrefix(file, `${prefix.replace(/\/+$/, '')}/${name}/`));
 }
 
 /** Returns undefined if none of the files has been reloaded. */
 export function describeLastReload(all: readonly RenderedFile[]): string | undefined {
   const times = all.flatMap(({ reloadedAt }) => reloadedAt ?? []);
   if (times.length === 0) return undefined;
-  const time = moment(Math.max(...times));
+  const time = formatMoment(Math.max(...times));
   return all.some(({ isUnconfirmed }) => isUnconfirmed)
     ? t('reload sent {time}, not confirmed', { time })
     : t('reloaded {time}', { time });
 }
 
 /** Returns the last path segment. */
-export const nameOf = ({ path }: RenderedFile): string => path.slice(path.lastIndexOf('/') + 1) || path;
+export const getFileName = ({ path }: RenderedFile): string => path.slice(path.lastIndexOf('/') + 1) || path;

@@ -1,15 +1,15 @@
 /** A screen's headline: the problem, when it began, its cause, and the relevant actions. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { address } from '../routing/route.ts';
+import { buildHref } from '../routing/route.ts';
 import { mayWriteKey } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
-import { findCauseLater } from './cause-later.ts';
+import { findCauseLazily } from './cause-later.ts';
 import type { Phrase } from './phrase.ts';
-import { moreText, type Problem, personOf } from './problems.ts';
-import { UndoLater } from './undo-later.tsx';
+import { formatAuthorName, formatMoreProblems, type Problem } from './problems.ts';
+import { LazyUndo } from './undo-later.tsx';
 
-export function Said({ phrase }: { phrase: Phrase }): JSX.Element {
+export function PhraseText({ phrase }: { phrase: Phrase }): JSX.Element {
   return (
     <>
       {phrase.map(({ text, marked }) =>
@@ -25,7 +25,7 @@ export function Said({ phrase }: { phrase: Phrase }): JSX.Element {
   );
 }
 
-export interface LedeProps {
+export interface ProblemBannerProps {
   readonly problem: Problem;
   /** Additional problems, shown as links below the headline. */
   readonly others?: readonly Problem[];
@@ -40,46 +40,46 @@ export interface LedeProps {
 /** Maximum number of additional problems listed individually. */
 const OTHERS_MAX = 3;
 
-export function Lede({ problem, others = [], note = '', isOpen, children }: LedeProps): JSX.Element {
+export function ProblemBanner({ problem, others = [], note = '', isOpen, children }: ProblemBannerProps): JSX.Element {
   const { why, link, kind, subject } = problem;
-  const cause = findCauseLater(problem);
+  const cause = findCauseLazily(problem);
   const undo = cause?.canUndo === true ? cause.change : undefined;
   const sentence = problem.sentence.toSpliced(-1, 0, ...(cause?.clause ?? []));
-  const [asked, ask] = useState(false);
-  const opens = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
+  const [isConfirming, setIsConfirming] = useState(false);
+  const linkLabel = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
   return (
     <section class="lede" aria-label={t('Status')}>
       <h1>
-        <Said phrase={sentence} />
+        <PhraseText phrase={sentence} />
       </h1>
       {why === '' ? null : <p>{why}</p>}
       {others.length === 0 ? null : (
         <ul class="others">
           {others.slice(0, OTHERS_MAX).map((other) => (
             <li key={other.title + other.subject}>
-              <a href={address(...other.link)}>
-                <Said phrase={other.sentence} />
+              <a href={buildHref(...other.link)}>
+                <PhraseText phrase={other.sentence} />
               </a>
             </li>
           ))}
-          {others.length <= OTHERS_MAX ? null : <li class="soft">{moreText(others.length - OTHERS_MAX)}</li>}
+          {others.length <= OTHERS_MAX ? null : <li class="soft">{formatMoreProblems(others.length - OTHERS_MAX)}</li>}
         </ul>
       )}
       {note === '' ? null : <p class="warn">{note}</p>}
       <div class="acts">
         {undo === undefined || !mayWriteKey(undo.key) ? null : (
-          <button type="button" class="btn main" onClick={() => ask(true)}>
-            {t('Undo {name}’s change…', { name: personOf(undo.author) })}
+          <button type="button" class="btn main" onClick={() => setIsConfirming(true)}>
+            {t('Undo {name}’s change…', { name: formatAuthorName(undo.author) })}
           </button>
         )}
         {isOpen === true ? null : (
-          <a class="btn" href={address(...link)}>
-            {opens}
+          <a class="btn" href={buildHref(...link)}>
+            {linkLabel}
           </a>
         )}
         {children}
       </div>
-      {asked && undo !== undefined ? <UndoLater change={undo} onClose={() => ask(false)} /> : null}
+      {isConfirming && undo !== undefined ? <LazyUndo change={undo} onClose={() => setIsConfirming(false)} /> : null}
     </section>
   );
 }

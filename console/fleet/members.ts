@@ -2,7 +2,7 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { type Cluster, readCluster } from '../store/cluster.ts';
 import { membersVersion } from '../store/live.ts';
-import { shared } from '../store/shared.ts';
+import { withRefCount } from '../store/shared.ts';
 
 export type { Member, Quorum } from '../store/cluster.ts';
 
@@ -23,7 +23,7 @@ export async function refreshCluster(): Promise<void> {
   }
 }
 
-export const followMembers = shared(() => {
+export const watchMembers = withRefCount(() => {
   // The server pushes an event as soon as a member comes or goes. Everything else is polled.
   const stop = effect(() => {
     void membersVersion.value;

@@ -1,46 +1,46 @@
 /** Sentences with highlighted segments, and the time formats used in them. */
-import { count, language, t, time } from '../text/text.ts';
+import { formatTime, language, pluralize, t } from '../text/text.ts';
 
-export interface Piece {
+export interface PhraseSegment {
   readonly text: string;
   /** Whether the segment is highlighted because it states the problem. */
   readonly marked: boolean;
 }
 
-export type Phrase = readonly Piece[];
+export type Phrase = readonly PhraseSegment[];
 export type Values = Readonly<Record<string, string | number>>;
 
 /** `template` is a translated string with unfilled placeholders. Text between two `*` is highlighted. */
-export function phrase(template: string, values: Values = {}): Phrase {
+export function buildPhrase(template: string, values: Values = {}): Phrase {
   return template
     .split('*')
     .flatMap((part, i) => (part === '' ? [] : [{ text: t(part, values), marked: i % 2 === 1 }]));
 }
 
-export const plain = (pieces: Phrase): string => pieces.map(({ text }) => text).join('');
+export const toPlainText = (pieces: Phrase): string => pieces.map(({ text }) => text).join('');
 
 const DAY_MS = 86_400_000;
 
 /** Formats a past time for use in a sentence, including the day unless it is today. */
-export function moment(ms: number, now: number = Date.now()): string {
+export function formatMoment(ms: number, now: number = Date.now()): string {
   const date = new Date(ms);
-  if (date.toDateString() === new Date(now).toDateString()) return time(ms);
+  if (date.toDateString() === new Date(now).toDateString()) return formatTime(ms);
   const day: Intl.DateTimeFormatOptions =
     now - ms < 6 * DAY_MS ? { weekday: 'long' } : { day: 'numeric', month: 'short' };
   return date.toLocaleString(language.value, { ...day, hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 }
 
 /** Formats the time without seconds. */
-export function clock(ms: number): string {
+export function formatClockTime(ms: number): string {
   return new Date(ms).toLocaleTimeString(language.value, { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 }
 
 /** Formats a duration using a single unit. */
-export function span(ms: number): string {
+export function formatTimeSpan(ms: number): string {
   const seconds = Math.round(ms / 1000);
-  if (seconds < 100) return count(seconds, '{n} second', '{n} seconds');
+  if (seconds < 100) return pluralize(seconds, '{n} second', '{n} seconds');
   const minutes = Math.round(seconds / 60);
   return minutes < 100
-    ? count(minutes, '{n} minute', '{n} minutes')
-    : count(Math.round(minutes / 60), '{n} hour', '{n} hours');
+    ? pluralize(minutes, '{n} minute', '{n} minutes')
+    : pluralize(Math.round(minutes / 60), '{n} hour', '{n} hours');
 }

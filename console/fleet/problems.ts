@@ -5,19 +5,27 @@ import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
 import type { Cluster, Member } from '../store/cluster.ts';
-import { shared } from '../store/shared.ts';
-import { count, list, t } from '../text/text.ts';
-import { followChanges } from './changes.ts';
-import { files, followFiles, nameOf, type RenderedFile } from './files.ts';
-import { cluster, followMembers } from './members.ts';
-import { moment, type Phrase, phrase, plain, type Values } from './phrase.ts';
-import { describeError, describeStaleness, findingOf, refusalOf } from './said.ts';
-import { countIn, countUnreachable, followServices, isFlapping, nodes, type Service, services } from './services.ts';
+import { withRefCount } from '../store/shared.ts';
+import { formatList, pluralize, t } from '../text/text.ts';
+import { watchChanges } from './changes.ts';
+import { files, followFiles, getFileName, type RenderedFile } from './files.ts';
+import { cluster, watchMembers } from './members.ts';
+import { buildPhrase, formatMoment, type Phrase, toPlainText, type Values } from './phrase.ts';
+import { describeError, describeFailedCheck, describeFileFailure, describeStaleness } from './said.ts';
+import {
+  countByState,
+  countUnreachable,
+  isFlapping,
+  nodes,
+  type Service,
+  services,
+  watchServices,
+} from './services.ts';
 
-export type Kind = 'store' | 'node' | 'service' | 'rollout' | 'file';
+export type ProblemKind = 'store' | 'node' | 'service' | 'rollout' | 'file';
 
 export interface Problem {
-  readonly kind: Kind;
+  readonly kind: ProblemKind;
   /** `bad` means that something is broken. `warn` means that it is degraded. */
   readonly level: 'bad' | 'warn';
   /** The node, service, file path, rollout prefix or member. '' for the whole cluster. */
@@ -34,7 +42,7 @@ export interface Problem {
   readonly link: readonly [screen: string, chosen?: Bytes];
 }
 
-export interface Facts {
+export interface FleetSnapshot {
   readonly cluster: Pick<Cluster, 'members' | 'alarms' | 'quorum'> | undefined;
   readonly nodes: readonly NodeStatus[];
   readonly services: readonly Service[];
@@ -46,7 +54,7 @@ export interface Facts {
 export const deferredProblems = signal<readonly Problem[]>([]);
 
 export const problems = computed(() =>
-  problemsOf({
+  findProblems({
     cluster: cluster.value,
     nodes: nodes.value,
     services: services.value,
@@ -56,22 +64,22 @@ export const problems = computed(() =>
 );
 
 /** Watches all the data that problems are derived from. All screens share one subscription. */
-export const followFleet = shared(() => {
-  const stops = [followMembers(), followServices(), followFiles(), followChanges()];
+export const watchFleet = withRefCount(() => {
+  const stops = [watchMembers(), watchServices(), followFiles(), watchChanges()];
   return () => {
     for (const stop of stops) stop();
   };
 });
 
-const KINDS: readonly Kind[] = ['store', 'node', 'service', 'rollout', 'file'];
+const KINDS: readonly ProblemKind[] = ['store', 'node', 'service', 'rollout', 'file'];
 
-export function problemsOf(facts: Facts): Problem[] {
+export function findProblems(snapshot: FleetSnapshot): Problem[] {
   const found = [
-    ...storeProblems(facts),
-    ...facts.nodes.flatMap((node) => nodeProblem(node) ?? []),
-    ...facts.services.flatMap((service) => serviceProblem(service) ?? []),
-    ...facts.files.flatMap((file) => fileProblem(file) ?? []),
-    ...facts.deferred,
+    ...findClusterProblems(snapshot),
+    ...snapshot.nodes.flatMap((node) => findNodeProblem(node) ?? []),
+    ...snapshot.services.flatMap((service) => findServiceProblem(service) ?? []),
+    ...snapshot.files.flatMap((file) => findFileProblem(file) ?? []),
+    ...snapshot.deferred,
   ];
   const rank = ({ level, kind }: Problem) => (level === 'bad' ? 0 : KINDS.length) + KINDS.indexOf(kind);
   return found.sort((a, b) => rank(a) - rank(b) || (a.since ?? 0) - (b.since ?? 0));
@@ -81,49 +89,52 @@ export function problemsOf(facts: Facts): Problem[] {
  * Builds a title and sentence from two templates, without and with the time: `*{name} is down*`, `*{name} is down*
  * since {time}`.
  */
-function told(plainText: string, withTime: string, values: Values, since: number | undefined) {
-  const title = plain(phrase(plainText, values));
+function buildHeadline(plainText: string, withTime: string, values: Values, since: number | undefined) {
+  const title = toPlainText(buildPhrase(plainText, values));
   return {
     title,
-    sentence: since === undefined ? phrase(plainText, values) : phrase(withTime, { ...values, time: moment(since) }),
+    sentence:
+      since === undefined
+        ? buildPhrase(plainText, values)
+        : buildPhrase(withTime, { ...values, time: formatMoment(since) }),
   };
 }
 
-export const ended = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked: false }];
+export const withPeriod = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked: false }];
 
-function storeProblems({ cluster: found }: Facts): Problem[] {
+function findClusterProblems({ cluster: found }: FleetSnapshot): Problem[] {
   if (found === undefined) return [];
   const common = { kind: 'store', link: ['overview', 'store'] } as const;
   const { accepts, voters, answering, needed, since: stuckSince } = found.quorum;
   if (!accepts) {
     const since = stuckSince ?? undefined;
-    const { title, sentence } = told(
+    const { title, sentence } = buildHeadline(
       t('*Cluster has lost quorum*'),
       t('*Cluster has had no quorum* since {time}'),
       {},
       since,
     );
-    const tail = phrase(
+    const tail = buildPhrase(
       answering === 1 ? t(': only 1 of {all} members is reachable') : t(': only {n} of {all} members are reachable'),
       { n: answering, all: voters },
     );
-    const silent = found.members.filter(({ role, reachable }) => role !== 'learner' && !reachable);
-    const why = `${startText(silent, needed - answering)} ${t('Services and proxies keep their current configuration, but registrations and writes fail.')}`;
-    return [{ ...common, level: 'bad', subject: '', since, title, sentence: ended([...sentence, ...tail]), why }];
+    const unreachable = found.members.filter(({ role, reachable }) => role !== 'learner' && !reachable);
+    const why = `${describeQuorumRecovery(unreachable, needed - answering)} ${t('Services and proxies keep their current configuration, but registrations and writes fail.')}`;
+    return [{ ...common, level: 'bad', subject: '', since, title, sentence: withPeriod([...sentence, ...tail]), why }];
   }
   const alarms = found.alarms.map((alarm): Problem => {
     const isFull = alarm.includes('NOSPACE');
     const title = isFull ? t('Storage quota exceeded') : t('Data is inconsistent across members');
     const why = isFull ? t('Only reads and deletes are accepted until you free up space.') : alarm;
-    const sentence = ended([{ text: title, marked: true }]);
+    const sentence = withPeriod([{ text: title, marked: true }]);
     return { ...common, level: 'bad', subject: '', since: undefined, title, sentence, why };
   });
-  const silent = found.members
+  const memberProblems = found.members
     .filter(({ reachable }) => !reachable)
     .map((member): Problem => {
       const name = member.name || member.id;
       const since = member.silentSince ?? undefined;
-      const { title, sentence } = told(
+      const { title, sentence } = buildHeadline(
         t('*{name} is unreachable*'),
         t('*{name} has been unreachable* since {time}'),
         { name },
@@ -134,35 +145,35 @@ function storeProblems({ cluster: found }: Facts): Problem[] {
         all: voters,
         needed,
       });
-      return { ...common, level: 'warn', subject: name, since, title, sentence: ended(sentence), why };
+      return { ...common, level: 'warn', subject: name, since, title, sentence: withPeriod(sentence), why };
     });
-  return [...alarms, ...silent];
+  return [...alarms, ...memberProblems];
 }
 
 /** `n` is the number of unreachable members that must come back to restore quorum. */
-function startText(silent: readonly Member[], n: number): string {
+function describeQuorumRecovery(unreachable: readonly Member[], n: number): string {
   if (n <= 0) return t('The reachable members have not elected a leader.');
-  const names = silent.map(({ name, id }) => name || id);
+  const names = unreachable.map(({ name, id }) => name || id);
   if (n === names.length) return t('Start {names} to restore quorum.', { names: names.join(', ') });
   return t('Start {n} of these members to restore quorum: {names}.', { n, names: names.join(', ') });
 }
 
-function nodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus): Problem | undefined {
+function findNodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus): Problem | undefined {
   const common = { kind: 'node', subject: name, link: ['nodes', fromText(name)], since: undefined } as const;
   if (state === 'unreachable') {
-    const sentence = phrase(t('*Node {name} is unreachable*'), { name });
+    const sentence = buildPhrase(t('*Node {name} is unreachable*'), { name });
     const why = [
-      ...(hadInstances === 0 ? [] : [count(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
+      ...(hadInstances === 0 ? [] : [pluralize(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
       ...(processes.some((process) => process.role === 'renderer' && process.state === state)
         ? [t('Its files may be out of date.')]
         : []),
     ].join(' ');
-    return { ...common, level: 'bad', title: plain(sentence), sentence: ended(sentence), why };
+    return { ...common, level: 'bad', title: toPlainText(sentence), sentence: withPeriod(sentence), why };
   }
   if (stale.length === 0) return undefined;
-  const sentence = phrase(t('*{name} is serving stale data*'), { name });
+  const sentence = buildPhrase(t('*{name} is serving stale data*'), { name });
   const why = stale.map(describeStaleness).join(' ');
-  return { ...common, level: 'warn', title: plain(sentence), sentence: ended(sentence), why };
+  return { ...common, level: 'warn', title: toPlainText(sentence), sentence: withPeriod(sentence), why };
 }
 
 /** Maximum number of nodes named in a sentence. */
@@ -171,7 +182,7 @@ const NODES_MAX = 3;
 function listNodes(names: readonly string[]): string {
   const all = [...new Set(names)];
   return all.length <= NODES_MAX
-    ? list(all)
+    ? formatList(all)
     : `${all.slice(0, NODES_MAX).join(t(', '))} ${t('and {n} more', { n: all.length - NODES_MAX })}`;
 }
 
@@ -181,30 +192,35 @@ function describeExpiry(service: Service): Pick<Problem, 'level' | 'since' | 'ti
   const held = instances.filter(({ state }) => state === 'held');
   if (held.length > 0) {
     const since = held[0]!.since;
-    const { title, sentence } = told(t('*{name} is held*'), t('*{name} has been held* since {time}'), { name }, since);
+    const { title, sentence } = buildHeadline(
+      t('*{name} is held*'),
+      t('*{name} has been held* since {time}'),
+      { name },
+      since,
+    );
     const why = t('{n} of {all} instances expired, but still receive traffic from {nodes}.', {
       n: held.length,
       all: total,
       nodes: listNodes(held.flatMap(({ heldBy }) => heldBy)),
     });
-    return { level: 'bad', since, title, sentence: ended(sentence), why };
+    return { level: 'bad', since, title, sentence: withPeriod(sentence), why };
   }
   const n = countUnreachable(service);
   if (n === 0) return undefined;
   const text = healthy === 0 ? t('*{name} has no healthy instances*') : t('*{name} has lost {n} of {all} instances*');
-  const sentence = phrase(text, { name, n, all: total });
+  const sentence = buildPhrase(text, { name, n, all: total });
   const names = [...instances.filter(({ state }) => state === 'expired'), ...lost].flatMap(({ node }) => node ?? []);
   const why = names.length === 0 ? '' : t('Registrations from {nodes} expired.', { nodes: listNodes(names) });
   return {
     level: healthy === 0 ? 'bad' : 'warn',
     since: undefined,
-    title: plain(sentence),
-    sentence: ended(sentence),
+    title: toPlainText(sentence),
+    sentence: withPeriod(sentence),
     why,
   };
 }
 
-function serviceProblem(service: Service): Problem | undefined {
+function findServiceProblem(service: Service): Problem | undefined {
   const { name, instances, total, goneAt, usedBy } = service;
   const common = {
     kind: 'service',
@@ -212,45 +228,60 @@ function serviceProblem(service: Service): Problem | undefined {
     link: ['services', fromText(name)],
   } as const;
   if (total === 0) {
-    const { title, sentence } = told(
+    const { title, sentence } = buildHeadline(
       t('*{name} has no instances*'),
       t('*{name} has had no instances* since {time}'),
       { name },
       goneAt,
     );
     const why = usedBy.length === 0 ? '' : t('Templates on {nodes} use it.', { nodes: listNodes(usedBy) });
-    return { ...common, level: 'bad', since: goneAt, title, sentence: ended(sentence), why };
+    return { ...common, level: 'bad', since: goneAt, title, sentence: withPeriod(sentence), why };
   }
   if (hasOnlyZeroWeights(instances)) {
-    const sentence = phrase(t('*{name} receives no traffic*'), { name });
+    const sentence = buildPhrase(t('*{name} receives no traffic*'), { name });
     return {
       ...common,
       level: 'bad',
       since: undefined,
-      title: plain(sentence),
-      sentence: ended(sentence),
+      title: toPlainText(sentence),
+      sentence: withPeriod(sentence),
       why: t('All weights are 0.'),
     };
   }
   const failing = instances.filter(({ state }) => state === 'failing');
   const expiry = describeExpiry(service);
-  if (expiry !== undefined && (failing.length === 0 || countIn(service, 'held') > 0)) return { ...common, ...expiry };
+  if (expiry !== undefined && (failing.length === 0 || countByState(service, 'held') > 0))
+    return { ...common, ...expiry };
   if (failing.length === 0) {
     const [error] = instances.flatMap(({ errors }) => errors);
     if (error === undefined && !instances.some(isFlapping)) return undefined;
-    const sentence = phrase(error ? t('*{name} has an invalid record*') : t('*{name} is flapping*'), { name });
+    const sentence = buildPhrase(error ? t('*{name} has an invalid record*') : t('*{name} is flapping*'), { name });
     const why = error ? describeError(error) : '';
-    return { ...common, level: 'warn', since: undefined, title: plain(sentence), sentence: ended(sentence), why };
+    return {
+      ...common,
+      level: 'warn',
+      since: undefined,
+      title: toPlainText(sentence),
+      sentence: withPeriod(sentence),
+      why,
+    };
   }
   const times = failing.flatMap(({ since }) => since ?? []);
   const since = times.length === 0 ? undefined : Math.min(...times);
   const isDown = !instances.some(({ state }) => state === 'up');
   const values = { name, n: failing.length, all: total };
-  const { title, sentence } = told(...serviceTexts(isDown, failing.length), values, since);
-  return { ...common, level: isDown ? 'bad' : 'warn', since, title, sentence: ended(sentence), why: whyOf(service) };
+  const { title, sentence } = buildHeadline(...selectServiceMessages(isDown, failing.length), values, since);
+  return {
+    ...common,
+    level: isDown ? 'bad' : 'warn',
+    since,
+    title,
+    sentence: withPeriod(sentence),
+    why: describeServiceFailure(service),
+  };
 }
 
-function serviceTexts(isDown: boolean, failing: number): [plain: string, withTime: string] {
+function selectServiceMessages(isDown: boolean, failing: number): [plain: string, withTime: string] {
   if (isDown) return [t('*{name} is down*'), t('*{name} has been down* since {time}')];
   return failing === 1
     ? [
@@ -264,43 +295,50 @@ function serviceTexts(isDown: boolean, failing: number): [plain: string, withTim
 }
 
 /** Returns the most common check output among the failing instances. */
-export function whyOf({ instances }: Service): string {
-  const said = new Map<string, number>();
+export function describeServiceFailure({ instances }: Service): string {
+  const counts = new Map<string, number>();
   for (const { checks } of instances) {
     const [first] = checks;
     if (first === undefined) continue;
-    const text = findingOf(first);
-    said.set(text, (said.get(text) ?? 0) + 1);
+    const text = describeFailedCheck(first);
+    counts.set(text, (counts.get(text) ?? 0) + 1);
   }
-  return [...said].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
+  return [...counts].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
 }
 
 /** Strips the `@host` suffix from an author name. */
-export const personOf = (author: string): string => author.replace(/(?<=.)@.*$/, '');
+export const formatAuthorName = (author: string): string => author.replace(/(?<=.)@.*$/, '');
 
-function fileProblem(file: RenderedFile): Problem | undefined {
+function findFileProblem(file: RenderedFile): Problem | undefined {
   const { host, path, state, since, refused, writtenAt } = file;
   if (state === 'ok' || state === 'waiting') return undefined;
   const common = { kind: 'file', subject: path, link: ['files', file.id] } as const;
-  const values = { file: nameOf(file), host };
+  const values = { file: getFileName(file), host };
   if (state !== 'failed') {
     const text = {
       differs: t('*{file} on {host} differs from the rendered output*'),
       missing: t('*{file} on {host} is missing*'),
       unreadable: t('*The status of {file} on {host} is unreadable*'),
     };
-    const sentence = phrase(text[state], values);
-    return { ...common, level: 'warn', since: undefined, title: plain(sentence), sentence: ended(sentence), why: '' };
+    const sentence = buildPhrase(text[state], values);
+    return {
+      ...common,
+      level: 'warn',
+      since: undefined,
+      title: toPlainText(sentence),
+      sentence: withPeriod(sentence),
+      why: '',
+    };
   }
   const isWritten = refused?.step === 'reload';
   const { title, sentence } = isWritten
-    ? told(
+    ? buildHeadline(
         t('*{host} failed to reload {file}*'),
         t('*{host} has been failing to reload {file}* since {time}'),
         values,
         since,
       )
-    : told(
+    : buildHeadline(
         t('*{file} on {host} failed to update*'),
         t('*{file} on {host} has been failing to update* since {time}'),
         values,
@@ -309,8 +347,15 @@ function fileProblem(file: RenderedFile): Problem | undefined {
   const tail =
     writtenAt === undefined || isWritten
       ? []
-      : phrase(t('. The version from {before} is still active'), { before: moment(writtenAt) });
-  return { ...common, level: 'bad', since, title, sentence: ended([...sentence, ...tail]), why: refusalOf(file) };
+      : buildPhrase(t('. The version from {before} is still active'), { before: formatMoment(writtenAt) });
+  return {
+    ...common,
+    level: 'bad',
+    since,
+    title,
+    sentence: withPeriod([...sentence, ...tail]),
+    why: describeFileFailure(file),
+  };
 }
 
-export const moreText = (n: number): string => count(n, '{n} more problem', '{n} more problems');
+export const formatMoreProblems = (n: number): string => pluralize(n, '{n} more problem', '{n} more problems');

@@ -9,26 +9,26 @@ import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import { fromText } from '../store/bytes.ts';
 import { Mirror } from '../store/mirror.ts';
-import { shared } from '../store/shared.ts';
+import { withRefCount } from '../store/shared.ts';
 
 /** Key-value pairs per request. */
-export const PAGE = 2000;
+export const PAGE_SIZE = 2000;
 const FAILURES = fromText(FAILURES_PREFIX);
 export const READS = fromText(READS_PREFIX);
 
-export const failures = new Mirror(PAGE);
-export const markers = new Mirror(PAGE);
-export const nodeRecords = new Mirror(PAGE);
-export const reads = new Mirror(PAGE);
+export const failures = new Mirror(PAGE_SIZE);
+export const markers = new Mirror(PAGE_SIZE);
+export const nodeRecords = new Mirror(PAGE_SIZE);
+export const reads = new Mirror(PAGE_SIZE);
 /** Subscriber reports and rollout records. Watched by rollouts.ts. */
-export const subscribers = new Mirror(PAGE);
+export const subscribers = new Mirror(PAGE_SIZE);
 
-export const followRecords = shared(() => {
+export const watchRecords = withRefCount(() => {
   const stops = [
-    failures.followReadable([FAILURES]),
-    markers.followReadable([MARKERS_PREFIX]),
-    nodeRecords.follow([NODES_PREFIX]),
-    reads.followReadable([READS]),
+    failures.watchReadable([FAILURES]),
+    markers.watchReadable([MARKERS_PREFIX]),
+    nodeRecords.watchPrefixes([NODES_PREFIX]),
+    reads.watchReadable([READS]),
   ];
   return () => {
     for (const stop of stops) stop();

@@ -9,7 +9,7 @@ import { fromText, toLossyText } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { readChangesBetween } from './change-details.ts';
 import { type Change, readChanges } from './changes.ts';
-import { listKeys, type RenderedFile, readsBelow } from './files.ts';
+import { listKeys, type RenderedFile, readsPrefix } from './files.ts';
 
 export interface Render {
   readonly report: PublishedTemplate;
@@ -28,16 +28,16 @@ const KEYS_MAX = 10;
 export const RENDER_DELAY_MS_MAX = 60_000;
 
 /** A number means that there is no result yet as of the report at that revision. */
-type Search = Render | number | undefined;
+type SearchResult = Render | number | undefined;
 
-const lookup = createLookup<Search>();
+const lookup = createLookup<SearchResult>();
 
 /** Finds the first render of `file` that included `revision`. Undefined while loading or if the history has none. */
 export function findRenderAfter(file: RenderedFile, revision: number): Render | undefined {
   const { key, modRevision, state, report } = file;
   if (modRevision <= revision || (state !== 'failed' && (report?.revision ?? 0) < revision)) return undefined;
   // A result is final, so later reports cause no further requests.
-  let found: Search = revision;
+  let found: SearchResult = revision;
   while (typeof found === 'number' && found < modRevision) {
     found = lookup(`${revision} ${found} ${key}`, () => readRenderAfter(file, revision));
   }
@@ -51,7 +51,7 @@ export function findFailedRender(file: RenderedFile): Render | undefined {
   return typeof found === 'number' ? undefined : found;
 }
 
-async function readRenderAfter(file: RenderedFile, revision: number): Promise<Search> {
+async function readRenderAfter(file: RenderedFile, revision: number): Promise<SearchResult> {
   const { changes, next } = await readChanges(file.key, { limit: REPORTS_MAX, from: revision + 1 }, true);
   if (next !== '') return undefined;
   let before = await readReport(file, revision);
@@ -114,7 +114,7 @@ async function describeRender(
   if (pages.includes(undefined)) return undefined;
   const inputs = pages
     .flatMap((page) => page!)
-    .filter(({ key }) => readsBelow({ ...file, keys }, toLossyText(key)))
+    .filter(({ key }) => readsPrefix({ ...file, keys }, toLossyText(key)))
     .sort((a, b) => b.revision - a.revision);
   const isPrompt = (update.time ?? 0) - (inputs[0]?.time ?? Number.NEGATIVE_INFINITY) <= RENDER_DELAY_MS_MAX;
   return isPrompt ? { report, followsSuccess: before.state === 'ok', inputs } : undefined;

@@ -8,12 +8,12 @@ import { fromText } from '../store/bytes.ts';
 import { readAll, readKey, readPrefix } from '../store/keys.ts';
 import { mayRead, mayReadKey } from '../store/permissions.ts';
 import { StoreError } from '../store/session.ts';
-import { shared } from '../store/shared.ts';
-import { PAGE, subscribers } from './records.ts';
+import { withRefCount } from '../store/shared.ts';
+import { PAGE_SIZE, subscribers } from './records.ts';
 
 /** A halt can end without its record changing, if no instance is running to remove the record. */
 const RECHECK_MS = 5000;
-const LATEST = { limit: '1', keys_only: true, sort_target: 'MOD', sort_order: 'DESCEND' };
+const LATEST_KEY_QUERY = { limit: '1', keys_only: true, sort_target: 'MOD', sort_order: 'DESCEND' };
 
 const stored = computed(() => summarizeRollouts(subscribers.pairs.value.values()));
 const listHaltIds = (groups: readonly GroupProgress[]): string[] =>
@@ -33,26 +33,26 @@ export const areRolloutsKnown = computed(
   () => subscribers.state.value !== 'reading' && checked.value.ids === storedIds.value,
 );
 
-export const followRollouts = shared(() => {
-  const stops = [subscribers.followReadable([SUBSCRIBERS_PREFIX]), effect(() => keepChecking(storedIds.value))];
+export const watchRollouts = withRefCount(() => {
+  const stops = [subscribers.watchReadable([SUBSCRIBERS_PREFIX]), effect(() => pollHalts(storedIds.value))];
   return () => {
     for (const stop of stops) stop();
   };
 });
 
-function keepChecking(ids: string): () => void {
-  let isOver = false;
+function pollHalts(ids: string): () => void {
+  let isStopped = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
   const check = async () => {
     // A halt that cannot be checked stays visible.
     const groups = await Promise.all(stored.value.map((group) => withoutEndedHalts(source, group).catch(() => group)));
-    if (isOver) return;
+    if (isStopped) return;
     checked.value = { ids, open: listHaltIds(groups) };
     if (ids !== '') timer = setTimeout(() => void check(), RECHECK_MS);
   };
   void untracked(check);
   return () => {
-    isOver = true;
+    isStopped = true;
     clearTimeout(timer);
   };
 }
@@ -69,14 +69,16 @@ const source: HaltSource = {
   async readStamps(ranges) {
     const stamps: [string, Stamp][] = [];
     for (const range of ranges.filter((each) => (isPrefix(each) ? mayRead : mayReadKey)(fromText(each)))) {
-      const { pairs, count } = await (isPrefix(range) ? readPrefix(fromText(range), LATEST) : readKeyRange(range, 0));
+      const { pairs, count } = await (isPrefix(range)
+        ? readPrefix(fromText(range), LATEST_KEY_QUERY)
+        : readKeyRange(range, 0));
       stamps.push([range, [pairs[0]?.modRevision ?? 0, count]]);
     }
     return Object.fromEntries(stamps);
   },
   async readRange(range, at) {
     try {
-      return (await (isPrefix(range) ? readAll(fromText(range), PAGE, { at }) : readKeyRange(range, at))).pairs;
+      return (await (isPrefix(range) ? readAll(fromText(range), PAGE_SIZE, { at }) : readKeyRange(range, at))).pairs;
     } catch (error) {
       if (error instanceof StoreError && /compacted|future revision/.test(error.message)) return undefined;
       throw error;

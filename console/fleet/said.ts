@@ -2,25 +2,25 @@
 import { readTime } from '../../model/fleet/instance-status.ts';
 import type { ReportedStaleness } from '../../model/fleet/node-record.ts';
 import type { FailedCheck } from '../../model/services/failure.ts';
-import { fromText, shown } from '../store/bytes.ts';
+import { fromText, toDisplayText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
-import { moment } from './phrase.ts';
+import { formatMoment } from './phrase.ts';
 import type { Instance } from './services.ts';
 
 /** Returns the port from a connection-refused error, if the output contains one. */
-export const refusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
+export const parseRefusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
 
 /** Describes a failed check as a standalone sentence. */
-export function findingOf({ check, output }: FailedCheck): string {
-  const port = refusedPort(output);
+export function describeFailedCheck({ check, output }: FailedCheck): string {
+  const port = parseRefusedPort(output);
   return port === undefined ? `${check}: ${output}` : t('Connection refused on port {port}.', { port });
 }
 
 /** Explains in one sentence why a file's new content was rejected. */
-export function refusalOf({ refused, program }: Pick<RenderedFile, 'refused' | 'program'>): string {
+export function describeFileFailure({ refused, program }: Pick<RenderedFile, 'refused' | 'program'>): string {
   if (refused === undefined) return '';
-  const reason = gistOf(refused.message);
+  const reason = summarizeError(refused.message);
   if (refused.step === 'reload') return t('Reload failed: {reason}.', { reason });
   if (refused.step !== 'check') return t('Rendering failed: {reason}.', { reason });
   return program === undefined
@@ -29,31 +29,31 @@ export function refusalOf({ refused, program }: Pick<RenderedFile, 'refused' | '
 }
 
 /** Matches error lines in the output of nginx, HAProxy and similar tools. */
-const MISTAKE = /\b(?:alert|emerg|crit|fatal|error)\b/i;
+const ERROR_LINE = /\b(?:alert|emerg|crit|fatal|error)\b/i;
 /** Matches an error line's prefix: program name, log level and PID. */
 const PREAMBLE = /^(?:[\w-]+: )?\[\w+\]\s*(?:\(\d+\)\s*:\s*)?(?:config\s*:\s*)?/;
 /** Matches the file location, which is stripped because the file has a temporary name during the check. */
-const PLACE = /^parsing \[[^\]]*:(\d+)\]\s*:\s*/;
-const GIST_MAX = 160;
+const FILE_LOCATION = /^parsing \[[^\]]*:(\d+)\]\s*:\s*/;
+const SUMMARY_LENGTH_MAX = 160;
 
 /** Extracts the error line, without the command and its exit status. */
-export function gistOf(message: string): string {
+export function summarizeError(message: string): string {
   const output = message.replace(/^[\s\S]*?\bexit status \d+(?:: |$)/, '') || message;
   const lines = output.split('\n').filter((line) => line.trim() !== '');
-  const line = (lines.find((each) => MISTAKE.test(each)) ?? lines[0] ?? '')
+  const line = (lines.find((each) => ERROR_LINE.test(each)) ?? lines[0] ?? '')
     .replace(PREAMBLE, '')
-    .replace(PLACE, (_, n: string) => `${t('line {n}', { n })}: `)
+    .replace(FILE_LOCATION, (_, n: string) => `${t('line {n}', { n })}: `)
     .trim()
     .replace(/\.$/, '');
-  return line.length > GIST_MAX ? `${line.slice(0, GIST_MAX)}…` : line;
+  return line.length > SUMMARY_LENGTH_MAX ? `${line.slice(0, SUMMARY_LENGTH_MAX)}…` : line;
 }
 
 export const describeError = ({ key, reason }: Instance['errors'][number]): string =>
-  `${shown(fromText(key))}: ${reason}`;
+  `${toDisplayText(fromText(key))}: ${reason}`;
 
 export function describeStaleness({ reader, cause, since }: ReportedStaleness): string {
   const time = readTime(since);
   return time === undefined
     ? t('The {reader} reader has never been current: {cause}.', { reader, cause })
-    : t('The {reader} reader has been stale since {time}: {cause}.', { reader, cause, time: moment(time) });
+    : t('The {reader} reader has been stale since {time}: {cause}.', { reader, cause, time: formatMoment(time) });
 }

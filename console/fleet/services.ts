@@ -12,15 +12,15 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { setting } from '../preferences/settings.ts';
+import { createSetting } from '../preferences/settings.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Change } from '../store/live.ts';
 import { Mirror } from '../store/mirror.ts';
-import { followOverrides, mirror as overrides, readEffectiveOverride } from '../store/overrides.ts';
-import { shared } from '../store/shared.ts';
+import { mirror as overrides, readEffectiveOverride, watchOverrides } from '../store/overrides.ts';
+import { withRefCount } from '../store/shared.ts';
 import { templates } from '../store/templates.ts';
-import { failures, followRecords, markers, nodeRecords, PAGE } from './records.ts';
+import { failures, markers, nodeRecords, PAGE_SIZE, watchRecords } from './records.ts';
 
 export interface Instance extends InstanceStatus {
   /** Number of recent up/down transitions observed by this page. */
@@ -40,17 +40,19 @@ export interface Service extends ServiceStatus {
 const FLAPS_MIN = 4;
 const WINDOW_MS = 10 * 60_000;
 /** Interval for pruning old transitions. */
-const FORGET_MS = 30_000;
+const PRUNE_INTERVAL_MS = 30_000;
 
-const saved = setting('services');
+const prefixesSetting = createSetting('services');
 /** The prefixes under which the agent writes `<name>/<id>`. */
-export const prefixes = signal<readonly string[]>(saved.read()?.split(' ') ?? Object.values(DEFAULT_PREFIXES));
-export const mirror = new Mirror(PAGE);
+export const prefixes = signal<readonly string[]>(
+  prefixesSetting.read()?.split(' ') ?? Object.values(DEFAULT_PREFIXES),
+);
+export const mirror = new Mirror(PAGE_SIZE);
 
 export function setPrefixes(text: string): void {
   const next = text.split(/[\s,]+/).filter((prefix) => prefix !== '');
   if (next.length === 0) return;
-  saved.write(next.join(' '));
+  prefixesSetting.write(next.join(' '));
   prefixes.value = next;
 }
 
@@ -58,15 +60,15 @@ const textRoots = computed(() => prefixes.value.map((prefix) => `${prefix.replac
 export const roots = computed(() => textRoots.value.map(fromText));
 
 /** Watches the services. Returns a function that stops watching. */
-export const followServices = shared(() => {
+export const watchServices = withRefCount(() => {
   let stop = () => {};
   const stopPrefixes = effect(() => {
     const { value } = roots;
     stop();
-    stop = untracked(() => mirror.followReadable(value, notice));
+    stop = untracked(() => mirror.watchReadable(value, recordTransitions));
   });
-  const others = [followRecords(), followOverrides()];
-  const timer = setInterval(forget, FORGET_MS);
+  const others = [watchRecords(), watchOverrides()];
+  const timer = setInterval(pruneHistory, PRUNE_INTERVAL_MS);
   return () => {
     clearInterval(timer);
     stopPrefixes();
@@ -76,29 +78,29 @@ export const followServices = shared(() => {
 });
 
 /** Times at which each instance became usable or unusable, by key. An instance has one key per layout. */
-const turns = signal<ReadonlyMap<string, readonly number[]>>(new Map());
-const gone = signal<ReadonlyMap<string, number>>(new Map());
+const transitions = signal<ReadonlyMap<string, readonly number[]>>(new Map());
+const removalTimes = signal<ReadonlyMap<string, number>>(new Map());
 
 export const isFlapping = ({ turns: seen }: Instance): boolean => seen >= FLAPS_MIN;
 
-function notice(changes: readonly Change[]): void {
+function recordTransitions(changes: readonly Change[]): void {
   const now = Date.now();
-  const nextTurns = new Map(turns.peek());
-  const nextGone = new Map(gone.peek());
+  const nextTransitions = new Map(transitions.peek());
+  const nextRemovalTimes = new Map(removalTimes.peek());
   for (const { type, pair, previous } of changes) {
     const record = read(pair);
     if (record?.kind !== 'instance') continue;
-    const isTurn = (type === 'put' && isUp(pair)) !== isUp(previous);
+    const isTransition = (type === 'put' && isUp(pair)) !== isUp(previous);
     // A drain is deliberate, and so is a restart during it.
-    if (isWithdrawn(record)) nextTurns.delete(record.key);
-    else if (isTurn) nextTurns.set(record.key, [...(nextTurns.get(record.key) ?? []), now]);
-    if (type === 'delete') nextGone.set(record.name, now);
+    if (isDrained(record)) nextTransitions.delete(record.key);
+    else if (isTransition) nextTransitions.set(record.key, [...(nextTransitions.get(record.key) ?? []), now]);
+    if (type === 'delete') nextRemovalTimes.set(record.name, now);
   }
-  turns.value = nextTurns;
-  gone.value = nextGone;
+  transitions.value = nextTransitions;
+  removalTimes.value = nextRemovalTimes;
 }
 
-function isWithdrawn({ name, id }: InstancePart): boolean {
+function isDrained({ name, id }: InstancePart): boolean {
   const pair = overrides.pairs.peek().get(fromText(`${OVERRIDES_PREFIX}${name}/${id}`));
   return pair !== undefined && readEffectiveOverride(pair.value).state !== undefined;
 }
@@ -108,11 +110,12 @@ function isUp(pair: Pair | undefined): boolean {
   return part?.kind === 'instance' && !(part.record instanceof InvalidRecord) && isUsable(part.record.instance);
 }
 
-function forget(): void {
+function pruneHistory(): void {
   const from = Date.now() - WINDOW_MS;
-  const recent = [...turns.peek()].map(([name, times]) => [name, times.filter((at) => at > from)] as const);
-  if (turns.peek().size > 0) turns.value = new Map(recent.filter(([, times]) => times.length > 0));
-  if (gone.peek().size > 0) gone.value = new Map([...gone.peek()].filter(([, at]) => at > from));
+  const recent = [...transitions.peek()].map(([name, times]) => [name, times.filter((at) => at > from)] as const);
+  if (transitions.peek().size > 0) transitions.value = new Map(recent.filter(([, times]) => times.length > 0));
+  if (removalTimes.peek().size > 0)
+    removalTimes.value = new Map([...removalTimes.peek()].filter(([, at]) => at > from));
 }
 
 /** Parse cache, so that a change to one key re-parses only that key. */
@@ -153,28 +156,28 @@ const reports = computed(() =>
   ),
 );
 
-interface Built {
+interface CachedService {
   readonly parts: readonly InstancePart[];
   /** The service's holds and transition count, serialized for comparison. */
   readonly extras: string;
   readonly instances: Instance[];
 }
 
-let built = new Map<string, Built>();
+let serviceCache = new Map<string, CachedService>();
 
 const fleet = computed(() => {
   if (isFleetLoading.value) return buildFleet([]);
-  const before = built;
-  built = new Map();
-  const seen = turns.value;
-  const countTurns = (key: string) => seen.get(key)?.length ?? 0;
+  const before = serviceCache;
+  serviceCache = new Map();
+  const seen = transitions.value;
+  const countTransitions = (key: string) => seen.get(key)?.length ?? 0;
   const records = reports.value.concat(...sources.map(({ value }) => value));
   // Without the instance keys, markers alone cannot show which instances have expired.
-  const isWhole = mirror.state.value === 'ready' && !mirror.isPartial;
-  const usable = isWhole ? records : records.filter((part) => part.kind !== 'marker' || isFullyRead(part.name));
+  const isComplete = mirror.state.value === 'ready' && !mirror.isPartial;
+  const usable = isComplete ? records : records.filter((part) => part.kind !== 'marker' || isFullyRead(part.name));
   return buildFleet(usable, (name, parts, holds) => {
-    const allTurns = seen.size === 0 ? 0 : parts.reduce((sum, { key }) => sum + countTurns(key), 0);
-    const extras = JSON.stringify([allTurns, ...(holds ?? [])]);
+    const totalTransitions = seen.size === 0 ? 0 : parts.reduce((sum, { key }) => sum + countTransitions(key), 0);
+    const extras = JSON.stringify([totalTransitions, ...(holds ?? [])]);
     const known = before.get(name);
     const isSame =
       known?.extras === extras &&
@@ -183,9 +186,9 @@ const fleet = computed(() => {
     const instances = isSame
       ? known.instances
       : buildInstances(name, parts, holds).map((instance) =>
-          Object.assign(instance, { turns: Math.max(0, ...instance.keys.map(countTurns)) }),
+          Object.assign(instance, { turns: Math.max(0, ...instance.keys.map(countTransitions)) }),
         );
-    built.set(name, { parts, extras, instances });
+    serviceCache.set(name, { parts, extras, instances });
     return instances;
   });
 });
@@ -207,10 +210,10 @@ export const services = computed((): readonly Service[] => {
     const known = previous.get(name);
     if (total > 0) next.set(name, known?.instances === instances && known.total === total ? known : service);
     else if (seesDefaults && isFullyRead(name))
-      next.set(name, { ...service, ...(gone.value.has(name) && { goneAt: gone.value.get(name)! }) });
+      next.set(name, { ...service, ...(removalTimes.value.has(name) && { goneAt: removalTimes.value.get(name)! }) });
   }
   const { size } = next;
-  for (const [name, goneAt] of gone.value) {
+  for (const [name, goneAt] of removalTimes.value) {
     if (next.has(name)) continue;
     const known = previous.get(name);
     next.set(name, known?.goneAt === goneAt ? known : { ...buildServiceStatus(name, []), instances: [], goneAt });
@@ -220,15 +223,15 @@ export const services = computed((): readonly Service[] => {
   return all.length === size ? all : all.sort((a, b) => compareNames(a.name, b.name));
 });
 
-export const countIn = ({ instances }: Service, ...states: readonly InstanceState[]): number =>
+export const countByState = ({ instances }: Service, ...states: readonly InstanceState[]): number =>
   instances.filter(({ state }) => states.includes(state)).length;
 
 /** Counts instances whose agent has stopped renewing them, whether or not a reader holds them. */
 export const countUnreachable = (service: Service): number =>
-  countIn(service, 'expired', 'held') + service.total - service.instances.length;
+  countByState(service, 'expired', 'held') + service.total - service.instances.length;
 
 /** Counts the tick marks that represent a service's instances. */
 export function countTicks(service: Service): { passing: number; failing: number; off: number } {
-  const failing = countIn(service, 'failing') + countUnreachable(service);
+  const failing = countByState(service, 'failing') + countUnreachable(service);
   return { passing: service.healthy, failing, off: service.total - service.healthy - failing };
 }

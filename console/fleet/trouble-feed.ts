@@ -1,14 +1,14 @@
 /** Keeps the top bar's problem summary (problem-summary.ts) up to date. */
 import { effect } from '@preact/signals';
 import { groupBy } from '../../model/grouping.ts';
-import { followDeferredProblems } from './deferred-problems.ts';
+import { watchDeferredProblems } from './deferred-problems.ts';
 import { quorum } from './members.ts';
-import { moment } from './phrase.ts';
-import { followFleet, problems } from './problems.ts';
-import { trouble } from './trouble.ts';
+import { formatMoment } from './phrase.ts';
+import { problems, watchFleet } from './problems.ts';
+import { problemSummary } from './trouble.ts';
 
-export function feedTrouble(): () => void {
-  const stops = [followFleet(), followDeferredProblems(), effect(summarize)];
+export function feedProblemSummary(): () => void {
+  const stops = [watchFleet(), watchDeferredProblems(), effect(summarize)];
   return () => {
     for (const stop of stops.toReversed()) stop();
   };
@@ -17,12 +17,12 @@ export function feedTrouble(): () => void {
 function summarize(): void {
   const [worst] = problems.value;
   const accepts = quorum.value?.accepts !== false;
-  trouble.value = {
+  problemSummary.value = {
     counts: Object.fromEntries(
       [...groupBy(problems.value, ({ kind }) => kind)].map(([kind, all]) => [kind, all.length]),
     ),
     title: worst?.level === 'bad' ? worst.title : '',
     accepts,
-    since: accepts || worst?.since === undefined ? '' : moment(worst.since),
+    since: accepts || worst?.since === undefined ? '' : formatMoment(worst.since),
   };
 }

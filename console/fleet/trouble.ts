@@ -1,11 +1,11 @@
 /** The summary of problems that the navigation bar and the tab title show. */
 
 import { signal } from '@preact/signals';
-import type { Kind } from './problems.ts';
+import type { ProblemKind } from './problems.ts';
 
-export interface Trouble {
+export interface ProblemSummary {
   /** Number of problems of each kind that need attention. */
-  readonly counts: Readonly<Partial<Record<Kind, number>>>;
+  readonly counts: Readonly<Partial<Record<ProblemKind, number>>>;
   /** Short description of the most severe problem, or '' if there is none. */
   readonly title: string;
   /** Whether the cluster accepts writes. If not, `since` is when it stopped, or '' if unknown. */
@@ -13,7 +13,7 @@ export interface Trouble {
   readonly since: string;
 }
 
-export const trouble = signal<Trouble>({
+export const problemSummary = signal<ProblemSummary>({
   counts: {},
   title: '',
   accepts: true,

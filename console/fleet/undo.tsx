@@ -3,34 +3,35 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Confirm } from '../parts/confirm.tsx';
 import { DiffView, useDifference } from '../parts/diff-view.tsx';
-import { Wrong } from '../parts/wrong.tsx';
-import { type Bytes, shown, toText } from '../store/bytes.ts';
+import { ErrorMessage } from '../parts/wrong.tsx';
+import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
 import { deleteCommands, saveCommands } from '../store/commands.ts';
 import { deleteKey, saveKey } from '../store/save-key.ts';
 import { StoreError } from '../store/session.ts';
 import { t } from '../text/text.ts';
-import { when } from '../text/when.ts';
-import { valuesOf } from './change-details.ts';
+import { formatDayAndTime } from '../text/when.ts';
+import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';
-import { personOf } from './problems.ts';
+import { formatAuthorName } from './problems.ts';
 import type { UndoProps } from './undo-props.ts';
 
 /** An undefined entry means that the key did not exist. */
 type Values = readonly (Bytes | undefined)[];
 
 /** Returns the revision that the key must still have, or 0 if it was deleted and must not exist. */
-const expected = ({ type, revision }: Change) => (type === 'delete' ? 0 : revision);
+const getExpectedRevision = ({ type, revision }: Change) => (type === 'delete' ? 0 : revision);
 
 export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
   const [values, setValues] = useState<Values>();
   const [error, setError] = useState<unknown>();
-  useEffect(() => void valuesOf(change).then(setValues, setError), [change]);
-  if (error !== undefined) return <Wrong what={t('Failed to undo the change.')} error={error} />;
+  useEffect(() => void readChangeValues(change).then(setValues, setError), [change]);
+  if (error !== undefined) return <ErrorMessage what={t('Failed to undo the change.')} error={error} />;
   if (values === undefined) return null;
   const [before, after] = values;
   const { key } = change;
-  const at = expected(change);
-  const why = change.time === undefined ? t('Undo') : t('Undo the change from {time}', { time: when(change.time) });
+  const at = getExpectedRevision(change);
+  const why =
+    change.time === undefined ? t('Undo') : t('Undo the change from {time}', { time: formatDayAndTime(change.time) });
   const run = async () => {
     const { ok } = await (before === undefined ? deleteKey(key, at, why) : saveKey(key, before, at, why));
     if (!ok) throw new StoreError(412, { error: t('The key has been modified since this change.') });
@@ -38,19 +39,19 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
   return (
     <Confirm
       harmless={before !== undefined}
-      title={t('Undo {name}’s change?', { name: personOf(change.author) })}
+      title={t('Undo {name}’s change?', { name: formatAuthorName(change.author) })}
       button={t('Undo')}
       commands={() => (before === undefined ? deleteCommands(key, at) : saveCommands(key, before, at))}
       onConfirm={() => void run().then(onClose, setError)}
       onClose={onClose}
     >
-      <p class="named mono">{shown(key)}</p>
-      <Back from={after} to={before} />
+      <p class="named mono">{toDisplayText(key)}</p>
+      <UndoPreview from={after} to={before} />
     </Confirm>
   );
 }
 
-function Back({ from, to }: { from: Bytes | undefined; to: Bytes | undefined }): JSX.Element {
+function UndoPreview({ from, to }: { from: Bytes | undefined; to: Bytes | undefined }): JSX.Element {
   const [old, now] = [toText(from ?? ''), toText(to ?? '')];
   const change = useDifference(old ?? '', now ?? '');
   if (to === undefined) return <p class="soft">{t('This change created the key, so undoing it deletes the key.')}</p>;

@@ -1,9 +1,9 @@
 /** An empty list means "none" only if its keys have been read. Otherwise, these messages are shown instead. */
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
-import { type Bytes, fromText, shown } from '../store/bytes.ts';
+import { type Bytes, fromText, toDisplayText } from '../store/bytes.ts';
 import type { Mirror } from '../store/mirror.ts';
 import { listReadable } from '../store/permissions.ts';
-import { list, t } from '../text/text.ts';
+import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
 import { isFleetLoading, mirror, roots } from './services.ts';
 
@@ -25,7 +25,7 @@ export function explainUnknownFiles(id: Bytes = ''): string | undefined {
 function explainUnread(source: Mirror, prefixes: readonly Bytes[]): string | undefined {
   const unread = prefixes.filter((prefix) => source.state.value === 'failed' || !source.covers(prefix));
   if (unread.length === 0) return undefined;
-  const values = { prefixes: list(unread.map((prefix) => shown(prefix))) };
+  const values = { prefixes: formatList(unread.map((prefix) => toDisplayText(prefix))) };
   if (source.state.value === 'failed' && !source.isDenied) return t('Failed to read {prefixes}.', values);
   return prefixes.flatMap(listReadable).length > 0
     ? t('Nothing found, but you do not have permission to read all of {prefixes}.', values)

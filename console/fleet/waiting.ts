@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import type { Change } from './changes.ts';
 
-export interface Waiting {
+export interface PausedChanges {
   readonly shown: readonly Change[];
   /** Number of newer changes not yet shown. */
   readonly newer: number;
@@ -12,7 +12,7 @@ export interface Waiting {
 }
 
 /** `all` is sorted newest first. */
-export function useWaiting(all: readonly Change[]): Waiting {
+export function usePausedChanges(all: readonly Change[]): PausedChanges {
   const latest = all[0]?.revision ?? 0;
   /** The latest revision to show, or undefined if not paused. */
   const [held, setHeld] = useState<number>();

@@ -2,9 +2,9 @@
 import { t } from '../text/text.ts';
 import type { Change } from './changes.ts';
 import { type Effect, findEffects, isConfirmed, isReloaded } from './effects.ts';
-import { nameOf, type RenderedFile } from './files.ts';
+import { getFileName, type RenderedFile } from './files.ts';
 
-export interface Way {
+export interface Propagation {
   /** `go` means in progress. `bad` means that a file was not written or not loaded. */
   readonly state: 'go' | 'done' | 'bad';
   readonly text: string;
@@ -14,27 +14,29 @@ export interface Way {
 const HOSTS_MAX = 3;
 
 /** Undefined if the change has no proven effect on any file. */
-export function wayOf(change: Change): Way | undefined {
+export function describePropagation(change: Change): Propagation | undefined {
   const { failed, pending, written } = findEffects(change);
-  const places = (effects: readonly Effect[]) => placesOf(effects.map(({ file }) => file));
-  if (failed.length > 0) return { state: 'bad', text: t('Failed to update {files} on {hosts}', places(failed)) };
+  const formatEffects = (effects: readonly Effect[]) => formatFilesAndHosts(effects.map(({ file }) => file));
+  if (failed.length > 0) return { state: 'bad', text: t('Failed to update {files} on {hosts}', formatEffects(failed)) };
   if (written.length === 0) {
-    return pending.length === 0 ? undefined : { state: 'go', text: t('Update pending on {hosts}', placesOf(pending)) };
+    return pending.length === 0
+      ? undefined
+      : { state: 'go', text: t('Update pending on {hosts}', formatFilesAndHosts(pending)) };
   }
   if (!written.every(isConfirmed)) {
-    return { state: 'done', text: t('Updated {files} on {hosts}; reload not confirmed', places(written)) };
+    return { state: 'done', text: t('Updated {files} on {hosts}; reload not confirmed', formatEffects(written)) };
   }
   const text = written.every(isReloaded)
-    ? t('Reloaded {files} on {hosts}', places(written))
-    : t('Updated {files} on {hosts}', places(written));
+    ? t('Reloaded {files} on {hosts}', formatEffects(written))
+    : t('Updated {files} on {hosts}', formatEffects(written));
   return { state: 'done', text };
 }
 
-function placesOf(all: readonly RenderedFile[]): { files: string; hosts: string } {
+function formatFilesAndHosts(all: readonly RenderedFile[]): { files: string; hosts: string } {
   const list = (names: Iterable<string>) => {
     const each = [...new Set(names)];
     const more = each.length - HOSTS_MAX;
     return more > 0 ? `${each.slice(0, HOSTS_MAX).join(', ')} +${more}` : each.join(', ');
   };
-  return { files: list(all.map(nameOf)), hosts: list(all.map(({ host }) => host)) };
+  return { files: list(all.map(getFileName)), hosts: list(all.map(({ host }) => host)) };
 }

@@ -13,7 +13,7 @@ export interface CopyAsProps {
   readonly languages?: readonly (keyof Commands)[] | undefined;
 }
 
-const ALL = ['rosterctl', 'curl', 'TypeScript'] as const;
+const ALL_LANGUAGES = ['rosterctl', 'curl', 'TypeScript'] as const;
 
 /** Copies a screen's action as a shell command or code snippet. */
 export function CopyAs({ commands, filled = false, languages }: CopyAsProps): JSX.Element {
@@ -35,11 +35,11 @@ export interface CopyItemsProps extends Pick<CopyAsProps, 'commands' | 'language
 }
 
 /** One menu item per language. */
-export function CopyItems({ commands, languages = ALL, verb = '', onDone }: CopyItemsProps): JSX.Element {
+export function CopyItems({ commands, languages = ALL_LANGUAGES, verb = '', onDone }: CopyItemsProps): JSX.Element {
   const copy = async (name: keyof Commands, button: HTMLElement) => {
     const form = button.closest('form');
     try {
-      await write(commands(new FormData(form ?? undefined))[name], form ?? document.body);
+      await writeToClipboard(commands(new FormData(form ?? undefined))[name], form ?? document.body);
       onDone(t('Copied'));
     } catch {
       // The form does not describe a valid request yet, or the browser denied clipboard access.
@@ -59,12 +59,12 @@ export function CopyItems({ commands, languages = ALL, verb = '', onDone }: Copy
 }
 
 /** The Clipboard API is available only over TLS and on localhost. Elsewhere, falls back to copying a text selection. */
-async function write(text: string, place: HTMLElement): Promise<void> {
+async function writeToClipboard(text: string, container: HTMLElement): Promise<void> {
   if (window.isSecureContext) return navigator.clipboard.writeText(text);
   const field = document.createElement('textarea');
   field.value = text;
   field.className = 'vh';
-  place.append(field);
+  container.append(field);
   field.select();
   document.execCommand('copy');
   field.remove();

@@ -1,14 +1,14 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { visible } from '../store/bytes.ts';
-import { count, t } from '../text/text.ts';
-import { type Difference, difference, type Line } from './diff.ts';
+import { escapeInvisible } from '../store/bytes.ts';
+import { pluralize, t } from '../text/text.ts';
+import { computeDiff, type Difference, type Line } from './diff.ts';
 import './diff-view.css';
 
 const SIGNS = { add: '+', del: '−', same: '', gap: '' } as const;
 
 export function useDifference(before: string, after: string): Difference | undefined {
-  return useMemo(() => difference(before, after), [before, after]);
+  return useMemo(() => computeDiff(before, after), [before, after]);
 }
 
 export function DiffView({ change, label }: { change: Difference | undefined; label: string }): JSX.Element {
@@ -28,17 +28,19 @@ export function DiffView({ change, label }: { change: Difference | undefined; la
 
 export function DiffLine({ line }: { line: Line }): JSX.Element {
   const { kind, n, parts } = line;
-  if (kind === 'gap') return <span class="l gap">{count(n, '{n} unchanged line', '{n} unchanged lines')}</span>;
+  if (kind === 'gap') return <span class="l gap">{pluralize(n, '{n} unchanged line', '{n} unchanged lines')}</span>;
   const Mark = kind === 'add' ? 'ins' : 'del';
   return (
     <span class={`l ${kind}`} data-n={n}>
       <i>{SIGNS[kind]}</i>
-      {parts.map(({ text, changed }, i) => (changed ? <Mark key={i}>{visible(text)}</Mark> : visible(text)))}
+      {parts.map(({ text, changed }, i) =>
+        changed ? <Mark key={i}>{escapeInvisible(text)}</Mark> : escapeInvisible(text),
+      )}
     </span>
   );
 }
 
-export function changeText({ added, removed }: Difference): string {
-  if (added === removed) return count(added, '{n} line changed', '{n} lines changed');
+export function formatDiffStats({ added, removed }: Difference): string {
+  if (added === removed) return pluralize(added, '{n} line changed', '{n} lines changed');
   return t('{added} added, {removed} removed', { added, removed });
 }

@@ -1,7 +1,7 @@
 /** Line-based diffs for display, and three-way merges. */
 import { diffArrays, diffLines, diffWordsWithSpace } from 'diff';
 
-export interface Part {
+export interface LineSegment {
   readonly text: string;
   readonly changed: boolean;
 }
@@ -10,7 +10,7 @@ export interface Line {
   readonly kind: 'same' | 'add' | 'del' | 'gap';
   /** The line number in the text that contains the line or, for a gap, the number of omitted lines. */
   readonly n: number;
-  readonly parts: readonly Part[];
+  readonly parts: readonly LineSegment[];
 }
 
 export interface Difference {
@@ -20,53 +20,62 @@ export interface Difference {
 }
 
 /** Unchanged lines shown around a change. */
-const CONTEXT = 3;
+const CONTEXT_LINES = 3;
 /** Texts that take longer than this timeout to diff are not compared line by line. */
-const LIMITS = { timeout: 300 };
+const DIFF_OPTIONS = { timeout: 300 };
 
 /** Returns undefined if the comparison takes too long. */
-export function difference(before: string, after: string): Difference | undefined {
+export function computeDiff(before: string, after: string): Difference | undefined {
   if (before === after) return { lines: [], added: 0, removed: 0 };
   // Most changes are small, and diffing a long text on every keystroke would cause input lag.
-  const { start, end } = changedPart(before, after);
-  const changes = diffLines(before.slice(start, before.length - end), after.slice(start, after.length - end), LIMITS);
+  const { start, end } = findChangedRange(before, after);
+  const changes = diffLines(
+    before.slice(start, before.length - end),
+    after.slice(start, after.length - end),
+    DIFF_OPTIONS,
+  );
   if (changes === undefined) return undefined;
   const lines: Line[] = [];
-  const skipped = linesIn(before, 0, start);
-  let [added, removed, old, now] = [0, 0, skipped + 1, skipped + 1];
+  const skipped = countLines(before, 0, start);
+  let [added, removed, oldLine, newLine] = [0, 0, skipped + 1, skipped + 1];
   for (let i = 0; i < changes.length; i++) {
     const change = changes[i]!;
-    const texts = linesOf(change.value);
+    const texts = splitLines(change.value);
     if (change.removed) {
       const next = changes[i + 1];
-      const others = next?.added === true ? linesOf(next.value) : [];
-      const pairs = texts.length === others.length ? texts.map((text, j) => words(text, others[j]!)) : undefined;
-      const [known, wanted] = [new Set(texts.map(bare)), new Set(others.map(bare))];
+      const others = next?.added === true ? splitLines(next.value) : [];
+      const pairs =
+        texts.length === others.length ? texts.map((text, j) => diffLineWords(text, others[j]!)) : undefined;
+      const [removedLines, addedLines] = [new Set(texts.map(stripLineEnding)), new Set(others.map(stripLineEnding))];
       texts.forEach((text, j) => {
-        lines.push({ kind: 'del', n: old++, parts: pairs?.[j]?.before ?? ended(text, wanted) });
+        lines.push({ kind: 'del', n: oldLine++, parts: pairs?.[j]?.before ?? highlightLineEnding(text, addedLines) });
       });
       others.forEach((text, j) => {
-        lines.push({ kind: 'add', n: now++, parts: pairs?.[j]?.after ?? ended(text, known) });
+        lines.push({ kind: 'add', n: newLine++, parts: pairs?.[j]?.after ?? highlightLineEnding(text, removedLines) });
       });
       removed += texts.length;
       added += others.length;
       if (others.length > 0) i++;
     } else if (change.added) {
-      for (const text of texts) lines.push({ kind: 'add', n: now++, parts: whole(text) });
+      for (const text of texts) lines.push({ kind: 'add', n: newLine++, parts: toUnchangedSegments(text) });
       added += texts.length;
     } else {
-      for (const text of texts) lines.push({ kind: 'same', n: now++, parts: whole(text) });
-      old += texts.length;
+      for (const text of texts) lines.push({ kind: 'same', n: newLine++, parts: toUnchangedSegments(text) });
+      oldLine += texts.length;
     }
   }
-  return { lines: folded(lines, skipped, linesIn(after, after.length - end, after.length)), added, removed };
+  return {
+    lines: collapseUnchanged(lines, skipped, countLines(after, after.length - end, after.length)),
+    added,
+    removed,
+  };
 }
 
 /**
  * Returns how many leading and trailing characters can be skipped: whole identical lines, excluding the context shown
  * around a change.
  */
-function changedPart(before: string, after: string): { start: number; end: number } {
+function findChangedRange(before: string, after: string): { start: number; end: number } {
   const shorter = Math.min(before.length, after.length);
   let start = 0;
   while (start < shorter && before.charCodeAt(start) === after.charCodeAt(start)) start++;
@@ -76,8 +85,9 @@ function changedPart(before: string, after: string): { start: number; end: numbe
     before.charCodeAt(before.length - 1 - end) === after.charCodeAt(after.length - 1 - end)
   )
     end++;
-  for (let i = 0; i <= CONTEXT && start > 0; i++) start = start === 1 ? 0 : before.lastIndexOf('\n', start - 2) + 1;
-  for (let i = 0; i <= CONTEXT && end > 0; i++) {
+  for (let i = 0; i <= CONTEXT_LINES && start > 0; i++)
+    start = start === 1 ? 0 : before.lastIndexOf('\n', start - 2) + 1;
+  for (let i = 0; i <= CONTEXT_LINES && end > 0; i++) {
     const next = before.indexOf('\n', before.length - end) + 1;
     end = next === 0 ? 0 : before.length - next;
   }
@@ -85,48 +95,50 @@ function changedPart(before: string, after: string): { start: number; end: numbe
 }
 
 /** Counts the lines between two offsets, including a final unterminated line. */
-function linesIn(text: string, from: number, to: number): number {
+function countLines(text: string, from: number, to: number): number {
   let n = 0;
   for (let at = text.indexOf('\n', from); at >= 0 && at < to; at = text.indexOf('\n', at + 1)) n++;
   return to > from && text[to - 1] !== '\n' ? n + 1 : n;
 }
 
-const bare = (text: string) => text.replace(/\r?\n$/, '');
-const whole = (text: string): Part[] => [{ text: bare(text), changed: false }];
+const stripLineEnding = (text: string) => text.replace(/\r?\n$/, '');
+const toUnchangedSegments = (text: string): LineSegment[] => [{ text: stripLineEnding(text), changed: false }];
 
 /** Highlights the line ending if the line would otherwise look identical to one of `others`. */
-function ended(text: string, others: ReadonlySet<string>): Part[] {
-  const end = text.slice(bare(text).length);
-  return end !== '' && others.has(bare(text)) ? [...whole(text), { text: end, changed: true }] : whole(text);
+function highlightLineEnding(text: string, others: ReadonlySet<string>): LineSegment[] {
+  const end = text.slice(stripLineEnding(text).length);
+  return end !== '' && others.has(stripLineEnding(text))
+    ? [...toUnchangedSegments(text), { text: end, changed: true }]
+    : toUnchangedSegments(text);
 }
 
 /** Keeps the line endings, because they can differ too. */
-function linesOf(text: string): string[] {
+function splitLines(text: string): string[] {
   return text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
 }
 
-function words(before: string, after: string): { before: Part[]; after: Part[] } {
+function diffLineWords(before: string, after: string): { before: LineSegment[]; after: LineSegment[] } {
   const changes = diffWordsWithSpace(before, after);
   const side = (without: 'added' | 'removed') =>
     changes
       .filter((change) => !change[without])
       .map(({ value, added, removed }) =>
-        added || removed ? { text: value, changed: true } : { text: bare(value), changed: false },
+        added || removed ? { text: value, changed: true } : { text: stripLineEnding(value), changed: false },
       );
   return { before: side('added'), after: side('removed') };
 }
 
 /** Collapses long runs of unchanged lines into gaps. `before` and `after` count the lines that were not compared. */
-function folded(lines: readonly Line[], before: number, after: number): Line[] {
-  const near = (at: number) => {
-    for (let i = at - CONTEXT; i <= at + CONTEXT; i++)
+function collapseUnchanged(lines: readonly Line[], before: number, after: number): Line[] {
+  const isNearChange = (at: number) => {
+    for (let i = at - CONTEXT_LINES; i <= at + CONTEXT_LINES; i++)
       if (lines[i] !== undefined && lines[i]!.kind !== 'same') return true;
     return false;
   };
   const result: Line[] = [];
   let skipped = before;
   lines.forEach((line, i) => {
-    if (near(i)) {
+    if (isNearChange(i)) {
       if (skipped > 0) result.push({ kind: 'gap', n: skipped, parts: [] });
       skipped = 0;
       result.push(line);
@@ -146,7 +158,7 @@ interface Edit {
 /** Applies the changes of both sides to `base`. Returns undefined if they touch the same lines. */
 export function merge(base: string, mine: string, theirs: string): string | undefined {
   const lines = base.split('\n');
-  const edits = [...editsOf(lines, mine.split('\n')), ...editsOf(lines, theirs.split('\n'))].sort(
+  const edits = [...computeEdits(lines, mine.split('\n')), ...computeEdits(lines, theirs.split('\n'))].sort(
     (a, b) => a.from - b.from,
   );
   let merged: string[] = [];
@@ -164,7 +176,7 @@ export function merge(base: string, mine: string, theirs: string): string | unde
   return merged.concat(lines.slice(at)).join('\n');
 }
 
-function editsOf(before: readonly string[], after: readonly string[]): Edit[] {
+function computeEdits(before: readonly string[], after: readonly string[]): Edit[] {
   const edits: Edit[] = [];
   let at = 0;
   let open: { from: number; to: number; lines: string[] } | undefined;

@@ -12,7 +12,7 @@ import type { Format } from './format.ts';
 export type Settings = ReadonlyMap<string, string>;
 
 /** Longer texts are compared line by line. */
-const TEXT_MAX = 200_000;
+const TEXT_LENGTH_MAX = 200_000;
 const DEPTH_MAX = 100;
 
 const READERS: Partial<Record<Format, (text: string) => Map<string, string>>> = {
@@ -23,8 +23,8 @@ const READERS: Partial<Record<Format, (text: string) => Map<string, string>>> = 
 };
 
 /** Returns undefined if the text is not a valid document in this format. */
-export function settingsOf(text: string, format: Format): Settings | undefined {
-  const read = text.length > TEXT_MAX ? undefined : READERS[format];
+export function parseSettings(text: string, format: Format): Settings | undefined {
+  const read = text.length > TEXT_LENGTH_MAX ? undefined : READERS[format];
   try {
     const found = read?.(text);
     return found === undefined || found.has('') ? undefined : found;
@@ -33,54 +33,54 @@ export function settingsOf(text: string, format: Format): Settings | undefined {
   }
 }
 
-const joined = (path: string, name: string) => (path === '' ? name : `${path} ${name}`);
+const joinPath = (path: string, name: string) => (path === '' ? name : `${path} ${name}`);
 
 const PAIRS: ReadonlySet<string> = new Set(['Property', 'Pair']);
 const MAPS: ReadonlySet<string> = new Set(['Object', 'BlockMapping', 'FlowMapping']);
 const LISTS: ReadonlySet<string> = new Set(['Array', 'BlockSequence', 'FlowSequence']);
-const SIGNS: ReadonlySet<string> = new Set(['{', '}', '[', ']', ',', ':', '-', 'Comment']);
+const IGNORED_NODES: ReadonlySet<string> = new Set(['{', '}', '[', ']', ',', ':', '-', 'Comment']);
 /** YAML nodes that wrap a value. */
-const AROUND: ReadonlySet<string> = new Set(['Item', 'Anchored', 'Tagged']);
+const WRAPPER_NODES: ReadonlySet<string> = new Set(['Item', 'Anchored', 'Tagged']);
 
 function fromTree(text: string, top: SyntaxNode): Map<string, string> {
   const found = new Map<string, string>();
-  const textOf = ({ from, to }: SyntaxNode) => text.slice(from, to);
+  const readSource = ({ from, to }: SyntaxNode) => text.slice(from, to);
   const visit = (node: SyntaxNode, path: string, depth: number): void => {
     if (node.type.isError || depth > DEPTH_MAX) throw new SyntaxError(`not readable at ${node.from}`);
-    const inner = AROUND.has(node.name) ? node.lastChild : undefined;
-    if (inner && (AROUND.has(inner.name) || MAPS.has(inner.name) || LISTS.has(inner.name))) {
+    const inner = WRAPPER_NODES.has(node.name) ? node.lastChild : undefined;
+    if (inner && (WRAPPER_NODES.has(inner.name) || MAPS.has(inner.name) || LISTS.has(inner.name))) {
       visit(inner, path, depth + 1);
       return;
     }
-    const parts = childrenOf(node);
+    const parts = listChildren(node);
     if (MAPS.has(node.name) && parts.length > 0) {
       for (const pair of parts) {
         if (!PAIRS.has(pair.name)) throw new SyntaxError(`no pair at ${pair.from}`);
-        const [key, value] = childrenOf(pair);
-        const name = joined(path, unquoted(textOf(key!)));
+        const [key, value] = listChildren(pair);
+        const name = joinPath(path, unquote(readSource(key!)));
         if (value === undefined) found.set(name, '');
         else visit(value, name, depth + 1);
       }
     } else if (LISTS.has(node.name) && parts.some(isNested)) {
       parts.forEach((part, i) => {
-        visit(part, joined(path, String(i + 1)), depth + 1);
+        visit(part, joinPath(path, String(i + 1)), depth + 1);
       });
     } else {
       for (const part of parts) if (part.type.isError) throw new SyntaxError(`not readable at ${part.from}`);
-      found.set(path, textOf(node).replace(/\s*\n\s*/g, ' '));
+      found.set(path, readSource(node).replace(/\s*\n\s*/g, ' '));
     }
   };
-  const documents = childrenOf(top);
-  const contents = documents.flatMap((each) => (each.name === 'Document' ? childrenOf(each) : [each]));
+  const documents = listChildren(top);
+  const contents = documents.flatMap((each) => (each.name === 'Document' ? listChildren(each) : [each]));
   if (contents.length !== 1) throw new SyntaxError('not one document');
   visit(contents[0]!, '', 0);
   return found;
 }
 
-function childrenOf(node: SyntaxNode): SyntaxNode[] {
+function listChildren(node: SyntaxNode): SyntaxNode[] {
   const children: SyntaxNode[] = [];
   for (let child = node.firstChild; child !== null; child = child.nextSibling) {
-    if (!SIGNS.has(child.name)) children.push(child);
+    if (!IGNORED_NODES.has(child.name)) children.push(child);
   }
   return children;
 }
@@ -88,10 +88,10 @@ function childrenOf(node: SyntaxNode): SyntaxNode[] {
 /** Whether a list item has nested settings. */
 function isNested(node: SyntaxNode): boolean {
   if (MAPS.has(node.name) || LISTS.has(node.name)) return true;
-  return AROUND.has(node.name) && node.lastChild !== null && isNested(node.lastChild);
+  return WRAPPER_NODES.has(node.name) && node.lastChild !== null && isNested(node.lastChild);
 }
 
-function unquoted(text: string): string {
+function unquote(text: string): string {
   return /^(["']).*\1$/s.test(text) ? text.slice(1, -1) : text;
 }
 
@@ -100,16 +100,16 @@ function fromToml(text: string): Map<string, string> {
   const visit = (value: unknown, path: string): void => {
     const isMap = typeof value === 'object' && value !== null && !(value instanceof TomlDate) && !Array.isArray(value);
     const isList = Array.isArray(value) && value.some((each) => typeof each === 'object');
-    if (isMap) for (const [name, each] of Object.entries(value)) visit(each, joined(path, name));
-    else if (isList) for (const [i, each] of value.entries()) visit(each, joined(path, String(i + 1)));
-    else found.set(path, tomlText(value));
+    if (isMap) for (const [name, each] of Object.entries(value)) visit(each, joinPath(path, name));
+    else if (isList) for (const [i, each] of value.entries()) visit(each, joinPath(path, String(i + 1)));
+    else found.set(path, formatTomlValue(value));
   };
   visit(parseToml(text, { integersAsBigInt: true }), '');
   return found;
 }
 
-function tomlText(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(tomlText).join(', ')}]`;
+function formatTomlValue(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(formatTomlValue).join(', ')}]`;
   if (value instanceof TomlDate) return value.toISOString();
   return typeof value === 'string' ? JSON.stringify(value) : String(value);
 }
@@ -122,7 +122,7 @@ function fromLines(text: string): Map<string, string> {
     const [, title] = /^\s*\[(.+)\]\s*$/.exec(line) ?? [];
     const [, name, value] = /^\s*([^\s=:#!;][^=:]*?)\s*[=:]\s*(.*?)\s*$/.exec(line) ?? [];
     if (title !== undefined) section = title;
-    else if (name !== undefined) found.set(joined(section, name), value!);
+    else if (name !== undefined) found.set(joinPath(section, name), value!);
     else if (!/^\s*(?:[#!;].*)?$/.test(line)) throw new SyntaxError(`no setting: ${line}`);
   }
   return found;

@@ -15,7 +15,7 @@ import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemir
 import { tags } from '@lezer/highlight';
 import type { JSX, RefObject } from 'preact';
 import { useEffect, useImperativeHandle, useLayoutEffect, useRef } from 'preact/hooks';
-import { lineEnds, SPECIAL } from './line-ends.ts';
+import { lineEnds, SPECIAL_CHARS } from './line-ends.ts';
 import { lineNotes, type Notes, setNotes } from './line-notes.ts';
 import './editor.css';
 
@@ -23,11 +23,11 @@ import './editor.css';
  * Length at which change notifications are debounced. The page diffs the entire text against the stored value, which is
  * too slow to do on every keystroke.
  */
-const LONG = 50_000;
-const PAUSE_MS = 250;
+const DEBOUNCE_THRESHOLD = 50_000;
+const DEBOUNCE_MS = 250;
 
 /** Marks changes that the user did not type. */
-const FromOutside = Annotation.define<boolean>();
+const ExternalChange = Annotation.define<boolean>();
 
 const LANGUAGES: Readonly<Record<string, () => Extension>> = {
   json: () => json(),
@@ -38,7 +38,7 @@ const LANGUAGES: Readonly<Record<string, () => Extension>> = {
   nginx: () => StreamLanguage.define(nginx),
 };
 
-const colours = HighlightStyle.define([
+const highlightStyle = HighlightStyle.define([
   { tag: [tags.propertyName, tags.keyword, tags.tagName, tags.definition(tags.propertyName)], color: 'var(--act)' },
   { tag: [tags.string, tags.attributeValue], color: 'var(--add)' },
   { tag: [tags.number, tags.bool, tags.null, tags.atom], color: 'var(--literal)' },
@@ -93,15 +93,15 @@ export function Editor(props: EditorProps): JSX.Element {
   useLayoutEffect(() => {
     const root = host.current!.shadowRoot ?? host.current!.attachShadow({ mode: 'open', delegatesFocus: true });
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const tell = () => {
+    const flushChange = () => {
       if (timer === undefined) return;
       clearTimeout(timer);
       timer = undefined;
       latest.current.onChange?.(editor.state.doc.toString());
     };
-    const run = (what: 'onSave' | 'onLeave') => () => {
-      tell();
-      latest.current[what]?.();
+    const createCommand = (handler: 'onSave' | 'onLeave') => () => {
+      flushChange();
+      latest.current[handler]?.();
       return true;
     };
     const editor = new EditorView({
@@ -112,36 +112,37 @@ export function Editor(props: EditorProps): JSX.Element {
         extensions: [
           lineNumbers(),
           history(),
-          highlightSpecialChars({ specialChars: SPECIAL }),
+          highlightSpecialChars({ specialChars: SPECIAL_CHARS }),
           bracketMatching(),
           EditorView.lineWrapping,
           lineEnds,
           lineNotes,
-          syntaxHighlighting(colours),
+          syntaxHighlighting(highlightStyle),
           theme,
           settings.current.of(extensions()),
           keymap.of([
-            { key: 'Mod-s', run: run('onSave'), preventDefault: true },
-            { key: 'Escape', run: run('onLeave') },
+            { key: 'Mod-s', run: createCommand('onSave'), preventDefault: true },
+            { key: 'Escape', run: createCommand('onLeave') },
             ...defaultKeymap,
             ...historyKeymap,
           ]),
           EditorView.updateListener.of((update) => {
-            if (!update.docChanged || update.transactions.some((one) => one.annotation(FromOutside) === true)) return;
+            if (!update.docChanged || update.transactions.some((one) => one.annotation(ExternalChange) === true))
+              return;
             clearTimeout(timer);
-            timer = setTimeout(tell, PAUSE_MS);
-            if (update.state.doc.length < LONG) tell();
+            timer = setTimeout(flushChange, DEBOUNCE_MS);
+            if (update.state.doc.length < DEBOUNCE_THRESHOLD) flushChange();
           }),
-          EditorView.domEventHandlers({ blur: tell }),
+          EditorView.domEventHandlers({ blur: flushChange }),
         ],
       }),
     });
     view.current = editor;
     // Use the capture phase so that pending edits are flushed before drafts are saved.
-    for (const leaving of ['beforeunload', 'pagehide']) addEventListener(leaving, tell, true);
+    for (const eventName of ['beforeunload', 'pagehide']) addEventListener(eventName, flushChange, true);
     return () => {
-      for (const leaving of ['beforeunload', 'pagehide']) removeEventListener(leaving, tell, true);
-      tell();
+      for (const eventName of ['beforeunload', 'pagehide']) removeEventListener(eventName, flushChange, true);
+      flushChange();
       editor.destroy();
     };
   }, []);
@@ -157,7 +158,7 @@ export function Editor(props: EditorProps): JSX.Element {
     if (before === text) return;
     editor.dispatch({
       changes: { from: 0, to: before.length, insert: text },
-      annotations: FromOutside.of(true),
+      annotations: ExternalChange.of(true),
     });
   }, [text]);
 

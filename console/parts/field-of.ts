@@ -1,10 +1,10 @@
 /** Returns the value of a form field. */
-export function fieldOf(form: HTMLFormElement, name: string): string {
+export function readField(form: HTMLFormElement, name: string): string {
   return (form.elements.namedItem(name) as HTMLInputElement).value;
 }
 
 /** Returns the trimmed value of a submitted field, or '' if there is no such field. */
-export function textIn(form: FormData, name: string): string {
+export function readFormText(form: FormData, name: string): string {
   const value = form.get(name);
   return typeof value === 'string' ? value.trim() : '';
 }

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Commands } from '../store/commands.ts';
 import { t } from '../text/text.ts';
 import { CopyAs } from './copy-as.tsx';
-import { Wrong } from './wrong.tsx';
+import { ErrorMessage } from './wrong.tsx';
 
 export interface FormDialogProps {
   readonly title: string;
@@ -39,7 +39,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
     <dialog ref={dialog} aria-label={title} onClose={onClose}>
       <form class="form" onSubmit={submit}>
         <h2>{title}</h2>
-        {error === undefined ? null : <Wrong what={t('The request failed.')} error={error} />}
+        {error === undefined ? null : <ErrorMessage what={t('The request failed.')} error={error} />}
         {children}
         <div class="acts">
           <button type="submit" class={harmful ? 'btn danger' : 'btn main'} disabled={busy || waits}>

@@ -1,5 +1,5 @@
 /** Detects a value's format and converts the value to and from editable text. */
-import { type Bytes, CONTROL, fromText, hex, toText } from '../store/bytes.ts';
+import { type Bytes, CONTROL, fromText, toHexByte, toText } from '../store/bytes.ts';
 
 export const FORMATS = ['text', 'json', 'yaml', 'toml', 'properties', 'xml', 'nginx', 'hex'] as const;
 export type Format = (typeof FORMATS)[number];
@@ -15,7 +15,7 @@ export const FORMAT_NAMES: Readonly<Record<Format, string>> = {
   hex: 'Hexadecimal',
 };
 
-const ENDINGS: Readonly<Record<string, Format>> = {
+const FORMATS_BY_EXTENSION: Readonly<Record<string, Format>> = {
   json: 'json',
   yaml: 'yaml',
   yml: 'yaml',
@@ -31,19 +31,19 @@ const ENDINGS: Readonly<Record<string, Format>> = {
 const LINE_BYTES = 16;
 
 /** Guesses the format from the key name, then from the value, then from the previous value (`before`). */
-export function formatOf(key: Bytes, value: Bytes, before: Bytes = ''): Format {
+export function detectFormat(key: Bytes, value: Bytes, before: Bytes = ''): Format {
   const text = toText(value);
   if (text === undefined || CONTROL.test(text)) return 'hex';
-  const ending = ENDINGS[key.slice(key.lastIndexOf('.') + 1).toLowerCase()];
-  if (ending !== undefined) return ending;
+  const byExtension = FORMATS_BY_EXTENSION[key.slice(key.lastIndexOf('.') + 1).toLowerCase()];
+  if (byExtension !== undefined) return byExtension;
   if ([value, before].some(isJson)) return 'json';
   return /^\s*<[?!a-z]/i.test(text) ? 'xml' : 'text';
 }
 
 /** A bare number or word counts as text, not JSON. */
-const isJson = (value: Bytes) => /^\s*[[{]/.test(value) && jsonError(value) === undefined;
+const isJson = (value: Bytes) => /^\s*[[{]/.test(value) && findJsonError(value) === undefined;
 
-export function jsonError(text: string): string | undefined {
+export function findJsonError(text: string): string | undefined {
   try {
     JSON.parse(text);
     return undefined;
@@ -53,7 +53,7 @@ export function jsonError(text: string): string | undefined {
 }
 
 /** Returns a format in which all `values` can be compared: `format`, or hex if any value is not text. */
-export function commonFormat(format: Format, ...values: readonly Bytes[]): Format {
+export function findCommonFormat(format: Format, ...values: readonly Bytes[]): Format {
   return values.every((value) => toText(value) !== undefined) ? format : 'hex';
 }
 
@@ -65,7 +65,8 @@ export function toEditor(value: Bytes, format: Format): string {
     return text;
   }
   const lines = [];
-  for (let i = 0; i < value.length; i += LINE_BYTES) lines.push([...value.slice(i, i + LINE_BYTES)].map(hex).join(' '));
+  for (let i = 0; i < value.length; i += LINE_BYTES)
+    lines.push([...value.slice(i, i + LINE_BYTES)].map(toHexByte).join(' '));
   return lines.join('\n');
 }
 

@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
-export interface GrowingProps<T> {
+export interface IncrementalListProps<T> {
   readonly all: readonly T[];
   /** Items per batch. */
   readonly size: number;
@@ -11,25 +11,25 @@ export interface GrowingProps<T> {
   readonly end?: 'div' | 'tbody';
 }
 
-export function Growing<T>({ all, size, piece, end: End = 'div' }: GrowingProps<T>): JSX.Element {
-  const [pieces, setPieces] = useState(1);
+export function IncrementalList<T>({ all, size, piece, end: End = 'div' }: IncrementalListProps<T>): JSX.Element {
+  const [batchCount, setBatchCount] = useState(1);
   const end = useRef<HTMLElement>(null);
-  const isWhole = pieces * size >= all.length;
+  const isComplete = batchCount * size >= all.length;
   useEffect(() => {
-    if (isWhole) return;
+    if (isComplete) return;
     // A new observer immediately reports whether the sentinel is still visible.
     const observer = new IntersectionObserver((entries) => {
-      if (entries.some(({ isIntersecting }) => isIntersecting)) setPieces(pieces + 1);
+      if (entries.some(({ isIntersecting }) => isIntersecting)) setBatchCount(batchCount + 1);
     });
     observer.observe(end.current!);
     return () => observer.disconnect();
-  }, [pieces, isWhole]);
-  const drawn = [];
-  for (let at = 0; at < Math.min(pieces * size, all.length); at += size)
-    drawn.push(piece(all.slice(at, at + size), at));
+  }, [batchCount, isComplete]);
+  const rendered = [];
+  for (let at = 0; at < Math.min(batchCount * size, all.length); at += size)
+    rendered.push(piece(all.slice(at, at + size), at));
   return (
     <>
-      {drawn}
+      {rendered}
       <End ref={end as RefObject<HTMLDivElement & HTMLTableSectionElement>} />
     </>
   );

@@ -2,11 +2,11 @@
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
-export function Later({ load }: { load: () => Promise<ComponentType> }): JSX.Element | null {
-  const [Part, set] = useState<ComponentType>();
+export function Lazy({ load }: { load: () => Promise<ComponentType> }): JSX.Element | null {
+  const [Component, setComponent] = useState<ComponentType>();
   useEffect(() => {
     // Wrap the component, because the state setter would call a bare function as an updater.
-    void load().then((part) => set(() => part));
+    void load().then((part) => setComponent(() => part));
   }, []);
-  return Part === undefined ? null : <Part />;
+  return Component === undefined ? null : <Component />;
 }

@@ -15,50 +15,51 @@ import {
 import { Decoration, type DecorationSet, EditorView, ViewPlugin, type ViewUpdate } from '@codemirror/view';
 
 /** Invisible characters shown as placeholders. Excludes tabs, emoji joiners and the `\r` of a CRLF. */
-export const SPECIAL = /(?![\t\r\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\r(?!$)/gu;
+export const SPECIAL_CHARS = /(?![\t\r\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\r(?!$)/gu;
 
 export const lineEnds: Extension = [
   EditorState.lineSeparator.of('\n'),
-  EditorState.transactionFilter.of((one) => {
-    const inserted = one.docChanged && isInput(one) ? fitted(one) : [];
-    if (inserted.length > 0) return [one, { changes: inserted, sequential: true }];
-    const selection = besideBreaks(one.newSelection, one.newDoc);
-    return selection === undefined ? one : [one, { selection, sequential: true }];
+  EditorState.transactionFilter.of((transaction) => {
+    const inserted = transaction.docChanged && isInput(transaction) ? normalizeLineEndings(transaction) : [];
+    if (inserted.length > 0) return [transaction, { changes: inserted, sequential: true }];
+    const selection = adjustSelection(transaction.newSelection, transaction.newDoc);
+    return selection === undefined ? transaction : [transaction, { selection, sequential: true }];
   }),
-  hidden(),
+  hideCarriageReturns(),
 ];
 
 export type LineEnd = 'lf' | 'crlf' | 'mixed';
 
 /** Returns the line ending style, or undefined for single-line text. */
-export function lineEndOf(text: string): LineEnd | undefined {
+export function detectLineEnding(text: string): LineEnd | undefined {
   const [all, crlf] = [text.split('\n').length - 1, text.split('\r\n').length - 1];
   if (all === 0) return undefined;
   return crlf === 0 ? 'lf' : crlf === all ? 'crlf' : 'mixed';
 }
 
 /** Only user input is adjusted. Undo and server updates carry their own line endings. */
-const isInput = (one: Transaction) => one.isUserEvent('input');
+const isInput = (transaction: Transaction) => transaction.isUserEvent('input');
 
 /** Adds or removes a `\r` at each typed or pasted line ending. */
-function fitted(one: Transaction): ChangeSpec[] {
-  const { newDoc, startState } = one;
-  const more: ChangeSpec[] = [];
-  one.changes.iterChanges((from, to, start, end) => {
+function normalizeLineEndings(transaction: Transaction): ChangeSpec[] {
+  const { newDoc, startState } = transaction;
+  const fixes: ChangeSpec[] = [];
+  transaction.changes.iterChanges((from, to, start, end) => {
     const isCrlf = endsWithCr(startState.doc, from);
     for (let line = newDoc.lineAt(start); line.to < end; line = newDoc.line(line.number + 1)) {
       const hasCr = line.to > start && line.text.endsWith('\r');
-      if (isCrlf && !hasCr) more.push({ from: line.to, insert: '\r' });
-      else if (!isCrlf && hasCr) more.push({ from: line.to - 1, to: line.to });
+      if (isCrlf && !hasCr) fixes.push({ from: line.to, insert: '\r' });
+      else if (!isCrlf && hasCr) fixes.push({ from: line.to - 1, to: line.to });
     }
     // Inserting a newline replaces the whitespace at the cursor, including the `\r`, so restore it.
-    if (to > from && isBreak(startState.doc, to) && !isBreak(newDoc, end)) more.push({ from: end, insert: '\r' });
+    if (to > from && isInsideCrlf(startState.doc, to) && !isInsideCrlf(newDoc, end))
+      fixes.push({ from: end, insert: '\r' });
   });
-  return more;
+  return fixes;
 }
 
 /** Whether `at` is between `\r` and `\n`. */
-function isBreak(doc: Text, at: number): boolean {
+function isInsideCrlf(doc: Text, at: number): boolean {
   return at > 0 && at < doc.length && doc.sliceString(at - 1, at + 1) === '\r\n';
 }
 
@@ -70,19 +71,19 @@ function endsWithCr(doc: Text, at: number): boolean {
 }
 
 /** Moves selection endpoints out of the middle of a CRLF. Returns undefined if none had to move. */
-function besideBreaks(selection: EditorSelection, doc: Text): EditorSelection | undefined {
+function adjustSelection(selection: EditorSelection, doc: Text): EditorSelection | undefined {
   let moved = false;
-  const beside = (at: number) => {
-    if (!isBreak(doc, at)) return at;
+  const adjust = (at: number) => {
+    if (!isInsideCrlf(doc, at)) return at;
     moved = true;
     return at - 1;
   };
-  const ranges = selection.ranges.map(({ anchor, head }) => EditorSelection.range(beside(anchor), beside(head)));
+  const ranges = selection.ranges.map(({ anchor, head }) => EditorSelection.range(adjust(anchor), adjust(head)));
   return moved ? EditorSelection.create(ranges, selection.mainIndex) : undefined;
 }
 
 /** Hides the `\r` of each CRLF and makes the cursor step over both characters together. */
-function hidden(): Extension {
+function hideCarriageReturns(): Extension {
   const hide = Decoration.replace({});
   const find = (view: EditorView) => {
     const [signs, pairs] = [new RangeSetBuilder<Decoration>(), new RangeSetBuilder<Decoration>()];

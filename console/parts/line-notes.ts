@@ -46,7 +46,7 @@ interface Marks {
   readonly lines: RangeSet<GutterMarker>;
 }
 
-function marksOf(notes: Notes, doc: Text): Marks {
+function buildMarks(notes: Notes, doc: Text): Marks {
   const found = notes.slice(0, doc.lines).flatMap((note, i) => (note === undefined ? [] : [{ note, i }]));
   const at = (i: number) => doc.line(i + 1).from;
   return {
@@ -58,7 +58,7 @@ function marksOf(notes: Notes, doc: Text): Marks {
 const field = StateField.define<Marks>({
   create: () => ({ notes: RangeSet.empty, lines: RangeSet.empty }),
   update(marks, { changes, effects, docChanged, state }) {
-    for (const effect of effects) if (effect.is(setNotes)) return marksOf(effect.value, state.doc);
+    for (const effect of effects) if (effect.is(setNotes)) return buildMarks(effect.value, state.doc);
     return docChanged ? { notes: marks.notes.map(changes), lines: marks.lines.map(changes) } : marks;
   },
   provide: (own) => gutterLineClass.from(own, ({ lines }) => lines),

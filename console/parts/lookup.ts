@@ -1,7 +1,7 @@
 /** Caches asynchronous reads for synchronous callers, such as components and computed signals. */
 import { type Signal, signal, untracked } from '@preact/signals';
 
-const KEPT_MAX = 2000;
+const CACHE_SIZE_MAX = 2000;
 
 /** The returned function starts `read` once per name, and returns undefined until it has finished. */
 export function createLookup<T>(): (name: string, read: () => Promise<T>) => T | undefined {
@@ -11,7 +11,7 @@ export function createLookup<T>(): (name: string, read: () => Promise<T>) => T |
     if (known !== undefined) return known.value;
     const result = signal<T | undefined>(undefined);
     results.set(name, result);
-    if (results.size > KEPT_MAX) results.delete(results.keys().next().value!);
+    if (results.size > CACHE_SIZE_MAX) results.delete(results.keys().next().value!);
     untracked(read).then(
       (value) => {
         result.value = value;

@@ -21,7 +21,7 @@ export interface MenuProps {
 
 /** Gap from the button, and minimum margin from the window edges. */
 const GAP = 4;
-const EDGE = 8;
+const WINDOW_MARGIN = 8;
 
 export function Menu({ title, label, look, kind, current = false, children }: MenuProps): JSX.Element {
   const id = useId();
@@ -29,27 +29,27 @@ export function Menu({ title, label, look, kind, current = false, children }: Me
   const menu = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const element = menu.current!;
-    const put = () => place(element, button.current!);
-    const leave = (event: Event) => {
+    const reposition = () => positionMenu(element, button.current!);
+    const dismiss = (event: Event) => {
       if (event.target !== element) element.hidePopover();
     };
-    const toggled = (event: Event) => {
+    const onToggle = (event: Event) => {
       const isOpen = (event as ToggleEvent).newState === 'open';
       for (const name of ['scroll', 'resize']) {
-        if (isOpen) addEventListener(name, leave, true);
-        else removeEventListener(name, leave, true);
+        if (isOpen) addEventListener(name, dismiss, true);
+        else removeEventListener(name, dismiss, true);
       }
-      if (isOpen) put();
+      if (isOpen) reposition();
     };
-    const clicked = (event: Event) => {
+    const onClick = (event: Event) => {
       if ((event.target as Element).closest('a, button') !== null) element.hidePopover();
     };
-    element.addEventListener('toggle', toggled);
-    element.addEventListener('click', clicked);
+    element.addEventListener('toggle', onToggle);
+    element.addEventListener('click', onClick);
     return () => {
-      element.removeEventListener('click', clicked);
-      element.removeEventListener('toggle', toggled);
-      for (const name of ['scroll', 'resize']) removeEventListener(name, leave, true);
+      element.removeEventListener('click', onClick);
+      element.removeEventListener('toggle', onToggle);
+      for (const name of ['scroll', 'resize']) removeEventListener(name, dismiss, true);
     };
   }, []);
   return (
@@ -73,13 +73,13 @@ export function Menu({ title, label, look, kind, current = false, children }: Me
 }
 
 /** Positions the menu below the button if there is room, otherwise above it, and always within the window. */
-function place(menu: HTMLElement, button: HTMLElement): void {
-  const at = button.getBoundingClientRect();
+function positionMenu(menu: HTMLElement, button: HTMLElement): void {
+  const anchor = button.getBoundingClientRect();
   const { offsetWidth: width, offsetHeight: height } = menu;
   // In the right half of the window, align the right edges.
-  const left = at.left + at.width / 2 > innerWidth / 2 ? at.right - width : at.left;
-  const below = at.bottom + GAP;
-  const top = below + height + EDGE <= innerHeight ? below : at.top - GAP - height;
-  menu.style.left = `${Math.max(EDGE, Math.min(left, innerWidth - width - EDGE))}px`;
-  menu.style.top = `${Math.max(EDGE, top)}px`;
+  const left = anchor.left + anchor.width / 2 > innerWidth / 2 ? anchor.right - width : anchor.left;
+  const below = anchor.bottom + GAP;
+  const top = below + height + WINDOW_MARGIN <= innerHeight ? below : anchor.top - GAP - height;
+  menu.style.left = `${Math.max(WINDOW_MARGIN, Math.min(left, innerWidth - width - WINDOW_MARGIN))}px`;
+  menu.style.top = `${Math.max(WINDOW_MARGIN, top)}px`;
 }

@@ -1,13 +1,13 @@
 /** Components that display names of any length and content. */
 import { Fragment, type JSX } from 'preact';
-import { type Bytes, shown } from '../store/bytes.ts';
+import { type Bytes, toDisplayText } from '../store/bytes.ts';
 
 /** Characters that stay visible at the end of a long name. */
-const TAIL = 9;
+const TAIL_LENGTH = 9;
 
 /** A name that is truncated in the middle. */
-export function Cut({ name }: { name: string }): JSX.Element {
-  const at = name.length > 2 * TAIL ? name.length - TAIL : name.length;
+export function TruncatedName({ name }: { name: string }): JSX.Element {
+  const at = name.length > 2 * TAIL_LENGTH ? name.length - TAIL_LENGTH : name.length;
   return (
     <span class="cut" title={name}>
       <span>{name.slice(0, at)}</span>
@@ -32,7 +32,7 @@ export function Path({ name }: { name: string }): JSX.Element {
 
 /** A key that is truncated at the start. */
 export function KeyName({ name }: { name: Bytes }): JSX.Element {
-  const text = shown(name);
+  const text = toDisplayText(name);
   return (
     <span class="leaf" title={text}>
       <bdi dir="ltr">{text}</bdi>

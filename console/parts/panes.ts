@@ -7,11 +7,11 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Bytes } from '../store/bytes.ts';
 
 /** Returns the ref for `<main>`. `selected` is the open item, or undefined if the list is shown. */
-export function usePanes(chosen: Bytes | undefined): Ref<HTMLElement> {
+export function usePanes(selected: Bytes | undefined): Ref<HTMLElement> {
   const main = useRef<HTMLElement>(null);
-  const before = useRef(chosen);
+  const previous = useRef(selected);
   const listTop = useRef(0);
-  if (before.current === undefined && chosen !== undefined) listTop.current = main.current?.scrollTop ?? 0;
+  if (previous.current === undefined && selected !== undefined) listTop.current = main.current?.scrollTop ?? 0;
   useLayoutEffect(() => {
     const element = main.current!;
     const move = (event: KeyboardEvent) => onKey(event, element);
@@ -19,14 +19,14 @@ export function usePanes(chosen: Bytes | undefined): Ref<HTMLElement> {
     return () => element.removeEventListener('keydown', move);
   }, []);
   useLayoutEffect(() => {
-    if (before.current === chosen) return;
-    before.current = chosen;
+    if (previous.current === selected) return;
+    previous.current = selected;
     const element = main.current!;
-    element.scrollTop = chosen === undefined ? listTop.current : 0;
+    element.scrollTop = selected === undefined ? listTop.current : 0;
     const { activeElement } = document;
     if (activeElement !== document.body && activeElement?.checkVisibility() === true) return;
     focusOn([...element.children].find((each) => each.checkVisibility()));
-  }, [chosen]);
+  }, [selected]);
   return main;
 }
 

@@ -3,15 +3,15 @@ import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 
 /** Extra rows rendered above and below the viewport. */
-const EXTRA = 6;
+const OVERSCAN_ROWS = 6;
 
 const narrow = matchMedia('(max-width: 820px)');
 
 /** Returns the row height in pixels. Rows are taller on narrow screens, for touch input. */
 export function useRowHeight(wide: number, touch = 44): number {
-  const [isNarrow, set] = useState(narrow.matches);
+  const [isNarrow, setIsNarrow] = useState(narrow.matches);
   useLayoutEffect(() => {
-    const update = () => set(narrow.matches);
+    const update = () => setIsNarrow(narrow.matches);
     narrow.addEventListener('change', update);
     return () => narrow.removeEventListener('change', update);
   }, []);
@@ -40,8 +40,8 @@ export function Rows({ scroller, count, height, row }: RowsProps): JSX.Element {
       element.removeEventListener('scroll', update);
     };
   }, [scroller]);
-  const first = Math.max(0, Math.floor(view.top / height) - EXTRA);
-  const last = Math.min(count, Math.ceil((view.top + view.height) / height) + EXTRA);
+  const first = Math.max(0, Math.floor(view.top / height) - OVERSCAN_ROWS);
+  const last = Math.min(count, Math.ceil((view.top + view.height) / height) + OVERSCAN_ROWS);
   const rows = [];
   for (let i = first; i < last; i++) rows.push(row(i));
   return (
@@ -52,7 +52,7 @@ export function Rows({ scroller, count, height, row }: RowsProps): JSX.Element {
 }
 
 /** Scrolls the minimum distance needed to bring row `index` into view. */
-export function reveal(element: HTMLElement, index: number, height: number): void {
+export function scrollRowIntoView(element: HTMLElement, index: number, height: number): void {
   const top = index * height;
   if (top < element.scrollTop) element.scrollTop = top;
   else if (top + height > element.scrollTop + element.clientHeight)

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { duration, number, t } from '../text/text.ts';
+import { formatDuration, formatNumber, t } from '../text/text.ts';
 
 export interface TimeLeft {
   readonly seconds: number;
@@ -10,20 +10,21 @@ export interface TimeLeft {
 }
 
 /** A lease below this fraction of its granted TTL is not being renewed properly. */
-const LOW = 1 / 3;
+const LOW_TTL_FRACTION = 1 / 3;
 
-export const isLow = (time: TimeLeft, now = Date.now()): boolean => secondsLeft(time, now) < time.granted * LOW;
+export const isLow = (time: TimeLeft, now = Date.now()): boolean =>
+  computeSecondsLeft(time, now) < time.granted * LOW_TTL_FRACTION;
 
-export const leftText = (seconds: number): string =>
-  seconds < 120 ? `${number(seconds)} ${t('s')}` : duration(seconds);
+export const formatTimeLeft = (seconds: number): string =>
+  seconds < 120 ? `${formatNumber(seconds)} ${t('s')}` : formatDuration(seconds);
 
 /** Counts down to the earliest of `times`. */
 export function Countdown({ times }: { times: readonly TimeLeft[] }): JSX.Element {
   const now = useClock();
-  const [first] = [...times].sort((a, b) => secondsLeft(a, now) - secondsLeft(b, now));
+  const [first] = [...times].sort((a, b) => computeSecondsLeft(a, now) - computeSecondsLeft(b, now));
   if (first === undefined) return <span class="none">·</span>;
-  const left = Math.min(first.granted, secondsLeft(first, now));
-  return <span class={left < first.granted * LOW ? 'ttl low' : 'ttl'}>{leftText(left)}</span>;
+  const left = Math.min(first.granted, computeSecondsLeft(first, now));
+  return <span class={left < first.granted * LOW_TTL_FRACTION ? 'ttl low' : 'ttl'}>{formatTimeLeft(left)}</span>;
 }
 
 function useClock(): number {
@@ -35,6 +36,6 @@ function useClock(): number {
   return now;
 }
 
-export function secondsLeft({ seconds, at }: TimeLeft, now: number): number {
+export function computeSecondsLeft({ seconds, at }: TimeLeft, now: number): number {
   return Math.max(0, Math.round(seconds - (now - at) / 1000));
 }

@@ -3,7 +3,7 @@ import { StoreError } from '../store/session.ts';
 import { t } from '../text/text.ts';
 
 /** Shows what failed, along with the store's error message and hint. */
-export function Wrong({ what, error }: { what: string; error: unknown }): JSX.Element {
+export function ErrorMessage({ what, error }: { what: string; error: unknown }): JSX.Element {
   const hint = error instanceof StoreError ? error.hint : undefined;
   // `fetch` throws a TypeError if the server does not respond.
   const unreachable = error instanceof TypeError;

@@ -6,7 +6,7 @@ export interface Setting {
 }
 
 /** Degrades gracefully if the browser blocks local storage. */
-export function setting(name: string): Setting {
+export function createSetting(name: string): Setting {
   const key = `roster-${name}`;
   return {
     read() {

@@ -1,30 +1,38 @@
 /** The `rosterctl` equivalents of the console's release actions. */
 import { type Bytes, fromText } from '../store/bytes.ts';
-import { type Commands, quoted, rosterctl } from '../store/commands.ts';
+import { type Commands, quoteForShell, rosterctl } from '../store/commands.ts';
 
 /** The other languages have no release commands. */
 export const ONLY_ROSTERCTL = ['rosterctl'] as const;
 
-export const publishCommands = (prefix: Bytes, message: string): Commands =>
-  configCommands('publish', prefix, ...messageFlag(message));
+export const buildPublishCommands = (prefix: Bytes, message: string): Commands =>
+  buildConfigCommands('publish', prefix, ...formatMessageFlag(message));
 
-export const promoteCommands = (prefix: Bytes, force: boolean): Commands =>
-  configCommands('promote', prefix, ...forceFlag(force));
+export const buildPromoteCommands = (prefix: Bytes, force: boolean): Commands =>
+  buildConfigCommands('promote', prefix, ...formatForceFlag(force));
 
-export const abortCommands = (prefix: Bytes): Commands => configCommands('abort', prefix);
+export const buildAbortCommands = (prefix: Bytes): Commands => buildConfigCommands('abort', prefix);
 
-export const resumeCommands = (prefix: Bytes): Commands => configCommands('resume', prefix);
+export const buildResumeCommands = (prefix: Bytes): Commands => buildConfigCommands('resume', prefix);
 
-export const rollbackCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
-  configCommands('rollback', prefix, '--to', String(release), ...messageFlag(message), ...forceFlag(force));
+export const buildRollbackCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
+  buildConfigCommands(
+    'rollback',
+    prefix,
+    '--to',
+    String(release),
+    ...formatMessageFlag(message),
+    ...formatForceFlag(force),
+  );
 
 /** Republishes an aborted canary, which `config rollback` rejects. */
-export const copyCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
-  configCommands('publish', `${prefix}@${release}`, ...messageFlag(message), ...forceFlag(force));
+export const buildRepublishCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
+  buildConfigCommands('publish', `${prefix}@${release}`, ...formatMessageFlag(message), ...formatForceFlag(force));
 
-const messageFlag = (message: string): string[] => (message === '' ? [] : ['-m', quoted(fromText(message))]);
-const forceFlag = (force: boolean): string[] => (force ? ['--force'] : []);
+const formatMessageFlag = (message: string): string[] =>
+  message === '' ? [] : ['-m', quoteForShell(fromText(message))];
+const formatForceFlag = (force: boolean): string[] => (force ? ['--force'] : []);
 
-function configCommands(command: string, prefix: Bytes, ...flags: string[]): Commands {
-  return { rosterctl: rosterctl('config', command, quoted(prefix), ...flags), curl: '', TypeScript: '' };
+function buildConfigCommands(command: string, prefix: Bytes, ...flags: string[]): Commands {
+  return { rosterctl: rosterctl('config', command, quoteForShell(prefix), ...flags), curl: '', TypeScript: '' };
 }

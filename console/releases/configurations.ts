@@ -1,6 +1,6 @@
 /** The release state and the subscribers of every configuration, kept current by watches. */
 import { computed, signal } from '@preact/signals';
-import { canaryKey, configurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { ReleaseStatus } from '../../model/releases/reader.ts';
 import { PROGRAMS_PREFIX } from '../../model/releases/report.ts';
@@ -14,28 +14,30 @@ import {
 } from '../../model/releases/subscribers.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { subscribers } from '../fleet/records.ts';
-import { followRollouts } from '../fleet/rollouts.ts';
+import { watchRollouts } from '../fleet/rollouts.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
 import { listReadable } from '../store/permissions.ts';
-import { shared } from '../store/shared.ts';
-import { followTemplates, mirror as templatesMirror } from '../store/templates.ts';
+import { withRefCount } from '../store/shared.ts';
+import { mirror as templatesMirror, watchTemplates } from '../store/templates.ts';
 
 /** Key-value pairs per request. */
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 
-export const configurationsMirror = new Mirror(PAGE);
+export const configurationsMirror = new Mirror(PAGE_SIZE);
 /** Reports from 0.2.0 applications. The subscriber and template mirrors are shared with other screens. */
-export const reportsMirror = new Mirror(PAGE);
+export const reportsMirror = new Mirror(PAGE_SIZE);
 
-export const followConfigurations = shared(() => configurationsMirror.follow(listReadable(CONFIGURATIONS_PREFIX)));
+export const watchConfigurations = withRefCount(() =>
+  configurationsMirror.watchPrefixes(listReadable(CONFIGURATIONS_PREFIX)),
+);
 
 /** Omits reports that the user may not read. */
-export const followReports = shared(() => {
-  const stopReports = reportsMirror.follow(listReadable(PROGRAMS_PREFIX));
-  const stopRollouts = followRollouts();
-  const stopRenderers = listReadable(PUBLISHED_PREFIX).length > 0 ? followTemplates() : undefined;
+export const watchReports = withRefCount(() => {
+  const stopReports = reportsMirror.watchPrefixes(listReadable(PROGRAMS_PREFIX));
+  const stopRollouts = watchRollouts();
+  const stopRenderers = listReadable(PUBLISHED_PREFIX).length > 0 ? watchTemplates() : undefined;
   return () => {
     stopReports();
     stopRollouts();
@@ -53,7 +55,8 @@ export const configurations = computed((): readonly ReleaseState[] => {
     .sort()
     .map(
       (prefix) =>
-        parseState(prefix, pairs.get(configurationKey(prefix))?.value, pairs.get(canaryKey(prefix))?.value).state,
+        parseState(prefix, pairs.get(formatConfigurationKey(prefix))?.value, pairs.get(formatCanaryKey(prefix))?.value)
+          .state,
     );
 });
 

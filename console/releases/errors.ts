@@ -1,8 +1,8 @@
 /** User-facing messages for the model's release errors. */
 import { ReleaseError } from '../../model/releases/errors.ts';
-import { shown } from '../store/bytes.ts';
+import { toDisplayText } from '../store/bytes.ts';
 import { StoreError } from '../store/session.ts';
-import { size, t } from '../text/text.ts';
+import { formatSize, t } from '../text/text.ts';
 
 export const preconditionFailed = (error: string): StoreError => new StoreError(412, { error });
 
@@ -12,18 +12,20 @@ export function rethrowForUser(error: unknown): never {
 }
 
 function describeError({ prefix, problem }: ReleaseError): string {
-  const name = { prefix: shown(prefix) };
+  const name = { prefix: toDisplayText(prefix) };
   switch (problem.kind) {
     case 'no-keys':
       return t('There are no keys under {prefix}.', name);
     case 'overlap':
-      return t('{prefix} already has releases, and configurations cannot be nested.', { prefix: shown(problem.other) });
+      return t('{prefix} already has releases, and configurations cannot be nested.', {
+        prefix: toDisplayText(problem.other),
+      });
     case 'too-large-to-read':
-      return t('The values under {prefix} exceed {max}.', { ...name, max: size(problem.max) });
+      return t('The values under {prefix} exceed {max}.', { ...name, max: formatSize(problem.max) });
     case 'too-large':
       return t('The values total {size}; a release is limited to {max}.', {
-        size: size(problem.bytes),
-        max: size(problem.max),
+        size: formatSize(problem.bytes),
+        max: formatSize(problem.max),
       });
     case 'too-many-changes':
       return t('Cannot change {n} keys in one release (limit: {max}).', { n: problem.changes, max: problem.max });

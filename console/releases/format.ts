@@ -1,13 +1,13 @@
 /** Formats key lists and authors for the Releases screen. */
 import type { Editors, Writer } from '../../model/releases/editors.ts';
-import { type Bytes, shown } from '../store/bytes.ts';
-import { list, t } from '../text/text.ts';
+import { type Bytes, toDisplayText } from '../store/bytes.ts';
+import { formatList, t } from '../text/text.ts';
 
 const KEYS_MAX = 20;
 
 /** Relative to `prefix`. */
 export function formatKeys(keys: readonly Bytes[], prefix: Bytes): string {
-  const names = keys.slice(0, KEYS_MAX).map((key) => shown(key.slice(prefix.length)));
+  const names = keys.slice(0, KEYS_MAX).map((key) => toDisplayText(key.slice(prefix.length)));
   return [...names, ...(keys.length > KEYS_MAX ? [t('{n} more', { n: keys.length - KEYS_MAX })] : [])].join(', ');
 }
 
@@ -20,5 +20,5 @@ export function formatAuthor({ name, claimed }: Writer): string {
 /** '' if nobody else wrote to the record. */
 export function formatEditors({ named, hasUnknown }: Editors<Writer>): string {
   const names = [...named.map(formatAuthor), ...(hasUnknown ? [t('unknown users')] : [])];
-  return names.length === 0 ? '' : t('Also written by {names}', { names: list(names) });
+  return names.length === 0 ? '' : t('Also written by {names}', { names: formatList(names) });
 }

@@ -1,6 +1,6 @@
 /** The console's release actions. Each applies to the configuration as the user saw it, so none is retried. */
 
-import { refusingPrefix } from '../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix } from '../../lib/formats/schema/refusal.ts';
 import { type CanarySelector, selectCanaries } from '../../model/releases/canary.ts';
 import {
   type Change,
@@ -24,13 +24,13 @@ import { type CanaryState, getNextRelease } from '../../model/releases/state.ts'
 import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
 import { formatSchemaKey } from '../../model/schemas/schema.ts';
 import { ConsoleStore } from '../store/model-store.ts';
-import { ownName } from '../store/own-name.ts';
+import { displayName } from '../store/own-name.ts';
 import { StoreError, session } from '../store/session.ts';
 import { t } from '../text/text.ts';
 import { findSubscribers } from './configurations.ts';
 import { preconditionFailed, rethrowForUser } from './errors.ts';
 import { formatKeys } from './format.ts';
-import { describeMisfit } from './schema-check.ts';
+import { describeSchemaViolation } from './schema-check.ts';
 
 export interface Progress {
   readonly written: number;
@@ -74,7 +74,7 @@ export function rollBack(
 
 function rethrowWithSchemaHint(error: unknown): never {
   if (!(error instanceof StoreError)) throw error;
-  const prefix = refusingPrefix(error.message);
+  const prefix = extractSchemaPrefix(error.message);
   if (prefix === undefined) throw error;
   const hint = t('To roll back anyway, save a copy of the schema at {key}, delete that key, and try again.', {
     key: formatSchemaKey(prefix),
@@ -112,7 +112,7 @@ async function submit(
   onProgress?: (written: number, total: number) => void,
 ): Promise<void> {
   try {
-    if (!(await commit(new ConsoleStore(reason), await prepare(), onProgress))) throw concurrentChange();
+    if (!(await commit(new ConsoleStore(reason), await prepare(), onProgress))) throw createConflictError();
   } catch (error) {
     rethrowForUser(error);
   }
@@ -124,7 +124,7 @@ async function validate(
   changes: readonly Change[],
   publication: Publication,
 ): Promise<Publication> {
-  const error = await describeMisfit(configuration, changes);
+  const error = await describeSchemaViolation(configuration, changes);
   if (error === undefined) return publication;
   // If a new value is invalid by itself, the store's error is more precise.
   await new ConsoleStore().validate(publication.deferred ?? publication.writes);
@@ -150,9 +150,10 @@ function assertCanary(
   configuration: Configuration,
   release: number,
 ): asserts configuration is Configuration & CanaryState {
-  if (configuration.kind !== 'canary' || configuration.canary.release !== release) throw concurrentChange();
+  if (configuration.kind !== 'canary' || configuration.canary.release !== release) throw createConflictError();
 }
 
-const concurrentChange = (): Error => preconditionFailed(t('The configuration has changed. Review it and try again.'));
+const createConflictError = (): Error =>
+  preconditionFailed(t('The configuration has changed. Review it and try again.'));
 
-const getAuthor = (): string => session.value?.user ?? ownName.value ?? '';
+const getAuthor = (): string => session.value?.user ?? displayName.value ?? '';

@@ -3,7 +3,7 @@
 import { type Editors, listEditors, type Writer } from '../../model/releases/editors.ts';
 import { type Configuration, ReleaseReader, type StoredRelease } from '../../model/releases/reader.ts';
 import type { ListOptions } from '../../model/store.ts';
-import { authorsOf } from '../store/author.ts';
+import { readChangeAuthors } from '../store/author.ts';
 import type { Bytes } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { ConsoleStore } from '../store/model-store.ts';
@@ -39,7 +39,7 @@ export interface PastRelease extends StoredRelease {
  */
 export async function* pagePastReleases(prefix: Bytes): AsyncGenerator<PastRelease[], void> {
   for await (const releases of reader.pageHistory(prefix)) {
-    const creators = await authorsOf(releases.map(({ creation }) => creation));
+    const creators = await readChangeAuthors(releases.map(({ creation }) => creation));
     yield await Promise.all(
       releases.map(async (release, i) => {
         const creator = creators[i];
@@ -48,7 +48,7 @@ export async function* pagePastReleases(prefix: Bytes): AsyncGenerator<PastRelea
           ...release,
           time: creator?.time.getTime() ?? Date.parse(release.record.at),
           author: creator?.name ? creator : { name: release.record.by, claimed: true },
-          editors: listEditors(creator, writes.length === 0 ? [] : await authorsOf(writes), isComplete),
+          editors: listEditors(creator, writes.length === 0 ? [] : await readChangeAuthors(writes), isComplete),
         };
       }),
     );

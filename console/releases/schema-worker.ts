@@ -1,5 +1,5 @@
 /** Runs the schema checker in a worker, which the page can terminate if a pattern backtracks. */
-import { brokenFolderRule } from '../../lib/formats/schema/check.ts';
+import { findDirectoryViolation } from '../../lib/formats/schema/check.ts';
 import { Schema, SchemaError } from '../../lib/formats/schema/schema.ts';
 import { decodeLenient } from '../../lib/formats/schema/utf8.ts';
 import type { SchemaSubject } from '../../model/schemas/release-check.ts';
@@ -15,7 +15,10 @@ const reply = (message: CheckMessage): void => postMessage(message);
 addEventListener('message', ({ data: { text, names, folder } }: MessageEvent<SchemaSubject>) => {
   reply({ kind: 'started' });
   try {
-    reply({ kind: 'checked', rule: brokenFolderRule(Schema.parse(decodeLenient(text), KEY_SYNTAX), names, folder) });
+    reply({
+      kind: 'checked',
+      rule: findDirectoryViolation(Schema.parse(decodeLenient(text), KEY_SYNTAX), names, folder),
+    });
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error;
     reply({ kind: 'invalid-schema', why: error.message });

@@ -10,7 +10,7 @@ export interface Route {
 }
 
 /** Former screen names, kept so that old links still work. */
-const RENAMED: Readonly<Record<string, string>> = { templates: 'files' };
+const SCREEN_ALIASES: Readonly<Record<string, string>> = { templates: 'files' };
 
 export const route = signal(parse());
 addEventListener('hashchange', () => {
@@ -22,19 +22,19 @@ function parse(): Route {
   const slash = path.indexOf('/');
   const screen = slash < 0 ? path : path.slice(0, slash);
   return {
-    screen: RENAMED[screen] ?? screen,
+    screen: SCREEN_ALIASES[screen] ?? screen,
     chosen: slash < 0 ? undefined : fromPath(path.slice(slash + 1)),
     query: new URLSearchParams(query),
   };
 }
 
-export function address(screen: string, chosen?: Bytes, query?: Readonly<Record<string, string | number>>): string {
-  const path = chosen === undefined ? `#/${screen}` : `#/${screen}/${toPath(chosen)}`;
+export function buildHref(screen: string, selected?: Bytes, query?: Readonly<Record<string, string | number>>): string {
+  const path = selected === undefined ? `#/${screen}` : `#/${screen}/${toPath(selected)}`;
   if (query === undefined) return path;
   return `${path}?${new URLSearchParams(Object.entries(query).map(([name, value]) => [name, String(value)]))}`;
 }
 
-export function go(to: string, replace = false): void {
+export function navigate(to: string, replace = false): void {
   if (replace) location.replace(to);
   else location.hash = to;
 }

@@ -2,10 +2,10 @@
 import { type Bytes, fromText, prefixEnd } from './bytes.ts';
 import { rpc } from './session.ts';
 
-export type Right = 'READ' | 'WRITE' | 'READWRITE';
+export type PermissionType = 'READ' | 'WRITE' | 'READWRITE';
 
 export interface Permission {
-  readonly right: Right;
+  readonly right: PermissionType;
   readonly key: Bytes;
   /** End of the range. An empty string matches only `key`; '\0' matches all keys from `key` onward. */
   readonly end: Bytes;
@@ -17,7 +17,7 @@ export interface Access {
 }
 
 interface WirePermission {
-  readonly permType?: Right;
+  readonly permType?: PermissionType;
   readonly key?: string;
   readonly range_end?: string;
 }
@@ -34,26 +34,26 @@ export async function readAccess(): Promise<Access> {
     }),
     roles: await readEach(roles, async (name) => {
       const { perm = [] } = await rpc<{ perm?: readonly WirePermission[] }>('auth/role/get', { role: name });
-      return { name, permissions: perm.map(permissionOf) };
+      return { name, permissions: perm.map(decodePermission) };
     }),
   };
 }
 
 /** Maximum number of concurrent requests. A cluster can have thousands of users. */
-const AT_ONCE = 6;
+const CONCURRENCY = 6;
 
 /** Returns the results in the same order as `names`. */
 async function readEach<T>(names: readonly string[], read: (name: string) => Promise<T>): Promise<T[]> {
-  const found: T[] = [];
+  const results: T[] = [];
   let next = 0;
   const readNext = async (): Promise<void> => {
-    for (let i = next++; i < names.length; i = next++) found[i] = await read(names[i]!);
+    for (let i = next++; i < names.length; i = next++) results[i] = await read(names[i]!);
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, readNext));
-  return found;
+  await Promise.all(Array.from({ length: CONCURRENCY }, readNext));
+  return results;
 }
 
-function permissionOf({ permType = 'READ', key = '', range_end = '' }: WirePermission): Permission {
+function decodePermission({ permType = 'READ', key = '', range_end = '' }: WirePermission): Permission {
   return { right: permType, key: atob(key), end: atob(range_end) };
 }
 
@@ -71,18 +71,18 @@ export function prefixRange(text: string): PermittedKeys {
 }
 
 /** Returns the role that grants `right` on `key`, or undefined if none does. The `root` role grants everything. */
-export function allowedBy(
+export function findGrantingRole(
   { users, roles }: Access,
   user: string,
   right: 'READ' | 'WRITE',
   key: Bytes,
 ): string | undefined {
-  const own = users.find(({ name }) => name === user)?.roles ?? [];
-  if (own.includes('root')) return 'root';
+  const userRoles = users.find(({ name }) => name === user)?.roles ?? [];
+  if (userRoles.includes('root')) return 'root';
   const covers = (permission: Permission) =>
     (permission.right === 'READWRITE' || permission.right === right) &&
     (permission.end === ''
       ? permission.key === key
       : key >= permission.key && (permission.end === '\0' || key < permission.end));
-  return roles.find(({ name, permissions }) => own.includes(name) && permissions.some(covers))?.name;
+  return roles.find(({ name, permissions }) => userRoles.includes(name) && permissions.some(covers))?.name;
 }

@@ -21,7 +21,9 @@ interface WireAuthor {
  * Returns the authors of up to 1,000 key-value pairs, in order. An entry is undefined if the store has no record of the
  * author.
  */
-export async function authorsOf(pairs: readonly Pick<Pair, 'key' | 'modRevision'>[]): Promise<(Author | undefined)[]> {
+export async function readChangeAuthors(
+  pairs: readonly Pick<Pair, 'key' | 'modRevision'>[],
+): Promise<(Author | undefined)[]> {
   const changes = pairs.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
   const { authors = [] } = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', { changes });
   return pairs.map((_, i) => {

@@ -5,14 +5,14 @@ export { fromText, toText };
 
 export type Bytes = string;
 
-const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
+const lossyDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function toUint8(bytes: Bytes): Uint8Array {
   return Uint8Array.from(bytes, (character) => character.charCodeAt(0));
 }
 
 /** Replaces invalid bytes, as agents and clients do when they read a record. */
-export const toLossyText = (bytes: Bytes): string => toText(bytes) ?? lenient.decode(toUint8(bytes));
+export const toLossyText = (bytes: Bytes): string => toText(bytes) ?? lossyDecoder.decode(toUint8(bytes));
 
 /** Characters that are invisible or that reorder the surrounding text. */
 const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
@@ -21,24 +21,24 @@ const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 export const CONTROL = /[^\P{Cc}\t\n\r]/u;
 
 /** Formats bytes as a single line for display, escaping invisible characters and non-text bytes. */
-export function shown(bytes: Bytes): string {
+export function toDisplayText(bytes: Bytes): string {
   const text = toText(bytes);
-  if (text === undefined) return bytes.replace(/[^\x21-\x7e]/g, (byte) => `\\x${hex(byte)}`);
+  if (text === undefined) return bytes.replace(/[^\x21-\x7e]/g, (byte) => `\\x${toHexByte(byte)}`);
   return text.replace(HIDDEN, (character) =>
     character === '\n' ? '\\n' : `\\u{${character.codePointAt(0)!.toString(16)}}`,
   );
 }
 
 /** Escapes invisible characters other than spaces and tabs. */
-export function visible(text: string): string {
+export function escapeInvisible(text: string): string {
   return text.replace(HIDDEN, (character) =>
-    character === '\t' ? character : (SIGNS[character] ?? `\\u{${character.codePointAt(0)!.toString(16)}}`),
+    character === '\t' ? character : (ESCAPES[character] ?? `\\u{${character.codePointAt(0)!.toString(16)}}`),
   );
 }
 
-const SIGNS: Readonly<Record<string, string>> = { '\r': '\\r', '\n': '\\n' };
+const ESCAPES: Readonly<Record<string, string>> = { '\r': '\\r', '\n': '\\n' };
 
-export function hex(byte: string): string {
+export function toHexByte(byte: string): string {
   return byte.charCodeAt(0).toString(16).padStart(2, '0');
 }
 
@@ -53,7 +53,7 @@ export function prefixEnd(prefix: Bytes): Bytes {
 
 /** Percent-encodes a key for use in a URL, preserving slashes. */
 export function toPath(key: Bytes): string {
-  return key.replace(/[^A-Za-z0-9_.~/-]/g, (byte) => `%${hex(byte).toUpperCase()}`);
+  return key.replace(/[^A-Za-z0-9_.~/-]/g, (byte) => `%${toHexByte(byte).toUpperCase()}`);
 }
 
 export function fromPath(path: string): Bytes {

@@ -1,7 +1,7 @@
 /** Formats JSON gateway calls as shell commands and TypeScript client code. */
 import { fromText, prefixEnd, toText } from './bytes.ts';
-import { type Commands, quoted, rosterctl } from './commands.ts';
-import { leaseName } from './leases.ts';
+import { type Commands, quoteForShell, rosterctl } from './commands.ts';
+import { formatLeaseId } from './leases.ts';
 import { session } from './session.ts';
 
 /** `path` omits `/v3/`. The request must not contain a password, because users paste these commands elsewhere. */
@@ -16,21 +16,21 @@ export const PASSWORD = 'PASSWORD';
 export function callCommands({ path, request }: Call): Commands {
   const url = `${location.origin}/v3/${path}`;
   const body = JSON.stringify(request);
-  const login = session.value?.auth === true;
-  const headers = login ? ' headers: { Authorization: token },' : '';
+  const isAuthEnabled = session.value?.auth === true;
+  const headers = isAuthEnabled ? ' headers: { Authorization: token },' : '';
   return {
-    rosterctl: rosterctl(WORDS[path]!(request)),
-    curl: `curl ${login ? '-H "Authorization: $TOKEN" ' : ''}-d ${quoted(body)} ${quoted(url)}`,
+    rosterctl: rosterctl(ROSTERCTL_ARGS[path]!(request)),
+    curl: `curl ${isAuthEnabled ? '-H "Authorization: $TOKEN" ' : ''}-d ${quoteForShell(body)} ${quoteForShell(url)}`,
     TypeScript:
-      CLIENT[path]?.(request) ??
+      CLIENT_SNIPPETS[path]?.(request) ??
       `await fetch(${JSON.stringify(url)}, { method: 'POST',${headers} body: JSON.stringify(${body}) });`,
   };
 }
 
 /** Joins several calls into one sequential script. */
-export function allCommands(calls: readonly Call[]): Commands {
-  const each = calls.map(callCommands);
-  const joined = (name: keyof Commands) => each.map((commands) => commands[name]).join('\n');
+export function joinCallCommands(calls: readonly Call[]): Commands {
+  const perCall = calls.map(callCommands);
+  const joined = (name: keyof Commands) => perCall.map((commands) => commands[name]).join('\n');
   return { rosterctl: joined('rosterctl'), curl: joined('curl'), TypeScript: joined('TypeScript') };
 }
 
@@ -51,42 +51,43 @@ interface Fields {
 }
 
 /** rosterctl arguments, keyed by RPC path. */
-const WORDS: Readonly<Record<string, (fields: Fields) => string>> = {
-  'kv/txn': transaction,
+const ROSTERCTL_ARGS: Readonly<Record<string, (fields: Fields) => string>> = {
+  'kv/txn': formatTransaction,
   'kv/compaction': ({ revision }) => `compaction ${revision}`,
-  'lease/revoke': ({ ID }) => `lease revoke ${leaseName(ID!)}`,
-  'cluster/member/add': ({ peerURLs }) => `member add new --learner --peer-urls ${quoted(peerURLs!.join())}`,
-  'cluster/member/remove': ({ ID }) => `member remove ${leaseName(ID!)}`,
-  'cluster/member/promote': ({ ID }) => `member promote ${leaseName(ID!)}`,
-  'maintenance/transfer-leadership': ({ targetID }) => `move-leader ${leaseName(targetID!)}`,
+  'lease/revoke': ({ ID }) => `lease revoke ${formatLeaseId(ID!)}`,
+  'cluster/member/add': ({ peerURLs }) => `member add new --learner --peer-urls ${quoteForShell(peerURLs!.join())}`,
+  'cluster/member/remove': ({ ID }) => `member remove ${formatLeaseId(ID!)}`,
+  'cluster/member/promote': ({ ID }) => `member promote ${formatLeaseId(ID!)}`,
+  'maintenance/transfer-leadership': ({ targetID }) => `move-leader ${formatLeaseId(targetID!)}`,
   'maintenance/snapshot': () => 'snapshot save roster.db',
   'auth/enable': () => 'auth enable',
   'auth/disable': () => 'auth disable',
-  'auth/user/add': ({ name }) => `user add ${word(name)}`,
-  'auth/user/changepw': ({ name }) => `user passwd ${word(name)}`,
-  'auth/user/delete': ({ name }) => `user delete ${word(name)}`,
-  'auth/user/grant': ({ user, role }) => `user grant-role ${word(user)} ${word(role)}`,
-  'auth/user/revoke': ({ name, role }) => `user revoke-role ${word(name)} ${word(role)}`,
-  'auth/role/add': ({ name }) => `role add ${word(name)}`,
-  'auth/role/delete': ({ role }) => `role delete ${word(role)}`,
+  'auth/user/add': ({ name }) => `user add ${quoteText(name)}`,
+  'auth/user/changepw': ({ name }) => `user passwd ${quoteText(name)}`,
+  'auth/user/delete': ({ name }) => `user delete ${quoteText(name)}`,
+  'auth/user/grant': ({ user, role }) => `user grant-role ${quoteText(user)} ${quoteText(role)}`,
+  'auth/user/revoke': ({ name, role }) => `user revoke-role ${quoteText(name)} ${quoteText(role)}`,
+  'auth/role/add': ({ name }) => `role add ${quoteText(name)}`,
+  'auth/role/delete': ({ role }) => `role delete ${quoteText(role)}`,
   'auth/role/grant': ({ name, perm }) =>
-    `role grant-permission ${word(name)} ${perm!.permType.toLowerCase()} ${range(perm!.key, perm!.range_end)}`,
-  'auth/role/revoke': ({ role, key, range_end }) => `role revoke-permission ${word(role)} ${range(key!, range_end!)}`,
+    `role grant-permission ${quoteText(name)} ${perm!.permType.toLowerCase()} ${formatRange(perm!.key, perm!.range_end)}`,
+  'auth/role/revoke': ({ role, key, range_end }) =>
+    `role revoke-permission ${quoteText(role)} ${formatRange(key!, range_end!)}`,
 };
 
 /** Calls that have a dedicated client method. The client has none for members or users. */
-const CLIENT: Readonly<Record<string, (fields: Fields) => string>> = {
+const CLIENT_SNIPPETS: Readonly<Record<string, (fields: Fields) => string>> = {
   'kv/compaction': ({ revision }) => `await client.compact(${revision});`,
-  'lease/revoke': ({ ID }) => `await client.leaseRevoke(0x${leaseName(ID!)}n);`,
+  'lease/revoke': ({ ID }) => `await client.leaseRevoke(0x${formatLeaseId(ID!)}n);`,
 };
 
-const word = (text = '') => quoted(fromText(text));
+const quoteText = (text = '') => quoteForShell(fromText(text));
 
-function range(key64: string, end64: string): string {
+function formatRange(key64: string, end64: string): string {
   const [key, end] = [atob(key64), atob(end64)];
-  if (end === '') return quoted(key);
-  if (end === '\0') return key === '\0' ? "--prefix ''" : `--from-key ${quoted(key)}`;
-  return end === prefixEnd(key) ? `--prefix ${quoted(key)}` : `${quoted(key)} ${quoted(end)}`;
+  if (end === '') return quoteForShell(key);
+  if (end === '\0') return key === '\0' ? "--prefix ''" : `--from-key ${quoteForShell(key)}`;
+  return end === prefixEnd(key) ? `--prefix ${quoteForShell(key)}` : `${quoteForShell(key)} ${quoteForShell(end)}`;
 }
 
 interface Compare {
@@ -105,25 +106,25 @@ interface Operation {
   readonly request_delete_range?: { readonly key: string };
 }
 
-const SIGNS = { EQUAL: '=', NOT_EQUAL: '!=', LESS: '<', GREATER: '>' } as const;
+const OPERATORS = { EQUAL: '=', NOT_EQUAL: '!=', LESS: '<', GREATER: '>' } as const;
 
 /** rosterctl reads a transaction from stdin as three lists, each terminated by an empty line. */
-function transaction({ compare = [], success = [], failure = [] }: Fields): string {
+function formatTransaction({ compare = [], success = [], failure = [] }: Fields): string {
   const conditions = compare.map(({ key, target, result, value, version, mod_revision, create_revision }) => {
-    const operand = value === undefined ? `"${version ?? mod_revision ?? create_revision}"` : goText(value);
-    return `${target.toLowerCase()}(${goText(key)}) ${SIGNS[result]} ${operand}`;
+    const operand = value === undefined ? `"${version ?? mod_revision ?? create_revision}"` : toGoLiteral(value);
+    return `${target.toLowerCase()}(${toGoLiteral(key)}) ${OPERATORS[result]} ${operand}`;
   });
-  const lines = [...conditions, '', ...success.map(operation), '', ...failure.map(operation), ''];
+  const lines = [...conditions, '', ...success.map(formatOperation), '', ...failure.map(formatOperation), ''];
   return `txn <<'END'\n${lines.join('\n')}\nEND`;
 }
 
-function operation({ request_put: put, request_range: get, request_delete_range: del }: Operation): string {
-  if (put !== undefined) return `put ${goText(put.key)} ${goText(put.value)}`;
-  return get === undefined ? `del ${goText(del!.key)}` : `get ${goText(get.key)}`;
+function formatOperation({ request_put: put, request_range: get, request_delete_range: del }: Operation): string {
+  if (put !== undefined) return `put ${toGoLiteral(put.key)} ${toGoLiteral(put.value)}`;
+  return get === undefined ? `del ${toGoLiteral(del!.key)}` : `get ${toGoLiteral(get.key)}`;
 }
 
 /** Formats a Go string literal. JSON escapes are also valid in Go. */
-function goText(base64: string): string {
+function toGoLiteral(base64: string): string {
   const bytes = atob(base64);
   const text = toText(bytes);
   if (text !== undefined) return JSON.stringify(text);

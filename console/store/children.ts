@@ -26,19 +26,19 @@ export interface ChildrenOptions {
 }
 
 /** Entries per page. */
-const PAGE = 200;
+const PAGE_SIZE = 200;
 
 export async function readChildren(prefix: Bytes, options: ChildrenOptions): Promise<Children> {
   const { separator, cursor, revision, atLeast = 0 } = options;
   const query = [
-    `children&limit=${Math.max(PAGE, atLeast)}&delimiter=${encodeURIComponent(separator)}`,
+    `children&limit=${Math.max(PAGE_SIZE, atLeast)}&delimiter=${encodeURIComponent(separator)}`,
     ...(cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]),
     ...(revision === undefined || cursor !== undefined ? [] : [`rev=${revision}`]),
   ].join('&');
   // Slashes are encoded, because browsers resolve `..` in a path.
   const response = await send(`/kv/${toPath(prefix).replaceAll('/', '%2F')}?${query}`);
   const { children, next } = (await response.json()) as { children: readonly WireChild[]; next?: string };
-  return { children: children.map(childOf), next };
+  return { children: children.map(decodeChild), next };
 }
 
 interface WireChild {
@@ -51,12 +51,12 @@ interface WireChild {
   readonly keys?: number;
 }
 
-function childOf(wire: WireChild): Child {
-  const name = decoded(wire.name, wire.nameEncoding);
-  if (wire.prefix === undefined) return { name, at: decoded(wire.key!, wire.keyEncoding), keys: undefined };
-  return { name, at: decoded(wire.prefix, wire.prefixEncoding), keys: wire.keys ?? -1 };
+function decodeChild(wire: WireChild): Child {
+  const name = decodeBytes(wire.name, wire.nameEncoding);
+  if (wire.prefix === undefined) return { name, at: decodeBytes(wire.key!, wire.keyEncoding), keys: undefined };
+  return { name, at: decodeBytes(wire.prefix, wire.prefixEncoding), keys: wire.keys ?? -1 };
 }
 
-function decoded(text: string, encoding: string | undefined): Bytes {
+function decodeBytes(text: string, encoding: string | undefined): Bytes {
   return encoding === 'base64' ? atob(text) : fromText(text);
 }

@@ -1,5 +1,5 @@
 /** Formats the console's key operations as shell commands and TypeScript client code. */
-import { shellWord } from '../../core/util/shell-words.ts';
+import { quoteShellWord } from '../../core/util/shell-words.ts';
 import { type Bytes, fromText, toPath, toText } from './bytes.ts';
 import { session } from './session.ts';
 
@@ -10,14 +10,14 @@ export interface Commands {
 }
 
 /** Quotes a key or value for a shell. */
-export function quoted(bytes: Bytes): string {
-  return shellWord(
+export function quoteForShell(bytes: Bytes): string {
+  return quoteShellWord(
     toText(bytes) ?? bytes.replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(0xdc00 + byte.charCodeAt(0))),
   );
 }
 
 /** Formats a key or value as a TypeScript expression. */
-export function literal(bytes: Bytes): string {
+export function toTypeScriptLiteral(bytes: Bytes): string {
   const text = toText(bytes);
   return text === undefined ? `Buffer.from('${btoa(bytes)}', 'base64')` : JSON.stringify(text);
 }
@@ -26,39 +26,43 @@ export function literal(bytes: Bytes): string {
 export function rosterctl(...parts: readonly string[]): string {
   const endpoint = location.protocol === 'https:' ? location.origin : location.host;
   const user = session.value?.user ?? undefined;
-  return ['rosterctl', '--endpoints', endpoint, ...(user === undefined ? [] : ['--user', quoted(user)]), ...parts].join(
-    ' ',
-  );
+  return [
+    'rosterctl',
+    '--endpoints',
+    endpoint,
+    ...(user === undefined ? [] : ['--user', quoteForShell(user)]),
+    ...parts,
+  ].join(' ');
 }
 
 function curl(key: Bytes, query: string, ...flags: readonly string[]): string {
   const user = session.value?.user ?? undefined;
-  const url = quoted(`${location.origin}/kv/${toPath(key)}${query}`);
-  return ['curl', ...(user === undefined ? [] : ['-u', quoted(user)]), ...flags, url].join(' ');
+  const url = quoteForShell(`${location.origin}/kv/${toPath(key)}${query}`);
+  return ['curl', ...(user === undefined ? [] : ['-u', quoteForShell(user)]), ...flags, url].join(' ');
 }
 
 /** Inserts `--` if a key or value starts with a hyphen and could be mistaken for a flag. */
-function words(...all: readonly Bytes[]): string {
-  return [...(all.some((bytes) => bytes.startsWith('-')) ? ['--'] : []), ...all.map(quoted)].join(' ');
+function formatArgs(...all: readonly Bytes[]): string {
+  return [...(all.some((bytes) => bytes.startsWith('-')) ? ['--'] : []), ...all.map(quoteForShell)].join(' ');
 }
 
 /** A nonzero `revision` reads the key as of that revision. */
 export function readCommands(key: Bytes, revision = 0): Commands {
-  const at = revision > 0;
+  const hasRevision = revision > 0;
   return {
-    rosterctl: rosterctl('get', ...(at ? ['--rev', String(revision)] : []), words(key)),
-    curl: curl(key, at ? `?rev=${revision}` : ''),
-    TypeScript: at
-      ? `await client.range({ key: keyBytes(${literal(key)}), revision: ${revision} });`
-      : `await client.get(${literal(key)});`,
+    rosterctl: rosterctl('get', ...(hasRevision ? ['--rev', String(revision)] : []), formatArgs(key)),
+    curl: curl(key, hasRevision ? `?rev=${revision}` : ''),
+    TypeScript: hasRevision
+      ? `await client.range({ key: keyBytes(${toTypeScriptLiteral(key)}), revision: ${revision} });`
+      : `await client.get(${toTypeScriptLiteral(key)});`,
   };
 }
 
 export function rangeCommands(prefix: Bytes): Commands {
   return {
-    rosterctl: rosterctl('get', '--prefix', words(prefix)),
+    rosterctl: rosterctl('get', '--prefix', formatArgs(prefix)),
     curl: curl(prefix, '?prefix'),
-    TypeScript: `await client.getPrefix(${literal(prefix)});`,
+    TypeScript: `await client.getPrefix(${toTypeScriptLiteral(prefix)});`,
   };
 }
 
@@ -66,18 +70,18 @@ export function rangeCommands(prefix: Bytes): Commands {
 export function exportCommands(prefix: Bytes): Commands {
   return {
     ...rangeCommands(prefix),
-    rosterctl: rosterctl('export', ...(prefix === '' ? [] : ['--prefix', quoted(prefix)]), '> keys.json'),
+    rosterctl: rosterctl('export', ...(prefix === '' ? [] : ['--prefix', quoteForShell(prefix)]), '> keys.json'),
   };
 }
 
 /** `from` is the start revision; 0 starts at the current revision. */
 export function watchCommands(prefix: Bytes, from: number): Commands {
-  const at = from > 0;
+  const hasRevision = from > 0;
   return {
-    rosterctl: rosterctl('watch', '--prefix', ...(at ? ['--rev', String(from)] : []), words(prefix)),
-    curl: curl(prefix, `?watch&prefix${at ? `&rev=${from}` : ''}`, '-N'),
-    TypeScript: `for await (const item of client.watch(${literal(prefix)}, { prefix: true${
-      at ? `, start_revision: ${from}` : ''
+    rosterctl: rosterctl('watch', '--prefix', ...(hasRevision ? ['--rev', String(from)] : []), formatArgs(prefix)),
+    curl: curl(prefix, `?watch&prefix${hasRevision ? `&rev=${from}` : ''}`, '-N'),
+    TypeScript: `for await (const item of client.watch(${toTypeScriptLiteral(prefix)}, { prefix: true${
+      hasRevision ? `, start_revision: ${from}` : ''
     } })) console.log(item);`,
   };
 }
@@ -86,27 +90,35 @@ export function watchCommands(prefix: Bytes, from: number): Commands {
  * The write is conditional on `modRevision`; 0 means that the key must not exist. `reason` is recorded in the history.
  */
 export function saveCommands(key: Bytes, value: Bytes, modRevision: number, reason = ''): Commands {
-  const { flags, header, options } = reasonIn(reason);
+  const { flags, header, options } = formatReason(reason);
   return {
-    rosterctl: rosterctl(...flags, 'put', words(key, value)),
-    curl: curl(key, '', '-X PUT', `-H ${conditionOf(modRevision)}`, ...header, '--data-raw', quoted(value)),
-    TypeScript: `await client.put(${literal(key)}, ${literal(value)}${options});`,
+    rosterctl: rosterctl(...flags, 'put', formatArgs(key, value)),
+    curl: curl(
+      key,
+      '',
+      '-X PUT',
+      `-H ${formatPrecondition(modRevision)}`,
+      ...header,
+      '--data-raw',
+      quoteForShell(value),
+    ),
+    TypeScript: `await client.put(${toTypeScriptLiteral(key)}, ${toTypeScriptLiteral(value)}${options});`,
   };
 }
 
 export function deleteCommands(key: Bytes, modRevision: number, reason = ''): Commands {
-  const { flags, header, options } = reasonIn(reason);
+  const { flags, header, options } = formatReason(reason);
   return {
-    rosterctl: rosterctl(...flags, 'del', words(key)),
-    curl: curl(key, '', '-X DELETE', `-H ${conditionOf(modRevision)}`, ...header),
-    TypeScript: `await client.delete(${literal(key)}${options});`,
+    rosterctl: rosterctl(...flags, 'del', formatArgs(key)),
+    curl: curl(key, '', '-X DELETE', `-H ${formatPrecondition(modRevision)}`, ...header),
+    TypeScript: `await client.delete(${toTypeScriptLiteral(key)}${options});`,
   };
 }
 
-function reasonIn(reason: string): { flags: string[]; header: string[]; options: string } {
+function formatReason(reason: string): { flags: string[]; header: string[]; options: string } {
   if (reason === '') return { flags: [], header: [], options: '' };
   return {
-    flags: ['-m', quoted(fromText(reason))],
+    flags: ['-m', quoteForShell(fromText(reason))],
     header: [`-H 'x-roster-reason: ${encodeURIComponent(reason).replaceAll("'", '%27')}'`],
     options: `, { reason: ${JSON.stringify(reason)} }`,
   };
@@ -115,12 +127,12 @@ function reasonIn(reason: string): { flags: string[]; header: string[]; options:
 /** Commands that delete all keys under the prefix. */
 export function deleteRangeCommands(prefix: Bytes): Commands {
   return {
-    rosterctl: rosterctl('del', '--prefix', words(prefix)),
+    rosterctl: rosterctl('del', '--prefix', formatArgs(prefix)),
     curl: curl(prefix, '?prefix', '-X DELETE'),
-    TypeScript: `await client.delete(${literal(prefix)}, { prefix: true });`,
+    TypeScript: `await client.delete(${toTypeScriptLiteral(prefix)}, { prefix: true });`,
   };
 }
 
-function conditionOf(modRevision: number): string {
+function formatPrecondition(modRevision: number): string {
   return modRevision === 0 ? "'If-None-Match: *'" : `'If-Match: "${modRevision}"'`;
 }

@@ -6,7 +6,7 @@ import { signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { session } from './session.ts';
-import { isLeaving, lastUser } from './user.ts';
+import { getLastUser, isLeaving } from './user.ts';
 
 export interface Draft {
   readonly text: string;
@@ -19,21 +19,21 @@ export interface Draft {
 
 const PREFIX = 'roster-draft:';
 /** Debounce delay between the last keystroke and persisting a draft. */
-const PAUSE_MS = 300;
+const DEBOUNCE_MS = 300;
 
 /** Uses the last signed-in user, so that edits made just before the session expired keep their owner. */
-const owner = () => (session.value?.auth === true ? lastUser() : '');
+const getOwner = () => (session.value?.auth === true ? getLastUser() : '');
 
-export const drafts = signal<ReadonlyMap<Bytes, Draft>>(stored());
-const waiting = new Set<Bytes>();
+export const drafts = signal<ReadonlyMap<Bytes, Draft>>(loadDrafts());
+const dirtyKeys = new Set<Bytes>();
 /** Drafts that the browser failed to store, for example because they are too large. */
-const refused = new Set<Bytes>();
+const failedKeys = new Set<Bytes>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-addEventListener('pagehide', store);
+addEventListener('pagehide', persistDrafts);
 addEventListener('beforeunload', (event) => {
-  store();
-  if (refused.size > 0 && !isLeaving()) event.preventDefault();
+  persistDrafts();
+  if (failedKeys.size > 0 && !isLeaving()) event.preventDefault();
 });
 
 export function setDraft(key: Bytes, draft: Draft | undefined): void {
@@ -41,33 +41,33 @@ export function setDraft(key: Bytes, draft: Draft | undefined): void {
   if (draft === undefined) next.delete(key);
   else next.set(key, draft);
   drafts.value = next;
-  waiting.add(key);
+  dirtyKeys.add(key);
   clearTimeout(timer);
-  timer = setTimeout(store, PAUSE_MS);
+  timer = setTimeout(persistDrafts, DEBOUNCE_MS);
 }
 
-function store(): void {
+function persistDrafts(): void {
   clearTimeout(timer);
   if (isLeaving()) return;
-  for (const key of waiting) {
+  for (const key of dirtyKeys) {
     const draft = drafts.value.get(key);
-    refused.delete(key);
+    failedKeys.delete(key);
     try {
       if (draft === undefined) sessionStorage.removeItem(PREFIX + key);
-      else sessionStorage.setItem(PREFIX + key, JSON.stringify({ ...draft, owner: owner() }));
+      else sessionStorage.setItem(PREFIX + key, JSON.stringify({ ...draft, owner: getOwner() }));
     } catch {
-      refused.add(key);
+      failedKeys.add(key);
     }
   }
-  waiting.clear();
+  dirtyKeys.clear();
 }
 
-function stored(): ReadonlyMap<Bytes, Draft> {
+function loadDrafts(): ReadonlyMap<Bytes, Draft> {
   const found = new Map<Bytes, Draft>();
   try {
     for (const name of Object.keys(sessionStorage).filter((each) => each.startsWith(PREFIX))) {
       const { owner: author, ...draft } = JSON.parse(sessionStorage.getItem(name)!) as Draft & { owner: string };
-      if (author === owner()) found.set(name.slice(PREFIX.length), draft);
+      if (author === getOwner()) found.set(name.slice(PREFIX.length), draft);
       else sessionStorage.removeItem(name);
     }
   } catch {

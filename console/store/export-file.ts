@@ -13,40 +13,40 @@ export interface Entry {
 /** Marks a key that is not valid UTF-8 or that itself starts with this marker. */
 const BASE64_KEY = 'base64:';
 
-export function exportFile(prefix: Bytes, pairs: readonly Pair[]): string {
-  const entries = pairs.map(({ key, value }) => `    ${keyText(key)}: ${valueText(value)}`);
+export function formatExportFile(prefix: Bytes, pairs: readonly Pair[]): string {
+  const entries = pairs.map(({ key, value }) => `    ${encodeKey(key)}: ${encodeValue(value)}`);
   const keys = entries.length === 0 ? '' : `\n${entries.join(',\n')}`;
-  return `{\n  "rosterExport": 1,\n  "prefix": ${keyText(prefix)},\n  "keys": {${keys}\n  }\n}\n`;
+  return `{\n  "rosterExport": 1,\n  "prefix": ${encodeKey(prefix)},\n  "keys": {${keys}\n  }\n}\n`;
 }
 
-function keyText(key: Bytes): string {
+function encodeKey(key: Bytes): string {
   const text = toText(key);
   return JSON.stringify(text === undefined || text.startsWith(BASE64_KEY) ? BASE64_KEY + btoa(key) : text);
 }
 
-function valueText(value: Bytes): string {
+function encodeValue(value: Bytes): string {
   const text = toText(value);
-  if (text === undefined || CONTROL.test(text)) return indented({ base64: btoa(value) });
+  if (text === undefined || CONTROL.test(text)) return toIndentedJson({ base64: btoa(value) });
   const end = text.indexOf('\n');
-  return end < 0 || end === text.length - 1 ? JSON.stringify(text) : indented({ lines: text.split('\n') });
+  return end < 0 || end === text.length - 1 ? JSON.stringify(text) : toIndentedJson({ lines: text.split('\n') });
 }
 
-const indented = (value: object) => JSON.stringify(value, null, 2).replaceAll('\n', '\n    ');
+const toIndentedJson = (value: object) => JSON.stringify(value, null, 2).replaceAll('\n', '\n    ');
 
 /** Throws a descriptive Error if the file is invalid. */
-export function readFile(text: string): Entry[] {
+export function parseExportFile(text: string): Entry[] {
   let file: unknown;
   try {
     file = JSON.parse(text);
   } catch (error) {
     throw new Error(`the file is not valid JSON: ${(error as Error).message}`);
   }
-  if (Array.isArray(file)) return file.map(pairOf);
+  if (Array.isArray(file)) return file.map(parseEntry);
   if (typeof file !== 'object' || file === null) {
     throw new Error('expected a rosterctl export file or {"KEY":"VALUE"}');
   }
   const { rosterExport, keys, kvs } = file as { rosterExport?: unknown; keys?: unknown; kvs?: unknown };
-  if (Array.isArray(kvs)) return kvs.map(pairOf);
+  if (Array.isArray(kvs)) return kvs.map(parseEntry);
   if (rosterExport === undefined) {
     return Object.entries(file).map(([key, value]) => ({
       key: fromText(key),
@@ -55,21 +55,21 @@ export function readFile(text: string): Entry[] {
   }
   if (rosterExport !== 1) throw new Error('the file was exported by a newer version of rosterctl');
   return Object.entries((keys ?? {}) as object).map(([name, value]) => ({
-    key: name.startsWith(BASE64_KEY) ? bytesOf(name.slice(BASE64_KEY.length), name) : fromText(name),
-    value: bytesOfValue(name, value),
+    key: name.startsWith(BASE64_KEY) ? decodeBase64(name.slice(BASE64_KEY.length), name) : fromText(name),
+    value: decodeValue(name, value),
   }));
 }
 
-function bytesOfValue(name: string, value: unknown): Bytes {
+function decodeValue(name: string, value: unknown): Bytes {
   if (typeof value === 'string') return fromText(value);
   const { lines, base64, lease } = (value ?? {}) as { lines?: unknown; base64?: unknown; lease?: unknown };
   if (lease !== undefined) throw new Error(`${name} has a lease; import this file with rosterctl import`);
-  if (typeof base64 === 'string') return bytesOf(base64, name);
+  if (typeof base64 === 'string') return decodeBase64(base64, name);
   if (Array.isArray(lines) && lines.every((line) => typeof line === 'string')) return fromText(lines.join('\n'));
   throw new Error(`the value of ${name} must be a string, {"lines":[...]} or {"base64":"..."}`);
 }
 
-function bytesOf(base64: string, name: string): Bytes {
+function decodeBase64(base64: string, name: string): Bytes {
   try {
     return atob(base64);
   } catch {
@@ -77,11 +77,11 @@ function bytesOf(base64: string, name: string): Bytes {
   }
 }
 
-function pairOf(entry: unknown, i: number): Entry {
+function parseEntry(entry: unknown, i: number): Entry {
   const { key, value, keyEncoding, valueEncoding } = (entry ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof key !== 'string' || typeof value !== 'string' || key === '') {
     throw new Error(`entry ${i + 1} must have the string fields "key" and "value"`);
   }
-  const bytes = (text: string, encoding: unknown) => (encoding === 'base64' ? bytesOf(text, key) : fromText(text));
+  const bytes = (text: string, encoding: unknown) => (encoding === 'base64' ? decodeBase64(text, key) : fromText(text));
   return { key: bytes(key, keyEncoding), value: bytes(value, valueEncoding) };
 }

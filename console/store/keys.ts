@@ -21,7 +21,7 @@ export interface WirePair {
   readonly lease?: string;
 }
 
-export function pairOf(wire: WirePair): Pair {
+export function decodeKeyValue(wire: WirePair): Pair {
   return {
     key: atob(wire.key ?? ''),
     value: atob(wire.value ?? ''),
@@ -42,7 +42,7 @@ export interface WireRange {
 /** Reads one key, optionally at an earlier revision. Also returns the store's current revision. */
 export async function readKey(key: Bytes, at = 0): Promise<{ pair: Pair | undefined; revision: number }> {
   const { kvs, header } = await rpc<WireRange>('kv/range', { key: btoa(key), revision: String(at) });
-  return { pair: kvs?.[0] === undefined ? undefined : pairOf(kvs[0]), revision: Number(header.revision) };
+  return { pair: kvs?.[0] === undefined ? undefined : decodeKeyValue(kvs[0]), revision: Number(header.revision) };
 }
 
 export interface Range {
@@ -51,10 +51,10 @@ export interface Range {
   readonly revision: number;
 }
 
-export async function readPrefix(prefix: Bytes, more: object = {}): Promise<Range> {
-  const request = { key: btoa(prefix === '' ? '\0' : prefix), range_end: btoa(prefixEnd(prefix)), ...more };
+export async function readPrefix(prefix: Bytes, overrides: object = {}): Promise<Range> {
+  const request = { key: btoa(prefix === '' ? '\0' : prefix), range_end: btoa(prefixEnd(prefix)), ...overrides };
   const { kvs, count, header } = await rpc<WireRange>('kv/range', request);
-  return { pairs: (kvs ?? []).map(pairOf), count: Number(count ?? 0), revision: Number(header.revision) };
+  return { pairs: (kvs ?? []).map(decodeKeyValue), count: Number(count ?? 0), revision: Number(header.revision) };
 }
 
 export interface ReadAllOptions {
@@ -80,8 +80,8 @@ export async function readAll(
   for (let more = true; more; ) {
     const last = pairs.at(-1);
     const from = last === undefined ? {} : { key: btoa(`${last.key}\0`) };
-    const at = { limit: String(limit), revision: String(revision), serializable: local === true };
-    const page = await readPrefix(prefix, { ...from, ...at, keys_only: keysOnly });
+    const paging = { limit: String(limit), revision: String(revision), serializable: local === true };
+    const page = await readPrefix(prefix, { ...from, ...paging, keys_only: keysOnly });
     revision ||= page.revision;
     for (const pair of page.pairs) pairs.push(pair);
     more = page.pairs.length < page.count;

@@ -18,16 +18,16 @@ export async function readLeaseIds(): Promise<string[]> {
 }
 
 export async function readLease(id: string): Promise<Lease> {
-  const answer = await rpc<{ TTL?: string; grantedTTL?: string; keys?: readonly string[] }>('lease/timetolive', {
+  const response = await rpc<{ TTL?: string; grantedTTL?: string; keys?: readonly string[] }>('lease/timetolive', {
     ID: id,
     keys: true,
   });
   return {
     id,
     at: Date.now(),
-    left: Number(answer.TTL ?? 0),
-    granted: Number(answer.grantedTTL ?? 0),
-    keys: (answer.keys ?? []).map(atob),
+    left: Number(response.TTL ?? 0),
+    granted: Number(response.grantedTTL ?? 0),
+    keys: (response.keys ?? []).map(atob),
   };
 }
 
@@ -36,7 +36,7 @@ export async function revokeLease(id: string): Promise<void> {
 }
 
 /** Formats the ID in hexadecimal, as `rosterctl` does. */
-export function leaseName(id: string): string {
+export function formatLeaseId(id: string): string {
   return BigInt(id).toString(16);
 }
 
@@ -44,13 +44,13 @@ export function leaseName(id: string): string {
  * Returns the lock or election prefix that `key` belongs to, if any. Each participant has a key `<name>/<its lease>`,
  * and the oldest key is the holder.
  */
-export function queueOf(key: Bytes, id: string): Bytes | undefined {
+export function findLockPrefix(key: Bytes, id: string): Bytes | undefined {
   const slash = key.lastIndexOf('/');
-  return key.slice(slash + 1) === leaseName(id) ? key.slice(0, slash + 1) : undefined;
+  return key.slice(slash + 1) === formatLeaseId(id) ? key.slice(0, slash + 1) : undefined;
 }
 
 /** Returns the participants in order, starting with the holder. */
 export async function readQueue(prefix: Bytes): Promise<readonly Pair[]> {
   const { pairs } = await readPrefix(prefix, { limit: '100', sort_order: 'ASCEND', sort_target: 'CREATE' });
-  return pairs.filter(({ key, lease }) => key < prefixEnd(prefix) && queueOf(key, lease) === prefix);
+  return pairs.filter(({ key, lease }) => key < prefixEnd(prefix) && findLockPrefix(key, lease) === prefix);
 }

@@ -1,7 +1,7 @@
 /** This tab's WebSocket connection: watches, the store revision, and whether both are up to date. */
 import { effect, signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
-import { type Pair, pairOf, type WirePair } from './keys.ts';
+import { decodeKeyValue, type Pair, type WirePair } from './keys.ts';
 import { loadSession, session } from './session.ts';
 
 export type LiveState = 'connecting' | 'live' | 'reconnecting' | 'resumed';
@@ -13,7 +13,7 @@ export const revision = signal(0);
 export const membersVersion = signal(0);
 
 /** While disconnected, the `Date.now()` time at which the page's data was last current. */
-export const current = signal(Date.now());
+export const lastCurrentAt = signal(Date.now());
 
 export interface Change {
   readonly type: 'put' | 'delete';
@@ -44,9 +44,9 @@ export interface WatchOptions {
 }
 
 /** Minimum interval between user activity messages. */
-const PRESENT_MS = 1000;
+const ACTIVITY_INTERVAL_MS = 1000;
 const RETRY_MS = [250, 500, 1000, 2000, 4000];
-/** How long the state stays `resumed`, which indicates that no changes were missed. */
+/** How long the state stays `resumedTimer`, which indicates that no changes were missed. */
 const RESUMED_MS = 4000;
 
 /**
@@ -56,7 +56,7 @@ const RESUMED_MS = 4000;
 const SILENCE_MAX_MS = 15_000;
 
 /** Interval between progress requests while a watch is catching up. */
-const ASK_MS = 30;
+const PROGRESS_POLL_MS = 30;
 
 interface Watch {
   readonly id: number;
@@ -84,26 +84,26 @@ let socket: WebSocket | undefined;
 let failures = 0;
 /** The session token, or undefined if the session cannot access the store. */
 let token: string | undefined;
-let presentMs = 0;
+let lastActivityMs = 0;
 /** When the last server message arrived, from `Date.now()`. */
-let heardMs = Date.now();
-let asking: ReturnType<typeof setInterval> | undefined;
-let resumed: ReturnType<typeof setTimeout> | undefined;
+let lastMessageMs = Date.now();
+let progressTimer: ReturnType<typeof setInterval> | undefined;
+let resumedTimer: ReturnType<typeof setTimeout> | undefined;
 
 /** Watches until the returned function is called, resuming after reconnects. */
 export function watch(options: WatchOptions): () => void {
-  const one: Watch = {
+  const watcher: Watch = {
     id: ++lastId,
     options,
     next: options.from,
     behind: options.onCurrent !== undefined,
     created: false,
   };
-  watches.set(one.id, one);
-  create(one);
+  watches.set(watcher.id, watcher);
+  createWatch(watcher);
   return () => {
-    watches.delete(one.id);
-    tell({ cancel_request: { watch_id: String(one.id) } });
+    watches.delete(watcher.id);
+    sendMessage({ cancel_request: { watch_id: String(watcher.id) } });
   };
 }
 
@@ -111,57 +111,58 @@ export function watch(options: WatchOptions): () => void {
 export function startLive(): void {
   effect(() => {
     const { value } = session;
-    const now = value !== undefined && (!value.auth || value.user !== null) ? value.token : undefined;
-    if (now === token) return;
-    token = now;
+    const nextToken = value !== undefined && (!value.auth || value.user !== null) ? value.token : undefined;
+    if (nextToken === token) return;
+    token = nextToken;
     socket?.close();
     socket = undefined;
     if (token !== undefined) connect();
   });
   addEventListener('online', () => connect());
   setInterval(() => {
-    if (socket?.readyState === WebSocket.OPEN && Date.now() - heardMs > SILENCE_MAX_MS) lose(socket);
+    if (socket?.readyState === WebSocket.OPEN && Date.now() - lastMessageMs > SILENCE_MAX_MS) handleDisconnect(socket);
   }, 1000);
-  for (const action of ['keydown', 'pointerdown', 'wheel']) addEventListener(action, isUsed, USED);
+  for (const action of ['keydown', 'pointerdown', 'wheel'])
+    addEventListener(action, reportActivity, ACTIVITY_LISTENER_OPTIONS);
 }
 
-const USED = { capture: true, passive: true };
+const ACTIVITY_LISTENER_OPTIONS = { capture: true, passive: true };
 
 /** Reading and typing count as activity. Otherwise the session could expire in the middle of a long edit. */
-function isUsed(): void {
+function reportActivity(): void {
   const now = performance.now();
-  if (now - presentMs < PRESENT_MS) return;
-  presentMs = now;
-  tell({ present: true });
+  if (now - lastActivityMs < ACTIVITY_INTERVAL_MS) return;
+  lastActivityMs = now;
+  sendMessage({ present: true });
 }
 
 function connect(): void {
   if (socket !== undefined || token === undefined) return;
   const url = new URL('api/live', document.baseURI);
   url.protocol = url.protocol === 'https:' ? 'wss:' : 'ws:';
-  const own = new WebSocket(url);
-  socket = own;
-  own.onopen = () => {
-    heardMs = Date.now();
-    own.send(JSON.stringify({ token }));
-    for (const one of watches.values()) create(one);
+  const ws = new WebSocket(url);
+  socket = ws;
+  ws.onopen = () => {
+    lastMessageMs = Date.now();
+    ws.send(JSON.stringify({ token }));
+    for (const watcher of watches.values()) createWatch(watcher);
   };
-  own.onmessage = ({ data }) => {
-    if (socket !== own) return;
-    heardMs = Date.now();
+  ws.onmessage = ({ data }) => {
+    if (socket !== ws) return;
+    lastMessageMs = Date.now();
     receive(JSON.parse(data as string) as Parameters<typeof receive>[0]);
   };
-  own.onclose = () => lose(own);
+  ws.onclose = () => handleDisconnect(ws);
 }
 
 /** Called when a connection closes or times out. */
-function lose(own: WebSocket): void {
-  if (socket !== own) return;
+function handleDisconnect(ws: WebSocket): void {
+  if (socket !== ws) return;
   socket = undefined;
-  own.close();
-  clearTimeout(resumed);
+  ws.close();
+  clearTimeout(resumedTimer);
   if (state.value !== 'connecting') {
-    if (state.value !== 'reconnecting') current.value = heardMs;
+    if (state.value !== 'reconnecting') lastCurrentAt.value = lastMessageMs;
     state.value = 'reconnecting';
   }
   const delayMs = RETRY_MS[Math.min(failures++, RETRY_MS.length - 1)]!;
@@ -169,22 +170,22 @@ function lose(own: WebSocket): void {
 }
 
 /** The server responds only once every watch on the connection has caught up, and ignores requests until then. */
-function askProgress(): void {
-  if (asking !== undefined) return;
-  asking = setInterval(() => {
-    if ([...watches.values()].some(({ behind }) => behind)) tell({ progress_request: {} });
+function pollProgress(): void {
+  if (progressTimer !== undefined) return;
+  progressTimer = setInterval(() => {
+    if ([...watches.values()].some(({ behind }) => behind)) sendMessage({ progress_request: {} });
     else {
-      clearInterval(asking);
-      asking = undefined;
+      clearInterval(progressTimer);
+      progressTimer = undefined;
     }
-  }, ASK_MS);
+  }, PROGRESS_POLL_MS);
 }
 
-function create(one: Watch): void {
-  const { id, options, next } = one;
-  one.created = false;
+function createWatch(watcher: Watch): void {
+  const { id, options, next } = watcher;
+  watcher.created = false;
   const { key, end, previous, filter, newest, people } = options;
-  tell({
+  sendMessage({
     ...(newest === undefined ? {} : { newest, people }),
     create_request: {
       watch_id: String(id),
@@ -198,7 +199,7 @@ function create(one: Watch): void {
   });
 }
 
-function tell(request: object): void {
+function sendMessage(request: object): void {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(request));
 }
 
@@ -216,25 +217,25 @@ function receive(message: {
     revision.value = message.revision;
     if (state.value === 'reconnecting') {
       state.value = 'resumed';
-      resumed = setTimeout(() => {
+      resumedTimer = setTimeout(() => {
         state.value = 'live';
       }, RESUMED_MS);
     } else if (state.value === 'connecting') state.value = 'live';
   }
-  let current = false;
+  let caughtUp = false;
   // Deliver all changes in a message together, so that a busy watch causes only one render.
   const changes = new Map<Watch, Changes>();
   for (const response of message.responses ?? []) {
-    const one = watches.get(Number(response.watch_id ?? 0));
-    if (one !== undefined) take(one, response, changes);
-    else if (response.watch_id === '-1') current = true;
+    const watcher = watches.get(Number(response.watch_id ?? 0));
+    if (watcher !== undefined) handleWatchResponse(watcher, response, changes);
+    else if (response.watch_id === '-1') caughtUp = true;
   }
-  for (const [one, { list, skipped }] of changes) one.options.onChanges(list, one.next! - 1, skipped);
-  if (!current) return;
-  for (const one of [...watches.values()]) {
-    if (!one.behind || !one.created) continue;
-    one.behind = false;
-    one.options.onCurrent!();
+  for (const [watcher, { list, skipped }] of changes) watcher.options.onChanges(list, watcher.next! - 1, skipped);
+  if (!caughtUp) return;
+  for (const watcher of [...watches.values()]) {
+    if (!watcher.behind || !watcher.created) continue;
+    watcher.behind = false;
+    watcher.options.onCurrent!();
   }
 }
 
@@ -243,37 +244,37 @@ interface Changes {
   skipped: number;
 }
 
-function take(one: Watch, response: WireResponse, changes: Map<Watch, Changes>): void {
-  const { options } = one;
+function handleWatchResponse(watcher: Watch, response: WireResponse, changes: Map<Watch, Changes>): void {
+  const { options } = watcher;
   const at = Number(response.header?.revision ?? 0);
   if (response.canceled === true) {
     const compacted = Number(response.compact_revision ?? 0);
     if (compacted > 0) {
-      one.next = compacted + 1;
+      watcher.next = compacted + 1;
       options.onCompacted?.(compacted);
-      if (watches.has(one.id)) create(one);
+      if (watches.has(watcher.id)) createWatch(watcher);
     } else {
-      watches.delete(one.id);
+      watches.delete(watcher.id);
       options.onRefused?.(response.cancel_reason ?? '');
     }
     return;
   }
   if (response.created === true) {
-    one.next ??= at + 1;
-    one.created = true;
-    if (one.behind) askProgress();
+    watcher.next ??= at + 1;
+    watcher.created = true;
+    if (watcher.behind) pollProgress();
     return;
   }
-  const seen = changes.get(one) ?? { list: [], skipped: 0 };
-  seen.skipped += Number(response.skipped ?? 0);
+  const pending = changes.get(watcher) ?? { list: [], skipped: 0 };
+  pending.skipped += Number(response.skipped ?? 0);
   for (const { type, kv, prev_kv } of response.events ?? []) {
-    if (Number(kv.mod_revision) < one.next!) continue;
-    const previous = prev_kv === undefined ? undefined : pairOf(prev_kv);
-    seen.list.push({ type: type === 'DELETE' ? 'delete' : 'put', pair: pairOf(kv), previous });
+    if (Number(kv.mod_revision) < watcher.next!) continue;
+    const previous = prev_kv === undefined ? undefined : decodeKeyValue(prev_kv);
+    pending.list.push({ type: type === 'DELETE' ? 'delete' : 'put', pair: decodeKeyValue(kv), previous });
   }
   // While a watch is catching up, the header revision is ahead of its events.
-  const last = seen.list.at(-1);
+  const last = pending.list.at(-1);
   if (last === undefined) return;
-  one.next = last.pair.modRevision + 1;
-  changes.set(one, seen);
+  watcher.next = last.pair.modRevision + 1;
+  changes.set(watcher, pending);
 }

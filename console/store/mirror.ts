@@ -44,10 +44,10 @@ export class Mirror {
   /** The readable prefixes, if they cover only part of the requested prefixes. */
   readonly #parts = signal<readonly Bytes[] | undefined>(undefined);
   /** Keys per request. */
-  readonly #page: number;
+  readonly #pageSize: number;
 
-  constructor(page: number) {
-    this.#page = page;
+  constructor(pageSize: number) {
+    this.#pageSize = pageSize;
   }
 
   get isDenied(): boolean {
@@ -71,37 +71,37 @@ export class Mirror {
    * Like {@link watchPrefixes}, but limited to the readable part of the prefixes. Access is denied only if nothing is
    * readable.
    */
-  followReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
+  watchReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
     const parts = untracked(() => prefixes.flatMap(listReadable));
     const isPartial = parts.length > 0 && prefixes.some((prefix) => !parts.includes(prefix));
     this.#parts.value = isPartial ? parts : undefined;
-    return this.follow(isPartial ? parts : prefixes, onChanges);
+    return this.watchPrefixes(isPartial ? parts : prefixes, onChanges);
   }
 
   /**
    * Watches the prefixes until the returned function is called. `onChanges` runs before the changes are applied to
    * `pairs`.
    */
-  follow(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
-    let over = false;
+  watchPrefixes(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
+    let stopped = false;
     let stops: (() => void)[] = [];
-    let waiting: Change[] = [];
+    let pending: Change[] = [];
     let timer: ReturnType<typeof setTimeout> | undefined;
     const stop = () => {
       clearTimeout(timer);
-      for (const each of stops) each();
+      for (const stopWatch of stops) stopWatch();
       stops = [];
-      waiting = [];
+      pending = [];
     };
     const apply = () => {
-      const changes = waiting;
-      waiting = [];
+      const changes = pending;
+      pending = [];
       if (changes.length === 0) return;
       onChanges?.(changes);
-      this.#take(changes);
+      this.#applyChanges(changes);
     };
     const fail = (error: unknown) => {
-      if (over) return;
+      if (stopped) return;
       stop();
       this.error.value = error;
       this.state.value = 'failed';
@@ -110,8 +110,8 @@ export class Mirror {
     const begin = async () => {
       stop();
       try {
-        const ranges = await Promise.all(prefixes.map((prefix) => readAll(prefix, this.#page, { local: true })));
-        if (over) return;
+        const ranges = await Promise.all(prefixes.map((prefix) => readAll(prefix, this.#pageSize, { local: true })));
+        if (stopped) return;
         this.pairs.value = new Map(ranges.flatMap(({ pairs }) => pairs).map((pair) => [pair.key, pair]));
         this.state.value = 'ready';
         stops = prefixes.map((key, i) =>
@@ -121,7 +121,7 @@ export class Mirror {
             from: ranges[i]!.revision + 1,
             previous: true,
             onChanges: (changes) => {
-              waiting = waiting.concat(changes);
+              pending = pending.concat(changes);
               schedule(apply);
             },
             // Changes were missed, so reload everything.
@@ -135,12 +135,12 @@ export class Mirror {
     };
     void begin();
     return () => {
-      over = true;
+      stopped = true;
       stop();
     };
   }
 
-  #take(changes: readonly Change[]): void {
+  #applyChanges(changes: readonly Change[]): void {
     const next = new Map(this.pairs.value);
     for (const { type, pair } of changes) {
       if (type === 'put') next.set(pair.key, pair);

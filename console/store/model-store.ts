@@ -2,14 +2,14 @@
 import { nestWrites } from '../../model/nested-writes.ts';
 import type { Condition, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
 import { t } from '../text/text.ts';
-import { type Bytes, prefixEnd, shown } from './bytes.ts';
-import { type Pair, pairOf, readAll, type WirePair } from './keys.ts';
+import { type Bytes, prefixEnd, toDisplayText } from './bytes.ts';
+import { decodeKeyValue, type Pair, readAll, type WirePair } from './keys.ts';
 import { mayRead, mayReadKey, mayWriteKey } from './permissions.ts';
 import { loadSession, mayChange, rpc, StoreError } from './session.ts';
-import { deletion } from './txn-parts.ts';
+import { buildDeleteOp } from './txn-parts.ts';
 
 /** Keys per request. */
-const PAGE = 500;
+const PAGE_SIZE = 500;
 
 interface WireTxn {
   readonly header: { readonly revision: string };
@@ -27,23 +27,23 @@ export class ConsoleStore implements Store {
 
   async get(keys: readonly Bytes[], revision = 0): Promise<Lookup> {
     const success = keys.map((key) => ({ request_range: { key: btoa(key), revision: String(revision) } }));
-    const { header, responses = [] } = await this.#nameDenial(rpc<WireTxn>('kv/txn', { success }), () =>
+    const { header, responses = [] } = await this.#explainDenial(rpc<WireTxn>('kv/txn', { success }), () =>
       describeUnreadable(keys.map((key) => ({ key }))),
     );
-    const entries = responses.map(({ response_range: range }) => range?.kvs?.map(pairOf)[0]);
+    const entries = responses.map(({ response_range: range }) => range?.kvs?.map(decodeKeyValue)[0]);
     return { entries, revision: Number(header.revision) };
   }
 
   async *list(prefix: Bytes, { revision = 0, keysOnly = false }: ListOptions = {}): AsyncGenerator<readonly Pair[]> {
-    const read = readAll(prefix, PAGE, { at: revision, keysOnly });
-    yield (await this.#nameDenial(read, () => describeUnreadable([{ key: prefix, isPrefix: true }]))).pairs;
+    const read = readAll(prefix, PAGE_SIZE, { at: revision, keysOnly });
+    yield (await this.#explainDenial(read, () => describeUnreadable([{ key: prefix, isPrefix: true }]))).pairs;
   }
 
   async commit({ conditions, writes }: Transaction): Promise<boolean> {
     const request = { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
     const describe = () => describeUnreadable(conditions) ?? describeUnwritable(writes);
     try {
-      return (await this.#nameDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
+      return (await this.#explainDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
     } catch (error) {
       if (error instanceof StoreError && error.message.endsWith('key not found')) return false;
       throw error;
@@ -52,7 +52,7 @@ export class ConsoleStore implements Store {
 
   async validate(writes: readonly Write[]): Promise<void> {
     // The server validates both branches, and with no conditions the failure branch never runs.
-    await this.#nameDenial(rpc('kv/txn', { failure: toOperations(writes, 0) }), () => describeUnwritable(writes));
+    await this.#explainDenial(rpc('kv/txn', { failure: toOperations(writes, 0) }), () => describeUnwritable(writes));
   }
 
   isPermissionDenied(error: unknown): error is Error {
@@ -60,7 +60,7 @@ export class ConsoleStore implements Store {
   }
 
   /** The server's "permission denied" error does not name a key, so `describe` finds it from the user's permissions. */
-  async #nameDenial<T>(request: Promise<T>, describe: () => string | undefined): Promise<T> {
+  async #explainDenial<T>(request: Promise<T>, describe: () => string | undefined): Promise<T> {
     try {
       return await request;
     } catch (error) {
@@ -77,14 +77,14 @@ function describeUnreadable(ranges: readonly Pick<Condition, 'key' | 'isPrefix'>
   const denied = ranges.find(({ key, isPrefix }) => !(isPrefix ? mayRead(key) : mayReadKey(key)));
   if (denied === undefined) return undefined;
   return denied.isPrefix
-    ? t('Permission denied: cannot read the prefix {prefix}', { prefix: shown(denied.key) })
-    : t('Permission denied: cannot read the key {key}', { key: shown(denied.key) });
+    ? t('Permission denied: cannot read the prefix {prefix}', { prefix: toDisplayText(denied.key) })
+    : t('Permission denied: cannot read the key {key}', { key: toDisplayText(denied.key) });
 }
 
 function describeUnwritable(writes: readonly Write[]): string | undefined {
   // A read-only console reports its own reason.
   const denied = mayChange() ? writes.find(({ key }) => !mayWriteKey(key)) : undefined;
-  return denied && t('Permission denied: cannot write the key {key}', { key: shown(denied.key) });
+  return denied && t('Permission denied: cannot write the key {key}', { key: toDisplayText(denied.key) });
 }
 
 function toCompare({ key, isPrefix, operator, modRevision }: Condition): object {
@@ -102,7 +102,7 @@ function toOperations(writes: readonly Write[], conditions: number): object[] {
 }
 
 function toOperation({ key, value, lease = 0n }: Write): object {
-  if (value === undefined) return deletion(key);
+  if (value === undefined) return buildDeleteOp(key);
   const leasing = lease === 'keep' ? { ignore_lease: true } : { lease: String(lease) };
   return { request_put: { key: btoa(key), value: btoa(value), ...leasing } };
 }

@@ -2,7 +2,7 @@
 import { effect, signal } from '@preact/signals';
 import { findStateRevision } from '../../model/fleet/state-change.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { type Author, authorsOf } from './author.ts';
+import { type Author, readChangeAuthors } from './author.ts';
 import { type Bytes, toText } from './bytes.ts';
 import { type Pair, readKey } from './keys.ts';
 import { mirror } from './overrides.ts';
@@ -35,7 +35,7 @@ async function readAuthors(stored: ReadonlyMap<Bytes, Pair>): Promise<void> {
     const modRevision = await findRevision(pair);
     if (modRevision !== undefined) pairs.push({ key: pair.key, modRevision });
   }
-  const authors = pairs.length === 0 ? [] : await authorsOf(pairs).catch(() => []);
+  const authors = pairs.length === 0 ? [] : await readChangeAuthors(pairs).catch(() => []);
   // Responses can arrive out of order, so ignore stale ones.
   if (mirror.pairs.peek() !== stored) return;
   const known = pairs.flatMap((pair, i): [string, Author][] => {

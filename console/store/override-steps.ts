@@ -8,7 +8,7 @@ import { deleteKey, saveKey } from './save-key.ts';
 import { StoreError } from './session.ts';
 
 /** A change to an override. If `value` is undefined, the key is deleted. */
-export interface Step {
+export interface OverrideStep {
   readonly key: Bytes;
   readonly value: Bytes | undefined;
   /** The revision that the write is conditional on, or 0 if no override exists. */
@@ -16,18 +16,18 @@ export interface Step {
 }
 
 /** `instance` is `<name>/<id>`. Preserves the fields that `change` omits, unless the stored override is invalid. */
-export function planOverride(instance: string, change: Override): Step {
+export function planOverride(instance: string, change: Override): OverrideStep {
   const key = fromText(OVERRIDES_PREFIX + instance);
   const pair = mirror.pairs.value.get(key);
   const text = writeOverride({ ...readEffectiveOverride(pair?.value), ...change });
   return { key, value: text === undefined ? undefined : fromText(text), modRevision: pair?.modRevision ?? 0 };
 }
 
-export function stepCommands({ key, value, modRevision }: Step, reason = ''): Commands {
+export function stepCommands({ key, value, modRevision }: OverrideStep, reason = ''): Commands {
   return value === undefined ? deleteCommands(key, modRevision, reason) : saveCommands(key, value, modRevision, reason);
 }
 
-export async function take({ key, value, modRevision }: Step, reason = ''): Promise<void> {
+export async function applyOverrideStep({ key, value, modRevision }: OverrideStep, reason = ''): Promise<void> {
   // There is no override to delete.
   if (value === undefined && modRevision === 0) return;
   const override = readOverride(value ?? '{}');

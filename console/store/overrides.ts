@@ -3,14 +3,14 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { type Bytes, toLossyText } from './bytes.ts';
 import { Mirror } from './mirror.ts';
-import { shared } from './shared.ts';
+import { withRefCount } from './shared.ts';
 
 /** Keys per request. */
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 
-export const mirror = new Mirror(PAGE);
+export const mirror = new Mirror(PAGE_SIZE);
 
-export const followOverrides = shared(() => mirror.followReadable([OVERRIDES_PREFIX]));
+export const watchOverrides = withRefCount(() => mirror.watchReadable([OVERRIDES_PREFIX]));
 
 /**
  * Returns the override that an agent would apply for a stored value. It is empty if the value is missing or invalid.

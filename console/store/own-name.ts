@@ -1,18 +1,18 @@
 /** The display name that this browser sends with changes while authentication is disabled. */
 import { signal } from '@preact/signals';
-import { setting } from '../preferences/settings.ts';
-import { signWith } from './session.ts';
+import { createSetting } from '../preferences/settings.ts';
+import { setAuthorNameProvider } from './session.ts';
 
-const stored = setting('name');
+const nameSetting = createSetting('name');
 
 /** Empty if the user declined to give a name; undefined if the user has not been prompted yet. */
-export const ownName = signal(stored.read());
-signWith(() => ownName.value ?? '');
+export const displayName = signal(nameSetting.read());
+setAuthorNameProvider(() => displayName.value ?? '');
 
 /** Maximum name length in characters, chosen to stay within the store's byte limit. */
 export const NAME_MAX = 40;
 
-export function chooseName(name: string): void {
-  ownName.value = name.trim();
-  stored.write(ownName.value);
+export function setDisplayName(name: string): void {
+  displayName.value = name.trim();
+  nameSetting.write(displayName.value);
 }

@@ -1,6 +1,6 @@
 /** Point-in-time reads. */
 import { t } from '../text/text.ts';
-import { when } from '../text/when.ts';
+import { formatDayAndTime } from '../text/when.ts';
 import type { Bytes } from './bytes.ts';
 import { type Pair, readKey } from './keys.ts';
 import { rpc } from './session.ts';
@@ -9,7 +9,7 @@ import { rpc } from './session.ts';
  * Returns the store's revision at the given time. Rejects with a user-facing message if no history exists for that
  * time.
  */
-export async function revisionAt(time: Date): Promise<number> {
+export async function readRevisionAt(time: Date): Promise<number> {
   const { revision = '0', first_time_ms: first = '0' } = await rpc<{ revision?: string; first_time_ms?: string }>(
     'history/revisionat',
     { time_ms: String(time.getTime()) },
@@ -18,10 +18,10 @@ export async function revisionAt(time: Date): Promise<number> {
   throw new Error(
     first === '0'
       ? t('No timestamped history is available yet.')
-      : t('History is available only from {time} onward.', { time: when(Number(first)) }),
+      : t('History is available only from {time} onward.', { time: formatDayAndTime(Number(first)) }),
   );
 }
 
 export async function readAt(key: Bytes, time: Date): Promise<{ pair: Pair | undefined }> {
-  return readKey(key, await revisionAt(time));
+  return readKey(key, await readRevisionAt(time));
 }

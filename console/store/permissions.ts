@@ -11,28 +11,28 @@ export interface KeyRange {
   readonly prefix: Bytes | undefined;
 }
 
-const endOf = (prefix: Bytes): Bytes | undefined => {
+const getRangeEnd = (prefix: Bytes): Bytes | undefined => {
   const end = prefixEnd(prefix);
   return end === '\0' ? undefined : end;
 };
 
-function rangeOf([first, last]: WireKeyRange): KeyRange {
+function decodeKeyRange([first, last]: WireKeyRange): KeyRange {
   // Keys are never empty, so both '' and '\0' mean the start of the keyspace.
   const from = atob(first) === '\0' ? '' : atob(first);
   const to = last === null ? undefined : atob(last);
-  return { from, to, prefix: endOf(from) === to ? from : undefined };
+  return { from, to, prefix: getRangeEnd(from) === to ? from : undefined };
 }
 
 /** The ranges that the user can read, in ascending order. They are neither adjacent nor overlapping. */
-export const readable = computed(() => (session.value?.reads ?? []).map(rangeOf));
+export const readable = computed(() => (session.value?.reads ?? []).map(decodeKeyRange));
 /** The ranges that the user can write from this console. */
-export const writable = computed(() => (mayChange() ? (session.value?.writes ?? []).map(rangeOf) : []));
+export const writable = computed(() => (mayChange() ? (session.value?.writes ?? []).map(decodeKeyRange) : []));
 
 const covers = (ranges: readonly KeyRange[], from: Bytes, to: Bytes | undefined): boolean =>
   ranges.some((range) => range.from <= from && (range.to === undefined || (to !== undefined && to <= range.to)));
 
 /** Whether the user can read all keys under `prefix`. */
-export const mayRead = (prefix: Bytes): boolean => covers(readable.value, prefix, endOf(prefix));
+export const mayRead = (prefix: Bytes): boolean => covers(readable.value, prefix, getRangeEnd(prefix));
 export const mayReadKey = (key: Bytes): boolean => covers(readable.value, key, `${key}\0`);
 /** Returns the prefixes at or under `prefix` that the user can read. */
 export const listReadable = (prefix: Bytes): Bytes[] =>
@@ -40,7 +40,7 @@ export const listReadable = (prefix: Bytes): Bytes[] =>
     ? [prefix]
     : readable.value.flatMap((range) => (range.prefix?.startsWith(prefix) ? range.prefix : []));
 /** Whether the user can write all keys under `prefix`. */
-export const mayWrite = (prefix: Bytes): boolean => covers(writable.value, prefix, endOf(prefix));
+export const mayWrite = (prefix: Bytes): boolean => covers(writable.value, prefix, getRangeEnd(prefix));
 export const mayWriteKey = (key: Bytes): boolean => covers(writable.value, key, `${key}\0`);
 /** Root access is required to manage users, members, snapshots, and compaction. */
 export const isRoot = (): boolean => session.value?.root === true;

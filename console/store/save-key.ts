@@ -1,10 +1,10 @@
 /** Changes one key, unless another user has changed it since it was read. */
 import type { Bytes } from './bytes.ts';
-import { type Pair, pairOf, type WireRange } from './keys.ts';
+import { decodeKeyValue, type Pair, type WireRange } from './keys.ts';
 import { rpc } from './session.ts';
 
 /** On a conflict, `current` holds the key's latest state, or undefined if the key was deleted. */
-export type Saved =
+export type SaveResult =
   | { readonly ok: true; readonly revision: number }
   | { readonly ok: false; readonly current: Pair | undefined };
 
@@ -12,27 +12,27 @@ export type Saved =
  * Writes `value` only if the key is still at `modRevision` (0 means that the key must not exist). Preserves the key's
  * lease. `reason` is recorded in the history.
  */
-export async function saveKey(key: Bytes, value: Bytes, modRevision: number, reason = ''): Promise<Saved> {
+export async function saveKey(key: Bytes, value: Bytes, modRevision: number, reason = ''): Promise<SaveResult> {
   const put = { key: btoa(key), value: btoa(value), ignore_lease: modRevision > 0 };
   return changeKey(key, modRevision, { request_put: put }, reason);
 }
 
-export async function deleteKey(key: Bytes, modRevision: number, reason = ''): Promise<Saved> {
+export async function deleteKey(key: Bytes, modRevision: number, reason = ''): Promise<SaveResult> {
   return changeKey(key, modRevision, { request_delete_range: { key: btoa(key) } }, reason);
 }
 
-async function changeKey(key: Bytes, modRevision: number, operation: object, reason: string): Promise<Saved> {
+async function changeKey(key: Bytes, modRevision: number, operation: object, reason: string): Promise<SaveResult> {
   const request = {
     compare: [{ key: btoa(key), target: 'MOD', result: 'EQUAL', mod_revision: String(modRevision) }],
     success: [operation],
     failure: [{ request_range: { key: btoa(key) } }],
   };
-  const answer = await rpc<{
+  const response = await rpc<{
     succeeded?: boolean;
     header: { revision: string };
     responses?: readonly { response_range?: WireRange }[];
   }>('kv/txn', request, reason);
-  if (answer.succeeded === true) return { ok: true, revision: Number(answer.header.revision) };
-  const current = answer.responses?.[0]?.response_range?.kvs?.[0];
-  return { ok: false, current: current === undefined ? undefined : pairOf(current) };
+  if (response.succeeded === true) return { ok: true, revision: Number(response.header.revision) };
+  const current = response.responses?.[0]?.response_range?.kvs?.[0];
+  return { ok: false, current: current === undefined ? undefined : decodeKeyValue(current) };
 }

@@ -1,7 +1,7 @@
 import type { Bytes } from './bytes.ts';
 import { StoreError, send } from './session.ts';
 
-export interface Found {
+export interface SearchMatch {
   readonly key: Bytes;
   /** Excerpt of the value around the match. Undefined if only the key matches. */
   readonly value: { readonly before: string; readonly match: string; readonly after: string } | undefined;
@@ -15,7 +15,7 @@ export interface SearchOptions {
   readonly prefix: Bytes;
 }
 
-export interface SearchEnd {
+export interface SearchSummary {
   readonly searched: number;
   /** Whether the server truncated the results. */
   readonly more: boolean;
@@ -25,8 +25,8 @@ export interface SearchEnd {
 export async function search(
   { text, where, isExpression, prefix }: SearchOptions,
   signal: AbortSignal,
-  onFound: (found: readonly Found[]) => void,
-): Promise<SearchEnd> {
+  onFound: (found: readonly SearchMatch[]) => void,
+): Promise<SearchSummary> {
   const query = new URLSearchParams({
     q: text,
     in: where,
@@ -36,18 +36,18 @@ export async function search(
   const response = await send(`/search?${query}`, { signal });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
-  let end: SearchEnd = { searched: 0, more: false };
+  let end: SearchSummary = { searched: 0, more: false };
   for (;;) {
     const { value, done } = await reader.read();
     if (done) return end;
     const lines = (rest + value).split('\n');
     rest = lines.pop()!;
-    const found: Found[] = [];
+    const found: SearchMatch[] = [];
     for (const line of lines) {
       const entry = JSON.parse(line) as Line;
       if (entry.error !== undefined) throw new StoreError(response.status, { error: entry.error });
       if (entry.key === undefined) end = { searched: entry.searched ?? 0, more: entry.more === true };
-      else found.push({ key: atob(entry.key), value: excerpt(entry) });
+      else found.push({ key: atob(entry.key), value: toExcerpt(entry) });
     }
     if (found.length > 0) onFound(found);
   }
@@ -63,6 +63,6 @@ interface Line {
   readonly error?: string;
 }
 
-function excerpt({ before = '', match, after = '' }: Line): Found['value'] {
+function toExcerpt({ before = '', match, after = '' }: Line): SearchMatch['value'] {
   return match === undefined ? undefined : { before, match, after };
 }

@@ -48,10 +48,10 @@ export class StoreError extends Error {
 }
 
 /** Decides whether this page can continue with a given session; see user.ts. */
-let accepts: (next: Session) => boolean = () => true;
+let sessionGuard: (next: Session) => boolean = () => true;
 
-export function acceptIf(check: (next: Session) => boolean): void {
-  accepts = check;
+export function setSessionGuard(check: (next: Session) => boolean): void {
+  sessionGuard = check;
 }
 
 export async function loadSession(): Promise<void> {
@@ -64,41 +64,41 @@ export async function loadSession(): Promise<void> {
   }
   offline.value = false;
   // Everything that depends on the session restarts when it changes, so skip no-op updates.
-  if (accepts(next) && JSON.stringify(next) !== JSON.stringify(session.value)) session.value = next;
+  if (sessionGuard(next) && JSON.stringify(next) !== JSON.stringify(session.value)) session.value = next;
 }
 
 /** Returns the author name to send with changes; see display-name.ts. */
-let nameOf = (): string => '';
+let getAuthorName = (): string => '';
 
-export function signWith(name: () => string): void {
-  nameOf = name;
+export function setAuthorNameProvider(name: () => string): void {
+  getAuthorName = name;
 }
 
-function headers(): Record<string, string> {
+function buildHeaders(): Record<string, string> {
   const { token = '', auth } = session.value ?? {};
-  const name = auth === false ? nameOf() : '';
+  const name = auth === false ? getAuthorName() : '';
   return { 'x-roster-token': token, ...(name !== '' && { 'x-roster-author': encodeURIComponent(name) }) };
 }
 
 /** Sends a request to `path`, relative to the API root. Rejects with a StoreError on an error response. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
-  const attempt = () => fetch(`api${path}`, { ...init, headers: { ...init.headers, ...headers() } });
+  const attempt = () => fetch(`api${path}`, { ...init, headers: { ...init.headers, ...buildHeaders() } });
   let response = await attempt();
   if (response.ok) return response;
-  let error = await errorOf(response);
+  let error = await parseErrorResponse(response);
   if (error.code === 'BadToken') {
     // The cookie was lost, or another tab has logged in.
     await loadSession();
     response = await attempt();
     if (response.ok) return response;
-    error = await errorOf(response);
+    error = await parseErrorResponse(response);
   }
   // The session has expired, or the user's permissions have changed.
   if (error.status === 401 || error.code === 'PermissionDenied') await loadSession();
   throw error;
 }
 
-async function errorOf(response: Response): Promise<StoreError> {
+async function parseErrorResponse(response: Response): Promise<StoreError> {
   const text = await response.text();
   try {
     return new StoreError(response.status, JSON.parse(text) as object);

@@ -2,16 +2,16 @@
  * Shares a subscription between screens. `start` runs for the first subscriber, and its cleanup runs when the last one
  * unsubscribes.
  */
-export function shared(start: () => () => void): () => () => void {
-  let users = 0;
+export function withRefCount(start: () => () => void): () => () => void {
+  let subscribers = 0;
   let stop = () => {};
   return () => {
-    if (users++ === 0) stop = start();
-    let over = false;
+    if (subscribers++ === 0) stop = start();
+    let released = false;
     return () => {
-      if (over) return;
-      over = true;
-      if (--users === 0) stop();
+      if (released) return;
+      released = true;
+      if (--subscribers === 0) stop();
     };
   };
 }

@@ -16,37 +16,37 @@ export interface Sibling {
 
 /** Maximum number of ancestor prefixes to search for neighbors, and of neighbors in total. */
 const LEVELS_MAX = 6;
-const NEIGHBOURS_MAX = 24;
+const NEIGHBORS_MAX = 24;
 
 /** Siblings that diverge closest to the root come first. */
-export async function siblingsOf(key: Bytes): Promise<Sibling[]> {
+export async function findSiblings(key: Bytes): Promise<Sibling[]> {
   const levels: Bytes[] = [];
   for (let at = key.indexOf('/', 1); at >= 0 && levels.length < LEVELS_MAX; at = key.indexOf('/', at + 1))
     levels.push(key.slice(0, at + 1));
-  const neighbours = await Promise.all(levels.map(neighboursOf));
+  const neighbors = await Promise.all(levels.map(listNeighbors));
   const candidates = levels
     .flatMap((level, i) =>
-      neighbours[i]!.map((at) => ({
+      neighbors[i]!.map((at) => ({
         key: at + key.slice(level.length),
-        folder: lastName(at),
-        own: lastName(level),
+        folder: getLastSegment(at),
+        own: getLastSegment(level),
         level,
       })),
     )
-    .slice(0, NEIGHBOURS_MAX);
+    .slice(0, NEIGHBORS_MAX);
   const found = await Promise.all(candidates.map(async (each) => ({ ...each, exists: await hasKeys(each.key, '') })));
   // If the key exists under one prefix, that prefix's neighbors are candidates too.
-  const places = new Set(found.filter(({ exists }) => exists).map(({ level }) => level));
-  if (places.size > 0) return found.filter(({ level }) => places.has(level));
+  const matchedLevels = new Set(found.filter(({ exists }) => exists).map(({ level }) => level));
+  if (matchedLevels.size > 0) return found.filter(({ level }) => matchedLevels.has(level));
   // Any prefix could contain the key as a direct child, so only a shared deeper path shows that two prefixes are
   // similar.
-  const alike = await Promise.all(
+  const isSimilar = await Promise.all(
     found.map(async ({ key: other, level }) => {
-      const folder = other.slice(0, other.lastIndexOf('/') + 1);
-      return key.slice(level.length).includes('/') && hasKeys(folder, prefixEnd(folder));
+      const parent = other.slice(0, other.lastIndexOf('/') + 1);
+      return key.slice(level.length).includes('/') && hasKeys(parent, prefixEnd(parent));
     }),
   );
-  return found.filter((_, i) => alike[i]);
+  return found.filter((_, i) => isSimilar[i]);
 }
 
 async function hasKeys(key: Bytes, end: Bytes): Promise<boolean> {
@@ -55,17 +55,17 @@ async function hasKeys(key: Bytes, end: Bytes): Promise<boolean> {
 }
 
 /** Returns the other prefixes under the parent of `prefix`, or none if the user cannot read them. */
-async function neighboursOf(folder: Bytes): Promise<Bytes[]> {
-  const parent = folder.slice(0, folder.lastIndexOf('/', folder.length - 2) + 1);
+async function listNeighbors(prefix: Bytes): Promise<Bytes[]> {
+  const parent = prefix.slice(0, prefix.lastIndexOf('/', prefix.length - 2) + 1);
   try {
     const { children } = await readChildren(parent, { separator: '/', cursor: undefined });
-    return children.filter(({ at, keys }) => keys !== undefined && at !== folder).map(({ at }) => at);
+    return children.filter(({ at, keys }) => keys !== undefined && at !== prefix).map(({ at }) => at);
   } catch {
     return [];
   }
 }
 
-function lastName(folder: Bytes): string {
-  const name = folder.slice(folder.lastIndexOf('/', folder.length - 2) + 1, -1);
+function getLastSegment(prefix: Bytes): string {
+  const name = prefix.slice(prefix.lastIndexOf('/', prefix.length - 2) + 1, -1);
   return toText(name) ?? name;
 }

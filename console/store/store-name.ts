@@ -1,4 +1,4 @@
 import { session } from './session.ts';
 
 /** Returns the store's display name, falling back to the host in the URL. */
-export const storeName = (): string => session.value?.name || location.host;
+export const getStoreName = (): string => session.value?.name || location.host;

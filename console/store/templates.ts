@@ -4,7 +4,7 @@ import { decodeName, PUBLISHED_PREFIX, type PublishedTemplate, readPublished } f
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { Mirror } from './mirror.ts';
-import { shared } from './shared.ts';
+import { withRefCount } from './shared.ts';
 
 export interface Template {
   /** The template's key without the common prefix. */
@@ -20,38 +20,42 @@ export interface Template {
 }
 
 /** Templates per request. Each can include up to 64 KiB of output. */
-const PAGE = 50;
+const PAGE_SIZE = 50;
 const ROOT = fromText(PUBLISHED_PREFIX);
 
-export const mirror = new Mirror(PAGE);
+export const mirror = new Mirror(PAGE_SIZE);
 export const templates = computed(() =>
   [...mirror.pairs.value.values()]
-    .map(templateOf)
-    .sort((a, b) => a.node.localeCompare(b.node, undefined, { numeric: true }) || pathOf(a).localeCompare(pathOf(b))),
+    .map(parseTemplate)
+    .sort(
+      (a, b) =>
+        a.node.localeCompare(b.node, undefined, { numeric: true }) ||
+        getTemplatePath(a).localeCompare(getTemplatePath(b)),
+    ),
 );
 
-export const followTemplates = shared(() => mirror.followReadable([ROOT]));
+export const watchTemplates = withRefCount(() => mirror.watchReadable([ROOT]));
 
 /** Returns the destination path, or the resource name if the path is unknown. */
-export function pathOf({ report, resource }: Template): string {
+export function getTemplatePath({ report, resource }: Template): string {
   return report?.dest ?? resource;
 }
 
 /** Whether the template reads any key under `prefix`. */
-export function reads({ report }: Template, prefix: string): boolean {
+export function templateReadsPrefix({ report }: Template, prefix: string): boolean {
   return (report?.prefixes ?? []).some((each) => prefix.startsWith(each) || each.startsWith(prefix));
 }
 
 /** Caches parsed templates, so that a change reparses only the affected template. */
-const parsed = new WeakMap<Pair, Template>();
+const templateCache = new WeakMap<Pair, Template>();
 
-function templateOf(pair: Pair): Template {
-  const known = parsed.get(pair);
-  if (known !== undefined) return known;
+function parseTemplate(pair: Pair): Template {
+  const cached = templateCache.get(pair);
+  if (cached !== undefined) return cached;
   const { key, value, modRevision } = pair;
   const id = key.slice(ROOT.length);
   const [node = '', resource = ''] = id.split('/').map(decodeName);
   const template = { id, key, node, resource, value, modRevision, report: readPublished(toText(value) ?? '') };
-  parsed.set(pair, template);
+  templateCache.set(pair, template);
   return template;
 }

@@ -1,18 +1,18 @@
 /** Snapshot download, and prefix import and export. */
 import { type Bytes, toUint8 } from './bytes.ts';
 import type { Call } from './call-commands.ts';
-import { exportFile, readFile } from './export-file.ts';
+import { formatExportFile, parseExportFile } from './export-file.ts';
 import { type Pair, readAll, readPrefix } from './keys.ts';
 import { rpc, StoreError, send } from './session.ts';
 
 /** Keys per import batch. By default, the server limits a transaction to 128 operations. */
-const PAGE = 100;
-const READ_PAGE = 500;
+const BATCH_SIZE = 100;
+const READ_PAGE_SIZE = 500;
 
 /** Exports all keys under the prefix at a single revision. */
 export async function exportPrefix(prefix: Bytes, onRead: (keys: number) => void): Promise<string> {
-  const { pairs } = await readAll(prefix, READ_PAGE, { onRead });
-  return exportFile(prefix, pairs);
+  const { pairs } = await readAll(prefix, READ_PAGE_SIZE, { onRead });
+  return formatExportFile(prefix, pairs);
 }
 
 /** The changes that an import would make. */
@@ -32,11 +32,11 @@ export interface Change {
 
 /** Compares a file with the store. Throws a descriptive Error if the file is invalid. */
 export async function planImport(file: ArrayBuffer): Promise<Plan> {
-  const wanted = readFile(textOf(file));
+  const entries = parseExportFile(decodeUtf8(file));
   const changes: Change[] = [];
   let same = 0;
-  for (let i = 0; i < wanted.length; i += PAGE) {
-    const part = wanted.slice(i, i + PAGE);
+  for (let i = 0; i < entries.length; i += BATCH_SIZE) {
+    const part = entries.slice(i, i + BATCH_SIZE);
     const stored = await readKeys(part.map(({ key }) => key));
     for (const { key, value } of part) {
       const pair = stored.get(key);
@@ -48,7 +48,7 @@ export async function planImport(file: ArrayBuffer): Promise<Plan> {
   return { create: changes.filter(isNew), replace: changes.filter((change) => !isNew(change)), same };
 }
 
-function textOf(file: ArrayBuffer): string {
+function decodeUtf8(file: ArrayBuffer): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(file);
   } catch {
@@ -64,11 +64,11 @@ async function readKeys(keys: readonly Bytes[]): Promise<ReadonlyMap<Bytes, Pair
 /**
  * Builds one transaction per {@link BATCH_SIZE} changes. Each applies only if its keys have not changed since planning.
  */
-export function importCalls({ create, replace }: Plan): Call[] {
+export function buildImportCalls({ create, replace }: Plan): Call[] {
   const changes = [...create, ...replace];
   const calls: Call[] = [];
-  for (let i = 0; i < changes.length; i += PAGE) {
-    const part = changes.slice(i, i + PAGE);
+  for (let i = 0; i < changes.length; i += BATCH_SIZE) {
+    const part = changes.slice(i, i + BATCH_SIZE);
     const request = {
       compare: part.map(({ key, modRevision }) => ({
         key: btoa(key),
@@ -88,11 +88,11 @@ export function importCalls({ create, replace }: Plan): Call[] {
 /** Rejects at the first transaction whose keys have changed. `reason` is recorded in the history. */
 export async function runImport(plan: Plan, reason: string, onWritten: (keys: number) => void): Promise<void> {
   const all = plan.create.length + plan.replace.length;
-  for (const [i, { path, request }] of importCalls(plan).entries()) {
+  for (const [i, { path, request }] of buildImportCalls(plan).entries()) {
     const { succeeded } = await rpc<{ succeeded?: boolean }>(path, request, reason);
     if (succeeded !== true)
       throw new StoreError(409, { error: 'some keys have changed since the preview; select the file again' });
-    onWritten(Math.min((i + 1) * PAGE, all));
+    onWritten(Math.min((i + 1) * BATCH_SIZE, all));
   }
 }
 

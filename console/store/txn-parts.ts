@@ -2,11 +2,11 @@
 import type { Bytes } from './bytes.ts';
 
 /** Builds a compare that requires the key's mod revision to equal `revision`. With 0, the key must not exist. */
-export const mustBeOf = (key: Bytes, revision: number) => ({
+export const modRevisionEquals = (key: Bytes, revision: number) => ({
   key: btoa(key),
   target: 'MOD',
   result: 'EQUAL',
   mod_revision: String(revision),
 });
 
-export const deletion = (key: Bytes) => ({ request_delete_range: { key: btoa(key) } });
+export const buildDeleteOp = (key: Bytes) => ({ request_delete_range: { key: btoa(key) } });

@@ -4,27 +4,27 @@
  */
 import { signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
-import { acceptIf, loadSession, type Session, send, session } from './session.ts';
+import { loadSession, type Session, send, session, setSessionGuard } from './session.ts';
 
 /** The user whose data this page can hold. Empty while authentication is disabled. */
-let reader: string | undefined;
+let pageOwner: string | undefined;
 const tabs = new BroadcastChannel('roster-login');
 
 /** When the session ended, from `Date.now()`. Undefined if it ended before the page loaded. */
 export const endedAt = signal<number | undefined>(undefined);
 
 /** Empty if no user has logged in since the page loaded. */
-export const lastUser = (): string => reader ?? '';
+export const getLastUser = (): string => pageOwner ?? '';
 
 /** Called once, before the first session is loaded. */
-export function followUser(): void {
-  acceptIf((next) => {
-    if (isForAnother(next)) {
-      beginAgain();
+export function trackUser(): void {
+  setSessionGuard((next) => {
+    if (isDifferentUser(next)) {
+      resetAndReload();
       return false;
     }
-    if (!next.auth) reader ??= '';
-    else if (next.user !== null) reader = next.user;
+    if (!next.auth) pageOwner ??= '';
+    else if (next.user !== null) pageOwner = next.user;
     else if (session.value?.user != null) endedAt.value = Date.now();
     return true;
   });
@@ -35,12 +35,12 @@ export function followUser(): void {
 
 export async function login(name: string, password: string): Promise<void> {
   await post('/login', { name, password });
-  await changed();
+  await broadcastSessionChange();
 }
 
 export async function logout(): Promise<void> {
   await post('/logout', {});
-  await changed();
+  await broadcastSessionChange();
 }
 
 /** Consumes the response body, because the browser holds the connection until it is read. */
@@ -48,45 +48,47 @@ async function post(path: string, body: object): Promise<void> {
   await (await send(path, { method: 'POST', body: JSON.stringify(body) })).text();
 }
 
-async function changed(): Promise<void> {
+async function broadcastSessionChange(): Promise<void> {
   tabs.postMessage('changed');
   await loadSession();
 }
 
 /** Prefix of draft entries in this tab's session storage; see drafts.ts. */
-const DRAFT = 'roster-draft:';
+const DRAFT_PREFIX = 'roster-draft:';
 
 /** Returns the keys that have unsaved drafts from the last user. */
-export function keptTexts(): readonly Bytes[] {
+export function listDraftKeys(): readonly Bytes[] {
   try {
-    return Object.keys(sessionStorage).flatMap((name) => (name.startsWith(DRAFT) ? name.slice(DRAFT.length) : []));
+    return Object.keys(sessionStorage).flatMap((name) =>
+      name.startsWith(DRAFT_PREFIX) ? name.slice(DRAFT_PREFIX.length) : [],
+    );
   } catch {
     return [];
   }
 }
 
-export interface Answering {
+export interface VoterReachability {
   /** Number of voting members. */
   readonly all: number;
   readonly answering: number;
 }
 
-export async function readAnswering(): Promise<Answering> {
-  return (await send('/answering')).json() as Promise<Answering>;
+export async function readVoterReachability(): Promise<VoterReachability> {
+  return (await send('/answering')).json() as Promise<VoterReachability>;
 }
 
 /** While authentication is disabled, all data is visible to everyone, so any session is accepted. */
-function isForAnother({ auth, user, expired }: Session): boolean {
-  if (reader === undefined || !auth) return false;
-  return user === null ? expired !== true : user !== reader;
+function isDifferentUser({ auth, user, expired }: Session): boolean {
+  if (pageOwner === undefined || !auth) return false;
+  return user === null ? expired !== true : user !== pageOwner;
 }
 
-let isLeft = false;
+let isReloading = false;
 /** Whether the page is reloading for a different user, who must not see any of the previous user's data. */
-export const isLeaving = (): boolean => isLeft;
+export const isLeaving = (): boolean => isReloading;
 
-function beginAgain(): void {
-  isLeft = true;
+function resetAndReload(): void {
+  isReloading = true;
   document.documentElement.hidden = true;
   try {
     sessionStorage.clear();

@@ -3,30 +3,30 @@
  * translation key.
  */
 import { computed, signal } from '@preact/signals';
-import { setting } from '../preferences/settings.ts';
+import { createSetting } from '../preferences/settings.ts';
 
 export type Language = 'en' | 'zh-CN';
 export const LANGUAGES: Readonly<Record<Language, string>> = { en: 'English', 'zh-CN': '简体中文' };
 
-export type Words = Readonly<Record<string, string>>;
+export type Translations = Readonly<Record<string, string>>;
 
 export const language = signal<Language>('en');
-const words = signal<Words>({});
+const translations = signal<Translations>({});
 
 export async function loadLanguage(chosen?: Language): Promise<void> {
-  if (chosen !== undefined) setting('language').write(chosen);
-  const wished = setting('language').read() ?? navigator.language;
-  const next: Language = wished.toLowerCase().startsWith('zh') ? 'zh-CN' : 'en';
-  words.value = next === 'en' ? {} : (await import('./zh-cn.ts')).words;
+  if (chosen !== undefined) createSetting('language').write(chosen);
+  const preferred = createSetting('language').read() ?? navigator.language;
+  const next: Language = preferred.toLowerCase().startsWith('zh') ? 'zh-CN' : 'en';
+  translations.value = next === 'en' ? {} : (await import('./zh-cn.ts')).words;
   language.value = next;
   document.documentElement.lang = next;
 }
 
 /** Translates `text` into the selected language and fills in its `{name}` placeholders from `values`. */
 export function t(text: string, values: Readonly<Record<string, string | number>> = {}): string {
-  return (words.value[text] ?? text).replace(/\{(\w+)\}/g, (all, name: string) => {
+  return (translations.value[text] ?? text).replace(/\{(\w+)\}/g, (all, name: string) => {
     const value = values[name];
-    return typeof value === 'number' ? number(value) : (value ?? all);
+    return typeof value === 'number' ? formatNumber(value) : (value ?? all);
   });
 }
 
@@ -34,14 +34,14 @@ export function t(text: string, values: Readonly<Record<string, string | number>
  * Like {@link t}, for a string with an `{n}` count. Only English has a singular form; translations always use the
  * plural.
  */
-export function count(n: number, one: string, many: string): string {
+export function pluralize(n: number, one: string, many: string): string {
   return n === 1 && language.value === 'en' ? one.replace('{n}', '1') : t(many, { n });
 }
 
 /** Formatters cached by language and options, because creating one is slower than rendering a row. */
 const formats = new Map<string, Intl.NumberFormat>();
 
-export function number(value: number, options: Intl.NumberFormatOptions = {}): string {
+export function formatNumber(value: number, options: Intl.NumberFormatOptions = {}): string {
   const name = `${language.value} ${options.maximumFractionDigits}`;
   let format = formats.get(name);
   if (format === undefined) {
@@ -52,11 +52,11 @@ export function number(value: number, options: Intl.NumberFormatOptions = {}): s
 }
 
 /** Formats names as `a, b and c`. */
-export function list(names: readonly string[]): string {
+export function formatList(names: readonly string[]): string {
   return new Intl.ListFormat(language.value, { type: 'conjunction' }).format(names);
 }
 
-const clock = computed(
+const timeFormat = computed(
   () =>
     new Intl.DateTimeFormat(language.value, {
       hour: '2-digit',
@@ -66,23 +66,23 @@ const clock = computed(
     }),
 );
 
-export function time(ms: number): string {
-  return clock.value.format(ms);
+export function formatTime(ms: number): string {
+  return timeFormat.value.format(ms);
 }
 
 /** Formats the time for today's timestamps, and the date otherwise. */
-export function moment(iso: string): string {
+export function formatIsoTimeOrDate(iso: string): string {
   const date = new Date(iso);
-  if (date.toDateString() === new Date().toDateString()) return time(date.getTime());
+  if (date.toDateString() === new Date().toDateString()) return formatTime(date.getTime());
   return date.toLocaleDateString(language.value, { day: 'numeric', month: 'short' });
 }
 
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB'];
 
-export function size(bytes: number): string {
+export function formatSize(bytes: number): string {
   const power = bytes < 1000 ? 0 : Math.min(Math.floor(Math.log10(bytes) / 3), UNITS.length - 1);
   const value = bytes / 1000 ** power;
-  return `${number(value, { maximumFractionDigits: power > 0 && value < 10 ? 1 : 0 })} ${UNITS[power]}`;
+  return `${formatNumber(value, { maximumFractionDigits: power > 0 && value < 10 ? 1 : 0 })} ${UNITS[power]}`;
 }
 
 const PERIODS = [
@@ -93,7 +93,7 @@ const PERIODS = [
 ] as const;
 
 /** Uses only the largest unit: `18 d`, `6 min`. */
-export function duration(seconds: number): string {
+export function formatDuration(seconds: number): string {
   const [length, unit] = PERIODS.find(([each]) => seconds >= each) ?? [1, 's'];
-  return `${number(Math.floor(seconds / length))} ${t(unit)}`;
+  return `${formatNumber(Math.floor(seconds / length))} ${t(unit)}`;
 }

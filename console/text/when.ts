@@ -4,16 +4,16 @@ import { language } from './text.ts';
 const CLOCK = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 
 /** English uses day-first dates (`9 March`) to match the surrounding text. */
-const locale = () => (language.value === 'en' ? 'en-GB' : language.value);
-const dayNumber = (date: Date) => Math.floor((date.getTime() - date.getTimezoneOffset() * 60_000) / 86_400_000);
+const getLocale = () => (language.value === 'en' ? 'en-GB' : language.value);
+const toDayNumber = (date: Date) => Math.floor((date.getTime() - date.getTimezoneOffset() * 60_000) / 86_400_000);
 
 /** Returns an empty string for today. */
-function dayOf(date: Date, now: Date): string {
-  const days = dayNumber(now) - dayNumber(date);
+function formatDay(date: Date, now: Date): string {
+  const days = toDayNumber(now) - toDayNumber(date);
   if (days === 0) return '';
   if (days === 1) return new Intl.RelativeTimeFormat(language.value, { numeric: 'auto' }).format(-1, 'day');
   const isThisYear = date.getFullYear() === now.getFullYear();
-  return date.toLocaleDateString(locale(), {
+  return date.toLocaleDateString(getLocale(), {
     day: 'numeric',
     month: isThisYear ? 'long' : 'short',
     ...(isThisYear ? {} : { year: 'numeric' }),
@@ -21,13 +21,13 @@ function dayOf(date: Date, now: Date): string {
 }
 
 /** Formats the day and the time of day. */
-export function when(ms: number, now: Date = new Date()): string {
+export function formatDayAndTime(ms: number, now: Date = new Date()): string {
   const date = new Date(ms);
-  return `${dayOf(date, now)} ${date.toLocaleTimeString(locale(), CLOCK)}`.trim();
+  return `${formatDay(date, now)} ${date.toLocaleTimeString(getLocale(), CLOCK)}`.trim();
 }
 
 /** Formats the time for today's timestamps, and the day otherwise. */
-export function day(ms: number, now: Date = new Date()): string {
+export function formatDayOrTime(ms: number, now: Date = new Date()): string {
   const date = new Date(ms);
-  return dayOf(date, now) || date.toLocaleTimeString(locale(), CLOCK);
+  return formatDay(date, now) || date.toLocaleTimeString(getLocale(), CLOCK);
 }

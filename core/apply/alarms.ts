@@ -5,12 +5,12 @@
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
-import { entryCost } from '../rpc/cost.ts';
+import { estimateEntryCost } from '../rpc/cost.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 import { AlarmAction, type AlarmMember, type AlarmResponse, AlarmType } from '../wire/messages.ts';
 import { type AlarmChange, type InternalRequest, StoredAlarm } from '../wire/stored.ts';
-import { headerAt } from './header.ts';
+import { createHeader } from './header.ts';
 
 const { ACTIVATE, DEACTIVATE } = AlarmAction.values;
 const { NONE, NOSPACE, CORRUPT } = AlarmType.values;
@@ -35,7 +35,7 @@ export class Alarms {
     const raised = new Map<ByteString, StoredAlarm>();
     backend.scan('alarm', '', undefined, (key, value) => {
       const alarm = readAlarm(value);
-      if (alarm === undefined || rowKey(alarm) !== key) {
+      if (alarm === undefined || encodeRowKey(alarm) !== key) {
         throw otherError(GrpcStatus.DATA_LOSS, 'the store is damaged: corrupt alarm record');
       }
       raised.set(key, alarm);
@@ -43,7 +43,7 @@ export class Alarms {
     });
     this.#backend = backend;
     this.#raised = raised;
-    this.#summarize();
+    this.#updateFlags();
   }
 
   /** Returns the alarms of the given type (all alarms for NONE), sorted by member. */
@@ -56,8 +56,8 @@ export class Alarms {
   /**
    * Looks up a member's alarm. `automatic` means that the member raised the alarm itself and can therefore clear it.
    */
-  of(memberID: bigint, alarm: number): { readonly automatic: boolean } | undefined {
-    return this.#raised.get(rowKey({ memberID, alarm }));
+  find(memberID: bigint, alarm: number): { readonly automatic: boolean } | undefined {
+    return this.#raised.get(encodeRowKey({ memberID, alarm }));
   }
 
   /**
@@ -65,7 +65,7 @@ export class Alarms {
    */
   refusal(request: InternalRequest): RosterError | undefined {
     if (this.#corrupt && touchesKeys(request)) return rosterError('Corrupt');
-    if (this.#noSpace && entryCost(request) > 0) return rosterError('NoSpace');
+    if (this.#noSpace && estimateEntryCost(request) > 0) return rosterError('NoSpace');
     return undefined;
   }
 
@@ -73,21 +73,21 @@ export class Alarms {
 
   /** Raises or clears one alarm. The response contains that alarm, or is empty if nothing changed. */
   apply({ action, memberID, alarm, automatic }: AlarmChange, revision: number): AlarmResponse {
-    const answer = (alarms: AlarmMember[]) => ({ header: headerAt(revision), alarms });
+    const respond = (alarms: AlarmMember[]) => ({ header: createHeader(revision), alarms });
     if (action === ACTIVATE && alarm !== NONE) {
-      const known = this.#raised.get(rowKey({ memberID, alarm }));
-      if (known === undefined) this.#put({ memberID, alarm, automatic });
+      const existing = this.#raised.get(encodeRowKey({ memberID, alarm }));
+      if (existing === undefined) this.#put({ memberID, alarm, automatic });
       // A manually raised alarm stays active until it is cleared manually.
-      else if (known.automatic && !automatic) this.#put({ memberID, alarm, automatic: false });
-      return answer([{ memberID, alarm }]);
+      else if (existing.automatic && !automatic) this.#put({ memberID, alarm, automatic: false });
+      return respond([{ memberID, alarm }]);
     }
     if (action === DEACTIVATE) {
-      const known = this.#raised.get(rowKey({ memberID, alarm }));
-      if (known === undefined || (automatic && !known.automatic)) return answer([]);
-      this.#delete(known);
-      return answer([{ memberID, alarm }]);
+      const existing = this.#raised.get(encodeRowKey({ memberID, alarm }));
+      if (existing === undefined || (automatic && !existing.automatic)) return respond([]);
+      this.#delete(existing);
+      return respond([{ memberID, alarm }]);
     }
-    return answer([]);
+    return respond([]);
   }
 
   /** Drops the alarms that a removed member raised itself, since it can no longer clear them. */
@@ -98,21 +98,21 @@ export class Alarms {
   }
 
   #put(alarm: StoredAlarm): void {
-    const key = rowKey(alarm);
+    const key = encodeRowKey(alarm);
     this.#raised.set(key, alarm);
     this.#raised = new Map([...this.#raised].sort(([a], [b]) => (a < b ? -1 : 1)));
     this.#backend.put('alarm', key, encode(StoredAlarm, alarm));
-    this.#summarize();
+    this.#updateFlags();
   }
 
   #delete(alarm: StoredAlarm): void {
-    const key = rowKey(alarm);
+    const key = encodeRowKey(alarm);
     this.#raised.delete(key);
     this.#backend.delete('alarm', key);
-    this.#summarize();
+    this.#updateFlags();
   }
 
-  #summarize(): void {
+  #updateFlags(): void {
     const all = [...this.#raised.values()];
     this.#noSpace = all.some(({ alarm }) => alarm === NOSPACE);
     this.#corrupt = all.some(({ alarm }) => alarm === CORRUPT);
@@ -133,7 +133,7 @@ function touchesKeys(request: InternalRequest): boolean {
 }
 
 /** The 8-byte big-endian member ID, followed by the alarm type. */
-function rowKey({ memberID, alarm }: AlarmMember): ByteString {
+function encodeRowKey({ memberID, alarm }: AlarmMember): ByteString {
   let key = '';
   for (let shift = 56n; shift >= 0n; shift -= 8n) key += String.fromCharCode(Number((memberID >> shift) & 0xffn));
   return key + String.fromCharCode(alarm & 0xff);

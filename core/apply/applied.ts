@@ -6,7 +6,7 @@
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { Backend, BackendView } from '../mvcc/backend.ts';
 import { ConfState } from '../raft/messages.ts';
-import { decode, defaults, encode } from '../wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../wire/binary.ts';
 import { message, string } from '../wire/schema.ts';
 
 const INDEX = 'consistent_index';
@@ -32,8 +32,8 @@ export interface Applied {
 }
 
 /** Returns the record for a state with no applied entries. */
-export function nothingApplied(): Applied {
-  return { index: 0, term: 0, conf: defaults(ConfState), release: '' };
+export function createEmptyApplied(): Applied {
+  return { index: 0, term: 0, conf: createDefaultMessage(ConfState), release: '' };
 }
 
 /**
@@ -41,8 +41,8 @@ export function nothingApplied(): Applied {
  * atomically.
  */
 export function writeApplied(backend: Backend, { index, term, conf, release }: Applied): void {
-  backend.put('meta', INDEX, uint64(index));
-  backend.put('meta', TERM, uint64(term));
+  backend.put('meta', INDEX, encodeUint64(index));
+  backend.put('meta', TERM, encodeUint64(term));
   if (conf.voters.length === 0) return;
   const encoded = encode(ConfState, conf);
   const record = encode(Agreement, { release }, encoded.length);
@@ -55,7 +55,7 @@ export function readApplied(backend: Pick<BackendView, 'get'>): Applied {
   return { index: readNumber(backend, INDEX), term: readNumber(backend, TERM), ...readAgreed(backend) };
 }
 
-function uint64(value: number): Uint8Array {
+function encodeUint64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, Math.floor(value / TWO_32));
@@ -76,7 +76,7 @@ function readNumber(backend: Pick<BackendView, 'get'>, name: string): number {
 
 function readAgreed(backend: Pick<BackendView, 'get'>): Pick<Applied, 'conf' | 'release'> {
   const bytes = backend.get('meta', CONF);
-  if (bytes === undefined) return { conf: defaults(ConfState), release: '' };
+  if (bytes === undefined) return { conf: createDefaultMessage(ConfState), release: '' };
   try {
     return { conf: decode(ConfState, bytes), release: decode(Agreement, bytes).release };
   } catch (error) {

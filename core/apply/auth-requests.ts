@@ -1,9 +1,9 @@
 /** Applies user, role, and token log entries to the auth store. Each entry yields its RPC response. */
-import type { AuthStore, Refusal } from '../auth/auth-store.ts';
+import type { AuthStore, MaybeError } from '../auth/auth-store.ts';
 import { type RosterError, rosterError } from '../errors.ts';
 import type { Done, ResultOf } from '../machine/machine.ts';
 import type { InternalRequest, Login } from '../wire/stored.ts';
-import { headerAt } from './header.ts';
+import { createHeader } from './header.ts';
 
 /**
  * Applies entry `index`. `revision` is the store revision for the response header. Returns `undefined` if the request
@@ -15,18 +15,18 @@ export function applyAuthRequest(
   index: number,
   revision: number,
 ): Done | RosterError | undefined {
-  const answer = (refusal: Refusal) => refusal ?? { header: headerAt(revision) };
+  const respond = (error: MaybeError) => error ?? { header: createHeader(revision) };
   if (request.auth_login !== undefined) return login(auth, request.auth_login, index, revision);
   if (request.auth_tokens_renew !== undefined) {
     auth.tokens.renew(request.auth_tokens_renew.hashes, index);
-    return answer(undefined);
+    return respond(undefined);
   }
   if (request.auth_tokens_end !== undefined) {
-    auth.tokens.end(request.auth_tokens_end.hashes);
-    return answer(undefined);
+    auth.tokens.revoke(request.auth_tokens_end.hashes);
+    return respond(undefined);
   }
-  const change = changeOf(auth, request);
-  return change === undefined ? undefined : answer(change());
+  const change = resolveAuthChange(auth, request);
+  return change === undefined ? undefined : respond(change());
 }
 
 /**
@@ -42,10 +42,10 @@ function login(
   if (auth_revision !== auth.revision) return rosterError('AuthOldRevision');
   if (auth.user(user) === undefined) return rosterError('AuthFailed');
   auth.tokens.add(token_hash, user, index);
-  return { header: headerAt(revision), index };
+  return { header: createHeader(revision), index };
 }
 
-function changeOf(auth: AuthStore, request: InternalRequest): (() => Refusal) | undefined {
+function resolveAuthChange(auth: AuthStore, request: InternalRequest): (() => MaybeError) | undefined {
   const { auth_user_add, auth_user_change_password, auth_user_grant_role, auth_user_revoke_role } = request;
   const { auth_role_grant_permission: grant, auth_role_revoke_permission: revoke } = request;
   if (request.auth_enable !== undefined) return () => auth.enable();

@@ -4,7 +4,7 @@ import type { InternalRequest } from '../wire/stored.ts';
 
 const { UNKNOWN, USER, CLAIMED, LEASE } = AuthorKind.values;
 
-export function authorOf({ time_ms = 0, requester, signature }: InternalRequest): Author {
+export function resolveAuthor({ time_ms = 0, requester, signature }: InternalRequest): Author {
   const reason = signature?.reason ?? '';
   const automated = signature?.automated ?? false;
   if (requester !== undefined && requester.user !== '' && !signature?.verified)

@@ -4,7 +4,7 @@ import type { KvReader, KvWriter } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue, PutRequest, PutResponse } from '../wire/messages.ts';
-import { headerAt } from './header.ts';
+import { createHeader } from './header.ts';
 
 /**
  * `request` must have passed checkPut, and its lease must exist. Returns KeyNotFound without making a change if the
@@ -14,29 +14,29 @@ export function putOp(writer: KvWriter, request: PutRequest): PutResponse | Rost
   const { key, ignore_value, ignore_lease } = request;
   if (!ignore_value && !ignore_lease && !request.prev_kv) {
     const kv = writer.put(key, request.value, request.lease);
-    return { header: headerAt(kv.mod_revision), prev_kv: undefined };
+    return { header: createHeader(kv.mod_revision), prev_kv: undefined };
   }
-  const previous = latest(writer, key);
+  const previous = readLatest(writer, key);
   if (previous === undefined && (ignore_value || ignore_lease)) return rosterError('KeyNotFound');
   const value = ignore_value ? previous!.value : request.value;
   const lease = ignore_lease ? previous!.lease : request.lease;
   const kv = writer.put(key, value, lease);
-  return { header: headerAt(kv.mod_revision), prev_kv: request.prev_kv ? previous : undefined };
+  return { header: createHeader(kv.mod_revision), prev_kv: request.prev_kv ? previous : undefined };
 }
 
 /** `begin` is the store's revision before the transaction. */
 export function deleteRangeOp(writer: KvWriter, request: DeleteRangeRequest, begin: number): DeleteRangeResponse {
   const { key, range_end: rangeEnd } = request;
-  const prev_kvs = request.prev_kv ? range(writer, key, rangeEnd) : [];
+  const prev_kvs = request.prev_kv ? readRange(writer, key, rangeEnd) : [];
   const deleted = writer.deleteRange(key, rangeEnd);
-  return { header: headerAt(writer.changed ? begin + 1 : begin), deleted, prev_kvs };
+  return { header: createHeader(writer.changed ? begin + 1 : begin), deleted, prev_kvs };
 }
 
-function latest(reader: KvReader, key: ByteString): KeyValue | undefined {
-  return range(reader, key, '')[0];
+function readLatest(reader: KvReader, key: ByteString): KeyValue | undefined {
+  return readRange(reader, key, '')[0];
 }
 
-function range(reader: KvReader, key: ByteString, rangeEnd: ByteString): KeyValue[] {
+function readRange(reader: KvReader, key: ByteString, rangeEnd: ByteString): KeyValue[] {
   const result = reader.range(key, rangeEnd);
   assert(typeof result !== 'string', 'the latest revision can always be read');
   return result.kvs;

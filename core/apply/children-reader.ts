@@ -8,7 +8,7 @@ import type { Child } from '../mvcc/kv-store.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
 
 /** Maximum number of keys examined per step. This takes well under a millisecond, including one seek per group. */
-export const CHILDREN_LOOKS_MAX = 1000;
+export const CHILDREN_SCAN_KEYS_MAX = 1000;
 
 export interface ChildrenRequest {
   /** '' for all keys. */
@@ -29,7 +29,7 @@ export class ChildrenReader {
   readonly #request: ChildrenRequest;
   readonly #to: ByteString | undefined;
   #from: ByteString | undefined;
-  #left: number;
+  #remaining: number;
 
   private constructor(held: HeldStore, request: ChildrenRequest) {
     this.held = held;
@@ -37,7 +37,7 @@ export class ChildrenReader {
     const end = prefixEnd(request.prefix);
     this.#to = end === '\0' ? undefined : end;
     this.#from = request.from === '' ? request.prefix : request.from;
-    this.#left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
+    this.#remaining = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   }
 
   /** Returns Compacted or FutureRev when the revision cannot be read. */
@@ -48,7 +48,7 @@ export class ChildrenReader {
 
   /** Whether the reader has returned all requested children. */
   get done(): boolean {
-    return this.#from === undefined || this.#left === 0;
+    return this.#from === undefined || this.#remaining === 0;
   }
 
   /**
@@ -62,18 +62,18 @@ export class ChildrenReader {
   /**
    * Returns up to `maxChildren` more children, possibly none. Fails if a snapshot has replaced the state being read.
    */
-  step(most: number): Child[] | RosterError {
-    const replaced = this.held.replaced();
+  step(maxChildren: number): Child[] | RosterError {
+    const replaced = this.held.checkReplaced();
     if (replaced !== undefined) return replaced;
     if (this.done) return [];
     const { prefix, delimiter, revision } = this.#request;
     const slice = this.held.store.children(
       // At an old revision, counting would have to look up every key.
       { prefix, delimiter, from: this.#from!, to: this.#to, revision: this.held.revision, count: revision <= 0 },
-      { children: Math.min(most, this.#left), looks: CHILDREN_LOOKS_MAX },
+      { children: Math.min(maxChildren, this.#remaining), looks: CHILDREN_SCAN_KEYS_MAX },
     );
     this.#from = slice.next;
-    this.#left -= slice.children.length;
+    this.#remaining -= slice.children.length;
     return slice.children;
   }
 }

@@ -7,7 +7,7 @@ import { compareBytes } from '../util/bytes.ts';
 import { Heap, type HeapItem, NOT_IN_HEAP } from '../util/heap.ts';
 import { type RangeRequest, SortOrder, SortTarget } from '../wire/messages.ts';
 import { PairFields } from './pair-fields.ts';
-import { passes } from './range.ts';
+import { matchesRevisionFilters } from './range.ts';
 
 /**
  * Up to this limit, only the pairs that can appear in the response are kept. Above it, pruning the rest would take too
@@ -36,7 +36,7 @@ interface Run extends HeapItem {
 }
 
 /** The location of one encoded pair. */
-interface Place {
+interface PairRef {
   readonly bytes: Uint8Array;
   readonly from: number;
   readonly to: number;
@@ -52,17 +52,17 @@ export class CollectedPairs {
   readonly #fields = new PairFields();
   #runs: Run[] = [];
   #runNumber = 0;
-  #held = 0;
+  #bufferedCount = 0;
   #seen = 0;
   /** The rank that any additional pair must beat once the limit is reached. */
-  #worst: Rank | undefined;
+  #cutoffRank: Rank | undefined;
   // Pairs added since the last `endSlice`.
   #stage = new Uint8Array(STAGE_BYTES);
   #ends: number[] = [];
   #ranks: Rank[] = [];
 
   #merge: Heap<Run> | undefined;
-  #given = 0;
+  #emitted = 0;
 
   /** `request` must have passed checkRange. */
   constructor(request: RangeRequest) {
@@ -77,20 +77,20 @@ export class CollectedPairs {
 
   /** Whether there are more pairs than the limit allows. */
   get more(): boolean {
-    return this.#held > this.#limit;
+    return this.#bufferedCount > this.#limit;
   }
 
   /** Number of pairs in the response. */
   get size(): number {
-    return Math.min(this.#held, this.#limit);
+    return Math.min(this.#bufferedCount, this.#limit);
   }
 
   /** Adds the next encoded pair in key order, copying the parts that it needs. */
   add(pair: Uint8Array): void {
     const fields = this.#fields.read(pair);
-    if (!passes(fields, this.#request)) return;
-    const rank = this.#rankOf(fields, pair);
-    if (this.#worst !== undefined && this.#compare(rank, this.#worst) >= 0) return;
+    if (!matchesRevisionFilters(fields, this.#request)) return;
+    const rank = this.#computeRank(fields, pair);
+    if (this.#cutoffRank !== undefined && this.#compare(rank, this.#cutoffRank) >= 0) return;
     const start = this.#ends.at(-1) ?? 0;
     if (start + pair.length > this.#stage.length) this.#grow(start + pair.length);
     let end = start + pair.length;
@@ -110,41 +110,41 @@ export class CollectedPairs {
     const order = ranks.map((_, i) => i).sort((i, j) => this.#compare(ranks[i]!, ranks[j]!) || i - j);
     // Keep one pair beyond the limit to detect whether there are more.
     if (order.length > this.#limit + 1) order.length = this.#limit + 1;
-    const places = order.map((i) => ({ bytes: stage, from: ends[i - 1] ?? 0, to: ends[i]!, rank: ranks[i]! }));
-    this.#keep(places);
+    const refs = order.map((i) => ({ bytes: stage, from: ends[i - 1] ?? 0, to: ends[i]!, rank: ranks[i]! }));
+    this.#addRun(refs);
     this.#ends = [];
     this.#ranks = [];
     if (this.#stage.length > STAGE_BYTES) this.#stage = new Uint8Array(STAGE_BYTES);
-    if (this.#limit <= KEPT_LIMIT_MAX && this.#held > 2 * (this.#limit + 1)) this.#keepBest();
+    if (this.#limit <= KEPT_LIMIT_MAX && this.#bufferedCount > 2 * (this.#limit + 1)) this.#prune();
   }
 
   /**
    * Calls `onSize` with the size of every pair that {@link take} will return, for up to `maxPairs` pairs per call.
    * Returns true after the last pair.
    */
-  measure(most: number, each: (bytes: number) => void): boolean {
-    const over = this.#step(most, ({ from, to }) => {
-      each(to - from);
+  measure(maxPairs: number, onSize: (bytes: number) => void): boolean {
+    const done = this.#step(maxPairs, ({ from, to }) => {
+      onSize(to - from);
       return true;
     });
-    if (over) this.#rewind();
-    return over;
+    if (done) this.#rewind();
+    return done;
   }
 
   /**
    * Passes the next encoded pairs to `onPair` in response order, until the `pairs` or `bytes` limit is reached. Returns
    * true after the last pair.
    */
-  take({ pairs, bytes }: { pairs: number; bytes: number }, each: (pair: Uint8Array) => void): boolean {
+  take({ pairs, bytes }: { pairs: number; bytes: number }, onPair: (pair: Uint8Array) => void): boolean {
     let left = bytes;
     return this.#step(pairs, ({ bytes: block, from, to }) => {
-      each(block.subarray(from, to));
+      onPair(block.subarray(from, to));
       left -= to - from;
       return left > 0;
     });
   }
 
-  #rankOf({ version, create_revision, mod_revision, valueStart, valueEnd }: PairFields, pair: Uint8Array): Rank {
+  #computeRank({ version, create_revision, mod_revision, valueStart, valueEnd }: PairFields, pair: Uint8Array): Rank {
     switch (this.#request.sort_target) {
       case SortTarget.values.VERSION:
         return version;
@@ -166,34 +166,34 @@ export class CollectedPairs {
   }
 
   /** Copies sorted pairs into a new run. */
-  #keep(places: readonly Place[]): void {
-    const length = places.reduce((sum, { from, to }) => sum + to - from, 0);
+  #addRun(refs: readonly PairRef[]): void {
+    const length = refs.reduce((sum, { from, to }) => sum + to - from, 0);
     const bytes = new Uint8Array(length);
-    const ends = new Uint32Array(places.length);
+    const ends = new Uint32Array(refs.length);
     let at = 0;
-    for (const [i, place] of places.entries()) {
-      bytes.set(place.bytes.subarray(place.from, place.to), at);
-      at += place.to - place.from;
+    for (const [i, ref] of refs.entries()) {
+      bytes.set(ref.bytes.subarray(ref.from, ref.to), at);
+      at += ref.to - ref.from;
       ends[i] = at;
     }
-    const ranks = places.map(({ rank }) => rank);
+    const ranks = refs.map(({ rank }) => rank);
     const run: Run = { number: this.#runNumber++, bytes, ends, ranks, at: 0, heapIndex: NOT_IN_HEAP };
     this.#runs.push(run);
-    this.#held += places.length;
-    this.bytes += sizeOf(run);
+    this.#bufferedCount += refs.length;
+    this.bytes += estimateRunBytes(run);
   }
 
   /** Replaces all runs with a single run of the top-ranked pairs. */
-  #keepBest(): void {
-    const best: Place[] = [];
-    this.#step(this.#limit + 1, (place) => best.push(place) > 0, this.#limit + 1);
+  #prune(): void {
+    const best: PairRef[] = [];
+    this.#step(this.#limit + 1, (ref) => best.push(ref) > 0, this.#limit + 1);
     this.#merge = undefined;
-    this.#given = 0;
+    this.#emitted = 0;
     this.#runs = [];
-    this.#held = 0;
+    this.#bufferedCount = 0;
     this.bytes = 0;
-    this.#keep(best);
-    this.#worst = best.at(-1)!.rank;
+    this.#addRun(best);
+    this.#cutoffRank = best.at(-1)!.rank;
   }
 
   #rewind(): void {
@@ -202,30 +202,30 @@ export class CollectedPairs {
       run.heapIndex = NOT_IN_HEAP;
     }
     this.#merge = undefined;
-    this.#given = 0;
+    this.#emitted = 0;
   }
 
   /**
    * Merges the runs. Stops after `maxPairs` pairs, or when `visit` returns false. Returns whether all `size` pairs have
    * been emitted.
    */
-  #step(most: number, each: (place: Place) => boolean, size = this.size): boolean {
-    this.#merge ??= this.#begin();
+  #step(maxPairs: number, visit: (place: PairRef) => boolean, size = this.size): boolean {
+    this.#merge ??= this.#createMergeHeap();
     const merge = this.#merge;
-    let goesOn = true;
-    for (let i = 0; i < most && goesOn && this.#given < size; i++) {
+    let shouldContinue = true;
+    for (let i = 0; i < maxPairs && shouldContinue && this.#emitted < size; i++) {
       const run = merge.peek()!;
       const { bytes, ends, ranks, at } = run;
-      this.#given++;
-      goesOn = each({ bytes, from: ends[at - 1] ?? 0, to: ends[at]!, rank: ranks[at]! });
+      this.#emitted++;
+      shouldContinue = visit({ bytes, from: ends[at - 1] ?? 0, to: ends[at]!, rank: ranks[at]! });
       run.at++;
       if (run.at === ends.length) merge.remove(run);
       else merge.update(run);
     }
-    return this.#given === size;
+    return this.#emitted === size;
   }
 
-  #begin(): Heap<Run> {
+  #createMergeHeap(): Heap<Run> {
     const heap = new Heap<Run>((a, b) => {
       const order = this.#compare(a.ranks[a.at]!, b.ranks[b.at]!);
       return order < 0 || (order === 0 && a.number < b.number);
@@ -235,7 +235,7 @@ export class CollectedPairs {
   }
 }
 
-function sizeOf({ bytes, ranks }: Run): number {
+function estimateRunBytes({ bytes, ranks }: Run): number {
   const overhead = ranks.length * PAIR_OVERHEAD_BYTES;
   if (typeof ranks[0] === 'number') return bytes.length + overhead;
   const values = ranks.reduce<number>((sum, rank) => sum + (rank as Uint8Array).length + VALUE_OVERHEAD_BYTES, 0);

@@ -2,7 +2,7 @@
  * Paces compaction. Old revisions are removed in small slices, with a limit per backend commit, and never while a
  * reader needs them. Notifies callers that are waiting for completion. core/mvcc decides which rows to remove.
  */
-import type { CommitWish } from '../machine/machine.ts';
+import type { CommitUrgency } from '../machine/machine.ts';
 import type { State } from './state.ts';
 
 /** Revisions removed per slice. A slice takes well under a millisecond, so it barely delays requests. */
@@ -19,7 +19,7 @@ const REMOVALS_PER_WRITE = 2;
 
 type Done = (error?: Error) => void;
 
-export interface CompactionPaceOptions {
+export interface CompactionPacerOptions {
   /** The current state. */
   readonly state: () => Pick<State, 'backend' | 'store'>;
   /** Commits the backend. */
@@ -30,26 +30,26 @@ export interface CompactionPaceOptions {
   readonly onUnderWay: (underWay: boolean) => void;
 }
 
-export class CompactionPace {
-  readonly #options: CompactionPaceOptions;
-  #underWay = false;
+export class CompactionPacer {
+  readonly #options: CompactionPacerOptions;
+  #inProgress = false;
   /** Number of removals waiting for the next commit. */
   #pendingRemovals = 0;
   #holds = 0;
-  #whenDone: Done[] = [];
+  #waiters: Done[] = [];
 
-  constructor(options: CompactionPaceOptions) {
+  constructor(options: CompactionPacerOptions) {
     this.#options = options;
   }
 
   /** Whether a compaction still has revisions to remove. */
-  get underWay(): boolean {
-    return this.#underWay;
+  get inProgress(): boolean {
+    return this.#inProgress;
   }
 
   /** Whether {@link work} has anything to do now. */
-  get waiting(): boolean {
-    return this.#underWay && this.#holds === 0 && !this.#isAtLimit;
+  get hasWork(): boolean {
+    return this.#inProgress && this.#holds === 0 && !this.#isAtLimit;
   }
 
   /** See {@link Machine.pendingRemovals}. */
@@ -58,15 +58,15 @@ export class CompactionPace {
   }
 
   /** See {@link Machine.commitWish}. */
-  get commitWish(): CommitWish {
-    if (!this.#underWay || this.#holds > 0 || !this.#isAtLimit) return 'none';
-    return this.#whenDone.length > 0 ? 'now' : 'due';
+  get commitWish(): CommitUrgency {
+    if (!this.#inProgress || this.#holds > 0 || !this.#isAtLimit) return 'none';
+    return this.#waiters.length > 0 ? 'now' : 'due';
   }
 
   /** Called after a compaction entry is applied. */
   begin(): void {
-    const idle = !this.#underWay;
-    this.#underWay = true;
+    const idle = !this.#inProgress;
+    this.#inProgress = true;
     this.#options.onUnderWay(true);
     if (idle) this.#options.onWork();
   }
@@ -76,14 +76,14 @@ export class CompactionPace {
    * lookup.
    */
   resume(): void {
-    this.#underWay = true;
+    this.#inProgress = true;
     this.#pendingRemovals = 0;
   }
 
   /** Called when the pending removals are being committed. */
-  committing(): void {
+  onCommit(): void {
     this.#pendingRemovals = 0;
-    if (this.waiting) this.#options.onWork();
+    if (this.hasWork) this.#options.onWork();
   }
 
   /** Pauses removal until the returned function is called. Call that function only once. */
@@ -91,14 +91,14 @@ export class CompactionPace {
     this.#holds++;
     return () => {
       this.#holds--;
-      if (this.#holds === 0 && this.#underWay) this.#options.onWork();
+      if (this.#holds === 0 && this.#inProgress) this.#options.onWork();
     };
   }
 
   /** Speeds up the compaction and calls `done` once all of its removals are durable. */
   whenDone(done: Done): void {
-    if (this.#underWay) {
-      this.#whenDone.push(done);
+    if (this.#inProgress) {
+      this.#waiters.push(done);
       this.#options.onWork();
     } else this.#options.commit(done);
   }
@@ -110,19 +110,19 @@ export class CompactionPace {
     const done = store.compactSlice(COMPACTION_SLICE_REVISIONS);
     this.#pendingRemovals += backend.pendingWrites - before;
     if (!done) return;
-    this.#underWay = false;
+    this.#inProgress = false;
     this.#options.onUnderWay(false);
-    const waiting = this.#whenDone;
-    if (waiting.length === 0) return;
-    this.#whenDone = [];
+    const waiters = this.#waiters;
+    if (waiters.length === 0) return;
+    this.#waiters = [];
     this.#options.commit((error) => {
-      for (const tell of waiting) tell(error);
+      for (const notify of waiters) notify(error);
     });
   }
 
   get #isAtLimit(): boolean {
     const writes = this.#options.state().backend.pendingWrites - this.#pendingRemovals;
-    const least = this.#whenDone.length > 0 ? AWAITED_REMOVALS_PER_COMMIT : COMPACTION_REMOVALS_PER_COMMIT;
-    return this.#pendingRemovals >= Math.max(least, REMOVALS_PER_WRITE * writes);
+    const minLimit = this.#waiters.length > 0 ? AWAITED_REMOVALS_PER_COMMIT : COMPACTION_REMOVALS_PER_COMMIT;
+    return this.#pendingRemovals >= Math.max(minLimit, REMOVALS_PER_WRITE * writes);
   }
 }

@@ -60,31 +60,33 @@ export interface CreateStateMachineOptions {
  * before use.
  */
 export function createStateMachine({ backend, staging, clock, limits = {} }: CreateStateMachineOptions): StateMachine {
-  const all = { ...STATE_MACHINE_LIMITS, ...limits };
-  const open = (on: Backend): State => {
+  const resolvedLimits = { ...STATE_MACHINE_LIMITS, ...limits };
+  const open = (stateBackend: Backend): State => {
     const lessor = new Lessor({
-      backend: on,
+      backend: stateBackend,
       clock,
-      minTtlSeconds: all.minTtlSeconds,
-      checkpointIntervalMs: all.leaseCheckpointIntervalMs,
+      minTtlSeconds: resolvedLimits.minTtlSeconds,
+      checkpointIntervalMs: resolvedLimits.leaseCheckpointIntervalMs,
     });
     const store = new MvccStore({
-      backend: on,
+      backend: stateBackend,
       leases: lessor,
       onRevision: (batch) => {
         hub.notify(batch);
         machine.onRevision?.(batch);
       },
-      ...(all.pairCacheBytesMax === undefined ? {} : { pairCacheBytesMax: all.pairCacheBytesMax }),
+      ...(resolvedLimits.pairCacheBytesMax === undefined
+        ? {}
+        : { pairCacheBytesMax: resolvedLimits.pairCacheBytesMax }),
     });
-    return { backend: on, store, lessor };
+    return { backend: stateBackend, store, lessor };
   };
   const state = open(backend);
   const hub = new WatchHub({
     store: state.store,
     clock,
-    progressIntervalMs: all.progressIntervalMs,
-    limits: all.watch,
+    progressIntervalMs: resolvedLimits.progressIntervalMs,
+    limits: resolvedLimits.watch,
     onWork: () => machine.onWork?.(),
   });
   const machine = new StateMachine({
@@ -92,9 +94,12 @@ export function createStateMachine({ backend, staging, clock, limits = {} }: Cre
     open,
     staging,
     hub,
-    leaseExtensionMs: all.leaseExtensionMs,
-    stagedCommitBytes: all.stagedCommitBytes,
-    membershipLimits: { strictReconfigCheck: all.strictReconfigCheck, maxLearners: all.maxLearners },
+    leaseExtensionMs: resolvedLimits.leaseExtensionMs,
+    stagedCommitBytes: resolvedLimits.stagedCommitBytes,
+    membershipLimits: {
+      strictReconfigCheck: resolvedLimits.strictReconfigCheck,
+      maxLearners: resolvedLimits.maxLearners,
+    },
   });
   return machine;
 }

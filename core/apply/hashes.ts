@@ -31,7 +31,7 @@ export class Hashes {
   #keys: KvHash | undefined;
   #backend: BackendHash | undefined;
 
-  get waiting(): boolean {
+  get hasWork(): boolean {
     return this.#jobs.length > 0;
   }
 

@@ -12,7 +12,7 @@ import type {
   MemberUpdateResponse,
 } from '../wire/messages.ts';
 import type { ClusterVersion, DowngradeTarget, MemberAttributes, MemberChange } from '../wire/stored.ts';
-import { headerAt } from './header.ts';
+import { createHeader } from './header.ts';
 
 /** Applies a configuration change. The leader has validated it, so it cannot be rejected here. */
 export function applyMemberChange(
@@ -21,36 +21,36 @@ export function applyMemberChange(
 ): MemberAddResponse | MemberPromoteResponse | MemberRemoveResponse {
   if (add !== undefined) {
     membership.add(add);
-    return { header: headerAt(0), member: add, members: membership.members };
+    return { header: createHeader(0), member: add, members: membership.members };
   }
   if (promote !== undefined) membership.promote(promote);
   else {
     assert(remove !== undefined, 'this version knows every kind of membership change');
     membership.remove(remove);
   }
-  return { header: headerAt(0), members: membership.members };
+  return { header: createHeader(0), members: membership.members };
 }
 
 export function applyMemberUpdate(
   membership: Membership,
   { ID, peerURLs }: MemberUpdateRequest,
 ): MemberUpdateResponse | RosterError {
-  const refusal = membership.updatePeerUrls(ID, peerURLs);
-  return refusal ?? { header: headerAt(0), members: membership.members };
+  const error = membership.updatePeerUrls(ID, peerURLs);
+  return error ?? { header: createHeader(0), members: membership.members };
 }
 
 /** Returns MemberNotFound for a removed member, which is how that member learns of its removal. */
 export function applyMemberAttributes(membership: Membership, attributes: MemberAttributes): Done | RosterError {
-  return membership.setAttributes(attributes) ? { header: headerAt(0) } : rosterError('MemberNotFound');
+  return membership.setAttributes(attributes) ? { header: createHeader(0) } : rosterError('MemberNotFound');
 }
 
 /** Begins or cancels a downgrade. */
 export function applyDowngrade(membership: Membership, { version }: DowngradeTarget): Done {
   membership.setDowngradeTarget(version);
-  return { header: headerAt(0) };
+  return { header: createHeader(0) };
 }
 
 export function applyClusterVersion(membership: Membership, { version }: ClusterVersion): Done {
   membership.setClusterVersion(version);
-  return { header: headerAt(0) };
+  return { header: createHeader(0) };
 }

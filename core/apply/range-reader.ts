@@ -5,14 +5,14 @@
 import { RosterError } from '../errors.ts';
 import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { EncodedSlice, KvStore, SliceLimits } from '../mvcc/kv-store.ts';
-import { type ByteString, exclusiveEnd } from '../util/bytes.ts';
+import { type ByteString, toExclusiveEnd } from '../util/bytes.ts';
 import type { KeyValue, RangeRequest } from '../wire/messages.ts';
 
 /**
  * Maximum number of keys examined per step, whether or not they exist at the revision. This takes well under a
  * millisecond.
  */
-export const STEP_LOOKS_MAX = 2000;
+export const STEP_SCAN_KEYS_MAX = 2000;
 
 export interface StepLimits {
   /** Maximum number and total size of the pairs returned per step. The size limit always allows at least one pair. */
@@ -30,7 +30,7 @@ export class RangeReader {
   readonly #countOnly: boolean;
   /** The key to resume from, or undefined at the end of the range. */
   #from: ByteString | undefined;
-  #given = 0;
+  #returned = 0;
   #seen = 0;
   /** The key at which measuring resumes. Measuring scans the same keys before they are read. */
   #measureFrom: ByteString | undefined;
@@ -45,7 +45,7 @@ export class RangeReader {
     this.held = held;
     const { key, range_end: end } = request;
     this.#from = key;
-    this.#to = exclusiveEnd(key, end);
+    this.#to = toExclusiveEnd(key, end);
     if (this.#to !== undefined && this.#to <= key) this.#from = undefined;
     else this.#count = held.store.knownCount(key, this.#to, held.revision);
     this.#measureFrom = this.#from;
@@ -69,7 +69,7 @@ export class RangeReader {
 
   /** Whether the limit truncated the result. Valid only when {@link done}. */
   get more(): boolean {
-    return !this.#countOnly && this.count > this.#given;
+    return !this.#countOnly && this.count > this.#returned;
   }
 
   /** Whether all requested keys have been read and counted. */
@@ -78,7 +78,7 @@ export class RangeReader {
   }
 
   get #wantsPairs(): boolean {
-    return !this.#countOnly && this.#given < this.#limit;
+    return !this.#countOnly && this.#returned < this.#limit;
   }
 
   /**
@@ -86,8 +86,8 @@ export class RangeReader {
    * that will be returned. Returns true at the end of the range, after which {@link count} and {@link willTruncate} are
    * valid. Fails in the same cases as `step`.
    */
-  measure(each: (bytes: number) => void): boolean | RosterError {
-    const replaced = this.held.replaced();
+  measure(onSize: (bytes: number) => void): boolean | RosterError {
+    const replaced = this.held.checkReplaced();
     if (replaced !== undefined) return replaced;
     const from = this.#measureFrom;
     if (from === undefined) return true;
@@ -95,9 +95,9 @@ export class RangeReader {
     const slice = this.held.store.measure(from, this.#to, this.held.revision, {
       pairs,
       bytes: 0,
-      looks: STEP_LOOKS_MAX,
+      looks: STEP_SCAN_KEYS_MAX,
     });
-    for (const bytes of slice.sizes) each(bytes);
+    for (const bytes of slice.sizes) onSize(bytes);
     this.#measured += slice.sizes.length;
     this.measuredKeyBytes += slice.keyBytes;
     this.#measuredSeen += slice.seen;
@@ -109,39 +109,39 @@ export class RangeReader {
   }
 
   /** Whether the limit will truncate the result. Valid only after {@link measure}. */
-  get leavesOut(): boolean {
+  get willTruncate(): boolean {
     return !this.#countOnly && this.count > this.#measured;
   }
 
   /** Returns the next pairs, possibly none. Fails if a snapshot has replaced the state being read. */
   step(limits: StepLimits): KeyValue[] | RosterError {
     const kvs: KeyValue[] = [];
-    const refused = this.#step(limits, (store, ...args) => {
+    const error = this.#step(limits, (store, ...args) => {
       const slice = store.slice(...args);
       for (const kv of slice.kvs) kvs.push(kv);
       return { given: slice.kvs.length, seen: slice.seen, next: slice.next };
     });
-    return refused ?? kvs;
+    return error ?? kvs;
   }
 
   /**
    * Like `step`, for callers that only forward the pairs. `onPair` receives each encoded pair, which is valid only
    * during the call.
    */
-  stepEncoded(limits: StepLimits, take: (pair: Uint8Array) => void): RosterError | undefined {
-    return this.#step(limits, (store, ...args) => store.encodedSlice(...args, take));
+  stepEncoded(limits: StepLimits, onPair: (pair: Uint8Array) => void): RosterError | undefined {
+    return this.#step(limits, (store, ...args) => store.encodedSlice(...args, onPair));
   }
 
   #step(limits: StepLimits, read: (store: KvStore, ...args: SliceArguments) => EncodedSlice): RosterError | undefined {
     const { held } = this;
-    const replaced = held.replaced();
+    const replaced = held.checkReplaced();
     if (replaced !== undefined || this.done) return replaced;
-    const pairs = this.#wantsPairs ? Math.min(limits.pairs, this.#limit - this.#given) : 0;
-    const most = { pairs, bytes: limits.bytes, looks: STEP_LOOKS_MAX };
-    const { given, seen, next } = read(held.store, this.#from!, this.#to, held.revision, most);
+    const pairs = this.#wantsPairs ? Math.min(limits.pairs, this.#limit - this.#returned) : 0;
+    const sliceLimits = { pairs, bytes: limits.bytes, looks: STEP_SCAN_KEYS_MAX };
+    const { given, seen, next } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
     this.#from = next;
     this.#seen += seen;
-    this.#given += given;
+    this.#returned += given;
     return undefined;
   }
 }

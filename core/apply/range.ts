@@ -5,72 +5,72 @@ import { type RosterError, rosterError } from '../errors.ts';
 import type { KvReader, RangeResult } from '../mvcc/kv-store.ts';
 import { compareBytes, EMPTY_BYTES } from '../util/bytes.ts';
 import { type KeyValue, type RangeRequest, type RangeResponse, SortOrder, SortTarget } from '../wire/messages.ts';
-import { headerAt } from './header.ts';
+import { createHeader } from './header.ts';
 
 const { NONE, DESCEND } = SortOrder.values;
 const { KEY, VERSION, CREATE, MOD, VALUE } = SortTarget.values;
 
 /** `request` must have passed checkRange. Returns Compacted or FutureRev if the revision cannot be read. */
-export function rangeResponse(reader: KvReader, request: RangeRequest): RangeResponse | RosterError {
-  return rangeWithin(reader, request, Number.POSITIVE_INFINITY, false)!;
+export function executeRange(reader: KvReader, request: RangeRequest): RangeResponse | RosterError {
+  return executeBoundedRange(reader, request, Number.POSITIVE_INFINITY, false)!;
 }
 
 /**
  * Like {@link executeRange}, but returns undefined if the pairs exceed roughly `bytesMax` bytes. For `opaque`, see
  * RangeOptions; it is valid only for a request that satisfies {@link isStreamable} and includes values.
  */
-export function rangeWithin(
+export function executeBoundedRange(
   reader: KvReader,
   request: RangeRequest,
   bytesMax: number,
   opaque: boolean,
 ): RangeResponse | RosterError | undefined {
   const result = reader.range(request.key, request.range_end, {
-    limit: readLimit(request),
+    limit: computeReadLimit(request),
     revision: request.revision,
     countOnly: request.count_only,
     opaque,
     bytesMax,
   });
   if (typeof result === 'string') return rosterError(result);
-  return result.tooLarge === true ? undefined : arranged(request, result);
+  return result.tooLarge === true ? undefined : buildRangeResponse(request, result);
 }
 
 /**
  * Returns the number of pairs to read for `request`, or 0 for all. Reading one beyond the limit detects whether there
  * are more. Sorting and filtering need the whole range.
  */
-export function readLimit(request: RangeRequest): number {
+export function computeReadLimit(request: RangeRequest): number {
   const { limit } = request;
-  return limit > 0 && request.sort_order === NONE && !filters(request) ? limit + 1 : 0;
+  return limit > 0 && request.sort_order === NONE && !hasRevisionFilters(request) ? limit + 1 : 0;
 }
 
 /** Builds the response to `request` from pairs that were read with {@link computeReadLimit}. */
-export function arranged(request: RangeRequest, read: RangeResult): RangeResponse {
+export function buildRangeResponse(request: RangeRequest, read: RangeResult): RangeResponse {
   const { limit } = request;
   let { kvs } = read;
-  if (filters(request)) kvs = kvs.filter((kv) => passes(kv, request));
-  if (kvs.length > 1) kvs = sorted(kvs, request);
+  if (hasRevisionFilters(request)) kvs = kvs.filter((kv) => matchesRevisionFilters(kv, request));
+  if (kvs.length > 1) kvs = sortPairs(kvs, request);
   const more = limit > 0 && kvs.length > limit;
   if (more) kvs = kvs.slice(0, limit);
   if (request.keys_only) kvs = kvs.map(withoutValue);
-  return { header: headerAt(read.revision), kvs, more, count: read.count };
+  return { header: createHeader(read.revision), kvs, more, count: read.count };
 }
 
 /**
  * Whether the pairs are returned in key order and unfiltered, so that the first can be sent before the last is read.
  */
-export function isPlain(request: RangeRequest): boolean {
+export function isStreamable(request: RangeRequest): boolean {
   const { sort_order: order, sort_target: target } = request;
-  return !filters(request) && target === KEY && order !== DESCEND;
+  return !hasRevisionFilters(request) && target === KEY && order !== DESCEND;
 }
 
 /** Returns the pair with only the requested fields. */
-export function asWanted(kv: KeyValue, { keys_only }: RangeRequest): KeyValue {
+export function projectFields(kv: KeyValue, { keys_only }: RangeRequest): KeyValue {
   return keys_only ? withoutValue(kv) : kv;
 }
 
-export function filters(request: RangeRequest): boolean {
+export function hasRevisionFilters(request: RangeRequest): boolean {
   return (
     request.max_mod_revision !== 0 ||
     request.min_mod_revision !== 0 ||
@@ -80,7 +80,10 @@ export function filters(request: RangeRequest): boolean {
 }
 
 /** Bounds are inclusive, and 0 means unbounded. A negative bound gets no special treatment. */
-export function passes(kv: Pick<KeyValue, 'mod_revision' | 'create_revision'>, request: RangeRequest): boolean {
+export function matchesRevisionFilters(
+  kv: Pick<KeyValue, 'mod_revision' | 'create_revision'>,
+  request: RangeRequest,
+): boolean {
   const { max_mod_revision, min_mod_revision, max_create_revision, min_create_revision } = request;
   if (max_mod_revision !== 0 && kv.mod_revision > max_mod_revision) return false;
   if (min_mod_revision !== 0 && kv.mod_revision < min_mod_revision) return false;
@@ -89,7 +92,7 @@ export function passes(kv: Pick<KeyValue, 'mod_revision' | 'create_revision'>, r
 }
 
 /** `kvs` must be in key order, which breaks ties. The default sort order is ascending. */
-function sorted(kvs: KeyValue[], { sort_order: order, sort_target: target }: RangeRequest): KeyValue[] {
+function sortPairs(kvs: KeyValue[], { sort_order: order, sort_target: target }: RangeRequest): KeyValue[] {
   if (target === KEY) return order === DESCEND ? kvs.toReversed() : kvs;
   const compare = COMPARE[target]!;
   return kvs.toSorted(order === DESCEND ? (a, b) => compare(b, a) : compare);

@@ -4,46 +4,46 @@
  */
 
 import type { KvStore } from '../mvcc/kv-store.ts';
-import { exclusiveEnd } from '../util/bytes.ts';
+import { toExclusiveEnd } from '../util/bytes.ts';
 import type { DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/messages.ts';
-import { readLimit } from './range.ts';
+import { computeReadLimit } from './range.ts';
 
 /** Memory overhead of a key-value object, excluding its bytes. */
 const PAIR_OBJECT_BYTES = 600;
 /** Up to this many keys, each pair's size is looked up. Above it, the store's mean pair size is used. */
 const MEASURED_MAX = 1000;
 /** Single-key reads are not measured in transactions with at most this many operations. Most transactions are small. */
-const FEW_OPS = 8;
+const SMALL_TXN_OPS_MAX = 8;
 
 type Sizes = Pick<KvStore, 'revision' | 'bytes' | 'keyCount' | 'measure' | 'knownCount'>;
 
 /** Uses the more expensive branch, including nested transactions. */
-export function txnReadBytes(store: Sizes, { success, failure }: TxnRequest): number {
-  return Math.max(branchBytes(store, success), branchBytes(store, failure));
+export function estimateTxnReadBytes(store: Sizes, { success, failure }: TxnRequest): number {
+  return Math.max(estimateBranchBytes(store, success), estimateBranchBytes(store, failure));
 }
 
-export function deleteReadBytes(store: Sizes, { key, range_end, prev_kv }: DeleteRangeRequest): number {
-  return prev_kv ? spanBytes(store, key, range_end, 0) : 0;
+export function estimateDeleteReadBytes(store: Sizes, { key, range_end, prev_kv }: DeleteRangeRequest): number {
+  return prev_kv ? estimateSpanBytes(store, key, range_end, 0) : 0;
 }
 
-function branchBytes(store: Sizes, ops: readonly RequestOp[]): number {
+function estimateBranchBytes(store: Sizes, ops: readonly RequestOp[]): number {
   let bytes = 0;
   for (const { request_range: range, request_txn: txn, request_delete_range: deletion } of ops) {
-    if (range?.range_end === '' && ops.length <= FEW_OPS) continue;
-    if (range !== undefined) bytes += rangeBytes(store, range);
-    else if (txn !== undefined) bytes += txnReadBytes(store, txn);
-    else if (deletion !== undefined) bytes += deleteReadBytes(store, deletion);
+    if (range?.range_end === '' && ops.length <= SMALL_TXN_OPS_MAX) continue;
+    if (range !== undefined) bytes += estimateRangeBytes(store, range);
+    else if (txn !== undefined) bytes += estimateTxnReadBytes(store, txn);
+    else if (deletion !== undefined) bytes += estimateDeleteReadBytes(store, deletion);
   }
   return bytes;
 }
 
-function rangeBytes(store: Sizes, request: RangeRequest): number {
-  return request.count_only ? 0 : spanBytes(store, request.key, request.range_end, readLimit(request));
+function estimateRangeBytes(store: Sizes, request: RangeRequest): number {
+  return request.count_only ? 0 : estimateSpanBytes(store, request.key, request.range_end, computeReadLimit(request));
 }
 
 /** A `limit` of 0 means no limit. */
-function spanBytes(store: Sizes, key: string, end: string, limit: number): number {
-  const to = exclusiveEnd(key, end);
+function estimateSpanBytes(store: Sizes, key: string, end: string, limit: number): number {
+  const to = toExclusiveEnd(key, end);
   if (to !== undefined && to <= key) return 0;
   const { revision } = store;
   const count = end === '' ? 1 : (store.knownCount(key, to, revision) ?? store.keyCount);

@@ -49,7 +49,7 @@ export class Snapshots {
   /** See {@link Machine.read}. */
   read(): ViewReader {
     const backend = this.#backend;
-    const reader = new ViewReader(backend.view(), () => this.#readerClosed(backend));
+    const reader = new ViewReader(backend.view(), () => this.#onReaderClosed(backend));
     this.#readers.set(backend, (this.#readers.get(backend) ?? 0) + 1);
     return reader;
   }
@@ -57,8 +57,8 @@ export class Snapshots {
   /** See {@link Machine.receive}. */
   receive(): StateWriter {
     assert(this.#received === undefined && !this.#installing, 'only one state can be received at a time');
-    const backend = orError(() => this.#staging.begin());
-    if (backend instanceof RosterError) return new RefusingWriter(backend);
+    const backend = catchRosterError(() => this.#staging.begin());
+    if (backend instanceof RosterError) return new FailedWriter(backend);
     this.#received = new StagedWriter(backend, this.#options.commitBytes, () => {
       this.#received = undefined;
       this.#staging.discard(backend);
@@ -80,7 +80,7 @@ export class Snapshots {
   }
 
   /** Whether {@link work} has anything to do. */
-  get waiting(): boolean {
+  get hasWork(): boolean {
     return this.#installation !== undefined;
   }
 
@@ -89,7 +89,7 @@ export class Snapshots {
     const installation = this.#installation;
     if (installation === undefined) return;
     const { state, steps, done } = installation;
-    const step = orError(() => steps.next());
+    const step = catchRosterError(() => steps.next());
     if (step instanceof RosterError) {
       this.#abandon(state.backend, step, done);
       return;
@@ -111,7 +111,7 @@ export class Snapshots {
   }
 
   #begin(backend: Backend, done: (error?: Error) => void): void {
-    const state = orError(() => this.#options.open(backend));
+    const state = catchRosterError(() => this.#options.open(backend));
     if (state instanceof RosterError) {
       this.#abandon(backend, state, done);
       return;
@@ -135,7 +135,7 @@ export class Snapshots {
     if (!this.#readers.has(old)) this.#staging.retire(old);
   }
 
-  #readerClosed(backend: Backend): void {
+  #onReaderClosed(backend: Backend): void {
     const left = (this.#readers.get(backend) ?? 0) - 1;
     if (left > 0) {
       this.#readers.set(backend, left);
@@ -147,7 +147,7 @@ export class Snapshots {
 }
 
 /** Returned when a snapshot cannot be received because staging is unavailable. */
-class RefusingWriter implements StateWriter {
+class FailedWriter implements StateWriter {
   readonly congested = false;
   readonly #error: RosterError;
 
@@ -162,7 +162,7 @@ class RefusingWriter implements StateWriter {
   discard(): void {}
 }
 
-function orError<T>(run: () => T): T | RosterError {
+function catchRosterError<T>(run: () => T): T | RosterError {
   try {
     return run();
   } catch (error) {

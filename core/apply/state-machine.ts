@@ -5,21 +5,21 @@
  */
 
 import { AuthStore } from '../auth/auth-store.ts';
-import { FORMER_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_SINCE } from '../auth/login-tokens.ts';
-import { entryRefusal } from '../auth/needs.ts';
+import { LEGACY_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_SINCE } from '../auth/login-tokens.ts';
+import { authorizeEntry } from '../auth/needs.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type {
   ApplyResult,
   ClusterView,
-  CommitWish,
+  CommitUrgency,
   Done,
   Machine,
   StatePoint,
   StateWriter,
 } from '../machine/machine.ts';
 import { Membership } from '../membership/membership.ts';
-import { compareReleases, lowerRelease, parseRelease } from '../membership/releases.ts';
+import { compareRosterVersions, minRosterVersion, parseRosterVersion } from '../membership/releases.ts';
 import { checkMemberChange, type MembershipLimits } from '../membership/rules.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import type { StoreSource } from '../mvcc/held-store.ts';
@@ -33,7 +33,7 @@ import { LEASE_BYTES } from '../rpc/cost.ts';
 import { assert } from '../util/assert.ts';
 import { V2Counts } from '../v2/counts.ts';
 import { type V2Query, V2Reader } from '../v2/reader.ts';
-import { applyV2, expireNode, leasedNode } from '../v2/write.ts';
+import { applyV2, expireNode, findLeasedNode } from '../v2/write.ts';
 import type { WatchHub } from '../watch/watch-hub.ts';
 import { decode } from '../wire/binary.ts';
 import type {
@@ -63,14 +63,14 @@ import {
   type V2Request,
 } from '../wire/stored.ts';
 import { Alarms } from './alarms.ts';
-import { type Applied, nothingApplied, writeApplied } from './applied.ts';
+import { type Applied, createEmptyApplied, writeApplied } from './applied.ts';
 import { applyAuthRequest } from './auth-requests.ts';
-import { authorOf } from './author.ts';
+import { resolveAuthor } from './author.ts';
 import { deleteRangeOp, putOp } from './changes.ts';
 import { ChildrenReader, type ChildrenRequest } from './children-reader.ts';
-import { CompactionPace } from './compaction-pace.ts';
+import { CompactionPacer } from './compaction-pace.ts';
 import { Hashes } from './hashes.ts';
-import { headerAt } from './header.ts';
+import { createHeader } from './header.ts';
 import {
   applyClusterVersion,
   applyDowngrade,
@@ -78,7 +78,7 @@ import {
   applyMemberChange,
   applyMemberUpdate,
 } from './member-requests.ts';
-import { rangeResponse, rangeWithin } from './range.ts';
+import { executeBoundedRange, executeRange } from './range.ts';
 import { RangeReader } from './range-reader.ts';
 import { clearSnapshotMark, type SnapshotMark } from './snapshot-mark.ts';
 import { Snapshots } from './snapshots.ts';
@@ -116,7 +116,7 @@ export class StateMachine implements Machine {
   /** Called when {@link work} has more work to do. */
   onWork: (() => void) | undefined;
   /** Called when a compaction starts removing revisions and when it finishes. */
-  onCompaction: ((underWay: boolean) => void) | undefined;
+  onCompaction: ((inProgress: boolean) => void) | undefined;
   /** Called with the changes of each revision. Not called when a snapshot replaces {@link store}. */
   onRevision: ((batch: RevisionEvents) => void) | undefined;
   /** Called with the TTL of each lease that is granted. */
@@ -129,14 +129,14 @@ export class StateMachine implements Machine {
   readonly #membershipLimits: MembershipLimits;
   readonly #snapshots: Snapshots;
   readonly #hashes = new Hashes();
-  readonly #compaction = new CompactionPace({
+  readonly #compaction = new CompactionPacer({
     state: () => this.#state,
     commit: (done) => this.commit(done),
     onWork: () => this.onWork?.(),
     onUnderWay: (underWay) => this.onCompaction?.(underWay),
   });
   #state: State;
-  #applied: Applied = nothingApplied();
+  #applied: Applied = createEmptyApplied();
   /** See {@link Machine.keepsAuthors}. */
   keepsAuthors = false;
   #snapshotMark: SnapshotMark | undefined;
@@ -144,7 +144,7 @@ export class StateMachine implements Machine {
   #recordedIndex = 0;
   /** Background tasks. {@link work} runs them round-robin so that no task starves the others. */
   readonly #background: readonly { waiting(): boolean; work(): void }[];
-  #workTurn = 0;
+  #taskIndex = 0;
   readonly #source: StoreSource = { store: () => this.store, hold: () => this.#compaction.hold() };
 
   /** See createStateMachine. If the backend is not empty, run {@link restore} to completion before use. */
@@ -164,11 +164,11 @@ export class StateMachine implements Machine {
       onWork: () => this.onWork?.(),
     });
     this.#background = [
-      { waiting: () => this.#snapshots.waiting, work: () => this.#snapshots.work() },
-      { waiting: () => this.#compaction.waiting, work: () => this.#compaction.work() },
-      { waiting: () => this.hub.waiting, work: () => void this.hub.work() },
-      { waiting: () => this.#hashes.waiting, work: () => this.#hashes.work(this.#state) },
-      { waiting: () => this.store.authors.waiting, work: () => this.store.authors.work() },
+      { waiting: () => this.#snapshots.hasWork, work: () => this.#snapshots.work() },
+      { waiting: () => this.#compaction.hasWork, work: () => this.#compaction.work() },
+      { waiting: () => this.hub.hasPendingWork, work: () => void this.hub.work() },
+      { waiting: () => this.#hashes.hasWork, work: () => this.#hashes.work(this.#state) },
+      { waiting: () => this.store.authors.hasPendingWork, work: () => this.store.authors.work() },
     ];
   }
 
@@ -193,7 +193,7 @@ export class StateMachine implements Machine {
    */
   *restore(): Generator<number, void> {
     assert(this.#applied.index === 0, 'a state is restored once, before any entry is applied');
-    this.#take(yield* restoreState(this.#state));
+    this.#activate(yield* restoreState(this.#state));
   }
 
   /**
@@ -229,8 +229,8 @@ export class StateMachine implements Machine {
    * Whether all members support the features introduced in version `release`. Until they do, those features must not be
    * written to the log or the store, because older members would halt.
    */
-  everyMemberHas(release: string): boolean {
-    return compareReleases(this.#applied.release, release) >= 0;
+  allMembersSupport(release: string): boolean {
+    return compareRosterVersions(this.#applied.release, release) >= 0;
   }
 
   /** Set between installing a snapshot and resetting the log; see core/log/after-snapshot.ts. */
@@ -244,7 +244,8 @@ export class StateMachine implements Machine {
     this.#assertNext(index, term);
     const { revision } = this.store;
     const result = request === undefined ? undefined : this.#run(request, index);
-    if (this.store.revision > revision && request?.time_ms !== undefined) this.store.sign(authorOf(request));
+    if (this.store.revision > revision && request?.time_ms !== undefined)
+      this.store.recordAuthor(resolveAuthor(request));
     this.#applied.index = index;
     this.#applied.term = term;
     return result;
@@ -267,8 +268,8 @@ export class StateMachine implements Machine {
     return checkMemberChange(this.membership, change, view, this.#membershipLimits);
   }
 
-  setLeader(leading: boolean): void {
-    this.lessor.setPrimary(leading, this.#leaseExtensionMs);
+  setLeader(isLeader: boolean): void {
+    this.lessor.setPrimary(isLeader, this.#leaseExtensionMs);
   }
 
   get pendingWrites(): number {
@@ -279,7 +280,7 @@ export class StateMachine implements Machine {
     return this.#compaction.pendingRemovals;
   }
 
-  get commitWish(): CommitWish {
+  get commitWish(): CommitUrgency {
     return this.#compaction.commitWish;
   }
 
@@ -290,7 +291,7 @@ export class StateMachine implements Machine {
     }
     this.store.authors.flush();
     this.backend.commit(done);
-    this.#compaction.committing();
+    this.#compaction.onCommit();
   }
 
   expiredLeases(limit: number): bigint[] {
@@ -307,26 +308,26 @@ export class StateMachine implements Machine {
   }
 
   leaseTimeToLive(id: bigint, keys: boolean): LeaseTimeToLiveResponse {
-    const life = this.lessor.timeToLive(id);
+    const lease = this.lessor.timeToLive(id);
     return {
-      header: headerAt(this.store.revision),
+      header: createHeader(this.store.revision),
       ID: id,
-      TTL: life?.remainingSeconds ?? -1,
-      grantedTTL: life?.ttlSeconds ?? 0,
-      keys: life !== undefined && keys ? life.keys() : [],
+      TTL: lease?.remainingSeconds ?? -1,
+      grantedTTL: lease?.ttlSeconds ?? 0,
+      keys: lease !== undefined && keys ? lease.keys() : [],
     };
   }
 
   work(): boolean {
-    const kinds = this.#background;
-    for (let tried = 0; tried < kinds.length; tried++) {
-      this.#workTurn = (this.#workTurn + 1) % kinds.length;
-      const kind = kinds[this.#workTurn]!;
-      if (!kind.waiting()) continue;
-      kind.work();
+    const tasks = this.#background;
+    for (let tried = 0; tried < tasks.length; tried++) {
+      this.#taskIndex = (this.#taskIndex + 1) % tasks.length;
+      const task = tasks[this.#taskIndex]!;
+      if (!task.waiting()) continue;
+      task.work();
       break;
     }
-    return kinds.some((kind) => kind.waiting());
+    return tasks.some((task) => task.waiting());
   }
 
   read(): ViewReader {
@@ -349,7 +350,7 @@ export class StateMachine implements Machine {
 
   /** Whether a compaction still has revisions to remove. */
   get compacting(): boolean {
-    return this.#compaction.underWay;
+    return this.#compaction.inProgress;
   }
 
   /** Total size of all rows that grow with use, including history. The quota applies to this value. */
@@ -362,12 +363,12 @@ export class StateMachine implements Machine {
 
   /** See {@link executeRange}. */
   range(request: RangeRequest): RangeResponse | RosterError {
-    return rangeResponse(this.store, request);
+    return executeRange(this.store, request);
   }
 
   /** See {@link executeBoundedRange}. */
   rangeWithin(request: RangeRequest, bytesMax: number, opaque: boolean): RangeResponse | RosterError | undefined {
-    return rangeWithin(this.store, request, bytesMax, opaque);
+    return executeBoundedRange(this.store, request, bytesMax, opaque);
   }
 
   /** Incremental version of {@link range}; see {@link RangeReader}. */
@@ -427,12 +428,12 @@ export class StateMachine implements Machine {
   }
 
   /** Activates a restored state, resuming after the entry recorded in its backend. */
-  #take({ applied, pending }: RestoredState): void {
+  #activate({ applied, pending }: RestoredState): void {
     this.#applied = applied;
     this.#recordedIndex = applied.index;
-    this.#agree(applied.release);
+    this.#setAgreedVersion(applied.release);
     // An older version may have modified this state.
-    if (applied.release === '') this.store.authors.sweep();
+    if (applied.release === '') this.store.authors.scheduleSweep();
     this.#snapshotMark = pending;
     this.membership.restore(this.backend);
     this.auth.restore(this.backend);
@@ -444,7 +445,7 @@ export class StateMachine implements Machine {
     assert(restored.applied.index > this.#applied.index, 'a snapshot never takes the state back');
     assert(!this.lessor.primary, 'a leader installs no snapshot');
     this.#state = state;
-    this.#take(restored);
+    this.#activate(restored);
     this.hub.replaceStore(state.store);
     this.#hashes.restart();
     this.onWork?.();
@@ -459,8 +460,8 @@ export class StateMachine implements Machine {
 
   /** Permissions are checked at apply time, in log order, so that all replicas agree. */
   #run(request: InternalRequest, index: number): ApplyResult {
-    const refusal = this.auth.enabled ? entryRefusal(this.auth, request, this.lessor) : undefined;
-    return refusal ?? this.alarms.refusal(request) ?? this.#dispatch(request, index);
+    const authError = this.auth.enabled ? authorizeEntry(this.auth, request, this.lessor) : undefined;
+    return authError ?? this.alarms.refusal(request) ?? this.#dispatch(request, index);
   }
 
   #dispatch(request: InternalRequest, index: number): ApplyResult {
@@ -469,7 +470,7 @@ export class StateMachine implements Machine {
     if (request.delete_range !== undefined) return this.#deleteRange(request.delete_range);
     if (request.lease_grant !== undefined) return this.#leaseGrant(request.lease_grant);
     if (request.lease_revoke !== undefined) return this.#leaseRevoke(request.lease_revoke);
-    if (request.v2 !== undefined) return this.#v2(request.v2, request.id);
+    if (request.v2 !== undefined) return this.#applyV2(request.v2, request.id);
     if (request.compaction !== undefined) return this.#compact(request.compaction);
     if (request.lease_checkpoint !== undefined) return this.#leaseCheckpoint(request.lease_checkpoint);
     if (request.member_update !== undefined) return applyMemberUpdate(this.membership, request.member_update);
@@ -478,7 +479,7 @@ export class StateMachine implements Machine {
     if (request.alarm !== undefined) return this.alarms.apply(request.alarm, this.store.revision);
     if (request.downgrade !== undefined) return this.#downgrade(request.downgrade);
     if (request.cluster_version !== undefined) {
-      this.#agree(request.cluster_version.release);
+      this.#setAgreedVersion(request.cluster_version.release);
       return applyClusterVersion(this.membership, request.cluster_version);
     }
     const result = applyAuthRequest(this.auth, request, index, this.store.revision);
@@ -488,16 +489,16 @@ export class StateMachine implements Machine {
 
   /** From this entry on, nothing is written that the target version cannot read. */
   #downgrade(target: DowngradeTarget): Done {
-    const release = parseRelease(target.version);
-    if (release !== undefined) this.#agree(lowerRelease(this.#applied.release, release));
+    const release = parseRosterVersion(target.version);
+    if (release !== undefined) this.#setAgreedVersion(minRosterVersion(this.#applied.release, release));
     return applyDowngrade(this.membership, target);
   }
 
   /** Records that every member runs at least version `release`. */
-  #agree(release: string): void {
+  #setAgreedVersion(release: string): void {
     this.#applied.release = release;
-    this.keepsAuthors = this.everyMemberHas(AUTHORS_SINCE);
-    this.auth.tokens.limits = this.everyMemberHas(TOKEN_LIMITS_SINCE) ? TOKEN_LIMITS : FORMER_TOKEN_LIMITS;
+    this.keepsAuthors = this.allMembersSupport(AUTHORS_SINCE);
+    this.auth.tokens.limits = this.allMembersSupport(TOKEN_LIMITS_SINCE) ? TOKEN_LIMITS : LEGACY_TOKEN_LIMITS;
   }
 
   #put(request: PutRequest): PutResponse | RosterError {
@@ -516,17 +517,17 @@ export class StateMachine implements Machine {
     return result;
   }
 
-  #v2(request: V2Request, id: bigint): object {
+  #applyV2(request: V2Request, id: bigint): object {
     const result = applyV2(this.#state, request, id);
-    this.v2Counts.wrote(request.op, !(result instanceof RosterError) && 'action' in result);
+    this.v2Counts.recordWrite(request.op, !(result instanceof RosterError) && 'action' in result);
     return result;
   }
 
   #compact({ revision }: CompactionRequest): CompactionResponse | RosterError {
-    const refusal = this.store.compact(revision);
-    if (refusal !== undefined) return rosterError(refusal);
+    const error = this.store.compact(revision);
+    if (error !== undefined) return rosterError(error);
     this.#compaction.begin();
-    return { header: headerAt(this.store.revision) };
+    return { header: createHeader(this.store.revision) };
   }
 
   #leaseGrant(request: LeaseGrantRequest): LeaseGrantResponse | RosterError {
@@ -534,17 +535,17 @@ export class StateMachine implements Machine {
     if (granted instanceof RosterError) return granted;
     this.leaseCounts.granted++;
     this.onLeaseGranted?.(granted.ttlSeconds);
-    return { header: headerAt(this.store.revision), ID: granted.id, TTL: granted.ttlSeconds, error: '' };
+    return { header: createHeader(this.store.revision), ID: granted.id, TTL: granted.ttlSeconds, error: '' };
   }
 
   #leaseCheckpoint({ checkpoints }: LeaseCheckpointRequest): Done {
     for (const checkpoint of checkpoints) this.lessor.checkpoint(checkpoint);
-    return { header: headerAt(this.store.revision) };
+    return { header: createHeader(this.store.revision) };
   }
 
   /** Deletes the lease's keys in byte order and in one revision. A lease without keys creates no revision. */
   #leaseRevoke(request: LeaseRevokeRequest): LeaseRevokeResponse | RosterError {
-    const v2 = leasedNode(this.store, request.ID, this.lessor.keysOf(request.ID));
+    const v2 = findLeasedNode(this.store, request.ID, this.lessor.getKeys(request.ID));
     const keys = this.lessor.revoke(request.ID);
     if (keys instanceof RosterError) return keys;
     this.leaseCounts.revoked++;
@@ -556,6 +557,6 @@ export class StateMachine implements Machine {
       for (const key of keys) writer.deleteRange(key, '');
       writer.end();
     }
-    return { header: headerAt(this.store.revision) };
+    return { header: createHeader(this.store.revision) };
   }
 }

@@ -6,7 +6,14 @@ import { BUCKETS } from '../mvcc/backend.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { readApplied } from './applied.ts';
-import { encodeRows, isOwnRow, parsePlace, placeOf, ROW_OVERHEAD_BYTES, type StateRow } from './state-rows.ts';
+import {
+  encodeRowPosition,
+  encodeRows,
+  isLocalRow,
+  parseRowPosition,
+  ROW_OVERHEAD_BYTES,
+  type StateRow,
+} from './state-rows.ts';
 
 export class ViewReader implements StateReader {
   readonly point: StatePoint;
@@ -31,15 +38,15 @@ export class ViewReader implements StateReader {
   read(from: ByteString, bytesMax: number): { rows: Uint8Array; next: ByteString | undefined } {
     assert(!this.#closed, 'the state reader is closed');
     const rows: StateRow[] = [];
-    const begin = parsePlace(from);
+    const begin = parseRowPosition(from);
     let bytes = 0;
     let next: ByteString | undefined;
     for (let number = begin.bucket; number < BUCKETS.length && next === undefined; number++) {
       const bucket = BUCKETS[number]!;
       this.#view.scan(bucket, number === begin.bucket ? begin.rowKey : '', undefined, (key, value) => {
-        if (isOwnRow(bucket, key)) return true;
+        if (isLocalRow(bucket, key)) return true;
         if (rows.length > 0 && bytes >= bytesMax) {
-          next = placeOf(number, key);
+          next = encodeRowPosition(number, key);
           return false;
         }
         rows.push({ bucket: number, key, value });
@@ -50,10 +57,10 @@ export class ViewReader implements StateReader {
     return { rows: encodeRows(rows), next };
   }
 
-  /** Visits the rows of one bucket: see {@link BackendView.scanLent}. */
-  scanLent(...args: Parameters<BackendView['scanLent']>): void {
+  /** Visits the rows of one bucket: see {@link BackendView.scanBorrowed}. */
+  scanLent(...args: Parameters<BackendView['scanBorrowed']>): void {
     assert(!this.#closed, 'the state reader is closed');
-    this.#view.scanLent(...args);
+    this.#view.scanBorrowed(...args);
   }
 
   close(): void {

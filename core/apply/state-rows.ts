@@ -23,7 +23,7 @@ const StateRows = message('roster.StateRows', { rows: repeated(sub(1, () => Stat
 export const ROW_OVERHEAD_BYTES = 10;
 
 /** Whether the row is local to this member and must not be sent to other members. */
-export function isOwnRow(bucket: Bucket, rowKey: ByteString): boolean {
+export function isLocalRow(bucket: Bucket, rowKey: ByteString): boolean {
   return bucket === 'meta' && rowKey === SNAPSHOT_MARK;
 }
 
@@ -32,10 +32,10 @@ export function encodeRows(rows: StateRow[]): Uint8Array {
 }
 
 /** Decodes the rows of a chunk, in order. Returns DATA_LOSS if the chunk is corrupt. Values are views into `chunk`. */
-export function decodeRows(piece: Uint8Array): StateRow[] | RosterError {
+export function decodeRows(chunk: Uint8Array): StateRow[] | RosterError {
   let rows: StateRow[];
   try {
-    rows = decode(StateRows, piece).rows;
+    rows = decode(StateRows, chunk).rows;
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     return otherError(GrpcStatus.DATA_LOSS, `a snapshot chunk is damaged: ${error.message}`, { cause: error });
@@ -43,7 +43,7 @@ export function decodeRows(piece: Uint8Array): StateRow[] | RosterError {
   for (const row of rows) {
     const bucket = BUCKETS[row.bucket];
     if (bucket === undefined) return otherError(GrpcStatus.DATA_LOSS, 'the snapshot has rows in an unknown bucket');
-    if (row.key === '' || row.key.length > BACKEND_KEY_BYTES_MAX || isOwnRow(bucket, row.key)) {
+    if (row.key === '' || row.key.length > BACKEND_KEY_BYTES_MAX || isLocalRow(bucket, row.key)) {
       return otherError(GrpcStatus.DATA_LOSS, 'the snapshot has a row with an invalid key');
     }
   }
@@ -51,12 +51,12 @@ export function decodeRows(piece: Uint8Array): StateRow[] | RosterError {
 }
 
 /** Encodes a position in the row order, whether or not row `rowKey` exists. '' is the start. */
-export function placeOf(bucket: number, rowKey: ByteString): ByteString {
+export function encodeRowPosition(bucket: number, rowKey: ByteString): ByteString {
   return String.fromCharCode(bucket) + rowKey;
 }
 
 /** Splits a position into bucket number and key. Positions come from other members, so overlong keys are truncated. */
-export function parsePlace(place: ByteString): { bucket: number; rowKey: ByteString } {
-  if (place === '') return { bucket: 0, rowKey: '' };
-  return { bucket: place.charCodeAt(0), rowKey: place.slice(1, 2 + BACKEND_KEY_BYTES_MAX) };
+export function parseRowPosition(position: ByteString): { bucket: number; rowKey: ByteString } {
+  if (position === '') return { bucket: 0, rowKey: '' };
+  return { bucket: position.charCodeAt(0), rowKey: position.slice(1, 2 + BACKEND_KEY_BYTES_MAX) };
 }

@@ -11,7 +11,7 @@ import { type ByteString, bytesEqual } from '../util/bytes.ts';
 import { encode } from '../wire/binary.ts';
 import { readApplied, writeApplied } from './applied.ts';
 import { writeSnapshotMark } from './snapshot-mark.ts';
-import { decodeRows, placeOf, ROW_OVERHEAD_BYTES } from './state-rows.ts';
+import { decodeRows, encodeRowPosition, ROW_OVERHEAD_BYTES } from './state-rows.ts';
 
 /** Received bytes per commit of the staged backend. */
 export const STAGED_COMMIT_BYTES = 4 * 1024 * 1024;
@@ -25,10 +25,10 @@ export class StagedWriter implements StateWriter {
   /** Position of the last row. */
   #last: ByteString = '';
   /** Bytes written since the last commit, and total bytes that are not durable yet. */
-  #openBytes = 0;
-  #waitingBytes = 0;
+  #uncommittedBytes = 0;
+  #inFlightBytes = 0;
   #failure: RosterError | undefined;
-  #over = false;
+  #closed = false;
 
   constructor(backend: Backend, commitBytes: number, onDiscard: () => void) {
     this.backend = backend;
@@ -37,20 +37,20 @@ export class StagedWriter implements StateWriter {
   }
 
   get congested(): boolean {
-    return this.#failure === undefined && this.#waitingBytes >= COMMITS_AHEAD_MAX * this.#commitBytes;
+    return this.#failure === undefined && this.#inFlightBytes >= COMMITS_AHEAD_MAX * this.#commitBytes;
   }
 
   /** After an error, call only {@link discard}. The writer takes ownership of `rows`. */
   write(rows: Uint8Array): RosterError | undefined {
-    assert(!this.#over, 'the state writer has been closed');
-    const refusal = this.#failure ?? this.#write(rows);
-    this.#failure ??= refusal;
+    assert(!this.#closed, 'the state writer has been closed');
+    const error = this.#failure ?? this.#write(rows);
+    this.#failure ??= error;
     return this.#failure;
   }
 
   discard(): void {
-    assert(!this.#over, 'the state writer has been closed');
-    this.#over = true;
+    assert(!this.#closed, 'the state writer has been closed');
+    this.#closed = true;
     this.#onDiscard();
   }
 
@@ -59,32 +59,32 @@ export class StagedWriter implements StateWriter {
    * not match the state at `point`.
    */
   finish(point: StatePoint, done: (error?: Error) => void): void {
-    assert(!this.#over, 'the state writer has been closed');
-    this.#over = true;
-    const wrong = this.#failure ?? this.#complete(point);
-    this.backend.commit((error) => done(wrong ?? error));
+    assert(!this.#closed, 'the state writer has been closed');
+    this.#closed = true;
+    const failure = this.#failure ?? this.#complete(point);
+    this.backend.commit((error) => done(failure ?? error));
   }
 
-  #write(piece: Uint8Array): RosterError | undefined {
-    const rows = decodeRows(piece);
+  #write(chunk: Uint8Array): RosterError | undefined {
+    const rows = decodeRows(chunk);
     if (rows instanceof RosterError) return rows;
     for (const { bucket, key, value } of rows) {
-      const place = placeOf(bucket, key);
-      if (place <= this.#last) return otherError(GrpcStatus.DATA_LOSS, 'the snapshot rows are out of order');
-      this.#last = place;
+      const position = encodeRowPosition(bucket, key);
+      if (position <= this.#last) return otherError(GrpcStatus.DATA_LOSS, 'the snapshot rows are out of order');
+      this.#last = position;
       this.backend.put(BUCKETS[bucket]!, key, value);
-      this.#openBytes += key.length + value.length + ROW_OVERHEAD_BYTES;
+      this.#uncommittedBytes += key.length + value.length + ROW_OVERHEAD_BYTES;
     }
-    if (this.#openBytes >= this.#commitBytes) this.#commit();
+    if (this.#uncommittedBytes >= this.#commitBytes) this.#commit();
     return undefined;
   }
 
   #commit(): void {
-    const bytes = this.#openBytes;
-    this.#openBytes = 0;
-    this.#waitingBytes += bytes;
+    const bytes = this.#uncommittedBytes;
+    this.#uncommittedBytes = 0;
+    this.#inFlightBytes += bytes;
     this.backend.commit((error) => {
-      this.#waitingBytes -= bytes;
+      this.#inFlightBytes -= bytes;
       if (error === undefined) return;
       const text = `cannot store the snapshot: ${error.message}`;
       this.#failure ??= otherError(GrpcStatus.INTERNAL, text, { cause: error });

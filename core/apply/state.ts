@@ -40,7 +40,7 @@ export function* restoreState(state: State): Generator<number, RestoredState> {
     return yield* restoreAll(state);
   } catch (error) {
     if (!(error instanceof RosterError) || error.status === GrpcStatus.DATA_LOSS) throw error;
-    throw damaged(error.message, error);
+    throw corruptionError(error.message, error);
   }
 }
 
@@ -55,15 +55,15 @@ function* restoreAll({ backend, lessor, store }: State): Generator<number, Resto
   const applied = readApplied(backend);
   const pending = readSnapshotMark(backend);
   if (applied.index === 0 && store.revision > 1)
-    throw damaged('the database has revisions, but no record of the last applied entry');
+    throw corruptionError('the database has revisions, but no record of the last applied entry');
   if (pending !== undefined && (pending.index !== applied.index || pending.term !== applied.term)) {
-    throw damaged(
+    throw corruptionError(
       `the database is marked as a snapshot of entry ${pending.index}, but its last applied entry is ${applied.index}`,
     );
   }
   return { applied, pending };
 }
 
-function damaged(how: string, cause?: Error): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, `the store is damaged: ${how}`, cause === undefined ? {} : { cause });
+function corruptionError(detail: string, cause?: Error): RosterError {
+  return otherError(GrpcStatus.DATA_LOSS, `the store is damaged: ${detail}`, cause === undefined ? {} : { cause });
 }

@@ -9,9 +9,9 @@ import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../wire/messages.ts';
 import { deleteRangeOp, putOp } from './changes.ts';
-import { allHold } from './compare.ts';
-import { headerAt } from './header.ts';
-import { rangeResponse } from './range.ts';
+import { evaluateCompares } from './compare.ts';
+import { createHeader } from './header.ts';
+import { executeRange } from './range.ts';
 
 /** Whether both branches are empty or contain only ranges, which makes the transaction read-only. */
 export function isReadOnly(txn: TxnRequest): boolean {
@@ -36,22 +36,22 @@ type CheckedStore = Pick<KvStore, 'revision' | 'compactRevision' | 'range' | 'me
 /** Runs a read-only transaction (see {@link isReadOnly}). */
 export function readTxn(store: CheckedStore, txn: TxnRequest): TxnResponse | RosterError {
   assert(isReadOnly(txn), 'a transaction that may write goes through the log');
-  const branch = choose(store, txn);
-  const refusal = new Check(store, NO_LEASES).branch(branch);
-  if (refusal !== undefined) return refusal;
-  const responses = run(branch, { reader: store, writer: undefined, begin: store.revision });
-  return { header: headerAt(store.revision), succeeded: branch.succeeded, responses };
+  const branch = selectBranch(store, txn);
+  const error = new TxnValidator(store, NO_LEASES).checkBranch(branch);
+  if (error !== undefined) return error;
+  const responses = runBranch(branch, { reader: store, writer: undefined, begin: store.revision });
+  return { header: createHeader(store.revision), succeeded: branch.succeeded, responses };
 }
 
 /** Runs a transaction that may write, as a single revision. `txn` must have passed checkTxn. */
 export function applyTxn(store: KvStore, leases: Leases, txn: TxnRequest): TxnResponse | RosterError {
-  const branch = choose(store, txn);
-  const refusal = new Check(store, leases).branch(branch);
-  if (refusal !== undefined) return refusal;
+  const branch = selectBranch(store, txn);
+  const error = new TxnValidator(store, leases).checkBranch(branch);
+  if (error !== undefined) return error;
   const begin = store.revision;
   const writer = store.write();
-  const responses = run(branch, { reader: writer, writer, begin });
-  return { header: headerAt(writer.end()), succeeded: branch.succeeded, responses };
+  const responses = runBranch(branch, { reader: writer, writer, begin });
+  return { header: createHeader(writer.end()), succeeded: branch.succeeded, responses };
 }
 
 // ---- evaluating the compares
@@ -64,18 +64,18 @@ interface Branch {
   nested: readonly Branch[];
 }
 
-const NONE: readonly Branch[] = [];
+const NO_BRANCHES: readonly Branch[] = [];
 
-function choose(reader: KvReader, txn: TxnRequest): Branch {
-  const succeeded = allHold(reader, txn.compare);
+function selectBranch(reader: KvReader, txn: TxnRequest): Branch {
+  const succeeded = evaluateCompares(reader, txn.compare);
   const ops = succeeded ? txn.success : txn.failure;
   let nested: Branch[] | undefined;
   for (const { request_txn: inner } of ops) {
     if (inner === undefined) continue;
     nested ??= [];
-    nested.push(choose(reader, inner));
+    nested.push(selectBranch(reader, inner));
   }
-  return { succeeded, ops, nested: nested ?? NONE };
+  return { succeeded, ops, nested: nested ?? NO_BRANCHES };
 }
 
 // ---- validating
@@ -88,7 +88,7 @@ export interface Leases {
 const NO_LEASES: Leases = { has: () => false };
 
 /** Validates the chosen operations in the order in which they will run. */
-class Check {
+class TxnValidator {
   readonly #store: CheckedStore;
   readonly #leases: Leases;
   /** Keys at or after this key will have been deleted by an earlier operation. */
@@ -99,27 +99,27 @@ class Check {
     this.#leases = leases;
   }
 
-  branch(branch: Branch): RosterError | undefined {
+  checkBranch(branch: Branch): RosterError | undefined {
     let nested = 0;
     for (const op of branch.ops) {
-      let refusal: RosterError | undefined;
-      if (op.request_range !== undefined) refusal = this.#range(op.request_range);
-      else if (op.request_put !== undefined) refusal = this.#put(op.request_put);
-      else if (op.request_txn !== undefined) refusal = this.branch(branch.nested[nested++]!);
+      let error: RosterError | undefined;
+      if (op.request_range !== undefined) error = this.#checkRange(op.request_range);
+      else if (op.request_put !== undefined) error = this.#checkPut(op.request_put);
+      else if (op.request_txn !== undefined) error = this.checkBranch(branch.nested[nested++]!);
       else if (op.request_delete_range?.range_end === '\0') this.#noteDeleted(op.request_delete_range.key);
-      if (refusal !== undefined) return refusal;
+      if (error !== undefined) return error;
     }
     return undefined;
   }
 
-  #range({ revision }: RangeRequest): RosterError | undefined {
+  #checkRange({ revision }: RangeRequest): RosterError | undefined {
     if (revision > this.#store.revision) return rosterError('FutureRev');
     // Before the first compaction, the compact revision is -1, so a revision of -1 is still accepted as "latest".
     if (revision !== 0 && revision < this.#store.compactRevision) return rosterError('Compacted');
     return undefined;
   }
 
-  #put({ key, lease, ignore_value, ignore_lease }: PutRequest): RosterError | undefined {
+  #checkPut({ key, lease, ignore_value, ignore_lease }: PutRequest): RosterError | undefined {
     if (ignore_value || ignore_lease) {
       // A bounded delete never overlaps a put (overlap.ts), but an open-ended delete can. etcd panics mid-transaction
       // in that case.
@@ -137,7 +137,7 @@ class Check {
 
 // ---- running
 
-interface Run {
+interface TxnContext {
   reader: KvReader;
   /** Absent in a read-only transaction. */
   writer: KvWriter | undefined;
@@ -145,7 +145,7 @@ interface Run {
   begin: number;
 }
 
-function run(branch: Branch, context: Run): ResponseOp[] {
+function runBranch(branch: Branch, context: TxnContext): ResponseOp[] {
   let nested = 0;
   return branch.ops.map((op) => {
     if (op.request_txn !== undefined) return { response_txn: runNested(branch.nested[nested++]!, context) };
@@ -154,20 +154,20 @@ function run(branch: Branch, context: Run): ResponseOp[] {
 }
 
 /** The header of a nested transaction is present and empty, as in etcd. */
-function runNested(branch: Branch, context: Run): TxnResponse {
-  return { header: headerAt(0), succeeded: branch.succeeded, responses: run(branch, context) };
+function runNested(branch: Branch, context: TxnContext): TxnResponse {
+  return { header: createHeader(0), succeeded: branch.succeeded, responses: runBranch(branch, context) };
 }
 
-function runOp(op: RequestOp, { reader, writer, begin }: Run): ResponseOp {
-  if (op.request_range !== undefined) return { response_range: certain(rangeResponse(reader, op.request_range)) };
+function runOp(op: RequestOp, { reader, writer, begin }: TxnContext): ResponseOp {
+  if (op.request_range !== undefined) return { response_range: assertSuccess(executeRange(reader, op.request_range)) };
   assert(writer !== undefined, 'a read does not write');
-  if (op.request_put !== undefined) return { response_put: certain(putOp(writer, op.request_put)) };
+  if (op.request_put !== undefined) return { response_put: assertSuccess(putOp(writer, op.request_put)) };
   assert(op.request_delete_range !== undefined, 'unknown kind of operation');
   return { response_delete_range: deleteRangeOp(writer, op.request_delete_range, begin) };
 }
 
 /** Validated operations cannot fail, so a transaction is never partially applied. */
-function certain<T extends object>(result: T | RosterError): T {
+function assertSuccess<T extends object>(result: T | RosterError): T {
   assert(!(result instanceof RosterError), 'an operation of a checked transaction failed');
   return result;
 }

@@ -10,9 +10,9 @@ import type { Permission, Role, User } from '../wire/messages.ts';
 import type { UserCredentials } from '../wire/stored.ts';
 import { LoginTokens } from './login-tokens.ts';
 import { Permit, ROOT_ROLE } from './permit.ts';
-import { keyRange } from './ranges.ts';
+import { toKeyRange } from './ranges.ts';
 import {
-  byName,
+  compareNames,
   deleteRoleRow,
   deleteUserRow,
   readRecords,
@@ -28,7 +28,7 @@ export const ROOT_USER = 'root';
 export const AUTH_NAME_BYTES_MAX = BACKEND_KEY_BYTES_MAX;
 
 /** The result of a change: undefined on success, or the error that prevented the change. */
-export type Refusal = RosterError | undefined;
+export type MaybeError = RosterError | undefined;
 
 export class AuthStore {
   /**
@@ -87,17 +87,17 @@ export class AuthStore {
 
   /** Sorted in byte order. */
   userNames(): string[] {
-    return [...this.#users.keys()].sort(byName);
+    return [...this.#users.keys()].sort(compareNames);
   }
 
   roleNames(): string[] {
-    return [...this.#roles.keys()].sort(byName);
+    return [...this.#roles.keys()].sort(compareNames);
   }
 
   /** The permissions of user `name`; undefined if the user does not exist. */
   permit(name: string): Permit | undefined {
-    const known = this.#permits.get(name);
-    if (known !== undefined) return known;
+    const cached = this.#permits.get(name);
+    if (cached !== undefined) return cached;
     const user = this.#users.get(name);
     if (user === undefined) return undefined;
     const roles = user.roles.map((role) => this.#roles.get(role)).filter((role) => role !== undefined);
@@ -108,112 +108,112 @@ export class AuthStore {
 
   // ---- enabling and disabling
 
-  enable(): Refusal {
+  enable(): MaybeError {
     if (this.#enabled) return undefined;
     const root = this.#users.get(ROOT_USER);
     if (root === undefined) return rosterError('RootUserNotExist');
     if (!root.roles.includes(ROOT_ROLE)) return rosterError('RootRoleNotExist');
-    this.#switch(true);
+    this.#setEnabled(true);
     // As in etcd, enabling auth does not change the revision.
     this.onChange?.();
     return undefined;
   }
 
   /** Invalidates all tokens. */
-  disable(): Refusal {
+  disable(): MaybeError {
     if (!this.#enabled) return undefined;
-    this.#switch(false);
-    this.tokens.endAll();
-    this.#changed();
+    this.#setEnabled(false);
+    this.tokens.revokeAll();
+    this.#recordChange();
     return undefined;
   }
 
-  #switch(enabled: boolean): void {
+  #setEnabled(enabled: boolean): void {
     this.#enabled = enabled;
     writeEnabled(this.#backend, enabled);
   }
 
   // ---- users
 
-  addUser({ name, password_hash, no_password }: UserCredentials): Refusal {
+  addUser({ name, password_hash, no_password }: UserCredentials): MaybeError {
     if (name === '') return rosterError('UserEmpty');
     if (this.#users.has(name)) return rosterError('UserAlreadyExist');
-    if (utf8Length(name) > AUTH_NAME_BYTES_MAX) return nameTooLong('user');
+    if (utf8Length(name) > AUTH_NAME_BYTES_MAX) return nameTooLongError('user');
     const password = no_password ? new Uint8Array(0) : password_hash;
     this.#putUser({ name, password, roles: [], options: { no_password } });
-    this.#changed();
+    this.#recordChange();
     return undefined;
   }
 
-  deleteUser(name: string): Refusal {
+  deleteUser(name: string): MaybeError {
     if (this.#enabled && name === ROOT_USER) return rosterError('InvalidAuthMgmt');
     if (!this.#users.delete(name)) return rosterError('UserNotFound');
     deleteUserRow(this.#backend, name);
-    this.tokens.endOf(name);
-    this.#changed();
+    this.tokens.revokeForUser(name);
+    this.#recordChange();
     return undefined;
   }
 
   /** A user created without a password cannot be given one. */
-  changePassword({ name, password_hash }: UserCredentials): Refusal {
+  changePassword({ name, password_hash }: UserCredentials): MaybeError {
     const user = this.#users.get(name);
     if (user === undefined) return rosterError('UserNotFound');
     const password = user.options?.no_password === true ? new Uint8Array(0) : password_hash;
     this.#putUser({ ...user, password });
-    this.tokens.endOf(name);
-    this.#changed();
+    this.tokens.revokeForUser(name);
+    this.#recordChange();
     return undefined;
   }
 
   /** Granting a role twice is a no-op. The root role does not have to exist. */
-  grantRole(name: string, role: string): Refusal {
+  grantRole(name: string, role: string): MaybeError {
     const user = this.#users.get(name);
     if (user === undefined) return rosterError('UserNotFound');
     if (role !== ROOT_ROLE && !this.#roles.has(role)) return rosterError('RoleNotFound');
     if (user.roles.includes(role)) return undefined;
-    this.#putUser({ ...user, roles: [...user.roles, role].sort(byName) });
-    this.#changed();
+    this.#putUser({ ...user, roles: [...user.roles, role].sort(compareNames) });
+    this.#recordChange();
     return undefined;
   }
 
-  revokeRole(name: string, role: string): Refusal {
+  revokeRole(name: string, role: string): MaybeError {
     if (this.#enabled && name === ROOT_USER && role === ROOT_ROLE) return rosterError('InvalidAuthMgmt');
     const user = this.#users.get(name);
     if (user === undefined) return rosterError('UserNotFound');
     if (!user.roles.includes(role)) return rosterError('RoleNotGranted');
     this.#putUser({ ...user, roles: user.roles.filter((other) => other !== role) });
-    this.#changed();
+    this.#recordChange();
     return undefined;
   }
 
   // ---- roles
 
-  addRole(name: string): Refusal {
+  addRole(name: string): MaybeError {
     if (name === '') return rosterError('RoleEmpty');
     if (this.#roles.has(name)) return rosterError('RoleAlreadyExist');
-    if (utf8Length(name) > AUTH_NAME_BYTES_MAX) return nameTooLong('role');
+    if (utf8Length(name) > AUTH_NAME_BYTES_MAX) return nameTooLongError('role');
     this.#putRole({ name, keyPermission: [] });
-    this.#changed();
+    this.#recordChange();
     return undefined;
   }
 
   /** Also revokes the role from all users. */
-  deleteRole(name: string): Refusal {
+  deleteRole(name: string): MaybeError {
     if (this.#enabled && name === ROOT_ROLE) return rosterError('InvalidAuthMgmt');
     if (!this.#roles.delete(name)) return rosterError('RoleNotFound');
     deleteRoleRow(this.#backend, name);
     for (const user of this.#users.values()) {
       if (user.roles.includes(name)) this.#putUser({ ...user, roles: user.roles.filter((role) => role !== name) });
     }
-    this.#changed();
+    this.#recordChange();
     return undefined;
   }
 
   /** Granting a permission with the same key and range end as an existing one changes that permission's type. */
-  grantPermission(name: string, permission: Permission | undefined): Refusal {
+  grantPermission(name: string, permission: Permission | undefined): MaybeError {
     if (permission === undefined) return rosterError('PermissionNotGiven');
     const { key, range_end } = permission;
-    if (key === '' || keyRange(key, range_end) === undefined) return rosterError('InvalidAuthMgmt');
+    if (key === '' || toKeyRange(key, range_end) === undefined) return rosterError('InvalidAuthMgmt');
     const role = this.#roles.get(name);
     if (role === undefined) return rosterError('RoleNotFound');
     const keyPermission = [...role.keyPermission];
@@ -222,18 +222,18 @@ export class AuthStore {
     else keyPermission.push(permission);
     keyPermission.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
     this.#putRole({ name, keyPermission });
-    this.#changed();
+    this.#recordChange();
     return undefined;
   }
 
   /** Revokes the permission with exactly this key and range end. */
-  revokePermission(name: string, key: ByteString, rangeEnd: ByteString): Refusal {
+  revokePermission(name: string, key: ByteString, rangeEnd: ByteString): MaybeError {
     const role = this.#roles.get(name);
     if (role === undefined) return rosterError('RoleNotFound');
     const keyPermission = role.keyPermission.filter((each) => each.key !== key || each.range_end !== rangeEnd);
     if (keyPermission.length === role.keyPermission.length) return rosterError('PermissionNotGranted');
     this.#putRole({ name, keyPermission });
-    this.#changed();
+    this.#recordChange();
     return undefined;
   }
 
@@ -249,7 +249,7 @@ export class AuthStore {
     writeRole(this.#backend, role);
   }
 
-  #changed(): void {
+  #recordChange(): void {
     this.#revision++;
     writeRevision(this.#backend, this.#revision);
     this.#permits.clear();
@@ -257,7 +257,7 @@ export class AuthStore {
   }
 }
 
-function nameTooLong(what: 'user' | 'role'): RosterError {
+function nameTooLongError(what: 'user' | 'role'): RosterError {
   return otherError(
     GrpcStatus.INVALID_ARGUMENT,
     `etcdserver: the name of a ${what} is longer than ${AUTH_NAME_BYTES_MAX} bytes`,

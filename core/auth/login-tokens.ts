@@ -29,7 +29,7 @@ export interface LoginTokensLimits {
 /** A fleet that shares one user needs a token for each agent and renderer, and twice as many during a restart. */
 export const TOKEN_LIMITS: LoginTokensLimits = { total: 50_000, perUser: 20_000 };
 export const TOKEN_LIMITS_SINCE = '0.3.0';
-export const FORMER_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
+export const LEGACY_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
 
 export class LoginTokens {
   /** All members must change the limits at the same log entry. */
@@ -39,7 +39,7 @@ export class LoginTokens {
   readonly #byHash = new Map<ByteString, LoginToken>();
   readonly #byUser = new Map<string, Map<ByteString, LoginToken>>();
 
-  constructor(backend: Backend, limits: LoginTokensLimits = FORMER_TOKEN_LIMITS) {
+  constructor(backend: Backend, limits: LoginTokensLimits = LEGACY_TOKEN_LIMITS) {
     this.#backend = backend;
     this.limits = limits;
   }
@@ -58,7 +58,7 @@ export class LoginTokens {
     this.#backend = backend;
     this.#byHash.clear();
     this.#byUser.clear();
-    for (const token of tokens) this.#keep(token);
+    for (const token of tokens) this.#addToIndexes(token);
   }
 
   get size(): number {
@@ -84,8 +84,8 @@ export class LoginTokens {
   add(hash: ByteString, user: string, index: number): void {
     this.#remove(hash);
     this.#put({ hash, user, index, renewed: index, place: 0 });
-    const ofUser = this.#byUser.get(user)!;
-    if (ofUser.size > this.limits.perUser) this.#removeFirst(ofUser);
+    const userTokens = this.#byUser.get(user)!;
+    if (userTokens.size > this.limits.perUser) this.#removeFirst(userTokens);
     if (this.#byHash.size > this.limits.total) this.#removeFirst(this.#byHash);
   }
 
@@ -100,32 +100,32 @@ export class LoginTokens {
     }
   }
 
-  end(hashes: readonly ByteString[]): void {
+  revoke(hashes: readonly ByteString[]): void {
     for (const hash of hashes) this.#remove(hash);
   }
 
-  endOf(user: string): void {
+  revokeForUser(user: string): void {
     const tokens = this.#byUser.get(user);
-    if (tokens !== undefined) this.end([...tokens.keys()]);
+    if (tokens !== undefined) this.revoke([...tokens.keys()]);
   }
 
-  endAll(): void {
-    this.end([...this.#byHash.keys()]);
+  revokeAll(): void {
+    this.revoke([...this.#byHash.keys()]);
   }
 
   // ---- internals
 
   #put(token: LoginToken): void {
     const { hash, user, index, renewed, place } = token;
-    this.#keep(token);
+    this.#addToIndexes(token);
     this.#backend.put('auth', PREFIX + hash, encode(StoredToken, { user, index, renewed, place }));
   }
 
-  #keep(token: LoginToken): void {
+  #addToIndexes(token: LoginToken): void {
     this.#byHash.set(token.hash, token);
-    const ofUser = this.#byUser.get(token.user);
-    if (ofUser === undefined) this.#byUser.set(token.user, new Map([[token.hash, token]]));
-    else ofUser.set(token.hash, token);
+    const userTokens = this.#byUser.get(token.user);
+    if (userTokens === undefined) this.#byUser.set(token.user, new Map([[token.hash, token]]));
+    else userTokens.set(token.hash, token);
   }
 
   #removeFirst(tokens: ReadonlyMap<ByteString, LoginToken>): void {
@@ -139,9 +139,9 @@ export class LoginTokens {
     const token = this.#byHash.get(hash);
     if (token === undefined) return;
     this.#byHash.delete(hash);
-    const ofUser = this.#byUser.get(token.user)!;
-    ofUser.delete(hash);
-    if (ofUser.size === 0) this.#byUser.delete(token.user);
+    const userTokens = this.#byUser.get(token.user)!;
+    userTokens.delete(hash);
+    if (userTokens.size === 0) this.#byUser.delete(token.user);
     this.#backend.delete('auth', PREFIX + hash);
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../util/bytes.ts';
 import { type Permission, PermissionType, type Role } from '../wire/messages.ts';
-import { type KeyRange, keyRange, RangeSet } from './ranges.ts';
+import { type KeyRange, RangeSet, toKeyRange } from './ranges.ts';
 
 /** Users with this role have full access. It can be granted without being defined. */
 export const ROOT_ROLE = 'root';
@@ -13,7 +13,7 @@ export const BACKUP_ROLE = 'roster:backup';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
 
-export const EVERYTHING: readonly KeyRange[] = [{ from: '', to: undefined }];
+export const ALL_KEYS: readonly KeyRange[] = [{ from: '', to: undefined }];
 
 export class Permit {
   readonly user: string;
@@ -28,18 +28,18 @@ export class Permit {
     this.#roleNames = roleNames;
     this.isRoot = roleNames.includes(ROOT_ROLE);
     const permissions = roles.flatMap((role) => role.keyPermission);
-    this.#reads = rangesOf(permissions, READ);
-    this.#writes = rangesOf(permissions, WRITE);
+    this.#reads = buildRangeSet(permissions, READ);
+    this.#writes = buildRangeSet(permissions, WRITE);
   }
 
   /** The key ranges that the user can read. */
   get readable(): readonly KeyRange[] {
-    return this.isRoot ? EVERYTHING : this.#reads.ranges;
+    return this.isRoot ? ALL_KEYS : this.#reads.ranges;
   }
 
   /** The key ranges that the user can write. */
   get writable(): readonly KeyRange[] {
-    return this.isRoot ? EVERYTHING : this.#writes.ranges;
+    return this.isRoot ? ALL_KEYS : this.#writes.ranges;
   }
 
   hasRole(role: string): boolean {
@@ -61,11 +61,11 @@ export class Permit {
 }
 
 /** Permissions of an unknown type have no effect. */
-function rangesOf(permissions: readonly Permission[], type: number): RangeSet {
+function buildRangeSet(permissions: readonly Permission[], type: number): RangeSet {
   const ranges: KeyRange[] = [];
   for (const { permType, key, range_end } of permissions) {
     if (permType !== type && permType !== READWRITE) continue;
-    const range = keyRange(key, range_end);
+    const range = toKeyRange(key, range_end);
     if (range !== undefined) ranges.push(range);
   }
   return new RangeSet(ranges);

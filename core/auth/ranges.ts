@@ -17,7 +17,7 @@ export interface KeyRange {
  * Converts a permission's `key` and `range_end` ('' for a single key, "\0" for unbounded) to a range. Returns undefined
  * for an empty range, where the end is not greater than the key.
  */
-export function keyRange(key: ByteString, rangeEnd: ByteString): KeyRange | undefined {
+export function toKeyRange(key: ByteString, rangeEnd: ByteString): KeyRange | undefined {
   if (rangeEnd === OPEN_END) return { from: key, to: undefined };
   if (rangeEnd === '') return { from: key, to: `${key}\0` };
   return key < rangeEnd ? { from: key, to: rangeEnd } : undefined;
@@ -34,7 +34,7 @@ export class RangeSet {
   constructor(ranges: readonly KeyRange[]) {
     for (const { from, to } of [...ranges].sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0))) {
       const last = this.#to.length - 1;
-      if (last >= 0 && !isBelow(this.#to[last], from)) this.#to[last] = furthest(this.#to[last], to);
+      if (last >= 0 && !hasGap(this.#to[last], from)) this.#to[last] = maxEnd(this.#to[last], to);
       else {
         this.#from.push(from);
         this.#to.push(to);
@@ -57,7 +57,7 @@ export class RangeSet {
    * is contained if `key` is.
    */
   contains(key: ByteString, rangeEnd: ByteString): boolean {
-    const at = this.#lastFrom(key);
+    const at = this.#findInterval(key);
     if (at < 0) return false;
     const to = this.#to[at];
     if (rangeEnd === OPEN_END) return to === undefined;
@@ -67,7 +67,7 @@ export class RangeSet {
   }
 
   /** Index of the last interval that begins at or before `key`; -1 if there is none. */
-  #lastFrom(key: ByteString): number {
+  #findInterval(key: ByteString): number {
     let low = 0;
     let high = this.#from.length;
     while (low < high) {
@@ -80,11 +80,11 @@ export class RangeSet {
 }
 
 /** Whether there is a gap between an interval that ends at `to` and one that begins at `from`. */
-function isBelow(to: ByteString | undefined, from: ByteString): boolean {
+function hasGap(to: ByteString | undefined, from: ByteString): boolean {
   return to !== undefined && to < from;
 }
 
-function furthest(a: ByteString | undefined, b: ByteString | undefined): ByteString | undefined {
+function maxEnd(a: ByteString | undefined, b: ByteString | undefined): ByteString | undefined {
   if (a === undefined || b === undefined) return undefined;
   return a > b ? a : b;
 }

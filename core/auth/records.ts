@@ -21,7 +21,7 @@ export interface AuthRecords {
 /** Throws a DATA_LOSS RosterError if a row is corrupt. */
 export function readRecords(backend: Backend): AuthRecords {
   const enabled = backend.get('auth', ENABLED);
-  if (enabled !== undefined && enabled.length !== 1) throw damaged('the auth enabled flag');
+  if (enabled !== undefined && enabled.length !== 1) throw corruptionError('the auth enabled flag');
   const users: User[] = [];
   backend.scan('authUsers', '', undefined, (key, value) => {
     users.push(readRow(User, key, value, 'a user'));
@@ -47,28 +47,28 @@ export function writeRevision(backend: Backend, revision: number): void {
 }
 
 export function writeUser(backend: Backend, user: User): void {
-  backend.put('authUsers', rowKey(user.name), encode(User, user));
+  backend.put('authUsers', encodeNameKey(user.name), encode(User, user));
 }
 
 export function writeRole(backend: Backend, role: Role): void {
-  backend.put('authRoles', rowKey(role.name), encode(Role, role));
+  backend.put('authRoles', encodeNameKey(role.name), encode(Role, role));
 }
 
 export function deleteUserRow(backend: Backend, name: string): void {
-  backend.delete('authUsers', rowKey(name));
+  backend.delete('authUsers', encodeNameKey(name));
 }
 
 export function deleteRoleRow(backend: Backend, name: string): void {
-  backend.delete('authRoles', rowKey(name));
+  backend.delete('authRoles', encodeNameKey(name));
 }
 
-export function rowKey(name: string): ByteString {
+export function encodeNameKey(name: string): ByteString {
   return utf8ToByteString(name);
 }
 
 /** Orders names by their UTF-8 bytes, as in etcd's responses. */
-export function byName(a: string, b: string): number {
-  const [x, y] = [rowKey(a), rowKey(b)];
+export function compareNames(a: string, b: string): number {
+  const [x, y] = [encodeNameKey(a), encodeNameKey(b)];
   if (x === y) return 0;
   return x < y ? -1 : 1;
 }
@@ -81,11 +81,11 @@ function readRow<T extends { name: string }>(
 ): T {
   try {
     const row = decode(type, value);
-    if (rowKey(row.name) === key) return row;
+    if (encodeNameKey(row.name) === key) return row;
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
   }
-  throw damaged(what);
+  throw corruptionError(what);
 }
 
 function readRevision(bytes: Uint8Array | undefined): number {
@@ -94,9 +94,9 @@ function readRevision(bytes: Uint8Array | undefined): number {
     const revision = Number(new DataView(bytes.buffer, bytes.byteOffset, 8).getBigUint64(0));
     if (Number.isSafeInteger(revision) && revision >= FIRST_REVISION) return revision;
   }
-  throw damaged('the auth revision');
+  throw corruptionError('the auth revision');
 }
 
-function damaged(what: string): RosterError {
+function corruptionError(what: string): RosterError {
   return otherError(GrpcStatus.DATA_LOSS, `the store is damaged: ${what} cannot be read`);
 }

@@ -16,7 +16,7 @@ export const RESET_RETRY_MS = 7_000;
 /** Maximum number of leases examined per `take` call. */
 export const CHECKPOINT_SCAN_MAX = 2_000;
 /** Maximum number of in-flight proposals tracked per lease. Beyond this, they are merged into one. */
-export const UNSETTLED_MAX = 8;
+export const IN_FLIGHT_PROPOSALS_MAX = 8;
 
 export interface CheckpointedLease {
   readonly id: bigint;
@@ -27,7 +27,7 @@ export interface CheckpointedLease {
 }
 
 /** A proposed checkpoint that has not been applied yet. */
-interface Proposed {
+interface CheckpointProposal {
   seconds: number;
   atMs: number;
 }
@@ -39,7 +39,7 @@ export class Checkpoints<Lease extends CheckpointedLease> {
   /** Renewed leases for which the log still records a shorter TTL. */
   readonly #resets = new Set<Lease>();
   /** In proposal order, which is also log order. */
-  readonly #unsettled = new Map<Lease, Proposed[]>();
+  readonly #inFlight = new Map<Lease, CheckpointProposal[]>();
 
   constructor(intervalMs: number) {
     assert(intervalMs > 0, 'the checkpoint interval must be above 0');
@@ -53,48 +53,48 @@ export class Checkpoints<Lease extends CheckpointedLease> {
   clear(): void {
     this.#aging.clear();
     this.#resets.clear();
-    this.#unsettled.clear();
+    this.#inFlight.clear();
   }
 
   /** Starts tracking `lease` on the leader. */
-  begin(lease: Lease, nowMs: number): void {
+  track(lease: Lease, nowMs: number): void {
     if (this.#isLong(lease)) this.#aging.set(lease, nowMs);
   }
 
   /** Stops tracking a revoked lease. */
-  end(lease: Lease): void {
+  untrack(lease: Lease): void {
     this.#aging.delete(lease);
     this.#resets.delete(lease);
-    this.#unsettled.delete(lease);
+    this.#inFlight.delete(lease);
   }
 
   /** Records a renewal that the log must reflect. Returns the TTL, in seconds, that can already be guaranteed. */
-  renewed(lease: Lease, nowMs: number): number {
+  onRenewed(lease: Lease, nowMs: number): number {
     // Fast path: nearly all leases are short and have no checkpoints.
     if (!this.#isLong(lease) && lease.checkpointSeconds === 0) return lease.ttlSeconds;
     this.#aging.delete(lease);
-    this.begin(lease, nowMs);
+    this.track(lease, nowMs);
     const seconds = this.guaranteedSeconds(lease);
-    if (seconds < lease.ttlSeconds && !this.#resetting(lease, nowMs)) this.#resets.add(lease);
+    if (seconds < lease.ttlSeconds && !this.#isResetInFlight(lease, nowMs)) this.#resets.add(lease);
     return seconds;
   }
 
   /** Returns the minimum TTL that a future leader would grant the lease. */
   guaranteedSeconds(lease: Lease): number {
     let least = lease.checkpointSeconds > 0 ? lease.checkpointSeconds : lease.ttlSeconds;
-    for (const { seconds } of this.#unsettled.get(lease) ?? []) if (seconds > 0) least = Math.min(least, seconds);
+    for (const { seconds } of this.#inFlight.get(lease) ?? []) if (seconds > 0) least = Math.min(least, seconds);
     return least;
   }
 
   /**
    * Called when one of this leader's checkpoints is applied. Earlier proposals have been either applied or rejected.
    */
-  applied(lease: Lease, seconds: number): void {
-    const proposed = this.#unsettled.get(lease);
+  onApplied(lease: Lease, seconds: number): void {
+    const proposed = this.#inFlight.get(lease);
     const at = proposed?.findIndex((each) => each.seconds === seconds) ?? -1;
     if (proposed === undefined || at < 0) return;
     proposed.splice(0, at + 1);
-    if (proposed.length === 0) this.#unsettled.delete(lease);
+    if (proposed.length === 0) this.#inFlight.delete(lease);
   }
 
   /**
@@ -108,9 +108,9 @@ export class Checkpoints<Lease extends CheckpointedLease> {
       this.#resets.delete(lease);
       taken.push(this.#propose(lease, 0, nowMs));
     }
-    let looked = 0;
+    let scanned = 0;
     for (const [lease, measuredMs] of this.#aging) {
-      if (taken.length >= limit || looked++ === CHECKPOINT_SCAN_MAX || measuredMs + this.#intervalMs > nowMs) break;
+      if (taken.length >= limit || scanned++ === CHECKPOINT_SCAN_MAX || measuredMs + this.#intervalMs > nowMs) break;
       this.#aging.delete(lease);
       const leftMs = lease.expiresAtMs - nowMs;
       if (leftMs <= 0) continue;
@@ -127,20 +127,20 @@ export class Checkpoints<Lease extends CheckpointedLease> {
   }
 
   /** Whether a reset to the full TTL is in flight. */
-  #resetting(lease: Lease, nowMs: number): boolean {
-    const last = this.#unsettled.get(lease)?.at(-1);
+  #isResetInFlight(lease: Lease, nowMs: number): boolean {
+    const last = this.#inFlight.get(lease)?.at(-1);
     return last !== undefined && last.seconds === 0 && last.atMs + RESET_RETRY_MS > nowMs;
   }
 
   #propose(lease: Lease, seconds: number, atMs: number): LeaseCheckpoint {
-    const proposed = this.#unsettled.get(lease) ?? [];
-    if (proposed.length === UNSETTLED_MAX) {
+    const proposed = this.#inFlight.get(lease) ?? [];
+    if (proposed.length === IN_FLIGHT_PROPOSALS_MAX) {
       const least = this.guaranteedSeconds(lease);
       proposed.length = 0;
       if (least < lease.ttlSeconds) proposed.push({ seconds: least, atMs });
     }
     proposed.push({ seconds, atMs });
-    this.#unsettled.set(lease, proposed);
+    this.#inFlight.set(lease, proposed);
     return { ID: lease.id, remaining_TTL: seconds };
   }
 }

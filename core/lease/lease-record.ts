@@ -4,13 +4,13 @@ import { decode, encode } from '../wire/binary.ts';
 import { StoredLease } from '../wire/stored.ts';
 
 /** Encodes the ID as big-endian two's complement, so that negative IDs also work. */
-export function leaseKey(id: bigint): ByteString {
+export function encodeLeaseKey(id: bigint): ByteString {
   let key = '';
   for (let shift = 56n; shift >= 0n; shift -= 8n) key += String.fromCharCode(Number((id >> shift) & 0xffn));
   return key;
 }
 
-export function leaseValue(lease: StoredLease): Uint8Array {
+export function encodeLeaseValue(lease: StoredLease): Uint8Array {
   return encode(StoredLease, lease);
 }
 

@@ -12,7 +12,7 @@ import type { ByteString } from '../util/bytes.ts';
 import { Heap, NOT_IN_HEAP } from '../util/heap.ts';
 import type { LeaseCheckpoint } from '../wire/stored.ts';
 import { CHECKPOINT_INTERVAL_MS, Checkpoints } from './checkpoints.ts';
-import { leaseKey, leaseValue, readLease } from './lease-record.ts';
+import { encodeLeaseKey, encodeLeaseValue, readLease } from './lease-record.ts';
 import { ReconnectGrace } from './reconnect-grace.ts';
 import { spreadExpiries } from './spread.ts';
 
@@ -43,7 +43,7 @@ export interface GrantedLease {
 }
 
 /** The data for a LeaseTimeToLive response. */
-export interface LeaseLife {
+export interface LeaseTtlInfo {
   /**
    * Whole seconds remaining; 0 or less if the lease has expired and is being revoked. On a follower, this is the TTL
    * that a new leader would grant.
@@ -89,7 +89,7 @@ export class Lessor implements KeyLeases {
   readonly #minTtlSeconds: number;
   readonly #retryIntervalMs: number;
   readonly #leases = new Map<bigint, Lease>();
-  readonly #leaseOf = new Map<ByteString, Lease>();
+  readonly #leaseByKey = new Map<ByteString, Lease>();
   readonly #due = new Heap<Lease>((a, b) => a.dueMs < b.dueMs);
   readonly #checkpoints: Checkpoints<Lease>;
   #primary = false;
@@ -130,8 +130,8 @@ export class Lessor implements KeyLeases {
     if (this.#leases.has(id)) return rosterError('LeaseExist');
     const lease = new Lease(id, Math.max(Number(ttlSeconds), minTtlSeconds), 0);
     this.#leases.set(id, lease);
-    if (this.#primary) this.#startCounting(lease, this.#clock.nowMs());
-    this.#store(lease);
+    if (this.#primary) this.#startCountdown(lease, this.#clock.nowMs());
+    this.#persist(lease);
     return { id, ttlSeconds: lease.ttlSeconds };
   }
 
@@ -141,10 +141,10 @@ export class Lessor implements KeyLeases {
     if (lease === undefined) return rosterError('LeaseNotFound');
     this.#leases.delete(id);
     if (this.#due.has(lease)) this.#due.remove(lease);
-    this.#checkpoints.end(lease);
-    this.#backend.delete('lease', leaseKey(id));
+    this.#checkpoints.untrack(lease);
+    this.#backend.delete('lease', encodeLeaseKey(id));
     const keys = [...lease.keys].sort();
-    for (const key of keys) this.#leaseOf.delete(key);
+    for (const key of keys) this.#leaseByKey.delete(key);
     return keys;
   }
 
@@ -168,7 +168,7 @@ export class Lessor implements KeyLeases {
       lease.dueMs = lease.expiresAtMs;
       this.#due.update(lease);
     }
-    return this.#checkpoints.renewed(lease, now);
+    return this.#checkpoints.onRenewed(lease, now);
   }
 
   /**
@@ -187,17 +187,17 @@ export class Lessor implements KeyLeases {
     const lease = this.#leases.get(ID);
     if (lease === undefined) return;
     lease.checkpointSeconds = Math.min(Math.max(0, seconds), lease.ttlSeconds);
-    this.#store(lease);
-    if (this.#primary) this.#checkpoints.applied(lease, seconds);
+    this.#persist(lease);
+    if (this.#primary) this.#checkpoints.onApplied(lease, seconds);
   }
 
   /** The keys attached to a lease, unordered; empty if it does not exist. Do not keep a reference. */
-  keysOf(id: bigint): ReadonlySet<ByteString> {
+  getKeys(id: bigint): ReadonlySet<ByteString> {
     return this.#leases.get(id)?.keys ?? NO_KEYS;
   }
 
   /** Returns `undefined` if the lease does not exist. */
-  timeToLive(id: bigint): LeaseLife | undefined {
+  timeToLive(id: bigint): LeaseTtlInfo | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
     return {
@@ -209,7 +209,7 @@ export class Lessor implements KeyLeases {
 
   #remainingSeconds(lease: Lease): number {
     if (!this.#primary) return lease.startSeconds;
-    const seconds = wholeSeconds(this.#expiryMs(lease) - this.#clock.nowMs());
+    const seconds = toWholeSeconds(this.#expiryMs(lease) - this.#clock.nowMs());
     const guaranteed = this.#checkpoints.guaranteedSeconds(lease);
     return guaranteed < lease.ttlSeconds ? Math.min(seconds, guaranteed) : seconds;
   }
@@ -224,23 +224,23 @@ export class Lessor implements KeyLeases {
   attach(lease: bigint, key: ByteString): void {
     const to = this.#leases.get(lease);
     assert(to !== undefined, 'a key is attached to a lease that exists');
-    const from = this.#leaseOf.get(key);
+    const from = this.#leaseByKey.get(key);
     if (from === to) return;
     from?.keys.delete(key);
     to.keys.add(key);
-    this.#leaseOf.set(key, to);
+    this.#leaseByKey.set(key, to);
   }
 
   detach(key: ByteString): void {
-    const from = this.#leaseOf.get(key);
+    const from = this.#leaseByKey.get(key);
     if (from === undefined) return;
     from.keys.delete(key);
-    this.#leaseOf.delete(key);
+    this.#leaseByKey.delete(key);
   }
 
   /** Returns the ID of the lease that `key` is attached to, or 0n if there is none. */
-  leaseOf(key: ByteString): bigint {
-    return this.#leaseOf.get(key)?.id ?? 0n;
+  getLeaseId(key: ByteString): bigint {
+    return this.#leaseByKey.get(key)?.id ?? 0n;
   }
 
   // ---- expiry
@@ -266,7 +266,7 @@ export class Lessor implements KeyLeases {
       lease.dueMs = lease.expiresAtMs;
       if (!primary) continue;
       this.#due.push(lease);
-      this.#checkpoints.begin(lease, now);
+      this.#checkpoints.track(lease, now);
     }
   }
 
@@ -278,7 +278,7 @@ export class Lessor implements KeyLeases {
     const ids: bigint[] = [];
     if (!this.#primary) return ids;
     const now = this.#clock.nowMs();
-    for (let looked = 0; looked < EXPIRY_SCAN_MAX && ids.length < limit; looked++) {
+    for (let scanned = 0; scanned < EXPIRY_SCAN_MAX && ids.length < limit; scanned++) {
       const lease = this.#due.peek();
       if (lease === undefined || lease.dueMs > now) break;
       const expiryMs = this.#expiryMs(lease);
@@ -314,7 +314,8 @@ export class Lessor implements KeyLeases {
           return false;
         }
         const { ID, TTL, remaining_TTL } = readLease(value);
-        if (leaseKey(ID) !== key) throw otherError(GrpcStatus.DATA_LOSS, 'the store is damaged: corrupt lease record');
+        if (encodeLeaseKey(ID) !== key)
+          throw otherError(GrpcStatus.DATA_LOSS, 'the store is damaged: corrupt lease record');
         this.#leases.set(ID, new Lease(ID, TTL, remaining_TTL));
         return true;
       });
@@ -323,16 +324,16 @@ export class Lessor implements KeyLeases {
     }
   }
 
-  #startCounting(lease: Lease, now: number): void {
+  #startCountdown(lease: Lease, now: number): void {
     lease.expiresAtMs = now + lease.startSeconds * 1000;
     lease.dueMs = lease.expiresAtMs;
     this.#due.push(lease);
-    this.#checkpoints.begin(lease, now);
+    this.#checkpoints.track(lease, now);
   }
 
-  #store({ id, ttlSeconds, checkpointSeconds }: Lease): void {
+  #persist({ id, ttlSeconds, checkpointSeconds }: Lease): void {
     const stored = { ID: id, TTL: ttlSeconds, remaining_TTL: checkpointSeconds };
-    this.#backend.put('lease', leaseKey(id), leaseValue(stored));
+    this.#backend.put('lease', encodeLeaseKey(id), encodeLeaseValue(stored));
   }
 }
 
@@ -343,6 +344,6 @@ function byExpiry(a: Lease, b: Lease): number {
 }
 
 /** Truncates toward zero, as etcd does, so less than a second overdue is still 0. */
-function wholeSeconds(ms: number): number {
+function toWholeSeconds(ms: number): number {
   return Math.trunc(ms / 1000) + 0;
 }

@@ -5,14 +5,14 @@
  */
 import type { HardState } from '../wire/stored.ts';
 import type { LogDisk } from './disk.ts';
-import { SEGMENT_HEADER_BYTES, segmentName } from './format.ts';
+import { formatSegmentName, SEGMENT_HEADER_BYTES } from './format.ts';
 import { openWal } from './open.ts';
 import { type EmptyLog, type Recovered, type RecoverOptions, type RecoverProgress, recover } from './recover.ts';
-import { type LogDamage, logDamage } from './verdict.ts';
+import { createLogDamage, type LogDamage } from './verdict.ts';
 import type { Wal, WalOptions } from './wal.ts';
 
 /** The last entry included in a snapshot. */
-export interface SnapshotPlace {
+export interface SnapshotPosition {
   readonly index: number;
   readonly term: number;
 }
@@ -20,7 +20,7 @@ export interface SnapshotPlace {
 /** The result of `recover`, plus the remaining startup work. */
 export interface RecoveredForState extends Recovered {
   /** Set if {@link openForState} must drop the log, because the state is ahead of it. */
-  readonly resetTo: SnapshotPlace | undefined;
+  readonly resetTo: SnapshotPosition | undefined;
 }
 
 /** A node's initial log state (RecoveredLog in core/node). */
@@ -44,7 +44,7 @@ export interface OpenLog {
 export function* recoverForState(
   disk: LogDisk,
   options: RecoverOptions,
-  mark: SnapshotPlace | undefined,
+  mark: SnapshotPosition | undefined,
 ): Generator<RecoverProgress, EmptyLog | RecoveredForState | LogDamage> {
   if (mark === undefined) {
     const found = yield* recover(disk, options);
@@ -53,10 +53,12 @@ export function* recoverForState(
   const { appliedIndex: _reached, ...anyState } = options;
   const found = yield* recover(disk, anyState);
   if (found.kind === 'empty') {
-    return logDamage('missing-segment', '', 0, 'there are no log files, but the database is not empty');
+    return createLogDamage('missing-segment', '', 0, 'there are no log files, but the database is not empty');
   }
   if (found.kind === 'damaged') return found;
-  return checkAgainst(found, mark) ?? { ...found, resetTo: includes(found, mark) ? undefined : mark };
+  return (
+    checkAgainstSnapshot(found, mark) ?? { ...found, resetTo: containsSnapshotEntry(found, mark) ? undefined : mark }
+  );
 }
 
 /** Opens the log found by {@link recoverForState}. When `done` is called, the log matches the state. */
@@ -72,7 +74,7 @@ export function openForState(
     else if (resetTo === undefined) done(undefined, { wal, start: { hardState, prevIndex, prevTerm, entries } });
     else {
       const { index, term } = resetTo;
-      const after = hardStateAfter(hardState, resetTo);
+      const after = computeHardStateAfterSnapshot(hardState, resetTo);
       wal.reset(index, term, after, (failure) => {
         const start = { hardState: after, prevIndex: index, prevTerm: term, entries: [] };
         if (failure !== undefined) done(failure);
@@ -83,7 +85,7 @@ export function openForState(
 }
 
 /** The term of entry `index`, or `undefined` if the log does not have it. */
-function termOf({ prevIndex, prevTerm, entries }: Recovered, index: number): number | undefined {
+function findTerm({ prevIndex, prevTerm, entries }: Recovered, index: number): number | undefined {
   return index === prevIndex ? prevTerm : entries[index - prevIndex - 1]?.term;
 }
 
@@ -91,30 +93,30 @@ function termOf({ prevIndex, prevTerm, entries }: Recovered, index: number): num
  * Whether the log contains the snapshot's last entry and therefore matches the snapshot up to that entry (Raft paper,
  * 5.3).
  */
-function includes(found: Recovered, mark: SnapshotPlace): boolean {
-  return termOf(found, mark.index) === mark.term;
+function containsSnapshotEntry(found: Recovered, mark: SnapshotPosition): boolean {
+  return findTerm(found, mark.index) === mark.term;
 }
 
 /**
  * Detects states that a crash during installation cannot produce, because the mark is removed before the log is
  * truncated past it.
  */
-function checkAgainst(found: Recovered, mark: SnapshotPlace): LogDamage | undefined {
-  const file = segmentName(found.segments[0]!.number);
+function checkAgainstSnapshot(found: Recovered, mark: SnapshotPosition): LogDamage | undefined {
+  const file = formatSegmentName(found.segments[0]!.number);
   if (found.prevIndex > mark.index) {
     const text = `the log begins after entry ${found.prevIndex}, but the database ends with entry ${mark.index}`;
-    return logDamage('gap-after-database', file, SEGMENT_HEADER_BYTES, text);
+    return createLogDamage('gap-after-database', file, SEGMENT_HEADER_BYTES, text);
   }
-  const term = termOf(found, mark.index);
+  const term = findTerm(found, mark.index);
   if (mark.index <= found.hardState.commit && term !== mark.term) {
     const text = `entry ${mark.index} was committed with term ${term}, but the database records term ${mark.term}`;
-    return logDamage('inconsistent', file, SEGMENT_HEADER_BYTES, text);
+    return createLogDamage('inconsistent', file, SEGMENT_HEADER_BYTES, text);
   }
   return undefined;
 }
 
 /** A vote is valid only for its term. If the term is new to the log, this member has not voted in it. */
-function hardStateAfter(before: HardState, { index, term }: SnapshotPlace): HardState {
+function computeHardStateAfterSnapshot(before: HardState, { index, term }: SnapshotPosition): HardState {
   const vote = term > before.term ? 0n : before.vote;
   return { ...before, term: Math.max(before.term, term), vote, commit: index };
 }

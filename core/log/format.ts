@@ -83,16 +83,16 @@ export interface FrameState {
   readonly prevTerm: number;
 }
 
-const NUMBERED = /^([0-9a-f]{13})\.wal$/;
+const SEGMENT_NAME_PATTERN = /^([0-9a-f]{13})\.wal$/;
 
 /** Returns the file name of segment `number`. Names sort in numeric order. */
-export function segmentName(number: number): string {
+export function formatSegmentName(number: number): string {
   return `${number.toString(16).padStart(13, '0')}.wal`;
 }
 
 /** The number in a segment's file name; undefined for other files. */
-export function segmentNumber(name: string): number | undefined {
-  const digits = NUMBERED.exec(name)?.[1];
+export function parseSegmentNumber(name: string): number | undefined {
+  const digits = SEGMENT_NAME_PATTERN.exec(name)?.[1];
   return digits === undefined ? undefined : Number.parseInt(digits, 16);
 }
 
@@ -100,7 +100,7 @@ export function segmentNumber(name: string): number | undefined {
  * Returns the offset of the seal's copy (the witness) in a segment of `sizeBytes`, as far from the seal as possible. If
  * the disk loses the page with the last record and the seal, the copy is the only evidence that they existed.
  */
-export function witnessOffset(sizeBytes: number): number {
+export function getWitnessOffset(sizeBytes: number): number {
   const last = sizeBytes - FRAME_BYTES_MIN;
   return last - (last % FRAME_ALIGNMENT_BYTES);
 }
@@ -109,7 +109,7 @@ export function alignFrame(bytes: number): number {
   return Math.ceil(bytes / FRAME_ALIGNMENT_BYTES) * FRAME_ALIGNMENT_BYTES;
 }
 
-export function viewOf(bytes: Uint8Array): DataView {
+export function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
@@ -123,15 +123,15 @@ function getNumber(view: DataView, at: number): number {
 }
 
 /** Computes the seed for all frame checksums in this log. */
-export function frameSeed(identity: WalIdentity, crc32: Crc32): number {
+export function computeFrameSeed(identity: WalIdentity, crc32: Crc32): number {
   const bytes = new Uint8Array(8);
-  viewOf(bytes).setBigUint64(0, identity.nonce, true);
+  toDataView(bytes).setBigUint64(0, identity.nonce, true);
   return crc32(bytes);
 }
 
 export function encodeSegmentHeader(header: SegmentHeader, crc32: Crc32): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
-  const view = viewOf(bytes);
+  const view = toDataView(bytes);
   view.setUint32(0, SEGMENT_MAGIC_LOW, true);
   view.setUint32(4, SEGMENT_MAGIC_HIGH, true);
   view.setUint32(8, header.version, true);
@@ -147,7 +147,7 @@ export function encodeSegmentHeader(header: SegmentHeader, crc32: Crc32): Uint8A
 /** Returns undefined on a checksum mismatch. The layout is the same in all format versions. */
 export function decodeSegmentHeader(bytes: Uint8Array, crc32: Crc32): SegmentHeader | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined;
-  const view = viewOf(bytes);
+  const view = toDataView(bytes);
   if (view.getUint32(0, true) !== SEGMENT_MAGIC_LOW || view.getUint32(4, true) !== SEGMENT_MAGIC_HIGH) return undefined;
   if (view.getUint32(60, true) !== crc32(bytes.subarray(0, 60))) return undefined;
   return {
@@ -163,7 +163,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, crc32: Crc32): SegmentHea
 }
 
 /** A frame's position and the previous frame's checksum. */
-export interface FramePlace {
+export interface FramePosition {
   readonly segment: number;
   readonly sequence: number;
   readonly chain: number;
@@ -172,23 +172,23 @@ export interface FramePlace {
 /**
  * Fills in the header of the frame in `bytes` (header, state, and entries, without padding) and returns its checksum.
  */
-export function sealFrame(
+export function encodeFrameHeader(
   bytes: Uint8Array,
   view: DataView,
   kind: FrameKind,
   refilling: boolean,
-  place: FramePlace,
+  position: FramePosition,
   seed: number,
   crc32: Crc32,
 ): number {
   const mark = refilling ? kind | REFILLING_BIT : kind;
   view.setUint32(0, FRAME_MAGIC, true);
-  view.setUint32(8, place.segment, true);
+  view.setUint32(8, position.segment, true);
   view.setUint32(12, bytes.length - FRAME_HEADER_BYTES, true);
-  view.setUint32(16, place.sequence % TWO_32, true);
-  view.setUint32(20, (mark << 24) | (place.sequence / TWO_32), true);
+  view.setUint32(16, position.sequence % TWO_32, true);
+  view.setUint32(20, (mark << 24) | (position.sequence / TWO_32), true);
   view.setUint32(24, crc32(bytes.subarray(FRAME_HEADER_BYTES)), true);
-  view.setUint32(28, place.chain, true);
+  view.setUint32(28, position.chain, true);
   const crc = crc32(bytes.subarray(8, FRAME_HEADER_BYTES), seed);
   view.setUint32(4, crc, true);
   return crc;
@@ -244,7 +244,7 @@ export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry
  * is malformed, which a disk error cannot cause.
  */
 export function decodePayload(payload: Uint8Array): { state: FrameState; entries: Entry[] } | undefined {
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   const hardState = { term: getNumber(view, 0), vote: view.getBigUint64(8, true), commit: getNumber(view, 16) };
   const state = { hardState, prevIndex: getNumber(view, 24), prevTerm: getNumber(view, 32) };
   const entries: Entry[] = [];

@@ -9,12 +9,12 @@ import {
   alignFrame,
   ENTRY_HEADER_BYTES,
   encodeEntry,
+  encodeFrameHeader,
   encodeFrameState,
   FRAME_BYTES_MIN,
   FrameKind,
-  type FramePlace,
-  sealFrame,
-  viewOf,
+  type FramePosition,
+  toDataView,
 } from './format.ts';
 
 const INITIAL_BYTES = 64 * 1024;
@@ -22,7 +22,7 @@ const INITIAL_BYTES = 64 * 1024;
 export const FRAME_KEEP_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The size of `entries` in a frame. */
-export function entriesBytes(entries: readonly Entry[]): number {
+export function measureEntries(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.data.length;
   return bytes;
@@ -37,7 +37,7 @@ export class Frame {
   entryCount = 0;
   indexMax = 0;
   #bytes: Uint8Array = new Uint8Array(INITIAL_BYTES);
-  #view: DataView = viewOf(this.#bytes);
+  #view: DataView = toDataView(this.#bytes);
   #length = FRAME_BYTES_MIN;
   #prevIndex = 0;
   #prevTerm = 0;
@@ -73,7 +73,7 @@ export class Frame {
     assert(this.waiters.length === 0, 'log: a frame is reused while appends wait for it');
     if (this.#bytes.length > FRAME_KEEP_BYTES_MAX) {
       this.#bytes = new Uint8Array(INITIAL_BYTES);
-      this.#view = viewOf(this.#bytes);
+      this.#view = toDataView(this.#bytes);
     }
     this.kind = FrameKind.APPEND;
     this.hardState = hardState;
@@ -101,7 +101,7 @@ export class Frame {
     const grown = new Uint8Array(Math.max(needed, Math.min(this.#bytes.length * 2, FRAME_KEEP_BYTES_MAX)));
     grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;
-    this.#view = viewOf(grown);
+    this.#view = toDataView(grown);
   }
 
   /** Adds an entry. Call {@link reserve} first. */
@@ -112,7 +112,7 @@ export class Frame {
   }
 
   /** Completes the frame and pads it with zeros. Returns the frame's own buffer and its checksum. */
-  finish(place: FramePlace, seed: number, crc32: Crc32): { bytes: Uint8Array; crc: number } {
+  finish(position: FramePosition, seed: number, crc32: Crc32): { bytes: Uint8Array; crc: number } {
     this.reserve(0);
     const padded = alignFrame(this.#length);
     this.#bytes.fill(0, this.#length, padded);
@@ -123,7 +123,7 @@ export class Frame {
     });
     const bytes = this.#bytes.subarray(0, this.#length);
     const refilling = this.hardState.refilling !== undefined;
-    const crc = sealFrame(bytes, this.#view, this.kind, refilling, place, seed, crc32);
+    const crc = encodeFrameHeader(bytes, this.#view, this.kind, refilling, position, seed, crc32);
     return { bytes: this.#bytes.subarray(0, padded), crc };
   }
 }

@@ -6,16 +6,16 @@ import { GrpcStatus, RosterError } from '../errors.ts';
 import { AssertionError, assert } from '../util/assert.ts';
 import type { Done, LogDisk } from './disk.ts';
 import {
+  computeFrameSeed,
   encodeSegmentHeader,
   FIRST_CHAIN,
   FORMAT_VERSION,
   FRAME_BYTES_MIN,
   FrameKind,
-  frameSeed,
+  formatSegmentName,
+  getWitnessOffset,
   SEGMENT_HEADER_BYTES,
-  segmentName,
   type WalIdentity,
-  witnessOffset,
 } from './format.ts';
 import { Frame } from './frame.ts';
 import type { EmptyLog, Recovered } from './recover.ts';
@@ -30,7 +30,7 @@ export const SEGMENT_BYTES_MIN = 1024;
 /** The largest unit of storage that fails as a whole. */
 const PAGE_BYTES = 4096;
 
-export type Opened = (error: Error | undefined, wal: Wal | undefined) => void;
+export type OpenCallback = (error: Error | undefined, wal: Wal | undefined) => void;
 
 /** Creates an empty log when recovery found none. */
 export function createWal(
@@ -38,9 +38,9 @@ export function createWal(
   empty: EmptyLog,
   identity: WalIdentity,
   options: WalOptions,
-  done: Opened,
+  done: OpenCallback,
 ): void {
-  const segmentBytes = sizeOf(options);
+  const segmentBytes = resolveSegmentBytes(options);
   const header = { version: FORMAT_VERSION, number: 1, sizeBytes: segmentBytes, identity };
   const start: WalStart = {
     identity,
@@ -55,9 +55,9 @@ export function createWal(
   };
   const steps = [
     ...empty.leftovers.map((name) => (next: Done) => disk.remove(name, next)),
-    (next: Done) => disk.create(segmentName(1), segmentBytes, [encodeSegmentHeader(header, disk.crc32)], next),
+    (next: Done) => disk.create(formatSegmentName(1), segmentBytes, [encodeSegmentHeader(header, disk.crc32)], next),
   ];
-  inOrder(steps, (error) => {
+  runInOrder(steps, (error) => {
     if (error !== undefined) done(error, undefined);
     else done(undefined, new Wal(disk, start, options));
   });
@@ -69,14 +69,14 @@ export function createWal(
  * and that no later sync writes. The directory entries, the spare segment's header, and (unless the log was closed
  * cleanly) the verified part of the last segment are therefore rewritten before anything relies on them.
  */
-export function openWal(disk: LogDisk, recovered: Recovered, options: WalOptions, done: Opened): void {
-  const segmentBytes = sizeOf(options);
+export function openWal(disk: LogDisk, recovered: Recovered, options: WalOptions, done: OpenCallback): void {
+  const segmentBytes = resolveSegmentBytes(options);
   const steps = [
     (next: Done) => disk.syncNames(next),
     ...recovered.leftovers.map((name) => (next: Done) => disk.remove(name, next)),
     (next: Done) => rewriteSpareHeader(disk, recovered, next),
   ];
-  let start = startOf(recovered, segmentBytes);
+  let start = buildWalStart(recovered, segmentBytes);
   if (!recovered.tail.trusted) {
     steps.push((next) =>
       copyTail(disk, recovered, (error, segments) => {
@@ -85,20 +85,20 @@ export function openWal(disk: LogDisk, recovered: Recovered, options: WalOptions
       }),
     );
   }
-  inOrder(steps, (error) => {
+  runInOrder(steps, (error) => {
     if (error !== undefined) done(error, undefined);
     else done(undefined, new Wal(disk, start, options));
   });
 }
 
 /** The size of new segments. */
-export function sizeOf(options: WalOptions): number {
+export function resolveSegmentBytes(options: WalOptions): number {
   const segmentBytes = options.segmentBytes ?? SEGMENT_BYTES;
   assert(segmentBytes >= SEGMENT_BYTES_MIN && segmentBytes % 8 === 0, `log: segments of ${segmentBytes} bytes`);
   return segmentBytes;
 }
 
-function startOf(recovered: Recovered, segmentBytes: number): WalStart {
+function buildWalStart(recovered: Recovered, segmentBytes: number): WalStart {
   const terms = new TermRuns(recovered.prevIndex, recovered.prevTerm);
   for (const entry of recovered.entries) terms.append(entry.index, entry.term);
   const { identity, segments, spare, hardState, tail } = recovered;
@@ -107,10 +107,10 @@ function startOf(recovered: Recovered, segmentBytes: number): WalStart {
 }
 
 /** Runs the steps sequentially and stops at the first error. */
-export function inOrder(steps: readonly ((next: Done) => void)[], done: Done): void {
+export function runInOrder(steps: readonly ((next: Done) => void)[], done: Done): void {
   const [step, ...rest] = steps;
   if (step === undefined) done();
-  else step((error) => (error === undefined ? inOrder(rest, done) : done(error)));
+  else step((error) => (error === undefined ? runInOrder(rest, done) : done(error)));
 }
 
 function rewriteSpareHeader(disk: LogDisk, { spare, identity }: Recovered, next: Done): void {
@@ -119,10 +119,10 @@ function rewriteSpareHeader(disk: LogDisk, { spare, identity }: Recovered, next:
     return;
   }
   const header = encodeSegmentHeader({ version: FORMAT_VERSION, ...spare, identity }, disk.crc32);
-  disk.write(segmentName(spare.number), 0, header, { alone: false }, next);
+  disk.write(formatSegmentName(spare.number), 0, header, { alone: false }, next);
 }
 
-function nextPage(offset: number): number {
+function alignToPage(offset: number): number {
   return Math.ceil(offset / PAGE_BYTES) * PAGE_BYTES;
 }
 
@@ -139,8 +139,8 @@ function copyTail(
 ): void {
   const { segments, tail } = recovered;
   const last = segments.at(-1)!;
-  const sizeBytes = nextPage(tail.offset + FRAME_BYTES_MIN) + FRAME_BYTES_MIN;
-  disk.create(segmentName(last.number), sizeBytes, sealedTail(disk, recovered, sizeBytes), (error) => {
+  const sizeBytes = alignToPage(tail.offset + FRAME_BYTES_MIN) + FRAME_BYTES_MIN;
+  disk.create(formatSegmentName(last.number), sizeBytes, generateSealedTail(disk, recovered, sizeBytes), (error) => {
     if (error === undefined) done(undefined, [...segments.slice(0, -1), { ...last, sizeBytes }]);
     else if (error instanceof RosterError && error.code === 'NoSpace') {
       rewriteTail(disk, recovered, (rewriteError) => done(rewriteError, undefined));
@@ -148,18 +148,18 @@ function copyTail(
   });
 }
 
-function* sealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: number): Generator<Uint8Array> {
+function* generateSealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: number): Generator<Uint8Array> {
   const { identity, tail, hardState, lastIndex } = recovered;
   const { number } = recovered.segments.at(-1)!;
   yield encodeSegmentHeader({ version: FORMAT_VERSION, number, sizeBytes, identity }, disk.crc32);
-  yield* verifiedTail(disk, recovered);
+  yield* readVerifiedTail(disk, recovered);
   const seal = new Frame(hardState);
   seal.begin(hardState, lastIndex, recovered.entries.at(-1)?.term ?? recovered.prevTerm);
   seal.kind = FrameKind.SEAL;
-  const place = { segment: number, sequence: tail.sequence, chain: tail.chain };
-  const { bytes } = seal.finish(place, frameSeed(identity, disk.crc32), disk.crc32);
+  const position = { segment: number, sequence: tail.sequence, chain: tail.chain };
+  const { bytes } = seal.finish(position, computeFrameSeed(identity, disk.crc32), disk.crc32);
   yield bytes;
-  yield new Uint8Array(witnessOffset(sizeBytes) - tail.offset - bytes.length);
+  yield new Uint8Array(getWitnessOffset(sizeBytes) - tail.offset - bytes.length);
   yield bytes;
 }
 
@@ -167,8 +167,8 @@ function* sealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: number): Ge
  * Yields the last segment's frames in slices and verifies them again, because they might have been evicted from the
  * cache since recovery read them.
  */
-function* verifiedTail(disk: LogDisk, { segments, tail }: Recovered): Generator<Uint8Array> {
-  const name = segmentName(segments.at(-1)!.number);
+function* readVerifiedTail(disk: LogDisk, { segments, tail }: Recovered): Generator<Uint8Array> {
+  const name = formatSegmentName(segments.at(-1)!.number);
   let crc = 0;
   for (let at = SEGMENT_HEADER_BYTES; at < tail.offset; at += SCAN_SLICE_BYTES) {
     const slice = new Uint8Array(Math.min(SCAN_SLICE_BYTES, tail.offset - at));
@@ -183,10 +183,10 @@ function* verifiedTail(disk: LogDisk, { segments, tail }: Recovered): Generator<
 }
 
 function rewriteTail(disk: LogDisk, recovered: Recovered, done: Done): void {
-  const name = segmentName(recovered.segments.at(-1)!.number);
+  const name = formatSegmentName(recovered.segments.at(-1)!.number);
   let slices: Uint8Array[];
   try {
-    slices = [...verifiedTail(disk, recovered)];
+    slices = [...readVerifiedTail(disk, recovered)];
   } catch (error) {
     if (!(error instanceof Error) || error instanceof AssertionError) throw error;
     done(error);
@@ -197,5 +197,5 @@ function rewriteTail(disk: LogDisk, recovered: Recovered, done: Done): void {
     disk.write(name, at, slice, { alone: false }, next);
     at += slice.length;
   });
-  inOrder(writes, done);
+  runInOrder(writes, done);
 }

@@ -7,31 +7,31 @@ import { AssertionError } from '../util/assert.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
 import type { LogDisk } from './disk.ts';
 import {
+  computeFrameSeed,
   decodeFrameHeader,
   FIRST_CHAIN,
   FORMAT_VERSION,
   FRAME_BYTES_MIN,
   FrameKind,
-  frameSeed,
+  formatSegmentName,
+  parseSegmentNumber,
   SEGMENT_HEADER_BYTES,
-  segmentName,
-  segmentNumber,
   type WalIdentity,
 } from './format.ts';
 import { Replay } from './replay.ts';
 import {
-  type Expected,
-  expectedAfter,
+  computeNextExpected,
+  type ExpectedFrame,
   type LoadedSegment,
   loadSegment,
   type Remainder,
   readFrame,
   SCAN_SLICE_BYTES,
   scanRemainder,
-  type WholeFrame,
+  type VerifiedFrame,
 } from './scan.ts';
 import type { Segment } from './segments.ts';
-import { type LogDamage, logDamage } from './verdict.ts';
+import { createLogDamage, type LogDamage } from './verdict.ts';
 
 export interface RecoverOptions {
   /** The expected cluster ID. */
@@ -96,22 +96,23 @@ export function* recover(
   const names = disk.list();
   const temporary = names.filter((name) => name.endsWith('.wal.tmp'));
   const numbers = names
-    .map(segmentNumber)
+    .map(parseSegmentNumber)
     .filter((number) => number !== undefined)
     .sort((a, b) => a - b);
   if (numbers.length === 0) {
     if ((options.appliedIndex ?? 0) === 0) return { kind: 'empty', leftovers: temporary };
-    return logDamage('missing-segment', '', 0, 'there are no log files, but the database is not empty');
+    return createLogDamage('missing-segment', '', 0, 'there are no log files, but the database is not empty');
   }
   for (let i = 1; i < numbers.length; i++) {
-    const name = segmentName(numbers[i - 1]! + 1);
-    if (numbers[i] !== numbers[i - 1]! + 1) return logDamage('missing-segment', name, 0, `the file ${name} is missing`);
+    const name = formatSegmentName(numbers[i - 1]! + 1);
+    if (numbers[i] !== numbers[i - 1]! + 1)
+      return createLogDamage('missing-segment', name, 0, `the file ${name} is missing`);
   }
   return yield* new Recovery(disk, options, numbers, temporary).run();
 }
 
 /** The valid frames at the start of a segment. */
-interface Run {
+interface FrameRun {
   /** Position after the last frame, not counting a seal. */
   end: number;
   frames: number;
@@ -124,13 +125,13 @@ interface Run {
  * Whether the file contains nothing but a corrupt header: the header has nonzero bytes, and the rest of the file is all
  * zeros.
  */
-function hasOnlyABadHeader({ bytes }: LoadedSegment): boolean {
+function hasOnlyCorruptHeader({ bytes }: LoadedSegment): boolean {
   const isZero = (byte: number) => byte === 0;
   return bytes.subarray(SEGMENT_HEADER_BYTES).every(isZero) && !bytes.subarray(0, SEGMENT_HEADER_BYTES).every(isZero);
 }
 
 /** Torn-frame offset that matches nothing. A segment with a foreign header cannot contain a torn frame. */
-const NOWHERE = -1;
+const NO_TORN_OFFSET = -1;
 
 class Recovery {
   readonly #disk: LogDisk;
@@ -142,12 +143,12 @@ class Recovery {
   #spare: { number: number; sizeBytes: number } | undefined;
   #identity: WalIdentity | undefined;
   #seed = 0;
-  #expected: Expected | undefined;
+  #expected: ExpectedFrame | undefined;
   /** The last segment that has frames (or the first segment if none does), and its valid frames. */
   #last: LoadedSegment | undefined;
   /** A segment that is no longer needed and whose buffer can be reused. */
-  #worn: LoadedSegment | undefined;
-  #lastRun: Run = { end: 0, frames: 0, sealed: false, indexMax: 0 };
+  #reusable: LoadedSegment | undefined;
+  #lastRun: FrameRun = { end: 0, frames: 0, sealed: false, indexMax: 0 };
   /** Whether only zeros follow those frames. */
   #blank = true;
   #torn = false;
@@ -163,17 +164,17 @@ class Recovery {
   }
 
   *run(): Generator<RecoverProgress, Recovered | LogDamage> {
-    for (const number of this.#numbers) this.#bytesTotal += this.#disk.size(segmentName(number));
+    for (const number of this.#numbers) this.#bytesTotal += this.#disk.size(formatSegmentName(number));
     for (const number of this.#numbers) {
       const segment = yield* this.#load(number);
       const damage = 'kind' in segment ? segment : (this.#checkHeader(segment) ?? (yield* this.#readSegment(segment)));
       if (damage !== undefined) return damage;
     }
-    return this.#checkWhole() ?? (yield* this.#result());
+    return this.#checkLogBounds() ?? (yield* this.#buildResult());
   }
 
   /** Forwards the yields of `steps` as progress. */
-  *#slices<T>(steps: Generator<number, T>): Generator<RecoverProgress, T> {
+  *#withProgress<T>(steps: Generator<number, T>): Generator<RecoverProgress, T> {
     for (;;) {
       const step = steps.next();
       if (step.done === true) return step.value;
@@ -183,74 +184,81 @@ class Recovery {
   }
 
   *#load(number: number): Generator<RecoverProgress, LoadedSegment | LogDamage> {
-    const worn = this.#worn;
-    this.#worn = undefined;
+    const reusable = this.#reusable;
+    this.#reusable = undefined;
     try {
-      return yield* this.#slices(loadSegment(this.#disk, number, worn));
+      return yield* this.#withProgress(loadSegment(this.#disk, number, reusable));
     } catch (error) {
       if (!(error instanceof Error) || error instanceof AssertionError) throw error;
-      const name = segmentName(number);
-      return logDamage('unreadable', name, 0, `cannot read ${name}: ${error.message}`);
+      const name = formatSegmentName(number);
+      return createLogDamage('unreadable', name, 0, `cannot read ${name}: ${error.message}`);
     }
   }
 
   #checkHeader(segment: LoadedSegment): LogDamage | undefined {
     const { header, name, bytes } = segment;
-    const oldest = this.#identity === undefined;
+    const isOldest = this.#identity === undefined;
     if (header === undefined || header.number !== segment.number) {
-      if (oldest) return logDamage('damaged-header', name, 0, `the header of ${name} is damaged`);
+      if (isOldest) return createLogDamage('damaged-header', name, 0, `the header of ${name} is damaged`);
       if (bytes.length >= SEGMENT_HEADER_BYTES) return undefined;
-      return logDamage('wrong-size', name, bytes.length, `${name} is only ${bytes.length} bytes long`);
+      return createLogDamage('wrong-size', name, bytes.length, `${name} is only ${bytes.length} bytes long`);
     }
     if (header.version > FORMAT_VERSION) {
       const text = `${name} has format version ${header.version}, but this build supports up to ${FORMAT_VERSION}`;
-      return logDamage('newer-version', name, 0, text);
+      return createLogDamage('newer-version', name, 0, text);
     }
     if (header.sizeBytes !== bytes.length) {
       const text = `${name} is ${bytes.length} bytes long, but its header specifies ${header.sizeBytes}`;
-      return logDamage('wrong-size', name, Math.min(header.sizeBytes, bytes.length), text);
+      return createLogDamage('wrong-size', name, Math.min(header.sizeBytes, bytes.length), text);
     }
     const { clusterId, memberId } = header.identity;
-    const own = this.#identity ?? { clusterId, memberId, ...this.#options, nonce: header.identity.nonce };
-    if (clusterId !== own.clusterId || memberId !== own.memberId || header.identity.nonce !== own.nonce) {
+    const expected = this.#identity ?? { clusterId, memberId, ...this.#options, nonce: header.identity.nonce };
+    if (
+      clusterId !== expected.clusterId ||
+      memberId !== expected.memberId ||
+      header.identity.nonce !== expected.nonce
+    ) {
       const hex = (id: bigint) => id.toString(16);
       const text = `${name} belongs to member ${hex(memberId)} of cluster ${hex(clusterId)}, not to member ${hex(
-        own.memberId,
-      )} of cluster ${hex(own.clusterId)}`;
-      return logDamage('foreign', name, 0, text);
+        expected.memberId,
+      )} of cluster ${hex(expected.clusterId)}`;
+      return createLogDamage('foreign', name, 0, text);
     }
-    if (oldest) {
+    if (isOldest) {
       this.#identity = header.identity;
-      this.#seed = frameSeed(header.identity, this.#disk.crc32);
+      this.#seed = computeFrameSeed(header.identity, this.#disk.crc32);
     }
     return undefined;
   }
 
   /** Replays the valid frames at the start of `segment`, and checks what follows them. */
   *#readSegment(segment: LoadedSegment): Generator<RecoverProgress, LogDamage | undefined> {
-    const named = segment.header?.number === segment.number;
-    const oldest = segment.number === this.#numbers[0];
-    const run: Run = { end: SEGMENT_HEADER_BYTES, frames: 0, sealed: false, indexMax: 0 };
-    const inconsistent = named ? yield* this.#replayRun(segment, run) : undefined;
+    const headerMatches = segment.header?.number === segment.number;
+    const isOldest = segment.number === this.#numbers[0];
+    const run: FrameRun = { end: SEGMENT_HEADER_BYTES, frames: 0, sealed: false, indexMax: 0 };
+    const inconsistent = headerMatches ? yield* this.#replayRun(segment, run) : undefined;
     if (inconsistent !== undefined) return inconsistent;
     const expected = this.#expected;
     if (expected === undefined) {
       const why = 'although it was synced to disk before older log files were removed';
       const text = `the record at byte ${run.end} of ${segment.name} is damaged, ${why}`;
-      return logDamage('damaged-record', segment.name, run.end, text);
+      return createLogDamage('damaged-record', segment.name, run.end, text);
     }
     const after = run.sealed ? run.end + FRAME_BYTES_MIN : run.end;
-    const torn = named ? run.end : NOWHERE;
-    const rest = yield* this.#slices(scanRemainder(this.#disk, segment, after, this.#seed, expected.sequence, torn));
-    const inUse = oldest || run.frames > 0;
-    if (inUse) this.#use(segment, run, rest);
-    if (rest.contradiction !== undefined) return this.#contradiction(segment, named, rest.contradiction);
+    const torn = headerMatches ? run.end : NO_TORN_OFFSET;
+    const rest = yield* this.#withProgress(
+      scanRemainder(this.#disk, segment, after, this.#seed, expected.sequence, torn),
+    );
+    const inUse = isOldest || run.frames > 0;
+    if (inUse) this.#addSegment(segment, run, rest);
+    if (rest.contradiction !== undefined)
+      return this.#describeContradiction(segment, headerMatches, rest.contradiction);
     if (inUse) return undefined;
-    if (!named && !this.#isRecycled(segment) && !hasOnlyABadHeader(segment)) {
+    if (!headerMatches && !this.#isRecycled(segment) && !hasOnlyCorruptHeader(segment)) {
       const text = `the header of ${segment.name} is damaged, and the file's records are lost`;
-      return logDamage('damaged-header', segment.name, 0, text);
+      return createLogDamage('damaged-header', segment.name, 0, text);
     }
-    this.#dropUnused(segment, named, rest);
+    this.#dropUnused(segment, headerMatches, rest);
     return undefined;
   }
 
@@ -260,19 +268,19 @@ class Recovery {
    */
   #isRecycled({ header, bytes, view }: LoadedSegment): boolean {
     const first = decodeFrameHeader(bytes, view, SEGMENT_HEADER_BYTES, this.#seed, this.#disk.crc32);
-    const was = header?.number ?? first?.segment;
-    return was !== undefined && was < this.#numbers[0]!;
+    const previousNumber = header?.number ?? first?.segment;
+    return previousNumber !== undefined && previousNumber < this.#numbers[0]!;
   }
 
-  *#replayRun(segment: LoadedSegment, run: Run): Generator<RecoverProgress, LogDamage | undefined> {
-    let turnAt = run.end + SCAN_SLICE_BYTES;
+  *#replayRun(segment: LoadedSegment, run: FrameRun): Generator<RecoverProgress, LogDamage | undefined> {
+    let yieldAt = run.end + SCAN_SLICE_BYTES;
     while (!run.sealed) {
       const frame = readFrame(this.#disk, segment, run.end, this.#seed, this.#expected?.sequence);
       if (frame === undefined) return undefined;
       const problem = this.#accept(frame);
       if (problem !== undefined) {
         const text = `the record at byte ${run.end} of ${segment.name} ${problem}`;
-        return logDamage('inconsistent', segment.name, run.end, text);
+        return createLogDamage('inconsistent', segment.name, run.end, text);
       }
       if (frame.header.kind === FrameKind.RESET) {
         for (const older of this.#segments) older.indexMax = 0;
@@ -282,8 +290,8 @@ class Recovery {
       run.indexMax = Math.max(run.indexMax, this.#replay.frameIndexMax);
       run.sealed = frame.header.kind === FrameKind.SEAL;
       if (!run.sealed) run.end = frame.end;
-      if (run.end >= turnAt) {
-        turnAt = run.end + SCAN_SLICE_BYTES;
+      if (run.end >= yieldAt) {
+        yieldAt = run.end + SCAN_SLICE_BYTES;
         yield { bytesRead: this.#bytesRead, bytesTotal: this.#bytesTotal };
       }
     }
@@ -294,16 +302,16 @@ class Recovery {
    * Replays a frame that has the expected sequence number. If the frame is invalid, returns a description that
    * completes an error message.
    */
-  #accept({ header, payload }: WholeFrame): string | undefined {
+  #accept({ header, payload }: VerifiedFrame): string | undefined {
     if (this.#expected !== undefined && header.chain !== this.#expected.chain)
       return 'does not follow the previous record';
-    this.#expected = expectedAfter(header);
+    this.#expected = computeNextExpected(header);
     return this.#replay.apply(header, payload);
   }
 
-  #use(segment: LoadedSegment, run: Run, rest: Remainder): void {
+  #addSegment(segment: LoadedSegment, run: FrameRun, rest: Remainder): void {
     this.#segments.push({ number: segment.number, sizeBytes: segment.bytes.length, indexMax: run.indexMax });
-    this.#worn = this.#last;
+    this.#reusable = this.#last;
     this.#last = segment;
     this.#lastRun = run;
     this.#blank = rest.zero;
@@ -311,53 +319,57 @@ class Recovery {
   }
 
   /** Handles a segment without frames, which is either the preallocated next segment or a leftover. */
-  #dropUnused(segment: LoadedSegment, named: boolean, rest: Remainder): void {
+  #dropUnused(segment: LoadedSegment, headerMatches: boolean, rest: Remainder): void {
     this.#torn ||= rest.used;
-    if (named && !rest.used && this.#last!.number + 1 === segment.number) {
+    if (headerMatches && !rest.used && this.#last!.number + 1 === segment.number) {
       this.#spare = { number: segment.number, sizeBytes: segment.bytes.length };
     } else {
       // Remove the highest number first, so that a crash partway through leaves no gap.
       this.#leftovers.unshift(segment.name);
     }
-    this.#worn = segment;
+    this.#reusable = segment;
   }
 
-  #contradiction(segment: LoadedSegment, named: boolean, found: { offset: number; sequence: number }): LogDamage {
+  #describeContradiction(
+    segment: LoadedSegment,
+    headerMatches: boolean,
+    found: { offset: number; sequence: number },
+  ): LogDamage {
     const later = `record ${found.sequence} at byte ${found.offset} of ${segment.name}`;
-    if (!named) {
+    if (!headerMatches) {
       const text = `the header of ${segment.name} is damaged, but ${later} is readable`;
-      return logDamage('damaged-header', segment.name, 0, text);
+      return createLogDamage('damaged-header', segment.name, 0, text);
     }
     const { name } = this.#last!;
     const { end } = this.#lastRun;
     const text =
       `record ${this.#expected!.sequence} at byte ${end} of ${name} is damaged, ` +
       `but ${later}, written later, is readable`;
-    return logDamage('damaged-record', name, end, text);
+    return createLogDamage('damaged-record', name, end, text);
   }
 
-  #checkWhole(): LogDamage | undefined {
+  #checkLogBounds(): LogDamage | undefined {
     const { hardState, prevIndex, lastIndex } = this.#replay;
     const { appliedIndex } = this.#options;
     const { name } = this.#last!;
     const { end } = this.#lastRun;
     if (hardState.commit > lastIndex) {
       const text = `entries up to ${hardState.commit} were committed, but the log ends with entry ${lastIndex}`;
-      return logDamage('commit-beyond-log', name, end, text);
+      return createLogDamage('commit-beyond-log', name, end, text);
     }
     if (appliedIndex === undefined) return undefined;
     if (appliedIndex > lastIndex) {
       const text = `the database has applied entry ${appliedIndex}, but the log ends with entry ${lastIndex}`;
-      return logDamage('behind-database', name, end, text);
+      return createLogDamage('behind-database', name, end, text);
     }
     if (appliedIndex < prevIndex) {
       const text = `the log begins after entry ${prevIndex}, but the database ends with entry ${appliedIndex}`;
-      return logDamage('gap-after-database', segmentName(this.#numbers[0]!), SEGMENT_HEADER_BYTES, text);
+      return createLogDamage('gap-after-database', formatSegmentName(this.#numbers[0]!), SEGMENT_HEADER_BYTES, text);
     }
     return undefined;
   }
 
-  *#result(): Generator<RecoverProgress, Recovered> {
+  *#buildResult(): Generator<RecoverProgress, Recovered> {
     const replay = this.#replay;
     const { end, frames, sealed } = this.#lastRun;
     const trusted = sealed || (frames === 0 && this.#blank);

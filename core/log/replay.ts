@@ -13,7 +13,7 @@ export class Replay {
   readonly entries: Entry[] = [];
   /** The highest index in the last replayed frame; 0 if it had no entries. */
   frameIndexMax = 0;
-  #begun = false;
+  #started = false;
 
   get lastIndex(): number {
     return this.prevIndex + this.entries.length;
@@ -26,9 +26,9 @@ export class Replay {
     const { state, entries } = decoded;
     // If a frame overwrites entries that precede the first frame, those entries had already been released when it was
     // written.
-    const before = state.prevIndex < this.prevIndex;
-    if (!this.#begun || kind === FrameKind.RESET || before) this.#beginAfter(state.prevIndex, state.prevTerm);
-    const term = this.#termOf(state.prevIndex);
+    const precedesLog = state.prevIndex < this.prevIndex;
+    if (!this.#started || kind === FrameKind.RESET || precedesLog) this.#beginAfter(state.prevIndex, state.prevTerm);
+    const term = this.#findTerm(state.prevIndex);
     if (term !== state.prevTerm) {
       return `follows entry ${state.prevIndex} of term ${state.prevTerm}, but the log has ${
         term === undefined ? `no entry after ${this.lastIndex}` : `that entry with term ${term}`
@@ -53,13 +53,13 @@ export class Replay {
   }
 
   #beginAfter(index: number, term: number): void {
-    this.#begun = true;
+    this.#started = true;
     this.prevIndex = index;
     this.prevTerm = term;
     this.entries.length = 0;
   }
 
-  #termOf(index: number): number | undefined {
+  #findTerm(index: number): number | undefined {
     return index === this.prevIndex ? this.prevTerm : this.entries[index - this.prevIndex - 1]?.term;
   }
 }

@@ -14,9 +14,9 @@ import {
   FRAME_MAGIC,
   type FrameHeader,
   FrameKind,
+  formatSegmentName,
   type SegmentHeader,
-  segmentName,
-  viewOf,
+  toDataView,
 } from './format.ts';
 
 /** Bytes read or scanned between yields. */
@@ -41,13 +41,13 @@ export interface LoadedSegment {
 /**
  * The expected properties of the next valid frame. Undefined at the start of a log whose older segments were released.
  */
-export interface Expected {
+export interface ExpectedFrame {
   readonly sequence: number;
   readonly chain: number;
 }
 
 /** A frame with valid checksums. */
-export interface WholeFrame {
+export interface VerifiedFrame {
   readonly header: FrameHeader;
   readonly payload: Uint8Array;
   /** Where the next frame begins. */
@@ -58,29 +58,33 @@ export interface WholeFrame {
  * Reads all of segment `number`. Throws on I/O errors. `reusable` is a segment that is no longer needed; its buffer is
  * reused if the size matches.
  */
-export function* loadSegment(disk: LogDisk, number: number, worn?: LoadedSegment): Generator<number, LoadedSegment> {
-  const name = segmentName(number);
+export function* loadSegment(
+  disk: LogDisk,
+  number: number,
+  reusable?: LoadedSegment,
+): Generator<number, LoadedSegment> {
+  const name = formatSegmentName(number);
   const sizeBytes = disk.size(name);
-  const reused = worn?.bytes.length === sizeBytes ? worn : undefined;
+  const reused = reusable?.bytes.length === sizeBytes ? reusable : undefined;
   const bytes = reused?.bytes ?? new Uint8Array(sizeBytes);
   const scratch = new Uint8Array(Math.min(SCAN_SLICE_BYTES, sizeBytes));
   const zeros = new Uint8Array(scratch.length);
   const blank: boolean[] = [];
   for (let at = 0; at < sizeBytes; at += SCAN_SLICE_BYTES) {
-    const place = bytes.subarray(at, Math.min(at + SCAN_SLICE_BYTES, sizeBytes));
+    const target = bytes.subarray(at, Math.min(at + SCAN_SLICE_BYTES, sizeBytes));
     // A new segment is mostly trailing zeros. Skip copying them: untouched memory is already zero and uses no RAM.
     const inPlace = blank.at(-1) !== true;
-    const slice = inPlace ? place : scratch.subarray(0, place.length);
-    const got = disk.read(name, at, slice);
-    if (got !== slice.length) throw new Error(`the file ended at byte ${at + got} of ${sizeBytes}`);
-    const isBlank = bytesEqual(slice, zeros.subarray(0, got));
-    if (!inPlace && !isBlank) place.set(slice);
-    else if (!inPlace && reused?.blank[blank.length] === false) place.fill(0);
+    const slice = inPlace ? target : scratch.subarray(0, target.length);
+    const bytesRead = disk.read(name, at, slice);
+    if (bytesRead !== slice.length) throw new Error(`the file ended at byte ${at + bytesRead} of ${sizeBytes}`);
+    const isBlank = bytesEqual(slice, zeros.subarray(0, bytesRead));
+    if (!inPlace && !isBlank) target.set(slice);
+    else if (!inPlace && reused?.blank[blank.length] === false) target.fill(0);
     blank.push(isBlank);
-    yield got;
+    yield bytesRead;
   }
   const header = decodeSegmentHeader(bytes, disk.crc32);
-  return { number, name, bytes, view: viewOf(bytes), blank, header };
+  return { number, name, bytes, view: toDataView(bytes), blank, header };
 }
 
 /**
@@ -93,7 +97,7 @@ export function readFrame(
   at: number,
   seed: number,
   sequence: number | undefined,
-): WholeFrame | undefined {
+): VerifiedFrame | undefined {
   const header = decodeFrameHeader(segment.bytes, segment.view, at, seed, disk.crc32);
   if (header === undefined || header.segment !== segment.number) return undefined;
   if (sequence !== undefined && header.sequence !== sequence) return undefined;
@@ -109,7 +113,7 @@ export function readFrame(
  * Returns the expected properties of the frame after `header`. A seal consumes no sequence number and is not part of
  * the chain.
  */
-export function expectedAfter(header: FrameHeader): Expected {
+export function computeNextExpected(header: FrameHeader): ExpectedFrame {
   const { kind, sequence, chain, crc } = header;
   return kind === FrameKind.SEAL ? { sequence, chain } : { sequence: sequence + 1, chain: crc };
 }
@@ -163,8 +167,8 @@ export function* scanRemainder(
     if (at === sliceEnd) continue;
     const header = decodeFrameHeader(bytes, view, at, seed, disk.crc32);
     // An earlier frame at this position is just user data: a client stored a copy of this log.
-    const isOfRun = header?.kind === FrameKind.SEAL && header.sequence === sequence;
-    if (header !== undefined && header.segment === segment.number && header.sequence >= sequence && !isOfRun) {
+    const isMatchingSeal = header?.kind === FrameKind.SEAL && header.sequence === sequence;
+    if (header !== undefined && header.segment === segment.number && header.sequence >= sequence && !isMatchingSeal) {
       used = true;
       if (header.sequence !== sequence || at !== torn) {
         return { contradiction: { offset: at, sequence: header.sequence }, zero, used };

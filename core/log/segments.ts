@@ -8,9 +8,9 @@ import type { Done, LogDisk } from './disk.ts';
 import {
   encodeSegmentHeader,
   FORMAT_VERSION,
+  formatSegmentName,
   SEALS_BYTES,
   SEGMENT_HEADER_BYTES,
-  segmentName,
   type WalIdentity,
 } from './format.ts';
 
@@ -61,13 +61,13 @@ export class Segments {
   readonly #events: SegmentEvents;
   readonly #identity: WalIdentity;
   readonly #segmentBytes: number;
-  readonly #held: Segment[];
+  readonly #retained: Segment[];
   /** The current segment. It is added to #retained once its first frame is durable. */
   #active: Segment;
   #offset: number;
   #spare: Spare | undefined;
   /** Segment size required by a waiting frame that fits in neither the current segment nor the next. */
-  #wantedBytes = 0;
+  #requiredBytes = 0;
   #releasedIndex = 0;
   #spaceError: RosterError | undefined;
   #spaceRetry = false;
@@ -81,8 +81,8 @@ export class Segments {
     this.#events = events;
     this.#identity = start.identity;
     this.#segmentBytes = start.segmentBytes;
-    this.#held = start.segments.map((segment) => ({ ...segment }));
-    this.#active = this.#held.at(-1)!;
+    this.#retained = start.segments.map((segment) => ({ ...segment }));
+    this.#active = this.#retained.at(-1)!;
     this.#offset = start.offset;
     this.#spare = start.spare;
   }
@@ -104,7 +104,7 @@ export class Segments {
 
   /** The number of segments with durable frames. */
   get count(): number {
-    return this.#held.length;
+    return this.#retained.length;
   }
 
   /** Set if the next segment could not be created because the disk is full. */
@@ -130,25 +130,25 @@ export class Segments {
       this.#active = { number: spare.number, sizeBytes: spare.sizeBytes, indexMax: 0 };
       this.#offset = SEGMENT_HEADER_BYTES;
       this.#spare = undefined;
-      this.#wantedBytes = 0;
+      this.#requiredBytes = 0;
       return true;
     }
-    this.#wantedBytes = needed;
+    this.#requiredBytes = needed;
     this.maintain();
     return false;
   }
 
   /** Records that a frame of `bytes` (padded), with entries up to `indexMax`, is durable at `offset`. */
-  written(bytes: number, indexMax: number): void {
+  recordWrite(bytes: number, indexMax: number): void {
     this.#offset += bytes;
-    if (this.#held.at(-1) !== this.#active) this.#held.push(this.#active);
+    if (this.#retained.at(-1) !== this.#active) this.#retained.push(this.#active);
     if (indexMax > this.#active.indexMax) this.#active.indexMax = indexMax;
     this.maintain();
   }
 
   /** Called after a log reset, which makes earlier segments unnecessary. */
   forgetEntries(): void {
-    for (const segment of this.#held) segment.indexMax = 0;
+    for (const segment of this.#retained) segment.indexMax = 0;
   }
 
   /** Marks entries up to `index` as no longer needed. */
@@ -167,16 +167,16 @@ export class Segments {
   /** Starts the next background task, if there is one and none is running. */
   maintain(): void {
     if (this.#busy || this.#stopped || this.#closing !== undefined) return;
-    const released = this.#releasedCount();
+    const released = this.#countReleased();
     const spare = this.#spare;
-    const wanting = spare === undefined || spare.sizeBytes < this.#wantedBytes;
-    const oldest = this.#held[0]!;
-    const recyclable = oldest.sizeBytes === this.#segmentBytes && this.#wantedBytes <= this.#segmentBytes;
+    const needsSpare = spare === undefined || spare.sizeBytes < this.#requiredBytes;
+    const oldest = this.#retained[0]!;
+    const recyclable = oldest.sizeBytes === this.#segmentBytes && this.#requiredBytes <= this.#segmentBytes;
     const full = this.#spaceError !== undefined;
     if (released > RECYCLED_SEGMENTS) this.#removeOldest();
-    else if (wanting && released > 0 && spare === undefined && recyclable) this.#recycleOldest();
-    else if (wanting && released > 0 && full) this.#removeOldest();
-    else if (wanting && (!full || this.#spaceRetry)) this.#create();
+    else if (needsSpare && released > 0 && spare === undefined && recyclable) this.#recycleOldest();
+    else if (needsSpare && released > 0 && full) this.#removeOldest();
+    else if (needsSpare && (!full || this.#spaceRetry)) this.#create();
   }
 
   /** Waits for the running task and starts no new tasks. */
@@ -191,9 +191,9 @@ export class Segments {
   }
 
   /** Counts the oldest segments whose entries have all been released. The last segment with frames is always kept. */
-  #releasedCount(): number {
+  #countReleased(): number {
     let count = 0;
-    while (count < this.#held.length - 1 && this.#held[count]!.indexMax <= this.#releasedIndex) count++;
+    while (count < this.#retained.length - 1 && this.#retained[count]!.indexMax <= this.#releasedIndex) count++;
     return count;
   }
 
@@ -203,21 +203,21 @@ export class Segments {
     return number;
   }
 
-  #begin(): Done {
+  #beginTask(): Done {
     this.#busy = true;
     return (error) => {
       this.#busy = false;
-      if (error !== undefined && !this.#stopped) this.#failed(error);
+      if (error !== undefined && !this.#stopped) this.#handleError(error);
       if (this.#closing !== undefined) this.#closing();
       else this.maintain();
     };
   }
 
-  #failed(error: Error): void {
+  #handleError(error: Error): void {
     if (error instanceof RosterError && error.code === 'NoSpace') {
-      const known = this.#spaceError !== undefined;
+      const alreadyReported = this.#spaceError !== undefined;
       this.#spaceError = error;
-      if (!known) this.#events.onSpace(error);
+      if (!alreadyReported) this.#events.onSpace(error);
     } else {
       this.#stopped = true;
       this.#events.onFailure(error);
@@ -225,9 +225,9 @@ export class Segments {
   }
 
   #removeOldest(): void {
-    const done = this.#begin();
-    const oldest = this.#held.shift()!;
-    this.#disk.remove(segmentName(oldest.number), (error) => {
+    const done = this.#beginTask();
+    const oldest = this.#retained.shift()!;
+    this.#disk.remove(formatSegmentName(oldest.number), (error) => {
       this.#spaceRetry = true;
       done(error);
     });
@@ -238,13 +238,13 @@ export class Segments {
    * number, and recovery treats such a file as an empty segment.
    */
   #recycleOldest(): void {
-    const done = this.#begin();
-    const oldest = this.#held.shift()!;
+    const done = this.#beginTask();
+    const oldest = this.#retained.shift()!;
     const number = this.#nextNumber();
-    const name = segmentName(number);
-    this.#disk.rename(segmentName(oldest.number), name, (renameError) => {
+    const name = formatSegmentName(number);
+    this.#disk.rename(formatSegmentName(oldest.number), name, (renameError) => {
       if (renameError !== undefined) return done(renameError);
-      this.#disk.write(name, 0, this.#header(number, oldest.sizeBytes), { alone: false }, (error) => {
+      this.#disk.write(name, 0, this.#encodeHeader(number, oldest.sizeBytes), { alone: false }, (error) => {
         if (error === undefined) this.#adopt({ number, sizeBytes: oldest.sizeBytes });
         done(error);
       });
@@ -252,18 +252,18 @@ export class Segments {
   }
 
   #create(): void {
-    const done = this.#begin();
+    const done = this.#beginTask();
     this.#spaceRetry = false;
     const number = this.#nextNumber();
-    const sizeBytes = Math.max(this.#segmentBytes, this.#wantedBytes);
+    const sizeBytes = Math.max(this.#segmentBytes, this.#requiredBytes);
     this.#spare = undefined;
-    const created = (error?: Error) => {
+    const onCreated = (error?: Error) => {
       // While the log is closing, the disk might have skipped creating the file.
       if (error === undefined && this.#closing === undefined) this.#adopt({ number, sizeBytes });
       done(error);
     };
-    const room = () => (this.#closing !== undefined ? undefined : this.#wantedBytes > 0 ? 0 : this.roomBytes);
-    this.#disk.create(segmentName(number), sizeBytes, [this.#header(number, sizeBytes)], created, room);
+    const room = () => (this.#closing !== undefined ? undefined : this.#requiredBytes > 0 ? 0 : this.roomBytes);
+    this.#disk.create(formatSegmentName(number), sizeBytes, [this.#encodeHeader(number, sizeBytes)], onCreated, room);
   }
 
   #adopt(spare: Spare): void {
@@ -272,13 +272,13 @@ export class Segments {
       this.#spaceError = undefined;
       this.#events.onSpace(undefined);
     }
-    if (spare.sizeBytes >= this.#wantedBytes) {
-      this.#wantedBytes = 0;
+    if (spare.sizeBytes >= this.#requiredBytes) {
+      this.#requiredBytes = 0;
       if (!this.#stopped) this.#events.onRoom();
     }
   }
 
-  #header(number: number, sizeBytes: number): Uint8Array {
+  #encodeHeader(number: number, sizeBytes: number): Uint8Array {
     const header = { version: FORMAT_VERSION, number, sizeBytes, identity: this.#identity };
     return encodeSegmentHeader(header, this.#disk.crc32);
   }

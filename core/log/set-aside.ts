@@ -8,25 +8,25 @@ import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
 import type { Done, LogDisk } from './disk.ts';
 import {
+  computeFrameSeed,
   decodeSegmentHeader,
   encodeSegmentHeader,
   FIRST_CHAIN,
   FORMAT_VERSION,
   FrameKind,
-  frameSeed,
+  formatSegmentName,
+  parseSegmentNumber,
   SEGMENT_HEADER_BYTES,
-  segmentName,
-  segmentNumber,
   type WalIdentity,
 } from './format.ts';
 import { Frame } from './frame.ts';
-import { inOrder, sizeOf } from './open.ts';
+import { resolveSegmentBytes, runInOrder } from './open.ts';
 import type { WalOptions } from './wal.ts';
 
 /** Maximum number of corrupt logs to keep. Older ones are removed. */
 export const DAMAGED_LOGS_MAX = 2;
 
-const SET_ASIDE = /^[0-9a-f]{13}\.wal\.damaged-([0-9]+)$/;
+const DAMAGED_NAME_PATTERN = /^[0-9a-f]{13}\.wal\.damaged-([0-9]+)$/;
 
 export interface NewLog {
   /** The new log's identity: the same cluster and member, with a new random, nonzero `nonce`. */
@@ -41,7 +41,7 @@ export interface NewLog {
 /** The identity in the first readable header; `undefined` if there is none. */
 export function readIdentity(disk: LogDisk): WalIdentity | undefined {
   for (const name of disk.list()) {
-    if (segmentNumber(name) === undefined) continue;
+    if (parseSegmentNumber(name) === undefined) continue;
     const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
     const header = disk.read(name, 0, bytes) === bytes.length ? decodeSegmentHeader(bytes, disk.crc32) : undefined;
     if (header !== undefined) return header.identity;
@@ -63,32 +63,35 @@ export function setAside(
 ): void {
   assert(log.identity.nonce !== 0n, 'log: a log to be refilled needs a number');
   const names = disk.list();
-  const numbers = names.map(segmentNumber).filter((number) => number !== undefined);
-  const set = 1 + Math.max(0, ...names.map(setOf));
-  const suffix = `.damaged-${set}`;
+  const numbers = names.map(parseSegmentNumber).filter((number) => number !== undefined);
+  const generation = 1 + Math.max(0, ...names.map(parseGeneration));
+  const suffix = `.damaged-${generation}`;
   // The gap before the new segment prevents any remaining old segments from being mistaken for a valid log.
   const number = numbers.length === 0 ? 1 : Math.max(...numbers) + 2;
-  const sizeBytes = sizeOf(options);
-  const outdated = names.filter((name) => setOf(name) > 0 && setOf(name) <= set - DAMAGED_LOGS_MAX);
+  const sizeBytes = resolveSegmentBytes(options);
+  const outdated = names.filter(
+    (name) => parseGeneration(name) > 0 && parseGeneration(name) <= generation - DAMAGED_LOGS_MAX,
+  );
   const steps = [
-    (next: Done) => disk.create(segmentName(number), sizeBytes, firstSegment(disk, log, number, sizeBytes), next),
-    ...numbers.map(segmentName).map((name) => (next: Done) => disk.rename(name, name + suffix, next)),
+    (next: Done) =>
+      disk.create(formatSegmentName(number), sizeBytes, generateFirstSegment(disk, log, number, sizeBytes), next),
+    ...numbers.map(formatSegmentName).map((name) => (next: Done) => disk.rename(name, name + suffix, next)),
     ...outdated.map((name) => (next: Done) => disk.remove(name, next)),
   ];
-  inOrder(steps, (error) => done(error, suffix));
+  runInOrder(steps, (error) => done(error, suffix));
 }
 
 /** Returns the number of the set-aside log that the file belongs to, or 0 for other files. */
-function setOf(name: string): number {
-  return Number(SET_ASIDE.exec(name)?.[1] ?? 0);
+function parseGeneration(name: string): number {
+  return Number(DAMAGED_NAME_PATTERN.exec(name)?.[1] ?? 0);
 }
 
-function* firstSegment(disk: LogDisk, log: NewLog, number: number, sizeBytes: number): Generator<Uint8Array> {
+function* generateFirstSegment(disk: LogDisk, log: NewLog, number: number, sizeBytes: number): Generator<Uint8Array> {
   const { identity, index, term, alone = false } = log;
   yield encodeSegmentHeader({ version: FORMAT_VERSION, number, sizeBytes, identity }, disk.crc32);
   const hardState: HardState = { term, vote: 0n, commit: index };
   if (!alone) hardState.refilling = identity.nonce;
-  const seed = frameSeed(identity, disk.crc32);
+  const seed = computeFrameSeed(identity, disk.crc32);
   const reset = new Frame(hardState);
   reset.begin(hardState, index, term);
   reset.kind = FrameKind.RESET;

@@ -26,7 +26,7 @@ export class TermRuns {
   }
 
   /** The term of `index`, which must be between firstIndex and lastIndex. */
-  termOf(index: number): number {
+  getTerm(index: number): number {
     assert(index >= this.firstIndex && index <= this.#lastIndex, `log: the term of entry ${index} is not known`);
     let run = this.#starts.length - 1;
     while (this.#starts[run]! > index) run--;

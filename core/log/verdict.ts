@@ -51,11 +51,11 @@ export function isRefillable({ reason }: LogDamage): boolean {
   return reason !== 'foreign' && reason !== 'newer-version' && reason !== 'unreadable';
 }
 
-export function logDamage(reason: DamageReason, file: string, offset: number, message: string): LogDamage {
+export function createLogDamage(reason: DamageReason, file: string, offset: number, message: string): LogDamage {
   return { kind: 'damaged', reason, file, offset, message };
 }
 
 /** Converts the damage to a fatal error. */
-export function damageError(damage: LogDamage): RosterError {
+export function toDamageError(damage: LogDamage): RosterError {
   return new RosterError('Corrupt', GrpcStatus.DATA_LOSS, `write-ahead log: ${damage.message}`);
 }

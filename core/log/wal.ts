@@ -8,15 +8,15 @@ import { assert } from '../util/assert.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
 import type { Done, LogDisk } from './disk.ts';
 import {
+  computeFrameSeed,
   FRAME_BYTES_MIN,
   FrameKind,
-  frameSeed,
+  formatSegmentName,
+  getWitnessOffset,
   SEALS_BYTES,
   SEGMENT_HEADER_BYTES,
-  segmentName,
-  witnessOffset,
 } from './format.ts';
-import { entriesBytes, Frame } from './frame.ts';
+import { Frame, measureEntries } from './frame.ts';
 import { Segments, type SegmentsStart } from './segments.ts';
 import type { TermRuns } from './term-runs.ts';
 
@@ -85,7 +85,7 @@ export class Wal {
 
   constructor(disk: LogDisk, start: WalStart, options: WalOptions = {}) {
     this.#disk = disk;
-    this.#seed = frameSeed(start.identity, disk.crc32);
+    this.#seed = computeFrameSeed(start.identity, disk.crc32);
     this.#sequence = start.sequence;
     this.#chain = start.chain;
     this.#hardState = start.hardState;
@@ -99,7 +99,7 @@ export class Wal {
       onRoom: () => this.#pump(),
       onSpace: (error) => {
         options.onSpace?.(error);
-        this.#giveUpWhenFull();
+        this.#failIfOutOfSpace();
       },
       onFailure: (error) => this.#fail(error),
     });
@@ -117,7 +117,7 @@ export class Wal {
   }
 
   /** Whether the next segment could not be created for lack of space. */
-  get lacksSpace(): boolean {
+  get isOutOfSpace(): boolean {
     return this.#segments.spaceError !== undefined;
   }
 
@@ -143,10 +143,10 @@ export class Wal {
       done(this.#failure);
       return;
     }
-    const bytes = entriesBytes(entries);
+    const bytes = measureEntries(entries);
     assert(bytes <= this.#appendBytesMax, `log: an append of ${bytes} bytes`);
     assert(this.#queuedBytes + bytes <= this.#queuedBytesMax, `log: ${this.#queuedBytes} bytes wait for the disk`);
-    const frame = this.#frameFor(bytes);
+    const frame = this.#acquireFrame(bytes);
     this.#addEntries(frame, entries, bytes);
     if (hardState !== undefined) this.#setHardState(frame, hardState);
     frame.waiters.push(done);
@@ -161,7 +161,7 @@ export class Wal {
     assert(commit <= this.lastIndex, `log: commit ${commit} is beyond the last entry ${this.lastIndex}`);
     if (commit <= this.#hardState.commit) return;
     this.#hardState = { ...this.#hardState, commit };
-    const frame = this.#openFrame();
+    const frame = this.#findOpenFrame();
     if (frame !== undefined) frame.hardState = this.#hardState;
   }
 
@@ -206,18 +206,18 @@ export class Wal {
   close(done: Done): void {
     assert(this.#closing === undefined && !this.#closed, 'log: closed twice');
     this.#closing = done;
-    this.#giveUpWhenFull();
+    this.#failIfOutOfSpace();
     this.#finishClose();
   }
 
   /** Returns the frame that accepts additional appends, if there is one. */
-  #openFrame(): Frame | undefined {
+  #findOpenFrame(): Frame | undefined {
     const last = this.#queue.at(-1);
     return last === undefined || (this.#inFlight && this.#queue.length === 1) ? undefined : last;
   }
 
-  #frameFor(bytes: number): Frame {
-    const open = this.#openFrame();
+  #acquireFrame(bytes: number): Frame {
+    const open = this.#findOpenFrame();
     return open !== undefined && open.length + bytes <= this.#frameBytesMax ? open : this.#newFrame();
   }
 
@@ -239,7 +239,7 @@ export class Wal {
     const supersedes = frame.entryCount === 0 || first.index <= frame.prevIndex + 1;
     if (supersedes && frame.kind === FrameKind.APPEND) {
       this.#queuedBytes -= frame.entriesLength;
-      frame.rebase(first.index - 1, terms.termOf(first.index - 1));
+      frame.rebase(first.index - 1, terms.getTerm(first.index - 1));
     }
     frame.reserve(bytes);
     this.#queuedBytes += bytes;
@@ -252,20 +252,23 @@ export class Wal {
   }
 
   #setHardState(frame: Frame, hardState: HardState): void {
-    const before = this.#hardState;
-    assert(hardState.term >= before.term, `log: term ${hardState.term} after ${before.term}`);
+    const previous = this.#hardState;
+    assert(hardState.term >= previous.term, `log: term ${hardState.term} after ${previous.term}`);
     assert(hardState.commit <= this.lastIndex, `log: commit ${hardState.commit} is beyond ${this.lastIndex}`);
-    this.#hardState = this.#merged(hardState);
+    this.#hardState = this.#mergeHardState(hardState);
     frame.hardState = this.#hardState;
   }
 
   /** The commit index never decreases, and a refill ends only explicitly (see HardState). */
-  #merged({ term, vote, commit, refilling }: HardState): HardState {
-    const before = this.#hardState;
-    const life = refilling ?? before.refilling ?? 0n;
-    assert(life === 0n || life === before.refilling, 'log: a refill begins with a new log (set-aside.ts)');
-    const merged = { term, vote, commit: Math.max(commit, before.commit) };
-    return life === 0n ? merged : { ...merged, refilling: life };
+  #mergeHardState({ term, vote, commit, refilling }: HardState): HardState {
+    const previous = this.#hardState;
+    const refillNonce = refilling ?? previous.refilling ?? 0n;
+    assert(
+      refillNonce === 0n || refillNonce === previous.refilling,
+      'log: a refill begins with a new log (set-aside.ts)',
+    );
+    const merged = { term, vote, commit: Math.max(commit, previous.commit) };
+    return refillNonce === 0n ? merged : { ...merged, refilling: refillNonce };
   }
 
   /** Starts the next write if there is one and none is pending. */
@@ -273,7 +276,7 @@ export class Wal {
     const frame = this.#queue[0];
     if (frame === undefined || this.#inFlight || this.#failure !== undefined) return;
     if (!this.#segments.fits(frame.paddedLength)) {
-      this.#giveUpWhenFull();
+      this.#failIfOutOfSpace();
       return;
     }
     this.#inFlight = true;
@@ -281,34 +284,34 @@ export class Wal {
     this.#write(frame, alone, (error) => {
       this.#inFlight = false;
       if (error !== undefined) this.#fail(error);
-      else if (this.#failure === undefined) this.#written(frame);
+      else if (this.#failure === undefined) this.#onWritten(frame);
       if (this.#closing !== undefined) this.#finishClose();
     });
   }
 
   #write(frame: Frame, alone: boolean, done: Done): void {
     const { activeNumber, offset } = this.#segments;
-    const { bytes, crc } = this.#finished(frame);
+    const { bytes, crc } = this.#finishFrame(frame);
     if (frame.kind !== FrameKind.SEAL) {
       this.#sequence++;
       this.#chain = crc;
     }
-    this.#disk.write(segmentName(activeNumber), offset, bytes, { alone }, done);
+    this.#disk.write(formatSegmentName(activeNumber), offset, bytes, { alone }, done);
   }
 
-  #finished(frame: Frame): { bytes: Uint8Array; crc: number } {
-    const place = { segment: this.#segments.activeNumber, sequence: this.#sequence, chain: this.#chain };
-    return frame.finish(place, this.#seed, this.#disk.crc32);
+  #finishFrame(frame: Frame): { bytes: Uint8Array; crc: number } {
+    const position = { segment: this.#segments.activeNumber, sequence: this.#sequence, chain: this.#chain };
+    return frame.finish(position, this.#seed, this.#disk.crc32);
   }
 
-  #written(frame: Frame): void {
+  #onWritten(frame: Frame): void {
     this.#queue.shift();
     this.#queuedBytes -= frame.entriesLength;
     this.counters.writes++;
     this.counters.bytesWritten += frame.paddedLength;
     this.counters.entries += frame.entryCount;
     if (frame.kind === FrameKind.RESET) this.#segments.forgetEntries();
-    this.#segments.written(frame.paddedLength, frame.indexMax);
+    this.#segments.recordWrite(frame.paddedLength, frame.indexMax);
     // Start the next write before running the callbacks, so that the two overlap.
     this.#pump();
     const waiters = frame.takeWaiters();
@@ -328,7 +331,7 @@ export class Wal {
   }
 
   /** While closing, fails the appends that need a segment that cannot be created. They would otherwise wait forever. */
-  #giveUpWhenFull(): void {
+  #failIfOutOfSpace(): void {
     const error = this.#segments.spaceError;
     if (this.#closing === undefined || this.#inFlight || this.#queue.length === 0 || error === undefined) return;
     this.#fail(error);
@@ -352,8 +355,8 @@ export class Wal {
   /** Writes the seal's copy if the segment has room for it. */
   #writeWitness(seal: Frame, done: Done): void {
     const { activeNumber, activeBytes, offset } = this.#segments;
-    const at = witnessOffset(activeBytes);
+    const at = getWitnessOffset(activeBytes);
     if (at < offset + FRAME_BYTES_MIN) done();
-    else this.#disk.write(segmentName(activeNumber), at, this.#finished(seal).bytes, { alone: false }, done);
+    else this.#disk.write(formatSegmentName(activeNumber), at, this.#finishFrame(seal).bytes, { alone: false }, done);
   }
 }

@@ -6,8 +6,8 @@ import type { RosterError } from '../errors.ts';
 import type { ConfChange } from '../raft/conf-change.ts';
 import type { ConfState } from '../raft/messages.ts';
 import type { ByteString } from '../util/bytes.ts';
-import type { V2Refusal } from '../v2/errors.ts';
-import type { V2Answer } from '../v2/node.ts';
+import type { V2StoreError } from '../v2/errors.ts';
+import type { V2Result } from '../v2/node.ts';
 import type * as m from '../wire/messages.ts';
 import type { InternalRequest, LeaseCheckpoint, MemberChange } from '../wire/stored.ts';
 
@@ -17,7 +17,7 @@ export interface Results {
   delete_range: m.DeleteRangeResponse;
   txn: m.TxnResponse;
   compaction: m.CompactionResponse;
-  v2: V2Answer | V2Refusal;
+  v2: V2Result | V2StoreError;
   lease_grant: m.LeaseGrantResponse;
   lease_revoke: m.LeaseRevokeResponse;
   lease_checkpoint: Done;
@@ -99,7 +99,7 @@ export interface StateWriter {
  * How urgently background work needs a commit before it can continue: not at all (`none`), when other requests allow
  * (`due`), or immediately (`now`).
  */
-export type CommitWish = 'none' | 'due' | 'now';
+export type CommitUrgency = 'none' | 'due' | 'now';
 
 export interface Machine {
   /** Index and term of the last applied entry (after a restart: the last one in the backend). */
@@ -124,12 +124,12 @@ export interface Machine {
    */
   checkMemberChange(change: MemberChange, view: ClusterView): RosterError | undefined;
   /** Called when this node gains (true) or loses leadership. Starts or stops lease expiry. */
-  setLeader(leading: boolean): void;
+  setLeader(isLeader: boolean): void;
   /** Number of writes since the last commit, which are not yet durable in the backend. */
   readonly pendingWrites: number;
   /** Number of pending writes that only remove compacted revisions. Losing them in a crash is harmless. */
   readonly pendingRemovals: number;
-  readonly commitWish: CommitWish;
+  readonly commitWish: CommitUrgency;
   /** Makes the state up to appliedIndex durable in the background. An error is fatal. */
   commit(done: (error?: Error) => void): void;
   /**

@@ -47,7 +47,7 @@ export class Membership {
     const removed = new Set<bigint>();
     backend.scan('members', '', undefined, (key, value) => {
       const member = readMember(value);
-      if (member === undefined || idKey(member.ID) !== key) throw damaged('member');
+      if (member === undefined || encodeIdKey(member.ID) !== key) throw corruptionError('member');
       members.push(member);
       return true;
     });
@@ -55,16 +55,16 @@ export class Membership {
       removed.add(readId(key));
       return true;
     });
-    const text = (name: string) => {
+    const readString = (name: string) => {
       const bytes = backend.get('cluster', name);
       return bytes === undefined ? '' : byteStringToUtf8(toByteString(bytes));
     };
     this.#backend = backend;
     this.#members = members;
     this.#removed = removed;
-    this.#clusterVersion = text(CLUSTER_VERSION);
-    this.#downgradeTarget = text(DOWNGRADE);
-    this.#origin = text(ORIGIN);
+    this.#clusterVersion = readString(CLUSTER_VERSION);
+    this.#downgradeTarget = readString(DOWNGRADE);
+    this.#origin = readString(ORIGIN);
     this.onChange?.();
   }
 
@@ -135,8 +135,8 @@ export class Membership {
   remove(id: bigint): void {
     this.#members = this.#members.filter(({ ID }) => ID !== id);
     this.#removed.add(id);
-    this.#backend.delete('members', idKey(id));
-    this.#backend.put('members_removed', idKey(id), REMOVED);
+    this.#backend.delete('members', encodeIdKey(id));
+    this.#backend.put('members_removed', encodeIdKey(id), REMOVED);
     this.onChange?.();
   }
 
@@ -149,7 +149,7 @@ export class Membership {
     if (member === undefined) return rosterError('MemberNotFound');
     const peerURLs = parsePeerUrls(urls);
     if (peerURLs === undefined) return rosterError('MemberBadURLs');
-    if (peerUrlTaken(this.#members, peerURLs, id)) return rosterError('PeerURLExist');
+    if (isPeerUrlTaken(this.#members, peerURLs, id)) return rosterError('PeerURLExist');
     this.#put({ ...member, peerURLs });
     this.onChange?.();
     return undefined;
@@ -180,12 +180,12 @@ export class Membership {
   #put(member: Member): void {
     const others = this.#members.filter(({ ID }) => ID !== member.ID);
     this.#members = [...others, member].sort((a, b) => (a.ID < b.ID ? -1 : 1));
-    this.#backend.put('members', idKey(member.ID), encode(Member, member));
+    this.#backend.put('members', encodeIdKey(member.ID), encode(Member, member));
   }
 }
 
 /** Whether a member other than `self` uses one of `urls`, or `urls` has duplicates. */
-export function peerUrlTaken(members: readonly Member[], urls: readonly string[], self?: bigint): boolean {
+export function isPeerUrlTaken(members: readonly Member[], urls: readonly string[], self?: bigint): boolean {
   const taken = new Set(members.filter(({ ID }) => ID !== self).flatMap(({ peerURLs }) => peerURLs));
   for (const url of urls) {
     if (taken.has(url)) return true;
@@ -195,14 +195,14 @@ export function peerUrlTaken(members: readonly Member[], urls: readonly string[]
 }
 
 /** Encodes the ID as an 8-byte big-endian integer. */
-function idKey(id: bigint): ByteString {
+function encodeIdKey(id: bigint): ByteString {
   let key = '';
   for (let shift = 56n; shift >= 0n; shift -= 8n) key += String.fromCharCode(Number((id >> shift) & 0xffn));
   return key;
 }
 
 function readId(key: ByteString): bigint {
-  if (key.length !== 8) throw damaged('removed member');
+  if (key.length !== 8) throw corruptionError('removed member');
   let id = 0n;
   for (let i = 0; i < 8; i++) id = (id << 8n) | BigInt(key.charCodeAt(i));
   return id;
@@ -217,6 +217,6 @@ function readMember(value: Uint8Array): Member | undefined {
   }
 }
 
-function damaged(what: string): RosterError {
+function corruptionError(what: string): RosterError {
   return otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt ${what} record`);
 }

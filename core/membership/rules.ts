@@ -5,11 +5,11 @@
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
 import type { Member } from '../wire/messages.ts';
 import type { MemberChange } from '../wire/stored.ts';
-import { peerUrlTaken } from './membership.ts';
+import { isPeerUrlTaken } from './membership.ts';
 import { parsePeerUrls } from './peer-urls.ts';
 
 /** A learner can be promoted once it has this fraction of the leader's log (etcd: readyPercentThreshold). */
-const LEARNER_READY = 0.9;
+const LEARNER_READY_RATIO = 0.9;
 
 export interface MembershipLimits {
   /** Reject changes if quorum is at risk before or after the change. etcd: --strict-reconfig-check. */
@@ -61,14 +61,14 @@ function checkAdd(
   const { members } = membership;
   if (parsePeerUrls(added.peerURLs) === undefined) return rosterError('MemberBadURLs');
   if (strictReconfigCheck) {
-    const voters = votersOf(members);
-    if (!added.isLearner && !readyToAdd(voters)) return rosterError('MemberNotEnoughStarted');
-    if (voters.length > 1 && countActive(voters, view) < quorum(voters.length + 1)) return rosterError('Unhealthy');
+    const voters = filterVoters(members);
+    if (!added.isLearner && !isReadyToAddVoter(voters)) return rosterError('MemberNotEnoughStarted');
+    if (voters.length > 1 && countActive(voters, view) < quorumSize(voters.length + 1)) return rosterError('Unhealthy');
   }
   if (membership.isRemoved(added.ID)) return rosterError('MemberNotFound');
   if (members.some(({ ID }) => ID === added.ID)) return rosterError('MemberExist');
-  if (peerUrlTaken(members, added.peerURLs)) return rosterError('PeerURLExist');
-  const learners = members.length - votersOf(members).length;
+  if (isPeerUrlTaken(members, added.peerURLs)) return rosterError('PeerURLExist');
+  const learners = members.length - filterVoters(members).length;
   return added.isLearner && learners >= maxLearners ? rosterError('TooManyLearners') : undefined;
 }
 
@@ -85,13 +85,13 @@ function checkPromote(
   const member = members.find(({ ID }) => ID === id);
   if (member === undefined) return rosterError('MemberNotFound');
   if (!member.isLearner) return rosterError('MemberNotLearner');
-  if (view.match(id) < view.lastIndex * LEARNER_READY) return rosterError('LearnerNotReady');
+  if (view.match(id) < view.lastIndex * LEARNER_READY_RATIO) return rosterError('LearnerNotReady');
   if (!strictReconfigCheck) return undefined;
-  const voters = votersOf(members);
+  const voters = filterVoters(members);
   // The learner counts as started: otherwise it could not be in sync.
-  if (countStarted(voters) + 1 < quorum(voters.length + 1)) return rosterError('MemberNotEnoughStarted');
+  if (countStarted(voters) + 1 < quorumSize(voters.length + 1)) return rosterError('MemberNotEnoughStarted');
   // A dead learner keeps its match index, so it can still look in sync. etcd has no such check.
-  const isNeeded = countActive(voters, view) < quorum(voters.length + 1);
+  const isNeeded = countActive(voters, view) < quorumSize(voters.length + 1);
   return isNeeded && !view.isActive(id) ? rosterError('LearnerNotReady') : undefined;
 }
 
@@ -109,21 +109,21 @@ function checkRemove(
   const member = members.find(({ ID }) => ID === id);
   if (member === undefined) return rosterError('MemberNotFound');
   if (member.isLearner) return undefined;
-  const others = votersOf(members).filter(({ ID }) => ID !== id);
+  const others = filterVoters(members).filter(({ ID }) => ID !== id);
   if (others.length === 0) return rosterError('MemberNotEnoughStarted');
   if (!strictReconfigCheck) return undefined;
-  if (countStarted(others) < quorum(others.length)) return rosterError('MemberNotEnoughStarted');
+  if (countStarted(others) < quorumSize(others.length)) return rosterError('MemberNotEnoughStarted');
   if (!view.isActive(id)) return undefined;
-  return countActive(others, view) < quorum(others.length) ? rosterError('Unhealthy') : undefined;
+  return countActive(others, view) < quorumSize(others.length) ? rosterError('Unhealthy') : undefined;
 }
 
 /** As in etcd, a single-member cluster may grow, even though it is unavailable until the second member starts. */
-function readyToAdd(voters: readonly Member[]): boolean {
+function isReadyToAddVoter(voters: readonly Member[]): boolean {
   const started = countStarted(voters);
-  return (voters.length === 1 && started === 1) || started >= quorum(voters.length + 1);
+  return (voters.length === 1 && started === 1) || started >= quorumSize(voters.length + 1);
 }
 
-function votersOf(members: readonly Member[]): Member[] {
+function filterVoters(members: readonly Member[]): Member[] {
   return members.filter(({ isLearner }) => !isLearner);
 }
 
@@ -136,6 +136,6 @@ function countActive(members: readonly Member[], view: LeaderView): number {
   return members.filter(({ ID }) => view.isActive(ID)).length;
 }
 
-function quorum(voters: number): number {
+function quorumSize(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }

@@ -4,7 +4,7 @@
  */
 import { RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
-import { decode, defaults, encode } from '../wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../wire/binary.ts';
 import { type Author, TIME_MS_MAX } from '../wire/history.ts';
 import { StoredAuthors, type StoredNote } from '../wire/stored.ts';
 
@@ -12,26 +12,26 @@ import { StoredAuthors, type StoredNote } from '../wire/stored.ts';
 export const BLOCK_REVISIONS = 128;
 
 /** Returns the number of the block that contains `revision`. */
-export function blockOf(revision: number): number {
+export function toBlockNumber(revision: number): number {
   return Math.floor(revision / BLOCK_REVISIONS);
 }
 
 /** Mark value for a removed revision. */
-const GONE = -1;
+const REMOVED = -1;
 
 export class AuthorBlock {
   readonly number: number;
   /** Whether the block differs from its stored row. */
-  changed = false;
+  dirty = false;
   /** Size of the stored row; 0 if there is none. */
   storedBytes: number;
   /** Each revision's offset from the start of the block, in ascending order. Includes removed revisions. */
-  readonly #places: number[] = [];
+  readonly #offsets: number[] = [];
   readonly #timesMs: number[] = [];
   /** Per revision: twice the index into {@link #notes}, plus one if the revision changed multiple keys; or REMOVED. */
   readonly #marks: number[] = [];
   #notes: StoredNote[] = [];
-  #left = 0;
+  #liveCount = 0;
 
   constructor(number: number, storedBytes = 0) {
     this.number = number;
@@ -41,67 +41,67 @@ export class AuthorBlock {
   /** Treats a corrupt row as empty, since only author lookups depend on it. */
   static read(number: number, row: Uint8Array): AuthorBlock {
     const block = new AuthorBlock(number, row.length);
-    return block.#take(decodeRow(row)) ? block : new AuthorBlock(number, row.length);
+    return block.#load(decodeRow(row)) ? block : new AuthorBlock(number, row.length);
   }
 
-  #take({ since_ms, revisions, after_ms, marks, notes }: StoredAuthors): boolean {
+  #load({ since_ms, revisions, after_ms, marks, notes }: StoredAuthors): boolean {
     if (after_ms.length !== revisions.length || marks.length !== revisions.length) return false;
     this.#notes = notes;
-    let least = 0;
+    let minOffset = 0;
     for (let i = 0; i < revisions.length; i++) {
-      const place = revisions[i]!;
+      const offset = revisions[i]!;
       const timeMs = since_ms + after_ms[i]!;
       const mark = marks[i]!;
-      if (place < least || place >= BLOCK_REVISIONS || timeMs > TIME_MS_MAX || noteOf(mark) >= notes.length)
+      if (offset < minOffset || offset >= BLOCK_REVISIONS || timeMs > TIME_MS_MAX || toNoteIndex(mark) >= notes.length)
         return false;
-      least = place + 1;
-      this.#places.push(place);
+      minOffset = offset + 1;
+      this.#offsets.push(offset);
       this.#timesMs.push(timeMs);
       this.#marks.push(mark);
     }
-    this.#left = revisions.length;
+    this.#liveCount = revisions.length;
     return true;
   }
 
   get isEmpty(): boolean {
-    return this.#left === 0;
+    return this.#liveCount === 0;
   }
 
   get revisions(): number[] {
-    return this.#places.filter((_, i) => this.#marks[i] !== GONE).map((place) => this.#first + place);
+    return this.#offsets.filter((_, i) => this.#marks[i] !== REMOVED).map((place) => this.#first + place);
   }
 
   /** `isMultiKey` is true if the revision changed more than one key. */
-  add(revision: number, author: Author, several: boolean): void {
-    const place = revision - this.#first;
-    assert(place >= 0 && place < BLOCK_REVISIONS, 'a revision belongs to one block');
-    this.#forgetFrom(place);
-    this.#places.push(place);
+  add(revision: number, author: Author, isMultiKey: boolean): void {
+    const offset = revision - this.#first;
+    assert(offset >= 0 && offset < BLOCK_REVISIONS, 'a revision belongs to one block');
+    this.#truncateFrom(offset);
+    this.#offsets.push(offset);
     this.#timesMs.push(author.time_ms);
-    this.#marks.push(2 * this.#note(author) + (several ? 1 : 0));
-    this.#left++;
-    this.changed = true;
+    this.#marks.push(2 * this.#internNote(author) + (isMultiKey ? 1 : 0));
+    this.#liveCount++;
+    this.dirty = true;
   }
 
   /**
    * Only needed for an externally modified snapshot file, which can contain authors for revisions later than its own.
    */
-  #forgetFrom(place: number): void {
-    while (this.#places.length > 0 && this.#places[this.#places.length - 1]! >= place) {
-      this.#places.pop();
+  #truncateFrom(offset: number): void {
+    while (this.#offsets.length > 0 && this.#offsets[this.#offsets.length - 1]! >= offset) {
+      this.#offsets.pop();
       this.#timesMs.pop();
-      if (this.#marks.pop() !== GONE) this.#left--;
+      if (this.#marks.pop() !== REMOVED) this.#liveCount--;
     }
   }
 
   find(revision: number): Author | undefined {
     const at = this.#indexOf(revision);
     if (at < 0) return undefined;
-    return { time_ms: this.#timesMs[at]!, ...this.#notes[noteOf(this.#marks[at]!)]! };
+    return { time_ms: this.#timesMs[at]!, ...this.#notes[toNoteIndex(this.#marks[at]!)]! };
   }
 
   /** Whether the revision is known to have changed more than one key. */
-  hasSeveral(revision: number): boolean {
+  isMultiKey(revision: number): boolean {
     const at = this.#indexOf(revision);
     return at >= 0 && this.#marks[at]! % 2 === 1;
   }
@@ -109,40 +109,40 @@ export class AuthorBlock {
   remove(revision: number): void {
     const at = this.#indexOf(revision);
     if (at < 0) return;
-    this.#marks[at] = GONE;
-    this.#left--;
-    this.changed = true;
+    this.#marks[at] = REMOVED;
+    this.#liveCount--;
+    this.dirty = true;
   }
 
   /** Returns the last revision written at or before `timeMs`, or undefined if all are later. */
-  lastUntil(timeMs: number): number | undefined {
-    const at = this.#timesMs.findLastIndex((one, i) => one <= timeMs && this.#marks[i] !== GONE);
-    return at < 0 ? undefined : this.#first + this.#places[at]!;
+  findLastAtOrBefore(timeMs: number): number | undefined {
+    const at = this.#timesMs.findLastIndex((writtenMs, i) => writtenMs <= timeMs && this.#marks[i] !== REMOVED);
+    return at < 0 ? undefined : this.#first + this.#offsets[at]!;
   }
 
   /** Records that the block's row was deleted. */
-  deleted(): void {
-    this.changed = false;
+  markDeleted(): void {
+    this.dirty = false;
     this.storedBytes = 0;
   }
 
   /** Encodes the row, omitting removed revisions and their notes. */
   write(): Uint8Array {
     const row: StoredAuthors = { since_ms: TIME_MS_MAX, revisions: [], after_ms: [], marks: [], notes: [] };
-    const places: number[] = [];
-    for (let i = 0; i < this.#places.length; i++) {
+    const noteIndexes: number[] = [];
+    for (let i = 0; i < this.#offsets.length; i++) {
       const mark = this.#marks[i]!;
-      if (mark === GONE) continue;
-      const note = noteOf(mark);
-      places[note] ??= row.notes.push(this.#notes[note]!) - 1;
-      row.revisions.push(this.#places[i]!);
-      row.marks.push(2 * places[note]! + (mark % 2));
+      if (mark === REMOVED) continue;
+      const note = toNoteIndex(mark);
+      noteIndexes[note] ??= row.notes.push(this.#notes[note]!) - 1;
+      row.revisions.push(this.#offsets[i]!);
+      row.marks.push(2 * noteIndexes[note]! + (mark % 2));
       row.after_ms.push(this.#timesMs[i]!);
       row.since_ms = Math.min(row.since_ms, this.#timesMs[i]!);
     }
     for (let i = 0; i < row.after_ms.length; i++) row.after_ms[i]! -= row.since_ms;
     const bytes = encode(StoredAuthors, row);
-    this.changed = false;
+    this.dirty = false;
     this.storedBytes = bytes.length;
     return bytes;
   }
@@ -153,15 +153,15 @@ export class AuthorBlock {
 
   /** Returns -1 if the revision is not in the block. */
   #indexOf(revision: number): number {
-    const place = revision - this.#first;
+    const offset = revision - this.#first;
     // Usually there are no gaps, so the offset is also the index.
-    let at = Math.min(place, this.#places.length - 1);
-    while (at >= 0 && this.#places[at]! > place) at--;
-    return at >= 0 && this.#places[at] === place && this.#marks[at] !== GONE ? at : -1;
+    let at = Math.min(offset, this.#offsets.length - 1);
+    while (at >= 0 && this.#offsets[at]! > offset) at--;
+    return at >= 0 && this.#offsets[at] === offset && this.#marks[at] !== REMOVED ? at : -1;
   }
 
   /** Returns the note's index in {@link #notes}, adding the note if it is new. Searches newest first. */
-  #note({ name, kind, reason, automated }: StoredNote): number {
+  #internNote({ name, kind, reason, automated }: StoredNote): number {
     for (let i = this.#notes.length - 1; i >= 0; i--) {
       const note = this.#notes[i]!;
       if (note.name === name && note.kind === kind && note.reason === reason && note.automated === automated) return i;
@@ -170,7 +170,7 @@ export class AuthorBlock {
   }
 }
 
-function noteOf(mark: number): number {
+function toNoteIndex(mark: number): number {
   return Math.floor(mark / 2);
 }
 
@@ -179,6 +179,6 @@ function decodeRow(row: Uint8Array): StoredAuthors {
     return decode(StoredAuthors, row);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    return defaults(StoredAuthors);
+    return createDefaultMessage(StoredAuthors);
   }
 }

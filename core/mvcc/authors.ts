@@ -6,9 +6,9 @@
  */
 import { type ByteString, toByteString } from '../util/bytes.ts';
 import type { Author } from '../wire/history.ts';
-import { AuthorBlock, BLOCK_REVISIONS, blockOf } from './author-block.ts';
+import { AuthorBlock, BLOCK_REVISIONS, toBlockNumber } from './author-block.ts';
 import type { Backend } from './backend.ts';
-import { revisionIn, revisionKey } from './revision.ts';
+import { revisionKey, tryDecodeRevision } from './revision.ts';
 
 /** Rows to read between yields. */
 const RESTORE_SLICE_ROWS = 5000;
@@ -19,7 +19,7 @@ const PREFIX_END = 'authort';
 const NUMBER_BYTES = 6;
 
 /** Builds a block's key in the `meta` bucket. */
-function rowKey(block: number): ByteString {
+function encodeRowKey(block: number): ByteString {
   let digits = '';
   for (let i = 0, rest = block; i < NUMBER_BYTES; i++, rest = Math.floor(rest / 256)) {
     digits = String.fromCharCode(rest % 256) + digits;
@@ -27,7 +27,7 @@ function rowKey(block: number): ByteString {
   return PREFIX + digits;
 }
 
-function blockIn(key: ByteString): number {
+function parseBlockNumber(key: ByteString): number {
   let block = 0;
   for (let i = PREFIX.length; i < key.length; i++) block = 256 * block + key.charCodeAt(i);
   return block;
@@ -47,11 +47,11 @@ export class Authors {
   /** The block of the newest revision. */
   #newest: AuthorBlock | undefined;
   /** The block that compaction is removing revisions from. May be the newest block. */
-  #thinned: AuthorBlock | undefined;
+  #compacting: AuthorBlock | undefined;
   /** The most recently read block. */
-  #read: AuthorBlock | undefined;
+  #lastRead: AuthorBlock | undefined;
   /** A revision that lost a row to compaction. The check for remaining rows is deferred. */
-  #removing: number | undefined;
+  #pendingRemoval: number | undefined;
   /** The next block to sweep. */
   #sweepFrom: number | undefined;
 
@@ -65,35 +65,35 @@ export class Authors {
   }
 
   /** `isMultiKey` is true if the revision changed more than one key. */
-  add(revision: number, author: Author, several: boolean): void {
-    const number = blockOf(revision);
+  add(revision: number, author: Author, isMultiKey: boolean): void {
+    const number = toBlockNumber(revision);
     if (this.#newest?.number !== number) {
       this.#store(this.#newest);
       this.#newest = this.#open(number) ?? new AuthorBlock(number);
     }
-    this.#newest.add(revision, author, several);
+    this.#newest.add(revision, author, isMultiKey);
   }
 
   /** Returns undefined if the author is unknown. */
-  of(revision: number): Author | undefined {
-    const number = blockOf(revision);
+  find(revision: number): Author | undefined {
+    const number = toBlockNumber(revision);
     const block = this.#open(number);
-    if (block !== undefined) this.#read = block;
+    if (block !== undefined) this.#lastRead = block;
     return block?.find(revision);
   }
 
   /** Records that compaction removed a row of `revision`. */
-  removed(revision: number): void {
-    if (revision === this.#removing) return;
-    this.#settle();
-    this.#removing = revision;
+  onRowRemoved(revision: number): void {
+    if (revision === this.#pendingRemoval) return;
+    this.#applyPendingRemoval();
+    this.#pendingRemoval = revision;
   }
 
   /** Must be called right before each commit, so that author rows and key-value pairs become durable together. */
   flush(): void {
-    this.#settle();
+    this.#applyPendingRemoval();
     this.#store(this.#newest);
-    this.#store(this.#thinned);
+    this.#store(this.#compacting);
   }
 
   /**
@@ -104,22 +104,27 @@ export class Authors {
     this.flush();
     // Timestamps are almost always ascending. With clock skew between leaders, several revisions may match; the search
     // returns any one of them.
-    let low = this.#from(blockOf(from));
-    for (let high = blockOf(to); low !== undefined && low.number < high; ) {
+    let low = this.#seekBlock(toBlockNumber(from));
+    for (let high = toBlockNumber(to); low !== undefined && low.number < high; ) {
       const half = Math.ceil((low.number + high) / 2);
-      const middle = this.#from(half);
-      if (middle === undefined || middle.number > high || middle.lastUntil(timeMs) === undefined) high = half - 1;
+      const middle = this.#seekBlock(half);
+      if (middle === undefined || middle.number > high || middle.findLastAtOrBefore(timeMs) === undefined)
+        high = half - 1;
       else low = middle;
     }
-    const found = low?.lastUntil(timeMs);
+    const found = low?.findLastAtOrBefore(timeMs);
     if (found === undefined || found < from || found > to) return undefined;
-    return found === to || this.of(found + 1) !== undefined ? found : undefined;
+    return found === to || this.find(found + 1) !== undefined ? found : undefined;
   }
 
   /** Returns the first revision in [from, to] with a known author. */
-  firstKnown(from: number, to: number): number | undefined {
+  findFirstKnown(from: number, to: number): number | undefined {
     this.flush();
-    for (let block = this.#from(blockOf(from)); block !== undefined; block = this.#from(block.number + 1)) {
+    for (
+      let block = this.#seekBlock(toBlockNumber(from));
+      block !== undefined;
+      block = this.#seekBlock(block.number + 1)
+    ) {
       const found = block.revisions.find((revision) => revision >= from);
       if (found !== undefined) return found <= to ? found : undefined;
     }
@@ -133,7 +138,7 @@ export class Authors {
       let left = RESTORE_SLICE_ROWS;
       const begin: ByteString = from;
       from = undefined;
-      this.#backend.scanLent('meta', begin, PREFIX_END, ({ keyBytes, keyStart, keyEnd, valueEnd }) => {
+      this.#backend.scanBorrowed('meta', begin, PREFIX_END, ({ keyBytes, keyStart, keyEnd, valueEnd }) => {
         this.#bytes += valueEnd;
         rows++;
         if (--left > 0) return true;
@@ -145,61 +150,61 @@ export class Authors {
   }
 
   /** Schedules {@link work} to remove the authors of revisions that were compacted by an older version. */
-  sweep(): void {
+  scheduleSweep(): void {
     this.#sweepFrom = 0;
   }
 
   /** Whether {@link work} has anything to do. */
-  get waiting(): boolean {
+  get hasPendingWork(): boolean {
     return this.#sweepFrom !== undefined;
   }
 
   work(): void {
     this.flush();
-    const block = this.#from(this.#sweepFrom!);
+    const block = this.#seekBlock(this.#sweepFrom!);
     this.#sweepFrom = block === undefined ? undefined : block.number + 1;
     if (block === undefined) return;
-    this.#thinned = block;
-    const stored = this.#storedIn(block.number);
+    this.#compacting = block;
+    const stored = this.#listStoredRevisions(block.number);
     for (const revision of block.revisions) if (!stored.has(revision)) block.remove(revision);
   }
 
   /** Returns the block's current state, or undefined if it has no revisions. */
   #open(number: number): AuthorBlock | undefined {
-    for (const block of [this.#newest, this.#thinned, this.#read]) if (block?.number === number) return block;
-    const row = this.#backend.get('meta', rowKey(number));
+    for (const block of [this.#newest, this.#compacting, this.#lastRead]) if (block?.number === number) return block;
+    const row = this.#backend.get('meta', encodeRowKey(number));
     return row === undefined ? undefined : AuthorBlock.read(number, row);
   }
 
   /** Clears {@link #pendingRemoval} and removes that revision's author if no rows remain. */
-  #settle(): void {
-    const revision = this.#removing;
+  #applyPendingRemoval(): void {
+    const revision = this.#pendingRemoval;
     if (revision === undefined) return;
-    this.#removing = undefined;
-    const number = blockOf(revision);
-    if (this.#thinned?.number !== number) {
-      this.#store(this.#thinned);
-      this.#thinned = this.#open(number);
+    this.#pendingRemoval = undefined;
+    const number = toBlockNumber(revision);
+    if (this.#compacting?.number !== number) {
+      this.#store(this.#compacting);
+      this.#compacting = this.#open(number);
     }
-    const block = this.#thinned;
-    if (block !== undefined && !(block.hasSeveral(revision) && this.#isStored(revision))) block.remove(revision);
+    const block = this.#compacting;
+    if (block !== undefined && !(block.isMultiKey(revision) && this.#isStored(revision))) block.remove(revision);
   }
 
   #store(block: AuthorBlock | undefined): void {
-    if (block?.changed !== true) return;
-    const before = block.storedBytes;
+    if (block?.dirty !== true) return;
+    const previousBytes = block.storedBytes;
     if (block.isEmpty) {
-      this.#backend.delete('meta', rowKey(block.number));
-      block.deleted();
-    } else this.#backend.put('meta', rowKey(block.number), block.write());
-    this.#bytes += block.storedBytes - before;
+      this.#backend.delete('meta', encodeRowKey(block.number));
+      block.markDeleted();
+    } else this.#backend.put('meta', encodeRowKey(block.number), block.write());
+    this.#bytes += block.storedBytes - previousBytes;
   }
 
   /** Returns the first stored block at or after `number`. */
-  #from(number: number): AuthorBlock | undefined {
+  #seekBlock(number: number): AuthorBlock | undefined {
     let found: number | undefined;
-    this.#backend.scan('meta', rowKey(number), PREFIX_END, (key) => {
-      found = blockIn(key);
+    this.#backend.scan('meta', encodeRowKey(number), PREFIX_END, (key) => {
+      found = parseBlockNumber(key);
       return false;
     });
     return found === undefined ? undefined : this.#open(found);
@@ -208,7 +213,7 @@ export class Authors {
   /** Whether any key-value pair or tombstone from `revision` remains. */
   #isStored(revision: number): boolean {
     let found = false;
-    this.#backend.scanLent('key', revisionKey(revision, 0), revisionKey(revision + 1, 0), () => {
+    this.#backend.scanBorrowed('key', revisionKey(revision, 0), revisionKey(revision + 1, 0), () => {
       found = true;
       return false;
     });
@@ -216,12 +221,12 @@ export class Authors {
   }
 
   /** Returns the revisions in a block that still have a key-value pair or tombstone. */
-  #storedIn(number: number): Set<number> {
+  #listStoredRevisions(number: number): Set<number> {
     const first = number * BLOCK_REVISIONS;
     const stored = new Set<number>();
     const range = [revisionKey(first, 0), revisionKey(first + BLOCK_REVISIONS, 0)] as const;
-    this.#backend.scanLent('key', ...range, ({ keyBytes, keyStart, keyEnd }) => {
-      stored.add(revisionIn(keyBytes, keyStart, keyEnd)!.main);
+    this.#backend.scanBorrowed('key', ...range, ({ keyBytes, keyStart, keyEnd }) => {
+      stored.add(tryDecodeRevision(keyBytes, keyStart, keyEnd)!.main);
       return true;
     });
     return stored;

@@ -7,7 +7,7 @@ import { crc32c } from '../util/crc32.ts';
 import { type BackendView, BUCKETS, type Bucket } from './backend.ts';
 import { HASH_SLICE_BYTES, HASH_SLICE_ROWS } from './kv-hash.ts';
 
-const HASHED: readonly Bucket[] = BUCKETS.filter((bucket) => bucket !== 'meta');
+const HASHED_BUCKETS: readonly Bucket[] = BUCKETS.filter((bucket) => bucket !== 'meta');
 
 export class BackendHash {
   readonly #view: BackendView;
@@ -22,7 +22,7 @@ export class BackendHash {
 
   /** Hashes one slice. Returns `undefined` until the result is complete. */
   step(): number | undefined {
-    const bucket = HASHED[this.#bucket];
+    const bucket = HASHED_BUCKETS[this.#bucket];
     if (bucket === undefined) return this.#crc;
     if (this.#from === '') this.#crc = crc32c(fromByteString(bucket), this.#crc);
     let rows = HASH_SLICE_ROWS;
@@ -39,7 +39,7 @@ export class BackendHash {
     });
     this.#from = next;
     if (next === '') this.#bucket++;
-    return this.#bucket === HASHED.length ? this.#crc : undefined;
+    return this.#bucket === HASHED_BUCKETS.length ? this.#crc : undefined;
   }
 
   close(): void {

@@ -4,7 +4,7 @@
  * server/storage/disk/lmdb-backend.ts) and one conformance suite (test/conformance/backend.ts).
  */
 import type { ByteString } from '../util/bytes.ts';
-import type { LentRow } from '../util/lent-row.ts';
+import type { BorrowedRow } from '../util/lent-row.ts';
 
 /** The names of etcd's buckets. */
 export const BUCKETS = [
@@ -47,7 +47,12 @@ export interface BackendView {
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void;
   /** See {@link Backend.scanBorrowed}. */
-  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void;
+  scanBorrowed(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (row: BorrowedRow) => boolean,
+  ): void;
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   close(): void;
 }
@@ -63,7 +68,7 @@ export interface Backend {
    * Like {@link get}, for callers that copy the bytes immediately. The result is only valid until the next backend
    * call.
    */
-  getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined;
+  getBorrowed(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   /**
    * Visits keys in ascending byte order from `from` (inclusive) to `to` (exclusive; `undefined` for the end), until
    * `visit` returns false. `visit` must not write to the backend.
@@ -75,7 +80,12 @@ export interface Backend {
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void;
   /** Zero-copy variant of {@link scan}, for callers that read many rows without retaining them. */
-  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void;
+  scanBorrowed(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (row: BorrowedRow) => boolean,
+  ): void;
   /** The caller must not modify `value` afterward. */
   put(bucket: Bucket, key: ByteString, value: Uint8Array): void;
   delete(bucket: Bucket, key: ByteString): void;

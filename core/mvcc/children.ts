@@ -19,61 +19,62 @@ class ChildrenScan {
   readonly #view: View;
   readonly #query: ChildrenQuery;
   readonly #children: Child[] = [];
-  readonly #most: number;
-  #looks: number;
+  readonly #childrenMax: number;
+  #scanBudget: number;
   /** The key to resume from; undefined when the scan is complete. */
-  #at: ByteString | undefined;
+  #cursor: ByteString | undefined;
 
   constructor(view: View, query: ChildrenQuery, limits: ChildrenLimits) {
     this.#view = view;
     this.#query = query;
-    this.#most = limits.children;
-    this.#looks = limits.looks;
-    this.#at = query.from;
+    this.#childrenMax = limits.children;
+    this.#scanBudget = limits.looks;
+    this.#cursor = query.from;
   }
 
   run(): ChildrenSlice {
-    while (this.#at !== undefined && this.#children.length < this.#most && this.#looks > 0) this.#scan(this.#at);
-    return { children: this.#children, next: this.#at };
+    while (this.#cursor !== undefined && this.#children.length < this.#childrenMax && this.#scanBudget > 0)
+      this.#scan(this.#cursor);
+    return { children: this.#children, next: this.#cursor };
   }
 
   /** Scans from `from` to the end of the next group, or until a limit is reached. */
   #scan(from: ByteString): void {
     const { space, current } = this.#view;
     const { to, revision } = this.#query;
-    this.#at = undefined;
-    if (revision === current) space.scanLive(from, to, (_key, entry) => this.#look(entry));
-    else space.scanEach(from, to, (entry) => this.#look(entry));
+    this.#cursor = undefined;
+    if (revision === current) space.scanLive(from, to, (_key, entry) => this.#visit(entry));
+    else space.scanEach(from, to, (entry) => this.#visit(entry));
   }
 
   /** Returns false when the scan must stop here. */
-  #look(entry: KeyIndex): boolean {
+  #visit(entry: KeyIndex): boolean {
     const { key } = entry;
     const { prefix, delimiter, revision } = this.#query;
-    this.#looks--;
+    this.#scanBudget--;
     const at = entry.find(revision);
     if (at !== undefined) {
       const cut = key.indexOf(delimiter, prefix.length);
       if (cut >= 0) {
-        this.#group(key.slice(0, cut + delimiter.length));
+        this.#addGroup(key.slice(0, cut + delimiter.length));
         return false;
       }
       this.#children.push({ name: key, group: false, modRevision: at.main, keys: 1 });
     }
-    if (this.#children.length < this.#most && this.#looks > 0) return true;
-    this.#at = `${key}\0`;
+    if (this.#children.length < this.#childrenMax && this.#scanBudget > 0) return true;
+    this.#cursor = `${key}\0`;
     return false;
   }
 
-  #group(name: ByteString): void {
+  #addGroup(name: ByteString): void {
     const { space, current } = this.#view;
     const { to, revision } = this.#query;
     const end = prefixEnd(name);
     const after = end === '\0' ? undefined : end;
     // Changes after the requested revision must be counted individually, so charge them to the budget.
-    this.#looks -= current - revision;
+    this.#scanBudget -= current - revision;
     const keys = this.#query.count ? space.knownCount(name, after, revision) : undefined;
     this.#children.push({ name, group: true, modRevision: undefined, keys });
-    this.#at = after === undefined || (to !== undefined && after >= to) ? undefined : after;
+    this.#cursor = after === undefined || (to !== undefined && after >= to) ? undefined : after;
   }
 }

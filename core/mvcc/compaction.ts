@@ -8,7 +8,7 @@ import { fromByteString } from '../util/bytes.ts';
 import type { Backend } from './backend.ts';
 import type { Generation, KeyIndex } from './key-index.ts';
 import type { KeySpace } from './key-space.ts';
-import { revisionIn, revisionKey, tombstoneKey } from './revision.ts';
+import { revisionKey, tombstoneKey, tryDecodeRevision } from './revision.ts';
 import { SupersededRows } from './superseded-rows.ts';
 
 /** Same key names as in etcd's `meta` bucket. The values are revisions, encoded as in revision.ts. */
@@ -38,7 +38,7 @@ interface Pass {
 }
 
 /** Progress within a partially compacted key, whose rows are recorded but still in the index. */
-interface Place {
+interface KeyCursor {
   entry: KeyIndex;
   /** Generations before this one are complete. */
   generation: number;
@@ -55,15 +55,15 @@ export class Compaction {
   #scheduled: number;
   #finished: number;
   #pass: Pass | undefined;
-  #place: Place | undefined;
+  #cursor: KeyCursor | undefined;
 
   /** `onRemoved` is called with the main revision of each row that is removed. */
   constructor(backend: Backend, space: KeySpace, onRemoved: (revision: number) => void = () => {}) {
     this.#backend = backend;
     this.#space = space;
     this.#onRemoved = onRemoved;
-    this.#scheduled = this.#mark(SCHEDULED);
-    this.#finished = this.#mark(FINISHED);
+    this.#scheduled = this.#readMarker(SCHEDULED);
+    this.#finished = this.#readMarker(FINISHED);
   }
 
   /** The last revision that was logically compacted; {@link NEVER_COMPACTED} before the first. */
@@ -93,8 +93,8 @@ export class Compaction {
         keysLeft: this.#space.history.size,
         rows: new SupersededRows(),
       };
-      this.#place ??= this.#nextPlace(this.#pass);
-      if (this.#place !== undefined) left -= this.#noteSome(this.#place, this.#pass, left);
+      this.#cursor ??= this.#nextCursor(this.#pass);
+      if (this.#cursor !== undefined) left -= this.#compactKey(this.#cursor, this.#pass, left);
       else if (this.#removeRow(this.#pass.rows)) left--;
       else this.#finish(this.#pass.revision);
     }
@@ -104,7 +104,7 @@ export class Compaction {
   /**
    * Keys added during the pass come last in iteration order and are skipped: they had nothing to remove when it began.
    */
-  #nextPlace(pass: Pass): Place | undefined {
+  #nextCursor(pass: Pass): KeyCursor | undefined {
     if (pass.keysLeft === 0) return undefined;
     pass.keysLeft--;
     const next = pass.keys.next();
@@ -112,42 +112,42 @@ export class Compaction {
   }
 
   /** Continues compacting one key and returns the number of steps used. */
-  #noteSome(place: Place, { revision, rows }: Pass, budget: number): number {
-    const { entry } = place;
+  #compactKey(cursor: KeyCursor, { revision, rows }: Pass, budget: number): number {
+    const { entry } = cursor;
     let left = budget;
-    while (place.generation < entry.generations) {
-      const generation = entry.generation(place.generation);
-      const target = generation.superseded(revision);
+    while (cursor.generation < entry.generations) {
+      const generation = entry.generation(cursor.generation);
+      const target = generation.countSuperseded(revision);
       if (target === 0) break;
-      while (place.noted < target) {
+      while (cursor.noted < target) {
         if (left === 0) return budget;
-        this.#note(rows, generation, place.noted++);
+        this.#recordRow(rows, generation, cursor.noted++);
         left--;
       }
       if (target < generation.length) break;
-      place.generation++;
-      place.noted = 0;
+      cursor.generation++;
+      cursor.noted = 0;
     }
-    this.#settle(place, revision);
+    this.#finishKey(cursor, revision);
     return budget - left + 1;
   }
 
-  #note(rows: SupersededRows, generation: Generation, index: number): void {
+  #recordRow(rows: SupersededRows, generation: Generation, index: number): void {
     const { main, sub } = generation.at(index);
     rows.add(main, sub, generation.isTombstone(index));
-    this.#space.removedRow(generation.bytesAt(index));
+    this.#space.recordRowRemoval(generation.bytesAt(index));
   }
 
   /** Removes the recorded revisions of a key from the index. */
-  #settle(place: Place, revision: number): void {
-    const { entry } = place;
-    if (place.generation === entry.generations) this.#space.remove(entry, revision);
+  #finishKey(cursor: KeyCursor, revision: number): void {
+    const { entry } = cursor;
+    if (cursor.generation === entry.generations) this.#space.remove(entry, revision);
     else {
-      entry.dropGenerations(place.generation);
-      entry.generation(0).dropFirst(place.noted);
-      if (!entry.hasHistory) this.#space.unlist(entry);
+      entry.dropGenerations(cursor.generation);
+      entry.generation(0).dropFirst(cursor.noted);
+      if (!entry.hasHistory) this.#space.removeFromHistory(entry);
     }
-    this.#place = undefined;
+    this.#cursor = undefined;
   }
 
   /** Returns false if no rows remain. */
@@ -167,10 +167,10 @@ export class Compaction {
     this.#backend.put('meta', FINISHED, fromByteString(revisionKey(revision, 0)));
   }
 
-  #mark(name: string): number {
+  #readMarker(name: string): number {
     const value = this.#backend.get('meta', name);
     if (value === undefined) return NEVER_COMPACTED;
-    const mark = revisionIn(value);
+    const mark = tryDecodeRevision(value);
     if (mark === undefined) {
       throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: ${name} is not a valid revision`);
     }

@@ -48,7 +48,7 @@ export class HeldStore {
   }
 
   /** Returns an error if a snapshot has replaced the store, in which case the read cannot continue. */
-  replaced(): RosterError | undefined {
+  checkReplaced(): RosterError | undefined {
     if (this.store === this.#source.store()) return undefined;
     return otherError(
       GrpcStatus.UNAVAILABLE,
@@ -61,13 +61,13 @@ export class HeldStore {
   }
 
   /** Lets compaction continue. Call when the read is complete or will be paused for a long time. */
-  letGo(): void {
+  release(): void {
     this.#release?.();
     this.#release = undefined;
   }
 
   /** Resumes after {@link release}. Returns Compacted if the rest of the range may have been removed. */
-  goOn(): RosterError | undefined {
+  resume(): RosterError | undefined {
     if (this.#release === undefined && this.revision < this.#source.store().compactRevision) {
       return rosterError('Compacted');
     }

@@ -6,7 +6,7 @@ import type { Backend } from './backend.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeySpace } from './key-space.ts';
 import type { RevisionEvents, SparseQuery } from './kv-store.ts';
-import { decodePair, keyOfPair, tombstonePair } from './pairs.ts';
+import { createTombstonePair, decodePair, decodePairKey } from './pairs.ts';
 import type { View } from './reader.ts';
 import { isTombstoneKey, parseRevision, type Revision, revisionKey } from './revision.ts';
 
@@ -19,7 +19,7 @@ export function readEvents(
   current: number,
   fromRevision: number,
   revisionsMax: number,
-  wanted: (key: ByteString) => boolean,
+  matchesKey: (key: ByteString) => boolean,
 ): { batches: RevisionEvents[]; next: number } {
   assert(fromRevision > 0 && revisionsMax > 0, 'events are read from a revision on, at least one revision of them');
   const batches: RevisionEvents[] = [];
@@ -40,13 +40,13 @@ export function readEvents(
       batch = undefined;
     }
     rows++;
-    const key = keyOfPair(value);
-    if (!wanted(key)) return true;
+    const key = decodePairKey(value);
+    if (!matchesKey(key)) return true;
     if (batch === undefined) {
       batch = { revision: main, events: [] };
       batches.push(batch);
     }
-    batch.events.push(eventOf(key, main, isTombstoneKey(rowKey) ? undefined : value));
+    batch.events.push(createEvent(key, main, isTombstoneKey(rowKey) ? undefined : value));
     return true;
   });
   return { batches, next: Math.max(next, fromRevision) };
@@ -55,9 +55,9 @@ export function readEvents(
 /** See KvStore.sparseEvents. */
 export function readSparseEvents({ space, pairs }: View, query: SparseQuery): Event[] | undefined {
   return findChanges(space, query)
-    ?.sort((one, other) => one.main - other.main || one.sub - other.sub)
+    ?.sort((a, b) => a.main - b.main || a.sub - b.sub)
     .map(({ entry, main, sub, isDeletion }) =>
-      eventOf(entry.key, main, isDeletion ? undefined : pairs.at(entry, main, sub)),
+      createEvent(entry.key, main, isDeletion ? undefined : pairs.at(entry, main, sub)),
     );
 }
 
@@ -68,7 +68,7 @@ interface Change extends Revision {
 
 function findChanges(space: KeySpace, query: SparseQuery): Change[] | undefined {
   const { from, to, since, keysMax, eventsMax, bytesMax } = query;
-  if (space.countEach(from, to) > keysMax) return undefined;
+  if (space.countAll(from, to) > keysMax) return undefined;
   const changes: Change[] = [];
   let bytes = 0;
   const fits = (): boolean => changes.length <= eventsMax && bytes <= bytesMax;
@@ -89,8 +89,8 @@ function findChanges(space: KeySpace, query: SparseQuery): Change[] | undefined 
 }
 
 /** `value` is undefined for a deletion. */
-function eventOf(key: ByteString, main: number, value: Uint8Array | undefined): Event {
+function createEvent(key: ByteString, main: number, value: Uint8Array | undefined): Event {
   return value === undefined
-    ? { type: EventType.values.DELETE, kv: tombstonePair(key, main), prev_kv: undefined }
+    ? { type: EventType.values.DELETE, kv: createTombstonePair(key, main), prev_kv: undefined }
     : { type: EventType.values.PUT, kv: decodePair(value), prev_kv: undefined };
 }

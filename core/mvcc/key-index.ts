@@ -10,7 +10,7 @@ import type { Revision } from './revision.ts';
 const STRIDE = 3;
 
 /** Bit flags for a generation or key. Separate fields would make each object a third larger. */
-const Mark = { ENDED: 1, LEASED: 2, LISTED: 4, QUEUED: 8, HOT: 16 } as const;
+const Flag = { ENDED: 1, LEASED: 2, LISTED: 4, QUEUED: 8, HOT: 16 } as const;
 
 export class Generation {
   /** create_revision: the main revision of the first put, compacted or not. */
@@ -18,7 +18,7 @@ export class Generation {
   /** The number of puts so far, compacted or not. */
   version: number;
   /** See {@link Flag}. */
-  protected marks: number;
+  protected flags: number;
   #lastMain: number;
   #lastSub: number;
   /** Size of the last revision's row in bytes; 0 until it is known. */
@@ -29,7 +29,7 @@ export class Generation {
   constructor(created: number, version: number, ended: boolean, main: number, sub: number, bytes = 0) {
     this.created = created;
     this.version = version;
-    this.marks = ended ? Mark.ENDED : 0;
+    this.flags = ended ? Flag.ENDED : 0;
     this.#lastMain = main;
     this.#lastSub = sub;
     this.lastBytes = bytes;
@@ -38,15 +38,15 @@ export class Generation {
 
   /** Whether the last revision is a tombstone. */
   get ended(): boolean {
-    return (this.marks & Mark.ENDED) !== 0;
+    return (this.flags & Flag.ENDED) !== 0;
   }
 
-  set ended(yes: boolean) {
-    this.mark(Mark.ENDED, yes);
+  set ended(value: boolean) {
+    this.setFlag(Flag.ENDED, value);
   }
 
-  protected mark(mark: number, yes: boolean): void {
-    this.marks = yes ? this.marks | mark : this.marks & ~mark;
+  protected setFlag(mark: number, value: boolean): void {
+    this.flags = value ? this.flags | mark : this.flags & ~mark;
   }
 
   get length(): number {
@@ -87,7 +87,7 @@ export class Generation {
   }
 
   /** Index of the newest revision whose main is at most `main`; -1 if all are newer. */
-  newestAt(main: number): number {
+  findNewestIndex(main: number): number {
     let high = this.length - 1;
     if (this.#lastMain <= main) return high;
     let low = 0;
@@ -103,15 +103,15 @@ export class Generation {
    * Counts the leading revisions that are invisible to reads at `main` or later. Everything exactly at `main` is kept,
    * including tombstones, because a watch may still start there and must see the whole revision.
    */
-  superseded(main: number): number {
+  countSuperseded(main: number): number {
     if (this.ended && this.lastMain < main) return this.length;
-    const before = this.newestAt(main - 1);
-    return this.newestAt(main) > before ? before + 1 : Math.max(0, before);
+    const before = this.findNewestIndex(main - 1);
+    return this.findNewestIndex(main) > before ? before + 1 : Math.max(0, before);
   }
 
   /** Reuses this object for the next generation and returns a copy of the previous generation. */
-  succeed(created: number, version: number, ended: boolean, main: number, sub: number): Generation {
-    const before = new Generation(
+  rollOver(created: number, version: number, ended: boolean, main: number, sub: number): Generation {
+    const previous = new Generation(
       this.created,
       this.version,
       this.ended,
@@ -119,7 +119,7 @@ export class Generation {
       this.#lastSub,
       this.lastBytes,
     );
-    before.#older = this.#older;
+    previous.#older = this.#older;
     this.created = created;
     this.version = version;
     this.ended = ended;
@@ -127,7 +127,7 @@ export class Generation {
     this.#lastSub = sub;
     this.lastBytes = 0;
     this.#older = undefined;
-    return before;
+    return previous;
   }
 
   /** Drops the `count` oldest revisions. The last revision is always kept. */
@@ -161,38 +161,38 @@ export class KeyIndex extends Generation {
 
   /** Whether the newest put had a lease, in which case the lessor must be notified when the key changes. */
   get leased(): boolean {
-    return (this.marks & Mark.LEASED) !== 0;
+    return (this.flags & Flag.LEASED) !== 0;
   }
 
-  set leased(yes: boolean) {
-    this.mark(Mark.LEASED, yes);
+  set leased(value: boolean) {
+    this.setFlag(Flag.LEASED, value);
   }
 
   /** Whether the key is in the set of compaction candidates. */
   get listed(): boolean {
-    return (this.marks & Mark.LISTED) !== 0;
+    return (this.flags & Flag.LISTED) !== 0;
   }
 
-  set listed(yes: boolean) {
-    this.mark(Mark.LISTED, yes);
+  set listed(value: boolean) {
+    this.setFlag(Flag.LISTED, value);
   }
 
   /** Used by PairCache only: whether the key is in its queue. */
   get queued(): boolean {
-    return (this.marks & Mark.QUEUED) !== 0;
+    return (this.flags & Flag.QUEUED) !== 0;
   }
 
-  set queued(yes: boolean) {
-    this.mark(Mark.QUEUED, yes);
+  set queued(value: boolean) {
+    this.setFlag(Flag.QUEUED, value);
   }
 
   /** Used by PairCache only: whether the key was read since it was queued. */
   get hot(): boolean {
-    return (this.marks & Mark.HOT) !== 0;
+    return (this.flags & Flag.HOT) !== 0;
   }
 
-  set hot(yes: boolean) {
-    this.mark(Mark.HOT, yes);
+  set hot(value: boolean) {
+    this.setFlag(Flag.HOT, value);
   }
 
   /** The newest generation. */
@@ -212,9 +212,9 @@ export class KeyIndex extends Generation {
 
   /** Begins a new generation, either because the key is recreated or because only its tombstone is known. */
   begin(created: number, version: number, ended: boolean, main: number, sub: number): void {
-    const before = this.succeed(created, version, ended, main, sub);
-    if (this.#earlier === undefined) this.#earlier = [before];
-    else this.#earlier.push(before);
+    const previous = this.rollOver(created, version, ended, main, sub);
+    if (this.#earlier === undefined) this.#earlier = [previous];
+    else this.#earlier.push(previous);
   }
 
   /** Drops the `count` oldest generations. The newest is always kept. */
@@ -236,22 +236,22 @@ export class KeyIndex extends Generation {
   find(main: number): Revision | undefined {
     const generation = this.#generationAt(main);
     if (generation === undefined) return undefined;
-    const index = generation.newestAt(main);
+    const index = generation.findNewestIndex(main);
     return index < 0 || generation.isTombstone(index) ? undefined : generation.at(index);
   }
 
   /** Whether the key existed at `main`. */
-  existed(main: number): boolean {
+  existedAt(main: number): boolean {
     const generation = this.#generationAt(main);
     if (generation === undefined) return false;
-    const index = generation.newestAt(main);
+    const index = generation.findNewestIndex(main);
     return index >= 0 && !generation.isTombstone(index);
   }
 
   /** Whether the key was put or deleted at `main`. */
   changedAt(main: number): boolean {
     const generation = this.#generationAt(main);
-    const index = generation?.newestAt(main) ?? -1;
+    const index = generation?.findNewestIndex(main) ?? -1;
     return index >= 0 && generation!.at(index).main === main;
   }
 

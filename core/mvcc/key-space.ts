@@ -45,7 +45,7 @@ export class KeySpace {
   }
 
   /** Records the row size of the last revision of `entry`. Must be called once for each put and tombstone. */
-  wrote(entry: KeyIndex, bytes: number): void {
+  recordWrite(entry: KeyIndex, bytes: number): void {
     const generation = entry.last;
     generation.lastBytes = bytes;
     if (generation.ended) this.#historyBytes += bytes;
@@ -53,18 +53,18 @@ export class KeySpace {
   }
 
   /** Records the removal of a superseded row of size `bytes`. */
-  removedRow(bytes: number): void {
+  recordRowRemoval(bytes: number): void {
     this.#historyBytes -= bytes;
   }
 
   /** Returns the index entry for `key` if the key is live. */
-  live(key: ByteString): KeyIndex | undefined {
-    const entry = this.any(key);
+  findLive(key: ByteString): KeyIndex | undefined {
+    const entry = this.find(key);
     return entry?.live ? entry : undefined;
   }
 
   /** Returns the index entry for `key`, whether live or deleted. */
-  any(key: ByteString): KeyIndex | undefined {
+  find(key: ByteString): KeyIndex | undefined {
     let entry = this.#lookup.get(key);
     if (entry === undefined) {
       entry = this.#search(key);
@@ -74,24 +74,24 @@ export class KeySpace {
   }
 
   put(key: ByteString, main: number, sub: number): KeyIndex {
-    const entry = this.any(key);
+    const entry = this.find(key);
     if (entry?.live) {
       const generation = entry.last;
       this.#supersede(generation);
       generation.append(main, sub);
       generation.version++;
-      if (!entry.listed) this.#list(entry);
+      if (!entry.listed) this.#addToHistory(entry);
       return entry;
     }
-    this.#liveness.born(main, key);
-    const begun = this.#begin(key, entry, main, 1, false, main, sub);
-    if (entry === undefined) this.#lookup.add(begun);
-    return begun;
+    this.#liveness.recordCreate(main, key);
+    const created = this.#beginGeneration(key, entry, main, 1, false, main, sub);
+    if (entry === undefined) this.#lookup.add(created);
+    return created;
   }
 
   tombstone(entry: KeyIndex, main: number, sub: number): void {
-    this.#liveness.died(main, entry.key);
-    this.#end(entry, main, sub);
+    this.#liveness.recordDelete(main, entry.key);
+    this.#endGeneration(entry, main, sub);
   }
 
   /**
@@ -106,23 +106,23 @@ export class KeySpace {
       this.#supersede(entry.last);
       entry.last.append(at.main, at.sub);
       entry.last.version = version;
-      this.#list(entry);
-    } else entry = this.#begin(key, entry, created, version, false, at.main, at.sub);
-    this.wrote(entry, bytes);
+      this.#addToHistory(entry);
+    } else entry = this.#beginGeneration(key, entry, created, version, false, at.main, at.sub);
+    this.recordWrite(entry, bytes);
     return entry;
   }
 
   /** Adds a tombstone found in the backend at startup. The puts before it may have been compacted. */
   restoreTombstone(key: ByteString, at: Revision, bytes: number): KeyIndex {
     let entry = this.#search(key);
-    if (entry?.live) this.#end(entry, at.main, at.sub);
-    else entry = this.#begin(key, entry, at.main, 0, true, at.main, at.sub);
-    this.wrote(entry, bytes);
+    if (entry?.live) this.#endGeneration(entry, at.main, at.sub);
+    else entry = this.#beginGeneration(key, entry, at.main, 0, true, at.main, at.sub);
+    this.recordWrite(entry, bytes);
     return entry;
   }
 
   /** Call once all rows up to main revision `newest` have been restored. */
-  restored(newest: number): void {
+  finishRestore(newest: number): void {
     this.#liveness.restart(newest);
   }
 
@@ -131,11 +131,11 @@ export class KeySpace {
     assert(entry.ended && entry.lastMain <= revision, 'a key with revisions to keep stays in the index');
     this.#lookup.delete(entry.key);
     this.#dead.delete(entry.key);
-    this.unlist(entry);
+    this.removeFromHistory(entry);
   }
 
   /** Removes a key from {@link history}. */
-  unlist(entry: KeyIndex): void {
+  removeFromHistory(entry: KeyIndex): void {
     entry.listed = false;
     this.history.delete(entry);
   }
@@ -146,7 +146,7 @@ export class KeySpace {
   }
 
   /** Counts the live and deleted keys in [from, to). */
-  countEach(from: ByteString, to: ByteString | undefined): number {
+  countAll(from: ByteString, to: ByteString | undefined): number {
     return this.#live.countRange(from, to) + this.#dead.countRange(from, to);
   }
 
@@ -164,7 +164,7 @@ export class KeySpace {
     // After an outage, each client reads a small range at a revision that precedes the changes of the whole fleet.
     if (
       liveness.hasMoreSince(main, FEW_CHANGES) &&
-      liveness.hasMoreSince(main, CHANGES_PER_KEY * this.countEach(from, to))
+      liveness.hasMoreSince(main, CHANGES_PER_KEY * this.countAll(from, to))
     ) {
       return this.#countExisting(from, to, main);
     }
@@ -182,7 +182,7 @@ export class KeySpace {
   #countExisting(from: ByteString, to: ByteString | undefined, main: number): number {
     let count = 0;
     this.#scanAll(from, to, (entry) => {
-      if (entry.existed(main)) count++;
+      if (entry.existedAt(main)) count++;
       return true;
     });
     return count;
@@ -216,15 +216,15 @@ export class KeySpace {
   scanSlice(
     from: ByteString,
     to: ByteString | undefined,
-    looks: number,
+    keysMax: number,
     visit: (entry: KeyIndex) => boolean,
   ): ByteString | undefined {
-    let left = looks;
+    let left = keysMax;
     let next: ByteString | undefined;
     this.#scanAll(from, to, (entry) => {
-      const goOn = visit(entry) && --left > 0;
-      if (!goOn) next = `${entry.key}\0`;
-      return goOn;
+      const shouldContinue = visit(entry) && --left > 0;
+      if (!shouldContinue) next = `${entry.key}\0`;
+      return shouldContinue;
     });
     return next;
   }
@@ -247,34 +247,34 @@ export class KeySpace {
     }
   }
 
-  #begin(
+  #beginGeneration(
     key: ByteString,
-    known: KeyIndex | undefined,
+    existing: KeyIndex | undefined,
     created: number,
     version: number,
     ended: boolean,
     main: number,
     sub: number,
   ): KeyIndex {
-    const entry = known ?? new KeyIndex(key, created, version, ended, main, sub);
-    if (known !== undefined) known.begin(created, version, ended, main, sub);
+    const entry = existing ?? new KeyIndex(key, created, version, ended, main, sub);
+    if (existing !== undefined) existing.begin(created, version, ended, main, sub);
     if (ended) this.#dead.set(key, entry);
     else {
-      if (known !== undefined) this.#dead.delete(key);
+      if (existing !== undefined) this.#dead.delete(key);
       this.#live.set(key, entry);
     }
-    if (entry.hasHistory) this.#list(entry);
+    if (entry.hasHistory) this.#addToHistory(entry);
     return entry;
   }
 
-  #end(entry: KeyIndex, main: number, sub: number): void {
+  #endGeneration(entry: KeyIndex, main: number, sub: number): void {
     const generation = entry.last;
     this.#supersede(generation);
     generation.append(main, sub);
     generation.ended = true;
     this.#live.delete(entry.key);
     this.#dead.set(entry.key, entry);
-    this.#list(entry);
+    this.#addToHistory(entry);
   }
 
   /** Moves the size of a live generation's last row from live bytes to history bytes. */
@@ -283,7 +283,7 @@ export class KeySpace {
     this.#historyBytes += lastBytes;
   }
 
-  #list(entry: KeyIndex): void {
+  #addToHistory(entry: KeyIndex): void {
     if (entry.listed) return;
     entry.listed = true;
     this.history.add(entry);

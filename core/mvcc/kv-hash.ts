@@ -6,8 +6,8 @@
 import { type ByteString, fromByteString } from '../util/bytes.ts';
 import { crc32c } from '../util/crc32.ts';
 import type { Backend } from './backend.ts';
-import type { ReadRefusal } from './kv-store.ts';
-import { keyOfPair } from './pairs.ts';
+import type { ReadErrorCode } from './kv-store.ts';
+import { decodePairKey } from './pairs.ts';
 import type { View } from './reader.ts';
 import { isTombstoneKey, parseRevision, revisionKey } from './revision.ts';
 
@@ -39,7 +39,7 @@ export class KvHash {
   #compacted = 0;
   #crc = 0;
   /** For the etcd rule: the hash to return if no key is live at the revision. Undefined once a live key is found. */
-  #crcIfNoneLives: number | undefined;
+  #crcIfNoLiveKeys: number | undefined;
   #from: ByteString = '';
 
   /** `revision` must be readable now. */
@@ -55,7 +55,7 @@ export class KvHash {
    * Hashes one slice. Returns `undefined` until the result is complete. If a compaction has removed rows since the last
    * step, restarts with the new compact revision or fails with Compacted.
    */
-  step(): KvHashResult | ReadRefusal | undefined {
+  step(): KvHashResult | ReadErrorCode | undefined {
     if (this.#view.compacted !== this.#compacted) {
       if (this.#revision < this.#view.compacted) return 'Compacted';
       this.#begin();
@@ -74,14 +74,14 @@ export class KvHash {
       return true;
     });
     if (more) return undefined;
-    return { hash: this.#crcIfNoneLives ?? this.#crc, revision: this.#revision, compactRevision: this.#compacted };
+    return { hash: this.#crcIfNoLiveKeys ?? this.#crc, revision: this.#revision, compactRevision: this.#compacted };
   }
 
   #begin(): void {
     this.#compacted = this.#view.compacted;
     // etcd seeds the hash with the bucket name.
     this.#crc = crc32c(fromByteString('key'));
-    this.#crcIfNoneLives = this.#rule === 'etcd' ? this.#crc : undefined;
+    this.#crcIfNoLiveKeys = this.#rule === 'etcd' ? this.#crc : undefined;
     this.#from = '';
   }
 
@@ -91,21 +91,21 @@ export class KvHash {
     const isTombstone = isTombstoneKey(rowKey);
     // Whether a completed compaction leaves a tombstone at exactly its revision depends on the etcd version.
     if (isTombstone && !isNew) return;
-    const ifNoneLives = this.#crcIfNoneLives;
-    if (isNew && ifNoneLives === undefined) {
+    const crcIfNoLiveKeys = this.#crcIfNoLiveKeys;
+    if (isNew && crcIfNoLiveKeys === undefined) {
       this.#crc = hashRow(rowKey, value, this.#crc);
       return;
     }
-    const entry = this.#view.space.any(keyOfPair(value));
-    const isThereAt = (revision: number): boolean => {
+    const entry = this.#view.space.find(decodePairKey(value));
+    const isVisibleAt = (revision: number): boolean => {
       const newest = entry?.find(revision);
       return newest !== undefined && newest.main === main && newest.sub === sub;
     };
-    const lives = !isTombstone && isThereAt(this.#rule === 'etcd' ? this.#revision : this.#compacted);
-    if (isNew || lives) this.#crc = hashRow(rowKey, value, this.#crc);
-    if (lives) this.#crcIfNoneLives = undefined;
-    else if (ifNoneLives !== undefined && (isNew || isThereAt(this.#compacted))) {
-      this.#crcIfNoneLives = hashRow(rowKey, value, ifNoneLives);
+    const isLive = !isTombstone && isVisibleAt(this.#rule === 'etcd' ? this.#revision : this.#compacted);
+    if (isNew || isLive) this.#crc = hashRow(rowKey, value, this.#crc);
+    if (isLive) this.#crcIfNoLiveKeys = undefined;
+    else if (crcIfNoLiveKeys !== undefined && (isNew || isVisibleAt(this.#compacted))) {
+      this.#crcIfNoLiveKeys = hashRow(rowKey, value, crcIfNoLiveKeys);
     }
   }
 }

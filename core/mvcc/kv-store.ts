@@ -129,7 +129,7 @@ export interface KeyLeases {
 /** `rangeEnd` is '' for a single key, '\0' for the end of the key space, or otherwise an exclusive upper bound. */
 export interface KvReader {
   /** Returns `Compacted` or `FutureRev` when the revision cannot be read. */
-  range(key: ByteString, rangeEnd: ByteString, options?: RangeOptions): RangeResult | ReadRefusal;
+  range(key: ByteString, rangeEnd: ByteString, options?: RangeOptions): RangeResult | ReadErrorCode;
   /**
    * Returns a key's metadata at the latest revision, or `undefined` if the key does not exist. A writer sees its own
    * writes.
@@ -137,7 +137,7 @@ export interface KvReader {
   meta(key: ByteString): KeyMeta | undefined;
 }
 
-export type ReadRefusal = Extract<ErrorCode, 'Compacted' | 'FutureRev'>;
+export type ReadErrorCode = Extract<ErrorCode, 'Compacted' | 'FutureRev'>;
 
 /** A write transaction. Only one can be open, and all of its changes share one main revision. */
 export interface KvWriter extends KvReader {
@@ -181,7 +181,7 @@ export interface KvStore extends KvReader {
    * Compacts at `revision`. Superseded revisions become unreadable immediately, and `compactSlice` removes them later.
    * As in etcd, returns Compacted at or below the last compact revision and FutureRev beyond the current revision.
    */
-  compact(revision: number): ReadRefusal | undefined;
+  compact(revision: number): ReadErrorCode | undefined;
   /**
    * Runs up to `budget` compaction steps. Examining a key and removing an old revision from the backend and index each
    * count as one step. Returns true when nothing is left to remove.
@@ -197,7 +197,7 @@ export interface KvStore extends KvReader {
   events(
     fromRevision: number,
     revisionsMax: number,
-    wanted: (key: ByteString) => boolean,
+    matchesKey: (key: ByteString) => boolean,
   ): { batches: RevisionEvents[]; next: number };
   /**
    * Returns all events in a range, oldest first, or `undefined` if a limit is exceeded. Uses the index, so changes to
@@ -218,7 +218,7 @@ export interface KvStore extends KvReader {
     to: ByteString | undefined,
     revision: number,
     limits: SliceLimits,
-    take: (pair: Uint8Array) => void,
+    onPair: (pair: Uint8Array) => void,
   ): EncodedSlice;
   /** Like `slice`, but returns only the sizes of the pairs, mostly from the index alone. Ignores `limits.bytes`. */
   measure(from: ByteString, to: ByteString | undefined, revision: number, limits: SliceLimits): MeasuredSlice;

@@ -27,11 +27,11 @@ export class Liveness {
     return this.#mains.length;
   }
 
-  born(main: number, key: ByteString): void {
+  recordCreate(main: number, key: ByteString): void {
     this.#add(main, key, 1);
   }
 
-  died(main: number, key: ByteString): void {
+  recordDelete(main: number, key: ByteString): void {
     this.#add(main, key, -1);
   }
 

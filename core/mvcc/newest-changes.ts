@@ -9,7 +9,7 @@ import type { KeySpace } from './key-space.ts';
 import type { Revision } from './revision.ts';
 
 /** Keys examined per step. A step takes well under a millisecond. */
-export const CHANGES_LOOKS_MAX = 1000;
+export const CHANGES_SCAN_KEYS_MAX = 1000;
 
 export interface KeyChange extends Revision {
   readonly key: ByteString;
@@ -29,7 +29,7 @@ export interface ChangesQuery {
   readonly before: Revision | undefined;
 }
 
-interface Found extends KeyChange, HeapItem {}
+interface HeapEntry extends KeyChange, HeapItem {}
 
 export class NewestChanges {
   readonly #space: KeySpace;
@@ -39,7 +39,7 @@ export class NewestChanges {
    * Min-heap, so the oldest change is evicted first. Holds one more than the limit to detect whether older changes
    * exist.
    */
-  readonly #found = new Heap<Found>(isOlder);
+  readonly #found = new Heap<HeapEntry>(isOlder);
   #from: ByteString | undefined;
 
   constructor(space: KeySpace, compacted: number, query: ChangesQuery) {
@@ -52,7 +52,7 @@ export class NewestChanges {
   /** Examines the next batch of keys. Returns true when all keys have been examined. */
   step(): boolean {
     if (this.#from !== undefined) {
-      this.#from = this.#space.scanSlice(this.#from, this.#query.to, CHANGES_LOOKS_MAX, (entry) => {
+      this.#from = this.#space.scanSlice(this.#from, this.#query.to, CHANGES_SCAN_KEYS_MAX, (entry) => {
         this.#examine(entry);
         return true;
       });
@@ -69,13 +69,14 @@ export class NewestChanges {
   }
 
   #examine(entry: KeyIndex): void {
-    for (let i = entry.generations - 1; i >= 0; i--) if (!this.#examineLife(entry.key, entry.generation(i))) return;
+    for (let i = entry.generations - 1; i >= 0; i--)
+      if (!this.#examineGeneration(entry.key, entry.generation(i))) return;
   }
 
   /** Returns false if all earlier changes to the key are too old. */
-  #examineLife(key: ByteString, generation: Generation): boolean {
+  #examineGeneration(key: ByteString, generation: Generation): boolean {
     const { limit, since, before } = this.#query;
-    const hidden = generation.superseded(this.#compacted);
+    const hidden = generation.countSuperseded(this.#compacted);
     for (let i = generation.length - 1; i >= hidden; i--) {
       const { main, sub } = generation.at(i);
       if (main < since) return false;
@@ -91,6 +92,6 @@ export class NewestChanges {
   }
 }
 
-function isOlder(one: Revision, other: Revision): boolean {
-  return one.main < other.main || (one.main === other.main && one.sub < other.sub);
+function isOlder(a: Revision, b: Revision): boolean {
+  return a.main < b.main || (a.main === b.main && a.sub < b.sub);
 }

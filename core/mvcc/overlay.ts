@@ -36,7 +36,7 @@ export class Overlay {
   readonly #generations: Generation[] = [new Generation()];
 
   get pendingWrites(): number {
-    return this.#open.writes;
+    return this.#active.writes;
   }
 
   /** Total size of all writes that have not been dropped. */
@@ -59,7 +59,7 @@ export class Overlay {
 
   set(bucket: Bucket, key: ByteString, row: Row): void {
     assert(key.length > 0 && key.length <= BACKEND_KEY_BYTES_MAX, 'a backend key has 1 to BACKEND_KEY_BYTES_MAX bytes');
-    const generation = this.#open;
+    const generation = this.#active;
     generation.rows[bucket].set(key, row);
     generation.writes++;
     generation.bytes += key.length + (row?.length ?? 0);
@@ -67,7 +67,7 @@ export class Overlay {
 
   /** Closes the current generation and returns it. It stays visible until it is dropped. */
   seal(): Generation {
-    const sealed = this.#open;
+    const sealed = this.#active;
     this.#generations.push(new Generation());
     return sealed;
   }
@@ -91,7 +91,7 @@ export class Overlay {
     bucket: Bucket,
     from: ByteString,
     to: ByteString | undefined,
-    below: RowSource,
+    base: RowSource,
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void {
     const sources: RowSource[] = [];
@@ -99,9 +99,9 @@ export class Overlay {
       const tree = this.#generations[i]!.rows[bucket];
       if (tree.size > 0) sources.push(tree.cursor(from) satisfies BTreeCursor<Row>);
     }
-    sources.push(below);
+    sources.push(base);
     for (;;) {
-      const newest = smallest(sources);
+      const newest = findMinSource(sources);
       const key = newest?.key;
       if (newest === undefined || key === undefined || (to !== undefined && key >= to)) return;
       const row = newest.value;
@@ -111,13 +111,13 @@ export class Overlay {
     }
   }
 
-  get #open(): Generation {
+  get #active(): Generation {
     return this.#generations[this.#generations.length - 1]!;
   }
 }
 
 /** Returns the source with the smallest key. Ties go to the first source, which is the newest. */
-function smallest(sources: readonly RowSource[]): RowSource | undefined {
+function findMinSource(sources: readonly RowSource[]): RowSource | undefined {
   let best: RowSource | undefined;
   let bestKey: ByteString | undefined;
   for (const source of sources) {

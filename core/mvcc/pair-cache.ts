@@ -39,8 +39,8 @@ export class PairCache {
   }
 
   /** Caches `pair` as the newest pair of `entry`. */
-  keep(entry: KeyIndex, pair: Uint8Array): void {
-    this.forget(entry);
+  set(entry: KeyIndex, pair: Uint8Array): void {
+    this.invalidate(entry);
     const bytes = entry.key.length + pair.length + PAIR_OVERHEAD_BYTES;
     if (bytes > CACHED_PAIR_BYTES_MAX) return;
     entry.cached = pair;
@@ -54,7 +54,7 @@ export class PairCache {
   }
 
   /** Call when the newest pair of `entry` is overwritten or deleted. */
-  forget(entry: KeyIndex): void {
+  invalidate(entry: KeyIndex): void {
     if (entry.cached === undefined) return;
     // The size is stored on the entry because the pair itself is probably no longer in the CPU cache.
     this.#bytes -= entry.cachedBytes;
@@ -69,7 +69,7 @@ export class PairCache {
         this.#queue.push(entry);
       } else {
         entry.queued = false;
-        this.forget(entry);
+        this.invalidate(entry);
       }
     }
     if (this.#head * 2 > this.#queue.length) {

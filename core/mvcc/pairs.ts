@@ -3,9 +3,9 @@
  * stay attached to every pair.
  */
 import { assert } from '../util/assert.ts';
-import { type ByteString, EMPTY_BYTES, Slabs, toByteString } from '../util/bytes.ts';
-import { decode, encode, encodeLent } from '../wire/binary.ts';
-import { encodedOf, withEncoded } from '../wire/encoded.ts';
+import { type ByteString, EMPTY_BYTES, SlabAllocator, toByteString } from '../util/bytes.ts';
+import { decode, encode, encodeBorrowed } from '../wire/binary.ts';
+import { getCachedEncoding, withEncoded } from '../wire/encoded.ts';
 import { KeyValue } from '../wire/messages.ts';
 import { Reader } from '../wire/reader.ts';
 import type { Backend } from './backend.ts';
@@ -20,7 +20,7 @@ const HEAD_TAGS = { key: 0x0a, created: 0x10, modified: 0x18, version: 0x20, lea
 export const CACHED_WRITE_BYTES_MAX = 32 * 1024;
 
 /** Dedicated slabs, so that a cached pair does not retain the requests and responses encoded in the same buffer. */
-const slabs = new Slabs();
+const slabs = new SlabAllocator();
 
 export class Pairs {
   readonly #backend: Backend;
@@ -36,22 +36,22 @@ export class Pairs {
     const { created, version } = entry.last;
     const { key } = entry;
     const pair: KeyValue = { key, create_revision: created, mod_revision: main, version, value, lease };
-    const encoded = encodeLent(KeyValue, pair);
+    const encoded = encodeBorrowed(KeyValue, pair);
     const bytes = slabs.allocate(encoded.length);
     bytes.set(encoded);
     // `value` is a view into the request. Point it at the copy so that the pair does not retain the whole request.
-    const start = valueOffset(pair);
+    const start = computeValueOffset(pair);
     pair.value = value.length === 0 ? EMPTY_BYTES : bytes.subarray(start, start + value.length);
     withEncoded(pair, bytes);
     this.#backend.put('key', revisionKey(main, sub), bytes);
-    if (bytes.length <= CACHED_WRITE_BYTES_MAX) this.#cache.keep(entry, bytes);
-    else this.#cache.forget(entry);
+    if (bytes.length <= CACHED_WRITE_BYTES_MAX) this.#cache.set(entry, bytes);
+    else this.#cache.invalidate(entry);
     return pair;
   }
 
   /** Returns the size of the row. */
   writeTombstone(entry: KeyIndex, main: number, sub: number): number {
-    this.#cache.forget(entry);
+    this.#cache.invalidate(entry);
     const rowKey = tombstoneKey(main, sub);
     const bytes = encode(KeyValue, { key: entry.key });
     this.#backend.put('key', rowKey, bytes);
@@ -59,11 +59,11 @@ export class Pairs {
   }
 
   /** Returns the newest encoded pair of a live key, and caches it because it is likely to be read again. */
-  newest(entry: KeyIndex): Uint8Array {
+  readNewest(entry: KeyIndex): Uint8Array {
     const cached = this.#cache.get(entry);
     if (cached !== undefined) return cached;
     const bytes = this.#load(entry.last.lastMain, entry.last.lastSub);
-    this.#cache.keep(entry, bytes);
+    this.#cache.set(entry, bytes);
     return bytes;
   }
 
@@ -72,25 +72,25 @@ export class Pairs {
    * cache, so that a long scan does not flush it.
    */
   at(entry: KeyIndex, main: number, sub: number): Uint8Array {
-    return cachedAt(entry, main, sub) ?? this.#load(main, sub);
+    return findCached(entry, main, sub) ?? this.#load(main, sub);
   }
 
   /** Like `at`, but the result has the same short lifetime as that of Backend.getBorrowed. */
-  lentAt(entry: KeyIndex, main: number, sub: number): Uint8Array {
-    return cachedAt(entry, main, sub) ?? present(this.#backend.getLent('key', revisionKey(main, sub)));
+  borrowAt(entry: KeyIndex, main: number, sub: number): Uint8Array {
+    return findCached(entry, main, sub) ?? requireRow(this.#backend.getBorrowed('key', revisionKey(main, sub)));
   }
 
   #load(main: number, sub: number): Uint8Array {
-    return present(this.#backend.get('key', revisionKey(main, sub)));
+    return requireRow(this.#backend.get('key', revisionKey(main, sub)));
   }
 }
 
-function cachedAt(entry: KeyIndex, main: number, sub: number): Uint8Array | undefined {
+function findCached(entry: KeyIndex, main: number, sub: number): Uint8Array | undefined {
   const newest = entry.last;
   return main === newest.lastMain && sub === newest.lastSub ? entry.cached : undefined;
 }
 
-function present(bytes: Uint8Array | undefined): Uint8Array {
+function requireRow(bytes: Uint8Array | undefined): Uint8Array {
   assert(bytes !== undefined, 'the index knows a revision that the backend does not have');
   return bytes;
 }
@@ -101,20 +101,20 @@ export function decodePair(bytes: Uint8Array): KeyValue {
 }
 
 /** Wraps `bytes` in a pair that has no fields and can only be encoded. */
-export function opaquePair(bytes: Uint8Array): KeyValue {
+export function toOpaquePair(bytes: Uint8Array): KeyValue {
   return withEncoded({} as KeyValue, bytes);
 }
 
 /** Returns the row size of a pair, which must have its encoding attached. */
-export function rowBytes(pair: KeyValue): number {
-  return REVISION_BYTES + encodedOf(pair)!.length;
+export function measureRow(pair: KeyValue): number {
+  return REVISION_BYTES + getCachedEncoding(pair)!.length;
 }
 
 /**
  * Decodes only the key, which is the first field of a stored pair or tombstone. Returns '' for the empty row that
  * etcd's `snapshot restore --bump-revision` writes to raise the revision.
  */
-export function keyOfPair(bytes: Uint8Array): ByteString {
+export function decodePairKey(bytes: Uint8Array): ByteString {
   if (bytes.length === 0) return '';
   assert(bytes[0] === 0x0a, 'a stored pair begins with its key');
   let length = 0;
@@ -140,7 +140,7 @@ export interface PairHead {
  * Decodes the pair in the first `end` bytes, skipping its value. Three times as fast as `decode`, which matters because
  * startup reads every pair. Throws the same errors as `decode`.
  */
-export function pairHead(bytes: Uint8Array, end: number = bytes.length): PairHead {
+export function decodePairHead(bytes: Uint8Array, end: number = bytes.length): PairHead {
   const head: PairHead = { key: '', created: 0, modified: 0, version: 0, lease: 0n };
   const reader = new Reader(bytes, 0, end);
   while (reader.at < end) {
@@ -156,18 +156,18 @@ export function pairHead(bytes: Uint8Array, end: number = bytes.length): PairHea
 }
 
 /** Builds the key-value pair for a DELETE event. As in etcd, only the key and the revision are set. */
-export function tombstonePair(key: ByteString, main: number): KeyValue {
+export function createTombstonePair(key: ByteString, main: number): KeyValue {
   return { key, create_revision: 0, mod_revision: main, version: 0, value: EMPTY_BYTES, lease: 0n };
 }
 
 /** Returns the offset of the value within an encoded pair. The value must not be empty. */
-function valueOffset(pair: KeyValue): number {
+function computeValueOffset(pair: KeyValue): number {
   const { key, create_revision, mod_revision, version, value } = pair;
-  const integers = varintBytes(create_revision) + varintBytes(mod_revision) + varintBytes(version);
-  return 5 + varintBytes(key.length) + key.length + integers + varintBytes(value.length);
+  const integers = measureVarint(create_revision) + measureVarint(mod_revision) + measureVarint(version);
+  return 5 + measureVarint(key.length) + key.length + integers + measureVarint(value.length);
 }
 
-function varintBytes(value: number): number {
+function measureVarint(value: number): number {
   let bytes = 1;
   for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes++;
   return bytes;

@@ -10,10 +10,10 @@ import type {
   RangeOptions,
   RangeResult,
   RangeSlice,
-  ReadRefusal,
+  ReadErrorCode,
   SliceLimits,
 } from './kv-store.ts';
-import { decodePair, opaquePair, type Pairs } from './pairs.ts';
+import { decodePair, type Pairs, toOpaquePair } from './pairs.ts';
 import { REVISION_BYTES, type Revision } from './revision.ts';
 
 /** The state visible to a read: either the store between transactions, or a writer including its own changes. */
@@ -31,26 +31,26 @@ export function readRange(
   key: ByteString,
   rangeEnd: ByteString,
   options: RangeOptions,
-): RangeResult | ReadRefusal {
+): RangeResult | ReadErrorCode {
   const { current } = view;
-  const asked = options.revision ?? 0;
-  const revision = asked <= 0 ? current : asked;
+  const requested = options.revision ?? 0;
+  const revision = requested <= 0 ? current : requested;
   if (revision > current) return 'FutureRev';
   if (revision < view.compacted) return 'Compacted';
-  const limit = limitOf(options);
-  const pairOf = options.opaque === true ? opaquePair : decodePair;
+  const limit = resolveLimit(options);
+  const toPair = options.opaque === true ? toOpaquePair : decodePair;
   const bytesMax = options.bytesMax ?? Number.POSITIVE_INFINITY;
-  if (rangeEnd === '') return readOne(view, key, revision, limit, pairOf);
+  if (rangeEnd === '') return readOne(view, key, revision, limit, toPair);
   const to = rangeEnd === '\0' ? undefined : rangeEnd;
   if (to !== undefined && to <= key) return { kvs: [], count: 0, revision: current };
   return revision === current
-    ? readLatest(view, key, to, limit, bytesMax, pairOf)
-    : readPast(view, key, to, revision, limit, bytesMax, pairOf);
+    ? readLatest(view, key, to, limit, bytesMax, toPair)
+    : readPast(view, key, to, revision, limit, bytesMax, toPair);
 }
 
 /** See KvReader.meta. */
 export function readMeta(space: KeySpace, key: ByteString): KeyMeta | undefined {
-  const generation = space.live(key)?.last;
+  const generation = space.findLive(key)?.last;
   if (generation === undefined) return undefined;
   return {
     create_revision: generation.created,
@@ -84,12 +84,12 @@ export function readEncodedSlice(
   to: ByteString | undefined,
   revision: number,
   limits: SliceLimits,
-  take: (pair: Uint8Array) => void,
+  onPair: (pair: Uint8Array) => void,
 ): EncodedSlice {
   const { pairs } = view;
   return walkSlice(view, from, to, revision, limits, (entry, { main, sub }) => {
-    const bytes = pairs.lentAt(entry, main, sub);
-    take(bytes);
+    const bytes = pairs.borrowAt(entry, main, sub);
+    onPair(bytes);
     return REVISION_BYTES + bytes.length;
   });
 }
@@ -101,7 +101,7 @@ function walkSlice(
   to: ByteString | undefined,
   revision: number,
   limits: SliceLimits,
-  take: (entry: KeyIndex, at: Revision) => number,
+  visit: (entry: KeyIndex, at: Revision) => number,
 ): EncodedSlice {
   let given = 0;
   let seen = 0;
@@ -111,7 +111,7 @@ function walkSlice(
     if (at === undefined) return true;
     seen++;
     if (limits.pairs === 0) return true;
-    bytesLeft -= take(entry, at);
+    bytesLeft -= visit(entry, at);
     given++;
     return given < limits.pairs && bytesLeft > 0;
   });
@@ -138,30 +138,30 @@ export function measureSlice(
     const { lastMain, lastSub, lastBytes } = entry.last;
     // The index only has the size of rows that have not been overwritten.
     const isNewest = at.main === lastMain && at.sub === lastSub;
-    sizes.push(isNewest ? lastBytes - REVISION_BYTES : pairs.lentAt(entry, at.main, at.sub).length);
+    sizes.push(isNewest ? lastBytes - REVISION_BYTES : pairs.borrowAt(entry, at.main, at.sub).length);
     return true;
   });
   return { sizes, keyBytes, seen, next };
 }
 
 /** Builds a key-value pair from its encoding. */
-type PairOf = (bytes: Uint8Array) => KeyValue;
+type PairDecoder = (bytes: Uint8Array) => KeyValue;
 
-function limitOf(options: RangeOptions): number {
+function resolveLimit(options: RangeOptions): number {
   if (options.countOnly === true) return 0;
   const limit = options.limit ?? 0;
   return limit > 0 ? limit : Number.POSITIVE_INFINITY;
 }
 
-function readOne(view: View, key: ByteString, revision: number, limit: number, pairOf: PairOf): RangeResult {
+function readOne(view: View, key: ByteString, revision: number, limit: number, toPair: PairDecoder): RangeResult {
   const { current, pairs } = view;
-  const entry = view.space.any(key);
+  const entry = view.space.find(key);
   const at = entry?.find(revision);
   if (entry === undefined || at === undefined) return { kvs: [], count: 0, revision: current };
   if (limit === 0) return { kvs: [], count: 1, revision: current };
   const newest = entry.live && at.main === entry.last.lastMain;
-  const bytes = newest ? pairs.newest(entry) : pairs.at(entry, at.main, at.sub);
-  return { kvs: [pairOf(bytes)], count: 1, revision: current };
+  const bytes = newest ? pairs.readNewest(entry) : pairs.at(entry, at.main, at.sub);
+  return { kvs: [toPair(bytes)], count: 1, revision: current };
 }
 
 /** The count comes from the tree, so the cost depends only on the number of pairs returned. */
@@ -171,7 +171,7 @@ function readLatest(
   to: ByteString | undefined,
   limit: number,
   bytesMax: number,
-  pairOf: PairOf,
+  toPair: PairDecoder,
 ): RangeResult {
   const { space, pairs } = view;
   const kvs: KeyValue[] = [];
@@ -181,7 +181,7 @@ function readLatest(
       const { lastMain, lastSub } = entry.last;
       const bytes = pairs.at(entry, lastMain, lastSub);
       bytesLeft -= bytes.length;
-      kvs.push(pairOf(bytes));
+      kvs.push(toPair(bytes));
       return kvs.length < limit && bytesLeft >= 0;
     });
     if (bytesLeft < 0) return { kvs: [], count: 0, revision: view.current, tooLarge: true };
@@ -198,7 +198,7 @@ function readPast(
   revision: number,
   limit: number,
   bytesMax: number,
-  pairOf: PairOf,
+  toPair: PairDecoder,
 ): RangeResult {
   const { space, pairs } = view;
   const kvs: KeyValue[] = [];
@@ -207,7 +207,7 @@ function readPast(
     space.scanAt(from, to, revision, (entry, at) => {
       const bytes = pairs.at(entry, at.main, at.sub);
       bytesLeft -= bytes.length;
-      kvs.push(pairOf(bytes));
+      kvs.push(toPair(bytes));
       return kvs.length < limit && bytesLeft >= 0;
     });
     if (bytesLeft < 0) return { kvs: [], count: 0, revision: view.current, tooLarge: true };

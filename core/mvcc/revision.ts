@@ -59,30 +59,30 @@ export function isTombstoneKey(key: ByteString): boolean {
  * Decodes untrusted bytes `start..end`. The inverse of {@link revisionKey} and {@link tombstoneKey}. Returns undefined
  * if the bytes are not a valid revision.
  */
-export function revisionIn(bytes: Uint8Array, start = 0, end = bytes.length): Revision | undefined {
+export function tryDecodeRevision(bytes: Uint8Array, start = 0, end = bytes.length): Revision | undefined {
   const length = end - start;
   if (length !== REVISION_BYTES && (length !== REVISION_BYTES + 1 || bytes[end - 1] !== TOMBSTONE_BYTE))
     return undefined;
-  if (bytes[start + 8] !== UNDERSCORE || uint32At(bytes, start + 9) !== 0) return undefined;
-  const high = uint32At(bytes, start);
+  if (bytes[start + 8] !== UNDERSCORE || readUint32(bytes, start + 9) !== 0) return undefined;
+  const high = readUint32(bytes, start);
   // `main` must be below 2^53.
   if (high >= 2 ** 21) return undefined;
-  return { main: high * TWO_32 + uint32At(bytes, start + 4), sub: uint32At(bytes, start + 13) };
+  return { main: high * TWO_32 + readUint32(bytes, start + 4), sub: readUint32(bytes, start + 13) };
 }
 
 /** Decodes a backend key that is known to be a revision. */
 export function parseRevision(key: ByteString): Revision {
   assert(key.length >= REVISION_BYTES && key.charCodeAt(8) === UNDERSCORE, 'a revision key has 17 bytes or 18');
-  return { main: integerAt(key, 0), sub: integerAt(key, 9) };
+  return { main: readUint64(key, 0), sub: readUint64(key, 9) };
 }
 
-function integerAt(key: ByteString, at: number): number {
+function readUint64(key: ByteString, at: number): number {
   let value = 0;
   for (let i = at; i < at + 8; i++) value = value * 256 + key.charCodeAt(i);
   assert(Number.isSafeInteger(value), 'a revision must be a safe integer');
   return value;
 }
 
-function uint32At(bytes: Uint8Array, at: number): number {
+function readUint32(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }

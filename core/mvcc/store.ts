@@ -26,7 +26,7 @@ import type {
   RangeOptions,
   RangeResult,
   RangeSlice,
-  ReadRefusal,
+  ReadErrorCode,
   RevisionEvents,
   SliceLimits,
   SparseQuery,
@@ -70,7 +70,7 @@ export class MvccStore implements KvStore {
   /** The author of each revision. */
   readonly authors: Authors;
   /** The number of changes in the newest revision. */
-  #newestChanges = 0;
+  #lastChangeCount = 0;
   #revision: number;
   #restored: boolean;
   #writing = false;
@@ -82,7 +82,7 @@ export class MvccStore implements KvStore {
     this.#onRevision = onRevision;
     const space = new KeySpace();
     this.authors = new Authors(backend);
-    this.#compaction = new Compaction(backend, space, (revision) => this.authors.removed(revision));
+    this.#compaction = new Compaction(backend, space, (revision) => this.authors.onRowRemoved(revision));
     this.#view = {
       space,
       pairs: new Pairs(backend, pairCacheBytesMax),
@@ -103,7 +103,7 @@ export class MvccStore implements KvStore {
     const newest = yield* restoreIndex(this.#backend, this.#view.space, this.#leases);
     // Compaction may have removed even the newest rows, but the revision must never decrease (etcd #17780).
     this.#view.current = Math.max(this.#view.current, newest);
-    this.#view.space.restored(newest);
+    this.#view.space.finishRestore(newest);
     this.#revision = this.#view.current;
     yield* this.authors.restore();
     this.#restored = true;
@@ -130,7 +130,7 @@ export class MvccStore implements KvStore {
     return { live: liveBytes, history: historyBytes };
   }
 
-  range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadRefusal {
+  range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadErrorCode {
     this.#assertIdle();
     return readRange(this.#view, key, rangeEnd, options);
   }
@@ -147,17 +147,17 @@ export class MvccStore implements KvStore {
       view: this.#view,
       leases: this.#leases,
       wantEvents: this.#onRevision !== undefined,
-      ended: (puts, deletes, putBytes, events) => this.#ended(puts, deletes, putBytes, events),
+      ended: (puts, deletes, putBytes, events) => this.#onTxnEnd(puts, deletes, putBytes, events),
     });
   }
 
   /** Records the author of the newest revision. Call once, right after the revision is written. */
-  sign(author: Author): void {
+  recordAuthor(author: Author): void {
     this.#assertIdle();
-    this.authors.add(this.#revision, author, this.#newestChanges > 1);
+    this.authors.add(this.#revision, author, this.#lastChangeCount > 1);
   }
 
-  compact(revision: number): ReadRefusal | undefined {
+  compact(revision: number): ReadErrorCode | undefined {
     this.#assertIdle();
     if (revision <= this.#view.compacted) return 'Compacted';
     if (revision > this.#view.current) return 'FutureRev';
@@ -179,11 +179,11 @@ export class MvccStore implements KvStore {
   events(
     fromRevision: number,
     revisionsMax: number,
-    wanted: (key: ByteString) => boolean,
+    matchesKey: (key: ByteString) => boolean,
   ): { batches: RevisionEvents[]; next: number } {
     this.#assertIdle();
     assert(fromRevision >= this.#view.compacted, 'the events asked for are compacted');
-    return readEvents(this.#backend, this.#view.current, fromRevision, revisionsMax, wanted);
+    return readEvents(this.#backend, this.#view.current, fromRevision, revisionsMax, matchesKey);
   }
 
   sparseEvents(query: SparseQuery): Event[] | undefined {
@@ -195,7 +195,7 @@ export class MvccStore implements KvStore {
   at(key: ByteString, revision: number): KeyValue | undefined {
     this.#assertIdle();
     if (revision < this.#view.compacted) return undefined;
-    const entry = this.#view.space.any(key);
+    const entry = this.#view.space.find(key);
     const at = entry?.find(revision);
     return entry === undefined || at === undefined
       ? undefined
@@ -206,14 +206,14 @@ export class MvccStore implements KvStore {
    * Returns `revision` if `key` changed at that revision, or the key's latest revision if `revision` is 0. Returns
    * undefined if there is no such change.
    */
-  changeOf(key: ByteString, revision: number): number | undefined {
+  findChangeRevision(key: ByteString, revision: number): number | undefined {
     this.#assertIdle();
-    const entry = this.#view.space.any(key);
+    const entry = this.#view.space.find(key);
     if (revision <= 0) return entry?.last.lastMain;
     return entry?.changedAt(revision) === true ? revision : undefined;
   }
 
-  newestChanges(query: ChangesQuery): NewestChanges {
+  searchNewestChanges(query: ChangesQuery): NewestChanges {
     return new NewestChanges(this.#view.space, this.#view.compacted, query);
   }
 
@@ -227,10 +227,10 @@ export class MvccStore implements KvStore {
     to: ByteString | undefined,
     revision: number,
     limits: SliceLimits,
-    take: (pair: Uint8Array) => void,
+    onPair: (pair: Uint8Array) => void,
   ): EncodedSlice {
     this.#assertIdle();
-    return readEncodedSlice(this.#view, from, to, revision, limits, take);
+    return readEncodedSlice(this.#view, from, to, revision, limits, onPair);
   }
 
   measure(from: ByteString, to: ByteString | undefined, revision: number, limits: SliceLimits): MeasuredSlice {
@@ -242,10 +242,10 @@ export class MvccStore implements KvStore {
    * Lists the live keys in a range without reading their values. Examines at most `keysMax` keys; `next` is the key to
    * resume from.
    */
-  keys(from: ByteString, to: ByteString, looks: number): { keys: ByteString[]; next: ByteString | undefined } {
+  keys(from: ByteString, to: ByteString, keysMax: number): { keys: ByteString[]; next: ByteString | undefined } {
     this.#assertIdle();
     const keys: ByteString[] = [];
-    const next = this.#view.space.scanSlice(from, to, looks, ({ key, last }) => {
+    const next = this.#view.space.scanSlice(from, to, keysMax, ({ key, last }) => {
       if (!last.ended) keys.push(key);
       return true;
     });
@@ -266,21 +266,21 @@ export class MvccStore implements KvStore {
    * Starts hashing the store at `revision` (0 or less for the current revision). The hash is computed in slices while
    * the store keeps serving requests.
    */
-  hash(revision: number, rule: HashRule = 'etcd'): KvHash | ReadRefusal {
+  hash(revision: number, rule: HashRule = 'etcd'): KvHash | ReadErrorCode {
     this.#assertIdle();
     const at = revision <= 0 ? this.#view.current : revision;
     if (at > this.#view.current) return 'FutureRev';
     return at < this.#view.compacted ? 'Compacted' : new KvHash(this.#backend, this.#view, at, rule);
   }
 
-  #ended(puts: number, deletes: number, putBytes: number, events: Event[]): void {
+  #onTxnEnd(puts: number, deletes: number, putBytes: number, events: Event[]): void {
     this.#writing = false;
     this.#revision = this.#view.current;
     this.#changes.puts += puts;
     this.#changes.deletes += deletes;
     this.#changes.putBytes += putBytes;
     if (puts + deletes > 1) this.#changes.txns++;
-    this.#newestChanges = puts + deletes;
+    this.#lastChangeCount = puts + deletes;
     if (puts + deletes > 0) this.#onRevision?.({ revision: this.#view.current, events });
   }
 

@@ -6,8 +6,8 @@ import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../wire/messages.ts';
 import type { KeyIndex } from './key-index.ts';
-import type { KeyLeases, KeyMeta, KvWriter, RangeOptions, RangeResult, ReadRefusal } from './kv-store.ts';
-import { rowBytes, tombstonePair } from './pairs.ts';
+import type { KeyLeases, KeyMeta, KvWriter, RangeOptions, RangeResult, ReadErrorCode } from './kv-store.ts';
+import { createTombstonePair, measureRow } from './pairs.ts';
 import { readMeta, readRange, type View } from './reader.ts';
 
 /** The interface between the store and its writer. */
@@ -41,7 +41,7 @@ export class Writer implements KvWriter {
     return this.#sub > 0;
   }
 
-  range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadRefusal {
+  range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadErrorCode {
     assert(this.#open, 'the transaction is closed');
     return readRange(this.#context.view, key, rangeEnd, options);
   }
@@ -57,9 +57,9 @@ export class Writer implements KvWriter {
     const { view, leases, wantEvents } = this.#context;
     const entry = view.space.put(key, this.#main, sub);
     const pair = view.pairs.write(entry, this.#main, sub, value, lease);
-    const bytes = rowBytes(pair);
+    const bytes = measureRow(pair);
     this.#putBytes += bytes;
-    view.space.wrote(entry, bytes);
+    view.space.recordWrite(entry, bytes);
     if (lease !== 0n) leases.attach(lease, key);
     else if (entry.leased) leases.detach(key);
     entry.leased = lease !== 0n;
@@ -70,18 +70,18 @@ export class Writer implements KvWriter {
   deleteRange(key: ByteString, rangeEnd: ByteString): number {
     assert(this.#open, 'the transaction is closed');
     const { space } = this.#context.view;
-    const doomed: KeyIndex[] = [];
+    const toDelete: KeyIndex[] = [];
     if (rangeEnd === '') {
-      const entry = space.live(key);
-      if (entry !== undefined) doomed.push(entry);
+      const entry = space.findLive(key);
+      if (entry !== undefined) toDelete.push(entry);
     } else {
       space.scanLive(key, rangeEnd === '\0' ? undefined : rangeEnd, (_key, entry) => {
-        doomed.push(entry);
+        toDelete.push(entry);
         return true;
       });
     }
-    for (const entry of doomed) this.#delete(entry);
-    return doomed.length;
+    for (const entry of toDelete) this.#delete(entry);
+    return toDelete.length;
   }
 
   end(): number {
@@ -97,11 +97,15 @@ export class Writer implements KvWriter {
     const { view, leases, wantEvents } = this.#context;
     const { key } = entry;
     view.space.tombstone(entry, this.#main, sub);
-    view.space.wrote(entry, view.pairs.writeTombstone(entry, this.#main, sub));
+    view.space.recordWrite(entry, view.pairs.writeTombstone(entry, this.#main, sub));
     if (entry.leased) leases.detach(key);
     entry.leased = false;
     if (wantEvents) {
-      this.#events.push({ type: EventType.values.DELETE, kv: tombstonePair(key, this.#main), prev_kv: undefined });
+      this.#events.push({
+        type: EventType.values.DELETE,
+        kv: createTombstonePair(key, this.#main),
+        prev_kv: undefined,
+      });
     }
   }
 

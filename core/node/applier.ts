@@ -4,21 +4,21 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { ApplyResult, Machine } from '../machine/machine.ts';
-import { confChangeOf } from '../raft/conf-change.ts';
+import { decodeConfChange } from '../raft/conf-change.ts';
 import type { Raft } from '../raft/raft.ts';
 import { assert } from '../util/assert.ts';
 import { decode } from '../wire/binary.ts';
 import { type Entry, EntryType, InternalRequest, MemberChange } from '../wire/stored.ts';
 import type { Forwards } from './forwards.ts';
-import { answer, type Proposal, type Proposals } from './proposals.ts';
+import { completeProposal, type Proposal, type Proposals } from './proposals.ts';
 
-interface Answered {
+interface Completion {
   readonly proposal: Proposal;
   readonly result: ApplyResult;
 }
 
 /** The result of one applied batch. */
-export interface AppliedPage {
+export interface AppliedBatch {
   /** Invokes all waiting callbacks, so that their responses are sent together. */
   answer(): void;
   /** Members removed by a configuration change in this batch. */
@@ -40,8 +40,8 @@ export class Applier {
     this.#forwards = forwards;
   }
 
-  page(entries: readonly Entry[]): AppliedPage {
-    const answered: Answered[] = [];
+  applyBatch(entries: readonly Entry[]): AppliedBatch {
+    const completions: Completion[] = [];
     const removed: bigint[] = [];
     let failure: RosterError | undefined;
     for (const entry of entries) {
@@ -49,52 +49,53 @@ export class Applier {
       assert(index === this.#machine.appliedIndex + 1, 'node: entries are applied in order, none left out');
       const { committed, log } = this.#raft;
       assert(index <= committed && index <= log.stable, 'node: an entry must be durable before it is applied');
-      this.#forwards.reopenOverwritten(term);
-      const own = this.#proposals.take(index, term);
+      this.#forwards.requeueOverwritten(term);
+      const localProposal = this.#proposals.take(index, term);
       failure =
         entry.type === EntryType.values.CONF_CHANGE
-          ? this.#confChange(entry, own, answered, removed)
-          : this.#request(entry, own, answered);
+          ? this.#applyConfChange(entry, localProposal, completions, removed)
+          : this.#applyRequest(entry, localProposal, completions);
       if (failure !== undefined) break;
       assert(this.#machine.appliedIndex === index, 'node: the machine did not apply the entry');
     }
     this.#machine.endBatch();
-    const answerAll = () => {
-      for (const { proposal, result } of answered) answer(proposal, result);
+    const respondAll = () => {
+      for (const { proposal, result } of completions) completeProposal(proposal, result);
     };
-    return { answer: answerAll, removed, failure };
+    return { answer: respondAll, removed, failure };
   }
 
-  #request(entry: Entry, own: Proposal | undefined, answered: Answered[]): RosterError | undefined {
+  #applyRequest(entry: Entry, localProposal: Proposal | undefined, completions: Completion[]): RosterError | undefined {
     const { index, term } = entry;
-    const request = own === undefined ? readable(entry, decodeRequest) : own.request;
+    const request = localProposal === undefined ? tryDecodeEntry(entry, decodeRequest) : localProposal.request;
     if (request instanceof RosterError) return request;
-    const proposal = own ?? (request === undefined ? undefined : this.#forwards.take(request.id));
+    const proposal = localProposal ?? (request === undefined ? undefined : this.#forwards.take(request.id));
     const result = this.#machine.apply(index, term, request);
     this.#raft.applied(index);
     if (proposal === undefined) return undefined;
     assert(result !== undefined, 'node: the machine returned no result');
-    answered.push({ proposal, result });
+    completions.push({ proposal, result });
     return undefined;
   }
 
-  #confChange(
+  #applyConfChange(
     entry: Entry,
-    own: Proposal | undefined,
-    answered: Answered[],
+    localProposal: Proposal | undefined,
+    completions: Completion[],
     removed: bigint[],
   ): RosterError | undefined {
-    const change = readable(entry, confChangeOf);
+    const change = tryDecodeEntry(entry, decodeConfChange);
     if (change instanceof RosterError) return change;
-    const about = change.context.length === 0 ? undefined : readable(entry, () => decode(MemberChange, change.context));
-    if (about instanceof RosterError) return about;
+    const memberChange =
+      change.context.length === 0 ? undefined : tryDecodeEntry(entry, () => decode(MemberChange, change.context));
+    if (memberChange instanceof RosterError) return memberChange;
     const conf = this.#raft.applyConfChange(entry);
     const result = this.#machine.applyConfChange(entry.index, entry.term, change, conf);
-    const proposal = own ?? (about === undefined ? undefined : this.#forwards.take(about.id));
-    if (about?.remove !== undefined) removed.push(about.remove);
+    const proposal = localProposal ?? (memberChange === undefined ? undefined : this.#forwards.take(memberChange.id));
+    if (memberChange?.remove !== undefined) removed.push(memberChange.remove);
     if (proposal === undefined) return undefined;
     assert(result !== undefined, 'node: the membership change returned no result');
-    answered.push({ proposal, result });
+    completions.push({ proposal, result });
     return undefined;
   }
 }
@@ -104,7 +105,7 @@ function decodeRequest(entry: Entry): InternalRequest | undefined {
   return entry.data.length === 0 ? undefined : decode(InternalRequest, entry.data);
 }
 
-function readable<T>(entry: Entry, read: (entry: Entry) => T): T | RosterError {
+function tryDecodeEntry<T>(entry: Entry, read: (entry: Entry) => T): T | RosterError {
   try {
     return read(entry);
   } catch (error) {

@@ -2,20 +2,20 @@
  * Decides when to commit the state machine to the backend, and how much of the log to drop afterward. At most one
  * commit is in flight at a time.
  */
-import { entryBytes } from '../raft/log.ts';
+import { measureEntry } from '../raft/log.ts';
 import type { Raft } from '../raft/raft.ts';
 import { assert } from '../util/assert.ts';
-import { backendFailure } from './failures.ts';
-import type { Life } from './life.ts';
-import type { NodeLimits, World } from './world.ts';
+import { toBackendError } from './failures.ts';
+import type { NodeLifecycle } from './life.ts';
+import type { NodeDeps, NodeLimits } from './world.ts';
 
 /**
  * While requests are being served, a commit for background work is delayed by `factor` times the duration of the last
  * commit, clamped to these bounds, so that the WAL gets most of the disk time.
  */
-const PAUSE = { factor: 3, minMs: 10, maxMs: 200 } as const;
+const BACKGROUND_COMMIT_DELAY = { factor: 3, minMs: 10, maxMs: 200 } as const;
 
-type CommitWorld = Pick<World, 'machine' | 'wal' | 'clock' | 'scheduleIdle'>;
+type CommitDeps = Pick<NodeDeps, 'machine' | 'wal' | 'clock' | 'scheduleIdle'>;
 
 export class BackendCommits {
   /** Called after a commit completes and the log is trimmed. */
@@ -23,9 +23,9 @@ export class BackendCommits {
   /** Entries after this index are still needed by a member that is catching up. */
   floorIndex: () => number = () => Number.POSITIVE_INFINITY;
   readonly #limits: NodeLimits;
-  readonly #world: CommitWorld;
+  readonly #deps: CommitDeps;
   readonly #raft: Raft;
-  readonly #life: Life;
+  readonly #lifecycle: NodeLifecycle;
   /** The state is durable up to this entry. */
   #durableIndex: number;
   /** The log is released up to this entry. */
@@ -33,93 +33,96 @@ export class BackendCommits {
   #inFlight = false;
   /** True while a snapshot is about to replace the state. Blocks commits until it is installed. */
   #paused = false;
-  #whenQuiet: (() => void) | undefined;
+  #onQuiesced: (() => void) | undefined;
   #waiters: { index: number; done: () => void }[] = [];
   #ticks = 0;
-  #tookMs = 0;
+  #lastCommitDurationMs = 0;
   #isScheduled = false;
   /** Size of the applied entries that were dropped from memory but are not yet durable in the backend. */
-  #forgottenBytes = 0;
+  #evictedBytes = 0;
   /** `logBytes` after the last commit. */
   #trimmedBytes: number;
   #appliedAtTick: number;
-  #appliedBefore: number;
+  #appliedAtPreviousTick: number;
 
-  constructor(limits: NodeLimits, world: CommitWorld, raft: Raft, life: Life) {
+  constructor(limits: NodeLimits, deps: CommitDeps, raft: Raft, life: NodeLifecycle) {
     this.#limits = limits;
-    this.#world = world;
+    this.#deps = deps;
     this.#raft = raft;
-    this.#life = life;
-    this.#durableIndex = world.machine.appliedIndex;
+    this.#lifecycle = life;
+    this.#durableIndex = deps.machine.appliedIndex;
     this.#releasedIndex = raft.log.firstIndex - 1;
     this.#trimmedBytes = raft.log.bytes;
     this.#appliedAtTick = this.#durableIndex;
-    this.#appliedBefore = this.#durableIndex;
+    this.#appliedAtPreviousTick = this.#durableIndex;
   }
 
   /** Size of the entries that are not yet durable in the backend or are retained for followers. */
   get logBytes(): number {
-    return this.#raft.log.bytes + this.#forgottenBytes;
+    return this.#raft.log.bytes + this.#evictedBytes;
   }
 
   /** Called on every tick. Starts a commit if one is due. */
   tick(): void {
-    const { machine } = this.#world;
-    this.#appliedBefore = this.#appliedAtTick;
+    const { machine } = this.#deps;
+    this.#appliedAtPreviousTick = this.#appliedAtTick;
     this.#appliedAtTick = machine.appliedIndex;
-    if (this.#world.wal.lacksSpace) this.#freeLog();
+    if (this.#deps.wal.isOutOfSpace) this.#freeLog();
     const { commitTicks, tickCommitWrites, tickCommitBytes } = this.#limits;
     if (++this.#ticks < commitTicks && !this.#hasPending(tickCommitWrites, tickCommitBytes)) return;
     this.#ticks = 0;
     // No-op entries cause no writes, but the log space they occupy must still be released eventually.
-    const behind = machine.appliedIndex - this.#durableIndex >= this.#limits.commitWritesMax;
-    if (machine.pendingWrites > 0 || behind) this.#commit();
+    const isBehind = machine.appliedIndex - this.#durableIndex >= this.#limits.commitWritesMax;
+    if (machine.pendingWrites > 0 || isBehind) this.#commit();
   }
 
   /** WAL files can be reused once their contents are in the database. */
   #freeLog(): void {
-    if (this.#world.machine.appliedIndex > this.#durableIndex) this.#commit();
+    if (this.#deps.machine.appliedIndex > this.#durableIndex) this.#commit();
     else if (!this.#inFlight && !this.#paused) this.#trim();
   }
 
   /** Called after entries are applied. Commits immediately if the backend is far behind. */
-  applied(): void {
-    const { machine } = this.#world;
-    if (this.#raft.isAlone) {
+  onApplied(): void {
+    const { machine } = this.#deps;
+    if (this.#raft.isSoleMember) {
       // Entries that stay in memory until the next commit cause full garbage collections.
-      const before = this.#raft.log.bytes;
+      const bytesBefore = this.#raft.log.bytes;
       this.#raft.compact(machine.appliedIndex);
-      this.#forgottenBytes += before - this.#raft.log.bytes;
+      this.#evictedBytes += bytesBefore - this.#raft.log.bytes;
     }
     if (this.#hasPending(this.#limits.commitWritesMax, this.#limits.commitBytesMax)) this.#commit();
   }
 
   /** Whether at least `writes` writes or `bytes` bytes of log are waiting to be committed. */
   #hasPending(writes: number, bytes: number): boolean {
-    const { pendingWrites, pendingRemovals } = this.#world.machine;
+    const { pendingWrites, pendingRemovals } = this.#deps.machine;
     return pendingWrites - pendingRemovals >= writes || this.logBytes - this.#trimmedBytes >= bytes;
   }
 
   /** Called after background work makes progress, since it may need a commit to continue. */
-  worked(): void {
-    const { commitWish } = this.#world.machine;
-    if (commitWish === 'due' && this.#isBusy) this.#commitAfterPause();
+  onWorkProgress(): void {
+    const { commitWish } = this.#deps.machine;
+    if (commitWish === 'due' && this.#isBusy) this.#scheduleDelayedCommit();
     else if (commitWish !== 'none') this.#commit();
   }
 
-  #commitAfterPause(): void {
+  #scheduleDelayedCommit(): void {
     if (this.#isScheduled || this.#inFlight) return;
     this.#isScheduled = true;
-    const pauseMs = Math.min(Math.max(PAUSE.factor * this.#tookMs, PAUSE.minMs), PAUSE.maxMs);
-    this.#world.scheduleIdle(() => {
+    const delayMs = Math.min(
+      Math.max(BACKGROUND_COMMIT_DELAY.factor * this.#lastCommitDurationMs, BACKGROUND_COMMIT_DELAY.minMs),
+      BACKGROUND_COMMIT_DELAY.maxMs,
+    );
+    this.#deps.scheduleIdle(() => {
       this.#isScheduled = false;
-      if (this.#life.isRunning && this.#world.machine.pendingRemovals > 0) this.#commit();
-    }, pauseMs);
+      if (this.#lifecycle.isRunning && this.#deps.machine.pendingRemovals > 0) this.#commit();
+    }, delayMs);
   }
 
   /** Whether any entries have been applied since the second-to-last tick. */
   get #isBusy(): boolean {
-    return this.#world.machine.appliedIndex > this.#appliedBefore;
+    return this.#deps.machine.appliedIndex > this.#appliedAtPreviousTick;
   }
 
   /** Calls `done` asynchronously once the state is durable up to applied entry `index`. */
@@ -131,7 +134,7 @@ export class BackendCommits {
   /** Calls `run` once no commit is in flight, and blocks commits until `resume`. */
   pause(run: () => void): void {
     this.#paused = true;
-    if (this.#inFlight) this.#whenQuiet = run;
+    if (this.#inFlight) this.#onQuiesced = run;
     else run();
   }
 
@@ -147,7 +150,7 @@ export class BackendCommits {
    * it completes.
    */
   finish(): boolean {
-    const { machine } = this.#world;
+    const { machine } = this.#deps;
     if (!this.#inFlight && machine.pendingWrites === 0 && machine.appliedIndex === this.#durableIndex) return true;
     this.#commit();
     return false;
@@ -156,34 +159,34 @@ export class BackendCommits {
   #commit(): void {
     if (this.#inFlight || this.#paused) return;
     this.#inFlight = true;
-    const beganMs = this.#world.clock.nowMs();
-    const forgottenBytes = this.#forgottenBytes;
-    const index = this.#world.machine.appliedIndex;
-    this.#world.machine.commit((error) => {
+    const startMs = this.#deps.clock.nowMs();
+    const evictedBytes = this.#evictedBytes;
+    const index = this.#deps.machine.appliedIndex;
+    this.#deps.machine.commit((error) => {
       this.#inFlight = false;
       if (error !== undefined) {
-        this.#life.fail(backendFailure(error));
+        this.#lifecycle.fail(toBackendError(error));
         return;
       }
-      this.#tookMs = this.#world.clock.nowMs() - beganMs;
+      this.#lastCommitDurationMs = this.#deps.clock.nowMs() - startMs;
       this.#durableIndex = index;
-      this.#forgottenBytes -= forgottenBytes;
-      const quiet = this.#whenQuiet;
-      this.#whenQuiet = undefined;
-      if (quiet === undefined) this.#trim();
+      this.#evictedBytes -= evictedBytes;
+      const onQuiesced = this.#onQuiesced;
+      this.#onQuiesced = undefined;
+      if (onQuiesced === undefined) this.#trim();
       this.#trimmedBytes = this.logBytes;
-      this.#tellWaiters();
-      this.worked();
-      quiet?.();
+      this.#notifyWaiters();
+      this.onWorkProgress();
+      onQuiesced?.();
       this.onDone?.();
     });
   }
 
-  #tellWaiters(): void {
+  #notifyWaiters(): void {
     if (this.#waiters.length === 0) return;
-    const served = this.#waiters.filter(({ index }) => index <= this.#durableIndex);
+    const ready = this.#waiters.filter(({ index }) => index <= this.#durableIndex);
     this.#waiters = this.#waiters.filter(({ index }) => index > this.#durableIndex);
-    for (const { done } of served) done();
+    for (const { done } of ready) done();
     if (this.#waiters.length > 0) this.#commit();
   }
 
@@ -195,29 +198,29 @@ export class BackendCommits {
    */
   #trim(): void {
     const { log } = this.#raft;
-    if (this.#world.wal.lacksSpace || this.#raft.isAlone) {
-      this.#forget(this.#durableIndex);
+    if (this.#deps.wal.isOutOfSpace || this.#raft.isSoleMember) {
+      this.#releaseLog(this.#durableIndex);
       return;
     }
     const { catchupEntries, catchupBytesMax, followerBytesMax } = this.#limits;
     let upTo = Math.max(log.firstIndex - 1, this.#durableIndex - catchupEntries);
     let bytes = log.bytes;
-    for (let index = log.firstIndex; index <= upTo; index++) bytes -= entryBytes(log.entry(index));
-    while (bytes > catchupBytesMax && upTo < this.#durableIndex) bytes -= entryBytes(log.entry(++upTo));
+    for (let index = log.firstIndex; index <= upTo; index++) bytes -= measureEntry(log.entry(index));
+    while (bytes > catchupBytesMax && upTo < this.#durableIndex) bytes -= measureEntry(log.entry(++upTo));
     const floor = this.floorIndex();
     for (; upTo > floor && upTo >= log.firstIndex; upTo--) {
-      bytes += entryBytes(log.entry(upTo));
+      bytes += measureEntry(log.entry(upTo));
       if (bytes > followerBytesMax) break;
     }
     // While this member was the only one, it dropped entries from memory before their effects were durable.
-    this.#forget(Math.min(upTo, this.#durableIndex));
+    this.#releaseLog(Math.min(upTo, this.#durableIndex));
   }
 
-  #forget(upTo: number): void {
+  #releaseLog(upTo: number): void {
     assert(upTo <= this.#durableIndex, 'node: entries after the durable state are still needed');
     if (upTo <= this.#releasedIndex) return;
     this.#releasedIndex = upTo;
     this.#raft.compact(upTo);
-    this.#world.wal.release(upTo);
+    this.#deps.wal.release(upTo);
   }
 }

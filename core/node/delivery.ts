@@ -3,21 +3,21 @@ import { type Message, MessageType } from '../raft/messages.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { FollowerRequests } from './follower-requests.ts';
 import type { PeerMessage } from './peer-message.ts';
-import type { SnapshotTraffic } from './snapshot-traffic.ts';
+import type { SnapshotTransfers } from './snapshot-traffic.ts';
 import type { Transport } from './world.ts';
 
-export interface DeliveryParts {
+export interface MessageDispatcherDeps {
   readonly transport: Transport;
   readonly raft: Raft;
   readonly followerRequests: FollowerRequests;
-  readonly snapshots: SnapshotTraffic;
+  readonly snapshots: SnapshotTransfers;
 }
 
-export class Delivery {
-  readonly #parts: DeliveryParts;
+export class MessageDispatcher {
+  readonly #deps: MessageDispatcherDeps;
 
-  constructor(parts: DeliveryParts) {
-    this.#parts = parts;
+  constructor(deps: MessageDispatcherDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -26,20 +26,20 @@ export class Delivery {
    * frames on both sides.
    */
   send(messages: readonly Message[], committed: number): void {
-    const { transport, raft: own, followerRequests, snapshots } = this.#parts;
-    const first: PeerMessage[] = [];
-    const leaving: PeerMessage[] = [];
-    const lingering: PeerMessage[] = [];
+    const { transport, raft: own, followerRequests, snapshots } = this.#deps;
+    const urgent: PeerMessage[] = [];
+    const normal: PeerMessage[] = [];
+    const deferred: PeerMessage[] = [];
     const awaited = own.role === 'leader' ? followerRequests.takeAwaited(committed) : [];
     for (const raft of messages) {
       if (raft.type === MessageType.values.SNAPSHOT) snapshots.offer(raft);
       else {
-        const list = awaited.includes(raft.to) ? first : raft.quiet ? lingering : leaving;
+        const list = awaited.includes(raft.to) ? urgent : raft.quiet ? deferred : normal;
         list.push({ from: raft.from, to: raft.to, raft, snapshot: 0n });
       }
     }
-    if (first.length > 0) transport.send(first, 'now');
-    if (lingering.length > 0) transport.send(lingering, 'linger');
-    if (leaving.length > 0) transport.send(leaving);
+    if (urgent.length > 0) transport.send(urgent, 'now');
+    if (deferred.length > 0) transport.send(deferred, 'linger');
+    if (normal.length > 0) transport.send(normal);
   }
 }

@@ -1,6 +1,6 @@
 /** Fatal errors that stop a node. */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
-import type { Contradiction } from '../raft/contradiction.ts';
+import type { Inconsistency } from '../raft/contradiction.ts';
 
 function isDiskFull(error: Error): boolean {
   const { code } = error as Error & { code?: unknown };
@@ -10,7 +10,7 @@ function isDiskFull(error: Error): boolean {
 /**
  * The error for a failed WAL write. How much of the write reached disk is unknown, so nothing more can be acknowledged.
  */
-export function walFailure(error: Error): RosterError {
+export function toWalError(error: Error): RosterError {
   if (isDiskFull(error))
     return otherError(
       GrpcStatus.RESOURCE_EXHAUSTED,
@@ -27,7 +27,7 @@ export function walFailure(error: Error): RosterError {
 }
 
 /** The error for a failed backend write. The lost data can be rebuilt from the log. */
-export function backendFailure(error: Error): RosterError {
+export function toBackendError(error: Error): RosterError {
   return otherError(
     isDiskFull(error) ? GrpcStatus.RESOURCE_EXHAUSTED : GrpcStatus.DATA_LOSS,
     `the database could not be written (${error.message}): ` +
@@ -40,9 +40,9 @@ export function backendFailure(error: Error): RosterError {
  * The error for a member whose state is inconsistent with the cluster's. The remedy depends on the server that hosts
  * the node.
  */
-export function contradictionFailure({ kind, leader, index, lastIndex }: Contradiction): RosterError {
+export function toInconsistencyError({ kind, leader, index, lastIndex }: Inconsistency): RosterError {
   const name = `the leader (member ${leader.toString(16)})`;
-  const texts = {
+  const messages = {
     logWentBack:
       `this member's log ends at entry ${lastIndex}, but it previously acknowledged entries up to ${index} ` +
       `to ${name}: the data directory is an old copy, was restored from a snapshot without the rest of the cluster, ` +
@@ -55,5 +55,5 @@ export function contradictionFailure({ kind, leader, index, lastIndex }: Contrad
       `member ${leader.toString(16)} and this member are both leaders in the same term: ` +
       'a member voted twice because it was started with an old copy of its data directory',
   };
-  return otherError(GrpcStatus.DATA_LOSS, texts[kind]);
+  return otherError(GrpcStatus.DATA_LOSS, messages[kind]);
 }

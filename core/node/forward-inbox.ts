@@ -9,19 +9,19 @@ import type { Forward } from './peer-message.ts';
  * Maximum number of batches tracked per member, far above the member's own limit on unacknowledged batches. Beyond it,
  * the member's batches are ignored.
  */
-export const FORWARDS_REMEMBERED_MAX = 10_000;
+export const TRACKED_FORWARDS_MAX = 10_000;
 
 /**
  * Maximum number of process runs tracked per member in a term. Messages from runs older than these are no longer in
  * flight.
  */
-export const FORWARD_RUNS_REMEMBERED_MAX = 16;
+export const TRACKED_RUNS_MAX = 16;
 
-export type Verdict = 'pending' | 'taken' | RosterError;
+export type BatchOutcome = 'pending' | 'taken' | RosterError;
 
 interface Sender {
   floor: bigint;
-  readonly known: Map<bigint, Verdict>;
+  readonly known: Map<bigint, BatchOutcome>;
 }
 
 export class ForwardInbox {
@@ -36,26 +36,26 @@ export class ForwardInbox {
    * Looks up `forward` in `term`, in which this node is the leader. Returns the recorded outcome, 'new', or 'ignore' if
    * no reply must be sent.
    */
-  look(from: bigint, forward: Forward, term: number): Verdict | 'new' | 'ignore' {
+  lookup(from: bigint, forward: Forward, term: number): BatchOutcome | 'new' | 'ignore' {
     if (forward.term !== term) return 'ignore';
     if (term !== this.#term) {
       this.#term = term;
       this.#senders.clear();
     }
-    const sender = this.#sender(from, forward.run);
+    const sender = this.#getOrCreateSender(from, forward.run);
     if (forward.batch < sender.floor) return 'ignore';
-    if (forward.floor > sender.floor) this.#raise(sender, forward.floor);
-    const verdict = sender.known.get(forward.batch);
-    if (verdict !== undefined) return verdict;
-    return sender.known.size < FORWARDS_REMEMBERED_MAX ? 'new' : 'ignore';
+    if (forward.floor > sender.floor) this.#raiseFloor(sender, forward.floor);
+    const outcome = sender.known.get(forward.batch);
+    if (outcome !== undefined) return outcome;
+    return sender.known.size < TRACKED_FORWARDS_MAX ? 'new' : 'ignore';
   }
 
   /** Records the outcome of a batch that `lookup` reported as new in the same term. */
-  remember(from: bigint, { term, run, batch }: Pick<Forward, 'term' | 'run' | 'batch'>, verdict: Verdict): void {
-    if (term === this.#term) this.#senders.get(from)?.get(run)?.known.set(batch, verdict);
+  record(from: bigint, { term, run, batch }: Pick<Forward, 'term' | 'run' | 'batch'>, outcome: BatchOutcome): void {
+    if (term === this.#term) this.#senders.get(from)?.get(run)?.known.set(batch, outcome);
   }
 
-  #sender(from: bigint, run: bigint): Sender {
+  #getOrCreateSender(from: bigint, run: bigint): Sender {
     let runs = this.#senders.get(from);
     if (runs === undefined) {
       runs = new Map();
@@ -65,11 +65,11 @@ export class ForwardInbox {
     if (sender !== undefined) return sender;
     sender = { floor: 0n, known: new Map() };
     runs.set(run, sender);
-    if (runs.size > FORWARD_RUNS_REMEMBERED_MAX) runs.delete(runs.keys().next().value!);
+    if (runs.size > TRACKED_RUNS_MAX) runs.delete(runs.keys().next().value!);
     return sender;
   }
 
-  #raise(sender: Sender, floor: bigint): void {
+  #raiseFloor(sender: Sender, floor: bigint): void {
     sender.floor = floor;
     for (const batch of sender.known.keys()) if (batch < floor) sender.known.delete(batch);
   }

@@ -6,12 +6,12 @@
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { IdTable } from '../util/id-table.ts';
-import { errorOf } from './peer-error.ts';
+import { fromPeerError } from './peer-error.ts';
 import type { Forward, ForwardReply } from './peer-message.ts';
-import { answer, type Proposal, type Proposals } from './proposals.ts';
+import { completeProposal, type Proposal, type Proposals } from './proposals.ts';
 
 /** Maximum number of unacknowledged batches. Beyond it, requests queue up for later batches. */
-export const FORWARDS_UNANSWERED_MAX = 16;
+export const FORWARDS_UNACKED_MAX = 16;
 /** Maximum total size of the requests in a batch. A batch always holds at least one request. */
 export const FORWARD_BYTES_MAX = 1024 * 1024;
 /** Ticks before an unacknowledged batch is resent, in case the batch or its reply was lost. */
@@ -28,7 +28,7 @@ interface Batch {
   sentTick: number;
 }
 
-interface Sent {
+interface SentRequest {
   /** The request ID. */
   readonly id: bigint;
   readonly batch: Batch;
@@ -40,8 +40,8 @@ export class Forwards {
   readonly #run: bigint;
   /** In the order in which they were first sent. */
   #batches: Batch[] = [];
-  readonly #byRequest = new IdTable<bigint, Sent>((id) => Number(BigInt.asIntN(32, id)));
-  #unanswered = 0;
+  readonly #byRequest = new IdTable<bigint, SentRequest>((id) => Number(BigInt.asIntN(32, id)));
+  #unacked = 0;
 
   /** `run` must not have been used by this member before. */
   constructor(proposals: Proposals, run: bigint) {
@@ -50,19 +50,19 @@ export class Forwards {
   }
 
   get isFull(): boolean {
-    return this.#unanswered >= FORWARDS_UNANSWERED_MAX;
+    return this.#unacked >= FORWARDS_UNACKED_MAX;
   }
 
   /** Takes ownership of `proposals` and returns the message to send to the leader of `term`. `id` must be unique. */
   begin(proposals: readonly Proposal[], id: bigint, term: number, tick: number): Forward {
     const batch: Batch = { id, term, proposals, left: proposals.length, accepted: false, sentTick: tick };
     this.#batches.push(batch);
-    this.#unanswered++;
+    this.#unacked++;
     for (const proposal of proposals) this.#byRequest.add({ id: proposal.id, batch, proposal });
-    return this.#message(batch);
+    return this.#buildMessage(batch);
   }
 
-  #message(batch: Batch): Forward {
+  #buildMessage(batch: Batch): Forward {
     const [first] = batch.proposals;
     const floor = this.#batches[0]?.id ?? batch.id;
     const message: Forward = { term: batch.term, batch: batch.id, floor, requests: [], run: this.#run };
@@ -74,11 +74,11 @@ export class Forwards {
   /** Called on every tick. Returns the messages to resend to the leader of `term`. */
   resend(term: number, tick: number): Forward[] {
     const messages: Forward[] = [];
-    if (this.#unanswered === 0) return messages;
+    if (this.#unacked === 0) return messages;
     for (const batch of this.#batches) {
       if (batch.accepted || batch.term !== term || tick - batch.sentTick < RESEND_TICKS) continue;
       batch.sentTick = tick;
-      messages.push(this.#message(batch));
+      messages.push(this.#buildMessage(batch));
     }
     return messages;
   }
@@ -87,18 +87,18 @@ export class Forwards {
    * Handles the leader's reply to a batch. A rejected batch had no effect. During a leadership transfer, the batch
    * waits for the outcome.
    */
-  replied({ batch: id, term, error }: ForwardReply): void {
-    const batch = this.#batches.find((one) => one.id === id);
+  handleReply({ batch: id, term, error }: ForwardReply): void {
+    const batch = this.#batches.find((candidate) => candidate.id === id);
     if (batch === undefined || batch.term !== term || batch.accepted) return;
     if (error === undefined) {
       batch.accepted = true;
-      this.#unanswered--;
+      this.#unacked--;
       return;
     }
-    const refusal = errorOf(error);
-    const left = this.#end(batch);
-    if (refusal.code === 'LeaderChanged') this.#proposals.reopen(left);
-    else this.#proposals.refuse(left, refusal);
+    const rejection = fromPeerError(error);
+    const unapplied = this.#removeBatch(batch);
+    if (rejection.code === 'LeaderChanged') this.#proposals.requeue(unapplied);
+    else this.#proposals.reject(unapplied, rejection);
   }
 
   /** Called before the entry for this request is applied. Returns the proposal if it originated on this node. */
@@ -106,8 +106,8 @@ export class Forwards {
     const found = this.#byRequest.get(request);
     if (found === undefined) return undefined;
     this.#byRequest.delete(request);
-    if (--found.batch.left === 0) this.#end(found.batch);
-    this.#proposals.settled(found.proposal);
+    if (--found.batch.left === 0) this.#removeBatch(found.batch);
+    this.#proposals.markSettled(found.proposal);
     return found.proposal;
   }
 
@@ -119,24 +119,24 @@ export class Forwards {
    * Called before an entry of `term` is applied. Proposals sent to earlier leaders that have not appeared in the log by
    * now never will.
    */
-  reopenOverwritten(term: number): void {
+  requeueOverwritten(term: number): void {
     if (this.#batches.length === 0 || this.#batches[0]!.term >= term) return;
     const overwritten: Proposal[] = [];
-    for (const batch of this.#batches) if (batch.term < term) overwritten.push(...this.#end(batch));
-    if (overwritten.length > 0) this.#proposals.reopen(overwritten);
+    for (const batch of this.#batches) if (batch.term < term) overwritten.push(...this.#removeBatch(batch));
+    if (overwritten.length > 0) this.#proposals.requeue(overwritten);
   }
 
   /**
    * Called after installing a snapshot whose last entry is from `term`. Requests sent up to that term fail with
    * Timeout, because their outcome is unknown.
    */
-  unknownUpTo(term: number): void {
+  abandonUpToTerm(term: number): void {
     for (const batch of this.#batches)
-      if (batch.term <= term) this.#proposals.refuse(this.#end(batch), rosterError('Timeout'));
+      if (batch.term <= term) this.#proposals.reject(this.#removeBatch(batch), rosterError('Timeout'));
   }
 
-  refuseAll(error: RosterError): void {
-    for (const batch of this.#batches) this.#proposals.refuse(this.#end(batch), error);
+  rejectAll(error: RosterError): void {
+    for (const batch of this.#batches) this.#proposals.reject(this.#removeBatch(batch), error);
   }
 
   /** Fails every request past its deadline with Timeout. The request's outcome remains unknown. */
@@ -145,16 +145,16 @@ export class Forwards {
       // Deadlines are in order within a batch.
       for (const proposal of proposals) {
         if (proposal.deadlineTick > tick) break;
-        answer(proposal, rosterError('Timeout'));
+        completeProposal(proposal, rosterError('Timeout'));
       }
     }
   }
 
   /** Removes the batch and returns its unapplied proposals. */
-  #end(batch: Batch): Proposal[] {
+  #removeBatch(batch: Batch): Proposal[] {
     // Create a new array, because callers may be iterating over the old one.
-    this.#batches = this.#batches.filter((one) => one !== batch);
-    if (!batch.accepted) this.#unanswered--;
+    this.#batches = this.#batches.filter((other) => other !== batch);
+    if (!batch.accepted) this.#unacked--;
     return batch.proposals.filter((proposal) => this.#byRequest.delete(proposal.id));
   }
 }

@@ -1,30 +1,30 @@
 /** Runs the state machine's background work in slices when there are no requests to handle. */
 import type { BackendCommits } from './backend-commits.ts';
-import type { Life } from './life.ts';
-import type { World } from './world.ts';
+import type { NodeLifecycle } from './life.ts';
+import type { NodeDeps } from './world.ts';
 
 export class IdleWork {
-  readonly #life: Life;
-  readonly #world: Pick<World, 'machine' | 'scheduleIdle'>;
+  readonly #lifecycle: NodeLifecycle;
+  readonly #deps: Pick<NodeDeps, 'machine' | 'scheduleIdle'>;
   readonly #commits: BackendCommits;
   #isScheduled = false;
 
-  constructor(life: Life, world: Pick<World, 'machine' | 'scheduleIdle'>, commits: BackendCommits) {
-    this.#life = life;
-    this.#world = world;
+  constructor(life: NodeLifecycle, deps: Pick<NodeDeps, 'machine' | 'scheduleIdle'>, commits: BackendCommits) {
+    this.#lifecycle = life;
+    this.#deps = deps;
     this.#commits = commits;
   }
 
   /** Schedules a slice. Call whenever there may be new work. */
   request(): void {
-    if (this.#isScheduled || this.#life.isOver) return;
+    if (this.#isScheduled || this.#lifecycle.isHalted) return;
     this.#isScheduled = true;
-    this.#world.scheduleIdle(() => {
+    this.#deps.scheduleIdle(() => {
       this.#isScheduled = false;
-      if (this.#life.isOver) return;
-      const more = this.#world.machine.work();
-      this.#commits.worked();
-      if (more) this.request();
+      if (this.#lifecycle.isHalted) return;
+      const hasMore = this.#deps.machine.work();
+      this.#commits.onWorkProgress();
+      if (hasMore) this.request();
     });
   }
 }

@@ -4,30 +4,30 @@
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
-import { errorOf } from './peer-error.ts';
-import type { Answer, Ask } from './peer-message.ts';
+import { fromPeerError } from './peer-error.ts';
+import type { LeaderQuery, LeaderResponse } from './peer-message.ts';
 
 /** Ticks before a query with no response is resent. */
 const RESEND_TICKS = 3;
 
 /** Errors from a member that is not the leader or is shutting down. The query is retried on the next leader. */
-const ASK_ELSEWHERE: ReadonlySet<string> = new Set(['NotLeader', 'NoLeader', 'LeaderChanged', 'Stopped']);
+const RETRYABLE_CODES: ReadonlySet<string> = new Set(['NotLeader', 'NoLeader', 'LeaderChanged', 'Stopped']);
 
-export type AskDone = (answer: Answer | RosterError) => void;
+export type QueryCallback = (answer: LeaderResponse | RosterError) => void;
 
-interface Pending {
-  readonly ask: Ask;
-  readonly done: AskDone;
+interface PendingQuery {
+  readonly ask: LeaderQuery;
+  readonly done: QueryCallback;
   readonly deadlineTick: number;
   /** The member that the query was last sent to, and when. */
   to: bigint;
   sentTick: number;
 }
 
-export class LeaderQuestions {
+export class LeaderQueries {
   readonly #max: number;
-  readonly #pending = new Map<bigint, Pending>();
-  #fresh: Pending[] = [];
+  readonly #pending = new Map<bigint, PendingQuery>();
+  #unsent: PendingQuery[] = [];
 
   constructor(max: number) {
     this.#max = max;
@@ -42,29 +42,29 @@ export class LeaderQuestions {
   }
 
   /** Queues a query for the next `takeUnsent` call. `ask.number` must be unique. */
-  add(ask: Ask, done: AskDone, deadlineTick: number): void {
+  add(ask: LeaderQuery, done: QueryCallback, deadlineTick: number): void {
     const pending = { ask, done, deadlineTick, to: NO_NODE, sentTick: 0 };
     this.#pending.set(ask.number, pending);
-    this.#fresh.push(pending);
+    this.#unsent.push(pending);
   }
 
-  get hasFresh(): boolean {
-    return this.#fresh.length > 0;
+  get hasUnsent(): boolean {
+    return this.#unsent.length > 0;
   }
 
   /** Returns the queries added since the last call and marks them as sent to `leader`. */
-  fresh(leader: bigint, tick: number): Ask[] {
-    const fresh = this.#fresh;
-    this.#fresh = [];
-    return fresh.map((pending) => sent(pending, leader, tick));
+  takeUnsent(leader: bigint, tick: number): LeaderQuery[] {
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    return unsent.map((pending) => markSent(pending, leader, tick));
   }
 
   /** Called on every tick. Returns the queries to resend because the leader has changed or the response is overdue. */
-  again(leader: bigint, tick: number): Ask[] {
-    const asks: Ask[] = [];
+  takeRetries(leader: bigint, tick: number): LeaderQuery[] {
+    const asks: LeaderQuery[] = [];
     for (const pending of this.#pending.values()) {
       if (pending.to === NO_NODE || (pending.to === leader && tick - pending.sentTick < RESEND_TICKS)) continue;
-      asks.push(sent(pending, leader, tick));
+      asks.push(markSent(pending, leader, tick));
     }
     return asks;
   }
@@ -73,13 +73,13 @@ export class LeaderQuestions {
    * Handles a response. If the responder is not the leader, the query is resent a few ticks later, or immediately if
    * there is a new leader.
    */
-  answered(answer: Answer): void {
-    const pending = this.#pending.get(answer.number);
+  handleResponse(response: LeaderResponse): void {
+    const pending = this.#pending.get(response.number);
     if (pending === undefined) return;
-    const error = answer.error === undefined ? undefined : errorOf(answer.error);
-    if (error !== undefined && ASK_ELSEWHERE.has(error.code)) return;
-    this.#pending.delete(answer.number);
-    pending.done(error ?? answer);
+    const error = response.error === undefined ? undefined : fromPeerError(response.error);
+    if (error !== undefined && RETRYABLE_CODES.has(error.code)) return;
+    this.#pending.delete(response.number);
+    pending.done(error ?? response);
   }
 
   expire(tick: number): void {
@@ -88,19 +88,19 @@ export class LeaderQuestions {
       this.#pending.delete(number);
       done(rosterError('Timeout'));
     }
-    this.#fresh = this.#fresh.filter(({ ask }) => this.#pending.has(ask.number));
+    this.#unsent = this.#unsent.filter(({ ask }) => this.#pending.has(ask.number));
   }
 
-  refuseAll(error: RosterError): void {
+  rejectAll(error: RosterError): void {
     for (const [number, { done }] of this.#pending) {
       this.#pending.delete(number);
       done(error);
     }
-    this.#fresh = [];
+    this.#unsent = [];
   }
 }
 
-function sent(pending: Pending, leader: bigint, tick: number): Ask {
+function markSent(pending: PendingQuery, leader: bigint, tick: number): LeaderQuery {
   pending.to = leader;
   pending.sentTick = tick;
   return pending.ask;

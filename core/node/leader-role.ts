@@ -1,21 +1,21 @@
 /** Notifies the node's components and the server when the node gains or loses leadership. */
 import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
-import type { LeaseDuties } from './lease-duties.ts';
+import type { LeaseMaintenance } from './lease-duties.ts';
 import type { Reads } from './reads.ts';
-import type { SnapshotTraffic } from './snapshot-traffic.ts';
-import type { World } from './world.ts';
+import type { SnapshotTransfers } from './snapshot-traffic.ts';
+import type { NodeDeps } from './world.ts';
 
-export interface LeaderRoleParts {
-  readonly world: Pick<World, 'machine' | 'onLeader'>;
+export interface LeaderRoleDeps {
+  readonly world: Pick<NodeDeps, 'machine' | 'onLeader'>;
   readonly raft: Raft;
   readonly reads: Reads;
-  readonly snapshots: SnapshotTraffic;
-  readonly duties: LeaseDuties;
+  readonly snapshots: SnapshotTransfers;
+  readonly duties: LeaseMaintenance;
 }
 
 export class LeaderRole {
-  readonly #parts: LeaderRoleParts;
+  readonly #deps: LeaderRoleDeps;
   /**
    * The leadership term last reported to the state machine; 0 if it was last notified that this node is not the leader.
    */
@@ -24,32 +24,32 @@ export class LeaderRole {
   #roleTerm = 0;
   #knownLeader = NO_NODE;
 
-  constructor(parts: LeaderRoleParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderRoleDeps) {
+    this.#deps = deps;
   }
 
   /** Whether this node is the leader and the state machine has been notified. */
-  get leads(): boolean {
+  get isLeader(): boolean {
     return this.#leadingTerm > 0;
   }
 
   /** Must be called whenever Raft's role or the applied index may have changed. */
-  look(): void {
-    const { world, raft, reads, snapshots, duties } = this.#parts;
+  refresh(): void {
+    const { world, raft, reads, snapshots, duties } = this.#deps;
     const { machine } = world;
-    const leads = raft.role === 'leader';
-    const roleTerm = leads ? raft.term : 0;
+    const isLeader = raft.role === 'leader';
+    const roleTerm = isLeader ? raft.term : 0;
     if (roleTerm !== this.#roleTerm) {
       this.#roleTerm = roleTerm;
-      reads.reopenRound();
-      snapshots.roleChanged();
+      reads.retryRound();
+      snapshots.onRoleChange();
     }
     if (raft.leader !== this.#knownLeader) {
       this.#knownLeader = raft.leader;
       world.onLeader?.(this.#knownLeader, raft.term);
     }
     // Leases start expiring only after the state machine has applied all entries from earlier leaders.
-    const term = leads && machine.appliedIndex >= raft.termStart ? raft.term : 0;
+    const term = isLeader && machine.appliedIndex >= raft.termStart ? raft.term : 0;
     if (term === this.#leadingTerm) return;
     if (this.#leadingTerm > 0) {
       duties.clear();

@@ -9,7 +9,7 @@ import type { Raft } from '../raft/raft.ts';
 export type TransferDone = (error?: RosterError) => void;
 
 /** etcd's error for a target that did not take over in time. */
-function tookTooLong(): RosterError {
+function transferTimeoutError(): RosterError {
   return otherError(GrpcStatus.UNKNOWN, 'etcdserver: request timed out, leader transfer took too long');
 }
 
@@ -27,29 +27,30 @@ export class LeadershipTransfers {
 
   /** Asks Raft to transfer leadership to `to`. May fail immediately with NotLeader or BadLeaderTransferee. */
   begin(to: bigint, deadlineTick: number, done: TransferDone): void {
-    const refusal = this.#raft.transferLeadership(to);
-    if (refusal !== undefined) done(refusal);
+    const error = this.#raft.transferLeadership(to);
+    if (error !== undefined) done(error);
     else if (this.#raft.leader === to) done();
     else this.#waiting.push({ to, term: this.#raft.term, deadlineTick, done });
   }
 
   /** Called after any state change. Completes the transfers whose outcome is known. */
-  look(tick: number): void {
+  poll(tick: number): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const each of waiting) {
-      const { to, term, deadlineTick, done } = each;
+    for (const transfer of waiting) {
+      const { to, term, deadlineTick, done } = transfer;
       const { leader, role, transferee } = this.#raft;
       // If this node is still the leader and no transfer is pending, Raft has aborted the transfer.
-      const givenUp = role === 'leader' && this.#raft.term === term && transferee !== to;
+      const wasAborted = role === 'leader' && this.#raft.term === term && transferee !== to;
       if (leader === to) done();
-      else if (givenUp || (leader !== NO_NODE && this.#raft.term > term) || tick >= deadlineTick) done(tookTooLong());
-      else this.#waiting.push(each);
+      else if (wasAborted || (leader !== NO_NODE && this.#raft.term > term) || tick >= deadlineTick)
+        done(transferTimeoutError());
+      else this.#waiting.push(transfer);
     }
   }
 
-  refuseAll(error: RosterError): void {
+  rejectAll(error: RosterError): void {
     for (const { done } of this.#waiting.splice(0)) done(error);
   }
 }

@@ -11,45 +11,45 @@ import type { ReadDone } from './reads.ts';
 export type RenewDone = (result: number | RosterError) => void;
 export type TimeToLiveDone = (result: LeaseTimeToLiveResponse | RosterError) => void;
 
-export interface LeaseCallsWorld {
+export interface LeaseOperationsDeps {
   readonly machine: Machine;
   linearizableRead(done: ReadDone): void;
   /** Whether this node is the leader and its state machine is tracking lease expiry. */
-  counts(): boolean;
+  isTrackingLeases(): boolean;
 }
 
-export class LeaseCalls {
-  readonly #world: LeaseCallsWorld;
+export class LeaseOperations {
+  readonly #deps: LeaseOperationsDeps;
 
-  constructor(world: LeaseCallsWorld) {
-    this.#world = world;
+  constructor(deps: LeaseOperationsDeps) {
+    this.#deps = deps;
   }
 
   renew(lease: bigint, done: RenewDone): void {
-    this.#asLeader(() => this.#world.machine.renewLease(lease) ?? 0, done);
+    this.#runAsLeader(() => this.#deps.machine.renewLease(lease) ?? 0, done);
   }
 
   timeToLive(lease: bigint, keys: boolean, done: TimeToLiveDone): void {
-    this.#asLeader(() => this.#world.machine.leaseTimeToLive(lease, keys), done);
+    this.#runAsLeader(() => this.#deps.machine.leaseTimeToLive(lease, keys), done);
   }
 
   /**
    * Confirms leadership with a ReadIndex first, because a deposed leader must not renew a lease that its successor may
    * expire (etcd #12528).
    */
-  #asLeader<T>(call: () => T, done: (result: T | RosterError) => void): void {
-    this.#world.linearizableRead((error) => {
+  #runAsLeader<T>(call: () => T, done: (result: T | RosterError) => void): void {
+    this.#deps.linearizableRead((error) => {
       if (error !== undefined) done(error);
-      else if (!this.#world.counts()) done(rosterError('NotLeader'));
+      else if (!this.#deps.isTrackingLeases()) done(rosterError('NotLeader'));
       else done(call());
     });
   }
 }
 
 /** Wraps `done` so that the call is forwarded to the new leader if this node has lost leadership in the meantime. */
-export function orElsewhere<T>(done: (result: T | RosterError) => void, elsewhere: () => void) {
+export function forwardIfNotLeader<T>(done: (result: T | RosterError) => void, forward: () => void) {
   return (result: T | RosterError): void => {
-    if (result instanceof RosterError && result.code === 'NotLeader') elsewhere();
+    if (result instanceof RosterError && result.code === 'NotLeader') forward();
     else done(result);
   };
 }

@@ -9,35 +9,35 @@ import type { NodeLimits } from './world.ts';
 /** Maximum number of checkpoints in one entry (etcd: leaseCheckpointBatchSize). */
 const CHECKPOINTS_PER_ENTRY_MAX = 1000;
 
-export interface LeaseDutiesWorld {
-  expired(limit: number): bigint[];
+export interface LeaseMaintenanceDeps {
+  listExpired(limit: number): bigint[];
   /** Returns the leases whose remaining TTL is due to be replicated. */
-  checkpoints(limit: number): LeaseCheckpoint[];
+  listDueCheckpoints(limit: number): LeaseCheckpoint[];
   /** Proposes the revocation, for the current term only. Calls `done` regardless of the outcome. */
   revoke(lease: bigint, done: () => void): void;
   checkpoint(checkpoints: LeaseCheckpoint[], done: () => void): void;
 }
 
-export class LeaseDuties {
+export class LeaseMaintenance {
   readonly #limits: NodeLimits;
-  readonly #world: LeaseDutiesWorld;
+  readonly #deps: LeaseMaintenanceDeps;
   readonly #perTickMax: number;
   #queue: bigint[] = [];
   #inFlight = 0;
   #checkpointing = false;
   /** The number of revocations proposed. */
-  expired = 0;
+  expiredCount = 0;
 
-  constructor(limits: NodeLimits, tickMs: number, world: LeaseDutiesWorld) {
+  constructor(limits: NodeLimits, tickMs: number, deps: LeaseMaintenanceDeps) {
     this.#limits = limits;
-    this.#world = world;
+    this.#deps = deps;
     this.#perTickMax = Math.max(1, Math.floor((limits.revokesPerSecondMax * tickMs) / 1000));
   }
 
   /** Called on every tick while this node is the leader. */
   tick(): void {
-    const room = this.#perTickMax - this.#queue.length;
-    if (room > 0) this.#queue.push(...this.#world.expired(room));
+    const capacity = this.#perTickMax - this.#queue.length;
+    if (capacity > 0) this.#queue.push(...this.#deps.listExpired(capacity));
     this.#pump();
     this.#checkpoint();
   }
@@ -49,10 +49,10 @@ export class LeaseDuties {
 
   #checkpoint(): void {
     if (this.#checkpointing) return;
-    const checkpoints = this.#world.checkpoints(CHECKPOINTS_PER_ENTRY_MAX);
+    const checkpoints = this.#deps.listDueCheckpoints(CHECKPOINTS_PER_ENTRY_MAX);
     if (checkpoints.length === 0) return;
     this.#checkpointing = true;
-    this.#world.checkpoint(checkpoints, () => {
+    this.#deps.checkpoint(checkpoints, () => {
       this.#checkpointing = false;
     });
   }
@@ -60,8 +60,8 @@ export class LeaseDuties {
   #pump(): void {
     while (this.#queue.length > 0 && this.#inFlight < this.#limits.revokesInFlightMax) {
       this.#inFlight++;
-      this.expired++;
-      this.#world.revoke(this.#queue.shift()!, () => {
+      this.expiredCount++;
+      this.#deps.revoke(this.#queue.shift()!, () => {
         this.#inFlight--;
         this.#pump();
       });

@@ -1,6 +1,6 @@
 /** A node's lifecycle phase and its logical clock, measured in ticks. */
 import type { RosterError } from '../errors.ts';
-import type { Contradiction } from '../raft/contradiction.ts';
+import type { Inconsistency } from '../raft/contradiction.ts';
 import type { NodeConfig } from './world.ts';
 
 /**
@@ -8,12 +8,12 @@ import type { NodeConfig } from './world.ts';
  */
 export type Phase = 'new' | 'running' | 'stopping' | 'closing' | 'stopped' | 'failed';
 
-export class Life {
+export class NodeLifecycle {
   phase: Phase = 'new';
   tick = 0;
   readonly timeoutTicks: number;
   /** Called at most once. Nothing may be acknowledged afterward. */
-  onFailed: ((error: RosterError, contradiction: Contradiction | undefined) => void) | undefined;
+  onFailed: ((error: RosterError, contradiction: Inconsistency | undefined) => void) | undefined;
 
   constructor({ requestTimeoutMs, tickMs }: NodeConfig) {
     this.timeoutTicks = Math.ceil(requestTimeoutMs / tickMs);
@@ -25,7 +25,7 @@ export class Life {
   }
 
   /** Whether the node has ceased all work other than finishing its shutdown. */
-  get isOver(): boolean {
+  get isHalted(): boolean {
     return this.phase === 'failed' || this.phase === 'closing' || this.phase === 'stopped';
   }
 
@@ -34,7 +34,7 @@ export class Life {
     return this.tick + this.timeoutTicks;
   }
 
-  fail(error: RosterError, contradiction?: Contradiction): void {
+  fail(error: RosterError, contradiction?: Inconsistency): void {
     if (this.phase === 'failed' || this.phase === 'stopped') return;
     this.phase = 'failed';
     this.onFailed?.(error, contradiction);

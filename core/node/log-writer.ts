@@ -7,14 +7,14 @@ import type { StatePoint, StateWriter } from '../machine/machine.ts';
 import type { Ready } from '../raft/ready.ts';
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
-import { backendFailure, walFailure } from './failures.ts';
-import type { World } from './world.ts';
+import { toBackendError, toWalError } from './failures.ts';
+import type { NodeDeps } from './world.ts';
 
 export interface LogWriterEvents {
   /** Called when write `sequence` and all earlier writes are durable. */
   persisted(sequence: number): void;
   /** Calls `run` once no backend commit is in flight, and blocks new commits until `installed` is called. */
-  quiet(run: () => void): void;
+  quiesce(run: () => void): void;
   /**
    * Called when a snapshot has replaced the state and the log has been reset to follow it. `persisted` is called next.
    */
@@ -23,16 +23,16 @@ export interface LogWriterEvents {
 }
 
 export class LogWriter {
-  readonly #world: Pick<World, 'wal' | 'machine'>;
+  readonly #deps: Pick<NodeDeps, 'wal' | 'machine'>;
   readonly #events: LogWriterEvents;
   #hardState: HardState;
   #installing = false;
-  #held: Ready[] = [];
+  #deferred: Ready[] = [];
   #inFlight = 0;
   #failed = false;
 
-  constructor(world: Pick<World, 'wal' | 'machine'>, hardState: HardState | undefined, events: LogWriterEvents) {
-    this.#world = world;
+  constructor(deps: Pick<NodeDeps, 'wal' | 'machine'>, hardState: HardState | undefined, events: LogWriterEvents) {
+    this.#deps = deps;
     this.#hardState = hardState ?? { term: 0, vote: 0n, commit: 0 };
     this.#events = events;
   }
@@ -49,20 +49,20 @@ export class LogWriter {
   /** Writes the entries, hard state or snapshot in `ready`. `content` is set if `ready` has a snapshot. */
   write(ready: Ready, content: StateWriter | undefined): void {
     this.#inFlight++;
-    if (this.#installing) this.#held.push(ready);
+    if (this.#installing) this.#deferred.push(ready);
     else if (ready.snapshot !== undefined) this.#install(ready, content);
     else this.#append(ready);
   }
 
   #append(ready: Ready): void {
     if (ready.hardState !== undefined) this.#hardState = ready.hardState;
-    this.#world.wal.append(ready.entries, ready.hardState, (error) => this.#written(ready, error));
+    this.#deps.wal.append(ready.entries, ready.hardState, (error) => this.#onWritten(ready, error));
   }
 
-  #written(ready: Ready, error: Error | undefined): void {
+  #onWritten(ready: Ready, error: Error | undefined): void {
     if (this.#failed) return;
     if (error !== undefined) {
-      this.#fail(walFailure(error));
+      this.#fail(toWalError(error));
       return;
     }
     this.#inFlight--;
@@ -75,21 +75,21 @@ export class LogWriter {
     assert(content !== undefined && conf !== undefined, 'node: the content of the snapshot to install is missing');
     this.#installing = true;
     const point = { index, term, conf };
-    this.#events.quiet(() => {
-      this.#world.machine.install(content, point, (error) => {
+    this.#events.quiesce(() => {
+      this.#deps.machine.install(content, point, (error) => {
         if (this.#failed) return;
         if (error !== undefined) {
-          this.#fail(backendFailure(error));
+          this.#fail(toBackendError(error));
           return;
         }
-        assert(this.#world.machine.appliedIndex === index, 'node: the machine is not at the index of its snapshot');
+        assert(this.#deps.machine.appliedIndex === index, 'node: the machine is not at the index of its snapshot');
         this.#reset(ready, point);
       });
     });
   }
 
   #reset(ready: Ready, point: StatePoint): void {
-    const { wal, machine } = this.#world;
+    const { wal, machine } = this.#deps;
     const hardState = ready.hardState ?? this.#hardState;
     this.#hardState = { ...hardState, commit: point.index };
     wal.reset(point.index, point.term, this.#hardState, (error) => {
@@ -97,15 +97,15 @@ export class LogWriter {
         machine.installed();
         this.#events.installed(point);
       }
-      if (ready.entries.length === 0) this.#written(ready, error);
-      else if (error !== undefined) this.#fail(walFailure(error));
+      if (ready.entries.length === 0) this.#onWritten(ready, error);
+      else if (error !== undefined) this.#fail(toWalError(error));
     });
     // Entries received after the snapshot are appended as the last part of this write.
     if (ready.entries.length > 0) this.#append(ready);
     this.#installing = false;
-    for (const held of this.#held.splice(0)) {
-      assert(held.snapshot === undefined, 'node: a snapshot while another is being installed');
-      this.#append(held);
+    for (const deferred of this.#deferred.splice(0)) {
+      assert(deferred.snapshot === undefined, 'node: a snapshot while another is being installed');
+      this.#append(deferred);
     }
   }
 

@@ -5,7 +5,7 @@
 
 import type { ClusterView } from '../machine/machine.ts';
 import type { Raft } from '../raft/raft.ts';
-import { NO_LIFE } from '../raft/refill.ts';
+import { NO_INCARNATION } from '../raft/refill.ts';
 import type { NodeConfig } from './world.ts';
 
 export class MemberActivity implements ClusterView {
@@ -13,7 +13,7 @@ export class MemberActivity implements ClusterView {
   readonly #raft: Raft;
   readonly #activeTicks: number;
   /** The tick of each member's last message. */
-  readonly #heardTick = new Map<bigint, number>();
+  readonly #lastContactTick = new Map<bigint, number>();
   #tick = 0;
 
   constructor({ id, electionMs, tickMs }: NodeConfig, raft: Raft) {
@@ -22,8 +22,8 @@ export class MemberActivity implements ClusterView {
     this.#activeTicks = Math.ceil(electionMs / tickMs);
   }
 
-  heard(from: bigint): void {
-    this.#heardTick.set(from, this.#tick);
+  recordContact(from: bigint): void {
+    this.#lastContactTick.set(from, this.#tick);
   }
 
   tick(): void {
@@ -37,8 +37,8 @@ export class MemberActivity implements ClusterView {
   /** A member that is refilling its log counts as inactive, because its log cannot be relied on yet. */
   isActive(id: bigint): boolean {
     if (this.#isRefilling(id)) return false;
-    const heardTick = this.#heardTick.get(id) ?? Number.NEGATIVE_INFINITY;
-    return id === this.#id || this.#tick - heardTick <= this.#activeTicks;
+    const lastContactTick = this.#lastContactTick.get(id) ?? Number.NEGATIVE_INFINITY;
+    return id === this.#id || this.#tick - lastContactTick <= this.#activeTicks;
   }
 
   /** Returns 0 if this node is not the leader. */
@@ -47,7 +47,7 @@ export class MemberActivity implements ClusterView {
   }
 
   #isRefilling(id: bigint): boolean {
-    return (this.#raft.progress(id)?.refilling ?? NO_LIFE) !== NO_LIFE;
+    return (this.#raft.progress(id)?.refilling ?? NO_INCARNATION) !== NO_INCARNATION;
   }
 
   /** The voter that can take over soonest: the active voter with the longest log. */

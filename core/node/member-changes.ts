@@ -35,12 +35,12 @@ export class MemberChanges {
     while (this.#waiting.length > 0 && raft.mayChangeConf) {
       const proposal = this.#waiting.shift()!;
       const change = proposal.change!;
-      const elsewhere = proposal.boundTerm > 0 && proposal.boundTerm !== raft.term;
-      const refusal = elsewhere
+      const isBoundToOtherTerm = proposal.boundTerm > 0 && proposal.boundTerm !== raft.term;
+      const error = isBoundToOtherTerm
         ? rosterError('LeaderChanged')
-        : (machine.checkMemberChange(change, view) ?? raft.proposeConfChange(confChangeFor(change)));
-      if (refusal === undefined) this.#proposals.appended([proposal], raft.log.lastIndex, raft.term);
-      else this.#proposals.refuse([proposal], refusal);
+        : (machine.checkMemberChange(change, view) ?? raft.proposeConfChange(toConfChange(change)));
+      if (error === undefined) this.#proposals.markAppended([proposal], raft.log.lastIndex, raft.term);
+      else this.#proposals.reject([proposal], error);
     }
   }
 
@@ -53,7 +53,7 @@ export class MemberChanges {
     this.#waiting = [];
     const bound = waiting.filter((proposal) => proposal.boundTerm > 0);
     if (bound.length === 0) return waiting;
-    this.#proposals.refuse(bound, rosterError('LeaderChanged'));
+    this.#proposals.reject(bound, rosterError('LeaderChanged'));
     return waiting.filter((proposal) => proposal.boundTerm === 0);
   }
 
@@ -63,20 +63,20 @@ export class MemberChanges {
 
   expire(tick: number): void {
     if (this.#waiting.length === 0) return;
-    const late = this.#waiting.filter((proposal) => proposal.deadlineTick <= tick);
-    if (late.length === 0) return;
+    const expired = this.#waiting.filter((proposal) => proposal.deadlineTick <= tick);
+    if (expired.length === 0) return;
     this.#waiting = this.#waiting.filter((proposal) => proposal.deadlineTick > tick);
-    this.#proposals.refuse(late, rosterError('Timeout'));
+    this.#proposals.reject(expired, rosterError('Timeout'));
   }
 
-  refuseAll(error: RosterError): void {
+  rejectAll(error: RosterError): void {
     const waiting = this.#waiting;
     this.#waiting = [];
-    this.#proposals.refuse(waiting, error);
+    this.#proposals.reject(waiting, error);
   }
 }
 
-function confChangeFor(change: MemberChange): ConfChange {
+function toConfChange(change: MemberChange): ConfChange {
   const { ADD_VOTER, ADD_LEARNER, REMOVE } = ConfChangeType.values;
   const { add, promote, remove } = change;
   const single =
@@ -89,7 +89,7 @@ function confChangeFor(change: MemberChange): ConfChange {
 }
 
 /** A membership change must have exactly one action. */
-export function checkForm({ add, promote, remove }: Omit<MemberChange, 'id'>): RosterError | undefined {
+export function validateChangeShape({ add, promote, remove }: Omit<MemberChange, 'id'>): RosterError | undefined {
   if ([add, promote, remove].filter((part) => part !== undefined).length === 1) return undefined;
   return otherError(GrpcStatus.INVALID_ARGUMENT, 'a membership change must add, promote or remove exactly one member');
 }

@@ -9,15 +9,15 @@ import type { ProposedRequest, ResultOf } from '../machine/machine.ts';
 import { NO_NODE } from '../raft/config.ts';
 import { assert } from '../util/assert.ts';
 import type { MemberChange } from '../wire/stored.ts';
-import { contradictionFailure } from './failures.ts';
+import { toInconsistencyError } from './failures.ts';
 import type { TransferDone } from './leadership-transfers.ts';
-import { orElsewhere, type RenewDone, type TimeToLiveDone } from './lease-calls.ts';
-import { createParts, type NodeParts } from './parts.ts';
+import { forwardIfNotLeader, type RenewDone, type TimeToLiveDone } from './lease-calls.ts';
+import { createNodeComponents, type NodeComponents } from './parts.ts';
 import type { PeerMessage } from './peer-message.ts';
 import type { ProposalDone } from './proposals.ts';
 import type { ReadDone } from './reads.ts';
 import type { SnapshotCounts } from './snapshot-traffic.ts';
-import type { NodeConfig, RecoveredLog, World } from './world.ts';
+import type { NodeConfig, NodeDeps, RecoveredLog } from './world.ts';
 
 export interface NodeStatus {
   id: bigint;
@@ -32,26 +32,26 @@ export interface NodeStatus {
 
 export class Node {
   readonly #config: NodeConfig;
-  readonly #world: World;
-  readonly #parts: NodeParts;
+  readonly #deps: NodeDeps;
+  readonly #components: NodeComponents;
 
   /** Throws a DATA_LOSS RosterError if the log and the state on disk do not match. */
-  constructor(config: NodeConfig, world: World, recovered: RecoveredLog) {
+  constructor(config: NodeConfig, deps: NodeDeps, recovered: RecoveredLog) {
     this.#config = config;
-    this.#world = world;
-    this.#parts = createParts(config, world, recovered);
-    this.#parts.post.onOwn = (message) => this.step(message);
+    this.#deps = deps;
+    this.#components = createNodeComponents(config, deps, recovered);
+    this.#components.post.onLoopback = (message) => this.step(message);
   }
 
   get id(): bigint {
     return this.#config.id;
   }
   get term(): number {
-    return this.#parts.raft.term;
+    return this.#components.raft.term;
   }
 
   status(): NodeStatus {
-    const { raft } = this.#parts;
+    const { raft } = this.#components;
     return {
       id: this.id,
       leader: raft.leader,
@@ -59,38 +59,38 @@ export class Node {
       isLearner: raft.confState.learners.includes(this.id),
       term: raft.term,
       commitIndex: raft.committed,
-      appliedIndex: this.#world.machine.appliedIndex,
+      appliedIndex: this.#deps.machine.appliedIndex,
     };
   }
 
   /** Whether this member is the leader or has heard from the leader within an election timeout. */
-  get followsLiveLeader(): boolean {
-    const { raft, activity } = this.#parts;
+  get hasLiveLeader(): boolean {
+    const { raft, activity } = this.#components;
     return raft.leader !== NO_NODE && activity.isActive(raft.leader);
   }
 
   /** The number of requests from this member's clients that have no result yet. */
   get pendingProposals(): number {
-    return this.#parts.proposals.count;
+    return this.#components.proposals.count;
   }
 
   /** The number of linearizable reads that failed because no leader confirmed their index in time. */
   get failedReads(): number {
-    return this.#parts.reads.failed;
+    return this.#components.reads.failed;
   }
 
   /** The number of ReadIndex rounds that got no response and had to be retried. */
   get slowReads(): number {
-    return this.#parts.reads.reopened;
+    return this.#components.reads.retriedRounds;
   }
 
   /** The number of expired leases that this member has revoked as leader. */
   get expiredLeases(): number {
-    return this.#parts.duties.expired;
+    return this.#components.duties.expiredCount;
   }
 
   get snapshotCounts(): SnapshotCounts {
-    return this.#parts.snapshots.counts;
+    return this.#components.snapshots.counts;
   }
 
   /**
@@ -98,12 +98,12 @@ export class Node {
    * itself immediately.
    */
   start(): void {
-    const { life, turns, raft } = this.#parts;
+    const { life, turns, raft } = this.#components;
     assert(life.phase === 'new', 'node: started twice');
     life.phase = 'running';
     const { voters } = raft.confState;
     if (voters.length === 1 && voters[0] === this.id) raft.campaign();
-    turns.soon();
+    turns.schedule();
   }
 
   // ---- requests
@@ -116,7 +116,7 @@ export class Node {
    */
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void {
     // The queue erases the request type, but the state machine always returns the matching result type.
-    this.#parts.requests.propose(request, done as ProposalDone, 0);
+    this.#components.requests.propose(request, done as ProposalDone, 0);
   }
 
   /**
@@ -124,7 +124,7 @@ export class Node {
    * receives a MemberAddResponse, MemberPromoteResponse or MemberRemoveResponse.
    */
   changeMembers<C extends Omit<MemberChange, 'id'>>(change: C, done: (result: ResultOf<C>) => void): void {
-    this.#parts.requests.changeMembers(change, done as ProposalDone);
+    this.#components.requests.changeMembers(change, done as ProposalDone);
   }
 
   /**
@@ -132,27 +132,27 @@ export class Node {
    * ReadIndex). `done` may be called synchronously, and always is in a single-member cluster that is caught up.
    */
   linearizableRead(done: ReadDone): void {
-    this.#parts.requests.linearizableRead(done);
+    this.#components.requests.linearizableRead(done);
   }
 
   /** Renews a lease through the leader. */
   renewLease(lease: bigint, done: RenewDone): void {
-    const { life, turns, raft, leases, leader } = this.#parts;
-    const elsewhere = () => leader.renewLease(lease, done);
+    const { life, turns, raft, leases, leader } = this.#components;
+    const forward = () => leader.renewLease(lease, done);
     if (!life.isRunning) done(rosterError('Stopped'));
-    else if (raft.role === 'leader') leases.renew(lease, orElsewhere(done, elsewhere));
-    else elsewhere();
-    turns.soon();
+    else if (raft.role === 'leader') leases.renew(lease, forwardIfNotLeader(done, forward));
+    else forward();
+    turns.schedule();
   }
 
   /** Fetches a lease's remaining TTL from the leader. */
   leaseTimeToLive(lease: bigint, keys: boolean, done: TimeToLiveDone): void {
-    const { life, turns, raft, leases, leader } = this.#parts;
-    const elsewhere = () => leader.timeToLive(lease, keys, done);
+    const { life, turns, raft, leases, leader } = this.#components;
+    const forward = () => leader.timeToLive(lease, keys, done);
     if (!life.isRunning) done(rosterError('Stopped'));
-    else if (raft.role === 'leader') leases.timeToLive(lease, keys, orElsewhere(done, elsewhere));
-    else elsewhere();
-    turns.soon();
+    else if (raft.role === 'leader') leases.timeToLive(lease, keys, forwardIfNotLeader(done, forward));
+    else forward();
+    turns.schedule();
   }
 
   /**
@@ -160,11 +160,11 @@ export class Node {
    * BadLeaderTransferee if `to` cannot take over.
    */
   transferLeadership(to: bigint, done: TransferDone): void {
-    const { life, turns, transfers } = this.#parts;
+    const { life, turns, transfers } = this.#components;
     if (!life.isRunning) done(rosterError('Stopped'));
     else {
       transfers.begin(to, life.deadlineTick, done);
-      turns.soon();
+      turns.schedule();
     }
   }
 
@@ -173,7 +173,7 @@ export class Node {
    * any.
    */
   transferToSuccessor(done: TransferDone): void {
-    const { raft, activity } = this.#parts;
+    const { raft, activity } = this.#components;
     const { successor } = activity;
     if (successor === undefined || raft.role !== 'leader') done();
     else this.transferLeadership(successor, done);
@@ -183,65 +183,65 @@ export class Node {
 
   /** Handles one message from another member. */
   step(message: PeerMessage): void {
-    const { life, turns, raft: own, activity, commits, snapshots, leader, followerRequests } = this.#parts;
-    if (life.isOver || life.phase === 'new') return;
+    const { life, turns, raft: own, activity, commits, snapshots, leader, followerRequests } = this.#components;
+    if (life.isHalted || life.phase === 'new') return;
     assert(message.to === this.id, 'node: a message for another member');
     const { from, raft, forward, forward_reply, ask, answer, chunk_request, chunk } = message;
-    activity.heard(from);
+    activity.recordContact(from);
     // Backpressure: drop new entries while the database is too far behind or out of disk space. The leader resends
     // them.
     if (raft !== undefined && raft.entries.length > 0 && commits.logBytes > this.#config.limits.logBytesMax) return;
     if (raft !== undefined) snapshots.step(raft, message.snapshot);
     else if (forward !== undefined) {
       // A leader that is about to stop accepts no more requests; the next leader will.
-      if (life.isRunning) followerRequests.forwarded(from, forward);
-    } else if (forward_reply !== undefined) leader.forwards.replied(forward_reply);
-    else if (ask !== undefined) followerRequests.asked(from, ask);
-    else if (answer !== undefined) leader.questions.answered(answer);
-    else if (chunk_request !== undefined) snapshots.requested(from, chunk_request);
-    else if (chunk !== undefined) snapshots.chunk(chunk);
-    const { contradiction } = own;
-    if (contradiction !== undefined) life.fail(contradictionFailure(contradiction), contradiction);
-    turns.soon();
+      if (life.isRunning) followerRequests.handleForward(from, forward);
+    } else if (forward_reply !== undefined) leader.forwards.handleReply(forward_reply);
+    else if (ask !== undefined) followerRequests.handleQuery(from, ask);
+    else if (answer !== undefined) leader.queries.handleResponse(answer);
+    else if (chunk_request !== undefined) snapshots.handleChunkRequest(from, chunk_request);
+    else if (chunk !== undefined) snapshots.handleChunk(chunk);
+    const { inconsistency: contradiction } = own;
+    if (contradiction !== undefined) life.fail(toInconsistencyError(contradiction), contradiction);
+    turns.schedule();
   }
 
   /** Reports that messages to member `id` may have been lost. */
-  unreachable(id: bigint): void {
-    const { life, turns, raft } = this.#parts;
-    if (life.isOver) return;
+  reportUnreachable(id: bigint): void {
+    const { life, turns, raft } = this.#components;
+    if (life.isHalted) return;
     raft.reportUnreachable(id);
-    turns.soon();
+    turns.schedule();
   }
 
   /** Must be called every `tickMs`. Drives elections, heartbeats, deadlines, leases and backend commits. */
   tick(): void {
-    const { life, turns, raft, activity, leader, snapshots, proposals, changes, reads } = this.#parts;
-    if (life.isOver || life.phase === 'new') return;
+    const { life, turns, raft, activity, leader, snapshots, proposals, changes, reads } = this.#components;
+    if (life.isHalted || life.phase === 'new') return;
     life.tick++;
     activity.tick();
     raft.tick();
     leader.tick();
     snapshots.tick();
     turns.now();
-    if (life.isOver) return;
+    if (life.isHalted) return;
     for (const queue of [proposals, changes, reads]) queue.expire(life.tick);
-    const { role, duties, commits, idleWork, ending } = this.#parts;
-    if (role.leads && life.isRunning) duties.tick();
+    const { role, duties, commits, idleWork, ending } = this.#components;
+    if (role.isLeader && life.isRunning) duties.tick();
     commits.tick();
     idleWork.request();
-    ending.look();
+    ending.advance();
   }
 
   /**
    * Signals that the state machine has new background work, which runs in slices when there are no requests to handle.
    */
   requestWork(): void {
-    this.#parts.idleWork.request();
+    this.#components.idleWork.request();
   }
 
   /** Fails all pending requests with Stopped. As after a timeout, a write may still be applied. */
   abandonRequests(): void {
-    this.#parts.ending.abandonRequests();
+    this.#components.ending.abandonRequests();
   }
 
   /**
@@ -249,6 +249,6 @@ export class Node {
    * and closes the log, then calls `done`. An error means that closing failed; no acknowledged write is lost.
    */
   stop(done: (error?: Error) => void): void {
-    this.#parts.ending.begin(done);
+    this.#components.ending.begin(done);
   }
 }

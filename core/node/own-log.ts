@@ -7,10 +7,10 @@ import type { MemberActivity } from './member-activity.ts';
 import type { MemberChanges } from './member-changes.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
-import type { NodeLimits, World } from './world.ts';
+import type { NodeDeps, NodeLimits } from './world.ts';
 
-export interface OwnLogParts {
-  readonly world: Pick<World, 'machine' | 'clock'>;
+export interface ProposerDeps {
+  readonly world: Pick<NodeDeps, 'machine' | 'clock'>;
   readonly limits: NodeLimits;
   readonly raft: Raft;
   readonly proposals: Proposals;
@@ -20,19 +20,19 @@ export interface OwnLogParts {
   readonly writer: LogWriter;
 }
 
-export class OwnLog {
-  readonly #parts: OwnLogParts;
+export class Proposer {
+  readonly #deps: ProposerDeps;
 
-  constructor(parts: OwnLogParts) {
-    this.#parts = parts;
+  constructor(deps: ProposerDeps) {
+    this.#deps = deps;
   }
 
   flush(): void {
-    const { world, raft, changes, reads, activity } = this.#parts;
+    const { world, raft, changes, reads, activity } = this.#deps;
     this.#propose();
     changes.append(raft, world.machine, activity);
     const context = reads.beginRound();
-    if (context !== undefined && raft.readIndex(context) !== undefined) reads.reopenRound();
+    if (context !== undefined && raft.readIndex(context) !== undefined) reads.retryRound();
   }
 
   /**
@@ -41,14 +41,14 @@ export class OwnLog {
    * leadership transfer, and while too much data is uncommitted.
    */
   #propose(): void {
-    const { world, limits, raft, proposals, writer } = this.#parts;
+    const { world, limits, raft, proposals, writer } = this.#deps;
     if (!proposals.hasWaiting || writer.inFlight > 0 || raft.transferee !== NO_NODE) return;
     const batch = proposals.takeBatch(raft.term, limits.batchBytesMax);
     if (batch.length === 0) return;
     const firstIndex = raft.log.lastIndex + 1;
     const nowMs = world.clock.nowMs();
-    const refusal = raft.propose(batch.map((proposal) => withTime(proposal, nowMs)));
-    if (refusal === undefined) proposals.appended(batch, firstIndex, raft.term);
+    const error = raft.propose(batch.map((proposal) => withTime(proposal, nowMs)));
+    if (error === undefined) proposals.markAppended(batch, firstIndex, raft.term);
     else proposals.putBack(batch);
   }
 }

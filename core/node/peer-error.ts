@@ -4,10 +4,10 @@
 import { errorFromText, type GrpcStatus, type RosterError } from '../errors.ts';
 import type { PeerError } from './peer-message.ts';
 
-export function peerError({ status, message }: RosterError): PeerError {
+export function toPeerError({ status, message }: RosterError): PeerError {
   return { status, text: message };
 }
 
-export function errorOf({ status, text }: PeerError): RosterError {
+export function fromPeerError({ status, text }: PeerError): RosterError {
   return errorFromText(status as GrpcStatus, text);
 }

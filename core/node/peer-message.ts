@@ -53,23 +53,23 @@ export const ForwardReply = message('roster.ForwardReply', {
 });
 export type ForwardReply = Decoded<typeof ForwardReply>;
 
-export const TimeToLiveQuestion = message('roster.TimeToLiveQuestion', { lease: int64(1), keys: bool(2) });
+export const TimeToLiveQuery = message('roster.TimeToLiveQuestion', { lease: int64(1), keys: bool(2) });
 
 /** A query to the leader. `number` is unique within the sender's run, and the response echoes it. */
-export const Ask = message('roster.Ask', {
+export const LeaderQuery = message('roster.Ask', {
   number: uint64(1),
   /** Requests the index that must be applied before serving reads that started before this query. */
   read_index: oneof('question', bool(2)),
   renew_lease: oneof('question', int64(3)),
   time_to_live: oneof(
     'question',
-    sub(4, () => TimeToLiveQuestion),
+    sub(4, () => TimeToLiveQuery),
   ),
 });
-export type Ask = Decoded<typeof Ask>;
+export type LeaderQuery = Decoded<typeof LeaderQuery>;
 
 /** The response to a LeaderQuery. `error` is NotLeader if the query must be sent to another member. */
-export const Answer = message('roster.Answer', {
+export const LeaderResponse = message('roster.Answer', {
   number: uint64(1),
   error: oneof(
     'answer',
@@ -83,7 +83,7 @@ export const Answer = message('roster.Answer', {
     sub(5, () => LeaseTimeToLiveResponse),
   ),
 });
-export type Answer = Decoded<typeof Answer>;
+export type LeaderResponse = Decoded<typeof LeaderResponse>;
 
 /** Requests the next rows of an offered snapshot. The response is a window of chunks. */
 export const ChunkRequest = message('roster.ChunkRequest', {
@@ -133,11 +133,11 @@ export const PeerMessage = message('roster.PeerMessage', {
   ),
   ask: oneof(
     'part',
-    sub(6, () => Ask),
+    sub(6, () => LeaderQuery),
   ),
   answer: oneof(
     'part',
-    sub(7, () => Answer),
+    sub(7, () => LeaderResponse),
   ),
   chunk_request: oneof(
     'part',
@@ -156,6 +156,6 @@ export type PeerMessage = Decoded<typeof PeerMessage>;
  * Selects the connection for a message: `bulk` for snapshot content, which must not delay other traffic, and `stream`
  * for everything else.
  */
-export function laneOf(message: PeerMessage): 'stream' | 'bulk' {
+export function selectLane(message: PeerMessage): 'stream' | 'bulk' {
   return message.chunk === undefined ? 'stream' : 'bulk';
 }

@@ -4,9 +4,9 @@
 import type { PeerMessage } from './peer-message.ts';
 import type { Transport } from './world.ts';
 
-export class Post {
+export class Outbox {
   /** Receives messages addressed to this member. */
-  onOwn: ((message: PeerMessage) => void) | undefined;
+  onLoopback: ((message: PeerMessage) => void) | undefined;
   readonly #id: bigint;
   readonly #transport: Transport;
 
@@ -16,8 +16,8 @@ export class Post {
   }
 
   send(messages: readonly PeerMessage[]): void {
-    const others = messages.filter(({ to }) => to !== this.#id);
-    if (others.length > 0) this.#transport.send(others);
-    for (const message of messages) if (message.to === this.#id) this.onOwn?.(message);
+    const remote = messages.filter(({ to }) => to !== this.#id);
+    if (remote.length > 0) this.#transport.send(remote);
+    for (const message of messages) if (message.to === this.#id) this.onLoopback?.(message);
   }
 }

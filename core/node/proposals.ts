@@ -42,7 +42,7 @@ interface Batch {
 }
 
 /** Delivers the result to the caller, unless one was already delivered. */
-export function answer(proposal: Proposal, result: ApplyResult): void {
+export function completeProposal(proposal: Proposal, result: ApplyResult): void {
   const { done } = proposal;
   proposal.done = undefined;
   done?.(result);
@@ -97,26 +97,26 @@ export class Proposals {
   takeBatch(term: number, bytesMax: number): readonly Proposal[] {
     let taken = 0;
     let bytes = 0;
-    let bound = false;
+    let hasTermBound = false;
     while (taken < this.#waiting.length) {
       const proposal = this.#waiting[taken]!;
       bytes += proposal.data.length;
       if (bytes > bytesMax && taken > 0) break;
-      bound ||= proposal.boundTerm > 0;
+      hasTermBound ||= proposal.boundTerm > 0;
       taken++;
     }
     let batch = this.#waiting;
     if (taken === batch.length) this.#waiting = [];
     else batch = batch.splice(0, taken);
-    return bound ? this.#withoutBoundElsewhere(batch, term) : batch;
+    return hasTermBound ? this.#rejectOtherTerms(batch, term) : batch;
   }
 
-  #withoutBoundElsewhere(batch: readonly Proposal[], term: number): readonly Proposal[] {
-    const isElsewhere = (proposal: Proposal) => proposal.boundTerm > 0 && proposal.boundTerm !== term;
+  #rejectOtherTerms(batch: readonly Proposal[], term: number): readonly Proposal[] {
+    const isBoundToOtherTerm = (proposal: Proposal) => proposal.boundTerm > 0 && proposal.boundTerm !== term;
     // This is rare, and only happens after a leader change.
-    if (!batch.some(isElsewhere)) return batch;
-    this.refuse(batch.filter(isElsewhere), rosterError('LeaderChanged'));
-    return batch.filter((proposal) => !isElsewhere(proposal));
+    if (!batch.some(isBoundToOtherTerm)) return batch;
+    this.reject(batch.filter(isBoundToOtherTerm), rosterError('LeaderChanged'));
+    return batch.filter((proposal) => !isBoundToOtherTerm(proposal));
   }
 
   /** Returns a batch to the front of the queue when the log has no room for it. */
@@ -125,37 +125,37 @@ export class Proposals {
   }
 
   /** Records that the batch was appended in `term`, starting at `firstIndex`. */
-  appended(batch: readonly Proposal[], firstIndex: number, term: number): void {
+  markAppended(batch: readonly Proposal[], firstIndex: number, term: number): void {
     this.#batches.push({ firstIndex, term, proposals: batch, taken: 0, expired: 0 });
   }
 
-  refuse(proposals: readonly Proposal[], error: RosterError): void {
+  reject(proposals: readonly Proposal[], error: RosterError): void {
     for (const proposal of proposals) {
-      this.settled(proposal);
-      answer(proposal, error);
+      this.markSettled(proposal);
+      completeProposal(proposal, error);
     }
   }
 
   /** Rejects all queued requests. */
-  refuseAll(error: RosterError): void {
-    for (const batch of this.#batches.splice(0)) this.refuse(batch.proposals.slice(batch.taken), error);
+  rejectAll(error: RosterError): void {
+    for (const batch of this.#batches.splice(0)) this.reject(batch.proposals.slice(batch.taken), error);
     const waiting = this.#waiting;
     this.#waiting = [];
-    this.refuse(waiting, error);
+    this.reject(waiting, error);
   }
 
   /**
    * Handles proposals that are known never to commit. Requests whose caller is still waiting are proposed again, except
    * for term-bound requests and membership changes.
    */
-  reopen(proposals: readonly Proposal[]): void {
-    const again: Proposal[] = [];
+  requeue(proposals: readonly Proposal[]): void {
+    const retries: Proposal[] = [];
     for (const proposal of proposals) {
       if (proposal.done !== undefined && proposal.boundTerm === 0 && proposal.change === undefined)
-        again.push(proposal);
-      else this.refuse([proposal], rosterError('LeaderChanged'));
+        retries.push(proposal);
+      else this.reject([proposal], rosterError('LeaderChanged'));
     }
-    this.#waiting = [...again, ...this.#waiting].sort((a, b) => a.deadlineTick - b.deadlineTick);
+    this.#waiting = [...retries, ...this.#waiting].sort((a, b) => a.deadlineTick - b.deadlineTick);
   }
 
   /**
@@ -163,7 +163,7 @@ export class Proposals {
    * locally. Indexes must arrive in order, without gaps.
    */
   take(index: number, term: number): Proposal | undefined {
-    this.#reopenOverwritten(term);
+    this.#requeueOverwritten(term);
     const batch = this.#batches[0];
     // An entry from an older term at this index means that the batch was overwritten, but the batch's own term may not
     // have ended yet.
@@ -173,7 +173,7 @@ export class Proposals {
     const proposal = batch.proposals[offset]!;
     batch.taken = offset + 1;
     if (batch.taken === batch.proposals.length) this.#batches.shift();
-    this.settled(proposal);
+    this.markSettled(proposal);
     return proposal;
   }
 
@@ -181,29 +181,29 @@ export class Proposals {
    * Terms never decrease along a log: once an entry of `term` is applied, uncommitted entries of earlier terms have
    * been overwritten and will never be committed.
    */
-  #reopenOverwritten(term: number): void {
+  #requeueOverwritten(term: number): void {
     if (this.#batches.length === 0 || this.#batches[0]!.term >= term) return;
     const overwritten: Proposal[] = [];
     for (let batch = this.#batches[0]; batch !== undefined && batch.term < term; batch = this.#batches[0]) {
       this.#batches.shift();
       overwritten.push(...batch.proposals.slice(batch.taken));
     }
-    this.reopen(overwritten);
+    this.requeue(overwritten);
   }
 
   /**
    * Called after installing a snapshot whose last entry is from `term`. Proposals appended up to that term fail with
    * Timeout, because their outcome is unknown.
    */
-  unknownUpTo(term: number): void {
+  abandonUpToTerm(term: number): void {
     for (let batch = this.#batches[0]; batch !== undefined && batch.term <= term; batch = this.#batches[0]) {
       this.#batches.shift();
-      this.refuse(batch.proposals.slice(batch.taken), rosterError('Timeout'));
+      this.reject(batch.proposals.slice(batch.taken), rosterError('Timeout'));
     }
   }
 
   /** Stops counting the proposal toward the limits. */
-  settled(proposal: Proposal): void {
+  markSettled(proposal: Proposal): void {
     this.#count--;
     this.#bytes -= proposal.data.length;
   }
@@ -215,12 +215,12 @@ export class Proposals {
         const proposal = batch.proposals[batch.expired]!;
         if (proposal.done !== undefined && proposal.deadlineTick > tick) break;
         batch.expired++;
-        answer(proposal, rosterError('Timeout'));
+        completeProposal(proposal, rosterError('Timeout'));
       }
     }
-    const late = this.#waiting.filter((proposal) => proposal.deadlineTick <= tick);
-    if (late.length === 0) return;
+    const expired = this.#waiting.filter((proposal) => proposal.deadlineTick <= tick);
+    if (expired.length === 0) return;
     this.#waiting = this.#waiting.filter((proposal) => proposal.deadlineTick > tick);
-    this.refuse(late, rosterError('Timeout'));
+    this.reject(expired, rosterError('Timeout'));
   }
 }

@@ -10,7 +10,7 @@ const APPEND_BYTES_MAX = 1024 * 1024;
 const INFLIGHT_APPENDS_MAX = 512;
 const INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
 
-export function raftConfig(config: NodeConfig, prng: RaftPrng): RaftConfig {
+export function buildRaftConfig(config: NodeConfig, prng: RaftPrng): RaftConfig {
   const { limits } = config;
   return {
     id: config.id,

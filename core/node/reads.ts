@@ -11,32 +11,32 @@ export type ReadDone = (error?: RosterError) => void;
 export type IndexDone = (index: number) => void;
 
 /** Reads that arrive between two ticks share a deadline. */
-interface Group {
+interface ReadGroup {
   readonly deadlineTick: number;
   readonly dones: ReadDone[];
 }
 
-function answerAll(groups: readonly Group[], error?: RosterError): void {
+function completeAll(groups: readonly ReadGroup[], error?: RosterError): void {
   for (const { dones } of groups) for (const done of dones) done(error);
 }
 
 export class Reads {
   readonly #max: number;
   #count = 0;
-  #asking: Group[] = [];
+  #queued: ReadGroup[] = [];
   /**
    * Reads from other members. Those members retry their queries, so these reads have no deadline and get no response on
    * failure.
    */
-  #askingForOthers: IndexDone[] = [];
-  #round: { context: bigint; groups: Group[]; forOthers: IndexDone[] } | undefined;
+  #queuedRemote: IndexDone[] = [];
+  #round: { context: bigint; groups: ReadGroup[]; forOthers: IndexDone[] } | undefined;
   /** In index order. */
-  #confirmed: { index: number; groups: Group[] }[] = [];
-  #contexts = 0n;
+  #confirmed: { index: number; groups: ReadGroup[] }[] = [];
+  #lastContext = 0n;
   /** The number of reads that failed before their index was known or applied. */
   failed = 0;
   /** The number of rounds that got no response and had to be retried. */
-  reopened = 0;
+  retriedRounds = 0;
 
   constructor(readsPendingMax: number) {
     this.#max = readsPendingMax;
@@ -51,16 +51,16 @@ export class Reads {
   }
 
   /** Queues a read that needs a ReadIndex round. */
-  ask(done: ReadDone, deadlineTick: number): void {
+  enqueue(done: ReadDone, deadlineTick: number): void {
     this.#count++;
-    const last = this.#asking.at(-1);
+    const last = this.#queued.at(-1);
     if (last?.deadlineTick === deadlineTick) last.dones.push(done);
-    else this.#asking.push({ deadlineTick, dones: [done] });
+    else this.#queued.push({ deadlineTick, dones: [done] });
   }
 
   /** Queues a read from another member, which needs only the index. */
-  askForOther(done: IndexDone): void {
-    if (this.#askingForOthers.length < this.#max) this.#askingForOthers.push(done);
+  enqueueRemote(done: IndexDone): void {
+    if (this.#queuedRemote.length < this.#max) this.#queuedRemote.push(done);
   }
 
   /** Adds a read whose index is already known. */
@@ -74,21 +74,21 @@ export class Reads {
   }
 
   /** Whether reads are waiting and no round is open. */
-  get wantsRound(): boolean {
-    return this.#round === undefined && (this.#asking.length > 0 || this.#askingForOthers.length > 0);
+  get needsRound(): boolean {
+    return this.#round === undefined && (this.#queued.length > 0 || this.#queuedRemote.length > 0);
   }
 
   /** Starts a round with all queued reads, unless a round is already open. Returns the round's unique context. */
   beginRound(): bigint | undefined {
-    if (!this.wantsRound) return undefined;
-    this.#round = { context: ++this.#contexts, groups: this.#asking, forOthers: this.#askingForOthers };
-    this.#asking = [];
-    this.#askingForOthers = [];
+    if (!this.needsRound) return undefined;
+    this.#round = { context: ++this.#lastContext, groups: this.#queued, forOthers: this.#queuedRemote };
+    this.#queued = [];
+    this.#queuedRemote = [];
     return this.#round.context;
   }
 
   /** Confirms the open round. Its reads complete once `index` is applied. */
-  confirmed(context: bigint, index: number): void {
+  confirmRound(context: bigint, index: number): void {
     if (this.#round?.context !== context) return;
     const { groups, forOthers } = this.#round;
     this.#round = undefined;
@@ -100,49 +100,49 @@ export class Reads {
    * Abandons the open round if it matches `context`, and requeues its local reads for the next round. Other members
    * retry their own queries.
    */
-  reopenRound(context = this.#round?.context): void {
+  retryRound(context = this.#round?.context): void {
     if (this.#round === undefined || this.#round.context !== context) return;
-    this.#asking = [...this.#round.groups, ...this.#asking];
+    this.#queued = [...this.#round.groups, ...this.#queued];
     this.#round = undefined;
-    this.reopened++;
+    this.retriedRounds++;
   }
 
-  refuseAll(error: RosterError): void {
+  rejectAll(error: RosterError): void {
     const groups = [...this.#confirmed.flatMap((confirmed) => confirmed.groups), ...(this.#round?.groups ?? [])];
-    groups.push(...this.#asking);
+    groups.push(...this.#queued);
     this.#confirmed = [];
     this.#round = undefined;
-    this.#asking = [];
-    this.#askingForOthers = [];
-    this.#answer(groups, error);
+    this.#queued = [];
+    this.#queuedRemote = [];
+    this.#complete(groups, error);
   }
 
   /** Completes the reads whose index has been applied. */
-  applied(appliedIndex: number): void {
-    let done = 0;
-    while (done < this.#confirmed.length && this.#confirmed[done]!.index <= appliedIndex) done++;
-    if (done === 0) return;
-    for (const { groups } of this.#confirmed.splice(0, done)) this.#answer(groups);
+  onApplied(appliedIndex: number): void {
+    let readyCount = 0;
+    while (readyCount < this.#confirmed.length && this.#confirmed[readyCount]!.index <= appliedIndex) readyCount++;
+    if (readyCount === 0) return;
+    for (const { groups } of this.#confirmed.splice(0, readyCount)) this.#complete(groups);
   }
 
   /** Fails every read past its deadline with Timeout. */
   expire(tick: number): void {
-    const late: Group[] = [];
-    const keep = (groups: Group[]): Group[] => {
-      for (const group of groups) if (group.deadlineTick <= tick) late.push(group);
+    const expired: ReadGroup[] = [];
+    const removeExpired = (groups: ReadGroup[]): ReadGroup[] => {
+      for (const group of groups) if (group.deadlineTick <= tick) expired.push(group);
       return groups.filter((group) => group.deadlineTick > tick);
     };
-    this.#asking = keep(this.#asking);
-    if (this.#round !== undefined) this.#round.groups = keep(this.#round.groups);
-    for (const confirmed of this.#confirmed) confirmed.groups = keep(confirmed.groups);
-    if (late.length > 0) this.#answer(late, rosterError('Timeout'));
+    this.#queued = removeExpired(this.#queued);
+    if (this.#round !== undefined) this.#round.groups = removeExpired(this.#round.groups);
+    for (const confirmed of this.#confirmed) confirmed.groups = removeExpired(confirmed.groups);
+    if (expired.length > 0) this.#complete(expired, rosterError('Timeout'));
   }
 
-  #answer(groups: readonly Group[], error?: RosterError): void {
+  #complete(groups: readonly ReadGroup[], error?: RosterError): void {
     for (const { dones } of groups) {
       this.#count -= dones.length;
       if (error !== undefined) this.failed += dones.length;
     }
-    answerAll(groups, error);
+    completeAll(groups, error);
   }
 }

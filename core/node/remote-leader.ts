@@ -7,12 +7,12 @@ import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
 import { FORWARD_BYTES_MAX, Forwards } from './forwards.ts';
 import type { IdGenerator } from './id-generator.ts';
-import { LeaderQuestions } from './leader-questions.ts';
+import { LeaderQueries } from './leader-questions.ts';
 import type { RenewDone, TimeToLiveDone } from './lease-calls.ts';
-import type { Life } from './life.ts';
+import type { NodeLifecycle } from './life.ts';
 import type { MemberChanges } from './member-changes.ts';
-import type { Ask, Forward, PeerMessage } from './peer-message.ts';
-import type { Post } from './post.ts';
+import type { Forward, LeaderQuery, PeerMessage } from './peer-message.ts';
+import type { Outbox } from './post.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { NodeLimits } from './world.ts';
@@ -20,61 +20,61 @@ import type { NodeLimits } from './world.ts';
 /** A sentinel that matches no term, so that term-bound requests are never forwarded. */
 const NO_TERM = -1;
 
-export interface RemoteLeaderParts {
+export interface RemoteLeaderDeps {
   readonly id: bigint;
   readonly limits: NodeLimits;
-  readonly life: Life;
+  readonly life: NodeLifecycle;
   readonly raft: Raft;
   readonly ids: IdGenerator;
   readonly proposals: Proposals;
   readonly changes: MemberChanges;
   readonly reads: Reads;
-  readonly post: Post;
+  readonly post: Outbox;
 }
 
 export class RemoteLeader {
   readonly forwards: Forwards;
-  readonly questions: LeaderQuestions;
+  readonly queries: LeaderQueries;
   readonly #id: bigint;
   readonly #raft: Raft;
   readonly #proposals: Proposals;
   readonly #changes: MemberChanges;
   readonly #reads: Reads;
   readonly #ids: IdGenerator;
-  readonly #post: Post;
+  readonly #outbox: Outbox;
   readonly #timeoutTicks: number;
   #tick = 0;
 
-  constructor({ id, limits, life, raft, ids, proposals, changes, reads, post }: RemoteLeaderParts) {
+  constructor({ id, limits, life, raft, ids, proposals, changes, reads, post }: RemoteLeaderDeps) {
     this.forwards = new Forwards(proposals, ids.next());
-    this.questions = new LeaderQuestions(limits.readsPendingMax);
+    this.queries = new LeaderQueries(limits.readsPendingMax);
     this.#id = id;
     this.#raft = raft;
     this.#proposals = proposals;
     this.#changes = changes;
     this.#reads = reads;
     this.#ids = ids;
-    this.#post = post;
+    this.#outbox = post;
     this.#timeoutTicks = life.timeoutTicks;
   }
 
   renewLease(lease: bigint, done: RenewDone): void {
-    this.#ask({ renew_lease: lease }, (answer) =>
-      done(answer instanceof RosterError ? answer : (answer.renewed_ttl ?? 0)),
+    this.#enqueueQuery({ renew_lease: lease }, (response) =>
+      done(response instanceof RosterError ? response : (response.renewed_ttl ?? 0)),
     );
   }
 
   timeToLive(lease: bigint, keys: boolean, done: TimeToLiveDone): void {
-    this.#ask({ time_to_live: { lease, keys } }, (answer) => {
-      if (answer instanceof RosterError) done(answer);
-      else if (answer.time_to_live !== undefined) done(answer.time_to_live);
+    this.#enqueueQuery({ time_to_live: { lease, keys } }, (response) => {
+      if (response instanceof RosterError) done(response);
+      else if (response.time_to_live !== undefined) done(response.time_to_live);
       else done(rosterError('LeaseNotFound'));
     });
   }
 
-  #ask(question: Omit<Ask, 'number'>, done: Parameters<LeaderQuestions['add']>[1]): void {
-    if (this.questions.isFull) done(rosterError('RequestTooManyRequests'));
-    else this.questions.add({ number: this.#ids.next(), ...question }, done, this.#tick + this.#timeoutTicks);
+  #enqueueQuery(query: Omit<LeaderQuery, 'number'>, done: Parameters<LeaderQueries['add']>[1]): void {
+    if (this.queries.isFull) done(rosterError('RequestTooManyRequests'));
+    else this.queries.add({ number: this.#ids.next(), ...query }, done, this.#tick + this.#timeoutTicks);
   }
 
   /** Sends everything that has accumulated since the last call, if a leader is known. */
@@ -82,35 +82,37 @@ export class RemoteLeader {
     const { leader } = this.#raft;
     if (leader === NO_NODE || leader === this.#id) return;
     const messages: PeerMessage[] = [];
-    this.#passOn(leader, messages);
-    this.#askAboutReads();
-    if (this.questions.hasFresh)
-      for (const ask of this.questions.fresh(leader, this.#tick)) messages.push(this.#asking(leader, ask));
-    if (messages.length > 0) this.#post.send(messages);
+    this.#forwardRequests(leader, messages);
+    this.#requestReadIndex();
+    if (this.queries.hasUnsent)
+      for (const ask of this.queries.takeUnsent(leader, this.#tick))
+        messages.push(this.#buildQueryMessage(leader, ask));
+    if (messages.length > 0) this.#outbox.send(messages);
   }
 
-  #passOn(leader: bigint, messages: PeerMessage[]): void {
+  #forwardRequests(leader: bigint, messages: PeerMessage[]): void {
     const { term } = this.#raft;
-    const pass = (forward: Forward) => messages.push({ from: this.#id, to: leader, forward, snapshot: 0n });
+    const addMessage = (forward: Forward) => messages.push({ from: this.#id, to: leader, forward, snapshot: 0n });
     while (this.#proposals.hasWaiting && !this.forwards.isFull) {
       const batch = this.#proposals.takeBatch(NO_TERM, FORWARD_BYTES_MAX);
-      if (batch.length > 0) pass(this.forwards.begin(batch, this.#ids.next(), term, this.#tick));
+      if (batch.length > 0) addMessage(this.forwards.begin(batch, this.#ids.next(), term, this.#tick));
     }
     if (!this.#changes.hasWaiting) return;
-    for (const change of this.#changes.take()) pass(this.forwards.begin([change], this.#ids.next(), term, this.#tick));
+    for (const change of this.#changes.take())
+      addMessage(this.forwards.begin([change], this.#ids.next(), term, this.#tick));
   }
 
   /** A single query serves all queued reads. */
-  #askAboutReads(): void {
+  #requestReadIndex(): void {
     const context = this.#reads.beginRound();
     if (context === undefined) return;
-    this.#ask({ read_index: true }, (answer) => {
-      if (answer instanceof RosterError) this.#reads.reopenRound(context);
-      else this.#reads.confirmed(context, answer.read_index ?? Number.POSITIVE_INFINITY);
+    this.#enqueueQuery({ read_index: true }, (response) => {
+      if (response instanceof RosterError) this.#reads.retryRound(context);
+      else this.#reads.confirmRound(context, response.read_index ?? Number.POSITIVE_INFINITY);
     });
   }
 
-  #asking(leader: bigint, ask: Ask): PeerMessage {
+  #buildQueryMessage(leader: bigint, ask: LeaderQuery): PeerMessage {
     return { from: this.#id, to: leader, ask, snapshot: 0n };
   }
 
@@ -118,21 +120,21 @@ export class RemoteLeader {
   tick(): void {
     this.#tick++;
     this.forwards.expire(this.#tick);
-    this.questions.expire(this.#tick);
+    this.queries.expire(this.#tick);
     const { leader, term } = this.#raft;
     if (leader === NO_NODE) return;
-    const asks = this.questions.again(leader, this.#tick);
+    const queries = this.queries.takeRetries(leader, this.#tick);
     // If this node has become the leader, serve unsent queries locally. Queries sent to another leader are retried on
     // the next tick.
-    if (leader === this.#id) asks.push(...this.questions.fresh(leader, this.#tick));
-    const messages = asks.map((ask) => this.#asking(leader, ask));
+    if (leader === this.#id) queries.push(...this.queries.takeUnsent(leader, this.#tick));
+    const messages = queries.map((ask) => this.#buildQueryMessage(leader, ask));
     for (const forward of this.forwards.resend(term, this.#tick))
       messages.push({ from: this.#id, to: leader, forward, snapshot: 0n });
-    if (messages.length > 0) this.#post.send(messages);
+    if (messages.length > 0) this.#outbox.send(messages);
   }
 
-  refuseAll(error: RosterError): void {
-    this.forwards.refuseAll(error);
-    this.questions.refuseAll(error);
+  rejectAll(error: RosterError): void {
+    this.forwards.rejectAll(error);
+    this.queries.rejectAll(error);
   }
 }

@@ -5,19 +5,19 @@ import type { Raft } from '../raft/raft.ts';
 import { encode } from '../wire/binary.ts';
 import { InternalRequest, type MemberChange } from '../wire/stored.ts';
 import type { BackendCommits } from './backend-commits.ts';
-import { TIME_TO_COME } from './entry-time.ts';
+import { TIME_PLACEHOLDER } from './entry-time.ts';
 import type { IdGenerator } from './id-generator.ts';
-import type { Life } from './life.ts';
-import { checkForm, type MemberChanges } from './member-changes.ts';
+import type { NodeLifecycle } from './life.ts';
+import { type MemberChanges, validateChangeShape } from './member-changes.ts';
 import type { ProposalDone, Proposals } from './proposals.ts';
 import type { ReadDone, Reads } from './reads.ts';
-import type { Turns } from './turns.ts';
+import type { TurnScheduler } from './turns.ts';
 import type { NodeLimits } from './world.ts';
 
-export interface RequestsParts {
+export interface RequestsDeps {
   readonly limits: NodeLimits;
-  readonly life: Life;
-  readonly turns: Turns;
+  readonly life: NodeLifecycle;
+  readonly turns: TurnScheduler;
   readonly machine: Machine;
   readonly raft: Raft;
   readonly ids: IdGenerator;
@@ -28,15 +28,15 @@ export interface RequestsParts {
 }
 
 export class Requests {
-  readonly #parts: RequestsParts;
+  readonly #deps: RequestsDeps;
 
-  constructor(parts: RequestsParts) {
-    this.#parts = parts;
+  constructor(deps: RequestsDeps) {
+    this.#deps = deps;
   }
 
   /** See {@link Proposal.boundTerm} for the meaning of `boundTerm`. */
   propose(request: ProposedRequest, done: ProposalDone, boundTerm: number): void {
-    const { limits, life, turns, machine, ids, proposals } = this.#parts;
+    const { limits, life, turns, machine, ids, proposals } = this.#deps;
     if (!life.isRunning) {
       done(rosterError('Stopped'));
       return;
@@ -44,7 +44,7 @@ export class Requests {
     const full = request as InternalRequest;
     const id = ids.next();
     full.id = id;
-    if (machine.keepsAuthors) full.time_ms = TIME_TO_COME;
+    if (machine.keepsAuthors) full.time_ms = TIME_PLACEHOLDER;
     const data = encode(InternalRequest, full);
     if (data.length > limits.requestBytesMax) {
       done(rosterError('RequestTooLarge'));
@@ -56,18 +56,18 @@ export class Requests {
     }
     const { deadlineTick } = life;
     proposals.add({ id, request: full, change: undefined, data, done, deadlineTick, boundTerm });
-    turns.soon();
+    turns.schedule();
   }
 
   /** Whether adding `count` requests totaling `bytes` would exceed a limit. */
   isFull(bytes: number, count = 1): boolean {
-    const { limits, proposals, commits } = this.#parts;
+    const { limits, proposals, commits } = this.#deps;
     return proposals.isFull(bytes, count) || commits.logBytes + proposals.bytes > limits.logBytesMax;
   }
 
   changeMembers(change: Omit<MemberChange, 'id'>, done: ProposalDone): void {
-    const { life, turns, ids, changes } = this.#parts;
-    const malformed = checkForm(change);
+    const { life, turns, ids, changes } = this.#deps;
+    const malformed = validateChangeShape(change);
     if (!life.isRunning) done(rosterError('Stopped'));
     else if (malformed !== undefined) done(malformed);
     else if (changes.isFull) done(rosterError('RequestTooManyRequests'));
@@ -76,12 +76,12 @@ export class Requests {
       const { deadlineTick } = life;
       const base = { id, request: undefined, data: new Uint8Array(0), done, deadlineTick };
       changes.add({ ...base, change: { ...change, id }, boundTerm: 0 });
-      turns.soon();
+      turns.schedule();
     }
   }
 
   linearizableRead(done: ReadDone): void {
-    const { life, turns, machine, raft, reads } = this.#parts;
+    const { life, turns, machine, raft, reads } = this.#deps;
     if (!life.isRunning) {
       done(rosterError('Stopped'));
       return;
@@ -97,8 +97,8 @@ export class Requests {
     }
     if (index !== undefined) reads.waitApplied(index, done, life.deadlineTick);
     else {
-      reads.ask(done, life.deadlineTick);
-      turns.soon();
+      reads.enqueue(done, life.deadlineTick);
+      turns.schedule();
     }
   }
 }

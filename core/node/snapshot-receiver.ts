@@ -11,11 +11,11 @@ import { CHUNKS_PER_REQUEST, type TransferCounts } from './snapshot-sender.ts';
 import type { SnapshotPhase } from './world.ts';
 
 /** Ticks without a chunk before the request is resent. */
-const ASK_AGAIN_TICKS = 3;
+const RESEND_TICKS = 3;
 /** Ticks without a chunk before the sender is considered unreachable. */
-export const SNAPSHOT_SILENT_TICKS = 50;
+export const SNAPSHOT_RECEIVE_TIMEOUT_TICKS = 50;
 
-interface Incoming {
+interface IncomingTransfer {
   readonly name: bigint;
   readonly message: Message;
   readonly writer: StateWriter;
@@ -34,7 +34,7 @@ export interface ReceivedSnapshot {
   readonly writer: StateWriter;
 }
 
-export interface SnapshotReceiverWorld {
+export interface SnapshotReceiverDeps {
   receive(): StateWriter;
   send(message: PeerMessage): void;
   crc32: Crc32;
@@ -45,17 +45,17 @@ export interface SnapshotReceiverWorld {
 }
 
 export class SnapshotReceiver {
-  readonly #world: SnapshotReceiverWorld;
-  #incoming: Incoming | undefined;
+  readonly #deps: SnapshotReceiverDeps;
+  #incoming: IncomingTransfer | undefined;
   #tick = 0;
   readonly counts: TransferCounts = { succeeded: 0, failed: 0 };
 
-  constructor(world: SnapshotReceiverWorld) {
-    this.#world = world;
+  constructor(deps: SnapshotReceiverDeps) {
+    this.#deps = deps;
   }
 
   /** Whether a snapshot is being received or installed. */
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#incoming !== undefined;
   }
 
@@ -65,21 +65,21 @@ export class SnapshotReceiver {
   }
 
   /** Handles the leader's offer of a snapshot that this node needs. A newer offer replaces the current transfer. */
-  offered(name: bigint, message: Message): void {
+  handleOffer(name: bigint, message: Message): void {
     const current = this.#incoming;
     if (current !== undefined) {
-      if (current.complete || !isLater(name, message, current)) return;
+      if (current.complete || !isNewerOffer(name, message, current)) return;
       this.abandon();
     }
-    const writer = this.#world.receive();
+    const writer = this.#deps.receive();
     const [lastChunkTick, lastAskedTick] = [this.#tick, this.#tick];
     const progress = { from: '', crc: 0, expected: 0, complete: false, lastChunkTick, lastAskedTick };
     this.#incoming = { name, message, writer, ...progress };
-    this.#world.observe?.(message.from, 'begun');
-    this.#ask();
+    this.#deps.observe?.(message.from, 'begun');
+    this.#requestChunks();
   }
 
-  chunk(chunk: Chunk): void {
+  handleChunk(chunk: Chunk): void {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.complete || chunk.snapshot !== incoming.name) return;
     if (chunk.gone) {
@@ -89,12 +89,12 @@ export class SnapshotReceiver {
     // A duplicate, or a response to an earlier request.
     if (chunk.from !== incoming.from) return;
     incoming.lastChunkTick = this.#tick;
-    if (this.#world.crc32(chunk.rows, incoming.crc) !== chunk.crc) {
-      this.#ask();
+    if (this.#deps.crc32(chunk.rows, incoming.crc) !== chunk.crc) {
+      this.#requestChunks();
       return;
     }
-    const refusal: RosterError | undefined = incoming.writer.write(chunk.rows);
-    if (refusal !== undefined) {
+    const error: RosterError | undefined = incoming.writer.write(chunk.rows);
+    if (error !== undefined) {
       this.abandon();
       return;
     }
@@ -104,10 +104,10 @@ export class SnapshotReceiver {
     if (chunk.last) {
       incoming.complete = true;
       this.counts.succeeded++;
-      this.#world.observe?.(incoming.message.from, 'complete');
+      this.#deps.observe?.(incoming.message.from, 'complete');
       this.#send({ complete: true });
-      this.#world.complete({ message: incoming.message, writer: incoming.writer });
-    } else if (incoming.expected === 0) this.#ask();
+      this.#deps.complete({ message: incoming.message, writer: incoming.writer });
+    } else if (incoming.expected === 0) this.#requestChunks();
   }
 
   tick(): void {
@@ -118,8 +118,8 @@ export class SnapshotReceiver {
     else if (incoming.writer.congested) {
       incoming.lastChunkTick = this.#tick;
       this.#send({ paused: true });
-    } else if (this.#tick - incoming.lastChunkTick >= SNAPSHOT_SILENT_TICKS) this.abandon();
-    else if (incoming.expected <= 0 || this.#tick - incoming.lastChunkTick >= ASK_AGAIN_TICKS) this.#askAgain();
+    } else if (this.#tick - incoming.lastChunkTick >= SNAPSHOT_RECEIVE_TIMEOUT_TICKS) this.abandon();
+    else if (incoming.expected <= 0 || this.#tick - incoming.lastChunkTick >= RESEND_TICKS) this.#retryIfDue();
   }
 
   /**
@@ -135,18 +135,19 @@ export class SnapshotReceiver {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.complete) return;
     this.counts.failed++;
-    this.#world.observe?.(incoming.message.from, 'failed');
+    this.#deps.observe?.(incoming.message.from, 'failed');
     this.#send({ abandoned: true });
     incoming.writer.discard();
     this.#incoming = undefined;
   }
 
-  #askAgain(): void {
-    if (this.#tick - this.#incoming!.lastAskedTick >= ASK_AGAIN_TICKS || this.#incoming!.expected <= 0) this.#ask();
+  #retryIfDue(): void {
+    if (this.#tick - this.#incoming!.lastAskedTick >= RESEND_TICKS || this.#incoming!.expected <= 0)
+      this.#requestChunks();
   }
 
   /** If the disk cannot keep up, defers the request to the next tick. */
-  #ask(): void {
+  #requestChunks(): void {
     const incoming = this.#incoming!;
     if (incoming.writer.congested) {
       incoming.expected = 0;
@@ -157,14 +158,14 @@ export class SnapshotReceiver {
     this.#send({});
   }
 
-  #send(changes: Partial<ChunkRequest>): void {
+  #send(overrides: Partial<ChunkRequest>): void {
     const { name, message, from, crc } = this.#incoming!;
-    const chunk_request = { snapshot: name, from, crc, complete: false, abandoned: false, paused: false, ...changes };
-    this.#world.send({ from: message.to, to: message.from, snapshot: 0n, chunk_request });
+    const chunk_request = { snapshot: name, from, crc, complete: false, abandoned: false, paused: false, ...overrides };
+    this.#deps.send({ from: message.to, to: message.from, snapshot: 0n, chunk_request });
   }
 }
 
 /** Offers can arrive out of order, but a leader's snapshot IDs always increase. */
-function isLater(name: bigint, { term }: Message, current: Incoming): boolean {
+function isNewerOffer(name: bigint, { term }: Message, current: IncomingTransfer): boolean {
   return term > current.message.term || (term === current.message.term && name > current.name);
 }

@@ -13,11 +13,11 @@ import type { NodeLimits, SnapshotPhase } from './world.ts';
 /** Chunks sent in response to one request. */
 export const CHUNKS_PER_REQUEST = 16;
 /** Maximum number of concurrent receivers. Others wait for a later offer. */
-export const SNAPSHOTS_OUT_MAX = 2;
+export const OUTGOING_SNAPSHOTS_MAX = 2;
 /** Ticks without a message from the receiver before the transfer is abandoned. */
 export const SNAPSHOT_IDLE_TICKS = 50;
 /** Ticks before an unacknowledged offer is resent. */
-const OFFER_AGAIN_TICKS = 5;
+const OFFER_RESEND_TICKS = 5;
 
 /** Snapshot transfer counts for this process. */
 export interface TransferCounts {
@@ -25,7 +25,7 @@ export interface TransferCounts {
   failed: number;
 }
 
-interface Outgoing {
+interface OutgoingTransfer {
   readonly to: bigint;
   readonly name: bigint;
   readonly reader: StateReader;
@@ -38,21 +38,21 @@ interface Outgoing {
   lastOfferedTick: number;
 }
 
-export interface SnapshotSenderWorld {
+export interface SnapshotSenderDeps {
   /**
    * Asynchronously calls `done` with a reader over a durable state that includes entry `index`. `done` is not called if
    * the node stops first.
    */
-  readerAt(index: number, done: (reader: StateReader) => void): void;
+  openReader(index: number, done: (reader: StateReader) => void): void;
   send(message: PeerMessage): void;
   scheduleIdle(run: () => void): void;
   crc32: Crc32;
   /** Returns a new snapshot ID. */
-  newName(): bigint;
+  nextSnapshotId(): bigint;
   /** Reports that the snapshot will not be delivered. */
-  failed(to: bigint): void;
+  reportFailure(to: bigint): void;
   /** Whether the member still needs a snapshot. */
-  isWanted(to: bigint): boolean;
+  needsSnapshot(to: bigint): boolean;
   /** For metrics. */
   observe?(to: bigint, phase: SnapshotPhase): void;
 }
@@ -60,8 +60,8 @@ export interface SnapshotSenderWorld {
 export class SnapshotSender {
   readonly #id: bigint;
   readonly #chunkBytes: number;
-  readonly #world: SnapshotSenderWorld;
-  readonly #outgoing = new Map<bigint, Outgoing>();
+  readonly #deps: SnapshotSenderDeps;
+  readonly #outgoing = new Map<bigint, OutgoingTransfer>();
   /** Members for which a reader is being opened, mapped to Raft's latest message for each. */
   readonly #opening = new Map<bigint, Message>();
   readonly counts: TransferCounts = { succeeded: 0, failed: 0 };
@@ -69,10 +69,10 @@ export class SnapshotSender {
   #workScheduled = false;
   #closed = false;
 
-  constructor(id: bigint, { snapshotChunkBytes }: NodeLimits, world: SnapshotSenderWorld) {
+  constructor(id: bigint, { snapshotChunkBytes }: NodeLimits, deps: SnapshotSenderDeps) {
     this.#id = id;
     this.#chunkBytes = snapshotChunkBytes;
-    this.#world = world;
+    this.#deps = deps;
   }
 
   /** The number of members currently being sent a snapshot. */
@@ -90,41 +90,41 @@ export class SnapshotSender {
   /** Handles Raft's SNAPSHOT message: offers the state at the message's index or later. */
   offer(message: Message): void {
     const { to } = message;
-    this.#end(to);
+    this.#closeTransfer(to);
     const isOpening = this.#opening.has(to);
-    if (!isOpening && this.#outgoing.size + this.#opening.size >= SNAPSHOTS_OUT_MAX) {
-      this.#world.failed(to);
+    if (!isOpening && this.#outgoing.size + this.#opening.size >= OUTGOING_SNAPSHOTS_MAX) {
+      this.#deps.reportFailure(to);
       return;
     }
     this.#opening.set(to, message);
     if (isOpening) return;
-    this.#world.readerAt(message.snapshot!.index, (reader) => {
+    this.#deps.openReader(message.snapshot!.index, (reader) => {
       const latest = this.#opening.get(to)!;
       this.#opening.delete(to);
-      if (this.#closed || !this.#world.isWanted(to)) {
+      if (this.#closed || !this.#deps.needsSnapshot(to)) {
         reader.close();
-        this.#world.failed(to);
+        this.#deps.reportFailure(to);
         return;
       }
       const { index, term, conf } = reader.point;
-      const name = this.#world.newName();
+      const name = this.#deps.nextSnapshotId();
       const raft = { ...latest, snapshot: { index, term, conf_state: conf } };
       const offer: PeerMessage = { from: this.#id, to, raft, snapshot: name };
       const [lastHeardTick, lastOfferedTick] = [this.#tick, this.#tick];
       const base = { to, name, reader, offer, next: undefined, requested: false, complete: false };
       this.#outgoing.set(to, { ...base, lastHeardTick, lastOfferedTick });
-      this.#world.observe?.(to, 'begun');
-      this.#world.send(offer);
+      this.#deps.observe?.(to, 'begun');
+      this.#deps.send(offer);
     });
   }
 
   /** Handles a receiver's request for more chunks, or its progress report. */
-  requested(from: bigint, request: ChunkRequest): void {
+  handleChunkRequest(from: bigint, request: ChunkRequest): void {
     const outgoing = this.#outgoing.get(from);
     if (outgoing?.name !== request.snapshot) {
       const gone = { snapshot: request.snapshot, from: '', rows: new Uint8Array(0), next: '', last: false, crc: 0 };
       if (!request.abandoned)
-        this.#world.send({ from: this.#id, to: from, snapshot: 0n, chunk: { ...gone, gone: true } });
+        this.#deps.send({ from: this.#id, to: from, snapshot: 0n, chunk: { ...gone, gone: true } });
       return;
     }
     outgoing.requested = true;
@@ -141,18 +141,18 @@ export class SnapshotSender {
     this.#tick++;
     for (const outgoing of this.#outgoing.values()) {
       const { to, offer } = outgoing;
-      if (!this.#world.isWanted(to)) this.#end(to);
+      if (!this.#deps.needsSnapshot(to)) this.#closeTransfer(to);
       else if (this.#tick - outgoing.lastHeardTick >= SNAPSHOT_IDLE_TICKS) this.#fail(to);
-      else if (!outgoing.requested && this.#tick - outgoing.lastOfferedTick >= OFFER_AGAIN_TICKS) {
+      else if (!outgoing.requested && this.#tick - outgoing.lastOfferedTick >= OFFER_RESEND_TICKS) {
         outgoing.lastOfferedTick = this.#tick;
-        this.#world.send(offer);
+        this.#deps.send(offer);
       }
     }
   }
 
   /** Drops all transfers when this node loses leadership or stops. Raft does not need to be notified. */
   clear(): void {
-    for (const to of this.#outgoing.keys()) this.#end(to);
+    for (const to of this.#outgoing.keys()) this.#closeTransfer(to);
   }
 
   close(): void {
@@ -161,46 +161,46 @@ export class SnapshotSender {
   }
 
   /** The receiver repeats this message until Raft reports that the snapshot is installed. */
-  #complete(outgoing: Outgoing): void {
+  #complete(outgoing: OutgoingTransfer): void {
     if (outgoing.complete) return;
     outgoing.complete = true;
     this.counts.succeeded++;
-    this.#world.observe?.(outgoing.to, 'complete');
+    this.#deps.observe?.(outgoing.to, 'complete');
   }
 
   #fail(to: bigint): void {
     this.counts.failed++;
-    this.#end(to, 'failed');
-    this.#world.failed(to);
+    this.#closeTransfer(to, 'failed');
+    this.#deps.reportFailure(to);
   }
 
-  #end(to: bigint, phase: SnapshotPhase = 'dropped'): void {
+  #closeTransfer(to: bigint, phase: SnapshotPhase = 'dropped'): void {
     const outgoing = this.#outgoing.get(to);
     if (outgoing === undefined) return;
     outgoing.reader.close();
     this.#outgoing.delete(to);
-    if (!outgoing.complete) this.#world.observe?.(to, phase);
+    if (!outgoing.complete) this.#deps.observe?.(to, phase);
   }
 
   #scheduleWork(): void {
     if (this.#workScheduled) return;
     this.#workScheduled = true;
-    this.#world.scheduleIdle(() => {
+    this.#deps.scheduleIdle(() => {
       this.#workScheduled = false;
-      let more = false;
+      let hasMore = false;
       for (const outgoing of this.#outgoing.values()) {
         this.#sendChunk(outgoing);
-        more ||= outgoing.next !== undefined;
+        hasMore ||= outgoing.next !== undefined;
       }
-      if (more) this.#scheduleWork();
+      if (hasMore) this.#scheduleWork();
     });
   }
 
-  #sendChunk(outgoing: Outgoing): void {
+  #sendChunk(outgoing: OutgoingTransfer): void {
     const { next, name, to, reader } = outgoing;
     if (next === undefined) return;
     const read = reader.read(next.from, this.#chunkBytes);
-    const crc = this.#world.crc32(read.rows, next.crc);
+    const crc = this.#deps.crc32(read.rows, next.crc);
     const last = read.next === undefined;
     const chunk: Chunk = {
       snapshot: name,
@@ -211,7 +211,7 @@ export class SnapshotSender {
       crc,
       gone: false,
     };
-    this.#world.send({ from: this.#id, to, snapshot: 0n, chunk });
+    this.#deps.send({ from: this.#id, to, snapshot: 0n, chunk });
     const chunksLeft = next.chunksLeft - 1;
     outgoing.next = last || chunksLeft === 0 ? undefined : { from: read.next!, crc, chunksLeft };
   }

@@ -10,7 +10,7 @@ import type { Raft } from '../raft/raft.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';
 import { type ReceivedSnapshot, SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender, type TransferCounts } from './snapshot-sender.ts';
-import type { NodeConfig, World } from './world.ts';
+import type { NodeConfig, NodeDeps } from './world.ts';
 
 /** For metrics. */
 export interface SnapshotCounts {
@@ -20,7 +20,7 @@ export interface SnapshotCounts {
   readonly installing: number;
 }
 
-export interface SnapshotTrafficWorld extends Pick<World, 'machine' | 'transport' | 'crc32' | 'observer'> {
+export interface SnapshotTransfersDeps extends Pick<NodeDeps, 'machine' | 'transport' | 'crc32' | 'observer'> {
   /**
    * Asynchronously calls `done` once the state up to entry `index` is durable. `done` is not called after the node has
    * stopped.
@@ -31,36 +31,36 @@ export interface SnapshotTrafficWorld extends Pick<World, 'machine' | 'transport
   isActive(id: bigint): boolean;
 }
 
-export class SnapshotTraffic {
+export class SnapshotTransfers {
   readonly #raft: Raft;
-  readonly #world: SnapshotTrafficWorld;
+  readonly #deps: SnapshotTransfersDeps;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
   /** The content of a snapshot that Raft has accepted but not yet returned in a Ready. */
   #content: StateWriter | undefined;
   #closed = false;
 
-  constructor({ id, limits }: Pick<NodeConfig, 'id' | 'limits'>, raft: Raft, world: SnapshotTrafficWorld) {
+  constructor({ id, limits }: Pick<NodeConfig, 'id' | 'limits'>, raft: Raft, deps: SnapshotTransfersDeps) {
     this.#raft = raft;
-    this.#world = world;
-    const send = (message: PeerMessage) => world.transport.send([message]);
+    this.#deps = deps;
+    const send = (message: PeerMessage) => deps.transport.send([message]);
     this.#sender = new SnapshotSender(id, limits, {
-      readerAt: (index: number, done: (reader: StateReader) => void) =>
-        world.whenDurable(index, () => done(world.machine.read())),
+      openReader: (index: number, done: (reader: StateReader) => void) =>
+        deps.whenDurable(index, () => done(deps.machine.read())),
       send,
-      scheduleIdle: (run) => world.scheduleIdle(run),
-      crc32: world.crc32,
-      newName: () => world.newId(),
-      failed: (to) => raft.reportSnapshot(to, false),
-      isWanted: (to) => raft.progress(to)?.state === 'snapshotting',
-      observe: (to, phase) => world.observer?.snapshot?.('send', to, phase),
+      scheduleIdle: (run) => deps.scheduleIdle(run),
+      crc32: deps.crc32,
+      nextSnapshotId: () => deps.newId(),
+      reportFailure: (to) => raft.reportSnapshot(to, false),
+      needsSnapshot: (to) => raft.progress(to)?.state === 'snapshotting',
+      observe: (to, phase) => deps.observer?.snapshot?.('send', to, phase),
     });
     this.#receiver = new SnapshotReceiver({
-      receive: () => world.machine.receive(),
+      receive: () => deps.machine.receive(),
       send,
-      crc32: world.crc32,
-      complete: (received) => this.#received(received),
-      observe: (from, phase) => world.observer?.snapshot?.('receive', from, phase),
+      crc32: deps.crc32,
+      complete: (received) => this.#onReceived(received),
+      observe: (from, phase) => deps.observer?.snapshot?.('receive', from, phase),
     });
   }
 
@@ -84,26 +84,26 @@ export class SnapshotTraffic {
     // Let Raft respond immediately to an unneeded or stale SNAPSHOT, unless another snapshot is being installed.
     if (!isNeeded || term < this.#raft.term) {
       if (!this.#receiver.isComplete) this.#raft.step(message);
-    } else if (!this.#closed) this.#receiver.offered(name, message);
+    } else if (!this.#closed) this.#receiver.handleOffer(name, message);
   }
 
   get counts(): SnapshotCounts {
     return {
       sent: { ...this.#sender.counts, underWay: this.#sender.inFlight },
-      received: { ...this.#receiver.counts, underWay: this.#receiver.isUnderWay ? 1 : 0 },
+      received: { ...this.#receiver.counts, underWay: this.#receiver.isInProgress ? 1 : 0 },
       installing: this.#receiver.isComplete ? 1 : 0,
     };
   }
 
-  requested(from: bigint, request: ChunkRequest): void {
-    this.#sender.requested(from, request);
+  handleChunkRequest(from: bigint, request: ChunkRequest): void {
+    this.#sender.handleChunkRequest(from, request);
   }
 
-  chunk(chunk: Chunk): void {
-    this.#receiver.chunk(chunk);
+  handleChunk(chunk: Chunk): void {
+    this.#receiver.handleChunk(chunk);
   }
 
-  #received({ message, writer }: ReceivedSnapshot): void {
+  #onReceived({ message, writer }: ReceivedSnapshot): void {
     this.#raft.step(message);
     if (this.#raft.log.hasPendingSnapshot) this.#content = writer;
     else {
@@ -119,7 +119,7 @@ export class SnapshotTraffic {
     return content;
   }
 
-  installed(): void {
+  onInstalled(): void {
     this.#receiver.done();
   }
 
@@ -130,7 +130,7 @@ export class SnapshotTraffic {
     const { voters, learners } = this.#raft.confState;
     for (const id of [...voters, ...learners]) {
       const progress = this.#raft.progress(id);
-      if (progress !== undefined && progress.state !== 'snapshotting' && this.#world.isActive(id))
+      if (progress !== undefined && progress.state !== 'snapshotting' && this.#deps.isActive(id))
         floor = Math.min(floor, progress.match);
     }
     return floor;
@@ -142,7 +142,7 @@ export class SnapshotTraffic {
   }
 
   /** Called when this node gains or loses leadership, which makes any outgoing transfers obsolete. */
-  roleChanged(): void {
+  onRoleChange(): void {
     this.#sender.clear();
   }
 

@@ -1,25 +1,25 @@
 /** Schedules the turns of a node's event loop, one at a time. */
-import type { Life } from './life.ts';
-import type { World } from './world.ts';
+import type { NodeLifecycle } from './life.ts';
+import type { NodeDeps } from './world.ts';
 
 /** The work performed in each turn. */
 export interface TurnWork {
   run(): void;
   /** Called after `run`, once the next turn is allowed to start. */
-  ended(): void;
+  afterRun(): void;
 }
 
-export class Turns {
+export class TurnScheduler {
   /** Must be set before the first turn. */
   work: TurnWork | undefined;
-  readonly #life: Life;
-  readonly #world: Pick<World, 'schedule'>;
+  readonly #lifecycle: NodeLifecycle;
+  readonly #deps: Pick<NodeDeps, 'schedule'>;
   #isScheduled = false;
   #isRunning = false;
 
-  constructor(life: Life, world: Pick<World, 'schedule'>) {
-    this.#life = life;
-    this.#world = world;
+  constructor(life: NodeLifecycle, deps: Pick<NodeDeps, 'schedule'>) {
+    this.#lifecycle = life;
+    this.#deps = deps;
   }
 
   get isRunning(): boolean {
@@ -27,25 +27,25 @@ export class Turns {
   }
 
   /** Schedules a turn to run after all input that arrived together has been handled. */
-  soon(): void {
+  schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#world.schedule(() => {
+    this.#deps.schedule(() => {
       this.#isScheduled = false;
       this.now();
     });
   }
 
   now(): void {
-    if (this.#life.isOver || this.#life.phase === 'new') return;
+    if (this.#lifecycle.isHalted || this.#lifecycle.phase === 'new') return;
     if (this.#isRunning) {
       // Reentrant call from a callback: schedule another turn after this one.
-      this.soon();
+      this.schedule();
       return;
     }
     this.#isRunning = true;
     this.work!.run();
     this.#isRunning = false;
-    if (!this.#life.isOver) this.work!.ended();
+    if (!this.#lifecycle.isHalted) this.work!.afterRun();
   }
 }

@@ -5,7 +5,7 @@
 import type { RosterError } from '../errors.ts';
 import type { Machine } from '../machine/machine.ts';
 import type { RaftPrng } from '../raft/config.ts';
-import type { Contradiction } from '../raft/contradiction.ts';
+import type { Inconsistency } from '../raft/contradiction.ts';
 import type { Crc32 } from '../util/crc32.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
 import type { PeerMessage } from './peer-message.ts';
@@ -23,7 +23,7 @@ export interface NodeWal {
    */
   reset(index: number, term: number, hardState: HardState, done: (error?: Error) => void): void;
   /** Whether the disk is too full for the log to grow. Releasing entries frees space. */
-  readonly lacksSpace: boolean;
+  readonly isOutOfSpace: boolean;
   /** Marks entries up to and including `index` as no longer needed. */
   release(index: number): void;
   /** Waits for pending writes. */
@@ -44,14 +44,14 @@ export interface RecoveredLog {
  * When to send messages. `now`: immediately, because a caller is waiting. `soon`: batched at the end of this turn.
  * `linger`: with the next message to the same member, or after a short delay, because nothing depends on them.
  */
-export type Pace = 'now' | 'soon' | 'linger';
+export type SendUrgency = 'now' | 'soon' | 'linger';
 
 export interface Transport {
   /**
    * Sends messages to other members. The urgency defaults to `soon`. Messages may be lost, delayed, duplicated or
    * reordered.
    */
-  send(messages: readonly PeerMessage[], pace?: Pace): void;
+  send(messages: readonly PeerMessage[], urgency?: SendUrgency): void;
 }
 
 /** `complete`: everything has arrived. `dropped`: the snapshot is no longer needed. */
@@ -64,12 +64,12 @@ export interface NodeObserver {
   /** Called after the entries are applied. */
   applied(): void;
   /** Called after all callers waiting on those entries have been notified. */
-  answered(): void;
+  responded(): void;
   /** Called when a snapshot transfer to or from `peer` starts or ends. */
-  snapshot?(way: 'send' | 'receive', peer: bigint, phase: SnapshotPhase): void;
+  snapshot?(direction: 'send' | 'receive', peer: bigint, phase: SnapshotPhase): void;
 }
 
-export interface World {
+export interface NodeDeps {
   wal: NodeWal;
   machine: Machine;
   transport: Transport;
@@ -86,7 +86,7 @@ export interface World {
    * Reports a fatal error; the owning process must stop the node. Called at most once. If `contradiction` is set, the
    * disk is inconsistent with the cluster and a restart would fail the same way.
    */
-  onFatal(error: RosterError, contradiction?: Contradiction): void;
+  onFatal(error: RosterError, contradiction?: Inconsistency): void;
   /** Called when this node has applied its own removal from the cluster. The node must then be stopped. */
   onRemoved?(): void;
   observer?: NodeObserver;
@@ -186,8 +186,8 @@ export interface NodeConfig {
  * Uses etcd's defaults: a 100 ms heartbeat, a 1 s election timeout, and a request timeout of 5 s plus two election
  * timeouts.
  */
-export function nodeConfig(id: bigint, changes: Partial<NodeConfig> = {}): NodeConfig {
-  const electionMs = changes.electionMs ?? 1000;
+export function createNodeConfig(id: bigint, overrides: Partial<NodeConfig> = {}): NodeConfig {
+  const electionMs = overrides.electionMs ?? 1000;
   return {
     id,
     tickMs: 100,
@@ -196,6 +196,6 @@ export function nodeConfig(id: bigint, changes: Partial<NodeConfig> = {}): NodeC
     preVote: true,
     checkQuorum: true,
     limits: NODE_LIMITS,
-    ...changes,
+    ...overrides,
   };
 }

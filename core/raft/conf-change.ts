@@ -54,7 +54,7 @@ export const LEAVE_JOINT: ConfChange = {
  * Decodes a CONF_CHANGE entry. Throws a RosterError if decoding fails, for example because a newer version wrote the
  * entry.
  */
-export function confChangeOf(entry: Entry): ConfChange {
+export function decodeConfChange(entry: Entry): ConfChange {
   assert(entry.type === EntryType.values.CONF_CHANGE, 'raft: the entry is not a configuration change');
   return decode(ConfChange, entry.data);
 }
@@ -73,11 +73,11 @@ export function isSoleVoter({ voters, voters_outgoing }: ConfState, id: bigint):
 }
 
 /** Builds the initial configuration of a new cluster. `voters` is empty for a node that joins an existing cluster. */
-export function confStateOf(voters: readonly bigint[]): ConfState {
-  return { voters: sorted(voters), learners: [], voters_outgoing: [], learners_next: [], auto_leave: false };
+export function createConfState(voters: readonly bigint[]): ConfState {
+  return { voters: sortIds(voters), learners: [], voters_outgoing: [], learners_next: [], auto_leave: false };
 }
 
-function sorted(ids: Iterable<bigint>): bigint[] {
+function sortIds(ids: Iterable<bigint>): bigint[] {
   const list = [...ids].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
   for (const [i, id] of list.entries()) {
     assert(id !== NO_NODE, 'raft: a member needs an id');
@@ -86,7 +86,7 @@ function sorted(ids: Iterable<bigint>): bigint[] {
   return list;
 }
 
-function refused(text: string): RosterError {
+function preconditionError(text: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
@@ -94,43 +94,48 @@ function refused(text: string): RosterError {
  * Returns the configuration after `change`, or an error if the change is not allowed. Deterministic, so all nodes
  * agree.
  */
-export function changed(conf: ConfState, change: ConfChange): ConfState | RosterError {
-  if (change.changes.length === 0) return isJoint(conf) ? left(conf) : refused('the configuration is not joint');
-  if (isJoint(conf)) return refused('the joint configuration must be left before the next change');
+export function computeNextConf(conf: ConfState, change: ConfChange): ConfState | RosterError {
+  if (change.changes.length === 0)
+    return isJoint(conf) ? leaveJoint(conf) : preconditionError('the configuration is not joint');
+  if (isJoint(conf)) return preconditionError('the joint configuration must be left before the next change');
   const joint = change.transition !== ConfTransition.values.AUTO || change.changes.length > 1;
-  const next = applied(conf, change.changes, joint);
+  const next = applySingleChanges(conf, change.changes, joint);
   if (next instanceof RosterError || !joint) return next;
   return { ...next, auto_leave: change.transition !== ConfTransition.values.JOINT_EXPLICIT };
 }
 
 /** Returns the configuration after `entry`, which a leader appended while `conf` was active. */
-export function confAfter(conf: ConfState, entry: Entry): ConfState {
-  const next = changed(conf, confChangeOf(entry));
+export function applyConfEntry(conf: ConfState, entry: Entry): ConfState {
+  const next = computeNextConf(conf, decodeConfChange(entry));
   // The leader has validated the change against the same configuration: only one change is pending at a time.
   assert(!(next instanceof RosterError), 'raft: the log has an invalid configuration change');
   return next;
 }
 
 /** Leaves the joint configuration. Outgoing voters are removed, or demoted to learners if the change requested that. */
-function left(conf: ConfState): ConfState {
+function leaveJoint(conf: ConfState): ConfState {
   return {
     voters: conf.voters,
-    learners: sorted([...conf.learners, ...conf.learners_next]),
+    learners: sortIds([...conf.learners, ...conf.learners_next]),
     voters_outgoing: [],
     learners_next: [],
     auto_leave: false,
   };
 }
 
-function applied(conf: ConfState, changes: readonly SingleConfChange[], joint: boolean): ConfState | RosterError {
+function applySingleChanges(
+  conf: ConfState,
+  changes: readonly SingleConfChange[],
+  joint: boolean,
+): ConfState | RosterError {
   const voters = new Set(conf.voters);
   const learners = new Set(conf.learners);
   const outgoing = new Set(joint ? conf.voters : []);
   const learnersNext = new Set<bigint>();
   const touched = new Set<bigint>();
   for (const { type, node } of changes) {
-    if (node === NO_NODE) return refused('a change of the configuration names no member');
-    if (touched.has(node)) return refused('a change of the configuration names a member twice');
+    if (node === NO_NODE) return preconditionError('a change of the configuration names no member');
+    if (touched.has(node)) return preconditionError('a change of the configuration names a member twice');
     touched.add(node);
     voters.delete(node);
     learners.delete(node);
@@ -138,12 +143,12 @@ function applied(conf: ConfState, changes: readonly SingleConfChange[], joint: b
     // A member cannot be a learner while it is still an outgoing voter.
     else if (type === ConfChangeType.values.ADD_LEARNER) (outgoing.has(node) ? learnersNext : learners).add(node);
   }
-  if (voters.size === 0) return refused('a configuration needs a voter');
+  if (voters.size === 0) return preconditionError('a configuration needs a voter');
   return {
-    voters: sorted(voters),
-    learners: sorted(learners),
-    voters_outgoing: sorted(outgoing),
-    learners_next: sorted(learnersNext),
+    voters: sortIds(voters),
+    learners: sortIds(learners),
+    voters_outgoing: sortIds(outgoing),
+    learners_next: sortIds(learnersNext),
     auto_leave: false,
   };
 }

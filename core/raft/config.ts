@@ -59,7 +59,7 @@ export interface RaftConfig {
  * The state restored from disk. A new node has no hard state, no entries, a firstIndex of 1, and 0 for the other
  * fields.
  */
-export interface Restored {
+export interface RestoredState {
   /**
    * If `refilling` is set, the log replaces a corrupt one, and the node must not vote until the refill is complete
    * (refill.ts).
@@ -76,41 +76,43 @@ export interface Restored {
   confState?: ConfState | undefined;
 }
 
-function lost(text: string): RosterError {
+function dataLossError(text: string): RosterError {
   return otherError(GrpcStatus.DATA_LOSS, text);
 }
 
 /** A sole voter cannot refill its log: no other member has the lost entries. */
-export function notRefillable(): RosterError {
-  return lost('the log is lost, and there is no other voting member to fetch it from: acknowledged writes are missing');
+export function cannotRefillError(): RosterError {
+  return dataLossError(
+    'the log is lost, and there is no other voting member to fetch it from: acknowledged writes are missing',
+  );
 }
 
 /**
  * Returns a DATA_LOSS error if committed, and possibly acknowledged, entries are missing from disk. A crash alone
  * cannot cause this. Such a node must not vote, because it could help elect a leader that lacks those entries.
  */
-export function checkRestored(restored: Restored): RosterError | undefined {
+export function checkRestored(restored: RestoredState): RosterError | undefined {
   const { entries, firstIndex, appliedIndex } = restored;
   const lastIndex = firstIndex - 1 + entries.length;
   const commit = restored.hardState?.commit ?? 0;
   if (commit > lastIndex)
-    return lost(
+    return dataLossError(
       `the log on disk ends at entry ${lastIndex}, but entries up to ${commit} were committed: acknowledged writes are missing`,
     );
   if (appliedIndex > lastIndex)
-    return lost(
+    return dataLossError(
       `the log on disk ends at entry ${lastIndex}, but the stored state includes entry ${appliedIndex}: ` +
         'the log and the state do not match',
     );
   if (appliedIndex < firstIndex - 1)
-    return lost(
+    return dataLossError(
       `the stored state ends at entry ${appliedIndex}, but the log on disk begins at entry ${firstIndex}: ` +
         'the entries in between are missing',
     );
   let term = restored.prevTerm;
   for (const [offset, entry] of entries.entries()) {
     if (entry.index !== firstIndex + offset || entry.term < term)
-      return lost(
+      return dataLossError(
         `the log on disk has entry ${entry.index} (term ${entry.term}), ` +
           `expected entry ${firstIndex + offset} (term ${term} or later)`,
       );

@@ -7,7 +7,7 @@
 import type { RaftLog } from './log.ts';
 import { type Message, MessageType } from './messages.ts';
 
-export interface Contradiction {
+export interface Inconsistency {
   /**
    * `logWentBack`: entries that this member acknowledged are missing from its log. `unknownToLeader`: this member has
    * committed entries that the leader lacks. `twoLeaders`: this member and another are both leaders in the same term.
@@ -25,11 +25,11 @@ const T = MessageType.values;
  * Checks a message from this member's current term. `refills` is true if the member knows that it has lost its log
  * (refill.ts).
  */
-export function findContradiction(
+export function findInconsistency(
   message: Message,
   log: Pick<RaftLog, 'committed' | 'lastIndex' | 'term'>,
   { leads, refills }: { readonly leads: boolean; readonly refills: boolean },
-): Contradiction | undefined {
+): Inconsistency | undefined {
   const { type, from: leader, commit } = message;
   const { lastIndex } = log;
   if (type !== T.APPEND && type !== T.HEARTBEAT && type !== T.SNAPSHOT) return undefined;
@@ -38,12 +38,12 @@ export function findContradiction(
     // A leader never sends a commit index beyond what this member has acknowledged.
     return refills || commit <= lastIndex ? undefined : { kind: 'logWentBack', leader, index: commit, lastIndex };
   }
-  const index = type === T.APPEND ? committedElsewhere(message, log) : undefined;
+  const index = type === T.APPEND ? findCommittedConflict(message, log) : undefined;
   return index === undefined ? undefined : { kind: 'unknownToLeader', leader, index, lastIndex };
 }
 
 /** Returns the first locally committed index at which the leader's entry differs or is missing. */
-function committedElsewhere(
+function findCommittedConflict(
   { index, log_term, entries, reject, reject_hint }: Message,
   log: Pick<RaftLog, 'committed' | 'term'>,
 ): number | undefined {

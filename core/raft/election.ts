@@ -4,7 +4,7 @@
  */
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
-import { confAfter, hasVote } from './conf-change.ts';
+import { applyConfEntry, hasVote } from './conf-change.ts';
 import { NO_NODE, type RaftConfig } from './config.ts';
 import type { Leadership } from './leadership.ts';
 import type { RaftLog } from './log.ts';
@@ -38,7 +38,7 @@ export class Election {
   #elapsed = 0;
   #timeout = 0;
   /** True if the leader asked this node to campaign while a configuration change was still unapplied. */
-  #askedByLeader = false;
+  #hasDeferredCampaign = false;
 
   constructor(
     config: RaftConfig,
@@ -57,9 +57,9 @@ export class Election {
     this.#refill = refill;
     // A crash can persist a term's entries but lose the hard state written after them. In that case, the node has not
     // sent anything in that term.
-    const torn = log.lastTerm > hardState.term;
-    this.#term = torn ? log.lastTerm : hardState.term;
-    this.#vote = torn ? NO_NODE : hardState.vote;
+    const isTornWrite = log.lastTerm > hardState.term;
+    this.#term = isTornWrite ? log.lastTerm : hardState.term;
+    this.#vote = isTornWrite ? NO_NODE : hardState.vote;
     this.stepDown();
   }
 
@@ -105,15 +105,15 @@ export class Election {
   }
 
   /** Dissertation 3.10: campaigns at the leader's request, skipping PreVote, as if the election timeout had elapsed. */
-  campaignForLeader(): void {
-    if (this.#refill.isOn) return;
-    this.#askedByLeader = !this.#mayCampaign;
-    if (!this.#askedByLeader) this.#becomeCandidate(true);
+  campaignForTransfer(): void {
+    if (this.#refill.isActive) return;
+    this.#hasDeferredCampaign = !this.#mayCampaign;
+    if (!this.#hasDeferredCampaign) this.#becomeCandidate(true);
   }
 
   /** Called after entries are applied. Retries a deferred campaign that the leader requested. */
-  applied(): void {
-    if (this.#askedByLeader) this.campaignForLeader();
+  onApplied(): void {
+    if (this.#hasDeferredCampaign) this.campaignForTransfer();
   }
 
   /**
@@ -123,7 +123,7 @@ export class Election {
    * while it is refilling its log and does not know its earlier votes.
    */
   get #mayCampaign(): boolean {
-    if (this.#refill.isOn) return false;
+    if (this.#refill.isActive) return false;
     if (this.#log.hasPendingSnapshot || this.#log.hasUnappliedConfChange) return false;
     const { id } = this.#config;
     return this.#tracker.isVoter(id) || hasVote(this.#latestConf, id);
@@ -133,7 +133,7 @@ export class Election {
   get #latestConf(): ConfState {
     const { conf } = this.#tracker;
     const change = this.#log.pendingConfChange;
-    return change === undefined ? conf : confAfter(conf, change);
+    return change === undefined ? conf : applyConfEntry(conf, change);
   }
 
   // ---- roles (paper figure 4)
@@ -144,7 +144,7 @@ export class Election {
       this.#vote = NO_NODE;
     }
     this.#leader = NO_NODE;
-    this.#askedByLeader = false;
+    this.#hasDeferredCampaign = false;
     this.#elapsed = 0;
     this.#timeout = this.#config.electionTicks + this.#config.prng.int(this.#config.electionTicks);
     this.#leadership.end();
@@ -171,8 +171,8 @@ export class Election {
     this.#leader = NO_NODE;
     this.#elapsed = 0;
     this.#tracker.clearVotes();
-    this.#tracker.lookAhead(this.#latestConf, this.#log.lastIndex);
-    if (this.#tracker.vote(this.#config.id, true) === 'won') this.#becomeCandidate(false);
+    this.#tracker.useLatestConf(this.#latestConf, this.#log.lastIndex);
+    if (this.#tracker.recordVote(this.#config.id, true) === 'won') this.#becomeCandidate(false);
     else this.#requestVotes(T.PRE_VOTE, this.#term + 1, false);
   }
 
@@ -180,7 +180,7 @@ export class Election {
    * Figure 2, Candidates: starts a new term, votes for itself (the vote counts once it is durable) and requests votes.
    */
   #becomeCandidate(transfer: boolean): void {
-    this.#tracker.lookAhead(this.#latestConf, this.#log.lastIndex);
+    this.#tracker.useLatestConf(this.#latestConf, this.#log.lastIndex);
     this.#reset(this.#term + 1);
     this.#role = 'candidate';
     this.#vote = this.#config.id;
@@ -188,7 +188,7 @@ export class Election {
   }
 
   #requestVotes(type: typeof T.PRE_VOTE | typeof T.VOTE, term: number, transfer: boolean): void {
-    for (const { id } of this.#tracker.electors) {
+    for (const { id } of this.#tracker.otherVoters) {
       const message = newMessage(type, id, term);
       message.transfer = transfer;
       message.index = this.#log.lastIndex;
@@ -198,7 +198,7 @@ export class Election {
   }
 
   #countVote(from: bigint, granted: boolean): void {
-    const result = this.#tracker.vote(from, granted);
+    const result = this.#tracker.recordVote(from, granted);
     if (result === 'lost') this.stepDown();
     if (result !== 'won') return;
     if (this.#role === 'preCandidate') this.#becomeCandidate(false);
@@ -225,7 +225,7 @@ export class Election {
    * Called when the leader confirms that the refill is complete (refill.ts). Records this node's vote in the current
    * term as cast for that leader.
    */
-  refilled(): void {
+  completeRefill(): void {
     assert(this.#role === 'follower' && this.#leader !== NO_NODE, 'raft: a refill ended by nobody');
     this.#vote = this.#leader;
     this.#refill.end();
@@ -238,8 +238,8 @@ export class Election {
     const { type, term } = message;
     if (type === T.VOTE || type === T.PRE_VOTE) {
       // 4.2.3: a node that hears from a leader does not help to depose it, unless that leader asked for the election.
-      const heardLeader = this.#leader !== NO_NODE && this.#elapsed < this.#config.electionTicks;
-      if (this.#config.checkQuorum && heardLeader && !message.transfer) return false;
+      const hasRecentLeader = this.#leader !== NO_NODE && this.#elapsed < this.#config.electionTicks;
+      if (this.#config.checkQuorum && hasRecentLeader && !message.transfer) return false;
     }
     // A PreVote carries a term that no node has entered yet.
     if (type === T.PRE_VOTE || (type === T.PRE_VOTE_RESPONSE && !message.reject)) return true;
@@ -255,12 +255,12 @@ export class Election {
   }
 
   /** Rejects or ignores a message from a lower term (5.1). */
-  answerOldTerm(message: Message): void {
+  handleStaleTerm(message: Message): void {
     if (isFromLeader(message.type) && (this.#config.checkQuorum || this.#config.preVote)) {
       // That leader never accepts our vote requests, and we never accept its entries. Sending our term forces it to
       // step down; otherwise this node would stay locked out.
       const response = newMessage(T.APPEND_RESPONSE, message.from, this.#term);
-      response.refill = this.#refill.life;
+      response.refill = this.#refill.incarnation;
       this.#outbox.send(response);
     } else if (message.type === T.PRE_VOTE || message.type === T.VOTE) {
       // RequestVote receiver, rule 1: the candidate learns the current term. Without a response, it could campaign in
@@ -280,19 +280,19 @@ export class Election {
    * one configuration change behind, and only the candidate's configuration decides which votes count.
    */
   handleVoteRequest(message: Message): void {
-    const pre = message.type === T.PRE_VOTE;
-    const free =
+    const isPreVote = message.type === T.PRE_VOTE;
+    const canVote =
       this.#vote === message.from ||
       (this.#vote === NO_NODE && this.#leader === NO_NODE) ||
-      (pre && message.term > this.#term);
-    const granted = free && !this.#refill.isOn && this.#log.isUpToDate(message.index, message.log_term);
-    const type = pre ? T.PRE_VOTE_RESPONSE : T.VOTE_RESPONSE;
+      (isPreVote && message.term > this.#term);
+    const granted = canVote && !this.#refill.isActive && this.#log.isUpToDate(message.index, message.log_term);
+    const type = isPreVote ? T.PRE_VOTE_RESPONSE : T.VOTE_RESPONSE;
     const response = newMessage(type, message.from, granted ? message.term : this.#term);
     response.reject = !granted;
-    if (granted && !pre) {
+    if (granted && !isPreVote) {
       this.#elapsed = 0;
       this.#vote = message.from;
-    } else if (!pre && this.#role === 'candidate' && this.#log.isBehind(message.index, message.log_term)) {
+    } else if (!isPreVote && this.#role === 'candidate' && this.#log.isBehind(message.index, message.log_term)) {
       // The other candidate has a better chance, so let it go first. Otherwise, a rejoining member that knows only
       // former members could start each term just ahead of the candidate that can win.
       this.#elapsed = 0;
@@ -301,15 +301,15 @@ export class Election {
   }
 
   handleVoteResponse(message: Message): void {
-    const pre = message.type === T.PRE_VOTE_RESPONSE;
-    if (this.#role !== (pre ? 'preCandidate' : 'candidate')) return;
+    const isPreVote = message.type === T.PRE_VOTE_RESPONSE;
+    if (this.#role !== (isPreVote ? 'preCandidate' : 'candidate')) return;
     // A granted PreVote carries the next term, while a rejection carries the voter's own term.
-    if (pre && !message.reject && message.term !== this.#term + 1) return;
+    if (isPreVote && !message.reject && message.term !== this.#term + 1) return;
     this.#countVote(message.from, !message.reject);
   }
 
   /** Called when a write becomes durable, since it may include this node's vote for itself. */
-  persisted(): void {
+  onPersisted(): void {
     if (this.#role !== 'candidate') return;
     const { term, vote } = this.#outbox.durable;
     const { id } = this.#config;

@@ -23,17 +23,17 @@ export class Follower {
     this.#refill = refill;
   }
 
-  #responseTo(message: Message, type: typeof T.APPEND_RESPONSE | typeof T.HEARTBEAT_RESPONSE): Message {
+  #createResponse(message: Message, type: typeof T.APPEND_RESPONSE | typeof T.HEARTBEAT_RESPONSE): Message {
     const response = newMessage(type, message.from, message.term);
-    response.refill = this.#refill.life;
+    response.refill = this.#refill.incarnation;
     return response;
   }
 
   /** AppendEntries receiver (figure 2). The response waits until the entries are durable. */
   handleAppend(message: Message): void {
-    const response = this.#responseTo(message, T.APPEND_RESPONSE);
+    const response = this.#createResponse(message, T.APPEND_RESPONSE);
     response.index = this.#log.committed;
-    if (this.#tracker.isBlank) {
+    if (this.#tracker.isUnconfigured) {
       // The log holds configuration changes, but not the initial configuration, which comes with the snapshot.
       response.reject = true;
       response.needs_snapshot = true;
@@ -44,7 +44,7 @@ export class Follower {
   #append(message: Message, response: Message): void {
     const lastNew = this.#log.tryAppend(message.index, message.log_term, message.entries);
     if (lastNew === undefined) {
-      const hint = this.#log.conflictByTerm(message.index, message.log_term);
+      const hint = this.#log.findConflictByTerm(message.index, message.log_term);
       response.index = message.index;
       response.reject = true;
       response.reject_hint = hint.index;
@@ -56,10 +56,10 @@ export class Follower {
   }
 
   handleHeartbeat(message: Message): void {
-    const response = this.#responseTo(message, T.HEARTBEAT_RESPONSE);
+    const response = this.#createResponse(message, T.HEARTBEAT_RESPONSE);
     // During a refill, the commit index may refer to the lost log, and this node cannot tell whether it has seen a
     // later term.
-    if (!this.#refill.isOn) {
+    if (!this.#refill.isActive) {
       this.#log.commitTo(message.commit);
       response.context = message.context;
     }
@@ -73,7 +73,7 @@ export class Follower {
   handleSnapshot(message: Message): void {
     const { snapshot } = message;
     if (snapshot !== undefined) this.#restore(snapshot);
-    const response = this.#responseTo(message, T.APPEND_RESPONSE);
+    const response = this.#createResponse(message, T.APPEND_RESPONSE);
     response.index = this.#log.committed;
     this.#outbox.send(response);
   }

@@ -5,7 +5,7 @@
 import { GrpcStatus, otherError, RosterError, rosterError } from '../errors.ts';
 import { encode } from '../wire/binary.ts';
 import { EntryType } from '../wire/stored.ts';
-import { ConfChange, changed, isJoint, LEAVE_JOINT } from './conf-change.ts';
+import { ConfChange, computeNextConf, isJoint, LEAVE_JOINT } from './conf-change.ts';
 import { NO_NODE, type RaftConfig } from './config.ts';
 import { ENTRY_OVERHEAD_BYTES, type RaftLog } from './log.ts';
 import { type Message, MessageType } from './messages.ts';
@@ -13,14 +13,14 @@ import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import { ReadOnly } from './read-only.ts';
 import type { ReadState } from './ready.ts';
-import { NO_LIFE } from './refill.ts';
+import { NO_INCARNATION } from './refill.ts';
 import { Replication } from './replication.ts';
 import type { Tracker } from './tracker.ts';
 import { Transfer } from './transfer.ts';
 
 const NO_DATA: Uint8Array = new Uint8Array(0);
 
-function refused(text: string): RosterError {
+function preconditionError(text: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
@@ -78,7 +78,7 @@ export class Leadership {
   begin(term: number): void {
     this.#term = term;
     this.#uncommittedBytes = this.#log.bytesBetween(this.#log.committed + 1, this.#log.lastIndex);
-    this.#tracker.self.acknowledged(this.#log.stable);
+    this.#tracker.self.recordAck(this.#log.stable);
     this.#termStart = this.#log.lastIndex + 1;
     // Ongaro, "bug in single-server membership changes" (raft-dev, 2015): allow no configuration change until this
     // leader has committed an entry in its own term.
@@ -109,17 +109,17 @@ export class Leadership {
   // ---- proposals
 
   /** See Raft.propose. */
-  propose(datas: readonly Uint8Array[]): RosterError | undefined {
+  propose(payloads: readonly Uint8Array[]): RosterError | undefined {
     let bytes = 0;
-    for (const data of datas) bytes += data.length + ENTRY_OVERHEAD_BYTES;
-    const refusal = this.#refusal(bytes);
-    if (refusal !== undefined) return refusal;
-    for (const data of datas) this.#append(data);
+    for (const data of payloads) bytes += data.length + ENTRY_OVERHEAD_BYTES;
+    const error = this.#checkCanPropose(bytes);
+    if (error !== undefined) return error;
+    for (const data of payloads) this.#append(data);
     this.#replication.broadcast(this.#term);
     return undefined;
   }
 
-  #refusal(bytes: number): RosterError | undefined {
+  #checkCanPropose(bytes: number): RosterError | undefined {
     // Dissertation 3.10, step 1: stop accepting proposals, or the target might never catch up.
     if (this.#transfer.to !== NO_NODE) return rosterError('LeaderChanged');
     if (this.#uncommittedBytes > 0 && this.#uncommittedBytes + bytes > this.#config.uncommittedBytesMax)
@@ -141,15 +141,15 @@ export class Leadership {
   /** See Raft.proposeConfChange. */
   proposeConfChange(change: ConfChange): RosterError | undefined {
     const data = encode(ConfChange, change);
-    const refusal = this.#refusal(data.length + ENTRY_OVERHEAD_BYTES);
-    if (refusal !== undefined) return refusal;
+    const error = this.#checkCanPropose(data.length + ENTRY_OVERHEAD_BYTES);
+    if (error !== undefined) return error;
     if (this.#log.applied < this.#pendingConfIndex)
-      return refused(
+      return preconditionError(
         this.#pendingConfIndex === this.#termStart
           ? 'the leader is new and does not know the configuration for certain yet'
           : 'another change of the configuration is under way',
       );
-    const conf = changed(this.#tracker.conf, change);
+    const conf = computeNextConf(this.#tracker.conf, change);
     if (conf instanceof RosterError) return conf;
     this.#appendConfChange(data);
     return undefined;
@@ -162,17 +162,17 @@ export class Leadership {
   }
 
   /** Called after a configuration change is applied. */
-  confChanged(): void {
+  onConfChanged(): void {
     if (!this.#tracker.conf.voters.includes(this.#transfer.to)) this.#transfer.end();
     // The new voters may already form a quorum for more entries, and new members start receiving entries immediately.
     if (!this.#advanceCommit()) this.#replication.broadcast(this.#term);
     this.#confirmReads();
-    if (!this.#tracker.isVoter(this.#config.id)) this.#depart();
+    if (!this.#tracker.isVoter(this.#config.id)) this.#handOffAndStepDown();
     else this.#leaveJointIfDue();
   }
 
   /** Called after entries are applied. */
-  applied(): void {
+  onApplied(): void {
     this.#leaveJointIfDue();
   }
 
@@ -191,11 +191,12 @@ export class Leadership {
    * Dissertation 4.2.2: a leader that is no longer a voter steps down once that change is committed. Every majority of
    * the new configuration includes a member whose log has the change, so the cluster can continue immediately.
    */
-  #depart(): void {
-    let heir: Progress | undefined;
+  #handOffAndStepDown(): void {
+    let successor: Progress | undefined;
     for (const peer of this.#tracker.peers)
-      if (this.#tracker.isVoter(peer.id) && (heir === undefined || peer.counted > heir.counted)) heir = peer;
-    if (heir !== undefined) this.#replication.sendTimeoutNow(heir.id, this.#term);
+      if (this.#tracker.isVoter(peer.id) && (successor === undefined || peer.effectiveMatch > successor.effectiveMatch))
+        successor = peer;
+    if (successor !== undefined) this.#replication.sendTimeoutNow(successor.id, this.#term);
     this.#stepDown();
   }
 
@@ -212,7 +213,7 @@ export class Leadership {
   }
 
   #transferIfReady(peer: Progress): boolean {
-    if (peer.id !== this.#transfer.to || peer.counted < this.#log.lastIndex) return false;
+    if (peer.id !== this.#transfer.to || peer.effectiveMatch < this.#log.lastIndex) return false;
     this.#replication.sendTimeoutNow(peer.id, this.#term);
     return true;
   }
@@ -223,13 +224,13 @@ export class Leadership {
    * Whether this leader has committed an entry of its own term, and so knows everything that is committed (6.4, section
    * 8).
    */
-  get termCommitted(): boolean {
+  get hasCommittedInTerm(): boolean {
     return this.#log.committed >= this.#termStart;
   }
 
   /** Called when the leader's own entries become durable. */
-  persisted(): void {
-    if (this.#tracker.self.acknowledged(this.#log.stable)) this.#advanceCommit();
+  onPersisted(): void {
+    if (this.#tracker.self.recordAck(this.#log.stable)) this.#advanceCommit();
   }
 
   /**
@@ -240,7 +241,7 @@ export class Leadership {
     if (index <= this.#log.committed || this.#log.term(index) !== this.#term) return false;
     this.#uncommittedBytes -= this.#log.bytesBetween(this.#log.committed + 1, index);
     this.#log.commitTo(index);
-    for (const context of this.#reads.takeEarly()) this.#beginRead(context);
+    for (const context of this.#reads.takeDeferred()) this.#beginRead(context);
     this.#replication.broadcastCommit(this.#term);
     return true;
   }
@@ -250,8 +251,8 @@ export class Leadership {
   /** See Raft.readIndex. */
   readIndex(context: bigint): RosterError | undefined {
     if (this.#reads.count >= this.#config.readsPendingMax) return rosterError('RequestTooManyRequests');
-    if (this.termCommitted) this.#beginRead(context);
-    else this.#reads.addEarly(context);
+    if (this.hasCommittedInTerm) this.#beginRead(context);
+    else this.#reads.defer(context);
     return undefined;
   }
 
@@ -266,7 +267,7 @@ export class Leadership {
 
   #confirmReads(): void {
     const open = this.#reads.openRound;
-    if (open > 0) this.#readStates.push(...this.#reads.confirmed(this.#tracker.majorityReadRound(open)));
+    if (open > 0) this.#readStates.push(...this.#reads.takeConfirmed(this.#tracker.majorityReadRound(open)));
   }
 
   // ---- follower responses
@@ -276,13 +277,13 @@ export class Leadership {
     const peer = this.#tracker.peer(message.from);
     if (peer === undefined) return;
     peer.recentActive = true;
-    const refillBegins = this.#followRefill(peer, message);
+    const refillStarted = this.#trackRefill(peer, message);
     if (message.type === MessageType.values.HEARTBEAT_RESPONSE) this.#handleHeartbeatResponse(peer, message);
-    else if (message.reject) this.#replication.handleRefusal(peer, message, this.#term);
-    else if (message.index > this.#log.lastIndex) this.#replication.sendContradiction(peer, this.#term, message.index);
-    else this.#handleAcknowledgement(peer, message);
-    if (refillBegins) this.#replication.broadcast(this.#term);
-    else if (message.refill !== NO_LIFE && this.#replication.isRefilled(peer))
+    else if (message.reject) this.#replication.handleRejection(peer, message, this.#term);
+    else if (message.index > this.#log.lastIndex) this.#replication.sendInconsistency(peer, this.#term, message.index);
+    else this.#handleAck(peer, message);
+    if (refillStarted) this.#replication.broadcast(this.#term);
+    else if (message.refill !== NO_INCARNATION && this.#replication.isRefilled(peer))
       this.#replication.send(peer, this.#term, true);
   }
 
@@ -291,10 +292,10 @@ export class Leadership {
    * message without an incarnation may be stale, which is harmless. Only an acknowledgment proves that the member has a
    * log.
    */
-  #followRefill(peer: Progress, { type, refill, reject, index }: Message): boolean {
+  #trackRefill(peer: Progress, { type, refill, reject, index }: Message): boolean {
     if (refill === peer.refilling) return false;
     const isAppendResponse = type === MessageType.values.APPEND_RESPONSE;
-    if (refill === NO_LIFE) {
+    if (refill === NO_INCARNATION) {
       if (isAppendResponse && !reject) peer.endRefill();
       return false;
     }
@@ -308,13 +309,13 @@ export class Leadership {
     this.#replication.handleHeartbeatResponse(peer, this.#term);
     // The first TIMEOUT_NOW may have been lost, and a duplicate in the same term is harmless.
     this.#transferIfReady(peer);
-    if (message.refill !== NO_LIFE || message.context <= peer.readRound) return;
+    if (message.refill !== NO_INCARNATION || message.context <= peer.readRound) return;
     peer.readRound = message.context;
     this.#confirmReads();
   }
 
-  #handleAcknowledgement(peer: Progress, message: Message): void {
-    if (!this.#replication.handleAcknowledgement(peer, message)) return;
+  #handleAck(peer: Progress, message: Message): void {
+    if (!this.#replication.handleAck(peer, message)) return;
     this.#advanceCommit();
     // The commit index may have advanced while the follower was paused.
     if (peer.sentCommit < this.#log.committed) this.#replication.send(peer, this.#term, true, true);
@@ -323,13 +324,13 @@ export class Leadership {
   }
 
   /** See Raft.reportSnapshot. */
-  snapshotSent(id: bigint, ok: boolean): void {
+  reportSnapshot(id: bigint, ok: boolean): void {
     const peer = this.#tracker.peer(id);
-    if (peer?.state === 'snapshotting') peer.snapshotSent(ok);
+    if (peer?.state === 'snapshotting') peer.onSnapshotSent(ok);
   }
 
   /** See Raft.reportUnreachable. */
-  unreachable(id: bigint): void {
+  reportUnreachable(id: bigint): void {
     const peer = this.#tracker.peer(id);
     if (peer?.state === 'replicate') peer.becomeProbe();
   }

@@ -6,19 +6,19 @@
  */
 import { assert } from '../util/assert.ts';
 import { type Entry, EntryType } from '../wire/stored.ts';
-import type { Restored } from './config.ts';
+import type { RestoredState } from './config.ts';
 import type { Snapshot } from './messages.ts';
 
 /** Per-entry overhead, counted on top of the entry's data in every size limit. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
-export function entryBytes(entry: Entry): number {
+export function measureEntry(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
 
-function bytesOf(entries: readonly Entry[]): number {
+function sumEntryBytes(entries: readonly Entry[]): number {
   let bytes = 0;
-  for (const entry of entries) bytes += entryBytes(entry);
+  for (const entry of entries) bytes += measureEntry(entry);
   return bytes;
 }
 
@@ -45,11 +45,11 @@ export class RaftLog {
   /** A received snapshot that is not durable yet. `sequence` is 0 until it is handed to the driver. */
   #snapshot: { snapshot: Snapshot; sequence: number } | undefined;
 
-  constructor(restored: Restored) {
+  constructor(restored: RestoredState) {
     this.#entries = restored.entries.slice();
     this.#prevIndex = restored.firstIndex - 1;
     this.#prevTerm = restored.prevTerm;
-    this.#bytes = bytesOf(this.#entries);
+    this.#bytes = sumEntryBytes(this.#entries);
     this.#applied = this.#applying = restored.appliedIndex;
     // An applied entry was committed, even if the hard state had not been written since.
     this.#committed = Math.max(restored.hardState?.commit ?? 0, restored.appliedIndex);
@@ -105,7 +105,7 @@ export class RaftLog {
     const stop = to - this.#prevIndex;
     let end = start;
     for (let bytes = 0; end < stop; end++) {
-      bytes += entryBytes(this.#entries[end]!);
+      bytes += measureEntry(this.#entries[end]!);
       if (bytes > bytesMax && end > start) break;
     }
     return this.#entries.slice(start, end);
@@ -114,7 +114,7 @@ export class RaftLog {
   /** Total size of entries `from`..`to` inclusive. */
   bytesBetween(from: number, to: number): number {
     let bytes = 0;
-    for (let index = from; index <= to; index++) bytes += entryBytes(this.entry(index));
+    for (let index = from; index <= to; index++) bytes += measureEntry(this.entry(index));
     return bytes;
   }
 
@@ -134,7 +134,7 @@ export class RaftLog {
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1 && entry.term >= this.lastTerm, 'raft log: append out of order');
     this.#entries.push(entry);
-    this.#bytes += entryBytes(entry);
+    this.#bytes += measureEntry(entry);
     if (entry.type === EntryType.values.CONF_CHANGE) this.#confChanges.push(entry.index);
   }
 
@@ -159,7 +159,7 @@ export class RaftLog {
   #truncate(index: number): void {
     if (index > this.lastIndex) return;
     assert(index > this.#committed, 'raft log: a committed entry must never be overwritten');
-    for (const entry of this.#entries.splice(index - this.#prevIndex - 1)) this.#bytes -= entryBytes(entry);
+    for (const entry of this.#entries.splice(index - this.#prevIndex - 1)) this.#bytes -= measureEntry(entry);
     while ((this.#confChanges.at(-1) ?? 0) >= index) this.#confChanges.pop();
     this.#accepted = Math.min(this.#accepted, index - 1);
     this.#stable = Math.min(this.#stable, index - 1);
@@ -170,11 +170,11 @@ export class RaftLog {
    * Finds the last entry at or before `index` whose term is at most `term`. The two logs cannot agree on any later
    * entry (5.3, "the protocol can be optimized"). Term 0 means unknown.
    */
-  conflictByTerm(index: number, term: number): { index: number; term: number } {
+  findConflictByTerm(index: number, term: number): { index: number; term: number } {
     for (let at = Math.min(index, this.lastIndex); at > 0; at--) {
-      const own = this.term(at);
-      if (own === undefined) return { index: at, term: 0 };
-      if (own <= term) return { index: at, term: own };
+      const localTerm = this.term(at);
+      if (localTerm === undefined) return { index: at, term: 0 };
+      if (localTerm <= term) return { index: at, term: localTerm };
     }
     return { index: 0, term: 0 };
   }
@@ -219,9 +219,9 @@ export class RaftLog {
   nextToApply(entriesMax: number, bytesMax: number): Entry[] {
     if (!this.hasNextToApply) return [];
     const last = Math.min(this.#committed, this.#stable, this.#applied + entriesMax);
-    const page = this.slice(this.#applied + 1, last, bytesMax);
-    this.#applying += page.length;
-    return page;
+    const batch = this.slice(this.#applied + 1, last, bytesMax);
+    this.#applying += batch.length;
+    return batch;
   }
 
   appliedTo(index: number): void {
@@ -256,7 +256,7 @@ export class RaftLog {
   }
 
   /** Marks writes up to `sequence` as durable. */
-  persisted(sequence: number): void {
+  markPersisted(sequence: number): void {
     if (this.#snapshot !== undefined && this.#snapshot.sequence > 0 && this.#snapshot.sequence <= sequence) {
       const { index } = this.#snapshot.snapshot;
       this.#snapshot = undefined;
@@ -276,7 +276,7 @@ export class RaftLog {
     if (index <= this.#prevIndex) return;
     assert(index <= this.#applied, 'raft log: only applied entries may be compacted');
     const term = this.term(index)!;
-    for (const entry of this.#entries.splice(0, index - this.#prevIndex)) this.#bytes -= entryBytes(entry);
+    for (const entry of this.#entries.splice(0, index - this.#prevIndex)) this.#bytes -= measureEntry(entry);
     this.#prevIndex = index;
     this.#prevTerm = term;
   }

@@ -6,9 +6,9 @@
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
 import { type Message, MessageType } from './messages.ts';
-import { NO_LIFE } from './refill.ts';
+import { NO_INCARNATION } from './refill.ts';
 
-interface Write {
+interface PendingWrite {
   sequence: number;
   hardState: HardState | undefined;
   /** Sent when the write is durable. */
@@ -20,7 +20,7 @@ interface Write {
  * 10.2.1: the leader writes to its disk in parallel). All other messages must wait. That includes vote requests, which
  * refer to the end of a log that a crash could still truncate.
  */
-function mayLeaveAtOnce(message: Message): boolean {
+function canSendImmediately(message: Message): boolean {
   switch (message.type) {
     case MessageType.values.APPEND:
     case MessageType.values.HEARTBEAT:
@@ -34,10 +34,10 @@ function mayLeaveAtOnce(message: Message): boolean {
 
 export class Outbox {
   readonly #id: bigint;
-  #now: Message[] = [];
+  #sendable: Message[] = [];
   /** Messages queued since the last numbered write. They wait for the next write. */
-  #next: Message[] = [];
-  #writes: Write[] = [];
+  #awaitingWrite: Message[] = [];
+  #writes: PendingWrite[] = [];
   #sequence = 0;
   #persisted = 0;
   #accepted: HardState;
@@ -51,7 +51,7 @@ export class Outbox {
   send(message: Message): void {
     message.from = this.#id;
     assert(message.to !== this.#id, 'raft: a message to itself');
-    (mayLeaveAtOnce(message) ? this.#now : this.#next).push(message);
+    (canSendImmediately(message) ? this.#sendable : this.#awaitingWrite).push(message);
   }
 
   /** The hard state of the last durable write. */
@@ -65,16 +65,16 @@ export class Outbox {
   }
 
   get hasMessages(): boolean {
-    return this.#now.length > 0 || this.#next.length > 0;
+    return this.#sendable.length > 0 || this.#awaitingWrite.length > 0;
   }
 
   /**
    * Whether the hard state must be written because the term or vote changed or a refill ended. A new commit index alone
    * does not require a write, since the node can relearn it.
    */
-  mustWrite(term: number, vote: bigint, life: bigint): boolean {
-    const { term: acceptedTerm, vote: acceptedVote, refilling = NO_LIFE } = this.#accepted;
-    return term !== acceptedTerm || vote !== acceptedVote || life !== refilling;
+  mustWrite(term: number, vote: bigint, incarnation: bigint): boolean {
+    const { term: acceptedTerm, vote: acceptedVote, refilling = NO_INCARNATION } = this.#accepted;
+    return term !== acceptedTerm || vote !== acceptedVote || incarnation !== refilling;
   }
 
   /**
@@ -85,31 +85,31 @@ export class Outbox {
   accept(current: HardState, withLog: boolean): { sequence: number; hardState: HardState | undefined } {
     let sequence = 0;
     let hardState: HardState | undefined;
-    const must = this.mustWrite(current.term, current.vote, current.refilling ?? NO_LIFE);
-    if (withLog || must) {
+    const mustWriteHardState = this.mustWrite(current.term, current.vote, current.refilling ?? NO_INCARNATION);
+    if (withLog || mustWriteHardState) {
       sequence = ++this.#sequence;
-      if (must || current.commit !== this.#accepted.commit) {
+      if (mustWriteHardState || current.commit !== this.#accepted.commit) {
         hardState = current;
         this.#accepted = current;
       }
       this.#writes.push({ sequence, hardState, messages: [] });
     }
     const last = this.#writes.at(-1);
-    if (last !== undefined) last.messages.push(...this.#next);
-    else this.#now.push(...this.#next);
-    this.#next = [];
+    if (last !== undefined) last.messages.push(...this.#awaitingWrite);
+    else this.#sendable.push(...this.#awaitingWrite);
+    this.#awaitingWrite = [];
     return { sequence, hardState };
   }
 
   /** Returns the messages that may be sent now. Call after `accept`. */
   take(): Message[] {
-    const messages = this.#now;
-    if (messages.length > 0) this.#now = [];
+    const messages = this.#sendable;
+    if (messages.length > 0) this.#sendable = [];
     return messages;
   }
 
   /** Marks writes up to `sequence` as durable and releases their messages. */
-  persisted(sequence: number): void {
+  markPersisted(sequence: number): void {
     assert(sequence > this.#persisted && sequence <= this.#sequence, 'raft: persisted() names no write under way');
     this.#persisted = sequence;
     let done = 0;
@@ -117,7 +117,7 @@ export class Outbox {
       const write = this.#writes[done++]!;
       if (write.hardState !== undefined) this.#durable = write.hardState;
       // Drop responses from stale terms: the log may differ by now.
-      for (const message of write.messages) if (message.term >= this.#accepted.term) this.#now.push(message);
+      for (const message of write.messages) if (message.term >= this.#accepted.term) this.#sendable.push(message);
     }
     this.#writes.splice(0, done);
   }

@@ -5,7 +5,7 @@
  * snapshot.
  */
 import { Inflights } from './inflights.ts';
-import { NO_LIFE } from './refill.ts';
+import { NO_INCARNATION } from './refill.ts';
 
 export type ProgressState = 'probe' | 'replicate' | 'snapshotting';
 
@@ -19,7 +19,7 @@ export class Progress {
    * The last committed entry that the member has ever acknowledged to this node. Unlike `match`, it survives term
    * changes: a member whose log ends earlier has lost data.
    */
-  held = 0;
+  ackedCommit = 0;
   /** The next entry to send. */
   next = 1;
   /** The commit index last sent with entries. */
@@ -36,7 +36,7 @@ export class Progress {
    * The incarnation under which the member is refilling its log (refill.ts), or NO_INCARNATION. The member does not
    * count toward any quorum until the refill is complete.
    */
-  refilling = NO_LIFE;
+  refilling = NO_INCARNATION;
   /** While refilling: the index of the fence. */
   fence = 0;
 
@@ -47,29 +47,29 @@ export class Progress {
 
   /** Resets for a new term. The first guess is that the member's log is as long as the leader's (figure 2, Leaders). */
   reset(lastIndex: number, committed: number): void {
-    this.held = Math.max(this.held, Math.min(this.counted, committed));
+    this.ackedCommit = Math.max(this.ackedCommit, Math.min(this.effectiveMatch, committed));
     this.match = 0;
     this.sentCommit = 0;
     this.next = lastIndex + 1;
     this.recentActive = false;
     this.readRound = 0;
-    this.refilling = NO_LIFE;
+    this.refilling = NO_INCARNATION;
     this.#enter('probe');
   }
 
   /** The match index used for commits and for choosing a successor: `match`, or 0 during a refill. */
-  get counted(): number {
-    return this.refilling === NO_LIFE ? this.match : 0;
+  get effectiveMatch(): number {
+    return this.refilling === NO_INCARNATION ? this.match : 0;
   }
 
   /**
    * Resets progress for a member that has lost its log and is refilling it under `incarnation`. Only the next index to
    * try is known.
    */
-  beginRefill(life: bigint, fence: number, next: number): void {
-    this.refilling = life;
+  beginRefill(incarnation: bigint, fence: number, next: number): void {
+    this.refilling = incarnation;
     this.fence = fence;
-    this.held = 0;
+    this.ackedCommit = 0;
     this.match = 0;
     this.next = next;
     this.sentCommit = 0;
@@ -78,7 +78,7 @@ export class Progress {
 
   /** Ends the refill. The member's responses count again from now on. */
   endRefill(): void {
-    this.refilling = NO_LIFE;
+    this.refilling = NO_INCARNATION;
     this.match = 0;
   }
 
@@ -103,7 +103,7 @@ export class Progress {
    * Called when the driver has sent the snapshot or failed to. Sending stays paused until the member responds to the
    * snapshot or to the next heartbeat.
    */
-  snapshotSent(ok: boolean): void {
+  onSnapshotSent(ok: boolean): void {
     const { snapshotIndex } = this;
     this.becomeProbe();
     if (ok) this.next = Math.max(this.next, snapshotIndex + 1);
@@ -118,7 +118,7 @@ export class Progress {
   }
 
   /** Records a sent APPEND with `count` entries totaling `bytes`. */
-  sent(count: number, bytes: number): void {
+  recordSent(count: number, bytes: number): void {
     if (count === 0) return;
     if (this.state === 'probe') {
       this.paused = true;
@@ -130,7 +130,7 @@ export class Progress {
   }
 
   /** Records that the member has every entry up to `index`. Returns false if that was already known. */
-  acknowledged(index: number): boolean {
+  recordAck(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
     this.next = Math.max(this.next, index + 1);
@@ -142,7 +142,7 @@ export class Progress {
    * Records that the member rejected the entries after `index`. `hint` is the last index at which its log may match
    * (5.3: nextIndex is decremented). Returns false if the rejection is stale.
    */
-  refused(index: number, hint: number): boolean {
+  recordRejection(index: number, hint: number): boolean {
     if (this.state === 'snapshotting') return false;
     if (this.state === 'replicate') {
       if (index <= this.match) return false;

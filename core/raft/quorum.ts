@@ -9,7 +9,7 @@ export function majority(voters: number): number {
 }
 
 /** The largest value that a majority has reached, given one value per voter. Sorts `values` in place. */
-export function reachedByMajority(values: number[]): number {
+export function computeQuorumValue(values: number[]): number {
   assert(values.length > 0, 'quorum: a configuration has at least one voter');
   // Descending insertion sort: there are only a few values, and this runs on every acknowledgment.
   for (let i = 1; i < values.length; i++) {
@@ -22,7 +22,7 @@ export function reachedByMajority(values: number[]): number {
 }
 
 /** The result of an election among `voters`, given the votes so far. */
-export function voteResult(voters: number, granted: number, rejected: number): VoteResult {
+export function tallyVotes(voters: number, granted: number, rejected: number): VoteResult {
   if (granted >= majority(voters)) return 'won';
   return voters - rejected < majority(voters) ? 'lost' : 'pending';
 }

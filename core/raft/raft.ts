@@ -9,9 +9,9 @@
 import { type RosterError, rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
-import { type ConfChange, confAfter, isSoleVoter } from './conf-change.ts';
-import { checkRestored, NO_NODE, notRefillable, type RaftConfig, type Restored } from './config.ts';
-import { type Contradiction, findContradiction } from './contradiction.ts';
+import { applyConfEntry, type ConfChange, isSoleVoter } from './conf-change.ts';
+import { cannotRefillError, checkRestored, NO_NODE, type RaftConfig, type RestoredState } from './config.ts';
+import { findInconsistency, type Inconsistency } from './contradiction.ts';
 import { Election, type Role } from './election.ts';
 import { Follower } from './follower.ts';
 import { Leadership } from './leadership.ts';
@@ -48,17 +48,17 @@ export class Raft {
   readonly #refill: Refill;
   readonly #follower: Follower;
   readonly #leadership: Leadership;
-  #contradiction: Contradiction | undefined;
+  #inconsistency: Inconsistency | undefined;
 
   /**
    * Throws a DATA_LOSS RosterError if committed entries are missing from `restored`, or if a sole voter has lost its
    * log.
    */
-  constructor(config: RaftConfig, restored: Restored) {
+  constructor(config: RaftConfig, restored: RestoredState) {
     assert(config.id !== NO_NODE, 'raft: a node needs an id');
     assert(config.heartbeatTicks > 0 && config.electionTicks > config.heartbeatTicks, 'raft: ticks out of order');
-    const refusal = checkRestored(restored);
-    if (refusal !== undefined) throw refusal;
+    const error = checkRestored(restored);
+    if (error !== undefined) throw error;
     this.id = config.id;
     this.#config = config;
     this.#log = new RaftLog(restored);
@@ -66,7 +66,7 @@ export class Raft {
     const hardState = restored.hardState ?? { term: 0, vote: NO_NODE, commit: 0 };
     this.#outbox = new Outbox(config.id, hardState);
     this.#refill = new Refill(hardState);
-    if (this.#refill.isOn && this.#tracker.isSoleVoter) throw notRefillable();
+    if (this.#refill.isActive && this.#tracker.isSoleVoter) throw cannotRefillError();
     this.#follower = new Follower(this.#log, this.#tracker, this.#outbox, this.#refill);
     this.#commitConfChanges();
     this.#leadership = new Leadership(config, this.#log, this.#tracker, this.#outbox, () => this.#election.stepDown());
@@ -94,7 +94,7 @@ export class Raft {
       // since no other node could have been the leader.
       if (change === changes.at(-1) && !isSoleVoter(conf, this.id)) return;
       this.#log.commitTo(change.index);
-      conf = confAfter(conf, change);
+      conf = applyConfEntry(conf, change);
     }
   }
 
@@ -119,14 +119,14 @@ export class Raft {
    * that the refill is complete (refill.ts).
    */
   get refilling(): boolean {
-    return this.#refill.isOn;
+    return this.#refill.isActive;
   }
   /**
    * Set when a message is inconsistent with this member's on-disk state. The driver must then stop the member.
    * Subsequent messages are ignored.
    */
-  get contradiction(): Contradiction | undefined {
-    return this.#contradiction;
+  get inconsistency(): Inconsistency | undefined {
+    return this.#inconsistency;
   }
   /**
    * Leader only: the index of the empty entry that began its term. Once that entry is committed, the leader knows every
@@ -142,7 +142,7 @@ export class Raft {
     return this.#tracker.conf;
   }
   /** Whether there are no other members. */
-  get isAlone(): boolean {
+  get isSoleMember(): boolean {
     return this.#tracker.peers.length === 0;
   }
   /** Leader only: the target of a leadership transfer, or NO_NODE. Proposals are rejected during a transfer. */
@@ -186,13 +186,13 @@ export class Raft {
       this.#log.hasUnaccepted ||
       this.#log.hasNextToApply ||
       this.#leadership.hasReadStates ||
-      this.#outbox.mustWrite(this.term, this.vote, this.#refill.life)
+      this.#outbox.mustWrite(this.term, this.vote, this.#refill.incarnation)
     );
   }
 
   /** Returns all pending work. Each item is returned only once. */
   ready(): Ready {
-    const { sequence, hardState } = this.#outbox.accept(this.#hardState(), this.#log.hasUnaccepted);
+    const { sequence, hardState } = this.#outbox.accept(this.#buildHardState(), this.#log.hasUnaccepted);
     return {
       sequence,
       snapshot: this.#log.acceptSnapshot(sequence),
@@ -211,18 +211,18 @@ export class Raft {
    * Reports that write `sequence` and all earlier writes are durable, and that any snapshot among them is installed.
    */
   persisted(sequence: number): void {
-    this.#outbox.persisted(sequence);
-    this.#log.persisted(sequence);
-    this.#election.persisted();
-    if (this.role === 'leader') this.#leadership.persisted();
+    this.#outbox.markPersisted(sequence);
+    this.#log.markPersisted(sequence);
+    this.#election.onPersisted();
+    if (this.role === 'leader') this.#leadership.onPersisted();
   }
 
   /** Reports that the state machine has applied every entry up to `index`. */
   applied(index: number): void {
     assert(!this.#log.hasConfChangeUpTo(index), 'raft: a change of the configuration goes through applyConfChange');
     this.#log.appliedTo(index);
-    if (this.role === 'leader') this.#leadership.applied();
-    else this.#election.applied();
+    if (this.role === 'leader') this.#leadership.onApplied();
+    else this.#election.onApplied();
   }
 
   /**
@@ -235,10 +235,10 @@ export class Raft {
     if (entry.index < this.#log.firstIndex) return this.#tracker.conf;
     assert(this.role === 'leader' || this.role === 'follower', 'raft: a candidate with an unapplied configuration');
     assert(!this.#log.hasConfChangeUpTo(entry.index - 1), 'raft: a change of the configuration was left out');
-    this.#tracker.switchTo(confAfter(this.#tracker.conf, entry), this.#log.lastIndex);
+    this.#tracker.switchTo(applyConfEntry(this.#tracker.conf, entry), this.#log.lastIndex);
     this.#log.appliedTo(entry.index);
-    if (this.role === 'leader') this.#leadership.confChanged();
-    else this.#election.applied();
+    if (this.role === 'leader') this.#leadership.onConfChanged();
+    else this.#election.onApplied();
     return this.#tracker.conf;
   }
 
@@ -247,8 +247,8 @@ export class Raft {
     this.#log.compactTo(index);
   }
 
-  #hardState(): HardState {
-    return this.#refill.mark({ term: this.term, vote: this.vote, commit: this.#log.committed });
+  #buildHardState(): HardState {
+    return this.#refill.annotate({ term: this.term, vote: this.vote, commit: this.#log.committed });
   }
 
   // ---- requests
@@ -258,8 +258,8 @@ export class Raft {
    * LeaderChanged during a leadership transfer (see `transferee`), or RequestTooManyRequests if too many bytes are
    * uncommitted. When nothing is uncommitted, a batch of any size is accepted.
    */
-  propose(datas: readonly Uint8Array[]): RosterError | undefined {
-    return this.role === 'leader' ? this.#leadership.propose(datas) : this.#notLeader();
+  propose(payloads: readonly Uint8Array[]): RosterError | undefined {
+    return this.role === 'leader' ? this.#leadership.propose(payloads) : this.#notLeaderError();
   }
 
   /**
@@ -269,7 +269,7 @@ export class Raft {
    * removes the leader's vote, the leader transfers leadership and steps down.
    */
   proposeConfChange(change: ConfChange): RosterError | undefined {
-    return this.role === 'leader' ? this.#leadership.proposeConfChange(change) : this.#notLeader();
+    return this.role === 'leader' ? this.#leadership.proposeConfChange(change) : this.#notLeaderError();
   }
 
   /**
@@ -278,7 +278,7 @@ export class Raft {
    * `leader` changes.
    */
   transferLeadership(to: bigint): RosterError | undefined {
-    return this.role === 'leader' ? this.#leadership.transfer(to) : this.#notLeader();
+    return this.role === 'leader' ? this.#leadership.transfer(to) : this.#notLeaderError();
   }
 
   /**
@@ -286,7 +286,7 @@ export class Raft {
    * response is a ReadState with the same `context`. No response arrives if leadership is lost first.
    */
   readIndex(context: bigint): RosterError | undefined {
-    return this.role === 'leader' ? this.#leadership.readIndex(context) : this.#notLeader();
+    return this.role === 'leader' ? this.#leadership.readIndex(context) : this.#notLeaderError();
   }
 
   /**
@@ -294,19 +294,19 @@ export class Raft {
    * entry from its term is committed.
    */
   localReadIndex(): number | undefined {
-    return this.role === 'leader' && this.#tracker.isSoleVoter && this.#leadership.termCommitted
+    return this.role === 'leader' && this.#tracker.isSoleVoter && this.#leadership.hasCommittedInTerm
       ? this.#log.committed
       : undefined;
   }
 
   /** Reports whether `id` has received the content of its SNAPSHOT. Must be called for every SNAPSHOT message. */
   reportSnapshot(id: bigint, ok: boolean): void {
-    if (this.role === 'leader') this.#leadership.snapshotSent(id, ok);
+    if (this.role === 'leader') this.#leadership.reportSnapshot(id, ok);
   }
 
   /** Reports that messages to `id` may have been lost. The leader then sends one at a time until `id` responds. */
   reportUnreachable(id: bigint): void {
-    if (this.role === 'leader') this.#leadership.unreachable(id);
+    if (this.role === 'leader') this.#leadership.reportUnreachable(id);
   }
 
   /** Starts an election immediately, as if the election timeout had elapsed, if this node is eligible to campaign. */
@@ -314,7 +314,7 @@ export class Raft {
     this.#election.campaign();
   }
 
-  #notLeader(): RosterError {
+  #notLeaderError(): RosterError {
     return rosterError(this.leader === NO_NODE ? 'NoLeader' : 'NotLeader');
   }
 
@@ -329,19 +329,19 @@ export class Raft {
   /** Handles one message from another node. */
   step(message: Message): void {
     assert(message.to === this.id, 'raft: a message for another node');
-    if (this.#contradiction !== undefined) return;
+    if (this.#inconsistency !== undefined) return;
     const election = this.#election;
     if (message.term > election.term) {
       if (!election.enterTerm(message)) return;
     } else if (message.term < election.term) {
-      election.answerOldTerm(message);
+      election.handleStaleTerm(message);
       return;
     }
-    this.#contradiction = findContradiction(message, this.#log, {
+    this.#inconsistency = findInconsistency(message, this.#log, {
       leads: election.role === 'leader',
-      refills: this.#refill.isOn,
+      refills: this.#refill.isActive,
     });
-    if (this.#contradiction !== undefined) return;
+    if (this.#inconsistency !== undefined) return;
     switch (message.type) {
       case T.PRE_VOTE:
       case T.VOTE:
@@ -353,7 +353,7 @@ export class Raft {
         break;
       case T.APPEND:
         election.follow(message.from);
-        if (this.#refill.isOn && message.refill === this.#refill.life) election.refilled();
+        if (this.#refill.isActive && message.refill === this.#refill.incarnation) election.completeRefill();
         this.#follower.handleAppend(message);
         break;
       case T.HEARTBEAT:
@@ -366,7 +366,7 @@ export class Raft {
         break;
       case T.TIMEOUT_NOW:
         election.follow(message.from);
-        election.campaignForLeader();
+        election.campaignForTransfer();
         break;
       case T.APPEND_RESPONSE:
       case T.HEARTBEAT_RESPONSE:

@@ -15,19 +15,19 @@ export class ReadOnly {
    * Requests received before this term's first commit, when the leader does not yet know what is committed (6.4, step
    * 1).
    */
-  #early: bigint[] = [];
+  #deferred: bigint[] = [];
   #pending: PendingRead[] = [];
   #round = 0;
 
   /** Called on a term or role change. Pending reads must be requested again. */
   reset(): void {
-    this.#early = [];
+    this.#deferred = [];
     this.#pending = [];
     this.#round = 0;
   }
 
   get count(): number {
-    return this.#early.length + this.#pending.length;
+    return this.#deferred.length + this.#pending.length;
   }
 
   /**
@@ -38,13 +38,13 @@ export class ReadOnly {
     return this.#pending.length === 0 ? 0 : this.#round;
   }
 
-  addEarly(context: bigint): void {
-    this.#early.push(context);
+  defer(context: bigint): void {
+    this.#deferred.push(context);
   }
 
-  takeEarly(): bigint[] {
-    const contexts = this.#early;
-    if (contexts.length > 0) this.#early = [];
+  takeDeferred(): bigint[] {
+    const contexts = this.#deferred;
+    if (contexts.length > 0) this.#deferred = [];
     return contexts;
   }
 
@@ -55,7 +55,7 @@ export class ReadOnly {
   }
 
   /** Returns the reads confirmed by a quorum's acknowledgment of `round`, which also covers every earlier round. */
-  confirmed(round: number): ReadState[] {
+  takeConfirmed(round: number): ReadState[] {
     let done = 0;
     while (done < this.#pending.length && this.#pending[done]!.round <= round) done++;
     return this.#pending.splice(0, done).map(({ context, index }) => ({ context, index }));

@@ -9,7 +9,7 @@ import type { ConfState } from './messages.ts';
 import { majority } from './quorum.ts';
 
 /** The incarnation of a member that is not refilling. */
-export const NO_LIFE = 0n;
+export const NO_INCARNATION = 0n;
 
 /**
  * Whether `id` may drop its log and fetch it from its peers, which requires the other voters in `conf` to form a
@@ -17,8 +17,9 @@ export const NO_LIFE = 0n;
  * `id` acknowledged, or for a member that has no configuration.
  */
 export function canRefill({ voters, voters_outgoing: outgoing }: ConfState, id: bigint): boolean {
-  const isMajority = (half: readonly bigint[]) => half.filter((voter) => voter !== id).length >= majority(half.length);
-  return isMajority(voters) && (outgoing.length === 0 || isMajority(outgoing));
+  const othersFormMajority = (half: readonly bigint[]) =>
+    half.filter((voter) => voter !== id).length >= majority(half.length);
+  return othersFormMajority(voters) && (outgoing.length === 0 || othersFormMajority(outgoing));
 }
 
 /**
@@ -51,30 +52,30 @@ export function canRefill({ voters, voters_outgoing: outgoing }: ConfState, id: 
  * The tradeoff is that the other members must form a majority of the voters ({@link canRefill}).
  */
 export class Refill {
-  readonly #begun: boolean;
-  #life: bigint;
+  readonly #wasActiveAtStartup: boolean;
+  #incarnation: bigint;
 
   constructor(hardState: HardState) {
-    this.#life = hardState.refilling ?? NO_LIFE;
-    this.#begun = this.isOn;
+    this.#incarnation = hardState.refilling ?? NO_INCARNATION;
+    this.#wasActiveAtStartup = this.isActive;
   }
 
-  get isOn(): boolean {
-    return this.#life !== NO_LIFE;
+  get isActive(): boolean {
+    return this.#incarnation !== NO_INCARNATION;
   }
 
   /** The incarnation that this member's messages carry. */
-  get life(): bigint {
-    return this.#life;
+  get incarnation(): bigint {
+    return this.#incarnation;
   }
 
   /** Called when the leader confirms that the refill is complete. */
   end(): void {
-    this.#life = NO_LIFE;
+    this.#incarnation = NO_INCARNATION;
   }
 
   /** Adds the refill state to `hardState` before it is written. The end of a refill is recorded explicitly. */
-  mark(hardState: HardState): HardState {
-    return this.#begun ? { ...hardState, refilling: this.#life } : hardState;
+  annotate(hardState: HardState): HardState {
+    return this.#wasActiveAtStartup ? { ...hardState, refilling: this.#incarnation } : hardState;
   }
 }

@@ -3,11 +3,11 @@
  * updates its progress from the responses. Does not advance the commit index.
  */
 import type { RaftConfig } from './config.ts';
-import { entryBytes, type RaftLog } from './log.ts';
+import { measureEntry, type RaftLog } from './log.ts';
 import { type Message, MessageType, newMessage } from './messages.ts';
 import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
-import { NO_LIFE } from './refill.ts';
+import { NO_INCARNATION } from './refill.ts';
 import type { Tracker } from './tracker.ts';
 
 const T = MessageType.values;
@@ -53,7 +53,7 @@ export class Replication {
       : this.#log.slice(peer.next, this.#log.lastIndex, this.#config.appendBytesMax);
     if (entries.length === 0 && !evenIfEmpty) return false;
     let bytes = 0;
-    for (const entry of entries) bytes += entryBytes(entry);
+    for (const entry of entries) bytes += measureEntry(entry);
     const message = newMessage(T.APPEND, peer.id, term);
     message.index = prevIndex;
     message.log_term = prevTerm;
@@ -63,7 +63,7 @@ export class Replication {
     message.quiet = quiet && entries.length === 0 && peer.state === 'replicate' && !this.isRefilled(peer);
     if (this.isRefilled(peer)) message.refill = peer.refilling;
     this.#outbox.send(message);
-    peer.sent(entries.length, bytes);
+    peer.recordSent(entries.length, bytes);
     peer.sentCommit = message.commit;
     return true;
   }
@@ -87,11 +87,11 @@ export class Replication {
    * Whether the member's refill is complete: the other members have committed the fence, and the member has stored it.
    */
   isRefilled({ refilling, fence, match }: Progress): boolean {
-    return refilling !== NO_LIFE && match >= fence && this.#log.committed >= fence;
+    return refilling !== NO_INCARNATION && match >= fence && this.#log.committed >= fence;
   }
 
   /** Notifies the follower that it has entry `index` but this leader's log does not (inconsistency.ts). */
-  sendContradiction(peer: Progress, term: number, index: number): void {
+  sendInconsistency(peer: Progress, term: number, index: number): void {
     const message = newMessage(T.APPEND, peer.id, term);
     message.reject = true;
     message.reject_hint = index;
@@ -112,7 +112,7 @@ export class Replication {
   broadcastHeartbeat(term: number, readRound: number): void {
     for (const peer of this.#tracker.peers) {
       const message = newMessage(T.HEARTBEAT, peer.id, term);
-      message.commit = Math.max(peer.held, Math.min(peer.match, this.#log.committed));
+      message.commit = Math.max(peer.ackedCommit, Math.min(peer.match, this.#log.committed));
       message.context = readRound;
       this.#outbox.send(message);
     }
@@ -126,7 +126,7 @@ export class Replication {
   }
 
   /** Handles a rejected APPEND: backs up in the follower's log, skipping whole terms (5.3), and retries. */
-  handleRefusal(peer: Progress, message: Message, term: number): void {
+  handleRejection(peer: Progress, message: Message, term: number): void {
     if (message.needs_snapshot) {
       if (peer.match === 0 && peer.state !== 'snapshotting') this.sendSnapshot(peer, term);
       return;
@@ -134,15 +134,15 @@ export class Replication {
     // If the follower included the term at its hint, none of our entries from a later term can match.
     const hint =
       message.log_term > 0
-        ? this.#log.conflictByTerm(message.reject_hint, message.log_term).index
+        ? this.#log.findConflictByTerm(message.reject_hint, message.log_term).index
         : message.reject_hint;
-    if (peer.refused(message.index, hint)) this.send(peer, term, true);
+    if (peer.recordRejection(message.index, hint)) this.send(peer, term, true);
   }
 
   /** Records that the follower has every entry up to `message.index`. Returns false if that was already known. */
-  handleAcknowledgement(peer: Progress, message: Message): boolean {
-    const news = peer.acknowledged(message.index);
-    if (!news && !(peer.state === 'probe' && peer.match === message.index)) return false;
+  handleAck(peer: Progress, message: Message): boolean {
+    const advanced = peer.recordAck(message.index);
+    if (!advanced && !(peer.state === 'probe' && peer.match === message.index)) return false;
     if (peer.state === 'probe') peer.becomeReplicate();
     else if (peer.state === 'snapshotting') {
       // The follower can now catch up from the log, regardless of whether a snapshot or entries got it there.

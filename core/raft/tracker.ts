@@ -3,12 +3,12 @@
  * joint configuration, a quorum requires a majority of both the old and the new voters (paper section 6). Learners
  * never count.
  */
-import { confStateOf, hasVote } from './conf-change.ts';
+import { createConfState, hasVote } from './conf-change.ts';
 import type { RaftConfig } from './config.ts';
 import type { ConfState } from './messages.ts';
 import { Progress } from './progress.ts';
-import { majority, reachedByMajority, type VoteResult, voteResult } from './quorum.ts';
-import { NO_LIFE } from './refill.ts';
+import { computeQuorumValue, majority, tallyVotes, type VoteResult } from './quorum.ts';
+import { NO_INCARNATION } from './refill.ts';
 
 export class Tracker {
   /** This node's own progress, whether or not it is a member. */
@@ -24,7 +24,7 @@ export class Tracker {
   constructor(config: RaftConfig, conf: ConfState | undefined) {
     this.#config = config;
     this.self = this.#newProgress(config.id);
-    this.#conf = conf ?? confStateOf(config.voters);
+    this.#conf = conf ?? createConfState(config.voters);
     this.switchTo(this.#conf, 0);
   }
 
@@ -48,7 +48,7 @@ export class Tracker {
    */
   switchTo(conf: ConfState, lastIndex: number): void {
     this.#conf = conf;
-    this.#arrange(conf, lastIndex);
+    this.#rebuildQuorums(conf, lastIndex);
   }
 
   /**
@@ -60,15 +60,15 @@ export class Tracker {
    * effect only once it is applied, as in etcd, because a newly added member has not been started yet. This is safe,
    * since no other member can get further ahead before this leader has applied the change or lost its majority.
    */
-  lookAhead(latest: ConfState, lastIndex: number): void {
-    this.#arrange(latest, lastIndex);
+  useLatestConf(latest: ConfState, lastIndex: number): void {
+    this.#rebuildQuorums(latest, lastIndex);
   }
 
-  #arrange(latest: ConfState, lastIndex: number): void {
+  #rebuildQuorums(latest: ConfState, lastIndex: number): void {
     const known = new Map(this.#peers.map((peer) => [peer.id, peer]));
     known.set(this.self.id, this.self);
     const members = new Set<Progress>();
-    const progress = (id: bigint): Progress => {
+    const ensureProgress = (id: bigint): Progress => {
       let found = known.get(id);
       if (found === undefined) {
         found = this.#newProgress(id);
@@ -80,17 +80,17 @@ export class Tracker {
       members.add(found);
       return found;
     };
-    const halves = ({ voters, voters_outgoing, learners }: ConfState): Progress[][] => {
-      for (const id of learners) progress(id);
-      return [voters, voters_outgoing].filter((half) => half.length > 0).map((half) => half.map(progress));
+    const buildVoterSets = ({ voters, voters_outgoing, learners }: ConfState): Progress[][] => {
+      for (const id of learners) ensureProgress(id);
+      return [voters, voters_outgoing].filter((half) => half.length > 0).map((half) => half.map(ensureProgress));
     };
-    this.#quorums = halves(latest);
+    this.#quorums = buildVoterSets(latest);
     members.delete(this.self);
     this.#peers = [...members];
   }
 
   /** Whether the node has no configuration yet because it was just created to join a cluster. */
-  get isBlank(): boolean {
+  get isUnconfigured(): boolean {
     return this.#quorums.length === 0;
   }
 
@@ -105,10 +105,10 @@ export class Tracker {
   }
 
   /** The members to request votes from. */
-  get electors(): ReadonlySet<Progress> {
-    const electors = new Set(this.#quorums.flat());
-    electors.delete(this.self);
-    return electors;
+  get otherVoters(): ReadonlySet<Progress> {
+    const voters = new Set(this.#quorums.flat());
+    voters.delete(this.self);
+    return voters;
   }
 
   peer(id: bigint): Progress | undefined {
@@ -133,18 +133,18 @@ export class Tracker {
   }
 
   /** Records a vote. Repeated responses from the same voter are ignored. */
-  vote(id: bigint, granted: boolean): VoteResult {
+  recordVote(id: bigint, granted: boolean): VoteResult {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
     let result: VoteResult = 'won';
     for (const voters of this.#quorums) {
-      const half = this.#voteResult(voters);
+      const half = this.#tally(voters);
       if (half === 'lost') return half;
       if (half === 'pending') result = half;
     }
     return result;
   }
 
-  #voteResult(voters: readonly Progress[]): VoteResult {
+  #tally(voters: readonly Progress[]): VoteResult {
     let granted = 0;
     let rejected = 0;
     for (const { id } of voters) {
@@ -152,7 +152,7 @@ export class Tracker {
       if (vote === true) granted++;
       else if (vote === false) rejected++;
     }
-    return voteResult(voters.length, granted, rejected);
+    return tallyVotes(voters.length, granted, rejected);
   }
 
   // ---- leadership
@@ -160,22 +160,22 @@ export class Tracker {
   /** The last index that is durable on a majority (5.3). The leader decides whether that commits the entry. */
   majorityMatch(): number {
     if (this.isSoleVoter) return this.self.match;
-    return this.#majority((progress) => progress.counted);
+    return this.#computeMajorityValue((progress) => progress.effectiveMatch);
   }
 
   /** The last ReadIndex round acknowledged by a majority, counting this node. */
   majorityReadRound(current: number): number {
     this.self.readRound = current;
-    return this.#majority((progress) => progress.readRound);
+    return this.#computeMajorityValue((progress) => progress.readRound);
   }
 
-  #majority(value: (progress: Progress) => number): number {
+  #computeMajorityValue(value: (progress: Progress) => number): number {
     let reached = Infinity;
     for (const voters of this.#quorums) {
       const values = this.#scratch;
       values.length = 0;
       for (const voter of voters) values.push(value(voter));
-      reached = Math.min(reached, reachedByMajority(values));
+      reached = Math.min(reached, computeQuorumValue(values));
     }
     return reached;
   }
@@ -184,8 +184,8 @@ export class Tracker {
   takeQuorumActive(): boolean {
     this.self.recentActive = true;
     const active = this.#quorums.every((voters) => {
-      const heard = voters.filter((voter) => voter.recentActive && voter.refilling === NO_LIFE);
-      return heard.length >= majority(voters.length);
+      const activeVoters = voters.filter((voter) => voter.recentActive && voter.refilling === NO_INCARNATION);
+      return activeVoters.length >= majority(voters.length);
     });
     for (const peer of this.#peers) peer.recentActive = false;
     return active;

@@ -1,15 +1,15 @@
 /** Per-RPC authorization rules, which apply while auth is enabled. The guard and the handlers enforce them. */
-import type { Refusal } from '../auth/auth-store.ts';
+import type { MaybeError } from '../auth/auth-store.ts';
 import {
-  deniedUnless,
-  keysReadNeeds,
+  allowAnyUser,
+  authorizeKeyReads,
+  authorizeV2Read,
+  authorizeV2Write,
+  authorizeWatch,
+  denyUnless,
   type LeaseKeys,
-  needsRoot,
-  needsUser,
-  type V2Reads,
-  v2ReadNeeds,
-  v2WriteNeeds,
-  watchNeeds,
+  requireRoot,
+  type V2ReadTarget,
 } from '../auth/needs.ts';
 import type { Permit } from '../auth/permit.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
@@ -26,71 +26,78 @@ import type { V2Request } from '../wire/stored.ts';
  *
  * On a stream, each message is checked.
  */
-export type When = 'never' | 'local' | 'confirmed' | 'fresh' | 'handler';
+export type AccessCheckMode = 'never' | 'local' | 'confirmed' | 'fresh' | 'handler';
 
 export interface Access<Req extends object = object, Res extends object = object> {
-  readonly when: When;
+  readonly when: AccessCheckMode;
   /** Returns an error if the user is not allowed to make `request`. Only called for existing users. */
-  need(permit: Permit, request: Req, leases: LeaseKeys): Refusal;
+  checkRequest(permit: Permit, request: Req, leases: LeaseKeys): MaybeError;
   /**
    * If set, the token is checked once per stream. After that, the user only has to still exist with the same password.
    */
   readonly bound?: true;
   /** An additional check on the response, run before it is sent. */
-  answer?(permit: Permit, response: Res, leases: LeaseKeys): Refusal;
+  answer?(permit: Permit, response: Res, leases: LeaseKeys): MaybeError;
 }
 
 /** Allows all callers, authenticated or not. */
-export const ANYONE: Access = { when: 'never', need: needsUser };
+export const ANYONE: Access = { when: 'never', checkRequest: allowAnyUser };
 /** Allows any authenticated user. */
 export const USER = {
-  local: { when: 'local', need: needsUser },
-  handler: { when: 'handler', need: needsUser },
+  local: { when: 'local', checkRequest: allowAnyUser },
+  handler: { when: 'handler', checkRequest: allowAnyUser },
 } as const satisfies Record<string, Access>;
 /** Allows users with the root role. */
 export const ROOT = {
-  local: { when: 'local', need: needsRoot },
-  confirmed: { when: 'confirmed', need: needsRoot },
-  fresh: { when: 'fresh', need: needsRoot },
-  handler: { when: 'handler', need: needsRoot },
+  local: { when: 'local', checkRequest: requireRoot },
+  confirmed: { when: 'confirmed', checkRequest: requireRoot },
+  fresh: { when: 'fresh', checkRequest: requireRoot },
+  handler: { when: 'handler', checkRequest: requireRoot },
 } as const satisfies Record<string, Access>;
 
-export function watchMessageNeeds(permit: Permit, { create_request }: WatchRequest): Refusal {
-  return create_request === undefined ? undefined : watchNeeds(permit, create_request);
+export function authorizeWatchMessage(permit: Permit, { create_request }: WatchRequest): MaybeError {
+  return create_request === undefined ? undefined : authorizeWatch(permit, create_request);
 }
 
 /** The caller must be allowed to read every key that is attached to a listed lease. */
-export function leasesAnswerNeeds(permit: Permit, { leases: listed }: LeaseLeasesResponse, leases: LeaseKeys): Refusal {
+export function authorizeLeaseListResponse(
+  permit: Permit,
+  { leases: listed }: LeaseLeasesResponse,
+  leases: LeaseKeys,
+): MaybeError {
   if (permit.mayRead('\0', '\0')) return undefined;
   for (const { ID } of listed) {
-    const refusal = keysReadNeeds(permit, leases.keysOf(ID));
-    if (refusal !== undefined) return refusal;
+    const error = authorizeKeyReads(permit, leases.getKeys(ID));
+    if (error !== undefined) return error;
   }
   return undefined;
 }
 
 // ---- locks and elections: each participant has one key under `<name>/`
 
-export function participantNeeds(permit: Permit, { name }: { name: ByteString }): Refusal {
-  const [prefix, end] = under(name);
-  return deniedUnless(permit.mayRead(prefix, end) && permit.mayWrite(prefix, end));
+export function authorizeParticipant(permit: Permit, { name }: { name: ByteString }): MaybeError {
+  const [prefix, end] = toParticipantRange(name);
+  return denyUnless(permit.mayRead(prefix, end) && permit.mayWrite(prefix, end));
 }
 
-export function observerNeeds(permit: Permit, { name }: { name: ByteString }): Refusal {
-  return deniedUnless(permit.mayRead(...under(name)));
+export function authorizeObserver(permit: Permit, { name }: { name: ByteString }): MaybeError {
+  return denyUnless(permit.mayRead(...toParticipantRange(name)));
 }
 
-export function leaderNeeds(permit: Permit, { leader }: { leader?: { key: ByteString } | undefined }): Refusal {
+export function authorizeElectionLeader(
+  permit: Permit,
+  { leader }: { leader?: { key: ByteString } | undefined },
+): MaybeError {
   const key = leader?.key ?? '';
-  return deniedUnless(permit.mayRead(key, '') && permit.mayWrite(key, ''));
+  return denyUnless(permit.mayRead(key, '') && permit.mayWrite(key, ''));
 }
 
-function under(name: ByteString): readonly [ByteString, ByteString] {
+function toParticipantRange(name: ByteString): readonly [ByteString, ByteString] {
   const prefix = `${name}/`;
   return [prefix, prefixEnd(prefix)];
 }
 
 /** After a write, the handler checks separately whether the response may contain the previous value. */
-export function v2WriteOrReadNeeds(permit: Permit, request: V2Request | V2Reads): Refusal {
-  return 'subtree' in request ? v2ReadNeeds(permit, request) : v2WriteNeeds(permit, request);
+export function authorizeV2Request(permit: Permit, request: V2Request | V2ReadTarget): MaybeError {
+  return 'subtree' in request ? authorizeV2Read(permit, request) : authorizeV2Write(permit, request);
 }

@@ -21,7 +21,7 @@ interface Level {
  * Returns true if a key would be modified twice. Assumes that each operation is valid on its own and that the nesting
  * depth is bounded.
  */
-export function changesOverlap(ops: readonly RequestOp[]): boolean {
+export function hasOverlappingChanges(ops: readonly RequestOp[]): boolean {
   const keys: ByteString[] = [];
   const level = readLevel(ops, keys);
   if (keys.length === 0) return false;
@@ -80,12 +80,12 @@ class OverlapCheck {
   /** Returns true as soon as it finds a key that is modified twice. */
   walk(level: Level): boolean {
     for (const { from, to } of level.deletes) {
-      this.#record({ put: false, first: this.#placeOf(from), end: this.#placeOf(to) });
+      this.#record({ put: false, first: this.#lowerBound(from), end: this.#lowerBound(to) });
     }
     for (const branches of level.nested) if (this.#walkNested(branches)) return true;
     for (const key of level.puts) {
-      const first = this.#placeOf(key);
-      if (this.#puts[first]! > 0 || this.#covering(first) > 0) return true;
+      const first = this.#lowerBound(key);
+      if (this.#puts[first]! > 0 || this.#countCoveringDeletes(first) > 0) return true;
       this.#record({ put: true, first, end: first + 1 });
     }
     return false;
@@ -96,38 +96,38 @@ class OverlapCheck {
     const start = this.#changes.length;
     if (this.walk(light)) return true;
     const end = this.#changes.length;
-    for (let i = start; i < end; i++) this.#show(this.#changes[i]!, -1);
+    for (let i = start; i < end; i++) this.#adjustVisibility(this.#changes[i]!, -1);
     if (this.walk(heavy)) return true;
-    for (let i = start; i < end; i++) this.#show(this.#changes[i]!, 1);
+    for (let i = start; i < end; i++) this.#adjustVisibility(this.#changes[i]!, 1);
     return false;
   }
 
   #record(change: Change): void {
     this.#changes.push(change);
-    this.#show(change, 1);
+    this.#adjustVisibility(change, 1);
   }
 
   /** Makes a change visible (1) or hides it (-1). */
-  #show({ put, first, end }: Change, by: 1 | -1): void {
-    if (put) this.#puts[first]! += by;
+  #adjustVisibility({ put, first, end }: Change, delta: 1 | -1): void {
+    if (put) this.#puts[first]! += delta;
     else if (first < end) {
-      this.#addFrom(first, by);
-      this.#addFrom(end, -by);
+      this.#addFrom(first, delta);
+      this.#addFrom(end, -delta);
     }
   }
 
-  #addFrom(place: number, by: number): void {
-    for (let i = place + 1; i < this.#cover.length; i += i & -i) this.#cover[i]! += by;
+  #addFrom(index: number, delta: number): void {
+    for (let i = index + 1; i < this.#cover.length; i += i & -i) this.#cover[i]! += delta;
   }
 
-  #covering(place: number): number {
+  #countCoveringDeletes(index: number): number {
     let sum = 0;
-    for (let i = place + 1; i > 0; i -= i & -i) sum += this.#cover[i]!;
+    for (let i = index + 1; i > 0; i -= i & -i) sum += this.#cover[i]!;
     return sum;
   }
 
   /** The position of the first key that is not less than `key`. */
-  #placeOf(key: ByteString): number {
+  #lowerBound(key: ByteString): number {
     let low = 0;
     let high = this.#keys.length;
     while (low < high) {

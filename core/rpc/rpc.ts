@@ -36,7 +36,7 @@ export interface Rpc<Req extends object = object, Res extends object = object> {
 }
 
 /** The subset of an RPC descriptor that a client needs. */
-export type Callable<Req extends object = object, Res extends object = object> = Pick<
+export type ClientRpc<Req extends object = object, Res extends object = object> = Pick<
   Rpc<Req, Res>,
   'path' | 'request' | 'response' | 'repeatable'
 > &
@@ -47,9 +47,9 @@ export function rpc<Req extends object, Res extends object>(
   path: string,
   request: MessageType<Req>,
   response: MessageType<Res>,
-  more: Pick<Rpc<NoInfer<Req>, NoInfer<Res>>, 'access'> & Partial<Rpc<NoInfer<Req>, NoInfer<Res>>>,
+  options: Pick<Rpc<NoInfer<Req>, NoInfer<Res>>, 'access'> & Partial<Rpc<NoInfer<Req>, NoInfer<Res>>>,
 ): Rpc<Req, Res> {
-  const writes = more.writes ?? false;
+  const writes = options.writes ?? false;
   return {
     path,
     request,
@@ -59,6 +59,6 @@ export function rpc<Req extends object, Res extends object>(
     streaming: 'none',
     learner: 'never',
     http: [],
-    ...more,
+    ...options,
   };
 }

@@ -3,59 +3,59 @@
  * an RPC, start here, then add its handler in server/api/rpc.
  */
 import {
-  deleteRangeNeeds,
-  deniedUnless,
-  keysReadNeeds,
-  leaseWriteNeeds,
-  needsRoot,
-  needsUser,
-  putNeeds,
-  rangeNeeds,
-  snapshotNeeds,
-  txnNeeds,
+  allowAnyUser,
+  authorizeDeleteRange,
+  authorizeKeyReads,
+  authorizeLeaseWrite,
+  authorizePut,
+  authorizeRange,
+  authorizeSnapshot,
+  authorizeTxn,
+  denyUnless,
+  requireRoot,
 } from '../auth/needs.ts';
 import * as h from '../wire/history.ts';
 import * as m from '../wire/messages.ts';
 import {
   ANYONE,
-  leaderNeeds,
-  leasesAnswerNeeds,
-  observerNeeds,
-  participantNeeds,
+  authorizeElectionLeader,
+  authorizeLeaseListResponse,
+  authorizeObserver,
+  authorizeParticipant,
+  authorizeWatchMessage,
   ROOT,
   USER,
-  watchMessageNeeds,
 } from './access.ts';
-import { LEASE_BYTES, putCost, txnCost } from './cost.ts';
+import { estimatePutCost, estimateTxnCost, LEASE_BYTES } from './cost.ts';
 import { rpc } from './rpc.ts';
 
 export const rpcs = {
   // ---- keys
 
   range: rpc('/etcdserverpb.KV/Range', m.RangeRequest, m.RangeResponse, {
-    access: { when: 'handler', need: rangeNeeds },
+    access: { when: 'handler', checkRequest: authorizeRange },
     learner: 'serializable',
     http: ['/v3/kv/range'],
   }),
   rangeStream: rpc('/etcdserverpb.KV/RangeStream', m.RangeRequest, m.RangeStreamResponse, {
     streaming: 'responses',
-    access: { when: 'handler', need: rangeNeeds },
+    access: { when: 'handler', checkRequest: authorizeRange },
   }),
   put: rpc('/etcdserverpb.KV/Put', m.PutRequest, m.PutResponse, {
     writes: true,
-    access: { when: 'handler', need: putNeeds },
-    cost: putCost,
+    access: { when: 'handler', checkRequest: authorizePut },
+    cost: estimatePutCost,
     http: ['/v3/kv/put'],
   }),
   deleteRange: rpc('/etcdserverpb.KV/DeleteRange', m.DeleteRangeRequest, m.DeleteRangeResponse, {
     writes: true,
-    access: { when: 'handler', need: deleteRangeNeeds },
+    access: { when: 'handler', checkRequest: authorizeDeleteRange },
     http: ['/v3/kv/deleterange'],
   }),
   txn: rpc('/etcdserverpb.KV/Txn', m.TxnRequest, m.TxnResponse, {
     writes: true,
-    access: { when: 'handler', need: txnNeeds },
-    cost: txnCost,
+    access: { when: 'handler', checkRequest: authorizeTxn },
+    cost: estimateTxnCost,
     http: ['/v3/kv/txn'],
   }),
   compact: rpc('/etcdserverpb.KV/Compact', m.CompactionRequest, m.CompactionResponse, {
@@ -65,21 +65,21 @@ export const rpcs = {
   }),
   watch: rpc('/etcdserverpb.Watch/Watch', m.WatchRequest, m.WatchResponse, {
     streaming: 'both',
-    access: { when: 'handler', need: watchMessageNeeds },
+    access: { when: 'handler', checkRequest: authorizeWatchMessage },
     http: ['/v3/watch'],
   }),
 
   // ---- change history (Roster only)
 
   changes: rpc('/roster.History/Changes', h.ChangesRequest, h.ChangesResponse, {
-    access: { when: 'handler', need: rangeNeeds },
+    access: { when: 'handler', checkRequest: authorizeRange },
     http: ['/v3/history/changes'],
   }),
   authors: rpc('/roster.History/Authors', h.AuthorsRequest, h.AuthorsResponse, {
     access: {
       when: 'handler',
-      need: (permit, { changes }) =>
-        keysReadNeeds(
+      checkRequest: (permit, { changes }) =>
+        authorizeKeyReads(
           permit,
           changes.map(({ key }) => key),
         ),
@@ -104,23 +104,31 @@ export const rpcs = {
   leaseRevoke: rpc('/etcdserverpb.Lease/LeaseRevoke', m.LeaseRevokeRequest, m.LeaseRevokeResponse, {
     writes: true,
     repeatable: true,
-    access: { when: 'handler', need: (permit, { ID }, leases) => leaseWriteNeeds(permit, ID, leases) },
+    access: { when: 'handler', checkRequest: (permit, { ID }, leases) => authorizeLeaseWrite(permit, ID, leases) },
     http: ['/v3/lease/revoke', '/v3/kv/lease/revoke'],
   }),
   leaseKeepAlive: rpc('/etcdserverpb.Lease/LeaseKeepAlive', m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse, {
     streaming: 'both',
     writes: true,
     repeatable: true,
-    access: { when: 'confirmed', need: (permit, { ID }, leases) => leaseWriteNeeds(permit, ID, leases), bound: true },
+    access: {
+      when: 'confirmed',
+      checkRequest: (permit, { ID }, leases) => authorizeLeaseWrite(permit, ID, leases),
+      bound: true,
+    },
     isUrgent: true,
     http: ['/v3/lease/keepalive'],
   }),
   leaseTimeToLive: rpc('/etcdserverpb.Lease/LeaseTimeToLive', m.LeaseTimeToLiveRequest, m.LeaseTimeToLiveResponse, {
-    access: { when: 'fresh', need: needsUser, answer: (permit, { keys }) => keysReadNeeds(permit, keys) },
+    access: {
+      when: 'fresh',
+      checkRequest: allowAnyUser,
+      answer: (permit, { keys }) => authorizeKeyReads(permit, keys),
+    },
     http: ['/v3/lease/timetolive', '/v3/kv/lease/timetolive'],
   }),
   leaseLeases: rpc('/etcdserverpb.Lease/LeaseLeases', m.LeaseLeasesRequest, m.LeaseLeasesResponse, {
-    access: { when: 'handler', need: needsUser, answer: leasesAnswerNeeds },
+    access: { when: 'handler', checkRequest: allowAnyUser, answer: authorizeLeaseListResponse },
     http: ['/v3/lease/leases', '/v3/kv/lease/leases'],
   }),
 
@@ -129,39 +137,39 @@ export const rpcs = {
   lock: rpc('/v3lockpb.Lock/Lock', m.LockRequest, m.LockResponse, {
     writes: true,
     repeatable: true,
-    access: { when: 'fresh', need: participantNeeds },
+    access: { when: 'fresh', checkRequest: authorizeParticipant },
     http: ['/v3/lock/lock'],
   }),
   unlock: rpc('/v3lockpb.Lock/Unlock', m.UnlockRequest, m.UnlockResponse, {
     writes: true,
     repeatable: true,
-    access: { when: 'fresh', need: (permit, { key }) => deniedUnless(permit.mayWrite(key, '')) },
+    access: { when: 'fresh', checkRequest: (permit, { key }) => denyUnless(permit.mayWrite(key, '')) },
     http: ['/v3/lock/unlock'],
   }),
   campaign: rpc('/v3electionpb.Election/Campaign', m.CampaignRequest, m.CampaignResponse, {
     writes: true,
     repeatable: true,
-    access: { when: 'fresh', need: participantNeeds },
+    access: { when: 'fresh', checkRequest: authorizeParticipant },
     http: ['/v3/election/campaign'],
   }),
   proclaim: rpc('/v3electionpb.Election/Proclaim', m.ProclaimRequest, m.ProclaimResponse, {
     writes: true,
-    access: { when: 'fresh', need: leaderNeeds },
+    access: { when: 'fresh', checkRequest: authorizeElectionLeader },
     http: ['/v3/election/proclaim'],
   }),
   leader: rpc('/v3electionpb.Election/Leader', m.LeaderRequest, m.LeaderResponse, {
-    access: { when: 'fresh', need: observerNeeds },
+    access: { when: 'fresh', checkRequest: authorizeObserver },
     http: ['/v3/election/leader'],
   }),
   observe: rpc('/v3electionpb.Election/Observe', m.LeaderRequest, m.LeaderResponse, {
     streaming: 'responses',
-    access: { when: 'fresh', need: observerNeeds },
+    access: { when: 'fresh', checkRequest: authorizeObserver },
     http: ['/v3/election/observe'],
   }),
   resign: rpc('/v3electionpb.Election/Resign', m.ResignRequest, m.ResignResponse, {
     writes: true,
     repeatable: true,
-    access: { when: 'fresh', need: leaderNeeds },
+    access: { when: 'fresh', checkRequest: authorizeElectionLeader },
     http: ['/v3/election/resign'],
   }),
 
@@ -204,7 +212,8 @@ export const rpcs = {
     writes: true,
     access: {
       when: 'local',
-      need: (permit, { action }) => (action === m.AlarmAction.values.GET ? needsUser() : needsRoot(permit)),
+      checkRequest: (permit, { action }) =>
+        action === m.AlarmAction.values.GET ? allowAnyUser() : requireRoot(permit),
     },
     http: ['/v3/maintenance/alarm'],
   }),
@@ -220,7 +229,7 @@ export const rpcs = {
   }),
   snapshot: rpc('/etcdserverpb.Maintenance/Snapshot', m.SnapshotRequest, m.SnapshotResponse, {
     streaming: 'responses',
-    access: { when: 'local', need: snapshotNeeds },
+    access: { when: 'local', checkRequest: authorizeSnapshot },
     learner: 'always',
     http: ['/v3/maintenance/snapshot'],
   }),
@@ -265,7 +274,7 @@ export const rpcs = {
     http: ['/v3/auth/user/add'],
   }),
   userGet: rpc('/etcdserverpb.Auth/UserGet', m.AuthUserGetRequest, m.AuthUserGetResponse, {
-    access: { when: 'handler', need: (permit, { name }) => deniedUnless(permit.isRoot || permit.user === name) },
+    access: { when: 'handler', checkRequest: (permit, { name }) => denyUnless(permit.isRoot || permit.user === name) },
     http: ['/v3/auth/user/get'],
   }),
   userList: rpc('/etcdserverpb.Auth/UserList', m.AuthUserListRequest, m.AuthUserListResponse, {
@@ -299,7 +308,7 @@ export const rpcs = {
     http: ['/v3/auth/role/add'],
   }),
   roleGet: rpc('/etcdserverpb.Auth/RoleGet', m.AuthRoleGetRequest, m.AuthRoleGetResponse, {
-    access: { when: 'handler', need: (permit, { role }) => deniedUnless(permit.isRoot || permit.hasRole(role)) },
+    access: { when: 'handler', checkRequest: (permit, { role }) => denyUnless(permit.isRoot || permit.hasRole(role)) },
     http: ['/v3/auth/role/get'],
   }),
   roleList: rpc('/etcdserverpb.Auth/RoleList', m.AuthRoleListRequest, m.AuthRoleListResponse, {

@@ -12,7 +12,7 @@ import {
   SortTarget,
   type TxnRequest,
 } from '../wire/messages.ts';
-import { changesOverlap } from './overlap.ts';
+import { hasOverlappingChanges } from './overlap.ts';
 
 /** etcd's default for --max-txn-ops. */
 export const TXN_OPS_MAX = 128;
@@ -54,9 +54,10 @@ export function checkDeleteRange(request: DeleteRangeRequest): RosterError | und
  * number of operations.
  */
 export function checkTxn(request: TxnRequest, limits: TxnLimits): RosterError | undefined {
-  const refusal = checkTree(request, limits.maxTxnOps, 1);
-  if (refusal !== undefined) return refusal;
-  if (changesOverlap(request.success) || changesOverlap(request.failure)) return rosterError('DuplicateKey');
+  const error = checkTree(request, limits.maxTxnOps, 1);
+  if (error !== undefined) return error;
+  if (hasOverlappingChanges(request.success) || hasOverlappingChanges(request.failure))
+    return rosterError('DuplicateKey');
   return undefined;
 }
 
@@ -70,8 +71,8 @@ function checkTree(request: TxnRequest, budget: number, depth: number): RosterEr
 
 function checkOps(ops: readonly RequestOp[], budget: number, depth: number): RosterError | undefined {
   for (const op of ops) {
-    const refusal = checkOp(op, budget, depth);
-    if (refusal !== undefined) return refusal;
+    const error = checkOp(op, budget, depth);
+    if (error !== undefined) return error;
   }
   return undefined;
 }

@@ -31,7 +31,7 @@ class Leaf<V> {
   }
 }
 
-class Inner<V> {
+class InnerNode<V> {
   readonly leaf = false;
   /** `bounds[i]` separates child i (smaller keys) from child i + 1 (this key and greater ones). */
   bounds: ByteString[];
@@ -42,7 +42,7 @@ class Inner<V> {
   constructor(bounds: ByteString[], children: Node<V>[]) {
     this.bounds = bounds;
     this.children = children;
-    this.count = countOf(children);
+    this.count = sumKeyCounts(children);
   }
 
   get width(): number {
@@ -50,7 +50,7 @@ class Inner<V> {
   }
 }
 
-type Node<V> = Leaf<V> | Inner<V>;
+type Node<V> = Leaf<V> | InnerNode<V>;
 
 /** The result of splitting a full node: its right half and that half's smallest key. */
 interface Split<V> {
@@ -67,7 +67,7 @@ export class BTreeCursor<V> {
   constructor(leaf: Leaf<V>, index: number) {
     this.#leaf = leaf;
     this.#index = index;
-    this.#skipEnd();
+    this.#skipExhaustedLeaves();
   }
 
   /** The current key; `undefined` past the last one. */
@@ -83,10 +83,10 @@ export class BTreeCursor<V> {
 
   advance(): void {
     this.#index++;
-    this.#skipEnd();
+    this.#skipExhaustedLeaves();
   }
 
-  #skipEnd(): void {
+  #skipExhaustedLeaves(): void {
     while (this.#leaf !== undefined && this.#index >= this.#leaf.keys.length) {
       this.#leaf = this.#leaf.next;
       this.#index = 0;
@@ -106,13 +106,13 @@ export class BTree<V> {
   get(key: ByteString): V | undefined {
     const last = this.lastKey();
     if (last === undefined || key > last) return undefined;
-    const leaf = this.#leafOf(key);
+    const leaf = this.#findLeaf(key);
     const at = lowerBound(leaf.keys, key);
     return leaf.keys[at] === key ? leaf.values[at] : undefined;
   }
 
   has(key: ByteString): boolean {
-    const leaf = this.#leafOf(key);
+    const leaf = this.#findLeaf(key);
     return leaf.keys[lowerBound(leaf.keys, key)] === key;
   }
 
@@ -125,10 +125,10 @@ export class BTree<V> {
   set(key: ByteString, value: V): boolean {
     const last = this.lastKey();
     const append = last === undefined || key > last;
-    const before = this.#root.count;
+    const previousCount = this.#root.count;
     const split = this.#insert(this.#root, key, value, append);
-    if (split !== undefined) this.#root = new Inner<V>([split.bound], [this.#root, split.right]);
-    return this.#root.count > before;
+    if (split !== undefined) this.#root = new InnerNode<V>([split.bound], [this.#root, split.right]);
+    return this.#root.count > previousCount;
   }
 
   /** Returns true if the key existed. */
@@ -158,13 +158,13 @@ export class BTree<V> {
 
   /** A cursor at the first key that is not less than `from`. */
   cursor(from: ByteString): BTreeCursor<V> {
-    const leaf = this.#leafOf(from);
+    const leaf = this.#findLeaf(from);
     return new BTreeCursor(leaf, lowerBound(leaf.keys, from));
   }
 
   /** Visits [from, to) in order until `visit` returns false. An undefined `to` means no upper bound. */
   scan(from: ByteString, to: ByteString | undefined, visit: (key: ByteString, value: V) => boolean): void {
-    let leaf: Leaf<V> | undefined = this.#leafOf(from);
+    let leaf: Leaf<V> | undefined = this.#findLeaf(from);
     let at = lowerBound(leaf.keys, from);
     for (; leaf !== undefined; leaf = leaf.next, at = 0) {
       const { keys, values } = leaf;
@@ -176,7 +176,7 @@ export class BTree<V> {
     }
   }
 
-  #leafOf(key: ByteString): Leaf<V> {
+  #findLeaf(key: ByteString): Leaf<V> {
     let node = this.#root;
     while (!node.leaf) node = node.children[upperBound(node.bounds, key)]!;
     return node;
@@ -186,10 +186,10 @@ export class BTree<V> {
     if (node.leaf) return this.#insertIntoLeaf(node, key, value, append);
     const at = append ? node.children.length - 1 : upperBound(node.bounds, key);
     const child = node.children[at]!;
-    const before = child.count;
+    const previousCount = child.count;
     const split = this.#insert(child, key, value, append);
     if (split === undefined) {
-      node.count += child.count - before;
+      node.count += child.count - previousCount;
       return undefined;
     }
     node.count++;
@@ -233,12 +233,12 @@ export class BTree<V> {
     const child = node.children[at]!;
     if (!this.#remove(child, key)) return false;
     node.count--;
-    if (child.width < NODE_MIN && node.children.length > 1) this.#refill(node, at === 0 ? 0 : at - 1);
+    if (child.width < NODE_MIN && node.children.length > 1) this.#rebalance(node, at === 0 ? 0 : at - 1);
     return true;
   }
 
   /** Merges children `at` and `at + 1`, or redistributes their contents evenly if they do not fit in one node. */
-  #refill(parent: Inner<V>, at: number): void {
+  #rebalance(parent: InnerNode<V>, at: number): void {
     const left = parent.children[at]!;
     const right = parent.children[at + 1]!;
     if (left.leaf) {
@@ -274,23 +274,23 @@ export class BTree<V> {
   }
 }
 
-function setChildren<V>(node: Inner<V>, bounds: ByteString[], children: Node<V>[]): void {
+function setChildren<V>(node: InnerNode<V>, bounds: ByteString[], children: Node<V>[]): void {
   node.bounds = bounds;
   node.children = children;
-  node.count = countOf(children);
+  node.count = sumKeyCounts(children);
 }
 
-function splitInner<V>(node: Inner<V>, append: boolean): Split<V> {
+function splitInner<V>(node: InnerNode<V>, append: boolean): Split<V> {
   // Never leave an inner node with a single child: a leaf must always have a sibling to merge with.
   const cut = append ? NODE_MAX - 1 : (NODE_MAX + 1) >> 1;
   const bound = node.bounds[cut - 1]!;
-  const right = new Inner<V>(node.bounds.splice(cut), node.children.splice(cut));
+  const right = new InnerNode<V>(node.bounds.splice(cut), node.children.splice(cut));
   node.bounds.pop();
   node.count -= right.count;
   return { bound, right };
 }
 
-function countOf<V>(children: readonly Node<V>[]): number {
+function sumKeyCounts<V>(children: readonly Node<V>[]): number {
   let count = 0;
   for (const child of children) count += child.count;
   return count;

@@ -62,33 +62,33 @@ export function prefixEnd(prefix: ByteString): ByteString {
 }
 
 const SLAB_BYTES = 8192;
-const SLAB_PIECE_BYTES_MAX = SLAB_BYTES / 4;
+const SLAB_ALLOCATION_BYTES_MAX = SLAB_BYTES / 4;
 
 /**
  * Allocates uninitialized memory. Small allocations share a slab, at a tenth of the cost of separate ArrayBuffers, so
  * retaining one pins 8 KiB. Long-lived allocations should therefore use a dedicated allocator.
  */
-export class Slabs {
+export class SlabAllocator {
   #slab = new ArrayBuffer(SLAB_BYTES);
   #used = 0;
 
   allocate(length: number): Uint8Array {
-    if (length > SLAB_PIECE_BYTES_MAX) return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
+    if (length > SLAB_ALLOCATION_BYTES_MAX) return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
     if (this.#used + length > SLAB_BYTES) {
       this.#slab = new ArrayBuffer(SLAB_BYTES);
       this.#used = 0;
     }
-    const piece = new Uint8Array(this.#slab, this.#used, length);
+    const allocation = new Uint8Array(this.#slab, this.#used, length);
     this.#used += (length + 7) & ~7;
-    return piece;
+    return allocation;
   }
 }
 
-const shared = new Slabs();
+const sharedAllocator = new SlabAllocator();
 
 /** Allocates uninitialized, short-lived memory. See {@link SlabAllocator}. */
 export function allocateBytes(length: number): Uint8Array {
-  return shared.allocate(length);
+  return sharedAllocator.allocate(length);
 }
 
 /**
@@ -141,7 +141,7 @@ export function fromBase64(text: string): Uint8Array | undefined {
 }
 
 /** Returns the exclusive end of a request's range, or `undefined` for the end of the key space. */
-export function exclusiveEnd(key: ByteString, rangeEnd: ByteString): ByteString | undefined {
+export function toExclusiveEnd(key: ByteString, rangeEnd: ByteString): ByteString | undefined {
   if (rangeEnd === '\0') return undefined;
   return rangeEnd === '' ? `${key}\0` : rangeEnd;
 }

@@ -24,8 +24,8 @@ function makeTables(polynomial: number): Int32Array {
     tables[byte] = crc;
   }
   for (let at = 256; at < tables.length; at++) {
-    const before = tables[at - 256]!;
-    tables[at] = (before >>> 8) ^ tables[before & 0xff]!;
+    const previous = tables[at - 256]!;
+    tables[at] = (previous >>> 8) ^ tables[previous & 0xff]!;
   }
   return tables;
 }

@@ -17,19 +17,19 @@ export function decodeText(bytes: Uint8Array): string {
 }
 
 function decode(bytes: Uint8Array): string {
-  const utf16 = utf16Of(bytes);
+  const utf16 = detectUtf16(bytes);
   if (utf16 !== undefined) return new TextDecoder(utf16).decode(bytes);
   const strict = new TextDecoder('utf-8', { fatal: true });
   try {
     return strict.decode(bytes);
   } catch {
-    refuseOutsideComments(bytes, strict);
+    assertUtf8OutsideComments(bytes, strict);
     return new TextDecoder('utf-8').decode(bytes);
   }
 }
 
 /** Detects UTF-16 by its byte-order mark or, without one, by the zero byte of each ASCII character. */
-function utf16Of(bytes: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+function detectUtf16(bytes: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return 'utf-16le';
   if (first === 0xfe && second === 0xff) return 'utf-16be';
@@ -38,7 +38,7 @@ function utf16Of(bytes: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   return first === 0 && second !== 0 ? 'utf-16be' : undefined;
 }
 
-function refuseOutsideComments(bytes: Uint8Array, strict: InstanceType<typeof TextDecoder>): void {
+function assertUtf8OutsideComments(bytes: Uint8Array, strict: InstanceType<typeof TextDecoder>): void {
   for (let begin = 0, line = 1; begin < bytes.length; line++) {
     const feed = bytes.indexOf(LINE_FEED, begin);
     const end = feed < 0 ? bytes.length : feed;

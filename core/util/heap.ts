@@ -10,11 +10,11 @@ export const NOT_IN_HEAP = -1;
 
 export class Heap<T extends HeapItem> {
   readonly #items: T[] = [];
-  readonly #before: (a: T, b: T) => boolean;
+  readonly #less: (a: T, b: T) => boolean;
 
   /** `less(a, b)` returns whether `a` should be popped before `b`. It must be a strict weak ordering. */
-  constructor(before: (a: T, b: T) => boolean) {
-    this.#before = before;
+  constructor(less: (a: T, b: T) => boolean) {
+    this.#less = less;
   }
 
   get size(): number {
@@ -31,7 +31,7 @@ export class Heap<T extends HeapItem> {
     assert(item.heapIndex === NOT_IN_HEAP, 'the item is in a heap already');
     item.heapIndex = this.#items.length;
     this.#items.push(item);
-    this.#up(item);
+    this.#siftUp(item);
   }
 
   /** Removes and returns the first item. O(log n). */
@@ -44,7 +44,7 @@ export class Heap<T extends HeapItem> {
   /** Restores the order after the sort key of `item` has changed. O(log n). */
   update(item: T): void {
     assert(this.has(item), 'the item is not in this heap');
-    if (!this.#up(item)) this.#down(item);
+    if (!this.#siftUp(item)) this.#siftDown(item);
   }
 
   /** Removes `item`. O(log n). */
@@ -63,14 +63,14 @@ export class Heap<T extends HeapItem> {
     return this.#items[item.heapIndex] === item;
   }
 
-  #up(item: T): boolean {
+  #siftUp(item: T): boolean {
     const items = this.#items;
     const start = item.heapIndex;
     let at = start;
     while (at > 0) {
       const parentIndex = (at - 1) >> 1;
       const parent = items[parentIndex]!;
-      if (!this.#before(item, parent)) break;
+      if (!this.#less(item, parent)) break;
       items[at] = parent;
       parent.heapIndex = at;
       at = parentIndex;
@@ -80,7 +80,7 @@ export class Heap<T extends HeapItem> {
     return at !== start;
   }
 
-  #down(item: T): void {
+  #siftDown(item: T): void {
     const items = this.#items;
     const size = items.length;
     let at = item.heapIndex;
@@ -88,9 +88,9 @@ export class Heap<T extends HeapItem> {
       let childIndex = 2 * at + 1;
       if (childIndex >= size) break;
       const right = childIndex + 1;
-      if (right < size && this.#before(items[right]!, items[childIndex]!)) childIndex = right;
+      if (right < size && this.#less(items[right]!, items[childIndex]!)) childIndex = right;
       const child = items[childIndex]!;
-      if (!this.#before(child, item)) break;
+      if (!this.#less(child, item)) break;
       items[at] = child;
       child.heapIndex = at;
       at = childIndex;

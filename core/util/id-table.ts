@@ -8,7 +8,7 @@ import { assert } from './assert.ts';
 
 const SLOTS_MIN = 16;
 /** 2^32 divided by the golden ratio (Fibonacci hashing). Distributes evenly spaced IDs across the table. */
-const SPREAD = 0x9e3779b1;
+const HASH_MULTIPLIER = 0x9e3779b1;
 
 export class IdTable<Id, Item extends { readonly id: Id }> {
   #size = 0;
@@ -41,15 +41,15 @@ export class IdTable<Id, Item extends { readonly id: Id }> {
   /** Returns whether the item was present. */
   delete(id: Id): boolean {
     const slots = this.#slots;
-    const last = slots.length - 1;
+    const mask = slots.length - 1;
     let free = this.#find(id);
     if (slots[free] === undefined) return false;
     this.#size--;
     slots[free] = undefined;
     // Backward-shift deletion: move displaced items closer to their home slots.
-    for (let at = (free + 1) & last; slots[at] !== undefined; at = (at + 1) & last) {
-      const own = this.#slotOf(slots[at]!.id);
-      if (((at - own) & last) < ((at - free) & last)) continue;
+    for (let at = (free + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
+      const home = this.#computeHomeSlot(slots[at]!.id);
+      if (((at - home) & mask) < ((at - free) & mask)) continue;
       slots[free] = slots[at];
       slots[at] = undefined;
       free = at;
@@ -62,16 +62,16 @@ export class IdTable<Id, Item extends { readonly id: Id }> {
     return this.#slots.filter((item) => item !== undefined);
   }
 
-  #slotOf(id: Id): number {
-    return Math.imul(this.#hash(id), SPREAD) >>> this.#shift;
+  #computeHomeSlot(id: Id): number {
+    return Math.imul(this.#hash(id), HASH_MULTIPLIER) >>> this.#shift;
   }
 
   /** Returns the slot that holds `id`, or the free slot where it would be inserted. */
   #find(id: Id): number {
     const slots = this.#slots;
-    const last = slots.length - 1;
-    let at = this.#slotOf(id);
-    for (let item = slots[at]; item !== undefined && item.id !== id; item = slots[at]) at = (at + 1) & last;
+    const mask = slots.length - 1;
+    let at = this.#computeHomeSlot(id);
+    for (let item = slots[at]; item !== undefined && item.id !== id; item = slots[at]) at = (at + 1) & mask;
     return at;
   }
 

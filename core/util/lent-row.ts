@@ -2,7 +2,7 @@
 import { type ByteString, fromByteString } from './bytes.ts';
 
 /** A row in borrowed memory, valid until the visitor returns or reads something else from the backend. */
-export interface LentRow {
+export interface BorrowedRow {
   /** The key is `keyBytes[keyStart..keyEnd]`. */
   readonly keyBytes: Uint8Array;
   readonly keyStart: number;
@@ -13,6 +13,6 @@ export interface LentRow {
 }
 
 /** Wraps an in-memory row for callers that expect borrowed rows. */
-export function lentRow(key: ByteString, value: Uint8Array): LentRow {
+export function toBorrowedRow(key: ByteString, value: Uint8Array): BorrowedRow {
   return { keyBytes: fromByteString(key), keyStart: 0, keyEnd: key.length, valueBytes: value, valueEnd: value.length };
 }

@@ -32,9 +32,9 @@ export class Prng {
   /** Uniform integer in [0, n), without modulo bias. `n` must be an integer in 1..2^32. */
   int(n: number): number {
     assert(Number.isInteger(n) && n > 0 && n <= TWO_32, 'int(n) needs an integer n in 1..2^32');
-    const fair = TWO_32 - (TWO_32 % n);
+    const unbiasedLimit = TWO_32 - (TWO_32 % n);
     let value = this.nextUint32();
-    while (value >= fair) value = this.nextUint32();
+    while (value >= unbiasedLimit) value = this.nextUint32();
     return value % n;
   }
 

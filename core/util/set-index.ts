@@ -1,11 +1,11 @@
-const NONE: ReadonlySet<never> = new Set();
+const EMPTY_SET: ReadonlySet<never> = new Set();
 
 /** A multimap from keys to sets of items. Empty sets take no memory. */
 export class SetIndex<T> {
   readonly #sets = new Map<string, Set<T>>();
 
   get(key: string): ReadonlySet<T> {
-    return this.#sets.get(key) ?? NONE;
+    return this.#sets.get(key) ?? EMPTY_SET;
   }
 
   keys(): Iterable<string> {

@@ -1,13 +1,13 @@
 /** Quotes the arguments of suggested commands, so that they are safe to display and to paste into a shell. */
 
 /** zsh expands a word that starts with `=`. */
-const PLAIN = /^(?!=)[\w@%+=:,./-]+$/;
+const SAFE_UNQUOTED = /^(?!=)[\w@%+=:,./-]+$/;
 /** Characters that a terminal interprets, hides or displays as a space, and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}]|[^\P{Z} ]/u;
 
 /** Quotes one shell argument. A lone surrogate from U+DC80 to U+DCFF represents a byte that is not valid UTF-8. */
-export function shellWord(text: string): string {
-  if (PLAIN.test(text)) return text;
+export function quoteShellWord(text: string): string {
+  if (SAFE_UNQUOTED.test(text)) return text;
   if (UNPRINTABLE.test(text)) return `$'${text.replace(/[^ -~]|['\\]/gu, escapeCharacter)}'`;
   // fish interprets a backslash even in single quotes.
   return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
@@ -22,8 +22,8 @@ export function shell(
   ...values: readonly (string | number | readonly string[])[]
 ): string {
   const quoted = values.map((value) => {
-    if (typeof value !== 'object') return shellWord(String(value));
-    return [...(value.some((word) => word.startsWith('-')) ? ['--'] : []), ...value.map(shellWord)].join(' ');
+    if (typeof value !== 'object') return quoteShellWord(String(value));
+    return [...(value.some((word) => word.startsWith('-')) ? ['--'] : []), ...value.map(quoteShellWord)].join(' ');
   });
   return String.raw({ raw: parts }, ...quoted);
 }

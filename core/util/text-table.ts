@@ -4,32 +4,32 @@
 const CELL_WIDTH_MAX = 30;
 
 /** Formats a table as an array of lines. Cells must not contain line breaks. */
-export function tableLines(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const titles = head.map((title) => title.replaceAll('_', ' ').toUpperCase());
-  const cells = rows.map((row) => row.map(wrapped));
+export function formatTableLines(headers: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  const titles = headers.map((title) => title.replaceAll('_', ' ').toUpperCase());
+  const cells = rows.map((row) => row.map(wrapCell));
   const widths = titles.map((title, i) =>
     Math.max(title.length, ...cells.flatMap((row) => row[i]!.map((line) => line.length))),
   );
   const rule = `+${widths.map((width) => '-'.repeat(width + 2)).join('+')}+`;
-  const lines = [rule, framed(titles.map((title, i) => centred(title, widths[i]!))), rule];
+  const lines = [rule, formatRow(titles.map((title, i) => padCenter(title, widths[i]!))), rule];
   for (const row of cells) {
     const height = Math.max(...row.map((cell) => cell.length));
     for (let line = 0; line < height; line++) {
-      lines.push(framed(row.map((cell, i) => (cell[line] ?? '').padStart(widths[i]!))));
+      lines.push(formatRow(row.map((cell, i) => (cell[line] ?? '').padStart(widths[i]!))));
     }
   }
   if (rows.length > 0) lines.push(rule);
   return lines;
 }
 
-const framed = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
+const formatRow = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
 
-function centred(text: string, width: number): string {
+function padCenter(text: string, width: number): string {
   const left = Math.floor((width - text.length) / 2);
   return text.padStart(text.length + left).padEnd(width);
 }
 
-function wrapped(cell: string): string[] {
+function wrapCell(cell: string): string[] {
   const lines: string[] = [];
   let line = '';
   for (const word of cell.split(' ')) {

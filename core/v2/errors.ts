@@ -13,7 +13,7 @@ export const V2Code = {
 export type V2Code = (typeof V2Code)[keyof typeof V2Code];
 
 /** A v2 error, returned as a value. Identical on every replica. */
-export class V2Refusal {
+export class V2StoreError {
   readonly code: V2Code;
   /** UTF-8 encoded; usually the path. */
   readonly cause: ByteString;

@@ -18,7 +18,7 @@ export interface V2Node {
 }
 
 /** The result of a read or write, or an event. */
-export interface V2Answer {
+export interface V2Result {
   /** NONE for a read. */
   readonly action: (typeof V2Action.values)[keyof typeof V2Action.values];
   readonly node: V2Node;

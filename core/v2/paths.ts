@@ -5,11 +5,11 @@
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../util/bytes.ts';
 
 /** Prefix of the reserved range. */
-export const RESERVED: ByteString = '\0roster/v2/';
-const DIR: ByteString = `${RESERVED}dir`;
-const FILE: ByteString = `${RESERVED}file`;
+export const RESERVED_PREFIX: ByteString = '\0roster/v2/';
+const DIR_PREFIX: ByteString = `${RESERVED_PREFIX}dir`;
+const FILE_PREFIX: ByteString = `${RESERVED_PREFIX}file`;
 /** Records how the most recent node was deleted, when the key-value pairs alone do not show it. See record.ts. */
-export const ENDED_KEY: ByteString = `${RESERVED}ended`;
+export const LAST_DELETION_KEY: ByteString = `${RESERVED_PREFIX}ended`;
 
 export const ROOT: ByteString = '/';
 
@@ -20,19 +20,19 @@ export const DEPTH_MAX = 500;
  * Returns the marker key for directory `path`. Its subdirectories' markers sort right after it, just as its
  * descendants' keys sort after `path/`.
  */
-export function markerKey(path: ByteString): ByteString {
-  return path === ROOT ? `${DIR}/` : `${DIR}${path}/`;
+export function toMarkerKey(path: ByteString): ByteString {
+  return path === ROOT ? `${DIR_PREFIX}/` : `${DIR_PREFIX}${path}/`;
 }
 
 /** Returns the directory path for marker `key`, or `undefined` if `key` is not a marker. */
-export function markedPath(key: ByteString): ByteString | undefined {
-  if (!key.startsWith(`${DIR}/`)) return undefined;
-  return key.length === DIR.length + 1 ? ROOT : key.slice(DIR.length, -1);
+export function parseMarkerKey(key: ByteString): ByteString | undefined {
+  if (!key.startsWith(`${DIR_PREFIX}/`)) return undefined;
+  return key.length === DIR_PREFIX.length + 1 ? ROOT : key.slice(DIR_PREFIX.length, -1);
 }
 
 /** Returns the record key for file `path`. */
-export function fileKey(path: ByteString): ByteString {
-  return FILE + path;
+export function toFileRecordKey(path: ByteString): ByteString {
+  return FILE_PREFIX + path;
 }
 
 /** A half-open range. */
@@ -42,20 +42,20 @@ export interface Span {
 }
 
 /** The range of all keys under directory `path`, excluding the directory itself. */
-export function below(path: ByteString): Span {
+export function toSubtreeSpan(path: ByteString): Span {
   return path === ROOT ? { from: ROOT, to: '0' } : { from: `${path}/`, to: `${path}0` };
 }
 
 /** The range of the markers for directory `path` and all its subdirectories. */
-export function markersAt(path: ByteString): Span {
-  const { from, to } = below(path);
-  return { from: DIR + from, to: DIR + to };
+export function toMarkerSpan(path: ByteString): Span {
+  const { from, to } = toSubtreeSpan(path);
+  return { from: DIR_PREFIX + from, to: DIR_PREFIX + to };
 }
 
 /** The range of the records for all files under directory `path`. */
-export function recordsBelow(path: ByteString): Span {
-  const { from, to } = below(path);
-  return { from: FILE + from, to: FILE + to };
+export function toFileRecordSpan(path: ByteString): Span {
+  const { from, to } = toSubtreeSpan(path);
+  return { from: FILE_PREFIX + from, to: FILE_PREFIX + to };
 }
 
 /** Removes empty, `.` and `..` components, like Go's path.Clean. The result always has a leading slash. */
@@ -95,13 +95,13 @@ export function isUtf8(bytes: ByteString): boolean {
 }
 
 /** The parent directory of `path`, which must not be the root. */
-export function parentOf(path: ByteString): ByteString {
+export function getParentPath(path: ByteString): ByteString {
   const at = path.lastIndexOf('/');
   return at === 0 ? ROOT : path.slice(0, at);
 }
 
 /** Whether `path` is under directory `ancestor`, at any depth. */
-export function isBelow(path: ByteString, ancestor: ByteString): boolean {
+export function isDescendant(path: ByteString, ancestor: ByteString): boolean {
   return ancestor === ROOT ? path !== ROOT : path.startsWith(`${ancestor}/`);
 }
 
@@ -123,6 +123,6 @@ export function visitAncestors(path: ByteString, visit: (ancestor: ByteString) =
 const IN_ORDER_DIGITS = 20;
 
 /** The path of the file that a POST to directory `dir` creates at `revision`. */
-export function inOrderPath(dir: ByteString, revision: number): ByteString {
+export function buildInOrderPath(dir: ByteString, revision: number): ByteString {
   return `${dir === ROOT ? '' : dir}/${String(revision).padStart(IN_ORDER_DIGITS, '0')}`;
 }

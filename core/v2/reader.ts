@@ -9,22 +9,22 @@ import type { KvStore } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { KeyValue } from '../wire/messages.ts';
-import type { V2Refusal } from './errors.ts';
+import type { V2StoreError } from './errors.ts';
 import type { V2Node } from './node.ts';
 import {
-  below,
   DEPTH_MAX,
+  getParentPath,
   isNodeKey,
   isUtf8,
-  markedPath,
-  markerKey,
-  markersAt,
-  parentOf,
+  parseMarkerKey,
   ROOT,
   type Span,
+  toMarkerKey,
+  toMarkerSpan,
+  toSubtreeSpan,
 } from './paths.ts';
-import { dirNode, dirNodeOf, fileNode, fileRecord, type PairAt } from './record.ts';
-import { dirAt, isDir, missing, newest } from './tree.ts';
+import { createDirNode, createFileNode, deriveDirNode, type PairLookup, readFileRecord } from './record.ts';
+import { isDir, missingPathError, readDirNode, readLatestPair } from './tree.ts';
 
 export interface V2Query {
   /** A path normalized by `cleanPath`. */
@@ -34,7 +34,7 @@ export interface V2Query {
 }
 
 /** Maximum number of keys examined per step. A step takes well under a millisecond. */
-export const V2_STEP_LOOKS_MAX = 500;
+export const V2_STEP_KEYS_MAX = 500;
 const SLICE_PAIRS_MAX = 128;
 const SLICE_BYTES_MAX = 256 * 1024;
 /** Per-node memory overhead, excluding the path and value. */
@@ -48,12 +48,12 @@ export class V2Reader {
   readonly #held: HeldStore;
   readonly #store: KvStore;
   readonly #query: V2Query;
-  readonly #at: PairAt;
+  readonly #lookup: PairLookup;
   readonly #work: Iterator<void, void>;
   /** Directory nodes by path. The value is undefined if a file has that name. */
   readonly #dirs = new Map<ByteString, V2Node | undefined>();
-  #node: V2Node | V2Refusal | undefined;
-  #looks = 0;
+  #node: V2Node | V2StoreError | undefined;
+  #keysExamined = 0;
   #done = false;
 
   constructor(source: StoreSource, query: V2Query) {
@@ -61,7 +61,7 @@ export class V2Reader {
     this.#store = this.#held.store;
     this.#query = query;
     this.revision = this.#held.revision;
-    this.#at = (key) => this.#pair(key);
+    this.#lookup = (key) => this.#readPair(key);
     this.#work = this.#read();
   }
 
@@ -70,7 +70,7 @@ export class V2Reader {
   }
 
   /** The node, or the error. Valid only when {@link done}. */
-  get node(): V2Node | V2Refusal {
+  get node(): V2Node | V2StoreError {
     assert(this.#done, 'the node is there when it has been read');
     return this.#node!;
   }
@@ -78,9 +78,9 @@ export class V2Reader {
   /** Runs one step. Fails if a snapshot has replaced the state being read. */
   step(): RosterError | undefined {
     if (this.#done) return undefined;
-    const replaced = this.#held.replaced();
-    if (replaced !== undefined) return replaced;
-    this.#looks = 0;
+    const error = this.#held.checkReplaced();
+    if (error !== undefined) return error;
+    this.#keysExamined = 0;
     if (this.#work.next().done === true) this.close();
     else this.#held.hold();
     return undefined;
@@ -89,22 +89,22 @@ export class V2Reader {
   /** Must be called if the read is abandoned. */
   close(): void {
     this.#done = true;
-    this.#held.letGo();
+    this.#held.release();
   }
 
   *#read(): Generator<void, void> {
     const { path, sorted } = this.#query;
-    const pair = path === ROOT ? undefined : newest(this.#store, path);
-    if (pair !== undefined) this.#node = this.#file(pair);
-    else if (!isDir(this.#store, path)) this.#node = missing(this.#store, path, this.revision);
+    const pair = path === ROOT ? undefined : readLatestPair(this.#store, path);
+    if (pair !== undefined) this.#node = this.#readFileNode(pair);
+    else if (!isDir(this.#store, path)) this.#node = missingPathError(this.#store, path, this.revision);
     else {
-      const node = dirAt(this.#store, path);
+      const node = readDirNode(this.#store, path);
       node.nodes = [];
       this.#node = node;
       this.#dirs.set(path, node);
       yield* this.#readMarkers();
       yield* this.#readKeys();
-      if (sorted) for (const dir of this.#dirs.values()) dir?.nodes?.sort(byPath);
+      if (sorted) for (const dir of this.#dirs.values()) dir?.nodes?.sort(compareByPath);
     }
   }
 
@@ -112,33 +112,33 @@ export class V2Reader {
 
   *#readMarkers(): Generator<void, void> {
     const { path, recursive } = this.#query;
-    const { to } = markersAt(path);
-    let from: ByteString | undefined = `${markersAt(path).from}\0`;
+    const { to } = toMarkerSpan(path);
+    let from: ByteString | undefined = `${toMarkerSpan(path).from}\0`;
     while (from !== undefined) {
       const slice: ReturnType<KvStore['slice']> = this.#slice({ from, to }, recursive ? SLICE_PAIRS_MAX : 1);
       from = slice.next;
       for (const pair of slice.kvs) {
-        const marked = markedPath(pair.key);
-        if (marked === undefined || !isNodeKey(marked)) continue;
-        const hidden = hiddenOn(path, marked);
+        const dirPath = parseMarkerKey(pair.key);
+        if (dirPath === undefined || !isNodeKey(dirPath)) continue;
+        const hidden = findFirstHidden(path, dirPath);
         if (recursive && hidden === undefined) {
-          this.#dir(marked);
+          this.#ensureDir(dirPath);
           continue;
         }
-        const passed = recursive ? hidden! : childOn(path, marked);
-        if (passed !== hidden) this.#dir(passed);
+        const skippedDir = recursive ? hidden! : findDirectChild(path, dirPath);
+        if (skippedDir !== hidden) this.#ensureDir(skippedDir);
         // Seek past this directory. Any later entries in this slice are read again.
-        const next = `${markerKey(passed).slice(0, -1)}0`;
+        const next = `${toMarkerKey(skippedDir).slice(0, -1)}0`;
         from = next < to ? next : undefined;
         break;
       }
-      if (this.#looks >= V2_STEP_LOOKS_MAX) yield;
+      if (this.#keysExamined >= V2_STEP_KEYS_MAX) yield;
     }
   }
 
   *#readKeys(): Generator<void, void> {
     const { path, recursive } = this.#query;
-    const { from: first, to } = below(path);
+    const { from: first, to } = toSubtreeSpan(path);
     let from: ByteString | undefined = first;
     let pairs = recursive ? SLICE_PAIRS_MAX : 1;
     while (from !== undefined) {
@@ -146,36 +146,36 @@ export class V2Reader {
       from = slice.next;
       pairs = Math.min(2 * pairs, SLICE_PAIRS_MAX);
       for (const pair of slice.kvs) {
-        const jump = this.#key(pair);
-        if (jump === undefined) continue;
+        const seekTo = this.#visitKey(pair);
+        if (seekTo === undefined) continue;
         // Any later entries in this slice are read again after the seek. Skipping a directory takes one or two steps.
-        from = jump < to ? jump : undefined;
+        from = seekTo < to ? seekTo : undefined;
         if (!recursive) pairs = 1;
         break;
       }
-      if (this.#looks >= V2_STEP_LOOKS_MAX) yield;
+      if (this.#keysExamined >= V2_STEP_KEYS_MAX) yield;
     }
   }
 
   /** Handles one key. Returns the key to seek to, or undefined to continue with the next key. */
-  #key(pair: KeyValue): ByteString | undefined {
+  #visitKey(pair: KeyValue): ByteString | undefined {
     const { path, recursive } = this.#query;
     const { key } = pair;
     // Use only the part of the key that is a valid path. For a key with empty components, only the preceding
     // directories are visible.
-    const shown = shownPart(key, below(path).from.length);
-    if (shown === undefined) return undefined;
-    const hidden = hiddenOn(path, shown);
+    const visiblePath = findVisiblePrefix(key, toSubtreeSpan(path).from.length);
+    if (visiblePath === undefined) return undefined;
+    const hidden = findFirstHidden(path, visiblePath);
     if (!recursive) {
-      const child = childOn(path, shown);
-      if (child !== hidden && child !== key) this.#dir(child);
-      else if (child !== hidden) this.#add(this.#file(pair));
+      const child = findDirectChild(path, visiblePath);
+      if (child !== hidden && child !== key) this.#ensureDir(child);
+      else if (child !== hidden) this.#add(this.#readFileNode(pair));
       return child === key ? undefined : `${child}0`;
     }
-    const dir = hidden !== undefined ? parentOf(hidden) : shown === key ? parentOf(key) : shown;
-    const parent = this.#dir(dir);
+    const dir = hidden !== undefined ? getParentPath(hidden) : visiblePath === key ? getParentPath(key) : visiblePath;
+    const parent = this.#ensureDir(dir);
     if (hidden !== undefined) return hidden === key ? undefined : `${hidden}0`;
-    if (shown === key && parent !== undefined) this.#add(this.#file(pair));
+    if (visiblePath === key && parent !== undefined) this.#add(this.#readFileNode(pair));
     return undefined;
   }
 
@@ -183,11 +183,11 @@ export class V2Reader {
    * Finds or creates the node for directory `path` under the requested directory, including intermediate directories.
    * Returns undefined if any of them is a file.
    */
-  #dir(path: ByteString): V2Node | undefined {
+  #ensureDir(path: ByteString): V2Node | undefined {
     if (this.#dirs.has(path)) return this.#dirs.get(path);
-    const parent = this.#dir(parentOf(path));
-    const isFree = parent !== undefined && this.#at(path) === undefined;
-    const node = isFree ? this.#dirNode(path) : undefined;
+    const parent = this.#ensureDir(getParentPath(path));
+    const isFree = parent !== undefined && this.#lookup(path) === undefined;
+    const node = isFree ? this.#readDirNode(path) : undefined;
     this.#dirs.set(path, node);
     if (node === undefined) return undefined;
     if (this.#query.recursive) node.nodes = [];
@@ -195,50 +195,50 @@ export class V2Reader {
     return node;
   }
 
-  #dirNode(path: ByteString): V2Node {
+  #readDirNode(path: ByteString): V2Node {
     this.bytes += path.length + NODE_BYTES;
-    const marker = this.#at(markerKey(path));
-    if (marker !== undefined) return dirNodeOf(path, marker, undefined);
-    const { kvs } = this.#slice(below(path), 1);
-    return kvs.length === 0 ? dirNode(path, 0) : dirNodeOf(path, undefined, kvs[0]);
+    const marker = this.#lookup(toMarkerKey(path));
+    if (marker !== undefined) return deriveDirNode(path, marker, undefined);
+    const { kvs } = this.#slice(toSubtreeSpan(path), 1);
+    return kvs.length === 0 ? createDirNode(path, 0) : deriveDirNode(path, undefined, kvs[0]);
   }
 
   #add(node: V2Node): void {
-    this.#dirs.get(parentOf(node.path))!.nodes!.push(node);
+    this.#dirs.get(getParentPath(node.path))!.nodes!.push(node);
   }
 
-  #file(pair: KeyValue): V2Node {
+  #readFileNode(pair: KeyValue): V2Node {
     this.bytes += pair.key.length + pair.value.length + NODE_BYTES;
-    return fileNode(pair, fileRecord(this.#at, pair));
+    return createFileNode(pair, readFileRecord(this.#lookup, pair));
   }
 
   /**
    * `at` does not return compacted pairs, but compaction has been paused since the read began, so `slice` can still
    * find them.
    */
-  #pair(key: ByteString): KeyValue | undefined {
+  #readPair(key: ByteString): KeyValue | undefined {
     const { revision } = this;
     if (revision >= this.#store.compactRevision) return this.#store.at(key, revision);
     return this.#store.slice(key, `${key}\0`, revision, { pairs: 1, bytes: 1, looks: 1 }).kvs[0];
   }
 
   #slice({ from, to }: Span, pairs: number): ReturnType<KvStore['slice']> {
-    const looks = V2_STEP_LOOKS_MAX;
+    const looks = V2_STEP_KEYS_MAX;
     const slice = this.#store.slice(from, to, this.revision, { pairs, bytes: SLICE_BYTES_MAX, looks });
     // The store examines keys that did not exist at the revision but does not count them, so assume the worst case.
-    this.#looks += slice.kvs.length < pairs && slice.next !== undefined ? looks : slice.kvs.length + 1;
+    this.#keysExamined += slice.kvs.length < pairs && slice.next !== undefined ? looks : slice.kvs.length + 1;
     return slice;
   }
 }
 
 /** Returns the direct child of `path` that is or contains `descendant`. */
-function childOn(path: ByteString, descendant: ByteString): ByteString {
+function findDirectChild(path: ByteString, descendant: ByteString): ByteString {
   const at = descendant.indexOf('/', path === ROOT ? 1 : path.length + 1);
   return at < 0 ? descendant : descendant.slice(0, at);
 }
 
 /** Returns the first hidden node between `path` and `descendant`. */
-function hiddenOn(path: ByteString, descendant: ByteString): ByteString | undefined {
+function findFirstHidden(path: ByteString, descendant: ByteString): ByteString | undefined {
   const at = descendant.indexOf('/_', path === ROOT ? 0 : path.length);
   if (at < 0) return undefined;
   const end = descendant.indexOf('/', at + 1);
@@ -246,23 +246,23 @@ function hiddenOn(path: ByteString, descendant: ByteString): ByteString | undefi
 }
 
 /** Returns the longest prefix of `key` that is a valid node path, or undefined if it does not extend past `start`. */
-function shownPart(key: ByteString, start: number): ByteString | undefined {
+function findVisiblePrefix(key: ByteString, start: number): ByteString | undefined {
   if (isNodeKey(key)) return key;
   let end = start;
   for (let depth = 0; depth < DEPTH_MAX; depth++) {
     const from = end === start ? start : end + 1;
     const slash = key.indexOf('/', from);
     // Without a slash after it, this component would be a file.
-    if (slash < 0 || !isName(key.slice(from, slash))) break;
+    if (slash < 0 || !isValidComponent(key.slice(from, slash))) break;
     end = slash;
   }
   return end === start || !isNodeKey(key.slice(0, end)) ? undefined : key.slice(0, end);
 }
 
-function isName(name: ByteString): boolean {
+function isValidComponent(name: ByteString): boolean {
   return name !== '' && name !== '.' && name !== '..' && isUtf8(name);
 }
 
-function byPath(a: V2Node, b: V2Node): number {
+function compareByPath(a: V2Node, b: V2Node): number {
   return a.path < b.path ? -1 : 1;
 }

@@ -12,16 +12,16 @@ import { decode, encode } from '../wire/binary.ts';
 import type { KeyValue } from '../wire/messages.ts';
 import { V2Action, V2Record } from '../wire/stored.ts';
 import type { V2Node } from './node.ts';
-import { ENDED_KEY, fileKey } from './paths.ts';
+import { LAST_DELETION_KEY, toFileRecordKey } from './paths.ts';
 
 /** Looks up a key-value pair, either at the latest revision or at a fixed one. */
-export type PairAt = (key: ByteString) => KeyValue | undefined;
+export type PairLookup = (key: ByteString) => KeyValue | undefined;
 
-export function pairsAt(store: Pick<KvStore, 'at'>, revision: number): PairAt {
+export function createPairLookup(store: Pick<KvStore, 'at'>, revision: number): PairLookup {
   return (key) => store.at(key, revision);
 }
 
-export function recordValue(record: V2Record): Uint8Array {
+export function encodeRecord(record: V2Record): Uint8Array {
   return encode(V2Record, record);
 }
 
@@ -36,25 +36,25 @@ export function readRecord(pair: KeyValue | undefined): V2Record | undefined {
 }
 
 /** Returns the record for the write that produced `pair`, or `undefined` if it was a plain v2 or v3 set. */
-export function fileRecord(at: PairAt, pair: KeyValue): V2Record | undefined {
-  const record = at(fileKey(pair.key));
+export function readFileRecord(lookup: PairLookup, pair: KeyValue): V2Record | undefined {
+  const record = lookup(toFileRecordKey(pair.key));
   return record?.mod_revision === pair.mod_revision ? readRecord(record) : undefined;
 }
 
 /** Returns the record of a node deletion at `revision`, if there is one. */
-export function endedAt(store: Pick<KvStore, 'at'>, revision: number): V2Record | undefined {
-  const pair = store.at(ENDED_KEY, revision);
+export function readDeletionRecord(store: Pick<KvStore, 'at'>, revision: number): V2Record | undefined {
+  const pair = store.at(LAST_DELETION_KEY, revision);
   return pair?.mod_revision === revision ? readRecord(pair) : undefined;
 }
 
-export function fileNode(pair: KeyValue, record: V2Record | undefined): V2Node {
-  const known = record !== undefined && record.lease === pair.lease;
+export function createFileNode(pair: KeyValue, record: V2Record | undefined): V2Node {
+  const hasV2Expiry = record !== undefined && record.lease === pair.lease;
   return {
     path: pair.key,
     value: pair.value,
     dir: false,
-    expiresMs: known ? record.expires_ms : 0,
-    lease: known ? 0n : pair.lease,
+    expiresMs: hasV2Expiry ? record.expires_ms : 0,
+    lease: hasV2Expiry ? 0n : pair.lease,
     modified: pair.mod_revision,
     created: record === undefined || record.created === 0 ? pair.mod_revision : record.created,
   };
@@ -64,7 +64,7 @@ export function fileNode(pair: KeyValue, record: V2Record | undefined): V2Node {
  * `created` is both the createdIndex and the modifiedIndex, because changing a directory's contents or TTL does not
  * modify it.
  */
-export function dirNode(path: ByteString, created: number, expiresMs = 0): V2Node {
+export function createDirNode(path: ByteString, created: number, expiresMs = 0): V2Node {
   return { path, value: undefined, dir: true, expiresMs, lease: 0n, modified: created, created };
 }
 
@@ -72,13 +72,13 @@ export function dirNode(path: ByteString, created: number, expiresMs = 0): V2Nod
  * Builds a directory node from `marker`. Without a marker, the directory dates from `first`, the first key-value pair
  * under it.
  */
-export function dirNodeOf(path: ByteString, marker: KeyValue | undefined, first: KeyValue | undefined): V2Node {
-  if (marker === undefined) return dirNode(path, first?.create_revision ?? 0);
+export function deriveDirNode(path: ByteString, marker: KeyValue | undefined, first: KeyValue | undefined): V2Node {
+  if (marker === undefined) return createDirNode(path, first?.create_revision ?? 0);
   const record = readRecord(marker);
-  return dirNode(path, marker.create_revision, record?.lease === marker.lease ? record.expires_ms : 0);
+  return createDirNode(path, marker.create_revision, record?.lease === marker.lease ? record.expires_ms : 0);
 }
 
-export function emptyRecord(action: number = V2Action.values.NONE): V2Record {
+export function createEmptyRecord(action: number = V2Action.values.NONE): V2Record {
   return {
     action,
     created: 0,

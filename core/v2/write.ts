@@ -11,21 +11,28 @@ import { assert } from '../util/assert.ts';
 import { type ByteString, bytesEqual, EMPTY_BYTES, toByteString } from '../util/bytes.ts';
 import type { KeyValue } from '../wire/messages.ts';
 import { V2Action, V2Op, type V2Record, type V2Request } from '../wire/stored.ts';
-import { V2Code, V2Refusal } from './errors.ts';
-import type { V2Answer, V2Node } from './node.ts';
+import { V2Code, V2StoreError } from './errors.ts';
+import type { V2Node, V2Result } from './node.ts';
 import {
-  below,
-  ENDED_KEY,
-  fileKey,
-  inOrderPath,
-  markedPath,
-  markerKey,
-  markersAt,
+  buildInOrderPath,
+  LAST_DELETION_KEY,
+  parseMarkerKey,
   ROOT,
-  recordsBelow,
+  toFileRecordKey,
+  toFileRecordSpan,
+  toMarkerKey,
+  toMarkerSpan,
+  toSubtreeSpan,
 } from './paths.ts';
-import { dirNode, emptyRecord, fileNode, fileRecord, readRecord, recordValue } from './record.ts';
-import { dirAt, hasBelow, isDir, missing, newest, unmarkedAncestors } from './tree.ts';
+import {
+  createDirNode,
+  createEmptyRecord,
+  createFileNode,
+  encodeRecord,
+  readFileRecord,
+  readRecord,
+} from './record.ts';
+import { findUnmarkedAncestors, hasDescendants, isDir, missingPathError, readDirNode, readLatestPair } from './tree.ts';
 
 const { SET, CREATE, UPDATE, COMPARE_AND_SWAP, DELETE, COMPARE_AND_DELETE, NONE, EXPIRE } = V2Action.values;
 const LEASE_ID_MAX = 2n ** 63n - 1n;
@@ -39,18 +46,18 @@ export interface V2State {
  * `entryId` is the request ID, from which the lease ID is derived. In addition to v2 errors, this may fail with
  * LeaseTTLTooLarge.
  */
-export function applyV2(state: V2State, request: V2Request, entryId: bigint): V2Answer | V2Refusal | RosterError {
-  return new Write(state, request, entryId).run();
+export function applyV2(state: V2State, request: V2Request, entryId: bigint): V2Result | V2StoreError | RosterError {
+  return new V2WriteOperation(state, request, entryId).run();
 }
 
 /** An existing node and its lease. */
-interface Found {
+interface ExistingNode {
   readonly node: V2Node;
   /** The lease that v2 created for the node. */
   readonly lease: bigint;
 }
 
-class Write {
+class V2WriteOperation {
   readonly #store: KvStore;
   readonly #lessor: Lessor;
   readonly #request: V2Request;
@@ -66,11 +73,11 @@ class Write {
     this.#index = store.revision;
   }
 
-  run(): V2Answer | V2Refusal | RosterError {
+  run(): V2Result | V2StoreError | RosterError {
     const { op, path } = this.#request;
     const { values } = V2Op;
-    if (op === values.POST) return this.#create(inOrderPath(path, this.#index + 1));
-    if (path === ROOT) return this.#ofRoot();
+    if (op === values.POST) return this.#create(buildInOrderPath(path, this.#index + 1));
+    if (path === ROOT) return this.#rejectRootWrite();
     if (op === values.SET) return this.#set();
     if (op === values.CREATE) return this.#create(path);
     if (op === values.UPDATE) return this.#update();
@@ -80,91 +87,91 @@ class Write {
     return this.#compareAndDelete();
   }
 
-  #ofRoot(): V2Refusal {
+  #rejectRootWrite(): V2StoreError {
     // For compare-and-delete, etcd checks for a directory before it checks for the root.
-    if (this.#request.op === V2Op.values.COMPARE_AND_DELETE) return this.#refuse(V2Code.NOT_FILE, ROOT);
-    return this.#refuse(V2Code.ROOT_READ_ONLY, ROOT);
+    if (this.#request.op === V2Op.values.COMPARE_AND_DELETE) return this.#createError(V2Code.NOT_FILE, ROOT);
+    return this.#createError(V2Code.ROOT_READ_ONLY, ROOT);
   }
 
   // ---- writes
 
-  #set(): V2Answer | V2Refusal | RosterError {
+  #set(): V2Result | V2StoreError | RosterError {
     const { path, refresh, dir, value } = this.#request;
     const found = this.#find(path);
-    if (found === undefined && refresh) return missing(this.#store, path, this.#index);
-    if (found?.node.dir === true) return this.#refuse(V2Code.NOT_FILE, path);
+    if (found === undefined && refresh) return missingPathError(this.#store, path, this.#index);
+    if (found?.node.dir === true) return this.#createError(V2Code.NOT_FILE, path);
     return this.#put(path, SET, dir, refresh ? (found!.node.value ?? EMPTY_BYTES) : value, found);
   }
 
-  #create(path: ByteString): V2Answer | V2Refusal | RosterError {
+  #create(path: ByteString): V2Result | V2StoreError | RosterError {
     const found = this.#find(path);
-    if (found !== undefined) return this.#refuse(V2Code.NODE_EXIST, path);
+    if (found !== undefined) return this.#createError(V2Code.NODE_EXIST, path);
     return this.#put(path, CREATE, this.#request.dir, this.#request.value, undefined);
   }
 
-  #update(): V2Answer | V2Refusal | RosterError {
+  #update(): V2Result | V2StoreError | RosterError {
     const { path, value, refresh } = this.#request;
     const found = this.#find(path);
-    if (found === undefined) return missing(this.#store, path, this.#index);
-    if (found.node.dir && value.length > 0) return this.#refuse(V2Code.NOT_FILE, path);
-    const kept = refresh && !found.node.dir ? found.node.value! : value;
-    return this.#put(path, UPDATE, found.node.dir, kept, found);
+    if (found === undefined) return missingPathError(this.#store, path, this.#index);
+    if (found.node.dir && value.length > 0) return this.#createError(V2Code.NOT_FILE, path);
+    const newValue = refresh && !found.node.dir ? found.node.value! : value;
+    return this.#put(path, UPDATE, found.node.dir, newValue, found);
   }
 
-  #compareAndSwap(): V2Answer | V2Refusal | RosterError {
+  #compareAndSwap(): V2Result | V2StoreError | RosterError {
     const { path, value, refresh } = this.#request;
-    const found = this.#compared();
-    if (found instanceof V2Refusal) return found;
+    const found = this.#findAndCompare();
+    if (found instanceof V2StoreError) return found;
     return this.#put(path, COMPARE_AND_SWAP, false, refresh ? found.node.value! : value, found);
   }
 
-  #compareAndDelete(): V2Answer | V2Refusal {
-    const found = this.#compared();
-    return found instanceof V2Refusal ? found : this.#end(COMPARE_AND_DELETE, found);
+  #compareAndDelete(): V2Result | V2StoreError {
+    const found = this.#findAndCompare();
+    return found instanceof V2StoreError ? found : this.#deleteNode(COMPARE_AND_DELETE, found);
   }
 
-  #delete(): V2Answer | V2Refusal {
+  #delete(): V2Result | V2StoreError {
     const { path, dir, recursive } = this.#request;
     const found = this.#find(path);
-    if (found === undefined) return missing(this.#store, path, this.#index);
+    if (found === undefined) return missingPathError(this.#store, path, this.#index);
     if (found.node.dir) {
-      if (!dir && !recursive) return this.#refuse(V2Code.NOT_FILE, path);
-      if (!recursive && hasBelow(this.#store, path)) return this.#refuse(V2Code.DIR_NOT_EMPTY, path);
+      if (!dir && !recursive) return this.#createError(V2Code.NOT_FILE, path);
+      if (!recursive && hasDescendants(this.#store, path)) return this.#createError(V2Code.DIR_NOT_EMPTY, path);
     }
-    return this.#end(DELETE, found);
+    return this.#deleteNode(DELETE, found);
   }
 
   // ---- lookup
 
-  #find(path: ByteString): Found | undefined {
-    const pair = newest(this.#store, path);
+  #find(path: ByteString): ExistingNode | undefined {
+    const pair = readLatestPair(this.#store, path);
     if (pair !== undefined) {
-      const record = fileRecord((key) => newest(this.#store, key), pair);
-      return { node: fileNode(pair, record), lease: record?.lease === pair.lease ? pair.lease : 0n };
+      const record = readFileRecord((key) => readLatestPair(this.#store, key), pair);
+      return { node: createFileNode(pair, record), lease: record?.lease === pair.lease ? pair.lease : 0n };
     }
     if (!isDir(this.#store, path)) return undefined;
-    const marker = newest(this.#store, markerKey(path));
+    const marker = readLatestPair(this.#store, toMarkerKey(path));
     const lease = readRecord(marker)?.lease ?? 0n;
-    return { node: dirAt(this.#store, path), lease: lease === marker?.lease ? lease : 0n };
+    return { node: readDirNode(this.#store, path), lease: lease === marker?.lease ? lease : 0n };
   }
 
-  #compared(): Found | V2Refusal {
+  #findAndCompare(): ExistingNode | V2StoreError {
     const { path, prev_value: value, prev_index: index } = this.#request;
     const found = this.#find(path);
-    if (found === undefined) return missing(this.#store, path, this.#index);
-    if (found.node.dir) return this.#refuse(V2Code.NOT_FILE, path);
+    if (found === undefined) return missingPathError(this.#store, path, this.#index);
+    if (found.node.dir) return this.#createError(V2Code.NOT_FILE, path);
     const actual = found.node.value!;
     const sameValue = value.length === 0 || bytesEqual(value, actual);
     const sameIndex = index === 0n || index === BigInt(found.node.modified);
     if (sameValue && sameIndex) return found;
-    const ofValue = `[${toByteString(value)} != ${toByteString(actual)}]`;
-    const ofIndex = `[${index} != ${found.node.modified}]`;
-    const cause = sameValue ? ofIndex : sameIndex ? ofValue : `${ofValue} ${ofIndex}`;
-    return this.#refuse(V2Code.TEST_FAILED, cause);
+    const valueMismatch = `[${toByteString(value)} != ${toByteString(actual)}]`;
+    const indexMismatch = `[${index} != ${found.node.modified}]`;
+    const cause = sameValue ? indexMismatch : sameIndex ? valueMismatch : `${valueMismatch} ${indexMismatch}`;
+    return this.#createError(V2Code.TEST_FAILED, cause);
   }
 
-  #refuse(code: V2Code, cause: ByteString): V2Refusal {
-    return new V2Refusal(code, cause, this.#index);
+  #createError(code: V2Code, cause: ByteString): V2StoreError {
+    return new V2StoreError(code, cause, this.#index);
   }
 
   // ---- mutations
@@ -175,12 +182,12 @@ class Write {
     action: typeof SET | typeof CREATE | typeof UPDATE | typeof COMPARE_AND_SWAP,
     dir: boolean,
     value: Uint8Array,
-    found: Found | undefined,
-  ): V2Answer | V2Refusal | RosterError {
+    found: ExistingNode | undefined,
+  ): V2Result | V2StoreError | RosterError {
     // The ancestors of an existing node exist, but may lack markers if v3 clients created it. A set adds them.
-    const unmarked = found === undefined || action === SET ? unmarkedAncestors(this.#store, path, this.#index) : [];
-    if (unmarked instanceof V2Refusal) return unmarked;
-    const lease = this.#grant();
+    const unmarked = found === undefined || action === SET ? findUnmarkedAncestors(this.#store, path, this.#index) : [];
+    if (unmarked instanceof V2StoreError) return unmarked;
+    const lease = this.#grantLease();
     if (lease instanceof RosterError) return lease;
     const { time_ms, ttl, has_ttl } = this.#request;
     // A new node always notifies watchers.
@@ -189,34 +196,34 @@ class Write {
     const keepsCreated = action === UPDATE || action === COMPARE_AND_SWAP;
     const revision = this.#index + 1;
     const created = keepsCreated ? found!.node.created : revision;
-    const record = () => recordValue({ ...emptyRecord(action), created, expires_ms, lease, time_ms, refresh });
+    const record = () => encodeRecord({ ...createEmptyRecord(action), created, expires_ms, lease, time_ms, refresh });
     const writer = this.#store.write();
-    for (const ancestor of unmarked) writer.put(markerKey(ancestor), MARKER, 0n);
+    for (const ancestor of unmarked) writer.put(toMarkerKey(ancestor), IMPLICIT_DIR_MARKER, 0n);
     if (dir) {
       if (found?.node.dir === false) this.#deleteFile(writer, path);
-      writer.put(markerKey(path), record(), lease);
+      writer.put(toMarkerKey(path), record(), lease);
     } else {
       writer.put(path, value, lease);
-      const plain = action === SET && !has_ttl && (found?.node.expiresMs ?? 0) === 0;
-      if (!plain) writer.put(fileKey(path), record(), 0n);
-      else if (writer.meta(fileKey(path)) !== undefined) writer.deleteRange(fileKey(path), '');
+      const isPlainSet = action === SET && !has_ttl && (found?.node.expiresMs ?? 0) === 0;
+      if (!isPlainSet) writer.put(toFileRecordKey(path), record(), 0n);
+      else if (writer.meta(toFileRecordKey(path)) !== undefined) writer.deleteRange(toFileRecordKey(path), '');
     }
     writer.end();
-    dropLease(this.#lessor, found?.lease ?? 0n);
+    revokeLeaseIfUnused(this.#lessor, found?.lease ?? 0n);
     const node = dir
-      ? { ...dirNode(path, created, expires_ms), modified: revision }
+      ? { ...createDirNode(path, created, expires_ms), modified: revision }
       : { path, value, dir, expiresMs: expires_ms, lease: 0n, modified: revision, created };
-    return this.#answer(action, node, found?.node);
+    return this.#createResult(action, node, found?.node);
   }
 
   /** Deletes the node. A directory is deleted recursively. */
-  #end(action: typeof DELETE | typeof COMPARE_AND_DELETE, { node, lease }: Found): V2Answer {
+  #deleteNode(action: typeof DELETE | typeof COMPARE_AND_DELETE, { node, lease }: ExistingNode): V2Result {
     const { time_ms } = this.#request;
-    const record = { ...endRecord(action, node), time_ms };
-    const plain = action === DELETE && !node.dir && node.expiresMs === 0;
-    const leases = removeNode(this.#store, node, plain ? undefined : record);
-    for (const each of [lease, ...leases]) dropLease(this.#lessor, each);
-    return this.#answer(
+    const record = { ...createDeletionRecord(action, node), time_ms };
+    const isPlainDelete = action === DELETE && !node.dir && node.expiresMs === 0;
+    const leases = removeNode(this.#store, node, isPlainDelete ? undefined : record);
+    for (const leaseId of [lease, ...leases]) revokeLeaseIfUnused(this.#lessor, leaseId);
+    return this.#createResult(
       action,
       { ...node, value: undefined, expiresMs: 0, lease: 0n, modified: this.#index + 1 },
       node,
@@ -225,11 +232,11 @@ class Write {
 
   #deleteFile(writer: KvWriter, path: ByteString): void {
     writer.deleteRange(path, '');
-    writer.deleteRange(fileKey(path), '');
+    writer.deleteRange(toFileRecordKey(path), '');
   }
 
   /** Grants a lease for the node. Returns 0n if the node has no TTL. */
-  #grant(): bigint | RosterError {
+  #grantLease(): bigint | RosterError {
     const { has_ttl, ttl } = this.#request;
     if (!has_ttl) return 0n;
     let id = this.#entryId & LEASE_ID_MAX;
@@ -238,17 +245,17 @@ class Write {
     return granted instanceof RosterError ? granted : id;
   }
 
-  #answer(action: V2Answer['action'], node: V2Node, prevNode: V2Node | undefined): V2Answer {
+  #createResult(action: V2Result['action'], node: V2Node, prevNode: V2Node | undefined): V2Result {
     const { refresh, time_ms: timeMs } = this.#request;
     return { action, node, prevNode, refresh: refresh && prevNode !== undefined, index: this.#index + 1, timeMs };
   }
 }
 
 /** The marker value for an implicitly created directory. */
-const MARKER: Uint8Array = recordValue(emptyRecord(NONE));
+const IMPLICIT_DIR_MARKER: Uint8Array = encodeRecord(createEmptyRecord(NONE));
 
-function endRecord(action: number, { path, dir, created, modified, expiresMs }: V2Node): V2Record {
-  return { ...emptyRecord(action), path, dir, created, modified, expires_ms: expiresMs };
+function createDeletionRecord(action: number, { path, dir, created, modified, expiresMs }: V2Node): V2Record {
+  return { ...createEmptyRecord(action), path, dir, created, modified, expires_ms: expiresMs };
 }
 
 /**
@@ -258,13 +265,13 @@ function endRecord(action: number, { path, dir, created, modified, expiresMs }: 
 function removeNode(
   store: KvStore,
   { path, dir }: V2Node,
-  how: V2Record | undefined,
+  deletion: V2Record | undefined,
   keys: readonly ByteString[] = [],
 ): bigint[] {
-  const spans = dir ? [below(path), markersAt(path), recordsBelow(path)] : [];
+  const spans = dir ? [toSubtreeSpan(path), toMarkerSpan(path), toFileRecordSpan(path)] : [];
   const leases: bigint[] = [];
   for (const { from, to } of spans.slice(1)) {
-    for (const pair of pairsIn(store, from, to)) {
+    for (const pair of listPairs(store, from, to)) {
       const lease = readRecord(pair)?.lease ?? 0n;
       if (lease !== 0n) leases.push(lease);
     }
@@ -272,16 +279,16 @@ function removeNode(
   const writer = store.write();
   if (!dir) {
     writer.deleteRange(path, '');
-    writer.deleteRange(fileKey(path), '');
+    writer.deleteRange(toFileRecordKey(path), '');
   }
   for (const { from, to } of spans) writer.deleteRange(from, to);
   for (const key of keys) writer.deleteRange(key, '');
-  if (how !== undefined) writer.put(ENDED_KEY, recordValue(how), 0n);
+  if (deletion !== undefined) writer.put(LAST_DELETION_KEY, encodeRecord(deletion), 0n);
   writer.end();
   return leases;
 }
 
-function pairsIn(store: KvStore, from: ByteString, to: ByteString): KeyValue[] {
+function listPairs(store: KvStore, from: ByteString, to: ByteString): KeyValue[] {
   const result = store.range(from, to);
   assert(typeof result !== 'string', 'the latest revision can always be read');
   return result.kvs;
@@ -294,15 +301,15 @@ function pairsIn(store: KvStore, from: ByteString, to: ByteString): KeyValue[] {
  * clients expect, with a directory taking its subtree with it. Returns `undefined` for any other lease, which deletes
  * only its own keys.
  */
-export function leasedNode(store: KvStore, id: bigint, keys: Iterable<ByteString>): V2Node | undefined {
+export function findLeasedNode(store: KvStore, id: bigint, keys: Iterable<ByteString>): V2Node | undefined {
   for (const key of keys) {
-    const dir = markedPath(key);
+    const dir = parseMarkerKey(key);
     if (dir !== undefined) {
-      if (readRecord(newest(store, key))?.lease === id) return dirAt(store, dir);
-    } else if (store.meta(fileKey(key)) !== undefined) {
-      const pair = newest(store, key);
-      const record = pair === undefined ? undefined : fileRecord((at) => newest(store, at), pair);
-      if (pair !== undefined && record?.lease === id) return fileNode(pair, record);
+      if (readRecord(readLatestPair(store, key))?.lease === id) return readDirNode(store, dir);
+    } else if (store.meta(toFileRecordKey(key)) !== undefined) {
+      const pair = readLatestPair(store, key);
+      const record = pair === undefined ? undefined : readFileRecord((at) => readLatestPair(store, at), pair);
+      if (pair !== undefined && record?.lease === id) return createFileNode(pair, record);
     }
   }
   return undefined;
@@ -313,13 +320,13 @@ export function leasedNode(store: KvStore, id: bigint, keys: Iterable<ByteString
  * revoked.
  */
 export function expireNode({ store, lessor }: V2State, node: V2Node, keys: readonly ByteString[]): void {
-  const record = { ...endRecord(EXPIRE, node), time_ms: node.expiresMs };
-  for (const lease of removeNode(store, node, record, keys)) dropLease(lessor, lease);
+  const record = { ...createDeletionRecord(EXPIRE, node), time_ms: node.expiresMs };
+  for (const lease of removeNode(store, node, record, keys)) revokeLeaseIfUnused(lessor, lease);
 }
 
 /** Revokes a lease whose node was deleted or given a new lease, unless a v3 client has attached a key to it. */
-function dropLease(lessor: Lessor, lease: bigint): void {
+function revokeLeaseIfUnused(lessor: Lessor, lease: bigint): void {
   if (lease === 0n || !lessor.has(lease)) return;
-  for (const _key of lessor.keysOf(lease)) return;
+  for (const _key of lessor.getKeys(lease)) return;
   lessor.revoke(lease);
 }

@@ -10,10 +10,10 @@
 
 import type { KvStore, RevisionEvents } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
-import { type ByteString, exclusiveEnd } from '../util/bytes.ts';
-import { Delivery } from './delivery.ts';
+import { type ByteString, toExclusiveEnd } from '../util/bytes.ts';
+import { EventFanout } from './delivery.ts';
 import type { WatchLimits } from './limits.ts';
-import { eventBytes } from './responses.ts';
+import { measureEvent } from './responses.ts';
 import type { Watcher, WatcherStream } from './watcher.ts';
 import { WatcherIndex } from './watcher-index.ts';
 
@@ -33,7 +33,7 @@ export type History = Pick<KvStore, 'revision' | 'compactRevision' | 'events' | 
 
 export class CatchUp {
   #store: History;
-  readonly #delivery: Delivery;
+  readonly #delivery: EventFanout;
   readonly #limits: Readonly<WatchLimits>;
   readonly #onSynced: (watcher: Watcher) => void;
   /** All unsynced watchers. */
@@ -49,7 +49,7 @@ export class CatchUp {
 
   constructor(store: History, limits: Readonly<WatchLimits>, onSynced: (watcher: Watcher) => void) {
     this.#store = store;
-    this.#delivery = new Delivery(store);
+    this.#delivery = new EventFanout(store);
     this.#limits = limits;
     this.#onSynced = onSynced;
     this.#sliceRevisions = Math.min(FIRST_SLICE_REVISIONS, limits.sliceRevisionsMax);
@@ -67,7 +67,7 @@ export class CatchUp {
   }
 
   /** Whether there is work for a slice. */
-  get waiting(): boolean {
+  get hasPendingWork(): boolean {
     return this.#ready.size > 0;
   }
 
@@ -78,18 +78,18 @@ export class CatchUp {
     this.#index.add(watcher);
     this.#untried.add(watcher);
     watcher.stream.unsynced.add(watcher);
-    this.streamChanged(watcher.stream);
+    this.onStreamChanged(watcher.stream);
   }
 
   delete(watcher: Watcher): void {
     this.#index.delete(watcher);
     this.#untried.delete(watcher);
     watcher.stream.unsynced.delete(watcher);
-    this.streamChanged(watcher.stream);
+    this.onStreamChanged(watcher.stream);
   }
 
   /** Call when `stream` may have become blocked, unblocked, empty or closed. */
-  streamChanged(stream: WatcherStream): void {
+  onStreamChanged(stream: WatcherStream): void {
     if (stream.blocked || stream.closed || stream.unsynced.size === 0) this.#ready.delete(stream);
     else this.#ready.add(stream);
   }
@@ -98,35 +98,35 @@ export class CatchUp {
   slice(): boolean {
     this.#cost = 0;
     for (const watcher of this.#untried) {
-      if (this.#cost > this.#limits.sliceCostMax) return this.waiting;
+      if (this.#cost > this.#limits.sliceCostMax) return this.hasPendingWork;
       this.#untried.delete(watcher);
-      this.#lookUp(watcher);
+      this.#tryIndexLookup(watcher);
     }
-    const from = this.#choose();
-    if (from === undefined) return this.waiting;
+    const from = this.#chooseStartRevision();
+    if (from === undefined) return this.hasPendingWork;
     const { batches, next } = this.#store.events(from, this.#sliceRevisions, this.#isWatched);
     assert(next > from && next <= this.#store.revision + 1, 'a slice of history moves on');
     this.#cost = 0;
     for (const batch of batches) this.#collect(batch, from);
-    this.#send(this.#within(from, next), next);
-    this.#adapt();
-    return this.waiting;
+    this.#send(this.#findWatchersInSlice(from, next), next);
+    this.#adjustSliceSize();
+    return this.hasPendingWork;
   }
 
   /** Sends everything that the watcher has missed using an index lookup, provided that there are only a few events. */
-  #lookUp(watcher: Watcher): void {
-    const { key, rangeEnd, also, stream, nextRevision: since } = watcher;
+  #tryIndexLookup(watcher: Watcher): void {
+    const { key, rangeEnd, extraRange: also, stream, nextRevision: since } = watcher;
     const { revision, compactRevision } = this.#store;
     const { sliceCostMax } = this.#limits;
     const eventsMax = Math.min((revision + 1 - since) / REVISIONS_PER_EVENT_MIN, sliceCostMax);
     if (eventsMax < 1 || also !== undefined || stream.blocked || since < compactRevision) return;
     const limits = { keysMax: eventsMax * REVISIONS_PER_EVENT_MIN, eventsMax, bytesMax: sliceCostMax * BYTES_PER_COST };
-    const events = this.#store.sparseEvents({ from: key, to: exclusiveEnd(key, rangeEnd), since, ...limits });
+    const events = this.#store.sparseEvents({ from: key, to: toExclusiveEnd(key, rangeEnd), since, ...limits });
     this.#cost += 1 + (rangeEnd === '' ? 0 : limits.keysMax / KEYS_PER_COST);
     if (events === undefined) return;
     for (const event of events) {
-      this.#cost += 1 + eventBytes(this.#delivery.take(event)) / BYTES_PER_COST;
-      if (watcher.wants(event)) this.#delivery.give(watcher);
+      this.#cost += 1 + measureEvent(this.#delivery.take(event)) / BYTES_PER_COST;
+      if (watcher.accepts(event)) this.#delivery.enqueueFor(watcher);
     }
     this.#send([watcher], revision + 1);
   }
@@ -134,24 +134,24 @@ export class CatchUp {
   readonly #isWatched = (key: ByteString): boolean => this.#index.has(key);
 
   /** Returns the revision at which the next slice starts, and cancels watchers whose history has been compacted. */
-  #choose(): number | undefined {
+  #chooseStartRevision(): number | undefined {
     const compacted = this.#store.compactRevision;
-    const overtaken: Watcher[] = [];
+    const compactedWatchers: Watcher[] = [];
     let lowest = Number.POSITIVE_INFINITY;
     let highest = 0;
     for (const stream of this.#ready) {
       for (const watcher of stream.unsynced) {
         const { nextRevision } = watcher;
         if (nextRevision < compacted) {
-          overtaken.push(watcher);
+          compactedWatchers.push(watcher);
           continue;
         }
         if (nextRevision < lowest) lowest = nextRevision;
         if (nextRevision > highest) highest = nextRevision;
       }
     }
-    for (const watcher of overtaken) {
-      if (!watcher.gone && !watcher.stream.blocked) watcher.stream.cancelCompacted(watcher, compacted);
+    for (const watcher of compactedWatchers) {
+      if (!watcher.removed && !watcher.stream.blocked) watcher.stream.cancelCompacted(watcher, compacted);
     }
     this.#furthestFirst = !this.#furthestFirst;
     if (highest === 0) return undefined;
@@ -168,33 +168,33 @@ export class CatchUp {
       for (const watcher of matched) {
         const { nextRevision } = watcher;
         if (nextRevision < from || nextRevision > revision) continue;
-        if (watcher.stream.blocked || !watcher.wants(event)) continue;
-        this.#delivery.give(watcher);
+        if (watcher.stream.blocked || !watcher.accepts(event)) continue;
+        this.#delivery.enqueueFor(watcher);
         this.#cost++;
       }
-      this.#cost += 1 + eventBytes(encoded) / BYTES_PER_COST;
+      this.#cost += 1 + measureEvent(encoded) / BYTES_PER_COST;
     }
   }
 
   /** Returns the watchers that a slice over [from, next) advances. */
-  #within(from: number, next: number): Watcher[] {
-    const within: Watcher[] = [];
+  #findWatchersInSlice(from: number, next: number): Watcher[] {
+    const watchers: Watcher[] = [];
     for (const stream of this.#ready) {
       for (const watcher of stream.unsynced) {
-        if (watcher.nextRevision >= from && watcher.nextRevision < next) within.push(watcher);
+        if (watcher.nextRevision >= from && watcher.nextRevision < next) watchers.push(watcher);
       }
     }
-    return within;
+    return watchers;
   }
 
   #send(watchers: readonly Watcher[], next: number): void {
     const { revision } = this.#store;
     for (const watcher of watchers) watcher.nextRevision = next;
-    this.#delivery.send(revision, (watcher, unsent) => {
-      watcher.nextRevision = unsent;
+    this.#delivery.send(revision, (watcher, firstUnsentRevision) => {
+      watcher.nextRevision = firstUnsentRevision;
     });
     for (const watcher of watchers) {
-      if (watcher.gone || watcher.nextRevision <= revision) continue;
+      if (watcher.removed || watcher.nextRevision <= revision) continue;
       this.delete(watcher);
       watcher.synced = true;
       this.#onSynced(watcher);
@@ -202,7 +202,7 @@ export class CatchUp {
   }
 
   /** Makes the next slice smaller after an expensive one, and larger after a cheap one. */
-  #adapt(): void {
+  #adjustSliceSize(): void {
     const { sliceCostMax, sliceRevisionsMax } = this.#limits;
     if (this.#cost > sliceCostMax) this.#sliceRevisions = Math.max(1, this.#sliceRevisions >> 1);
     else if (2 * this.#cost <= sliceCostMax)

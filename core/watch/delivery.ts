@@ -7,16 +7,16 @@ import type { KvStore } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import { type Event, EventType } from '../wire/messages.ts';
 import { EventList } from './event-list.ts';
-import { encodedEvent } from './responses.ts';
-import type { Unsent, Watcher, WatcherStream } from './watcher.ts';
+import { ensureEventEncoded } from './responses.ts';
+import type { UnsentCallback, Watcher, WatcherStream } from './watcher.ts';
 
-export class Delivery {
+export class EventFanout {
   #store: Pick<KvStore, 'at'>;
   /** Streams with at least one event to send. */
   readonly #streams: WatcherStream[] = [];
   /** The empty lists that watchers start with: one without prev_kv and one with it. */
-  #plain = EventList.empty();
-  #previous = EventList.empty();
+  #emptyList = EventList.empty();
+  #emptyPrevKvList = EventList.empty();
   #event: Event | undefined;
   /** The current event with prev_kv filled in. Computed when a watcher first needs it. */
   #withPrevious: Event | undefined;
@@ -36,39 +36,39 @@ export class Delivery {
    */
   take(event: Event): Event {
     this.#withPrevious = undefined;
-    this.#event = encodedEvent(event);
+    this.#event = ensureEventEncoded(event);
     return this.#event;
   }
 
-  give(watcher: Watcher): void {
+  enqueueFor(watcher: Watcher): void {
     assert(this.#event !== undefined, 'an event is taken before it is given');
     let list = watcher.pending;
     if (list === undefined) {
-      list = watcher.prevKv ? this.#previous : this.#plain;
+      list = watcher.prevKv ? this.#emptyPrevKvList : this.#emptyList;
       const { due } = watcher.stream;
       if (due.push(watcher) === 1) this.#streams.push(watcher.stream);
-    } else list.holders--;
-    if (watcher.prevKv) this.#withPrevious ??= encodedEvent(this.#lookUp(this.#event));
-    const longer = list.with(watcher.prevKv ? this.#withPrevious! : this.#event);
-    longer.holders++;
-    watcher.pending = longer;
+    } else list.watcherCount--;
+    if (watcher.prevKv) this.#withPrevious ??= ensureEventEncoded(this.#withPrevKv(this.#event));
+    const extended = list.with(watcher.prevKv ? this.#withPrevious! : this.#event);
+    extended.watcherCount++;
+    watcher.pending = extended;
   }
 
   /**
    * Sends the collected events, and calls `onUnsent` for each watcher whose stream did not accept them. `revision` goes
    * in the response headers.
    */
-  send(revision: number, unsent: Unsent): void {
-    for (const stream of this.#streams) stream.deliver(revision, unsent);
+  send(revision: number, onUnsent: UnsentCallback): void {
+    for (const stream of this.#streams) stream.deliver(revision, onUnsent);
     this.#streams.length = 0;
-    this.#plain = EventList.empty();
-    this.#previous = EventList.empty();
+    this.#emptyList = EventList.empty();
+    this.#emptyPrevKvList = EventList.empty();
     this.#event = undefined;
     this.#withPrevious = undefined;
   }
 
   /** Returns `event` with prev_kv filled in, unless the event created the key or the previous revision is compacted. */
-  #lookUp(event: Event): Event {
+  #withPrevKv(event: Event): Event {
     const kv = event.kv!;
     if (event.type === EventType.values.PUT && kv.create_revision === kv.mod_revision) return event;
     const previous = this.#store.at(kv.key, kv.mod_revision - 1);

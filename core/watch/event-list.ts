@@ -4,26 +4,26 @@
  */
 import { assert } from '../util/assert.ts';
 import type { Event, WatchResponse } from '../wire/messages.ts';
-import { ENVELOPE_BYTES, eventBytes, eventsResponse } from './responses.ts';
+import { createEventsResponse, ENVELOPE_BYTES, measureEvent } from './responses.ts';
 
 export class EventList {
   /** Upper bound on the size of a response with these events. */
   readonly responseBytes: number;
   readonly length: number;
   /** The number of watchers with exactly these events. */
-  holders = 0;
-  readonly #before: EventList | undefined;
+  watcherCount = 0;
+  readonly #parent: EventList | undefined;
   readonly #last: Event | undefined;
   /** The most recent result of `with`. Watchers receive events in order, so earlier results are never needed again. */
   #next: EventList | undefined;
   #array: Event[] | undefined;
   #response: WatchResponse | undefined;
 
-  private constructor(before: EventList | undefined, last: Event | undefined) {
-    this.#before = before;
+  private constructor(parent: EventList | undefined, last: Event | undefined) {
+    this.#parent = parent;
     this.#last = last;
-    this.length = before === undefined ? 0 : before.length + 1;
-    this.responseBytes = before === undefined ? ENVELOPE_BYTES : before.responseBytes + eventBytes(last!);
+    this.length = parent === undefined ? 0 : parent.length + 1;
+    this.responseBytes = parent === undefined ? ENVELOPE_BYTES : parent.responseBytes + measureEvent(last!);
   }
 
   /** A new, independent empty list. */
@@ -38,27 +38,27 @@ export class EventList {
   with(event: Event): EventList {
     const next = this.#next;
     if (next !== undefined && next.#last === event) return next;
-    const made = new EventList(this, event);
-    this.#next = made;
-    return made;
+    const extended = new EventList(this, event);
+    this.#next = extended;
+    return extended;
   }
 
   /** Returns the events as a cached array, which must not be modified. */
   toArray(): Event[] {
-    this.#array ??= EventList.#arrayOf(this);
+    this.#array ??= EventList.#flatten(this);
     return this.#array;
   }
 
   /** Returns a cached response with these events and no watch ID. `revision` goes in the header. */
-  response(revision: number): WatchResponse {
-    this.#response ??= eventsResponse(revision, 0n, this.toArray());
+  toResponse(revision: number): WatchResponse {
+    this.#response ??= createEventsResponse(revision, 0n, this.toArray());
     assert(this.#response.header!.revision === revision, 'a list is of one delivery');
     return this.#response;
   }
 
-  static #arrayOf(last: EventList): Event[] {
+  static #flatten(last: EventList): Event[] {
     const events = new Array<Event>(last.length);
-    for (let list = last; list.#before !== undefined; list = list.#before) events[list.length - 1] = list.#last!;
+    for (let list = last; list.#parent !== undefined; list = list.#parent) events[list.length - 1] = list.#last!;
     return events;
   }
 }

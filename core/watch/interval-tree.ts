@@ -70,11 +70,11 @@ export class IntervalTree<T> {
 
   /** Adds all attached items to `into`. */
   collectAll(into: T[]): void {
-    const waiting: Node<T>[] = this.#root === undefined ? [] : [this.#root];
-    for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
+    const stack: Node<T>[] = this.#root === undefined ? [] : [this.#root];
+    for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
       for (const item of node.items) into.push(item);
-      if (node.left !== undefined) waiting.push(node.left);
-      if (node.right !== undefined) waiting.push(node.right);
+      if (node.left !== undefined) stack.push(node.left);
+      if (node.right !== undefined) stack.push(node.right);
     }
   }
 
@@ -99,10 +99,10 @@ export class IntervalTree<T> {
 
 function collect<T>(node: Node<T>, key: ByteString, into: T[]): void {
   const { left, right } = node;
-  if (left !== undefined && isBelowEnd(key, left.endMax)) collect(left, key, into);
+  if (left !== undefined && isBeforeEnd(key, left.endMax)) collect(left, key, into);
   if (key < node.start) return;
-  if (isBelowEnd(key, node.end)) for (const item of node.items) into.push(item);
-  if (right !== undefined && isBelowEnd(key, right.endMax)) collect(right, key, into);
+  if (isBeforeEnd(key, node.end)) for (const item of node.items) into.push(item);
+  if (right !== undefined && isBeforeEnd(key, right.endMax)) collect(right, key, into);
 }
 
 function covers<T>(node: Child<T>, key: ByteString): boolean {
@@ -110,17 +110,17 @@ function covers<T>(node: Child<T>, key: ByteString): boolean {
   // subtree.
   let at = node;
   while (at !== undefined) {
-    if (at.start <= key && isBelowEnd(key, at.end)) return true;
-    at = at.left !== undefined && isBelowEnd(key, at.left.endMax) ? at.left : at.right;
+    if (at.start <= key && isBeforeEnd(key, at.end)) return true;
+    at = at.left !== undefined && isBeforeEnd(key, at.left.endMax) ? at.left : at.right;
   }
   return false;
 }
 
-function isBelowEnd(key: ByteString, end: ByteString): boolean {
+function isBeforeEnd(key: ByteString, end: ByteString): boolean {
   return end === OPEN_END || key < end;
 }
 
-function laterEnd(a: ByteString, b: ByteString): ByteString {
+function maxEnd(a: ByteString, b: ByteString): ByteString {
   if (a === OPEN_END || b === OPEN_END) return OPEN_END;
   return a > b ? a : b;
 }
@@ -131,29 +131,29 @@ function compareRange<T>(start: ByteString, end: ByteString, node: Node<T>): num
   return end < node.end ? -1 : 1;
 }
 
-function heightOf<T>(node: Child<T>): number {
+function getHeight<T>(node: Child<T>): number {
   return node === undefined ? 0 : node.height;
 }
 
 function refresh<T>(node: Node<T>): void {
-  node.height = 1 + Math.max(heightOf(node.left), heightOf(node.right));
+  node.height = 1 + Math.max(getHeight(node.left), getHeight(node.right));
   let endMax = node.end;
-  if (node.left !== undefined) endMax = laterEnd(endMax, node.left.endMax);
-  if (node.right !== undefined) endMax = laterEnd(endMax, node.right.endMax);
+  if (node.left !== undefined) endMax = maxEnd(endMax, node.left.endMax);
+  if (node.right !== undefined) endMax = maxEnd(endMax, node.right.endMax);
   node.endMax = endMax;
 }
 
 /** Restores the AVL invariant at `node`, whose subtrees satisfy it. Returns the new root of the subtree. */
 function balance<T>(node: Node<T>): Node<T> {
-  const lean = heightOf(node.left) - heightOf(node.right);
-  if (lean > 1) {
+  const balanceFactor = getHeight(node.left) - getHeight(node.right);
+  if (balanceFactor > 1) {
     const left = node.left!;
-    if (heightOf(left.left) < heightOf(left.right)) node.left = rotateLeft(left);
+    if (getHeight(left.left) < getHeight(left.right)) node.left = rotateLeft(left);
     return rotateRight(node);
   }
-  if (lean < -1) {
+  if (balanceFactor < -1) {
     const right = node.right!;
-    if (heightOf(right.right) < heightOf(right.left)) node.right = rotateRight(right);
+    if (getHeight(right.right) < getHeight(right.left)) node.right = rotateRight(right);
     return rotateLeft(node);
   }
   refresh(node);
@@ -161,37 +161,37 @@ function balance<T>(node: Node<T>): Node<T> {
 }
 
 function rotateLeft<T>(node: Node<T>): Node<T> {
-  const up = node.right!;
-  node.right = up.left;
-  up.left = node;
+  const pivot = node.right!;
+  node.right = pivot.left;
+  pivot.left = node;
   refresh(node);
-  refresh(up);
-  return up;
+  refresh(pivot);
+  return pivot;
 }
 
 function rotateRight<T>(node: Node<T>): Node<T> {
-  const up = node.left!;
-  node.left = up.right;
-  up.right = node;
+  const pivot = node.left!;
+  node.left = pivot.right;
+  pivot.right = node;
   refresh(node);
-  refresh(up);
-  return up;
+  refresh(pivot);
+  return pivot;
 }
 
-function remove<T>(root: Child<T>, gone: Node<T>): Child<T> {
+function remove<T>(root: Child<T>, target: Node<T>): Child<T> {
   assert(root !== undefined, 'the node is not in this tree');
-  if (root === gone) {
+  if (root === target) {
     if (root.left === undefined) return root.right;
     if (root.right === undefined) return root.left;
     // Move the successor node itself rather than its contents, so that node references stay valid.
-    let heir = root.right;
-    while (heir.left !== undefined) heir = heir.left;
-    const right = remove(root.right, heir);
-    heir.left = root.left;
-    heir.right = right;
-    return balance(heir);
+    let successor = root.right;
+    while (successor.left !== undefined) successor = successor.left;
+    const right = remove(root.right, successor);
+    successor.left = root.left;
+    successor.right = right;
+    return balance(successor);
   }
-  if (compareRange(gone.start, gone.end, root) < 0) root.left = remove(root.left, gone);
-  else root.right = remove(root.right, gone);
+  if (compareRange(target.start, target.end, root) < 0) root.left = remove(root.left, target);
+  else root.right = remove(root.right, target);
   return balance(root);
 }

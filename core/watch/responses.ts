@@ -1,7 +1,7 @@
 /** Builds watch responses, and splits long runs of events across multiple responses. */
 import { assert } from '../util/assert.ts';
 import { encode } from '../wire/binary.ts';
-import { encodedOf, withEncoded } from '../wire/encoded.ts';
+import { getCachedEncoding, withEncoded } from '../wire/encoded.ts';
 import { Event, type WatchResponse } from '../wire/messages.ts';
 
 /**
@@ -16,7 +16,7 @@ export const ENVELOPE_BYTES = 80;
 const EVENT_FRAME_BYTES = 6;
 
 /** Creates a response with no events. `revision` goes in the header. */
-export function watchResponse(revision: number, watchId: bigint): WatchResponse {
+export function createWatchResponse(revision: number, watchId: bigint): WatchResponse {
   return {
     header: { cluster_id: 0n, member_id: 0n, revision, raft_term: 0 },
     watch_id: watchId,
@@ -29,26 +29,26 @@ export function watchResponse(revision: number, watchId: bigint): WatchResponse 
   };
 }
 
-export function eventsResponse(revision: number, watchId: bigint, events: Event[]): WatchResponse {
-  const response = watchResponse(revision, watchId);
+export function createEventsResponse(revision: number, watchId: bigint, events: Event[]): WatchResponse {
+  const response = createWatchResponse(revision, watchId);
   response.events = events;
   return response;
 }
 
 /** Attaches the event's encoding if it is missing, so that it is encoded only once for all watchers. */
-export function encodedEvent(event: Event): Event {
-  return encodedOf(event) === undefined ? withEncoded(event, encode(Event, event)) : event;
+export function ensureEventEncoded(event: Event): Event {
+  return getCachedEncoding(event) === undefined ? withEncoded(event, encode(Event, event)) : event;
 }
 
 /** Returns the size of `event` within a response. The event must have its encoding attached. */
-export function eventBytes(event: Event): number {
-  const bytes = encodedOf(event);
+export function measureEvent(event: Event): number {
+  const bytes = getCachedEncoding(event);
   assert(bytes !== undefined, 'events are encoded before they are sent');
   return bytes.length + EVENT_FRAME_BYTES;
 }
 
 /** The main revision of an event. */
-export function revisionOf(event: Event): number {
+export function getEventRevision(event: Event): number {
   assert(event.kv !== undefined, 'an event has a pair');
   return event.kv.mod_revision;
 }
@@ -57,13 +57,14 @@ export function revisionOf(event: Event): number {
  * Returns the end index of the longest run of whole revisions from `start` that fits in `bytesMax`. Always includes at
  * least one revision.
  */
-export function revisionsThatFit(events: readonly Event[], start: number, bytesMax: number): number {
+export function findRevisionBatchEnd(events: readonly Event[], start: number, bytesMax: number): number {
   let bytes = ENVELOPE_BYTES;
   let end = start;
   for (let i = start; i < events.length; ) {
-    const revision = revisionOf(events[i]!);
+    const revision = getEventRevision(events[i]!);
     let next = i;
-    for (; next < events.length && revisionOf(events[next]!) === revision; next++) bytes += eventBytes(events[next]!);
+    for (; next < events.length && getEventRevision(events[next]!) === revision; next++)
+      bytes += measureEvent(events[next]!);
     if (bytes > bytesMax && end > start) break;
     end = next;
     i = next;
@@ -72,7 +73,7 @@ export function revisionsThatFit(events: readonly Event[], start: number, bytesM
 }
 
 /** Returns how many responses of size `responseBytes` to send in one call (at least one). */
-export function copiesThatFit(responseBytes: number, bytesMax: number): number {
+export function computeCopyLimit(responseBytes: number, bytesMax: number): number {
   return Math.max(1, Math.floor(bytesMax / responseBytes));
 }
 
@@ -80,11 +81,11 @@ export function copiesThatFit(responseBytes: number, bytesMax: number): number {
  * Returns the end index, up to `limit`, of the longest run of events from `start` that fits in `bytesMax`. Always
  * includes at least one event.
  */
-export function eventsThatFit(events: readonly Event[], start: number, limit: number, bytesMax: number): number {
+export function findFragmentEnd(events: readonly Event[], start: number, limit: number, bytesMax: number): number {
   let bytes = ENVELOPE_BYTES;
   let end = start;
   while (end < limit) {
-    bytes += eventBytes(events[end]!);
+    bytes += measureEvent(events[end]!);
     if (bytes > bytesMax && end > start) break;
     end++;
   }

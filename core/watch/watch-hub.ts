@@ -8,7 +8,7 @@ import type { RevisionEvents } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { Event } from '../wire/messages.ts';
 import { CatchUp, type History } from './catch-up.ts';
-import { Delivery } from './delivery.ts';
+import { EventFanout } from './delivery.ts';
 import { WATCH_LIMITS, type WatchLimits } from './limits.ts';
 import { type StreamHub, type WatchSink, WatchStream } from './watch-stream.ts';
 import type { Watcher, WatcherStream } from './watcher.ts';
@@ -34,11 +34,11 @@ export class WatchHub implements StreamHub {
   readonly #onWork: (() => void) | undefined;
   readonly #synced = new WatcherIndex();
   readonly #catchUp: CatchUp;
-  readonly #delivery: Delivery;
+  readonly #delivery: EventFanout;
   /** Streams with watchers that requested progress notifications, ordered by due time. */
   readonly #progress = new Set<WatcherStream>();
   /** The last revision with collected but unsent events; 0 if there are none. */
-  #collected = 0;
+  #collectedRevision = 0;
   /** Scratch array for `#collect`. */
   readonly #matched: Watcher[] = [];
   #streams = 0;
@@ -50,7 +50,7 @@ export class WatchHub implements StreamHub {
     this.#clock = options.clock;
     this.#progressIntervalMs = options.progressIntervalMs;
     this.#onWork = options.onWork;
-    this.#delivery = new Delivery(options.store);
+    this.#delivery = new EventFanout(options.store);
     this.#catchUp = new CatchUp(options.store, this.limits, (watcher) => this.#synced.add(watcher));
   }
 
@@ -66,7 +66,7 @@ export class WatchHub implements StreamHub {
   }
 
   /** Opens a stream with no watches. The caller must close it. */
-  stream(sink: WatchSink): WatchStream {
+  openStream(sink: WatchSink): WatchStream {
     this.#streams++;
     return new WatchStream(this, sink);
   }
@@ -79,15 +79,15 @@ export class WatchHub implements StreamHub {
   notify(batch: RevisionEvents): void {
     if (this.#synced.size === 0) return;
     for (const event of batch.events) this.#collect(event, batch.revision);
-    this.#collected = batch.revision;
+    this.#collectedRevision = batch.revision;
   }
 
   /** Sends the events collected since the last call. */
   deliver(): void {
-    const revision = this.#collected;
+    const revision = this.#collectedRevision;
     if (revision === 0) return;
-    this.#collected = 0;
-    this.#delivery.send(revision, this.#fallBehind);
+    this.#collectedRevision = 0;
+    this.#delivery.send(revision, this.#markUnsynced);
   }
 
   /**
@@ -96,20 +96,20 @@ export class WatchHub implements StreamHub {
    * backward, and no event is lost or repeated).
    */
   replaceStore(store: WatchHubOptions['store']): void {
-    const told = this.#store.revision;
-    assert(store.revision >= told, 'revisions never go back');
+    const deliveredRevision = this.#store.revision;
+    assert(store.revision >= deliveredRevision, 'revisions never go back');
     this.#store = store;
     this.#catchUp.replaceStore(store);
     this.#delivery.replaceStore(store);
     for (const watcher of this.#synced.all()) {
-      const from = Math.max(told + 1, watcher.startRevision);
-      if (from <= store.revision) this.#fallBehind(watcher, from);
+      const from = Math.max(deliveredRevision + 1, watcher.startRevision);
+      if (from <= store.revision) this.#markUnsynced(watcher, from);
     }
   }
 
   /** Whether {@link work} has anything to do. */
-  get waiting(): boolean {
-    return this.#catchUp.waiting;
+  get hasPendingWork(): boolean {
+    return this.#catchUp.hasPendingWork;
   }
 
   /** Runs one slice of catch-up, which takes at most about 2 ms. Returns true if more work remains. */
@@ -130,8 +130,8 @@ export class WatchHub implements StreamHub {
 
   // ---- called by streams
 
-  begin(watcher: Watcher): void {
-    watcher.begun = true;
+  addWatcher(watcher: Watcher): void {
+    watcher.started = true;
     if (watcher.progressNotify) {
       watcher.stream.progress.add(watcher);
       if (!this.#progress.has(watcher.stream)) this.#scheduleProgress(watcher.stream);
@@ -140,7 +140,7 @@ export class WatchHub implements StreamHub {
     else this.#addUnsynced(watcher, watcher.startRevision);
   }
 
-  end(watcher: Watcher): void {
+  removeWatcher(watcher: Watcher): void {
     const { stream } = watcher;
     stream.progress.delete(watcher);
     if (stream.progress.size === 0) this.#progress.delete(stream);
@@ -148,15 +148,15 @@ export class WatchHub implements StreamHub {
     else this.#catchUp.delete(watcher);
   }
 
-  streamChanged(stream: WatcherStream): void {
-    const idle = !this.#catchUp.waiting;
-    this.#catchUp.streamChanged(stream);
-    if (idle && this.#catchUp.waiting) this.#onWork?.();
+  onStreamChanged(stream: WatcherStream): void {
+    const wasIdle = !this.#catchUp.hasPendingWork;
+    this.#catchUp.onStreamChanged(stream);
+    if (wasIdle && this.#catchUp.hasPendingWork) this.#onWork?.();
   }
 
-  streamClosed(stream: WatcherStream): void {
+  onStreamClosed(stream: WatcherStream): void {
     this.#streams--;
-    this.#catchUp.streamChanged(stream);
+    this.#catchUp.onStreamChanged(stream);
   }
 
   // ---- internals
@@ -168,25 +168,25 @@ export class WatchHub implements StreamHub {
     this.#synced.match(event.kv!.key, matched);
     if (matched.length > 0) this.#delivery.take(event);
     for (const watcher of matched) {
-      if (revision < watcher.startRevision || !watcher.wants(event)) continue;
+      if (revision < watcher.startRevision || !watcher.accepts(event)) continue;
       if (watcher.stream.blocked) {
-        this.#fallBehind(watcher, revision);
+        this.#markUnsynced(watcher, revision);
         continue;
       }
-      this.#delivery.give(watcher);
+      this.#delivery.enqueueFor(watcher);
     }
   }
 
-  readonly #fallBehind = (watcher: Watcher, revision: number): void => {
+  readonly #markUnsynced = (watcher: Watcher, revision: number): void => {
     assert(watcher.synced, 'only a synced watcher falls behind');
     this.#synced.delete(watcher);
     this.#addUnsynced(watcher, revision);
   };
 
   #addUnsynced(watcher: Watcher, revision: number): void {
-    const idle = !this.#catchUp.waiting;
+    const wasIdle = !this.#catchUp.hasPendingWork;
     this.#catchUp.add(watcher, revision);
-    if (idle && this.#catchUp.waiting) this.#onWork?.();
+    if (wasIdle && this.#catchUp.hasPendingWork) this.#onWork?.();
   }
 
   #scheduleProgress(stream: WatcherStream): void {

@@ -12,15 +12,15 @@ import type { EventList } from './event-list.ts';
 import { OPEN_END } from './interval-tree.ts';
 import type { WatchLimits } from './limits.ts';
 import {
-  copiesThatFit,
-  eventsResponse,
-  eventsThatFit,
+  computeCopyLimit,
+  createEventsResponse,
+  createWatchResponse,
+  findFragmentEnd,
+  findRevisionBatchEnd,
+  getEventRevision,
   NO_WATCH,
-  revisionOf,
-  revisionsThatFit,
-  watchResponse,
 } from './responses.ts';
-import { type KeyRange, type Unsent, Watcher, type WatcherStream } from './watcher.ts';
+import { type KeyRange, type UnsentCallback, Watcher, type WatcherStream } from './watcher.ts';
 
 /**
  * The outgoing side of the stream. Only the revision is set in a response's header, and the sink takes ownership of the
@@ -54,12 +54,12 @@ export interface StreamHub {
   /** Sends all collected events. */
   deliver(): void;
   /** Starts delivering events to `watcher`, once its creation has been confirmed to the client. */
-  begin(watcher: Watcher): void;
+  addWatcher(watcher: Watcher): void;
   /** Stops delivering events to `watcher`. */
-  end(watcher: Watcher): void;
+  removeWatcher(watcher: Watcher): void;
   /** Called when `stream` becomes blocked or unblocked. */
-  streamChanged(stream: WatcherStream): void;
-  streamClosed(stream: WatcherStream): void;
+  onStreamChanged(stream: WatcherStream): void;
+  onStreamClosed(stream: WatcherStream): void;
 }
 
 export class WatchStream implements WatcherStream {
@@ -67,15 +67,15 @@ export class WatchStream implements WatcherStream {
   readonly #sink: WatchSink;
   readonly #watchers = new Map<bigint, Watcher>();
   /** IDs of watches canceled by compaction. As in etcd, they stay reserved until the client cancels them. */
-  readonly #ended = new Set<bigint>();
+  readonly #compactedIds = new Set<bigint>();
   /** Watchers whose start revision was still in the future when last checked. */
   readonly #future = new Set<Watcher>();
   /** The remaining fragments of the response that was being sent when the sink blocked. */
-  #rest: WatchResponse[] = [];
+  #pendingFragments: WatchResponse[] = [];
   #nextId = 0n;
   #blocked = false;
   #closed = false;
-  #unreadAnswers = 0;
+  #unreadReplies = 0;
 
   readonly due: Watcher[] = [];
   readonly unsynced = new Set<Watcher>();
@@ -107,34 +107,34 @@ export class WatchStream implements WatcherStream {
    * set). Returns an error if the client has left too many replies unread; the stream is then closed, and the caller
    * must end the call. `extraRange` adds keys beyond those in the request, keeping each revision's events together.
    */
-  create(request: WatchCreateRequest, also?: KeyRange): RosterError | undefined {
+  create(request: WatchCreateRequest, extraRange?: KeyRange): RosterError | undefined {
     if (this.#closed) return undefined;
     const revision = this.#hub.revision;
     const key = request.key === '' ? FIRST_KEY : request.key;
-    const reason = this.#refusal(request, key);
-    if (reason !== undefined) return this.refuse(reason);
-    const future = request.start_revision > revision;
-    const startRevision = future ? request.start_revision : request.start_revision || revision + 1;
-    const watcher = new Watcher(this, this.#takeId(request.watch_id), key, request, startRevision, also);
+    const reason = this.#findRejectionReason(request, key);
+    if (reason !== undefined) return this.reject(reason);
+    const startsInFuture = request.start_revision > revision;
+    const startRevision = startsInFuture ? request.start_revision : request.start_revision || revision + 1;
+    const watcher = new Watcher(this, this.#allocateId(request.watch_id), key, request, startRevision, extraRange);
     this.#watchers.set(watcher.id, watcher);
-    this.#hub.watchersBytes += bytesOf(watcher);
-    if (future) this.#future.add(watcher);
-    const created = watchResponse(revision, watcher.id);
+    this.#hub.watchersBytes += estimateWatcherBytes(watcher);
+    if (startsInFuture) this.#future.add(watcher);
+    const created = createWatchResponse(revision, watcher.id);
     created.created = true;
-    const error = this.#answer(created);
+    const error = this.#reply(created);
     // The sink may have closed the stream or canceled the watch in the meantime.
-    if (!watcher.gone) this.#hub.begin(watcher);
+    if (!watcher.removed) this.#hub.addWatcher(watcher);
     return error;
   }
 
   /** Rejects a watch request with `reason`. See {@link create} for the return value. */
-  refuse(reason: string): RosterError | undefined {
+  reject(reason: string): RosterError | undefined {
     if (this.#closed) return undefined;
-    const refused = watchResponse(this.#hub.revision, NO_WATCH);
-    refused.created = true;
-    refused.canceled = true;
-    refused.cancel_reason = reason;
-    return this.#answer(refused);
+    const rejection = createWatchResponse(this.#hub.revision, NO_WATCH);
+    rejection.created = true;
+    rejection.canceled = true;
+    rejection.cancel_reason = reason;
+    return this.#reply(rejection);
   }
 
   /** The current watches and their keys. */
@@ -151,20 +151,20 @@ export class WatchStream implements WatcherStream {
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return undefined;
     this.#remove(watcher);
-    const canceled = watchResponse(this.#hub.revision, id);
+    const canceled = createWatchResponse(this.#hub.revision, id);
     canceled.canceled = true;
     canceled.cancel_reason = reason;
-    return this.#answer(canceled);
+    return this.#reply(canceled);
   }
 
   /** Cancels a watch. Unknown IDs are ignored. See {@link create} for the return value. */
   cancel(id: bigint): RosterError | undefined {
     const watcher = this.#watchers.get(id);
     if (watcher !== undefined) this.#remove(watcher);
-    else if (!this.#ended.delete(id)) return undefined;
-    const canceled = watchResponse(this.#hub.revision, id);
+    else if (!this.#compactedIds.delete(id)) return undefined;
+    const canceled = createWatchResponse(this.#hub.revision, id);
     canceled.canceled = true;
-    return this.#answer(canceled);
+    return this.#reply(canceled);
   }
 
   /**
@@ -174,18 +174,18 @@ export class WatchStream implements WatcherStream {
    */
   requestProgress(): RosterError | undefined {
     const revision = this.#hub.revision;
-    if (this.#watchers.size === 0 || this.unsynced.size > 0 || this.#rest.length > 0) return undefined;
+    if (this.#watchers.size === 0 || this.unsynced.size > 0 || this.#pendingFragments.length > 0) return undefined;
     for (const watcher of this.#future) if (this.#isFuture(watcher, revision)) return undefined;
-    return this.#answer(watchResponse(revision, NO_WATCH));
+    return this.#reply(createWatchResponse(revision, NO_WATCH));
   }
 
   /** Call when the blocked sink can accept responses again. */
   drained(): void {
     if (this.#closed || !this.#blocked) return;
     this.#blocked = false;
-    this.#unreadAnswers = 0;
-    this.#sendRest();
-    this.#hub.streamChanged(this);
+    this.#unreadReplies = 0;
+    this.#flushFragments();
+    this.#hub.onStreamChanged(this);
   }
 
   /** Removes every watch without sending a response. Idempotent. */
@@ -193,29 +193,29 @@ export class WatchStream implements WatcherStream {
     if (this.#closed) return;
     this.#closed = true;
     for (const watcher of this.#watchers.values()) this.#remove(watcher);
-    this.#ended.clear();
-    this.#rest = [];
-    this.#hub.streamClosed(this);
+    this.#compactedIds.clear();
+    this.#pendingFragments = [];
+    this.#hub.onStreamClosed(this);
   }
 
   // ---- called by the hub
 
   /** Sends the watchers' pending events, in whole revisions, until the sink blocks. */
-  deliver(revision: number, unsent: Unsent): void {
+  deliver(revision: number, onUnsent: UnsentCallback): void {
     const { due } = this;
     const { responseBytesMax } = this.#hub.limits;
-    const copies = this.#sink.sendCopies !== undefined;
+    const canSendCopies = this.#sink.sendCopies !== undefined;
     for (let i = 0; i < due.length; ) {
       const watcher = due[i]!;
       const list = watcher.pending;
       if (list === undefined) i++;
-      else if (copies && !this.#blocked && list.holders > 1 && list.responseBytes <= responseBytesMax) {
+      else if (canSendCopies && !this.#blocked && list.watcherCount > 1 && list.responseBytes <= responseBytesMax) {
         i = this.#deliverCopies(list, i, revision);
       } else {
         watcher.pending = undefined;
         const events = list.toArray();
         if (!this.#blocked && list.responseBytes <= responseBytesMax) this.#deliverAll(watcher, events, revision);
-        else this.#deliverInParts(watcher, events, revision, unsent);
+        else this.#deliverInParts(watcher, events, revision, onUnsent);
         i++;
       }
     }
@@ -225,10 +225,10 @@ export class WatchStream implements WatcherStream {
   /** Notifies this stream's idle, synced watchers that everything up to `revision` has been sent. */
   notifyProgress(revision: number): void {
     for (const watcher of this.progress) {
-      const due = watcher.quiet;
-      watcher.quiet = true;
-      if (!due || this.#blocked || !watcher.synced || this.#isFuture(watcher, revision)) continue;
-      this.#send(watchResponse(revision, watcher.id));
+      const wasIdle = watcher.idle;
+      watcher.idle = true;
+      if (!wasIdle || this.#blocked || !watcher.synced || this.#isFuture(watcher, revision)) continue;
+      this.#send(createWatchResponse(revision, watcher.id));
       if (this.#closed) return;
     }
   }
@@ -236,9 +236,9 @@ export class WatchStream implements WatcherStream {
   /** Cancels a watch whose history has been compacted. */
   cancelCompacted(watcher: Watcher, compactRevision: number): void {
     this.#remove(watcher);
-    this.#ended.add(watcher.id);
+    this.#compactedIds.add(watcher.id);
     // As in etcd, the header has no revision, and there is no reason text: clients check compact_revision.
-    const canceled = watchResponse(0, watcher.id);
+    const canceled = createWatchResponse(0, watcher.id);
     canceled.canceled = true;
     canceled.compact_revision = compactRevision;
     this.#send(canceled);
@@ -246,14 +246,14 @@ export class WatchStream implements WatcherStream {
 
   // ---- internals
 
-  #refusal(request: WatchCreateRequest, key: ByteString): string | undefined {
+  #findRejectionReason(request: WatchCreateRequest, key: ByteString): string | undefined {
     if (request.start_revision < 0) return rosterError('Compacted').message;
     const { range_end: end, watch_id: id } = request;
     if (end !== '' && end !== OPEN_END && key >= end) return 'mvcc: watcher range is empty';
     if (id !== 0n && this.#isTaken(id)) return 'mvcc: duplicate watch ID provided on the WatchStream';
-    const most = this.#hub.limits.watchersPerStreamMax;
-    if (this.#watchers.size + this.#ended.size >= most)
-      return `etcdserver: too many watches on one stream (limit ${most})`;
+    const limit = this.#hub.limits.watchersPerStreamMax;
+    if (this.#watchers.size + this.#compactedIds.size >= limit)
+      return `etcdserver: too many watches on one stream (limit ${limit})`;
     if (this.#hub.watchersBytes + WATCHER_BYTES + key.length + end.length > this.#hub.limits.watchersBytesMax) {
       return 'etcdserver: watch memory limit reached: connect to another member or watch a prefix instead of many keys';
     }
@@ -271,24 +271,25 @@ export class WatchStream implements WatcherStream {
     return false;
   }
 
-  #takeId(wanted: bigint): bigint {
-    if (wanted !== 0n) return wanted;
+  #allocateId(requestedId: bigint): bigint {
+    if (requestedId !== 0n) return requestedId;
     while (this.#isTaken(this.#nextId)) this.#nextId++;
     return this.#nextId++;
   }
 
   #isTaken(id: bigint): boolean {
-    return this.#watchers.has(id) || this.#ended.has(id);
+    return this.#watchers.has(id) || this.#compactedIds.has(id);
   }
 
   #remove(watcher: Watcher): void {
-    watcher.gone = true;
+    watcher.removed = true;
     watcher.pending = undefined;
     this.#watchers.delete(watcher.id);
-    this.#hub.watchersBytes -= bytesOf(watcher);
+    this.#hub.watchersBytes -= estimateWatcherBytes(watcher);
     this.#future.delete(watcher);
-    if (this.#rest.length > 0) this.#rest = this.#rest.filter((response) => response.watch_id !== watcher.id);
-    if (watcher.begun) this.#hub.end(watcher);
+    if (this.#pendingFragments.length > 0)
+      this.#pendingFragments = this.#pendingFragments.filter((response) => response.watch_id !== watcher.id);
+    if (watcher.started) this.#hub.removeWatcher(watcher);
   }
 
   /**
@@ -296,36 +297,36 @@ export class WatchStream implements WatcherStream {
    */
   #deliverCopies(list: EventList, start: number, revision: number): number {
     const { due } = this;
-    const end = Math.min(due.length, start + copiesThatFit(list.responseBytes, this.#hub.limits.copiesBytesMax));
+    const end = Math.min(due.length, start + computeCopyLimit(list.responseBytes, this.#hub.limits.copiesBytesMax));
     const ids: bigint[] = [];
     let next = start;
     for (; next < end; next++) {
       const watcher = due[next]!;
       if (watcher.pending !== list) break;
       watcher.pending = undefined;
-      watcher.quiet = false;
+      watcher.idle = false;
       ids.push(watcher.id);
     }
-    if (!this.#sink.sendCopies!(list.response(revision), ids)) this.#block();
+    if (!this.#sink.sendCopies!(list.toResponse(revision), ids)) this.#block();
     return next;
   }
 
   #deliverAll(watcher: Watcher, events: Event[], revision: number): void {
-    watcher.quiet = false;
-    this.#send(eventsResponse(revision, watcher.id, events));
+    watcher.idle = false;
+    this.#send(createEventsResponse(revision, watcher.id, events));
   }
 
   /** Splits events that are too large for one response across several, until the sink blocks. */
-  #deliverInParts(watcher: Watcher, events: Event[], revision: number, unsent: Unsent): void {
+  #deliverInParts(watcher: Watcher, events: Event[], revision: number, onUnsent: UnsentCallback): void {
     const bytesMax = this.#hub.limits.responseBytesMax;
     for (let start = 0; start < events.length; ) {
       if (this.#blocked) {
-        unsent(watcher, revisionOf(events[start]!));
+        onUnsent(watcher, getEventRevision(events[start]!));
         return;
       }
-      const end = revisionsThatFit(events, start, bytesMax);
+      const end = findRevisionBatchEnd(events, start, bytesMax);
       this.#deliverRun(watcher, events, start, end, revision);
-      if (watcher.gone) return;
+      if (watcher.removed) return;
       start = end;
     }
   }
@@ -333,24 +334,24 @@ export class WatchStream implements WatcherStream {
   /** Sends events `start..end` as one response, or as fragments if it is too large and the client supports them. */
   #deliverRun(watcher: Watcher, events: Event[], start: number, end: number, revision: number): void {
     const bytesMax = this.#hub.limits.responseBytesMax;
-    let cut = watcher.fragment ? eventsThatFit(events, start, end, bytesMax) : end;
+    let cut = watcher.fragment ? findFragmentEnd(events, start, end, bytesMax) : end;
     if (cut === end) {
       this.#deliverAll(watcher, events.slice(start, end), revision);
       return;
     }
-    watcher.quiet = false;
-    assert(this.#rest.length === 0, 'a response begins after the last one ended');
+    watcher.idle = false;
+    assert(this.#pendingFragments.length === 0, 'a response begins after the last one ended');
     for (let from = start; from < end; from = cut) {
-      cut = eventsThatFit(events, from, end, bytesMax);
-      const part = eventsResponse(revision, watcher.id, events.slice(from, cut));
+      cut = findFragmentEnd(events, from, end, bytesMax);
+      const part = createEventsResponse(revision, watcher.id, events.slice(from, cut));
       part.fragment = cut < end;
-      this.#rest.push(part);
+      this.#pendingFragments.push(part);
     }
-    this.#sendRest();
+    this.#flushFragments();
   }
 
-  #sendRest(): void {
-    while (this.#rest.length > 0 && !this.#blocked) this.#send(this.#rest.shift()!);
+  #flushFragments(): void {
+    while (this.#pendingFragments.length > 0 && !this.#blocked) this.#send(this.#pendingFragments.shift()!);
   }
 
   #send(response: WatchResponse): void {
@@ -361,13 +362,13 @@ export class WatchStream implements WatcherStream {
   #block(): void {
     if (this.#blocked || this.#closed) return;
     this.#blocked = true;
-    this.#hub.streamChanged(this);
+    this.#hub.onStreamChanged(this);
   }
 
   /** Sends a reply to a client request even while the sink is blocked, up to a limit. */
-  #answer(response: WatchResponse): RosterError | undefined {
+  #reply(response: WatchResponse): RosterError | undefined {
     if (this.#closed) return undefined;
-    if (this.#blocked && ++this.#unreadAnswers > this.#hub.limits.unreadAnswersMax) {
+    if (this.#blocked && ++this.#unreadReplies > this.#hub.limits.unreadAnswersMax) {
       this.close();
       return otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client is not reading its responses');
     }
@@ -376,6 +377,6 @@ export class WatchStream implements WatcherStream {
   }
 }
 
-function bytesOf({ key, rangeEnd }: Watcher): number {
+function estimateWatcherBytes({ key, rangeEnd }: Watcher): number {
   return WATCHER_BYTES + key.length + rangeEnd.length;
 }

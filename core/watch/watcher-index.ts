@@ -8,8 +8,8 @@ import { IntervalTree } from './interval-tree.ts';
 import type { KeyRange, Watcher } from './watcher.ts';
 
 export class WatcherIndex {
-  readonly #ofKey = new Map<ByteString, Set<Watcher>>();
-  readonly #ofRange = new IntervalTree<Watcher>();
+  readonly #byKey = new Map<ByteString, Set<Watcher>>();
+  readonly #byRange = new IntervalTree<Watcher>();
   #size = 0;
 
   get size(): number {
@@ -19,55 +19,55 @@ export class WatcherIndex {
   add(watcher: Watcher): void {
     this.#size++;
     this.#addRange(watcher, watcher);
-    if (watcher.also !== undefined) this.#addRange(watcher.also, watcher);
+    if (watcher.extraRange !== undefined) this.#addRange(watcher.extraRange, watcher);
   }
 
   #addRange({ key, rangeEnd }: KeyRange, watcher: Watcher): void {
     if (rangeEnd !== '') {
-      this.#ofRange.add(key, rangeEnd, watcher);
+      this.#byRange.add(key, rangeEnd, watcher);
       return;
     }
-    const same = this.#ofKey.get(key);
-    if (same === undefined) this.#ofKey.set(key, new Set([watcher]));
-    else same.add(watcher);
+    const keyWatchers = this.#byKey.get(key);
+    if (keyWatchers === undefined) this.#byKey.set(key, new Set([watcher]));
+    else keyWatchers.add(watcher);
   }
 
   /** `watcher` must be in the index. */
   delete(watcher: Watcher): void {
     this.#size--;
     this.#deleteRange(watcher, watcher);
-    if (watcher.also !== undefined) this.#deleteRange(watcher.also, watcher);
+    if (watcher.extraRange !== undefined) this.#deleteRange(watcher.extraRange, watcher);
   }
 
   #deleteRange({ key, rangeEnd }: KeyRange, watcher: Watcher): void {
     if (rangeEnd !== '') {
-      this.#ofRange.delete(key, rangeEnd, watcher);
+      this.#byRange.delete(key, rangeEnd, watcher);
       return;
     }
-    const same = this.#ofKey.get(key);
-    assert(same !== undefined, 'nobody watches this key');
-    assert(same.delete(watcher), 'the watcher is not in this index');
-    if (same.size === 0) this.#ofKey.delete(key);
+    const keyWatchers = this.#byKey.get(key);
+    assert(keyWatchers !== undefined, 'nobody watches this key');
+    assert(keyWatchers.delete(watcher), 'the watcher is not in this index');
+    if (keyWatchers.size === 0) this.#byKey.delete(key);
   }
 
   /** Adds the watchers of `key` to `into`. */
   match(key: ByteString, into: Watcher[]): void {
-    const same = this.#ofKey.get(key);
-    if (same !== undefined) for (const watcher of same) into.push(watcher);
-    this.#ofRange.match(key, into);
+    const keyWatchers = this.#byKey.get(key);
+    if (keyWatchers !== undefined) for (const watcher of keyWatchers) into.push(watcher);
+    this.#byRange.match(key, into);
   }
 
   /** All watchers, unordered. */
   all(): Watcher[] {
     const watchers: Watcher[] = [];
-    for (const same of this.#ofKey.values()) for (const watcher of same) watchers.push(watcher);
-    this.#ofRange.collectAll(watchers);
+    for (const keyWatchers of this.#byKey.values()) for (const watcher of keyWatchers) watchers.push(watcher);
+    this.#byRange.collectAll(watchers);
     // A watcher with multiple ranges appears more than once, so deduplicate.
     return [...new Set(watchers)];
   }
 
   /** Whether any watcher matches `key`. */
   has(key: ByteString): boolean {
-    return this.#ofKey.has(key) || this.#ofRange.covers(key);
+    return this.#byKey.has(key) || this.#byRange.covers(key);
   }
 }

@@ -10,7 +10,7 @@ export interface KeyRange {
 }
 
 /** Called for a watcher whose events could not be sent. `revision` is the first revision that it has not received. */
-export type Unsent = (watcher: Watcher, revision: number) => void;
+export type UnsentCallback = (watcher: Watcher, revision: number) => void;
 
 /** The part of a watcher's stream that event delivery depends on. Implemented by watch-stream.ts. */
 export interface WatcherStream {
@@ -26,7 +26,7 @@ export interface WatcherStream {
   /** When the next notifications are due, on the hub's clock. */
   progressAtMs: number;
   /** Sends the pending events of one delivery. */
-  deliver(revision: number, unsent: Unsent): void;
+  deliver(revision: number, onUnsent: UnsentCallback): void;
   /** Cancels a watch whose next revision has been compacted. */
   cancelCompacted(watcher: Watcher, compacted: number): void;
   notifyProgress(revision: number): void;
@@ -39,7 +39,7 @@ export class Watcher {
   /** '' for a single key, '\0' for no upper bound, or otherwise the exclusive end. */
   readonly rangeEnd: ByteString;
   /** Additional keys to watch, outside the main range. */
-  readonly also: KeyRange | undefined;
+  readonly extraRange: KeyRange | undefined;
   /** Events from earlier revisions are not sent. */
   readonly startRevision: number;
   readonly prevKv: boolean;
@@ -49,15 +49,15 @@ export class Watcher {
   readonly #noDelete: boolean;
 
   /** Whether the watch's creation has been confirmed to the client. The hub only indexes the watcher after that. */
-  begun = false;
+  started = false;
   /** If true, everything up to the store's revision has been sent, and new events are sent immediately. */
   synced = true;
   /** While not synced: the first revision whose events are still to be sent. */
   nextRevision = 0;
   /** Whether nothing has been sent for a full progress interval. */
-  quiet = true;
+  idle = true;
   /** Whether the watch was canceled or its stream was closed. */
-  gone = false;
+  removed = false;
   /** The events to send. Only set during a delivery. */
   pending: EventList | undefined = undefined;
 
@@ -67,9 +67,9 @@ export class Watcher {
     key: ByteString,
     request: WatchCreateRequest,
     startRevision: number,
-    also?: KeyRange,
+    extraRange?: KeyRange,
   ) {
-    this.also = also;
+    this.extraRange = extraRange;
     this.stream = stream;
     this.id = id;
     this.key = key;
@@ -83,7 +83,7 @@ export class Watcher {
   }
 
   /** Whether the filters accept `event`. Assumes that its key is in range. */
-  wants(event: Event): boolean {
+  accepts(event: Event): boolean {
     return event.type === EventType.values.PUT ? !this.#noPut : !this.#noDelete;
   }
 }

@@ -3,15 +3,15 @@
  * per-field allocations.
  */
 import { assert } from '../util/assert.ts';
-import { encodedOf } from './encoded.ts';
-import { type Fielded, type FieldPlan, fieldsOf, nestedPlan, type Plan, planOf } from './plan.ts';
+import { getCachedEncoding } from './encoded.ts';
+import { type FieldPlan, type MessageRecord, type Plan, resolveNestedPlan, resolvePlan, selectFields } from './plan.ts';
 import { Reader } from './reader.ts';
 import type { MessageType } from './schema.ts';
 import { BackwardWriter } from './writer.ts';
 
 /** Creates a message with default field values and new empty lists. */
-export function defaults<T extends object>(type: MessageType<T>): T {
-  return planOf(type).empty() as T;
+export function createDefaultMessage<T extends object>(type: MessageType<T>): T {
+  return resolvePlan(type).empty() as T;
 }
 
 const writer = new BackwardWriter();
@@ -23,7 +23,7 @@ const writer = new BackwardWriter();
  */
 export function encode<T extends object>(type: MessageType<T>, message: Partial<T>, headroom = 0): Uint8Array {
   writer.reset();
-  writeMessage(planOf(type), message as Fielded);
+  writeMessage(resolvePlan(type), message as MessageRecord);
   return writer.finish(headroom);
 }
 
@@ -31,10 +31,10 @@ export function encode<T extends object>(type: MessageType<T>, message: Partial<
  * Like {@link encode}, for callers that copy the result immediately, because the buffer is reused for the next message.
  * Allocating a new buffer for each part of a long response would trigger a full V8 garbage collection every second.
  */
-export function encodeLent<T extends object>(type: MessageType<T>, message: Partial<T>, headroom = 0): Uint8Array {
+export function encodeBorrowed<T extends object>(type: MessageType<T>, message: Partial<T>, headroom = 0): Uint8Array {
   writer.reset();
-  writeMessage(planOf(type), message as Fielded);
-  return writer.lend(headroom);
+  writeMessage(resolvePlan(type), message as MessageRecord);
+  return writer.borrow(headroom);
 }
 
 /**
@@ -43,7 +43,7 @@ export function encodeLent<T extends object>(type: MessageType<T>, message: Part
  */
 export function decode<T extends object>(type: MessageType<T>, bytes: Uint8Array, start = 0, end = bytes.length): T {
   assert(0 <= start && start <= end && end <= bytes.length, 'decode: the range must lie within the bytes');
-  const plan = planOf(type);
+  const plan = resolvePlan(type);
   const message = plan.empty();
   readMessage(new Reader(bytes, start, end), plan, message, plan.depthMax, true);
   return message as T;
@@ -51,13 +51,13 @@ export function decode<T extends object>(type: MessageType<T>, bytes: Uint8Array
 
 // ---- encoding: writes back to front, so a value is written before its length and tag
 
-function writeMessage(plan: Plan, message: Fielded): void {
-  const ready = encodedOf(message);
-  if (ready !== undefined) {
-    writer.raw(ready);
+function writeMessage(plan: Plan, message: MessageRecord): void {
+  const cached = getCachedEncoding(message);
+  if (cached !== undefined) {
+    writer.raw(cached);
     return;
   }
-  const fields = fieldsOf(plan, message);
+  const fields = selectFields(plan, message);
   for (let i = fields.length - 1; i >= 0; i--) {
     const field = fields[i]!;
     const value = message[field.name];
@@ -98,9 +98,9 @@ function writeList(field: FieldPlan, list: readonly unknown[]): void {
     }
     return;
   }
-  const before = writer.length;
+  const startLength = writer.length;
   for (let i = list.length - 1; i >= 0; i--) writeValue(field, list[i]);
-  writer.uint32(writer.length - before);
+  writer.uint32(writer.length - startLength);
   writer.uint32(field.packedTag);
 }
 
@@ -118,7 +118,7 @@ function writeValue(field: FieldPlan, value: unknown): void {
       break;
     case 'int64':
     case 'uint64':
-      writer.big(value as bigint);
+      writer.bigint(value as bigint);
       break;
     case 'key':
       writer.byteString(value as string);
@@ -132,9 +132,9 @@ function writeValue(field: FieldPlan, value: unknown): void {
       writer.uint32(writer.text(value as string));
       break;
     case 'message': {
-      const before = writer.length;
-      writeMessage(nestedPlan(field), value as Fielded);
-      writer.uint32(writer.length - before);
+      const startLength = writer.length;
+      writeMessage(resolveNestedPlan(field), value as MessageRecord);
+      writer.uint32(writer.length - startLength);
     }
   }
 }
@@ -142,9 +142,9 @@ function writeValue(field: FieldPlan, value: unknown): void {
 // ---- decoding
 
 /** `isFresh` is true if no field of `message` has been set yet. */
-function readMessage(reader: Reader, plan: Plan, message: Fielded, depthLeft: number, fresh: boolean): void {
-  if (depthLeft === 0) throw reader.fail(`messages nested deeper than ${plan.depthMax}`);
-  let mayHaveRivals = !fresh;
+function readMessage(reader: Reader, plan: Plan, message: MessageRecord, depthLeft: number, isFresh: boolean): void {
+  if (depthLeft === 0) throw reader.parseError(`messages nested deeper than ${plan.depthMax}`);
+  let mayHaveOneofSet = !isFresh;
   while (reader.at < reader.end) {
     const tag = reader.tag();
     const field = plan.byNumber[tag >>> 3];
@@ -153,22 +153,22 @@ function readMessage(reader: Reader, plan: Plan, message: Fielded, depthLeft: nu
     else if (tag !== field.tag) reader.skip(tag & 7);
     else {
       if (field.rivals.length > 0) {
-        if (mayHaveRivals) clearRivals(field, message);
-        mayHaveRivals = true;
+        if (mayHaveOneofSet) clearOneofSiblings(field, message);
+        mayHaveOneofSet = true;
       }
       message[field.name] =
         field.kind === 'message'
-          ? readNested(reader, field, message[field.name] as Fielded | undefined, depthLeft)
+          ? readNested(reader, field, message[field.name] as MessageRecord | undefined, depthLeft)
           : readScalar(reader, field);
     }
   }
 }
 
 /** If several members of a oneof were sent, the last one wins. */
-function clearRivals(field: FieldPlan, message: Fielded): void {
+function clearOneofSiblings(field: FieldPlan, message: MessageRecord): void {
   for (let i = 0; i < field.rivals.length; i++) {
-    const rival = field.rivals[i]!;
-    if (message[rival] !== undefined) message[rival] = undefined;
+    const sibling = field.rivals[i]!;
+    if (message[sibling] !== undefined) message[sibling] = undefined;
   }
 }
 
@@ -185,13 +185,18 @@ function readElement(reader: Reader, field: FieldPlan, tag: number, list: unknow
 }
 
 /** Reads a nested message, and merges it with an earlier one in the same field. */
-function readNested(reader: Reader, field: FieldPlan, earlier: Fielded | undefined, depthLeft: number): Fielded {
-  const plan = nestedPlan(field);
-  const message = earlier ?? plan.empty();
+function readNested(
+  reader: Reader,
+  field: FieldPlan,
+  existing: MessageRecord | undefined,
+  depthLeft: number,
+): MessageRecord {
+  const plan = resolveNestedPlan(field);
+  const message = existing ?? plan.empty();
   const stop = reader.block();
   const outer = reader.end;
   reader.end = stop;
-  readMessage(reader, plan, message, depthLeft - 1, earlier === undefined);
+  readMessage(reader, plan, message, depthLeft - 1, existing === undefined);
   reader.end = outer;
   return message;
 }

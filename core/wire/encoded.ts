@@ -3,19 +3,19 @@
  * many times.
  */
 
-const encoded: unique symbol = Symbol('encoded');
+const ENCODING: unique symbol = Symbol('encoded');
 
-interface Carrier {
-  [encoded]?: Uint8Array;
+interface HasEncoding {
+  [ENCODING]?: Uint8Array;
 }
 
 /** Attaches `bytes` as the encoding of `message`, which must not be modified afterward. Returns `message`. */
 export function withEncoded<T extends object>(message: T, bytes: Uint8Array): T {
-  (message as Carrier)[encoded] = bytes;
+  (message as HasEncoding)[ENCODING] = bytes;
   return message;
 }
 
 /** The attached encoding, if any. The binary encoder copies it instead of encoding the fields. */
-export function encodedOf(message: object): Uint8Array | undefined {
-  return (message as Carrier)[encoded];
+export function getCachedEncoding(message: object): Uint8Array | undefined {
+  return (message as HasEncoding)[ENCODING];
 }

@@ -15,115 +15,118 @@ const DIGITS = /[0-9]*/y;
 
 /** Returns the first non-whitespace position at or after `at`. */
 export function skipSpace(text: string, at: number): number {
-  return matchEnd(SPACE, text, at);
+  return skipPattern(SPACE, text, at);
 }
 
 /** Returns the end of the value that starts at `at`. Throws INVALID_ARGUMENT if the value is invalid or incomplete. */
-export function endOfValue(text: string, at: number): number {
+export function scanValue(text: string, at: number): number {
   /** Stack of open containers: true for an object, false for an array. */
   const open: boolean[] = [];
-  for (let wanted: 'value' | 'key' | 'first value' | 'first key' = 'value'; ; ) {
+  for (let expected: 'value' | 'key' | 'first value' | 'first key' = 'value'; ; ) {
     at = skipSpace(text, at);
     const c = text[at];
-    const closes = (wanted === 'first value' && c === ']') || (wanted === 'first key' && c === '}');
+    const closes = (expected === 'first value' && c === ']') || (expected === 'first key' && c === '}');
     if (closes) {
       open.pop();
       at++;
-    } else if (wanted === 'key' || wanted === 'first key') {
-      if (c !== '"') throw unexpected(text, at, 'looking for beginning of object key string');
-      at = skipSpace(text, endOfString(text, at));
-      if (text[at] !== ':') throw unexpected(text, at, 'after object key');
+    } else if (expected === 'key' || expected === 'first key') {
+      if (c !== '"') throw unexpectedCharError(text, at, 'looking for beginning of object key string');
+      at = skipSpace(text, scanString(text, at));
+      if (text[at] !== ':') throw unexpectedCharError(text, at, 'after object key');
       at++;
-      wanted = 'value';
+      expected = 'value';
       continue;
     } else if (c === '{' || c === '[') {
-      if (open.push(c === '{') > JSON_DEPTH_MAX) throw refusal('exceeded max depth');
+      if (open.push(c === '{') > JSON_DEPTH_MAX) throw syntaxError('exceeded max depth');
       at++;
-      wanted = c === '{' ? 'first key' : 'first value';
+      expected = c === '{' ? 'first key' : 'first value';
       continue;
-    } else at = endOfScalar(text, at);
+    } else at = scanScalar(text, at);
     // A value just ended. Close any enclosing containers that end here too.
     let inObject = open.at(-1);
     for (; inObject !== undefined; inObject = open.at(-1)) {
       at = skipSpace(text, at);
       if (text[at] === ',') break;
       if (text[at] !== (inObject ? '}' : ']')) {
-        throw unexpected(text, at, inObject ? 'after object key:value pair' : 'after array element');
+        throw unexpectedCharError(text, at, inObject ? 'after object key:value pair' : 'after array element');
       }
       open.pop();
       at++;
     }
     if (inObject === undefined) return at;
     at++;
-    wanted = inObject ? 'key' : 'value';
+    expected = inObject ? 'key' : 'value';
   }
 }
 
 /** Returns the end of the scalar that starts at `at`. */
-export function endOfScalar(text: string, at: number): number {
+export function scanScalar(text: string, at: number): number {
   const c = text[at];
-  if (c === '"') return endOfString(text, at);
-  if (c === '-' || (c !== undefined && c >= '0' && c <= '9')) return endOfNumber(text, at);
-  for (const literal of ['true', 'false', 'null']) if (c === literal[0]) return endOfLiteral(text, at, literal);
-  throw unexpected(text, at, 'looking for beginning of value');
+  if (c === '"') return scanString(text, at);
+  if (c === '-' || (c !== undefined && c >= '0' && c <= '9')) return scanNumber(text, at);
+  for (const literal of ['true', 'false', 'null']) if (c === literal[0]) return scanLiteral(text, at, literal);
+  throw unexpectedCharError(text, at, 'looking for beginning of value');
 }
 
-function endOfString(text: string, at: number): number {
+function scanString(text: string, at: number): number {
   for (at++; ; ) {
-    at = matchEnd(STRING_BODY, text, at);
+    at = skipPattern(STRING_BODY, text, at);
     if (text[at] === '"') return at + 1;
-    if (text[at] !== '\\') throw unexpected(text, at, 'in string literal');
+    if (text[at] !== '\\') throw unexpectedCharError(text, at, 'in string literal');
     const escaped = text[at + 1];
     if (escaped === undefined || !'"\\/bfnrtu'.includes(escaped)) {
-      throw unexpected(text, at + 1, 'in string escape code');
+      throw unexpectedCharError(text, at + 1, 'in string escape code');
     }
     at += 2;
     if (escaped !== 'u') continue;
     for (const end = at + 4; at < end; at++) {
-      if (!/[0-9A-Fa-f]/.test(text[at] ?? '')) throw unexpected(text, at, 'in \\u hexadecimal character escape');
+      if (!/[0-9A-Fa-f]/.test(text[at] ?? ''))
+        throw unexpectedCharError(text, at, 'in \\u hexadecimal character escape');
     }
   }
 }
 
-function endOfNumber(text: string, at: number): number {
+function scanNumber(text: string, at: number): number {
   if (text[at] === '-') at++;
   if (text[at] === '0') at++;
-  else at = someDigits(text, at, 'in numeric literal');
-  if (text[at] === '.') at = someDigits(text, at + 1, 'after decimal point in numeric literal');
+  else at = scanDigits(text, at, 'in numeric literal');
+  if (text[at] === '.') at = scanDigits(text, at + 1, 'after decimal point in numeric literal');
   if (text[at] === 'e' || text[at] === 'E') {
     at++;
     if (text[at] === '+' || text[at] === '-') at++;
-    at = someDigits(text, at, 'in exponent of numeric literal');
+    at = scanDigits(text, at, 'in exponent of numeric literal');
   }
   return at;
 }
 
-function someDigits(text: string, at: number, where: string): number {
-  const end = matchEnd(DIGITS, text, at);
-  if (end === at) throw unexpected(text, at, where);
+function scanDigits(text: string, at: number, context: string): number {
+  const end = skipPattern(DIGITS, text, at);
+  if (end === at) throw unexpectedCharError(text, at, context);
   return end;
 }
 
-function endOfLiteral(text: string, at: number, literal: string): number {
+function scanLiteral(text: string, at: number, literal: string): number {
   for (let i = 1; i < literal.length; i++) {
     if (text[at + i] !== literal[i]) {
-      throw unexpected(text, at + i, `in literal ${literal} (expecting '${literal[i]}')`);
+      throw unexpectedCharError(text, at + i, `in literal ${literal} (expecting '${literal[i]}')`);
     }
   }
   return at + literal.length;
 }
 
-function matchEnd(pattern: RegExp, text: string, at: number): number {
+function skipPattern(pattern: RegExp, text: string, at: number): number {
   pattern.lastIndex = at;
   pattern.test(text);
   return pattern.lastIndex;
 }
 
-function unexpected(text: string, at: number, where: string): RosterError {
+function unexpectedCharError(text: string, at: number, context: string): RosterError {
   const code = text.codePointAt(at);
-  if (code === undefined) return refusal('unexpected EOF');
+  if (code === undefined) return syntaxError('unexpected EOF');
   // Go scans bytes, so it reports only the first byte of a multibyte character.
-  return refusal(`invalid character ${quoted(utf8ToByteString(String.fromCodePoint(code)).charCodeAt(0))} ${where}`);
+  return syntaxError(
+    `invalid character ${quoteChar(utf8ToByteString(String.fromCodePoint(code)).charCodeAt(0))} ${context}`,
+  );
 }
 
 const ESCAPES: Readonly<Record<number, string>> = {
@@ -138,13 +141,13 @@ const ESCAPES: Readonly<Record<number, string>> = {
   92: '\\\\',
 };
 
-function quoted(byte: number): string {
+function quoteChar(byte: number): string {
   const isControl = byte < 0x20 || byte === 0x7f;
   const hex = () => byte.toString(16).padStart(2, '0');
   const c1 = byte >= 0x80 && (byte <= 0xa0 || byte === 0xad);
   return `'${ESCAPES[byte] ?? (isControl ? `\\x${hex()}` : c1 ? `\\u00${hex()}` : String.fromCharCode(byte))}'`;
 }
 
-function refusal(what: string): RosterError {
-  return otherError(GrpcStatus.INVALID_ARGUMENT, what);
+function syntaxError(message: string): RosterError {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, message);
 }

@@ -5,13 +5,13 @@
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { type ByteString, fromBase64, fromByteString, toBase64, toByteString } from '../util/bytes.ts';
-import { endOfScalar, endOfValue, skipSpace } from './json-text.ts';
-import { type Fielded, type FieldPlan, nestedPlan, type Plan, planOf } from './plan.ts';
+import { scanScalar, scanValue, skipSpace } from './json-text.ts';
+import { type FieldPlan, type MessageRecord, type Plan, resolveNestedPlan, resolvePlan } from './plan.ts';
 import type { EnumType, Kind, MessageType } from './schema.ts';
 
 /** Encodes `message` as one line of JSON. Missing fields count as unset. */
 export function toJson<T extends object>(type: MessageType<T>, message: Partial<T>): string {
-  return JSON.stringify(toPlain(planOf(type), message as Fielded));
+  return JSON.stringify(toPlain(resolvePlan(type), message as MessageRecord));
 }
 
 /**
@@ -19,16 +19,16 @@ export function toJson<T extends object>(type: MessageType<T>, message: Partial<
  * a field at its default. Throws an INVALID_ARGUMENT RosterError with the reason and position.
  */
 export function fromJson<T extends object>(type: MessageType<T>, text: string): T {
-  const plan = planOf(type);
+  const plan = resolvePlan(type);
   const start = skipSpace(text, 0);
-  const value = text.slice(start, endOfValue(text, start));
+  const value = text.slice(start, scanValue(text, start));
   return new Reader(value).message(plan, plan.depthMax) as T;
 }
 
 // ---- writing
 
-function toPlain(plan: Plan, message: Fielded): Fielded {
-  const result: Fielded = {};
+function toPlain(plan: Plan, message: MessageRecord): MessageRecord {
+  const result: MessageRecord = {};
   for (const field of plan.fields) {
     const value = message[field.name];
     if (value === undefined) continue;
@@ -56,15 +56,15 @@ function toPlainValue(field: FieldPlan, value: unknown): unknown {
     case 'key':
       return toBase64(fromByteString(value as ByteString));
     case 'enum':
-      return nameOf(field.enumType!, value as number) ?? value;
+      return findEnumName(field.enumType!, value as number) ?? value;
     case 'message':
-      return toPlain(nestedPlan(field), value as Fielded);
+      return toPlain(resolveNestedPlan(field), value as MessageRecord);
     default:
       return value;
   }
 }
 
-function nameOf(type: EnumType, number: number): string | undefined {
+function findEnumName(type: EnumType, number: number): string | undefined {
   for (const name of Object.keys(type.values)) if (type.values[name] === number) return name;
   return undefined;
 }
@@ -74,7 +74,7 @@ function nameOf(type: EnumType, number: number): string | undefined {
 const camelNames = new WeakMap<FieldPlan, string>();
 
 /** Returns a field's protobuf JSON name (lowerCamelCase). */
-function jsonName(field: FieldPlan): string {
+function toJsonName(field: FieldPlan): string {
   let name = camelNames.get(field);
   if (name === undefined) {
     name = field.name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
@@ -83,14 +83,14 @@ function jsonName(field: FieldPlan): string {
   return name;
 }
 
-const names = new WeakMap<Plan, ReadonlyMap<string, FieldPlan>>();
+const fieldIndexCache = new WeakMap<Plan, ReadonlyMap<string, FieldPlan>>();
 
 /** Indexes a message's fields by both proto name and lowerCamelCase name. */
-function namesOf(plan: Plan): ReadonlyMap<string, FieldPlan> {
-  let map = names.get(plan);
+function indexFieldsByName(plan: Plan): ReadonlyMap<string, FieldPlan> {
+  let map = fieldIndexCache.get(plan);
   if (map === undefined) {
-    map = new Map(plan.fields.flatMap((field) => [[jsonName(field), field] as const, [field.name, field] as const]));
-    names.set(plan, map);
+    map = new Map(plan.fields.flatMap((field) => [[toJsonName(field), field] as const, [field.name, field] as const]));
+    fieldIndexCache.set(plan, map);
   }
   return map;
 }
@@ -119,103 +119,103 @@ class Reader {
     this.#text = text;
   }
 
-  message(plan: Plan, depthLeft: number): Fielded {
-    if (depthLeft === 0) throw refusal(`messages nested deeper than ${plan.depthMax}`);
-    this.#open('{');
+  message(plan: Plan, depthLeft: number): MessageRecord {
+    if (depthLeft === 0) throw protoError(`messages nested deeper than ${plan.depthMax}`);
+    this.#expectOpen('{');
     const message = plan.empty();
-    const known = namesOf(plan);
+    const fieldsByName = indexFieldsByName(plan);
     const seen = new Set<FieldPlan>();
-    while (this.#more('}')) {
+    while (this.#advanceToMember('}')) {
       const nameAt = this.#at;
-      const raw = this.#scalar();
-      const field = known.get(unquoted(raw));
+      const raw = this.#readScalar();
+      const field = fieldsByName.get(unquote(raw));
       this.#at = skipSpace(this.#text, this.#at) + 1;
-      this.#space();
+      this.#skipSpace();
       if (field === undefined) {
-        this.#at = endOfValue(this.#text, this.#at);
+        this.#at = scanValue(this.#text, this.#at);
         continue;
       }
-      if (seen.has(field)) throw this.#refusal(nameAt, `duplicate field ${raw}`);
+      if (seen.has(field)) throw this.#errorAt(nameAt, `duplicate field ${raw}`);
       seen.add(field);
       if (this.#text[this.#at] === 'n') {
-        this.#scalar();
+        this.#readScalar();
         continue;
       }
-      if (field.rivals.some((rival) => message[rival] !== undefined)) {
+      if (field.rivals.some((sibling) => message[sibling] !== undefined)) {
         const oneof = `${plan.name}.${field.oneof}`;
-        throw this.#refusal(nameAt, `error parsing ${raw}, oneof ${oneof} is already set`);
+        throw this.#errorAt(nameAt, `error parsing ${raw}, oneof ${oneof} is already set`);
       }
-      const value = field.repeated ? this.#list(field, depthLeft) : this.#value(field, depthLeft);
+      const value = field.repeated ? this.#readList(field, depthLeft) : this.#readValue(field, depthLeft);
       if (value !== undefined) message[field.name] = value;
     }
     return message;
   }
 
-  #list(field: FieldPlan, depthLeft: number): unknown[] {
-    this.#open('[');
+  #readList(field: FieldPlan, depthLeft: number): unknown[] {
+    this.#expectOpen('[');
     const list: unknown[] = [];
-    while (this.#more(']')) {
-      const value = this.#value(field, depthLeft);
+    while (this.#advanceToMember(']')) {
+      const value = this.#readValue(field, depthLeft);
       if (value !== undefined) list.push(value);
     }
     return list;
   }
 
   /** Returns `undefined` for an unknown enum value. */
-  #value(field: FieldPlan, depthLeft: number): unknown {
-    if (field.kind === 'message') return this.message(nestedPlan(field), depthLeft - 1);
+  #readValue(field: FieldPlan, depthLeft: number): unknown {
+    if (field.kind === 'message') return this.message(resolveNestedPlan(field), depthLeft - 1);
     const at = this.#at;
     const c = this.#text[at];
     if (c !== '{' && c !== '[') {
-      const raw = this.#scalar();
-      const value = field.kind === 'enum' ? enumOf(field.enumType!, raw) : scalarOf(field.kind, raw);
+      const raw = this.#readScalar();
+      const value = field.kind === 'enum' ? parseEnum(field.enumType!, raw) : parseScalar(field.kind, raw);
       if (value === UNKNOWN) return undefined;
       if (value !== undefined) return value;
     }
     const raw = this.#text.slice(at, c === '{' || c === '[' ? at + 1 : this.#at);
     const kind = KIND_NAMES[field.kind];
-    throw this.#refusal(at, `invalid value for ${kind} field ${jsonName(field)}: ${shortened(raw)}`);
+    throw this.#errorAt(at, `invalid value for ${kind} field ${toJsonName(field)}: ${truncate(raw)}`);
   }
 
   /** Consumes `bracket`, or throws if the next token is anything else. */
-  #open(bracket: '{' | '['): void {
+  #expectOpen(bracket: '{' | '['): void {
     const at = this.#at;
     if (this.#text[at] !== bracket) {
       const c = this.#text[at]!;
-      const raw = c === '{' || c === '[' ? c : this.#text.slice(at, endOfScalar(this.#text, at));
-      throw refusal(`syntax error ${this.#position(at)}: unexpected token ${shortened(raw)}`);
+      const raw = c === '{' || c === '[' ? c : this.#text.slice(at, scanScalar(this.#text, at));
+      throw protoError(`syntax error ${this.#formatPosition(at)}: unexpected token ${truncate(raw)}`);
     }
     this.#at++;
   }
 
   /** Advances to the next member and returns true, or consumes the closing bracket and returns false. */
-  #more(closing: '}' | ']'): boolean {
-    this.#space();
+  #advanceToMember(closing: '}' | ']'): boolean {
+    this.#skipSpace();
     if (this.#text[this.#at] === ',') {
       this.#at++;
-      this.#space();
+      this.#skipSpace();
     }
     if (this.#text[this.#at] !== closing) return true;
     this.#at++;
     return false;
   }
 
-  #space(): void {
+  #skipSpace(): void {
     this.#at = skipSpace(this.#text, this.#at);
   }
 
-  #scalar(): string {
+  #readScalar(): string {
     const start = this.#at;
-    this.#at = endOfScalar(this.#text, start);
+    this.#at = scanScalar(this.#text, start);
     return this.#text.slice(start, this.#at);
   }
 
-  #refusal(at: number, what: string): RosterError {
-    return refusal(`${this.#position(at)}: ${what}`);
+  #errorAt(at: number, message: string): RosterError {
+    return protoError(`${this.#formatPosition(at)}: ${message}`);
   }
 
   /** Formats the 1-based line and column, counting characters. */
-  #position(at: number): string {
+  #formatPosition(at: number): string {
     const before = this.#text.slice(0, at);
     const line = before.split('\n').length;
     const column = [...before.slice(before.lastIndexOf('\n') + 1)].length + 1;
@@ -224,43 +224,43 @@ class Reader {
 }
 
 /** Maximum number of characters of an invalid value to include in an error message. */
-const SHOWN_CHARS_MAX = 256;
+const ERROR_VALUE_CHARS_MAX = 256;
 
-function shortened(raw: string): string {
-  return raw.length <= SHOWN_CHARS_MAX ? raw : `${raw.slice(0, SHOWN_CHARS_MAX)}...`;
+function truncate(raw: string): string {
+  return raw.length <= ERROR_VALUE_CHARS_MAX ? raw : `${raw.slice(0, ERROR_VALUE_CHARS_MAX)}...`;
 }
 
-function refusal(what: string): RosterError {
-  return otherError(GrpcStatus.INVALID_ARGUMENT, `proto: ${what}`);
+function protoError(message: string): RosterError {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `proto: ${message}`);
 }
 
-function unquoted(raw: string): string {
+function unquote(raw: string): string {
   return raw.includes('\\') ? (JSON.parse(raw) as string) : raw.slice(1, -1);
 }
 
 /** Returns undefined if `raw` is not a valid value of that kind. */
-function scalarOf(kind: Exclude<Kind, 'message' | 'enum'>, raw: string): unknown {
+function parseScalar(kind: Exclude<Kind, 'message' | 'enum'>, raw: string): unknown {
   switch (kind) {
     case 'int64':
-      return integerOf(raw, MIN_INT64, MAX_INT64);
+      return parseInteger(raw, MIN_INT64, MAX_INT64);
     case 'uint64':
-      return integerOf(raw, 0n, MAX_UINT64);
+      return parseInteger(raw, 0n, MAX_UINT64);
     case 'revision':
-      return saturated(integerOf(raw, MIN_INT64, MAX_INT64));
+      return clampToSafeInteger(parseInteger(raw, MIN_INT64, MAX_INT64));
     case 'counter':
-      return saturated(integerOf(raw, 0n, MAX_UINT64));
+      return clampToSafeInteger(parseInteger(raw, 0n, MAX_UINT64));
     case 'int32':
-      return small(integerOf(raw, MIN_INT32, MAX_INT32));
+      return toNumber(parseInteger(raw, MIN_INT32, MAX_INT32));
     case 'uint32':
-      return small(integerOf(raw, 0n, MAX_UINT32));
+      return toNumber(parseInteger(raw, 0n, MAX_UINT32));
     case 'bool':
       return raw === 'true' ? true : raw === 'false' ? false : undefined;
     case 'string':
-      return raw[0] === '"' ? wellFormed(unquoted(raw)) : undefined;
+      return raw[0] === '"' ? rejectLoneSurrogates(unquote(raw)) : undefined;
     case 'bytes':
-      return octetsOf(raw);
+      return parseBase64(raw);
     case 'key': {
-      const octets = octetsOf(raw);
+      const octets = parseBase64(raw);
       return octets === undefined ? undefined : toByteString(octets);
     }
   }
@@ -268,9 +268,9 @@ function scalarOf(kind: Exclude<Kind, 'message' | 'enum'>, raw: string): unknown
 
 const UNKNOWN = Symbol('a name that is not in the table');
 
-function enumOf(type: EnumType, raw: string): number | typeof UNKNOWN | undefined {
-  if (raw[0] !== '"') return small(integerOf(raw, MIN_INT32, MAX_INT32));
-  const name = unquoted(raw);
+function parseEnum(type: EnumType, raw: string): number | typeof UNKNOWN | undefined {
+  if (raw[0] !== '"') return toNumber(parseInteger(raw, MIN_INT32, MAX_INT32));
+  const name = unquote(raw);
   return Object.hasOwn(type.values, name) ? type.values[name]! : UNKNOWN;
 }
 
@@ -287,8 +287,8 @@ const DIGITS_MAX = 20;
 const NUMBER = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
 
 /** Parses a quoted or unquoted integer in any JSON number notation. */
-function integerOf(raw: string, min: bigint, max: bigint): bigint | undefined {
-  const match = NUMBER.exec(raw[0] === '"' ? unquoted(raw) : raw);
+function parseInteger(raw: string, min: bigint, max: bigint): bigint | undefined {
+  const match = NUMBER.exec(raw[0] === '"' ? unquote(raw) : raw);
   if (match === null) return undefined;
   const [, sign, whole = '', fraction = '', exponent = '0'] = match;
   const digits = `${whole}${fraction}`.replace(/^0+/, '');
@@ -301,23 +301,23 @@ function integerOf(raw: string, min: bigint, max: bigint): bigint | undefined {
 }
 
 /** Rejects lone surrogates, which are not valid characters and would not round-trip. */
-function wellFormed(text: string): string | undefined {
+function rejectLoneSurrogates(text: string): string | undefined {
   return /\p{Surrogate}/u.test(text) ? undefined : text;
 }
 
-function small(value: bigint | undefined): number | undefined {
+function toNumber(value: bigint | undefined): number | undefined {
   return value === undefined ? undefined : Number(value);
 }
 
-function saturated(value: bigint | undefined): number | undefined {
+function clampToSafeInteger(value: bigint | undefined): number | undefined {
   if (value === undefined) return undefined;
   return Number(value > MAX_SAFE ? MAX_SAFE : value < -MAX_SAFE ? -MAX_SAFE : value);
 }
 
 /** Decodes standard or URL-safe base64, with or without padding and line breaks. */
-function octetsOf(raw: string): Uint8Array | undefined {
+function parseBase64(raw: string): Uint8Array | undefined {
   if (raw[0] !== '"') return undefined;
-  const text = unquoted(raw);
+  const text = unquote(raw);
   const padded = text.length % 4 === 0;
   const bare = /[\r\n]/.test(text) ? text.replace(/[\r\n]/g, '') : text;
   if (padded ? bare.length % 4 !== 0 : bare.includes('=')) return undefined;

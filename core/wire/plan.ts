@@ -25,7 +25,7 @@ const ENVELOPE_DEPTH = 4;
 export const WireType = { VARINT: 0, FIXED64: 1, LENGTH: 2, FIXED32: 5 } as const;
 
 /** An untyped message: field values keyed by name. */
-export type Fielded = Record<string, unknown>;
+export type MessageRecord = Record<string, unknown>;
 
 export interface FieldPlan {
   readonly name: string;
@@ -61,17 +61,17 @@ export interface Plan {
    * Creates a message with all fields unset. Fields are added in schema order so that all messages of a type share one
    * object shape. Members of a wide oneof are added only when set.
    */
-  readonly empty: () => Fielded;
+  readonly empty: () => MessageRecord;
 }
 
 const plans = new WeakMap<object, Plan>();
 
-export function planOf(type: MessageType<object>): Plan {
-  return plans.get(type) ?? makePlan(type);
+export function resolvePlan(type: MessageType<object>): Plan {
+  return plans.get(type) ?? buildPlan(type);
 }
 
-export function nestedPlan(field: FieldPlan): Plan {
-  field.nested ??= planOf(field.type!());
+export function resolveNestedPlan(field: FieldPlan): Plan {
+  field.nested ??= resolvePlan(field.type!());
   return field.nested;
 }
 
@@ -79,11 +79,11 @@ export function nestedPlan(field: FieldPlan): Plan {
  * Returns the fields that may be set in `message`. Looking up 30 absent oneof members would cost more than the encoding
  * itself.
  */
-export function fieldsOf({ fields, fieldsWith }: Plan, message: Fielded): readonly FieldPlan[] {
+export function selectFields({ fields, fieldsWith }: Plan, message: MessageRecord): readonly FieldPlan[] {
   if (fieldsWith === undefined) return fields;
   for (const name in message) {
-    const fewer = fieldsWith.get(name);
-    if (fewer !== undefined && message[name] !== undefined) return fewer;
+    const subset = fieldsWith.get(name);
+    if (subset !== undefined && message[name] !== undefined) return subset;
   }
   return fields;
 }
@@ -92,13 +92,13 @@ export function fieldsOf({ fields, fieldsWith }: Plan, message: Fielded): readon
  * Compiles a dedicated object literal for each message type. A shared function that copied templates would fall back to
  * adding fields one at a time, because V8's inline caches hold only four shapes per call site.
  */
-function factoryOf(template: Readonly<Fielded>, lists: readonly string[]): () => Fielded {
+function compileFactory(template: Readonly<MessageRecord>, lists: readonly string[]): () => MessageRecord {
   const names = Object.keys(template);
   const fields = names.map((name, at) => `${JSON.stringify(name)}: ${lists.includes(name) ? '[]' : `values[${at}]`}`);
   try {
     // oxlint-disable-next-line no-implied-eval -- the text has only the names of the schema
     const compiled = new Function('values', `return () => ({ ${fields.join(', ')} });`);
-    return (compiled as (values: unknown[]) => () => Fielded)(Object.values(template));
+    return (compiled as (values: unknown[]) => () => MessageRecord)(Object.values(template));
   } catch {
     // Fallback for --disallow-code-generation-from-strings.
     return () => Object.fromEntries(names.map((name) => [name, lists.includes(name) ? [] : template[name]]));
@@ -106,7 +106,7 @@ function factoryOf(template: Readonly<Fielded>, lists: readonly string[]): () =>
 }
 
 /** Returns the value of a field that is absent on the wire. */
-function defaultOf(kind: Kind): unknown {
+function getDefaultValue(kind: Kind): unknown {
   switch (kind) {
     case 'int64':
     case 'uint64':
@@ -129,11 +129,11 @@ function isDelimited(kind: Kind): boolean {
   return kind === 'bytes' || kind === 'key' || kind === 'string' || kind === 'message';
 }
 
-function makePlan(type: MessageType<object>): Plan {
+function buildPlan(type: MessageType<object>): Plan {
   const entries = Object.entries(type.fields);
   const fields = entries.map(([name, field]): FieldPlan => {
     const delimited = isDelimited(field.kind);
-    const rivals = entries.filter(
+    const siblings = entries.filter(
       ([other, { oneof }]) => oneof !== undefined && oneof === field.oneof && other !== name,
     );
     assert((field.kind === 'message') === (field.type !== undefined), `${type.name}.${name}: a message needs its type`);
@@ -144,7 +144,7 @@ function makePlan(type: MessageType<object>): Plan {
       repeated: field.repeated,
       optional: field.optional,
       oneof: field.oneof,
-      rivals: rivals.map(([other]) => other),
+      rivals: siblings.map(([other]) => other),
       enumType: field.enumType,
       type: field.type,
       tag: field.number * 8 + (delimited ? WireType.LENGTH : WireType.VARINT),
@@ -154,13 +154,13 @@ function makePlan(type: MessageType<object>): Plan {
     };
   });
   const byNumber: (FieldPlan | undefined)[] = [];
-  const template: Fielded = {};
+  const template: MessageRecord = {};
   const lists: string[] = [];
   for (const field of fields) {
     assert(byNumber[field.number] === undefined, `${type.name}: field number ${field.number} is used twice`);
     byNumber[field.number] = field;
     if (field.rivals.length < SHAPED_ONEOF_MAX) {
-      template[field.name] = field.repeated || field.optional ? undefined : defaultOf(field.kind);
+      template[field.name] = field.repeated || field.optional ? undefined : getDefaultValue(field.kind);
     }
     if (field.repeated) lists.push(field.name);
   }
@@ -170,7 +170,14 @@ function makePlan(type: MessageType<object>): Plan {
     .filter(({ rivals }) => rivals.length >= SHAPED_ONEOF_MAX)
     .map(({ name, rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
   const fieldsWith = wide.length === 0 ? undefined : new Map(wide);
-  const plan = { name: type.name, depthMax, fields: inOrder, fieldsWith, byNumber, empty: factoryOf(template, lists) };
+  const plan = {
+    name: type.name,
+    depthMax,
+    fields: inOrder,
+    fieldsWith,
+    byNumber,
+    empty: compileFactory(template, lists),
+  };
   plans.set(type, plan);
   return plan;
 }

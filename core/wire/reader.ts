@@ -9,10 +9,10 @@ import { WireType } from './plan.ts';
 const TWO_32 = 2 ** 32;
 
 /** Views of one shared buffer, used to assemble a 64-bit integer from two 32-bit halves. */
-const whole = new BigUint64Array(1);
-const signed = new BigInt64Array(whole.buffer);
-const halves = new Uint32Array(whole.buffer);
-const LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
+const asUint64 = new BigUint64Array(1);
+const asInt64 = new BigInt64Array(asUint64.buffer);
+const halves = new Uint32Array(asUint64.buffer);
+const LOW_INDEX = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
 
 export class Reader {
   readonly bytes: Uint8Array;
@@ -30,28 +30,31 @@ export class Reader {
     this.end = end;
   }
 
-  fail(what: string): RosterError {
-    return otherError(GrpcStatus.INTERNAL, `proto: cannot parse invalid wire-format data: ${what} at byte ${this.at}`);
+  parseError(problem: string): RosterError {
+    return otherError(
+      GrpcStatus.INTERNAL,
+      `proto: cannot parse invalid wire-format data: ${problem} at byte ${this.at}`,
+    );
   }
 
   /** Reads one varint into `low` and `high`. */
   varint(): void {
-    if (this.at >= this.end) throw this.fail('truncated integer');
+    if (this.at >= this.end) throw this.parseError('truncated integer');
     const byte = this.bytes[this.at]!;
     this.high = 0;
     if (byte < 0x80) {
       this.low = byte;
       this.at++;
-    } else this.#longVarint();
+    } else this.#readLongVarint();
   }
 
-  #longVarint(): void {
+  #readLongVarint(): void {
     const { bytes, end } = this;
     let at = this.at;
     let low = 0;
     let high = 0;
     for (let shift = 0; ; shift += 7) {
-      if (at >= end) throw this.fail('truncated integer');
+      if (at >= end) throw this.parseError('truncated integer');
       const byte = bytes[at++]!;
       const bits = byte & 0x7f;
       if (shift < 28) low |= bits << shift;
@@ -59,7 +62,7 @@ export class Reader {
         low |= bits << 28;
         high = bits >>> 4;
       } else high |= bits << (shift - 32);
-      if (shift === 63 && byte > 1) throw this.fail('integer longer than 64 bits');
+      if (shift === 63 && byte > 1) throw this.parseError('integer longer than 64 bits');
       if (byte < 0x80) break;
     }
     this.at = at;
@@ -70,7 +73,7 @@ export class Reader {
   /** Reads the next tag: field number * 8 + wire type. */
   tag(): number {
     this.varint();
-    if (this.high !== 0 || this.low < 8) throw this.fail('invalid field number');
+    if (this.high !== 0 || this.low < 8) throw this.parseError('invalid field number');
     return this.low;
   }
 
@@ -92,17 +95,17 @@ export class Reader {
   int64(): bigint {
     this.varint();
     if (this.high === 0) return BigInt(this.low);
-    halves[LOW] = this.low;
-    halves[1 - LOW] = this.high;
-    return signed[0]!;
+    halves[LOW_INDEX] = this.low;
+    halves[1 - LOW_INDEX] = this.high;
+    return asInt64[0]!;
   }
 
   uint64(): bigint {
     this.varint();
     if (this.high === 0) return BigInt(this.low);
-    halves[LOW] = this.low;
-    halves[1 - LOW] = this.high;
-    return whole[0]!;
+    halves[LOW_INDEX] = this.low;
+    halves[1 - LOW_INDEX] = this.high;
+    return asUint64[0]!;
   }
 
   int32(): number {
@@ -123,7 +126,7 @@ export class Reader {
   /** Reads a length prefix and returns the end offset of the block. */
   block(): number {
     this.varint();
-    if (this.high !== 0 || this.low > this.end - this.at) throw this.fail('length exceeds the message size');
+    if (this.high !== 0 || this.low > this.end - this.at) throw this.parseError('length exceeds the message size');
     return this.at + this.low;
   }
 
@@ -145,7 +148,7 @@ export class Reader {
   text(): string {
     const stop = this.block();
     const text = utf8ToText(this.bytes, this.at, stop);
-    if (text === undefined) throw this.fail('invalid UTF-8');
+    if (text === undefined) throw this.parseError('invalid UTF-8');
     this.at = stop;
     return text;
   }
@@ -156,11 +159,11 @@ export class Reader {
     else if (wireType === WireType.LENGTH) this.at = this.block();
     else if (wireType === WireType.FIXED64) this.#advance(8);
     else if (wireType === WireType.FIXED32) this.#advance(4);
-    else throw this.fail(`unsupported wire type ${wireType}`);
+    else throw this.parseError(`unsupported wire type ${wireType}`);
   }
 
   #advance(size: number): void {
-    if (size > this.end - this.at) throw this.fail('length exceeds the message size');
+    if (size > this.end - this.at) throw this.parseError('length exceeds the message size');
     this.at += size;
   }
 }

@@ -6,7 +6,7 @@ import { assert } from '../util/assert.ts';
 import { allocateBytes, type ByteString, utf8Length, writeUtf8 } from '../util/bytes.ts';
 
 /** A scratch buffer that grows beyond this size is released once the message is encoded. */
-const SCRATCH_KEPT_BYTES = 1 << 20;
+const SCRATCH_RETAINED_BYTES = 1 << 20;
 const SCRATCH_BYTES = 1 << 16;
 
 /** Up to this size, a loop is faster than calling `set`. */
@@ -16,9 +16,9 @@ const TWO_32 = 2 ** 32;
 
 // Views of one 64-bit integer as a bigint and as two 32-bit halves. This is the only way to split a bigint without
 // allocating.
-const whole = new BigUint64Array(1);
-const halves = new Uint32Array(whole.buffer);
-const LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
+const asUint64 = new BigUint64Array(1);
+const halves = new Uint32Array(asUint64.buffer);
+const LOW_INDEX = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
 
 export class BackwardWriter {
   #bytes = new Uint8Array(SCRATCH_BYTES);
@@ -30,7 +30,7 @@ export class BackwardWriter {
   }
 
   reset(): void {
-    if (this.#bytes.length > SCRATCH_KEPT_BYTES) this.#bytes = new Uint8Array(SCRATCH_BYTES);
+    if (this.#bytes.length > SCRATCH_RETAINED_BYTES) this.#bytes = new Uint8Array(SCRATCH_BYTES);
     this.#at = this.#bytes.length;
   }
 
@@ -42,20 +42,20 @@ export class BackwardWriter {
   }
 
   /** Like `finish`, but returns a view that is valid only until the next reset. */
-  lend(headroom: number): Uint8Array {
-    this.#take(headroom);
+  borrow(headroom: number): Uint8Array {
+    this.#reserve(headroom);
     return this.#bytes.subarray(this.#at);
   }
 
   /** Writes an unsigned integer below 2^32. */
   uint32(value: number): void {
     if (value < 0x80) {
-      this.#take(1);
+      this.#reserve(1);
       this.#bytes[this.#at] = value;
       return;
     }
     const size = value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : value < 0x1000_0000 ? 4 : 5;
-    this.#take(size);
+    this.#reserve(size);
     const bytes = this.#bytes;
     let at = this.#at;
     let rest = value;
@@ -74,7 +74,7 @@ export class BackwardWriter {
     }
     let size = 5;
     for (let rest = high >>> 3; rest !== 0; rest >>>= 7) size++;
-    this.#take(size);
+    this.#reserve(size);
     const bytes = this.#bytes;
     let at = this.#at;
     let rest = low;
@@ -103,14 +103,14 @@ export class BackwardWriter {
   }
 
   /** Writes the low 64 bits of a signed or unsigned bigint. */
-  big(value: bigint): void {
-    whole[0] = value;
-    this.uint64Halves(halves[LOW]!, halves[1 - LOW]!);
+  bigint(value: bigint): void {
+    asUint64[0] = value;
+    this.uint64Halves(halves[LOW_INDEX]!, halves[1 - LOW_INDEX]!);
   }
 
   raw(source: Uint8Array): void {
     const length = source.length;
-    this.#take(length);
+    this.#reserve(length);
     if (length > SHORT_COPY_BYTES) {
       this.#bytes.set(source, this.#at);
       return;
@@ -122,7 +122,7 @@ export class BackwardWriter {
 
   byteString(text: ByteString): void {
     const length = text.length;
-    this.#take(length);
+    this.#reserve(length);
     const bytes = this.#bytes;
     const at = this.#at;
     let seen = 0;
@@ -137,12 +137,12 @@ export class BackwardWriter {
   /** Writes a string as UTF-8 and returns its length in bytes. */
   text(text: string): number {
     const size = utf8Length(text);
-    this.#take(size);
+    this.#reserve(size);
     writeUtf8(this.#bytes, text, this.#at);
     return size;
   }
 
-  #take(size: number): void {
+  #reserve(size: number): void {
     if (size > this.#at) this.#grow(size);
     this.#at -= size;
   }

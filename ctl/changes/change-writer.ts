@@ -6,20 +6,20 @@ import type { Client, RequestOp } from '../../client/index.ts';
 import { del, get, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { BATCH_BYTES, Batches, OP_BYTES, type Sized } from './batches.ts';
+import { BATCH_BYTES, Batcher, type BatchItem, OP_BYTES } from './batches.ts';
 import type { Change } from './changes.ts';
 
 /** Maximum number of skipped keys to report by name. */
-const NAMED_MAX = 10;
+const REPORTED_KEYS_MAX = 10;
 
 /** Each change affects a different key, so transactions can run in any order. */
-const TRANSACTIONS_AT_ONCE = 4;
+const TRANSACTION_CONCURRENCY = 4;
 
-type Item = Sized & { change: Change };
+type Item = BatchItem & { change: Change };
 
-export type Steps = AsyncIterable<Written> | Iterable<Written>;
+export type Steps = AsyncIterable<WriteStep> | Iterable<WriteStep>;
 
-interface Written {
+interface WriteStep {
   changes: readonly Change[];
 }
 
@@ -27,59 +27,59 @@ export class ChangeWriter {
   written = 0;
   transactions = 0;
   /** Number of keys skipped because another client modified them. */
-  overtaken = 0;
+  conflicts = 0;
   /** The first few conflicting keys. */
-  readonly overtakenKeys: ByteString[] = [];
+  readonly conflictingKeys: ByteString[] = [];
   /** Number of keys skipped because their lease no longer exists. */
-  leaseEnded = 0;
+  leaseExpired = 0;
   readonly #client: Client;
   readonly #call: { signal: AbortSignal };
   readonly #changesMax: number;
-  readonly #alongside: ((change: Change) => RequestOp) | undefined;
-  readonly #batches: Batches<Item>;
-  #whole = false;
+  readonly #extraOp: ((change: Change) => RequestOp) | undefined;
+  readonly #batches: Batcher<Item>;
+  #atomic = false;
 
   /** `extraOp` returns an additional operation to run in the same transaction as a change. */
   constructor(
     client: Client,
     call: { signal: AbortSignal },
     opsMax: number,
-    alongside?: (change: Change) => RequestOp,
-    transactionsAtOnce: number = TRANSACTIONS_AT_ONCE,
+    extraOp?: (change: Change) => RequestOp,
+    concurrency: number = TRANSACTION_CONCURRENCY,
   ) {
     this.#client = client;
     this.#call = call;
-    this.#alongside = alongside;
-    this.#changesMax = alongside === undefined ? opsMax : Math.floor(opsMax / 2);
-    this.#batches = new Batches(this.#changesMax, transactionsAtOnce, (batch) => this.#send(batch));
+    this.#extraOp = extraOp;
+    this.#changesMax = extraOp === undefined ? opsMax : Math.floor(opsMax / 2);
+    this.#batches = new Batcher(this.#changesMax, concurrency, (batch) => this.#send(batch));
   }
 
   /** Whether the changes are written all-or-nothing. */
-  get whole(): boolean {
-    return this.#whole;
+  get isAtomic(): boolean {
+    return this.#atomic;
   }
 
   /**
    * Switches to a single all-or-nothing transaction. `changes` must be the complete set of changes to write. Returns
    * false if they exceed the operation or size limit.
    */
-  joinAll(changes: readonly Change[]): boolean {
-    const bytes = changes.reduce((sum, change) => sum + this.#bytesOf(change), 0);
-    this.#whole = changes.length <= this.#changesMax && bytes <= BATCH_BYTES;
-    return this.#whole;
+  tryMakeAtomic(changes: readonly Change[]): boolean {
+    const bytes = changes.reduce((sum, change) => sum + this.#estimateBytes(change), 0);
+    this.#atomic = changes.length <= this.#changesMax && bytes <= BATCH_BYTES;
+    return this.#atomic;
   }
 
   async write(changes: readonly Change[]): Promise<void> {
     const items = changes.map((change) => {
-      return { key: change.key, change, bytes: this.#bytesOf(change), reason: change.after?.reason };
+      return { key: change.key, change, bytes: this.#estimateBytes(change), reason: change.after?.reason };
     });
     // Group by reason, because only changes with the same reason can share a transaction.
     await this.#batches.add(items.sort(({ reason: a = '' }, { reason: b = '' }) => (a < b ? -1 : a > b ? 1 : 0)));
   }
 
-  #bytesOf({ key, after }: Change): number {
+  #estimateBytes({ key, after }: Change): number {
     // The key occurs three times: in the compare, in the write, and in the read if the compare fails.
-    const times = this.#alongside === undefined ? 3 : 5;
+    const times = this.#extraOp === undefined ? 3 : 5;
     return times * (key.length + OP_BYTES) + (after?.value.length ?? 0);
   }
 
@@ -90,29 +90,29 @@ export class ChangeWriter {
 
   /** Rejects if the store would reject any of the changes. Writes nothing. */
   async validate(steps: Steps): Promise<void> {
-    const batches = new Batches<Item>(this.#changesMax, TRANSACTIONS_AT_ONCE, async (batch) => {
+    const batches = new Batcher<Item>(this.#changesMax, TRANSACTION_CONCURRENCY, async (batch) => {
       // The store validates both branches, but the failure branch never runs when there are no comparisons.
-      const failure = batch.flatMap(({ change }) => [toOperation(change), ...this.#along(change)]);
+      const failure = batch.flatMap(({ change }) => [toOperation(change), ...this.#buildExtraOps(change)]);
       await this.#client.txn({ failure }, this.#call);
     });
     for await (const { changes } of steps)
-      await batches.add(changes.map((change) => ({ key: change.key, change, bytes: this.#bytesOf(change) })));
+      await batches.add(changes.map((change) => ({ key: change.key, change, bytes: this.#estimateBytes(change) })));
     await batches.flush();
   }
 
   async #send(batch: readonly Item[]): Promise<void> {
     let changes = batch.map(({ change }) => change);
     while (changes.length > 0) {
-      const overtaken = await this.#attempt(changes);
-      if (overtaken === undefined) {
-        changes = await this.#withLease(changes);
+      const conflicts = await this.#attempt(changes);
+      if (conflicts === undefined) {
+        changes = await this.#dropExpiredLeases(changes);
         continue;
       }
-      if (overtaken.size === 0) return;
-      this.overtaken += overtaken.size;
-      this.overtakenKeys.push(...[...overtaken].slice(0, NAMED_MAX - this.overtakenKeys.length));
-      if (this.#whole) return;
-      changes = changes.filter(({ key }) => !overtaken.has(key));
+      if (conflicts.size === 0) return;
+      this.conflicts += conflicts.size;
+      this.conflictingKeys.push(...[...conflicts].slice(0, REPORTED_KEYS_MAX - this.conflictingKeys.length));
+      if (this.#atomic) return;
+      changes = changes.filter(({ key }) => !conflicts.has(key));
     }
   }
 
@@ -120,7 +120,7 @@ export class ChangeWriter {
   async #attempt(changes: readonly Change[]): Promise<Set<ByteString> | undefined> {
     const request = {
       compare: changes.map(({ key, before }) => unchanged({ key }, before?.mod_revision ?? 0)),
-      success: changes.flatMap((change) => [toOperation(change), ...this.#along(change)]),
+      success: changes.flatMap((change) => [toOperation(change), ...this.#buildExtraOps(change)]),
       failure: changes.map(({ key }) => get({ key }, { keys_only: true })),
     };
     try {
@@ -144,15 +144,15 @@ export class ChangeWriter {
     }
   }
 
-  #along(change: Change): RequestOp[] {
-    return this.#alongside === undefined ? [] : [this.#alongside(change)];
+  #buildExtraOps(change: Change): RequestOp[] {
+    return this.#extraOp === undefined ? [] : [this.#extraOp(change)];
   }
 
-  async #withLease(changes: readonly Change[]): Promise<Change[]> {
+  async #dropExpiredLeases(changes: readonly Change[]): Promise<Change[]> {
     const live = new Set((await this.#client.leases(this.#call)).leases.map(({ ID }) => ID));
-    const left = changes.filter(({ after }) => !after?.lease || live.has(after.lease));
-    this.leaseEnded += changes.length - left.length;
-    return left;
+    const remaining = changes.filter(({ after }) => !after?.lease || live.has(after.lease));
+    this.leaseExpired += changes.length - remaining.length;
+    return remaining;
   }
 }
 

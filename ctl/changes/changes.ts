@@ -6,7 +6,7 @@ import type { KeyValue } from '../../client/index.ts';
 import { type ByteString, bytesEqual } from '../../core/util/bytes.ts';
 
 /** The desired state of one key. */
-export interface Wanted {
+export interface DesiredEntry {
   key: ByteString;
   value: Uint8Array;
   /** Lease ID: 0 for no lease, or undefined to keep the key's current lease. */
@@ -22,7 +22,7 @@ export interface Change {
   /** The current key-value pair, or undefined if the key does not exist. */
   before: KeyValue | undefined;
   /** Undefined to delete the key. */
-  after: Wanted | undefined;
+  after: DesiredEntry | undefined;
 }
 
 /** One batch of comparison results. */
@@ -36,8 +36,8 @@ export interface Step {
 class Cursor<T extends { key: ByteString }> {
   readonly #pages: AsyncIterator<readonly T[]>;
   #page: readonly T[] = [];
-  #at = 0;
-  #ended = false;
+  #index = 0;
+  #done = false;
 
   constructor(pages: AsyncIterable<readonly T[]>) {
     this.#pages = pages[Symbol.asyncIterator]();
@@ -45,20 +45,20 @@ class Cursor<T extends { key: ByteString }> {
 
   /** The current item. Undefined if the source is exhausted or `load` must be called first. */
   get item(): T | undefined {
-    return this.#page[this.#at];
+    return this.#page[this.#index];
   }
 
   advance(): void {
-    this.#at++;
+    this.#index++;
   }
 
   /** Loads the next page if the current page is exhausted. */
   async load(): Promise<void> {
-    while (this.#at >= this.#page.length && !this.#ended) {
+    while (this.#index >= this.#page.length && !this.#done) {
       const { value, done } = await this.#pages.next();
-      this.#ended = done === true;
+      this.#done = done === true;
       this.#page = done === true ? [] : value;
-      this.#at = 0;
+      this.#index = 0;
     }
   }
 
@@ -67,46 +67,46 @@ class Cursor<T extends { key: ByteString }> {
   }
 }
 
-export interface Met<A, B> {
+export interface JoinedRow<A, B> {
   a: A | undefined;
   b: B | undefined;
 }
 
 /** Joins two sorted sources by key, keeping unmatched items from both. Yields one array per page read. */
-export async function* sideBySide<A extends { key: ByteString }, B extends { key: ByteString }>(
+export async function* mergeJoin<A extends { key: ByteString }, B extends { key: ByteString }>(
   left: AsyncIterable<readonly A[]>,
   right: AsyncIterable<readonly B[]>,
-): AsyncGenerator<Met<A, B>[], void> {
-  const as = new Cursor(left);
-  const bs = new Cursor(right);
+): AsyncGenerator<JoinedRow<A, B>[], void> {
+  const leftCursor = new Cursor(left);
+  const rightCursor = new Cursor(right);
   try {
     for (;;) {
-      await as.load();
-      await bs.load();
-      const met: Met<A, B>[] = [];
-      const [aEnded, bEnded] = [as.item === undefined, bs.item === undefined];
+      await leftCursor.load();
+      await rightCursor.load();
+      const rows: JoinedRow<A, B>[] = [];
+      const [aEnded, bEnded] = [leftCursor.item === undefined, rightCursor.item === undefined];
       if (aEnded && bEnded) return;
       for (;;) {
-        const a = as.item;
-        const b = bs.item;
+        const a = leftCursor.item;
+        const b = rightCursor.item;
         // Only an exhausted source sorts after all keys. A source at the end of a page must load its next page first.
         if ((a === undefined && !aEnded) || (b === undefined && !bEnded) || (a === undefined && b === undefined)) break;
-        const first = b === undefined || (a !== undefined && a.key <= b.key);
-        const second = a === undefined || (b !== undefined && b.key <= a.key);
-        met.push({ a: first ? a : undefined, b: second ? b : undefined });
-        if (first) as.advance();
-        if (second) bs.advance();
+        const takeLeft = b === undefined || (a !== undefined && a.key <= b.key);
+        const takeRight = a === undefined || (b !== undefined && b.key <= a.key);
+        rows.push({ a: takeLeft ? a : undefined, b: takeRight ? b : undefined });
+        if (takeLeft) leftCursor.advance();
+        if (takeRight) rightCursor.advance();
       }
-      yield met;
+      yield rows;
     }
   } finally {
-    await as.close();
-    await bs.close();
+    await leftCursor.close();
+    await rightCursor.close();
   }
 }
 
 /** Returns the change from `before` to `after`, or undefined if they are equal. */
-export function changeOf(before: KeyValue | undefined, after: Wanted | undefined): Change | undefined {
+export function computeChange(before: KeyValue | undefined, after: DesiredEntry | undefined): Change | undefined {
   if (after === undefined) return before === undefined ? undefined : { key: before.key, before, after };
   if (before !== undefined) {
     const sameLease = after.lease === undefined || after.lease === before.lease;
@@ -119,13 +119,13 @@ export function changeOf(before: KeyValue | undefined, after: Wanted | undefined
  * Diffs the desired entries against the current ones. Both must be sorted by key. Existing keys with no desired entry
  * become deletes.
  */
-export async function* changesBetween(
-  wanted: AsyncIterable<readonly Wanted[]>,
-  present: AsyncIterable<readonly KeyValue[]>,
+export async function* computeChanges(
+  desired: AsyncIterable<readonly DesiredEntry[]>,
+  current: AsyncIterable<readonly KeyValue[]>,
 ): AsyncGenerator<Step, void> {
-  for await (const all of sideBySide(wanted, present)) {
-    const met = all.filter(({ a }) => a?.untouched !== true);
-    const changes = met.flatMap(({ a, b }) => changeOf(b, a) ?? []);
-    yield { changes, unchanged: met.length - changes.length };
+  for await (const all of mergeJoin(desired, current)) {
+    const rows = all.filter(({ a }) => a?.untouched !== true);
+    const changes = rows.flatMap(({ a, b }) => computeChange(b, a) ?? []);
+    yield { changes, unchanged: rows.length - changes.length };
   }
 }

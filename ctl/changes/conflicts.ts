@@ -1,8 +1,8 @@
 /** Conflicts: changes that a command skips because they would overwrite another client's changes. */
 import type { Context } from '../context/context.ts';
-import { changeLines } from './change-text.ts';
+import { formatChangeLines } from './change-text.ts';
 import type { Change } from './changes.ts';
-import { plural, type ShowFlags, widthOf } from './plan.ts';
+import { getTerminalWidth, pluralize, type ShowFlags } from './plan.ts';
 
 export interface Conflict {
   change: Change;
@@ -13,11 +13,11 @@ const SHOWN_MAX = 50;
 
 export function showConflicts(context: Context, conflicts: readonly Conflict[], { all, keysOnly }: ShowFlags): void {
   if (conflicts.length === 0) return;
-  context.print(`\n${plural(conflicts.length, 'conflict')}:`);
-  const width = widthOf(context);
+  context.print(`\n${pluralize(conflicts.length, 'conflict')}:`);
+  const width = getTerminalWidth(context);
   const shown = all === true ? conflicts : conflicts.slice(0, SHOWN_MAX);
   for (const { change, why } of shown) {
-    for (const line of changeLines(change, width, keysOnly)) context.print(line);
+    for (const line of formatChangeLines(change, width, keysOnly)) context.print(line);
     context.print(`    ${why}`);
   }
   if (shown.length < conflicts.length) {

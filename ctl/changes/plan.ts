@@ -5,7 +5,7 @@
 import { CommandError, type Context } from '../context/context.ts';
 import { confirm } from '../input/prompt.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
-import { changeLines, shownKey } from './change-text.ts';
+import { formatChangeLines, formatDisplayKey } from './change-text.ts';
 import { ChangeWriter, type Steps } from './change-writer.ts';
 import type { Change, Step } from './changes.ts';
 import { warnIfDenied } from './preview.ts';
@@ -34,7 +34,7 @@ export interface ShowFlags {
 }
 
 /** Memory limit for changes cached between planning and writing, in bytes of keys and values. */
-const KEPT_BYTES_MAX = 16 * 1024 * 1024;
+const CACHED_BYTES_MAX = 16 * 1024 * 1024;
 
 interface Totals {
   /** All changes, or undefined if they exceed the cache limit. */
@@ -47,15 +47,15 @@ interface Totals {
 
 /** Maximum number of changes shown without --all. */
 const SHOWN_MAX = 50;
-const WIDTH = 80;
+const DEFAULT_WIDTH = 80;
 /** Exit code for --plan when there are pending changes. */
-export const DIFFERS = 2;
+export const EXIT_HAS_CHANGES = 2;
 
-export const plural = (count: number, noun: string): string =>
+export const pluralize = (count: number, noun: string): string =>
   `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
 
 /** Shows and applies the plan, unless there is nothing to do or the user declines. */
-export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): Promise<void> {
+export async function executePlan(context: Context, plan: Plan, flags: PlanFlags): Promise<void> {
   const totals = await showPlan(context, plan, flags);
   const { created, changed, deleted } = totals;
   const changes = created + changed + deleted;
@@ -68,14 +68,14 @@ export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): 
   if (flags.plan === true || flags.dryRun === true) await warnIfDenied(context, writer.validate(steps()));
   if (flags.plan === true) {
     context.print('Plan only: nothing was changed.');
-    context.exitCode = DIFFERS;
+    context.exitCode = EXIT_HAS_CHANGES;
     return;
   }
   if (flags.dryRun === true) {
     context.print('Dry run: nothing was changed.');
     return;
   }
-  if (flags.yes !== true && !(await agreed(context, changes))) {
+  if (flags.yes !== true && !(await confirmChanges(context, changes))) {
     context.print('Nothing was changed.');
     return;
   }
@@ -83,10 +83,10 @@ export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): 
   await writeChanges(context, steps(), writer, changes);
 }
 
-const sizeOf = ({ key, before, after }: Change): number =>
+const estimateSize = ({ key, before, after }: Change): number =>
   key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0) + 256;
 
-async function agreed(context: Context, changes: number): Promise<boolean> {
+async function confirmChanges(context: Context, changes: number): Promise<boolean> {
   const answer = await confirm(context.io, `Apply ${changes === 1 ? 'this change' : 'these changes'}? [y/N] `);
   if (answer !== undefined) return answer;
   const failure = new CommandError(
@@ -97,11 +97,12 @@ async function agreed(context: Context, changes: number): Promise<boolean> {
 }
 
 /** Returns the terminal width in columns. */
-export const widthOf = ({ io }: Context): number => (io.stdout as { columns?: number }).columns ?? WIDTH;
+export const getTerminalWidth = ({ io }: Context): number =>
+  (io.stdout as { columns?: number }).columns ?? DEFAULT_WIDTH;
 
 /** Prints the changes and a summary. The list is truncated unless `all` is set. */
 export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<Totals> {
-  const width = widthOf(context);
+  const width = getTerminalWidth(context);
   const bar = new ProgressBar(context.io.stderr, 'comparing');
   const totals: Totals = { kept: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };
   let shown = 0;
@@ -110,8 +111,8 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
   for await (const { changes, unchanged } of plan.steps()) {
     totals.unchanged += unchanged;
     if (changes.length > 0) bar.end();
-    bytes += changes.reduce((sum, change) => sum + sizeOf(change), 0);
-    if (bytes > KEPT_BYTES_MAX) totals.kept = undefined;
+    bytes += changes.reduce((sum, change) => sum + estimateSize(change), 0);
+    if (bytes > CACHED_BYTES_MAX) totals.kept = undefined;
     totals.kept?.push(...changes);
     for (const change of changes) {
       if (change.before === undefined) totals.created++;
@@ -119,15 +120,15 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
       else totals.changed++;
       if (all !== true && shown === SHOWN_MAX) continue;
       shown++;
-      for (const line of changeLines(change, width, keysOnly)) context.print(line);
+      for (const line of formatChangeLines(change, width, keysOnly)) context.print(line);
     }
     seen += changes.length + unchanged;
-    bar.show(seen, Math.max(plan.keys, seen), (value) => plural(value, 'key'));
+    bar.show(seen, Math.max(plan.keys, seen), (value) => pluralize(value, 'key'));
   }
   bar.end();
   const { created, changed, deleted, unchanged } = totals;
   const more = created + changed + deleted - shown;
-  if (more > 0) context.print(`... and ${plural(more, 'more change')} (use --all to show everything)`);
+  if (more > 0) context.print(`... and ${pluralize(more, 'more change')} (use --all to show everything)`);
   if (shown > 0) context.print('');
   context.print(`${created} to create, ${changed} to change, ${deleted} to delete, ${unchanged} unchanged`);
   for (const note of plan.notes?.() ?? []) context.print(note);
@@ -140,7 +141,7 @@ export async function writeChanges(context: Context, steps: Steps, writer: Chang
   try {
     for await (const { changes } of steps) {
       await writer.write(changes);
-      bar.show(writer.written, total, (value) => plural(value, 'key'));
+      bar.show(writer.written, total, (value) => pluralize(value, 'key'));
     }
     await writer.finish();
   } catch (error) {
@@ -150,15 +151,15 @@ export async function writeChanges(context: Context, steps: Steps, writer: Chang
   }
   bar.end();
   if (context.globals.format === 'simple')
-    context.print(`Changed ${plural(writer.written, 'key')} in ${plural(writer.transactions, 'transaction')}.`);
-  if (writer.leaseEnded > 0) {
-    context.warn(`skipped ${plural(writer.leaseEnded, 'key')} whose lease expired after the plan was computed`);
+    context.print(`Changed ${pluralize(writer.written, 'key')} in ${pluralize(writer.transactions, 'transaction')}.`);
+  if (writer.leaseExpired > 0) {
+    context.warn(`skipped ${pluralize(writer.leaseExpired, 'key')} whose lease expired after the plan was computed`);
   }
-  if (writer.overtaken === 0) return;
-  for (const key of writer.overtakenKeys) context.warn(`skipped: ${shownKey(key)}`);
-  const others = writer.whole ? `, so ${writer.written} of ${total} changes were applied` : '';
+  if (writer.conflicts === 0) return;
+  for (const key of writer.conflictingKeys) context.warn(`skipped: ${formatDisplayKey(key)}`);
+  const others = writer.isAtomic ? `, so ${writer.written} of ${total} changes were applied` : '';
   const failure = new CommandError(
-    `${plural(writer.overtaken, 'key')} changed after the plan was computed and ${writer.overtaken === 1 ? 'was' : 'were'} skipped${others}`,
+    `${pluralize(writer.conflicts, 'key')} changed after the plan was computed and ${writer.conflicts === 1 ? 'was' : 'were'} skipped${others}`,
   );
   failure.hint = 'run the command again to see an updated plan';
   throw failure;

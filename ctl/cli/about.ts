@@ -2,13 +2,13 @@
 import type { Command } from 'commander';
 import { ROSTER_COMMIT, ROSTER_VERSION } from '../../server/config/version.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
-import type { Group } from './command-group.ts';
-import { globalOptions } from './globals.ts';
+import type { CommandGroup } from './command-group.ts';
+import { createGlobalOptions } from './globals.ts';
 
 /** The version of the etcd API that rosterctl supports. */
 const API_VERSION = '3.7';
 
-export function addAboutCommands(program: Command, context: Context, apis: readonly (readonly Group[])[]): void {
+export function addAboutCommands(program: Command, context: Context, apis: readonly (readonly CommandGroup[])[]): void {
   program
     .command('version')
     .description('Prints the version of rosterctl')
@@ -22,7 +22,7 @@ export function addAboutCommands(program: Command, context: Context, apis: reado
     .description('Lists the global flags')
     .action(() => {
       context.print('The following options can be passed to any command, or set as ETCDCTL_<NAME>:\n');
-      const options = globalOptions();
+      const options = createGlobalOptions();
       const width = Math.max(...options.map(({ flags }) => flags.length));
       for (const { flags, description, defaultValue } of options) {
         const value = defaultValue === undefined || defaultValue === '' ? '' : ` (default: ${defaultValue})`;
@@ -42,7 +42,7 @@ Examples:
   $ rosterctl completion fish > ~/.config/fish/completions/rosterctl.fish`,
     )
     .action(async (args: string[]) => {
-      const [{ completion }, { SHELLS }] = await Promise.all([
+      const [{ generateCompletion: completion }, { SHELLS }] = await Promise.all([
         import('./completion.ts'),
         import('./completion-scripts.ts'),
       ]);

@@ -2,17 +2,20 @@
  * Selects etcdctl API version 2 or 3 for a command line, from --api, then ETCDCTL_API, defaulting to 3. A command that
  * exists in only one version needs neither setting.
  */
-import { similarNames } from '../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
-import { named } from '../input/arguments.ts';
-import { beyond, namesOf, version2, version3 } from './catalog.ts';
-import type { Choice, Generation, Group } from './command-group.ts';
-import { unknownText } from './unknown.ts';
+import { resolveAbbreviation } from '../input/arguments.ts';
+import { listCommandNames, ROSTER_GROUPS, V2_GROUPS, V3_GROUPS } from './catalog.ts';
+import type { ApiSelection, ApiVersion, CommandGroup } from './command-group.ts';
+import { formatUnknownName } from './unknown.ts';
 
-const GROUPS: Readonly<Record<Generation, readonly Group[]>> = { 2: version2, 3: [...version3, ...beyond] };
+const GROUPS: Readonly<Record<ApiVersion, readonly CommandGroup[]>> = {
+  2: V2_GROUPS,
+  3: [...V3_GROUPS, ...ROSTER_GROUPS],
+};
 
 /** Global flags that take the next argument as their value. */
-const VALUED = new Set(
+const VALUE_FLAGS = new Set(
   (
     '--endpoints -w --write-out --dial-timeout --command-timeout --keepalive-time --keepalive-timeout ' +
     '--max-request-bytes --max-recv-bytes --cert --key --cacert --user --password --password-file ' +
@@ -22,37 +25,37 @@ const VALUED = new Set(
 );
 
 /** Flags that identify a v2 command whose name is shared with a newer command. */
-const OLDER_FLAGS: Readonly<Record<string, RegExp>> = {
+const V2_ONLY_FLAGS: Readonly<Record<string, RegExp>> = {
   import: /^--snap(?:=|$)/,
   backup: /^--(?:data-dir|backup-dir|with-v3)(?:=|$)/,
 };
 
 /** Throws a CommandError if the command does not exist, or --api is neither 2 nor 3. */
-export function chosen(line: readonly string[], env: Io['env']): Choice {
-  const { api, args } = withoutApi(line);
-  const wanted = generationOf(api ?? (env.ETCDCTL_API || '3'));
-  const at = commandIndex(args);
+export function selectApi(line: readonly string[], env: Io['env']): ApiSelection {
+  const { api, args } = extractApiFlag(line);
+  const preferred = parseApiVersion(api ?? (env.ETCDCTL_API || '3'));
+  const at = findCommandIndex(args);
   if (args[at] === 'help') {
     args.splice(at, 1);
     args.push('--help');
   }
   // Accept --version for consistency with `roster --version`.
-  const asked = args.indexOf('--version');
-  if (args[at] === undefined && asked !== -1) return chosen(args.with(asked, 'version'), env);
+  const versionIndex = args.indexOf('--version');
+  if (args[at] === undefined && versionIndex !== -1) return selectApi(args.with(versionIndex, 'version'), env);
   const word = args[at];
   if (word === undefined || word.startsWith('-')) {
-    return { generation: wanted, groups: GROUPS[wanted], name: undefined, args };
+    return { generation: preferred, groups: GROUPS[preferred], name: undefined, args };
   }
-  let found = lookUp(word, wanted);
-  if (found === undefined) throw unknown(word, wanted, args[at - 1]);
+  let found = findCommand(word, preferred);
+  if (found === undefined) throw unknownCommandError(word, preferred, args[at - 1]);
   // These flags select the v2 command of the same name, which predates the newer command.
-  const older = OLDER_FLAGS[found.name];
-  if (older !== undefined && args.some((arg) => older.test(arg))) found = { ...found, generation: 2 };
+  const v2Flags = V2_ONLY_FLAGS[found.name];
+  if (v2Flags !== undefined && args.some((arg) => v2Flags.test(arg))) found = { ...found, generation: 2 };
   args[at] = found.name;
   return { ...found, groups: GROUPS[found.generation], args };
 }
 
-function withoutApi(line: readonly string[]): { api: string | undefined; args: string[] } {
+function extractApiFlag(line: readonly string[]): { api: string | undefined; args: string[] } {
   const args = [...line];
   const end = args.indexOf('--');
   const at = args.findIndex((arg, i) => (end === -1 || i < end) && /^--api(?:=|$)/.test(arg));
@@ -62,36 +65,36 @@ function withoutApi(line: readonly string[]): { api: string | undefined; args: s
   return { api: args.splice(at, 1)[0] ?? '', args };
 }
 
-function generationOf(text: string): Generation {
-  if (text === '2' || text === '3') return Number(text) as Generation;
+function parseApiVersion(text: string): ApiVersion {
+  if (text === '2' || text === '3') return Number(text) as ApiVersion;
   throw new CommandError(`unsupported API version ${JSON.stringify(text)}: --api or ETCDCTL_API must be 2 or 3`);
 }
 
-function commandIndex(args: readonly string[]): number {
+function findCommandIndex(args: readonly string[]): number {
   let i = 0;
-  while (i < args.length && args[i]!.startsWith('-') && args[i] !== '--') i += VALUED.has(args[i]!) ? 2 : 1;
+  while (i < args.length && args[i]!.startsWith('-') && args[i] !== '--') i += VALUE_FLAGS.has(args[i]!) ? 2 : 1;
   return i;
 }
 
-function lookUp(word: string, wanted: Generation): { generation: Generation; name: string } | undefined {
-  const order: Generation[] = wanted === 3 ? [3, 2] : [2, 3];
+function findCommand(word: string, preferred: ApiVersion): { generation: ApiVersion; name: string } | undefined {
+  const order: ApiVersion[] = preferred === 3 ? [3, 2] : [2, 3];
   for (const generation of order) {
-    if (namesOf(GROUPS[generation]).includes(word)) return { generation, name: word };
+    if (listCommandNames(GROUPS[generation]).includes(word)) return { generation, name: word };
   }
   for (const generation of order) {
-    const name = named(namesOf(GROUPS[generation]), word);
+    const name = resolveAbbreviation(listCommandNames(GROUPS[generation]), word);
     if (name !== undefined) return { generation, name };
   }
   return undefined;
 }
 
 /** Uses etcdctl's exit codes: 1 for API 3, and 3 for API 2. `previous` is the preceding argument. */
-function unknown(word: string, wanted: Generation, before: string | undefined): CommandError {
-  const code = wanted === 2 ? Exit.INVALID_INPUT : Exit.ERROR;
+function unknownCommandError(word: string, apiVersion: ApiVersion, previous: string | undefined): CommandError {
+  const code = apiVersion === 2 ? Exit.INVALID_INPUT : Exit.ERROR;
   // The value of a misspelled flag looks like a command.
-  if (before?.startsWith('--') && !VALUED.has(before) && similarNames(before, VALUED).length > 0) {
-    return new CommandError(unknownText(`unknown flag: ${before}`, before, VALUED, 'rosterctl'), code);
+  if (previous?.startsWith('--') && !VALUE_FLAGS.has(previous) && findSimilarNames(previous, VALUE_FLAGS).length > 0) {
+    return new CommandError(formatUnknownName(`unknown flag: ${previous}`, previous, VALUE_FLAGS, 'rosterctl'), code);
   }
-  const complaint = `unknown command ${JSON.stringify(word)} for "rosterctl"`;
-  return new CommandError(unknownText(complaint, word, namesOf(GROUPS[wanted]), 'rosterctl'), code);
+  const message = `unknown command ${JSON.stringify(word)} for "rosterctl"`;
+  return new CommandError(formatUnknownName(message, word, listCommandNames(GROUPS[apiVersion]), 'rosterctl'), code);
 }

@@ -2,10 +2,10 @@
  * Catalog of all commands with their descriptions and modules. Each invocation loads only the module it needs, and
  * top-level help loads none. `load` returns a function that registers the group's commands and flags.
  */
-import type { Group } from './command-group.ts';
+import type { CommandGroup } from './command-group.ts';
 
 /** Commands compatible with etcdctl (API 3) and etcdutl. */
-export const version3: readonly Group[] = [
+export const V3_GROUPS: readonly CommandGroup[] = [
   {
     commands: {
       put: 'Writes a key',
@@ -93,14 +93,14 @@ export const version3: readonly Group[] = [
 ];
 
 /** Roster-specific commands with no etcdctl equivalent. */
-export const beyond: readonly Group[] = [
+export const ROSTER_GROUPS: readonly CommandGroup[] = [
   {
     commands: { history: 'Shows the change history of a key or prefix' },
     load: async () => (await import('../commands/history/history.ts')).addHistoryCommand,
   },
   {
     commands: { du: 'Shows key counts and sizes under a prefix, grouped by child' },
-    load: async () => (await import('../commands/du/du.ts')).addExploreCommands,
+    load: async () => (await import('../commands/du/du.ts')).addDuCommand,
   },
   {
     commands: { diff: 'Compares a prefix with another prefix, an earlier revision or a directory' },
@@ -155,7 +155,7 @@ export const beyond: readonly Group[] = [
 ];
 
 /** Commands compatible with etcdctl under ETCDCTL_API=2. */
-export const version2: readonly Group[] = [
+export const V2_GROUPS: readonly CommandGroup[] = [
   {
     commands: {
       set: 'Sets the value of a key',
@@ -201,7 +201,8 @@ export const version2: readonly Group[] = [
   },
 ];
 
-export const namesOf = (groups: readonly Group[]): string[] => groups.flatMap(({ commands }) => Object.keys(commands));
+export const listCommandNames = (groups: readonly CommandGroup[]): string[] =>
+  groups.flatMap(({ commands }) => Object.keys(commands));
 
 /** Returns the command groups for API 3 and API 2, in that order. */
-export const listApis = (): (readonly Group[])[] => [[...version3, ...beyond], version2];
+export const listApis = (): (readonly CommandGroup[])[] => [[...V3_GROUPS, ...ROSTER_GROUPS], V2_GROUPS];

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { Context } from '../context/context.ts';
 
-export interface Group {
+export interface CommandGroup {
   commands: Readonly<Record<string, string>>;
   load: () => Promise<(program: Command, context: Context) => void>;
   /** Set if the commands do not use gRPC. */
@@ -10,12 +10,12 @@ export interface Group {
   failure?: number;
 }
 
-export type Generation = 2 | 3;
+export type ApiVersion = 2 | 3;
 
-export interface Choice {
-  generation: Generation;
+export interface ApiSelection {
+  generation: ApiVersion;
   /** The command groups for the selected API version. */
-  groups: readonly Group[];
+  groups: readonly CommandGroup[];
   /** The full command name, or undefined if no command was given. */
   name: string | undefined;
   /** The arguments with --api removed and the command name expanded. */

@@ -7,7 +7,7 @@ export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
 /** A command path and the subcommands and flags that may follow it. */
-export interface Place {
+export interface CompletionNode {
   /** The space-separated command path, or an empty string for the root. */
   path: string;
   words: { word: string; text: string }[];
@@ -15,19 +15,19 @@ export interface Place {
 }
 
 /** The first node's flags are global and are offered after every command. */
-export function completionScript(shell: Shell, program: string, places: readonly Place[]): string {
-  if (shell === 'fish') return fish(program, places);
-  return shell === 'bash' ? bash(program, places) : zsh(program, places);
+export function renderCompletionScript(shell: Shell, program: string, nodes: readonly CompletionNode[]): string {
+  if (shell === 'fish') return renderFish(program, nodes);
+  return shell === 'bash' ? renderBash(program, nodes) : renderZsh(program, nodes);
 }
 
-const wordsOf = (place: Place) => [...place.words, ...place.flags].map(({ word }) => word).join(' ');
+const joinCandidates = (node: CompletionNode) => [...node.words, ...node.flags].map(({ word }) => word).join(' ');
 
-function cases(places: readonly Place[], variable: string): string {
-  return places.map((place) => `    '${place.path}') ${variable}='${wordsOf(place)}' ;;`).join('\n');
+function renderCases(nodes: readonly CompletionNode[], variable: string): string {
+  return nodes.map((node) => `    '${node.path}') ${variable}='${joinCandidates(node)}' ;;`).join('\n');
 }
 
 /** Renders shell code that collects the commands preceding the current word into `path`. */
-const pathLoop = (first: string, last: string, array: string, path: string) => `  local ${path}='' next word
+const renderPathLoop = (first: string, last: string, array: string, path: string) => `  local ${path}='' next word
   local i
   for ((i = ${first}; i < ${last}; i++)); do
     word=\${${array}[i]}
@@ -36,39 +36,39 @@ const pathLoop = (first: string, last: string, array: string, path: string) => `
     [[ " $known " == *" '$next' "* ]] && ${path}=$next
   done`;
 
-const knownPaths = (places: readonly Place[]) => places.map(({ path }) => `'${path}'`).join(' ');
+const joinKnownPaths = (nodes: readonly CompletionNode[]) => nodes.map(({ path }) => `'${path}'`).join(' ');
 
-function bash(program: string, places: readonly Place[]): string {
+function renderBash(program: string, nodes: readonly CompletionNode[]): string {
   return `# bash completion for ${program}
 _${program}() {
-  local known="${knownPaths(places)}"
-${pathLoop('1', 'COMP_CWORD', 'COMP_WORDS', 'path')}
+  local known="${joinKnownPaths(nodes)}"
+${renderPathLoop('1', 'COMP_CWORD', 'COMP_WORDS', 'path')}
   local words=''
   case $path in
-${cases(places, 'words')}
+${renderCases(nodes, 'words')}
   esac
   [[ $path != '' ]] && words="$words $_${program}_globals"
   COMPREPLY=($(compgen -W "$words" -- "\${COMP_WORDS[COMP_CWORD]}"))
 }
-_${program}_globals='${globalWords(places)}'
+_${program}_globals='${joinGlobalFlags(nodes)}'
 complete -o default -F _${program} ${program}
 `;
 }
 
 /** Uses different variable names than the bash script, because zsh reserves `path` and `words`. */
-function zsh(program: string, places: readonly Place[]): string {
+function renderZsh(program: string, nodes: readonly CompletionNode[]): string {
   return `#compdef ${program}
 # zsh completion for ${program}
 _${program}() {
-  local known="${knownPaths(places)}"
-${pathLoop('2', 'CURRENT', 'words', 'command_path')}
+  local known="${joinKnownPaths(nodes)}"
+${renderPathLoop('2', 'CURRENT', 'words', 'command_path')}
   local -a offered
   local names=''
   case $command_path in
-${cases(places, 'names')}
+${renderCases(nodes, 'names')}
   esac
   offered=(\${=names})
-  [[ $command_path != '' ]] && offered+=(${globalWords(places)})
+  [[ $command_path != '' ]] && offered+=(${joinGlobalFlags(nodes)})
   compadd -a offered || _files
 }
 compdef _${program} ${program}
@@ -77,24 +77,24 @@ compdef _${program} ${program}
 `;
 }
 
-function globalWords(places: readonly Place[]): string {
-  return (places[0]?.flags ?? []).map(({ word }) => word).join(' ');
+function joinGlobalFlags(nodes: readonly CompletionNode[]): string {
+  return (nodes[0]?.flags ?? []).map(({ word }) => word).join(' ');
 }
 
-function fish(program: string, places: readonly Place[]): string {
+function renderFish(program: string, nodes: readonly CompletionNode[]): string {
   const lines = [`# fish completion for ${program}`, `complete -c ${program} -f`];
-  for (const place of places) {
-    const [command, subcommand] = place.path.split(' ');
-    const when = place.path === '' ? '__fish_use_subcommand' : `__fish_seen_subcommand_from ${subcommand ?? command}`;
+  for (const node of nodes) {
+    const [command, subcommand] = node.path.split(' ');
+    const when = node.path === '' ? '__fish_use_subcommand' : `__fish_seen_subcommand_from ${subcommand ?? command}`;
     const and = subcommand === undefined ? '' : `; and __fish_seen_subcommand_from ${command}`;
-    for (const { word, text } of place.words)
-      lines.push(`complete -c ${program} -n '${when}${and}' -a ${word} -d ${quoted(text)}`);
-    for (const { word, text } of place.flags) {
-      const condition = place.path === '' ? '' : ` -n '${when}${and}'`;
-      lines.push(`complete -c ${program}${condition} -l ${word.slice(2)} -d ${quoted(text)}`);
+    for (const { word, text } of node.words)
+      lines.push(`complete -c ${program} -n '${when}${and}' -a ${word} -d ${quoteForFish(text)}`);
+    for (const { word, text } of node.flags) {
+      const condition = node.path === '' ? '' : ` -n '${when}${and}'`;
+      lines.push(`complete -c ${program}${condition} -l ${word.slice(2)} -d ${quoteForFish(text)}`);
     }
   }
   return `${lines.join('\n')}\n`;
 }
 
-const quoted = (text: string) => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
+const quoteForFish = (text: string) => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;

@@ -6,12 +6,12 @@ import { type Command, Option } from 'commander';
 import { parseBooleanVariable } from '../../lib/flags/boolean.ts';
 import { DEFAULT_ENDPOINT, splitEndpoints } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
-import { environmentName } from '../../lib/flags/environment.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toEnvVarName } from '../../lib/flags/environment.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { readCredentials, readTls } from '../connection/credentials.ts';
 import { CommandError, Exit, type Globals, type Io } from '../context/context.ts';
 import { FORMATS, type Format, isExportFormat } from '../context/format.ts';
-import { onByDefault } from '../input/arguments.ts';
+import { createDefaultTrueOption } from '../input/arguments.ts';
 import { expectText } from '../input/raw-input.ts';
 
 interface Flags {
@@ -42,50 +42,51 @@ interface Flags {
 }
 
 /** Creates the global options in the order that `rosterctl options` lists them. */
-export function globalOptions(): Option[] {
-  const text = (flags: string, description: string, value = '') => new Option(flags, description).default(value);
+export function createGlobalOptions(): Option[] {
+  const stringOption = (flags: string, description: string, value = '') =>
+    new Option(flags, description).default(value);
   return [
-    text(
+    stringOption(
       '--endpoints <list>',
       'comma-separated member addresses: host:port, or http://, https:// or unix:// URLs',
       DEFAULT_ENDPOINT,
     ),
-    text('-w, --write-out <format>', 'output format: fields, json, protobuf, simple, table', 'simple'),
+    stringOption('-w, --write-out <format>', 'output format: fields, json, protobuf, simple, table', 'simple'),
     new Option('--hex', 'print byte strings and IDs in hexadecimal'),
     new Option('--debug', 'print the endpoints in use to standard error'),
-    text('--dial-timeout <duration>', 'timeout for connecting to a member', '2s'),
-    text('--command-timeout <duration>', 'timeout for short-running commands', '5s'),
-    text('--keepalive-time <duration>', 'idle time before a keepalive ping', '2s'),
-    text('--keepalive-timeout <duration>', 'timeout for a keepalive ping', '6s'),
-    text('--max-request-bytes <n>', 'maximum request size in bytes; 0 for no limit', '0'),
-    text('--max-recv-bytes <n>', 'maximum response size in bytes; 0 for no limit', '0'),
-    onByDefault('--insecure-transport', 'use plaintext unless an endpoint starts with https://'),
-    onByDefault('--insecure-discovery', 'accept SRV records for non-TLS endpoints'),
+    stringOption('--dial-timeout <duration>', 'timeout for connecting to a member', '2s'),
+    stringOption('--command-timeout <duration>', 'timeout for short-running commands', '5s'),
+    stringOption('--keepalive-time <duration>', 'idle time before a keepalive ping', '2s'),
+    stringOption('--keepalive-timeout <duration>', 'timeout for a keepalive ping', '6s'),
+    stringOption('--max-request-bytes <n>', 'maximum request size in bytes; 0 for no limit', '0'),
+    stringOption('--max-recv-bytes <n>', 'maximum response size in bytes; 0 for no limit', '0'),
+    createDefaultTrueOption('--insecure-transport', 'use plaintext unless an endpoint starts with https://'),
+    createDefaultTrueOption('--insecure-discovery', 'accept SRV records for non-TLS endpoints'),
     new Option('--insecure-skip-tls-verify', 'accept any server certificate (testing only)'),
-    text('--cert <file>', 'TLS client certificate file'),
-    text('--key <file>', 'private key file for --cert'),
-    text('--cacert <file>', 'CA bundle used to verify the server certificate'),
-    text('--user <name:password>', 'username; prompts if the password is omitted'),
-    text('--password <password>', 'password, if not included in --user'),
-    text('--password-file <file>', 'password file, reread on each authentication'),
-    text('--auth-jwt-token <token>', 'JWT to use instead of a username and password'),
-    text('-d, --discovery-srv <domain>', 'domain to query for SRV records that list the endpoints'),
-    text('--discovery-srv-name <name>', 'service name to use for SRV discovery'),
-    text('-m, --message <text>', 'one-line reason for the change, shown by rosterctl history'),
-    text('--author <name>', 'author recorded for unauthenticated writes (default: user@host)'),
+    stringOption('--cert <file>', 'TLS client certificate file'),
+    stringOption('--key <file>', 'private key file for --cert'),
+    stringOption('--cacert <file>', 'CA bundle used to verify the server certificate'),
+    stringOption('--user <name:password>', 'username; prompts if the password is omitted'),
+    stringOption('--password <password>', 'password, if not included in --user'),
+    stringOption('--password-file <file>', 'password file, reread on each authentication'),
+    stringOption('--auth-jwt-token <token>', 'JWT to use instead of a username and password'),
+    stringOption('-d, --discovery-srv <domain>', 'domain to query for SRV records that list the endpoints'),
+    stringOption('--discovery-srv-name <name>', 'service name to use for SRV discovery'),
+    stringOption('-m, --message <text>', 'one-line reason for the change, shown by rosterctl history'),
+    stringOption('--author <name>', 'author recorded for unauthenticated writes (default: user@host)'),
   ];
 }
 
 /** Rejects with a CommandError if a flag or environment variable is invalid. */
 export async function readGlobals(program: Command, io: Io, action = program): Promise<Globals> {
-  const flags = withVariables(program, io);
-  const endpoints = await endpointsOf(flags);
+  const flags = mergeEnvFlags(program, io);
+  const endpoints = await resolveEndpoints(flags);
   const tls = readTls({ ...flags, endpoints }, { forceTls: !flags.insecureTransport });
   return {
     endpoints,
-    dialTimeoutMs: duration('dial-timeout', flags.dialTimeout),
-    commandTimeoutMs: duration('command-timeout', flags.commandTimeout),
-    format: formatOf(flags.writeOut, action),
+    dialTimeoutMs: parseDurationFlag('dial-timeout', flags.dialTimeout),
+    commandTimeoutMs: parseDurationFlag('command-timeout', flags.commandTimeout),
+    format: parseOutputFormat(flags.writeOut, action),
     hex: flags.hex,
     debug: flags.debug,
     tls,
@@ -93,19 +94,19 @@ export async function readGlobals(program: Command, io: Io, action = program): P
     message: flags.message.trim(),
     credentials: await readCredentials(io, flags, 'Password: '),
     connection: {
-      keepaliveTimeMs: duration('keepalive-time', flags.keepaliveTime),
-      keepaliveTimeoutMs: duration('keepalive-timeout', flags.keepaliveTimeout),
-      sendBytesMax: bytes('max-request-bytes', flags.maxRequestBytes),
-      receiveBytesMax: bytes('max-recv-bytes', flags.maxRecvBytes),
+      keepaliveTimeMs: parseDurationFlag('keepalive-time', flags.keepaliveTime),
+      keepaliveTimeoutMs: parseDurationFlag('keepalive-timeout', flags.keepaliveTimeout),
+      sendBytesMax: parseBytesFlag('max-request-bytes', flags.maxRequestBytes),
+      receiveBytesMax: parseBytesFlag('max-recv-bytes', flags.maxRecvBytes),
     },
   };
 }
 
-function withVariables(program: Command, io: Io): Flags {
+function mergeEnvFlags(program: Command, io: Io): Flags {
   const flags: Record<string, unknown> = { ...program.opts() };
   for (const option of program.options) {
     const name = option.attributeName();
-    const variable = environmentName(option.name(), 'ETCDCTL');
+    const variable = toEnvVarName(option.name(), 'ETCDCTL');
     const text = io.env[variable];
     if (text && program.getOptionValueSource(name) !== 'cli') {
       flags[name] = option.isBoolean() || option.optional ? readBoolean(variable, text) : text;
@@ -119,32 +120,32 @@ function readBoolean(variable: string, text: string): boolean {
   try {
     return parseBooleanVariable(variable, text);
   } catch (error) {
-    throw new CommandError(messageOf(error));
+    throw new CommandError(toErrorMessage(error));
   }
 }
 
-function formatOf(text: string, action: Command): Format {
+function parseOutputFormat(text: string, action: Command): Format {
   if (isExportFormat(text) && action.name() === 'show' && action.parent?.name() === 'config') return text;
   if ((FORMATS as readonly string[]).includes(text)) return text as Format;
   throw new CommandError('unsupported output format', Exit.BAD_FEATURE);
 }
 
-function duration(name: string, text: string): number {
+function parseDurationFlag(name: string, text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
-  const why = /^\d+$/.test(text) ? 'missing unit in duration' : 'invalid duration';
-  throw new CommandError(`invalid argument "${text}" for "--${name}" flag: time: ${why} "${text}"`);
+  const reason = /^\d+$/.test(text) ? 'missing unit in duration' : 'invalid duration';
+  throw new CommandError(`invalid argument "${text}" for "--${name}" flag: time: ${reason} "${text}"`);
 }
 
-function bytes(name: string, text: string): number {
+function parseBytesFlag(name: string, text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
   throw new CommandError(
     `invalid argument "${text}" for "--${name}" flag: strconv.ParseUint: parsing "${text}": invalid syntax`,
   );
 }
 
-async function endpointsOf(flags: Flags): Promise<string[]> {
+async function resolveEndpoints(flags: Flags): Promise<string[]> {
   if (flags.discoverySrv === '') return splitEndpoints(flags.endpoints);
-  const { discovered } = await import('../connection/srv-discovery.ts');
+  const { discoverEndpoints: discovered } = await import('../connection/srv-discovery.ts');
   return discovered(flags.discoverySrv, flags.discoverySrvName, flags.insecureDiscovery);
 }

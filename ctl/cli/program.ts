@@ -4,10 +4,10 @@
  */
 import { Command } from 'commander';
 import type { Context } from '../context/context.ts';
-import { normalised } from '../input/arguments.ts';
-import { expectTexts } from '../input/raw-input.ts';
-import type { Choice, Group } from './command-group.ts';
-import { globalOptions, readGlobals } from './globals.ts';
+import { normalizeArgs } from '../input/arguments.ts';
+import { assertTextArgs } from '../input/raw-input.ts';
+import type { ApiSelection, CommandGroup } from './command-group.ts';
+import { createGlobalOptions, readGlobals } from './globals.ts';
 
 export interface Program {
   program: Command;
@@ -15,32 +15,32 @@ export interface Program {
   parsable: string[];
 }
 
-export async function programOf(choice: Choice, context: Context): Promise<Program> {
-  const program = bareProgram(context);
-  const group = groupOf(choice);
-  program.hook('preAction', (_, command) => expectTexts(command));
+export async function buildProgram(choice: ApiSelection, context: Context): Promise<Program> {
+  const program = createBaseProgram(context);
+  const group = findCommandGroup(choice);
+  program.hook('preAction', (_, command) => assertTextArgs(command));
   await addGlobals(program, context, choice, group);
   for (const other of choice.groups) {
     if (other === group) (await other.load())(program, context);
     else for (const [name, text] of Object.entries(other.commands)) program.command(name).description(text);
   }
-  return { program, parsable: normalised(program, choice.args) };
+  return { program, parsable: normalizeArgs(program, choice.args) };
 }
 
 /** Returns the selected command's group, or undefined if no command was given. */
-export function groupOf({ groups, name }: Choice): Group | undefined {
+export function findCommandGroup({ groups, name }: ApiSelection): CommandGroup | undefined {
   return groups.find(({ commands }) => name !== undefined && name in commands);
 }
 
 /** Builds a program with every command loaded, for the completion scripts. */
-export async function fullProgram(groups: readonly Group[], context: Context): Promise<Command> {
-  const program = bareProgram(context);
-  for (const option of globalOptions()) program.addOption(option);
+export async function buildFullProgram(groups: readonly CommandGroup[], context: Context): Promise<Command> {
+  const program = createBaseProgram(context);
+  for (const option of createGlobalOptions()) program.addOption(option);
   for (const group of groups) (await group.load())(program, context);
   return program;
 }
 
-function bareProgram({ io }: Context): Command {
+function createBaseProgram({ io }: Context): Command {
   return new Command('rosterctl')
     .description('Command-line client for Roster and other etcd-compatible stores')
     .exitOverride()
@@ -55,14 +55,19 @@ function bareProgram({ io }: Context): Command {
     });
 }
 
-async function addGlobals(program: Command, context: Context, choice: Choice, group?: Group): Promise<void> {
+async function addGlobals(
+  program: Command,
+  context: Context,
+  choice: ApiSelection,
+  group?: CommandGroup,
+): Promise<void> {
   if (choice.generation === 2) {
-    const { addGlobals2 } = await import('../etcdctl/v2/globals.ts');
+    const { addV2GlobalFlags: addGlobals2 } = await import('../etcdctl/v2/globals.ts');
     addGlobals2(program, context);
     return;
   }
-  for (const option of globalOptions()) program.addOption(option.hideHelp());
-  program.addHelpText('after', topHelp);
+  for (const option of createGlobalOptions()) program.addOption(option.hideHelp());
+  program.addHelpText('after', formatHelpFooter);
   program.hook('preAction', async (_, action) => {
     context.globals = await readGlobals(program, context.io, action);
     if (context.globals.debug) context.warn(`endpoints: ${context.globals.endpoints.join(', ')}`);
@@ -71,7 +76,7 @@ async function addGlobals(program: Command, context: Context, choice: Choice, gr
 }
 
 /** Subcommand help gets only the hint about global flags; top-level help also gets examples. */
-function topHelp({ command }: { command: Command }): string {
+function formatHelpFooter({ command }: { command: Command }): string {
   if (command.parent !== null) return '\nRun "rosterctl options" to list the global flags.';
   return `
 Run "rosterctl options" to list the global flags.

@@ -5,52 +5,52 @@
 import { CommanderError } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { CommandError, Context, Exit, type Io, PlainError } from '../context/context.ts';
-import { chosen } from './api-version.ts';
-import type { Choice, Generation } from './command-group.ts';
-import { groupOf, type Program, programOf } from './program.ts';
-import { usageText } from './unknown.ts';
+import { selectApi } from './api-version.ts';
+import type { ApiSelection, ApiVersion } from './command-group.ts';
+import { buildProgram, findCommandGroup, type Program } from './program.ts';
+import { formatUsageError } from './unknown.ts';
 
 /** Runs one command line. `args` excludes the node executable and script path. */
 export async function run(args: readonly string[], io: Io): Promise<number> {
   const dashes = args.indexOf('--');
   const context = new Context(io, dashes === -1 ? undefined : args.slice(dashes + 1));
-  let choice: Choice | undefined;
+  let choice: ApiSelection | undefined;
   let built: Program | undefined;
   try {
-    choice = chosen(args, io.env);
-    built = await programOf(choice, context);
+    choice = selectApi(args, io.env);
+    built = await buildProgram(choice, context);
     await built.program.parseAsync(built.parsable, { from: 'user' });
     return context.exitCode ?? (io.signal.aborted && choice.generation === 3 ? Exit.INTERRUPTED : Exit.OK);
   } catch (error) {
     const code =
       error instanceof CommanderError
-        ? usageCodeOf(error, context, built!)
-        : exitCodeOf(error, context, choice?.generation ?? 3);
+        ? handleUsageError(error, context, built!)
+        : handleCommandError(error, context, choice?.generation ?? 3);
     if (code === Exit.OK || code === Exit.INTERRUPTED) return code;
-    return (choice && groupOf(choice)?.failure) ?? code;
+    return (choice && findCommandGroup(choice)?.failure) ?? code;
   } finally {
     context.close();
   }
 }
 
-function usageCodeOf(error: CommanderError, context: Context, { program, parsable }: Program): number {
+function handleUsageError(error: CommanderError, context: Context, { program, parsable }: Program): number {
   // A command group invoked without a subcommand prints its help.
   if (error.code === 'commander.help' || error.exitCode === 0) return Exit.OK;
-  context.warn(`Error: ${usageText(error, program, parsable)}`);
+  context.warn(`Error: ${formatUsageError(error, program, parsable)}`);
   return Exit.ERROR;
 }
 
-function exitCodeOf(error: unknown, context: Context, generation: Generation): number {
+function handleCommandError(error: unknown, context: Context, generation: ApiVersion): number {
   if (context.io.signal.aborted) return generation === 2 ? Exit.OK : Exit.INTERRUPTED;
   if (error instanceof CommandError) {
     if (error.message !== '') context.warn(error instanceof PlainError ? error.message : `Error: ${error.message}`);
     if (error.hint !== undefined) context.warn(`hint: ${error.hint}`);
-    if (error.cause instanceof RosterError) context.hint(error.cause);
+    if (error.cause instanceof RosterError) context.printHint(error.cause);
     return error.exitCode;
   }
   if (!(error instanceof RosterError)) throw error;
   context.warn(`Error: ${error.message}`);
-  context.hint(error);
+  context.printHint(error);
   // Match etcdctl, where an authentication failure occurs while creating the client and counts as a connection error.
   return error.code === 'AuthFailed' ? Exit.BAD_CONNECTION : Exit.ERROR;
 }

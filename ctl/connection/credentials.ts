@@ -3,19 +3,19 @@ import type { Credentials } from '../../client/transport/login.ts';
 import type { TlsOptions } from '../../client/transport/tls.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import {
+  type AuthSettings,
   type ConnectionSettings,
-  chooseLogin,
-  type LoginSettings,
   loadCredentials,
   loadTls,
+  selectAuthMethod,
   splitUser,
 } from '../../lib/flags/connection.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
 /** Prompts on the terminal with `question` if no password was provided. */
-export async function readCredentials(io: Io, settings: LoginSettings, question: string): Promise<Credentials> {
-  const login = asCommandError(() => chooseLogin(settings));
+export async function readCredentials(io: Io, settings: AuthSettings, question: string): Promise<Credentials> {
+  const login = asCommandError(() => selectAuthMethod(settings));
   if (login.kind === 'password-missing') return readUserAndPassword(io, login.user, question);
   return asCommandError(() => loadCredentials(login));
 }
@@ -42,6 +42,6 @@ function asCommandError<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw new CommandError(messageOf(error), error instanceof UsageError ? Exit.BAD_ARGUMENTS : Exit.ERROR);
+    throw new CommandError(toErrorMessage(error), error instanceof UsageError ? Exit.BAD_ARGUMENTS : Exit.ERROR);
   }
 }

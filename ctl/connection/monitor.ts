@@ -1,7 +1,7 @@
 /** Reports the freshness of a long-running command on standard error and, with `--listen`, over HTTP. */
 import { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { describeFreshness, formatFreshnessMetrics, reportHealth } from '../../client/mirror/report.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { parseListenAddress } from '../../lib/http/address.ts';
 import { listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json } from '../../lib/http/router.ts';
@@ -41,6 +41,6 @@ function listen(text: string, reader: string, tracker: FreshnessTracker): Return
     '/metrics': () => ({ type: METRICS_TYPE, body: formatFreshnessMetrics({ [reader]: tracker.freshness }) }),
   });
   return listenHttp(router, address).catch((error: unknown) => {
-    throw new CommandError(`--listen: ${messageOf(error)}`);
+    throw new CommandError(`--listen: ${toErrorMessage(error)}`);
   });
 }

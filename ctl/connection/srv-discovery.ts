@@ -6,11 +6,11 @@ import { CommandError } from '../context/context.ts';
  * Returns the server URLs, with TLS URLs first. Non-TLS URLs are included only if `insecure` is set. Rejects if none
  * are found.
  */
-export async function discovered(domain: string, name: string, insecure: boolean): Promise<string[]> {
+export async function discoverEndpoints(domain: string, name: string, insecure: boolean): Promise<string[]> {
   const suffix = name === '' ? '' : `-${name}`;
   const [secure, plain] = await Promise.all([
-    records(`_etcd-client-ssl${suffix}._tcp.${domain}`, 'https'),
-    insecure ? records(`_etcd-client${suffix}._tcp.${domain}`, 'http') : [],
+    resolveUrls(`_etcd-client-ssl${suffix}._tcp.${domain}`, 'https'),
+    insecure ? resolveUrls(`_etcd-client${suffix}._tcp.${domain}`, 'http') : [],
   ]);
   const urls = [...secure, ...plain];
   if (urls.length > 0) return urls;
@@ -19,7 +19,7 @@ export async function discovered(domain: string, name: string, insecure: boolean
   );
 }
 
-async function records(service: string, scheme: string): Promise<string[]> {
+async function resolveUrls(service: string, scheme: string): Promise<string[]> {
   const found = await resolveSrv(service).catch(() => []);
   return found.map(({ name, port }) => `${scheme}://${name.replace(/\.$/, '')}:${port}`);
 }

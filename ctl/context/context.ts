@@ -7,7 +7,7 @@ import type { RosterError } from '../../core/errors.ts';
 import { assert } from '../../core/util/assert.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Format } from './format.ts';
-import { remedy } from './hints.ts';
+import { findErrorHint } from './hints.ts';
 
 /** etcdctl's exit codes (pkg/cobrautl). */
 export const Exit = {
@@ -46,9 +46,9 @@ export class PlainError extends CommandError {
 /**
  * Creates the error for a command that has already printed its own errors. Only the hint for `lastError` is printed.
  */
-export function toldAlready(last: Error): CommandError {
+export function alreadyReportedError(lastError: Error): CommandError {
   const error = new CommandError('');
-  error.cause = last;
+  error.cause = lastError;
   return error;
 }
 
@@ -80,14 +80,14 @@ export interface Globals {
 }
 
 /** Overrides of the global flags for an additional client. */
-export interface ClientChoice {
+export interface ClientOverrides {
   endpoints?: readonly string[];
   tls?: TlsOptions | undefined;
   credentials?: Credentials;
 }
 
 /** Maximum length of a generated reason, in characters. At up to 4 bytes each, this fits the store's 512-byte limit. */
-const REASON_MAX = 128;
+const REASON_LENGTH_MAX = 128;
 
 export class Context {
   readonly io: Io;
@@ -126,12 +126,12 @@ export class Context {
   }
 
   get client(): Client {
-    this.#client ??= this.clientOf();
+    this.#client ??= this.createClient();
     return this.#client;
   }
 
   /** Creates an additional client, which the caller must close. */
-  clientOf(choice: ClientChoice = {}): Client {
+  createClient(overrides: ClientOverrides = {}): Client {
     assert(this.#Client !== undefined, 'the client is loaded before a command runs');
     const {
       endpoints,
@@ -142,14 +142,14 @@ export class Context {
       connection,
       author,
     } = this.globals;
-    const tls = 'tls' in choice ? choice.tls : globalTls;
+    const tls = 'tls' in overrides ? overrides.tls : globalTls;
     return new this.#Client({
-      endpoints: choice.endpoints ?? endpoints,
+      endpoints: overrides.endpoints ?? endpoints,
       timeoutMs: commandTimeoutMs,
       dialTimeoutMs,
       connection,
       ...(author !== undefined && { author }),
-      ...(choice.credentials ?? credentials),
+      ...(overrides.credentials ?? credentials),
       ...(tls === undefined ? {} : { tls }),
     });
   }
@@ -161,9 +161,9 @@ export class Context {
   }
 
   /** Sets the reason recorded with subsequent writes, unless the user supplied a message. */
-  because(reason: string): void {
+  setDefaultReason(reason: string): void {
     const line = reason.replace(/[\p{Cc}\p{Surrogate}\u2028\u2029]/gu, '?');
-    this.#reason = line.length > REASON_MAX ? `${line.slice(0, REASON_MAX - 3)}...` : line;
+    this.#reason = line.length > REASON_LENGTH_MAX ? `${line.slice(0, REASON_LENGTH_MAX - 3)}...` : line;
   }
 
   /** Prints a line to stdout. Strings may encode non-UTF-8 bytes (see input.ts). */
@@ -184,8 +184,8 @@ export class Context {
   }
 
   /** Prints a suggested fix for `error`, if there is one. */
-  hint(error: RosterError): void {
-    const text = remedy(error);
+  printHint(error: RosterError): void {
+    const text = findErrorHint(error);
     if (text !== undefined) this.warn(`hint: ${text}`);
   }
 

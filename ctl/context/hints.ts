@@ -2,7 +2,7 @@
 
 import { type ErrorCode, GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { shell } from '../../core/util/shell-words.ts';
-import { refusingPrefix } from '../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix } from '../../lib/formats/schema/refusal.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:
@@ -26,7 +26,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 };
 
 /** Hints matched by message text, for errors that have no specific code. The first match wins. */
-const BY_TEXT: readonly (readonly [RegExp, string])[] = [
+const HINTS_BY_MESSAGE: readonly (readonly [RegExp, string])[] = [
   [/expects TLS/, 'use an https:// endpoint; for a private CA, also pass --cacert'],
   [/does not use TLS/, 'use an http:// endpoint'],
   [/requires a client certificate/, 'pass --cert and --key'],
@@ -72,14 +72,14 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Returns the hint for `error`, or undefined if there is none. */
-export function remedy(error: RosterError): string | undefined {
+export function findErrorHint(error: RosterError): string | undefined {
   const known = error.code === 'Other' ? undefined : HINTS[error.code];
   if (known !== undefined) return known;
   const { message, status } = error;
-  const schema = refusingPrefix(message);
-  if (schema !== undefined) return schemaHint(schema);
-  const told = BY_TEXT.find(([pattern]) => pattern.test(message));
-  if (told !== undefined) return told[1];
+  const schema = extractSchemaPrefix(message);
+  if (schema !== undefined) return formatSchemaHint(schema);
+  const match = HINTS_BY_MESSAGE.find(([pattern]) => pattern.test(message));
+  if (match !== undefined) return match[1];
   if (status === GrpcStatus.UNIMPLEMENTED) return 'the server version is too old to support this command';
   if (status === GrpcStatus.UNAVAILABLE) {
     return 'check that the server is running and reachable, and that --endpoints is correct';
@@ -90,5 +90,5 @@ export function remedy(error: RosterError): string | undefined {
   return undefined;
 }
 
-export const schemaHint = (prefix: string): string =>
+export const formatSchemaHint = (prefix: string): string =>
   shell`run rosterctl config schema ${[prefix]} to view the schema (--delete removes it)`;

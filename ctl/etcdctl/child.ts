@@ -2,19 +2,23 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
-import { humanBytes } from '../output/text.ts';
+import { humanizeBytes } from '../output/text.ts';
 
 export type Variables = Readonly<Record<string, string>>;
 
-export interface Ended {
+export interface ExitStatus {
   /** Null if the process was terminated by a signal. */
   code: number | null;
   signal: NodeJS.Signals | null;
 }
 
 /** Strings may encode non-UTF-8 bytes (see input.ts). Rejects if the command cannot be started. */
-export async function runCommand(context: Context, command: readonly string[], variables: Variables): Promise<Ended> {
-  return ended(context, start(context, command, variables));
+export async function runCommand(
+  context: Context,
+  command: readonly string[],
+  variables: Variables,
+): Promise<ExitStatus> {
+  return waitForExit(context, spawnChild(context, command, variables));
 }
 
 /**
@@ -26,29 +30,34 @@ export async function runForChange(
   command: readonly string[],
   variables: Variables & { ETCD_WATCH_VALUE: string },
   value: Uint8Array,
-): Promise<Ended> {
+): Promise<ExitStatus> {
   try {
     return await runCommand(context, command, variables);
   } catch (error) {
-    if (!isUnfit(error)) throw error;
+    if (!isEnvValueError(error)) throw error;
   }
   const { ETCD_WATCH_VALUE: _, ...others } = variables;
   context.warn(
-    `ETCD_WATCH_VALUE cannot hold this value (${humanBytes(value.length)}); passing it to the\n` +
+    `ETCD_WATCH_VALUE cannot hold this value (${humanizeBytes(value.length)}); passing it to the\n` +
       'command on standard input',
   );
-  return ended(context, start(context, command, others, value));
+  return waitForExit(context, spawnChild(context, command, others, value));
 }
 
-const isUnfit = (error: unknown): boolean =>
+const isEnvValueError = (error: unknown): boolean =>
   ['E2BIG', 'ERR_INVALID_ARG_VALUE'].includes((error as NodeJS.ErrnoException).code ?? '');
 
-function start({ io }: Context, command: readonly string[], variables: Variables, input?: Uint8Array): ChildProcess {
+function spawnChild(
+  { io }: Context,
+  command: readonly string[],
+  variables: Variables,
+  input?: Uint8Array,
+): ChildProcess {
   const env = { ...io.env, ...variables };
-  const exact = Object.entries(env).filter(([, value]) => value !== undefined && !isText(value));
+  const binaryVariables = Object.entries(env).filter(([, value]) => value !== undefined && !isText(value));
   const [file, ...args] =
-    exact.length > 0 || !command.every(isText)
-      ? byShell(['env', ...exact.map(([name, value]) => `${name}=${value}`), ...command])
+    binaryVariables.length > 0 || !command.every(isText)
+      ? wrapInShell(['env', ...binaryVariables.map(([name, value]) => `${name}=${value}`), ...command])
       : command;
   const child = spawn(file!, args, {
     stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
@@ -65,15 +74,15 @@ function start({ io }: Context, command: readonly string[], variables: Variables
 const isText = (text: string): boolean => !/\p{Surrogate}/u.test(text);
 
 /** Node.js can pass only UTF-8 to a child process, so a shell rebuilds the raw bytes from octal escapes. */
-function byShell(words: readonly string[]): string[] {
-  const octal = (text: string) =>
+function wrapInShell(words: readonly string[]): string[] {
+  const escapeOctal = (text: string) =>
     Array.from(textToBytes(text), (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
   // The trailing dot preserves trailing newlines, which $( ) would strip.
-  const lines = words.map((word) => `w=$(printf '${octal(word)}.'); set -- "$@" "\${w%.}"`);
+  const lines = words.map((word) => `w=$(printf '${escapeOctal(word)}.'); set -- "$@" "\${w%.}"`);
   return ['sh', '-c', `${lines.join('\n')}\nexec "$@"`];
 }
 
-function ended({ io }: Context, child: ChildProcess): Promise<Ended> {
+function waitForExit({ io }: Context, child: ChildProcess): Promise<ExitStatus> {
   return new Promise((resolve, reject) => {
     // An interrupt kills the child, which is not an error.
     child.once('error', (error) => (io.signal.aborted ? resolve({ code: null, signal: null }) : reject(error)));

@@ -7,18 +7,18 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, bytesToText, textToByteString } from '../../lib/text/byte-text.ts';
 
 /** Formats a duration like Go: `1.234567ms`, `2.5s`. */
-export function goDuration(ms: number): string {
+export function formatGoDuration(ms: number): string {
   if (ms >= 60_000) {
     const minutes = Math.floor(ms / 60_000);
     const hours = Math.floor(minutes / 60);
-    return `${hours > 0 ? `${hours}h` : ''}${minutes % 60}m${trimmed((ms % 60_000) / 1_000, 9)}s`;
+    return `${hours > 0 ? `${hours}h` : ''}${minutes % 60}m${formatDecimal((ms % 60_000) / 1_000, 9)}s`;
   }
-  if (ms >= 1_000) return `${trimmed(ms / 1_000, 9)}s`;
-  if (ms >= 1) return `${trimmed(ms, 6)}ms`;
-  return `${trimmed(ms * 1_000, 3)}µs`;
+  if (ms >= 1_000) return `${formatDecimal(ms / 1_000, 9)}s`;
+  if (ms >= 1) return `${formatDecimal(ms, 6)}ms`;
+  return `${formatDecimal(ms * 1_000, 3)}µs`;
 }
 
-function trimmed(value: number, digits: number): string {
+function formatDecimal(value: number, digits: number): string {
   return value.toFixed(digits).replace(/\.?0+$/, '');
 }
 
@@ -29,20 +29,21 @@ export function parseInteger(text: string, base: 10 | 16 = 10): bigint | { compl
 
 /** Like {@link parseInteger}, but mirrors strconv.ParseUint. */
 export function parseUnsigned(text: string, base: 10 | 16 = 10): bigint | { complaint: string } {
-  if (/^[+-]/.test(text)) return { complaint: complaint('ParseUint', text, 'invalid syntax') };
+  if (/^[+-]/.test(text)) return { complaint: formatStrconvError('ParseUint', text, 'invalid syntax') };
   return parse(text, base, 'ParseUint', (value) => BigInt.asUintN(64, value) === value);
 }
 
 function parse(text: string, base: 10 | 16, name: string, fits: (value: bigint) => boolean) {
   const pattern = base === 10 ? /^[+-]?\d+$/ : /^[+-]?[0-9A-Fa-f]+$/;
-  if (!pattern.test(text)) return { complaint: complaint(name, text, 'invalid syntax') };
+  if (!pattern.test(text)) return { complaint: formatStrconvError(name, text, 'invalid syntax') };
   const digits = text.replace(/^[+-]/, '');
   const magnitude = BigInt(base === 10 ? digits : `0x${digits}`);
   const value = text.startsWith('-') ? -magnitude : magnitude;
-  return fits(value) ? value : { complaint: complaint(name, text, 'value out of range') };
+  return fits(value) ? value : { complaint: formatStrconvError(name, text, 'value out of range') };
 }
 
-const complaint = (name: string, text: string, what: string) => `strconv.${name}: parsing ${goQuote(text)}: ${what}`;
+const formatStrconvError = (name: string, text: string, reason: string) =>
+  `strconv.${name}: parsing ${goQuote(text)}: ${reason}`;
 
 const ESCAPES: Readonly<Record<string, string>> = {
   '\x07': '\\a',
@@ -59,10 +60,10 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /** Quotes a string like Go's %q. Bytes that are not valid UTF-8 are escaped as `\x..`. */
 export function goQuote(value: string | Uint8Array): string {
   const text = typeof value === 'string' ? value : bytesToText(value);
-  return `"${Array.from(text, quotedCharacter).join('')}"`;
+  return `"${Array.from(text, escapeCharacter).join('')}"`;
 }
 
-function quotedCharacter(character: string): string {
+function escapeCharacter(character: string): string {
   const short = ESCAPES[character];
   if (short !== undefined) return short;
   if (character === ' ' || /[\p{L}\p{M}\p{N}\p{P}\p{S}]/u.test(character)) return character;
@@ -85,8 +86,8 @@ export function goUnquote(text: string): { value: ByteString; rest: string } | u
   const pattern =
     /\\(?:x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-3][0-7]{2})|([abfnrtv\\"]))|(\\)|([^\\]+)/gu;
   let value = '';
-  for (const [, x, u, long, octal, letter, wrong, plain] of quoted[1]!.matchAll(pattern)) {
-    if (wrong !== undefined) return undefined;
+  for (const [, x, u, long, octal, letter, invalidEscape, plain] of quoted[1]!.matchAll(pattern)) {
+    if (invalidEscape !== undefined) return undefined;
     if (plain !== undefined) value += textToByteString(plain);
     else if (x !== undefined) value += String.fromCharCode(Number.parseInt(x, 16));
     else if (octal !== undefined) value += String.fromCharCode(Number.parseInt(octal, 8));

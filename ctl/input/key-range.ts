@@ -10,13 +10,13 @@ export interface RangeFlags {
 }
 
 /** Returns the key range for a prefix given on the command line. */
-export const textPrefix = (prefix: string): { key: ByteString; range_end: ByteString } =>
+export const toPrefixRange = (prefix: string): { key: ByteString; range_end: ByteString } =>
   prefixRange(textToBytes(prefix));
 
 /** The `range_end` value for a range with no upper bound. */
 const OPEN_END = '\0';
 
-export function keyRange(args: readonly string[], flags: RangeFlags): { key: string; range_end: string } {
+export function parseKeyRange(args: readonly string[], flags: RangeFlags): { key: string; range_end: string } {
   if (flags.prefix && flags.fromKey) {
     throw new CommandError(
       '`--prefix` and `--from-key` cannot be set at the same time, choose one',
@@ -30,7 +30,7 @@ export function keyRange(args: readonly string[], flags: RangeFlags): { key: str
     );
   }
   const key = args[0]!;
-  if (flags.prefix) return textPrefix(key);
+  if (flags.prefix) return toPrefixRange(key);
   if (flags.fromKey) return { key: key === '' ? '\0' : textToByteString(key), range_end: OPEN_END };
   return { key: textToByteString(key), range_end: textToByteString(args[1] ?? '') };
 }

@@ -13,8 +13,8 @@ export interface LineSource {
 }
 
 /** A final line without a trailing newline is also returned. */
-export function linesOf(input: Readable): LineSource {
-  const lines = byteLines(input);
+export function createLineReader(input: Readable): LineSource {
+  const lines = readByteLines(input);
   return {
     async next() {
       const { value, done } = await lines.next();
@@ -24,7 +24,7 @@ export function linesOf(input: Readable): LineSource {
   };
 }
 
-async function* byteLines(input: Readable): AsyncGenerator<ByteString, void> {
+async function* readByteLines(input: Readable): AsyncGenerator<ByteString, void> {
   let pieces: ByteString[] = [];
   for await (const chunk of input.iterator({ destroyOnReturn: false })) {
     const [first, ...others] = toByteString(chunk as Buffer).split('\n');

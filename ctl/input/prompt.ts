@@ -1,18 +1,20 @@
 /** Terminal prompts, with hidden input for passwords. Without a terminal, prompts fail instead of blocking. */
 import { createInterface } from 'node:readline';
 import { readHiddenLine } from '../../lib/host/hidden-input.ts';
-import { REPLACEMENT } from '../../lib/host/raw-process.ts';
+import { REPLACEMENT_CHARACTER } from '../../lib/host/raw-process.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
 /** Reads a line without echoing it. Rejects with a CommandError if there is no terminal. */
 export async function askSecret(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) {
-    const why = 'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
-    throw new CommandError(why, Exit.BAD_ARGUMENTS);
+    const message =
+      'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
+    throw new CommandError(message, Exit.BAD_ARGUMENTS);
   }
   const line = await readHiddenLine(io, question);
   if (line === undefined) throw new CommandError('no password was entered', Exit.INTERRUPTED);
-  if (line.includes(REPLACEMENT)) throw new CommandError('the password is not valid UTF-8', Exit.BAD_ARGUMENTS);
+  if (line.includes(REPLACEMENT_CHARACTER))
+    throw new CommandError('the password is not valid UTF-8', Exit.BAD_ARGUMENTS);
   return line;
 }
 

@@ -4,7 +4,7 @@
  * arguments they convert back to bytes. All other arguments must be valid text.
  */
 import type { Command } from 'commander';
-import { argumentBytes, REPLACEMENT, variableBytes } from '../../lib/host/raw-process.ts';
+import { REPLACEMENT_CHARACTER, readArgumentBytes, readEnvBytes } from '../../lib/host/raw-process.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 import { goQuote } from './go-text.ts';
@@ -15,23 +15,24 @@ export interface Input {
 }
 
 /** Throws a CommandError if a replaced byte cannot be distinguished from a literal U+FFFD. */
-export function exactInput(args: readonly string[], env: Io['env'], platform = process.platform): Input {
+export function recoverRawInput(args: readonly string[], env: Io['env'], platform = process.platform): Input {
   // Windows command lines are UTF-16, so no bytes are replaced.
   if (platform === 'win32') return { args, env };
-  const damaged = args.find((arg) => arg.includes(REPLACEMENT));
-  const exact = damaged === undefined ? args : (argumentBytes(args)?.map(bytesToText) ?? refused(damaged));
-  const variables = Object.entries(env).filter(([, value]) => value?.includes(REPLACEMENT));
+  const damaged = args.find((arg) => arg.includes(REPLACEMENT_CHARACTER));
+  const exact =
+    damaged === undefined ? args : (readArgumentBytes(args)?.map(bytesToText) ?? throwLossyInputError(damaged));
+  const variables = Object.entries(env).filter(([, value]) => value?.includes(REPLACEMENT_CHARACTER));
   if (variables.length === 0) return { args: exact, env };
   const texts = variables.map(([name, value]) => {
-    const bytes = variableBytes(name, value!);
+    const bytes = readEnvBytes(name, value!);
     // Variables other than ETCDCTL_* only affect rosterctl's child processes.
-    if (bytes === undefined) return [name, name.startsWith('ETCDCTL_') ? refused(value!) : value];
+    if (bytes === undefined) return [name, name.startsWith('ETCDCTL_') ? throwLossyInputError(value!) : value];
     return [name, bytesToText(bytes)];
   });
   return { args: exact, env: { ...env, ...Object.fromEntries(texts) } };
 }
 
-function refused(text: string): never {
+function throwLossyInputError(text: string): never {
   const failure = new CommandError(
     `${goQuote(text)} may have contained non-UTF-8 bytes, which this platform does not preserve`,
     Exit.BAD_ARGUMENTS,
@@ -41,25 +42,28 @@ function refused(text: string): never {
 }
 
 /** Identifies the positional arguments (start and end index) and options that hold keys or values. */
-export interface BytePlaces {
+export interface BinaryArgSpec {
   args?: readonly [first: number, end: number];
   options?: readonly string[];
 }
 
 /** Maximum number of characters of an argument to show in an error message. */
-const SHOWN_MAX = 60;
+const PREVIEW_LENGTH_MAX = 60;
 
-const places = new WeakMap<Command, BytePlaces>();
+const binaryArgSpecs = new WeakMap<Command, BinaryArgSpec>();
 
 /** Allows non-UTF-8 bytes in the specified arguments and options. Defaults to all positional arguments. */
-export function takesBytes(command: Command, where: BytePlaces = { args: [0, Number.POSITIVE_INFINITY] }): Command {
-  places.set(command, where);
+export function allowBinaryArgs(
+  command: Command,
+  spec: BinaryArgSpec = { args: [0, Number.POSITIVE_INFINITY] },
+): Command {
+  binaryArgSpecs.set(command, spec);
   return command;
 }
 
 /** Throws a CommandError if an argument or option that must be text contains non-UTF-8 bytes. */
-export function expectTexts(command: Command): void {
-  const { args: [first, end] = [0, 0], options = [] } = places.get(command) ?? {};
+export function assertTextArgs(command: Command): void {
+  const { args: [first, end] = [0, 0], options = [] } = binaryArgSpecs.get(command) ?? {};
   command.args.forEach((arg, i) => {
     if (i < first || i >= end) expectText(arg);
   });
@@ -71,7 +75,7 @@ export function expectTexts(command: Command): void {
 /** Returns `text`. Throws a CommandError if it contains non-UTF-8 bytes. */
 export function expectText(text: string): string {
   if (!/\p{Surrogate}/u.test(text)) return text;
-  const shown = goQuote(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text);
+  const shown = goQuote(text.length > PREVIEW_LENGTH_MAX ? `${text.slice(0, PREVIEW_LENGTH_MAX)}...` : text);
   throw new CommandError(
     `${shown} is not valid UTF-8: only v3 API keys and values can contain arbitrary bytes`,
     Exit.BAD_ARGUMENTS,

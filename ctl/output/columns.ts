@@ -1,6 +1,6 @@
 /** Borderless tables that fit the terminal width. When output is piped, each row stays on one line for grep. */
 import type { Context } from '../context/context.ts';
-import { wrapped } from './wrap.ts';
+import { wrapText } from './wrap.ts';
 
 const GAP = '  ';
 /** If less width than this remains, the last column moves to its own line. */
@@ -13,7 +13,7 @@ export interface Column<Row> {
   readonly isOptional?: boolean;
 }
 
-interface Filled {
+interface RenderedColumn {
   readonly title: string;
   readonly isOptional: boolean;
   readonly cells: readonly string[];
@@ -24,61 +24,63 @@ interface Filled {
  * Neutralizes control characters. Any user with write access could have supplied the text, and terminals interpret
  * them.
  */
-export function printable(text: string): string {
+export function sanitizeForTerminal(text: string): string {
   return text
     .replace(/[\p{Cc}\p{Zl}\p{Zp}]/gu, ' ')
     .replace(/[\p{Bidi_Control}\p{Cs}]/gu, '?')
     .trimEnd();
 }
 
-export const terminalWidth = ({ io }: Context): number =>
+export const getTerminalWidth = ({ io }: Context): number =>
   (io.stdout as { columns?: number }).columns || Number.POSITIVE_INFINITY;
 
 /** Prints text wrapped to the terminal width. Leading spaces also indent the continuation lines. */
 export function printText(context: Context, text: string): void {
-  const line = printable(text);
-  const width = terminalWidth(context);
+  const line = sanitizeForTerminal(text);
+  const width = getTerminalWidth(context);
   const indent = ' '.repeat(Math.min(line.length - line.trimStart().length, WRAP_WIDTH_MIN));
-  const room = Math.max(width - indent.length - GAP.length, WRAP_WIDTH_MIN);
-  context.print(line.length <= width ? line : indent + wrapped(line.trimStart(), room).join(`\n${indent}${GAP}`));
+  const availableWidth = Math.max(width - indent.length - GAP.length, WRAP_WIDTH_MIN);
+  context.print(
+    line.length <= width ? line : indent + wrapText(line.trimStart(), availableWidth).join(`\n${indent}${GAP}`),
+  );
 }
 
 /** The last column is free text and wraps. Other cells are never truncated, because users copy them. */
 export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readonly Row[], width: number): string[] {
-  const filled = columns.map((column) => fill(column, rows));
-  const last = filled.pop()!;
-  const shown = filled.filter(({ isOptional, cells }) => !isOptional || cells.some(Boolean));
-  const moved: Filled[] = [];
+  const rendered = columns.map((column) => renderColumn(column, rows));
+  const last = rendered.pop()!;
+  const shown = rendered.filter(({ isOptional, cells }) => !isOptional || cells.some(Boolean));
+  const moved: RenderedColumn[] = [];
   const measure = (): number => shown.reduce((sum, column) => sum + column.width + GAP.length, 0);
   for (const column of shown.filter(({ isOptional }) => isOptional).reverse()) {
     if (measure() - GAP.length > width) moved.unshift(...shown.splice(shown.indexOf(column), 1));
   }
   const indent = ' '.repeat(measure());
-  const room = width - indent.length;
-  const isBeside = room >= Math.min(WRAP_WIDTH_MIN, last.width);
-  const wrap = (text: string, max: number): string[] => (text.length <= max ? [text] : wrapped(text, max));
-  const join = (cell: (column: Filled) => string, end: string): string =>
+  const availableWidth = width - indent.length;
+  const isInline = availableWidth >= Math.min(WRAP_WIDTH_MIN, last.width);
+  const wrap = (text: string, max: number): string[] => (text.length <= max ? [text] : wrapText(text, max));
+  const join = (cell: (column: RenderedColumn) => string, end: string): string =>
     [...shown.map((column) => cell(column).padEnd(column.width)), end].join(GAP).trimEnd();
-  const lines = [join(({ title }) => title, isBeside && last.cells.some(Boolean) ? last.title : '')];
-  for (const [at, text] of last.cells.entries()) {
-    const [first = '', ...more] = isBeside ? wrap(text, room) : [];
+  const lines = [join(({ title }) => title, isInline && last.cells.some(Boolean) ? last.title : '')];
+  for (const [row, text] of last.cells.entries()) {
+    const [first = '', ...more] = isInline ? wrap(text, availableWidth) : [];
     lines.push(
-      join(({ cells }) => cells[at] || '-', first),
+      join(({ cells }) => cells[row] || '-', first),
       ...more.map((line) => indent + line),
     );
-    const labeled = moved.flatMap(({ title, cells }) => (cells[at] ? `${title.toLowerCase()} ${cells[at]}` : []));
-    const below = [...labeled, isBeside ? '' : text].filter(Boolean).join('; ');
+    const labeled = moved.flatMap(({ title, cells }) => (cells[row] ? `${title.toLowerCase()} ${cells[row]}` : []));
+    const below = [...labeled, isInline ? '' : text].filter(Boolean).join('; ');
     if (below !== '')
       lines.push(...wrap(below, Math.max(width - GAP.length, WRAP_WIDTH_MIN)).map((line) => GAP + line));
   }
   return lines;
 }
 
-function fill<Row>({ title, cell, isOptional = false }: Column<Row>, rows: readonly Row[]): Filled {
-  const cells = rows.map((row) => printable(String(cell(row) ?? '')));
+function renderColumn<Row>({ title, cell, isOptional = false }: Column<Row>, rows: readonly Row[]): RenderedColumn {
+  const cells = rows.map((row) => sanitizeForTerminal(String(cell(row) ?? '')));
   return { title, isOptional, cells, width: cells.reduce((max, { length }) => Math.max(max, length), title.length) };
 }
 
 export function printColumns<Row>(context: Context, columns: readonly Column<Row>[], rows: readonly Row[]): void {
-  context.print(formatColumns(columns, rows, terminalWidth(context)).join('\n'));
+  context.print(formatColumns(columns, rows, getTerminalWidth(context)).join('\n'));
 }

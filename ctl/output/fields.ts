@@ -10,12 +10,13 @@ type Header = Decoded<typeof ResponseHeader>;
 type Pair = Decoded<typeof KeyValue>;
 
 /** Formats a `"Name" : value` line. */
-export const fieldLine = (name: string, value: unknown): string => `"${name}" : ${value}`;
-/** Like {@link formatField}, but quotes the value. */
-export const quotedLine = (name: string, value: string | Uint8Array): string => fieldLine(name, goQuote(value));
-export const keyLine = (name: string, key: ByteString): string => quotedLine(name, fromByteString(key));
+export const formatFieldLine = (name: string, value: unknown): string => `"${name}" : ${value}`;
+/** Like {@link formatFieldLine}, but quotes the value. */
+export const formatQuotedField = (name: string, value: string | Uint8Array): string =>
+  formatFieldLine(name, goQuote(value));
+export const formatKeyField = (name: string, key: ByteString): string => formatQuotedField(name, fromByteString(key));
 
-export function headerLines(header: Header | undefined): string[] {
+export function formatHeaderFields(header: Header | undefined): string[] {
   const { cluster_id, member_id, revision, raft_term } = header ?? {
     cluster_id: 0n,
     member_id: 0n,
@@ -23,21 +24,21 @@ export function headerLines(header: Header | undefined): string[] {
     raft_term: 0,
   };
   return [
-    fieldLine('ClusterID', cluster_id),
-    fieldLine('MemberID', member_id),
-    fieldLine('Revision', revision),
-    fieldLine('RaftTerm', raft_term),
+    formatFieldLine('ClusterID', cluster_id),
+    formatFieldLine('MemberID', member_id),
+    formatFieldLine('Revision', revision),
+    formatFieldLine('RaftTerm', raft_term),
   ];
 }
 
-export function pairLines(pair: Pair, prefix = ''): string[] {
+export function formatKeyValueFields(pair: Pair, prefix = ''): string[] {
   return [
-    keyLine(`${prefix}Key`, pair.key),
-    fieldLine(`${prefix}CreateRevision`, pair.create_revision),
-    fieldLine(`${prefix}ModRevision`, pair.mod_revision),
-    fieldLine(`${prefix}Version`, pair.version),
-    quotedLine(`${prefix}Value`, pair.value),
-    fieldLine(`${prefix}Lease`, pair.lease),
+    formatKeyField(`${prefix}Key`, pair.key),
+    formatFieldLine(`${prefix}CreateRevision`, pair.create_revision),
+    formatFieldLine(`${prefix}ModRevision`, pair.mod_revision),
+    formatFieldLine(`${prefix}Version`, pair.version),
+    formatQuotedField(`${prefix}Value`, pair.value),
+    formatFieldLine(`${prefix}Lease`, pair.lease),
   ];
 }
 
@@ -45,13 +46,13 @@ export function pairLines(pair: Pair, prefix = ''): string[] {
  * Formats the Roster-specific fields, which follow etcd's. Returns no lines if the author is unknown, as with any
  * server other than Roster.
  */
-export function authorLines(author: Author | undefined): string[] {
+export function formatAuthorFields(author: Author | undefined): string[] {
   if (author?.time === undefined) return [];
   const { time, name, kind, reason } = author;
   return [
-    quotedLine('ModTime', time.toISOString()),
-    ...(name === undefined ? [] : [quotedLine('ModAuthor', name)]),
-    quotedLine('ModAuthorKind', kind),
-    ...(reason === undefined ? [] : [quotedLine('ModReason', reason)]),
+    formatQuotedField('ModTime', time.toISOString()),
+    ...(name === undefined ? [] : [formatQuotedField('ModAuthor', name)]),
+    formatQuotedField('ModAuthorKind', kind),
+    ...(reason === undefined ? [] : [formatQuotedField('ModReason', reason)]),
   ];
 }

@@ -16,41 +16,41 @@ export interface JsonOptions {
   hexIds?: boolean;
 }
 
-const HEX_IDS = new Set(['cluster_id', 'member_id', 'ID']);
+const HEX_ID_FIELDS = new Set(['cluster_id', 'member_id', 'ID']);
 
 /** Encodes `message` as one line of JSON. */
-export function goJson<T extends object>(type: MessageType<T>, message: T, options: JsonOptions = {}): string {
-  return `{${members(type, message as Record<string, unknown>, options).join(',')}}`;
+export function toGoJson<T extends object>(type: MessageType<T>, message: T, options: JsonOptions = {}): string {
+  return `{${encodeFields(type, message as Record<string, unknown>, options).join(',')}}`;
 }
 
 /** Encodes the header fields for lease responses, which embed them at the top level. */
-export function headerMembers(header: Header | undefined): string[] {
-  return header === undefined ? [] : members(HeaderType, header, {});
+export function encodeHeaderFields(header: Header | undefined): string[] {
+  return header === undefined ? [] : encodeFields(HeaderType, header, {});
 }
 
 /** Encodes a JSON string like Go, which escapes HTML characters. */
-export function goString(text: string): string {
-  return JSON.stringify(text).replace(/[<>&\u2028\u2029]/g, (sign) => {
-    return `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`;
+export function toGoJsonString(text: string): string {
+  return JSON.stringify(text).replace(/[<>&\u2028\u2029]/g, (character) => {
+    return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
   });
 }
 
-function members(type: MessageType<object>, message: Record<string, unknown>, options: JsonOptions): string[] {
+function encodeFields(type: MessageType<object>, message: Record<string, unknown>, options: JsonOptions): string[] {
   const result: string[] = [];
-  const choice: string[] = [];
-  let union: string | undefined;
+  const oneofFields: string[] = [];
+  let oneofName: string | undefined;
   for (const [name, field] of Object.entries(type.fields)) {
-    if (field.oneof !== undefined) union = field.oneof;
+    if (field.oneof !== undefined) oneofName = field.oneof;
     const value = message[name];
     if (isEmpty(field, value)) continue;
-    const hex = options.hexIds === true && HEX_IDS.has(name) && typeof value === 'bigint';
-    const text = hex ? `"${BigInt.asUintN(64, value).toString(16)}"` : written(field, value, options);
-    (field.oneof === undefined ? result : choice).push(`"${name}":${text}`);
+    const hex = options.hexIds === true && HEX_ID_FIELDS.has(name) && typeof value === 'bigint';
+    const text = hex ? `"${BigInt.asUintN(64, value).toString(16)}"` : encodeFieldValue(field, value, options);
+    (field.oneof === undefined ? result : oneofFields).push(`"${name}":${text}`);
   }
   // Go wraps a oneof in an additional field named after it.
-  if (union !== undefined) {
-    const name = union[0]!.toUpperCase() + union.slice(1);
-    result.push(`"${name}":${choice.length === 0 ? 'null' : `{${choice.join(',')}}`}`);
+  if (oneofName !== undefined) {
+    const name = oneofName[0]!.toUpperCase() + oneofName.slice(1);
+    result.push(`"${name}":${oneofFields.length === 0 ? 'null' : `{${oneofFields.join(',')}}`}`);
   }
   return result;
 }
@@ -62,21 +62,21 @@ function isEmpty(field: Field, value: unknown): boolean {
   return value === 0 || value === 0n || value === '' || value === false || (value as Uint8Array).length === 0;
 }
 
-function written(field: Field, value: unknown, options: JsonOptions): string {
-  if (Array.isArray(value)) return `[${value.map((item) => one(field, item, options)).join(',')}]`;
-  return one(field, value, options);
+function encodeFieldValue(field: Field, value: unknown, options: JsonOptions): string {
+  if (Array.isArray(value)) return `[${value.map((item) => encodeSingleValue(field, item, options)).join(',')}]`;
+  return encodeSingleValue(field, value, options);
 }
 
-function one(field: Field, value: unknown, options: JsonOptions): string {
+function encodeSingleValue(field: Field, value: unknown, options: JsonOptions): string {
   switch (field.kind) {
     case 'message':
-      return goJson(field.type!(), value as object, options);
+      return toGoJson(field.type!(), value as object, options);
     case 'bytes':
       return `"${toBase64(value as Uint8Array)}"`;
     case 'key':
       return `"${toBase64(fromByteString(value as ByteString))}"`;
     case 'string':
-      return goString(value as string);
+      return toGoJsonString(value as string);
     default:
       return String(value);
   }

@@ -3,14 +3,14 @@
  * implemented in its own file.
  */
 
-import { tableLines } from '../../core/util/text-table.ts';
+import { formatTableLines } from '../../core/util/text-table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import type { MessageType } from '../../core/wire/schema.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
-import { goJson } from './go-json.ts';
+import { toGoJson } from './go-json.ts';
 
 /** A response and its formatters. A format with no formatter is unsupported. */
-export interface Answer<T extends object> {
+export interface PrintableResponse<T extends object> {
   type: MessageType<T>;
   message: T;
   simple: () => void;
@@ -19,15 +19,15 @@ export interface Answer<T extends object> {
   json?: () => string;
 }
 
-export function printAnswer<T extends object>(context: Context, answer: Answer<T>): void {
+export function printResponse<T extends object>(context: Context, response: PrintableResponse<T>): void {
   const { format, hex } = context.globals;
-  if (format === 'simple') answer.simple();
+  if (format === 'simple') response.simple();
   else if (format === 'json') {
-    const hexIds = hex && /\.Member(?:Add|Remove|Update|List|Promote)Response$/.test(answer.type.name);
-    context.print(answer.json?.() ?? goJson(answer.type, answer.message, { hexIds }));
-  } else if (format === 'fields' && answer.fields !== undefined) printLines(context, answer.fields());
-  else if (format === 'protobuf') context.io.stdout.write(encode(answer.type, answer.message));
-  else throw unsupported(format);
+    const hexIds = hex && /\.Member(?:Add|Remove|Update|List|Promote)Response$/.test(response.type.name);
+    context.print(response.json?.() ?? toGoJson(response.type, response.message, { hexIds }));
+  } else if (format === 'fields' && response.fields !== undefined) printLines(context, response.fields());
+  else if (format === 'protobuf') context.io.stdout.write(encode(response.type, response.message));
+  else throw unsupportedFormatError(format);
 }
 
 /** Tabular output, such as one row per endpoint. */
@@ -42,15 +42,15 @@ export interface Listing {
 
 export function printListing(context: Context, listing: Listing): void {
   const { format } = context.globals;
-  if (format === 'table') printLines(context, tableLines(listing.head, listing.rows));
+  if (format === 'table') printLines(context, formatTableLines(listing.head, listing.rows));
   else if (format === 'json') context.print(listing.json());
   else if (format === 'fields') printLines(context, listing.fields());
-  else if (format === 'protobuf') throw unsupported(format);
+  else if (format === 'protobuf') throw unsupportedFormatError(format);
   else if (listing.simple !== undefined) listing.simple();
   else for (const row of listing.rows) context.print(row.join(', '));
 }
 
-export function unsupported(format: string): CommandError {
+export function unsupportedFormatError(format: string): CommandError {
   return new CommandError(`${format} not supported as output format`, Exit.BAD_FEATURE);
 }
 

@@ -1,9 +1,9 @@
 /** A progress bar that redraws in place on standard error. Prints nothing unless standard error is a terminal. */
 import type { Writable } from 'node:stream';
-import { humanBytes } from './text.ts';
+import { humanizeBytes } from './text.ts';
 
 const WIDTH = 30;
-const REDRAW_MS = 100;
+const REDRAW_INTERVAL_MS = 100;
 
 export class ProgressBar {
   readonly #out: (Writable & { isTTY?: boolean }) | undefined;
@@ -17,15 +17,15 @@ export class ProgressBar {
   }
 
   /** Shows progress as `done` out of `total`. Values are formatted as bytes unless `unit` is provided. */
-  show(done: number, total: number, unit: (value: number) => string = humanBytes): void {
+  show(done: number, total: number, unit: (value: number) => string = humanizeBytes): void {
     const now = performance.now();
-    if (this.#out === undefined || (done < total && now - this.#drawnAt < REDRAW_MS)) return;
+    if (this.#out === undefined || (done < total && now - this.#drawnAt < REDRAW_INTERVAL_MS)) return;
     this.#drawnAt = now;
     this.#drawn = true;
-    const share = total === 0 ? 1 : Math.min(done / total, 1);
-    const full = Math.round(share * WIDTH);
-    const bar = `${'='.repeat(full)}${' '.repeat(WIDTH - full)}`;
-    this.#out.write(`\r${this.#label} [${bar}] ${Math.floor(share * 100)}% ${unit(done)} of ${unit(total)}\x1b[K`);
+    const fraction = total === 0 ? 1 : Math.min(done / total, 1);
+    const filled = Math.round(fraction * WIDTH);
+    const bar = `${'='.repeat(filled)}${' '.repeat(WIDTH - filled)}`;
+    this.#out.write(`\r${this.#label} [${bar}] ${Math.floor(fraction * 100)}% ${unit(done)} of ${unit(total)}\x1b[K`);
   }
 
   /** Removes the progress bar. */

@@ -6,8 +6,8 @@ import { prefixRange } from '../../client/kv/key.ts';
 import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
-import { unsupported } from '../output/print.ts';
-import { keyJson } from '../output/text.ts';
+import { unsupportedFormatError } from '../output/print.ts';
+import { encodeJsonKey } from '../output/text.ts';
 
 export interface ChildQuery {
   /** The separator is appended if the prefix does not already end with it. */
@@ -24,9 +24,9 @@ export interface Child {
 }
 
 /** Yields the children in key order, all at the same revision. */
-export async function* childrenOf(context: Context, query: ChildQuery): AsyncGenerator<Child & { revision: number }> {
+export async function* listChildren(context: Context, query: ChildQuery): AsyncGenerator<Child & { revision: number }> {
   const separator = textToByteString(query.separator);
-  const prefix = folderOf(query);
+  const prefix = ensureTrailingSeparator(query);
   const { key, range_end } = prefixRange(Buffer.from(prefix, 'latin1'));
   let { revision } = query;
   for (let from = key; ; ) {
@@ -48,19 +48,19 @@ export async function* childrenOf(context: Context, query: ChildQuery): AsyncGen
 }
 
 /** Appends the separator to the prefix if it is missing, so that /app does not match /apple. */
-export function folderOf({ prefix, separator }: Pick<ChildQuery, 'prefix' | 'separator'>): ByteString {
+export function ensureTrailingSeparator({ prefix, separator }: Pick<ChildQuery, 'prefix' | 'separator'>): ByteString {
   return textToByteString(prefix === '' || prefix.endsWith(separator) ? prefix : prefix + separator);
 }
 
 export async function printChildren(context: Context, query: ChildQuery): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const children: { key: string; branch: boolean }[] = [];
-  let at = query.revision;
-  for await (const { key, branch, revision } of childrenOf(context, query)) {
-    at = revision;
+  let listedRevision = query.revision;
+  for await (const { key, branch, revision } of listChildren(context, query)) {
+    listedRevision = revision;
     if (format === 'simple') context.print(Buffer.from(key, 'latin1'));
-    else children.push({ key: keyJson(byteStringToText(key)), branch });
+    else children.push({ key: encodeJsonKey(byteStringToText(key)), branch });
   }
-  if (format === 'json') context.print(JSON.stringify({ revision: at, children }));
+  if (format === 'json') context.print(JSON.stringify({ revision: listedRevision, children }));
 }

@@ -9,16 +9,16 @@ import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
 import { PermissionType } from '../../core/wire/messages.ts';
 import type { Context, Globals } from '../context/context.ts';
 
-const granted = new WeakMap<Context, Promise<ByteString[]>>();
+const grantedPrefixCache = new WeakMap<Context, Promise<ByteString[]>>();
 
 /** Returns the granted prefixes under `prefix`, sorted and non-overlapping. Empty if the username is unknown. */
 export async function listReadable(context: Context, prefix: ByteString): Promise<ByteString[]> {
-  if (!granted.has(context)) granted.set(context, readGrantedPrefixes(context));
-  const under = (await granted.get(context)!).filter((each) => each.startsWith(prefix));
-  return under.filter((each) => !under.some((outer) => outer !== each && each.startsWith(outer)));
+  if (!grantedPrefixCache.has(context)) grantedPrefixCache.set(context, readGrantedPrefixes(context));
+  const nested = (await grantedPrefixCache.get(context)!).filter((candidate) => candidate.startsWith(prefix));
+  return nested.filter((candidate) => !nested.some((outer) => outer !== candidate && candidate.startsWith(outer)));
 }
 
-export function warnOfScope(context: Context, subject: string): void {
+export function warnPartialResult(context: Context, subject: string): void {
   context.warnOnce(`Warning: the result covers only the ${subject} that the user may read`);
 }
 

@@ -5,7 +5,7 @@
 import { prefixRange } from '../../client/kv/key.ts';
 import { readPages } from '../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
-import { shownKey } from '../changes/change-text.ts';
+import { formatDisplayKey } from '../changes/change-text.ts';
 import type { Context } from '../context/context.ts';
 
 /** `read` returns undefined for an invalid record, which is skipped with a warning. */
@@ -18,13 +18,13 @@ export async function readRecords<T>(
   for await (const { kvs } of readPages(context.client, prefixRange(prefix), context.call)) {
     for (const { key, value } of kvs) {
       const record = read(byteStringToUtf8(key), Buffer.from(value).toString());
-      if (record === undefined) warnOfInvalidRecord(context, key);
+      if (record === undefined) warnInvalidRecord(context, key);
       else records.push(record);
     }
   }
   return records;
 }
 
-export function warnOfInvalidRecord(context: Context, key: ByteString): void {
-  context.warnOnce(`Warning: skipped invalid record ${shownKey(key)}`);
+export function warnInvalidRecord(context: Context, key: ByteString): void {
+  context.warnOnce(`Warning: skipped invalid record ${formatDisplayKey(key)}`);
 }

@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { CHECK_DEFAULTS, CHECK_INTERVAL_MIN_MS } from '../../health-checks/check.ts';
 import type { CheckDefinition } from '../../health-checks/definition.ts';
-import { duration } from '../../lib/cli/values.ts';
+import { parseDurationFlag } from '../../lib/cli/values.ts';
 
 export interface CheckFlags {
   checkHttp?: string;
@@ -14,34 +14,38 @@ export interface CheckFlags {
 export function addCheckFlags(command: Command): Command {
   return command
     .optionsGroup('Health checks:')
-    .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', httpTarget)
+    .option('--check-http <target>', 'check this HTTP path, such as /health, or this http(s) URL', parseHttpTarget)
     .option('--check-grpc', 'check the gRPC health service')
-    .option('--check-interval <time>', `health check interval (default: ${CHECK_DEFAULTS.intervalMs}ms)`, checkTime)
+    .option(
+      '--check-interval <time>',
+      `health check interval (default: ${CHECK_DEFAULTS.intervalMs}ms)`,
+      parseCheckDuration,
+    )
     .option(
       '--check-timeout <time>',
       `health check timeout (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
-      checkTime,
+      parseCheckDuration,
     );
 }
 
-function httpTarget(text: string): string {
+function parseHttpTarget(text: string): string {
   if (text.startsWith('/') || (/^https?:\/\//.test(text) && URL.canParse(text))) return text;
   throw new InvalidArgumentError('Expected a path, such as /health, or an http(s) URL.');
 }
 
-function checkTime(text: string): number {
-  const ms = duration(text);
+function parseCheckDuration(text: string): number {
+  const ms = parseDurationFlag(text);
   if (ms < CHECK_INTERVAL_MIN_MS) throw new InvalidArgumentError(`Expected at least ${CHECK_INTERVAL_MIN_MS}ms.`);
   return ms;
 }
 
-export function readChecks(flags: CheckFlags, self: Command): CheckDefinition[] {
+export function readChecks(flags: CheckFlags, command: Command): CheckDefinition[] {
   const { checkHttp: http, checkGrpc: grpc, checkInterval: interval, checkTimeout: timeout } = flags;
   const checks: CheckDefinition[] = [];
   if (http !== undefined) checks.push({ http, interval, timeout });
   if (grpc !== undefined) checks.push({ grpc, interval, timeout });
   if (checks.length === 0 && (interval ?? timeout) !== undefined) {
-    self.error('error: --check-interval and --check-timeout require --check-http or --check-grpc');
+    command.error('error: --check-interval and --check-timeout require --check-http or --check-grpc');
   }
   return checks;
 }

@@ -1,17 +1,17 @@
 /** The `roster exec` CLI, which supplies configuration to a command without loading the agent. */
 import { hostname } from 'node:os';
 import { Command } from 'commander';
-import { addStoreFlags, openStore, type StoreFlags, storeSettings } from '../../client/flags/store-flags.ts';
+import { addStoreFlags, openStore, resolveStoreSettings, type StoreFlags } from '../../client/flags/store-flags.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import {
   addLogFlags,
   type CliContext,
+  createCliLogger,
   type LogFlags,
-  makeLog,
-  quiet,
+  redirectCommandOutput,
   reportUsageError,
 } from '../../lib/cli/context.ts';
-import { wholeNumber } from '../../lib/cli/values.ts';
+import { createIntegerRangeParser } from '../../lib/cli/values.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { watchLocalHealth } from '../health.ts';
 import { Supervisor } from '../supervisor.ts';
@@ -42,12 +42,12 @@ export async function runExecCli(argv: readonly string[], context: CliContext = 
     .argument('[command...]', 'the command and its arguments, after --')
     .passThroughOptions()
     .addHelpText('after', HELP);
-  quiet(command, context);
+  redirectCommandOutput(command, context);
   addConfigFlags(command, { instance: 'the hostname', group: 'the last prefix' });
   addCheckFlags(command).option(
     '--port <port>',
     'the command is healthy only once it listens on this TCP port',
-    wholeNumber(1, 65_535),
+    createIntegerRangeParser(1, 65_535),
   );
   addLogFlags(addStoreFlags(command, { redis: false }))
     .addOption(killAfterOption())
@@ -69,8 +69,8 @@ async function run(self: Command, context: CliContext): Promise<number> {
   if (flags.port === undefined && (flags.checkGrpc || flags.checkHttp?.startsWith('/')))
     throw new UsageError('--check-grpc, and --check-http with a path, require --port');
   const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;
-  const log = makeLog(context, flags);
-  const client = openStore(storeSettings(flags, env, log), 'exec');
+  const log = createCliLogger(context, flags);
+  const client = openStore(resolveStoreSettings(flags, env, log), 'exec');
   try {
     const updater = await openUpdater(client, flags, { inherited: env, fixed: {}, defaultInstance: hostname(), log });
     const command = [file, ...args] as const;

@@ -1,11 +1,11 @@
 /** Configuration flags for a wrapped command, shared by `roster exec` and `roster registrator exec`. */
 import { constants } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { keyPart } from '../../client/flags/key-part.ts';
+import { parseKeyPart } from '../../client/flags/key-part.ts';
 import { asUsageError } from '../../client/flags/store-flags.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { attribute, duration, each } from '../../lib/cli/values.ts';
+import { collectAttribute, parseDurationFlag, toRepeatableParser } from '../../lib/cli/values.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
@@ -22,8 +22,8 @@ import type { ChangeAction, CommandConfigSettings } from '../config/command-conf
 import type { EnvironmentRules } from '../config/environment.ts';
 import { Updater } from '../config/updater.ts';
 
-const GROUP = 'Configuration:';
-const ROLLOUT_GROUP = 'Rolling restarts:';
+const CONFIG_HELP_GROUP = 'Configuration:';
+const ROLLOUT_HELP_GROUP = 'Rolling restarts:';
 
 export interface ConfigFlags extends EnvironmentRules {
   config?: string[];
@@ -42,11 +42,11 @@ export interface ConfigFlags extends EnvironmentRules {
 /** `defaults` describes the default instance name and rollout group. */
 export function addConfigFlags(command: Command, defaults: { instance: string; group: string }): Command {
   return command
-    .optionsGroup(GROUP)
+    .optionsGroup(CONFIG_HELP_GROUP)
     .option(
       '--config <prefix...>',
       'pass the keys under these prefixes as environment variables (db/host becomes DB_HOST); later prefixes take precedence',
-      each(parsePrefix),
+      toRepeatableParser(parsePrefix),
     )
     .option('--secret-key-file <file>', 'key file for decrypting secrets')
     .option(
@@ -60,19 +60,23 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
       parseAction,
       'restart',
     )
-    .option('--instance <name>', `instance name for canaries and rollouts (default: ${defaults.instance})`, keyPart)
-    .option('--label <key=value>', 'label for selecting canaries; repeatable', attribute)
+    .option(
+      '--instance <name>',
+      `instance name for canaries and rollouts (default: ${defaults.instance})`,
+      parseKeyPart,
+    )
+    .option('--label <key=value>', 'label for selecting canaries; repeatable', collectAttribute)
     .option('--env-prefix <text>', 'prefix for variable names, such as APP_', parseName)
     .option(
       '--allow-env <name>',
       'let a key set this protected variable, such as PATH or LD_PRELOAD; repeatable',
-      each(parseName),
+      toRepeatableParser(parseName),
     )
     .option('--keep-case', 'do not convert variable names to uppercase')
     .option('--allow-empty', 'accept a configuration without keys')
     .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
     .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials')
-    .optionsGroup(ROLLOUT_GROUP)
+    .optionsGroup(ROLLOUT_HELP_GROUP)
     .option(
       '--max-parallel <count>',
       'how many instances restart at a time after the first has succeeded, as a number or a percentage; 100% restarts ' +
@@ -82,17 +86,17 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
     .option(
       '--min-healthy <time>',
       `how long a restarted instance must be healthy before the next one restarts (default: ${formatDuration(DEFAULT_POLICY.minHealthyMs)})`,
-      duration,
+      parseDurationFlag,
     )
     .option(
       '--healthy-deadline <time>',
       `halt the rollout if a restarted instance is not healthy within this time (default: ${formatDuration(DEFAULT_POLICY.healthyDeadlineMs)})`,
-      duration,
+      parseDurationFlag,
     )
     .option(
       '--rollout-group <name>',
       `the instances that must not restart together (default: ${defaults.group})`,
-      keyPart,
+      parseKeyPart,
     )
     .hook('preAction', requireConfig);
 }
@@ -101,7 +105,7 @@ export function killAfterOption(): Option {
   return new Option(
     '--kill-after <time>',
     `kill the command if it is still running this long after the stop signal (default: never, or ${STOP_TIMEOUT_MS / 1_000}s for a restart)`,
-  ).argParser(duration);
+  ).argParser(parseDurationFlag);
 }
 
 export function signalScopeOption(): Option {
@@ -113,7 +117,7 @@ export function signalScopeOption(): Option {
     .default('program');
 }
 
-interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
+interface UpdaterContext extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
   readonly defaultInstance: string;
   readonly service?: string;
   readonly log: Logger;
@@ -123,7 +127,7 @@ interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
 export async function openUpdater(
   client: KeyCalls | undefined,
   flags: ConfigFlags,
-  { defaultInstance, service, log, ...variables }: Wrapper,
+  { defaultInstance, service, log, ...variables }: UpdaterContext,
 ): Promise<Updater | undefined> {
   const { config: prefixes, instance = defaultInstance, label: labels = {}, snapshot, secretKeyFile } = flags;
   if (prefixes === undefined) return undefined;
@@ -165,7 +169,7 @@ function requireConfig(command: Command): void {
   if (command.getOptionValue('config') !== undefined) return;
   const given = command.options.find(
     (option) =>
-      [GROUP, ROLLOUT_GROUP].includes(option.helpGroupHeading ?? '') &&
+      [CONFIG_HELP_GROUP, ROLLOUT_HELP_GROUP].includes(option.helpGroupHeading ?? '') &&
       command.getOptionValueSource(option.attributeName()) === 'cli',
   );
   if (given !== undefined) throw new UsageError(`${given.long} requires --config`);

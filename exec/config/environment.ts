@@ -3,7 +3,7 @@
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EnvironmentError, toEnvironment } from '../../model/config/environment.ts';
 import type { ConfigLayer } from '../../model/config/layers.ts';
-import { isSealed } from '../../model/config/sealed-text.ts';
+import { containsCiphertext } from '../../model/config/sealed-text.ts';
 
 /** Linux's size limit for one `NAME=VALUE` string, including the NUL terminator. */
 const VARIABLE_BYTES_MAX = 128 * 1024;
@@ -12,13 +12,13 @@ const TOTAL_BYTES_MAX = 1024 * 1024;
 const POINTER_BYTES = 8;
 
 /** Well-known variables that control which code a process runs. The list cannot be exhaustive. */
-const PROTECTED = [
+const PROTECTED_VARIABLES = [
   /^(?:PATH|HOME|SHELL|IFS|PS4|SHELLOPTS|BASHOPTS|BASH_ENV|ZDOTDIR)$/,
   /^(?:LD_\w+|DYLD_\w+|GCONV_PATH|GLIBC_TUNABLES|OPENSSL_(?:CONF|ENGINES|MODULES))$/,
   /^(?:NODE_(?:OPTIONS|PATH)|PYTHON(?:PATH|HOME|STARTUP|USERBASE|WARNINGS)|(?:PERL5?|RUBY)(?:LIB|OPT))$/,
   /^(?:CLASSPATH|JAVA_TOOL_OPTIONS|(?:JDK)?_JAVA_OPTIONS|DOTNET_STARTUP_HOOKS|PHPRC|PHP_INI_SCAN_DIR)$/,
 ];
-const CREDENTIAL = /^ETCDCTL_(?:USER|USERNAME|PASSWORD|PASSWORD_FILE|AUTH_JWT_TOKEN|CERT|KEY)$/;
+const CREDENTIAL_VARIABLE = /^ETCDCTL_(?:USER|USERNAME|PASSWORD|PASSWORD_FILE|AUTH_JWT_TOKEN|CERT|KEY)$/;
 
 export interface EnvironmentRules {
   readonly envPrefix?: string;
@@ -36,30 +36,32 @@ export function buildEnvironment(
   rules: EnvironmentRules,
   layers: readonly ConfigLayer[] = [],
 ): Environment {
-  const variables = Object.entries(inherited).filter(([name]) => rules.keepCredentials || !CREDENTIAL.test(name));
+  const variables = Object.entries(inherited).filter(
+    ([name]) => rules.keepCredentials || !CREDENTIAL_VARIABLE.test(name),
+  );
   let totalBytes = 0;
   for (const [suffix, value] of toEnvironment(configuration, layers, rules.keepCase)) {
     const name = (rules.envPrefix ?? '') + suffix;
-    if (PROTECTED.some((pattern) => pattern.test(name)) && !rules.allowEnv?.includes(name)) {
+    if (PROTECTED_VARIABLES.some((pattern) => pattern.test(name)) && !rules.allowEnv?.includes(name)) {
       throw new EnvironmentError(
         `the configuration sets ${name}, which controls the code that the command runs; rename the key, or use --env-prefix or --allow-env ${name}`,
       );
     }
-    if (isSealed(value) && !rules.allowEncrypted) {
+    if (containsCiphertext(value) && !rules.allowEncrypted) {
       throw new EnvironmentError(
         `${name} is encrypted; provide its key with --secret-key-file, or use --allow-encrypted if the command decrypts it`,
       );
     }
     const bytes = Buffer.byteLength(`${name}=${value}\0`);
-    if (bytes > VARIABLE_BYTES_MAX) throw tooLarge(name, VARIABLE_BYTES_MAX);
+    if (bytes > VARIABLE_BYTES_MAX) throw tooLargeError(name, VARIABLE_BYTES_MAX);
     totalBytes += bytes + POINTER_BYTES;
     variables.push([name, value]);
   }
-  if (totalBytes > TOTAL_BYTES_MAX) throw tooLarge('the configuration', TOTAL_BYTES_MAX);
+  if (totalBytes > TOTAL_BYTES_MAX) throw tooLargeError('the configuration', TOTAL_BYTES_MAX);
   return Object.fromEntries(variables);
 }
 
-function tooLarge(subject: string, bytesMax: number): EnvironmentError {
+function tooLargeError(subject: string, bytesMax: number): EnvironmentError {
   return new EnvironmentError(
     `${subject} exceeds the environment's limit of ${bytesMax / 1024} KiB; render large values to files with roster confd`,
   );

@@ -3,7 +3,7 @@
  * turn.
  */
 import { createHash } from 'node:crypto';
-import { folderOf } from '../../client/config/config.ts';
+import { toDirectoryPrefix } from '../../client/config/config.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
@@ -11,7 +11,7 @@ import type { Offer } from '../../client/rollout/offer.ts';
 import { type Fallback, Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { isOption } from '../../model/config/layers.ts';
 import { isCanaryTrack, matchesStamps } from '../../model/rollouts/change.ts';
 import type { CommandConfig } from './command-config.ts';
@@ -34,19 +34,19 @@ export class PacedUpdater extends Updater {
   readonly #prefixes: readonly string[];
   readonly #rollout: Rollout<Configuration>;
   #onRestart = (): void => {};
-  #saved: Snapshot | undefined;
-  #rejected: object | undefined;
+  #savedSnapshot: Snapshot | undefined;
+  #rejectedValues: object | undefined;
 
   constructor(client: EtcdClient, config: CommandConfig, { group, ...options }: PacingOptions) {
     super(config, options.log);
-    const prefixes = config.settings.prefixes.map(folderOf);
+    const prefixes = config.settings.prefixes.map(toDirectoryPrefix);
     this.#prefixes = prefixes;
     this.#rollout = new Rollout(client, {
       ...options,
       prefixes,
       group: group ?? prefixes.at(-1)!,
       onRestart: () => this.#onRestart(),
-      onChange: () => this.#noteProgress(),
+      onChange: () => this.#handleRolloutChange(),
     });
   }
 
@@ -54,7 +54,7 @@ export class PacedUpdater extends Updater {
     return this.#rollout.target.environment;
   }
 
-  override get dueAction(): UpdateAction | undefined {
+  override get pendingAction(): UpdateAction | undefined {
     const { startedMs, target, wanted } = this.#rollout.state;
     if (startedMs !== undefined) return undefined;
     // A signal cannot roll a failed command back to its previous environment.
@@ -65,10 +65,10 @@ export class PacedUpdater extends Updater {
     const { config } = this;
     await this.load();
     config.onEvaluation = () => {
-      if (config.evaluation?.isCurrent) this.#rollout.offer(this.#describeNewest());
+      if (config.evaluation?.isCurrent) this.#rollout.offer(this.#buildLatestOffer());
       this.report();
     };
-    await this.#rollout.start(this.#describeNewest(), { loadFallback: (baseline) => this.#loadFallback(baseline) });
+    await this.#rollout.start(this.#buildLatestOffer(), { loadFallback: (baseline) => this.#loadFallback(baseline) });
     this.#onRestart = onChange;
     await this.#save();
   }
@@ -93,7 +93,7 @@ export class PacedUpdater extends Updater {
     if (!this.runs(this.environment)) return status !== 0 || this.config.settings.onChange !== 'restart';
     if (await this.#rollout.noteExit({ reason: `exited with status ${status}`, isClean: status === 0 })) return true;
     if (!this.runs(this.config.value) || !(await super.recover(status, isFirst))) return false;
-    this.#rollout.force(this.#describeNewest());
+    this.#rollout.force(this.#buildLatestOffer());
     return true;
   }
 
@@ -136,12 +136,12 @@ export class PacedUpdater extends Updater {
     return !isSameRelease || before === undefined || !matchesStamps({ [prefix]: before }, after);
   }
 
-  #noteProgress(): void {
+  #handleRolloutChange(): void {
     const { phase, health, failure, wanted } = this.#rollout.state;
     this.report();
     if (health.kind === 'healthy' && phase.kind !== 'restarting' && phase.kind !== 'curing') void this.#save();
-    if (failure === undefined || failure.values === this.#rejected || failure.values.id !== wanted.id) return;
-    this.#rejected = failure.values;
+    if (failure === undefined || failure.values === this.#rejectedValues || failure.values.id !== wanted.id) return;
+    this.#rejectedValues = failure.values;
     // As when there is no rollout, an instance never retries a canary that failed on it.
     if (isCanaryTrack(failure.values.change?.track ?? '') && failure.values.id !== this.#rollout.state.target.id)
       void this.config.rejectCanaries(new Error(`the command ${failure.reason}`));
@@ -149,14 +149,14 @@ export class PacedUpdater extends Updater {
 
   async #save(): Promise<void> {
     const { keys } = this.#rollout.target;
-    if (keys === undefined || keys === this.#saved) return;
-    this.#saved = keys;
+    if (keys === undefined || keys === this.#savedSnapshot) return;
+    this.#savedSnapshot = keys;
     await this.config.saveSnapshot(keys).catch((error: unknown) => {
-      this.log.warn({ reason: messageOf(error) }, 'cannot save the snapshot');
+      this.log.warn({ reason: toErrorMessage(error) }, 'cannot save the snapshot');
     });
   }
 
-  #describeNewest(): Offer<Configuration> {
+  #buildLatestOffer(): Offer<Configuration> {
     const { value: environment, evaluation } = this.config;
     if (!evaluation?.isCurrent) return toOffer({ environment, releases: {}, keys: undefined });
     const { keys, canaries, releases } = evaluation;
@@ -176,8 +176,11 @@ export class PacedUpdater extends Updater {
   #toSnapshot({ change, values }: BaselineValues): Snapshot {
     const pairs = Array.from(values, ([key, value]) => [byteStringToUtf8(key), byteStringToUtf8(value)] as const);
     const layers = this.#prefixes.map((prefix) => {
-      const own = pairs.filter(([key]) => key.startsWith(prefix) && isOption(key, prefix, this.#prefixes));
-      return { prefix, values: Object.fromEntries(own.map(([key, value]) => [key.slice(prefix.length), value])) };
+      const layerPairs = pairs.filter(([key]) => key.startsWith(prefix) && isOption(key, prefix, this.#prefixes));
+      return {
+        prefix,
+        values: Object.fromEntries(layerPairs.map(([key, value]) => [key.slice(prefix.length), value])),
+      };
     });
     return { revision: change.revision, layers };
   }

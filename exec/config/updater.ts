@@ -35,7 +35,7 @@ export class Updater {
   }
 
   /** The action to take on the running command after `onChange` fires. */
-  get dueAction(): UpdateAction | undefined {
+  get pendingAction(): UpdateAction | undefined {
     const action = this.config.settings.onChange;
     return action === 'ignore' || (action === 'restart' && this.runs(this.environment)) ? undefined : action;
   }

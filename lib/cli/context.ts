@@ -32,7 +32,7 @@ export interface LogFlags {
   logFormat: LogFormat;
 }
 
-export function makeLog(context: CliContext, { logLevel: level, logFormat: format }: LogFlags): Logger {
+export function createCliLogger(context: CliContext, { logLevel: level, logFormat: format }: LogFlags): Logger {
   if (context.log !== undefined) return context.log;
   return level === 'silent' ? silentLogger : (context.openLog?.({ level, format }) ?? silentLogger);
 }
@@ -48,7 +48,7 @@ export function addLogFlags(command: Command): Command {
     );
 }
 
-export function quiet(command: Command, context: CliContext): void {
+export function redirectCommandOutput(command: Command, context: CliContext): void {
   command.exitOverride().configureOutput({
     ...(context.write === undefined ? {} : { writeOut: context.write }),
     ...(context.writeError === undefined ? {} : { writeErr: context.writeError }),

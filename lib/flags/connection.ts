@@ -15,7 +15,7 @@ export interface TlsSettings {
   readonly insecureSkipTlsVerify?: boolean | undefined;
 }
 
-export interface LoginSettings {
+export interface AuthSettings {
   /** `NAME` or `NAME:PASSWORD`. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
@@ -23,7 +23,7 @@ export interface LoginSettings {
   readonly authJwtToken?: string | undefined;
 }
 
-export interface ConnectionSettings extends TlsSettings, LoginSettings {
+export interface ConnectionSettings extends TlsSettings, AuthSettings {
   readonly endpoints?: readonly string[] | undefined;
 }
 
@@ -38,25 +38,25 @@ export function splitEndpoints(text: string): string[] {
  * Fills in undefined settings from the ETCDCTL_* environment variables. Empty variables are ignored.
  * @throws UsageError
  */
-export function withEtcdctlVariables(given: ConnectionSettings, environment: Environment): ConnectionSettings {
+export function withEtcdctlVariables(settings: ConnectionSettings, environment: Environment): ConnectionSettings {
   const read = (name: string): string | undefined => environment[`ETCDCTL_${name}`] || undefined;
   const endpoints = read('ENDPOINTS');
   const skipVerify = read('INSECURE_SKIP_TLS_VERIFY') ?? 'false';
   return {
-    endpoints: given.endpoints ?? (endpoints === undefined ? undefined : splitEndpoints(endpoints)),
-    user: given.user ?? read('USER'),
-    password: given.password ?? read('PASSWORD'),
-    passwordFile: given.passwordFile ?? read('PASSWORD_FILE'),
-    authJwtToken: given.authJwtToken ?? read('AUTH_JWT_TOKEN'),
-    cacert: given.cacert ?? read('CACERT'),
-    cert: given.cert ?? read('CERT'),
-    key: given.key ?? read('KEY'),
+    endpoints: settings.endpoints ?? (endpoints === undefined ? undefined : splitEndpoints(endpoints)),
+    user: settings.user ?? read('USER'),
+    password: settings.password ?? read('PASSWORD'),
+    passwordFile: settings.passwordFile ?? read('PASSWORD_FILE'),
+    authJwtToken: settings.authJwtToken ?? read('AUTH_JWT_TOKEN'),
+    cacert: settings.cacert ?? read('CACERT'),
+    cert: settings.cert ?? read('CERT'),
+    key: settings.key ?? read('KEY'),
     insecureSkipTlsVerify:
-      given.insecureSkipTlsVerify ?? parseBooleanVariable('ETCDCTL_INSECURE_SKIP_TLS_VERIFY', skipVerify),
+      settings.insecureSkipTlsVerify ?? parseBooleanVariable('ETCDCTL_INSECURE_SKIP_TLS_VERIFY', skipVerify),
   };
 }
 
-export type Login =
+export type AuthMethod =
   | { readonly kind: 'anonymous' }
   | { readonly kind: 'token'; readonly token: string }
   | { readonly kind: 'password'; readonly user: string; readonly password: string }
@@ -67,7 +67,7 @@ export type Login =
  * A token takes precedence over a user.
  * @throws UsageError if the settings contradict each other
  */
-export function chooseLogin({ user, password, passwordFile, authJwtToken }: LoginSettings): Login {
+export function selectAuthMethod({ user, password, passwordFile, authJwtToken }: AuthSettings): AuthMethod {
   if (authJwtToken) return { kind: 'token', token: authJwtToken };
   if (passwordFile) {
     if (user && !user.includes(':') && !password) return { kind: 'password-file', user, passwordFile };
@@ -86,7 +86,7 @@ export function splitUser(text: string): { user: string; password: string } | un
 
 /** Throws a UsageError if the password is missing, and a RosterError if its file is unusable. */
 export function loadCredentials(
-  login: Login,
+  login: AuthMethod,
   options?: ReloadOptions,
 ): { user?: string; password?: string | (() => string); token?: string } {
   switch (login.kind) {
@@ -117,7 +117,7 @@ const FLAG_LABELS = { ca: '--cacert', cert: '--cert', key: '--key' };
  * one of the certificate and key is set, and a RosterError if a file is unreadable.
  */
 export function loadTls(
-  { cacert: ca, cert, key, insecureSkipTlsVerify, endpoints = [] }: Omit<ConnectionSettings, keyof LoginSettings>,
+  { cacert: ca, cert, key, insecureSkipTlsVerify, endpoints = [] }: Omit<ConnectionSettings, keyof AuthSettings>,
   { forceTls = false, labels = FLAG_LABELS, ...options }: LoadTlsOptions = {},
 ): (Pem & { insecureSkipVerify?: true }) | undefined {
   const pem = readTlsFiles({ ca, cert, key }, { ...options, labels });

@@ -17,11 +17,11 @@ export function describeFlags(table: FlagTable): string {
 
 /** Formats a flag's default value and description. */
 export function describeFlag(name: string, flag: Flag<unknown>): string {
-  return `  --${name} '${valueText(flag, flag.initial)}'\n${wrapped(flag.help.split(' '), 8)}`;
+  return `  --${name} '${formatFlagValue(flag, flag.initial)}'\n${wrapWords(flag.help.split(' '), 8)}`;
 }
 
 /** Wraps `words` into lines of at most 80 characters, each indented by `indent`. */
-export function wrapped(words: readonly string[], indent: number): string {
+export function wrapWords(words: readonly string[], indent: number): string {
   const lines: string[] = [];
   for (const word of words) {
     const line = `${lines.at(-1)} ${word}`;
@@ -32,7 +32,7 @@ export function wrapped(words: readonly string[], indent: number): string {
 }
 
 /** Formats a value as it would be given on a command line. */
-export function valueText({ duration }: Pick<Flag<unknown>, 'duration'>, value: unknown): string {
+export function formatFlagValue({ duration }: Pick<Flag<unknown>, 'duration'>, value: unknown): string {
   if (Array.isArray(value)) return value.join(',');
   if (value instanceof Map) return [...value].map(([name, on]) => `${name}=${on}`).join(',');
   return duration === true && typeof value === 'number' ? formatDuration(value) : String(value);

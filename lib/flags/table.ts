@@ -2,9 +2,9 @@
  * Generic, table-driven flag parser that reads values from arguments, environment variables and defaults. Like etcd, it
  * accepts Go's flag syntax: `-name v`, `--name=v` and bare booleans.
  */
-import { similarNames } from '../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type Environment, environmentName } from './environment.ts';
+import { type Environment, toEnvVarName } from './environment.ts';
 
 export interface Flag<T> {
   readonly initial: T;
@@ -39,20 +39,20 @@ export interface ParsedFlags<Table extends FlagTable> {
 }
 
 /** A value from one source. It is parsed on demand, so an overridden value may be invalid. */
-export interface GivenValue {
+export interface LazyFlagValue {
   /** The source to name in error messages, such as `--data-dir` or `ETCD_DATA_DIR`. */
   readonly source: string;
   readonly parse: () => unknown;
 }
 
 /** The values from one source, keyed by flag name. */
-export type FlagLayer = ReadonlyMap<string, GivenValue>;
+export type FlagLayer = ReadonlyMap<string, LazyFlagValue>;
 
 /** The flag properties needed to parse a command line. */
 export type ArgumentKind = Pick<Flag<unknown>, 'boolean' | 'bareValue' | 'help'>;
 
 /** Returns the flag that a positional argument maps to, or undefined if the argument is not allowed. */
-type OperandFlag = (operand: string, earlier: readonly { name: string }[]) => string | undefined;
+type OperandFlag = (operand: string, previous: readonly { name: string }[]) => string | undefined;
 
 /**
  * Splits arguments into flag names and raw values, preserving their order. `lookupFlag` returns a flag by name and
@@ -60,24 +60,24 @@ type OperandFlag = (operand: string, earlier: readonly { name: string }[]) => st
  */
 export function readArguments(
   args: readonly string[],
-  kind: (name: string) => ArgumentKind,
+  lookupFlag: (name: string) => ArgumentKind,
   operandFlag?: OperandFlag,
 ): { name: string; text: string }[] {
-  const given: { name: string; text: string }[] = [];
+  const parsed: { name: string; text: string }[] = [];
   for (let i = 0; i < args.length; i++) {
     const arg = args[i]!;
-    const [, name = operandFlag?.(arg, given), inline] = /^--?([a-zA-Z0-9][\w-]*)(?:=([\s\S]*))?$/.exec(arg) ?? [];
+    const [, name = operandFlag?.(arg, parsed), inline] = /^--?([a-zA-Z0-9][\w-]*)(?:=([\s\S]*))?$/.exec(arg) ?? [];
     if (name === undefined)
       throw new UsageError(`unexpected argument ${JSON.stringify(arg)}: flags must start with --`);
-    const { boolean, bareValue, help } = kind(name);
+    const { boolean, bareValue, help } = lookupFlag(name);
     let text = arg.startsWith('-') ? inline : arg;
     if (boolean) text ??= 'true';
     if ((args[i + 1] ?? '-').startsWith('-')) text ??= bareValue;
     text ??= args[++i];
     if (text === undefined) throw new UsageError(`flag --${name} requires a value: ${help}`);
-    given.push({ name, text });
+    parsed.push({ name, text });
   }
-  return given;
+  return parsed;
 }
 
 /** Throws a UsageError that names `source` if the value is invalid. */
@@ -94,7 +94,7 @@ export function parseValue<T>(flag: Flag<T>, text: string, source: string): T {
 }
 
 /** Returns the default values of all flags. */
-export function initialValues<Table extends FlagTable>(table: Table): FlagValues<Table> {
+export function getDefaultValues<Table extends FlagTable>(table: Table): FlagValues<Table> {
   const values: Record<string, unknown> = Object.create(null);
   for (const [name, flag] of Object.entries(table)) values[name] = flag.initial;
   return values as FlagValues<Table>;
@@ -104,15 +104,15 @@ export function initialValues<Table extends FlagTable>(table: Table): FlagValues
 export function readArgumentLayer(table: FlagTable, args: readonly string[], operandFlag?: OperandFlag): FlagLayer {
   const findFlag = (name: string): Flag<unknown> => {
     if (Object.hasOwn(table, name)) return table[name]!;
-    throw new UsageError(`unknown flag --${name}${suggestion(name, Object.keys(table))}`);
+    throw new UsageError(`unknown flag --${name}${formatSuggestion(name, Object.keys(table))}`);
   };
-  const layer = new Map<string, GivenValue>();
+  const layer = new Map<string, LazyFlagValue>();
   for (const { name, text } of readArguments(args, findFlag, operandFlag)) {
     const flag = findFlag(name);
-    const earlier = flag.repeatable ? layer.get(flag.aliasOf ?? name) : undefined;
+    const previous = flag.repeatable ? layer.get(flag.aliasOf ?? name) : undefined;
     const parse = (): unknown => {
       const value = parseValue(flag, text, `flag --${name}`);
-      return earlier === undefined ? value : [earlier.parse(), value].flat();
+      return previous === undefined ? value : [previous.parse(), value].flat();
     };
     layer.set(flag.aliasOf ?? name, { source: `--${name}`, parse });
   }
@@ -121,9 +121,9 @@ export function readArgumentLayer(table: FlagTable, args: readonly string[], ope
 
 /** Ignores variables that are empty or match no flag. */
 export function readEnvironmentLayer(table: FlagTable, environment: Environment, prefix?: string): FlagLayer {
-  const layer = new Map<string, GivenValue>();
+  const layer = new Map<string, LazyFlagValue>();
   for (const [name, flag] of Object.entries(table)) {
-    const source = environmentName(name, prefix);
+    const source = toEnvVarName(name, prefix);
     const text = environment[source];
     if (!text) continue;
     layer.set(flag.aliasOf ?? name, { source, parse: () => parseValue(flag, text, `environment variable ${source}`) });
@@ -136,7 +136,7 @@ export function readEnvironmentLayer(table: FlagTable, environment: Environment,
  * @throws UsageError for an invalid value
  */
 export function mergeLayers<Table extends FlagTable>(table: Table, layers: readonly FlagLayer[]): ParsedFlags<Table> {
-  const values: Record<string, unknown> = initialValues(table);
+  const values: Record<string, unknown> = getDefaultValues(table);
   const given = new Map<string, string>();
   for (const [name, { source, parse }] of layers.flatMap((layer) => [...layer])) {
     if (given.has(name)) continue;
@@ -170,7 +170,7 @@ export function splitOperands(table: FlagTable, args: readonly string[]): { oper
 }
 
 /** Returns `: did you mean --name?`, or a pointer to --help. `prefix` is prepended to the suggested name. */
-export function suggestion(name: string, known: Iterable<string>, prefix = '--'): string {
-  const [best] = similarNames(name, known);
+export function formatSuggestion(name: string, known: Iterable<string>, prefix = '--'): string {
+  const [best] = findSimilarNames(name, known);
   return best === undefined ? ': see --help' : `: did you mean ${prefix}${best}?`;
 }

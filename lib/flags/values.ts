@@ -60,7 +60,7 @@ export function list(help: string): Flag<readonly string[]> {
 }
 
 /** A comma-separated list, or `*` to match anything. An empty value also matches anything. */
-export function wordSet(help: string): Flag<readonly string[]> {
+export function wildcardList(help: string): Flag<readonly string[]> {
   const { parse } = list('');
   return {
     initial: ['*'],
@@ -74,24 +74,24 @@ export function wordSet(help: string): Flag<readonly string[]> {
 
 /** Origins as browsers send them (`https://host`, with a port only if it is not the default), or `*` for any. */
 export function originList(help: string): Flag<readonly string[]> {
-  const words = wordSet(help);
+  const words = wildcardList(help);
   return { ...words, parse: (value) => words.parse(value).map((word) => (word === '*' ? word : checkOrigin(word))) };
 }
 
 /** Returns undefined if `value` is not an origin. */
-export function originOf(value: string): string | undefined {
+export function parseOrigin(value: string): string | undefined {
   if (!/^https?:\/\/[^/?#@\s]+\/?$/.test(value) || !URL.canParse(value)) return undefined;
   return new URL(value).origin;
 }
 
 function checkOrigin(value: string): string {
-  const origin = originOf(value);
+  const origin = parseOrigin(value);
   if (origin === undefined) throw new UsageError(`${JSON.stringify(value)} must be http://host or https://host[:port]`);
   return origin;
 }
 
 /** An integer from `min` to `max`. */
-export function whole(initial: number, min: number, max: number, help: string): Flag<number> {
+export function integer(initial: number, min: number, max: number, help: string): Flag<number> {
   return {
     initial,
     help,

@@ -4,13 +4,13 @@ export const TOO_DEEP = `more than ${DEPTH_MAX} levels of nested maps and lists`
 
 /** Traverses breadth-first, because recursion could overflow the stack and crash the process. */
 export function isTooDeep(data: unknown): boolean {
-  let level = containers([data]);
+  let level = filterContainers([data]);
   for (let depth = 1; level.length > 0; depth++) {
     if (depth > DEPTH_MAX) return true;
-    level = containers(level.flatMap((container) => Object.values(container)));
+    level = filterContainers(level.flatMap((container) => Object.values(container)));
   }
   return false;
 }
 
-const containers = (values: readonly unknown[]): object[] =>
+const filterContainers = (values: readonly unknown[]): object[] =>
   values.filter((value): value is object => typeof value === 'object' && value !== null);

@@ -1,7 +1,7 @@
-import { type Invisible, invisibleCharacters } from './invisible.ts';
+import { findInvisibleCharacters, type InvisibleCharacter } from './invisible.ts';
 
 /** An invisible character within this many lines of an error is probably the cause. */
-const NEAR_LINES = 3;
+const HINT_DISTANCE_LINES = 3;
 /** A Markdown code fence, often included in text pasted from a chat. */
 const FENCE = /^(?:```|~~~)/;
 
@@ -17,33 +17,37 @@ export class FormatError extends Error {
 
   /** `offset` is the error's position in `text`, or undefined if the error applies to the whole text. */
   constructor(reason: string, text: string, offset?: number) {
-    const hint = offset === undefined ? '' : hintAt(text, offset);
-    super(`${reason}${offset === undefined ? '' : ` at ${placeAt(text, offset)}`}${hint}`);
+    const hint = offset === undefined ? '' : buildHint(text, offset);
+    super(`${reason}${offset === undefined ? '' : ` at ${formatPosition(text, offset)}`}${hint}`);
     this.reason = reason + hint;
-    this.line = lineAt(text, offset ?? 0);
+    this.line = findLineNumber(text, offset ?? 0);
   }
 }
 
-function hintAt(text: string, offset: number): string {
+function buildHint(text: string, offset: number): string {
   if (FENCE.test(text.slice(offset))) return '; remove the Markdown code fences (```)';
-  return invisibleHint(text, offset);
+  return buildInvisibleCharacterHint(text, offset);
 }
 
 /** Returns the 1-based number of the line that contains `offset`. */
-export function lineAt(text: string, offset: number): number {
+export function findLineNumber(text: string, offset: number): number {
   let line = 1;
   for (let end = text.indexOf('\n'); end >= 0 && end < offset; end = text.indexOf('\n', end + 1)) line++;
   return line;
 }
 
-function placeAt(text: string, offset: number): string {
-  return `line ${lineAt(text, offset)}, column ${offset - text.lastIndexOf('\n', offset - 1)}`;
+function formatPosition(text: string, offset: number): string {
+  return `line ${findLineNumber(text, offset)}, column ${offset - text.lastIndexOf('\n', offset - 1)}`;
 }
 
-function invisibleHint(text: string, offset: number): string {
-  const distance = (found: Invisible): number => Math.abs(found.offset - offset);
-  const [nearest] = invisibleCharacters(text).sort((a, b) => distance(a) - distance(b));
-  if (nearest === undefined || Math.abs(lineAt(text, nearest.offset) - lineAt(text, offset)) > NEAR_LINES) return '';
-  const what = `${/^[aeiou]/.test(nearest.name) ? 'an' : 'a'} ${nearest.name}`;
-  return `; found ${what} at ${placeAt(text, nearest.offset)}: remove it or replace it with a regular space`;
+function buildInvisibleCharacterHint(text: string, offset: number): string {
+  const distance = (found: InvisibleCharacter): number => Math.abs(found.offset - offset);
+  const [nearest] = findInvisibleCharacters(text).sort((a, b) => distance(a) - distance(b));
+  if (
+    nearest === undefined ||
+    Math.abs(findLineNumber(text, nearest.offset) - findLineNumber(text, offset)) > HINT_DISTANCE_LINES
+  )
+    return '';
+  const description = `${/^[aeiou]/.test(nearest.name) ? 'an' : 'a'} ${nearest.name}`;
+  return `; found ${description} at ${formatPosition(text, nearest.offset)}: remove it or replace it with a regular space`;
 }

@@ -7,7 +7,7 @@ export const SUFFIXES: readonly string[] = Object.keys(FORMATS);
 export const SUFFIX = /\.(?:toml|ya?ml|json)$/i;
 
 /** Returns undefined if the name has none of the {@link SUFFIXES}. */
-export function formatOf(name: string): Format | undefined {
+export function detectFormat(name: string): Format | undefined {
   const suffix = SUFFIX.exec(name)?.[0].toLowerCase();
   return suffix === undefined ? undefined : FORMATS[suffix as keyof typeof FORMATS];
 }

@@ -31,37 +31,37 @@ export class HclScanner {
 
   next(): Token {
     while (this.#match(SPACE_OR_COMMENT));
-    return { offset: this.#offset, ...this.#lexeme() };
+    return { offset: this.#offset, ...this.#scanLexeme() };
   }
 
   error(reason: string, offset = this.#offset): FormatError {
     return new FormatError(reason, this.#text, offset);
   }
 
-  #lexeme(): Lexeme {
+  #scanLexeme(): Lexeme {
     if (this.#offset === this.#text.length) return { kind: 'end' };
     const kind = PUNCTUATION.find((mark) => this.#skip(mark));
     if (kind !== undefined) return { kind };
-    if (this.#skip('"')) return { kind: 'string', value: this.#string() };
+    if (this.#skip('"')) return { kind: 'string', value: this.#scanString() };
     const word = this.#match(IDENTIFIER)?.[0];
     if (word === 'true' || word === 'false') return { kind: 'literal', value: word === 'true' };
     if (word !== undefined) return { kind: 'identifier', value: word };
-    const value = this.#number() ?? this.#heredoc();
+    const value = this.#scanNumber() ?? this.#scanHeredoc();
     if (value !== undefined) return { kind: 'literal', value };
     if (this.#text.startsWith('/*', this.#offset)) throw this.error('unterminated comment');
     throw this.error(`unexpected ${JSON.stringify(String.fromCodePoint(this.#text.codePointAt(this.#offset)!))}`);
   }
 
-  #number(): number | undefined {
+  #scanNumber(): number | undefined {
     const match = this.#match(NUMBER);
     if (match === null) return undefined;
-    const [written, minus, digits = ''] = match;
+    const [literal, minus, digits = ''] = match;
     const value = Number(/^0\d+$/.test(digits) ? `0o${digits}` : digits);
-    if (!Number.isFinite(value)) throw this.error(`invalid number ${written}`, match.index);
+    if (!Number.isFinite(value)) throw this.error(`invalid number ${literal}`, match.index);
     return minus ? -value : value;
   }
 
-  #heredoc(): string | undefined {
+  #scanHeredoc(): string | undefined {
     const start = this.#match(HEREDOC_START);
     if (start === null) return undefined;
     const [, dash, marker = ''] = start;
@@ -77,18 +77,18 @@ export class HclScanner {
     }
   }
 
-  #string(): string {
+  #scanString(): string {
     const start = this.#offset - 1;
     let value = '';
     while (!this.#skip('"')) {
-      const part = this.#match(PLAIN_TEXT)?.[0] ?? this.#escape() ?? this.#interpolation();
+      const part = this.#match(PLAIN_TEXT)?.[0] ?? this.#scanEscape() ?? this.#scanInterpolation();
       if (part === undefined) throw this.error('unterminated string', start);
       value += part;
     }
     return value;
   }
 
-  #escape(): string | undefined {
+  #scanEscape(): string | undefined {
     if (this.#text[this.#offset] !== '\\') return undefined;
     const simple = this.#match(SIMPLE_ESCAPE)?.[1];
     if (simple !== undefined) return CONTROLS[simple] ?? simple;
@@ -104,7 +104,7 @@ export class HclScanner {
   }
 
   /** Consul does not evaluate interpolations. They are kept verbatim, and may contain quotes and line breaks. */
-  #interpolation(): string | undefined {
+  #scanInterpolation(): string | undefined {
     const start = this.#offset;
     if (!this.#skip('${')) return undefined;
     for (let depth = 1; depth > 0; this.#offset++) {

@@ -16,7 +16,7 @@ type HclObject = Record<string, unknown>;
 export function parseHcl(text: string): HclObject {
   // JSON is valid HCL 1.
   if (text.trimStart().startsWith('{')) return parseJson(text) as HclObject;
-  const file = new Parser(text).body('end', 1);
+  const file = new Parser(text).parseBody('end', 1);
   // Repeated blocks become arrays, which add nesting levels that the parser does not count.
   if (isTooDeep(file)) throw new FormatError(TOO_DEEP, text);
   return file;
@@ -31,54 +31,54 @@ class Parser {
     this.#token = this.#scanner.next();
   }
 
-  body(closer: '}' | 'end', depth: number): HclObject {
+  parseBody(closer: '}' | 'end', depth: number): HclObject {
     this.#checkDepth(depth);
     const entries = new Map<string, unknown>();
     while (!this.#accept(closer)) {
       const { offset } = this.#token;
-      const key = this.#key(closer === 'end' ? 'a key' : 'a key or "}"');
-      const value = this.#accept('=') ? this.#value(depth + 1) : this.#block(depth + 1, '"=" or "{"');
-      const earlier = entries.get(key);
-      if (earlier !== undefined && typeof earlier !== typeof value) {
+      const key = this.#parseKey(closer === 'end' ? 'a key' : 'a key or "}"');
+      const value = this.#accept('=') ? this.#parseValue(depth + 1) : this.#parseBlock(depth + 1, '"=" or "{"');
+      const previous = entries.get(key);
+      if (previous !== undefined && typeof previous !== typeof value) {
         throw this.#scanner.error(`${JSON.stringify(key)} is repeated with a different type`, offset);
       }
-      entries.set(key, typeof earlier === 'object' ? append(earlier, value) : value);
+      entries.set(key, typeof previous === 'object' ? append(previous, value) : value);
       this.#accept(',');
     }
     // Unlike assignment, this makes `__proto__` an ordinary key.
     return Object.fromEntries(entries);
   }
 
-  #block(depth: number, expected: string): HclObject {
+  #parseBlock(depth: number, expected: string): HclObject {
     this.#checkDepth(depth);
-    if (this.#accept('{')) return this.body('}', depth);
-    return { [this.#key(expected)]: this.#block(depth + 1, '"{" after the block label') };
+    if (this.#accept('{')) return this.parseBody('}', depth);
+    return { [this.#parseKey(expected)]: this.#parseBlock(depth + 1, '"{" after the block label') };
   }
 
-  #key(expected: string): string {
+  #parseKey(expected: string): string {
     const token = this.#token;
-    if (token.kind !== 'identifier' && token.kind !== 'string') throw this.#expected(expected);
+    if (token.kind !== 'identifier' && token.kind !== 'string') throw this.#syntaxError(expected);
     this.#accept(token.kind);
     return token.value;
   }
 
-  #value(depth: number): unknown {
-    if (this.#accept('{')) return this.body('}', depth);
-    if (this.#accept('[')) return this.#list(depth);
+  #parseValue(depth: number): unknown {
+    if (this.#accept('{')) return this.parseBody('}', depth);
+    if (this.#accept('[')) return this.#parseList(depth);
     const token = this.#token;
-    if (token.kind === 'identifier') throw this.#expected('a value (strings need double quotes)');
-    if (token.kind !== 'string' && token.kind !== 'literal') throw this.#expected('a value');
+    if (token.kind === 'identifier') throw this.#syntaxError('a value (strings need double quotes)');
+    if (token.kind !== 'string' && token.kind !== 'literal') throw this.#syntaxError('a value');
     this.#accept(token.kind);
     return token.value;
   }
 
-  #list(depth: number): unknown[] {
+  #parseList(depth: number): unknown[] {
     this.#checkDepth(depth);
     const items: unknown[] = [];
     while (!this.#accept(']')) {
       if (this.#accept(',')) continue;
-      items.push(this.#value(depth + 1));
-      if (this.#token.kind !== ',' && this.#token.kind !== ']') throw this.#expected('"," or "]"');
+      items.push(this.#parseValue(depth + 1));
+      if (this.#token.kind !== ',' && this.#token.kind !== ']') throw this.#syntaxError('"," or "]"');
     }
     return items;
   }
@@ -93,14 +93,14 @@ class Parser {
     if (depth > DEPTH_MAX) throw this.#scanner.error(TOO_DEEP, this.#token.offset);
   }
 
-  #expected(what: string): FormatError {
-    return this.#scanner.error(`expected ${what}`, this.#token.offset);
+  #syntaxError(expected: string): FormatError {
+    return this.#scanner.error(`expected ${expected}`, this.#token.offset);
   }
 }
 
 /** Appends in place, so that many repeated blocks take linear time. */
-function append(earlier: unknown, value: unknown): unknown[] {
-  const items: unknown[] = Array.isArray(earlier) ? earlier : [earlier];
+function append(previous: unknown, value: unknown): unknown[] {
+  const items: unknown[] = Array.isArray(previous) ? previous : [previous];
   for (const item of [value].flat()) items.push(item);
   return items;
 }

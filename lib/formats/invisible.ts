@@ -19,13 +19,13 @@ const NAMES: Readonly<Record<string, string>> = {
 /** Excludes spaces, tabs and line breaks. */
 const INVISIBLE = /(?![ \t\r\n])[\p{Zs}\p{Zl}\p{Zp}\p{Cf}\p{Cc}]/gu;
 
-export interface Invisible {
+export interface InvisibleCharacter {
   readonly offset: number;
   /** Such as `no-break space (U+00A0)`. */
   readonly name: string;
 }
 
-export function invisibleCharacters(text: string): Invisible[] {
+export function findInvisibleCharacters(text: string): InvisibleCharacter[] {
   return Array.from(text.matchAll(INVISIBLE), ({ 0: character, index }) => {
     const code = `U+${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}`;
     return { offset: index, name: `${NAMES[character] ?? 'invisible character'} (${code})` };

@@ -11,12 +11,12 @@ export function parseJson(text: string): unknown {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     const reason = error.message.replace(/ at position \d.*$|, (?:\.\.\.)?".*"(?:\.\.\.)? is not valid JSON$/s, '');
-    throw new FormatError(reason + commonMistake(text), text, faultOffset(text));
+    throw new FormatError(reason + buildSyntaxHint(text), text, findErrorOffset(text));
   }
 }
 
 /** Returns a hint about common mistakes that the parser's message does not explain. */
-function commonMistake(text: string): string {
+function buildSyntaxHint(text: string): string {
   if (/^\s*(?:\/\/|\/\*)/m.test(text)) return '; JSON does not allow comments: remove them or use YAML or TOML';
   return /,\s*[}\]]/.test(text) ? '; JSON does not allow a trailing comma before } or ]' : '';
 }
@@ -25,25 +25,25 @@ function commonMistake(text: string): string {
  * JSON.parse does not always report a position, so binary-search for the longest prefix that could still be completed
  * to valid JSON.
  */
-function faultOffset(text: string): number {
+function findErrorOffset(text: string): number {
   let good = 0;
   let bad = text.length + 1;
   while (bad - good > 1) {
     const middle = Math.floor((good + bad) / 2);
-    if (isBeginning(text.slice(0, middle))) good = middle;
+    if (isValidPrefix(text.slice(0, middle))) good = middle;
     else bad = middle;
   }
   return good;
 }
 
-function isBeginning(text: string): boolean {
+function isValidPrefix(text: string): boolean {
   try {
     JSON.parse(text);
     return true;
   } catch (error) {
     const { message } = error as SyntaxError;
-    const at = /at position (\d+)/.exec(message)?.[1];
-    return at === undefined ? message.startsWith('Unexpected end') : Number(at) >= text.length;
+    const position = /at position (\d+)/.exec(message)?.[1];
+    return position === undefined ? message.startsWith('Unexpected end') : Number(position) >= text.length;
   }
 }
 

@@ -3,10 +3,10 @@
  * confd, which follows YAML 1.1: `yes` becomes `true` and `0644` becomes `420`.
  */
 import { decodeText } from '../../core/util/decode-text.ts';
-import { messageOf } from '../host/log.ts';
-import { type KeyValueText, valueText } from '../text/byte-text.ts';
+import { toErrorMessage } from '../host/log.ts';
+import { decodeValue, type KeyValueText } from '../text/byte-text.ts';
 import { formatPlain } from '../text/format-float.ts';
-import { formatOf } from './format-of.ts';
+import { detectFormat } from './format-of.ts';
 import { parseJson } from './json.ts';
 import { parseToml, TomlDate } from './toml.ts';
 import { parseYaml, type YamlOptions } from './yaml.ts';
@@ -37,14 +37,14 @@ function parseYamlValues(text: string): unknown {
 }
 
 function parse(path: string, text: string): unknown {
-  const format = formatOf(path);
+  const format = detectFormat(path);
   if (format === 'toml') return parseToml(text, { integersAsBigInt: true });
   // JSON.parse rounds large integers.
   return format === 'json' && !/\d{16}/.test(text) ? parseJson(text) : parseYamlValues(text);
 }
 
-function scalar(value: unknown): KeyValueText {
-  if (value instanceof Uint8Array) return valueText(value);
+function formatScalar(value: unknown): KeyValueText {
+  if (value instanceof Uint8Array) return decodeValue(value);
   if (value instanceof TomlDate) return value.toISOString();
   return typeof value === 'number' ? formatPlain(value) : String(value);
 }
@@ -58,28 +58,28 @@ export type ValueTree = Map<string, KeyValueText | ValueTree>;
 
 /** Omits null values. Throws {@link ValueFileError}. */
 export function parseValues(path: string, bytes: Uint8Array): ValueTree {
-  const refuse = (why: string) => new ValueFileError(`${path}: ${why}`);
+  const fileError = (reason: string) => new ValueFileError(`${path}: ${reason}`);
   let root: unknown;
   let text: string;
   try {
     text = decodeText(bytes).replaceAll('\r\n', '\n');
     root = text.trim() === '' ? undefined : parse(path, text);
   } catch (error) {
-    throw refuse(messageOf(error));
+    throw fileError(toErrorMessage(error));
   }
   if (root === undefined || root === null) return new Map();
-  if (typeof root !== 'object' || Array.isArray(root)) throw refuse('expected key-value pairs at the top level');
+  if (typeof root !== 'object' || Array.isArray(root)) throw fileError('expected key-value pairs at the top level');
   // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
-  const damaged = text.includes('\ufffd') && !Buffer.from(bytes).includes('\ufffd');
+  const hasInvalidUtf8 = text.includes('\ufffd') && !Buffer.from(bytes).includes('\ufffd');
   const toTree = (container: object, parent: string): ValueTree => {
     const tree: ValueTree = new Map();
     for (const [name, value] of Object.entries(container)) {
       if (value === null || value === undefined) continue;
       const key = `${parent}/${name}`;
       const isContainer = typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate);
-      const node = isContainer ? toTree(value, key) : scalar(value);
-      if (damaged && !isContainer && `${key}${String(scalar(value))}`.includes('\ufffd')) {
-        throw refuse(`the value of ${key} is not valid UTF-8; save the file as UTF-8`);
+      const node = isContainer ? toTree(value, key) : formatScalar(value);
+      if (hasInvalidUtf8 && !isContainer && `${key}${String(formatScalar(value))}`.includes('\ufffd')) {
+        throw fileError(`the value of ${key} is not valid UTF-8; save the file as UTF-8`);
       }
       tree.set(name, node);
     }

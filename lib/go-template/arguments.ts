@@ -3,17 +3,17 @@ import { GoCallError } from './errors.ts';
 import type { Parameter } from './function.ts';
 import type { NumberLiteral } from './literals.ts';
 import { INT_MAX } from './literals.ts';
-import { GoComplex, GoList, type GoValue, nilList, typeName } from './values.ts';
+import { GoComplex, GoList, type GoValue, getTypeName, nilList } from './values.ts';
 
 /** Returns the value for a missing argument or a literal `nil`. */
-export function nothingAs(parameter: Parameter): GoValue {
+export function coerceNil(parameter: Parameter): GoValue {
   if (parameter === 'any') return null;
   if (parameter === 'value') return undefined;
   if (parameter === '[]string' || parameter === '[]memkv.KVPair') return nilList(parameter);
   throw new GoCallError(`expected ${parameter}, but there is no value`);
 }
 
-function suits(value: GoValue, parameter: Parameter): boolean {
+function isAssignable(value: GoValue, parameter: Parameter): boolean {
   if (parameter === 'string') return typeof value === 'string';
   if (parameter === 'int') return typeof value === 'bigint';
   if (!(value instanceof GoList)) return false;
@@ -21,17 +21,17 @@ function suits(value: GoValue, parameter: Parameter): boolean {
 }
 
 /** Converts a value to the parameter's type. Throws GoCallError on a type mismatch. */
-export function asParameter(value: GoValue, parameter: Parameter): GoValue {
+export function coerceArgument(value: GoValue, parameter: Parameter): GoValue {
   if (parameter === 'value' || (parameter === 'any' && value !== undefined)) return value;
-  if (value === undefined) return nothingAs(parameter);
-  if (suits(value, parameter)) return value;
+  if (value === undefined) return coerceNil(parameter);
+  if (isAssignable(value, parameter)) return value;
   throw new GoCallError(
-    `expected ${parameter}, but the value is ${value === null ? 'nil' : `of type ${typeName(value)}`}`,
+    `expected ${parameter}, but the value is ${value === null ? 'nil' : `of type ${getTypeName(value)}`}`,
   );
 }
 
 /** Evaluates a number literal for an untyped parameter. The literal's syntax determines its type. */
-export function numberValue({ text, int, float, complex }: NumberLiteral): GoValue {
+export function evaluateNumberLiteral({ text, int, float, complex }: NumberLiteral): GoValue {
   if (complex !== undefined) return new GoComplex(...complex);
   const isHexInteger = /^0[xX][^pP]*$/.test(text);
   if (float !== undefined && !isHexInteger && !text.startsWith("'") && /[.eEpP]/.test(text)) return float;

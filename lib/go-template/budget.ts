@@ -22,17 +22,17 @@ export const TEXT_BYTES_MAX = 32 * 1024 * 1024;
 export const ITEMS_MAX = 500_000;
 
 export class Budget {
-  #left = STEPS_MAX;
+  #remaining = STEPS_MAX;
 
   spend(steps: number): void {
-    this.#left -= steps;
-    if (this.#left < 0) {
+    this.#remaining -= steps;
+    if (this.#remaining < 0) {
       throw new GoCallError(`the template exceeded the limit of ${STEPS_MAX} steps; check for an infinite loop`);
     }
   }
 
   /** Charges for the items in a list that a function creates. */
-  items(count: number): void {
+  chargeItems(count: number): void {
     if (count > ITEMS_MAX) throw new GoCallError(`the template creates a list of more than ${ITEMS_MAX} items`);
     this.spend(count);
   }
@@ -43,7 +43,7 @@ export class Budget {
   }
 
   /** Runs work that cannot be metered in steps, and charges for its CPU time. */
-  timed<T>(work: () => T): T {
+  chargeCpuTime<T>(work: () => T): T {
     const before = process.cpuUsage();
     const result = work();
     this.spend(Math.floor((process.cpuUsage(before).user / 1_000) * STEPS_PER_MS));
@@ -51,12 +51,12 @@ export class Budget {
   }
 
   /** Charges for text that a function processes character by character. */
-  letters(text: ByteString): void {
+  chargeRunes(text: ByteString): void {
     if (!isAscii(text)) this.spend(text.length);
   }
 
   /** Charges for a string of `bytes` bytes, of which `added` are new. Call this before creating the string. */
-  make(bytes: number, added = bytes): void {
+  chargeString(bytes: number, added = bytes): void {
     if (bytes > TEXT_BYTES_MAX)
       throw new GoCallError(`the template creates a string of more than ${TEXT_BYTES_MAX} bytes`);
     this.read(added);

@@ -6,16 +6,16 @@ import { GoCallError } from './errors.ts';
 import { escapeFunctions } from './escape.ts';
 import type { GoFunction } from './function.ts';
 import { print, printFormat, printLine } from './printf.ts';
-import { isTrue, typeName } from './values.ts';
+import { getTypeName, isTrue } from './values.ts';
 
-const logic: GoFunction = { parameters: ['value'], variadic: 'value', run: ([first]) => first };
+const logicalOperator: GoFunction = { parameters: ['value'], variadic: 'value', run: ([first]) => first };
 
 export const builtins: Readonly<Record<string, GoFunction>> = {
   ...comparisons,
   ...accessFunctions,
   ...escapeFunctions,
-  and: logic,
-  or: logic,
+  and: logicalOperator,
+  or: logicalOperator,
   not: { parameters: ['value'], run: ([value]) => !isTrue(value) },
   print: { parameters: [], variadic: 'any', run: (args, { budget }) => print(args, budget) },
   println: { parameters: [], variadic: 'any', run: (args, { budget }) => printLine(args, budget) },
@@ -28,8 +28,8 @@ export const builtins: Readonly<Record<string, GoFunction>> = {
     parameters: ['value'],
     variadic: 'value',
     run: ([value]) => {
-      const what = value === undefined || value === null ? 'nil' : `a value of type ${typeName(value)}`;
-      throw new GoCallError(`${what} is not a function`);
+      const description = value === undefined || value === null ? 'nil' : `a value of type ${getTypeName(value)}`;
+      throw new GoCallError(`${description} is not a function`);
     },
   },
 };

@@ -2,11 +2,11 @@
 import { GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
 import { GoTime } from './time.ts';
-import { GoComplex, GoInteger, GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
+import { GoComplex, GoInteger, GoList, GoMap, GoStruct, type GoValue, getTypeName } from './values.ts';
 
 type Kind = 'bool' | 'int' | 'float' | 'complex' | 'string' | 'other';
 
-function kindOf(value: GoValue): Kind {
+function getKind(value: GoValue): Kind {
   if (typeof value === 'string') return 'string';
   if (typeof value === 'bigint' || value instanceof GoInteger) return 'int';
   if (typeof value === 'number') return 'float';
@@ -14,19 +14,19 @@ function kindOf(value: GoValue): Kind {
   return value instanceof GoComplex ? 'complex' : 'other';
 }
 
-function isNothing(value: GoValue): boolean {
+function isNullish(value: GoValue): boolean {
   return value === undefined || value === null;
 }
 
 function isNil(value: GoValue): boolean {
-  return isNothing(value) || ((value instanceof GoList || value instanceof GoMap) && value.isNil);
+  return isNullish(value) || ((value instanceof GoList || value instanceof GoMap) && value.isNil);
 }
 
-function incompatible(a: GoValue, b: GoValue): GoCallError {
-  return new GoCallError(`incompatible types for comparison: ${typeName(a)} and ${typeName(b)}`);
+function incompatibleTypesError(a: GoValue, b: GoValue): GoCallError {
+  return new GoCallError(`incompatible types for comparison: ${getTypeName(a)} and ${getTypeName(b)}`);
 }
 
-function integer(value: GoValue): bigint {
+function toBigInt(value: GoValue): bigint {
   return value instanceof GoInteger ? value.value : (value as bigint);
 }
 
@@ -35,49 +35,49 @@ function equalStructs(a: GoStruct, b: GoStruct): boolean {
 }
 
 function equal(a: GoValue, b: GoValue): boolean {
-  const kind = kindOf(a);
-  if (kind !== kindOf(b)) {
-    if (isNothing(a) || isNothing(b)) return false;
-    throw incompatible(a, b);
+  const kind = getKind(a);
+  if (kind !== getKind(b)) {
+    if (isNullish(a) || isNullish(b)) return false;
+    throw incompatibleTypesError(a, b);
   }
-  if (kind === 'int') return integer(a) === integer(b);
+  if (kind === 'int') return toBigInt(a) === toBigInt(b);
   if (a instanceof GoComplex && b instanceof GoComplex) return a.real === b.real && a.imaginary === b.imaginary;
   if (kind !== 'other') return a === b;
   if (
-    !isNothing(a) &&
-    !isNothing(b) &&
+    !isNullish(a) &&
+    !isNullish(b) &&
     (a instanceof GoList !== b instanceof GoList || a instanceof GoMap !== b instanceof GoMap)
   ) {
-    throw incompatible(a, b);
+    throw incompatibleTypesError(a, b);
   }
   if (isNil(a) || isNil(b)) return isNil(a) === isNil(b);
   if (a instanceof GoStruct && b instanceof GoStruct) return equalStructs(a, b);
   if (b instanceof GoList || b instanceof GoMap)
-    throw new GoCallError(`values of type ${typeName(b)} cannot be compared`);
+    throw new GoCallError(`values of type ${getTypeName(b)} cannot be compared`);
   if (a instanceof GoTime && b instanceof GoTime) return a.utc === b.utc && a.date.getTime() === b.date.getTime();
   return a === b;
 }
 
 function less(a: GoValue, b: GoValue): boolean {
-  const kind = kindOf(a);
-  for (const [side, value] of [
+  const kind = getKind(a);
+  for (const [operandKind, value] of [
     [kind, a],
-    [kindOf(b), b],
+    [getKind(b), b],
   ] as const) {
-    if (side === 'other')
-      throw new GoCallError(`${isNothing(value) ? 'nil' : `a value of type ${typeName(value)}`} cannot be ordered`);
+    if (operandKind === 'other')
+      throw new GoCallError(`${isNullish(value) ? 'nil' : `a value of type ${getTypeName(value)}`} cannot be ordered`);
   }
-  if (kind !== kindOf(b)) throw incompatible(a, b);
-  if (kind === 'int') return integer(a) < integer(b);
+  if (kind !== getKind(b)) throw incompatibleTypesError(a, b);
+  if (kind === 'int') return toBigInt(a) < toBigInt(b);
   if (kind === 'string' || kind === 'float') return (a as string) < (b as string);
-  throw new GoCallError(`values of type ${typeName(a)} cannot be ordered`);
+  throw new GoCallError(`values of type ${getTypeName(a)} cannot be ordered`);
 }
 
 function lessOrEqual(a: GoValue, b: GoValue): boolean {
   return less(a, b) || equal(a, b);
 }
 
-function ordering(run: (a: GoValue, b: GoValue) => boolean): GoFunction {
+function defineComparison(run: (a: GoValue, b: GoValue) => boolean): GoFunction {
   return { parameters: ['value', 'value'], run: ([a, b]) => run(a, b) };
 }
 
@@ -90,9 +90,9 @@ export const comparisons: Readonly<Record<string, GoFunction>> = {
       return others.some((other) => equal(first, other));
     },
   },
-  ne: ordering((a, b) => !equal(a, b)),
-  lt: ordering(less),
-  le: ordering(lessOrEqual),
-  gt: ordering((a, b) => !lessOrEqual(a, b)),
-  ge: ordering((a, b) => !less(a, b)),
+  ne: defineComparison((a, b) => !equal(a, b)),
+  lt: defineComparison(less),
+  le: defineComparison(lessOrEqual),
+  gt: defineComparison((a, b) => !lessOrEqual(a, b)),
+  ge: defineComparison((a, b) => !less(a, b)),
 };

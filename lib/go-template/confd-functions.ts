@@ -13,19 +13,19 @@ import { textFunctions } from './text-functions.ts';
 import { GoTime } from './time.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, nilList, wrapInt } from './values.ts';
 
-function arithmetic(run: (a: bigint, b: bigint) => bigint): GoFunction {
+function defineArithmetic(run: (a: bigint, b: bigint) => bigint): GoFunction {
   return { parameters: ['int', 'int'], run: ([a, b]) => wrapInt(run(a as bigint, b as bigint)) };
 }
 
-function divisor(value: bigint): bigint {
+function checkDivisor(value: bigint): bigint {
   if (value === 0n) throw new GoCallError('division by zero');
   return value;
 }
 
-function sequence(first: bigint, last: bigint, { budget }: RenderContext): GoList {
+function createSequence(first: bigint, last: bigint, { budget }: RenderContext): GoList {
   if (last < first) return nilList('[]int');
   const length = Number(last - first) + 1;
-  budget.items(length);
+  budget.chargeItems(length);
   return new GoList(
     '[]int',
     Array.from({ length }, (_, i) => first + BigInt(i)),
@@ -44,7 +44,7 @@ export function createMap(args: readonly GoValue[]): GoMap {
   return new GoMap(entries);
 }
 
-function environment(name: ByteString, fallback: GoValue): GoValue {
+function getenv(name: ByteString, fallback: GoValue): GoValue {
   const value = process.env[byteStringToText(name)];
   return value === undefined || value === '' ? (fallback ?? '') : textToByteString(value);
 }
@@ -59,7 +59,7 @@ function fileExists(path: ByteString): boolean {
   }
 }
 
-function addresses(keep: (address: string) => boolean): GoFunction {
+function defineIpLookup(keep: (address: string) => boolean): GoFunction {
   return {
     parameters: ['string'],
     run: ([name], { names }) => {
@@ -72,25 +72,25 @@ function addresses(keep: (address: string) => boolean): GoFunction {
   };
 }
 
-function serviceRecord({ target, port, priority, weight }: ServiceRecord): GoStruct {
-  const small = (value: number) => new GoInteger('uint16', BigInt(value));
+function toSrvStruct({ target, port, priority, weight }: ServiceRecord): GoStruct {
+  const toUint16 = (value: number) => new GoInteger('uint16', BigInt(value));
   return new GoStruct(
     '*net.SRV',
     new Map<string, GoValue>([
       ['Target', target],
-      ['Port', small(port)],
-      ['Priority', small(priority)],
-      ['Weight', small(weight)],
+      ['Port', toUint16(port)],
+      ['Priority', toUint16(priority)],
+      ['Weight', toUint16(weight)],
     ]),
   );
 }
 
-function services(args: readonly GoValue[], { names }: RenderContext): GoList {
+function lookupSrv(args: readonly GoValue[], { names }: RenderContext): GoList {
   const [service, protocol, name] = args.map((text) => byteStringToText(text as ByteString));
-  const full = service === '' && protocol === '' ? name! : `_${service}._${protocol}.${name}`;
-  const order = ({ target, port, priority, weight }: ServiceRecord) => `${target}${port}${priority}${weight}`;
-  const records = [...names.services(full)].sort((a, b) => (order(a) < order(b) ? -1 : 1));
-  return new GoList('[]*net.SRV', records.map(serviceRecord));
+  const fullName = service === '' && protocol === '' ? name! : `_${service}._${protocol}.${name}`;
+  const sortKey = ({ target, port, priority, weight }: ServiceRecord) => `${target}${port}${priority}${weight}`;
+  const records = [...names.services(fullName)].sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
+  return new GoList('[]*net.SRV', records.map(toSrvStruct));
 }
 
 export const confdFunctions: Readonly<Record<string, GoFunction>> = {
@@ -102,22 +102,22 @@ export const confdFunctions: Readonly<Record<string, GoFunction>> = {
   getenv: {
     parameters: ['string'],
     variadic: 'string',
-    run: ([name, fallback]) => environment(name as ByteString, fallback),
+    run: ([name, fallback]) => getenv(name as ByteString, fallback),
   },
   datetime: { parameters: [], run: (_args, { now }) => new GoTime(now) },
   fileExists: { parameters: ['string'], run: ([path]) => fileExists(path as ByteString) },
-  lookupIP: addresses(() => true),
-  lookupIPV4: addresses((address) => address.includes('.')),
-  lookupIPV6: addresses((address) => address.includes(':')),
-  lookupSRV: { parameters: ['string', 'string', 'string'], run: services },
-  add: arithmetic((a, b) => a + b),
-  sub: arithmetic((a, b) => a - b),
-  mul: arithmetic((a, b) => a * b),
-  div: arithmetic((a, b) => a / divisor(b)),
-  mod: arithmetic((a, b) => a % divisor(b)),
+  lookupIP: defineIpLookup(() => true),
+  lookupIPV4: defineIpLookup((address) => address.includes('.')),
+  lookupIPV6: defineIpLookup((address) => address.includes(':')),
+  lookupSRV: { parameters: ['string', 'string', 'string'], run: lookupSrv },
+  add: defineArithmetic((a, b) => a + b),
+  sub: defineArithmetic((a, b) => a - b),
+  mul: defineArithmetic((a, b) => a * b),
+  div: defineArithmetic((a, b) => a / checkDivisor(b)),
+  mod: defineArithmetic((a, b) => a % checkDivisor(b)),
   seq: {
     parameters: ['int', 'int'],
-    run: ([first, last], context) => sequence(first as bigint, last as bigint, context),
+    run: ([first, last], context) => createSequence(first as bigint, last as bigint, context),
   },
 };
 

@@ -4,10 +4,10 @@ import { byteStringToText, textToByteString } from '../text/byte-text.ts';
 import { trimSpace } from '../text/runes.ts';
 import { confdFunctions } from './confd-functions.ts';
 import { GoCallError } from './errors.ts';
-import { type GoFunction, type RenderContext, textFunction } from './function.ts';
+import { defineStringFunction, type GoFunction, type RenderContext } from './function.ts';
 import { GoTime } from './time.ts';
 import { utilityFunctions } from './utility-functions.ts';
-import { GoList, GoMap, GoStruct, type GoValue, typeName, wrapInt } from './values.ts';
+import { GoList, GoMap, GoStruct, type GoValue, getTypeName, wrapInt } from './values.ts';
 
 const shared = { ...utilityFunctions, ...confdFunctions };
 
@@ -33,7 +33,7 @@ function reorder(name: string, ...order: number[]): GoFunction {
 /**
  * Defines a parse function. consul-template accepts the empty string, because that is how it represents a missing key.
  */
-function parser(empty: GoValue, parse: (text: ByteString, context: RenderContext) => GoValue): GoFunction {
+function defineParser(empty: GoValue, parse: (text: ByteString, context: RenderContext) => GoValue): GoFunction {
   return {
     parameters: ['string'],
     run: ([text], context) => (text === '' ? empty : parse(text as ByteString, context)),
@@ -46,32 +46,39 @@ function parseDecimal(text: ByteString): number {
   return Number(text);
 }
 
-function includes(within: GoValue, item: GoValue, { budget }: RenderContext): boolean {
-  if (typeof within === 'string') return typeof item === 'string' && within.includes(item);
-  if (!(within instanceof GoList)) return false;
-  budget.spend(within.length);
-  return within.toArray().includes(item);
+function includes(container: GoValue, item: GoValue, { budget }: RenderContext): boolean {
+  if (typeof container === 'string') return typeof item === 'string' && container.includes(item);
+  if (!(container instanceof GoList)) return false;
+  budget.spend(container.length);
+  return container.toArray().includes(item);
 }
 
-function itemsOf(list: GoValue, { budget }: RenderContext): GoValue[] {
+function readListItems(list: GoValue, { budget }: RenderContext): GoValue[] {
   if (list === null) return [];
-  if (!(list instanceof GoList)) throw new GoCallError(`expected a list, but the value is of type ${typeName(list)}`);
+  if (!(list instanceof GoList))
+    throw new GoCallError(`expected a list, but the value is of type ${getTypeName(list)}`);
   budget.spend(list.length);
   return list.toArray();
 }
 
-function quantifier(decide: (found: readonly boolean[]) => boolean): GoFunction {
+function defineQuantifier(decide: (found: readonly boolean[]) => boolean): GoFunction {
   return {
     parameters: ['any', 'any'],
-    run: ([wanted, within], context) => decide(itemsOf(wanted, context).map((item) => includes(within, item, context))),
+    run: ([candidates, container], context) =>
+      decide(readListItems(candidates, context).map((item) => includes(container, item, context))),
   };
 }
 
-function groupBy(list: GoValue, field: string, namesOf: (value: GoValue) => GoValue[], context: RenderContext): GoMap {
+function groupBy(
+  list: GoValue,
+  field: string,
+  getGroupNames: (value: GoValue) => GoValue[],
+  context: RenderContext,
+): GoMap {
   const groups = new Map<ByteString, GoValue[]>();
-  for (const item of itemsOf(list, context)) {
+  for (const item of readListItems(list, context)) {
     if (!(item instanceof GoStruct && item.fields.has(field))) throw new GoCallError('expected the result of service');
-    for (const name of namesOf(item.fields.get(field)) as ByteString[]) {
+    for (const name of getGroupNames(item.fields.get(field)) as ByteString[]) {
       const group = groups.get(name) ?? [];
       group.push(item);
       groups.set(name, group);
@@ -82,16 +89,16 @@ function groupBy(list: GoValue, field: string, namesOf: (value: GoValue) => GoVa
 }
 
 function byMeta([names, list]: readonly GoValue[], context: RenderContext): GoMap {
-  const partOf = (meta: GoMap, name: ByteString): ByteString => {
+  const formatPart = (meta: GoMap, name: ByteString): ByteString => {
     const value = meta.entries.get(name.replace(/\|int$/, ''));
     if (!name.endsWith('|int')) return (value as ByteString | undefined) || `_no_${name}_`;
     return String(call('atoi', [value || '0'], context) as bigint).padStart(5, '0');
   };
-  const nameOf = (meta: GoValue): ByteString[] => {
-    const parts = (names as ByteString).split(',').map((name) => partOf(meta as GoMap, name));
+  const getGroupNames = (meta: GoValue): ByteString[] => {
+    const parts = (names as ByteString).split(',').map((name) => formatPart(meta as GoMap, name));
     return [byteStringToText(parts.join('_')).replace(/[^\w-]/gu, '_')];
   };
-  return groupBy(list, 'ServiceMeta', nameOf, context);
+  return groupBy(list, 'ServiceMeta', getGroupNames, context);
 }
 
 function loop(args: readonly GoValue[], context: RenderContext): GoValue {
@@ -103,7 +110,7 @@ function loop(args: readonly GoValue[], context: RenderContext): GoValue {
 }
 
 /** The second argument is the left operand. If either operand is a float, the result is a float. */
-function arithmetic(
+function defineArithmetic(
   integer: (a: bigint, b: bigint, context: RenderContext) => GoValue,
   float?: (a: number, b: number) => number,
 ): GoFunction {
@@ -113,18 +120,21 @@ function arithmetic(
       if (typeof a === 'bigint' && typeof b === 'bigint') return integer(a, b, context);
       const isNumeric = [a, b].every((value) => typeof value === 'bigint' || typeof value === 'number');
       if (float === undefined || !isNumeric)
-        throw new GoCallError(`cannot calculate with ${typeName(a)} and ${typeName(b)}`);
+        throw new GoCallError(`cannot calculate with ${getTypeName(a)} and ${getTypeName(b)}`);
       return float(Number(a), Number(b));
     },
   };
 }
 
-function environment(name: ByteString, fallback: ByteString = ''): ByteString {
+function getenv(name: ByteString, fallback: ByteString = ''): ByteString {
   const value = process.env[byteStringToText(name)];
   return value === undefined ? fallback : textToByteString(value);
 }
 
-function timestamp([layout = '2006-01-02T15:04:05Z07:00']: readonly GoValue[], { now }: RenderContext): ByteString {
+function formatTimestamp(
+  [layout = '2006-01-02T15:04:05Z07:00']: readonly GoValue[],
+  { now }: RenderContext,
+): ByteString {
   return layout === 'unix'
     ? String(Math.floor(now.getTime() / 1_000))
     : new GoTime(now, true).format(layout as ByteString);
@@ -133,53 +143,53 @@ function timestamp([layout = '2006-01-02T15:04:05Z07:00']: readonly GoValue[], {
 const trim = (text: ByteString): ByteString => textToByteString(trimSpace(byteStringToText(text)));
 const has: GoFunction = {
   parameters: ['any', 'any'],
-  run: ([item, within], context) => includes(within, item, context),
+  run: ([item, container], context) => includes(container, item, context),
 };
 const join = reorder('join', 1, 0);
 
 /** Functions whose names do not conflict with confd's. */
 export const consulHelpers: Readonly<Record<string, GoFunction>> = {
   has,
-  in: { parameters: ['any', 'any'], run: ([within, item], context) => includes(within, item, context) },
-  containsAll: quantifier((found) => !found.includes(false)),
-  containsAny: quantifier((found) => found.includes(true)),
-  containsNone: quantifier((found) => !found.includes(true)),
-  containsNotAll: quantifier((found) => found.includes(false)),
+  in: { parameters: ['any', 'any'], run: ([container, item], context) => includes(container, item, context) },
+  containsAll: defineQuantifier((found) => !found.includes(false)),
+  containsAny: defineQuantifier((found) => found.includes(true)),
+  containsNone: defineQuantifier((found) => !found.includes(true)),
+  containsNotAll: defineQuantifier((found) => found.includes(false)),
   byTag: {
     parameters: ['any'],
-    run: ([list], context) => groupBy(list, 'Tags', (tags) => itemsOf(tags, context), context),
+    run: ([list], context) => groupBy(list, 'Tags', (tags) => readListItems(tags, context), context),
   },
   byMeta: { parameters: ['string', 'any'], run: byMeta },
   loop: { parameters: ['any'], variadic: 'any', run: loop },
-  env: textFunction(1, environment),
-  envOrDefault: textFunction(2, environment),
+  env: defineStringFunction(1, getenv),
+  envOrDefault: defineStringFunction(2, getenv),
   replaceAll: {
     parameters: ['string', 'string', 'string'],
-    run: ([old, by, text], context) => call('replace', [text, old, by, -1n], context),
+    run: ([old, replacement, text], context) => call('replace', [text, old, replacement, -1n], context),
   },
-  timestamp: { parameters: [], variadic: 'string', run: timestamp },
-  trimSpace: textFunction(1, trim),
-  parseInt: parser(0n, (text, context) => call('atoi', [text], context)),
-  parseFloat: parser(0, parseDecimal),
-  parseJSON: parser(new GoMap(new Map()), (text, context) => call('fromJson', [text], context)),
+  timestamp: { parameters: [], variadic: 'string', run: formatTimestamp },
+  trimSpace: defineStringFunction(1, trim),
+  parseInt: defineParser(0n, (text, context) => call('atoi', [text], context)),
+  parseFloat: defineParser(0, parseDecimal),
+  parseJSON: defineParser(new GoMap(new Map()), (text, context) => call('fromJson', [text], context)),
   toJSON: shared.toJson!,
   toJSONPretty: shared.toPrettyJson!,
   sha256Hex: shared.sha256sum!,
-  subtract: arithmetic(
+  subtract: defineArithmetic(
     (a, b) => wrapInt(a - b),
     (a, b) => a - b,
   ),
-  multiply: arithmetic(
+  multiply: defineArithmetic(
     (a, b) => wrapInt(a * b),
     (a, b) => a * b,
   ),
-  divide: arithmetic(
+  divide: defineArithmetic(
     (a, b, context) => call('div', [a, b], context),
     (a, b) => a / b,
   ),
-  modulo: arithmetic((a, b, context) => call('mod', [a, b], context)),
-  minimum: arithmetic((a, b) => (a - b < 0n ? a : b), Math.min),
-  maximum: arithmetic((a, b) => (a - b > 0n ? a : b), Math.max),
+  modulo: defineArithmetic((a, b, context) => call('mod', [a, b], context)),
+  minimum: defineArithmetic((a, b) => (a - b < 0n ? a : b), Math.min),
+  maximum: defineArithmetic((a, b) => (a - b > 0n ? a : b), Math.max),
 };
 
 /** consul-template's variants of functions that confd also defines, with different arguments or results. */
@@ -196,8 +206,8 @@ export const consulVariants: Readonly<Record<string, GoFunction>> = {
   regexReplaceAll: reorder('regexReplaceAll', 0, 2, 1),
   trimPrefix: reorder('trimPrefix', 1, 0),
   trimSuffix: reorder('trimSuffix', 1, 0),
-  parseBool: parser(false, (text, context) => call('parseBool', [text], context)),
-  add: arithmetic(
+  parseBool: defineParser(false, (text, context) => call('parseBool', [text], context)),
+  add: defineArithmetic(
     (a, b) => wrapInt(a + b),
     (a, b) => a + b,
   ),

@@ -3,13 +3,13 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../text/byte-text.ts';
 import { GoCallError } from './errors.ts';
 import type { GoFunction, RenderContext } from './function.ts';
-import { missingKey, readValue } from './store-functions.ts';
+import { missingKeyError, readValue } from './store-functions.ts';
 import { GoList, GoMap, GoStruct, type GoValue } from './values.ts';
 
 /** Returns '' for the root, or `/a/b`. */
 const toPath = (key: GoValue): ByteString => `/${key as ByteString}`.replace(/^\/+/, '/').replace(/\/+$/, '');
 
-const keyPair = (path: GoValue, key: ByteString, value: GoValue): GoStruct =>
+const createConsulKeyPair = (path: GoValue, key: ByteString, value: GoValue): GoStruct =>
   new GoStruct('*dependency.KeyPair', new Map(Object.entries({ Path: path, Key: key, Value: value })));
 
 function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext): GoList {
@@ -29,7 +29,7 @@ function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext
   found.sort(([a], [b]) => (a < b ? -1 : 1));
   return new GoList(
     '[]interface {}',
-    found.map(([path, value]) => keyPair(path.slice(1), path.slice(root.length + 1), value)),
+    found.map(([path, value]) => createConsulKeyPair(path.slice(1), path.slice(root.length + 1), value)),
   );
 }
 
@@ -62,7 +62,7 @@ function splitPairs(pairs: GoValue, { budget }: RenderContext): [ByteString[], G
 }
 
 /** Returns the child map with the given name, creating it if necessary. */
-function childOf(parent: Map<ByteString, GoValue>, name: ByteString): Map<ByteString, GoValue> {
+function getOrCreateChild(parent: Map<ByteString, GoValue>, name: ByteString): Map<ByteString, GoValue> {
   const child = parent.get(name) ?? new GoMap(new Map());
   if (!(child instanceof GoMap)) throw new GoCallError('a key has both a value and keys under it');
   parent.set(name, child);
@@ -73,7 +73,7 @@ function explode([pairs]: readonly GoValue[], context: RenderContext): GoMap {
   const root = new Map<ByteString, GoValue>();
   for (const [segments, fields] of splitPairs(pairs, context)) {
     const name = segments.pop() ?? '';
-    segments.reduce(childOf, root).set(name, fields.get('Value'));
+    segments.reduce(getOrCreateChild, root).set(name, fields.get('Value'));
   }
   return new GoMap(root);
 }
@@ -82,7 +82,8 @@ function byKey([pairs]: readonly GoValue[], context: RenderContext): GoMap {
   const root = new Map<ByteString, GoValue>();
   for (const [[top = '', ...rest], fields] of splitPairs(pairs, context)) {
     const key = rest.join('/');
-    if (key !== '') childOf(root, top).set(key, keyPair(fields.get('Path'), key, fields.get('Value')));
+    if (key !== '')
+      getOrCreateChild(root, top).set(key, createConsulKeyPair(fields.get('Path'), key, fields.get('Value')));
   }
   return new GoMap(root);
 }
@@ -94,7 +95,7 @@ export const consulKeyFunctions: Readonly<Record<string, GoFunction>> = {
     parameters: ['string'],
     run: ([key], context) => {
       const value = key === '' ? '' : readValue(toPath(key), context);
-      if (value === undefined) throw missingKey(toPath(key));
+      if (value === undefined) throw missingKeyError(toPath(key));
       return value;
     },
   },

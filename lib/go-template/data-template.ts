@@ -25,9 +25,9 @@ const noNames: NameLookups = { addresses: () => [], services: () => [] };
  * Returns a function that renders `text` with the given data. A missing field prints `<no value>`. Both compiling and
  * rendering throw GoTemplateError, with `name` in place of a filename.
  */
-export function dataTemplate(name: string, text: string): (data: object) => string {
+export function compileDataTemplate(name: string, text: string): (data: object) => string {
   const source = utf8ToByteString(text);
-  const missingFunction = (called: string): string | undefined => (functions.has(called) ? undefined : '');
+  const missingFunction = (functionName: string): string | undefined => (functions.has(functionName) ? undefined : '');
   const templates = parseTemplates(source, { file: name, name: 'text', missingFunction });
   return (data) => {
     const budget = new Budget();

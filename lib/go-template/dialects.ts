@@ -2,7 +2,7 @@
  * Selects the function set for a template. Some names mean different things in confd and consul-template. A template
  * that calls only confd's functions keeps confd's semantics, regardless of its filename.
  */
-import { asParameter } from './arguments.ts';
+import { coerceArgument } from './arguments.ts';
 import { builtins } from './builtins.ts';
 import { confdFunctions } from './confd-functions.ts';
 import { consulHelpers, consulVariants } from './consul-helpers.ts';
@@ -17,13 +17,13 @@ import { GoList, type GoValue } from './values.ts';
 type Functions = Readonly<Record<string, GoFunction>>;
 
 /** Calls the overload that `choose` selects for the arguments, or `fallback` if there is none. */
-function overload(usual: GoFunction, choose: (args: readonly GoValue[]) => GoFunction | false): GoFunction {
+function overload(fallback: GoFunction, choose: (args: readonly GoValue[]) => GoFunction | false): GoFunction {
   return {
-    parameters: usual.parameters.map(() => 'value'),
+    parameters: fallback.parameters.map(() => 'value'),
     run: (args, context) => {
-      const { parameters, run } = choose(args) || usual;
+      const { parameters, run } = choose(args) || fallback;
       return run(
-        parameters.map((type, index) => asParameter(args[index], type)),
+        parameters.map((type, index) => coerceArgument(args[index], type)),
         context,
       );
     },
@@ -31,13 +31,13 @@ function overload(usual: GoFunction, choose: (args: readonly GoValue[]) => GoFun
 }
 
 const confd: Functions = { ...builtins, ...utilityFunctions, ...confdFunctions, include };
-const added: Functions = { ...serviceFunctions, ...consulKeyFunctions, ...consulHelpers, scratch };
-const consul: Functions = { ...confd, ...added, ...consulVariants, service: consulService, ls: consulLs };
+const consulAdditions: Functions = { ...serviceFunctions, ...consulKeyFunctions, ...consulHelpers, scratch };
+const consul: Functions = { ...confd, ...consulAdditions, ...consulVariants, service: consulService, ls: consulLs };
 
 /** Uses consul-template's variant wherever the arguments would be invalid or meaningless for confd's. */
 const mixed: Functions = {
   ...confd,
-  ...added,
+  ...consulAdditions,
   ...Object.fromEntries(
     ['split', 'regexReplaceAll', 'trimPrefix', 'trimSuffix'].map((name) => [
       name,
@@ -45,23 +45,25 @@ const mixed: Functions = {
     ]),
   ),
   contains: {
-    ...overload(confd.contains!, ([a, b]) => (a instanceof GoList ? added.in! : b instanceof GoList && added.has!)),
-    piped: added.has!,
+    ...overload(confd.contains!, ([a, b]) =>
+      a instanceof GoList ? consulAdditions.in! : b instanceof GoList && consulAdditions.has!,
+    ),
+    piped: consulAdditions.has!,
   },
   join: overload(confd.join!, ([first]) => typeof first === 'string' && consul.join!),
   ls: overload(confd.ls!, ([path]) => typeof path === 'string' && !path.startsWith('/') && consulLs),
 };
 
-const released: Functions = {
+const confdCompatible: Functions = {
   ...confd,
-  contains: overload(confd.contains!, ([a]) => a instanceof GoList && added.in!),
+  contains: overload(confd.contains!, ([a]) => a instanceof GoList && consulAdditions.in!),
 };
 
 const toMap = (functions: Functions): ReadonlyMap<string, GoFunction> => new Map(Object.entries(functions));
 const DIALECTS = {
-  confd: toMap(released),
+  confd: toMap(confdCompatible),
   // In confd, a relative path never matches anything.
-  confdWithPairs: toMap({ ...released, ls: mixed.ls! }),
+  confdWithPairs: toMap({ ...confdCompatible, ls: mixed.ls! }),
   mixed: toMap(mixed),
   consul: toMap(consul),
 };
@@ -70,8 +72,9 @@ export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);
 
 /** `called` holds the names of the functions that the template calls. */
 export function chooseFunctions(file: string, called: ReadonlySet<string>): ReadonlyMap<string, GoFunction> {
-  const readsLikeConfd = ['get', 'gets', 'getv', 'getvs', 'exists', 'lsdir'].some((name) => called.has(name));
-  const isConsul = file.endsWith('.ctmpl') && !readsLikeConfd;
-  if ([...called].some((name) => Object.hasOwn(added, name))) return isConsul ? DIALECTS.consul : DIALECTS.mixed;
+  const usesConfdKeyFunctions = ['get', 'gets', 'getv', 'getvs', 'exists', 'lsdir'].some((name) => called.has(name));
+  const isConsul = file.endsWith('.ctmpl') && !usesConfdKeyFunctions;
+  if ([...called].some((name) => Object.hasOwn(consulAdditions, name)))
+    return isConsul ? DIALECTS.consul : DIALECTS.mixed;
   return isConsul ? DIALECTS.confdWithPairs : DIALECTS.confd;
 }

@@ -18,7 +18,7 @@ export class GoCallError extends Error {
 }
 
 /** Returns the 1-based line and column for an offset. Columns are counted in bytes. */
-export function positionAt(source: string, offset: number): { line: number; column: number } {
+export function computePosition(source: string, offset: number): { line: number; column: number } {
   const before = source.slice(0, offset);
   const lineStart = before.lastIndexOf('\n') + 1;
   return { line: before.split('\n').length, column: offset - lineStart + 1 };

@@ -4,7 +4,7 @@ import { isPrintable, runeAt } from '../text/runes.ts';
 import type { GoFunction } from './function.ts';
 import { print } from './printf.ts';
 
-const HTML: Readonly<Record<string, string>> = {
+const HTML_ESCAPES: Readonly<Record<string, string>> = {
   '\0': '\xef\xbf\xbd',
   '"': '&#34;',
   "'": '&#39;',
@@ -14,7 +14,7 @@ const HTML: Readonly<Record<string, string>> = {
 };
 
 function escapeHtml(text: ByteString): ByteString {
-  return text.replace(/[\0"'&<>]/g, (char) => HTML[char]!);
+  return text.replace(/[\0"'&<>]/g, (char) => HTML_ESCAPES[char]!);
 }
 
 function unicodeEscape(code: number): string {
@@ -27,10 +27,10 @@ function escapeJs(text: ByteString): ByteString {
   );
   if (!/[\x80-\xff]/.test(ascii)) return ascii;
   let out = '';
-  for (let at = 0; at < ascii.length; ) {
-    const { code, width } = runeAt(ascii, at);
-    out += isPrintable(code) || code < 0x80 ? ascii.slice(at, at + width) : unicodeEscape(code);
-    at += width;
+  for (let offset = 0; offset < ascii.length; ) {
+    const { code, width } = runeAt(ascii, offset);
+    out += isPrintable(code) || code < 0x80 ? ascii.slice(offset, offset + width) : unicodeEscape(code);
+    offset += width;
   }
   return out;
 }
@@ -44,7 +44,7 @@ function escapeQuery(text: ByteString): ByteString {
 /** Maximum length of one escaped byte, for the budget. */
 const GROWTH_MAX = 6;
 
-function escaper(rewrite: (text: ByteString) => ByteString): GoFunction {
+function defineEscaper(rewrite: (text: ByteString) => ByteString): GoFunction {
   return {
     parameters: [],
     variadic: 'value',
@@ -53,15 +53,15 @@ function escaper(rewrite: (text: ByteString) => ByteString): GoFunction {
         args.map((value) => (value === undefined || value === null ? '<no value>' : value)),
         budget,
       );
-      budget.make(text.length * GROWTH_MAX);
-      budget.letters(text);
+      budget.chargeString(text.length * GROWTH_MAX);
+      budget.chargeRunes(text);
       return rewrite(text);
     },
   };
 }
 
 export const escapeFunctions: Readonly<Record<string, GoFunction>> = {
-  html: escaper(escapeHtml),
-  js: escaper(escapeJs),
-  urlquery: escaper(escapeQuery),
+  html: defineEscaper(escapeHtml),
+  js: defineEscaper(escapeJs),
+  urlquery: defineEscaper(escapeQuery),
 };

@@ -1,10 +1,10 @@
 /** Evaluates Go template expressions. Tracks the variables in scope, and the current node for error reporting. */
 import type { ByteString } from '../../core/util/bytes.ts';
-import { asParameter, nothingAs, numberValue } from './arguments.ts';
+import { coerceArgument, coerceNil, evaluateNumberLiteral } from './arguments.ts';
 import { excerpt, GoCallError } from './errors.ts';
-import { fieldOf, methodOf } from './fields.ts';
+import { findMethod, getField } from './fields.ts';
 import type { GoFunction, Parameter, RenderContext } from './function.ts';
-import { type Command, nodeText, type Operand, type Pipeline, type Statement } from './nodes.ts';
+import { type Command, formatNode, type Operand, type Pipeline, type Statement } from './nodes.ts';
 import { type GoValue, isTrue } from './values.ts';
 
 /** Sentinel for a command with no piped input. A piped nil still counts as input. */
@@ -39,11 +39,11 @@ export class Evaluator {
   }
 
   /** Evaluates a pipeline and sets its variables. */
-  pipeline(pipeline: Pipeline, dot: GoValue): GoValue {
+  evalPipeline(pipeline: Pipeline, dot: GoValue): GoValue {
     this.node = pipeline;
     let result: GoValue | typeof NONE = NONE;
     for (const command of pipeline.commands) {
-      const value: GoValue = this.#command(command, dot, result);
+      const value: GoValue = this.#evalCommand(command, dot, result);
       // A command that returns a nil interface value produces no value.
       result = value === null ? undefined : value;
     }
@@ -57,33 +57,34 @@ export class Evaluator {
 
   /** Assigns to the innermost variable with the given name. */
   assign(name: ByteString, value: GoValue): void {
-    const variable = this.#variable(name);
+    const variable = this.#findVariable(name);
     if (variable === undefined) throw new GoCallError(`variable ${excerpt(name)} is not defined here`);
     variable.value = value;
   }
 
-  #variable(name: ByteString): Variable | undefined {
+  #findVariable(name: ByteString): Variable | undefined {
     return this.variables.findLast((variable) => variable.name === name);
   }
 
-  #command(command: Command, dot: GoValue, piped: GoValue | typeof NONE): GoValue {
+  #evalCommand(command: Command, dot: GoValue, piped: GoValue | typeof NONE): GoValue {
     const [first, ...args] = command.operands;
-    if (first.kind === 'function') return this.#function(first, { name: first.name, node: command, args, piped, dot });
+    if (first.kind === 'function')
+      return this.#evalFunction(first, { name: first.name, node: command, args, piped, dot });
     if (first.kind === 'field' || first.kind === 'variable' || first.kind === 'chain') {
-      return this.#chain(first, args, piped, dot);
+      return this.#evalChain(first, args, piped, dot);
     }
     this.node = first;
-    this.#refuseArguments(first, args, piped);
+    this.#assertNoArguments(first, args, piped);
     if (first.kind === 'nil') throw new GoCallError('nil is not a command');
-    return this.#operand(first, dot);
+    return this.#evalOperand(first, dot);
   }
 
-  #refuseArguments(value: Operand, args: readonly Operand[], piped: GoValue | typeof NONE): void {
+  #assertNoArguments(value: Operand, args: readonly Operand[], piped: GoValue | typeof NONE): void {
     if (args.length === 0 && piped === NONE) return;
-    throw new GoCallError(`${excerpt(nodeText(value))} is not a function and takes no arguments`);
+    throw new GoCallError(`${excerpt(formatNode(value))} is not a function and takes no arguments`);
   }
 
-  #operand(operand: Operand, dot: GoValue): GoValue {
+  #evalOperand(operand: Operand, dot: GoValue): GoValue {
     this.node = operand;
     this.#context.budget.spend(1);
     switch (operand.kind) {
@@ -95,18 +96,18 @@ export class Evaluator {
       case 'string':
         return operand.value;
       case 'number':
-        return numberValue(operand.literal);
+        return evaluateNumberLiteral(operand.literal);
       case 'function':
-        return this.#function(operand, { name: operand.name, node: operand, args: [], piped: NONE, dot });
+        return this.#evalFunction(operand, { name: operand.name, node: operand, args: [], piped: NONE, dot });
       case 'pipeline':
-        return this.pipeline(operand, dot);
+        return this.evalPipeline(operand, dot);
       default:
-        return this.#chain(operand, [], NONE, dot);
+        return this.#evalChain(operand, [], NONE, dot);
     }
   }
 
   /** Evaluates a chain of fields. If the last one is a method, it receives the arguments. */
-  #chain(
+  #evalChain(
     node: Operand & { kind: 'field' | 'variable' | 'chain' },
     args: readonly Operand[],
     piped: GoValue | typeof NONE,
@@ -114,39 +115,39 @@ export class Evaluator {
   ): GoValue {
     this.node = node;
     let value = dot;
-    if (node.kind === 'variable') value = this.#variable(node.name)?.value;
-    if (node.kind === 'chain') value = this.#operand(node.of, dot);
-    if (node.names.length === 0) this.#refuseArguments(node, args, piped);
+    if (node.kind === 'variable') value = this.#findVariable(node.name)?.value;
+    if (node.kind === 'chain') value = this.#evalOperand(node.of, dot);
+    if (node.names.length === 0) this.#assertNoArguments(node, args, piped);
     const last = node.names.length - 1;
     node.names.forEach((name, index) => {
       this.node = node;
-      const given = index < last ? { args: [], piped: NONE } : { args, piped };
-      value = this.#field(value, { name, node, dot, ...given } as Call);
+      const input = index < last ? { args: [], piped: NONE } : { args, piped };
+      value = this.#evalField(value, { name, node, dot, ...input } as Call);
     });
     return value;
   }
 
-  #field(value: GoValue, call: Call): GoValue {
+  #evalField(value: GoValue, call: Call): GoValue {
     if (value === undefined) return undefined;
-    const method = methodOf(value, call.name);
-    if (method !== undefined) return method.run(this.#arguments(method, call), this.#context);
-    const field = fieldOf(value, call.name);
+    const method = findMethod(value, call.name);
+    if (method !== undefined) return method.run(this.#evalArguments(method, call), this.#context);
+    const field = getField(value, call.name);
     if (call.args.length > 0 || call.piped !== NONE) {
       throw new GoCallError(`${excerpt(call.name)} is not a method and takes no arguments`);
     }
     return field;
   }
 
-  #function(word: Operand, call: Call): GoValue {
-    this.node = word;
+  #evalFunction(node: Operand, call: Call): GoValue {
+    this.node = node;
     this.#context.budget.spend(1);
-    const named = this.#functions.get(call.name)!;
-    const called = call.piped === NONE ? named : (named.piped ?? named);
-    if (call.name === 'and' || call.name === 'or') return this.#logic(called, call);
-    const args = this.#arguments(called, call);
+    const definition = this.#functions.get(call.name)!;
+    const callee = call.piped === NONE ? definition : (definition.piped ?? definition);
+    if (call.name === 'and' || call.name === 'or') return this.#evalLogical(callee, call);
+    const args = this.#evalArguments(callee, call);
     for (const value of args) if (typeof value === 'string') this.#context.budget.read(value.length);
     try {
-      return called.run(args, this.#context);
+      return callee.run(args, this.#context);
     } catch (error) {
       throw error instanceof GoCallError ? new GoCallError(`${call.name}: ${error.message}`) : error;
     }
@@ -156,44 +157,44 @@ export class Evaluator {
    * Evaluates `and` and `or` with short-circuiting. Returns the first argument that determines the result, or else the
    * last argument.
    */
-  #logic(called: GoFunction, call: Call): GoValue {
-    this.#countArguments(called, call);
+  #evalLogical(callee: GoFunction, call: Call): GoValue {
+    this.#checkArgumentCount(callee, call);
     let value: GoValue;
     for (const arg of call.args) {
-      value = this.#operand(arg, call.dot);
+      value = this.#evalOperand(arg, call.dot);
       if (isTrue(value) === (call.name === 'or')) return value;
     }
     return call.piped === NONE ? value : call.piped;
   }
 
-  #countArguments({ parameters, variadic }: GoFunction, { name, args, piped }: Call): void {
+  #checkArgumentCount({ parameters, variadic }: GoFunction, { name, args, piped }: Call): void {
     const count = args.length + (piped === NONE ? 0 : 1);
-    const wanted = parameters.length;
-    if (variadic === undefined ? count === wanted : count >= wanted) return;
-    const expected = `${variadic === undefined ? '' : 'at least '}${wanted}`;
+    const required = parameters.length;
+    if (variadic === undefined ? count === required : count >= required) return;
+    const expected = `${variadic === undefined ? '' : 'at least '}${required}`;
     throw new GoCallError(`wrong number of arguments for ${excerpt(name)}: expected ${expected}, got ${count}`);
   }
 
   /** Evaluates the arguments and checks them against the parameter types. */
-  #arguments(called: GoFunction, call: Call): GoValue[] {
-    this.#countArguments(called, call);
-    const typeAt = (index: number): Parameter => called.parameters[index] ?? called.variadic!;
-    const values = call.args.map((arg, index) => this.#argument(arg, typeAt(index), call.dot));
+  #evalArguments(callee: GoFunction, call: Call): GoValue[] {
+    this.#checkArgumentCount(callee, call);
+    const typeAt = (index: number): Parameter => callee.parameters[index] ?? callee.variadic!;
+    const values = call.args.map((arg, index) => this.#evalArgument(arg, typeAt(index), call.dot));
     this.node = call.node;
-    if (call.piped !== NONE) values.push(asParameter(call.piped, typeAt(call.args.length)));
+    if (call.piped !== NONE) values.push(coerceArgument(call.piped, typeAt(call.args.length)));
     return values;
   }
 
-  #argument(arg: Operand, parameter: Parameter, dot: GoValue): GoValue {
+  #evalArgument(arg: Operand, parameter: Parameter, dot: GoValue): GoValue {
     this.node = arg;
-    if (arg.kind === 'nil') return nothingAs(parameter);
+    if (arg.kind === 'nil') return coerceNil(parameter);
     if (arg.kind === 'number' && (parameter === 'int' || parameter === 'time.Duration')) {
       const { int, text } = arg.literal;
       if (int === undefined) throw new GoCallError(`expected an integer, not ${text}`);
-      return numberValue({ text: String(int), int, float: undefined, complex: undefined });
+      return evaluateNumberLiteral({ text: String(int), int, float: undefined, complex: undefined });
     }
-    const value = this.#operand(arg, dot);
+    const value = this.#evalOperand(arg, dot);
     this.node = arg;
-    return asParameter(value, parameter);
+    return coerceArgument(value, parameter);
   }
 }

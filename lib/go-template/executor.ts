@@ -3,13 +3,13 @@
  * executor.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
-import { excerpt, GoCallError, GoTemplateError, positionAt } from './errors.ts';
+import { computePosition, excerpt, GoCallError, GoTemplateError } from './errors.ts';
 import { Evaluator } from './evaluator.ts';
 import type { GoFunction, RenderContext } from './function.ts';
-import { nodeText, type Statement } from './nodes.ts';
+import { formatNode, type Statement } from './nodes.ts';
 import type { ParsedTemplates } from './parser.ts';
 import { print } from './printf.ts';
-import { GoInteger, GoList, GoMap, type GoValue, isTrue, typeName } from './values.ts';
+import { GoInteger, GoList, GoMap, type GoValue, getTypeName, isTrue } from './values.ts';
 
 /** Maximum depth of nested template calls. */
 export const TEMPLATE_DEPTH_MAX = 500;
@@ -28,17 +28,17 @@ export interface ExecutableTemplate {
 }
 
 /** Yields the index and item for each iteration of `range`. */
-function* itemsOf(value: GoValue, variables: number): Generator<[GoValue, GoValue]> {
+function* iterateRange(value: GoValue, variableCount: number): Generator<[GoValue, GoValue]> {
   if (value === undefined || value === null) return;
   if (value instanceof GoList) {
     for (let i = 0; i < value.length; i++) yield [BigInt(i), value.at(i)];
   } else if (value instanceof GoMap) {
     for (const key of value.sortedKeys()) yield [key, value.entries.get(key)];
   } else if (typeof value === 'bigint' || value instanceof GoInteger) {
-    if (variables > 1) throw new GoCallError('cannot use two variables to range over a number');
+    if (variableCount > 1) throw new GoCallError('cannot use two variables to range over a number');
     const end = value instanceof GoInteger ? value.value : value;
     for (let i = 0n; i < end; i++) yield [undefined, value instanceof GoInteger ? new GoInteger(value.type, i) : i];
-  } else throw new GoCallError(`cannot range over a value of type ${typeName(value)}`);
+  } else throw new GoCallError(`cannot range over a value of type ${getTypeName(value)}`);
 }
 
 export class Executor {
@@ -63,25 +63,25 @@ export class Executor {
       this.#call(this.#template.name, data);
       return this.#output;
     } catch (error) {
-      if (error instanceof GoCallError) throw this.#located(error.message);
+      if (error instanceof GoCallError) throw this.#createError(error.message);
       // V8 throws a RangeError for a stack overflow and for a string that is too long.
       if (error instanceof RangeError)
-        throw this.#located('the template is nested too deeply or creates a string that is too long');
+        throw this.#createError('the template is nested too deeply or creates a string that is too long');
       throw error;
     }
   }
 
-  #located(message: string): GoTemplateError {
+  #createError(message: string): GoTemplateError {
     const { file, source } = this.#template;
     const { node } = this.#evaluator;
     if (node === undefined) return new GoTemplateError(message, file);
-    const { line, column } = positionAt(source, node.at);
-    const place = `${file}:${line}:${column}: executing "${excerpt(this.#name)}" at <${excerpt(nodeText(node))}>`;
-    return new GoTemplateError(message, place);
+    const { line, column } = computePosition(source, node.at);
+    const location = `${file}:${line}:${column}: executing "${excerpt(this.#name)}" at <${excerpt(formatNode(node))}>`;
+    return new GoTemplateError(message, location);
   }
 
   #write(text: ByteString): void {
-    this.#context.budget.make(this.#output.length + text.length, text.length);
+    this.#context.budget.chargeString(this.#output.length + text.length, text.length);
     this.#output += text;
   }
 
@@ -95,21 +95,21 @@ export class Executor {
     this.#evaluator.variables = [{ name: '$', value: dot }];
     this.#name = name;
     this.#depth++;
-    this.#list(body, dot);
+    this.#executeList(body, dot);
     this.#depth--;
     this.#evaluator.variables = outer.variables;
     this.#name = outer.name;
   }
 
-  #list(statements: readonly Statement[], dot: GoValue): Flow {
+  #executeList(statements: readonly Statement[], dot: GoValue): Flow {
     for (const statement of statements) {
-      const flow = this.#statement(statement, dot);
+      const flow = this.#executeStatement(statement, dot);
       if (flow !== 'next') return flow;
     }
     return 'next';
   }
 
-  #statement(statement: Statement, dot: GoValue): Flow {
+  #executeStatement(statement: Statement, dot: GoValue): Flow {
     const evaluator = this.#evaluator;
     evaluator.node = statement;
     this.#context.budget.spend(1);
@@ -118,18 +118,18 @@ export class Executor {
         this.#write(statement.text);
         return 'next';
       case 'action': {
-        const value = evaluator.pipeline(statement.pipeline, dot);
+        const value = evaluator.evalPipeline(statement.pipeline, dot);
         evaluator.node = statement;
         if (statement.pipeline.variables.length === 0) this.#print(value);
         return 'next';
       }
       case 'if':
       case 'with':
-        return this.#choice(statement, dot);
+        return this.#executeConditional(statement, dot);
       case 'range':
-        return this.#range(statement, dot);
+        return this.#executeRange(statement, dot);
       case 'template': {
-        const value = statement.pipeline === undefined ? undefined : evaluator.pipeline(statement.pipeline, dot);
+        const value = statement.pipeline === undefined ? undefined : evaluator.evalPipeline(statement.pipeline, dot);
         evaluator.node = statement;
         this.#call(statement.name, value);
         return 'next';
@@ -144,38 +144,40 @@ export class Executor {
     else this.#write(value === undefined ? '<no value>' : print([value], this.#context.budget));
   }
 
-  #choice({ kind, pipeline, body, otherwise }: Block, dot: GoValue): Flow {
+  #executeConditional({ kind, pipeline, body, otherwise }: Block, dot: GoValue): Flow {
     const { variables } = this.#evaluator;
     const outer = variables.length;
-    const value = this.#evaluator.pipeline(pipeline, dot);
-    const flow = isTrue(value) ? this.#list(body, kind === 'with' ? value : dot) : this.#list(otherwise, dot);
+    const value = this.#evaluator.evalPipeline(pipeline, dot);
+    const flow = isTrue(value)
+      ? this.#executeList(body, kind === 'with' ? value : dot)
+      : this.#executeList(otherwise, dot);
     variables.length = outer;
     return flow;
   }
 
-  #range(statement: Block, dot: GoValue): Flow {
+  #executeRange(statement: Block, dot: GoValue): Flow {
     const evaluator = this.#evaluator;
     const { variables } = evaluator;
     const outer = variables.length;
-    const value = evaluator.pipeline(statement.pipeline, dot);
+    const value = evaluator.evalPipeline(statement.pipeline, dot);
     evaluator.node = statement;
     const { variables: names, assigns } = statement.pipeline;
     const inner = variables.length;
     let empty = true;
-    for (const [index, item] of itemsOf(value, names.length)) {
+    for (const [index, item] of iterateRange(value, names.length)) {
       empty = false;
       const values = names.length === 2 ? [index, item] : [item];
       names.forEach((name, i) => {
         if (assigns) evaluator.assign(name, values[i]);
         else variables[inner - names.length + i]!.value = values[i];
       });
-      const flow = this.#list(statement.body, item);
+      const flow = this.#executeList(statement.body, item);
       variables.length = inner;
       evaluator.node = statement;
       this.#context.budget.spend(1);
       if (flow === 'break') break;
     }
-    const flow = empty ? this.#list(statement.otherwise, dot) : 'next';
+    const flow = empty ? this.#executeList(statement.otherwise, dot) : 'next';
     variables.length = outer;
     return flow;
   }

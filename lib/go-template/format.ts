@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { formatFloat } from '../text/format-float.ts';
-import { encodeRune, firstRunes, isPrintable, RUNE_ERROR, RUNE_MAX, runeCount } from '../text/runes.ts';
+import { encodeRune, isPrintable, RUNE_ERROR, RUNE_MAX, runeCount, truncateRunes } from '../text/runes.ts';
 import { canBackquote, quoteRune, quoteString } from './quote.ts';
 
 export interface Flags {
@@ -21,7 +21,7 @@ export interface Flags {
   sharpV: boolean;
 }
 
-export function noFlags(): Flags {
+export function createDefaultFlags(): Flags {
   return {
     width: undefined,
     precision: undefined,
@@ -44,12 +44,12 @@ export function pad(text: ByteString, flags: Flags, zeros = flags.zero): ByteStr
 }
 
 export function formatText(text: ByteString, flags: Flags): ByteString {
-  return pad(flags.precision === undefined ? text : firstRunes(text, flags.precision), flags);
+  return pad(flags.precision === undefined ? text : truncateRunes(text, flags.precision), flags);
 }
 
 export function formatQuoted(text: ByteString, flags: Flags): ByteString {
-  const cut = flags.precision === undefined ? text : firstRunes(text, flags.precision);
-  return pad(flags.sharp && canBackquote(cut) ? `\`${cut}\`` : quoteString(cut, flags.plus), flags);
+  const truncated = flags.precision === undefined ? text : truncateRunes(text, flags.precision);
+  return pad(flags.sharp && canBackquote(truncated) ? `\`${truncated}\`` : quoteString(truncated, flags.plus), flags);
 }
 
 /** Formats a string for `%x`, with two hex digits per byte. */
@@ -58,12 +58,12 @@ export function formatHexText(text: ByteString, flags: Flags, upper: boolean): B
   let digits = Buffer.from(bytes, 'latin1').toString('hex');
   const prefix = flags.sharp && digits !== '' ? '0x' : '';
   if (flags.space) digits = digits.replace(/(..)(?=.)/g, `$1 ${prefix}`);
-  const written = prefix + digits;
-  return pad(upper ? written.toUpperCase() : written, flags);
+  const formatted = prefix + digits;
+  return pad(upper ? formatted.toUpperCase() : formatted, flags);
 }
 
 /** Returns the sign prefix for a non-negative number. */
-function positiveSign(flags: Flags): string {
+function getPositiveSign(flags: Flags): string {
   if (flags.plus) return '+';
   return flags.space ? ' ' : '';
 }
@@ -72,9 +72,9 @@ function positiveSign(flags: Flags): string {
 export function formatInteger(value: bigint, base: 2 | 8 | 10 | 16, verb: string, flags: Flags): ByteString {
   const { width, precision, minus, zero, sharp } = flags;
   if (precision === 0 && value === 0n) return pad('', flags, false);
-  const sign = value < 0n ? '-' : positiveSign(flags);
-  const least = precision ?? (zero && !minus && width !== undefined ? width - sign.length : 0);
-  let digits = (value < 0n ? -value : value).toString(base).padStart(least, '0');
+  const sign = value < 0n ? '-' : getPositiveSign(flags);
+  const minDigits = precision ?? (zero && !minus && width !== undefined ? width - sign.length : 0);
+  let digits = (value < 0n ? -value : value).toString(base).padStart(minDigits, '0');
   if (sharp && base === 2) digits = `0b${digits}`;
   if (sharp && base === 8 && !digits.startsWith('0')) digits = `0${digits}`;
   if (sharp && base === 16) digits = `0x${digits}`;
@@ -82,16 +82,16 @@ export function formatInteger(value: bigint, base: 2 | 8 | 10 | 16, verb: string
   return pad(sign + (verb === 'X' ? digits.toUpperCase() : digits), flags, false);
 }
 
-function codePoint(value: bigint): number {
+function toCodePoint(value: bigint): number {
   return value < 0n || value > BigInt(RUNE_MAX) ? RUNE_ERROR : Number(value);
 }
 
 export function formatCharacter(value: bigint, flags: Flags): ByteString {
-  return pad(encodeRune(codePoint(value)), flags);
+  return pad(encodeRune(toCodePoint(value)), flags);
 }
 
 export function formatQuotedCharacter(value: bigint, flags: Flags): ByteString {
-  return pad(quoteRune(codePoint(value), flags.plus), flags);
+  return pad(quoteRune(toCodePoint(value), flags.plus), flags);
 }
 
 /** Formats a code point for `%U`, such as U+0078. With the `#` flag, also appends the character. */
@@ -101,33 +101,33 @@ export function formatUnicode(value: bigint, flags: Flags): ByteString {
     .toString(16)
     .toUpperCase()
     .padStart(Math.max(4, flags.precision ?? 0), '0');
-  const shown = flags.sharp && unsigned <= BigInt(RUNE_MAX) && isPrintable(Number(unsigned));
-  return pad(`U+${digits}${shown ? ` '${encodeRune(Number(unsigned))}'` : ''}`, flags, false);
+  const showCharacter = flags.sharp && unsigned <= BigInt(RUNE_MAX) && isPrintable(Number(unsigned));
+  return pad(`U+${digits}${showCharacter ? ` '${encodeRune(Number(unsigned))}'` : ''}`, flags, false);
 }
 
 /**
  * Applies the `#` flag, which keeps the decimal point and, for some verbs, trailing zeros. `text` starts with a sign.
  */
-function withPoint(text: string, verb: string, precision: number | undefined): string {
+function applySharpFlag(text: string, verb: string, precision: number | undefined): string {
   const isHex = verb === 'x' || verb === 'X';
   const [, number = '', tail = ''] = (isHex ? /^(.*?)([pP].*)?$/ : /^(.*?)([eEpP].*)?$/).exec(text.slice(1))!;
-  const pointed = number.includes('.') ? number : `${number}.`;
-  if (!'vgGx'.includes(verb)) return text[0] + pointed + tail;
+  const withDecimalPoint = number.includes('.') ? number : `${number}.`;
+  if (!'vgGx'.includes(verb)) return text[0] + withDecimalPoint + tail;
   // As in Go, leading zeros are not counted as digits, but the x of 0x and all digits after it are.
   const counted = isHex ? number.slice(1).replace('.', '') : number.replace('.', '').replace(/^0+/, '');
   const zero = number === '0' ? 1 : 0;
-  return text[0] + pointed + '0'.repeat(Math.max(0, (precision ?? 6) - counted.length - zero)) + tail;
+  return text[0] + withDecimalPoint + '0'.repeat(Math.max(0, (precision ?? 6) - counted.length - zero)) + tail;
 }
 
 export function formatNumber(value: number, verb: string, flags: Flags, fallback?: number): ByteString {
   const precision = flags.precision ?? fallback;
   let text = formatFloat(value, verb === 'v' ? 'g' : verb, precision);
   if (!Number.isFinite(value)) {
-    const shown = text[0] === '-' ? text : positiveSign(flags) + text.slice(1);
+    const shown = text[0] === '-' ? text : getPositiveSign(flags) + text.slice(1);
     return pad(shown, flags, false);
   }
-  if (flags.sharp && verb !== 'b') text = withPoint(text, verb, precision);
-  const sign = text[0] === '-' ? '-' : positiveSign(flags);
+  if (flags.sharp && verb !== 'b') text = applySharpFlag(text, verb, precision);
+  const sign = text[0] === '-' ? '-' : getPositiveSign(flags);
   const digits = text.slice(1);
   const { zero, minus, width } = flags;
   return zero && !minus && width !== undefined

@@ -60,7 +60,7 @@ export interface GoMethod<Receiver> {
 }
 
 /** Creates a function with `count` string parameters. */
-export function textFunction(count: number, run: (...texts: ByteString[]) => GoValue): GoFunction {
+export function defineStringFunction(count: number, run: (...texts: ByteString[]) => GoValue): GoFunction {
   return {
     parameters: Array.from({ length: count }, () => 'string' as const),
     run: (args) => run(...(args as ByteString[])),

@@ -14,7 +14,7 @@ const ACTION = /\{\{[\s\S]*?\}\}/g;
 const CALL = /\binclude\s+(?:"([^"\\\n]*)"|`([^`]*)`)/g;
 
 /** Returns the names of the files that a template includes. */
-export function includedNames(text: string): string[] {
+export function findIncludedFiles(text: string): string[] {
   if (!text.includes('include')) return [];
   return [...text.matchAll(ACTION)].flatMap(([action]) =>
     [...action.matchAll(CALL)].map(([, quoted, raw]) => quoted ?? raw!),

@@ -40,28 +40,28 @@ export function parseAnyJson(text: ByteString, budget: Budget): GoValue {
 }
 
 /** Parses an object or an array, as specified by `expected`. JSON null becomes a nil map or slice. */
-export function parseJson(text: ByteString, wanted: 'object' | 'array', budget: Budget): GoValue {
+export function parseJson(text: ByteString, expected: 'object' | 'array', budget: Budget): GoValue {
   const parsed = parse(text);
-  if (parsed === null) return wanted === 'array' ? nilList('[]interface {}') : new GoMap(new Map(), true);
+  if (parsed === null) return expected === 'array' ? nilList('[]interface {}') : new GoMap(new Map(), true);
   const found = Array.isArray(parsed) ? 'array' : typeof parsed;
-  if (found !== wanted)
-    throw new GoCallError(`the JSON is ${/^[ao]/.test(found) ? 'an' : 'a'} ${found}, not an ${wanted}`);
+  if (found !== expected)
+    throw new GoCallError(`the JSON is ${/^[ao]/.test(found) ? 'an' : 'a'} ${found}, not an ${expected}`);
   return fromJson(parsed, budget);
 }
 
 /** Go escapes these characters so that JSON is safe to embed in HTML. */
-const UNSAFE = /[<>&\u2028\u2029]/g;
+const HTML_UNSAFE = /[<>&\u2028\u2029]/g;
 
 function quote(text: ByteString): ByteString {
   const escaped = JSON.stringify(Buffer.from(text, 'latin1').toString('utf8')).replace(
-    UNSAFE,
-    (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    HTML_UNSAFE,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
   return toBytes(escaped);
 }
 
 /** Returns a struct's or map's entries in Go's order, or undefined for any other value. */
-function membersOf(value: GoValue): [ByteString, GoValue][] | undefined {
+function getObjectEntries(value: GoValue): [ByteString, GoValue][] | undefined {
   if (value instanceof GoStruct) return [...value.fields];
   if (value instanceof GoMap && !value.isNil) return value.sortedKeys().map((key) => [key, value.entries.get(key)]);
   return undefined;
@@ -75,10 +75,10 @@ export function writeJson(value: GoValue, budget: Budget, space = ''): ByteStrin
     const enclose = (parts: readonly ByteString[], [open, close]: readonly [string, string]): ByteString => {
       if (parts.length === 0) return open + close;
       const text = space === '' ? parts.join(',') : `${inner}${parts.join(`,${inner}`)}${margin}`;
-      budget.make(text.length);
+      budget.chargeString(text.length);
       return open + text + close;
     };
-    const members = membersOf(item);
+    const members = getObjectEntries(item);
     if (members !== undefined) {
       const colon = space === '' ? ':' : ': ';
       return enclose(

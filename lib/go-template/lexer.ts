@@ -38,7 +38,7 @@ export interface Token {
 }
 
 const KEYWORDS = new Set('block break continue define else end if range template with'.split(' '));
-const SINGLE: Readonly<Record<string, TokenKind>> = {
+const SINGLE_CHAR_TOKENS: Readonly<Record<string, TokenKind>> = {
   '=': 'assign',
   '|': 'pipe',
   '(': 'left paren',
@@ -50,14 +50,14 @@ const NUMBER =
 class Lexer {
   readonly #source: ByteString;
   readonly #tokens: Token[] = [];
-  #at = 0;
+  #offset = 0;
 
   constructor(source: ByteString) {
     this.#source = source;
   }
 
   run(): Token[] {
-    while (this.#text() && this.#action()) {}
+    while (this.#lexText() && this.#lexAction()) {}
     if (this.#tokens.at(-1)?.kind !== 'error') this.#push('end of file', '', this.#source.length);
     return this.#tokens;
   }
@@ -66,64 +66,66 @@ class Lexer {
     this.#tokens.push({ kind, text, at });
   }
 
-  #fail(message: string, at = this.#at): false {
+  #fail(message: string, at = this.#offset): false {
     this.#push('error', message, at);
     return false;
   }
 
   #take(kind: TokenKind, length: number): true {
-    this.#push(kind, this.#source.slice(this.#at, this.#at + length), this.#at);
-    this.#at += length;
+    this.#push(kind, this.#source.slice(this.#offset, this.#offset + length), this.#offset);
+    this.#offset += length;
     return true;
   }
 
   /** Reads text and comments up to the next action. Returns false at the end of the file or after an error. */
-  #text(): boolean {
+  #lexText(): boolean {
     const source = this.#source;
     for (;;) {
-      const open = source.indexOf('{{', this.#at);
-      const trims = open >= 0 && /^-[ \t\r\n]/.test(source.slice(open + 2, open + 4));
+      const open = source.indexOf('{{', this.#offset);
+      const hasTrimMarker = open >= 0 && /^-[ \t\r\n]/.test(source.slice(open + 2, open + 4));
       let end = open < 0 ? source.length : open;
-      while (trims && end > this.#at && /[ \t\r\n]/.test(source[end - 1]!)) end--;
-      if (end > this.#at) this.#push('text', source.slice(this.#at, end), this.#at);
+      while (hasTrimMarker && end > this.#offset && /[ \t\r\n]/.test(source[end - 1]!)) end--;
+      if (end > this.#offset) this.#push('text', source.slice(this.#offset, end), this.#offset);
       if (open < 0) return false;
-      this.#at = open;
-      const inside = open + (trims ? 4 : 2);
+      this.#offset = open;
+      const inside = open + (hasTrimMarker ? 4 : 2);
       if (!source.startsWith('/*', inside)) {
         this.#take('open', 2);
-        this.#at = inside;
+        this.#offset = inside;
         return true;
       }
-      if (!this.#comment(inside)) return false;
+      if (!this.#lexComment(inside)) return false;
     }
   }
 
-  #comment(start: number): boolean {
+  #lexComment(start: number): boolean {
     const end = this.#source.indexOf('*/', start + 2);
     if (end < 0) return this.#fail('unclosed comment', start);
-    this.#at = end + 2;
-    if (this.#closeLength() === 0) return this.#fail('expected "}}" immediately after the comment', start);
-    this.#skipClose();
+    this.#offset = end + 2;
+    if (this.#matchCloseDelimiter() === 0) return this.#fail('expected "}}" immediately after the comment', start);
+    this.#skipCloseDelimiter();
     return true;
   }
 
   /** Returns the length of a `}}` or ` -}}` at the current position, or 0 if there is none. */
-  #closeLength(): number {
-    if (this.#source.startsWith('}}', this.#at)) return 2;
-    return /[ \t\r\n]/.test(this.#source[this.#at] ?? '') && this.#source.startsWith('-}}', this.#at + 1) ? 4 : 0;
+  #matchCloseDelimiter(): number {
+    if (this.#source.startsWith('}}', this.#offset)) return 2;
+    return /[ \t\r\n]/.test(this.#source[this.#offset] ?? '') && this.#source.startsWith('-}}', this.#offset + 1)
+      ? 4
+      : 0;
   }
 
-  #skipClose(): void {
-    const length = this.#closeLength();
-    this.#at += length;
-    while (length === 4 && /[ \t\r\n]/.test(this.#source[this.#at] ?? '')) this.#at++;
+  #skipCloseDelimiter(): void {
+    const length = this.#matchCloseDelimiter();
+    this.#offset += length;
+    while (length === 4 && /[ \t\r\n]/.test(this.#source[this.#offset] ?? '')) this.#offset++;
   }
 
   /** Reads everything up to `}}`. Returns false after an error. */
-  #action(): boolean {
+  #lexAction(): boolean {
     let parens = 0;
-    while (this.#closeLength() === 0) {
-      if (!this.#inside()) return false;
+    while (this.#matchCloseDelimiter() === 0) {
+      if (!this.#lexInsideAction()) return false;
       const { kind, at } = this.#tokens.at(-1)!;
       if (kind === 'left paren') parens++;
       if (kind === 'right paren' && --parens < 0) {
@@ -132,58 +134,58 @@ class Lexer {
       }
     }
     if (parens > 0) return this.#fail('unclosed "("');
-    this.#push('close', '}}', this.#at + this.#closeLength() - 2);
-    this.#skipClose();
+    this.#push('close', '}}', this.#offset + this.#matchCloseDelimiter() - 2);
+    this.#skipCloseDelimiter();
     return true;
   }
 
-  #inside(): boolean {
+  #lexInsideAction(): boolean {
     const source = this.#source;
-    const char = source[this.#at];
+    const char = source[this.#offset];
     if (char === undefined) return this.#fail('unclosed action: "}}" is missing');
-    if (/[ \t\r\n]/.test(char)) return this.#space();
-    if (char === ':') return source[this.#at + 1] === '=' ? this.#take('declare', 2) : this.#fail('expected ":="');
-    if (SINGLE[char] !== undefined) return this.#take(SINGLE[char], 1);
-    if (char === '"' || char === "'") return this.#quoted(char);
+    if (/[ \t\r\n]/.test(char)) return this.#lexSpace();
+    if (char === ':') return source[this.#offset + 1] === '=' ? this.#take('declare', 2) : this.#fail('expected ":="');
+    if (SINGLE_CHAR_TOKENS[char] !== undefined) return this.#take(SINGLE_CHAR_TOKENS[char], 1);
+    if (char === '"' || char === "'") return this.#lexQuoted(char);
     if (char === '`') {
-      const end = source.indexOf('`', this.#at + 1);
-      return end < 0 ? this.#fail('unclosed raw string') : this.#take('string', end + 1 - this.#at);
+      const end = source.indexOf('`', this.#offset + 1);
+      return end < 0 ? this.#fail('unclosed raw string') : this.#take('string', end + 1 - this.#offset);
     }
-    if (char === '$') return this.#name('variable', 1);
-    if (char === '.' && !/[0-9]/.test(source[this.#at + 1] ?? '')) return this.#name('field', 1);
-    if (/[-+.0-9]/.test(char)) return this.#number();
-    if (isNameRune(runeAt(source, this.#at).code)) return this.#name('identifier', 0);
+    if (char === '$') return this.#lexIdentifier('variable', 1);
+    if (char === '.' && !/[0-9]/.test(source[this.#offset + 1] ?? '')) return this.#lexIdentifier('field', 1);
+    if (/[-+.0-9]/.test(char)) return this.#lexNumber();
+    if (isNameRune(runeAt(source, this.#offset).code)) return this.#lexIdentifier('identifier', 0);
     if (/[!-~]/.test(char)) return this.#take('sign', 1);
     return this.#fail('unexpected character');
   }
 
-  #space(): true {
-    let end = this.#at;
+  #lexSpace(): true {
+    let end = this.#offset;
     while (/[ \t\r\n]/.test(this.#source[end] ?? '')) end++;
     // The last space belongs to a trim marker.
     if (this.#source.startsWith('-}}', end)) end--;
-    return this.#take('space', end - this.#at);
+    return this.#take('space', end - this.#offset);
   }
 
-  #quoted(quote: string): boolean {
+  #lexQuoted(quote: string): boolean {
     const kind = quote === '"' ? 'string' : 'character';
-    for (let at = this.#at + 1; at < this.#source.length && this.#source[at] !== '\n'; at++) {
-      if (this.#source[at] === quote) return this.#take(kind, at + 1 - this.#at);
+    for (let at = this.#offset + 1; at < this.#source.length && this.#source[at] !== '\n'; at++) {
+      if (this.#source[at] === quote) return this.#take(kind, at + 1 - this.#offset);
       if (this.#source[at] === '\\' && this.#source[at + 1] !== '\n') at++;
     }
     return this.#fail(`${kind} without a closing ${quote}`);
   }
 
-  #number(): boolean {
-    NUMBER.lastIndex = this.#at;
+  #lexNumber(): boolean {
+    NUMBER.lastIndex = this.#offset;
     let length = NUMBER.exec(this.#source)![0].length;
-    if (/[-+]/.test(this.#source[this.#at + length] ?? '')) {
-      NUMBER.lastIndex = this.#at + length;
+    if (/[-+]/.test(this.#source[this.#offset + length] ?? '')) {
+      NUMBER.lastIndex = this.#offset + length;
       const imaginary = NUMBER.exec(this.#source)![0];
       length += imaginary.length;
       if (!imaginary.endsWith('i')) return this.#fail('invalid number');
     }
-    const next = this.#at + length;
+    const next = this.#offset + length;
     if (next < this.#source.length && isNameRune(runeAt(this.#source, next).code)) return this.#fail('invalid number');
     return this.#take('number', length);
   }
@@ -192,9 +194,9 @@ class Lexer {
    * Reads an identifier after a prefix (`$` or `.`) of `prefixLength` characters. Fails if the next character is not a
    * valid terminator.
    */
-  #name(kind: 'identifier' | 'field' | 'variable', lead: number): boolean {
+  #lexIdentifier(kind: 'identifier' | 'field' | 'variable', prefixLength: number): boolean {
     const source = this.#source;
-    let end = this.#at + lead;
+    let end = this.#offset + prefixLength;
     while (end < source.length) {
       const { code, width } = runeAt(source, end);
       if (!isNameRune(code)) break;
@@ -203,8 +205,8 @@ class Lexer {
     if (end < source.length && !/[ \t\r\n.,|:()]/.test(source[end]!) && !source.startsWith('}}', end)) {
       return this.#fail('unexpected character after an identifier', end);
     }
-    const length = end - this.#at;
-    const word = source.slice(this.#at, end);
+    const length = end - this.#offset;
+    const word = source.slice(this.#offset, end);
     if (kind === 'field' && length === 1) return this.#take('dot', 1);
     if (kind !== 'identifier') return this.#take(kind, length);
     if (word === 'true' || word === 'false') return this.#take('bool', length);

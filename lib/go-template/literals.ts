@@ -32,29 +32,29 @@ const SIMPLE_ESCAPES: Readonly<Record<string, number>> = {
  * Decodes one character of a quoted literal. `byte` is true if the escape denotes a byte rather than a rune, and `next`
  * is the offset after the character.
  */
-function unquoteOne(
+function unquoteChar(
   text: ByteString,
-  at: number,
+  offset: number,
   quote: string,
 ): { code: number; byte: boolean; next: number } | undefined {
-  if (text[at] !== '\\') {
-    const { code, width } = runeAt(text, at);
-    return { code, byte: false, next: at + width };
+  if (text[offset] !== '\\') {
+    const { code, width } = runeAt(text, offset);
+    return { code, byte: false, next: offset + width };
   }
-  const letter = text[at + 1] ?? '';
+  const letter = text[offset + 1] ?? '';
   const simple = letter === quote ? letter.charCodeAt(0) : SIMPLE_ESCAPES[letter];
-  if (simple !== undefined) return { code: simple, byte: false, next: at + 2 };
+  if (simple !== undefined) return { code: simple, byte: false, next: offset + 2 };
   const digits = { x: 2, u: 4, U: 8 }[letter];
   if (digits !== undefined) {
-    const hex = text.slice(at + 2, at + 2 + digits);
+    const hex = text.slice(offset + 2, offset + 2 + digits);
     const code = Number.parseInt(hex, 16);
     if (hex.length !== digits || !/^[0-9a-fA-F]+$/.test(hex)) return undefined;
     if (letter !== 'x' && (code > RUNE_MAX || (code >= 0xd800 && code < 0xe000))) return undefined;
-    return { code, byte: letter === 'x', next: at + 2 + digits };
+    return { code, byte: letter === 'x', next: offset + 2 + digits };
   }
-  const octal = text.slice(at + 1, at + 4);
+  const octal = text.slice(offset + 1, offset + 4);
   if (!/^[0-3][0-7]{2}$/.test(octal)) return undefined;
-  return { code: Number.parseInt(octal, 8), byte: true, next: at + 4 };
+  return { code: Number.parseInt(octal, 8), byte: true, next: offset + 4 };
 }
 
 /** Returns the value of a string literal. `literal` includes the quotes. */
@@ -63,11 +63,11 @@ export function unquoteString(literal: ByteString): ByteString | undefined {
   if (literal[0] === '`') return inner.replaceAll('\r', '');
   if (!/[\\\x80-\xff]/.test(inner)) return inner;
   let out = '';
-  for (let at = 0; at < inner.length; ) {
-    const one = unquoteOne(inner, at, '"');
-    if (one === undefined) return undefined;
-    out += one.byte ? String.fromCharCode(one.code) : encodeRune(one.code);
-    at = one.next;
+  for (let offset = 0; offset < inner.length; ) {
+    const char = unquoteChar(inner, offset, '"');
+    if (char === undefined) return undefined;
+    out += char.byte ? String.fromCharCode(char.code) : encodeRune(char.code);
+    offset = char.next;
   }
   return out;
 }
@@ -75,16 +75,16 @@ export function unquoteString(literal: ByteString): ByteString | undefined {
 /** Returns the numeric value of a character literal. */
 export function parseCharacter(literal: ByteString): NumberLiteral | undefined {
   const inner = literal.slice(1, -1);
-  const one = inner === '' || inner === "'" ? undefined : unquoteOne(inner, 0, "'");
-  if (one === undefined || one.next !== inner.length) return undefined;
-  return { text: literal, int: BigInt(one.code), float: one.code, complex: undefined };
+  const char = inner === '' || inner === "'" ? undefined : unquoteChar(inner, 0, "'");
+  if (char === undefined || char.next !== inner.length) return undefined;
+  return { text: literal, int: BigInt(char.code), float: char.code, complex: undefined };
 }
 
 /**
  * Removes underscores, which are valid between digits or after a prefix such as 0x. Returns undefined if an underscore
  * appears anywhere else.
  */
-function withoutUnderscores(text: string): string | undefined {
+function stripUnderscores(text: string): string | undefined {
   if (!text.includes('_')) return text;
   const digit = /^[+-]?0[xX]/.test(text) ? '[0-9a-fA-F]' : '[0-9]';
   if (new RegExp(`_(?!${digit})|(?<!^[+-]?0[xXbBoO]|${digit})_`).test(text)) return undefined;
@@ -121,19 +121,19 @@ function parseFloatText(text: string): number | undefined {
 /** Parses a complex literal such as `1+2i`: two numbers, the second with an explicit sign. */
 function parseComplex(text: string): readonly [number, number] | undefined {
   const split = /^([+-]?[^+-]*(?:[eEpP][+-][0-9_]+)?)([+-].*)i$/.exec(text);
-  const real = split === null ? 0 : numberValue(split[1]!);
-  const imaginary = numberValue(split === null ? text.slice(0, -1) : split[2]!);
+  const real = split === null ? 0 : parseComplexPart(split[1]!);
+  const imaginary = parseComplexPart(split === null ? text.slice(0, -1) : split[2]!);
   return real === undefined || imaginary === undefined ? undefined : [real, imaginary];
 }
 
-function numberValue(written: string): number | undefined {
-  const text = withoutUnderscores(written);
+function parseComplexPart(literal: string): number | undefined {
+  const text = stripUnderscores(literal);
   if (text === undefined) return undefined;
   const int = /^[+-]?0[0-9]/.test(text) ? undefined : parseInteger(text);
   return int === undefined ? parseFloatText(text) : Number(int);
 }
 
-function intOf(float: number): bigint | undefined {
+function toExactInt(float: number): bigint | undefined {
   if (!Number.isInteger(float)) return undefined;
   const int = BigInt(float);
   return int >= INT_MIN && int <= INT_MAX ? int : undefined;
@@ -145,9 +145,9 @@ export function parseNumber(literal: ByteString): NumberLiteral | 'overflow' | u
     const complex = parseComplex(literal);
     if (complex === undefined) return undefined;
     const float = complex[1] === 0 ? complex[0] : undefined;
-    return { text: literal, int: float === undefined ? undefined : intOf(float), float, complex };
+    return { text: literal, int: float === undefined ? undefined : toExactInt(float), float, complex };
   }
-  const text = withoutUnderscores(literal);
+  const text = stripUnderscores(literal);
   if (text === undefined) return undefined;
   const int = parseInteger(text);
   if (int !== undefined) {
@@ -157,5 +157,5 @@ export function parseNumber(literal: ByteString): NumberLiteral | 'overflow' | u
   const float = parseFloatText(text);
   if (float === undefined) return undefined;
   if (!/[.eEpP]/.test(text)) return 'overflow';
-  return { text: literal, int: intOf(float), float, complex: undefined };
+  return { text: literal, int: toExactInt(float), float, complex: undefined };
 }

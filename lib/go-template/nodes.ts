@@ -2,32 +2,32 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { NumberLiteral } from './literals.ts';
 
-interface Placed {
+interface Positioned {
   /** Offset in the source, for errors that refer to this node. */
   readonly at: number;
 }
 
 export type Operand =
-  | (Placed & { readonly kind: 'dot' | 'nil' })
-  | (Placed & { readonly kind: 'bool'; readonly value: boolean })
-  | (Placed & { readonly kind: 'number'; readonly literal: NumberLiteral })
-  | (Placed & { readonly kind: 'string'; readonly written: ByteString; readonly value: ByteString })
-  | (Placed & { readonly kind: 'function'; readonly name: ByteString })
+  | (Positioned & { readonly kind: 'dot' | 'nil' })
+  | (Positioned & { readonly kind: 'bool'; readonly value: boolean })
+  | (Positioned & { readonly kind: 'number'; readonly literal: NumberLiteral })
+  | (Positioned & { readonly kind: 'string'; readonly written: ByteString; readonly value: ByteString })
+  | (Positioned & { readonly kind: 'function'; readonly name: ByteString })
   /** `.a.b`: the field names, without the dots. */
-  | (Placed & { readonly kind: 'field'; readonly names: readonly ByteString[] })
+  | (Positioned & { readonly kind: 'field'; readonly names: readonly ByteString[] })
   /** `$x.a.b`: the variable name, including the dollar sign, followed by field names. */
-  | (Placed & { readonly kind: 'variable'; readonly name: ByteString; readonly names: readonly ByteString[] })
+  | (Positioned & { readonly kind: 'variable'; readonly name: ByteString; readonly names: readonly ByteString[] })
   /** `(pipeline).a.b` or `function.a`. */
-  | (Placed & { readonly kind: 'chain'; readonly of: Operand; readonly names: readonly ByteString[] })
+  | (Positioned & { readonly kind: 'chain'; readonly of: Operand; readonly names: readonly ByteString[] })
   | Pipeline;
 
 /** A function or value, and its arguments. */
-export interface Command extends Placed {
+export interface Command extends Positioned {
   readonly kind: 'command';
   readonly operands: readonly [Operand, ...Operand[]];
 }
 
-export interface Pipeline extends Placed {
+export interface Pipeline extends Positioned {
   readonly kind: 'pipeline';
   /** Variables that receive the result: existing ones (`=`) if `assigns` is true, otherwise new ones (`:=`). */
   readonly variables: readonly ByteString[];
@@ -36,40 +36,40 @@ export interface Pipeline extends Placed {
 }
 
 export type Statement =
-  | (Placed & { readonly kind: 'text'; readonly text: ByteString })
-  | (Placed & { readonly kind: 'action'; readonly pipeline: Pipeline })
-  | (Placed & {
+  | (Positioned & { readonly kind: 'text'; readonly text: ByteString })
+  | (Positioned & { readonly kind: 'action'; readonly pipeline: Pipeline })
+  | (Positioned & {
       readonly kind: 'if' | 'with' | 'range';
       readonly pipeline: Pipeline;
       readonly body: readonly Statement[];
       readonly otherwise: readonly Statement[];
     })
-  | (Placed & { readonly kind: 'template'; readonly name: ByteString; readonly pipeline: Pipeline | undefined })
-  | (Placed & { readonly kind: 'break' | 'continue' });
+  | (Positioned & { readonly kind: 'template'; readonly name: ByteString; readonly pipeline: Pipeline | undefined })
+  | (Positioned & { readonly kind: 'break' | 'continue' });
 
-function namesText(names: readonly ByteString[]): ByteString {
+function formatFieldPath(names: readonly ByteString[]): ByteString {
   return names.map((name) => `.${name}`).join('');
 }
 
-function operandText(operand: Operand): ByteString {
-  return operand.kind === 'pipeline' ? `(${nodeText(operand)})` : nodeText(operand);
+function formatOperand(operand: Operand): ByteString {
+  return operand.kind === 'pipeline' ? `(${formatNode(operand)})` : formatNode(operand);
 }
 
 /** Formats an expression as Go's error messages do, with a single space between operands. */
-export function nodeText(node: Operand | Command | Statement): ByteString {
+export function formatNode(node: Operand | Command | Statement): ByteString {
   switch (node.kind) {
     case 'text':
     case 'break':
     case 'continue':
       return node.kind;
     case 'action':
-      return nodeText(node.pipeline);
+      return formatNode(node.pipeline);
     case 'if':
     case 'with':
     case 'range':
-      return `${node.kind} ${nodeText(node.pipeline)}`;
+      return `${node.kind} ${formatNode(node.pipeline)}`;
     case 'template':
-      return `template "${node.name}"${node.pipeline === undefined ? '' : ` ${nodeText(node.pipeline)}`}`;
+      return `template "${node.name}"${node.pipeline === undefined ? '' : ` ${formatNode(node.pipeline)}`}`;
     case 'dot':
       return '.';
     case 'nil':
@@ -83,15 +83,15 @@ export function nodeText(node: Operand | Command | Statement): ByteString {
     case 'function':
       return node.name;
     case 'field':
-      return namesText(node.names);
+      return formatFieldPath(node.names);
     case 'variable':
-      return node.name + namesText(node.names);
+      return node.name + formatFieldPath(node.names);
     case 'chain':
-      return operandText(node.of) + namesText(node.names);
+      return formatOperand(node.of) + formatFieldPath(node.names);
     case 'command':
-      return node.operands.map(operandText).join(' ');
+      return node.operands.map(formatOperand).join(' ');
     case 'pipeline': {
-      const commands = node.commands.map(nodeText).join(' | ');
+      const commands = node.commands.map(formatNode).join(' | ');
       if (node.variables.length === 0) return commands;
       return `${node.variables.join(', ')} ${node.assigns ? '=' : ':='} ${commands}`;
     }

@@ -3,7 +3,7 @@
  * column of the first error.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
-import { excerpt, GoTemplateError, positionAt } from './errors.ts';
+import { computePosition, excerpt, GoTemplateError } from './errors.ts';
 import { lex, type Token, type TokenKind } from './lexer.ts';
 import { parseCharacter, parseNumber, unquoteString } from './literals.ts';
 import type { Command, Operand, Pipeline, Statement } from './nodes.ts';
@@ -51,9 +51,9 @@ class Parser {
   readonly #templates = new Map<ByteString, readonly Statement[]>();
   #next = 0;
   /** Index of the furthest token read so far. Go reports errors at this position. */
-  #seen = 0;
+  #furthest = 0;
   #variables: ByteString[] = ['$'];
-  #ranges = 0;
+  #rangeDepth = 0;
   #depth = 0;
 
   constructor(source: ByteString, options: ParserOptions) {
@@ -66,13 +66,13 @@ class Parser {
     try {
       const main: Statement[] = [];
       for (let token = this.#peek(); token.kind !== 'end of file'; token = this.#peek()) {
-        if (token.kind === 'open' && this.#define()) continue;
-        const item = this.#statement();
+        if (token.kind === 'open' && this.#parseDefine()) continue;
+        const item = this.#parseStatement();
         if (typeof item === 'string')
           this.#fail(`{{${item}}} without an {{if}}, {{range}}, {{with}}, {{define}} or {{block}}`);
         main.push(item);
       }
-      this.#add(this.#options.name, main);
+      this.#addTemplate(this.#options.name, main);
       return this.#templates;
     } catch (error) {
       if (error instanceof RangeError) this.#fail('nested too deeply');
@@ -80,13 +80,13 @@ class Parser {
     }
   }
 
-  #fail(message: string, at = this.#tokens[this.#seen]!.at): never {
-    const { line, column } = positionAt(this.#source, at);
+  #fail(message: string, at = this.#tokens[this.#furthest]!.at): never {
+    const { line, column } = computePosition(this.#source, at);
     throw new GoTemplateError(`${this.#options.file}:${line}:${column}: ${message}`);
   }
 
   #peek(): Token {
-    this.#seen = Math.max(this.#seen, this.#next);
+    this.#furthest = Math.max(this.#furthest, this.#next);
     return this.#tokens[this.#next]!;
   }
 
@@ -102,31 +102,31 @@ class Parser {
     return this.#peek();
   }
 
-  #unexpected(token: Token, context: string): never {
+  #failUnexpected(token: Token, context: string): never {
     if (token.kind === 'error') this.#fail(token.text);
-    const what = token.kind === 'end of file' ? 'the end of the file' : JSON.stringify(excerpt(token.text));
-    this.#fail(`unexpected ${what} in ${context}`);
+    const description = token.kind === 'end of file' ? 'the end of the file' : JSON.stringify(excerpt(token.text));
+    this.#fail(`unexpected ${description} in ${context}`);
   }
 
   #expect(kind: TokenKind, context: string): Token {
     const token = this.#skipSpace();
-    if (token.kind !== kind) this.#unexpected(token, context);
+    if (token.kind !== kind) this.#failUnexpected(token, context);
     return this.#take();
   }
 
-  #add(name: ByteString, statements: readonly Statement[]): void {
-    const blank = (list: readonly Statement[]) =>
+  #addTemplate(name: ByteString, statements: readonly Statement[]): void {
+    const isBlank = (list: readonly Statement[]) =>
       list.every((item) => item.kind === 'text' && !/[^ \t\r\n\v\f]/.test(item.text));
-    const known = this.#templates.get(name);
-    if (known !== undefined && !blank(known)) {
-      if (!blank(statements)) this.#fail(`template ${JSON.stringify(excerpt(name))} is defined twice`);
+    const existing = this.#templates.get(name);
+    if (existing !== undefined && !isBlank(existing)) {
+      if (!isBlank(statements)) this.#fail(`template ${JSON.stringify(excerpt(name))} is defined twice`);
       return;
     }
     this.#templates.set(name, statements);
   }
 
   /** Parses a top-level `{{define "name"}}...{{end}}`. Returns false if the next action is not a definition. */
-  #define(): boolean {
+  #parseDefine(): boolean {
     const start = this.#next;
     this.#take();
     const word = this.#skipSpace();
@@ -135,36 +135,36 @@ class Parser {
       return false;
     }
     this.#take();
-    const name = this.#templateName('{{define}}');
+    const name = this.#parseTemplateName('{{define}}');
     this.#expect('close', '{{define}}');
-    this.#add(name, this.#separateBody('{{define}}'));
+    this.#addTemplate(name, this.#parseDefinitionBody('{{define}}'));
     return true;
   }
 
   /**
    * Parses the body of a nested template definition, which cannot access outer variables or break out of an outer loop.
    */
-  #separateBody(context: string): Statement[] {
-    const [variables, ranges] = [this.#variables, this.#ranges];
+  #parseDefinitionBody(context: string): Statement[] {
+    const [variables, ranges] = [this.#variables, this.#rangeDepth];
     this.#variables = ['$'];
-    this.#ranges = 0;
-    const { statements, ended } = this.#body();
+    this.#rangeDepth = 0;
+    const { statements, ended } = this.#parseBody();
     if (ended !== 'end') this.#fail(`unexpected {{else}} in ${context}`);
     this.#variables = variables;
-    this.#ranges = ranges;
+    this.#rangeDepth = ranges;
     return statements;
   }
 
-  #templateName(context: string): ByteString {
+  #parseTemplateName(context: string): ByteString {
     const token = this.#expect('string', context);
     return unquoteString(token.text) ?? this.#fail('invalid escape in a string', token.at);
   }
 
-  #body(): Body {
+  #parseBody(): Body {
     this.#enter();
     const statements: Statement[] = [];
     while (this.#skipSpace().kind !== 'end of file') {
-      const item = this.#statement();
+      const item = this.#parseStatement();
       if (typeof item === 'string') {
         this.#depth--;
         return { statements, ended: item };
@@ -178,20 +178,20 @@ class Parser {
     if (++this.#depth > NESTING_MAX) this.#fail(`more than ${NESTING_MAX} nested blocks or parentheses`);
   }
 
-  #statement(): Statement | 'end' | 'else' {
+  #parseStatement(): Statement | 'end' | 'else' {
     const token = this.#skipSpace();
     if (token.kind === 'text') {
       this.#take();
       return { kind: 'text', at: token.at, text: token.text };
     }
-    if (token.kind !== 'open') this.#unexpected(token, 'the template');
+    if (token.kind !== 'open') this.#failUnexpected(token, 'the template');
     this.#take();
     const word = this.#skipSpace();
-    if (word.kind === 'keyword') return this.#keyword(this.#take());
-    return { kind: 'action', at: word.at, pipeline: this.#pipeline('an action', 'close') };
+    if (word.kind === 'keyword') return this.#parseKeyword(this.#take());
+    return { kind: 'action', at: word.at, pipeline: this.#parsePipeline('an action', 'close') };
   }
 
-  #keyword(word: Token): Statement | 'end' | 'else' {
+  #parseKeyword(word: Token): Statement | 'end' | 'else' {
     switch (word.text) {
       case 'end':
         this.#expect('close', '{{end}}');
@@ -204,27 +204,27 @@ class Parser {
       case 'break':
       case 'continue':
         this.#expect('close', `{{${word.text}}}`);
-        if (this.#ranges === 0) this.#fail(`{{${word.text}}} outside {{range}}`);
+        if (this.#rangeDepth === 0) this.#fail(`{{${word.text}}} outside {{range}}`);
         return { kind: word.text, at: word.at };
       case 'if':
       case 'with':
       case 'range':
-        return this.#control(word.text);
+        return this.#parseControl(word.text);
       case 'template':
-        return this.#template();
+        return this.#parseTemplateCall();
       case 'block':
-        return this.#block();
+        return this.#parseBlock();
       default:
-        return this.#unexpected(word, 'an action');
+        return this.#failUnexpected(word, 'an action');
     }
   }
 
-  #control(kind: 'if' | 'with' | 'range'): Statement {
+  #parseControl(kind: 'if' | 'with' | 'range'): Statement {
     const outer = this.#variables.length;
-    const pipeline = this.#pipeline(`{{${kind}}}`, 'close');
-    if (kind === 'range') this.#ranges++;
-    const { statements: body, ended } = this.#body();
-    if (kind === 'range') this.#ranges--;
+    const pipeline = this.#parsePipeline(`{{${kind}}}`, 'close');
+    if (kind === 'range') this.#rangeDepth++;
+    const { statements: body, ended } = this.#parseBody();
+    if (kind === 'range') this.#rangeDepth--;
     let otherwise: Statement[] = [];
     if (ended === 'else') {
       const next = this.#skipSpace();
@@ -232,10 +232,10 @@ class Parser {
         // For `{{else if}}`, a single {{end}} closes the whole chain.
         this.#take();
         this.#enter();
-        otherwise = [this.#control(kind)];
+        otherwise = [this.#parseControl(kind)];
         this.#depth--;
       } else {
-        const last = this.#body();
+        const last = this.#parseBody();
         if (last.ended !== 'end') this.#fail('unexpected second {{else}}');
         otherwise = last.statements;
       }
@@ -244,25 +244,25 @@ class Parser {
     return { kind, at: pipeline.at, pipeline, body, otherwise };
   }
 
-  #template(): Statement {
+  #parseTemplateCall(): Statement {
     const { at } = this.#skipSpace();
-    const name = this.#templateName('{{template}}');
+    const name = this.#parseTemplateName('{{template}}');
     const closed = this.#skipSpace().kind === 'close';
     if (closed) this.#take();
-    return { kind: 'template', at, name, pipeline: closed ? undefined : this.#pipeline('{{template}}', 'close') };
+    return { kind: 'template', at, name, pipeline: closed ? undefined : this.#parsePipeline('{{template}}', 'close') };
   }
 
-  #block(): Statement {
+  #parseBlock(): Statement {
     const { at } = this.#skipSpace();
-    const name = this.#templateName('{{block}}');
-    const pipeline = this.#pipeline('{{block}}', 'close');
-    this.#add(name, this.#separateBody('{{block}}'));
+    const name = this.#parseTemplateName('{{block}}');
+    const pipeline = this.#parsePipeline('{{block}}', 'close');
+    this.#addTemplate(name, this.#parseDefinitionBody('{{block}}'));
     return { kind: 'template', at, name, pipeline };
   }
 
-  #pipeline(context: string, end: 'close' | 'right paren'): Pipeline {
+  #parsePipeline(context: string, end: 'close' | 'right paren'): Pipeline {
     const { at } = this.#skipSpace();
-    const { variables, assigns } = this.#declarations(context);
+    const { variables, assigns } = this.#parseDeclarations(context);
     const commands: Command[] = [];
     for (;;) {
       const token = this.#skipSpace();
@@ -270,8 +270,8 @@ class Parser {
         this.#take();
         break;
       }
-      if (!OPERANDS.has(token.kind)) this.#unexpected(token, context);
-      commands.push(this.#command());
+      if (!OPERANDS.has(token.kind)) this.#failUnexpected(token, context);
+      commands.push(this.#parseCommand());
     }
     if (commands.length === 0) this.#fail(`missing value for ${context}`);
     const constant = commands.findIndex((command, index) => index > 0 && CONSTANTS.has(command.operands[0].kind));
@@ -281,7 +281,7 @@ class Parser {
   }
 
   /** Parses `$x :=`, `$x =` or, in a range, `$i, $x :=`. */
-  #declarations(context: string): { variables: ByteString[]; assigns: boolean } {
+  #parseDeclarations(context: string): { variables: ByteString[]; assigns: boolean } {
     const variables: ByteString[] = [];
     for (;;) {
       const start = this.#next;
@@ -292,26 +292,26 @@ class Parser {
         return { variables, assigns: false };
       }
       this.#take();
-      const sign = this.#skipSpace();
-      const comma = sign.kind === 'sign' && sign.text === ',';
-      if (!comma && sign.kind !== 'declare' && sign.kind !== 'assign') {
+      const operator = this.#skipSpace();
+      const comma = operator.kind === 'sign' && operator.text === ',';
+      if (!comma && operator.kind !== 'declare' && operator.kind !== 'assign') {
         this.#next = start;
         return { variables, assigns: false };
       }
       this.#take();
       variables.push(variable.text);
       this.#variables.push(variable.text);
-      if (!comma) return { variables, assigns: sign.kind === 'assign' };
+      if (!comma) return { variables, assigns: operator.kind === 'assign' };
       if (context !== '{{range}}' || variables.length > 1) this.#fail(`too many variables in ${context}`);
     }
   }
 
-  #command(): Command {
+  #parseCommand(): Command {
     const { at } = this.#skipSpace();
     const operands: Operand[] = [];
     for (;;) {
       this.#skipSpace();
-      const operand = this.#operand();
+      const operand = this.#parseOperand();
       if (operand !== undefined) operands.push(operand);
       const token = this.#peek();
       if (token.kind === 'space') {
@@ -319,7 +319,7 @@ class Parser {
         continue;
       }
       if (token.kind === 'pipe') this.#take();
-      else if (token.kind !== 'close' && token.kind !== 'right paren') this.#unexpected(token, 'an operand');
+      else if (token.kind !== 'close' && token.kind !== 'right paren') this.#failUnexpected(token, 'an operand');
       break;
     }
     const [first, ...others] = operands;
@@ -328,8 +328,8 @@ class Parser {
   }
 
   /** Parses a term and any field accesses that follow it. */
-  #operand(): Operand | undefined {
-    const term = this.#term();
+  #parseOperand(): Operand | undefined {
+    const term = this.#parseTerm();
     const { kind, at } = this.#peek();
     if (term === undefined || kind !== 'field') return term;
     const names: ByteString[] = [];
@@ -340,7 +340,7 @@ class Parser {
     return { kind: 'chain', at, of: term, names };
   }
 
-  #term(): Operand | undefined {
+  #parseTerm(): Operand | undefined {
     const token = this.#peek();
     if (!OPERANDS.has(token.kind)) return undefined;
     const { kind, text, at } = this.#take();
@@ -369,7 +369,7 @@ class Parser {
         };
       case 'left paren': {
         this.#enter();
-        const pipeline = this.#pipeline('parentheses', 'right paren');
+        const pipeline = this.#parsePipeline('parentheses', 'right paren');
         this.#depth--;
         return pipeline;
       }

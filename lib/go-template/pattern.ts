@@ -11,7 +11,7 @@ export const PATTERN_TIMEOUT_MS = 100;
 export class PatternError extends Error {}
 
 /** POSIX character classes, as fragments of a JavaScript character class. */
-const CLASSES: Readonly<Record<string, string>> = {
+const POSIX_CLASSES: Readonly<Record<string, string>> = {
   alnum: '0-9A-Za-z',
   alpha: 'A-Za-z',
   ascii: '\\x00-\\x7f',
@@ -33,7 +33,7 @@ function translate(text: string): string {
     /\\([pP])([A-Z])|\\([\s\S])|\[:(\w+):\]|\(\?P</g,
     (whole: string, property?: string, category?: string, escaped?: string, name?: string) => {
       if (property !== undefined) return `\\${property}{${category}}`;
-      if (name !== undefined) return CLASSES[name] ?? whole;
+      if (name !== undefined) return POSIX_CLASSES[name] ?? whole;
       if (escaped === undefined) return '(?<';
       if (escaped === 'A') return '(?<![^])';
       if (escaped === 'z') return '(?![^])';
@@ -54,9 +54,9 @@ function compile(text: string, flags = ''): RegExp {
 }
 
 const sandbox = createContext({});
-const replacing = new Script('text.replace(pattern, by)');
-const finding = new Script('text.match(pattern)');
-const testing = new Script('texts.map((text) => pattern.test(text))');
+const replaceScript = new Script('text.replace(pattern, by)');
+const matchScript = new Script('text.match(pattern)');
+const testScript = new Script('texts.map((text) => pattern.test(text))');
 
 function run<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T {
   Object.assign(sandbox, values);
@@ -71,29 +71,29 @@ function run<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T
 
 /** Returns the first match. */
 export function findPattern(pattern: string, text: string): string | undefined {
-  return run<string[] | null>(finding, { text, pattern: compile(pattern) })?.[0];
+  return run<string[] | null>(matchScript, { text, pattern: compile(pattern) })?.[0];
 }
 
 /** Tests the pattern, unanchored, against each string. The timeout covers the whole batch. */
 export function testPattern(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
   const compiled = compile(pattern);
-  return texts.length === 0 ? [] : run<boolean[]>(testing, { texts, pattern: compiled }, timeoutMs);
+  return texts.length === 0 ? [] : run<boolean[]>(testScript, { texts, pattern: compiled }, timeoutMs);
 }
 
 /**
  * Replaces all matches. `replacement` refers to groups as in Go: `$1`, `${1}` or `${name}`. `$$` is a literal dollar
  * sign.
  */
-export function replacePattern(pattern: string, text: string, by: string): string {
+export function replacePattern(pattern: string, text: string, replacement: string): string {
   const expand = (...found: (string | undefined | object)[]): string => {
     const named = typeof found.at(-1) === 'object' ? (found.pop() as Readonly<Record<string, string | undefined>>) : {};
     // The last two arguments are the match offset and the input string.
     const groups = found.slice(0, -2) as (string | undefined)[];
-    return by.replace(/\$(?:\{(\w+)\}|(\w+)|\$)/g, (_whole, braced?: string, plain?: string) => {
+    return replacement.replace(/\$(?:\{(\w+)\}|(\w+)|\$)/g, (_whole, braced?: string, plain?: string) => {
       const group = braced ?? plain;
       if (group === undefined) return '$';
       return (/^\d+$/.test(group) ? groups[Number(group)] : named[group]) ?? '';
     });
   };
-  return run(replacing, { text, pattern: compile(pattern, 'g'), by: expand });
+  return run(replaceScript, { text, pattern: compile(pattern, 'g'), by: expand });
 }

@@ -13,26 +13,26 @@ const ESCAPES: Readonly<Record<number, string>> = {
   92: '\\\\',
 };
 
-function hex(value: number, digits: number): string {
+function toHex(value: number, digits: number): string {
   return value.toString(16).padStart(digits, '0');
 }
 
-function escaped(code: number, quote: string, asciiOnly: boolean): ByteString {
+function escapeRune(code: number, quote: string, asciiOnly: boolean): ByteString {
   if (code === quote.charCodeAt(0)) return `\\${quote}`;
   const known = ESCAPES[code];
   if (known !== undefined) return known;
   if (code < 0x7f ? code >= 0x20 : !asciiOnly && isPrintable(code)) return encodeRune(code);
-  if (code < 0x20 || code === 0x7f) return `\\x${hex(code, 2)}`;
-  return code < 0x10000 ? `\\u${hex(code, 4)}` : `\\U${hex(code, 8)}`;
+  if (code < 0x20 || code === 0x7f) return `\\x${toHex(code, 2)}`;
+  return code < 0x10000 ? `\\u${toHex(code, 4)}` : `\\U${toHex(code, 8)}`;
 }
 
 /** Wraps a string in double quotes. Invalid UTF-8 bytes become escapes such as `\xff`. */
 export function quoteString(text: ByteString, asciiOnly = false): ByteString {
   let out = '"';
-  for (let at = 0; at < text.length; ) {
-    const rune = runeAt(text, at);
-    out += isInvalid(rune) ? `\\x${hex(text.charCodeAt(at), 2)}` : escaped(rune.code, '"', asciiOnly);
-    at += rune.width;
+  for (let offset = 0; offset < text.length; ) {
+    const rune = runeAt(text, offset);
+    out += isInvalid(rune) ? `\\x${toHex(text.charCodeAt(offset), 2)}` : escapeRune(rune.code, '"', asciiOnly);
+    offset += rune.width;
   }
   return `${out}"`;
 }
@@ -40,16 +40,16 @@ export function quoteString(text: ByteString, asciiOnly = false): ByteString {
 /** Wraps a character in single quotes. An invalid code point becomes U+FFFD. */
 export function quoteRune(code: number, asciiOnly = false): ByteString {
   const valid = code >= 0 && code <= RUNE_MAX && (code < 0xd800 || code > 0xdfff);
-  return `'${escaped(valid ? code : RUNE_ERROR, "'", asciiOnly)}'`;
+  return `'${escapeRune(valid ? code : RUNE_ERROR, "'", asciiOnly)}'`;
 }
 
 /** Returns whether the text can be written as a raw string. */
 export function canBackquote(text: ByteString): boolean {
-  for (let at = 0; at < text.length; ) {
-    const rune = runeAt(text, at);
+  for (let offset = 0; offset < text.length; ) {
+    const rune = runeAt(text, offset);
     if (isInvalid(rune) || rune.code === 0xfeff || rune.code === 0x60 || rune.code === 0x7f) return false;
     if (rune.code < 0x20 && rune.code !== 9) return false;
-    at += rune.width;
+    offset += rune.width;
   }
   return true;
 }

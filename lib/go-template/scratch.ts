@@ -7,26 +7,31 @@ import { GoList, GoMap, GoStruct, type GoValue } from './values.ts';
 
 type Values = Map<ByteString, GoValue>;
 
-function mapAt(values: Values, key: GoValue): Values {
+function getMapEntries(values: Values, key: GoValue): Values {
   const found = values.get(key as ByteString) ?? new GoMap(new Map());
   if (!(found instanceof GoMap)) throw new GoCallError('the scratch value is not a map');
   return found.entries as Values;
 }
 
 /** With `keepExisting`, does not overwrite an existing value. */
-function set(values: Values, key: GoValue, value: GoValue, keepsOld = false): string {
-  if (!keepsOld || !values.has(key as ByteString)) values.set(key as ByteString, value);
+function set(values: Values, key: GoValue, value: GoValue, keepExisting = false): string {
+  if (!keepExisting || !values.has(key as ByteString)) values.set(key as ByteString, value);
   return '';
 }
 
 /** Copies the map before adding a list or map, so that it can never contain itself. */
-function setInMap(values: Values, [key, name, value]: readonly GoValue[], budget: Budget, keepsOld = false): string {
-  const entries = mapAt(values, key);
+function setInMap(
+  values: Values,
+  [key, name, value]: readonly GoValue[],
+  budget: Budget,
+  keepExisting = false,
+): string {
+  const entries = getMapEntries(values, key);
   const isShared = typeof value === 'object' && value !== null && !(value instanceof GoStruct);
   if (isShared) budget.spend(entries.size);
-  const own = isShared ? new Map(entries) : entries;
-  set(own, name, value, keepsOld);
-  return set(values, key, new GoMap(own));
+  const target = isShared ? new Map(entries) : entries;
+  set(target, name, value, keepExisting);
+  return set(values, key, new GoMap(target));
 }
 
 type Method = readonly [Parameter[], (values: Values, args: readonly GoValue[], budget: Budget) => GoValue];
@@ -41,8 +46,8 @@ const METHODS: Readonly<Record<string, Method>> = {
   MapValues: [
     ['string'],
     (values, [key], budget) => {
-      const map = new GoMap(mapAt(values, key));
-      budget.items(map.entries.size);
+      const map = new GoMap(getMapEntries(values, key));
+      budget.chargeItems(map.entries.size);
       return new GoList(
         '[]interface {}',
         map.sortedKeys().map((name) => map.entries.get(name)),
@@ -58,7 +63,7 @@ export class Scratch extends GoStruct {
     super('*template.Scratch', new Map());
   }
 
-  method(name: ByteString): GoFunction | undefined {
+  findMethod(name: ByteString): GoFunction | undefined {
     if (!Object.hasOwn(METHODS, name)) return undefined;
     const [parameters, run] = METHODS[name]!;
     return { parameters, run: (args, { budget }) => run(this.#values, args, budget) };
@@ -66,13 +71,13 @@ export class Scratch extends GoStruct {
 }
 
 /** Keyed by budget, because each budget lives for exactly one render. */
-const byRender = new WeakMap<Budget, Scratch>();
+const scratchByRender = new WeakMap<Budget, Scratch>();
 
 export const scratch: GoFunction = {
   parameters: [],
   run: (_args, { budget }) => {
-    const found = byRender.get(budget) ?? new Scratch();
-    byRender.set(budget, found);
+    const found = scratchByRender.get(budget) ?? new Scratch();
+    scratchByRender.set(budget, found);
     return found;
   },
 };

@@ -17,19 +17,19 @@ import {
   toServiceQuery,
   toTaggedQuery,
 } from './services.ts';
-import { GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
+import { GoList, GoMap, GoStruct, type GoValue, getTypeName } from './values.ts';
 
 /** The only datacenter in Roster's Consul API. */
 const DATACENTER = 'dc1';
 /** Steps charged for converting one instance. */
 const INSTANCE_STEPS = 8;
 
-function sourceOf({ services }: RenderContext): ServiceSource {
+function requireServiceSource({ services }: RenderContext): ServiceSource {
   if (services === undefined) throw new GoCallError('services are not available here');
   return services;
 }
 
-function expectLocal(datacenter: string | undefined): void {
+function assertLocalDatacenter(datacenter: string | undefined): void {
   if (datacenter !== undefined && datacenter !== DATACENTER) {
     throw new GoCallError(`other datacenters are not supported; remove the @ suffix or use @${DATACENTER}`);
   }
@@ -44,11 +44,12 @@ function parseQuery(source: ServiceSource, [first, ...others]: readonly GoValue[
   if (first instanceof GoStruct && first.text !== undefined) {
     return toServiceQuery(byteStringToText(first.text), filters, defaultState);
   }
-  if (typeof first !== 'string') throw new GoCallError(`expected a name, but the value is of type ${typeName(first)}`);
+  if (typeof first !== 'string')
+    throw new GoCallError(`expected a name, but the value is of type ${getTypeName(first)}`);
   const [, path, datacenter, states = ''] =
     /^([^@~|?]*)(?:@([^~|?]*))?(?:~[^|?]*)?(?:\|(.*))?$/s.exec(byteStringToText(first)) ?? [];
   if (path === undefined) throw new GoCallError('namespaces, partitions and peers are not supported');
-  expectLocal(datacenter);
+  assertLocalDatacenter(datacenter);
   return toTaggedQuery(source, path, [...filters, ['state', states]], defaultState);
 }
 
@@ -129,7 +130,7 @@ function defineService(
     parameters: ['any'],
     variadic: 'string',
     run: (args, context) => {
-      const source = sourceOf(context);
+      const source = requireServiceSource(context);
       const instances = arrange(source.instances(parseQuery(source, args, defaultState)));
       context.budget.spend(instances.length * INSTANCE_STEPS);
       return new GoList('[]interface {}', instances.map(toStruct));
@@ -143,7 +144,7 @@ function defineService(
  */
 export const consulService = defineService('passing', (all) =>
   all
-    .map((each) => ({ ...each, id: each.consul?.id ?? each.id }))
+    .map((instance) => ({ ...instance, id: instance.consul?.id ?? instance.id }))
     .sort((a, b) => compareText(a.node, b.node) || compareText(a.id, b.id)),
 );
 
@@ -153,9 +154,9 @@ export const serviceFunctions: Readonly<Record<string, GoFunction>> = {
     parameters: [],
     variadic: 'string',
     run: ([query = ''], context) => {
-      if (query !== '') expectLocal((query as ByteString).replace(/^@/, ''));
-      const summaries = sourceOf(context).summaries();
-      context.budget.items(summaries.length);
+      if (query !== '') assertLocalDatacenter((query as ByteString).replace(/^@/, ''));
+      const summaries = requireServiceSource(context).summaries();
+      context.budget.chargeItems(summaries.length);
       const items = summaries.map(({ name, tags, detailsError }) => {
         const fields = { Name: textToByteString(name), Tags: toTags(tags) };
         return new GoStruct('*dependency.CatalogSnippet', toFields(fields, detailsError), fields.Name);

@@ -60,8 +60,8 @@ const STATE_ALIASES = new Map([
 
 /** Splits at the first `=`. Returns undefined if there is none. */
 export function splitAssignment(text: string): ServiceFilter | undefined {
-  const at = text.indexOf('=');
-  return at === -1 ? undefined : [text.slice(0, at), text.slice(at + 1)];
+  const index = text.indexOf('=');
+  return index === -1 ? undefined : [text.slice(0, index), text.slice(index + 1)];
 }
 
 /** Throws on an unknown filter or state, because a typo would otherwise produce an empty list. */

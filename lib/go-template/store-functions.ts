@@ -5,7 +5,7 @@ import { BadPatternError } from '../text/glob.ts';
 import { basePath, cleanPath } from '../text/go-path.ts';
 import { GoCallError } from './errors.ts';
 import type { GoFunction, KeySource, RenderContext } from './function.ts';
-import { GoList, keyPair } from './values.ts';
+import { createKvPair, GoList } from './values.ts';
 
 /** Returns the value of a key. Keys are absolute, so a name without a leading slash has no value. */
 export function readValue(key: ByteString, { keys, budget }: RenderContext): ByteString | undefined {
@@ -15,43 +15,43 @@ export function readValue(key: ByteString, { keys, budget }: RenderContext): Byt
   return value === undefined ? undefined : textToByteString(value);
 }
 
-export function missingKey(key: ByteString): GoCallError {
+export function missingKeyError(key: ByteString): GoCallError {
   return new GoCallError(`key does not exist: ${byteStringToText(key)}`);
 }
 
-function pairs(pattern: ByteString, { keys, budget }: RenderContext): { key: ByteString; value: ByteString }[] {
+function globPairs(pattern: ByteString, { keys, budget }: RenderContext): { key: ByteString; value: ByteString }[] {
   let found: ReturnType<KeySource['glob']>;
-  const before = keys.visited;
+  const visitedBefore = keys.visited;
   try {
     found = keys.glob(byteStringToText(pattern));
   } catch (error) {
     throw error instanceof BadPatternError ? new GoCallError(error.message) : error;
   }
-  budget.spend(keys.visited - before);
+  budget.spend(keys.visited - visitedBefore);
   return found.map(({ key, value }) => ({ key: textToByteString(key), value: textToByteString(value) }));
 }
 
-function names(list: readonly string[], { budget }: RenderContext): GoList {
+function toNameList(list: readonly string[], { budget }: RenderContext): GoList {
   budget.spend(list.length);
   return new GoList('[]string', list.map(textToByteString));
 }
 
 function list(path: ByteString, context: RenderContext): GoList {
-  if (!path.startsWith('/')) return names([], context);
+  if (!path.startsWith('/')) return toNameList([], context);
   const clean = cleanPath(path);
   // At the root, confd lists keys but not directories.
   if (clean === '/')
-    return names(
+    return toNameList(
       context.keys.glob('/*').map(({ key }) => basePath(key)),
       context,
     );
-  return names(context.keys.list(byteStringToText(clean), !path.endsWith('/')), context);
+  return toNameList(context.keys.list(byteStringToText(clean), !path.endsWith('/')), context);
 }
 
 function listDirectories(path: ByteString, context: RenderContext): GoList {
   const clean = cleanPath(path);
-  if (!path.startsWith('/') || clean === '/') return names([], context);
-  return names(context.keys.listDirectories(byteStringToText(clean)), context);
+  if (!path.startsWith('/') || clean === '/') return toNameList([], context);
+  return toNameList(context.keys.listDirectories(byteStringToText(clean)), context);
 }
 
 export const storeFunctions: Readonly<Record<string, GoFunction>> = {
@@ -63,8 +63,8 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
     parameters: ['string'],
     run: ([key], context) => {
       const value = readValue(key as ByteString, context);
-      if (value === undefined) throw missingKey(key as ByteString);
-      return keyPair(key as ByteString, value);
+      if (value === undefined) throw missingKeyError(key as ByteString);
+      return createKvPair(key as ByteString, value);
     },
   },
   getv: {
@@ -72,7 +72,7 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
     variadic: 'string',
     run: ([key, fallback], context) => {
       const value = readValue(key as ByteString, context) ?? fallback;
-      if (value === undefined) throw missingKey(key as ByteString);
+      if (value === undefined) throw missingKeyError(key as ByteString);
       return value;
     },
   },
@@ -81,7 +81,7 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
     run: ([pattern], context) =>
       new GoList(
         'memkv.KVPairs',
-        pairs(pattern as ByteString, context).map(({ key, value }) => keyPair(key, value)),
+        globPairs(pattern as ByteString, context).map(({ key, value }) => createKvPair(key, value)),
       ),
   },
   getvs: {
@@ -89,7 +89,7 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
     run: ([pattern], context) =>
       new GoList(
         '[]string',
-        pairs(pattern as ByteString, context)
+        globPairs(pattern as ByteString, context)
           .map(({ value }) => value)
           .sort(),
       ),

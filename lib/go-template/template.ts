@@ -13,9 +13,9 @@ import { type ExecutableTemplate, Executor } from './executor.ts';
 import type { RenderContext } from './function.ts';
 import { INCLUDE_DEPTH_MAX } from './include.ts';
 import { parseTemplates } from './parser.ts';
-import { type GoValue, keyPair } from './values.ts';
+import { createKvPair, type GoValue } from './values.ts';
 
-function missingFunction(name: string): string | undefined {
+function describeMissingFunction(name: string): string | undefined {
   if (isFunction(name)) return undefined;
   return decryptingFunctions.has(name) ? ': PGP-encrypted values are not supported; store them as plain text' : '';
 }
@@ -34,11 +34,11 @@ export class GoTemplate {
   constructor(file: string, source: ByteString, includes: Includes = new Map()) {
     const name = textToByteString(basename(file));
     const called = new Set<string>();
-    const noteCall = (each: string): string | undefined => {
-      called.add(each);
-      return missingFunction(each);
+    const recordCall = (functionName: string): string | undefined => {
+      called.add(functionName);
+      return describeMissingFunction(functionName);
     };
-    const templates = parseTemplates(source, { file, name, missingFunction: noteCall });
+    const templates = parseTemplates(source, { file, name, missingFunction: recordCall });
     this.#template = { file, name, source, templates, functions: chooseFunctions(file, called) };
     this.#includes = includes;
   }
@@ -46,7 +46,7 @@ export class GoTemplate {
   /** Returns the output. Throws {@link GoTemplateError} with the position and the expression that failed. */
   render(context: Omit<RenderContext, 'budget' | 'include'>): ByteString {
     const { item } = context;
-    const dot = item && keyPair(textToByteString(item.key), textToByteString(item.value));
+    const dot = item && createKvPair(textToByteString(item.key), textToByteString(item.value));
     return this.#run({ ...context, budget: new Budget() }, dot, 0);
   }
 

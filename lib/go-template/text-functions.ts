@@ -6,22 +6,22 @@ import { basePath, dirPath } from '../text/go-path.ts';
 import { runeCount, splitRunes, toLower, toUpper } from '../text/runes.ts';
 import { type Budget, ITEMS_MAX } from './budget.ts';
 import { GoCallError } from './errors.ts';
-import { type GoFunction, type Parameter, textFunction } from './function.ts';
+import { defineStringFunction, type GoFunction, type Parameter } from './function.ts';
 import { INT_MAX, INT_MIN } from './literals.ts';
 import { GoList, type GoStruct, type GoValue } from './values.ts';
 
 /** Splits text at a separator, or into characters if the separator is empty. */
-function pieces(text: ByteString, separator: ByteString, budget: Budget): ByteString[] {
-  if (separator === '') budget.items(runeCount(text));
+function splitString(text: ByteString, separator: ByteString, budget: Budget): ByteString[] {
+  if (separator === '') budget.chargeItems(runeCount(text));
   const found = separator === '' ? splitRunes(text) : text.split(separator, ITEMS_MAX + 1);
-  budget.items(found.length);
+  budget.chargeItems(found.length);
   return found;
 }
 
 function join(list: GoList, separator: ByteString, budget: Budget): ByteString {
   const items = list.toArray() as ByteString[];
   budget.spend(items.length);
-  budget.make(items.reduce((length, item) => length + item.length + separator.length, 0));
+  budget.chargeString(items.reduce((length, item) => length + item.length + separator.length, 0));
   return items.join(separator);
 }
 
@@ -29,17 +29,23 @@ function join(list: GoList, separator: ByteString, budget: Budget): ByteString {
  * Go's strings.Replace: replaces at most `count` times, or everywhere if `count` is negative. An empty `old` matches
  * before every character and at the end.
  */
-function replace(text: ByteString, old: ByteString, by: ByteString, count: bigint, budget: Budget): ByteString {
-  const parts = pieces(text, old, budget);
+function replace(
+  text: ByteString,
+  old: ByteString,
+  replacement: ByteString,
+  count: bigint,
+  budget: Budget,
+): ByteString {
+  const parts = splitString(text, old, budget);
   if (old === '') {
     parts.unshift('');
     parts.push('');
   }
-  const places = parts.length - 1;
-  const times = count < 0n || count > BigInt(places) ? places : Number(count);
-  budget.make(text.length + times * by.length);
+  const matchCount = parts.length - 1;
+  const times = count < 0n || count > BigInt(matchCount) ? matchCount : Number(count);
+  budget.chargeString(text.length + times * replacement.length);
   return (
-    parts.slice(0, times + 1).join(by) +
+    parts.slice(0, times + 1).join(replacement) +
     parts
       .slice(times + 1)
       .map((part) => old + part)
@@ -93,57 +99,62 @@ function reverse(value: GoValue, budget: Budget): GoValue {
 /** Steps charged per item for sorting. */
 const SORT_STEPS = 4;
 
-function sorter(type: Parameter & ('[]string' | '[]memkv.KVPair'), length: (item: GoValue) => number): GoFunction {
+function defineSorter(
+  type: Parameter & ('[]string' | '[]memkv.KVPair'),
+  length: (item: GoValue) => number,
+): GoFunction {
   return {
     parameters: [type],
     run: ([value], { budget }) => {
       const list = value as GoList;
       budget.spend(list.length * SORT_STEPS);
       rearrange(list, (items) => items.sort((a, b) => length(a) - length(b)));
-      return list.as(type);
+      return list.withType(type);
     },
   };
 }
 
-function letterFunction(run: (text: ByteString) => ByteString): GoFunction {
+function defineCaseFunction(run: (text: ByteString) => ByteString): GoFunction {
   return {
     parameters: ['string'],
     run: ([text], { budget }) => {
-      budget.letters(text as ByteString);
+      budget.chargeRunes(text as ByteString);
       return run(text as ByteString);
     },
   };
 }
 
 export const textFunctions: Readonly<Record<string, GoFunction>> = {
-  base: textFunction(1, basePath),
-  dir: textFunction(1, dirPath),
+  base: defineStringFunction(1, basePath),
+  dir: defineStringFunction(1, dirPath),
   split: {
     parameters: ['string', 'string'],
     run: ([text, separator], { budget }) =>
-      new GoList('[]string', pieces(text as ByteString, separator as ByteString, budget)),
+      new GoList('[]string', splitString(text as ByteString, separator as ByteString, budget)),
   },
   join: {
     parameters: ['[]string', 'string'],
     run: ([list, separator], { budget }) => join(list as GoList, separator as ByteString, budget),
   },
-  toUpper: letterFunction(toUpper),
-  toLower: letterFunction(toLower),
-  contains: textFunction(2, (text, part) => text.includes(part)),
-  hasPrefix: textFunction(2, (text, part) => text.startsWith(part)),
-  hasSuffix: textFunction(2, (text, part) => text.endsWith(part)),
-  trimSuffix: textFunction(2, (text, end) => (end !== '' && text.endsWith(end) ? text.slice(0, -end.length) : text)),
+  toUpper: defineCaseFunction(toUpper),
+  toLower: defineCaseFunction(toLower),
+  contains: defineStringFunction(2, (text, part) => text.includes(part)),
+  hasPrefix: defineStringFunction(2, (text, part) => text.startsWith(part)),
+  hasSuffix: defineStringFunction(2, (text, part) => text.endsWith(part)),
+  trimSuffix: defineStringFunction(2, (text, end) =>
+    end !== '' && text.endsWith(end) ? text.slice(0, -end.length) : text,
+  ),
   replace: {
     parameters: ['string', 'string', 'string', 'int'],
-    run: ([text, old, by, count], { budget }) =>
-      replace(text as ByteString, old as ByteString, by as ByteString, count as bigint, budget),
+    run: ([text, old, replacement, count], { budget }) =>
+      replace(text as ByteString, old as ByteString, replacement as ByteString, count as bigint, budget),
   },
-  base64Encode: textFunction(1, (text) => Buffer.from(text, 'latin1').toString('base64')),
-  base64Decode: textFunction(1, decodeBase64),
-  parseBool: textFunction(1, parseBool),
-  atoi: textFunction(1, atoi),
-  hashToIPv4: textFunction(1, hashToIpv4),
+  base64Encode: defineStringFunction(1, (text) => Buffer.from(text, 'latin1').toString('base64')),
+  base64Decode: defineStringFunction(1, decodeBase64),
+  parseBool: defineStringFunction(1, parseBool),
+  atoi: defineStringFunction(1, atoi),
+  hashToIPv4: defineStringFunction(1, hashToIpv4),
   reverse: { parameters: ['any'], run: ([value], { budget }) => reverse(value, budget) },
-  sortByLength: sorter('[]string', (item) => (item as ByteString).length),
-  sortKVByLength: sorter('[]memkv.KVPair', (item) => ((item as GoStruct).fields.get('Key') as ByteString).length),
+  sortByLength: defineSorter('[]string', (item) => (item as ByteString).length),
+  sortKVByLength: defineSorter('[]memkv.KVPair', (item) => ((item as GoStruct).fields.get('Key') as ByteString).length),
 };

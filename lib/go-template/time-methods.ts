@@ -5,11 +5,11 @@ import type { GoMethod } from './function.ts';
 import { DAYS, GoTime, MONTHS } from './time.ts';
 import { GoInteger, type GoValue } from './values.ts';
 
-function field(read: (wall: Date) => number): GoMethod<GoTime> {
-  return { parameters: [], run: (time) => time.wallField(read) };
+function defineFieldGetter(read: (wall: Date) => number): GoMethod<GoTime> {
+  return { parameters: [], run: (time) => time.readWallClockField(read) };
 }
 
-function since(unitsPerMs: number): GoMethod<GoTime> {
+function defineUnixGetter(unitsPerMs: number): GoMethod<GoTime> {
   return {
     parameters: [],
     run: (time) => new GoInteger('int64', BigInt(Math.floor(time.date.getTime() * unitsPerMs))),
@@ -19,31 +19,31 @@ function since(unitsPerMs: number): GoMethod<GoTime> {
 export const timeMethods: Readonly<Record<string, GoMethod<GoTime>>> = {
   Format: { parameters: ['string'], run: (time, [layout]) => time.format(layout as ByteString) },
   String: { parameters: [], run: (time) => time.toText() },
-  Unix: since(0.001),
-  UnixMilli: since(1),
-  UnixMicro: since(1_000),
+  Unix: defineUnixGetter(0.001),
+  UnixMilli: defineUnixGetter(1),
+  UnixMicro: defineUnixGetter(1_000),
   UnixNano: { parameters: [], run: (time) => new GoInteger('int64', BigInt(time.date.getTime()) * 1_000_000n) },
-  Year: field((wall) => wall.getUTCFullYear()),
+  Year: defineFieldGetter((wall) => wall.getUTCFullYear()),
   Month: {
     parameters: [],
     run: (time) => {
-      const month = time.wallField((wall) => wall.getUTCMonth());
+      const month = time.readWallClockField((wall) => wall.getUTCMonth());
       return new GoInteger('time.Month', month + 1n, MONTHS[Number(month)]!);
     },
   },
-  Day: field((wall) => wall.getUTCDate()),
+  Day: defineFieldGetter((wall) => wall.getUTCDate()),
   Weekday: {
     parameters: [],
     run: (time) => {
-      const day = time.wallField((wall) => wall.getUTCDay());
+      const day = time.readWallClockField((wall) => wall.getUTCDay());
       return new GoInteger('time.Weekday', day, DAYS[Number(day)]!);
     },
   },
   YearDay: { parameters: [], run: (time) => BigInt(time.yearDay()) },
-  Hour: field((wall) => wall.getUTCHours()),
-  Minute: field((wall) => wall.getUTCMinutes()),
-  Second: field((wall) => wall.getUTCSeconds()),
-  Nanosecond: field((wall) => wall.getUTCMilliseconds() * 1_000_000),
+  Hour: defineFieldGetter((wall) => wall.getUTCHours()),
+  Minute: defineFieldGetter((wall) => wall.getUTCMinutes()),
+  Second: defineFieldGetter((wall) => wall.getUTCSeconds()),
+  Nanosecond: defineFieldGetter((wall) => wall.getUTCMilliseconds() * 1_000_000),
   UTC: { parameters: [], run: (time) => new GoTime(time.date, true) },
   Local: { parameters: [], run: (time) => new GoTime(time.date) },
   AddDate: {

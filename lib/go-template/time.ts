@@ -9,11 +9,11 @@ export const MONTHS = 'January February March April May June July August Septemb
 );
 export const DAYS = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.split(' ');
 /** Matches any layout element. Where one element is a prefix of another, the longer one comes first. */
-const LAYOUT =
+const LAYOUT_ELEMENT =
   /January|Jan(?![a-z])|Monday|Mon(?![a-z])|MST|002|0[1-6]|15|1|2006|2|__2|_2(?!006)|[345]|PM|pm|[-Z]07(?:0000|:00:00|00|:00)?|[.,](?:0+|9+)(?![0-9])/g;
 
 /** Returns the time zone abbreviation, such as CET, or '' if there is none. */
-function zoneName(date: Date): string {
+function getZoneAbbreviation(date: Date): string {
   for (const locale of ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA']) {
     const parts = new Intl.DateTimeFormat(locale, { timeZoneName: 'short' }).formatToParts(date);
     const name = parts.find((part) => part.type === 'timeZoneName')?.value;
@@ -22,17 +22,17 @@ function zoneName(date: Date): string {
   return '';
 }
 
-function two(value: number): string {
+function padTwoDigits(value: number): string {
   return String(value).padStart(2, '0');
 }
 
-function offsetText(minutes: number, element: string): string {
+function formatUtcOffset(minutes: number, element: string): string {
   if (minutes === 0 && element.startsWith('Z')) return 'Z';
   const colon = element.includes(':') ? ':' : '';
-  const hours = `${minutes < 0 ? '-' : '+'}${two(Math.trunc(Math.abs(minutes) / 60))}`;
+  const hours = `${minutes < 0 ? '-' : '+'}${padTwoDigits(Math.trunc(Math.abs(minutes) / 60))}`;
   if (element.length === 3) return hours;
   const seconds = element.length >= 7 ? `${colon}00` : '';
-  return `${hours}${colon}${two(Math.abs(minutes) % 60)}${seconds}`;
+  return `${hours}${colon}${padTwoDigits(Math.abs(minutes) % 60)}${seconds}`;
 }
 
 export class GoTime {
@@ -50,7 +50,7 @@ export class GoTime {
   }
 
   /** The wall-clock time, stored in a Date's UTC fields. */
-  get #wall(): Date {
+  get #wallClock(): Date {
     return new Date(this.date.getTime() + this.#offset * 60_000);
   }
 
@@ -59,58 +59,58 @@ export class GoTime {
   }
 
   format(layout: ByteString): ByteString {
-    const wall = this.#wall;
-    return layout.replace(LAYOUT, (element) => this.#element(element, wall));
+    const wall = this.#wallClock;
+    return layout.replace(LAYOUT_ELEMENT, (element) => this.#formatElement(element, wall));
   }
 
-  #element(element: string, wall: Date): string {
+  #formatElement(element: string, wall: Date): string {
     const hour = wall.getUTCHours();
-    const simple: Readonly<Record<string, () => string>> = {
+    const formatters: Readonly<Record<string, () => string>> = {
       January: () => MONTHS[wall.getUTCMonth()]!,
       Jan: () => MONTHS[wall.getUTCMonth()]!.slice(0, 3),
       '1': () => String(wall.getUTCMonth() + 1),
-      '01': () => two(wall.getUTCMonth() + 1),
+      '01': () => padTwoDigits(wall.getUTCMonth() + 1),
       Monday: () => DAYS[wall.getUTCDay()]!,
       Mon: () => DAYS[wall.getUTCDay()]!.slice(0, 3),
       '2': () => String(wall.getUTCDate()),
       _2: () => String(wall.getUTCDate()).padStart(2),
-      '02': () => two(wall.getUTCDate()),
+      '02': () => padTwoDigits(wall.getUTCDate()),
       '002': () => String(this.yearDay()).padStart(3, '0'),
       __2: () => String(this.yearDay()).padStart(3),
-      '15': () => two(hour),
+      '15': () => padTwoDigits(hour),
       '3': () => String(hour % 12 || 12),
-      '03': () => two(hour % 12 || 12),
+      '03': () => padTwoDigits(hour % 12 || 12),
       '4': () => String(wall.getUTCMinutes()),
-      '04': () => two(wall.getUTCMinutes()),
+      '04': () => padTwoDigits(wall.getUTCMinutes()),
       '5': () => String(wall.getUTCSeconds()),
-      '05': () => two(wall.getUTCSeconds()),
+      '05': () => padTwoDigits(wall.getUTCSeconds()),
       '2006': () => String(wall.getUTCFullYear()).padStart(4, '0'),
-      '06': () => two(wall.getUTCFullYear() % 100),
+      '06': () => padTwoDigits(wall.getUTCFullYear() % 100),
       PM: () => (hour < 12 ? 'AM' : 'PM'),
       pm: () => (hour < 12 ? 'am' : 'pm'),
-      MST: () => (this.utc ? 'UTC' : zoneName(this.date) || offsetText(this.#offset, '-07')),
+      MST: () => (this.utc ? 'UTC' : getZoneAbbreviation(this.date) || formatUtcOffset(this.#offset, '-07')),
     };
-    const found = simple[element];
+    const found = formatters[element];
     if (found !== undefined) return found();
-    if (/^[-Z]/.test(element)) return offsetText(this.#offset, element);
+    if (/^[-Z]/.test(element)) return formatUtcOffset(this.#offset, element);
     // Fractional seconds: `0` keeps trailing zeros and `9` drops them.
     const digits = `${String(wall.getUTCMilliseconds()).padStart(3, '0')}000000`.slice(0, element.length - 1);
-    const shown = element[1] === '9' ? digits.replace(/0+$/, '') : digits;
-    return shown === '' ? '' : element[0] + shown;
+    const fraction = element[1] === '9' ? digits.replace(/0+$/, '') : digits;
+    return fraction === '' ? '' : element[0] + fraction;
   }
 
   yearDay(): number {
-    const wall = this.#wall;
+    const wall = this.#wallClock;
     return Math.floor((wall.getTime() - Date.UTC(wall.getUTCFullYear(), 0, 1)) / 86_400_000) + 1;
   }
 
-  wallField(read: (wall: Date) => number): bigint {
-    return BigInt(read(this.#wall));
+  readWallClockField(read: (wall: Date) => number): bigint {
+    return BigInt(read(this.#wallClock));
   }
 
   /** Adds calendar years, months and days. */
   addDate(years: number, months: number, days: number): GoTime {
-    const later = new Date(this.#wall);
+    const later = new Date(this.#wallClock);
     later.setUTCFullYear(later.getUTCFullYear() + years, later.getUTCMonth() + months, later.getUTCDate() + days);
     return new GoTime(new Date(later.getTime() - this.#offset * 60_000), this.utc);
   }

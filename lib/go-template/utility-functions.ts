@@ -10,14 +10,14 @@ import { SPACE, toLower, toUpper } from '../text/runes.ts';
 import type { Budget } from './budget.ts';
 import { createMap } from './confd-functions.ts';
 import { GoCallError } from './errors.ts';
-import { type GoFunction, textFunction } from './function.ts';
-import { interfaceAddress } from './interface-address.ts';
+import { defineStringFunction, type GoFunction } from './function.ts';
+import { findInterfaceAddress } from './interface-address.ts';
 import { parseAnyJson, writeJson } from './json.ts';
 import { findPattern, PatternError, replacePattern } from './pattern.ts';
 import { print } from './printf.ts';
 import { quoteString } from './quote.ts';
-import { GoList, GoMap, GoStruct, type GoValue, isTrue, typeName } from './values.ts';
-import { wordFormats } from './word-quoting.ts';
+import { GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from './values.ts';
+import { quotingFunctions } from './word-quoting.ts';
 
 const SPACES = new RegExp(SPACE, 'g');
 
@@ -30,17 +30,17 @@ function isEmpty(value: GoValue): boolean {
 function asMap(value: GoValue): GoMap {
   if (value instanceof GoMap) return value;
   if (value === undefined || value === null) return new GoMap(new Map());
-  throw new GoCallError(`expected a map, but the value is of type ${typeName(value)}`);
+  throw new GoCallError(`expected a map, but the value is of type ${getTypeName(value)}`);
 }
 
 function asList(value: GoValue): readonly GoValue[] {
   if (value instanceof GoList) return value.toArray();
   if (value === undefined || value === null) return [];
-  throw new GoCallError(`expected a list, but the value is of type ${typeName(value)}`);
+  throw new GoCallError(`expected a list, but the value is of type ${getTypeName(value)}`);
 }
 
-function anyList(items: GoValue[], budget: Budget): GoList {
-  budget.items(items.length);
+function createList(items: GoValue[], budget: Budget): GoList {
+  budget.chargeItems(items.length);
   return new GoList('[]interface {}', items);
 }
 
@@ -51,38 +51,38 @@ function choose(yes: GoValue, no: GoValue, condition: GoValue): GoValue {
 
 function repeat(count: bigint, text: ByteString, budget: Budget): ByteString {
   const times = Math.max(0, Number(count));
-  budget.make(times * text.length);
+  budget.chargeString(times * text.length);
   return text.repeat(text === '' ? 0 : times);
 }
 
 function indent(count: bigint, text: ByteString, budget: Budget): ByteString {
   if (text === '') return '';
   const columns = Math.max(0, Number(count));
-  budget.make(text.length + columns * text.split('\n').length);
+  budget.chargeString(text.length + columns * text.split('\n').length);
   const space = ' '.repeat(columns);
   return space + text.replaceAll('\n', `\n${space}`);
 }
 
 /** Splits text at `_`, `-`, spaces and the start of each capitalized word, so `HTTPServer` yields two words. */
-function words(text: ByteString): ByteString[] {
+function splitWords(text: ByteString): ByteString[] {
   return byteStringToText(text)
     .split(/[-_ ]+|(?<=[^-_ ])(?=\p{Lu}\p{Ll})|(?<=[^-_ \p{Lu}])(?=\p{Lu})/u)
     .filter((word) => word !== '')
     .map((word) => toLower(textToByteString(word)));
 }
 
-function camelCase(text: ByteString): ByteString {
-  const capital = (word: string) => {
+function toCamelCase(text: ByteString): ByteString {
+  const capitalize = (word: string) => {
     const [first = ''] = byteStringToText(word);
     const head = textToByteString(first);
     return toUpper(head) + word.slice(head.length);
   };
-  return words(text)
-    .map((word, index) => (index === 0 ? word : capital(word)))
+  return splitWords(text)
+    .map((word, index) => (index === 0 ? word : capitalize(word)))
     .join('');
 }
 
-function wordFunction(run: (text: ByteString) => ByteString): GoFunction {
+function definePerByteFunction(run: (text: ByteString) => ByteString): GoFunction {
   return {
     parameters: ['string'],
     run: ([text], { budget }) => {
@@ -93,14 +93,14 @@ function wordFunction(run: (text: ByteString) => ByteString): GoFunction {
 }
 
 /** Defines a regular expression function. Its CPU time is charged to the budget. */
-function patternFunction(count: number, run: (...texts: string[]) => string | boolean): GoFunction {
+function defineRegexFunction(count: number, run: (...texts: string[]) => string | boolean): GoFunction {
   return {
     parameters: Array.from({ length: count }, () => 'string' as const),
     run: (args, { budget }) => {
       try {
-        const result = budget.timed(() => run(...args.map((text) => byteStringToText(text as ByteString))));
+        const result = budget.chargeCpuTime(() => run(...args.map((text) => byteStringToText(text as ByteString))));
         if (typeof result === 'boolean') return result;
-        budget.make(result.length);
+        budget.chargeString(result.length);
         return textToByteString(result);
       } catch (error) {
         throw error instanceof PatternError ? new GoCallError(error.message) : error;
@@ -110,23 +110,23 @@ function patternFunction(count: number, run: (...texts: string[]) => string | bo
 }
 
 /** Defines a function that formats a string, number or boolean as a single token. */
-function formatFunction(run: (text: ByteString) => ByteString): GoFunction {
+function defineQuotingFunction(run: (text: ByteString) => ByteString): GoFunction {
   return {
     parameters: ['any'],
     run: ([value], { budget }) => {
       if (value === undefined || value === null || !/^(?:string|bigint|number|boolean)$/.test(typeof value)) {
-        throw new GoCallError(`expected a string, but the value is of type ${typeName(value)}`);
+        throw new GoCallError(`expected a string, but the value is of type ${getTypeName(value)}`);
       }
       const text = print([value], budget);
       budget.spend(text.length);
-      budget.make(text.length * 2);
+      budget.chargeString(text.length * 2);
       return run(text);
     },
   };
 }
 
 export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
-  ...Object.fromEntries(Object.entries(wordFormats).map(([name, run]) => [name, formatFunction(run)])),
+  ...Object.fromEntries(Object.entries(quotingFunctions).map(([name, run]) => [name, defineQuotingFunction(run)])),
 
   default: { parameters: ['any', 'any'], run: ([fallback, value]) => (isEmpty(value) ? fallback : value) },
   ternary: { parameters: ['any', 'any', 'any'], run: ([yes, no, condition]) => choose(yes, no, condition) },
@@ -145,31 +145,33 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
     parameters: ['int', 'string'],
     run: ([count, text], { budget }) => `\n${indent(count as bigint, text as ByteString, budget)}`,
   },
-  quote: wordFunction(quoteString),
-  squote: textFunction(1, (text) => `'${text.replaceAll("'", "''")}'`),
+  quote: definePerByteFunction(quoteString),
+  squote: defineStringFunction(1, (text) => `'${text.replaceAll("'", "''")}'`),
 
-  regexMatch: patternFunction(2, (pattern, text) => findPattern(pattern!, text!) !== undefined),
-  regexFind: patternFunction(2, (pattern, text) => findPattern(pattern!, text!) ?? ''),
-  regexReplaceAll: patternFunction(3, (pattern, text, by) => replacePattern(pattern!, text!, by!)),
+  regexMatch: defineRegexFunction(2, (pattern, text) => findPattern(pattern!, text!) !== undefined),
+  regexFind: defineRegexFunction(2, (pattern, text) => findPattern(pattern!, text!) ?? ''),
+  regexReplaceAll: defineRegexFunction(3, (pattern, text, replacement) =>
+    replacePattern(pattern!, text!, replacement!),
+  ),
 
-  trimPrefix: textFunction(2, (text, start) => (text.startsWith(start) ? text.slice(start.length) : text)),
+  trimPrefix: defineStringFunction(2, (text, start) => (text.startsWith(start) ? text.slice(start.length) : text)),
   repeat: {
     parameters: ['int', 'string'],
     run: ([count, text], { budget }) => repeat(count as bigint, text as ByteString, budget),
   },
-  nospace: wordFunction((text) => textToByteString(byteStringToText(text).replace(SPACES, ''))),
-  snakecase: wordFunction((text) => words(text).join('_')),
-  kebabcase: wordFunction((text) => words(text).join('-')),
-  camelcase: wordFunction(camelCase),
+  nospace: definePerByteFunction((text) => textToByteString(byteStringToText(text).replace(SPACES, ''))),
+  snakecase: definePerByteFunction((text) => splitWords(text).join('_')),
+  kebabcase: definePerByteFunction((text) => splitWords(text).join('-')),
+  camelcase: definePerByteFunction(toCamelCase),
 
   dict: { parameters: [], variadic: 'any', run: createMap },
-  list: { parameters: [], variadic: 'any', run: (values, { budget }) => anyList([...values], budget) },
+  list: { parameters: [], variadic: 'any', run: (values, { budget }) => createList([...values], budget) },
   hasKey: { parameters: ['any', 'string'], run: ([map, key]) => asMap(map).entries.has(key as ByteString) },
   keys: {
     parameters: ['any'],
     run: ([map], { budget }) => {
       const names = asMap(map).sortedKeys();
-      budget.items(names.length);
+      budget.chargeItems(names.length);
       return new GoList('[]string', names);
     },
   },
@@ -177,7 +179,7 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
     parameters: ['any'],
     run: ([value], { budget }) => {
       const map = asMap(value);
-      return anyList(
+      return createList(
         map.sortedKeys().map((key) => map.entries.get(key)),
         budget,
       );
@@ -185,13 +187,13 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
   },
   append: {
     parameters: ['any', 'any'],
-    run: ([list, value], { budget }) => anyList([...asList(list), value], budget),
+    run: ([list, value], { budget }) => createList([...asList(list), value], budget),
   },
   pluck: {
     parameters: ['string'],
     variadic: 'any',
     run: ([key, ...maps], { budget }) =>
-      anyList(
+      createList(
         maps
           .map(asMap)
           .filter(({ entries }) => entries.has(key as ByteString))
@@ -200,8 +202,8 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
       ),
   },
 
-  sha256sum: textFunction(1, (text) => createHash('sha256').update(Buffer.from(text, 'latin1')).digest('hex')),
+  sha256sum: defineStringFunction(1, (text) => createHash('sha256').update(Buffer.from(text, 'latin1')).digest('hex')),
   hostname: { parameters: [], run: () => textToByteString(hostname()) },
-  lookupIfaceIPV4: textFunction(1, (device) => interfaceAddress(byteStringToText(device), 'IPv4')),
-  lookupIfaceIPV6: textFunction(1, (device) => interfaceAddress(byteStringToText(device), 'IPv6')),
+  lookupIfaceIPV4: defineStringFunction(1, (device) => findInterfaceAddress(byteStringToText(device), 'IPv4')),
+  lookupIfaceIPV6: defineStringFunction(1, (device) => findInterfaceAddress(byteStringToText(device), 'IPv6')),
 };

@@ -30,7 +30,7 @@ export class GoInteger {
     this.value = value;
     this.text = text;
   }
-  get unsigned(): boolean {
+  get isUnsigned(): boolean {
     return this.type.startsWith('uint');
   }
 }
@@ -81,7 +81,7 @@ export class GoList {
     return this.#items.slice(this.#start, this.#start + this.length);
   }
   /** Returns a list that shares the same items but has a different type. */
-  as(type: ListType): GoList {
+  withType(type: ListType): GoList {
     return new GoList(type, this.#items, this.#start, this.length);
   }
 }
@@ -122,7 +122,7 @@ export class GoStruct {
   }
 }
 
-export function keyPair(key: ByteString, value: ByteString): GoStruct {
+export function createKvPair(key: ByteString, value: ByteString): GoStruct {
   return new GoStruct(
     'memkv.KVPair',
     new Map([
@@ -133,7 +133,7 @@ export function keyPair(key: ByteString, value: ByteString): GoStruct {
 }
 
 /** Returns Go's name for the type of a value. */
-export function typeName(value: GoValue): string {
+export function getTypeName(value: GoValue): string {
   if (value === undefined || value === null) return 'interface {}';
   if (typeof value === 'string') return 'string';
   if (typeof value === 'bigint') return 'int';

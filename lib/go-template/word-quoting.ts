@@ -7,7 +7,7 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { GoCallError } from './errors.ts';
 
 /** Quoting rules for one file format. All formats use double quotes. */
-interface Syntax {
+interface QuotingSyntax {
   /** Matches strings that need no quoting. */
   readonly plain: RegExp;
   /** Escape sequences to use inside the quotes. */
@@ -17,9 +17,9 @@ interface Syntax {
 }
 
 const BACKSLASH_AND_QUOTE = { '\\': '\\\\', '"': '\\"' };
-const LINE_ENDS = { '\n': '\\n', '\r': '\\r' };
+const NEWLINE_ESCAPES = { '\n': '\\n', '\r': '\\r' };
 
-const syntaxes: Readonly<Record<string, Syntax>> = {
+const syntaxes: Readonly<Record<string, QuotingSyntax>> = {
   // systemd parses EnvironmentFile= lines this way too, but does not support the concatenated quotes that other tools
   // emit.
   shellQuote: {
@@ -28,22 +28,22 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
   },
   haproxyQuote: {
     plain: /^[^\0-\x20\x7f"'\\#$]+$/,
-    escapes: { ...BACKSLASH_AND_QUOTE, ...LINE_ENDS, $: '\\$' },
+    escapes: { ...BACKSLASH_AND_QUOTE, ...NEWLINE_ESCAPES, $: '\\$' },
   },
   nginxQuote: {
     plain: /^[^\0-\x20\x7f"'\\#$;{}]+$/,
-    escapes: { ...BACKSLASH_AND_QUOTE, ...LINE_ENDS },
+    escapes: { ...BACKSLASH_AND_QUOTE, ...NEWLINE_ESCAPES },
     dollarFault: 'the string contains a dollar sign, which nginx treats as a variable and cannot escape',
   },
   systemdQuote: {
     plain: /^[\w@+=:,./-]+$/,
-    escapes: { ...BACKSLASH_AND_QUOTE, ...LINE_ENDS, '%': '%%' },
+    escapes: { ...BACKSLASH_AND_QUOTE, ...NEWLINE_ESCAPES, '%': '%%' },
     dollarFault:
       'the string contains a dollar sign, whose meaning varies between systemd directives; use shellQuote and an EnvironmentFile= instead',
   },
 };
 
-function quoted(text: ByteString, { plain, escapes, dollarFault }: Syntax): ByteString {
+function quoteWord(text: ByteString, { plain, escapes, dollarFault }: QuotingSyntax): ByteString {
   if (text.includes('\0')) throw new GoCallError('the string contains a NUL byte, which cannot be quoted');
   if (dollarFault !== undefined && text.includes('$')) throw new GoCallError(dollarFault);
   if (plain.test(text)) return text;
@@ -54,7 +54,7 @@ function quoted(text: ByteString, { plain, escapes, dollarFault }: Syntax): Byte
  * Converts a string to a valid HAProxy server or backend name. A hash suffix distinguishes names that differ only in
  * disallowed characters.
  */
-function haproxyName(text: ByteString): ByteString {
+function toHaproxyName(text: ByteString): ByteString {
   if (text === '') throw new GoCallError('the name is empty');
   if (/^[\w:.-]+$/.test(text)) return text;
   const hash = createHash('sha256').update(Buffer.from(text, 'latin1')).digest('hex').slice(0, 8);
@@ -62,9 +62,9 @@ function haproxyName(text: ByteString): ByteString {
 }
 
 /** The quoting functions, keyed by name. They throw {@link GoCallError} if the format cannot represent the string. */
-export const wordFormats: Readonly<Record<string, (text: ByteString) => ByteString>> = {
+export const quotingFunctions: Readonly<Record<string, (text: ByteString) => ByteString>> = {
   ...Object.fromEntries(
-    Object.entries(syntaxes).map(([name, syntax]) => [name, (text: ByteString) => quoted(text, syntax)]),
+    Object.entries(syntaxes).map(([name, syntax]) => [name, (text: ByteString) => quoteWord(text, syntax)]),
   ),
-  haproxyName,
+  haproxyName: toHaproxyName,
 };

@@ -6,7 +6,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { messageOf } from './log.ts';
+import { toErrorMessage } from './log.ts';
 import { checkPem, type Pem } from './pem.ts';
 
 const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
@@ -35,7 +35,7 @@ const LABELS = { ca: 'the CA certificate', cert: 'the client certificate', key: 
 export function readTlsFiles(paths: TlsPaths, { labels = LABELS, check, onProblem }: TlsFileOptions = {}): Pem {
   const files = PEM_FIELDS.flatMap((field) => {
     const path = paths[field];
-    return path ? [{ field, read: fileReader(path, labels[field]) }] : [];
+    return path ? [{ field, read: createFileReader(path, labels[field]) }] : [];
   });
   if (files.length === 0) return {};
   const read = (): Pem => Object.fromEntries(files.map((file) => [file.field, file.read()]));
@@ -52,7 +52,7 @@ export function readTlsFiles(paths: TlsPaths, { labels = LABELS, check, onProble
 
 /** Returns a function that reads the password, without its final line break. Throws if the file is unusable now. */
 export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}): () => string {
-  const readBytes = fileReader(path, 'the password file');
+  const readBytes = createFileReader(path, 'the password file');
   const read = (): string => {
     const bytes = readBytes();
     try {
@@ -61,14 +61,14 @@ export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}
       if (password.includes('\n')) throw new Error('the file has more than one line');
       return password;
     } catch (error) {
-      throw unusable(`cannot use the password file ${path}`, error);
+      throw unusableFileError(`cannot use the password file ${path}`, error);
     }
   };
   return withFallback(read(), read, 'password', onProblem);
 }
 
 /** Caches the contents of a pipe, as in `--key <(command)`, because a pipe can be read only once. */
-function fileReader(path: string, label: string): () => Buffer {
+function createFileReader(path: string, label: string): () => Buffer {
   // If PEM data is passed as the path, the read error would leak the key.
   if (typeof path !== 'string' || path.includes('-----BEGIN')) {
     throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected a file path for ${label}`);
@@ -79,7 +79,7 @@ function fileReader(path: string, label: string): () => Buffer {
       if (piped === undefined && !statSync(path).isFile()) piped = readFileSync(path);
       return piped ?? readFileSync(path);
     } catch (error) {
-      throw unusable(`cannot read ${label}`, error);
+      throw unusableFileError(`cannot read ${label}`, error);
     }
   };
 }
@@ -87,7 +87,7 @@ function fileReader(path: string, label: string): () => Buffer {
 function withFallback<T>(
   first: T,
   read: (previous: T) => T,
-  what: string,
+  label: string,
   onProblem: ReloadOptions['onProblem'] = (message) => process.emitWarning(message, 'RosterWarning'),
 ): () => T {
   let current = first;
@@ -97,13 +97,13 @@ function withFallback<T>(
       current = read(current);
       reported = '';
     } catch (error) {
-      const reason = messageOf(error);
-      if (reason !== reported) onProblem(`still using the previous ${what}: ${reason}`);
+      const reason = toErrorMessage(error);
+      if (reason !== reported) onProblem(`still using the previous ${label}: ${reason}`);
       reported = reason;
     }
     return current;
   };
 }
 
-const unusable = (text: string, cause: unknown): Error =>
-  otherError(GrpcStatus.FAILED_PRECONDITION, `${text}: ${messageOf(cause)}`, { cause });
+const unusableFileError = (text: string, cause: unknown): Error =>
+  otherError(GrpcStatus.FAILED_PRECONDITION, `${text}: ${toErrorMessage(cause)}`, { cause });

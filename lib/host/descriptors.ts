@@ -8,14 +8,14 @@ const CONNECTIONS_SHARE = 0.75;
 let openConnections = 0;
 
 /** Returns 0 on systems other than Linux. */
-export function descriptorLimit(): number {
+export function readDescriptorLimit(): number {
   const soft = /^Max open files\s+(\S+)/m.exec(readFileOrEmpty('/proc/self/limits'))?.[1];
   return soft === undefined || !/^\d+$/.test(soft) ? 0 : Number(soft);
 }
 
 /** Returns the total connection limit for all servers passed to {@link shareConnectionBudget}. */
 export function readConnectionBudget(): number {
-  return Math.floor(descriptorLimit() * CONNECTIONS_SHARE) || Number.POSITIVE_INFINITY;
+  return Math.floor(readDescriptorLimit() * CONNECTIONS_SHARE) || Number.POSITIVE_INFINITY;
 }
 
 /** Closes the connections that exceed the budget. */

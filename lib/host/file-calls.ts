@@ -37,12 +37,12 @@ function readFile(file: string | number): Promise<Buffer> {
   return buffer(fs.createReadStream('', { fd: file, autoClose: false }));
 }
 
-export function unlessMissing(error: unknown): undefined {
+export function ignoreMissing(error: unknown): undefined {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }
 
 export const POOLED: FileCalls = {
-  lstat: (path) => fs.promises.lstat(path).catch(unlessMissing),
+  lstat: (path) => fs.promises.lstat(path).catch(ignoreMissing),
   open: promisify(fs.open),
   fstat: promisify(fs.fstat),
   read: readFile,
@@ -71,7 +71,7 @@ const byDirectory = new Map<string, Promise<FileCalls>>();
 let clearedMs = 0;
 
 /** Selects inline or pooled calls for a file, based on its directory's file system. Never rejects. */
-export function fileCallsFor(path: string): Promise<FileCalls> {
+export function selectFileCalls(path: string): Promise<FileCalls> {
   if (byDirectory.size >= DIRECTORIES_MAX || performance.now() - clearedMs > CACHE_MS) {
     byDirectory.clear();
     clearedMs = performance.now();
@@ -88,13 +88,13 @@ export function fileCallsFor(path: string): Promise<FileCalls> {
 }
 
 export async function readWholeFile(path: string): Promise<Buffer> {
-  const calls = await fileCallsFor(path);
+  const calls = await selectFileCalls(path);
   return calls.read(path, await calls.lstat(path));
 }
 
 /** Resolves with undefined if there is no such file. */
 export async function statFile(path: string): Promise<Stats | undefined> {
-  const stats = await (await fileCallsFor(path)).lstat(path);
+  const stats = await (await selectFileCalls(path)).lstat(path);
   // A symlink can point to another file system.
-  return stats?.isSymbolicLink() ? fs.promises.stat(path).catch(unlessMissing) : stats;
+  return stats?.isSymbolicLink() ? fs.promises.stat(path).catch(ignoreMissing) : stats;
 }

@@ -4,24 +4,26 @@ import { createServer, type ListenOptions } from 'node:net';
 import { startListening } from './listen.ts';
 
 /** Below the kernel's ephemeral port range and above the ports that services commonly use. */
-const FIRST = 11_000;
-const AFTER_LAST = 30_000;
+const PORT_RANGE_START = 11_000;
+const PORT_RANGE_END = 30_000;
 const ATTEMPTS_MAX = 200;
 
-const given = new Set<number>();
+const allocatedPorts = new Set<number>();
 
 /**
  * Returns a TCP port that is free on all of this host's addresses. No outgoing connection can take it before the server
  * listens, and concurrent processes rarely pick the same port.
  */
-export async function freePort(): Promise<number> {
+export async function findFreePort(): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const port = randomInt(FIRST, AFTER_LAST);
-    if (given.has(port) || (await tryPort({ port })) === undefined) continue;
-    given.add(port);
+    const port = randomInt(PORT_RANGE_START, PORT_RANGE_END);
+    if (allocatedPorts.has(port) || (await tryPort({ port })) === undefined) continue;
+    allocatedPorts.add(port);
     return port;
   }
-  throw new Error(`no free port found between ${FIRST} and ${AFTER_LAST - 1} after ${ATTEMPTS_MAX} attempts`);
+  throw new Error(
+    `no free port found between ${PORT_RANGE_START} and ${PORT_RANGE_END - 1} after ${ATTEMPTS_MAX} attempts`,
+  );
 }
 
 /** Binds and then releases a port. Resolves with the port, or with undefined if it is unavailable. */

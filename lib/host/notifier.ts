@@ -30,14 +30,14 @@ export class Notifier {
       const end = (): void => {
         this.#waiters.delete(check);
         clearTimeout(timer);
-        forget();
+        removeAbortListener();
         resolve();
       };
       const check = (): void => {
         if (isDone()) end();
       };
       const timer = timeoutMs === undefined ? undefined : setTimeout(end, timeoutMs);
-      const forget = onAbort(signal, end);
+      const removeAbortListener = onAbort(signal, end);
       this.#waiters.add(check);
     });
   }

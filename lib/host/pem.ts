@@ -1,7 +1,7 @@
 /** The certificates and private key of a TLS client. */
 import { createSecureContext } from 'node:tls';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { type TrustOptions, trustOptions } from './trust-anchors.ts';
+import { buildTrustOptions, type TrustOptions } from './trust-anchors.ts';
 
 export interface Pem {
   /** PEM-encoded CAs that may sign the server's certificate. Defaults to the system CAs. */
@@ -15,17 +15,17 @@ export interface Pem {
 
 /** Throws INVALID_ARGUMENT for input that Node would silently ignore or reject with a raw OpenSSL error. */
 export function checkPem({ ca, cert, key }: Pem): void {
-  const refuse = (text: string, cause?: unknown) => otherError(GrpcStatus.INVALID_ARGUMENT, text, { cause });
+  const invalidPemError = (text: string, cause?: unknown) => otherError(GrpcStatus.INVALID_ARGUMENT, text, { cause });
   const check = (options: Parameters<typeof createSecureContext>[0], text: string) => {
     try {
       createSecureContext(options);
     } catch (error) {
-      throw refuse(text, error);
+      throw invalidPemError(text, error);
     }
   };
   // Node silently ignores CA certificates that it cannot parse.
   if (ca !== undefined && !Buffer.from(ca as string).includes('CERTIFICATE-----')) {
-    throw refuse('the CA file contains no certificate in PEM format');
+    throw invalidPemError('the CA file contains no certificate in PEM format');
   }
   if (cert !== undefined) {
     check({ cert: Buffer.from(cert as string) }, 'the client certificate is not a valid certificate in PEM format');
@@ -40,10 +40,10 @@ export function checkPem({ ca, cert, key }: Pem): void {
 }
 
 /** Builds the node:tls options for a new connection. */
-export function pemOptions(pem: Pem = {}): Partial<TrustOptions> & { cert?: Buffer; key?: Buffer } {
+export function buildTlsOptions(pem: Pem = {}): Partial<TrustOptions> & { cert?: Buffer; key?: Buffer } {
   const { ca, cert, key } = pem.reload?.() ?? pem;
   return {
-    ...(ca && trustOptions(Buffer.from(ca).toString())),
+    ...(ca && buildTrustOptions(Buffer.from(ca).toString())),
     ...(cert && { cert: Buffer.from(cert) }),
     ...(key && { key: Buffer.from(key) }),
   };

@@ -8,7 +8,7 @@ export function requireSupportedPlatform(program: string, platform = process.pla
 }
 
 /** The log relies on O_DSYNC. On macOS, only F_FULLFSYNC flushes the drive's cache. */
-export function durabilityWarning(platform = process.platform): string | undefined {
+export function findDurabilityWarning(platform = process.platform): string | undefined {
   if (platform !== 'darwin') return undefined;
   return "on macOS, writes are not flushed from the drive's cache, so a power failure can lose acknowledged writes; use Linux in production";
 }

@@ -5,28 +5,28 @@
 import { readFileOrEmpty } from './read-file.ts';
 
 /** The character that Node.js substitutes for invalid UTF-8. A user may also have typed it literally. */
-export const REPLACEMENT = '\ufffd';
+export const REPLACEMENT_CHARACTER = '\ufffd';
 
 /** Returns the raw bytes of `args`, this process's trailing arguments, or undefined if they are unavailable. */
-export function argumentBytes(args: readonly string[]): Buffer[] | undefined {
+export function readArgumentBytes(args: readonly string[]): Buffer[] | undefined {
   // The executable, its options and the script come first.
-  const words = wordsOf('/proc/self/cmdline').slice(-args.length);
-  const known = words.length === args.length && words.every((word, i) => word.toString() === args[i]);
-  return known ? words : undefined;
+  const words = readNulSeparated('/proc/self/cmdline').slice(-args.length);
+  const matches = words.length === args.length && words.every((word, i) => word.toString() === args[i]);
+  return matches ? words : undefined;
 }
 
 /**
  * Returns the raw bytes of the environment variable that Node.js decoded as `value`, or undefined if they are
  * unavailable.
  */
-export function variableBytes(name: string, value: string): Buffer | undefined {
+export function readEnvBytes(name: string, value: string): Buffer | undefined {
   const start = Buffer.from(`${name}=`);
-  const word = wordsOf('/proc/self/environ').find((one) => one.subarray(0, start.length).equals(start));
+  const word = readNulSeparated('/proc/self/environ').find((entry) => entry.subarray(0, start.length).equals(start));
   const bytes = word?.subarray(start.length);
   return bytes?.toString() === value ? bytes : undefined;
 }
 
-function wordsOf(path: string): Buffer[] {
+function readNulSeparated(path: string): Buffer[] {
   // Each entry is NUL-terminated.
   return readFileOrEmpty(path, 'latin1')
     .split('\0')

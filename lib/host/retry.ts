@@ -21,10 +21,10 @@ export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions)
     try {
       return await attempt();
     } catch (error) {
-      const leftMs = deadlineMs - performance.now();
-      if (signal.aborted || leftMs <= 0 || !options.isRetryable(error)) throw error;
+      const remainingMs = deadlineMs - performance.now();
+      if (signal.aborted || remainingMs <= 0 || !options.isRetryable(error)) throw error;
       options.onRetry?.(error, failures);
-      await sleep(Math.min(backoff.next(), leftMs), signal);
+      await sleep(Math.min(backoff.next(), remainingMs), signal);
       if (signal.aborted) throw error;
     }
   }

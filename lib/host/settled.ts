@@ -9,12 +9,12 @@ export const SETTLE_MS = 60;
 const WAITS_MAX = 10;
 
 /** Resolves once the file has stopped changing. Rejects if it does not exist. */
-export async function settled(path: string): Promise<Stats> {
+export async function waitUntilSettled(path: string): Promise<Stats> {
   for (let waits = 0; ; waits++) {
-    const found = await stat(path);
-    const ageMs = Date.now() - found.mtimeMs;
+    const stats = await stat(path);
+    const ageMs = Date.now() - stats.mtimeMs;
     // A file server's clock may be ahead.
-    if (ageMs < 0 || ageMs >= SETTLE_MS || waits === WAITS_MAX) return found;
+    if (ageMs < 0 || ageMs >= SETTLE_MS || waits === WAITS_MAX) return stats;
     await sleep(SETTLE_MS - ageMs);
   }
 }

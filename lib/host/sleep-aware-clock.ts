@@ -8,7 +8,7 @@ import { uptime } from 'node:os';
  * A larger jump between the wall clock and the monotonic clock may indicate a suspend. It is confirmed with
  * os.uptime(), which costs 50 µs.
  */
-const SUSPICIOUS_MS = 50;
+const CLOCK_JUMP_THRESHOLD_MS = 50;
 
 /** The underlying clocks, in milliseconds. Tests replace them. */
 export interface TimeSources {
@@ -19,7 +19,7 @@ export interface TimeSources {
   sinceBoot(): number;
 }
 
-const system: TimeSources = {
+const systemTimeSources: TimeSources = {
   awake: () => performance.now(),
   wall: () => Date.now(),
   sinceBoot: () => uptime() * 1_000,
@@ -31,7 +31,7 @@ export class SleepAwareClock {
   #wallAheadMs: number;
   #sleptMs = 0;
 
-  constructor(sources: TimeSources = system) {
+  constructor(sources: TimeSources = systemTimeSources) {
     this.#sources = sources;
     this.#bootAheadMs = sources.sinceBoot() - sources.awake();
     this.#wallAheadMs = sources.wall() - sources.awake();
@@ -40,7 +40,7 @@ export class SleepAwareClock {
   nowMs(): number {
     const { awake, wall, sinceBoot } = this.#sources;
     const wallAheadMs = wall() - awake();
-    if (Math.abs(wallAheadMs - this.#wallAheadMs) > SUSPICIOUS_MS) {
+    if (Math.abs(wallAheadMs - this.#wallAheadMs) > CLOCK_JUMP_THRESHOLD_MS) {
       this.#wallAheadMs = wallAheadMs;
       this.#sleptMs = Math.max(this.#sleptMs, sinceBoot() - awake() - this.#bootAheadMs);
     }

@@ -5,7 +5,7 @@ import { constants } from 'node:os';
  * A signal repeated within this many milliseconds counts as the same request: npm and `timeout` forward a signal that
  * the terminal, or they themselves, already sent to the whole process group.
  */
-export const SAME_REQUEST_MS = 1_000;
+export const SIGNAL_DEBOUNCE_MS = 1_000;
 
 export type Signals = Pick<NodeJS.EventEmitter, 'on' | 'off'>;
 
@@ -15,7 +15,7 @@ export class StopRequests {
 
   /** Whether a signal that arrived at `atMs` is a new request. */
   isNew(name: NodeJS.Signals, atMs = performance.now()): boolean {
-    const isRepeated = this.#last?.name === name && atMs - this.#last.atMs < SAME_REQUEST_MS;
+    const isRepeated = this.#last?.name === name && atMs - this.#last.atMs < SIGNAL_DEBOUNCE_MS;
     if (!isRepeated) this.#last = { name, atMs };
     return !isRepeated;
   }
@@ -25,23 +25,23 @@ export class StopRequests {
  * Returns the signals that stop the process. In a terminal, SIGHUP means that the terminal has closed, so it is
  * included. For a service, SIGHUP requests a configuration reload.
  */
-export function stopSignals(isInTerminal = process.stderr.isTTY): readonly NodeJS.Signals[] {
+export function listStopSignals(isInTerminal = process.stderr.isTTY): readonly NodeJS.Signals[] {
   return isInTerminal ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'];
 }
 
 /** Returns the exit code that shells expect from a process terminated by a signal. */
-export function exitCodeOf(name: NodeJS.Signals): number {
+export function signalToExitCode(name: NodeJS.Signals): number {
   return 128 + constants.signals[name];
 }
 
 /** Calls `listener` with the count of stop requests so far, starting at 1. Returns a function that stops listening. */
 export function onStopRequest(
   listener: (count: number, name: NodeJS.Signals) => void,
-  { signals = process, names = stopSignals() }: { signals?: Signals; names?: readonly NodeJS.Signals[] } = {},
+  { signals = process, names = listStopSignals() }: { signals?: Signals; names?: readonly NodeJS.Signals[] } = {},
 ): () => void {
   const requests = new StopRequests();
   let count = 0;
-  const forget = names.map((name) => {
+  const removers = names.map((name) => {
     const handler = (): void => {
       if (requests.isNew(name)) listener(++count, name);
     };
@@ -49,6 +49,6 @@ export function onStopRequest(
     return () => signals.off(name, handler);
   });
   return () => {
-    for (const one of forget) one();
+    for (const remove of removers) remove();
   };
 }

@@ -24,7 +24,7 @@ const cache = new Map<string, TrustOptions>();
 const CACHED_BUNDLES_MAX = 8;
 
 /** Builds the node:tls options that trust the certificates in `pem`. */
-export function trustOptions(pem: string): TrustOptions {
+export function buildTrustOptions(pem: string): TrustOptions {
   const cached = cache.get(pem);
   if (cached !== undefined) return cached;
   if (cache.size === CACHED_BUNDLES_MAX) cache.clear();
@@ -48,7 +48,9 @@ function markTrusted(block: string): string {
   }
   const purposes = (['server', 'client'] as const).filter((purpose) => allowsPurpose(certificate, purpose));
   if (!certificate.ca || certificate.checkIssued(certificate) || purposes.length === 0) return block;
-  const settings = sequence(sequence(Buffer.concat(purposes.map((purpose) => PURPOSES[purpose].der))));
+  const settings = encodeDerSequence(
+    encodeDerSequence(Buffer.concat(purposes.map((purpose) => PURPOSES[purpose].der))),
+  );
   const lines = Buffer.concat([certificate.raw, settings])
     .toString('base64')
     .replace(/.{64}(?!$)/g, '$&\n');
@@ -56,6 +58,6 @@ function markTrusted(block: string): string {
 }
 
 /** A DER SEQUENCE of fewer than 128 bytes. */
-function sequence(content: Buffer): Buffer {
+function encodeDerSequence(content: Buffer): Buffer {
   return Buffer.concat([Buffer.of(0x30, content.length), content]);
 }

@@ -6,26 +6,26 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Exponential backoff, with jitter so that a fleet of clients does not retry in lockstep. */
 export class Backoff {
-  readonly #firstMs: number;
-  readonly #longestMs: number;
-  #pauseMs: number;
+  readonly #initialMs: number;
+  readonly #maxMs: number;
+  #delayMs: number;
 
-  constructor(firstMs = 50, longestMs = 2_000) {
-    this.#firstMs = firstMs;
-    this.#longestMs = longestMs;
-    this.#pauseMs = firstMs;
+  constructor(initialMs = 50, maxMs = 2_000) {
+    this.#initialMs = initialMs;
+    this.#maxMs = maxMs;
+    this.#delayMs = initialMs;
   }
 
   /** The delay before the next attempt in whole milliseconds, within the limits. */
   next(): number {
-    const pause = this.#pauseMs;
-    this.#pauseMs = Math.min(pause * 2, this.#longestMs);
-    return Math.max(this.#firstMs, Math.round(pause * (0.5 + Math.random() / 2)));
+    const delayMs = this.#delayMs;
+    this.#delayMs = Math.min(delayMs * 2, this.#maxMs);
+    return Math.max(this.#initialMs, Math.round(delayMs * (0.5 + Math.random() / 2)));
   }
 
   /** Restores the initial delay after a successful attempt. */
   reset(): void {
-    this.#pauseMs = this.#firstMs;
+    this.#delayMs = this.#initialMs;
   }
 }
 
@@ -46,7 +46,7 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 }
 
 /** Resolves when `signal` fires. */
-export function aborted(signal: AbortSignal): Promise<void> {
+export function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => void onAbort(signal, resolve));
 }
 
@@ -59,15 +59,18 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
     }
     const done = (): void => {
       clearTimeout(timer);
-      forget();
+      removeAbortListener();
       resolve();
     };
     let timer: NodeJS.Timeout;
-    const wait = (leftMs: number): void => {
-      timer = leftMs > TIMER_MS_MAX ? setTimeout(wait, TIMER_MS_MAX, leftMs - TIMER_MS_MAX) : setTimeout(done, leftMs);
+    const wait = (remainingMs: number): void => {
+      timer =
+        remainingMs > TIMER_MS_MAX
+          ? setTimeout(wait, TIMER_MS_MAX, remainingMs - TIMER_MS_MAX)
+          : setTimeout(done, remainingMs);
     };
     wait(ms);
-    const forget = onAbort(signal, done);
+    const removeAbortListener = onAbort(signal, done);
   });
 }
 
@@ -92,13 +95,13 @@ export function setIoTimeout(onTimeout: () => void, ms: number): () => void {
 }
 
 /** Runs `work` with a signal that fires when `signal` does, or when the work finishes. */
-export async function within<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+export async function withChildSignal<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const inner = new AbortController();
-  const forget = onAbort(signal, () => inner.abort(signal.reason));
+  const removeAbortListener = onAbort(signal, () => inner.abort(signal.reason));
   try {
     return await work(inner.signal);
   } finally {
-    forget();
+    removeAbortListener();
     inner.abort();
   }
 }
@@ -109,5 +112,5 @@ export function withTimeout<T>(
   ms: number,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<T | undefined> {
-  return within(signal, (waiting) => Promise.race([work, sleep(ms, waiting).then(() => undefined)]));
+  return withChildSignal(signal, (childSignal) => Promise.race([work, sleep(ms, childSignal).then(() => undefined)]));
 }

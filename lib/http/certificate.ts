@@ -1,8 +1,8 @@
 /** Loads a listener's certificate from files. Replaced files take effect without a restart. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type Server } from 'node:tls';
-import { type Logger, messageOf } from '../host/log.ts';
-import { trustOptions } from '../host/trust-anchors.ts';
+import { type Logger, toErrorMessage } from '../host/log.ts';
+import { buildTrustOptions } from '../host/trust-anchors.ts';
 
 /** How often the files are reread, in milliseconds. */
 const REREAD_MS = 10_000;
@@ -28,27 +28,27 @@ export function readTls({ cert, key, clientCa }: TlsFiles): TlsContents {
   const ca = clientCa === undefined ? undefined : readFileSync(clientCa, 'utf8');
   // Node would fall back to the system's CAs, and so accept almost every public certificate.
   if (ca?.includes('CERTIFICATE-----') === false) throw new Error(`${clientCa} contains no certificate in PEM format`);
-  const own = { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
-  const options: TlsContents = { ...own, ...(ca && trustOptions(ca)), minVersion: 'TLSv1.2' };
+  const keyPair = { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+  const options: TlsContents = { ...keyPair, ...(ca && buildTrustOptions(ca)), minVersion: 'TLSv1.2' };
   createSecureContext(options);
   return options;
 }
 
 /** Reloads the certificate of `server` whenever its files change, until the server closes. */
 export function watchTlsFiles(server: Server, files: TlsFiles, log: Logger): void {
-  let used = joinPem(readTls(files));
+  let currentPem = joinPem(readTls(files));
   let lastError = '';
   const timer = setInterval(() => {
     try {
       const options = readTls(files);
       lastError = '';
       const text = joinPem(options);
-      if (text === used) return;
+      if (text === currentPem) return;
       server.setSecureContext(options);
-      used = text;
+      currentPem = text;
       log.info({ file: files.cert }, 'loaded the new certificate');
     } catch (error) {
-      const reason = messageOf(error);
+      const reason = toErrorMessage(error);
       if (reason !== lastError) log.warn({ reason }, 'cannot load the new certificate; still using the previous one');
       lastError = reason;
     }

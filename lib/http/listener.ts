@@ -86,9 +86,9 @@ function createTcpServer(
 
 /** Removes the socket file left by a killed process. Throws if the file is not a socket or is in use. */
 async function removeStaleSocket(path: string): Promise<void> {
-  const found = lstatSync(path, { throwIfNoEntry: false });
-  if (found === undefined) return;
-  if (!found.isSocket()) throw new Error(`${path} exists and is not a socket`);
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return;
+  if (!stats.isSocket()) throw new Error(`${path} exists and is not a socket`);
   const inUse = await new Promise<boolean>((resolve) => {
     const probe = connect(path, () => {
       probe.destroy();

@@ -14,9 +14,9 @@ export function json(value: object, status = 200): Reply {
 /** Selects a route by path, for any method. The route gets the URL with its query. */
 export function createRouter(routes: Record<string, (url: string) => Reply | Promise<Reply>>): RequestListener {
   const notFound = json({ error: `not found; available endpoints: ${Object.keys(routes).join(', ')}` }, 404);
-  const answer = async (url: string): Promise<Reply> => routes[url.split('?')[0]!]?.(url) ?? notFound;
+  const dispatch = async (url: string): Promise<Reply> => routes[url.split('?')[0]!]?.(url) ?? notFound;
   return ({ url = '/' }, response) => {
-    answer(url).then(
+    dispatch(url).then(
       ({ status = 200, type, body }) => response.writeHead(status, { 'content-type': type }).end(body),
       (error: unknown) => response.writeHead(500).end(`${String(error)}\n`),
     );

@@ -6,9 +6,9 @@ import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { withTimeout } from '../host/wait.ts';
-import { type Command, type Exit, exitText, ProcessGroup } from './process-group.ts';
+import { type Command, describeExit, type Exit, ProcessGroup } from './process-group.ts';
 
-export { type Command, commandText } from './process-group.ts';
+export { type Command, formatCommand } from './process-group.ts';
 
 /** Limit on the output kept for the log, in bytes. The rest is discarded. */
 export const OUTPUT_BYTES_MAX = 16_384;
@@ -75,11 +75,14 @@ export async function runCommand(
   group.release();
   // Output that is already in the pipe arrives within one event loop iteration.
   await setImmediate();
-  return { ok: exit.kind === 'exited' && exit.status === 0, outcome: exitText(exit), output: readOutput(), exit };
+  return { ok: exit.kind === 'exited' && exit.status === 0, outcome: describeExit(exit), output: readOutput(), exit };
 }
 
 /** Describes a failed command, including its output. */
-export function failureText(command: string, { outcome, output }: Pick<CommandResult, 'outcome' | 'output'>): string {
-  const said = output.trim();
-  return `${command}: ${outcome}${said === '' ? '' : `: ${said}`}`;
+export function describeCommandFailure(
+  command: string,
+  { outcome, output }: Pick<CommandResult, 'outcome' | 'output'>,
+): string {
+  const trimmedOutput = output.trim();
+  return `${command}: ${outcome}${trimmedOutput === '' ? '' : `: ${trimmedOutput}`}`;
 }

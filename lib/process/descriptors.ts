@@ -43,7 +43,7 @@ function readAccessMode(descriptor: number): number {
 /** Gives the command our standard streams and `descriptors`, under the same numbers. */
 export function inheritDescriptors(descriptors: readonly number[]): StdioOptions {
   const length = Math.max(FIRST_DESCRIPTOR - 1, ...descriptors) + 1;
-  return Array.from({ length }, (_, each) => (each < FIRST_DESCRIPTOR || descriptors.includes(each) ? each : 'ignore'));
+  return Array.from({ length }, (_, fd) => (fd < FIRST_DESCRIPTOR || descriptors.includes(fd) ? fd : 'ignore'));
 }
 
 /** A process accepts activated sockets only if LISTEN_PID is its own PID, so a shell sets it between fork and exec. */

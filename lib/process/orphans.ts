@@ -18,7 +18,7 @@ function listZombieChildren(): number[] {
  * Starts reaping orphans if this process is PID 1. With `adopt`, a process with any other PID becomes the subreaper for
  * its orphaned descendants. Returns a function that stops reaping.
  */
-export async function collectOrphans(log: Logger, { adopt = false } = {}): Promise<() => void> {
+export async function startOrphanReaper(log: Logger, { adopt = false } = {}): Promise<() => void> {
   const isInit = process.pid === 1;
   if (!isInit && !adopt) return () => {};
   const koffi = await import('koffi').catch(() => undefined);
@@ -38,9 +38,9 @@ export async function collectOrphans(log: Logger, { adopt = false } = {}): Promi
   let timer: NodeJS.Timeout | undefined;
   const reap = (): void => {
     timer = undefined;
-    const now = listZombieChildren();
-    for (const pid of now) if (seen.has(pid)) wait(pid, null, WNOHANG);
-    seen = new Set(now.filter((pid) => !seen.has(pid)));
+    const zombies = listZombieChildren();
+    for (const pid of zombies) if (seen.has(pid)) wait(pid, null, WNOHANG);
+    seen = new Set(zombies.filter((pid) => !seen.has(pid)));
     if (seen.size > 0) reapSoon();
   };
   const reapSoon = (): void => {

@@ -31,13 +31,13 @@ const POLL_MS = 20;
 const EXIT_GRACE_MS = 1_000;
 
 /** Formats a command as one line for the log. */
-export function commandText(command: Command): string {
+export function formatCommand(command: Command): string {
   return typeof command === 'string'
     ? command
     : command.map((part) => (/^[\w@%+=:,./-]+$/.test(part) ? part : JSON.stringify(part))).join(' ');
 }
 
-export function exitText(exit: Exit): string {
+export function describeExit(exit: Exit): string {
   if (exit.kind === 'not started') return `cannot start: ${exit.error.message}`;
   return exit.kind === 'exited' ? `exit status ${exit.status}` : `killed by ${exit.signal}`;
 }

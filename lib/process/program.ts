@@ -8,8 +8,8 @@ import { sleep, withTimeout } from '../host/wait.ts';
 import { readDisposition } from './disposition.ts';
 import {
   type Command,
-  commandText,
   type Exit,
+  formatCommand,
   type GroupOptions,
   isStillMember,
   ProcessGroup,
@@ -46,7 +46,7 @@ export class Program {
   #killTimer: NodeJS.Timeout | undefined;
 
   constructor(command: Command, options: ProgramOptions) {
-    this.#command = commandText(command);
+    this.#command = formatCommand(command);
     this.#options = options;
     this.#group = new ProcessGroup(command, options);
     this.ended = this.#waitForEnd();
@@ -76,7 +76,7 @@ export class Program {
   stop(name: NodeJS.Signals, killAfterMs: number | undefined): void {
     if (this.#hasEnded) return;
     this.#isStopRequested = true;
-    this.#noteStopping(
+    this.#trackStopping(
       this.#group.members().filter((member) => !this.#group.isNested(member)),
       name,
     );
@@ -93,7 +93,7 @@ export class Program {
     this.#group.signalAll('SIGKILL');
   }
 
-  #noteStopping(members: readonly ProcessInfo[], name: NodeJS.Signals): void {
+  #trackStopping(members: readonly ProcessInfo[], name: NodeJS.Signals): void {
     this.#stopping.push(...members.filter(({ pid }) => readDisposition(pid, name) === 'handled'));
   }
 
@@ -109,7 +109,7 @@ export class Program {
     await waitForHandlers();
     // No process is left to forward the signal to nested groups, which also need time to shut down.
     const nested = this.#isStopRequested ? this.#group.members().filter((member) => this.#group.isNested(member)) : [];
-    this.#noteStopping(nested, 'SIGTERM');
+    this.#trackStopping(nested, 'SIGTERM');
     for (const { pid } of nested) sendSignal(pid, 'SIGTERM');
     await waitForHandlers();
     this.#hasEnded = true;

@@ -54,18 +54,18 @@ export function routeSignal(
     const isWrapper = role === 'shell' || role === 'launcher';
     if (!isWrapper && disposition !== 'ignored') return [self];
     const isManaged = isTrap(self) && managesSignal(readScript(pid), name);
-    const below = table
+    const descendants = table
       .filter(({ parent, group }) => parent === pid && !(isManaged && (traps === 'delegate' || group !== ownGroup)))
       .flatMap((child) => findCandidates(child.pid));
     // If a server ignores the signal, the signal must not kill its workers.
-    return [self, ...(isWrapper ? below : below.filter(isHandler))];
+    return [self, ...(isWrapper ? descendants : descendants.filter(isHandler))];
   };
   const candidates = findCandidates(command);
   const handlers = candidates.filter(isHandler);
   if (handlers.length === 0) return { recipients: candidates.map(({ pid }) => pid), isHandled: false };
   const interrupts = traps === 'interrupt' && handlers.some(isTrap);
   const delaysTrap = ({ role }: Candidate): boolean => role === 'sleep' || (role !== 'shell' && handlers.every(isTrap));
-  const recipients = candidates.filter((each) => isHandler(each) || (interrupts && delaysTrap(each)));
+  const recipients = candidates.filter((candidate) => isHandler(candidate) || (interrupts && delaysTrap(candidate)));
   return { recipients: recipients.map(({ pid }) => pid), isHandled: true };
 }
 

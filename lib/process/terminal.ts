@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
-import { SAME_REQUEST_MS } from '../host/stop-requests.ts';
+import { SIGNAL_DEBOUNCE_MS } from '../host/stop-requests.ts';
 import { sleep } from '../host/wait.ts';
 import { listProcesses, type ProcessInfo, readProcess } from './process-table.ts';
 
@@ -59,7 +59,7 @@ export class SharedTerminal {
     const candidates = table.filter(({ pid, session }) => session === ownSession && pid !== this.#sentinel?.pid);
     const isKnown = ({ pid, startTime }: ProcessInfo): boolean =>
       this.#known.some((known) => known.pid === pid && known.startTime === startTime);
-    const members = new Set(candidates.filter((each) => each.parent === process.pid || isKnown(each)));
+    const members = new Set(candidates.filter((candidate) => candidate.parent === process.pid || isKnown(candidate)));
     for (const { pid } of members) for (const child of candidates) if (child.parent === pid) members.add(child);
     this.#known = [...members];
     return [...members];
@@ -74,7 +74,7 @@ export class SharedTerminal {
     if (state === 'stopped') this.#sentinel?.kill('SIGCONT');
     // A repeated keystroke can arrive before the sentinel has been replaced.
     const last = this.#lastGroupSignal;
-    const isRepeated = last?.name === name && performance.now() - last.atMs < SAME_REQUEST_MS;
+    const isRepeated = last?.name === name && performance.now() - last.atMs < SIGNAL_DEBOUNCE_MS;
     if (!isHit && !isRepeated) return false;
     this.#lastGroupSignal = { name, atMs: performance.now() };
     return true;

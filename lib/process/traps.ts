@@ -31,8 +31,9 @@ export function managesSignal(script: string, name: NodeJS.Signals): boolean {
   const actions = listActions(script, name);
   // The trap is set in a form we cannot parse or a file we cannot read.
   if (actions.length === 0) return true;
-  const acts = !actions.every((action) => INERT_ACTION.test(action)) || RELOAD_COMMAND.test(script.replace(TRAP, ''));
-  return acts && BACKGROUND_JOB.test(script);
+  const hasEffect =
+    !actions.every((action) => INERT_ACTION.test(action)) || RELOAD_COMMAND.test(script.replace(TRAP, ''));
+  return hasEffect && BACKGROUND_JOB.test(script);
 }
 
 function listActions(script: string, name: NodeJS.Signals): string[] {

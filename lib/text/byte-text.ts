@@ -5,7 +5,7 @@
 import { asBuffer, type ByteString, toByteString } from '../../core/util/bytes.ts';
 import { isAscii, isInvalid, runeAt } from './runes.ts';
 
-const ESCAPED = /(?<![\ud800-\udbff])[\udc80-\udcff]+/g;
+const ESCAPED_BYTES = /(?<![\ud800-\udbff])[\udc80-\udcff]+/g;
 
 /** Decodes arbitrary bytes. */
 export function bytesToText(bytes: Uint8Array): string {
@@ -27,7 +27,7 @@ export function textToBytes(text: string): Buffer {
   if (!/[\udc80-\udcff]/.test(text)) return Buffer.from(text);
   const pieces: Buffer[] = [];
   let from = 0;
-  for (const { 0: escaped, index } of text.matchAll(ESCAPED)) {
+  for (const { 0: escaped, index } of text.matchAll(ESCAPED_BYTES)) {
     pieces.push(Buffer.from(text.slice(from, index)));
     pieces.push(Buffer.from(Array.from(escaped, (unit) => unit.charCodeAt(0) - 0xdc00)));
     from = index + escaped.length;
@@ -48,7 +48,7 @@ export function byteStringToText(bytes: ByteString): string {
 /** A value as text, or as bytes if it is not UTF-8. */
 export type KeyValueText = string | Uint8Array;
 
-export function valueText(bytes: Uint8Array): KeyValueText {
+export function decodeValue(bytes: Uint8Array): KeyValueText {
   const text = asBuffer(bytes).toString('utf8');
   // The replacement character appears only for invalid input, or if the text contains it.
   if (!text.includes('\ufffd') || Buffer.from(text).equals(asBuffer(bytes))) return text;

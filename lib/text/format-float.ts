@@ -7,7 +7,7 @@
 const FRACTION_DIGITS_MAX = 1_074;
 
 /** |value| = mantissa * 2^exponent, for finite values. */
-function parts(value: number): { mantissa: bigint; exponent: number } {
+function decompose(value: number): { mantissa: bigint; exponent: number } {
   const view = new DataView(new ArrayBuffer(8));
   view.setFloat64(0, Math.abs(value));
   const bits = view.getBigUint64(0);
@@ -19,23 +19,25 @@ function parts(value: number): { mantissa: bigint; exponent: number } {
 }
 
 /** Returns |value| * 10^digits, rounded to an integer with ties to even. */
-function scaled(value: number, digits: number): bigint {
-  const { mantissa, exponent } = parts(value);
-  let above = mantissa;
-  let below = 1n;
-  if (exponent >= 0) above <<= BigInt(exponent);
-  else below <<= BigInt(-exponent);
-  if (digits >= 0) above *= 10n ** BigInt(digits);
-  else below *= 10n ** BigInt(-digits);
-  const quotient = above / below;
-  const twice = (above % below) * 2n;
-  return twice > below || (twice === below && (quotient & 1n) === 1n) ? quotient + 1n : quotient;
+function scaleAndRound(value: number, digits: number): bigint {
+  const { mantissa, exponent } = decompose(value);
+  let numerator = mantissa;
+  let denominator = 1n;
+  if (exponent >= 0) numerator <<= BigInt(exponent);
+  else denominator <<= BigInt(-exponent);
+  if (digits >= 0) numerator *= 10n ** BigInt(digits);
+  else denominator *= 10n ** BigInt(-digits);
+  const quotient = numerator / denominator;
+  const twiceRemainder = (numerator % denominator) * 2n;
+  return twiceRemainder > denominator || (twiceRemainder === denominator && (quotient & 1n) === 1n)
+    ? quotient + 1n
+    : quotient;
 }
 
 /** Formats |value| like `%f` with the given number of decimals. */
-function fixed(value: number, decimals: number): string {
+function formatFixed(value: number, decimals: number): string {
   const exact = Math.min(decimals, FRACTION_DIGITS_MAX);
-  const digits = scaled(value, exact)
+  const digits = scaleAndRound(value, exact)
     .toString()
     .padStart(exact + 1, '0');
   const whole = digits.slice(0, digits.length - exact);
@@ -46,42 +48,45 @@ function fixed(value: number, decimals: number): string {
  * Returns the significant digits without a decimal point, and the decimal exponent of the first digit. If `count` is
  * undefined, returns the fewest digits that identify the value.
  */
-function significant(value: number, count: number | undefined): { digits: string; power: number } {
-  const [written, exponent] = Math.abs(value).toExponential().split('e') as [string, string];
+function computeSignificantDigits(value: number, count: number | undefined): { digits: string; power: number } {
+  const [significand, exponent] = Math.abs(value).toExponential().split('e') as [string, string];
   const power = Number(exponent);
-  const shortest = written.replace('.', '');
+  const shortest = significand.replace('.', '');
   if (count === undefined || value === 0) return { digits: shortest.padEnd(count ?? 0, '0'), power };
   const exact = Math.min(count, FRACTION_DIGITS_MAX);
-  const digits = scaled(value, exact - 1 - power).toString();
+  const digits = scaleAndRound(value, exact - 1 - power).toString();
   // Rounding up may have added a digit: 9.99 with two digits is 10.
   const carried = digits.length > exact;
   return { digits: (carried ? digits.slice(0, -1) : digits).padEnd(count, '0'), power: carried ? power + 1 : power };
 }
 
-function exponential(digits: string, power: number): string {
+function formatExponential(digits: string, power: number): string {
   const fraction = digits.length > 1 ? `.${digits.slice(1)}` : '';
   return `${digits[0]}${fraction}e${power < 0 ? '-' : '+'}${String(Math.abs(power)).padStart(2, '0')}`;
 }
 
-function positional(digits: string, power: number): string {
+function formatPositional(digits: string, power: number): string {
   if (power < 0) return `0.${'0'.repeat(-power - 1)}${digits}`;
   const whole = digits.slice(0, power + 1).padEnd(power + 1, '0');
   return digits.length > power + 1 ? `${whole}.${digits.slice(power + 1)}` : whole;
 }
 
 /** `%g`: like `%e` for very small and large exponents, otherwise without an exponent; no trailing zeros. */
-function general(value: number, precision: number | undefined): string {
-  const { digits: all, power } = significant(value, precision === undefined ? undefined : Math.max(precision, 1));
+function formatGeneral(value: number, precision: number | undefined): string {
+  const { digits: all, power } = computeSignificantDigits(
+    value,
+    precision === undefined ? undefined : Math.max(precision, 1),
+  );
   const digits = all.replace(/0+$/, '') || '0';
   let limit = precision === undefined ? 6 : Math.max(precision, 1);
   if (precision !== undefined && limit > digits.length && digits.length >= power + 1) limit = digits.length;
-  return power < -4 || power >= limit ? exponential(digits, power) : positional(digits, power);
+  return power < -4 || power >= limit ? formatExponential(digits, power) : formatPositional(digits, power);
 }
 
 /** `%x`: hexadecimal mantissa, binary exponent. */
-function hexadecimal(value: number, precision: number | undefined): string {
+function formatHexadecimal(value: number, precision: number | undefined): string {
   if (value === 0) return `0x0${precision ? `.${'0'.repeat(precision)}` : ''}p+00`;
-  let { mantissa, exponent } = parts(value);
+  let { mantissa, exponent } = decompose(value);
   while (mantissa < 1n << 52n) {
     mantissa <<= 1n;
     exponent--;
@@ -105,8 +110,8 @@ function hexadecimal(value: number, precision: number | undefined): string {
   return `0x1${fraction === '' ? '' : `.${fraction}`}p${sign}${String(Math.abs(exponent)).padStart(2, '0')}`;
 }
 
-function binary(value: number): string {
-  const { mantissa, exponent } = parts(value);
+function formatBinary(value: number): string {
+  const { mantissa, exponent } = decompose(value);
   return `${mantissa}p${exponent < 0 ? '-' : '+'}${Math.abs(exponent)}`;
 }
 
@@ -120,13 +125,13 @@ export function formatFloat(value: number, verb: string, precision: number | und
   if (!Number.isFinite(value)) return `${sign}Inf`;
   const lower = verb.toLowerCase();
   let text: string;
-  if (lower === 'f') text = fixed(value, precision ?? 6);
+  if (lower === 'f') text = formatFixed(value, precision ?? 6);
   else if (lower === 'e') {
-    const { digits, power } = significant(value, (precision ?? 6) + 1);
-    text = exponential(digits, power);
-  } else if (lower === 'x') text = hexadecimal(value, precision);
-  else if (lower === 'b') text = binary(value);
-  else text = general(value, precision);
+    const { digits, power } = computeSignificantDigits(value, (precision ?? 6) + 1);
+    text = formatExponential(digits, power);
+  } else if (lower === 'x') text = formatHexadecimal(value, precision);
+  else if (lower === 'b') text = formatBinary(value);
+  else text = formatGeneral(value, precision);
   return sign + (verb === lower || lower === 'f' ? text : text.toUpperCase());
 }
 
@@ -136,6 +141,6 @@ export function formatFloat(value: number, verb: string, precision: number | und
 export function formatPlain(value: number): string {
   if (Number.isNaN(value)) return 'NaN';
   if (!Number.isFinite(value)) return value < 0 ? '-Inf' : '+Inf';
-  const { digits, power } = significant(value, undefined);
-  return (value < 0 || Object.is(value, -0) ? '-' : '') + positional(digits, power);
+  const { digits, power } = computeSignificantDigits(value, undefined);
+  return (value < 0 || Object.is(value, -0) ? '-' : '') + formatPositional(digits, power);
 }

@@ -42,7 +42,7 @@ function parseClass(chars: readonly string[], from: number, pattern: string): { 
   const negated = chars[at] === '^';
   if (negated) at++;
   const ranges: [number, number][] = [];
-  const one = (): number => {
+  const readCodePoint = (): number => {
     const char = chars[at];
     if (char === undefined || char === '-' || char === ']') throw new BadPatternError(pattern);
     if (char === '\\') at++;
@@ -52,11 +52,11 @@ function parseClass(chars: readonly string[], from: number, pattern: string): { 
   };
   for (;;) {
     if (chars[at] === ']' && ranges.length > 0) return { token: { kind: 'class', negated, ranges }, next: at + 1 };
-    const low = one();
+    const low = readCodePoint();
     let high = low;
     if (chars[at] === '-') {
       at++;
-      high = one();
+      high = readCodePoint();
     }
     ranges.push([low, high]);
   }
@@ -98,47 +98,47 @@ function toChunks(tokens: readonly Token[]): Chunk[] {
   return chunks;
 }
 
-function widthAt(text: string, at: number): number {
+function measureCodePoint(text: string, at: number): number {
   return text.codePointAt(at)! > 0xffff ? 2 : 1;
 }
 
 /** Returns the position in `text` after all steps have matched from `at`, or -1. */
 function matchSteps(steps: readonly Step[], text: string, at: number): number {
-  let place = at;
+  let position = at;
   for (const step of steps) {
-    if (place >= text.length) return -1;
+    if (position >= text.length) return -1;
     if (step.kind === 'literal') {
-      if (!text.startsWith(step.char, place)) return -1;
-      place += step.char.length;
+      if (!text.startsWith(step.char, position)) return -1;
+      position += step.char.length;
       continue;
     }
-    const code = text.codePointAt(place)!;
+    const code = text.codePointAt(position)!;
     if (step.kind === 'any') {
       if (code === 0x2f) return -1;
     } else if (step.ranges.some(([low, high]) => low <= code && code <= high) === step.negated) return -1;
-    place += code > 0xffff ? 2 : 1;
+    position += code > 0xffff ? 2 : 1;
   }
-  return place;
+  return position;
 }
 
 /** Go's algorithm: each chunk matches at the earliest position that its star allows, and is not reconsidered. */
 function matchChunks(chunks: readonly Chunk[], text: string): boolean {
-  let place = 0;
+  let position = 0;
   for (let i = 0; i < chunks.length; i++) {
     const { star, steps } = chunks[i]!;
     const last = i === chunks.length - 1;
-    if (star && steps.length === 0) return !text.includes('/', place);
-    let end = matchSteps(steps, text, place);
+    if (star && steps.length === 0) return !text.includes('/', position);
+    let end = matchSteps(steps, text, position);
     let found = end >= 0 && (!last || end === text.length);
-    for (let at = place; star && !found && at < text.length && text[at] !== '/'; ) {
-      at += widthAt(text, at);
+    for (let at = position; star && !found && at < text.length && text[at] !== '/'; ) {
+      at += measureCodePoint(text, at);
       end = matchSteps(steps, text, at);
       found = end >= 0 && (!last || end === text.length);
     }
     if (!found) return false;
-    place = end;
+    position = end;
   }
-  return place === text.length;
+  return position === text.length;
 }
 
 function splitSegments(tokens: readonly Token[]): Token[][] {
@@ -150,7 +150,7 @@ function splitSegments(tokens: readonly Token[]): Token[][] {
   return segments;
 }
 
-function literalText(tokens: readonly Token[]): string | undefined {
+function toLiteral(tokens: readonly Token[]): string | undefined {
   let text = '';
   for (const token of tokens) {
     if (token.kind !== 'literal') return undefined;
@@ -165,8 +165,8 @@ const cache = new Map<string, Glob>();
 
 /** Compiles a pattern or returns it from the cache. Throws {@link BadPatternError}. */
 export function compileGlob(pattern: string): Glob {
-  const known = cache.get(pattern);
-  if (known !== undefined) return known;
+  const cached = cache.get(pattern);
+  if (cached !== undefined) return cached;
   const tokens = tokenize(pattern);
   const chunks = toChunks(tokens);
   const parts = splitSegments(tokens);
@@ -174,7 +174,7 @@ export function compileGlob(pattern: string): Glob {
   let literal = 1;
   let directory = '';
   while (literal < parts.length - 1) {
-    const text = literalText(parts[literal]!);
+    const text = toLiteral(parts[literal]!);
     if (text === undefined) break;
     directory += `/${text}`;
     literal++;
@@ -182,10 +182,10 @@ export function compileGlob(pattern: string): Glob {
   const segments = tokens.some((token) => token.kind === 'class')
     ? undefined
     : parts.slice(literal).map((part): SegmentMatch => {
-        const text = literalText(part);
+        const text = toLiteral(part);
         if (text !== undefined) return text;
-        const own = toChunks(part);
-        return (name) => matchChunks(own, name);
+        const segmentChunks = toChunks(part);
+        return (name) => matchChunks(segmentChunks, name);
       });
   const glob: Glob = { pattern, directory, segments, match: (path) => matchChunks(chunks, path) };
   if (cache.size >= GLOB_CACHE_MAX) cache.clear();

@@ -28,13 +28,13 @@ export function dirPath(path: string): string {
  * Returns the service name in a path `<prefix>/<name>/<id>`, which is the second-to-last element
  * (`/services/web/host:1` gives `web`), or '' if there is none.
  */
-export function servicePath(path: string): string {
+export function extractServiceName(path: string): string {
   const parts = path.split('/').filter((part) => part !== '');
   return parts.length < 2 ? '' : parts[parts.length - 2]!;
 }
 
 /** Ranks a UTF-16 unit: surrogates (code points above U+FFFF) sort after all other units, as they do in UTF-8. */
-function rank(unit: number): number {
+function rankCodeUnit(unit: number): number {
   if (unit < 0xd800) return unit;
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }
@@ -45,7 +45,7 @@ export function compareText(a: string, b: string): number {
   for (let i = 0; i < length; i++) {
     const x = a.charCodeAt(i);
     const y = b.charCodeAt(i);
-    if (x !== y) return rank(x) - rank(y);
+    if (x !== y) return rankCodeUnit(x) - rankCodeUnit(y);
   }
   return a.length - b.length;
 }

@@ -16,7 +16,7 @@ export interface Rune {
 
 const INVALID: Rune = { code: RUNE_ERROR, width: 1 };
 
-function continuation(text: ByteString, at: number): number {
+function readContinuationByte(text: ByteString, at: number): number {
   const byte = at < text.length ? text.charCodeAt(at) : 0;
   return (byte & 0xc0) === 0x80 ? byte & 0x3f : -1;
 }
@@ -25,16 +25,16 @@ function continuation(text: ByteString, at: number): number {
 export function runeAt(text: ByteString, at: number): Rune {
   const first = text.charCodeAt(at);
   if (first < 0x80) return { code: first, width: 1 };
-  const second = continuation(text, at + 1);
+  const second = readContinuationByte(text, at + 1);
   if (first < 0xc2 || first > 0xf4 || second < 0) return INVALID;
   if (first < 0xe0) return { code: ((first & 0x1f) << 6) | second, width: 2 };
-  const third = continuation(text, at + 2);
+  const third = readContinuationByte(text, at + 2);
   if (third < 0) return INVALID;
   if (first < 0xf0) {
     const code = ((first & 0x0f) << 12) | (second << 6) | third;
     return code < 0x800 || (code >= 0xd800 && code < 0xe000) ? INVALID : { code, width: 3 };
   }
-  const fourth = continuation(text, at + 3);
+  const fourth = readContinuationByte(text, at + 3);
   const code = ((first & 0x07) << 18) | (second << 12) | (third << 6) | fourth;
   return fourth < 0 || code < 0x10000 || code > RUNE_MAX ? INVALID : { code, width: 4 };
 }
@@ -62,7 +62,7 @@ export function runeCount(text: ByteString): number {
 }
 
 /** Returns the first `count` runes. */
-export function firstRunes(text: ByteString, count: number): ByteString {
+export function truncateRunes(text: ByteString, count: number): ByteString {
   if (text.length <= count) return text;
   let at = 0;
   for (let left = count; left > 0 && at < text.length; left--) at += runeAt(text, at).width;
@@ -96,7 +96,7 @@ export function isPrintable(code: number): boolean {
 }
 
 /** Converts one letter to uppercase. A letter that would expand to several letters, such as U+00DF, stays unchanged. */
-function upperRune(code: number): number {
+function toUpperRune(code: number): number {
   const upper = String.fromCodePoint(code).toUpperCase();
   const mapped = upper.codePointAt(0)!;
   if (upper.length === (mapped > 0xffff ? 2 : 1)) return mapped;
@@ -105,7 +105,7 @@ function upperRune(code: number): number {
   return [0x1fb3, 0x1fc3, 0x1ff3].includes(code) ? code + 9 : code;
 }
 
-function lowerRune(code: number): number {
+function toLowerRune(code: number): number {
   return String.fromCodePoint(code).toLowerCase().codePointAt(0)!;
 }
 
@@ -121,12 +121,12 @@ function mapRunes(text: ByteString, map: (code: number) => number): ByteString {
 
 /** Go's strings.ToUpper, which converts letter by letter. */
 export function toUpper(text: ByteString): ByteString {
-  return isAscii(text) ? text.toUpperCase() : mapRunes(text, upperRune);
+  return isAscii(text) ? text.toUpperCase() : mapRunes(text, toUpperRune);
 }
 
 /** Go's strings.ToLower, which converts letter by letter. */
 export function toLower(text: ByteString): ByteString {
-  return isAscii(text) ? text.toLowerCase() : mapRunes(text, lowerRune);
+  return isAscii(text) ? text.toLowerCase() : mapRunes(text, toLowerRune);
 }
 
 /** Go's strings.TrimSpace. */

@@ -65,13 +65,13 @@ export function createValueSeparator(all: readonly Entry[]): (entry: Entry) => E
 
 /** Returns a value that a reader would lose, because other entries are nested under it or have the same name. */
 export function findHiddenValue(entries: readonly Entry[]): Entry | undefined {
-  const pathOf = (steps: readonly Step[]): string => JSON.stringify(steps.map(({ name }) => name));
-  const parents = new Set(entries.flatMap(({ steps }) => steps.map((_, at) => pathOf(steps.slice(0, at)))));
+  const encodePath = (steps: readonly Step[]): string => JSON.stringify(steps.map(({ name }) => name));
+  const parents = new Set(entries.flatMap(({ steps }) => steps.map((_, at) => encodePath(steps.slice(0, at)))));
   const leaves = entries.filter(({ marker }) => marker !== 'list');
-  const byPath = new Map(leaves.map(({ steps }) => [pathOf(steps), formatKey({ steps })]));
+  const byPath = new Map(leaves.map(({ steps }) => [encodePath(steps), formatKey({ steps })]));
   const byName = new Map(leaves.map(({ steps }) => [formatPropertyName(steps), formatKey({ steps })]));
   return leaves.find(({ steps, marker }) => {
-    const [path, key] = [pathOf(steps), formatKey({ steps })];
+    const [path, key] = [encodePath(steps), formatKey({ steps })];
     return (!marker && parents.has(path)) || byPath.get(path) !== key || byName.get(formatPropertyName(steps)) !== key;
   });
 }
@@ -80,24 +80,27 @@ export function toKeys(entries: Iterable<Entry>): Map<string, string> {
   return new Map(Array.from(entries, (entry) => [formatKey(entry), entry.value]));
 }
 
-type Pair = { readonly key: string; readonly value: { readonly length: number } };
+type KeyValuePair = { readonly key: string; readonly value: { readonly length: number } };
 
 /**
  * Returns a predicate for whether a leftover key would change the meaning of `pairs`: an item of a list that has since
  * shrunk, or the old form of a setting whose type has changed. Without `includesParents`, keys shadowed by `pairs` do
  * not count.
  */
-export function createConflictTest(pairs: Iterable<Pair>, includesParents = true): (leftover: Pair) => boolean {
+export function createConflictTest(
+  pairs: Iterable<KeyValuePair>,
+  includesParents = true,
+): (leftover: KeyValuePair) => boolean {
   /** Returns a key's path, followed by the paths of its ancestors. */
-  const lineage = ({ key, value }: Pair): string[] =>
+  const listLineage = ({ key, value }: KeyValuePair): string[] =>
     parseKey(key, value.length === 0).steps.map((_, at, steps) =>
       formatKey({ steps: steps.slice(0, steps.length - at) }),
     );
-  const lineages = Array.from(pairs, lineage);
+  const lineages = Array.from(pairs, listLineage);
   const defined = new Set(lineages.map(([own]) => own));
   const used = new Set<string | undefined>(lineages.flat());
   return (leftover) => {
-    const paths = lineage(leftover);
+    const paths = listLineage(leftover);
     return (includesParents && used.has(paths[0])) || paths.some((path) => defined.has(path));
   };
 }

@@ -37,8 +37,8 @@ export function toEnvironment(
   }));
   const chosen = new Map<string, (typeof settings)[number]>();
   for (const setting of settings.sort((a, b) => a.rank - b.rank)) {
-    const written = setting.key.replace(/\W/gu, '_').replace(/^(?=\d|$)/, '_');
-    const name = keepsCase ? written : written.toUpperCase();
+    const sanitized = setting.key.replace(/\W/gu, '_').replace(/^(?=\d|$)/, '_');
+    const name = keepsCase ? sanitized : sanitized.toUpperCase();
     const [key, other] = [JSON.stringify(setting.key), chosen.get(name)];
     if (other?.rank === setting.rank) {
       throw new EnvironmentError(

@@ -25,13 +25,15 @@ export function mergeLayers(layers: readonly ConfigLayer[]): Directory<string> {
   for (const { values } of layers) {
     const pairs = Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1));
     const entries = pairs.map(([key, value]) => ({ ...parseKey(key, value === ''), key, value }));
-    for (const entry of markersFirst(entries)) writeEntry(root, entry, entry.value);
+    for (const entry of sortMarkersFirst(entries)) writeEntry(root, entry, entry.value);
   }
   return root;
 }
 
 /** Sorts a layer into write order, so that a marker never removes a key from its own layer. */
-export function markersFirst<T extends Pick<KeyPath, 'marker'> & { readonly key: string }>(entries: readonly T[]): T[] {
+export function sortMarkersFirst<T extends Pick<KeyPath, 'marker'> & { readonly key: string }>(
+  entries: readonly T[],
+): T[] {
   // Parents sort first, because a parent key's directory is shorter than its child's.
   const markers = entries
     .filter(({ marker }) => marker)

@@ -1,24 +1,24 @@
 /** Serializes a configuration as JSON, YAML or Java properties, in chunks that are each quick to produce. */
 import { type Directory, isDirectory, isListIndex, isNull, readList } from './tree.ts';
-import { escapeYaml, yamlKey } from './yaml-text.ts';
+import { escapeYaml, quoteYamlKeyIfNeeded } from './yaml-text.ts';
 
 /** A value is a string, unless a schema has given it a type. */
 type Tree = Directory<unknown>;
 type Child = readonly [name: string, node: unknown];
 type Properties = ReadonlyMap<string, string>;
 
-export type Pieces = Generator<string, void, void>;
+export type TextChunks = Generator<string, void, void>;
 
-const PIECE_CHARS = 64 * 1024;
+const CHUNK_CHARS = 64 * 1024;
 /** YAML limits a key to 1,024 characters, unless it follows a question mark. */
 const YAML_KEY_CHARS_MAX = 1000;
 
-export function writeJson(tree: Tree): Pieces {
-  const { isList, children } = childrenOf(tree);
+export function writeJson(tree: Tree): TextChunks {
+  const { isList, children } = sortChildren(tree);
   return writeJsonChildren(isList, children);
 }
 
-function* writeJsonChildren(isList: boolean, children: readonly Child[]): Pieces {
+function* writeJsonChildren(isList: boolean, children: readonly Child[]): TextChunks {
   yield isList ? '[' : '{';
   for (const [index, [name, child]] of children.entries()) {
     const start = `${index > 0 ? ',' : ''}${isList ? '' : `${JSON.stringify(name)}:`}`;
@@ -33,8 +33,8 @@ function* writeJsonChildren(isList: boolean, children: readonly Child[]): Pieces
 }
 
 /** The caller has already written the indentation of the first line. */
-export function* writeYaml(tree: Tree, indent = ''): Pieces {
-  const { isList, children } = childrenOf(tree);
+export function* writeYaml(tree: Tree, indent = ''): TextChunks {
+  const { isList, children } = sortChildren(tree);
   if (children.length === 0) yield '{}\n';
   for (const [index, [name, child]] of children.entries()) {
     const start = `${index > 0 ? indent : ''}${isList ? '-' : formatYamlKey(name, indent)}`;
@@ -49,7 +49,7 @@ export function* writeYaml(tree: Tree, indent = ''): Pieces {
 }
 
 /** Numeric names come first, in numeric order, and the others follow in alphabetical order. */
-function childrenOf(tree: Tree): { isList: boolean; children: Child[] } {
+function sortChildren(tree: Tree): { isList: boolean; children: Child[] } {
   const numbered: Child[] = [];
   const named: Child[] = [];
   for (const child of tree) (child[0].length <= 9 && isListIndex(child[0]) ? numbered : named).push(child);
@@ -66,22 +66,22 @@ function formatLeaf(node: unknown): string {
 }
 
 function formatYamlKey(name: string, indent: string): string {
-  const key = yamlKey(name);
+  const key = quoteYamlKeyIfNeeded(name);
   return key.length > YAML_KEY_CHARS_MAX ? `? ${key}\n${indent}:` : `${key}:`;
 }
 
-export function* writeProperties(properties: Properties): Pieces {
+export function* writeProperties(properties: Properties): TextChunks {
   for (const [name, value] of properties) {
-    yield* escapeInPieces(name, (text) => escapeProperty(text, /[\\:= \t\n\r\f#!]/g));
+    yield* escapeInChunks(name, (text) => escapeProperty(text, /[\\:= \t\n\r\f#!]/g));
     // A leading space would be part of the separator.
     yield /^[ \t]/.test(value) ? ': \\' : ': ';
-    yield* escapeInPieces(value, (text) => escapeProperty(text, /[\\\n\r\f]/g));
+    yield* escapeInChunks(value, (text) => escapeProperty(text, /[\\\n\r\f]/g));
     yield '\n';
   }
 }
 
 /** Writes Spring's `propertySources` JSON array from the properties of each prefix. */
-export function* writePropertySources(sources: ReadonlyMap<string, Properties>): Pieces {
+export function* writePropertySources(sources: ReadonlyMap<string, Properties>): TextChunks {
   let separator = '';
   yield '[';
   for (const [name, properties] of sources) {
@@ -99,19 +99,19 @@ const escapeProperty = (text: string, characters: RegExp): string =>
 
 const escapeJson = (text: string): string => JSON.stringify(text).slice(1, -1);
 
-function* quote(before: string, text: string, escapePiece: (text: string) => string, after = ''): Pieces {
-  if (text.length <= PIECE_CHARS) return yield `${before}"${escapePiece(text)}"${after}`;
+function* quote(before: string, text: string, escapeChunk: (text: string) => string, after = ''): TextChunks {
+  if (text.length <= CHUNK_CHARS) return yield `${before}"${escapeChunk(text)}"${after}`;
   yield `${before}"`;
-  yield* escapeInPieces(text, escapePiece);
+  yield* escapeInChunks(text, escapeChunk);
   yield `"${after}`;
 }
 
-function* escapeInPieces(text: string, escapePiece: (text: string) => string): Pieces {
+function* escapeInChunks(text: string, escapeChunk: (text: string) => string): TextChunks {
   for (let start = 0; start < text.length; ) {
-    let end = start + PIECE_CHARS;
+    let end = start + CHUNK_CHARS;
     // Keeps a surrogate pair together.
     if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end++;
-    yield escapePiece(text.slice(start, end));
+    yield escapeChunk(text.slice(start, end));
     start = end;
   }
 }

@@ -13,6 +13,6 @@ export function escapeYaml(text: string): string {
     .replace(UNPRINTABLE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-export function yamlKey(name: string): string {
+export function quoteYamlKeyIfNeeded(name: string): string {
   return WORD.test(name) && !RESERVED.test(name) ? name : `"${escapeYaml(name)}"`;
 }

@@ -31,12 +31,12 @@ export function buildFleet(records: Iterable<FleetRecord>, build = buildInstance
   const nodes = buildNodes(nodeParts, instances.values());
   const lost = new Map<string, LostInstances[]>();
   for (const node of nodes) for (const [name, count] of node.lost) append(lost, name, { node: node.name, count });
-  const users = collectUsers(nodeParts);
+  const consumers = collectConsumers(nodeParts);
   // With `--prefix /services/prod`, a template reads the directory `prod`, which is not a service.
-  for (const name of serviceParts.keys()) if (name.includes('/')) users.delete(name.slice(0, name.indexOf('/')));
-  const services = [...new Set([...instances.keys(), ...lost.keys(), ...users.keys()])]
+  for (const name of serviceParts.keys()) if (name.includes('/')) consumers.delete(name.slice(0, name.indexOf('/')));
+  const services = [...new Set([...instances.keys(), ...lost.keys(), ...consumers.keys()])]
     .sort(compareNames)
-    .map((name) => buildServiceStatus(name, instances.get(name) ?? [], lost.get(name), users.get(name)));
+    .map((name) => buildServiceStatus(name, instances.get(name) ?? [], lost.get(name), consumers.get(name)));
   return { services, nodes };
 }
 
@@ -61,17 +61,17 @@ function dropSupersededMarkers(
 }
 
 /** Maps each service to the nodes whose renderers reference it by name. */
-function collectUsers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<string, string[]> {
-  const users = new Map<string, string[]>();
+function collectConsumers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<string, string[]> {
+  const consumers = new Map<string, string[]>();
   for (const [node, parts] of nodeParts) {
     const names = new Set([
       ...readProcesses(parts).flatMap(({ state, uses }) => (state === 'alive' ? uses : [])),
       ...parts.flatMap((part) => (part.kind === 'file' && part.record ? listNamedServices(part.record) : [])),
     ]);
     names.delete(EVERY_SERVICE);
-    for (const name of names) append(users, name, node);
+    for (const name of names) append(consumers, name, node);
   }
-  return users;
+  return consumers;
 }
 
 /** Groups holds by service and instance ID. */

@@ -119,7 +119,7 @@ export function buildInstanceStatus(
   return status;
 }
 
-interface Facts {
+interface InstanceFacts {
   readonly records: InstanceRecord[];
   readonly stored: InstancePart[];
   readonly errors: InstanceStatus['errors'][number][];
@@ -130,8 +130,8 @@ interface Facts {
   remoteNode?: string | undefined;
 }
 
-function collectFacts(parts: readonly InstancePart[]): Facts {
-  const facts: Facts = { records: [], stored: [], errors: [], override: {}, isMarked: false };
+function collectFacts(parts: readonly InstancePart[]): InstanceFacts {
+  const facts: InstanceFacts = { records: [], stored: [], errors: [], override: {}, isMarked: false };
   for (const part of parts) {
     if (part.kind === 'marker') {
       facts.isMarked = true;
@@ -149,7 +149,7 @@ function collectFacts(parts: readonly InstancePart[]): Facts {
   return facts;
 }
 
-function chooseState(facts: Facts, instance: Instance | undefined, isHeld: boolean): InstanceState | undefined {
+function chooseState(facts: InstanceFacts, instance: Instance | undefined, isHeld: boolean): InstanceState | undefined {
   const { stored, failure, override, isMarked } = facts;
   if (instance !== undefined && isUsable(instance)) return failure === undefined ? 'up' : 'failing';
   if (instance !== undefined) return override.state ?? instance.state;
@@ -169,14 +169,14 @@ function describeState(status: InstanceStatus): string {
   if (state === 'invalid') return errors[0]?.reason ?? '';
   const hostCheck = instance?.host?.checks.find((check) => check.status === 'critical');
   if (state === 'failing') {
-    const output = firstLine(checks[0]?.output || checks[0]?.check || hostCheck?.output || hostCheck?.name || '');
+    const output = takeFirstLine(checks[0]?.output || checks[0]?.check || hostCheck?.output || hostCheck?.name || '');
     return isInUse ? `still in use (--max-withdrawn): ${output}` : output;
   }
   if (errors[0] !== undefined) return `invalid record ignored: ${errors[0].reason}`;
-  return instance === undefined ? 'not registered' : firstLine(hostCheck?.notes ?? '');
+  return instance === undefined ? 'not registered' : takeFirstLine(hostCheck?.notes ?? '');
 }
 
-const firstLine = (text: string): string => text.split('\n', 1)[0] ?? '';
+const takeFirstLine = (text: string): string => text.split('\n', 1)[0] ?? '';
 
 export function readTime(iso: string | undefined): number | undefined {
   const ms = iso === undefined ? Number.NaN : Date.parse(iso);

@@ -2,7 +2,7 @@
  * State shared by the agents of one Kubernetes cluster. The keys live under the node named after the cluster, so
  * ordinary agent permissions cover them.
  */
-import { isString, objectOf } from '../json.ts';
+import { isString, parseObjectOrEmpty } from '../json.ts';
 import { ADDRESSES_PREFIX } from '../services/hold-marker.ts';
 import { formatNodePrefix } from './node-record.ts';
 
@@ -35,7 +35,7 @@ export function writeKubernetesRecord({ uid, leader, leases }: KubernetesRecord)
 }
 
 export function readKubernetesRecord(text: string): KubernetesRecord | undefined {
-  const { uid, leader, leases } = objectOf(text);
+  const { uid, leader, leases } = parseObjectOrEmpty(text);
   if (!isString(uid) || !isString(leader) || !Array.isArray(leases) || leases.length > LEASES_MAX) return undefined;
   return leases.every(isLeaseId) ? { uid, leader, leases: leases.map((id) => BigInt(`0x${id}`)) } : undefined;
 }

@@ -47,7 +47,7 @@ export function writeExternalNode({ id, address, taggedAddresses, meta, checks }
 }
 
 /** Returns the reason why this metadata is invalid for an agent, or undefined if it is valid. */
-export function findMetaFault(meta: StringMap): string | undefined {
+export function validateNodeMeta(meta: StringMap): string | undefined {
   const pairs = Object.entries(meta);
   if (pairs.length > NODE_META_PAIRS_MAX) return `Node metadata is limited to ${NODE_META_PAIRS_MAX} pairs`;
   if (!pairs.every(([key]) => META_KEY.test(key))) return 'A key must have 1 to 128 letters, digits, "_" or "-"';

@@ -10,8 +10,8 @@ const SERVICE_ROOTS = [...DEFAULT_ROOTS, FAILURES_PREFIX];
 
 export function findNodeProblems({ processes }: NodeStatus): ReportedProblem[] {
   const alive = processes.filter(({ state }) => state === 'alive');
-  const namesakes = groupBy(alive, ({ process }) => process.replace(/#\d+$/, ''));
-  return [...[...namesakes.values()].flatMap(findClones), ...alive.flatMap(({ problems = [] }) => problems)];
+  const byProcessName = groupBy(alive, ({ process }) => process.replace(/#\d+$/, ''));
+  return [...[...byProcessName.values()].flatMap(findClones), ...alive.flatMap(({ problems = [] }) => problems)];
 }
 
 /**
@@ -27,8 +27,8 @@ export function findTeamProblems(node: NodeStatus, mayRead: (prefix: string) => 
 }
 
 /** Agents that register the same service from different addresses under one node name overwrite each other's keys. */
-function findClones(namesakes: readonly ProcessStatus[]): ReportedProblem[] {
-  const claims = namesakes.flatMap(({ services, details: { address } = {} }) =>
+function findClones(processes: readonly ProcessStatus[]): ReportedProblem[] {
+  const claims = processes.flatMap(({ services, details: { address } = {} }) =>
     address === undefined ? [] : Object.keys(services).map((service) => ({ service, address })),
   );
   const contested = [...groupBy(claims, ({ service }) => service)].filter(([, all]) =>

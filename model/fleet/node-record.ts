@@ -182,7 +182,7 @@ const isHold = (value: unknown): value is ReportedHold =>
  * lease. The actual time is longer if the lease was extended, as etcd does on a leader change. Returns 0 if the TTL is
  * inconclusive.
  */
-export function minUnreachableSeconds(remainingTtlSeconds: number): number {
+export function computeMinUnreachableSeconds(remainingTtlSeconds: number): number {
   if (remainingTtlSeconds < 0) return 0;
   return Math.max(0, NODE_RECORD_TTL_SECONDS - remainingTtlSeconds - NODE_RECORD_RENEWAL_SECONDS);
 }

@@ -58,7 +58,7 @@ export function buildNodeStatus(
   instances: readonly InstanceStatus[],
 ): NodeStatus {
   const registered = instances.filter(isRegistered);
-  const processes = withSuccessors(readProcesses(parts), registered);
+  const processes = markPossiblyReplaced(readProcesses(parts), registered);
   const alive = processes.filter(({ state }) => state === 'alive');
   const vanished = processes.filter(({ state }) => state === 'unreachable');
   const runs = new Set(processes.map(({ role }) => role));
@@ -86,7 +86,7 @@ export function buildNodeStatus(
 export const isRegistered = ({ keys, checks }: InstanceStatus): boolean => keys.length > 0 || checks.length > 0;
 
 /** If all of a vanished agent's instances are still registered, an agent that writes no record may have replaced it. */
-function withSuccessors(processes: ProcessStatus[], registered: readonly InstanceStatus[]): ProcessStatus[] {
+function markPossiblyReplaced(processes: ProcessStatus[], registered: readonly InstanceStatus[]): ProcessStatus[] {
   if (processes.every(({ state }) => state === 'alive')) return processes;
   const missing = countMissing(processes, registered);
   return processes.map((process) => {
@@ -110,8 +110,8 @@ function countMissing(processes: readonly ProcessStatus[], listed: readonly Inst
       else if (state === 'unreachable') add(missing, name, count);
     }
   }
-  for (const [name, had] of missing) {
-    const count = had - Math.max(0, unclaimed.get(name) ?? 0);
+  for (const [name, previousCount] of missing) {
+    const count = previousCount - Math.max(0, unclaimed.get(name) ?? 0);
     if (count > 0) missing.set(name, count);
     else missing.delete(name);
   }

@@ -1,6 +1,6 @@
 /** Parses the keys that describe a fleet. A live view can cache the result for each key. */
 import { InvalidRecord } from '../invalid-record.ts';
-import { PUBLISHED_PREFIX, type PublishedTemplate, publishingNode, readPublished } from '../renderer-report.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublisherNode, readPublished } from '../renderer-report.ts';
 import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../services/failure.ts';
 import { MARKERS_PREFIX, readMarker } from '../services/hold-marker.ts';
 import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../services/layout.ts';
@@ -17,10 +17,10 @@ export interface FleetKey {
   readonly lease: string;
 }
 
-type Stored = Omit<FleetKey, 'value'>;
+type StoredKey = Omit<FleetKey, 'value'>;
 
 /** A key that describes one instance. A `marker` means that the instance's owner has not deregistered it. */
-export type InstancePart = Stored & { readonly name: string; readonly id: string } & (
+export type InstancePart = StoredKey & { readonly name: string; readonly id: string } & (
     | { readonly kind: 'instance'; readonly record: InstanceRecord | InvalidRecord }
     | { readonly kind: 'override'; readonly record: Override | InvalidRecord }
     | { readonly kind: 'failure'; readonly record: FailureRecord }
@@ -28,7 +28,7 @@ export type InstancePart = Stored & { readonly name: string; readonly id: string
   );
 
 /** A key that describes one node. */
-export type NodePart = Stored & { readonly node: string } & (
+export type NodePart = StoredKey & { readonly node: string } & (
     | { readonly kind: 'process'; readonly process: string; readonly record: NodeRecord | InvalidRecord }
     | { readonly kind: 'liveness'; readonly process: string }
     | { readonly kind: 'file'; readonly record: PublishedTemplate | undefined }
@@ -47,7 +47,7 @@ export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAUL
   const { key, value, lease } = stored;
   if (key.startsWith(NODES_PREFIX)) return readNodePart(stored);
   if (key.startsWith(PUBLISHED_PREFIX)) {
-    return { kind: 'file', key, lease, node: publishingNode(key), record: readPublished(value) };
+    return { kind: 'file', key, lease, node: parsePublisherNode(key), record: readPublished(value) };
   }
   const root = findRoot(key, RECORD_ROOTS) ?? findRoot(key, roots);
   const slash = key.lastIndexOf('/');
@@ -62,7 +62,8 @@ export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAUL
   if (root === MARKERS_PREFIX) {
     const marker = readMarker(value);
     // An instance under another prefix is never listed here, and must not look expired.
-    if (marker instanceof InvalidRecord || !roots.some((each) => Object.hasOwn(marker.leases, each))) return undefined;
+    if (marker instanceof InvalidRecord || !roots.some((prefix) => Object.hasOwn(marker.leases, prefix)))
+      return undefined;
     return { kind: 'marker', key, lease, name, id, writer: marker.writer, remoteNode: marker.node };
   }
   return { kind: 'instance', key, lease, name, id, record: readInstance(key.slice(root.length), value) };
@@ -78,9 +79,9 @@ function findRoot(key: string, roots: readonly string[]): string | undefined {
 }
 
 function readNodePart({ key, value, lease }: FleetKey): NodePart | undefined {
-  const place = readNodeKey(key);
-  if (place === undefined) return undefined;
-  const { node, process } = place;
-  if (place.isLiveness) return { kind: 'liveness', key, lease, node, process };
+  const nodeKey = readNodeKey(key);
+  if (nodeKey === undefined) return undefined;
+  const { node, process } = nodeKey;
+  if (nodeKey.isLiveness) return { kind: 'liveness', key, lease, node, process };
   return { kind: 'process', key, lease, node, process, record: readNodeRecord(value) };
 }

@@ -22,16 +22,16 @@ export function checkRendered(
   if (services === undefined) return checkUnreported(report, service);
   const listed = Object.hasOwn(services, service) ? services[service] : undefined;
   if (listed === undefined && servicesTruncated) {
-    return notApplied(report, `only the ${PUBLISHED_SERVICES_MAX} most recently changed services are reported`);
+    return toUnappliedState(report, `only the ${PUBLISHED_SERVICES_MAX} most recently changed services are reported`);
   }
   const applied = listed ?? otherServices;
   if (applied === undefined) return { state: 'unused' };
-  if (!isSameList(applied, records)) return notApplied(report, 'the current instances have not been applied yet');
+  if (!isSameList(applied, records)) return toUnappliedState(report, 'the current instances have not been applied yet');
   const { held = [], heldTruncated } = applied;
   const remaining = held.filter((id) => removedIds?.includes(id) ?? true);
   if (remaining.length === 0 && !heldTruncated) return { state: 'applied' };
   const named = remaining.length === 0 ? '' : `: ${remaining.join(', ')}${heldTruncated ? ' and more' : ''}`;
-  return notApplied(report, `the file still lists held instances${named}`);
+  return toUnappliedState(report, `the file still lists held instances${named}`);
 }
 
 /** The IDs of the unhealthy or drained instances that the file was rendered with. */
@@ -46,14 +46,15 @@ function isSameList(applied: AppliedList, records: readonly InstanceRecord[]): b
   });
 }
 
-function notApplied({ state, error }: PublishedTemplate, reason: string): RenderedState {
+function toUnappliedState({ state, error }: PublishedTemplate, reason: string): RenderedState {
   return state === 'failed' ? { state, reason: error ?? reason } : { state: 'pending', reason };
 }
 
 /** The template has not run yet, or the renderer is older than 0.3.0. */
 function checkUnreported(report: PublishedTemplate, service: string): RenderedState {
   const { reads, prefixes, state, renderedAt } = report;
-  if (state === 'waiting' && renderedAt === undefined) return notApplied(report, 'the file has not been rendered yet');
+  if (state === 'waiting' && renderedAt === undefined)
+    return toUnappliedState(report, 'the file has not been rendered yet');
   const isRead = Object.values(DEFAULT_PREFIXES).some((root) => {
     const directory = `${root}/${service}/`;
     const overlaps = (path: string): boolean =>

@@ -32,7 +32,7 @@ export function buildInstances(
   const byId = groupBy(parts, ({ id }) => id);
   for (const id of holds.keys()) if (!byId.has(id)) byId.set(id, []);
   return [...byId]
-    .flatMap(([id, own]) => buildInstanceStatus({ name, id }, own, holds.get(id)) ?? [])
+    .flatMap(([id, instanceParts]) => buildInstanceStatus({ name, id }, instanceParts, holds.get(id)) ?? [])
     .sort((a, b) => compareNames(a.id, b.id));
 }
 
@@ -65,7 +65,7 @@ export function hasOnlyZeroWeights(instances: readonly Pick<InstanceStatus, 'isI
   return inUse.length > 0 && inUse.every(({ weight }) => weight === 0);
 }
 
-const PHRASES: readonly (readonly [InstanceState, string])[] = [
+const STATE_PHRASES: readonly (readonly [InstanceState, string])[] = [
   ['failing', 'unhealthy'],
   ['held', 'held'],
   ['expired', 'expired'],
@@ -80,7 +80,7 @@ export function summarizeService({ instances: listed, total }: ServiceStatus): s
   const instances = withoutFormerIds(listed);
   if (total === 0) return 'no instances';
   const byState = groupBy(instances, ({ state }) => state);
-  const phrases = PHRASES.flatMap(([state, phrase]) => {
+  const phrases = STATE_PHRASES.flatMap(([state, phrase]) => {
     const lost = state === 'expired' ? total - instances.length : 0;
     const count = (byState.get(state)?.length ?? 0) + lost;
     return count === 0 ? [] : `${count} ${phrase}`;

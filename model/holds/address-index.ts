@@ -41,15 +41,17 @@ export class AddressIndex {
     if (!list.hasMissing) return;
     const instances = Array.from(changed, ({ instance }) => instance).filter(({ port }) => port !== 0);
     for (const address of new Set(instances.map(formatAddress))) {
-      const copies = [...(this.#byAddress.get(address) ?? [])].flatMap(([each, owner]) => (owner === list ? each : []));
+      const copies = [...(this.#byAddress.get(address) ?? [])].flatMap(([tracked, owner]) =>
+        owner === list ? tracked : [],
+      );
       const registered = copies.filter(({ isMissing }) => !isMissing);
-      yield* copies.filter((each) => each.isMissing && registered.some((other) => standsIn(other, each, nowMs)));
+      yield* copies.filter((copy) => copy.isMissing && registered.some((other) => isReplacement(other, copy, nowMs)));
     }
   }
 }
 
 /** Whether the agent of `other` now covers the address of `missing`, in every group that `missing` belonged to. */
-function standsIn(other: TrackedInstance, missing: TrackedInstance, nowMs: number): boolean {
+function isReplacement(other: TrackedInstance, missing: TrackedInstance, nowMs: number): boolean {
   if (other.record.lease === missing.record.lease) return false;
   if (other.isFromDisk || other.isUnproven || other.isSuperseded(nowMs)) return false;
   // `other` may be about to expire in the same outage.

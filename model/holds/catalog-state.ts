@@ -36,7 +36,7 @@ export function isStillLost({ list, tracked, origin }: LostMarker): boolean {
   return tracked.mark === origin && tracked.mark.state === 'lost' && list.has(tracked);
 }
 
-export interface Settled {
+export interface SettleResult {
   /** The lists that may have changed. */
   readonly lists: readonly InstanceList[];
   /** Covers held instances whether or not a list has room for them. */
@@ -67,7 +67,7 @@ export class CatalogState {
   readonly #addresses = new AddressIndex();
   readonly #dirty = new Map<InstanceList, Set<TrackedInstance>>();
   /** Lists that have a deadline, mapped to those of their instances that have their own deadline. */
-  readonly #timed = new Map<InstanceList, Set<TrackedInstance>>();
+  readonly #withDeadline = new Map<InstanceList, Set<TrackedInstance>>();
 
   /** Without `mergesLayouts`, each prefix has its own lists, matching the view of a template that reads raw keys. */
   constructor(policy: HoldPolicy, mergesLayouts: boolean) {
@@ -78,15 +78,15 @@ export class CatalogState {
   /** When {@link settle} must next be called, even if nothing changes. */
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const [list, instances] of this.#timed) {
+    for (const [list, instances] of this.#withDeadline) {
       dueMs = Math.min(dueMs, list.dueMs);
       for (const tracked of instances) dueMs = Math.min(dueMs, tracked.dueMs);
     }
     return dueMs;
   }
 
-  get holding(): InstanceList[] {
-    return [...this.#timed.keys()].filter(({ held }) => held.length > 0);
+  get listsWithHolds(): InstanceList[] {
+    return [...this.#withDeadline.keys()].filter(({ held }) => held.length > 0);
   }
 
   lists(name = ALL_SERVICES): readonly InstanceList[] {
@@ -101,7 +101,7 @@ export class CatalogState {
   put(record: Registration, nowMs: number, isKnownReset = false): void {
     const { prefix, instance, lease, value, modified } = record;
     const known = this.findList({ prefix, name: instance.name })?.instances.get(instance.id);
-    const old = known?.records.find((each) => each.prefix === prefix);
+    const old = known?.records.find((existing) => existing.prefix === prefix);
     if (known !== undefined && old?.modified === modified && old.lease === lease && old.value === value) {
       known.confirm();
       return;
@@ -111,7 +111,7 @@ export class CatalogState {
     if (isReset && known !== undefined && isProtected(known) && !isUsable(instance)) {
       // The restore may have lost a later recovery, so this counts as an expiry. The record applies when the hold ends.
       this.delete({ prefix, name: instance.name, id: instance.id });
-      known.doubt(record);
+      known.deferSuspectRecord(record);
       return;
     }
     const [list, tracked] = this.track(record);
@@ -120,11 +120,11 @@ export class CatalogState {
     if (!isReset && isNewAddress) {
       for (const [other, owner] of this.#addresses.findPredecessors(record)) {
         other.supersede(nowMs);
-        this.#touch(owner, other);
+        this.#markDirty(owner, other);
       }
     }
     tracked.put(record, isReset);
-    this.#touch(list, tracked);
+    this.#markDirty(list, tracked);
   }
 
   delete(key: InstanceKey): void {
@@ -132,7 +132,7 @@ export class CatalogState {
     const tracked = list?.instances.get(key.id);
     if (list === undefined || tracked === undefined) return;
     tracked.delete(key.prefix);
-    this.#touch(list, tracked);
+    this.#markDirty(list, tracked);
   }
 
   /**
@@ -144,7 +144,7 @@ export class CatalogState {
     const tracked = list?.instances.get(record.instance.id);
     if (list === undefined || tracked === undefined) return;
     tracked.skipTo(record);
-    this.#touch(list, tracked);
+    this.#markDirty(list, tracked);
   }
 
   /** Finds or adds the instance for a record, without storing the record. */
@@ -160,7 +160,7 @@ export class CatalogState {
       tracked = new TrackedInstance(record);
       list.instances.set(id, tracked);
       this.#addresses.add(list, tracked);
-      this.#touch(list, tracked);
+      this.#markDirty(list, tracked);
     }
     return [list, tracked];
   }
@@ -177,15 +177,15 @@ export class CatalogState {
   release(list: InstanceList, tracked: TrackedInstance): void {
     if (!list.has(tracked)) return;
     list.release(tracked);
-    this.#touch(list, tracked);
+    this.#markDirty(list, tracked);
   }
 
   /** A refused connection ends the hold. A timeout only hides the instance, because the network may be at fault. */
-  noteProbe(list: InstanceList, held: TrackedInstance, result: ProbeResult): void {
+  recordProbe(list: InstanceList, held: TrackedInstance, result: ProbeResult): void {
     const wasHidden = held.isHidden;
     held.apply({ kind: 'probed', isOpen: result === 'open' });
     if (result === 'refused') this.release(list, held);
-    else if (held.isHidden !== wasHidden) this.#touch(list, held);
+    else if (held.isHidden !== wasHidden) this.#markDirty(list, held);
   }
 
   setRecord(prefix: RecordPrefix, key: string, value: string | undefined): void {
@@ -193,8 +193,8 @@ export class CatalogState {
     if (name === ALL_SERVICES) return;
     for (const list of this.lists(name)) {
       const tracked = list.instances.get(id);
-      if (tracked !== undefined) this.#touch(list, tracked);
-      else if (id === '') for (const each of list.instances.values()) this.#touch(list, each);
+      if (tracked !== undefined) this.#markDirty(list, tracked);
+      else if (id === '') for (const instance of list.instances.values()) this.#markDirty(list, instance);
     }
   }
 
@@ -204,7 +204,7 @@ export class CatalogState {
     const lost: LostMarker[] = [];
     for (const list of this.lists(range.name)) {
       for (const [id, tracked] of list.instances) {
-        this.#touch(list, tracked);
+        this.#markDirty(list, tracked);
         const { mark } = tracked;
         if (range.prefix !== MARKERS_PREFIX || mark === undefined || mark.state === 'retracted') continue;
         if (this.records.describeMarker(list.name, id).marker !== undefined) continue;
@@ -218,20 +218,20 @@ export class CatalogState {
   /** Hides the saved holds of a range that has never been readable, because nothing would end them. */
   suspendHolds(range: RecordRange): void {
     this.records.suspend(range);
-    for (const list of this.lists(range.name)) this.#touch(list);
+    for (const list of this.lists(range.name)) this.#markDirty(list);
   }
 
   retract(lost: LostMarker): void {
     if (!isStillLost(lost)) return;
     lost.tracked.setMarkState('retracted');
-    this.#touch(lost.list, lost.tracked);
+    this.#markDirty(lost.list, lost.tracked);
   }
 
   /** Applies the changes since the last call, and the deadlines that have passed. */
-  settle(nowMs: number): Settled {
-    for (const [list, instances] of this.#timed) {
-      if (list.dueMs <= nowMs) this.#touch(list);
-      for (const tracked of instances) if (tracked.dueMs <= nowMs) this.#touch(list, tracked);
+  settle(nowMs: number): SettleResult {
+    for (const [list, instances] of this.#withDeadline) {
+      if (list.dueMs <= nowMs) this.#markDirty(list);
+      for (const tracked of instances) if (tracked.dueMs <= nowMs) this.#markDirty(list, tracked);
     }
     const changes: InstanceChange[] = [];
     const lists = new Set<InstanceList>();
@@ -240,7 +240,8 @@ export class CatalogState {
       lists.add(list);
       this.#settleList(list, instances, nowMs, changes);
       for (const tracked of instances) {
-        const doubted = !list.has(tracked) || tracked.mark?.state === 'retracted' ? tracked.takeDoubted() : undefined;
+        const doubted =
+          !list.has(tracked) || tracked.mark?.state === 'retracted' ? tracked.takeSuspectRecord() : undefined;
         if (doubted !== undefined) this.put(doubted, nowMs);
       }
     }
@@ -254,8 +255,8 @@ export class CatalogState {
       if (tracked.published?.state !== 'up' || tracked.published.held) arrived.add(tracked);
       const { instance } = tracked;
       tracked.update(this.records.describeMarker(list.name, instance.id), nowMs);
-      list.noteUpdate(tracked);
-      if (tracked.mark !== undefined) this.horizon.note(tracked.mark.writtenMs, nowMs);
+      list.recordUpdate(tracked);
+      if (tracked.mark !== undefined) this.horizon.observe(tracked.mark.writtenMs, nowMs);
       if (tracked.instance === instance) continue;
       this.#addresses.delete(tracked, instance);
       this.#addresses.add(list, tracked);
@@ -264,7 +265,7 @@ export class CatalogState {
     const facts = this.records.describeList(list.name);
     for (const tracked of list.applyRules(facts, arrived, nowMs)) dirty.add(tracked);
 
-    const timed = this.#timed.get(list) ?? new Set<TrackedInstance>();
+    const timed = this.#withDeadline.get(list) ?? new Set<TrackedInstance>();
     for (const tracked of dirty) {
       const isReleased = !list.has(tracked);
       const change = tracked.publish(isReleased || (facts.isSuspended && tracked.isMissing));
@@ -273,15 +274,15 @@ export class CatalogState {
       if (!isReleased && Number.isFinite(tracked.dueMs)) timed.add(tracked);
       else timed.delete(tracked);
     }
-    if (timed.size > 0 || Number.isFinite(list.dueMs)) this.#timed.set(list, timed);
-    else this.#timed.delete(list);
+    if (timed.size > 0 || Number.isFinite(list.dueMs)) this.#withDeadline.set(list, timed);
+    else this.#withDeadline.delete(list);
     if (list.instances.size > 0) return;
     const others = this.lists(list.name).filter((other) => other !== list);
     if (others.length > 0) this.#lists.set(list.name, others);
     else this.#lists.delete(list.name);
   }
 
-  #touch(list: InstanceList, tracked?: TrackedInstance): void {
+  #markDirty(list: InstanceList, tracked?: TrackedInstance): void {
     const dirty = this.#dirty.get(list) ?? new Set<TrackedInstance>();
     if (tracked !== undefined) dirty.add(tracked);
     this.#dirty.set(list, dirty);

@@ -43,7 +43,7 @@ export class HoldRecords {
     const id = rest.join('/');
     const services = this.#values[prefix];
     const values = services.get(name) ?? new Map<string, string>();
-    if (prefix === MARKERS_PREFIX) this.#remember(name, id, values.get(id), value);
+    if (prefix === MARKERS_PREFIX) this.#trackMarkerChange(name, id, values.get(id), value);
     if (value === undefined) values.delete(id);
     else values.set(id, value);
     if (values.size === 0) services.delete(name);
@@ -73,20 +73,20 @@ export class HoldRecords {
   }
 
   /** Whether the store has responded for both prefixes. */
-  isAnswered(name: string): boolean {
-    return RECORD_PREFIXES.every((prefix) => this.#accessTo(prefix, name) !== undefined);
+  hasResponse(name: string): boolean {
+    return RECORD_PREFIXES.every((prefix) => this.#findAccess(prefix, name) !== undefined);
   }
 
   describeMarker(name: string, id: string): MarkerFacts {
     const values = this.#values[MARKERS_PREFIX].get(name);
-    const isKnown = this.#accessTo(MARKERS_PREFIX, name) === 'listed';
+    const isKnown = this.#findAccess(MARKERS_PREFIX, name) === 'listed';
     const marker = toMarker(values?.get(id));
     const deleted = marker === undefined ? toMarker(this.#deleted.get(`${name}/${id}`)) : undefined;
     return { marker, deleted, isKnown, forgottenAt: this.#forgottenAt.get(name) ?? '' };
   }
 
   describeList(name: string): ListFacts {
-    const access = RECORD_PREFIXES.map((prefix) => this.#accessTo(prefix, name));
+    const access = RECORD_PREFIXES.map((prefix) => this.#findAccess(prefix, name));
     const isSuspended = access.includes('suspended');
     return {
       isInformed: !isSuspended && !access.includes('denied'),
@@ -95,17 +95,17 @@ export class HoldRecords {
     };
   }
 
-  #remember(name: string, id: string, before: string | undefined, after: string | undefined): void {
-    if (id === '' && after !== undefined && after > (this.#forgottenAt.get(name) ?? ''))
-      this.#forgottenAt.set(name, after);
+  #trackMarkerChange(name: string, id: string, previous: string | undefined, next: string | undefined): void {
+    if (id === '' && next !== undefined && next > (this.#forgottenAt.get(name) ?? ''))
+      this.#forgottenAt.set(name, next);
     this.#deleted.delete(`${name}/${id}`);
-    if (before === undefined || after !== undefined) return;
-    this.#deleted.set(`${name}/${id}`, before);
+    if (previous === undefined || next !== undefined) return;
+    this.#deleted.set(`${name}/${id}`, previous);
     const [oldest = ''] = this.#deleted.keys();
     if (this.#deleted.size > DELETED_MARKERS_MAX) this.#deleted.delete(oldest);
   }
 
-  #accessTo(prefix: RecordPrefix, name: string): Access | undefined {
+  #findAccess(prefix: RecordPrefix, name: string): Access | undefined {
     return this.#access.get(prefix) ?? this.#access.get(formatRange({ prefix, name }));
   }
 }

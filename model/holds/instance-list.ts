@@ -8,7 +8,7 @@ import type { CatalogInstance, TrackedInstance } from './tracked-instance.ts';
 
 export type InstanceFilter = (instance: Instance) => boolean;
 
-const ALL: InstanceFilter = () => true;
+const MATCH_ALL: InstanceFilter = () => true;
 
 export class InstanceList {
   readonly name: string;
@@ -53,15 +53,16 @@ export class InstanceList {
   }
 
   /** Returns the matching registered instances in any state, followed by the held ones that fill the list. */
-  select(filter = ALL): CatalogInstance[] {
+  select(filter = MATCH_ALL): CatalogInstance[] {
     const found: CatalogInstance[] = [];
-    for (const each of this.instances.values()) if (!each.isMissing && filter(each.instance)) found.push(each.view);
+    for (const tracked of this.instances.values())
+      if (!tracked.isMissing && filter(tracked.instance)) found.push(tracked.view);
     for (const { view } of this.selectHeld(filter)) found.push(view);
     return found;
   }
 
   /** The filter is applied first, so an instance can be in the list for its tag or zone but not in the full list. */
-  selectHeld(filter = ALL): TrackedInstance[] {
+  selectHeld(filter = MATCH_ALL): TrackedInstance[] {
     if (this.#held.length === 0) return [];
     const serving = this.#listServing().filter(filter);
     const visible = this.#held.filter(({ isHidden, instance }) => !isHidden && filter(instance));
@@ -69,15 +70,16 @@ export class InstanceList {
     const reserves = visible.filter(({ isReserve }) => isReserve);
     const held = rules.fillVacancies(candidates, [...this.baseline.values()].filter(filter), serving);
     const others = [...serving, ...held.map(({ instance }) => instance)];
-    return rules.showsReserves(reserves.length, others) ? [...held, ...reserves] : held;
+    return rules.shouldShowReserves(reserves.length, others) ? [...held, ...reserves] : held;
   }
 
   /** Returns the held instances that appear in the full list, or in the list for one of their tags or their zone. */
-  listedHeld(): TrackedInstance[] {
+  selectVisibleHeld(): TrackedInstance[] {
     const listed = new Set(this.selectHeld());
-    const others = this.#held.filter((each) => !each.isHidden && !listed.has(each));
+    const others = this.#held.filter((tracked) => !tracked.isHidden && !listed.has(tracked));
     for (const group of new Set(others.flatMap(({ instance }) => listServedGroups(instance)))) {
-      for (const each of this.selectHeld((instance) => listServedGroups(instance).includes(group))) listed.add(each);
+      for (const tracked of this.selectHeld((instance) => listServedGroups(instance).includes(group)))
+        listed.add(tracked);
     }
     return [...listed];
   }
@@ -86,10 +88,12 @@ export class InstanceList {
    * Returns the usable instances from {@link select}, followed by the undecided instances if they outnumber the usable
    * ones.
    */
-  guarded(filter = ALL): CatalogInstance[] {
+  selectGuarded(filter = MATCH_ALL): CatalogInstance[] {
     const usable = this.select(filter).filter(isUsable);
     const missing = this.#guarded.filter(({ instance }) => filter(instance));
-    return rules.showsGuarded(missing.length, usable.length) ? [...usable, ...missing.map(({ view }) => view)] : usable;
+    return rules.shouldShowGuarded(missing.length, usable.length)
+      ? [...usable, ...missing.map(({ view }) => view)]
+      : usable;
   }
 
   needsProbe(tracked: TrackedInstance): boolean {
@@ -97,7 +101,7 @@ export class InstanceList {
   }
 
   /** Must be called after each update of an instance. */
-  noteUpdate(tracked: TrackedInstance): void {
+  recordUpdate(tracked: TrackedInstance): void {
     if (tracked.isMissing) this.#missing.add(tracked);
     else this.#missing.delete(tracked);
   }
@@ -114,9 +118,9 @@ export class InstanceList {
    */
   applyRules(facts: retention.ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): TrackedInstance[] {
     const missing = [...this.#missing];
-    const hasLoss = this.#noteLosses(nowMs);
+    const hasLoss = this.#recordLosses(nowMs);
     const hasAged = this.#applyRetention(facts, nowMs);
-    const holdable = [...this.#missing].filter((each) => retention.isHoldable(each, facts, this.#policy, nowMs));
+    const holdable = [...this.#missing].filter((tracked) => retention.isHoldable(tracked, facts, this.#policy, nowMs));
     const expired = holdable.filter(({ state }) => state.kind !== 'agedReserve');
     // Deregistrations never tip the balance, but losing an unholdable instance does.
     const hasExpiry = hasLoss || expired.some(({ isUndecided }) => isUndecided);
@@ -127,14 +131,16 @@ export class InstanceList {
       this.#applyVacancies(holdable.filter(isInMajority));
       this.#applyReserves(holdable.filter(isInMinority), serving, hasExpiry, nowMs);
     }
-    this.#held = holdable.filter((each) => each.isHeld && this.has(each)).sort(compareByExpiry);
-    this.#guarded = [...this.#missing].filter((each) => nowMs < retention.guardedUntilMs(each, this.#policy));
+    this.#held = holdable.filter((tracked) => tracked.isHeld && this.has(tracked)).sort(compareByExpiry);
+    this.#guarded = [...this.#missing].filter(
+      (tracked) => nowMs < retention.computeGuardDeadlineMs(tracked, this.#policy),
+    );
     this.#dueMs = this.#findDueMs(facts);
     return missing;
   }
 
   /** Returns whether a healthy instance has just gone missing without being deregistered. */
-  #noteLosses(nowMs: number): boolean {
+  #recordLosses(nowMs: number): boolean {
     for (const [instance, lostMs] of this.#unholdable) {
       if (nowMs - lostMs <= retention.EXPIRY_WINDOW_MS + rules.SAME_OUTAGE_MS) break;
       this.#unholdable.delete(instance);
@@ -150,12 +156,13 @@ export class InstanceList {
 
   /** Returns whether a minority instance has stopped counting as a recent expiry. */
   #applyRetention(facts: retention.ListFacts, nowMs: number): boolean {
-    const isOver = (each: TrackedInstance): boolean => nowMs >= retention.keptUntilMs(each, facts, this.#policy);
-    const over = [...this.#missing].filter(isOver);
-    const hasAged = over.some(({ state }) => state.kind === 'removed' || state.kind === 'recentReserve');
-    for (const each of over) {
-      each.apply({ kind: 'aged' });
-      if (isOver(each)) this.release(each);
+    const isOverdue = (tracked: TrackedInstance): boolean =>
+      nowMs >= retention.computeRetentionDeadlineMs(tracked, facts, this.#policy);
+    const overdue = [...this.#missing].filter(isOverdue);
+    const hasAged = overdue.some(({ state }) => state.kind === 'removed' || state.kind === 'recentReserve');
+    for (const tracked of overdue) {
+      tracked.apply({ kind: 'aged' });
+      if (isOverdue(tracked)) this.release(tracked);
     }
     return hasAged;
   }
@@ -168,29 +175,30 @@ export class InstanceList {
     if (expired.length === 0) this.baseline.clear();
     else if (expired.every(({ isUndecided }) => isUndecided) || (hasAged && !expired.some(isInMajority))) {
       this.baseline.clear();
-      for (const each of this.instances.values()) if (each.isServing && !arrived.has(each)) this.#count(each.instance);
+      for (const tracked of this.instances.values())
+        if (tracked.isServing && !arrived.has(tracked)) this.#addToBaseline(tracked.instance);
     }
-    for (const { instance } of expired) this.#count(instance);
+    for (const { instance } of expired) this.#addToBaseline(instance);
   }
 
-  #count(instance: Instance): void {
+  #addToBaseline(instance: Instance): void {
     if (!this.baseline.has(instance.id)) this.baseline.set(instance.id, instance);
   }
 
   #applyMajority(expired: readonly TrackedInstance[], serving: readonly Instance[], nowMs: number): void {
     const isMajority = rules.isMajority(expired.length, this.baseline.size, serving.length);
     if (isMajority && !expired.some(isInMajority)) {
-      for (const instance of rules.findUnholdable(this.#unholdable, expired)) this.#count(instance);
+      for (const instance of rules.findUnholdable(this.#unholdable, expired)) this.#addToBaseline(instance);
     }
     const kind = isMajority ? 'majority' : 'minority';
-    for (const each of expired) each.apply({ kind, nowMs, needsProbe: this.needsProbe(each) });
+    for (const tracked of expired) tracked.apply({ kind, nowMs, needsProbe: this.needsProbe(tracked) });
   }
 
   /** A release is final, so wait for a new instance's `json` record, which may reveal a weight of 0. */
   #applyVacancies(held: readonly TrackedInstance[]): void {
     if (held.length === 0) return;
     const serving = this.#listServing(held.some(hasDetails) ? hasDetails : undefined);
-    for (const each of rules.findDisplaced(held, [...this.baseline.values()], serving)) this.release(each);
+    for (const tracked of rules.findDisplaced(held, [...this.baseline.values()], serving)) this.release(tracked);
   }
 
   /**
@@ -200,23 +208,27 @@ export class InstanceList {
   #applyReserves(minority: TrackedInstance[], serving: readonly Instance[], hasExpiry: boolean, nowMs: number): void {
     if (minority.length === 0) return;
     const needed = rules.findNeeded(minority, serving, hasExpiry);
-    const hasHoldEnded = this.#held.some((each) => !this.has(each) || !each.isMissing);
-    for (const each of minority) {
-      if (needed.has(each)) each.apply({ kind: 'shortage', nowMs, needsProbe: this.needsProbe(each) });
-      else if (each.state.kind === 'recentReserve' && hasHoldEnded) each.apply({ kind: 'unneeded' });
-      else if (each.isReserve) this.release(each);
+    const hasHoldEnded = this.#held.some((tracked) => !this.has(tracked) || !tracked.isMissing);
+    for (const tracked of minority) {
+      if (needed.has(tracked)) tracked.apply({ kind: 'shortage', nowMs, needsProbe: this.needsProbe(tracked) });
+      else if (tracked.state.kind === 'recentReserve' && hasHoldEnded) tracked.apply({ kind: 'unneeded' });
+      else if (tracked.isReserve) this.release(tracked);
     }
   }
 
   #findDueMs(facts: retention.ListFacts): number {
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const each of this.#missing) dueMs = Math.min(dueMs, retention.keptUntilMs(each, facts, this.#policy));
-    for (const each of this.#guarded) dueMs = Math.min(dueMs, retention.guardedUntilMs(each, this.#policy));
+    for (const tracked of this.#missing)
+      dueMs = Math.min(dueMs, retention.computeRetentionDeadlineMs(tracked, facts, this.#policy));
+    for (const tracked of this.#guarded)
+      dueMs = Math.min(dueMs, retention.computeGuardDeadlineMs(tracked, this.#policy));
     return dueMs;
   }
 
-  #listServing(test?: (tracked: TrackedInstance) => boolean): Instance[] {
-    const serving = [...this.instances.values()].filter((each) => each.isServing && (test?.(each) ?? true));
+  #listServing(predicate?: (tracked: TrackedInstance) => boolean): Instance[] {
+    const serving = [...this.instances.values()].filter(
+      (tracked) => tracked.isServing && (predicate?.(tracked) ?? true),
+    );
     return serving.map(({ instance }) => instance);
   }
 }

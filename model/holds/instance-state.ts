@@ -39,12 +39,12 @@
 /** Expiries this close together are treated as if they had arrived in one batch. */
 const SIMULTANEOUS_MS = 500;
 
-interface Missing {
+interface MissingState {
   /** When the reader found the last of the instance's keys missing. */
   readonly sinceMs: number;
 }
 
-interface Probed extends Missing {
+interface ProbedState extends MissingState {
   /**
    * The instance stays out of every list until a probe succeeds, because the last probe timed out or invariant 4
    * applies.
@@ -61,18 +61,18 @@ export type InstanceState =
    * Not yet evaluated by the majority rule, which happens immediately if it can be held. Otherwise, only the guard
    * lists it.
    */
-  | ({ readonly kind: 'undecided' } & Missing)
+  | ({ readonly kind: 'undecided' } & MissingState)
   /** Expired as part of a minority and not listed. Remembered for a minute, because more instances may expire. */
-  | ({ readonly kind: 'removed' } & Missing)
+  | ({ readonly kind: 'removed' } & MissingState)
   /** Expired along with a majority of the service. Listed wherever there is a vacancy. */
-  | ({ readonly kind: 'held' } & Probed)
+  | ({ readonly kind: 'held' } & ProbedState)
   /**
    * Expired as part of a minority, but one of its groups needs it. Listed only where reserves outnumber the other
    * instances.
    */
-  | ({ readonly kind: 'recentReserve' } & Probed)
+  | ({ readonly kind: 'recentReserve' } & ProbedState)
   /** A reserve that expired over a minute ago. It is listed in the same way, but no longer counts toward a majority. */
-  | ({ readonly kind: 'agedReserve' } & Probed);
+  | ({ readonly kind: 'agedReserve' } & ProbedState);
 
 /** A decision made by the rules in list-rules.ts. */
 interface Verdict {
@@ -122,6 +122,10 @@ export function transition(state: InstanceState, event: InstanceEvent): Instance
 }
 
 /** Enforces invariant 4. */
-function relist(kind: 'held' | 'recentReserve', { sinceMs }: Missing, { nowMs, needsProbe }: Verdict): InstanceState {
+function relist(
+  kind: 'held' | 'recentReserve',
+  { sinceMs }: MissingState,
+  { nowMs, needsProbe }: Verdict,
+): InstanceState {
   return { kind, sinceMs, isHidden: needsProbe && nowMs - sinceMs >= SIMULTANEOUS_MS, isProbed: false };
 }

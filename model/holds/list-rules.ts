@@ -16,7 +16,7 @@ export const SAME_OUTAGE_MS = 10_000;
 const GUARDED_MIN = 3;
 
 type Instances = readonly Instance[];
-type Missing = readonly TrackedInstance[];
+type MissingInstances = readonly TrackedInstance[];
 
 // Majority: a few expiries mean that hosts have died, but most of a service expiring points to the network or the store.
 
@@ -32,7 +32,7 @@ export function isMajority(expired: number, baseline: number, serving: number): 
  * Finds the unholdable instances that were lost just before the first expiry. They belong in the baseline, or their
  * return would displace a held instance. Instances lost later are already in the baseline.
  */
-export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired: Missing): Instance[] {
+export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired: MissingInstances): Instance[] {
   const firstMs = expired.reduce((ms, { missingSinceMs }) => Math.min(ms, missingSinceMs), Number.POSITIVE_INFINITY);
   return [...lostAtMs].filter(([, ms]) => firstMs - SAME_OUTAGE_MS <= ms && ms <= firstMs).map(([lost]) => lost);
 }
@@ -40,8 +40,8 @@ export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired:
 // Vacancies: `held` instances only fill a group up to its size in the baseline, so replacements take their places.
 
 /** Finds the held instances that have no room in any of their groups. These are released. */
-export function findDisplaced(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
-  const [sizes, filled] = [countPlaces(baseline), countPlaces(serving)];
+export function findDisplaced(held: MissingInstances, baseline: Instances, serving: Instances): TrackedInstance[] {
+  const [sizes, filled] = [countByGroup(baseline), countByGroup(serving)];
   return held.filter(({ instance }) => !listGroups(instance).some((group) => hasRoom(instance, group, sizes, filled)));
 }
 
@@ -50,22 +50,22 @@ export function findDisplaced(held: Missing, baseline: Instances, serving: Insta
  * the list and in all its tags, because a replica may have taken over an old primary's tag. It needs no room in its
  * zone, because new instances in one zone may replace those in another.
  */
-export function fillVacancies(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
-  const [sizes, filled] = [countPlaces(baseline), countPlaces(serving)];
+export function fillVacancies(held: MissingInstances, baseline: Instances, serving: Instances): TrackedInstance[] {
+  const [sizes, filled] = [countByGroup(baseline), countByGroup(serving)];
   return held.filter(({ instance }) => {
     const fits = listGroups(instance).every((group) => isZone(group) || hasRoom(instance, group, sizes, filled));
-    if (fits) countPlaces([instance], filled);
+    if (fits) countByGroup([instance], filled);
     return fits;
   });
 }
 
 /** Instance counts by group, for all instances and for those that receive traffic. */
-type Places = Readonly<Record<'all' | 'weighted', Map<Group, number>>>;
+type GroupCounts = Readonly<Record<'all' | 'weighted', Map<Group, number>>>;
 
-function countPlaces(instances: Instances, places?: Places): Places {
+function countByGroup(instances: Instances, counts?: GroupCounts): GroupCounts {
   return {
-    all: countGroups(instances.flatMap(listGroups), places?.all),
-    weighted: countGroups(instances.flatMap(listServedGroups), places?.weighted),
+    all: countGroups(instances.flatMap(listGroups), counts?.all),
+    weighted: countGroups(instances.flatMap(listServedGroups), counts?.weighted),
   };
 }
 
@@ -73,7 +73,7 @@ function countPlaces(instances: Instances, places?: Places): Places {
  * An instance with weight 0 cannot replace one that receives traffic. A group newer than the baseline has room for one
  * instance.
  */
-function hasRoom({ weight }: Instance, group: Group, sizes: Places, filled: Places): boolean {
+function hasRoom({ weight }: Instance, group: Group, sizes: GroupCounts, filled: GroupCounts): boolean {
   const kind = weight === 0 ? 'all' : 'weighted';
   return (filled[kind].get(group) ?? 0) < (sizes[kind].get(group) ?? 1);
 }
@@ -84,7 +84,7 @@ function hasRoom({ weight }: Instance, group: Group, sizes: Places, filled: Plac
  * Finds the minority instances that outnumber the serving instances in one of their groups. A tag or zone gains
  * reserves only on an expiry; otherwise, draining a new primary would bring back the old one.
  */
-export function findNeeded(minority: Missing, serving: Instances, hasExpiry: boolean): Set<TrackedInstance> {
+export function findNeeded(minority: MissingInstances, serving: Instances, hasExpiry: boolean): Set<TrackedInstance> {
   const lost = countGroups(minority.flatMap(({ instance }) => listServedGroups(instance)));
   const left = countGroups(serving.flatMap(listServedGroups));
   const isNeeded = ({ instance, isReserve }: TrackedInstance): boolean =>
@@ -95,13 +95,13 @@ export function findNeeded(minority: Missing, serving: Instances, hasExpiry: boo
 }
 
 /** A list shows all the reserves that match its filter if they outnumber its other instances, and otherwise none. */
-export function showsReserves(reserves: number, others: Instances): boolean {
+export function shouldShowReserves(reserves: number, others: Instances): boolean {
   return reserves > others.filter(({ weight }) => weight > 0).length;
 }
 
 // The guard: outputs that call `InstanceList.selectGuarded` also keep undecided instances for a short time, without
 // probes.
 
-export function showsGuarded(undecided: number, usable: number): boolean {
+export function shouldShowGuarded(undecided: number, usable: number): boolean {
   return undecided > usable && (undecided >= GUARDED_MIN || usable === 0);
 }

@@ -31,10 +31,14 @@ export interface MarkerFacts {
   readonly forgottenAt: string;
 }
 
-type Leased = Readonly<Record<'prefix' | 'lease', string>>;
+type LeasedRecord = Readonly<Record<'prefix' | 'lease', string>>;
 
 /** A marker covers only the leases that it names. Until another marker covers them, `mark` is updated in place. */
-export function updateMark(mark: Mark | undefined, records: readonly Leased[], facts: MarkerFacts): Mark | undefined {
+export function updateMark(
+  mark: Mark | undefined,
+  records: readonly LeasedRecord[],
+  facts: MarkerFacts,
+): Mark | undefined {
   const { marker, deleted, isKnown, forgottenAt } = facts;
   const latest = marker ?? deleted;
   if (latest !== undefined && records.every(({ prefix, lease }) => latest.leases[prefix] === lease)) {

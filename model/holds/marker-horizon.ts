@@ -14,7 +14,7 @@ export class MarkerHorizon {
     this.#settledMs = confirmedMs;
   }
 
-  note(writtenMs: number, nowMs: number): void {
+  observe(writtenMs: number, nowMs: number): void {
     if (writtenMs <= Math.max(this.#recentMs, this.read(nowMs))) return;
     if (nowMs >= this.#windowEndMs) this.#windowEndMs = nowMs + RESET_WINDOW_MS;
     this.#recentMs = writtenMs;

@@ -31,27 +31,27 @@ export function isHoldable(tracked: TrackedInstance, facts: ListFacts, policy: H
   const { state, mark, instance } = tracked;
   if (facts.isSuspended) return false;
   if (state.kind === 'held' || state.kind === 'agedReserve') return true;
-  if (mark === undefined || !facts.isInformed || nowMs >= heldUntilMs(tracked, policy)) return false;
+  if (mark === undefined || !facts.isInformed || nowMs >= computeHoldDeadlineMs(tracked, policy)) return false;
   return !needsProbe(tracked, policy) || (instance.protocol === 'tcp' && instance.port !== 0);
 }
 
 /** When the instance leaves its current state: a recent reserve ages, and any other instance is released. */
-export function keptUntilMs(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy): number {
+export function computeRetentionDeadlineMs(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy): number {
   if (isRuledOut(tracked, facts)) return 0;
   const { kind } = tracked.state;
   const windowEndMs = tracked.missingSinceMs + EXPIRY_WINDOW_MS;
-  if (kind === 'held' || kind === 'agedReserve') return heldUntilMs(tracked, policy);
-  if (kind === 'recentReserve') return Math.min(windowEndMs, heldUntilMs(tracked, policy));
+  if (kind === 'held' || kind === 'agedReserve') return computeHoldDeadlineMs(tracked, policy);
+  if (kind === 'recentReserve') return Math.min(windowEndMs, computeHoldDeadlineMs(tracked, policy));
   // Even an unmarked instance is remembered, because its marker may be about to arrive.
-  return Math.max(windowEndMs, guardedUntilMs(tracked, policy));
+  return Math.max(windowEndMs, computeGuardDeadlineMs(tracked, policy));
 }
 
 /** Returns 0 unless the guard applies. The guard covers instances that the hold rules could not decide on. */
-export function guardedUntilMs(tracked: TrackedInstance, { guardMs }: HoldPolicy): number {
+export function computeGuardDeadlineMs(tracked: TrackedInstance, { guardMs }: HoldPolicy): number {
   return tracked.isUndecided && tracked.mark?.fixedMs === undefined ? tracked.missingSinceMs + guardMs : 0;
 }
 
-function heldUntilMs({ missingSinceMs, mark }: TrackedInstance, { maxMs }: HoldPolicy): number {
+function computeHoldDeadlineMs({ missingSinceMs, mark }: TrackedInstance, { maxMs }: HoldPolicy): number {
   return missingSinceMs + Math.min(maxMs, mark?.fixedMs ?? maxMs);
 }
 

@@ -132,17 +132,17 @@ export function restoreCatalog(
       const registrations = records
         .filter(({ prefix }) => isRead({ prefix, name, id }))
         .map((stored) => readRegistration({ prefix: stored.prefix, name, id }, stored))
-        .filter((each): each is Registration => !(each instanceof InvalidRecord));
+        .filter((registration): registration is Registration => !(registration instanceof InvalidRecord));
       const [first] = registrations;
       if (first === undefined) continue;
       const [list, tracked] = state.track(first);
       restored = list;
-      if (absence === undefined) for (const each of registrations) state.put(each, nowMs, isUnproven);
+      if (absence === undefined) for (const registration of registrations) state.put(registration, nowMs, isUnproven);
       tracked.restore(registrations, mark && { ...mark }, restoreState(absence, nowMs));
     }
-    for (const each of before) {
-      const instance = readDocument({ name, id: each.id }, JSON.stringify(each));
-      if (!(instance instanceof InvalidRecord)) restored?.baseline.set(each.id, instance);
+    for (const saved of before) {
+      const instance = readDocument({ name, id: saved.id }, JSON.stringify(saved));
+      if (!(instance instanceof InvalidRecord)) restored?.baseline.set(saved.id, instance);
     }
   }
 }

@@ -53,7 +53,7 @@ export class TrackedInstance {
   #record: Registration;
   #isFromDisk = false;
   #unproven: { readonly untilMs: number; readonly horizonMs: number } | undefined;
-  #doubted: Registration | undefined;
+  #suspectRecord: Registration | undefined;
   #supersededMs = Number.NEGATIVE_INFINITY;
   #wasMarked = false;
   #detailsUntilMs = 0;
@@ -192,7 +192,7 @@ export class TrackedInstance {
   }
 
   delete(prefix: string): void {
-    if (this.#doubted?.prefix === prefix) this.#doubted = undefined;
+    if (this.#suspectRecord?.prefix === prefix) this.#suspectRecord = undefined;
     this.#records = this.#records.filter((record) => record.prefix !== prefix);
   }
 
@@ -216,22 +216,22 @@ export class TrackedInstance {
   }
 
   /** Defers a failure or drain record that a restore may have brought back, until the store changes that key. */
-  doubt(record: Registration): void {
-    this.#doubted = record;
+  deferSuspectRecord(record: Registration): void {
+    this.#suspectRecord = record;
   }
 
-  takeDoubted(): Registration | undefined {
-    const doubted = this.#doubted;
-    this.#doubted = undefined;
-    return doubted;
+  takeSuspectRecord(): Registration | undefined {
+    const record = this.#suspectRecord;
+    this.#suspectRecord = undefined;
+    return record;
   }
 
   /** Returns the change to report to listeners, if any. */
   publish(isExcluded: boolean): InstanceChange | undefined {
-    const before = this.#published;
+    const previous = this.#published;
     const isVisible = !isExcluded && (!this.isMissing || (this.isHeld && !this.isHidden));
     this.#published = isVisible ? this.view : undefined;
-    return this.#published === before ? undefined : [before, this.#published];
+    return this.#published === previous ? undefined : [previous, this.#published];
   }
 
   /** Derives the state from the records and the marker, which may arrive in any order. */
@@ -244,7 +244,7 @@ export class TrackedInstance {
     } else {
       this.#lastRecords = this.#records;
       this.apply({ kind: 'registered' });
-      if (!this.#keepsDetails(latest, nowMs) && latest !== this.#record) {
+      if (!this.#shouldKeepDetails(latest, nowMs) && latest !== this.#record) {
         this.#record = latest;
         this.#view = undefined;
       }
@@ -255,7 +255,7 @@ export class TrackedInstance {
     if (nowMs >= untilMs || (this.#mark !== undefined && this.#mark.writtenMs > horizonMs)) this.#unproven = undefined;
   }
 
-  #keepsDetails(latest: Registration, nowMs: number): boolean {
+  #shouldKeepDetails(latest: Registration, nowMs: number): boolean {
     const { layout, instance } = this.#record;
     const losesDetails = this.#wasMarked && layout === 'json' && latest.layout === 'address' && isUsable(instance);
     if (losesDetails && formatEndpoint(instance) === formatEndpoint(latest.instance)) {

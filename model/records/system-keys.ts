@@ -2,7 +2,7 @@
 
 import { BACKUPS_PREFIX } from '../backup-report.ts';
 import { NODES_PREFIX } from '../fleet/node-record.ts';
-import { MIGRATION_PREFIX, OWN_PREFIXES } from '../prefixes.ts';
+import { MIGRATION_PREFIX, RESERVED_PREFIXES } from '../prefixes.ts';
 import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/report.ts';
 import { PUBLISHED_PREFIX } from '../renderer-report.ts';
 import { FAILURES_PREFIX } from '../services/failure.ts';
@@ -30,7 +30,7 @@ export function isReport(key: string): boolean {
 }
 
 /** Whether histories and diffs omit the key by default. Overrides are kept, because users write them. */
-export function isOwnRecord(key: string): boolean {
-  const isOwn = key.startsWith(MIGRATION_PREFIX) || OWN_PREFIXES.some((prefix) => key.startsWith(prefix));
-  return isOwn && !key.startsWith(OVERRIDES_PREFIX);
+export function isInternalRecord(key: string): boolean {
+  const isInternal = key.startsWith(MIGRATION_PREFIX) || RESERVED_PREFIXES.some((prefix) => key.startsWith(prefix));
+  return isInternal && !key.startsWith(OVERRIDES_PREFIX);
 }

@@ -11,21 +11,22 @@ const RECORDS_PREFIX = '/roster/apply/';
 export const DEFAULT_APPLIED_PREFIX = `${RECORDS_PREFIX}default/`;
 
 /** The double slash ends the prefix, so that the records of `/a/` do not include those of `/a/b/`. */
-export const appliedStart = (name: string, prefix: ByteText): ByteText =>
+export const formatAppliedPrefix = (name: string, prefix: ByteText): ByteText =>
   `${RECORDS_PREFIX}${encodeUtf8(name)}/${prefix}/`;
 
 /**
  * This key lists the deleted keys that `apply` once wrote. It is outside the record range that earlier versions read.
  */
-export const prunedKey = (name: string, prefix: ByteText): ByteText => appliedStart(name, prefix).slice(0, -1);
+export const formatPrunedKey = (name: string, prefix: ByteText): ByteText =>
+  formatAppliedPrefix(name, prefix).slice(0, -1);
 
 /** `hash` is the value's SHA-256. `written` is false if the key already had that value when `apply` first saw it. */
-export const appliedText = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
+export const formatAppliedRecord = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
 
 export function recordOwnership(name: string, prefix: ByteText, { key, value }: Write): Write {
   return {
-    key: appliedStart(name, prefix) + key.slice(prefix.length),
-    value: value === undefined ? undefined : appliedText(sha256(value), true),
+    key: formatAppliedPrefix(name, prefix) + key.slice(prefix.length),
+    value: value === undefined ? undefined : formatAppliedRecord(sha256(value), true),
   };
 }
 
@@ -33,7 +34,7 @@ export function recordOwnership(name: string, prefix: ByteText, { key, value }: 
  * Resolves with a predicate for whether a key is unchanged since any `apply` left it, under any name and prefix. A
  * team's publisher can read only the records for `prefix` under the default name.
  */
-export async function readManagedTest(store: Store, prefix: ByteText): Promise<(entry: Entry) => boolean> {
+export async function loadManagedPredicate(store: Store, prefix: ByteText): Promise<(entry: Entry) => boolean> {
   // A record's key has an extra slash wherever the prefix ended.
   const identify = (key: ByteText, record: string): string => record + key.split('/').filter(Boolean).join('/');
   const records =
@@ -43,5 +44,5 @@ export async function readManagedTest(store: Store, prefix: ByteText): Promise<(
     records.map(({ key, value }) => identify(key.slice(key.indexOf('/', RECORDS_PREFIX.length)), value)),
   );
   return ({ key, value }) =>
-    [true, false].some((written) => known.has(identify(key, appliedText(sha256(value), written))));
+    [true, false].some((written) => known.has(identify(key, formatAppliedRecord(sha256(value), written))));
 }

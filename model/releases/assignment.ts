@@ -3,7 +3,7 @@ import type { ByteText } from '../byte-text.ts';
 import type { Rejection } from '../release-report.ts';
 import type { Store } from '../store.ts';
 import { type Instance, isCanary } from './canary.ts';
-import { releaseKey } from './key-layout.ts';
+import { formatReleaseKey } from './key-layout.ts';
 import { parseRelease, type ReleaseRecord } from './release.ts';
 import { getStableRelease, type ReleaseState } from './state.ts';
 import { type CanaryChange, listCanaryChanges } from './values.ts';
@@ -22,7 +22,7 @@ export function assignRelease(state: ReleaseState, instance: Instance): Assignme
   return { stable: getStableRelease(state), canary: isSelected ? state.canary.release : undefined };
 }
 
-export interface Unreadable {
+export interface UnreadableRelease {
   readonly why: string;
 }
 
@@ -31,9 +31,9 @@ export async function loadRelease(
   store: Store,
   prefix: ByteText,
   release: number,
-): Promise<ReleaseRecord | Unreadable> {
+): Promise<ReleaseRecord | UnreadableRelease> {
   try {
-    const [entry] = (await store.get([releaseKey(prefix, release)])).entries;
+    const [entry] = (await store.get([formatReleaseKey(prefix, release)])).entries;
     return (entry && parseRelease(entry.value)) ?? { why: `release ${release} is missing or damaged` };
   } catch (error) {
     if (store.isPermissionDenied(error)) return { why: error.message };
@@ -46,7 +46,7 @@ export async function loadCanaryChanges(
   store: Store,
   prefix: ByteText,
   release: number,
-): Promise<ReadonlyMap<ByteText, CanaryChange> | Unreadable> {
+): Promise<ReadonlyMap<ByteText, CanaryChange> | UnreadableRelease> {
   const canary = await loadRelease(store, prefix, release);
   if ('why' in canary) return canary;
   const stable = canary.replaces === undefined ? await loadRelease(store, prefix, canary.on) : undefined;
@@ -61,7 +61,7 @@ export const HIDDEN_REASON = "the reason may quote another configuration, so it 
 
 /** A profile such as `/config/web,prod/` belongs to the team that owns `/config/web/`. */
 export function isSameApplication(prefix: string, other: string): boolean {
-  const [a, b] = [prefix, other].map((each) => each.replace(/,[^/]*\/$/, '/'));
+  const [a, b] = [prefix, other].map((path) => path.replace(/,[^/]*\/$/, '/'));
   return a === b;
 }
 

@@ -29,7 +29,7 @@ interface Interruption {
   sinceMs: number | undefined;
 }
 
-interface Tracked {
+interface TrackedCanary {
   /** Keyed by report key: the last process seen, and any interruption caused by its absence or replacement. */
   readonly reports: Map<string, Interruption & { process: string }>;
   readonly healthFailure: Interruption;
@@ -41,7 +41,7 @@ interface Tracked {
 export class CanaryMonitor {
   readonly #release: number;
   readonly #periodMs: number;
-  readonly #canaries = new Map<string, Tracked>();
+  readonly #canaries = new Map<string, TrackedCanary>();
 
   /** `canaries` are the selected instances, as they were before the canary started. */
   constructor(release: number, canaries: readonly Subscriber[], periodMs: number) {
@@ -88,12 +88,12 @@ export class CanaryMonitor {
   }
 
   /** Must be called after a gap in the observations. */
-  startOver(): void {
+  restartPeriod(): void {
     for (const tracked of this.#canaries.values()) tracked.readySinceMs = undefined;
   }
 
   #update(
-    tracked: Tracked,
+    tracked: TrackedCanary,
     subscriber: Subscriber | undefined,
     isUnhealthy: boolean,
     nowMs: number,
@@ -120,7 +120,7 @@ export class CanaryMonitor {
     return isUnhealthy ? 'unhealthy' : 'not-applied';
   }
 
-  #tolerates({ appliedMs }: Tracked, interruption: Interruption, isActive: boolean, nowMs: number): boolean {
+  #tolerates({ appliedMs }: TrackedCanary, interruption: Interruption, isActive: boolean, nowMs: number): boolean {
     if (!isActive) {
       interruption.sinceMs = undefined;
       return true;

@@ -4,9 +4,10 @@ import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
 
 export const CANARY_NAME = 'canary';
 
-export const configurationKey = (prefix: ByteText): ByteText => CONFIGURATIONS_PREFIX + prefix;
-export const canaryKey = (prefix: ByteText): ByteText => configurationKey(prefix) + CANARY_NAME;
-export const releaseKey = (prefix: ByteText, release: number): ByteText => `${RELEASES_PREFIX}${prefix}${release}`;
+export const formatConfigurationKey = (prefix: ByteText): ByteText => CONFIGURATIONS_PREFIX + prefix;
+export const formatCanaryKey = (prefix: ByteText): ByteText => formatConfigurationKey(prefix) + CANARY_NAME;
+export const formatReleaseKey = (prefix: ByteText, release: number): ByteText =>
+  `${RELEASES_PREFIX}${prefix}${release}`;
 
 /** The configurations that have a record among `keys`, which are under {@link CONFIGURATIONS_PREFIX}. */
 export function listPrefixes(keys: Iterable<ByteText>): ByteText[] {

@@ -54,14 +54,14 @@ export function planEdits(baseline: Baseline, edits: Edits): Plan {
 /** Makes the keys equal to `target`. Any drift that this would overwrite is a conflict, unless `force` is set. */
 export function planRollback(baseline: Baseline, target: ReleaseRecord, { force = false } = {}): Plan {
   const { prefix, stable, entries } = baseline;
-  const wanted = decodeValues(target, prefix);
+  const targetValues = decodeValues(target, prefix);
   const released = decodeValues(stable, prefix);
-  const all = diffKeys(getCurrentValues(baseline), wanted).map((key) => {
-    return { key, before: entries.get(key), value: wanted.get(key) };
+  const all = diffKeys(getCurrentValues(baseline), targetValues).map((key) => {
+    return { key, before: entries.get(key), value: targetValues.get(key) };
   });
   const plan = splitConflicts(all, ({ key, before }) => !force && before?.value !== released.get(key));
   // A user may have restored values manually.
-  return { ...plan, drift: findDrift(baseline).filter((key) => entries.get(key)?.value === wanted.get(key)) };
+  return { ...plan, drift: findDrift(baseline).filter((key) => entries.get(key)?.value === targetValues.get(key)) };
 }
 
 /** Applies the canary's changes and keeps hotfixes to other keys. With `force`, makes the keys equal to the canary. */

@@ -10,7 +10,7 @@ import type { Condition, Store, Transaction, Write } from '../store.ts';
 import { recordOwnership } from './applied.ts';
 import type { CanarySelection } from './canary.ts';
 import { ReleaseError } from './errors.ts';
-import { canaryKey, configurationKey, releaseKey } from './key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey, formatReleaseKey } from './key-layout.ts';
 import { applyChanges, type Change } from './plan.ts';
 import type { Configuration, StoredState } from './reader.ts';
 import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
@@ -59,10 +59,10 @@ interface Batch extends Transaction {
 /** Rejects if the store would reject the publication, or the promotion of its canary. Writes nothing. */
 export async function validatePublication(store: Store, publication: Publication): Promise<void> {
   const { deferred, batches = [], writes } = publication;
-  for (const each of [deferred ?? [], ...batches.map((batch) => batch.writes), writes]) {
+  for (const batchWrites of [deferred ?? [], ...batches.map((batch) => batch.writes), writes]) {
     // etcd 3.4 checks neither permissions nor its quota inside nested transactions.
-    for (const part of splitEvery(each, OPERATIONS_MAX)) await store.validate(part);
-    if (each.length > OPERATIONS_MAX) await store.validate(each);
+    for (const part of splitEvery(batchWrites, OPERATIONS_MAX)) await store.validate(part);
+    if (batchWrites.length > OPERATIONS_MAX) await store.validate(batchWrites);
   }
 }
 
@@ -100,9 +100,9 @@ export function prepareRelease(configuration: Configuration, draft: Draft): Publ
   const owner = findOwner(prefix, draft);
   const records = [
     ...writeConfiguration(configuration, next),
-    put(releaseKey(prefix, release), buildRecord(configuration, draft, {})),
+    put(formatReleaseKey(prefix, release), buildRecord(configuration, draft, {})),
     // Only a damaged canary record can exist here.
-    ...(canaryRevision === 0 ? [] : [remove(canaryKey(prefix))]),
+    ...(canaryRevision === 0 ? [] : [remove(formatCanaryKey(prefix))]),
   ];
   const { changes, source } = draft;
   const writes = [...writeChanges(prefix, changes, owner), ...records];
@@ -146,15 +146,15 @@ export function prepareCanary(
     prefix,
   );
   const record = buildRecord(configuration, draft, { ...ownership, canary: size, replaces });
-  const promoted = put(releaseKey(prefix, release), endCanary(record, 'everyone'));
+  const promoted = put(formatReleaseKey(prefix, release), endCanary(record, 'everyone'));
   return {
     prefix,
     release,
     deferred: [...writeChanges(prefix, draft.changes, owner), promoted],
     writes: [
       ...writeConfiguration(configuration, { ...configuration.record, last: release }),
-      put(releaseKey(prefix, release), record),
-      { ...put(canaryKey(prefix), canary), lease },
+      put(formatReleaseKey(prefix, release), record),
+      { ...put(formatCanaryKey(prefix), canary), lease },
     ],
     conditions: requireCurrent(configuration, draft.changes),
   };
@@ -173,8 +173,8 @@ export function prepareRetarget(
     prefix,
     release,
     writes: [
-      put(releaseKey(prefix, release), { ...record, canary: size }),
-      { ...put(canaryKey(prefix), canary), lease },
+      put(formatReleaseKey(prefix, release), { ...record, canary: size }),
+      { ...put(formatCanaryKey(prefix), canary), lease },
     ],
     conditions: requireUnchanged(state),
   };
@@ -190,8 +190,8 @@ export function preparePromotion(
   const { release } = state.canary;
   const records = [
     ...writeConfiguration(state, { release, previous: state.record.release, last: state.record.last }),
-    put(releaseKey(prefix, release), endCanary(record, 'everyone')),
-    remove(canaryKey(prefix)),
+    put(formatReleaseKey(prefix, release), endCanary(record, 'everyone')),
+    remove(formatCanaryKey(prefix)),
   ];
   assertChangeCount(prefix, changes);
   const writes = [...writeChanges(prefix, changes, findCanaryOwner(prefix, record)), ...records];
@@ -199,16 +199,21 @@ export function preparePromotion(
 }
 
 function endCanary(record: ReleaseRecord, ended: 'everyone' | 'back'): ReleaseRecord {
-  const { replaces: _, ...lasting } = record;
-  return { ...lasting, ended };
+  const { replaces: _, ...permanent } = record;
+  return { ...permanent, ended };
 }
 
 /** Reverts the canary instances to the values in the keys. `record` is undefined if the canary's release is damaged. */
 export function prepareAbort(state: StoredState & CanaryState, record: ReleaseRecord | undefined): Publication {
   const { prefix } = state;
   const { release } = state.canary;
-  const ended = record === undefined ? [] : [put(releaseKey(prefix, release), endCanary(record, 'back'))];
-  return { prefix, release, writes: [...ended, remove(canaryKey(prefix))], conditions: requireSameRecords(state) };
+  const ended = record === undefined ? [] : [put(formatReleaseKey(prefix, release), endCanary(record, 'back'))];
+  return {
+    prefix,
+    release,
+    writes: [...ended, remove(formatCanaryKey(prefix))],
+    conditions: requireSameRecords(state),
+  };
 }
 
 export function assertNoCanary(state: ReleaseState): void {
@@ -256,9 +261,9 @@ function buildRecord(
     ...canaryFields,
     values: encodeValues(applyChanges(configuration, changes), prefix),
   };
-  const { replaces = {}, ...lasting } = record;
+  const { replaces = {}, ...permanent } = record;
   // A rollback must succeed even if its message is longer than the source release's.
-  for (const part of source === undefined ? [lasting, replaces] : [replaces]) {
+  for (const part of source === undefined ? [permanent, replaces] : [replaces]) {
     const bytes = new TextEncoder().encode(JSON.stringify(part)).length;
     if (bytes > RELEASE_BYTES_MAX) throw new ReleaseError(prefix, { kind: 'too-large', bytes, max: RELEASE_BYTES_MAX });
   }
@@ -284,15 +289,15 @@ function writeConfiguration(state: ReleaseState, next: ConfigurationRecord): Wri
     return release > 0 && release <= oldest && release !== next.release && release !== next.previous;
   });
   return [
-    put(configurationKey(state.prefix), next),
-    ...expired.map((release) => remove(releaseKey(state.prefix, release))),
+    put(formatConfigurationKey(state.prefix), next),
+    ...expired.map((release) => remove(formatReleaseKey(state.prefix, release))),
   ];
 }
 
 function requireSameRecords({ prefix, recordRevision, canaryRevision }: StoredState): Condition[] {
   return [
-    requireRevision(configurationKey(prefix), recordRevision),
-    requireRevision(canaryKey(prefix), canaryRevision),
+    requireRevision(formatConfigurationKey(prefix), recordRevision),
+    requireRevision(formatCanaryKey(prefix), canaryRevision),
   ];
 }
 
@@ -314,8 +319,8 @@ function requireUnchanged(state: StoredState): Condition[] {
   if (state.kind === 'unreleased') {
     // Configurations cannot be nested.
     conditions.push(
-      { ...requireRevision(configurationKey(prefix), 0), isPrefix: true },
-      ...ancestors.map((ancestor) => requireRevision(configurationKey(ancestor), 0)),
+      { ...requireRevision(formatConfigurationKey(prefix), 0), isPrefix: true },
+      ...ancestors.map((ancestor) => requireRevision(formatConfigurationKey(ancestor), 0)),
     );
   }
   return conditions;

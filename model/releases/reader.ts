@@ -2,7 +2,13 @@
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { type Entry, listEntries, readIfPermitted, type Store } from '../store.ts';
 import { ReleaseError } from './errors.ts';
-import { canaryKey, configurationKey, listAncestors, listPrefixes, releaseKey } from './key-layout.ts';
+import {
+  formatCanaryKey,
+  formatConfigurationKey,
+  formatReleaseKey,
+  listAncestors,
+  listPrefixes,
+} from './key-layout.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
 import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
 import { SUBSCRIBERS_PREFIX } from './report.ts';
@@ -90,7 +96,7 @@ export class ReleaseReader {
 
   /** Reads the state as instances see it, in a single request. */
   async readState(prefix: ByteText): Promise<StoredState> {
-    const { entries, revision } = await this.#store.get([configurationKey(prefix), canaryKey(prefix)]);
+    const { entries, revision } = await this.#store.get([formatConfigurationKey(prefix), formatCanaryKey(prefix)]);
     const [record, canary] = entries;
     const { state, invalidKeys } = parseState(prefix, record?.value, canary?.value);
     for (const key of invalidKeys) this.#onInvalidRecord(key);
@@ -181,7 +187,7 @@ export class ReleaseReader {
   async readReports(prefix: ByteText): Promise<(state: ReleaseState) => Subscriber[]> {
     const store = this.#store;
     const shared = await Promise.all(
-      SHARED_REPORT_PREFIXES.map((each) => readIfPermitted(store, this.#listReports(each))),
+      SHARED_REPORT_PREFIXES.map((reportPrefix) => readIfPermitted(store, this.#listReports(reportPrefix))),
     );
     const scoped = this.#listReports(SUBSCRIBERS_PREFIX + prefix);
     const own = await (shared.some((reports) => reports !== undefined) ? readIfPermitted(store, scoped) : scoped);
@@ -202,7 +208,7 @@ export class ReleaseReader {
   }
 
   async #readReleases(prefix: ByteText, numbers: readonly number[], revision: number): Promise<StoredRelease[]> {
-    const keys = numbers.map((number) => releaseKey(prefix, number));
+    const keys = numbers.map((number) => formatReleaseKey(prefix, number));
     const { entries } = await this.#store.get(keys, revision);
     return numbers.flatMap((number, i) => {
       const entry = entries[i];
@@ -236,11 +242,11 @@ export class ReleaseReader {
     const ancestors = listAncestors(prefix);
     // One request per ancestor: a deep prefix can have more ancestors than a transaction allows operations.
     const lookups = await Promise.all(
-      ancestors.map((other) => readIfPermitted(this.#store, this.#store.get([configurationKey(other)]))),
+      ancestors.map((other) => readIfPermitted(this.#store, this.#store.get([formatConfigurationKey(other)]))),
     );
     const outer = lookups.flatMap((lookup) => lookup?.entries[0]?.key ?? []);
-    const own = [configurationKey(prefix), canaryKey(prefix)];
-    const inner = (await this.#listKeys(configurationKey(prefix), 0)).filter((key) => !own.includes(key));
+    const own = [formatConfigurationKey(prefix), formatCanaryKey(prefix)];
+    const inner = (await this.#listKeys(formatConfigurationKey(prefix), 0)).filter((key) => !own.includes(key));
     const other = (outer[0] ?? inner[0])?.slice(CONFIGURATIONS_PREFIX.length);
     if (other !== undefined) throw new ReleaseError(prefix, { kind: 'overlap', other });
     return ancestors.filter((_, index) => lookups[index] !== undefined);

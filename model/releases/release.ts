@@ -3,7 +3,7 @@
  * values. Anyone may write to these keys, so each parser returns undefined for an invalid record.
  */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
-import { isObject, isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
+import { isObject, isOptionalString, isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
 
 export interface ConfigurationRecord {
   /** The stable release, whose values were written to the keys. */
@@ -24,7 +24,7 @@ export interface CanaryRecord {
 }
 
 /** Prefix for a base64-encoded name, used when a key is not UTF-8 or itself starts with this prefix. */
-export const BASE64_NAME = 'base64:';
+export const BASE64_NAME_PREFIX = 'base64:';
 
 export type ReleasedValue = string | { readonly base64: string };
 
@@ -57,7 +57,7 @@ export interface Release {
   readonly record: ReleaseRecord;
 }
 
-const parseFields = (value: ByteText): Readonly<Record<string, unknown>> => objectOf(decodeUtf8(value) ?? '');
+const parseFields = (value: ByteText): Readonly<Record<string, unknown>> => parseObjectOrEmpty(decodeUtf8(value) ?? '');
 
 export function parseConfiguration(value: ByteText): ConfigurationRecord | undefined {
   const { release, previous, last } = parseFields(value);
@@ -77,8 +77,8 @@ export function parseRelease(value: ByteText): ReleaseRecord | undefined {
   if (!isCount(on) || (again !== undefined && !isCount(again))) return undefined;
   if (![applied, canary, ended].every(isOptionalString) || !areValues(values) || !areValues(hashes)) return undefined;
   if (replaces !== undefined && !areValues(replaces, true)) return undefined;
-  const own = applied === undefined ? {} : { applied, hashes };
-  const record = { message, by, at, on, again, ...own, canary, ended, replaces, values };
+  const ownership = applied === undefined ? {} : { applied, hashes };
+  const record = { message, by, at, on, again, ...ownership, canary, ended, replaces, values };
   return Object.fromEntries(
     Object.entries(record).filter(([, field]) => field !== undefined),
   ) as unknown as ReleaseRecord;
@@ -93,7 +93,8 @@ function areValues(values: unknown, allowsNull = false): boolean {
   return isObject(values) && Object.entries(values).every(([name, value]) => isName(name) && isValid(value));
 }
 
-const isName = (name: string): boolean => !name.startsWith(BASE64_NAME) || isBase64(name.slice(BASE64_NAME.length));
+const isName = (name: string): boolean =>
+  !name.startsWith(BASE64_NAME_PREFIX) || isBase64(name.slice(BASE64_NAME_PREFIX.length));
 
 const isValue = (value: unknown): boolean =>
   isString(value) || (isObject(value) && isString(value.base64) && isBase64(value.base64));

@@ -3,7 +3,7 @@
  * so that permissions can be scoped to a team. For version 0.2.0 publishers, applications and templates also report all
  * configurations in a single key.
  */
-import { isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
+import { isOptionalString, isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
 import { isRejection, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
 
@@ -36,7 +36,7 @@ export function formatSubscriberKey(prefix: string, name: string, identity?: str
 
 /** Returns undefined for an invalid record. */
 export function parseSubscriberReport(text: string): SubscriberReport | undefined {
-  const fields = objectOf(text);
+  const fields = parseObjectOrEmpty(text);
   const { runs, rejection, labels, process, node, service } = fields;
   const isValid =
     typeof runs === 'number' &&

@@ -4,7 +4,7 @@
  *     unreleased --publish--> stable --start canary--> canary --promote or abort--> stable
  */
 import type { ByteText } from '../byte-text.ts';
-import { canaryKey, configurationKey } from './key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey } from './key-layout.ts';
 import { type CanaryRecord, type ConfigurationRecord, parseCanary, parseConfiguration } from './release.ts';
 
 export interface UnreleasedState {
@@ -47,8 +47,8 @@ export function parseState(
   const record = configurationValue === undefined ? undefined : parseConfiguration(configurationValue);
   const canary = canaryValue === undefined || record === undefined ? undefined : parseCanary(canaryValue);
   const invalidKeys = [
-    ...(configurationValue !== undefined && record === undefined ? [configurationKey(prefix)] : []),
-    ...(canaryValue !== undefined && canary === undefined ? [canaryKey(prefix)] : []),
+    ...(configurationValue !== undefined && record === undefined ? [formatConfigurationKey(prefix)] : []),
+    ...(canaryValue !== undefined && canary === undefined ? [formatCanaryKey(prefix)] : []),
   ];
   if (record === undefined) return { state: { kind: 'unreleased', prefix }, invalidKeys };
   if (canary === undefined) return { state: { kind: 'stable', prefix, record }, invalidKeys };

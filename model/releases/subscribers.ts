@@ -4,9 +4,9 @@
  */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../grouping.ts';
-import { isRecordOf, isString, objectOf } from '../json.ts';
+import { isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
-import { decodeName, PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';
+import { decodeName, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
 import type { Entry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type Instance, isCanary } from './canary.ts';
@@ -55,9 +55,11 @@ export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): I
   return { ...rest, entry: { key, modRevision }, reporter };
 }
 
-type Content = Instance & ReleaseReport & Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce'>>;
+type ReportContent = Instance &
+  ReleaseReport &
+  Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce'>>;
 
-function parseScoped(path: string, text: string): Content | undefined {
+function parseScoped(path: string, text: string): ReportContent | undefined {
   const report = parseSubscriberReport(text);
   if (report === undefined) return undefined;
   const { runs, rejection, labels, process, node, service } = report;
@@ -77,14 +79,14 @@ function parseScoped(path: string, text: string): Content | undefined {
   };
 }
 
-function parseShared(path: string, text: string): Content | undefined {
-  const fields = objectOf(text);
+function parseShared(path: string, text: string): ReportContent | undefined {
+  const fields = parseObjectOrEmpty(text);
   const isApplication = path.startsWith(PROGRAMS_PREFIX);
   // A renderer omits empty fields, and has no labels.
   const { runs, refuses, labels } = isApplication ? fields : { runs: {}, refuses: {}, ...fields, labels: {} };
   const report = parseReleaseReport(runs, refuses);
   if (report === undefined || !isRecordOf(labels, isString)) return undefined;
-  const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : publishingNode(path);
+  const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : parsePublisherNode(path);
   return { ...report, name, labels: labels as Instance['labels'] };
 }
 
@@ -104,7 +106,7 @@ export function groupReports(reports: Iterable<InstanceReport>): Map<string, Ins
 export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceReport>): Subscriber[] {
   const prefix = decodeUtf8(state.prefix);
   if (prefix === undefined) return [];
-  const byName = new Map<string, Part>();
+  const byName = new Map<string, SubscriberPart>();
   for (const { name, labels, runs, refuses, entry, reporter } of reports) {
     if (runs[prefix] === undefined && refuses[prefix] === undefined) continue;
     const part = { name, labels, runs: runs[prefix] ?? 0, rejection: refuses[prefix], entry, reporters: [reporter] };
@@ -117,13 +119,13 @@ export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceR
   }).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-type Part = Omit<Subscriber, 'due'>;
+type SubscriberPart = Omit<Subscriber, 'due'>;
 
 /**
  * A subscriber runs a release once all its parts do. The newest rejection wins, so that a canary rejection is never
  * hidden.
  */
-function mergeParts(a: Part, b: Part): Part {
+function mergeParts(a: SubscriberPart, b: SubscriberPart): SubscriberPart {
   const order =
     (a.rejection?.release ?? -1) - (b.rejection?.release ?? -1) || a.entry.modRevision - b.entry.modRevision;
   const labels = { ...a.labels, ...b.labels };
@@ -141,7 +143,7 @@ export type CanaryFailure =
   | { readonly kind: 'pending'; readonly names: readonly string[] };
 
 /** Returns why the canary is not ready for promotion, or undefined if all its instances run it. */
-export function canaryFailure(
+export function findCanaryFailure(
   { prefix, canary }: CanaryState,
   subscribers: readonly Subscriber[],
 ): CanaryFailure | undefined {

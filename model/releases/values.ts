@@ -1,6 +1,6 @@
 /** Converts between the keys of a configuration and the `values` of a release record. */
 import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
-import { BASE64_NAME, type ReleasedValue, type ReleaseRecord } from './release.ts';
+import { BASE64_NAME_PREFIX, type ReleasedValue, type ReleaseRecord } from './release.ts';
 
 /** Values by full key. */
 export type Values = ReadonlyMap<ByteText, ByteText>;
@@ -70,8 +70,8 @@ const decodeValue = (value: ReleasedValue): ByteText =>
 
 function encodeName(bytes: ByteText): string {
   const text = decodeUtf8(bytes);
-  return text === undefined || text.startsWith(BASE64_NAME) ? BASE64_NAME + btoa(bytes) : text;
+  return text === undefined || text.startsWith(BASE64_NAME_PREFIX) ? BASE64_NAME_PREFIX + btoa(bytes) : text;
 }
 
 const decodeName = (name: string): ByteText =>
-  name.startsWith(BASE64_NAME) ? atob(name.slice(BASE64_NAME.length)) : encodeUtf8(name);
+  name.startsWith(BASE64_NAME_PREFIX) ? atob(name.slice(BASE64_NAME_PREFIX.length)) : encodeUtf8(name);

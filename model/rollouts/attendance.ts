@@ -4,9 +4,9 @@ import type { Tally } from './completion.ts';
 import { DEFAULT_POLICY } from './policy.ts';
 
 /** Longer than the reporting delay. */
-const REJECTION_MS = 3_000;
+const REJECTION_GRACE_MS = 3_000;
 
-export class Attendance {
+export class InstanceTracker {
   /** The instances that stopped reporting before they were updated. They may have been stopped on purpose. */
   readonly lost = new Set<string>();
   #pending: readonly string[] = [];
@@ -24,9 +24,9 @@ export class Attendance {
     this.#pending = pending;
     const processes = new Set(subscribers.flatMap(({ reporters }) => reporters.map(({ process }) => process)));
     for (const { name, reporters } of subscribers) {
-      const own = reporters.filter(({ restartsAtOnce }) => restartsAtOnce).map(({ process }) => process);
-      if (own.length > 0 && names.has(name) && !this.#restarted.has(name))
-        this.#restarted.set(name, { processes: own, sinceMs: nowMs });
+      const immediate = reporters.filter(({ restartsAtOnce }) => restartsAtOnce).map(({ process }) => process);
+      if (immediate.length > 0 && names.has(name) && !this.#restarted.has(name))
+        this.#restarted.set(name, { processes: immediate, sinceMs: nowMs });
     }
     for (const name of pending) {
       const known = this.#restarted.get(name);
@@ -38,10 +38,10 @@ export class Attendance {
   /**
    * An instance that takes turns clears its rejection shortly after it succeeds, so only a persistent rejection counts.
    */
-  isLasting({ completion }: Tally, nowMs: number): boolean {
+  isRejectionPersistent({ completion }: Tally, nowMs: number): boolean {
     const instance = completion.kind === 'rejected' ? completion.instance : undefined;
     if (instance !== this.#rejection.instance) this.#rejection = { instance, sinceMs: nowMs };
-    return nowMs - this.#rejection.sinceMs >= REJECTION_MS;
+    return nowMs - this.#rejection.sinceMs >= REJECTION_GRACE_MS;
   }
 
   /** Whether the instances that restart immediately have survived for as long as a turn would have observed them. */

@@ -53,7 +53,7 @@ export function tallyRollout(observation: Observation): Tally {
   };
   const behind = groups
     .flatMap(({ records }) => records)
-    .filter((each) => isAwaited(each) && !(each.state === 'current' && hasRead(each)));
+    .filter((record) => isAwaited(record) && !(record.state === 'current' && hasRead(record)));
   const unpaced = listUnpaced(subscribers, groups);
   const unconfirmable = hasDrift ? unpaced : [];
   const lagging = subscribers.filter((subscriber) => !isInSync(subscriber));
@@ -78,7 +78,7 @@ export function tallyRollout(observation: Observation): Tally {
   );
 
   const unhealthy = new Set(
-    behind.filter((each) => each.state === 'unhealthy' && hasRead(each)).map(({ instance }) => instance),
+    behind.filter((record) => record.state === 'unhealthy' && hasRead(record)).map(({ instance }) => instance),
   );
   const stuck = new Set([...unhealthy, ...unconfirmable.map(({ name }) => name)]);
   const isSettled = observation.elapsedMs >= REPORT_DELAY_MS;
@@ -105,13 +105,13 @@ function findFailure(
   { groups, subscribers, canary, revision, elapsedMs }: Observation,
   stuck: ReadonlySet<string>,
 ): Completion | undefined {
-  const counts = (writtenAt: number): boolean => writtenAt > revision || elapsedMs >= REPORT_DELAY_MS;
+  const isRelevant = (writtenAt: number): boolean => writtenAt > revision || elapsedMs >= REPORT_DELAY_MS;
   for (const group of groups) {
     // A canary can fix a halted release.
     const halts = group.halts.filter(
       ({ record }) => canary === undefined || record === undefined || isCanaryTrack(record.change.track),
     );
-    const halt = halts.find((each) => each.record !== undefined || counts(each.revision));
+    const halt = halts.find((candidate) => candidate.record !== undefined || isRelevant(candidate.revision));
     if (halt !== undefined) return { kind: 'halted', group, halt };
   }
   // For an instance that takes turns, its member record determines whether its failure matters.
@@ -119,7 +119,7 @@ function findFailure(
     groups.flatMap(({ members }) => members.filter(({ state }) => state !== 'current').map(({ instance }) => instance)),
   );
   for (const { name, due, rejection, entry } of subscribers) {
-    if (rejection?.release === due && counts(entry.modRevision) && !busy.has(name) && !stuck.has(name))
+    if (rejection?.release === due && isRelevant(entry.modRevision) && !busy.has(name) && !stuck.has(name))
       return { kind: 'rejected', instance: name, why: rejection.why };
   }
   return undefined;

@@ -27,7 +27,7 @@ export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undef
 }
 
 /** A halt, and the ID of the values that it blocks this instance from applying. */
-export interface Stoppage {
+export interface BlockingHalt {
   readonly halt: Halt;
   readonly valuesId: string;
 }
@@ -36,22 +36,24 @@ export interface Stoppage {
  * A blocking halt ends only on a resume or when the values change. `resumed` is undefined if the instance cannot see
  * resumes.
  */
-export function trackStoppage(
-  known: Stoppage | undefined,
+export function trackBlockingHalt(
+  known: BlockingHalt | undefined,
   { wanted, target, failure }: InstanceState<Values>,
   group: Group,
   resumed: readonly string[] | undefined,
-): Stoppage | undefined {
+): BlockingHalt | undefined {
   if (resumed === undefined || (wanted.id === target.id && failure === undefined)) return undefined;
   // The keys may have been rewritten since this instance failed with them.
-  const own = failure?.values.id === wanted.id ? failure.values.change : undefined;
-  const current = group.halts.find(({ change }) => isSameChange(change, wanted.change) || isSameChange(change, own));
-  const stoppage = current === undefined ? known : { halt: current, valuesId: wanted.id };
-  if (stoppage?.valuesId !== wanted.id || stoppage.halt.change.track !== wanted.change?.track) return undefined;
-  return resumed.includes(stoppage.halt.id) ? undefined : stoppage;
+  const failedChange = failure?.values.id === wanted.id ? failure.values.change : undefined;
+  const current = group.halts.find(
+    ({ change }) => isSameChange(change, wanted.change) || isSameChange(change, failedChange),
+  );
+  const blocking = current === undefined ? known : { halt: current, valuesId: wanted.id };
+  if (blocking?.valuesId !== wanted.id || blocking.halt.change.track !== wanted.change?.track) return undefined;
+  return resumed.includes(blocking.halt.id) ? undefined : blocking;
 }
 
-export type Move =
+export type RolloutAction =
   | { readonly kind: 'stay'; readonly untilMs?: number }
   | { readonly kind: 'cure' }
   /** Restart again within the turn that the instance holds. */
@@ -59,9 +61,9 @@ export type Move =
   /** Join the queue, and call {@link decideTurn} on reaching its head. */
   | { readonly kind: 'queue' };
 
-const STAY: Move = { kind: 'stay' };
+const STAY: RolloutAction = { kind: 'stay' };
 
-export function decideMove(state: InstanceState<Values>, group: Group, nowMs: number): Move {
+export function decideAction(state: InstanceState<Values>, group: Group, nowMs: number): RolloutAction {
   const { phase, wanted, target, health, failure, wantedSinceMs } = state;
   if (wanted.id === target.id || wanted.change === undefined || findHalt(group, wanted.change)) return STAY;
   if (failure !== undefined && failure.halt !== 'none') return STAY;
@@ -129,14 +131,14 @@ function hasLaterReleases({ releases }: Change, { releases: stored }: Change): b
   return gains.some((gain) => gain > 0) && gains.every((gain) => gain >= 0);
 }
 
-export type Start =
+export type StartDecision =
   /** `isFirst` is true if no instance is running, so the baseline no longer describes the group. */
   | { readonly kind: 'newest'; readonly isFirst: boolean }
   /** Without `change`, the only fallback is the instance's own snapshot. */
   | { readonly kind: 'baseline'; readonly change: Change | undefined };
 
 /** `stableTrack` is the instance's track when it is not a canary. */
-export function decideStart(newest: Change, stableTrack: string, group: Group): Start {
+export function decideStart(newest: Change, stableTrack: string, group: Group): StartDecision {
   const change = group.baselines.get(stableTrack)?.change;
   if (findHalt(group, newest)) return { kind: 'baseline', change };
   const isConfirmed = isSameChange(group.baselines.get(newest.track)?.change, newest);

@@ -32,10 +32,11 @@ export async function withoutEndedHalts(source: HaltSource, group: GroupProgress
 export async function hasNewerValues(source: RangeSource, { stamps, revision }: Change): Promise<boolean> {
   for (const [range, stamp] of Object.entries(await source.readStamps(Object.keys(stamps)))) {
     if (matchesStamps({ [range]: stamp }, stamps)) continue;
-    const before = await source.readRange(range, revision);
-    const now = before && (await source.readRange(range, 0));
-    if (before === undefined || now?.length !== before.length) return true;
-    if (now.some(({ key, value }, index) => key !== before[index]?.key || value !== before[index]?.value)) return true;
+    const previous = await source.readRange(range, revision);
+    const current = previous && (await source.readRange(range, 0));
+    if (previous === undefined || current?.length !== previous.length) return true;
+    if (current.some(({ key, value }, index) => key !== previous[index]?.key || value !== previous[index]?.value))
+      return true;
   }
   return false;
 }

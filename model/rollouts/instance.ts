@@ -105,7 +105,7 @@ export type InstanceEvent<V> =
   | { readonly kind: 'halt-lifted' }
   | { readonly kind: 'pass-recorded' };
 
-const RETURNED = 'and returned to its previous values';
+const REVERTED_SUFFIX = 'and returned to its previous values';
 
 export function createInstance<V extends Values>(wanted: V, target: V, nowMs: number): InstanceState<V> {
   return {
@@ -146,14 +146,16 @@ export function step<V extends Values>(
       if (phase.kind === 'restarting') return fail(state, phase.previous, 'became unhealthy');
       return { ...state, health: { kind: 'unhealthy' } };
     case 'degraded': {
-      if (phase.kind !== 'probation' || failure !== undefined || !isBlamed(state, event, nowMs)) return state;
+      if (phase.kind !== 'probation' || failure !== undefined || !isCausedByChange(state, event, nowMs)) return state;
       if (phase.previous.id === state.target.id || state.wanted.id !== state.target.id) return state;
       // A shared dependency may be the cause, so the instance keeps the new values.
       const reason = 'became unhealthy after its restart';
       return { ...state, failure: { values: state.target, previous: phase.previous, reason, halt: 'pending' } };
     }
     case 'exited':
-      return state.startedMs === undefined ? state : (blame(state, event, nowMs) ?? revive(state, event));
+      return state.startedMs === undefined
+        ? state
+        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event));
     case 'tick':
       return tick(state, policy, nowMs);
     case 'halt-recorded':
@@ -212,36 +214,46 @@ function fail<V extends Values>(state: InstanceState<V>, previous: V, cause: str
   const { target: values } = state;
   // The instance was already reverting to these values, so it has nothing else to try.
   if (previous.id === values.id) return giveUp(state);
-  const failure: Failure<V> = { values, previous, reason: `${cause} ${RETURNED}`, halt: 'pending' };
+  const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'pending' };
   return { ...moveTo(state, previous, { kind: 'recovering' }), failure };
 }
 
-function isBlamed(state: InstanceState<Values>, event: { readonly isRollingOut: boolean }, nowMs: number): boolean {
+function isCausedByChange(
+  state: InstanceState<Values>,
+  event: { readonly isRollingOut: boolean },
+  nowMs: number,
+): boolean {
   return event.isRollingOut || nowMs - (state.startedMs ?? nowMs) < PROBATION_MS;
 }
 
 /** Returns undefined if the exit cannot be attributed to a change. */
-function blame<V extends Values>(state: InstanceState<V>, exit: Exit, nowMs: number): InstanceState<V> | undefined {
+function attributeExit<V extends Values>(
+  state: InstanceState<V>,
+  exit: Exit,
+  nowMs: number,
+): InstanceState<V> | undefined {
   const { phase, target } = state;
   if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
   const { previous } = phase;
   if (phase.kind === 'curing') {
-    const failure: Failure<V> = { values: target, previous, reason: `${exit.reason} ${RETURNED}`, halt: 'none' };
-    const returned = moveTo(state, previous, phase);
+    const failure: Failure<V> = { values: target, previous, reason: `${exit.reason} ${REVERTED_SUFFIX}`, halt: 'none' };
+    const reverted = moveTo(state, previous, phase);
     return exit.isClean
       ? undefined
-      : { ...returned, failure: returned.failure ?? (target.id === state.wanted.id ? failure : undefined) };
+      : { ...reverted, failure: reverted.failure ?? (target.id === state.wanted.id ? failure : undefined) };
   }
   // With no group to protect, a clean exit just means that the job has finished.
   if (exit.isClean && phase.isAlone) return undefined;
-  return phase.kind === 'restarting' || isBlamed(state, exit, nowMs) ? fail(state, previous, exit.reason) : undefined;
+  return phase.kind === 'restarting' || isCausedByChange(state, exit, nowMs)
+    ? fail(state, previous, exit.reason)
+    : undefined;
 }
 
 /**
  * Newer values may fix a crash, for example after a password rotation. Any other exit is left to the application's
  * supervisor.
  */
-function revive<V extends Values>(state: InstanceState<V>, { isClean, isHalted }: Exit): InstanceState<V> {
+function recoverFromExit<V extends Values>(state: InstanceState<V>, { isClean, isHalted }: Exit): InstanceState<V> {
   const { phase, target, wanted, failure } = state;
   if (isClean || wanted.id === target.id || wanted.id === failure?.values.id) return giveUp(state);
   if (phase.kind === 'starting' && phase.isFallback)

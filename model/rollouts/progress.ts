@@ -38,7 +38,7 @@ export interface GroupProgress extends GroupName {
   readonly halts: readonly ReportedHalt[];
 }
 
-interface Collected extends GroupName {
+interface GroupAccumulator extends GroupName {
   readonly members: Map<string, Member>;
   readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
@@ -47,16 +47,16 @@ interface Collected extends GroupName {
   hasOwnMembers: boolean;
 }
 
-type Stored = Pick<Entry, 'key' | 'value' | 'modRevision'>;
+type StoredEntry = Pick<Entry, 'key' | 'value' | 'modRevision'>;
 
 const toText = (bytes: ByteText): string => decodeUtf8(bytes) ?? '';
 
 /** Skips entries that are not valid rollout records. The result includes resumed halts; see {@link withoutResumed}. */
-export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
-  const groups = new Map<string, Collected>();
-  const find = ({ prefix, group }: GroupName): Collected => {
+export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress[] {
+  const groups = new Map<string, GroupAccumulator>();
+  const findOrCreateGroup = ({ prefix, group }: GroupName): GroupAccumulator => {
     const id = formatGroupPrefix({ prefix, group });
-    const found: Collected = groups.get(id) ?? {
+    const found: GroupAccumulator = groups.get(id) ?? {
       prefix,
       group,
       members: new Map(),
@@ -70,31 +70,48 @@ export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
     return found;
   };
   for (const { key, value, modRevision: revision } of entries) {
-    const place = parseRecordKey(toText(key));
-    if (place === undefined) continue;
-    const { section, name } = place;
+    const recordKey = parseRecordKey(toText(key));
+    if (recordKey === undefined) continue;
+    const { section, name } = recordKey;
     if (section === 'members' || section === 'readers') {
       const member = parseMember(toText(value));
       if (member === undefined) continue;
       // Any reader of a shared prefix can write a copy, so only a key's own location reliably identifies its group.
-      const group = find(section === 'members' ? place : member);
+      const group = findOrCreateGroup(section === 'members' ? recordKey : member);
       group.records.push({ ...member, keyName: name });
       group.hasOwnMembers ||= section === 'members';
       if (section === 'members' || !group.members.has(name)) group.members.set(name, member);
-    } else if (section === 'alive') find(place).alive.add(name);
+    } else if (section === 'alive') findOrCreateGroup(recordKey).alive.add(name);
     else if (section === 'held') {
       const turn = parseTurn(toText(value));
-      find(place).held.set(name, turn && { instance: turn.instance, reason: ABANDONED_REASON, revision, record: turn });
+      findOrCreateGroup(recordKey).held.set(
+        name,
+        turn && { instance: turn.instance, reason: ABANDONED_REASON, revision, record: turn },
+      );
     } else if (section === 'halts') {
       const halt = parseHalt(toText(value));
       if (halt?.change.track === name)
-        find(place).halts.push({ instance: halt.instance, reason: halt.reason, revision, record: halt });
+        findOrCreateGroup(recordKey).halts.push({
+          instance: halt.instance,
+          reason: halt.reason,
+          revision,
+          record: halt,
+        });
     }
   }
   return [...groups].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => toProgress(group));
 }
 
-function toProgress({ prefix, group, members, records, halts, held, alive, hasOwnMembers }: Collected): GroupProgress {
+function toProgress({
+  prefix,
+  group,
+  members,
+  records,
+  halts,
+  held,
+  alive,
+  hasOwnMembers,
+}: GroupAccumulator): GroupProgress {
   const abandoned = [...held].flatMap(([name, halt]) => (alive.has(name) ? [] : (halt ?? [])));
   const copied = hasOwnMembers ? undefined : records.find(({ halt }) => halt !== undefined)?.halt;
   return {

@@ -5,7 +5,15 @@
  * let an instance write. Each record is therefore also a valid report, which version 0.3.0 attributes to a prefix that
  * no configuration uses.
  */
-import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, isStringList, objectOf } from '../json.ts';
+import {
+  isIntegerUpTo,
+  isObject,
+  isOneOf,
+  isOptionalString,
+  isString,
+  isStringList,
+  parseObjectOrEmpty,
+} from '../json.ts';
 import { RELEASES_PREFIX } from '../releases/prefixes.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
 import { decodeName } from '../renderer-report.ts';
@@ -58,7 +66,7 @@ export function parseRecordKey(key: string): RecordKey | undefined {
   if (!key.startsWith(SUBSCRIBERS_PREFIX) || end <= SUBSCRIBERS_PREFIX.length) return undefined;
   const [, group = '', directory, name = ''] =
     /^([^/]+)\/(.+\/)([^/]+)$/.exec(key.slice(end + GROUPS_DIRECTORY.length)) ?? [];
-  const section = (Object.keys(SECTIONS) as Section[]).find((each) => SECTIONS[each] === directory);
+  const section = (Object.keys(SECTIONS) as Section[]).find((candidate) => SECTIONS[candidate] === directory);
   if (section === undefined) return undefined;
   return { prefix: key.slice(SUBSCRIBERS_PREFIX.length, end), group: decodeName(group), section, name };
 }
@@ -69,7 +77,7 @@ export const formatResumeKey = (prefix: string): string => RELEASES_PREFIX + pre
 export const formatResumed = (ids: readonly string[]): string => JSON.stringify({ halts: ids });
 
 export function parseResumed(text: string): readonly string[] {
-  const { halts } = objectOf(text);
+  const { halts } = parseObjectOrEmpty(text);
   return isStringList(halts) ? (halts as string[]) : [];
 }
 
@@ -117,7 +125,7 @@ export function formatRecord(rollout: Turn | Halt | Baseline | Member | undefine
 }
 
 function parseFields(text: string): Readonly<Record<string, unknown>> {
-  const { rollout } = objectOf(text);
+  const { rollout } = parseObjectOrEmpty(text);
   return isObject(rollout) ? rollout : {};
 }
 

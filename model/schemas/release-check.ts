@@ -2,7 +2,7 @@
 import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
 import { createConflictTest } from '../config/document.ts';
 import type { Marker } from '../config/tree.ts';
-import { isStringList, objectOf } from '../json.ts';
+import { isStringList, parseObjectOrEmpty } from '../json.ts';
 import { listAncestors } from '../releases/key-layout.ts';
 import type { Values } from '../releases/values.ts';
 import { listEntries, readIfPermitted, type Store } from '../store.ts';
@@ -19,10 +19,10 @@ import {
 export const LAYERS_KEYWORD = 'x-layers';
 const LAYERS_MAX = 100;
 
-export interface Folder {
+export interface SchemaDirectory {
   readonly children: Map<
     string,
-    Folder | { readonly name: string; readonly bytes: ByteText; readonly marker: Marker | undefined }
+    SchemaDirectory | { readonly name: string; readonly bytes: ByteText; readonly marker: Marker | undefined }
   >;
   readonly external: Set<string>;
 }
@@ -32,19 +32,19 @@ export interface SchemaSubject {
   readonly text: ByteText;
   /** The path from the schema's prefix to the directory. */
   readonly names: readonly string[];
-  readonly folder: Folder;
+  readonly folder: SchemaDirectory;
 }
 
-export interface ReleaseMisfit {
+export interface SchemaViolation {
   readonly prefix: ByteText;
   readonly rule: string;
 }
 
 /** Lists the prefixes of the schemas that can apply to keys under `prefix`, limited to those that the user may read. */
 export async function listSchemaPrefixes(store: Store, prefix: ByteText): Promise<Set<ByteText>> {
-  const reads = [...new Set([prefix, stripProfile(prefix)])].flatMap((each) => [
-    listEntries(store, formatSchemaKey(each), { keysOnly: true }),
-    ...listAncestors(each).map(async (outer) => (await store.get([formatSchemaKey(outer)])).entries),
+  const reads = [...new Set([prefix, stripProfile(prefix)])].flatMap((candidate) => [
+    listEntries(store, formatSchemaKey(candidate), { keysOnly: true }),
+    ...listAncestors(candidate).map(async (outer) => (await store.get([formatSchemaKey(outer)])).entries),
   ]);
   const lists = await Promise.all(reads.map((read) => readIfPermitted(store, read)));
   return new Set(
@@ -53,36 +53,36 @@ export async function listSchemaPrefixes(store: Store, prefix: ByteText): Promis
 }
 
 /** `check` returns the violated rule. Lower layers are read only if the release is invalid without them. */
-export async function findReleaseMisfit(
+export async function findSchemaViolation(
   store: Store,
   prefix: ByteText,
-  own: Values,
+  releaseValues: Values,
   check: (subject: SchemaSubject) => string | undefined | Promise<string | undefined>,
-): Promise<ReleaseMisfit | undefined> {
+): Promise<SchemaViolation | undefined> {
   const prefixes = await listSchemaPrefixes(store, prefix);
-  const values = prefixes.size === 0 ? own : await mergeProfile(store, prefix, own);
+  const values = prefixes.size === 0 ? releaseValues : await mergeProfile(store, prefix, releaseValues);
   const owners = new Map(Array.from(values.keys(), (key) => [key, findSchemaPrefix(key, prefixes)]));
   for (const owner of new Set([findSchemaPrefix(prefix, prefixes), ...owners.values()])) {
     const [stored] = owner === undefined ? [] : (await store.get([formatSchemaKey(owner)])).entries;
     if (owner === undefined || stored === undefined) continue;
-    const isOuter = [prefix, stripProfile(prefix)].some((each) => each.startsWith(owner));
+    const isOuter = [prefix, stripProfile(prefix)].some((candidate) => candidate.startsWith(owner));
     const names = isOuter ? toNames(sliceSchemaName(prefix, owner)) : [];
-    const folder = newFolder();
-    const respelled: string[][] = [];
+    const directory = createDirectory();
+    const expandedPaths: string[][] = [];
     for (const [key, bytes] of values) {
-      if (![key, stripProfile(key)].some((each) => each.startsWith(owner))) continue;
+      if (![key, stripProfile(key)].some((candidate) => candidate.startsWith(owner))) continue;
       const { names: all, marker } = parse(sliceSchemaName(key, owner), bytes === '');
       const path = all.slice(names.length);
-      if (owners.get(key) === owner) addValue(folder, path, bytes, marker);
-      else addExternal(folder, path);
+      if (owners.get(key) === owner) addValue(directory, path, bytes, marker);
+      else addExternal(directory, path);
       // Spring reads `server.port` as `server/port`.
       if (path.some((name) => /[.[]/.test(name)))
-        respelled.push(path.flatMap((name) => name.split(/[.[\]]+/)).filter(Boolean));
+        expandedPaths.push(path.flatMap((name) => name.split(/[.[\]]+/)).filter(Boolean));
     }
-    for (const path of respelled) addExternal(folder, path);
-    const subject = { prefix: owner, text: stored.value, names, folder };
+    for (const path of expandedPaths) addExternal(directory, path);
+    const subject = { prefix: owner, text: stored.value, names, folder: directory };
     if ((await check(subject)) === undefined) continue;
-    for (const path of await readLayers(store, subject)) addExternal(folder, path.slice(names.length));
+    for (const path of await readLayers(store, subject)) addExternal(directory, path.slice(names.length));
     const rule = await check(subject);
     if (rule !== undefined) return { prefix: owner, rule };
   }
@@ -104,10 +104,10 @@ async function mergeProfile(store: Store, prefix: ByteText, values: Values): Pro
 
 /** Returns the key paths in the schema's lower layers. */
 async function readLayers(store: Store, { text, names }: SchemaSubject): Promise<string[][]> {
-  const declared = objectOf(decodeUtf8(text) ?? '')[LAYERS_KEYWORD];
+  const declared = parseObjectOrEmpty(decodeUtf8(text) ?? '')[LAYERS_KEYWORD];
   const layers = (isStringList(declared) ? (declared as string[]) : []).slice(0, LAYERS_MAX);
   const paths: string[][] = [];
-  for (const layer of layers.map((each) => encodeUtf8(each.replace(/\/?$/, '/')))) {
+  for (const layer of layers.map((layerPrefix) => encodeUtf8(layerPrefix.replace(/\/?$/, '/')))) {
     for (const { key } of await listEntries(store, layer, { keysOnly: true })) {
       const path = toNames(key.slice(layer.length));
       if (names.every((name, index) => path[index] === name)) paths.push(path);
@@ -118,30 +118,30 @@ async function readLayers(store: Store, { text, names }: SchemaSubject): Promise
 
 const parse = (key: ByteText, isValueEmpty: boolean) => KEY_SYNTAX.parseKey(decodeUtf8(key) ?? key, isValueEmpty);
 const toNames = (key: ByteText): string[] => parse(key, true).names;
-const newFolder = (): Folder => ({ children: new Map(), external: new Set() });
+const createDirectory = (): SchemaDirectory => ({ children: new Map(), external: new Set() });
 
 /** A directory hides a value of the same name, as in model/config/layers.ts. */
-function addValue(root: Folder, path: readonly string[], bytes: ByteText, marker: Marker | undefined): void {
-  let folder = root;
+function addValue(root: SchemaDirectory, path: readonly string[], bytes: ByteText, marker: Marker | undefined): void {
+  let directory = root;
   for (const [index, name] of path.entries()) {
-    const child = folder.children.get(name);
+    const child = directory.children.get(name);
     if (index === path.length - 1) {
       if (child === undefined || ('marker' in child && child.marker))
-        folder.children.set(name, { name, bytes, marker });
+        directory.children.set(name, { name, bytes, marker });
       return;
     }
-    const inner = child !== undefined && 'children' in child ? child : newFolder();
-    folder.children.set(name, inner);
-    folder = inner;
+    const inner = child !== undefined && 'children' in child ? child : createDirectory();
+    directory.children.set(name, inner);
+    directory = inner;
   }
 }
 
-function addExternal(root: Folder, path: readonly string[]): void {
-  let folder = root;
+function addExternal(root: SchemaDirectory, path: readonly string[]): void {
+  let directory = root;
   for (const name of path) {
-    const child = folder.children.get(name);
-    if (child === undefined) folder.external.add(name);
+    const child = directory.children.get(name);
+    if (child === undefined) directory.external.add(name);
     if (child === undefined || !('children' in child)) return;
-    folder = child;
+    directory = child;
   }
 }

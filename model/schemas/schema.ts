@@ -1,10 +1,10 @@
 /** Where per-prefix schemas are stored, and which schema applies to a key. */
 
 import { parseKey } from '../config/key-path.ts';
-import { ENCRYPTED } from '../config/sealed-text.ts';
+import { ENCRYPTED_PATTERN } from '../config/sealed-text.ts';
 import { isListIndex, type Marker } from '../config/tree.ts';
 import { append } from '../grouping.ts';
-import { ownPrefixAt } from '../prefixes.ts';
+import { findReservedPrefix } from '../prefixes.ts';
 
 /** Followed by the prefix that the schema applies to. */
 export const SCHEMAS_PREFIX = '/_roster/schemas/';
@@ -20,7 +20,7 @@ export const KEY_SYNTAX = {
     return { names: steps.map(({ name }) => name), marker };
   },
   isListIndex,
-  secret: ENCRYPTED,
+  secret: ENCRYPTED_PATTERN,
 } as const;
 
 interface PrefixSet {
@@ -40,8 +40,8 @@ export function readSchemaKey(key: string): string | undefined {
 
 /** Returns why `prefix` cannot have a schema, or undefined if it can. */
 export function validateSchemaPrefix(prefix: string): string | undefined {
-  const own = ownPrefixAt(prefix);
-  if (own !== undefined) return `a schema cannot apply to Roster's internal keys under ${own}`;
+  const reserved = findReservedPrefix(prefix);
+  if (reserved !== undefined) return `a schema cannot apply to Roster's internal keys under ${reserved}`;
   if (!prefix.endsWith('/')) return 'a schema prefix must end with a slash';
   if (prefix.length > PREFIX_BYTES_MAX) return `schema prefixes are limited to ${PREFIX_BYTES_MAX} bytes`;
   return undefined;

@@ -31,6 +31,6 @@ export function readCheckResults(value: unknown): CheckResult[] | undefined {
   return checks;
 }
 
-export function worstStatus(checks: readonly Pick<CheckResult, 'status'>[]): CheckStatus {
-  return CHECK_STATUSES.findLast((wanted) => checks.some(({ status }) => status === wanted)) ?? 'passing';
+export function findWorstStatus(checks: readonly Pick<CheckResult, 'status'>[]): CheckStatus {
+  return CHECK_STATUSES.findLast((candidate) => checks.some(({ status }) => status === candidate)) ?? 'passing';
 }

@@ -2,7 +2,7 @@
  * Records which commands have drained an instance, so that each `resume` undoes only its own drain. The override cannot
  * store this, because version 0.2.0 agents reject additional fields.
  */
-import { isString, objectOf } from '../json.ts';
+import { isString, parseObjectOrEmpty } from '../json.ts';
 import { type InstanceDefinition, readNodeFromId } from './instance.ts';
 import type { OverrideState } from './override.ts';
 
@@ -10,14 +10,14 @@ import type { OverrideState } from './override.ts';
 export const DRAINS_PREFIX = '/_roster/drains/';
 
 /** The reasons why an instance is out of service. */
-export interface Withdrawal {
+export interface DrainReasons {
   readonly isMaintenance?: boolean | undefined;
   readonly isServiceDrain?: boolean | undefined;
   /** The node whose drain includes the instance. */
   readonly node?: string | undefined;
 }
 
-export function toOverrideState({ isMaintenance, isServiceDrain, node }: Withdrawal): OverrideState | undefined {
+export function toOverrideState({ isMaintenance, isServiceDrain, node }: DrainReasons): OverrideState | undefined {
   if (isMaintenance) return 'maintenance';
   return isServiceDrain || node !== undefined ? 'draining' : undefined;
 }
@@ -32,16 +32,16 @@ export function hasLeftNode({ id, node }: Pick<InstanceDefinition, 'id' | 'node'
 /**
  * The override's `state` takes precedence over a conflicting record, because other clients change only the override.
  */
-export function readWithdrawal(state: OverrideState | undefined, text = '{}'): Withdrawal {
-  const { state: recorded, service, node } = objectOf(text);
+export function readDrainReasons(state: OverrideState | undefined, text = '{}'): DrainReasons {
+  const { state: recorded, service, node } = parseObjectOrEmpty(text);
   const isMaintenance = state === 'maintenance';
   if (state === undefined || recorded !== state) return { isMaintenance, isServiceDrain: state === 'draining' };
   return { isMaintenance, isServiceDrain: service === true, node: isString(node) ? node : undefined };
 }
 
 /** Returns undefined if the override alone is sufficient. */
-export function writeWithdrawal(withdrawal: Withdrawal): string | undefined {
-  const { isMaintenance, isServiceDrain, node } = withdrawal;
+export function writeDrainReasons(reasons: DrainReasons): string | undefined {
+  const { isMaintenance, isServiceDrain, node } = reasons;
   if (node === undefined && !(isMaintenance && isServiceDrain)) return undefined;
-  return JSON.stringify({ state: toOverrideState(withdrawal), service: isServiceDrain || undefined, node });
+  return JSON.stringify({ state: toOverrideState(reasons), service: isServiceDrain || undefined, node });
 }

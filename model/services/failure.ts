@@ -3,7 +3,7 @@
  * failing and deletes it when they pass, so these keys list every failing instance. The console imports this file, so
  * it must not depend on Node.js.
  */
-import { isObject, objectOf, scalarText } from '../json.ts';
+import { isObject, parseObjectOrEmpty, stringifyScalar } from '../json.ts';
 
 /** Keys under this prefix end in the instance's `<name>/<id>` and hold a {@link FailureRecord} as JSON. */
 export const FAILURES_PREFIX = '/_roster/failures/';
@@ -45,19 +45,19 @@ export interface FailureRecord {
  * shown.
  */
 export function readFailure(text: string): FailureRecord | undefined {
-  const { since, address, agent, host, zone, held, checks } = objectOf(text);
+  const { since, address, agent, host, zone, held, checks } = parseObjectOrEmpty(text);
   if (!Array.isArray(checks)) return undefined;
   return {
-    since: scalarText(since),
-    address: scalarText(address),
-    agent: scalarText(agent),
-    host: scalarText(host),
-    zone: scalarText(zone) || undefined,
+    since: stringifyScalar(since),
+    address: stringifyScalar(address),
+    agent: stringifyScalar(agent),
+    host: stringifyScalar(host),
+    zone: stringifyScalar(zone) || undefined,
     held: held === true || undefined,
-    checks: checks.filter(isObject).map((each) => ({
-      check: scalarText(each.check),
-      since: scalarText(each.since),
-      output: scalarText(each.output),
+    checks: checks.filter(isObject).map((check) => ({
+      check: stringifyScalar(check.check),
+      since: stringifyScalar(check.since),
+      output: stringifyScalar(check.output),
     })),
   };
 }

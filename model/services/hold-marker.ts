@@ -7,7 +7,7 @@
  * deletion.
  */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
-import { isIntegerUpTo, isRecordOf, isString, isStringList, objectOf } from '../json.ts';
+import { isIntegerUpTo, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { formatEndpoint, type Instance } from './instance.ts';
 
 export const HOLDS_PREFIX = '/_roster/holds/';
@@ -85,7 +85,7 @@ export function writeWriterRecord({ sinceMs, writtenMs, digest }: WriterRecord):
 }
 
 export function readWriterRecord(text: string): WriterRecord | undefined {
-  const { sinceMs, writtenMs, digest } = objectOf(text);
+  const { sinceMs, writtenMs, digest } = parseObjectOrEmpty(text);
   return isCount(sinceMs) && isCount(writtenMs)
     ? { sinceMs, writtenMs, ...(isString(digest) && { digest }) }
     : undefined;
@@ -115,6 +115,6 @@ export function writeAddressRecord(instances: readonly string[]): string {
 }
 
 export function readAddressRecord(text: string): readonly string[] {
-  const { instances } = objectOf(text);
+  const { instances } = parseObjectOrEmpty(text);
   return isStringList(instances) ? (instances as string[]) : [];
 }

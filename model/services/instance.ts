@@ -130,7 +130,7 @@ export function formatEndpoint({ ip, port }: Pick<Instance, 'ip' | 'port'>): str
 /** The protocol comes from the ID; see {@link formatDefaultId}. */
 export function readEndpoint({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
   const [, v6, v4, digits] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(text) ?? [];
-  const protocol = PROTOCOLS.find((each) => id.endsWith(`:${each}`));
+  const protocol = PROTOCOLS.find((candidate) => id.endsWith(`:${candidate}`));
   const instance = readFields({ name, id }, { ip: v6 ?? v4, port: Number(digits), protocol });
   if (instance instanceof InvalidRecord || instance.port === 0) {
     return new InvalidRecord('the value must be ip:port, with an IP address and a port from 1 to 65535');

@@ -7,14 +7,14 @@ export const NAME_CHARS_MAX = 255;
  * Strips surrounding whitespace and one pair of quotes. `docker run --env-file` preserves both the quotes in
  * `NAME="web"` and the carriage returns in a file with Windows line endings.
  */
-export function trimmed(text: string): string {
+export function trimAndUnquote(text: string): string {
   const inner = text.trim();
   const quoted = /^(["'])(.*)\1$/s.exec(inner);
   return quoted === null ? inner : quoted[2]!.trim();
 }
 
 /** Returns the reason that `text` cannot be a key segment, or undefined if it is valid. */
-export function nameFault(text: string): string | undefined {
+export function findNameError(text: string): string | undefined {
   if (text === '') return 'it is empty';
   if (text.includes('/')) return 'it contains "/", which is the key separator';
   if (/\p{Cc}/u.test(text)) return 'it contains a control character';

@@ -22,7 +22,7 @@ export interface ReadsRecord {
 }
 
 /** Returns the reason that `key` is not a valid key or prefix, or undefined if it is valid. */
-export function readKeyFault(key: unknown): string | undefined {
+export function findReadKeyError(key: unknown): string | undefined {
   if (typeof key !== 'string' || key === '') return 'expected a key, or a prefix that ends with "/"';
   return key.length > READ_KEY_MAX ? `keys are limited to ${READ_KEY_MAX} characters` : undefined;
 }

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { formatLicenses, readInventory } from '../inventory.mjs';
 import { formatSbom, SBOM_FILE } from '../sbom.mjs';
 import { bundlePrograms } from './bundle.mjs';
-import { makeCodeCaches } from './code-cache.mjs';
+import { generateCodeCaches } from './code-cache.mjs';
 import { listNativeComponents } from './components.mjs';
-import { nativeAddons, nodeFolder } from './parts.mjs';
+import { resolveNativeAddons, resolveNodeDirectory } from './parts.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 /** Files read by `server/config/package-files.ts`. */
@@ -37,13 +37,13 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   mkdirSync(modules, { recursive: true });
   const bundle = await bundlePrograms();
   for (const [name, text] of bundle.modules) write(join(modules, name), text);
-  const addons = nativeAddons(arch);
+  const addons = resolveNativeAddons(arch);
   for (const { name, directory, file } of addons) copy(join(directory, file), join(modules, name));
 
-  const nodeOf = (processor) => nodeFolder(nodeVersion, processor, nodeArchives);
-  const target = join(nodeOf(arch), 'bin/node');
+  const resolveNode = (nodeArch) => resolveNodeDirectory(nodeVersion, nodeArch, nodeArchives);
+  const target = join(resolveNode(arch), 'bin/node');
   const emulator = isNative ? [] : EMULATORS[arch];
-  if (works(...emulator, target)) await makeCodeCaches({ modules, node: target, nodeFlags: NODE_FLAGS, emulator });
+  if (canRun(...emulator, target)) await generateCodeCaches({ modules, node: target, nodeFlags: NODE_FLAGS, emulator });
   else {
     const names = `qemu-user-static libstdc++6-${arch}-cross libatomic1-${arch}-cross`.replaceAll('x64', 'amd64');
     skipped(
@@ -58,7 +58,7 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   chmodSync(node, 0o755);
   const strip = isNative ? 'strip' : STRIP[arch];
   // Strip first: stripping the finished binary would corrupt it.
-  if (works(strip)) for (const file of [node, join(modules, 'addons/lmdb.node')]) execFileSync(strip, ['-s', file]);
+  if (canRun(strip)) for (const file of [node, join(modules, 'addons/lmdb.node')]) execFileSync(strip, ['-s', file]);
   else
     skipped(
       `${strip} is not installed, so the binary is 35 MB larger; run apt-get install binutils${isNative ? '' : `-${arch === 'x64' ? 'x86-64' : 'aarch64'}-linux-gnu`}`,
@@ -78,7 +78,7 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   };
   write(join(work, 'sea.json'), JSON.stringify(settings));
   // The binary must be built by the same Node.js version that it embeds, because that version reads the format.
-  const builder = join(nodeOf(process.arch), 'bin/node');
+  const builder = join(resolveNode(process.arch), 'bin/node');
   execFileSync(builder, ['--build-sea', join(work, 'sea.json')], { stdio: ['ignore', 'ignore', 'inherit'] });
   rmSync(work, { recursive: true });
   const components = [
@@ -86,7 +86,7 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
     ...['threads', 'console'].flatMap((name) => readInventory(name).components),
     ...listNativeComponents({
       nodeVersion,
-      nodeDirectory: nodeOf(arch),
+      nodeDirectory: resolveNode(arch),
       addonDirectories: addons.map(({ directory }) => directory),
     }),
   ];
@@ -95,7 +95,7 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   symlinkSync('roster', join(folder, 'rosterctl'));
 }
 
-const works = (program, ...args) => spawnSync(program, [...args, '--version'], { stdio: 'ignore' }).status === 0;
+const canRun = (program, ...args) => spawnSync(program, [...args, '--version'], { stdio: 'ignore' }).status === 0;
 
 function write(path, text) {
   mkdirSync(dirname(path), { recursive: true });

@@ -5,7 +5,7 @@
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { Inventory } from '../inventory.mjs';
-import { bundleFor, GROUPS, OPTIONAL, plainRequire } from '../programs.mjs';
+import { CHUNK_GROUPS, createBundle, createPlainRequirePlugin, OPTIONAL } from '../programs.mjs';
 
 const { resolve } = createRequire(import.meta.url);
 const main = fileURLToPath(new URL('main.mjs', import.meta.url));
@@ -24,22 +24,27 @@ export async function bundlePrograms() {
   const texts = new Map([['modules/koffi.js', KOFFI]]);
   const inventory = new Inventory();
   const add = async (input, names = {}, external = [], plugins = []) => {
-    const bundle = await bundleFor(input, external, [...plugins, inventory.plugin()]);
+    const bundle = await createBundle(input, external, [...plugins, inventory.plugin()]);
     // The loader provides only `require`.
     const { output } = await bundle.generate({ format: 'cjs', dynamicImportInCjs: false, ...names });
     for (const { fileName, code } of output) texts.set(fileName, code);
   };
-  const names = { chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } };
-  await add({ main }, names, [...PACKAGES, ...OPTIONAL, 'koffi', /\.node$/], [insideExecutable(), plainRequire()]);
+  const names = { chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: CHUNK_GROUPS } };
+  await add(
+    { main },
+    names,
+    [...PACKAGES, ...OPTIONAL, 'koffi', /\.node$/],
+    [createEmbeddedAddonPlugin(), createPlainRequirePlugin()],
+  );
   for (const name of PACKAGES) await add({ [`modules/${name}`]: resolve(name) });
   return {
-    modules: new Map([...texts].map(([name, text]) => [name, wrapped(text)])),
+    modules: new Map([...texts].map(([name, text]) => [name, wrapModule(text)])),
     components: inventory.components,
   };
 }
 
 /** Returns a plugin that loads the LMDB addon from the binary instead of from disk. */
-function insideExecutable() {
+function createEmbeddedAddonPlugin() {
   return {
     name: 'inside-executable',
     resolveId: (source) => (source === LMDB_LOADER ? `\0${LMDB_LOADER}` : null),
@@ -51,7 +56,7 @@ function insideExecutable() {
  * Wraps a module in the function that the loader calls. Escapes non-ASCII characters, because V8 stores ASCII strings
  * in half the memory.
  */
-function wrapped(text) {
-  const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return `(function (exports, require, module, __filename) {${text.replace(/[^\0-\x7f]/g, escaped)}\n})`;
+function wrapModule(text) {
+  const escapeCodeUnit = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return `(function (exports, require, module, __filename) {${text.replace(/[^\0-\x7f]/g, escapeCodeUnit)}\n})`;
 }

@@ -11,7 +11,7 @@ const names = new Set(sea.getAssetKeys());
 const loaded = new Map();
 /** NODE_DEBUG=roster logs whether V8 accepts the caches. V8 flags in NODE_OPTIONS can invalidate them. */
 const debug = debuglog('roster');
-const contentOf = (name) => Buffer.from(sea.getRawAsset(name));
+const readAsset = (name) => Buffer.from(sea.getRawAsset(name));
 
 /** `id` is the name of a module in the executable. */
 function load(id) {
@@ -25,9 +25,9 @@ function load(id) {
 }
 
 function loadScript(id, module) {
-  const cachedData = names.has(`${id}.cache`) ? contentOf(`${id}.cache`) : undefined;
+  const cachedData = names.has(`${id}.cache`) ? readAsset(`${id}.cache`) : undefined;
   // The modules are ASCII.
-  const script = new vm.Script(contentOf(id).latin1Slice(), { filename: id, cachedData });
+  const script = new vm.Script(readAsset(id).latin1Slice(), { filename: id, cachedData });
   debug(
     '%s: code cache %s',
     id,
@@ -44,10 +44,10 @@ function loadScript(id, module) {
  * The OS can only load shared libraries from files. Node.js provides an in-memory file, so nothing is written to disk.
  */
 function loadAddon(id, module) {
-  const folder = require('node:vfs').create();
-  folder.mount();
-  const file = path.join(folder.mountPoint, path.basename(id));
-  folder.writeFileSync(file, contentOf(id));
+  const vfs = require('node:vfs').create();
+  vfs.mount();
+  const file = path.join(vfs.mountPoint, path.basename(id));
+  vfs.writeFileSync(file, readAsset(id));
   process.dlopen(module, file);
 }
 

@@ -7,11 +7,11 @@ const { join } = require('node:path');
 const sea = require('node:sea');
 const vm = require('node:vm');
 
-const folder = process.env.ROSTER_MODULES;
+const directory = process.env.ROSTER_MODULES;
 Object.assign(sea, {
   isSea: () => true,
-  getAssetKeys: () => readdirSync(folder, { recursive: true }),
-  getRawAsset: (name) => new Uint8Array(readFileSync(join(folder, name))).buffer,
+  getAssetKeys: () => readdirSync(directory, { recursive: true }),
+  getRawAsset: (name) => new Uint8Array(readFileSync(join(directory, name))).buffer,
 });
 
 const scripts = new Map();
@@ -24,7 +24,7 @@ vm.Script = class extends vm.Script {
 };
 process.on('exit', () => {
   if (process.env.ROSTER_RECORD !== 'true') return;
-  for (const [name, script] of scripts) writeFileSync(join(folder, `${name}.cache`), script.createCachedData());
+  for (const [name, script] of scripts) writeFileSync(join(directory, `${name}.cache`), script.createCachedData());
 });
 
 require('./loader.cjs');

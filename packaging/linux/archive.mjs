@@ -18,12 +18,12 @@ const CONTENT = {
 };
 
 /** `directory` contains the binary, its symlink, the licenses and the SBOM. `file` must end in `.tar.gz`. */
-export function makeArchive(folder, file, { isFast }) {
+export function buildArchive(directory, file, { isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
   try {
     const name = basename(file, '.tar.gz');
     const top = join(work, name);
-    cpSync(folder, top, { recursive: true, verbatimSymlinks: true });
+    cpSync(directory, top, { recursive: true, verbatimSymlinks: true });
     for (const [from, to] of Object.entries(CONTENT)) cpSync(join(root, from), join(top, to), { recursive: true });
     const compression = isFast ? '--use-compress-program=gzip -1' : '--gzip';
     execFileSync('tar', [

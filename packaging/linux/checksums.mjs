@@ -5,11 +5,11 @@ import { join } from 'node:path';
 
 const NAME = 'SHA256SUMS';
 
-export function writeChecksums(folder) {
-  const names = readdirSync(folder).filter((name) => /\.(?:tar\.gz|deb)$/.test(name));
+export function writeChecksums(directory) {
+  const names = readdirSync(directory).filter((name) => /\.(?:tar\.gz|deb)$/.test(name));
   const lines = names.sort().map((name) => {
-    const hash = createHash('sha256').update(readFileSync(join(folder, name)));
+    const hash = createHash('sha256').update(readFileSync(join(directory, name)));
     return `${hash.digest('hex')}  ${name}\n`;
   });
-  writeFileSync(join(folder, NAME), lines.join(''));
+  writeFileSync(join(directory, NAME), lines.join(''));
 }

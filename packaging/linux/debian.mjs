@@ -33,7 +33,7 @@ const FILES = {
   'CHANGELOG.md': 'usr/share/doc/roster/CHANGELOG.md',
 };
 /** Default configuration directories. */
-const FOLDERS = ['etc/roster/services.d', 'etc/confd/conf.d', 'etc/confd/templates'];
+const CONFIG_DIRECTORIES = ['etc/roster/services.d', 'etc/confd/conf.d', 'etc/confd/templates'];
 
 /** Maps Node.js architecture names to Debian's. */
 export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
@@ -41,25 +41,25 @@ export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 export const hasDpkg = () => spawnSync('dpkg-deb', ['--version'], { stdio: 'ignore' }).status === 0;
 
 /** `folder` contains the binary, the licenses and the SBOM. DPKG_DEB_COMPRESSOR_TYPE applies unless `isFast` is set. */
-export function makeDebianPackage({ folder, file, version, arch, isFast }) {
+export function buildDebianPackage({ folder, file, version, arch, isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
   try {
-    const place = (path) => {
+    const preparePath = (path) => {
       mkdirSync(dirname(join(work, path)), { recursive: true });
       return join(work, path);
     };
-    cpSync(join(folder, 'roster'), place('usr/bin/roster'));
+    cpSync(join(folder, 'roster'), preparePath('usr/bin/roster'));
     symlinkSync('roster', join(work, 'usr/bin/rosterctl'));
-    writeFileSync(place('usr/share/doc/roster/copyright'), formatCopyright(folder));
-    writeFileSync(place('usr/share/doc/roster/changelog.gz'), compress(formatChangelog(version)));
+    writeFileSync(preparePath('usr/share/doc/roster/copyright'), formatCopyright(folder));
+    writeFileSync(preparePath('usr/share/doc/roster/changelog.gz'), compress(formatChangelog(version)));
     // Slim images exclude /usr/share/doc.
-    cpSync(join(folder, SBOM_FILE), place(`usr/share/roster/${SBOM_FILE}`));
-    for (const [from, to] of Object.entries(FILES)) cpSync(join(root, from), place(to), { recursive: true });
-    for (const path of FOLDERS) mkdirSync(join(work, path), { recursive: true });
-    for (const name of ['.service', '.timer'].flatMap((suffix) => namesIn('packaging/systemd', suffix)))
-      cpSync(join(root, 'packaging/systemd', name), place(`usr/lib/systemd/system/${name}`));
-    for (const name of namesIn('dist/man', '.1'))
-      writeFileSync(place(`usr/share/man/man1/${name}.gz`), compress(readFileSync(join(root, 'dist/man', name))));
+    cpSync(join(folder, SBOM_FILE), preparePath(`usr/share/roster/${SBOM_FILE}`));
+    for (const [from, to] of Object.entries(FILES)) cpSync(join(root, from), preparePath(to), { recursive: true });
+    for (const path of CONFIG_DIRECTORIES) mkdirSync(join(work, path), { recursive: true });
+    for (const name of ['.service', '.timer'].flatMap((suffix) => listFileNames('packaging/systemd', suffix)))
+      cpSync(join(root, 'packaging/systemd', name), preparePath(`usr/lib/systemd/system/${name}`));
+    for (const name of listFileNames('dist/man', '.1'))
+      writeFileSync(preparePath(`usr/share/man/man1/${name}.gz`), compress(readFileSync(join(root, 'dist/man', name))));
     setModes(work);
     writeControl(work, { version, arch });
     const compression = isFast ? ['-Zzstd', '-z1'] : [];
@@ -75,9 +75,9 @@ export function makeDebianPackage({ folder, file, version, arch, isFast }) {
 const compress = (content) => gzipSync(content, { level: 9 });
 
 /** Debian policy requires a reference to the system's copy of the Apache license instead of the full text. */
-function formatCopyright(folder) {
+function formatCopyright(directory) {
   const apache = /Apache License\s+Version 2\.0, January 2004[\s\S]{8000,12000}?END OF TERMS AND CONDITIONS/g;
-  const text = [join(root, 'LICENSE'), join(folder, 'licenses.txt')].map((path) => readFileSync(path, 'utf8'));
+  const text = [join(root, 'LICENSE'), join(directory, 'licenses.txt')].map((path) => readFileSync(path, 'utf8'));
   return text.join('\n').replace(apache, 'Apache License 2.0: see /usr/share/common-licenses/Apache-2.0');
 }
 
@@ -87,7 +87,7 @@ function formatChangelog(version) {
   return `roster (${version}) stable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- ${maintainer}  ${date}\n`;
 }
 
-const namesIn = (path, suffix) => readdirSync(join(root, path)).filter((name) => name.endsWith(suffix));
+const listFileNames = (path, suffix) => readdirSync(join(root, path)).filter((name) => name.endsWith(suffix));
 
 /** Normalizes file modes, which vary from one checkout to another. */
 function setModes(work) {
@@ -103,17 +103,17 @@ function writeControl(work, { version, arch }) {
   const [kibibytes] = execFileSync('du', ['-sk', work], { encoding: 'utf8' }).split('\t');
   const values = { VERSION: version, ARCHITECTURE: DEBIAN_ARCHITECTURES[arch], SIZE: kibibytes };
   const control = readFileSync(join(root, 'packaging/debian/control'), 'utf8');
-  const folder = join(work, 'DEBIAN');
-  mkdirSync(folder, { mode: 0o755 });
+  const controlDirectory = join(work, 'DEBIAN');
+  mkdirSync(controlDirectory, { mode: 0o755 });
   writeFileSync(
-    join(folder, 'control'),
+    join(controlDirectory, 'control'),
     control.replace(/\$\{([A-Z]+)\}/g, (_, name) => values[name]),
   );
   const checksums = 'find usr -type f -print0 | sort -z | xargs -0 md5sum';
-  writeFileSync(join(folder, 'md5sums'), execFileSync('sh', ['-c', checksums], { cwd: work }));
-  chmodSync(join(folder, 'md5sums'), 0o644);
+  writeFileSync(join(controlDirectory, 'md5sums'), execFileSync('sh', ['-c', checksums], { cwd: work }));
+  chmodSync(join(controlDirectory, 'md5sums'), 0o644);
   for (const name of SCRIPTS) {
-    cpSync(join(root, 'packaging/debian', name), join(folder, name));
-    chmodSync(join(folder, name), 0o755);
+    cpSync(join(root, 'packaging/debian', name), join(controlDirectory, name));
+    chmodSync(join(controlDirectory, name), 0o755);
   }
 }

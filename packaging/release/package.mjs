@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { buildExecutable } from '../executable/build.mjs';
-import { makeArchive } from '../linux/archive.mjs';
+import { buildArchive } from '../linux/archive.mjs';
 import { writeChecksums } from '../linux/checksums.mjs';
-import { DEBIAN_ARCHITECTURES, hasDpkg, makeDebianPackage } from '../linux/debian.mjs';
+import { buildDebianPackage, DEBIAN_ARCHITECTURES, hasDpkg } from '../linux/debian.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const release = join(root, 'release');
@@ -42,14 +42,14 @@ const { values } = parseArgs({
 if (values.help) process.stdout.write(HELP);
 else if (!['x64', 'arm64'].includes(values.arch)) fail(`--arch must be x64 or arm64, not ${values.arch}`);
 else if (process.platform !== 'linux') fail('the standalone binary can only be built on Linux');
-else await make();
+else await buildArtifacts();
 
 function fail(message) {
   process.stderr.write(`${message}\n`);
   process.exitCode = 2;
 }
 
-async function make() {
+async function buildArtifacts() {
   const { arch, fast: isFast } = values;
   const folder = join(release, `linux-${arch}`);
   const skipped = (reason) => process.stderr.write(`note: ${reason}\n`);
@@ -61,13 +61,13 @@ async function make() {
     skipped,
   });
   const archive = join(release, `roster-${version}-linux-${arch}.tar.gz`);
-  makeArchive(folder, archive, { isFast });
-  const made = [join(folder, 'roster'), archive];
+  buildArchive(folder, archive, { isFast });
+  const artifacts = [join(folder, 'roster'), archive];
   if (hasDpkg()) {
     const file = join(release, `roster_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`);
-    makeDebianPackage({ folder, file, version, arch, isFast });
-    made.push(file);
+    buildDebianPackage({ folder, file, version, arch, isFast });
+    artifacts.push(file);
   } else skipped('dpkg-deb is not installed, so the Debian package was skipped; install dpkg');
   writeChecksums(release);
-  process.stdout.write(`${made.join('\n')}\n`);
+  process.stdout.write(`${artifacts.join('\n')}\n`);
 }

@@ -4,12 +4,12 @@
  */
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { type DefaultRoute, defaultRoutes } from '../../client/registration/default-routes.ts';
+import { type DefaultRoute, readDefaultRoutes } from '../../client/registration/default-routes.ts';
 import {
   type HostAddress,
   hostAddresses,
+  isRouteForAddress,
   isVirtualInterface,
-  routesAddress,
 } from '../../client/registration/host-address.ts';
 
 /** Listing the interfaces is slow on a host with many containers. */
@@ -20,7 +20,7 @@ export interface NetworkState {
   readonly routes: readonly DefaultRoute[];
 }
 
-const readNetwork = (): NetworkState => ({ interfaces: networkInterfaces(), routes: defaultRoutes() });
+const readNetwork = (): NetworkState => ({ interfaces: networkInterfaces(), routes: readDefaultRoutes() });
 
 export class HostNetwork {
   readonly #read: () => NetworkState;
@@ -85,9 +85,9 @@ export class HostNetwork {
     // IPv4 may come up later than IPv6.
     const homeRoutes = mergeRoutes(this.#homeRoutes, live, home);
     const routes = [...homeRoutes, ...this.#currentRoutes, ...live];
-    const found = hostAddresses(this.#inKnownOrder(interfaces), routes);
+    const found = hostAddresses(this.#preserveOrder(interfaces), routes);
     const [best, previous] = [found[0], this.#addresses[0]];
-    const isRouted = best !== undefined && routes.some((route) => routesAddress(route, best));
+    const isRouted = best !== undefined && routes.some((route) => isRouteForAddress(route, best));
     const isGone = ({ ip }: HostAddress): boolean => !found.some((each) => each.ip === ip);
     // Between DHCP leases, the only remaining interface may be a bridge such as docker0, which other hosts cannot
     // reach.
@@ -104,7 +104,7 @@ export class HostNetwork {
   }
 
   /** Preserves the previous address order, because Linux lists an interface's newest IPv6 address first. */
-  #inKnownOrder(interfaces: NetworkState['interfaces']): NetworkState['interfaces'] {
+  #preserveOrder(interfaces: NetworkState['interfaces']): NetworkState['interfaces'] {
     const positions = new Map(this.#addresses.map(({ ip }, at) => [ip, at]));
     const rank = ({ address }: { address: string }): number => positions.get(address) ?? positions.size;
     return Object.fromEntries(

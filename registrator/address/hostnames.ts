@@ -7,7 +7,7 @@ import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolved } f
 export const REFRESH_MS = 30_000;
 export const RETRY_MS = 5_000;
 
-interface Resolution {
+interface HostnameResolution {
   readonly sinceMs: number;
   users: number;
   ip?: string | undefined;
@@ -17,7 +17,7 @@ interface Resolution {
   timer?: NodeJS.Timeout;
 }
 
-export interface HostnamesParts {
+export interface HostnameResolverDeps {
   readonly ownAddress: () => string | undefined;
   readonly log: Logger;
   /** Called when the first lookup completes and whenever the address changes. */
@@ -25,12 +25,12 @@ export interface HostnamesParts {
   readonly lookup?: Lookup;
 }
 
-export class Hostnames {
-  readonly #parts: HostnamesParts;
-  readonly #names = new Map<string, Resolution>();
+export class HostnameResolver {
+  readonly #deps: HostnameResolverDeps;
+  readonly #names = new Map<string, HostnameResolution>();
 
-  constructor(parts: HostnamesParts) {
-    this.#parts = parts;
+  constructor(deps: HostnameResolverDeps) {
+    this.#deps = deps;
   }
 
   add({ consul }: Service): void {
@@ -41,7 +41,7 @@ export class Hostnames {
     if (++resolution.users > 1) return;
     resolution.pending = withTimeout(this.#refresh(name, resolution), LOOKUP_WAIT_MS).then(() => {
       resolution.pending = undefined;
-      if (this.#names.get(name) === resolution) this.#parts.onChange(name);
+      if (this.#names.get(name) === resolution) this.#deps.onChange(name);
     });
   }
 
@@ -68,8 +68,8 @@ export class Hostnames {
     this.#names.clear();
   }
 
-  async #refresh(name: string, resolution: Resolution): Promise<void> {
-    const { ownAddress, log, onChange, lookup = lookupAll } = this.#parts;
+  async #refresh(name: string, resolution: HostnameResolution): Promise<void> {
+    const { ownAddress, log, onChange, lookup = lookupAll } = this.#deps;
     const ip = chooseAddress(await lookup(name), ownAddress(), resolution.ip);
     if (this.#names.get(name) !== resolution) return;
     resolution.timer = setTimeout(() => void this.#refresh(name, resolution), ip === undefined ? RETRY_MS : REFRESH_MS);

@@ -1,33 +1,39 @@
 /** Explains why no address rule applies to a container port. */
 import { type HostAddress, isLoopback } from './host.ts';
-import { type AddressRule, type Reach, ruleText } from './rules.ts';
+import { type AddressRule, formatAddressRule, type PortBindings } from './rules.ts';
 
 /** Returns the rules that refer to something the container or host may lack, such as a network or label. */
-export function namedRules(rules: readonly AddressRule[]): AddressRule[] {
+export function filterNamedRules(rules: readonly AddressRule[]): AddressRule[] {
   return rules.filter(({ kind }) => kind !== 'host' && kind !== 'container' && kind !== 'ip');
 }
 
-export function noPlaceReason(reach: Reach, rules: readonly AddressRule[], hosts: readonly HostAddress[]): string {
-  const named = namedRules(rules);
-  if (named.length === 0) return unreachableReason(reach);
+export function explainMissingAddress(
+  bindings: PortBindings,
+  rules: readonly AddressRule[],
+  hosts: readonly HostAddress[],
+): string {
+  const named = filterNamedRules(rules);
+  if (named.length === 0) return explainUnreachablePort(bindings);
   const has = (...kinds: AddressRule['kind'][]): boolean => named.some(({ kind }) => kinds.includes(kind));
   const facts: string[] = [];
   if (has('network', 'cidr')) {
-    facts.push(`the container's networks are ${listed(reach.own.map(({ network, ip }) => `${network} (${ip})`))}`);
+    facts.push(
+      `the container's networks are ${formatList(bindings.own.map(({ network, ip }) => `${network} (${ip})`))}`,
+    );
   }
   if (has('interface', 'cidr')) {
-    const interfaces = listed(hosts.map((host) => `${host.interface} (${host.ip})`));
-    facts.push(reach.published.length === 0 ? NOT_PUBLISHED : `the host's interfaces are ${interfaces}`);
+    const interfaces = formatList(hosts.map((host) => `${host.interface} (${host.ip})`));
+    facts.push(bindings.published.length === 0 ? NOT_PUBLISHED : `the host's interfaces are ${interfaces}`);
   }
   if (has('label'))
     facts.push('label rules require a published port and a container label whose value is an IP address');
-  return `no address rule applies (${rules.map(ruleText).join(', ')}): ${facts.join('; ')}`;
+  return `no address rule applies (${rules.map(formatAddressRule).join(', ')}): ${facts.join('; ')}`;
 }
 
 const NOT_PUBLISHED = 'the port is not published on the host (docker run -p)';
-const listed = (names: readonly string[]): string => names.join(', ') || 'none';
+const formatList = (names: readonly string[]): string => names.join(', ') || 'none';
 
-function unreachableReason({ published }: Reach): string {
+function explainUnreachablePort({ published }: PortBindings): string {
   if (published.length === 0) return `${NOT_PUBLISHED} and no address rule applies`;
   if (published.every(({ ip }) => isLoopback(ip))) {
     return (

@@ -19,15 +19,15 @@ export type AddressRule =
   /** The first address in a CIDR range, preferring host addresses over container addresses. */
   | { readonly kind: 'cidr'; readonly range: string };
 
-export interface Place {
+export interface SocketAddress {
   readonly ip: string;
   readonly port: number;
 }
 
 /** All addresses and ports at which a container port can be reached. */
-export interface Reach {
+export interface PortBindings {
   /** Addresses and ports published on the host. A wildcard ({@link isWildcard}) matches every host address. */
-  readonly published: readonly Place[];
+  readonly published: readonly SocketAddress[];
   /** The container's own addresses, in order of preference. */
   readonly own: readonly { readonly network: string; readonly ip: string }[];
   /** The container's own port. */
@@ -63,7 +63,7 @@ export function parseAddressRules(text: string): AddressRule[] {
     if (word === 'host' || word === 'container') return { kind: word };
     if (isInstanceAddress(word)) return { kind: 'ip', ip: word };
     const [, kind, name] = /^(network|interface|label|cidr):(.+)$/.exec(word) ?? [];
-    if (kind === 'cidr' && rangeOf(name!) !== undefined) return { kind, range: name! };
+    if (kind === 'cidr' && parseCidr(name!) !== undefined) return { kind, range: name! };
     if (kind === undefined || kind === 'cidr')
       throw new RuleError(`"${word}" is not a valid address rule: expected ${RULE_HELP}`);
     return { kind: kind as 'network', name: name! };
@@ -71,61 +71,61 @@ export function parseAddressRules(text: string): AddressRule[] {
 }
 
 /** Returns the first matching rule and its addresses in order of preference, or undefined if no rule matches. */
-export function choosePlaces(
-  reach: Reach,
+export function selectAddresses(
+  bindings: PortBindings,
   rules: readonly AddressRule[],
   context: AddressContext,
-): { rule: AddressRule; places: readonly Place[] } | undefined {
+): { rule: AddressRule; places: readonly SocketAddress[] } | undefined {
   for (const rule of rules) {
-    const places = placesOf(reach, rule, context);
+    const places = applyRule(bindings, rule, context);
     if (places.length > 0) return { rule, places };
   }
   return undefined;
 }
 
 /** Formats a rule in the syntax used by flags and settings. */
-export function ruleText(rule: AddressRule): string {
+export function formatAddressRule(rule: AddressRule): string {
   if (rule.kind === 'ip') return rule.ip;
   if (rule.kind === 'cidr') return `cidr:${rule.range}`;
   return 'name' in rule ? `${rule.kind}:${rule.name}` : rule.kind;
 }
 
 /** Returns the address to register for a service that runs directly on this host. */
-export function hostIp(rules: readonly AddressRule[], context: AddressContext): string | undefined {
-  return choosePlaces({ published: [{ ip: '', port: 0 }], own: [], port: 0 }, rules, context)?.places[0]?.ip;
+export function selectHostIp(rules: readonly AddressRule[], context: AddressContext): string | undefined {
+  return selectAddresses({ published: [{ ip: '', port: 0 }], own: [], port: 0 }, rules, context)?.places[0]?.ip;
 }
 
-function placesOf(reach: Reach, rule: AddressRule, context: AddressContext): Place[] {
-  const { published, own, port } = reach;
-  const atContainer = own.map(({ ip }) => ({ ip, port }));
+function applyRule(bindings: PortBindings, rule: AddressRule, context: AddressContext): SocketAddress[] {
+  const { published, own, port } = bindings;
+  const containerAddresses = own.map(({ ip }) => ({ ip, port }));
   switch (rule.kind) {
     case 'host':
-      return hostPlaces(published, context.hosts, context);
+      return listHostBindings(published, context.hosts, context);
     case 'interface':
-      return hostPlaces(
+      return listHostBindings(
         published,
         context.hosts.filter((host) => host.interface === rule.name),
         context,
         true,
       );
     case 'container':
-      return atContainer;
+      return containerAddresses;
     case 'network': {
       const names = [rule.name, ...PROJECT_LABELS.map((label) => `${context.labels[label]}_${rule.name}`)];
-      const name = names.find((wanted) => own.some(({ network }) => network === wanted));
+      const name = names.find((candidate) => own.some(({ network }) => network === candidate));
       return own.filter(({ network }) => network === name).map(({ ip }) => ({ ip, port }));
     }
     case 'cidr': {
-      const range = rangeOf(rule.range)!;
-      const all = [...hostPlaces(published, context.hosts, context), ...atContainer];
+      const range = parseCidr(rule.range)!;
+      const all = [...listHostBindings(published, context.hosts, context), ...containerAddresses];
       return all.filter(({ ip }) => range.check(ip, isIPv6(ip) ? 'ipv6' : 'ipv4'));
     }
     case 'ip':
-      return chosenPlaces(published, rule.ip, context);
+      return listFixedIpBindings(published, rule.ip, context);
     case 'label': {
       const ip = (context.labels[rule.name] ?? '').trim().replace(/\/\d+$/, '');
       if (!isInstanceAddress(ip)) return [];
-      return chosenPlaces(published, ip, context);
+      return listFixedIpBindings(published, ip, context);
     }
   }
 }
@@ -134,9 +134,13 @@ function placesOf(reach: Reach, rule: AddressRule, context: AddressContext): Pla
  * Pairs each published port with a configured address. Ports published on loopback are included only if that address is
  * also a loopback address or `allowLoopback` is set.
  */
-function chosenPlaces(published: readonly Place[], ip: string, { allowLoopback }: AddressContext): Place[] {
-  const open = published.filter((place) => allowLoopback || isLoopback(ip) || !isLoopback(place.ip));
-  return [...new Set(open.map(({ port }) => port))].sort((a, b) => a - b).map((port) => ({ ip, port }));
+function listFixedIpBindings(
+  published: readonly SocketAddress[],
+  ip: string,
+  { allowLoopback }: AddressContext,
+): SocketAddress[] {
+  const reachable = published.filter((place) => allowLoopback || isLoopback(ip) || !isLoopback(place.ip));
+  return [...new Set(reachable.map(({ port }) => port))].sort((a, b) => a - b).map((port) => ({ ip, port }));
 }
 
 /**
@@ -144,24 +148,24 @@ function chosenPlaces(published: readonly Place[], ip: string, { allowLoopback }
  * IPv6) and loopback last, then by port, then in `hosts` order. If `isRestricted` is set, omits ports published on
  * addresses outside `hosts`.
  */
-function hostPlaces(
-  published: readonly Place[],
+function listHostBindings(
+  published: readonly SocketAddress[],
   hosts: readonly HostAddress[],
   { allowLoopback }: AddressContext,
-  only = false,
-): Place[] {
-  const known = hosts.length > 0 || !allowLoopback || only ? hosts : [{ ip: '127.0.0.1', interface: 'lo' }];
-  const places = published.flatMap(({ ip, port }) => {
+  isRestricted = false,
+): SocketAddress[] {
+  const known = hosts.length > 0 || !allowLoopback || isRestricted ? hosts : [{ ip: '127.0.0.1', interface: 'lo' }];
+  const addresses = published.flatMap(({ ip, port }) => {
     const ips = known.map((host) => host.ip);
-    if (!isWildcard(ip)) return only && !ips.includes(ip) ? [] : [{ ip, port }];
+    if (!isWildcard(ip)) return isRestricted && !ips.includes(ip) ? [] : [{ ip, port }];
     return ips.filter((host) => ip === '' || isIPv4(host) === isIPv4(ip)).map((host) => ({ ip: host, port }));
   });
-  const order = ({ ip }: Place): number => {
+  const order = ({ ip }: SocketAddress): number => {
     const at = known.findIndex((host) => host.ip === ip);
     return at < 0 ? known.length : at;
   };
-  const ipv6First = !only && isIPv6(known[0]?.ip ?? '');
-  const sorted = places
+  const ipv6First = !isRestricted && isIPv6(known[0]?.ip ?? '');
+  const sorted = addresses
     .filter(({ ip }) => !isLinkLocal(ip) && (allowLoopback || !isLoopback(ip)))
     .sort(
       (a, b) =>
@@ -171,14 +175,14 @@ function hostPlaces(
         order(a) - order(b) ||
         (a.ip < b.ip ? -1 : 1),
     );
-  return sorted.filter((place, at) => sorted.findIndex((other) => samePlace(other, place)) === at);
+  return sorted.filter((place, at) => sorted.findIndex((other) => isSameAddress(other, place)) === at);
 }
 
-function samePlace(a: Place, b: Place): boolean {
+function isSameAddress(a: SocketAddress, b: SocketAddress): boolean {
   return a.ip === b.ip && a.port === b.port;
 }
 
-function rangeOf(text: string): BlockList | undefined {
+function parseCidr(text: string): BlockList | undefined {
   const [ip = '', bits = ''] = text.split('/');
   const length = Number(bits);
   if (isIP(ip) === 0 || !/^\d+$/.test(bits) || length > (isIPv6(ip) ? 128 : 32)) return undefined;

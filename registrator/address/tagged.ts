@@ -4,10 +4,10 @@ import { formatEndpoint } from '../../model/services/instance.ts';
 import {
   type AddressContext,
   type AddressRule,
-  choosePlaces,
+  type PortBindings,
   parseAddressRules,
-  type Reach,
   RuleError,
+  selectAddresses,
 } from './rules.ts';
 
 /** Address rules, keyed by tag. */
@@ -26,11 +26,15 @@ export function parseTaggedRules(text: string): readonly [tag: string, rules: re
 }
 
 /** Returns `ip:port` for each tag whose rules apply. */
-export function taggedPlaces(reach: Reach, rules: TaggedRules, context: AddressContext): Record<string, string> {
+export function selectTaggedAddresses(
+  bindings: PortBindings,
+  rules: TaggedRules,
+  context: AddressContext,
+): Record<string, string> {
   const found: Record<string, string> = {};
   for (const [tag, list] of Object.entries(rules)) {
-    const place = choosePlaces(reach, list, context)?.places[0];
-    if (place !== undefined) found[tag] = formatEndpoint(place);
+    const address = selectAddresses(bindings, list, context)?.places[0];
+    if (address !== undefined) found[tag] = formatEndpoint(address);
   }
   return found;
 }

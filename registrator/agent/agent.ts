@@ -6,9 +6,9 @@
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import type { CheckContext } from '../../health-checks/definition.ts';
-import { anyAddress, guardedResolver } from '../../health-checks/forbidden.ts';
+import { createGuardedResolver, resolveAnyAddress } from '../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../health-checks/heartbeats.ts';
-import { engineAddress } from '../../lib/host/docker/engine.ts';
+import { parseEngineAddress } from '../../lib/host/docker/engine.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import type { Pem } from '../../lib/host/pem.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -16,7 +16,7 @@ import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import { groupBy } from '../../model/grouping.ts';
 import type { Override } from '../../model/services/override.ts';
 import { hostNetwork } from '../address/host-network.ts';
-import { type AddressRule, hostIp } from '../address/rules.ts';
+import { type AddressRule, selectHostIp } from '../address/rules.ts';
 import type { TaggedRules } from '../address/tagged.ts';
 import { LocalNode } from '../catalog/local-node.ts';
 import type { SuffixPolicy } from '../definitions/labels/naming.ts';
@@ -24,13 +24,13 @@ import type { SourceContext } from '../definitions/source-context.ts';
 import { type FindUsable, FlapDamper } from '../health/flap-damper.ts';
 import { HealthMonitor } from '../health/monitor.ts';
 import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
-import { entriesOf, faultReporter } from '../layouts/entries.ts';
+import { buildEntries, createFaultReporter } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { parseLayout } from '../layouts/layouts.ts';
-import { safeText } from '../service/safe-text.ts';
+import { sanitizeText } from '../service/safe-text.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
-import { type ApiSources, apiSources } from '../sources/api/sources.ts';
+import { type ApiSources, createApiSources } from '../sources/api/sources.ts';
 import type { ContainerFilter } from '../sources/docker/filter.ts';
 import type { ContainerOptions } from '../sources/docker/services.ts';
 import { DockerSource } from '../sources/docker/source.ts';
@@ -48,7 +48,7 @@ import { NameWarnings } from './name-warnings.ts';
 import { Reports } from './reports.ts';
 import { AgentMemory } from './state/agent-memory.ts';
 import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
-import { keepAddress } from './state/saved-address.ts';
+import { persistAddress } from './state/saved-address.ts';
 import { StateFile } from './state/state-file.ts';
 
 export const AGENT_DEFAULTS = {
@@ -149,7 +149,7 @@ export interface AgentOptions {
   callTimeoutMs?: number;
 }
 
-export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionErrors'> {
+export interface RunningAgent extends Pick<ServiceCollector, 'reload' | 'definitionErrors'> {
   /**
    * Resolves when every source has reported and its services are in the store, except for those in `writes.denials`.
    * Stays pending while a source or the store is unavailable.
@@ -171,11 +171,11 @@ export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionError
   /**
    * Enables or disables maintenance mode for the service `<name>/<id>`. Returns false if the service does not exist.
    */
-  maintain(service: string, on: boolean, reason?: string): boolean;
+  setMaintenance(service: string, on: boolean, reason?: string): boolean;
   /** Replaces the operator overrides, keyed by `<name>/<id>`. */
-  override(overrides: ReadonlyMap<string, Override>): void;
+  setOverrides(overrides: ReadonlyMap<string, Override>): void;
   /** After this call, an instance is registered only once `source` has read its override. */
-  followOverrides(source: RemoteInput): void;
+  setOverrideSource(source: RemoteInput): void;
   /**
    * Resolves to true once the store contains the current services. Resolves to false after `timeoutMs`, or if
    * permission is denied for the service `name` (any service by default).
@@ -184,7 +184,7 @@ export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionError
   /**
    * Stops the agent and, depending on the policy, deregisters its services. Aborting `skipDrain` ends a drain early.
    */
-  close(policy?: StopPolicy, hurry?: AbortSignal): Promise<void>;
+  close(policy?: StopPolicy, skipDrain?: AbortSignal): Promise<void>;
 }
 
 /**
@@ -196,7 +196,7 @@ export type AgentStore =
   | { readonly client: StoreClient & MarkerClient }
   | { readonly registry: Registry; readonly records?: boolean; readonly markers?: MarkerClient | undefined };
 
-export interface AgentParts {
+export interface AgentDeps {
   readonly log?: Logger;
   readonly reporter?: NodeReporter | undefined;
   /** Called whenever the desired services change. */
@@ -212,25 +212,25 @@ export interface AgentParts {
  * Starts an agent and resolves as soon as it is running. The agent retries indefinitely while the store or the Docker
  * engine is unavailable. It also starts and closes `reporter`.
  */
-export async function startAgent(options: AgentOptions, parts: AgentStore & AgentParts): Promise<RunningAgent> {
-  const log = parts.log ?? silentLogger;
+export async function startAgent(options: AgentOptions, deps: AgentStore & AgentDeps): Promise<RunningAgent> {
+  const log = deps.log ?? silentLogger;
   const layouts = options.layouts ?? AGENT_DEFAULTS.layouts.map(parseLayout);
   const callTimeoutMs = options.callTimeoutMs ?? AGENT_DEFAULTS.callTimeoutMs;
   const ttlSeconds = options.ttlSeconds ?? AGENT_DEFAULTS.ttlSeconds;
-  const onFault = faultReporter(log);
-  const withRecords = 'registry' in parts ? parts.records : true;
-  const markerClient = 'registry' in parts ? parts.markers : parts.client;
-  let known = false;
+  const onFault = createFaultReporter(log);
+  const withRecords = 'registry' in deps ? deps.records : true;
+  const markerClient = 'registry' in deps ? deps.markers : deps.client;
+  let isReady = false;
   const { stateDir } = options;
   const inheritedLeases = stateDir === undefined ? [] : await inheritLeases(stateDir);
   let overrideSource: RemoteInput | undefined;
   let onChange = (): void => {};
-  const registry = 'registry' in parts ? parts.registry : new EtcdRegistry(parts.client);
-  const isReplica = parts.replicate !== undefined;
+  const registry = 'registry' in deps ? deps.registry : new EtcdRegistry(deps.client);
+  const isReplica = deps.replicate !== undefined;
   // Replicas have different histories, so flap damping would make a failover change the list.
   const findUsable = isReplica ? undefined : createUsableFinder(registry, layouts);
-  const gathered = gatherServices(options, log, () => onChange(), findUsable);
-  const { state } = gathered;
+  const collector = gatherServices(options, log, () => onChange(), findUsable);
+  const { state } = collector;
   const permittedServices = (): ReadonlyMap<string, Service> => {
     const { denials } = writer.status;
     return denials.size === 0
@@ -255,9 +255,9 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
       {
         registry: target.registry,
         log,
-        desired: (permitted) => entriesOf(state.services().values(), permitted, onFault),
+        desired: (permitted) => buildEntries(state.services().values(), permitted, onFault),
         remoteInput: () => overrideSource,
-        complete: () => known && state.complete,
+        complete: () => isReady && state.complete,
         onChange: options.onChange,
         records: withRecords ? new Reports(options.hostname, () => permittedServices().values(), log) : undefined,
         markers: target.markerClient && {
@@ -269,70 +269,70 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
         },
       },
     );
-  const writer = parts.replicate?.(createReconciler) ?? createReconciler({ registry, markerClient, inheritedLeases });
+  const writer = deps.replicate?.(createReconciler) ?? createReconciler({ registry, markerClient, inheritedLeases });
   let counts: Record<string, number> | undefined;
   // A replica's instances run on other nodes, so they do not go down with it.
-  if (!isReplica) parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
-  parts.reporter?.addSources({
-    problems: () => [...(isReplica ? [] : findSharedNodeId(writer.status)), ...gathered.problems()],
+  if (!isReplica) deps.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
+  deps.reporter?.addSources({
+    problems: () => [...(isReplica ? [] : findSharedNodeId(writer.status)), ...collector.problems()],
   });
   const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
-  const node = new LocalNode(options.hostname, fixed, () => ownAddress(options));
+  const node = new LocalNode(options.hostname, fixed, () => findOwnAddress(options));
   node.setChecks(state.hostChecks);
   onChange = () => {
     counts = undefined;
     node.setChecks(state.hostChecks);
     writer.trigger();
-    parts.onDesiredChange?.();
+    deps.onDesiredChange?.();
   };
   // A previous run's keys must be adopted before they expire.
   const gatherMs = Math.min(options.gatherMs ?? AGENT_DEFAULTS.gatherMs, (ttlSeconds * 1_000) / 3);
   const gathering = new AbortController();
   const gatherTimeout = sleep(gatherMs, gathering.signal);
-  void Promise.race([gathered.ready, gatherTimeout]).then(() => {
+  void Promise.race([collector.ready, gatherTimeout]).then(() => {
     gathering.abort();
     writer.start();
-    parts.reporter?.begin();
+    deps.reporter?.begin();
   });
   return {
-    ready: gathered.ready.then(() => {
-      known = true;
+    ready: collector.ready.then(() => {
+      isReady = true;
       return writer.written();
     }),
-    loaded: Promise.race([gathered.reported, gatherTimeout]).then(async () => {
+    loaded: Promise.race([collector.reported, gatherTimeout]).then(async () => {
       await Promise.all([options.api?.registrations.idle(), options.api?.hostChecks.registrations.idle()]);
     }),
     services: () => state.services(),
     permittedServices,
     node,
-    reload: () => gathered.reload(),
-    definitionErrors: () => gathered.definitionErrors(),
+    reload: () => collector.reload(),
+    definitionErrors: () => collector.definitionErrors(),
     get writes() {
       return writer.status;
     },
-    heartbeat: (service, failure) => gathered.heartbeats.beat(service, failure),
-    maintain: (service, on, reason) => state.maintain(service, on, reason),
-    override: (overrides) => state.override(overrides),
-    followOverrides(source) {
+    heartbeat: (service, failure) => collector.heartbeats.beat(service, failure),
+    setMaintenance: (service, on, reason) => state.setMaintenance(service, on, reason),
+    setOverrides: (overrides) => state.setOverrides(overrides),
+    setOverrideSource(source) {
       overrideSource = source;
     },
     flush: (timeoutMs, name) => flush(writer, timeoutMs, name),
-    async close(policy = { kind: 'release' }, hurry) {
+    async close(policy = { kind: 'release' }, skipDrain) {
       gathering.abort();
       // Save first, so that a process killed during deregistration does not leave healthy state on disk.
-      const saved = gathered.saveState(policy.kind === 'keep' || policy.kind === 'restart');
+      const saved = collector.saveState(policy.kind === 'keep' || policy.kind === 'restart');
       if (policy.kind === 'drain' && state.services().size > 0) {
         state.drain();
         await flush(writer, callTimeoutMs);
-        await sleep(policy.ms, hurry);
+        await sleep(policy.ms, skipDrain);
       }
       // Delete the keys first, so that a slow source shutdown does not keep dead services registered.
       const [leases] = await Promise.all([
         writer.close(policy.kind === 'drain' ? 'release' : policy.kind),
-        parts.reporter?.close(policy.kind === 'restart'),
+        deps.reporter?.close(policy.kind === 'restart'),
       ]);
       await Promise.all([
-        gathered.close(),
+        collector.close(),
         saved,
         stateDir === undefined ? undefined : handOverLeases(stateDir, leases),
       ]);
@@ -350,7 +350,7 @@ function countByName(services: Iterable<Service>): Record<string, number> {
 }
 
 /** The running sources and the health checks of their services. */
-export interface Gathered {
+export interface ServiceCollector {
   readonly state: DesiredState;
   readonly heartbeats: Heartbeats;
   /** Resolves when every source has reported. */
@@ -376,7 +376,7 @@ export function gatherServices(
   log: Logger,
   onChange: () => void,
   findUsable?: FindUsable,
-): Gathered {
+): ServiceCollector {
   const { withdrawPercentMax: percent = 100, stateDir, ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
   const guard = percent < 100 ? new WithdrawalGuard(percent, log, () => memory?.noteChange()) : undefined;
   const damper = findUsable && new FlapDamper(findUsable, onChange, log);
@@ -388,13 +388,13 @@ export function gatherServices(
   const stateFile = stateDir === undefined ? undefined : new StateFile(stateDir, log);
   const memory: AgentMemory | undefined = stateFile && new AgentMemory(stateFile, ttlSeconds * 1_000, { state, guard });
   const saveAddress =
-    stateDir === undefined ? undefined : keepAddress(stateDir, options.address ?? HOST_RULES, hostNetwork);
+    stateDir === undefined ? undefined : persistAddress(stateDir, options.address ?? HOST_RULES, hostNetwork);
   const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
   // The application has usually been restarted in the meantime, so the last result may describe the previous process.
   state.onResume = (isResumed) => monitor.recheck(isResumed);
   const heartbeats = new Heartbeats();
-  const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? anyAddress : guardedResolver() };
-  const sources = makeSources(options, checks, log);
+  const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? resolveAnyAddress : createGuardedResolver() };
+  const sources = createSources(options, checks, log);
   const names = new NameWarnings(log);
   // Later stages detect unchanged services by object identity.
   const copies = new WeakMap<Service, Service>();
@@ -409,7 +409,7 @@ export function gatherServices(
     checks,
     memory,
     log,
-    ownAddress: () => ownAddress(options),
+    ownAddress: () => findOwnAddress(options),
   };
   const reports = sources.map(
     (source) =>
@@ -418,24 +418,24 @@ export function gatherServices(
           names.check(services);
           monitor.set(group, services.map(withNode), complete);
         };
-        source.start({ set, checkHost: (found) => state.checkHost(found), ready: () => resolve() }, context);
+        source.start({ set, setHostChecks: (found) => state.checkHost(found), ready: () => resolve() }, context);
       }),
   );
   // Clear the definitions saved by a previous process that had a definitions directory.
   if (options.files === undefined) void options.api?.files.apply(new Map());
   const reported = Promise.all(reports);
-  let ip = ownAddress(options);
+  let ip = findOwnAddress(options);
   const unwatch = hostNetwork.watch(() => {
     const previous = ip;
-    ip = ownAddress(options);
+    ip = findOwnAddress(options);
     if (ip !== previous) log.warn({ previous, ip }, "the host's address has changed");
     saveAddress?.();
     for (const source of sources) source.readdress?.();
   });
   // Any of the services may have been in maintenance.
   const findLostState = (): ReportedProblem[] =>
-    (stateFile?.problems ?? []).map((each) => ({
-      ...each,
+    (stateFile?.problems ?? []).map((problem) => ({
+      ...problem,
       services: Object.keys(countByName(state.services().values())),
     }));
   return {
@@ -446,7 +446,7 @@ export function gatherServices(
     // would be deleted.
     ready: reported.then(() => {
       memory?.dropUnclaimed();
-      return monitor.decided();
+      return monitor.waitForInitialResults();
     }),
     async reload() {
       for (const source of sources) await source.reload?.();
@@ -457,7 +457,11 @@ export function gatherServices(
         ...findDepartedAddresses(state),
         ...findLostState(),
         ...[monitor, ...sources].flatMap(({ problems = [] }) => problems),
-      ].map(({ subject, reason, services }) => ({ subject: safeText(subject), reason: safeText(reason), services })),
+      ].map(({ subject, reason, services }) => ({
+        subject: sanitizeText(subject),
+        reason: sanitizeText(reason),
+        services,
+      })),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {
       unwatch();
@@ -479,7 +483,7 @@ function findDepartedAddresses(state: DesiredState): ReportedProblem[] {
 const HOST_RULES: readonly AddressRule[] = [{ kind: 'host' }];
 
 /** Returns the container options with defaults applied. */
-export function containerOptions(options: AgentOptions): ContainerOptions {
+export function resolveContainerOptions(options: AgentOptions): ContainerOptions {
   return {
     hostname: options.hostname,
     address: options.address ?? HOST_RULES,
@@ -499,7 +503,7 @@ export function containerOptions(options: AgentOptions): ContainerOptions {
  * Returns the address for services that run directly on the host, or undefined if the host has no externally reachable
  * address.
  */
-export function ownAddress(options: Pick<AgentOptions, 'address' | 'allowLoopback'>): string | undefined {
+export function findOwnAddress(options: Pick<AgentOptions, 'address' | 'allowLoopback'>): string | undefined {
   const allowLoopback = options.allowLoopback ?? false;
   const context = {
     // Evaluated lazily: this runs for every registered service, and most rules do not need the host addresses.
@@ -509,16 +513,16 @@ export function ownAddress(options: Pick<AgentOptions, 'address' | 'allowLoopbac
     labels: {},
     allowLoopback,
   };
-  return hostIp(options.address ?? HOST_RULES, context);
+  return selectHostIp(options.address ?? HOST_RULES, context);
 }
 
-function makeSources(options: AgentOptions, checks: CheckContext, log: Logger): Source[] {
+function createSources(options: AgentOptions, checks: CheckContext, log: Logger): Source[] {
   const { hostname, files, docker, tags = [], ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
   const sources: Source[] = [...(options.sources ?? [])];
-  const { registrations, hostChecks, files: consul } = options.api ?? apiSources(undefined, false);
+  const { registrations, hostChecks, files: consul } = options.api ?? createApiSources(undefined, false);
   if ((options.api ?? files) !== undefined) sources.push(registrations, hostChecks);
   if (files !== undefined) {
-    const ip = (): string | undefined => ownAddress(options);
+    const ip = (): string | undefined => findOwnAddress(options);
     sources.push(
       new FileSource(
         { folder: files, dialect: options.filesFormat, stateDir: options.stateDir, hostname, ip, tags, checks, consul },
@@ -529,9 +533,11 @@ function makeSources(options: AgentOptions, checks: CheckContext, log: Logger): 
   if (docker !== undefined) {
     const resyncMs = options.resyncMs ?? AGENT_DEFAULTS.resyncMs;
     const crashHoldsMs = options.deregister === 'on-success' ? ttlSeconds * 1_000 : 0;
-    const engine = engineAddress(docker, options.dockerTls);
-    sources.push(new DockerSource({ ...containerOptions(options), engine, checks, resyncMs, crashHoldsMs }, log));
-    if (options.swarm) sources.push(new SwarmSource({ ...containerOptions(options), engine, checks }, log));
+    const engine = parseEngineAddress(docker, options.dockerTls);
+    sources.push(
+      new DockerSource({ ...resolveContainerOptions(options), engine, checks, resyncMs, crashHoldsMs }, log),
+    );
+    if (options.swarm) sources.push(new SwarmSource({ ...resolveContainerOptions(options), engine, checks }, log));
   }
   return sources;
 }

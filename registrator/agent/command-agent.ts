@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Updater } from '../../exec/config/updater.ts';
-import { findListening, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from '../../exec/health.ts';
+import { findListeningHost, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from '../../exec/health.ts';
 import { type Registration, Supervisor } from '../../exec/supervisor.ts';
 import { type CheckDefinition, makeCheck } from '../../health-checks/definition.ts';
 import type { Logger } from '../../lib/host/log.ts';
@@ -18,11 +18,11 @@ import type { SourceContext } from '../definitions/source-context.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import type { Source } from '../sources/source.ts';
-import { type AgentOptions, type AgentStore, ownAddress, startAgent } from './agent.ts';
+import { type AgentOptions, type AgentStore, findOwnAddress, startAgent } from './agent.ts';
 import { OverrideWatch } from './overrides.ts';
 
 /** How long to wait for the store before forwarding a stop signal. */
-export const FAREWELL_MS = 2_000;
+export const SHUTDOWN_FLUSH_TIMEOUT_MS = 2_000;
 
 export interface ExecOptions
   extends Pick<AgentOptions, 'hostname' | 'layouts' | 'ttlSeconds' | 'onChange' | 'address' | 'allowLoopback'> {
@@ -43,7 +43,7 @@ export interface ExecOptions
   signalScope?: SignalScope;
 }
 
-export type ExecParts = AgentStore & {
+export type ExecDeps = AgentStore & {
   log: Logger;
   /** The store to read overrides from. */
   overrides?: KeyCalls | undefined;
@@ -60,13 +60,13 @@ export type ExecParts = AgentStore & {
 };
 
 /** Runs the command to completion. Resolves to its exit code, or to 128 + n if it was killed by signal n. */
-export async function runExec(options: ExecOptions, parts: ExecParts): Promise<number> {
+export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<number> {
   const { command, port, killAfterMs, signalScope } = options;
-  const { log, updater, signals, stdio, descriptors } = parts;
-  const service = commandService(options);
+  const { log, updater, signals, stdio, descriptors } = deps;
+  const service = buildCommandService(options);
   if (service === undefined)
     log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
-  const source = new CommandSource(service, options.checks ?? [], () => ownAddress(options));
+  const source = new CommandSource(service, options.checks ?? [], () => findOwnAddress(options));
   const markerWriter = `${options.hostname}/${service?.name}/${service?.id}`;
   let onUp = (): void => {};
   // `agent.ready` waits only for the first result of a check, which may be a failure.
@@ -84,23 +84,26 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
       sources: [source],
       sweepUnleased: false,
       coalesceMs: 0,
-      callTimeoutMs: FAREWELL_MS,
+      callTimeoutMs: SHUTDOWN_FLUSH_TIMEOUT_MS,
     },
-    parts,
+    deps,
   );
-  const overrides = parts.overrides && new OverrideWatch(parts.overrides, agent, log);
-  parts.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
-  void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
+  const overrides = deps.overrides && new OverrideWatch(deps.overrides, agent, log);
+  deps.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
+  void Promise.all([agent.ready, up]).then(() => deps.onReady?.());
   const watchHealth: HealthWatch = async (signal, report) => {
-    const listening = await untilListening(options, log, signal);
+    const listening = await waitUntilListening(options, log, signal);
     if (listening !== undefined && !signal.aborted) source.register(listening, report);
   };
   const registration: Registration = {
     async drain() {
       // An unregistered service has no clients to drain.
       if (!source.drain()) return 0;
-      if (!(await agent.flush(FAREWELL_MS))) {
-        log.warn({}, `no response from the cluster within ${FAREWELL_MS} ms; stopping the command anyway`);
+      if (!(await agent.flush(SHUTDOWN_FLUSH_TIMEOUT_MS))) {
+        log.warn(
+          {},
+          `no response from the cluster within ${SHUTDOWN_FLUSH_TIMEOUT_MS} ms; stopping the command anyway`,
+        );
       }
       return options.drainMs ?? 0;
     },
@@ -127,8 +130,8 @@ export function identifyService(options: ExecOptions): Pick<Service, 'id' | 'nam
   return { id: options.id ?? formatDefaultId(options.hostname, name, options.port, 'tcp'), name };
 }
 
-function commandService(options: ExecOptions): Service | undefined {
-  const ip = ownAddress(options);
+function buildCommandService(options: ExecOptions): Service | undefined {
+  const ip = findOwnAddress(options);
   if (ip === undefined) return undefined;
   return {
     ...identifyService(options),
@@ -149,7 +152,7 @@ class CommandSource implements Source {
   readonly #findAddress: () => string | undefined;
   #service: Service | undefined;
   /** The address that the checks probe, and the callback for their results. Undefined unless the service is up. */
-  #checked: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
+  #checkTarget: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
 
@@ -174,13 +177,13 @@ class CommandSource implements Source {
       const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
       this.#service = { ...service, checks: observeChecks(checks, report) };
     } else report(true);
-    this.#checked = service && { ip, report };
+    this.#checkTarget = service && { ip, report };
     this.#set('up');
     this.#sink?.ready();
   }
 
   readdress(): void {
-    const [service, checked, ip] = [this.#service, this.#checked, this.#findAddress()];
+    const [service, checked, ip] = [this.#service, this.#checkTarget, this.#findAddress()];
     if (service === undefined || ip === undefined || ip === service.ip) return;
     this.#service = { ...service, ip };
     if (checked !== undefined) this.register(checked.ip === service.ip ? ip : checked.ip, checked.report);
@@ -188,8 +191,8 @@ class CommandSource implements Source {
 
   /** Returns false if the service was not up. */
   drain(): boolean {
-    if (this.#checked === undefined) return false;
-    this.#checked = undefined;
+    if (this.#checkTarget === undefined) return false;
+    this.#checkTarget = undefined;
     // A restarted command must pass its checks again.
     this.#service &&= { ...this.#service, checks: [] };
     this.#set('draining');
@@ -208,17 +211,17 @@ class CommandSource implements Source {
  * on the host's address. If an IP address is configured, loopback is sufficient, because this host may be unable to
  * reach the configured address.
  */
-async function untilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<string | undefined> {
+async function waitUntilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<string | undefined> {
   const { port } = options;
-  const chosen = options.address?.find((rule) => rule.kind === 'ip')?.ip;
+  const configuredIp = options.address?.find((rule) => rule.kind === 'ip')?.ip;
   let warned = false;
   while (!signal.aborted) {
     // The address rules may select a specific interface, and the command may listen only on that interface.
-    const host = ownAddress(options) ?? '127.0.0.1';
-    const places = chosen === undefined ? [host, '127.0.0.1'] : [chosen, '127.0.0.1', '::1'];
-    const open = await findListening(places, port);
-    if (open !== undefined && (chosen !== undefined || open === host)) return open;
-    if (open !== undefined && !warned) {
+    const host = findOwnAddress(options) ?? '127.0.0.1';
+    const candidates = configuredIp === undefined ? [host, '127.0.0.1'] : [configuredIp, '127.0.0.1', '::1'];
+    const listeningIp = await findListeningHost(candidates, port);
+    if (listeningIp !== undefined && (configuredIp !== undefined || listeningIp === host)) return listeningIp;
+    if (listeningIp !== undefined && !warned) {
       warned = true;
       log.warn(
         { port, host },

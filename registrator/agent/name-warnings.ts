@@ -1,5 +1,5 @@
 /** Warns about names that would break a proxy's configuration when a template renders them. */
-import { invisibleCharacters } from '../../lib/formats/invisible.ts';
+import { findInvisibleCharacters } from '../../lib/formats/invisible.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service/service.ts';
 
@@ -7,7 +7,7 @@ import type { Service } from '../service/service.ts';
  * The characters that HAProxy accepts in a server name, plus `@` and brackets, which the agent uses to append an
  * address to an ID.
  */
-const PLAIN = /^[\w.:@[\]-]+$/;
+const SAFE_NAME = /^[\w.:@[\]-]+$/;
 /** Maximum number of services tracked to deduplicate warnings. */
 const WARNED_MAX = 10_000;
 
@@ -22,13 +22,13 @@ export class NameWarnings {
 
   check(services: readonly Service[]): void {
     for (const { name, id, origin } of services) {
-      if (PLAIN.test(name) && PLAIN.test(id)) continue;
+      if (SAFE_NAME.test(name) && SAFE_NAME.test(id)) continue;
       const service = `${name}/${id}`;
       if (this.#warned.has(service)) continue;
       if (this.#warned.size >= WARNED_MAX) this.#warned.clear();
       this.#warned.add(service);
-      const [field, text] = PLAIN.test(name) ? ['id', id] : ['name', name];
-      const [hidden] = invisibleCharacters(text);
+      const [field, text] = SAFE_NAME.test(name) ? ['id', id] : ['name', name];
+      const [hidden] = findInvisibleCharacters(text);
       const reason = `the ${field} ${JSON.stringify(text)} ${hidden === undefined ? 'contains special characters' : `contains a ${hidden.name}`}`;
       this.#log.warn(
         { service, origin, reason },

@@ -1,21 +1,21 @@
 /** Ends a node drain for an instance that has moved to another node under the same ID, such as a StatefulSet pod. */
 import { once } from 'node:events';
 import { isDenial } from '../../client/kv/denial.ts';
-import { textOf } from '../../client/kv/key.ts';
+import { decodeText } from '../../client/kv/key.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
-import { del, get, pairAt, put, unchanged } from '../../client/kv/txn.ts';
+import { del, get, keyValueAt, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { RequestOp } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { objectOf } from '../../model/json.ts';
+import { parseObjectOrEmpty } from '../../model/json.ts';
 import {
   DRAINS_PREFIX,
   hasLeftNode,
-  readWithdrawal,
+  readDrainReasons,
   toOverrideState,
-  writeWithdrawal,
+  writeDrainReasons,
 } from '../../model/services/drain-record.ts';
 import { OVERRIDES_PREFIX, readOverride, writeOverride } from '../../model/services/override.ts';
 import type { Service } from '../service/service.ts';
@@ -24,7 +24,7 @@ const RETRY_MS = { first: 100, longest: 30_000 };
 /** Changes arrive in bursts, and the agent needs time to write them first. */
 const BATCH_MS = 100;
 
-export interface NodeDrainParts {
+export interface NodeDrainDeps {
   readonly client: KeyCalls;
   /** The root of the `json` layout, whose records name the node. */
   readonly root: string;
@@ -34,7 +34,7 @@ export interface NodeDrainParts {
 }
 
 export class NodeDrains {
-  readonly #parts: NodeDrainParts;
+  readonly #deps: NodeDrainDeps;
   readonly #stop = new AbortController();
   /** The node on which each overridden instance was last checked, so that unchanged instances need no reads. */
   readonly #checked = new Map<string, string | undefined>();
@@ -42,8 +42,8 @@ export class NodeDrains {
   #changed = new AbortController();
   #wasDenied = false;
 
-  constructor(parts: NodeDrainParts) {
-    this.#parts = parts;
+  constructor(deps: NodeDrainDeps) {
+    this.#deps = deps;
     this.#running = this.#run();
   }
 
@@ -77,7 +77,7 @@ export class NodeDrains {
 
   /** Returns false if an instance must be checked again. */
   async #checkAll(): Promise<boolean> {
-    const withdrawn = this.#parts.listWithdrawn();
+    const withdrawn = this.#deps.listWithdrawn();
     for (const path of this.#checked.keys()) if (!withdrawn.has(path)) this.#checked.delete(path);
     let isDone = true;
     for (const [path, service] of withdrawn) {
@@ -89,30 +89,31 @@ export class NodeDrains {
         if (!(error instanceof RosterError)) throw error;
         if (!isDenial(error)) return false;
         this.#checked.set(path, service.node);
-        this.#noteDenial();
+        this.#logDenialOnce();
       }
     }
     return isDone;
   }
 
   async #check(path: string, service: Service): Promise<boolean> {
-    const { client, root, log } = this.#parts;
+    const { client, root, log } = this.#deps;
     const options = { signal: this.#stop.signal };
     const keys = [OVERRIDES_PREFIX + path, DRAINS_PREFIX + path, root + path] as const;
     const read = await client.txn({ success: keys.map((key) => get(key)) }, options);
-    const pairs = keys.map((_, at) => pairAt(read, at));
+    const pairs = keys.map((_, at) => keyValueAt(read, at));
     const [override, drain, registered] = pairs;
     // A drain record older than the override belongs to a previous override that has since been deleted.
     if (override === undefined || drain === undefined || drain.mod_revision < override.create_revision) return true;
-    const before = readOverride(textOf(override.value));
-    if (before instanceof InvalidRecord) return true;
-    const { node, ...others } = readWithdrawal(before.state, textOf(drain.value));
+    const current = readOverride(decodeText(override.value));
+    if (current instanceof InvalidRecord) return true;
+    const { node, ...others } = readDrainReasons(current.state, decodeText(drain.value));
     if (node === undefined || !hasLeftNode(service, node)) return true;
     // A standby may be lagging, and another agent may still have this ID registered on the drained node.
-    if (registered === undefined || objectOf(textOf(registered.value)).node !== service.node) return false;
+    if (registered === undefined || parseObjectOrEmpty(decodeText(registered.value)).node !== service.node)
+      return false;
     const success = [
-      replace(keys[0], writeOverride({ ...before, state: toOverrideState(others) }), override.lease),
-      replace(keys[1], writeWithdrawal(others), 0n),
+      putOrDelete(keys[0], writeOverride({ ...current, state: toOverrideState(others) }), override.lease),
+      putOrDelete(keys[1], writeDrainReasons(others), 0n),
     ];
     const compare = keys.map((key, at) => unchanged(key, pairs[at]!.mod_revision));
     const { succeeded } = await client.txn({ compare, success }, options);
@@ -120,14 +121,14 @@ export class NodeDrains {
     return succeeded;
   }
 
-  #noteDenial(): void {
+  #logDenialOnce(): void {
     if (this.#wasDenied) return;
     this.#wasDenied = true;
     const reason = `the user needs readwrite permission on ${OVERRIDES_PREFIX} and ${DRAINS_PREFIX}`;
-    this.#parts.log.info({ reason }, 'instances that move off a drained node will stay drained');
+    this.#deps.log.info({ reason }, 'instances that move off a drained node will stay drained');
   }
 }
 
-function replace(key: string, value: string | undefined, lease: bigint): RequestOp {
+function putOrDelete(key: string, value: string | undefined, lease: bigint): RequestOp {
   return value === undefined ? del(key) : put(key, Buffer.from(value), lease);
 }

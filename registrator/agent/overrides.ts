@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../client/kv/api.ts';
 import { DENIED_RETRY_MS, ignoreDenial, isDenial } from '../../client/kv/denial.ts';
-import { type KeyRange, keyBytes, prefixRange, textOf } from '../../client/kv/key.ts';
+import { decodeText, type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import { get } from '../../client/kv/txn.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -17,7 +17,7 @@ import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { objectOf } from '../../model/json.ts';
+import { parseObjectOrEmpty } from '../../model/json.ts';
 import { stripPort } from '../../model/services/former-id.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import type { Service } from '../service/service.ts';
@@ -32,8 +32,8 @@ export const OVERRIDE_RANGES_MAX = 100;
 
 /** Maps each path under the overrides prefix to whether it is matched as a prefix. */
 type Scope = ReadonlyMap<string, boolean>;
-type Lists = readonly (RangeList & KeyRange)[];
-type OverriddenAgent = Pick<RunningAgent, 'permittedServices' | 'override' | 'followOverrides'>;
+type RangeResults = readonly (RangeList & KeyRange)[];
+type OverrideTarget = Pick<RunningAgent, 'permittedServices' | 'setOverrides' | 'setOverrideSource'>;
 
 /** A nonexistent key, watched so that an agent with no instances still detects outages. */
 const IDLE_SCOPE: Scope = new Map([['', false]]);
@@ -52,20 +52,26 @@ function findScope(services: ReadonlyMap<string, Service>): Scope {
   return new Map(names.size > OVERRIDE_RANGES_MAX ? [['', true]] : [...names].map((name) => [`${name}/`, true]));
 }
 
-async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<Lists> {
+async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<RangeResults> {
   const ranges = [...scope].map(([path, isPrefix]) =>
     isPrefix ? prefixRange(OVERRIDES_PREFIX + path) : { key: keyBytes(OVERRIDES_PREFIX + path), range_end: '' },
   );
   return toLists(ranges, await client.txn({ success: ranges.map((range) => get(range)) }, options));
 }
 
-function toValues(lists: Lists): Map<string, string> {
+function toValues(lists: RangeResults): Map<string, string> {
   const kvs = lists.flatMap((list) => list.kvs);
-  return new Map(kvs.map(({ key, value }) => [byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length), textOf(value)]));
+  return new Map(
+    kvs.map(({ key, value }) => [byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length), decodeText(value)]),
+  );
 }
 
 /** Skips warnings for invalid values that are already in `known`. */
-function parse(values: ReadonlyMap<string, string>, log: Logger, known?: typeof values): Map<string, Override> {
+function parseOverrides(
+  values: ReadonlyMap<string, string>,
+  log: Logger,
+  known?: typeof values,
+): Map<string, Override> {
   const overrides = new Map<string, Override>();
   for (const [service, text] of values) {
     const found = readOverride(text);
@@ -82,7 +88,7 @@ export async function readOverrides(
   log: Logger,
 ): Promise<ReadonlyMap<string, Override>> {
   try {
-    return parse(toValues(await readScope(client, findScope(services), {})), log);
+    return parseOverrides(toValues(await readScope(client, findScope(services), {})), log);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     return new Map();
@@ -92,14 +98,14 @@ export async function readOverrides(
 /** Applies the overrides to an agent as they change. Create it right after the agent, before its first write. */
 export class OverrideWatch implements RemoteInput {
   readonly #client: KeyCalls;
-  readonly #agent: OverriddenAgent;
+  readonly #agent: OverrideTarget;
   readonly #log: Logger;
   readonly #tracker: FreshnessTracker;
   readonly #running: Promise<void>;
   /** Cancels the current watches. */
   #round = new AbortController();
   /** Results read by {@link refresh} that the next round will watch. */
-  #unwatched: Lists | undefined;
+  #unwatched: RangeResults | undefined;
   /** The scope of the latest read, even if that read was denied. */
   #scope = IDLE_SCOPE;
   #isScopeDenied = false;
@@ -109,12 +115,12 @@ export class OverrideWatch implements RemoteInput {
   #isDenied = false;
   #isClosed = false;
 
-  constructor(client: KeyCalls, agent: OverriddenAgent, log: Logger) {
+  constructor(client: KeyCalls, agent: OverrideTarget, log: Logger) {
     this.#client = client;
     this.#agent = agent;
     this.#log = log;
     this.#tracker = trackFreshness('overrides', log);
-    agent.followOverrides(this);
+    agent.setOverrideSource(this);
     this.#running = this.#run();
   }
 
@@ -130,7 +136,7 @@ export class OverrideWatch implements RemoteInput {
     return new Map(
       [...this.#values].flatMap(([path, text]) => {
         const service = services.get(path);
-        return service === undefined || objectOf(text).state === undefined ? [] : [[path, service] as const];
+        return service === undefined || parseObjectOrEmpty(text).state === undefined ? [] : [[path, service] as const];
       }),
     );
   }
@@ -185,12 +191,12 @@ export class OverrideWatch implements RemoteInput {
     }
   }
 
-  #read(options: CallOptions, onWidened?: (lists?: Lists) => void): Promise<Lists> {
+  #read(options: CallOptions, onWidened?: (lists?: RangeResults) => void): Promise<RangeResults> {
     const reading = this.#reading.then(async () => {
       const services = this.#agent.permittedServices();
       // A user with only per-service permissions would be denied the idle scope.
       const scope = services.size === 0 ? this.#scope : findScope(services);
-      const cover = (lists?: Lists): void => {
+      const cover = (lists?: RangeResults): void => {
         if (!this.#covers(scope)) onWidened?.(lists);
         this.#scope = scope;
         this.#isScopeDenied = lists === undefined;
@@ -209,7 +215,7 @@ export class OverrideWatch implements RemoteInput {
 
   #apply(values: ReadonlyMap<string, string>): void {
     if (isDeepStrictEqual(values, this.#values)) return;
-    this.#agent.override(parse(values, this.#log, this.#values));
+    this.#agent.setOverrides(parseOverrides(values, this.#log, this.#values));
     this.#values = values;
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../model/services/failure.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
-import { safeText } from '../service/safe-text.ts';
+import { sanitizeText } from '../service/safe-text.ts';
 import { fullName, type Service } from '../service/service.ts';
 import type { RecordSource } from '../write/records.ts';
 
@@ -36,30 +36,30 @@ export class Reports implements RecordSource {
     this.#failures = found;
   }
 
-  wanted(): Map<string, { readonly value: string }> {
+  listDesired(): Map<string, { readonly value: string }> {
     const services = [...this.#services()];
-    const before = this.#failures;
+    const previousFailures = this.#failures;
     const failures = new Map<string, string>();
-    const wanted = new Map<string, { readonly value: string }>();
+    const records = new Map<string, { readonly value: string }>();
     let failing = 0;
     for (const service of services) {
       if (service.failures === undefined && service.state !== 'starting') continue;
       const key = `${FAILURES_PREFIX}${fullName(service)}`;
-      const earlier = before.get(key);
+      const previous = previousFailures.get(key);
       if ((service.failures ?? []).length > 0) {
         if (++failing > FAILURES_MAX) continue;
-        const value = JSON.stringify(continued(earlier, failureRecord(service, this.#agent)));
+        const value = JSON.stringify(mergeWithPrevious(previous, buildFailureRecord(service, this.#agent)));
         failures.set(key, value);
-        wanted.set(key, { value });
-      } else if (service.state === 'starting' && earlier !== undefined) failures.set(key, earlier);
+        records.set(key, { value });
+      } else if (service.state === 'starting' && previous !== undefined) failures.set(key, previous);
     }
     this.#failures = failures;
-    this.#tellLimit(failing);
-    for (const [key, value] of readsRecords(this.#agent, services)) wanted.set(key, { value });
-    return wanted;
+    this.#warnIfOverLimit(failing);
+    for (const [key, value] of buildReadsRecords(this.#agent, services)) records.set(key, { value });
+    return records;
   }
 
-  #tellLimit(failing: number): void {
+  #warnIfOverLimit(failing: number): void {
     const isFull = failing > FAILURES_MAX;
     if (isFull && !this.#isFull) {
       this.#log.warn(
@@ -71,20 +71,20 @@ export class Reports implements RecordSource {
   }
 }
 
-function failureRecord(service: Service, agent: string): FailureRecord {
+function buildFailureRecord(service: Service, agent: string): FailureRecord {
   const failures = (service.failures ?? []).toSorted((a, b) => a.sinceMs - b.sinceMs);
   const { zone } = service.attrs;
   return {
-    since: isoTime(failures[0]!.sinceMs),
+    since: toIsoTime(failures[0]!.sinceMs),
     address: formatEndpoint(service),
     agent: service.node ?? agent,
     host: service.node ?? agent,
-    zone: zone === undefined ? undefined : safeText(zone),
+    zone: zone === undefined ? undefined : sanitizeText(zone),
     held: service.held,
     checks: failures.slice(0, FAILED_CHECKS_MAX).map(({ check, sinceMs, output }) => ({
-      check: safeText(check),
-      since: isoTime(sinceMs),
-      output: safeText(output),
+      check: sanitizeText(check),
+      since: toIsoTime(sinceMs),
+      output: sanitizeText(output),
     })),
   };
 }
@@ -93,24 +93,24 @@ function failureRecord(service: Service, agent: string): FailureRecord {
  * Carries over the entries in `previous` for checks that are still failing, so that neither new output nor an agent
  * restart changes the original start time or cause.
  */
-function continued(before: string | undefined, record: FailureRecord): FailureRecord {
-  const known = before === undefined ? [] : checksOf(before);
-  const checks = record.checks.map((now) => {
-    const at = known.findIndex(({ check }) => check === now.check);
-    return at === -1 ? now : known.splice(at, 1)[0]!;
+function mergeWithPrevious(previous: string | undefined, record: FailureRecord): FailureRecord {
+  const known = previous === undefined ? [] : parseFailedChecks(previous);
+  const checks = record.checks.map((current) => {
+    const at = known.findIndex(({ check }) => check === current.check);
+    return at === -1 ? current : known.splice(at, 1)[0]!;
   });
   const [since] = checks.map((check) => check.since).sort();
   return { ...record, since: since!, checks };
 }
 
 /** Returns an empty list if the value is malformed, because other applications can write to these keys. */
-function checksOf(text: string): FailedCheck[] {
+function parseFailedChecks(text: string): FailedCheck[] {
   try {
     const { checks } = JSON.parse(text) as FailureRecord;
     return checks.map(({ check, since, output }) => ({
-      check: safeText(check),
+      check: sanitizeText(check),
       since: new Date(since).toISOString(),
-      output: safeText(output),
+      output: sanitizeText(output),
     }));
   } catch {
     return [];
@@ -118,7 +118,7 @@ function checksOf(text: string): FailedCheck[] {
 }
 
 /** Builds one record per service, because its instances usually read the same keys. */
-function readsRecords(agent: string, services: readonly Service[]): [string, string][] {
+function buildReadsRecords(agent: string, services: readonly Service[]): [string, string][] {
   const reads = new Map<string, Set<string>>();
   for (const { name, reads: keys = [] } of services) {
     if (keys.length === 0) continue;
@@ -132,6 +132,6 @@ function readsRecords(agent: string, services: readonly Service[]): [string, str
   });
 }
 
-function isoTime(ms: number): string {
+function toIsoTime(ms: number): string {
   return new Date(ms).toISOString();
 }

@@ -1,24 +1,24 @@
 /** Encodes IP addresses as hex digits (8 for IPv4, 32 for IPv6), for use in DNS names. */
 import { isIPv4 } from 'node:net';
 
-const GROUPS = 8;
+const IPV6_GROUPS = 8;
 
-export function addressHex(ip: string): string {
-  if (isIPv4(ip)) return ip.split('.').map(byteHex).join('');
+export function addressToHex(ip: string): string {
+  if (isIPv4(ip)) return ip.split('.').map(byteToHex).join('');
   // The URL parser normalizes the address to its canonical form, with no dotted-quad suffix.
   const [head = '', tail = ''] = new URL(`http://[${ip}]`).hostname.slice(1, -1).split('::');
   const [first, last] = [head, tail].map((part) => part.split(':').filter(Boolean)) as [string[], string[]];
-  const zeros = Array<string>(GROUPS - first.length - last.length).fill('0');
+  const zeros = Array<string>(IPV6_GROUPS - first.length - last.length).fill('0');
   return [...first, ...zeros, ...last].map((group) => group.padStart(4, '0')).join('');
 }
 
 /** Parses a reverse lookup name (`7.0.0.10.in-addr.arpa`, or 32 nibbles followed by `ip6.arpa`) into a hex address. */
-export function reverseHex(name: string): string | undefined {
+export function reverseNameToHex(name: string): string | undefined {
   const v4 = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\.in-addr\.arpa$/.exec(name)?.slice(1);
-  if (v4 !== undefined) return v4.some((part) => Number(part) > 255) ? undefined : v4.reverse().map(byteHex).join('');
+  if (v4 !== undefined) return v4.some((part) => Number(part) > 255) ? undefined : v4.reverse().map(byteToHex).join('');
   return /^(?:[0-9a-f]\.){32}ip6\.arpa$/.test(name) ? name.slice(0, 63).split('.').reverse().join('') : undefined;
 }
 
-function byteHex(byte: string): string {
+function byteToHex(byte: string): string {
   return Number(byte).toString(16).padStart(2, '0');
 }

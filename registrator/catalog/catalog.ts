@@ -14,19 +14,19 @@ import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import { SetIndex } from '../../core/util/set-index.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
-import type { Settled } from '../../model/holds/catalog-state.ts';
+import type { SettleResult } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { dnsLabel } from '../layouts/layouts.ts';
-import { addressHex } from './address-hex.ts';
+import { addressToHex } from './address-hex.ts';
 import type { ServiceLookup } from './service-lookup.ts';
 
-export type Listed = CatalogInstance;
+export type ListedInstance = CatalogInstance;
 
 /** Called once per batch of changes. `revision` does not advance if only a hold changed. */
-export type CatalogListener = (settled: Settled, revision: number) => void;
+export type CatalogListener = (settled: SettleResult, revision: number) => void;
 
 export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgress'>>;
 export type CatalogRoot = Pick<Layout, 'root' | 'isImplicit'>;
@@ -67,7 +67,7 @@ export class Catalog implements ServiceLookup {
   /** Names of services with listed instances, keyed by lowercase name. */
   readonly #spellings = new SetIndex<string>();
   /** Instances, keyed by address ({@link addressToHex}). */
-  readonly #byAddress = new SetIndex<Listed>();
+  readonly #byAddress = new SetIndex<ListedInstance>();
   #running: Promise<void> | undefined;
   #revision = 0;
   #isListed = false;
@@ -130,14 +130,14 @@ export class Catalog implements ServiceLookup {
     return this.#revision;
   }
 
-  knows(): boolean {
+  isKnown(): boolean {
     return this.#revision > 0 && !this.isDenied;
   }
 
   /** If `name` is omitted, checks every service. */
   hidesDetails(name?: string): boolean {
     if (this.#reader.blindSpots.size === 0) return false;
-    const lists = name === undefined ? this.#reader.state.lists() : this.#listsNamed(name);
+    const lists = name === undefined ? this.#reader.state.lists() : this.#findLists(name);
     return lists.some((list) => this.#feed.hidesDetails(list));
   }
 
@@ -159,12 +159,12 @@ export class Catalog implements ServiceLookup {
   /**
    * Resolves when {@link revision} exceeds the given revision, after `timeoutMs`, on close, or when `signal` aborts.
    */
-  after(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+  waitPastRevision(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     return this.#progress.until(() => this.#revision > revision || this.#stop.signal.aborted, { signal, timeoutMs });
   }
 
   /** Resolves after the initial sync, or when the catalog is closed. */
-  listed(): Promise<void> {
+  waitForInitialSync(): Promise<void> {
     return this.#progress.until(() => this.#revision > 0, { signal: this.#stop.signal });
   }
 
@@ -172,10 +172,10 @@ export class Catalog implements ServiceLookup {
    * Like {@link waitPastRevision}, for a revision that a client obtained from another agent. That revision may not have
    * changed any service, so this requests a progress notification.
    */
-  async reach(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+  async waitForRevision(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#revision >= revision) return;
     this.requestProgress();
-    await this.after(revision - 1, timeoutMs, signal);
+    await this.waitPastRevision(revision - 1, timeoutMs, signal);
   }
 
   /** Requests the store's current revision. */
@@ -188,7 +188,7 @@ export class Catalog implements ServiceLookup {
    * responding.
    */
   demand(name?: string): Promise<void> | undefined {
-    return this.#reader.demand(name === undefined ? undefined : this.#listsNamed(name));
+    return this.#reader.demand(name === undefined ? undefined : this.#findLists(name));
   }
 
   async close(): Promise<void> {
@@ -202,47 +202,47 @@ export class Catalog implements ServiceLookup {
    * Held instances are selected separately for each filter, so callers must pass `filter` instead of filtering the
    * result.
    */
-  all(filter?: InstanceFilter): Listed[] {
+  listAll(filter?: InstanceFilter): ListedInstance[] {
     return this.#reader.state.lists().flatMap((list) => list.select(filter));
   }
 
-  named(name: string, filter?: InstanceFilter): Listed[] {
-    return this.#listsNamed(name).flatMap((list) => list.select(filter));
+  listByName(name: string, filter?: InstanceFilter): ListedInstance[] {
+    return this.#findLists(name).flatMap((list) => list.select(filter));
   }
 
   /** Returns the listed service names that match `name` case-insensitively. */
-  spellingsOf(name: string): ReadonlySet<string> {
+  findSpellings(name: string): ReadonlySet<string> {
     return this.#spellings.get(name.toLowerCase());
   }
 
-  instancesOf(name: string, filter?: InstanceFilter): Listed[] {
+  instancesOf(name: string, filter?: InstanceFilter): ListedInstance[] {
     return this.#reader.state.findList({ prefix: this.root, name })?.select(filter) ?? [];
   }
 
-  guarded(name: string, filter: InstanceFilter): Listed[] {
-    return this.#reader.state.lists(name).flatMap((list) => list.guarded(filter));
+  listGuarded(name: string, filter: InstanceFilter): ListedInstance[] {
+    return this.#reader.state.lists(name).flatMap((list) => list.selectGuarded(filter));
   }
 
-  at(hex: string): Iterable<Listed> {
+  at(hex: string): Iterable<ListedInstance> {
     return this.#byAddress.get(hex);
   }
 
   /** Whether a process keeps the instance registered with a lease, or did so until the lease expired. */
-  isLeased({ name, id }: Listed): boolean {
+  isLeased({ name, id }: ListedInstance): boolean {
     return this.#reader.state.lists(name).some((list) => (list.instances.get(id)?.record.lease ?? '0') !== '0');
   }
 
-  #listsNamed(name: string): InstanceList[] {
+  #findLists(name: string): InstanceList[] {
     return [...this.#byLabel.get(dnsLabel(name))];
   }
 
   async #run(): Promise<void> {
     const saved = await this.#reader.load(({ prefix }) => this.#roots.some(({ root }) => root === prefix));
-    await Promise.all([this.#feed.follow(this.#stop.signal), saved && this.#serveSaved(saved)]);
+    await Promise.all([this.#feed.watch(this.#stop.signal), saved && this.#serveSaved(saved)]);
   }
 
   async #serveSaved(revision: number): Promise<void> {
-    await this.after(0, SAVED_DELAY_MS);
+    await this.waitPastRevision(0, SAVED_DELAY_MS);
     if (this.#revision > 0 || this.isDenied || this.#stop.signal.aborted) return;
     this.#log.warn(
       { confirmedAt: this.tracker.freshness.confirmedAt },
@@ -264,25 +264,25 @@ export class Catalog implements ServiceLookup {
     this.#progress.notify();
   }
 
-  #publish(settled: Settled): void {
+  #publish(settled: SettleResult): void {
     for (const list of settled.lists) {
-      if (hasListed(list)) this.#spellings.add(list.name.toLowerCase(), list.name);
+      if (hasPublishedInstances(list)) this.#spellings.add(list.name.toLowerCase(), list.name);
       else this.#spellings.delete(list.name.toLowerCase(), list.name);
       if (list.instances.size > 0) this.#byLabel.add(dnsLabel(list.name), list);
       else this.#byLabel.delete(dnsLabel(list.name), list);
     }
     for (const [before, after] of settled.changes) {
-      if (before !== undefined) this.#byAddress.delete(addressHex(before.ip), before);
-      if (after !== undefined) this.#byAddress.add(addressHex(after.ip), after);
+      if (before !== undefined) this.#byAddress.delete(addressToHex(before.ip), before);
+      if (after !== undefined) this.#byAddress.add(addressToHex(after.ip), after);
     }
     const changed = this.#isListed ? settled.lists.map(({ name }) => name) : this.#subscribers.keys();
-    if (this.knows()) for (const name of changed) for (const listener of this.#subscribers.get(name)) listener();
+    if (this.isKnown()) for (const name of changed) for (const listener of this.#subscribers.get(name)) listener();
     if (!this.#isListed || settled.lists.length === 0) return;
     for (const listener of this.#listeners) listener(settled, this.#revision);
   }
 }
 
-function hasListed({ instances }: InstanceList): boolean {
+function hasPublishedInstances({ instances }: InstanceList): boolean {
   for (const { published } of instances.values()) if (published !== undefined) return true;
   return false;
 }

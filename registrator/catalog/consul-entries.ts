@@ -3,8 +3,8 @@
  * service.
  */
 import type { CheckResult } from '../../model/services/check-result.ts';
-import { consulIdOf, consulStatusOf } from '../../model/services/consul-view.ts';
-import type { Listed } from './catalog.ts';
+import { computeConsulStatus, resolveConsulId } from '../../model/services/consul-view.ts';
+import type { ListedInstance } from './catalog.ts';
 import type { CatalogNode } from './node.ts';
 
 export const SERVER_SERVICE = 'consul';
@@ -13,7 +13,7 @@ export const SERVER_PORT = 8300;
 
 export interface Entry {
   readonly node: CatalogNode;
-  readonly instance: Listed;
+  readonly instance: ListedInstance;
 }
 
 const SERF = { id: 'serfHealth', name: 'Serf Health Status', notes: '', type: '' };
@@ -25,20 +25,20 @@ const SERF_CRITICAL: CheckResult = { ...SERF, status: 'critical', output: 'Agent
  * Clients drop all instances on a node whose `serfHealth` is critical, so the check is reported as passing during a
  * hold.
  */
-export function listSerfChecks({ isExternal, isAlive, isHeld }: CatalogNode, instance?: Listed): CheckResult[] {
+export function listSerfChecks({ isExternal, isAlive, isHeld }: CatalogNode, instance?: ListedInstance): CheckResult[] {
   if (isExternal) return [];
   if (isAlive) return [SERF_PASSING];
   return [isHeld || instance?.held ? SERF_HELD : SERF_CRITICAL];
 }
 
 export function isPassing({ node, instance }: Entry): boolean {
-  return consulStatusOf(instance) === 'passing' && !listSerfChecks(node, instance).includes(SERF_CRITICAL);
+  return computeConsulStatus(instance) === 'passing' && !listSerfChecks(node, instance).includes(SERF_CRITICAL);
 }
 
 /** Returns the node's instance of {@link SERVER_SERVICE}, if it has one. */
-export function listServerInstances({ isServer, name, address, checks, created }: CatalogNode): Listed[] {
+export function listServerInstances({ isServer, name, address, checks, created }: CatalogNode): ListedInstance[] {
   if (!isServer) return [];
-  const instance: Listed = {
+  const instance: ListedInstance = {
     name: SERVER_SERVICE,
     id: SERVER_SERVICE,
     node: name,
@@ -59,14 +59,14 @@ export function listServerInstances({ isServer, name, address, checks, created }
 }
 
 /** Sorts case-insensitively, as Consul does. */
-export function sortBy<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
+export function sortBy<T>(items: readonly T[], toKey: (item: T) => string): readonly T[] {
   if (items.length < 2) return items;
   const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
   return items
-    .map((item) => ({ item, key: keyOf(item).toLowerCase() }))
-    .sort((a, b) => compare(a.key, b.key) || compare(keyOf(a.item), keyOf(b.item)))
+    .map((item) => ({ item, key: toKey(item).toLowerCase() }))
+    .sort((a, b) => compare(a.key, b.key) || compare(toKey(a.item), toKey(b.item)))
     .map(({ item }) => item);
 }
 
 export const sortEntries = (entries: readonly Entry[]): readonly Entry[] =>
-  sortBy(entries, ({ node, instance }) => `${node.name}\0${consulIdOf(instance)}\0${instance.name}`);
+  sortBy(entries, ({ node, instance }) => `${node.name}\0${resolveConsulId(instance)}\0${instance.name}`);

@@ -1,6 +1,6 @@
 /** A mirror of the keys under `/_roster/nodes/`, reduced to the fields that discovery needs. */
 
-import { textOf } from '../../client/kv/key.ts';
+import { decodeText } from '../../client/kv/key.ts';
 import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
@@ -37,23 +37,23 @@ export class NodeRecords {
     if (update.kind === 'events') {
       return update.events.flatMap(({ type, kv }) => this.#store(kv, type === EventType.values.DELETE) ?? []);
     }
-    const before = [...this.#agents.keys(), ...this.#externals.keys()];
+    const previousNodes = [...this.#agents.keys(), ...this.#externals.keys()];
     for (const collection of [this.#agents, this.#externals, this.#alive]) collection.clear();
-    return [...before, ...update.kvs.flatMap((kv) => this.#store(kv, false) ?? [])];
+    return [...previousNodes, ...update.kvs.flatMap((kv) => this.#store(kv, false) ?? [])];
   }
 
   #store(kv: KeyValue, isDeleted: boolean): string | undefined {
     const key = byteStringToUtf8(kv.key);
     const external = readExternalNodeKey(key);
     if (external !== undefined) {
-      setOrDelete(this.#externals, external, isDeleted ? undefined : readExternalNode(textOf(kv.value)));
+      setOrDelete(this.#externals, external, isDeleted ? undefined : readExternalNode(decodeText(kv.value)));
       return external;
     }
-    const place = readNodeKey(key);
-    if (place === undefined) return undefined;
-    const { node, process, isLiveness } = place;
+    const parsedKey = readNodeKey(key);
+    if (parsedKey === undefined) return undefined;
+    const { node, process, isLiveness } = parsedKey;
     if (!isLiveness) {
-      const record = isDeleted ? undefined : readNodeRecord(textOf(kv.value));
+      const record = isDeleted ? undefined : readNodeRecord(decodeText(kv.value));
       const agents = this.#agents.get(node) ?? new Map<string, NodeDetails>();
       setOrDelete(agents, process, record instanceof InvalidRecord ? undefined : record?.details);
       setOrDelete(this.#agents, node, agents.size > 0 ? agents : undefined);

@@ -1,9 +1,9 @@
 /** A node in the catalog. If its record is unreadable, everything about it is inferred from its instances. */
 import type { NodeDetails } from '../../model/fleet/node-details.ts';
 import type { CheckResult } from '../../model/services/check-result.ts';
-import { consulAddressOf } from '../../model/services/consul-view.ts';
+import { resolveConsulAddress } from '../../model/services/consul-view.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import type { Listed } from './catalog.ts';
+import type { ListedInstance } from './catalog.ts';
 import type { RecordedAgent } from './node-records.ts';
 
 export interface NodeIdentity extends Pick<NodeDetails, 'id' | 'meta' | 'taggedAddresses'> {
@@ -33,18 +33,18 @@ export interface CatalogNode extends NodeIdentity, NodeHealth {
 export interface NodeFacts {
   readonly agent?: RecordedAgent | undefined;
   readonly external?: NodeDetails | undefined;
-  readonly instances: readonly Listed[];
-  isLeased(instance: Listed): boolean;
+  readonly instances: readonly ListedInstance[];
+  isLeased(instance: ListedInstance): boolean;
 }
 
 /** An instance with no node is assigned to a node named after its address. */
-export function nodeNameOf({ node, id, ip }: Pick<Instance, 'node' | 'id' | 'ip'>): string {
+export function resolveNodeName({ node, id, ip }: Pick<Instance, 'node' | 'id' | 'ip'>): string {
   return node ?? /^([^:]+):[^:]+:\d+/.exec(id)?.[1] ?? ip;
 }
 
 export function identifyNode(name: string, { agent, external, instances, isLeased }: NodeFacts): NodeIdentity {
   const details = agent?.details ?? external;
-  const isExternal = (instance: Listed): boolean => Boolean(external ?? instance.consul) && !isLeased(instance);
+  const isExternal = (instance: ListedInstance): boolean => Boolean(external ?? instance.consul) && !isLeased(instance);
   return {
     name,
     id: details?.id,
@@ -78,14 +78,14 @@ export function assessNode({ agent, external, instances, isLeased }: NodeFacts):
 
 const isCritical = ({ status }: CheckResult): boolean => status === 'critical';
 
-function guessAddress(instances: readonly Listed[]): string {
+function guessAddress(instances: readonly ListedInstance[]): string {
   const first = findFirst(instances);
-  return first === undefined ? '127.0.0.1' : consulAddressOf(first);
+  return first === undefined ? '127.0.0.1' : resolveConsulAddress(first);
 }
 
 /** Picks the same instance on every reader, regardless of the order in which the instances arrived. */
-function findFirst(instances: readonly Listed[]): Listed | undefined {
-  const precedes = (a: Listed, b: Listed): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
+function findFirst(instances: readonly ListedInstance[]): ListedInstance | undefined {
+  const precedes = (a: ListedInstance, b: ListedInstance): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
   return instances.length === 0 ? undefined : instances.reduce((first, each) => (precedes(each, first) ? each : first));
 }
 

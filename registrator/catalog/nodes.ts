@@ -7,10 +7,10 @@ import { SetIndex } from '../../core/util/set-index.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
-import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
-import type { Catalog, Listed } from './catalog.ts';
+import type { InstanceChange, SettleResult } from '../../model/holds/catalog-state.ts';
+import type { Catalog, ListedInstance } from './catalog.ts';
 import type { LocalNode } from './local-node.ts';
-import { assessNode, type CatalogNode, identifyNode, type NodeFacts, nodeNameOf } from './node.ts';
+import { assessNode, type CatalogNode, identifyNode, type NodeFacts, resolveNodeName } from './node.ts';
 import { NodeRecords } from './node-records.ts';
 
 /** How long the first responses wait for the node records. */
@@ -47,9 +47,9 @@ export class NodeDirectory {
   readonly #nodes = new Map<string, CatalogNode>();
   /** Node names, keyed by lowercase name. */
   readonly #spellings = new SetIndex<string>();
-  readonly #instances = new SetIndex<Listed>();
+  readonly #instances = new SetIndex<ListedInstance>();
   /** Held instances in the unfiltered list, keyed by service. */
-  readonly #held = new SetIndex<Listed>();
+  readonly #held = new SetIndex<ListedInstance>();
   /** Services with a held instance under any filter. */
   readonly #holding = new Set<string>();
   readonly #listeners: ((change: DirectoryChange) => void)[] = [];
@@ -80,14 +80,14 @@ export class NodeDirectory {
   }
 
   /** Starts the directory and resolves once {@link isReady} is true or `timeoutMs` has elapsed. */
-  ready(timeoutMs: number): Promise<void> {
+  waitUntilReady(timeoutMs: number): Promise<void> {
     this.start();
-    return this.#until(() => this.#isReady, timeoutMs);
+    return this.#waitUntil(() => this.#isReady, timeoutMs);
   }
 
   /** Waits until the node records reach `revision`. Returns immediately if they are unreadable. */
-  reach(revision: number, timeoutMs: number): Promise<void> {
-    return this.#until(() => this.#recordsRevision === 0 || this.#recordsRevision >= revision, timeoutMs);
+  waitForRevision(revision: number, timeoutMs: number): Promise<void> {
+    return this.#waitUntil(() => this.#recordsRevision === 0 || this.#recordsRevision >= revision, timeoutMs);
   }
 
   /** The caller must also close the catalog. */
@@ -105,17 +105,17 @@ export class NodeDirectory {
     return this.#nodes.get(name) ?? this.#nodes.get([...this.#spellings.get(name.toLowerCase())].sort()[0] ?? '');
   }
 
-  all(): CatalogNode[] {
+  listAll(): CatalogNode[] {
     return [...this.#nodes.values()];
   }
 
-  instancesOn({ name }: CatalogNode): ReadonlySet<Listed> {
+  listInstances({ name }: CatalogNode): ReadonlySet<ListedInstance> {
     return this.#instances.get(name);
   }
 
   /** Also handles an instance that is held only for one of its tags, in which case its node may not be listed. */
-  nodeOf(instance: Listed): CatalogNode {
-    const name = nodeNameOf(instance);
+  resolveNode(instance: ListedInstance): CatalogNode {
+    const name = resolveNodeName(instance);
     const known = this.#nodes.get(name);
     if (known !== undefined) return known;
     const facts = { instances: [instance], isLeased: () => true };
@@ -129,22 +129,22 @@ export class NodeDirectory {
 
   async #run(): Promise<void> {
     const { client, local } = this.#sources;
-    await this.#catalog.listed();
-    const instances = this.#catalog.all();
+    await this.#catalog.waitForInitialSync();
+    const instances = this.#catalog.listAll();
     for (const instance of instances) this.#add(instance);
     for (const { service } of this.#catalog.holds) this.#holding.add(service);
-    this.#update([...instances.map(nodeNameOf), ...(local ? [local.name] : [])]);
+    this.#update([...instances.map(resolveNodeName), ...(local ? [local.name] : [])]);
     this.#catalog.onChange((settled) => this.#applyInstances(settled));
     local?.onChange(() => this.#update([local.name]));
-    const following = client && this.#followRecords(client);
+    const watching = client && this.#watchRecords(client);
     // Do not wait for an unreachable store when serving a saved catalog.
-    const isStoreAnswering = client !== undefined && this.#catalog.freshness?.state === 'current';
-    if (isStoreAnswering) await this.#until(() => this.#isReady, RECORDS_WAIT_MS);
+    const isStoreReachable = client !== undefined && this.#catalog.freshness?.state === 'current';
+    if (isStoreReachable) await this.#waitUntil(() => this.#isReady, RECORDS_WAIT_MS);
     this.#noteProgress();
-    await following;
+    await watching;
   }
 
-  async #followRecords(client: MirrorClient): Promise<void> {
+  async #watchRecords(client: MirrorClient): Promise<void> {
     let { log = silentLogger } = this.#sources;
     const onDenied = (): number => {
       const reason = `permission denied: the user needs read permission on ${NODES_PREFIX}`;
@@ -161,7 +161,7 @@ export class NodeDirectory {
     }
   }
 
-  #applyInstances({ lists, changes }: Settled): void {
+  #applyInstances({ lists, changes }: SettleResult): void {
     for (const [before, after] of changes) {
       if (before !== undefined && !before.held) this.#remove(before);
       if (after !== undefined && !after.held) this.#add(after);
@@ -181,18 +181,18 @@ export class NodeDirectory {
         all.push([undefined, instance]);
       }
     }
-    const names = all.flat().flatMap((instance) => (instance ? nodeNameOf(instance) : []));
+    const names = all.flat().flatMap((instance) => (instance ? resolveNodeName(instance) : []));
     const holding = lists.flatMap(({ name, held }) => (held.length > 0 ? name : []));
     this.#update(names, all, holding);
   }
 
-  #add(instance: Listed): void {
-    this.#instances.add(nodeNameOf(instance), instance);
+  #add(instance: ListedInstance): void {
+    this.#instances.add(resolveNodeName(instance), instance);
     if (instance.held) this.#held.add(instance.name, instance);
   }
 
-  #remove(instance: Listed): void {
-    this.#instances.delete(nodeNameOf(instance), instance);
+  #remove(instance: ListedInstance): void {
+    this.#instances.delete(resolveNodeName(instance), instance);
     this.#held.delete(instance.name, instance);
   }
 
@@ -212,8 +212,8 @@ export class NodeDirectory {
       return before && { before, after: undefined, isHealthOnly: false };
     }
     const [identity, health] = [identifyNode(name, facts), assessNode(facts)];
-    const isHealthOnly = before !== undefined && includes(before, identity);
-    if (isHealthOnly && includes(before, health)) return undefined;
+    const isHealthOnly = before !== undefined && matchesFields(before, identity);
+    if (isHealthOnly && matchesFields(before, health)) return undefined;
     const modified = isHealthOnly ? before.modified : this.revision;
     const after = { ...identity, ...health, created: before?.created ?? modified, modified };
     this.#nodes.set(name, after);
@@ -236,11 +236,11 @@ export class NodeDirectory {
     this.#progress.notify();
   }
 
-  #until(isDone: () => boolean, timeoutMs: number): Promise<void> {
+  #waitUntil(isDone: () => boolean, timeoutMs: number): Promise<void> {
     return this.#progress.until(isDone, { signal: this.#stop.signal, timeoutMs });
   }
 }
 
-function includes(node: CatalogNode, part: Partial<CatalogNode>): boolean {
+function matchesFields(node: CatalogNode, part: Partial<CatalogNode>): boolean {
   return Object.entries(part).every(([field, value]) => isDeepStrictEqual(node[field as keyof CatalogNode], value));
 }

@@ -3,14 +3,14 @@ import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
-import { catalogFile, loadCatalog } from '../../client/catalog/catalog-storage.ts';
+import { createCatalogFileStorage, loadCatalog } from '../../client/catalog/catalog-storage.ts';
 import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SetIndex } from '../../core/util/set-index.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
-import { Catalog, type CatalogRoot, type CatalogStore, findRequiredRoot, type Listed } from './catalog.ts';
+import { Catalog, type CatalogRoot, type CatalogStore, findRequiredRoot, type ListedInstance } from './catalog.ts';
 import type { ServiceLookup } from './service-lookup.ts';
 
 /** Each service uses four watches. */
@@ -21,11 +21,11 @@ export const UNUSED_MS_MAX = 24 * 3_600_000;
 /** Idle timeout for a name with no instances, which is often a typo or an entry from a resolver's search list. */
 export const UNUSED_EMPTY_MS_MAX = 60_000;
 /** This wait plus the wait for the first probes must stay below DNS client timeouts. */
-const FIRST_LIST_MS = 1_000;
+const INITIAL_SYNC_TIMEOUT_MS = 1_000;
 const SWEEP_INTERVAL_MS = 10_000;
 /** Maximum number of permission warnings per sweep interval. */
 export const DENIAL_WARNINGS_MAX = 5;
-const FULL = `cannot watch more than ${WATCHED_SERVICES_MAX} services on demand; use --catalog full`;
+const WATCH_LIMIT_MESSAGE = `cannot watch more than ${WATCHED_SERVICES_MAX} services on demand; use --catalog full`;
 
 export interface OnDemandOptions {
   readonly hold?: Omit<HoldOptions, 'storage'>;
@@ -33,7 +33,7 @@ export interface OnDemandOptions {
   readonly directory?: string | undefined;
 }
 
-interface Watched {
+interface WatchedService {
   readonly catalog: Catalog;
   readonly file: string | undefined;
   /** Set while requests still wait for the initial sync. */
@@ -49,7 +49,7 @@ export class OnDemandCatalog implements ServiceLookup {
   readonly #log: Logger;
   readonly #options: OnDemandOptions;
   readonly #tracker: FreshnessTracker;
-  readonly #watched = new Map<string, Watched>();
+  readonly #watched = new Map<string, WatchedService>();
   readonly #subscribers = new SetIndex<() => void>();
   readonly #closing = new Set<Promise<void>>();
   readonly #timer = setInterval(() => this.#sweep(), SWEEP_INTERVAL_MS).unref();
@@ -80,15 +80,15 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 
   get warning(): string | undefined {
-    return this.#isFull ? FULL : undefined;
+    return this.#isFull ? WATCH_LIMIT_MESSAGE : undefined;
   }
 
   get holds(): HoldStatus[] {
     return [...this.#watched.values()].flatMap(({ catalog }) => catalog.holds);
   }
 
-  knows(name: string): boolean {
-    return !isServiceName(name) || (this.#watched.get(name)?.catalog.knows() ?? false);
+  isKnown(name: string): boolean {
+    return !isServiceName(name) || (this.#watched.get(name)?.catalog.isKnown() ?? false);
   }
 
   hidesDetails(name: string): boolean {
@@ -108,15 +108,15 @@ export class OnDemandCatalog implements ServiceLookup {
     return () => this.#subscribers.delete(name, listener);
   }
 
-  named(name: string, filter?: InstanceFilter): Listed[] {
-    return this.#use(name)?.catalog.named(name, filter) ?? [];
+  listByName(name: string, filter?: InstanceFilter): ListedInstance[] {
+    return this.#use(name)?.catalog.listByName(name, filter) ?? [];
   }
 
-  guarded(name: string, filter: InstanceFilter): Listed[] {
-    return this.#use(name)?.catalog.guarded(name, filter) ?? [];
+  listGuarded(name: string, filter: InstanceFilter): ListedInstance[] {
+    return this.#use(name)?.catalog.listGuarded(name, filter) ?? [];
   }
 
-  *at(hex: string): Iterable<Listed> {
+  *at(hex: string): Iterable<ListedInstance> {
     for (const { catalog } of this.#watched.values()) if (!catalog.isDenied) yield* catalog.at(hex);
   }
 
@@ -136,7 +136,7 @@ export class OnDemandCatalog implements ServiceLookup {
       if (this.#isClosed) return;
       if (!entry.endsWith('.json')) continue;
       const file = join(directory, entry);
-      const saved = await loadCatalog(catalogFile(file), this.#log);
+      const saved = await loadCatalog(createCatalogFileStorage(file), this.#log);
       for (const { name } of saved?.lists ?? []) this.#use(name);
       // A file with no instances does not identify its service.
       if (saved?.lists.length === 0) await rm(file).catch(() => {});
@@ -149,18 +149,18 @@ export class OnDemandCatalog implements ServiceLookup {
     this.#log.warn({ service, reason }, 'cannot watch the requested service');
   }
 
-  #use(name: string): Watched | undefined {
+  #use(name: string): WatchedService | undefined {
     const watched = this.#watched.get(name) ?? this.#watch(name);
     if (watched !== undefined) watched.usedMs = performance.now();
     return watched;
   }
 
-  #watch(service: string): Watched | undefined {
+  #watch(service: string): WatchedService | undefined {
     if (this.#isClosed || !isServiceName(service) || !this.#makeRoom(service)) return undefined;
     const { directory, hold } = this.#options;
     const file = directory && join(directory, `${createHash('sha256').update(service).digest('hex')}.json`);
     const catalog = new Catalog(this.#client, this.#roots, this.#log, {
-      hold: { ...hold, storage: file === undefined ? undefined : catalogFile(file) },
+      hold: { ...hold, storage: file === undefined ? undefined : createCatalogFileStorage(file) },
       only: { service, tracker: this.#tracker, onDenied: (prefix) => this.#warnDenied(service, prefix) },
     });
     catalog.subscribe(service, () => {
@@ -168,11 +168,11 @@ export class OnDemandCatalog implements ServiceLookup {
       for (const listener of this.#subscribers.get(service)) listener();
     });
     catalog.start();
-    const starting = catalog.after(0, FIRST_LIST_MS).then(async () => {
+    const starting = catalog.waitPastRevision(0, INITIAL_SYNC_TIMEOUT_MS).then(async () => {
       await catalog.demand();
       watched.starting = undefined;
     });
-    const watched: Watched = { catalog, file, starting, usedMs: 0 };
+    const watched: WatchedService = { catalog, file, starting, usedMs: 0 };
     this.#watched.set(service, watched);
     return watched;
   }
@@ -185,7 +185,7 @@ export class OnDemandCatalog implements ServiceLookup {
       this.#drop(name, watched);
       return true;
     }
-    if (!this.#isFull) this.#log.warn({ service }, FULL);
+    if (!this.#isFull) this.#log.warn({ service }, WATCH_LIMIT_MESSAGE);
     this.#isFull = true;
     return false;
   }
@@ -204,7 +204,7 @@ export class OnDemandCatalog implements ServiceLookup {
     }
   }
 
-  #drop(name: string, { catalog, file }: Watched): void {
+  #drop(name: string, { catalog, file }: WatchedService): void {
     this.#watched.delete(name);
     const closing = catalog.close().then(async () => {
       if (file !== undefined && !this.#watched.has(name)) await rm(file).catch(() => {});

@@ -5,11 +5,11 @@ export const PRIORITY_DEFAULT = 1;
 /**
  * Returns the `priority` attribute. Clients prefer the instances with the lowest value as long as they are reachable.
  */
-export function priorityOf({ attrs }: Pick<Instance, 'attrs'>): number {
-  return uint16(attrs.priority, PRIORITY_DEFAULT);
+export function readPriority({ attrs }: Pick<Instance, 'attrs'>): number {
+  return toUint16(attrs.priority, PRIORITY_DEFAULT);
 }
 
-export function uint16(value: number | string | undefined, otherwise: number): number {
-  const number = Number(value ?? otherwise);
-  return Number.isInteger(number) && number >= 0 ? Math.min(number, 65_535) : otherwise;
+export function toUint16(value: number | string | undefined, fallback: number): number {
+  const number = Number(value ?? fallback);
+  return Number.isInteger(number) && number >= 0 ? Math.min(number, 65_535) : fallback;
 }

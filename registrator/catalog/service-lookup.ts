@@ -10,7 +10,7 @@ export interface ServiceLookup {
   /** Whether the catalog contains only the services that clients have requested. */
   readonly isPartial: boolean;
   /** Whether the service has been loaded. Until then, an empty result does not mean that it has no instances. */
-  knows(name: string): boolean;
+  isKnown(name: string): boolean;
   /** Whether missing permissions hide the service's tags, in which case a filter could miss instances. */
   hidesDetails(name: string): boolean;
   /** Must be called when a client queries a service. If it returns a promise, await it before responding. */
@@ -18,9 +18,9 @@ export interface ServiceLookup {
   /** Calls `listener` when the service is first loaded or may have changed. Returns an unsubscribe function. */
   subscribe(name: string, listener: () => void): () => void;
   /** Returns the instances of all services whose names match `name` under DNS comparison rules. */
-  named(name: string, filter?: InstanceFilter): CatalogInstance[];
+  listByName(name: string, filter?: InstanceFilter): CatalogInstance[];
   /** Returns a service's usable instances, applying the guard to instances that have no hold marker. */
-  guarded(name: string, filter: InstanceFilter): CatalogInstance[];
+  listGuarded(name: string, filter: InstanceFilter): CatalogInstance[];
   /** Returns the instances at an address encoded with `addressToHex`. */
   at(hex: string): Iterable<CatalogInstance>;
 }

@@ -5,13 +5,13 @@
 
 import { Command } from 'commander';
 import { addStoreFlags } from '../../client/flags/store-flags.ts';
-import { similarNames } from '../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { quiet, reportUsageError } from '../../lib/cli/context.ts';
+import { redirectCommandOutput, reportUsageError } from '../../lib/cli/context.ts';
 import type { AgentCliContext } from './context.ts';
-import { parseRegistryUri, withOwnFlags } from './flags/registry-uri.ts';
+import { parseRegistryUri, translateLegacyFlags } from './flags/registry-uri.ts';
 import { addServiceFlags } from './flags/service-flags.ts';
-import { type AgentFlags, addAgentFlags, filesFormatOption, runAgent } from './run-agent.ts';
+import { type AgentFlags, addAgentFlags, createFilesFormatOption, runAgent } from './run-agent.ts';
 import { addExecFlags, type ExecFlags, runWrapped } from './run-exec.ts';
 import { runExplain } from './run-explain.ts';
 import { runValidate } from './run-validate.ts';
@@ -25,12 +25,12 @@ const COMMANDS: readonly string[] = ['exec', 'explain', 'validate', 'help'];
 export async function runRegistrator(argv: readonly string[], context: AgentCliContext = {}): Promise<number> {
   let status = 0;
   try {
-    const words = withOwnFlags(argv);
-    refuseUnknownCommand(words[0] ?? '');
-    const command = registratorCommand(context, (code) => {
+    const args = translateLegacyFlags(argv);
+    assertKnownCommand(args[0] ?? '');
+    const command = createRegistratorCommand(context, (code) => {
       status = code;
     });
-    await command.parseAsync(words, { from: 'user' });
+    await command.parseAsync(args, { from: 'user' });
     return status;
   } catch (error) {
     return reportUsageError(error, context);
@@ -38,9 +38,9 @@ export async function runRegistrator(argv: readonly string[], context: AgentCliC
 }
 
 /** The agent's only positional argument is a URI, so any other non-flag first argument must be a subcommand. */
-function refuseUnknownCommand(word: string): void {
+function assertKnownCommand(word: string): void {
   if (word === '' || word.startsWith('-') || word.includes('://') || COMMANDS.includes(word)) return;
-  const [guess] = similarNames(word, COMMANDS);
+  const [guess] = findSimilarNames(word, COMMANDS);
   const help =
     guess === undefined ? `expected ${COMMANDS.join(', ')}, or no command to run the agent` : `did you mean ${guess}?`;
   throw new UsageError(`unknown command ${JSON.stringify(word)}: ${help}`);
@@ -51,13 +51,13 @@ gliderlabs/registrator options are also accepted. -ttl-refresh, -retry-attempts
 and -retry-interval have no effect because the agent always renews and retries.`;
 
 /** Builds the command to mount under `roster`. Calls `done` with the exit code when the command finishes. */
-export function registratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
+export function createRegistratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
   const env = context.env ?? process.env;
   const command = new Command('roster registrator')
     .description('register services from Docker containers, Kubernetes, service files or a wrapped command')
     .addHelpText('after', GLIDERLABS_HELP)
     .enablePositionalOptions();
-  quiet(command, context);
+  redirectCommandOutput(command, context);
   command.argument('[registry]', 'registry URI, such as redis://HOST:PORT; shorthand for --endpoints and --prefix');
   addAgentFlags(addServiceFlags(addStoreFlags(command))).action(async (uri: string | undefined, flags: AgentFlags) => {
     if (uri !== undefined && flags.endpoints !== undefined)
@@ -68,10 +68,10 @@ export function registratorCommand(context: AgentCliContext, done: (status: numb
     .description('run a command as a service: register it once it is listening and drain it before it stops')
     .passThroughOptions()
     .argument('<command...>', 'the command and its arguments, after --');
-  quiet(exec, context);
+  redirectCommandOutput(exec, context);
   addExecFlags(addServiceFlags(addStoreFlags(exec))).action(
     async (words: [string, ...string[]], flags: ExecFlags, self: Command) => {
-      done(await runWrapped(words, fromParent(self, flags), self, env, context));
+      done(await runWrapped(words, mergeParentFlags(self, flags), self, env, context));
     },
   );
   const explain = new Command('explain')
@@ -79,26 +79,26 @@ export function registratorCommand(context: AgentCliContext, done: (status: numb
       'show why a container or Kubernetes Service is or is not registered, and which setting determined each value',
     )
     .argument('<container>', 'container name or ID, or NAMESPACE/SERVICE with --kubernetes');
-  quiet(explain, context);
+  redirectCommandOutput(explain, context);
   addAgentFlags(addServiceFlags(addStoreFlags(explain))).action(
     async (id: string, flags: AgentFlags, self: Command) => {
-      done(await runExplain(id, fromParent(self, flags), env, context));
+      done(await runExplain(id, mergeParentFlags(self, flags), env, context));
     },
   );
   const validate = new Command('validate')
     .description('list the service definitions and Consul settings that will not work')
     .argument('<path>', 'directory or file, such as /etc/consul.d')
-    .addOption(filesFormatOption())
+    .addOption(createFilesFormatOption())
     .action(async (path: string, flags: Pick<AgentFlags, 'filesFormat'>, self: Command) => {
-      done(await runValidate(path, fromParent(self, flags).filesFormat, context));
+      done(await runValidate(path, mergeParentFlags(self, flags).filesFormat, context));
     });
-  quiet(validate, context);
+  redirectCommandOutput(validate, context);
 
   return command.addCommand(exec).addCommand(explain).addCommand(validate);
 }
 
 /** Flags given before the subcommand name also apply, unless they are repeated after it. */
-function fromParent<Flags extends object>(self: Command, flags: Flags): Flags {
+function mergeParentFlags<Flags extends object>(self: Command, flags: Flags): Flags {
   const parent = self.parent;
   const merged: Record<string, unknown> = Object.fromEntries(Object.entries(flags));
   for (const option of self.options) {

@@ -3,7 +3,7 @@
 import type { Logger } from '../../lib/host/log.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
-import { type LeaseFacts, planWrites } from '../write/plan.ts';
+import { type LeaseLookup, planWrites } from '../write/plan.ts';
 import { PreviousRun, type SweepOptions } from '../write/previous-run.ts';
 import { isRecordKey } from '../write/records.ts';
 import type { Registry } from '../write/registries/registry.ts';
@@ -14,7 +14,7 @@ export interface PreviewOptions extends SweepOptions {
 }
 
 /** Treats every lease as live, so that the preview shows only changed values and unleased keys. */
-const anyLease: LeaseFacts = { isOwn: () => false, isLive: (id) => id !== 0n };
+const anyLease: LeaseLookup = { isOwn: () => false, isLive: (id) => id !== 0n };
 
 /** Returns one line for each key that would be added (`+`), changed (`~`) or removed (`-`). */
 export async function previewWrites(
@@ -32,16 +32,16 @@ export async function previewWrites(
     );
   await stored.verify(entries, {});
   const previous = new PreviousRun(registry, options, anyLease);
-  previous.note(stored.pairs);
+  previous.recordLeases(stored.pairs);
   const removals = (await previous.planSweep(options.layouts, entries, {})).filter(({ key }) => !isRecordKey(key));
   const writes = [...planWrites(entries, stored.pairs, anyLease), ...removals];
   const lines = writes.map((write) => {
     if (write.kind !== 'put') return `- ${write.key}`;
-    const before = stored.pairs.get(write.key)?.value;
-    if (before === undefined) return `+ ${write.key} = ${write.value}`;
-    return before === write.value
+    const current = stored.pairs.get(write.key)?.value;
+    if (current === undefined) return `+ ${write.key} = ${write.value}`;
+    return current === write.value
       ? `~ ${write.key}: would be attached to a lease`
-      : `~ ${write.key} = ${write.value} (currently ${before})`;
+      : `~ ${write.key} = ${write.value} (currently ${current})`;
   });
   return lines.sort((a, b) => (a.slice(2) < b.slice(2) ? -1 : 1));
 }

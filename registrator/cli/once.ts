@@ -1,24 +1,24 @@
 /** Helpers for the `--once` exit code, which reports whether every discovered service was registered. */
 import { readdirSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { fullName, type Service } from '../service/service.ts';
-import { UNPLACED } from '../sources/docker/mistakes.ts';
+import { NO_ADDRESS_MESSAGE } from '../sources/docker/mistakes.ts';
 
 /**
  * Returns the reason that the service file directory is unreadable, or undefined if it is readable.
  * @throws UsageError if the path is a file, since waiting cannot fix that
  */
-export function folderFault(folder: string | undefined): string | undefined {
-  if (folder === undefined) return undefined;
+export function checkFilesDirectory(directory: string | undefined): string | undefined {
+  if (directory === undefined) return undefined;
   try {
-    readdirSync(folder);
+    readdirSync(directory);
     return undefined;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOTDIR')
-      throw new UsageError(`--files: ${JSON.stringify(folder)} is not a directory`);
-    return `cannot read the service file directory: ${messageOf(error)}`;
+      throw new UsageError(`--files: ${JSON.stringify(directory)} is not a directory`);
+    return `cannot read the service file directory: ${toErrorMessage(error)}`;
   }
 }
 
@@ -29,7 +29,7 @@ export function folderFault(folder: string | undefined): string | undefined {
 export class CountingLog implements Logger {
   readonly #log: Logger;
   errors = 0;
-  unplaced = 0;
+  portsWithoutAddress = 0;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -40,7 +40,7 @@ export class CountingLog implements Logger {
   }
 
   info(fields: object, message: string): void {
-    if (message === UNPLACED) this.unplaced++;
+    if (message === NO_ADDRESS_MESSAGE) this.portsWithoutAddress++;
     this.#log.info(fields, message);
   }
 
@@ -55,9 +55,9 @@ export class CountingLog implements Logger {
 }
 
 /** Describes the services that a layout omits because their checks are not passing. */
-export function withheld(services: Iterable<Service>, layouts: readonly Layout[]): string[] {
+export function describeOmittedServices(services: Iterable<Service>, layouts: readonly Layout[]): string[] {
   return [...services]
     .filter(({ state }) => state === 'starting' || state === 'failing')
-    .filter((service) => layouts.some((layout) => layout.pair(service) === undefined))
+    .filter((service) => layouts.some((layout) => layout.toKeyValue(service) === undefined))
     .map((service) => `${fullName(service)} is ${service.state}`);
 }

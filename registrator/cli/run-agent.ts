@@ -4,41 +4,41 @@
  */
 
 import { type Command, Option } from 'commander';
-import { type StoreFlags, shuffleEndpoints, storeSettings } from '../../client/flags/store-flags.ts';
+import { resolveStoreSettings, type StoreFlags, shuffleEndpoints } from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { makeLog } from '../../lib/cli/context.ts';
-import { each, percentage, wholeNumber } from '../../lib/cli/values.ts';
+import { createCliLogger } from '../../lib/cli/context.ts';
+import { createIntegerRangeParser, parsePercentageFlag, toRepeatableParser } from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EngineError } from '../../lib/host/docker/engine.ts';
 import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { aborted } from '../../lib/host/wait.ts';
+import { waitForAbort } from '../../lib/host/wait.ts';
 import { formatKubernetesWriter } from '../../model/fleet/kubernetes-record.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent/agent.ts';
 import { NodeDrains } from '../agent/node-drains.ts';
 import { OverrideWatch, readOverrides } from '../agent/overrides.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../definitions/labels/naming.ts';
-import { entriesOf, faultReporter } from '../layouts/entries.ts';
+import { buildEntries, createFaultReporter } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { Service } from '../service/service.ts';
 import { type ContainerFilter, parseFilter } from '../sources/docker/filter.ts';
 import { DIALECTS, type Dialect } from '../sources/files/dialect.ts';
 import { withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
-import { refusalText } from '../write/refusal.ts';
+import { describeStoreError } from '../write/refusal.ts';
 import type { AgentCliContext } from './context.ts';
 import { previewWrites } from './dry-run.ts';
-import { type ApiFlags, addApiFlags, sourcesOfApi } from './flags/api-flags.ts';
+import { type ApiFlags, addApiFlags, createApiSourcesFromFlags } from './flags/api-flags.ts';
 import { addKubernetesFlags, findClusterName, type KubernetesFlags, openKubernetes } from './flags/kubernetes-flags.ts';
-import { type ServiceFlags, serviceOptions } from './flags/service-flags.ts';
-import { hostOrDomain, listenAddress, stopPolicy } from './flags/values.ts';
+import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts';
+import { parseHostOrDomain, parseListenFlag, parseStopPolicy } from './flags/values.ts';
 import type { KubernetesCluster } from './kubernetes/cluster.ts';
-import { CountingLog, folderFault, withheld } from './once.ts';
+import { CountingLog, checkFilesDirectory, describeOmittedServices } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './startup/open-registry.ts';
 import { openServers } from './startup/open-servers.ts';
-import { RESTART_SIGNAL, StopSignals, untilSignal } from './startup/stop-signals.ts';
+import { RESTART_SIGNAL, runUntilSignal, StopSignals } from './startup/stop-signals.ts';
 
 export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags, KubernetesFlags {
   docker: string | boolean;
@@ -65,7 +65,7 @@ export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags, Kubernet
   dryRun?: boolean;
 }
 
-export function filesFormatOption(): Option {
+export function createFilesFormatOption(): Option {
   return new Option(
     '--files-format <format>',
     'format of JSON files that are valid in both (default: consul in a directory named consul.d, otherwise native)',
@@ -82,22 +82,26 @@ export function addAgentFlags(command: Command): Command {
     .option('--no-docker', 'do not register containers')
     .option('--swarm', 'also register the published ports of Swarm services; requires a manager node')
     .option('--files <dir>', 'directory of service definitions (*.toml, *.yaml, *.yml, *.json, *.hcl)')
-    .addOption(filesFormatOption())
+    .addOption(createFilesFormatOption())
     .option('--explicit', 'register only containers that set SERVICE_NAME')
     .option(
       '--include <filter>',
       'register only containers that match a filter such as name:web-*, image:acme/*, network:edge or ' +
         'label:public; repeatable',
-      each(parseFilter),
+      toRepeatableParser(parseFilter),
     )
-    .option('--exclude <filter>', 'do not register matching containers; overrides --include', each(parseFilter))
+    .option(
+      '--exclude <filter>',
+      'do not register matching containers; overrides --include',
+      toRepeatableParser(parseFilter),
+    )
     .optionsGroup('Services:')
     .option('--internal', "register the container's own address and port; shorthand for --address container")
     .option('--all-addresses', 'register all addresses of a port, not just the preferred address')
     .option(
       '--tagged-address <tag=rules>',
       'additional address for each container in the json and template layouts, such as lan=host; repeatable',
-      each(parseTaggedRules),
+      toRepeatableParser(parseTaggedRules),
     )
     .addOption(
       new Option(
@@ -121,7 +125,7 @@ export function addAgentFlags(command: Command): Command {
     .option(
       '--max-withdrawn <percent>',
       "keep unhealthy instances registered if more than this percentage of a service's instances fail at once",
-      percentage,
+      parsePercentageFlag,
       100,
     )
     .addOption(
@@ -130,7 +134,7 @@ export function addAgentFlags(command: Command): Command {
         'shutdown behavior: release (deregister services immediately), keep (leave them registered until the TTL ' +
           'expires) or drain:DURATION (drain them, then deregister)',
       )
-        .argParser(stopPolicy)
+        .argParser(parseStopPolicy)
         .default({ kind: 'release' }, 'release'),
     )
     .option('--cleanup', "at startup, search the whole store for this host's stale gliderlabs/registrator keys")
@@ -138,12 +142,12 @@ export function addAgentFlags(command: Command): Command {
     .option(
       '--listen <address>',
       'serve /health, /ready, /metrics and /services on this port or host:port',
-      listenAddress,
+      parseListenFlag,
     )
     .option(
       '--allow-host <name>',
       'additional allowed Host header for --listen and --api, or .DOMAIN for all subdomains; repeatable',
-      each(hostOrDomain),
+      toRepeatableParser(parseHostOrDomain),
     )
     .option('--no-overrides', 'ignore operator overrides in the store')
     .option(
@@ -151,11 +155,11 @@ export function addAgentFlags(command: Command): Command {
       'register services once and exit (with code 1 if any registration fails); registrations expire after --ttl',
     )
     .option('--dry-run', 'print pending changes without applying them, then exit')
-    .option('--resync <seconds>', 'interval between full resyncs with Docker', wholeNumber(1, 86_400), 45);
+    .option('--resync <seconds>', 'interval between full resyncs with Docker', createIntegerRangeParser(1, 86_400), 45);
 }
 
 /** @throws UsageError if the flags are invalid */
-export function agentOptions(
+export function buildAgentOptions(
   flags: AgentFlags,
   env: Environment,
   context: AgentCliContext,
@@ -163,7 +167,7 @@ export function agentOptions(
 ): AgentOptions {
   const cluster = findClusterName(flags);
   const options: AgentOptions = {
-    ...serviceOptions(flags, flags.internal, log),
+    ...buildServiceOptions(flags, flags.internal, log),
     ...(cluster && { hostname: cluster, markerWriter: formatKubernetesWriter(cluster) }),
     nodeMeta: flags.nodeMeta ?? {},
     isConsulServer: flags.consulServer ?? false,
@@ -184,14 +188,14 @@ export function agentOptions(
   if (flags.files !== undefined) options.files = flags.files;
   if (context.onChange !== undefined) options.onChange = context.onChange;
   if (flags.docker !== false && cluster === undefined) {
-    const { docker, tls } = engineOf(flags, env);
+    const { docker, tls } = resolveEngine(flags, env);
     options.docker = docker;
     if (tls !== undefined) options.dockerTls = tls;
   }
   return options;
 }
 
-function engineOf({ docker }: AgentFlags, env: Environment): LocatedEngine {
+function resolveEngine({ docker }: AgentFlags, env: Environment): LocatedEngine {
   try {
     return locateEngine(env, typeof docker === 'string' ? docker : undefined);
   } catch (error) {
@@ -200,12 +204,12 @@ function engineOf({ docker }: AgentFlags, env: Environment): LocatedEngine {
 }
 
 export async function runAgent(flags: AgentFlags, env: Environment, context: AgentCliContext): Promise<number> {
-  const log = new CountingLog(makeLog(context, flags));
-  const options = agentOptions(flags, env, context, log);
-  const fault = folderFault(options.files);
+  const log = new CountingLog(createCliLogger(context, flags));
+  const options = buildAgentOptions(flags, env, context, log);
+  const directoryError = checkFilesDirectory(options.files);
   // A long-running agent waits for the directory to appear.
-  if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
-  const settings = storeSettings(flags, env, log);
+  if (directoryError !== undefined && (flags.once || flags.dryRun)) return reportFailure(directoryError, context);
+  const settings = resolveStoreSettings(flags, env, log);
   const kubernetes = flags.kubernetes ? await openKubernetes(flags, options, env, log) : undefined;
   if (kubernetes) {
     options.sources = [kubernetes.source];
@@ -217,9 +221,9 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Age
     if (kubernetes && !store.client) throw new UsageError('--kubernetes requires an etcd v3 store, not Redis');
     if (flags.dryRun) {
       const run = (signal: AbortSignal) => preview(flags, options, store, log, context, signal);
-      return await untilSignal(context.signals ?? process, run);
+      return await runUntilSignal(context.signals ?? process, run);
     }
-    return await follow(flags, options, { store, kubernetes }, log, context);
+    return await runUntilStopped(flags, options, { store, kubernetes }, log, context);
   } finally {
     kubernetes?.close();
     store.close();
@@ -235,35 +239,35 @@ async function preview(
   signal: AbortSignal,
 ): Promise<number> {
   const { layouts = [], hostname, docker, scansAll } = options;
-  const gathered = gatherServices(options, log, () => {});
+  const collector = gatherServices(options, log, () => {});
   let services: readonly Service[];
   try {
-    await Promise.race([gathered.ready, aborted(signal)]);
+    await Promise.race([collector.ready, waitForAbort(signal)]);
     signal.throwIfAborted();
     if (flags.overrides && client !== undefined)
-      gathered.state.override(await readOverrides(client, gathered.state.services(), log));
-    services = [...gathered.state.services().values()];
+      collector.state.setOverrides(await readOverrides(client, collector.state.services(), log));
+    services = [...collector.state.services().values()];
   } finally {
-    await gathered.close();
+    await collector.close();
   }
-  const onFault = faultReporter(log);
+  const onFault = createFaultReporter(log);
   const compare = (permitted: readonly Layout[]): Promise<string[]> => {
     const settings = { layouts: permitted, hostname, sweepUnleased: docker !== undefined, scansAll };
-    return previewWrites(entriesOf(services, permitted, onFault), settings, registry, log);
+    return previewWrites(buildEntries(services, permitted, onFault), settings, registry, log);
   };
   let lines: readonly string[];
   try {
     lines = await withPermittedLayouts(layouts, compare);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    return failed(refusalText(error), context);
+    return reportFailure(describeStoreError(error), context);
   }
   const print = context.write ?? ((text: string) => void process.stdout.write(text));
   print(lines.length === 0 ? 'no changes\n' : `${lines.join('\n')}\n`);
   return 0;
 }
 
-function failed(reason: string, context: AgentCliContext): number {
+function reportFailure(reason: string, context: AgentCliContext): number {
   (context.writeError ?? ((text) => process.stderr.write(text)))(`error: ${reason}\n`);
   return 1;
 }
@@ -275,7 +279,7 @@ function chooseStopPolicy(signal: NodeJS.Signals | undefined, { onStop, kubernet
   return kubernetes ? { kind: 'keep' } : onStop;
 }
 
-async function follow(
+async function runUntilStopped(
   flags: AgentFlags,
   options: AgentOptions,
   { store, kubernetes }: { store: OpenedRegistry; kubernetes: KubernetesCluster | undefined },
@@ -284,7 +288,7 @@ async function follow(
 ): Promise<number> {
   const signals = context.signals ?? process;
   const stop = new StopSignals(signals, [RESTART_SIGNAL]);
-  const api = sourcesOfApi(flags);
+  const api = createApiSourcesFromFlags(flags);
   const client = flags.overrides ? store.client : undefined;
   const { registry } = store;
   const records = store.client !== undefined;
@@ -317,8 +321,8 @@ async function follow(
   if (client && overrides && root !== undefined && !flags.once) {
     drains = new NodeDrains({ client, root, listWithdrawn: () => overrides.listWithdrawn(), log });
   }
-  const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
-  const closeServers = await openServers(flags, options, parts).catch(async (error) => {
+  const deps = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
+  const closeServers = await openServers(flags, options, deps).catch(async (error) => {
     await Promise.all([overrides?.close(), drains?.close()]);
     await agent.close({ kind: 'keep' });
     throw error;
@@ -335,22 +339,25 @@ async function follow(
   };
   // Service managers send SIGHUP to request a reload. In a terminal, it means that the terminal was closed.
   if (!process.stderr.isTTY) signals.on('SIGHUP', onHangup);
-  const ended = flags.once ? await Promise.race([stop.first, agent.ready.then(() => undefined)]) : await stop.first;
-  const policy = chooseStopPolicy(ended, flags);
-  const found = [...agent.services().values()];
-  const left = withheld(found, options.layouts ?? []);
+  const stopSignal = flags.once
+    ? await Promise.race([stop.first, agent.ready.then(() => undefined)])
+    : await stop.first;
+  const policy = chooseStopPolicy(stopSignal, flags);
+  const services = [...agent.services().values()];
+  const omitted = describeOmittedServices(services, options.layouts ?? []);
   // Address rules that match no containers are probably misspelled.
-  const misplaced = log.unplaced > 0 && !found.some(({ origin }) => origin.startsWith('docker:'));
-  log.info({ signal: ended, policy }, 'stopping');
+  const hasUnmatchedRules = log.portsWithoutAddress > 0 && !services.some(({ origin }) => origin.startsWith('docker:'));
+  log.info({ signal: stopSignal, policy }, 'stopping');
   await Promise.all([overrides?.close(), drains?.close()]);
   await agent.close(policy, stop.second);
   await closeServers();
   signals.off('SIGHUP', onHangup);
-  stop.forget();
+  stop.dispose();
   if (policy.kind === 'restart') context.onHandedOver?.();
-  if (!flags.once || ended !== undefined || (log.errors === 0 && left.length === 0 && !misplaced)) return 0;
+  if (!flags.once || stopSignal !== undefined || (log.errors === 0 && omitted.length === 0 && !hasUnmatchedRules))
+    return 0;
   log.error(
-    { errors: log.errors, ...(left.length === 0 ? {} : { services: left }) },
+    { errors: log.errors, ...(omitted.length === 0 ? {} : { services: omitted }) },
     'some services were not registered; see the preceding log entries for details',
   );
   return 1;

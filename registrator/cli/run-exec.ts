@@ -1,7 +1,7 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import type { Command } from 'commander';
-import { keyPart } from '../../client/flags/key-part.ts';
-import { type StoreFlags, storeSettings } from '../../client/flags/store-flags.ts';
+import { parseKeyPart } from '../../client/flags/key-part.ts';
+import { resolveStoreSettings, type StoreFlags } from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { addCheckFlags, type CheckFlags, readChecks } from '../../exec/cli/check-flags.ts';
 import {
@@ -11,14 +11,14 @@ import {
   openUpdater,
   signalScopeOption,
 } from '../../exec/cli/config-flags.ts';
-import { makeLog } from '../../lib/cli/context.ts';
-import { attribute, duration, wholeNumber } from '../../lib/cli/values.ts';
+import { createCliLogger } from '../../lib/cli/context.ts';
+import { collectAttribute, createIntegerRangeParser, parseDurationFlag } from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { freePort } from '../../lib/host/free-port.ts';
+import { findFreePort } from '../../lib/host/free-port.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { type ExecOptions, identifyService, runExec } from '../agent/command-agent.ts';
 import type { AgentCliContext } from './context.ts';
-import { type ServiceFlags, serviceOptions } from './flags/service-flags.ts';
+import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts';
 import { openRegistry } from './startup/open-registry.ts';
 
 export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckFlags {
@@ -35,18 +35,18 @@ export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckF
 export function addExecFlags(command: Command): Command {
   addConfigFlags(command, { instance: 'the service ID', group: 'the service name' })
     .optionsGroup('Command:')
-    .option('--name <name>', "service name (default: the command's file name)", keyPart)
-    .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', keyPart)
+    .option('--name <name>', "service name (default: the command's file name)", parseKeyPart)
+    .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', parseKeyPart)
     .option(
       '--port <port>',
       'TCP port the command listens on (default: $PORT); 0 picks a free port and passes it to the command as $PORT',
-      wholeNumber(0, 65_535),
+      createIntegerRangeParser(0, 65_535),
     )
-    .option('--attr <key=value>', 'service attribute; repeatable', attribute, {})
+    .option('--attr <key=value>', 'service attribute; repeatable', collectAttribute, {})
     .option(
       '--drain <time>',
       'how long to drain the service before sending the stop signal, in milliseconds or as a duration such as 5s',
-      duration,
+      parseDurationFlag,
       0,
     )
     .addOption(killAfterOption())
@@ -56,22 +56,22 @@ export function addExecFlags(command: Command): Command {
 }
 
 export async function runWrapped(
-  words: [string, ...string[]],
+  command: [string, ...string[]],
   flags: ExecFlags,
   self: Command,
   env: Environment,
   context: AgentCliContext,
 ): Promise<number> {
-  const wanted = flags.port ?? portFromEnv(env.PORT);
-  if (wanted === undefined)
+  const requestedPort = flags.port ?? parsePortEnv(env.PORT);
+  if (requestedPort === undefined)
     self.error(
       'error: no port specified: set --port or the PORT environment variable to a number from 1 to 65535, or to 0 ' +
         'to pick a free port',
     );
   const options: ExecOptions = {
-    ...serviceOptions(flags),
-    command: words,
-    port: wanted === 0 ? await freePort() : wanted,
+    ...buildServiceOptions(flags),
+    command: command,
+    port: requestedPort === 0 ? await findFreePort() : requestedPort,
     attrs: flags.attr,
     drainMs: flags.drain,
     signalScope: flags.signalScope,
@@ -81,11 +81,11 @@ export async function runWrapped(
   if (flags.id !== undefined) options.id = flags.id;
   if (flags.killAfter !== undefined) options.killAfterMs = flags.killAfter;
   if (context.onChange !== undefined) options.onChange = context.onChange;
-  const log = makeLog(context, flags);
-  const store = await openRegistry(storeSettings(flags, env, log));
+  const log = createCliLogger(context, flags);
+  const store = await openRegistry(resolveStoreSettings(flags, env, log));
   const { client } = store;
   // With --port 0, the assigned port is excluded from the identity, because it changes on every start.
-  const identity = `exec:${flags.name ?? words[0]}:${flags.id ?? wanted}`;
+  const identity = `exec:${flags.name ?? command[0]}:${flags.id ?? requestedPort}`;
   const { hostname: node, ttlSeconds } = options;
   try {
     const { id: defaultInstance, name: service } = identifyService(options);
@@ -108,7 +108,7 @@ export async function runWrapped(
   }
 }
 
-function portFromEnv(text: string | undefined): number | undefined {
+function parsePortEnv(text: string | undefined): number | undefined {
   const port = Number(text || 'none');
   return Number.isInteger(port) && port >= 0 && port <= 65_535 ? port : undefined;
 }

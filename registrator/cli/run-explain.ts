@@ -1,32 +1,32 @@
 /** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
-import { openStore, storeSettings } from '../../client/flags/store-flags.ts';
+import { openStore, resolveStoreSettings } from '../../client/flags/store-flags.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { guardedResolver } from '../../health-checks/forbidden.ts';
+import { createGuardedResolver } from '../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../health-checks/heartbeats.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
 import { withEtcdctlVariables } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { DockerEngine, EngineError, engineAddress } from '../../lib/host/docker/engine.ts';
+import { DockerEngine, EngineError, parseEngineAddress } from '../../lib/host/docker/engine.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { hostAddresses } from '../address/host.ts';
-import { containerOptions } from '../agent/agent.ts';
+import { resolveContainerOptions } from '../agent/agent.ts';
 import { explainContainer } from '../explain/container.ts';
-import { liveStates } from '../explain/live-states.ts';
+import { fetchLiveStates } from '../explain/live-states.ts';
 import { isInContainerNetwork } from '../sources/docker/agent-container.ts';
-import { networkPeer } from '../sources/docker/reach.ts';
-import { containerScript } from '../sources/docker/script.ts';
-import { containerName, containerState, describeContainer } from '../sources/docker/services.ts';
-import { refusalText } from '../write/refusal.ts';
+import { findNetworkPeer } from '../sources/docker/reach.ts';
+import { createScriptProbe } from '../sources/docker/script.ts';
+import { deriveContainerState, describeContainer, getContainerName } from '../sources/docker/services.ts';
+import { describeStoreError } from '../write/refusal.ts';
 import { openKubernetes } from './flags/kubernetes-flags.ts';
-import { type AgentFlags, agentOptions } from './run-agent.ts';
-import { untilSignal } from './startup/stop-signals.ts';
+import { type AgentFlags, buildAgentOptions } from './run-agent.ts';
+import { runUntilSignal } from './startup/stop-signals.ts';
 
 /** Resolves to 0 if the agent would register the container or Service, and to 1 otherwise. */
 export function runExplain(id: string, flags: AgentFlags, env: Environment, context: CliContext): Promise<number> {
   const explain = flags.kubernetes ? explainKubernetes : explainDocker;
-  return untilSignal(context.signals ?? process, (signal) => explain(id, flags, env, context, signal));
+  return runUntilSignal(context.signals ?? process, (signal) => explain(id, flags, env, context, signal));
 }
 
 async function explainKubernetes(
@@ -36,17 +36,18 @@ async function explainKubernetes(
   context: CliContext,
   signal: AbortSignal,
 ): Promise<number> {
-  const options = agentOptions(flags, env, context);
+  const options = buildAgentOptions(flags, env, context);
   const cluster = await openKubernetes(flags, options, env, silentLogger);
-  const client = withEtcdctlVariables(flags, env).endpoints && openStore(storeSettings(flags, env, silentLogger));
+  const client =
+    withEtcdctlVariables(flags, env).endpoints && openStore(resolveStoreSettings(flags, env, silentLogger));
   try {
-    const live = flags.listen && (await liveStates(flags.listen));
+    const live = flags.listen && (await fetchLiveStates(flags.listen));
     const store = client && { client, layouts: options.layouts ?? [] };
     const { text, isRegistered } = await cluster.explain(service, { live, store }, signal);
     print(text, context);
     return isRegistered ? 0 : 1;
   } catch (error) {
-    throw error instanceof RosterError ? new UsageError(`cannot read the store: ${refusalText(error)}`) : error;
+    throw error instanceof RosterError ? new UsageError(`cannot read the store: ${describeStoreError(error)}`) : error;
   } finally {
     client?.close();
     cluster.close();
@@ -65,25 +66,25 @@ async function explainDocker(
   context: CliContext,
   signal: AbortSignal,
 ): Promise<number> {
-  const options = agentOptions(flags, env, context);
+  const options = buildAgentOptions(flags, env, context);
   if (options.docker === undefined) throw new UsageError('explain requires Docker; remove --no-docker');
-  const engine = new DockerEngine(engineAddress(options.docker, options.dockerTls));
+  const engine = new DockerEngine(parseEngineAddress(options.docker, options.dockerTls));
   try {
     await engine.ping(signal);
     const container = await engine.inspect(id, signal);
     if (container === undefined)
       throw new UsageError(`container "${id}" not found on the Docker daemon at ${options.docker}`);
-    const peerId = networkPeer(container);
+    const peerId = findNetworkPeer(container);
     const peer = peerId === undefined ? undefined : await engine.inspect(peerId, signal);
-    const state = containerState(container);
-    const checks = { heartbeats: new Heartbeats(), resolve: guardedResolver() };
-    const facts = { container, state: state ?? 'up', peer, checks, script: containerScript(engine, container.Id) };
+    const state = deriveContainerState(container);
+    const checks = { heartbeats: new Heartbeats(), resolve: createGuardedResolver() };
+    const facts = { container, state: state ?? 'up', peer, checks, script: createScriptProbe(engine, container.Id) };
     const isAgentIsolated = isInContainerNetwork(hostAddresses(), await engine.list(signal));
-    const account = describeContainer({ ...facts, isAgentIsolated }, containerOptions(options));
-    const live = flags.listen === undefined ? undefined : await liveStates(flags.listen);
-    const explained = { name: containerName(container), node: options.hostname, state, account, live };
+    const description = describeContainer({ ...facts, isAgentIsolated }, resolveContainerOptions(options));
+    const live = flags.listen === undefined ? undefined : await fetchLiveStates(flags.listen);
+    const explained = { name: getContainerName(container), node: options.hostname, state, account: description, live };
     print(explainContainer(explained, options.layouts ?? []), context);
-    return state !== undefined && account.ports.some(({ services }) => services.length > 0) ? 0 : 1;
+    return state !== undefined && description.ports.some(({ services }) => services.length > 0) ? 0 : 1;
   } catch (error) {
     throw error instanceof EngineError
       ? new UsageError(`cannot query the Docker daemon at ${options.docker}: ${error.message}`)

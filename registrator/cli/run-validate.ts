@@ -6,12 +6,12 @@ import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 import { ANY_HOST, type ConsulFile, type FileProblem, mergeFiles } from '../definitions/consul/config-file.ts';
 import { listOmissions } from '../definitions/consul/schema.ts';
-import { safeText } from '../service/safe-text.ts';
+import { sanitizeText } from '../service/safe-text.ts';
 import { HOST_CHECKS_MAX } from '../sources/api/host-checks.ts';
-import { type Dialect, defaultDialect } from '../sources/files/dialect.ts';
+import { type Dialect, inferDefaultDialect } from '../sources/files/dialect.ts';
 import { EMPTY_FILE, isDefinitionFile, isEmpty, parseDefinitions } from '../sources/files/format.ts';
 import { FILES_MAX, readDefinitionText, resolveDefinitions } from '../sources/files/read.ts';
 
@@ -24,14 +24,14 @@ interface Findings {
 /** Resolves to 1 if any definition would be rejected. */
 export async function runValidate(path: string, dialect: Dialect | undefined, context: CliContext): Promise<number> {
   const files = await listFiles(path);
-  const { errors, warnings, services } = await validate(files, dialect ?? defaultDialect(dirname(files[0]!)));
+  const { errors, warnings, services } = await validate(files, dialect ?? inferDefaultDialect(dirname(files[0]!)));
   const lines = files.flatMap((file) => {
     const describe = (level: string, problems: readonly FileProblem[]): string[] =>
       problems
         .filter((problem) => problem.file === file)
-        .map(({ reason }) => `  ${level}: ${safeText(reason).replaceAll('\n', '\n    ')}`);
+        .map(({ reason }) => `  ${level}: ${sanitizeText(reason).replaceAll('\n', '\n    ')}`);
     const found = [...describe('error', errors), ...describe('warning', warnings)];
-    return found.length === 0 ? [] : [safeText(file), ...found];
+    return found.length === 0 ? [] : [sanitizeText(file), ...found];
   });
   const counts = { file: files.length, 'valid service': services, error: errors.length, warning: warnings.length };
   const summary = Object.entries(counts).map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`);
@@ -47,7 +47,7 @@ async function listFiles(path: string): Promise<string[]> {
       files = entries.filter(({ name }) => !name.startsWith('.')).map(({ name }) => join(path, name));
     }
   } catch (error) {
-    throw new UsageError(`cannot read ${path}: ${messageOf(error)}`);
+    throw new UsageError(`cannot read ${path}: ${toErrorMessage(error)}`);
   }
   if (!files.some(isDefinitionFile)) throw new UsageError(`${path} has no HCL, JSON, TOML or YAML definitions`);
   return files.filter(isDefinitionFile).sort();
@@ -71,7 +71,7 @@ async function validate(files: readonly string[], dialect: Dialect): Promise<Fin
         warnings.push({ file, reason: 'read as a native definition; for a Consul file, use --files-format consul' });
       }
     } catch (error) {
-      errors.push({ file, reason: messageOf(error) });
+      errors.push({ file, reason: toErrorMessage(error) });
     }
   }
   const merged = mergeFiles(consulFiles);

@@ -10,7 +10,7 @@ export interface SourceContext {
   readonly tags: readonly string[];
   /** Returns the default service address, or undefined if this host has no externally reachable address. */
   readonly ownAddress: () => string | undefined;
-  /** Context for building a service's `checks` (see health/definition.ts). */
+  /** Context for building a service's `checks` (see health-checks/definition.ts). */
   readonly checks: CheckContext;
   /** For sources that run their own checks. Undefined if there is no state directory. */
   readonly memory?: CheckMemory | undefined;

@@ -3,47 +3,50 @@ import { formatEndpoint, type ServiceState } from '../../model/services/instance
 import type { Layout } from '../layouts/layout.ts';
 import { LayoutError } from '../layouts/template-layout.ts';
 import type { Service } from '../service/service.ts';
-import type { ContainerAccount, PortAccount } from '../sources/docker/services.ts';
-import { type LiveStates, liveText } from './live-states.ts';
+import type { ContainerReport, PortReport } from '../sources/docker/services.ts';
+import { describeLiveState, type LiveStates } from './live-states.ts';
 
-export interface Explained {
+export interface ContainerExplanation {
   readonly name: string;
   readonly node: string;
   /** Undefined if the container is not running. */
   readonly state: ServiceState | undefined;
-  readonly account: ContainerAccount;
+  readonly account: ContainerReport;
   /** States reported by the running agent, if it was queried. */
   readonly live?: LiveStates | undefined;
 }
 
 /** Settings whose source is listed ahead of the attributes, if they are set. */
-const SHOWN = ['id', 'tags'] as const;
+const LISTED_SETTINGS = ['id', 'tags'] as const;
 
-export function explainContainer({ name, node, state, account, live }: Explained, layouts: readonly Layout[]): string {
+export function explainContainer(
+  { name, node, state, account, live }: ContainerExplanation,
+  layouts: readonly Layout[],
+): string {
   if (state === undefined) return `${name} is not registered: it is not running\n`;
   if (account.reason !== undefined) return `${name} is not registered: ${account.reason}\n`;
   if (account.ports.length === 0) return `${name} is not registered: it does not publish or expose any ports\n`;
-  const lines = account.ports.flatMap((port) => portLines(port, { name, node, live }, layouts));
+  const lines = account.ports.flatMap((port) => formatPortLines(port, { name, node, live }, layouts));
   return `${name} (${state})\n${lines.map((line) => `  ${line}\n`).join('')}`;
 }
 
-function portLines(
-  port: PortAccount,
-  { name: container, node, live }: Pick<Explained, 'name' | 'node' | 'live'>,
+function formatPortLines(
+  port: PortReport,
+  { name: container, node, live }: Pick<ContainerExplanation, 'name' | 'node' | 'live'>,
   layouts: readonly Layout[],
 ): string[] {
   if (port.reason !== undefined) return [`${port.port} is not registered: ${port.reason}`];
   return port.services.flatMap((service) => [
     `${port.port} is registered as ${service.name} at ${formatEndpoint(service)}`,
-    ...originLines(port, service, container).map((line) => `  ${line}`),
-    ...(live === undefined ? [] : [`  ${liveText(live, service)}`]),
-    ...layouts.map((layout) => `  ${keyLine(layout, { ...service, node })}`),
+    ...formatOriginLines(port, service, container).map((line) => `  ${line}`),
+    ...(live === undefined ? [] : [`  ${describeLiveState(live, service)}`]),
+    ...layouts.map((layout) => `  ${formatKeyLine(layout, { ...service, node })}`),
   ]);
 }
 
-function keyLine(layout: Layout, service: Service): string {
+function formatKeyLine(layout: Layout, service: Service): string {
   try {
-    const pair = layout.pair(service);
+    const pair = layout.toKeyValue(service);
     if (pair !== undefined) return `${pair.key} = ${pair.value}`;
     return `no key is written under ${layout.root} while the instance state is ${service.state}`;
   } catch (error) {
@@ -52,11 +55,13 @@ function keyLine(layout: Layout, service: Service): string {
   }
 }
 
-function originLines({ settings, rule }: PortAccount, service: Service, container: string): string[] {
+function formatOriginLines({ settings, rule }: PortReport, service: Service, container: string): string[] {
   const defaultName = service.name.startsWith(container) ? 'the container' : 'the image';
   const name = settings.get('name')?.value ? settings.get('name')!.source : defaultName;
   const address = settings.get('address')?.value ? settings.get('address')!.source : "the agent's flags";
-  const set = SHOWN.filter((key) => settings.get(key)?.value).map((key) => `${key} from ${settings.get(key)!.source}`);
+  const set = LISTED_SETTINGS.filter((key) => settings.get(key)?.value).map(
+    (key) => `${key} from ${settings.get(key)!.source}`,
+  );
   const attributes = Object.keys(service.attrs).map((key) => `${key} from ${settings.get(key)!.source}`);
   const checks = (service.checks ?? []).map(({ probe }) => `health check: ${probe.text}`);
   return [`name from ${name}`, `address selected by rule ${rule} from ${address}`, ...set, ...attributes, ...checks];

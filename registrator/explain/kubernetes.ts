@@ -19,11 +19,11 @@ import {
   type PortOutcome,
 } from '../sources/kubernetes/instances.ts';
 import type { ServiceObjects } from '../sources/kubernetes/targets.ts';
-import { type LiveStates, liveText } from './live-states.ts';
-import { type CheckedStore, findObstacle } from './store-check.ts';
+import { describeLiveState, type LiveStates } from './live-states.ts';
+import { type CheckedStore, diagnoseMissingInstances } from './store-check.ts';
 
 /** The running agent's states and the store to check, if the flags specify them. */
-export interface Evidence {
+export interface ExplainSources {
   readonly live?: LiveStates | undefined;
   readonly store?: CheckedStore | undefined;
 }
@@ -32,7 +32,7 @@ export interface Evidence {
 export async function explainService(
   api: KubernetesApi,
   reference: string,
-  options: InstanceOptions & Evidence,
+  options: InstanceOptions & ExplainSources,
   signal: AbortSignal,
 ): Promise<{ text: string; isRegistered: boolean }> {
   const objects = await readObjects(api, reference, signal).catch((error: unknown) => {
@@ -44,13 +44,17 @@ export async function explainService(
   const { store, cluster } = options;
   const verify = async (port: PortOutcome): Promise<PortOutcome> => {
     for (const instances of groupBy(port.instances, ({ name }) => name).values()) {
-      const reason = store && (await findObstacle(store, { cluster, uid: objects.uid }, instances, { signal }));
+      const reason =
+        store && (await diagnoseMissingInstances(store, { cluster, uid: objects.uid }, instances, { signal }));
       if (reason !== undefined) return { ...port, instances: [], omission: { reason } };
     }
     return port;
   };
   const ports = await Promise.all(defined.map(verify));
-  const lines = [...ports.flatMap((port) => formatPort(port, options)), ...warnings.map((each) => `warning: ${each}`)];
+  const lines = [
+    ...ports.flatMap((port) => formatPort(port, options)),
+    ...warnings.map((warning) => `warning: ${warning}`),
+  ];
   return {
     text: `${title}\n${lines.map((line) => `  ${line}\n`).join('')}`,
     isRegistered: ports.some(({ instances }) => instances.length > 0),
@@ -81,7 +85,7 @@ async function readObjects(
   };
 }
 
-function formatPort({ port, settings, instances, omission }: PortOutcome, { live, store }: Evidence): string[] {
+function formatPort({ port, settings, instances, omission }: PortOutcome, { live, store }: ExplainSources): string[] {
   if (omission !== undefined) return [`${port} is not registered: ${omission.reason}`];
   const names = [...new Set(instances.map(({ name }) => name))];
   return [
@@ -91,7 +95,7 @@ function formatPort({ port, settings, instances, omission }: PortOutcome, { live
       .filter(({ name }) => name === names[0])
       .flatMap((instance) => [
         `  ${instance.id} at ${formatEndpoint(instance)} (${instance.state})`,
-        ...(live === undefined ? [] : [`    ${liveText(live, instance)}`]),
+        ...(live === undefined ? [] : [`    ${describeLiveState(live, instance)}`]),
       ]),
   ];
 }

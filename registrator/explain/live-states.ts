@@ -7,11 +7,11 @@ const TIMEOUT_MS = 2_000;
 export type LiveStates = ReadonlyMap<string, Pick<Service, 'state' | 'held' | 'delayedUntil'>>;
 
 /** Resolves to undefined if no agent responds at the `--listen` address. */
-export async function liveStates({ host, port }: { host: string; port: number }): Promise<LiveStates | undefined> {
+export async function fetchLiveStates({ host, port }: { host: string; port: number }): Promise<LiveStates | undefined> {
   try {
-    const place = host.includes(':') ? `[${host}]` : host;
-    const answer = await fetch(`http://${place}:${port}/services`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    const services = (await answer.json()) as Service[];
+    const urlHost = host.includes(':') ? `[${host}]` : host;
+    const response = await fetch(`http://${urlHost}:${port}/services`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const services = (await response.json()) as Service[];
     return new Map(services.map((service) => [`${service.name}/${service.id}`, service]));
   } catch {
     return undefined;
@@ -19,7 +19,7 @@ export async function liveStates({ host, port }: { host: string; port: number })
 }
 
 /** Returns a human-readable description of a service's state. */
-export function liveText(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
+export function describeLiveState(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
   const live = states.get(`${service.name}/${service.id}`);
   if (live === undefined) return 'the running agent has no record of this instance';
   if (!live.held && live.delayedUntil !== undefined) {

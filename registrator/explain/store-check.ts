@@ -8,7 +8,7 @@ import { findNameConflict, readSharedState } from '../replication/shared-state.t
 import type { Service } from '../service/service.ts';
 import { withoutImplicit, withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
 import { explainDenial, listKeys } from '../write/permissions/permitted-services.ts';
-import { batches } from '../write/plan.ts';
+import { toBatches } from '../write/plan.ts';
 import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
 import { isWritable } from '../write/registries/registry.ts';
 
@@ -18,7 +18,7 @@ export interface CheckedStore {
 }
 
 /** `instances` must all belong to one service. Resolves to undefined if any of them is registered. */
-export async function findObstacle(
+export async function diagnoseMissingInstances(
   { client, layouts }: CheckedStore,
   { cluster, uid }: { cluster: string; uid: string },
   instances: readonly Service[],
@@ -29,7 +29,7 @@ export async function findObstacle(
   if (conflict !== undefined) return conflict;
   const registry = new EtcdRegistry(client);
   const isStored = async (permitted: readonly Layout[]): Promise<boolean> => {
-    for (const keys of batches(instances.flatMap((instance) => listKeys(instance, permitted)))) {
+    for (const keys of toBatches(instances.flatMap((instance) => listKeys(instance, permitted)))) {
       if ((await registry.read(keys, options)).some(Boolean)) return true;
     }
     return false;

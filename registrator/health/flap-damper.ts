@@ -83,15 +83,15 @@ export class FlapDamper {
       this.#histories.set(key, fresh);
       return fresh;
     }
-    const before = history.service.state;
+    const previousState = history.service.state;
     history.service = service;
-    if (before === service.state) return history;
+    if (previousState === service.state) return history;
     cancelDelay(history);
     const nowMs = performance.now();
-    if (before === 'up') {
-      const left = Math.max(0, history.failures - Math.floor((nowMs - history.changedAtMs) / FLAP_DECAY_MS));
-      history.failures = Math.min(left + (service.state === 'failing' ? 1 : 0), FLAP_DELAYS_MS.length);
-    } else if (before === 'failing' && service.state === 'up') this.#startDelay(history);
+    if (previousState === 'up') {
+      const remaining = Math.max(0, history.failures - Math.floor((nowMs - history.changedAtMs) / FLAP_DECAY_MS));
+      history.failures = Math.min(remaining + (service.state === 'failing' ? 1 : 0), FLAP_DELAYS_MS.length);
+    } else if (previousState === 'failing' && service.state === 'up') this.#startDelay(history);
     history.changedAtMs = nowMs;
     return history;
   }

@@ -31,12 +31,12 @@ export class HostState {
 
   apply(service: Service): Service {
     if (this.checks.length === 0) return service;
-    const known = this.#applied.get(service);
-    if (known !== undefined) return known;
+    const cached = this.#applied.get(service);
+    if (cached !== undefined) return cached;
     const failures = [...(service.failures ?? []), ...this.#failures];
     const applied = {
       ...service,
-      state: this.#stateOf(service),
+      state: this.#resolveState(service),
       host: { state: service.state, checks: this.checks },
       ...(failures.length === 0 ? {} : { failures }),
     };
@@ -44,7 +44,7 @@ export class HostState {
     return applied;
   }
 
-  #stateOf({ state }: Service): ServiceState {
+  #resolveState({ state }: Service): ServiceState {
     if (state === 'draining') return state;
     return state === 'up' || this.#state === 'maintenance' ? this.#state : state;
   }

@@ -48,18 +48,18 @@ export class HealthMonitor {
     this.#set = set;
     this.#log = log;
     this.#memory = memory;
-    memory?.track(() => this.#states());
+    memory?.track(() => this.#listStates());
   }
 
   set(name: string, services: readonly Service[], complete = true): void {
-    const group = this.#groups.get(name) ?? newGroup();
-    const wanted = new Set<string>();
+    const group = this.#groups.get(name) ?? createGroup();
+    const activeKeys = new Set<string>();
     group.saved = new Map();
     group.running = services.map((service) =>
       (service.checks ?? []).map((check) => {
-        const key = checkKey(service, check);
-        wanted.add(key);
-        const id = this.#memory && savedId(name, service, key);
+        const key = toCheckKey(service, check);
+        activeKeys.add(key);
+        const id = this.#memory && computeSavedId(name, service, key);
         const running = group.checks.get(key) ?? this.#start(name, service, check, id);
         if (id !== undefined) group.saved.set(id, running);
         group.checks.set(key, running);
@@ -67,7 +67,7 @@ export class HealthMonitor {
       }),
     );
     for (const [key, check] of group.checks) {
-      if (wanted.has(key)) continue;
+      if (activeKeys.has(key)) continue;
       check.close();
       group.checks.delete(key);
     }
@@ -85,12 +85,12 @@ export class HealthMonitor {
     for (const [name, group] of this.#groups) {
       const checks = new Set(group.running.filter((_, at) => isSelected(group.services[at]!)).flat());
       for (const check of checks) check.recheck();
-      if (checks.size > 0) this.#changed(name, checks);
+      if (checks.size > 0) this.#reportChanges(name, checks);
     }
   }
 
   /** Resolves when every running check has had enough probes to pass. */
-  async decided(): Promise<void> {
+  async waitForInitialResults(): Promise<void> {
     const checks = [...this.#groups.values()].flatMap((group) => [...group.checks.values()]);
     await Promise.all(checks.map((check) => check.decided));
   }
@@ -116,7 +116,7 @@ export class HealthMonitor {
     for (const group of this.#groups.values()) for (const check of group.checks.values()) check.close();
   }
 
-  *#states(): Iterable<readonly [string, CheckState]> {
+  *#listStates(): Iterable<readonly [string, CheckState]> {
     for (const group of this.#groups.values()) for (const [id, check] of group.saved) yield [id, check.save()];
   }
 
@@ -126,13 +126,13 @@ export class HealthMonitor {
     const onChange = (): void => {
       if (running.health === 'up') this.#log.info(fields, 'health check passed');
       else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
-      this.#changed(name, new Set([running]));
+      this.#reportChanges(name, new Set([running]));
       check.onHealth?.(running.health);
     };
     const running = new RunningCheck(check, onChange, {
       saved,
       onNews: () => this.#memory?.noteHeartbeat(),
-      onLocalError: (code) => this.#warnOfLocalError(code),
+      onLocalError: (code) => this.#logLocalError(code),
     });
     void running.decided.then(() => {
       // The first result confirms a restored state.
@@ -144,14 +144,14 @@ export class HealthMonitor {
     return running;
   }
 
-  #warnOfLocalError(code: string): void {
+  #logLocalError(code: string): void {
     if (performance.now() - this.#warnedMs < WARNING_INTERVAL_MS) return;
     this.#warnedMs = performance.now();
     this.#log.warn({ reason: describeLocalError(code) }, 'cannot run health checks; keeping the previous results');
   }
 
   /** Reports the whole group after some of its checks change. Only the affected services are recomputed. */
-  #changed(name: string, checks: ReadonlySet<RunningCheck>): void {
+  #reportChanges(name: string, checks: ReadonlySet<RunningCheck>): void {
     const group = this.#groups.get(name)!;
     group.reported = group.reported.map((service, at) =>
       group.running[at]!.some((check) => checks.has(check))
@@ -175,16 +175,16 @@ function withHealth(service: Service, checks: readonly RunningCheck[]): Service 
   return failures.length === 0 ? { ...service, state } : { ...service, state, failures };
 }
 
-function newGroup(): Group {
+function createGroup(): Group {
   return { services: [], complete: true, checks: new Map(), saved: new Map(), running: [], reported: [] };
 }
 
-function checkKey({ name, id }: Service, check: Check): string {
+function toCheckKey({ name, id }: Service, check: Check): string {
   return JSON.stringify([name, id, check]);
 }
 
 /** `group` identifies the container or file. The ID is hashed because a check can contain secrets. */
-function savedId(group: string, { ip, port, protocol }: Service, key: string): string {
+function computeSavedId(group: string, { ip, port, protocol }: Service, key: string): string {
   return createHash('sha256')
     .update(JSON.stringify([group, ip, port, protocol, key]))
     .digest('hex')

@@ -55,7 +55,7 @@ export class WithdrawalGuard {
       else group.push(entry);
     }
     const result = new Map(services);
-    this.#forgetGone(services);
+    this.#pruneRemoved(services);
     for (const group of instances.values()) this.#applyTo(group, result);
     return result;
   }
@@ -81,10 +81,10 @@ export class WithdrawalGuard {
       if (!this.#withdrawn.has(key)) result.set(key, { ...service, state: 'up', held: true });
     }
     for (const [key, service] of group)
-      this.#tell(key, result.get(key)!.held === true, service, failing.length, proven);
+      this.#updateHeld(key, result.get(key)!.held === true, service, failing.length, proven);
   }
 
-  #tell(key: string, held: boolean, service: Service, failing: number, proven: readonly unknown[]): void {
+  #updateHeld(key: string, held: boolean, service: Service, failing: number, proven: readonly unknown[]): void {
     if (held === this.#held.has(key)) return;
     this.#onChange();
     const fields = { name: service.name, id: service.id, failing, instances: proven.length };
@@ -103,7 +103,7 @@ export class WithdrawalGuard {
     }
   }
 
-  #forgetGone(services: ReadonlyMap<string, Service>): void {
+  #pruneRemoved(services: ReadonlyMap<string, Service>): void {
     for (const keys of [this.#proven, this.#withdrawn, this.#held]) {
       for (const key of keys) if (!services.has(key)) keys.delete(key);
     }

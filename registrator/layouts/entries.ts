@@ -17,7 +17,7 @@ export interface Entry {
 export type OnFault = (service: Service, reason: string) => void;
 
 /** Returns a callback that logs once per service, until its source reports it again. */
-export function faultReporter(log: Logger): OnFault {
+export function createFaultReporter(log: Logger): OnFault {
   const reported = new WeakSet<Service>();
   return (service, reason) => {
     if (reported.has(service)) return;
@@ -37,7 +37,7 @@ function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFa
   let isComplete = true;
   for (const layout of layouts) {
     try {
-      const pair = layout.pair(service);
+      const pair = layout.toKeyValue(service);
       if (pair) entries.push({ key: pair.key, value: pair.value, service, layout, told: layout === layouts[0] });
     } catch (error) {
       if (!(error instanceof LayoutError)) throw error;
@@ -53,7 +53,7 @@ function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFa
  * Returns the entries by key. Only the first layout's key is used to report service changes. If two services map to the
  * same key, the first one wins.
  */
-export function entriesOf(
+export function buildEntries(
   services: Iterable<Service>,
   layouts: readonly Layout[],
   onFault: OnFault = () => {},

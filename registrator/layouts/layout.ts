@@ -16,5 +16,5 @@ export interface Layout {
   /** Set if the layout is written by default rather than selected explicitly. Write permission for it is optional. */
   readonly isImplicit?: true;
   /** Returns undefined if the layout omits the service. Throws a LayoutError if it cannot encode the service. */
-  pair(service: Service): Pair | undefined;
+  toKeyValue(service: Service): Pair | undefined;
 }

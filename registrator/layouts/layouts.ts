@@ -14,12 +14,12 @@ import {
 } from '../../model/services/layout.ts';
 import type { Service } from '../service/service.ts';
 import type { Layout, Pair } from './layout.ts';
-import { templateLayout } from './template-layout.ts';
+import { parseTemplateLayout } from './template-layout.ts';
 
 interface LayoutKind {
   /** The default argument, which `--layout NAME:PLACE` overrides. Empty if there is no default. */
   readonly place: string;
-  make(place: string): Layout;
+  create(place: string): Layout;
 }
 
 /**
@@ -38,24 +38,24 @@ const upOnly =
 function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
   return {
     place: DEFAULT_PREFIXES[layout],
-    make(place) {
+    create(place) {
       const prefix = normalizePrefix(place);
       const pair = (service: Service): Pair | undefined => {
         const value = writeInstance(layout, service);
         return value === undefined ? undefined : { key: formatInstanceKey(prefix, service), value };
       };
-      return { root: `${prefix}/`, endsWithId: true, kind: layout, pair };
+      return { root: `${prefix}/`, endsWithId: true, kind: layout, toKeyValue: pair };
     },
   };
 }
 
-const kinds: Readonly<Record<string, LayoutKind>> = {
+const LAYOUT_KINDS: Readonly<Record<string, LayoutKind>> = {
   /** The gliderlabs/registrator format. */
   address: defineInstanceLayout('address'),
   json: defineInstanceLayout('json'),
   skydns: {
     place: 'skydns.local',
-    make(place) {
+    create(place) {
       const root = `/skydns/${place.toLowerCase().split('.').filter(Boolean).reverse().join('/')}/`;
       const pair = upOnly((service) => {
         const { ip: host, port, attrs } = service;
@@ -67,40 +67,40 @@ const kinds: Readonly<Record<string, LayoutKind>> = {
         };
         return { key: `${root}${dnsLabel(service.name)}/${dnsLabel(service.id)}`, value: JSON.stringify(record) };
       });
-      return { root, endsWithId: false, pair };
+      return { root, endsWithId: false, toKeyValue: pair };
     },
   },
   grpc: {
     place: 'grpc',
-    make(place) {
+    create(place) {
       const prefix = place.replace(/\/+$/, '');
       const pair = upOnly((service) => {
         const Addr = formatEndpoint(service);
         const Metadata = Object.keys(service.attrs).length === 0 ? null : service.attrs;
         return { key: `${prefix}/${service.name}/${Addr}`, value: JSON.stringify({ Op: 0, Addr, Metadata }) };
       });
-      return { root: `${prefix}/`, endsWithId: false, pair };
+      return { root: `${prefix}/`, endsWithId: false, toKeyValue: pair };
     },
   },
   traefik: {
     place: 'traefik',
-    make(place) {
+    create(place) {
       const root = `${place.replace(/\/+$/, '')}/http/services/`;
       const pair = upOnly((service) => {
         if (service.protocol !== 'tcp') return undefined;
-        const key = `${root}${service.name}/loadBalancer/servers/${serverNumber(service)}/url`;
+        const key = `${root}${service.name}/loadBalancer/servers/${computeServerIndex(service)}/url`;
         return { key, value: `${service.attrs.scheme === 'https' ? 'https' : 'http'}://${formatEndpoint(service)}` };
       });
-      return { root, endsWithId: false, pair };
+      return { root, endsWithId: false, toKeyValue: pair };
     },
   },
   template: {
     place: '',
-    make: (place) => templateLayout(place, toDocument),
+    create: (place) => parseTemplateLayout(place, toDocument),
   },
 };
 
-export const LAYOUT_NAMES = Object.keys(kinds);
+export const LAYOUT_NAMES = Object.keys(LAYOUT_KINDS);
 
 /**
  * Parses a layout such as `json` or `json:/catalog`.
@@ -109,7 +109,7 @@ export const LAYOUT_NAMES = Object.keys(kinds);
 export function parseLayout(text: string): Layout {
   const colon = text.indexOf(':');
   const name = colon < 0 ? text : text.slice(0, colon);
-  const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
+  const kind = Object.hasOwn(LAYOUT_KINDS, name) ? LAYOUT_KINDS[name] : undefined;
   const place = colon < 0 ? kind?.place : text.slice(colon + 1);
   if (kind === undefined || place === undefined || (place === '' && kind.place !== '')) {
     throw new Error(
@@ -117,23 +117,23 @@ export function parseLayout(text: string): Layout {
         '"json:/catalog".',
     );
   }
-  const layout = kind.make(place);
+  const layout = kind.create(place);
   if (name === 'json') return layout;
-  return { ...layout, pair: (service) => (service.port === 0 ? undefined : layout.pair(service)) };
+  return { ...layout, toKeyValue: (service) => (service.port === 0 ? undefined : layout.toKeyValue(service)) };
 }
 
 /** Other `SERVICE_*` variables are not published because they may be secrets, such as `SERVICE_DB_PASSWORD`. */
 const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
 
 /** Returns the layouts to use when none are configured. */
-export function defaultLayouts(): Layout[] {
+export function createDefaultLayouts(): Layout[] {
   const json = parseLayout('json');
   const pair = (service: Service): Pair | undefined => {
-    if (!/^(?:docker|swarm):/.test(service.origin)) return json.pair(service);
+    if (!/^(?:docker|swarm):/.test(service.origin)) return json.toKeyValue(service);
     const attrs = Object.entries(service.attrs).filter(([name]) => PUBLIC_CONTAINER_ATTRIBUTES.has(name));
-    return json.pair({ ...service, attrs: Object.fromEntries(attrs) });
+    return json.toKeyValue({ ...service, attrs: Object.fromEntries(attrs) });
   };
-  return [parseLayout('address'), { ...json, isImplicit: true, pair }];
+  return [parseLayout('address'), { ...json, isImplicit: true, toKeyValue: pair }];
 }
 
 /** Converts a name to a DNS label. Long names are truncated and suffixed with a hash, so that they remain distinct. */
@@ -149,7 +149,7 @@ export function dnsLabel(text: string): string {
  * Traefik reads servers as an indexed list, so agents would have to coordinate their indexes. It tolerates gaps, so the
  * index is derived from the ID instead.
  */
-function serverNumber({ id }: Service): string {
+function computeServerIndex({ id }: Service): string {
   return String(Number.parseInt(hash(id).slice(0, 12), 16));
 }
 

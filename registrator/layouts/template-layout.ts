@@ -1,5 +1,5 @@
 /** The `template` layout: Go templates for the key and value, evaluated against the `json` layout's fields. */
-import { dataTemplate } from '../../lib/go-template/data-template.ts';
+import { compileDataTemplate } from '../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
@@ -17,7 +17,7 @@ export class LayoutError extends Error {
  * Parses `KEY=VALUE`. `fields` returns the service data that is available to the templates.
  * @throws Error if either template is invalid
  */
-export function templateLayout(text: string, fields: (service: Service) => object): Layout {
+export function parseTemplateLayout(text: string, fields: (service: Service) => object): Layout {
   // An equals sign inside braces is part of a template action.
   const [, keyText = '', valueText = ''] = /^((?:\{\{(?:(?!\}\}).)*\}\}|[^={]|\{(?!\{))+)=(.+)$/s.exec(text) ?? [];
   if (keyText === '') throw new Error(`Expected a key template and a value template, such as ${EXAMPLE}.`);
@@ -26,12 +26,12 @@ export function templateLayout(text: string, fields: (service: Service) => objec
   // The agent lists every key under the fixed prefix, so the prefix must not be the root.
   if (root.replaceAll('/', '') === '')
     throw new Error(`The key template must start with a fixed path, such as ${EXAMPLE}.`);
-  const renderKey = compiled('key', keyText);
-  const renderValue = compiled('value', valueText);
+  const renderKey = compileTemplate('key', keyText);
+  const renderValue = compileTemplate('value', valueText);
   return {
     root,
     endsWithId: /\/\{\{-? *\.id *-?\}\}$/.test(keyText),
-    pair(service) {
+    toKeyValue(service) {
       if (!isUsable(service)) return undefined;
       const data = { ...fields(service), address: formatEndpoint(service) };
       const key = renderKey(data);
@@ -42,10 +42,10 @@ export function templateLayout(text: string, fields: (service: Service) => objec
   };
 }
 
-function compiled(name: string, text: string): (data: object) => string {
+function compileTemplate(name: string, text: string): (data: object) => string {
   let render: (data: object) => string;
   try {
-    render = dataTemplate(name, text);
+    render = compileDataTemplate(name, text);
   } catch (error) {
     throw error instanceof GoTemplateError ? new Error(error.message) : error;
   }

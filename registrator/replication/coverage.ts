@@ -24,7 +24,7 @@ export class Coverage {
    * Compares the store's last write with this replica's digest. The cache only moves forward, so a match with
    * `ownDigest` remains valid until the next write.
    */
-  note(stored: LastWrite | undefined, ownDigest: string | undefined): void {
+  observe(stored: LastWrite | undefined, ownDigest: string | undefined): void {
     const advanceMs = (stored?.writtenMs ?? 0) - (this.#latest?.writtenMs ?? 0);
     const revision = stored?.revision ?? 0;
     // Neither value is reliable alone: a restore rewinds revisions, and a new leader's clock may be behind.

@@ -1,7 +1,7 @@
 /** Fencing: makes the store reject a deposed leader's writes, including those already in flight. */
 import type { Client } from '../../client/etcd/client.ts';
 import { created } from '../../client/kv/txn.ts';
-import type { Place } from '../../client/recipes/line.ts';
+import type { QueueEntry } from '../../client/recipes/line.ts';
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import type { StoreClient } from '../write/registries/etcd-registry.ts';
@@ -12,9 +12,12 @@ export type FencedClient = StoreClient & MarkerClient;
  * Makes every write conditional on `electionKey`, the leader's key in the election. Calls `onDeposed` when that
  * condition fails.
  */
-export function fenceClient(client: Client, place: Place, onDeposed: () => void): FencedClient {
-  const ifLeading: FencedClient['txn'] = async (request, options) => {
-    const response = await client.txn({ ...request, compare: [created(place.key, place.revision)] }, options);
+export function fenceClient(client: Client, electionKey: QueueEntry, onDeposed: () => void): FencedClient {
+  const txnIfLeader: FencedClient['txn'] = async (request, options) => {
+    const response = await client.txn(
+      { ...request, compare: [created(electionKey.key, electionKey.revision)] },
+      options,
+    );
     if (response.succeeded) return response;
     onDeposed();
     throw otherError(GrpcStatus.CANCELLED, 'this replica is no longer the leader');
@@ -31,14 +34,14 @@ export function fenceClient(client: Client, place: Place, onDeposed: () => void)
       // Skip the fence for read-only transactions, because etcd would replicate a nested read like a write.
       if ([...success, ...failure].every((op) => op.request_range)) return client.txn(request, options);
       // Nest the caller's transaction, so that a failed fence is distinguishable from a failed comparison of its own.
-      const outer = await ifLeading({ success: [{ request_txn: request }] }, options);
+      const outer = await txnIfLeader({ success: [{ request_txn: request }] }, options);
       const { succeeded, responses } = outer.responses[0]!.response_txn!;
       return { ...outer, succeeded, responses };
     },
     // Revocation cannot be conditional, so check leadership first. A lease listed before a successful check cannot
     // belong to a successor.
     async leaseRevoke(id, options) {
-      await ifLeading({}, options);
+      await txnIfLeader({}, options);
       await client.leaseRevoke(id, options);
     },
   };

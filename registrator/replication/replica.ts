@@ -16,12 +16,12 @@ import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { campaign, type Leadership } from '../../client/recipes/election.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { aborted, onAbort, sleep } from '../../lib/host/wait.ts';
+import { onAbort, sleep, waitForAbort } from '../../lib/host/wait.ts';
 import { formatKubernetesElection } from '../../model/fleet/kubernetes-record.ts';
 import { formatNodePrefix } from '../../model/fleet/node-record.ts';
 import type { KubernetesSource } from '../sources/kubernetes/source.ts';
 import type { Reconciler } from '../write/reconcile.ts';
-import { refusalText } from '../write/refusal.ts';
+import { describeStoreError } from '../write/refusal.ts';
 import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
 import type { Writer, WriteStatus, WriteTarget } from '../write/writer.ts';
 import { Coverage } from './coverage.ts';
@@ -45,11 +45,11 @@ const RENEWALS_PER_TTL = 5;
  */
 const YIELD_AFTER_MS = 7_000;
 
-export interface ReplicaParts {
+export interface ReplicaDeps {
   readonly client: Client;
   readonly source: Pick<KubernetesSource, 'uid' | 'digest' | 'freshness' | 'resync' | 'isResyncing'>;
   readonly createReconciler: (target: WriteTarget) => Reconciler;
-  readonly reporter: Pick<NodeReporter, 'forgetUnreachableNamesakes'> | undefined;
+  readonly reporter: Pick<NodeReporter, 'pruneDeadSiblings'> | undefined;
   readonly cluster: string;
   readonly ttlSeconds: number;
   readonly callTimeoutMs: number;
@@ -72,7 +72,7 @@ interface Term {
 }
 
 export class Replica implements Writer {
-  readonly #parts: ReplicaParts;
+  readonly #deps: ReplicaDeps;
   /** The UUID distinguishes this process from earlier ones on the same host, whose caches it does not share. */
   readonly #name = `${hostname()}/${randomUUID()}`;
   readonly #stopping = new AbortController();
@@ -82,7 +82,7 @@ export class Replica implements Writer {
   #candidacy: Candidacy | undefined;
   #term: Term | undefined;
   #shared: SharedState | undefined;
-  readonly #troubles = { poll: '', election: '' };
+  readonly #errors = { poll: '', election: '' };
   readonly #coverage = new Coverage();
   /** Whether this replica was the most recent leader, in which case no other replica has written since. */
   #isLastLeader = false;
@@ -90,8 +90,8 @@ export class Replica implements Writer {
   #renewAtMs = 0;
 
   /** Starts polling immediately, because the leases may be about to expire. */
-  constructor(parts: ReplicaParts) {
-    this.#parts = parts;
+  constructor(deps: ReplicaDeps) {
+    this.#deps = deps;
     this.#polling = this.#run();
   }
 
@@ -101,7 +101,7 @@ export class Replica implements Writer {
 
   get status(): WriteStatus {
     const status = this.#term?.reconciler.status;
-    const trouble = status?.trouble || this.#troubles.poll || this.#troubles.election || this.#describeVacancy();
+    const trouble = status?.trouble || this.#errors.poll || this.#errors.election || this.#describeVacancy();
     return { denials: new Map(), transactions: 0, keys: 0, leases: 0, ...status, trouble };
   }
 
@@ -131,7 +131,7 @@ export class Replica implements Writer {
   async #run(): Promise<void> {
     const { signal } = this.#stopping;
     while (!signal.aborted) {
-      await this.#poll().catch((error: unknown) => this.#fail('poll', error));
+      await this.#poll().catch((error: unknown) => this.#handleError('poll', error));
       this.#updateCandidacy();
       await sleep(POLL_MS, signal);
     }
@@ -142,7 +142,7 @@ export class Replica implements Writer {
     const { record, candidates } = await this.#readShared(this.#stopping.signal);
     const conflict = this.#findConflict();
     // Do not renew leases that belong to another Kubernetes cluster with the same name.
-    if (conflict !== undefined) return this.#setTrouble('poll', conflict);
+    if (conflict !== undefined) return this.#setError('poll', conflict);
     await this.#renew(record?.leases ?? []);
     // Step down if this term's key is no longer first in the election.
     if (term !== undefined && candidates[0]?.key !== term.key) term.end.abort();
@@ -150,20 +150,19 @@ export class Replica implements Writer {
     else if (record !== undefined && candidates[0]?.replica !== this.#name) {
       if (candidates.some(({ replica }) => replica === this.#name)) this.#standBy();
     }
-    this.#troubles.poll = '';
+    this.#errors.poll = '';
     // Once a standby is present, any dead replica has been replaced, so its node record can be removed.
-    if (term && candidates.length > 1)
-      await this.#parts.reporter?.forgetUnreachableNamesakes(this.#callOptions(term.end.signal));
+    if (term && candidates.length > 1) await this.#deps.reporter?.pruneDeadSiblings(this.#callOptions(term.end.signal));
   }
 
   #standBy(): void {
-    if (this.#waiting.size > 0) this.#parts.log.info({ leader: this.#shared?.candidates[0]?.replica }, 'standing by');
-    this.#troubles.election = '';
+    if (this.#waiting.size > 0) this.#deps.log.info({ leader: this.#shared?.candidates[0]?.replica }, 'standing by');
+    this.#errors.election = '';
     this.#resolve([...this.#waiting]);
   }
 
   async #renew(leases: readonly bigint[]): Promise<void> {
-    const { client, ttlSeconds } = this.#parts;
+    const { client, ttlSeconds } = this.#deps;
     const nowMs = performance.now();
     if (nowMs < this.#renewAtMs) return;
     const options = this.#callOptions(this.#stopping.signal);
@@ -178,14 +177,14 @@ export class Replica implements Writer {
   #updateCandidacy(): void {
     if (this.#shared === undefined || this.#stopping.signal.aborted) return;
     if (this.#findConflict() !== undefined) this.#candidacy?.end.abort();
-    else if (this.#parts.source.freshness.state === 'current') {
+    else if (this.#deps.source.freshness.state === 'current') {
       this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
-      this.#stand(false);
-    } else if (!this.#parts.source.isResyncing) {
+      this.#startCampaign(false);
+    } else if (!this.#deps.source.isResyncing) {
       const hasRival = this.#shared.candidates.some(({ replica }) => replica !== this.#name);
       if (this.isLeader) {
         if (hasRival && performance.now() > this.#yieldAtMs) this.#candidacy?.end.abort();
-      } else if (this.#mayResume && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#stand(true);
+      } else if (this.#mayResume && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#startCampaign(true);
       else this.#candidacy?.end.abort();
     }
   }
@@ -198,17 +197,17 @@ export class Replica implements Writer {
     return this.#coverage.isComplete || (this.#isLastLeader && !this.#coverage.isStoreBehind);
   }
 
-  #stand(isResuming: boolean): void {
+  #startCampaign(isResuming: boolean): void {
     const end = new AbortController();
     this.#candidacy ??= { end, isResuming, ended: this.#campaign(end, isResuming) };
   }
 
   async #campaign(end: AbortController, isResuming: boolean): Promise<void> {
-    const { client, cluster } = this.#parts;
+    const { client, cluster } = this.#deps;
     try {
       const options = { signal: end.signal, ttlSeconds: ELECTION_TTL_SECONDS };
       const leadership = await campaign(client, formatKubernetesElection(cluster), this.#name, options);
-      this.#troubles.election = '';
+      this.#errors.election = '';
       onAbort(leadership.lost, () => end.abort());
       try {
         await this.#lead(leadership, end, isResuming);
@@ -216,26 +215,26 @@ export class Replica implements Writer {
         await leadership.resign(this.#callOptions());
       }
     } catch (error) {
-      if (error !== end.signal.reason) this.#fail('election', error);
+      if (error !== end.signal.reason) this.#handleError('election', error);
     } finally {
       this.#candidacy = undefined;
     }
   }
 
   async #lead(leadership: Leadership, end: AbortController, isResuming: boolean): Promise<void> {
-    const { source, createReconciler, cluster, log } = this.#parts;
+    const { source, createReconciler, cluster, log } = this.#deps;
     // Resync first: the previous leader may have seen newer state, and an older cache would resurrect deleted pods.
-    if (!isResuming) await Promise.race([source.resync(), aborted(end.signal)]);
+    if (!isResuming) await Promise.race([source.resync(), waitForAbort(end.signal)]);
     const { record } = await this.#readShared(end.signal);
     // Check again, because the shared state may have changed during the campaign.
     if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#mayResume)) return;
-    const client = fenceClient(this.#parts.client, leadership, () => end.abort());
+    const client = fenceClient(this.#deps.client, leadership, () => end.abort());
     const options = this.#callOptions(end.signal);
     // Record the new leader before any other write, so that the previous leader cannot resume and revert it. If the
     // user has lost permission for one of the lease's services, this write is denied and the reconciler replaces the
     // lease.
     if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, options).catch(ignoreDenial);
-    await this.#warnOfRename(options);
+    await this.#warnIfRenamed(options);
     this.#isLastLeader = true;
     this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
     const reconciler = createReconciler({
@@ -249,15 +248,15 @@ export class Replica implements Writer {
     log.info({ cluster }, 'elected leader');
     reconciler.start();
     void this.#awaitWrite(term);
-    await aborted(end.signal);
+    await waitForAbort(end.signal);
     this.#term = undefined;
     log.info({ cluster }, 'stepping down as leader');
     // The `restart` policy leaves the keys and hold markers in place for the next leader.
     await Promise.all([this.#publish(term), reconciler.close('restart')]);
   }
 
-  async #warnOfRename(options: CallOptions): Promise<void> {
-    const { client, source, cluster, log } = this.#parts;
+  async #warnIfRenamed(options: CallOptions): Promise<void> {
+    const { client, source, cluster, log } = this.#deps;
     const previous = source.uid && (await recordName(client, source.uid, cluster, options));
     if (previous)
       log.warn(
@@ -270,7 +269,7 @@ export class Replica implements Writer {
     // Take a snapshot, because callers that arrive later must wait for a later write.
     const waiting = [...this.#waiting];
     await term.reconciler.written();
-    await this.#publish(term, term.end.signal).catch((error: unknown) => this.#fail('poll', error));
+    await this.#publish(term, term.end.signal).catch((error: unknown) => this.#handleError('poll', error));
     this.#resolve(waiting);
   }
 
@@ -280,7 +279,7 @@ export class Replica implements Writer {
 
   /** Publishes the leader's lease IDs, so that standbys can renew them and the next leader can adopt them. */
   async #publish({ client, reconciler }: Term, signal?: AbortSignal): Promise<void> {
-    const { cluster, source } = this.#parts;
+    const { cluster, source } = this.#deps;
     if (source.uid === undefined || reconciler.status.leases === 0) return;
     const record = { uid: source.uid, leader: this.#name, leases: reconciler.leaseIds };
     if (isDeepStrictEqual(record, this.#shared?.record)) return;
@@ -288,8 +287,8 @@ export class Replica implements Writer {
   }
 
   async #readShared(signal: AbortSignal): Promise<SharedState> {
-    const { client, cluster, source } = this.#parts;
-    this.#coverage.note(await readLastWrite(client, cluster, this.#callOptions(signal)), source.digest);
+    const { client, cluster, source } = this.#deps;
+    this.#coverage.observe(await readLastWrite(client, cluster, this.#callOptions(signal)), source.digest);
     this.#shared = await readSharedState(client, cluster, this.#callOptions(signal));
     const { record } = this.#shared;
     if (record !== undefined && !this.isLeader) this.#isLastLeader = record.leader === this.#name;
@@ -297,28 +296,29 @@ export class Replica implements Writer {
   }
 
   #describeVacancy(): string {
-    const { freshness } = this.#parts.source;
+    const { freshness } = this.#deps.source;
     const isVacant = freshness.state === 'stale' && this.#shared?.candidates.length === 0;
     return isVacant ? `no replica can lead while kubernetes is stale: ${freshness.reason}` : '';
   }
 
   #findConflict(): string | undefined {
-    return this.#shared && findNameConflict(this.#parts.cluster, this.#parts.source.uid, this.#shared);
+    return this.#shared && findNameConflict(this.#deps.cluster, this.#deps.source.uid, this.#shared);
   }
 
-  #fail(step: 'poll' | 'election', error: unknown): void {
+  #handleError(step: 'poll' | 'election', error: unknown): void {
     if (!(error instanceof RosterError)) throw error;
-    if (error.kind !== 'cancelled') this.#setTrouble(step, refusalText(error, [formatNodePrefix(this.#parts.cluster)]));
+    if (error.kind !== 'cancelled')
+      this.#setError(step, describeStoreError(error, [formatNodePrefix(this.#deps.cluster)]));
   }
 
-  #setTrouble(step: 'poll' | 'election', reason: string): void {
-    if (!Object.values(this.#troubles).includes(reason)) {
-      this.#parts.log.warn({ reason }, 'cannot register Kubernetes Services; retrying');
+  #setError(step: 'poll' | 'election', reason: string): void {
+    if (!Object.values(this.#errors).includes(reason)) {
+      this.#deps.log.warn({ reason }, 'cannot register Kubernetes Services; retrying');
     }
-    this.#troubles[step] = reason;
+    this.#errors[step] = reason;
   }
 
   #callOptions(signal?: AbortSignal): CallOptions {
-    return { timeoutMs: this.#parts.callTimeoutMs, ...(signal && { signal }) };
+    return { timeoutMs: this.#deps.callTimeoutMs, ...(signal && { signal }) };
   }
 }

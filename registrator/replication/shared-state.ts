@@ -3,8 +3,8 @@
 import type { Client } from '../../client/etcd/client.ts';
 import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
-import { prefixRange, textOf, valueBytes } from '../../client/kv/key.ts';
-import { get, hasValue, pairAt, put } from '../../client/kv/txn.ts';
+import { decodeText, encodeValue, prefixRange } from '../../client/kv/key.ts';
+import { get, hasValue, keyValueAt, put } from '../../client/kv/txn.ts';
 import {
   formatClusterNameKey,
   formatKubernetesElection,
@@ -26,11 +26,11 @@ export interface SharedState {
 export async function readSharedState(client: Client, cluster: string, options: CallOptions): Promise<SharedState> {
   const success = [get(formatKubernetesKey(cluster)), get(prefixRange(`${formatKubernetesElection(cluster)}/`))];
   const response = await client.txn({ success }, options);
-  const stored = pairAt(response, 0);
+  const stored = keyValueAt(response, 0);
   const candidates = (response.responses[1]?.response_range?.kvs ?? [])
     .toSorted((a, b) => a.create_revision - b.create_revision)
-    .map(({ key, value }) => ({ key, replica: textOf(value) }));
-  return { record: stored && readKubernetesRecord(textOf(stored.value)), candidates };
+    .map(({ key, value }) => ({ key, replica: decodeText(value) }));
+  return { record: stored && readKubernetesRecord(decodeText(stored.value)), candidates };
 }
 
 export interface LastWrite extends WriterRecord {
@@ -46,7 +46,7 @@ export async function readLastWrite(
   const prefix = formatWriterPrefix(formatKubernetesWriter(cluster));
   const { kvs = [] } = (await client.getPrefix(prefix, options).catch(ignoreDenial)) ?? {};
   const last = kvs.toSorted((a, b) => a.mod_revision - b.mod_revision).at(-1);
-  const record = last && readWriterRecord(textOf(last.value));
+  const record = last && readWriterRecord(decodeText(last.value));
   return record && { ...record, revision: last.mod_revision };
 }
 
@@ -58,11 +58,11 @@ export async function recordName(
   options: CallOptions,
 ): Promise<string | undefined> {
   const key = formatClusterNameKey(uid);
-  const value = valueBytes(cluster);
+  const value = encodeValue(cluster);
   const request = { compare: [hasValue(key, value)], failure: [get(key), put(key, value)] };
   const response = await client.txn(request, options).catch(ignoreDenial);
-  const previous = response && pairAt(response, 0);
-  return previous && textOf(previous.value);
+  const previous = response && keyValueAt(response, 0);
+  return previous && decodeText(previous.value);
 }
 
 export async function publishRecord(
@@ -71,7 +71,7 @@ export async function publishRecord(
   record: KubernetesRecord,
   options: CallOptions,
 ): Promise<void> {
-  const value = valueBytes(writeKubernetesRecord(record));
+  const value = encodeValue(writeKubernetesRecord(record));
   // Attach the record to an instance lease, so that the cluster name is freed when the instances expire.
   await client.txn({ success: [put(formatKubernetesKey(cluster), value, record.leases[0])] }, options);
 }

@@ -4,20 +4,20 @@ import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
 import type { RunningAgent } from '../agent/agent.ts';
 import { DEFAULT_DATACENTER } from '../catalog/node.ts';
-import { Refusal } from '../request-error.ts';
+import { RequestError } from '../request-error.ts';
 import type { ApiSources } from '../sources/api/sources.ts';
-import { serviceRoutes } from './api/routes.ts';
+import { createServiceRoutes } from './api/routes.ts';
 import type { DnsAddress } from './consul/agent/parts.ts';
 import type { ListMembers } from './consul/catalog/access.ts';
 import { provideDatacenter } from './consul/protocol/datacenter.ts';
 import { rejectOtherTenants } from './consul/protocol/tenancy.ts';
-import { WAITING_MAX, type Waits } from './consul/protocol/waits.ts';
+import { BLOCKING_QUERIES_MAX, type BlockingQueryLimiter } from './consul/protocol/waits.ts';
 import { consulRoutes } from './consul/routes.ts';
 import { unavailableRoutes } from './consul/unavailable.ts';
-import { limitMostBodies } from './http/body.ts';
+import { defaultBodyLimit } from './http/body.ts';
 import { serveApp } from './http/listen.ts';
 import { Pacer } from './http/pacer.ts';
-import { endpoints, type Observed } from './monitoring/routes.ts';
+import { type MonitoringSources, monitoringRoutes } from './monitoring/routes.ts';
 
 const HELP = `GET, POST      /services
 GET, DELETE    /services/NAME/ID
@@ -29,15 +29,15 @@ Consul API     /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/s
 `;
 
 /** Routes whose cost grows with the number of instances. The catalog routes do their own pacing. */
-const PACED = ['/services/*', '/sd/*', '/metrics', '/v1/agent/*'];
+const PACED_ROUTES = ['/services/*', '/sd/*', '/metrics', '/v1/agent/*'];
 
 export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   /** Tracks blocking queries across all listeners. */
-  readonly waits: Waits;
+  readonly waits: BlockingQueryLimiter;
   /** Checks permissions before any route runs. */
   readonly guard: Hono;
   readonly datacenter?: string | undefined;
-  readonly observed?: Observed;
+  readonly observed?: MonitoringSources;
   readonly hasLeader: () => Promise<boolean>;
   readonly listMembers?: ListMembers | undefined;
   readonly dnsAddress?: DnsAddress | undefined;
@@ -48,7 +48,7 @@ export function serveApi(
   agent: RunningAgent,
   sources: ApiSources,
   address: ListenAddress,
-  more: Hono,
+  extraRoutes: Hono,
   {
     waits,
     guard,
@@ -62,28 +62,28 @@ export function serveApi(
 ): Promise<Listener> {
   const app = new Hono();
   app.onError((error, context) => {
-    if (error instanceof Refusal) return context.text(`${error.message}\n`, error.status);
+    if (error instanceof RequestError) return context.text(`${error.message}\n`, error.status);
     throw error;
   });
   app.use(closeIfOverloaded);
   app.use(provideDatacenter(datacenter));
-  app.use(limitMostBodies);
+  app.use(defaultBodyLimit);
   app.route('/', guard);
   app.use('/v1/*', rejectOtherTenants);
-  app.on('GET', PACED, paceWith(waits.pacer));
+  app.on('GET', PACED_ROUTES, paceWith(waits.pacer));
   // Heartbeats must not wait behind a flood of reads.
-  app.on(['PUT', 'POST', 'DELETE'], PACED, paceWith(new Pacer()));
-  app.route('/', serviceRoutes(agent, sources.registrations));
+  app.on(['PUT', 'POST', 'DELETE'], PACED_ROUTES, paceWith(new Pacer()));
+  app.route('/', createServiceRoutes(agent, sources.registrations));
   app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers, dnsAddress }));
-  app.route('/', endpoints(agent, observed));
-  app.route('/', more);
-  app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));
+  app.route('/', monitoringRoutes(agent, observed));
+  app.route('/', extraRoutes);
+  app.route('/', unavailableRoutes(extraRoutes.routes.some(({ path }) => path === '/v1/catalog/services')));
   app.get('/', (context) => context.text(HELP));
   app.notFound((context) => {
     const { method, path } = context.req;
     return context.text(`unknown endpoint: ${method} ${path}; GET / lists the available endpoints\n`, 404);
   });
-  return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
+  return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + BLOCKING_QUERIES_MAX });
 }
 
 /** Closes the connection after a 429. Otherwise, idle connections from rejected queries could lock out heartbeats. */
@@ -94,7 +94,7 @@ const closeIfOverloaded: MiddlewareHandler = async (context, next) => {
 
 function paceWith(pacer: Pacer): MiddlewareHandler {
   return async (_context, next) => {
-    await pacer.turn();
+    await pacer.waitForTurn();
     await next();
   };
 }

@@ -5,7 +5,7 @@ import { FAILURE_TEXT_MAX } from '../../model/services/failure.ts';
  * Sanitizes and truncates command output, which can contain color codes or control characters that alter how a terminal
  * or web page renders.
  */
-export function safeText(text: string): string {
+export function sanitizeText(text: string): string {
   const plain = stripVTControlCharacters(text)
     .replaceAll('\r\n', '\n')
     .replace(/[^\P{Cc}\n\t]|[\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, '')

@@ -37,7 +37,7 @@ export interface ServiceChange {
  * Returns whether an agent on this host generated the ID, meaning that it starts with `hostname` and has the default
  * format.
  */
-export function isIdOfHost(id: string, hostname: string): boolean {
+export function isGeneratedByHost(id: string, hostname: string): boolean {
   return id.startsWith(`${hostname}:`) && /^[^:]+:\d+(?::(?:udp|sctp))?(?:@.+)?$/.test(id.slice(hostname.length + 1));
 }
 
@@ -45,7 +45,7 @@ export function isIdOfHost(id: string, hostname: string): boolean {
  * Returns the last path element of an image reference, without tag or digest. This is the default name for a
  * container's services. Returns an empty string if `image` is a full image ID or a prefix of `imageId`.
  */
-export function imageName(image: string, imageId = ''): string {
+export function parseImageName(image: string, imageId = ''): string {
   if (image.startsWith('sha256:') || (/^[0-9a-f]{4,}$/.test(image) && imageId.startsWith(`sha256:${image}`))) return '';
   const last = image.slice(image.lastIndexOf('/') + 1);
   return last.split(/[:@]/, 1)[0]!;
@@ -56,8 +56,8 @@ const fullNames = new WeakMap<object, string>();
 
 /** Returns `<name>/<id>`, which identifies a service. */
 export function fullName(service: Pick<Service, 'name' | 'id'>): string {
-  const known = fullNames.get(service);
-  if (known !== undefined) return known;
+  const cached = fullNames.get(service);
+  if (cached !== undefined) return cached;
   const name = `${service.name}/${service.id}`;
   fullNames.set(service, name);
   return name;

@@ -9,7 +9,7 @@ export interface Sink {
    */
   set(group: string, services: readonly Service[], complete?: boolean): void;
   /** Replaces the host-level checks, which apply to services from all sources. */
-  checkHost(checks: readonly HostCheck[]): void;
+  setHostChecks(checks: readonly HostCheck[]): void;
   /** Called once, after the source has reported everything that existed at startup. */
   ready(): void;
 }

@@ -8,7 +8,7 @@ import type { StoredPair } from './plan.ts';
 export class Announcer {
   readonly #log: Logger;
   readonly #onChange: ((change: ServiceChange) => void) | undefined;
-  readonly #told = new Map<string, { service: Service; value: string }>();
+  readonly #announced = new Map<string, { service: Service; value: string }>();
 
   constructor(log: Logger, onChange: ((change: ServiceChange) => void) | undefined) {
     this.#log = log;
@@ -17,24 +17,24 @@ export class Announcer {
 
   /** Reports the differences between the keys known to be in the store and the keys announced so far. */
   compare(entries: ReadonlyMap<string, Entry>, stored: ReadonlyMap<string, StoredPair>): void {
-    for (const [key, { service, value }] of this.#told) {
+    for (const [key, { service, value }] of this.#announced) {
       if (entries.has(key) || stored.has(key)) continue;
-      this.#told.delete(key);
-      this.#tell({ kind: 'down', service, key, value }, 'service down');
+      this.#announced.delete(key);
+      this.#announce({ kind: 'down', service, key, value }, 'service down');
     }
     for (const [key, { value, service, told }] of entries) {
       const pair = stored.get(key);
-      const known = this.#told.get(key);
-      const before = known?.value;
-      if (!told || pair === undefined || pair.yielded || pair.value !== value || before === value) continue;
-      this.#told.set(key, { service, value });
-      const text = changeText(service, known?.service);
-      if (before === undefined) this.#tell({ kind: 'up', service, key, value }, text);
-      else this.#tell({ kind: 'moved', service, key, value, previous: before }, text);
+      const known = this.#announced.get(key);
+      const previousValue = known?.value;
+      if (!told || pair === undefined || pair.yielded || pair.value !== value || previousValue === value) continue;
+      this.#announced.set(key, { service, value });
+      const text = describeChange(service, known?.service);
+      if (previousValue === undefined) this.#announce({ kind: 'up', service, key, value }, text);
+      else this.#announce({ kind: 'moved', service, key, value, previous: previousValue }, text);
     }
   }
 
-  #tell(change: ServiceChange, text: string): void {
+  #announce(change: ServiceChange, text: string): void {
     const { service, value } = change;
     this.#log.info({ name: service.name, id: service.id, value, origin: service.origin }, text);
     this.#onChange?.(change);
@@ -42,7 +42,7 @@ export class Announcer {
 }
 
 /** The message includes the state because the `json` layout also stores services that are not up. */
-function changeText(service: Service, before: Service | undefined): string {
+function describeChange(service: Service, before: Service | undefined): string {
   const { state } = service;
   if (state !== before?.state) return state === 'maintenance' ? 'service in maintenance' : `service ${state}`;
   return formatEndpoint(service) === formatEndpoint(before) ? 'service changed' : 'service moved';

@@ -10,33 +10,33 @@ export const WATCHED_KEYS_MAX = 1_000;
 export const REPAIR_INTERVAL_MS = 500;
 
 /** If `value` is omitted, only deletion of the key is detected. */
-type Wanted = ReadonlyMap<string, { readonly value?: string }>;
+type DesiredKeys = ReadonlyMap<string, { readonly value?: string }>;
 
 export class KeyWatches {
   readonly #registry: Pick<Registry, 'watch'>;
   readonly #isOwnLease: (lease: bigint) => boolean;
-  readonly #onDoubt: () => void;
+  readonly #onDrift: () => void;
   readonly #watches = new Map<string, AbortController>();
-  #wanted: Wanted = new Map();
+  #desired: DesiredKeys = new Map();
   #timer: NodeJS.Timeout | undefined;
-  #lastDoubtMs = Number.NEGATIVE_INFINITY;
+  #lastRepairMs = Number.NEGATIVE_INFINITY;
 
   /** `onDrift` is called when the store may no longer match the desired keys. */
-  constructor(registry: Pick<Registry, 'watch'>, isOwnLease: (lease: bigint) => boolean, onDoubt: () => void) {
+  constructor(registry: Pick<Registry, 'watch'>, isOwnLease: (lease: bigint) => boolean, onDrift: () => void) {
     this.#registry = registry;
     this.#isOwnLease = isOwnLease;
-    this.#onDoubt = onDoubt;
+    this.#onDrift = onDrift;
   }
 
   /** Must be called before the keys are read or written. Also replaces watches that have ended. */
-  update(wanted: Wanted): void {
-    this.#wanted = wanted;
+  update(desired: DesiredKeys): void {
+    this.#desired = desired;
     for (const [key, stop] of this.#watches) {
-      if (wanted.has(key)) continue;
+      if (desired.has(key)) continue;
       stop.abort();
       this.#watches.delete(key);
     }
-    for (const key of wanted.keys()) {
+    for (const key of desired.keys()) {
       if (this.#watches.size < WATCHED_KEYS_MAX && !this.#watches.has(key)) void this.#watch(key);
     }
   }
@@ -51,24 +51,24 @@ export class KeyWatches {
     const stop = new AbortController();
     this.#watches.set(key, stop);
     const end = await this.#registry.watch(key, stop.signal, (found) => {
-      if (!this.#isAsWanted(key, found)) this.#doubt();
+      if (!this.#matchesDesired(key, found)) this.#scheduleRepair();
     });
     if (stop.signal.aborted) return;
     this.#watches.delete(key);
-    if (end === 'interrupted') this.#doubt();
+    if (end === 'interrupted') this.#scheduleRepair();
   }
 
-  #isAsWanted(key: string, found: StoredKey | undefined): boolean {
-    const value = this.#wanted.get(key)?.value;
+  #matchesDesired(key: string, found: StoredKey | undefined): boolean {
+    const value = this.#desired.get(key)?.value;
     return found !== undefined && (value === undefined || (this.#isOwnLease(found.lease) && found.value === value));
   }
 
-  #doubt(): void {
-    const delayMs = Math.max(this.#lastDoubtMs + REPAIR_INTERVAL_MS - performance.now(), 0);
+  #scheduleRepair(): void {
+    const delayMs = Math.max(this.#lastRepairMs + REPAIR_INTERVAL_MS - performance.now(), 0);
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
-      this.#lastDoubtMs = performance.now();
-      this.#onDoubt();
+      this.#lastRepairMs = performance.now();
+      this.#onDrift();
     }, delayMs);
   }
 }

@@ -23,13 +23,13 @@ export class Leases {
   readonly #registry: Registry;
   readonly #options: LeaseOptions;
   readonly #log: Logger;
-  readonly #onDoubt: () => void;
+  readonly #onPossibleLoss: () => void;
   readonly #onUnreachable: KeepLeaseOptions['onUnreachable'];
   readonly #kept = new Map<bigint, KeptLease>();
   readonly #own = new Set<bigint>();
   /** Leases that are being renewed but may have expired. */
   readonly #suspect = new Set<bigint>();
-  #keys = new Map<bigint, number>();
+  #keyCounts = new Map<bigint, number>();
   /** Lost leases that have not been logged yet. */
   #unreported: bigint[] = [];
 
@@ -41,14 +41,14 @@ export class Leases {
     registry: Registry,
     options: LeaseOptions,
     log: Logger,
-    onDoubt: () => void,
+    onPossibleLoss: () => void,
     onUnreachable?: KeepLeaseOptions['onUnreachable'],
   ) {
     this.#onUnreachable = onUnreachable;
     this.#registry = registry;
     this.#options = options;
     this.#log = log;
-    this.#onDoubt = onDoubt;
+    this.#onPossibleLoss = onPossibleLoss;
   }
 
   /** Returns whether the lease was granted to this agent, even if it has expired. */
@@ -74,26 +74,26 @@ export class Leases {
     for (const lease of this.live) if (lease.lost.aborted) this.drop(lease.id);
     for (const id of this.#suspect) {
       const options = { signal, timeoutMs: this.#options.callTimeoutMs };
-      if (this.isLive(id) && (await this.#registry.leaseRestMs(id, options)) === undefined) this.drop(id);
+      if (this.isLive(id) && (await this.#registry.readLeaseTtlMs(id, options)) === undefined) this.drop(id);
       this.#suspect.delete(id);
     }
-    this.#keys = new Map();
-    for (const { lease } of keys) this.#keys.set(lease, (this.#keys.get(lease) ?? 0) + 1);
+    this.#keyCounts = new Map();
+    for (const { lease } of keys) this.#keyCounts.set(lease, (this.#keyCounts.get(lease) ?? 0) + 1);
     if (this.#kept.size === 0) await this.#grant(signal);
     this.#reportLost();
   }
 
   /** Makes the next {@link refresh} verify that the leases still exist. */
-  doubt(): void {
+  markSuspect(): void {
     for (const id of this.#kept.keys()) this.#suspect.add(id);
-    this.#onDoubt();
+    this.#onPossibleLoss();
   }
 
   /** Returns a live lease with room for one more key. */
-  async place(signal: AbortSignal): Promise<bigint> {
-    const roomy = this.live.find(({ id }) => (this.#keys.get(id) ?? 0) < KEYS_PER_LEASE_MAX);
-    const { id } = roomy ?? (await this.#grant(signal));
-    this.#keys.set(id, (this.#keys.get(id) ?? 0) + 1);
+  async allocate(signal: AbortSignal): Promise<bigint> {
+    const available = this.live.find(({ id }) => (this.#keyCounts.get(id) ?? 0) < KEYS_PER_LEASE_MAX);
+    const { id } = available ?? (await this.#grant(signal));
+    this.#keyCounts.set(id, (this.#keyCounts.get(id) ?? 0) + 1);
     return id;
   }
 
@@ -103,7 +103,7 @@ export class Leases {
     if (lease === undefined) return;
     lease.close();
     this.#kept.delete(id);
-    this.#onDoubt();
+    this.#onPossibleLoss();
     this.#unreported.push(id);
   }
 
@@ -132,28 +132,28 @@ export class Leases {
 
   /** Resumes a lease from the previous process. Resolves to false if it has expired or has a different TTL. */
   async resume(id: bigint, signal: AbortSignal): Promise<boolean> {
-    const lease = await this.#registry.resumeLease?.(id, this.#keepOptions(signal));
+    const lease = await this.#registry.resumeLease?.(id, this.#buildKeepOptions(signal));
     if (lease?.ttlSeconds === this.#options.ttlSeconds) this.#add(lease, 'lease resumed');
     else lease?.close();
     return this.isLive(id);
   }
 
   async #grant(signal: AbortSignal): Promise<KeptLease> {
-    const lease = await this.#registry.keepLease(this.#options.ttlSeconds, this.#keepOptions(signal));
+    const lease = await this.#registry.keepLease(this.#options.ttlSeconds, this.#buildKeepOptions(signal));
     this.#reportLost();
     this.#add(lease, 'lease granted');
     return lease;
   }
 
-  #keepOptions(signal: AbortSignal): KeepLeaseOptions {
+  #buildKeepOptions(signal: AbortSignal): KeepLeaseOptions {
     const onUnreachable = this.#onUnreachable;
     return {
       signal,
       timeoutMs: this.#options.callTimeoutMs,
-      onResumed: this.#onDoubt,
+      onResumed: this.#onPossibleLoss,
       // Verify the lease instead of dropping it: leases survive a cluster outage, and a full store would not grant a
       // new lease.
-      onOverdue: () => this.doubt(),
+      onOverdue: () => this.markSuspect(),
       ...(onUnreachable && { onUnreachable }),
     };
   }
@@ -163,7 +163,7 @@ export class Leases {
     this.#own.add(lease.id);
     const [oldest] = this.#own;
     if (this.#own.size > OWN_LEASES_MAX) this.#own.delete(oldest!);
-    lease.lost.addEventListener('abort', this.#onDoubt, { once: true });
+    lease.lost.addEventListener('abort', this.#onPossibleLoss, { once: true });
     this.#log.info({ lease: lease.id.toString(16), ttlSeconds: lease.ttlSeconds }, message);
   }
 }

@@ -15,10 +15,10 @@ import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { Entry } from '../layouts/entries.ts';
 import { fullName, type Service } from '../service/service.ts';
 import type { StoredPair } from './plan.ts';
-import { refusalText } from './refusal.ts';
+import { describeStoreError } from './refusal.ts';
 
-type Desired = ReadonlyMap<string, Entry>;
-type Stored = ReadonlyMap<string, StoredPair>;
+type DesiredEntries = ReadonlyMap<string, Entry>;
+type StoredEntries = ReadonlyMap<string, StoredPair>;
 
 export interface MarkerOptions {
   readonly client: MarkerClient;
@@ -82,7 +82,12 @@ export class Markers {
   }
 
   /** Runs before the instances are written. */
-  async retract(desired: Desired, stored: Stored, isComplete: boolean, options: CallOptions): Promise<void> {
+  async retract(
+    desired: DesiredEntries,
+    stored: StoredEntries,
+    isComplete: boolean,
+    options: CallOptions,
+  ): Promise<void> {
     if (this.#transient !== undefined) return;
     const usable = new Set<string>();
     let last: Service | undefined;
@@ -92,7 +97,7 @@ export class Markers {
       last = entry.service;
       usable.add(fullName(last));
     }
-    await this.#tolerate(async () => {
+    await this.#tolerateRejection(async () => {
       await this.#writer.retract(usable, options);
       if (isComplete && this.#isOverdue) await this.#writer.retractInherited(usable, options);
     });
@@ -100,13 +105,13 @@ export class Markers {
   }
 
   async verify(options: CallOptions): Promise<void> {
-    await this.#tolerate(() => this.#writer.verify(options));
+    await this.#tolerateRejection(() => this.#writer.verify(options));
   }
 
   /** Runs after the instances are written. With `isComplete`, also deletes markers left by a previous run. */
   async publish(
-    desired: Desired,
-    stored: Stored,
+    desired: DesiredEntries,
+    stored: StoredEntries,
     { isComplete, isVerifying }: { isComplete: boolean; isVerifying: boolean },
     options: CallOptions,
   ): Promise<void> {
@@ -115,7 +120,7 @@ export class Markers {
       await releaseAddresses(this.#transient, this.#findUsable(desired, stored), options).catch(ignoreRejection);
       return;
     }
-    await this.#tolerate(async () => {
+    await this.#tolerateRejection(async () => {
       this.#writer.setDigest(this.#readDigest?.());
       if (!(await this.#writer.publish(this.#findUsable(desired, stored), isComplete, options))) this.#onRetry();
       this.#isRejected = false;
@@ -124,8 +129,8 @@ export class Markers {
   }
 
   async release(options: CallOptions): Promise<void> {
-    if (this.#isOverdue) await this.#tolerate(() => this.#writer.retractInherited(new Set(), options));
-    await this.#tolerate(() => this.#writer.release(options));
+    if (this.#isOverdue) await this.#tolerateRejection(() => this.#writer.retractInherited(new Set(), options));
+    await this.#tolerateRejection(() => this.#writer.release(options));
   }
 
   /**
@@ -141,7 +146,7 @@ export class Markers {
     this.#writer.close();
   }
 
-  #findUsable(desired: Desired, stored: Stored): Map<string, MarkedInstance> {
+  #findUsable(desired: DesiredEntries, stored: StoredEntries): Map<string, MarkedInstance> {
     const usable = new Map<string, MarkedInstance & { leases: Map<string, bigint> }>();
     for (const entry of desired.values()) {
       const { key, service, layout } = entry;
@@ -157,14 +162,14 @@ export class Markers {
     return usable;
   }
 
-  async #tolerate(work: () => Promise<void>): Promise<void> {
+  async #tolerateRejection(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
       if (!isPermanent(error)) throw error;
       const reason = isDenial(error)
         ? `permission denied: the user needs readwrite permission on ${HOLDS_PREFIX}`
-        : refusalText(error);
+        : describeStoreError(error);
       this.#log[this.#isRejected ? 'debug' : 'warn'](
         { reason },
         "cannot write hold markers; this agent's instances are registered, but have no outage protection",

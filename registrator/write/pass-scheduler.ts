@@ -57,18 +57,18 @@ export class PassScheduler {
     if (this.#isDirty) return;
     const busy = new AbortController();
     this.#onTrigger = () => busy.abort();
-    const forget = onAbort(this.#signal, this.#onTrigger);
+    const removeAbortListener = onAbort(this.#signal, this.#onTrigger);
     try {
       await read(busy.signal);
     } catch (error) {
       if (!busy.signal.aborted || !(error instanceof RosterError)) throw error;
     } finally {
-      forget();
+      removeAbortListener();
       this.#onTrigger = undefined;
     }
   }
 
-  notePassed(): void {
+  completePass(): void {
     for (const resolve of this.#waiting.splice(0, this.#covered)) resolve();
   }
 

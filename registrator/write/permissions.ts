@@ -15,7 +15,7 @@ import type { Records } from './records.ts';
 import { isWritable, type Registry } from './registries/registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
-export interface PermissionParts {
+export interface PermissionDeps {
   readonly registry: Registry;
   readonly log: Logger;
   readonly desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
@@ -29,16 +29,16 @@ export interface PermissionParts {
 export class Permissions {
   readonly layouts: PermittedLayouts;
   readonly services: PermittedServices;
-  readonly #parts: PermissionParts;
+  readonly #deps: PermissionDeps;
 
-  constructor(layouts: readonly Layout[], parts: PermissionParts) {
-    this.layouts = new PermittedLayouts(layouts, parts.registry, parts.log);
-    this.services = new PermittedServices(this.layouts, parts.registry, parts.log);
-    this.#parts = parts;
+  constructor(layouts: readonly Layout[], deps: PermissionDeps) {
+    this.layouts = new PermittedLayouts(layouts, deps.registry, deps.log);
+    this.services = new PermittedServices(this.layouts, deps.registry, deps.log);
+    this.#deps = deps;
   }
 
   listEntries(): ReadonlyMap<string, Entry> {
-    return this.services.filter(this.#parts.desired(this.layouts.current));
+    return this.services.filter(this.#deps.desired(this.layouts.current));
   }
 
   /** Excludes at least one more service, layout or key. Resolves to false if none of them explains the denial. */
@@ -53,11 +53,11 @@ export class Permissions {
   }
 
   async #dropServices(layouts: readonly Layout[], options: CallOptions): Promise<boolean> {
-    const { stored, registry, isUserVerified } = this.#parts;
+    const { stored, registry, isUserVerified } = this.#deps;
     const [storedKey] = stored.pairs.keys();
     const verifyUser = async (): Promise<boolean> =>
       isUserVerified || (storedKey !== undefined && (await isWritable(registry, [storedKey], options)));
-    const denied = await this.services.blame(this.listEntries(), layouts, verifyUser, options);
+    const denied = await this.services.excludeDenied(this.listEntries(), layouts, verifyUser, options);
     const keys = denied.flatMap((service) => listKeys(service, this.layouts.current));
     this.#forget(
       new Set(keys),
@@ -70,11 +70,11 @@ export class Permissions {
   async #dropLeftovers(options: CallOptions): Promise<boolean> {
     const desired = this.listEntries();
     const keys = new Set<string>();
-    for (const key of this.#parts.stored.pairs.keys()) {
-      if (!desired.has(key) && !(await isWritable(this.#parts.registry, [key], options))) keys.add(key);
+    for (const key of this.#deps.stored.pairs.keys()) {
+      if (!desired.has(key) && !(await isWritable(this.#deps.registry, [key], options))) keys.add(key);
     }
     if (keys.size === 0) return false;
-    this.#parts.log.warn({ keys: [...keys] }, 'no permission to delete keys; they will expire with their lease');
+    this.#deps.log.warn({ keys: [...keys] }, 'no permission to delete keys; they will expire with their lease');
     this.#forget(
       keys,
       Array.from(keys, (key) => key.split('/').at(-2) ?? ''),
@@ -83,21 +83,21 @@ export class Permissions {
   }
 
   #forget(keys: ReadonlySet<string>, serviceNames: readonly string[]): void {
-    const leases = this.#parts.stored.forget((key) => keys.has(key));
-    if ([...leases].some((lease) => this.#parts.leases.isOwn(lease))) this.#parts.markers?.startOver();
+    const leases = this.#deps.stored.forget((key) => keys.has(key));
+    if ([...leases].some((lease) => this.#deps.leases.isOwn(lease))) this.#deps.markers?.startOver();
     this.#abandon(leases);
-    for (const name of serviceNames) this.#abandon(this.#parts.records?.forget(name) ?? []);
+    for (const name of serviceNames) this.#abandon(this.#deps.records?.forget(name) ?? []);
   }
 
   async #dropLayout(error: RosterError, options: CallOptions): Promise<boolean> {
     const [first] = this.listEntries().values();
-    const denied = await this.layouts.blame(error, first?.service.name ?? '', options);
-    if (denied !== undefined) this.#abandon(this.#parts.stored.forget((key) => key.startsWith(denied.root)));
+    const denied = await this.layouts.excludeIfDenied(error, first?.service.name ?? '', options);
+    if (denied !== undefined) this.#abandon(this.#deps.stored.forget((key) => key.startsWith(denied.root)));
     return denied !== undefined;
   }
 
   /** Keys that can no longer be updated must not outlive their instance, so their leases are left to expire. */
   #abandon(leases: Iterable<bigint>): void {
-    for (const lease of leases) this.#parts.leases.drop(lease);
+    for (const lease of leases) this.#deps.leases.drop(lease);
   }
 }

@@ -2,7 +2,7 @@
 import { BATCH_KEYS_MAX, type Write } from './registries/registry.ts';
 
 /** The lease state needed for planning. */
-export interface LeaseFacts {
+export interface LeaseLookup {
   /** Whether the lease was granted to this agent, even if it has expired. */
   isOwn(id: bigint): boolean;
   isLive(id: bigint): boolean;
@@ -29,7 +29,7 @@ export type PlannedWrite =
 export function planWrites(
   desired: ReadonlyMap<string, { readonly value: string }>,
   stored: ReadonlyMap<string, StoredPair>,
-  leases: LeaseFacts,
+  leases: LeaseLookup,
 ): PlannedWrite[] {
   const removals: PlannedWrite[] = [];
   for (const [key, pair] of stored) {
@@ -48,7 +48,7 @@ export function planWrites(
   return [...removals, ...puts];
 }
 
-export function batches<T>(items: readonly T[], size = BATCH_KEYS_MAX): T[][] {
+export function toBatches<T>(items: readonly T[], size = BATCH_KEYS_MAX): T[][] {
   const result: T[][] = [];
   for (let at = 0; at < items.length; at += size) result.push(items.slice(at, at + size));
   return result;

@@ -11,8 +11,8 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { readInstance } from '../../model/services/layout.ts';
 import type { Layout } from '../layouts/layout.ts';
-import { isIdOfHost } from '../service/service.ts';
-import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
+import { isGeneratedByHost } from '../service/service.ts';
+import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
 import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registries/registry.ts';
 
 /**
@@ -34,7 +34,7 @@ export interface SweepOptions {
 export class PreviousRun {
   readonly #registry: Registry;
   readonly #options: SweepOptions;
-  readonly #own: LeaseFacts;
+  readonly #own: LeaseLookup;
   /** Includes 0 if a desired key had no lease. */
   readonly #leases: Set<bigint>;
   /**
@@ -42,7 +42,7 @@ export class PreviousRun {
    */
   readonly #foreign = new Set<bigint>();
 
-  constructor(registry: Registry, options: SweepOptions, own: LeaseFacts) {
+  constructor(registry: Registry, options: SweepOptions, own: LeaseLookup) {
     this.#registry = registry;
     this.#options = options;
     this.#own = own;
@@ -50,11 +50,11 @@ export class PreviousRun {
   }
 
   /** Must be called before the desired keys are taken over. */
-  note(stored: ReadonlyMap<string, StoredPair>): void {
+  recordLeases(stored: ReadonlyMap<string, StoredPair>): void {
     for (const [key, { value = '', lease }] of stored) {
       if (this.#own.isOwn(lease)) continue;
-      if (this.#isOfHost(key)) this.#leases.add(lease);
-      if (this.#isOfOtherNode(key, value)) this.#foreign.add(lease);
+      if (this.#belongsToHost(key)) this.#leases.add(lease);
+      if (this.#belongsToOtherNode(key, value)) this.#foreign.add(lease);
     }
   }
 
@@ -66,20 +66,20 @@ export class PreviousRun {
   /** Plans the removal of keys that are no longer desired, and of all failure records. */
   async planSweep(
     layouts: readonly Layout[],
-    wanted: ReadonlyMap<string, unknown>,
+    desired: ReadonlyMap<string, unknown>,
     options: CallOptions,
   ): Promise<Write[]> {
     const roots = [FAILURES_PREFIX, ...layouts.map(({ root }) => root)];
-    const isLeftover = (key: string): boolean => !wanted.has(key) && roots.some((root) => key.startsWith(root));
+    const isLeftover = (key: string): boolean => !desired.has(key) && roots.some((root) => key.startsWith(root));
     const isCurrent = (lease: bigint): boolean => this.#own.isOwn(lease) && this.#own.isLive(lease);
     const leases = [...this.#leases].filter((lease) => lease !== 0n && !isCurrent(lease));
     const found = (await this.#listUnleased(layouts, options)).filter(
-      ({ key }) => isLeftover(key) && this.#isOfHost(key),
+      ({ key }) => isLeftover(key) && this.#belongsToHost(key),
     );
-    for (const batch of batches((await listLeasedKeys(this.#registry, leases, options)).filter(isLeftover))) {
+    for (const batch of toBatches((await listLeasedKeys(this.#registry, leases, options)).filter(isLeftover))) {
       for (const seen of (await this.#registry.read(batch, options).catch(ignoreDenial)) ?? []) {
         if (seen === undefined || !leases.includes(seen.lease)) continue;
-        if (this.#isOfOtherNode(seen.key, seen.value)) this.#foreign.add(seen.lease);
+        if (this.#belongsToOtherNode(seen.key, seen.value)) this.#foreign.add(seen.lease);
         found.push(seen);
       }
     }
@@ -100,16 +100,16 @@ export class PreviousRun {
     return lists.flatMap((keys = []) => keys.filter(({ lease }) => lease === 0n));
   }
 
-  #isOfOtherNode(key: string, value: string): boolean {
+  #belongsToOtherNode(key: string, value: string): boolean {
     const record = readInstance(key.split('/').slice(-2).join('/'), value);
     if (record instanceof InvalidRecord) return false;
     const { hostname } = this.#options;
     const { id, node } = record.instance;
     if (node !== undefined) return node !== hostname;
-    return !isIdOfHost(id, hostname) && isIdOfHost(id, id.split(':')[0]!);
+    return !isGeneratedByHost(id, hostname) && isGeneratedByHost(id, id.split(':')[0]!);
   }
 
-  #isOfHost(key: string): boolean {
-    return isIdOfHost(key.slice(key.lastIndexOf('/') + 1), this.#options.hostname);
+  #belongsToHost(key: string): boolean {
+    return isGeneratedByHost(key.slice(key.lastIndexOf('/') + 1), this.#options.hostname);
   }
 }

@@ -6,7 +6,7 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial, isDenial } from '../../client/kv/denial.ts';
 import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
-import { type Logger, messageOf } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
@@ -22,9 +22,9 @@ import { Permissions } from './permissions.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, Records } from './records.ts';
-import { refusalText } from './refusal.ts';
+import { describeStoreError } from './refusal.ts';
 import { listLeasedKeys, type Registry } from './registries/registry.ts';
-import { Rivals } from './rivals.ts';
+import { RivalDetector } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
 import type { CloseMode, Writer, WriteStatus } from './writer.ts';
@@ -53,7 +53,7 @@ export interface RemoteInput {
   refresh(options: CallOptions): Promise<void>;
 }
 
-export interface ReconcilerParts {
+export interface ReconcilerDeps {
   registry: Registry;
   log: Logger;
   /** Returns the keys that the store should hold. Called before every comparison. */
@@ -94,7 +94,7 @@ const isManaged = (key: string): boolean => !key.startsWith(NODES_PREFIX);
 
 export class Reconciler implements Writer {
   readonly #options: ReconcilerOptions;
-  readonly #parts: ReconcilerParts;
+  readonly #deps: ReconcilerDeps;
   readonly #stopping = new AbortController();
   readonly #scheduler: PassScheduler;
   readonly #leases: Leases;
@@ -103,7 +103,7 @@ export class Reconciler implements Writer {
   /** Detects evicted markers and deletion of the hold prefix. Periodic verification finds any other damage. */
   readonly #markerWatch: KeyWatches;
   readonly #announcer: Announcer;
-  readonly #rivals: Rivals;
+  readonly #rivals: RivalDetector;
   readonly #transactions: Transactions;
   readonly #records: Records | undefined;
   readonly #markers: Markers | undefined;
@@ -117,33 +117,33 @@ export class Reconciler implements Writer {
    */
   #relistAtMs: number | undefined;
   #verifiedMs = performance.now();
-  #trouble = '';
+  #lastError = '';
   #finished: Promise<void> | undefined;
 
-  constructor(options: ReconcilerOptions, parts: ReconcilerParts) {
-    const { registry, log, onChange } = parts;
+  constructor(options: ReconcilerOptions, deps: ReconcilerDeps) {
+    const { registry, log, onChange } = deps;
     this.#options = options;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#scheduler = new PassScheduler(options, this.#stopping.signal);
-    const onDoubt = (): void => {
+    const requestVerification = (): void => {
       this.#states.add('unverified');
       this.trigger();
     };
-    this.#leases = new Leases(registry, options, log, onDoubt, (error) => this.#unreachable(error));
+    this.#leases = new Leases(registry, options, log, requestVerification, (error) => this.#handleUnreachable(error));
     // A deleted key may mean that its lease has expired.
     this.#watches = new KeyWatches(
       registry,
       (lease) => this.#leases.isOwn(lease),
-      () => this.#leases.doubt(),
+      () => this.#leases.markSuspect(),
     );
-    this.#markerWatch = new KeyWatches(registry, () => true, onDoubt);
-    this.#rivals = new Rivals(registry, options.hostname, log);
+    this.#markerWatch = new KeyWatches(registry, () => true, requestVerification);
+    this.#rivals = new RivalDetector(registry, options.hostname, log);
     this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
     this.#inherited = new Set(options.inheritedLeases);
     this.#previousRun = new PreviousRun(registry, options, this.#leases);
     const onReset = (): void => void this.#states.add('reset');
     const onRetry = (): void => this.trigger();
-    this.#markers = parts.markers && new Markers(parts.markers, log, { onReset, onRetry });
+    this.#markers = deps.markers && new Markers(deps.markers, log, { onReset, onRetry });
     this.#announcer = new Announcer(log, onChange);
     const { signal } = this.#stopping;
     const { callTimeoutMs, hostname } = options;
@@ -161,9 +161,9 @@ export class Reconciler implements Writer {
       onUncertain,
     });
     this.#records =
-      parts.records && new Records(parts.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
+      deps.records && new Records(deps.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
     this.#permissions = new Permissions(options.layouts, {
-      ...parts,
+      ...deps,
       isUserVerified: options.isUserVerified ?? false,
       stored,
       leases: this.#leases,
@@ -175,7 +175,7 @@ export class Reconciler implements Writer {
   get status(): WriteStatus {
     const keys = this.#stored.pairs.size;
     return {
-      trouble: this.#trouble,
+      trouble: this.#lastError,
       denials: this.#permissions.services.denials,
       contested: this.#rivals.contested,
       transactions: this.#transactions.count,
@@ -222,8 +222,8 @@ export class Reconciler implements Writer {
       this.#announcer.compare(new Map(), this.#stored.pairs);
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      this.#parts.log.warn(
-        { reason: messageOf(error), ttlSeconds: this.#options.ttlSeconds },
+      this.#deps.log.warn(
+        { reason: toErrorMessage(error), ttlSeconds: this.#options.ttlSeconds },
         "cannot remove this agent's keys; they will expire with their lease",
       );
     } finally {
@@ -233,10 +233,10 @@ export class Reconciler implements Writer {
   }
 
   /** Reports an outage that would otherwise go unnoticed because there is nothing to write. */
-  #unreachable(error: RosterError): void {
-    if (this.#trouble !== '' || this.#stopping.signal.aborted) return;
-    this.#trouble = refusalText(error);
-    this.#parts.log.warn({ reason: this.#trouble }, 'the cluster is unreachable; retrying');
+  #handleUnreachable(error: RosterError): void {
+    if (this.#lastError !== '' || this.#stopping.signal.aborted) return;
+    this.#lastError = describeStoreError(error);
+    this.#deps.log.warn({ reason: this.#lastError }, 'the cluster is unreachable; retrying');
     // Force the next pass to read, because only a response proves that the outage is over.
     this.#states.add(this.#stored.pairs.size > 0 ? 'unverified' : 'unlisted');
     this.trigger();
@@ -254,21 +254,21 @@ export class Reconciler implements Writer {
       try {
         if (isPeriodic && this.#stored.pairs.size > BLOCKING_VERIFY_KEYS_MAX) await this.#verifyWhileIdle();
         else if (isPeriodic) this.#states.add('unverified');
-        await this.#passWithoutDenied(verify);
+        await this.#runPassSkippingDenied(verify);
         backoff.reset();
-        if (this.#trouble !== '') this.#parts.log.info({}, 'the cluster is accepting registrations again');
-        this.#trouble = '';
-        this.#scheduler.notePassed();
+        if (this.#lastError !== '') this.#deps.log.info({}, 'the cluster is accepting registrations again');
+        this.#lastError = '';
+        this.#scheduler.completePass();
         await this.#records?.update(verify);
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof RosterError)) throw error;
         this.trigger();
         const waitMs = Math.round(backoff.next());
-        const reason = refusalText(error, this.#roots);
-        const level = reason === this.#trouble ? 'debug' : 'warn';
-        this.#trouble = reason;
-        this.#parts.log[level]({ reason, waitMs }, 'cannot update registrations in the store; retrying');
+        const reason = describeStoreError(error, this.#roots);
+        const level = reason === this.#lastError ? 'debug' : 'warn';
+        this.#lastError = reason;
+        this.#deps.log[level]({ reason, waitMs }, 'cannot update registrations in the store; retrying');
         await sleep(waitMs, signal);
       }
     }
@@ -286,7 +286,7 @@ export class Reconciler implements Writer {
     }
   }
 
-  async #pass(isVerifying: boolean): Promise<void> {
+  async #runPass(isVerifying: boolean): Promise<void> {
     const { signal } = this.#stopping;
     const { pairs } = this.#stored;
     await this.#resumeLeases();
@@ -305,10 +305,10 @@ export class Reconciler implements Writer {
     await this.#permissions.services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
     let { isComplete, desired } = await this.#readDesired();
     await this.#read(desired);
-    const mayBeBehind = isVerifying || this.#trouble !== '';
+    const mayBeBehind = isVerifying || this.#lastError !== '';
     if (mayBeBehind && planWrites(desired, pairs, this.#leases).some(({ kind }) => kind === 'put')) {
       // The instance may have been drained while this agent was disconnected.
-      await this.#parts.remoteInput?.()?.refresh(this.#callOptions());
+      await this.#deps.remoteInput?.()?.refresh(this.#callOptions());
       const known = desired;
       ({ isComplete, desired } = await this.#readDesired());
       if ([...desired.keys()].some((key) => !known.has(key))) await this.#stored.verify(desired, this.#callOptions());
@@ -332,13 +332,13 @@ export class Reconciler implements Writer {
    */
   async #resumeLeases(): Promise<void> {
     for (const id of this.#inherited) {
-      const keys = await listLeasedKeys(this.#parts.registry, [id], this.#callOptions());
+      const keys = await listLeasedKeys(this.#deps.registry, [id], this.#callOptions());
       const { desired } = await this.#readDesired();
-      const isWanted = (key: string): boolean =>
+      const isDesired = (key: string): boolean =>
         isRecordKey(key) || (desired.get(key)?.service.state ?? 'starting') !== 'starting';
       const isCurrent = this.#options.adoptsLeases
         ? keys.length > 0
-        : keys.some((key) => desired.has(key)) && keys.every(isWanted);
+        : keys.some((key) => desired.has(key)) && keys.every(isDesired);
       if (isCurrent && (await this.#leases.resume(id, this.#stopping.signal).catch(ignoreDenial))) {
         for (const key of keys.filter(isManaged)) (isRecordKey(key) ? this.#records : this.#stored)?.assume(key, id);
       }
@@ -351,19 +351,19 @@ export class Reconciler implements Writer {
    * complete.
    */
   async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, Entry> }> {
-    const input = this.#parts.remoteInput?.();
+    const input = this.#deps.remoteInput?.();
     while (input?.isComplete() === false) await input.refresh(this.#callOptions());
     const desired = this.#permissions.listEntries();
     this.#watches.update(desired);
-    return { isComplete: this.#parts.complete(), desired };
+    return { isComplete: this.#deps.complete(), desired };
   }
 
-  async #passWithoutDenied(isVerifying: boolean): Promise<void> {
+  async #runPassSkippingDenied(isVerifying: boolean): Promise<void> {
     try {
-      await this.#pass(isVerifying);
+      await this.#runPass(isVerifying);
     } catch (error) {
       if (!isDenial(error) || !(await this.#permissions.narrow(error, this.#callOptions()))) throw error;
-      await this.#passWithoutDenied(isVerifying);
+      await this.#runPassSkippingDenied(isVerifying);
     }
   }
 
@@ -391,7 +391,7 @@ export class Reconciler implements Writer {
   }
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
-    if (this.#states.has('unswept')) this.#previousRun.note(this.#stored.pairs);
+    if (this.#states.has('unswept')) this.#previousRun.recordLeases(this.#stored.pairs);
     return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // Keep the previous run's record until the checks have a result.
@@ -418,7 +418,7 @@ export class Reconciler implements Writer {
     { verify, relist }: { verify: boolean; relist: boolean },
     options: CallOptions,
   ): Promise<void> {
-    if (verify || this.#trouble !== '') await this.#markers?.verify(options);
+    if (verify || this.#lastError !== '') await this.#markers?.verify(options);
     if (this.#states.delete('reset')) {
       this.#states.add('unlisted').add('unswept');
       this.#previousRun.addLeases(this.#leases.ids);
@@ -426,7 +426,7 @@ export class Reconciler implements Writer {
     }
     if (this.#states.has('unlisted') || relist) {
       const leases = this.#leases.live.map(({ id }) => id);
-      const keys = (await listLeasedKeys(this.#parts.registry, leases, options)).filter(
+      const keys = (await listLeasedKeys(this.#deps.registry, leases, options)).filter(
         (key) => isManaged(key) && !isRecordKey(key) && this.#roots.some((root) => key.startsWith(root)),
       );
       await this.#stored.verify(desired, options, keys);
@@ -434,7 +434,7 @@ export class Reconciler implements Writer {
       if (relist) this.#relistAtMs = undefined;
     } else if (verify) {
       await this.#stored.verify(desired, options);
-      await this.#rivals.look(options);
+      await this.#rivals.check(options);
     }
     if (verify) this.#verifiedMs = performance.now();
   }
@@ -442,13 +442,13 @@ export class Reconciler implements Writer {
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
     const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
     // Keep the failure records of current instances.
-    const continued = new Set(this.#parts.records?.restorable());
+    const continued = new Set(this.#deps.records?.restorable());
     const records = writes.filter(({ key }) => isRecordKey(key) && !continued.has(key));
     // Instance keys and records need different permissions, so they are removed separately. Keys that the user cannot
     // remove expire with their lease.
     for (const group of [writes.filter(({ key }) => !isRecordKey(key)), records]) {
       if (group.length === 0 || !(await this.#transactions.write(group).catch(ignoreDenial))) continue;
-      this.#parts.log.info({ keys: group.map(({ key }) => key) }, 'removed keys left by a previous run');
+      this.#deps.log.info({ keys: group.map(({ key }) => key) }, 'removed keys left by a previous run');
     }
     this.#states.delete('unswept');
   }

@@ -9,8 +9,8 @@ import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import type { Leases } from './leases.ts';
-import { batches, planWrites, type StoredPair } from './plan.ts';
-import { refusalText } from './refusal.ts';
+import { planWrites, type StoredPair, toBatches } from './plan.ts';
+import { describeStoreError } from './refusal.ts';
 import type { Registry } from './registries/registry.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
@@ -24,7 +24,7 @@ export interface RecordSource {
   /** Called once with the restorable keys that were found and their values. */
   restore(found: ReadonlyMap<string, string>): void;
   /** Returns the desired records, keyed by store key. */
-  wanted(): ReadonlyMap<string, { readonly value: string }>;
+  listDesired(): ReadonlyMap<string, { readonly value: string }>;
 }
 
 export interface RecordOptions {
@@ -44,7 +44,7 @@ export class Records {
   #isRestored = false;
   #verifyDue = false;
   #warned = false;
-  #restsUntilMs = 0;
+  #pausedUntilMs = 0;
 
   constructor(
     source: RecordSource,
@@ -86,14 +86,14 @@ export class Records {
   /** Writes any differences. With `verify`, rereads the store first. Rejects only on a bug. */
   async update(verify: boolean): Promise<void> {
     this.#verifyDue ||= verify;
-    if (performance.now() < this.#restsUntilMs) return;
+    if (performance.now() < this.#pausedUntilMs) return;
     try {
       await this.#write();
       this.#warned = false;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       this.#verifyDue = true;
-      if (!this.#signal.aborted) this.#failed(error);
+      if (!this.#signal.aborted) this.#handleFailure(error);
     }
   }
 
@@ -101,31 +101,31 @@ export class Records {
     const options: CallOptions = { signal: this.#signal, timeoutMs: this.#options.callTimeoutMs };
     if (!this.#isRestored) {
       const values = new Map<string, string>();
-      for (const batch of batches(this.#source.restorable())) {
+      for (const batch of toBatches(this.#source.restorable())) {
         for (const found of await this.#registry.read(batch, options)) if (found) values.set(found.key, found.value);
       }
       this.#source.restore(values);
       this.#isRestored = true;
     }
-    const wanted = this.#source.wanted();
-    const added = [...wanted.keys()].filter((key) => !this.pairs.has(key));
-    await (this.#verifyDue ? this.#stored.verify(wanted, options) : this.#stored.read(added, wanted, options));
+    const desired = this.#source.listDesired();
+    const added = [...desired.keys()].filter((key) => !this.pairs.has(key));
+    await (this.#verifyDue ? this.#stored.verify(desired, options) : this.#stored.read(added, desired, options));
     this.#verifyDue = false;
-    this.#stored.forgetForeign(wanted);
-    const isWritten = await this.#transactions.write(planWrites(wanted, this.pairs, this.#leases));
+    this.#stored.forgetForeign(desired);
+    const isWritten = await this.#transactions.write(planWrites(desired, this.pairs, this.#leases));
     // Another agent is writing the same keys. The next verification yields them to it.
     if (!isWritten) this.#verifyDue = true;
   }
 
   /** Warns once about a denial. Outages are logged only at debug level, because the reconciler reports them. */
-  #failed(error: RosterError): void {
+  #handleFailure(error: RosterError): void {
     const isDenied = isDenial(error);
-    if (isDenied) this.#restsUntilMs = performance.now() + DENIED_RETRY_MS;
+    if (isDenied) this.#pausedUntilMs = performance.now() + DENIED_RETRY_MS;
     const level = isDenied && !this.#warned ? 'warn' : 'debug';
     const prefixes = `${FAILURES_PREFIX} and ${READS_PREFIX}`;
     const reason = isDenied
       ? `permission denied: the user needs readwrite permission on ${prefixes}`
-      : refusalText(error);
+      : describeStoreError(error);
     this.#log[level]({ reason }, 'cannot publish health check failures; service registration is not affected');
     this.#warned ||= isDenied;
   }

@@ -1,10 +1,10 @@
 /** Formats store errors for the agent's operator. */
 import { RosterError } from '../../core/errors.ts';
-import { messageOf } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
 
 /** Describes why a call failed, with a suggested fix if there is one. */
-export function refusalText(error: unknown, prefixes: readonly string[] = []): string {
-  if (!(error instanceof RosterError)) return messageOf(error);
+export function describeStoreError(error: unknown, prefixes: readonly string[] = []): string {
+  if (!(error instanceof RosterError)) return toErrorMessage(error);
   switch (error.code) {
     case 'UserEmpty':
       return 'the cluster requires authentication; set --user NAME:PASSWORD, or --cert and --key';

@@ -29,7 +29,7 @@ interface Rival {
   isAlive: boolean;
 }
 
-export class Rivals {
+export class RivalDetector {
   readonly #registry: Registry;
   readonly #hostname: string;
   readonly #log: Logger;
@@ -54,16 +54,16 @@ export class Rivals {
   }
 
   /** Called periodically. Warns once for each lease that is still being renewed. */
-  async look(options: CallOptions): Promise<void> {
+  async check(options: CallOptions): Promise<void> {
     for (const [lease, rival] of this.#leases) {
-      let restMs: number | undefined;
+      let remainingMs: number | undefined;
       try {
-        restMs = await this.#registry.leaseRestMs(lease, options);
+        remainingMs = await this.#registry.readLeaseTtlMs(lease, options);
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
       }
-      const endsAtMs = Date.now() + (restMs ?? 0);
-      if (restMs === undefined) this.#leases.delete(lease);
+      const endsAtMs = Date.now() + (remainingMs ?? 0);
+      if (remainingMs === undefined) this.#leases.delete(lease);
       else if (rival.endsAtMs === 0) rival.endsAtMs = endsAtMs;
       else if (!rival.isAlive && endsAtMs > rival.endsAtMs + RENEWED_MS) {
         rival.isAlive = true;

@@ -4,10 +4,10 @@ import type { CallOptions } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { readInstance } from '../../model/services/layout.ts';
-import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
+import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
 import type { Registry, StoredKey, Write } from './registries/registry.ts';
 
-interface Wanted {
+interface DesiredKeys {
   has(key: string): boolean;
   get(key: string): { readonly value: string } | undefined;
   keys(): Iterable<string>;
@@ -16,11 +16,11 @@ interface Wanted {
 export class StoredKeys {
   readonly #registry: Registry;
   readonly #hostname: string;
-  readonly #leases: LeaseFacts;
+  readonly #leases: LeaseLookup;
   readonly #log: Logger;
   readonly #pairs = new Map<string, StoredPair>();
 
-  constructor(registry: Registry, hostname: string, leases: LeaseFacts, log: Logger) {
+  constructor(registry: Registry, hostname: string, leases: LeaseLookup, log: Logger) {
     this.#registry = registry;
     this.#hostname = hostname;
     this.#leases = leases;
@@ -32,19 +32,19 @@ export class StoredKeys {
   }
 
   /** Reads the desired keys, the cached keys and `others`. */
-  verify(wanted: Wanted, options: CallOptions, others: readonly string[] = []): Promise<void> {
-    return this.read([...new Set([...wanted.keys(), ...this.#pairs.keys(), ...others])], wanted, options);
+  verify(desired: DesiredKeys, options: CallOptions, others: readonly string[] = []): Promise<void> {
+    return this.read([...new Set([...desired.keys(), ...this.#pairs.keys(), ...others])], desired, options);
   }
 
-  async read(keys: readonly string[], wanted: Wanted, options: CallOptions): Promise<void> {
-    for (const batch of batches(keys)) {
+  async read(keys: readonly string[], desired: DesiredKeys, options: CallOptions): Promise<void> {
+    for (const batch of toBatches(keys)) {
       const found = await this.#registry.read(batch, options);
-      for (const [at, key] of batch.entries()) this.#observe(key, found[at], wanted);
+      for (const [at, key] of batch.entries()) this.#observe(key, found[at], desired);
     }
   }
 
   /** Records writes that the store has acknowledged. */
-  written(writes: readonly Write[]): void {
+  recordWritten(writes: readonly Write[]): void {
     for (const write of writes) {
       if (write.kind !== 'put') this.#pairs.delete(write.key);
       else this.#pairs.set(write.key, { value: write.value, lease: write.lease, yielded: false });
@@ -52,7 +52,7 @@ export class StoredKeys {
   }
 
   /** Records writes whose outcome is unknown. */
-  uncertain(writes: readonly Write[]): void {
+  recordUncertain(writes: readonly Write[]): void {
     for (const write of writes) {
       if (write.kind === 'put') this.assume(write.key, write.lease);
     }
@@ -64,9 +64,9 @@ export class StoredKeys {
   }
 
   /** Drops other agents' keys that this agent no longer needs. */
-  forgetForeign(wanted: Wanted): void {
+  forgetForeign(desired: DesiredKeys): void {
     for (const [key, { lease }] of this.#pairs) {
-      if (!wanted.has(key) && !this.#leases.isOwn(lease)) this.#pairs.delete(key);
+      if (!desired.has(key) && !this.#leases.isOwn(lease)) this.#pairs.delete(key);
     }
   }
 
@@ -86,10 +86,10 @@ export class StoredKeys {
   }
 
   /** Records a key's stored value, and detects when another agent has taken over the key. */
-  #observe(key: string, found: StoredKey | undefined, wanted: Wanted): void {
-    const before = this.#pairs.get(key);
+  #observe(key: string, found: StoredKey | undefined, desired: DesiredKeys): void {
+    const previous = this.#pairs.get(key);
     if (found === undefined) {
-      if (before?.value !== undefined && !before.yielded && this.#leases.isLive(before.lease))
+      if (previous?.value !== undefined && !previous.yielded && this.#leases.isLive(previous.lease))
         this.#log.warn(
           { key },
           'restoring a service key that was deleted from the store; to take an instance out of service, drain it',
@@ -99,9 +99,9 @@ export class StoredKeys {
     }
     const { value, lease } = found;
     const foreign = lease !== 0n && !this.#leases.isOwn(lease);
-    const wasTaken = before !== undefined && (before.yielded || this.#leases.isOwn(before.lease));
-    const yielded = foreign && (wasTaken || (value !== wanted.get(key)?.value && this.#belongsToOtherNode(found)));
-    if (yielded && !before?.yielded) {
+    const wasTaken = previous !== undefined && (previous.yielded || this.#leases.isOwn(previous.lease));
+    const yielded = foreign && (wasTaken || (value !== desired.get(key)?.value && this.#belongsToOtherNode(found)));
+    if (yielded && !previous?.yielded) {
       this.#log.warn(
         { key, lease: lease.toString(16) },
         'key is owned by another agent that registered the same service name and ID; change the ID of one of the ' +

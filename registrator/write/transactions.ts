@@ -8,7 +8,7 @@ import type { PlannedWrite } from './plan.ts';
 import { BATCH_KEYS_MAX, type Registry, type Write } from './registries/registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
-export interface TransactionParts {
+export interface TransactionDeps {
   readonly registry: Registry;
   readonly leases: Leases;
   readonly stored: StoredKeys;
@@ -19,14 +19,15 @@ export interface TransactionParts {
   readonly onUncertain?: () => void;
 }
 
-const sizeOf = (write: Write): number => write.key.length + (write.kind === 'put' ? Buffer.byteLength(write.value) : 0);
+const estimateSize = (write: Write): number =>
+  write.key.length + (write.kind === 'put' ? Buffer.byteLength(write.value) : 0);
 
 export class Transactions {
-  readonly #parts: TransactionParts;
+  readonly #deps: TransactionDeps;
   #count = 0;
 
-  constructor(parts: TransactionParts) {
-    this.#parts = parts;
+  constructor(deps: TransactionDeps) {
+    this.#deps = deps;
   }
 
   /** The number of transactions sent. */
@@ -39,11 +40,11 @@ export class Transactions {
    * an error identifies the lost lease.
    */
   async write(writes: readonly PlannedWrite[]): Promise<boolean> {
-    const { leases, signal } = this.#parts;
+    const { leases, signal } = this.#deps;
     const groups = new Map<bigint | undefined, Write[]>();
     for (const write of writes) {
       // Removals need no lease and go into the first transaction.
-      const lease = write.kind === 'put' ? (write.lease ?? (await leases.place(signal))) : undefined;
+      const lease = write.kind === 'put' ? (write.lease ?? (await leases.allocate(signal))) : undefined;
       const group = groups.get(lease) ?? [];
       groups.set(lease, group);
       group.push(write.kind === 'put' ? { ...write, lease: lease! } : write);
@@ -53,14 +54,14 @@ export class Transactions {
     const [first, ...others] = [...groups];
     const plans = [[first?.[0], [...removals, ...(first?.[1] ?? [])]] as const, ...others];
     for (const [lease, group] of plans) {
-      for (const batch of splitIntoBatches(group, BATCH_KEYS_MAX, sizeOf))
+      for (const batch of splitIntoBatches(group, BATCH_KEYS_MAX, estimateSize))
         if (!(await this.#commit(batch, lease))) return false;
     }
     return true;
   }
 
   async #commit(batch: readonly Write[], lease: bigint | undefined): Promise<boolean> {
-    const { registry, leases, stored, signal, callTimeoutMs: timeoutMs, onUncertain } = this.#parts;
+    const { registry, leases, stored, signal, callTimeoutMs: timeoutMs, onUncertain } = this.#deps;
     try {
       this.#count++;
       if (!(await registry.write(batch, { signal, timeoutMs } satisfies CallOptions))) return false;
@@ -69,12 +70,12 @@ export class Transactions {
         // The whole transaction was rejected, and the lease's keys are gone from the store.
         leases.drop(lease);
       } else if (!isDenial(error)) {
-        stored.uncertain(batch);
+        stored.recordUncertain(batch);
         onUncertain?.();
       }
       throw error;
     }
-    stored.written(batch);
+    stored.recordWritten(batch);
     return true;
   }
 }

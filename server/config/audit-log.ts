@@ -8,12 +8,12 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import type { Logger } from './log.ts';
 
 /** Maximum size of buffered lines, in characters. */
-export const WAITING_MAX = 8 * 1024 * 1024;
+export const BUFFERED_CHARS_MAX = 8 * 1024 * 1024;
 const FILE_MODE = 0o600;
 /** Retry interval while the file cannot be written. */
 const RETRY_MS = 1000;
 /** Timeout for flushing the remaining lines on shutdown. */
-const CLOSE_MS = 2000;
+const CLOSE_TIMEOUT_MS = 2000;
 const LINE_FEED = 0x0a;
 
 export interface AuditSink {
@@ -31,10 +31,10 @@ export class AuditLog implements AuditSink {
   /** Number of lines dropped because the buffer was full. */
   #lost = 0;
   /** The batch taken from `#waiting`. Bytes before `#offset` have already been written. */
-  #part: Buffer = Buffer.alloc(0);
-  #at = 0;
+  #batch: Buffer = Buffer.alloc(0);
+  #offset = 0;
   /** Length of the batch, in characters. */
-  #partLength = 0;
+  #batchLength = 0;
   #reopening = false;
   #failing = false;
   #closing = false;
@@ -60,12 +60,12 @@ export class AuditLog implements AuditSink {
 
   add(entry: object): void {
     const line = `${JSON.stringify({ ts: new Date().toISOString(), ...entry })}\n`;
-    if (this.#length + line.length > WAITING_MAX || this.#closing) {
+    if (this.#length + line.length > BUFFERED_CHARS_MAX || this.#closing) {
       this.#lost++;
       return;
     }
-    if (this.#lost > 0) this.#tellLost();
-    this.#put(line);
+    if (this.#lost > 0) this.#reportLost();
+    this.#enqueue(line);
     this.#write();
   }
 
@@ -77,19 +77,19 @@ export class AuditLog implements AuditSink {
 
   /** Flushes buffered lines, subject to a timeout. */
   async close(): Promise<void> {
-    if (this.#lost > 0) this.#tellLost();
+    if (this.#lost > 0) this.#reportLost();
     this.#write();
     this.#closing = true;
-    await Promise.race([this.#writing, pause(CLOSE_MS)]);
+    await Promise.race([this.#writing, pause(CLOSE_TIMEOUT_MS)]);
     await this.#file.close();
   }
 
-  #tellLost(): void {
-    this.#put(`${JSON.stringify({ ts: new Date().toISOString(), lost: this.#lost })}\n`);
+  #reportLost(): void {
+    this.#enqueue(`${JSON.stringify({ ts: new Date().toISOString(), lost: this.#lost })}\n`);
     this.#lost = 0;
   }
 
-  #put(line: string): void {
+  #enqueue(line: string): void {
     this.#waiting.push(line);
     this.#length += line.length;
   }
@@ -101,10 +101,10 @@ export class AuditLog implements AuditSink {
   }
 
   async #writeAll(): Promise<void> {
-    while (this.#reopening || this.#at < this.#part.length || this.#waiting.length > 0) {
+    while (this.#reopening || this.#offset < this.#batch.length || this.#waiting.length > 0) {
       try {
-        if (this.#reopening) await this.#openAgain();
-        await this.#writePart();
+        if (this.#reopening) await this.#reopenFile();
+        await this.#writeBatch();
         this.#failing = false;
       } catch (error) {
         if (!this.#failing) this.#log.warn({ error, path: this.#path }, 'cannot write the audit log; retrying');
@@ -115,28 +115,28 @@ export class AuditLog implements AuditSink {
     }
   }
 
-  async #openAgain(): Promise<void> {
+  async #reopenFile(): Promise<void> {
     const file = await open(this.#path, 'a', FILE_MODE);
     const old = this.#file;
     this.#file = file;
     this.#reopening = false;
     // A line that was only partly written to the old file is rewritten in full to the new file.
-    this.#at = this.#at === 0 ? 0 : this.#part.lastIndexOf(LINE_FEED, this.#at - 1) + 1;
+    this.#offset = this.#offset === 0 ? 0 : this.#batch.lastIndexOf(LINE_FEED, this.#offset - 1) + 1;
     await old.close();
   }
 
-  async #writePart(): Promise<void> {
-    if (this.#at === this.#part.length) {
-      this.#part = Buffer.from(this.#waiting.join(''));
-      this.#at = 0;
+  async #writeBatch(): Promise<void> {
+    if (this.#offset === this.#batch.length) {
+      this.#batch = Buffer.from(this.#waiting.join(''));
+      this.#offset = 0;
       this.#waiting = [];
-      this.#partLength = this.#length;
+      this.#batchLength = this.#length;
     }
-    while (this.#at < this.#part.length) {
-      const { bytesWritten } = await this.#file.write(this.#part, this.#at);
-      this.#at += bytesWritten;
+    while (this.#offset < this.#batch.length) {
+      const { bytesWritten } = await this.#file.write(this.#batch, this.#offset);
+      this.#offset += bytesWritten;
     }
-    this.#length -= this.#partLength;
-    this.#partLength = 0;
+    this.#length -= this.#batchLength;
+    this.#batchLength = 0;
   }
 }

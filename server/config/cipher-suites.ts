@@ -36,21 +36,21 @@ const TLS13 = ['TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256', 'TLS_AE
 /**
  * Returns the OpenSSL cipher list for `names`, or undefined (OpenSSL's default) if `names` is empty. Throws UsageError.
  */
-export function openSslCiphers(names: readonly string[]): string | undefined {
+export function toOpenSslCiphers(names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
-  const here = new Set(getCiphers());
+  const available = new Set(getCiphers());
   const list = names
     .filter((name) => !TLS13.includes(name))
     .map((name) => {
-      const known = Object.hasOwn(openSslNames, name) ? openSslNames[name] : undefined;
-      if (known === undefined) {
+      const openSslName = Object.hasOwn(openSslNames, name) ? openSslNames[name] : undefined;
+      if (openSslName === undefined) {
         throw new UsageError(
           `--cipher-suites: unexpected TLS cipher suite ${JSON.stringify(name)}; supported suites: ${[...TLS13, ...Object.keys(openSslNames)].join(', ')}`,
         );
       }
-      if (!here.has(known.toLowerCase()))
+      if (!available.has(openSslName.toLowerCase()))
         throw new UsageError(`--cipher-suites: ${name} is no longer supported by OpenSSL`);
-      return known;
+      return openSslName;
     });
   return [...TLS13, ...list].join(':');
 }

@@ -2,7 +2,7 @@
  * Parses etcd's configuration file (etcd.conf.yml): YAML or JSON keyed by flag name, plus a few sections whose keys map
  * to flags. Returns flag names and raw string values for the flag table to interpret.
  */
-import { similarNames } from '../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { isObject } from '../../lib/formats/json.ts';
@@ -72,31 +72,31 @@ export function parseConfigFile(content: string, path: string, known: KnownKeys)
   if (document === undefined || document.data === null) return [];
   const root = document.data;
   if (!isObject(root)) throw new UsageError(`${path}: must be a YAML mapping, such as "name: member-1"`);
-  const lineOf = (...keys: string[]) => document.lineOf(keys);
+  const findLine = (...keys: string[]) => document.findKeyLine(keys);
 
   const settings: FileSetting[] = [];
   const add = (name: string, key: string, value: unknown, line: number) => {
     const flag = known.kind(name);
     const where = `${path}:${line}`;
     if (flag === undefined)
-      throw new UsageError(`${where}: unknown key ${JSON.stringify(key)}${meant(key, known.names)}`);
+      throw new UsageError(`${where}: unknown key ${JSON.stringify(key)}${suggestKey(key, known.names)}`);
     const source = `key ${JSON.stringify(key)} (${where})`;
-    const text = textOf(value, flag.duration === true, source);
+    const text = toFlagValue(value, flag.duration === true, source);
     if (text !== '') settings.push({ name, text, source });
   };
   for (const [key, value] of Object.entries(root)) {
     const section = Object.hasOwn(SECTIONS, key) ? SECTIONS[key] : undefined;
     if (section === undefined) {
-      add(key, key, value, lineOf(key));
+      add(key, key, value, findLine(key));
       continue;
     }
     if (value === null) continue;
-    if (!isObject(value)) throw new UsageError(`${path}:${lineOf(key)}: ${JSON.stringify(key)} must be a mapping`);
+    if (!isObject(value)) throw new UsageError(`${path}:${findLine(key)}: ${JSON.stringify(key)} must be a mapping`);
     for (const [inner, innerValue] of Object.entries(value)) {
-      const line = lineOf(key, inner);
+      const line = findLine(key, inner);
       const name = Object.hasOwn(section, inner) ? section[inner] : undefined;
       if (name === undefined) {
-        const hint = meant(inner, Object.keys(section));
+        const hint = suggestKey(inner, Object.keys(section));
         throw new UsageError(`${path}:${line}: unknown key ${JSON.stringify(inner)} in ${JSON.stringify(key)}${hint}`);
       }
       add(name, `${key}.${inner}`, innerValue, line);
@@ -116,15 +116,15 @@ function readDocument(content: string, path: string): YamlDocument | undefined {
   throw new UsageError(`${path}: must contain a single YAML document`);
 }
 
-function meant(key: string, names: Iterable<string>): string {
-  const name = similarNames(key, names)[0];
+function suggestKey(key: string, names: Iterable<string>): string {
+  const name = findSimilarNames(key, names)[0];
   return name === undefined ? '' : `: did you mean ${JSON.stringify(name)}?`;
 }
 
 /** Lists are joined with commas, as on a command line. A bare number for a duration is nanoseconds. */
-function textOf(value: unknown, duration: boolean, source: string): string {
+function toFlagValue(value: unknown, duration: boolean, source: string): string {
   if (value === null || value === undefined) return '';
-  if (Array.isArray(value)) return value.map((part) => textOf(part, duration, source)).join(',');
+  if (Array.isArray(value)) return value.map((part) => toFlagValue(part, duration, source)).join(',');
   if (typeof value === 'object') throw new UsageError(`${source}: must be a scalar or a list`);
   if (duration && typeof value === 'number' && value !== 0) return `${value}ns`;
   return String(value as string | number | boolean | bigint);

@@ -41,8 +41,8 @@ export type DiscoveryFlags = FlagValues<typeof discoveryFlags>;
 /** Returns whether discovery is enabled. Throws UsageError if the flags conflict. */
 export function checkDiscoveryFlags(flags: DiscoveryFlags & { readonly 'initial-cluster': string }): boolean {
   const endpoints = flags['discovery-endpoints'];
-  const ways = [flags['initial-cluster'] !== '', endpoints.length > 0, flags['discovery-srv'] !== ''];
-  if (ways.filter((way) => way).length > 1) {
+  const methods = [flags['initial-cluster'] !== '', endpoints.length > 0, flags['discovery-srv'] !== ''];
+  if (methods.filter((isSet) => isSet).length > 1) {
     throw new UsageError(
       'multiple discovery or bootstrap flags are set: choose one of --initial-cluster, --discovery-endpoints and --discovery-srv',
     );

@@ -47,19 +47,19 @@ function readAssignments(text: string, path: string): Assignment[] {
   const variables: Assignment[] = [];
   let at = 0;
   while (at < text.length) {
-    const end = lineEnd(text, at);
+    const end = findLineEnd(text, at);
     const line = text.slice(at, end);
     if (/^\s*(?:[#;].*)?$/.test(line)) {
       at = end + 1;
       continue;
     }
-    const begun = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/.exec(line);
-    const number = lineNumber(text, at);
-    if (begun === null)
+    const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/.exec(line);
+    const number = findLineNumber(text, at);
+    if (assignment === null)
       throw new UsageError(`${path}:${number}: ${JSON.stringify(line)} must have the form NAME=value`);
-    const read = readValue(text, at + begun[0].length);
-    if (read === undefined) throw new UsageError(`${path}:${number}: unterminated quote in ${begun[1]}`);
-    variables.push({ name: begun[1]!, value: read.value, line: number, start: at, end: read.end + 1 });
+    const read = readValue(text, at + assignment[0].length);
+    if (read === undefined) throw new UsageError(`${path}:${number}: unterminated quote in ${assignment[1]}`);
+    variables.push({ name: assignment[1]!, value: read.value, line: number, start: at, end: read.end + 1 });
     at = read.end + 1;
   }
   return variables;
@@ -74,13 +74,13 @@ function readValue(text: string, begin: number): { value: string; end: number } 
   while (at < text.length && text[at] !== '\n') {
     const char = text[at]!;
     if (char === '"' || char === "'") {
-      const quoted = char === '"' ? doubleQuoted(text, at + 1) : singleQuoted(text, at + 1);
+      const quoted = char === '"' ? readDoubleQuoted(text, at + 1) : readSingleQuoted(text, at + 1);
       if (quoted === undefined) return undefined;
       value += quoted.value;
       kept = value.length;
       at = quoted.end;
       // After a quoted value and a space, `#` begins a comment (systemd would include it in the value).
-      if (/^[ \t]+#/.test(text.slice(at, lineEnd(text, at)))) return { value, end: lineEnd(text, at) };
+      if (/^[ \t]+#/.test(text.slice(at, findLineEnd(text, at)))) return { value, end: findLineEnd(text, at) };
     } else if (char === '\\' && at + 1 < text.length) {
       if (text[at + 1] !== '\n') value += text[at + 1];
       kept = value.length;
@@ -95,7 +95,7 @@ function readValue(text: string, begin: number): { value: string; end: number } 
   return { value: value.slice(0, kept), end: at };
 }
 
-function singleQuoted(text: string, begin: number): { value: string; end: number } | undefined {
+function readSingleQuoted(text: string, begin: number): { value: string; end: number } | undefined {
   const end = text.indexOf("'", begin);
   return end < 0 ? undefined : { value: text.slice(begin, end), end: end + 1 };
 }
@@ -104,7 +104,7 @@ function singleQuoted(text: string, begin: number): { value: string; end: number
  * A backslash escapes the characters that are special to a shell, and joins lines; before any other character it is
  * literal.
  */
-function doubleQuoted(text: string, begin: number): { value: string; end: number } | undefined {
+function readDoubleQuoted(text: string, begin: number): { value: string; end: number } | undefined {
   let value = '';
   for (let at = begin; at < text.length; at++) {
     const char = text[at]!;
@@ -119,11 +119,11 @@ function doubleQuoted(text: string, begin: number): { value: string; end: number
   return undefined;
 }
 
-function lineEnd(text: string, at: number): number {
+function findLineEnd(text: string, at: number): number {
   const end = text.indexOf('\n', at);
   return end < 0 ? text.length : end;
 }
 
-function lineNumber(text: string, at: number): number {
+function findLineNumber(text: string, at: number): number {
   return text.slice(0, at).split('\n').length;
 }

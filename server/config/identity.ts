@@ -12,7 +12,7 @@ export interface Identity {
  * Returns the first 8 bytes (big-endian) of the SHA-1 of the sorted peer URLs, the cluster token and, for a member
  * added at runtime, the time in decimal (etcd membership.NewMember).
  */
-export function memberId(peerUrls: readonly string[], clusterToken: string, unixSeconds?: number): bigint {
+export function computeMemberId(peerUrls: readonly string[], clusterToken: string, unixSeconds?: number): bigint {
   const hash = createHash('sha1');
   hash.update([...peerUrls].sort().join(''));
   hash.update(clusterToken);
@@ -21,7 +21,7 @@ export function memberId(peerUrls: readonly string[], clusterToken: string, unix
 }
 
 /** Returns the first 8 bytes (big-endian) of the SHA-1 of the sorted member IDs (etcd membership.RaftCluster.genID). */
-export function clusterId(memberIds: readonly bigint[]): bigint {
+export function computeClusterId(memberIds: readonly bigint[]): bigint {
   const hash = createHash('sha1');
   for (const id of [...memberIds].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))) {
     const bytes = Buffer.alloc(8);

@@ -4,18 +4,18 @@
  */
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Flag, FlagTable } from '../../lib/flags/table.ts';
-import { choice, duration, flag, text, whole } from '../../lib/flags/values.ts';
+import { choice, duration, flag, integer, text } from '../../lib/flags/values.ts';
 
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 const MINUTE_MS = 60_000;
 
 /** A flag that etcd itself has ignored since 2.0. The value is optional. */
-function forgotten(): Flag<string> {
+function obsoleteFlag(): Flag<string> {
   return { ...text('', 'ignored by etcd too'), boolean: true };
 }
 
 /** Accepts only the value that matches Roster's behavior. */
-function off(help: string, initial: string, advice: string): Flag<string> {
+function fixedValueFlag(help: string, initial: string, advice: string): Flag<string> {
   return {
     initial,
     help,
@@ -27,18 +27,18 @@ function off(help: string, initial: string, advice: string): Flag<string> {
 }
 
 export const ignoredFlags = {
-  'max-snapshots': whole(5, 0, COUNT_MAX, 'number of snapshot files to keep; Roster creates none'),
-  'max-wals': whole(5, 0, COUNT_MAX, 'number of log files to keep; Roster removes them as soon as possible'),
+  'max-snapshots': integer(5, 0, COUNT_MAX, 'number of snapshot files to keep; Roster creates none'),
+  'max-wals': integer(5, 0, COUNT_MAX, 'number of log files to keep; Roster removes them as soon as possible'),
   'memory-mlock': flag(false, 'lock memory'),
   'backend-bbolt-freelist-type': choice('map', ['map', 'array', ''], 'a setting of bbolt'),
-  'bootstrap-defrag-threshold-megabytes': whole(0, 0, COUNT_MAX, 'there is nothing to defragment'),
+  'bootstrap-defrag-threshold-megabytes': integer(0, 0, COUNT_MAX, 'there is nothing to defragment'),
   'unsafe-no-fsync': flag(false, 'every write is durable before it is answered'),
   'socket-reuse-port': flag(false, 'SO_REUSEPORT'),
   'socket-reuse-address': flag(false, 'SO_REUSEADDR, which is always on'),
   'raft-read-timeout': duration(5000, 0, 'Roster detects dead connections without a setting'),
   'raft-write-timeout': duration(5000, 0, 'Roster detects dead connections without a setting'),
   'compact-hash-check-time': duration(MINUTE_MS, 0, 'see --corrupt-check-time'),
-  'compaction-batch-limit': whole(0, 0, COUNT_MAX, 'compaction yields to requests without a setting'),
+  'compaction-batch-limit': integer(0, 0, COUNT_MAX, 'compaction yields to requests without a setting'),
   'compaction-sleep-interval': duration(0, 0, 'compaction yields to requests without a setting'),
   'downgrade-check-time': duration(5000, 0, 'interval of checks for a downgrade'),
   'v2-deprecation': text('write-only', 'ignored by etcd too'),
@@ -53,16 +53,20 @@ export const ignoredFlags = {
   'distributed-tracing-address': text('localhost:4317', 'address of the trace collector'),
   'distributed-tracing-service-name': text('etcd', 'name in traces'),
   'distributed-tracing-instance-id': text('', 'name in traces'),
-  'distributed-tracing-sampling-rate': whole(0, 0, 1_000_000, 'traces per million requests'),
-  proxy: off('mode of the v2 proxy', 'off', 'the v2 proxy was removed in etcd 3.6'),
-  'proxy-failure-wait': whole(5000, 0, COUNT_MAX, 'of the v2 proxy'),
-  'proxy-refresh-interval': whole(30_000, 0, COUNT_MAX, 'of the v2 proxy'),
-  'proxy-dial-timeout': whole(1000, 0, COUNT_MAX, 'of the v2 proxy'),
-  'proxy-write-timeout': whole(5000, 0, COUNT_MAX, 'of the v2 proxy'),
-  'proxy-read-timeout': whole(0, 0, COUNT_MAX, 'of the v2 proxy'),
+  'distributed-tracing-sampling-rate': integer(0, 0, 1_000_000, 'traces per million requests'),
+  proxy: fixedValueFlag('mode of the v2 proxy', 'off', 'the v2 proxy was removed in etcd 3.6'),
+  'proxy-failure-wait': integer(5000, 0, COUNT_MAX, 'of the v2 proxy'),
+  'proxy-refresh-interval': integer(30_000, 0, COUNT_MAX, 'of the v2 proxy'),
+  'proxy-dial-timeout': integer(1000, 0, COUNT_MAX, 'of the v2 proxy'),
+  'proxy-write-timeout': integer(5000, 0, COUNT_MAX, 'of the v2 proxy'),
+  'proxy-read-timeout': integer(0, 0, COUNT_MAX, 'of the v2 proxy'),
   'discovery-keepalive-time': duration(2000, 0, 'Roster detects dead connections without a setting'),
   'discovery-keepalive-timeout': duration(6000, 0, 'Roster detects dead connections without a setting'),
-  'discovery-fallback': off('what to do when discovery fails', 'exit', 'the v2 proxy was removed in etcd 3.6'),
+  'discovery-fallback': fixedValueFlag(
+    'what to do when discovery fails',
+    'exit',
+    'the v2 proxy was removed in etcd 3.6',
+  ),
   ...Object.fromEntries(
     [
       'cluster-active-size',
@@ -78,6 +82,6 @@ export const ignoredFlags = {
       'snapshot',
       'v',
       'vv',
-    ].map((name) => [name, forgotten()]),
+    ].map((name) => [name, obsoleteFlag()]),
   ),
 } satisfies FlagTable;

@@ -11,7 +11,7 @@ const ALLOW_NONE = 'ALLOW_NONE_AUTHENTICATION';
 
 export const imageVariables: readonly string[] = [PASSWORD, PASSWORD_FILE, ALLOW_NONE];
 
-export interface FirstAccess {
+export interface AuthBootstrapOptions {
   /** The root user's password. A new cluster sets it and enables authentication on first start. */
   readonly rootPassword?: string;
   /** The operator has confirmed that access without authentication is intended. */
@@ -19,14 +19,14 @@ export interface FirstAccess {
 }
 
 /** Throws UsageError. */
-export function readImageVariables(variables: ReadonlyMap<string, string>): FirstAccess {
+export function readImageVariables(variables: ReadonlyMap<string, string>): AuthBootstrapOptions {
   const openOnPurpose = /^(?:1|yes|true)$/i.test(variables.get(ALLOW_NONE)?.trim() ?? '');
-  const rootPassword = variables.get(PASSWORD) ?? passwordOf(variables.get(PASSWORD_FILE));
+  const rootPassword = variables.get(PASSWORD) ?? readPasswordFile(variables.get(PASSWORD_FILE));
   return { openOnPurpose, ...(rootPassword === undefined ? {} : { rootPassword }) };
 }
 
 /** Containers receive secrets as files. Strips the trailing newline that an editor may have added. */
-function passwordOf(path: string | undefined): string | undefined {
+function readPasswordFile(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   let password: string;
   try {

@@ -4,7 +4,7 @@
  */
 import { UsageError } from '../../core/util/usage-error.ts';
 import { checkUrl } from '../../lib/flags/values.ts';
-import { memberId } from './identity.ts';
+import { computeMemberId } from './identity.ts';
 
 export interface InitialMember {
   /** The member's ID in a new cluster. */
@@ -39,11 +39,11 @@ export function parseInitialCluster(value: string): Map<string, string[]> {
  * Returns the initial members and this member's entry. Throws a UsageError with etcd's message (config.ServerConfig,
  * VerifyBootstrap) if this member's name is missing, a URL is duplicated, or the advertised URLs do not match.
  */
-export function initialMembers(flags: InitialFlags): { members: InitialMember[]; own: InitialMember } {
+export function resolveInitialMembers(flags: InitialFlags): { members: InitialMember[]; own: InitialMember } {
   const token = flags['initial-cluster-token'];
   const members = [...parseInitialCluster(flags['initial-cluster'])].map(([name, urls]) => {
     const peerUrls = urls.sort();
-    return { id: memberId(peerUrls, token), name, peerUrls };
+    return { id: computeMemberId(peerUrls, token), name, peerUrls };
   });
   const own = members.find(({ name }) => name === flags.name);
   if (own === undefined) {
@@ -61,17 +61,17 @@ export function initialMembers(flags: InitialFlags): { members: InitialMember[];
 
 function checkAdvertised(flags: InitialFlags, own: InitialMember): void {
   const advertised = flags['initial-advertise-peer-urls'];
-  const named = (urls: readonly string[]) => urls.map((url) => `${own.name}=${url}`).join(',');
+  const formatEntries = (urls: readonly string[]) => urls.map((url) => `${own.name}=${url}`).join(',');
   const unknown = own.peerUrls.filter((url) => !advertised.includes(url));
   if (unknown.length > 0) {
     throw new UsageError(
-      `--initial-cluster has ${named(unknown)} but missing from --initial-advertise-peer-urls=${advertised.join(',')}`,
+      `--initial-cluster has ${formatEntries(unknown)} but missing from --initial-advertise-peer-urls=${advertised.join(',')}`,
     );
   }
   const missing = advertised.filter((url) => !own.peerUrls.includes(url));
   if (missing.length > 0) {
     throw new UsageError(
-      `--initial-advertise-peer-urls has ${named(missing)} but missing from --initial-cluster=${flags['initial-cluster']}`,
+      `--initial-advertise-peer-urls has ${formatEntries(missing)} but missing from --initial-cluster=${flags['initial-cluster']}`,
     );
   }
 }

@@ -49,17 +49,17 @@ export function createLogger(options: LogOptions): Logger {
     formatters: { level: (label) => ({ level: label }) },
     serializers: { error: pino.stdSerializers.err },
   };
-  const descriptors = [...new Set((options.outputs ?? ['default']).map(descriptorOf))];
+  const descriptors = [...new Set((options.outputs ?? ['default']).map(openOutput))];
   // Asynchronous, because a slow terminal must not block the event loop. The buffer is flushed at exit.
   const destinations = descriptors.map((dest) => pino.destination({ dest, sync: false }));
   const write = (line: string) => {
     for (const destination of destinations) destination.write(line);
   };
-  if (options.format === 'console') return pino(settings, { write: (line: string) => write(consoleLine(line)) });
+  if (options.format === 'console') return pino(settings, { write: (line: string) => write(formatConsoleLine(line)) });
   return destinations.length === 1 ? pino(settings, destinations[0]!) : pino(settings, { write });
 }
 
-function descriptorOf(output: string): number {
+function openOutput(output: string): number {
   const known = DESCRIPTORS.get(output);
   if (known !== undefined) return known;
   try {
@@ -70,7 +70,7 @@ function descriptorOf(output: string): number {
 }
 
 /** `2026-01-31T12:00:00.000Z info message key=value` */
-function consoleLine(line: string): string {
+function formatConsoleLine(line: string): string {
   const { level, ts, msg, ...rest } = JSON.parse(line) as Record<string, unknown>;
   const fields = Object.entries(rest).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`);
   return `${String(ts)} ${String(level)} ${String(msg)}${fields.join('')}\n`;

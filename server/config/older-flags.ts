@@ -6,7 +6,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import type { ArgumentKind } from '../../lib/flags/table.ts';
 import { flag } from '../../lib/flags/values.ts';
 
-export interface OlderFlag extends ArgumentKind {
+export interface LegacyFlag extends ArgumentKind {
   /** The current equivalent, for logs and help text. */
   readonly now: string;
   readonly duration?: boolean;
@@ -14,54 +14,54 @@ export interface OlderFlag extends ArgumentKind {
   readonly translate: (text: string) => readonly (readonly [name: string, text: string])[];
 }
 
-const isTrue = flag(false, '').parse;
+const parseBool = flag(false, '').parse;
 
-function renamed(now: string, kind: { boolean?: boolean; duration?: boolean } = {}): OlderFlag {
-  return { ...kind, help: `now --${now}`, now: `--${now}`, translate: (text) => [[now, text]] };
+function renamedFlag(current: string, kind: { boolean?: boolean; duration?: boolean } = {}): LegacyFlag {
+  return { ...kind, help: `now --${current}`, now: `--${current}`, translate: (text) => [[current, text]] };
 }
 
 /** `--experimental-x` that became `--x` in 3.6. */
-function graduated(kind: { boolean?: boolean; duration?: boolean }, ...names: string[]): [string, OlderFlag][] {
-  return names.map((name) => [`experimental-${name}`, renamed(name, kind)]);
+function graduatedFlags(kind: { boolean?: boolean; duration?: boolean }, ...names: string[]): [string, LegacyFlag][] {
+  return names.map((name) => [`experimental-${name}`, renamedFlag(name, kind)]);
 }
 
 /** `--experimental-x` that became a feature gate in 3.6. */
-function gate(now: string): OlderFlag {
+function featureGateFlag(gateName: string): LegacyFlag {
   return {
     boolean: true,
-    help: `now --feature-gates ${now}=true`,
-    now: `--feature-gates ${now}=true`,
-    translate: (text) => [['feature-gates', `${now}=${isTrue(text)}`]],
+    help: `now --feature-gates ${gateName}=true`,
+    now: `--feature-gates ${gateName}=true`,
+    translate: (text) => [['feature-gates', `${gateName}=${parseBool(text)}`]],
   };
 }
 
 /** An etcd 0.4 flag whose value is `host:port`. */
-function address(now: string): OlderFlag {
+function addressFlag(current: string): LegacyFlag {
   return {
-    ...renamed(now),
+    ...renamedFlag(current),
     translate(text) {
       if (!/^[^:/\s]+:\d+$|^\[[^\]\s]+\]:\d+$/.test(text)) throw new UsageError('must be host:port');
-      return [[now, `http://${text}`]];
+      return [[current, `http://${text}`]];
     },
   };
 }
 
 /** Until etcd 3.0, a CA file alone was enough to require certificates. */
-function caFile(prefix: '' | 'peer-'): OlderFlag {
-  const now = `${prefix}trusted-ca-file`;
+function caFileFlag(prefix: '' | 'peer-'): LegacyFlag {
+  const current = `${prefix}trusted-ca-file`;
   return {
-    help: `now --${now} and --${prefix}client-cert-auth`,
-    now: `--${now} and --${prefix}client-cert-auth`,
+    help: `now --${current} and --${prefix}client-cert-auth`,
+    now: `--${current} and --${prefix}client-cert-auth`,
     translate: (text) => [
-      [now, text],
+      [current, text],
       [`${prefix}client-cert-auth`, 'true'],
     ],
   };
 }
 
-export const olderFlags: Readonly<Record<string, OlderFlag>> = {
+export const legacyFlags: Readonly<Record<string, LegacyFlag>> = {
   ...Object.fromEntries([
-    ...graduated(
+    ...graduatedFlags(
       { duration: true },
       'corrupt-check-time',
       'compact-hash-check-time',
@@ -71,7 +71,7 @@ export const olderFlags: Readonly<Record<string, OlderFlag>> = {
       'warning-unary-request-duration',
       'downgrade-check-time',
     ),
-    ...graduated(
+    ...graduatedFlags(
       {},
       'compaction-batch-limit',
       'bootstrap-defrag-threshold-megabytes',
@@ -84,35 +84,40 @@ export const olderFlags: Readonly<Record<string, OlderFlag>> = {
       'distributed-tracing-sampling-rate',
       'enable-v2v3',
     ),
-    ...graduated({ boolean: true }, 'memory-mlock', 'enable-distributed-tracing', 'peer-skip-client-san-verification'),
+    ...graduatedFlags(
+      { boolean: true },
+      'memory-mlock',
+      'enable-distributed-tracing',
+      'peer-skip-client-san-verification',
+    ),
   ]),
-  'experimental-snapshot-catch-up-entries': renamed('snapshot-catchup-entries'),
-  'experimental-compact-hash-check-enabled': gate('CompactHashCheck'),
-  'experimental-enable-lease-checkpoint': gate('LeaseCheckpoint'),
-  'experimental-enable-lease-checkpoint-persist': gate('LeaseCheckpointPersist'),
-  'experimental-txn-mode-write-with-shared-buffer': gate('TxnModeWriteWithSharedBuffer'),
-  'experimental-stop-grpc-service-on-defrag': gate('StopGRPCServiceOnDefrag'),
-  'experimental-set-member-localaddr': gate('SetMemberLocalAddr'),
-  'log-output': renamed('log-outputs'),
+  'experimental-snapshot-catch-up-entries': renamedFlag('snapshot-catchup-entries'),
+  'experimental-compact-hash-check-enabled': featureGateFlag('CompactHashCheck'),
+  'experimental-enable-lease-checkpoint': featureGateFlag('LeaseCheckpoint'),
+  'experimental-enable-lease-checkpoint-persist': featureGateFlag('LeaseCheckpointPersist'),
+  'experimental-txn-mode-write-with-shared-buffer': featureGateFlag('TxnModeWriteWithSharedBuffer'),
+  'experimental-stop-grpc-service-on-defrag': featureGateFlag('StopGRPCServiceOnDefrag'),
+  'experimental-set-member-localaddr': featureGateFlag('SetMemberLocalAddr'),
+  'log-output': renamedFlag('log-outputs'),
   debug: {
     boolean: true,
     help: 'now --log-level debug',
     now: '--log-level debug',
-    translate: (text) => (isTrue(text) ? [['log-level', 'debug']] : []),
+    translate: (text) => (parseBool(text) ? [['log-level', 'debug']] : []),
   },
-  'ca-file': caFile(''),
-  'peer-ca-file': caFile('peer-'),
-  addr: address('advertise-client-urls'),
-  'bind-addr': address('listen-client-urls'),
-  'peer-addr': address('initial-advertise-peer-urls'),
-  'peer-bind-addr': address('listen-peer-urls'),
+  'ca-file': caFileFlag(''),
+  'peer-ca-file': caFileFlag('peer-'),
+  addr: addressFlag('advertise-client-urls'),
+  'bind-addr': addressFlag('listen-client-urls'),
+  'peer-addr': addressFlag('initial-advertise-peer-urls'),
+  'peer-bind-addr': addressFlag('listen-peer-urls'),
 };
 
 /**
  * Rejected flags and their suggested alternatives. Ignoring one would silently drop behavior that the user relies on.
  * Empty values are accepted, because charts often set them.
  */
-export const refusedFlags: Readonly<Record<string, string>> = {
+export const unsupportedFlags: Readonly<Record<string, string>> = {
   peers: 'use --initial-cluster',
   'peers-file': 'use --initial-cluster',
   discovery:

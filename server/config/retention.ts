@@ -17,20 +17,20 @@ export function parseRetention(
   text: string,
   flag = 'auto-compaction-retention',
 ): Retention | undefined {
-  const whole = /^\+?\d+$/.test(text) ? Number(text) : undefined;
+  const integer = /^\+?\d+$/.test(text) ? Number(text) : undefined;
   if (mode === 'revision') {
-    if (whole === undefined || !Number.isSafeInteger(whole)) {
+    if (integer === undefined || !Number.isSafeInteger(integer)) {
       throw new UsageError(
         `error parsing CompactionRetention: --${flag} ${JSON.stringify(text)} must be a number of revisions with --auto-compaction-mode revision`,
       );
     }
-    return whole === 0 ? undefined : { mode, revisions: whole };
+    return integer === 0 ? undefined : { mode, revisions: integer };
   }
-  const periodMs = whole === undefined ? durationOf(text, flag) : whole * HOUR_MS;
+  const periodMs = integer === undefined ? parseRetentionDuration(text, flag) : integer * HOUR_MS;
   return periodMs === 0 ? undefined : { mode, periodMs };
 }
 
-function durationOf(text: string, flag: string): number {
+function parseRetentionDuration(text: string, flag: string): number {
   try {
     const ms = parseSignedDuration(text);
     if (ms >= 0) return ms;

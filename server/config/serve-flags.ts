@@ -11,22 +11,22 @@ import {
   duration,
   durationOrOff,
   flag,
+  integer,
   literal,
   optionalUrls,
   originList,
   text,
   urls,
-  whole,
-  wordSet,
+  wildcardList,
 } from '../../lib/flags/values.ts';
 import { BCRYPT_COST, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './bcrypt-cost.ts';
 import { checkDiscoveryFlags, discoveryFlags } from './discovery-flags.ts';
 import { featureGates, GATES_WITH_EFFECT } from './feature-gates.ts';
 import { ignoredFlags } from './ignored-flags.ts';
-import { type FirstAccess, imageVariables, readImageVariables } from './image-variables.ts';
+import { type AuthBootstrapOptions, imageVariables, readImageVariables } from './image-variables.ts';
 import { parseInitialCluster } from './initial-cluster.ts';
 import { logOutputs } from './log.ts';
-import { olderFlags, refusedFlags } from './older-flags.ts';
+import { legacyFlags, unsupportedFlags } from './older-flags.ts';
 import { parseRetention } from './retention.ts';
 import { readSources, type Sources } from './sources.ts';
 import { checkTlsFlags, tlsFlags } from './tls-flags.ts';
@@ -41,7 +41,7 @@ const BATCH_INTERVAL_MS = 5000;
 export const DEFAULT_PEER_URL = 'http://localhost:2380';
 
 /** The default for --cors. Unlike an explicit `--cors '*'`, it may allow fewer origins (see access-control.ts). */
-export const ORIGINS_BY_DEFAULT: readonly string[] = ['*'];
+export const DEFAULT_CORS_ORIGINS: readonly string[] = ['*'];
 
 export const serveFlags = {
   name: text('default', 'human-readable name for this member'),
@@ -50,20 +50,20 @@ export const serveFlags = {
     '',
     'dedicated directory for the write-ahead log, such as on a separate disk; applies only when the data directory is created',
   ),
-  'snapshot-count': whole(
+  'snapshot-count': integer(
     10_000,
     1,
     100_000_000,
     'has no effect: the Raft log is truncated as soon as its entries are saved to the database',
   ),
-  'snapshot-catchup-entries': whole(
+  'snapshot-catchup-entries': integer(
     5000,
     1,
     100_000_000,
     'number of Raft log entries to retain so that slow followers can catch up',
   ),
-  'heartbeat-interval': whole(100, 1, 60_000, 'interval between leader heartbeats, in milliseconds'),
-  'election-timeout': whole(
+  'heartbeat-interval': integer(100, 1, 60_000, 'interval between leader heartbeats, in milliseconds'),
+  'election-timeout': integer(
     1000,
     10,
     50_000,
@@ -95,7 +95,7 @@ export const serveFlags = {
     'token that distinguishes clusters with the same member list; must be the same on all members',
   ),
   'strict-reconfig-check': flag(true, 'reject membership changes that would cause quorum loss'),
-  'max-learners': whole(1, 1, 1000, 'maximum number of learners (non-voting members)'),
+  'max-learners': integer(1, 1, 1000, 'maximum number of learners (non-voting members)'),
   'auto-promote': flag(false, 'if this member is a learner, promote it to a voter once it has caught up'),
   'force-new-cluster': flag(
     false,
@@ -106,13 +106,13 @@ export const serveFlags = {
     0,
     'maximum time before changes in the write-ahead log are flushed to the database; does not affect durability (0 uses the default; etcd defaults to 100ms)',
   ),
-  'backend-batch-limit': whole(
+  'backend-batch-limit': integer(
     10_000,
     0,
     10_000_000,
     'number of pending changes that triggers an immediate flush to the database (0 uses the default)',
   ),
-  'quota-backend-bytes': whole(
+  'quota-backend-bytes': integer(
     0,
     Number.MIN_SAFE_INTEGER,
     Number.MAX_SAFE_INTEGER,
@@ -127,7 +127,7 @@ export const serveFlags = {
     false,
     'compare data with the other members at startup and exit if it differs',
   ),
-  'quota-compaction-floor': whole(
+  'quota-compaction-floor': integer(
     1000,
     -1,
     Number.MAX_SAFE_INTEGER,
@@ -146,9 +146,9 @@ export const serveFlags = {
     '0',
     'default for --auto-compaction-retention in periodic mode, if this flag was set when the member founded its cluster; existing data keeps its history',
   ),
-  'max-txn-ops': whole(128, 1, 1_000_000, 'maximum number of operations in a transaction'),
-  'max-request-bytes': whole(1_572_864, 1, REQUEST_BYTES_MAX, 'maximum request size, in bytes'),
-  'max-concurrent-streams': whole(
+  'max-txn-ops': integer(128, 1, 1_000_000, 'maximum number of operations in a transaction'),
+  'max-request-bytes': integer(1_572_864, 1, REQUEST_BYTES_MAX, 'maximum request size, in bytes'),
+  'max-concurrent-streams': integer(
     10_000,
     1,
     UINT32_MAX,
@@ -172,13 +172,13 @@ export const serveFlags = {
     'simple',
     "authentication token type: 'simple', or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m",
   ),
-  'auth-token-ttl': whole(
+  'auth-token-ttl': integer(
     300,
     0,
     UINT32_MAX,
     'idle time before a simple token expires, in seconds (0 uses the default)',
   ),
-  'bcrypt-cost': whole(
+  'bcrypt-cost': integer(
     BCRYPT_COST,
     BCRYPT_COST_MIN,
     BCRYPT_COST_MAX,
@@ -195,9 +195,9 @@ export const serveFlags = {
   ),
   cors: {
     ...originList('origins allowed to make cross-origin API requests, such as https://example.com'),
-    initial: ORIGINS_BY_DEFAULT,
+    initial: DEFAULT_CORS_ORIGINS,
   },
-  'host-whitelist': wordSet('allowed Host headers for HTTP requests without TLS; protects against DNS rebinding'),
+  'host-whitelist': wildcardList('allowed Host headers for HTTP requests without TLS; protects against DNS rebinding'),
   'listen-metrics-urls': optionalUrls('additional URLs that serve only /metrics, /health, /livez and /readyz'),
   metrics: choice('basic', ['basic', 'extensive'], "level of detail for /metrics; 'extensive' adds RPC durations"),
   'enable-pprof': flag(
@@ -231,11 +231,11 @@ export const serveFlags = {
 export type ServeFlags = FlagValues<typeof serveFlags>;
 
 /** Flags that are accepted and validated but have no effect. */
-const WITHOUT_EFFECT: ReadonlySet<string> = new Set(['snapshot-count']);
+const NO_OP_FLAGS: ReadonlySet<string> = new Set(['snapshot-count']);
 
 export interface ServeConfiguration extends Omit<Sources<typeof serveFlags>, 'values' | 'variables'> {
   readonly flags: ServeFlags;
-  readonly access: FirstAccess;
+  readonly access: AuthBootstrapOptions;
 }
 
 /** Parses and validates the flags. Throws UsageError. */
@@ -247,26 +247,26 @@ export function readServeFlags(args: readonly string[], environment: Environment
 export function readServeConfiguration(args: readonly string[], environment: Environment): ServeConfiguration {
   const names = {
     table: serveFlags,
-    older: olderFlags,
+    older: legacyFlags,
     ignored: ignoredFlags,
-    refused: refusedFlags,
+    refused: unsupportedFlags,
     variables: imageVariables,
   };
   const { values, variables, ...sources } = readSources(names, args, environment);
   const { origins } = sources;
   const gates = [...values['feature-gates']].filter(([name, on]) => on && !GATES_WITH_EFFECT.has(name));
   const ignored = [
-    ...[...origins.keys()].filter((name) => WITHOUT_EFFECT.has(name)).map((name) => `--${name}`),
+    ...[...origins.keys()].filter((name) => NO_OP_FLAGS.has(name)).map((name) => `--${name}`),
     ...sources.ignored,
     ...gates.map(([name]) => `--feature-gates ${name}`),
   ];
   if (values['feature-gates'].get('InitialCorruptCheck') === true) values['experimental-initial-corrupt-check'] = true;
   if (values.logger === 'capnslog' && !origins.has('log-format')) values['log-format'] = 'console';
-  const flags = settle(values, origins);
+  const flags = finalizeFlags(values, origins);
   return {
     ...sources,
     ignored,
-    warnings: [...sources.warnings, ...spacesAround(flags)],
+    warnings: [...sources.warnings, ...findWhitespaceWarnings(flags)],
     flags,
     access: readImageVariables(variables),
   };
@@ -276,7 +276,7 @@ export function readServeConfiguration(args: readonly string[], environment: Env
  * Warns about spaces around directory paths. All other flags are trimmed, but these are not, because an earlier run may
  * have created a directory whose name includes the spaces.
  */
-function spacesAround(flags: ServeFlags): string[] {
+function findWhitespaceWarnings(flags: ServeFlags): string[] {
   return (['data-dir', 'wal-dir'] as const)
     .filter((name) => flags[name] !== flags[name].trim())
     .map(
@@ -286,7 +286,7 @@ function spacesAround(flags: ServeFlags): string[] {
 }
 
 /** Fills in values derived from other flags and rejects conflicting flags. */
-function settle(values: ServeFlags, given: { has(name: string): boolean }): ServeFlags {
+function finalizeFlags(values: ServeFlags, explicit: { has(name: string): boolean }): ServeFlags {
   if (values['data-dir'] === '') values['data-dir'] = `${values.name}.etcd`;
   if (values['backend-batch-interval'] === 0) values['backend-batch-interval'] = BATCH_INTERVAL_MS;
   if (values['backend-batch-limit'] === 0) values['backend-batch-limit'] = 10_000;
@@ -296,17 +296,17 @@ function settle(values: ServeFlags, given: { has(name: string): boolean }): Serv
       `--election-timeout[${values['election-timeout']}ms] should be at least as 5 times as --heartbeat-interval[${values['heartbeat-interval']}ms]`,
     );
   }
-  if (given.has('listen-client-urls') && !given.has('advertise-client-urls')) {
+  if (explicit.has('listen-client-urls') && !explicit.has('advertise-client-urls')) {
     throw new UsageError('--advertise-client-urls is required when --listen-client-urls is set explicitly');
   }
   checkTlsFlags(values);
-  const discovers = checkDiscoveryFlags(values);
-  if (values['initial-cluster'] === '' && !discovers) {
+  const usesDiscovery = checkDiscoveryFlags(values);
+  if (values['initial-cluster'] === '' && !usesDiscovery) {
     values['initial-cluster'] = values['initial-advertise-peer-urls'].map((url) => `${values.name}=${url}`).join(',');
   }
-  if (!discovers) parseInitialCluster(values['initial-cluster']);
+  if (!usesDiscovery) parseInitialCluster(values['initial-cluster']);
   parseRetention(values['auto-compaction-mode'], values['auto-compaction-retention']);
   parseRetention('periodic', values['initial-auto-compaction-retention'], 'initial-auto-compaction-retention');
-  if (given.has('auto-compaction-retention')) values['initial-auto-compaction-retention'] = '0';
+  if (explicit.has('auto-compaction-retention')) values['initial-auto-compaction-retention'] = '0';
   return values;
 }

@@ -1,8 +1,8 @@
 /** `roster serve --help`: describes all flags, grouped as in etcd. */
-import { describeFlag, VALUES_HELP, wrapped } from '../../lib/flags/help.ts';
+import { describeFlag, VALUES_HELP, wrapWords } from '../../lib/flags/help.ts';
 import type { FlagTable } from '../../lib/flags/table.ts';
 import { ignoredFlags } from './ignored-flags.ts';
-import { olderFlags } from './older-flags.ts';
+import { legacyFlags } from './older-flags.ts';
 import { serveFlags } from './serve-flags.ts';
 
 /** A flag belongs to the first group whose pattern matches its name. Unmatched flags go in the Member group. */
@@ -42,10 +42,10 @@ const FILES = `Configuration files:
         take precedence
 `;
 
-export function serveHelp(): string {
-  const groups = groupsOf(serveFlags).map(([title, flags]) => `${title}:\n${flags.join('\n')}\n`);
-  const names = (table: object) =>
-    `${wrapped(
+export function formatServeHelp(): string {
+  const groups = groupFlags(serveFlags).map(([title, flags]) => `${title}:\n${flags.join('\n')}\n`);
+  const formatNames = (table: object) =>
+    `${wrapWords(
       Object.keys(table).map((name) => `--${name}`),
       2,
     )}\n`;
@@ -53,12 +53,12 @@ export function serveHelp(): string {
     INTRODUCTION,
     FILES,
     ...groups,
-    `etcd flags that are accepted but have no effect:\n${names(ignoredFlags)}`,
-    `Flag names from older etcd versions that are still accepted:\n${names(olderFlags)}`,
+    `etcd flags that are accepted but have no effect:\n${formatNames(ignoredFlags)}`,
+    `Flag names from older etcd versions that are still accepted:\n${formatNames(legacyFlags)}`,
   ].join('\n');
 }
 
-function groupsOf(table: FlagTable): [string, string[]][] {
+function groupFlags(table: FlagTable): [string, string[]][] {
   const groups = new Map<string, string[]>([MEMBER, ...GROUPS.map(([title]) => title)].map((title) => [title, []]));
   for (const [name, flag] of Object.entries(table)) {
     const title = GROUPS.find(([, names]) => names.test(name))?.[0] ?? MEMBER;

@@ -23,7 +23,7 @@ export function isSecureUrl(url: string): boolean {
   return /^(?:https|unixs):/.test(url);
 }
 
-export function socketAddress(url: string): SocketAddress {
+export function parseSocketAddress(url: string): SocketAddress {
   if (isUnixUrl(url)) return { path: url.slice(url.indexOf('://') + 3) };
   const { protocol, hostname, port } = new URL(url);
   return {
@@ -38,8 +38,8 @@ export function socketAddress(url: string): SocketAddress {
  * Returns the URL and socket path for requesting `path` from the member at `url`. A Unix socket has no hostname, so the
  * URL uses localhost.
  */
-export function requestTo(url: string, path: string): { readonly url: URL; readonly socketPath?: string } {
+export function resolveRequestTarget(url: string, path: string): { readonly url: URL; readonly socketPath?: string } {
   if (!isUnixUrl(url)) return { url: new URL(path, url) };
   const scheme = isSecureUrl(url) ? 'https' : 'http';
-  return { url: new URL(path, `${scheme}://localhost`), socketPath: (socketAddress(url) as UnixAddress).path };
+  return { url: new URL(path, `${scheme}://localhost`), socketPath: (parseSocketAddress(url) as UnixAddress).path };
 }

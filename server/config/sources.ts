@@ -6,24 +6,24 @@
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type Environment, environmentName } from '../../lib/flags/environment.ts';
+import { type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
 import {
   type ArgumentKind,
   type FlagTable,
   type FlagValues,
-  initialValues,
+  formatSuggestion,
+  getDefaultValues,
   parseValue,
   readArguments,
-  suggestion,
 } from '../../lib/flags/table.ts';
 import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
-import type { OlderFlag } from './older-flags.ts';
+import type { LegacyFlag } from './older-flags.ts';
 
 /** All known flag names, in lookup order. */
 export interface FlagNames<Table extends FlagTable> {
   readonly table: Table;
-  readonly older: Readonly<Record<string, OlderFlag>>;
+  readonly older: Readonly<Record<string, LegacyFlag>>;
   readonly ignored: FlagTable;
   /** Maps each unsupported flag to a suggested alternative. */
   readonly refused: Readonly<Record<string, string>>;
@@ -60,7 +60,7 @@ interface Setting {
 
 const CONFIG_FILE = 'config-file';
 const ENV_FILE = 'env-file';
-const FILES: Readonly<Record<string, ArgumentKind>> = {
+const FILE_FLAGS: Readonly<Record<string, ArgumentKind>> = {
   [CONFIG_FILE]: { help: 'a file' },
   [ENV_FILE]: { help: 'a file' },
 };
@@ -71,44 +71,44 @@ export function readSources<Table extends FlagTable>(
   args: readonly string[],
   environment: Environment,
 ): Sources<Table> {
-  return new Reader(names).read(args, environment);
+  return new FlagReader(names).read(args, environment);
 }
 
-class Reader<Table extends FlagTable> {
+class FlagReader<Table extends FlagTable> {
   readonly #names: FlagNames<Table>;
   readonly #values: Record<string, unknown>;
   readonly #origins = new Map<string, string>();
   readonly #ignored: string[] = [];
-  readonly #older: string[] = [];
+  readonly #legacy: string[] = [];
   readonly #warnings: string[] = [];
   readonly #variables = new Map<string, string>();
 
   constructor(names: FlagNames<Table>) {
     this.#names = names;
-    this.#values = initialValues(names.table);
+    this.#values = getDefaultValues(names.table);
   }
 
   read(args: readonly string[], environment: Environment): Sources<Table> {
-    const given = readArguments(args, (name) => this.#kindOfArgument(name));
-    const last = (name: string) => given.findLast((argument) => argument.name === name)?.text ?? '';
-    const configFile = last(CONFIG_FILE) || (environment[environmentName(CONFIG_FILE)] ?? '');
+    const parsedArgs = readArguments(args, (name) => this.#requireArgumentKind(name));
+    const last = (name: string) => parsedArgs.findLast((argument) => argument.name === name)?.text ?? '';
+    const configFile = last(CONFIG_FILE) || (environment[toEnvVarName(CONFIG_FILE)] ?? '');
     const envFile = last(ENV_FILE);
-    const settings = given
-      .filter(({ name }) => !Object.hasOwn(FILES, name))
+    const settings = parsedArgs
+      .filter(({ name }) => !Object.hasOwn(FILE_FLAGS, name))
       .map(({ name, text }) => ({ name, text, source: `flag --${name}`, written: `--${name}` }));
-    this.#keepVariables((name) => environment[name]);
-    const fromFile = envFile === '' ? [] : this.#environmentFile(envFile, environment);
-    const variables = [...fromFile, ...this.#environment(environment)];
+    this.#collectVariables((name) => environment[name]);
+    const fromFile = envFile === '' ? [] : this.#readEnvironmentFile(envFile, environment);
+    const variables = [...fromFile, ...this.#readEnvironment(environment)];
     if (configFile === '') for (const setting of [...variables, ...settings]) this.#set(setting);
     else {
-      for (const setting of this.#configFile(configFile)) this.#set(setting);
-      this.#warnOfHidden(configFile, [...settings, ...variables]);
+      for (const setting of this.#readConfigFile(configFile)) this.#set(setting);
+      this.#warnAboutOverridden(configFile, [...settings, ...variables]);
     }
     return {
       values: this.#values as FlagValues<Table>,
       origins: this.#origins,
       ignored: [...new Set(this.#ignored)],
-      older: [...new Set(this.#older)],
+      older: [...new Set(this.#legacy)],
       variables: this.#variables,
       warnings: this.#warnings,
     };
@@ -123,9 +123,9 @@ class Reader<Table extends FlagTable> {
     }
     const older = Object.hasOwn(olderNames, name) ? olderNames[name] : undefined;
     if (older !== undefined) {
-      this.#older.push(`${written} (now ${older.now})`);
-      for (const [now, translated] of translate(older, text, source)) {
-        this.#set({ name: now, text: translated, source, written });
+      this.#legacy.push(`${written} (now ${older.now})`);
+      for (const [currentName, translated] of translate(older, text, source)) {
+        this.#set({ name: currentName, text: translated, source, written });
       }
     } else if (Object.hasOwn(ignored, name)) {
       parseValue(ignored[name]!, text, source);
@@ -134,90 +134,91 @@ class Reader<Table extends FlagTable> {
       throw new UsageError(`${source} is not supported: ${refused[name] ?? `there is no --${name}`}`);
   }
 
-  #kind(name: string): (ArgumentKind & { readonly duration?: boolean }) | undefined {
+  #findKind(name: string): (ArgumentKind & { readonly duration?: boolean }) | undefined {
     const { table, older, ignored, refused } = this.#names;
-    for (const one of [table, older, ignored]) if (Object.hasOwn(one, name)) return one[name];
+    for (const group of [table, older, ignored]) if (Object.hasOwn(group, name)) return group[name];
     return Object.hasOwn(refused, name) ? { help: '' } : undefined;
   }
 
-  #kindOfArgument(name: string): ArgumentKind {
-    const kind = Object.hasOwn(FILES, name) ? FILES[name] : this.#kind(name);
-    if (kind === undefined) throw new UsageError(`unknown flag --${name}${suggestion(name, this.#suggestions())}`);
+  #requireArgumentKind(name: string): ArgumentKind {
+    const kind = Object.hasOwn(FILE_FLAGS, name) ? FILE_FLAGS[name] : this.#findKind(name);
+    if (kind === undefined)
+      throw new UsageError(`unknown flag --${name}${formatSuggestion(name, this.#listSuggestions())}`);
     return kind;
   }
 
   /** Current names come last so that they override legacy names. */
-  #allNames(): string[] {
+  #listAllNames(): string[] {
     const { table, older, ignored, refused } = this.#names;
     return [...Object.keys(refused), ...Object.keys(ignored), ...Object.keys(older), ...Object.keys(table)];
   }
 
-  #suggestions(): string[] {
-    return [...Object.keys(this.#names.table), ...Object.keys(FILES), ...Object.keys(this.#names.ignored)];
+  #listSuggestions(): string[] {
+    return [...Object.keys(this.#names.table), ...Object.keys(FILE_FLAGS), ...Object.keys(this.#names.ignored)];
   }
 
   /** Empty variables count as unset (etcd: flags.SetFlagsFromEnv). */
-  #environment(environment: Environment): Setting[] {
+  #readEnvironment(environment: Environment): Setting[] {
     const settings: Setting[] = [];
-    for (const name of new Set(this.#allNames())) {
-      const variable = environmentName(name);
+    for (const name of new Set(this.#listAllNames())) {
+      const variable = toEnvVarName(name);
       const text = environment[variable];
       if (text === undefined || text === '') continue;
       settings.push({ name, text, source: `environment variable ${variable}`, written: variable });
     }
-    this.#warnOfUnknown(Object.keys(environment), () => 'environment variable');
+    this.#warnAboutUnknown(Object.keys(environment), () => 'environment variable');
     return settings;
   }
 
   /** The process environment overrides the file. */
-  #environmentFile(path: string, environment: Environment): Setting[] {
-    const variables = new Map(parseEnvironmentFile(readText(path, ENV_FILE), path).map((one) => [one.name, one]));
-    this.#keepVariables((name) => variables.get(name)?.value);
+  #readEnvironmentFile(path: string, environment: Environment): Setting[] {
+    const variables = new Map(parseEnvironmentFile(readText(path, ENV_FILE), path).map((entry) => [entry.name, entry]));
+    this.#collectVariables((name) => variables.get(name)?.value);
     const settings: Setting[] = [];
-    for (const name of new Set(this.#allNames())) {
-      const variable = environmentName(name);
+    for (const name of new Set(this.#listAllNames())) {
+      const variable = toEnvVarName(name);
       const found = variables.get(variable);
       if (found === undefined || found.value === '' || (environment[variable] ?? '') !== '') continue;
       settings.push({ name, text: found.value, source: `${variable} (${path}:${found.line})`, written: variable });
     }
-    this.#warnOfUnknown(variables.keys(), (variable) => `${path}:${variables.get(variable)!.line}:`);
+    this.#warnAboutUnknown(variables.keys(), (variable) => `${path}:${variables.get(variable)!.line}:`);
     return settings;
   }
 
   /** The first source takes precedence. */
-  #keepVariables(lookUp: (name: string) => string | undefined): void {
+  #collectVariables(lookUp: (name: string) => string | undefined): void {
     for (const name of this.#names.variables) {
       const value = lookUp(name);
       if (value !== undefined && value !== '' && !this.#variables.has(name)) this.#variables.set(name, value);
     }
   }
 
-  #warnOfUnknown(variables: Iterable<string>, where: (variable: string) => string): void {
-    const known = new Set([...this.#allNames(), ...Object.keys(FILES)].map((name) => environmentName(name)));
+  #warnAboutUnknown(variables: Iterable<string>, where: (variable: string) => string): void {
+    const known = new Set([...this.#listAllNames(), ...Object.keys(FILE_FLAGS)].map((name) => toEnvVarName(name)));
     for (const variable of this.#names.variables) known.add(variable);
     for (const variable of variables) {
       if (!variable.startsWith('ETCD_') || known.has(variable)) continue;
-      const names = this.#suggestions().map((name) => environmentName(name));
-      this.#warnings.push(`unrecognized ${where(variable)} ${variable}${suggestion(variable, names, '')}`);
+      const names = this.#listSuggestions().map((name) => toEnvVarName(name));
+      this.#warnings.push(`unrecognized ${where(variable)} ${variable}${formatSuggestion(variable, names, '')}`);
     }
   }
 
-  #configFile(path: string): Setting[] {
-    const known = { names: this.#allNames(), kind: (name: string) => this.#kind(name) };
+  #readConfigFile(path: string): Setting[] {
+    const known = { names: this.#listAllNames(), kind: (name: string) => this.#findKind(name) };
     const settings = parseConfigFile(readText(path, CONFIG_FILE), path, known);
     return settings.map((setting: FileSetting) => ({ ...setting, written: setting.name }));
   }
 
   /** As in etcd, a config file replaces all other sources. */
-  #warnOfHidden(path: string, hidden: readonly Setting[]): void {
-    if (hidden.length === 0) return;
-    const written = [...new Set(hidden.map((setting) => setting.written))].join(', ');
+  #warnAboutOverridden(path: string, overridden: readonly Setting[]): void {
+    if (overridden.length === 0) return;
+    const written = [...new Set(overridden.map((setting) => setting.written))].join(', ');
     this.#warnings.push(`the config file ${path} overrides all flags and environment variables; ignoring ${written}`);
   }
 }
 
-function translate(older: OlderFlag, text: string, source: string): ReturnType<OlderFlag['translate']> {
-  const flag = { initial: [] as ReturnType<OlderFlag['translate']>, help: older.help, parse: older.translate };
+function translate(older: LegacyFlag, text: string, source: string): ReturnType<LegacyFlag['translate']> {
+  const flag = { initial: [] as ReturnType<LegacyFlag['translate']>, help: older.help, parse: older.translate };
   return parseValue(flag, text, source);
 }
 

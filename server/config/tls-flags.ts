@@ -5,8 +5,8 @@
 
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
-import { choice, flag, list, text, whole } from '../../lib/flags/values.ts';
-import { openSslCiphers } from './cipher-suites.ts';
+import { choice, flag, integer, list, text } from '../../lib/flags/values.ts';
+import { toOpenSslCiphers } from './cipher-suites.ts';
 import { isSecureUrl } from './socket-address.ts';
 
 const VALIDITY_YEARS_MAX = 100;
@@ -47,7 +47,7 @@ export const tlsFlags = {
     false,
     'generate a self-signed certificate for peer connections if --peer-cert-file is not set',
   ),
-  'self-signed-cert-validity': whole(
+  'self-signed-cert-validity': integer(
     1,
     1,
     VALIDITY_YEARS_MAX,
@@ -123,5 +123,5 @@ function checkVersions(values: TlsFlags): void {
   if (min === 'TLS1.3' && suites.length > 0) {
     throw new UsageError('--cipher-suites applies only to TLS 1.2, which is disabled by --tls-min-version TLS1.3');
   }
-  openSslCiphers(suites);
+  toOpenSslCiphers(suites);
 }

@@ -26,7 +26,7 @@ export interface Versions {
 }
 
 /** `clusterVersion` is '' until the members have agreed on one. */
-export function versions(clusterVersion: string, clusterRelease: string): Versions {
+export function buildVersions(clusterVersion: string, clusterRelease: string): Versions {
   const decided = clusterVersion !== '';
   return {
     etcdserver: ETCD_VERSION,

@@ -5,7 +5,7 @@
 import type { Context } from 'hono';
 import { listPackageFiles, readPackageFile } from '../config/package-files.ts';
 
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
   css: 'text/css; charset=utf-8',
@@ -18,7 +18,7 @@ const ENCODINGS = [
   ['gzip', '.gz'],
 ] as const;
 
-const FOLDER = 'dist/console';
+const ASSETS_DIRECTORY = 'dist/console';
 
 export class Assets {
   #files: Promise<ReadonlyMap<string, Buffer>> | undefined;
@@ -28,11 +28,12 @@ export class Assets {
     this.#files ??= readFiles();
     const files = await this.#files;
     const plain = files.get(path);
-    const type = TYPES[path.slice(path.lastIndexOf('.') + 1)];
+    const type = CONTENT_TYPES[path.slice(path.lastIndexOf('.') + 1)];
     if (plain === undefined || type === undefined) return undefined;
     const accepted = c.req.header('accept-encoding') ?? '';
-    const [encoding, ending] = ENCODINGS.find(([name, end]) => accepted.includes(name) && files.has(path + end)) ?? [];
-    const body = ending === undefined ? plain : files.get(path + ending)!;
+    const [encoding, suffix] =
+      ENCODINGS.find(([name, extension]) => accepted.includes(name) && files.has(path + extension)) ?? [];
+    const body = suffix === undefined ? plain : files.get(path + suffix)!;
     return c.body(new Uint8Array(body), 200, {
       'Content-Type': type,
       'Content-Length': String(body.length),
@@ -45,8 +46,8 @@ export class Assets {
 }
 
 async function readFiles(): Promise<ReadonlyMap<string, Buffer>> {
-  const names = listPackageFiles(FOLDER);
+  const names = listPackageFiles(ASSETS_DIRECTORY);
   return new Map(
-    await Promise.all(names.map(async (name) => [name, await readPackageFile(`${FOLDER}/${name}`)] as const)),
+    await Promise.all(names.map(async (name) => [name, await readPackageFile(`${ASSETS_DIRECTORY}/${name}`)] as const)),
   );
 }

@@ -1,8 +1,8 @@
 /** Cluster state for the console: each member's self-reported status, and this member's load. */
 import type { Member } from '../../core/wire/messages.ts';
-import { alarmText } from '../api/rpc/alarm.ts';
+import { formatAlarm } from '../api/rpc/alarm.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
-import { storeSize } from '../api/rpc/store-size.ts';
+import { computeStoreSize } from '../api/rpc/store-size.ts';
 import { ROSTER_COMMIT, ROSTER_VERSION } from '../config/version.ts';
 import type { MemberStatus } from '../member/peer/peer-app.ts';
 import { Presence } from './presence.ts';
@@ -11,12 +11,12 @@ import type { Traffic } from './traffic.ts';
 /** Timeout for another member's status response. */
 const TIMEOUT_MS = 1500;
 /** Statuses are cached so that multiple tabs and users share one round of requests. */
-const KEPT_MS = 2000;
+const CACHE_MS = 2000;
 /** Number of samples used for the reported disk latency (one minute). */
 const DISK_SAMPLES = 12;
 
 /** Statuses of the members that responded, by member ID. */
-type States = ReadonlyMap<bigint, MemberStatus>;
+type MemberStatuses = ReadonlyMap<bigint, MemberStatus>;
 
 export interface ClusterOptions {
   readonly context: RpcContext;
@@ -28,11 +28,11 @@ export interface ClusterOptions {
 }
 
 /** Builds the status that this member reports to its peers. */
-export function ownStatus(context: RpcContext, traffic: Traffic): MemberStatus {
+export function buildLocalStatus(context: RpcContext, traffic: Traffic): MemberStatus {
   const recent = traffic.samples.slice(-DISK_SAMPLES).flatMap(({ disk }) => disk ?? []);
   return {
     appliedIndex: context.node.status().appliedIndex,
-    bytes: storeSize(context).total,
+    bytes: computeStoreSize(context).total,
     diskMs: recent.length === 0 ? null : Math.max(...recent),
     upSeconds: Math.floor(process.uptime()),
     release: ROSTER_VERSION,
@@ -43,9 +43,9 @@ export function ownStatus(context: RpcContext, traffic: Traffic): MemberStatus {
 export class ClusterState {
   readonly presence: Presence;
   readonly #options: ClusterOptions;
-  #asked: Promise<States> | undefined;
-  #askedMs = Number.NEGATIVE_INFINITY;
-  #askedVersion = 0;
+  #cached: Promise<MemberStatuses> | undefined;
+  #cachedAtMs = Number.NEGATIVE_INFINITY;
+  #cachedVersion = 0;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -62,7 +62,7 @@ export class ClusterState {
   async read(): Promise<object> {
     const { context, traffic } = this.#options;
     const members = [...context.members()].sort((a, b) => a.name.localeCompare(b.name));
-    const states = await this.#states(members);
+    const states = await this.#fetchStatuses(members);
     const { leader, commitIndex } = context.node.status();
     const { machine } = context;
     return {
@@ -73,8 +73,8 @@ export class ClusterState {
           name: member.name,
           address: (member.clientURLs[0] ?? member.peerURLs[0] ?? '').replace(/^https?:\/\//, ''),
           role: member.ID === leader ? 'leader' : member.isLearner ? 'learner' : 'follower',
-          reachable: this.presence.reaches(member.ID),
-          silentSince: this.presence.silentSince(member.ID),
+          reachable: this.presence.isReachable(member.ID),
+          silentSince: this.presence.unreachableSince(member.ID),
           behind: state === undefined ? null : Math.max(0, commitIndex - state.appliedIndex),
           bytes: state?.bytes ?? null,
           diskMs: state?.diskMs ?? null,
@@ -84,10 +84,10 @@ export class ClusterState {
         };
       }),
       quorum: this.presence.quorum,
-      alarms: machine.alarms.list().map(alarmText),
+      alarms: machine.alarms.list().map(formatAlarm),
       store: {
         keys: machine.store.keyCount,
-        bytes: storeSize(context).total,
+        bytes: computeStoreSize(context).total,
         quota: Math.max(0, context.quota?.bytesMax ?? 0),
         firstRevision: Math.max(1, machine.store.compactRevision),
       },
@@ -95,22 +95,22 @@ export class ClusterState {
     };
   }
 
-  #states(members: readonly Member[]): Promise<States> {
+  #fetchStatuses(members: readonly Member[]): Promise<MemberStatuses> {
     const now = performance.now();
     const { version } = this.presence;
-    if (this.#asked === undefined || now - this.#askedMs > KEPT_MS || version !== this.#askedVersion) {
-      this.#askedVersion = version;
+    if (this.#cached === undefined || now - this.#cachedAtMs > CACHE_MS || version !== this.#cachedVersion) {
+      this.#cachedVersion = version;
       const { context, traffic, ask } = this.#options;
       const { memberId } = context.identity;
-      this.#askedMs = now;
-      const reached = members.filter(({ ID }) => this.presence.reaches(ID));
-      const answers = reached.map(async ({ ID, peerURLs }) => {
+      this.#cachedAtMs = now;
+      const reachable = members.filter(({ ID }) => this.presence.isReachable(ID));
+      const responses = reachable.map(async ({ ID, peerURLs }) => {
         const status =
-          ID === memberId ? ownStatus(context, traffic) : await ask(peerURLs, TIMEOUT_MS).catch(() => undefined);
+          ID === memberId ? buildLocalStatus(context, traffic) : await ask(peerURLs, TIMEOUT_MS).catch(() => undefined);
         return status === undefined ? [] : [[ID, status] as const];
       });
-      this.#asked = Promise.all(answers).then((known) => new Map(known.flat()));
+      this.#cached = Promise.all(responses).then((known) => new Map(known.flat()));
     }
-    return this.#asked;
+    return this.#cached;
   }
 }

@@ -8,23 +8,30 @@ import type { Context, Hono } from 'hono';
 import { createMiddleware } from 'hono/factory';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { objectOf } from '../../model/json.ts';
+import { parseObjectOrEmpty } from '../../model/json.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
-import { errorAnswer } from '../api/kv/errors.ts';
+import { describeHttpError } from '../api/kv/errors.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
 import { Assets } from './assets.ts';
-import { type ConsoleMode, connectionOf, hostOf, isFromOtherSite, isKnownHost, readOnlyReason } from './guards.ts';
+import {
+  type ConsoleMode,
+  findReadOnlyReason,
+  isCrossOrigin,
+  isKnownHost,
+  parseRequestHost,
+  readConnection,
+} from './guards.ts';
 import { Logins } from './logins.ts';
 import {
-  cookieName,
+  buildCookieName,
+  deriveRequestToken,
+  describePermissions,
   isRequestToken,
-  newSession,
-  permissions,
-  REQUEST_TOKEN,
-  requestToken,
+  REQUEST_TOKEN_HEADER,
+  readClusterName,
+  readSession,
   type Session,
-  sessionOf,
-  storeName,
+  startSession,
 } from './session.ts';
 import { StoreApi, type StoreApiOptions } from './store-api.ts';
 
@@ -58,20 +65,20 @@ export function mountConsole(app: Hono, options: ConsoleOptions): void {
   app.get('/console', (c) => c.redirect(ROOT.slice(1)));
   app.use(`${ROOT}*`, guard);
   app.get(`${API}/session`, (c) => console.session(c));
-  app.get(`${API}/answering`, (c) => console.answering(c));
+  app.get(`${API}/answering`, (c) => console.serveReachability(c));
   app.post(`${API}/login`, (c) => console.login(c));
   app.post(`${API}/logout`, (c) => console.logout(c));
   app.all(`${API}/*`, (c) => console.store(c));
-  app.get(`${ROOT}*`, (c) => console.page(c));
+  app.get(`${ROOT}*`, (c) => console.servePage(c));
   app.all(`${ROOT}*`, (c) => c.text('method not allowed\n', 405));
 }
 
 class Console {
   /** Rejects unknown Host headers and cross-site requests, and adds the security headers. */
   readonly guard = createMiddleware(async (c, next) => {
-    const refusal = this.#refusal(c);
-    if (refusal === undefined) await next();
-    else c.res = refusal;
+    const rejection = this.#checkOrigin(c);
+    if (rejection === undefined) await next();
+    else c.res = rejection;
     for (const [name, value] of Object.entries(HEADERS)) c.res.headers.set(name, value);
     // One user's data must not stay in the browser cache for the next user.
     if (c.req.path.startsWith(`${API}/`)) c.res.headers.set('Cache-Control', 'no-store');
@@ -86,10 +93,10 @@ class Console {
     this.#options = options;
     this.#logins = new Logins(options.context);
     this.#api = new StoreApi(options, this.#logins);
-    this.#cookie = cookieName(options.context.identity.clusterId);
+    this.#cookie = buildCookieName(options.context.identity.clusterId);
   }
 
-  async page(c: Context): Promise<Response> {
+  async servePage(c: Context): Promise<Response> {
     const path = c.req.path.slice(ROOT.length);
     const response = await this.#assets.serve(c, path === '' ? 'index.html' : path);
     return response ?? c.text('not found\n', 404);
@@ -99,19 +106,19 @@ class Console {
   async session(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
     const { enabled } = context.machine.auth;
-    const before = sessionOf(c, this.#cookie);
-    const session = before ?? newSession(c, this.#cookie);
+    const existing = readSession(c, this.#cookie);
+    const session = existing ?? startSession(c, this.#cookie);
     const { clusterId, memberId } = context.identity;
-    const user = enabled ? await this.#logins.userOf(session.login?.token) : undefined;
+    const user = enabled ? await this.#logins.resolveUser(session.login?.token) : undefined;
     return c.json({
-      token: requestToken(session),
+      token: deriveRequestToken(session),
       auth: enabled,
       user: user ?? null,
       // Unlike after a logout, the same user can log in again and resume.
       expired: enabled && user === undefined && session.login !== undefined,
-      ...permissions(enabled, context.machine.auth.permit(user ?? '')),
-      readOnly: readOnlyReason(c, mode, enabled) ?? null,
-      name: storeName(context),
+      ...describePermissions(enabled, context.machine.auth.permit(user ?? '')),
+      readOnly: findReadOnlyReason(c, mode, enabled) ?? null,
+      name: readClusterName(context),
       member: context.machine.membership.member(memberId)?.name ?? '',
       memberId: memberId.toString(16),
       clusterId: clusterId.toString(16),
@@ -120,75 +127,75 @@ class Console {
   }
 
   /** Reports how many voters are reachable, so that a user who cannot log in can see why. */
-  async answering(c: Context): Promise<Response> {
-    if (!this.#isOwnPage(c, sessionOf(c, this.#cookie))) return badToken(c);
-    const { members } = (await this.#options.cluster.read()) as { members: readonly Answering[] };
+  async serveReachability(c: Context): Promise<Response> {
+    if (!this.#hasRequestToken(c, readSession(c, this.#cookie))) return rejectBadToken(c);
+    const { members } = (await this.#options.cluster.read()) as { members: readonly MemberReachability[] };
     const voters = members.filter(({ role }) => role !== 'learner');
     return c.json({ all: voters.length, answering: voters.filter(({ reachable }) => reachable).length });
   }
 
   async login(c: Context): Promise<Response> {
-    const session = sessionOf(c, this.#cookie);
-    if (!this.#isOwnPage(c, session)) return badToken(c);
+    const session = readSession(c, this.#cookie);
+    if (!this.#hasRequestToken(c, session)) return rejectBadToken(c);
     const body = await readBody(c, LOGIN_BYTES_MAX);
-    const { name, password } = body instanceof BodyTooLarge ? {} : objectOf(body.toString('utf8'));
+    const { name, password } = body instanceof BodyTooLarge ? {} : parseObjectOrEmpty(body.toString('utf8'));
     if (typeof name !== 'string' || typeof password !== 'string') {
       return c.json({ error: 'expected a JSON object with the string fields "name" and "password"' }, 400);
     }
-    const answer = await this.#api.call(rpcs.authenticate.http[0]!, { name, password }, undefined, connectionOf(c));
-    if (answer instanceof RosterError) return failed(c, answer);
+    const result = await this.#api.call(rpcs.authenticate.http[0]!, { name, password }, undefined, readConnection(c));
+    if (result instanceof RosterError) return renderError(c, result);
     // Revoke the previous login, which other tabs may still be using.
     if (session.login !== undefined) await this.#logins.end(session.login.token);
-    const token = String(answer.token);
-    return c.json({ token: requestToken(newSession(c, this.#cookie, { user: name, token })) });
+    const token = String(result.token);
+    return c.json({ token: deriveRequestToken(startSession(c, this.#cookie, { user: name, token })) });
   }
 
   async logout(c: Context): Promise<Response> {
-    const session = sessionOf(c, this.#cookie);
-    if (!this.#isOwnPage(c, session)) return badToken(c);
+    const session = readSession(c, this.#cookie);
+    if (!this.#hasRequestToken(c, session)) return rejectBadToken(c);
     if (session.login !== undefined) await this.#logins.end(session.login.token);
-    return c.json({ token: requestToken(newSession(c, this.#cookie)) });
+    return c.json({ token: deriveRequestToken(startSession(c, this.#cookie)) });
   }
 
   /** Forwards all other `/console/api/` requests to the store API. */
   async store(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
-    const connection = connectionOf(c);
-    const session = sessionOf(c, this.#cookie);
-    const target = targetOf(c);
+    const connection = readConnection(c);
+    const session = readSession(c, this.#cookie);
+    const target = extractApiTarget(c);
     const path = target.split('?', 1)[0]!;
-    if (session === undefined) return badToken(c);
+    if (session === undefined) return rejectBadToken(c);
     // A WebSocket cannot send the header, so live.ts checks the token in its first message.
     if (connection.webSocket === true) {
       if (path !== '/live') return c.text('not found\n', 404);
-    } else if (!this.#isOwnPage(c, session)) return badToken(c);
+    } else if (!this.#hasRequestToken(c, session)) return rejectBadToken(c);
     const { enabled } = context.machine.auth;
-    const reason = readOnlyReason(c, mode, enabled);
+    const reason = findReadOnlyReason(c, mode, enabled);
     if (reason !== undefined && StoreApi.changes(c.req.method, path)) {
-      return c.json({ error: READ_ONLY[reason], code: 'ReadOnly' }, 403);
+      return c.json({ error: READ_ONLY_MESSAGES[reason], code: 'ReadOnly' }, 403);
     }
     const token = enabled ? session.login?.token : undefined;
     if (path === '/cluster') {
       const status = await this.#api.call(rpcs.status.http[0]!, {}, token, connection);
-      return status instanceof RosterError ? failed(c, status) : c.json(await this.#options.cluster.read());
+      return status instanceof RosterError ? renderError(c, status) : c.json(await this.#options.cluster.read());
     }
-    const environment = { ...connection, requestToken: requestToken(session) };
+    const environment = { ...connection, requestToken: deriveRequestToken(session) };
     const response = await this.#api.forward(c.req.raw, target, token, environment);
     // Copy the response, because the guard adds headers and a fetch response's headers are immutable.
-    const answer = new Response(response.body, response);
+    const copy = new Response(response.body, response);
     // Otherwise the browser would show its own password prompt.
-    answer.headers.delete('WWW-Authenticate');
-    return answer;
+    copy.headers.delete('WWW-Authenticate');
+    return copy;
   }
 
-  #isOwnPage(c: Context, session: Session | undefined): session is Session {
-    return session !== undefined && isRequestToken(session, c.req.header(REQUEST_TOKEN));
+  #hasRequestToken(c: Context, session: Session | undefined): session is Session {
+    return session !== undefined && isRequestToken(session, c.req.header(REQUEST_TOKEN_HEADER));
   }
 
-  #refusal(c: Context): Response | undefined {
+  #checkOrigin(c: Context): Response | undefined {
     const { names, onRefused } = this.#options;
     if (!isKnownHost(c, names)) {
-      const host = hostOf(c);
+      const host = parseRequestHost(c);
       onRefused(host);
       return c.text(
         `Host ${JSON.stringify(host)} is not allowed. ` +
@@ -197,42 +204,42 @@ class Console {
       );
     }
     // Other sites may link to the pages but must not call the API.
-    if (c.req.path.startsWith(`${API}/`) && isFromOtherSite(c)) {
+    if (c.req.path.startsWith(`${API}/`) && isCrossOrigin(c)) {
       return c.json({ error: 'cross-origin requests are not allowed', code: 'OtherSite' }, 403);
     }
     return undefined;
   }
 }
 
-interface Answering {
+interface MemberReachability {
   readonly role: string;
   readonly reachable: boolean;
 }
 
-const READ_ONLY = {
+const READ_ONLY_MESSAGES = {
   flag: 'the console is read-only: the server was started with --console=read-only',
   remote: 'the console is read-only: while authentication is disabled, changes are only allowed from localhost',
 };
 
 /** Also sets `message`, which earlier versions sent instead of `error`. */
-function failed(c: Context, error: RosterError): Response {
-  const { status, body } = errorAnswer(error, 0);
+function renderError(c: Context, error: RosterError): Response {
+  const { status, body } = describeHttpError(error, 0);
   return c.json({ error: body.error, code: body.code, message: body.error }, status as 500);
 }
 
 /** On this error, the page reloads its session and retries the request. */
-function badToken(c: Context): Response {
-  return c.json({ error: `the ${REQUEST_TOKEN} header does not match this session`, code: 'BadToken' }, 403);
+function rejectBadToken(c: Context): Response {
+  return c.json({ error: `the ${REQUEST_TOKEN_HEADER} header does not match this session`, code: 'BadToken' }, 403);
 }
 
 /**
  * Returns the path and query relative to the API root. Uses the raw request target if possible, because URL parsing can
  * alter characters in keys.
  */
-function targetOf(c: Context): string {
-  const { incoming, target } = connectionOf(c);
-  const sent = incoming?.url ?? target ?? '';
-  if (sent.startsWith(`${API}/`)) return sent.slice(API.length);
+function extractApiTarget(c: Context): string {
+  const { incoming, target } = readConnection(c);
+  const raw = incoming?.url ?? target ?? '';
+  if (raw.startsWith(`${API}/`)) return raw.slice(API.length);
   const { pathname, search } = new URL(c.req.url);
   return pathname.slice(API.length) + search;
 }

@@ -5,7 +5,7 @@
 import { hostname } from 'node:os';
 import type { Context } from 'hono';
 import type { HttpEnvironment } from '../api/http/access-control.ts';
-import { hostName, isSecure } from '../api/http/access-control.ts';
+import { isSecure, parseHostname } from '../api/http/access-control.ts';
 
 export type ConsoleMode = 'read-only' | 'on';
 
@@ -21,7 +21,7 @@ export interface Connection extends HttpEnvironment {
   readonly webSocket?: true;
 }
 
-export function connectionOf(c: Context): Connection {
+export function readConnection(c: Context): Connection {
   return (c.env ?? {}) as Connection;
 }
 
@@ -29,7 +29,7 @@ export function connectionOf(c: Context): Connection {
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
 
 /** Matches IPv4 addresses and unbracketed IPv6 addresses. These are safe because DNS rebinding requires a hostname. */
-const ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-f]*:[0-9a-f:.]*)$/i;
+const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-f]*:[0-9a-f:.]*)$/i;
 const LOOPBACK = /^(?:::ffff:)?127\.\d{1,3}\.\d{1,3}\.\d{1,3}$|^::1$/;
 
 /**
@@ -37,36 +37,36 @@ const LOOPBACK = /^(?:::ffff:)?127\.\d{1,3}\.\d{1,3}\.\d{1,3}$|^::1$/;
  * its pages still send that site's name. Over TLS, the certificate already prevents this.
  */
 export function isKnownHost(c: Context, names: ReadonlySet<string>): boolean {
-  if (isSecure(connectionOf(c))) return true;
-  const host = hostOf(c);
-  return ADDRESS.test(host) || host === 'localhost' || host.endsWith('.localhost') || names.has(host);
+  if (isSecure(readConnection(c))) return true;
+  const host = parseRequestHost(c);
+  return IP_ADDRESS.test(host) || host === 'localhost' || host.endsWith('.localhost') || names.has(host);
 }
 
-export function hostOf(c: Context): string {
-  return hostName(c.req.header('host') ?? new URL(c.req.url).host).toLowerCase();
+export function parseRequestHost(c: Context): string {
+  return parseHostname(c.req.header('host') ?? new URL(c.req.url).host).toLowerCase();
 }
 
 /** Returns the allowed hostnames: the OS hostname, the hosts in this member's URLs, and --host-whitelist. */
-export function knownNames(urls: readonly string[], hostWhitelist: readonly string[]): Set<string> {
-  const names = [hostname(), ...urls.map((url) => hostName(new URL(url).host)), ...hostWhitelist];
+export function listKnownHosts(urls: readonly string[], hostWhitelist: readonly string[]): Set<string> {
+  const names = [hostname(), ...urls.map((url) => parseHostname(new URL(url).host)), ...hostWhitelist];
   return new Set(names.map((name) => name.toLowerCase()));
 }
 
 /** Whether the browser reports that the request came from another site or port. */
-export function isFromOtherSite(c: Context): boolean {
+export function isCrossOrigin(c: Context): boolean {
   const site = c.req.header('sec-fetch-site');
   return site !== undefined && site !== 'same-origin' && site !== 'none';
 }
 
 /** While authentication is disabled, everyone has full access, so only browsers on the same host may make changes. */
-export function readOnlyReason(c: Context, mode: ConsoleMode, authEnabled: boolean): ReadOnlyReason | undefined {
+export function findReadOnlyReason(c: Context, mode: ConsoleMode, authEnabled: boolean): ReadOnlyReason | undefined {
   if (mode === 'read-only') return 'flag';
   return authEnabled || isLocal(c) ? undefined : 'remote';
 }
 
 function isLocal(c: Context): boolean {
   if (PROXY_HEADERS.some((name) => c.req.header(name) !== undefined)) return false;
-  const { incoming, remote } = connectionOf(c);
+  const { incoming, remote } = readConnection(c);
   const address = remote ?? (incoming?.socket as { remoteAddress?: string } | undefined)?.remoteAddress;
   return address !== undefined && LOOPBACK.test(address);
 }

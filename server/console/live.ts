@@ -13,21 +13,21 @@ import { AssertionError } from '../../core/util/assert.ts';
 import { AuthorKind } from '../../core/wire/history.ts';
 import { fromJson } from '../../core/wire/json.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../lib/grpc/call/own-rpcs.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../lib/grpc/call/service.ts';
 import { isUserChange } from '../../model/records/authors.ts';
 import { JsonSequence } from '../api/gateway/json-sequence.ts';
 import { HttpCall } from '../api/http/http-call.ts';
-import { TextBody } from '../api/http/text-body.ts';
+import { StreamingBody } from '../api/http/text-body.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
-import { type Keeps, LiveBatch } from './live-batch.ts';
-import { isLoginOver, type Logins } from './logins.ts';
+import { type KeepFilter, LiveBatch } from './live-batch.ts';
+import { isLoginEnded, type Logins } from './logins.ts';
 import type { Presence } from './presence.ts';
 
 /** Interval between batches. All pages are flushed at the same time so that they can share encoded events. */
-const MESSAGE_MS = 100;
+const FLUSH_INTERVAL_MS = 100;
 /** Interval after a batch that skipped changes, since changes are already arriving faster than a user can read them. */
-const BUSY_MESSAGE_MS = 300;
+const BUSY_FLUSH_INTERVAL_MS = 300;
 /** Interval at which the store revision is sent, if it has changed. */
 const REVISION_MS = 1000;
 /**
@@ -36,40 +36,46 @@ const REVISION_MS = 1000;
  */
 const SILENCE_MAX_MS = 5000;
 /** Maximum size of batched events before backpressure is applied to the watches. */
-const COLLECTED_BYTES_MAX = 384 * 1024;
+const BATCH_BYTES_MAX = 384 * 1024;
 const REQUEST_BYTES_MAX = 64 * 1024;
 
 /** Serves `/live`. The request environment holds the token that the client must send. */
-export function mountLive(app: Hono, context: RpcContext, own: OwnRpcs, logins: Logins, presence: Presence): void {
+export function mountLive(
+  app: Hono,
+  context: RpcContext,
+  own: LocalRpcClient,
+  logins: Logins,
+  presence: Presence,
+): void {
   const watch = own.stream(rpcs.watch);
-  const open = new Set<LiveAnswer>();
-  const byPeople = changesByPeople(context);
+  const open = new Set<LiveResponder>();
+  const userChangeFilter = createUserChangeFilter(context);
   context.stopping?.addEventListener('abort', () => {
-    for (const answer of [...open]) answer.end(rosterError('Stopped'));
+    for (const responder of [...open]) responder.end(rosterError('Stopped'));
   });
   app.post('/live', (c) => {
-    const answer = new LiveAnswer(context, presence, byPeople, () => open.delete(answer));
-    open.add(answer);
-    void run(c, watch, answer, logins);
-    return new Response(answer.body.stream);
+    const responder = new LiveResponder(context, presence, userChangeFilter, () => open.delete(responder));
+    open.add(responder);
+    void run(c, watch, responder, logins);
+    return new Response(responder.body.stream);
   });
 }
 
 /** Selects changes made by users, which automated writes would otherwise drown out. */
-function changesByPeople({ machine }: RpcContext): Keeps {
-  const isByPerson = ({ kv }: m.Event) => {
-    const author = machine.store.authors.of(kv!.mod_revision);
+function createUserChangeFilter({ machine }: RpcContext): KeepFilter {
+  const isByUser = ({ kv }: m.Event) => {
+    const author = machine.store.authors.find(kv!.mod_revision);
     if (author === undefined) return false;
     const { name, kind, automated } = author;
     return isUserChange(kv!.key, { name, automated, claimed: kind === AuthorKind.values.CLAIMED });
   };
   // Pages that watch the same keys share these lists.
-  const known = new WeakMap<readonly m.Event[], readonly m.Event[]>();
+  const cache = new WeakMap<readonly m.Event[], readonly m.Event[]>();
   return (events) => {
-    let found = known.get(events);
+    let found = cache.get(events);
     if (found === undefined) {
-      found = events.filter(isByPerson);
-      known.set(events, found);
+      found = events.filter(isByUser);
+      cache.set(events, found);
     }
     return found;
   };
@@ -78,14 +84,14 @@ function changesByPeople({ machine }: RpcContext): Keeps {
 async function run(
   c: Context,
   watch: StreamMethod<m.WatchRequest, m.WatchResponse>,
-  answer: LiveAnswer,
+  responder: LiveResponder,
   logins: Logins,
 ): Promise<void> {
   const call = new HttpCall(c);
   const { requestToken } = c.env as { requestToken: string };
   let handler: StreamHandler<m.WatchRequest> | undefined;
-  answer.onCancel = () => handler?.cancel();
-  call.onCancel(() => answer.leave());
+  responder.onCancel = () => handler?.cancel();
+  call.onCancel(() => responder.onDisconnect());
   try {
     const sequence = new JsonSequence(REQUEST_BYTES_MAX);
     for await (const chunk of (c.req.raw.body ?? []) as unknown as AsyncIterable<Uint8Array>) {
@@ -95,125 +101,125 @@ async function run(
           const { newest, people, present } = JSON.parse(text) as Readonly<Record<string, unknown>>;
           if (present === true) logins.renew(call);
           if (Number.isInteger(newest)) {
-            answer.limit(request.create_request?.watch_id, Math.max(1, newest as number), people === true);
+            responder.limit(request.create_request?.watch_id, Math.max(1, newest as number), people === true);
           }
           handler.message(request);
-        } else if ((JSON.parse(text) as { token?: unknown }).token !== requestToken) return answer.end();
+        } else if ((JSON.parse(text) as { token?: unknown }).token !== requestToken) return responder.end();
         else {
-          handler = watch.open(call, answer);
-          answer.start();
+          handler = watch.open(call, responder);
+          responder.start();
         }
       }
     }
-    answer.leave();
+    responder.onDisconnect();
   } catch (error) {
     if (error instanceof AssertionError) throw error;
     // Any other error is caused by the client: an invalid message or a broken connection.
-    answer.onCancel();
-    answer.end(error instanceof RosterError ? error : undefined);
+    responder.onCancel();
+    responder.end(error instanceof RosterError ? error : undefined);
   } finally {
-    call.over();
+    call.finish();
   }
 }
 
-class LiveAnswer implements Responder<m.WatchResponse> {
-  readonly body = new TextBody();
+class LiveResponder implements Responder<m.WatchResponse> {
+  readonly body = new StreamingBody();
   onDrain: (() => void) | undefined;
   /** Cancels the watch and releases its resources. Not called after `end`. */
   onCancel: () => void = () => {};
   readonly #context: RpcContext;
   readonly #presence: Presence;
-  readonly #byPeople: Keeps;
-  readonly #onOver: () => void;
+  readonly #userChangeFilter: KeepFilter;
+  readonly #onClose: () => void;
   readonly #batch = new LiveBatch();
-  #waits = false;
+  #paused = false;
   #flushedMs = 0;
-  #intervalMs = MESSAGE_MS;
+  #intervalMs = FLUSH_INTERVAL_MS;
   #revision = -1;
   /** The presence version that the page last received. */
-  #members: number;
+  #presenceVersion: number;
   #revisionMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #ticker: NodeJS.Timeout | undefined;
-  #over = false;
+  #closed = false;
 
-  constructor(context: RpcContext, presence: Presence, byPeople: Keeps, onOver: () => void) {
+  constructor(context: RpcContext, presence: Presence, userChangeFilter: KeepFilter, onClose: () => void) {
     this.#context = context;
-    this.#byPeople = byPeople;
+    this.#userChangeFilter = userChangeFilter;
     this.#presence = presence;
-    this.#members = presence.version;
-    this.#onOver = onOver;
-    this.body.onDrain = () => this.#drained();
-    this.body.onLeave = () => this.leave();
+    this.#presenceVersion = presence.version;
+    this.#onClose = onClose;
+    this.body.onDrain = () => this.#resume();
+    this.body.onDisconnect = () => this.onDisconnect();
   }
 
   start(): void {
-    this.#tellRevision();
-    this.#ticker = setInterval(() => this.#tellRevision(), REVISION_MS);
+    this.#sendRevision();
+    this.#ticker = setInterval(() => this.#sendRevision(), REVISION_MS);
     this.#ticker.unref();
   }
 
   send(response: m.WatchResponse): boolean {
-    if (this.#over) return true;
+    if (this.#closed) return true;
     this.#batch.add(response);
-    this.#timer ??= setTimeout(() => this.#flush(), this.#delayMs());
-    this.#waits = this.#batch.bytes > COLLECTED_BYTES_MAX || this.body.full;
-    return !this.#waits;
+    this.#timer ??= setTimeout(() => this.#flush(), this.#computeDelayMs());
+    this.#paused = this.#batch.bytes > BATCH_BYTES_MAX || this.body.full;
+    return !this.#paused;
   }
 
   /** See {@link LiveBatch.limit}. */
-  limit(watch: bigint | undefined, newest: number, keepsPeople: boolean): void {
-    if (watch !== undefined) this.#batch.limit(watch, newest, keepsPeople ? this.#byPeople : undefined);
+  limit(watch: bigint | undefined, newest: number, keepUserChanges: boolean): void {
+    if (watch !== undefined) this.#batch.limit(watch, newest, keepUserChanges ? this.#userChangeFilter : undefined);
   }
 
   end(error?: RosterError): void {
-    if (this.#over) return;
-    if (!isLoginOver(error)) this.#flush();
+    if (this.#closed) return;
+    if (!isLoginEnded(error)) this.#flush();
     if (error !== undefined) this.body.write(`${JSON.stringify({ error: error.message })}\n`);
     this.#finish();
     this.body.end();
   }
 
   /** Called when the client has disconnected. */
-  leave(): void {
-    if (this.#over) return;
+  onDisconnect(): void {
+    if (this.#closed) return;
     this.#finish();
     this.onCancel();
     this.body.end();
   }
 
   #finish(): void {
-    this.#over = true;
+    this.#closed = true;
     clearTimeout(this.#timer);
     clearInterval(this.#ticker);
-    this.#onOver();
+    this.#onClose();
   }
 
   /** Returns 0 for the first response after an idle period. */
-  #delayMs(): number {
+  #computeDelayMs(): number {
     const now = performance.now();
     return now - this.#flushedMs >= this.#intervalMs ? 0 : this.#intervalMs - (now % this.#intervalMs);
   }
 
   #flush(): void {
     this.#timer = undefined;
-    if (this.#over || this.#batch.isEmpty) return;
+    if (this.#closed || this.#batch.isEmpty) return;
     this.#flushedMs = performance.now();
-    this.#intervalMs = this.#batch.skips ? BUSY_MESSAGE_MS : MESSAGE_MS;
-    if (this.body.write(`{"responses":${this.#batch.take()}}\n`)) this.#drained();
+    this.#intervalMs = this.#batch.hasSkipped ? BUSY_FLUSH_INTERVAL_MS : FLUSH_INTERVAL_MS;
+    if (this.body.write(`{"responses":${this.#batch.take()}}\n`)) this.#resume();
   }
 
-  #drained(): void {
-    if (!this.#waits || this.#over) return;
-    this.#waits = false;
+  #resume(): void {
+    if (!this.#paused || this.#closed) return;
+    this.#paused = false;
     this.onDrain?.();
   }
 
-  #tellRevision(): void {
+  #sendRevision(): void {
     if (this.body.full) return;
     const { version } = this.#presence;
-    if (version !== this.#members) {
-      this.#members = version;
+    if (version !== this.#presenceVersion) {
+      this.#presenceVersion = version;
       this.body.write(`{"members":${version}}\n`);
     }
     const { revision } = this.#context.machine.store;

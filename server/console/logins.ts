@@ -9,18 +9,18 @@ import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
 
 /** Interval at which the logins of open streams are checked for token expiry and for logouts on other members. */
-const CHECK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /**
  * Maximum time that a logout waits for a leaderless cluster. After a timeout, the token stays valid until it expires.
  */
-const LOGOUT_MS = 1000;
+const LOGOUT_TIMEOUT_MS = 1000;
 
 const BEARER = 'Bearer ';
 
 /** Formats the Authorization header that passes a session's login token to the store. */
-export const bearer = (token: string): string => BEARER + token;
+export const formatBearer = (token: string): string => BEARER + token;
 
-function tokenOf(call: CallContext): string | undefined {
+function readBearerToken(call: CallContext): string | undefined {
   const header = call.metadata('authorization');
   return header?.startsWith(BEARER) ? header.slice(BEARER.length) : undefined;
 }
@@ -39,16 +39,16 @@ export class Logins {
    * Resolves to the token's user, if the token is still valid. With `passive`, the lookup does not count as a use of
    * the token.
    */
-  userOf(token: string | undefined, passive = false): Promise<string | undefined> {
+  resolveUser(token: string | undefined, passive = false): Promise<string | undefined> {
     return new Promise((resolve) => this.#identify(token, resolve, passive));
   }
 
   /** Revokes a login and closes its streams. */
   async end(token: string): Promise<void> {
-    for (const stream of [...this.#streams]) if (stream.token === token) stream.loggedOut();
+    for (const stream of [...this.#streams]) if (stream.token === token) stream.onLogout();
     let timer: NodeJS.Timeout | undefined;
     await new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, LOGOUT_MS);
+      timer = setTimeout(resolve, LOGOUT_TIMEOUT_MS);
       this.#context.security.tokens.end(token, resolve);
     });
     clearTimeout(timer);
@@ -56,7 +56,7 @@ export class Logins {
 
   /** Records user activity on the page that made this call, so that the login does not expire. */
   renew(call: CallContext): void {
-    this.#identify(tokenOf(call), () => {}, false);
+    this.#identify(readBearerToken(call), () => {}, false);
   }
 
   /** Wraps the RPC methods so that each stream closes when its caller's login ends. */
@@ -67,7 +67,7 @@ export class Logins {
         : {
             ...method,
             open: (call, responder) => {
-              const stream = new LoginStream(responder, tokenOf(call), this);
+              const stream = new LoginStream(responder, readBearerToken(call), this);
               return stream.begin(method.open(call, stream));
             },
           },
@@ -77,7 +77,7 @@ export class Logins {
   add(stream: LoginStream): void {
     this.#streams.add(stream);
     if (this.#timer !== undefined) return;
-    this.#timer = setInterval(() => this.#check(), CHECK_MS);
+    this.#timer = setInterval(() => this.#check(), CHECK_INTERVAL_MS);
     this.#timer.unref();
     this.#stopListening = this.#context.security.onChange(() => this.#check());
   }
@@ -93,7 +93,7 @@ export class Logins {
   #check(): void {
     if (!this.#context.machine.auth.enabled) return;
     for (const stream of [...this.#streams]) {
-      this.#identify(stream.token, (user) => user === undefined && stream.loggedOut(), true);
+      this.#identify(stream.token, (user) => user === undefined && stream.onLogout(), true);
     }
   }
 
@@ -105,10 +105,10 @@ export class Logins {
     }
     security.tokens.identify(
       token,
-      (known) => {
+      (identity) => {
         const { auth } = machine;
-        const current = known?.revision === undefined || known.revision >= auth.revision;
-        done(known !== undefined && current && auth.user(known.user) !== undefined ? known.user : undefined);
+        const current = identity?.revision === undefined || identity.revision >= auth.revision;
+        done(identity !== undefined && current && auth.user(identity.user) !== undefined ? identity.user : undefined);
       },
       passive,
     );
@@ -128,24 +128,24 @@ class LoginStream extends StreamInterceptor {
 
   override begin(handler: StreamHandler<object>): this {
     super.begin(handler);
-    if (!this.over) this.#logins.add(this);
+    if (!this.closed) this.#logins.add(this);
     return this;
   }
 
-  loggedOut(): void {
-    this.refuse(loginOver());
+  onLogout(): void {
+    this.reject(loginEndedError());
   }
 
-  protected override finished(): void {
+  protected override onFinished(): void {
     this.#logins.delete(this);
   }
 }
 
-function loginOver(): RosterError {
+function loginEndedError(): RosterError {
   return rosterError('InvalidAuthToken');
 }
 
 /** Whether a stream was closed because its login ended. */
-export function isLoginOver(error: RosterError | undefined): boolean {
+export function isLoginEnded(error: RosterError | undefined): boolean {
   return error?.code === 'InvalidAuthToken';
 }

@@ -54,17 +54,17 @@ const SAMPLE = {
   },
 };
 
-const FAILED = {
+const ERROR_RESPONSE = {
   description: 'Error details.',
   ...json({ error: text('Error message.'), code: text('Machine-readable error code.') }),
 };
 
-function operation(summary: string, answer: Json, more: Json = {}): Json {
-  const responses = { 200: { description: 'Success.', ...answer }, default: FAILED };
-  return { summary, tags: ['console'], security: [{}], parameters: [TOKEN], ...more, responses };
+function operation(summary: string, response: Json, overrides: Json = {}): Json {
+  const responses = { 200: { description: 'Success.', ...response }, default: ERROR_RESPONSE };
+  return { summary, tags: ['console'], security: [{}], parameters: [TOKEN], ...overrides, responses };
 }
 
-function ranges(description: string): Json {
+function rangesSchema(description: string): Json {
   const range = { type: 'array', items: { type: ['string', 'null'] } };
   return {
     type: 'array',
@@ -85,8 +85,8 @@ export const CONSOLE_PATHS: Json = {
         user: orNull('string', 'The logged-in user.'),
         expired: { type: 'boolean', description: 'Whether the login has expired or been revoked.' },
         root: { type: 'boolean', description: 'Whether the user has full access.' },
-        reads: ranges('Key ranges the user can read.'),
-        writes: ranges('Key ranges the user can write.'),
+        reads: rangesSchema('Key ranges the user can read.'),
+        writes: rangesSchema('Key ranges the user can write.'),
         readOnly: orNull(
           'string',
           'Why the console is read-only: `flag` (--console=read-only) or `remote` (remote client with authentication disabled).',

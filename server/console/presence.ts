@@ -2,9 +2,9 @@
 import type { Member } from '../../core/wire/messages.ts';
 
 /** Interval at which connection state is polled. Polling sends no traffic. */
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** Elections usually finish within this time, during which writes are only delayed. */
-const ELECTION_MS = 3000;
+const ELECTION_GRACE_MS = 3000;
 
 export interface PresenceOptions {
   readonly ownId: bigint;
@@ -33,14 +33,14 @@ export class Presence {
   readonly #options: PresenceOptions;
   /** Members reached since startup. For any other member, an unreachable-since time would be a guess. */
   readonly #seen = new Set<bigint>();
-  readonly #silentSince = new Map<bigint, number>();
+  readonly #unreachableSince = new Map<bigint, number>();
   #leaderlessSince: number | undefined;
   #quorum: Quorum = { accepts: true, voters: 1, answering: 1, needed: 1, since: null };
 
   constructor(options: PresenceOptions) {
     this.#options = options;
-    this.look();
-    const timer = setInterval(() => this.look(), LOOK_MS);
+    this.poll();
+    const timer = setInterval(() => this.poll(), POLL_INTERVAL_MS);
     timer.unref();
     options.stopping?.addEventListener('abort', () => clearInterval(timer));
   }
@@ -49,7 +49,7 @@ export class Presence {
     return this.#quorum;
   }
 
-  reaches(id: bigint): boolean {
+  isReachable(id: bigint): boolean {
     return id === this.#options.ownId || this.#options.reaches(id);
   }
 
@@ -57,35 +57,35 @@ export class Presence {
    * When the member became unreachable, in Unix milliseconds. Null if it is reachable or has not been reached since
    * startup.
    */
-  silentSince(id: bigint): number | null {
-    return this.#silentSince.get(id) ?? null;
+  unreachableSince(id: bigint): number | null {
+    return this.#unreachableSince.get(id) ?? null;
   }
 
-  look(now: number = Date.now()): void {
+  poll(now: number = Date.now()): void {
     const members = this.#options.members();
-    const before = this.#state();
+    const before = this.#computeFingerprint();
     for (const { ID } of members) {
-      if (this.reaches(ID)) {
+      if (this.isReachable(ID)) {
         this.#seen.add(ID);
-        this.#silentSince.delete(ID);
-      } else if (this.#seen.has(ID) && !this.#silentSince.has(ID)) this.#silentSince.set(ID, now);
+        this.#unreachableSince.delete(ID);
+      } else if (this.#seen.has(ID) && !this.#unreachableSince.has(ID)) this.#unreachableSince.set(ID, now);
     }
     this.#leaderlessSince = this.#options.leader() === 0n ? (this.#leaderlessSince ?? now) : undefined;
-    this.#quorum = this.#judge(members, now);
-    if (this.#state() !== before) this.version++;
+    this.#quorum = this.#computeQuorum(members, now);
+    if (this.#computeFingerprint() !== before) this.version++;
   }
 
-  #judge(members: readonly Member[], now: number): Quorum {
+  #computeQuorum(members: readonly Member[], now: number): Quorum {
     const voters = members.filter(({ isLearner }) => !isLearner);
-    const answering = voters.filter(({ ID }) => this.reaches(ID)).length;
+    const answering = voters.filter(({ ID }) => this.isReachable(ID)).length;
     const needed = Math.floor(voters.length / 2) + 1;
-    const isElecting = this.#leaderlessSince !== undefined && now - this.#leaderlessSince < ELECTION_MS;
+    const isElecting = this.#leaderlessSince !== undefined && now - this.#leaderlessSince < ELECTION_GRACE_MS;
     const accepts = answering >= needed && (this.#leaderlessSince === undefined || isElecting);
     const since = accepts ? null : (this.#quorum.since ?? this.#leaderlessSince ?? now);
     return { accepts, voters: voters.length, answering, needed, since };
   }
 
-  #state(): string {
-    return `${JSON.stringify(this.#quorum)} ${[...this.#silentSince.keys()]} ${this.#options.leader()}`;
+  #computeFingerprint(): string {
+    return `${JSON.stringify(this.#quorum)} ${[...this.#unreachableSince.keys()]} ${this.#options.leader()}`;
   }
 }

@@ -6,13 +6,13 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Context } from 'hono';
 import { getCookie } from 'hono/cookie';
-import { EVERYTHING, type Permit } from '../../core/auth/permit.ts';
+import { ALL_KEYS, type Permit } from '../../core/auth/permit.ts';
 import type { KeyRange } from '../../core/auth/ranges.ts';
 import { fromByteString, toBase64 } from '../../core/util/bytes.ts';
 import { NAME_KEY, NAME_MAX } from '../../model/store-name.ts';
 import { isSecure } from '../api/http/access-control.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
-import { connectionOf } from './guards.ts';
+import { readConnection } from './guards.ts';
 
 export interface Login {
   readonly user: string;
@@ -27,15 +27,15 @@ export interface Session {
 }
 
 /** Header that carries the request token. */
-export const REQUEST_TOKEN = 'x-roster-token';
+export const REQUEST_TOKEN_HEADER = 'x-roster-token';
 const RANDOM_BYTES = 18;
 
 /** Cookies are not scoped by port, so the name includes the cluster ID to distinguish clusters on the same host. */
-export function cookieName(clusterId: bigint): string {
+export function buildCookieName(clusterId: bigint): string {
   return `roster-${clusterId.toString(16)}`;
 }
 
-export function sessionOf(c: Context, name: string): Session | undefined {
+export function readSession(c: Context, name: string): Session | undefined {
   const cookie = getCookie(c, name);
   if (cookie === undefined || cookie === '') return undefined;
   const [, user, token] = cookie.split('~');
@@ -44,27 +44,27 @@ export function sessionOf(c: Context, name: string): Session | undefined {
 }
 
 /** Starts a session and sets its cookie. Without a login, the cookie only binds the request token to this browser. */
-export function newSession(c: Context, name: string, login?: Login): Session {
+export function startSession(c: Context, name: string, login?: Login): Session {
   const random = randomBytes(RANDOM_BYTES).toString('base64url');
   const identity = login === undefined ? '' : `~${Buffer.from(login.user).toString('base64url')}~${login.token}`;
   const cookie = random + identity;
-  const secure = isSecure(connectionOf(c)) || c.req.header('x-forwarded-proto') === 'https';
+  const secure = isSecure(readConnection(c)) || c.req.header('x-forwarded-proto') === 'https';
   // Omitting Path scopes the cookie to the API directory, even behind a proxy that adds a prefix.
   c.header('Set-Cookie', `${name}=${cookie}; HttpOnly; SameSite=Strict${secure ? '; Secure' : ''}`);
   return { cookie, login };
 }
 
-export function requestToken({ cookie }: Session): string {
+export function deriveRequestToken({ cookie }: Session): string {
   return createHash('sha256').update(`roster console ${cookie}`).digest('base64url');
 }
 
 export function isRequestToken(session: Session, sent: string | undefined): boolean {
-  const [expected, given] = [Buffer.from(requestToken(session)), Buffer.from(sent ?? '')];
+  const [expected, given] = [Buffer.from(deriveRequestToken(session)), Buffer.from(sent ?? '')];
   return expected.length === given.length && timingSafeEqual(expected, given);
 }
 
 /** Returns the cluster's display name, or '' if none is set. The name is visible before login. */
-export function storeName({ machine }: Pick<RpcContext, 'machine'>): string {
+export function readClusterName({ machine }: Pick<RpcContext, 'machine'>): string {
   const result = machine.store.range(NAME_KEY, '');
   const value = typeof result === 'object' && 'kvs' in result ? result.kvs[0]?.value : undefined;
   if (value === undefined) return '';
@@ -76,12 +76,12 @@ export function storeName({ machine }: Pick<RpcContext, 'machine'>): string {
  * Describes the user's permissions, so that the page offers only actions that the store will allow. Each key range is a
  * base64 pair: the start key and the exclusive end key, which is null if the range is unbounded.
  */
-export function permissions(authEnabled: boolean, permit: Permit | undefined): object {
-  const told = (ranges: readonly KeyRange[]) =>
+export function describePermissions(authEnabled: boolean, permit: Permit | undefined): object {
+  const encodeRanges = (ranges: readonly KeyRange[]) =>
     ranges.map(({ from, to }) => [from, to].map((key) => (key === undefined ? null : toBase64(fromByteString(key)))));
   return {
     root: !authEnabled || permit?.isRoot === true,
-    reads: told(authEnabled ? (permit?.readable ?? []) : EVERYTHING),
-    writes: told(authEnabled ? (permit?.writable ?? []) : EVERYTHING),
+    reads: encodeRanges(authEnabled ? (permit?.readable ?? []) : ALL_KEYS),
+    writes: encodeRanges(authEnabled ? (permit?.writable ?? []) : ALL_KEYS),
   };
 }

@@ -7,17 +7,17 @@ import type { Hono } from 'hono';
 import { errorFromText, GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../core/wire/history.ts';
-import { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../lib/grpc/call/own-rpcs.ts';
 import type { Method } from '../../lib/grpc/call/service.ts';
 import { mountGateway } from '../api/gateway/gateway.ts';
 import { createApp } from '../api/http/app.ts';
-import { kvApp } from '../api/kv/app.ts';
-import { keyPath } from '../api/kv/target.ts';
+import { createKvApp } from '../api/kv/app.ts';
+import { readKeyPath } from '../api/kv/target.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import type { ClusterState } from './cluster.ts';
 import type { Connection } from './guards.ts';
 import { mountLive } from './live.ts';
-import { bearer, type Logins } from './logins.ts';
+import { formatBearer, type Logins } from './logins.ts';
 import { mountSearch } from './search.ts';
 
 export interface StoreApiOptions {
@@ -33,7 +33,7 @@ export interface StoreApiOptions {
 type Body = Readonly<Record<string, unknown>>;
 
 /** Read-only JSON gateway paths. All other paths count as writes. */
-const READS: ReadonlySet<string> = new Set(
+const READ_ONLY_PATHS: ReadonlySet<string> = new Set(
   [
     rpcs.range,
     rpcs.leaseTimeToLive,
@@ -53,7 +53,15 @@ const READS: ReadonlySet<string> = new Set(
   ].flatMap(({ http }) => http),
 );
 
-const HEADERS = ['accept', 'content-type', 'if-match', 'if-none-match', 'grpc-timeout', AUTHOR_HEADER, REASON_HEADER];
+const FORWARDED_HEADERS = [
+  'accept',
+  'content-type',
+  'if-match',
+  'if-none-match',
+  'grpc-timeout',
+  AUTHOR_HEADER,
+  REASON_HEADER,
+];
 
 export class StoreApi {
   readonly #app: Hono;
@@ -63,21 +71,23 @@ export class StoreApi {
     const { context, maxRequestBytes, cluster, onBug } = options;
     this.#context = context;
     const methods = logins.bind(options.methods);
-    const own = new OwnRpcs(methods);
+    const own = new LocalRpcClient(methods);
     this.#app = createApp({
       features: [
         (app) => mountLive(app, context, own, logins, cluster.presence),
         (app) => mountSearch(app, own),
-        (app) => app.route('/', kvApp({ context, methods, maxRequestBytes, gateway: true })),
+        (app) => app.route('/', createKvApp({ context, methods, maxRequestBytes, gateway: true })),
         (app) => mountGateway(app, methods, maxRequestBytes, context.stopping),
       ],
-      paths: [keyPath],
+      paths: [readKeyPath],
       onBug,
     });
   }
 
   static changes(method: string, path: string): boolean {
-    return path.startsWith('/v3/') ? !READS.has(path) : path !== '/live' && method !== 'GET' && method !== 'HEAD';
+    return path.startsWith('/v3/')
+      ? !READ_ONLY_PATHS.has(path)
+      : path !== '/live' && method !== 'GET' && method !== 'HEAD';
   }
 
   /** Forwards `request` to `target` (a path and query), authenticated with `token`. */
@@ -100,19 +110,19 @@ export class StoreApi {
 
   async #send(request: Request, target: string, token: string | undefined, connection: Connection): Promise<Response> {
     const headers = new Headers();
-    for (const name of HEADERS) {
+    for (const name of FORWARDED_HEADERS) {
       const value = request.headers.get(name);
       if (value !== null) headers.set(name, value);
     }
-    if (token !== undefined) headers.set('authorization', bearer(token));
+    if (token !== undefined) headers.set('authorization', formatBearer(token));
     const { method, body, signal } = request;
     const init = { method, headers, signal, ...(body === null ? {} : { body, duplex: 'half' }) };
     const { incoming } = connection;
     // `/kv/` parses the raw request target.
-    const sent = incoming === undefined ? {} : { incoming: { socket: incoming.socket, url: target } };
+    const rawRequest = incoming === undefined ? {} : { incoming: { socket: incoming.socket, url: target } };
     return this.#app.fetch(new Request(new URL(target, 'http://console'), init as RequestInit), {
       ...connection,
-      ...sent,
+      ...rawRequest,
       target,
     });
   }
@@ -131,7 +141,7 @@ export class StoreApi {
       token,
       connection,
     );
-    const answer = (await response.json()) as Body;
-    return response.ok ? answer : errorFromText(answer.code as GrpcStatus, String(answer.message));
+    const result = (await response.json()) as Body;
+    return response.ok ? result : errorFromText(result.code as GrpcStatus, String(result.message));
   }
 }

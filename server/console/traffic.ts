@@ -25,12 +25,12 @@ export class Traffic {
   readonly #disk: DurationHistogram;
   readonly #samples: Sample[] = [];
   readonly #ticker: NodeJS.Timeout;
-  #before: Totals;
+  #previous: Totals;
 
   constructor(calls: RpcCounts, disk: DurationHistogram, stopping?: AbortSignal) {
     this.#calls = calls;
     this.#disk = disk;
-    this.#before = this.#totals();
+    this.#previous = this.#readTotals();
     this.#ticker = setInterval(() => this.sample(SAMPLE_MS), SAMPLE_MS);
     this.#ticker.unref();
     stopping?.addEventListener('abort', () => clearInterval(this.#ticker));
@@ -43,22 +43,22 @@ export class Traffic {
 
   /** Records a sample covering the `elapsedMs` since the previous sample. */
   sample(elapsedMs: number): void {
-    const [before, now] = [this.#before, this.#totals()];
-    this.#before = now;
+    const [previous, now] = [this.#previous, this.#readTotals()];
+    this.#previous = now;
     const seconds = elapsedMs / 1000;
-    const durations = now.durations.map((count, i) => count - before.durations[i]!);
-    const disk = now.disk.map((count, i) => count - before.disk[i]!);
+    const durations = now.durations.map((count, i) => count - previous.durations[i]!);
+    const disk = now.disk.map((count, i) => count - previous.disk[i]!);
     this.#samples.push({
-      reads: (now.reads - before.reads) / seconds,
-      writes: (now.writes - before.writes) / seconds,
-      p50: quantile(now.boundsMs, durations, 0.5),
-      p99: quantile(now.boundsMs, durations, 0.99),
-      disk: quantile(this.#disk.boundsMs, disk, 0.99),
+      reads: (now.reads - previous.reads) / seconds,
+      writes: (now.writes - previous.writes) / seconds,
+      p50: estimateQuantile(now.boundsMs, durations, 0.5),
+      p99: estimateQuantile(now.boundsMs, durations, 0.99),
+      disk: estimateQuantile(this.#disk.boundsMs, disk, 0.99),
     });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
   }
 
-  #totals(): Totals {
+  #readTotals(): Totals {
     const count = (paths: readonly string[]) =>
       paths.reduce((sum, path) => sum + (this.#calls.get(path)?.started ?? 0), 0);
     const histograms = [...READS, ...WRITES].flatMap((path) => this.#calls.get(path)?.succeeded ?? []);
@@ -79,10 +79,14 @@ interface Totals {
 }
 
 /** Estimates a quantile from histogram bucket counts, interpolating linearly within a bucket. */
-export function quantile(boundsMs: readonly number[], counts: readonly number[], part: number): number | null {
+export function estimateQuantile(
+  boundsMs: readonly number[],
+  counts: readonly number[],
+  fraction: number,
+): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;
-  let left = total * part;
+  let left = total * fraction;
   for (const [i, count] of counts.entries()) {
     const from = boundsMs[i - 1] ?? 0;
     const to = boundsMs[i] ?? from;

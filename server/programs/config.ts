@@ -5,10 +5,10 @@
 
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { valueText } from '../../lib/flags/help.ts';
+import { formatFlagValue } from '../../lib/flags/help.ts';
 import type { Flag } from '../../lib/flags/table.ts';
 import { readAuthToken } from '../api/security/auth-token.ts';
-import { shownValue } from '../config/secrets.ts';
+import { redactFlagValue } from '../config/secrets.ts';
 import { readServeConfiguration, type ServeConfiguration, serveFlags } from '../config/serve-flags.ts';
 
 const HELP = `usage: roster config check [flags]
@@ -28,15 +28,15 @@ export function runConfigCommand(args: readonly string[], environment: Environme
     throw new UsageError(`unknown command config ${JSON.stringify(action)}; use roster config check`);
   const configuration = readServeConfiguration(rest, environment);
   readAuthToken(configuration.flags['auth-token']);
-  return report(configuration);
+  return formatReport(configuration);
 }
 
-function report({ flags, access, origins, ignored, older, warnings }: ServeConfiguration): string {
+function formatReport({ flags, access, origins, ignored, older, warnings }: ServeConfiguration): string {
   const rows = Object.keys(serveFlags).map((name) => {
     const flag: Flag<unknown> = serveFlags[name as keyof typeof serveFlags];
-    const value = shownValue(name, valueText(flag, flags[name as keyof typeof flags])) || "''";
+    const value = redactFlagValue(name, formatFlagValue(flag, flags[name as keyof typeof flags])) || "''";
     const origin = origins.get(name);
-    const implied = value === (valueText(flag, flag.initial) || "''") ? 'default' : 'derived from other flags';
+    const implied = value === (formatFlagValue(flag, flag.initial) || "''") ? 'default' : 'derived from other flags';
     return [`--${name}`, value, origin ?? implied] as const;
   });
   const width = (column: 0 | 1) => Math.max(...rows.map((row) => row[column].length).filter((length) => length <= 48));

@@ -3,13 +3,13 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { shellWord } from '../../core/util/shell-words.ts';
+import { quoteShellWord } from '../../core/util/shell-words.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { describeFlags } from '../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../lib/flags/table.ts';
 import { flag, list, text } from '../../lib/flags/values.ts';
 import { MARKER } from '../storage/disk/marker.ts';
-import type { Built } from '../storage/etcd/build.ts';
+import type { BuildResult } from '../storage/etcd/build.ts';
 import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-over.ts';
 import { parseVersion } from '../storage/etcd/version.ts';
 
@@ -64,22 +64,22 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
     warn: onNote,
     onRead() {},
   };
-  const notEtcd = (): never => {
-    const why = existsSync(join(dataDir, MARKER))
+  const throwNotEtcd = (): never => {
+    const reason = existsSync(join(dataDir, MARKER))
       ? 'is already a Roster data directory'
       : 'is not an etcd data directory';
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} ${why}`);
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} ${reason}`);
   };
   if (values['dry-run']) {
-    return `${report((await dryRun(options)) ?? notEtcd(), options)}Dry run: ${dataDir} can be converted. No changes were made.\n`;
+    return `${summarizeConversion((await dryRun(options)) ?? throwNotEtcd(), options)}Dry run: ${dataDir} can be converted. No changes were made.\n`;
   }
-  const taken = (await takeOver(options)) ?? notEtcd();
-  return `${report(taken, options)}Start the member with: roster serve --data-dir ${shellWord(dataDir)}
-The original etcd files are preserved in ${taken.kept}. Remove them when you no longer need them.
+  const converted = (await takeOver(options)) ?? throwNotEtcd();
+  return `${summarizeConversion(converted, options)}Start the member with: roster serve --data-dir ${quoteShellWord(dataDir)}
+The original etcd files are preserved in ${converted.kept}. Remove them when you no longer need them.
 `;
 }
 
-function report(built: Built, { warn, dropV2Auth }: TakeOverOptions): string {
+function summarizeConversion(built: BuildResult, { warn, dropV2Auth }: TakeOverOptions): string {
   const { member, identity } = built;
   for (const path of built.v2Missing) warn(`omitted the v2 key ${path} (--drop-v2-conflicts)`);
   if (dropV2Auth && built.v2Keys > 0 && !built.authEnabled) {

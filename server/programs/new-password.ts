@@ -1,6 +1,6 @@
 import { UsageError } from '../../core/util/usage-error.ts';
 import { readHiddenLine } from '../../lib/host/hidden-input.ts';
-import { REPLACEMENT } from '../../lib/host/raw-process.ts';
+import { REPLACEMENT_CHARACTER } from '../../lib/host/raw-process.ts';
 
 /** Far more than bcrypt accepts. */
 const INPUT_LENGTH_MAX = 4096;
@@ -9,7 +9,7 @@ const INPUT_LENGTH_MAX = 4096;
 export async function readNewPassword(user: string): Promise<string> {
   const password = process.stdin.isTTY ? await promptTwice(user) : await readFirstLine();
   if (!password) throw new UsageError('no password was entered');
-  if (password.includes(REPLACEMENT)) throw new UsageError('the password is not valid UTF-8');
+  if (password.includes(REPLACEMENT_CHARACTER)) throw new UsageError('the password is not valid UTF-8');
   return password;
 }
 

@@ -12,7 +12,7 @@ import { flag, literal } from '../../lib/flags/values.ts';
 import { stageRootPassword } from '../api/security/root-password-reset.ts';
 import { createLogger } from '../config/log.ts';
 import { openStorage } from '../member/start/open-storage.ts';
-import { calledBack } from '../storage/disk/called-back.ts';
+import { fromCallback } from '../storage/disk/called-back.ts';
 import { MARKER } from '../storage/disk/marker.ts';
 import { readNewPassword } from './new-password.ts';
 
@@ -41,16 +41,16 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
   const { values } = parseFlags(flags, [...args], {});
   const dataDir = values['data-dir'];
   if (dataDir === '') throw new UsageError('roster recover requires --data-dir');
-  const refuse = (why: string) => () => {
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir}: ${why}`);
+  const failWith = (reason: string) => () => {
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir}: ${reason}`);
   };
-  const nothing = refuse('not a Roster data directory');
-  if (!fs.existsSync(join(dataDir, MARKER))) nothing();
+  const throwNotDataDir = failWith('not a Roster data directory');
+  if (!fs.existsSync(join(dataDir, MARKER))) throwNotDataDir();
   const password = values['reset-root-password'] ? await readNewPassword('root') : undefined;
   const storage = await openStorage({
     dataDir,
-    bootstrap: nothing,
-    founders: refuse(
+    bootstrap: throwNotDataDir,
+    founders: failWith(
       'the database is missing. If the write-ahead log has the full history, start the member to rebuild the database',
     ),
     forceNewCluster: false,
@@ -65,7 +65,7 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
   try {
     if (password !== undefined) await stageRootPassword(dataDir, machine.auth, password);
   } finally {
-    await calledBack((done) => storage.wal.close(done));
+    await fromCallback((done) => storage.wal.close(done));
     await storage.close();
   }
   return `member     ${identity.memberId.toString(16)} of cluster ${identity.clusterId.toString(16)}

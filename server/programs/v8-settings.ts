@@ -27,7 +27,7 @@ const RENDERER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 80]];
 const RENDERER_LOAD_MS = 1_000;
 
 /** Returns the flags to set, excluding any that the operator passed to Node.js. */
-export function v8Flags(nodeArguments: readonly string[], settings = MEMBER_SETTINGS): string[] {
+export function buildV8Flags(nodeArguments: readonly string[], settings = MEMBER_SETTINGS): string[] {
   const given = nodeArguments.join(' ').replaceAll('_', '-');
   return settings
     .filter(([name]) => !given.includes(name))
@@ -37,11 +37,11 @@ export function v8Flags(nodeArguments: readonly string[], settings = MEMBER_SETT
 /** Takes effect once the renderer has loaded its modules, because V8 rejects cached code after a flag has changed. */
 export function tuneV8ForRenderer(): void {
   setTimeout(() => {
-    for (const flag of v8Flags(process.execArgv, RENDERER_SETTINGS)) setFlagsFromString(flag);
+    for (const flag of buildV8Flags(process.execArgv, RENDERER_SETTINGS)) setFlagsFromString(flag);
   }, RENDERER_LOAD_MS).unref();
 }
 
 /** Call this after the member has started, because V8 rejects cached code once a flag has changed. */
 export function tuneV8(): void {
-  for (const flag of v8Flags(process.execArgv)) setFlagsFromString(flag);
+  for (const flag of buildV8Flags(process.execArgv)) setFlagsFromString(flag);
 }

@@ -25,25 +25,25 @@ function walk(node: Node, parent: Node | undefined, visit: (node: Node, parent: 
 }
 
 /** Finds literals spread into other literals, which bypass the compiler's excess property check. */
-function literalSpreads(name: string, text: string): string[] {
+function findLiteralSpreads(name: string, text: string): string[] {
   const found: string[] = [];
   // Parsing every file would take half a minute.
   if (!/\.\.\.[\s(]*[[{/]/.test(text)) return found;
   walk(parseSync(name, text).program as Node, undefined, ({ type, argument, start }, parent) => {
     if (type !== 'SpreadElement') return;
-    const wanted = parent?.type === 'ObjectExpression' ? 'ObjectExpression' : 'ArrayExpression';
-    if (argument?.type === wanted) found.push(`${name}:${text.slice(0, start).split('\n').length}`);
+    const literalType = parent?.type === 'ObjectExpression' ? 'ObjectExpression' : 'ArrayExpression';
+    if (argument?.type === literalType) found.push(`${name}:${text.slice(0, start).split('\n').length}`);
   });
   return found;
 }
 
 it('does not spread a literal into another literal', () => {
-  expect(literalSpreads('x.ts', 'f({\n  ...{ a: 1 },\n  ...b,\n  ...(c ? { d: 1 } : {}),\n}, ...[1], [...e])')).toEqual(
-    ['x.ts:2', 'x.ts:5'],
-  );
+  expect(
+    findLiteralSpreads('x.ts', 'f({\n  ...{ a: 1 },\n  ...b,\n  ...(c ? { d: 1 } : {}),\n}, ...[1], [...e])'),
+  ).toEqual(['x.ts:2', 'x.ts:5']);
   const found = sources.flatMap((name) => {
     try {
-      return literalSpreads(name, readFileSync(`${root}/${name}`, 'utf8'));
+      return findLiteralSpreads(name, readFileSync(`${root}/${name}`, 'utf8'));
     } catch (error) {
       // The file was deleted, but the deletion is not committed yet.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
-import { Listening } from '../../server/transport/listen/listen.ts';
+import { ListenerGroup } from '../../server/transport/listen/listen.ts';
 
 /**
  * An unhandled `error` event crashes a Node process. These tests scan the source of every component for missing
@@ -12,20 +12,20 @@ import { Listening } from '../../server/transport/listen/listen.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
-  .flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+  .flatMap((directory) =>
+    readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name)),
   )
   .filter((name) => name.endsWith('.ts'))
   .map((name) => ({ name, text: readFileSync(join(root, name), 'utf8') }));
 
 /** Matches imports of APIs that return error emitters. */
-const EMITTERS =
+const EMITTER_IMPORT =
   /^import (?!type )\{[^}]*\b(?:Worker|spawn|fork|createServer|createAdaptorServer|createSocket|connect|request|WebSocket|watch|createClient)\b[^}]*\} from '(?:node:(?!.*test)[\w/]+|ws|chokidar|redis|@hono\/node-server)';/m;
 /** `startListening` adds a permanent listener, which the last test verifies. */
-const LISTENS = /\.(?:on|once)\('error'|\bstartListening\(/;
+const ERROR_LISTENER = /\.(?:on|once)\('error'|\bstartListening\(/;
 
 /** Files that need no error listener, with the reason for each. */
-const OTHERWISE: Readonly<Record<string, string>> = {
+const EXEMPTIONS: Readonly<Record<string, string>> = {
   'server/api/listeners/client-listeners.ts':
     'its HTTP servers never listen; their sockets come from http2/listener.ts',
   'server/member/peer/peer-link.ts': 'its WebSockets come from dial.ts',
@@ -33,10 +33,10 @@ const OTHERWISE: Readonly<Record<string, string>> = {
 };
 
 it('has an error listener wherever a thread, process, server or socket is created', () => {
-  const emitting = sources.filter(({ text }) => EMITTERS.test(text));
+  const emitting = sources.filter(({ text }) => EMITTER_IMPORT.test(text));
   expect(emitting.length).toBeGreaterThan(25);
-  const without = emitting.filter(({ text }) => !LISTENS.test(text)).map(({ name }) => name);
-  expect(without.sort()).toEqual(Object.keys(OTHERWISE).sort());
+  const unhandled = emitting.filter(({ text }) => !ERROR_LISTENER.test(text)).map(({ name }) => name);
+  expect(unhandled.sort()).toEqual(Object.keys(EXEMPTIONS).sort());
 });
 
 it('starts worker threads only in job-threads.ts, which converts their errors to responses', () => {
@@ -49,16 +49,16 @@ it("keeps a server's error listener attached while it accepts connections", () =
   const creates = /\bcreate(?:Net|Adaptor)?Server\((?!\))/;
   const listening = sources.filter(({ text }) => /\.listen\(|\bstartListening\(/.test(text) && creates.test(text));
   expect(listening.length).toBeGreaterThan(6);
-  const without = listening
+  const unhandled = listening
     .filter(({ text }) => !/\.on\('error'|\bstartListening\(/.test(text))
     .map(({ name }) => name);
   // Runs in a separate process that is allowed to crash.
-  expect(without).toEqual(['server/programs/dev/demo-service.ts']);
+  expect(unhandled).toEqual(['server/programs/dev/demo-service.ts']);
 });
 
 it('keeps listening after an accept error', async () => {
   const server: Server = createServer();
-  const listening = new Listening();
+  const listening = new ListenerGroup();
   await listening.open([{ url: 'http://127.0.0.1:0', server, serves: 'test' }], (_url, error) => error);
   server.emit('error', new Error('accept EMFILE'));
   server.emit('error', new Error('accept EMFILE'));

@@ -40,7 +40,7 @@ const LAYERS: Record<string, readonly string[]> = {
 const SUITES = 'architecture compatibility conformance contract docs e2e fuzz simulation support'.split(' ');
 
 /** What each component may import besides itself. A file belongs to the component with the longest matching path. */
-const allowed: Record<string, readonly string[]> = {
+const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'core/util': [],
   'core/errors.ts': [],
   'core/wire': ['core/util', 'core/errors.ts'],
@@ -477,7 +477,7 @@ const allowed: Record<string, readonly string[]> = {
     'lib/host',
   ],
 };
-const rooms = Object.keys(allowed).sort((a, b) => b.length - a.length);
+const components = Object.keys(ALLOWED_IMPORTS).sort((a, b) => b.length - a.length);
 
 const bannedInCore: readonly [RegExp, string][] = [
   [/\bDate\b/, 'Date: time comes in as ticks'],
@@ -489,32 +489,32 @@ const bannedInCore: readonly [RegExp, string][] = [
   [/\bPromise\b/, 'Promise: core calls back'],
 ];
 
-function sources(folder: string): string[] {
-  return readdirSync(folder).flatMap((name) => {
-    const path = join(folder, name);
-    if (statSync(path).isDirectory()) return sources(path);
+function listSourceFiles(directory: string): string[] {
+  return readdirSync(directory).flatMap((name) => {
+    const path = join(directory, name);
+    if (statSync(path).isDirectory()) return listSourceFiles(path);
     return /\.tsx?$/.test(name) ? [path] : [];
   });
 }
 
-function importsOf(text: string): string[] {
+function parseImports(text: string): string[] {
   return [...text.matchAll(/(?:\bfrom\s+|\bimport\s*\(\s*|^import\s+)'([^']+)'/gm)].map((match) => match[1]!);
 }
 
-function isWithin(path: string, place: string): boolean {
-  return path === place || path.startsWith(`${place}/`);
+function isWithin(path: string, parent: string): boolean {
+  return path === parent || path.startsWith(`${parent}/`);
 }
 
-function roomOf(path: string): string | undefined {
-  return rooms.find((room) => isWithin(path, room));
+function findComponent(path: string): string | undefined {
+  return components.find((component) => isWithin(path, component));
 }
 
 /** Lists the components that `component` may import, including those nested in an allowed directory. */
-function importedRooms(room: string): string[] {
-  return allowed[room]!.flatMap((name) => {
-    const inside = rooms.filter((other) => isWithin(other, name));
-    return inside.length > 0 ? inside : [roomOf(name)!];
-  }).filter((other) => other !== room);
+function listAllowedComponents(component: string): string[] {
+  return ALLOWED_IMPORTS[component]!.flatMap((name) => {
+    const inside = components.filter((other) => isWithin(other, name));
+    return inside.length > 0 ? inside : [findComponent(name)!];
+  }).filter((other) => other !== component);
 }
 
 const files = [
@@ -531,14 +531,14 @@ const files = [
   'confd',
   'bench',
 ]
-  .flatMap((folder) => sources(join(root, folder)))
+  .flatMap((directory) => listSourceFiles(join(root, directory)))
   .map((path) => relative(root, path));
 
 type Edge = readonly [from: string, to: string];
 
 /** Includes dynamic and type-only imports. */
 const imports = files.flatMap((file) =>
-  importsOf(readFileSync(join(root, file), 'utf8'))
+  parseImports(readFileSync(join(root, file), 'utf8'))
     .filter((name) => name.startsWith('.'))
     .map((name): Edge => [file, join(dirname(file), name)]),
 );
@@ -571,26 +571,29 @@ describe('layering', () => {
   });
 
   it("every import is on its component's allowlist", () => {
-    const wrong: string[] = [];
+    const violations: string[] = [];
     for (const file of files) {
-      const room = roomOf(file);
-      if (room === undefined) {
-        wrong.push(`${file}: belongs to no room of the table`);
+      const component = findComponent(file);
+      if (component === undefined) {
+        violations.push(`${file}: belongs to no room of the table`);
         continue;
       }
-      for (const name of importsOf(readFileSync(join(root, file), 'utf8'))) {
+      for (const name of parseImports(readFileSync(join(root, file), 'utf8'))) {
         if (!name.startsWith('.')) continue;
         const target = relative(root, resolve(join(root, dirname(file)), name));
-        const targetRoom = roomOf(target);
-        const ok = targetRoom === room || allowed[room]!.some((other) => isWithin(target, other));
-        if (!ok) wrong.push(`${file} must not import ${target}`);
+        const targetComponent = findComponent(target);
+        const ok =
+          targetComponent === component || ALLOWED_IMPORTS[component]!.some((other) => isWithin(target, other));
+        if (!ok) violations.push(`${file} must not import ${target}`);
       }
     }
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   it('components have no import cycles', () => {
-    const edges = rooms.flatMap((room) => importedRooms(room).map((other): Edge => [room, other]));
+    const edges = components.flatMap((component) =>
+      listAllowedComponents(component).map((other): Edge => [component, other]),
+    );
     expect(findCycles(edges)).toEqual([]);
   });
 
@@ -609,21 +612,23 @@ describe('layering', () => {
   });
 
   it('lib/ imports only from lib/ and core/', () => {
-    const imported = rooms.filter((room) => isWithin(room, 'lib')).flatMap(importedRooms);
-    expect(imported.filter((room) => !isWithin(room, 'lib') && !isWithin(room, 'core'))).toEqual([]);
+    const imported = components.filter((component) => isWithin(component, 'lib')).flatMap(listAllowedComponents);
+    expect(imported.filter((component) => !isWithin(component, 'lib') && !isWithin(component, 'core'))).toEqual([]);
   });
 
   it.each(Object.entries(LAYERS))('no layer in %s/ imports a higher layer', (top, layers) => {
     const findLayer = (path: string) => layers.findIndex((layer) => layer.split(' ').includes(path.split('/')[1]!));
     expect(files.filter((file) => isWithin(file, top) && findLayer(file) === -1)).toEqual([]);
-    const wrong = imports
+    const violations = imports
       .filter(([file, target]) => isWithin(file, top) && isWithin(target, top) && findLayer(target) > findLayer(file))
       .map(([file, target]) => `${file} must not import ${target}`);
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   it('test/ mirrors the source tree, apart from the named suites', () => {
-    const directories = new Set(sources(join(root, 'test')).map((path) => dirname(relative(join(root, 'test'), path))));
+    const directories = new Set(
+      listSourceFiles(join(root, 'test')).map((path) => dirname(relative(join(root, 'test'), path))),
+    );
     const isPlaced = (path: string) => SUITES.includes(path.split('/')[0]!) || existsSync(join(root, path));
     expect([...directories].filter((path) => !isPlaced(path))).toEqual([]);
   });
@@ -641,20 +646,20 @@ describe('layering', () => {
   });
 
   it('core does not use clocks, randomness, process APIs or external packages', () => {
-    const wrong: string[] = [];
+    const violations: string[] = [];
     for (const file of files.filter((path) => path.startsWith('core/'))) {
       const text = readFileSync(join(root, file), 'utf8');
-      for (const name of importsOf(text)) {
-        if (!name.startsWith('.')) wrong.push(`${file} imports ${name}`);
+      for (const name of parseImports(text)) {
+        if (!name.startsWith('.')) violations.push(`${file} imports ${name}`);
       }
       const code = text
         .replace(/\/\*[\s\S]*?\*\//g, '')
         .replace(/\/\/.*$/gm, '')
         .replace(/'(?:[^'\\\n]|\\.)*'/g, "''");
-      for (const [pattern, what] of bannedInCore) if (pattern.test(code)) wrong.push(`${file} uses ${what}`);
+      for (const [pattern, what] of bannedInCore) if (pattern.test(code)) violations.push(`${file} uses ${what}`);
       if (/\bBuffer\b/.test(code) && file !== 'core/util/bytes.ts')
-        wrong.push(`${file} uses Buffer: only core/util/bytes.ts may`);
+        violations.push(`${file} uses Buffer: only core/util/bytes.ts may`);
     }
-    expect(wrong).toEqual([]);
+    expect(violations).toEqual([]);
   });
 });

@@ -6,23 +6,23 @@ import { rpcs } from '../../core/rpc/table.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 /** Excludes the agent, which health-checks other servers through an RPC with the same path. */
-const FOLDERS = ['core', 'server', 'client', 'ctl', 'confd', 'bench'];
+const DIRECTORIES = ['core', 'server', 'client', 'ctl', 'confd', 'bench'];
 
-const sources = FOLDERS.flatMap((folder) =>
-  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+const sources = DIRECTORIES.flatMap((directory) =>
+  readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
-    .map((name) => join(folder, name))
+    .map((name) => join(directory, name))
     // The browser client runs without the rest of the package.
     .filter((name) => !name.startsWith('client/browser/')),
 );
 
 /** Finds files whose code matches any of `patterns`. Comments are ignored because they may mention an RPC. */
-function filesWith(names: readonly RegExp[]): string[] {
+function findMatchingFiles(patterns: readonly RegExp[]): string[] {
   return sources.filter((file) => {
     const code = readFileSync(join(root, file), 'utf8')
       .replace(/\/\*[\s\S]*?\*\//g, '')
       .replace(/\/\/.*$/gm, '');
-    return names.some((name) => name.test(code));
+    return patterns.some((pattern) => pattern.test(code));
   });
 }
 
@@ -30,12 +30,12 @@ describe('RPC table', () => {
   it('is the only file that contains RPC paths', () => {
     const services = new Set(Object.values(rpcs).map(({ path }) => path.slice(0, path.lastIndexOf('/') + 1)));
     expect(services.size).toBeGreaterThan(5);
-    expect(filesWith([...services].map((service) => new RegExp(service)))).toEqual(['core/rpc/table.ts']);
+    expect(findMatchingFiles([...services].map((service) => new RegExp(service)))).toEqual(['core/rpc/table.ts']);
   });
 
   it('is the only file that contains JSON gateway paths', () => {
     // The lookbehind skips rosterctl file paths with the same name.
     const paths = Object.values(rpcs).flatMap(({ http }) => http.map((path) => new RegExp(`(?<![.\\w])${path}\\b`)));
-    expect(filesWith(paths)).toEqual(['core/rpc/table.ts']);
+    expect(findMatchingFiles(paths)).toEqual(['core/rpc/table.ts']);
   });
 });

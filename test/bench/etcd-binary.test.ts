@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { etcdBinary, etcdVersion, takeEtcdFlag } from '../../bench/support/etcd-binary.ts';
+import { getEtcdBinary, readEtcdVersion, takeEtcdFlag } from '../../bench/support/etcd-binary.ts';
 
 describe('benchmark --etcd flag', () => {
   it('leaves other arguments unchanged', () => {
     expect(takeEtcdFlag(['--nodes', '3', '--only=etcd', 'file'])).toEqual(['--nodes', '3', '--only=etcd', 'file']);
-    expect(etcdBinary()).toBe('etcd');
+    expect(getEtcdBinary()).toBe('etcd');
   });
 
   it('is extracted in both the space and equals forms', () => {
@@ -14,9 +14,9 @@ describe('benchmark --etcd flag', () => {
       '--rounds',
       '1',
     ]);
-    expect(etcdBinary()).toBe('/opt/a/etcd');
+    expect(getEtcdBinary()).toBe('/opt/a/etcd');
     expect(takeEtcdFlag(['--etcd=/opt/b/etcd', '--quick'])).toEqual(['--quick']);
-    expect(etcdBinary()).toBe('/opt/b/etcd');
+    expect(getEtcdBinary()).toBe('/opt/b/etcd');
   });
 
   it('requires a path', () => {
@@ -25,6 +25,6 @@ describe('benchmark --etcd flag', () => {
 
   it('reports no version for a missing binary', () => {
     takeEtcdFlag(['--etcd', '/nonexistent/etcd']);
-    expect(etcdVersion()).toBe('none');
+    expect(readEtcdVersion()).toBe('none');
   });
 });

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { callHeaders, GrpcConnection } from '../../bench/support/grpc-connection.ts';
-import { MessageCutter } from '../../bench/support/grpc-sinks.ts';
+import { encodeCallHeaders, GrpcConnection } from '../../bench/support/grpc-connection.ts';
+import { MessageSplitter } from '../../bench/support/grpc-sinks.ts';
 import { scanWatchResponse } from '../../bench/workloads/watch-scan.ts';
-import { decode, defaults, encode } from '../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 
@@ -19,7 +19,7 @@ afterAll(() => roster?.stop());
 function call(connection: GrpcConnection, method: string, request: Uint8Array): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     connection.onError = reject;
-    connection.call(callHeaders(`/etcdserverpb.${method}`, roster.endpoint), request, (status, reply, text) => {
+    connection.call(encodeCallHeaders(`/etcdserverpb.${method}`, roster.endpoint), request, (status, reply, text) => {
       if (status === 0 && reply !== undefined) resolve(reply);
       else reject(new Error(`${status}: ${text}`));
     });
@@ -55,9 +55,9 @@ describe('load generator gRPC client', () => {
     let created = 0;
     const create = (id: number): Uint8Array =>
       encode(m.WatchRequest, {
-        create_request: { ...defaults(m.WatchCreateRequest), key: 'watched', watch_id: BigInt(id) },
+        create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'watched', watch_id: BigInt(id) },
       });
-    const sink = new MessageCutter(
+    const sink = new MessageSplitter(
       (bytes, start, end) => {
         const scan = scanWatchResponse(bytes, start, end);
         if (scan.created) created++;
@@ -65,12 +65,12 @@ describe('load generator gRPC client', () => {
       },
       () => {},
     );
-    const stream = connection.open(callHeaders('/etcdserverpb.Watch/Watch', roster.endpoint), create(1), sink);
+    const stream = connection.open(encodeCallHeaders('/etcdserverpb.Watch/Watch', roster.endpoint), create(1), sink);
     for (let id = 2; id <= 20; id++) connection.send(stream, create(id));
     await expect.poll(() => created).toBe(20);
     await call(connection, 'KV/Put', encode(m.PutRequest, { key: 'watched', value: Buffer.from('v') }));
-    const each = Array.from({ length: 20 }, (_, i) => [i + 1, 1]);
-    await expect.poll(() => [...seen].sort(([a], [b]) => a - b)).toEqual(each);
+    const expected = Array.from({ length: 20 }, (_, i) => [i + 1, 1]);
+    await expect.poll(() => [...seen].sort(([a], [b]) => a - b)).toEqual(expected);
     connection.close();
   });
 });
@@ -88,7 +88,7 @@ describe('stream messages', () => {
           }),
         );
         const got: string[] = [];
-        const cutter = new MessageCutter(
+        const cutter = new MessageSplitter(
           (bytes, start, end) => got.push(bytes.toString('hex', start, end)),
           () => {},
         );
@@ -106,9 +106,12 @@ describe('stream messages', () => {
     const ids = fc.integer({ min: 0, max: 2 ** 31 });
     fc.assert(
       fc.property(ids, fc.boolean(), fc.boolean(), fc.nat(5), ids, (id, created, canceled, events, revision) => {
-        const event = { ...defaults(m.Event), kv: { ...defaults(m.KeyValue), key: 'k', mod_revision: revision } };
+        const event = {
+          ...createDefaultMessage(m.Event),
+          kv: { ...createDefaultMessage(m.KeyValue), key: 'k', mod_revision: revision },
+        };
         const bytes = encode(m.WatchResponse, {
-          header: { ...defaults(m.ResponseHeader), revision },
+          header: { ...createDefaultMessage(m.ResponseHeader), revision },
           watch_id: BigInt(id),
           created,
           canceled,

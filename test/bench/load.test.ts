@@ -32,12 +32,12 @@ const kind: CallKind = { path: '/a.B/C', request: () => Buffer.from('request') }
 
 describe('load generator', () => {
   it('counts every call in a closed loop and keeps at most one call in flight per client', async () => {
-    let [calls, under, most] = [0, 0, 0];
+    let [calls, inFlight, maxInFlight] = [0, 0, 0];
     const port = await serve((stream) => {
       calls++;
-      most = Math.max(most, ++under);
+      maxInFlight = Math.max(maxInFlight, ++inFlight);
       setImmediate(() => {
-        under--;
+        inFlight--;
         reply(stream);
       });
     });
@@ -45,7 +45,7 @@ describe('load generator', () => {
     const result = await load.run((made) => made < 50);
     load.close();
     expect({ calls, latencyMs: result.latencyMs.count }).toEqual({ calls: 50, latencyMs: 50 });
-    expect(most).toBeLessThanOrEqual(3);
+    expect(maxInFlight).toBeLessThanOrEqual(3);
   });
 
   it('keeps sending in an open loop without waiting for responses', async () => {
@@ -53,7 +53,7 @@ describe('load generator', () => {
     const port = await serve((stream) => {
       held.push(stream);
       // A closed loop with one client would wait forever for the first response.
-      if (held.length === 20) for (const each of held) reply(each);
+      if (held.length === 20) for (const heldStream of held) reply(heldStream);
     });
     const load = await Load.open({ ports: [port], clients: 1, connections: 1, kinds: [kind] });
     const result = await load.run((made) => made < 20, { perSecond: 1000 });

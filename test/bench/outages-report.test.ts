@@ -10,7 +10,7 @@ const result: Result = {
   load: { stallMs: 30, pressure: 0.1 },
 };
 
-function cellsOf(outcome: Result | Error): string[] {
+function formatCells(outcome: Result | Error): string[] {
   const row = formatReport([{ scenario: 'drain', system: 'roster', result: outcome }]).split('\n')[2]!;
   return row.split(/ *\| */).slice(2, -1);
 }
@@ -33,15 +33,15 @@ describe('outage benchmark results', () => {
   });
 
   it('shows failed and slow requests for each proxy', () => {
-    expect(cellsOf(result)).toEqual(['1,200', '0 (7 slow)']);
+    expect(formatCells(result)).toEqual(['1,200', '0 (7 slow)']);
   });
 
   it('marks a deployment that did not recover', () => {
-    expect(cellsOf({ ...result, recovered: false })).toEqual(['1,200 (stuck)', '0 (7 slow) (stuck)']);
+    expect(formatCells({ ...result, recovered: false })).toEqual(['1,200 (stuck)', '0 (7 slow) (stuck)']);
   });
 
   it('shows no counts for an overloaded or broken deployment', () => {
-    expect(cellsOf({ ...result, invalid: 'overloaded' })).toEqual(['invalid', 'invalid']);
-    expect(cellsOf(new Error('nginx did not start'))).toEqual(['error', 'error']);
+    expect(formatCells({ ...result, invalid: 'overloaded' })).toEqual(['invalid', 'invalid']);
+    expect(formatCells(new Error('nginx did not start'))).toEqual(['error', 'error']);
   });
 });

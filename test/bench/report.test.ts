@@ -1,23 +1,34 @@
 import { describe, expect, it } from 'vitest';
-import { type GoalRow, goalRows } from '../../bench/report/goals.ts';
-import { growthCharts } from '../../bench/report/growth.ts';
-import { BEGIN_MARK, brief, END_MARK, generated, withGenerated } from '../../bench/report/page.ts';
-import { pairOf } from '../../bench/report/summary.ts';
-import { lineChart } from '../../bench/report/svg.ts';
+import { evaluateGoals, type GoalRow } from '../../bench/report/goals.ts';
+import { renderGrowthCharts } from '../../bench/report/growth.ts';
+import {
+  BEGIN_MARKER,
+  END_MARKER,
+  formatFullReport,
+  formatRunSummary,
+  replaceGeneratedSection,
+} from '../../bench/report/page.ts';
+import { compareServers } from '../../bench/report/summary.ts';
+import { renderLineChart } from '../../bench/report/svg.ts';
 import { Histogram } from '../../bench/support/histogram.ts';
-import { type Figures, type Measurement, type Results, work } from '../../bench/support/measurement.ts';
+import { createWorkload, type Measurement, type Metrics, type Results } from '../../bench/support/measurement.ts';
 
-type Numbers = Parameters<typeof work>[1];
+type WorkloadParams = Parameters<typeof createWorkload>[1];
 
-function measured(name: string, numbers: Numbers, etcd: readonly Figures[], roster: readonly Figures[]): Measurement[] {
-  const of = (server: 'etcd' | 'roster', rounds: readonly Figures[]): Measurement[] =>
-    rounds.map((figures, round) => ({ ...work(name, numbers), server, round, figures }));
-  return [...of('etcd', etcd), ...of('roster', roster)];
+function buildMeasurements(
+  name: string,
+  numbers: WorkloadParams,
+  etcd: readonly Metrics[],
+  roster: readonly Metrics[],
+): Measurement[] {
+  const forServer = (server: 'etcd' | 'roster', rounds: readonly Metrics[]): Measurement[] =>
+    rounds.map((figures, round) => ({ ...createWorkload(name, numbers), server, round, figures }));
+  return [...forServer('etcd', etcd), ...forServer('roster', roster)];
 }
 
-function row(measurements: readonly Measurement[], what: string): GoalRow {
-  const found = goalRows(measurements).find((each) => each.what.startsWith(what));
-  if (found === undefined) throw new Error(`no row ${what}`);
+function findGoalRow(measurements: readonly Measurement[], label: string): GoalRow {
+  const found = evaluateGoals(measurements).find((row) => row.what.startsWith(label));
+  if (found === undefined) throw new Error(`no row ${label}`);
   return found;
 }
 
@@ -25,66 +36,66 @@ const put100 = { nodes: 1, clients: 100, valueBytes: 256 };
 
 describe('goals', () => {
   it('are evaluated against the median ratio across rounds', () => {
-    const rates = (values: number[]): Figures[] => values.map((perSecond) => ({ perSecond }));
-    const measurements = measured('put', put100, rates([100, 200, 1000]), rates([190, 400, 3000]));
-    expect(row(measurements, 'put, 1 node, 100 clients')).toMatchObject({
+    const rates = (values: number[]): Metrics[] => values.map((perSecond) => ({ perSecond }));
+    const measurements = buildMeasurements('put', put100, rates([100, 200, 1000]), rates([190, 400, 3000]));
+    expect(findGoalRow(measurements, 'put, 1 node, 100 clients')).toMatchObject({
       reached: 2,
       verdict: 'met',
     });
-    const slower = measured('put', put100, rates([100]), rates([199]));
-    expect(row(slower, 'put, 1 node, 100 clients').verdict).toBe('missed');
+    const slower = buildMeasurements('put', put100, rates([100]), rates([199]));
+    expect(findGoalRow(slower, 'put, 1 node, 100 clients').verdict).toBe('missed');
   });
 
   it('require no worse p99.9 latency and a fraction of the CPU time', () => {
-    const used = (p999Ms: number, cpuSecondsPer10k: number): Figures[] => [{ p999Ms, cpuSecondsPer10k }];
-    const better = measured('put', put100, used(10, 4), used(10, 1));
-    expect(row(better, 'p99.9 of put, 1 node, 100').verdict).toBe('met');
-    expect(row(better, 'processor time per put, 1 node, 100').verdict).toBe('met');
-    const worse = measured('put', put100, used(10, 4), used(10.1, 1.1));
-    expect(row(worse, 'p99.9 of put, 1 node, 100').verdict).toBe('missed');
-    expect(row(worse, 'processor time per put, 1 node, 100').verdict).toBe('missed');
+    const used = (p999Ms: number, cpuSecondsPer10k: number): Metrics[] => [{ p999Ms, cpuSecondsPer10k }];
+    const better = buildMeasurements('put', put100, used(10, 4), used(10, 1));
+    expect(findGoalRow(better, 'p99.9 of put, 1 node, 100').verdict).toBe('met');
+    expect(findGoalRow(better, 'processor time per put, 1 node, 100').verdict).toBe('met');
+    const worse = buildMeasurements('put', put100, used(10, 4), used(10.1, 1.1));
+    expect(findGoalRow(worse, 'p99.9 of put, 1 node, 100').verdict).toBe('missed');
+    expect(findGoalRow(worse, 'processor time per put, 1 node, 100').verdict).toBe('missed');
   });
 
   it('distinguish failed measurements from missing ones', () => {
-    const error = { ...work('put', put100), server: 'roster' as const, round: 0, figures: {}, error: 'gone' };
-    const measurements = [...measured('put', put100, [{ perSecond: 1 }], []), error];
-    expect(row(measurements, 'put, 1 node, 100 clients').verdict).toBe('failed');
-    expect(row(measurements, 'put, 1 node, 1 client').verdict).toBe('not measured');
+    const error = { ...createWorkload('put', put100), server: 'roster' as const, round: 0, figures: {}, error: 'gone' };
+    const measurements = [...buildMeasurements('put', put100, [{ perSecond: 1 }], []), error];
+    expect(findGoalRow(measurements, 'put, 1 node, 100 clients').verdict).toBe('failed');
+    expect(findGoalRow(measurements, 'put, 1 node, 1 client').verdict).toBe('not measured');
   });
 
   it('do not mix single-member and three-member measurements', () => {
     const figures = [{ perSecond: 1 }];
-    const measurements = measured('linearizable range', { nodes: 3, keys: 1, clients: 100 }, figures, figures);
-    expect(row(measurements, 'linearizable range of one key, 100').verdict).toBe('not measured');
+    const measurements = buildMeasurements('linearizable range', { nodes: 3, keys: 1, clients: 100 }, figures, figures);
+    expect(findGoalRow(measurements, 'linearizable range of one key, 100').verdict).toBe('not measured');
   });
 
   it('use the largest store for the memory goal', () => {
-    const mib = (count: number): Figures[] => [{ residentBytes: count * 1024 ** 2 }];
+    const mib = (count: number): Metrics[] => [{ residentBytes: count * 1024 ** 2 }];
     const measurements = [
-      ...measured('stored keys', { keys: 10 }, mib(10), mib(50)),
-      ...measured('stored keys', { keys: 1_000_000 }, mib(400), mib(300)),
+      ...buildMeasurements('stored keys', { keys: 10 }, mib(10), mib(50)),
+      ...buildMeasurements('stored keys', { keys: 1_000_000 }, mib(400), mib(300)),
     ];
-    const found = row(measurements, 'resident memory');
+    const found = findGoalRow(measurements, 'resident memory');
     expect(found).toMatchObject({ reached: 0.75, verdict: 'met' });
     expect(found.what).toContain('1,000,000');
   });
 
   it('compare latency during compaction with the same server at idle, and use the longest event-loop turn', () => {
     const measurements = [
-      ...measured('small puts: idle', {}, [{ p99Ms: 1 }], [{ p99Ms: 2, loopP999Ms: 3 }]),
-      ...measured('small puts: compaction', { keys: 9 }, [{ p99Ms: 5 }], [{ p99Ms: 2.5, loopP999Ms: 21 }]),
+      ...buildMeasurements('small puts: idle', {}, [{ p99Ms: 1 }], [{ p99Ms: 2, loopP999Ms: 3 }]),
+      ...buildMeasurements('small puts: compaction', { keys: 9 }, [{ p99Ms: 5 }], [{ p99Ms: 2.5, loopP999Ms: 21 }]),
     ];
-    expect(row(measurements, 'put p99 during compaction')).toMatchObject({ reached: 1.25, verdict: 'met' });
-    expect(row(measurements, 'longest event-loop turn')).toMatchObject({ reached: 21, verdict: 'missed' });
+    expect(findGoalRow(measurements, 'put p99 during compaction')).toMatchObject({ reached: 1.25, verdict: 'met' });
+    expect(findGoalRow(measurements, 'longest event-loop turn')).toMatchObject({ reached: 21, verdict: 'missed' });
   });
 });
 
 describe('benchmark report', () => {
-  const rates = (perSecond: number): Figures[] => [{ perSecond, p50Ms: 1, p99Ms: 2, p999Ms: 3, generatorCpuPart: 0.5 }];
+  const rates = (perSecond: number): Metrics[] => [{ perSecond, p50Ms: 1, p99Ms: 2, p999Ms: 3, generatorCpuPart: 0.5 }];
   const measurements = [
-    ...measured('put', { ...put100, clients: 1 }, rates(10), rates(20)),
-    ...measured('put', put100, rates(100), rates(300)),
-    { ...work('delete'), server: 'etcd' as const, round: 0, figures: {}, error: 'the server <ended>' },
+    ...buildMeasurements('put', { ...put100, clients: 1 }, rates(10), rates(20)),
+    ...buildMeasurements('put', put100, rates(100), rates(300)),
+    { ...createWorkload('delete'), server: 'etcd' as const, round: 0, figures: {}, error: 'the server <ended>' },
   ];
   const results: Results = {
     startedAt: '2026-01-02T03:04:05.000Z',
@@ -95,25 +106,25 @@ describe('benchmark report', () => {
   };
 
   it('shows goals, measurements, failures and a chart for each scaling series', () => {
-    const page = generated(results);
+    const page = formatFullReport(results);
     expect(page).toContain('2026-01-02, 2 cores (P), 8 GiB of memory, Linux 6.1, Node 20.20.2, etcd 3.4.23; 2 minutes');
     expect(page).toMatch(/\| put, 1 node, 100 clients +\| +>= 2x \| 3.00 +\| met/);
     expect(page).toMatch(/\| put, 1 node, 100 clients, 256 B values +\| +100 \/ 300 \| +3\.00x/);
     expect(page).toContain('- delete, 1 node, etcd: the server <ended>');
-    expect([...growthCharts(measurements).keys()]).toEqual(['put-clients']);
+    expect([...renderGrowthCharts(measurements).keys()]).toEqual(['put-clients']);
     expect(page).toContain('](plots/put-clients.svg)');
   });
 
   it('has a brief form that shows the ratios', () => {
-    expect(brief(results)).toMatch(/\| put, 1 node, 100 clients +\| +3\.0x \| +100 \/ 300 \|/);
+    expect(formatRunSummary(results)).toMatch(/\| put, 1 node, 100 clients +\| +3\.0x \| +100 \/ 300 \|/);
   });
 
   it('replaces only the generated part of the page', () => {
-    const page = `# Words\n\n${BEGIN_MARK}\n\nold\n\n${END_MARK}\n\nmore words\n`;
-    const once = withGenerated(page, 'new');
-    expect(once).toBe(`# Words\n\n${BEGIN_MARK}\n\nnew\n\n${END_MARK}\n\nmore words\n`);
-    expect(withGenerated(once, 'newer')).toBe(once.replace('new\n', 'newer\n'));
-    expect(() => withGenerated('# Words\n', 'new')).toThrow('has no marks');
+    const page = `# Words\n\n${BEGIN_MARKER}\n\nold\n\n${END_MARKER}\n\nmore words\n`;
+    const once = replaceGeneratedSection(page, 'new');
+    expect(once).toBe(`# Words\n\n${BEGIN_MARKER}\n\nnew\n\n${END_MARKER}\n\nmore words\n`);
+    expect(replaceGeneratedSection(once, 'newer')).toBe(once.replace('new\n', 'newer\n'));
+    expect(() => replaceGeneratedSection('# Words\n', 'new')).toThrow('has no marks');
   });
 
   it('draws each point at its coordinates', () => {
@@ -122,7 +133,7 @@ describe('benchmark report', () => {
       [10, 50],
       [100, 100],
     ] as const;
-    const svg = lineChart({ title: 'a < b & c', xLabel: 'x', yLabel: 'y', series: [{ name: 'one', points }] });
+    const svg = renderLineChart({ title: 'a < b & c', xLabel: 'x', yLabel: 'y', series: [{ name: 'one', points }] });
     expect(svg).toContain('a &lt; b &amp; c');
     const circles = [...svg.matchAll(/<circle cx="([\d.]+)" cy="([\d.]+)"/g)].map(([, x, y]) => [Number(x), Number(y)]);
     expect(circles).toHaveLength(3);
@@ -136,8 +147,12 @@ describe('benchmark report', () => {
   });
 
   it('has no ratio if only one server was measured', () => {
-    const alone = measured('put', put100, [], rates(5));
-    expect(pairOf(alone, { work: 'put' }, 'perSecond')).toEqual({ etcd: undefined, roster: 5, ratio: undefined });
+    const alone = buildMeasurements('put', put100, [], rates(5));
+    expect(compareServers(alone, { work: 'put' }, 'perSecond')).toEqual({
+      etcd: undefined,
+      roster: 5,
+      ratio: undefined,
+    });
   });
 });
 

@@ -11,17 +11,17 @@ export interface StallingClient extends EtcdClient {
   readonly ranges: number;
 }
 
-export function stalling(client: EtcdClient): StallingClient {
+export function createStallingClient(client: EtcdClient): StallingClient {
   let held: string | undefined;
   let failures = 0;
   let ranges = 0;
   let waiting: (() => void)[] = [];
-  const passage = async (start: string): Promise<void> => {
+  const waitWhileHeld = async (start: string): Promise<void> => {
     while (held !== undefined && start.startsWith(held)) await new Promise<void>((resolve) => waiting.push(resolve));
   };
-  async function* slowly(start: string, items: AsyncIterableIterator<WatchItem>, signal: AbortSignal | undefined) {
+  async function* stallWatch(start: string, items: AsyncIterableIterator<WatchItem>, signal: AbortSignal | undefined) {
     for await (const item of items) {
-      await passage(start);
+      await waitWhileHeld(start);
       if (signal?.aborted) return;
       yield item;
     }
@@ -32,9 +32,9 @@ export function stalling(client: EtcdClient): StallingClient {
     },
     release() {
       held = undefined;
-      const resume = waiting;
+      const waiters = waiting;
       waiting = [];
-      for (const go of resume) go();
+      for (const wake of waiters) wake();
     },
     failRanges(count) {
       failures = count;
@@ -50,7 +50,7 @@ export function stalling(client: EtcdClient): StallingClient {
     },
     watch(key, options) {
       const start = typeof key === 'string' ? key : Buffer.from(key).toString();
-      return slowly(start, client.watch(key, options), options?.signal);
+      return stallWatch(start, client.watch(key, options), options?.signal);
     },
     get: (...args) => client.get(...args),
     getPrefix: (...args) => client.getPrefix(...args),

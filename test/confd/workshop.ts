@@ -10,12 +10,12 @@ import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 
 /**
- * Starts a store for the suite. Before each test, creates a confd directory with an `out` subdirectory for targets.
+ * Starts a store for the suite. Before each test, creates a confd directory with an `outPath` subdirectory for targets.
  * After each test, stops all renderers.
  */
-export class Workshop {
+export class RendererFixture {
   client!: Client;
-  folder!: string;
+  directory!: string;
   readonly renders: RenderEvent[] = [];
   readonly reloads: ReloadEvent[] = [];
   readonly failures: FailureEvent[] = [];
@@ -32,14 +32,14 @@ export class Workshop {
       await this.#store?.stop();
     });
     beforeEach(async () => {
-      this.folder = await mkdtemp(join(tmpdir(), 'roster-workshop-'));
-      for (const name of ['conf.d', 'templates', 'out']) await mkdir(join(this.folder, name));
+      this.directory = await mkdtemp(join(tmpdir(), 'roster-workshop-'));
+      for (const name of ['conf.d', 'templates', 'out']) await mkdir(join(this.directory, name));
       for (const events of [this.renders, this.reloads, this.failures]) events.length = 0;
     });
     afterEach(async () => {
       await this.stop();
       await this.client.delete('/', { prefix: true });
-      await rm(this.folder, { recursive: true, force: true });
+      await rm(this.directory, { recursive: true, force: true });
     });
   }
 
@@ -48,45 +48,48 @@ export class Workshop {
     return this.#store!.endpoint;
   }
 
-  out(name: string): string {
-    return join(this.folder, 'out', name);
+  outPath(name: string): string {
+    return join(this.directory, 'out', name);
   }
 
   read(name: string): string | undefined {
-    return existsSync(this.out(name)) ? readFileSync(this.out(name), 'utf8') : undefined;
+    return existsSync(this.outPath(name)) ? readFileSync(this.outPath(name), 'utf8') : undefined;
   }
 
-  lines(name: string): string[] {
+  readLines(name: string): string[] {
     return (this.read(name) ?? '').split('\n').filter((line) => line !== '');
   }
 
-  async files(under = ''): Promise<string[]> {
-    return (await readdir(this.out(under))).sort();
+  async listFiles(subdirectory = ''): Promise<string[]> {
+    return (await readdir(this.outPath(subdirectory))).sort();
   }
 
   async put(keys: Readonly<Record<string, string>>): Promise<void> {
     for (const [key, value] of Object.entries(keys)) await this.client.put(key, value);
   }
 
-  template(name: string, text: string): Promise<void> {
-    return writeFile(join(this.folder, 'templates', name), text);
+  writeTemplate(name: string, text: string): Promise<void> {
+    return writeFile(join(this.directory, 'templates', name), text);
   }
 
   /** Writes a resource file, replacing `OUT` in `text` with the target directory. */
-  resource(name: string, text: string): Promise<void> {
-    return writeFile(join(this.folder, 'conf.d', `${name}.toml`), text.replaceAll('OUT', join(this.folder, 'out')));
+  writeResource(name: string, text: string): Promise<void> {
+    return writeFile(
+      join(this.directory, 'conf.d', `${name}.toml`),
+      text.replaceAll('OUT', join(this.directory, 'out')),
+    );
   }
 
   start(options: Partial<RendererOptions> = {}, intervalMs = 600_000): Renderer {
-    const renderer = this.renderer(options);
+    const renderer = this.createRenderer(options);
     const stop = new AbortController();
     this.#running.push({ stop, done: renderer.run({ mode: 'watch', intervalMs }, stop.signal) });
     return renderer;
   }
 
-  renderer(options: Partial<RendererOptions> = {}): Renderer {
+  createRenderer(options: Partial<RendererOptions> = {}): Renderer {
     return new Renderer(this.client, {
-      confDir: this.folder,
+      confDir: this.directory,
       log: silentLogger,
       hooks: {
         onRender: (event) => void this.renders.push(event),

@@ -9,10 +9,10 @@ import {
 } from '../../core/mvcc/backend.ts';
 import { AssertionError } from '../../core/util/assert.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../core/util/bytes.ts';
-import { runs } from '../support/tier.ts';
+import { scaleRuns } from '../support/tier.ts';
 
 /** Storage for a backend under test. Reopening it after a close returns the committed data. */
-export interface BackendPlace {
+export interface BackendFixture {
   open(): Backend;
   /** Deletes the storage. The backend must already be closed. */
   remove(): void;
@@ -32,7 +32,7 @@ function close(backend: Backend): Promise<void> {
   });
 }
 
-function rowsOf(
+function scanRows(
   backend: Pick<BackendView, 'scan'>,
   bucket: Bucket,
   from: ByteString = '',
@@ -48,25 +48,25 @@ function rowsOf(
 }
 
 /** Conformance suite that every Backend implementation must pass. */
-export function backendConformance(name: string, makePlace: () => BackendPlace): void {
+export function backendConformance(name: string, createFixture: () => BackendFixture): void {
   describe(`${name}: the backend contract`, () => {
-    let place: BackendPlace;
+    let fixture: BackendFixture;
     let backend: Backend;
 
     beforeEach(() => {
-      place = makePlace();
-      backend = place.open();
+      fixture = createFixture();
+      backend = fixture.open();
     });
     afterEach(async () => {
       await close(backend).catch((error: unknown) => {
         if (!(error instanceof AssertionError)) throw error;
       });
-      place.remove();
+      fixture.remove();
     });
 
     async function reopen(): Promise<void> {
       await close(backend);
-      backend = place.open();
+      backend = fixture.open();
     }
 
     it('returns the same rows from borrowing and copying reads', async () => {
@@ -76,35 +76,35 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       for (let i = 1; i < 50; i += 2) backend.put('key', `k${i + 100}`, bytes(large(i)));
       backend.put('key', 'k104', bytes('new'));
       backend.delete('key', 'k106');
-      const lent: [ByteString, ByteString][] = [];
-      backend.scanLent('key', 'k101', 'k140', (row) => {
-        lent.push([
+      const borrowed: [ByteString, ByteString][] = [];
+      backend.scanBorrowed('key', 'k101', 'k140', (row) => {
+        borrowed.push([
           toByteString(row.keyBytes, row.keyStart, row.keyEnd),
           toByteString(row.valueBytes, 0, row.valueEnd),
         ]);
-        return lent.length < 30;
+        return borrowed.length < 30;
       });
-      expect(lent).toEqual(rowsOf(backend, 'key', 'k101', 'k140', 30));
-      expect(lent.length).toBe(30);
-      const one = (key: ByteString) => {
-        const value = backend.getLent('key', key);
+      expect(borrowed).toEqual(scanRows(backend, 'key', 'k101', 'k140', 30));
+      expect(borrowed.length).toBe(30);
+      const getBorrowed = (key: ByteString) => {
+        const value = backend.getBorrowed('key', key);
         return value === undefined ? undefined : toByteString(value);
       };
-      expect(lent.map(([key]) => [key, one(key)])).toEqual(lent);
-      expect({ k104: one('k104'), k106: one('k106'), k200: one('k200') }).toEqual({
+      expect(borrowed.map(([key]) => [key, getBorrowed(key)])).toEqual(borrowed);
+      expect({ k104: getBorrowed('k104'), k106: getBorrowed('k106'), k200: getBorrowed('k200') }).toEqual({
         k104: 'new',
         k106: undefined,
         k200: undefined,
       });
       // Values returned by `get` and `scan` belong to the caller, so later borrowing reads must not change them.
-      const given: Uint8Array[] = [];
-      backend.scan('key', 'k100', 'k110', (_key, value) => given.push(value) > 0);
+      const scanned: Uint8Array[] = [];
+      backend.scan('key', 'k100', 'k110', (_key, value) => scanned.push(value) > 0);
       const got = backend.get('key', 'k107')!;
-      backend.scanLent('key', '', undefined, () => true);
-      backend.getLent('key', 'k100');
-      expect(toByteString(got)).toBe(one('k107'));
-      expect(given.map((value) => toByteString(value))).toEqual(
-        rowsOf(backend, 'key', 'k100', 'k110').map(([, v]) => v),
+      backend.scanBorrowed('key', '', undefined, () => true);
+      backend.getBorrowed('key', 'k100');
+      expect(toByteString(got)).toBe(getBorrowed('k107'));
+      expect(scanned.map((value) => toByteString(value))).toEqual(
+        scanRows(backend, 'key', 'k100', 'k110').map(([, v]) => v),
       );
     });
 
@@ -116,28 +116,28 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       backend.delete('key', 'k1');
       backend.put('key', 'k3', bytes('later'));
       await commit(backend);
-      const lent: string[][] = [];
-      view.scanLent('key', '', 'k6', ({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }) => {
-        lent.push([toByteString(keyBytes, keyStart, keyEnd), toByteString(valueBytes, 0, valueEnd)]);
+      const borrowed: string[][] = [];
+      view.scanBorrowed('key', '', 'k6', ({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }) => {
+        borrowed.push([toByteString(keyBytes, keyStart, keyEnd), toByteString(valueBytes, 0, valueEnd)]);
         return true;
       });
-      expect(lent).toEqual(rows.slice(0, 6));
+      expect(borrowed).toEqual(rows.slice(0, 6));
       view.close();
     });
 
     it('returns large values that are unaffected by later writes and commits', async () => {
-      const given: Uint8Array[] = [];
+      const returned: Uint8Array[] = [];
       const value = (round: number) => `${round}`.repeat(100_000);
       for (let round = 0; round < 6; round += 2) {
         backend.put('key', 'a', bytes(value(round)));
         const done = commit(backend);
         backend.put('key', 'b', bytes(value(round + 1)));
-        given.push(backend.get('key', 'a')!);
+        returned.push(backend.get('key', 'a')!);
         await done;
         backend.put('meta', 'c', bytes(value(9)));
-        backend.scan('key', 'b', undefined, (_key, row) => given.push(row) > 0);
+        backend.scan('key', 'b', undefined, (_key, row) => returned.push(row) > 0);
       }
-      expect(given.map((row) => toByteString(row))).toEqual([0, 1, 2, 3, 4, 5].map(value));
+      expect(returned.map((row) => toByteString(row))).toEqual([0, 1, 2, 3, 4, 5].map(value));
     });
 
     it('reads its own writes, committed or not', async () => {
@@ -159,7 +159,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       for (const bucket of BUCKETS) backend.put(bucket, 'same', bytes(bucket));
       await commit(backend);
       for (const bucket of BUCKETS) {
-        expect(rowsOf(backend, bucket)).toEqual([['same', bucket]]);
+        expect(scanRows(backend, bucket)).toEqual([['same', bucket]]);
       }
     });
 
@@ -167,21 +167,21 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       const keys = ['\0', '\0\0', 'a', 'a\0', 'aa', 'b', '\x7f', '\x80', '\xff', '\xff\xff'];
       for (const key of keys.toReversed()) backend.put('key', key, bytes(`v${key}`));
       const all = keys.map((key) => [key, `v${key}`]);
-      expect(rowsOf(backend, 'key')).toEqual(all);
+      expect(scanRows(backend, 'key')).toEqual(all);
       await commit(backend);
-      expect(rowsOf(backend, 'key')).toEqual(all);
-      expect(rowsOf(backend, 'key', 'a', 'b').map(([key]) => key)).toEqual(['a', 'a\0', 'aa']);
-      expect(rowsOf(backend, 'key', 'a\0').map(([key]) => key)).toEqual(keys.slice(3));
-      expect(rowsOf(backend, 'key', 'b', 'a')).toEqual([]);
-      expect(rowsOf(backend, 'key', 'a', 'a')).toEqual([]);
-      expect(rowsOf(backend, 'key', '\xff\xff\xff')).toEqual([]);
+      expect(scanRows(backend, 'key')).toEqual(all);
+      expect(scanRows(backend, 'key', 'a', 'b').map(([key]) => key)).toEqual(['a', 'a\0', 'aa']);
+      expect(scanRows(backend, 'key', 'a\0').map(([key]) => key)).toEqual(keys.slice(3));
+      expect(scanRows(backend, 'key', 'b', 'a')).toEqual([]);
+      expect(scanRows(backend, 'key', 'a', 'a')).toEqual([]);
+      expect(scanRows(backend, 'key', '\xff\xff\xff')).toEqual([]);
     });
 
     it('stops a scan when the callback returns false', async () => {
       for (const key of ['a', 'b', 'c']) backend.put('key', key, EMPTY_BYTES);
       await commit(backend);
-      expect(rowsOf(backend, 'key', '', undefined, 2).map(([key]) => key)).toEqual(['a', 'b']);
-      expect(rowsOf(backend, 'key').length).toBe(3);
+      expect(scanRows(backend, 'key', '', undefined, 2).map(([key]) => key)).toEqual(['a', 'b']);
+      expect(scanRows(backend, 'key').length).toBe(3);
     });
 
     it('merges committed, in-flight and pending writes, with the newest taking precedence', async () => {
@@ -200,11 +200,11 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
         ['c', 'again'],
         ['e', 'new'],
       ];
-      expect(rowsOf(backend, 'key')).toEqual(expected);
+      expect(scanRows(backend, 'key')).toEqual(expected);
       await done;
-      expect(rowsOf(backend, 'key')).toEqual(expected);
+      expect(scanRows(backend, 'key')).toEqual(expected);
       await commit(backend);
-      expect(rowsOf(backend, 'key')).toEqual(expected);
+      expect(scanRows(backend, 'key')).toEqual(expected);
     });
 
     it('counts pending writes', async () => {
@@ -222,13 +222,13 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
 
     it('completes commits asynchronously and in order, including empty commits', async () => {
       const finished: number[] = [];
-      const dones: Promise<void>[] = [];
+      const commits: Promise<void>[] = [];
       for (let i = 0; i < 5; i++) {
         if (i % 2 === 0) backend.put('meta', 'n', bytes(String(i)));
-        dones.push(commit(backend).then(() => void finished.push(i)));
+        commits.push(commit(backend).then(() => void finished.push(i)));
       }
       expect(finished).toEqual([]);
-      await Promise.all(dones);
+      await Promise.all(commits);
       expect(finished).toEqual([0, 1, 2, 3, 4]);
       expect(backend.get('meta', 'n')).toEqual(bytes('4'));
     });
@@ -242,8 +242,8 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       backend.put('meta', 'committed', bytes('no'));
       backend.put('meta', 'lost', bytes('no'));
       await reopen();
-      expect(rowsOf(backend, 'meta')).toEqual([['committed', 'yes']]);
-      expect(rowsOf(backend, 'key')).toEqual([]);
+      expect(scanRows(backend, 'meta')).toEqual([['committed', 'yes']]);
+      expect(scanRows(backend, 'key')).toEqual([]);
     });
 
     it('completes an in-flight commit before closing', async () => {
@@ -257,8 +257,8 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
         });
       });
       expect(events).toEqual(['committed', 'closed']);
-      backend = place.open();
-      expect(rowsOf(backend, 'meta')).toEqual([['a', '1']]);
+      backend = fixture.open();
+      expect(scanRows(backend, 'meta')).toEqual([['a', '1']]);
     });
 
     it('stores values of any size and never mutates returned values', async () => {
@@ -294,12 +294,12 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       const done = commit(backend).then(() => {
         finished = true;
       });
-      let looks = 0;
+      let reads = 0;
       while (!finished) {
-        const i = (looks++ * 997) % rows;
+        const i = (reads++ * 997) % rows;
         const found = backend.get('key', key(i));
         expect(found === undefined ? undefined : toByteString(found)).toBe(i % 3 === 0 ? undefined : `second ${i}`);
-        const seen = rowsOf(backend, 'key', key(i), undefined, 10);
+        const seen = scanRows(backend, 'key', key(i), undefined, 10);
         const expected = [];
         for (let n = i; n < rows && expected.length < 10; n++) if (n % 3 !== 0) expected.push([key(n), `second ${n}`]);
         expect(seen).toEqual(expected);
@@ -307,7 +307,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       }
       await done;
       await reopen();
-      expect(rowsOf(backend, 'key').length).toBe(rows - Math.ceil(rows / 3));
+      expect(scanRows(backend, 'key').length).toBe(rows - Math.ceil(rows / 3));
     });
 
     it('reports its size', async () => {
@@ -329,7 +329,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       const longest = '\xfe'.repeat(BACKEND_KEY_BYTES_MAX);
       backend.put('authUsers', longest, bytes('v'));
       await commit(backend);
-      expect(rowsOf(backend, 'authUsers', longest)).toEqual([[longest, 'v']]);
+      expect(scanRows(backend, 'authUsers', longest)).toEqual([[longest, 'v']]);
       expect(() => backend.put('authUsers', `${longest}x`, EMPTY_BYTES)).toThrow(AssertionError);
       expect(() => backend.delete('authUsers', '')).toThrow(AssertionError);
     });
@@ -345,7 +345,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       const empty = backend.view();
       backend.put('key', 'a', bytes('1'));
       backend.put('key', 'b', bytes('1'));
-      expect(rowsOf(backend.view(), 'key')).toEqual([]);
+      expect(scanRows(backend.view(), 'key')).toEqual([]);
       await commit(backend);
       const first = backend.view();
       backend.put('key', 'a', bytes('2'));
@@ -359,33 +359,33 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       backend.put('key', 'a', bytes('3'));
       backend.delete('key', 'c');
       await commit(backend);
-      const one = [
+      const firstRows = [
         ['a', '1'],
         ['b', '1'],
       ];
-      expect(rowsOf(empty, 'key')).toEqual([]);
-      expect(rowsOf(first, 'key')).toEqual(one);
-      expect(rowsOf(stillFirst, 'key')).toEqual(one);
-      expect(rowsOf(first, 'key', 'aa')).toEqual(one.slice(1));
-      expect(rowsOf(first, 'key', 'a', 'b')).toEqual(one.slice(0, 1));
-      expect(rowsOf(first, 'key', '', undefined, 1)).toEqual(one.slice(0, 1));
-      expect(rowsOf(first, 'key', 'b', 'a')).toEqual([]);
+      expect(scanRows(empty, 'key')).toEqual([]);
+      expect(scanRows(first, 'key')).toEqual(firstRows);
+      expect(scanRows(stillFirst, 'key')).toEqual(firstRows);
+      expect(scanRows(first, 'key', 'aa')).toEqual(firstRows.slice(1));
+      expect(scanRows(first, 'key', 'a', 'b')).toEqual(firstRows.slice(0, 1));
+      expect(scanRows(first, 'key', '', undefined, 1)).toEqual(firstRows.slice(0, 1));
+      expect(scanRows(first, 'key', 'b', 'a')).toEqual([]);
       expect([first.get('key', 'a'), first.get('key', 'b'), first.get('key', 'c'), first.get('meta', 'm')]).toEqual([
         bytes('1'),
         bytes('1'),
         undefined,
         undefined,
       ]);
-      expect(rowsOf(second, 'key')).toEqual([
+      expect(scanRows(second, 'key')).toEqual([
         ['a', '2'],
         ['c', '2'],
       ]);
       expect(second.get('meta', 'm')?.length).toBe(0);
-      expect(rowsOf(backend, 'key')).toEqual([['a', '3']]);
+      expect(scanRows(backend, 'key')).toEqual([['a', '3']]);
       first.close();
       expect(() => first.get('key', 'a')).toThrow(AssertionError);
-      expect(() => rowsOf(first, 'key')).toThrow(AssertionError);
-      expect(rowsOf(stillFirst, 'key')).toEqual(one);
+      expect(() => scanRows(first, 'key')).toThrow(AssertionError);
+      expect(scanRows(stillFirst, 'key')).toEqual(firstRows);
     });
 
     it('keeps a view stable during large commits and invalidates it when the backend closes', async () => {
@@ -403,11 +403,11 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
         const done = commit(backend).then(() => {
           finished = true;
         });
-        for (let looks = 0; !finished; looks++) {
-          const i = (looks * 997) % (rows - 10);
+        for (let reads = 0; !finished; reads++) {
+          const i = (reads * 997) % (rows - 10);
           expect(toByteString(view.get('key', key(i))!)).toBe(`first ${i}`);
           const expected = Array.from({ length: 10 }, (_, n) => [key(i + n), `first ${i + n}`]);
-          expect(rowsOf(view, 'key', key(i), undefined, 10)).toEqual(expected);
+          expect(scanRows(view, 'key', key(i), undefined, 10)).toEqual(expected);
           expect(toByteString(backend.get('key', key(i + 2)) ?? EMPTY_BYTES)).toBe(
             (i + 2 + round) % 3 === 0 ? '' : `round ${round}`,
           );
@@ -415,10 +415,10 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
         }
         await done;
       }
-      expect(rowsOf(view, 'key')).toEqual(Array.from({ length: rows }, (_, i) => [key(i), `first ${i}`]));
+      expect(scanRows(view, 'key')).toEqual(Array.from({ length: rows }, (_, i) => [key(i), `first ${i}`]));
       await reopen();
       expect(() => view.get('key', key(0))).toThrow(AssertionError);
-      expect(rowsOf(backend, 'key').length).toBe(rows - rows / 3);
+      expect(scanRows(backend, 'key').length).toBe(rows - rows / 3);
     });
 
     it('agrees with a model under any sequence of operations', async () => {
@@ -437,48 +437,48 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       );
       await fc.assert(
         fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
-          for (const [stale] of rowsOf(backend, 'key')) backend.delete('key', stale);
+          for (const [stale] of scanRows(backend, 'key')) backend.delete('key', stale);
           await commit(backend);
-          let now = new Map<string, string>();
+          let current = new Map<string, string>();
           let committed = new Map<string, string>();
-          let last = Promise.resolve();
+          let lastCommit = Promise.resolve();
           let views: { view: BackendView; rows: [string, string][] }[] = [];
           for (const step of operations) {
             if (step.op === 'put') {
               const value = Buffer.from(step.value).toString('latin1');
-              now.set(step.key, value);
+              current.set(step.key, value);
               backend.put('key', step.key, bytes(value));
             } else if (step.op === 'delete') {
-              now.delete(step.key);
+              current.delete(step.key);
               backend.delete('key', step.key);
             } else if (step.op === 'scan') {
-              const expected = [...now]
+              const expected = [...current]
                 .filter(([k]) => k >= step.from && k < step.to)
                 .sort(([a], [b]) => (a < b ? -1 : 1))
                 .slice(0, step.limit + 1);
-              expect(rowsOf(backend, 'key', step.from, step.to, step.limit + 1)).toEqual(expected);
+              expect(scanRows(backend, 'key', step.from, step.to, step.limit + 1)).toEqual(expected);
             } else if (step.op === 'commit') {
-              committed = new Map(now);
-              last = commit(backend);
-            } else if (step.op === 'wait') await last;
+              committed = new Map(current);
+              lastCommit = commit(backend);
+            } else if (step.op === 'wait') await lastCommit;
             else if (step.op === 'view') {
-              await last;
+              await lastCommit;
               views.push({ view: backend.view(), rows: [...committed].sort(([a], [b]) => (a < b ? -1 : 1)) });
             } else {
               await reopen();
-              now = new Map(committed);
+              current = new Map(committed);
               views = [];
             }
-            for (const { view, rows } of views) expect(rowsOf(view, 'key')).toEqual(rows);
+            for (const { view, rows } of views) expect(scanRows(view, 'key')).toEqual(rows);
           }
           for (const { view } of views) view.close();
           for (const k of ['a', 'b', 'ba', 'c', 'd\xff', 'e', 'f', 'g']) {
             const value = backend.get('key', k);
-            expect(value === undefined ? undefined : toByteString(value)).toBe(now.get(k));
+            expect(value === undefined ? undefined : toByteString(value)).toBe(current.get(k));
           }
-          await last;
+          await lastCommit;
         }),
-        { numRuns: runs(60) },
+        { numRuns: scaleRuns(60) },
       );
     });
   });

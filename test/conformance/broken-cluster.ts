@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Client, connect, type KeptLease, type RosterClient, RosterError } from '../../client/index.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { type SlowLine, type SlowLines, slowLines } from '../support/slow-line.ts';
+import { type FaultProxy, type FaultProxyGroup, startFaultProxies } from '../support/slow-line.ts';
 import type { Cluster } from '../support/stores.ts';
 
 type Member = Cluster['members'][number];
@@ -18,28 +18,28 @@ const LONG_TTL_SECONDS = 300;
 /** Number of writes that must be acknowledged and observed between faults. */
 const WRITES_PER_STEP = 10;
 /** Delay between writes. It keeps the history short, because every revision is read back at the end. */
-const PAUSE_MS = 50;
+const WRITE_DELAY_MS = 50;
 /** Short, so that a write that gets no response does not block later writes. */
 const WRITE_TIMEOUT_MS = 2_000;
-const PATIENT = { timeoutMs: 60_000, dialTimeoutMs: 60_000 };
-const LAST = 'last';
+const LONG_TIMEOUTS = { timeoutMs: 60_000, dialTimeoutMs: 60_000 };
+const LAST_VALUE = 'last';
 
-const faults: Record<string, (line: Pick<SlowLine, 'answerDelayMs' | 'cut' | 'halfClose'>) => void> = {
-  cut: (line) => line.cut(),
-  delayed: (line) => {
-    line.answerDelayMs = line.answerDelayMs === 0 ? 50 : 0;
+const faults: Record<string, (proxy: Pick<FaultProxy, 'answerDelayMs' | 'cut' | 'halfClose'>) => void> = {
+  cut: (proxy) => proxy.cut(),
+  delayed: (proxy) => {
+    proxy.answerDelayMs = proxy.answerDelayMs === 0 ? 50 : 0;
   },
-  'half-closed to the client': (line) => line.halfClose('client'),
-  'half-closed to the store': (line) => line.halfClose('server'),
+  'half-closed to the client': (proxy) => proxy.halfClose('client'),
+  'half-closed to the store': (proxy) => proxy.halfClose('server'),
 };
 
 /**
  * A client application that reaches each member through a faulty proxy. It writes a key, watches that key, and keeps
  * leases alive.
  */
-class Program {
+class Workload {
   readonly #fault: string;
-  readonly #lines: SlowLines;
+  readonly #proxies: FaultProxyGroup;
   readonly #client: RosterClient<Client>;
   readonly #observer: RosterClient<Client>;
   readonly #stop = new AbortController();
@@ -51,15 +51,15 @@ class Program {
   readonly problems: string[] = [];
   readonly leases: KeptLease[] = [];
 
-  constructor(fault: string, lines: SlowLines, observer: RosterClient<Client>) {
+  constructor(fault: string, proxies: FaultProxyGroup, observer: RosterClient<Client>) {
     this.#fault = fault;
-    this.#lines = lines;
+    this.#proxies = proxies;
     this.#observer = observer;
-    this.#client = connect({ endpoints: lines.endpoints, ...PATIENT });
+    this.#client = connect({ endpoints: proxies.endpoints, ...LONG_TIMEOUTS });
   }
 
   get #key(): string {
-    return `program/${this.#lines.endpoints[0]}`;
+    return `program/${this.#proxies.endpoints[0]}`;
   }
 
   async start(): Promise<void> {
@@ -73,14 +73,14 @@ class Program {
     }
     const changes = this.#client.watch(this.#key);
     await changes.started;
-    const watching = async () => {
+    const collectChanges = async () => {
       for await (const change of changes) {
         if (change.type !== 'put' || change.gap) throw new Error(`unexpected: ${JSON.stringify(change)}`);
         this.seen.push({ revision: change.revision, value: change.value });
-        if (change.value === LAST) break;
+        if (change.value === LAST_VALUE) break;
       }
     };
-    this.#watching = watching();
+    this.#watching = collectChanges();
     // Use two writers so that a fault usually hits an in-flight write.
     this.#writing = Promise.all([this.#write(), this.#write()]);
     for (const work of [this.#watching, this.#writing]) {
@@ -98,20 +98,21 @@ class Program {
         // The write may or may not have been applied.
         if (!(error instanceof RosterError) || error.kind !== 'unreachable') throw error;
       }
-      await delay(PAUSE_MS);
+      await delay(WRITE_DELAY_MS);
     }
   }
 
   /** Injects the fault into the connection to `member`, or into all connections. */
-  disturb(member?: number): void {
-    faults[this.#fault]!(member === undefined ? this.#lines : this.#lines.lines[member]!);
+  injectFault(member?: number): void {
+    faults[this.#fault]!(member === undefined ? this.#proxies : this.#proxies.lines[member]!);
   }
 
   /** Waits until more writes have been acknowledged and more changes observed. */
-  async progress(): Promise<void> {
+  async waitForProgress(): Promise<void> {
     const [confirmed, seen] = [this.confirmed.length, this.seen.length];
-    const more = () => this.problems.length > 0 || Math.min(this.confirmed.length - confirmed, this.seen.length - seen);
-    await expect.poll(more, { message: this.#fault }).toSatisfy((n) => n === true || n >= WRITES_PER_STEP);
+    const measureProgress = () =>
+      this.problems.length > 0 || Math.min(this.confirmed.length - confirmed, this.seen.length - seen);
+    await expect.poll(measureProgress, { message: this.#fault }).toSatisfy((n) => n === true || n >= WRITES_PER_STEP);
     expect(this.problems).toEqual([]);
   }
 
@@ -119,9 +120,9 @@ class Program {
   async finish(): Promise<void> {
     this.#stop.abort();
     await this.#writing;
-    await this.#observer.put(this.#key, LAST);
+    await this.#observer.put(this.#key, LAST_VALUE);
     await this.#watching;
-    const history = await this.#history();
+    const history = await this.#readHistory();
     expect(this.seen).toEqual(history);
     const revisions = new Map(history.map(({ revision, value }) => [value, revision]));
     // No write was applied twice, and each acknowledged write has the revision that the client reported.
@@ -131,7 +132,7 @@ class Program {
   }
 
   /** Reads every write to the key up to the last observed one, revision by revision. */
-  async #history(): Promise<Write[]> {
+  async #readHistory(): Promise<Write[]> {
     const writes: Write[] = [];
     let revision = this.seen.at(-1)!.revision;
     for (;;) {
@@ -144,7 +145,7 @@ class Program {
   }
 
   /** Whether the client has detected the loss of the short lease. */
-  get noticedLoss(): boolean {
+  get hasDetectedLoss(): boolean {
     return this.leases[0]!.lost.aborted;
   }
 
@@ -160,24 +161,24 @@ class Program {
 
   async close(): Promise<void> {
     this.#client.close();
-    await this.#lines.close();
+    await this.#proxies.close();
   }
 }
 
 /** Tests the guarantees that clients on faulty connections must uphold when members are killed. */
-export function brokenClusterSuite(running: () => Cluster): void {
+export function clusterFaultsSuite(getCluster: () => Cluster): void {
   let cluster: Cluster;
   let observer: RosterClient<Client>;
-  const programs: Program[] = [];
+  const workloads: Workload[] = [];
   beforeAll(() => {
-    cluster = running();
+    cluster = getCluster();
     observer = connect({
       endpoints: cluster.members.map(({ endpoint }) => endpoint),
-      ...PATIENT,
+      ...LONG_TIMEOUTS,
     });
   });
   afterEach(async () => {
-    for (const program of programs.splice(0)) await program.close();
+    for (const workload of workloads.splice(0)) await workload.close();
   });
   afterAll(() => observer?.close());
 
@@ -187,89 +188,93 @@ export function brokenClusterSuite(running: () => Cluster): void {
   };
 
   /** Returns the members with the leader first. */
-  async function membersByRole(): Promise<[leader: Member, follower: Member, follower: Member]> {
+  async function listMembersByRole(): Promise<[leader: Member, follower: Member, follower: Member]> {
     for (;;) {
       const roles = await Promise.all(cluster.members.map(isLeader));
       const leader = cluster.members[roles.indexOf(true)];
-      const [one, other] = cluster.members.filter((member) => member !== leader);
-      if (leader !== undefined) return [leader, one!, other!];
-      await delay(PAUSE_MS);
+      const [first, second] = cluster.members.filter((member) => member !== leader);
+      if (leader !== undefined) return [leader, first!, second!];
+      await delay(WRITE_DELAY_MS);
     }
   }
 
   /** Starts one workload per fault. Each initially connects to the first of `members`. */
-  async function startPrograms(members: readonly Member[]): Promise<void> {
+  async function startWorkloads(members: readonly Member[]): Promise<void> {
     for (const fault of Object.keys(faults)) {
-      const program = new Program(fault, await slowLines(members.map(({ endpoint }) => endpoint)), observer);
-      programs.push(program);
+      const workload = new Workload(fault, await startFaultProxies(members.map(({ endpoint }) => endpoint)), observer);
+      workloads.push(workload);
     }
-    await Promise.all(programs.map((program) => program.start()));
+    await Promise.all(workloads.map((workload) => workload.start()));
   }
 
-  const all = (step: (program: Program) => Promise<void>) => Promise.all(programs.map(step));
+  const runOnAll = (step: (workload: Workload) => Promise<void>) => Promise.all(workloads.map(step));
 
   /**
    * Kills `victims` while their connections are failing, restarts them while all connections are failing, and checks
    * every guarantee.
    */
-  async function lose(victims: readonly Member[], order: readonly Member[], meanwhile: () => Promise<unknown>) {
-    await startPrograms(order);
-    await all((program) => program.progress());
-    for (const program of programs) for (const victim of victims) program.disturb(order.indexOf(victim));
+  async function killAndRestart(
+    victims: readonly Member[],
+    order: readonly Member[],
+    whileDown: () => Promise<unknown>,
+  ) {
+    await startWorkloads(order);
+    await runOnAll((workload) => workload.waitForProgress());
+    for (const workload of workloads) for (const victim of victims) workload.injectFault(order.indexOf(victim));
     await Promise.all(victims.map((victim) => victim.kill()));
     try {
-      await meanwhile();
-      for (const program of programs) program.disturb();
+      await whileDown();
+      for (const workload of workloads) workload.injectFault();
     } finally {
       await Promise.all(victims.map((victim) => victim.start()));
     }
-    await all((program) => program.progress());
-    await all((program) => program.finish());
+    await runOnAll((workload) => workload.waitForProgress());
+    await runOnAll((workload) => workload.finish());
   }
 
-  const goOn = () => all((program) => program.progress());
+  const waitForAllProgress = () => runOnAll((workload) => workload.waitForProgress());
 
   it('no change, write or lease is silently lost when the leader that clients are connected to is killed', async () => {
-    const [leader, ...followers] = await membersByRole();
-    await lose([leader], [leader, ...followers], goOn);
+    const [leader, ...followers] = await listMembersByRole();
+    await killAndRestart([leader], [leader, ...followers], waitForAllProgress);
   });
 
   it('no change, write or lease is silently lost when the leader is killed while clients use a follower', async () => {
-    const [leader, ...followers] = await membersByRole();
-    await lose([leader], [...followers, leader], goOn);
+    const [leader, ...followers] = await listMembersByRole();
+    await killAndRestart([leader], [...followers, leader], waitForAllProgress);
   });
 
   it('no change, write or lease is silently lost when the follower that clients are connected to is killed', async () => {
-    const [leader, used, other] = await membersByRole();
-    await lose([used], [used, other, leader], goOn);
+    const [leader, connected, other] = await listMembersByRole();
+    await killAndRestart([connected], [connected, other, leader], waitForAllProgress);
   });
 
   it('no change, write or lease is silently lost during a leadership transfer', async () => {
-    await startPrograms(await membersByRole());
+    await startWorkloads(await listMembersByRole());
     for (let round = 0; round < 3; round++) {
-      await goOn();
-      const [leader, next] = await membersByRole();
+      await waitForAllProgress();
+      const [leader, next] = await listMembersByRole();
       const { header } = await observer.etcd.status(next.endpoint);
-      for (const program of programs) program.disturb();
-      const handOver = observer.etcd.call(
+      for (const workload of workloads) workload.injectFault();
+      const transfer = observer.etcd.call(
         rpcs.moveLeader,
         { targetID: header!.member_id },
         { endpoint: leader.endpoint },
       );
       // On a busy machine, an election may preempt the transfer.
-      await handOver.catch(() => {});
+      await transfer.catch(() => {});
     }
-    await goOn();
-    await all((program) => program.finish());
+    await waitForAllProgress();
+    await runOnAll((workload) => workload.finish());
   });
 
   it('no change, write or lease is silently lost when the cluster loses quorum', async () => {
-    const [leader, used, other] = await membersByRole();
-    await lose([leader, used], [used, other, leader], async () => {
+    const [leader, connected, other] = await listMembersByRole();
+    await killAndRestart([leader, connected], [connected, other, leader], async () => {
       // If the surviving member was just elected, it keeps renewing leases until it detects the loss of quorum.
       await expect.poll(() => isLeader(other)).toBe(false);
       await delay(SHORT_TTL_SECONDS * 1_000);
-      expect(programs.map((program) => program.noticedLoss)).toEqual(programs.map(() => true));
+      expect(workloads.map((workload) => workload.hasDetectedLoss)).toEqual(workloads.map(() => true));
     });
   });
 }

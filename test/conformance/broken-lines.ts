@@ -1,59 +1,59 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Client, connect, type RosterClient } from '../../client/index.ts';
-import { type SlowLines, slowLines } from '../support/slow-line.ts';
-import { byTier, setting } from '../support/tier.ts';
-import { endpointsOf, type Store } from './client.ts';
+import { type FaultProxyGroup, startFaultProxies } from '../support/slow-line.ts';
+import { byTier, readEnvInteger } from '../support/tier.ts';
+import { listEndpoints, type Store } from './client.ts';
 
 /** Number of write rounds, each with one fault. Set `ROSTER_LINE_ROUNDS` to run more. */
-const ROUNDS = setting('ROSTER_LINE_ROUNDS', byTier({ ci: 6, soak: 100 }));
+const ROUNDS = readEnvInteger('ROSTER_LINE_ROUNDS', byTier({ ci: 6, soak: 100 }));
 const WRITES_PER_ROUND = 15;
 const TTL_SECONDS = 3;
 
 /** Tests the guarantees that clients must uphold when a proxy drops, delays or half-closes their connections. */
-export function brokenLinesSuite(startStore: () => Promise<Store>): void {
+export function connectionFaultsSuite(startStore: () => Promise<Store>): void {
   let store: Store;
   const clients: RosterClient[] = [];
-  const lines: SlowLines[] = [];
+  const proxies: FaultProxyGroup[] = [];
   const open = (endpoints: readonly string[]): RosterClient<Client> => {
     const client = connect({ endpoints, timeoutMs: 60_000, dialTimeoutMs: 30_000 });
     clients.push(client);
     return client;
   };
-  const line = async () => {
-    const made = await slowLines(endpointsOf(store));
-    lines.push(made);
-    return made;
+  const startProxy = async () => {
+    const proxy = await startFaultProxies(listEndpoints(store));
+    proxies.push(proxy);
+    return proxy;
   };
   beforeAll(async () => {
     store = await startStore();
   });
   afterEach(async () => {
     for (const client of clients.splice(0)) client.close();
-    for (const one of lines.splice(0)) await one.close();
+    for (const proxy of proxies.splice(0)) await proxy.close();
   });
   afterAll(() => store?.stop());
 
   it('no watch event is lost or duplicated', async () => {
-    const broken = await line();
+    const proxy = await startProxy();
     const faults: ((round: number) => void)[] = [
-      () => broken.cut(),
-      () => broken.halfClose('client'),
+      () => proxy.cut(),
+      () => proxy.halfClose('client'),
       (round) => {
-        broken.answerDelayMs = 10 * (round % 7);
+        proxy.answerDelayMs = 10 * (round % 7);
       },
-      () => broken.halfClose('server'),
+      () => proxy.halfClose('server'),
       () => {
         // Also drop the data sent to the client just before the connection is cut.
-        broken.silent = true;
+        proxy.silent = true;
         setTimeout(() => {
-          broken.cut();
-          broken.silent = false;
+          proxy.cut();
+          proxy.silent = false;
         }, 20);
       },
     ];
-    const writer = open(endpointsOf(store));
-    const changes = open(broken.endpoints).watch('line/', { prefix: true });
+    const writer = open(listEndpoints(store));
+    const changes = open(proxy.endpoints).watch('line/', { prefix: true });
     await changes.started;
     const seen: { revision: number; value: string }[] = [];
     const reading = (async () => {
@@ -81,30 +81,30 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
   });
 
   it('a lease holder detects the loss of its lease within the TTL', async () => {
-    const observer = open(endpointsOf(store));
-    const faults: Record<string, (broken: SlowLines) => void> = {
-      silent: (broken) => {
-        broken.silent = true;
+    const observer = open(listEndpoints(store));
+    const faults: Record<string, (proxy: FaultProxyGroup) => void> = {
+      silent: (proxy) => {
+        proxy.silent = true;
       },
-      'cut and refused': (broken) => {
-        broken.refuses = true;
-        broken.cut();
+      'cut and refused': (proxy) => {
+        proxy.refuses = true;
+        proxy.cut();
       },
-      'half-closed and refused': (broken) => {
-        broken.refuses = true;
-        broken.halfClose('client');
+      'half-closed and refused': (proxy) => {
+        proxy.refuses = true;
+        proxy.halfClose('client');
       },
     };
     const outcomes = await Promise.all(
       Object.entries(faults).map(async ([name, fault]) => {
-        const broken = await line();
-        const holder = open(broken.endpoints);
+        const proxy = await startProxy();
+        const holder = open(proxy.endpoints);
         const [expiring, revoked] = [await holder.lease(TTL_SECONDS), await holder.lease(TTL_SECONDS)];
         const key = `lease/${name}`;
         await observer.put(key, '', { lease: expiring });
         const changes = observer.watch(key);
         await changes.started;
-        fault(broken);
+        fault(proxy);
         // The holder cannot be notified of this revocation.
         await observer.etcd.leaseRevoke(revoked.id);
         await delay(revoked.ttlSeconds * 1_000);
@@ -120,18 +120,18 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
   });
 
   it('a lease survives broken connections', async () => {
-    const broken = await line();
-    const holder = open(broken.endpoints);
+    const proxy = await startProxy();
+    const holder = open(proxy.endpoints);
     const lease = await holder.lease(20);
-    await open(endpointsOf(store)).put('lease/kept', '', { lease });
+    await open(listEndpoints(store)).put('lease/kept', '', { lease });
     for (const side of ['client', 'server', 'client'] as const) {
-      broken.halfClose(side);
+      proxy.halfClose(side);
       await holder.get('lease/kept');
-      broken.cut();
+      proxy.cut();
       await holder.get('lease/kept');
     }
-    const { answers } = broken;
-    await expect.poll(() => broken.answers).toBeGreaterThan(answers);
+    const { answers } = proxy;
+    await expect.poll(() => proxy.answers).toBeGreaterThan(answers);
     expect({ lost: lease.lost.aborted, key: await holder.get('lease/kept') }).toEqual({ lost: false, key: '' });
   });
 }

@@ -3,9 +3,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, type ClientOptions } from '../../client/etcd/client.ts';
 import { byteStringToUtf8, FilterType, GrpcStatus, type KeyValue, RosterError } from '../../client/index.ts';
 import type { WatchItem } from '../../client/kv/api.ts';
-import { PAGE_PAIRS } from '../../client/kv/pages.ts';
+import { DEFAULT_PAGE_SIZE } from '../../client/kv/pages.ts';
 import { WATCH_QUEUE_ITEMS_MAX } from '../../client/watch/watch.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest, type RequestOp } from '../../core/wire/messages.ts';
 import { freePort } from '../support/ports.ts';
 
@@ -20,14 +20,14 @@ export interface Store {
   stop(): Promise<void>;
 }
 
-export const endpointsOf = ({ endpoint, endpoints }: Pick<Store, 'endpoint' | 'endpoints'>): readonly string[] =>
+export const listEndpoints = ({ endpoint, endpoints }: Pick<Store, 'endpoint' | 'endpoints'>): readonly string[] =>
   endpoints ?? [endpoint];
 
 type Events = Extract<WatchItem, { kind: 'events' }>;
 
-export const textOf = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString();
+export const decodeText = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString();
 
-async function failure(promise: Promise<unknown>): Promise<RosterError> {
+async function captureError(promise: Promise<unknown>): Promise<RosterError> {
   const error = await promise.then(
     () => new Error('nothing was thrown'),
     (reason: unknown) => reason,
@@ -44,7 +44,7 @@ async function nextEvents(watch: AsyncIterator<WatchItem>): Promise<Events> {
 }
 
 /** Starts a watch. The returned `created` promise resolves once the server has created it. */
-function watchOnceCreated(client: Client, ...[key, options]: Parameters<Client['watch']>) {
+function startWatch(client: Client, ...[key, options]: Parameters<Client['watch']>) {
   let onCreated = (_revision: number) => {};
   const created = new Promise<number>((resolve) => {
     onCreated = resolve;
@@ -52,7 +52,7 @@ function watchOnceCreated(client: Client, ...[key, options]: Parameters<Client['
   return { watch: client.watch(key, { ...options, onCreated }), created };
 }
 
-const puts = (keys: readonly string[], value: Uint8Array = Buffer.from('v')): RequestOp[] =>
+const buildPuts = (keys: readonly string[], value: Uint8Array = Buffer.from('v')): RequestOp[] =>
   keys.map((key) => ({
     request_put: { key, value, lease: 0n, prev_kv: false, ignore_value: false, ignore_lease: false },
   }));
@@ -62,7 +62,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   let store: Store;
   const clients: Client[] = [];
   const connect = (options: Partial<ClientOptions> = {}): Client => {
-    const client = new Client({ endpoints: endpointsOf(store), ...options });
+    const client = new Client({ endpoints: listEndpoints(store), ...options });
     clients.push(client);
     return client;
   };
@@ -80,7 +80,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       await client.put('kv/ключ', 'значение');
       await client.put(Uint8Array.of(0xff, 0x00, 0x80), Uint8Array.of(0, 1, 0xfe));
       const text = (await client.get('kv/ключ'))!;
-      expect({ key: byteStringToUtf8(text.key), textValue: textOf(text.value) }).toEqual({
+      expect({ key: byteStringToUtf8(text.key), textValue: decodeText(text.value) }).toEqual({
         key: 'kv/ключ',
         textValue: 'значение',
       });
@@ -94,9 +94,9 @@ export function clientSuite(startStore: () => Promise<Store>): void {
 
     it('lists a multi-page prefix at one revision despite concurrent writes', async () => {
       const client = connect();
-      const total = 2 * PAGE_PAIRS + 1;
+      const total = 2 * DEFAULT_PAGE_SIZE + 1;
       const keys = Array.from({ length: total }, (_, i) => `page/${String(i).padStart(5, '0')}`);
-      for (let i = 0; i < total; i += 100) await client.txn({ success: puts(keys.slice(i, i + 100)) });
+      for (let i = 0; i < total; i += 100) await client.txn({ success: buildPuts(keys.slice(i, i + 100)) });
       const writing = (async () => {
         for (let i = 0; i < 50; i++) await client.put(`page/${i}x`, 'later');
       })();
@@ -113,35 +113,38 @@ export function clientSuite(startStore: () => Promise<Store>): void {
     it('runs transactions', async () => {
       const client = connect();
       await client.put('txn/a', '1');
-      const read: RequestOp = { request_range: { ...defaults(RangeRequest), key: 'txn/a' } };
-      const answer = await client.txn({
+      const read: RequestOp = { request_range: { ...createDefaultMessage(RangeRequest), key: 'txn/a' } };
+      const response = await client.txn({
         compare: [{ result: 0, target: 3, key: 'txn/a', value: Buffer.from('1'), range_end: '' }],
-        success: [...puts(['txn/a'], Buffer.from('2')), read],
+        success: [...buildPuts(['txn/a'], Buffer.from('2')), read],
         failure: [],
       });
-      expect(answer.succeeded).toBe(true);
-      expect(textOf(answer.responses[1]?.response_range?.kvs[0]?.value)).toBe('2');
+      expect(response.succeeded).toBe(true);
+      expect(decodeText(response.responses[1]?.response_range?.kvs[0]?.value)).toBe('2');
       expect((await client.txn({ success: [read] })).responses[0]?.response_range?.count).toBe(1);
     });
 
     it('exposes server errors by code', async () => {
       const client = connect();
       const { header } = await client.put('err/a', '1');
-      expect(await failure(client.put('', 'x'))).toMatchObject({ code: 'EmptyKey', status: 3 });
-      expect(await failure(client.put('k', 'x', { lease: 77n }))).toMatchObject({ code: 'LeaseNotFound', status: 5 });
+      expect(await captureError(client.put('', 'x'))).toMatchObject({ code: 'EmptyKey', status: 3 });
+      expect(await captureError(client.put('k', 'x', { lease: 77n }))).toMatchObject({
+        code: 'LeaseNotFound',
+        status: 5,
+      });
       const future = client.range({ key: 'err/a', revision: header!.revision + 1_000 });
-      expect(await failure(future)).toMatchObject({ code: 'FutureRev', status: 11 });
+      expect(await captureError(future)).toMatchObject({ code: 'FutureRev', status: 11 });
       await client.put('err/a', '2');
       await client.compact(header!.revision + 1, { physical: true });
-      expect((await failure(client.compact(header!.revision))).code).toBe('Compacted');
-      expect((await failure(client.range({ key: 'err/a', revision: header!.revision }))).code).toBe('Compacted');
+      expect((await captureError(client.compact(header!.revision))).code).toBe('Compacted');
+      expect((await captureError(client.range({ key: 'err/a', revision: header!.revision }))).code).toBe('Compacted');
     });
   });
 
   describe('calls', () => {
     it('reports which endpoint is unreachable and why', async () => {
       const dead = `127.0.0.1:${await freePort()}`;
-      const error = await failure(connect({ endpoints: [dead], dialTimeoutMs: 300 }).put('a', 'b'));
+      const error = await captureError(connect({ endpoints: [dead], dialTimeoutMs: 300 }).put('a', 'b'));
       expect(error.status).toBe(GrpcStatus.UNAVAILABLE);
       expect(error.message).toContain(dead);
       expect(error.message).toContain('ECONNREFUSED');
@@ -151,26 +154,26 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       const dead = `http://127.0.0.1:${await freePort()}`;
       const client = connect({ endpoints: [dead, `http://${store.endpoint}/`] });
       await client.put('over/a', '1');
-      expect(textOf((await client.get('over/a'))?.value)).toBe('1');
+      expect(decodeText((await client.get('over/a'))?.value)).toBe('1');
     });
 
     it('can be canceled by a signal before or during the call', async () => {
       const client = connect();
       const before = client.get('a', { signal: AbortSignal.abort() });
-      expect((await failure(before)).status).toBe(GrpcStatus.CANCELLED);
+      expect((await captureError(before)).status).toBe(GrpcStatus.CANCELLED);
       const controller = new AbortController();
       const during = client.get('a', { signal: controller.signal });
       controller.abort();
-      expect((await failure(during)).status).toBe(GrpcStatus.CANCELLED);
+      expect((await captureError(during)).status).toBe(GrpcStatus.CANCELLED);
       const dead = connect({ endpoints: [`127.0.0.1:${await freePort()}`], dialTimeoutMs: 20_000 });
       const connecting = dead.get('a', { signal: AbortSignal.timeout(50) });
-      expect((await failure(connecting)).status).toBe(GrpcStatus.CANCELLED);
+      expect((await captureError(connecting)).status).toBe(GrpcStatus.CANCELLED);
     });
 
     it('returns the member list, status and alarms', async () => {
       const client = connect();
       const { members } = await client.memberList();
-      expect(members).toHaveLength(endpointsOf(store).length);
+      expect(members).toHaveLength(listEndpoints(store).length);
       expect(members[0]!.clientURLs[0]).toContain('127.0.0.1');
       const status = await client.status(store.endpoint);
       expect(members.map(({ ID }) => ID)).toContain(status.leader);
@@ -186,8 +189,8 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       client.close();
       client.close();
       expect((await pending).done).toBe(true);
-      expect((await failure(call)).status).toBe(GrpcStatus.CANCELLED);
-      expect((await failure(client.get('a'))).status).toBe(GrpcStatus.CANCELLED);
+      expect((await captureError(call)).status).toBe(GrpcStatus.CANCELLED);
+      expect((await captureError(client.get('a'))).status).toBe(GrpcStatus.CANCELLED);
       expect(() => client.watch('closed/')).toThrow(/closed/);
     });
   });
@@ -195,29 +198,29 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   describe('watch', () => {
     it('delivers whole revisions in order to multiple watches on one stream', async () => {
       const client = connect();
-      const one = watchOnceCreated(client, 'w1/', { prefix: true, prev_kv: true });
-      const two = watchOnceCreated(client, 'w1/b');
-      await Promise.all([one.created, two.created]);
+      const prefixWatch = startWatch(client, 'w1/', { prefix: true, prev_kv: true });
+      const keyWatch = startWatch(client, 'w1/b');
+      await Promise.all([prefixWatch.created, keyWatch.created]);
       const first = await client.put('w1/a', '1');
-      await client.txn({ success: puts(['w1/a', 'w1/b', 'w1/c']) });
+      await client.txn({ success: buildPuts(['w1/a', 'w1/b', 'w1/c']) });
       await client.delete('w1/', { prefix: true });
-      const put = await nextEvents(one.watch);
+      const put = await nextEvents(prefixWatch.watch);
       expect(put).toMatchObject({ revision: first.header!.revision, events: [{ type: 0, kv: { key: 'w1/a' } }] });
       expect(put.events[0]!.prev_kv).toBeUndefined();
-      const txn = await nextEvents(one.watch);
+      const txn = await nextEvents(prefixWatch.watch);
       expect(txn.events.map((event) => event.kv!.key)).toEqual(['w1/a', 'w1/b', 'w1/c']);
-      expect(textOf(txn.events[0]!.prev_kv!.value)).toBe('1');
-      const deleted = await nextEvents(one.watch);
+      expect(decodeText(txn.events[0]!.prev_kv!.value)).toBe('1');
+      const deleted = await nextEvents(prefixWatch.watch);
       expect(deleted.revision).toBe(first.header!.revision + 2);
       expect(deleted.events.map((event) => event.type)).toEqual([1, 1, 1]);
-      expect((await nextEvents(two.watch)).revision).toBe(txn.revision);
-      expect((await nextEvents(two.watch)).revision).toBe(deleted.revision);
+      expect((await nextEvents(keyWatch.watch)).revision).toBe(txn.revision);
+      expect((await nextEvents(keyWatch.watch)).revision).toBe(deleted.revision);
     });
 
     it('catches up from an old revision, one item per revision', async () => {
       const client = connect();
       const first = (await client.put('w2/0', '')).header!.revision;
-      for (let i = 1; i < 30; i++) await client.txn({ success: puts([`w2/${i}`, `w2/${i}x`]) });
+      for (let i = 1; i < 30; i++) await client.txn({ success: buildPuts([`w2/${i}`, `w2/${i}x`]) });
       const watch = client.watch('w2/', { prefix: true, start_revision: first });
       for (let i = 0; i < 30; i++) {
         const item = await nextEvents(watch);
@@ -261,7 +264,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
 
     it('fails if the server rejects the request', async () => {
       const watch = connect().watch('z', { rangeEnd: 'a' });
-      expect((await failure(watch.next())).message).toContain('watcher range is empty');
+      expect((await captureError(watch.next())).message).toContain('watcher range is empty');
       expect((await watch.next()).done).toBe(true);
     });
 
@@ -270,7 +273,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       const controller = new AbortController();
       const returned = client.watch('w5/a');
       const aborted = client.watch('w5/a', { signal: controller.signal });
-      const { watch, created } = watchOnceCreated(client, 'w5/a');
+      const { watch, created } = startWatch(client, 'w5/a');
       await created;
       const pending = [returned.next(), aborted.next()];
       await returned.return!();
@@ -281,16 +284,16 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await returned.next()).done).toBe(true);
       expect((await client.watch('w5/a', { signal: AbortSignal.abort() }).next()).done).toBe(true);
       await watch.return!();
-      const again = watchOnceCreated(client, 'w5/a');
+      const again = startWatch(client, 'w5/a');
       await again.created;
       await client.put('w5/a', '2');
-      expect(textOf((await nextEvents(again.watch)).events[0]!.kv!.value)).toBe('2');
+      expect(decodeText((await nextEvents(again.watch)).events[0]!.kv!.value)).toBe('2');
     });
 
     it('delivers every revision exactly once to a slow consumer without delaying others', async () => {
       const client = connect({ timeoutMs: 30_000 });
-      const slow = watchOnceCreated(client, 'w6/', { prefix: true });
-      const quick = watchOnceCreated(client, 'w6/end');
+      const slow = startWatch(client, 'w6/', { prefix: true });
+      const quick = startWatch(client, 'w6/end');
       const from = await slow.created;
       await quick.created;
       const total = WATCH_QUEUE_ITEMS_MAX + 1_500;
@@ -311,7 +314,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   describe('after a server crash and restart', () => {
     it('watches neither miss nor repeat events', async () => {
       const client = connect({ dialTimeoutMs: 20_000, timeoutMs: 20_000 });
-      const { watch, created } = watchOnceCreated(client, 'r1/', { prefix: true });
+      const { watch, created } = startWatch(client, 'r1/', { prefix: true });
       const start = await created;
       const seen: number[] = [];
       let written = 0;
@@ -329,7 +332,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
 
     it('a watch without a start revision resumes from the revision at which it was created', async () => {
       const watcher = connect();
-      const { watch, created } = watchOnceCreated(watcher, 'r2/a');
+      const { watch, created } = startWatch(watcher, 'r2/a');
       await created;
       await store.kill();
       await store.start();
@@ -348,11 +351,11 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       // The remaining TTL increases only when the server receives a keepalive: immediately on the new stream, and then
       // every third of the TTL.
       let renewals = 0;
-      for (let before = Number.MAX_SAFE_INTEGER; renewals < 2; await delay(100)) {
+      for (let previousTtl = Number.MAX_SAFE_INTEGER; renewals < 2; await delay(100)) {
         const { TTL } = await client.leaseTimeToLive(lease.id);
         expect(TTL).toBeGreaterThan(0);
-        if (TTL > before) renewals++;
-        before = TTL;
+        if (TTL > previousTtl) renewals++;
+        previousTtl = TTL;
       }
       expect(lease.lost.aborted).toBe(false);
       expect((await client.get('r3/a'))?.lease).toBe(lease.id);
@@ -371,7 +374,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('leases', () => {
-    const leaseOf = async (client: Client, key: string): Promise<KeyValue['lease'] | undefined> =>
+    const readLeaseId = async (client: Client, key: string): Promise<KeyValue['lease'] | undefined> =>
       (await client.get(key))?.lease;
 
     it('outlive their TTL while kept alive, and delete their keys when revoked', async () => {
@@ -380,11 +383,11 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       const other = await client.keepLease(3);
       await client.put('l1/a', '1', { lease: lease.id });
       await delay(lease.ttlSeconds * 2_000 + 500);
-      expect(await leaseOf(client, 'l1/a')).toBe(lease.id);
+      expect(await readLeaseId(client, 'l1/a')).toBe(lease.id);
       const { leases } = await client.leases();
       expect(leases.map(({ ID }) => ID)).toEqual(expect.arrayContaining([lease.id, other.id]));
       await lease.revoke();
-      expect(await leaseOf(client, 'l1/a')).toBeUndefined();
+      expect(await readLeaseId(client, 'l1/a')).toBeUndefined();
       expect({ leaseLostAborted: lease.lost.aborted, otherLostAborted: other.lost.aborted }).toEqual({
         leaseLostAborted: false,
         otherLostAborted: false,
@@ -395,7 +398,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
 
     it('expire when no longer kept alive', async () => {
       const client = connect();
-      const { watch, created } = watchOnceCreated(client, 'l2/a');
+      const { watch, created } = startWatch(client, 'l2/a');
       await created;
       const lease = await client.keepLease(2);
       await client.put('l2/a', '1', { lease: lease.id });
@@ -412,7 +415,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       const lost = new Promise((resolve) => lease.lost.addEventListener('abort', resolve));
       await client.leaseRevoke(lease.id);
       await lost;
-      expect((await failure(client.leaseRevoke(lease.id))).code).toBe('LeaseNotFound');
+      expect((await captureError(client.leaseRevoke(lease.id))).code).toBe('LeaseNotFound');
     });
 
     it('can be granted, inspected and renewed manually', async () => {
@@ -420,12 +423,12 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       const { ID, TTL } = await client.leaseGrant(600, { id: 4711n });
       expect({ id: ID, ttl: TTL }).toEqual({ id: 4711n, ttl: 600 });
       await client.put('l3/a', '1', { lease: ID });
-      const about = await client.leaseTimeToLive(ID, { keys: true });
-      expect({ grantedTTL: about.grantedTTL, about: about.keys }).toEqual({ grantedTTL: 600, about: ['l3/a'] });
+      const info = await client.leaseTimeToLive(ID, { keys: true });
+      expect({ grantedTTL: info.grantedTTL, about: info.keys }).toEqual({ grantedTTL: 600, about: ['l3/a'] });
       expect((await client.leaseKeepAliveOnce(ID)).TTL).toBe(600);
       expect((await client.leaseKeepAliveOnce(999n)).TTL).toBe(0);
-      expect((await failure(client.leaseGrant(600, { id: 4711n }))).code).toBe('LeaseExist');
-      expect((await failure(client.leaseGrant(1.5))).status).toBe(GrpcStatus.INVALID_ARGUMENT);
+      expect((await captureError(client.leaseGrant(600, { id: 4711n }))).code).toBe('LeaseExist');
+      expect((await captureError(client.leaseGrant(1.5))).status).toBe(GrpcStatus.INVALID_ARGUMENT);
       await client.leaseRevoke(ID);
     });
   });

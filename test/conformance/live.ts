@@ -17,7 +17,7 @@ const schema = z.object({
 /** Conformance suite for live-updating configurations and services. */
 export function liveSuite(startStore: () => Promise<Store>): void {
   let store: Store;
-  let folder: string;
+  let directory: string;
   const clients: RosterClient[] = [];
   const open = (options: Partial<ClientOptions> = {}): RosterClient => {
     const client = connect({ endpoints: [store.endpoint], timeoutMs: 30_000, dialTimeoutMs: 20_000, ...options });
@@ -28,11 +28,11 @@ export function liveSuite(startStore: () => Promise<Store>): void {
     store = await startStore();
   });
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-live-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-live-'));
   });
   afterEach(async () => {
     for (const client of clients.splice(0)) client.close();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   });
   afterAll(() => store?.stop());
 
@@ -40,11 +40,11 @@ export function liveSuite(startStore: () => Promise<Store>): void {
     const prefixes = ['/config/common', '/config/web/'];
     const write = (client: RosterClient, values: Record<string, string>) =>
       client.transaction({ do: Object.entries(values).map(([name, value]) => key(`/config/${name}`).put(value)) });
-    const first = { 'common/port': '80', 'common/db/host': 'a', 'common/db/user': 'web', 'web/port': '8080' };
+    const initialValues = { 'common/port': '80', 'common/db/host': 'a', 'common/db/user': 'web', 'web/port': '8080' };
     beforeEach(async () => {
       const client = open();
       await client.transaction({ do: [prefix('/config/').delete()] });
-      await write(client, { ...first, 'website/port': 'of a neighbour' });
+      await write(client, { ...initialValues, 'website/port': 'of a neighbour' });
     });
 
     it('merges multiple layers into one typed object that updates atomically', async () => {
@@ -57,7 +57,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       });
       config.value.port satisfies number;
       const seen: unknown[] = [];
-      const following = (async () => {
+      const watching = (async () => {
         for await (const { port, db } of config) {
           seen.push([port, db.host]);
           if (seen.length === 3) break;
@@ -67,7 +67,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       await write(client, { 'common/db/host': 'b', 'web/port': '9090' });
       await expect.poll(() => seen).toHaveLength(2);
       await client.delete('/config/web/port');
-      await following;
+      await watching;
       expect(seen).toEqual([
         [8080, 'a'],
         [9090, 'b'],
@@ -99,43 +99,45 @@ export function liveSuite(startStore: () => Promise<Store>): void {
     });
 
     it('starts from its snapshot while the store is unreachable, and resumes once it is back', async () => {
-      const snapshot = join(folder, 'config.json');
+      const snapshot = join(directory, 'config.json');
       const client = open();
-      const before = await client.config(prefixes, { schema, snapshot });
-      before.on('problem', () => {});
+      const original = await client.config(prefixes, { schema, snapshot });
+      original.on('problem', () => {});
       await write(client, { 'web/port': '2' });
       await expect.poll(() => readFile(snapshot, 'utf8')).toContain('"port": "2"');
       await write(client, { 'web/port': 'not valid, so not in the snapshot' });
-      await expect.poll(() => before.problem).toBeDefined();
+      await expect.poll(() => original.problem).toBeDefined();
       expect((await stat(snapshot)).mode & 0o777).toBe(0o600);
       await write(client, { 'web/port': '3' });
       await expect.poll(() => readFile(snapshot, 'utf8')).toContain('"port": "3"');
       await store.kill();
-      let isAway = true;
+      let isDown = true;
       try {
-        const impatient = open({ dialTimeoutMs: 300 });
-        const config = await impatient.config(prefixes, { schema, snapshot });
+        const shortTimeoutClient = open({ dialTimeoutMs: 300 });
+        const config = await shortTimeoutClient.config(prefixes, { schema, snapshot });
         expect({ port: config.value.port, source: config.source, problem: config.problem }).toMatchObject({
           port: 3,
           source: 'snapshot',
           problem: { kind: 'unreachable' },
         });
-        await expect(impatient.config(prefixes, { schema })).rejects.toMatchObject({ kind: 'unreachable' });
-        await expect(impatient.config('other', { snapshot })).rejects.toThrow('it was saved for different prefixes');
+        await expect(shortTimeoutClient.config(prefixes, { schema })).rejects.toMatchObject({ kind: 'unreachable' });
+        await expect(shortTimeoutClient.config('other', { snapshot })).rejects.toThrow(
+          'it was saved for different prefixes',
+        );
         await store.start();
-        isAway = false;
+        isDown = false;
         await expect.poll(() => config.source).toBe('store');
         expect({ port: config.value.port, problem: config.problem }).toEqual({ port: 3, problem: undefined });
         await write(client, { 'web/port': '4' });
         await expect.poll(() => config.value.port).toBe(4);
       } finally {
-        if (isAway) await store.start();
+        if (isDown) await store.start();
       }
     });
   });
 
   describe('a service', () => {
-    const registration = (name: string, id: string, more: Partial<Registration> = {}): Registration => ({
+    const registration = (name: string, id: string, overrides: Partial<Registration> = {}): Registration => ({
       name,
       id,
       ip: '10.0.0.1',
@@ -145,20 +147,20 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       tags: [],
       attrs: {},
       origin: 'test',
-      ...more,
+      ...overrides,
     });
     const register = (client: RosterClient, layout: string, ...services: Registration[]) => {
-      const pairs = services.map((service) => parseLayout(layout).pair(service)!);
+      const pairs = services.map((service) => parseLayout(layout).toKeyValue(service)!);
       return client.transaction({ do: pairs.map(({ key: name, value }) => key(name).put(value)) });
     };
 
     it('merges instances from both agent layouts, with weights and zones', async () => {
       const client = open();
       const heavy = registration('web', 'a', { ip: '10.0.0.2', attrs: { zone: 'x', weight: '3' } });
-      const resting = registration('web', 'b', { attrs: { zone: 'x', weight: '0' } });
+      const zeroWeight = registration('web', 'b', { attrs: { zone: 'x', weight: '0' } });
       const failing = registration('web', 'c', { state: 'failing' });
       await register(client, 'address', heavy, registration('web', 'd', { ip: 'fd00::1' }), registration('other', 'e'));
-      await register(client, 'json', heavy, resting, failing);
+      await register(client, 'json', heavy, zeroWeight, failing);
       const web = await client.resolve('web', { zone: 'x' });
       expect(web.value.map(({ id, address, weight }) => ({ id, address, weight }))).toEqual([
         { id: 'a', address: '10.0.0.2:80', weight: 3 },
@@ -180,7 +182,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
     it('temporarily holds its instances if more than half of them disappear at the same time', async () => {
       const client = open();
       const ids = ['a', 'b', 'c', 'd'];
-      const snapshot = join(folder, 'api.json');
+      const snapshot = join(directory, 'api.json');
       await register(client, 'json', ...ids.map((id) => registration('api', id)));
       const api = await client.resolve('api', { keepMs: 1_500, snapshot });
       const state = () => api.value.map(({ id, held }) => (held ? `${id} held` : id));
@@ -193,7 +195,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
     });
 
     it('starts from its snapshot while the store is unreachable', async () => {
-      const snapshot = join(folder, 'db.json');
+      const snapshot = join(directory, 'db.json');
       await register(open(), 'address', registration('db', 'a'));
       await open().resolve('db', { snapshot });
       await expect.poll(() => readFile(snapshot, 'utf8').catch(() => '')).toContain('10.0.0.1:80');

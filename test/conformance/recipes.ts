@@ -21,7 +21,7 @@ import {
   WorkQueue,
   withLock,
 } from '../../client/index.ts';
-import { type Store, textOf } from './client.ts';
+import { decodeText, type Store } from './client.ts';
 
 /** Conformance suite for the recipes, run against every supported server. */
 export function recipesSuite(startStore: () => Promise<Store>): void {
@@ -44,14 +44,14 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   describe('a lock', () => {
     it('is mutually exclusive and granted in request order, with increasing revisions', async () => {
       const revisions: number[] = [];
-      let inside = 0;
+      let holders = 0;
       await Promise.all(
         Array.from({ length: 12 }, () =>
           withLock(connect(), 'lock/one', async ({ revision }) => {
-            expect(++inside).toBe(1);
+            expect(++holders).toBe(1);
             revisions.push(revision);
             await new Promise((resolve) => setTimeout(resolve, 3));
-            inside--;
+            holders--;
           }),
         ),
       );
@@ -67,10 +67,10 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const next = acquireLock(client, 'lock/dies');
       // Stop the keepalives, as if the process had been killed.
       dying.close();
-      const after = await next;
-      expect(after.revision).toBeGreaterThan(held.revision);
-      const lost = new Promise((resolve) => after.lost.addEventListener('abort', resolve));
-      await client.leaseRevoke((await client.get(after.key))!.lease);
+      const successor = await next;
+      expect(successor.revision).toBeGreaterThan(held.revision);
+      const lost = new Promise((resolve) => successor.lost.addEventListener('abort', resolve));
+      await client.leaseRevoke((await client.get(successor.key))!.lease);
       await lost;
     });
 
@@ -115,11 +115,11 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   describe('an election', () => {
     it('has one leader at a time, and observers see every leader and proclaimed value', async () => {
       const watcher = connect();
-      const ended = new AbortController();
+      const stop = new AbortController();
       const seen: (string | undefined)[] = [];
       const watching = (async () => {
-        for await (const leader of observe(watcher, 'elect/a', ended.signal)) {
-          seen.push(leader && textOf(leader.value));
+        for await (const leader of observe(watcher, 'elect/a', stop.signal)) {
+          seen.push(leader && decodeText(leader.value));
         }
       })();
       await expect.poll(() => seen).toEqual([undefined]);
@@ -127,18 +127,18 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const second = campaign(connect(), 'elect/a', 'two');
       await expect.poll(() => seen).toEqual([undefined, 'one']);
       await first.proclaim('one again');
-      expect(textOf((await leaderOf(watcher, 'elect/a'))!.value)).toBe('one again');
+      expect(decodeText((await leaderOf(watcher, 'elect/a'))!.value)).toBe('one again');
       await expect.poll(() => seen.at(-1)).toBe('one again');
       // Wait for the second candidate, or there would briefly be no leader.
       await expect.poll(() => countUnder(watcher, 'elect/a/')).toBe(2);
       await first.resign();
-      const led = await second;
-      expect(led.revision).toBeGreaterThan(first.revision);
+      const secondLeader = await second;
+      expect(secondLeader.revision).toBeGreaterThan(first.revision);
       await expect(first.proclaim('too late')).rejects.toMatchObject({ code: 'LeaseNotFound' });
       await expect.poll(() => seen.at(-1)).toBe('two');
-      await led.resign();
+      await secondLeader.resign();
       await expect.poll(() => seen.at(-1)).toBeUndefined();
-      ended.abort();
+      stop.abort();
       await watching;
       expect(seen).toEqual([undefined, 'one', 'one again', 'two', undefined]);
     });
@@ -151,12 +151,12 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const taken: KeyValue[][] = [];
       const consumers = Array.from({ length: 4 }, async () => {
         const queue = new Queue(connect(), 'queue/a');
-        const own: KeyValue[] = [];
-        taken.push(own);
+        const received: KeyValue[] = [];
+        taken.push(received);
         for (;;) {
           const item = await queue.take();
-          if (textOf(item.value) === 'end') return;
-          own.push(item);
+          if (decodeText(item.value) === 'end') return;
+          received.push(item);
         }
       });
       const producing = Array.from({ length: PRODUCERS }, async (_, producer) => {
@@ -167,14 +167,14 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const queue = new Queue(connect(), 'queue/a');
       for (let i = 0; i < consumers.length; i++) await queue.put('end');
       await Promise.all(consumers);
-      const all = taken.flat().map(({ value }) => textOf(value));
+      const all = taken.flat().map(({ value }) => decodeText(value));
       expect(all).toHaveLength(PRODUCERS * ITEMS);
       expect(new Set(all).size).toBe(PRODUCERS * ITEMS);
       // Each consumer receives a given producer's items in order.
-      for (const own of taken) {
+      for (const received of taken) {
         for (let producer = 0; producer < PRODUCERS; producer++) {
-          const numbers = own
-            .map(({ value }) => textOf(value).split(':').map(Number))
+          const numbers = received
+            .map(({ value }) => decodeText(value).split(':').map(Number))
             .filter(([from]) => from === producer)
             .map(([, number]) => number!);
           expect(numbers).toEqual([...numbers].sort((a, b) => a - b));
@@ -187,7 +187,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const queue = new Queue(connect(), 'queue/b');
       const waiting = queue.take();
       await queue.put('late');
-      expect(textOf((await waiting).value)).toBe('late');
+      expect(decodeText((await waiting).value)).toBe('late');
       await expect(queue.take({ signal: AbortSignal.timeout(200) })).rejects.toMatchObject({ name: 'TimeoutError' });
     });
   });
@@ -196,10 +196,10 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
     it('rejects take() once closed, and notifies workers of in-progress items', async () => {
       const [closing, other] = [new WorkQueue(connect(), 'work/c'), new WorkQueue(connect(), 'work/c')];
       await closing.put('begun');
-      const begun = await closing.take();
+      const inProgress = await closing.take();
       const waiting = closing.take().catch((error: unknown) => error);
       await closing.close();
-      expect(begun.lost.aborted).toBe(true);
+      expect(inProgress.lost.aborted).toBe(true);
       const cancelled = { kind: 'cancelled', message: 'the queue is closed' };
       expect(await waiting).toMatchObject(cancelled);
       await expect(closing.take()).rejects.toMatchObject(cancelled);
@@ -208,29 +208,29 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
     });
 
     it('delivers the highest-priority item first, and each item to one worker until it is done', async () => {
-      const [one, two] = [new WorkQueue(connect(), 'work/a'), new WorkQueue(connect(), 'work/a')];
-      await one.put('later');
-      await one.put('last', { priority: 999 });
-      await one.put('urgent', { priority: 0 });
-      const [urgent, later] = [await one.take(), await two.take()];
-      expect([urgent.value, later.value, await one.size()]).toEqual(['urgent', 'later', 3]);
+      const [first, second] = [new WorkQueue(connect(), 'work/a'), new WorkQueue(connect(), 'work/a')];
+      await first.put('later');
+      await first.put('last', { priority: 999 });
+      await first.put('urgent', { priority: 0 });
+      const [urgent, later] = [await first.take(), await second.take()];
+      expect([urgent.value, later.value, await first.size()]).toEqual(['urgent', 'later', 3]);
       await urgent.done();
       await expect(urgent.done()).resolves.toBeUndefined();
       await later.release();
-      const again = await one.take();
+      const again = await first.take();
       expect([again.id, again.value]).toEqual([later.id, 'later']);
       await expect(later.done()).rejects.toMatchObject({ code: 'LeaseNotFound' });
       await again.done();
-      await (await two.take()).done();
-      const waiting = two.take();
-      await one.put('new');
+      await (await second.take()).done();
+      const waiting = second.take();
+      await first.put('new');
       expect((await waiting).value).toBe('new');
-      await expect(one.take({ signal: AbortSignal.timeout(200) })).rejects.toMatchObject({ name: 'TimeoutError' });
-      await expect(one.put('x', { priority: 1_000 })).rejects.toThrow('priority must be an integer from 0 to 999');
+      await expect(first.take({ signal: AbortSignal.timeout(200) })).rejects.toMatchObject({ name: 'TimeoutError' });
+      await expect(first.put('x', { priority: 1_000 })).rejects.toThrow('priority must be an integer from 0 to 999');
       // A worker's unfinished items are redelivered to other workers.
-      await two.close();
-      expect((await one.take()).value).toBe('new');
-      await one.close();
+      await second.close();
+      expect((await first.take()).value).toBe('new');
+      await first.close();
     });
 
     it('redelivers an item to another worker when its worker dies', async () => {
@@ -254,7 +254,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       expect(values.sort((a, b) => a - b)).toEqual(Array.from({ length: 25 }, (_, i) => i + 1));
       expect({ after: await counters[0]!.add(-30), now: await counters[1]!.get() }).toEqual({ after: -5, now: -5 });
       const client = connect();
-      expect(textOf((await client.get('count/a'))!.value)).toBe('-5');
+      expect(decodeText((await client.get('count/a'))!.value)).toBe('-5');
       await client.put('count/a', 'many');
       await expect(counters[0]!.add()).rejects.toThrow('count/a is not a counter: its value is "many"');
     });
@@ -280,7 +280,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
 
     it('a meeting starts when all participants have arrived and ends when all have left', async () => {
       const events: string[] = [];
-      const one = async (name: string, workMs: number) => {
+      const participate = async (name: string, workMs: number) => {
         const participant = await meet(connect(), 'meet/a', 3);
         events.push('in');
         await new Promise((resolve) => setTimeout(resolve, workMs));
@@ -288,10 +288,10 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
         await participant.leave();
         events.push('out');
       };
-      const two = [one('a', 1), one('b', 150)];
+      const firstTwo = [participate('a', 1), participate('b', 150)];
       await new Promise((resolve) => setTimeout(resolve, 100));
       expect(events).toEqual([]);
-      await Promise.all([...two, one('c', 30)]);
+      await Promise.all([...firstTwo, participate('c', 30)]);
       expect(events.slice(0, 1)).toEqual(['in']);
       expect(events.filter((event) => event === 'in')).toHaveLength(3);
       expect(events.slice(-3)).toEqual(['out', 'out', 'out']);
@@ -305,20 +305,21 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const first = await publish(client, 'topic/a', '0');
       for (let i = 1; i < 10; i++) await publish(client, 'topic/a', String(i));
       const read = async (count: number, afterRevision: number) => {
-        const ended = new AbortController();
+        const stop = new AbortController();
         const items: TopicItem[] = [];
-        for await (const item of subscribe(client, 'topic/a', ended.signal, afterRevision)) {
+        for await (const item of subscribe(client, 'topic/a', stop.signal, afterRevision)) {
           items.push(item);
           if (items.length === count) break;
         }
         return items;
       };
-      const texts = (items: TopicItem[]) => items.map((item) => (item.kind === 'gap' ? 'gap' : textOf(item.value)));
-      const some = await read(4, first);
-      expect(texts(some)).toEqual(['1', '2', '3', '4']);
-      expect(texts(await read(5, some.at(-1)!.revision))).toEqual(['5', '6', '7', '8', '9']);
+      const toStrings = (items: TopicItem[]) =>
+        items.map((item) => (item.kind === 'gap' ? 'gap' : decodeText(item.value)));
+      const firstBatch = await read(4, first);
+      expect(toStrings(firstBatch)).toEqual(['1', '2', '3', '4']);
+      expect(toStrings(await read(5, firstBatch.at(-1)!.revision))).toEqual(['5', '6', '7', '8', '9']);
       await client.compact(first + 6);
-      expect(texts(await read(4, first))).toEqual(['gap', '7', '8', '9']);
+      expect(toStrings(await read(4, first))).toEqual(['gap', '7', '8', '9']);
     });
   });
 
@@ -327,16 +328,16 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const accounts = ['stm/a', 'stm/b', 'stm/c'];
       const client = connect();
       for (const account of accounts) await client.put(account, '100');
-      const move = (from: string, to: string) =>
+      const transfer = (from: string, to: string) =>
         atomically(connect(), async (memory) => {
-          const left = Number(textOf(await memory.get(from))) - 1;
-          memory.put(from, String(left));
-          memory.put(to, String(Number(textOf(await memory.get(to))) + 1));
+          const balance = Number(decodeText(await memory.get(from))) - 1;
+          memory.put(from, String(balance));
+          memory.put(to, String(Number(decodeText(await memory.get(to))) + 1));
         });
-      const moves = Array.from({ length: 30 }, (_, i) => move(accounts[i % 3]!, accounts[(i + 1) % 3]!));
-      await Promise.all(moves);
+      const transfers = Array.from({ length: 30 }, (_, i) => transfer(accounts[i % 3]!, accounts[(i + 1) % 3]!));
+      await Promise.all(transfers);
       const { kvs } = await client.getPrefix('stm/');
-      expect(kvs.map(({ key, value }) => [byteStringToUtf8(key), textOf(value)])).toEqual([
+      expect(kvs.map(({ key, value }) => [byteStringToUtf8(key), decodeText(value)])).toEqual([
         ['stm/a', '100'],
         ['stm/b', '100'],
         ['stm/c', '100'],
@@ -348,12 +349,12 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const client = connect();
       const seen = await atomically(client, async (memory) => {
         memory.put('stm2/x', '1');
-        const own = textOf(await memory.get('stm2/x'));
+        const own = decodeText(await memory.get('stm2/x'));
         memory.delete('stm2/x');
         return [own, await memory.get('stm2/x'), await memory.get('stm2/none')];
       });
       expect(seen).toEqual(['1', undefined, undefined]);
-      const never = atomically(
+      const alwaysConflicting = atomically(
         client,
         async (memory) => {
           await memory.get('stm2/y');
@@ -362,7 +363,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
         },
         { attemptsMax: 2 },
       );
-      await expect(never).rejects.toThrow('on all 2 attempts');
+      await expect(alwaysConflicting).rejects.toThrow('on all 2 attempts');
     });
   });
 }

@@ -10,10 +10,10 @@ import {
   withLock,
 } from '../../client/index.ts';
 import { freePort } from '../support/ports.ts';
-import { endpointsOf, type Store } from './client.ts';
+import { listEndpoints, type Store } from './client.ts';
 
 /** Reduces a change to the fields that tests compare. */
-export const brief = (change: Change) => ({
+export const summarizeChange = (change: Change) => ({
   [change.type]: change.key,
   ...(change.type === 'put' && { value: change.value }),
   ...(change.gap && { gap: true }),
@@ -24,7 +24,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
   let store: Awaited<ReturnType<typeof startStore>>;
   const clients: RosterClient[] = [];
   const open = (options: Partial<ClientOptions> = {}): RosterClient => {
-    const client = connect({ endpoints: endpointsOf(store), timeoutMs: 30_000, ...options });
+    const client = connect({ endpoints: listEndpoints(store), timeoutMs: 30_000, ...options });
     clients.push(client);
     return client;
   };
@@ -38,11 +38,11 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
 
   /** Returns the next `count` changes. */
   async function take(changes: AsyncIterator<Change>, count: number) {
-    const taken: ReturnType<typeof brief>[] = [];
+    const taken: ReturnType<typeof summarizeChange>[] = [];
     while (taken.length < count) {
       const { value, done } = await changes.next();
       if (done) throw new Error(`the watch has ended after ${JSON.stringify(taken)}`);
-      taken.push(brief(value));
+      taken.push(summarizeChange(value));
     }
     return taken;
   }
@@ -159,7 +159,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       const stop = new AbortController();
       const seen: unknown[] = [];
       for await (const change of client.watch('w1/', { prefix: true, initial: true, signal: stop.signal })) {
-        seen.push(brief(change));
+        seen.push(summarizeChange(change));
         if (seen.length === 1) {
           await client.transaction({ do: [key('w1/b').put('2'), key('w1/a').delete()] });
         } else if (seen.length === 3) stop.abort();
@@ -205,34 +205,34 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
   });
 
   describe('errors', () => {
-    const kindOf = async (call: Promise<unknown>) => {
+    const captureErrorKind = async (call: Promise<unknown>) => {
       const error = await call.catch((reason: unknown) => reason);
       return error instanceof RosterError ? error.kind : error;
     };
 
     it('distinguish canceled, unreachable and rejected calls', async () => {
       const client = open();
-      const nobody = open({ endpoints: [`127.0.0.1:${await freePort()}`], dialTimeoutMs: 300 });
+      const unreachableClient = open({ endpoints: [`127.0.0.1:${await freePort()}`], dialTimeoutMs: 300 });
       expect({
-        cancelled: await kindOf(client.get('a', { signal: AbortSignal.abort() })),
-        unreachable: await kindOf(nobody.get('a')),
-        refused: await kindOf(client.put('', 'a')),
+        cancelled: await captureErrorKind(client.get('a', { signal: AbortSignal.abort() })),
+        unreachable: await captureErrorKind(unreachableClient.get('a')),
+        refused: await captureErrorKind(client.put('', 'a')),
       }).toEqual({ cancelled: 'cancelled', unreachable: 'unreachable', refused: 'refused' });
     });
 
     it('name the invalid argument', async () => {
       const client = open();
       const controller = new AbortController();
-      const wrong = (value: unknown) => value as never;
-      await expect(client.get(wrong(5))).rejects.toThrow('key must be a string, not 5');
-      await expect(client.put('a', wrong({}))).rejects.toThrow('value must be a string or a Uint8Array, not object');
-      await expect(client.get('a', { signal: wrong(controller) })).rejects.toThrow(
+      const invalid = (value: unknown) => value as never;
+      await expect(client.get(invalid(5))).rejects.toThrow('key must be a string, not 5');
+      await expect(client.put('a', invalid({}))).rejects.toThrow('value must be a string or a Uint8Array, not object');
+      await expect(client.get('a', { signal: invalid(controller) })).rejects.toThrow(
         'signal must be an AbortSignal, not AbortController; pass its .signal property',
       );
-      await expect(client.get('a', { timeoutMs: wrong('5s') })).rejects.toThrow(
+      await expect(client.get('a', { timeoutMs: invalid('5s') })).rejects.toThrow(
         'timeoutMs must be a number of milliseconds, not "5s"',
       );
-      await expect(client.transaction({ do: wrong(key('a').get()) })).rejects.toThrow(
+      await expect(client.transaction({ do: invalid(key('a').get()) })).rejects.toThrow(
         'do must be an array, not Object',
       );
     });

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll } from 'vitest';
-import { type Cluster, farAway, storeOf } from '../support/stores.ts';
-import { brokenClusterSuite } from './broken-cluster.ts';
-import { brokenLinesSuite } from './broken-lines.ts';
+import { type Cluster, withLatency, wrapClusterAsStore } from '../support/stores.ts';
+import { clusterFaultsSuite } from './broken-cluster.ts';
+import { connectionFaultsSuite } from './broken-lines.ts';
 import { clientSuite } from './client.ts';
 import { textClientSuite } from './text-client.ts';
 
@@ -16,13 +16,13 @@ export function threeMembersSuite(startCluster: () => Promise<Cluster>, { isComp
     cluster = await startCluster();
   });
   afterAll(() => cluster?.stop());
-  const store = async () => ({ ...storeOf(cluster), stop: async () => {} });
+  const store = async () => ({ ...wrapClusterAsStore(cluster), stop: async () => {} });
 
   // The first two suites count revisions, so they must run before the suites that leave leased keys behind.
   if (isComplete) {
-    clientSuite(async () => farAway(await store()));
-    textClientSuite(async () => farAway(await store()));
-    brokenLinesSuite(store);
+    clientSuite(async () => withLatency(await store()));
+    textClientSuite(async () => withLatency(await store()));
+    connectionFaultsSuite(store);
   }
-  brokenClusterSuite(() => cluster);
+  clusterFaultsSuite(() => cluster);
 }

@@ -1,5 +1,5 @@
 /** Simulates the requests that the console page makes, and lets tests override any part of them. */
-import type { Answer, Asked } from '../server/api/kv/http-requests.ts';
+import type { HttpResult, SendOptions } from '../server/api/kv/http-requests.ts';
 import { send } from '../server/api/kv/http-requests.ts';
 
 export class Browser {
@@ -21,27 +21,27 @@ export class Browser {
   }
 
   /** Loads the session, as the page does on startup. */
-  async open(headers: Record<string, string> = {}): Promise<Answer> {
-    const answer = await this.send('/console/api/session', { headers });
-    this.#token = String(answer.json.token);
-    return answer;
+  async open(headers: Record<string, string> = {}): Promise<HttpResult> {
+    const response = await this.send('/console/api/session', { headers });
+    this.#token = String(response.json.token);
+    return response;
   }
 
-  async login(name: string, password: string): Promise<Answer> {
-    const answer = await this.post('/login', { name, password });
+  async login(name: string, password: string): Promise<HttpResult> {
+    const response = await this.post('/login', { name, password });
     await this.open();
-    return answer;
+    return response;
   }
 
-  post(path: string, body: object, headers: Record<string, string> = {}): Promise<Answer> {
+  post(path: string, body: object, headers: Record<string, string> = {}): Promise<HttpResult> {
     return this.send(`/console/api${path}`, { method: 'POST', body: JSON.stringify(body), headers });
   }
 
   /** Sends a request and stores the response cookie, as a browser does. */
-  async send(path: string, asked: Asked = {}): Promise<Answer> {
-    const answer = await send(this.#url, path, { ...asked, headers: { ...this.headers, ...asked.headers } });
-    const [set] = answer.headers['set-cookie'] ?? [];
-    if (set !== undefined) this.#cookie = set.split(';', 1)[0];
-    return answer;
+  async send(path: string, request: SendOptions = {}): Promise<HttpResult> {
+    const response = await send(this.#url, path, { ...request, headers: { ...this.headers, ...request.headers } });
+    const [setCookie] = response.headers['set-cookie'] ?? [];
+    if (setCookie !== undefined) this.#cookie = setCookie.split(';', 1)[0];
+    return response;
   }
 }

@@ -17,17 +17,18 @@ it('loads at most 40 KB compressed for the first screen', () => {
   const scripts = [...linked, ...overview].filter((path) => path.endsWith('.js'));
   // Static imports are loaded transitively.
   const imported = new Set<string>();
-  for (const script of scripts) follow(script, imported);
+  for (const script of scripts) collectImports(script, imported);
   const files = new Set(['index.html', ...linked, ...overview, ...imported]);
   const bytes = [...files].reduce((sum, path) => sum + readFileSync(join(root, `${path}.gz`)).length, 0);
   expect(bytes).toBeLessThanOrEqual(FIRST_LOAD_BYTES_MAX);
 });
 
-function follow(path: string, seen: Set<string>): void {
+function collectImports(path: string, seen: Set<string>): void {
   if (seen.has(path)) return;
   seen.add(path);
   const text = readFileSync(join(root, path), 'utf8');
-  for (const [, name] of text.matchAll(/(?:from|import)\s*["']\.\/([^"']+)["']/g)) follow(`assets/${name}`, seen);
+  for (const [, name] of text.matchAll(/(?:from|import)\s*["']\.\/([^"']+)["']/g))
+    collectImports(`assets/${name}`, seen);
 }
 
 it('includes a compressed copy of every file and references no external hosts', () => {
@@ -36,7 +37,8 @@ it('includes a compressed copy of every file and references no external hosts', 
   );
   expect(files.length).toBeGreaterThan(5);
   for (const file of files) {
-    for (const end of ['.gz', '.br']) expect(readFileSync(join(root, file + end)).length).toBeGreaterThan(0);
+    for (const extension of ['.gz', '.br'])
+      expect(readFileSync(join(root, file + extension)).length).toBeGreaterThan(0);
     const text = readFileSync(join(root, file), 'utf8');
     const addresses = [...text.matchAll(/https?:\/\/[\w.-]+/g)].map(([address]) => address);
     // Allow XML namespace names and an example address in a form field, since neither is fetched.

@@ -7,14 +7,14 @@ import { openTab, startChromium } from './chromium.ts';
 
 /** The editor changes only the bytes that the user typed, and the preview shows every changed byte. */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 
-describe.skipIf(path === undefined)('a value in the editor', () => {
+describe.skipIf(chromiumPath === undefined)('a value in the editor', () => {
   let member: TestMember;
   let browser: Browser;
   let page: Page;
   beforeAll(async () => {
-    [member, browser] = await Promise.all([TestMember.start(), startChromium(path!)]);
+    [member, browser] = await Promise.all([TestMember.start(), startChromium(chromiumPath!)]);
     ({ page } = await openTab(browser, `${member.url}/console/#/keys`));
   });
   afterAll(async () => {
@@ -23,7 +23,7 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
   });
 
   const editor = () => page.locator('.cm-content');
-  const stored = async (key: string) => (await send(member.url, `/kv/${key}`)).text;
+  const readStored = async (key: string) => (await send(member.url, `/kv/${key}`)).text;
   async function open(key: string, value: string): Promise<void> {
     await send(member.url, `/kv/${key}`, { method: 'PUT', body: Buffer.from(value, 'latin1') });
     await page.goto(`${member.url}/console/#/keys/${key}`);
@@ -46,7 +46,7 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     await page.keyboard.press('Control+End');
     await page.keyboard.type('X');
     expect(await save()).toContain('X');
-    expect(await stored(key)).toBe(after);
+    expect(await readStored(key)).toBe(after);
   });
 
   it('inserts text before the line ending, and removes the whole CRLF when joining lines', async () => {
@@ -61,7 +61,7 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     await page.keyboard.press('ArrowRight');
     await page.keyboard.press('Backspace');
     await save();
-    expect(await stored('join')).toBe('aX\r\nYbc\r\n');
+    expect(await readStored('join')).toBe('aX\r\nYbc\r\n');
   });
 
   it('shows a changed line ending in the preview', async () => {
@@ -70,6 +70,6 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     await page.keyboard.press('Control+End');
     await page.keyboard.press('Enter');
     expect(await save()).toContain('\\r\\n');
-    expect(await stored('end')).toBe('a\r\nb\r\n');
+    expect(await readStored('end')).toBe('a\r\nb\r\n');
   });
 });

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { publishedKey, readPublished } from '../../model/renderer-report.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { formatPublishedKey, readPublished } from '../../model/renderer-report.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { rosterMain } from '../support/roster.ts';
@@ -13,27 +13,27 @@ import { openTab, startChromium } from './chromium.ts';
 
 /** Tests how the console attributes changes, failures and recoveries when authentication is enabled. */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 const GEO_OVERRIDE = '/_roster/overrides/geo/geo-1';
 
-describe.skipIf(path === undefined)('change attribution in the console', () => {
+describe.skipIf(chromiumPath === undefined)('change attribution in the console', () => {
   let member: TestMember;
   let browser: Browser;
   let page: Page;
   let client: Client;
-  let folder: string;
+  let directory: string;
   let firstWrite: string;
-  let agent: Actor;
-  let renderer: Actor;
+  let agent: TestProcess;
+  let renderer: TestProcess;
   const start = (...args: string[]) =>
-    new Actor(process.execPath, [rosterMain, ...args, '--endpoints', member.endpoint]);
+    new TestProcess(process.execPath, [rosterMain, ...args, '--endpoints', member.endpoint]);
   const startAgent = () =>
     start(
       'registrator',
       '--no-docker',
       '--files',
-      join(folder, 'sd'),
+      join(directory, 'sd'),
       '--hostname',
       'app-1',
       '--ip',
@@ -43,22 +43,28 @@ describe.skipIf(path === undefined)('change attribution in the console', () => {
     );
   const open = (hash: string) => page.goto(`${member.url}/console/#/${hash}`);
   const read = async (key: string) => Buffer.from((await client.get(key))?.value ?? '').toString();
-  const readReport = async () => readPublished(await read(publishedKey('lb-1', 'lb.toml')));
-  const rendered = (state: string, output: RegExp) =>
+  const readReport = async () => readPublished(await read(formatPublishedKey('lb-1', 'lb.toml')));
+  const expectRendered = (state: string, output: RegExp) =>
     expect.poll(readReport).toMatchObject({ state, output: expect.stringMatching(output) });
   const activity = (text: string) =>
     page.getByRole('complementary', { name: 'Recent activity' }).getByRole('listitem').filter({ hasText: text });
 
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-causes-'));
-    [browser, member] = await Promise.all([startChromium(path!), TestMember.start()]);
+    directory = await mkdtemp(join(tmpdir(), 'roster-causes-'));
+    [browser, member] = await Promise.all([startChromium(chromiumPath!), TestMember.start()]);
     for (const name of ['root', 'fleet']) {
       await member.ok(`${AUTH}UserAdd`, { name, password: 'pass' });
       await member.ok(`${AUTH}UserGrantRole`, { user: name, role: 'root' });
     }
     await member.ok(`${AUTH}AuthEnable`);
     client = new Client({ endpoints: [member.endpoint], user: 'root', password: 'pass' });
-    const check = { command: ['test', '-e', join(folder, 'ready')], interval: '100ms', grace: '1ms', fall: 1, rise: 1 };
+    const check = {
+      command: ['test', '-e', join(directory, 'ready')],
+      interval: '100ms',
+      grace: '1ms',
+      fall: 1,
+      rise: 1,
+    };
     const service = [
       { name: 'web', id: 'web-1', port: 80 },
       { name: 'geo', id: 'geo-1', port: 81, check },
@@ -67,17 +73,17 @@ describe.skipIf(path === undefined)('change attribution in the console', () => {
       'sd/all.json': JSON.stringify({ service }),
       'templates/lb.tmpl':
         '{{range getvs "/lb/*"}}{{.}}\n{{end}}{{range getvs "/services/web/*"}}server {{.}}\n{{end}}',
-      'conf.d/lb.toml': `[template]\nsrc = "lb.tmpl"\ndest = "${folder}/lb.conf"\nkeys = ["/lb", "/services/web"]
+      'conf.d/lb.toml': `[template]\nsrc = "lb.tmpl"\ndest = "${directory}/lb.conf"\nkeys = ["/lb", "/services/web"]
 check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "status"\n`,
     };
-    for (const name of ['sd', 'templates', 'conf.d']) await mkdir(join(folder, name));
-    for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
+    for (const name of ['sd', 'templates', 'conf.d']) await mkdir(join(directory, name));
+    for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text);
     agent = startAgent();
     renderer = start(
       'confd',
       '--watch',
       '--confdir',
-      folder,
+      directory,
       '--publish',
       'output',
       '--node-name',
@@ -94,14 +100,14 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
   });
   afterAll(async () => {
     await browser?.close();
-    await Promise.all([agent, renderer].map((actor) => actor?.end('SIGKILL')));
+    await Promise.all([agent, renderer].map((actor) => actor?.kill('SIGKILL')));
     client?.close();
     await member?.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   it('lists changes by users but not by an authenticated agent', async () => {
-    await rendered('ok', /server/);
+    await expectRendered('ok', /server/);
     await client.put('/lb/timeout', 'timeout 30');
     await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
     expect(await activity('').count()).toBe(1);
@@ -118,7 +124,7 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
 
   it('does not blame a change that was made while the file was already failing', async () => {
     await client.put('/lb/retries', 'retries 3');
-    await rendered('failed', /retries 3/);
+    await expectRendered('failed', /retries 3/);
     await open('overview');
     await activity('lb/retries').waitFor();
     await client.delete('/_roster/overrides/web/web-1');
@@ -139,22 +145,22 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
   it('reports a recovery only when the instance is healthy, not when its agent restarts', async () => {
     await open('services/geo');
     await page.getByText('1 instance became unhealthy').waitFor();
-    await agent.end('SIGTERM');
+    await agent.kill('SIGTERM');
     agent = startAgent();
     await expect.poll(() => page.getByText('1 instance became unhealthy').count()).toBe(2);
     await page.getByText('1 unhealthy instance stopped reporting').waitFor();
     expect(await page.getByText('recovered').count()).toBe(0);
-    await writeFile(join(folder, 'ready'), '');
+    await writeFile(join(directory, 'ready'), '');
     await page.getByText('1 instance recovered').waitFor();
   });
 
   it('blames the drain that broke a file whose template calls service', async () => {
-    await writeFile(join(folder, 'templates/geo.tmpl'), '{{range service "geo"}}server {{.Endpoint}}{{end}}');
+    await writeFile(join(directory, 'templates/geo.tmpl'), '{{range service "geo"}}server {{.Endpoint}}{{end}}');
     await writeFile(
-      join(folder, 'conf.d/geo.toml'),
-      `[template]\nsrc = "geo.tmpl"\ndest = "${folder}/geo.conf"\ncheck_cmd = "grep -q server {{src}}"\n`,
+      join(directory, 'conf.d/geo.toml'),
+      `[template]\nsrc = "geo.tmpl"\ndest = "${directory}/geo.conf"\ncheck_cmd = "grep -q server {{src}}"\n`,
     );
-    await expect.poll(async () => readPublished(await read(publishedKey('lb-1', 'geo.toml')))?.state).toBe('ok');
+    await expect.poll(async () => readPublished(await read(formatPublishedKey('lb-1', 'geo.toml')))?.state).toBe('ok');
     await open('overview');
     await client.put(GEO_OVERRIDE, '{"state":"draining"}');
     await activity('geo geo-1').getByText('Failed to update geo.conf on lb-1').waitFor();
@@ -164,19 +170,19 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
 
   it('reports flapping for repeated check failures, but not for repeated drains', async () => {
     await open('services/geo');
-    const shows = (state: string) =>
+    const waitForState = (state: string) =>
       page.getByRole('row', { name: 'geo-1' }).getByText(state, { exact: true }).waitFor();
     for (let i = 0; i < 2; i++) {
       await client.put(GEO_OVERRIDE, '{"state":"draining"}');
-      await shows('Drained');
+      await waitForState('Drained');
       await client.delete(GEO_OVERRIDE);
-      await shows('Healthy');
+      await waitForState('Healthy');
     }
     for (const state of ['Healthy', 'Flapping']) {
-      await rm(join(folder, 'ready'));
-      await shows('Unhealthy');
-      await writeFile(join(folder, 'ready'), '');
-      await shows(state);
+      await rm(join(directory, 'ready'));
+      await waitForState('Unhealthy');
+      await writeFile(join(directory, 'ready'), '');
+      await waitForState(state);
     }
   });
 });

@@ -25,12 +25,12 @@ afterAll(async () => {
   await server.stop();
 });
 
-async function shell(command: string): Promise<string> {
+async function runShell(command: string): Promise<string> {
   const script = `set -e\nrosterctl() { '${process.execPath}' '${rosterctlMain}' "$@"; }\n${command}`;
   return (await promisify(execFile)('bash', ['-c', script])).stdout;
 }
 
-async function program(code: string): Promise<void> {
+async function runTypeScript(code: string): Promise<void> {
   const AsyncFunction = (async () => {}).constructor as new (
     ...texts: string[]
   ) => (...values: unknown[]) => Promise<void>;
@@ -44,16 +44,16 @@ it('saves, reads and deletes keys with arbitrary names and values', async (conte
   const { saveCommands, deleteCommands, readCommands } = await load('commands');
   for (const [i, name] of KEYS.entries()) {
     const [key, value] = [bytes(name).toString('latin1'), bytes(VALUES[i]!).toString('latin1')];
-    const stored = async () => (await client.get(bytes(name)))?.value;
-    for (const way of ['rosterctl', 'curl', 'TypeScript']) {
+    const readStored = async () => (await client.get(bytes(name)))?.value;
+    for (const format of ['rosterctl', 'curl', 'TypeScript']) {
       // The shell cannot pass a NUL byte in an argument.
-      if (way === 'rosterctl' && key.includes('\0')) continue;
-      const run = way === 'TypeScript' ? program : shell;
-      await run(saveCommands(key, value, 0)[way]);
-      expect([way, name, Buffer.from((await stored()) ?? 'none')]).toEqual([way, name, bytes(VALUES[i]!)]);
-      await run(readCommands(key)[way]);
-      await run(deleteCommands(key, (await client.get(bytes(name)))!.mod_revision)[way]);
-      expect([way, name, await stored()]).toEqual([way, name, undefined]);
+      if (format === 'rosterctl' && key.includes('\0')) continue;
+      const run = format === 'TypeScript' ? runTypeScript : runShell;
+      await run(saveCommands(key, value, 0)[format]);
+      expect([format, name, Buffer.from((await readStored()) ?? 'none')]).toEqual([format, name, bytes(VALUES[i]!)]);
+      await run(readCommands(key)[format]);
+      await run(deleteCommands(key, (await client.get(bytes(name)))!.mod_revision)[format]);
+      expect([format, name, await readStored()]).toEqual([format, name, undefined]);
     }
   }
 });
@@ -61,11 +61,11 @@ it('saves, reads and deletes keys with arbitrary names and values', async (conte
 it('records the reason for a change in the history', async (context) => {
   requirePeers(context, 'curl');
   const { saveCommands } = await load('commands');
-  for (const way of ['rosterctl', 'curl', 'TypeScript']) {
-    const reason = `it's a new disk: 磁盘 (${way})`;
-    await (way === 'TypeScript' ? program : shell)(saveCommands(way, 'x', 0, reason)[way]);
-    const { mod_revision: revision } = (await client.get(way))!;
-    const { authors } = await client.authors({ changes: [{ key: way, revision }] });
+  for (const format of ['rosterctl', 'curl', 'TypeScript']) {
+    const reason = `it's a new disk: 磁盘 (${format})`;
+    await (format === 'TypeScript' ? runTypeScript : runShell)(saveCommands(format, 'x', 0, reason)[format]);
+    const { mod_revision: revision } = (await client.get(format))!;
+    const { authors } = await client.authors({ changes: [{ key: format, revision }] });
     expect(authors.map((author) => author.reason)).toEqual([reason]);
   }
 });
@@ -81,23 +81,23 @@ it('generates commands with the same effect as the API request', async (context)
       failure: [{ request_delete_range: { key: btoa('a "b"') } }],
     },
   };
-  const all = { permType: 'READWRITE', key: btoa('/app/'), range_end: btoa('/app0') };
+  const permission = { permType: 'READWRITE', key: btoa('/app/'), range_end: btoa('/app0') };
   const calls = [
     { path: 'auth/role/add', request: { name: 'my role' } },
-    { path: 'auth/role/grant', request: { name: 'my role', perm: all } },
-    { path: 'auth/role/revoke', request: { role: 'my role', key: all.key, range_end: all.range_end } },
+    { path: 'auth/role/grant', request: { name: 'my role', perm: permission } },
+    { path: 'auth/role/revoke', request: { role: 'my role', key: permission.key, range_end: permission.range_end } },
     { path: 'auth/role/delete', request: { role: 'my role' } },
   ];
-  for (const way of ['rosterctl', 'curl', 'TypeScript']) {
-    const run = way === 'TypeScript' ? program : shell;
-    await run(callCommands(transaction)[way]);
+  for (const format of ['rosterctl', 'curl', 'TypeScript']) {
+    const run = format === 'TypeScript' ? runTypeScript : runShell;
+    await run(callCommands(transaction)[format]);
     expect(Buffer.from((await client.get('a "b"'))!.value).toString()).toBe('one\ntwo');
-    await run(callCommands(transaction)[way]);
+    await run(callCommands(transaction)[format]);
     expect(await client.get('a "b"')).toBeUndefined();
     // Each call fails if the previous one had no effect.
-    for (const call of calls) expect(String(await run(callCommands(call)[way]))).not.toContain('"code"');
+    for (const call of calls) expect(String(await run(callCommands(call)[format]))).not.toContain('"code"');
     const { ID } = await client.leaseGrant(600);
-    await run(callCommands({ path: 'lease/revoke', request: { ID: String(ID) } })[way]);
+    await run(callCommands({ path: 'lease/revoke', request: { ID: String(ID) } })[format]);
     expect((await client.leases()).leases).toEqual([]);
   }
 });

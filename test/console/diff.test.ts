@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { difference, merge } from '../../console/parts/diff.ts';
+import { computeDiff, merge } from '../../console/parts/diff.ts';
 
 it('merge() handles very large changes', () => {
   const many = 'line\n'.repeat(200_000);
@@ -10,13 +10,13 @@ it('merge() handles very large changes', () => {
 const texts = fc
   .array(fc.constantFrom('a\n', 'b\n', 'c\n', '\n', 'a\r\n', 'same\n'.repeat(9)), { maxLength: 8 })
   .chain((lines) => fc.constantFrom('', 'a', 'end').map((end) => lines.join('') + end));
-const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
+const splitLines = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
 
 it('difference() numbers lines correctly, even when unchanged lines are collapsed', () => {
   fc.assert(
     fc.property(texts, texts, (before, after) => {
-      const { lines, added, removed } = difference(before, after)!;
-      const [old, now] = [linesOf(before), linesOf(after)];
+      const { lines, added, removed } = computeDiff(before, after)!;
+      const [oldLines, newLines] = [splitLines(before), splitLines(after)];
       let [left, right] = [0, 0];
       for (const { kind, n, parts } of lines) {
         if (kind === 'gap') {
@@ -24,7 +24,7 @@ it('difference() numbers lines correctly, even when unchanged lines are collapse
           right += n;
           continue;
         }
-        const text = (kind === 'del' ? old[left++] : now[right++])!;
+        const text = (kind === 'del' ? oldLines[left++] : newLines[right++])!;
         if (kind === 'same') left++;
         expect(n).toBe(kind === 'del' ? left : right);
         expect(
@@ -36,8 +36,8 @@ it('difference() numbers lines correctly, even when unchanged lines are collapse
           ),
         ).toBe(true);
       }
-      if (before !== after) expect([left, right]).toEqual([old.length, now.length]);
-      expect(now.length - old.length).toBe(added - removed);
+      if (before !== after) expect([left, right]).toEqual([oldLines.length, newLines.length]);
+      expect(newLines.length - oldLines.length).toBe(added - removed);
     }),
   );
 });

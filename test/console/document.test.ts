@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { settingsOf } from '../../console/parts/document.ts';
+import { parseSettings } from '../../console/parts/document.ts';
 import type { Format } from '../../console/parts/format.ts';
 
 const read = (text: string, format: Format) => {
-  const found = settingsOf(text, format);
+  const found = parseSettings(text, format);
   return found === undefined ? undefined : Object.fromEntries(found);
 };
 

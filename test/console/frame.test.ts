@@ -8,14 +8,14 @@ import { openTab, startChromium } from './chromium.ts';
 
 /** Tests the console shell: the navigation bar, its menus, the login form and focus handling. */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 
-describe.skipIf(path === undefined)('the console shell', () => {
+describe.skipIf(chromiumPath === undefined)('the console shell', () => {
   let browser: Browser;
   let member: TestMember;
   beforeAll(async () => {
-    [browser, member] = await Promise.all([startChromium(path!), TestMember.start()]);
+    [browser, member] = await Promise.all([startChromium(chromiumPath!), TestMember.start()]);
     await member.ok(`${AUTH}RoleAdd`, { name: 'reader' });
     const perm = { permType: 0, key: '/team/', range_end: '/team0' };
     await member.ok(`${AUTH}RoleGrantPermission`, { name: 'reader', perm });
@@ -36,7 +36,7 @@ describe.skipIf(path === undefined)('the console shell', () => {
   });
 
   const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
-  async function enter(name: string, hash: string, onLogin?: (page: Page) => Promise<void>): Promise<Page> {
+  async function logIn(name: string, hash: string, onLogin?: (page: Page) => Promise<void>): Promise<Page> {
     const { page } = await openTab(browser, `${member.url}/console/#/${hash}`);
     await page.getByRole('heading', { name: 'Log in to prod-eu' }).waitFor();
     await page.getByText(/Connected to member/).waitFor();
@@ -48,7 +48,7 @@ describe.skipIf(path === undefined)('the console shell', () => {
     return page;
   }
   const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-  async function findFaults(page: Page): Promise<void> {
+  async function expectNoAxeViolations(page: Page): Promise<void> {
     await page.emulateMedia({ reducedMotion: 'reduce' });
     await page.evaluate(axe);
     const found = await page.evaluate(
@@ -56,10 +56,10 @@ describe.skipIf(path === undefined)('the console shell', () => {
     );
     expect(found).toEqual([]);
   }
-  const focused = (page: Page) => page.evaluate('document.activeElement.textContent');
+  const readFocusedText = (page: Page) => page.evaluate('document.activeElement.textContent');
 
   it('shows the cluster and user names, and offers a read-only user only permitted actions', async () => {
-    const page = await enter('mira', 'access');
+    const page = await logIn('mira', 'access');
     await page.getByRole('heading', { name: 'You need the root role to view users and roles.' }).waitFor();
     await page.getByRole('link', { name: 'prod-eu' }).waitFor();
     await button(page, 'mira').click();
@@ -74,7 +74,7 @@ describe.skipIf(path === undefined)('the console shell', () => {
   });
 
   it('shows a permission notice instead of health to a user who cannot read node records', async () => {
-    const page = await enter('mira', 'overview');
+    const page = await logIn('mira', 'overview');
     await page.getByRole('heading', { name: 'Health is unknown' }).waitFor();
     await page.getByText(/you do not have permission to read .*\/_roster\/nodes\//).waitFor();
     await page.keyboard.press('0');
@@ -83,13 +83,13 @@ describe.skipIf(path === undefined)('the console shell', () => {
   });
 
   it('closes a menu on Escape, restoring focus, and on an outside click', async () => {
-    const page = await enter('root', 'watch');
+    const page = await logIn('root', 'watch');
     const item = page.getByRole('button', { name: 'Log out' });
     await button(page, 'root').click();
     await item.waitFor();
     await page.keyboard.press('Escape');
     await item.waitFor({ state: 'hidden' });
-    expect(await focused(page)).toBe('root');
+    expect(await readFocusedText(page)).toBe('root');
     await button(page, 'root').click();
     await item.waitFor();
     await page.mouse.click(600, 700);
@@ -98,34 +98,34 @@ describe.skipIf(path === undefined)('the console shell', () => {
   });
 
   it('redirects the old templates URL to Files', async () => {
-    const page = await enter('root', 'templates');
+    const page = await logIn('root', 'templates');
     await expect.poll(() => page.locator('.nav [aria-current=page]').textContent()).toBe('Files');
     await page.context().close();
   });
 
   it('keeps focus nearby when the focused element is removed', async () => {
-    const page = await enter('root', 'access');
+    const page = await logIn('root', 'access');
     await button(page, 'Edit leaver…').click();
     await button(page, 'Delete leaver…').click();
     await page.getByRole('heading', { name: 'Delete leaver?' }).waitFor();
     await button(page, 'Delete').click();
     await button(page, 'Edit leaver…').waitFor({ state: 'detached' });
-    await expect.poll(() => focused(page)).toMatch(/^Users/);
+    await expect.poll(() => readFocusedText(page)).toMatch(/^Users/);
     await page.context().close();
   });
 
   it.each(['watch', 'leases', 'access', 'tools'])(
     'has no axe violations on the %s screen or the login form',
     async (hash) => {
-      const page = await enter('root', hash, findFaults);
+      const page = await logIn('root', hash, expectNoAxeViolations);
       await page.locator('main h1').first().waitFor();
-      await findFaults(page);
+      await expectNoAxeViolations(page);
       await page.context().close();
     },
   );
 
   it('changes a password and revokes a role', async () => {
-    const page = await enter('root', 'access');
+    const page = await logIn('root', 'access');
     await button(page, 'Edit mira…').click();
     await page.getByLabel('New password').fill('new');
     await page.getByRole('checkbox', { name: 'reader' }).uncheck();

@@ -23,8 +23,8 @@ describe('cross-site requests', () => {
   it('are rejected without the session token, which only the console page can read', async () => {
     expect((await browser.post('/v3/kv/put', put)).status).toBe(200);
     for (const token of ['', 'wrong', new Browser(member.url).token]) {
-      const answer = await browser.post('/v3/kv/put', put, { 'x-roster-token': token });
-      expect([answer.status, answer.json.code]).toEqual([403, 'BadToken']);
+      const response = await browser.post('/v3/kv/put', put, { 'x-roster-token': token });
+      expect([response.status, response.json.code]).toEqual([403, 'BadToken']);
     }
     const { token } = browser;
     const withoutCookie = await browser.post('/v3/kv/put', put, { cookie: '', 'x-roster-token': token });
@@ -34,8 +34,8 @@ describe('cross-site requests', () => {
   it.each(['cross-site', 'same-site'])('are rejected if Sec-Fetch-Site is %s', async (site) => {
     const headers = { 'sec-fetch-site': site };
     for (const path of ['/session', '/login', '/v3/kv/put', '/kv/k']) {
-      const answer = await browser.post(path, put, headers);
-      expect([answer.status, answer.json.code]).toEqual([403, 'OtherSite']);
+      const response = await browser.post(path, put, headers);
+      expect([response.status, response.json.code]).toEqual([403, 'OtherSite']);
     }
     // Cross-site links to the page itself are allowed.
     expect((await browser.send('/console/', { headers })).status).toBe(200);
@@ -46,14 +46,14 @@ describe('cross-site requests', () => {
     expect((await send(member.url, '/kv/k', { headers })).headers['access-control-allow-origin']).toBe('*');
     for (const path of ['/console/', '/console/api/session', '/console/api/kv/k', '/console/api/cluster']) {
       for (const method of ['GET', 'OPTIONS']) {
-        const answer = await browser.send(path, { method, headers });
-        expect(answer.headers).not.toHaveProperty('access-control-allow-origin');
+        const response = await browser.send(path, { method, headers });
+        expect(response.headers).not.toHaveProperty('access-control-allow-origin');
       }
     }
   });
 
   it('cannot use the WebSocket without the token', async () => {
-    const messages = (token: string) =>
+    const collectMessages = (token: string) =>
       new Promise<string[]>((resolve) => {
         const lines: string[] = [];
         const { cookie } = browser.headers;
@@ -65,8 +65,8 @@ describe('cross-site requests', () => {
         });
         socket.on('close', () => resolve(lines));
       });
-    expect(await messages('wrong')).toEqual([]);
-    expect(await messages(browser.token)).toEqual([expect.stringMatching(/^\{"revision":\d+\}$/)]);
+    expect(await collectMessages('wrong')).toEqual([]);
+    expect(await collectMessages(browser.token)).toEqual([expect.stringMatching(/^\{"revision":\d+\}$/)]);
   });
 });
 
@@ -103,12 +103,12 @@ describe('with authentication disabled', () => {
       ['PUT', '/kv/k'],
       ['DELETE', '/kv/k'],
     ] as const) {
-      const answer = await browser.send(`/console/api${path}`, {
+      const response = await browser.send(`/console/api${path}`, {
         method,
         headers,
         ...(method === 'DELETE' ? {} : { body: '{}' }),
       });
-      expect([path, answer.status, answer.json.code]).toEqual([path, 403, 'ReadOnly']);
+      expect([path, response.status, response.json.code]).toEqual([path, 403, 'ReadOnly']);
     }
     expect((await browser.post('/v3/kv/range', { key: btoa('k') }, headers)).json).toMatchObject({ count: '1' });
     expect((await browser.send('/console/api/kv/k', { headers })).text).toBe('v');
@@ -136,8 +136,8 @@ describe('--console', () => {
 
 describe('console pages', () => {
   it("are the redirect target of / for browsers, while other clients get etcd's response", async () => {
-    const browsers = await send(member.url, '/', { headers: { accept: 'text/html,*/*' } });
-    expect([browsers.status, browsers.headers.location]).toEqual([302, 'console/']);
+    const response = await send(member.url, '/', { headers: { accept: 'text/html,*/*' } });
+    expect([response.status, response.headers.location]).toEqual([302, 'console/']);
     expect((await send(member.url, '/', { headers: { accept: '*/*' } })).status).toBe(404);
   });
 
@@ -152,14 +152,14 @@ describe('console pages', () => {
 
   it('are served compressed, and only from the build output', async () => {
     const [, script] = /src="\.\/([^"]+)"/.exec((await send(member.url, '/console/')).text)!;
-    const sent = async (encoding: string) =>
+    const fetchHeaders = async (encoding: string) =>
       (await send(member.url, `/console/${script}`, { headers: { 'accept-encoding': encoding } })).headers;
-    expect(await sent('gzip, br')).toMatchObject({
+    expect(await fetchHeaders('gzip, br')).toMatchObject({
       'content-encoding': 'br',
       'cache-control': expect.stringContaining('immutable'),
     });
-    expect(await sent('gzip')).toMatchObject({ 'content-encoding': 'gzip' });
-    expect(await sent('identity')).not.toHaveProperty('content-encoding');
+    expect(await fetchHeaders('gzip')).toMatchObject({ 'content-encoding': 'gzip' });
+    expect(await fetchHeaders('identity')).not.toHaveProperty('content-encoding');
     for (const path of ['.inputs', '../package.json', '%2e%2e/package.json', 'assets/']) {
       expect([path, (await send(member.url, `/console/${path}`)).status]).toEqual([path, 404]);
     }

@@ -8,11 +8,11 @@ import { openTab, startChromium, type Tab } from './chromium.ts';
 
 /** End-to-end tests of the Keys screen, with a real store and a real browser. */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-const key64 = (text: string) => Buffer.from(text).toString('base64');
+const toBase64 = (text: string) => Buffer.from(text).toString('base64');
 
-describe.skipIf(path === undefined)('the Keys screen', () => {
+describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
   let store: RunningRoster;
   let browser: Browser;
   let tab: Tab;
@@ -21,8 +21,8 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
   const open = (hash: string) => page.goto(url(hash));
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const editor = () => page.locator('.cm-content').first();
-  const before = () => page.getByRole('region', { name: 'Review changes' });
-  const past = () => page.getByRole('complementary', { name: 'History' });
+  const reviewPane = () => page.getByRole('region', { name: 'Review changes' });
+  const historyPane = () => page.getByRole('complementary', { name: 'History' });
   const keyUrl = (key: string) => `http://${store.endpoint}/kv/${encodeURIComponent(key)}`;
   const get = async (key: string) => (await fetch(keyUrl(key))).text();
   const put = async (key: string, body: string, author = 'ann@pc', reason = '') => {
@@ -40,7 +40,7 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
   };
 
   beforeAll(async () => {
-    [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
+    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
     tab = await openTab(browser, url('keys'), { viewport: { width: 1440, height: 900 } });
     page = tab.page;
     await button('Skip').click();
@@ -59,7 +59,7 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     await button('Save').click();
     await page.getByRole('dialog').getByRole('button', { name: 'Save anyway' }).click();
     await expect.poll(() => get('/app/limits')).toBe('{"requests": 1}{{');
-    await before().waitFor({ state: 'detached' });
+    await reviewPane().waitFor({ state: 'detached' });
     await page.getByText('Invalid:').waitFor();
   });
 
@@ -83,31 +83,33 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     await page.locator('.cm-line').nth(1).click();
     await page.keyboard.press('End');
     await page.keyboard.type('X');
-    await before().getByText('1 line changed').waitFor();
+    await reviewPane().getByText('1 line changed').waitFor();
     await page.keyboard.press('ControlOrMeta+s');
     await page.keyboard.type('more');
     await page.keyboard.press('Enter');
     await expect.poll(() => get('/app/windows')).toBe('a\r\nbX\r\nc\rd\r\n');
-    await before().waitFor({ state: 'detached' });
-    await past().getByText('more', { exact: true }).waitFor();
+    await reviewPane().waitFor({ state: 'detached' });
+    await historyPane().getByText('more', { exact: true }).waitFor();
     await page.keyboard.type('Y');
-    await before().waitFor();
+    await reviewPane().waitFor();
     await button('Discard').click();
   });
 
   it('scrolls to the last of 1,000 keys, and searches within the directory', async () => {
     for (let i = 0; i < 1000; i += 100) {
       const names = Array.from({ length: 100 }, (_, j) => `/flat/k${String(i + j).padStart(4, '0')}`);
-      await call('kv/txn', { success: names.map((key) => ({ request_put: { key: key64(key), value: key64('v') } })) });
+      await call('kv/txn', {
+        success: names.map((key) => ({ request_put: { key: toBase64(key), value: toBase64('v') } })),
+      });
     }
     await open('keys');
     await editor().waitFor({ state: 'detached' });
     // A click can miss while the tree is being refreshed.
-    const folder = page.getByRole('treeitem', { name: /^\/flat\// });
+    const directory = page.getByRole('treeitem', { name: /^\/flat\// });
     await expect
       .poll(async () => {
-        if ((await folder.getAttribute('aria-expanded')) === 'false') await folder.click();
-        return folder.getAttribute('aria-expanded');
+        if ((await directory.getAttribute('aria-expanded')) === 'false') await directory.click();
+        return directory.getAttribute('aria-expanded');
       })
       .toBe('true');
     await page.getByText('k0000').waitFor();
@@ -134,7 +136,7 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     await put('/config/prod/app.json', '{\n  "port": 80,\n  "host": "a"\n}\n', 'ann@pc', 'First version');
     await put('/config/prod/app.json', '{\n  "port": 81,\n  "host": "a"\n}\n', 'bob@pc', 'Port 80 is taken');
     await open('keys//config/prod/app.json');
-    const entries = past().getByRole('listitem');
+    const entries = historyPane().getByRole('listitem');
     await expect.poll(() => entries.first().textContent()).toMatch(/^bob\d\d:\d\dPort 80 is taken.*port.*80.*81$/);
     // The host line is still attributed to the first version.
     await expect.poll(() => page.locator('.cm-notes').textContent()).toMatch(/bob, \d\d:\d\d.*ann, \d\d:\d\d/);
@@ -159,19 +161,19 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     const row = compare.getByRole('row', { name: 'port' });
     expect(await row.getByRole('cell').allTextContents()).toEqual(['80', '81', '90']);
     await button('Copy prod to staging…').click();
-    await before().getByText('90').waitFor();
+    await reviewPane().getByText('90').waitFor();
     expect(await get('/config/staging/app.json')).toContain('90');
     await button('Save').click();
     await expect.poll(() => get('/config/staging/app.json')).toBe(await get('/config/prod/app.json'));
-    await past().getByText('Copied from prod').waitFor();
+    await historyPane().getByText('Copied from prod').waitFor();
   });
 
   it('shows keys as of the time in the URL, and lists keys deleted by users', async () => {
     await put('/old/gone', 'x');
-    const then = new Date().toISOString();
+    const beforeDelete = new Date().toISOString();
     await fetch(keyUrl('/old/gone'), { method: 'DELETE', headers: { 'x-roster-author': 'cleo@pc' } });
     await put('/new/key', 'x');
-    await open(`keys?at=${then}`);
+    await open(`keys?at=${beforeDelete}`);
     await page.getByRole('treeitem', { name: '/old/' }).waitFor();
     expect(await page.getByRole('treeitem', { name: '/new/' }).count()).toBe(0);
     await page.getByRole('link', { name: 'Back to latest' }).click();
@@ -207,7 +209,7 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     expect([await get('/moved/new/port'), (await fetch(keyUrl('/moved/old/port'))).status]).toEqual(['port', 404]);
 
     await open('keys//moved/new/port');
-    await past().getByText('A better name').waitFor();
+    await historyPane().getByText('A better name').waitFor();
     await button('View').click();
     await button('Select keys…').click();
     await page.getByRole('treeitem', { name: 'port', exact: true, selected: true }).click();
@@ -215,10 +217,10 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     await page.keyboard.press('Space');
     await page.getByText('2 selected').waitFor();
     await button('Delete…').click();
-    const question = page.getByRole('dialog', { name: 'Delete 3 keys?' });
-    expect(await question.getByRole('button', { name: 'Delete', exact: true }).isDisabled()).toBe(true);
-    await question.getByLabel('Type /moved/new/db/ to confirm').fill('/moved/new/db/');
-    await question.getByRole('button', { name: 'Delete', exact: true }).click();
+    const confirmDialog = page.getByRole('dialog', { name: 'Delete 3 keys?' });
+    expect(await confirmDialog.getByRole('button', { name: 'Delete', exact: true }).isDisabled()).toBe(true);
+    await confirmDialog.getByLabel('Type /moved/new/db/ to confirm').fill('/moved/new/db/');
+    await confirmDialog.getByRole('button', { name: 'Delete', exact: true }).click();
     await expect.poll(async () => (await fetch(keyUrl('/moved/new/db/host'))).status).toBe(404);
     expect((await fetch(keyUrl('/moved/new/port'))).status).toBe(404);
   });
@@ -228,19 +230,19 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     ['on the screen Keys, which is just being opened', '3/8080'],
   ])('keeps text typed right after pressing / %s', async (_where, typed) => {
     const { page: fresh } = await openTab(browser, url('leases'));
-    let arrive = () => {};
-    const arrived = new Promise<void>((resolve) => {
-      arrive = resolve;
+    let releaseScript = () => {};
+    const scriptReleased = new Promise<void>((resolve) => {
+      releaseScript = resolve;
     });
     await fresh.route(/\/keys-[^/]*\.js$/, async (route) => {
-      await arrived;
+      await scriptReleased;
       await route.continue();
     });
     await fresh.getByRole('heading', { name: /leases/ }).waitFor();
-    const asked = fresh.waitForRequest(/\/keys-[^/]*\.js$/);
+    const scriptRequested = fresh.waitForRequest(/\/keys-[^/]*\.js$/);
     await fresh.keyboard.type(typed);
-    await asked;
-    arrive();
+    await scriptRequested;
+    releaseScript();
     await expect.poll(() => fresh.getByLabel('Search keys and values').inputValue()).toBe('8080');
     await fresh.keyboard.type('1');
     await expect.poll(() => fresh.getByLabel('Search keys and values').inputValue()).toBe('80801');
@@ -270,8 +272,10 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
           return all.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]);
         });
         expect([width, violations]).toEqual([width, []]);
-        const drawn = await page.evaluate(() => (globalThis as unknown as Dom).document.documentElement.scrollWidth);
-        expect(drawn).toBeLessThanOrEqual(width);
+        const scrollWidth = await page.evaluate(
+          () => (globalThis as unknown as Dom).document.documentElement.scrollWidth,
+        );
+        expect(scrollWidth).toBeLessThanOrEqual(width);
       }
     },
   );
@@ -280,7 +284,7 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
   it("roots the tree at the only prefix that a user can read, and clears the previous user's data", async () => {
     await put('/team/port', '8080');
     await call('auth/role/add', { name: 'reader' });
-    const perm = { permType: 'READ', key: key64('/team/'), range_end: key64('/team0') };
+    const perm = { permType: 'READ', key: toBase64('/team/'), range_end: toBase64('/team0') };
     await call('auth/role/grant', { name: 'reader', perm });
     for (const [name, role] of [
       ['root', 'root'],
@@ -294,8 +298,8 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     await call('auth/enable', {});
     // The page reloads itself, so an explicit reload here would race with it.
     await page.getByRole('textbox', { name: 'Username', exact: true }).fill('mira');
-    const kept = () => page.evaluate(() => JSON.stringify((globalThis as unknown as Dom).sessionStorage));
-    expect(await kept()).not.toContain('SECRET');
+    const readSessionStorage = () => page.evaluate(() => JSON.stringify((globalThis as unknown as Dom).sessionStorage));
+    expect(await readSessionStorage()).not.toContain('SECRET');
     await page.getByLabel('Password', { exact: true }).fill('pass');
     await button('Log in').click();
     await open('keys');
@@ -304,7 +308,7 @@ describe.skipIf(path === undefined)('the Keys screen', () => {
     const rows = await page.getByRole('treeitem').allTextContents();
     expect(rows).toEqual(['/team/1', 'port']);
     expect(await page.getByRole('button', { name: /save|undo|delete|copy prod/i }).count()).toBe(0);
-    expect(await kept()).not.toContain('SECRET');
+    expect(await readSessionStorage()).not.toContain('SECRET');
   });
 });
 

@@ -2,15 +2,15 @@ import { history, insertNewlineAndIndent, undo } from '@codemirror/commands';
 import { EditorState, type StateCommand, type Transaction } from '@codemirror/state';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { lineEndOf, lineEnds } from '../../console/parts/line-ends.ts';
+import { detectLineEnding, lineEnds } from '../../console/parts/line-ends.ts';
 
 /** Simulates a user editing text in the editor. */
-class Editing {
+class TestEditor {
   state: EditorState;
 
-  constructor(text: string, at = 0) {
+  constructor(text: string, cursor = 0) {
     this.state = EditorState.create({ doc: text, extensions: [lineEnds, history()] });
-    this.state = this.state.update({ selection: { anchor: at } }).state;
+    this.state = this.state.update({ selection: { anchor: cursor } }).state;
   }
 
   get text(): string {
@@ -27,8 +27,8 @@ class Editing {
   }
 
   run(command: StateCommand): this {
-    const dispatch = (one: Transaction) => {
-      this.state = one.state;
+    const dispatch = (transaction: Transaction) => {
+      this.state = transaction.state;
     };
     command({ state: this.state, dispatch });
     return this;
@@ -42,20 +42,20 @@ const texts = fc
 describe('the editor', () => {
   it('preserves every byte of any text and changes only what is typed', () => {
     fc.assert(
-      fc.property(texts, fc.nat(), (text, place) => {
-        const editing = new Editing(text, place % (text.length + 1));
-        expect(editing.text).toBe(text);
-        const { at } = editing;
-        expect(editing.type('X').text).toBe(`${text.slice(0, at)}X${text.slice(at)}`);
-        expect(editing.run(undo).text).toBe(text);
+      fc.property(texts, fc.nat(), (text, position) => {
+        const editor = new TestEditor(text, position % (text.length + 1));
+        expect(editor.text).toBe(text);
+        const { at } = editor;
+        expect(editor.type('X').text).toBe(`${text.slice(0, at)}X${text.slice(at)}`);
+        expect(editor.run(undo).text).toBe(text);
       }),
     );
   });
 
   it('never places the cursor between CR and LF', () => {
-    expect(new Editing('a\r\nb', 2).at).toBe(1);
-    expect(new Editing('a\r\nb', 2).type('X').text).toBe('aX\r\nb');
-    expect(new Editing('a\r', 2).type('X').text).toBe('a\rX');
+    expect(new TestEditor('a\r\nb', 2).at).toBe(1);
+    expect(new TestEditor('a\r\nb', 2).type('X').text).toBe('aX\r\nb');
+    expect(new TestEditor('a\r', 2).type('X').text).toBe('a\rX');
   });
 
   it.each([
@@ -65,21 +65,21 @@ describe('the editor', () => {
     ['a\nb\n', 1, 'a\n\nb\n'],
     ['a\r\nb\nc', 4, 'a\r\nb\n\nc'],
     ['a', 1, 'a\n'],
-  ])('matches the surrounding line endings when inserting a line in %j at %i', (text, at, expected) => {
-    const editing = new Editing(text, at).run(insertNewlineAndIndent);
-    expect(editing.text).toBe(expected);
-    expect(editing.text.slice(editing.at - 1, editing.at)).toBe('\n');
-    expect(editing.run(undo).text).toBe(text);
+  ])('matches the surrounding line endings when inserting a line in %j at %i', (text, cursor, expected) => {
+    const editor = new TestEditor(text, cursor).run(insertNewlineAndIndent);
+    expect(editor.text).toBe(expected);
+    expect(editor.text.slice(editor.at - 1, editor.at)).toBe('\n');
+    expect(editor.run(undo).text).toBe(text);
   });
 
   it('converts pasted text to the surrounding line endings', () => {
-    expect(new Editing('a\nb', 1).type('1\r\n2\r\n', 'input.paste').text).toBe('a1\n2\n\nb');
-    expect(new Editing('a\r\nb', 1).type('1\n2\r\n3', 'input.paste').text).toBe('a1\r\n2\r\n3\r\nb');
+    expect(new TestEditor('a\nb', 1).type('1\r\n2\r\n', 'input.paste').text).toBe('a1\n2\n\nb');
+    expect(new TestEditor('a\r\nb', 1).type('1\n2\r\n3', 'input.paste').text).toBe('a1\r\n2\r\n3\r\nb');
   });
 });
 
 it('detects the line ending style of a string', () => {
-  expect(['a', 'a\n', 'a\r\nb\r\n', 'a\r\nb\n', 'a\rb'].map(lineEndOf)).toEqual([
+  expect(['a', 'a\n', 'a\r\nb\r\n', 'a\r\nb\n', 'a\rb'].map(detectLineEnding)).toEqual([
     undefined,
     'lf',
     'crlf',

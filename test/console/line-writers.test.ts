@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { lineWriters } from '../../console/parts/line-writers.ts';
+import { blameLines } from '../../console/parts/line-writers.ts';
 
 it('attributes each line to the version that wrote it', () => {
   const versions = [
@@ -8,10 +8,10 @@ it('attributes each line to the version that wrote it', () => {
     '{\n a: 2\n b: 1\n}',
     '{\n a: 1\n b: 1\n}',
   ];
-  expect(lineWriters(versions, true)).toEqual([3, 0, 3, 1, 3]);
-  expect(lineWriters(versions, false)).toEqual([undefined, 0, undefined, 1, undefined]);
+  expect(blameLines(versions, true)).toEqual([3, 0, 3, 1, 3]);
+  expect(blameLines(versions, false)).toEqual([undefined, 0, undefined, 1, undefined]);
   // A line that was removed and later restored is attributed to the version that restored it.
-  expect(lineWriters(['a\nb', 'a', 'a\nb'], true)).toEqual([2, 0]);
-  expect(lineWriters(['x'], true)).toEqual([0]);
-  expect(lineWriters([], true)).toEqual([undefined]);
+  expect(blameLines(['a\nb', 'a', 'a\nb'], true)).toEqual([2, 0]);
+  expect(blameLines(['x'], true)).toEqual([0]);
+  expect(blameLines([], true)).toEqual([undefined]);
 });

@@ -20,12 +20,12 @@ async function watchAll(...requests: readonly { watch_id: string; newest?: numbe
   socket.on('message', (data: Buffer) => responses.push(...(JSON.parse(data.toString()).responses ?? [])));
   await new Promise((resolve) => socket.once('open', resolve));
   socket.send(JSON.stringify({ token: browser.token }));
-  for (const { watch_id, ...more } of requests) {
+  for (const { watch_id, ...options } of requests) {
     const create_request = { watch_id, key: btoa('\0'), range_end: btoa('\0') };
-    socket.send(JSON.stringify({ create_request, ...more }));
+    socket.send(JSON.stringify({ create_request, ...options }));
   }
   await expect.poll(() => responses.filter(({ created }) => created).length).toBe(requests.length);
-  return { socket, of: (id: string) => responses.filter((one) => one.watch_id === id && !one.created) };
+  return { socket, of: (id: string) => responses.filter((response) => response.watch_id === id && !response.created) };
 }
 
 it('sends only the newest changes if the watch requests it, and reports how many were skipped', async () => {
@@ -34,11 +34,11 @@ it('sends only the newest changes if the watch requests it, and reports how many
   const success = names.map((name) => ({ request_put: { key: btoa(name), value: btoa(name) } }));
   expect((await browser.post('/v3/kv/txn', { success })).status).toBe(200);
   await expect.poll(() => [of('1').length, of('2').length]).toEqual([1, 1]);
-  const keysIn = (events: unknown) => (events as { kv: { key: string } }[]).map(({ kv }) => atob(kv.key));
+  const extractKeys = (events: unknown) => (events as { kv: { key: string } }[]).map(({ kv }) => atob(kv.key));
   expect(of('1')[0]).toMatchObject({ skipped: '3', header: { revision: '2' } });
-  expect(keysIn(of('1')[0]!.events)).toEqual(['d', 'e']);
+  expect(extractKeys(of('1')[0]!.events)).toEqual(['d', 'e']);
   expect(of('2')[0]).not.toHaveProperty('skipped');
-  expect(keysIn(of('2')[0]!.events)).toEqual(names);
+  expect(extractKeys(of('2')[0]!.events)).toEqual(names);
 
   socket.send(JSON.stringify({ cancel_request: { watch_id: '1' } }));
   await expect.poll(() => of('1').at(-1)).toMatchObject({ canceled: true });
@@ -64,17 +64,17 @@ it('sends changes by users even if automated writes far outnumber them', async (
     browser.post('/v3/kv/put', { key: btoa(name), value: '' }, { 'x-roster-author': author });
   const flood = (round: number) =>
     Promise.all(Array.from({ length: 30 }, (_, i) => put(`flood/${round}/${i}`, i % 2 === 0 ? '' : 'registrator@a')));
-  const people = ['ann', 'ben', 'cleo', 'dora'];
-  await Promise.all(people.flatMap((name, i) => [put(`by/${name}`, name), flood(i)]));
+  const users = ['ann', 'ben', 'cleo', 'dora'];
+  await Promise.all(users.flatMap((name, i) => [put(`by/${name}`, name), flood(i)]));
   const seen = () =>
     of('1').flatMap(({ events }) => (events as { kv: { key: string } }[]).map(({ kv }) => atob(kv.key)));
   const count = () => of('1').reduce((sum, { skipped }) => sum + Number(skipped ?? 0), seen().length);
-  await expect.poll(count).toBe(people.length * 31);
+  await expect.poll(count).toBe(users.length * 31);
   expect(
     seen()
       .filter((key) => key.startsWith('by/'))
       .sort(),
-  ).toEqual(people.map((name) => `by/${name}`));
+  ).toEqual(users.map((name) => `by/${name}`));
   expect(new Set(seen()).size).toBe(seen().length);
   socket.close();
 });

@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-async function opened(): Promise<Browser> {
+async function openBrowser(): Promise<Browser> {
   const browser = new Browser(member.url);
   await browser.open();
   return browser;
@@ -31,7 +31,7 @@ const range = (key: string) => ({ key: btoa(key) });
 
 describe('a console login', () => {
   it("grants exactly the user's permissions", async () => {
-    const browser = await opened();
+    const browser = await openBrowser();
     expect((await browser.open()).json).toMatchObject({ root: false, reads: [], writes: [] });
     expect((await browser.post('/v3/kv/range', range('r/a'))).status).toBe(400);
     expect((await browser.login('reader', 'reader:pass')).status).toBe(200);
@@ -44,13 +44,13 @@ describe('a console login', () => {
       ['/v3/auth/user/list', {}],
       ['/v3/auth/disable', {}],
     ] as const) {
-      const answer = await browser.post(path, request);
-      expect([path, answer.status, answer.json.message]).toEqual([path, 403, 'etcdserver: permission denied']);
+      const response = await browser.post(path, request);
+      expect([path, response.status, response.json.message]).toEqual([path, 403, 'etcdserver: permission denied']);
     }
   });
 
   it('allows writes from remote hosts if the user has permission', async () => {
-    const browser = await opened();
+    const browser = await openBrowser();
     await browser.login('root', 'root:pass');
     expect((await browser.open()).json).toMatchObject({ root: true, reads: [['', null]], writes: [['', null]] });
     const headers = { 'x-forwarded-for': '10.0.0.9', 'x-forwarded-proto': 'https' };
@@ -59,20 +59,20 @@ describe('a console login', () => {
   });
 
   it('is stored in an HttpOnly, SameSite cookie that does not contain the password', async () => {
-    const browser = await opened();
-    const answer = await browser.post(
+    const browser = await openBrowser();
+    const response = await browser.post(
       '/login',
       { name: 'root', password: 'root:pass' },
       { 'x-forwarded-proto': 'https' },
     );
-    const [cookie] = answer.headers['set-cookie']!;
+    const [cookie] = response.headers['set-cookie']!;
     expect(cookie).toMatch(/^roster-[0-9a-f]+=[\w~.-]+; HttpOnly; SameSite=Strict; Secure$/);
     expect(Buffer.from(cookie!, 'base64').toString()).not.toContain('root:pass');
-    expect(answer.text).not.toContain('~');
+    expect(response.text).not.toContain('~');
   });
 
   it('is rejected for a wrong password, an invalid body or a cross-site request', async () => {
-    const browser = await opened();
+    const browser = await openBrowser();
     expect((await browser.login('root', 'wrong')).json).toMatchObject({
       message: AUTH_FAILED,
     });
@@ -85,23 +85,23 @@ describe('a console login', () => {
   });
 
   it('is requested with the 401 response format documented in /openapi.json', async () => {
-    const browser = await opened();
-    const refused = [
+    const browser = await openBrowser();
+    const cases = [
       ['/cluster', {}, 'UserEmpty', 'etcdserver: user name is empty'],
       ['/kv/r/a', undefined, 'UserEmpty', 'etcdserver: user name is empty'],
       ['/login', { name: 'root', password: 'no' }, 'AuthFailed', AUTH_FAILED],
     ] as const;
-    for (const [path, body, code, error] of refused) {
-      const answer = await (body === undefined ? browser.send(`/console/api${path}`) : browser.post(path, body));
-      expect([path, answer.status, answer.json.code, answer.json.error]).toEqual([path, 401, code, error]);
+    for (const [path, body, code, error] of cases) {
+      const response = await (body === undefined ? browser.send(`/console/api${path}`) : browser.post(path, body));
+      expect([path, response.status, response.json.code, response.json.error]).toEqual([path, 401, code, error]);
       // With this header, the browser would show its own password prompt.
-      expect(answer.headers).not.toHaveProperty('www-authenticate');
-      expect(answer.headers['cache-control']).toBe('no-store');
+      expect(response.headers).not.toHaveProperty('www-authenticate');
+      expect(response.headers['cache-control']).toBe('no-store');
     }
   });
 
   it('ends on logout', async () => {
-    const browser = await opened();
+    const browser = await openBrowser();
     await browser.login('root', 'root:pass');
     await browser.post('/logout', {});
     expect((await browser.open()).json).toMatchObject({ user: null });

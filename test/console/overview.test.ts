@@ -5,7 +5,7 @@ import { findPeer } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningCluster, startCluster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
-import { type FleetStage, LISTEN, startFleet } from './fleet-stage.ts';
+import { type FleetFixture, LISTEN_KEY, startFleet } from './fleet-stage.ts';
 
 /** Tests the overview headline while real services, files and members fail. */
 
@@ -13,13 +13,13 @@ const [chromium, nginx, haproxy] = [findPeer('chromium'), findPeer('nginx'), fin
 
 describe.skipIf(chromium === undefined || nginx === undefined || haproxy === undefined)('the overview', () => {
   let cluster: RunningCluster;
-  let fleet: FleetStage;
+  let fleet: FleetFixture;
   let browser: Browser;
   let tab: Tab;
   let page: Page;
   const heading = () => page.getByRole('heading', { level: 1 });
-  const listenAt = async (port: number, author: string) => {
-    const url = `http://${cluster.endpoints[0]}/kv/${encodeURIComponent(LISTEN)}`;
+  const setListenPort = async (port: number, author: string) => {
+    const url = `http://${cluster.endpoints[0]}/kv/${encodeURIComponent(LISTEN_KEY)}`;
     const request = { method: 'PUT', body: JSON.stringify({ port }), headers: { 'x-roster-author': author } };
     // A cluster on a busy disk may briefly have no leader.
     while (!(await fetch(url, request)).ok) await delay(100);
@@ -28,7 +28,7 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
   beforeAll(async () => {
     [cluster, browser] = await Promise.all([startCluster(3), startChromium(chromium!)]);
     fleet = await startFleet(cluster, { nginx: nginx!, haproxy: haproxy! });
-    await listenAt(fleet.port, 'mira@laptop');
+    await setListenPort(fleet.port, 'mira@laptop');
     tab = await openTab(browser, `http://${cluster.endpoints[0]}/console/#/overview`);
     page = tab.page;
   });
@@ -39,14 +39,14 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
   });
 
   it('reports all services healthy, with a wire for each service and file', async () => {
-    await expect.poll(() => fleet.ask()).toBe('web');
+    await expect.poll(() => fleet.fetchBody()).toBe('web');
     await heading().getByText('All services healthy').waitFor();
     await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).waitFor();
     for (const file of ['upstreams.conf', 'backends.cfg']) await page.getByRole('link', { name: file }).waitFor();
   });
 
   it('shows which service is down, why, and the change that preceded it', async () => {
-    await listenAt(await freePort(), 'tomas@laptop');
+    await setListenPort(await freePort(), 'tomas@laptop');
     await heading()
       .getByText(/^web has been down/)
       .waitFor();
@@ -63,7 +63,7 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     await page.getByRole('button', { name: 'Undo tomas’s change…' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
     await heading().getByText('All services healthy').waitFor();
-    await expect.poll(() => fleet.ask()).toBe('web');
+    await expect.poll(() => fleet.fetchBody()).toBe('web');
     expect(tab.faults).toEqual([]);
   });
 

@@ -4,10 +4,10 @@ import { type Session, session, type WireKeyRange } from '../../console/store/se
 
 const range = (from: string, to: string | null): WireKeyRange => [btoa(from), to === null ? null : btoa(to)];
 
-function use(reads: readonly WireKeyRange[], writes = reads, more: Partial<Session> = {}): void {
-  session.value = { root: false, reads, writes, readOnly: null, ...more } as Session;
+function setPermissions(reads: readonly WireKeyRange[], writes = reads, overrides: Partial<Session> = {}): void {
+  session.value = { root: false, reads, writes, readOnly: null, ...overrides } as Session;
 }
-beforeEach(() => use([]));
+beforeEach(() => setPermissions([]));
 
 it('allows nothing without a session', () => {
   session.value = undefined;
@@ -15,7 +15,7 @@ it('allows nothing without a session', () => {
 });
 
 it('reports which prefixes and keys a user can read', () => {
-  use([range('/one', '/one\0'), range('/team/', '/team0')]);
+  setPermissions([range('/one', '/one\0'), range('/team/', '/team0')]);
   expect(readable.value.map(({ prefix }) => prefix)).toEqual([undefined, '/team/']);
   expect([mayRead('/team/'), mayRead('/team/a/'), mayReadKey('/team/a'), mayReadKey('/one')]).toEqual(
     Array(4).fill(true),
@@ -27,17 +27,17 @@ it('reports which prefixes and keys a user can read', () => {
 
 it('treats both encodings of "all keys" as the empty prefix', () => {
   for (const first of ['', '\0']) {
-    use([range(first, null)]);
+    setPermissions([range(first, null)]);
     expect([readable.value[0]!.prefix, mayRead(''), mayRead('\xff'), mayReadKey('/x')]).toEqual(['', true, true, true]);
   }
-  use([range('b', null)]);
+  setPermissions([range('b', null)]);
   expect([readable.value[0]!.prefix, mayRead(''), mayRead('c')]).toEqual([undefined, false, true]);
 });
 
 it('allows no writes while the console is read-only', () => {
   const all = [range('', null)];
-  use(all, all, { readOnly: 'remote' });
+  setPermissions(all, all, { readOnly: 'remote' });
   expect([mayWriteKey('a'), mayReadKey('a')]).toEqual([false, true]);
-  use(all);
+  setPermissions(all);
   expect(mayWriteKey('a')).toBe(true);
 });

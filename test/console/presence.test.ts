@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Presence } from '../../server/console/presence.ts';
 
-function presenceOf(voters: number, learners = 0) {
+function createPresence(voters: number, learners = 0) {
   const reached = new Set<bigint>();
   const state = { leader: 1n };
   const members = Array.from({ length: voters + learners }, (_, i) => ({
@@ -23,37 +23,41 @@ function presenceOf(voters: number, learners = 0) {
 }
 
 it('accepts writes while a majority of voters is reachable, and records when quorum was lost', () => {
-  const { presence, reached } = presenceOf(3, 1);
-  presence.look(1000);
+  const { presence, reached } = createPresence(3, 1);
+  presence.poll(1000);
   expect(presence.quorum).toEqual({ accepts: true, voters: 3, answering: 3, needed: 2, since: null });
   const { version } = presence;
   reached.delete(2n);
-  presence.look(2000);
+  presence.poll(2000);
   expect(presence.quorum).toMatchObject({ accepts: true, answering: 2 });
   expect(presence.version).toBe(version + 1);
   reached.delete(3n);
-  presence.look(3000);
-  presence.look(4000);
+  presence.poll(3000);
+  presence.poll(4000);
   expect(presence.quorum).toEqual({ accepts: false, voters: 3, answering: 1, needed: 2, since: 3000 });
-  expect([presence.silentSince(2n), presence.silentSince(3n), presence.silentSince(4n)]).toEqual([2000, 3000, null]);
+  expect([presence.unreachableSince(2n), presence.unreachableSince(3n), presence.unreachableSince(4n)]).toEqual([
+    2000,
+    3000,
+    null,
+  ]);
   expect(presence.version).toBe(version + 2);
   reached.add(3n);
-  presence.look(5000);
+  presence.poll(5000);
   expect(presence.quorum).toMatchObject({ accepts: true, since: null });
 });
 
 it('allows a grace period for leader election', () => {
-  const { presence, state } = presenceOf(3);
+  const { presence, state } = createPresence(3);
   state.leader = 0n;
-  presence.look(10_000);
+  presence.poll(10_000);
   expect(presence.quorum.accepts).toBe(true);
-  presence.look(13_000);
+  presence.poll(13_000);
   expect(presence.quorum).toMatchObject({ accepts: false, answering: 3, since: 10_000 });
 });
 
 it('shows no last-seen time for a member never reached', () => {
   const members = [1n, 2n].map((ID) => ({ ID, name: '', peerURLs: [], clientURLs: [], isLearner: false }));
   const presence = new Presence({ ownId: 1n, members: () => members, reaches: () => false, leader: () => 0n });
-  expect(presence.silentSince(2n)).toBeNull();
+  expect(presence.unreachableSince(2n)).toBeNull();
   expect(presence.quorum).toMatchObject({ accepts: false, answering: 1, needed: 2 });
 });

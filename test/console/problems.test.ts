@@ -8,7 +8,7 @@ const load = (name: string) => import(`../../console/fleet/${name}.ts`);
 const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
   { cluster },
-  { plain },
+  { toPlainText: plain },
   { problems },
   { failures, markers, nodeRecords, reads },
   { mirror: registered, services },
@@ -24,12 +24,15 @@ interface Problem {
 
 const SINCE = '2026-03-03T07:12:04.000Z';
 
-function store(mirror: Record<'pairs' | 'state', { value: unknown }>, pairs: Readonly<Record<string, unknown>>): void {
-  const made = Object.entries(pairs).map(([key, value]): [string, object] => {
+function populate(
+  mirror: Record<'pairs' | 'state', { value: unknown }>,
+  pairs: Readonly<Record<string, unknown>>,
+): void {
+  const entries = Object.entries(pairs).map(([key, value]): [string, object] => {
     const text = typeof value === 'string' ? value : JSON.stringify(value);
     return [key, { key, value: text, createRevision: 1, modRevision: 1, version: 1, lease: '7' }];
   });
-  mirror.pairs.value = new Map(made);
+  mirror.pairs.value = new Map(entries);
   mirror.state.value = 'ready';
 }
 
@@ -57,7 +60,7 @@ const member = (name: string, fields: object = {}) => ({
   commit: '',
   ...fields,
 });
-const membersAre = (...members: readonly ReturnType<typeof member>[]) => {
+const setMembers = (...members: readonly ReturnType<typeof member>[]) => {
   const answering = members.filter(({ reachable }) => reachable).length;
   const quorum = { accepts: answering >= 2, voters: 3, answering, needed: 2, since: null };
   cluster.value = {
@@ -68,59 +71,63 @@ const membersAre = (...members: readonly ReturnType<typeof member>[]) => {
     samples: [],
   };
 };
-const sentences = () => problems.value.map(({ sentence }: Problem) => plain(sentence));
+const listSentences = () => problems.value.map(({ sentence }: Problem) => plain(sentence));
 
 beforeEach(() => {
-  for (const mirror of [registered, failures, markers, nodeRecords, overrides, reads, templates]) store(mirror, {});
-  membersAre(member('a', { role: 'leader' }), member('b'), member('c'));
+  for (const mirror of [registered, failures, markers, nodeRecords, overrides, reads, templates]) populate(mirror, {});
+  setMembers(member('a', { role: 'leader' }), member('b'), member('c'));
 });
 
 it('reports no problems for a healthy service', () => {
-  store(registered, { '/catalog/geo/h1:geo:80': instance(), '/services/geo/h1:geo:80': '10.0.0.7:80' });
+  populate(registered, { '/catalog/geo/h1:geo:80': instance(), '/services/geo/h1:geo:80': '10.0.0.7:80' });
   expect(problems.value).toEqual([]);
   expect(services.value).toMatchObject([{ name: 'geo', instances: [{ node: 'h1', address: '10.0.0.7:80' }] }]);
 });
 
 it('reports a service that is used by a renderer but has no instances', () => {
-  store(nodeRecords, processKeys('lb', { role: 'renderer', uses: ['geo'] }));
+  populate(nodeRecords, processKeys('lb', { role: 'renderer', uses: ['geo'] }));
   expect(problems.value).toMatchObject([
     { level: 'bad', title: 'geo has no instances', why: 'Templates on lb use it.' },
   ]);
 });
 
 it('reports a service whose weights are all 0', () => {
-  store(registered, { '/catalog/geo/a': instance({ weight: 0 }), '/catalog/geo/b': instance({ weight: 0 }) });
+  populate(registered, { '/catalog/geo/a': instance({ weight: 0 }), '/catalog/geo/b': instance({ weight: 0 }) });
   expect(problems.value).toMatchObject([{ level: 'bad', title: 'geo receives no traffic' }]);
 });
 
 it('reports how long a service has been down and why', () => {
-  store(registered, { '/catalog/geo/h1:geo:80': instance({ state: 'failing' }) });
-  store(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
+  populate(registered, { '/catalog/geo/h1:geo:80': instance({ state: 'failing' }) });
+  populate(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
   expect(problems.value).toMatchObject([
     { kind: 'service', level: 'bad', title: 'geo is down', why: 'tcp 10.0.0.7:80: connection refused' },
   ]);
-  expect(sentences()[0]).toMatch(/^geo has been down since .*\d\d:\d\d.*\.$/);
+  expect(listSentences()[0]).toMatch(/^geo has been down since .*\d\d:\d\d.*\.$/);
 });
 
 it("detects a failing instance whose only key is its agent's failure record", () => {
-  store(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
+  populate(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
   expect(problems.value).toMatchObject([{ title: 'geo is down' }]);
 });
 
 it('counts the unhealthy instances of a partially healthy service', () => {
-  store(registered, { '/catalog/geo/a': instance({ state: 'failing' }), '/catalog/geo/b': instance({ port: 81 }) });
+  populate(registered, { '/catalog/geo/a': instance({ state: 'failing' }), '/catalog/geo/b': instance({ port: 81 }) });
   expect(problems.value).toMatchObject([{ level: 'warn', title: '1 of 2 geo instances is unhealthy' }]);
 });
 
 it('counts every failing service in the badge, even if it still has healthy instances', () => {
   const failing = instance({ state: 'failing' });
-  store(registered, { '/catalog/geo/a': failing, '/catalog/web/a': failing, '/catalog/web/b': instance({ port: 81 }) });
+  populate(registered, {
+    '/catalog/geo/a': failing,
+    '/catalog/web/a': failing,
+    '/catalog/web/b': instance({ port: 81 }),
+  });
   expect(problems.value).toMatchObject([{ kind: 'service' }, { kind: 'service' }]);
 });
 
 it('reports an unreachable node first, with the services that lost instances', () => {
-  store(registered, { '/catalog/web/h1:web:80': instance() });
-  store(nodeRecords, {
+  populate(registered, { '/catalog/web/h1:web:80': instance() });
+  populate(nodeRecords, {
     '/_roster/nodes/h2/agent': { role: 'agent', version: '0.3.0', instances: 2, services: { web: 1, geo: 1 } },
   });
   expect(problems.value).toMatchObject([
@@ -131,7 +138,7 @@ it('reports an unreachable node first, with the services that lost instances', (
 });
 
 it('does not treat instances as expired while their keys are loading or unreadable', () => {
-  store(markers, {
+  populate(markers, {
     '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' }, writer: 'h2', writtenMs: 1 },
   });
   expect(problems.value).toMatchObject([{ title: 'geo has no healthy instances' }]);
@@ -142,7 +149,7 @@ it('does not treat instances as expired while their keys are loading or unreadab
 });
 
 it('ignores the marker of an instance that is registered under another prefix', () => {
-  store(markers, {
+  populate(markers, {
     '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/staging/': '7' }, writer: 'h2', writtenMs: 1 },
   });
   expect(services.value).toEqual([]);
@@ -151,10 +158,10 @@ it('ignores the marker of an instance that is registered under another prefix', 
 it('reports a held service and a stale reader', () => {
   const holds = [{ service: 'geo', instances: ['h2:geo:80'], since: SINCE }];
   const stale = [{ reader: 'keys', cause: 'permission denied' }];
-  store(markers, {
+  populate(markers, {
     '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' }, writer: 'h2', writtenMs: 1 },
   });
-  store(nodeRecords, {
+  populate(nodeRecords, {
     '/_roster/nodes/lb-1/renderer': { role: 'renderer', version: '0.3.0', holds, stale },
     '/_roster/nodes/lb-1/renderer/alive': '',
   });
@@ -166,7 +173,7 @@ it('reports a held service and a stale reader', () => {
 
 it('orders problems by cluster, services and files, with warnings last', () => {
   const file = { resource: 'x', dest: '/etc/x.cfg', prefixes: [], reloads: 0, failedAt: SINCE, writtenAt: SINCE };
-  store(templates, {
+  populate(templates, {
     '/_roster/renderers/web-1/x': {
       ...file,
       state: 'failed',
@@ -174,18 +181,18 @@ it('orders problems by cluster, services and files, with warnings last', () => {
     },
     '/_roster/renderers/web-2/x': { ...file, state: 'ok', onDisk: 'differs' },
   });
-  store(registered, { '/catalog/geo/a': instance({ state: 'failing' }) });
-  membersAre(member('a'), member('b', { reachable: false }), member('c', { reachable: false }));
+  populate(registered, { '/catalog/geo/a': instance({ state: 'failing' }) });
+  setMembers(member('a'), member('b', { reachable: false }), member('c', { reachable: false }));
   expect(problems.value.map(({ title }: Problem) => title)).toEqual([
     'Cluster has lost quorum',
     'geo is down',
     'x.cfg on web-1 failed to update',
     'x.cfg on web-2 differs from the rendered output',
   ]);
-  expect(sentences()[0]).toBe('Cluster has lost quorum: only 1 of 3 members is reachable.');
+  expect(listSentences()[0]).toBe('Cluster has lost quorum: only 1 of 3 members is reachable.');
   expect(problems.value[0].why).toContain('Start 1 of these members to restore quorum: b, c.');
   expect(problems.value[2].why).toBe('HAProxy rejected the file: no server in geo.');
-  membersAre(member('a'), member('b'), member('c', { reachable: false }));
+  setMembers(member('a'), member('b'), member('c', { reachable: false }));
   expect(problems.value.map(({ title }: Problem) => title).slice(0, 3)).toEqual([
     'geo is down',
     'x.cfg on web-1 failed to update',
@@ -194,9 +201,13 @@ it('orders problems by cluster, services and files, with warnings last', () => {
 });
 
 it('reports invalid instance records and ignores invalid reports', () => {
-  store(registered, { '/catalog/geo/a': '{"ip":', '/services/other/b': '' });
-  store(failures, { '/_roster/failures/geo/a': '[]', '/_roster/failures/x': failure(), '/_roster/failures/y/z': 'no' });
-  store(reads, { '/_roster/reads/geo/a': { keys: 'all' } });
+  populate(registered, { '/catalog/geo/a': '{"ip":', '/services/other/b': '' });
+  populate(failures, {
+    '/_roster/failures/geo/a': '[]',
+    '/_roster/failures/x': failure(),
+    '/_roster/failures/y/z': 'no',
+  });
+  populate(reads, { '/_roster/reads/geo/a': { keys: 'all' } });
   expect(problems.value).toMatchObject([
     { level: 'warn', title: 'geo has an invalid record', why: '/catalog/geo/a: the value is not valid JSON' },
     { level: 'warn', title: 'other has an invalid record' },

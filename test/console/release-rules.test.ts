@@ -11,19 +11,19 @@ import { openTab, startChromium } from './chromium.ts';
  * previous one.
  */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 const PREFIX = '/config/web/';
 const SCHEMA = `/_roster/schemas/${PREFIX}`;
 
-describe.skipIf(path === undefined)('a user who can publish only one configuration', () => {
+describe.skipIf(chromiumPath === undefined)('a user who can publish only one configuration', () => {
   let member: TestMember;
   let browser: Browser;
   let page: Page;
   let token = '';
   const ctl = async (...args: string[]) => {
-    const login = token === '' ? [] : ['--user', 'root:pass'];
-    const result = await rosterctl(['--endpoints', member.endpoint, ...login, ...args]);
+    const credentials = token === '' ? [] : ['--user', 'root:pass'];
+    const result = await rosterctl(['--endpoints', member.endpoint, ...credentials, ...args]);
     expect(result).toMatchObject({ code: 0 });
     return result.stdout;
   };
@@ -35,7 +35,7 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
   const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
   const dialog = () => page.getByRole('dialog');
   const confirm = (name: string) => dialog().getByRole('button', { name, exact: true }).click();
-  const title = (name: string | RegExp) => page.getByRole('heading', { level: 1, name }).waitFor();
+  const waitForTitle = (name: string | RegExp) => page.getByRole('heading', { level: 1, name }).waitFor();
   const open = (hash: string) => page.goto(`${member.url}/console/#/${hash}`);
   const readCommand = async () => {
     await confirm('Copy as');
@@ -45,7 +45,7 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
   };
 
   beforeAll(async () => {
-    [member, browser] = await Promise.all([TestMember.start(), startChromium(path!)]);
+    [member, browser] = await Promise.all([TestMember.start(), startChromium(chromiumPath!)]);
     for (const team of ['web', 'pay']) {
       await ctl('config', 'publish', `/config/${team}/`, 'pool=10', 'port=80', '-m', 'First');
       await put(`/_roster/subscribers//config/${team}/${team}-1`, { runs: 1, labels: {}, process: '1', node: 'a' });
@@ -76,7 +76,7 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
   });
 
   it("sees their own releases and instances, and gets a permission error naming another team's key", async () => {
-    await title('Release 1 is stable, running on 1/1 instances.');
+    await waitForTitle('Release 1 is stable, running on 1/1 instances.');
     await page.getByRole('row', { name: /1 First \(stable\) .* \(unverified\)/ }).waitFor();
     expect(await page.locator('main').textContent()).not.toContain('pay');
     await open('releases//config/pay/');
@@ -98,7 +98,7 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
     await page.getByText('Permission denied: cannot read the prefix /config/common/').waitFor();
     await put(`${PREFIX}host`, 'a');
     await click('Publish');
-    await title(/^Release 2 has been in canary/);
+    await waitForTitle(/^Release 2 has been in canary/);
   });
 
   it("sees the canary's effective changes after hotfixes", async () => {
@@ -120,7 +120,7 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
     await dialog().getByText('missing required property "zone"').waitFor();
     await put(SCHEMA, {});
     await confirm('Promote');
-    await title(/^Release 2 is stable/);
+    await waitForTitle(/^Release 2 is stable/);
     expect([await get('pool'), await get('port')]).toEqual(['20', '81']);
   });
 
@@ -150,12 +150,12 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
 
   it('rolls back over 1,000 keys despite a newer schema, and resumes after an interruption', async () => {
     await put(SCHEMA, { required: ['zone'] });
-    const success = (from: number) =>
+    const buildPuts = (from: number) =>
       Array.from({ length: 100 }, (_, i) => ({
         request_put: { key: `${PREFIX}k${from + i}`, value: Buffer.from('1') },
       }));
     for (let from = 0; from < 1_000; from += 100)
-      await member.ok('/etcdserverpb.KV/Txn', { success: success(from) }, { token });
+      await member.ok('/etcdserverpb.KV/Txn', { success: buildPuts(from) }, { token });
     await click('Roll back to release 1…');
     await dialog()
       .getByText(/^Warning: .* missing required property "zone"/)
@@ -180,7 +180,7 @@ describe.skipIf(path === undefined)('a user who can publish only one configurati
     expect(await dialog().getByRole('checkbox').isChecked()).toBe(false);
     await dialog().getByRole('checkbox').check();
     await confirm('Roll back');
-    await title(/^Release 4 is stable/);
+    await waitForTitle(/^Release 4 is stable/);
     // The remaining keys fit in one transaction.
     expect(commits).toBe(3);
     expect(await ctl('get', PREFIX, '--prefix')).toBe(`${PREFIX}pool\n10\n${PREFIX}port\n80\n`);

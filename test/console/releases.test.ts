@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { connect, type RosterClient } from '../../client/app/roster-client.ts';
 import { runConfd } from '../../confd/program/cli.ts';
-import { temporaryFolders } from '../ctl/folders.ts';
+import { createTempDirFactory } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
@@ -16,36 +16,36 @@ import { openTab, startChromium, type Tab } from './chromium.ts';
  * test builds on the previous one.
  */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const PREFIX = '/config/web/';
 
-describe.skipIf(path === undefined)('the Releases screen', () => {
+describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
   let store: RunningRoster;
   let browser: Browser;
   let client: RosterClient;
   let tab: Tab;
   let page: Page;
-  const folder = temporaryFolders();
+  const createDirectory = createTempDirFactory();
   /** Returns each instance's current `pool` value, keyed by instance name. */
   const pools = new Map<string, () => number>();
   const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;
   const open = (hash: string) => page.goto(url(hash));
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const dialog = () => page.getByRole('dialog');
-  const title = (text: string | RegExp) => page.getByRole('heading', { level: 1, name: text }).waitFor();
+  const waitForTitle = (text: string | RegExp) => page.getByRole('heading', { level: 1, name: text }).waitFor();
   const saveAs = (release: number) => page.getByLabel(/^Save to /).filter({ hasText: `Release ${release} for all` });
-  const poolsOf = () => [...pools.values()].map((read) => read());
-  const type = async (value: string, why: string) => {
+  const readPools = () => [...pools.values()].map((read) => read());
+  const editPool = async (value: string, reason: string) => {
     await open(`keys/${PREFIX}pool`);
     await page.locator('.cm-content').first().click();
     await page.keyboard.press('ControlOrMeta+A');
     await page.keyboard.type(value);
-    await page.getByLabel('Reason').fill(why);
+    await page.getByLabel('Reason').fill(reason);
   };
 
   beforeAll(async () => {
-    [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
+    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
     client = connect(store.endpoint);
     await client.put(`${PREFIX}pool`, '10');
     await client.put(`${PREFIX}port`, '8080');
@@ -67,7 +67,7 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
   });
 
   it('publishes the first release and shows how many instances run it', async () => {
-    await title('No releases yet');
+    await waitForTitle('No releases yet');
     await button('Publish first release…').click();
     await page.getByLabel('Prefix').fill('/config/none');
     await page.getByLabel('Reason').fill('First release');
@@ -75,45 +75,45 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
     await dialog().getByText('There are no keys under /config/none/.').waitFor();
     await page.getByLabel('Prefix').fill('/config/web');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
-    await title('Release 1 is stable, running on 3/3 instances.');
+    await waitForTitle('Release 1 is stable, running on 3/3 instances.');
     await page.getByRole('row', { name: /1 First release \(stable\) ann/ }).waitFor();
   });
 
   it('publishes a release with a reason when a key is saved, and all instances receive it', async () => {
-    await type('20', '');
+    await editPool('20', '');
     await button('Publish').click();
     // Nothing is published without a reason.
     expect(await client.get(`${PREFIX}pool`)).toBe('10');
     await page.getByLabel('Reason').fill('More load');
     await button('Publish').click();
-    await expect.poll(poolsOf).toEqual([20, 20, 20]);
+    await expect.poll(readPools).toEqual([20, 20, 20]);
     await open('releases');
-    await title('Release 2 is stable, running on 3/3 instances.');
-    const said = await rosterctl(['--endpoints', store.endpoint, 'history', PREFIX]);
-    expect(said.stdout).toMatch(/\* 2 .* ann \(unverified\) +all +More load/);
+    await waitForTitle('Release 2 is stable, running on 3/3 instances.');
+    const history = await rosterctl(['--endpoints', store.endpoint, 'history', PREFIX]);
+    expect(history.stdout).toMatch(/\* 2 .* ann \(unverified\) +all +More load/);
   });
 
   it('runs a canary on one instance and then promotes it', async () => {
-    await type('30', 'For the sale');
+    await editPool('30', 'For the sale');
     await saveAs(3).selectOption('instance=web-2');
     await button('Publish').click();
-    await title(/^Release 3 has been in canary since .*, running on 1\/1 canary instances\.$/);
-    expect(poolsOf()).toEqual([20, 30, 20]);
+    await waitForTitle(/^Release 3 has been in canary since .*, running on 1\/1 canary instances\.$/);
+    expect(readPools()).toEqual([20, 30, 20]);
     expect(await client.get(`${PREFIX}pool`)).toBe('20');
     await client.put(`${PREFIX}pool`, '25');
     await button('Promote…').click();
     await dialog().getByText('pool', { exact: true }).waitFor();
     await dialog().getByLabel('Also overwrite drifted keys: pool').check();
     await dialog().getByRole('button', { name: 'Promote', exact: true }).click();
-    await title('Release 3 is stable, running on 3/3 instances.');
-    expect(poolsOf()).toEqual([30, 30, 30]);
+    await waitForTitle('Release 3 is stable, running on 3/3 instances.');
+    expect(readPools()).toEqual([30, 30, 30]);
   });
 
   it('shows which instance rejected a release and why, and aborts the canary', async () => {
-    await type('50', 'Even more');
+    await editPool('50', 'Even more');
     await saveAs(4).selectOption('instance=web-3');
     await button('Publish').click();
-    await title(/^web-3 rejected release 4, in canary since/);
+    await waitForTitle(/^web-3 rejected release 4, in canary since/);
     await page
       .getByRole('region', { name: 'Instances by release' })
       .getByText(/pool.*40/)
@@ -127,23 +127,23 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
     await button('Abort canary…').click();
     await dialog().getByText('All instances will run release 3.').waitFor();
     await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
-    await title('Release 3 is stable, running on 3/3 instances.');
-    expect(poolsOf()).toEqual([30, 30, 30]);
+    await waitForTitle('Release 3 is stable, running on 3/3 instances.');
+    expect(readPools()).toEqual([30, 30, 30]);
   });
 
   it('shows the schema rule that rejects a value, for both a release and a canary', async () => {
     await client.put(`/_roster/schemas/${PREFIX}`, '{"properties": {"pool": {"type": "integer"}}}');
-    for (const [value, trial] of [
+    for (const [value, canary] of [
       ['many', undefined],
       ['lots', 'instance=web-2'],
     ]) {
-      await type(value!, 'A mistake');
-      if (trial !== undefined) await saveAs(5).selectOption(trial);
+      await editPool(value!, 'A mistake');
+      if (canary !== undefined) await saveAs(5).selectOption(canary);
       await button('Publish').click();
       await page.getByText('/config/web/pool: expected an integer (schema of /config/web/)').waitFor();
       await button('Discard').click();
       await open('releases');
-      await title('Release 3 is stable, running on 3/3 instances.');
+      await waitForTitle('Release 3 is stable, running on 3/3 instances.');
     }
     await client.delete(`/_roster/schemas/${PREFIX}`);
   });
@@ -165,9 +165,9 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
     await page.getByLabel('Reason').focus();
     await page.keyboard.type('Too much');
     await page.keyboard.press('Enter');
-    await title('Release 5 is stable, running on 3/3 instances.');
+    await waitForTitle('Release 5 is stable, running on 3/3 instances.');
     await page.getByRole('row', { name: /5 Too much \(rollback to release 1, stable\)/ }).waitFor();
-    expect(poolsOf()).toEqual([10, 10, 10]);
+    expect(readPools()).toEqual([10, 10, 10]);
   });
 
   it('publishes drifted values as a release', async () => {
@@ -175,7 +175,7 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
     await button('Publish current values…').click();
     await page.getByLabel('Reason').fill('By hand');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
-    await title('Release 6 is stable, running on 3/3 instances.');
+    await waitForTitle('Release 6 is stable, running on 3/3 instances.');
   });
 
   it('compares any two releases specified in the URL', async () => {
@@ -191,63 +191,65 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
     const phone = await openTab(browser, url('releases'), { viewport: { width: 390, height: 844 }, locale: 'zh-CN' });
     await phone.page.getByRole('heading', { level: 1, name: '版本 6 已全量发布，3/3 个实例正在运行。' }).waitFor();
     await phone.page.getByRole('link', { name: 'By hand' }).waitFor();
-    for (const each of [phone.page, page]) {
-      await each.evaluate(axe);
-      const violations = await each.evaluate(async () => {
+    for (const target of [phone.page, page]) {
+      await target.evaluate(axe);
+      const violations = await target.evaluate(async () => {
         const { violations: all } = await (globalThis as unknown as Dom).axe.run();
         return all.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]);
       });
       expect(violations).toEqual([]);
     }
-    const drawn = await phone.page.evaluate(() => (globalThis as unknown as Dom).document.documentElement.scrollWidth);
-    expect(drawn).toBeLessThanOrEqual(390);
+    const scrollWidth = await phone.page.evaluate(
+      () => (globalThis as unknown as Dom).document.documentElement.scrollWidth,
+    );
+    expect(scrollWidth).toBeLessThanOrEqual(390);
     await phone.page.context().close();
   });
 
   it('promotes a canary created by apply, and apply keeps ownership of its keys', async () => {
-    const apply = async (files: Record<string, string>, ...more: string[]) => {
-      const words = ['--prefix', PREFIX, '--prune', '-m', 'From git', ...more];
-      return rosterctl(['--endpoints', store.endpoint, 'apply', await folder(files), ...words]);
+    const apply = async (files: Record<string, string>, ...extraArgs: string[]) => {
+      const args = ['--prefix', PREFIX, '--prune', '-m', 'From git', ...extraArgs];
+      return rosterctl(['--endpoints', store.endpoint, 'apply', await createDirectory(files), ...args]);
     };
-    const all = { pool: '12', port: '8080' };
-    await apply({ ...all, mode: 'fast' }, '--canary', 'instance=web-2');
+    const baseValues = { pool: '12', port: '8080' };
+    await apply({ ...baseValues, mode: 'fast' }, '--canary', 'instance=web-2');
     await open(`releases/${PREFIX}`);
-    await title(/^Release 7 has been in canary/);
+    await waitForTitle(/^Release 7 has been in canary/);
     await button('Abort canary…').click();
     await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
-    await title('Release 6 is stable, running on 3/3 instances.');
+    await waitForTitle('Release 6 is stable, running on 3/3 instances.');
     // The release was never promoted, so its keys still count as written by `apply`.
     await button('Roll back to release 7…').click();
     await dialog().getByRole('button', { name: 'Roll back', exact: true }).click();
     await expect.poll(() => client.get(`${PREFIX}mode`)).toBe('fast');
 
-    await apply({ ...all, zone: 'a' }, '--canary', 'instance=web-2');
+    await apply({ ...baseValues, zone: 'a' }, '--canary', 'instance=web-2');
     await button('Promote…').click();
     await dialog().getByRole('button', { name: 'Promote', exact: true }).click();
-    await title('Release 9 is stable, running on 3/3 instances.');
+    await waitForTitle('Release 9 is stable, running on 3/3 instances.');
     expect([await client.get(`${PREFIX}mode`), await client.get(`${PREFIX}zone`)]).toEqual([undefined, 'a']);
-    expect(await apply(all)).toMatchObject({ code: 0 });
+    expect(await apply(baseValues)).toMatchObject({ code: 0 });
     expect(await client.get(`${PREFIX}zone`)).toBe(undefined);
   });
 
   it('offers a renderer as a canary, and makes abort the primary action once it rejects the release', async () => {
-    const confdir = await folder({
+    const confdir = await createDirectory({
       'templates/pool': `{{getv "${PREFIX}pool"}}`,
-      'conf.d/pool.toml': `[template]\nsrc = "pool"\ndest = "${await folder({})}/pool"\nkeys = ["${PREFIX}"]\ncheck_cmd = "grep -q 12 {{.src}}"`,
+      'conf.d/pool.toml': `[template]\nsrc = "pool"\ndest = "${await createDirectory({})}/pool"\nkeys = ["${PREFIX}"]\ncheck_cmd = "grep -q 12 {{.src}}"`,
     });
     const stop = new AbortController();
     const flags = ['--watch', '--confdir', confdir, '--publish', 'state', '--node-name', 'lb-1'];
     const rendering = runConfd(flags, stop.signal, { environment: {}, client: client.etcd });
     try {
-      await title('Release 10 is stable, running on 4/4 instances.');
-      await type('13', 'Fails the check');
+      await waitForTitle('Release 10 is stable, running on 4/4 instances.');
+      await editPool('13', 'Fails the check');
       await saveAs(11).selectOption('instance=lb-1');
       await button('Publish').click();
-      await title(/^lb-1 rejected release 11, in canary since/);
+      await waitForTitle(/^lb-1 rejected release 11, in canary since/);
       expect(await page.locator('.lede .btn.main').allTextContents()).toEqual(['Abort canary…']);
       await button('Abort canary…').click();
       await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
-      await title('Release 10 is stable, running on 4/4 instances.');
+      await waitForTitle('Release 10 is stable, running on 4/4 instances.');
     } finally {
       stop.abort();
       await rendering;
@@ -266,7 +268,7 @@ describe.skipIf(path === undefined)('the Releases screen', () => {
     await button('Publish current values…').click();
     await page.getByLabel('Reason').fill('Repair');
     await dialog().getByRole('button', { name: 'Publish', exact: true }).click();
-    await title(`Release ${next} is stable, running on 3/3 instances.`);
+    await waitForTitle(`Release ${next} is stable, running on 3/3 instances.`);
     expect(await notice.count()).toBe(0);
     expect(await client.get(`/_roster/releases/${PREFIX}1`)).toContain('First release');
   });

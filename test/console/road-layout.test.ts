@@ -2,13 +2,13 @@ import { expect, it } from 'vitest';
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
 const load = (name: string) => import(`../../console/screens/overview/${name}.ts`);
-const { layoutOf, isBand } = await load('layout');
+const { computeLayout: layoutOf, isBand } = await load('layout');
 
 const services = (n: number) => Array.from({ length: n }, (_, i) => ({ name: `s${i}`, instances: [], tags: [] }));
-const files = (hosts: number, each: number) =>
-  Array.from({ length: hosts * each }, (_, i) => ({
+const files = (hosts: number, filesPerHost: number) =>
+  Array.from({ length: hosts * filesPerHost }, (_, i) => ({
     id: `f${i}`,
-    host: `h${Math.floor(i / each)}`,
+    host: `h${Math.floor(i / filesPerHost)}`,
     state: 'ok',
   }));
 const problem = (kind: string, id: string) => ({ kind, level: 'bad', link: ['', id] });
@@ -31,6 +31,6 @@ it('lists files for hosts that need attention, and counts the remaining hosts', 
   const { hosts, moreHosts } = layoutOf(services(3), files(100, 6), [problem('file', 'f300')]);
   expect(hosts).toHaveLength(16);
   expect(moreHosts).toBe(84);
-  const open = hosts.filter(({ rows }: { rows: unknown[] }) => rows.length > 0);
-  expect(open).toMatchObject([{ host: 'h50' }]);
+  const expanded = hosts.filter(({ rows }: { rows: unknown[] }) => rows.length > 0);
+  expect(expanded).toMatchObject([{ host: 'h50' }]);
 });

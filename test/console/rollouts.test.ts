@@ -6,17 +6,17 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { changeAt, haltKeys, memberKeys, turnKeys } from '../e2e/fleet/rollout-records.ts';
+import { buildChange, haltKeys, memberKeys, turnKeys } from '../e2e/fleet/rollout-records.ts';
 import { instanceKeys, type Keys, processKeys } from '../model/fleet/keys.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const WEB = { prefix: '/config/web/', group: 'web' };
 const DB = { prefix: '/config/db/', group: 'db' };
 
-describe.skipIf(path === undefined)('the console', () => {
+describe.skipIf(chromiumPath === undefined)('the console', () => {
   let store: RunningRoster;
   let browser: Browser;
   let client: Client;
@@ -26,12 +26,13 @@ describe.skipIf(path === undefined)('the console', () => {
   const ctl = (...args: string[]) => rosterctl(['--endpoints', store.endpoint, ...args]);
   const put = (keys: Keys) => Promise.all(Object.entries(keys).map(([key, value]) => client.put(key, value)));
   const change = async (group: typeof WEB, value: string) =>
-    changeAt(group, (await client.put(`${group.prefix}pool`, value)).header!.revision);
-  const title = (name: string | RegExp) => page.getByRole('heading', { level: 1, name }).waitFor();
-  const shows = (text: string | RegExp) => page.getByRole('region', { name: 'Rollouts' }).getByText(text).waitFor();
+    buildChange(group, (await client.put(`${group.prefix}pool`, value)).header!.revision);
+  const waitForTitle = (name: string | RegExp) => page.getByRole('heading', { level: 1, name }).waitFor();
+  const waitForRolloutText = (text: string | RegExp) =>
+    page.getByRole('region', { name: 'Rollouts' }).getByText(text).waitFor();
 
   beforeAll(async () => {
-    [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
+    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
     client = new Client({ endpoints: [store.endpoint] });
     tab = await openTab(browser, url('releases'));
     page = tab.page;
@@ -53,9 +54,9 @@ describe.skipIf(path === undefined)('the console', () => {
       ...memberKeys(WEB, 'web-3', { state: 'waiting' }),
       ...turnKeys(WEB, 'web-2', values, true),
     });
-    await shows('Rolling out web: 1 of 3 instances updated');
-    await shows('Restarting: web-2');
-    await title(/^Release 1 is stable/);
+    await waitForRolloutText('Rolling out web: 1 of 3 instances updated');
+    await waitForRolloutText('Restarting: web-2');
+    await waitForTitle(/^Release 1 is stable/);
     expect(await page.getByRole('region', { name: 'Instances by release' }).count()).toBe(0);
     await page.getByRole('button', { name: WEB.prefix }).click();
     expect(await page.locator('.prefixes a').allTextContents()).toEqual([WEB.prefix]);
@@ -64,37 +65,37 @@ describe.skipIf(path === undefined)('the console', () => {
 
   it('links from the overview to a halted rollout, with its cause and the resume command', async () => {
     await page.goto(url('overview'));
-    await title('Cluster healthy');
+    await waitForTitle('Cluster healthy');
     await put({
       ...memberKeys(WEB, 'web-2', { state: 'halted' }),
       ...haltKeys(WEB, 'web-2', await change(WEB, 'none'), 'exited with <b>status 1</b>'),
     });
-    await title('The rollout of web is halted after 1 of 3 instances.');
+    await waitForTitle('The rollout of web is halted after 1 of 3 instances.');
     await page.getByText('web-2 exited with <b>status 1</b>.').waitFor();
     await page.getByRole('link', { name: `View ${WEB.prefix}` }).click();
-    await shows('web-2 exited with <b>status 1</b>.');
-    await shows(`rosterctl --endpoints ${store.endpoint} config resume ${WEB.prefix}`);
+    await waitForRolloutText('web-2 exited with <b>status 1</b>.');
+    await waitForRolloutText(`rosterctl --endpoints ${store.endpoint} config resume ${WEB.prefix}`);
   });
 
   it('shows an abandoned turn for a prefix that has no releases', async () => {
     await put(turnKeys(DB, 'db-1', await change(DB, 'none'), false));
     await page.goto(url(`releases/${DB.prefix}`));
-    await title(`${DB.prefix} has no releases`);
-    await shows('db-1 disappeared during its restart.');
+    await waitForTitle(`${DB.prefix} has no releases`);
+    await waitForRolloutText('db-1 disappeared during its restart.');
     expect(await page.getByText('The rollout of web').count()).toBe(0);
   });
 
   it('omits halts that were resumed or superseded, even if no instance has removed their records', async () => {
     await page.goto(url('overview'));
-    await title(/is halted/);
+    await waitForTitle(/is halted/);
     expect(await ctl('config', 'resume', DB.prefix)).toMatchObject({ code: 0 });
     await change(WEB, '30');
-    await title('Cluster healthy');
+    await waitForTitle('Cluster healthy');
   });
 
   it('lists agent problems on the overview and under their node', async () => {
     await put(processKeys('app-1', { problems: [{ subject: 'web.toml', reason: 'the file is empty', services: [] }] }));
-    await title('The agent on app-1 has a problem with web.toml.');
+    await waitForTitle('The agent on app-1 has a problem with web.toml.');
     await page.getByRole('link', { name: 'View app-1' }).click();
     await page.getByRole('row', { name: /app-1 .*web.toml: the file is empty/ }).waitFor();
   });

@@ -1,7 +1,7 @@
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { rpcs } from '../../core/rpc/table.ts';
-import { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../lib/grpc/call/own-rpcs.ts';
 import { stream } from '../../lib/grpc/call/service.ts';
 import { EXPRESSION_SEARCHES_MAX } from '../../server/console/expressions.ts';
 import { mountSearch } from '../../server/console/search.ts';
@@ -23,11 +23,11 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-const pathOf = (q: string, more = '') => `/console/api/search?q=${encodeURIComponent(q)}${more}`;
+const buildSearchPath = (q: string, extraQuery = '') => `/console/api/search?q=${encodeURIComponent(q)}${extraQuery}`;
 
 /** Runs a search and returns the parsed lines of the response. */
-async function search(q: string, more = ''): Promise<Record<string, unknown>[]> {
-  const { status, text } = await browser.send(pathOf(q, more));
+async function search(q: string, extraQuery = ''): Promise<Record<string, unknown>[]> {
+  const { status, text } = await browser.send(buildSearchPath(q, extraQuery));
   expect(status).toBe(200);
   return text
     .trimEnd()
@@ -53,8 +53,8 @@ it('matches all words in any order across the key and value', async () => {
   expect(await search('"apple red"', prefix)).toEqual([end]);
   expect(await search('red green', prefix)).toEqual([end]);
   expect(await search('red fruit', `${prefix}&in=values`)).toEqual([end]);
-  expect((await browser.send(pathOf('a '.repeat(30)))).status).toBe(200);
-  expect((await browser.send(pathOf(Array.from({ length: 21 }, (_, i) => i).join(' ')))).status).toBe(400);
+  expect((await browser.send(buildSearchPath('a '.repeat(30)))).status).toBe(200);
+  expect((await browser.send(buildSearchPath(Array.from({ length: 21 }, (_, i) => i).join(' ')))).status).toBe(400);
 });
 
 it('returns an error if a regular expression fails on a value or times out', async () => {
@@ -73,14 +73,14 @@ it('rejects a regex search while too many are open, until a client disconnects',
   // The range stream never ends, so the searches stay open.
   const handler = { message: () => {}, halfClose: () => {}, cancel: () => {} };
   const app = new Hono();
-  mountSearch(app, new OwnRpcs([stream(rpcs.rangeStream, () => handler)]));
-  const ask = async (more: string) => app.request(`/search?q=a${more}`);
+  mountSearch(app, new LocalRpcClient([stream(rpcs.rangeStream, () => handler)]));
+  const request = async (extraQuery: string) => app.request(`/search?q=a${extraQuery}`);
   const open: Response[] = [];
-  for (let i = 0; i < EXPRESSION_SEARCHES_MAX; i++) open.push(await ask('&regex'));
+  for (let i = 0; i < EXPRESSION_SEARCHES_MAX; i++) open.push(await request('&regex'));
   expect(open.map(({ status }) => status)).toEqual(Array(EXPRESSION_SEARCHES_MAX).fill(200));
-  const refused = await ask('&regex');
-  expect([refused.status, await refused.json()]).toEqual([429, expect.objectContaining({ code: 'TooManySearches' })]);
-  expect((await ask('')).status, 'a plain text needs no thread').toBe(200);
+  const rejected = await request('&regex');
+  expect([rejected.status, await rejected.json()]).toEqual([429, expect.objectContaining({ code: 'TooManySearches' })]);
+  expect((await request('')).status, 'a plain text needs no thread').toBe(200);
   await open[0]!.body!.cancel();
-  expect([(await ask('&regex')).status, (await ask('&regex')).status]).toEqual([200, 429]);
+  expect([(await request('&regex')).status, (await request('&regex')).status]).toEqual([200, 429]);
 });

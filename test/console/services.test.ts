@@ -4,57 +4,64 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
 /** End-to-end tests of operator tasks on the Services and Files screens, with real agents and a real browser. */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 
-describe.skipIf(path === undefined)('services and files in Chromium', () => {
+describe.skipIf(chromiumPath === undefined)('services and files in Chromium', () => {
   let store: RunningRoster;
   let browser: Browser;
   let tab: Tab;
   let page: Page;
-  let folder: string;
-  const agents: Actor[] = [];
+  let directory: string;
+  const agents: TestProcess[] = [];
   const open = (hash: string) => page.goto(`http://${store.endpoint}/console/#/${hash}`);
   const button = (name: string) => page.getByRole('button', { name, exact: true });
-  const inDialog = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
-  const list = (name: string) => page.getByRole('region', { name, exact: true });
+  const dialogButton = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
+  const region = (name: string) => page.getByRole('region', { name, exact: true });
   const get = async (key: string) => (await fetch(`http://${store.endpoint}/kv/${encodeURIComponent(key)}`)).text();
 
   const register = async (host: string, services: readonly object[]) => {
-    await mkdir(join(folder, host));
-    await writeFile(join(folder, host, 'all.json'), JSON.stringify({ service: services }));
-    const args = ['--no-docker', '--files', join(folder, host), '--hostname', host, '--ip', '10.0.0.7'];
+    await mkdir(join(directory, host));
+    await writeFile(join(directory, host, 'all.json'), JSON.stringify({ service: services }));
+    const args = ['--no-docker', '--files', join(directory, host), '--hostname', host, '--ip', '10.0.0.7'];
     const layouts = ['--layout', 'address', '--layout', 'json'];
     agents.push(
-      new Actor(process.execPath, [rosterMain, 'registrator', '--endpoints', store.endpoint, ...args, ...layouts]),
+      new TestProcess(process.execPath, [
+        rosterMain,
+        'registrator',
+        '--endpoints',
+        store.endpoint,
+        ...args,
+        ...layouts,
+      ]),
     );
   };
 
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-things-'));
-    [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
+    directory = await mkdtemp(join(tmpdir(), 'roster-things-'));
+    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
     const command = ['/bin/sh', '-c', 'echo no route to the database; exit 7'];
     const shop = { name: 'shop', port: 80, tags: ['blue'], attrs: { weight: '5', zone: 'a' } };
     await register('host-7', [shop, { name: 'geo', port: 81, check: { command, grace: '100ms', fall: 1 } }]);
     await register('host-8', [{ ...shop, tags: ['green'], attrs: { weight: '5', zone: 'b' } }]);
-    const conf = join(folder, 'confd');
+    const conf = join(directory, 'confd');
     for (const name of ['conf.d', 'templates']) await mkdir(join(conf, name), { recursive: true });
     await writeFile(join(conf, 'templates/a'), '{{range gets "/services/shop/*"}}{{.Value}}\n{{end}}');
     const resource = (name: string) =>
-      `[template]\nsrc = "a"\ndest = "${join(folder, name)}"\nkeys = ["/services/shop"]\n`;
+      `[template]\nsrc = "a"\ndest = "${join(directory, name)}"\nkeys = ["/services/shop"]\n`;
     await writeFile(join(conf, 'conf.d/good.toml'), resource('good.cfg'));
     await writeFile(
       join(conf, 'conf.d/never.toml'),
       `${resource('never.cfg')}check_cmd = "echo no such word; exit 1"\n`,
     );
     const args = ['--watch', '--publish', 'output', '--node-name', 'web-1', '--confdir', conf];
-    agents.push(new Actor(process.execPath, [rosterMain, 'confd', '--endpoints', store.endpoint, ...args]));
+    agents.push(new TestProcess(process.execPath, [rosterMain, 'confd', '--endpoints', store.endpoint, ...args]));
     tab = await openTab(browser, `http://${store.endpoint}/console/#/services`);
     page = tab.page;
     await page.getByLabel('Display name (shown next to your changes)').fill('Ana');
@@ -62,9 +69,9 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
   });
   afterAll(async () => {
     await browser?.close();
-    await Promise.all(agents.map((agent) => agent.end('SIGKILL')));
+    await Promise.all(agents.map((agent) => agent.kill('SIGKILL')));
     await store?.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   it('shows why an instance is unhealthy, on which host, and since when', async () => {
@@ -73,7 +80,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await row.getByText('Unhealthy').waitFor();
     await page.getByRole('cell', { name: 'no route to the database' }).waitFor();
     expect(await row.textContent()).toMatch(/\d\d:\d\d:\d\d/);
-    await list('Services')
+    await region('Services')
       .getByText(/Down since \d\d:\d\d:\d\d/)
       .waitFor();
   });
@@ -81,28 +88,28 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
   it('finds instances by host', async () => {
     await open('services');
     await page.getByLabel('Search services').fill('host-8');
-    await list('Services').getByText('10.0.0.7:80').waitFor();
-    expect(await list('Services').getByRole('link').allTextContents()).toEqual(['shop']);
+    await region('Services').getByText('10.0.0.7:80').waitFor();
+    expect(await region('Services').getByRole('link').allTextContents()).toEqual(['shop']);
     await page.getByLabel('Search services').fill('');
   });
 
   it('keeps text typed right after pressing / while services are loading', async () => {
     const { page: fresh } = await openTab(browser, `http://${store.endpoint}/console/#/leases`);
-    let arrive = () => {};
-    const arrived = new Promise<void>((resolve) => {
-      arrive = resolve;
+    let releaseScript = () => {};
+    const scriptReleased = new Promise<void>((resolve) => {
+      releaseScript = resolve;
     });
-    const code = /\/services-[^/]*\.js$/;
-    await fresh.route(code, async (route) => {
-      await arrived;
+    const scriptPattern = /\/services-[^/]*\.js$/;
+    await fresh.route(scriptPattern, async (route) => {
+      await scriptReleased;
       await route.continue();
     });
     await fresh.getByRole('heading', { name: /leases/ }).waitFor();
-    const asked = fresh.waitForRequest(code);
+    const scriptRequested = fresh.waitForRequest(scriptPattern);
     await fresh.keyboard.press('2');
-    await asked;
+    await scriptRequested;
     await fresh.keyboard.type('/sho');
-    arrive();
+    releaseScript();
     await fresh.getByRole('heading', { name: 'Results 1 of 2' }).waitFor();
     expect(await fresh.getByLabel('Search services').inputValue()).toBe('sho');
     await fresh.context().close();
@@ -110,19 +117,20 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
 
   it('navigates from the search to a service and back using only the keyboard', async () => {
     await open('services');
-    const focused = () => page.evaluate(() => (globalThis as unknown as Dom).document.activeElement.textContent);
-    await list('Services').getByRole('link', { name: 'shop' }).waitFor();
+    const readFocusedText = () =>
+      page.evaluate(() => (globalThis as unknown as Dom).document.activeElement.textContent);
+    await region('Services').getByRole('link', { name: 'shop' }).waitFor();
     await page.getByLabel('Search services').blur();
     await page.keyboard.press('/');
     await page.keyboard.type('sho');
-    await list('Services').getByRole('heading', { name: 'Results 1 of 2' }).waitFor();
+    await region('Services').getByRole('heading', { name: 'Results 1 of 2' }).waitFor();
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
-    await list('shop').getByText('host-7', { exact: true }).waitFor();
+    await region('shop').getByText('host-7', { exact: true }).waitFor();
     await page.keyboard.press('ArrowRight');
-    expect(await focused()).toContain('host-7');
+    expect(await readFocusedText()).toContain('host-7');
     await page.keyboard.press('Escape');
-    expect(await focused()).toBe('shop');
+    expect(await readFocusedText()).toBe('shop');
     await page.getByLabel('Search services').fill('');
   });
 
@@ -131,12 +139,12 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await button('Edit weight on host-7, currently 5').click();
     await page.getByLabel('Weight (leave blank').fill('3');
     await page.getByLabel('Reason').fill('slow disk');
-    await inDialog('Save').click();
+    await dialogButton('Save').click();
     await button('Edit weight on host-7, currently 3').waitFor();
     expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ weight: 3 });
     await page.getByText('Set weight on host-7 to 3').waitFor();
     await page.getByText('“slow disk”').waitFor();
-    await list('Services').getByText('Weight 3 on host-7, 5 elsewhere').waitFor();
+    await region('Services').getByText('Weight 3 on host-7, 5 elsewhere').waitFor();
   });
 
   it('drains an instance using the keyboard, and shows who drained it and why', async () => {
@@ -147,11 +155,11 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await page.getByLabel('Reason').fill('new disk');
     await page.keyboard.press('Enter');
     await row.getByText('Drained').waitFor();
-    await list('Services')
+    await region('Services')
       .getByText(/1 of 2 drained since .* \(Ana\): “new disk”/)
       .waitFor();
     await row.getByRole('button', { name: 'Resume…' }).click();
-    await inDialog('Resume').click();
+    await dialogButton('Resume').click();
     await row.getByText('Healthy', { exact: true }).waitFor();
   });
 
@@ -165,18 +173,18 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await open('services/shop');
     const row = page.getByRole('row', { name: 'host-7' });
     await row.getByRole('button', { name: 'Maintenance…' }).click();
-    await inDialog('Start maintenance').click();
+    await dialogButton('Start maintenance').click();
     await row.getByText('Maintenance', { exact: true }).waitFor();
     await button('Edit weight on host-7, currently 3').click();
     await page.getByLabel('Weight (leave blank').fill('4');
-    await inDialog('Save').click();
+    await dialogButton('Save').click();
     await button('Edit weight on host-7, currently 4').waitFor();
     expect(JSON.parse(await get('/_roster/overrides/shop/host-7:shop:80'))).toEqual({
       state: 'maintenance',
       weight: 4,
     });
     await row.getByRole('button', { name: 'Resume…' }).click();
-    await inDialog('Resume').click();
+    await dialogButton('Resume').click();
     await row.getByText('Healthy', { exact: true }).waitFor();
     expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ state: 'up', weight: 4 });
   });
@@ -204,25 +212,25 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     const key = `http://${store.endpoint}/kv/lines`;
     await fetch(key, { method: 'PUT', body: 'one\ntwo' });
     await open('services');
-    await list('shop').or(list('geo')).waitFor();
+    await region('shop').or(region('geo')).waitFor();
     await open('keys/lines');
     await page.locator('.cm-line', { hasText: 'two' }).click();
     await page.keyboard.type('x');
-    const leftOf = async (kind: string) => (await page.locator(`.l.${kind} > i`).boundingBox())!.x;
-    expect(await leftOf('same')).toBe(await leftOf('add'));
+    const measureLeft = async (kind: string) => (await page.locator(`.l.${kind} > i`).boundingBox())!.x;
+    expect(await measureLeft('same')).toBe(await measureLeft('add'));
     expect(await page.evaluate("getComputedStyle(document.querySelector('.l.same')).columnCount")).toBe('auto');
     await button('Discard').click();
   });
 
   it('shows that a file has never been written, and why', async () => {
     await open('templates');
-    const files = list('Files');
+    const files = region('Files');
     await files.getByText('The file has never been written.').waitFor();
     await files.getByText('no such word').waitFor();
     await files.getByRole('link', { name: 'good.cfg' }).click();
     await page.getByText(/^Last updated on web-1 at \d\d:\d\d:\d\d\.$/).waitFor();
     await page.locator('.cm-content').getByText('10.0.0.7:80').first().waitFor();
-    expect([existsSync(join(folder, 'good.cfg')), existsSync(join(folder, 'never.cfg'))]).toEqual([true, false]);
+    expect([existsSync(join(directory, 'good.cfg')), existsSync(join(directory, 'never.cfg'))]).toEqual([true, false]);
     expect(tab.faults).toEqual([]);
   });
 });

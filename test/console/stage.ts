@@ -2,21 +2,21 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../support/roster.ts';
 
-export interface Stage {
+export interface ConsoleFixture {
   readonly cluster: RunningCluster;
   /** Path of the rendered file. */
   readonly target: string;
   stop(): Promise<void>;
 }
 
-export async function startStage(): Promise<Stage> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-console-'));
-  const [services, confDir, target] = ['services', 'confd', 'upstream.conf'].map((name) => join(folder, name));
+export async function startConsoleFixture(): Promise<ConsoleFixture> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-console-'));
+  const [services, confDir, target] = ['services', 'confd', 'upstream.conf'].map((name) => join(directory, name));
   await Promise.all(
-    ['services', 'confd/conf.d', 'confd/templates'].map((name) => mkdir(join(folder, name), { recursive: true })),
+    ['services', 'confd/conf.d', 'confd/templates'].map((name) => mkdir(join(directory, name), { recursive: true })),
   );
   await writeFile(join(services!, 'shop.toml'), '[[service]]\nname = "shop"\nport = 8080\ntags = ["blue"]\n');
   await writeFile(
@@ -29,7 +29,7 @@ export async function startStage(): Promise<Stage> {
   );
   const cluster = await startCluster(3);
   const endpoints = ['--endpoints', cluster.endpoints.join(',')];
-  const start = (...args: readonly string[]) => new Actor(process.execPath, [rosterMain, ...args, ...endpoints]);
+  const start = (...args: readonly string[]) => new TestProcess(process.execPath, [rosterMain, ...args, ...endpoints]);
   const agents = [
     start(
       'registrator',
@@ -53,9 +53,9 @@ export async function startStage(): Promise<Stage> {
     cluster,
     target: target!,
     async stop() {
-      await Promise.all(agents.map((agent) => agent.end('SIGKILL')));
+      await Promise.all(agents.map((agent) => agent.kill('SIGKILL')));
       await cluster.stop();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 }

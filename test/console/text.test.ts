@@ -14,6 +14,10 @@ it('every console string has a translation with the same placeholders', () => {
   });
   expect(texts.length).toBeGreaterThan(200);
   expect(texts.filter((text) => words[text] === undefined)).toEqual([]);
-  const names = (text: string) => [...text.matchAll(/\{\w+\}/g)].map(([name]) => name).sort();
-  expect(Object.entries(words).filter(([text, word]) => names(text).join() !== names(word).join())).toEqual([]);
+  const listPlaceholders = (text: string) => [...text.matchAll(/\{\w+\}/g)].map(([name]) => name).sort();
+  expect(
+    Object.entries(words).filter(
+      ([text, translation]) => listPlaceholders(text).join() !== listPlaceholders(translation).join(),
+    ),
+  ).toEqual([]);
 });

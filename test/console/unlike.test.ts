@@ -3,25 +3,25 @@ import { beforeEach, describe, expect, it } from 'vitest';
 /** Tests outlier detection and service search, based on the documents that agents write. */
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
-const fleet = (name: string) => import(`../../console/fleet/${name}.ts`);
-const screen = (name: string) => import(`../../console/screens/services/${name}.ts`);
-const store = (name: string) => import(`../../console/store/${name}.ts`);
+const loadFleet = (name: string) => import(`../../console/fleet/${name}.ts`);
+const loadScreen = (name: string) => import(`../../console/screens/services/${name}.ts`);
+const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
-  { plain },
+  { toPlainText: plain },
   { failures, markers, nodeRecords },
-  { gistOf },
+  { summarizeError: gistOf },
   { mirror, services },
   { mirror: overrides },
-  { find },
+  { searchServices: find },
   unlike,
 ] = await Promise.all([
-  ...['phrase', 'records', 'said', 'services'].map(fleet),
-  store('overrides'),
-  ...['find', 'unlike'].map(screen),
+  ...['phrase', 'records', 'said', 'services'].map(loadFleet),
+  loadStore('overrides'),
+  ...['find', 'unlike'].map(loadScreen),
 ]);
-const { commonOf, sentenceOf, sorted } = unlike;
+const { listCommonTraits: commonOf, describeOutlier: sentenceOf, classifyServices: sorted } = unlike;
 
-interface Named {
+interface ServiceEntry {
   readonly service: { readonly name: string };
 }
 interface Document {
@@ -29,7 +29,7 @@ interface Document {
   readonly [field: string]: unknown;
 }
 
-const pairs = (documents: Readonly<Record<string, unknown>>) =>
+const toPairs = (documents: Readonly<Record<string, unknown>>) =>
   new Map(
     Object.entries(documents).map(([key, value]) => [
       key,
@@ -48,11 +48,13 @@ const service = (name: string, n: number, ...fields: readonly Document[]) =>
     }),
   );
 const register = (...parts: readonly object[]) => {
-  mirror.pairs.value = pairs(Object.assign({}, ...parts));
+  mirror.pairs.value = toPairs(Object.assign({}, ...parts));
 };
-const alike = [service('x1', 2), service('x2', 2), service('x3', 4)];
-const sentences = (deciders = new Map()) =>
-  sorted(services.value).unlike.map((each: Named) => `${each.service.name}: ${plain(sentenceOf(each, deciders))}`);
+const typicalServices = [service('x1', 2), service('x2', 2), service('x3', 4)];
+const describeOutliers = (overrideAuthors = new Map()) =>
+  sorted(services.value).unlike.map(
+    (entry: ServiceEntry) => `${entry.service.name}: ${plain(sentenceOf(entry, overrideAuthors))}`,
+  );
 
 beforeEach(() => {
   for (const { state } of [mirror, failures, markers, nodeRecords, overrides]) state.value = 'ready';
@@ -63,7 +65,7 @@ beforeEach(() => {
 describe('outlier services', () => {
   it('are described by how they differ, worst first', () => {
     register(
-      ...alike,
+      ...typicalServices,
       service('heavy', 3, { weight: 2 }),
       service('old', 3, { attrs: { version: '1' } }, { attrs: { version: '2' } }, { attrs: { version: '2' } }),
       service('single', 1),
@@ -74,9 +76,9 @@ describe('outlier services', () => {
     );
     const since = '2026-03-03T07:12:04.000Z';
     const checks = [{ check: 'tcp', since, output: 'connect ECONNREFUSED 10.0.0.1:80' }];
-    failures.pairs.value = pairs({ '/_roster/failures/down/h1:down:80': { since, checks } });
-    const by = { time: new Date(since), name: 'ana@laptop', claimed: false, reason: 'new disk' };
-    const [down, partly, out, ...rest] = sentences(new Map([['out/h1:out:80', by]]));
+    failures.pairs.value = toPairs({ '/_roster/failures/down/h1:down:80': { since, checks } });
+    const author = { time: new Date(since), name: 'ana@laptop', claimed: false, reason: 'new disk' };
+    const [down, partly, out, ...rest] = describeOutliers(new Map([['out/h1:out:80', author]]));
     expect(down).toMatch(/^down: Down since .*, connection refused on port 80$/);
     expect(partly).toBe('partly: 1 of 2 unhealthy');
     expect(out).toMatch(/^out: 1 of 2 drained since .* \(ana\): “new disk”$/);
@@ -91,34 +93,34 @@ describe('outlier services', () => {
 
   it('exclude services whose traits are shared by most others', () => {
     register(service('a', 1), service('b', 1), service('c', 1));
-    expect(sentences()).toEqual([]);
+    expect(describeOutliers()).toEqual([]);
     register(...['a', 'b', 'c'].map((name) => service(name, 2, {}, { attrs: { zone: 'a' } })));
-    expect(sentences()).toEqual([]);
+    expect(describeOutliers()).toEqual([]);
   });
 
   it("use a drained instance's configured weight rather than 0", () => {
     const attrs = { weight: '10' };
-    register(...alike, service('y', 2, { state: 'draining', weight: 0, attrs }, { attrs }));
+    register(...typicalServices, service('y', 2, { state: 'draining', weight: 0, attrs }, { attrs }));
     expect(services.value.at(-1).instances.map((instance: Document) => instance.weight)).toEqual([10, 10]);
   });
 });
 
 it('finds services that match all search terms, in any order', () => {
   register(service('shop', 3), service('search', 1));
-  const found = (text: string) =>
-    find(services.value, text).map((each: Named & { instances: unknown[] }) => [
-      each.service.name,
-      each.instances.length,
+  const search = (text: string) =>
+    find(services.value, text).map((entry: ServiceEntry & { instances: unknown[] }) => [
+      entry.service.name,
+      entry.instances.length,
     ]);
-  expect(found('H3')).toEqual([['shop', 1]]);
-  expect(found('10.0.0.2 sho')).toEqual([['shop', 1]]);
-  expect(found('h1')).toEqual([
+  expect(search('H3')).toEqual([['shop', 1]]);
+  expect(search('10.0.0.2 sho')).toEqual([['shop', 1]]);
+  expect(search('h1')).toEqual([
     ['search', 1],
     ['shop', 1],
   ]);
-  expect(found('shop')).toEqual([['shop', 0]]);
-  expect(found('h1:search:80')).toEqual([['search', 1]]);
-  expect(found('shop search')).toEqual([]);
+  expect(search('shop')).toEqual([['shop', 0]]);
+  expect(search('h1:search:80')).toEqual([['search', 1]]);
+  expect(search('shop search')).toEqual([]);
 });
 
 it.each([

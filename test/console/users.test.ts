@@ -6,15 +6,15 @@ import { startChromium } from './chromium.ts';
 
 /** When multiple users share a browser, none of them can see another's data. */
 
-const path = findPeer('chromium');
+const chromiumPath = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 
-describe.skipIf(path === undefined)('users sharing a browser', () => {
+describe.skipIf(chromiumPath === undefined)('users sharing a browser', () => {
   let browser: Browser;
   let member: TestMember;
   let context: BrowserContext;
   beforeAll(async () => {
-    browser = await startChromium(path!);
+    browser = await startChromium(chromiumPath!);
   });
   afterEach(async () => {
     await context?.close();
@@ -37,11 +37,11 @@ describe.skipIf(path === undefined)('users sharing a browser', () => {
     await page.goto(`${member.url}/console/#/${hash}`);
     return page;
   }
-  const form = (page: Page) => page.getByRole('button', { name: 'Log in', exact: true });
+  const loginButton = (page: Page) => page.getByRole('button', { name: 'Log in', exact: true });
   async function login(page: Page, name: string): Promise<void> {
     await page.getByRole('textbox', { name: 'Username', exact: true }).fill(name);
     await page.getByLabel('Password', { exact: true }).fill('pass');
-    await form(page).click();
+    await loginButton(page).click();
     await page.getByRole('link', { name: 'Keys' }).waitFor();
   }
   async function logout(page: Page): Promise<void> {
@@ -50,7 +50,7 @@ describe.skipIf(path === undefined)('users sharing a browser', () => {
   }
   const type = (page: Page, text: string) => page.locator('.cm-content').pressSequentially(text);
   /** Invalidates all of root's tokens immediately, to simulate TTL expiry. */
-  async function endLogin(): Promise<void> {
+  async function expireSession(): Promise<void> {
     const root = { name: 'root', password: 'pass' };
     const { token } = (await member.ok(`${AUTH}Authenticate`, root)) as { token: string };
     await member.ok(`${AUTH}UserChangePassword`, root, { token });
@@ -62,24 +62,24 @@ describe.skipIf(path === undefined)('users sharing a browser', () => {
 
   it('are prompted to log in on every tab after logout, with no state left from the previous user', async () => {
     await start();
-    const one = await open('keys//secret/a');
-    await login(one, 'root');
-    await type(one, 'DRAFT');
-    const other = await open('watch');
-    await other.getByRole('button', { name: 'Watch', exact: true }).click();
-    await mark(one);
-    await mark(other);
+    const firstTab = await open('keys//secret/a');
+    await login(firstTab, 'root');
+    await type(firstTab, 'DRAFT');
+    const secondTab = await open('watch');
+    await secondTab.getByRole('button', { name: 'Watch', exact: true }).click();
+    await mark(firstTab);
+    await mark(secondTab);
     // A tab may show the login form just before it reloads if one of its requests is rejected first.
-    await Promise.all([one.waitForEvent('load'), other.waitForEvent('load'), logout(one)]);
-    for (const tab of [one, other]) {
-      await form(tab).waitFor();
+    await Promise.all([firstTab.waitForEvent('load'), secondTab.waitForEvent('load'), logout(firstTab)]);
+    for (const tab of [firstTab, secondTab]) {
+      await loginButton(tab).waitFor();
       expect([await isMarked(tab), new URL(tab.url()).hash]).toEqual([false, '']);
     }
-    expect(await one.evaluate('[...Object.keys(localStorage), ...Object.keys(sessionStorage)]')).toEqual([]);
-    await login(one, 'mira');
-    await one.goto(`${member.url}/console/#/keys//secret/a`);
-    await one.getByText('permission denied').first().waitFor();
-    expect(await one.locator('body').textContent()).not.toMatch(/SECRET|DRAFT/);
+    expect(await firstTab.evaluate('[...Object.keys(localStorage), ...Object.keys(sessionStorage)]')).toEqual([]);
+    await login(firstTab, 'mira');
+    await firstTab.goto(`${member.url}/console/#/keys//secret/a`);
+    await firstTab.getByText('permission denied').first().waitFor();
+    expect(await firstTab.locator('body').textContent()).not.toMatch(/SECRET|DRAFT/);
   });
 
   it('keep text typed just before the session expired, even across a reload', async () => {
@@ -87,7 +87,7 @@ describe.skipIf(path === undefined)('users sharing a browser', () => {
     const page = await open('keys//secret/a');
     await login(page, 'root');
     await type(page, 'LAST');
-    await endLogin();
+    await expireSession();
     await page.getByText(/Your session expired at/).waitFor();
     await page.reload();
     await page.getByText('Your draft of a has been preserved.').waitFor();
@@ -101,12 +101,12 @@ describe.skipIf(path === undefined)('users sharing a browser', () => {
     await login(page, 'root');
     await type(page, 'FIRST');
     await mark(page);
-    await endLogin();
+    await expireSession();
     await page.getByText(/Your session expired at \d\d:\d\d:\d\d\./).waitFor();
     await login(page, 'root');
     await page.locator('.cm-content', { hasText: 'FIRST' }).waitFor();
     expect(await isMarked(page)).toBe(true);
-    await endLogin();
+    await expireSession();
     await page.getByText(/Your session expired at \d\d:\d\d:\d\d\./).waitFor();
     await login(page, 'mira');
     await expect.poll(() => isMarked(page)).toBe(false);

@@ -7,12 +7,12 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
-import { type Stage, startStage } from './stage.ts';
+import { type ConsoleFixture, startConsoleFixture } from './stage.ts';
 
 /** End-to-end walkthrough of the console, with a real cluster, its agents and a real browser. */
 
-const path = findPeer('chromium');
-const SCRIPT = '<img src=x onerror=alert(1)>';
+const chromiumPath = findPeer('chromium');
+const XSS_PAYLOAD = '<img src=x onerror=alert(1)>';
 /** Loads the stylesheets that the page has not already loaded. */
 const LOAD_SHEETS = `(names) => Promise.all(names
   .filter((name) => document.querySelector('link[href$="' + name + '"]') === null)
@@ -30,16 +30,16 @@ const FIND_FOREIGN_RULES = `[...document.querySelectorAll('link.foreign')]
   .filter((selector) => !selector.includes('[data-screen="' + document.querySelector('[data-screen]').dataset.screen))
   .filter((selector) => document.querySelector(selector.replace(/::[\\w-]+|:(?:hover|focus-visible)/g, '')) !== null)`;
 
-describe.skipIf(path === undefined)('the console in Chromium', () => {
-  let stage: Stage;
+describe.skipIf(chromiumPath === undefined)('the console in Chromium', () => {
+  let fixture: ConsoleFixture;
   let browser: Browser;
   let tab: Tab;
   let page: Page;
-  const server = () => stage.cluster.members[0]!;
+  const server = () => fixture.cluster.members[0]!;
   const url = (hash: string) => `http://${server().endpoint}/console/#/${hash}`;
   const open = (hash: string) => page.goto(url(hash));
   const button = (name: string) => page.getByRole('button', { name, exact: true });
-  const dialog = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
+  const dialogButton = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
   const keyUrl = (key: string) => `http://${server().endpoint}/kv/${encodeURIComponent(key)}`;
   /** Retries until the request succeeds, because a cluster on a busy disk may briefly have no leader. */
   const put = async (key: string, value: string, query = '') => {
@@ -48,7 +48,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   const get = async (key: string) => (await fetch(keyUrl(key))).text();
 
   /** Repeats the put until `shown` appears, because the watch may start after the first put. */
-  const seesPutOf = (key: string, value: string, shown: Locator) =>
+  const putUntilVisible = (key: string, value: string, shown: Locator) =>
     expect
       .poll(async () => {
         await put(key, value);
@@ -57,10 +57,10 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       .toBeGreaterThan(0);
 
   beforeAll(async () => {
-    [stage, browser] = await Promise.all([startStage(), startChromium(path!)]);
+    [fixture, browser] = await Promise.all([startConsoleFixture(), startChromium(chromiumPath!)]);
     await Promise.all(Array.from({ length: 300 }, (_, i) => put(`/many/${String(i).padStart(3, '0')}`, 'x')));
-    await put(`/services/${SCRIPT}/id`, SCRIPT);
-    await put(`/_roster/renderers/${SCRIPT}/x`, SCRIPT);
+    await put(`/services/${XSS_PAYLOAD}/id`, XSS_PAYLOAD);
+    await put(`/_roster/renderers/${XSS_PAYLOAD}/x`, XSS_PAYLOAD);
     tab = await openTab(browser, url(''));
     page = tab.page;
     await page.getByRole('link', { name: 'Keys' }).waitFor();
@@ -68,7 +68,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   beforeEach(() => void tab.faults.splice(0));
   afterAll(async () => {
     await browser?.close();
-    await stage?.stop();
+    await fixture?.stop();
   });
 
   it('asks for a display name once, attaches it to changes, and shows who wrote a key', async () => {
@@ -111,14 +111,14 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await page.locator('.cm-content', { hasText: 'burst' }).focus();
       await page.keyboard.press('ControlOrMeta+a');
       await page.keyboard.type('{"burst": 900}');
-      const before = page.getByRole('region', { name: 'Review changes' });
-      await before.getByText('900').waitFor();
+      const reviewPane = page.getByRole('region', { name: 'Review changes' });
+      await reviewPane.getByText('900').waitFor();
       await page.keyboard.press('ControlOrMeta+s');
       await expect
         .poll(() => page.evaluate(() => (globalThis as unknown as Dom).document.activeElement.ariaLabel))
         .toBe('Reason');
       await page.keyboard.press('Enter');
-      await before.waitFor({ state: 'detached' });
+      await reviewPane.waitFor({ state: 'detached' });
       expect(await get('/config/app/limits.json')).toContain('900');
       expect(tab.faults).toEqual([]);
     });
@@ -154,12 +154,12 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await open('keys/gone');
       const history = page.getByRole('complementary', { name: 'History' });
       await history.getByText('Created').click();
-      const since = page.getByRole('region', { name: 'Changes since this version' }).first();
-      await since.getByText('second').waitFor();
+      const changesPane = page.getByRole('region', { name: 'Changes since this version' }).first();
+      await changesPane.getByText('second').waitFor();
       await page.getByRole('link', { name: 'Back to latest' }).click();
       await page.getByRole('region', { name: 'Key', exact: true }).getByRole('button', { name: 'More' }).click();
       await button('Delete…').click();
-      await dialog('Delete').click();
+      await dialogButton('Delete').click();
       await expect.poll(() => get('gone')).toContain('key not found');
       await history.getByText('Created').click();
       await page.locator('.cm-content', { hasText: 'first' }).waitFor();
@@ -206,12 +206,12 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await open('services/shop');
     await page.getByRole('link', { name: '10.0.0.7:8080' }).waitFor();
     await page.getByRole('heading', { name: 'Used by 1 file' }).waitFor();
-    await page.getByTitle(stage.target).click();
+    await page.getByTitle(fixture.target).click();
     const output = page.locator('.cm-content');
     await output.getByText('server 10.0.0.7:8080;').waitFor();
     await put('/services/shop/host2:shop:8080', '10.0.0.8:8080');
     await output.getByText('server 10.0.0.8:8080;').waitFor();
-    await expect.poll(() => readFile(stage.target, 'utf8')).toContain('10.0.0.8');
+    await expect.poll(() => readFile(fixture.target, 'utf8')).toContain('10.0.0.8');
   });
 
   it('drains and resumes an instance', async () => {
@@ -220,11 +220,11 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     const row = page.getByRole('row', { name: 'host1' });
     await row.getByRole('link', { name: '10.0.0.7:8080' }).waitFor();
     await row.getByRole('button', { name: 'Drain…' }).click();
-    await dialog('Drain').click();
+    await dialogButton('Drain').click();
     await row.getByText('Drained').waitFor();
     await expect.poll(async () => (await fetch(keyUrl(key))).status).toBe(404);
     await row.getByRole('button', { name: 'Resume…' }).click();
-    await dialog('Resume').click();
+    await dialogButton('Resume').click();
     await expect.poll(() => get(key)).toBe('10.0.0.7:8080');
     await row.getByRole('button', { name: 'Drain…' }).waitFor();
   });
@@ -252,9 +252,15 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   it('escapes HTML in keys, values and names', async () => {
     // The overview holds back new rows while the pointer is over the list.
     await page.mouse.move(5, 5);
-    for (const hash of ['overview/changes', `keys/${encodeURIComponent(SCRIPT)}`, 'services', 'templates', 'watch']) {
+    for (const hash of [
+      'overview/changes',
+      `keys/${encodeURIComponent(XSS_PAYLOAD)}`,
+      'services',
+      'templates',
+      'watch',
+    ]) {
       await open(hash);
-      await seesPutOf(SCRIPT, SCRIPT, page.getByText(SCRIPT).or(page.getByTitle(SCRIPT)));
+      await putUntilVisible(XSS_PAYLOAD, XSS_PAYLOAD, page.getByText(XSS_PAYLOAD).or(page.getByTitle(XSS_PAYLOAD)));
     }
     expect(tab.faults).toEqual([]);
   });
@@ -286,10 +292,10 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await page.getByLabel('Prefix').fill('w/');
     await button('Watch').click();
     const rows = page.getByRole('row');
-    await seesPutOf('w/1', 'before', rows.getByText('w/1'));
+    await putUntilVisible('w/1', 'before', rows.getByText('w/1'));
     await server().kill();
     await page.getByText('Reconnecting').waitFor();
-    const other = stage.cluster.members[1]!.endpoint;
+    const other = fixture.cluster.members[1]!.endpoint;
     await expect
       .poll(async () => (await fetch(`http://${other}/kv/w%2F2`, { method: 'PUT', body: 'missed' })).status)
       .toBe(200);
@@ -318,34 +324,34 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await row.getByText(/^5\d min$/).waitFor();
     await row.getByRole('link').click();
     await button('Revoke…').click();
-    await dialog('Revoke').click();
+    await dialogButton('Revoke').click();
     await row.waitFor({ state: 'detached' });
     expect(await get('leased')).toContain('key not found');
   });
 
   it('adds a learner, promotes it to voter, and removes it', async () => {
-    const added = await stage.cluster.place('m4');
+    const added = await fixture.cluster.prepareMember('m4');
     await open('overview/store');
     await button('Manage members…').click();
     await page.getByLabel('Peer URL of the new member').fill(added.peerUrl);
     await button('Add learner').click();
     await page.getByRole('cell', { name: 'Unreachable' }).waitFor();
     await added.start();
-    const vote = page.getByRole('button', { name: 'Promote to voter…' });
+    const promoteButton = page.getByRole('button', { name: 'Promote to voter…' });
     // The cluster rejects the promotion until the learner has caught up with the log.
     await expect
       .poll(async () => {
-        if ((await vote.count()) === 0) return true;
-        await vote.click({ timeout: 5000 });
-        await dialog('Promote to voter').click();
+        if ((await promoteButton.count()) === 0) return true;
+        await promoteButton.click({ timeout: 5000 });
+        await dialogButton('Promote to voter').click();
         return false;
       })
       .toBe(true);
-    const line = page.getByRole('listitem').filter({ hasText: 'm4' });
-    await line.getByRole('button', { name: 'Remove…' }).click();
+    const memberItem = page.getByRole('listitem').filter({ hasText: 'm4' });
+    await memberItem.getByRole('button', { name: 'Remove…' }).click();
     await page.getByLabel('Type m4 to confirm').fill('m4');
-    await dialog('Remove').click();
-    await line.waitFor({ state: 'detached' });
+    await dialogButton('Remove').click();
+    await memberItem.waitFor({ state: 'detached' });
     expect(await added.gone).toBe(0);
   });
 
@@ -379,7 +385,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await tool('Delete keys').getByRole('button', { name: 'Delete…' }).click();
       await page.getByRole('heading', { name: 'Delete 100 keys?' }).waitFor();
       await page.getByLabel('Type /many/2 to confirm').fill('/many/2');
-      await dialog('Delete').click();
+      await dialogButton('Delete').click();
       await page.getByText('100 keys deleted').waitFor();
       await put('/many/001', 'y');
       const buffer = Buffer.from(file);
@@ -443,8 +449,10 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       }
       for (const width of [390, 1280]) {
         await page.setViewportSize({ width, height: 800 });
-        const drawn = await page.evaluate(() => (globalThis as unknown as Dom).document.documentElement.scrollWidth);
-        expect(drawn).toBeLessThanOrEqual(width);
+        const scrollWidth = await page.evaluate(
+          () => (globalThis as unknown as Dom).document.documentElement.scrollWidth,
+        );
+        expect(scrollWidth).toBeLessThanOrEqual(width);
       }
     });
   });
@@ -456,17 +464,17 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await button('New role…').click();
     await field('Name').fill('editor');
     await field('Keys').fill('/config/');
-    await dialog('Add role').click();
+    await dialogButton('Add role').click();
     await page.getByText('Read/write /config/').waitFor();
     await button('New user…').click();
     await field('Name').fill('ann');
     await field('Password').fill('pass');
     await page.getByRole('checkbox', { name: 'editor' }).check();
-    await dialog('Add user').click();
+    await dialogButton('Add user').click();
     await page.getByRole('region', { name: 'Users' }).getByText('editor').waitFor();
     await button('Enable authentication…').click();
     await field('Password for the root user (full access)').fill('secret');
-    await dialog('Enable authentication').click();
+    await dialogButton('Enable authentication').click();
     await page.getByRole('textbox', { name: 'Username', exact: true }).fill('ann');
     await page.getByLabel('Password', { exact: true }).fill('pass');
     await button('Log in').click();

@@ -7,7 +7,7 @@ import { parse as parseYaml } from 'yaml';
 import { z } from 'zod';
 import { connect } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 
 type Keys = Readonly<Record<string, string>>;
@@ -133,7 +133,7 @@ const CASES: readonly Case[] = [
 ];
 
 /** Keys that both the store's validation and `client.config` must reject under the same schema. */
-const INVALID: readonly (readonly [title: string, schema: z.ZodType, key: string, value: string])[] = [
+const INVALID_CASES: readonly (readonly [title: string, schema: z.ZodType, key: string, value: string])[] = [
   ['a name in a list', z.object({ hosts: list }), 'hosts/first', 'a'],
   ['an index with a leading zero', z.object({ hosts: list }), 'hosts/00', 'a'],
   ['an invalid list item', z.object({ hosts: z.array(z.ipv4()) }), 'hosts/0', 'db.example.com'],
@@ -185,8 +185,8 @@ beforeAll(async () => {
     await writeFile(join(directory, `conf.d/app${i}.toml`), `[template]\n${resource}\n`);
   }
   const args = [rosterMain, 'confd', '--onetime', '--confdir', directory, '--endpoints', store.endpoint];
-  const renderer = new Actor(process.execPath, args);
-  expect(await renderer.gone, renderer.errors).toBe(0);
+  const renderer = new TestProcess(process.execPath, args);
+  expect(await renderer.exited, renderer.stderr).toBe(0);
 });
 afterAll(async () => {
   client?.close();
@@ -237,7 +237,7 @@ describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', 
   });
 });
 
-it.for(INVALID)('the store, rosterctl and client.config reject %s', async ([title, schema, key, value]) => {
+it.for(INVALID_CASES)('the store, rosterctl and client.config reject %s', async ([title, schema, key, value]) => {
   const prefix = `/invalid/${title.replaceAll(' ', '-')}/`;
   await client.put(prefix + key, value);
   await setSchema(prefix, schema);

@@ -11,23 +11,23 @@ import { parse as parseYaml, stringify as toYaml } from 'yaml';
 import { connect } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
-import { byTier, setting } from '../support/tier.ts';
+import { byTier, readEnvInteger } from '../support/tier.ts';
 
-const RUNS = { numRuns: setting('ROSTER_DOCUMENTS', byTier({ ci: 25, soak: 1_000 })) };
+const RUNS = { numRuns: readEnvInteger('ROSTER_DOCUMENTS', byTier({ ci: 25, soak: 1_000 })) };
 let store: RunningRoster;
 let client: ReturnType<typeof connect>;
-let folder: string;
-let apps = 0;
+let directory: string;
+let appCount = 0;
 
 beforeAll(async () => {
   store = await startRoster(['--config-strict-labels']);
   client = connect(store.endpoint);
-  folder = await mkdtemp(join(tmpdir(), 'roster-documents-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-documents-'));
 });
 afterAll(async () => {
   client?.close();
   await store?.stop();
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
 const run = (...args: string[]) => rosterctl(['--endpoints', store.endpoint, ...args]);
@@ -37,8 +37,8 @@ async function ctl(...args: string[]) {
   return stdout;
 }
 async function save(name: string, text: string) {
-  await writeFile(join(folder, name), text);
-  return join(folder, name);
+  await writeFile(join(directory, name), text);
+  return join(directory, name);
 }
 const apply = async (app: string, suffix: string, text: string, ...flags: string[]) =>
   ctl('apply', await save(`a.${suffix}`, text), '--lossless', '--prefix', `/config/${app}/`, ...flags);
@@ -67,13 +67,16 @@ async function readFlat(app: string) {
   ];
 }
 
-const leaves = (node: unknown): unknown[] =>
-  typeof node === 'object' && node !== null ? Object.values(node).flatMap(leaves) : [node];
-const texts = (node: unknown) => leaves(node).filter(Boolean).map(String).sort();
+const collectLeaves = (node: unknown): unknown[] =>
+  typeof node === 'object' && node !== null ? Object.values(node).flatMap(collectLeaves) : [node];
+const collectStrings = (node: unknown) => collectLeaves(node).filter(Boolean).map(String).sort();
 
 describe('a generated document', () => {
-  const odd = fc.string({ unit: fc.constantFrom(...'a01/.[]{}"\'%$#=:\\ \né😀', '[null]', '("', '")'), maxLength: 4 });
-  const text = fc.oneof(odd, fc.constantFrom('e2', 'null', 'y', '1.10', '0', '1', 'a', 'a.a', 'a[0]'));
+  const trickyString = fc.string({
+    unit: fc.constantFrom(...'a01/.[]{}"\'%$#=:\\ \né😀', '[null]', '("', '")'),
+    maxLength: 4,
+  });
+  const text = fc.oneof(trickyString, fc.constantFrom('e2', 'null', 'y', '1.10', '0', '1', 'a', 'a.a', 'a[0]'));
   const documents = (scalar: fc.Arbitrary<unknown>) =>
     fc.letrec((tie) => ({
       node: fc.oneof({ maxDepth: 3 }, text, scalar, fc.array(tie('node'), { maxLength: 3 }), tie('map')),
@@ -88,13 +91,13 @@ describe('a generated document', () => {
   ])('round-trips through %s', (suffix, write: (data: unknown) => string, scalar) =>
     fc.assert(
       fc.asyncProperty(documents(scalar), async (data) => {
-        const app = `app${apps++}`;
+        const app = `app${appCount++}`;
         await apply(app, suffix, write(data));
         const expected = JSON.parse(
           JSON.stringify(data, (_, value) => (typeof value === 'object' ? value : String(value))),
         );
         for (const tree of await readTrees(app)) expect(tree).toEqual(expected);
-        for (const flat of await readFlat(app)) expect(texts(flat)).toEqual(texts(expected));
+        for (const flat of await readFlat(app)) expect(collectStrings(flat)).toEqual(collectStrings(expected));
       }),
       RUNS,
     ),
@@ -108,7 +111,7 @@ describe('a generated document', () => {
           text,
         ),
         async (data) => {
-          const app = `app${apps++}`;
+          const app = `app${appCount++}`;
           const outcome = await apply(app, 'properties', toProperties(data, { lineWidth: null })).catch(
             (error: Error) => error,
           );
@@ -117,7 +120,7 @@ describe('a generated document', () => {
             return;
           }
           for (const flat of await readFlat(app)) expect(flat).toEqual(data);
-          for (const tree of await readTrees(app)) expect(texts(tree)).toEqual(texts(data));
+          for (const tree of await readTrees(app)) expect(collectStrings(tree)).toEqual(collectStrings(data));
         },
       ),
       RUNS,
@@ -126,7 +129,7 @@ describe('a generated document', () => {
   it('round-trips through .env, including when sourced by a shell', () =>
     fc.assert(
       fc.asyncProperty(text, text, async (A, B_1) => {
-        const app = `app${apps++}`;
+        const app = `app${appCount++}`;
         await apply(app, 'env', `A=${JSON.stringify(A)}\nexport B_1=${JSON.stringify(B_1)}`);
         for (const found of [...(await readTrees(app)), ...(await readFlat(app))]) expect(found).toEqual({ A, B_1 });
         const exported = await ctl('config', 'show', `/config/${app}/`, '-w', 'env');
@@ -163,9 +166,9 @@ it('reports list items from other writers as conflicts', async () => {
 });
 
 it('warns about a hidden .env file and shell-style placeholders', async () => {
-  await mkdir(join(folder, 'dir'));
+  await mkdir(join(directory, 'dir'));
   for (const name of ['.env', 'a.env']) await save(`dir/${name}`, `A=\${B:-x}`);
-  const { stderr } = await run('apply', join(folder, 'dir'), '--lossless', '--prefix', '/warned/');
+  const { stderr } = await run('apply', join(directory, 'dir'), '--lossless', '--prefix', '/warned/');
   expect(stderr).toMatch(/\/\.env: skipped.*\n.*a\.env: has shell-style placeholders/);
 });
 

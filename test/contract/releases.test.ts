@@ -4,7 +4,7 @@ import { WebSocket } from 'ws';
 import { connect } from '../../client/index.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import type { Subscriber } from '../../model/releases/subscribers.ts';
-import { Workshop } from '../confd/workshop.ts';
+import { RendererFixture } from '../confd/workshop.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 
 const P = '/config/web/';
@@ -218,19 +218,19 @@ const CASES: readonly Case[] = [
   },
 ];
 
-const shop = new Workshop();
-const ctl = (...args: string[]) => rosterctl(['--endpoints', shop.endpoint, ...args]);
+const fixture = new RendererFixture();
+const ctl = (...args: string[]) => rosterctl(['--endpoints', fixture.endpoint, ...args]);
 /** The console has its own compiler settings, so its modules are loaded without types. */
 const load = (name: string) => import(/* @vite-ignore */ new URL(`../../console/${name}.ts`, import.meta.url).pathname);
 
 async function putKeys(keys: Keys): Promise<void> {
   for (const [key, value] of Object.entries(keys)) {
-    if (value !== undefined) await shop.client.put(key, typeof value === 'string' ? value : JSON.stringify(value));
+    if (value !== undefined) await fixture.client.put(key, typeof value === 'string' ? value : JSON.stringify(value));
   }
 }
 
 async function getText(key: string): Promise<string | undefined> {
-  const pair = await shop.client.get(key);
+  const pair = await fixture.client.get(key);
   return pair && Buffer.from(pair.value).toString();
 }
 
@@ -259,8 +259,8 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
       mirror.pairs.value = new Map();
     }
   });
-  onTestFinished(live.followConfigurations());
-  onTestFinished(live.followReports());
+  onTestFinished(live.watchConfigurations());
+  onTestFinished(live.watchReports());
   await vi.waitUntil(() => mirrors.every((mirror) => mirror.state.value !== 'reading'), { timeout: 30_000 });
   expect(mirrors.flatMap((mirror) => mirror.error.value ?? [])).toEqual([]);
   const status = await reader.readStatus(P);
@@ -290,7 +290,7 @@ describe('release records', () => {
     const send = fetch;
     let cookie = '';
     vi.stubGlobal('fetch', async (path: string, init: RequestInit = {}) => {
-      const origin = `http://${shop.endpoint}`;
+      const origin = `http://${fixture.endpoint}`;
       const headers = { ...(init.headers as Record<string, string>), cookie, origin };
       const response = await send(new URL(path, `${origin}/console/`), { ...init, headers });
       cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie;
@@ -311,20 +311,20 @@ describe('release records', () => {
     expect(await readWithRosterctl(), 'rosterctl').toEqual(expected);
     expect(await readWithConsole(), 'console').toEqual({ ...expected, isCanaryRejected });
 
-    const client = connect(shop.endpoint);
+    const client = connect(fixture.endpoint);
     const stop = new AbortController();
-    await shop.template('pool', `{{getv "${P}pool"}}`);
-    await shop.resource('pool', '[template]\nsrc = "pool"\ndest = "OUT/pool"\nkeys = ["/config/web"]');
-    const flags = ['--watch', '--confdir', shop.folder, '--publish', 'state', '--node-name', 'web-1'];
+    await fixture.writeTemplate('pool', `{{getv "${P}pool"}}`);
+    await fixture.writeResource('pool', '[template]\nsrc = "pool"\ndest = "OUT/pool"\nkeys = ["/config/web"]');
+    const flags = ['--watch', '--confdir', fixture.directory, '--publish', 'state', '--node-name', 'web-1'];
     const rendering = runConfd([...flags, '--log-level', 'error'], stop.signal, {
       environment: {},
-      client: shop.client,
+      client: fixture.client,
     });
     try {
       const config = await client.config<{ pool: string }>(P, { instance: 'web-1' });
       const readBoth = async () => ({
         application: await readOutcome('/_roster/programs/web-1', config.value.pool),
-        renderer: await readOutcome('/_roster/renderers/web-1/pool.toml', shop.read('pool')),
+        renderer: await readOutcome('/_roster/renderers/web-1/pool.toml', fixture.read('pool')),
       });
       await expect.poll(readBoth, { timeout: 30_000 }).toEqual({ application: instance, renderer: instance });
     } finally {

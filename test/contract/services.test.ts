@@ -3,8 +3,8 @@ import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
-import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/serve/xds/ads.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
+import { AdsClient, ENDPOINTS, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 
@@ -31,7 +31,7 @@ interface InstanceCase {
   readonly error?: string;
 }
 
-const invalid = (title: string, records: Partial<InstanceCase>, error: string): InstanceCase => ({
+const invalidCase = (title: string, records: Partial<InstanceCase>, error: string): InstanceCase => ({
   title,
   ...records,
   endpoints: [],
@@ -81,17 +81,17 @@ const INSTANCES: readonly InstanceCase[] = [
     state: 'up',
     error: 'JSON',
   },
-  invalid('a host name as ip', { json: { ...DOCUMENT, ip: 'db.example.com' } }, 'ip must be'),
-  invalid('a host name as address', { address: 'db.example.com:80' }, 'ip:port'),
-  invalid('an IPv6 zone', { json: { ...DOCUMENT, ip: 'fd00::1%eth0' } }, 'ip must be'),
-  invalid('an address without a port', { address: '127.0.0.1' }, 'ip:port'),
-  invalid('a port out of range', { address: '127.0.0.1:65536' }, 'ip:port'),
-  invalid('a port as a string', { json: { ...DOCUMENT, port: '80' } }, 'port must be'),
-  invalid('an unknown state', { json: { ...DOCUMENT, state: 'paused' } }, 'state must be'),
-  invalid('a negative weight', { json: { ...DOCUMENT, weight: -1 } }, 'weight must be'),
-  invalid('a number as an attribute', { json: { ...DOCUMENT, attrs: { rack: 7 } } }, 'attrs must be'),
-  invalid('truncated JSON', { json: '{"ip":' }, 'JSON'),
-  invalid('a slash in the ID', { id: 'a/b', json: DOCUMENT }, 'the key must'),
+  invalidCase('a host name as ip', { json: { ...DOCUMENT, ip: 'db.example.com' } }, 'ip must be'),
+  invalidCase('a host name as address', { address: 'db.example.com:80' }, 'ip:port'),
+  invalidCase('an IPv6 zone', { json: { ...DOCUMENT, ip: 'fd00::1%eth0' } }, 'ip must be'),
+  invalidCase('an address without a port', { address: '127.0.0.1' }, 'ip:port'),
+  invalidCase('a port out of range', { address: '127.0.0.1:65536' }, 'ip:port'),
+  invalidCase('a port as a string', { json: { ...DOCUMENT, port: '80' } }, 'port must be'),
+  invalidCase('an unknown state', { json: { ...DOCUMENT, state: 'paused' } }, 'state must be'),
+  invalidCase('a negative weight', { json: { ...DOCUMENT, weight: -1 } }, 'weight must be'),
+  invalidCase('a number as an attribute', { json: { ...DOCUMENT, attrs: { rack: 7 } } }, 'attrs must be'),
+  invalidCase('truncated JSON', { json: '{"ip":' }, 'JSON'),
+  invalidCase('a slash in the ID', { id: 'a/b', json: DOCUMENT }, 'the key must'),
 ];
 
 interface OverrideCase {
@@ -126,7 +126,7 @@ const [fleet, records, overrides, steps] = await Promise.all([
 const mirrors = [fleet.mirror, overrides.mirror, records.failures, records.markers, records.nodeRecords];
 
 interface Agent {
-  readonly process: Actor;
+  readonly process: TestProcess;
   readonly api: string;
   readonly dns: Resolver;
   readonly xdsPort: number;
@@ -143,15 +143,15 @@ async function startAgent(layout: string): Promise<Agent> {
   const dns = new Resolver({ timeout: 30_000 });
   dns.setServers([`127.0.0.1:${dnsPort}`]);
   const args = [rosterMain, 'registrator', '--endpoints', store.endpoint, ...flags.split(' ')];
-  return { process: new Actor(process.execPath, args), api: `http://127.0.0.1:${apiPort}`, dns, xdsPort };
+  return { process: new TestProcess(process.execPath, args), api: `http://127.0.0.1:${apiPort}`, dns, xdsPort };
 }
 
 /** `expect.poll` does not work in hooks. */
 const waitFor = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000 });
 const getJson = async <T>(url: string): Promise<T> => (await fetch(url)).json() as Promise<T>;
-const join = (ip: string, port: number): string => (ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`);
+const joinHostPort = (ip: string, port: number): string => (ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`);
 
-function orNone(error: NodeJS.ErrnoException): never[] {
+function ignoreNotFound(error: NodeJS.ErrnoException): never[] {
   if (error.code !== 'ENOTFOUND' && error.code !== 'ENODATA') throw error;
   return [];
 }
@@ -166,14 +166,14 @@ const READERS: Record<Reader, (name: string, agent: Agent) => Promise<string[]>>
     }
   },
   async dns(name, { dns }) {
-    const records = await dns.resolveSrv(`${name}.service.roster`).catch(orNone);
+    const records = await dns.resolveSrv(`${name}.service.roster`).catch(ignoreNotFound);
     const lookUp = (host: string) => dns.resolve4(host).catch(() => dns.resolve6(host));
-    return Promise.all(records.map(async ({ name: host, port }) => join((await lookUp(host))[0]!, port)));
+    return Promise.all(records.map(async ({ name: host, port }) => joinHostPort((await lookUp(host))[0]!, port)));
   },
   async consul(name, { api }) {
     type Entry = { Service: { Address: string; Port: number } };
     const entries = await getJson<Entry[]>(`${api}/v1/health/service/${name}?passing`);
-    return entries.map(({ Service }) => join(Service.Address, Service.Port));
+    return entries.map(({ Service }) => joinHostPort(Service.Address, Service.Port));
   },
   async prometheus(name, { api }) {
     const groups = await getJson<{ targets: string[] }[]>(`${api}/sd/prometheus?service=${name}`);
@@ -183,9 +183,9 @@ const READERS: Record<Reader, (name: string, agent: Agent) => Promise<string[]>>
     const ads = new AdsClient(xdsPort);
     try {
       ads.send({ type_url: ENDPOINTS, resource_names: [name] });
-      const localities = endpointsIn(await ads.answer(1))[name] ?? [];
+      const localities = formatEndpointsByService(await ads.answer(1))[name] ?? [];
       return [...localities.join(' ').matchAll(/(127[\d.]+|::1):(\d+)/g)].map(([, ip, port]) =>
-        join(ip!, Number(port)),
+        joinHostPort(ip!, Number(port)),
       );
     } finally {
       ads.close();
@@ -232,7 +232,7 @@ beforeAll(async () => {
   await waitFor(async () => expect(await READERS.dns('s0', agents.address)).toEqual([A]));
   await waitFor(async () => expect(await READERS.dns('s2', agents.json)).toEqual([A]));
   for (const agent of Object.values(agents))
-    await waitFor(() => expect(agent.process.errors).toContain('--xds-listen'));
+    await waitFor(() => expect(agent.process.stderr).toContain('--xds-listen'));
 });
 afterAll(async () => {
   vi.restoreAllMocks();
@@ -240,7 +240,7 @@ afterAll(async () => {
     pairs.value = new Map();
     state.value = 'reading';
   }
-  await Promise.all(Object.values(agents ?? {}).map((agent) => agent.process.end('SIGKILL')));
+  await Promise.all(Object.values(agents ?? {}).map((agent) => agent.process.kill('SIGKILL')));
   client?.close();
   await store?.stop();
 });

@@ -7,22 +7,22 @@ import { afterAll } from 'vitest';
  * Returns a function that creates a temporary directory containing the given files. The directories are removed after
  * all tests have run.
  */
-export function temporaryFolders(): (files?: Record<string, string | Uint8Array>) => Promise<string> {
-  const made: string[] = [];
+export function createTempDirFactory(): (files?: Record<string, string | Uint8Array>) => Promise<string> {
+  const created: string[] = [];
   afterAll(async () => {
-    for (const folder of made) await rm(folder, { recursive: true, force: true });
+    for (const dir of created) await rm(dir, { recursive: true, force: true });
   });
   return async (files = {}) => {
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-folder-'));
-    made.push(folder);
-    await write(folder, files);
-    return folder;
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-folder-'));
+    created.push(dir);
+    await writeFiles(dir, files);
+    return dir;
   };
 }
 
-export async function write(folder: string, files: Record<string, string | Uint8Array>): Promise<void> {
+export async function writeFiles(dir: string, files: Record<string, string | Uint8Array>): Promise<void> {
   for (const [name, content] of Object.entries(files)) {
-    await mkdir(dirname(join(folder, name)), { recursive: true });
-    await writeFile(join(folder, name), content);
+    await mkdir(dirname(join(dir, name)), { recursive: true });
+    await writeFile(join(dir, name), content);
   }
 }

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { PassThrough, Writable } from 'node:stream';
 import { run } from '../../ctl/cli/run.ts';
-import type { Run } from '../e2e/etcdctl-script.ts';
+import type { CommandRunner } from '../e2e/etcdctl-script.ts';
 
 export interface Outcome {
   code: number;
@@ -9,7 +9,7 @@ export interface Outcome {
   stderr: string;
 }
 
-class Collected extends Writable {
+class OutputCollector extends Writable {
   readonly chunks: Buffer[] = [];
   readonly #onText: ((text: string) => void) | undefined;
 
@@ -50,10 +50,10 @@ export interface RunOptions {
 
 /** Runs rosterctl in-process. */
 export async function rosterctl(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
-  const stdout = new Collected(options.onStdout);
+  const stdout = new OutputCollector(options.onStdout);
   if (options.isTerminal === true) Object.assign(stdout, { isTTY: true });
   const stdin = new PassThrough();
-  const stderr = new Collected((text) => {
+  const stderr = new OutputCollector((text) => {
     options.onStderr?.(text);
     const { answer } = options;
     if (answer !== undefined && text.endsWith('] ')) void answer(text).then((typed) => stdin.write(typed));
@@ -77,16 +77,17 @@ export async function rosterctl(args: readonly string[], options: RunOptions = {
 }
 
 /** Runs the steps of test/e2e/etcdctl-script.ts with rosterctl. */
-export const rosterctlRun: Run = async (endpoint, args, step, whenStarted) => {
+export const rosterctlRun: CommandRunner = async (endpoint, args, step, whenStarted) => {
   const interrupt = new AbortController();
   const texts = { stdout: '', stderr: '' };
-  let inner: Promise<void> | undefined;
-  const look = () => {
+  let concurrentSteps: Promise<void> | undefined;
+  const checkOutput = () => {
     const text = texts.stdout + texts.stderr;
-    if (inner === undefined && (step.after === undefined || text.includes(step.after))) inner = whenStarted();
+    if (concurrentSteps === undefined && (step.after === undefined || text.includes(step.after)))
+      concurrentSteps = whenStarted();
     if (step.until !== undefined && text.includes(step.until)) interrupt.abort();
   };
-  look();
+  checkOutput();
   const outcome = await rosterctl(args, {
     stdinOpen: args.includes('--interactive'),
     env: { ETCDCTL_ENDPOINTS: endpoint },
@@ -94,36 +95,36 @@ export const rosterctlRun: Run = async (endpoint, args, step, whenStarted) => {
     ...(step.stdin !== undefined && { stdin: step.stdin }),
     onStdout: (text) => {
       texts.stdout = text;
-      look();
+      checkOutput();
     },
     onStderr: (text) => {
       texts.stderr = text;
-      look();
+      checkOutput();
     },
   });
-  await inner;
+  await concurrentSteps;
   return outcome;
 };
 
 /** Runs steps with Debian's etcdctl in v2 mode. */
 export const etcdctl2Run =
-  (binary: string): Run =>
+  (binary: string): CommandRunner =>
   (endpoint, args, step, whenStarted) =>
     new Promise((resolve, reject) => {
       const env = { PATH: process.env.PATH, ETCDCTL_API: '2', ETCDCTL_ENDPOINTS: `http://${endpoint}` };
       const child = spawn(binary, args, { env, stdio: ['pipe', 'pipe', 'pipe'] });
       const timer = setTimeout(() => child.kill('SIGKILL'), 20_000);
       const output = { code: null as number | null, stdout: '', stderr: '' };
-      let inner: Promise<void> | undefined;
+      let concurrentSteps: Promise<void> | undefined;
       const begin = () => {
-        inner = whenStarted();
+        concurrentSteps = whenStarted();
       };
-      const look = () => {
+      const checkOutput = () => {
         if (step.until !== undefined && output.stdout.includes(step.until)) child.kill('SIGINT');
       };
       child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
         output.stdout += chunk;
-        look();
+        checkOutput();
       });
       child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
         output.stderr += chunk;
@@ -131,21 +132,21 @@ export const etcdctl2Run =
       child.once('error', reject);
       child.once('close', (code) => {
         clearTimeout(timer);
-        void Promise.resolve(inner).then(() => resolve({ ...output, code }), reject);
+        void Promise.resolve(concurrentSteps).then(() => resolve({ ...output, code }), reject);
       });
       // Ignore write errors, because a command that does not read stdin may already have exited.
       child.stdin.on('error', () => {}).end(step.stdin ?? '');
-      if (step.during !== undefined) void watcherAt(endpoint).then(begin, reject);
+      if (step.during !== undefined) void waitForV2Watcher(endpoint).then(begin, reject);
     });
 
 /** Runs steps with rosterctl in v2 mode. */
-export const rosterctl2Run: Run = async (endpoint, args, step, whenStarted) => {
+export const rosterctl2Run: CommandRunner = async (endpoint, args, step, whenStarted) => {
   const interrupt = new AbortController();
-  let inner: Promise<void> | undefined;
+  let concurrentSteps: Promise<void> | undefined;
   const begin = () => {
-    inner = whenStarted();
+    concurrentSteps = whenStarted();
   };
-  if (step.during !== undefined) void watcherAt(endpoint).then(begin);
+  if (step.during !== undefined) void waitForV2Watcher(endpoint).then(begin);
   const outcome = await rosterctl(args, {
     stdin: step.stdin ?? '',
     env: { ETCDCTL_API: '2', ETCDCTL_ENDPOINTS: `http://${endpoint}` },
@@ -154,12 +155,12 @@ export const rosterctl2Run: Run = async (endpoint, args, step, whenStarted) => {
       if (step.until !== undefined && text.includes(step.until)) interrupt.abort();
     },
   });
-  await inner;
+  await concurrentSteps;
   return outcome;
 };
 
 /** Waits until the server has registered a v2 watch. */
-async function watcherAt(endpoint: string): Promise<void> {
+async function waitForV2Watcher(endpoint: string): Promise<void> {
   for (;;) {
     const { watchers } = (await (await fetch(`http://${endpoint}/v2/stats/store`)).json()) as { watchers: number };
     if (watchers > 0) return;

@@ -5,10 +5,10 @@ import { followPage, waitFor } from './pages.ts';
 
 it('the commands on the backup page work as written', async () => {
   const store = await startRoster();
-  const archived = (value: string) =>
+  const putAndAwaitArchive = (value: string) =>
     `rosterctl put color ${value} > /dev/null; ${waitFor(`grep -q ${value} /backups/changes-*`)}`;
   // The timestamp in a snapshot's name is rounded up to a whole second.
-  const later = waitFor('[[ snapshot-$(date -u +%Y%m%dT%H%M%SZ) > $(cd /backups; ls snapshot-*) ]]');
+  const waitPastSnapshotTime = waitFor('[[ snapshot-$(date -u +%Y%m%dT%H%M%SZ) > $(cd /backups; ls snapshot-*) ]]');
   try {
     await followPage('docs/backup.md', {
       endpoint: store.endpoint,
@@ -23,7 +23,7 @@ it('the commands on the backup page work as written', async () => {
         'rosterctl backup backups': { prints: /^saved snapshot-.*\nrestored backups\/snapshot-.* into restored: / },
         'rosterctl backup /backups --every': {
           forever: { 'rosterctl backup': 'ls /backups/snapshot-*.db' },
-          after: `${later}; ${archived('green')}; date -u +%FT%T.%3NZ > moment; ${archived('blue')}; finish`,
+          after: `${waitPastSnapshotTime}; ${putAndAwaitArchive('green')}; date -u +%FT%T.%3NZ > moment; ${putAndAwaitArchive('blue')}; finish`,
           prints: /^saved snapshot-.*: revision 0,/,
         },
         'rosterctl snapshot restore /backups/snapshot-': {

@@ -7,38 +7,38 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 
-const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
+const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const ADDRESS = "'127.0.0.1:2379'";
 const SEPARATOR = '-- next example --';
 
 it('the examples in docs/client.md compile in strict mode and print the documented output', async () => {
-  const page = await readFile(join(PACKAGE, 'docs/client.md'), 'utf8');
+  const page = await readFile(join(PACKAGE_ROOT, 'docs/client.md'), 'utf8');
   const examples = [...page.matchAll(/^```ts\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)];
   expect(examples.length).toBeGreaterThan(10);
   const store = await startRoster();
-  const folder = await mkdtemp(join(tmpdir(), 'roster-examples-'));
+  const dir = await mkdtemp(join(tmpdir(), 'roster-examples-'));
   try {
-    await mkdir(join(folder, 'node_modules'));
-    for (const [name, place] of [
+    await mkdir(join(dir, 'node_modules'));
+    for (const [name, target] of [
       ['rosterd', '.'],
       ['zod', 'node_modules/zod'],
       ['@types', 'node_modules/@types'],
     ] as const) {
-      await symlink(join(PACKAGE, place), join(folder, 'node_modules', name));
+      await symlink(join(PACKAGE_ROOT, target), join(dir, 'node_modules', name));
     }
     await writeFile(
-      join(folder, 'program.mts'),
-      programOf(examples.map(([, code]) => code!)).replace(ADDRESS, `'${store.endpoint}'`),
+      join(dir, 'program.mts'),
+      buildProgram(examples.map(([, code]) => code!)).replace(ADDRESS, `'${store.endpoint}'`),
     );
     const run = promisify(execFile);
     const flags = ['--strict', '--target', 'es2022', '--module', 'nodenext', '--skipLibCheck', '--types', 'node'];
-    await run(join(PACKAGE, 'node_modules', '.bin', 'tsc'), [...flags, 'program.mts'], { cwd: folder }).catch(
+    await run(join(PACKAGE_ROOT, 'node_modules', '.bin', 'tsc'), [...flags, 'program.mts'], { cwd: dir }).catch(
       ({ stdout }: { stdout: string }) => expect(stdout).toBe(''),
     );
-    const { stdout } = await run(process.execPath, ['program.mjs'], { cwd: folder });
+    const { stdout } = await run(process.execPath, ['program.mjs'], { cwd: dir });
     expect(stdout.split(`${SEPARATOR}\n`)).toEqual(examples.map(([, , printed]) => printed ?? ''));
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(dir, { recursive: true });
     await store.stop();
   }
 });
@@ -46,7 +46,7 @@ it('the examples in docs/client.md compile in strict mode and print the document
 /**
  * Joins the examples into one program. The first example creates the client, and each of the others gets its own scope.
  */
-function programOf(examples: readonly string[]): string {
+function buildProgram(examples: readonly string[]): string {
   const imports: string[] = [];
   const blocks = examples.map((code, i) => {
     const rest = code.replace(/^import .*\n/gm, (line) => {

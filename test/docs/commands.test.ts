@@ -9,7 +9,7 @@ import { rosterMain } from '../support/roster.ts';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Returns the words of each `roster` and `rosterctl` command on a page, from both code blocks and inline code. */
-function commandsOf(text: string): string[][] {
+function extractCommands(text: string): string[][] {
   const blocks = [...text.matchAll(/^```sh\n(.*?)^```$/gms)].flatMap(([, block]) =>
     block!.replaceAll('\\\n', ' ').split('\n'),
   );
@@ -25,7 +25,7 @@ function commandsOf(text: string): string[][] {
   });
 }
 
-async function outputOf(program: string, args: string[]): Promise<string> {
+async function runForOutput(program: string, args: string[]): Promise<string> {
   const { stdout, stderr } =
     program === 'rosterctl'
       ? await rosterctl(args)
@@ -33,32 +33,32 @@ async function outputOf(program: string, args: string[]): Promise<string> {
   return `${stdout}${stderr}`;
 }
 
-const helps = new Map<string, Promise<string>>();
+const helpCache = new Map<string, Promise<string>>();
 /** Returns the `--help` output for a one- or two-word command. */
-function helpOf([program, ...words]: string[]): Promise<string> {
+function readHelp([program, ...words]: string[]): Promise<string> {
   const flag = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word));
   const command = words.slice(0, Math.min(2, flag < 0 ? words.length : flag));
   // `roster` and `roster config check` take the flags of `roster serve`.
   if (program === 'roster' && (command.length === 0 || command.join(' ') === 'config check'))
     command.splice(0, 2, 'serve');
   const line = [program, ...command].join(' ');
-  if (!helps.has(line)) helps.set(line, outputOf(program!, [...command, '--help']));
-  return helps.get(line)!;
+  if (!helpCache.has(line)) helpCache.set(line, runForOutput(program!, [...command, '--help']));
+  return helpCache.get(line)!;
 }
 
 it('the documentation mentions only commands and flags that exist', async () => {
   const unknown: { page: string; command: string; missing: string[] }[] = [];
-  const everywhere = await outputOf('rosterctl', ['options']);
+  const globalFlagsHelp = await runForOutput('rosterctl', ['options']);
   const pages = ['README.md', 'CONTRIBUTING.md'].concat(
     readdirSync(`${root}/docs`, { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.md'))
       .map((name) => `docs/${name}`),
   );
   for (const page of pages) {
-    for (const words of commandsOf(readFileSync(`${root}/${page}`, 'utf8'))) {
-      const help = `${await helpOf(words)}${words[0] === 'rosterctl' ? everywhere : ''}`;
-      const own = words.includes('--') ? words.slice(0, words.indexOf('--')) : words;
-      const missing = own
+    for (const words of extractCommands(readFileSync(`${root}/${page}`, 'utf8'))) {
+      const help = `${await readHelp(words)}${words[0] === 'rosterctl' ? globalFlagsHelp : ''}`;
+      const ownArgs = words.includes('--') ? words.slice(0, words.indexOf('--')) : words;
+      const missing = ownArgs
         .map((word) => /^--?([a-zA-Z][\w-]*)/.exec(word)?.[1])
         .filter(
           (flag): flag is string =>

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { commandsOf, LEFT_OUT, readPage } from './pages.ts';
+import { parseCommandBlocks, readPage, SKIPPED_BLOCKS } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '*.md', ':!test'], {
@@ -12,11 +12,11 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
 })
   .trim()
   .split('\n');
-const isLeftOut = (page: string, commands: string) =>
-  LEFT_OUT.some((block) => block.page === page && commands.startsWith(block.begins));
+const isSkipped = (page: string, commands: string) =>
+  SKIPPED_BLOCKS.some((block) => block.page === page && commands.startsWith(block.begins));
 
 /** Patterns for the pages that the tests execute. A template variable in a path matches any name. */
-const followed = readdirSync(join(ROOT, 'test/docs'))
+const testedPagePatterns = readdirSync(join(ROOT, 'test/docs'))
   .filter((name) => name.endsWith('.test.ts'))
   // This guide is tested alongside the other tests that need a Kubernetes API server.
   .concat('../registrator/sources/kubernetes/cluster.test.ts')
@@ -28,27 +28,27 @@ const followed = readdirSync(join(ROOT, 'test/docs'))
 describe('the commands in the documentation', () => {
   it('are all run by a test, except those in SKIPPED_BLOCKS', () => {
     const neverRun = pages
-      .filter((page) => !followed.some((pattern) => pattern.test(page)))
-      .flatMap((page) => commandsOf(readPage(page)).map(({ commands }) => ({ page, commands })))
-      .filter(({ page, commands }) => !isLeftOut(page, commands));
+      .filter((page) => !testedPagePatterns.some((pattern) => pattern.test(page)))
+      .flatMap((page) => parseCommandBlocks(readPage(page)).map(({ commands }) => ({ page, commands })))
+      .filter(({ page, commands }) => !isSkipped(page, commands));
     expect(neverRun).toEqual([]);
   });
 
   it('are skipped only with a reason, one block per entry', () => {
-    for (const { page, begins, reason } of LEFT_OUT) {
-      const blocks = commandsOf(readPage(page)).filter(({ commands }) => commands.startsWith(begins));
+    for (const { page, begins, reason } of SKIPPED_BLOCKS) {
+      const blocks = parseCommandBlocks(readPage(page)).filter(({ commands }) => commands.startsWith(begins));
       expect(blocks, `${page}: ${begins}`).toHaveLength(1);
       expect(reason).not.toBe('');
     }
   });
 
   it('are all in code blocks that the test parser recognizes', () => {
-    const hidden = pages.filter((page) => {
+    const pagesWithUnparsedBlocks = pages.filter((page) => {
       const text = readPage(page);
-      const marks = text.match(/^\s*(?:```|~~~)\s*(?:sh|bash|shell|zsh|console)\b/gm) ?? [];
-      return marks.length !== commandsOf(text).length;
+      const fences = text.match(/^\s*(?:```|~~~)\s*(?:sh|bash|shell|zsh|console)\b/gm) ?? [];
+      return fences.length !== parseCommandBlocks(text).length;
     });
     // The examples on this page are run by test/server/api/kv/docs.test.ts.
-    expect(hidden).toEqual(['docs/http.md']);
+    expect(pagesWithUnparsedBlocks).toEqual(['docs/http.md']);
   });
 });

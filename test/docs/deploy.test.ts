@@ -9,10 +9,10 @@ import { followPage } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Redirects writes to /etc to an in-memory overlay that only the page's shell can see. */
-const OWN_ETC = `mount -t tmpfs tmpfs /mnt && mkdir /mnt/new /mnt/work &&
+const PRIVATE_ETC_SCRIPT = `mount -t tmpfs tmpfs /mnt && mkdir /mnt/new /mnt/work &&
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/mnt/new,workdir=/mnt/work /etc && exec "$@"`;
 /** Stubs for tools whose daemons do not run in the test. They only check that the referenced files exist. */
-const STAND_INS = {
+const STUBS = {
   systemctl: `[ "$1 $2" != 'enable --now' ] || { shift 2; for unit; do cat /etc/systemd/system/$unit.service || exit 1; done; }`,
   kubectl: `[ "$1" != apply ] || cat "$3/kustomization.yaml"`,
   docker: `[ "$1 $2" = 'compose --file' ] && cat "$3"`,
@@ -21,18 +21,18 @@ const STAND_INS = {
 it('the service commands on the deployment page work', async (context) => {
   requireNamespaces(context, 'mount');
   requirePeers(context, 'systemd-sysusers');
-  const folder = mkdtempSync(join(tmpdir(), 'roster-deploy-'));
+  const dir = mkdtempSync(join(tmpdir(), 'roster-deploy-'));
   try {
-    const modules = join(folder, 'lib/node_modules');
+    const modules = join(dir, 'lib/node_modules');
     mkdirSync(modules, { recursive: true });
     symlinkSync(ROOT, join(modules, 'rosterd'));
-    for (const [name, text] of Object.entries(STAND_INS)) {
-      writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`);
-      chmodSync(join(folder, name), 0o755);
+    for (const [name, text] of Object.entries(STUBS)) {
+      writeFileSync(join(dir, name), `#!/bin/sh\n${text}\n`);
+      chmodSync(join(dir, name), 0o755);
     }
     await followPage('docs/deploy.md', {
-      env: { npm_config_prefix: folder, PATH: `${folder}:${process.env.PATH}` },
-      wrapper: ['unshare', '--mount', 'sh', '-c', OWN_ETC, 'sh'],
+      env: { npm_config_prefix: dir, PATH: `${dir}:${process.env.PATH}` },
+      wrapper: ['unshare', '--mount', 'sh', '-c', PRIVATE_ETC_SCRIPT, 'sh'],
       steps: {
         'files=': {
           before: `cd ${ROOT}`,
@@ -43,6 +43,6 @@ it('the service commands on the deployment page work', async (context) => {
       },
     });
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 });

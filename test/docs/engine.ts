@@ -1,5 +1,5 @@
 import type { TestContext } from 'vitest';
-import { dockerObstacle, type RunningDocker, startDocker } from '../support/docker.ts';
+import { findDockerSkipReason, type RunningDocker, startDocker } from '../support/docker.ts';
 import { requireNamespaces } from '../support/namespaces.ts';
 import { requirePeers } from '../support/peers.ts';
 
@@ -9,8 +9,8 @@ import { requirePeers } from '../support/peers.ts';
  */
 export function startIsolatedDocker(context: TestContext): Promise<RunningDocker> {
   const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox');
-  const obstacle = dockerObstacle();
-  if (obstacle !== undefined) context.skip(obstacle);
+  const skipReason = findDockerSkipReason();
+  if (skipReason !== undefined) context.skip(skipReason);
   requireNamespaces(context, 'net');
   return startDocker(dockerd, busybox, { isolated: true });
 }

@@ -3,13 +3,13 @@ import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { followPage, readPage, waitFor } from './pages.ts';
 
-const FIRST = 'rosterctl --endpoints 10.0.0.1:2379';
+const CTL_FIRST_MEMBER = 'rosterctl --endpoints 10.0.0.1:2379';
 
 it('the data directory page converts etcd to Roster', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(readPage('docs/etcd-directory.md'))!;
   // Each machine is simulated by a directory, which the shell changes into before running that machine's commands.
-  const machine = (n: number, members: string) => `mkdir -p machine${n} && cd machine${n}
+  const startMachine = (n: number, members: string) => `mkdir -p machine${n} && cd machine${n}
 cat > /etc/default/etcd <<'END'
 ${settings!
   .replaceAll('10.0.0.1', `10.0.0.${n}`)
@@ -18,13 +18,14 @@ ${settings!
 (set -a; . /etc/default/etcd; exec etcd 2> etcd.log) &
 etcd${n}=$!
 cd ..`;
-  const all = [1, 2, 3].map((n) => `db${n}=http://10.0.0.${n}:2380`).join(',');
+  const initialCluster = [1, 2, 3].map((n) => `db${n}=http://10.0.0.${n}:2380`).join(',');
   const addresses: Record<string, string> = {};
   for (const n of [1, 2, 3]) {
     for (const port of [2379, 2380]) addresses[`10.0.0.${n}:${port}`] = `127.0.0.1:${await freePort()}`;
   }
   const stop = (n: number) => `kill $etcd${n}; wait $etcd${n} || true`;
-  const put = (key: string) => `${waitFor(`${FIRST} endpoint health`)}\n${FIRST} put ${key} blue > /dev/null`;
+  const put = (key: string) =>
+    `${waitFor(`${CTL_FIRST_MEMBER} endpoint health`)}\n${CTL_FIRST_MEMBER} put ${key} blue > /dev/null`;
   await followPage('docs/etcd-directory.md', {
     timeoutMs: 500_000,
     replace: { '/etc/default/etcd': './etcd.env', '/var/lib/etcd/': './etcd-', ...addresses },
@@ -32,25 +33,25 @@ cd ..`;
       'systemctl disable': {
         before: `unset ETCDCTL_ENDPOINTS
 systemctl() { ${stop(1)}; }
-${machine(1, 'db1=http://10.0.0.1:2380')}
+${startMachine(1, 'db1=http://10.0.0.1:2380')}
 ${put('color')}
 cd machine1`,
-        forever: { 'roster serve': `${FIRST} endpoint health` },
-        after: `${FIRST} get color --print-value-only`,
+        forever: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
+        after: `${CTL_FIRST_MEMBER} get color --print-value-only`,
         prints: /^keys +1 v3, 0 v2\n[\s\S]*^Dry run: .*\nblue\n$/m,
       },
       'rm -r /var/lib/etcd/default/member.etcd': {},
       'roster convert': {
         before: `kill $!; wait $! || true; cd ..; rm -r machine1
-${machine(1, all)}
-${machine(2, all)}
-${machine(3, all)}
+${startMachine(1, initialCluster)}
+${startMachine(2, initialCluster)}
+${startMachine(3, initialCluster)}
 ${put('shape')}
 ${stop(1)}; ${stop(2)}; ${stop(3)}
 cd machine1
 ! roster convert /var/lib/etcd/default 2>&1`,
-        forever: { 'roster serve': `${FIRST} endpoint health` },
-        after: `${FIRST} get shape --print-value-only`,
+        forever: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
+        after: `${CTL_FIRST_MEMBER} get shape --print-value-only`,
         prints: /member db1, one of 3 members [\s\S]*its last entry is \d+ of term \d+[\s\S]*\nblue\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 member add': { prints: /ETCD_INITIAL_CLUSTER=/ },
@@ -59,9 +60,9 @@ cd machine1
         forever: { 'roster serve': 'rosterctl --endpoints 10.0.0.2:2379 endpoint health' },
         after: `rosterctl --endpoints 10.0.0.2:2379 get shape --print-value-only
 cd ../machine3
-${FIRST} member add db3 --peer-urls http://10.0.0.3:2380 > /dev/null
+${CTL_FIRST_MEMBER} member add db3 --peer-urls http://10.0.0.3:2380 > /dev/null
 mv /var/lib/etcd/default /var/lib/etcd/before
-roster serve --env-file /etc/default/etcd --initial-cluster-state existing --initial-cluster ${all} 2> roster.log &
+roster serve --env-file /etc/default/etcd --initial-cluster-state existing --initial-cluster ${initialCluster} 2> roster.log &
 third=$!
 ${waitFor('rosterctl --endpoints 10.0.0.3:2379 endpoint health')}
 rosterctl --endpoints 10.0.0.3:2379 get shape --print-value-only

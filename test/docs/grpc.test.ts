@@ -5,7 +5,7 @@ import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage, waitFor } from './pages.ts';
 
-const PACKAGES = fileURLToPath(new URL('../../node_modules/@grpc', import.meta.url));
+const GRPC_PACKAGES_DIR = fileURLToPath(new URL('../../node_modules/@grpc', import.meta.url));
 
 it('the gRPC clients page shows the actual output of its commands', async () => {
   const [service, xds, xdsTls] = [await freePort(), await freePort(), await freePort()];
@@ -15,7 +15,7 @@ it('the gRPC clients page shows the actual output of its commands', async () => 
       endpoint: store.endpoint,
       env: { OWN_CERT: pem.member.cert, OWN_KEY: pem.member.key, CA: pem.ca },
       replace: {
-        'npm install @grpc/grpc-js @grpc/grpc-js-xds @grpc/proto-loader': `ln -s '${PACKAGES}' node_modules/@grpc`,
+        'npm install @grpc/grpc-js @grpc/grpc-js-xds @grpc/proto-loader': `ln -s '${GRPC_PACKAGES_DIR}' node_modules/@grpc`,
         '0.0.0.0:8502': `127.0.0.1:${xdsTls}`,
         '127.0.0.1:8502': `127.0.0.1:${xds}`,
         '--xds-listen 8502': `--xds-listen ${xds}`,

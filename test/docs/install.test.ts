@@ -3,17 +3,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, it } from 'vitest';
-import { cloneCommands } from '../packaging/checkout.ts';
+import { buildCloneScript } from '../packaging/checkout.ts';
 import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
 import { freePort } from '../support/ports.ts';
 import { byTier } from '../support/tier.ts';
-import { commandsOf, followPage, ownPorts, readPage, waitFor } from './pages.ts';
+import { allocateMemberPorts, followPage, parseCommandBlocks, readPage, waitFor } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
 /** Extra time for the test, so that the page times out first and the error shows how far it got. */
-const REPORT_MS = 30_000;
+const TIMEOUT_MARGIN_MS = 30_000;
 
 let prefix = '';
 beforeEach(() => {
@@ -22,18 +22,18 @@ beforeEach(() => {
 afterEach(() => rmSync(prefix, { recursive: true, force: true }));
 
 /** Returns an environment that installs global npm packages into the test's temporary directory. */
-const npm = () => ({
+const buildNpmEnv = () => ({
   PATH: `${prefix}/bin:${process.env.PATH}`,
   npm_config_prefix: prefix,
   ...NPM_OFFLINE,
 });
 
 // The page clones and compiles the package twice.
-it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + REPORT_MS }, async (context) => {
+it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOUT_MARGIN_MS }, async (context) => {
   requireDownload(context, 'npm');
   await followPage('docs/install.md', {
     env: {
-      ...npm(),
+      ...buildNpmEnv(),
       // Redirect the page's Git URL to this repository.
       GIT_CONFIG_COUNT: '1',
       GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
@@ -50,14 +50,16 @@ it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + REPORT
   });
 });
 
-it('every command in the README works in a fresh clone', { timeout: TIMEOUT_MS + REPORT_MS }, async (context) => {
+it('every command in the README works in a fresh clone', {
+  timeout: TIMEOUT_MS + TIMEOUT_MARGIN_MS,
+}, async (context) => {
   requireNamespaces(context, 'net');
   requireDownload(context, 'npm');
-  const { endpoint, env } = await ownPorts();
+  const { endpoint, env } = await allocateMemberPorts();
   const port = await freePort();
   await followPage('README.md', {
     endpoint,
-    env: { ...npm(), ...env },
+    env: { ...buildNpmEnv(), ...env },
     isBare: true,
     timeoutMs: TIMEOUT_MS,
     replace: {
@@ -68,7 +70,7 @@ it('every command in the README works in a fresh clone', { timeout: TIMEOUT_MS +
     steps: {
       'npm ci\nnpm start': {
         // Copy an up-to-date `dist` to avoid recompiling.
-        before: `${cloneCommands('clone')}; cd clone; cp -r ${ROOT}dist .`,
+        before: `${buildCloneScript('clone')}; cd clone; cp -r ${ROOT}dist .`,
         forever: { 'npm start': "grep '# web-1' $out" },
         after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
         prints: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
@@ -91,7 +93,7 @@ END`,
       },
       'mkdir conf.d': {
         after: 'finish',
-        prints: commandsOf(readPage('README.md')).at(-1)!.printed!.replace('8080', String(port)),
+        prints: parseCommandBlocks(readPage('README.md')).at(-1)!.printed!.replace('8080', String(port)),
       },
     },
   });

@@ -15,7 +15,7 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
   .filter((path) => path !== '' && existsSync(join(root, path)));
 
 /** Returns the anchors that Markdown renderers derive from a page's headings. */
-function anchorsOf(text: string): string[] {
+function extractAnchors(text: string): string[] {
   return [...text.replace(/^```.*?^```$/gms, '').matchAll(/^#+ (.+)$/gm)].map((match) =>
     match[1]!
       .toLowerCase()
@@ -35,7 +35,8 @@ describe('documentation', () => {
         const [path, anchor] = target!.split('#') as [string, string?];
         const file = path === '' ? page : join(dirname(page), path);
         if (!existsSync(join(root, file))) broken.push(`${page}: ${target}`);
-        else if (anchor !== undefined && !anchorsOf(read(file)).includes(anchor)) broken.push(`${page}: ${target}`);
+        else if (anchor !== undefined && !extractAnchors(read(file)).includes(anchor))
+          broken.push(`${page}: ${target}`);
       }
     }
     expect(pages).toContain('README.md');

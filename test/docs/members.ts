@@ -4,18 +4,18 @@ import { freePort } from '../support/ports.ts';
 const NAMES = ['a', 'b', 'c'];
 
 /** Maps each member address in the docs to a free port on 127.0.0.1. */
-export async function memberAddresses(): Promise<Record<string, string>> {
-  const found: Record<string, string> = {};
+export async function allocateMemberAddresses(): Promise<Record<string, string>> {
+  const addresses: Record<string, string> = {};
   for (const i of NAMES.keys())
-    for (const port of [2379, 2380]) found[`10.0.0.${i + 1}:${port}`] = `127.0.0.1:${await freePort()}`;
-  return found;
+    for (const port of [2379, 2380]) addresses[`10.0.0.${i + 1}:${port}`] = `127.0.0.1:${await freePort()}`;
+  return addresses;
 }
 
 /**
  * Returns commands that start `b` and `c`. The page starts only `a`, and says to run the same command on the other
  * members with their own addresses.
  */
-export function startOthers(flags: string): string {
+export function startOtherMembers(flags: string): string {
   const commands = NAMES.slice(1).map((name, i) => {
     const [peer, client] = [`http://10.0.0.${i + 2}:2380`, `http://10.0.0.${i + 2}:2379`];
     return `roster serve --name ${name} --data-dir member-${name} \\

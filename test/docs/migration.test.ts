@@ -1,23 +1,23 @@
 import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { commandsOf, followPage, readPage, waitFor } from './pages.ts';
+import { followPage, parseCommandBlocks, readPage, waitFor } from './pages.ts';
 
-const HERE = 'rosterctl --endpoints 10.0.0.1:2379';
-const BESIDE = 'rosterctl --endpoints 10.0.0.1:4379';
+const CTL_PRIMARY = 'rosterctl --endpoints 10.0.0.1:2379';
+const CTL_SECONDARY = 'rosterctl --endpoints 10.0.0.1:4379';
 
 it('the migration page moves all data from etcd to Roster and back', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const page = readPage('docs/migration.md');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(page)!;
-  const beside = commandsOf(page)
+  const serveSecondary = parseCommandBlocks(page)
     .find(({ commands }) => commands.startsWith('roster serve'))!
     .commands.trimEnd();
   const startEtcd = (
     dataDir: string,
   ) => `(set -a; . /etc/default/etcd; ETCD_DATA_DIR=${dataDir}; exec etcd 2> etcd.log) &
 etcd=$!
-${waitFor(`${HERE} endpoint health`)}`;
+${waitFor(`${CTL_PRIMARY} endpoint health`)}`;
   const start = `unset ETCDCTL_ENDPOINTS
 cat > /etc/default/etcd <<'END'
 ${settings}END
@@ -26,7 +26,7 @@ stop_others() {
   for job in $(jobs -p); do [ $job = "$etcd" ] || { kill $job 2> /dev/null && wait $job || true; }; done
 }
 ${startEtcd('/var/lib/etcd/default')}
-{ ${HERE} put color green; ${HERE} user add root:secret; ${HERE} user grant-role root root; } > /dev/null`;
+{ ${CTL_PRIMARY} put color green; ${CTL_PRIMARY} user add root:secret; ${CTL_PRIMARY} user grant-role root root; } > /dev/null`;
   await followPage('docs/migration.md', {
     timeoutMs: 500_000,
     replace: {
@@ -41,35 +41,35 @@ ${startEtcd('/var/lib/etcd/default')}
     steps: {
       'roster config check': { before: start, prints: /^--name +db1 +ETCD_NAME/ },
       'roster serve --env-file /etc/default/etcd --data-dir /var/lib/roster \\': {
-        forever: { 'roster serve': `${BESIDE} endpoint health` },
+        forever: { 'roster serve': `${CTL_SECONDARY} endpoint health` },
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379\n': {
-        after: `${BESIDE} get color --print-value-only`,
+        after: `${CTL_SECONDARY} get color --print-value-only`,
         prints: /\nCopied 1 user and \d roles?\.\nEQUAL: [\s\S]*\ngreen\n$/,
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --follow': {
-        before: `stop_others; rm -r /var/lib/roster; ${beside} &\n${waitFor(`${BESIDE} endpoint health`)}`,
+        before: `stop_others; rm -r /var/lib/roster; ${serveSecondary} &\n${waitFor(`${CTL_SECONDARY} endpoint health`)}`,
         forever: {
-          'rosterctl migrate': `grep EQUAL $out && ${HERE} put color blue && ${BESIDE} get color | grep blue`,
+          'rosterctl migrate': `grep EQUAL $out && ${CTL_PRIMARY} put color blue && ${CTL_SECONDARY} get color | grep blue`,
         },
         after: 'stop_others; rm -r /var/lib/roster',
         prints: /EQUAL/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save etcd.db\nroster snapshot restore': {
-        after: `${HERE} put color red; ${beside} &
-${waitFor(`${BESIDE} endpoint health`)}
+        after: `${CTL_PRIMARY} put color red; ${serveSecondary} &
+${waitFor(`${CTL_SECONDARY} endpoint health`)}
 rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --overwrite
-${BESIDE} get color --print-value-only; stop_others`,
+${CTL_SECONDARY} get color --print-value-only; stop_others`,
         prints: /\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'systemctl disable --now etcd': {
-        forever: { 'roster serve': `${HERE} endpoint health` },
-        after: `${HERE} get color --print-value-only`,
+        forever: { 'roster serve': `${CTL_PRIMARY} endpoint health` },
+        after: `${CTL_PRIMARY} get color --print-value-only`,
         prints: 'red\n',
       },
       'etcd --name db1': {
-        forever: { 'etcd --name': `${BESIDE} endpoint health` },
-        after: `${BESIDE} get color --print-value-only`,
+        forever: { 'etcd --name': `${CTL_SECONDARY} endpoint health` },
+        after: `${CTL_SECONDARY} get color --print-value-only`,
         prints: /\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:4379 user passwd': {
@@ -79,18 +79,18 @@ ${BESIDE} get color --print-value-only; stop_others`,
             'again for confirmation': 'new',
           },
         },
-        after: `${BESIDE} --user root:new get color --print-value-only`,
+        after: `${CTL_SECONDARY} --user root:new get color --print-value-only`,
         prints: /Authentication Enabled\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save roster.db': {
         before: 'kill $!; wait $! || true; rm -r /var/lib/etcd/new',
-        after: `etcd=; stop_others; ${startEtcd('/var/lib/etcd/new')}; ${HERE} get color --print-value-only`,
+        after: `etcd=; stop_others; ${startEtcd('/var/lib/etcd/new')}; ${CTL_PRIMARY} get color --print-value-only`,
         prints: /\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save etcd.db\nroster snapshot status': {
         before: 'rm -r /var/lib/roster',
-        forever: { 'roster serve': `${HERE} endpoint health` },
-        after: `${HERE} get color --print-value-only`,
+        forever: { 'roster serve': `${CTL_PRIMARY} endpoint health` },
+        after: `${CTL_PRIMARY} get color --print-value-only`,
         prints: /\nred\n$/,
       },
     },

@@ -4,14 +4,14 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { Workshop } from '../confd/workshop.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { RendererFixture } from '../confd/workshop.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
 import { readPage } from './pages.ts';
 
-const shop = new Workshop();
+const fixture = new RendererFixture();
 const TEMP_PATHS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
 
 /** Starts an instance that responds with its ID, and returns a function that registers it. */
@@ -21,12 +21,12 @@ async function startInstance(id: string, tag = 'blue') {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   return (fields: object = {}) =>
-    shop.put({ [`/catalog/web/${id}`]: JSON.stringify({ ip: '127.0.0.1', port, tags: [tag], ...fields }) });
+    fixture.put({ [`/catalog/web/${id}`]: JSON.stringify({ ip: '127.0.0.1', port, tags: [tag], ...fields }) });
 }
 
-function run(program: string, args: readonly string[]): Actor {
-  const actor = new Actor(program, args);
-  onTestFinished(() => actor.end('SIGTERM'));
+function run(program: string, args: readonly string[]): TestProcess {
+  const actor = new TestProcess(program, args);
+  onTestFinished(() => actor.kill('SIGTERM'));
   return actor;
 }
 
@@ -38,7 +38,7 @@ it('applies tags, weights, priorities and drains without a reload', async (conte
     .replace('127.0.0.1:8600', dns)
     .replace('listen 80', `listen 127.0.0.1:${port}`)
     .replace('http {', `http { access_log off; ${TEMP_PATHS.join(' ')}`);
-  await writeFile(shop.out('nginx.conf'), config);
+  await writeFile(fixture.outPath('nginx.conf'), config);
   const [a, b, spare, green] = await Promise.all([
     startInstance('a'),
     startInstance('b'),
@@ -47,12 +47,21 @@ it('applies tags, weights, priorities and drains without a reload', async (conte
   ]);
   await Promise.all([a({ weight: 3 }), b(), spare({ attrs: { priority: '5' } }), green()]);
   const identity = ['--no-docker', '--hostname', 'proxy', '--ip', '127.0.0.1'];
-  const flags = ['--endpoints', shop.endpoint, '--dns-listen', dns, ...identity];
+  const flags = ['--endpoints', fixture.endpoint, '--dns-listen', dns, ...identity];
   const agent = run(process.execPath, [rosterMain, 'registrator', ...flags]);
-  await agent.says('agent started');
+  await agent.waitForLog('agent started');
   // Some builds default to a group that Debian lacks.
   const settings = 'daemon off; pid nginx.pid; error_log stderr; user root;';
-  const proxy = run(nginx, ['-p', shop.out(''), '-e', 'stderr', '-g', settings, '-c', shop.out('nginx.conf')]);
+  const proxy = run(nginx, [
+    '-p',
+    fixture.outPath(''),
+    '-e',
+    'stderr',
+    '-g',
+    settings,
+    '-c',
+    fixture.outPath('nginx.conf'),
+  ]);
 
   const countResponses = async () => {
     const counts: Record<string, number> = {};
@@ -64,17 +73,17 @@ it('applies tags, weights, priorities and drains without a reload', async (conte
     }
     return counts;
   };
-  const serves = (expected: object) => expect.poll(countResponses).toEqual(expected);
-  await serves({ a: 6, b: 2 });
+  const expectResponses = (expected: object) => expect.poll(countResponses).toEqual(expected);
+  await expectResponses({ a: 6, b: 2 });
   await a({ weight: 0 });
-  await serves({ a: 4, b: 4 });
+  await expectResponses({ a: 4, b: 4 });
   await Promise.all([a({ state: 'draining' }), b({ state: 'failing' })]);
-  await serves({ spare: 8 });
+  await expectResponses({ spare: 8 });
   await spare({ state: 'failing' });
-  await serves({ 502: 8 });
+  await expectResponses({ 502: 8 });
   await b();
-  await serves({ b: 8 });
-  await agent.end('SIGKILL');
-  await proxy.says('while resolving');
+  await expectResponses({ b: 8 });
+  await agent.kill('SIGKILL');
+  await proxy.waitForLog('while resolving');
   expect(await countResponses()).toEqual({ b: 8 });
 });

@@ -5,25 +5,25 @@ import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
-import { ALL_HEALTHY, INITIAL_CLUSTER, memberAddresses, startOthers } from './members.ts';
-import { followPage, ownPorts } from './pages.ts';
+import { ALL_HEALTHY, allocateMemberAddresses, INITIAL_CLUSTER, startOtherMembers } from './members.ts';
+import { allocateMemberPorts, followPage } from './pages.ts';
 
 const DISCOVERY = '--discovery-token TOKEN --discovery-endpoints http://meet.example.org:2379';
 
 it('the operations page starts a member, a cluster, a learner, and a cluster bootstrapped through a discovery service', async (context) => {
   requirePeers(context, 'etcdctl', 'curl');
-  const folder = mkdtempSync(join(tmpdir(), 'roster-socket-'));
-  const { env } = await ownPorts();
+  const socketDir = mkdtempSync(join(tmpdir(), 'roster-socket-'));
+  const { env } = await allocateMemberPorts();
   const service = await startRoster();
   try {
     await followPage('docs/operations.md', {
       env,
       replace: {
-        ...(await memberAddresses()),
+        ...(await allocateMemberAddresses()),
         '10.0.0.4': `127.0.0.1 --client-port ${await freePort()} --peer-port ${await freePort()}`,
         '127.0.0.1:2379': `127.0.0.1:${await freePort()}`,
         'meet.example.org:2379': service.endpoint,
-        '/run/roster': folder,
+        '/run/roster': socketDir,
         '/var/lib/roster': 'member',
       },
       steps: {
@@ -33,7 +33,7 @@ it('the operations page starts a member, a cluster, a learner, and a cluster boo
           prints: 'a\n1\n',
         },
         'roster serve --name a --data-dir /var/lib/roster \\\n  --listen-peer-urls': {
-          before: startOthers(INITIAL_CLUSTER),
+          before: startOtherMembers(INITIAL_CLUSTER),
           forever: { 'roster serve': ALL_HEALTHY },
         },
         'roster serve --listen-client-urls unix:': {
@@ -50,7 +50,7 @@ it('the operations page starts a member, a cluster, a learner, and a cluster boo
         },
         etcdctl: {
           // etcdctl rejects a flag if the corresponding environment variable is also set.
-          before: `unset ETCDCTL_ENDPOINTS; rm -r /var/lib/roster member-*\n${startOthers(DISCOVERY)}`,
+          before: `unset ETCDCTL_ENDPOINTS; rm -r /var/lib/roster member-*\n${startOtherMembers(DISCOVERY)}`,
           forever: { 'roster serve': ALL_HEALTHY },
           prints: 'OK\n',
         },
@@ -58,6 +58,6 @@ it('the operations page starts a member, a cluster, a learner, and a cluster boo
     });
   } finally {
     await service.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(socketDir, { recursive: true });
   }
 });

@@ -9,18 +9,18 @@ import { expect } from 'vitest';
 import { freePort } from '../support/ports.ts';
 import { MEMBER_NODE_FLAGS, rosterctlMain, rosterMain } from '../support/roster.ts';
 
-const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
+const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Timeout for a whole page. It is shorter than the test timeout so that the error shows how far the page got. */
 const TIMEOUT_MS = 110_000;
 
 /** A ```sh block and its expected output, taken from the ```text block that follows it. */
-export interface Commands {
+export interface CommandBlock {
   readonly commands: string;
   readonly printed: string | undefined;
 }
 
 /** Blocks that {@link followPage} skips, identified by their leading text. */
-export const LEFT_OUT: readonly { page: string; begins: string; reason: string }[] = [
+export const SKIPPED_BLOCKS: readonly { page: string; begins: string; reason: string }[] = [
   { page: 'README.md', begins: 'npm test', reason: 'runs this test' },
   { page: 'CONTRIBUTING.md', begins: 'npm ci\nnpm test', reason: 'runs this test' },
   { page: 'README.md', begins: 'npm run package', reason: '.ci/run runs it' },
@@ -65,18 +65,18 @@ export interface PageTest extends PageOptions {
 }
 
 export function readPage(page: string): string {
-  return readFileSync(join(PACKAGE, page), 'utf8');
+  return readFileSync(join(PACKAGE_ROOT, page), 'utf8');
 }
 
 /** Returns a page's command blocks, including those nested in lists. */
-export function commandsOf(text: string): Commands[] {
-  const found: { commands: string; printed: string | undefined }[] = [];
+export function parseCommandBlocks(text: string): CommandBlock[] {
+  const blocks: { commands: string; printed: string | undefined }[] = [];
   for (const [, indent, language, content] of text.matchAll(/^( *)```(sh|text)\n(.*?)^\1```$/gms)) {
     const lines = content!.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
-    if (language === 'sh') found.push({ commands: lines, printed: undefined });
-    else if (found.length > 0) found.at(-1)!.printed = lines;
+    if (language === 'sh') blocks.push({ commands: lines, printed: undefined });
+    else if (blocks.length > 0) blocks.at(-1)!.printed = lines;
   }
-  return found;
+  return blocks;
 }
 
 /**
@@ -87,40 +87,40 @@ export async function followPage(
   page: string,
   { endpoint = '127.0.0.1:1', replace = {}, steps = {}, ...options }: PageTest,
 ) {
-  const skipped = LEFT_OUT.filter((block) => block.page === page);
-  const blocks = commandsOf(readPage(page)).filter(
+  const skipped = SKIPPED_BLOCKS.filter((block) => block.page === page);
+  const blocks = parseCommandBlocks(readPage(page)).filter(
     ({ commands }) => !skipped.some(({ begins }) => commands.startsWith(begins)),
   );
-  const stepOf = blocks.map(({ commands }) => Object.keys(steps).find((begins) => commands.startsWith(begins)));
-  const scripts = blocks.map(({ commands }, i) => withStep(commands, steps[stepOf[i]!] ?? {}));
-  const places = Object.keys(replace);
+  const stepKeys = blocks.map(({ commands }) => Object.keys(steps).find((begins) => commands.startsWith(begins)));
+  const scripts = blocks.map(({ commands }, i) => applyStep(commands, steps[stepKeys[i]!] ?? {}));
+  const placeholders = Object.keys(replace);
   const unused = [
-    ...Object.keys(steps).filter((begins) => !stepOf.includes(begins)),
-    ...places.filter((place) => !scripts.some((script) => script.includes(place))),
+    ...Object.keys(steps).filter((begins) => !stepKeys.includes(begins)),
+    ...placeholders.filter((placeholder) => !scripts.some((script) => script.includes(placeholder))),
   ];
   expect(unused, `steps and addresses that ${page} does not have`).toEqual([]);
   const adapted = scripts.map((script) => ({
-    commands: places.reduce((text, place) => text.replaceAll(place, replace[place]!), script),
+    commands: placeholders.reduce((text, placeholder) => text.replaceAll(placeholder, replace[placeholder]!), script),
     printed: undefined,
   }));
   // Never connect to a real store that happens to be running on this machine.
   for (const { commands } of adapted) expect(commands).not.toMatch(/:23(?:79|80)\b/);
   const printed = await runPage(adapted, endpoint, options);
-  for (const [i, { commands, printed: shown = '' }] of blocks.entries()) {
-    const { prints = shown } = steps[stepOf[i]!] ?? {};
+  for (const [i, { commands, printed: documented = '' }] of blocks.entries()) {
+    const { prints = documented } = steps[stepKeys[i]!] ?? {};
     if (typeof prints === 'string') expect(printed[i], commands).toBe(prints);
     else expect(printed[i], commands).toMatch(prints);
   }
 }
 
-function withStep(commands: string, step: Step): string {
+function applyStep(commands: string, step: Step): string {
   let block = commands;
-  const changeCommand = (begins: string, change: (command: string) => string): void => {
-    const at = `\n${block}`.indexOf(`\n${begins}`);
-    if (at < 0) throw new Error(`no command begins with ${begins} in\n${commands}`);
+  const changeCommand = (prefix: string, change: (command: string) => string): void => {
+    const offset = `\n${block}`.indexOf(`\n${prefix}`);
+    if (offset < 0) throw new Error(`no command begins with ${prefix} in\n${commands}`);
     // Include backslash continuation lines.
-    const [command] = /^(?:.*\\\n)*.*/.exec(block.slice(at))!;
-    block = block.slice(0, at) + change(command) + block.slice(at + command.length);
+    const [command] = /^(?:.*\\\n)*.*/.exec(block.slice(offset))!;
+    block = block.slice(0, offset) + change(command) + block.slice(offset + command.length);
   };
   for (const [begins, condition] of Object.entries(step.forever ?? {})) {
     changeCommand(begins, (command) => `${command.replace(/\s+# .*$/, '')} &\n${waitFor(condition, 'kill -0 $!')}`);
@@ -141,14 +141,14 @@ function withStep(commands: string, step: Step): string {
 }
 
 /** Returns a shell loop that waits until `condition` holds, and fails if `guard` fails. */
-export function waitFor(condition: string, mayWait = ':'): string {
-  return `until { ${condition}; } > /dev/null 2>&1; do ${mayWait}; sleep 0.1; done`;
+export function waitFor(condition: string, guard = ':'): string {
+  return `until { ${condition}; } > /dev/null 2>&1; do ${guard}; sleep 0.1; done`;
 }
 
 /**
  * Returns environment variables that bind a member to free ports on 127.0.0.1, for pages that use the default ports.
  */
-export async function ownPorts(): Promise<{ endpoint: string; env: Record<string, string> }> {
+export async function allocateMemberPorts(): Promise<{ endpoint: string; env: Record<string, string> }> {
   const endpoint = `127.0.0.1:${await freePort()}`;
   const peerUrl = `http://127.0.0.1:${await freePort()}`;
   const env = {
@@ -172,52 +172,51 @@ export interface PageOptions {
 
 /** Runs the blocks and returns the output of each. Throws if the shell fails. */
 export async function runPage(
-  blocks: readonly Commands[],
+  blocks: readonly CommandBlock[],
   endpoint: string,
   options: PageOptions = {},
 ): Promise<string[]> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-page-'));
+  const dir = await mkdtemp(join(tmpdir(), 'roster-page-'));
   try {
-    if (options.isBare) await mkdir(join(folder, 'work'));
-    else await prepare(folder);
+    if (options.isBare) await mkdir(join(dir, 'work'));
+    else await installPackage(dir);
     const script = [
       'set -e',
       'finish() { for job in $(jobs -p); do kill $job 2> /dev/null || true; done; wait; }',
       'trap finish EXIT',
-      ...blocks.map(({ commands }, i) => `out=${folder}/out.${i}\n{\n${commands}\n} > $out`),
+      ...blocks.map(({ commands }, i) => `out=${dir}/out.${i}\n{\n${commands}\n} > $out`),
     ].join('\n');
     const env: NodeJS.ProcessEnv = { ...process.env, ETCDCTL_ENDPOINTS: endpoint, ...options.env };
-    env.PATH = `${join(folder, 'bin')}:${env.PATH}`;
+    env.PATH = `${join(dir, 'bin')}:${env.PATH}`;
     const command = [...(options.wrapper ?? []), 'bash', '-c', script];
-    const failure = await shell(command, join(folder, 'work'), env, options.timeoutMs ?? TIMEOUT_MS);
+    const failure = await runShell(command, join(dir, 'work'), env, options.timeoutMs ?? TIMEOUT_MS);
     const printed: string[] = [];
-    for (const i of blocks.keys())
-      printed.push(await readFile(join(folder, `out.${i}`), 'utf8').catch(() => 'not run'));
+    for (const i of blocks.keys()) printed.push(await readFile(join(dir, `out.${i}`), 'utf8').catch(() => 'not run'));
     if (failure !== undefined) throw new Error(`${failure}\nprinted so far:\n${printed.join('---\n')}`);
     return printed;
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(dir, { recursive: true, force: true });
   }
 }
 
 /** Puts `roster` and `rosterctl` on the PATH, and links the package into node_modules. */
-async function prepare(folder: string): Promise<void> {
-  await mkdir(join(folder, 'bin'));
-  await mkdir(join(folder, 'work', 'node_modules'), { recursive: true });
-  await symlink(PACKAGE, join(folder, 'work', 'node_modules', 'rosterd'));
+async function installPackage(dir: string): Promise<void> {
+  await mkdir(join(dir, 'bin'));
+  await mkdir(join(dir, 'work', 'node_modules'), { recursive: true });
+  await symlink(PACKAGE_ROOT, join(dir, 'work', 'node_modules', 'rosterd'));
   for (const [name, args] of [
     ['roster', [...MEMBER_NODE_FLAGS, rosterMain]],
     ['rosterctl', [rosterctlMain]],
   ] as const) {
-    const file = join(folder, 'bin', name);
+    const file = join(dir, 'bin', name);
     await writeFile(file, `#!/bin/sh\nexec '${process.execPath}' '${args.join("' '")}' "$@"\n`);
     await chmod(file, 0o755);
   }
-  await symlink(process.execPath, join(folder, 'bin', 'node'));
+  await symlink(process.execPath, join(dir, 'bin', 'node'));
 }
 
 /** Resolves with an error message, or undefined on success. Kills any processes that the script leaves behind. */
-function shell(
+function runShell(
   [program, ...args]: readonly string[],
   cwd: string,
   env: NodeJS.ProcessEnv,
@@ -225,11 +224,11 @@ function shell(
 ): Promise<string | undefined> {
   return new Promise((resolve) => {
     const child = spawn(program!, args, { cwd, env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
-    let complaints = '';
+    let stderr = '';
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
-      complaints += chunk;
+      stderr += chunk;
     });
-    const endGroup = (): void => {
+    const killGroup = (): void => {
       try {
         process.kill(-child.pid!, 'SIGKILL');
       } catch {
@@ -238,13 +237,13 @@ function shell(
     };
     const timer = setTimeout(() => {
       const ps = ['-o', 'pid,stat,etime,time,wchan,args', '--cols', '200', '--sid', `${child.pid}`];
-      complaints += `\ntimed out after ${timeoutMs} ms with these processes:\n${spawnSync('ps', ps).stdout ?? ''}`;
-      endGroup();
+      stderr += `\ntimed out after ${timeoutMs} ms with these processes:\n${spawnSync('ps', ps).stdout ?? ''}`;
+      killGroup();
     }, timeoutMs);
     child.once('exit', (code, signal) => {
       clearTimeout(timer);
-      endGroup();
-      resolve(code === 0 ? undefined : `the page's shell ended with ${code ?? signal}: ${complaints}`);
+      killGroup();
+      resolve(code === 0 ? undefined : `the page's shell ended with ${code ?? signal}: ${stderr}`);
     });
   });
 }

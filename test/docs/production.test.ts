@@ -5,14 +5,14 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BootedSystemd } from '../packaging/booted.ts';
 import { DebianHosts } from '../packaging/debian-hosts.ts';
-import { findExecutable, release } from '../support/executable.ts';
+import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { readPage } from './pages.ts';
 import { readRunbook, runInSession } from './runbook.ts';
 
-const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
-const SOON = { timeout: 60_000, interval: 250 };
+const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const POLL_OPTIONS = { timeout: 60_000, interval: 250 };
 const MEMBERS = { a: '10.0.0.1', b: '10.0.0.2', c: '10.0.0.3' };
 const ADDRESSES = Object.values(MEMBERS);
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
@@ -24,7 +24,7 @@ const {
 } = readRunbook('docs/production.md');
 const SETUP = Object.values(sections).join('');
 
-const service = (weight: number) => `[[service]]
+const buildServiceDefinition = (weight: number) => `[[service]]
 name = "web"
 port = 8080
 tags = ["blue"]
@@ -40,8 +40,8 @@ it('the production guide needs at most 15 Roster commands, none of them in a loo
 
 // The test bridge must not be created in the host's network namespace.
 const isIsolated = process.env.ROSTER_TEST_NETWORK !== 'host';
-const isPossible = isIsolated && findExecutable() !== undefined && BootedSystemd.obstacle() === undefined;
-const root = isPossible ? findDownload('debianRoot') : undefined;
+const canRun = isIsolated && findExecutable() !== undefined && BootedSystemd.findSkipReason() === undefined;
+const root = canRun ? findDownload('debianRoot') : undefined;
 
 // Each test builds on the state left by the previous one, so retries are disabled.
 describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000, retry: 0 }, () => {
@@ -49,8 +49,8 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   let hosts: DebianHosts;
   let weight = 1;
   const run = (commands: string, password?: string) =>
-    runInSession(directory, `${hosts.bin}:${release}:${process.env.PATH}`, commands, password);
-  const onMembers = (script: string) => Promise.all(ADDRESSES.map((address) => hosts.run(address, script)));
+    runInSession(directory, `${hosts.bin}:${releaseDir}:${process.env.PATH}`, commands, password);
+  const runOnMembers = (script: string) => Promise.all(ADDRESSES.map((address) => hosts.run(address, script)));
   const logIn = (password: string) => run(`rosterctl --command-timeout 30s --user root:${password} user list`);
   const listWrites = async () => (await hosts.run(AGENT, 'cat /run/writes')).split('\n').slice(0, -1);
   const countWrites = async () => (await listWrites()).length;
@@ -73,11 +73,11 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   /** The load generator shares the agent's certificate, so the guide's rotation steps cover it too. */
   async function startLoad() {
     hosts.install(AGENT, process.execPath);
-    await run(`scp -r '${PACKAGE}'{package.json,dist/client,dist/chunks,test/docs/production-load.mjs} root@${AGENT}:/opt/
+    await run(`scp -r '${PACKAGE_ROOT}'{package.json,dist/client,dist/chunks,test/docs/production-load.mjs} root@${AGENT}:/opt/
       rosterctl role add load
       rosterctl role grant-permission load write --prefix /load/
       rosterctl user grant-role agent load`);
-    await expect.poll(() => hosts.run(AGENT, `bash -c ': < /dev/tcp/${PROXY}/80'`), SOON).toBe('');
+    await expect.poll(() => hosts.run(AGENT, `bash -c ': < /dev/tcp/${PROXY}/80'`), POLL_OPTIONS).toBe('');
     const args = `/opt/client/index.js /etc/roster/agent http://${PROXY} ${ADDRESSES.join(' ')}`;
     await hosts.run(AGENT, `touch /run/writes; systemd-run --unit roster-load node /opt/production-load.mjs ${args}`);
   }
@@ -88,9 +88,12 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
    */
   async function expectWorking(writes?: readonly string[]) {
     const count = await countWrites();
-    await hosts.run(AGENT, `echo '${service(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`);
-    await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), SOON).toContain(`weight=${weight};`);
-    await expect.poll(countWrites, SOON).toBeGreaterThan(count);
+    await hosts.run(
+      AGENT,
+      `echo '${buildServiceDefinition(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`,
+    );
+    await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain(`weight=${weight};`);
+    await expect.poll(countWrites, POLL_OPTIONS).toBeGreaterThan(count);
     const expected = writes ?? (await listWrites());
     for (const address of ADDRESSES) {
       const read = `ETCDCTL_ENDPOINTS=${address} rosterctl --command-timeout 30s get --prefix --keys-only /load/`;
@@ -114,13 +117,15 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
       );
     }
     const [, resource, template] = /```toml\n(.*?)```\s+```go\n(.*?)```/s.exec(readPage('docs/load-balancing.md'))!;
-    const files = { 'web.toml': service(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
+    const files = { 'web.toml': buildServiceDefinition(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
 
     expect(await run(SETUP, 'first')).toContain('3/3 members healthy');
     await startLoad();
     await expectWorking();
-    await expect.poll(() => hosts.run(PROXY, 'ls -A /etc/nginx'), SOON).toContain('.nginx.conf.roster-confirmed');
+    await expect
+      .poll(() => hosts.run(PROXY, 'ls -A /etc/nginx'), POLL_OPTIONS)
+      .toContain('.nginx.conf.roster-confirmed');
     expect(await hosts.run(AGENT, 'systemctl is-active roster-backup.timer; ls /var/backups/roster')).toContain('.db');
     for (const user of ['agent', 'renderer', 'backup']) {
       const put = `ETCDCTL_CERT=tls/${user}/cert.pem ETCDCTL_KEY=tls/${user}/key.pem rosterctl put /config/a 1`;
@@ -164,7 +169,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
         PATH=/opt/fault:$PATH ${command} 2>&1 || echo "exit code $?"`;
       expect(await hosts.run(MEMBERS.b, script)).toContain('exit code 137');
     }
-    await expect.poll(countVoters, SOON).toBe(3);
+    await expect.poll(countVoters, POLL_OPTIONS).toBe(3);
     const before = await run('rosterctl member list');
     expect(await hosts.run(MEMBERS.b, command)).toContain('b is a voting member');
     expect(await run('rosterctl member list')).toBe(before);
@@ -174,7 +179,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   it('rotates the CAs and every certificate', async () => {
     await run(`cp -r tls old\n${ROTATE}`);
     const useOld = 'ETCDCTL_CERT=old/root/cert.pem ETCDCTL_KEY=old/root/key.pem rosterctl get a 2>&1 || true';
-    await expect.poll(() => run(useOld), SOON).toContain('certificate');
+    await expect.poll(() => run(useOld), POLL_OPTIONS).toContain('certificate');
     await expectWorking();
     // Only new connections prove that every service has the new files.
     for (const address of ADDRESSES) await hosts.run(address, 'systemctl restart roster');
@@ -193,7 +198,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     const saved = await listWrites();
     await hosts.run(AGENT, 'systemctl start roster-backup');
     await run('rosterctl del --prefix /load/');
-    await onMembers('systemctl stop roster; mkdir /backups /root/old; mv /var/lib/roster/* /root/old');
+    await runOnMembers('systemctl stop roster; mkdir /backups /root/old; mv /var/lib/roster/* /root/old');
     const snapshot = (await hosts.run(AGENT, 'ls /var/backups/roster/*.db | tail -n 1')).trim();
     const restore = readRunbook('docs/backup.md')['Restore a cluster']!.replaceAll('http:', 'https:');
     for (const [name, address] of Object.entries(MEMBERS)) {
@@ -203,7 +208,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
         restore.replace('--name a', `--name ${name}`).replace(/(?<=-urls https:..)[\d.]+/, address),
       );
     }
-    await onMembers('systemctl start roster');
+    await runOnMembers('systemctl start roster');
     await expectWorking(saved);
 
     const [reset] = /roster recover [^`]*--reset-root-password/.exec(readPage('docs/recovery.md'))!;

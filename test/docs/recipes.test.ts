@@ -1,10 +1,10 @@
 import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
-import { followPage, ownPorts, waitFor } from './pages.ts';
+import { allocateMemberPorts, followPage, waitFor } from './pages.ts';
 
 it('the getting started page shows the actual output of its commands', async () => {
-  const { endpoint, env } = await ownPorts();
-  const servers = (count: number) => waitFor(`test "$(grep -c 'server 127.0.0.1:.*;' hello.conf)" = ${count}`);
+  const { endpoint, env } = await allocateMemberPorts();
+  const waitForServers = (count: number) => waitFor(`test "$(grep -c 'server 127.0.0.1:.*;' hello.conf)" = ${count}`);
   await followPage('docs/start.md', {
     endpoint,
     env,
@@ -12,9 +12,9 @@ it('the getting started page shows the actual output of its commands', async () 
     steps: {
       'roster serve': { after: waitFor('rosterctl endpoint health') },
       'cat > hello.mjs': { after: waitFor('rosterctl get --prefix /services/hello/ | grep 127.0.0.1') },
-      'mkdir -p conf': { after: servers(1) },
+      'mkdir -p conf': { after: waitForServers(1) },
       'cat hello.conf': { prints: /^upstream hello \{\n {2}server 127\.0\.0\.1:\d+( down)?;\n\}\n$/ },
-      'roster registrator exec': { after: servers(2) },
+      'roster registrator exec': { after: waitForServers(2) },
       'kill %2 %4': { after: waitFor('grep down hello.conf') },
     },
   });

@@ -1,27 +1,27 @@
 import { hostname } from 'node:os';
 import { it } from 'vitest';
-import { httpCommand } from '../support/docker.ts';
+import { buildHttpServerCommand } from '../support/docker.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { startIsolatedDocker } from './engine.ts';
-import { commandsOf, followPage, readPage } from './pages.ts';
+import { followPage, parseCommandBlocks, readPage } from './pages.ts';
 
-const PROGRAM = "require('http').createServer((_, answer) => answer.end()).listen(process.env.PORT)";
+const SERVER_SCRIPT = "require('http').createServer((_, answer) => answer.end()).listen(process.env.PORT)";
 
 it('the agent manual shows the actual output of its examples', async (context) => {
   const engine = await startIsolatedDocker(context);
   const store = await startRoster();
   try {
     await engine.start('web-1', {
-      command: httpCommand(80, 'hello'),
+      command: buildHttpServerCommand(80, 'hello'),
       publish: ['80/tcp', '443/tcp'],
       hostIp: '0.0.0.0',
       env: ['SERVICE_NAME=shop', 'SERVICE_443_IGNORE=true'],
     });
-    const explained = commandsOf(readPage('docs/registrator.md')).find(({ commands }) =>
+    const explainBlock = parseCommandBlocks(readPage('docs/registrator.md')).find(({ commands }) =>
       commands.includes('registrator explain'),
     )!;
-    const port = await engine.hostPort('web-1', '80/tcp');
+    const port = await engine.findHostPort('web-1', '80/tcp');
     await followPage('docs/registrator.md', {
       endpoint: store.endpoint,
       env: { DOCKER_HOST: engine.host },
@@ -38,10 +38,10 @@ it('the agent manual shows the actual output of its examples', async (context) =
           prints: `10.0.0.7:${port}\n`,
         },
         'roster registrator explain': {
-          prints: explained.printed!.replaceAll('32768', String(port)).replaceAll('host1', hostname()),
+          prints: explainBlock.printed!.replaceAll('32768', String(port)).replaceAll('host1', hostname()),
         },
         'roster registrator exec': {
-          before: `echo '{"scripts": {"start": "node server.cjs"}}' > package.json; echo "${PROGRAM}" > server.cjs`,
+          before: `echo '{"scripts": {"start": "node server.cjs"}}' > package.json; echo "${SERVER_SCRIPT}" > server.cjs`,
           forever: { 'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7' },
           after: 'finish; rosterctl get --prefix /services/web/',
           prints: /^(?!.*10\.0\.0\.7)/s,

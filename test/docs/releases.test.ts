@@ -4,14 +4,14 @@ import { followPage, waitFor } from './pages.ts';
 
 it('the releases page shows the actual output of its commands', async () => {
   const store = await startRoster();
-  const shows = (text: string) => `rosterctl config status /config/web/ | grep '${text}'`;
+  const grepStatus = (text: string) => `rosterctl config status /config/web/ | grep '${text}'`;
   try {
     await followPage('docs/releases.md', {
       endpoint: store.endpoint,
       steps: {
-        'for name in': { after: waitFor(shows('^Release 1: running on 2 of 2')) },
+        'for name in': { after: waitFor(grepStatus('^Release 1: running on 2 of 2')) },
         'rosterctl config publish /config/web/ pool=20': {
-          until: { 'rosterctl config publish': shows('^Release 3 (canary): running on 1 of 1') },
+          until: { 'rosterctl config publish': grepStatus('^Release 3 (canary): running on 1 of 1') },
         },
         'rosterctl config rollback': {
           prints:

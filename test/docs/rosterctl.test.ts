@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startCluster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-const AGREED = { 'Apply ': 'y' };
+const CONFIRM_APPLY = { 'Apply ': 'y' };
 
 it('the examples on the rosterctl page read, restore, export, import and watch keys', async () => {
   const cluster = await startCluster(3);
@@ -37,13 +37,13 @@ sleep 0.01
 before=$(date -u +%FT%T.%3NZ)
 sleep 0.01
 rosterctl put /app/port 1 > /dev/null`,
-          answers: { 'rosterctl restore': AGREED },
+          answers: { 'rosterctl restore': CONFIRM_APPLY },
           after: 'rosterctl get /app/port --print-value-only',
           prints: /1 to change, 0 to delete[\s\S]*\n8080\n$/,
         },
         'rosterctl export': {
           until: { 'rosterctl export': 'rosterctl put /app/port 1 && rosterctl put /app/test 1' },
-          answers: { 'rosterctl import app.json --prune': AGREED },
+          answers: { 'rosterctl import app.json --prune': CONFIRM_APPLY },
           after: 'rosterctl get --prefix /app/',
           prints: /1 to change[\s\S]*1 to change, 1 to delete[\s\S]*\n\/app\/port\n8080\n$/,
         },

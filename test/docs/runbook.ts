@@ -1,6 +1,6 @@
 /** Runs a page's commands unmodified, one section at a time, so that a test can act between sections. */
 import { execFile } from 'node:child_process';
-import { commandsOf, readPage } from './pages.ts';
+import { parseCommandBlocks, readPage } from './pages.ts';
 
 /** Returns each section's commands, keyed by heading. Sections without commands are omitted. */
 export function readRunbook(page: string): Record<string, string> {
@@ -8,7 +8,7 @@ export function readRunbook(page: string): Record<string, string> {
     .split(/^## /m)
     .map((text) => [
       text.split('\n')[0],
-      commandsOf(text)
+      parseCommandBlocks(text)
         .map(({ commands }) => commands)
         .join(''),
     ]);

@@ -1,9 +1,9 @@
 import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
-import { followPage, ownPorts } from './pages.ts';
+import { allocateMemberPorts, followPage } from './pages.ts';
 
 it('the security page starts a server with a root password, and enables authentication on a running server', async () => {
-  const { endpoint, env } = await ownPorts();
+  const { endpoint, env } = await allocateMemberPorts();
   const running = await startRoster();
   const asRoot = `rosterctl --endpoints ${endpoint} --user root:... put a 1`;
   try {

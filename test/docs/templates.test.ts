@@ -9,7 +9,7 @@ import { utilityFunctions } from '../../lib/go-template/utility-functions.ts';
 import { readPage } from './pages.ts';
 
 it('docs/templates.md documents every template function', () => {
-  const named = new Set(
+  const documented = new Set(
     [...readPage('docs/templates.md').matchAll(/`([^`\n]+)`/g)].flatMap(([, code]) => code!.match(/\w+/g) ?? []),
   );
   const functions = [
@@ -22,5 +22,5 @@ it('docs/templates.md documents every template function', () => {
     utilityHelpers,
   ].flatMap((group) => Object.keys(group));
   expect(functions.length).toBeGreaterThan(100);
-  expect(functions.filter((name) => !named.has(name))).toEqual([]);
+  expect(functions.filter((name) => !documented.has(name))).toEqual([]);
 });

@@ -3,13 +3,13 @@ import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { followPage } from './pages.ts';
 
-const RENDER = `mkdir conf.d templates
+const RENDER_SCRIPT = `mkdir conf.d templates
 rosterctl put /a 1 > /dev/null
 echo 'a={{getv "/a"}}' > templates/a.tmpl
 printf '[template]\\nsrc = "a.tmpl"\\ndest = "a"\\nkeys = ["/a"]\\n' > conf.d/a.toml
 roster confd --onetime --stdout --confdir .`;
 
-const PEER_PORT = `for name in a/peer- root/ a/; do
+const PEER_PORT_CHECK_SCRIPT = `for name in a/peer- root/ a/; do
   curl -sf -o /dev/null --cacert tls/peer-ca.pem --cert tls/"$name"cert.pem --key tls/"$name"key.pem https://127.0.0.1:2380/members && echo "$name accepted" || echo "$name rejected"
 done`;
 
@@ -21,11 +21,14 @@ it('the commands on the TLS page set up a member that accepts only its own clien
     steps: {
       'roster tls ca': { prints: /^wrote tls\/root, valid until/m },
       'export ETCDCTL_ENDPOINTS': {
-        after: PEER_PORT,
+        after: PEER_PORT_CHECK_SCRIPT,
         prints: 'OK\nhello\na/peer- accepted\nroot/ rejected\na/ rejected\n',
       },
       // The renderer uses the environment variables exported by the previous block.
-      'ETCDCTL_CERT= ETCDCTL_KEY= ': { after: RENDER, prints: 'the server requires a client certificate\na=1\n' },
+      'ETCDCTL_CERT= ETCDCTL_KEY= ': {
+        after: RENDER_SCRIPT,
+        prints: 'the server requires a client certificate\na=1\n',
+      },
     },
   });
 });

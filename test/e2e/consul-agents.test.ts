@@ -9,35 +9,35 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { eventually } from '../registrator/wait.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { runs } from '../support/tier.ts';
-import { Actor } from './discovery/stage.ts';
+import { scaleRuns } from '../support/tier.ts';
+import { TestProcess } from './discovery/stage.ts';
 
-const KILLS = runs(3);
+const KILLS = scaleRuns(3);
 const READERS = 10;
 const CONTENDERS = 6;
 
 interface Agent {
   readonly name: string;
   readonly url: string;
-  actor: Actor;
+  actor: TestProcess;
 }
 
-let folder: string;
+let directory: string;
 let store: RunningRoster;
 const agents: Agent[] = [];
 
-function launch(name: string, port: string): Actor {
+function launch(name: string, port: string): TestProcess {
   const registrator = ['registrator', '--no-docker', '--endpoints', store.endpoint, '--hostname', name];
-  const place = ['--ip', '127.0.0.1', '--allow-loopback', '--layout', 'json', '--state-dir', join(folder, name)];
+  const hostFlags = ['--ip', '127.0.0.1', '--allow-loopback', '--layout', 'json', '--state-dir', join(directory, name)];
   const api = ['--api', `127.0.0.1:${port}`, '--consul-kv', '/config', '--consul-kv-writes'];
-  return new Actor(process.execPath, [rosterMain, ...registrator, ...place, ...api]);
+  return new TestProcess(process.execPath, [rosterMain, ...registrator, ...hostFlags, ...api]);
 }
 
 const isReady = async ({ url }: Agent): Promise<boolean> =>
   (await fetch(`${url}/ready`).catch(() => undefined))?.status === 200;
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-consul-agents-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-consul-agents-'));
   store = await startRoster();
   for (const name of ['h1', 'h2']) {
     const port = String(await freePort());
@@ -50,48 +50,48 @@ beforeAll(async () => {
   }
 });
 afterAll(async () => {
-  await Promise.all(agents.map(({ actor }) => actor.end('SIGKILL')));
+  await Promise.all(agents.map(({ actor }) => actor.kill('SIGKILL')));
   await store?.stop();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 /** A client that uses one agent until a request fails, then switches to the other. */
-class Program {
-  #at: number;
+class FailoverClient {
+  #agentIndex: number;
 
-  constructor(at: number) {
-    this.#at = at;
+  constructor(agentIndex: number) {
+    this.#agentIndex = agentIndex;
   }
 
   /** Retries until an agent responds, as Consul clients do. */
-  async ask(path: string, request: RequestInit = {}): Promise<{ index: number; body: unknown }> {
+  async send(path: string, request: RequestInit = {}): Promise<{ index: number; body: unknown }> {
     for (;;) {
-      const { url } = agents[this.#at % agents.length]!;
+      const { url } = agents[this.#agentIndex % agents.length]!;
       try {
         const response = await fetch(`${url}/v1/${path}`, request);
         const text = await response.text();
         if (response.ok) return { index: Number(response.headers.get('x-consul-index')), body: JSON.parse(text) };
       } catch {}
-      this.#at++;
+      this.#agentIndex++;
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
   }
 
   put(path: string, body = ''): Promise<{ body: unknown }> {
-    return this.ask(path, { method: 'PUT', body });
+    return this.send(path, { method: 'PUT', body });
   }
 }
 
 /** Operations completed by all clients, so that the test can wait for progress. */
-const done = { reads: 0, locks: 0 };
-const mistakes: string[] = [];
+const completed = { reads: 0, locks: 0 };
+const violations: string[] = [];
 
-async function readServices(at: number, over: AbortSignal): Promise<void> {
-  const program = new Program(at);
-  for (let last = 0; !over.aborted; done.reads++) {
-    const { index, body } = await program.ask(`health/service/web?passing&index=${last}&wait=100ms`);
-    if ((body as unknown[]).length === 0) mistakes.push(`an empty list at ${index}`);
-    if (index < last) mistakes.push(`the index went from ${last} back to ${index}`);
+async function readServices(clientIndex: number, signal: AbortSignal): Promise<void> {
+  const client = new FailoverClient(clientIndex);
+  for (let last = 0; !signal.aborted; completed.reads++) {
+    const { index, body } = await client.send(`health/service/web?passing&index=${last}&wait=100ms`);
+    if ((body as unknown[]).length === 0) violations.push(`an empty list at ${index}`);
+    if (index < last) violations.push(`the index went from ${last} back to ${index}`);
     last = index;
   }
 }
@@ -99,48 +99,51 @@ async function readServices(at: number, over: AbortSignal): Promise<void> {
 type Lock = { Session?: string }[];
 const owners = new Set<number>();
 
-async function shareLock(at: number, over: AbortSignal): Promise<void> {
-  const program = new Program(at);
-  const { ID: session } = (await program.put('session/create', '{"TTL":"1h","LockDelay":"0s"}')).body as { ID: string };
-  while (!over.aborted) {
-    if ((await program.put(`kv/lock?acquire=${session}`, `${at}`)).body !== true) {
-      const { index, body } = await program.ask('kv/lock');
-      if ((body as Lock)[0]!.Session !== undefined) await program.ask(`kv/lock?index=${index}&wait=1s`);
+async function contendForLock(clientIndex: number, signal: AbortSignal): Promise<void> {
+  const client = new FailoverClient(clientIndex);
+  const { ID: session } = (await client.put('session/create', '{"TTL":"1h","LockDelay":"0s"}')).body as { ID: string };
+  while (!signal.aborted) {
+    if ((await client.put(`kv/lock?acquire=${session}`, `${clientIndex}`)).body !== true) {
+      const { index, body } = await client.send('kv/lock');
+      if ((body as Lock)[0]!.Session !== undefined) await client.send(`kv/lock?index=${index}&wait=1s`);
       continue;
     }
-    owners.add(at);
-    if (owners.size > 1) mistakes.push(`the lock has the owners ${[...owners].join(' and ')}`);
-    const { body } = await program.ask('kv/lock');
-    if ((body as Lock)[0]!.Session !== session) mistakes.push('the lock belongs to somebody else');
-    owners.delete(at);
-    await program.put(`kv/lock?release=${session}`, `${at}`);
-    done.locks++;
+    owners.add(clientIndex);
+    if (owners.size > 1) violations.push(`the lock has the owners ${[...owners].join(' and ')}`);
+    const { body } = await client.send('kv/lock');
+    if ((body as Lock)[0]!.Session !== session) violations.push('the lock belongs to somebody else');
+    owners.delete(clientIndex);
+    await client.put(`kv/lock?release=${session}`, `${clientIndex}`);
+    completed.locks++;
   }
-  await program.put(`session/destroy/${session}`);
+  await client.put(`session/destroy/${session}`);
 }
 
 it('clients never see an empty list, a decreasing index, or a lock with two owners', async () => {
-  const over = new AbortController();
+  const controller = new AbortController();
   const running = [
-    ...Array.from({ length: READERS }, (_, at) => readServices(at, over.signal)),
-    ...Array.from({ length: CONTENDERS }, (_, at) => shareLock(at, over.signal)),
+    ...Array.from({ length: READERS }, (_, at) => readServices(at, controller.signal)),
+    ...Array.from({ length: CONTENDERS }, (_, at) => contendForLock(at, controller.signal)),
   ];
-  const progress = async (): Promise<void> => {
-    const before = { ...done };
-    await eventually('all go on', () => done.reads >= before.reads + 5 * READERS && done.locks >= before.locks + 5);
+  const waitForProgress = async (): Promise<void> => {
+    const before = { ...completed };
+    await eventually(
+      'all go on',
+      () => completed.reads >= before.reads + 5 * READERS && completed.locks >= before.locks + 5,
+    );
   };
-  await progress();
+  await waitForProgress();
   for (let kill = 0; kill < KILLS; kill++) {
     const agent = agents[kill % agents.length]!;
-    await agent.actor.end('SIGKILL');
-    await progress();
+    await agent.actor.kill('SIGKILL');
+    await waitForProgress();
     agent.actor = launch(agent.name, new URL(agent.url).port);
     await eventually('the agent is back', () => isReady(agent));
-    await progress();
+    await waitForProgress();
   }
-  over.abort();
+  controller.abort();
   await Promise.all(running);
-  expect(mistakes).toEqual([]);
-  const { body } = await new Program(0).ask('health/service/web?passing');
+  expect(violations).toEqual([]);
+  const { body } = await new FailoverClient(0).send('health/service/web?passing');
   expect(body).toHaveLength(2);
 }, 180_000);

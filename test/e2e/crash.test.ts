@@ -45,7 +45,7 @@ async function write(client: Client, key: string, ledger: Ledger, stop: AbortSig
   }
 }
 
-async function follow(client: Client, record: WatchRecord, stop: AbortSignal): Promise<void> {
+async function recordEvents(client: Client, record: WatchRecord, stop: AbortSignal): Promise<void> {
   for await (const item of client.watch('/crash/', { prefix: true, start_revision: 1, signal: stop })) {
     if (item.kind === 'events') record.take(item.events);
     else if (item.kind === 'compacted') record.problems.push('compacted');
@@ -59,7 +59,7 @@ it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
   const clients = Array.from({ length: CLIENTS }, () => new Client({ endpoints: [server.endpoint] }));
   const stopWriting = new AbortController();
   const stopWatching = new AbortController();
-  const watching = records.map((record, i) => follow(clients[i]!, record, stopWatching.signal));
+  const watching = records.map((record, i) => recordEvents(clients[i]!, record, stopWatching.signal));
   const writing = clients.map((client, i) =>
     write(client, `/crash/${String(i).padStart(3, '0')}`, ledger, stopWriting.signal),
   );
@@ -70,11 +70,11 @@ it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
       await server.kill();
       await server.start();
       // The read that follows must return everything acknowledged before it.
-      const promised = new Ledger();
-      for (const entry of ledger.acknowledged) promised.acknowledge(entry.key, entry.value, entry.revision);
-      for (const [key, values] of ledger.attempted) promised.attempted.set(key, values);
+      const checkpoint = new Ledger();
+      for (const entry of ledger.acknowledged) checkpoint.acknowledge(entry.key, entry.value, entry.revision);
+      for (const [key, values] of ledger.attempted) checkpoint.attempted.set(key, values);
       const { kvs, revision } = await reader.getPrefix('/crash/');
-      expect(promised.problemsWith(kvs, revision), `after kill ${kill + 1}`).toEqual([]);
+      expect(checkpoint.findProblems(kvs, revision), `after kill ${kill + 1}`).toEqual([]);
     }
     stopWriting.abort();
     await Promise.all(writing);
@@ -91,7 +91,7 @@ it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
       .toEqual(records.map(() => 0));
     for (const record of records) {
       expect(record.problems).toEqual([]);
-      expect(record.missing(ledger)).toEqual([]);
+      expect(record.findMissing(ledger)).toEqual([]);
       expect(record.seen).toEqual(records[0]!.seen);
     }
     expect(ledger.acknowledged.length).toBeGreaterThan(KILLS * 10);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { publishedKey } from '../../model/renderer-report.ts';
+import { formatPublishedKey } from '../../model/renderer-report.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
 import { findPeer } from '../support/peers.ts';
 import { rosterMain } from '../support/roster.ts';
@@ -22,16 +22,16 @@ function startDemo() {
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     output += text;
   });
-  const gone = new Promise<number | null>((resolve) => child.once('exit', resolve));
-  const says = async (pattern: RegExp): Promise<RegExpExecArray> => {
+  const exited = new Promise<number | null>((resolve) => child.once('exit', resolve));
+  const waitForOutput = async (pattern: RegExp): Promise<RegExpExecArray> => {
     await expect.poll(() => output).toMatch(pattern);
     return pattern.exec(output)!;
   };
   const kill = async () => {
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   };
-  return { child, gone, says, kill, output: () => output };
+  return { child, gone: exited, says: waitForOutput, kill, output: () => output };
 }
 
 it('roster dev suggests commands that work in the order given, and cleans up on Ctrl-C', async () => {
@@ -42,12 +42,12 @@ it('roster dev suggests commands that work in the order given, and cleans up on 
     await says(/\| {3}server 127\.0\.0\.1:\d+; # web-1\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2/);
     await says(/instance healthy +web\/web-2 at 127\.0\.0\.1:\d+, tags: green/);
     const client = new Client({ endpoints: [new URL(url!).host] });
-    const published = async () => {
-      const pair = await client.get(publishedKey('lb-1', 'upstreams.toml'));
+    const readPublished = async () => {
+      const pair = await client.get(formatPublishedKey('lb-1', 'upstreams.toml'));
       return JSON.parse(Buffer.from(pair?.value ?? '{}').toString());
     };
     await expect
-      .poll(published)
+      .poll(readPublished)
       .toMatchObject({ state: 'ok', dest: file, output: expect.stringContaining('# web-2') })
       .finally(() => client.close());
 
@@ -129,7 +129,7 @@ it.each([
   ['a signal comes twice', ['SIGTERM', 'SIGTERM']],
   ['SIGHUP comes twice', ['SIGHUP', 'SIGHUP']],
 ] as const)('roster dev removes its files when %s', async (_, signals) => {
-  const folder = mkdtempSync(join(tmpdir(), 'roster-dev-test-'));
+  const directory = mkdtempSync(join(tmpdir(), 'roster-dev-test-'));
   const isTerminal = signals[0] === 'SIGKILL';
   // `script` holds the master side of the terminal, so killing it closes the terminal.
   const command = isTerminal
@@ -137,22 +137,22 @@ it.each([
     : [process.execPath, rosterMain, 'dev'];
   const child = spawn(command[0]!, command.slice(1), {
     stdio: ['pipe', 'pipe', 'inherit'],
-    env: { ...process.env, TMPDIR: folder },
+    env: { ...process.env, TMPDIR: directory },
   });
-  const gone = new Promise((resolve) => child.once('exit', resolve));
+  const exited = new Promise((resolve) => child.once('exit', resolve));
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text;
   });
   try {
     await expect.poll(() => output).toContain('Try these steps in another terminal');
-    expect(readdirSync(folder)).toHaveLength(1);
+    expect(readdirSync(directory)).toHaveLength(1);
     for (const signal of signals) child.kill(signal);
-    await gone;
-    await expect.poll(() => readdirSync(folder)).toEqual([]);
+    await exited;
+    await expect.poll(() => readdirSync(directory)).toEqual([]);
   } finally {
     child.kill('SIGKILL');
-    await gone;
-    rmSync(folder, { recursive: true, force: true });
+    await exited;
+    rmSync(directory, { recursive: true, force: true });
   }
 });

@@ -22,171 +22,171 @@ export interface Step {
 }
 
 /** Builds a step from a command line. */
-export const w = (line: string, more: Omit<Step, 'args'> = {}): Step => ({ args: words(line), ...more });
+export const cmd = (line: string, options: Omit<Step, 'args'> = {}): Step => ({ args: splitWords(line), ...options });
 
 /** Splits on spaces, except inside single quotes. */
-function words(line: string): string[] {
+function splitWords(line: string): string[] {
   return [...line.matchAll(/'([^']*)'|(\S+)/g)].map((match) => match[1] ?? match[2]!);
 }
 
 const grant = (name: string, ttl: number) =>
-  w(`lease grant ${ttl}`, { capture: { name, pattern: /lease ([0-9a-f]{16})/ } });
+  cmd(`lease grant ${ttl}`, { capture: { name, pattern: /lease ([0-9a-f]{16})/ } });
 
 export const script: Step[] = [
   // put
-  w('put /app/host localhost'),
-  w('put /app/port 8080'),
-  w('put /app/port 8081 --prev-kv'),
-  w('put /app/empty', { stdin: '' }),
-  w('put /app/stdin', { stdin: 'from standard input' }),
-  w('put --ignore-value /app/port'),
-  w('put --ignore-value /app/missing'),
-  w('put --ignore-lease /app/missing x'),
-  w('put --lease=0123 /app/port x'),
-  w("put '' x"),
-  w("put /bin/\u00e9\u4e2d 'text beyond ascii'"),
-  w('put /app/port 8082 -w json'),
-  w('put /app/port 8083 --prev-kv -w json'),
-  w('put /app/port 8084 --prev-kv -w fields'),
+  cmd('put /app/host localhost'),
+  cmd('put /app/port 8080'),
+  cmd('put /app/port 8081 --prev-kv'),
+  cmd('put /app/empty', { stdin: '' }),
+  cmd('put /app/stdin', { stdin: 'from standard input' }),
+  cmd('put --ignore-value /app/port'),
+  cmd('put --ignore-value /app/missing'),
+  cmd('put --ignore-lease /app/missing x'),
+  cmd('put --lease=0123 /app/port x'),
+  cmd("put '' x"),
+  cmd("put /bin/\u00e9\u4e2d 'text beyond ascii'"),
+  cmd('put /app/port 8082 -w json'),
+  cmd('put /app/port 8083 --prev-kv -w json'),
+  cmd('put /app/port 8084 --prev-kv -w fields'),
   // get
-  w('get /app/port'),
-  w('get /app/port -w json'),
-  w('get /app/port -w fields'),
-  w('get /app/missing'),
-  w('get /app/missing -w json'),
-  w('get /app/ --prefix'),
-  w('get /app/ --prefix --keys-only'),
-  w('get /app/ --prefix --keys-only -w json'),
-  w('get /app/ --prefix --limit=2'),
-  w('get /app/ --prefix --limit=2 -w json'),
-  w('get /app/ --prefix --order=DESCEND'),
-  w('get /app/ --prefix --sort-by=MODIFY'),
-  w('get /app/ --prefix --sort-by=MODIFY --order=DESCEND'),
-  w('get /app/ --prefix --sort-by=CREATE --order=ASCEND --limit=3'),
-  w('get /app/ --prefix --sort-by=VERSION --order=DESCEND --limit=1'),
-  w('get /app/ --prefix --sort-by=VALUE --order=ASCEND'),
-  w('get /app/ --prefix --sort-by=KEY --order=DESCEND --print-value-only'),
-  w('get /app/host /app/port'),
-  w('get /app/host /app/stdin'),
-  w('get --from-key /app/port'),
-  w('get /app/port --rev=3'),
-  w('get /app/port --rev=4 -w fields'),
-  w('get /app/port --rev=10000'),
-  w('get /app/port --consistency=s'),
-  w("get '' --prefix --keys-only"),
-  w("get '' --from-key --hex"),
-  w('get /app/port --print-value-only --hex'),
-  w("get ''"),
-  w('get /app/ --prefix --order=WRONG'),
+  cmd('get /app/port'),
+  cmd('get /app/port -w json'),
+  cmd('get /app/port -w fields'),
+  cmd('get /app/missing'),
+  cmd('get /app/missing -w json'),
+  cmd('get /app/ --prefix'),
+  cmd('get /app/ --prefix --keys-only'),
+  cmd('get /app/ --prefix --keys-only -w json'),
+  cmd('get /app/ --prefix --limit=2'),
+  cmd('get /app/ --prefix --limit=2 -w json'),
+  cmd('get /app/ --prefix --order=DESCEND'),
+  cmd('get /app/ --prefix --sort-by=MODIFY'),
+  cmd('get /app/ --prefix --sort-by=MODIFY --order=DESCEND'),
+  cmd('get /app/ --prefix --sort-by=CREATE --order=ASCEND --limit=3'),
+  cmd('get /app/ --prefix --sort-by=VERSION --order=DESCEND --limit=1'),
+  cmd('get /app/ --prefix --sort-by=VALUE --order=ASCEND'),
+  cmd('get /app/ --prefix --sort-by=KEY --order=DESCEND --print-value-only'),
+  cmd('get /app/host /app/port'),
+  cmd('get /app/host /app/stdin'),
+  cmd('get --from-key /app/port'),
+  cmd('get /app/port --rev=3'),
+  cmd('get /app/port --rev=4 -w fields'),
+  cmd('get /app/port --rev=10000'),
+  cmd('get /app/port --consistency=s'),
+  cmd("get '' --prefix --keys-only"),
+  cmd("get '' --from-key --hex"),
+  cmd('get /app/port --print-value-only --hex'),
+  cmd("get ''"),
+  cmd('get /app/ --prefix --order=WRONG'),
   // del
-  w('put /del/1 a'),
-  w('put /del/2 b'),
-  w('put /del/3 c'),
-  w('put /del/4 d'),
-  w('del /del/none'),
-  w('del /del/1'),
-  w('del /del/2 --prev-kv'),
-  w('del /del/ --prefix --prev-kv -w json'),
-  w('del /del/ --prefix -w fields'),
-  w('put zzz/1 1'),
-  w('put zzz/2 2'),
-  w('del --from-key zzz/1'),
-  w("del ''"),
+  cmd('put /del/1 a'),
+  cmd('put /del/2 b'),
+  cmd('put /del/3 c'),
+  cmd('put /del/4 d'),
+  cmd('del /del/none'),
+  cmd('del /del/1'),
+  cmd('del /del/2 --prev-kv'),
+  cmd('del /del/ --prefix --prev-kv -w json'),
+  cmd('del /del/ --prefix -w fields'),
+  cmd('put zzz/1 1'),
+  cmd('put zzz/2 2'),
+  cmd('del --from-key zzz/1'),
+  cmd("del ''"),
   // txn
-  w('txn', {
+  cmd('txn', {
     stdin: 'value("/app/host") = "localhost"\n\nput /txn/a 1\nget /txn/a\ndel /app/empty\n\nget /app/port\n\n',
   }),
-  w('txn', { stdin: 'value("/app/host") = "elsewhere"\n\nput /txn/a 2\n\nget /txn/a\nget /app/ /app/q\n\n' }),
-  w('txn', {
+  cmd('txn', { stdin: 'value("/app/host") = "elsewhere"\n\nput /txn/a 2\n\nget /txn/a\nget /app/ /app/q\n\n' }),
+  cmd('txn', {
     stdin: 'version("/txn/a") > "0"\nmod("/txn/a") < "1000"\ncreate("/txn/none") = "0"\n\nput /txn/b x\n\n\n',
   }),
-  w('txn -w json', { stdin: 'version("/txn/a") = "1"\n\nput /txn/c y\ndel /txn/b --prev-kv\n\nput /txn/d z\n\n' }),
-  w('txn -w fields', { stdin: 'mod("/txn/a") > "0"\n\nget /txn/a\nput /txn/a 3\n\n\n' }),
-  w('txn', { stdin: '\n\nput /txn/same 1\nput /txn/same 2\n\n\n' }),
-  w('txn', { stdin: '\n\nput /txn/same 1\ndel /txn/ /txn0\n\n\n' }),
-  w('txn', { stdin: '\n\nput /txn/l x --lease=123\n\n\n' }),
-  w('txn', { stdin: '\n\n\n\n' }),
+  cmd('txn -w json', { stdin: 'version("/txn/a") = "1"\n\nput /txn/c y\ndel /txn/b --prev-kv\n\nput /txn/d z\n\n' }),
+  cmd('txn -w fields', { stdin: 'mod("/txn/a") > "0"\n\nget /txn/a\nput /txn/a 3\n\n\n' }),
+  cmd('txn', { stdin: '\n\nput /txn/same 1\nput /txn/same 2\n\n\n' }),
+  cmd('txn', { stdin: '\n\nput /txn/same 1\ndel /txn/ /txn0\n\n\n' }),
+  cmd('txn', { stdin: '\n\nput /txn/l x --lease=123\n\n\n' }),
+  cmd('txn', { stdin: '\n\n\n\n' }),
   // watch: historical events, new events, --interactive, and running a command per event
-  w('watch --rev=2 /app/port', {
+  cmd('watch --rev=2 /app/port', {
     after: '8084',
     until: 'sentinel-1',
-    during: [w('put /app/port sentinel-1')],
+    during: [cmd('put /app/port sentinel-1')],
   }),
-  w('watch --rev=2 --prefix /app/ --prev-kv', {
+  cmd('watch --rev=2 --prefix /app/ --prev-kv', {
     after: 'sentinel-1',
     until: 'sentinel-2',
-    during: [w('put /app/zend sentinel-2')],
+    during: [cmd('put /app/zend sentinel-2')],
   }),
-  w('watch --rev=2 /app/a /app/p -w json', {
+  cmd('watch --rev=2 /app/a /app/p -w json', {
     after: 'bG9jYWxob3N0',
     until: 'c2VudGluZWwtMw==',
-    during: [w('put /app/o sentinel-3')],
+    during: [cmd('put /app/o sentinel-3')],
   }),
-  w('watch --rev=5 --prefix / -w fields', {
+  cmd('watch --rev=5 --prefix / -w fields', {
     after: 'sentinel-3',
     until: 'sentinel-4',
-    during: [w('put /zend sentinel-4')],
+    during: [cmd('put /zend sentinel-4')],
   }),
-  w("watch --rev=2 /app/port -- sh -c 'echo $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE'", {
+  cmd("watch --rev=2 /app/port -- sh -c 'echo $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE'", {
     after: '"PUT" "/app/port" "sentinel-1"',
     until: '"PUT" "/app/port" "sentinel-5"',
-    during: [w('put /app/port sentinel-5')],
+    during: [cmd('put /app/port sentinel-5')],
   }),
-  w('watch --interactive', {
+  cmd('watch --interactive', {
     stdin: 'watch --rev=2 /app/host\nwatch --rev=2 /i/z\n',
     after: 'localhost',
     until: 'sentinel-6',
-    during: [w('put /i/z sentinel-6')],
+    during: [cmd('put /i/z sentinel-6')],
   }),
   // lease
   grant('L1', 600),
-  w('put --lease=$L1 /leased/a 1'),
-  w('put --lease=$L1 /leased/b 2'),
-  w('get /leased/a -w json'),
-  w('get /leased/a -w fields'),
-  w('put --ignore-lease /leased/a 3'),
-  w('get /leased/a -w fields'),
-  w('lease list'),
-  w('lease list -w json'),
-  w('put /leased/b unleased'),
-  w('lease timetolive $L1 --keys'),
-  w('lease timetolive $L1 -w json'),
-  w('lease timetolive $L1 -w fields'),
-  w('lease keep-alive --once $L1'),
-  w('lease keep-alive --once $L1 -w json'),
-  w('lease revoke $L1'),
-  w('lease revoke $L1'),
-  w('lease timetolive $L1'),
-  w('lease timetolive $L1 -w json'),
-  w('lease keep-alive --once $L1'),
-  w('get /leased/ --prefix -w fields'),
-  w('lease grant 0 -w fields'),
-  w('lease grant 10000000000'),
-  w('lease grant 60 -w json'),
+  cmd('put --lease=$L1 /leased/a 1'),
+  cmd('put --lease=$L1 /leased/b 2'),
+  cmd('get /leased/a -w json'),
+  cmd('get /leased/a -w fields'),
+  cmd('put --ignore-lease /leased/a 3'),
+  cmd('get /leased/a -w fields'),
+  cmd('lease list'),
+  cmd('lease list -w json'),
+  cmd('put /leased/b unleased'),
+  cmd('lease timetolive $L1 --keys'),
+  cmd('lease timetolive $L1 -w json'),
+  cmd('lease timetolive $L1 -w fields'),
+  cmd('lease keep-alive --once $L1'),
+  cmd('lease keep-alive --once $L1 -w json'),
+  cmd('lease revoke $L1'),
+  cmd('lease revoke $L1'),
+  cmd('lease timetolive $L1'),
+  cmd('lease timetolive $L1 -w json'),
+  cmd('lease keep-alive --once $L1'),
+  cmd('get /leased/ --prefix -w fields'),
+  cmd('lease grant 0 -w fields'),
+  cmd('lease grant 10000000000'),
+  cmd('lease grant 60 -w json'),
   // locks and elections
-  w("lock /locks/one -- echo 'held'"),
-  w('elect /elections/one candidate', { until: 'candidate' }),
+  cmd("lock /locks/one -- echo 'held'"),
+  cmd('elect /elections/one candidate', { until: 'candidate' }),
   // compaction
-  w('compaction 10'),
-  w('compaction 10'),
-  w('compaction 100000'),
-  w('get /app/port --rev=9'),
-  w('get /app/port --rev=10 -w fields'),
-  w('watch --rev=3 /app/port'),
-  w('compaction --physical 30'),
-  w('compaction 31 -w json'),
+  cmd('compaction 10'),
+  cmd('compaction 10'),
+  cmd('compaction 100000'),
+  cmd('get /app/port --rev=9'),
+  cmd('get /app/port --rev=10 -w fields'),
+  cmd('watch --rev=3 /app/port'),
+  cmd('compaction --physical 30'),
+  cmd('compaction 31 -w json'),
   // cluster
-  w('endpoint health'),
-  w('endpoint health -w json'),
-  w('endpoint status'),
-  w('endpoint status -w json'),
-  w('endpoint status -w table'),
-  w('endpoint status -w fields'),
-  w('member list'),
-  w('member list -w json'),
-  w('member list -w table'),
-  w('member list -w fields'),
-  w('alarm list'),
+  cmd('endpoint health'),
+  cmd('endpoint health -w json'),
+  cmd('endpoint status'),
+  cmd('endpoint status -w json'),
+  cmd('endpoint status -w table'),
+  cmd('endpoint status -w fields'),
+  cmd('member list'),
+  cmd('member list -w json'),
+  cmd('member list -w table'),
+  cmd('member list -w fields'),
+  cmd('alarm list'),
 ];
 
 export interface Output {
@@ -196,26 +196,31 @@ export interface Output {
 }
 
 /** Runs one command, either as a child process or with in-process rosterctl. */
-export type Run = (endpoint: string, args: string[], step: Step, whenStarted: () => Promise<void>) => Promise<Output>;
+export type CommandRunner = (
+  endpoint: string,
+  args: string[],
+  step: Step,
+  onStarted: () => Promise<void>,
+) => Promise<Output>;
 
 /** Per-command timeout. If the server does not respond, the output is empty and the test fails. */
 const COMMAND_TIMEOUT_MS = 10_000;
 
 /** Runs the steps. The transcript has one block of text for each command. */
 export async function runScript(
-  etcdctl: string | Run,
+  etcdctl: string | CommandRunner,
   endpoint: string,
   steps: readonly Step[] = script,
 ): Promise<string[]> {
   const values = new Map<string, string>();
   const transcript: string[] = [];
-  const run = typeof etcdctl === 'string' ? runnerOf(etcdctl) : etcdctl;
+  const run = typeof etcdctl === 'string' ? createRunner(etcdctl) : etcdctl;
   for (const step of steps) await runStep(run, endpoint, step, values, transcript);
   return transcript;
 }
 
 async function runStep(
-  run: Run,
+  run: CommandRunner,
   endpoint: string,
   step: Step,
   values: Map<string, string>,
@@ -232,17 +237,17 @@ async function runStep(
   transcript.push(mask(`$ etcdctl ${step.args.join(' ')}\n${output.stdout}${output.stderr}${code}`, endpoint, values));
 }
 
-const runnerOf =
-  (etcdctl: string): Run =>
-  (endpoint, args, step, whenStarted) =>
-    runProgram(etcdctl, endpoint, args, step, whenStarted);
+const createRunner =
+  (etcdctl: string): CommandRunner =>
+  (endpoint, args, step, onStarted) =>
+    runProcess(etcdctl, endpoint, args, step, onStarted);
 
-function runProgram(
+function runProcess(
   etcdctl: string,
   endpoint: string,
   args: string[],
   step: Step,
-  whenStarted: () => Promise<void>,
+  onStarted: () => Promise<void>,
 ): Promise<Output> {
   return new Promise((resolve, reject) => {
     const child = spawn(etcdctl, args, {
@@ -253,22 +258,22 @@ function runProgram(
     const timer = setTimeout(() => child.kill('SIGKILL'), COMMAND_TIMEOUT_MS);
     let started = false;
     let inner: Promise<void> | undefined;
-    const look = () => {
+    const checkOutput = () => {
       const text = output.stdout + output.stderr;
       if (!started && (step.after === undefined || text.includes(step.after))) {
         started = true;
-        inner = whenStarted();
+        inner = onStarted();
         inner.catch(reject);
       }
       if (step.until !== undefined && text.includes(step.until)) child.kill('SIGINT');
     };
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       output.stdout += chunk;
-      look();
+      checkOutput();
     });
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
       output.stderr += chunk;
-      look();
+      checkOutput();
     });
     child.once('error', reject);
     child.once('close', (code) => {
@@ -280,7 +285,7 @@ function runProgram(
     child.stdin.on('error', () => {});
     if (step.stdin !== undefined) child.stdin.write(step.stdin);
     if (!step.args.includes('--interactive')) child.stdin.end();
-    look();
+    checkOutput();
   });
 }
 

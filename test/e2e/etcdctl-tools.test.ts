@@ -15,7 +15,7 @@ const etcdctl = findPeer('etcdctl') ?? '';
 const PERF = process.env.ROSTER_CHECK_PERF === '1';
 const COMMAND_TIMEOUT_MS = 30_000;
 /** Poll infrequently, because each attempt spawns etcdctl. */
-const WAIT = { timeout: 30_000, interval: 500 };
+const POLL_OPTIONS = { timeout: 30_000, interval: 500 };
 const VALUE_BYTES = 100_000;
 
 interface Server {
@@ -28,14 +28,14 @@ interface Output {
   stderr: string;
 }
 
-let folder: string;
+let directory: string;
 const cleanups: (() => Promise<void> | void)[] = [];
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'roster-etcdctl-'));
+  directory = mkdtempSync(join(tmpdir(), 'roster-etcdctl-'));
 });
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 async function start(kind: 'etcd' | 'roster', args: readonly string[] = []): Promise<Server> {
@@ -44,48 +44,48 @@ async function start(kind: 'etcd' | 'roster', args: readonly string[] = []): Pro
   return server;
 }
 
-const environment = ({ endpoint }: Server) => ({ ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: endpoint });
+const buildEnv = ({ endpoint }: Server) => ({ ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: endpoint });
 
 function run(server: Server, args: readonly string[], timeout = COMMAND_TIMEOUT_MS): Promise<Output> {
   return new Promise((resolve) => {
-    execFile(etcdctl, args, { env: environment(server), timeout, maxBuffer: 1 << 26 }, (error, stdout, stderr) => {
+    execFile(etcdctl, args, { env: buildEnv(server), timeout, maxBuffer: 1 << 26 }, (error, stdout, stderr) => {
       resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr });
     });
   });
 }
 
 /** Runs a command that must succeed, and returns its output. */
-async function ok(server: Server, ...args: string[]): Promise<string> {
+async function runOk(server: Server, ...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await run(server, args);
   expect({ args, code, stderr }).toEqual({ args, code: 0, stderr: expect.any(String) });
   return stdout;
 }
 
 /** Starts a command that runs until it is interrupted. */
-function go(server: Server, args: readonly string[]): { said(): string; interrupt(): Promise<void> } {
-  const child = spawn(etcdctl, args, { env: environment(server), stdio: ['ignore', 'pipe', 'pipe'] });
-  const gone = new Promise<void>((resolve) => child.once('close', () => resolve()));
-  let said = '';
+function runInBackground(server: Server, args: readonly string[]): { said(): string; interrupt(): Promise<void> } {
+  const child = spawn(etcdctl, args, { env: buildEnv(server), stdio: ['ignore', 'pipe', 'pipe'] });
+  const closed = new Promise<void>((resolve) => child.once('close', () => resolve()));
+  let output = '';
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8').on('data', (chunk: string) => {
-      said += chunk;
+      output += chunk;
     });
   }
   cleanups.push(async () => {
     child.kill('SIGKILL');
-    await gone;
+    await closed;
   });
   return {
-    said: () => said,
+    said: () => output,
     interrupt: () => {
       child.kill('SIGINT');
-      return gone;
+      return closed;
     },
   };
 }
 
 /** Runs the operations as one transaction. */
-async function txn({ endpoint }: Server, success: readonly object[]): Promise<void> {
+async function runTxn({ endpoint }: Server, success: readonly object[]): Promise<void> {
   const response = await fetch(`http://${endpoint}/v3/kv/txn`, { method: 'POST', body: JSON.stringify({ success }) });
   expect(response.status).toBe(200);
 }
@@ -101,31 +101,33 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl make-mirror', () => {
     const [source, target] = await Promise.all([start(from), start(to)]);
     // Write enough keys that the initial sync needs more than one page.
     for (let i = 0; i < 12; i++) {
-      await txn(
+      await runTxn(
         source,
         Array.from({ length: 100 }, (_, j) => put(`/m/${i}/${j}`, `${i * 100 + j}`)),
       );
     }
-    await ok(source, 'put', '/other', 'not mirrored');
-    await ok(target, 'put', '/own', 'stays');
-    const mirror = go(source, ['make-mirror', '--prefix=/m/', '--dest-prefix=/copy/', target.endpoint]);
-    const moved = go(source, ['make-mirror', '--prefix=/m/', target.endpoint]);
+    await runOk(source, 'put', '/other', 'not mirrored');
+    await runOk(target, 'put', '/own', 'stays');
+    const mirror = runInBackground(source, ['make-mirror', '--prefix=/m/', '--dest-prefix=/copy/', target.endpoint]);
+    const moved = runInBackground(source, ['make-mirror', '--prefix=/m/', target.endpoint]);
     const count = async (server: Server, prefix: string) =>
-      JSON.parse(await ok(server, 'get', prefix, '--prefix', '--limit=1', '-w', 'json')).count as number | undefined;
-    await expect.poll(() => count(target, '/m/'), WAIT).toBe(1200);
-    await expect.poll(() => count(target, '/copy/'), WAIT).toBe(1200);
-    await ok(source, 'del', '/m/1/', '--prefix');
-    await txn(source, [
+      JSON.parse(await runOk(server, 'get', prefix, '--prefix', '--limit=1', '-w', 'json')).count as number | undefined;
+    await expect.poll(() => count(target, '/m/'), POLL_OPTIONS).toBe(1200);
+    await expect.poll(() => count(target, '/copy/'), POLL_OPTIONS).toBe(1200);
+    await runOk(source, 'del', '/m/1/', '--prefix');
+    await runTxn(source, [
       put('/m/new', 'a'),
       put('/m/0/0', 'changed'),
       { request_delete_range: { key: base64('/m/2/2') } },
     ]);
-    await ok(source, 'put', '/m/last', 'x');
-    const expected = await ok(source, 'get', '/m/', '--prefix');
+    await runOk(source, 'put', '/m/last', 'x');
+    const expected = await runOk(source, 'get', '/m/', '--prefix');
     expect(expected).toContain('changed');
-    await expect.poll(() => ok(target, 'get', '/m/', '--prefix'), WAIT).toBe(expected);
-    await expect.poll(() => ok(target, 'get', '/copy/', '--prefix'), WAIT).toBe(expected.replaceAll('/m/', '/copy/'));
-    expect(await ok(target, 'get', '/o', '--prefix')).toBe('/own\nstays\n');
+    await expect.poll(() => runOk(target, 'get', '/m/', '--prefix'), POLL_OPTIONS).toBe(expected);
+    await expect
+      .poll(() => runOk(target, 'get', '/copy/', '--prefix'), POLL_OPTIONS)
+      .toBe(expected.replaceAll('/m/', '/copy/'));
+    expect(await runOk(target, 'get', '/o', '--prefix')).toBe('/own\nstays\n');
     expect({ mirrorSaid: mirror.said(), movedSaid: moved.said() }).toEqual({ mirrorSaid: '', movedSaid: '' });
     await Promise.all([mirror.interrupt(), moved.interrupt()]);
   });
@@ -135,36 +137,39 @@ describe.skipIf(etcdctl === '')('etcdctl snapshot save', () => {
   it('saves a file from which a new member restores everything', async () => {
     const source = await start('roster');
     for (let i = 0; i < 20; i++) {
-      await txn(
+      await runTxn(
         source,
         Array.from({ length: 100 }, (_, j) => put(`/s/${i}/${j}`, 'x'.repeat(500))),
       );
     }
-    await ok(source, 'del', '/s/3/', '--prefix');
-    const lease = /lease ([0-9a-f]+)/.exec(await ok(source, 'lease', 'grant', '600'))![1]!;
-    await ok(source, 'put', `--lease=${lease}`, '/leased', 'x');
-    await ok(source, 'user', 'add', 'alice:secret');
-    await ok(source, 'role', 'add', 'app');
-    const file = join(folder, 'saved.db');
-    expect(await ok(source, 'snapshot', 'save', file)).toContain(`Snapshot saved at ${file}`);
+    await runOk(source, 'del', '/s/3/', '--prefix');
+    const lease = /lease ([0-9a-f]+)/.exec(await runOk(source, 'lease', 'grant', '600'))![1]!;
+    await runOk(source, 'put', `--lease=${lease}`, '/leased', 'x');
+    await runOk(source, 'user', 'add', 'alice:secret');
+    await runOk(source, 'role', 'add', 'app');
+    const file = join(directory, 'saved.db');
+    expect(await runOk(source, 'snapshot', 'save', file)).toContain(`Snapshot saved at ${file}`);
     expect(existsSync(`${file}.part`)).toBe(false);
     expect(statSync(file).size % 512).toBe(32);
-    const before = await ok(source, 'get', '/', '--prefix', '-w', 'json');
+    const before = await runOk(source, 'get', '/', '--prefix', '-w', 'json');
 
-    const data = join(folder, 'restored');
+    const data = join(directory, 'restored');
     const status = execFileSync(process.execPath, [rosterMain, 'snapshot', 'status', file], { encoding: 'utf8' });
     expect(status).toMatch(/^[0-9a-f]+, \d+, \d+, /);
     execFileSync(process.execPath, [rosterMain, 'snapshot', 'restore', file, '--data-dir', data], { encoding: 'utf8' });
     const restored = await start('roster', ['--data-dir', data]);
-    const kvs = (text: string) => {
+    const parseRange = (text: string) => {
       const { header, ...rest } = JSON.parse(text) as { header: { revision: number } };
       return { revision: header.revision, ...rest };
     };
-    expect(kvs(await ok(restored, 'get', '/', '--prefix', '-w', 'json'))).toEqual(kvs(before));
-    expect(await ok(restored, 'lease', 'timetolive', lease, '--keys')).toContain('[/leased]');
-    expect([await ok(restored, 'user', 'list'), await ok(restored, 'role', 'list')]).toEqual(['alice\n', 'app\n']);
-    const hashOf = async (server: Server) => (await ok(server, 'endpoint', 'hashkv')).split(', ')[1];
-    expect(await hashOf(restored)).toBe(await hashOf(source));
+    expect(parseRange(await runOk(restored, 'get', '/', '--prefix', '-w', 'json'))).toEqual(parseRange(before));
+    expect(await runOk(restored, 'lease', 'timetolive', lease, '--keys')).toContain('[/leased]');
+    expect([await runOk(restored, 'user', 'list'), await runOk(restored, 'role', 'list')]).toEqual([
+      'alice\n',
+      'app\n',
+    ]);
+    const readHash = async (server: Server) => (await runOk(server, 'endpoint', 'hashkv')).split(', ')[1];
+    expect(await readHash(restored)).toBe(await readHash(source));
   });
 });
 
@@ -173,33 +178,33 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
    * Fills the store to its quota, then frees space and disarms the alarm. Roster disarms the alarm automatically by
    * default, so --quota-manual-disarm is needed to match etcd.
    */
-  async function session(kind: 'etcd' | 'roster'): Promise<string[]> {
+  async function runAlarmScenario(kind: 'etcd' | 'roster'): Promise<string[]> {
     const manual = kind === 'roster' ? ['--quota-manual-disarm'] : [];
     const server = await start(kind, ['--quota-backend-bytes', '2097152', ...manual]);
     const value = 'v'.repeat(VALUE_BYTES);
-    let refused: Output | undefined;
-    for (let i = 0; i < 100 && refused === undefined; i++) {
+    let rejected: Output | undefined;
+    for (let i = 0; i < 100 && rejected === undefined; i++) {
       const output = await run(server, ['put', `/full/${i % 3}`, value]);
-      if (output.code !== 0) refused = output;
+      if (output.code !== 0) rejected = output;
     }
-    const said = [`put: ${refused?.stderr}`];
-    const tell = async (...args: string[]) => {
+    const transcript = [`put: ${rejected?.stderr}`];
+    const record = async (...args: string[]) => {
       const { code, stdout, stderr } = await run(server, args);
-      said.push(`${args.join(' ').slice(0, 40)}: ${stdout}${stderr}${code}`);
+      transcript.push(`${args.join(' ').slice(0, 40)}: ${stdout}${stderr}${code}`);
     };
-    await tell('alarm', 'list');
-    await tell('endpoint', 'health');
-    await tell('put', 'small', 'x');
-    await tell('lease', 'grant', '60');
-    await tell('get', 'small');
-    await tell('del', '/full/0');
-    const { header } = JSON.parse(await ok(server, 'get', 'x', '-w', 'json')) as { header: { revision: number } };
-    await ok(server, 'compaction', '--physical', String(header.revision));
-    await tell('defrag');
-    await tell('alarm', 'list');
-    await tell('alarm', 'disarm');
-    await tell('alarm', 'list');
-    await tell('put', 'small', 'x');
+    await record('alarm', 'list');
+    await record('endpoint', 'health');
+    await record('put', 'small', 'x');
+    await record('lease', 'grant', '60');
+    await record('get', 'small');
+    await record('del', '/full/0');
+    const { header } = JSON.parse(await runOk(server, 'get', 'x', '-w', 'json')) as { header: { revision: number } };
+    await runOk(server, 'compaction', '--physical', String(header.revision));
+    await record('defrag');
+    await record('alarm', 'list');
+    await record('alarm', 'disarm');
+    await record('alarm', 'list');
+    await record('put', 'small', 'x');
     const masks: [RegExp, string][] = [
       [/memberID:\d+/g, 'memberID:#'],
       [/lease [0-9a-f]+/g, 'lease #'],
@@ -207,13 +212,13 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
       [/"target":"[^"]*"/g, '"target":"#"'],
       [/took = [^\s"]+/g, 'took = #'],
     ];
-    return said.map((line) =>
+    return transcript.map((line) =>
       masks.reduce((text, [pattern, by]) => text.replace(pattern, by), line.replaceAll(server.endpoint, '<endpoint>')),
     );
   }
 
   it('raises, lists and disarms NOSPACE as etcd does', async () => {
-    const [expected, actual] = [await session('etcd'), await session('roster')];
+    const [expected, actual] = [await runAlarmScenario('etcd'), await runAlarmScenario('roster')];
     expect(expected.join('\n')).toContain('alarm:NOSPACE');
     expect(actual).toEqual(expected);
   });
@@ -222,7 +227,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
 describe.skipIf(etcdctl === '')('etcdctl', () => {
   it('grants a lock to one client at a time', async () => {
     const server = await start('roster');
-    const journal = join(folder, 'journal');
+    const journal = join(directory, 'journal');
     appendFileSync(journal, '');
     const work = (name: string) => `echo in ${name} >> ${journal}; sleep 0.2; echo out ${name} >> ${journal}`;
     const outputs = await Promise.all(
@@ -237,19 +242,19 @@ describe.skipIf(etcdctl === '')('etcdctl', () => {
 
   it('elects the next candidate when the leader resigns, and notifies observers', async () => {
     const server = await start('roster');
-    const listener = go(server, ['elect', '-l', '/mayor']);
-    const first = go(server, ['elect', '/mayor', 'one']);
-    await expect.poll(() => first.said(), WAIT).toMatch(/^\/mayor\/[0-9a-f]+\none\n/);
-    const second = go(server, ['elect', '/mayor', 'two']);
-    await expect.poll(() => listener.said(), WAIT).toContain('one');
+    const listener = runInBackground(server, ['elect', '-l', '/mayor']);
+    const first = runInBackground(server, ['elect', '/mayor', 'one']);
+    await expect.poll(() => first.said(), POLL_OPTIONS).toMatch(/^\/mayor\/[0-9a-f]+\none\n/);
+    const second = runInBackground(server, ['elect', '/mayor', 'two']);
+    await expect.poll(() => listener.said(), POLL_OPTIONS).toContain('one');
     // Sort the values, because key order depends on random lease IDs.
     const candidates = async () =>
-      (await ok(server, 'get', '/mayor', '--prefix', '--print-value-only')).split('\n').sort();
-    await expect.poll(candidates, WAIT).toEqual(['', 'one', 'two']);
+      (await runOk(server, 'get', '/mayor', '--prefix', '--print-value-only')).split('\n').sort();
+    await expect.poll(candidates, POLL_OPTIONS).toEqual(['', 'one', 'two']);
     expect(second.said()).toBe('');
     await first.interrupt();
-    await expect.poll(() => second.said(), WAIT).toMatch(/^\/mayor\/[0-9a-f]+\ntwo\n/);
-    await expect.poll(() => listener.said(), WAIT).toContain('two');
+    await expect.poll(() => second.said(), POLL_OPTIONS).toMatch(/^\/mayor\/[0-9a-f]+\ntwo\n/);
+    await expect.poll(() => listener.said(), POLL_OPTIONS).toContain('two');
     await second.interrupt();
     await listener.interrupt();
   });
@@ -266,7 +271,7 @@ describe.skipIf(etcdctl === '' || !PERF)('etcdctl check perf', () => {
     console.log(stdout.split('\r').at(-1)!.trim());
     expect(stdout + stderr).toMatch(/Throughput/);
     expect(stdout).toMatch(/Compacting with revision \d+/);
-    expect(await ok(server, 'get', '/etcdctl-check-perf/', '--prefix', '--limit=1', '-w', 'json')).not.toContain(
+    expect(await runOk(server, 'get', '/etcdctl-check-perf/', '--prefix', '--limit=1', '-w', 'json')).not.toContain(
       'count',
     );
   });

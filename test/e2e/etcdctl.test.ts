@@ -3,7 +3,7 @@ import { startEtcd } from '../support/etcd.ts';
 import { requirePeers } from '../support/peers.ts';
 import { startRoster } from '../support/roster.ts';
 import { expectSameCommands } from '../support/transcripts.ts';
-import { adminScript, stricter } from './etcdctl-admin-script.ts';
+import { adminScript, stricterCommands } from './etcdctl-admin-script.ts';
 import { runScript, script } from './etcdctl-script.ts';
 
 describe('etcdctl', () => {
@@ -12,20 +12,20 @@ describe('etcdctl', () => {
     const reference = await startEtcd(etcd);
     const roster = await startRoster();
     try {
-      const reply = await runScript(etcdctl, reference.endpoint, adminScript);
+      const etcdTranscript = await runScript(etcdctl, reference.endpoint, adminScript);
       const actual = await runScript(etcdctl, roster.endpoint, adminScript);
       // Where Roster is stricter, check only its error message.
-      const expected = reply.map((block, i) => {
-        const said = stricter.get(/^\$ etcdctl (.*)/.exec(block)![1]!);
-        if (said === undefined) return block;
-        expect(block, 'no difference any more').not.toContain(said);
-        expect(actual[i]).toContain(said);
+      const expected = etcdTranscript.map((block, i) => {
+        const message = stricterCommands.get(/^\$ etcdctl (.*)/.exec(block)![1]!);
+        if (message === undefined) return block;
+        expect(block, 'no difference any more').not.toContain(message);
+        expect(actual[i]).toContain(message);
         return actual[i]!;
       });
       expect(expected.join('\n\n')).toContain('Authentication Enabled');
       expectSameCommands(actual, expected);
       console.log(
-        `${expected.length} etcdctl commands of an administrator: the same output, ${stricter.size} of them refused to others`,
+        `${expected.length} etcdctl commands of an administrator: the same output, ${stricterCommands.size} of them refused to others`,
       );
     } finally {
       await reference.stop();

@@ -14,22 +14,22 @@ const TIMEOUT_MS = 120_000;
 const BALLAST = 'ballast';
 const VALUE = Buffer.alloc(1_000_000, 'v');
 
-let folder: string;
+let directory: string;
 let disk: SmallDisk | undefined;
 let server: ChildProcess | undefined;
 let client: Client | undefined;
 beforeEach(() => {
-  folder = fs.mkdtempSync(join(tmpdir(), 'roster-full-'));
+  directory = fs.mkdtempSync(join(tmpdir(), 'roster-full-'));
 });
 afterEach(async () => {
   client?.close();
   if (server?.exitCode === null && server.signalCode === null) {
-    const gone = new Promise((resolve) => server!.once('exit', resolve));
+    const exited = new Promise((resolve) => server!.once('exit', resolve));
     server.kill('SIGKILL');
-    await gone;
+    await exited;
   }
   await disk?.close();
-  fs.rmSync(folder, { recursive: true, force: true });
+  fs.rmSync(directory, { recursive: true, force: true });
 });
 
 /** A member whose files are on the small disk, and a client that counts its acknowledged writes. */
@@ -39,9 +39,9 @@ class Member {
   log = '';
   acknowledged = 0;
   readonly #command: readonly string[];
-  #gone: Promise<unknown> | undefined;
+  #exited: Promise<unknown> | undefined;
 
-  constructor(small: SmallDisk, endpoint: string, flags: readonly string[]) {
+  constructor(smallDisk: SmallDisk, endpoint: string, flags: readonly string[]) {
     this.endpoint = endpoint;
     this.store = new Client({ endpoints: [endpoint] });
     client = this.store;
@@ -54,14 +54,22 @@ class Member {
       '--listen-peer-urls',
       'http://127.0.0.1:0',
     ];
-    this.#command = [...small.enter, process.execPath, ...MEMBER_NODE_FLAGS, rosterMain, 'serve', ...urls, ...flags];
+    this.#command = [
+      ...smallDisk.enterCommand,
+      process.execPath,
+      ...MEMBER_NODE_FLAGS,
+      rosterMain,
+      'serve',
+      ...urls,
+      ...flags,
+    ];
   }
 
   async start(): Promise<void> {
     this.log = '';
     const child = spawn(this.#command[0]!, this.#command.slice(1), { stdio: ['ignore', 'ignore', 'pipe'] });
     server = child;
-    this.#gone = new Promise((resolve) => child.once('exit', (code, signal) => resolve(code ?? signal)));
+    this.#exited = new Promise((resolve) => child.once('exit', (code, signal) => resolve(code ?? signal)));
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       this.log += text;
     });
@@ -70,24 +78,24 @@ class Member {
 
   async stop(): Promise<void> {
     server!.kill('SIGTERM');
-    expect(await this.#gone).toBe(0);
+    expect(await this.#exited).toBe(0);
   }
 
   /** Returns 'ok' or the error code. */
   async put(): Promise<string> {
-    const result = await outcome(this.store.put(`k${this.acknowledged}`, VALUE));
+    const result = await toResultCode(this.store.put(`k${this.acknowledged}`, VALUE));
     if (result === 'ok') this.acknowledged++;
     return result;
   }
 
-  async expectAllThere(): Promise<void> {
+  async expectNoLostWrites(): Promise<void> {
     const { count } = await this.store.range({ key: 'k', range_end: 'l', count_only: true });
     expect(count).toBeGreaterThanOrEqual(this.acknowledged);
   }
 
-  async ready(): Promise<{ status: number; text: string }> {
-    const answer = await fetch(`http://${this.endpoint}/readyz`);
-    return { status: answer.status, text: await answer.text() };
+  async fetchReadiness(): Promise<{ status: number; text: string }> {
+    const response = await fetch(`http://${this.endpoint}/readyz`);
+    return { status: response.status, text: await response.text() };
   }
 
   putUntil(result: string): Promise<void> {
@@ -95,15 +103,15 @@ class Member {
   }
 }
 
-const outcome = (call: Promise<unknown>): Promise<string> =>
+const toResultCode = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'ok',
     (error: unknown) => (error instanceof RosterError ? error.code : String(error)),
   );
 
-async function member(context: TestContext, flags: (small: string) => readonly string[]): Promise<Member> {
+async function startMember(context: TestContext, flags: (mountPoint: string) => readonly string[]): Promise<Member> {
   requireNamespaces(context, 'mount');
-  disk = await SmallDisk.mount(folder, 240);
+  disk = await SmallDisk.mount(directory, 240);
   const started = new Member(disk, `127.0.0.1:${await freePort()}`, flags(disk.mountPoint));
   await started.start();
   return started;
@@ -111,69 +119,79 @@ async function member(context: TestContext, flags: (small: string) => readonly s
 
 describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
   it('rejects writes, serves reads, and accepts writes again once space is freed', async (context) => {
-    const one = await member(context, (small) => ['--data-dir', join(small, 'data')]);
-    for (let i = 0; i < 10; i++) expect(await one.put()).toBe('ok');
+    const node = await startMember(context, (mountPoint) => ['--data-dir', join(mountPoint, 'data')]);
+    for (let i = 0; i < 10; i++) expect(await node.put()).toBe('ok');
 
     disk!.fill(BALLAST);
-    await one.putUntil('NoSpace');
-    await one.expectAllThere();
-    expect(await outcome(one.store.delete('k'))).toBe('ok');
-    expect(one.log.match(/no space left on/g)).toHaveLength(1);
-    await expect.poll(async () => (await one.store.alarms()).length, { timeout: TIMEOUT_MS }).toBe(1);
-    expect(await one.ready()).toEqual({ status: 503, text: expect.stringContaining('[-]disk_space failed') });
-    expect((await rosterctl(['--endpoints', one.endpoint, 'doctor'])).stdout).toMatch(/^Error: .*the disk is full/m);
+    await node.putUntil('NoSpace');
+    await node.expectNoLostWrites();
+    expect(await toResultCode(node.store.delete('k'))).toBe('ok');
+    expect(node.log.match(/no space left on/g)).toHaveLength(1);
+    await expect.poll(async () => (await node.store.alarms()).length, { timeout: TIMEOUT_MS }).toBe(1);
+    expect(await node.fetchReadiness()).toEqual({ status: 503, text: expect.stringContaining('[-]disk_space failed') });
+    expect((await rosterctl(['--endpoints', node.endpoint, 'doctor'])).stdout).toMatch(/^Error: .*the disk is full/m);
 
     fs.rmSync(join(disk!.path, BALLAST));
-    await one.putUntil('ok');
-    expect(await one.ready()).toEqual({ status: 200, text: 'ok\n' });
+    await node.putUntil('ok');
+    expect(await node.fetchReadiness()).toEqual({ status: 200, text: 'ok\n' });
 
     disk!.fill(BALLAST);
-    await one.putUntil('NoSpace');
-    await one.stop();
-    await one.start();
-    await one.expectAllThere();
-    await one.putUntil('NoSpace');
+    await node.putUntil('NoSpace');
+    await node.stop();
+    await node.start();
+    await node.expectNoLostWrites();
+    await node.putUntil('NoSpace');
     fs.rmSync(join(disk!.path, BALLAST));
-    await one.putUntil('ok');
-    await one.expectAllThere();
+    await node.putUntil('ok');
+    await node.expectNoLostWrites();
   });
 
   it('accepts writes again after keys are deleted and history is compacted', async (context) => {
-    const one = await member(context, (small) => ['--data-dir', join(small, 'data')]);
-    await one.putUntil('NoSpace');
-    await one.expectAllThere();
-    await one.store.delete('k', { prefix: true });
-    await one.store.compact((await one.store.getPrefix('none')).revision);
-    one.acknowledged = 0;
-    await one.putUntil('ok');
+    const node = await startMember(context, (mountPoint) => ['--data-dir', join(mountPoint, 'data')]);
+    await node.putUntil('NoSpace');
+    await node.expectNoLostWrites();
+    await node.store.delete('k', { prefix: true });
+    await node.store.compact((await node.store.getPrefix('none')).revision);
+    node.acknowledged = 0;
+    await node.putUntil('ok');
   });
 
   it('keeps writing to its existing log files when only the --wal-dir disk is full', async (context) => {
-    const data = `${folder}-data`;
+    const data = `${directory}-data`;
     try {
-      const one = await member(context, (small) => ['--data-dir', data, '--wal-dir', join(small, 'wal')]);
+      const node = await startMember(context, (mountPoint) => [
+        '--data-dir',
+        data,
+        '--wal-dir',
+        join(mountPoint, 'wal'),
+      ]);
       const logFiles = () => fs.readdirSync(join(disk!.path, 'wal')).filter((name) => name.endsWith('.wal'));
       await expect.poll(logFiles, { timeout: TIMEOUT_MS }).toHaveLength(2);
       disk!.fill(BALLAST);
       // Write more data than the existing log files can hold at one time.
-      for (let i = 0; i < 200; i++) await one.putUntil('ok');
-      await one.stop();
-      await one.start();
-      await one.expectAllThere();
+      for (let i = 0; i < 200; i++) await node.putUntil('ok');
+      await node.stop();
+      await node.start();
+      await node.expectNoLostWrites();
     } finally {
       fs.rmSync(data, { recursive: true, force: true });
     }
   });
 
   it('rejects writes when only the database disk is full', async (context) => {
-    const log = `${folder}-log`;
+    const log = `${directory}-log`;
     try {
-      const one = await member(context, (small) => ['--data-dir', join(small, 'data'), '--wal-dir', log]);
+      const node = await startMember(context, (mountPoint) => [
+        '--data-dir',
+        join(mountPoint, 'data'),
+        '--wal-dir',
+        log,
+      ]);
       disk!.fill(BALLAST);
-      await one.putUntil('NoSpace');
+      await node.putUntil('NoSpace');
       fs.rmSync(join(disk!.path, BALLAST));
-      await one.putUntil('ok');
-      await one.expectAllThere();
+      await node.putUntil('ok');
+      await node.expectNoLostWrites();
     } finally {
       fs.rmSync(log, { recursive: true, force: true });
     }

@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { defaults } from '../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 
@@ -19,31 +19,31 @@ it('stays up while many clients read all keys concurrently through every API', a
   roster = await startRoster();
   const { endpoint } = roster;
   const client = new Client({ endpoints: [endpoint] });
-  for (let at = 0; at < KEYS; at += 1200) {
+  for (let offset = 0; offset < KEYS; offset += 1200) {
     await Promise.all(
       Array.from({ length: 10 }, (_, i) => {
         const success = Array.from({ length: 120 }, (__, j) => {
-          const key = `key/${String(at + 120 * i + j).padStart(8, '0')}`;
-          return { request_put: { ...defaults(PutRequest), key, value: Buffer.from('v') } };
+          const key = `key/${String(offset + 120 * i + j).padStart(8, '0')}`;
+          return { request_put: { ...createDefaultMessage(PutRequest), key, value: Buffer.from('v') } };
         });
         return client.txn({ success });
       }),
     );
   }
   client.close();
-  const gateway = (more: object) =>
+  const rangeViaGateway = (options: object) =>
     fetch(`http://${endpoint}/v3/kv/range`, {
       method: 'POST',
-      body: JSON.stringify({ key: 'AA==', range_end: 'AA==', ...more }),
+      body: JSON.stringify({ key: 'AA==', range_end: 'AA==', ...options }),
     });
-  const ways: readonly (() => Promise<Response>)[] = [
-    () => gateway({}),
-    () => gateway({ sort_target: 'MOD', sort_order: 'DESCEND' }),
-    () => gateway({ keys_only: true }),
-    () => gateway({ sort_target: 'MOD', limit: 10 }),
+  const readMethods: readonly (() => Promise<Response>)[] = [
+    () => rangeViaGateway({}),
+    () => rangeViaGateway({ sort_target: 'MOD', sort_order: 'DESCEND' }),
+    () => rangeViaGateway({ keys_only: true }),
+    () => rangeViaGateway({ sort_target: 'MOD', limit: 10 }),
     () => fetch(`http://${endpoint}/kv/?prefix&sort=value`),
   ];
-  for (const read of ways) {
+  for (const read of readMethods) {
     const statuses = await Promise.all(
       Array.from({ length: READERS }, async () => {
         const response = await read();

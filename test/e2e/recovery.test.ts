@@ -4,9 +4,9 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { freePort } from '../support/ports.ts';
-import { rosterMain, rosterOn, startCluster, startRoster } from '../support/roster.ts';
+import { createRosterServer, rosterMain, startCluster, startRoster } from '../support/roster.ts';
 
-const SOON = { timeout: 60_000 };
+const WAIT_OPTIONS = { timeout: 60_000 };
 const NOBODY = 65534;
 
 interface Member {
@@ -17,7 +17,7 @@ interface Member {
 const ctl = ({ endpoint }: Member, line: string, user?: string) =>
   rosterctl(['--endpoints', endpoint, '--command-timeout=30s', ...(user ? ['--user', user] : []), ...line.split(' ')]);
 
-async function succeed(member: Member, line: string, user?: string): Promise<string> {
+async function ctlOk(member: Member, line: string, user?: string): Promise<string> {
   const outcome = await ctl(member, line, user);
   expect(outcome.code, outcome.stderr).toBe(0);
   return outcome.stdout;
@@ -25,7 +25,7 @@ async function succeed(member: Member, line: string, user?: string): Promise<str
 
 function resetPassword(dataDir: string, input: string | Buffer, ...flags: string[]) {
   const args = [rosterMain, 'recover', '--data-dir', dataDir, '--reset-root-password', ...flags];
-  return spawnSync(process.execPath, args, { input, encoding: 'utf8', ...SOON });
+  return spawnSync(process.execPath, args, { input, encoding: 'utf8', ...WAIT_OPTIONS });
 }
 
 describe('roster recover --reset-root-password', () => {
@@ -33,32 +33,32 @@ describe('roster recover --reset-root-password', () => {
     const cluster = await startCluster(3);
     onTestFinished(() => cluster.stop());
     const member = cluster.members[0]!;
-    for (const line of ['put a 1', 'user add root:lost', 'auth enable']) await succeed(member, line);
+    for (const line of ['put a 1', 'user add root:lost', 'auth enable']) await ctlOk(member, line);
     expect(resetPassword(member.dataDir, 'new\n').stderr).toContain('is in use');
 
-    await Promise.all(cluster.members.map((each) => each.terminate()));
+    await Promise.all(cluster.members.map((peer) => peer.terminate()));
     expect(resetPassword(member.dataDir, 'new pass\n')).toMatchObject({ status: 0, stderr: '' });
     member.launch();
-    await expect.poll(() => member.log, SOON).toMatch(/leader|quorum/);
+    await expect.poll(() => member.log, WAIT_OPTIONS).toMatch(/leader|quorum/);
     await member.kill();
-    await Promise.all(cluster.members.map((each) => each.start()));
-    await expect.poll(() => member.log, SOON).toContain('the root password has been reset');
-    for (const each of cluster.members) {
-      expect(await succeed(each, 'get a', 'root:new pass')).toBe('a\n1\n');
-      expect((await ctl(each, 'get a', 'root:lost')).stderr).toContain('authentication failed');
+    await Promise.all(cluster.members.map((peer) => peer.start()));
+    await expect.poll(() => member.log, WAIT_OPTIONS).toContain('the root password has been reset');
+    for (const peer of cluster.members) {
+      expect(await ctlOk(peer, 'get a', 'root:new pass')).toBe('a\n1\n');
+      expect((await ctl(peer, 'get a', 'root:lost')).stderr).toContain('authentication failed');
     }
 
     const args = ['--endpoints', member.endpoint, '--user', 'root:new pass', 'user', 'passwd', 'root'];
     await rosterctl([...args, '--interactive=false'], { stdin: 'later\n' });
     await member.terminate();
     await member.start();
-    await succeed(member, 'get a', 'root:later');
+    await ctlOk(member, 'get a', 'root:later');
   });
 
   it('rejects invalid passwords, and tolerates a corrupt reset request', async () => {
     const member = await startRoster();
     onTestFinished(() => member.stop());
-    for (const line of ['user add root:old', 'auth enable']) await succeed(member, line);
+    for (const line of ['user add root:old', 'auth enable']) await ctlOk(member, line);
     await member.terminate();
     expect(resetPassword(member.dataDir, '\n').stderr).toContain('no password was entered');
     expect(resetPassword(member.dataDir, Buffer.of(0xff)).stderr).toContain('not valid UTF-8');
@@ -66,7 +66,7 @@ describe('roster recover --reset-root-password', () => {
     fs.writeFileSync(join(member.dataDir, 'root-password-reset'), 'damaged', { flag: 'wx' });
     await member.start();
     for (const line of ['auth disable', 'user delete root', 'user add root --no-password']) {
-      await succeed(member, line, 'root:old');
+      await ctlOk(member, line, 'root:old');
     }
     await member.terminate();
     expect(resetPassword(member.dataDir, 'new\n').stderr).toContain('issue a client certificate');
@@ -78,37 +78,37 @@ it('a cluster keeps its data when all members change address', async () => {
   onTestFinished(() => cluster.stop());
   const { members } = cluster;
   const first = members[0]!;
-  await succeed(first, 'put a 1');
+  await ctlOk(first, 'put a 1');
   const urls = await Promise.all(members.map(async () => `http://127.0.0.1:${await freePort()}`));
   const initial = members.map(({ name }, i) => `${name}=${urls[i]}`).join();
   await Promise.all(members.map((member) => member.kill()));
   const flags = (url: string) => [`--listen-peer-urls=${url}`, `--initial-advertise-peer-urls=${url}`];
   await Promise.all(members.map((member, i) => member.start([...flags(urls[i]!), `--initial-cluster=${initial}`])));
-  expect(await succeed(first, 'get a')).toBe('a\n1\n');
+  expect(await ctlOk(first, 'get a')).toBe('a\n1\n');
 
   const listAdvice = async () => (await ctl(first, 'doctor')).stdout.match(/member update \w+ \S+\d/g) ?? [];
-  await expect.poll(listAdvice, SOON).toHaveLength(3);
-  for (const line of await listAdvice()) await succeed(first, line);
-  await expect.poll(async () => (await ctl(first, 'doctor')).code, SOON).toBe(0);
+  await expect.poll(listAdvice, WAIT_OPTIONS).toHaveLength(3);
+  for (const line of await listAdvice()) await ctlOk(first, line);
+  await expect.poll(async () => (await ctl(first, 'doctor')).code, WAIT_OPTIONS).toBe(0);
 });
 
 it.skipIf(process.getuid?.() !== 0)("tools run as root create files owned by the data directory's owner", async () => {
   const source = await startRoster();
   onTestFinished(() => source.stop());
-  const place = (name: string) => join(dirname(source.dataDir), name);
-  const owned = [place('restored'), place('wal'), place('copy')] as const;
+  const resolvePath = (name: string) => join(dirname(source.dataDir), name);
+  const owned = [resolvePath('restored'), resolvePath('wal'), resolvePath('copy')] as const;
   const [data, wal, copy] = owned;
   for (const directory of owned) {
     fs.mkdirSync(directory, 0o700);
     fs.chownSync(directory, NOBODY, NOBODY);
   }
   const listRootFiles = () => execFileSync('find', [...owned, '-uid', '0'], { encoding: 'utf8' });
-  await succeed(source, 'user add root:old');
-  await succeed(source, `backup ${place('backups')}`);
-  await succeed(source, `snapshot restore ${place('backups')} --data-dir ${data} --wal-dir ${wal}`);
+  await ctlOk(source, 'user add root:old');
+  await ctlOk(source, `backup ${resolvePath('backups')}`);
+  await ctlOk(source, `snapshot restore ${resolvePath('backups')} --data-dir ${data} --wal-dir ${wal}`);
   expect(listRootFiles()).toBe('');
 
-  const member = rosterOn(data, `127.0.0.1:${await freePort()}`, ['--force-new-cluster']);
+  const member = createRosterServer(data, `127.0.0.1:${await freePort()}`, ['--force-new-cluster']);
   onTestFinished(() => member.kill());
   await member.start();
   await member.terminate();
@@ -118,8 +118,8 @@ it.skipIf(process.getuid?.() !== 0)("tools run as root create files owned by the
   expect(listRootFiles()).toBe('');
 
   for (const name of fs.readdirSync(wal)) fs.rmSync(join(wal, name));
-  fs.symlinkSync(place('backups'), join(data, 'backups'));
+  fs.symlinkSync(resolvePath('backups'), join(data, 'backups'));
   expect(resetPassword(data, 'new\n', '--accept-loss').status).toBe(0);
   expect(listRootFiles()).toBe('');
-  expect(execFileSync('find', [place('backups'), '-not', '-uid', '0'], { encoding: 'utf8' })).toBe('');
+  expect(execFileSync('find', [resolvePath('backups'), '-not', '-uid', '0'], { encoding: 'utf8' })).toBe('');
 });

@@ -9,7 +9,7 @@ import { byTier } from '../support/tier.ts';
  * Publishes releases while members, publishers and applications are killed. Within each release, the options `a`, `b`
  * and `c` have the same value.
  */
-const P = '/config/web/';
+const PREFIX = '/config/web/';
 const ROUNDS = byTier({ ci: 3, soak: 24 });
 const WATCHER = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
@@ -30,18 +30,18 @@ afterAll(async () => {
 function start(script: string, args: readonly string[]): { child: ChildProcess; gone: Promise<number | null> } {
   const child = spawn(process.execPath, [script, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
   children.add(child);
-  const gone = new Promise<number | null>((resolve) => {
+  const exited = new Promise<number | null>((resolve) => {
     child.once('close', (code) => {
       children.delete(child);
       resolve(code);
     });
   });
-  return { child, gone };
+  return { child, gone: exited };
 }
 
-function startPrograms(group: number): ChildProcess {
+function startInstances(group: number): ChildProcess {
   const names = Array.from({ length: 5 }, (_, i) => `web-${group}-${i}`);
-  const { child } = start(WATCHER, [cluster.endpoints.join(','), P, ...names]);
+  const { child } = start(WATCHER, [cluster.endpoints.join(','), PREFIX, ...names]);
   createInterface({ input: child.stdout! }).on('line', (line) => {
     const { instance, value } = JSON.parse(line);
     if (value.a !== value.b || value.b !== value.c) mixed.push(line);
@@ -51,7 +51,7 @@ function startPrograms(group: number): ChildProcess {
 }
 
 /** Runs `config publish` and kills it after `killMs`. Resolves with its exit code, or null if it was killed. */
-async function ctl(args: readonly string[], killMs?: number): Promise<number | null> {
+async function publish(args: readonly string[], killMs?: number): Promise<number | null> {
   const flags = ['--endpoints', cluster.endpoints.join(','), '--command-timeout', '60s', '--dial-timeout', '60s'];
   const { child, gone } = start(rosterctlMain, [...flags, 'config', 'publish', ...args]);
   child.stdout!.resume();
@@ -62,9 +62,9 @@ async function ctl(args: readonly string[], killMs?: number): Promise<number | n
 }
 
 it('no instance ever sees a partial release, regardless of which process is killed', async () => {
-  const all = (n: number) => ['a', 'b', 'c'].map((name) => `${name}=${n}`);
-  expect(await ctl([P, ...all(0), '-m', 'first'])).toBe(0);
-  const groups = [0, 1, 2, 3].map(startPrograms);
+  const assignAll = (n: number) => ['a', 'b', 'c'].map((name) => `${name}=${n}`);
+  expect(await publish([PREFIX, ...assignAll(0), '-m', 'first'])).toBe(0);
+  const groups = [0, 1, 2, 3].map(startInstances);
   await expect.poll(() => latest.size).toBe(20);
 
   for (let n = 1; n <= ROUNDS; n++) {
@@ -73,12 +73,13 @@ it('no instance ever sees a partial release, regardless of which process is kill
     if (isDown) await member.kill();
     groups[n % 4]!.kill('SIGKILL');
     // Kill the command at a point ranging from startup to after completion, then retry it.
-    await ctl([P, ...all(n), '-m', `${n}`, '--canary', '25%'], (1_200 * n) / ROUNDS);
-    groups[n % 4] = startPrograms(n % 4);
+    await publish([PREFIX, ...assignAll(n), '-m', `${n}`, '--canary', '25%'], (1_200 * n) / ROUNDS);
+    groups[n % 4] = startInstances(n % 4);
     if (isDown) await member.start();
     // The canary may or may not have started. Either way, publish this release to all instances.
-    const tried = `${P}@${n + 1}`;
-    if ((await ctl([tried, '-m', 'for everyone'])) !== 0) expect(await ctl([P, ...all(n), '-m', `${n}`])).toBe(0);
+    const canary = `${PREFIX}@${n + 1}`;
+    if ((await publish([canary, '-m', 'for everyone'])) !== 0)
+      expect(await publish([PREFIX, ...assignAll(n), '-m', `${n}`])).toBe(0);
     await expect.poll(() => [...new Set(latest.values())]).toEqual([String(n)]);
   }
   expect(mixed).toEqual([]);

@@ -22,7 +22,7 @@ beforeEach(() => {
   for (const name of ['services', 'conf.d', 'templates']) mkdirSync(path(name));
   write('conf.d/out.toml', `[template]\nsrc = "out.tmpl"\ndest = "${path('out')}"\nkeys = ["/services"]\n`);
   write('templates/out.tmpl', '{{range lsdir "/services"}}{{.}} {{end}}');
-  issue(pem.ca, pem.member, 'old');
+  writeCredentials(pem.ca, pem.member, 'old');
   addService('before');
 });
 afterEach(async () => {
@@ -32,10 +32,10 @@ afterEach(async () => {
 
 const path = (name: string) => join(directory, name);
 const write = (name: string, text: string) => writeFileSync(path(name), text);
-const rendered = () => (existsSync(path('out')) ? readFileSync(path('out'), 'utf8') : '');
+const readRendered = () => (existsSync(path('out')) ? readFileSync(path('out'), 'utf8') : '');
 const addService = (name: string) => write(`services/${name}.toml`, `[[service]]\nname = "${name}"\nport = 80\n`);
 
-function issue(ca: string, pair: { cert: string; key: string }, password: string): void {
+function writeCredentials(ca: string, pair: { cert: string; key: string }, password: string): void {
   for (const [name, text] of Object.entries({ ca, ...pair, password })) write(name, `${text}\n`);
 }
 
@@ -51,39 +51,39 @@ async function kill(child: ChildProcess): Promise<void> {
   if (child.exitCode === null && child.signalCode === null && child.kill('SIGKILL')) await once(child, 'exit');
 }
 
-const roster = (command: string, env?: object) => start(process.execPath, `${rosterMain} ${command}`, env);
-const FILES = '--cacert ca --cert cert --key key --password-file password';
-const AGENT = `registrator --no-docker --files services --hostname h --ip 127.0.0.1 --allow-loopback ${FILES}`;
+const spawnRoster = (command: string, env?: object) => start(process.execPath, `${rosterMain} ${command}`, env);
+const CREDENTIAL_FLAGS = '--cacert ca --cert cert --key key --password-file password';
+const AGENT = `registrator --no-docker --files services --hostname h --ip 127.0.0.1 --allow-loopback ${CREDENTIAL_FLAGS}`;
 const RENDERER =
   'confd --watch --confdir . --client-ca-keys ca --client-cert cert --client-key key --password-file password';
 
 it('the agent, the renderer, rosterctl and the library reconnect to the store', async () => {
   const url = `https://127.0.0.1:${await freePort()}`;
   const serve = `serve --data-dir data --bcrypt-cost 4 --listen-client-urls ${url} --advertise-client-urls ${url} --listen-peer-urls http://127.0.0.1:0 --cert-file cert --key-file key --trusted-ca-file ca`;
-  const member = roster(serve, { ETCD_ROOT_PASSWORD: 'old' });
+  const member = spawnRoster(serve, { ETCD_ROOT_PASSWORD: 'old' });
   const tls = readTlsFiles({ ca: path('ca'), cert: path('cert'), key: path('key') });
   const client = connect({ url, user: 'root', password: readPasswordFile(path('password')), tls });
   try {
-    roster(`${AGENT} --endpoints ${url} --user root`);
-    roster(`${RENDERER} --node ${url} --username root`);
-    await expect.poll(rendered).toBe('before ');
+    spawnRoster(`${AGENT} --endpoints ${url} --user root`);
+    spawnRoster(`${RENDERER} --node ${url} --username root`);
+    await expect.poll(readRendered).toBe('before ');
     const watch = start(
       process.execPath,
-      `${rosterctlMain} --endpoints ${url} --user root ${FILES} watch --prefix / --rev 1`,
+      `${rosterctlMain} --endpoints ${url} --user root ${CREDENTIAL_FLAGS} watch --prefix / --rev 1`,
     );
     await expect.poll(() => watch.text).toContain('/services/before/');
     await client.put('/library', 'before');
 
-    const login = ['--cacert', path('ca'), '--cert', path('cert'), '--key', path('key'), '--user', 'root:old'];
-    const passwd = ['--endpoints', url, ...login, 'user', 'passwd', 'root', '--interactive=false'];
+    const authFlags = ['--cacert', path('ca'), '--cert', path('cert'), '--key', path('key'), '--user', 'root:old'];
+    const passwd = ['--endpoints', url, ...authFlags, 'user', 'passwd', 'root', '--interactive=false'];
     expect(await rosterctl(passwd, { stdin: 'new\n' })).toMatchObject({ code: 0 });
     await expect.poll(() => watch.text).toContain('authentication failed');
     await kill(member.child);
-    issue(pem.other.cert, pem.other, 'new');
-    roster(serve);
+    writeCredentials(pem.other.cert, pem.other, 'new');
+    spawnRoster(serve);
 
     addService('after');
-    await expect.poll(rendered).toBe('after before ');
+    await expect.poll(readRendered).toBe('after before ');
     await expect.poll(() => watch.text).toContain('/services/after/');
     await expect.poll(() => client.get('/library')).toBe('before');
   } finally {
@@ -99,27 +99,27 @@ it.skipIf(redisServer === undefined)('the agent and the renderer reconnect to Re
       `--bind 127.0.0.1 --port 0 --tls-port ${port} --tls-cert-file cert --tls-key-file key --tls-ca-cert-file ca --requirepass ${password}`,
     );
   const redis = serve('old');
-  roster(`${AGENT} --endpoints rediss://127.0.0.1:${port} --user default`);
-  roster(`${RENDERER} --backend redis --node rediss://127.0.0.1:${port}`);
-  await expect.poll(rendered).toBe('before ');
+  spawnRoster(`${AGENT} --endpoints rediss://127.0.0.1:${port} --user default`);
+  spawnRoster(`${RENDERER} --backend redis --node rediss://127.0.0.1:${port}`);
+  await expect.poll(readRendered).toBe('before ');
 
   await kill(redis.child);
-  issue(pem.other.cert, pem.other, 'new');
+  writeCredentials(pem.other.cert, pem.other, 'new');
   serve('new');
   addService('after');
-  await expect.poll(rendered).toBe('after before ');
+  await expect.poll(readRendered).toBe('after before ');
 });
 
 it('the gRPC proxy trusts a new CA', async () => {
   const [url, proxy] = [`https://127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const serve = `serve --data-dir data --listen-client-urls ${url} --advertise-client-urls ${url} --listen-peer-urls http://127.0.0.1:0 --cert-file cert --key-file key`;
-  const member = roster(serve);
-  roster(`grpc-proxy start --endpoints ${url} --listen-addr ${proxy} --cacert ca`);
+  const member = spawnRoster(serve);
+  spawnRoster(`grpc-proxy start --endpoints ${url} --listen-addr ${proxy} --cacert ca`);
   const put = async () => (await rosterctl(['--endpoints', proxy, 'put', 'a', '1'])).code;
   await expect.poll(put).toBe(0);
 
   await kill(member.child);
-  issue(pem.other.cert, pem.other, 'new');
-  roster(serve);
+  writeCredentials(pem.other.cert, pem.other, 'new');
+  spawnRoster(serve);
   await expect.poll(put).toBe(0);
 });

@@ -7,48 +7,48 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../client/index.ts';
 import { Browser } from '../console/browser.ts';
-import { temporaryFolders, write } from '../ctl/folders.ts';
+import { createTempDirFactory, writeFiles } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { type SlowLine, slowLine } from '../support/slow-line.ts';
-import { Actor } from './discovery/stage.ts';
+import { type FaultProxy, startFaultProxy } from '../support/slow-line.ts';
+import { TestProcess } from './discovery/stage.ts';
 
 const SECRET = 'correct-horse-battery-staple';
 const PLAIN = 'anyone-may-read-this-value';
-const P = '/config/web/';
+const PREFIX = '/config/web/';
 
 /** Checks whether the content contains `text` verbatim, as hex, or as base64 at any of the three offsets. */
-function has(place: string, text: string): boolean {
+function containsInAnyEncoding(content: string, text: string): boolean {
   const bytes = Buffer.from(text);
   const base64 = [0, 1, 2].map((offset) => bytes.subarray(offset).toString('base64').slice(0, -4));
-  return [text, bytes.toString('hex'), ...base64].some((form) => place.includes(form));
+  return [text, bytes.toString('hex'), ...base64].some((form) => content.includes(form));
 }
 
-const newFolder = temporaryFolders();
-let folder: string;
+const createTempDir = createTempDirFactory();
+let directory: string;
 let store: RunningRoster;
-let line: SlowLine;
+let proxy: FaultProxy;
 let client: RosterClient;
-let renderer: Actor;
+let renderer: TestProcess;
 let monitor: string;
 /** The bytes sent by each side of each connection. */
-const wire = new Map<object, string>();
-let printed = '';
+const wireTraffic = new Map<object, string>();
+let ctlOutput = '';
 
-const read = (name: string) => readFile(join(folder, name), 'latin1').catch(() => '');
+const read = (name: string) => readFile(join(directory, name), 'latin1').catch(() => '');
 const get = async (address: string, path: string) => (await fetch(`http://${address}${path}`)).text();
 
 async function ctl(args: readonly string[], stdin = ''): Promise<string> {
-  const env = { ETCDCTL_ENDPOINTS: line.endpoint, ETCDCTL_COMMAND_TIMEOUT: '60s', ETCDCTL_DIAL_TIMEOUT: '60s' };
+  const env = { ETCDCTL_ENDPOINTS: proxy.endpoint, ETCDCTL_COMMAND_TIMEOUT: '60s', ETCDCTL_DIAL_TIMEOUT: '60s' };
   const { code, stdout, stderr } = await rosterctl(args, { env, stdin });
   expect(code, stderr).toBe(0);
-  printed += stdout + stderr;
+  ctlOutput += stdout + stderr;
   return stdout.trim();
 }
 
-async function inConsole(): Promise<string> {
-  const browser = new Browser(`http://${line.endpoint}`);
+async function readConsole(): Promise<string> {
+  const browser = new Browser(`http://${proxy.endpoint}`);
   await browser.open();
   const keys = await browser.post('/v3/kv/range', { key: btoa('\0'), range_end: btoa('\0') });
   const found = await browser.send('/console/api/search?q=password');
@@ -56,24 +56,33 @@ async function inConsole(): Promise<string> {
   return keys.text + found.text;
 }
 
-async function inDataDirectory(): Promise<string> {
+async function readDataDirectory(): Promise<string> {
   const entries = await readdir(store.dataDir, { recursive: true, withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
   return (await Promise.all(files.map((file) => readFile(file, 'latin1')))).join();
 }
 
 beforeAll(async () => {
-  folder = await newFolder();
-  const secretKeyFile = join(folder, 'team.key');
-  store = await startRoster(['--log-level', 'debug', '--audit-log', join(folder, 'audit.log')]);
-  line = await slowLine(store.endpoint, (chunk, from) => {
-    wire.set(from, (wire.get(from) ?? '') + chunk.toString('latin1'));
+  directory = await createTempDir();
+  const secretKeyFile = join(directory, 'team.key');
+  store = await startRoster(['--log-level', 'debug', '--audit-log', join(directory, 'audit.log')]);
+  proxy = await startFaultProxy(store.endpoint, (chunk, from) => {
+    wireTraffic.set(from, (wireTraffic.get(from) ?? '') + chunk.toString('latin1'));
   });
-  client = connect({ endpoints: [line.endpoint], timeoutMs: 60_000 });
-  const seal = ['config', 'seal', '--secret-key-file', secretKeyFile];
-  await ctl([...seal, '--new-key', 'k1']);
-  await ctl(['config', 'publish', P, `password=${await ctl(seal, SECRET)}`, `user=${PLAIN}`, 'port=80', '-m', 'First']);
-  await write(folder, {
+  client = connect({ endpoints: [proxy.endpoint], timeoutMs: 60_000 });
+  const encryptArgs = ['config', 'seal', '--secret-key-file', secretKeyFile];
+  await ctl([...encryptArgs, '--new-key', 'k1']);
+  await ctl([
+    'config',
+    'publish',
+    PREFIX,
+    `password=${await ctl(encryptArgs, SECRET)}`,
+    `user=${PLAIN}`,
+    'port=80',
+    '-m',
+    'First',
+  ]);
+  await writeFiles(directory, {
     'templates/web': `user={{getv "/user"}}
 password={{getv "/password"}}
 basic={{base64Encode (getv "/password")}}
@@ -81,8 +90,8 @@ port={{getv "/port"}}
 `,
     'conf.d/web.toml': `[template]
 src = "web"
-dest = "${folder}/web.conf"
-prefix = "${P}"
+dest = "${directory}/web.conf"
+prefix = "${PREFIX}"
 keys = ["/"]
 check_cmd = "cat {{src}}; grep -q port=80 {{src}}"
 reload_cmd = "cat {{dest}}"
@@ -90,60 +99,64 @@ reload_cmd = "cat {{dest}}"
   });
   monitor = `127.0.0.1:${await freePort()}`;
   const flags = ['--watch', '--publish', 'output', '--log-level', 'debug', '--listen', monitor];
-  const places = ['--node', line.endpoint, '--confdir', folder, '--secret-key-file', secretKeyFile];
-  renderer = new Actor(process.execPath, [rosterMain, 'confd', ...flags, ...places]);
+  const sourceFlags = ['--node', proxy.endpoint, '--confdir', directory, '--secret-key-file', secretKeyFile];
+  renderer = new TestProcess(process.execPath, [rosterMain, 'confd', ...flags, ...sourceFlags]);
 });
 
 afterAll(async () => {
   client?.close();
-  await renderer?.end('SIGKILL');
-  await line?.close();
+  await renderer?.kill('SIGKILL');
+  await proxy?.close();
   await store?.stop();
 });
 
 it('a secret appears only in the application and the rendered file', async () => {
-  const options = { instance: 'web-1', secretKeyFile: join(folder, 'team.key'), snapshot: join(folder, 'web.json') };
-  const config = await client.config(P, options);
+  const options = {
+    instance: 'web-1',
+    secretKeyFile: join(directory, 'team.key'),
+    snapshot: join(directory, 'web.json'),
+  };
+  const config = await client.config(PREFIX, options);
   expect(config.value).toEqual({ password: SECRET, user: PLAIN, port: '80' });
   await expect.poll(() => read('web.conf')).toContain(`password=${SECRET}\nbasic=${btoa(SECRET)}\n`);
 
   // After a failed check, the renderer publishes the error, its output and the file on disk.
-  await ctl(['config', 'publish', P, 'port=99', '-m', 'Second']);
+  await ctl(['config', 'publish', PREFIX, 'port=99', '-m', 'Second']);
   await expect.poll(() => ctl(['get', '--prefix', '/_roster/renderers/'])).toMatch(/"error":"check: .*"current":/);
-  await renderer.says('check failed');
+  await renderer.waitForLog('check failed');
   await expect.poll(() => read('web.json')).toContain('"99"');
   await expect.poll(() => read('audit.log')).toContain('/_roster/renderers/');
-  await ctl(['history', `${P}password`]);
-  await ctl(['config', 'show', `${P}@1`]);
-  await ctl(['snapshot', 'save', join(folder, 'store.db')]);
+  await ctl(['history', `${PREFIX}password`]);
+  await ctl(['config', 'show', `${PREFIX}@1`]);
+  await ctl(['snapshot', 'save', join(directory, 'store.db')]);
 
   /**
    * Each location has a control string that it must contain. Logs and metrics contain no values, so their control is a
    * name.
    */
-  const places: [name: string, content: string, control: string][] = [
+  const locations: [name: string, content: string, control: string][] = [
     ['snapshot of the store', await read('store.db'), PLAIN],
     ['snapshot of the program', await read('web.json'), PLAIN],
-    ['output of rosterctl', printed, PLAIN],
-    ['console', await inConsole(), PLAIN],
-    ['/config', await get(line.endpoint, '/config/web/default'), PLAIN],
-    ['metrics of the store', await get(line.endpoint, '/metrics'), 'etcd_server_has_leader'],
+    ['output of rosterctl', ctlOutput, PLAIN],
+    ['console', await readConsole(), PLAIN],
+    ['/config', await get(proxy.endpoint, '/config/web/default'), PLAIN],
+    ['metrics of the store', await get(proxy.endpoint, '/metrics'), 'etcd_server_has_leader'],
     ['metrics of the renderer', await get(monitor, '/metrics'), 'roster_confd_'],
     ['status of the renderer', await get(monitor, '/status'), 'exit status 1'],
   ];
   config.close();
-  await renderer.end('SIGTERM');
+  await renderer.kill('SIGTERM');
   await store.terminate();
-  places.push(
-    ['data directory', await inDataDirectory(), PLAIN],
-    ['wire', [...wire.values()].join(), PLAIN],
-    ['audit log', await read('audit.log'), `${P}password`],
+  locations.push(
+    ['data directory', await readDataDirectory(), PLAIN],
+    ['wire', [...wireTraffic.values()].join(), PLAIN],
+    ['audit log', await read('audit.log'), `${PREFIX}password`],
     ['log of the store', store.log, store.endpoint],
-    ['log of the renderer', renderer.errors, 'exit status 1'],
+    ['log of the renderer', renderer.stderr, 'exit status 1'],
   );
   const key = (await read('team.key')).trim().split(' ')[1]!;
-  for (const [name, content, control] of places) {
-    const found = [SECRET, btoa(SECRET), key, control].filter((text) => has(content, text));
+  for (const [name, content, control] of locations) {
+    const found = [SECRET, btoa(SECRET), key, control].filter((text) => containsInAnyEncoding(content, text));
     expect.soft(found, name).toEqual([control]);
   }
 });

@@ -5,43 +5,43 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { Ledger } from '../support/ledger.ts';
-import { Contained, type Namespace, requireNamespaces } from '../support/namespaces.ts';
+import { type Namespace, NamespacedProcess, requireNamespaces } from '../support/namespaces.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
-import { runs, setting } from '../support/tier.ts';
+import { readEnvInteger, scaleRuns } from '../support/tier.ts';
 
 /**
  * Simulates a rolling deployment on a shared volume: the new container starts while the old one is still serving.
  * `ROSTER_TAKEOVERS` sets the number of rounds.
  */
-const TAKEOVERS = setting('ROSTER_TAKEOVERS', runs(2));
+const TAKEOVERS = readEnvInteger('ROSTER_TAKEOVERS', scaleRuns(2));
 const WRITERS = 16;
 const WAITING = /in use by .*; waiting for it to exit/;
 const SERVING = 'serving clients';
 
-let folder: string;
+let directory: string;
 let endpoint: string;
-let started: Contained[];
+let started: NamespacedProcess[];
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'roster-takeover-'));
+  directory = mkdtempSync(join(tmpdir(), 'roster-takeover-'));
   endpoint = `127.0.0.1:${await freePort()}`;
   started = [];
 });
 afterEach(async () => {
   await Promise.all(started.map((server) => server.end('SIGKILL')));
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
-function start(...namespaces: Namespace[]): Contained {
+function start(...namespaces: Namespace[]): NamespacedProcess {
   const url = `http://${endpoint}`;
-  const server = new Contained(namespaces, [
+  const server = new NamespacedProcess(namespaces, [
     process.execPath,
     rosterMain,
     'serve',
     '--data-dir',
-    join(folder, 'data'),
+    join(directory, 'data'),
     '--wal-dir',
-    join(folder, 'wal'),
+    join(directory, 'wal'),
     '--listen-client-urls',
     url,
     '--advertise-client-urls',
@@ -83,10 +83,10 @@ describe('two containers sharing a data directory', () => {
         const before = ledger.acknowledged.length;
         await expect.poll(() => ledger.acknowledged.length).toBeGreaterThan(before + 100);
         expect(next.output).not.toContain(SERVING);
-        const beganMs = performance.now();
+        const startMs = performance.now();
         await owner.end(round % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
         await expect.poll(() => next.output, { interval: 10 }).toContain(SERVING);
-        slowestMs = Math.max(slowestMs, performance.now() - beganMs);
+        slowestMs = Math.max(slowestMs, performance.now() - startMs);
         owner = next;
       }
       stop.abort();
@@ -94,7 +94,7 @@ describe('two containers sharing a data directory', () => {
       const reader = new Client({ endpoints: [endpoint] });
       clients.push(reader);
       const { kvs, revision } = await reader.getPrefix('/takeover/');
-      expect(ledger.problemsWith(kvs, revision)).toEqual([]);
+      expect(ledger.findProblems(kvs, revision)).toEqual([]);
       console.log(
         `${TAKEOVERS} takeovers: ${ledger.acknowledged.length} acknowledged puts, all there; the slowest took ${Math.round(slowestMs)} ms`,
       );

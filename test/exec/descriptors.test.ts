@@ -19,7 +19,7 @@ const MAIN = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url)
  * Preload script. The first SIGWINCH starts continuously consuming all free file descriptors, and the second releases
  * them.
  */
-const LEAK = `
+const LEAK_SCRIPT = `
   import { closeSync, openSync } from 'node:fs';
   let timer;
   const taken = [];
@@ -32,14 +32,14 @@ const LEAK = `
 
 async function startLimitedAgent(checks: Record<string, object>) {
   const store = await startStore();
-  const folder = await mkdtemp(join(tmpdir(), 'roster-descriptors-'));
-  onTestFinished(() => store.stop().then(() => rm(folder, { recursive: true, force: true })));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-descriptors-'));
+  onTestFinished(() => store.stop().then(() => rm(directory, { recursive: true, force: true })));
   const services = Object.entries(checks).map(([name, service]) => ({ name, port: 80, ...service }));
-  await writeFile(join(folder, 'a.yaml'), `${JSON.stringify(services)}\n`);
+  await writeFile(join(directory, 'a.yaml'), `${JSON.stringify(services)}\n`);
   const api = await freePort();
-  const node = [process.execPath, '--import', `data:text/javascript,${encodeURIComponent(LEAK)}`, MAIN];
+  const node = [process.execPath, '--import', `data:text/javascript,${encodeURIComponent(LEAK_SCRIPT)}`, MAIN];
   const flags = `--no-docker --endpoints ${store.endpoint} --hostname h1 --ip 127.0.0.1 --api ${api}`.split(' ');
-  const command = [...node, 'registrator', '--files', folder, ...flags];
+  const command = [...node, 'registrator', '--files', directory, ...flags];
   const agent = spawn('sh', ['-c', `ulimit -n ${DESCRIPTORS_MAX}; exec "$@"`, 'sh', ...command], { stdio: 'ignore' });
   const exited = once(agent, 'exit');
   onTestFinished(async () => {
@@ -47,9 +47,10 @@ async function startLimitedAgent(checks: Record<string, object>) {
     await exited;
   });
   const run = async (...args: string[]) => (await rosterctl(['--endpoints', store.endpoint, ...args])).stdout;
-  const listed = async () => (await run('get', '--prefix', '/services/', '--keys-only')).split('\n').filter(Boolean);
-  await expect.poll(listed, POLL).toHaveLength(services.length);
-  return { agent, api, run, listed };
+  const listServiceKeys = async () =>
+    (await run('get', '--prefix', '/services/', '--keys-only')).split('\n').filter(Boolean);
+  await expect.poll(listServiceKeys, POLL).toHaveLength(services.length);
+  return { agent, api, run, listed: listServiceKeys };
 }
 
 it('preserves the results of every check type while the agent is out of file descriptors', async () => {
@@ -57,9 +58,9 @@ it('preserves the results of every check type while the agent is out of file des
   await once(web, 'listening');
   const { port } = web.address() as AddressInfo;
   const health = new grpc.Server();
-  const same = (bytes: Buffer): Buffer => bytes;
+  const identity = (bytes: Buffer): Buffer => bytes;
   const serve: grpc.handleUnaryCall<Buffer, Buffer> = (_call, respond) => respond(null, Buffer.from([8, 1]));
-  health.register('/grpc.health.v1.Health/Check', serve, same, same, 'unary');
+  health.register('/grpc.health.v1.Health/Check', serve, identity, identity, 'unary');
   const grpcPort = await new Promise<number>((resolve) =>
     health.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (_error, bound) => resolve(bound)),
   );
@@ -67,13 +68,13 @@ it('preserves the results of every check type while the agent is out of file des
     web.close();
     health.forceShutdown();
   });
-  const times = { interval: '100ms' };
+  const timing = { interval: '100ms' };
   const checks = {
-    http: { port, check: { http: '/', ...times } },
-    tcp: { port, check: { tcp: true, ...times } },
-    name: { check: { tcp: `localhost:${port}`, ...times } },
-    grpc: { port: grpcPort, check: { grpc: true, ...times } },
-    command: { check: { command: ['true'], ...times } },
+    http: { port, check: { http: '/', ...timing } },
+    tcp: { port, check: { tcp: true, ...timing } },
+    name: { check: { tcp: `localhost:${port}`, ...timing } },
+    grpc: { port: grpcPort, check: { grpc: true, ...timing } },
+    command: { check: { command: ['true'], ...timing } },
   };
   const { agent, api, run, listed } = await startLimitedAgent(checks);
   const body = JSON.stringify({
@@ -83,15 +84,15 @@ it('preserves the results of every check type while the agent is out of file des
   });
   await fetch(`http://127.0.0.1:${api}/v1/agent/service/register`, { method: 'PUT', body });
   await expect.poll(listed, POLL).toHaveLength(6);
-  const stored = async () => JSON.parse(await run('get', '--prefix', '/catalog/', '-w', 'json')).kvs;
-  const before = await stored();
+  const readCatalog = async () => JSON.parse(await run('get', '--prefix', '/catalog/', '-w', 'json')).kvs;
+  const before = await readCatalog();
   agent.kill('SIGWINCH');
   for (const name of [...Object.keys(checks), 'consul-api']) {
     await expect.poll(() => run('failing', name), POLL).toMatch(/^health checks on h1\n.*file descriptors \(EMFILE\)/m);
   }
   agent.kill('SIGWINCH');
   await expect.poll(() => run('failing'), POLL).not.toContain('health checks');
-  expect(await stored()).toEqual(before);
+  expect(await readCatalog()).toEqual(before);
 });
 
 it('rejects blocking queries and connections before they exhaust the file descriptors', async () => {

@@ -7,16 +7,16 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import { Client } from '../../client/index.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { listProcesses, readArguments, readProcess } from '../../lib/process/process-table.ts';
-import { temporaryFolders, write } from '../ctl/folders.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { createTempDirFactory, writeFiles } from '../ctl/folders.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { EventLog } from '../lib/process/event-log.ts';
 import { startWrapper } from '../lib/process/supervisors.ts';
-import { contents } from '../registrator/store.ts';
+import { readContents } from '../registrator/store.ts';
 import { eventually } from '../registrator/wait.ts';
 import { requirePeers } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 
-const newFolder = temporaryFolders();
+const createTempDir = createTempDirFactory();
 let store: RunningRoster;
 let client: Client;
 
@@ -33,19 +33,19 @@ afterAll(async () => {
 /** Opens an interactive shell in a pseudoterminal, where `wrap COMMAND...` runs the wrapper. */
 async function openTerminal(context: TestContext, flags = 'exec') {
   const { python3 } = requirePeers(context, 'python3');
-  const folder = await newFolder();
-  const prefix = `/${basename(folder)}/`;
-  const change = (value: number) => client.put(`${prefix}n`, String(value));
-  await change(0);
+  const directory = await createTempDir();
+  const prefix = `/${basename(directory)}/`;
+  const setValue = (value: number) => client.put(`${prefix}n`, String(value));
+  await setValue(0);
   const wrapper = `${process.execPath} ${rosterMain} ${flags} --endpoints ${store.endpoint} --config ${prefix} --`;
-  await write(folder, { rc: `PS1='[$?] '; unset HISTFILE; alias wrap='${wrapper}'` });
-  const args = ['-c', 'import pty, sys; pty.spawn(sys.argv[1:])', 'bash', '--rcfile', `${folder}/rc`, '-i'];
-  const terminal = spawn(python3, args, { cwd: folder, env: { ...process.env, TERM: 'dumb' } });
+  await writeFiles(directory, { rc: `PS1='[$?] '; unset HISTFILE; alias wrap='${wrapper}'` });
+  const args = ['-c', 'import pty, sys; pty.spawn(sys.argv[1:])', 'bash', '--rcfile', `${directory}/rc`, '-i'];
+  const terminal = spawn(python3, args, { cwd: directory, env: { ...process.env, TERM: 'dumb' } });
   let screen = '';
   terminal.stdout.setEncoding('utf8').on('data', (text: string) => {
     screen += text;
   });
-  const log = new EventLog(folder);
+  const log = new EventLog(directory);
   const findWrapper = () => listProcesses().find(({ pid }) => readArguments(pid).includes(prefix));
   context.onTestFinished(async () => {
     const group = findWrapper()?.group;
@@ -54,19 +54,26 @@ async function openTerminal(context: TestContext, flags = 'exec') {
     terminal.kill('SIGKILL');
     await once(terminal, 'exit');
   });
-  const shows = async (text: string) => {
+  const waitForText = async (text: string) => {
     await expect.poll(() => screen).toContain(text);
     screen = screen.slice(screen.indexOf(text) + text.length);
   };
-  await shows('[0] ');
-  return { folder, log, change, shows, findWrapper, type: (keys: string) => void terminal.stdin.write(keys) };
+  await waitForText('[0] ');
+  return {
+    folder: directory,
+    log,
+    change: setValue,
+    shows: waitForText,
+    findWrapper,
+    type: (keys: string) => void terminal.stdin.write(keys),
+  };
 }
 
 describe('in a terminal', () => {
   it('the command opens /dev/tty and handles every Ctrl-C itself', async (context) => {
     const { folder, log, type, shows } = await openTerminal(context);
-    const script = `read secret < /dev/tty; echo "got $secret"; exec ${log.server('stubborn').join(' ')}`;
-    await write(folder, { script: `echo "Password"; ${script}` });
+    const script = `read secret < /dev/tty; echo "got $secret"; exec ${log.buildServerCommand('stubborn').join(' ')}`;
+    await writeFiles(folder, { script: `echo "Password"; ${script}` });
     type('wrap sh script\n');
     await shows('Password');
     type('swordfish\n');
@@ -85,7 +92,7 @@ describe('in a terminal', () => {
 
   it('a change does not restart a command that is shutting down after Ctrl-C', async (context) => {
     const { log, change, type, shows } = await openTerminal(context);
-    type(`wrap ${log.server('stubborn').join(' ')}\n`);
+    type(`wrap ${log.buildServerCommand('stubborn').join(' ')}\n`);
     await log.waitFor('start');
     type('\x03');
     await log.waitFor('SIGINT');
@@ -98,7 +105,7 @@ describe('in a terminal', () => {
 
   it('Ctrl-C reaches a command that has left the foreground group', async (context) => {
     const { log, type, shows } = await openTerminal(context);
-    type(`wrap timeout 300 ${log.server().join(' ')}\n`);
+    type(`wrap timeout 300 ${log.buildServerCommand().join(' ')}\n`);
     await log.waitFor('start');
     type('\x03');
     await log.waitFor('exit');
@@ -108,7 +115,7 @@ describe('in a terminal', () => {
 
   it('signals sent only to the wrapper are still forwarded', async (context) => {
     const { log, type, shows, findWrapper } = await openTerminal(context);
-    type(`wrap ${log.server('prefork').join(' ')}\n`);
+    type(`wrap ${log.buildServerCommand('prefork').join(' ')}\n`);
     await log.waitFor('start');
     for (const name of ['SIGHUP', 'SIGTSTP', 'SIGINT']) {
       process.kill(findWrapper()!.pid, name);
@@ -122,7 +129,9 @@ describe('in a terminal', () => {
   it("a restart stops all of the command's processes but not the rest of the pipeline", async (context) => {
     const { folder, log, change, type, shows } = await openTerminal(context);
     const orphan = `(sleep 600 & echo "$! fork" >> orphans)`;
-    await write(folder, { script: `echo "value $N"; ${orphan}; ${log.server('prefork').join(' ')}; exit $?` });
+    await writeFiles(folder, {
+      script: `echo "value $N"; ${orphan}; ${log.buildServerCommand('prefork').join(' ')}; exit $?`,
+    });
     type('wrap sh script | cat\n');
     await log.waitFor('start');
     const [firstOrphan] = readFileSync(`${folder}/orphans`, 'utf8').split(' ');
@@ -135,7 +144,7 @@ describe('in a terminal', () => {
 
   it('a script that runs `kill 0` on shutdown is still restarted', async (context) => {
     const { folder, change, type, shows } = await openTerminal(context);
-    await write(folder, { script: `trap 'trap - TERM; kill 0' TERM; echo "value $N"; sleep 600 & wait` });
+    await writeFiles(folder, { script: `trap 'trap - TERM; kill 0' TERM; echo "value $N"; sleep 600 & wait` });
     type('wrap sh script\n');
     await shows('value 0');
     await change(1);
@@ -144,7 +153,7 @@ describe('in a terminal', () => {
 
   it.for(['exec', 'registrator exec --port 1'])('Ctrl-Z suspends %s along with its command', async (flags, context) => {
     const { folder, type, shows, findWrapper } = await openTerminal(context, flags);
-    await write(folder, { script: 'echo "running"; exec sleep 600' });
+    await writeFiles(folder, { script: 'echo "running"; exec sleep 600' });
     type('wrap sh script\n');
     await shows('running');
     const wrapper = findWrapper()!.pid;
@@ -174,10 +183,10 @@ describe('in a terminal', () => {
   it('registrator exec drains before the command receives Ctrl-C', async (context) => {
     const flags = 'registrator exec --name drained --port 0 --ip 127.0.0.1 --drain 1h';
     const { folder, log, type, shows } = await openTerminal(context, flags);
-    await write(folder, { 'listen.cjs': "require('net').createServer().listen(process.env.PORT, '127.0.0.1')" });
-    const [node, ...args] = log.server();
+    await writeFiles(folder, { 'listen.cjs': "require('net').createServer().listen(process.env.PORT, '127.0.0.1')" });
+    const [node, ...args] = log.buildServerCommand();
     type(`wrap ${node} -r ./listen.cjs ${args.join(' ')}\n`);
-    const isListed = async () => Object.keys((await contents(client, '/services/drained/')).pairs).length > 0;
+    const isListed = async () => Object.keys((await readContents(client, '/services/drained/')).pairs).length > 0;
     await eventually('registered', isListed);
     await log.waitFor('start');
     type('\x03');
@@ -187,10 +196,14 @@ describe('in a terminal', () => {
 });
 
 it('forwards SIGTSTP and other signals without a terminal', async (context) => {
-  const folder = await newFolder();
-  const log = new EventLog(folder);
-  const { actor } = await startWrapper({ client, endpoint: store.endpoint, folder }, ['exec'], log.server());
-  context.onTestFinished(() => actor.end('SIGTERM'));
+  const directory = await createTempDir();
+  const log = new EventLog(directory);
+  const { actor } = await startWrapper(
+    { client, endpoint: store.endpoint, folder: directory },
+    ['exec'],
+    log.buildServerCommand(),
+  );
+  context.onTestFinished(() => actor.kill('SIGTERM'));
   await log.waitFor('start');
   for (const name of ['SIGTSTP', 'SIGABRT', 'SIGUSR2'] as const) {
     actor.child.kill(name);
@@ -206,13 +219,13 @@ it.for(['exec', 'registrator exec --port 1'])(
     const command = `sh -c 'ls /proc/$$/fd >&7; test $LISTEN_PID = $$ && cat <&3 >&7'`;
     const run = async (prefix: string) => {
       const redirections = '3<&0 7>&2 < /dev/null 2> /dev/null';
-      const actor = new Actor('sh', [
+      const child = new TestProcess('sh', [
         '-c',
         `echo piped | sh -c 'LISTEN_PID=$$ exec "$@"' sh ${prefix} ${command} ${redirections}`,
       ]);
-      expect(await actor.gone).toBe(0);
-      await actor.says('piped');
-      return actor.errors;
+      expect(await child.exited).toBe(0);
+      await child.waitForLog('piped');
+      return child.stderr;
     };
     expect(await run(wrapper)).toBe(await run(''));
   },

@@ -9,10 +9,10 @@ import type { Field, MessageType } from '../../core/wire/schema.ts';
 const EDGES = [0, 1, 2, 127, 128, 255, 256, 16_383, 16_384, 65_535, 65_536, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1];
 const BIG_EDGES = [-(2n ** 63n), -1n, 0n, 1n, 2n ** 31n, 2n ** 53n, 2n ** 63n - 1n];
 /** Bytes that have a special meaning in at least one of the formats. */
-const BYTES = [
+const SPECIAL_BYTES = [
   0x00, 0x01, 0x0a, 0x0d, 0x1a, 0x20, 0x22, 0x2c, 0x3a, 0x5b, 0x5c, 0x5d, 0x7b, 0x7d, 0x7f, 0x80, 0xc0, 0xff,
 ];
-const TEXTS = ['', 'a', '/app/1', '\0', '\u00e9', '\u{1f600}', '__proto__', 'constructor', 'x'.repeat(300)];
+const STRINGS = ['', 'a', '/app/1', '\0', '\u00e9', '\u{1f600}', '__proto__', 'constructor', 'x'.repeat(300)];
 const TOKENS = [
   '{',
   '}',
@@ -54,9 +54,9 @@ const TOKENS = [
   '\ufeff',
 ];
 const DEPTH_MAX = 4;
-const CHANGES_MAX = 6;
+const MUTATIONS_MAX = 6;
 
-export class Chance {
+export class InputGenerator {
   readonly #prng: Prng;
 
   constructor(seed: number) {
@@ -69,37 +69,37 @@ export class Chance {
   }
 
   /** Returns true with probability 1/n. */
-  one(n: number): boolean {
+  oneIn(n: number): boolean {
     return this.#prng.int(n) === 0;
   }
 
-  pick<T>(from: readonly T[]): T {
-    return from[this.#prng.int(from.length)]!;
+  pick<T>(values: readonly T[]): T {
+    return values[this.#prng.int(values.length)]!;
   }
 
   bytes(max: number): Buffer {
     const bytes = Buffer.allocUnsafe(this.int(max + 1));
-    for (let i = 0; i < bytes.length; i++) bytes[i] = this.one(4) ? this.pick(BYTES) : this.int(256);
+    for (let i = 0; i < bytes.length; i++) bytes[i] = this.oneIn(4) ? this.pick(SPECIAL_BYTES) : this.int(256);
     return bytes;
   }
 
   /** Returns a copy of `valid` with a few random mutations, which may splice in part of `other`. */
-  mutated(valid: Uint8Array, other: Uint8Array = valid): Buffer {
+  mutate(valid: Uint8Array, other: Uint8Array = valid): Buffer {
     let bytes: Buffer = Buffer.from(valid);
-    for (let n = 1 + this.int(CHANGES_MAX); n > 0; n--) bytes = this.#change(bytes, other);
+    for (let n = 1 + this.int(MUTATIONS_MAX); n > 0; n--) bytes = this.#mutateOnce(bytes, other);
     return bytes;
   }
 
-  #change(bytes: Buffer, other: Uint8Array): Buffer {
+  #mutateOnce(bytes: Buffer, other: Uint8Array): Buffer {
     const at = this.int(bytes.length + 1);
-    const to = Math.min(bytes.length, at + 1 + this.int(this.one(4) ? 64 : 4));
+    const to = Math.min(bytes.length, at + 1 + this.int(this.oneIn(4) ? 64 : 4));
     switch (this.int(9)) {
       case 0:
       case 1:
         if (at < bytes.length) bytes[at]! ^= 1 << this.int(8);
         return bytes;
       case 2:
-        if (at < bytes.length) bytes[at] = this.one(2) ? this.pick(BYTES) : this.int(256);
+        if (at < bytes.length) bytes[at] = this.oneIn(2) ? this.pick(SPECIAL_BYTES) : this.int(256);
         return bytes;
       case 3:
         return Buffer.concat([bytes.subarray(0, at), this.bytes(8), bytes.subarray(at)]);
@@ -121,48 +121,48 @@ export class Chance {
   }
 
   /** Like `mutate`, but for JSON strings. Also inserts JSON tokens. */
-  mutatedText(valid: string): string {
+  mutateText(valid: string): string {
     let text = valid;
-    for (let n = 1 + this.int(CHANGES_MAX); n > 0; n--) {
+    for (let n = 1 + this.int(MUTATIONS_MAX); n > 0; n--) {
       const at = this.int(text.length + 1);
-      const to = Math.min(text.length, at + 1 + this.int(this.one(4) ? 40 : 3));
+      const to = Math.min(text.length, at + 1 + this.int(this.oneIn(4) ? 40 : 3));
       const middle = [
         this.pick(TOKENS),
         '',
         text.slice(at, to) + text.slice(at, to),
         String.fromCharCode(this.int(256)),
       ];
-      text = text.slice(0, at) + this.pick(middle) + text.slice(this.one(3) ? at : to);
+      text = text.slice(0, at) + this.pick(middle) + text.slice(this.oneIn(3) ? at : to);
     }
     return text;
   }
 
   text(): string {
-    return this.pick(TEXTS);
+    return this.pick(STRINGS);
   }
 
   /** Generates a random message of the given type, in the form that the codecs accept. Fields may be missing. */
   message<T extends object>(type: MessageType<T>, depth = DEPTH_MAX): T {
-    const made: Record<string, unknown> = {};
+    const result: Record<string, unknown> = {};
     const oneofs = new Set<string>();
     for (const [name, field] of Object.entries(type.fields)) {
       const { oneof } = field;
       if (field.kind === 'message' && depth === 0) {
-        if (field.repeated) made[name] = [];
+        if (field.repeated) result[name] = [];
         continue;
       }
       if (field.repeated) {
-        made[name] = Array.from({ length: this.one(2) ? 0 : this.int(4) }, () => this.#value(field, depth));
+        result[name] = Array.from({ length: this.oneIn(2) ? 0 : this.int(4) }, () => this.#generateValue(field, depth));
         continue;
       }
-      const isSet = oneof === undefined ? !this.one(3) : !oneofs.has(oneof) && this.one(2);
+      const isSet = oneof === undefined ? !this.oneIn(3) : !oneofs.has(oneof) && this.oneIn(2);
       if (isSet && oneof !== undefined) oneofs.add(oneof);
-      if (isSet || !field.optional) made[name] = this.#value(field, depth);
+      if (isSet || !field.optional) result[name] = this.#generateValue(field, depth);
     }
-    return made as T;
+    return result as T;
   }
 
-  #value(field: Field, depth: number): unknown {
+  #generateValue(field: Field, depth: number): unknown {
     switch (field.kind) {
       case 'int64':
         return this.pick(BIG_EDGES);
@@ -179,9 +179,9 @@ export class Chance {
       case 'enum':
         return this.pick([0, 1, 2, 3, 7, -1]);
       case 'bool':
-        return this.one(2);
+        return this.oneIn(2);
       case 'bytes':
-        return new Uint8Array(this.bytes(this.one(20) ? 400 : 8));
+        return new Uint8Array(this.bytes(this.oneIn(20) ? 400 : 8));
       case 'key':
         return this.bytes(8).toString('latin1');
       case 'string':

@@ -13,68 +13,68 @@ import { recover } from '../../core/log/recover.ts';
 import { revisionKey } from '../../core/mvcc/revision.ts';
 import { crc32 } from '../../core/util/crc32.ts';
 import { isFormat1, SnapshotDecoder, SnapshotFacts } from '../../server/storage/snapshot/format.ts';
-import { etcdFacts, etcdRows } from '../../server/storage/snapshot/from-etcd.ts';
-import { snapshotStatus } from '../../server/storage/snapshot/status.ts';
-import { append, entries, finish, fresh, hard } from '../core/log/rig.ts';
-import { databaseFile, readerOf } from '../server/storage/bbolt/database.ts';
-import { format1File } from '../server/storage/snapshot/format-1.ts';
-import type { Chance } from './chance.ts';
+import { readEtcdFacts, readEtcdRows } from '../../server/storage/snapshot/from-etcd.ts';
+import { readSnapshotStatus } from '../../server/storage/snapshot/status.ts';
+import { append, createEmptyLog, entries, makeHardState, runToCompletion } from '../core/log/rig.ts';
+import { buildDatabaseFile, createBufferReader } from '../server/storage/bbolt/database.ts';
+import { buildFormat1File } from '../server/storage/snapshot/format-1.ts';
+import type { InputGenerator } from './chance.ts';
 import type { Target } from './runner.ts';
-import { mustBe } from './wire-targets.ts';
+import { assertThat } from './wire-targets.ts';
 
 /**
  * Generates a snapshot without its trailing hash. Pieces may be mutated before they are checksummed, so that only the
  * row decoder can detect the corruption.
  */
-function file(chance: Chance): { bytes: Buffer; pieces: Uint8Array[]; isWhole: boolean } {
-  const isWhole = chance.one(2);
-  const pieces = Array.from({ length: chance.int(4) }, () => {
-    const rows = Array.from({ length: 1 + chance.int(4) }, () => chance.message(StateRow));
+function generateSnapshot(gen: InputGenerator): { bytes: Buffer; pieces: Uint8Array[]; isWhole: boolean } {
+  const isIntact = gen.oneIn(2);
+  const pieces = Array.from({ length: gen.int(4) }, () => {
+    const rows = Array.from({ length: 1 + gen.int(4) }, () => gen.message(StateRow));
     const piece = encodeRows(rows);
-    return isWhole ? piece : chance.mutated(piece);
+    return isIntact ? piece : gen.mutate(piece);
   }).filter((piece) => piece.length > 0);
-  return { bytes: format1File(chance.message(SnapshotFacts), pieces), pieces, isWhole };
+  return { bytes: buildFormat1File(gen.message(SnapshotFacts), pieces), pieces, isWhole: isIntact };
 }
 
 const snapshots: Target = {
   name: 'snapshots',
   executions: 2000,
   share: 1,
-  async run(chance) {
-    const { bytes: valid, pieces } = file(chance);
-    const isSealed = chance.one(2);
-    const bytes = isSealed ? valid : chance.mutated(valid, file(chance).bytes);
-    if (chance.one(100)) return status(bytes);
+  async run(gen) {
+    const { bytes: valid, pieces } = generateSnapshot(gen);
+    const isUnmodified = gen.oneIn(2);
+    const bytes = isUnmodified ? valid : gen.mutate(valid, generateSnapshot(gen).bytes);
+    if (gen.oneIn(100)) return checkSnapshotStatus(bytes);
     let at = 0;
     const read = async (length: number): Promise<Buffer> => {
-      mustBe(at + length <= bytes.length, 'the decoder reads past the end');
+      assertThat(at + length <= bytes.length, 'the decoder reads past the end');
       at += length;
       return bytes.subarray(at - length, at);
     };
     if (!isFormat1(bytes)) return;
     const decoder = new SnapshotDecoder(read, bytes.length);
     try {
-      await decoder.head();
+      await decoder.readHeader();
       let count = 0;
-      for (let piece = await decoder.piece(); piece !== undefined; piece = await decoder.piece()) {
-        if (isSealed) mustBe(piece.equals(pieces[count]!), 'a piece differs from what was written');
+      for (let piece = await decoder.readChunk(); piece !== undefined; piece = await decoder.readChunk()) {
+        if (isUnmodified) assertThat(piece.equals(pieces[count]!), 'a piece differs from what was written');
         decodeRows(piece);
         count++;
       }
-      mustBe(!isSealed || count === pieces.length, 'pieces are missing');
+      assertThat(!isUnmodified || count === pieces.length, 'pieces are missing');
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      mustBe(!isSealed, `a valid file is rejected: ${error.message}`);
+      assertThat(!isUnmodified, `a valid file is rejected: ${error.message}`);
     }
   },
 };
 
 /** Writes the snapshot to a file with a valid hash, and reads its status. */
-async function status(bytes: Buffer): Promise<void> {
+async function checkSnapshotStatus(bytes: Buffer): Promise<void> {
   const path = join(tmpdir(), `roster-fuzz-${process.pid}.db`);
   writeFileSync(path, Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]));
   try {
-    await snapshotStatus(path);
+    await readSnapshotStatus(path);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
   } finally {
@@ -83,38 +83,43 @@ async function status(bytes: Buffer): Promise<void> {
 }
 
 /** Generates an etcd database whose buckets hold either a few or many rows, some larger than a page. */
-function database(chance: Chance): Buffer {
+function generateDatabase(gen: InputGenerator): Buffer {
   const buckets = ['auth', 'authUsers', 'key', 'lease', 'meta'].map((name) => {
-    const count = chance.int(chance.pick([3, 300]));
-    const row = (i: number) => ({ key: revisionKey(i, 0), value: chance.bytes(chance.one(100) ? 9000 : 20) });
+    const count = gen.int(gen.pick([3, 300]));
+    const row = (i: number) => ({ key: revisionKey(i, 0), value: gen.bytes(gen.oneIn(100) ? 9000 : 20) });
     return { name, rows: Array.from({ length: count }, (_, i) => row(i + 1)) };
   });
-  return databaseFile(buckets);
+  return buildDatabaseFile(buckets);
 }
 
 const bbolt: Target = {
   name: 'bbolt',
   executions: 300,
   share: 0.3,
-  run(chance) {
-    const valid = database(chance);
-    const bytes = chance.one(10) ? valid : chance.mutated(valid);
+  run(gen) {
+    const valid = generateDatabase(gen);
+    const bytes = gen.oneIn(10) ? valid : gen.mutate(valid);
     try {
-      const reader = readerOf(bytes);
-      etcdFacts(reader);
-      for (const rows of etcdRows(reader)) mustBe(rows.length > 0, 'a piece has no rows');
+      const reader = createBufferReader(bytes);
+      readEtcdFacts(reader);
+      for (const rows of readEtcdRows(reader)) assertThat(rows.length > 0, 'a piece has no rows');
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      mustBe(bytes !== valid, `a valid file is rejected: ${error.message}`);
+      assertThat(bytes !== valid, `a valid file is rejected: ${error.message}`);
     }
   },
 };
 
 /** Builds a multi-segment log that was never closed, as after a power failure. */
-function someLog(): Map<string, Uint8Array> {
-  const { disk, wal } = fresh({ segmentBytes: 2048 });
+function buildSampleLog(): Map<string, Uint8Array> {
+  const { disk, wal } = createEmptyLog({ segmentBytes: 2048 });
   for (let i = 0; i < 30; i++)
-    append(disk, wal, entries(i * 3 + 1, i * 3 + 3, 1 + Math.floor(i / 10), 40), hard(1 + Math.floor(i / 10), i * 3));
+    append(
+      disk,
+      wal,
+      entries(i * 3 + 1, i * 3 + 3, 1 + Math.floor(i / 10), 40),
+      makeHardState(1 + Math.floor(i / 10), i * 3),
+    );
   return new Map(
     disk.list().map((name) => {
       const bytes = new Uint8Array(disk.size(name));
@@ -130,14 +135,14 @@ const wal: Target = {
   name: 'wal',
   executions: 1000,
   share: 0.3,
-  run(chance) {
-    log ??= someLog();
+  run(gen) {
+    log ??= buildSampleLog();
     const files = new Map(log);
     const names = [...files.keys()];
-    for (let n = 1 + chance.int(2); n > 0; n--) {
-      const name = chance.pick(names);
-      if (chance.one(20)) files.delete(name);
-      else files.set(name, chance.mutated(log.get(name)!, log.get(chance.pick(names))!));
+    for (let n = 1 + gen.int(2); n > 0; n--) {
+      const name = gen.pick(names);
+      if (gen.oneIn(20)) files.delete(name);
+      else files.set(name, gen.mutate(log.get(name)!, log.get(gen.pick(names))!));
     }
     const disk: Pick<LogDisk, 'crc32' | 'list' | 'size' | 'read'> = {
       crc32,
@@ -149,8 +154,8 @@ const wal: Target = {
         return bytes.length;
       },
     };
-    const found = finish(recover(disk as LogDisk));
-    mustBe(['empty', 'recovered', 'damaged'].includes(found.kind), `unexpected result: ${found.kind}`);
+    const result = runToCompletion(recover(disk as LogDisk));
+    assertThat(['empty', 'recovered', 'damaged'].includes(result.kind), `unexpected result: ${result.kind}`);
   },
 };
 

@@ -4,24 +4,25 @@
  * from a report.
  */
 import { describe, expect, it } from 'vitest';
-import { runs, setting } from '../support/tier.ts';
+import { readEnvInteger, scaleRuns } from '../support/tier.ts';
 import { fileTargets } from './file-targets.ts';
 import { http2Targets } from './http2-targets.ts';
-import { restore } from './restore-target.ts';
+import { restoreTarget } from './restore-target.ts';
 import { fuzz } from './runner.ts';
 import { wireTargets } from './wire-targets.ts';
 
-const LONG = setting('ROSTER_FUZZ_EXECUTIONS', 0);
-const SEED = setting('ROSTER_FUZZ_SEED', 20_261_122_000_000);
+const LONG_RUN_EXECUTIONS = readEnvInteger('ROSTER_FUZZ_EXECUTIONS', 0);
+const SEED = readEnvInteger('ROSTER_FUZZ_SEED', 20_261_122_000_000);
 const [REPLAY, REPLAY_SEED] = (process.env.ROSTER_FUZZ_REPLAY ?? '').split(':');
-const targets = [...wireTargets, ...http2Targets, ...fileTargets, restore];
+const targets = [...wireTargets, ...http2Targets, ...fileTargets, restoreTarget];
 
 describe('parsers and servers with mutated input', () => {
   for (const target of targets) {
-    const executions = LONG > 0 ? Math.ceil(LONG * target.share) : runs(target.executions);
+    const executions =
+      LONG_RUN_EXECUTIONS > 0 ? Math.ceil(LONG_RUN_EXECUTIONS * target.share) : scaleRuns(target.executions);
     it.skipIf(REPLAY !== '' && REPLAY !== target.name)(
       `neither crash nor hang: ${target.name}`,
-      LONG > 0 ? { timeout: 0 } : {},
+      LONG_RUN_EXECUTIONS > 0 ? { timeout: 0 } : {},
       async () => {
         const replayed = REPLAY === target.name;
         const report = await fuzz(target, replayed ? Number(REPLAY_SEED) : SEED, replayed ? 1 : executions);

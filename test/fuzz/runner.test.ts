@@ -2,37 +2,37 @@ import { describe, expect, it } from 'vitest';
 import { fuzz, type Target } from './runner.ts';
 
 /** Creates a target with a planted bug, for testing the runner itself. */
-const target = (run: Target['run']): Target => ({ name: 'planted', executions: 1, share: 1, run });
+const createTarget = (run: Target['run']): Target => ({ name: 'planted', executions: 1, share: 1, run });
 
 describe('the fuzz runner', () => {
   it('reports seeds only for errors, rejections and hangs', async () => {
     const thrown = await fuzz(
-      target((chance) => {
-        if (chance.int(50) === 7) throw new TypeError('planted');
+      createTarget((gen) => {
+        if (gen.int(50) === 7) throw new TypeError('planted');
       }),
       1000,
       200,
     );
     expect(thrown.crashes.length).toBeGreaterThan(0);
     const seed = Number(/^planted:(\d+): TypeError: planted/.exec(thrown.crashes[0]!)![1]);
-    const again = await fuzz(
-      target((chance) => {
-        if (chance.int(50) === 7) throw new TypeError('planted');
+    const replayed = await fuzz(
+      createTarget((gen) => {
+        if (gen.int(50) === 7) throw new TypeError('planted');
       }),
       seed,
       1,
     );
-    expect(again.crashes).toHaveLength(1);
+    expect(replayed.crashes).toHaveLength(1);
 
     const rejected = await fuzz(
-      target(async () => Promise.reject(new Error('later'))),
+      createTarget(async () => Promise.reject(new Error('later'))),
       1,
       3,
     );
     expect(rejected.crashes).toHaveLength(3);
 
     const slow = await fuzz(
-      target(() => {
+      createTarget(() => {
         const { user, system } = process.cpuUsage();
         for (let used = 0; used < 300_000; ) {
           const now = process.cpuUsage();
@@ -45,11 +45,11 @@ describe('the fuzz runner', () => {
     );
     expect(slow.hangs).toEqual([expect.stringMatching(/^planted:5: \d+ ms$/)]);
 
-    const quiet = await fuzz(
-      target(() => {}),
+    const clean = await fuzz(
+      createTarget(() => {}),
       1,
       100,
     );
-    expect(quiet).toMatchObject({ executions: 100, crashes: [], hangs: [] });
+    expect(clean).toMatchObject({ executions: 100, crashes: [], hangs: [] });
   });
 });

@@ -3,7 +3,7 @@
  * execution never returns, a watchdog thread prints the seed and kills the process.
  */
 import { Worker } from 'node:worker_threads';
-import { Chance } from './chance.ts';
+import { InputGenerator } from './chance.ts';
 
 export interface Target {
   readonly name: string;
@@ -12,7 +12,7 @@ export interface Target {
   /** Number of executions in a long run, relative to the other targets. */
   readonly share: number;
   /** Throws or rejects if the code under test misbehaves. */
-  run(chance: Chance): void | Promise<void>;
+  run(gen: InputGenerator): void | Promise<void>;
 }
 
 export interface Report {
@@ -31,7 +31,7 @@ const HANG_MS = 5000;
  * Wall-clock time after which an execution is considered stuck. The limit is generous because other processes may
  * compete for the CPU.
  */
-const ENDLESS_MS = 60_000;
+const WATCHDOG_TIMEOUT_MS = 60_000;
 /** The run stops after this many failures. */
 const FAILURES_MAX = 5;
 
@@ -54,12 +54,12 @@ export async function fuzz(target: Target, seed: number, executions: number, han
   const report: Report = { executions: 0, crashes: [], hangs: [], slowestMs: 0 };
   // The current seed; 0 between runs.
   const state = new BigInt64Array(new SharedArrayBuffer(8));
-  const workerData = { name: target.name, state, limitMs: ENDLESS_MS };
+  const workerData = { name: target.name, state, limitMs: WATCHDOG_TIMEOUT_MS };
   const watchdog = new Worker(WATCHDOG, { eval: true, workerData, stderr: false });
   try {
     for (let i = 0; i < executions && report.crashes.length + report.hangs.length < FAILURES_MAX; i++) {
       Atomics.store(state, 0, BigInt(seed + i));
-      await once(target, seed + i, report, hangMs);
+      await runOnce(target, seed + i, report, hangMs);
     }
   } finally {
     Atomics.store(state, 0, 0n);
@@ -68,20 +68,20 @@ export async function fuzz(target: Target, seed: number, executions: number, han
   return report;
 }
 
-async function once(target: Target, seed: number, report: Report, hangMs: number): Promise<void> {
-  const which = `${target.name}:${seed}`;
-  const before = performance.now();
+async function runOnce(target: Target, seed: number, report: Report, hangMs: number): Promise<void> {
+  const label = `${target.name}:${seed}`;
+  const startMs = performance.now();
   const cpuBefore = process.cpuUsage();
   report.executions++;
   try {
-    await target.run(new Chance(seed));
+    await target.run(new InputGenerator(seed));
   } catch (error) {
-    report.crashes.push(`${which}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+    report.crashes.push(`${label}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
   }
   // cpuUsage() costs more than many executions do, so measure only those that may be the slowest so far.
-  if (performance.now() - before < report.slowestMs) return;
+  if (performance.now() - startMs < report.slowestMs) return;
   const { user, system } = process.cpuUsage(cpuBefore);
   const ms = (user + system) / 1000;
-  report.slowestMs = Math.max(report.slowestMs, Math.min(ms, performance.now() - before));
-  if (ms > hangMs) report.hangs.push(`${which}: ${Math.round(ms)} ms`);
+  report.slowestMs = Math.max(report.slowestMs, Math.min(ms, performance.now() - startMs));
+  if (ms > hangMs) report.hangs.push(`${label}: ${Math.round(ms)} ms`);
 }

@@ -4,9 +4,9 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import * as grpc from '@grpc/grpc-js';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CHECK_DEFAULTS, type Check, CheckWarning, Verdict } from '../../health-checks/check.ts';
+import { CHECK_DEFAULTS, type Check, CheckWarning, HealthTracker } from '../../health-checks/check.ts';
 import { type CheckDefinition, makeCheck } from '../../health-checks/definition.ts';
-import { guardedResolver } from '../../health-checks/forbidden.ts';
+import { createGuardedResolver } from '../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../health-checks/heartbeats.ts';
 import { RunningCheck } from '../../health-checks/running-check.ts';
 import { parseStatuses } from '../../health-checks/statuses.ts';
@@ -26,13 +26,13 @@ function listen(server: Server, port = 0): Promise<number> {
   });
 }
 
-const context = { resolve: guardedResolver(), heartbeats: new Heartbeats() };
-const check = (definition: CheckDefinition, port = 80, ip = '127.0.0.1'): Check =>
+const context = { resolve: createGuardedResolver(), heartbeats: new Heartbeats() };
+const createCheck = (definition: CheckDefinition, port = 80, ip = '127.0.0.1'): Check =>
   makeCheck(definition, { name: 'web', id: 'a', ip, port }, context);
-const run = (definition: CheckDefinition, port = 80, timeoutMs = 5_000): Promise<void> =>
-  check(definition, port).probe.run(timeoutMs);
+const runProbe = (definition: CheckDefinition, port = 80, timeoutMs = 5_000): Promise<void> =>
+  createCheck(definition, port).probe.run(timeoutMs);
 
-describe('Verdict', () => {
+describe('HealthTracker', () => {
   it('agrees with a simple model of rise and fall', () => {
     fc.assert(
       fc.property(
@@ -40,7 +40,7 @@ describe('Verdict', () => {
         fc.integer({ min: 1, max: 4 }),
         fc.array(fc.boolean(), { maxLength: 60 }),
         (rise, fall, results) => {
-          const verdict = new Verdict({ rise, fall, initiallyUp: false });
+          const verdict = new HealthTracker({ rise, fall, initiallyUp: false });
           let up = false;
           for (let i = 0; i < results.length; i++) {
             const needed = up ? fall : rise;
@@ -55,12 +55,12 @@ describe('Verdict', () => {
   });
 
   it('reports a service as starting until enough consecutive checks pass or fail', () => {
-    const verdict = new Verdict({ rise: 2, fall: 2, initiallyUp: false });
-    const healths = [false, true, false, false, true, true].map((passed) => {
+    const verdict = new HealthTracker({ rise: 2, fall: 2, initiallyUp: false });
+    const states = [false, true, false, false, true, true].map((passed) => {
       verdict.count(passed);
       return verdict.health;
     });
-    expect(healths).toEqual(['starting', 'starting', 'starting', 'failing', 'failing', 'up']);
+    expect(states).toEqual(['starting', 'starting', 'starting', 'failing', 'failing', 'up']);
   });
 });
 
@@ -68,27 +68,27 @@ describe('probes', () => {
   it('TCP: passes while the port accepts connections', async () => {
     const server = createServer();
     const port = await listen(server);
-    await run({ tcp: true }, port);
-    await run({ tcp: `127.0.0.1:${port}` });
+    await runProbe({ tcp: true }, port);
+    await runProbe({ tcp: `127.0.0.1:${port}` });
     await new Promise((resolve) => server.close(resolve));
-    await expect(run({ tcp: true }, port)).rejects.toThrow(/ECONNREFUSED/);
+    await expect(runProbe({ tcp: true }, port)).rejects.toThrow(/ECONNREFUSED/);
   });
 
   it('TCP: closes the connection without a reset, even if the server sends a greeting first', async () => {
-    const ends: string[] = [];
+    const closeReasons: string[] = [];
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       socket.write('220 hello\r\n'.repeat(1_000));
       socket.resume();
-      socket.on('error', (error) => ends.push(error.message));
+      socket.on('error', (error) => closeReasons.push(error.message));
       socket.on('end', () => {
-        ends.push('end');
+        closeReasons.push('end');
         socket.end();
       });
     });
     const port = await listen(server);
-    for (let i = 0; i < 5; i++) await run({ tcp: true }, port);
-    await eventually('five goodbyes', () => ends.length === 5);
-    expect(new Set(ends)).toEqual(new Set(['end']));
+    for (let i = 0; i < 5; i++) await runProbe({ tcp: true }, port);
+    await eventually('five goodbyes', () => closeReasons.length === 5);
+    expect(new Set(closeReasons)).toEqual(new Set(['end']));
   });
 
   it('HTTP: passes on 2xx and 3xx, fails on other statuses or a timeout, and sends the configured method and headers', async () => {
@@ -99,13 +99,13 @@ describe('probes', () => {
       if (status > 0) response.writeHead(status, status === 302 ? { location: '/500' } : {}).end('x'.repeat(100_000));
     });
     const port = await listen(server);
-    await run({ http: '/200', method: 'HEAD', headers: { 'x-check': 'yes' } }, port);
-    await run({ http: `http://localhost:${port}/302` });
-    await expect(run({ http: '/404' }, port)).rejects.toThrow('status 404');
+    await runProbe({ http: '/200', method: 'HEAD', headers: { 'x-check': 'yes' } }, port);
+    await runProbe({ http: `http://localhost:${port}/302` });
+    await expect(runProbe({ http: '/404' }, port)).rejects.toThrow('status 404');
     const accept_status = parseStatuses('204, 400-404');
-    await run({ http: '/404', accept_status }, port);
-    await expect(run({ http: '/200', accept_status }, port)).rejects.toThrow('status 200');
-    await expect(run({ http: '/0' }, port, 50)).rejects.toThrow('no response within 50 ms');
+    await runProbe({ http: '/404', accept_status }, port);
+    await expect(runProbe({ http: '/200', accept_status }, port)).rejects.toThrow('status 200');
+    await expect(runProbe({ http: '/0' }, port, 50)).rejects.toThrow('no response within 50 ms');
     expect(seen[0]).toBe('HEAD yes');
     server.closeAllConnections();
   });
@@ -119,9 +119,9 @@ describe('probes', () => {
       response.writeHead(Number(status), status.startsWith('3') ? { location } : {}).end();
     });
     const port = await listen(server);
-    const http = (path: string, more: CheckDefinition = {}) => {
+    const http = (path: string, overrides: CheckDefinition = {}) => {
       const headers = { authorization: 'secret' };
-      return run({ http: `http://127.0.0.1:${port}${path}`, consul: true, headers, ...more }, port, 5_000);
+      return runProbe({ http: `http://127.0.0.1:${port}${path}`, consul: true, headers, ...overrides }, port, 5_000);
     };
     await http('/302/307/200', { method: 'POST' });
     await http(`/301/http://localhost:${port}/200`);
@@ -142,15 +142,15 @@ describe('probes', () => {
 
   it('HTTP in Consul mode: does not follow a redirect to a forbidden address', async () => {
     let forbidden = 0;
-    const secret = await listen(createServer(() => forbidden++));
-    const location = `http://localhost:${secret}/`;
+    const forbiddenPort = await listen(createServer(() => forbidden++));
+    const location = `http://localhost:${forbiddenPort}/`;
     const port = await listen(createHttpServer((_request, response) => response.writeHead(302, { location }).end()));
     const resolve = async (host: string) => {
       if (host === 'localhost') throw new Error('forbidden');
       return [host];
     };
-    const place = { name: 'web', id: 'a', ip: '127.0.0.1', port };
-    const { probe } = makeCheck({ http: '/', consul: true }, place, { ...context, resolve });
+    const target = { name: 'web', id: 'a', ip: '127.0.0.1', port };
+    const { probe } = makeCheck({ http: '/', consul: true }, target, { ...context, resolve });
     await expect(probe.run(5_000)).rejects.toThrow('forbidden');
     expect(forbidden).toBe(0);
   });
@@ -160,32 +160,32 @@ describe('probes', () => {
     const server = createHttpsServer(pem.member, (_request, response) => response.end());
     server.on('secureConnection', ({ servername }) => void names.push(servername));
     const port = await listen(server);
-    const choice = { tls: true, tls_skip_verify: true, tls_server_name: 'web.internal' };
-    await run({ http: '/', ...choice }, port);
-    await run({ tcp: true, ...choice }, port);
+    const tlsOptions = { tls: true, tls_skip_verify: true, tls_server_name: 'web.internal' };
+    await runProbe({ http: '/', ...tlsOptions }, port);
+    await runProbe({ tcp: true, ...tlsOptions }, port);
     await expect.poll(() => names).toEqual(['web.internal', 'web.internal']);
-    await expect(run({ http: '/', tls: true, tls_server_name: 'web.internal' }, port)).rejects.toThrow();
+    await expect(runProbe({ http: '/', tls: true, tls_server_name: 'web.internal' }, port)).rejects.toThrow();
     server.closeAllConnections();
   });
 
   it('gRPC: passes while the server reports that it is serving', async () => {
-    const answers: Record<string, number> = { '': 1, ill: 2 };
+    const statuses: Record<string, number> = { '': 1, ill: 2 };
     const server = new grpc.Server();
-    const same = (bytes: Buffer): Buffer => bytes;
+    const identity = (bytes: Buffer): Buffer => bytes;
     const method = {
       path: '/grpc.health.v1.Health/Check',
       requestStream: false,
       responseStream: false,
-      requestSerialize: same,
-      requestDeserialize: same,
-      responseSerialize: same,
-      responseDeserialize: same,
+      requestSerialize: identity,
+      requestDeserialize: identity,
+      responseSerialize: identity,
+      responseDeserialize: identity,
     };
     server.addService(
       { check: method },
       {
-        check: (call: { request: Buffer }, give: grpc.sendUnaryData<Buffer>) =>
-          give(null, Buffer.from([8, answers[call.request.subarray(2).toString()] ?? 3])),
+        check: (call: { request: Buffer }, respond: grpc.sendUnaryData<Buffer>) =>
+          respond(null, Buffer.from([8, statuses[call.request.subarray(2).toString()] ?? 3])),
       },
     );
     const port = await new Promise<number>((resolve, reject) => {
@@ -195,50 +195,52 @@ describe('probes', () => {
       });
     });
     try {
-      await run({ grpc: true }, port);
-      await expect(run({ grpc: 'ill' }, port)).rejects.toThrow('the gRPC health status is not SERVING');
+      await runProbe({ grpc: true }, port);
+      await expect(runProbe({ grpc: 'ill' }, port)).rejects.toThrow('the gRPC health status is not SERVING');
     } finally {
       server.forceShutdown();
     }
-    await expect(run({ grpc: true }, port)).rejects.toThrow();
+    await expect(runProbe({ grpc: true }, port)).rejects.toThrow();
   });
 
   it('command in Consul mode: treats exit status 1 as a warning and keeps the service healthy', async () => {
     const command = ['sh', '-c', 'echo nearly full; exit 1'] as const;
-    await expect(run({ command })).rejects.not.toThrow(CheckWarning);
-    await expect(run({ command, consul: true })).rejects.toThrow(new CheckWarning('status 1: nearly full'));
-    await expect(run({ command: ['sh', '-c', 'exit 2'], consul: true })).rejects.not.toThrow(CheckWarning);
-    const running = new RunningCheck(check({ command, consul: true, grace: 0 }), () => {});
+    await expect(runProbe({ command })).rejects.not.toThrow(CheckWarning);
+    await expect(runProbe({ command, consul: true })).rejects.toThrow(new CheckWarning('status 1: nearly full'));
+    await expect(runProbe({ command: ['sh', '-c', 'exit 2'], consul: true })).rejects.not.toThrow(CheckWarning);
+    const running = new RunningCheck(createCheck({ command, consul: true, grace: 0 }), () => {});
     await running.decided;
     expect([running.health, running.reason]).toEqual(['up', '']);
     running.close();
   });
 
   it('command: passes on exit status 0, and reports the output on failure', async () => {
-    await run({ command: ['true'] });
-    await expect(run({ command: ['sh', '-c', 'echo no database; exit 3'] })).rejects.toThrow('status 3: no database');
-    await expect(run({ command: ['sh', '-c', 'sleep 60'] }, 80, 50)).rejects.toThrow(
+    await runProbe({ command: ['true'] });
+    await expect(runProbe({ command: ['sh', '-c', 'echo no database; exit 3'] })).rejects.toThrow(
+      'status 3: no database',
+    );
+    await expect(runProbe({ command: ['sh', '-c', 'sleep 60'] }, 80, 50)).rejects.toThrow(
       'the command timed out after 50 ms',
     );
-    const leavesOneBehind = 'setsid sleep 2 & exit 0';
-    await expect(run({ command: ['sh', '-c', leavesOneBehind] }, 80, 50)).rejects.toThrow(
+    const orphanScript = 'setsid sleep 2 & exit 0';
+    await expect(runProbe({ command: ['sh', '-c', orphanScript] }, 80, 50)).rejects.toThrow(
       'the command timed out after 50 ms',
     );
-    await expect(run({ command: ['no-such-command'] })).rejects.toThrow(/ENOENT/);
+    await expect(runProbe({ command: ['no-such-command'] })).rejects.toThrow(/ENOENT/);
   });
 
   it('heartbeat: an initial status allows time for the first heartbeat', async () => {
-    await run({ ttl: 60_000, initial: 'up' });
-    await expect(run({ ttl: -1, initial: 'up' })).rejects.toThrow('no heartbeat for -1 ms');
+    await runProbe({ ttl: 60_000, initial: 'up' });
+    await expect(runProbe({ ttl: -1, initial: 'up' })).rejects.toThrow('no heartbeat for -1 ms');
   });
 
   it('heartbeat: passes while heartbeats arrive within the TTL', async () => {
-    await expect(run({ ttl: 60_000 })).rejects.toThrow('no heartbeat yet');
+    await expect(runProbe({ ttl: 60_000 })).rejects.toThrow('no heartbeat yet');
     context.heartbeats.beat('web/a');
-    await run({ ttl: 60_000 });
-    await expect(run({ ttl: -1 })).rejects.toThrow('no heartbeat for -1 ms');
+    await runProbe({ ttl: 60_000 });
+    await expect(runProbe({ ttl: -1 })).rejects.toThrow('no heartbeat for -1 ms');
     context.heartbeats.beat('web/a', 'disk full');
-    await expect(run({ ttl: 60_000 })).rejects.toThrow('disk full');
+    await expect(runProbe({ ttl: 60_000 })).rejects.toThrow('disk full');
   });
 
   it.each([
@@ -256,7 +258,7 @@ describe('probes', () => {
   it('rejects a forbidden address before connecting', async () => {
     let connections = 0;
     const port = await listen(createServer(() => connections++));
-    const strict = { ...context, resolve: guardedResolver((address) => address === '127.0.0.1') };
+    const strict = { ...context, resolve: createGuardedResolver((address) => address === '127.0.0.1') };
     for (const definition of [
       { tcp: true },
       { http: '/' },
@@ -272,7 +274,7 @@ describe('probes', () => {
   it('tries every allowed address that a hostname resolves to', async () => {
     const port = await listen(createHttpServer((_, response) => response.end()));
     const runAt = (addresses: string[], definition: CheckDefinition, forbidden = '') => {
-      const resolve = guardedResolver(
+      const resolve = createGuardedResolver(
         (address) => address === forbidden,
         async () => addresses,
       );
@@ -292,15 +294,17 @@ describe('probes', () => {
   });
 
   it('each probe describes its target', () => {
-    const text = (definition: CheckDefinition): string => check(definition, 80, 'fd00::1').probe.text;
-    expect(text({ tcp: true })).toBe('tcp fd00::1:80');
-    expect(text({ tcp: '[::1]:81' })).toBe('tcp ::1:81');
-    expect(text({ tcp: 'db.local:82', tls: true })).toBe('tls db.local:82');
-    expect(text({ http: '/up' })).toBe('GET http://[fd00::1]:80/up');
-    expect(text({ http: '/up', tls: true })).toBe('GET https://[fd00::1]:80/up');
-    expect(text({ http: 'https://x/up', tls_skip_verify: true })).toBe('GET https://x/up (certificate not verified)');
-    const chosen = { tls_server_name: 'web', accept_status: parseStatuses('200-204,404') };
-    expect(text({ http: 'https://x/up', ...chosen })).toBe('GET https://x/up as web for status 200-204,404');
+    const describeProbe = (definition: CheckDefinition): string => createCheck(definition, 80, 'fd00::1').probe.text;
+    expect(describeProbe({ tcp: true })).toBe('tcp fd00::1:80');
+    expect(describeProbe({ tcp: '[::1]:81' })).toBe('tcp ::1:81');
+    expect(describeProbe({ tcp: 'db.local:82', tls: true })).toBe('tls db.local:82');
+    expect(describeProbe({ http: '/up' })).toBe('GET http://[fd00::1]:80/up');
+    expect(describeProbe({ http: '/up', tls: true })).toBe('GET https://[fd00::1]:80/up');
+    expect(describeProbe({ http: 'https://x/up', tls_skip_verify: true })).toBe(
+      'GET https://x/up (certificate not verified)',
+    );
+    const options = { tls_server_name: 'web', accept_status: parseStatuses('200-204,404') };
+    expect(describeProbe({ http: 'https://x/up', ...options })).toBe('GET https://x/up as web for status 200-204,404');
   });
 });
 
@@ -321,44 +325,46 @@ describe('RunningCheck', () => {
     }
   });
 
-  const quick = { interval: 10, rise: 2, fall: 2 };
+  const fastTiming = { interval: 10, rise: 2, fall: 2 };
 
   it('tracks a server that stops and restarts', async () => {
     let server = createServer();
     const port = await listen(server);
-    const healths: string[] = [];
-    const running = new RunningCheck(check({ tcp: true, ...quick }, port), () => healths.push(running.health));
+    const states: string[] = [];
+    const running = new RunningCheck(createCheck({ tcp: true, ...fastTiming }, port), () =>
+      states.push(running.health),
+    );
     await running.decided;
-    expect(healths).toEqual(['up']);
+    expect(states).toEqual(['up']);
     await new Promise((resolve) => server.close(resolve));
-    await eventually('failing', () => healths.length === 2);
+    await eventually('failing', () => states.length === 2);
     server = createServer();
     await listen(server, port);
-    await eventually('up again', () => healths.length === 3);
+    await eventually('up again', () => states.length === 3);
     running.close();
-    expect(healths).toEqual(['up', 'failing', 'up']);
+    expect(states).toEqual(['up', 'failing', 'up']);
   });
 
   it('resolves `decided` after enough failures or on close', async () => {
-    const failing = new RunningCheck(check({ command: ['false'], ...quick }), () => {});
+    const failing = new RunningCheck(createCheck({ command: ['false'], ...fastTiming }), () => {});
     await failing.decided;
     expect(failing.health).not.toBe('up');
     failing.close();
-    const closed = new RunningCheck(check({ command: ['false'], ...quick }), () => {});
+    const closed = new RunningCheck(createCheck({ command: ['false'], ...fastTiming }), () => {});
     closed.close();
     await closed.decided;
   });
 
   it('never misses a heartbeat that arrives during a probe', async () => {
-    const running = new RunningCheck(check({ ttl: 60_000, interval: 3_600_000, fall: 1 }), () => {});
-    const healths = [];
+    const running = new RunningCheck(createCheck({ ttl: 60_000, interval: 3_600_000, fall: 1 }), () => {});
+    const states = [];
     for (const failure of ['', 'disk full', '']) {
       context.heartbeats.beat('web/a', failure);
       await new Promise(setImmediate);
-      healths.push(running.health);
+      states.push(running.health);
     }
     running.close();
-    expect(healths).toEqual(['up', 'failing', 'up']);
+    expect(states).toEqual(['up', 'failing', 'up']);
   });
 
   it('ignores failures within the grace period', async () => {

@@ -14,14 +14,14 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/serve/xds/ads.ts';
+import { AdsClient, ENDPOINTS, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { byTier, setting } from '../support/tier.ts';
+import { byTier, readEnvInteger } from '../support/tier.ts';
 import { type Kind, mutation, RELEASE, VALID } from './mutations.ts';
 
-const MUTATIONS = setting('ROSTER_MUTATIONS', byTier({ ci: 10, soak: 250 }));
+const MUTATIONS = readEnvInteger('ROSTER_MUTATIONS', byTier({ ci: 10, soak: 250 }));
 const RELEASE_KINDS = ['configuration', 'canary', 'release'] as const;
 
 const KEYS: Record<Kind, (i: number) => string> = {
@@ -73,10 +73,10 @@ beforeAll(async () => {
   client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });
   directory = await mkdtemp(join(tmpdir(), 'roster-damaged-'));
   for (const prefix of prefixes) await putCanary(prefix);
-  for (const [kind, keyOf] of Object.entries(KEYS)) {
+  for (const [kind, formatKey] of Object.entries(KEYS)) {
     // Reports and instances are cheap to read.
     const count = RELEASE_KINDS.includes(kind as never) ? MUTATIONS : 4 * MUTATIONS;
-    await Promise.all(fc.sample(mutation(kind as Kind), count).map((value, i) => client.put(keyOf(i), value)));
+    await Promise.all(fc.sample(mutation(kind as Kind), count).map((value, i) => client.put(formatKey(i), value)));
   }
   await putCanary('/config/good/');
   await put('/catalog/shop/good', { ip: '127.0.0.9', port: 81, tags: ['good'] });
@@ -120,7 +120,7 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
   const ads = new AdsClient(xds);
   try {
     ads.send({ type_url: ENDPOINTS, resource_names: ['shop'] });
-    expect(endpointsIn(await ads.answer(1)).shop!.join()).toContain('127.0.0.10:81');
+    expect(formatEndpointsByService(await ads.answer(1)).shop!.join()).toContain('127.0.0.10:81');
   } finally {
     ads.close();
   }

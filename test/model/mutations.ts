@@ -1,13 +1,13 @@
 /** Valid records of every kind, and seeded mutations of them. */
 import fc from 'fast-check';
 
-const AT = '2026-01-02T03:04:05.000Z';
-const REPORTED = { runs: { '/config/good/': 1 }, refuses: { '/config/good/': { release: 2, why: 'no' } } };
+const TIMESTAMP = '2026-01-02T03:04:05.000Z';
+const RELEASE_REPORT = { runs: { '/config/good/': 1 }, refuses: { '/config/good/': { release: 2, why: 'no' } } };
 
 export const RELEASE = {
   message: 'why',
   by: 'ann',
-  at: AT,
+  at: TIMESTAMP,
   on: 1,
   again: 1,
   applied: 'git',
@@ -35,16 +35,16 @@ export const VALID = {
   },
   override: { state: 'draining', weight: 5 },
   failure: {
-    since: AT,
+    since: TIMESTAMP,
     address: '127.0.0.1:80',
     agent: 'h',
     host: 'h',
     zone: 'a',
     held: true,
-    checks: [{ check: 'tcp 127.0.0.1:80', since: AT, output: 'refused' }],
+    checks: [{ check: 'tcp 127.0.0.1:80', since: TIMESTAMP, output: 'refused' }],
   },
   reads: { host: 'h', keys: ['/config/good/'] },
-  program: { ...REPORTED, labels: { zone: 'a' } },
+  program: { ...RELEASE_REPORT, labels: { zone: 'a' } },
   renderer: {
     resource: 'web.toml',
     template: 'web.tmpl',
@@ -55,19 +55,19 @@ export const VALID = {
     state: 'failed',
     revision: 3,
     error: 'check: exit status 1',
-    failedAt: AT,
-    nextRetry: AT,
-    renderedAt: AT,
-    writtenAt: AT,
-    checkedAt: AT,
+    failedAt: TIMESTAMP,
+    nextRetry: TIMESTAMP,
+    renderedAt: TIMESTAMP,
+    writtenAt: TIMESTAMP,
+    checkedAt: TIMESTAMP,
     reload: 'true',
     reloadConfirmed: true,
-    reloadedAt: AT,
+    reloadedAt: TIMESTAMP,
     reloads: 1,
     onDisk: 'differs',
     output: 'new',
     current: 'old',
-    ...REPORTED,
+    ...RELEASE_REPORT,
   },
   configuration: { release: 1, previous: 0, last: 2 },
   canary: { release: 2, labels: {} },
@@ -78,7 +78,7 @@ export const VALID = {
 export type Kind = keyof typeof VALID;
 
 /** Stored as JSON strings, because some values are too deep or too large for JSON.stringify. */
-const HOSTILE = [
+const HOSTILE_VALUES = [
   null,
   true,
   -1,
@@ -123,13 +123,13 @@ const ADDRESSES = [
   '{',
 ];
 
-function pathsOf(value: unknown): string[][] {
+function listPaths(value: unknown): string[][] {
   if (typeof value !== 'object' || value === null) return [[]];
-  return [[], ...Object.entries(value).flatMap(([name, child]) => pathsOf(child).map((path) => [name, ...path]))];
+  return [[], ...Object.entries(value).flatMap(([name, child]) => listPaths(child).map((path) => [name, ...path]))];
 }
 
 /** Replaces the value at `path` with raw JSON, or removes it if `json` is undefined. */
-function replaced(record: unknown, path: readonly string[], json: string | undefined): string {
+function replaceAtPath(record: unknown, path: readonly string[], json: string | undefined): string {
   if (path.length === 0) return json ?? '';
   const copy = structuredClone(record);
   const parent = path.slice(0, -1).reduce((node, name) => (node as Record<string, unknown>)[name], copy);
@@ -140,8 +140,8 @@ function replaced(record: unknown, path: readonly string[], json: string | undef
 /** Yields the records that differ from the valid record in a single field. */
 export function* singleMutations(kind: Kind): Generator<string> {
   if (kind === 'address') yield* ADDRESSES;
-  for (const path of pathsOf(VALID[kind])) {
-    for (const json of [undefined, ...HOSTILE]) yield replaced(VALID[kind], path, json);
+  for (const path of listPaths(VALID[kind])) {
+    for (const json of [undefined, ...HOSTILE_VALUES]) yield replaceAtPath(VALID[kind], path, json);
   }
 }
 
@@ -149,11 +149,14 @@ export function* singleMutations(kind: Kind): Generator<string> {
 export function mutation(kind: Kind): fc.Arbitrary<Buffer> {
   const record = VALID[kind];
   const text = Buffer.from(typeof record === 'string' ? record : JSON.stringify(record));
-  const value = fc.oneof({ arbitrary: fc.constantFrom(undefined, ...HOSTILE), weight: 5 }, fc.json({ maxDepth: 2 }));
+  const value = fc.oneof(
+    { arbitrary: fc.constantFrom(undefined, ...HOSTILE_VALUES), weight: 5 },
+    fc.json({ maxDepth: 2 }),
+  );
   const field =
     kind === 'address'
       ? fc.constantFrom(...ADDRESSES)
-      : fc.tuple(fc.constantFrom(...pathsOf(record)), value).map(([path, json]) => replaced(record, path, json));
+      : fc.tuple(fc.constantFrom(...listPaths(record)), value).map(([path, json]) => replaceAtPath(record, path, json));
   const bytes = fc
     .tuple(fc.nat(text.length), fc.uint8Array({ maxLength: 3 }), fc.boolean())
     .map(([at, noise, isCut]) =>

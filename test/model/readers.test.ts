@@ -24,7 +24,7 @@ it('every accepted instance has valid DNS records', () => {
   });
   expect(accepted.length).toBeGreaterThan(100);
   for (const instance of accepted) {
-    const { address, srv, txt } = new RecordCache('consul').of(instance);
+    const { address, srv, txt } = new RecordCache('consul').get(instance);
     for (const record of [address?.answer, address?.glue, srv, txt].filter((each) => each !== undefined)) {
       expect(decode(Buffer.concat([RESPONSE_HEAD, record])).answers).toHaveLength(1);
     }

@@ -9,11 +9,11 @@ const run = promisify(execFile);
 const env = { ...process.env, ...NPM_OFFLINE };
 
 /** Packs the compiled package, as `npm pack` does after its build, and returns the path of the archive. */
-export async function packArchive(folder: string): Promise<string> {
-  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', folder];
+export async function packArchive(directory: string): Promise<string> {
+  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory];
   const { stdout } = await run('npm', args, { cwd: PACKAGE, env, maxBuffer: 1 << 26 });
   const [{ filename }] = JSON.parse(stdout) as [{ filename: string }];
-  return join(folder, filename);
+  return join(directory, filename);
 }
 
 /** Runs `npm install` in `project`, with packages from npm's cache. */

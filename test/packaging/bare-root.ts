@@ -6,59 +6,59 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 
 /** The glibc libraries and the three GCC runtime libraries. */
 const LIBRARIES = /^(?:ld-linux-.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so/;
 /** `$0` is the root directory. The executable loads native addons through /proc. */
-const ENTER = 'mount --bind /proc "$0/proc" && exec env -i PATH=/usr/bin "$(command -v chroot)" "$0" "$@"';
+const CHROOT_SCRIPT = 'mount --bind /proc "$0/proc" && exec env -i PATH=/usr/bin "$(command -v chroot)" "$0" "$@"';
 
 export class BareRoot {
-  readonly folder = mkdtempSync(join(tmpdir(), 'roster-root-'));
-  readonly #actors: Actor[] = [];
+  readonly directory = mkdtempSync(join(tmpdir(), 'roster-root-'));
+  readonly #actors: TestProcess[] = [];
 
   constructor(executable: string) {
     for (const path of ['usr/bin', 'proc', 'data', 'run', 'tmp'])
-      mkdirSync(join(this.folder, path), { recursive: true });
-    cpSync(executable, join(this.folder, 'usr/bin/roster'));
-    symlinkSync('roster', join(this.folder, 'usr/bin/rosterctl'));
+      mkdirSync(join(this.directory, path), { recursive: true });
+    cpSync(executable, join(this.directory, 'usr/bin/roster'));
+    symlinkSync('roster', join(this.directory, 'usr/bin/rosterctl'));
     for (const [path] of execFileSync('ldd', [executable], { encoding: 'utf8' }).matchAll(/\/\S+(?= \()/g)) {
       if (!LIBRARIES.test(basename(path))) throw new Error(`the executable needs ${path}, too`);
-      mkdirSync(join(this.folder, dirname(path)), { recursive: true });
-      cpSync(realpathSync(path), join(this.folder, path));
+      mkdirSync(join(this.directory, dirname(path)), { recursive: true });
+      cpSync(realpathSync(path), join(this.directory, path));
     }
   }
 
   /** Writes a file, creating its parent directories. */
   write(path: string, text: string): void {
-    const file = join(this.folder, path);
+    const file = join(this.directory, path);
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, text);
   }
 
-  start(...command: string[]): Actor {
-    const actor = new Actor('unshare', this.#words(command));
+  start(...command: string[]): TestProcess {
+    const actor = new TestProcess('unshare', this.#buildUnshareArgs(command));
     this.#actors.push(actor);
     return actor;
   }
 
   /** Runs a command to completion and returns its exit status and output. */
   run(...command: string[]): { status: number | null; output: string } {
-    const { status, stdout, stderr } = spawnSync('unshare', this.#words(command), { encoding: 'utf8' });
+    const { status, stdout, stderr } = spawnSync('unshare', this.#buildUnshareArgs(command), { encoding: 'utf8' });
     return { status, output: stdout + stderr };
   }
 
   /** Lists all files, excluding the running system's virtual files. */
-  files(): string[] {
-    return readdirSync(this.folder, { recursive: true, encoding: 'utf8' }).sort();
+  listFiles(): string[] {
+    return readdirSync(this.directory, { recursive: true, encoding: 'utf8' }).sort();
   }
 
   async remove(): Promise<void> {
-    for (const actor of this.#actors.reverse()) await actor.end('SIGKILL');
-    rmSync(this.folder, { recursive: true, force: true });
+    for (const actor of this.#actors.reverse()) await actor.kill('SIGKILL');
+    rmSync(this.directory, { recursive: true, force: true });
   }
 
-  #words(command: readonly string[]): string[] {
-    return ['--mount', 'sh', '-c', ENTER, this.folder, ...command];
+  #buildUnshareArgs(command: readonly string[]): string[] {
+    return ['--mount', 'sh', '-c', CHROOT_SCRIPT, this.directory, ...command];
   }
 }

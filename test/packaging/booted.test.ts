@@ -8,10 +8,10 @@ import { TIER } from '../support/tier.ts';
 import { installOffline, packArchive } from './archive.ts';
 import { BootedSystemd } from './booted.ts';
 import { copyInstallation } from './checkout.ts';
-import { SYSTEMD, UNITS } from './units.ts';
+import { SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
-const SOON = { timeout: 60_000 };
-const PREPARE = `ln -s /opt/program/roster /usr/local/bin/roster
+const POLL_OPTIONS = { timeout: 60_000 };
+const SETUP_SCRIPT = `ln -s /opt/program/roster /usr/local/bin/roster
 cp /opt/program/units/*.service /etc/systemd/system/
 cp /opt/program/units/default/* /etc/default/
 mkdir -p /etc/sysusers.d /etc/roster/services.d /etc/confd/conf.d /etc/confd/templates /etc/nginx
@@ -80,46 +80,50 @@ systemctl start proxy
 echo 'error_log /var/log/nginx/checked.log; events {}' > /etc/nginx/checked.conf
 systemd-run --unit checked --service-type forking nginx -c /etc/nginx/checked.conf`;
 
-const isPossible = BootedSystemd.obstacle() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
+const canRun = BootedSystemd.findSkipReason() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
 
-describe.skipIf(!isPossible)('systemd units', () => {
-  let folder = '';
+describe.skipIf(!canRun)('systemd units', () => {
+  let directory = '';
   let systemd: BootedSystemd;
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-booted-'));
-    const project = join(folder, 'project');
+    directory = mkdtempSync(join(tmpdir(), 'roster-booted-'));
+    const project = join(directory, 'project');
     mkdirSync(project);
-    if (TIER === 'soak') await installOffline(project, await packArchive(folder));
+    if (TIER === 'soak') await installOffline(project, await packArchive(directory));
     else await copyInstallation(project);
-    cpSync(SYSTEMD, join(folder, 'units'), { recursive: true });
+    cpSync(SYSTEMD_DIRECTORY, join(directory, 'units'), { recursive: true });
     const main = '/opt/program/project/node_modules/rosterd/dist/server/main.js';
-    writeFileSync(join(folder, 'roster'), `#!/bin/sh\nexec ${process.execPath} ${main} "$@"\n`);
-    for (const path of [folder, join(folder, 'roster')]) chmodSync(path, 0o755);
-    systemd = await BootedSystemd.boot(folder);
+    writeFileSync(join(directory, 'roster'), `#!/bin/sh\nexec ${process.execPath} ${main} "$@"\n`);
+    for (const path of [directory, join(directory, 'roster')]) chmodSync(path, 0o755);
+    systemd = await BootedSystemd.boot(directory);
   });
   afterAll(async () => {
     await systemd?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   it('become ready and let the renderer check, run and reload other services', async (context) => {
     requirePeers(context, 'nginx', 'haproxy');
     const state = () => systemd.run('systemctl is-system-running || true').catch(() => '');
-    await expect.poll(state, SOON).toMatch(/running|degraded/);
-    await systemd.run(PREPARE);
+    await expect.poll(state, POLL_OPTIONS).toMatch(/running|degraded/);
+    await systemd.run(SETUP_SCRIPT);
     // Blocks until every unit has reported readiness.
     await systemd.run(`systemctl start ${UNITS.join(' ')}`);
-    await expect.poll(() => systemd.run('cat /run/loaded'), SOON).toBe('10.0.0.7:80\n');
+    await expect.poll(() => systemd.run('cat /run/loaded'), POLL_OPTIONS).toBe('10.0.0.7:80\n');
     // Verify that nginx could bind port 80 and that HAProxy switched user and entered its chroot.
-    await expect.poll(() => systemd.run('grep -c 10.0.0.7:80 /etc/nginx/checked.conf || true'), SOON).toBe('1\n');
-    await expect.poll(() => systemd.run('ps -C haproxy -o user= | sort -u'), SOON).toBe('haproxy\nroot\n');
+    await expect
+      .poll(() => systemd.run('grep -c 10.0.0.7:80 /etc/nginx/checked.conf || true'), POLL_OPTIONS)
+      .toBe('1\n');
+    await expect.poll(() => systemd.run('ps -C haproxy -o user= | sort -u'), POLL_OPTIONS).toBe('haproxy\nroot\n');
     const records = 'ls /etc/nginx/.checked.conf.roster-confirmed /etc/haproxy/.child.cfg.roster-confirmed | wc -l';
-    await expect.poll(() => systemd.run(records).catch(() => ''), SOON).toBe('2\n');
+    await expect.poll(() => systemd.run(records).catch(() => ''), POLL_OPTIONS).toBe('2\n');
     // HAProxy already listens on port 81. The sandbox hides nginx's file descriptors, so the renderer locates the log
     // through the error_log directive.
     await systemd.run("sed -i 's/listen 80;/& listen 81;/' /etc/confd/templates/nginx.tmpl");
     const journal = () => systemd.run('journalctl --unit roster-confd --output cat');
-    await expect.poll(journal, SOON).toMatch(/nginx rejected the reload: \[emerg\] bind\(\) to 0.0.0.0:81 failed/);
+    await expect
+      .poll(journal, POLL_OPTIONS)
+      .toMatch(/nginx rejected the reload: \[emerg\] bind\(\) to 0.0.0.0:81 failed/);
     await systemd.run("sed -i 's/ listen 81;//' /etc/confd/templates/nginx.tmpl");
     await systemd.run('systemctl reload roster-confd');
     await systemd.run(`systemctl stop ${UNITS.join(' ')}`);
@@ -131,24 +135,24 @@ describe.skipIf(!isPossible)('systemd units', () => {
     const script = `fetch("http://127.0.0.1:2379/v3/kv/range", { method: "POST", body: process.argv[1] })
       .then((response) => response.text()).then(console.log)`;
     const read = () => systemd.run(`${process.execPath} -e '${script}' '${body}'`);
-    const created = async () => /"create_revision":\s*"?(\d+)/.exec(await read())?.[1];
+    const readCreateRevision = async () => /"create_revision":\s*"?(\d+)/.exec(await read())?.[1];
     await systemd.run('systemctl start roster roster-registrator');
-    const before = await created();
+    const before = await readCreateRevision();
     expect(before).toBeDefined();
     // Package upgrades use try-restart.
     await systemd.run('systemctl restart roster-registrator && systemctl try-restart roster-registrator');
-    expect(await created()).toBe(before);
+    expect(await readCreateRevision()).toBe(before);
     await systemd.run('systemctl stop roster-registrator');
-    expect(await created()).toBeUndefined();
+    expect(await readCreateRevision()).toBeUndefined();
     await systemd.run('systemctl stop roster');
   });
 
   it('become ready without koffi', async () => {
-    rmSync(join(folder, 'project/node_modules/koffi'), { recursive: true });
+    rmSync(join(directory, 'project/node_modules/koffi'), { recursive: true });
     await systemd.run(`systemctl start ${UNITS.join(' ')}`);
     expect(await systemd.run(`systemctl is-active ${UNITS.join(' ')}`)).toBe('active\n'.repeat(UNITS.length));
     await systemd.run('systemctl reload roster-confd');
-    await expect.poll(() => systemd.run('systemctl is-active roster-confd || true'), SOON).toBe('active\n');
+    await expect.poll(() => systemd.run('systemctl is-active roster-confd || true'), POLL_OPTIONS).toBe('active\n');
     await systemd.run(`systemctl stop ${UNITS.join(' ')}`);
   });
 });

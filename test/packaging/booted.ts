@@ -6,16 +6,22 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { childOf } from '../e2e/discovery/stage.ts';
+import { findChildPid } from '../e2e/discovery/stage.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
 const SYSTEMD = '/lib/systemd/systemd';
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /** Units that need hardware or have side effects beyond the file system. */
-const MASKED = ['systemd-udevd', 'systemd-udev-trigger', 'systemd-sysctl', 'systemd-modules-load', 'systemd-networkd'];
+const MASKED_UNITS = [
+  'systemd-udevd',
+  'systemd-udev-trigger',
+  'systemd-sysctl',
+  'systemd-modules-load',
+  'systemd-networkd',
+];
 
 /** `$1` is the directory to mount at /opt/program. `$2` is the root directory. */
-const BOOT = `set -e
+const BOOT_SCRIPT = `set -e
 mount --make-rprivate /
 mount -t tmpfs tmpfs /mnt
 mkdir /mnt/new /mnt/work /mnt/root
@@ -31,7 +37,7 @@ for device in null zero full random urandom tty; do touch dev/$device; mount --b
 mkdir dev/pts dev/shm
 ln -s pts/ptmx dev/ptmx
 rm -rf etc/systemd/system/*.wants etc/fstab
-for unit in ${MASKED.join(' ')}; do ln -sf /dev/null etc/systemd/system/$unit.service; done
+for unit in ${MASKED_UNITS.join(' ')}; do ln -sf /dev/null etc/systemd/system/$unit.service; done
 mkdir oldroot
 pivot_root . oldroot
 cd /
@@ -44,12 +50,12 @@ function makeCgroups(name: string): string[] {
     ? [CGROUPS]
     : readdirSync(CGROUPS).map((controller) => join(CGROUPS, controller));
   return hierarchies.map((hierarchy) => {
-    const folder = join(hierarchy, name);
-    mkdirSync(folder);
+    const directory = join(hierarchy, name);
+    mkdirSync(directory);
     // A cpuset rejects processes until it has been assigned CPUs and memory nodes.
     for (const file of ['cpuset.cpus', 'cpuset.mems'])
-      if (hierarchy.endsWith('cpuset')) writeFileSync(join(folder, file), readFileSync(join(hierarchy, file)));
-    return folder;
+      if (hierarchy.endsWith('cpuset')) writeFileSync(join(directory, file), readFileSync(join(hierarchy, file)));
+    return directory;
   });
 }
 
@@ -64,7 +70,7 @@ export class BootedSystemd {
   }
 
   /** Returns the reason why systemd cannot boot on this host, or undefined if it can. */
-  static obstacle(): string | undefined {
+  static findSkipReason(): string | undefined {
     if (process.getuid?.() !== 0) return 'booting systemd needs root';
     if (!existsSync(SYSTEMD)) return 'systemd is not installed: apt-get install systemd';
     return undefined;
@@ -73,16 +79,16 @@ export class BootedSystemd {
   /** `root` is either the host's root directory or a directory that contains another system. */
   static async boot(program: string, root = '/'): Promise<BootedSystemd> {
     const cgroups = makeCgroups(`roster-test-${process.pid}-${++BootedSystemd.#count}`);
-    const enter = cgroups.map((folder) => `echo $$ > ${folder}/cgroup.procs`).join('; ');
+    const enter = cgroups.map((cgroup) => `echo $$ > ${cgroup}/cgroup.procs`).join('; ');
     const namespaces = ['--mount', '--pid', '--fork', '--kill-child', '--uts', '--ipc', '--net', '--cgroup'];
     const command = `${enter}; exec unshare ${namespaces.join(' ')} bash -c "$0" bash "$1" "$2"`;
-    const unshare = spawn('bash', ['-c', command, BOOT, program, root], { stdio: 'ignore' });
+    const unshare = spawn('bash', ['-c', command, BOOT_SCRIPT, program, root], { stdio: 'ignore' });
     return new BootedSystemd(unshare, cgroups);
   }
 
   /** The PID of systemd in the host's namespace. */
   get pid(): number {
-    return childOf(this.#unshare.pid!);
+    return findChildPid(this.#unshare.pid!);
   }
 
   /** Runs a shell script in the booted system. Resolves with its output, or rejects if it fails. */
@@ -92,14 +98,14 @@ export class BootedSystemd {
   }
 
   async stop(): Promise<void> {
-    const gone = new Promise((resolve) => this.#unshare.once('exit', resolve));
+    const exited = new Promise((resolve) => this.#unshare.once('exit', resolve));
     if (this.#unshare.exitCode === null) {
       // Killing systemd terminates every process in its namespace, and `unshare` waits for that. Until `unshare` has
       // forked, the PID is 0, which would signal our own process group.
       process.kill(this.pid || this.#unshare.pid!, 'SIGKILL');
-      await gone;
+      await exited;
     }
-    for (const folder of this.#cgroups)
-      await promisify(execFile)('find', [folder, '-depth', '-type', 'd', '-exec', 'rmdir', '{}', ';']).catch(() => {});
+    for (const cgroup of this.#cgroups)
+      await promisify(execFile)('find', [cgroup, '-depth', '-type', 'd', '-exec', 'rmdir', '{}', ';']).catch(() => {});
   }
 }

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 
-const ALL = ['compile', 'bundle', 'console', 'manuals'];
-const PROGRAMS = ['compile', 'bundle', 'manuals'];
+const ALL_STEPS = ['compile', 'bundle', 'console', 'manuals'];
+const PROGRAM_STEPS = ['compile', 'bundle', 'manuals'];
 
-const step = (name: string, outputs: Record<string, string>) => `
+const createStepScript = (name: string, outputs: Record<string, string>) => `
 const fs = process.getBuiltinModule('fs');
 console.log('${name}');
 if (process.env.FAILING_STEP === '${name}') process.exit(3);
@@ -25,34 +25,34 @@ const FILES = {
   'core/shared.ts': '',
   'console/main.tsx': '',
   'node_modules/typescript/package.json': '{"version": "1.0.0"}',
-  'node_modules/typescript/bin/tsc': step('compile', { 'dist/core/shared.js': '' }),
-  'packaging/bundle.mjs': step('bundle', {
+  'node_modules/typescript/bin/tsc': createStepScript('compile', { 'dist/core/shared.js': '' }),
+  'packaging/bundle.mjs': createStepScript('bundle', {
     'dist/main.js': 'bundled',
     'dist/.build/programs.json': inventory(),
     'dist/.build/threads.json': inventory(),
   }),
-  'console/build.mjs': step('console', { 'dist/.build/console.json': inventory('core/shared.ts') }),
-  'packaging/manuals.mjs': step('manuals', {}),
+  'console/build.mjs': createStepScript('console', { 'dist/.build/console.json': inventory('core/shared.ts') }),
+  'packaging/manuals.mjs': createStepScript('manuals', {}),
 };
 
 let directory = '';
-const at = (path: string) => join(directory, 'checkout', path);
-const remove = (path: string) => rmSync(at(path), { recursive: true, force: true });
+const resolvePath = (path: string) => join(directory, 'checkout', path);
+const remove = (path: string) => rmSync(resolvePath(path), { recursive: true, force: true });
 
 function write(path: string, text: string): void {
-  mkdirSync(dirname(at(path)), { recursive: true });
-  writeFileSync(at(path), text);
+  mkdirSync(dirname(resolvePath(path)), { recursive: true });
+  writeFileSync(resolvePath(path), text);
 }
 
 function commit(): void {
   const settings = ['user.name=Test', 'user.email=test@example.org', 'commit.gpgsign=false'].flatMap((s) => ['-c', s]);
-  execFileSync('git', [...settings, 'commit', '--quiet', '--allow-empty', '--message=test'], { cwd: at('') });
+  execFileSync('git', [...settings, 'commit', '--quiet', '--allow-empty', '--message=test'], { cwd: resolvePath('') });
 }
 
 /** Runs the build and returns the steps that ran. */
 function build(failing?: string): string[] {
   const env = { ...process.env, FAILING_STEP: failing };
-  const { status, stdout, stderr } = spawnSync(process.execPath, [at('packaging/build.mjs')], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [resolvePath('packaging/build.mjs')], {
     env,
     encoding: 'utf8',
   });
@@ -62,33 +62,37 @@ function build(failing?: string): string[] {
 
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), 'roster-build-'));
-  cpSync('packaging', at('packaging'), { recursive: true });
+  cpSync('packaging', resolvePath('packaging'), { recursive: true });
   for (const [path, text] of Object.entries(FILES)) write(path, text);
-  execFileSync('git', ['init', '--quiet'], { cwd: at(''), stdio: 'ignore' });
+  execFileSync('git', ['init', '--quiet'], { cwd: resolvePath(''), stdio: 'ignore' });
   commit();
-  expect(build()).toEqual(ALL);
-  cpSync(at(''), join(directory, 'built'), { recursive: true });
+  expect(build()).toEqual(ALL_STEPS);
+  cpSync(resolvePath(''), join(directory, 'built'), { recursive: true });
 });
 beforeEach(() => {
   remove('');
-  cpSync(join(directory, 'built'), at(''), { recursive: true });
+  cpSync(join(directory, 'built'), resolvePath(''), { recursive: true });
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 it.each<[string, () => void, string[]]>([
-  ['a new file time', () => utimesSync(at('core/a.ts'), 2e9, 2e9), []],
+  ['a new file time', () => utimesSync(resolvePath('core/a.ts'), 2e9, 2e9), []],
   ['a new test', () => write('test/a.test.ts', ''), []],
   ['removing the development tools', () => remove('node_modules'), []],
-  ['an edit', () => write('core/a.ts', 'edited'), PROGRAMS],
-  ['a new source file', () => write('core/b.ts', ''), PROGRAMS],
-  ['deleting a source file', () => remove('core/a.ts'), PROGRAMS],
+  ['an edit', () => write('core/a.ts', 'edited'), PROGRAM_STEPS],
+  ['a new source file', () => write('core/b.ts', ''), PROGRAM_STEPS],
+  ['deleting a source file', () => remove('core/a.ts'), PROGRAM_STEPS],
   ['an edit in the console', () => write('console/main.tsx', 'edited'), ['console']],
-  ['an edit in a module that the console imports', () => write('core/shared.ts', 'edited'), ALL],
+  ['an edit in a module that the console imports', () => write('core/shared.ts', 'edited'), ALL_STEPS],
   ['a commit', commit, ['bundle', 'manuals']],
-  ['a new compiler setting', () => write('tsconfig.json', '{}'), ALL],
-  ['installing another version', () => write('node_modules/typescript/package.json', '{"version": "2.0.0"}'), ALL],
-  ['deleting an output', () => remove('dist/main.js'), ALL],
-  ['overwriting an output', () => write('dist/main.js', 'changed'), ALL],
+  ['a new compiler setting', () => write('tsconfig.json', '{}'), ALL_STEPS],
+  [
+    'installing another version',
+    () => write('node_modules/typescript/package.json', '{"version": "2.0.0"}'),
+    ALL_STEPS,
+  ],
+  ['deleting an output', () => remove('dist/main.js'), ALL_STEPS],
+  ['overwriting an output', () => write('dist/main.js', 'changed'), ALL_STEPS],
 ])('runs only the affected steps after %s', (_, change, steps) => {
   change();
   expect(build()).toEqual(steps);
@@ -99,7 +103,7 @@ it('reruns the steps of a failed build, even after the edit is reverted', () => 
   write('core/a.ts', 'wrong');
   expect(build('compile')).toEqual(['compile']);
   write('core/a.ts', '');
-  expect(build()).toEqual(PROGRAMS);
+  expect(build()).toEqual(PROGRAM_STEPS);
 });
 
 it('removes the output of a deleted source file', () => {
@@ -107,6 +111,6 @@ it('removes the output of a deleted source file', () => {
   for (const path of outputs) write(path, '');
   remove('core/a.ts');
   build();
-  expect(outputs.filter((path) => existsSync(at(path)))).toEqual([]);
-  expect(readFileSync(at('dist/main.js'), 'utf8')).toBe('bundled');
+  expect(outputs.filter((path) => existsSync(resolvePath(path)))).toEqual([]);
+  expect(readFileSync(resolvePath('dist/main.js'), 'utf8')).toBe('bundled');
 });

@@ -6,10 +6,10 @@ import { fileURLToPath } from 'node:url';
 const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Copies the compiled package to `directory`, so that commands from the documentation can write to it. */
-export async function copyCheckout(folder: string): Promise<void> {
-  await mkdir(folder, { recursive: true });
+export async function copyCheckout(directory: string): Promise<void> {
+  await mkdir(directory, { recursive: true });
   for (const name of ['package.json', 'README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'packaging', 'dist'])
-    await cp(join(PACKAGE, name), join(folder, name), { recursive: true });
+    await cp(join(PACKAGE, name), join(directory, name), { recursive: true });
 }
 
 /** Copies the runtime files to where `npm install` would put them. Much faster than packing and installing. */
@@ -25,7 +25,7 @@ export async function copyInstallation(project: string): Promise<void> {
 /**
  * Returns shell commands that clone this repository to `directory`, including uncommitted changes and excluding `dist`.
  */
-export function cloneCommands(directory: string): string {
+export function buildCloneScript(directory: string): string {
   return `git clone --quiet --shared --no-checkout '${PACKAGE}' '${directory}'
 git -C '${PACKAGE}' ls-files -z --cached --others --exclude-standard |
   tar -C '${PACKAGE}' --null --files-from - --ignore-failed-read -cf - | tar -C '${directory}' -xf -`;

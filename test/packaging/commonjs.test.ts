@@ -8,12 +8,14 @@ import { expect, it } from 'vitest';
 const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 const { exports } = JSON.parse(readFileSync(join(PACKAGE, 'package.json'), 'utf8'));
 /** Resolves the entry point for tools, such as Jest, that support neither `module-sync` nor `require` of ES modules. */
-const fileOf = (entry: string): string => join(PACKAGE, exports[entry].require.default);
+const resolveCommonJsEntry = (entry: string): string => join(PACKAGE, exports[entry].require.default);
 
 it('CommonJS-only tools can load the client and the embedded store', async () => {
   const require = createRequire(import.meta.url);
-  const { connect, RosterError } = require(fileOf('.')) as typeof import('../../client/index.ts');
-  const { startNode } = require(fileOf('./embedded')) as typeof import('../../server/programs/embedded/embedded.ts');
+  const { connect, RosterError } = require(resolveCommonJsEntry('.')) as typeof import('../../client/index.ts');
+  const { startNode } = require(
+    resolveCommonJsEntry('./embedded'),
+  ) as typeof import('../../server/programs/embedded/embedded.ts');
   const node = await startNode();
   const client = connect(node.endpoint);
   try {

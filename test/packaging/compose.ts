@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { parse } from 'yaml';
 import type { RunningDocker } from '../support/docker.ts';
 
-const FOLDER = fileURLToPath(new URL('../../packaging/docker/', import.meta.url));
+const COMPOSE_DIRECTORY = fileURLToPath(new URL('../../packaging/docker/', import.meta.url));
 export const NETWORK = 'roster_default';
 const NS_PER_S = 1e9;
 
@@ -29,52 +29,56 @@ interface ComposeFile {
 }
 
 export function readCompose(): ComposeFile {
-  const text = readFileSync(`${FOLDER}compose.yaml`, 'utf8').replace(/\$\{\w+:-(.*?)\}/g, '$1');
+  const text = readFileSync(`${COMPOSE_DIRECTORY}compose.yaml`, 'utf8').replace(/\$\{\w+:-(.*?)\}/g, '$1');
   return parse(text, { merge: true }) as ComposeFile;
 }
 
-export interface Inspected {
+export interface ContainerInspection {
   State: { ExitCode: number; Health?: { Status: string } };
   RestartCount: number;
   Config: { User: string };
   NetworkSettings: { Networks: Record<string, { IPAddress: string; Gateway: string }> };
 }
 
-export async function inspect(docker: RunningDocker, name: string): Promise<Inspected> {
-  return (await docker.api('GET', `/containers/${name}/json`)) as Inspected;
+export async function inspect(docker: RunningDocker, name: string): Promise<ContainerInspection> {
+  return (await docker.api('GET', `/containers/${name}/json`)) as ContainerInspection;
 }
 
-const volumeName = (name: string): string => `roster_${name}`;
+const toVolumeName = (name: string): string => `roster_${name}`;
 
 /** Returns the host directory that backs a volume. */
-export async function volumePath(docker: RunningDocker, name: string): Promise<string> {
-  return ((await docker.api('GET', `/volumes/${volumeName(name)}`)) as { Mountpoint: string }).Mountpoint;
+export async function findVolumePath(docker: RunningDocker, name: string): Promise<string> {
+  return ((await docker.api('GET', `/volumes/${toVolumeName(name)}`)) as { Mountpoint: string }).Mountpoint;
 }
 
 /** Returns the container name that Compose assigns to a service. */
-export const containerName = (service: string): string => `roster-${service}-1`;
+export const toContainerName = (service: string): string => `roster-${service}-1`;
 
 /** Creates the network and starts all services. Resolves with the container names. */
 export async function startServices(docker: RunningDocker): Promise<string[]> {
   const { services } = readCompose();
   await docker.api('POST', '/networks/create', { Name: NETWORK, Driver: 'bridge' });
   for (const [name, service] of Object.entries(services)) {
-    const container = containerName(name);
-    await docker.api('POST', `/containers/create?name=${container}`, containerOf(name, service, docker.socketPath));
+    const container = toContainerName(name);
+    await docker.api(
+      'POST',
+      `/containers/create?name=${container}`,
+      buildContainerConfig(name, service, docker.socketPath),
+    );
     await docker.api('POST', `/containers/${container}/start`);
   }
-  return Object.keys(services).map(containerName);
+  return Object.keys(services).map(toContainerName);
 }
 
-function containerOf(name: string, service: Service, socketPath: string): object {
-  const seconds = (text: string) => Number.parseInt(text, 10) * NS_PER_S;
+function buildContainerConfig(name: string, service: Service, socketPath: string): object {
+  const toNanoseconds = (text: string) => Number.parseInt(text, 10) * NS_PER_S;
   const { healthcheck, ports = [], volumes = [] } = service;
   // Mount the test engine's socket into the containers. Paths are relative to compose.yaml.
   const binds = volumes.map((volume) =>
     volume
       .replace(/^\/var\/run\/docker\.sock/, socketPath)
-      .replace(/^\.[^:]*/, (path) => resolve(FOLDER, path))
-      .replace(/^[\w-]+(?=:)/, volumeName),
+      .replace(/^\.[^:]*/, (path) => resolve(COMPOSE_DIRECTORY, path))
+      .replace(/^[\w-]+(?=:)/, toVolumeName),
   );
   const published = ports.map((port) => `${port.split(':').at(-1)}/tcp`);
   return {
@@ -88,8 +92,8 @@ function containerOf(name: string, service: Service, socketPath: string): object
       : {
           Healthcheck: {
             Test: healthcheck.test,
-            Interval: seconds(healthcheck.interval),
-            StartPeriod: seconds(healthcheck.start_period),
+            Interval: toNanoseconds(healthcheck.interval),
+            StartPeriod: toNanoseconds(healthcheck.start_period),
           },
         }),
     HostConfig: {

@@ -6,13 +6,13 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { commandsOf, runPage } from '../docs/pages.ts';
-import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../support/docker.ts';
-import { findExecutable, release } from '../support/executable.ts';
+import { parseCommandBlocks, runPage } from '../docs/pages.ts';
+import { buildHttpServerCommand, findDockerSkipReason, type RunningDocker, startDocker } from '../support/docker.ts';
+import { findExecutable, releaseDir } from '../support/executable.ts';
 import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
 import { findPeer, requirePeers } from '../support/peers.ts';
 import { copyCheckout } from './checkout.ts';
-import { containerName, inspect, NETWORK, startServices, volumePath } from './compose.ts';
+import { findVolumePath, inspect, NETWORK, startServices, toContainerName } from './compose.ts';
 import { importBaseImage } from './image.ts';
 import { importNodeImage } from './node-image.ts';
 
@@ -21,61 +21,61 @@ const MIGRATION_PAGE = fileURLToPath(new URL('../../docs/from-registrator.md', i
 const DOCKERFILE = fileURLToPath(new URL('../../packaging/docker/executable.Dockerfile', import.meta.url));
 const [dockerd, docker, busybox] = [findPeer('dockerd'), findPeer('docker'), findPeer('busybox')];
 const executable = findExecutable();
-const isPossible = [dockerd, docker, busybox, executable].every((found) => found !== undefined);
+const canRun = [dockerd, docker, busybox, executable].every((found) => found !== undefined);
 const MEGABYTE = 1e6;
-const SOON = { timeout: 120_000 };
-const LIMIT_MS = 300_000;
+const POLL_OPTIONS = { timeout: 120_000 };
+const TIMEOUT_MS = 300_000;
 
-describe.skipIf(!isPossible || dockerObstacle() !== undefined)('container image', { timeout: LIMIT_MS }, () => {
+describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container image', { timeout: TIMEOUT_MS }, () => {
   let engine: RunningDocker;
-  let folder = '';
+  let directory = '';
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-containers-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-containers-'));
     // Isolate the engine's network, because the docs publish port 2379, which may be in use on this host. Let the
     // engine choose its storage driver: `vfs` copies whole images, which takes minutes.
     engine = await startDocker(dockerd, busybox, { isolated: true, flags: ['--storage-driver='] });
     const [, base] = /^ARG BASE=(.*)$/m.exec(await readFile(DOCKERFILE, 'utf8'))!;
     await importBaseImage(engine, base!, executable!, busybox!);
-    await cp(dirname(DOCKERFILE), join(folder, 'checkout/packaging/docker'), { recursive: true });
+    await cp(dirname(DOCKERFILE), join(directory, 'checkout/packaging/docker'), { recursive: true });
     // The docs assume that the executable was built on linux-x64, the most common platform.
-    await cp(release, join(folder, 'checkout/release/linux-x64'), { recursive: true });
-  }, LIMIT_MS);
+    await cp(releaseDir, join(directory, 'checkout/release/linux-x64'), { recursive: true });
+  }, TIMEOUT_MS);
   afterAll(async () => {
     await engine?.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   it('builds and runs as documented', async () => {
     const [, section] = (await readFile(PAGE, 'utf8')).split(/^## Containers$/m);
-    const [, build] = commandsOf(section!);
-    const enter = { commands: `cd ${join(folder, 'checkout')}`, printed: undefined };
-    const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: folder };
-    const [, printed] = await runPage([enter, build!], '', { env, timeoutMs: LIMIT_MS });
+    const [, build] = parseCommandBlocks(section!);
+    const enter = { commands: `cd ${join(directory, 'checkout')}`, printed: undefined };
+    const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: directory };
+    const [, printed] = await runPage([enter, build!], '', { env, timeoutMs: TIMEOUT_MS });
     expect(printed).toContain('is healthy');
     expect(await inspect(engine, 'roster')).toMatchObject({ Config: { User: '10001:10001' } });
-    const sizeOf = async (image: string) =>
+    const readImageSize = async (image: string) =>
       ((await engine.api('GET', `/images/${image}/json`)) as { Size: number }).Size;
-    process.stdout.write(`image: ${Math.round((await sizeOf('roster')) / MEGABYTE)} MB\n`);
+    process.stdout.write(`image: ${Math.round((await readImageSize('roster')) / MEGABYTE)} MB\n`);
     // The image should contain only the executable and its required libraries.
-    expect(await sizeOf('roster')).toBeLessThan(statSync(executable!).size + 8 * MEGABYTE);
+    expect(await readImageSize('roster')).toBeLessThan(statSync(executable!).size + 8 * MEGABYTE);
     expect(await engine.api('GET', '/containers/roster/logs?stderr=1')).not.toContain('is accessible to other users');
     await engine.api('DELETE', '/containers/roster?force=1');
   });
 
   it('also builds from the npm tarball, as in version 0.1.0', async (context) => {
     await importNodeImage(engine, 'node:26-slim', requireDownload(context, 'imageCache'), busybox!);
-    await copyCheckout(join(folder, 'checkout'));
+    await copyCheckout(join(directory, 'checkout'));
     const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';
     const use = 'docker run --rm --entrypoint rosterctl roster-npm version';
     const env = {
       ...NPM_OFFLINE,
       DOCKER_HOST: engine.host,
       DOCKER_BUILDKIT: '0',
-      HOME: folder,
+      HOME: directory,
       npm_config_ignore_scripts: 'true',
     };
-    const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
-    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
+    const commands = `cd ${join(directory, 'checkout')}\n${build}\n${use}`;
+    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: TIMEOUT_MS });
     expect(printed).toContain('rosterctl version: ');
   });
 
@@ -83,49 +83,49 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('container image'
     const build =
       'docker build --quiet --target shell --tag roster-shell --file packaging/docker/executable.Dockerfile release/linux-x64';
     const use = "docker run --rm --read-only --entrypoint sh roster-shell -c 'rosterctl version'";
-    const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: folder };
-    const commands = `cd ${join(folder, 'checkout')}\n${build}\n${use}`;
-    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: LIMIT_MS });
+    const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: directory };
+    const commands = `cd ${join(directory, 'checkout')}\n${build}\n${use}`;
+    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: TIMEOUT_MS });
     expect(printed).toContain('rosterctl version: ');
   });
 
   it('replaces Consul and registrator using the Compose file from the migration guide', async (context) => {
     const { 'docker-compose': program } = requirePeers(context, 'docker-compose');
-    const options = { cwd: folder, env: { PATH: process.env.PATH, DOCKER_HOST: engine.host, HOME: folder } };
+    const options = { cwd: directory, env: { PATH: process.env.PATH, DOCKER_HOST: engine.host, HOME: directory } };
     const compose = async (...args: string[]) =>
       (await promisify(execFile)(program, ['--project-name', 'pair', ...args], options)).stdout;
     const [, documented] = /^```yaml\n(.*?)^```$/ms.exec(await readFile(MIGRATION_PAGE, 'utf8'))!;
     const up = async (addressFlag: string) => {
       const text = documented!.replace('/var/run/docker.sock', engine.socketPath).replace('--internal', addressFlag);
-      await writeFile(join(folder, 'compose.yaml'), text);
+      await writeFile(join(directory, 'compose.yaml'), text);
       await compose('up', '--detach');
     };
-    const inApp = (...args: string[]) => compose('exec', '-T', 'app', 'busybox', ...args);
-    const catalog = async (path: string): Promise<unknown> =>
-      JSON.parse(await inApp('wget', '-qO-', `http://consul:8500/v1/catalog/${path}`));
+    const runInApp = (...args: string[]) => compose('exec', '-T', 'app', 'busybox', ...args);
+    const queryCatalog = async (path: string): Promise<unknown> =>
+      JSON.parse(await runInApp('wget', '-qO-', `http://consul:8500/v1/catalog/${path}`));
     const app = {
       image: engine.image,
-      command: httpCommand(80, 'hello'),
+      command: buildHttpServerCommand(80, 'hello'),
       ports: ['8080:80'],
       environment: ['SERVICE_NAME=web', 'SERVICE_CHECK_HTTP=/'],
     };
-    await writeFile(join(folder, 'compose.override.yaml'), JSON.stringify({ services: { app } }));
+    await writeFile(join(directory, 'compose.override.yaml'), JSON.stringify({ services: { app } }));
     try {
       await up('--internal');
       const { IPAddress, Gateway } = (await inspect(engine, 'pair-app-1')).NetworkSettings.Networks.pair_default!;
       await expect
-        .poll(() => inApp('nslookup', '-type=a', 'web.service.consul', 'consul:8600'), SOON)
+        .poll(() => runInApp('nslookup', '-type=a', 'web.service.consul', 'consul:8600'), POLL_OPTIONS)
         .toContain(IPAddress);
-      expect(await catalog('services')).toEqual({ web: [] });
+      expect(await queryCatalog('services')).toEqual({ web: [] });
 
       await up(`--ip=${Gateway}`);
       await expect
-        .poll(() => catalog('service/web'), SOON)
+        .poll(() => queryCatalog('service/web'), POLL_OPTIONS)
         .toMatchObject([{ ServiceAddress: Gateway, ServicePort: 8080 }]);
 
       await up('');
-      await expect.poll(() => compose('logs', 'consul'), SOON).toContain("cannot see the host's address");
-      await expect.poll(() => catalog('services'), SOON).toEqual({});
+      await expect.poll(() => compose('logs', 'consul'), POLL_OPTIONS).toContain("cannot see the host's address");
+      await expect.poll(() => queryCatalog('services'), POLL_OPTIONS).toEqual({});
     } finally {
       await compose('down', '--volumes', '--timeout', '0');
     }
@@ -133,18 +133,20 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('container image'
 
   it('runs the compose.yaml services unprivileged, with a read-only root file system', async () => {
     const names = await startServices(engine);
-    for (const name of ['a', 'b', 'c'].map(containerName))
-      await expect.poll(() => inspect(engine, name), SOON).toMatchObject({ State: { Health: { Status: 'healthy' } } });
+    for (const name of ['a', 'b', 'c'].map(toContainerName))
+      await expect
+        .poll(() => inspect(engine, name), POLL_OPTIONS)
+        .toMatchObject({ State: { Health: { Status: 'healthy' } } });
 
     await engine.start('shop', {
-      command: httpCommand(8080, 'hello'),
+      command: buildHttpServerCommand(8080, 'hello'),
       publish: ['8080/tcp'],
       env: ['SERVICE_NAME=web'],
       network: NETWORK,
     });
     const address = (await inspect(engine, 'shop')).NetworkSettings.Networks[NETWORK]!.IPAddress;
-    const rendered = join(await volumePath(engine, 'rendered'), 'upstreams.conf');
-    await expect.poll(() => readFile(rendered, 'utf8'), SOON).toContain(`server ${address}:8080;`);
+    const rendered = join(await findVolumePath(engine, 'rendered'), 'upstreams.conf');
+    await expect.poll(() => readFile(rendered, 'utf8'), POLL_OPTIONS).toContain(`server ${address}:8080;`);
 
     // PID 1 has no default signal actions, so a process that does not handle SIGTERM would be killed after the timeout.
     for (const name of names.reverse()) {

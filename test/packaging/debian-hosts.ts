@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { vi } from 'vitest';
-import { release } from '../support/executable.ts';
+import { releaseDir } from '../support/executable.ts';
 import { BootedSystemd } from './booted.ts';
 
 const BRIDGE = 'roster-hosts';
 /** The hosts run no SSH server, so these stubs enter their namespaces instead. */
-const STAND_INS = {
+const SSH_STUBS = {
   ssh: `[ "$1" != -n ] || shift
 pid=$(cat "$(dirname "$0")/$1"); shift
 exec nsenter -t "$pid" -a -r -w env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -c "$*" < /dev/null`,
@@ -19,7 +19,7 @@ done
 exec cp "$@"`,
 };
 
-const shell = (script: string) => execFileSync('sh', ['-ec', `PATH=$PATH:/usr/sbin:/sbin; ${script}`]);
+const runShell = (script: string) => execFileSync('sh', ['-ec', `PATH=$PATH:/usr/sbin:/sbin; ${script}`]);
 
 export class DebianHosts {
   /** Contains `ssh` and `scp`. */
@@ -33,14 +33,14 @@ export class DebianHosts {
     this.#shared = join(directory, 'shared');
     this.#root = root;
     mkdirSync(this.bin);
-    for (const [name, text] of Object.entries(STAND_INS)) {
+    for (const [name, text] of Object.entries(SSH_STUBS)) {
       writeFileSync(join(this.bin, name), `#!/bin/sh -e\n${text}\n`, { mode: 0o755 });
     }
     const suffix = process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb';
-    const archive = readdirSync(dirname(release)).find((name) => name.endsWith(suffix))!;
-    cpSync(join(dirname(release), archive), join(this.#shared, 'roster.deb'));
+    const archive = readdirSync(dirname(releaseDir)).find((name) => name.endsWith(suffix))!;
+    cpSync(join(dirname(releaseDir), archive), join(this.#shared, 'roster.deb'));
     // Pin the MAC address. Otherwise the bridge changes it when a host leaves.
-    shell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
+    runShell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
       ip address add 10.0.0.100/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
   }
 
@@ -51,7 +51,7 @@ export class DebianHosts {
     const state = () => host.run('systemctl is-system-running || true').catch(() => '');
     await vi.waitUntil(async () => /running|degraded/.test(await state()), { timeout: 60_000, interval: 200 });
     const [number, ip] = [address.at(-1), `nsenter -t ${host.pid} -n ip`];
-    shell(`ip link add host${number} type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${host.pid}
+    runShell(`ip link add host${number} type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${host.pid}
       ip link set host${number} master ${BRIDGE} up
       ${ip} address add ${address}/24 dev eth0; ${ip} link set eth0 up`);
     writeFileSync(join(this.bin, `root@${address}`), `${host.pid}`);
@@ -72,7 +72,7 @@ export class DebianHosts {
 
   /** Disconnects the host before stopping it, so that its peers do not see their connections close. */
   async destroy(address: string): Promise<void> {
-    shell(`ip link delete host${address.at(-1)} || true`);
+    runShell(`ip link delete host${address.at(-1)} || true`);
     await this.#hosts.get(address)!.stop();
     this.#hosts.delete(address);
   }
@@ -84,6 +84,6 @@ export class DebianHosts {
 
   async close(): Promise<void> {
     await Promise.all([...this.#hosts.keys()].map((address) => this.destroy(address)));
-    shell(`ip link delete ${BRIDGE}`);
+    runShell(`ip link delete ${BRIDGE}`);
   }
 }

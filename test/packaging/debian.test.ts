@@ -3,20 +3,20 @@ import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { findExecutable, release } from '../support/executable.ts';
+import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
 import { BootedSystemd } from './booted.ts';
-import { debianPackage } from './debian-package.ts';
+import { resolveDebianPackagePath } from './debian-package.ts';
 
-const SOON = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 
-const isPossible = findExecutable() !== undefined && BootedSystemd.obstacle() === undefined;
-const root = isPossible ? findDownload('debianRoot') : undefined;
+const canRun = findExecutable() !== undefined && BootedSystemd.findSkipReason() === undefined;
+const root = canRun ? findDownload('debianRoot') : undefined;
 
 /** Copies the package and gives the copy a higher version number. */
-function makeNewer(file: string, newer: string): void {
+function createNewerPackage(file: string, newer: string): void {
   const content = `${newer}.content`;
   execFileSync('dpkg-deb', ['--raw-extract', file, content]);
   const control = join(content, 'DEBIAN/control');
@@ -30,32 +30,32 @@ it.skipIf(TIER !== 'soak' || !findExecutable())('the package passes lintian', { 
   const { lintian } = requirePeers(context, 'lintian');
   // lintian rejects the zstd compression that `--fast` uses.
   const flags = ['--fail-on', 'error', '--suppress-tags', 'malformed-deb-archive'];
-  const { status, stdout } = spawnSync(lintian, [...flags, debianPackage()], { encoding: 'utf8' });
+  const { status, stdout } = spawnSync(lintian, [...flags, resolveDebianPackagePath()], { encoding: 'utf8' });
   expect(status, stdout).toBe(0);
 });
 
 describe.skipIf(root === undefined)('Debian package on a fresh install', () => {
-  let folder = '';
+  let directory = '';
   let systemd: BootedSystemd;
   const run = (script: string) => systemd.run(script);
-  const pid = () => run('systemctl show --property MainPID --value roster');
+  const readMainPid = () => run('systemctl show --property MainPID --value roster');
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-debian-'));
-    const files = join(folder, 'files');
-    cpSync(debianPackage(), join(files, 'roster.deb'));
-    makeNewer(join(files, 'roster.deb'), join(files, 'newer.deb'));
+    directory = mkdtempSync(join(tmpdir(), 'roster-debian-'));
+    const files = join(directory, 'files');
+    cpSync(resolveDebianPackagePath(), join(files, 'roster.deb'));
+    createNewerPackage(join(files, 'roster.deb'), join(files, 'newer.deb'));
     writeFileSync(join(files, 'forbid'), '#!/bin/sh\nexit 101\n', { mode: 0o755 });
-    for (const path of [folder, files]) chmodSync(path, 0o755);
+    for (const path of [directory, files]) chmodSync(path, 0o755);
     systemd = await BootedSystemd.boot(files, root);
   });
   afterAll(async () => {
     await systemd?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   it('creates users and directories without starting any service', async () => {
     await expect
-      .poll(() => run('systemctl is-system-running || true').catch(() => ''), SOON)
+      .poll(() => run('systemctl is-system-running || true').catch(() => ''), POLL_OPTIONS)
       .toMatch(/running|degraded/);
     await run('dpkg --install /opt/program/roster.deb');
     expect(await run('stat --format "%U %a" /var/lib/roster /var/lib/roster-registrator')).toBe(
@@ -71,7 +71,7 @@ describe.skipIf(root === undefined)('Debian package on a fresh install', () => {
 
   it("installs the executable's SBOM", async () => {
     expect(await run('cat /usr/share/roster/roster.cdx.json')).toBe(
-      readFileSync(join(release, 'roster.cdx.json'), 'utf8'),
+      readFileSync(join(releaseDir, 'roster.cdx.json'), 'utf8'),
     );
   });
 
@@ -100,10 +100,10 @@ describe.skipIf(root === undefined)('Debian package on a fresh install', () => {
       systemctl enable roster-registrator roster-confd
       timeout 60 systemctl start multi-user.target`);
     const show = (property: string) => run(`systemctl show --property ${property} --value roster`);
-    await expect.poll(() => show('NRestarts').then(Number), SOON).toBeGreaterThan(0);
+    await expect.poll(() => show('NRestarts').then(Number), POLL_OPTIONS).toBeGreaterThan(0);
     expect(await show('StartLimitIntervalUSec')).toBe('0\n');
     await run(': > /etc/default/roster');
-    await expect.poll(() => run('systemctl is-active roster roster-confd'), SOON).toBe('active\nactive\n');
+    await expect.poll(() => run('systemctl is-active roster roster-confd'), POLL_OPTIONS).toBe('active\nactive\n');
     // This system has no /bin/kill.
     await run('systemctl reload roster-confd');
   });
@@ -117,21 +117,21 @@ describe.skipIf(root === undefined)('Debian package on a fresh install', () => {
   });
 
   it('restarts nothing if policy-rc.d forbids it', async () => {
-    const before = await pid();
+    const before = await readMainPid();
     await run(`ln -s /opt/program/forbid /usr/sbin/policy-rc.d
       /var/lib/dpkg/info/roster.postinst configure 0.2.0
       rm /usr/sbin/policy-rc.d`);
-    expect(await pid()).toBe(before);
+    expect(await readMainPid()).toBe(before);
   });
 
   it('runs the new binary after an upgrade, with settings and data intact', async () => {
     const settings = 'ETCD_NAME=changed\nETCD_AUTO_COMPACTION_RETENTION=24\n';
     await run(`printf '${settings}' > /etc/default/roster`);
-    const before = await pid();
+    const before = await readMainPid();
     await run('dpkg --install /opt/program/newer.deb');
     expect(await run('cat /etc/default/roster')).toBe(settings);
-    await expect.poll(pid, SOON).not.toMatch(new RegExp(`^(?:0|${before.trim()})\n$`));
-    await expect.poll(() => run('rosterctl get /a || true'), SOON).toBe('/a\napple\n');
+    await expect.poll(readMainPid, POLL_OPTIONS).not.toMatch(new RegExp(`^(?:0|${before.trim()})\n$`));
+    await expect.poll(() => run('rosterctl get /a || true'), POLL_OPTIONS).toBe('/a\napple\n');
     expect(await run('rosterctl member list')).toContain('changed');
   });
 

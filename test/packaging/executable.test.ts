@@ -7,15 +7,15 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Browser } from '../console/browser.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
-import { findExecutable, release } from '../support/executable.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
+import { findExecutable, releaseDir } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { BareRoot } from './bare-root.ts';
-import { statusOf } from './program.ts';
-import { fullName, readLicenseTitles, readSbom, titleOf } from './sbom.ts';
+import { fetchStatus } from './program.ts';
+import { formatLicenseTitle, formatPackageName, readLicenseTitles, readSbom } from './sbom.ts';
 
-const SOON = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 const executable = findExecutable();
 
 /** Starts a web server that responds with `name`. */
@@ -26,11 +26,11 @@ async function serveName(name: string): Promise<{ port: number; server: Server }
 }
 
 describe.skipIf(executable === undefined)('standalone executable', () => {
-  let folder = '';
+  let directory = '';
   beforeAll(() => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-executable-'));
+    directory = mkdtempSync(join(tmpdir(), 'roster-executable-'));
   });
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
   it.each([
     ['roster', ['version']],
@@ -49,24 +49,24 @@ describe.skipIf(executable === undefined)('standalone executable', () => {
   });
 
   it('writes a systemd unit that runs the same executable', () => {
-    const [config, unit] = [join(folder, 'roster.yaml'), join(folder, 'roster.service')];
+    const [config, unit] = [join(directory, 'roster.yaml'), join(directory, 'roster.service')];
     const { status, stderr } = spawnSync(executable!, ['init', '--name', 'a', '--config', config, '--unit', unit]);
     expect({ status, stderr: `${stderr}` }).toEqual({ status: 0, stderr: '' });
     expect(readFileSync(unit, 'utf8')).toContain(`\nExecStart=${executable} serve --config-file ${config}\n`);
   });
 
   it('runs the demo and its services, and leaves no files behind', async () => {
-    const actor = new Actor(executable!, ['dev'], { TMPDIR: folder });
+    const actor = new TestProcess(executable!, ['dev'], { TMPDIR: directory });
     let output = '';
     actor.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
       output += text;
     });
     try {
-      await expect.poll(() => output, SOON).toMatch(/server 127\.0\.0\.1:\d+; # web-2/);
+      await expect.poll(() => output, POLL_OPTIONS).toMatch(/server 127\.0\.0\.1:\d+; # web-2/);
     } finally {
-      await actor.end('SIGINT');
+      await actor.kill('SIGINT');
     }
-    expect(readdirSync(folder).filter((name) => name.startsWith('roster-dev'))).toEqual([]);
+    expect(readdirSync(directory).filter((name) => name.startsWith('roster-dev'))).toEqual([]);
   });
 });
 
@@ -74,20 +74,20 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('standalon
   let root: BareRoot;
   let endpoint = '';
   const servers: Server[] = [];
-  let nginx: Actor | undefined;
+  let nginx: TestProcess | undefined;
   beforeAll(async () => {
     root = new BareRoot(executable!);
     endpoint = `127.0.0.1:${await freePort()}`;
   });
   afterAll(async () => {
-    await nginx?.end('SIGTERM');
+    await nginx?.kill('SIGTERM');
     await root?.remove();
     for (const server of servers) server.close();
   });
   const ctl = (...args: string[]) => root.run('rosterctl', '--endpoints', endpoint, ...args);
 
   it('serves the store and console, and writes only to the data directory', async () => {
-    const before = root.files();
+    const before = root.listFiles();
     const url = `http://${endpoint}`;
     const urls = [
       '--listen-client-urls',
@@ -98,21 +98,21 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('standalon
       'http://127.0.0.1:0',
     ];
     const store = root.start('roster', 'serve', '--data-dir', '/data/store', ...urls);
-    await expect.poll(() => statusOf(`${url}/readyz`), { ...SOON, message: store.errors }).toBe(200);
+    await expect.poll(() => fetchStatus(`${url}/readyz`), { ...POLL_OPTIONS, message: store.stderr }).toBe(200);
 
     const watch = root.start('rosterctl', '--endpoints', endpoint, 'watch', '/a');
-    let seen = '';
+    let watchOutput = '';
     watch.child.stdout!.on('data', (text: Buffer) => {
-      seen += text;
+      watchOutput += text;
     });
     // The watch may start after the first writes, so keep writing until it sees one.
     await expect
       .poll(() => {
         expect(ctl('put', '/a', 'apple')).toEqual({ status: 0, output: 'OK\n' });
-        return seen;
-      }, SOON)
+        return watchOutput;
+      }, POLL_OPTIONS)
       .toContain('PUT\n/a\napple\n');
-    await watch.end('SIGTERM');
+    await watch.kill('SIGTERM');
     expect(ctl('get', '/a').output).toBe('/a\napple\n');
 
     const page = await (await fetch(`${url}/console/`)).text();
@@ -128,7 +128,7 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('standalon
     expect(ctl('put', '/b/list.yaml', '[a]').status).toBe(0);
     expect(ctl('put', '/b/list.yaml', 'a: b').output).toContain('/b/list.yaml: expected a list (schema of /b/)');
 
-    const written = root.files().filter((path) => !before.includes(path));
+    const written = root.listFiles().filter((path) => !before.includes(path));
     expect(written.filter((path) => !path.startsWith('data/store'))).toEqual([]);
   });
 
@@ -137,9 +137,9 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('standalon
     const [one, two] = [await serveName('one'), await serveName('two')];
     servers.push(one.server, two.server);
     const proxy = await freePort();
-    const definition = (port: number) => `[[service]]\nname = "web"\nip = "127.0.0.1"\nport = ${port}\n`;
-    root.write('etc/services/web.toml', definition(one.port));
-    root.write('etc/confd/templates/nginx.tmpl', nginxTemplate(join(root.folder, 'run'), proxy));
+    const buildDefinition = (port: number) => `[[service]]\nname = "web"\nip = "127.0.0.1"\nport = ${port}\n`;
+    root.write('etc/services/web.toml', buildDefinition(one.port));
+    root.write('etc/confd/templates/nginx.tmpl', buildNginxTemplate(join(root.directory, 'run'), proxy));
     root.write(
       'etc/confd/conf.d/nginx.toml',
       `[template]
@@ -151,20 +151,20 @@ reload_pid_file = "/run/nginx.pid"
     );
     const agent = ['--no-docker', '--files', '/etc/services', '--state-dir', '/data/agent', '--endpoints', endpoint];
     const registrator = root.start('roster', 'registrator', ...agent);
-    await expect.poll(() => ctl('get', '--prefix', '/services/web').output, SOON).toContain(`:${one.port}`);
+    await expect.poll(() => ctl('get', '--prefix', '/services/web').output, POLL_OPTIONS).toContain(`:${one.port}`);
     const confd = root.start('roster', 'confd', '--watch', '--node', endpoint, '--confdir', '/etc/confd');
-    const file = join(root.folder, 'run/nginx.conf');
-    await expect.poll(() => root.files(), { ...SOON, message: confd.errors }).toContain('run/nginx.conf');
+    const file = join(root.directory, 'run/nginx.conf');
+    await expect.poll(() => root.listFiles(), { ...POLL_OPTIONS, message: confd.stderr }).toContain('run/nginx.conf');
 
-    nginx = new Actor(binary, ['-p', root.folder, '-e', join(root.folder, 'run/error.log'), '-c', file]);
-    const answer = () =>
+    nginx = new TestProcess(binary, ['-p', root.directory, '-e', join(root.directory, 'run/error.log'), '-c', file]);
+    const fetchViaProxy = () =>
       fetch(`http://127.0.0.1:${proxy}`).then(
         (response) => response.text(),
         () => '',
       );
-    await expect.poll(answer, SOON).toBe('one');
-    root.write('etc/services/web.toml', definition(two.port));
-    await expect.poll(answer, { ...SOON, message: `${registrator.errors}${confd.errors}` }).toBe('two');
+    await expect.poll(fetchViaProxy, POLL_OPTIONS).toBe('one');
+    root.write('etc/services/web.toml', buildDefinition(two.port));
+    await expect.poll(fetchViaProxy, { ...POLL_OPTIONS, message: `${registrator.stderr}${confd.stderr}` }).toBe('two');
   });
 
   it('checks passwords', () => {
@@ -178,11 +178,11 @@ reload_pid_file = "/run/nginx.pid"
   });
 });
 
-function nginxTemplate(folder: string, port: number): string {
+function buildNginxTemplate(directory: string, port: number): string {
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (name) => `${name}_temp_path ${folder}/${name};`,
+    (name) => `${name}_temp_path ${directory}/${name};`,
   );
-  return `daemon off; worker_processes 1; pid ${folder}/nginx.pid; error_log ${folder}/error.log;
+  return `daemon off; worker_processes 1; pid ${directory}/nginx.pid; error_log ${directory}/error.log;
 events {}
 http {
   access_log off; ${temporary.join(' ')}
@@ -193,43 +193,45 @@ http {
 }
 
 describe.skipIf(executable === undefined)('executable archive', () => {
-  const releases = dirname(release);
-  let folder = '';
+  const releases = dirname(releaseDir);
+  let directory = '';
   let archive: string | undefined;
   beforeAll(() => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-archive-'));
+    directory = mkdtempSync(join(tmpdir(), 'roster-archive-'));
     archive = readdirSync(releases).find((name) => name.endsWith(`-linux-${process.arch}.tar.gz`));
   });
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
   it('has a valid checksum and runs from the extracted directory', () => {
     execFileSync('sha256sum', ['--check', '--quiet', 'SHA256SUMS'], { cwd: releases });
-    execFileSync('tar', ['-xzf', join(releases, archive!), '-C', folder]);
-    const program = join(folder, archive!.replace('.tar.gz', ''), 'rosterctl');
+    execFileSync('tar', ['-xzf', join(releases, archive!), '-C', directory]);
+    const program = join(directory, archive!.replace('.tar.gz', ''), 'rosterctl');
     expect(execFileSync(program, ['version'], { env: {}, encoding: 'utf8' })).toMatch(/^rosterctl version: \d/);
   });
 
   it('includes the licenses of all bundled components', () => {
-    const text = readFileSync(join(folder, archive!.replace('.tar.gz', ''), 'licenses.txt'), 'utf8');
+    const text = readFileSync(join(directory, archive!.replace('.tar.gz', ''), 'licenses.txt'), 'utf8');
     const names = text.split(`\n${'-'.repeat(80)}\n\n`).map((entry) => entry.split(' ')[0]);
     const native = ['lmdb', 'liblmdb', 'lz4', 'koffi', 'node-addon-api', 'Node.js'];
     expect(names).toEqual(expect.arrayContaining([...native, 'hono', 'yaml', 'bcryptjs', 'preact']));
   });
 
   it("has an SBOM with the npm archive's components, Node.js and the native addons", () => {
-    const top = join(folder, archive!.replace('.tar.gz', ''));
+    const top = join(directory, archive!.replace('.tar.gz', ''));
     const { components } = readSbom(join(top, 'roster.cdx.json'));
-    expect(components.map(titleOf)).toEqual(readLicenseTitles(join(top, 'licenses.txt')));
+    expect(components.map(formatLicenseTitle)).toEqual(readLicenseTitles(join(top, 'licenses.txt')));
     expect(components).toEqual(expect.arrayContaining(readSbom('dist/roster.cdx.json').components));
 
-    const versions = Object.fromEntries(components.map((component) => [fullName(component), component.version]));
+    const versions = Object.fromEntries(
+      components.map((component) => [formatPackageName(component), component.version]),
+    );
     const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'));
     const addons = [`@lmdb/lmdb-linux-${process.arch}`, `@koromix/koffi-linux-${process.arch}`];
     for (const name of [...addons, 'lmdb', 'koffi', 'bcryptjs'])
       expect(versions[name], name).toBe(packages[`node_modules/${name}`].version);
     const { major, minor, patch } = createRequire(import.meta.url)('lmdb').version;
     expect(versions.liblmdb).toBe(`${major}.${minor}.${patch}`);
-    // The executable embeds the Node.js headers URL as `process.release.headersUrl`.
+    // The executable embeds the Node.js headers URL as `process.releaseDir.headersUrl`.
     expect(readFileSync(join(top, 'roster')).includes(`/node-v${versions['Node.js']}-headers.tar.gz`)).toBe(true);
   });
 });

@@ -16,7 +16,7 @@ const SCRIPT = `
 const client = new Client({ endpoints: ['127.0.0.1:1'], dialTimeoutMs: 1 });
 client.get('/a').catch((error) => console.log(error instanceof RosterError)).finally(() => client.close());
 `;
-const TYPED = `import { Client, type ClientOptions, type KeyValue, RosterError } from 'rosterd';
+const TYPESCRIPT_SOURCE = `import { Client, type ClientOptions, type KeyValue, RosterError } from 'rosterd';
 
 export async function read(options: ClientOptions): Promise<number> {
   const client: Client = new Client(options);
@@ -28,17 +28,17 @@ export async function read(options: ClientOptions): Promise<number> {
 `;
 
 describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an empty directory', () => {
-  let folder = '';
+  let directory = '';
   let project = '';
   let archive = '';
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-project-'));
-    project = join(folder, 'project');
+    directory = mkdtempSync(join(tmpdir(), 'roster-project-'));
+    project = join(directory, 'project');
     mkdirSync(project);
-    archive = await packArchive(folder);
+    archive = await packArchive(directory);
     await installOffline(project, archive);
   });
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
   it('stays within the size limits', () => {
     const modules = join(project, 'node_modules');
@@ -64,7 +64,7 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    const gone = new Promise((resolve) => child.once('exit', resolve));
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     let output = '';
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       output += text;
@@ -73,15 +73,15 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
       await expect.poll(() => output, { timeout: 60_000 }).toMatch(/server 127\.0\.0\.1:\d+; # web-2/);
     } finally {
       process.kill(-child.pid!, 'SIGINT');
-      await gone;
+      await exited;
     }
   });
 
   it.each([
     ['program.mjs', "import { Client, RosterError } from 'rosterd';"],
     ['program.cjs', "const { Client, RosterError } = require('rosterd');"],
-  ])('can be loaded from %s', (name, loading) => {
-    writeFileSync(join(project, name), loading + SCRIPT);
+  ])('can be loaded from %s', (name, importLine) => {
+    writeFileSync(join(project, name), importLine + SCRIPT);
     const { stdout, stderr } = spawnSync(process.execPath, [name], { cwd: project, encoding: 'utf8' });
     expect({ stdout, stderr }).toEqual({ stdout: 'true\n', stderr: '' });
   });
@@ -96,10 +96,10 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
       ['preserve', 'bundler'],
       ['commonjs', 'bundler'],
     ])('has types for module %s with moduleResolution %s', (module, moduleResolution) => {
-      const place = join(project, `${module}-${moduleResolution}`);
-      mkdirSync(place);
+      const projectDirectory = join(project, `${module}-${moduleResolution}`);
+      mkdirSync(projectDirectory);
       const names = module.startsWith('node') ? ['program.mts', 'program.cts'] : ['program.ts'];
-      for (const name of names) writeFileSync(join(place, name), TYPED);
+      for (const name of names) writeFileSync(join(projectDirectory, name), TYPESCRIPT_SOURCE);
       const compilerOptions = {
         module,
         moduleResolution,
@@ -110,10 +110,10 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
         skipDefaultLibCheck: true,
         types: ['node'],
       };
-      writeFileSync(join(place, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+      writeFileSync(join(projectDirectory, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
       const { stdout, status } = spawnSync(
         process.execPath,
-        [join(MODULES, 'typescript/bin/tsc'), '-p', place, '--singleThreaded'],
+        [join(MODULES, 'typescript/bin/tsc'), '-p', projectDirectory, '--singleThreaded'],
         {
           encoding: 'utf8',
         },

@@ -8,28 +8,28 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { type Container, KUBERNETES, manifest, readManifests } from './manifests.ts';
-import { startRosterCommand, statusOf } from './program.ts';
+import { type Container, findManifest, KUBERNETES_DIRECTORY, readManifests } from './manifests.ts';
+import { fetchStatus, startRosterCommand } from './program.ts';
 
-const SOON = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const TSC = join(MODULES, 'typescript/bin/tsc');
 
 describe('the Kubernetes manifests', () => {
   const store = readManifests('store.yaml');
   const example = readManifests('renderer.yaml');
-  const members = manifest(store, 'StatefulSet', 'roster').spec;
-  const proxy = manifest(example, 'Deployment', 'web-proxy').spec.template.spec;
+  const members = findManifest(store, 'StatefulSet', 'roster').spec;
+  const proxy = findManifest(example, 'Deployment', 'web-proxy').spec.template.spec;
 
   it('reference each other consistently', () => {
     const { labels } = members.template.metadata;
-    const service = (name: string) => manifest(store, 'Service', name).spec;
+    const service = (name: string) => findManifest(store, 'Service', name).spec;
     expect(service(members.serviceName)).toMatchObject({ clusterIP: 'None', selector: labels });
     expect(service('roster').selector).toEqual(labels);
-    expect(manifest(store, 'PodDisruptionBudget', 'roster').spec.selector.matchLabels).toEqual(labels);
+    expect(findManifest(store, 'PodDisruptionBudget', 'roster').spec.selector.matchLabels).toEqual(labels);
     expect(members.selector.matchLabels).toEqual(labels);
     const volumes = proxy.volumes.map(({ name }) => name);
     const mounted = [...proxy.initContainers!, ...proxy.containers].flatMap(({ volumeMounts }) => volumeMounts);
@@ -37,10 +37,10 @@ describe('the Kubernetes manifests', () => {
   });
 
   it('are listed in the kustomization with the current package version', () => {
-    const { resources, images } = parse(readFileSync(`${KUBERNETES}kustomization.yaml`, 'utf8'));
+    const { resources, images } = parse(readFileSync(`${KUBERNETES_DIRECTORY}kustomization.yaml`, 'utf8'));
     const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
     expect({ resources, tag: images[0].newTag }).toEqual({ resources: ['store.yaml', 'renderer.yaml'], tag: version });
-    expect(parse(readFileSync(`${KUBERNETES}agent/kustomization.yaml`, 'utf8')).images).toEqual(images);
+    expect(parse(readFileSync(`${KUBERNETES_DIRECTORY}agent/kustomization.yaml`, 'utf8')).images).toEqual(images);
   });
 
   it('use only fields in the Kubernetes schema', () => {
@@ -65,33 +65,33 @@ describe('the Kubernetes manifests', () => {
 
   describe('on a single host', () => {
     /** Each pod has its own loopback address. `roster` is the service in front of all members. */
-    const addressOf = (pod: string) => `127.0.1.${Number(/\d$/.exec(pod)?.[0] ?? 0) + 1}`;
+    const toPodAddress = (pod: string) => `127.0.1.${Number(/\d$/.exec(pod)?.[0] ?? 0) + 1}`;
     const ports = new Map<number, number>();
-    const at = (pod: string, port: number) => `${addressOf(pod)}:${ports.get(port)}`;
-    const running = new Map<string, Actor>();
-    const actors: Actor[] = [];
-    let folder = '';
+    const toPodEndpoint = (pod: string, port: number) => `${toPodAddress(pod)}:${ports.get(port)}`;
+    const running = new Map<string, TestProcess>();
+    const actors: TestProcess[] = [];
+    let directory = '';
     beforeAll(async () => {
-      folder = await mkdtemp(join(tmpdir(), 'roster-kubernetes-'));
+      directory = await mkdtemp(join(tmpdir(), 'roster-kubernetes-'));
       for (const port of [2379, 2380, 2381, 8091]) ports.set(port, await freePort());
     });
     afterAll(async () => {
-      await Promise.all(actors.map((actor) => actor.end('SIGKILL')));
-      await rm(folder, { recursive: true, force: true });
+      await Promise.all(actors.map((actor) => actor.kill('SIGKILL')));
+      await rm(directory, { recursive: true, force: true });
     });
 
     function start({ args }: Container, pod: string, env = {}) {
-      const own = args.map((arg) =>
+      const localArgs = args.map((arg) =>
         arg
           .replaceAll('$(POD_NAME)', pod)
-          .replace(/\/var\/lib\/roster|\/tmp\/confd/, join(folder, pod))
-          .replace(/(roster-\d)\.roster-members/g, (_, name) => addressOf(name))
-          .replace('roster:', `${addressOf('roster-0')}:`)
-          .replace('0.0.0.0', addressOf(pod))
+          .replace(/\/var\/lib\/roster|\/tmp\/confd/, join(directory, pod))
+          .replace(/(roster-\d)\.roster-members/g, (_, name) => toPodAddress(name))
+          .replace('roster:', `${toPodAddress('roster-0')}:`)
+          .replace('0.0.0.0', toPodAddress(pod))
           .replace(/(?<=:)\d+$/, (port) => `${ports.get(Number(port))}`),
       );
-      if (own[0] === 'join') own.push(`--client-port=${ports.get(2379)}`, `--peer-port=${ports.get(2380)}`);
-      const actor = startRosterCommand(own, env);
+      if (localArgs[0] === 'join') localArgs.push(`--client-port=${ports.get(2379)}`, `--peer-port=${ports.get(2380)}`);
+      const actor = startRosterCommand(localArgs, env);
       actors.push(actor);
       return actor;
     }
@@ -100,20 +100,20 @@ describe('the Kubernetes manifests', () => {
       const { livenessProbe, readinessProbe, startupProbe = livenessProbe } = container;
       for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
         const { containerPort } = container.ports.find(({ name }) => name === httpGet.port)!;
-        const url = `http://${at(pod, containerPort)}${httpGet.path}`;
-        await expect.poll(() => statusOf(url), { ...SOON, message: url }).toBe(200);
+        const url = `http://${toPodEndpoint(pod, containerPort)}${httpGet.path}`;
+        await expect.poll(() => fetchStatus(url), { ...POLL_OPTIONS, message: url }).toBe(200);
       }
     }
 
     async function startMember(pod: string) {
       const { initContainers, containers } = members.template.spec;
       const init = start(initContainers![0]!, pod);
-      expect(await init.gone, init.errors).toBe(0);
+      expect(await init.exited, init.stderr).toBe(0);
       running.set(pod, start(containers[0]!, pod));
       await expectProbes(containers[0]!, pod);
     }
 
-    const ctl = (...args: string[]) => rosterctl(['--endpoints', at('roster-0', 2379), ...args]);
+    const ctl = (...args: string[]) => rosterctl(['--endpoints', toPodEndpoint('roster-0', 2379), ...args]);
     const countVoters = async () => (await ctl('member', 'list')).stdout.match(/ started, .*false$/gm)?.length;
 
     it('start three members and a renderer that pass their probes', async (context) => {
@@ -122,42 +122,42 @@ describe('the Kubernetes manifests', () => {
 
       const env = { CONFD_CONFDIR: await mountConfigMap() };
       const first = start(proxy.initContainers![0]!, 'web-proxy', env);
-      expect(await first.gone, first.errors).toBe(0);
-      const rendered = () => readFile(join(folder, 'default.conf'), 'utf8');
-      expect(await rendered()).toContain('server 127.0.0.1:1 down;');
+      expect(await first.exited, first.stderr).toBe(0);
+      const readRendered = () => readFile(join(directory, 'default.conf'), 'utf8');
+      expect(await readRendered()).toContain('server 127.0.0.1:1 down;');
 
       const main = `daemon off; pid nginx.pid; events {} http { access_log off; include default.conf; }`;
-      await writeFile(join(folder, 'nginx.conf'), main);
-      const server = new Actor(nginx, ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf']);
+      await writeFile(join(directory, 'nginx.conf'), main);
+      const server = new TestProcess(nginx, ['-p', directory, '-e', 'stderr', '-c', 'nginx.conf']);
       // nginx workers would survive a SIGKILL to the master process.
-      context.onTestFinished(() => server.end('SIGTERM'));
+      context.onTestFinished(() => server.kill('SIGTERM'));
       const renderer = proxy.containers.find(({ name }) => name === 'renderer')!;
       start(renderer, 'web-proxy', env);
       await expectProbes(renderer, 'web-proxy');
-      const client = new Client({ endpoints: [at('roster-1', 2379)] });
+      const client = new Client({ endpoints: [toPodEndpoint('roster-1', 2379)] });
       await client.put('/services/web/a', '10.0.0.7:80');
-      await expect.poll(rendered, SOON).toContain('server 10.0.0.7:80;');
+      await expect.poll(readRendered, POLL_OPTIONS).toContain('server 10.0.0.7:80;');
       client.close();
     });
 
     it('scale up to five members in one step', async () => {
       await Promise.all(['roster-3', 'roster-4'].map(startMember));
-      await expect.poll(countVoters, SOON).toBe(5);
+      await expect.poll(countVoters, POLL_OPTIONS).toBe(5);
     });
 
     it('replace an initial member that lost its volume', async () => {
-      await running.get('roster-1')!.end('SIGTERM');
-      await rm(join(folder, 'roster-1'), { recursive: true });
-      await expect.poll(() => ctl('member', 'remove', 'roster-1'), SOON).toMatchObject({ code: 0 });
+      await running.get('roster-1')!.kill('SIGTERM');
+      await rm(join(directory, 'roster-1'), { recursive: true });
+      await expect.poll(() => ctl('member', 'remove', 'roster-1'), POLL_OPTIONS).toMatchObject({ code: 0 });
       await startMember('roster-1');
-      await expect.poll(countVoters, SOON).toBe(5);
+      await expect.poll(countVoters, POLL_OPTIONS).toBe(5);
     });
 
     it('restart without a running cluster, even on volumes from earlier manifests', async () => {
-      await Promise.all([...running.values()].map((member) => member.end('SIGKILL')));
-      for (const pod of ['roster-0', 'roster-3']) await rm(join(folder, pod, 'member.env'));
+      await Promise.all([...running.values()].map((member) => member.kill('SIGKILL')));
+      for (const pod of ['roster-0', 'roster-3']) await rm(join(directory, pod, 'member.env'));
       await Promise.all(['roster-0', 'roster-3', 'roster-4'].map(startMember));
-      await expect.poll(countVoters, SOON).toBe(5);
+      await expect.poll(countVoters, POLL_OPTIONS).toBe(5);
     });
 
     /**
@@ -165,13 +165,13 @@ describe('the Kubernetes manifests', () => {
      */
     async function mountConfigMap() {
       const { items } = proxy.volumes.find(({ configMap }) => configMap !== undefined)!.configMap!;
-      const { data } = manifest(example, 'ConfigMap', 'web-proxy');
-      const mountPoint = join(folder, 'confd');
+      const { data } = findManifest(example, 'ConfigMap', 'web-proxy');
+      const mountPoint = join(directory, 'confd');
       for (const { key, path } of items) {
         const file = join(mountPoint, '..1', path);
         await mkdir(dirname(file), { recursive: true });
-        const text = data[key]!.replace('/etc/nginx/conf.d', folder).replace('/tmp/nginx', `${folder}/nginx`);
-        await writeFile(file, text.replace('listen 8080', `listen unix:${folder}/nginx.sock`));
+        const text = data[key]!.replace('/etc/nginx/conf.d', directory).replace('/tmp/nginx', `${directory}/nginx`);
+        await writeFile(file, text.replace('listen 8080', `listen unix:${directory}/nginx.sock`));
       }
       await symlink('..1', join(mountPoint, '..data'));
       for (const name of ['conf.d', 'templates']) await symlink(`..data/${name}`, join(mountPoint, name));

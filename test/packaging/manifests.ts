@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parseAllDocuments } from 'yaml';
 
-export const KUBERNETES = fileURLToPath(new URL('../../packaging/kubernetes/', import.meta.url));
+export const KUBERNETES_DIRECTORY = fileURLToPath(new URL('../../packaging/kubernetes/', import.meta.url));
 
 export type Labels = Record<string, string>;
 
@@ -43,14 +43,14 @@ export interface Manifest {
 
 /** Reads all manifests in a file. Throws if the file is not valid YAML. */
 export function readManifests(name: string): Manifest[] {
-  return parseAllDocuments(readFileSync(`${KUBERNETES}${name}`, 'utf8')).map((document) => {
+  return parseAllDocuments(readFileSync(`${KUBERNETES_DIRECTORY}${name}`, 'utf8')).map((document) => {
     if (document.errors.length > 0) throw document.errors[0];
     return document.toJS() as Manifest;
   });
 }
 
-export function manifest(all: readonly Manifest[], kind: string, name: string): Manifest {
-  const found = all.find((one) => one.kind === kind && one.metadata.name === name);
+export function findManifest(manifests: readonly Manifest[], kind: string, name: string): Manifest {
+  const found = manifests.find((candidate) => candidate.kind === kind && candidate.metadata.name === name);
   if (found === undefined) throw new Error(`there is no ${kind} named ${name}`);
   return found;
 }

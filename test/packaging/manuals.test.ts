@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { beyond, namesOf, version3 } from '../../ctl/cli/catalog.ts';
+import { listCommandNames, ROSTER_GROUPS, V3_GROUPS } from '../../ctl/cli/catalog.ts';
 import { requirePeers } from '../support/peers.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -35,13 +35,15 @@ describe('files generated from the help text', () => {
   });
 
   it('document every flag', () => {
-    const flagsOf = (text: string) => new Set(text.replaceAll('\\-', '-').match(/--[a-z][\w-]+/g));
+    const extractFlags = (text: string) => new Set(text.replaceAll('\\-', '-').match(/--[a-z][\w-]+/g));
     for (const name of commands.filter((command) => command !== 'version')) {
-      const described = flagsOf(readFileSync(join(PAGES, `roster-${name}.1`), 'utf8'));
-      expect([...flagsOf(roster(name, '--help'))].filter((flag) => !described.has(flag))).toEqual([]);
+      const described = extractFlags(readFileSync(join(PAGES, `roster-${name}.1`), 'utf8'));
+      expect([...extractFlags(roster(name, '--help'))].filter((flag) => !described.has(flag))).toEqual([]);
     }
     const page = readFileSync(join(PAGES, 'rosterctl.1'), 'utf8').replaceAll('\\-', '-');
-    expect(namesOf([...version3, ...beyond]).filter((name) => !page.includes(`.SS "rosterctl ${name}`))).toEqual([]);
+    expect(
+      listCommandNames([...V3_GROUPS, ...ROSTER_GROUPS]).filter((name) => !page.includes(`.SS "rosterctl ${name}`)),
+    ).toEqual([]);
   });
 
   it('include shell completions for commands, subcommands and flags', () => {

@@ -5,63 +5,63 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
-import type { Actor } from '../e2e/discovery/stage.ts';
+import type { TestProcess } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { startRosterCommand } from './program.ts';
 
-const FOLDER = fileURLToPath(new URL('../../packaging/monitoring/', import.meta.url));
-const SOON = { timeout: 60_000 };
+const MONITORING_DIRECTORY = fileURLToPath(new URL('../../packaging/monitoring/', import.meta.url));
+const POLL_OPTIONS = { timeout: 60_000 };
 
 describe('alert rules and dashboard', () => {
-  const actors: Actor[] = [];
+  const actors: TestProcess[] = [];
   const metrics = new Set<string>();
-  let folder = '';
+  let directory = '';
   let store: RunningRoster;
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-monitoring-'));
-    mkdirSync(join(folder, 'conf.d'));
+    directory = mkdtempSync(join(tmpdir(), 'roster-monitoring-'));
+    mkdirSync(join(directory, 'conf.d'));
     store = await startRoster();
     const urls = [`http://${store.endpoint}`];
     for (const args of [
-      ['registrator', '--no-docker', '--files', folder, '--endpoints', store.endpoint],
-      ['confd', '--watch', '--confdir', folder, '--node', store.endpoint],
+      ['registrator', '--no-docker', '--files', directory, '--endpoints', store.endpoint],
+      ['confd', '--watch', '--confdir', directory, '--node', store.endpoint],
     ]) {
       const address = `127.0.0.1:${await freePort()}`;
       actors.push(startRosterCommand([...args, '--listen', address]));
       urls.push(`http://${address}`);
     }
     for (const url of urls) {
-      const text = await vi.waitFor(async () => (await fetch(`${url}/metrics`)).text(), SOON);
+      const text = await vi.waitFor(async () => (await fetch(`${url}/metrics`)).text(), POLL_OPTIONS);
       for (const [, name] of text.matchAll(/^# TYPE (\w+)/gm)) metrics.add(name!);
     }
   });
   afterAll(async () => {
-    await Promise.all(actors.map((actor) => actor.end('SIGKILL')));
+    await Promise.all(actors.map((actor) => actor.kill('SIGKILL')));
     await store?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
-  const unknownIn = (expressions: string[]) =>
+  const findUnknownMetrics = (expressions: string[]) =>
     expressions
       .flatMap((expression) => expression.match(/\b(?:roster|etcd)_\w+/g) ?? [])
       .filter((name) => !metrics.has(name.replace(/_bucket$/, '')));
 
   it('reference only existing metrics', () => {
-    const { groups } = parse(readFileSync(`${FOLDER}roster-rules.yaml`, 'utf8'));
-    expect(unknownIn(groups[0].rules.map((rule: { expr: string }) => rule.expr))).toEqual([]);
-    const { panels } = JSON.parse(readFileSync(`${FOLDER}roster-dashboard.json`, 'utf8'));
+    const { groups } = parse(readFileSync(`${MONITORING_DIRECTORY}roster-rules.yaml`, 'utf8'));
+    expect(findUnknownMetrics(groups[0].rules.map((rule: { expr: string }) => rule.expr))).toEqual([]);
+    const { panels } = JSON.parse(readFileSync(`${MONITORING_DIRECTORY}roster-dashboard.json`, 'utf8'));
     const targets: { expr: string }[] = panels.flatMap((panel: { targets?: object[] }) => panel.targets ?? []);
     expect(targets.length).toBeGreaterThan(10);
-    expect(unknownIn(targets.map(({ expr }) => expr))).toEqual([]);
+    expect(findUnknownMetrics(targets.map(({ expr }) => expr))).toEqual([]);
   });
 
   it('pass promtool validation', (context) => {
     const { promtool } = requirePeers(context, 'promtool');
-    expect(execFileSync(promtool, ['check', 'rules', `${FOLDER}roster-rules.yaml`], { encoding: 'utf8' })).toContain(
-      'SUCCESS: 13 rules found',
-    );
+    expect(
+      execFileSync(promtool, ['check', 'rules', `${MONITORING_DIRECTORY}roster-rules.yaml`], { encoding: 'utf8' }),
+    ).toContain('SUCCESS: 13 rules found');
   });
 
   it('alert on an old backup, but not after a restart', (context) => {
@@ -88,10 +88,10 @@ describe('alert rules and dashboard', () => {
       scenario('downloaded but no longer stored', '1+0x360', current, 1),
       scenario('downloaded before a restart', never, '0+300x300 0+0x60', 0),
     ];
-    const file = join(folder, 'rule-tests');
+    const file = join(directory, 'rule-tests');
     writeFileSync(
       file,
-      JSON.stringify({ rule_files: [`${FOLDER}roster-rules.yaml`], evaluation_interval: '5m', tests }),
+      JSON.stringify({ rule_files: [`${MONITORING_DIRECTORY}roster-rules.yaml`], evaluation_interval: '5m', tests }),
     );
     execFileSync(promtool, ['test', 'rules', file]);
   });
@@ -113,8 +113,8 @@ describe('alert rules and dashboard', () => {
       scenario(metric, '0 1 1 1', 1),
       scenario(metric, '1 1 1 0', 0),
     ]);
-    const file = join(folder, 'rollout-tests');
-    writeFileSync(file, JSON.stringify({ rule_files: [`${FOLDER}roster-rules.yaml`], tests }));
+    const file = join(directory, 'rollout-tests');
+    writeFileSync(file, JSON.stringify({ rule_files: [`${MONITORING_DIRECTORY}roster-rules.yaml`], tests }));
     execFileSync(promtool, ['test', 'rules', file]);
   });
 });

@@ -20,15 +20,15 @@ export async function importNodeImage(
   cache: string,
   busybox: string,
 ): Promise<void> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-image-'));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-image-'));
   try {
-    const root = join(folder, 'root');
+    const root = join(directory, 'root');
     await makeRoot(root, cache, busybox);
     const [repository, tag] = name.split(':') as [string, string];
     const { stdout } = await run('tar', ['-C', root, '-c', '.'], { encoding: 'buffer', maxBuffer: BYTES_MAX });
     await docker.api('POST', `/images/create?fromSrc=-&repo=${repository}&tag=${tag}`, stdout);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }
 

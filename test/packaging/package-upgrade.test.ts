@@ -6,34 +6,34 @@ import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { buildRelease, hasRelease } from '../e2e/cluster/releases.ts';
-import { findExecutable, release } from '../support/executable.ts';
+import { findExecutable, releaseDir } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
 import { BootedSystemd } from './booted.ts';
-import { debianPackage } from './debian-package.ts';
+import { resolveDebianPackagePath } from './debian-package.ts';
 import { UNITS } from './units.ts';
 
-const PREVIOUS = [
+const PREVIOUS_VERSIONS = [
   { commit: '0057cb10', version: '0.3.0' },
   { commit: '799d9692', version: '0.2.0' },
 ];
-const SOON = { timeout: 120_000, interval: 500 };
-const LONG = { timeout: 1_200_000 };
+const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
+const LONG_TIMEOUT = { timeout: 1_200_000 };
 const HOSTS = [1, 2, 3];
 const CTL = 'rosterctl --user root:pw --command-timeout 30s';
 const CURL = 'curl --silent --fail --max-time 30';
 
-const addressOf = (host: number) => `10.54.0.${host}`;
-const endpoints = HOSTS.map((host) => `${addressOf(host)}:2379`);
+const toHostAddress = (host: number) => `10.54.0.${host}`;
+const endpoints = HOSTS.map((host) => `${toHostAddress(host)}:2379`);
 
-const configure = (host: number) => `cat >> /etc/default/roster <<END
+const buildSetupScript = (host: number) => `cat >> /etc/default/roster <<END
 ETCD_NAME=m${host}
 ETCD_ROOT_PASSWORD=pw
 ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
-ETCD_ADVERTISE_CLIENT_URLS=http://${addressOf(host)}:2379
+ETCD_ADVERTISE_CLIENT_URLS=http://${toHostAddress(host)}:2379
 ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380
-ETCD_INITIAL_ADVERTISE_PEER_URLS=http://${addressOf(host)}:2380
-ETCD_INITIAL_CLUSTER=${HOSTS.map((each) => `m${each}=http://${addressOf(each)}:2380`)}
+ETCD_INITIAL_ADVERTISE_PEER_URLS=http://${toHostAddress(host)}:2380
+ETCD_INITIAL_CLUSTER=${HOSTS.map((peer) => `m${peer}=http://${toHostAddress(peer)}:2380`)}
 END
 cat >> /etc/default/roster-registrator <<END
 ETCDCTL_ENDPOINTS=${endpoints}
@@ -48,7 +48,7 @@ END
 cat > /etc/roster/services.d/web.toml <<END
 [[service]]
 name = "web"
-ip = "${addressOf(host)}"
+ip = "${toHostAddress(host)}"
 port = 8000
 END
 cat > /etc/confd/templates/nginx.tmpl <<END
@@ -76,13 +76,13 @@ async function buildPackages(commit: string, version: string): Promise<string> {
   const output = join(folder, 'release');
   mkdirSync(output);
   // Tests have no network access, so they cannot download Node.js.
-  symlinkSync(join(dirname(release), 'parts'), join(output, 'parts'));
+  symlinkSync(join(dirname(releaseDir), 'parts'), join(output, 'parts'));
   const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
   for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/release/package.mjs']) {
-    await promisify(execFile)(process.execPath, [script], { cwd: folder, env, ...LONG });
+    await promisify(execFile)(process.execPath, [script], { cwd: folder, env, ...LONG_TIMEOUT });
   }
-  cpSync(debianPackage(output, version), join(output, 'old.deb'));
-  cpSync(debianPackage(), join(output, 'new.deb'));
+  cpSync(resolveDebianPackagePath(output, version), join(output, 'old.deb'));
+  cpSync(resolveDebianPackagePath(), join(output, 'new.deb'));
   return output;
 }
 
@@ -90,7 +90,7 @@ async function startHost(packages: string): Promise<BootedSystemd> {
   const systemd = await BootedSystemd.boot(packages);
   onTestFinished(() => systemd.stop());
   const readState = () => systemd.run('systemctl is-system-running || true').catch(() => '');
-  await expect.poll(readState, SOON).toMatch(/running|degraded/);
+  await expect.poll(readState, POLL_OPTIONS).toMatch(/running|degraded/);
   // Container images have a policy that forbids restarts.
   await systemd.run('rm -f /usr/sbin/policy-rc.d && dpkg --install /opt/program/old.deb');
   return systemd;
@@ -102,7 +102,7 @@ async function connectHosts(hosts: readonly BootedSystemd[]): Promise<void> {
   await ip('link add eth0 type bridge');
   for (const [i, systemd] of hosts.entries()) {
     if (i > 0) await ip(`link add port${i} up master eth0 type veth peer name eth0 netns ${systemd.pid}`);
-    await systemd.run(`ip address add ${addressOf(HOSTS[i]!)}/24 dev eth0 && ip link set eth0 up`);
+    await systemd.run(`ip address add ${toHostAddress(HOSTS[i]!)}/24 dev eth0 && ip link set eth0 up`);
   }
 }
 
@@ -119,31 +119,31 @@ async function startLoad(systemd: BootedSystemd, name: string, command: string) 
   const count = async () => (await list('ok')).length;
   const advance = async () => {
     const before = await count();
-    await expect.poll(count, SOON).toBeGreaterThan(before + 30);
+    await expect.poll(count, POLL_OPTIONS).toBeGreaterThan(before + 30);
   };
   return { list, advance };
 }
 
-const isPossible =
+const canRun =
   TIER === 'soak' &&
-  BootedSystemd.obstacle() === undefined &&
-  PREVIOUS.every(({ commit }) => hasRelease(commit)) &&
+  BootedSystemd.findSkipReason() === undefined &&
+  PREVIOUS_VERSIONS.every(({ commit }) => hasRelease(commit)) &&
   findExecutable() !== undefined;
 
-it.skipIf(!isPossible).for(PREVIOUS)(
+it.skipIf(!canRun).for(PREVIOUS_VERSIONS)(
   'upgrades from $version without losing data or requests',
-  LONG,
+  LONG_TIMEOUT,
   async (old, context) => {
     requirePeers(context, 'nginx', 'ip', 'curl');
     const packages = await buildPackages(old.commit, old.version);
     const hosts = await Promise.all(HOSTS.map(() => startHost(packages)));
     const first = hosts[0]!;
     await connectHosts(hosts);
-    await Promise.all(hosts.map((systemd, i) => systemd.run(configure(HOSTS[i]!))));
+    await Promise.all(hosts.map((systemd, i) => systemd.run(buildSetupScript(HOSTS[i]!))));
     const expectBackends = async (backends: readonly number[]) => {
       for (const systemd of hosts) {
         const sample = async () => new Set(await systemd.run(`${CURL} 'http://127.0.0.1/[1-9]'`));
-        await expect.poll(sample, SOON).toEqual(new Set(backends.map(String)));
+        await expect.poll(sample, POLL_OPTIONS).toEqual(new Set(backends.map(String)));
       }
     };
     await expectBackends(HOSTS);
@@ -161,14 +161,14 @@ it.skipIf(!isPossible).for(PREVIOUS)(
       await systemd.run('dpkg --install /opt/program/new.deb < /dev/null');
       for (const unit of UNITS) {
         const script = `systemctl is-active ${unit}; readlink /proc/$(systemctl show -p MainPID --value ${unit})/exe`;
-        await expect.poll(() => systemd.run(script), SOON).toBe('active\n/usr/bin/roster\n');
+        await expect.poll(() => systemd.run(script), POLL_OPTIONS).toBe('active\n/usr/bin/roster\n');
       }
       await systemd.run(`${CTL} doctor`);
       expect(await systemd.run('find /etc/default -name "roster*" -perm /o=r')).toBe('');
       await Promise.all([writes.advance(), requests.advance()]);
     }
     const readVersion = async () => JSON.parse(await first.run(`${CURL} http://127.0.0.1:2379/version`));
-    await expect.poll(readVersion, SOON).toMatchObject({ clusterRelease: ROSTER_VERSION });
+    await expect.poll(readVersion, POLL_OPTIONS).toMatchObject({ clusterRelease: ROSTER_VERSION });
     expect(await listRegistrations()).toEqual(registered);
 
     const acknowledged = await writes.list('ok');

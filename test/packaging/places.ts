@@ -4,7 +4,7 @@ import { freePort } from '../support/ports.ts';
 const ADDRESS = /([\w][\w.-]*):(2379|2380|2381|8090|8091)\b/g;
 
 /** Maps a deployment's addresses to free ports on 127.0.0.1, so that its commands can run on a single host. */
-export class Places {
+export class PortMap {
   readonly #ports = new Map<string, Promise<number>>();
 
   /** Rewrites the addresses in `text`. 0.0.0.0 and 127.0.0.1 are taken to mean `host`. */

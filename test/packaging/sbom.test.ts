@@ -1,13 +1,13 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { fullName, readLicenseTitles, readSbom, titleOf } from './sbom.ts';
+import { formatLicenseTitle, formatPackageName, readLicenseTitles, readSbom } from './sbom.ts';
 
-interface Locked {
+interface LockedPackage {
   version: string;
   license: string;
 }
 
-const locked: Record<string, Locked> = JSON.parse(readFileSync('package-lock.json', 'utf8')).packages;
+const lockedPackages: Record<string, LockedPackage> = JSON.parse(readFileSync('package-lock.json', 'utf8')).packages;
 
 function readFiles(directory: string, pattern: RegExp): string {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -36,8 +36,8 @@ function findConsoleImports(): Set<string> {
   return new Set(Array.from(imports, ([, name]) => `node_modules/${name}`));
 }
 
-function titleAt(path: string): string {
-  const { version, license } = locked[path]!;
+function formatLockedTitle(path: string): string {
+  const { version, license } = lockedPackages[path]!;
   return `${path.split('node_modules/').at(-1)} ${version} (${license})`;
 }
 
@@ -46,34 +46,34 @@ describe('npm tarball SBOM', () => {
   const packages = sbom.components.filter(({ type }) => type === 'library');
 
   it('lists exactly the packages bundled into the commands and worker threads, matching licenses.txt', () => {
-    const titles = [...findCommentedPackages()].map(titleAt);
+    const titles = [...findCommentedPackages()].map(formatLockedTitle);
     // Only a worker thread bundles this package.
-    expect(titles).toContain(titleAt('node_modules/yaml'));
+    expect(titles).toContain(formatLockedTitle('node_modules/yaml'));
     expect(readLicenseTitles('dist/licenses.txt').sort()).toEqual(titles.sort());
     const all = new Set([...titles, ...readLicenseTitles('dist/console/licenses.txt')]);
-    expect(sbom.components.map(titleOf).sort()).toEqual([...all].sort());
+    expect(sbom.components.map(formatLicenseTitle).sort()).toEqual([...all].sort());
   });
 
   it("lists the console's packages and fonts", () => {
-    const imported = [...findConsoleImports()].map(titleAt);
-    expect(imported).toContain(titleAt('node_modules/preact'));
-    expect(packages.map(titleOf)).toEqual(expect.arrayContaining(imported));
+    const imported = [...findConsoleImports()].map(formatLockedTitle);
+    expect(imported).toContain(formatLockedTitle('node_modules/preact'));
+    expect(packages.map(formatLicenseTitle)).toEqual(expect.arrayContaining(imported));
     const fonts = readdirSync('console/styles/fonts').filter((name) => name.endsWith('.woff2'));
-    expect(sbom.components.filter(({ type }) => type === 'file').map(fullName)).toEqual(fonts);
+    expect(sbom.components.filter(({ type }) => type === 'file').map(formatPackageName)).toEqual(fonts);
   });
 
   it("records each package's locked version, license and package URL", () => {
-    const known = Object.keys(locked).map(titleAt);
-    expect(packages.map(titleOf).filter((title) => !known.includes(title))).toEqual([]);
+    const known = Object.keys(lockedPackages).map(formatLockedTitle);
+    expect(packages.map(formatLicenseTitle).filter((title) => !known.includes(title))).toEqual([]);
     for (const component of packages)
-      expect(component.purl).toBe(`pkg:npm/${fullName(component).replace(/^@/, '%40')}@${component.version}`);
+      expect(component.purl).toBe(`pkg:npm/${formatPackageName(component).replace(/^@/, '%40')}@${component.version}`);
   });
 
   it('describes this version, without a serial number or a timestamp', () => {
     expect(sbom).toMatchObject({ bomFormat: 'CycloneDX', specVersion: '1.5' });
     expect(sbom).not.toHaveProperty('serialNumber');
     expect(sbom.metadata).toEqual({
-      component: expect.objectContaining({ purl: `pkg:npm/rosterd@${locked['']!.version}` }),
+      component: expect.objectContaining({ purl: `pkg:npm/rosterd@${lockedPackages['']!.version}` }),
     });
   });
 });

@@ -18,12 +18,13 @@ export interface Sbom {
 export const readSbom = (path: string): Sbom => JSON.parse(readFileSync(path, 'utf8'));
 
 /** Returns the package name including its scope, as in package.json. */
-export const fullName = ({ group, name }: Component): string => (group === undefined ? name : `${group}/${name}`);
+export const formatPackageName = ({ group, name }: Component): string =>
+  group === undefined ? name : `${group}/${name}`;
 
 /** Returns the first line of the component's entry in licenses.txt. */
-export function titleOf(component: Component): string {
+export function formatLicenseTitle(component: Component): string {
   const [{ license, expression }] = component.licenses;
-  return [fullName(component), component.version, `(${license?.id ?? expression})`].filter(Boolean).join(' ');
+  return [formatPackageName(component), component.version, `(${license?.id ?? expression})`].filter(Boolean).join(' ');
 }
 
 export function readLicenseTitles(path: string): string[] {

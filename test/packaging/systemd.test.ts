@@ -3,34 +3,34 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeF
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Actor } from '../e2e/discovery/stage.ts';
+import type { TestProcess } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
-import { Places } from './places.ts';
-import { startRosterCommand, statusOf } from './program.ts';
-import { SYSTEMD, UNITS, unitCommand } from './units.ts';
+import { PortMap } from './places.ts';
+import { fetchStatus, startRosterCommand } from './program.ts';
+import { readUnitCommand, SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
-const SOON = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 /** Maximum `systemd-analyze security` exposure score, on a scale from 0 (safe) to 10. */
 const EXPOSURE_MAX = { roster: 2, 'roster-registrator': 2, 'roster-confd': 5 };
 
 describe('the systemd units', () => {
-  let folder = '';
+  let directory = '';
   beforeAll(() => {
-    folder = mkdtempSync(join(tmpdir(), 'roster-units-'));
+    directory = mkdtempSync(join(tmpdir(), 'roster-units-'));
     // systemd-analyze checks that the executable exists.
-    const program = join(folder, 'roster');
+    const program = join(directory, 'roster');
     writeFileSync(program, '#!/bin/sh\n');
     chmodSync(program, 0o755);
     for (const unit of UNITS) {
-      const text = readFileSync(`${SYSTEMD}${unit}.service`, 'utf8');
-      writeFileSync(join(folder, `${unit}.service`), text.replace('ExecStart=roster', `ExecStart=${program}`));
+      const text = readFileSync(`${SYSTEMD_DIRECTORY}${unit}.service`, 'utf8');
+      writeFileSync(join(directory, `${unit}.service`), text.replace('ExecStart=roster', `ExecStart=${program}`));
     }
   });
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
   it.for(UNITS)('%s is valid and hardened', (unit, context) => {
     const { 'systemd-analyze': analyze } = requirePeers(context, 'systemd-analyze');
-    const file = join(folder, `${unit}.service`);
+    const file = join(directory, `${unit}.service`);
     const { status, stderr } = spawnSync(analyze, ['verify', '--man=no', file], { encoding: 'utf8' });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
     const report = execFileSync(analyze, ['security', '--offline=yes', '--no-pager', file], { encoding: 'utf8' });
@@ -39,40 +39,40 @@ describe('the systemd units', () => {
   });
 
   it('give the member a writable /var/log/roster for the audit log', () => {
-    expect(readFileSync(`${SYSTEMD}roster.service`, 'utf8')).toMatch(/^LogsDirectory=roster$/m);
+    expect(readFileSync(`${SYSTEMD_DIRECTORY}roster.service`, 'utf8')).toMatch(/^LogsDirectory=roster$/m);
   });
 
   it('run as users that sysusers.d creates', (context) => {
     const { 'systemd-sysusers': sysusers } = requirePeers(context, 'systemd-sysusers');
-    const root = join(folder, 'root');
+    const root = join(directory, 'root');
     mkdirSync(join(root, 'etc/sysusers.d'), { recursive: true });
-    cpSync(`${SYSTEMD}sysusers.d/roster.conf`, join(root, 'etc/sysusers.d/roster.conf'));
+    cpSync(`${SYSTEMD_DIRECTORY}sysusers.d/roster.conf`, join(root, 'etc/sysusers.d/roster.conf'));
     execFileSync(sysusers, [`--root=${root}`]);
     const users = readFileSync(join(root, 'etc/passwd'), 'utf8').split('\n');
     const groups = readFileSync(join(root, 'etc/group'), 'utf8').split('\n');
-    const named = (lines: string[], name: string) => lines.find((line) => line.startsWith(`${name}:`));
+    const findEntry = (lines: string[], name: string) => lines.find((line) => line.startsWith(`${name}:`));
     for (const unit of UNITS) {
-      const user = /^User=(.*)$/m.exec(readFileSync(`${SYSTEMD}${unit}.service`, 'utf8'))![1]!;
-      if (user !== 'root') expect(named(users, user)).toMatch(/nologin$/);
+      const user = /^User=(.*)$/m.exec(readFileSync(`${SYSTEMD_DIRECTORY}${unit}.service`, 'utf8'))![1]!;
+      if (user !== 'root') expect(findEntry(users, user)).toMatch(/nologin$/);
     }
-    expect(named(groups, 'docker')).toMatch(/:roster-registrator$/);
+    expect(findEntry(groups, 'docker')).toMatch(/:roster-registrator$/);
   });
 
   describe('with every example in their environment files enabled', () => {
     const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
-    const places = new Places();
-    const started: Actor[] = [];
-    afterAll(() => Promise.all(started.map((actor) => actor.end('SIGKILL'))));
+    const portMap = new PortMap();
+    const started: TestProcess[] = [];
+    afterAll(() => Promise.all(started.map((actor) => actor.kill('SIGKILL'))));
 
     /**
      * Starts a unit's command on one of the simulated hosts. Each host keeps its system directories under its own
      * subdirectory.
      */
     async function start(unit: string, host: string, change = (text: string) => text) {
-      const { args, env } = unitCommand(unit);
+      const { args, env } = readUnitCommand(unit);
       const adjust = (text: string) =>
-        places.translate(
-          change(text).replaceAll(/\/(?:etc|var\/lib)\//g, (path) => join(folder, host, path)),
+        portMap.translate(
+          change(text).replaceAll(/\/(?:etc|var\/lib)\//g, (path) => join(directory, host, path)),
           host,
         );
       const adjusted = await Promise.all(Object.entries(env).map(async ([name, value]) => [name, await adjust(value)]));
@@ -85,25 +85,25 @@ describe('the systemd units', () => {
       for (const [i, host] of HOSTS.entries()) {
         // The examples target the first of three hosts, but the member list is the same on all of them. Drop the second
         // client address, because both would map to the same port.
-        const own = (text: string) => {
+        const adaptToHost = (text: string) => {
           if (text.includes(',b=')) return text;
           return text
             .replaceAll(HOSTS[0]!, host)
             .replace(/,.*127.*/, '')
             .replace(/^a$/, ['a', 'b', 'c'][i]!);
         };
-        await start('roster', host, own);
+        await start('roster', host, adaptToHost);
       }
       for (const host of HOSTS) {
-        const url = `http://${await places.at(host, 2379)}/readyz`;
-        await expect.poll(() => statusOf(url), SOON).toBe(200);
+        const url = `http://${await portMap.at(host, 2379)}/readyz`;
+        await expect.poll(() => fetchStatus(url), POLL_OPTIONS).toBe(200);
       }
       const [host] = HOSTS as [string];
-      const etc = join(folder, host, 'etc');
-      for (const made of ['roster/services.d', 'confd/conf.d', 'confd/templates'])
-        mkdirSync(join(etc, made), { recursive: true });
+      const etc = join(directory, host, 'etc');
+      for (const subdirectory of ['roster/services.d', 'confd/conf.d', 'confd/templates'])
+        mkdirSync(join(etc, subdirectory), { recursive: true });
       writeFileSync(join(etc, 'roster/services.d/web.toml'), '[[service]]\nname = "web"\nip = "10.0.0.7"\nport = 80\n');
-      const rendered = join(folder, 'web.txt');
+      const rendered = join(directory, 'web.txt');
       writeFileSync(
         join(etc, 'confd/conf.d/web.toml'),
         `[template]\nsrc = "web.tmpl"\ndest = "${rendered}"\nkeys = ["/services/web"]\n`,
@@ -114,10 +114,10 @@ describe('the systemd units', () => {
         ['roster-confd', 8091],
       ] as const) {
         const actor = await start(unit, host);
-        const url = `http://${await places.at(host, port)}/ready`;
-        await expect.poll(() => statusOf(url), { ...SOON, message: actor.errors }).toBe(200);
+        const url = `http://${await portMap.at(host, port)}/ready`;
+        await expect.poll(() => fetchStatus(url), { ...POLL_OPTIONS, message: actor.stderr }).toBe(200);
       }
-      await expect.poll(() => readFileSync(rendered, 'utf8'), SOON).toBe('10.0.0.7:80');
+      await expect.poll(() => readFileSync(rendered, 'utf8'), POLL_OPTIONS).toBe('10.0.0.7:80');
     });
   });
 });

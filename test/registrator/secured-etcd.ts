@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { certificateFiles } from '../server/api/security/certificate-files.ts';
+import { writeCertificateFiles } from '../server/api/security/certificate-files.ts';
 import { pem } from '../server/member/peer/certificates.ts';
 import { freePort } from '../support/ports.ts';
 import { eventually } from './wait.ts';
@@ -17,24 +17,24 @@ export interface SecuredEtcd {
 }
 
 export async function startSecuredEtcd(binary: string): Promise<SecuredEtcd> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-secured-etcd-'));
-  const certificates = await certificateFiles();
+  const directory = await mkdtemp(join(tmpdir(), 'roster-secured-etcd-'));
+  const certificates = await writeCertificateFiles();
   const url = `https://127.0.0.1:${await freePort()}`;
   const peer = `http://127.0.0.1:${await freePort()}`;
-  const flags = ['--data-dir', folder, '--listen-client-urls', url, '--advertise-client-urls', url].concat(
+  const flags = ['--data-dir', directory, '--listen-client-urls', url, '--advertise-client-urls', url].concat(
     ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `default=${peer}`],
     certificates.flags,
   );
   const child = spawn(binary, flags, { stdio: 'ignore' });
-  const gone = new Promise<void>((resolve) => {
+  const exited = new Promise<void>((resolve) => {
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
   const stop = async (): Promise<void> => {
     child.kill('SIGKILL');
-    await gone;
+    await exited;
     await certificates.remove();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   };
   // The guest certificate maps to no user, so the password determines the identity.
   const tls = { ca: Buffer.from(pem.ca), cert: Buffer.from(pem.guest.cert), key: Buffer.from(pem.guest.key) };
@@ -47,14 +47,14 @@ export async function startSecuredEtcd(binary: string): Promise<SecuredEtcd> {
       ),
     );
     const file = (name: string): string => certificates.flags[certificates.flags.indexOf(name) + 1]!;
-    const access = ['--endpoints', url, '--cacert', file('--trusted-ca-file')];
-    access.push('--cert', file('--cert-file'), '--key', file('--key-file'));
+    const connectionFlags = ['--endpoints', url, '--cacert', file('--trusted-ca-file')];
+    connectionFlags.push('--cert', file('--cert-file'), '--key', file('--key-file'));
     for (const command of ['user add root:pw', 'user grant-role root root', 'user add agent:pw', 'role add agent']) {
-      await run([...access, ...command.split(' ')]);
+      await runCtl([...connectionFlags, ...command.split(' ')]);
     }
-    await run([...access, 'role', 'grant-permission', 'agent', 'readwrite', '/test-', '--prefix']);
-    await run([...access, 'user', 'grant-role', 'agent', 'agent']);
-    await run([...access, 'auth', 'enable']);
+    await runCtl([...connectionFlags, 'role', 'grant-permission', 'agent', 'readwrite', '/test-', '--prefix']);
+    await runCtl([...connectionFlags, 'user', 'grant-role', 'agent', 'agent']);
+    await runCtl([...connectionFlags, 'auth', 'enable']);
   } catch (error) {
     await stop();
     throw error;
@@ -64,7 +64,7 @@ export async function startSecuredEtcd(binary: string): Promise<SecuredEtcd> {
   return { stop, connect: () => new Client({ endpoints: [url], tls, user: 'agent', password: 'pw' }) };
 }
 
-async function run(words: readonly string[]): Promise<void> {
-  const { code, stderr } = await rosterctl(words);
-  if (code !== 0) throw new Error(`rosterctl ${words.join(' ')}: ${stderr}`);
+async function runCtl(args: readonly string[]): Promise<void> {
+  const { code, stderr } = await rosterctl(args);
+  if (code !== 0) throw new Error(`rosterctl ${args.join(' ')}: ${stderr}`);
 }

@@ -20,23 +20,23 @@ export function startStore(): Promise<RunningStore> {
 export interface Relay {
   endpoint: string;
   cut(): void;
-  mend(): void;
+  restore(): void;
   close(): Promise<void>;
 }
 
-export async function startRelay(target: string, open = true): Promise<Relay> {
+export async function startRelay(target: string, startsOpen = true): Promise<Relay> {
   const [host, port] = target.split(':');
   const sockets = new Set<Socket>();
-  let passing = open;
-  const server = createServer((near) => {
-    if (!passing) {
-      near.destroy();
+  let isForwarding = startsOpen;
+  const server = createServer((downstream) => {
+    if (!isForwarding) {
+      downstream.destroy();
       return;
     }
-    const far = connect(Number(port), host);
+    const upstream = connect(Number(port), host);
     for (const [socket, other] of [
-      [near, far],
-      [far, near],
+      [downstream, upstream],
+      [upstream, downstream],
     ] as const) {
       sockets.add(socket);
       socket.on('error', () => {});
@@ -49,14 +49,14 @@ export async function startRelay(target: string, open = true): Promise<Relay> {
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const cut = (): void => {
-    passing = false;
+    isForwarding = false;
     for (const socket of sockets) socket.destroy();
   };
   return {
     endpoint: `127.0.0.1:${(server.address() as { port: number }).port}`,
     cut,
-    mend() {
-      passing = true;
+    restore() {
+      isForwarding = true;
     },
     async close() {
       cut();
@@ -66,7 +66,7 @@ export async function startRelay(target: string, open = true): Promise<Relay> {
 }
 
 /** Wraps a client to count its transactions, including those that the agent uses to verify its keys. */
-export function countingClient(client: Client): { client: Client; transactions: () => number } {
+export function createCountingClient(client: Client): { client: Client; transactions: () => number } {
   let count = 0;
   const counting = new Proxy(client, {
     get(target, name: keyof Client) {
@@ -79,7 +79,7 @@ export function countingClient(client: Client): { client: Client; transactions: 
 }
 
 /** Returns the keys, values and leases under a prefix, along with the store revision. */
-export async function contents(
+export async function readContents(
   client: Client,
   prefix: string,
 ): Promise<{ pairs: Record<string, string>; leases: Set<bigint>; revision: number }> {
@@ -97,23 +97,23 @@ export async function recordEvents(client: Client, prefix: string, signal: Abort
   const { revision } = await client.getPrefix(prefix);
   const watch = client.watch(prefix, { prefix: true, start_revision: revision + 1, signal });
   void (async () => {
-    for await (const item of watch) if (item.kind === 'events') lines.push(...item.events.map(eventLine));
+    for await (const item of watch) if (item.kind === 'events') lines.push(...item.events.map(formatEvent));
   })();
   return lines;
 }
 
-function eventLine(event: Event): string {
+function formatEvent(event: Event): string {
   const key = byteStringToUtf8(event.kv!.key);
   return event.type === 0 ? `put ${key} ${Buffer.from(event.kv!.value).toString()}` : `delete ${key}`;
 }
 
 /** Creates a logger that records its messages and reasons. */
-export function recordingLog(): Logger & { lines: string[]; reasons: string[] } {
+export function createRecordingLog(): Logger & { lines: string[]; reasons: string[] } {
   const lines: string[] = [];
   const reasons: string[] = [];
-  const keep = (level: string) => (fields: { reason?: string }, message: string) => {
+  const record = (level: string) => (fields: { reason?: string }, message: string) => {
     lines.push(`${level} ${message}`);
     if (fields.reason !== undefined) reasons.push(fields.reason);
   };
-  return { lines, reasons, debug: keep('debug'), info: keep('info'), warn: keep('warn'), error: keep('error') };
+  return { lines, reasons, debug: record('debug'), info: record('info'), warn: record('warn'), error: record('error') };
 }

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { Actor } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/stage.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
 
-/** Runs `roster` until it exits. */
-function roster(args: readonly string[], env: Record<string, string> = {}) {
+/** Runs `runRoster` until it exits. */
+function runRoster(args: readonly string[], env: Record<string, string> = {}) {
   return new Promise<{ code: number | null; stdout: string; stderr: string }>((resolve, reject) => {
     const child = spawn(process.execPath, [rosterMain, ...args], { env: { ...process.env, ...env } });
     let stdout = '';
@@ -25,18 +25,18 @@ function roster(args: readonly string[], env: Record<string, string> = {}) {
   });
 }
 
-describe('roster', () => {
+describe('runRoster', () => {
   it('prints the package version', async () => {
     const { version } = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8')) as {
       version: string;
     };
-    const { code, stdout } = await roster(['version']);
+    const { code, stdout } = await runRoster(['version']);
     expect({ code, first: stdout.split('\n')[0] }).toEqual({ code: 0, first: `roster ${version}` });
   });
 
   it("prints a command's help for help COMMAND", async () => {
-    expect(await roster(['help', 'serve'])).toEqual(await roster(['serve', '--help']));
-    expect(await roster(['help', 'sevre'])).toHaveProperty('code', 2);
+    expect(await runRoster(['help', 'serve'])).toEqual(await runRoster(['serve', '--help']));
+    expect(await runRoster(['help', 'sevre'])).toHaveProperty('code', 2);
   });
 
   it.each([
@@ -46,19 +46,19 @@ describe('roster', () => {
     [['sevre'], 'unknown command "sevre"'],
     [['dev', '--fast'], 'roster dev takes no arguments'],
   ])('rejects %j with an explanation and exit status 2', async (args, message) => {
-    const { code, stderr } = await roster(args);
+    const { code, stderr } = await runRoster(args);
     expect(stderr).toContain(message);
     expect(code).toBe(2);
   });
 
   it('names an invalid ETCD_* variable in the error', async () => {
-    const { code, stderr } = await roster(['serve'], { ETCD_HEARTBEAT_INTERVAL: '-5' });
+    const { code, stderr } = await runRoster(['serve'], { ETCD_HEARTBEAT_INTERVAL: '-5' });
     expect(stderr).toContain('environment variable ETCD_HEARTBEAT_INTERVAL');
     expect(code).toBe(2);
   });
 
   it.each(['dev', 'registrator'])('%s --help prints its usage', async (command) => {
-    const { code, stdout } = await roster([command, '--help']);
+    const { code, stdout } = await runRoster([command, '--help']);
     expect({ code, stdout }).toEqual({
       code: 0,
       stdout: expect.stringMatching(new RegExp(`^usage: roster ${command}`, 'i')),
@@ -66,7 +66,7 @@ describe('roster', () => {
   });
 
   it('prints a one-line error when dev cannot create its data directory', async () => {
-    const { code, stderr } = await roster(['dev'], { TMPDIR: '/nonexistent' });
+    const { code, stderr } = await runRoster(['dev'], { TMPDIR: '/nonexistent' });
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: expect.stringMatching(
@@ -90,60 +90,64 @@ describe('roster', () => {
   );
 
   it('serve --help lists the flags', async () => {
-    const { code, stdout } = await roster(['serve', '--help']);
+    const { code, stdout } = await runRoster(['serve', '--help']);
     expect(code).toBe(0);
     expect(stdout).toContain("--listen-client-urls 'http://localhost:2379'");
   });
 });
 
 describe('long-running commands', () => {
-  let folder: string;
-  let dead: string;
+  let directory: string;
+  let unreachable: string;
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-stop-'));
-    await Promise.all(['conf.d', 'templates', 'services'].map((name) => mkdir(join(folder, name))));
+    directory = await mkdtemp(join(tmpdir(), 'roster-stop-'));
+    await Promise.all(['conf.d', 'templates', 'services'].map((name) => mkdir(join(directory, name))));
     await writeFile(
-      join(folder, 'conf.d', 'a.toml'),
-      `[template]\nsrc = "a"\ndest = "${join(folder, 'out')}"\nkeys = ["/a"]\n`,
+      join(directory, 'conf.d', 'a.toml'),
+      `[template]\nsrc = "a"\ndest = "${join(directory, 'out')}"\nkeys = ["/a"]\n`,
     );
-    await writeFile(join(folder, 'templates', 'a'), '');
-    dead = `127.0.0.1:${await freePort()}`;
+    await writeFile(join(directory, 'templates', 'a'), '');
+    unreachable = `127.0.0.1:${await freePort()}`;
   });
-  afterAll(() => rm(folder, { recursive: true, force: true }));
+  afterAll(() => rm(directory, { recursive: true, force: true }));
 
   // These commands have the most pending work at shutdown when the store is unreachable.
   it.each([
-    ['confd', () => ['--watch', '--confdir', folder, '--node', dead], 'renderer is stale'],
-    ['confd', () => ['--interval', '600', '--confdir', folder, '--node', dead], 'cannot list the keys'],
-    ['registrator', () => ['--no-docker', '--files', join(folder, 'services'), '--endpoints', dead], 'started'],
-    ['gateway', () => ['start', '--listen-addr', '127.0.0.1:0', '--endpoints', dead], 'accepting connections'],
-    ['grpc-proxy', () => ['start', '--listen-addr', '127.0.0.1:0', '--endpoints', dead], 'serving clients'],
+    ['confd', () => ['--watch', '--confdir', directory, '--node', unreachable], 'renderer is stale'],
+    ['confd', () => ['--interval', '600', '--confdir', directory, '--node', unreachable], 'cannot list the keys'],
+    [
+      'registrator',
+      () => ['--no-docker', '--files', join(directory, 'services'), '--endpoints', unreachable],
+      'started',
+    ],
+    ['gateway', () => ['start', '--listen-addr', '127.0.0.1:0', '--endpoints', unreachable], 'accepting connections'],
+    ['grpc-proxy', () => ['start', '--listen-addr', '127.0.0.1:0', '--endpoints', unreachable], 'serving clients'],
   ])('%s exits with status 0 on SIGTERM', async (command, args, started) => {
-    const actor = new Actor(process.execPath, [rosterMain, command, ...args()]);
+    const actor = new TestProcess(process.execPath, [rosterMain, command, ...args()]);
     actor.child.stdout!.resume();
     try {
-      await actor.says(started);
-      await actor.end('SIGTERM');
-      expect(await actor.gone, actor.errors).toBe(0);
+      await actor.waitForLog(started);
+      await actor.kill('SIGTERM');
+      expect(await actor.exited, actor.stderr).toBe(0);
     } finally {
-      await actor.end('SIGKILL');
+      await actor.kill('SIGKILL');
     }
   });
 });
 
 describe('roster serve', () => {
-  let folder: string;
+  let directory: string;
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-main-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-main-'));
   });
-  afterAll(() => rm(folder, { recursive: true, force: true }));
+  afterAll(() => rm(directory, { recursive: true, force: true }));
 
   it('fails if the client port is in use', async () => {
     const store = await startRoster();
     try {
       const url = `http://${store.endpoint}`;
-      const other = join(folder, 'other');
-      const taken = await roster([
+      const other = join(directory, 'other');
+      const taken = await runRoster([
         'serve',
         '--data-dir',
         other,
@@ -164,10 +168,10 @@ describe('roster serve', () => {
     const store = await startRoster(['--listen-peer-urls', peer]);
     try {
       const client = `http://127.0.0.1:${await freePort()}`;
-      const taken = await roster([
+      const taken = await runRoster([
         'serve',
         '--data-dir',
-        join(folder, 'peer'),
+        join(directory, 'peer'),
         '--listen-peer-urls',
         peer,
         '--listen-client-urls',
@@ -183,8 +187,8 @@ describe('roster serve', () => {
   });
 
   it('rejects a data directory that is a file', async () => {
-    await writeFile(join(folder, 'file'), '');
-    const file = await roster(['serve', '--data-dir', join(folder, 'file')]);
+    await writeFile(join(directory, 'file'), '');
+    const file = await runRoster(['serve', '--data-dir', join(directory, 'file')]);
     expect(file.stderr).toContain('not a directory');
     expect(file.code).toBe(1);
   });
@@ -192,7 +196,7 @@ describe('roster serve', () => {
   it('fails immediately with --force-new-cluster if the data directory is in use', async () => {
     const store = await startRoster();
     try {
-      const used = await roster(['serve', '--data-dir', store.dataDir, '--force-new-cluster']);
+      const used = await runRoster(['serve', '--data-dir', store.dataDir, '--force-new-cluster']);
       expect(used.stderr).toContain(`in use by process ${store.pid}`);
       expect(used.code).toBe(1);
     } finally {
@@ -247,7 +251,7 @@ describe('roster serve', () => {
     const both = `${first},${second}`;
     const child = spawn(
       process.execPath,
-      [rosterMain, 'serve', '--data-dir', join(folder, 'two'), '--listen-client-urls', both].concat([
+      [rosterMain, 'serve', '--data-dir', join(directory, 'two'), '--listen-client-urls', both].concat([
         '--advertise-client-urls',
         both,
       ]),

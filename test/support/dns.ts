@@ -34,9 +34,9 @@ export async function startDns(): Promise<RunningDns> {
   const asked: string[] = [];
   const socket: Socket = createSocket('udp4');
   socket.on('message', (query, { port, address }) => {
-    const { name, type, end } = question(query);
+    const { name, type, end } = parseQuestion(query);
     asked.push(name);
-    socket.send(reply(query.subarray(0, end), name, type, table), port, address);
+    socket.send(buildReply(query.subarray(0, end), name, type, table), port, address);
   });
   await new Promise<void>((resolve) => {
     socket.bind(0, '127.0.0.1', resolve);
@@ -49,21 +49,21 @@ export async function startDns(): Promise<RunningDns> {
   };
 }
 
-function question(query: Buffer): { name: string; type: number; end: number } {
+function parseQuestion(query: Buffer): { name: string; type: number; end: number } {
   const labels: string[] = [];
-  let at = 12;
-  while (query[at] !== 0) {
-    const length = query[at]!;
-    labels.push(query.toString('latin1', at + 1, at + 1 + length));
-    at += 1 + length;
+  let offset = 12;
+  while (query[offset] !== 0) {
+    const length = query[offset]!;
+    labels.push(query.toString('latin1', offset + 1, offset + 1 + length));
+    offset += 1 + length;
   }
-  return { name: labels.join('.').toLowerCase(), type: query.readUInt16BE(at + 1), end: at + 5 };
+  return { name: labels.join('.').toLowerCase(), type: query.readUInt16BE(offset + 1), end: offset + 5 };
 }
 
-function reply(query: Buffer, name: string, type: number, { srv, a }: DnsTable): Buffer {
+function buildReply(query: Buffer, name: string, type: number, { srv, a }: DnsTable): Buffer {
   const data =
     type === TYPE_SRV
-      ? (srv.get(name) ?? []).map(srvData)
+      ? (srv.get(name) ?? []).map(encodeSrvData)
       : type === TYPE_A
         ? (a.get(name) ?? [])
             .filter((address) => isIPv4(address))
@@ -86,7 +86,7 @@ function reply(query: Buffer, name: string, type: number, { srv, a }: DnsTable):
   return Buffer.concat([header, ...answers]);
 }
 
-function srvData({ host, port, priority = 0, weight = 0 }: SrvAnswer): Buffer {
+function encodeSrvData({ host, port, priority = 0, weight = 0 }: SrvAnswer): Buffer {
   const numbers = Buffer.alloc(6);
   [priority, weight, port].forEach((number, i) => void numbers.writeUInt16BE(number, 2 * i));
   const labels = host.split('.').map((label) => Buffer.concat([Buffer.from([label.length]), Buffer.from(label)]));

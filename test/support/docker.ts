@@ -13,8 +13,8 @@ import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 /** Long enough to set up mounts, the bridge and proxies on a busy host. */
-const START_LIMIT_MS = 60_000;
-const STOP_LIMIT_MS = 20_000;
+const START_TIMEOUT_MS = 60_000;
+const STOP_TIMEOUT_MS = 20_000;
 
 export interface DockerOptions {
   /** The container's `CMD`. The image contains only `/bin/busybox` and `/bin/sh`. */
@@ -45,7 +45,7 @@ export interface Engine {
   /** Creates and starts a container. Resolves to its ID. */
   start(name: string, options: DockerOptions): Promise<string>;
   /** Returns the host port mapped to a running container's published port. */
-  hostPort(name: string, port: string): Promise<number>;
+  findHostPort(name: string, port: string): Promise<number>;
 }
 
 export interface RunningDocker extends Engine {
@@ -60,7 +60,7 @@ export interface RunningDocker extends Engine {
  * Returns the reason that dockerd cannot run here, or undefined, for use with `describe.skipIf`. Throws instead if
  * ROSTER_REQUIRE_PEERS is set.
  */
-export function dockerObstacle(): string | undefined {
+export function findDockerSkipReason(): string | undefined {
   if (process.getuid?.() === 0) return undefined;
   if (process.env.ROSTER_REQUIRE_PEERS) throw new Error('dockerd needs root');
   return 'dockerd needs root';
@@ -84,9 +84,13 @@ export async function startDocker(
   busybox = '/bin/busybox',
   { isolated = false, address, flags: more = [] }: EngineOptions = {},
 ): Promise<RunningDocker> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-docker-'));
-  const socketPath = join(folder, 'docker.sock');
-  const flags = { 'data-root': join(folder, 'data'), 'exec-root': join(folder, 'exec'), pidfile: join(folder, 'pid') };
+  const directory = await mkdtemp(join(tmpdir(), 'roster-docker-'));
+  const socketPath = join(directory, 'docker.sock');
+  const flags = {
+    'data-root': join(directory, 'data'),
+    'exec-root': join(directory, 'exec'),
+    pidfile: join(directory, 'pid'),
+  };
   const prepare = address === undefined ? '' : `ip addr add ${address}/24 dev lo && `;
   const wrapper = ['unshare', '--net', 'sh', '-c', `ip link set lo up && ${prepare}exec "$0" "$@"`];
   const [program, ...args] = [...(isolated ? wrapper : []), binary];
@@ -111,30 +115,30 @@ export async function startDocker(
     ],
     { stdio: 'ignore', env: { ...process.env, PATH: `${process.env.PATH}:/usr/sbin:/sbin` } },
   );
-  const ended = new Promise<void>((resolve) => {
+  const exited = new Promise<void>((resolve) => {
     engine.once('exit', () => resolve());
     engine.once('error', () => resolve());
   });
   const docker: RunningDocker = {
-    ...engineAt(socketPath),
+    ...connectToEngine(socketPath),
     pid: engine.pid!,
     image: 'busybox',
     async stop() {
       if (engine.exitCode === null && engine.signalCode === null) await removeEverything(docker.api);
       engine.kill('SIGTERM');
-      const timer = setTimeout(() => engine.kill('SIGKILL'), STOP_LIMIT_MS);
-      await ended;
+      const timer = setTimeout(() => engine.kill('SIGKILL'), STOP_TIMEOUT_MS);
+      await exited;
       clearTimeout(timer);
-      await unmountUnder(folder);
-      await rm(folder, { recursive: true, force: true });
+      await unmountUnder(directory);
+      await rm(directory, { recursive: true, force: true });
       // Every dockerd creates these directories. If another instance is using them, they are not empty and are left in
       // place.
-      for (const made of ['/run/docker/plugins', '/run/docker']) await rmdir(made).catch(() => {});
+      for (const sharedDir of ['/run/docker/plugins', '/run/docker']) await rmdir(sharedDir).catch(() => {});
     },
   };
   try {
     await prepareEngine(docker, () => engine.exitCode !== null);
-    await busyboxImage(docker, busybox);
+    await createBusyboxImage(docker, busybox);
     return docker;
   } catch (error) {
     await docker.stop();
@@ -143,14 +147,14 @@ export async function startDocker(
 }
 
 /** Returns a client for the engine listening on `socketPath`. */
-export function engineAt(socketPath: string): Engine {
+export function connectToEngine(socketPath: string): Engine {
   const api = (method: string, path: string, body?: object): Promise<unknown> => call(socketPath, method, path, body);
   return {
     socketPath,
     host: `unix://${socketPath}`,
     api,
     start: (name, options) => startContainer(api, name, options),
-    async hostPort(name, port) {
+    async findHostPort(name, port) {
       const found = (await api('GET', `/containers/${name}/json`)) as {
         NetworkSettings: { Ports: Record<string, { HostPort: string }[]> };
       };
@@ -160,8 +164,8 @@ export function engineAt(socketPath: string): Engine {
 }
 
 /** Waits for the engine to respond, then creates the `roster` network. */
-export async function prepareEngine({ api }: Pick<Engine, 'api'>, hasEnded: () => boolean): Promise<void> {
-  await untilReady(api, hasEnded);
+export async function prepareEngine({ api }: Pick<Engine, 'api'>, hasExited: () => boolean): Promise<void> {
+  await waitUntilReady(api, hasExited);
   await api('POST', '/networks/create', { Name: 'roster', Driver: 'bridge' });
 }
 
@@ -169,7 +173,7 @@ export async function prepareEngine({ api }: Pick<Engine, 'api'>, hasEnded: () =
  * Creates the `busybox` image, which contains only a static busybox binary. It provides `/bin/sh`, and any applet can
  * be run as `busybox NAME`.
  */
-export async function busyboxImage(docker: Pick<Engine, 'socketPath'>, busybox: string): Promise<string> {
+export async function createBusyboxImage(docker: Pick<Engine, 'socketPath'>, busybox: string): Promise<string> {
   const root = await mkdtemp(join(tmpdir(), 'roster-image-'));
   try {
     await mkdir(join(root, 'bin'));
@@ -187,7 +191,7 @@ export async function busyboxImage(docker: Pick<Engine, 'socketPath'>, busybox: 
  * Returns a command that serves `body` over HTTP on `port` and exits on SIGTERM, which busybox would otherwise ignore
  * as PID 1.
  */
-export function httpCommand(port: number, body: string): string[] {
+export function buildHttpServerCommand(port: number, body: string): string[] {
   const script = `trap 'exit 0' TERM; /bin/busybox mkdir -p /www; echo '${body}' > /www/index.html
     /bin/busybox httpd -f -p ${port} -h /www & wait`;
   return ['/bin/sh', '-c', script];
@@ -220,15 +224,15 @@ async function startContainer(api: Api, name: string, options: DockerOptions): P
   return Id;
 }
 
-async function untilReady(api: Api, hasEnded: () => boolean): Promise<void> {
-  const deadline = Date.now() + START_LIMIT_MS;
+async function waitUntilReady(api: Api, hasExited: () => boolean): Promise<void> {
+  const deadline = Date.now() + START_TIMEOUT_MS;
   while (
     !(await api('GET', '/_ping').then(
       () => true,
       () => false,
     ))
   ) {
-    if (hasEnded() || Date.now() > deadline) throw new Error('the engine did not start');
+    if (hasExited() || Date.now() > deadline) throw new Error('the engine did not start');
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
 }
@@ -244,9 +248,9 @@ export async function removeEverything(api: Api): Promise<void> {
   }
 }
 
-export async function unmountUnder(folder: string): Promise<void> {
+export async function unmountUnder(directory: string): Promise<void> {
   const mounts = (await readFile('/proc/mounts', 'utf8')).split('\n').map((line) => line.split(' ')[1] ?? '');
-  for (const mount of mounts.filter((path) => path.startsWith(`${folder}/`)).reverse()) {
+  for (const mount of mounts.filter((path) => path.startsWith(`${directory}/`)).reverse()) {
     await run('umount', [mount]).catch(() => {});
   }
 }

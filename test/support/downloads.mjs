@@ -31,7 +31,7 @@ function run(program, args, cwd) {
   return execFileSync(program, args, { cwd, env, encoding: 'utf8', stdio: 'pipe', timeout: TIMEOUT_MS });
 }
 
-function inTemporaryDirectory(prefix, action) {
+function withTempDirectory(prefix, action) {
   const directory = mkdtempSync(prefix);
   try {
     action(directory);
@@ -49,7 +49,7 @@ function createAtomically(path, create) {
   if (existsSync(path)) return;
   note(`creating ${path}`);
   mkdirSync(dirname(path), { recursive: true });
-  inTemporaryDirectory(`${path}.partial-`, (directory) => {
+  withTempDirectory(`${path}.partial-`, (directory) => {
     create(join(directory, 'new'));
     // A concurrent run may have finished first.
     if (!existsSync(path)) renameSync(join(directory, 'new'), path);
@@ -57,7 +57,7 @@ function createAtomically(path, create) {
 }
 
 function installArchiveDependencies(...flags) {
-  inTemporaryDirectory(join(tmpdir(), 'roster-downloads-'), (project) => {
+  withTempDirectory(join(tmpdir(), 'roster-downloads-'), (project) => {
     writeFileSync(join(project, 'package.json'), JSON.stringify(ARCHIVE_PROJECT));
     run('npm', ['install', ...NPM_FLAGS, ...flags], project);
   });
@@ -78,7 +78,7 @@ function areLockedPackagesCached() {
 function fillNpmCache() {
   if (!areLockedPackagesCached()) {
     note("adding the locked packages to npm's cache");
-    inTemporaryDirectory(join(tmpdir(), 'roster-downloads-'), (project) => {
+    withTempDirectory(join(tmpdir(), 'roster-downloads-'), (project) => {
       for (const name of ['package.json', 'package-lock.json']) copyFileSync(join(ROOT, name), join(project, name));
       run('npm', ['ci', ...NPM_FLAGS], project);
     });

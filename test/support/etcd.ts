@@ -24,10 +24,10 @@ const START_TIMEOUT_MS = 60_000;
  * once it responds.
  */
 export async function startEtcd(binary = 'etcd', args: readonly string[] = [], dataDir?: string): Promise<RunningEtcd> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
-  if (dataDir !== undefined) await cp(dataDir, folder, { recursive: true });
+  const directory = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
+  if (dataDir !== undefined) await cp(dataDir, directory, { recursive: true });
   const peer = `http://127.0.0.1:${await freePort()}`;
-  const server = new Member(binary, `127.0.0.1:${await freePort()}`, folder, [
+  const server = new Member(binary, `127.0.0.1:${await freePort()}`, directory, [
     '--listen-peer-urls',
     peer,
     '--initial-advertise-peer-urls',
@@ -38,7 +38,7 @@ export async function startEtcd(binary = 'etcd', args: readonly string[] = [], d
   ]);
   const stop = async () => {
     await server.kill();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   };
   await server.start().catch(async (error: unknown) => {
     await stop();
@@ -46,7 +46,7 @@ export async function startEtcd(binary = 'etcd', args: readonly string[] = [], d
   });
   return {
     endpoint: server.endpoint,
-    dataDir: folder,
+    dataDir: directory,
     get pid() {
       return server.pid;
     },
@@ -60,7 +60,7 @@ export async function startEtcd(binary = 'etcd', args: readonly string[] = [], d
  * Resolves when `endpoint` is ready for a membership change. If a change arrives before the previous one is marked as
  * applied, etcd drops it and never responds. A linearizable read completes only after that point.
  */
-export async function membersChangeable(endpoint: string): Promise<void> {
+export async function waitUntilReconfigurable(endpoint: string): Promise<void> {
   const response = await fetch(`http://${endpoint}/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}' });
   await response.arrayBuffer();
 }
@@ -79,7 +79,7 @@ export async function startEtcdCluster(
   binary = 'etcd',
   args: readonly string[] = [],
 ): Promise<RunningEtcdCluster> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
   const peers: string[] = [];
   for (let i = 0; i < size; i++) peers.push(`http://127.0.0.1:${await freePort()}`);
   const members: Member[] = [];
@@ -87,14 +87,14 @@ export async function startEtcdCluster(
     const flags = ['--name', `m${i}`, '--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer];
     const all = peers.map((url, j) => `m${j}=${url}`).join(',');
     const endpoint = `127.0.0.1:${await freePort()}`;
-    members.push(new Member(binary, endpoint, join(folder, `m${i}`), [...flags, '--initial-cluster', all, ...args]));
+    members.push(new Member(binary, endpoint, join(directory, `m${i}`), [...flags, '--initial-cluster', all, ...args]));
   }
   const cluster: RunningEtcdCluster = {
     members,
     peerUrls: peers,
     async stop() {
       await Promise.all(members.map((member) => member.kill()));
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
   await Promise.all(members.map((member) => member.start())).catch(async (error: unknown) => {
@@ -111,7 +111,7 @@ class Member {
   readonly #binary: string;
   readonly #flags: readonly string[];
   #child: ChildProcess | undefined;
-  #gone: Promise<void> = Promise.resolve();
+  #exited: Promise<void> = Promise.resolve();
 
   constructor(binary: string, endpoint: string, dataDir: string, flags: readonly string[]) {
     const url = `http://${endpoint}`;
@@ -128,13 +128,13 @@ class Member {
 
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     this.#child?.kill(signal);
-    await this.#gone;
+    await this.#exited;
   }
 
   async start(): Promise<void> {
     const child = spawn(this.#binary, this.#flags, { stdio: 'ignore' });
     this.#child = child;
-    this.#gone = new Promise<void>((resolve) => {
+    this.#exited = new Promise<void>((resolve) => {
       child.once('exit', () => resolve());
       child.once('error', () => resolve());
     });

@@ -5,11 +5,11 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** The output directory of `npm run package` for this architecture. */
-export const release = join(root, 'release', `linux-${process.arch}`);
+export const releaseDir = join(root, 'release', `linux-${process.arch}`);
 
 /** Returns the reason that no up-to-date executable is available, or undefined. */
-function obstacle(): string | undefined {
-  const file = join(release, 'roster');
+function findSkipReason(): string | undefined {
+  const file = join(releaseDir, 'roster');
   if (!existsSync(file)) return `${file} is missing: npm run package`;
   const chunks = join(root, 'dist/chunks');
   const built = Math.max(...readdirSync(chunks).map((name) => statSync(join(chunks, name)).mtimeMs));
@@ -21,8 +21,8 @@ function obstacle(): string | undefined {
  * throws if ROSTER_REQUIRE_PEERS is set.
  */
 export function findExecutable(): string | undefined {
-  const reason = obstacle();
-  if (reason === undefined) return join(release, 'roster');
+  const reason = findSkipReason();
+  if (reason === undefined) return join(releaseDir, 'roster');
   if (process.env.ROSTER_REQUIRE_PEERS) throw new Error(reason);
   process.stderr.write(`skipping tests: ${reason}\n`);
   return undefined;

@@ -4,7 +4,7 @@
  */
 import type { Event, KeyValue } from '../../core/wire/messages.ts';
 
-export interface Acknowledged {
+export interface AcknowledgedWrite {
   key: string;
   value: string;
   revision: number;
@@ -12,10 +12,10 @@ export interface Acknowledged {
 
 export class Ledger {
   /** Every acknowledged put, in acknowledgment order. */
-  readonly acknowledged: Acknowledged[] = [];
+  readonly acknowledged: AcknowledgedWrite[] = [];
   /** Every value ever sent, by key, whether or not the outcome is known. */
   readonly attempted = new Map<string, Set<string>>();
-  readonly #latest = new Map<string, Acknowledged>();
+  readonly #latest = new Map<string, AcknowledgedWrite>();
   revisionMax = 0;
 
   attempt(key: string, value: string): void {
@@ -33,7 +33,7 @@ export class Ledger {
   }
 
   /** Compares the store's contents with the acknowledged writes and returns any discrepancies. */
-  problemsWith(kvs: readonly KeyValue[], revision: number): string[] {
+  findProblems(kvs: readonly KeyValue[], revision: number): string[] {
     const problems: string[] = [];
     if (revision < this.revisionMax) problems.push(`revision went back from ${this.revisionMax} to ${revision}`);
     const found = new Map(kvs.map((kv) => [kv.key, kv]));
@@ -42,8 +42,10 @@ export class Ledger {
       if (kv === undefined) problems.push(`${key} = ${value} of revision ${promised} is gone`);
       else if (kv.mod_revision < promised)
         problems.push(`${key} is back at ${kv.mod_revision}, ${promised} was acknowledged`);
-      else if (kv.mod_revision === promised && text(kv) !== value) problems.push(`${key} is ${text(kv)}, not ${value}`);
-      else if (!this.attempted.get(key)!.has(text(kv))) problems.push(`${key} is ${text(kv)}, which was never written`);
+      else if (kv.mod_revision === promised && decodeValue(kv) !== value)
+        problems.push(`${key} is ${decodeValue(kv)}, not ${value}`);
+      else if (!this.attempted.get(key)!.has(decodeValue(kv)))
+        problems.push(`${key} is ${decodeValue(kv)}, which was never written`);
     }
     return problems;
   }
@@ -61,7 +63,7 @@ export class WatchRecord {
       const revision = kv!.mod_revision;
       if (revision <= this.#last) this.problems.push(`revision ${revision} after ${this.#last}`);
       this.#last = revision;
-      this.seen.set(revision, `${kv!.key}=${text(kv!)}`);
+      this.seen.set(revision, `${kv!.key}=${decodeValue(kv!)}`);
     }
   }
 
@@ -70,13 +72,13 @@ export class WatchRecord {
   }
 
   /** Returns the acknowledged puts that the watcher has not seen. */
-  missing(ledger: Ledger): string[] {
+  findMissing(ledger: Ledger): string[] {
     return ledger.acknowledged
       .filter(({ key, value, revision }) => this.seen.get(revision) !== `${key}=${value}`)
       .map(({ key, revision }) => `${key} at ${revision}`);
   }
 }
 
-function text(kv: KeyValue): string {
+function decodeValue(kv: KeyValue): string {
   return Buffer.from(kv.value).toString('utf8');
 }

@@ -20,7 +20,7 @@ export type DiskOperation =
  * Decides whether a pending operation took effect before a crash. Called once per sector for a write (numbered from the
  * write's first sector), and once with sector 0 for all other operations, which are atomic.
  */
-export type Survives = (operation: DiskOperation, sector: number) => boolean;
+export type SurvivalPredicate = (operation: DiskOperation, sector: number) => boolean;
 
 export interface MemoryDiskOptions {
   /** The atomic write size of the medium: 512 or 4096. */
@@ -41,7 +41,7 @@ interface MemoryFile {
   medium: Uint8Array;
 }
 
-interface Pending {
+interface PendingOperation {
   /** Undefined for operations that change nothing, such as a rejected create or a close. */
   readonly operation: DiskOperation | undefined;
   finish(): void;
@@ -56,7 +56,7 @@ export class MemoryDisk implements LogDisk {
   /** The directory entries that reads see, followed by the entries that survive a power loss. */
   readonly #files = new Map<string, MemoryFile>();
   readonly #durableNames = new Map<string, MemoryFile>();
-  readonly #pending: Pending[] = [];
+  readonly #pending: PendingOperation[] = [];
   readonly #unreadable = new Set<string>();
   #failure: { kind: DiskOperation['kind']; error: Error; after: number } | undefined;
 
@@ -73,12 +73,12 @@ export class MemoryDisk implements LogDisk {
   }
 
   size(name: string): number {
-    return this.#file(name).cache.length;
+    return this.#requireFile(name).cache.length;
   }
 
   read(name: string, offset: number, into: Uint8Array): number {
     if (this.#unreadable.has(name)) throw new Error('input/output error');
-    const bytes = this.#file(name).cache.subarray(offset, offset + into.length);
+    const bytes = this.#requireFile(name).cache.subarray(offset, offset + into.length);
     into.set(bytes);
     return bytes.length;
   }
@@ -88,16 +88,16 @@ export class MemoryDisk implements LogDisk {
     let error: Error | undefined;
     try {
       let at = 0;
-      for (const piece of content) {
-        bytes.set(piece, at);
-        at += piece.length;
+      for (const chunk of content) {
+        bytes.set(chunk, at);
+        at += chunk.length;
       }
     } catch (thrown) {
       if (!(thrown instanceof Error)) throw thrown;
       error = thrown;
     }
     // The replaced file exists until the new one is complete.
-    if (error === undefined && this.#used() + sizeBytes > this.capacityBytes) {
+    if (error === undefined && this.#countUsedBytes() + sizeBytes > this.capacityBytes) {
       error = new RosterError('NoSpace', GrpcStatus.RESOURCE_EXHAUSTED, 'no space left in memory');
     }
     this.#start({ kind: 'create', name, bytes }, done, error);
@@ -124,7 +124,7 @@ export class MemoryDisk implements LogDisk {
   }
 
   close(done: Done): void {
-    this.#later(undefined, () => (this.#pending.length > 0 ? this.close(done) : done()));
+    this.#enqueue(undefined, () => (this.#pending.length > 0 ? this.close(done) : done()));
   }
 
   /** Pending operations, oldest first. */
@@ -157,7 +157,7 @@ export class MemoryDisk implements LogDisk {
 
   /** Flips the `mask` bits in one byte. */
   corrupt(name: string, offset: number, mask: number): void {
-    const { cache, medium } = this.#file(name);
+    const { cache, medium } = this.#requireFile(name);
     cache[offset]! ^= mask;
     medium[offset]! ^= mask;
   }
@@ -169,7 +169,7 @@ export class MemoryDisk implements LogDisk {
 
   /** Truncates the file, or extends it with zeros. */
   resize(name: string, sizeBytes: number): void {
-    const file = this.#file(name);
+    const file = this.#requireFile(name);
     const bytes = new Uint8Array(sizeBytes);
     bytes.set(file.medium.subarray(0, sizeBytes));
     file.cache = bytes;
@@ -180,7 +180,7 @@ export class MemoryDisk implements LogDisk {
    * Returns a copy of the disk as it would be after a power loss now: the durable content plus the pending operations
    * that `survives` selects. Does not modify this disk.
    */
-  afterPowerLoss(survives: Survives): MemoryDisk {
+  afterPowerLoss(survives: SurvivalPredicate): MemoryDisk {
     const next = this.#copy(this.#durableNames, this.#durableNames, (file) => file.medium);
     for (const operation of this.pending) next.#apply(operation, survives, true);
     return next;
@@ -190,7 +190,7 @@ export class MemoryDisk implements LogDisk {
    * Returns a copy of the disk as it would be if the process were killed now: the cache survives, along with the
    * pending operations that `survives` selects. The medium is unchanged.
    */
-  afterKill(survives: Survives): MemoryDisk {
+  afterKill(survives: SurvivalPredicate): MemoryDisk {
     const next = this.#copy(this.#files, this.#durableNames, (file) => file.cache);
     for (const operation of this.pending) next.#apply(operation, survives, false);
     return next;
@@ -199,7 +199,7 @@ export class MemoryDisk implements LogDisk {
   #copy(
     names: ReadonlyMap<string, MemoryFile>,
     durableNames: ReadonlyMap<string, MemoryFile>,
-    cacheOf: (file: MemoryFile) => Uint8Array,
+    selectCache: (file: MemoryFile) => Uint8Array,
   ): MemoryDisk {
     const next = new MemoryDisk(this.#options);
     next.capacityBytes = this.capacityBytes;
@@ -209,7 +209,7 @@ export class MemoryDisk implements LogDisk {
       [durableNames, next.#durableNames],
     ] as const) {
       for (const [name, file] of from) {
-        const copy = copies.get(file) ?? { cache: cacheOf(file).slice(), medium: file.medium.slice() };
+        const copy = copies.get(file) ?? { cache: selectCache(file).slice(), medium: file.medium.slice() };
         copies.set(file, copy);
         to.set(name, copy);
       }
@@ -217,21 +217,21 @@ export class MemoryDisk implements LogDisk {
     return next;
   }
 
-  #file(name: string): MemoryFile {
+  #requireFile(name: string): MemoryFile {
     const file = this.#files.get(name);
     assert(file !== undefined, `memory disk: there is no ${name}`);
     return file;
   }
 
-  #used(): number {
+  #countUsedBytes(): number {
     let bytes = 0;
     for (const file of this.#files.values()) bytes += file.cache.length;
     return bytes;
   }
 
   /** Runs `finish` when the operation completes. */
-  #later(operation: DiskOperation | undefined, finish: () => void): void {
-    const pending: Pending = {
+  #enqueue(operation: DiskOperation | undefined, finish: () => void): void {
+    const pending: PendingOperation = {
       operation,
       finish: () => {
         this.#pending.splice(this.#pending.indexOf(pending), 1);
@@ -242,16 +242,16 @@ export class MemoryDisk implements LogDisk {
     this.#defer?.(pending.finish);
   }
 
-  #start(operation: DiskOperation, done: Done, refusal?: Error): void {
-    const error = refusal ?? this.#fault(operation);
-    this.#later(refusal === undefined ? operation : undefined, () => {
+  #start(operation: DiskOperation, done: Done, rejection?: Error): void {
+    const error = rejection ?? this.#takeInjectedError(operation);
+    this.#enqueue(rejection === undefined ? operation : undefined, () => {
       if (error === undefined) this.#apply(operation, () => true, true);
-      else if (refusal === undefined) this.#apply(operation, () => true, false);
+      else if (rejection === undefined) this.#apply(operation, () => true, false);
       done(error);
     });
   }
 
-  #fault(operation: DiskOperation): Error | undefined {
+  #takeInjectedError(operation: DiskOperation): Error | undefined {
     const failure = this.#failure;
     if (failure === undefined || failure.kind !== operation.kind) return undefined;
     if (failure.after-- > 0) return undefined;
@@ -259,7 +259,7 @@ export class MemoryDisk implements LogDisk {
     return failure.error;
   }
 
-  #apply(operation: DiskOperation, survives: Survives, durable: boolean): void {
+  #apply(operation: DiskOperation, survives: SurvivalPredicate, durable: boolean): void {
     if (operation.kind === 'write') {
       this.#applyWrite(operation, survives, durable);
       return;
@@ -268,7 +268,7 @@ export class MemoryDisk implements LogDisk {
     if (operation.kind === 'create') {
       this.#files.set(operation.name, { cache: operation.bytes.slice(), medium: operation.bytes.slice() });
     } else if (operation.kind !== 'sync') {
-      const file = this.#file(operation.name);
+      const file = this.#requireFile(operation.name);
       this.#files.delete(operation.name);
       if (operation.kind === 'rename') this.#files.set(operation.to, file);
     }
@@ -281,7 +281,11 @@ export class MemoryDisk implements LogDisk {
     for (const [name, file] of this.#files) this.#durableNames.set(name, file);
   }
 
-  #applyWrite({ name, offset, bytes }: DiskOperation & { kind: 'write' }, survives: Survives, durable: boolean): void {
+  #applyWrite(
+    { name, offset, bytes }: DiskOperation & { kind: 'write' },
+    survives: SurvivalPredicate,
+    durable: boolean,
+  ): void {
     const file = this.#files.get(name);
     if (file === undefined) return;
     const operation = { kind: 'write', name, offset, bytes } as const;

@@ -3,19 +3,19 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import type { TestContext } from 'vitest';
 
-const OPTIONS = {
+const UNSHARE_FLAGS = {
   pid: ['--pid', '--fork', '--mount-proc', '--kill-child'],
   net: ['--net'],
   mount: ['--mount'],
 } as const;
-export type Namespace = keyof typeof OPTIONS;
+export type Namespace = keyof typeof UNSHARE_FLAGS;
 
 /** Skips the test if these namespaces cannot be created. */
 export function requireNamespaces(context: Pick<TestContext, 'skip'>, ...kinds: Namespace[]): void {
-  const { status, error } = spawnSync('unshare', [...kinds.flatMap((kind) => OPTIONS[kind]), 'true']);
+  const { status, error } = spawnSync('unshare', [...kinds.flatMap((kind) => UNSHARE_FLAGS[kind]), 'true']);
   if (status === 0) return;
-  const why = error === undefined ? 'needs root or CAP_SYS_ADMIN' : 'is not installed: apt-get install util-linux';
-  context.skip(`unshare ${kinds.join(' ')} ${why}`);
+  const reason = error === undefined ? 'needs root or CAP_SYS_ADMIN' : 'is not installed: apt-get install util-linux';
+  context.skip(`unshare ${kinds.join(' ')} ${reason}`);
 }
 
 /** A size-limited tmpfs in its own mount namespace. */
@@ -43,7 +43,7 @@ export class SmallDisk {
     return new SmallDisk(mountPoint, holder);
   }
 
-  get enter(): string[] {
+  get enterCommand(): string[] {
     return ['nsenter', `--mount=/proc/${this.#holder.pid}/ns/mnt`];
   }
 
@@ -57,9 +57,9 @@ export class SmallDisk {
     const descriptor = fs.openSync(`${this.path}/${name}`, 'w');
     try {
       for (const bytes of [1 << 20, 1 << 12]) {
-        const piece = new Uint8Array(bytes);
+        const chunk = new Uint8Array(bytes);
         try {
-          for (;;) fs.writeSync(descriptor, piece);
+          for (;;) fs.writeSync(descriptor, chunk);
         } catch (error) {
           if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
         }
@@ -70,19 +70,19 @@ export class SmallDisk {
   }
 
   async close(): Promise<void> {
-    const gone = new Promise((resolve) => this.#holder.once('exit', resolve));
-    if (this.#holder.exitCode === null && this.#holder.kill('SIGKILL')) await gone;
+    const exited = new Promise((resolve) => this.#holder.once('exit', resolve));
+    if (this.#holder.exitCode === null && this.#holder.kill('SIGKILL')) await exited;
   }
 }
 
 /** A process running in new namespaces. */
-export class Contained {
+export class NamespacedProcess {
   readonly gone: Promise<number | null>;
   readonly #unshare: ChildProcess;
   #output = '';
 
   constructor(kinds: readonly Namespace[], command: readonly string[]) {
-    const options = kinds.flatMap((kind) => OPTIONS[kind]);
+    const options = kinds.flatMap((kind) => UNSHARE_FLAGS[kind]);
     this.#unshare = spawn('unshare', [...options, ...command], { stdio: ['ignore', 'pipe', 'pipe'] });
     for (const stream of [this.#unshare.stdout!, this.#unshare.stderr!]) {
       stream.setEncoding('utf8').on('data', (chunk: string) => {

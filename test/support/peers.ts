@@ -4,7 +4,7 @@ import { delimiter, join } from 'node:path';
 import type { TestContext } from 'vitest';
 
 /** External programs that some tests need, mapped to their Debian packages. */
-const packages = {
+const DEBIAN_PACKAGES = {
   chromium: 'chromium-headless-shell',
   etcd: 'etcd-server',
   etcdctl: 'etcd-client',
@@ -31,7 +31,7 @@ const packages = {
   mandoc: 'mandoc',
 } as const;
 /** Programs that Debian does not package, mapped to install instructions. Tests that need them are always optional. */
-const others = {
+const OPTIONAL_PEERS = {
   consul: 'micromamba create -p DIR -c conda-forge consul=1.7.3 prometheus=2.34.0, and add DIR/bin to PATH',
   traefik: 'micromamba create -p DIR -c conda-forge traefik, and add DIR/bin to PATH',
   'docker-compose': 'micromamba create -p DIR -c conda-forge docker-compose, and add DIR/bin to PATH',
@@ -44,23 +44,23 @@ const others = {
   'consul-template': 'go install github.com/hashicorp/consul-template@latest, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',
 } as const;
-export type Peer = keyof typeof packages | keyof typeof others;
+export type Peer = keyof typeof DEBIAN_PACKAGES | keyof typeof OPTIONAL_PEERS;
 
-function isOther(peer: Peer): peer is keyof typeof others {
-  return Object.hasOwn(others, peer);
+function isOptional(peer: Peer): peer is keyof typeof OPTIONAL_PEERS {
+  return Object.hasOwn(OPTIONAL_PEERS, peer);
 }
 
-function missing(peer: Peer): string {
-  return `${peer} is not installed: ${isOther(peer) ? others[peer] : `apt-get install ${packages[peer]}`}`;
+function formatMissingMessage(peer: Peer): string {
+  return `${peer} is not installed: ${isOptional(peer) ? OPTIONAL_PEERS[peer] : `apt-get install ${DEBIAN_PACKAGES[peer]}`}`;
 }
 
 /** Debian's Python modules are not on the PATH. */
 const PYTHON_MODULES = '/usr/lib/python3/dist-packages';
 
-function find(peer: Peer): string | undefined {
+function locatePeer(peer: Peer): string | undefined {
   if (peer === 'consul.js') {
-    const folders = (process.env.NODE_PATH ?? '').split(delimiter).filter((folder) => folder !== '');
-    return folders.map((folder) => join(folder, 'consul')).find((path) => existsSync(path));
+    const directories = (process.env.NODE_PATH ?? '').split(delimiter).filter((folder) => folder !== '');
+    return directories.map((folder) => join(folder, 'consul')).find((path) => existsSync(path));
   }
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
   // The headless shell uses the same engine and starts much faster.
@@ -80,10 +80,10 @@ function find(peer: Peer): string | undefined {
 export function requirePeers<P extends Peer>(context: Pick<TestContext, 'skip'>, ...peers: P[]): Record<P, string> {
   const found: Partial<Record<P, string>> = {};
   for (const peer of peers) {
-    const path = find(peer);
+    const path = locatePeer(peer);
     if (path === undefined) {
-      const line = missing(peer);
-      if (process.env.ROSTER_REQUIRE_PEERS && !isOther(peer)) throw new Error(line);
+      const line = formatMissingMessage(peer);
+      if (process.env.ROSTER_REQUIRE_PEERS && !isOptional(peer)) throw new Error(line);
       context.skip(line);
     } else found[peer] = path;
   }
@@ -92,10 +92,10 @@ export function requirePeers<P extends Peer>(context: Pick<TestContext, 'skip'>,
 
 /** Like {@link requirePeers}, but for use outside a test. Returns undefined if the program is missing. */
 export function findPeer(peer: Peer): string | undefined {
-  const path = find(peer);
+  const path = locatePeer(peer);
   if (path !== undefined) return path;
-  const line = missing(peer);
-  if (process.env.ROSTER_REQUIRE_PEERS && !isOther(peer)) throw new Error(line);
+  const line = formatMissingMessage(peer);
+  if (process.env.ROSTER_REQUIRE_PEERS && !isOptional(peer)) throw new Error(line);
   process.stderr.write(`skipping tests: ${line}\n`);
   return undefined;
 }

@@ -6,7 +6,14 @@ import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { busyboxImage, type Engine, engineAt, prepareEngine, removeEverything, unmountUnder } from './docker.ts';
+import {
+  connectToEngine,
+  createBusyboxImage,
+  type Engine,
+  prepareEngine,
+  removeEverything,
+  unmountUnder,
+} from './docker.ts';
 
 export interface RunningPodman extends Engine {
   /** Removes all containers and stops the engine. */
@@ -15,9 +22,9 @@ export interface RunningPodman extends Engine {
 
 /** Starts `podman system service` (`binary`) with a `roster` network and an image built from `busybox`. */
 export async function startPodman(binary: string, busybox: string): Promise<RunningPodman> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-podman-'));
-  const place = (name: string): string => join(folder, name);
-  await mkdir(place('net'));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-podman-'));
+  const resolvePath = (name: string): string => join(directory, name);
+  await mkdir(resolvePath('net'));
   // The defaults require either systemd or more privileges than a container provides.
   const settings = [
     '[containers]',
@@ -29,11 +36,18 @@ export async function startPodman(binary: string, busybox: string): Promise<Runn
     // By default, all engines on a host share one set of locks and release each other's locks at startup.
     'lock_type = "file"',
     '[network]',
-    `network_config_dir = "${place('net')}"`,
+    `network_config_dir = "${resolvePath('net')}"`,
   ];
-  await writeFile(place('containers.conf'), settings.join('\n'));
-  const engine = engineAt(place('podman.sock'));
-  const folders = ['--root', place('data'), '--runroot', place('run'), '--tmpdir', place('tmp')];
+  await writeFile(resolvePath('containers.conf'), settings.join('\n'));
+  const engine = connectToEngine(resolvePath('podman.sock'));
+  const directoryFlags = [
+    '--root',
+    resolvePath('data'),
+    '--runroot',
+    resolvePath('run'),
+    '--tmpdir',
+    resolvePath('tmp'),
+  ];
   const service = ['system', 'service', '--time=0', engine.host];
   const child = spawn(
     'unshare',
@@ -43,31 +57,31 @@ export async function startPodman(binary: string, busybox: string): Promise<Runn
       '-c',
       'ip link set lo up && exec "$0" "$@"',
       binary,
-      ...folders,
+      ...directoryFlags,
       '--storage-driver',
       'vfs',
       ...service,
     ],
-    { stdio: 'ignore', env: { ...process.env, CONTAINERS_CONF: place('containers.conf') } },
+    { stdio: 'ignore', env: { ...process.env, CONTAINERS_CONF: resolvePath('containers.conf') } },
   );
-  const ended = new Promise<void>((resolve) => {
+  const exited = new Promise<void>((resolve) => {
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  const hasEnded = (): boolean => child.exitCode !== null || child.signalCode !== null;
+  const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null;
   const podman: RunningPodman = {
     ...engine,
     async stop() {
-      if (!hasEnded()) await removeEverything(engine.api);
+      if (!hasExited()) await removeEverything(engine.api);
       child.kill('SIGKILL');
-      await ended;
-      await unmountUnder(folder);
-      await rm(folder, { recursive: true, force: true });
+      await exited;
+      await unmountUnder(directory);
+      await rm(directory, { recursive: true, force: true });
     },
   };
   try {
-    await prepareEngine(podman, hasEnded);
-    await busyboxImage(podman, busybox);
+    await prepareEngine(podman, hasExited);
+    await createBusyboxImage(podman, busybox);
     return podman;
   } catch (error) {
     await podman.stop();

@@ -28,7 +28,7 @@ export async function startRedis(
   args: readonly string[] = [],
   tls?: { cert: string; key: string; ca: string },
 ): Promise<RunningRedis> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-redis-'));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-redis-'));
   const port = await freePort();
   const listen = ['--port', tls === undefined ? String(port) : '0'];
   if (tls !== undefined) {
@@ -38,48 +38,48 @@ export async function startRedis(
       ['--tls-key-file', tls.key],
       ['--tls-ca-cert-file', tls.ca],
     ] as const) {
-      const path = join(folder, `${flag.slice(6)}.pem`);
+      const path = join(directory, `${flag.slice(6)}.pem`);
       await writeFile(path, text);
       listen.push(flag, path);
     }
   }
-  const command = ['--bind', '127.0.0.1', '--dir', folder, '--save', '', ...listen, ...args];
+  const command = ['--bind', '127.0.0.1', '--dir', directory, '--save', '', ...listen, ...args];
   let child: ChildProcess;
-  let gone = Promise.resolve();
+  let exited = Promise.resolve();
   const server: RunningRedis = {
     endpoint: `127.0.0.1:${port}`,
     port,
     async kill() {
       child.kill('SIGKILL');
-      await gone;
+      await exited;
     },
     async start() {
       child = spawn(binary, command, { stdio: 'ignore' });
-      gone = new Promise((resolve) => {
+      exited = new Promise((resolve) => {
         child.once('exit', () => resolve());
         child.once('error', () => resolve());
       });
       const deadline = Date.now() + START_TIMEOUT_MS;
-      while (!(await accepts(port))) {
+      while (!(await isListening(port))) {
         if (child.exitCode !== null || Date.now() > deadline) throw new Error(`redis-server did not start on ${port}`);
         await new Promise((resolve) => setTimeout(resolve, 20));
       }
     },
     async stop() {
       await server.kill();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
   await server.start();
   return server;
 }
 
-function accepts(port: number): Promise<boolean> {
+function isListening(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1');
-    const done = (answer: boolean) => {
+    const done = (result: boolean) => {
       socket.destroy();
-      resolve(answer);
+      resolve(result);
     };
     socket.once('connect', () => done(true));
     socket.once('error', () => done(false));

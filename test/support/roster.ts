@@ -19,7 +19,7 @@ export const MEMBER_NODE_FLAGS =
   TIER !== 'soak' && Number.parseInt(process.versions.v8, 10) < 12 ? ['--interrupt-budget=600000'] : [];
 
 const START_TIMEOUT_MS = 60_000;
-const CHEAP_HASHES = ['--bcrypt-cost', '4'];
+const FAST_BCRYPT_FLAGS = ['--bcrypt-cost', '4'];
 
 /** Matches the interface of a real etcd (etcd.ts) so that a suite can run against both. */
 export interface RunningRoster {
@@ -41,14 +41,21 @@ export interface RunningRoster {
 
 /** Starts `roster serve` in its own process, on a free port and with a new data directory. */
 export async function startRoster(args: readonly string[] = []): Promise<RunningRoster> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-serve-'));
-  const dataDir = join(folder, 'data');
+  const directory = await mkdtemp(join(tmpdir(), 'roster-serve-'));
+  const dataDir = join(directory, 'data');
   const endpoint = `127.0.0.1:${await freePort()}`;
-  const flags = ['--data-dir', dataDir, ...clientFlags(endpoint), '--listen-peer-urls', 'http://127.0.0.1:0', ...args];
+  const flags = [
+    '--data-dir',
+    dataDir,
+    ...buildClientFlags(endpoint),
+    '--listen-peer-urls',
+    'http://127.0.0.1:0',
+    ...args,
+  ];
   const server = new Server(endpoint, dataDir, flags);
   const stop = async () => {
     await server.kill();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   };
   await server.start().catch(async (error) => {
     await stop();
@@ -71,12 +78,19 @@ export async function startRoster(args: readonly string[] = []): Promise<Running
 }
 
 /** Creates, but does not start, a `roster serve` process for an existing data directory and a given endpoint. */
-export function rosterOn(dataDir: string, endpoint: string, args: readonly string[] = []) {
-  const flags = ['--data-dir', dataDir, ...clientFlags(endpoint), '--listen-peer-urls', 'http://127.0.0.1:0', ...args];
+export function createRosterServer(dataDir: string, endpoint: string, args: readonly string[] = []) {
+  const flags = [
+    '--data-dir',
+    dataDir,
+    ...buildClientFlags(endpoint),
+    '--listen-peer-urls',
+    'http://127.0.0.1:0',
+    ...args,
+  ];
   return new Server(endpoint, dataDir, flags);
 }
 
-function clientFlags(endpoint: string): string[] {
+function buildClientFlags(endpoint: string): string[] {
   return ['--listen-client-urls', `http://${endpoint}`, '--advertise-client-urls', `http://${endpoint}`];
 }
 
@@ -101,9 +115,9 @@ export interface RunningMember {
    * Starts the member, passing `extraFlags` for this start only. Resolves once it is healthy, meaning that it knows the
    * leader and can serve reads.
    */
-  start(more?: readonly string[]): Promise<void>;
+  start(extraFlags?: readonly string[]): Promise<void>;
   /** Like `start`, but does not wait for the member to become healthy. */
-  launch(more?: readonly string[]): void;
+  launch(extraFlags?: readonly string[]): void;
 }
 
 export interface RunningCluster {
@@ -114,7 +128,7 @@ export interface RunningCluster {
    * Prepares a member with the flags to join the current `members` (`--initial-cluster-state existing`). Remove former
    * members from that list first. The new member's peer URL must be added to the cluster before it starts.
    */
-  place(name: string): Promise<RunningMember>;
+  prepareMember(name: string): Promise<RunningMember>;
   /** Kills all members and removes their data. */
   stop(): Promise<void>;
 }
@@ -128,12 +142,12 @@ export async function startCluster(
   args: readonly string[] | ((members: readonly RunningMember[]) => readonly string[]) = [],
   peerScheme: 'http' | 'https' = 'http',
 ): Promise<RunningCluster> {
-  const flags = () => (typeof args === 'function' ? args(members) : args);
-  const folder = await mkdtemp(join(tmpdir(), 'roster-cluster-'));
+  const resolveFlags = () => (typeof args === 'function' ? args(members) : args);
+  const directory = await mkdtemp(join(tmpdir(), 'roster-cluster-'));
   const members: Member[] = [];
-  const initial = () => members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
-  const place = async (name: string): Promise<Member> => {
-    const member = new Member(name, folder, await freePort(), `${peerScheme}://127.0.0.1:${await freePort()}`);
+  const formatInitialCluster = () => members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
+  const addMember = async (name: string): Promise<Member> => {
+    const member = new Member(name, directory, await freePort(), `${peerScheme}://127.0.0.1:${await freePort()}`);
     members.push(member);
     return member;
   };
@@ -142,18 +156,24 @@ export async function startCluster(
     get endpoints() {
       return members.map(({ endpoint }) => endpoint);
     },
-    async place(name) {
-      const member = await place(name);
-      member.more = ['--initial-cluster-state', 'existing', '--initial-cluster', initial(), ...flags()];
+    async prepareMember(name) {
+      const member = await addMember(name);
+      member.clusterFlags = [
+        '--initial-cluster-state',
+        'existing',
+        '--initial-cluster',
+        formatInitialCluster(),
+        ...resolveFlags(),
+      ];
       return member;
     },
     async stop() {
       for (const member of members) await member.kill();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
-  for (let i = 1; i <= size; i++) await place(`m${i}`);
-  for (const member of members) member.more = ['--initial-cluster', initial(), ...flags()];
+  for (let i = 1; i <= size; i++) await addMember(`m${i}`);
+  for (const member of members) member.clusterFlags = ['--initial-cluster', formatInitialCluster(), ...resolveFlags()];
   await Promise.all(members.map((member) => member.start())).catch(async (error: unknown) => {
     await cluster.stop();
     throw error;
@@ -168,7 +188,7 @@ class Server {
   readonly #flags: readonly string[];
   #child: ChildProcess | undefined;
   #log: string[] = [];
-  #gone: Promise<number | null> = Promise.resolve(null);
+  #exited: Promise<number | null> = Promise.resolve(null);
 
   constructor(endpoint: string, dataDir: string, flags: readonly string[]) {
     if (!existsSync(rosterMain)) throw new Error('not built: run npm run build');
@@ -186,17 +206,17 @@ class Server {
   }
 
   get gone(): Promise<number | null> {
-    return this.#gone;
+    return this.#exited;
   }
 
   async kill(): Promise<void> {
     this.#child?.kill('SIGKILL');
-    await this.#gone;
+    await this.#exited;
   }
 
   terminate(): Promise<number | null> {
     this.#child?.kill('SIGTERM');
-    return this.#gone;
+    return this.#exited;
   }
 
   pause(): void {
@@ -207,21 +227,21 @@ class Server {
     this.#child?.kill('SIGCONT');
   }
 
-  launch(more: readonly string[] = []): void {
-    const command = [...MEMBER_NODE_FLAGS, rosterMain, 'serve', ...CHEAP_HASHES, ...this.#flags, ...more];
+  launch(extraFlags: readonly string[] = []): void {
+    const command = [...MEMBER_NODE_FLAGS, rosterMain, 'serve', ...FAST_BCRYPT_FLAGS, ...this.#flags, ...extraFlags];
     const child = spawn(process.execPath, command, { stdio: ['ignore', 'ignore', 'pipe'] });
     const log: string[] = [];
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => log.push(chunk));
     this.#child = child;
     this.#log = log;
-    this.#gone = new Promise((resolve) => {
+    this.#exited = new Promise((resolve) => {
       child.once('exit', resolve);
       child.once('error', () => resolve(null));
     });
   }
 
-  async start(more: readonly string[] = []): Promise<void> {
-    this.launch(more);
+  async start(extraFlags: readonly string[] = []): Promise<void> {
+    this.launch(extraFlags);
     const child = this.#child!;
     const deadline = Date.now() + START_TIMEOUT_MS;
     for (;;) {
@@ -243,17 +263,17 @@ class Member extends Server implements RunningMember {
   readonly name: string;
   readonly peerUrl: string;
   /** Flags that depend on the other members. */
-  more: readonly string[] = [];
+  clusterFlags: readonly string[] = [];
 
-  constructor(name: string, folder: string, clientPort: number, peerUrl: string) {
+  constructor(name: string, directory: string, clientPort: number, peerUrl: string) {
     const endpoint = `127.0.0.1:${clientPort}`;
-    const dataDir = join(folder, name);
+    const dataDir = join(directory, name);
     super(endpoint, dataDir, [
       '--name',
       name,
       '--data-dir',
       dataDir,
-      ...clientFlags(endpoint),
+      ...buildClientFlags(endpoint),
       '--listen-peer-urls',
       peerUrl,
       '--initial-advertise-peer-urls',
@@ -263,7 +283,7 @@ class Member extends Server implements RunningMember {
     this.peerUrl = peerUrl;
   }
 
-  override launch(more: readonly string[] = []): void {
-    super.launch([...this.more, ...more]);
+  override launch(extraFlags: readonly string[] = []): void {
+    super.launch([...this.clusterFlags, ...extraFlags]);
   }
 }

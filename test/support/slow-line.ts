@@ -2,7 +2,7 @@ import net from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** A TCP proxy that can delay server responses, drop all data while keeping connections open, or close connections. */
-export interface SlowLine {
+export interface FaultProxy {
   /** `127.0.0.1:port` to connect to. */
   readonly endpoint: string;
   /** The upstream address for new connections. */
@@ -22,14 +22,17 @@ export interface SlowLine {
 }
 
 /** `onData` observes all traffic in both directions. */
-export async function slowLine(target: string, onData?: (chunk: Buffer, from: net.Socket) => void): Promise<SlowLine> {
+export async function startFaultProxy(
+  target: string,
+  onData?: (chunk: Buffer, from: net.Socket) => void,
+): Promise<FaultProxy> {
   const pairs = new Set<{ client: net.Socket; server: net.Socket }>();
   const listener = net.createServer({ allowHalfOpen: true }, (client) => {
-    if (line.refuses) {
+    if (proxy.refuses) {
       client.destroy();
       return;
     }
-    const [host, port] = line.target.split(':');
+    const [host, port] = proxy.target.split(':');
     const server = net.connect({ host, port: Number(port), allowHalfOpen: true });
     const pair = { client, server };
     pairs.add(pair);
@@ -37,16 +40,16 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
       socket.on('error', () => {});
       socket.on('data', (chunk: Buffer) => onData?.(chunk, socket));
     }
-    let hasLost = false;
+    let hasLostData = false;
     const isSilent = () => {
-      hasLost ||= line.silent;
-      return hasLost;
+      hasLostData ||= proxy.silent;
+      return hasLostData;
     };
-    let answered = Promise.resolve();
+    let responseQueue = Promise.resolve();
     /** Runs `action` after the delay, preserving call order even if the delay changes. */
-    const toClient = (action: () => void) => {
-      const dueMs = performance.now() + line.answerDelayMs;
-      answered = answered.then(async () => {
+    const enqueueForClient = (action: () => void) => {
+      const dueMs = performance.now() + proxy.answerDelayMs;
+      responseQueue = responseQueue.then(async () => {
         if (performance.now() < dueMs) await delay(dueMs - performance.now());
         action();
       });
@@ -55,24 +58,24 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
       if (!isSilent() && server.writable) server.write(chunk);
     });
     server.on('data', (chunk) => {
-      toClient(() => {
+      enqueueForClient(() => {
         if (isSilent() || !client.writable) return;
-        line.answers++;
+        proxy.answers++;
         client.write(chunk);
       });
     });
     client.on('end', () => server.end());
-    server.on('end', () => toClient(() => client.end()));
+    server.on('end', () => enqueueForClient(() => client.end()));
     client.on('close', () => {
       pairs.delete(pair);
       server.destroy();
     });
-    server.on('close', () => toClient(() => client.destroy()));
+    server.on('close', () => enqueueForClient(() => client.destroy()));
   });
   await new Promise<void>((resolve) => {
     listener.listen(0, '127.0.0.1', resolve);
   });
-  const line: SlowLine & { answers: number } = {
+  const proxy: FaultProxy & { answers: number } = {
     endpoint: `127.0.0.1:${(listener.address() as net.AddressInfo).port}`,
     target,
     answerDelayMs: 0,
@@ -86,25 +89,25 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
       for (const pair of pairs) pair[side].end();
     },
     async close() {
-      line.cut();
+      proxy.cut();
       await new Promise((resolve) => {
         listener.close(resolve);
       });
     },
   };
-  return line;
+  return proxy;
 }
 
 /** One proxy per cluster member. Settings and operations apply to all of them. */
-export interface SlowLines extends Omit<SlowLine, 'endpoint' | 'target'> {
+export interface FaultProxyGroup extends Omit<FaultProxy, 'endpoint' | 'target'> {
   readonly endpoints: readonly string[];
-  readonly lines: readonly SlowLine[];
+  readonly lines: readonly FaultProxy[];
 }
 
-export async function slowLines(targets: readonly string[]): Promise<SlowLines> {
-  const lines = await Promise.all(targets.map((target) => slowLine(target)));
-  const set = <Name extends 'answerDelayMs' | 'silent' | 'refuses'>(name: Name, value: SlowLine[Name]) => {
-    for (const line of lines) line[name] = value;
+export async function startFaultProxies(targets: readonly string[]): Promise<FaultProxyGroup> {
+  const lines = await Promise.all(targets.map((target) => startFaultProxy(target)));
+  const set = <Name extends 'answerDelayMs' | 'silent' | 'refuses'>(name: Name, value: FaultProxy[Name]) => {
+    for (const proxy of lines) proxy[name] = value;
   };
   return {
     lines,
@@ -131,13 +134,13 @@ export async function slowLines(targets: readonly string[]): Promise<SlowLines> 
       return lines.reduce((sum, { answers }) => sum + answers, 0);
     },
     cut() {
-      for (const line of lines) line.cut();
+      for (const proxy of lines) proxy.cut();
     },
     halfClose(side) {
-      for (const line of lines) line.halfClose(side);
+      for (const proxy of lines) proxy.halfClose(side);
     },
     async close() {
-      await Promise.all(lines.map((line) => line.close()));
+      await Promise.all(lines.map((proxy) => proxy.close()));
     },
   };
 }

@@ -13,30 +13,30 @@ export interface StoreState {
 }
 
 /** If authentication is enabled, `credentials` is the root user as `name:password`. */
-export async function stateOf(client: Client, endpoint: string, login?: string): Promise<StoreState> {
+export async function readStoreState(client: Client, endpoint: string, credentials?: string): Promise<StoreState> {
   const { kvs, revision } = await client.getPrefix('');
-  const text = (bytes: Uint8Array) => Buffer.from(bytes).toString('latin1');
+  const decode = (bytes: Uint8Array) => Buffer.from(bytes).toString('latin1');
   const pairs = kvs.map(
     ({ key, value, create_revision, mod_revision, version, lease }) =>
-      `${key}=${text(value)} ${create_revision} ${mod_revision} ${version} ${lease}`,
+      `${key}=${decode(value)} ${create_revision} ${mod_revision} ${version} ${lease}`,
   );
   const leases: Record<string, unknown> = {};
   for (const { ID } of (await client.leases()).leases) {
     const { grantedTTL, keys } = await client.leaseTimeToLive(ID, { keys: true });
     leases[ID.toString(16)] = { grantedTTL, keys: [...keys].sort() };
   }
-  const ask = await authCalls(endpoint, login);
+  const callAuth = await createAuthCaller(endpoint, credentials);
   return {
     revision,
-    changes: await changesUpTo(client, revision),
+    changes: await readChangesUpTo(client, revision),
     pairs,
     leases,
-    users: await each(ask, 'user', 'name'),
-    roles: await each(ask, 'role', 'role'),
+    users: await readAuthEntities(callAuth, 'user', 'name'),
+    roles: await readAuthEntities(callAuth, 'role', 'role'),
   };
 }
 
-async function changesUpTo(client: Client, last: number): Promise<string[]> {
+async function readChangesUpTo(client: Client, last: number): Promise<string[]> {
   const changes: string[] = [];
   if (last === 1) return changes;
   let from = 1;
@@ -53,36 +53,40 @@ async function changesUpTo(client: Client, last: number): Promise<string[]> {
   }
 }
 
-export type AuthCalls = (path: string, body: object) => Promise<Record<string, unknown>>;
+export type AuthCaller = (path: string, body: object) => Promise<Record<string, unknown>>;
 
 /**
  * Returns a function that calls `/v3/auth/...`, authenticated with `credentials` if given. The function rejects on an
  * error response.
  */
-export async function authCalls(endpoint: string, login?: string): Promise<AuthCalls> {
+export async function createAuthCaller(endpoint: string, credentials?: string): Promise<AuthCaller> {
   let token = '';
-  const ask: AuthCalls = async (path, body) => {
+  const callAuth: AuthCaller = async (path, body) => {
     const headers: Record<string, string> = token === '' ? {} : { Authorization: token };
     const response = await fetch(`http://${endpoint}/v3/auth/${path}`, {
       method: 'POST',
       body: JSON.stringify(body),
       headers,
     });
-    const answer = (await response.json()) as Record<string, unknown>;
-    if (!response.ok) throw new Error(`${path}: ${JSON.stringify(answer)}`);
-    return answer;
+    const result = (await response.json()) as Record<string, unknown>;
+    if (!response.ok) throw new Error(`${path}: ${JSON.stringify(result)}`);
+    return result;
   };
-  if (login === undefined) return ask;
-  const [name, password] = login.split(':');
-  token = String((await ask('authenticate', { name, password })).token);
-  return ask;
+  if (credentials === undefined) return callAuth;
+  const [name, password] = credentials.split(':');
+  token = String((await callAuth('authenticate', { name, password })).token);
+  return callAuth;
 }
 
-async function each(ask: AuthCalls, kind: 'user' | 'role', field: string): Promise<Record<string, unknown>> {
+async function readAuthEntities(
+  callAuth: AuthCaller,
+  kind: 'user' | 'role',
+  field: string,
+): Promise<Record<string, unknown>> {
   const found: Record<string, unknown> = {};
-  const list = ((await ask(`${kind}/list`, {}))[`${kind}s`] ?? []) as string[];
+  const list = ((await callAuth(`${kind}/list`, {}))[`${kind}s`] ?? []) as string[];
   for (const name of list) {
-    const { header: _, ...rest } = await ask(`${kind}/get`, { [field]: name });
+    const { header: _, ...rest } = await callAuth(`${kind}/get`, { [field]: name });
     found[name] = rest;
   }
   return found;

@@ -1,6 +1,6 @@
 /** Adapts stores to the interface that the client test suites expect. */
-import { endpointsOf, type Store } from '../conformance/client.ts';
-import { slowLines } from './slow-line.ts';
+import { listEndpoints, type Store } from '../conformance/client.ts';
+import { startFaultProxies } from './slow-line.ts';
 
 /** The subset of a Roster or etcd cluster that client tests need. */
 export interface Cluster {
@@ -10,7 +10,7 @@ export interface Cluster {
 }
 
 /** Wraps all members of a cluster as a single store. */
-export function storeOf({ members, stop }: Cluster): Store {
+export function wrapClusterAsStore({ members, stop }: Cluster): Store {
   return {
     endpoint: members[0]!.endpoint,
     endpoints: members.map(({ endpoint }) => endpoint),
@@ -25,16 +25,16 @@ export function storeOf({ members, stop }: Cluster): Store {
 }
 
 /** Puts each member of the store behind a proxy that delays every response. */
-export async function farAway(store: Store): Promise<Store> {
-  const lines = await slowLines(endpointsOf(store));
-  lines.answerDelayMs = 10;
+export async function withLatency(store: Store): Promise<Store> {
+  const proxies = await startFaultProxies(listEndpoints(store));
+  proxies.answerDelayMs = 10;
   return {
-    endpoint: lines.endpoints[0]!,
-    endpoints: lines.endpoints,
+    endpoint: proxies.endpoints[0]!,
+    endpoints: proxies.endpoints,
     kill: () => store.kill(),
     start: () => store.start(),
     async stop() {
-      await lines.close();
+      await proxies.close();
       await store.stop();
     },
   };

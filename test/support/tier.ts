@@ -6,14 +6,14 @@ const TIERS = ['quick', 'ci', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
 /** Returns the tier set in ROSTER_TEST_TIER, or `fallback`. */
-export function tierOr(fallback: Tier): Tier {
+export function readTier(fallback: Tier): Tier {
   const name = process.env.ROSTER_TEST_TIER || fallback;
-  const tier = TIERS.find((each) => each === name);
+  const tier = TIERS.find((candidate) => candidate === name);
   if (tier === undefined) throw new Error(`ROSTER_TEST_TIER must be one of ${TIERS.join(', ')}, not "${name}"`);
   return tier;
 }
 
-export const TIER = tierOr('ci');
+export const TIER = readTier('ci');
 
 /** A value for each tier. `quick` defaults to the `ci` value. */
 export interface PerTier<T> {
@@ -30,12 +30,12 @@ export function byTier<T>(values: PerTier<T>): T {
  * Scales a randomized test's run count: `ci` in CI, one tenth of that in the quick tier, and ten times that in a soak
  * run.
  */
-export function runs(ci: number): number {
+export function scaleRuns(ci: number): number {
   return byTier({ quick: Math.ceil(ci / 10), ci, soak: ci * 10 });
 }
 
 /** Returns the number in environment variable `name`, or `fallback` if it is unset. */
-export function setting(name: string, fallback: number): number {
+export function readEnvInteger(name: string, fallback: number): number {
   const text = process.env[name];
   if (!text) return fallback;
   if (!/^\d+$/.test(text)) throw new Error(`${name} must be a whole number, not "${text}"`);

@@ -3,7 +3,7 @@ import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'nod
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { MessageReader, type MessageSink } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
-import { foreignOutcome, GrpcError, type Outcome, resetOutcome, statedOutcome } from './grpc-error.ts';
+import { detectNonGrpcResponse, GrpcError, type Outcome, parseOutcome, streamResetError } from './grpc-error.ts';
 
 /** The maximum setTimeout delay. Deadlines beyond it are ignored. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -32,7 +32,7 @@ export class Call {
   readonly #events: CallEvents;
   readonly #deadline: NodeJS.Timeout | undefined;
   #outcome: Outcome | undefined;
-  #over = false;
+  #isFinished = false;
 
   constructor(stream: ClientHttp2Stream, options: CallOptions, events: CallEvents) {
     this.#stream = stream;
@@ -41,7 +41,7 @@ export class Call {
     const sink: MessageSink = {
       announce: (bytes) => events.expect?.(bytes),
       message: (bytes, start, end) => {
-        if (this.#over) return false;
+        if (this.#isFinished) return false;
         // Decoded values are views of the message, and must not keep the rest of a chunk alive.
         const message = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
         events.message(message.length === bytes.buffer.byteLength ? message : Buffer.from(message));
@@ -50,17 +50,17 @@ export class Call {
     };
     const reader = new MessageReader(sink, options.receiveBytesMax);
     stream.on('response', (headers: IncomingHttpHeaders) => {
-      this.#outcome ??= statedOutcome(headers);
-      const foreign = this.#outcome === undefined ? foreignOutcome(headers) : undefined;
+      this.#outcome ??= parseOutcome(headers);
+      const foreign = this.#outcome === undefined ? detectNonGrpcResponse(headers) : undefined;
       if (foreign !== undefined) this.#abort(foreign);
     });
     stream.on('trailers', (headers: IncomingHttpHeaders) => {
       this.#outcome ??=
-        statedOutcome(headers) ?? new GrpcError(GrpcStatus.UNKNOWN, 'the server ended the call without a status');
+        parseOutcome(headers) ?? new GrpcError(GrpcStatus.UNKNOWN, 'the server ended the call without a status');
     });
     stream.on('data', (chunk: Buffer) => {
       try {
-        if (!this.#over) reader.push(chunk, 0, chunk.length);
+        if (!this.#isFinished) reader.push(chunk, 0, chunk.length);
       } catch (error) {
         // The reader throws RosterError, and `events.expect` throws GrpcError.
         if (!(error instanceof RosterError || error instanceof GrpcError)) throw error;
@@ -74,8 +74,8 @@ export class Call {
     });
     // Handled by the `close` event, which follows and has more context.
     stream.on('error', () => {});
-    stream.once('close', () => this.#end(this.#outcome ?? this.#lost()));
-    this.#deadline = this.#limit(options.deadline);
+    stream.once('close', () => this.#end(this.#outcome ?? this.#createStreamLostError()));
+    this.#deadline = this.#startDeadlineTimer(options.deadline);
   }
 
   /** Sends a message. If `last` is set, also ends the request. */
@@ -107,7 +107,7 @@ export class Call {
     this.#abort(new GrpcError(GrpcStatus.CANCELLED, 'the call was canceled'));
   }
 
-  #limit(deadline = Number.POSITIVE_INFINITY): NodeJS.Timeout | undefined {
+  #startDeadlineTimer(deadline = Number.POSITIVE_INFINITY): NodeJS.Timeout | undefined {
     const started = Date.now();
     if (deadline - started > TIMER_MS_MAX) return undefined;
     const expire = (): void => {
@@ -120,23 +120,23 @@ export class Call {
 
   /** Aborts the call from the client side. */
   #abort(error: GrpcError): void {
-    if (this.#over) return;
+    if (this.#isFinished) return;
     this.#stream.close(constants.NGHTTP2_CANCEL);
     this.#end(error);
   }
 
   #end(outcome: Outcome): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     clearTimeout(this.#deadline);
     this.#events.ended(outcome === 'ok' ? undefined : outcome);
   }
 
   /** Returns the error for a stream that closed prematurely. */
-  #lost(): GrpcError {
+  #createStreamLostError(): GrpcError {
     const { rstCode, id } = this.#stream;
     const reason = this.#options.connectionLost();
-    if (reason === undefined) return resetOutcome(rstCode);
+    if (reason === undefined) return streamResetError(rstCode);
     // A stream without an ID was never sent.
     const unhandled = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM;
     return new GrpcError(GrpcStatus.UNAVAILABLE, reason, { unhandled });

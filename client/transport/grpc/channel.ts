@@ -9,9 +9,9 @@ import { Call, type CallEvents } from './call.ts';
 import { type Connection, type Keepalive, openConnection } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';
 import type { ResponseBudget } from './response-budget.ts';
-import type { Place } from './socket.ts';
+import type { DialTarget } from './socket.ts';
 
-export interface ChannelOptions extends Place {
+export interface ChannelOptions extends DialTarget {
   /** The `:authority` of every call. */
   readonly authority: string;
   readonly keepalive?: Partial<Keepalive>;
@@ -40,9 +40,9 @@ export interface DialRace {
 /** Detects a dead peer within 15 s. etcd rejects pings sent more often than every 5 s. */
 const KEEPALIVE: Keepalive = { timeMs: 10_000, timeoutMs: 5_000 };
 /** Initial backoff after a failed connection attempt. It doubles with each consecutive failure. */
-const PAUSE_MS_MIN = 50;
+const BACKOFF_MS_MIN = 50;
 /** Shorter than the endpoint selection timeout, so that a recovered server is found in time. */
-const PAUSE_MS_MAX = 1_000;
+const BACKOFF_MS_MAX = 1_000;
 /** Timeout for a single connection attempt. */
 const CONNECT_MS_MAX = 20_000;
 /** Maximum number of digits in a grpc-timeout value. */
@@ -50,11 +50,11 @@ const TIMEOUT_DIGITS_MAX = 8;
 
 export class Channel {
   readonly #options: ChannelOptions;
-  readonly #life = new AbortController();
+  readonly #closing = new AbortController();
   readonly #calls = new Set<Call>();
   #connection: Connection | undefined;
   #attempt: Promise<boolean> | undefined;
-  #pauseMs = PAUSE_MS_MIN;
+  #nextBackoffMs = BACKOFF_MS_MIN;
   /** Earliest time for the next attempt, on the `performance.now()` clock. */
   #nextAttemptMs = 0;
   /** Why the last connection attempt failed. Empty if it succeeded or no attempt has finished yet. */
@@ -81,7 +81,7 @@ export class Channel {
    */
   async connect(deadline: number, signal?: AbortSignal, race?: DialRace): Promise<boolean> {
     if (this.#connection !== undefined) return true;
-    if (this.#life.signal.aborted || signal?.aborted || Date.now() >= deadline) return false;
+    if (this.#closing.signal.aborted || signal?.aborted || Date.now() >= deadline) return false;
     if (this.#attempt === undefined) {
       if (this.backoffMs > 0) return false;
       this.#attempt = this.#dial(race).finally(() => {
@@ -95,9 +95,9 @@ export class Channel {
   call({ path, metadata, deadline }: Request, events: CallEvents): Call {
     const { authority, tls, sendBytesMax = Infinity, receiveBytesMax = Infinity } = this.#options;
     const connection = this.#connection;
-    if (connection === undefined) throw unconnected(this.reason);
-    for (const [name, value] of Object.entries(metadata)) checkValue(name, value);
-    const stream = opened(() =>
+    if (connection === undefined) throw notConnectedError(this.reason);
+    for (const [name, value] of Object.entries(metadata)) checkMetadataValue(name, value);
+    const stream = openStream(() =>
       connection.request({
         ':method': 'POST',
         ':scheme': tls === undefined ? 'http' : 'https',
@@ -106,7 +106,7 @@ export class Channel {
         'content-type': 'application/grpc',
         te: 'trailers',
         'user-agent': 'roster-client',
-        ...timeoutHeader(deadline),
+        ...buildTimeoutHeader(deadline),
         ...metadata,
       }),
     );
@@ -130,33 +130,33 @@ export class Channel {
   unary(request: Request, message: Uint8Array, signal?: AbortSignal): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let response: Buffer | undefined;
-      let forget = (): void => {};
-      let free = (): void => {};
+      let removeListener = (): void => {};
+      let releaseBudget = (): void => {};
       const { responseBudget } = this.#options;
       const call = this.call(request, {
         expect: (bytes) => {
-          if (responseBudget !== undefined) free = responseBudget.reserve(bytes);
+          if (responseBudget !== undefined) releaseBudget = responseBudget.reserve(bytes);
         },
         message: (bytes) => {
           response = bytes;
         },
         ended: (error) => {
-          forget();
+          removeListener();
           // Deferred until the caller has forwarded the response and no longer needs its buffers.
-          setImmediate(free);
+          setImmediate(releaseBudget);
           if (error !== undefined) reject(error);
           else if (response !== undefined) resolve(response);
           else reject(new GrpcError(GrpcStatus.INTERNAL, 'the server ended the call without a response'));
         },
       });
-      forget = onAbort(signal, () => call.cancel());
+      removeListener = onAbort(signal, () => call.cancel());
       call.send(message, true);
     });
   }
 
   /** Cancels all calls. */
   close(): void {
-    this.#life.abort();
+    this.#closing.abort();
     for (const call of this.#calls) call.cancel();
     this.#connection?.close();
     this.#connection = undefined;
@@ -165,18 +165,18 @@ export class Channel {
   async #dial(race: DialRace | undefined): Promise<boolean> {
     const keepalive = { ...KEEPALIVE, ...this.#options.keepalive };
     const attempt = new AbortController();
-    const forget = onAbort(this.#life.signal, () => attempt.abort());
+    const removeListener = onAbort(this.#closing.signal, () => attempt.abort());
     const leaveRace = onAbort(race?.signal, () => attempt.abort());
     const timer = setTimeout(() => attempt.abort(), CONNECT_MS_MAX).unref();
     try {
       const connection = await openConnection(this.#options, keepalive, attempt.signal);
-      if (this.#life.signal.aborted) {
+      if (this.#closing.signal.aborted) {
         connection.close();
         return false;
       }
       this.#connection = connection;
       this.reason = '';
-      this.#pauseMs = PAUSE_MS_MIN;
+      this.#nextBackoffMs = BACKOFF_MS_MIN;
       connection.onLost = () => {
         if (this.#connection === connection) this.#connection = undefined;
       };
@@ -185,25 +185,25 @@ export class Channel {
       return true;
     } catch (error) {
       if (race?.signal.aborted) return false;
-      this.reason = reasonOf(error as Error);
+      this.reason = describeConnectError(error as Error);
       this.connectError = error;
-      this.#nextAttemptMs = performance.now() + this.#pauseMs * (0.8 + Math.random() * 0.4);
-      this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+      this.#nextAttemptMs = performance.now() + this.#nextBackoffMs * (0.8 + Math.random() * 0.4);
+      this.#nextBackoffMs = Math.min(2 * this.#nextBackoffMs, BACKOFF_MS_MAX);
       return false;
     } finally {
       clearTimeout(timer);
-      forget();
+      removeListener();
       leaveRace();
     }
   }
 }
 
-function unconnected(reason: string): GrpcError {
+function notConnectedError(reason: string): GrpcError {
   return new GrpcError(GrpcStatus.UNAVAILABLE, reason || 'no connection', { unhandled: true });
 }
 
 /** node:http2 throws if the connection was lost before the client noticed. */
-function opened<T>(open: () => T): T {
+function openStream<T>(open: () => T): T {
   try {
     return open();
   } catch (cause) {
@@ -211,19 +211,19 @@ function opened<T>(open: () => T): T {
   }
 }
 
-function checkValue(name: string, value: string): void {
+function checkMetadataValue(name: string, value: string): void {
   if (/^[ -~]*$/.test(value)) return;
   throw new GrpcError(GrpcStatus.INVALID_ARGUMENT, `the value of ${name} must contain only printable ASCII characters`);
 }
 
-function timeoutHeader(deadline = Number.POSITIVE_INFINITY): { 'grpc-timeout'?: string } {
+function buildTimeoutHeader(deadline = Number.POSITIVE_INFINITY): { 'grpc-timeout'?: string } {
   if (!Number.isFinite(deadline)) return {};
   const ms = Math.max(1, Math.ceil(deadline - Date.now()));
   return { 'grpc-timeout': `${ms}`.length <= TIMEOUT_DIGITS_MAX ? `${ms}m` : `${Math.ceil(ms / 1_000)}S` };
 }
 
 /** For a host with several addresses, combines the errors from all of them. */
-function reasonOf(error: Error): string {
+function describeConnectError(error: Error): string {
   const errors = error instanceof AggregateError ? (error.errors as Error[]) : [error];
   return [...new Set(errors.map(({ message }) => message))].join(', ');
 }

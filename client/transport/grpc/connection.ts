@@ -2,7 +2,7 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
 import { onAbort, setIoTimeout } from '../../../lib/host/wait.ts';
-import { openSocket, type Place } from './socket.ts';
+import { type DialTarget, openSocket } from './socket.ts';
 
 export interface Keepalive {
   /** Ping interval while calls are in flight. */
@@ -15,11 +15,15 @@ export interface Keepalive {
 const CALL_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
 /** How long the server has to close its side after the client closes the connection. */
-const CLOSE_MS = 1_000;
+const CLOSE_TIMEOUT_MS = 1_000;
 
 /** Resolves once the server completes the HTTP/2 handshake. Rejects on failure or when `signal` aborts. */
-export async function openConnection(place: Place, keepalive: Keepalive, signal: AbortSignal): Promise<Connection> {
-  const socket = await openSocket(place, signal);
+export async function openConnection(
+  target: DialTarget,
+  keepalive: Keepalive,
+  signal: AbortSignal,
+): Promise<Connection> {
+  const socket = await openSocket(target, signal);
   // The session reports errors, but only while it exists.
   socket.on('error', () => {});
   const session = connect('http://localhost', {
@@ -31,20 +35,20 @@ export async function openConnection(place: Place, keepalive: Keepalive, signal:
   // Callers waiting for the connection have their own timers, which keep the process alive.
   session.unref();
   return new Promise((resolve, reject) => {
-    let forget = (): void => {};
-    const failed = (error: Error): void => {
-      forget();
+    let removeListener = (): void => {};
+    const onError = (error: Error): void => {
+      removeListener();
       session.destroy();
       socket.destroy();
       reject(error);
     };
-    const closed = (): void => failed(new Error('the server closed the connection'));
-    session.on('error', failed);
-    session.once('close', closed);
-    forget = onAbort(signal, () => failed(new Error('no response')));
+    const onClose = (): void => onError(new Error('the server closed the connection'));
+    session.on('error', onError);
+    session.once('close', onClose);
+    removeListener = onAbort(signal, () => onError(new Error('no response')));
     session.once('remoteSettings', () => {
-      forget();
-      session.off('close', closed);
+      removeListener();
+      session.off('close', onClose);
       session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
       resolve(new Connection(session, socket, keepalive));
     });
@@ -60,18 +64,18 @@ export class Connection {
   #lost: string | undefined;
   #calls = 0;
   /** Whether the most recently closed call received no response at all. */
-  #isSilent = false;
-  #pings: NodeJS.Timeout | undefined;
+  #isUnresponsive = false;
+  #pingTimer: NodeJS.Timeout | undefined;
 
   constructor(session: ClientHttp2Session, socket: Socket, keepalive: Keepalive) {
     this.#session = session;
     this.#socket = socket;
     this.#keepalive = keepalive;
-    session.on('error', (error: Error) => this.#lose(error.message));
-    session.on('goaway', () => this.#lose('the server is closing the connection'));
+    session.on('error', (error: Error) => this.#markLost(error.message));
+    session.on('goaway', () => this.#markLost('the server is closing the connection'));
     session.once('close', () => {
       this.#stopPings();
-      this.#lose('the connection was lost');
+      this.#markLost('the connection was lost');
     });
   }
 
@@ -83,14 +87,14 @@ export class Connection {
   /** Opens a stream for one call. Throws if the connection is lost. */
   request(headers: OutgoingHttpHeaders): ClientHttp2Stream {
     const stream = this.#session.request(headers, { endStream: false });
-    let isAnswered = false;
+    let hasResponse = false;
     stream.once('response', () => {
-      isAnswered = true;
+      hasResponse = true;
     });
-    if (this.#calls++ === 0) this.#begin();
+    if (this.#calls++ === 0) this.#markActive();
     stream.once('close', () => {
-      this.#isSilent = !isAnswered;
-      if (--this.#calls === 0) this.#rest();
+      this.#isUnresponsive = !hasResponse;
+      if (--this.#calls === 0) this.#markIdle();
     });
     return stream;
   }
@@ -100,43 +104,43 @@ export class Connection {
     this.#session.close();
     // An unresponsive server never closes its side, and must not keep this process alive.
     this.#socket.unref();
-    setTimeout(() => this.#socket.destroy(), CLOSE_MS).unref();
+    setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS).unref();
   }
 
-  #lose(reason: string): void {
+  #markLost(reason: string): void {
     if (this.#lost !== undefined) return;
     this.#lost = reason;
     this.onLost();
   }
 
-  #begin(): void {
+  #markActive(): void {
     this.#session.ref();
-    this.#pings ??= setInterval(() => this.#ping(), this.#keepalive.timeMs).unref();
+    this.#pingTimer ??= setInterval(() => this.#ping(), this.#keepalive.timeMs).unref();
   }
 
   #ping(): void {
     const { timeoutMs } = this.#keepalive;
     const cancel = setIoTimeout(() => {
-      this.#lose(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
+      this.#markLost(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
       this.#session.destroy();
     }, timeoutMs);
-    const answered = (): void => {
+    const onAck = (): void => {
       cancel();
-      this.#isSilent = false;
+      this.#isUnresponsive = false;
       if (this.#calls === 0) this.#stopPings();
     };
-    if (this.#session.destroyed || !this.#session.ping(answered)) cancel();
+    if (this.#session.destroyed || !this.#session.ping(onAck)) cancel();
   }
 
-  #rest(): void {
+  #markIdle(): void {
     // Keep pinging an unresponsive connection. Otherwise, a dead connection would stay in use if all its calls ended
     // before a ping was due.
-    if (!this.#isSilent) this.#stopPings();
+    if (!this.#isUnresponsive) this.#stopPings();
     if (!this.#session.destroyed) this.#session.unref();
   }
 
   #stopPings(): void {
-    clearInterval(this.#pings);
-    this.#pings = undefined;
+    clearInterval(this.#pingTimer);
+    this.#pingTimer = undefined;
   }
 }

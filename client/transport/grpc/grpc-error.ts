@@ -15,7 +15,7 @@ export class GrpcError extends Error {
 }
 
 /** gRPC statuses for HTTP responses from proxies and load balancers (gRPC: HTTP to gRPC Status Code Mapping). */
-const statusOfHttp: Readonly<Record<number, GrpcStatus>> = {
+const STATUS_BY_HTTP_CODE: Readonly<Record<number, GrpcStatus>> = {
   400: GrpcStatus.INTERNAL,
   401: GrpcStatus.UNAUTHENTICATED,
   403: GrpcStatus.PERMISSION_DENIED,
@@ -26,7 +26,7 @@ const statusOfHttp: Readonly<Record<number, GrpcStatus>> = {
   504: GrpcStatus.UNAVAILABLE,
 };
 
-const statusOfReset: Readonly<Record<number, GrpcStatus>> = {
+const STATUS_BY_RESET_CODE: Readonly<Record<number, GrpcStatus>> = {
   [constants.NGHTTP2_REFUSED_STREAM]: GrpcStatus.UNAVAILABLE,
   [constants.NGHTTP2_CANCEL]: GrpcStatus.CANCELLED,
   [constants.NGHTTP2_ENHANCE_YOUR_CALM]: GrpcStatus.RESOURCE_EXHAUSTED,
@@ -37,21 +37,21 @@ const statusOfReset: Readonly<Record<number, GrpcStatus>> = {
 export type Outcome = GrpcError | 'ok';
 
 /** Parses the outcome from the `grpc-status` header. Returns undefined if the header is absent. */
-export function statedOutcome(headers: IncomingHttpHeaders): Outcome | undefined {
+export function parseOutcome(headers: IncomingHttpHeaders): Outcome | undefined {
   const status = headers['grpc-status'];
   if (status === undefined) return undefined;
   const code = Number(status);
   if (code === GrpcStatus.OK) return 'ok';
   const known = Object.values(GrpcStatus).includes(code as GrpcStatus);
-  return new GrpcError(known ? (code as GrpcStatus) : GrpcStatus.UNKNOWN, decoded(headers['grpc-message']));
+  return new GrpcError(known ? (code as GrpcStatus) : GrpcStatus.UNKNOWN, decodeStatusMessage(headers['grpc-message']));
 }
 
 /** Returns an error if the response clearly did not come from a gRPC server, and undefined otherwise. */
-export function foreignOutcome(headers: IncomingHttpHeaders): GrpcError | undefined {
+export function detectNonGrpcResponse(headers: IncomingHttpHeaders): GrpcError | undefined {
   const httpStatus = Number(headers[':status']);
   if (httpStatus !== 200) {
     const text = `the server responded with HTTP status ${httpStatus}`;
-    return new GrpcError(statusOfHttp[httpStatus] ?? GrpcStatus.UNKNOWN, text);
+    return new GrpcError(STATUS_BY_HTTP_CODE[httpStatus] ?? GrpcStatus.UNKNOWN, text);
   }
   const type = headers['content-type'] ?? 'no content type';
   if (type.startsWith('application/grpc')) return undefined;
@@ -59,14 +59,14 @@ export function foreignOutcome(headers: IncomingHttpHeaders): GrpcError | undefi
 }
 
 /** Returns the error for a stream that the server reset with `code`. */
-export function resetOutcome(code: number): GrpcError {
-  const status = statusOfReset[code] ?? GrpcStatus.INTERNAL;
+export function streamResetError(code: number): GrpcError {
+  const status = STATUS_BY_RESET_CODE[code] ?? GrpcStatus.INTERNAL;
   const unhandled = code === constants.NGHTTP2_REFUSED_STREAM;
   return new GrpcError(status, `the server ended the call with HTTP/2 error ${code}`, { unhandled });
 }
 
 /** Decodes a Status-Message. A malformed message is returned unchanged. */
-function decoded(text: string | string[] | undefined): string {
+function decodeStatusMessage(text: string | string[] | undefined): string {
   const message = String(text ?? '');
   try {
     return decodeURIComponent(message);

@@ -21,10 +21,10 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
   readonly #codec: Codec<Req, Res>;
   #call: Call | undefined;
   /** Responses received while paused. */
-  #held: Buffer[] = [];
+  #buffered: Buffer[] = [];
   #paused = false;
   #end: { readonly error: GrpcError | undefined } | undefined;
-  #over = false;
+  #isFinished = false;
 
   /** `open` starts the call. If it throws a GrpcError, the error is emitted on the next tick. */
   constructor(codec: Codec<Req, Res>, open: (events: CallEvents) => Call) {
@@ -33,7 +33,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
     try {
       this.#call = open({
         message: (bytes) => {
-          this.#held.push(bytes);
+          this.#buffered.push(bytes);
           this.#deliver();
         },
         ended: (error) => {
@@ -70,7 +70,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
 
   /** Ends the call with status CANCELLED, unless it has already finished. */
   cancel(): void {
-    this.#held = [];
+    this.#buffered = [];
     this.#paused = false;
     this.#call?.cancel();
     this.#deliver();
@@ -112,22 +112,22 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
   }
 
   #deliver(): void {
-    while (!this.#paused && this.#held.length > 0) {
-      const response = this.#decoded(this.#held.shift()!);
+    while (!this.#paused && this.#buffered.length > 0) {
+      const response = this.#decode(this.#buffered.shift()!);
       if (response !== undefined) this.emit('data', response);
     }
-    if (this.#paused || this.#end === undefined || this.#over) return;
-    this.#over = true;
+    if (this.#paused || this.#end === undefined || this.#isFinished) return;
+    this.#isFinished = true;
     const { error } = this.#end;
     if (error === undefined) this.emit('end');
     else if (this.listenerCount('error') > 0) this.emit('error', error);
   }
 
-  #decoded(bytes: Buffer): Res | undefined {
+  #decode(bytes: Buffer): Res | undefined {
     try {
       return this.#codec.decode(bytes);
     } catch (cause) {
-      this.#held = [];
+      this.#buffered = [];
       this.#end = { error: new GrpcError(GrpcStatus.INTERNAL, 'the server sent a malformed response', { cause }) };
       this.#call?.cancel();
       return undefined;

@@ -19,7 +19,7 @@ export interface Target {
  * Finds the proxy for `host` in `grpc_proxy`, `https_proxy` or `http_proxy`. Returns undefined if none is set, or if
  * `no_grpc_proxy` or `no_proxy` lists the host.
  */
-export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Proxy | undefined {
+export function findProxy(host: string, env: NodeJS.ProcessEnv = process.env): Proxy | undefined {
   const text = env.grpc_proxy || env.https_proxy || env.http_proxy;
   if (!text || !URL.canParse(text) || isListed(host, env.no_grpc_proxy || env.no_proxy || '')) return undefined;
   const { protocol, hostname, port, username, password } = new URL(text);
@@ -38,12 +38,12 @@ function isListed(host: string, list: string): boolean {
   return entries.some((entry) => {
     if (entry === '*') return true;
     const [network = '', bits] = entry.split('/');
-    if (bits !== undefined) return isIPv4(network) && isIPv4(host) && isWithin(host, network, Number(bits));
+    if (bits !== undefined) return isIPv4(network) && isIPv4(host) && isInSubnet(host, network, Number(bits));
     return entry !== '' && (isIP(host) === 0 ? host.endsWith(entry) : host === entry);
   });
 }
 
-function isWithin(address: string, network: string, bits: number): boolean {
+function isInSubnet(address: string, network: string, bits: number): boolean {
   if (!Number.isInteger(bits) || bits < 0 || bits > 32) return false;
   const list = new BlockList();
   list.addSubnet(network, bits);
@@ -51,12 +51,12 @@ function isWithin(address: string, network: string, bits: number): boolean {
 }
 
 /** Resolves with a socket that the proxy has connected to `target`. */
-export function connectThrough(proxy: Proxy, { host, port }: Target, signal: AbortSignal): Promise<Socket> {
+export function connectThroughProxy(proxy: Proxy, { host, port }: Target, signal: AbortSignal): Promise<Socket> {
   const path = `${host.includes(':') ? `[${host}]` : host}:${port}`;
   const { authorization } = proxy;
   const headers = { host: path, ...(authorization !== undefined && { 'proxy-authorization': authorization }) };
   return new Promise((resolve, reject) => {
-    const asked = request({
+    const connectRequest = request({
       host: proxy.host,
       port: proxy.port,
       method: 'CONNECT',
@@ -65,24 +65,24 @@ export function connectThrough(proxy: Proxy, { host, port }: Target, signal: Abo
       agent: false,
       signal,
     });
-    const failed = (reason: string, cause?: unknown) =>
+    const fail = (reason: string, cause?: unknown) =>
       reject(new Error(`cannot connect through proxy ${proxy.host}:${proxy.port}: ${reason}`, { cause }));
-    asked.once('error', (error) => failed(error.message, error));
+    connectRequest.once('error', (error) => fail(error.message, error));
     // A proxy that supports CONNECT never sends a regular response.
-    asked.once('response', (response) => {
+    connectRequest.once('response', (response) => {
       response.destroy();
-      failed(`status ${response.statusCode}`);
+      fail(`status ${response.statusCode}`);
     });
-    asked.once('connect', (response, socket, head) => {
+    connectRequest.once('connect', (response, socket, head) => {
       if (response.statusCode === 200) {
         // Put back any bytes that the server has already sent.
         socket.unshift(head);
         resolve(socket as Socket);
       } else {
         socket.destroy();
-        failed(`status ${response.statusCode}`);
+        fail(`status ${response.statusCode}`);
       }
     });
-    asked.end();
+    connectRequest.end();
   });
 }

@@ -7,7 +7,7 @@ export const SMALL_RESPONSE_BYTES = 1024 * 1024;
 
 export class ResponseBudget {
   readonly #bytesMax: number;
-  #taken = 0;
+  #reservedBytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -19,13 +19,13 @@ export class ResponseBudget {
    */
   reserve(bytes: number): () => void {
     if (bytes <= SMALL_RESPONSE_BYTES) return () => {};
-    if (this.#taken > 0 && this.#taken + bytes > this.#bytesMax) {
+    if (this.#reservedBytes > 0 && this.#reservedBytes + bytes > this.#bytesMax) {
       const text = 'too many concurrent large reads; try again shortly, or read fewer keys at a time';
       throw new GrpcError(GrpcStatus.RESOURCE_EXHAUSTED, text);
     }
-    this.#taken += bytes;
+    this.#reservedBytes += bytes;
     return () => {
-      this.#taken -= bytes;
+      this.#reservedBytes -= bytes;
     };
   }
 }

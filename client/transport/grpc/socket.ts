@@ -2,9 +2,9 @@
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions as TlsConnectionOptions } from 'node:tls';
 import { onAbort } from '../../../lib/host/wait.ts';
-import { connectThrough, proxyFor } from './proxy.ts';
+import { connectThroughProxy, findProxy } from './proxy.ts';
 
-export interface Place {
+export interface DialTarget {
   readonly address: { readonly path: string } | { readonly host: string; readonly port: number };
   /** Called for each connection. Omit for plaintext. */
   readonly tls?: (() => TlsConnectionOptions) | undefined;
@@ -13,11 +13,11 @@ export interface Place {
 }
 
 /** Sets up TLS only after the server accepts the connection, so that attempts during an outage are cheap. */
-export async function openSocket({ address, tls, direct }: Place, signal: AbortSignal): Promise<Socket> {
-  const proxy = direct || 'path' in address ? undefined : proxyFor(address.host);
+export async function openSocket({ address, tls, direct }: DialTarget, signal: AbortSignal): Promise<Socket> {
+  const proxy = direct || 'path' in address ? undefined : findProxy(address.host);
   const socket = await (proxy === undefined || 'path' in address
     ? connectDirectly(address, signal)
-    : connectThrough(proxy, address, signal));
+    : connectThroughProxy(proxy, address, signal));
   socket.setNoDelay();
   if (tls === undefined) return socket;
   try {
@@ -28,11 +28,11 @@ export async function openSocket({ address, tls, direct }: Place, signal: AbortS
   }
 }
 
-function connectDirectly(address: Place['address'], signal: AbortSignal): Promise<Socket> {
+function connectDirectly(address: DialTarget['address'], signal: AbortSignal): Promise<Socket> {
   // Callers waiting for the connection have their own timers, which keep the process alive.
   const socket = connectTcp(address).unref();
-  const forget = onAbort(signal, () => socket.destroy(new Error('no response')));
+  const removeListener = onAbort(signal, () => socket.destroy(new Error('no response')));
   return new Promise<Socket>((resolve, reject) => {
     socket.on('error', reject).once('connect', () => resolve(socket));
-  }).finally(forget);
+  }).finally(removeListener);
 }

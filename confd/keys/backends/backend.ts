@@ -13,17 +13,17 @@ export const VALUE_BYTES_MAX = 256 * 1024 * 1024;
 export class BackendError extends Error {
   override name = 'BackendError';
   /** Whether a retry may succeed, for example because the server is not up yet. */
-  readonly mayPass: boolean;
-  constructor(message: string, mayPass = false) {
+  readonly isTransient: boolean;
+  constructor(message: string, isTransient = false) {
     super(message);
-    this.mayPass = mayPass;
+    this.isTransient = isTransient;
   }
 }
 
 /** Values by normalized key. The value is undefined for a deleted key. */
 export type Pairs = ReadonlyMap<string, KeyValueText | undefined>;
 
-export interface Reading {
+export interface ReadResult {
   /** True if `pairs` is the complete content, false if it holds only the changes since the last read. */
   readonly whole: boolean;
   readonly pairs: Pairs;
@@ -36,30 +36,31 @@ export interface Backend {
    * Returns all keys at or under `scopes`, or the changes since the last read of the same scopes. Other keys may be
    * included. Calls never overlap. The first read after a failure includes everything that the failed read missed.
    */
-  read(scopes: readonly string[], signal: AbortSignal): Promise<Reading>;
+  read(scopes: readonly string[], signal: AbortSignal): Promise<ReadResult>;
   /** Calls `onChange` whenever a read may return new data. Called once, before the first read. */
-  follow(changed: () => void): void;
+  watch(onChange: () => void): void;
   close(): Promise<void>;
 }
 
 /** Collects the key-value pairs from one read and throws if they exceed the limits. */
 export class PairList {
   readonly pairs = new Map<string, KeyValueText>();
-  readonly #from: string;
+  readonly #backendName: string;
   #bytes = 0;
 
   /** `backendName` appears in error messages. */
-  constructor(from: string) {
-    this.#from = from;
+  constructor(backendName: string) {
+    this.#backendName = backendName;
   }
 
   set(key: string, value: KeyValueText): void {
     this.pairs.set(key, value);
     this.#bytes += value.length;
-    if (this.pairs.size > KEYS_MAX) throw new BackendError(`${this.#from}: too many keys; the limit is ${KEYS_MAX}`);
+    if (this.pairs.size > KEYS_MAX)
+      throw new BackendError(`${this.#backendName}: too many keys; the limit is ${KEYS_MAX}`);
     if (this.#bytes > VALUE_BYTES_MAX) {
       throw new BackendError(
-        `${this.#from}: the total size of the values exceeds the limit of ${VALUE_BYTES_MAX / 1024 / 1024} MiB`,
+        `${this.#backendName}: the total size of the values exceeds the limit of ${VALUE_BYTES_MAX / 1024 / 1024} MiB`,
       );
     }
   }

@@ -2,12 +2,12 @@
  * Backend for environment variables, using confd's naming: `DATABASE_HOST` maps to the key `/database/host`. A double
  * underscore maps to a literal underscore, which confd cannot express: `MAX__CONNS` maps to `/max_conns`.
  */
-import { REPLACEMENT, variableBytes } from '../../../lib/host/raw-process.ts';
-import { valueText } from '../../../lib/text/byte-text.ts';
-import { type Backend, PairList, type Reading } from './backend.ts';
+import { REPLACEMENT_CHARACTER, readEnvBytes } from '../../../lib/host/raw-process.ts';
+import { decodeValue } from '../../../lib/text/byte-text.ts';
+import { type Backend, PairList, type ReadResult } from './backend.ts';
 
 /** Converts an environment variable name to a key. */
-export function keyOfVariable(name: string): string {
+export function variableNameToKey(name: string): string {
   return `/${name.toLowerCase().replace(/__|_/g, (found) => (found === '_' ? '/' : '_'))}`;
 }
 
@@ -16,13 +16,13 @@ export function keyOfVariable(name: string): string {
  * `/db_host`, `/DB/HOST` and `/d` all select `DB_HOST`, whose key is `/db/host`.
  */
 export function selectsVariable(path: string, key: string): boolean {
-  const name = (text: string) => text.replaceAll('/', '_').toUpperCase();
-  return name(key).startsWith(name(path));
+  const toVariableName = (text: string) => text.replaceAll('/', '_').toUpperCase();
+  return toVariableName(key).startsWith(toVariableName(path));
 }
 
 /** Returns the keys of the environment variables that any of the paths selects. */
-export function selectedVariables(environment: NodeJS.ProcessEnv, paths: readonly string[]): string[] {
-  const keys = Object.keys(environment).map(keyOfVariable);
+export function listSelectedVariables(environment: NodeJS.ProcessEnv, paths: readonly string[]): string[] {
+  const keys = Object.keys(environment).map(variableNameToKey);
   return keys.filter((key) => paths.some((path) => selectsVariable(path, key))).sort();
 }
 
@@ -34,18 +34,18 @@ export class EnvironmentBackend implements Backend {
     this.#environment = environment;
   }
 
-  async read(): Promise<Reading> {
+  async read(): Promise<ReadResult> {
     const list = new PairList(this.name);
     for (const [name, value] of Object.entries(this.#environment)) {
       if (value === undefined) continue;
-      const bytes = value.includes(REPLACEMENT) ? variableBytes(name, value) : undefined;
-      list.set(keyOfVariable(name), bytes === undefined ? value : valueText(bytes));
+      const bytes = value.includes(REPLACEMENT_CHARACTER) ? readEnvBytes(name, value) : undefined;
+      list.set(variableNameToKey(name), bytes === undefined ? value : decodeValue(bytes));
     }
     return { whole: true, pairs: list.pairs };
   }
 
   /** There is nothing to watch: the environment of a running process does not change. */
-  follow(): void {}
+  watch(): void {}
 
   async close(): Promise<void> {}
 }

@@ -7,12 +7,12 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { parseValues } from '../../../lib/formats/value-file.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
-import { isMountInternal, SETTLE_MS, settled } from '../../../lib/host/settled.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
+import { isMountInternal, SETTLE_MS, waitUntilSettled } from '../../../lib/host/settled.ts';
 import type { KeyValueText } from '../../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
-import { type Backend, BackendError, PairList, type Reading } from './backend.ts';
+import { type Backend, BackendError, PairList, type ReadResult } from './backend.ts';
 
 /** Maximum size of a single file. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -23,8 +23,8 @@ export const FILES_MAX = 1_000;
  * applies when inotify instances are exhausted.
  */
 const RESCAN_MS = 10_000;
-const RESCAN_ALONE_MS = 1_000;
-const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
+const RESCAN_WITHOUT_WATCHER_MS = 1_000;
+const EXHAUSTION_CODES = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 
 export interface FilesOptions {
   /** Files and directories. Directories are read recursively. */
@@ -47,7 +47,7 @@ export class FilesBackend implements Backend {
   readonly #log: Logger;
   readonly #parsed = new Map<string, { stamp: string; pairs: ReadonlyMap<string, KeyValueText> }>();
   /** The paths and stamps of the files from the last successful read. */
-  #seen = '';
+  #lastStamp = '';
   #watcher: FSWatcher | undefined;
   #timer: NodeJS.Timeout | undefined;
   #rescanMs = RESCAN_MS;
@@ -61,34 +61,34 @@ export class FilesBackend implements Backend {
     this.#log = log;
   }
 
-  async read(): Promise<Reading> {
+  async read(): Promise<ReadResult> {
     const files = await this.#find();
     const list = new PairList(this.name);
     for (const file of files) for (const [key, value] of await this.#load(file)) list.set(key, value);
     const found = new Set(files.map(({ path }) => path));
     for (const path of this.#parsed.keys()) if (!found.has(path)) this.#parsed.delete(path);
-    this.#seen = stampOfAll(files);
+    this.#lastStamp = combineStamps(files);
     return { whole: true, pairs: list.pairs };
   }
 
-  follow(changed: () => void): void {
-    const folders = this.#paths.flatMap((path) => [path, dirname(path)]);
-    this.#watcher = watch(folders, {
+  watch(onChange: () => void): void {
+    const watchedPaths = this.#paths.flatMap((path) => [path, dirname(path)]);
+    this.#watcher = watch(watchedPaths, {
       ignoreInitial: true,
       awaitWriteFinish: { stabilityThreshold: SETTLE_MS, pollInterval: SETTLE_MS / 3 },
-      ignored: (path) => !folders.includes(path) && !this.#concerns(path),
+      ignored: (path) => !watchedPaths.includes(path) && !this.#isRelevant(path),
     });
-    this.#watcher.on('all', changed);
+    this.#watcher.on('all', onChange);
     this.#watcher.on('error', (error) => {
       this.#log.warn(
-        { error: messageOf(error) },
+        { error: toErrorMessage(error) },
         'cannot watch the value files; polling their modification times instead',
       );
-      if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) return;
-      this.#rescanMs = RESCAN_ALONE_MS;
-      this.#rescan(changed);
+      if (!EXHAUSTION_CODES.has((error as NodeJS.ErrnoException).code)) return;
+      this.#rescanMs = RESCAN_WITHOUT_WATCHER_MS;
+      this.#rescan(onChange);
     });
-    this.#rescan(changed);
+    this.#rescan(onChange);
   }
 
   async close(): Promise<void> {
@@ -101,32 +101,32 @@ export class FilesBackend implements Backend {
    * Returns whether a change to this path is relevant. A mounted ConfigMap is updated through the `..data` symlink next
    * to the file.
    */
-  #concerns(path: string): boolean {
+  #isRelevant(path: string): boolean {
     if (this.#paths.some((root) => path.startsWith(`${root}/`))) return true;
     return isMountInternal(basename(path)) && this.#paths.some((root) => dirname(root) === dirname(path));
   }
 
-  #rescan(changed: () => void): void {
+  #rescan(onChange: () => void): void {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => void this.#compare(changed), this.#rescanMs);
+    this.#timer = setTimeout(() => void this.#compare(onChange), this.#rescanMs);
   }
 
-  async #compare(changed: () => void): Promise<void> {
-    const now = await this.#find().then(stampOfAll, () => '');
+  async #compare(onChange: () => void): Promise<void> {
+    const now = await this.#find().then(combineStamps, () => '');
     if (this.#closed) return;
-    if (now !== this.#seen) changed();
-    this.#rescan(changed);
+    if (now !== this.#lastStamp) onChange();
+    this.#rescan(onChange);
   }
 
   async #find(): Promise<FoundFile[]> {
     const files: FoundFile[] = [];
-    const add = async (path: string, named: boolean) => {
+    const add = async (path: string, isExplicit: boolean) => {
       const found = await this.#stat(path);
-      if (named && found.isDirectory()) {
+      if (isExplicit && found.isDirectory()) {
         for (const name of (await readdir(path, { recursive: true })).sort()) {
-          if (this.#counts(name)) await add(join(path, name), false);
+          if (this.#shouldRead(name)) await add(join(path, name), false);
         }
-      } else if (found.isFile()) files.push({ path, stamp: stampOf(found), size: found.size });
+      } else if (found.isFile()) files.push({ path, stamp: formatStamp(found), size: found.size });
       if (files.length > FILES_MAX)
         throw new BackendError(`${this.name}: more than ${FILES_MAX} files; narrow the selection with --filter`);
     };
@@ -139,9 +139,9 @@ export class FilesBackend implements Backend {
       const found = await stat(path);
       const known = this.#parsed.get(path);
       // A file that was read before and has changed may be half-written.
-      return known === undefined || known.stamp === stampOf(found) ? found : await settled(path);
+      return known === undefined || known.stamp === formatStamp(found) ? found : await waitUntilSettled(path);
     } catch (error) {
-      throw new BackendError(`cannot read ${path}: ${messageOf(error)}`);
+      throw new BackendError(`cannot read ${path}: ${toErrorMessage(error)}`);
     }
   }
 
@@ -149,7 +149,7 @@ export class FilesBackend implements Backend {
    * Returns whether to read a file found in a directory. Skips the hidden files and backups that editors create, and
    * the hidden symlinks that Kubernetes creates.
    */
-  #counts(name: string): boolean {
+  #shouldRead(name: string): boolean {
     if (name.split('/').some((part) => part.startsWith('.')) || name.endsWith('~')) return false;
     return this.#filter.match(basename(name));
   }
@@ -168,7 +168,7 @@ export class FilesBackend implements Backend {
     try {
       bytes = await readFile(path);
     } catch (error) {
-      throw new BackendError(`cannot read ${path}: ${messageOf(error)}`);
+      throw new BackendError(`cannot read ${path}: ${toErrorMessage(error)}`);
     }
     const pairs = flattenTree<KeyValueText>(parseValues(path, bytes));
     this.#parsed.set(path, { stamp, pairs });
@@ -176,10 +176,10 @@ export class FilesBackend implements Backend {
   }
 }
 
-function stampOf({ mtimeMs, size, ino }: Stats): string {
+function formatStamp({ mtimeMs, size, ino }: Stats): string {
   return `${mtimeMs}:${size}:${ino}`;
 }
 
-function stampOfAll(files: readonly FoundFile[]): string {
+function combineStamps(files: readonly FoundFile[]): string {
   return files.map(({ path, stamp }) => `${path}:${stamp}`).join('\n');
 }

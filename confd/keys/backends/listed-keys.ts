@@ -5,13 +5,13 @@
 
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../../client/mirror/mirror.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Notifier } from '../../../lib/host/notifier.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
 import { inScope } from '../scope.ts';
-import type { Backend, Reading } from './backend.ts';
+import type { Backend, ReadResult } from './backend.ts';
 
 export class ListedKeys implements KeySource {
   readonly tree = new KeyTree();
@@ -24,13 +24,13 @@ export class ListedKeys implements KeySource {
   readonly #stopped = new AbortController();
   #scopes: readonly string[] = [];
   /** Scopes covered by the last read; undefined before the first one. */
-  #read: readonly string[] | undefined;
+  #loadedScopes: readonly string[] | undefined;
   #revision = 0;
   /** The error message from the last read, if it failed. */
   #failure: string | undefined;
   #confirmedAt: Date | undefined;
-  #due = false;
-  #following: Promise<void> | undefined;
+  #isReadDue = false;
+  #watchLoop: Promise<void> | undefined;
   #reading: Promise<unknown> = Promise.resolve();
 
   constructor(backend: Backend, log: Logger, options: { watch: boolean }) {
@@ -54,17 +54,17 @@ export class ListedKeys implements KeySource {
   }
 
   setScopes(scopes: Iterable<string>): void {
-    const wanted = [...new Set(scopes)].sort();
-    if (wanted.join('\0') === this.#scopes.join('\0') && wanted.length === this.#scopes.length) return;
-    this.#scopes = wanted;
-    this.#read = this.#read?.filter((scope) => this.#wants(scope));
+    const sorted = [...new Set(scopes)].sort();
+    if (sorted.join('\0') === this.#scopes.join('\0') && sorted.length === this.#scopes.length) return;
+    this.#scopes = sorted;
+    this.#loadedScopes = this.#loadedScopes?.filter((scope) => this.#isInScope(scope));
     const dropped: Change[] = [];
     for (const key of [...this.tree.keysUnder('')]) {
-      const change = this.#wants(key) ? undefined : this.tree.delete(key);
+      const change = this.#isInScope(key) ? undefined : this.tree.delete(key);
       if (change !== undefined) dropped.push(change);
     }
     this.#publish(dropped);
-    if (this.watching) this.#changed();
+    if (this.watching) this.#scheduleRead();
   }
 
   async refresh(signal: AbortSignal): Promise<void> {
@@ -76,13 +76,13 @@ export class ListedKeys implements KeySource {
       this.#failure = undefined;
       this.#confirmedAt = new Date();
     } catch (error) {
-      this.#failure = messageOf(error);
+      this.#failure = toErrorMessage(error);
       throw error;
     }
   }
 
   revisionOf(scopes: readonly string[]): number | undefined {
-    const covered = scopes.every((scope) => this.#read?.some((read) => inScope(read, scope)));
+    const covered = scopes.every((scope) => this.#loadedScopes?.some((read) => inScope(read, scope)));
     return covered ? this.#revision : undefined;
   }
 
@@ -104,57 +104,57 @@ export class ListedKeys implements KeySource {
     this.#activity.notify();
     // Close the backend first to abort any pending read.
     await this.#backend.close();
-    await this.#following;
+    await this.#watchLoop;
     await this.#reading;
   }
 
-  #wants(key: string): boolean {
+  #isInScope(key: string): boolean {
     return this.#scopes.some((scope) => inScope(scope, key));
   }
 
-  #changed(): void {
-    this.#due = true;
-    this.#following ??= this.#follow();
+  #scheduleRead(): void {
+    this.#isReadDue = true;
+    this.#watchLoop ??= this.#runWatchLoop();
     this.#activity.notify();
   }
 
-  async #follow(): Promise<void> {
+  async #runWatchLoop(): Promise<void> {
     const { signal } = this.#stopped;
-    this.#backend.follow(() => this.#changed());
+    this.#backend.watch(() => this.#scheduleRead());
     const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
     while (!signal.aborted) {
-      if (!this.#due) {
+      if (!this.#isReadDue) {
         await this.#activity.next({ signal });
         continue;
       }
-      this.#due = false;
-      const told = this.#failure;
+      this.#isReadDue = false;
+      const previousFailure = this.#failure;
       try {
         await this.refresh(signal);
         backoff.reset();
       } catch (error) {
         if (signal.aborted) return;
-        this.#due = true;
+        this.#isReadDue = true;
         const retryMs = backoff.next();
         // Log each error as a warning once, and repeats at debug level.
-        const level = messageOf(error) === told ? 'debug' : 'warn';
-        this.#log[level]({ error: messageOf(error), retryMs }, 'cannot read the keys; retrying');
+        const level = toErrorMessage(error) === previousFailure ? 'debug' : 'warn';
+        this.#log[level]({ error: toErrorMessage(error), retryMs }, 'cannot read the keys; retrying');
         await sleep(retryMs, signal);
       }
     }
   }
 
-  #apply({ whole, pairs }: Reading, scopes: readonly string[]): void {
+  #apply({ whole, pairs }: ReadResult, scopes: readonly string[]): void {
     const changes: Change[] = [];
-    const note = (change: Change | undefined) => change !== undefined && changes.push(change);
+    const record = (change: Change | undefined) => change !== undefined && changes.push(change);
     for (const [key, value] of pairs) {
-      if (value === undefined) note(this.tree.delete(key));
-      else if (isCleanKey(key) && this.#wants(key)) note(this.tree.set(key, value));
+      if (value === undefined) record(this.tree.delete(key));
+      else if (isCleanKey(key) && this.#isInScope(key)) record(this.tree.set(key, value));
     }
     if (whole) {
-      for (const key of [...this.tree.keysUnder('')]) if (!pairs.has(key)) note(this.tree.delete(key));
+      for (const key of [...this.tree.keysUnder('')]) if (!pairs.has(key)) record(this.tree.delete(key));
     }
-    this.#read = scopes;
+    this.#loadedScopes = scopes;
     this.#publish(changes);
     this.#activity.notify();
   }

@@ -75,8 +75,8 @@ export class MergedKeys implements KeySource {
   ): Promise<T> {
     for (;;) {
       signal.throwIfAborted();
-      const late = this.#sources.find((source) => source.revisionOf(scopes) === undefined) ?? this.#sources[0]!;
-      const used = await late.snapshot(scopes, signal, () => {
+      const pending = this.#sources.find((source) => source.revisionOf(scopes) === undefined) ?? this.#sources[0]!;
+      const used = await pending.snapshot(scopes, signal, () => {
         const revision = this.revisionOf(scopes);
         return revision === undefined ? undefined : { result: use(this.tree, revision) };
       });

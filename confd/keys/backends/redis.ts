@@ -4,11 +4,11 @@
  */
 import { posix } from 'node:path';
 import type { Redis, RedisOptions } from 'ioredis';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { onAbort } from '../../../lib/host/wait.ts';
-import { type KeyValueText, valueText } from '../../../lib/text/byte-text.ts';
+import { decodeValue, type KeyValueText } from '../../../lib/text/byte-text.ts';
 import { inScope } from '../scope.ts';
-import { type Backend, BackendError, PairList, type Pairs, type Reading } from './backend.ts';
+import { type Backend, BackendError, PairList, type Pairs, type ReadResult } from './backend.ts';
 
 /** Keys per round trip. */
 const BATCH_KEYS = 500;
@@ -33,9 +33,9 @@ export interface RedisBackendOptions {
 }
 
 /** Whether keyspace notifications cover every kind of change and, if not, why. */
-type Reports = 'all' | 'incomplete' | 'unknown' | 'refused';
+type NotificationSupport = 'all' | 'incomplete' | 'unknown' | 'refused';
 
-const TOLD: Readonly<Record<Reports, string>> = {
+const NOTIFICATION_MESSAGES: Readonly<Record<NotificationSupport, string>> = {
   all: 'Redis keyspace notifications are enabled',
   incomplete:
     'Redis keyspace notifications are not fully enabled, so all keys are polled; set notify-keyspace-events to KA',
@@ -65,9 +65,9 @@ export class RedisBackend implements Backend {
   #listener: Redis | undefined;
   /** The client whose connection attempt is in progress. */
   #connecting: Redis | undefined;
-  #changed: (() => void) | undefined;
+  #onChange: (() => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #reports: Reports | undefined;
+  #notificationSupport: NotificationSupport | undefined;
   /** When the next full read is due, on the `performance.now()` clock. */
   #reconcileAtMs = 0;
   #closed = false;
@@ -78,23 +78,23 @@ export class RedisBackend implements Backend {
     this.#log = log;
   }
 
-  follow(changed: () => void): void {
-    this.#changed = changed;
+  watch(onChange: () => void): void {
+    this.#onChange = onChange;
   }
 
-  async read(scopes: readonly string[], signal: AbortSignal): Promise<Reading> {
-    const forget = onAbort(signal, () => this.#disconnect());
+  async read(scopes: readonly string[], signal: AbortSignal): Promise<ReadResult> {
+    const removeListener = onAbort(signal, () => this.#disconnect());
     try {
-      const client = await this.#connected(scopes, signal);
-      const current = this.#changed !== undefined && this.#scopes === scopes;
-      if (current && this.#touched.size <= TOUCHED_MAX) return await this.#readTouched(client);
+      const client = await this.#ensureConnected(scopes, signal);
+      const isIncremental = this.#onChange !== undefined && this.#scopes === scopes;
+      if (isIncremental && this.#touched.size <= TOUCHED_MAX) return await this.#readTouched(client);
       this.#touched.clear();
       return { whole: true, pairs: await this.#readAll(client, scopes) };
     } catch (error) {
       this.#disconnect();
-      throw error instanceof BackendError ? error : new BackendError(`${this.name}: ${messageOf(error)}`);
+      throw error instanceof BackendError ? error : new BackendError(`${this.name}: ${toErrorMessage(error)}`);
     } finally {
-      forget();
+      removeListener();
     }
   }
 
@@ -112,7 +112,7 @@ export class RedisBackend implements Backend {
     this.#connecting = undefined;
   }
 
-  async #connected(scopes: readonly string[], signal: AbortSignal): Promise<Redis> {
+  async #ensureConnected(scopes: readonly string[], signal: AbortSignal): Promise<Redis> {
     if (this.#client !== undefined && this.#connectedFor === scopes) return this.#client;
     this.#disconnect();
     const failures: string[] = [];
@@ -131,11 +131,11 @@ export class RedisBackend implements Backend {
         this.#client = client;
         this.#connecting = undefined;
         this.#connectedFor = scopes;
-        if (this.#changed !== undefined) await this.#listen(client, node, scopes);
+        if (this.#onChange !== undefined) await this.#listen(client, node, scopes);
         return client;
       } catch (error) {
         client.disconnect();
-        failures.push(`${label}: ${messageOf(cause ?? error)}`);
+        failures.push(`${label}: ${toErrorMessage(cause ?? error)}`);
       }
     }
     throw new BackendError(`cannot reach any Redis server: ${failures.join('; ')}`, true);
@@ -143,11 +143,11 @@ export class RedisBackend implements Backend {
 
   #open(node: RedisOptions): Redis {
     const client = this.#options.connect(node);
-    client.on('error', (error) => this.#log.debug({ error: messageOf(error) }, 'Redis connection failed'));
+    client.on('error', (error) => this.#log.debug({ error: toErrorMessage(error) }, 'Redis connection failed'));
     client.on('end', () => {
       if (this.#closed || (client !== this.#client && client !== this.#listener)) return;
       this.#disconnect();
-      this.#changed?.();
+      this.#onChange?.();
     });
     return client;
   }
@@ -157,54 +157,57 @@ export class RedisBackend implements Backend {
     const listener = this.#open(node);
     this.#listener = listener;
     await listener.connect();
-    const lead = `__keyspace@${node.db ?? 0}__:`;
-    listener.on('pmessage', (_pattern: string, channel: string) => this.#report(channel.slice(lead.length)));
-    const patterns = scopes.flatMap((scope) => this.#patterns(scope)).map((pattern) => lead + pattern);
-    const allowed = patterns.length === 0 || (await mayListen(listener, patterns));
+    const channelPrefix = `__keyspace@${node.db ?? 0}__:`;
+    listener.on('pmessage', (_pattern: string, channel: string) =>
+      this.#markTouched(channel.slice(channelPrefix.length)),
+    );
+    const patterns = scopes.flatMap((scope) => this.#buildPatterns(scope)).map((pattern) => channelPrefix + pattern);
+    const allowed = patterns.length === 0 || (await trySubscribe(listener, patterns));
     if (!allowed) {
       this.#listener = undefined;
       listener.disconnect();
     }
-    const reports = allowed ? await reportsOf(client) : 'refused';
-    const everyMs = reports === 'all' ? RECONCILE_MS : POLL_MS;
-    if (reports !== this.#reports) this.#log.info({ redis: this.name, everyMs }, TOLD[reports]);
-    this.#reports = reports;
+    const support = allowed ? await detectNotificationSupport(client) : 'refused';
+    const everyMs = support === 'all' ? RECONCILE_MS : POLL_MS;
+    if (support !== this.#notificationSupport)
+      this.#log.info({ redis: this.name, everyMs }, NOTIFICATION_MESSAGES[support]);
+    this.#notificationSupport = support;
   }
 
-  #report(key: string): void {
+  #markTouched(key: string): void {
     if (this.#touched.size <= TOUCHED_MAX) this.#touched.add(key);
-    this.#changed?.();
+    this.#onChange?.();
   }
 
-  #pathOf(key: string): string {
+  #toPath(key: string): string {
     const path = this.#options.separator === '/' ? key : key.replaceAll(this.#options.separator, '/');
     return path.startsWith('/') ? path : `/${path}`;
   }
 
-  #keyOf(path: string): string {
+  #toRedisKey(path: string): string {
     const { separator } = this.#options;
     return separator === '/' ? path : path.slice(1).replaceAll('/', separator);
   }
 
   /** Returns Redis globs that match a scope's own key and all keys under it. */
-  #patterns(scope: string): string[] {
+  #buildPatterns(scope: string): string[] {
     const { separator } = this.#options;
     if (scope === '') return [separator === '/' ? '/*' : '*'];
-    const key = this.#keyOf(scope).replace(/[*?[\]\\^-]/g, '\\$&');
+    const key = this.#toRedisKey(scope).replace(/[*?[\]\\^-]/g, '\\$&');
     return [key, `${key}${separator.replace(/[*?[\]\\^-]/g, '\\$&')}*`];
   }
 
   async #readAll(client: Redis, scopes: readonly string[]): Promise<Pairs> {
     const entries = new Map<string, Entry>();
     const limits = new PairList(this.name);
-    const wanted = new Set(scopes.filter((scope) => scope !== '').map((scope) => this.#keyOf(scope)));
+    const wanted = new Set(scopes.filter((scope) => scope !== '').map((scope) => this.#toRedisKey(scope)));
     const [first = '', ...others] = scopes;
     // SCAN visits every key on the server anyway, so a single scan covers all scopes.
-    const match = others.length === 0 ? this.#patterns(first).at(-1)! : '*';
+    const match = others.length === 0 ? this.#buildPatterns(first).at(-1)! : '*';
     for (let cursor = '0', done = scopes.length === 0; !done; done = cursor === '0') {
       const [next, keys] = await client.scan(cursor, 'MATCH', match, 'COUNT', 1_000);
       cursor = next;
-      for (const key of keys) if (scopes.some((scope) => inScope(scope, this.#pathOf(key)))) wanted.add(key);
+      for (const key of keys) if (scopes.some((scope) => inScope(scope, this.#toPath(key)))) wanted.add(key);
     }
     const keys = [...wanted];
     for (let at = 0; at < keys.length; at += BATCH_KEYS) {
@@ -212,61 +215,62 @@ export class RedisBackend implements Backend {
     }
     this.#entries = entries;
     this.#scopes = scopes;
-    this.#reconcileAtMs = performance.now() + (this.#reports === 'all' ? RECONCILE_MS : 0);
-    this.#readLater(client);
+    this.#reconcileAtMs = performance.now() + (this.#notificationSupport === 'all' ? RECONCILE_MS : 0);
+    this.#schedulePoll(client);
     const pairs = new Map<string, KeyValueText | undefined>();
-    for (const [path, entry] of entries) for (const key of keysOf(path, entry)) pairs.set(key, this.#value(key));
+    for (const [path, entry] of entries)
+      for (const key of listEntryKeys(path, entry)) pairs.set(key, this.#resolveValue(key));
     return pairs;
   }
 
   /** Schedules the next full read, because notifications may be disabled or lost. */
-  #readLater(client: Redis): void {
+  #schedulePoll(client: Redis): void {
     clearTimeout(this.#timer);
-    if (this.#changed === undefined || this.#closed) return;
-    this.#timer = setTimeout(() => void this.#readAgain(client), POLL_MS);
+    if (this.#onChange === undefined || this.#closed) return;
+    this.#timer = setTimeout(() => void this.#poll(client), POLL_MS);
   }
 
-  async #readAgain(client: Redis): Promise<void> {
-    const isDue = performance.now() >= this.#reconcileAtMs || (await this.#lostKeys(client));
+  async #poll(client: Redis): Promise<void> {
+    const isDue = performance.now() >= this.#reconcileAtMs || (await this.#hasLostKeys(client));
     if (client !== this.#client) return;
     if (!isDue) {
-      this.#readLater(client);
+      this.#schedulePoll(client);
       return;
     }
     this.#scopes = undefined;
-    this.#changed?.();
+    this.#onChange?.();
   }
 
   /** Returns whether the server has fewer keys than were last read. FLUSHALL and FLUSHDB send no notifications. */
-  async #lostKeys(client: Redis): Promise<boolean> {
+  async #hasLostKeys(client: Redis): Promise<boolean> {
     // If the user lacks permission for DBSIZE, the next full read detects the loss instead.
     return (await client.dbsize().catch(() => Number.POSITIVE_INFINITY)) < this.#entries.size;
   }
 
-  async #readTouched(client: Redis): Promise<Reading> {
+  async #readTouched(client: Redis): Promise<ReadResult> {
     const keys = [...this.#touched];
     this.#touched.clear();
     const fresh = new Map<string, Entry>();
     await this.#fetch(client, keys, fresh, new PairList(this.name));
-    const concerned = new Set<string>();
-    for (const path of keys.map((key) => this.#pathOf(key))) {
+    const affected = new Set<string>();
+    for (const path of keys.map((key) => this.#toPath(key))) {
       for (const entry of [this.#entries.get(path), fresh.get(path)]) {
-        if (entry !== undefined) for (const key of keysOf(path, entry)) concerned.add(key);
+        if (entry !== undefined) for (const key of listEntryKeys(path, entry)) affected.add(key);
       }
-      const now = fresh.get(path);
-      if (now === undefined) this.#entries.delete(path);
-      else this.#entries.set(path, now);
+      const current = fresh.get(path);
+      if (current === undefined) this.#entries.delete(path);
+      else this.#entries.set(path, current);
     }
-    return { whole: false, pairs: new Map([...concerned].map((key) => [key, this.#value(key)])) };
+    return { whole: false, pairs: new Map([...affected].map((key) => [key, this.#resolveValue(key)])) };
   }
 
   /** Returns a key's value: the string at that key, or else the matching field of the nearest ancestor hash. */
-  #value(key: string): KeyValueText | undefined {
+  #resolveValue(key: string): KeyValueText | undefined {
     const own = this.#entries.get(key);
     if (own !== undefined && !(own instanceof Map)) return own as KeyValueText;
-    for (let above = posix.dirname(key); above !== '/'; above = posix.dirname(above)) {
-      const entry = this.#entries.get(above);
-      const value = entry instanceof Map ? entry.get(key.slice(above.length + 1)) : undefined;
+    for (let ancestor = posix.dirname(key); ancestor !== '/'; ancestor = posix.dirname(ancestor)) {
+      const entry = this.#entries.get(ancestor);
+      const value = entry instanceof Map ? entry.get(key.slice(ancestor.length + 1)) : undefined;
       if (value !== undefined) return value;
     }
     return undefined;
@@ -286,22 +290,22 @@ export class RedisBackend implements Backend {
     // Use a single command, so that all strings in a batch are read atomically.
     const values = strings.length === 0 ? [] : await client.mgetBuffer(...strings);
     const add = (path: string, value: Buffer): KeyValueText => {
-      const text = valueText(value);
+      const text = decodeValue(value);
       limits.set(path, text);
       return text;
     };
     strings.forEach((key, i) => {
       const value = values[i];
-      if (value !== null && value !== undefined) into.set(this.#pathOf(key), add(this.#pathOf(key), value));
+      if (value !== null && value !== undefined) into.set(this.#toPath(key), add(this.#toPath(key), value));
     });
     for (const key of keys.filter((_, i) => types[i] === 'hash')) {
-      const path = this.#pathOf(key);
+      const path = this.#toPath(key);
       const fields = new Map<string, KeyValueText>();
       for (let cursor = '0', done = false; !done; done = cursor === '0') {
         const [next, items] = await client.hscanBuffer(key, cursor, 'COUNT', 1_000);
         cursor = next.toString();
         for (let i = 0; i < items.length; i += 2) {
-          const field = this.#pathOf(items[i]!.toString()).slice(1);
+          const field = this.#toPath(items[i]!.toString()).slice(1);
           fields.set(field, add(`${path}/${field}`, items[i + 1]!));
         }
       }
@@ -310,7 +314,7 @@ export class RedisBackend implements Backend {
   }
 }
 
-function keysOf(path: string, entry: Entry): string[] {
+function listEntryKeys(path: string, entry: Entry): string[] {
   return entry instanceof Map ? [...entry.keys()].map((field) => `${path}/${field}`) : [path];
 }
 
@@ -318,18 +322,18 @@ function keysOf(path: string, entry: Entry): string[] {
  * Subscribes to the patterns. Returns false if the user lacks permission, which is the default for new users in Redis
  * 7.
  */
-async function mayListen(listener: Redis, patterns: readonly string[]): Promise<boolean> {
+async function trySubscribe(listener: Redis, patterns: readonly string[]): Promise<boolean> {
   try {
     await listener.psubscribe(...patterns);
     return true;
   } catch (error) {
-    if (messageOf(error).startsWith('NOPERM')) return false;
+    if (toErrorMessage(error).startsWith('NOPERM')) return false;
     throw error;
   }
 }
 
 /** CONFIG is often unavailable, for example in managed services. */
-async function reportsOf(client: Redis): Promise<Reports> {
+async function detectNotificationSupport(client: Redis): Promise<NotificationSupport> {
   try {
     const [, flags = ''] = (await client.config('GET', 'notify-keyspace-events')) as string[];
     const all = flags.includes('A') || ['g', '$', 'h', 'x', 'e'].every((flag) => flags.includes(flag));

@@ -13,11 +13,11 @@ export interface ServerChange {
 
 /** Returns the changes, or the reason why HAProxy needs a reload. */
 export function planChanges(before: string, after: string): ServerChange[] | string {
-  const [old, wanted] = [parseConfiguration(before), parseConfiguration(after)];
-  if (old === undefined || wanted === undefined) return 'the file uses syntax that runtime updates do not support';
-  if (old.structure !== wanted.structure) return 'a setting changed, or a server with unsupported settings';
+  const [old, desired] = [parseConfiguration(before), parseConfiguration(after)];
+  if (old === undefined || desired === undefined) return 'the file uses syntax that runtime updates do not support';
+  if (old.structure !== desired.structure) return 'a setting changed, or a server with unsupported settings';
   const changes: ServerChange[] = [];
-  for (const [name, backend] of wanted.backends) {
+  for (const [name, backend] of desired.backends) {
     const planned = planBackend(old.backends.get(name)!, backend);
     if (typeof planned === 'string') return planned;
     for (const change of planned) changes.push(change);
@@ -25,32 +25,32 @@ export function planChanges(before: string, after: string): ServerChange[] | str
   return changes;
 }
 
-function planBackend(old: Backend, wanted: Backend): ServerChange[] | string {
-  const backend = wanted.name;
-  if (!keepsBackupOrder(old, wanted)) return `the order of the backups in ${backend} changed`;
+function planBackend(old: Backend, desired: Backend): ServerChange[] | string {
+  const backend = desired.name;
+  if (!keepsBackupOrder(old, desired)) return `the order of the backups in ${backend} changed`;
   const changes: ServerChange[] = [];
   const plan = (kind: ServerChange['kind'], name: string, server: Server) =>
-    changes.push({ kind, backend: wanted, id: `${backend}/${name}`, server });
-  for (const [name, server] of wanted.servers) {
-    const known = old.servers.get(name);
-    if (known === undefined) {
+    changes.push({ kind, backend: desired, id: `${backend}/${name}`, server });
+  for (const [name, server] of desired.servers) {
+    const existing = old.servers.get(name);
+    if (existing === undefined) {
       if (!canBeAdded(server)) return `${backend}/${name} has options that cannot be set at runtime`;
       // HAProxy 2.6 starts balancing to such a server once a request is pinned to it, and crashes after the server is
       // deleted.
-      if (wanted.algorithm === 'leastconn' && Number(server.weight) === 0) return `${backend}/${name} has weight 0`;
+      if (desired.algorithm === 'leastconn' && Number(server.weight) === 0) return `${backend}/${name} has weight 0`;
       plan('add', name, server);
       continue;
     }
-    if (!haveSameOptions(known, server)) return `the options of ${backend}/${name} changed`;
-    const [isMoved, isWeighed] = [!haveSameAddress(known, server), known.weight !== server.weight];
+    if (!haveSameOptions(existing, server)) return `the options of ${backend}/${name} changed`;
+    const [isMoved, isReweighted] = [!haveSameAddress(existing, server), existing.weight !== server.weight];
     // An agent check's last result would survive a move, and its percentages are relative to the weight at load time.
-    if ((isMoved || isWeighed) && server.options.has('agent-check')) return `${backend}/${name} has an agent check`;
+    if ((isMoved || isReweighted) && server.options.has('agent-check')) return `${backend}/${name} has an agent check`;
     // A server that was down would warm up at its new address.
     if (isMoved && server.options.has('slowstart')) return `${backend}/${name} has a slow start`;
     if (isMoved) plan('move', name, server);
-    if (isWeighed) plan('weigh', name, server);
+    if (isReweighted) plan('weigh', name, server);
   }
-  for (const [name, server] of old.servers) if (!wanted.servers.has(name)) plan('remove', name, server);
+  for (const [name, server] of old.servers) if (!desired.servers.has(name)) plan('remove', name, server);
   return changes;
 }
 
@@ -59,7 +59,7 @@ function planBackend(old: Backend, wanted: Backend): ServerChange[] | string {
  */
 function keepsBackupOrder(old: Backend, { rankedBackups }: Backend): boolean {
   if (rankedBackups.length <= 1) return true;
-  const wanted = new Set(rankedBackups);
-  const kept = old.rankedBackups.filter((name) => wanted.has(name));
+  const desired = new Set(rankedBackups);
+  const kept = old.rankedBackups.filter((name) => desired.has(name));
   return rankedBackups.every((name, index) => kept[index] === name);
 }

@@ -10,7 +10,7 @@ interface Step {
   readonly wanted: RegExp;
 }
 
-const NOTHING = /^$/;
+const EMPTY_RESPONSE = /^$/;
 const GONE = /Server deleted|No such server/;
 const BUSY = /still has connections/;
 const GONE_OR_BUSY = new RegExp(`${GONE.source}|${BUSY.source}`);
@@ -37,17 +37,17 @@ export class HaproxyRuntime {
   /** Adds servers before removing any, so that a backend is never empty. */
   async apply(changes: readonly ServerChange[]): Promise<void> {
     if (changes.length === 0) return;
-    const ofKind = (kind: ServerChange['kind']) => changes.filter((change) => change.kind === kind);
+    const filterByKind = (kind: ServerChange['kind']) => changes.filter((change) => change.kind === kind);
     const session = new Session(this.#socketPath);
     try {
       await session.open();
       const worker = await readWorker(session);
-      await this.#add(session, ofKind('add'));
-      await runSteps(session, [...ofKind('move').map(addressStep), ...ofKind('weigh').map(weightStep)]);
-      await resetHealth(session, ofKind('move'));
-      await verifyMoves(session, ofKind('move'));
+      await this.#add(session, filterByKind('add'));
+      await runSteps(session, [...filterByKind('move').map(addressStep), ...filterByKind('weigh').map(weightStep)]);
+      await resetHealth(session, filterByKind('move'));
+      await verifyMoves(session, filterByKind('move'));
       await this.#deleteDrained(session);
-      await this.#remove(session, ofKind('remove'));
+      await this.#remove(session, filterByKind('remove'));
       // A reload in progress may have read the previous file. A reload that starts after this check reads the new file.
       if (!isSameWorker(worker, await waitForWorker(this.#socketPath, RELOAD_WAIT_MS))) {
         throw new Error('HAProxy was reloaded during the update');
@@ -60,10 +60,10 @@ export class HaproxyRuntime {
   /** Servers that are still busy go to the end of the queue. */
   async #deleteDrained(session: Session): Promise<void> {
     const oldest = [...this.#draining].slice(0, RETRIES_MAX);
-    const answers = await session.run(oldest.map(([id]) => `del server ${id}`));
+    const responses = await session.run(oldest.map(([id]) => `del server ${id}`));
     for (const [index, [id, server]] of oldest.entries()) {
       this.#draining.delete(id);
-      if (BUSY.test(answers[index]!)) this.#draining.set(id, server);
+      if (BUSY.test(responses[index]!)) this.#draining.set(id, server);
     }
   }
 
@@ -72,13 +72,13 @@ export class HaproxyRuntime {
    * connections.
    */
   async #add(session: Session, changes: readonly ServerChange[]): Promise<void> {
-    const answers = await session.run(changes.map(({ id }) => `del server ${id}`));
-    const numbers = await chooseNumbers(session, changes);
+    const responses = await session.run(changes.map(({ id }) => `del server ${id}`));
+    const numbers = await assignNumericIds(session, changes);
     const steps: Step[] = [];
     const moved: ServerChange[] = [];
     for (const [index, change] of changes.entries()) {
       const { id, server } = change;
-      const draining = BUSY.test(answers[index]!) ? this.#draining.get(id) : undefined;
+      const draining = BUSY.test(responses[index]!) ? this.#draining.get(id) : undefined;
       this.#draining.delete(id);
       if (draining === undefined) steps.push(addStep(change, numbers.get(change)));
       else if (haveSameOptions(draining, server)) {
@@ -93,9 +93,9 @@ export class HaproxyRuntime {
 
   async #remove(session: Session, changes: readonly ServerChange[]): Promise<void> {
     await runSteps(session, changes.flatMap(stopSteps));
-    const answers = await runSteps(session, changes.map(deleteStep));
+    const responses = await runSteps(session, changes.map(deleteStep));
     for (const [index, { id, server }] of changes.entries()) {
-      if (BUSY.test(answers[index]!)) this.#draining.set(id, server);
+      if (BUSY.test(responses[index]!)) this.#draining.set(id, server);
     }
     if (this.#draining.size > DRAINING_MAX) {
       throw new Error(`more than ${DRAINING_MAX} removed servers still have connections`);
@@ -104,15 +104,15 @@ export class HaproxyRuntime {
 }
 
 async function runSteps(session: Session, steps: readonly Step[]): Promise<string[]> {
-  const answers = await session.run(steps.map(({ command }) => command));
+  const responses = await session.run(steps.map(({ command }) => command));
   for (const [index, { command, wanted }] of steps.entries()) {
-    if (!wanted.test(answers[index]!)) throw new Error(`${command}: ${answers[index]}`);
+    if (!wanted.test(responses[index]!)) throw new Error(`${command}: ${responses[index]}`);
   }
-  return answers;
+  return responses;
 }
 
-function silent(command: string): Step {
-  return { command, wanted: NOTHING };
+function silentStep(command: string): Step {
+  return { command, wanted: EMPTY_RESPONSE };
 }
 
 function addStep({ id, server }: ServerChange, number: number | undefined): Step {
@@ -129,7 +129,7 @@ function startSteps({ id, server: { options } }: ServerChange): Step[] {
     ...(options.has('check') ? [`enable health ${id}`] : []),
     ...(options.has('agent-check') ? [`enable agent ${id}`, `set server ${id} agent up`] : []),
     `set server ${id} state ready`,
-  ].map(silent);
+  ].map(silentStep);
 }
 
 function addressStep({ id, server: { host, port } }: ServerChange): Step {
@@ -151,12 +151,12 @@ async function resetHealth(session: Session, moves: readonly ServerChange[]): Pr
     const commands = moves
       .filter(({ id }) => down.has(id))
       .flatMap(({ id }) => [`set server ${id} state maint`, `set server ${id} state ready`]);
-    await runSteps(session, commands.map(silent));
+    await runSteps(session, commands.map(silentStep));
   }
 }
 
 function weightStep({ id, server }: ServerChange): Step {
-  return silent(`set server ${id} weight ${server.weight}`);
+  return silentStep(`set server ${id} weight ${server.weight}`);
 }
 
 function stopSteps({ id, server }: ServerChange): Step[] {
@@ -191,14 +191,14 @@ async function verifyMoves(session: Session, moves: readonly ServerChange[]): Pr
  * Assigns numeric IDs to the servers that `balance random` places on its hash ring. HAProxy 2.6 hashes the ID before
  * assigning one, so all added servers would otherwise share the same points, and most would receive no traffic.
  */
-async function chooseNumbers(session: Session, adds: readonly ServerChange[]): Promise<Map<ServerChange, number>> {
+async function assignNumericIds(session: Session, adds: readonly ServerChange[]): Promise<Map<ServerChange, number>> {
   const numbers = new Map<ServerChange, number>();
   for (const backend of new Set(adds.map((add) => add.backend))) {
     if (backend.algorithm !== 'random') continue;
     const rows = await session.readTable(`show servers state ${backend.name}`);
     const taken = new Set(rows.map((row) => Number(row.srv_id)));
     let number = 1;
-    for (const add of adds.filter((each) => each.backend === backend)) {
+    for (const add of adds.filter((change) => change.backend === backend)) {
       while (taken.has(number)) number++;
       numbers.set(add, number++);
     }

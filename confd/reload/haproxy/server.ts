@@ -28,8 +28,8 @@ const FLAGS = new Set([
   'ssl',
 ]);
 /** Flags that `no-FLAG` turns off without side effects. */
-const NEGATABLE = new Set(['agent-check', 'backup', 'check', 'ssl']);
-const WITH_VALUE = new Set([
+const NEGATABLE_FLAGS = new Set(['agent-check', 'backup', 'check', 'ssl']);
+const VALUE_OPTIONS = new Set([
   'addr',
   'check-sni',
   'downinter',
@@ -64,9 +64,9 @@ const WITH_VALUE = new Set([
  * Value options that `add server` rejects or handles differently, at least in HAProxy 2.6. For example, an added server
  * would not multiplex HTTP/2, and would slow-start even though it does not after a reload.
  */
-const FILE_ONLY = new Set(['alpn', 'check-alpn', 'check-proto', 'cookie', 'minconn', 'proto', 'slowstart']);
+const FILE_ONLY_OPTIONS = new Set(['alpn', 'check-alpn', 'check-proto', 'cookie', 'minconn', 'proto', 'slowstart']);
 /** Value options that have no effect on a server with an IP address. */
-const FOR_HOST_NAMES = new Set(['init-addr', 'resolve-opts', 'resolve-prefer', 'resolvers']);
+const DNS_OPTIONS = new Set(['init-addr', 'resolve-opts', 'resolve-prefer', 'resolvers']);
 
 /**
  * Defaults for a server declared in the file. In HAProxy 2.6, `add server` uses 0 instead, which disables connection
@@ -97,10 +97,10 @@ function parseOptions(words: readonly string[]): Map<string, string> | undefined
   for (let i = 0; i < words.length; i++) {
     const name = words[i]!;
     if (FLAGS.has(name)) options.set(name, '');
-    else if (name.startsWith('no-') && NEGATABLE.has(name.slice(3))) options.delete(name.slice(3));
+    else if (name.startsWith('no-') && NEGATABLE_FLAGS.has(name.slice(3))) options.delete(name.slice(3));
     else if (i + 1 === words.length) return undefined;
-    else if (WITH_VALUE.has(name) || FILE_ONLY.has(name)) options.set(name, words[++i]!);
-    else if (FOR_HOST_NAMES.has(name)) i++;
+    else if (VALUE_OPTIONS.has(name) || FILE_ONLY_OPTIONS.has(name)) options.set(name, words[++i]!);
+    else if (DNS_OPTIONS.has(name)) i++;
     else return undefined;
   }
   // HAProxy resolves hostnames only when it loads the file.
@@ -117,7 +117,7 @@ export function haveSameAddress(a: Server, b: Server): boolean {
 }
 
 export function canBeAdded({ options }: Server): boolean {
-  return [...options.keys()].every((name) => !FILE_ONLY.has(name));
+  return [...options.keys()].every((name) => !FILE_ONLY_OPTIONS.has(name));
 }
 
 /** Spells out every setting that HAProxy infers for a server declared in the file but not for one added at runtime. */

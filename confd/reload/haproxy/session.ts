@@ -1,34 +1,34 @@
 /** A connection to HAProxy's runtime socket (`stats socket PATH level admin`). */
 import { connect, type Socket } from 'node:net';
 
-const ANSWER_TIMEOUT_MS = 5_000;
+const RESPONSE_TIMEOUT_MS = 5_000;
 /** Maximum response length. The longest response has one line per server in a backend. */
-const ANSWER_CHARS_MAX = 4 * 1024 * 1024;
+const RESPONSE_CHARS_MAX = 4 * 1024 * 1024;
 /** In interactive mode, HAProxy ends each response with a prompt. */
 const PROMPT = '\n> ';
 
 export class Session {
   readonly #path: string;
   readonly #socket: Socket;
-  readonly #waiting: ((answer: string) => void)[] = [];
-  #text = '';
-  #failed: (error: Error) => void = () => {};
+  readonly #waiting: ((response: string) => void)[] = [];
+  #buffer = '';
+  #rejectPending: (error: Error) => void = () => {};
   /** Rejects when the connection fails. */
   readonly #failure: Promise<never>;
 
   constructor(path: string) {
     this.#path = path;
     this.#failure = new Promise((_resolve, reject) => {
-      this.#failed = reject;
+      this.#rejectPending = reject;
     });
     this.#failure.catch(() => {});
     this.#socket = connect(path);
     this.#socket.setEncoding('utf8');
-    this.#socket.setTimeout(ANSWER_TIMEOUT_MS, () => {
-      this.#fail(`no response within ${ANSWER_TIMEOUT_MS / 1_000} s`);
+    this.#socket.setTimeout(RESPONSE_TIMEOUT_MS, () => {
+      this.#fail(`no response within ${RESPONSE_TIMEOUT_MS / 1_000} s`);
     });
     this.#socket.on('data', (chunk: string) => this.#receive(chunk));
-    this.#socket.on('error', this.#failed);
+    this.#socket.on('error', this.#rejectPending);
     this.#socket.on('close', () => this.#fail('HAProxy closed the connection'));
   }
 
@@ -39,17 +39,17 @@ export class Session {
 
   /** Pipelines the commands and returns their responses, which are empty for most successful commands. */
   async run(commands: readonly string[]): Promise<string[]> {
-    const answers = commands.map(() => new Promise<string>((resolve) => void this.#waiting.push(resolve)));
+    const responses = commands.map(() => new Promise<string>((resolve) => void this.#waiting.push(resolve)));
     this.#socket.write(commands.map((command) => `${command}\n`).join(''));
-    return Promise.race([Promise.all(answers), this.#failure]);
+    return Promise.race([Promise.all(responses), this.#failure]);
   }
 
   /** Returns the rows of a `show servers` command, keyed by column name because the columns vary by version. */
   async readTable(command: string): Promise<Record<string, string | undefined>[]> {
-    const [answer = ''] = await this.run([command]);
-    const start = answer.search(/^# /m);
-    if (start < 0) throw new Error(`${command}: ${answer}`);
-    const [header = [], ...rows] = answer
+    const [response = ''] = await this.run([command]);
+    const start = response.search(/^# /m);
+    if (start < 0) throw new Error(`${command}: ${response}`);
+    const [header = [], ...rows] = response
       .slice(start + 2)
       .split('\n')
       .map((line) => line.split(' '));
@@ -61,14 +61,14 @@ export class Session {
   }
 
   #fail(reason: string): void {
-    this.#failed(new Error(`${this.#path}: ${reason}`));
+    this.#rejectPending(new Error(`${this.#path}: ${reason}`));
     this.#socket.destroy();
   }
 
   #receive(chunk: string): void {
-    const answers = (this.#text + chunk).split(PROMPT);
-    this.#text = answers.pop()!;
-    for (const answer of answers) this.#waiting.shift()?.(answer.trim());
-    if (this.#text.length > ANSWER_CHARS_MAX) this.#fail('the response is too large');
+    const responses = (this.#buffer + chunk).split(PROMPT);
+    this.#buffer = responses.pop()!;
+    for (const response of responses) this.#waiting.shift()?.(response.trim());
+    if (this.#buffer.length > RESPONSE_CHARS_MAX) this.#fail('the response is too large');
   }
 }

@@ -19,15 +19,15 @@ export interface Worker {
 }
 
 export async function readWorker(session: Session): Promise<Worker | undefined> {
-  const [answer = ''] = await session.run(['show info float']);
-  const field = (name: string): number => Number(new RegExp(`^${name}: ([\\d.]+)$`, 'm').exec(answer)?.[1]);
+  const [response = ''] = await session.run(['show info float']);
+  const field = (name: string): number => Number(new RegExp(`^${name}: ([\\d.]+)$`, 'm').exec(response)?.[1]);
   const [pid, uptimeMs] = [field('Pid'), field('Uptime_sec') * 1_000];
   if (Number.isNaN(pid + uptimeMs)) return undefined;
   return { pid, uptimeMs, startMs: field('Start_time_sec') * 1_000 || Date.now() - uptimeMs };
 }
 
 /** Resolves with undefined if no worker responds, as can happen during a reload. */
-export async function askWorker(socketPath: string): Promise<Worker | undefined> {
+export async function queryWorker(socketPath: string): Promise<Worker | undefined> {
   const session = new Session(socketPath);
   try {
     await session.open();
@@ -52,10 +52,10 @@ export function isSameWorker(earlier: Worker | undefined, later: Worker | undefi
 export async function waitForWorker(socketPath: string, timeoutMs: number): Promise<Worker | undefined> {
   const endMs = performance.now() + timeoutMs;
   do {
-    const worker = await askWorker(socketPath);
+    const worker = await queryWorker(socketPath);
     const isBusy = worker !== undefined && isReloading(worker);
     // Query again, because a reload may have finished since the first response.
-    if (!isBusy && isSameWorker(worker, await askWorker(socketPath))) return worker;
+    if (!isBusy && isSameWorker(worker, await queryWorker(socketPath))) return worker;
     await sleep(POLL_MS);
   } while (performance.now() < endMs);
   throw new Error(`HAProxy was still busy with another reload after ${timeoutMs / 1_000} s`);
@@ -89,6 +89,8 @@ function hasSuccessor(worker: Worker, master: number | undefined): boolean {
   return listProcesses().some(({ pid, startTime }) => {
     if (startTime < own.startTime || pid === master) return false;
     const replaced = / -s[ft]((?: \d+)+)/.exec(readArguments(pid).join(' '))?.[1]?.trim().split(' ') ?? [];
-    return replaced.map(Number).some((each) => each === own.pid || each === master) && isHaproxy(pid);
+    return (
+      replaced.map(Number).some((replacedPid) => replacedPid === own.pid || replacedPid === master) && isHaproxy(pid)
+    );
   });
 }

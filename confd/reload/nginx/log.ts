@@ -1,7 +1,7 @@
 /** Finds the error log of a running nginx master. */
 import { isAbsolute, join } from 'node:path';
 import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
-import { type LogTail, readPart, tailFile } from '../observe/log-tail.ts';
+import { type LogTail, readFileChunk, tailFile } from '../observe/log-tail.ts';
 import type { Master } from './processes.ts';
 
 /**
@@ -16,12 +16,12 @@ const CONTAINER_LINES_MAX = 1_000;
 
 /** Lists the error log files named on the command line and in the main configuration file. */
 export async function listLogFiles(title: string): Promise<string[]> {
-  const option = (letter: string): string | undefined => new RegExp(` -${letter} ?(\\S+)`).exec(title)?.[1];
-  const complete = (path: string): string => (isAbsolute(path) ? path : join(option('p') ?? '/', path));
-  const configuration = await readPart(complete(option('c') ?? DEFAULT_CONFIGURATION), 0);
+  const readOption = (letter: string): string | undefined => new RegExp(` -${letter} ?(\\S+)`).exec(title)?.[1];
+  const resolvePath = (path: string): string => (isAbsolute(path) ? path : join(readOption('p') ?? '/', path));
+  const configuration = await readFileChunk(resolvePath(readOption('c') ?? DEFAULT_CONFIGURATION), 0);
   const directives = `${title}\n${configuration}`.replace(/#.*/g, '').matchAll(/\berror_log\s+["']?([^\s;"']+)/g);
-  const paths = [option('e') ?? DEFAULT_LOG, ...[...directives].map(([, path]) => path!)];
-  return [...new Set(paths.map(complete))].slice(0, CANDIDATES_MAX);
+  const paths = [readOption('e') ?? DEFAULT_LOG, ...[...directives].map(([, path]) => path!)];
+  return [...new Set(paths.map(resolvePath))].slice(0, CANDIDATES_MAX);
 }
 
 /** Tails only the master's own lines, because `nginx -t` and other instances may write to the same file. */

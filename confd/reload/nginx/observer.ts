@@ -12,7 +12,7 @@ import type { Master, NginxProcesses } from './processes.ts';
 export const IDLE_MS_MAX = 3_000;
 
 /** Access to an nginx instance, wherever it runs. */
-export interface NginxSite {
+export interface NginxTarget {
   /** Location text that completes the message "no nginx master process ...". */
   readonly place: string;
   read(): Promise<NginxProcesses>;
@@ -24,30 +24,30 @@ export interface NginxSite {
 }
 
 /** Rejects if the processes cannot be read. */
-export async function observeNginx(site: NginxSite, timeoutMs: number): Promise<Observation> {
-  const { master, pids } = await readIdle(site, timeoutMs);
-  const change = master && new WorkerChange(master, await site.tailLog(master));
-  const errors = change?.errors ?? new LoggedErrors();
-  const isSignaled = master !== undefined && site.signalsMaster(master, pids);
+export async function observeNginx(target: NginxTarget, timeoutMs: number): Promise<Observation> {
+  const { master, pids } = await waitUntilIdle(target, timeoutMs);
+  const tracker = master && new WorkerTracker(master, await target.tailLog(master));
+  const errors = tracker?.errors ?? new LoggedErrors();
+  const isSignaled = master !== undefined && target.signalsMaster(master, pids);
   return async (sent) => {
     if (!sent.ok) return sent;
     const endMs = performance.now() + timeoutMs;
     let activeMs = performance.now();
     let current: Master | undefined;
     for (; performance.now() < endMs; await sleep(POLL_MS)) {
-      current = (await site.read()).master;
-      if (site.isAlive?.() === false) return errors.failure('nginx exited; see its output');
+      current = (await target.read()).master;
+      if (target.isAlive?.() === false) return errors.toFailure('nginx exited; see its output');
       if (current === undefined) continue;
-      const result = current.pid === master?.pid ? await change?.judge(current) : judgeNewMaster(current, pids);
+      const result = current.pid === master?.pid ? await tracker?.evaluate(current) : evaluateNewMaster(current, pids);
       if (result !== undefined) return result;
-      const isReceived = current.pid === master?.pid && (isSignaled || change?.hasReacted);
-      if (!isReceived || current.isBusy || change?.isRetiring(current)) activeMs = performance.now();
+      const isReceived = current.pid === master?.pid && (isSignaled || tracker?.hasReacted);
+      if (!isReceived || current.isBusy || tracker?.isRetiring(current)) activeMs = performance.now();
       else if (performance.now() - activeMs >= IDLE_MS_MAX) {
-        return errors.failure('nginx rejected or did not receive the reload; see its error log');
+        return errors.toFailure('nginx rejected or did not receive the reload; see its error log');
       }
     }
-    if (current === undefined) return errors.failure(`found no nginx master process ${site.place}`);
-    return errors.failure(`nginx did not complete the reload within ${timeoutMs / 1_000} s; see its error log`);
+    if (current === undefined) return errors.toFailure(`found no nginx master process ${target.place}`);
+    return errors.toFailure(`nginx did not complete the reload within ${timeoutMs / 1_000} s; see its error log`);
   };
 }
 
@@ -55,23 +55,23 @@ export async function observeNginx(site: NginxSite, timeoutMs: number): Promise<
  * Waits for any startup or reload in progress, which may have read the previous files, so its workers would prove
  * nothing.
  */
-async function readIdle(site: NginxSite, timeoutMs: number): Promise<NginxProcesses> {
+async function waitUntilIdle(target: NginxTarget, timeoutMs: number): Promise<NginxProcesses> {
   for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await sleep(POLL_MS)) {
-    const processes = await site.read();
+    const processes = await target.read();
     if (!processes.master?.isBusy) return processes;
   }
   throw new Error(`nginx was still busy with an earlier reload after ${timeoutMs / 1_000} s`);
 }
 
 /** `earlier` lists the PIDs that existed before the reload action. */
-function judgeNewMaster({ pid, isBusy, workers }: Master, earlier: readonly number[]): CommandResult | undefined {
+function evaluateNewMaster({ pid, isBusy, workers }: Master, earlier: readonly number[]): CommandResult | undefined {
   if (isBusy || workers.length === 0) return undefined;
   if (!earlier.includes(pid)) return CONFIRMED;
   return { ok: false, outcome: 'nginx was still starting and may have read the previous files', output: '' };
 }
 
 /** Tracks one master's workers through a reload. */
-class WorkerChange {
+class WorkerTracker {
   readonly errors = new LoggedErrors();
   readonly #previous: readonly number[];
   readonly #log: LogTail;
@@ -103,7 +103,7 @@ class WorkerChange {
   }
 
   /** Returns undefined while the result is still undetermined. */
-  async judge(master: Master): Promise<CommandResult | undefined> {
+  async evaluate(master: Master): Promise<CommandResult | undefined> {
     const { isBusy, workers, retiring } = master;
     const added = workers.filter((pid) => !this.#previous.includes(pid));
     this.#hasOverlapped ||=
@@ -116,14 +116,14 @@ class WorkerChange {
     // master.
     if (retiring.length !== this.#baseline.retiring.length) this.#baseline = master;
     this.#hasReacted ||= master.wakeups !== this.#baseline.wakeups;
-    for (const line of await this.#log()) this.#note(line);
+    for (const line of await this.#log()) this.#recordLogLine(line);
     const isReplaced = added.length > 0 && added.length === workers.length;
     if (isReplaced && this.#hasOverlapped) return CONFIRMED;
-    if (this.#isRejected) return this.errors.failure('nginx rejected the reload');
+    if (this.#isRejected) return this.errors.toFailure('nginx rejected the reload');
     return isReplaced && !this.#hasCrashed ? CONFIRMED : undefined;
   }
 
-  #note(line: string): void {
+  #recordLogLine(line: string): void {
     // Strip the timestamp and PID, so that a repeated failure produces the same message.
     const [, level, text = ''] = /\[(emerg|alert)\] \d+#\d+: (.*)/.exec(line) ?? [];
     if (level === undefined) return;

@@ -59,9 +59,9 @@ function describeMaster(
   busy: boolean,
   processes: readonly TitledProcess[],
 ): Master {
-  const children = (role: string): number[] =>
+  const listChildPids = (role: string): number[] =>
     processes.filter((each) => each.parent === pid && each.title === role).map((each) => each.pid);
-  return { pid, parent, title, isBusy: busy, workers: children(WORKER), retiring: children(RETIRING_WORKER) };
+  return { pid, parent, title, isBusy: busy, workers: listChildPids(WORKER), retiring: listChildPids(RETIRING_WORKER) };
 }
 
 /** `select` returns the processes that may be the master. */
@@ -86,15 +86,15 @@ function readLocal(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): Ng
 
 export async function readByPidFile(path: string): Promise<NginxProcesses> {
   // The file is missing while nginx is stopped.
-  const wanted = Number.parseInt(await readFile(path, 'utf8').catch(() => ''), 10);
-  return readLocal((table) => table.filter(({ pid }) => pid === wanted));
+  const masterPid = Number.parseInt(await readFile(path, 'utf8').catch(() => ''), 10);
+  return readLocal((table) => table.filter(({ pid }) => pid === masterPid));
 }
 
 /** Searches the leader's group and its descendants, because a launcher such as tini starts a new group. */
-export function readUnder(leader: number | undefined): NginxProcesses {
+export function readByProcessGroup(leader: number | undefined): NginxProcesses {
   return readLocal((table) => {
     const found = new Set(table.filter(({ group }) => group === leader));
-    for (const { pid } of found) for (const each of table) if (each.parent === pid) found.add(each);
+    for (const { pid } of found) for (const candidate of table) if (candidate.parent === pid) found.add(candidate);
     return [...found];
   });
 }

@@ -12,14 +12,14 @@ export type LogTail = () => Promise<string[]>;
  * Returns undefined unless `path` is a regular file, because reading a pipe or terminal would steal data from its real
  * reader.
  */
-async function fileSize(path: string): Promise<number | undefined> {
+async function readFileSize(path: string): Promise<number | undefined> {
   const stats = await stat(path).catch(() => undefined);
   return stats?.isFile() ? stats.size : undefined;
 }
 
 /** Returns an empty buffer if `path` is not a readable regular file. */
-export async function readPart(path: string, offset: number): Promise<Buffer> {
-  const length = Math.min(((await fileSize(path)) ?? 0) - offset, READ_BYTES_MAX);
+export async function readFileChunk(path: string, offset: number): Promise<Buffer> {
+  const length = Math.min(((await readFileSize(path)) ?? 0) - offset, READ_BYTES_MAX);
   if (length <= 0) return Buffer.alloc(0);
   try {
     const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
@@ -37,11 +37,11 @@ export async function readPart(path: string, offset: number): Promise<Buffer> {
 
 /** Starts at the current end of the file. Returns undefined if `path` is not a regular file. */
 export async function tailFile(path: string): Promise<LogTail | undefined> {
-  const size = await fileSize(path);
+  const size = await readFileSize(path);
   if (size === undefined) return undefined;
   let offset = size;
   return async () => {
-    const part = await readPart(path, offset);
+    const part = await readFileChunk(path, offset);
     const end = part.lastIndexOf('\n') + 1;
     offset += end === 0 && part.length === READ_BYTES_MAX ? READ_BYTES_MAX : end;
     return part.toString('utf8', 0, end).split('\n').slice(0, -1);

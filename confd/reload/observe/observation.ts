@@ -35,7 +35,7 @@ export class LoggedErrors {
     if (this.#lines.size > QUOTED_LINES_MAX) this.#lines.delete(this.#lines.values().next().value!);
   }
 
-  failure(outcome: string): CommandResult {
+  toFailure(outcome: string): CommandResult {
     return { ok: false, outcome, output: [...this.#lines].join('\n') };
   }
 }

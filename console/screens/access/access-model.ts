@@ -1,7 +1,7 @@
 /** The store's users and roles, and the API calls that modify them. */
 import { signal } from '@preact/signals';
-import { type Access, type Permission, type Right, readAccess } from '../../store/access.ts';
-import { prefixEnd, shown } from '../../store/bytes.ts';
+import { type Access, type Permission, type PermissionType, readAccess } from '../../store/access.ts';
+import { prefixEnd, toDisplayText } from '../../store/bytes.ts';
 import { type Call, PASSWORD } from '../../store/call-commands.ts';
 import { rpc } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
@@ -23,7 +23,7 @@ export async function refresh(): Promise<void> {
 const call = (path: string, request: object): Call => ({ path: `auth/${path}`, request });
 
 /** Runs the calls sequentially, then reloads users and roles, even if a call fails. */
-export async function run(calls: readonly Call[]): Promise<void> {
+export async function runCalls(calls: readonly Call[]): Promise<void> {
   try {
     for (const { path, request } of calls) await rpc(path, request);
   } finally {
@@ -32,7 +32,7 @@ export async function run(calls: readonly Call[]): Promise<void> {
 }
 
 /** Replaces passwords with a placeholder in calls that will be copied. */
-export function hidden(calls: readonly Call[]): readonly Call[] {
+export function redactPasswords(calls: readonly Call[]): readonly Call[] {
   return calls.map(({ path, request }) => ({
     path,
     request: 'password' in request ? { ...request, password: PASSWORD } : request,
@@ -43,44 +43,48 @@ export type User = Access['users'][number];
 export type Role = Access['roles'][number];
 
 /** Returns the calls that give `user` these roles and, unless it is empty, this password. */
-export function userCalls(
+export function buildUserCalls(
   user: User | undefined,
   name: string,
   password: string,
   roles: readonly string[],
 ): readonly Call[] {
-  const before = user?.roles ?? [];
+  const currentRoles = user?.roles ?? [];
   return [
     ...(user === undefined ? [call('user/add', { name, password })] : []),
     ...(user !== undefined && password !== '' ? [call('user/changepw', { name, password })] : []),
-    ...before.filter((role) => !roles.includes(role)).map((role) => call('user/revoke', { name, role })),
-    ...roles.filter((role) => !before.includes(role)).map((role) => call('user/grant', { user: name, role })),
+    ...currentRoles.filter((role) => !roles.includes(role)).map((role) => call('user/revoke', { name, role })),
+    ...roles.filter((role) => !currentRoles.includes(role)).map((role) => call('user/grant', { user: name, role })),
   ];
 }
 
 /** Returns the calls that give `role` these permissions. */
-export function roleCalls(role: Role | undefined, name: string, permissions: readonly Permission[]): readonly Call[] {
-  const before = role?.permissions ?? [];
-  const isIn = (list: readonly Permission[], { key, end }: Permission) =>
+export function buildRoleCalls(
+  role: Role | undefined,
+  name: string,
+  permissions: readonly Permission[],
+): readonly Call[] {
+  const currentPermissions = role?.permissions ?? [];
+  const findByRange = (list: readonly Permission[], { key, end }: Permission) =>
     list.find((each) => each.key === key && each.end === end);
   return [
     ...(role === undefined ? [call('role/add', { name })] : []),
-    ...before
-      .filter((each) => isIn(permissions, each) === undefined)
+    ...currentPermissions
+      .filter((each) => findByRange(permissions, each) === undefined)
       .map(({ key, end }) => call('role/revoke', { role: name, key: btoa(key), range_end: btoa(end) })),
     ...permissions
-      .filter((each) => isIn(before, each)?.right !== each.right)
+      .filter((each) => findByRange(currentPermissions, each)?.right !== each.right)
       .map(({ right, key, end }) =>
         call('role/grant', { name, perm: { permType: right, key: btoa(key), range_end: btoa(end) } }),
       ),
   ];
 }
 
-export const deleteCall = (kind: 'user' | 'role', name: string): Call =>
+export const buildDeleteCall = (kind: 'user' | 'role', name: string): Call =>
   kind === 'user' ? call('user/delete', { name }) : call('role/delete', { role: name });
 
 /** Returns the calls that enable authentication. `password` is for the `root` user, if it does not exist yet. */
-export function enableCalls({ users, roles }: Access, password: string): readonly Call[] {
+export function buildEnableAuthCalls({ users, roles }: Access, password: string): readonly Call[] {
   const root = users.find(({ name }) => name === ROOT);
   return [
     ...(roles.some(({ name }) => name === ROOT) ? [] : [call('role/add', { name: ROOT })]),
@@ -90,18 +94,18 @@ export function enableCalls({ users, roles }: Access, password: string): readonl
   ];
 }
 
-export const DISABLE = call('disable', {});
+export const DISABLE_AUTH_CALL = call('disable', {});
 
 /** Formats a permission's key range. A trailing slash denotes a prefix. */
-export function rangeText({ key, end }: Pick<Permission, 'key' | 'end'>): string {
-  const name = shown(key);
+export function formatKeyRange({ key, end }: Pick<Permission, 'key' | 'end'>): string {
+  const name = toDisplayText(key);
   if (end === '') return key.endsWith('/') ? t('{name} (exact key)', { name }) : name;
   if (end === '\0') return key === '\0' || key === '' ? t('all keys') : t('all keys from {name} onward', { name });
-  if (end !== prefixEnd(key)) return `${name} … ${shown(end)}`;
+  if (end !== prefixEnd(key)) return `${name} … ${toDisplayText(end)}`;
   return key.endsWith('/') ? name : `${name}…`;
 }
 
-export const RIGHTS: Readonly<Record<Right, string>> = {
+export const PERMISSION_LABELS: Readonly<Record<PermissionType, string>> = {
   READWRITE: 'Read/write',
   READ: 'Read',
   WRITE: 'Write',

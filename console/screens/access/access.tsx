@@ -3,25 +3,25 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { Path } from '../../parts/name.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
-import { type Access, allowedBy, type Permission } from '../../store/access.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { type Access, findGrantingRole, type Permission } from '../../store/access.ts';
 import { fromText } from '../../store/bytes.ts';
-import { allCommands } from '../../store/call-commands.ts';
+import { joinCallCommands } from '../../store/call-commands.ts';
 import { isRoot } from '../../store/permissions.ts';
 import { loadSession, mayChange, session } from '../../store/session.ts';
-import { count, list, t } from '../../text/text.ts';
+import { formatList, pluralize, t } from '../../text/text.ts';
 import {
   access,
-  DISABLE,
-  enableCalls,
+  buildEnableAuthCalls,
+  DISABLE_AUTH_CALL,
   failure,
-  hidden,
-  RIGHTS,
+  formatKeyRange,
+  PERMISSION_LABELS,
   ROOT,
   type Role,
-  rangeText,
+  redactPasswords,
   refresh,
-  run,
+  runCalls,
   type User,
 } from './access-model.ts';
 import { RoleForm } from './role-form.tsx';
@@ -40,15 +40,15 @@ export function Screen(): JSX.Element {
           <h1>{isRoot() ? t('Access') : t('You need the root role to view users and roles.')}</h1>
         </section>
       ) : null}
-      {failure.value === undefined ? null : <Wrong what={t('The request failed.')} error={failure.value} />}
+      {failure.value === undefined ? null : <ErrorMessage what={t('The request failed.')} error={failure.value} />}
       {value === undefined ? null : (
         <>
-          <Lede access={value} />
+          <AuthStatus access={value} />
           <div class="halves">
             <Users access={value} />
             <Roles access={value} />
           </div>
-          <Question access={value} />
+          <PermissionChecker access={value} />
         </>
       )}
     </main>
@@ -56,32 +56,32 @@ export function Screen(): JSX.Element {
 }
 
 /** The built-in root role is neither listed nor counted. */
-function listedRoles({ roles }: Access): Role[] {
+function listCustomRoles({ roles }: Access): Role[] {
   return roles.filter(({ name }) => name !== ROOT);
 }
 
 /** Maximum number of names listed in the headline. */
-const NAMED_MAX = 3;
+const LISTED_NAMES_MAX = 3;
 
-function Lede({ access: known }: { access: Access }): JSX.Element {
-  const [asking, ask] = useState(false);
-  const isOn = session.value!.auth;
+function AuthStatus({ access: known }: { access: Access }): JSX.Element {
+  const [isConfirming, setIsConfirming] = useState(false);
+  const isAuthEnabled = session.value!.auth;
   const { users } = known;
-  const mighty = users.filter((user) => user.roles.includes(ROOT)).map(({ name }) => name);
+  const rootUsers = users.filter((user) => user.roles.includes(ROOT)).map(({ name }) => name);
   const title =
-    mighty.length > NAMED_MAX
-      ? t('{n} users have full access.', { n: mighty.length })
-      : mighty.length === 1
-        ? t('Only {name} has full access.', { name: mighty[0]! })
-        : t('{names} have full access.', { names: list(mighty) });
+    rootUsers.length > LISTED_NAMES_MAX
+      ? t('{n} users have full access.', { n: rootUsers.length })
+      : rootUsers.length === 1
+        ? t('Only {name} has full access.', { name: rootUsers[0]! })
+        : t('{names} have full access.', { names: formatList(rootUsers) });
   return (
     <section class="lede" aria-label={t('Status')}>
-      <h1>{isOn ? title : t('Authentication is disabled.')}</h1>
+      <h1>{isAuthEnabled ? title : t('Authentication is disabled.')}</h1>
       <p>
-        {isOn
+        {isAuthEnabled
           ? t('Authentication is enabled, with {users} and {roles}. Each user’s roles determine their permissions.', {
-              users: count(users.length, '{n} user', '{n} users'),
-              roles: count(listedRoles(known).length, '{n} role', '{n} roles'),
+              users: pluralize(users.length, '{n} user', '{n} users'),
+              roles: pluralize(listCustomRoles(known).length, '{n} role', '{n} roles'),
             })
           : t(
               'Anyone who can connect has full access. Create users and roles and configure your clients before you enable authentication.',
@@ -89,32 +89,32 @@ function Lede({ access: known }: { access: Access }): JSX.Element {
       </p>
       {mayChange() ? (
         <div class="acts">
-          <button type="button" class="btn" onClick={() => ask(true)}>
-            {isOn ? t('Disable authentication…') : t('Enable authentication…')}
+          <button type="button" class="btn" onClick={() => setIsConfirming(true)}>
+            {isAuthEnabled ? t('Disable authentication…') : t('Enable authentication…')}
           </button>
         </div>
       ) : null}
-      {asking ? (
-        isOn ? (
-          <Disable onClose={() => ask(false)} />
+      {isConfirming ? (
+        isAuthEnabled ? (
+          <DisableAuthDialog onClose={() => setIsConfirming(false)} />
         ) : (
-          <Enable access={known} onClose={() => ask(false)} />
+          <EnableAuthDialog access={known} onClose={() => setIsConfirming(false)} />
         )
       ) : null}
     </section>
   );
 }
 
-function Enable({ access: known, onClose }: { access: Access; onClose: () => void }): JSX.Element {
+function EnableAuthDialog({ access: known, onClose }: { access: Access; onClose: () => void }): JSX.Element {
   const isNew = !known.users.some(({ name }) => name === ROOT);
-  const calls = (form: FormData) => enableCalls(known, (form.get('password') as string | null) ?? '');
+  const calls = (form: FormData) => buildEnableAuthCalls(known, (form.get('password') as string | null) ?? '');
   return (
     <FormDialog
       title={t('Enable authentication?')}
       button={t('Enable authentication')}
-      commands={(form) => allCommands(hidden(calls(form)))}
+      commands={(form) => joinCallCommands(redactPasswords(calls(form)))}
       onSubmit={async (form) => {
-        await run(calls(form));
+        await runCalls(calls(form));
         await loadSession();
       }}
       onClose={onClose}
@@ -130,15 +130,15 @@ function Enable({ access: known, onClose }: { access: Access; onClose: () => voi
   );
 }
 
-function Disable({ onClose }: { onClose: () => void }): JSX.Element {
+function DisableAuthDialog({ onClose }: { onClose: () => void }): JSX.Element {
   return (
     <FormDialog
       harmful
       title={t('Disable authentication?')}
       button={t('Disable authentication')}
-      commands={() => allCommands([DISABLE])}
+      commands={() => joinCallCommands([DISABLE_AUTH_CALL])}
       onSubmit={async () => {
-        await run([DISABLE]);
+        await runCalls([DISABLE_AUTH_CALL]);
         await loadSession();
       }}
       onClose={onClose}
@@ -185,7 +185,7 @@ function Users({ access: { users } }: { access: Access }): JSX.Element {
       <ul class="allowed">
         {users.map((user) => (
           <Row key={user.name} name={user.name} onChange={() => setOpen(user)}>
-            {user.roles.length === 0 ? <span class="soft">{t('No roles (no access)')}</span> : list(user.roles)}
+            {user.roles.length === 0 ? <span class="soft">{t('No roles (no access)')}</span> : formatList(user.roles)}
           </Row>
         ))}
       </ul>
@@ -198,7 +198,7 @@ function Users({ access: { users } }: { access: Access }): JSX.Element {
 
 function Roles({ access: known }: { access: Access }): JSX.Element {
   const [open, setOpen] = useState<Role | 'new'>();
-  const shownRoles = listedRoles(known);
+  const shownRoles = listCustomRoles(known);
   return (
     <section class="part" aria-label={t('Roles')}>
       <div class="top">
@@ -214,7 +214,7 @@ function Roles({ access: known }: { access: Access }): JSX.Element {
       <ul class="allowed">
         {shownRoles.map((role) => (
           <Row key={role.name} name={role.name} onChange={() => setOpen(role)}>
-            <Allowed permissions={role.permissions} />
+            <PermissionList permissions={role.permissions} />
           </Row>
         ))}
       </ul>
@@ -225,15 +225,15 @@ function Roles({ access: known }: { access: Access }): JSX.Element {
   );
 }
 
-function Allowed({ permissions }: { permissions: readonly Permission[] }): JSX.Element {
+function PermissionList({ permissions }: { permissions: readonly Permission[] }): JSX.Element {
   if (permissions.length === 0) return <span class="soft">{t('No permissions')}</span>;
   return (
     <>
       {permissions.map((permission) => (
         <span class="allowed" key={permission.key + permission.end}>
-          {t(RIGHTS[permission.right])}{' '}
+          {t(PERMISSION_LABELS[permission.right])}{' '}
           <span class="mono">
-            <Path name={rangeText(permission)} />
+            <Path name={formatKeyRange(permission)} />
           </span>
         </span>
       ))}
@@ -241,13 +241,13 @@ function Allowed({ permissions }: { permissions: readonly Permission[] }): JSX.E
   );
 }
 
-function Question({ access: known }: { access: Access }): JSX.Element | null {
+function PermissionChecker({ access: known }: { access: Access }): JSX.Element | null {
   const [key, setKey] = useState('');
   if (known.users.length === 0) return null;
-  const who = (right: 'READ' | 'WRITE') => {
+  const formatAllowedUsers = (right: 'READ' | 'WRITE') => {
     const names = known.users.map(({ name }) => name);
-    const allowed = names.filter((name) => allowedBy(known, name, right, fromText(key)) !== undefined);
-    return allowed.length === 0 ? t('No users') : list(allowed);
+    const allowed = names.filter((name) => findGrantingRole(known, name, right, fromText(key)) !== undefined);
+    return allowed.length === 0 ? t('No users') : formatList(allowed);
   };
   return (
     <section class="part asked" aria-label={t('Check permissions')}>
@@ -264,9 +264,9 @@ function Question({ access: known }: { access: Access }): JSX.Element | null {
         {key === '' ? null : (
           <dl class="facts">
             <dt>{t('Read access')}</dt>
-            <dd>{who('READ')}</dd>
+            <dd>{formatAllowedUsers('READ')}</dd>
             <dt>{t('Write access')}</dt>
-            <dd>{who('WRITE')}</dd>
+            <dd>{formatAllowedUsers('WRITE')}</dd>
           </dl>
         )}
       </div>

@@ -3,11 +3,11 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { FormDialog } from '../../parts/form-dialog.tsx';
 import { Path } from '../../parts/name.tsx';
-import { keyRange, type Permission, prefixRange, type Right } from '../../store/access.ts';
-import { allCommands } from '../../store/call-commands.ts';
+import { keyRange, type Permission, type PermissionType, prefixRange } from '../../store/access.ts';
+import { joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';
-import { RIGHTS, type Role, rangeText, roleCalls, run } from './access-model.ts';
-import { Delete } from './user-form.tsx';
+import { buildRoleCalls, formatKeyRange, PERMISSION_LABELS, type Role, runCalls } from './access-model.ts';
+import { DeleteDialog } from './user-form.tsx';
 
 export interface RoleFormProps {
   /** Undefined when creating a role. */
@@ -17,16 +17,19 @@ export interface RoleFormProps {
 
 export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
   const [deleting, setDeleting] = useState(false);
-  const [kept, keep] = useState(role?.permissions ?? []);
-  if (deleting) return <Delete kind="role" name={role!.name} onClose={onClose} />;
+  const [permissions, setPermissions] = useState(role?.permissions ?? []);
+  if (deleting) return <DeleteDialog kind="role" name={role!.name} onClose={onClose} />;
   const calls = (form: FormData) =>
-    roleCalls(role, role?.name ?? (form.get('name') as string), [...kept, ...added(form, kept)]);
+    buildRoleCalls(role, role?.name ?? (form.get('name') as string), [
+      ...permissions,
+      ...readNewPermission(form, permissions),
+    ]);
   return (
     <FormDialog
       title={role?.name ?? t('New role')}
       button={role === undefined ? t('Add role') : t('Save')}
-      commands={(form) => allCommands(calls(form))}
-      onSubmit={(form) => run(calls(form))}
+      commands={(form) => joinCallCommands(calls(form))}
+      onSubmit={(form) => runCalls(calls(form))}
       onClose={onClose}
     >
       {role === undefined ? (
@@ -35,23 +38,23 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
           <input class="field" name="name" required placeholder=" " autocomplete="off" autocapitalize="off" />
         </label>
       ) : null}
-      {kept.length === 0 ? null : (
+      {permissions.length === 0 ? null : (
         <ul class="rights" aria-label={t('Permissions')}>
-          {kept.map((permission, i) => (
+          {permissions.map((permission, i) => (
             <li key={permission.key + permission.end}>
-              <RightField
+              <PermissionSelect
                 right={permission.right}
                 label={t('Permission')}
-                onChange={(right) => keep(kept.with(i, { ...permission, right }))}
+                onChange={(right) => setPermissions(permissions.with(i, { ...permission, right }))}
               />
               <span class="mono">
-                <Path name={rangeText(permission)} />
+                <Path name={formatKeyRange(permission)} />
               </span>
               <button
                 type="button"
                 class="btn small"
-                aria-label={t('Remove permission for {name}', { name: rangeText(permission) })}
-                onClick={() => keep(kept.filter((each) => each !== permission))}
+                aria-label={t('Remove permission for {name}', { name: formatKeyRange(permission) })}
+                onClick={() => setPermissions(permissions.filter((each) => each !== permission))}
               >
                 {t('Remove')}
               </button>
@@ -61,7 +64,7 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
       )}
       <fieldset class="allow">
         <legend>{t('Add permission')}</legend>
-        <RightField name="right" label={t('Permission')} />
+        <PermissionSelect name="right" label={t('Permission')} />
         <select class="field" name="extent" aria-label={t('Scope')}>
           <option value="prefix">{t('Prefix')}</option>
           <option value="key">{t('Exact key')}</option>
@@ -91,31 +94,31 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
  * Reads the permission in the form's last row, if any. Accepts a trailing `*`, which is how rosterctl users write a
  * prefix.
  */
-function added(form: FormData, kept: readonly Permission[]): readonly Permission[] {
+function readNewPermission(form: FormData, existing: readonly Permission[]): readonly Permission[] {
   const text = form.get('keys') as string;
   if (text === '') return [];
   const range = form.get('extent') === 'key' ? keyRange(text) : prefixRange(text.replace(/\*$/, ''));
-  const isKnown = kept.some(({ key, end }) => key === range.key && end === range.end);
-  return isKnown ? [] : [{ ...range, right: form.get('right') as Right }];
+  const isKnown = existing.some(({ key, end }) => key === range.key && end === range.end);
+  return isKnown ? [] : [{ ...range, right: form.get('right') as PermissionType }];
 }
 
-interface RightFieldProps {
+interface PermissionSelectProps {
   readonly label: string;
   readonly name?: string;
-  readonly right?: Right;
-  readonly onChange?: (right: Right) => void;
+  readonly right?: PermissionType;
+  readonly onChange?: (right: PermissionType) => void;
 }
 
-function RightField({ label, name, right, onChange }: RightFieldProps): JSX.Element {
+function PermissionSelect({ label, name, right, onChange }: PermissionSelectProps): JSX.Element {
   return (
     <select
       class="field"
       name={name}
       aria-label={label}
       value={right}
-      onChange={(event) => onChange?.(event.currentTarget.value as Right)}
+      onChange={(event) => onChange?.(event.currentTarget.value as PermissionType)}
     >
-      {Object.entries(RIGHTS).map(([value, text]) => (
+      {Object.entries(PERMISSION_LABELS).map(([value, text]) => (
         <option key={value} value={value}>
           {t(text)}
         </option>

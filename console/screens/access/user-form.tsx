@@ -3,9 +3,18 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
 import { FormDialog } from '../../parts/form-dialog.tsx';
-import { allCommands, callCommands } from '../../store/call-commands.ts';
+import { callCommands, joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';
-import { access, deleteCall, failure, hidden, ROOT, run, type User, userCalls } from './access-model.ts';
+import {
+  access,
+  buildDeleteCall,
+  buildUserCalls,
+  failure,
+  ROOT,
+  redactPasswords,
+  runCalls,
+  type User,
+} from './access-model.ts';
 
 export interface UserFormProps {
   /** Undefined when creating a user. */
@@ -18,19 +27,19 @@ export function UserForm({ user, onClose }: UserFormProps): JSX.Element {
   const { roles } = access.value!;
   const names = [...new Set([...roles.map(({ name }) => name), ...(user?.roles ?? []), ROOT])];
   const calls = (form: FormData) =>
-    userCalls(
+    buildUserCalls(
       user,
       user?.name ?? (form.get('name') as string),
       form.get('password') as string,
       form.getAll('role') as string[],
     );
-  if (deleting) return <Delete kind="user" name={user!.name} onClose={onClose} />;
+  if (deleting) return <DeleteDialog kind="user" name={user!.name} onClose={onClose} />;
   return (
     <FormDialog
       title={user?.name ?? t('New user')}
       button={user === undefined ? t('Add user') : t('Save')}
-      commands={(form) => allCommands(hidden(calls(form)))}
-      onSubmit={(form) => run(calls(form))}
+      commands={(form) => joinCallCommands(redactPasswords(calls(form)))}
+      onSubmit={(form) => runCalls(calls(form))}
       onClose={onClose}
     >
       {user === undefined ? (
@@ -71,21 +80,21 @@ export function UserForm({ user, onClose }: UserFormProps): JSX.Element {
   );
 }
 
-interface DeleteProps {
+interface DeleteDialogProps {
   readonly kind: 'user' | 'role';
   readonly name: string;
   readonly onClose: () => void;
 }
 
-export function Delete({ kind, name, onClose }: DeleteProps): JSX.Element {
-  const removal = deleteCall(kind, name);
+export function DeleteDialog({ kind, name, onClose }: DeleteDialogProps): JSX.Element {
+  const removal = buildDeleteCall(kind, name);
   return (
     <Confirm
       title={t('Delete {name}?', { name })}
       button={t('Delete')}
       commands={() => callCommands(removal)}
       onConfirm={() =>
-        void run([removal]).catch((error: unknown) => {
+        void runCalls([removal]).catch((error: unknown) => {
           failure.value = error;
         })
       }

@@ -1,63 +1,63 @@
 /** The detail pane for a rendered file: its problem, content, pending changes and source. */
 import type { JSX } from 'preact';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
-import { nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { Lede } from '../../fleet/lede.tsx';
-import { moment } from '../../fleet/phrase.ts';
+import { getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { ProblemBanner } from '../../fleet/lede.tsx';
+import { formatMoment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { services } from '../../fleet/services.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { CopyAs } from '../../parts/copy-as.tsx';
-import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
+import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
 import { Editor } from '../../parts/editor.tsx';
-import { formatOf } from '../../parts/format.ts';
+import { detectFormat } from '../../parts/format.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../routing/route.ts';
-import { type Bytes, fromText, shown, toText } from '../../store/bytes.ts';
+import { buildHref } from '../../routing/route.ts';
+import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
 import { readCommands } from '../../store/commands.ts';
-import { count, number, t } from '../../text/text.ts';
+import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { FileTrail, findServiceProblem } from './file-trail.tsx';
 
 export function FilePane({ id, file }: { id: Bytes; file: RenderedFile | undefined }): JSX.Element {
   return (
-    <section class="pad open file" aria-label={file?.path ?? shown(id)}>
-      <a class="back" href={address('files')}>
+    <section class="pad open file" aria-label={file?.path ?? toDisplayText(id)}>
+      <a class="back" href={buildHref('files')}>
         <Icon shape="back" />
         {t('Files')}
       </a>
-      {file === undefined ? <Gone id={id} /> : <Opened file={file} />}
+      {file === undefined ? <MissingFile id={id} /> : <FileView file={file} />}
     </section>
   );
 }
 
-function Gone({ id }: { id: Bytes }): JSX.Element {
+function MissingFile({ id }: { id: Bytes }): JSX.Element {
   const text =
     explainUnknownFiles(id) ??
     t('This file is no longer reported. Its renderer has stopped, or its template resource was removed.');
   return (
     <>
-      <h1 class="title named">{shown(id)}</h1>
+      <h1 class="title named">{toDisplayText(id)}</h1>
       <p class="say">{text}</p>
     </>
   );
 }
 
-function Opened({ file }: { file: RenderedFile }): JSX.Element {
+function FileView({ file }: { file: RenderedFile }): JSX.Element {
   const { report, value, refused } = file;
   const problem = problems.value.find(({ kind, link }) => kind === 'file' && link[1] === file.id);
   const service = findServiceProblem(file);
   return (
     <>
       {problem === undefined ? (
-        <Well file={file} />
+        <HealthyFileSummary file={file} />
       ) : (
-        <Lede problem={problem} isOpen>
+        <ProblemBanner problem={problem} isOpen>
           {service === undefined ? null : (
-            <a class="btn" href={address(...service.link)}>
+            <a class="btn" href={buildHref(...service.link)}>
               {t('View {name}', { name: service.subject })}
             </a>
           )}
-        </Lede>
+        </ProblemBanner>
       )}
       {problem === undefined ? null : <FileTrail file={file} problem={problem} />}
       {refused === undefined ? null : (
@@ -67,22 +67,22 @@ function Opened({ file }: { file: RenderedFile }): JSX.Element {
         </pre>
       )}
       {report === undefined ? (
-        <pre class="words mono">{toText(value) ?? shown(value)}</pre>
+        <pre class="words mono">{toText(value) ?? toDisplayText(value)}</pre>
       ) : (
         <Content file={file} report={report} />
       )}
-      <About file={file} />
+      <FileDetails file={file} />
     </>
   );
 }
 
-function Well({ file }: { file: RenderedFile }): JSX.Element {
+function HealthyFileSummary({ file }: { file: RenderedFile }): JSX.Element {
   const { host, state, program, writtenAt, reloadedAt, isUnconfirmed } = file;
   const times = {
     host,
     program: program ?? t('the application'),
-    written: writtenAt === undefined ? '' : moment(writtenAt),
-    reloaded: reloadedAt === undefined ? '' : moment(reloadedAt),
+    written: writtenAt === undefined ? '' : formatMoment(writtenAt),
+    reloaded: reloadedAt === undefined ? '' : formatMoment(reloadedAt),
   };
   const written =
     writtenAt === undefined
@@ -93,7 +93,7 @@ function Well({ file }: { file: RenderedFile }): JSX.Element {
     : t('Reloaded {program} at {reloaded}.', times);
   return (
     <>
-      <h1 class="title named">{nameOf(file)}</h1>
+      <h1 class="title named">{getFileName(file)}</h1>
       <p class="say">
         {written}
         {reloadedAt === undefined ? null : ` ${reloaded}`}
@@ -120,28 +120,33 @@ function Content({ file, report }: ContentProps): JSX.Element {
   const lines = output.split('\n').length - (output.endsWith('\n') ? 1 : 0);
   return (
     <>
-      {onDisk === 'differs' && current !== undefined ? <AgainstDisk current={current} output={output} /> : null}
+      {onDisk === 'differs' && current !== undefined ? <PendingChanges current={current} output={output} /> : null}
       <section class="part">
         <h2>
           {t('Content')}{' '}
           <small>
             {outputTruncated === true
-              ? t('first {lines}', { lines: count(lines, '{n} line', '{n} lines') })
-              : count(lines, '{n} line', '{n} lines')}
+              ? t('first {lines}', { lines: pluralize(lines, '{n} line', '{n} lines') })
+              : pluralize(lines, '{n} line', '{n} lines')}
           </small>
         </h2>
-        <Editor text={output} format={formatOf(fromText(file.path), fromText(output))} label={t('Content')} readOnly />
+        <Editor
+          text={output}
+          format={detectFormat(fromText(file.path), fromText(output))}
+          label={t('Content')}
+          readOnly
+        />
       </section>
     </>
   );
 }
 
-function AgainstDisk({ current, output }: { current: string; output: string }): JSX.Element {
+function PendingChanges({ current, output }: { current: string; output: string }): JSX.Element {
   const change = useDifference(current, output);
   return (
     <section class="part">
       <h2>
-        {t('Pending changes')} <small>{change === undefined ? null : changeText(change)}</small>
+        {t('Pending changes')} <small>{change === undefined ? null : formatDiffStats(change)}</small>
       </h2>
       <DiffView change={change} label={t('Pending changes')} />
     </section>
@@ -151,7 +156,7 @@ function AgainstDisk({ current, output }: { current: string; output: string }): 
 /** Maximum number of services and keys listed. */
 const SHOWN_MAX = 12;
 
-function About({ file }: { file: RenderedFile }): JSX.Element {
+function FileDetails({ file }: { file: RenderedFile }): JSX.Element {
   const { host, path, resource, report, keys, key } = file;
   const used = services.value.filter(({ name }) => readsService(file, name));
   const facts: [string, string | undefined][] = [
@@ -160,9 +165,9 @@ function About({ file }: { file: RenderedFile }): JSX.Element {
     [t('Template resource'), resource],
     [t('Template'), report?.template],
     [t('Reload action'), report?.reload],
-    [t('Reload count'), report === undefined ? undefined : number(report.reloads)],
-    [t('Last checked'), momentOf(report?.checkedAt)],
-    [t('Next retry'), momentOf(report?.nextRetry)],
+    [t('Reload count'), report === undefined ? undefined : formatNumber(report.reloads)],
+    [t('Last checked'), formatIsoTime(report?.checkedAt)],
+    [t('Next retry'), formatIsoTime(report?.nextRetry)],
   ];
   return (
     <section class="part">
@@ -176,7 +181,7 @@ function About({ file }: { file: RenderedFile }): JSX.Element {
             <dt>{t('Keys')}</dt>
             <dd class="mono">
               {keys.slice(0, SHOWN_MAX).map((each) => (
-                <a key={each} href={address('keys', fromText(each))}>
+                <a key={each} href={buildHref('keys', fromText(each))}>
                   {each}
                 </a>
               ))}
@@ -189,7 +194,7 @@ function About({ file }: { file: RenderedFile }): JSX.Element {
             <dt>{t('Services')}</dt>
             <dd>
               {used.slice(0, SHOWN_MAX).map(({ name }) => (
-                <a key={name} href={address('services', fromText(name))}>
+                <a key={name} href={buildHref('services', fromText(name))}>
                   {name}
                 </a>
               ))}
@@ -215,4 +220,4 @@ function Fact({ name, value }: { name: string; value: string }): JSX.Element {
 const More = ({ n }: { n: number }): JSX.Element | null =>
   n <= 0 ? null : <span class="soft">{t('and {n} more', { n })}</span>;
 
-const momentOf = (iso: string | undefined) => (iso === undefined ? undefined : moment(Date.parse(iso)));
+const formatIsoTime = (iso: string | undefined) => (iso === undefined ? undefined : formatMoment(Date.parse(iso)));

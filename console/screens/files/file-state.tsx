@@ -1,12 +1,12 @@
 /** Displays a file's state on disk and the reason for any failure. */
 import type { JSX } from 'preact';
 import type { RenderedFile } from '../../fleet/files.ts';
-import { moment } from '../../fleet/phrase.ts';
+import { formatMoment } from '../../fleet/phrase.ts';
 import { Icon, type Shape } from '../../parts/icon.tsx';
 import { t } from '../../text/text.ts';
 
 /** The labels here are translated by passing their values to `t`. */
-const WORDS: Readonly<Record<string, readonly [Shape, string, string]>> = {
+const STATE_LABELS: Readonly<Record<string, readonly [Shape, string, string]>> = {
   failed: ['fail', 'Update failed', 'bad'],
   reload: ['fail', 'Reload failed', 'bad'],
   unreadable: ['fail', 'Status unreadable', 'warn'],
@@ -18,24 +18,24 @@ const WORDS: Readonly<Record<string, readonly [Shape, string, string]>> = {
 /** Shows when the file was written, or its state if it is not up to date. */
 export function FileState({ file }: { file: RenderedFile }): JSX.Element {
   const { state, refused, writtenAt } = file;
-  if (state === 'ok') return <span>{writtenAt === undefined ? t('Never written') : moment(writtenAt)}</span>;
-  const [shape, word, colour] = WORDS[isLoading(file) ? 'reload' : state]!;
+  if (state === 'ok') return <span>{writtenAt === undefined ? t('Never written') : formatMoment(writtenAt)}</span>;
+  const [shape, label, color] = STATE_LABELS[isReloadFailed(file) ? 'reload' : state]!;
   return (
-    <span class={`state ${colour}`} title={refused?.message}>
+    <span class={`state ${color}`} title={refused?.message}>
       <Icon shape={shape} />
-      {t(word)}
+      {t(label)}
     </span>
   );
 }
 
 /** Whether the new content is on disk but the application failed to reload it. */
-export const isLoading = ({ state, refused }: RenderedFile): boolean =>
+export const isReloadFailed = ({ state, refused }: RenderedFile): boolean =>
   state === 'failed' && refused?.step === 'reload';
 
 /** Describes the version that the host is using in the meantime. */
-export function goesOnWith(file: RenderedFile): string {
+export function describeActiveVersion(file: RenderedFile): string {
   const { state, host, writtenAt } = file;
-  if (state !== 'failed' || isLoading(file)) return '';
+  if (state !== 'failed' || isReloadFailed(file)) return '';
   if (writtenAt === undefined) return t('The file has never been written.');
-  return t('{host} is still using the version from {time}.', { host, time: moment(writtenAt) });
+  return t('{host} is still using the version from {time}.', { host, time: formatMoment(writtenAt) });
 }

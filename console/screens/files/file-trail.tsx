@@ -4,11 +4,11 @@
  */
 import type { JSX } from 'preact';
 import { findCause, findFailedService } from '../../fleet/causes.ts';
-import { nameOf, type RenderedFile } from '../../fleet/files.ts';
-import { moment } from '../../fleet/phrase.ts';
-import { type Problem, personOf, problems } from '../../fleet/problems.ts';
+import { getFileName, type RenderedFile } from '../../fleet/files.ts';
+import { formatMoment } from '../../fleet/phrase.ts';
+import { formatAuthorName, type Problem, problems } from '../../fleet/problems.ts';
 import { type Step, Trail } from '../../parts/trail.tsx';
-import { shown } from '../../store/bytes.ts';
+import { toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 
 export function FileTrail({ file, problem }: { file: RenderedFile; problem: Problem }): JSX.Element | null {
@@ -17,17 +17,17 @@ export function FileTrail({ file, problem }: { file: RenderedFile; problem: Prob
   const service = findServiceProblem(file);
   const steps: Step[] = [];
   if (change?.time !== undefined) {
-    const key = shown(change.key);
-    const values = { who: personOf(change.author), key: key.slice(key.lastIndexOf('/') + 1) };
-    steps.push({ title: t('{who} changed {key}', values), detail: moment(change.time) });
+    const key = toDisplayText(change.key);
+    const values = { who: formatAuthorName(change.author), key: key.slice(key.lastIndexOf('/') + 1) };
+    steps.push({ title: t('{who} changed {key}', values), detail: formatMoment(change.time) });
   }
-  if (service?.since !== undefined) steps.push({ title: service.title, detail: moment(service.since) });
+  if (service?.since !== undefined) steps.push({ title: service.title, detail: formatMoment(service.since) });
   if (steps.length === 0 || since === undefined) return null;
   const title =
     program === undefined
-      ? t('{file} failed to update', { file: nameOf(file) })
+      ? t('{file} failed to update', { file: getFileName(file) })
       : t('{program} rejected the file', { program });
-  return <Trail steps={[...steps, { title, detail: moment(since), state: 'bad' }]} />;
+  return <Trail steps={[...steps, { title, detail: formatMoment(since), state: 'bad' }]} />;
 }
 
 /** Finds the service problem that caused the file to fail. */

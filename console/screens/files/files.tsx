@@ -2,32 +2,32 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { describeLastReload, files, filesMirror, nameOf, type RenderedFile } from '../../fleet/files.ts';
-import { followFleet } from '../../fleet/problems.ts';
-import { refusalOf } from '../../fleet/said.ts';
+import { describeLastReload, files, filesMirror, getFileName, type RenderedFile } from '../../fleet/files.ts';
+import { watchFleet } from '../../fleet/problems.ts';
+import { describeFileFailure } from '../../fleet/said.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
-import { Growing } from '../../parts/growing.tsx';
+import { IncrementalList } from '../../parts/growing.tsx';
 import { usePanes } from '../../parts/panes.ts';
-import { Wrong } from '../../parts/wrong.tsx';
-import { address, route } from '../../routing/route.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { buildHref, route } from '../../routing/route.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { FilePane } from './file-pane.tsx';
-import { FileState, goesOnWith } from './file-state.tsx';
+import { describeActiveVersion, FileState } from './file-state.tsx';
 import '../../parts/opened.css';
 import './files.css';
 
-const wanted = signal('');
+const searchText = signal('');
 /** Number of files and hosts rendered per batch. */
-const ROWS = 100;
-const HOSTS = 20;
+const FILE_BATCH_SIZE = 100;
+const HOST_BATCH_SIZE = 20;
 
 export function Screen(): JSX.Element {
-  useEffect(followFleet, []);
+  useEffect(watchFleet, []);
   const all = files.value;
   const { chosen } = route.value;
   const main = usePanes(chosen);
-  const first = useFirst(all);
+  const first = useDefaultFile(all);
   const open = chosen ?? first;
   return (
     <main ref={main} id="main" class={chosen === undefined ? 'two files-screen' : 'two files-screen chosen'}>
@@ -43,17 +43,17 @@ export function Screen(): JSX.Element {
   );
 }
 
-const isRefused = ({ state }: RenderedFile): boolean => state !== 'ok' && state !== 'waiting';
+const needsAttention = ({ state }: RenderedFile): boolean => state !== 'ok' && state !== 'waiting';
 
 /**
  * Returns the file to show until the user selects one: the first with a problem at load time. It does not change when
  * other files fail later.
  */
-function useFirst(all: readonly RenderedFile[]): Bytes | undefined {
+function useDefaultFile(all: readonly RenderedFile[]): Bytes | undefined {
   const [first, setFirst] = useState<Bytes>();
   const isReady = all.length > 0;
   useEffect(() => {
-    if (isReady) setFirst((all.find(isRefused) ?? all[0])?.id);
+    if (isReady) setFirst((all.find(needsAttention) ?? all[0])?.id);
   }, [isReady]);
   return first;
 }
@@ -64,9 +64,9 @@ interface ListProps {
 }
 
 function List({ all, open }: ListProps): JSX.Element {
-  const text = wanted.value;
-  const found = useMemo(() => find(all, text), [all, text]);
-  const refused = found.filter(isRefused);
+  const text = searchText.value;
+  const found = useMemo(() => filterFiles(all, text), [all, text]);
+  const failing = found.filter(needsAttention);
   return (
     <>
       <div class="top">
@@ -78,27 +78,27 @@ function List({ all, open }: ListProps): JSX.Element {
           placeholder={t('File, host or key')}
           aria-label={t('Search files')}
           onInput={(event) => {
-            wanted.value = event.currentTarget.value;
+            searchText.value = event.currentTarget.value;
           }}
         />
       </div>
-      {hasFailed() ? <Wrong what={t('Failed to load files.')} error={filesMirror.error.value} /> : null}
-      {all.length === 0 ? <None /> : null}
+      {hasFailed() ? <ErrorMessage what={t('Failed to load files.')} error={filesMirror.error.value} /> : null}
+      {all.length === 0 ? <EmptyState /> : null}
       {all.length > 0 && found.length === 0 ? <p class="part soft">{t('No matching files.')}</p> : null}
-      {refused.length === 0 ? null : (
+      {failing.length === 0 ? null : (
         <section class="part">
           <h2>
-            {t('Needs attention')} <small>{t('{n} of {all}', { n: refused.length, all: all.length })}</small>
+            {t('Needs attention')} <small>{t('{n} of {all}', { n: failing.length, all: all.length })}</small>
           </h2>
-          <Growing
-            all={refused}
-            size={ROWS}
+          <IncrementalList
+            all={failing}
+            size={FILE_BATCH_SIZE}
             piece={(some, at) => (
               <ul class="uses" key={at}>
                 {some.map((file) => (
                   <Row key={file.id} file={file} isOpen={file.id === open} place={file.host}>
                     <p>
-                      {refusalOf(file)} {goesOnWith(file)}
+                      {describeFileFailure(file)} {describeActiveVersion(file)}
                     </p>
                   </Row>
                 ))}
@@ -107,37 +107,37 @@ function List({ all, open }: ListProps): JSX.Element {
           />
         </section>
       )}
-      <Hosts all={found.filter((file) => !isRefused(file))} open={open} />
+      <Hosts all={found.filter((file) => !needsAttention(file))} open={open} />
     </>
   );
 }
 
 /** Every search word must appear in the host, the path or the keys that the file reads. */
-function find(all: readonly RenderedFile[], text: string): readonly RenderedFile[] {
+function filterFiles(all: readonly RenderedFile[], text: string): readonly RenderedFile[] {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   if (words.length === 0) return all;
   return all.filter(({ host, path, resource, keys }) => {
-    const own = [host, path, resource, ...keys].join('\n').toLowerCase();
-    return words.every((word) => own.includes(word));
+    const haystack = [host, path, resource, ...keys].join('\n').toLowerCase();
+    return words.every((word) => haystack.includes(word));
   });
 }
 
 function Hosts({ all, open }: ListProps): JSX.Element {
   const hosts = new Map<string, RenderedFile[]>();
   for (const file of all) {
-    const own = hosts.get(file.host);
-    if (own === undefined) hosts.set(file.host, [file]);
-    else own.push(file);
+    const hostFiles = hosts.get(file.host);
+    if (hostFiles === undefined) hosts.set(file.host, [file]);
+    else hostFiles.push(file);
   }
   return (
-    <Growing
+    <IncrementalList
       all={[...hosts]}
-      size={HOSTS}
+      size={HOST_BATCH_SIZE}
       piece={(some) =>
         some.map(([host, own]) => (
           <section class="part" key={host}>
             <h2>
-              {host} <small>{programsOf(own)}</small>
+              {host} <small>{describeApplications(own)}</small>
             </h2>
             <ul class="uses">
               {own.map((file) => (
@@ -157,9 +157,9 @@ function Hosts({ all, open }: ListProps): JSX.Element {
 }
 
 /** Describes the applications that read a host's files, and when they were last reloaded. */
-function programsOf(own: readonly RenderedFile[]): string {
-  const programs = [...new Set(own.flatMap(({ program }) => program ?? []))].join(t(', '));
-  const reloaded = describeLastReload(own);
+function describeApplications(hostFiles: readonly RenderedFile[]): string {
+  const programs = [...new Set(hostFiles.flatMap(({ program }) => program ?? []))].join(t(', '));
+  const reloaded = describeLastReload(hostFiles);
   if (reloaded === undefined) return programs;
   return programs === '' ? reloaded : `${programs}${t(', ')}${reloaded}`;
 }
@@ -175,8 +175,8 @@ interface RowProps {
 function Row({ file, isOpen, place, children }: RowProps): JSX.Element {
   return (
     <li class={isOpen ? 'on' : undefined}>
-      <a class="clip" href={address('files', file.id)} aria-current={isOpen ? 'true' : undefined} title={file.path}>
-        {nameOf(file)}
+      <a class="clip" href={buildHref('files', file.id)} aria-current={isOpen ? 'true' : undefined} title={file.path}>
+        {getFileName(file)}
       </a>
       <span class={typeof place === 'string' ? 'clip' : 'leaf mono'}>{place}</span>
       <FileState file={file} />
@@ -189,7 +189,7 @@ function Row({ file, isOpen, place, children }: RowProps): JSX.Element {
 const hasFailed = (): boolean =>
   filesMirror.state.value === 'failed' && (!filesMirror.isDenied || files.value.length > 0);
 
-function None(): JSX.Element | null {
+function EmptyState(): JSX.Element | null {
   if (hasFailed()) return null;
   const unknown = explainUnknownFiles();
   if (unknown !== undefined) return <p class="part soft">{unknown}</p>;

@@ -5,68 +5,68 @@ import { readTime } from '../../../model/fleet/instance-status.ts';
 import { findCause } from '../../fleet/causes.ts';
 import type { Change } from '../../fleet/changes.ts';
 import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
-import { followFiles, nameOf } from '../../fleet/files.ts';
-import { personOf, problems } from '../../fleet/problems.ts';
+import { followFiles, getFileName } from '../../fleet/files.ts';
+import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import type { Service } from '../../fleet/services.ts';
-import { UndoLater } from '../../fleet/undo-later.tsx';
+import { LazyUndo } from '../../fleet/undo-later.tsx';
 import { Icon } from '../../parts/icon.tsx';
 import { type Step, Trail } from '../../parts/trail.tsx';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { time as clock, t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
-import { joined, useServicesOf } from './files-of-key.ts';
+import { formatTime as clock, t } from '../../text/text.ts';
+import { formatDayAndTime } from '../../text/when.ts';
+import { formatUniqueList, useDependentServices } from './files-of-key.ts';
 import type { OpenKey } from './open-key.ts';
 
-export function AfterSave({ open }: { open: OpenKey }): JSX.Element | null {
-  const [asked, ask] = useState(false);
+export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
+  const [isConfirming, setIsConfirming] = useState(false);
   useEffect(followFiles, []);
-  const services = useServicesOf(open.key);
+  const services = useDependentServices(open.key);
   const change = open.versions.value[0]?.change;
   // Reserve space for the trail, so that the value does not shift when it appears.
   if (change === undefined) return open.pair.value === undefined ? null : <div class="after" />;
   return (
     <section class="after" aria-label={t('Latest change')}>
-      <Trail steps={stepsOf(change, services)} />
+      <Trail steps={buildSteps(change, services)} />
       {mayWriteKey(open.key) && open.draft.value === undefined ? (
-        <button type="button" class="btn" onClick={() => ask(true)}>
+        <button type="button" class="btn" onClick={() => setIsConfirming(true)}>
           <Icon shape="undo" /> {t('Undo…')}
         </button>
       ) : null}
-      {asked ? <UndoLater change={change} onClose={() => ask(false)} /> : null}
+      {isConfirming ? <LazyUndo change={change} onClose={() => setIsConfirming(false)} /> : null}
     </section>
   );
 }
 
-function stepsOf(change: Change, services: readonly Service[]): Step[] {
+function buildSteps(change: Change, services: readonly Service[]): Step[] {
   const { author, time, type, revision } = change;
-  const who = personOf(author);
+  const authorName = formatAuthorName(author);
   const saved =
     type === 'delete'
-      ? who === ''
+      ? authorName === ''
         ? t('Deleted')
-        : t('Deleted by {name}', { name: who })
-      : who === ''
+        : t('Deleted by {name}', { name: authorName })
+      : authorName === ''
         ? t('Saved')
-        : t('Saved by {name}', { name: who });
+        : t('Saved by {name}', { name: authorName });
   if (time === undefined) return [{ title: saved, detail: t('revision {n}', { n: revision }) }];
   return [
-    { title: saved, detail: moment(time) },
-    ...fileSteps(findEffects(change)),
-    ...services.flatMap((service) => serviceSteps(service, change)),
+    { title: saved, detail: formatStepTime(time) },
+    ...buildFileSteps(findEffects(change)),
+    ...services.flatMap((service) => buildServiceSteps(service, change)),
   ];
 }
 
 /** Includes seconds, because the steps happen in quick succession. */
-function moment(ms: number): string {
-  return new Date(ms).toDateString() === new Date().toDateString() ? clock(ms) : when(ms);
+function formatStepTime(ms: number): string {
+  return new Date(ms).toDateString() === new Date().toDateString() ? clock(ms) : formatDayAndTime(ms);
 }
 
-function fileSteps({ failed, written }: Effects): Step[] {
+function buildFileSteps({ failed, written }: Effects): Step[] {
   const reloaded = written.filter(isReloaded);
   const last = (effects: readonly Effect[], field: 'writtenAt' | 'reloadedAt') =>
-    moment(Math.max(...effects.map(({ report }) => readTime(report[field]) ?? 0)));
-  const hosts = (effects: readonly Effect[]) => joined(effects.map(({ file }) => file.host));
-  const names = (effects: readonly Effect[]) => joined(effects.map(({ file }) => nameOf(file)));
+    formatStepTime(Math.max(...effects.map(({ report }) => readTime(report[field]) ?? 0)));
+  const hosts = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => file.host));
+  const names = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => getFileName(file)));
   const steps: Step[] = [];
   if (written.length > 0) {
     steps.push({
@@ -75,7 +75,7 @@ function fileSteps({ failed, written }: Effects): Step[] {
     });
   }
   if (reloaded.length > 0) {
-    const programs = joined(reloaded.map(({ file }) => file.program ?? file.host));
+    const programs = formatUniqueList(reloaded.map(({ file }) => file.program ?? file.host));
     steps.push({
       title: reloaded.every(isConfirmed)
         ? t('{programs} reloaded', { programs })
@@ -95,7 +95,7 @@ function fileSteps({ failed, written }: Effects): Step[] {
 }
 
 /** Omits a service that is unhealthy for an unrelated reason. */
-function serviceSteps({ name, healthy, total }: Service, { revision }: Change): Step[] {
+function buildServiceSteps({ name, healthy, total }: Service, { revision }: Change): Step[] {
   const detail = t('{n} of {all}', { n: healthy, all: total });
   if (healthy === total && healthy > 0) return [{ title: t('{name} is healthy', { name }), detail }];
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);

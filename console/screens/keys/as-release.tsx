@@ -2,29 +2,29 @@
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type Instance, parseSelector } from '../../../model/releases/canary.ts';
-import { configurationKey } from '../../../model/releases/key-layout.ts';
+import { formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getNextRelease } from '../../../model/releases/state.ts';
 import {
   findConfiguration,
   findSubscribers,
-  followConfigurations,
-  followReports,
+  watchConfigurations,
+  watchReports,
 } from '../../releases/configurations.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { publishEdits } from '../../releases/publish.ts';
 import { loadConfiguration } from '../../releases/reader.ts';
-import { address, go } from '../../routing/route.ts';
-import { type Bytes, shown } from '../../store/bytes.ts';
+import { buildHref, navigate } from '../../routing/route.ts';
+import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { readKey } from '../../store/keys.ts';
 import { mayWrite } from '../../store/permissions.ts';
-import type { Saved } from '../../store/save-key.ts';
+import type { SaveResult } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
 
 /** `everyone`, a canary selector such as `instance=web-2`, or '' to save without a release. */
 export type Audience = string;
 
-export interface AsReleaseProps {
+export interface AudiencePickerProps {
   readonly name: Bytes;
   readonly audience: Audience;
   readonly onChange: (audience: Audience) => void;
@@ -34,21 +34,21 @@ export interface AsReleaseProps {
 const CHOICES_MAX = 200;
 
 const mayPublish = (prefix: Bytes): boolean =>
-  [prefix, configurationKey(prefix), RELEASES_PREFIX + prefix].every(mayWrite);
+  [prefix, formatConfigurationKey(prefix), RELEASES_PREFIX + prefix].every(mayWrite);
 
 /**
  * Returns the audience for a save, defaulting to `everyone`. Returns '' if the key is not in a configuration with
  * releases.
  */
-export function useAudience(name: Bytes, chosen: Audience | undefined): Audience {
-  useEffect(followConfigurations, []);
+export function useAudience(name: Bytes, selected: Audience | undefined): Audience {
+  useEffect(watchConfigurations, []);
   const found = findConfiguration(name);
   if (found === undefined || found.kind === 'canary' || !mayPublish(found.prefix)) return '';
-  return chosen ?? 'everyone';
+  return selected ?? 'everyone';
 }
 
-export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Element | null {
-  useEffect(followReports, []);
+export function AudiencePicker({ name, audience, onChange }: AudiencePickerProps): JSX.Element | null {
+  useEffect(watchReports, []);
   const found = findConfiguration(name);
   if (found === undefined) return null;
   const { prefix } = found;
@@ -58,7 +58,7 @@ export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Ele
         {t('Release {n} is in canary, so saving updates the key without publishing a release.', {
           n: found.canary.release,
         })}{' '}
-        <a href={address('releases', prefix)}>{t('View canary')}</a>
+        <a href={buildHref('releases', prefix)}>{t('View canary')}</a>
       </p>
     );
   }
@@ -66,7 +66,7 @@ export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Ele
   const n = getNextRelease(found);
   return (
     <label class="as-release">
-      {t('Save to {prefix} as', { prefix: shown(prefix) })}{' '}
+      {t('Save to {prefix} as', { prefix: toDisplayText(prefix) })}{' '}
       <select class="field" value={audience} onChange={(event) => onChange(event.currentTarget.value)}>
         <option value="everyone">{t('Release {n} for all instances', { n })}</option>
         {listSelectors(findSubscribers(found)).map(([label, text]) => (
@@ -102,7 +102,7 @@ export async function saveAsRelease(
   value: Bytes,
   modRevision: number,
   { audience, message }: { readonly audience: Audience; readonly message: string },
-): Promise<{ readonly ok: true } | Extract<Saved, { ok: false }>> {
+): Promise<{ readonly ok: true } | Extract<SaveResult, { ok: false }>> {
   const prefix = findConfiguration(key)?.prefix;
   if (prefix === undefined) throw preconditionFailed(t('The configuration has changed. Review it and try again.'));
   const configuration = await loadConfiguration(prefix);
@@ -114,6 +114,6 @@ export async function saveAsRelease(
     throw preconditionFailed(t('No instances match {label}.', { label: audience }));
   }
   await publishEdits(configuration, new Map([[key, value]]), message, selector);
-  if (selector !== undefined) go(address('releases', prefix));
+  if (selector !== undefined) navigate(buildHref('releases', prefix));
   return { ok: true };
 }

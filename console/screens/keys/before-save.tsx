@@ -1,14 +1,14 @@
 /** The review step before a save: the diff, the affected files and the reason for the change. */
 import type { JSX, RefObject } from 'preact';
-import { nameOf, type RenderedFile } from '../../fleet/files.ts';
-import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
+import { getFileName, type RenderedFile } from '../../fleet/files.ts';
+import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
 import type { Draft } from '../../store/drafts.ts';
-import { time as clock, t } from '../../text/text.ts';
-import { AsRelease, type Audience } from './as-release.tsx';
-import { joined, useFilesOf } from './files-of-key.ts';
-import { type OpenKey, versionAt } from './open-key.ts';
+import { formatTime as clock, t } from '../../text/text.ts';
+import { type Audience, AudiencePicker } from './as-release.tsx';
+import { formatUniqueList, useDependentFiles } from './files-of-key.ts';
+import { findVersionAt, type OpenKey } from './open-key.ts';
 
-export interface BeforeSaveProps {
+export interface ReviewChangesProps {
   readonly open: OpenKey;
   readonly draft: Draft;
   readonly before: string;
@@ -25,18 +25,18 @@ export interface BeforeSaveProps {
 /** In characters, chosen so that the reason never exceeds the store's byte limit. */
 const REASON_MAX = 170;
 
-export function BeforeSave(props: BeforeSaveProps): JSX.Element {
+export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
   const { open, draft, before, why, audience, onAudience, isValid, onSave, onDiscard } = props;
   const change = useDifference(before, draft.text);
   const pair = open.pair.value;
-  const since = versionAt(open, 0)?.change.time;
+  const since = findVersionAt(open, 0)?.change.time;
   return (
     <section class="part before" aria-label={t('Review changes')}>
       <h2>
-        {t('Review changes')} {change === undefined ? null : <small>{changeText(change)}</small>}
+        {t('Review changes')} {change === undefined ? null : <small>{formatDiffStats(change)}</small>}
       </h2>
       <DiffView change={change} label={t('Changes')} />
-      <Follows open={open} />
+      <AffectedFiles open={open} />
       <form
         class="acts"
         onSubmit={(event) => {
@@ -65,7 +65,7 @@ export function BeforeSave(props: BeforeSaveProps): JSX.Element {
         <button type="button" class="btn" onClick={onDiscard}>
           {t('Discard')}
         </button>
-        <AsRelease name={open.key} audience={audience} onChange={onAudience} />
+        <AudiencePicker name={open.key} audience={audience} onChange={onAudience} />
       </form>
       <p class="foot soft">
         {pair === undefined
@@ -81,22 +81,22 @@ export function BeforeSave(props: BeforeSaveProps): JSX.Element {
 /**
  * Summarizes the affected files: `This change updates payments.env on web-1 and web-2, then reloads nginx and HAProxy.`
  */
-function Follows({ open }: { open: OpenKey }): JSX.Element | null {
-  const files = useFilesOf(open.key);
+function AffectedFiles({ open }: { open: OpenKey }): JSX.Element | null {
+  const files = useDependentFiles(open.key);
   if (files.length === 0) return null;
   const byName = new Map<string, RenderedFile[]>();
-  for (const file of files) byName.set(nameOf(file), [...(byName.get(nameOf(file)) ?? []), file]);
-  const written = [...byName].map(([name, those]) =>
-    t('{file} on {hosts}', { file: name, hosts: joined(those.map(({ host }) => host)) }),
+  for (const file of files) byName.set(getFileName(file), [...(byName.get(getFileName(file)) ?? []), file]);
+  const written = [...byName].map(([name, group]) =>
+    t('{file} on {hosts}', { file: name, hosts: formatUniqueList(group.map(({ host }) => host)) }),
   );
   const programs = files.flatMap(({ program }) => program ?? []);
   return (
     <p class="then">
       {programs.length === 0
-        ? t('This change updates {files}.', { files: joined(written) })
+        ? t('This change updates {files}.', { files: formatUniqueList(written) })
         : t('This change updates {files}, then reloads {programs}.', {
-            files: joined(written),
-            programs: joined(programs),
+            files: formatUniqueList(written),
+            programs: formatUniqueList(programs),
           })}
     </p>
   );

@@ -2,67 +2,76 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { textIn } from '../../parts/field-of.ts';
+import { readFormText } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
-import { type Bytes, fromText, shown, toText } from '../../store/bytes.ts';
-import { allCommands, type Call } from '../../store/call-commands.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
+import { type Call, joinCallCommands } from '../../store/call-commands.ts';
 import type { Pair } from '../../store/keys.ts';
 import {
-  type Choice,
-  deleteCalls,
+  buildDeleteCalls,
+  buildMoveCalls,
   type Move,
-  moveCalls,
   planMoves,
-  readChosen,
+  readSelection,
   runSteps,
+  type SelectionItem,
 } from '../../store/move-keys.ts';
-import { count, t } from '../../text/text.ts';
+import { pluralize, t } from '../../text/text.ts';
 
 /** The selected items, keyed by name. Undefined outside selection mode, where a click opens the item. */
-export const choice = signal<ReadonlyMap<Bytes, Choice> | undefined>(undefined);
+export const selection = signal<ReadonlyMap<Bytes, SelectionItem> | undefined>(undefined);
 
-export function choose(one: Choice): void {
-  const next = new Map(choice.value);
-  if (!next.delete(one.at)) next.set(one.at, one);
-  choice.value = next;
+export function toggleSelection(item: SelectionItem): void {
+  const next = new Map(selection.value);
+  if (!next.delete(item.at)) next.set(item.at, item);
+  selection.value = next;
 }
 
-export function ChosenKeys(): JSX.Element {
-  const [asked, ask] = useState<'copy' | 'delete'>();
-  const all = [...choice.value!.values()];
-  const end = () => {
-    ask(undefined);
-    choice.value = undefined;
+export function SelectionToolbar(): JSX.Element {
+  const [openDialog, setOpenDialog] = useState<'copy' | 'delete'>();
+  const all = [...selection.value!.values()];
+  const exitSelection = () => {
+    setOpenDialog(undefined);
+    selection.value = undefined;
   };
   return (
     <div class="chosen-keys" role="group" aria-label={t('Selected keys')}>
       <span role="status">
         {all.length === 0 ? t('Select keys or prefixes') : t('{n} selected', { n: all.length })}
       </span>
-      <button type="button" class="btn small" disabled={all.length === 0} onClick={() => ask('copy')}>
+      <button type="button" class="btn small" disabled={all.length === 0} onClick={() => setOpenDialog('copy')}>
         {t('Copy or rename…')}
       </button>
-      <button type="button" class="btn small danger" disabled={all.length === 0} onClick={() => ask('delete')}>
+      <button
+        type="button"
+        class="btn small danger"
+        disabled={all.length === 0}
+        onClick={() => setOpenDialog('delete')}
+      >
         {t('Delete…')}
       </button>
-      <button type="button" class="link" onClick={end}>
+      <button type="button" class="link" onClick={exitSelection}>
         {t('Done')}
       </button>
-      {asked === 'copy' ? <CopyKeys all={all} onClose={() => ask(undefined)} onDone={end} /> : null}
-      {asked === 'delete' ? <DeleteKeys all={all} onClose={() => ask(undefined)} onDone={end} /> : null}
+      {openDialog === 'copy' ? (
+        <CopyKeys all={all} onClose={() => setOpenDialog(undefined)} onDone={exitSelection} />
+      ) : null}
+      {openDialog === 'delete' ? (
+        <DeleteKeys all={all} onClose={() => setOpenDialog(undefined)} onDone={exitSelection} />
+      ) : null}
     </div>
   );
 }
 
 interface DialogProps {
-  readonly all: readonly Choice[];
+  readonly all: readonly SelectionItem[];
   readonly onClose: () => void;
   readonly onDone: () => void;
 }
 
 /** Returns the longest common prefix that ends with a slash, or the full name if there is only one. */
-function commonStart(all: readonly Choice[]): Bytes {
+function findCommonPrefix(all: readonly SelectionItem[]): Bytes {
   const [first, ...rest] = all.map(({ at }) => at);
   if (rest.length === 0) return first!;
   let end = first!.length;
@@ -70,55 +79,58 @@ function commonStart(all: readonly Choice[]): Bytes {
   return first!.slice(0, first!.lastIndexOf('/', end - 1) + 1);
 }
 
-function useChosen(all: readonly Choice[]): { readonly pairs: readonly Pair[] | undefined; readonly error: unknown } {
-  const [pairs, set] = useState<readonly Pair[]>();
+function useSelectedPairs(all: readonly SelectionItem[]): {
+  readonly pairs: readonly Pair[] | undefined;
+  readonly error: unknown;
+} {
+  const [pairs, setPairs] = useState<readonly Pair[]>();
   const [error, setError] = useState<unknown>();
-  useEffect(() => void readChosen(all).then(set, setError), []);
+  useEffect(() => void readSelection(all).then(setPairs, setError), []);
   return { pairs, error };
 }
 
 function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
-  const from = commonStart(all);
-  const { pairs, error } = useChosen(all);
+  const from = findCommonPrefix(all);
+  const { pairs, error } = useSelectedPairs(all);
   const [to, setTo] = useState('');
   const [moves, setMoves] = useState<readonly Move[]>();
-  const [wrong, setWrong] = useState<unknown>();
+  const [planError, setPlanError] = useState<unknown>();
   useEffect(() => {
     setMoves(undefined);
-    setWrong(undefined);
+    setPlanError(undefined);
     if (pairs === undefined || to === '') return;
     let isCurrent = true;
     planMoves(pairs, from, fromText(to)).then(
       (found) => isCurrent && setMoves(found),
-      (reason) => isCurrent && setWrong(reason),
+      (reason) => isCurrent && setPlanError(reason),
     );
     return () => {
       isCurrent = false;
     };
   }, [pairs, to]);
   const replaced = moves?.filter(({ replaces }) => replaces > 0) ?? [];
-  const calls = (form: FormData): readonly Call[] => moveCalls(moves!, form.get('rename') === 'on');
+  const calls = (form: FormData): readonly Call[] => buildMoveCalls(moves!, form.get('rename') === 'on');
   return (
     <FormDialog
       title={
         pairs === undefined
           ? t('Copy or rename')
-          : count(pairs.length, 'Copy or rename {n} key', 'Copy or rename {n} keys')
+          : pluralize(pairs.length, 'Copy or rename {n} key', 'Copy or rename {n} keys')
       }
       button={t('Copy')}
       waits={moves === undefined}
-      commands={(form) => allCommands(calls(form))}
+      commands={(form) => joinCallCommands(calls(form))}
       onSubmit={async (form) => {
-        await runSteps(calls(form), textIn(form, 'why'));
+        await runSteps(calls(form), readFormText(form, 'why'));
         onDone();
       }}
       onClose={onClose}
     >
-      {error === undefined && wrong === undefined ? null : (
-        <Wrong what={t('The operation failed.')} error={error ?? wrong} />
+      {error === undefined && planError === undefined ? null : (
+        <ErrorMessage what={t('The operation failed.')} error={error ?? planError} />
       )}
       <p>
-        {t('From')} <span class="mono named">{shown(from)}</span>
+        {t('From')} <span class="mono named">{toDisplayText(from)}</span>
       </p>
       <label>
         {t('To')}
@@ -133,8 +145,12 @@ function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
       </label>
       {replaced.length === 0 ? null : (
         <p class="warn">
-          {count(replaced.length, '{n} existing key will be overwritten:', '{n} existing keys will be overwritten:')}{' '}
-          <span class="mono named">{namesOf(replaced.map((move) => move.to))}</span>
+          {pluralize(
+            replaced.length,
+            '{n} existing key will be overwritten:',
+            '{n} existing keys will be overwritten:',
+          )}{' '}
+          <span class="mono named">{formatKeyNames(replaced.map((move) => move.to))}</span>
         </p>
       )}
       <label class="tick">
@@ -143,43 +159,43 @@ function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
       </label>
       <label>
         {t('Reason')}
-        <input class="field" name="why" maxLength={WHY_MAX} />
+        <input class="field" name="why" maxLength={REASON_MAX} />
       </label>
     </FormDialog>
   );
 }
 
 /** In characters, chosen so that the reason never exceeds the store's byte limit. */
-const WHY_MAX = 170;
+const REASON_MAX = 170;
 const NAMES_MAX = 5;
 
-function namesOf(keys: readonly Bytes[]): string {
+function formatKeyNames(keys: readonly Bytes[]): string {
   const more = keys.length - NAMES_MAX;
-  return [...keys.slice(0, NAMES_MAX).map(shown), ...(more > 0 ? [t('{n} more', { n: more })] : [])].join(', ');
+  return [...keys.slice(0, NAMES_MAX).map(toDisplayText), ...(more > 0 ? [t('{n} more', { n: more })] : [])].join(', ');
 }
 
 function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
-  const { pairs, error } = useChosen(all);
+  const { pairs, error } = useSelectedPairs(all);
   // Deleting a prefix requires typing its name.
-  const folder = all.find(({ isFolder }) => isFolder);
+  const directory = all.find(({ isFolder }) => isFolder);
   const [typed, setTyped] = useState('');
-  const name = folder === undefined ? '' : shown(folder.at);
+  const name = directory === undefined ? '' : toDisplayText(directory.at);
   return (
     <FormDialog
       harmful
-      title={pairs === undefined ? t('Delete') : count(pairs.length, 'Delete {n} key?', 'Delete {n} keys?')}
+      title={pairs === undefined ? t('Delete') : pluralize(pairs.length, 'Delete {n} key?', 'Delete {n} keys?')}
       button={t('Delete')}
       waits={pairs === undefined || typed !== name}
-      commands={() => allCommands(deleteCalls(pairs!))}
+      commands={() => joinCallCommands(buildDeleteCalls(pairs!))}
       onSubmit={async (form) => {
-        await runSteps(deleteCalls(pairs!), textIn(form, 'why'));
+        await runSteps(buildDeleteCalls(pairs!), readFormText(form, 'why'));
         onDone();
       }}
       onClose={onClose}
     >
-      {error === undefined ? null : <Wrong what={t('The operation failed.')} error={error} />}
-      {pairs === undefined ? null : <p class="mono named">{namesOf(pairs.map(({ key }) => key))}</p>}
-      {folder === undefined ? null : (
+      {error === undefined ? null : <ErrorMessage what={t('The operation failed.')} error={error} />}
+      {pairs === undefined ? null : <p class="mono named">{formatKeyNames(pairs.map(({ key }) => key))}</p>}
+      {directory === undefined ? null : (
         <label>
           {t('Type {text} to confirm', { text: name })}
           <input class="field mono" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
@@ -187,7 +203,7 @@ function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
       )}
       <label>
         {t('Reason')}
-        <input class="field" name="why" maxLength={WHY_MAX} />
+        <input class="field" name="why" maxLength={REASON_MAX} />
       </label>
     </FormDialog>
   );

@@ -1,5 +1,5 @@
 /** Compares a value with other values: setting by setting if all are structured documents, otherwise line by line. */
-import { settingsOf } from '../../parts/document.ts';
+import { parseSettings } from '../../parts/document.ts';
 import type { Format } from '../../parts/format.ts';
 import { type Bytes, CONTROL, toText } from '../../store/bytes.ts';
 
@@ -23,9 +23,13 @@ const CELL_MAX = 200;
  * Returns undefined if the values must be compared as text. An undefined entry in `others` is a key that does not
  * exist.
  */
-export function tableOf(own: Bytes, others: readonly (Bytes | undefined)[], format: Format): SettingTable | undefined {
+export function buildSettingTable(
+  own: Bytes,
+  others: readonly (Bytes | undefined)[],
+  format: Format,
+): SettingTable | undefined {
   const documents = [own, ...others].map((value) =>
-    value === undefined ? new Map<string, string>() : read(value, format),
+    value === undefined ? new Map<string, string>() : readSettings(value, format),
   );
   if (documents.some((each) => each === undefined)) return undefined;
   const [first, ...rest] = documents as ReadonlyMap<string, string>[];
@@ -37,11 +41,11 @@ export function tableOf(own: Bytes, others: readonly (Bytes | undefined)[], form
 }
 
 /** Treats a short single-line value as one unnamed setting. */
-function read(value: Bytes, format: Format): ReadonlyMap<string, string> | undefined {
+function readSettings(value: Bytes, format: Format): ReadonlyMap<string, string> | undefined {
   const text = toText(value);
   if (text === undefined || CONTROL.test(text)) return undefined;
   const line = text.replace(/\r?\n$/, '');
   return (
-    settingsOf(text, format) ?? (line.length <= CELL_MAX && !line.includes('\n') ? new Map([['', line]]) : undefined)
+    parseSettings(text, format) ?? (line.length <= CELL_MAX && !line.includes('\n') ? new Map([['', line]]) : undefined)
   );
 }

@@ -1,25 +1,25 @@
 /** Compares a value with an earlier version and with the same key under another prefix. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
-import { fieldOf } from '../../parts/field-of.ts';
-import { commonFormat, type Format, toEditor } from '../../parts/format.ts';
+import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
+import { readField } from '../../parts/field-of.ts';
+import { type Format, findCommonFormat, toEditor } from '../../parts/format.ts';
 import { Menu } from '../../parts/menu.tsx';
-import { address, go } from '../../routing/route.ts';
-import { type Bytes, fromText, shown } from '../../store/bytes.ts';
+import { buildHref, navigate } from '../../routing/route.ts';
+import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { setDraft } from '../../store/drafts.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
 import { readAt } from '../../store/past.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { type Sibling, siblingsOf } from '../../store/siblings.ts';
+import { findSiblings, type Sibling } from '../../store/siblings.ts';
 import { t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
-import { type SettingTable, tableOf } from './compare-model.ts';
+import { formatDayAndTime } from '../../text/when.ts';
+import { buildSettingTable, type SettingTable } from './compare-model.ts';
 import type { OpenKey, Version } from './open-key.ts';
 import { TimeField } from './time-field.tsx';
 
 /** A value to compare against. */
-interface Other {
+interface ComparisonTarget {
   readonly title: string;
   readonly pair: Pair | undefined;
   readonly action: string;
@@ -35,53 +35,53 @@ export interface CompareProps {
 
 export function Compare({ open, pair, format }: CompareProps): JSX.Element {
   const siblings = useSiblings(open.key);
-  const [sibling, chooseSibling] = useState<Sibling>();
-  const [past, choosePast] = useState<Past>();
-  const there = sibling ?? siblings.find(({ exists }) => exists);
-  const beside = usePair(there?.key);
+  const [sibling, setSibling] = useState<Sibling>();
+  const [past, setPast] = useState<PastValue>();
+  const activeSibling = sibling ?? siblings.find(({ exists }) => exists);
+  const siblingPair = usePair(activeSibling?.key);
   const earlier = open.versions.value.find((version, i) => i > 0 && version.pair !== undefined);
-  const then = past ?? (earlier === undefined ? undefined : pastOf(earlier));
-  const own = there?.own;
-  const others: Other[] = [];
-  if (then !== undefined) {
-    const back = () => goBack(open, then, format);
+  const activePast = past ?? (earlier === undefined ? undefined : toPastValue(earlier));
+  const own = activeSibling?.own;
+  const others: ComparisonTarget[] = [];
+  if (activePast !== undefined) {
+    const restore = () => restoreVersion(open, activePast, format);
     others.push({
-      title: placed(own, then.title),
-      pair: then.pair,
+      title: formatColumnTitle(own, activePast.title),
+      pair: activePast.pair,
       action: t('Restore this version…'),
-      act: mayWriteKey(open.key) ? back : undefined,
+      act: mayWriteKey(open.key) ? restore : undefined,
     });
   }
-  if (there !== undefined && beside !== 'reading') {
+  if (activeSibling !== undefined && siblingPair !== 'reading') {
     const action =
-      own === undefined ? t('Copy to this key…') : t('Copy {from} to {to}…', { from: own, to: there.folder });
-    const copy = () => copyTo(there, beside, pair, format);
+      own === undefined ? t('Copy to this key…') : t('Copy {from} to {to}…', { from: own, to: activeSibling.folder });
+    const copy = () => copyTo(activeSibling, siblingPair, pair, format);
     others.push({
-      title: placed(there.folder, t('now')),
-      pair: beside,
+      title: formatColumnTitle(activeSibling.folder, t('now')),
+      pair: siblingPair,
       action,
-      act: mayWriteKey(there.key) ? copy : undefined,
+      act: mayWriteKey(activeSibling.key) ? copy : undefined,
     });
   }
   const pickers = [
-    <PickTime key="time" open={open} title={others[0]?.title} onPick={choosePast} />,
-    <PickKey
+    <VersionPicker key="time" open={open} title={others[0]?.title} onPick={setPast} />,
+    <KeyPicker
       key="key"
       own={open.key}
       siblings={siblings}
-      title={there && placed(there.folder, t('now'))}
-      onPick={chooseSibling}
+      title={activeSibling && formatColumnTitle(activeSibling.folder, t('now'))}
+      onPick={setSibling}
     />,
   ];
-  const heads = then === undefined ? pickers.slice(1) : pickers;
+  const heads = activePast === undefined ? pickers.slice(1) : pickers;
   const table = useMemo(
     () =>
-      tableOf(
+      buildSettingTable(
         pair.value,
         others.map((other) => other.pair?.value),
         format,
       ),
-    [pair, then?.pair, beside, format],
+    [pair, activePast?.pair, siblingPair, format],
   );
   return (
     <section class="part compare" aria-label={t('Compare')}>
@@ -92,32 +92,33 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
         )}
       </h2>
       {table !== undefined ? (
-        <Table table={table} own={placed(own, t('now'))} others={others} heads={heads} />
+        <Table table={table} own={formatColumnTitle(own, t('now'))} others={others} heads={heads} />
       ) : (
-        <Lines own={pair} others={others} heads={heads} format={format} />
+        <LineComparison own={pair} others={others} heads={heads} format={format} />
       )}
     </section>
   );
 }
 
-const placed = (folder: string | undefined, time: string) => (folder === undefined ? time : `${folder}, ${time}`);
+const formatColumnTitle = (directory: string | undefined, time: string) =>
+  directory === undefined ? time : `${directory}, ${time}`;
 
-interface Past {
+interface PastValue {
   readonly title: string;
   readonly pair: Pair | undefined;
 }
 
-const pastOf = ({ change, pair }: Version): Past => ({
-  title: change.time === undefined ? t('revision {n}', { n: change.revision }) : when(change.time),
+const toPastValue = ({ change, pair }: Version): PastValue => ({
+  title: change.time === undefined ? t('revision {n}', { n: change.revision }) : formatDayAndTime(change.time),
   pair,
 });
 
 function useSiblings(key: Bytes): readonly Sibling[] {
-  const [siblings, set] = useState<readonly Sibling[]>([]);
+  const [siblings, setSiblings] = useState<readonly Sibling[]>([]);
   useEffect(() => {
     let isCurrent = true;
-    siblingsOf(key).then(
-      (found) => isCurrent && set(found),
+    findSiblings(key).then(
+      (found) => isCurrent && setSiblings(found),
       // Without permission, there is nothing to compare with.
       () => {},
     );
@@ -129,12 +130,12 @@ function useSiblings(key: Bytes): readonly Sibling[] {
 }
 
 function usePair(key: Bytes | undefined): Pair | undefined | 'reading' {
-  const [found, set] = useState<{ readonly key: Bytes; readonly pair: Pair | undefined }>();
+  const [found, setFound] = useState<{ readonly key: Bytes; readonly pair: Pair | undefined }>();
   useEffect(() => {
     if (key === undefined) return;
     let isCurrent = true;
     readKey(key).then(
-      ({ pair }) => isCurrent && set({ key, pair }),
+      ({ pair }) => isCurrent && setFound({ key, pair }),
       () => {},
     );
     return () => {
@@ -145,36 +146,40 @@ function usePair(key: Bytes | undefined): Pair | undefined | 'reading' {
 }
 
 /** Loads the earlier value as a draft, so that the user can review the changes before saving. */
-export function goBack(open: OpenKey, { title, pair }: Past, format: Format): void {
+export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format: Format): void {
   const value = pair?.value ?? '';
-  const common = commonFormat(format, value);
+  const common = findCommonFormat(format, value);
   open.setDraft({
     text: toEditor(value, common),
     format: common,
     base: open.pair.value,
     why: t('Restore the version from {time}', { time: title }),
   });
-  go(address('keys', open.key));
+  navigate(buildHref('keys', open.key));
 }
 
 function copyTo({ key, own }: Sibling, base: Pair | undefined, { value }: Pair, format: Format): void {
-  const common = commonFormat(format, value, base?.value ?? '');
+  const common = findCommonFormat(format, value, base?.value ?? '');
   setDraft(key, {
     text: toEditor(value, common),
     format: common,
     base,
     why: own === '' ? '' : t('Copied from {place}', { place: own }),
   });
-  go(address('keys', key));
+  navigate(buildHref('keys', key));
 }
 
-function PickTime(props: { open: OpenKey; title: string | undefined; onPick: (past: Past) => void }): JSX.Element {
+function VersionPicker(props: {
+  open: OpenKey;
+  title: string | undefined;
+  onPick: (past: PastValue) => void;
+}): JSX.Element {
   const { open, title, onPick } = props;
   const versions = open.versions.value.filter(({ pair }, i) => i > 0 && pair !== undefined);
   return (
     <Menu title={title ?? t('Select a version')} look="pick" kind="picker">
       {versions.map((version) => {
-        const past = pastOf(version);
+        const past = toPastValue(version);
         return (
           <button key={version.change.revision} type="button" onClick={() => onPick(past)}>
             {past.title} <small>{version.change.reason}</small>
@@ -183,20 +188,22 @@ function PickTime(props: { open: OpenKey; title: string | undefined; onPick: (pa
       })}
       <TimeField
         label={t('As of')}
-        onTime={async (time) => onPick({ title: when(time.getTime()), pair: (await readAt(open.key, time)).pair })}
+        onTime={async (time) =>
+          onPick({ title: formatDayAndTime(time.getTime()), pair: (await readAt(open.key, time)).pair })
+        }
       />
     </Menu>
   );
 }
 
-interface PickKeyProps {
+interface KeyPickerProps {
   readonly own: Bytes;
   readonly siblings: readonly Sibling[];
   readonly title: string | undefined;
   readonly onPick: (sibling: Sibling) => void;
 }
 
-function PickKey({ own, siblings, title, onPick }: PickKeyProps): JSX.Element {
+function KeyPicker({ own, siblings, title, onPick }: KeyPickerProps): JSX.Element {
   return (
     <Menu title={title ?? t('Select a key')} look="pick" kind="picker">
       {siblings.map((sibling) => (
@@ -207,15 +214,15 @@ function PickKey({ own, siblings, title, onPick }: PickKeyProps): JSX.Element {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          const name = fieldOf(event.currentTarget, 'key');
+          const name = readField(event.currentTarget, 'key');
           if (name === '' || fromText(name) === own) return;
           event.currentTarget.closest<HTMLElement>('[popover]')!.hidePopover();
-          onPick({ key: fromText(name), folder: name, own: shown(own), exists: true });
+          onPick({ key: fromText(name), folder: name, own: toDisplayText(own), exists: true });
         }}
       >
         <label>
           {t('Other key')}
-          <input class="field mono" name="key" defaultValue={shown(own)} />
+          <input class="field mono" name="key" defaultValue={toDisplayText(own)} />
         </label>
         <button type="submit" class="btn">
           {t('Compare')}
@@ -225,12 +232,12 @@ function PickKey({ own, siblings, title, onPick }: PickKeyProps): JSX.Element {
   );
 }
 
-interface OthersProps {
-  readonly others: readonly Other[];
+interface ComparisonProps {
+  readonly others: readonly ComparisonTarget[];
   readonly heads: readonly ComponentChildren[];
 }
 
-function Table({ table, own, others, heads }: OthersProps & { table: SettingTable; own: string }): JSX.Element {
+function Table({ table, own, others, heads }: ComparisonProps & { table: SettingTable; own: string }): JSX.Element {
   const isNamed = table.rows.some(({ name }) => name !== '');
   return (
     <table class="cmp">
@@ -264,7 +271,7 @@ function Table({ table, own, others, heads }: OthersProps & { table: SettingTabl
             <td colSpan={2} />
             {others.map((other) => (
               <td key={other.title}>
-                <Act other={other} />
+                <ActionButton other={other} />
               </td>
             ))}
           </tr>
@@ -280,7 +287,7 @@ function Cell({ text, own }: { text: string | undefined; own?: { text: string | 
   return text === undefined ? <td class={`${kind} soft`}>{t('not set')}</td> : <td class={kind}>{text}</td>;
 }
 
-function Act({ other }: { other: Other }): JSX.Element | null {
+function ActionButton({ other }: { other: ComparisonTarget }): JSX.Element | null {
   return other.act === undefined ? null : (
     <button type="button" class="link" onClick={other.act}>
       {other.action}
@@ -288,27 +295,27 @@ function Act({ other }: { other: Other }): JSX.Element | null {
   );
 }
 
-function Lines({ own, others, heads, format }: OthersProps & { own: Pair; format: Format }): JSX.Element {
+function LineComparison({ own, others, heads, format }: ComparisonProps & { own: Pair; format: Format }): JSX.Element {
   return (
     <>
       {heads.map((head, i) => (
         <div class="against" key={i}>
           {head}
-          {others[i] === undefined ? null : <Against own={own} other={others[i]} format={format} />}
+          {others[i] === undefined ? null : <TargetDiff own={own} other={others[i]} format={format} />}
         </div>
       ))}
     </>
   );
 }
 
-function Against({ own, other, format }: { own: Pair; other: Other; format: Format }): JSX.Element {
+function TargetDiff({ own, other, format }: { own: Pair; other: ComparisonTarget; format: Format }): JSX.Element {
   const value = other.pair?.value ?? '';
-  const common = commonFormat(format, own.value, value);
+  const common = findCommonFormat(format, own.value, value);
   const change = useDifference(toEditor(value, common), toEditor(own.value, common));
   return (
     <>
-      <span class="soft">{change === undefined ? '' : changeText(change)}</span>
-      <Act other={other} />
+      <span class="soft">{change === undefined ? '' : formatDiffStats(change)}</span>
+      <ActionButton other={other} />
       <DiffView change={change} label={other.title} />
     </>
   );

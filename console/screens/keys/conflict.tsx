@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { merge } from '../../parts/diff.ts';
-import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
-import { commonFormat, type Format, fromEditor, toEditor } from '../../parts/format.ts';
+import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
+import { type Format, findCommonFormat, fromEditor, toEditor } from '../../parts/format.ts';
 import type { Draft } from '../../store/drafts.ts';
 import type { Pair } from '../../store/keys.ts';
 import { t } from '../../text/text.ts';
@@ -21,10 +21,10 @@ export interface ConflictProps {
  */
 export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Element {
   const values = [draft.base?.value ?? '', pair?.value ?? ''] as const;
-  const common = commonFormat(format, ...values);
+  const common = findCommonFormat(format, ...values);
   const [base, theirs] = [toEditor(values[0], common), toEditor(values[1], common)];
   const mine = common === format ? draft.text : toEditor(fromEditor(draft.text, format) ?? '', common);
-  const [other, own] = [useDifference(base, theirs), useDifference(base, mine)];
+  const [theirDiff, myDiff] = [useDifference(base, theirs), useDifference(base, mine)];
   const merged = common === format ? merge(base, mine, theirs) : undefined;
   const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair });
   return (
@@ -39,15 +39,16 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
       <div class="sides">
         <div>
           <h3 class="cap">
-            {t('Changes on the server')} <span class="soft">{other === undefined ? '' : changeText(other)}</span>
+            {t('Changes on the server')}{' '}
+            <span class="soft">{theirDiff === undefined ? '' : formatDiffStats(theirDiff)}</span>
           </h3>
-          <DiffView change={other} label={t('Changes on the server')} />
+          <DiffView change={theirDiff} label={t('Changes on the server')} />
         </div>
         <div>
           <h3 class="cap">
-            {t('Your changes')} <span class="soft">{own === undefined ? '' : changeText(own)}</span>
+            {t('Your changes')} <span class="soft">{myDiff === undefined ? '' : formatDiffStats(myDiff)}</span>
           </h3>
-          <DiffView change={own} label={t('Your changes')} />
+          <DiffView change={myDiff} label={t('Your changes')} />
         </div>
       </div>
       <div class="cap foot">

@@ -1,24 +1,24 @@
 /** Finds a key's readers: rendered files, and services that report reading it. */
 import { useEffect, useMemo } from 'preact/hooks';
-import { files, followFiles, type RenderedFile, readsBelow } from '../../fleet/files.ts';
+import { files, followFiles, type RenderedFile, readsPrefix } from '../../fleet/files.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
-import { followRecords } from '../../fleet/records.ts';
-import { followServices, type Service, services } from '../../fleet/services.ts';
+import { watchRecords } from '../../fleet/records.ts';
+import { type Service, services, watchServices } from '../../fleet/services.ts';
 import { type Bytes, toText } from '../../store/bytes.ts';
 import { language } from '../../text/text.ts';
 
-export function useFilesOf(key: Bytes): readonly RenderedFile[] {
+export function useDependentFiles(key: Bytes): readonly RenderedFile[] {
   useEffect(followFiles, []);
   const name = toText(key);
   return useMemo(
-    () => (name === undefined ? [] : files.value.filter((file) => readsBelow(file, name))),
+    () => (name === undefined ? [] : files.value.filter((file) => readsPrefix(file, name))),
     [files.value, name],
   );
 }
 
-export function useServicesOf(key: Bytes): readonly Service[] {
+export function useDependentServices(key: Bytes): readonly Service[] {
   useEffect(() => {
-    const stops = [followRecords(), followServices()];
+    const stops = [watchRecords(), watchServices()];
     return () => {
       for (const stop of stops) stop();
     };
@@ -29,6 +29,6 @@ export function useServicesOf(key: Bytes): readonly Service[] {
 }
 
 /** Formats a deduplicated list as `a, b and c`. */
-export function joined(words: readonly string[]): string {
+export function formatUniqueList(words: readonly string[]): string {
   return new Intl.ListFormat(language.value === 'en' ? 'en-GB' : language.value).format(new Set(words));
 }

@@ -2,13 +2,13 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { compareValues } from '../../fleet/compare-values.ts';
-import { personOf } from '../../fleet/problems.ts';
+import { formatAuthorName } from '../../fleet/problems.ts';
 import { type Format, fromEditor } from '../../parts/format.ts';
 import type { Bytes } from '../../store/bytes.ts';
-import { count, t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
-import { type OpenKey, type Version, versionAt } from './open-key.ts';
-import { keyAddress } from './tree-model.ts';
+import { pluralize, t } from '../../text/text.ts';
+import { formatDayAndTime } from '../../text/when.ts';
+import { findVersionAt, type OpenKey, type Version } from './open-key.ts';
+import { buildKeyUrl } from './tree-model.ts';
 
 /** Values above this size are not compared in the list. */
 const COMPARED_MAX = 50_000;
@@ -18,19 +18,19 @@ export function History({ open, shown }: { open: OpenKey; shown: number }): JSX.
   const end = open.end.value;
   const draft = open.draft.value;
   const isDraft = shown === 0 && draft !== undefined;
-  const current = isDraft ? undefined : versionAt(open, shown);
+  const current = isDraft ? undefined : findVersionAt(open, shown);
   return (
     <>
       <h2>{t('History')}</h2>
       <ol class="past">
         {draft === undefined ? null : (
           <li class="mine">
-            <a href={keyAddress(open.key)} aria-current={isDraft ? 'true' : undefined}>
+            <a href={buildKeyUrl(open.key)} aria-current={isDraft ? 'true' : undefined}>
               <span class="who">
                 <b>{t('Draft')}</b>
                 <time>{t('Unsaved')}</time>
               </span>
-              <What before={draft.base?.value} after={fromEditor(draft.text, draft.format as Format)} />
+              <ChangeSummary before={draft.base?.value} after={fromEditor(draft.text, draft.format as Format)} />
             </a>
           </li>
         )}
@@ -66,18 +66,18 @@ interface EntryProps {
 
 function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.Element {
   const { revision, type, author, time, reason, created } = version.change;
-  const href = keyAddress(open.key, isLatest && type === 'put' ? {} : { rev: revision });
+  const href = buildKeyUrl(open.key, isLatest && type === 'put' ? {} : { rev: revision });
   return (
     <li class={isCurrent ? 'on' : undefined}>
       <a href={href} aria-current={isCurrent ? 'true' : undefined}>
         <span class="who">
-          <b>{personOf(author) || t('Unknown')}</b>
+          <b>{formatAuthorName(author) || t('Unknown')}</b>
           <time title={t('revision {n}', { n: revision })}>
-            {time === undefined ? t('revision {n}', { n: revision }) : when(time)}
+            {time === undefined ? t('revision {n}', { n: revision }) : formatDayAndTime(time)}
           </time>
         </span>
         {reason === '' ? null : <span class="why">{reason}</span>}
-        <What
+        <ChangeSummary
           before={created ? undefined : older?.pair?.value}
           after={version.pair?.value}
           isDeleted={type === 'delete'}
@@ -88,7 +88,11 @@ function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.E
 }
 
 /** Summarizes a change, such as `requests 250 350` with the old value struck through. */
-function What(props: { before: Bytes | undefined; after: Bytes | undefined; isDeleted?: boolean }): JSX.Element | null {
+function ChangeSummary(props: {
+  before: Bytes | undefined;
+  after: Bytes | undefined;
+  isDeleted?: boolean;
+}): JSX.Element | null {
   const { before, after, isDeleted = false } = props;
   const difference = useMemo(
     () => ((before ?? '').length + (after ?? '').length > COMPARED_MAX ? undefined : compareValues(before, after)),
@@ -104,7 +108,7 @@ function What(props: { before: Bytes | undefined; after: Bytes | undefined; isDe
       </p>
     );
   }
-  if (difference.kind === 'lines') return <p>{count(difference.lines, '{n} line changed', '{n} lines changed')}</p>;
+  if (difference.kind === 'lines') return <p>{pluralize(difference.lines, '{n} line changed', '{n} lines changed')}</p>;
   if (difference.kind === 'new') return <p>{t('Created')}</p>;
   return difference.kind === 'same' ? <p>{t('Value unchanged')}</p> : null;
 }

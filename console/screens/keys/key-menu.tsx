@@ -6,23 +6,23 @@ import { Confirm } from '../../parts/confirm.tsx';
 import { CopyItems } from '../../parts/copy-as.tsx';
 import { type Format, fromEditor } from '../../parts/format.ts';
 import { Menu } from '../../parts/menu.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
-import { shown } from '../../store/bytes.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { toDisplayText } from '../../store/bytes.ts';
 import { type Commands, deleteCommands, readCommands, saveCommands } from '../../store/commands.ts';
 import type { Pair } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { deleteKey } from '../../store/save-key.ts';
-import { number, size, t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
-import { type OpenKey, versionAt } from './open-key.ts';
+import { formatNumber, formatSize, t } from '../../text/text.ts';
+import { formatDayAndTime } from '../../text/when.ts';
+import { findVersionAt, type OpenKey } from './open-key.ts';
 
 /** `revision` is the past revision being shown, or 0 for the current value. */
 export function KeyMenu({ open, revision }: { open: OpenKey; revision: number }): JSX.Element | null {
-  const [asking, setAsking] = useState(false);
+  const [isConfirming, setIsConfirming] = useState(false);
   const [error, setError] = useState<unknown>();
-  const [said, say] = useState<string>();
+  const [copyStatus, setCopyStatus] = useState<string>();
   const current = open.pair.value;
-  const version = versionAt(open, revision);
+  const version = findVersionAt(open, revision);
   const pair = revision === 0 ? current : version?.pair;
   if (pair === undefined && open.draft.value === undefined) return null;
   const modRevision = current?.modRevision ?? 0;
@@ -37,25 +37,29 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
   };
   return (
     <>
-      <Menu title={said ?? t('More')} look="btn small" kind="about">
-        {pair === undefined ? null : <Facts pair={pair} change={version?.change} />}
-        <CopyItems verb={t('Copy as')} commands={() => commandsOf(open, modRevision, revision)} onDone={say} />
+      <Menu title={copyStatus ?? t('More')} look="btn small" kind="about">
+        {pair === undefined ? null : <KeyMetadata pair={pair} change={version?.change} />}
+        <CopyItems
+          verb={t('Copy as')}
+          commands={() => buildKeyCommands(open, modRevision, revision)}
+          onDone={setCopyStatus}
+        />
         {mayWriteKey(open.key) && current !== undefined && revision === 0 ? (
-          <button type="button" class="bad" onClick={() => setAsking(true)}>
+          <button type="button" class="bad" onClick={() => setIsConfirming(true)}>
             {t('Delete…')}
           </button>
         ) : null}
       </Menu>
-      {error === undefined ? null : <Wrong what={t('Failed to delete the key.')} error={error} />}
-      {asking ? (
+      {error === undefined ? null : <ErrorMessage what={t('Failed to delete the key.')} error={error} />}
+      {isConfirming ? (
         <Confirm
           title={t('Delete this key?')}
           button={t('Delete')}
           commands={() => deleteCommands(open.key, modRevision)}
           onConfirm={() => void remove()}
-          onClose={() => setAsking(false)}
+          onClose={() => setIsConfirming(false)}
         >
-          <p class="mono named">{shown(open.key)}</p>
+          <p class="mono named">{toDisplayText(open.key)}</p>
           <p class="soft named">{t('You can restore the key until its history is compacted.')}</p>
         </Confirm>
       ) : null}
@@ -63,17 +67,17 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
   );
 }
 
-function Facts({ pair, change }: { pair: Pair; change: Change | undefined }): JSX.Element {
+function KeyMetadata({ pair, change }: { pair: Pair; change: Change | undefined }): JSX.Element {
   const { author = '', claimed = false, time } = change ?? {};
   const facts: [string, string][] = [
     ...(author === ''
       ? []
       : [[t('Author'), claimed ? t('{name} (unverified)', { name: author }) : author] satisfies [string, string]]),
-    ...(time === undefined ? [] : [[t('Modified'), when(time)] satisfies [string, string]]),
-    [t('Revision'), number(pair.modRevision)],
-    [t('Version'), number(pair.version)],
-    [t('Created at revision'), number(pair.createRevision)],
-    [t('Size'), size(pair.value.length)],
+    ...(time === undefined ? [] : [[t('Modified'), formatDayAndTime(time)] satisfies [string, string]]),
+    [t('Revision'), formatNumber(pair.modRevision)],
+    [t('Version'), formatNumber(pair.version)],
+    [t('Created at revision'), formatNumber(pair.createRevision)],
+    [t('Size'), formatSize(pair.value.length)],
     ...(pair.lease === '0' ? [] : [[t('Lease'), BigInt(pair.lease).toString(16)] satisfies [string, string]]),
   ];
   return (
@@ -89,7 +93,7 @@ function Facts({ pair, change }: { pair: Pair; change: Change | undefined }): JS
 }
 
 /** Returns the commands that save the draft if there is one, or that read the key otherwise. */
-function commandsOf(open: OpenKey, modRevision: number, revision: number): Commands {
+function buildKeyCommands(open: OpenKey, modRevision: number, revision: number): Commands {
   const draft = open.draft.value;
   const value = draft === undefined ? undefined : fromEditor(draft.text, draft.format as Format);
   return value === undefined || revision > 0

@@ -2,34 +2,34 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { Icon } from '../../parts/icon.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import { route } from '../../routing/route.ts';
-import { type Bytes, shown } from '../../store/bytes.ts';
+import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { AfterSave } from './after-save.tsx';
+import { LatestChange } from './after-save.tsx';
 import { History } from './history.tsx';
 import { KeyMenu } from './key-menu.tsx';
 import { OldVersion } from './old-version.tsx';
 import { OpenKey } from './open-key.ts';
 import { ReadBy } from './read-by.tsx';
-import { at, keyAddress } from './tree-model.ts';
+import { buildKeyUrl, viewedRevision } from './tree-model.ts';
 import { Value } from './value.tsx';
 
 export function KeyPane({ name }: { name: Bytes }): JSX.Element {
   const open = useMemo(() => new OpenKey(name), [name]);
   useEffect(() => open.start(), [open]);
-  const revision = Number(route.value.query.get('rev') ?? at.value ?? 0);
+  const revision = Number(route.value.query.get('rev') ?? viewedRevision.value ?? 0);
   const state = open.state.value;
   return (
     <>
       <section class="pane value" aria-label={t('Key')}>
-        <Top open={open} revision={revision} />
-        {state === 'failed' ? <Wrong what={t('Failed to load the key.')} error={open.error.value} /> : null}
+        <KeyHeader open={open} revision={revision} />
+        {state === 'failed' ? <ErrorMessage what={t('Failed to load the key.')} error={open.error.value} /> : null}
         {state !== 'ready' ? null : revision > 0 ? (
           <OldVersion open={open} revision={revision} />
         ) : (
           <>
-            <AfterSave open={open} />
+            <LatestChange open={open} />
             <Value open={open} key={open.key} />
           </>
         )}
@@ -46,7 +46,7 @@ export function KeyPane({ name }: { name: Bytes }): JSX.Element {
 
 /** Wraps only after a slash. */
 function Path({ name }: { name: Bytes }): JSX.Element {
-  const text = shown(name);
+  const text = toDisplayText(name);
   const cut = text.lastIndexOf('/', text.length - 2) + 1;
   const parts = text.slice(0, cut).match(/[^/]*\//g) ?? [];
   return (
@@ -66,20 +66,20 @@ function Path({ name }: { name: Bytes }): JSX.Element {
   );
 }
 
-function Top({ open, revision }: { open: OpenKey; revision: number }): JSX.Element {
+function KeyHeader({ open, revision }: { open: OpenKey; revision: number }): JSX.Element {
   const title = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
     // On a phone, the link that opened the key is now hidden, so it has lost focus.
     const { activeElement: active, body } = document;
     if (active === null || active === body || !active.checkVisibility()) title.current!.focus({ preventScroll: true });
   }, []);
-  const text = shown(open.key);
-  const folder = text.slice(0, text.lastIndexOf('/', text.length - 2));
+  const text = toDisplayText(open.key);
+  const directory = text.slice(0, text.lastIndexOf('/', text.length - 2));
   return (
     <header class="top">
-      <a class="back" href={keyAddress()}>
+      <a class="back" href={buildKeyUrl()}>
         <Icon shape="back" />
-        {folder.slice(folder.lastIndexOf('/') + 1) || t('Keys')}
+        {directory.slice(directory.lastIndexOf('/') + 1) || t('Keys')}
       </a>
       <h1 ref={title} class="path" tabIndex={-1} title={text}>
         <Path name={open.key} />

@@ -1,28 +1,28 @@
 /** Shows an earlier version: its value, the changes since then, and a restore button. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { personOf } from '../../fleet/problems.ts';
-import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
+import { formatAuthorName } from '../../fleet/problems.ts';
+import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
 import { Editor } from '../../parts/editor.tsx';
-import { commonFormat, formatOf, toEditor } from '../../parts/format.ts';
-import { Wrong } from '../../parts/wrong.tsx';
-import { address } from '../../routing/route.ts';
+import { detectFormat, findCommonFormat, toEditor } from '../../parts/format.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { buildHref } from '../../routing/route.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
-import { goBack } from './compare.tsx';
-import { type OpenKey, versionAt } from './open-key.ts';
+import { formatDayAndTime } from '../../text/when.ts';
+import { restoreVersion } from './compare.tsx';
+import { findVersionAt, type OpenKey } from './open-key.ts';
 
-interface Read {
+interface LoadedVersion {
   readonly revision: number;
   readonly pair: Pair | undefined;
 }
 
 export function OldVersion({ open, revision }: { open: OpenKey; revision: number }): JSX.Element {
-  const [read, setRead] = useState<Read>();
+  const [read, setRead] = useState<LoadedVersion>();
   const [error, setError] = useState<unknown>();
-  const version = versionAt(open, revision);
+  const version = findVersionAt(open, revision);
   // For a deletion, show the removed value, because that is what the user would want to restore.
   const at = version?.change.type === 'delete' ? version.change.revision - 1 : revision;
   const isKnown = version?.pair !== undefined;
@@ -40,37 +40,37 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
   const pair = version?.pair ?? (read?.revision === at ? read.pair : undefined);
   const current = open.pair.value;
   const [value, now] = [pair?.value ?? '', current?.value ?? ''];
-  const common = commonFormat(formatOf(open.key, value), value, now);
+  const common = findCommonFormat(detectFormat(open.key, value), value, now);
   const change = useDifference(toEditor(value, common), toEditor(now, common));
-  if (error !== undefined) return <Wrong what={t('Failed to load this revision.')} error={error} />;
+  if (error !== undefined) return <ErrorMessage what={t('Failed to load this revision.')} error={error} />;
   if (pair === undefined) {
     if (!isKnown && read?.revision !== at) return <p class="empty">{t('Loading…')}</p>;
     return <p class="empty">{t('The key did not exist at revision {n}.', { n: revision })}</p>;
   }
-  const format = formatOf(open.key, value);
-  const known = versionAt(open, pair.modRevision)?.change;
-  const title = known?.time === undefined ? t('revision {n}', { n: pair.modRevision }) : when(known.time);
-  const back = () => goBack(open, { title, pair }, format);
+  const format = detectFormat(open.key, value);
+  const known = findVersionAt(open, pair.modRevision)?.change;
+  const title = known?.time === undefined ? t('revision {n}', { n: pair.modRevision }) : formatDayAndTime(known.time);
+  const restore = () => restoreVersion(open, { title, pair }, format);
   return (
     <>
       <p class="then">
         {known === undefined || known.author === ''
           ? t('Version from {time}.', { time: title })
-          : t('Version from {time}, saved by {name}.', { name: personOf(known.author), time: title })}{' '}
-        <a href={address('keys', open.key)}>{t('Back to latest')}</a>
+          : t('Version from {time}, saved by {name}.', { name: formatAuthorName(known.author), time: title })}{' '}
+        <a href={buildHref('keys', open.key)}>{t('Back to latest')}</a>
       </p>
       <div class="edit-pane old">
-        <Editor text={toEditor(value, format)} format={format} label={t('Previous value')} readOnly onSave={back} />
+        <Editor text={toEditor(value, format)} format={format} label={t('Previous value')} readOnly onSave={restore} />
       </div>
       <section class="part before" aria-label={t('Changes since this version')}>
         <h2>
           {current === undefined ? t('This key has since been deleted') : t('Changes since this version')}{' '}
-          {change === undefined || current === undefined ? null : <small>{changeText(change)}</small>}
+          {change === undefined || current === undefined ? null : <small>{formatDiffStats(change)}</small>}
         </h2>
         {current === undefined ? null : <DiffView change={change} label={t('Changes since this version')} />}
         {mayWriteKey(open.key) ? (
           <div class="acts">
-            <button type="button" class="btn main" onClick={back}>
+            <button type="button" class="btn main" onClick={restore}>
               {current === undefined ? t('Restore…') : t('Restore this version…')}
             </button>
             <span class="soft">{t('You can review the changes before saving.')}</span>

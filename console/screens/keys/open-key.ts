@@ -14,7 +14,7 @@ export interface Version {
 }
 
 /** Versions per page, and the value byte budget that shrinks the page for large values. */
-const PAGE = 20;
+const PAGE_SIZE = 20;
 const PAGE_BYTES = 2_000_000;
 
 export class OpenKey {
@@ -43,41 +43,41 @@ export class OpenKey {
 
   /** Reads the key and watches it. Returns a function that stops the watch. */
   start(): () => void {
-    let over = false;
+    let stopped = false;
     let stop = () => {};
     const { key } = this;
     const fail = (error: unknown) => {
-      if (over) return;
+      if (stopped) return;
       this.error.value = error;
       this.state.value = 'failed';
     };
     const read = async () => {
       const { pair, revision } = await readKey(key);
-      if (over) return;
+      if (stopped) return;
       this.pair.value = pair;
       this.state.value = 'ready';
       stop = watch({
         key,
         from: revision + 1,
-        onChanges: (changes) => this.#take(changes),
+        onChanges: (changes) => this.#applyChanges(changes),
         onRefused: (reason) => fail(new StoreError(403, { error: reason })),
       });
       await this.readOlder();
     };
     read().catch(fail);
     return () => {
-      over = true;
+      stopped = true;
       stop();
     };
   }
 
   /** Applies the changes immediately, then fetches their authors. */
-  #take(seen: readonly Seen[]): void {
-    const last = seen.at(-1)!;
+  #applyChanges(events: readonly Seen[]): void {
+    const last = events.at(-1)!;
     this.pair.value = last.type === 'put' ? last.pair : undefined;
-    const pairs = new Map(seen.map(({ type, pair }) => [pair.modRevision, type === 'put' ? pair : undefined]));
-    const from = seen[0]!.pair.modRevision;
-    void readChanges(this.key, { limit: seen.length, from }, true).then(
+    const pairs = new Map(events.map(({ type, pair }) => [pair.modRevision, type === 'put' ? pair : undefined]));
+    const from = events[0]!.pair.modRevision;
+    void readChanges(this.key, { limit: events.length, from }, true).then(
       ({ changes }) => {
         const known = new Set(this.versions.value.map(({ change }) => change.revision));
         const added = changes
@@ -93,13 +93,13 @@ export class OpenKey {
   async readOlder(): Promise<void> {
     this.end.value = 'busy';
     const size = this.pair.value?.value.length ?? 0;
-    const limit = Math.max(2, Math.min(PAGE, Math.floor(PAGE_BYTES / (size + 1))));
+    const limit = Math.max(2, Math.min(PAGE_SIZE, Math.floor(PAGE_BYTES / (size + 1))));
     const { changes, next } = await readChanges(this.key, { limit, cursor: this.#cursor }, true);
     this.#cursor = next;
-    const before = this.versions.value;
-    const newer = [before.at(-1)?.change, ...changes];
-    const pairs = await Promise.all(changes.map((change, i) => this.#valueOf(change, newer[i])));
-    const known = new Set(before.map(({ change }) => change.revision));
+    const loaded = this.versions.value;
+    const newer = [loaded.at(-1)?.change, ...changes];
+    const pairs = await Promise.all(changes.map((change, i) => this.#readVersion(change, newer[i])));
+    const known = new Set(loaded.map(({ change }) => change.revision));
     const older = changes
       .map((change, i) => ({ change, pair: pairs[i] }))
       .filter(({ change }) => !known.has(change.revision));
@@ -109,7 +109,7 @@ export class OpenKey {
   }
 
   /** A value stays readable up to the revision before the next change, even if its own revision has been compacted. */
-  async #valueOf({ type, revision }: Change, newer: Change | undefined): Promise<Pair | undefined> {
+  async #readVersion({ type, revision }: Change, newer: Change | undefined): Promise<Pair | undefined> {
     if (type === 'delete') return undefined;
     if (this.pair.value?.modRevision === revision) return this.pair.value;
     const at = newer === undefined ? revision : newer.revision - 1;
@@ -123,6 +123,6 @@ export class OpenKey {
 /**
  * Returns the version that a read at `revision` would see (0 means latest), or undefined if it has not been loaded yet.
  */
-export function versionAt({ versions }: OpenKey, revision: number): Version | undefined {
+export function findVersionAt({ versions }: OpenKey, revision: number): Version | undefined {
   return versions.value.find(({ change }) => revision === 0 || change.revision <= revision);
 }

@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
-import { nameOf } from '../../fleet/files.ts';
-import { address } from '../../routing/route.ts';
+import { getFileName } from '../../fleet/files.ts';
+import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
-import { count, t } from '../../text/text.ts';
-import { useFilesOf, useServicesOf } from './files-of-key.ts';
+import { pluralize, t } from '../../text/text.ts';
+import { useDependentFiles, useDependentServices } from './files-of-key.ts';
 
 /** Lists the rendered files that use this key and the services that read it directly. */
 export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {
-  const [files, services] = [useFilesOf(name), useServicesOf(name)];
+  const [files, services] = [useDependentFiles(name), useDependentServices(name)];
   if (files.length + services.length === 0) return null;
   return (
     <section class="part">
@@ -15,16 +15,16 @@ export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {
       <ul class="readers">
         {files.map((file) => (
           <li key={file.id}>
-            <a href={address('files', file.id)} title={file.path}>
-              {nameOf(file)}
+            <a href={buildHref('files', file.id)} title={file.path}>
+              {getFileName(file)}
             </a>
             <span>{[file.host, ...(file.program === undefined ? [] : [file.program])].join(t(', '))}</span>
           </li>
         ))}
         {services.map(({ name: service, instances }) => (
           <li key={service}>
-            <a href={address('services', fromText(service))}>{service}</a>
-            <span>{count(instances.length, '{n} instance', '{n} instances')}</span>
+            <a href={buildHref('services', fromText(service))}>{service}</a>
+            <span>{pluralize(instances.length, '{n} instance', '{n} instances')}</span>
           </li>
         ))}
       </ul>

@@ -4,30 +4,30 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { KeyName } from '../../parts/name.tsx';
 import { Rows, useRowHeight } from '../../parts/rows.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
-import { address } from '../../routing/route.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { mayRead, readable } from '../../store/permissions.ts';
-import { type Found, search } from '../../store/search.ts';
-import { count, t } from '../../text/text.ts';
+import { type SearchMatch, search } from '../../store/search.ts';
+import { pluralize, t } from '../../text/text.ts';
 
 /** Debounce delay between the last keystroke and the search. */
-const PAUSE_MS = 250;
-const ROW = 46;
+const DEBOUNCE_MS = 250;
+const ROW_HEIGHT = 46;
 
 export const query = signal('');
-const where = signal('both');
-const isExpression = signal(false);
-const below = signal('');
+const searchScope = signal('both');
+const isRegex = signal(false);
+const searchPrefix = signal('');
 
 /** Limits the search to a prefix. */
-export function searchBelow(prefix: Bytes): void {
-  below.value = toText(prefix) ?? '';
+export function searchUnderPrefix(prefix: Bytes): void {
+  searchPrefix.value = toText(prefix) ?? '';
   document.querySelector<HTMLElement>('.side input[type=search]')?.focus();
 }
 
 interface Results {
-  readonly found: readonly Found[];
+  readonly found: readonly SearchMatch[];
   readonly state: string;
   readonly error?: unknown;
 }
@@ -39,7 +39,11 @@ export function SearchField(): JSX.Element {
       class="field"
       type="search"
       value={query.value}
-      placeholder={below.value === '' ? t('Search keys and values') : t('Search in {folder}', { folder: below.value })}
+      placeholder={
+        searchPrefix.value === ''
+          ? t('Search keys and values')
+          : t('Search in {folder}', { folder: searchPrefix.value })
+      }
       aria-label={t('Search keys and values')}
       onInput={(event) => {
         query.value = event.currentTarget.value;
@@ -48,7 +52,7 @@ export function SearchField(): JSX.Element {
         if (event.key === 'ArrowDown') document.querySelector<HTMLElement>('.found a, .tree')?.focus();
         else if (event.key === 'Escape') {
           query.value = '';
-          below.value = '';
+          searchPrefix.value = '';
         } else return;
         event.preventDefault();
       }}
@@ -58,16 +62,16 @@ export function SearchField(): JSX.Element {
 
 export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
-  const height = useRowHeight(ROW, 56);
-  const [text, place, expression, prefix] = [query.value, where.value, isExpression.value, below.value];
+  const height = useRowHeight(ROW_HEIGHT, 56);
+  const [text, scope, expression, prefix] = [query.value, searchScope.value, isRegex.value, searchPrefix.value];
   useEffect(() => {
-    const leave = new AbortController();
-    const timer = setTimeout(() => void run(leave.signal), PAUSE_MS);
+    const controller = new AbortController();
+    const timer = setTimeout(() => void runSearch(controller.signal), DEBOUNCE_MS);
     return () => {
       clearTimeout(timer);
-      leave.abort();
+      controller.abort();
     };
-  }, [text, place, expression, prefix]);
+  }, [text, scope, expression, prefix]);
   const { found, state, error } = results.value;
   return (
     <>
@@ -75,9 +79,9 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
         <select
           class="field"
           aria-label={t('Search in')}
-          value={place}
+          value={scope}
           onChange={(event) => {
-            where.value = event.currentTarget.value;
+            searchScope.value = event.currentTarget.value;
           }}
         >
           <option value="both">{t('Keys and values')}</option>
@@ -89,7 +93,7 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
             type="checkbox"
             checked={expression}
             onChange={(event) => {
-              isExpression.value = event.currentTarget.checked;
+              isRegex.value = event.currentTarget.checked;
             }}
           />
           <code>.*</code>
@@ -101,12 +105,12 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
           placeholder={t('Prefix')}
           aria-label={t('Limit the search to a prefix')}
           onChange={(event) => {
-            below.value = event.currentTarget.value;
+            searchPrefix.value = event.currentTarget.value;
           }}
         />
       </div>
       <div class="found" ref={scroller} role="group" aria-label={t('Matches')} onKeyDown={moveInList}>
-        {error === undefined ? null : <Wrong what={t('Search failed.')} error={error} />}
+        {error === undefined ? null : <ErrorMessage what={t('Search failed.')} error={error} />}
         <Rows
           scroller={scroller}
           count={found.length}
@@ -122,18 +126,18 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
 }
 
 /** The server rejects a search that covers keys the user cannot read. */
-function placesOf(prefix: Bytes): readonly Bytes[] {
+function listSearchablePrefixes(prefix: Bytes): readonly Bytes[] {
   return mayRead(prefix)
     ? [prefix]
     : readable.value.flatMap((range) => range.prefix ?? []).filter((each) => each.startsWith(prefix));
 }
 
-async function run(signal: AbortSignal): Promise<void> {
+async function runSearch(signal: AbortSignal): Promise<void> {
   results.value = { found: [], state: t('Searching…') };
-  const options = { text: query.value, where: where.value, isExpression: isExpression.value };
+  const options = { text: query.value, where: searchScope.value, isExpression: isRegex.value };
   let [more, searched] = [false, 0];
   try {
-    for (const prefix of placesOf(fromText(below.value))) {
+    for (const prefix of listSearchablePrefixes(fromText(searchPrefix.value))) {
       const end = await search({ ...options, prefix }, signal, (found) => {
         results.value = { ...results.value, found: [...results.value.found, ...found] };
       });
@@ -144,8 +148,8 @@ async function run(signal: AbortSignal): Promise<void> {
     const state = more
       ? t('Showing the first {n} matches', { n })
       : t('{matches} in {keys}', {
-          matches: count(n, '{n} match', '{n} matches'),
-          keys: count(searched, '{n} key', '{n} keys'),
+          matches: pluralize(n, '{n} match', '{n} matches'),
+          keys: pluralize(searched, '{n} key', '{n} keys'),
         });
     results.value = { ...results.value, state };
   } catch (error) {
@@ -153,10 +157,10 @@ async function run(signal: AbortSignal): Promise<void> {
   }
 }
 
-function Match({ found, chosen }: { found: Found; chosen: boolean }): JSX.Element {
+function Match({ found, chosen }: { found: SearchMatch; chosen: boolean }): JSX.Element {
   const { key, value } = found;
   return (
-    <a class="match" href={address('keys', key)} aria-current={chosen ? 'true' : undefined}>
+    <a class="match" href={buildHref('keys', key)} aria-current={chosen ? 'true' : undefined}>
       <span class="mono">
         <KeyName name={key} />
       </span>

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { fieldOf } from '../../parts/field-of.ts';
+import { readField } from '../../parts/field-of.ts';
 import { t } from '../../text/text.ts';
 
 export interface TimeFieldProps {
@@ -12,8 +12,8 @@ export interface TimeFieldProps {
 /** Picker for a past time. Stays open and shows the error if the store has no history for that time. */
 export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
   const [error, setError] = useState<string>();
-  const choose = async (form: HTMLFormElement) => {
-    const time = new Date(fieldOf(form, 'time'));
+  const submit = async (form: HTMLFormElement) => {
+    const time = new Date(readField(form, 'time'));
     if (Number.isNaN(time.getTime())) return;
     try {
       await onTime(time);
@@ -28,7 +28,7 @@ export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
       class="at"
       onSubmit={(event) => {
         event.preventDefault();
-        void choose(event.currentTarget);
+        void submit(event.currentTarget);
       }}
     >
       <label>
@@ -37,8 +37,8 @@ export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
           class="field"
           type="datetime-local"
           name="time"
-          defaultValue={yesterday()}
-          max={local(new Date())}
+          defaultValue={getDefaultTime()}
+          max={toLocalInputValue(new Date())}
           required
         />
       </label>
@@ -54,12 +54,13 @@ export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
   );
 }
 
-const local = (time: Date) => new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+const toLocalInputValue = (time: Date) =>
+  new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 
 /** Yesterday at 18:00, the end of a typical workday. */
-function yesterday(): string {
+function getDefaultTime(): string {
   const time = new Date();
   time.setDate(time.getDate() - 1);
   time.setHours(18, 0, 0, 0);
-  return local(time);
+  return toLocalInputValue(time);
 }

@@ -1,11 +1,11 @@
 /** The loaded levels of the key tree, and the rows derived from them. */
 import { computed, effect, signal } from '@preact/signals';
-import { setting } from '../../preferences/settings.ts';
-import { address, route } from '../../routing/route.ts';
+import { createSetting } from '../../preferences/settings.ts';
+import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { type Child, readChildren } from '../../store/children.ts';
 import { readPrefix } from '../../store/keys.ts';
-import { revisionAt } from '../../store/past.ts';
+import { readRevisionAt } from '../../store/past.ts';
 import { type KeyRange, mayRead, readable } from '../../store/permissions.ts';
 
 export interface Level {
@@ -35,150 +35,150 @@ export type Row =
 /** Levels keyed by prefix. */
 export type Levels = ReadonlyMap<Bytes, Level>;
 
-const NEW: Level = { children: [], next: undefined, busy: true };
+const LOADING_LEVEL: Level = { children: [], next: undefined, busy: true };
 
 /** Base interval for refreshing expanded levels while the store is changing, and the extra delay per entry. */
 const REFRESH_MS = 2000;
 const REFRESH_ENTRY_MS = 1;
 /** Levels with more entries than this show a search row. */
-const LONG = 50;
+const SEARCH_ROW_THRESHOLD = 50;
 /** Maximum number of levels to refresh. The most recently expanded levels take priority. */
-const REFRESHED_MAX = 12;
+const REFRESH_LEVELS_MAX = 12;
 
-const savedSeparator = setting('separator');
+const savedSeparator = createSetting('separator');
 
 export const separator = signal(savedSeparator.read() ?? '/');
 /** The time or revision at which to show keys, taken from the URL. Empty means now. */
-export const moment = computed(() => (route.value.screen === 'keys' ? (route.value.query.get('at') ?? '') : ''));
+export const pointInTime = computed(() => (route.value.screen === 'keys' ? (route.value.query.get('at') ?? '') : ''));
 /**
  * The revision for {@link pointInTime}. Undefined when showing current keys or while the revision is being resolved.
  */
-export const at = signal<number | undefined>(undefined);
-export const momentError = signal<unknown>(undefined);
+export const viewedRevision = signal<number | undefined>(undefined);
+export const pointInTimeError = signal<unknown>(undefined);
 /** Whether the list of deleted keys replaces the tree. */
 export const showsDeleted = computed(() => route.value.query.get('list') === 'deleted');
 export const levels = signal<Levels>(new Map());
-export const open = signal<ReadonlySet<Bytes>>(new Set());
+export const expandedPrefixes = signal<ReadonlySet<Bytes>>(new Set());
 
 export function setSeparator(text: string): void {
   if (text === '') return;
   savedSeparator.write(text);
   separator.value = text;
-  startAgain();
+  resetTree();
 }
 
 effect(() => {
-  const wanted = moment.value;
-  momentError.value = undefined;
-  const take = (revision: number | undefined) => {
-    if (wanted !== moment.value || revision === at.value) return;
-    at.value = revision;
-    startAgain();
+  const requested = pointInTime.value;
+  pointInTimeError.value = undefined;
+  const applyRevision = (revision: number | undefined) => {
+    if (requested !== pointInTime.value || revision === viewedRevision.value) return;
+    viewedRevision.value = revision;
+    resetTree();
   };
-  if (wanted === '') take(undefined);
-  else if (/^\d+$/.test(wanted)) take(Number(wanted));
+  if (requested === '') applyRevision(undefined);
+  else if (/^\d+$/.test(requested)) applyRevision(Number(requested));
   else {
-    revisionAt(new Date(wanted)).then(take, (error: unknown) => {
-      if (wanted === moment.value) momentError.value = error;
+    readRevisionAt(new Date(requested)).then(applyRevision, (error: unknown) => {
+      if (requested === pointInTime.value) pointInTimeError.value = error;
     });
   }
 });
 
 /** Builds a key's URL, preserving the point in time and the deleted-keys view. */
-export function keyAddress(key?: Bytes, more: Readonly<Record<string, string | number>> = {}): string {
+export function buildKeyUrl(key?: Bytes, extraQuery: Readonly<Record<string, string | number>> = {}): string {
   const query = {
-    ...(moment.value === '' ? {} : { at: moment.value }),
+    ...(pointInTime.value === '' ? {} : { at: pointInTime.value }),
     ...(showsDeleted.value ? { list: 'deleted' } : {}),
-    ...more,
+    ...extraQuery,
   };
-  return address('keys', key, Object.keys(query).length === 0 ? undefined : query);
+  return buildHref('keys', key, Object.keys(query).length === 0 ? undefined : query);
 }
 
-function startAgain(): void {
+function resetTree(): void {
   levels.value = new Map();
-  open.value = new Set();
+  expandedPrefixes.value = new Set();
   void readLevel('');
 }
 
-export function toggle(prefix: Bytes, wanted = !open.value.has(prefix)): void {
-  const next = new Set(open.value);
-  if (wanted) next.add(prefix);
+export function toggle(prefix: Bytes, expand = !expandedPrefixes.value.has(prefix)): void {
+  const next = new Set(expandedPrefixes.value);
+  if (expand) next.add(prefix);
   else next.delete(prefix);
-  open.value = next;
-  if (wanted) void readLevel(prefix);
+  expandedPrefixes.value = next;
+  if (expand) void readLevel(prefix);
 }
 
 /** Expands every group that contains `key`. */
-export function openTo(key: Bytes): void {
-  const by = fromText(separator.value);
-  const next = new Set(open.value);
-  for (let end = key.indexOf(by); end >= 0; end = key.indexOf(by, end + by.length)) {
-    const prefix = key.slice(0, end + by.length);
+export function expandToKey(key: Bytes): void {
+  const delimiter = fromText(separator.value);
+  const next = new Set(expandedPrefixes.value);
+  for (let end = key.indexOf(delimiter); end >= 0; end = key.indexOf(delimiter, end + delimiter.length)) {
+    const prefix = key.slice(0, end + delimiter.length);
     if (prefix.length === key.length || next.has(prefix) || !mayRead(prefix)) continue;
     next.add(prefix);
-    if (prefix !== by) void readLevel(prefix);
+    if (prefix !== delimiter) void readLevel(prefix);
   }
-  if (next.size > open.value.size) open.value = next;
+  if (next.size > expandedPrefixes.value.size) expandedPrefixes.value = next;
 }
 
 /** Loads a level from the beginning or, if `more` is set, loads its next page. */
 export async function readLevel(prefix: Bytes, more = false): Promise<void> {
-  const before = levels.value.get(prefix);
-  if (before === undefined || more) put(prefix, { ...(before ?? NEW), busy: true });
-  const [by, revision] = [separator.value, at.value];
+  const previous = levels.value.get(prefix);
+  if (previous === undefined || more) setLevel(prefix, { ...(previous ?? LOADING_LEVEL), busy: true });
+  const [by, revision] = [separator.value, viewedRevision.value];
   const options = { separator: by, ...(revision === undefined ? {} : { revision }) };
-  const isCurrent = () => by === separator.value && revision === at.value;
+  const isCurrent = () => by === separator.value && revision === viewedRevision.value;
   try {
     if (prefix === '' && !mayRead('')) {
-      const children = (await Promise.all(readable.value.map((range) => childrenOf(range, revision)))).flat();
+      const children = (await Promise.all(readable.value.map((range) => readRangeChildren(range, revision)))).flat();
       if (!isCurrent()) return;
-      put('', { children, next: undefined, busy: false });
+      setLevel('', { children, next: undefined, busy: false });
       // Expand the only group automatically.
-      if (before === undefined && children.length === 1 && children[0]!.keys !== undefined)
+      if (previous === undefined && children.length === 1 && children[0]!.keys !== undefined)
         toggle(children[0]!.at, true);
       return;
     }
     const page = await readChildren(prefix, {
       ...options,
-      cursor: more ? before?.next : undefined,
+      cursor: more ? previous?.next : undefined,
       // The page size doubles each time, so even a long level needs only a few requests.
-      atLeast: before?.children.length ?? 0,
+      atLeast: previous?.children.length ?? 0,
     });
     if (!isCurrent()) return;
-    const children = more ? [...(before?.children ?? []), ...page.children] : page.children;
-    put(prefix, { children, next: page.next, busy: false });
+    const children = more ? [...(previous?.children ?? []), ...page.children] : page.children;
+    setLevel(prefix, { children, next: page.next, busy: false });
     // Keys that start with the separator are shown at the top level instead of in their own group.
     if (prefix === '' && children.some(({ name }) => name === fromText(by))) await readLevel(fromText(by));
   } catch (error) {
-    if (isCurrent()) put(prefix, { ...(before ?? NEW), busy: false, error });
+    if (isCurrent()) setLevel(prefix, { ...(previous ?? LOADING_LEVEL), busy: false, error });
   }
 }
 
 /** Maximum number of keys listed for a range that does not map to a group. */
-const LOOSE_MAX = 1000;
+const UNGROUPED_KEYS_MAX = 1000;
 
 /** Returns the tree entries for a readable range: either a single group or the individual keys. */
-async function childrenOf({ from, to, prefix }: KeyRange, revision = 0): Promise<Child[]> {
+async function readRangeChildren({ from, to, prefix }: KeyRange, revision = 0): Promise<Child[]> {
   const range = { range_end: btoa(to ?? '\0'), revision: String(revision) };
   if (prefix?.endsWith(fromText(separator.value)) === true) {
     const { count } = await readPrefix(prefix, { ...range, count_only: true });
     return [{ name: prefix, at: prefix, keys: count }];
   }
-  const { pairs } = await readPrefix(from, { ...range, keys_only: true, limit: String(LOOSE_MAX) });
+  const { pairs } = await readPrefix(from, { ...range, keys_only: true, limit: String(UNGROUPED_KEYS_MAX) });
   return pairs.map(({ key }) => ({ name: key, at: key, keys: undefined }));
 }
 
-function put(prefix: Bytes, level: Level): void {
+function setLevel(prefix: Bytes, level: Level): void {
   levels.value = new Map(levels.value).set(prefix, level);
 }
 
 let refreshing = false;
 
 /** Schedules a throttled refresh of the expanded levels. */
-export function refreshSoon(): void {
-  if (refreshing || at.value !== undefined) return;
+export function scheduleRefresh(): void {
+  if (refreshing || viewedRevision.value !== undefined) return;
   refreshing = true;
-  const shown = ['', ...[...open.value].slice(-REFRESHED_MAX)];
+  const shown = ['', ...[...expandedPrefixes.value].slice(-REFRESH_LEVELS_MAX)];
   const entries = shown.reduce((sum, prefix) => sum + (levels.value.get(prefix)?.children.length ?? 0), 0);
   setTimeout(
     async () => {
@@ -191,14 +191,15 @@ export function refreshSoon(): void {
   );
 }
 
-export function rowsOf(all: Levels, opened: ReadonlySet<Bytes>, by: Bytes): Row[] {
+export function buildRows(all: Levels, opened: ReadonlySet<Bytes>, delimiter: Bytes): Row[] {
   const rows: Row[] = [];
-  const add = (prefix: Bytes, depth: number, before: Bytes) => {
-    const level = all.get(prefix) ?? NEW;
-    if (prefix !== '' && level.children.length > LONG) rows.push({ kind: 'find', depth, level: prefix });
+  const add = (prefix: Bytes, depth: number, namePrefix: Bytes) => {
+    const level = all.get(prefix) ?? LOADING_LEVEL;
+    if (prefix !== '' && level.children.length > SEARCH_ROW_THRESHOLD)
+      rows.push({ kind: 'find', depth, level: prefix });
     for (const child of level.children) {
-      const name = before + child.name;
-      if (prefix === '' && child.name === by && child.keys !== undefined) add(by, depth, by);
+      const name = namePrefix + child.name;
+      if (prefix === '' && child.name === delimiter && child.keys !== undefined) add(delimiter, depth, delimiter);
       else if (child.keys === undefined) rows.push({ kind: 'key', depth, name, child, open: false });
       else {
         const isOpen = opened.has(child.at);

@@ -2,66 +2,70 @@
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { Cut } from '../../parts/name.tsx';
-import { Rows, reveal, useRowHeight } from '../../parts/rows.tsx';
-import { go } from '../../routing/route.ts';
-import { type Bytes, fromText, shown } from '../../store/bytes.ts';
+import { TruncatedName } from '../../parts/name.tsx';
+import { Rows, scrollRowIntoView, useRowHeight } from '../../parts/rows.tsx';
+import { navigate } from '../../routing/route.ts';
+import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { drafts } from '../../store/drafts.ts';
 import { revision } from '../../store/live.ts';
 import { readable } from '../../store/permissions.ts';
-import { number, t } from '../../text/text.ts';
-import { choice, choose } from './chosen.tsx';
-import { searchBelow } from './search.tsx';
+import { formatNumber, t } from '../../text/text.ts';
+import { selection, toggleSelection } from './chosen.tsx';
+import { searchUnderPrefix } from './search.tsx';
 import {
-  keyAddress,
+  buildKeyUrl,
+  buildRows,
+  expandedPrefixes,
+  expandToKey,
   levels,
-  open,
-  openTo,
   type Row,
   readLevel,
-  refreshSoon,
-  rowsOf,
+  scheduleRefresh,
   separator,
   toggle,
 } from './tree-model.ts';
 
-const ROW = 26;
+const ROW_HEIGHT = 26;
 
 export function Tree({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
   const active = useSignal(0);
-  const height = useRowHeight(ROW);
-  const by = fromText(separator.value);
-  const rows = useMemo(() => rowsOf(levels.value, open.value, by), [levels.value, open.value, by]);
+  const height = useRowHeight(ROW_HEIGHT);
+  const delimiter = fromText(separator.value);
+  const rows = useMemo(
+    () => buildRows(levels.value, expandedPrefixes.value, delimiter),
+    [levels.value, expandedPrefixes.value, delimiter],
+  );
 
   useEffect(() => {
     if (!levels.value.has('')) void readLevel('');
   }, []);
-  useEffect(refreshSoon, [revision.value]);
+  useEffect(scheduleRefresh, [revision.value]);
   useEffect(() => {
-    if (chosen !== undefined) openTo(chosen);
+    if (chosen !== undefined) expandToKey(chosen);
   }, [chosen]);
   const chosenRow = chosen === undefined ? -1 : rows.findIndex((row) => row.kind === 'key' && row.child.at === chosen);
   useEffect(() => {
     if (chosenRow < 0) return;
     active.value = chosenRow;
-    reveal(scroller.current!, chosenRow, height);
+    scrollRowIntoView(scroller.current!, chosenRow, height);
   }, [chosen, chosenRow >= 0]);
 
   const mark = (row: Row) => {
-    if (row.kind === 'key' || row.kind === 'group') choose({ at: row.child.at, isFolder: row.kind === 'group' });
+    if (row.kind === 'key' || row.kind === 'group')
+      toggleSelection({ at: row.child.at, isFolder: row.kind === 'group' });
   };
   const activate = (row: Row) => {
-    if (choice.value !== undefined && row.kind === 'key') return mark(row);
+    if (selection.value !== undefined && row.kind === 'key') return mark(row);
     if (row.kind === 'group') toggle(row.child.at);
-    else if (row.kind === 'key') go(keyAddress(row.child.at));
-    else if (row.kind === 'find') searchBelow(row.level);
+    else if (row.kind === 'key') navigate(buildKeyUrl(row.child.at));
+    else if (row.kind === 'find') searchUnderPrefix(row.level);
     else if (row.kind === 'more') void readLevel(row.level, true);
     else if (row.kind === 'error') void readLevel(row.level);
   };
   const move = (to: number) => {
     active.value = Math.max(0, Math.min(rows.length - 1, to));
-    reveal(scroller.current!, active.value, height);
+    scrollRowIntoView(scroller.current!, active.value, height);
   };
   const onKeyDown = (event: KeyboardEvent) => {
     const row = rows[active.value];
@@ -77,7 +81,7 @@ export function Tree({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
     };
     const step = steps[event.key];
     if (step !== undefined) move(active.value + step);
-    else if (event.key === ' ' && choice.value !== undefined) mark(row);
+    else if (event.key === ' ' && selection.value !== undefined) mark(row);
     else if (event.key === 'Enter' || event.key === ' ') activate(row);
     else if (event.key === 'ArrowRight' && row.kind === 'group') {
       if (row.open) move(active.value + 1);
@@ -133,7 +137,7 @@ interface TreeRowProps {
 
 function TreeRow({ row, index, active, chosen, onClick }: TreeRowProps): JSX.Element {
   const isGroup = row.kind === 'group';
-  const isMarked = 'child' in row && choice.value?.has(row.child.at) === true;
+  const isMarked = 'child' in row && selection.value?.has(row.child.at) === true;
   const states = [`row d${Math.min(row.depth, 9)}`, row.kind, active ? 'active' : ''];
   useEffect(() => {
     // Load the next page of a long level when the user scrolls to it.
@@ -149,13 +153,17 @@ function TreeRow({ row, index, active, chosen, onClick }: TreeRowProps): JSX.Ele
       aria-level={row.depth}
       aria-expanded={isGroup ? row.open : undefined}
       aria-selected={chosen}
-      aria-checked={choice.value !== undefined && 'child' in row ? isMarked : undefined}
+      aria-checked={selection.value !== undefined && 'child' in row ? isMarked : undefined}
       onClick={onClick}
     >
-      {choice.value !== undefined && 'child' in row ? <i class={isMarked ? 'box on' : 'box'} /> : null}
-      {row.kind === 'group' || row.kind === 'key' ? <Cut name={shown(row.name)} /> : <span>{textOf(row)}</span>}
+      {selection.value !== undefined && 'child' in row ? <i class={isMarked ? 'box on' : 'box'} /> : null}
+      {row.kind === 'group' || row.kind === 'key' ? (
+        <TruncatedName name={toDisplayText(row.name)} />
+      ) : (
+        <span>{getPlaceholderText(row)}</span>
+      )}
       {hasDraft(row) ? <span class="draft" role="img" aria-label={t('Unsaved')} title={t('Unsaved')} /> : null}
-      {isGroup && row.child.keys! >= 0 ? <small>{number(row.child.keys!)}</small> : null}
+      {isGroup && row.child.keys! >= 0 ? <small>{formatNumber(row.child.keys!)}</small> : null}
     </div>
   );
 }
@@ -166,9 +174,9 @@ function hasDraft(row: Row): boolean {
   return row.kind === 'group' && !row.open && [...drafts.value.keys()].some((key) => key.startsWith(row.child.at));
 }
 
-function textOf(row: Row): string {
+function getPlaceholderText(row: Row): string {
   if (row.kind === 'busy' || row.kind === 'more') return t('Loading…');
-  if (row.kind === 'find') return t('Search in {folder}…', { folder: shown(row.level) });
+  if (row.kind === 'find') return t('Search in {folder}…', { folder: toDisplayText(row.level) });
   if (row.kind === 'empty') {
     if (row.depth > 1) return t('No keys under this prefix');
     return readable.value.length === 0 ? t('You do not have read access to any keys') : t('No keys yet');

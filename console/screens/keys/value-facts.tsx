@@ -3,10 +3,10 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { FORMAT_NAMES, FORMATS, type Format } from '../../parts/format.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { lineEndOf } from '../../parts/line-ends.ts';
-import { count, t } from '../../text/text.ts';
+import { detectLineEnding } from '../../parts/line-ends.ts';
+import { pluralize, t } from '../../text/text.ts';
 
-export interface ValueFactsProps {
+export interface ValueStatusBarProps {
   readonly text: string;
   readonly format: Format;
   /** Validation error, if any. */
@@ -17,8 +17,15 @@ export interface ValueFactsProps {
   readonly onPick: (format: Format) => void;
 }
 
-export function ValueFacts({ text, format, problem, isFixed, isUnchanged, onPick }: ValueFactsProps): JSX.Element {
-  const ends = useMemo(() => (format === 'hex' ? undefined : endsOf(text)), [text, format]);
+export function ValueStatusBar({
+  text,
+  format,
+  problem,
+  isFixed,
+  isUnchanged,
+  onPick,
+}: ValueStatusBarProps): JSX.Element {
+  const lineSummary = useMemo(() => (format === 'hex' ? undefined : describeLines(text)), [text, format]);
   return (
     <div class="foot soft">
       {problem === undefined ? null : (
@@ -43,7 +50,7 @@ export function ValueFacts({ text, format, problem, isFixed, isUnchanged, onPick
           ))}
         </select>
       )}
-      <span>{ends}</span>
+      <span>{lineSummary}</span>
       {isUnchanged ? (
         <button type="button" class="btn small" disabled>
           {t('Save')}
@@ -53,13 +60,13 @@ export function ValueFacts({ text, format, problem, isFixed, isUnchanged, onPick
   );
 }
 
-const ENDS = { lf: '', crlf: 'CRLF', mixed: 'CRLF, LF' } as const;
+const LINE_ENDING_LABELS = { lf: '', crlf: 'CRLF', mixed: 'CRLF, LF' } as const;
 
-function endsOf(text: string): string {
+function describeLines(text: string): string {
   const lines = text.split('\n').length - (text === '' || text.endsWith('\n') ? 1 : 0);
-  const kind = ENDS[lineEndOf(text) ?? 'lf'];
+  const kind = LINE_ENDING_LABELS[detectLineEnding(text) ?? 'lf'];
   return [
-    count(lines, '{n} line', '{n} lines'),
+    pluralize(lines, '{n} line', '{n} lines'),
     ...(kind === '' ? [] : [kind]),
     ...(text === '' ? [] : [text.endsWith('\n') ? t('trailing newline') : t('no trailing newline')]),
   ].join(t(', '));

@@ -3,19 +3,26 @@ import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
 import { Editor, type EditorControl } from '../../parts/editor.tsx';
-import { commonFormat, type Format, formatOf, fromEditor, jsonError, toEditor } from '../../parts/format.ts';
-import { Wrong } from '../../parts/wrong.tsx';
+import {
+  detectFormat,
+  type Format,
+  findCommonFormat,
+  findJsonError,
+  fromEditor,
+  toEditor,
+} from '../../parts/format.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import { saveCommands } from '../../store/commands.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { saveKey } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
 import { type Audience, saveAsRelease, useAudience } from './as-release.tsx';
-import { BeforeSave } from './before-save.tsx';
+import { ReviewChanges } from './before-save.tsx';
 import { Compare } from './compare.tsx';
 import { Conflict } from './conflict.tsx';
 import { useLineNotes } from './line-notes.ts';
 import type { OpenKey } from './open-key.ts';
-import { ValueFacts } from './value-facts.tsx';
+import { ValueStatusBar } from './value-facts.tsx';
 
 export function Value({ open }: { open: OpenKey }): JSX.Element {
   const pair = open.pair.value;
@@ -23,20 +30,20 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const guessed = useFormat(open);
   const [picked, pick] = useState<Format>();
   const [error, setError] = useState<unknown>();
-  const [asking, setAsking] = useState(false);
+  const [isConfirming, setIsConfirming] = useState(false);
   const [chosen, chooseAudience] = useState<Audience>();
   const audience = useAudience(open.key, chosen);
-  const why = useRef<HTMLInputElement>(null);
+  const reasonInput = useRef<HTMLInputElement>(null);
   const editor = useRef<EditorControl>(null);
   const format = (draft?.format as Format | undefined) ?? (guessed === 'hex' ? guessed : (picked ?? guessed));
   // Undefined if another user has written binary data, which conflicts with the draft.
   const stored = useMemo(
-    () => (commonFormat(format, pair?.value ?? '') === format ? toEditor(pair?.value ?? '', format) : undefined),
+    () => (findCommonFormat(format, pair?.value ?? '') === format ? toEditor(pair?.value ?? '', format) : undefined),
     [pair, format],
   );
   const text = draft?.text ?? stored ?? '';
   const notes = useLineNotes(open, text, format);
-  const problem = useMemo(() => problemOf(text, format), [text, format]);
+  const problem = useMemo(() => findSyntaxError(text, format), [text, format]);
   const changed = draft !== undefined && (pair === undefined || text !== stored);
   const conflict = draft !== undefined && draft.base?.modRevision !== pair?.modRevision;
 
@@ -79,11 +86,11 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
           notes={notes}
           control={editor}
           onChange={write}
-          onSave={() => why.current?.focus()}
-          onLeave={() => (why.current ?? document.querySelector<HTMLElement>('.tree'))?.focus()}
+          onSave={() => reasonInput.current?.focus()}
+          onLeave={() => (reasonInput.current ?? document.querySelector<HTMLElement>('.tree'))?.focus()}
         />
       </div>
-      <ValueFacts
+      <ValueStatusBar
         text={text}
         format={format}
         problem={problem}
@@ -91,31 +98,31 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         isUnchanged={mayWriteKey(open.key) && !changed}
         onPick={pick}
       />
-      {error === undefined ? null : <Wrong what={t('Failed to save the key.')} error={error} />}
+      {error === undefined ? null : <ErrorMessage what={t('Failed to save the key.')} error={error} />}
       {conflict ? (
         <Conflict open={open} draft={draft} pair={pair} format={format} />
       ) : changed && stored !== undefined ? (
-        <BeforeSave
+        <ReviewChanges
           open={open}
           draft={draft}
           before={stored}
-          why={why}
+          why={reasonInput}
           audience={audience}
           onAudience={chooseAudience}
           isValid={format !== 'hex' || problem === undefined}
-          onSave={() => (problem === undefined || format === 'hex' ? void save() : setAsking(true))}
+          onSave={() => (problem === undefined || format === 'hex' ? void save() : setIsConfirming(true))}
           onDiscard={discard}
         />
       ) : pair === undefined ? null : (
         <Compare open={open} pair={pair} format={format} />
       )}
-      {asking ? (
+      {isConfirming ? (
         <Confirm
           title={t('Save invalid {format}?', { format: format.toUpperCase() })}
           button={t('Save anyway')}
           commands={() => saveCommands(open.key, fromEditor(text, format) ?? '', pair?.modRevision ?? 0)}
           onConfirm={() => void save()}
-          onClose={() => setAsking(false)}
+          onClose={() => setIsConfirming(false)}
         >
           <p class="named">{problem}</p>
         </Confirm>
@@ -131,12 +138,12 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
 function useFormat({ key, pair, versions }: OpenKey): Format {
   const { value = '' } = pair.value ?? {};
   const [, previous] = versions.value;
-  return useMemo(() => formatOf(key, value, previous?.pair?.value), [key, value, previous]);
+  return useMemo(() => detectFormat(key, value, previous?.pair?.value), [key, value, previous]);
 }
 
-function problemOf(text: string, format: Format): string | undefined {
+function findSyntaxError(text: string, format: Format): string | undefined {
   if (text === '') return undefined;
-  if (format === 'json') return jsonError(text);
+  if (format === 'json') return findJsonError(text);
   return format === 'hex' && fromEditor(text, format) === undefined
     ? t('expected pairs of hexadecimal digits')
     : undefined;

@@ -5,15 +5,23 @@ import { useEffect, useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
 import { Icon } from '../../parts/icon.tsx';
 import { KeyName } from '../../parts/name.tsx';
-import { Countdown, isLow, leftText, type TimeLeft } from '../../parts/time-left.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
-import { address, go, route } from '../../routing/route.ts';
-import { type Bytes, shown } from '../../store/bytes.ts';
+import { Countdown, formatTimeLeft, isLow, type TimeLeft } from '../../parts/time-left.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { buildHref, navigate, route } from '../../routing/route.ts';
+import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { callCommands } from '../../store/call-commands.ts';
 import type { Pair } from '../../store/keys.ts';
-import { type Lease, leaseName, queueOf, readLease, readLeaseIds, readQueue, revokeLease } from '../../store/leases.ts';
+import {
+  findLockPrefix,
+  formatLeaseId,
+  type Lease,
+  readLease,
+  readLeaseIds,
+  readQueue,
+  revokeLease,
+} from '../../store/leases.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { count, duration, t } from '../../text/text.ts';
+import { formatDuration, pluralize, t } from '../../text/text.ts';
 import './leases.css';
 
 const REFRESH_MS = 5000;
@@ -31,7 +39,7 @@ async function refresh(): Promise<void> {
   try {
     const all = await readLeaseIds();
     const { chosen } = route.value;
-    const read = new Set([...all.slice(0, SHOWN_MAX), ...all.filter((id) => leaseName(id) === chosen)]);
+    const read = new Set([...all.slice(0, SHOWN_MAX), ...all.filter((id) => formatLeaseId(id) === chosen)]);
     const known = await Promise.all([...read].map(async (id) => [id, await readLease(id)] as const));
     ids.value = all;
     leases.value = new Map(known.filter(([, { left }]) => left >= 0));
@@ -48,12 +56,12 @@ export function Screen(): JSX.Element {
     return () => clearInterval(timer);
   }, []);
   const { chosen } = route.value;
-  const lease = [...leases.value.values()].find(({ id }) => leaseName(id) === chosen);
+  const lease = [...leases.value.values()].find(({ id }) => formatLeaseId(id) === chosen);
   return (
     <main id="main" class={chosen === undefined ? 'split leases' : 'split leases chosen'}>
       <section class="master" aria-label={t('Leases')}>
-        <Lede />
-        {failure.value === undefined ? null : <Wrong what={t('Failed to load leases.')} error={failure.value} />}
+        <Headline />
+        {failure.value === undefined ? null : <ErrorMessage what={t('Failed to load leases.')} error={failure.value} />}
         <List chosen={chosen} />
       </section>
       {chosen === undefined ? (
@@ -68,12 +76,12 @@ export function Screen(): JSX.Element {
 }
 
 /** Headline: the key that is about to expire or, if there is none, the lease and key counts. */
-function Lede(): JSX.Element {
+function Headline(): JSX.Element {
   const all = ids.value;
-  const read = [...leases.value.values()];
-  const low = read.filter(isEnding).sort((a, b) => a.left - b.left);
-  const [first] = low;
-  const keys = read.reduce((sum, lease) => sum + lease.keys.length, 0);
+  const loaded = [...leases.value.values()];
+  const expiring = loaded.filter(isExpiring).sort((a, b) => a.left - b.left);
+  const [first] = expiring;
+  const keys = loaded.reduce((sum, lease) => sum + lease.keys.length, 0);
   return (
     <div class="lede">
       <h1>
@@ -82,36 +90,36 @@ function Lede(): JSX.Element {
         ) : all.length === 0 ? (
           t('No leases')
         ) : first === undefined ? (
-          all.length > read.length ? (
-            count(all.length, '{n} lease', '{n} leases')
+          all.length > loaded.length ? (
+            pluralize(all.length, '{n} lease', '{n} leases')
           ) : (
             t('{leases}, {keys}', {
-              leases: count(all.length, '{n} lease', '{n} leases'),
-              keys: count(keys, '{n} attached key', '{n} attached keys'),
+              leases: pluralize(all.length, '{n} lease', '{n} leases'),
+              keys: pluralize(keys, '{n} attached key', '{n} attached keys'),
             })
           )
         ) : (
           <em class="warn">
             {t('{name} expires in {time} unless its lease is renewed.', {
-              name: shown(first.keys[0]!),
-              time: leftText(Math.max(0, first.left)),
+              name: toDisplayText(first.keys[0]!),
+              time: formatTimeLeft(Math.max(0, first.left)),
             })}
           </em>
         )}
       </h1>
       {all?.length === 0 ? <p>{t('Keys attached to a lease are deleted when the lease expires.')}</p> : null}
-      {low.length > 1 ? <p>{t('{n} leases are overdue for renewal.', { n: low.length })}</p> : null}
+      {expiring.length > 1 ? <p>{t('{n} leases are overdue for renewal.', { n: expiring.length })}</p> : null}
     </div>
   );
 }
 
-const timeOf = ({ left, granted, at }: Lease): TimeLeft => ({ seconds: left, granted, at });
+const toTimeLeft = ({ left, granted, at }: Lease): TimeLeft => ({ seconds: left, granted, at });
 /** Leases without keys are ignored. */
-const isEnding = (lease: Lease): boolean => lease.keys.length > 0 && isLow(timeOf(lease));
+const isExpiring = (lease: Lease): boolean => lease.keys.length > 0 && isLow(toTimeLeft(lease));
 
 function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
   const all = ids.value;
-  const read = [...leases.value.values()];
+  const loaded = [...leases.value.values()];
   if (all === undefined || all.length === 0) return null;
   return (
     <>
@@ -131,8 +139,8 @@ function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
           </tr>
         </thead>
         <tbody>
-          {[...read.filter(isEnding), ...read.filter((lease) => !isEnding(lease))].map((lease) => (
-            <Row key={lease.id} lease={lease} chosen={leaseName(lease.id) === chosen} />
+          {[...loaded.filter(isExpiring), ...loaded.filter((lease) => !isExpiring(lease))].map((lease) => (
+            <Row key={lease.id} lease={lease} chosen={formatLeaseId(lease.id) === chosen} />
           ))}
         </tbody>
       </table>
@@ -150,29 +158,29 @@ function Row({ lease, chosen }: { lease: Lease; chosen: boolean }): JSX.Element 
   return (
     <tr aria-selected={chosen}>
       <td>
-        <a class="row mono" href={address('leases', leaseName(id))} title={leaseName(id)}>
-          {keys[0] === undefined ? <span class="soft">{leaseName(id)}</span> : <KeyName name={keys[0]} />}
+        <a class="row mono" href={buildHref('leases', formatLeaseId(id))} title={formatLeaseId(id)}>
+          {keys[0] === undefined ? <span class="soft">{formatLeaseId(id)}</span> : <KeyName name={keys[0]} />}
         </a>
       </td>
       <td class="n">{keys.length}</td>
-      <td class="n granted">{duration(granted)}</td>
+      <td class="n granted">{formatDuration(granted)}</td>
       <td class="n">
-        <Countdown times={[timeOf(lease)]} />
+        <Countdown times={[toTimeLeft(lease)]} />
       </td>
     </tr>
   );
 }
 
 function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }): JSX.Element {
-  const [asking, setAsking] = useState(false);
+  const [isConfirming, setIsConfirming] = useState(false);
   const [error, setError] = useState<unknown>();
   const keys = lease?.keys ?? [];
-  const queue = lease === undefined ? undefined : keys.map((key) => queueOf(key, lease.id)).find(Boolean);
+  const queue = lease === undefined ? undefined : keys.map((key) => findLockPrefix(key, lease.id)).find(Boolean);
   const revoke = async () => {
     try {
       await revokeLease(lease!.id);
       await refresh();
-      go(address('leases'));
+      navigate(buildHref('leases'));
     } catch (reason) {
       setError(reason);
     }
@@ -180,7 +188,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
   return (
     <section class="pane" aria-label={t('Lease')}>
       <div class="block">
-        <a class="back" href={address('leases')}>
+        <a class="back" href={buildHref('leases')}>
           <Icon shape="back" />
           {t('Leases')}
         </a>
@@ -189,18 +197,18 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
           <p class="lead">{t('This lease has expired or been revoked.')}</p>
         ) : (
           <p class="lead">
-            {count(keys.length, '{n} key is attached to this lease.', '{n} keys are attached to this lease.')}
+            {pluralize(keys.length, '{n} key is attached to this lease.', '{n} keys are attached to this lease.')}
           </p>
         )}
         {lease !== undefined && keys.every(mayWriteKey) ? (
           <div class="acts">
-            <button type="button" class="btn" onClick={() => setAsking(true)}>
+            <button type="button" class="btn" onClick={() => setIsConfirming(true)}>
               {t('Revoke…')}
             </button>
           </div>
         ) : null}
       </div>
-      {error === undefined ? null : <Wrong what={t('Failed to revoke the lease.')} error={error} />}
+      {error === undefined ? null : <ErrorMessage what={t('Failed to revoke the lease.')} error={error} />}
       {queue === undefined ? null : <Queue prefix={queue} own={name} />}
       {keys.length === 0 ? null : (
         <div class="block">
@@ -208,7 +216,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
           <ul class="keys-of">
             {keys.slice(0, KEYS_MAX).map((key) => (
               <li key={key}>
-                <a class="mono" href={address('keys', key)}>
+                <a class="mono" href={buildHref('keys', key)}>
                   <KeyName name={key} />
                 </a>
               </li>
@@ -216,15 +224,15 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
           </ul>
         </div>
       )}
-      {asking ? (
+      {isConfirming ? (
         <Confirm
           title={t('Revoke this lease?')}
           button={t('Revoke')}
           commands={() => callCommands({ path: 'lease/revoke', request: { ID: lease!.id } })}
           onConfirm={() => void revoke()}
-          onClose={() => setAsking(false)}
+          onClose={() => setIsConfirming(false)}
         >
-          <p class="soft named">{count(keys.length, 'This deletes {n} key.', 'This deletes {n} keys.')}</p>
+          <p class="soft named">{pluralize(keys.length, 'This deletes {n} key.', 'This deletes {n} keys.')}</p>
         </Confirm>
       ) : null}
     </section>
@@ -243,17 +251,17 @@ function Queue({ prefix, own }: { prefix: Bytes; own: string }): JSX.Element {
   return (
     <div class="block">
       <h2>
-        {t('Lock queue')} <small class="mono">{shown(prefix.slice(0, -1))}</small>
+        {t('Lock queue')} <small class="mono">{toDisplayText(prefix.slice(0, -1))}</small>
       </h2>
       <ol class="queue">
         {pairs.map(({ key, lease }, i) => (
           <li key={key}>
             <a
               class="mono"
-              href={address('leases', leaseName(lease))}
-              aria-current={leaseName(lease) === own ? 'true' : undefined}
+              href={buildHref('leases', formatLeaseId(lease))}
+              aria-current={formatLeaseId(lease) === own ? 'true' : undefined}
             >
-              {leaseName(lease)}
+              {formatLeaseId(lease)}
             </a>
             <span class={i === 0 ? '' : 'soft'}>{i === 0 ? t('Holder') : t('Waiting')}</span>
           </li>

@@ -1,33 +1,33 @@
 import type { JSX } from 'preact';
 import { shell } from '../../../core/util/shell-words.ts';
 import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
-import { minUnreachableSeconds } from '../../../model/fleet/node-record.ts';
+import { computeMinUnreachableSeconds } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
-import { moment } from '../../fleet/phrase.ts';
+import { formatMoment } from '../../fleet/phrase.ts';
 import { describeStaleness } from '../../fleet/said.ts';
 import { Icon } from '../../parts/icon.tsx';
 import { createLookup } from '../../parts/lookup.ts';
-import { visible } from '../../store/bytes.ts';
+import { escapeInvisible } from '../../store/bytes.ts';
 import { readLease } from '../../store/leases.ts';
-import { count, list, t } from '../../text/text.ts';
+import { formatList, pluralize, t } from '../../text/text.ts';
 
 export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
   const { name, state, stale, holds, hadInstances } = node;
   const since = findUnreachableSince(node);
   const details = [
-    ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: moment(since) })]),
-    ...(hadInstances === 0 ? [] : [count(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
+    ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: formatMoment(since) })]),
+    ...(hadInstances === 0 ? [] : [pluralize(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
     ...(state === 'unreachable'
       ? [t('If it was removed on purpose, run rosterctl node forget {name}.', { name: shell`${[name]}` })]
       : []),
     ...(state === 'unknown' ? [t('No readable node record. Versions before 0.3.0 write none.')] : []),
     ...stale.map(describeStaleness),
-    ...findNodeProblems(node).map(({ subject, reason }) => visible(`${subject}: ${reason}.`)),
+    ...findNodeProblems(node).map(({ subject, reason }) => escapeInvisible(`${subject}: ${reason}.`)),
     ...(holds.length === 0
       ? []
       : [
           t('Holding expired instances of {services}.', {
-            services: list([...new Set(holds.map(({ service }) => service))]),
+            services: formatList([...new Set(holds.map(({ service }) => service))]),
           }),
         ]),
   ];
@@ -63,7 +63,7 @@ function findUnreachableSince({ processes }: NodeStatus): number | undefined {
   // A node can recover and become unreachable again on the same lease.
   return lookup(`${lease} ${Math.floor(Date.now() / 60_000)}`, async () => {
     const { left, at } = await readLease(lease);
-    const seconds = minUnreachableSeconds(left);
+    const seconds = computeMinUnreachableSeconds(left);
     return seconds === 0 ? undefined : at - 1000 * seconds;
   });
 }

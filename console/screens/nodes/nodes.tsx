@@ -5,25 +5,25 @@ import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { isLoading } from '../../fleet/coverage.ts';
-import { followFleet } from '../../fleet/problems.ts';
+import { watchFleet } from '../../fleet/problems.ts';
 import { nodeRecords } from '../../fleet/records.ts';
 import { nodes } from '../../fleet/services.ts';
-import { Growing } from '../../parts/growing.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
-import { address, route } from '../../routing/route.ts';
+import { IncrementalList } from '../../parts/growing.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { buildHref, route } from '../../routing/route.ts';
 import { toLossyText } from '../../store/bytes.ts';
-import { count, number, t } from '../../text/text.ts';
+import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { NodeState } from './node-state.tsx';
 import './nodes.css';
 
 /** Number of rows rendered per batch. */
-const ROWS = 100;
+const ROWS_PER_BATCH = 100;
 
-const rank = (node: NodeStatus): number =>
+const getSortRank = (node: NodeStatus): number =>
   node.state === 'unreachable' ? 0 : node.stale.length + node.holds.length + findNodeProblems(node).length > 0 ? 1 : 2;
 
 export function Screen(): JSX.Element {
-  useEffect(followFleet, []);
+  useEffect(watchFleet, []);
   const chosen = toLossyText(route.value.chosen ?? '');
   const [query, setQuery] = useState(chosen);
   useEffect(() => setQuery(chosen), [chosen]);
@@ -49,7 +49,7 @@ export function Screen(): JSX.Element {
 
 function ReadError(): JSX.Element | null {
   if (nodeRecords.state.value !== 'failed') return null;
-  if (!nodeRecords.isDenied) return <Wrong what={t('Failed to load nodes.')} error={nodeRecords.error.value} />;
+  if (!nodeRecords.isDenied) return <ErrorMessage what={t('Failed to load nodes.')} error={nodeRecords.error.value} />;
   return (
     <p class="part warn" role="alert">
       {t('You do not have permission to read {prefix}, so unreachable nodes are not shown.', { prefix: NODES_PREFIX })}
@@ -64,7 +64,7 @@ function NodeTable({ all, query }: { all: readonly NodeStatus[]; query: string }
       const text = `${name} ${versions.join(' ')}`.toLowerCase();
       return words.every((word) => text.includes(word));
     });
-    return matches.sort((a, b) => rank(a) - rank(b));
+    return matches.sort((a, b) => getSortRank(a) - getSortRank(b));
   }, [all, query]);
   if (all.length === 0) {
     if (nodeRecords.state.value === 'failed') return null;
@@ -86,9 +86,9 @@ function NodeTable({ all, query }: { all: readonly NodeStatus[]; query: string }
               <th>{t('Status')}</th>
             </tr>
           </thead>
-          <Growing
+          <IncrementalList
             all={found}
-            size={ROWS}
+            size={ROWS_PER_BATCH}
             end="tbody"
             piece={(piece, start) => (
               <tbody key={start}>
@@ -109,7 +109,7 @@ function summarize(all: readonly NodeStatus[]): string {
     (wanted) => all.filter(({ state }) => state === wanted).length,
   );
   return [
-    count(all.length, '{n} node', '{n} nodes'),
+    pluralize(all.length, '{n} node', '{n} nodes'),
     ...(unreachable === 0 ? [] : [t('{n} unreachable', { n: unreachable! })]),
     ...(unknown === 0 ? [] : [t('{n} with unknown status', { n: unknown! })]),
   ].join(t(', '));
@@ -117,7 +117,7 @@ function summarize(all: readonly NodeStatus[]): string {
 
 function Row({ node }: { node: NodeStatus }): JSX.Element {
   const { name, runs, versions, instances } = node;
-  const label = count(instances, '{n} instance', '{n} instances');
+  const label = pluralize(instances, '{n} instance', '{n} instances');
   return (
     <tr>
       <td class="name">
@@ -127,8 +127,8 @@ function Row({ node }: { node: NodeStatus }): JSX.Element {
       <td class="version">{versions.join(t(', '))}</td>
       <td class="n count">
         {instances > 0 ? (
-          <a href={address('services', undefined, { find: name })} aria-label={label} data-label={label}>
-            <span>{number(instances)}</span>
+          <a href={buildHref('services', undefined, { find: name })} aria-label={label} data-label={label}>
+            <span>{formatNumber(instances)}</span>
           </a>
         ) : runs.includes('agent') ? (
           <span>0</span>

@@ -1,19 +1,19 @@
 /** The latest changes to all keys, including automated changes. Excludes agent and renderer reports. */
 import type { JSX } from 'preact';
 import { type Change, changes, changesState } from '../../fleet/changes.ts';
-import { moment } from '../../fleet/phrase.ts';
-import { useWaiting } from '../../fleet/waiting.ts';
+import { formatMoment } from '../../fleet/phrase.ts';
+import { usePausedChanges } from '../../fleet/waiting.ts';
 import { Icon } from '../../parts/icon.tsx';
 import { KeyName } from '../../parts/name.tsx';
-import { address } from '../../routing/route.ts';
-import { count, number, t } from '../../text/text.ts';
+import { buildHref } from '../../routing/route.ts';
+import { formatNumber, pluralize, t } from '../../text/text.ts';
 import './store-page.css';
 
 export function Page(): JSX.Element {
-  const { shown, newer, show, hold } = useWaiting(changes.value);
+  const { shown, newer, show, hold } = usePausedChanges(changes.value);
   return (
     <main id="main" class="pad under">
-      <a class="up" href={address('overview')}>
+      <a class="up" href={buildHref('overview')}>
         <Icon shape="back" />
         {t('Overview')}
       </a>
@@ -22,7 +22,7 @@ export function Page(): JSX.Element {
           <h1>{t('All changes')}</h1>
           {newer === 0 ? null : (
             <button type="button" class="link" onClick={show}>
-              {count(newer, 'Show {n} new change', 'Show {n} new changes')}
+              {pluralize(newer, 'Show {n} new change', 'Show {n} new changes')}
             </button>
           )}
         </div>
@@ -64,15 +64,15 @@ function Row({ change }: { change: Change }): JSX.Element {
   const name = <KeyName name={key} />;
   return (
     <tr>
-      <td class="soft nb">{time === undefined ? '' : moment(time)}</td>
+      <td class="soft nb">{time === undefined ? '' : formatMoment(time)}</td>
       <td class="clip">{author}</td>
       <td>
-        <a class="mono" href={address('keys', key, type === 'delete' ? { rev: revision } : undefined)}>
+        <a class="mono" href={buildHref('keys', key, type === 'delete' ? { rev: revision } : undefined)}>
           {type === 'delete' ? <del>{name}</del> : name}
         </a>
       </td>
       <td class="clip soft">{reason}</td>
-      <td class="soft n">{number(revision)}</td>
+      <td class="soft n">{formatNumber(revision)}</td>
     </tr>
   );
 }

@@ -1,6 +1,6 @@
 /** Monochrome chart of two series over the last 15 minutes, each labeled with its latest value. */
 import type { JSX } from 'preact';
-import { number, t, time } from '../../text/text.ts';
+import { formatNumber, formatTime, t } from '../../text/text.ts';
 
 export interface Series {
   readonly name: string;
@@ -24,9 +24,11 @@ export interface ChartProps {
 export function Chart({ title, unit, least, one, two }: ChartProps): JSX.Element {
   const top = roundUp(Math.max(least, ...[...one.values, ...two.values].map((value) => value ?? 0)));
   const now = Date.now();
-  const times = [SAMPLES, (SAMPLES * 2) / 3, SAMPLES / 3, 0].map((ago) => time(now - ago * SAMPLE_MS).slice(0, -3));
-  const [a, b] = [last(one), last(two)];
-  const [upper, lower] = labelHeights(a / top, b / top);
+  const times = [SAMPLES, (SAMPLES * 2) / 3, SAMPLES / 3, 0].map((ago) =>
+    formatTime(now - ago * SAMPLE_MS).slice(0, -3),
+  );
+  const [a, b] = [getLatestValue(one), getLatestValue(two)];
+  const [upper, lower] = positionLabels(a / top, b / top);
   return (
     <figure class="chart">
       <figcaption>
@@ -34,7 +36,7 @@ export function Chart({ title, unit, least, one, two }: ChartProps): JSX.Element
       </figcaption>
       <div class="y" aria-hidden="true">
         {[top, top / 2, 0].map((value) => (
-          <span key={value}>{short(value)}</span>
+          <span key={value}>{formatShort(value)}</span>
         ))}
       </div>
       <svg
@@ -44,14 +46,14 @@ export function Chart({ title, unit, least, one, two }: ChartProps): JSX.Element
         aria-label={t('{title}: {one} {a}, {two} {b}', {
           title,
           one: one.name,
-          a: short(a),
+          a: formatShort(a),
           two: two.name,
-          b: short(b),
+          b: formatShort(b),
         })}
       >
         <path d="M0 0H180M0 50H180M0 100H180" />
-        <path class="two" d={line(two.values, top)} />
-        <path class="one" d={line(one.values, top)} />
+        <path class="two" d={buildLinePath(two.values, top)} />
+        <path class="one" d={buildLinePath(one.values, top)} />
       </svg>
       <svg class="end" aria-hidden="true">
         <Label y={upper} value={a} name={one.name} />
@@ -70,7 +72,7 @@ function Label({ y, value, name }: { y: number; value: number; name: string }): 
   return (
     <text y={`${(1 - y) * 100}%`}>
       <tspan class="big" x="0">
-        {short(value)}
+        {formatShort(value)}
       </tspan>
       <tspan x="0" dy="14">
         {name}
@@ -79,12 +81,12 @@ function Label({ y, value, name }: { y: number; value: number; name: string }): 
   );
 }
 
-function last({ values }: Series): number {
+function getLatestValue({ values }: Series): number {
   return values.findLast((value) => value !== null) ?? 0;
 }
 
 /** Returns the vertical positions of the two labels, spread apart if the lines end close together. */
-function labelHeights(a: number, b: number): [number, number] {
+function positionLabels(a: number, b: number): [number, number] {
   const [low, high] = [0.1, 0.94];
   const clamp = (value: number) => Math.min(high, Math.max(low, value));
   let [upper, lower] = [clamp(a), clamp(b)];
@@ -92,21 +94,21 @@ function labelHeights(a: number, b: number): [number, number] {
     if (a >= b) upper = lower + LABEL_GAP;
     else lower = upper + LABEL_GAP;
   }
-  const over = Math.max(upper, lower) - high;
-  return over > 0 ? [upper - over, lower - over] : [upper, lower];
+  const overflow = Math.max(upper, lower) - high;
+  return overflow > 0 ? [upper - overflow, lower - overflow] : [upper, lower];
 }
 
-function line(values: readonly (number | null)[], top: number): string {
+function buildLinePath(values: readonly (number | null)[], top: number): string {
   const start = SAMPLES - values.length + 1;
-  let pen = false;
+  let isPenDown = false;
   return values
     .map((value, i) => {
       if (value === null) {
-        pen = false;
+        isPenDown = false;
         return '';
       }
-      const command = pen ? 'L' : 'M';
-      pen = true;
+      const command = isPenDown ? 'L' : 'M';
+      isPenDown = true;
       return `${command}${start + i} ${(100 * (1 - value / top)).toFixed(1)}`;
     })
     .join('');
@@ -118,6 +120,6 @@ function roundUp(value: number): number {
   return [1, 2, 4, 6, 8, 10].map((step) => step * power).find((step) => step >= value)!;
 }
 
-function short(value: number): string {
-  return number(value, { maximumFractionDigits: value > 0 && value < 10 ? 1 : 0 });
+function formatShort(value: number): string {
+  return formatNumber(value, { maximumFractionDigits: value > 0 && value < 10 ? 1 : 0 });
 }

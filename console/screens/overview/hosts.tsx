@@ -1,13 +1,13 @@
 /** Right side of the topology diagram: each host's files and the application that reads them. */
 import type { JSX } from 'preact';
-import { describeLastReload, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { moment } from '../../fleet/phrase.ts';
+import { describeLastReload, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { formatMoment } from '../../fleet/phrase.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../routing/route.ts';
-import { count, t } from '../../text/text.ts';
+import { buildHref } from '../../routing/route.ts';
+import { pluralize, t } from '../../text/text.ts';
 import type { FileRow, HostRow, Layout } from './layout.ts';
-import { pointed, pointing } from './pointed.ts';
+import { createHoverProps, hovered } from './pointed.ts';
 
 export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX.Element {
   if (hosts.length === 0) {
@@ -15,20 +15,20 @@ export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX
     if (unknown !== undefined) return <p class="soft">{unknown}</p>;
     return (
       <p class="soft">
-        {t('No renderers are reporting files.')} <a href={address('files')}>{t('Enable reporting')}</a>
+        {t('No renderers are reporting files.')} <a href={buildHref('files')}>{t('Enable reporting')}</a>
       </p>
     );
   }
   return (
     <div class="hosts" style={{ '--top': `${hosts[0]!.top}px` }}>
       {hosts.map((row, i) => {
-        const before = hosts[i - 1];
-        const gap = before === undefined ? 0 : row.top - before.top - before.height;
+        const previous = hosts[i - 1];
+        const gap = previous === undefined ? 0 : row.top - previous.top - previous.height;
         return <Host key={row.host} row={row} gap={gap} />;
       })}
       {moreHosts === 0 ? null : (
         <p class="rest">
-          <a href={address('files')}>{count(moreHosts, '{n} more host', '{n} more hosts')}</a>
+          <a href={buildHref('files')}>{pluralize(moreHosts, '{n} more host', '{n} more hosts')}</a>
         </p>
       )}
     </div>
@@ -37,14 +37,14 @@ export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX
 
 function Host({ row: { host, files, rows, height }, gap }: { row: HostRow; gap: number }): JSX.Element {
   const programs = [...new Set(files.flatMap(({ program }) => program ?? []))].join(', ');
-  const isCounted = rows.length === 0;
+  const isCollapsed = rows.length === 0;
   return (
-    <div class={isCounted ? 'host counted' : 'host'} style={{ '--gap': `${gap}px`, '--tall': `${height}px` }}>
+    <div class={isCollapsed ? 'host counted' : 'host'} style={{ '--gap': `${gap}px`, '--tall': `${height}px` }}>
       <ul>
-        {isCounted ? (
+        {isCollapsed ? (
           <li>
             <i class="in" />
-            <a href={address('files')}>{count(files.length, '{n} file', '{n} files')}</a>
+            <a href={buildHref('files')}>{pluralize(files.length, '{n} file', '{n} files')}</a>
             <i class="to" />
           </li>
         ) : (
@@ -56,22 +56,22 @@ function Host({ row: { host, files, rows, height }, gap }: { row: HostRow; gap: 
           {host}
         </b>
         <span>{programs}</span>
-        <Loaded files={files} />
+        <ReloadStatus files={files} />
       </div>
     </div>
   );
 }
 
 /** Shows how current the configuration loaded by a host's applications is. */
-function Loaded({ files }: { files: readonly RenderedFile[] }): JSX.Element | null {
+function ReloadStatus({ files }: { files: readonly RenderedFile[] }): JSX.Element | null {
   const old = files.find(({ state, writtenAt }) => state === 'failed' && writtenAt !== undefined);
   if (old !== undefined)
-    return <span class="warn">{t('Stale: updated {time}', { time: moment(old.writtenAt!) })}</span>;
+    return <span class="warn">{t('Stale: updated {time}', { time: formatMoment(old.writtenAt!) })}</span>;
   const reloaded = describeLastReload(files);
   return reloaded === undefined ? null : <span class="soft">{reloaded}</span>;
 }
 
-const STATES = {
+const STATE_LABELS = {
   failed: 'Update failed',
   differs: 'Drifted',
   missing: 'Missing',
@@ -83,20 +83,20 @@ function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
   const classes = [
     ...(problem === undefined ? [] : ['broken', problem.level]),
     ...(state === 'waiting' ? ['go'] : []),
-    ...(isLit(file) ? ['lit'] : []),
+    ...(isHighlighted(file) ? ['lit'] : []),
   ];
   return (
-    <li class={classes.join(' ')} {...pointing({ file: id })}>
+    <li class={classes.join(' ')} {...createHoverProps({ file: id })}>
       <i class="in" />
-      <a href={address('files', id)} title={path}>
-        {nameOf(file)}
+      <a href={buildHref('files', id)} title={path}>
+        {getFileName(file)}
       </a>
       {problem === undefined || state === 'ok' || state === 'waiting' ? (
-        <time>{writtenAt === undefined ? '' : moment(writtenAt)}</time>
+        <time>{writtenAt === undefined ? '' : formatMoment(writtenAt)}</time>
       ) : (
         <span class={`state ${problem.level}`}>
           <Icon shape="fail" />
-          {refused?.step === 'reload' ? t('Reload failed') : t(STATES[state])}
+          {refused?.step === 'reload' ? t('Reload failed') : t(STATE_LABELS[state])}
         </span>
       )}
       <i class="to" />
@@ -105,8 +105,8 @@ function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
   );
 }
 
-function isLit(file: RenderedFile): boolean {
-  const { value } = pointed;
+function isHighlighted(file: RenderedFile): boolean {
+  const { value } = hovered;
   if (value === undefined) return false;
   return 'file' in value ? value.file === file.id : readsService(file, value.service);
 }

@@ -7,25 +7,25 @@ import type { Service } from '../../fleet/services.ts';
 import { fromText } from '../../store/bytes.ts';
 
 /** Row heights for a service, a file, and any failing item. The first two are odd so that a 1 px line stays sharp. */
-const SERVICE = 15;
-const FILE = 25;
-const BROKEN = 46;
+const SERVICE_HEIGHT = 15;
+const FILE_HEIGHT = 25;
+const FAILING_HEIGHT = 46;
 /** Offset of the wire from the top of a failing row. */
-const BROKEN_WIRE = 14;
+const FAILING_WIRE_OFFSET = 14;
 
 /** Above this many services, healthy services are drawn as thin, unlabeled wires. */
-const NAMED_MAX = 45;
-const THIN = 3;
+const LABELED_SERVICES_MAX = 45;
+const THIN_WIRE_HEIGHT = 3;
 /** Maximum combined height of the thin wires. Beyond this, each wire represents several services. */
-const THIN_ALL_MAX = 600;
+const THIN_WIRES_HEIGHT_MAX = 600;
 /** Maximum number of failing services shown individually when there are too many services to label. */
-const BROKEN_MAX = 12;
+const FAILING_ROWS_MAX = 12;
 
 /** Above this many files, each healthy host collapses to a single row. */
 const FILES_MAX = 24;
 const HOSTS_MAX = 16;
 /** Minimum host height: three lines of text next to the host's files. */
-const HOST = 56;
+const HOST_HEIGHT_MIN = 56;
 const HOST_GAP_MAX = 55;
 const HOST_GAP_MIN = 15;
 const FILES_TOP_MAX = 112;
@@ -70,53 +70,61 @@ export interface Layout {
 
 export const isBand = (row: ServiceRow | Band): row is Band => 'services' in row;
 
-export function layoutOf(
+export function computeLayout(
   services: readonly Service[],
   files: readonly RenderedFile[],
   problems: readonly Problem[],
 ): Layout {
-  const of = (kind: Problem['kind']) =>
+  const indexProblems = (kind: Problem['kind']) =>
     new Map(problems.filter((each) => each.kind === kind).map((each) => [each.link[1]!, each]));
-  const left = serviceRows(services, of('service'));
-  const { hosts, moreHosts } = hostRows(files, of('file'), left.height);
+  const left = layOutServices(services, indexProblems('service'));
+  const { hosts, moreHosts } = layOutHosts(files, indexProblems('file'), left.height);
   const last = hosts.at(-1);
   return { ...left, hosts, moreHosts, height: Math.max(left.height, last === undefined ? 0 : last.top + last.height) };
 }
 
-function serviceRows(services: readonly Service[], problems: ReadonlyMap<string, Problem>) {
-  const isCrowded = services.length > NAMED_MAX;
-  const thin = Math.min(THIN, THIN_ALL_MAX / Math.max(1, services.length - problems.size));
+function layOutServices(services: readonly Service[], problems: ReadonlyMap<string, Problem>) {
+  const isCrowded = services.length > LABELED_SERVICES_MAX;
+  const thin = Math.min(THIN_WIRE_HEIGHT, THIN_WIRES_HEIGHT_MAX / Math.max(1, services.length - problems.size));
   const rows: (ServiceRow | Band)[] = [];
   let [top, shown, moreBroken] = [0, 0, 0];
-  let calm: Service[] = [];
+  let healthy: Service[] = [];
   const closeBand = () => {
-    if (calm.length === 0) return;
-    const height = Math.max(THIN, Math.round((calm.length * thin) / THIN) * THIN);
-    rows.push({ services: calm, top, height });
+    if (healthy.length === 0) return;
+    const height = Math.max(
+      THIN_WIRE_HEIGHT,
+      Math.round((healthy.length * thin) / THIN_WIRE_HEIGHT) * THIN_WIRE_HEIGHT,
+    );
+    rows.push({ services: healthy, top, height });
     top += height;
-    calm = [];
+    healthy = [];
   };
   for (const service of services) {
     const problem = problems.get(fromText(service.name));
-    if (problem === undefined && isCrowded) calm.push(service);
-    else if (problem !== undefined && isCrowded && shown >= BROKEN_MAX) moreBroken++;
+    if (problem === undefined && isCrowded) healthy.push(service);
+    else if (problem !== undefined && isCrowded && shown >= FAILING_ROWS_MAX) moreBroken++;
     else {
       closeBand();
       if (problem !== undefined) shown++;
-      rows.push({ service, problem, top, wire: top + (problem === undefined ? SERVICE / 2 : BROKEN_WIRE) });
-      top += problem === undefined ? SERVICE : BROKEN;
+      rows.push({
+        service,
+        problem,
+        top,
+        wire: top + (problem === undefined ? SERVICE_HEIGHT / 2 : FAILING_WIRE_OFFSET),
+      });
+      top += problem === undefined ? SERVICE_HEIGHT : FAILING_HEIGHT;
     }
   }
   closeBand();
   return { services: rows, moreBroken, height: top };
 }
 
-function hostRows(files: readonly RenderedFile[], problems: ReadonlyMap<string, Problem>, beside: number) {
+function layOutHosts(files: readonly RenderedFile[], problems: ReadonlyMap<string, Problem>, servicesHeight: number) {
   const byHost = new Map<string, RenderedFile[]>();
   for (const file of files) {
-    const own = byHost.get(file.host);
-    if (own === undefined) byHost.set(file.host, [file]);
-    else own.push(file);
+    const hostFiles = byHost.get(file.host);
+    if (hostFiles === undefined) byHost.set(file.host, [file]);
+    else hostFiles.push(file);
   }
   const needsRows = (own: readonly RenderedFile[]) =>
     own.some(({ id, state }) => problems.has(id) || state === 'waiting');
@@ -130,32 +138,32 @@ function hostRows(files: readonly RenderedFile[], problems: ReadonlyMap<string, 
   const heights = shown.map(({ own, isOpen }) =>
     isOpen
       ? Math.max(
-          HOST,
-          own.reduce((sum, { id }) => sum + (problems.has(id) ? BROKEN : FILE), 0),
+          HOST_HEIGHT_MIN,
+          own.reduce((sum, { id }) => sum + (problems.has(id) ? FAILING_HEIGHT : FILE_HEIGHT), 0),
         )
-      : FILE,
+      : FILE_HEIGHT,
   );
-  const room = beside - heights.reduce((sum, height) => sum + height, 0);
+  const room = servicesHeight - heights.reduce((sum, height) => sum + height, 0);
   const gap = Math.round(Math.min(HOST_GAP_MAX, Math.max(HOST_GAP_MIN, room / (shown.length + 1))));
   const spare = room - gap * (shown.length - 1);
   let top = Math.round(Math.min(FILES_TOP_MAX, Math.max(0, spare / 2)));
   const hosts = shown.map(({ host, own, isOpen }, i): HostRow => {
     const [start, height] = [top, heights[i]!];
     top += height + gap;
-    return { host, files: own, rows: isOpen ? fileRows(own, problems, start) : [], top: start, height };
+    return { host, files: own, rows: isOpen ? layOutFiles(own, problems, start) : [], top: start, height };
   });
   return { hosts, moreHosts: all.length - shown.length };
 }
 
-function fileRows(files: readonly RenderedFile[], problems: ReadonlyMap<string, Problem>, start: number): FileRow[] {
+function layOutFiles(files: readonly RenderedFile[], problems: ReadonlyMap<string, Problem>, start: number): FileRow[] {
   let top = start;
   return files.map((file) => {
     const problem = problems.get(file.id);
-    const wire = top + (problem === undefined ? FILE / 2 : BROKEN_WIRE);
-    top += problem === undefined ? FILE : BROKEN;
+    const wire = top + (problem === undefined ? FILE_HEIGHT / 2 : FAILING_WIRE_OFFSET);
+    top += problem === undefined ? FILE_HEIGHT : FAILING_HEIGHT;
     return { file, problem, wire };
   });
 }
 
 /** Returns the wire position for a collapsed host. */
-export const hostWire = ({ top }: HostRow): number => top + FILE / 2;
+export const getHostWireY = ({ top }: HostRow): number => top + FILE_HEIGHT / 2;

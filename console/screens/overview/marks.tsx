@@ -4,8 +4,8 @@ import { countTicks, services } from '../../fleet/services.ts';
 
 /** Maximum number of columns that remain legible on a phone. */
 const COLUMNS_MAX = 60;
-const COLUMN = 8;
-const MARK = 7;
+const COLUMN_WIDTH = 8;
+const MARK_HEIGHT = 7;
 /** Maximum number of marks per column. */
 const MARKS_MAX = 10;
 
@@ -13,8 +13,8 @@ export function Marks(): JSX.Element | null {
   const all = services.value;
   if (all.length === 0 || all.length > COLUMNS_MAX) return null;
   const highest = Math.min(MARKS_MAX, Math.max(...all.map(({ total }) => total)));
-  const height = highest * MARK + 6;
-  const width = Math.max(all.length, 40) * COLUMN;
+  const height = highest * MARK_HEIGHT + 6;
+  const width = Math.max(all.length, 40) * COLUMN_WIDTH;
   return (
     <svg class="sky" viewBox={`0 0 ${width} ${height}`} aria-hidden="true">
       {all.map((service, i) => {
@@ -25,7 +25,11 @@ export function Marks(): JSX.Element | null {
         return kinds
           .slice(0, MARKS_MAX)
           .map((kind, j) => (
-            <path key={`${service.name} ${j}`} class={kind} d={`M${i * COLUMN + 1} ${height - 3 - j * MARK}h5`} />
+            <path
+              key={`${service.name} ${j}`}
+              class={kind}
+              d={`M${i * COLUMN_WIDTH + 1} ${height - 3 - j * MARK_HEIGHT}h5`}
+            />
           ));
       })}
     </svg>

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
 import { CopyAs } from '../../parts/copy-as.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import { type Call, callCommands } from '../../store/call-commands.ts';
 import type { Member } from '../../store/cluster.ts';
 import { rpc, session } from '../../store/session.ts';
@@ -11,15 +11,18 @@ import { t } from '../../text/text.ts';
 
 type Change = 'remove' | 'promote' | 'lead';
 
-const decimal = (id: string) => BigInt(`0x${id}`).toString();
+const toDecimal = (id: string) => BigInt(`0x${id}`).toString();
 
 const CALLS: Readonly<Record<Change, (id: string) => Call>> = {
-  remove: (id) => ({ path: 'cluster/member/remove', request: { ID: decimal(id) } }),
-  promote: (id) => ({ path: 'cluster/member/promote', request: { ID: decimal(id) } }),
-  lead: (id) => ({ path: 'maintenance/transfer-leadership', request: { targetID: decimal(id) } }),
+  remove: (id) => ({ path: 'cluster/member/remove', request: { ID: toDecimal(id) } }),
+  promote: (id) => ({ path: 'cluster/member/promote', request: { ID: toDecimal(id) } }),
+  lead: (id) => ({ path: 'maintenance/transfer-leadership', request: { targetID: toDecimal(id) } }),
 };
 
-const addition = (url: string): Call => ({ path: 'cluster/member/add', request: { peerURLs: [url], isLearner: true } });
+const buildAddMemberCall = (url: string): Call => ({
+  path: 'cluster/member/add',
+  request: { peerURLs: [url], isLearner: true },
+});
 
 export interface MemberChangesProps {
   readonly members: readonly Member[];
@@ -28,7 +31,7 @@ export interface MemberChangesProps {
 
 export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.Element {
   const [error, setError] = useState<unknown>();
-  const [asked, ask] = useState<{ readonly change: Change; readonly member: Member }>();
+  const [pending, setPending] = useState<{ readonly change: Change; readonly member: Member }>();
   const run = ({ path, request }: Call) =>
     void rpc(path, request).then(
       () => {
@@ -37,25 +40,25 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
       },
       (reason: unknown) => setError(reason),
     );
-  const leads = members.find(({ role }) => role === 'leader')?.id === session.value?.memberId;
+  const isLeader = members.find(({ role }) => role === 'leader')?.id === session.value?.memberId;
   return (
     <div class="block changes">
-      {error === undefined ? null : <Wrong what={t('Failed to change the cluster membership.')} error={error} />}
+      {error === undefined ? null : <ErrorMessage what={t('Failed to change the cluster membership.')} error={error} />}
       <ul>
         {members.map((member) => (
           <li key={member.id}>
             <span class="clip">{member.name || member.id}</span>
             {member.role === 'learner' ? (
-              <button type="button" class="link" onClick={() => ask({ change: 'promote', member })}>
+              <button type="button" class="link" onClick={() => setPending({ change: 'promote', member })}>
                 {t('Promote to voter…')}
               </button>
             ) : null}
-            {member.role === 'follower' && leads ? (
-              <button type="button" class="link" onClick={() => ask({ change: 'lead', member })}>
+            {member.role === 'follower' && isLeader ? (
+              <button type="button" class="link" onClick={() => setPending({ change: 'lead', member })}>
                 {t('Transfer leadership…')}
               </button>
             ) : null}
-            <button type="button" class="link" onClick={() => ask({ change: 'remove', member })}>
+            <button type="button" class="link" onClick={() => setPending({ change: 'remove', member })}>
               {t('Remove…')}
             </button>
           </li>
@@ -65,7 +68,7 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
         class="acts"
         onSubmit={(event) => {
           event.preventDefault();
-          run(addition(new FormData(event.currentTarget).get('url') as string));
+          run(buildAddMemberCall(new FormData(event.currentTarget).get('url') as string));
           event.currentTarget.reset();
         }}
       >
@@ -80,30 +83,30 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
         <button type="submit" class="btn">
           {t('Add learner')}
         </button>
-        <CopyAs filled commands={(form) => callCommands(addition(form.get('url') as string))} />
+        <CopyAs filled commands={(form) => callCommands(buildAddMemberCall(form.get('url') as string))} />
       </form>
       <p class="soft">
         {t('After adding a learner, start it with --initial-cluster-state existing, then promote it to a voter.')}
       </p>
-      {asked === undefined ? null : (
-        <Question
-          {...asked}
-          onConfirm={() => run(CALLS[asked.change](asked.member.id))}
-          onClose={() => ask(undefined)}
+      {pending === undefined ? null : (
+        <ConfirmChange
+          {...pending}
+          onConfirm={() => run(CALLS[pending.change](pending.member.id))}
+          onClose={() => setPending(undefined)}
         />
       )}
     </div>
   );
 }
 
-interface QuestionProps {
+interface ConfirmChangeProps {
   readonly change: Change;
   readonly member: Member;
   readonly onConfirm: () => void;
   readonly onClose: () => void;
 }
 
-function Question({ change, member, onConfirm, onClose }: QuestionProps): JSX.Element {
+function ConfirmChange({ change, member, onConfirm, onClose }: ConfirmChangeProps): JSX.Element {
   const name = member.name || member.id;
   const common = { commands: () => callCommands(CALLS[change](member.id)), onConfirm, onClose };
   if (change === 'promote') {

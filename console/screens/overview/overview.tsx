@@ -3,13 +3,13 @@ import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { blindSpots, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
 import { files } from '../../fleet/files.ts';
-import { Lede } from '../../fleet/lede.tsx';
+import { ProblemBanner } from '../../fleet/lede.tsx';
 import { cluster, clusterError } from '../../fleet/members.ts';
-import { followFleet, problems } from '../../fleet/problems.ts';
+import { problems, watchFleet } from '../../fleet/problems.ts';
 import { nodes, services } from '../../fleet/services.ts';
-import { Wrong } from '../../parts/wrong.tsx';
-import { address, route } from '../../routing/route.ts';
-import { count, t } from '../../text/text.ts';
+import { ErrorMessage } from '../../parts/wrong.tsx';
+import { buildHref, route } from '../../routing/route.ts';
+import { pluralize, t } from '../../text/text.ts';
 import './overview.css';
 
 /** Rarely visited subpages, loaded on demand. */
@@ -19,19 +19,19 @@ const PAGES: Readonly<Record<string, () => Promise<{ Page: ComponentType }>>> = 
 };
 
 export function Screen(): JSX.Element {
-  useEffect(followFleet, []);
+  useEffect(watchFleet, []);
   const { chosen = '' } = route.value;
   const load = Object.hasOwn(PAGES, chosen) ? PAGES[chosen] : undefined;
-  return load === undefined ? <Overview /> : <Below key={chosen} load={load} />;
+  return load === undefined ? <Overview /> : <Subpage key={chosen} load={load} />;
 }
 
-function Below({ load }: { load: () => Promise<{ Page: ComponentType }> }): JSX.Element {
-  const Page = useLater(load)?.Page;
+function Subpage({ load }: { load: () => Promise<{ Page: ComponentType }> }): JSX.Element {
+  const Page = useLazyModule(load)?.Page;
   return Page === undefined ? <main id="main" /> : <Page />;
 }
 
 /** Lazily loads a module that the first paint does not need. */
-function useLater<T>(load: () => Promise<T>): T | undefined {
+function useLazyModule<T>(load: () => Promise<T>): T | undefined {
   const [loaded, setLoaded] = useState<T>();
   useEffect(() => void load().then((module) => setLoaded(() => module)), [load]);
   return loaded;
@@ -41,23 +41,27 @@ const loadDeferred = () => import('./deferred.ts');
 
 function Overview(): JSX.Element {
   const [worst, ...others] = problems.value;
-  const deferred = useLater(loadDeferred);
+  const deferred = useLazyModule(loadDeferred);
   if (cluster.value === undefined) {
     return (
       <main id="main">
         {clusterError.value === undefined ? null : (
-          <Wrong what={t('Failed to load the cluster status.')} error={clusterError.value} />
+          <ErrorMessage what={t('Failed to load the cluster status.')} error={clusterError.value} />
         )}
       </main>
     );
   }
   return (
     <main id="main" class={worst === undefined ? 'over' : `over ${worst.level}-${worst.kind}`}>
-      {worst === undefined ? <Well /> : <Lede problem={worst} others={others} note={blindSpots.value} />}
+      {worst === undefined ? (
+        <HealthyStatus />
+      ) : (
+        <ProblemBanner problem={worst} others={others} note={blindSpots.value} />
+      )}
       {deferred === undefined ? null : (
         <>
-          <deferred.Road />
-          <deferred.People />
+          <deferred.Topology />
+          <deferred.RecentActivity />
         </>
       )}
     </main>
@@ -65,7 +69,7 @@ function Overview(): JSX.Element {
 }
 
 /** Status shown when there are no known problems. It reports health only for data that has been loaded. */
-function Well(): JSX.Element {
+function HealthyStatus(): JSX.Element {
   const unknown = nodes.value.filter(({ state }) => state === 'unknown').length;
   return (
     <section class="lede" aria-label={t('Status')}>
@@ -73,8 +77,8 @@ function Well(): JSX.Element {
       {blindSpots.value !== '' ? <p class="warn">{blindSpots.value}</p> : null}
       {unknown === 0 || isLoading.value || isHealthUnknown.value ? null : (
         <p>
-          <a href={address('nodes')}>
-            {count(unknown, '{n} node does not report its status.', '{n} nodes do not report their status.')}
+          <a href={buildHref('nodes')}>
+            {pluralize(unknown, '{n} node does not report its status.', '{n} nodes do not report their status.')}
           </a>
         </p>
       )}
@@ -88,5 +92,5 @@ function describeHealth(): string {
   if (services.value.length === 0 && files.value.length === 0) return t('Cluster healthy');
   const idle = services.value.filter(({ healthy }) => healthy === 0).length;
   if (idle === 0) return t('All services healthy');
-  return count(idle, '{n} service has no instance in use', '{n} services have no instance in use');
+  return pluralize(idle, '{n} service has no instance in use', '{n} services have no instance in use');
 }

@@ -8,30 +8,30 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { findCause } from '../../fleet/causes.ts';
-import { type Change, changesByPeople, changesState, isRelease } from '../../fleet/changes.ts';
-import { type Difference, differenceOf } from '../../fleet/differences.ts';
+import { type Change, changesState, isRelease, userChanges } from '../../fleet/changes.ts';
+import { type Difference, lookupDifference } from '../../fleet/differences.ts';
 import { quorum } from '../../fleet/members.ts';
-import { clock, moment, span } from '../../fleet/phrase.ts';
-import { personOf, problems } from '../../fleet/problems.ts';
-import { UndoLater } from '../../fleet/undo-later.tsx';
-import { useWaiting } from '../../fleet/waiting.ts';
-import { wayOf } from '../../fleet/way.ts';
+import { formatClockTime, formatMoment, formatTimeSpan } from '../../fleet/phrase.ts';
+import { formatAuthorName, problems } from '../../fleet/problems.ts';
+import { LazyUndo } from '../../fleet/undo-later.tsx';
+import { usePausedChanges } from '../../fleet/waiting.ts';
+import { describePropagation } from '../../fleet/way.ts';
 import { KeyName } from '../../parts/name.tsx';
-import { address } from '../../routing/route.ts';
-import { type Bytes, fromText, shown } from '../../store/bytes.ts';
+import { buildHref } from '../../routing/route.ts';
+import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { mayRead, mayWriteKey } from '../../store/permissions.ts';
-import { count, language, t } from '../../text/text.ts';
+import { language, pluralize, t } from '../../text/text.ts';
 import './people.css';
 
 const SHOWN_MAX = 20;
 
-export function People(): JSX.Element {
-  const [undone, undo] = useState<Change>();
-  const { shown, newer, show, hold } = useWaiting(changesByPeople.value);
+export function RecentActivity(): JSX.Element {
+  const [changeToUndo, setChangeToUndo] = useState<Change>();
+  const { shown, newer, show, hold } = usePausedChanges(userChanges.value);
   const all = shown.slice(0, SHOWN_MAX);
   const days = new Map<string, Change[]>();
   for (const change of all) {
-    const day = dayOf(change.time);
+    const day = formatDay(change.time);
     days.set(day, [...(days.get(day) ?? []), change]);
   }
   return (
@@ -40,11 +40,11 @@ export function People(): JSX.Element {
         <h2 id="people">{t('Recent activity')}</h2>
         {newer === 0 ? null : (
           <button type="button" class="link" onClick={show}>
-            {count(newer, 'Show {n} new change', 'Show {n} new changes')}
+            {pluralize(newer, 'Show {n} new change', 'Show {n} new changes')}
           </button>
         )}
       </div>
-      {all.length === 0 ? <p class="soft">{emptyText()}</p> : null}
+      {all.length === 0 ? <p class="soft">{getEmptyMessage()}</p> : null}
       {[...days].map(([day, changes]) => (
         <section key={day}>
           {day === '' ? null : <h3>{day}</h3>}
@@ -54,23 +54,25 @@ export function People(): JSX.Element {
                 key={`${change.revision} ${change.key}`}
                 change={change}
                 isNewest={isNewest(change, all)}
-                onUndo={undo}
+                onUndo={setChangeToUndo}
               />
             ))}
           </ul>
         </section>
       ))}
       <p class="more">
-        <a href={address('overview', 'changes')}>{t('Show automated changes')}</a>
+        <a href={buildHref('overview', 'changes')}>{t('Show automated changes')}</a>
       </p>
-      {undone === undefined ? null : <UndoLater change={undone} onClose={() => undo(undefined)} />}
+      {changeToUndo === undefined ? null : (
+        <LazyUndo change={changeToUndo} onClose={() => setChangeToUndo(undefined)} />
+      )}
     </aside>
   );
 }
 
 const isNewest = (change: Change, all: readonly Change[]) => all.find(({ key }) => key === change.key) === change;
 
-function emptyText(): string {
+function getEmptyMessage(): string {
   if (quorum.value?.accepts === false) return t('Activity is unavailable until the cluster regains quorum.');
   if (changesState.value === 'reading') return '';
   if (changesState.value === 'failed') return t('Failed to load changes.');
@@ -78,7 +80,7 @@ function emptyText(): string {
 }
 
 /** Returns an empty string for today. */
-function dayOf(time = 0): string {
+function formatDay(time = 0): string {
   const day = (ms: number) => new Date(ms).toDateString();
   const now = Date.now();
   if (day(time) === day(now)) return '';
@@ -95,14 +97,16 @@ interface EntryProps {
 function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
   const { author, time, reason, claimed } = change;
   // When a key changed several times, the files reflect only the latest change.
-  const way = canUndo ? wayOf(change) : undefined;
-  const after = problems.value.find(
+  const propagation = canUndo ? describePropagation(change) : undefined;
+  const resultingProblem = problems.value.find(
     (problem) => problem.kind === 'service' && findCause(problem)?.change.revision === change.revision,
   );
-  const person = personOf(author);
+  const person = formatAuthorName(author);
   return (
     <li>
-      <time title={time === undefined ? undefined : moment(time)}>{time === undefined ? '' : clock(time)}</time>
+      <time title={time === undefined ? undefined : formatMoment(time)}>
+        {time === undefined ? '' : formatClockTime(time)}
+      </time>
       <span class="what">
         <b title={claimed ? t('{name} (unverified)', { name: author }) : author}>{person}</b>{' '}
         <Subject change={change} />
@@ -112,19 +116,24 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
           {t('Undo…')}
         </button>
       ) : null}
-      <Text change={change} />
+      <ChangeSummary change={change} />
       {reason === '' ? null : <p>{t('“{reason}”', { reason })}</p>}
-      {way === undefined ? null : (
-        <p class={way.state === 'go' ? 'way' : way.state === 'bad' ? 'bad' : ''}>{way.text}</p>
+      {propagation === undefined ? null : (
+        <p class={propagation.state === 'go' ? 'way' : propagation.state === 'bad' ? 'bad' : ''}>{propagation.text}</p>
       )}
-      {after?.since === undefined ? null : (
-        <p class="bad">{t('{gap} later: {what}', { gap: span(after.since - time!), what: after.title })}</p>
+      {resultingProblem?.since === undefined ? null : (
+        <p class="bad">
+          {t('{gap} later: {what}', {
+            gap: formatTimeSpan(resultingProblem.since - time!),
+            what: resultingProblem.title,
+          })}
+        </p>
       )}
     </li>
   );
 }
 
-const ROOT = fromText(OVERRIDES_PREFIX);
+const OVERRIDES_ROOT = fromText(OVERRIDES_PREFIX);
 
 /** Links to the subject of a change: the instance that an operator overrode, a release, or the key. */
 function Subject({ change: { key, type, revision } }: { change: Change }): JSX.Element {
@@ -132,29 +141,32 @@ function Subject({ change: { key, type, revision } }: { change: Change }): JSX.E
     const end = key.lastIndexOf('/') + 1;
     const prefix = key.slice(RELEASES_PREFIX.length, end);
     return (
-      <a href={address('releases', prefix, { release: key.slice(end) })} title={shown(prefix)}>
-        {t('published release {n} of {name}', { n: key.slice(end), name: shown(prefix.split('/').at(-2) ?? '') })}
+      <a href={buildHref('releases', prefix, { release: key.slice(end) })} title={toDisplayText(prefix)}>
+        {t('published release {n} of {name}', {
+          n: key.slice(end),
+          name: toDisplayText(prefix.split('/').at(-2) ?? ''),
+        })}
       </a>
     );
   }
-  const [service = '', ...id] = key.startsWith(ROOT) ? key.slice(ROOT.length).split('/') : [];
+  const [service = '', ...id] = key.startsWith(OVERRIDES_ROOT) ? key.slice(OVERRIDES_ROOT.length).split('/') : [];
   const to: string =
     service === ''
-      ? address('keys', key, type === 'delete' ? { rev: revision } : undefined)
-      : address('services', service);
+      ? buildHref('keys', key, type === 'delete' ? { rev: revision } : undefined)
+      : buildHref('services', service);
   const name: Bytes = service === '' ? key.split('/').slice(-2).join('/') : `${service} ${id.join('/')}`;
   return (
-    <a href={to} title={shown(key)}>
+    <a href={to} title={toDisplayText(key)}>
       <KeyName name={name} />
     </a>
   );
 }
 
-function Text({ change }: { change: Change }): JSX.Element | null {
-  const difference = isRelease(change.key) ? undefined : differenceOf(change);
+function ChangeSummary({ change }: { change: Change }): JSX.Element | null {
+  const difference = isRelease(change.key) ? undefined : lookupDifference(change);
   if (difference === undefined) return null;
-  if (change.key.startsWith(ROOT)) return <p>{describeOverride(difference)}</p>;
-  if (difference.kind !== 'setting') return <p>{textOf(difference)}</p>;
+  if (change.key.startsWith(OVERRIDES_ROOT)) return <p>{describeOverride(difference)}</p>;
+  if (difference.kind !== 'setting') return <p>{describeDifference(difference)}</p>;
   const { name, before, after } = difference;
   return (
     <p>
@@ -167,8 +179,8 @@ function Text({ change }: { change: Change }): JSX.Element | null {
   );
 }
 
-export function textOf(difference: Difference): string {
-  if (difference.kind === 'lines') return count(difference.lines, '{n} line', '{n} lines');
+export function describeDifference(difference: Difference): string {
+  if (difference.kind === 'lines') return pluralize(difference.lines, '{n} line', '{n} lines');
   const texts = {
     new: t('Created'),
     deleted: t('Deleted'),

@@ -1,17 +1,17 @@
 import { signal } from '@preact/signals';
 
 /** Files are identified by ID. */
-export type Pointed = { readonly service: string } | { readonly file: string };
+export type HoverTarget = { readonly service: string } | { readonly file: string };
 
 /** The hovered service or file. Its wires are highlighted end to end. */
-export const pointed = signal<Pointed | undefined>(undefined);
+export const hovered = signal<HoverTarget | undefined>(undefined);
 
 /** Returns the hover handlers for an element that represents a service or file. */
-export const pointing = (to: Pointed) => ({
+export const createHoverProps = (target: HoverTarget) => ({
   onMouseEnter: () => {
-    pointed.value = to;
+    hovered.value = target;
   },
   onMouseLeave: () => {
-    pointed.value = undefined;
+    hovered.value = undefined;
   },
 });

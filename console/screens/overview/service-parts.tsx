@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
 import { countTicks, type Service } from '../../fleet/services.ts';
 import { Ticks } from '../../parts/ticks.tsx';
-import { address } from '../../routing/route.ts';
+import { buildHref } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 
-export const linkTo = ({ name }: Service) => address('services', fromText(name));
+export const buildServiceUrl = ({ name }: Service) => buildHref('services', fromText(name));
 
 export function InstanceTicks({ service }: { service: Service }): JSX.Element | null {
   return service.total === 0 ? <span /> : <Ticks {...countTicks(service)} />;

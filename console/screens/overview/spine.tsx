@@ -6,36 +6,36 @@ import type { JSX } from 'preact';
 import { findFailedService } from '../../fleet/causes.ts';
 import { readsService } from '../../fleet/files.ts';
 import { cluster, type Member } from '../../fleet/members.ts';
-import { clock } from '../../fleet/phrase.ts';
+import { formatClockTime } from '../../fleet/phrase.ts';
 import { t } from '../../text/text.ts';
-import { type FileRow, hostWire, isBand, type Layout, type ServiceRow } from './layout.ts';
-import { pointed } from './pointed.ts';
+import { type FileRow, getHostWireY, isBand, type Layout, type ServiceRow } from './layout.ts';
+import { hovered } from './pointed.ts';
 
 const WIDTH = 64;
 /** Spacing between member lines, and the width allotted to each line when the lines are labeled. */
 const PITCH = 9;
-const NAMED = 80;
-const NAMED_ALL_MAX = 400;
+const LABELED_PITCH = 80;
+const LABELED_WIDTH_MAX = 400;
 /** Height of the member labels. */
-const NAMES = 62;
-const CORNER = 5;
+const LABELS_HEIGHT = 62;
+const CORNER_RADIUS = 5;
 /** Spacing between the wires of unlabeled services. */
-const THIN = 3;
+const THIN_WIRE_PITCH = 3;
 
 /** When `isStuck` is set (no quorum), the store expands to show its members and no wires connect to it. */
 export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean }): JSX.Element {
   const members = cluster.value?.members ?? [];
   const n = Math.max(1, members.length);
-  const width = isStuck ? Math.min(n * NAMED, NAMED_ALL_MAX) : Math.max(WIDTH, (n + 3) * PITCH);
+  const width = isStuck ? Math.min(n * LABELED_PITCH, LABELED_WIDTH_MAX) : Math.max(WIDTH, (n + 3) * PITCH);
   const distance = isStuck ? width / n : PITCH;
   const lines = members.map((_, i) => Math.floor(width / 2 + (i - (n - 1) / 2) * distance) + 0.5);
-  const height = Math.max(layout.height, 120) + (isStuck ? NAMES : 0);
-  const top = isStuck ? NAMES : 0;
+  const height = Math.max(layout.height, 120) + (isStuck ? LABELS_HEIGHT : 0);
+  const top = isStuck ? LABELS_HEIGHT : 0;
   return (
     <>
-      {isStuck ? <Names members={members} /> : null}
+      {isStuck ? <MemberLabels members={members} /> : null}
       <svg class="spine" viewBox={`0 0 ${width} ${height}`} width={width} height={height} aria-hidden="true">
-        {isStuck ? null : <path d={hairs(layout, width, lines)} />}
+        {isStuck ? null : <path d={buildHealthyWiresPath(layout, width, lines)} />}
         {members.map(({ id, role, reachable }, i) => (
           <path
             key={id}
@@ -43,60 +43,62 @@ export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean })
             d={`M${lines[i]} ${top}V${height}`}
           />
         ))}
-        {isStuck ? null : <Threads layout={layout} width={width} />}
+        {isStuck ? null : <Connectors layout={layout} width={width} />}
       </svg>
     </>
   );
 }
 
-function hairs({ services, hosts }: Layout, width: number, lines: readonly number[]): string {
+function buildHealthyWiresPath({ services, hosts }: Layout, width: number, lines: readonly number[]): string {
   const [first = width / 2, last = width / 2] = [lines[0], lines.at(-1)];
   const left = services.flatMap((row) => {
     if (!isBand(row)) return row.problem === undefined ? [row.wire] : [];
-    return Array.from({ length: row.height / THIN }, (_, i) => row.top + i * THIN + 0.5);
+    return Array.from({ length: row.height / THIN_WIRE_PITCH }, (_, i) => row.top + i * THIN_WIRE_PITCH + 0.5);
   });
   const right = hosts.flatMap((host) =>
     host.rows.length === 0
-      ? [hostWire(host)]
+      ? [getHostWireY(host)]
       : host.rows.filter(({ problem }) => problem === undefined).map(({ wire }) => wire),
   );
   return [...left.map((y) => `M0 ${y}H${last}`), ...right.map((y) => `M${first} ${y}H${width}`)].join('');
 }
 
-function Threads({ layout, width }: { layout: Layout; width: number }): JSX.Element {
+function Connectors({ layout, width }: { layout: Layout; width: number }): JSX.Element {
   const rows = layout.services.filter((row): row is ServiceRow => !isBand(row));
   const files = layout.hosts.flatMap((host) => host.rows);
   const center = Math.floor(width / 2) + 1;
   const broken = rows.filter(({ problem }) => problem !== undefined);
   const failed = files.filter(({ problem }) => problem !== undefined);
   const causes = new Map(failed.map(({ file }) => [file, findFailedService(file)]));
-  const known = new Set<FileRow>();
+  const attributed = new Set<FileRow>();
   const bad = broken.map(({ service, problem, wire }) => {
     const own = failed.filter(({ file }) => causes.get(file)?.name === service.name);
-    for (const each of own) known.add(each);
+    for (const each of own) attributed.add(each);
     const d =
-      own.length === 0 ? `M0 ${wire}H${center}` : own.map((each) => thread(wire, each.wire, center, width)).join('');
+      own.length === 0
+        ? `M0 ${wire}H${center}`
+        : own.map((each) => buildConnectorPath(wire, each.wire, center, width)).join('');
     return { key: service.name, level: problem!.level, d };
   });
-  const alone = failed
-    .filter((each) => !known.has(each))
+  const unattributed = failed
+    .filter((each) => !attributed.has(each))
     .map(({ file, problem, wire }) => ({ key: file.id, level: problem!.level, d: `M${center} ${wire}H${width}` }));
   const waiting = files.filter(({ file }) => file.state === 'waiting');
   return (
     <>
       <path class="go" d={waiting.map(({ wire }) => `M${center} ${wire}H${width}`).join('')} />
-      {[...bad, ...alone].map(({ key, level, d }) => (
+      {[...bad, ...unattributed].map(({ key, level, d }) => (
         <g key={key}>
           <path class="halo" d={d} />
           <path class={level} d={d} />
         </g>
       ))}
-      <Pointed rows={rows} files={files} center={center} width={width} />
+      <HoverConnectors rows={rows} files={files} center={center} width={width} />
     </>
   );
 }
 
-interface PointedProps {
+interface HoverConnectorsProps {
   readonly rows: readonly ServiceRow[];
   readonly files: readonly FileRow[];
   readonly center: number;
@@ -104,8 +106,8 @@ interface PointedProps {
 }
 
 /** Connects the hovered service to the files that use it, or the hovered file to the services that it uses. */
-function Pointed({ rows, files, center, width }: PointedProps): JSX.Element | null {
-  const { value } = pointed;
+function HoverConnectors({ rows, files, center, width }: HoverConnectorsProps): JSX.Element | null {
+  const { value } = hovered;
   if (value === undefined) return null;
   const pairs =
     'service' in value
@@ -114,19 +116,19 @@ function Pointed({ rows, files, center, width }: PointedProps): JSX.Element | nu
           .flatMap((row) => files.map((file) => [row, file] as const))
       : files.filter(({ file }) => file.id === value.file).flatMap((file) => rows.map((row) => [row, file] as const));
   const used = pairs.filter(([row, { file }]) => row.problem === undefined && readsService(file, row.service.name));
-  const d = used.map(([row, file]) => thread(row.wire, file.wire, center, width)).join('');
+  const d = used.map(([row, file]) => buildConnectorPath(row.wire, file.wire, center, width)).join('');
   return d === '' ? null : <path class="go" d={d} />;
 }
 
 /** Builds a path from the left edge to the right edge, with rounded corners in the middle. */
-function thread(from: number, to: number, center: number, width: number): string {
-  const turn = Math.max(-CORNER, Math.min(CORNER, (to - from) / 2));
+function buildConnectorPath(from: number, to: number, center: number, width: number): string {
+  const turn = Math.max(-CORNER_RADIUS, Math.min(CORNER_RADIUS, (to - from) / 2));
   if (turn === 0) return `M0 ${from}H${width}`;
-  const [x, y] = [center - CORNER, Math.abs(turn)];
-  return `M0 ${from}H${x}q${CORNER} 0 ${CORNER} ${turn}V${to - Math.sign(turn) * y}q0 ${turn} ${CORNER} ${turn}H${width}`;
+  const [x, y] = [center - CORNER_RADIUS, Math.abs(turn)];
+  return `M0 ${from}H${x}q${CORNER_RADIUS} 0 ${CORNER_RADIUS} ${turn}V${to - Math.sign(turn) * y}q0 ${turn} ${CORNER_RADIUS} ${turn}H${width}`;
 }
 
-function Names({ members }: { members: readonly Member[] }): JSX.Element {
+function MemberLabels({ members }: { members: readonly Member[] }): JSX.Element {
   return (
     <ul class="members">
       {members.map(({ id, name, reachable, silentSince }) => (
@@ -135,7 +137,7 @@ function Names({ members }: { members: readonly Member[] }): JSX.Element {
             {name || id}
           </b>
           {reachable ? t('Reachable') : t('Unreachable')}
-          {silentSince === null ? null : <small>{t('since {time}', { time: clock(silentSince) })}</small>}
+          {silentSince === null ? null : <small>{t('since {time}', { time: formatClockTime(silentSince) })}</small>}
         </li>
       ))}
     </ul>

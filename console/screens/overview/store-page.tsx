@@ -1,43 +1,43 @@
 /** The store page: member metrics, the load on the connected member, and storage usage. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { Said } from '../../fleet/lede.tsx';
+import { PhraseText } from '../../fleet/lede.tsx';
 import { cluster, refreshCluster } from '../../fleet/members.ts';
 import { problems } from '../../fleet/problems.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../routing/route.ts';
+import { buildHref } from '../../routing/route.ts';
 import type { Cluster, Member } from '../../store/cluster.ts';
 import { mayChange } from '../../store/session.ts';
-import { duration, number, size, t } from '../../text/text.ts';
+import { formatDuration, formatNumber, formatSize, t } from '../../text/text.ts';
 import { Chart } from './chart.tsx';
 import { MemberChanges } from './member-changes.tsx';
 import './store-page.css';
 
 /** Raft lag, in log entries, above which a member is highlighted. */
-const BEHIND_MAX = 100;
+const RAFT_LAG_MAX = 100;
 /** Disk latency above this delays every write. */
 const SLOW_DISK_MS = 25;
 
 /** Whether the membership controls are shown. */
-const changing = signal(false);
+const isManagingMembers = signal(false);
 
 export function Page(): JSX.Element {
   const { value } = cluster;
   const worst = problems.value.find(({ kind }) => kind === 'store');
   return (
     <main id="main" class="pad under">
-      <a class="up" href={address('overview')}>
+      <a class="up" href={buildHref('overview')}>
         <Icon shape="back" />
         {t('Overview')}
       </a>
-      <h1>{worst === undefined ? t('Cluster healthy') : <Said phrase={worst.sentence} />}</h1>
+      <h1>{worst === undefined ? t('Cluster healthy') : <PhraseText phrase={worst.sentence} />}</h1>
       {worst === undefined || worst.why === '' ? null : <p class="soft">{worst.why}</p>}
-      {value === undefined ? null : <Facts cluster={value} />}
+      {value === undefined ? null : <ClusterDetails cluster={value} />}
     </main>
   );
 }
 
-function Facts({ cluster: { members, store, samples } }: { cluster: Cluster }): JSX.Element {
+function ClusterDetails({ cluster: { members, store, samples } }: { cluster: Cluster }): JSX.Element {
   return (
     <>
       <section class="part">
@@ -47,15 +47,15 @@ function Facts({ cluster: { members, store, samples } }: { cluster: Cluster }): 
           <button
             type="button"
             class="link"
-            aria-expanded={changing.value}
+            aria-expanded={isManagingMembers.value}
             onClick={() => {
-              changing.value = !changing.value;
+              isManagingMembers.value = !isManagingMembers.value;
             }}
           >
-            {changing.value ? t('Done') : t('Manage members…')}
+            {isManagingMembers.value ? t('Done') : t('Manage members…')}
           </button>
         ) : null}
-        {changing.value ? <MemberChanges members={members} onChanged={() => void refreshCluster()} /> : null}
+        {isManagingMembers.value ? <MemberChanges members={members} onChanged={() => void refreshCluster()} /> : null}
       </section>
       <section class="part pair">
         <Chart
@@ -76,20 +76,20 @@ function Facts({ cluster: { members, store, samples } }: { cluster: Cluster }): 
       <section class="part">
         <h2>{t('Storage')}</h2>
         <dl class="facts wide">
-          <Fact name={t('Keys')}>{number(store.keys)}</Fact>
-          <Fact name={t('Space used')}>
+          <Stat name={t('Keys')}>{formatNumber(store.keys)}</Stat>
+          <Stat name={t('Space used')}>
             {store.quota > 0
-              ? t('{used} of {all}', { used: size(store.bytes), all: size(store.quota) })
-              : size(store.bytes)}
-          </Fact>
-          <Fact name={t('History')}>{t('from revision {n}', { n: store.firstRevision })}</Fact>
+              ? t('{used} of {all}', { used: formatSize(store.bytes), all: formatSize(store.quota) })
+              : formatSize(store.bytes)}
+          </Stat>
+          <Stat name={t('History')}>{t('from revision {n}', { n: store.firstRevision })}</Stat>
         </dl>
       </section>
     </>
   );
 }
 
-function Fact({ name, children }: { name: string; children: string }): JSX.Element {
+function Stat({ name, children }: { name: string; children: string }): JSX.Element {
   return (
     <div>
       <dt>{name}</dt>
@@ -126,8 +126,8 @@ function Members({ members }: { members: readonly Member[] }): JSX.Element {
 function MemberRow(member: Member): JSX.Element {
   const { id, name, address: place, role, reachable, behind, diskMs, bytes, upSeconds, release, commit } = member;
   const none = <span class="none">·</span>;
-  const late = behind !== null && behind > BEHIND_MAX;
-  const slow = diskMs !== null && diskMs > SLOW_DISK_MS;
+  const isLagging = behind !== null && behind > RAFT_LAG_MAX;
+  const isSlow = diskMs !== null && diskMs > SLOW_DISK_MS;
   return (
     <tr>
       <td class="clip">
@@ -143,12 +143,12 @@ function MemberRow(member: Member): JSX.Element {
           </span>
         )}
       </td>
-      <td class={late ? 'n warn' : 'n'}>{behind === null || role === 'leader' ? none : number(behind)}</td>
-      <td class={slow ? 'n warn' : 'n'}>
-        {diskMs === null ? none : `${number(diskMs, { maximumFractionDigits: diskMs < 10 ? 1 : 0 })} ms`}
+      <td class={isLagging ? 'n warn' : 'n'}>{behind === null || role === 'leader' ? none : formatNumber(behind)}</td>
+      <td class={isSlow ? 'n warn' : 'n'}>
+        {diskMs === null ? none : `${formatNumber(diskMs, { maximumFractionDigits: diskMs < 10 ? 1 : 0 })} ms`}
       </td>
-      <td class="n">{bytes === null ? none : size(bytes)}</td>
-      <td class="n">{upSeconds === null ? none : duration(upSeconds)}</td>
+      <td class="n">{bytes === null ? none : formatSize(bytes)}</td>
+      <td class="n">{upSeconds === null ? none : formatDuration(upSeconds)}</td>
       <td class="n" title={commit}>
         {release || none}
       </td>

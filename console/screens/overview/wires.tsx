@@ -3,11 +3,11 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../fleet/problems.ts';
 import type { Service } from '../../fleet/services.ts';
-import { address } from '../../routing/route.ts';
-import { count, t } from '../../text/text.ts';
+import { buildHref } from '../../routing/route.ts';
+import { pluralize, t } from '../../text/text.ts';
 import { type Band, isBand, type Layout, type ServiceRow } from './layout.ts';
-import { pointing } from './pointed.ts';
-import { InstanceTicks, linkTo } from './service-parts.tsx';
+import { createHoverProps } from './pointed.ts';
+import { buildServiceUrl, InstanceTicks } from './service-parts.tsx';
 
 export function Wires({ layout: { services, moreBroken } }: { layout: Layout }): JSX.Element {
   return (
@@ -15,7 +15,7 @@ export function Wires({ layout: { services, moreBroken } }: { layout: Layout }):
       <ul class="threads">
         {services.map((row) =>
           isBand(row) ? (
-            <ThinLater key={`${row.services[0]!.name}…`} band={row} />
+            <LazyThinWires key={`${row.services[0]!.name}…`} band={row} />
           ) : (
             <Wire key={row.service.name} row={row} />
           ),
@@ -23,8 +23,8 @@ export function Wires({ layout: { services, moreBroken } }: { layout: Layout }):
       </ul>
       {moreBroken === 0 ? null : (
         <p class="rest">
-          <a class="bad" href={address('services')}>
-            {count(moreBroken, '{n} more unhealthy service', '{n} more unhealthy services')}
+          <a class="bad" href={buildHref('services')}>
+            {pluralize(moreBroken, '{n} more unhealthy service', '{n} more unhealthy services')}
           </a>
         </p>
       )}
@@ -34,28 +34,31 @@ export function Wires({ layout: { services, moreBroken } }: { layout: Layout }):
 
 function Wire({ row: { service, problem } }: { row: ServiceRow }): JSX.Element {
   return (
-    <li class={problem === undefined ? undefined : `broken ${problem.level}`} {...pointing({ service: service.name })}>
-      <a href={linkTo(service)} title={service.name}>
+    <li
+      class={problem === undefined ? undefined : `broken ${problem.level}`}
+      {...createHoverProps({ service: service.name })}
+    >
+      <a href={buildServiceUrl(service)} title={service.name}>
         {service.name}
       </a>
       <InstanceTicks service={service} />
-      {problem === undefined ? null : <p>{reasonOf(service, problem)}</p>}
+      {problem === undefined ? null : <p>{describeServiceProblem(service, problem)}</p>}
     </li>
   );
 }
 
 /** Loaded lazily because few clusters have enough services to need it. */
-function ThinLater({ band }: { band: Band }): JSX.Element {
+function LazyThinWires({ band }: { band: Band }): JSX.Element {
   const [loaded, setLoaded] = useState<typeof import('./thin.tsx')>();
   useEffect(() => void import('./thin.tsx').then(setLoaded), []);
   return loaded === undefined ? (
     <li class="thin" style={{ height: `${band.height}px` }} />
   ) : (
-    <loaded.Thin band={band} />
+    <loaded.ThinWires band={band} />
   );
 }
 
-function reasonOf({ instances, total }: Service, { why, title }: Problem): string {
+function describeServiceProblem({ instances, total }: Service, { why, title }: Problem): string {
   const failing = instances.filter(({ state }) => state === 'failing').length;
   if (failing === 0) return why || title;
   const text = t('{n} of {all} unhealthy', { n: failing, all: total });

@@ -13,38 +13,38 @@ import type { Configuration } from '../../../model/releases/reader.ts';
 import { type Release, type ReleaseRecord, wasEverStable } from '../../../model/releases/release.ts';
 import { getStableRelease } from '../../../model/releases/state.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
-import { textIn } from '../../parts/field-of.ts';
+import { readFormText } from '../../parts/field-of.ts';
 import { FormDialog } from '../../parts/form-dialog.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import {
-  abortCommands,
-  copyCommands,
+  buildAbortCommands,
+  buildPromoteCommands,
+  buildPublishCommands,
+  buildRepublishCommands,
+  buildRollbackCommands,
   ONLY_ROSTERCTL,
-  promoteCommands,
-  publishCommands,
-  rollbackCommands,
 } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { formatKeys } from '../../releases/format.ts';
 import { abortCanary, type Progress, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
 import { loadConfiguration, reader } from '../../releases/reader.ts';
-import { describeMisfit } from '../../releases/schema-check.ts';
+import { describeSchemaViolation } from '../../releases/schema-check.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import type { Commands } from '../../store/commands.ts';
 import { t } from '../../text/text.ts';
 import { Differences } from './differences.tsx';
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-export const WHY_MAX = 170;
+export const REASON_MAX = 170;
 
-export type Question =
+export type ReleaseActionRequest =
   | { readonly kind: 'promote' | 'abort' | 'rollback'; readonly release: number }
   /** Publishes the current keys. */
   | { readonly kind: 'record' };
 
-export interface AskProps {
+export interface ActionDialogProps {
   readonly prefix: Bytes;
-  readonly question: Question;
+  readonly question: ReleaseActionRequest;
   readonly onClose: () => void;
 }
 
@@ -71,34 +71,44 @@ function planAction({ kind, configuration, target }: Transition): { plan: Plan; 
   return { plan, changes };
 }
 
-async function loadAction(prefix: Bytes, question: Question): Promise<Action> {
+async function loadAction(prefix: Bytes, request: ReleaseActionRequest): Promise<Action> {
   const configuration = await loadConfiguration(prefix);
-  if (question.kind === 'record') return { kind: 'record', configuration };
-  const { kind, release } = question;
+  if (request.kind === 'record') return { kind: 'record', configuration };
+  const { kind, release } = request;
   const record = await reader.readRelease(prefix, release);
   if (kind === 'abort') return { kind, configuration, release, record };
   if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
   const action = { kind, configuration, target: { number: release, record } };
   if (kind === 'promote' || !wasEverStable(record)) return action;
   // Nothing may block a rollback, not even an error during validation.
-  const warning = await describeMisfit(configuration, planAction(action).changes).catch(
+  const warning = await describeSchemaViolation(configuration, planAction(action).changes).catch(
     (error: Error) => error.message,
   );
   return { ...action, warning };
 }
 
-function getCommands(prefix: Bytes, question: Question, action: Action | undefined, form: FormData): Commands {
+function getCommands(
+  prefix: Bytes,
+  request: ReleaseActionRequest,
+  action: Action | undefined,
+  form: FormData,
+): Commands {
   const force = form.get('force') === 'on';
-  switch (question.kind) {
+  switch (request.kind) {
     case 'record':
-      return publishCommands(prefix, textIn(form, 'why'));
+      return buildPublishCommands(prefix, readFormText(form, 'why'));
     case 'abort':
-      return abortCommands(prefix);
+      return buildAbortCommands(prefix);
     case 'promote':
-      return promoteCommands(prefix, force);
+      return buildPromoteCommands(prefix, force);
     case 'rollback': {
       const isCopy = action?.kind === 'rollback' && !wasEverStable(action.target.record);
-      return (isCopy ? copyCommands : rollbackCommands)(prefix, question.release, textIn(form, 'why'), force);
+      return (isCopy ? buildRepublishCommands : buildRollbackCommands)(
+        prefix,
+        request.release,
+        readFormText(form, 'why'),
+        force,
+      );
     }
   }
 }
@@ -107,17 +117,17 @@ function runAction(action: Action, form: FormData, onProgress: (progress: Progre
   const { configuration } = action;
   switch (action.kind) {
     case 'record':
-      return publishEdits(configuration, new Map(), textIn(form, 'why'));
+      return publishEdits(configuration, new Map(), readFormText(form, 'why'));
     case 'abort':
       return abortCanary(configuration, action.release, action.record);
     case 'promote':
       return promoteCanary(configuration, action.target, form.get('force') === 'on');
     case 'rollback':
-      return rollBack(configuration, action.target, textIn(form, 'why'), form.get('force') === 'on', onProgress);
+      return rollBack(configuration, action.target, readFormText(form, 'why'), form.get('force') === 'on', onProgress);
   }
 }
 
-export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
+export function ActionDialog({ prefix, question, onClose }: ActionDialogProps): JSX.Element {
   const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
   const [progress, setProgress] = useState<Progress>();
@@ -153,13 +163,13 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
       onSubmit={submit}
       onClose={onClose}
     >
-      {error === undefined ? null : <Wrong what={t('Failed to load the release.')} error={error} />}
+      {error === undefined ? null : <ErrorMessage what={t('Failed to load the release.')} error={error} />}
       {/* Changing the key resets the checkbox, so that it never applies to drift that the user has not seen. */}
       {action === undefined ? null : <Preview key={action.configuration.revision} action={action} />}
       {kind === 'rollback' || kind === 'record' ? (
         <label>
           {t('Reason')}
-          <input class="field" name="why" maxLength={WHY_MAX} required={kind === 'record'} placeholder=" " />
+          <input class="field" name="why" maxLength={REASON_MAX} required={kind === 'record'} placeholder=" " />
         </label>
       ) : null}
       {progress === undefined ? null : (

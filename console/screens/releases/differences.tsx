@@ -2,9 +2,9 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Values } from '../../../model/releases/values.ts';
-import { difference } from '../../parts/diff.ts';
+import { computeDiff } from '../../parts/diff.ts';
 import { DiffLine } from '../../parts/diff-view.tsx';
-import { type Bytes, shown, toText } from '../../store/bytes.ts';
+import { type Bytes, toDisplayText, toText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 
 /** Maximum number of keys to show diffs for. */
@@ -43,14 +43,14 @@ interface KeyDifferenceProps {
 function KeyDifference({ name, before, after }: KeyDifferenceProps): JSX.Element {
   const change = useMemo(() => {
     const [old, now] = [toText(before ?? ''), toText(after ?? '')];
-    return old === undefined || now === undefined ? undefined : difference(old, now);
+    return old === undefined || now === undefined ? undefined : computeDiff(old, now);
   }, [before, after]);
-  const what = before === undefined ? t('Created') : after === undefined ? t('Deleted') : '';
+  const changeLabel = before === undefined ? t('Created') : after === undefined ? t('Deleted') : '';
   return (
     <>
       <span class="l of-key">
-        {shown(name)}
-        {what === '' ? null : <small>{what}</small>}
+        {toDisplayText(name)}
+        {changeLabel === '' ? null : <small>{changeLabel}</small>}
       </span>
       {change === undefined ? (
         <span class="l gap">{t('The value has changed.')}</span>

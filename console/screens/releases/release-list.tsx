@@ -5,18 +5,18 @@ import { getCanaryRelease, type ReleasedState } from '../../../model/releases/st
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { formatAuthor, formatEditors } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
-import { address } from '../../routing/route.ts';
+import { buildHref } from '../../routing/route.ts';
 import { mayWrite } from '../../store/permissions.ts';
-import { number, t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
-import type { Question } from './ask.tsx';
+import { formatNumber, t } from '../../text/text.ts';
+import { formatDayAndTime } from '../../text/when.ts';
+import type { ReleaseActionRequest } from './ask.tsx';
 
 export interface ReleaseListProps {
   readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
   readonly subscribers: readonly Subscriber[];
   readonly chosen: number;
-  readonly ask: (question: Question) => void;
+  readonly ask: (question: ReleaseActionRequest) => void;
 }
 
 export function ReleaseList({ state, releases, subscribers, chosen, ask }: ReleaseListProps): JSX.Element {
@@ -25,7 +25,7 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
   for (const { runs } of subscribers) running.set(runs, (running.get(runs) ?? 0) + 1);
   const mayRollBack = mayWrite(prefix) && state.kind === 'stable';
   return (
-    <table class="rels" onKeyDown={move}>
+    <table class="rels" onKeyDown={onArrowKey}>
       <thead>
         <tr>
           <th scope="col" class="n">
@@ -50,17 +50,17 @@ export function ReleaseList({ state, releases, subscribers, chosen, ask }: Relea
             </td>
             <td>
               <a
-                href={address('releases', prefix, { release: release.number })}
+                href={buildHref('releases', prefix, { release: release.number })}
                 aria-current={release.number === chosen ? 'true' : undefined}
               >
-                {titleOf(release, releases)}
+                {formatReleaseTitle(release, releases)}
               </a>{' '}
               <span class="soft">{describeRelease(release, releases, state)}</span>
               <small class="editors">{formatEditors(release.editors)}</small>
             </td>
             <td class="by">{formatAuthor(release.author)}</td>
-            <td class="soft">{when(release.time)}</td>
-            <td class="n">{running.has(release.number) ? number(running.get(release.number)!) : ''}</td>
+            <td class="soft">{formatDayAndTime(release.time)}</td>
+            <td class="n">{running.has(release.number) ? formatNumber(running.get(release.number)!) : ''}</td>
             <td class="n">
               {mayRollBack && release.number !== record.release ? (
                 <button
@@ -84,7 +84,10 @@ function isRollback(source: number, releases: readonly PastRelease[]): boolean {
   return releases.some((release) => release.number === source && wasEverStable(release.record));
 }
 
-function titleOf({ record: { message, again }, number: n }: PastRelease, releases: readonly PastRelease[]): string {
+function formatReleaseTitle(
+  { record: { message, again }, number: n }: PastRelease,
+  releases: readonly PastRelease[],
+): string {
   if (message !== '') return message;
   if (again === undefined) return t('Release {n}', { n });
   return isRollback(again, releases)
@@ -111,7 +114,7 @@ function describeRelease(
 }
 
 /** The up and down arrow keys move focus between releases. */
-function move(event: KeyboardEvent): void {
+function onArrowKey(event: KeyboardEvent): void {
   const links = [...(event.currentTarget as HTMLElement).querySelectorAll('a')];
   const at = links.indexOf(event.target as HTMLAnchorElement);
   const next = { ArrowDown: links[at + 1], ArrowUp: links[at - 1] }[event.key];

@@ -9,10 +9,10 @@ import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import { Menu } from '../../parts/menu.tsx';
 import { formatAuthor, formatKeys } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
-import { address, route } from '../../routing/route.ts';
-import { authorsOf } from '../../store/author.ts';
-import { t, time } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
+import { buildHref, route } from '../../routing/route.ts';
+import { readChangeAuthors } from '../../store/author.ts';
+import { formatTime, t } from '../../text/text.ts';
+import { formatDayAndTime } from '../../text/when.ts';
 import { Differences } from './differences.tsx';
 import { formatNames } from './summary.ts';
 
@@ -35,7 +35,7 @@ export function ReleasePane({ state, releases, subscribers, chosen, entries }: R
   const isLive = isCanary && !route.value.query.has('against');
   return (
     <section class="pad" aria-label={t('Release {n}', { n: chosen })}>
-      <Against
+      <Comparison
         key={`${chosen} ${against}`}
         release={release}
         other={others.find(({ number }) => number === against)}
@@ -48,7 +48,7 @@ export function ReleasePane({ state, releases, subscribers, chosen, entries }: R
   );
 }
 
-interface AgainstProps {
+interface ComparisonProps {
   readonly prefix: string;
   readonly release: PastRelease;
   /** Undefined if there is no baseline, in which case every key is new. */
@@ -58,7 +58,7 @@ interface AgainstProps {
   readonly entries: Configuration['entries'] | undefined;
 }
 
-function compare({ prefix, release: { record }, other, entries }: AgainstProps) {
+function compare({ prefix, release: { record }, other, entries }: ComparisonProps) {
   if (entries === undefined) {
     return { before: decodeValues(other?.record, prefix), after: decodeValues(record, prefix), overridden: [] };
   }
@@ -68,7 +68,7 @@ function compare({ prefix, release: { record }, other, entries }: AgainstProps) 
   return { before: getCurrentValues({ entries }), after: applyChanges({ entries }, changes), overridden };
 }
 
-function Against(props: AgainstProps): JSX.Element {
+function Comparison(props: ComparisonProps): JSX.Element {
   const { prefix, release, other, others, entries } = props;
   const { before, after, overridden } = useMemo(() => compare(props), [release, other, entries]);
   const baseline = other === undefined ? t('an empty configuration') : t('release {n}', { n: other.number });
@@ -93,7 +93,7 @@ function Against(props: AgainstProps): JSX.Element {
               kind="versions"
             >
               {others.map(({ number, record }) => (
-                <a key={number} href={address('releases', prefix, { release: release.number, against: number })}>
+                <a key={number} href={buildHref('releases', prefix, { release: release.number, against: number })}>
                   {number} <small>{record.message}</small>
                 </a>
               ))}
@@ -113,7 +113,7 @@ function Against(props: AgainstProps): JSX.Element {
 /** Maximum number of rejections to list. */
 const EVENTS_MAX = 12;
 
-interface Event {
+interface CanaryEvent {
   readonly at: number;
   readonly who: string;
   readonly what: string;
@@ -131,7 +131,7 @@ function CanaryProgress({
   const running = subscribers.filter(({ runs, rejection }) => runs === number && rejection === undefined);
   const rejecting = subscribers.filter(({ rejection }) => rejection?.release === number).slice(0, EVENTS_MAX);
   const times = useReportTimes([...rejecting, ...running]);
-  const events: Event[] = rejecting.map(({ name, rejection }) => {
+  const events: CanaryEvent[] = rejecting.map(({ name, rejection }) => {
     return {
       at: times.get(name) ?? 0,
       who: name,
@@ -155,7 +155,7 @@ function CanaryProgress({
       <ul class="steps">
         {events.map(({ at, who, what, isBad }) => (
           <li key={who}>
-            <time>{at === 0 ? '' : isToday(at) ? time(at) : when(at)}</time>
+            <time>{at === 0 ? '' : isToday(at) ? formatTime(at) : formatDayAndTime(at)}</time>
             <b>{who}</b>
             <span class={isBad ? 'bad' : ''}>{what}</span>
           </li>
@@ -170,19 +170,19 @@ const isToday = (ms: number) => new Date(ms).toDateString() === new Date().toDat
 /** Returns each subscriber's last report time, keyed by name. */
 function useReportTimes(subscribers: readonly Subscriber[]): ReadonlyMap<string, number> {
   const [times, set] = useState<ReadonlyMap<string, number>>(new Map());
-  const some = subscribers.slice(0, 100);
+  const sample = subscribers.slice(0, 100);
   useEffect(() => {
-    let over = false;
-    authorsOf(some.map(({ entry }) => entry)).then(
+    let canceled = false;
+    readChangeAuthors(sample.map(({ entry }) => entry)).then(
       (authors) => {
-        if (!over) set(new Map(some.map(({ name }, i) => [name, authors[i]?.time.getTime() ?? 0])));
+        if (!canceled) set(new Map(sample.map(({ name }, i) => [name, authors[i]?.time.getTime() ?? 0])));
       },
       // On error, omit the times.
       () => {},
     );
     return () => {
-      over = true;
+      canceled = true;
     };
-  }, [some.map(({ entry }) => entry.modRevision).join()]);
+  }, [sample.map(({ entry }) => entry.modRevision).join()]);
   return times;
 }

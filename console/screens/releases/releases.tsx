@@ -4,42 +4,42 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
-import { Said } from '../../fleet/lede.tsx';
+import { PhraseText } from '../../fleet/lede.tsx';
 import { Menu } from '../../parts/menu.tsx';
-import { Wrong } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import {
   configurations,
   configurationsMirror,
   findSubscribers,
-  followConfigurations,
-  followReports,
   resolveState,
+  watchConfigurations,
+  watchReports,
 } from '../../releases/configurations.ts';
 import { formatKeys } from '../../releases/format.ts';
-import { address, route } from '../../routing/route.ts';
-import { type Bytes, shown } from '../../store/bytes.ts';
+import { buildHref, route } from '../../routing/route.ts';
+import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { listReadable, mayWrite, writable } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
-import { Ask, type Question } from './ask.tsx';
+import { ActionDialog, type ReleaseActionRequest } from './ask.tsx';
 import { FirstRelease } from './first-release.tsx';
 import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Rollouts } from './rollouts.tsx';
-import { Runs } from './runs.tsx';
+import { InstancesByRelease } from './runs.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
-import { type Loaded, useEntries, useOrphans, useReleases } from './use-releases.ts';
+import { type LoadedReleases, useEntries, useOrphans, useReleases } from './use-releases.ts';
 import './releases.css';
 
 export function Screen(): JSX.Element {
-  useEffect(followConfigurations, []);
-  useEffect(followReports, []);
+  useEffect(watchConfigurations, []);
+  useEffect(watchReports, []);
   const isListed = useOrphans() && configurationsMirror.state.value !== 'reading';
   const all = configurations.value;
   const prefix = route.value.chosen ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
-  if (prefix !== undefined) return <Prefix key={prefix} prefix={prefix} />;
+  if (prefix !== undefined) return <PrefixReleases key={prefix} prefix={prefix} />;
   return (
     <Frame>
-      {isListed ? <None /> : null}
+      {isListed ? <EmptyState /> : null}
       <Rollouts prefix="" />
     </Frame>
   );
@@ -53,7 +53,7 @@ function Frame({ children }: { children: ComponentChildren }): JSX.Element {
   );
 }
 
-function Prefix({ prefix }: { prefix: Bytes }): JSX.Element {
+function PrefixReleases({ prefix }: { prefix: Bytes }): JSX.Element {
   const loaded = useReleases(prefix);
   const { status, error } = loaded;
   const state = resolveState(prefix, status);
@@ -62,24 +62,24 @@ function Prefix({ prefix }: { prefix: Bytes }): JSX.Element {
   if (error !== undefined)
     return (
       <Frame>
-        <Wrong what={t('Failed to load releases.')} error={error} />
+        <ErrorMessage what={t('Failed to load releases.')} error={error} />
       </Frame>
     );
   const isKnown = status?.kind === 'unreleased' || configurationsMirror.state.value === 'failed';
   return (
     <Frame>
-      {isKnown ? <None /> : null}
+      {isKnown ? <EmptyState /> : null}
       <Rollouts prefix={prefix} />
     </Frame>
   );
 }
 
 /** Empty state: there are no releases at all, or none for the prefix in the URL. */
-function None(): JSX.Element {
-  const [isAsked, ask] = useState(false);
+function EmptyState(): JSX.Element {
+  const [isDialogOpen, setDialogOpen] = useState(false);
   const { chosen } = route.value;
   const { state, error } = configurationsMirror;
-  if (state.value === 'failed') return <Wrong what={t('Failed to load releases.')} error={error.value} />;
+  if (state.value === 'failed') return <ErrorMessage what={t('Failed to load releases.')} error={error.value} />;
   if (listReadable(CONFIGURATIONS_PREFIX).length === 0) {
     return (
       <section class="lede">
@@ -89,8 +89,12 @@ function None(): JSX.Element {
   }
   return (
     <section class="lede">
-      {configurations.value.length === 0 ? null : <Prefixes name={t('Configurations')} onNew={() => ask(true)} />}
-      <h1>{chosen === undefined ? t('No releases yet') : t('{prefix} has no releases', { prefix: shown(chosen) })}</h1>
+      {configurations.value.length === 0 ? null : (
+        <PrefixMenu name={t('Configurations')} onNew={() => setDialogOpen(true)} />
+      )}
+      <h1>
+        {chosen === undefined ? t('No releases yet') : t('{prefix} has no releases', { prefix: toDisplayText(chosen) })}
+      </h1>
       <p>
         {t(
           'A release is a numbered version of all keys under a prefix, with an author, time and reason. You can test a release as a canary and roll back to an earlier one.',
@@ -98,22 +102,22 @@ function None(): JSX.Element {
       </p>
       {writable.value.length === 0 ? null : (
         <div class="acts">
-          <button type="button" class="btn main" onClick={() => ask(true)}>
+          <button type="button" class="btn main" onClick={() => setDialogOpen(true)}>
             {t('Publish first release…')}
           </button>
         </div>
       )}
-      {isAsked ? <FirstRelease onClose={() => ask(false)} /> : null}
+      {isDialogOpen ? <FirstRelease onClose={() => setDialogOpen(false)} /> : null}
     </section>
   );
 }
 
-function Prefixes({ name, onNew }: { name: string; onNew: () => void }): JSX.Element {
+function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.Element {
   return (
     <Menu title={name} look="pick mono" kind="prefixes">
       {configurations.value.map(({ prefix }) => (
-        <a key={prefix} class="mono" href={address('releases', prefix)} aria-current={shown(prefix) === name}>
-          {shown(prefix)}
+        <a key={prefix} class="mono" href={buildHref('releases', prefix)} aria-current={toDisplayText(prefix) === name}>
+          {toDisplayText(prefix)}
         </a>
       ))}
       {writable.value.length === 0 ? null : (
@@ -130,10 +134,10 @@ function Configuration({
   loaded: { status, releases, error },
 }: {
   state: ReleasedState;
-  loaded: Loaded;
+  loaded: LoadedReleases;
 }): JSX.Element {
   const { prefix, record } = state;
-  const [question, ask] = useState<Question>();
+  const [request, setRequest] = useState<ReleaseActionRequest>();
   const [isNew, setNew] = useState(false);
   const subscribers = findSubscribers(state);
   const canary = getCanaryRelease(state);
@@ -146,9 +150,9 @@ function Configuration({
   return (
     <Frame>
       <section class="lede" aria-label={t('Status')}>
-        <Prefixes name={shown(prefix)} onNew={() => setNew(true)} />
+        <PrefixMenu name={toDisplayText(prefix)} onNew={() => setNew(true)} />
         <h1>
-          <Said phrase={summarize(state, subscribers, findRelease(canary)?.time)} />
+          <PhraseText phrase={summarize(state, subscribers, findRelease(canary)?.time)} />
         </h1>
         {isDamaged ? (
           <p>
@@ -175,19 +179,21 @@ function Configuration({
           isRejected={isCanaryRejected(state, subscribers)}
           isDrifted={drift.length > 0}
           isDamaged={isDamaged}
-          ask={ask}
+          ask={setRequest}
         />
-        {error === undefined ? null : <Wrong what={t('Failed to load releases.')} error={error} />}
+        {error === undefined ? null : <ErrorMessage what={t('Failed to load releases.')} error={error} />}
       </section>
       <Rollouts prefix={prefix} />
-      <Runs groups={groupSubscribers(state, subscribers)} />
+      <InstancesByRelease groups={groupSubscribers(state, subscribers)} />
       <div class="two rel">
         <section class="pad" aria-label={t('Releases')}>
-          <ReleaseList state={state} releases={releases} subscribers={subscribers} chosen={chosen} ask={ask} />
+          <ReleaseList state={state} releases={releases} subscribers={subscribers} chosen={chosen} ask={setRequest} />
         </section>
         <ReleasePane state={state} entries={entries} releases={releases} subscribers={subscribers} chosen={chosen} />
       </div>
-      {question === undefined ? null : <Ask prefix={prefix} question={question} onClose={() => ask(undefined)} />}
+      {request === undefined ? null : (
+        <ActionDialog prefix={prefix} question={request} onClose={() => setRequest(undefined)} />
+      )}
       {isNew ? <FirstRelease onClose={() => setNew(false)} /> : null}
     </Frame>
   );
@@ -198,12 +204,12 @@ interface ActionsProps {
   readonly isRejected: boolean;
   readonly isDrifted: boolean;
   readonly isDamaged: boolean;
-  readonly ask: (question: Question) => void;
+  readonly ask: (question: ReleaseActionRequest) => void;
 }
 
 function Actions({ state, isRejected, isDrifted, isDamaged, ask }: ActionsProps): JSX.Element | null {
   const stable = state.record.release;
-  const actions: [label: string, question: Question][] = [];
+  const actions: [label: string, question: ReleaseActionRequest][] = [];
   if (state.kind === 'canary') {
     const { release } = state.canary;
     actions.push([t('Promote…'), { kind: 'promote', release }], [t('Abort canary…'), { kind: 'abort', release }]);

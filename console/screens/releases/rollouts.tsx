@@ -2,23 +2,23 @@
 import type { JSX } from 'preact';
 import { countUpdated, type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
-import { Said } from '../../fleet/lede.tsx';
-import { describeHalt, describeHalted } from '../../fleet/rollout-text.ts';
+import { PhraseText } from '../../fleet/lede.tsx';
+import { describeHalt, describeHaltedRollout } from '../../fleet/rollout-text.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
-import { resumeCommands } from '../../releases/commands.ts';
-import { type Bytes, fromText, visible } from '../../store/bytes.ts';
+import { buildResumeCommands } from '../../releases/commands.ts';
+import { type Bytes, escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { formatNames } from './summary.ts';
 
-const listIn = ({ members }: GroupProgress, wanted: MemberState) =>
-  members.filter(({ state }) => state === wanted).map(({ instance }) => ({ name: visible(instance) }));
+const listMembersInState = ({ members }: GroupProgress, wanted: MemberState) =>
+  members.filter(({ state }) => state === wanted).map(({ instance }) => ({ name: escapeInvisible(instance) }));
 
 export function Rollouts({ prefix }: { prefix: Bytes }): JSX.Element | null {
   // A group that only shares the prefix belongs to another prefix.
   const shown = rollouts.value.filter(
     (group) =>
       (fromText(group.prefix).startsWith(prefix) || group.records.some(({ stamps }) => readsPrefix(stamps, prefix))) &&
-      (group.halts.length > 0 || isRollingOut(group) || listIn(group, 'unhealthy').length > 0),
+      (group.halts.length > 0 || isRollingOut(group) || listMembersInState(group, 'unhealthy').length > 0),
   );
   if (shown.length === 0) return null;
   return (
@@ -36,14 +36,14 @@ const readsPrefix = (stamps: object, prefix: Bytes): boolean =>
 function Rollout({ group }: { group: GroupProgress }): JSX.Element {
   const { halts, members } = group;
   const isHalted = halts.length > 0;
-  const values = { name: visible(group.group), n: countUpdated(group), all: members.length };
+  const values = { name: escapeInvisible(group.group), n: countUpdated(group), all: members.length };
   const text = isRollingOut(group)
     ? t('Rolling out {name}: {n} of {all} instances updated', values)
     : t('{name}: {n} of {all} instances healthy', values);
-  const [restarting, unhealthy] = [listIn(group, 'restarting'), listIn(group, 'unhealthy')];
+  const [restarting, unhealthy] = [listMembersInState(group, 'restarting'), listMembersInState(group, 'unhealthy')];
   return (
     <div class={isHalted ? 'halted' : ''}>
-      <h2>{isHalted ? <Said phrase={describeHalted(group)} /> : text}</h2>
+      <h2>{isHalted ? <PhraseText phrase={describeHaltedRollout(group)} /> : text}</h2>
       {values.all === 0 ? null : <progress value={values.n} max={values.all} aria-label={values.name} />}
       {halts.map((halt) => (
         <p key={halt.revision}>{describeHalt(halt)}</p>
@@ -53,7 +53,7 @@ function Rollout({ group }: { group: GroupProgress }): JSX.Element {
       {isHalted ? (
         <p>
           {t('Fix the change or roll it back. To continue despite the failure, run:')}
-          <code>{resumeCommands(fromText(group.prefix)).rosterctl}</code>
+          <code>{buildResumeCommands(fromText(group.prefix)).rosterctl}</code>
         </p>
       ) : null}
     </div>

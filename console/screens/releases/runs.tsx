@@ -8,9 +8,9 @@ const PITCH = 15;
 /** Above this many subscribers, the marks are scaled proportionally. */
 const MARKS_MAX = 48;
 
-const LOOKS = { canary: 'go', stable: '', outdated: '', rejected: 'x' } as const;
+const MARK_CLASSES = { canary: 'go', stable: '', outdated: '', rejected: 'x' } as const;
 
-export function Runs({ groups }: { groups: readonly Group[] }): JSX.Element | null {
+export function InstancesByRelease({ groups }: { groups: readonly Group[] }): JSX.Element | null {
   const all = groups.reduce((sum, { subscribers }) => sum + subscribers.length, 0);
   if (all === 0) return null;
   const scale = Math.min(1, MARKS_MAX / all);
@@ -18,7 +18,7 @@ export function Runs({ groups }: { groups: readonly Group[] }): JSX.Element | nu
     <section class="runs" aria-label={t('Instances by release')}>
       {groups.map((group) => (
         <div key={`${group.kind} ${group.release}`} class={group.kind}>
-          <Marks n={Math.max(1, Math.round(group.subscribers.length * scale))} look={LOOKS[group.kind]} />
+          <Marks n={Math.max(1, Math.round(group.subscribers.length * scale))} look={MARK_CLASSES[group.kind]} />
           <b class={group.kind === 'rejected' ? 'bad' : ''}>{formatTitle(group)}</b>
           <Details group={group} all={all} />
         </div>

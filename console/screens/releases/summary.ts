@@ -1,9 +1,9 @@
 /** Groups a configuration's subscribers by release and summarizes them in a headline. */
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
-import { canaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
-import { type Phrase, phrase } from '../../fleet/phrase.ts';
-import { list, t } from '../../text/text.ts';
-import { when } from '../../text/when.ts';
+import { findCanaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
+import { buildPhrase, type Phrase } from '../../fleet/phrase.ts';
+import { formatList, t } from '../../text/text.ts';
+import { formatDayAndTime } from '../../text/when.ts';
 
 /** In display order. */
 const KINDS = ['canary', 'stable', 'outdated', 'rejected'] as const;
@@ -34,7 +34,7 @@ function classify(state: ReleasedState, { runs, rejection }: Subscriber): Group[
 }
 
 export function isCanaryRejected(state: ReleasedState, subscribers: readonly Subscriber[]): boolean {
-  return state.kind === 'canary' && canaryFailure(state, subscribers)?.kind === 'rejected';
+  return state.kind === 'canary' && findCanaryFailure(state, subscribers)?.kind === 'rejected';
 }
 
 const NAMES_MAX = 4;
@@ -42,7 +42,7 @@ const NAMES_MAX = 4;
 export function formatNames(subscribers: readonly Pick<Subscriber, 'name'>[]): string {
   const names = subscribers.slice(0, NAMES_MAX).map(({ name }) => name);
   const more = subscribers.length - names.length;
-  return list(more === 0 ? names : [...names, t('{n} more', { n: more })]);
+  return formatList(more === 0 ? names : [...names, t('{n} more', { n: more })]);
 }
 
 /** `canarySince` is the canary's start time, or undefined until its release has been loaded. */
@@ -52,7 +52,7 @@ export function summarize(
   canarySince: number | undefined,
 ): Phrase {
   const canary = getCanaryRelease(state);
-  const time = canarySince === undefined ? undefined : when(canarySince);
+  const time = canarySince === undefined ? undefined : formatDayAndTime(canarySince);
   // During a canary, only rejections of the canary release affect the next step.
   const rejected = groupSubscribers(state, subscribers).find(
     ({ kind, release }) => kind === 'rejected' && release === (canary ?? release),
@@ -63,21 +63,21 @@ export function summarize(
   const values = { release, n: due.filter(({ runs }) => runs === release).length, all: due.length };
   if (canary !== undefined) {
     return time === undefined || due.length === 0
-      ? phrase(t('Release {release} is in canary.'), values)
-      : phrase(t('Release {release} has been in canary since {time}, running on {n}/{all} canary instances.'), {
+      ? buildPhrase(t('Release {release} is in canary.'), values)
+      : buildPhrase(t('Release {release} has been in canary since {time}, running on {n}/{all} canary instances.'), {
           ...values,
           time,
         });
   }
   return due.length === 0
-    ? phrase(t('Release {release} is stable.'), values)
-    : phrase(t('Release {release} is stable, running on {n}/{all} instances.'), values);
+    ? buildPhrase(t('Release {release} is stable.'), values)
+    : buildPhrase(t('Release {release} is stable, running on {n}/{all} instances.'), values);
 }
 
 function summarizeRejection({ release, subscribers }: Group, time: string | undefined): Phrase {
   const n = subscribers.length;
   const who = n === 1 ? formatNames(subscribers) : t('{n} instances', { n });
   return time === undefined
-    ? phrase(t('*{who} rejected release {release}.*'), { who, release })
-    : phrase(t('*{who} rejected release {release}*, in canary since {time}.'), { who, release, time });
+    ? buildPhrase(t('*{who} rejected release {release}.*'), { who, release })
+    : buildPhrase(t('*{who} rejected release {release}*, in canary since {time}.'), { who, release, time });
 }

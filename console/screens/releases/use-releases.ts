@@ -1,6 +1,6 @@
 /** Loads a configuration's data for the releases screen and reloads it when the configuration's records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import type { Configuration, ReleaseStatus } from '../../../model/releases/reader.ts';
 import { configurationsMirror, orphans } from '../../releases/configurations.ts';
 import { listReadableConfigurations, type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
@@ -8,9 +8,9 @@ import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
 
 /** Keys per request. */
-const PAGE = 500;
+const PAGE_SIZE = 500;
 
-export interface Loaded {
+export interface LoadedReleases {
   /** Undefined until the first load. */
   readonly status: ReleaseStatus | undefined;
   /** Newest first. */
@@ -18,12 +18,12 @@ export interface Loaded {
   readonly error: unknown;
 }
 
-export function useReleases(prefix: Bytes): Loaded {
+export function useReleases(prefix: Bytes): LoadedReleases {
   const [status, setStatus] = useState<ReleaseStatus>();
   const [releases, setReleases] = useState<readonly PastRelease[]>([]);
   const [error, setError] = useState<unknown>();
   const { value: pairs } = configurationsMirror.pairs;
-  const revisions = [configurationKey(prefix), canaryKey(prefix)].map((key) => pairs.get(key)?.modRevision);
+  const revisions = [formatConfigurationKey(prefix), formatCanaryKey(prefix)].map((key) => pairs.get(key)?.modRevision);
   useEffect(() => {
     let isObsolete = false;
     const load = async () => {
@@ -63,7 +63,7 @@ export function useOrphans(): boolean {
       // The configurations mirror already reports these errors.
       const all = await listReadableConfigurations().catch(() => []);
       if (isObsolete) return;
-      orphans.value = all.filter((prefix) => !pairs.has(configurationKey(prefix)));
+      orphans.value = all.filter((prefix) => !pairs.has(formatConfigurationKey(prefix)));
       setKnown(true);
     };
     void search();
@@ -76,7 +76,7 @@ export function useOrphans(): boolean {
 
 /** The live keys; undefined until they are loaded. */
 export function useEntries(prefix: Bytes): Configuration['entries'] | undefined {
-  const mirror = useMemo(() => new Mirror(PAGE), [prefix]);
-  useEffect(() => mirror.follow([prefix]), [mirror]);
+  const mirror = useMemo(() => new Mirror(PAGE_SIZE), [prefix]);
+  useEffect(() => mirror.watchPrefixes([prefix]), [mirror]);
   return mirror.state.value === 'ready' ? mirror.pairs.value : undefined;
 }

@@ -1,21 +1,21 @@
 /** Shortens the output of failing checks for display in lists. */
 import type { FailedCheck } from '../../../model/services/failure.ts';
-import { refusedPort } from '../../fleet/said.ts';
+import { parseRefusedPort } from '../../fleet/said.ts';
 import type { Instance } from '../../fleet/services.ts';
 import { t } from '../../text/text.ts';
 
 export function summarizeCheck({ output }: FailedCheck): string {
-  const port = refusedPort(output);
+  const port = parseRefusedPort(output);
   return port === undefined ? output : t('connection refused on port {port}', { port });
 }
 
 /** Returns the most common output, or an empty string if no agent has reported any. */
 export function summarizeFailures(instances: readonly Instance[]): string {
-  const said = new Map<string, number>();
+  const counts = new Map<string, number>();
   for (const { checks } of instances) {
     if (checks[0] === undefined) continue;
-    const words = summarizeCheck(checks[0]);
-    said.set(words, (said.get(words) ?? 0) + 1);
+    const summary = summarizeCheck(checks[0]);
+    counts.set(summary, (counts.get(summary) ?? 0) + 1);
   }
-  return [...said].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
+  return [...counts].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
 }

@@ -5,10 +5,10 @@ import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import type { Instance } from '../../fleet/services.ts';
 import { Confirm } from '../../parts/confirm.tsx';
-import { planOverride, stepCommands, take } from '../../store/override-steps.ts';
+import { applyOverrideStep, planOverride, stepCommands } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 
-export interface Question {
+export interface OverrideRequest {
   readonly kind: 'stop' | 'use' | 'weight';
   /** For `stop`, the option that is initially selected. */
   readonly state?: OverrideState;
@@ -16,10 +16,10 @@ export interface Question {
   readonly instances: readonly Instance[];
 }
 
-export interface DecideProps {
+export interface OverrideDialogProps {
   /** Service name. */
   readonly name: string;
-  readonly question: Question;
+  readonly question: OverrideRequest;
   /** All instances of the service. */
   readonly all: readonly Instance[];
   readonly onError: (error: unknown) => void;
@@ -27,35 +27,35 @@ export interface DecideProps {
 }
 
 /** Returns the node name, falling back to the address and then the ID. */
-export const placeOf = ({ node, address, id }: Instance): string => node ?? address ?? id;
+export const getInstanceLabel = ({ node, address, id }: Instance): string => node ?? address ?? id;
 
-export function Decide({ name, question, all, onError, onClose }: DecideProps): JSX.Element {
+export function OverrideDialog({ name, question, all, onError, onClose }: OverrideDialogProps): JSX.Element {
   const { kind, instances } = question;
   const [decision, setDecision] = useState(question.state ?? 'draining');
   const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));
   const [reason, setReason] = useState('');
-  const change = (): Override => {
+  const buildOverride = (): Override => {
     if (kind === 'weight') return { weight: weight.trim() === '' ? undefined : Number(weight) };
     return { state: kind === 'use' ? undefined : decision };
   };
-  const stopsTraffic = kind === 'stop' || change().weight === 0;
-  const steps = () => instances.map(({ id }) => planOverride(`${name}/${id}`, change()));
+  const stopsTraffic = kind === 'stop' || buildOverride().weight === 0;
+  const planSteps = () => instances.map(({ id }) => planOverride(`${name}/${id}`, buildOverride()));
   const run = async () => {
-    for (const step of steps()) await take(step, reason.trim());
+    for (const step of planSteps()) await applyOverrideStep(step, reason.trim());
   };
   return (
     <Confirm
-      {...wordsOf(question, name, decision)}
+      {...getDialogLabels(question, name, decision)}
       harmless={kind !== 'stop'}
       commands={() => {
-        const commands = steps().map((step) => stepCommands(step, reason.trim()));
+        const commands = planSteps().map((step) => stepCommands(step, reason.trim()));
         const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => commands.map((each) => each[pick]).join('\n');
         return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
       }}
       onConfirm={() => void run().then(() => onError(undefined), onError)}
       onClose={onClose}
     >
-      {kind === 'stop' ? <How decision={decision} onChoose={setDecision} /> : null}
+      {kind === 'stop' ? <StopModePicker decision={decision} onChoose={setDecision} /> : null}
       {kind === 'use' ? (
         <p class="soft named">{t('A resumed instance receives traffic as soon as it is healthy.')}</p>
       ) : null}
@@ -95,7 +95,7 @@ export function Decide({ name, question, all, onError, onClose }: DecideProps): 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
 const REASON_MAX = 120;
 
-function How({
+function StopModePicker({
   decision,
   onChoose,
 }: {
@@ -116,13 +116,13 @@ function How({
   );
 }
 
-function wordsOf(
-  { kind, instances }: Question,
+function getDialogLabels(
+  { kind, instances }: OverrideRequest,
   name: string,
   decision: OverrideState,
 ): { title: string; button: string } {
   const [first] = instances;
-  const values = { name, place: placeOf(first!), n: instances.length };
+  const values = { name, place: getInstanceLabel(first!), n: instances.length };
   const isOne = instances.length === 1;
   if (kind === 'weight') return { title: t('Set the weight of {name} on {place}', values), button: t('Save') };
   if (kind === 'use') {

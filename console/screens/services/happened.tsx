@@ -3,18 +3,18 @@
  * overrides.
  */
 import type { ComponentChildren, JSX } from 'preact';
-import { Differs } from '../../fleet/differs.tsx';
-import { files, nameOf, readsService } from '../../fleet/files.ts';
-import { moment, span } from '../../fleet/phrase.ts';
-import { personOf } from '../../fleet/problems.ts';
-import { refusalOf } from '../../fleet/said.ts';
-import { address } from '../../routing/route.ts';
-import { shown, toText } from '../../store/bytes.ts';
-import { count, t } from '../../text/text.ts';
-import type { Decided, Past } from './past.ts';
+import { DifferenceSummary } from '../../fleet/differs.tsx';
+import { files, getFileName, readsService } from '../../fleet/files.ts';
+import { formatMoment, formatTimeSpan } from '../../fleet/phrase.ts';
+import { formatAuthorName } from '../../fleet/problems.ts';
+import { describeFileFailure } from '../../fleet/said.ts';
+import { buildHref } from '../../routing/route.ts';
+import { toDisplayText, toText } from '../../store/bytes.ts';
+import { pluralize, t } from '../../text/text.ts';
+import type { OverrideChange, ServiceHistory } from './past.ts';
 import type { FailureChange } from './recoveries.ts';
 
-interface Event {
+interface ServiceEvent {
   readonly id: string;
   /** Unix time in milliseconds. */
   readonly time: number;
@@ -26,10 +26,15 @@ interface Event {
 
 const SHOWN_MAX = 12;
 /** Health transitions within this window of each other are grouped into one event. */
-const TOGETHER_MS = 10_000;
+const GROUPING_WINDOW_MS = 10_000;
 
-export function Happened({ name, past }: { name: string; past: Past }): JSX.Element | null {
-  const events = [...states(name, past), ...refusals(name), ...edits(past), ...past.decided.flatMap(decision)]
+export function ServiceEvents({ name, past }: { name: string; past: ServiceHistory }): JSX.Element | null {
+  const events = [
+    ...listHealthEvents(name, past),
+    ...listFileFailureEvents(name),
+    ...listEditEvents(past),
+    ...past.decided.flatMap(toOverrideEvents),
+  ]
     .sort((a, b) => b.time - a.time)
     .slice(0, SHOWN_MAX);
   if (events.length === 0) return null;
@@ -39,7 +44,7 @@ export function Happened({ name, past }: { name: string; past: Past }): JSX.Elem
       <ul class="happened">
         {events.map(({ id, time, who, what, more, isBad }) => (
           <li key={id} class={isBad === true ? 'bad' : undefined}>
-            <time>{moment(time)}</time>
+            <time>{formatMoment(time)}</time>
             <b class="clip">{who}</b>
             <span>
               {what} {more === undefined || more === '' ? null : <span class="soft">{more}</span>}
@@ -51,13 +56,13 @@ export function Happened({ name, past }: { name: string; past: Past }): JSX.Elem
   );
 }
 
-const quoted = (reason: string): string => (reason === '' ? '' : t('“{reason}”', { reason }));
+const quoteReason = (reason: string): string => (reason === '' ? '' : t('“{reason}”', { reason }));
 
 const TRANSITIONS = {
-  failed: (n: number) => count(n, '{n} instance became unhealthy', '{n} instances became unhealthy'),
-  recovered: (n: number) => count(n, '{n} instance recovered', '{n} instances recovered'),
+  failed: (n: number) => pluralize(n, '{n} instance became unhealthy', '{n} instances became unhealthy'),
+  recovered: (n: number) => pluralize(n, '{n} instance recovered', '{n} instances recovered'),
   unreported: (n: number) =>
-    count(n, '{n} unhealthy instance stopped reporting', '{n} unhealthy instances stopped reporting'),
+    pluralize(n, '{n} unhealthy instance stopped reporting', '{n} unhealthy instances stopped reporting'),
 };
 type Transition = keyof typeof TRANSITIONS;
 
@@ -67,30 +72,30 @@ function classify({ type, created, recovered }: FailureChange): Transition | und
   return recovered ? 'recovered' : 'unreported';
 }
 
-function states(name: string, { failures }: Past): Event[] {
+function listHealthEvents(name: string, { failures }: ServiceHistory): ServiceEvent[] {
   const groups: { kind: Transition; times: number[]; revision: number }[] = [];
   for (const change of failures) {
     const { time, revision } = change;
     const kind = classify(change);
     if (time === undefined || kind === undefined) continue;
     const last = groups.at(-1);
-    if (last?.kind === kind && last.times.at(-1)! - time <= TOGETHER_MS) last.times.push(time);
+    if (last?.kind === kind && last.times.at(-1)! - time <= GROUPING_WINDOW_MS) last.times.push(time);
     else groups.push({ kind, times: [time], revision });
   }
   return groups.map(({ kind, times, revision }) => {
     const [last, first] = [times[0]!, times.at(-1)!];
     const text = TRANSITIONS[kind](times.length);
     const isLong = last - first >= 1000;
-    const what = isLong ? t('{what} within {time}', { what: text, time: span(last - first) }) : text;
+    const what = isLong ? t('{what} within {time}', { what: text, time: formatTimeSpan(last - first) }) : text;
     return { id: `${kind} ${revision}`, time: first, who: name, what, isBad: kind === 'failed' };
   });
 }
 
-function refusals(name: string): Event[] {
+function listFileFailureEvents(name: string): ServiceEvent[] {
   return files.value.flatMap((file) => {
     const { id, host, since, state } = file;
     if (state !== 'failed' || since === undefined || !readsService(file, name)) return [];
-    const link = <a href={address('files', id)}>{nameOf(file)}</a>;
+    const link = <a href={buildHref('files', id)}>{getFileName(file)}</a>;
     return {
       id: `file ${id}`,
       time: since,
@@ -100,34 +105,35 @@ function refusals(name: string): Event[] {
           {t('Failed to update')} {link}
         </>
       ),
-      more: refusalOf(file),
+      more: describeFileFailure(file),
     };
   });
 }
 
-function edits({ reads }: Past): Event[] {
+function listEditEvents({ reads }: ServiceHistory): ServiceEvent[] {
   return reads.flatMap((change) => {
     const { key, revision, time, author, reason, byProgram } = change;
     if (byProgram || time === undefined) return [];
-    const path = shown(key);
+    const path = toDisplayText(key);
     const what = (
       <>
-        <a href={address('keys', key)}>{path.slice(path.lastIndexOf('/') + 1)}</a> <Differs change={change} />
+        <a href={buildHref('keys', key)}>{path.slice(path.lastIndexOf('/') + 1)}</a>{' '}
+        <DifferenceSummary change={change} />
       </>
     );
-    return { id: `key ${revision} ${key}`, time, who: personOf(author), what, more: quoted(reason) };
+    return { id: `key ${revision} ${key}`, time, who: formatAuthorName(author), what, more: quoteReason(reason) };
   });
 }
 
-function decision({ change, id, before, after }: Decided): Event[] {
+function toOverrideEvents({ change, id, before, after }: OverrideChange): ServiceEvent[] {
   if (change.time === undefined) return [];
   const colon = id.indexOf(':');
   const place = colon > 0 ? id.slice(0, colon) : id;
-  const found: string[] = [];
+  const messages: string[] = [];
   if (before.state !== after.state) {
-    if (after.state === undefined) found.push(t('Resumed {place}', { place }));
+    if (after.state === undefined) messages.push(t('Resumed {place}', { place }));
     else
-      found.push(
+      messages.push(
         after.state === 'draining' ? t('Drained {place}', { place }) : t('Started maintenance on {place}', { place }),
       );
   }
@@ -136,13 +142,13 @@ function decision({ change, id, before, after }: Decided): Event[] {
       after.weight === undefined
         ? t('Reset weight on {place}', { place })
         : t('Set weight on {place} to {weight}', { place, weight: after.weight });
-    found.push(text);
+    messages.push(text);
   }
-  return found.map((what) => ({
+  return messages.map((what) => ({
     id: `decided ${change.revision} ${toText(change.key) ?? ''} ${what}`,
     time: change.time!,
-    who: personOf(change.author) || t('Unknown'),
+    who: formatAuthorName(change.author) || t('Unknown'),
     what,
-    more: quoted(change.reason),
+    more: quoteReason(change.reason),
   }));
 }

@@ -1,51 +1,51 @@
 /** A service's instance table: where each instance runs, its recent health, and the available actions. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { moment } from '../../fleet/phrase.ts';
-import { personOf } from '../../fleet/problems.ts';
+import { formatMoment } from '../../fleet/phrase.ts';
+import { formatAuthorName } from '../../fleet/problems.ts';
 import { describeError } from '../../fleet/said.ts';
 import type { Instance } from '../../fleet/services.ts';
-import { Growing } from '../../parts/growing.tsx';
+import { IncrementalList } from '../../parts/growing.tsx';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../routing/route.ts';
+import { buildHref } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
-import { list, number, t, time } from '../../text/text.ts';
+import { formatList, formatNumber, formatTime, t } from '../../text/text.ts';
 import { summarizeCheck } from './check-summary.ts';
-import { placeOf, type Question } from './decide.tsx';
-import type { Past } from './past.ts';
-import { type Course, courseOf } from './spans.ts';
-import { StateWord } from './state-word.tsx';
-import { versionOf } from './unlike.ts';
+import { getInstanceLabel, type OverrideRequest } from './decide.tsx';
+import type { ServiceHistory } from './past.ts';
+import { buildTimeline, type HealthTimeline } from './spans.ts';
+import { StateBadge } from './state-word.tsx';
+import { getInstanceVersion } from './unlike.ts';
 
 /** Time window covered by the timelines. */
-const SHOWN_MS = 15 * 60_000;
+const TIMELINE_MS = 15 * 60_000;
 const REDRAW_MS = 15_000;
 /** An author label hides a time label that is closer than this fraction of the timeline. */
-const NEAR = 0.4;
+const LABEL_CLEARANCE = 0.4;
 /** Number of rows rendered per batch. */
-const ROWS = 100;
+const ROWS_PER_BATCH = 100;
 const COLUMNS_MAX = 8;
 
 export interface InstancesProps {
   readonly instances: readonly Instance[];
-  readonly past: Past;
+  readonly past: ServiceHistory;
   /** Undefined if the user lacks permission to set overrides. */
-  readonly onAsk: ((question: Question) => void) | undefined;
+  readonly onAsk: ((question: OverrideRequest) => void) | undefined;
   /** True while the store cannot accept overrides. */
   readonly isOff: boolean;
 }
 
 export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JSX.Element {
   const now = useNow();
-  const from = now - SHOWN_MS;
+  const from = now - TIMELINE_MS;
   const change = past.reads.find(({ byProgram, time: at }) => !byProgram && at !== undefined && at > from);
-  const weight = usualOf(instances.map(findWeight));
+  const weight = findMostCommon(instances.map(findWeight));
   const has = {
     zone: instances.some(({ zone }) => zone !== undefined),
     weight: instances.some((instance) => instance.weight !== undefined),
-    release: new Set(instances.map(versionOf)).size > 1,
+    release: new Set(instances.map(getInstanceVersion)).size > 1,
   };
-  const at = change === undefined ? undefined : (change.time! - from) / SHOWN_MS;
+  const at = change === undefined ? undefined : (change.time! - from) / TIMELINE_MS;
   return (
     <table class="inst">
       <thead>
@@ -57,13 +57,13 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
           {has.weight ? <th class="n">{t('Weight')}</th> : null}
           <th>{t('Status')}</th>
           <th class="span">
-            <span>{at !== undefined && at < NEAR ? '' : time(from).slice(0, 5)}</span>
+            <span>{at !== undefined && at < LABEL_CLEARANCE ? '' : formatTime(from).slice(0, 5)}</span>
             {at === undefined ? null : (
               <span class="at" style={{ left: `${100 * at}%`, transform: `translateX(${-100 * at}%)` }}>
-                {personOf(change!.author)}
+                {formatAuthorName(change!.author)}
               </span>
             )}
-            <span>{at !== undefined && at > 1 - NEAR ? '' : time(now).slice(0, 5)}</span>
+            <span>{at !== undefined && at > 1 - LABEL_CLEARANCE ? '' : formatTime(now).slice(0, 5)}</span>
           </th>
           {onAsk === undefined ? null : (
             <th>
@@ -72,9 +72,9 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
           )}
         </tr>
       </thead>
-      <Growing
+      <IncrementalList
         all={instances}
-        size={ROWS}
+        size={ROWS_PER_BATCH}
         end="tbody"
         piece={(some, start) => (
           <tbody key={start}>
@@ -83,7 +83,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
                 key={instance.id}
                 {...{ instance, has, now, at, onAsk, isOff }}
                 isOdd={findWeight(instance) !== weight}
-                course={courseOf(instance, past, from, now)}
+                course={buildTimeline(instance, past, from, now)}
               />
             ))}
           </tbody>
@@ -99,7 +99,9 @@ const findWeight = ({ weight, isInUse, override }: Instance): number | undefined
 
 function listDetails({ checks, errors, heldBy, isOverridePending }: Instance): string[] {
   return [
-    ...(heldBy.length === 0 ? [] : [t('Expired, but still receiving traffic from {nodes}', { nodes: list(heldBy) })]),
+    ...(heldBy.length === 0
+      ? []
+      : [t('Expired, but still receiving traffic from {nodes}', { nodes: formatList(heldBy) })]),
     ...checks.map(summarizeCheck),
     ...errors.map((error) => t('Ignored {error}', { error: describeError(error) })),
     ...(isOverridePending ? [t('Override not applied: still receiving traffic')] : []),
@@ -113,15 +115,15 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   /** Position of the last user change on the timeline, from 0 to 1. */
   readonly at: number | undefined;
   readonly isOdd: boolean;
-  readonly course: Course;
+  readonly course: HealthTimeline;
 }
 
 function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps): JSX.Element {
   const { id, keys, zone, tags, state, checks } = instance;
   const weight = findWeight(instance);
   const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
-  const words = listDetails(instance).join('\n');
-  const action = (label: string, question: Omit<Question, 'instances'>) => (
+  const details = listDetails(instance).join('\n');
+  const action = (label: string, question: Omit<OverrideRequest, 'instances'>) => (
     <button
       type="button"
       class="btn small"
@@ -135,7 +137,7 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
     <>
       <tr>
         <td class="machine">
-          <b>{placeOf(instance)}</b>
+          <b>{getInstanceLabel(instance)}</b>
           <small class="mono">{id}</small>
         </td>
         {has.zone ? (
@@ -147,7 +149,7 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
           {keys[0] === undefined ? (
             instance.address
           ) : (
-            <a href={address('keys', fromText(keys[0]))}>{instance.address}</a>
+            <a href={buildHref('keys', fromText(keys[0]))}>{instance.address}</a>
           )}
           {Object.entries(instance.addresses).map(([tag, other]) => (
             <small key={tag}>
@@ -162,18 +164,18 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
             </ul>
           )}
         </td>
-        {has.release ? <td class="release">{versionOf(instance)}</td> : null}
+        {has.release ? <td class="release">{getInstanceVersion(instance)}</td> : null}
         {has.weight ? (
           <td class="n weight" data-label={t('Weight')}>
             {weight === undefined ? null : <Weight {...{ instance, weight, isOdd, onAsk, isOff }} />}
           </td>
         ) : null}
         <td class="st">
-          <StateWord instance={instance} />
-          {course.since === undefined ? null : <small>{t('since {time}', { time: moment(course.since) })}</small>}
+          <StateBadge instance={instance} />
+          {course.since === undefined ? null : <small>{t('since {time}', { time: formatMoment(course.since) })}</small>}
         </td>
         <td class="span">
-          <Line {...{ course, now, at }} />
+          <Timeline {...{ course, now, at }} />
         </td>
         {onAsk === undefined ? null : (
           <td class="n do">
@@ -188,10 +190,10 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
           </td>
         )}
       </tr>
-      {words === '' ? null : (
+      {details === '' ? null : (
         <tr class="says">
           <td colSpan={COLUMNS_MAX} title={checks.map(({ check, output }) => `${check}: ${output}`).join('\n')}>
-            {words}
+            {details}
           </td>
         </tr>
       )}
@@ -207,23 +209,23 @@ interface WeightProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
 
 function Weight({ instance, weight, isOdd, onAsk, isOff }: WeightProps): JSX.Element {
   const look = isOdd ? 'weigh odd' : 'weigh';
-  if (onAsk === undefined || isOff) return <span class={look}>{number(weight)}</span>;
+  if (onAsk === undefined || isOff) return <span class={look}>{formatNumber(weight)}</span>;
   return (
     <button
       type="button"
       class={look}
-      aria-label={t('Edit weight on {place}, currently {weight}', { place: placeOf(instance), weight })}
+      aria-label={t('Edit weight on {place}, currently {weight}', { place: getInstanceLabel(instance), weight })}
       onClick={() => onAsk({ kind: 'weight', instances: [instance] })}
     >
-      {number(weight)} <Icon shape="edit" />
+      {formatNumber(weight)} <Icon shape="edit" />
     </button>
   );
 }
 
 const WIDTH = 150;
 
-function Line({ course, now, at }: Pick<RowProps, 'course' | 'now' | 'at'>): JSX.Element {
-  const x = (ms: number) => (WIDTH * (ms - now + SHOWN_MS)) / SHOWN_MS;
+function Timeline({ course, now, at }: Pick<RowProps, 'course' | 'now' | 'at'>): JSX.Element {
+  const x = (ms: number) => (WIDTH * (ms - now + TIMELINE_MS)) / TIMELINE_MS;
   return (
     <svg class="hour" viewBox={`0 0 ${WIDTH} 40`} preserveAspectRatio="none" aria-hidden="true">
       {course.spans.map(({ kind, from, to }) => (
@@ -235,7 +237,7 @@ function Line({ course, now, at }: Pick<RowProps, 'course' | 'now' | 'at'>): JSX
 }
 
 /** Returns the most common value. */
-function usualOf<T>(values: readonly T[]): T | undefined {
+function findMostCommon<T>(values: readonly T[]): T | undefined {
   const seen = new Map<T, number>();
   for (const value of values) seen.set(value, (seen.get(value) ?? 0) + 1);
   return [...seen].sort(([, a], [, b]) => b - a)[0]?.[0];

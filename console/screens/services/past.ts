@@ -5,22 +5,22 @@
 import { useEffect, useState } from 'preact/hooks';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { OVERRIDES_PREFIX, type Override } from '../../../model/services/override.ts';
-import { valuesOf } from '../../fleet/change-details.ts';
-import { type Change, changesByPeople, readChanges } from '../../fleet/changes.ts';
+import { readChangeValues } from '../../fleet/change-details.ts';
+import { type Change, readChanges, userChanges } from '../../fleet/changes.ts';
 import { prefixes, type Service } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { readEffectiveOverride } from '../../store/overrides.ts';
 import { type FailureChange, markRecoveries } from './recoveries.ts';
 
 /** An operator's change to an override, with the effective override before and after it. */
-export interface Decided {
+export interface OverrideChange {
   readonly change: Change;
   readonly id: string;
   readonly before: Override;
   readonly after: Override;
 }
 
-export interface Past {
+export interface ServiceHistory {
   /** Changes to the instances' registration keys. All lists are ordered newest first. */
   readonly registered: readonly Change[];
   /**
@@ -29,7 +29,7 @@ export interface Past {
   readonly failures: readonly FailureChange[];
   /** `registered` and `failures` are complete from this time onward. */
   readonly completeSince: number;
-  readonly decided: readonly Decided[];
+  readonly decided: readonly OverrideChange[];
   /** The latest change to each key that the service reads. */
   readonly reads: readonly Change[];
   /** Whether `reads` was truncated. */
@@ -37,51 +37,58 @@ export interface Past {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-const NOTHING: Past = { registered: [], failures: [], completeSince: NEVER, decided: [], reads: [], readsMore: false };
+const EMPTY_HISTORY: ServiceHistory = {
+  registered: [],
+  failures: [],
+  completeSince: NEVER,
+  decided: [],
+  reads: [],
+  readsMore: false,
+};
 /** Maximum number of changes to read of each kind. */
 const LIMIT = 200;
 /** Maximum number of override changes to load values for, and of `reads` entries to track. */
-const DECIDED_MAX = 10;
+const OVERRIDE_CHANGES_MAX = 10;
 const PREFIXES_MAX = 10;
 /** Debounce delay, because several instances often change together. */
 const SETTLE_MS = 300;
 
 /** `keys` lists the keys that the service reads. An entry with a trailing slash is a prefix. */
-export function usePast(name: string, service: Service | undefined, keys: readonly string[]): Past {
-  const [past, setPast] = useState(NOTHING);
-  const newest = changesByPeople.value.find(({ key }) => isBelow(toText(key) ?? '', keys))?.revision;
+export function useServiceHistory(name: string, service: Service | undefined, keys: readonly string[]): ServiceHistory {
+  const [history, setHistory] = useState(EMPTY_HISTORY);
+  const newest = userChanges.value.find(({ key }) => matchesAnyKey(toText(key) ?? '', keys))?.revision;
   useEffect(() => {
-    let over = false;
+    let canceled = false;
     const timer = setTimeout(() => {
-      void readPast(name, keys).then((found) => {
-        if (!over) setPast(found);
+      void readServiceHistory(name, keys).then((found) => {
+        if (!canceled) setHistory(found);
       });
     }, SETTLE_MS);
     return () => {
-      over = true;
+      canceled = true;
       clearTimeout(timer);
     };
   }, [name, service, keys.join('\n'), newest]);
-  return past;
+  return history;
 }
 
-const isBelow = (key: string, all: readonly string[]) =>
+const matchesAnyKey = (key: string, all: readonly string[]) =>
   all.some((each) => key === each || (each.endsWith('/') && key.startsWith(each)));
 
-async function readPast(name: string, keys: readonly string[]): Promise<Past> {
-  const below = (root: string) => changesOf(fromText(`${root.replace(/\/+$/, '')}/${name}/`));
+async function readServiceHistory(name: string, keys: readonly string[]): Promise<ServiceHistory> {
+  const readUnder = (root: string) => readChangePage(fromText(`${root.replace(/\/+$/, '')}/${name}/`));
   const [registered, failures, overrides, reads] = await Promise.all([
-    Promise.all(prefixes.value.map(below)),
-    below(FAILURES_PREFIX),
-    below(OVERRIDES_PREFIX),
-    Promise.all(keys.slice(0, PREFIXES_MAX).map((key) => changesOf(fromText(key), !key.endsWith('/')))),
+    Promise.all(prefixes.value.map(readUnder)),
+    readUnder(FAILURES_PREFIX),
+    readUnder(OVERRIDES_PREFIX),
+    Promise.all(keys.slice(0, PREFIXES_MAX).map((key) => readChangePage(fromText(key), !key.endsWith('/')))),
   ]);
-  const decided = await Promise.all(overrides.changes.slice(0, DECIDED_MAX).map(decidedBy));
+  const decided = await Promise.all(overrides.changes.slice(0, OVERRIDE_CHANGES_MAX).map(readOverrideChange));
   const last = new Map<Bytes, Change>();
-  for (const change of newestFirst(reads)) if (!last.has(change.key)) last.set(change.key, change);
+  for (const change of mergeNewestFirst(reads)) if (!last.has(change.key)) last.set(change.key, change);
   return {
-    registered: newestFirst(registered),
-    failures: await markRecoveries(name, failures.changes, newestFirst(registered)),
+    registered: mergeNewestFirst(registered),
+    failures: await markRecoveries(name, failures.changes, mergeNewestFirst(registered)),
     completeSince: Math.max(...[...registered, failures].map((page) => page.completeSince)),
     decided: decided.filter((each) => each !== undefined),
     reads: [...last.values()].filter(({ type }) => type === 'put'),
@@ -89,22 +96,22 @@ async function readPast(name: string, keys: readonly string[]): Promise<Past> {
   };
 }
 
-type Page = Awaited<ReturnType<typeof readChanges>> & Pick<Past, 'completeSince'>;
+type Page = Awaited<ReturnType<typeof readChanges>> & Pick<ServiceHistory, 'completeSince'>;
 
-const newestFirst = (pages: readonly Page[]): Change[] =>
+const mergeNewestFirst = (pages: readonly Page[]): Change[] =>
   pages.flatMap(({ changes }) => changes).sort((a, b) => b.revision - a.revision);
 
 /** Returns an empty page if the user lacks read permission or the store keeps no history. */
-async function changesOf(prefix: Bytes, isKey = false): Promise<Page> {
+async function readChangePage(prefix: Bytes, isKey = false): Promise<Page> {
   return readChanges(prefix, { limit: LIMIT }, isKey).then(
     (page) => ({ ...page, completeSince: page.next === '' ? 0 : (page.changes.at(-1)?.time ?? NEVER) }),
     () => ({ changes: [], next: '', completeSince: NEVER }),
   );
 }
 
-async function decidedBy(change: Change): Promise<Decided | undefined> {
+async function readOverrideChange(change: Change): Promise<OverrideChange | undefined> {
   try {
-    const [before, after] = await valuesOf(change);
+    const [before, after] = await readChangeValues(change);
     const key = toText(change.key) ?? '';
     return {
       change,

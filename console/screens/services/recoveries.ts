@@ -16,7 +16,7 @@ export interface FailureChange extends Change {
   readonly recovered?: boolean | undefined;
 }
 
-export const idOf = (key: Bytes): string => toLossyText(key.slice(key.lastIndexOf('/') + 1));
+export const parseInstanceId = (key: Bytes): string => toLossyText(key.slice(key.lastIndexOf('/') + 1));
 
 /** Both lists must be ordered newest first. */
 export function markRecoveries(
@@ -28,12 +28,12 @@ export function markRecoveries(
   return Promise.all(
     failures.map(async (change) => {
       if (change.type !== 'delete' || ++deletions > DELETIONS_MAX) return change;
-      const id = idOf(change.key);
+      const id = parseInstanceId(change.key);
       const next = failures.findLast(({ key, revision }) => key === change.key && revision > change.revision);
       const rewrite = registered.findLast(
         ({ key, type, revision, time = 0 }) =>
           type === 'put' &&
-          idOf(key) === id &&
+          parseInstanceId(key) === id &&
           revision > change.revision &&
           revision < (next?.revision ?? Number.POSITIVE_INFINITY) &&
           time - (change.time ?? 0) <= WRITE_GAP_MS,

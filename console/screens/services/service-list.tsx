@@ -2,28 +2,28 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo } from 'preact/hooks';
-import { Said } from '../../fleet/lede.tsx';
+import { PhraseText } from '../../fleet/lede.tsx';
 import { countTicks, type Service, services } from '../../fleet/services.ts';
-import { Growing } from '../../parts/growing.tsx';
+import { IncrementalList } from '../../parts/growing.tsx';
 import { Icon } from '../../parts/icon.tsx';
 import { Ticks } from '../../parts/ticks.tsx';
-import { address, route } from '../../routing/route.ts';
+import { buildHref, route } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
-import { count, number, t } from '../../text/text.ts';
-import { type Found, find } from './find.ts';
-import { commonOf, isHealthy, order, sentenceOf, type Unlike } from './unlike.ts';
+import { formatNumber, pluralize, t } from '../../text/text.ts';
+import { type ServiceMatch, searchServices } from './find.ts';
+import { classifiedServices, describeOutlier, isHealthy, listCommonTraits, type Outlier } from './unlike.ts';
 
-const wanted = signal('');
+const searchQuery = signal('');
 /** Number of rows, and of names in the compact columns, rendered per batch. */
-const ROWS = 50;
-const NAMES = 300;
+const ROWS_PER_BATCH = 50;
+const NAMES_PER_BATCH = 300;
 
 export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Element {
   const all = services.value;
   const linked = route.value.query.get('find');
   useLayoutEffect(() => {
-    if (linked !== null) wanted.value = linked;
+    if (linked !== null) searchQuery.value = linked;
   }, [linked]);
   return (
     <>
@@ -32,18 +32,18 @@ export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Ele
         <input
           class="field"
           type="search"
-          value={wanted.value}
+          value={searchQuery.value}
           placeholder={t('Name, node, address or tag')}
           aria-label={t('Search services')}
           onInput={(event) => {
-            wanted.value = event.currentTarget.value;
+            searchQuery.value = event.currentTarget.value;
           }}
         />
       </div>
-      {wanted.value.trim() === '' ? (
-        <Sorted all={all} chosen={chosen} />
+      {searchQuery.value.trim() === '' ? (
+        <GroupedServices all={all} chosen={chosen} />
       ) : (
-        <Results all={all} wanted={wanted.value} chosen={chosen} />
+        <Results all={all} wanted={searchQuery.value} chosen={chosen} />
       )}
     </>
   );
@@ -54,8 +54,8 @@ interface ListProps {
   readonly chosen: string | undefined;
 }
 
-function Sorted({ all, chosen }: ListProps): JSX.Element {
-  const { unlike, alike } = order.value;
+function GroupedServices({ all, chosen }: ListProps): JSX.Element {
+  const { unlike, alike } = classifiedServices.value;
   return (
     <>
       <Group title={t('Needs attention')} entries={unlike.filter((entry) => !isHealthy(entry))} {...{ all, chosen }} />
@@ -64,25 +64,27 @@ function Sorted({ all, chosen }: ListProps): JSX.Element {
         <section class="part">
           <h2>
             {t('Healthy')}{' '}
-            <small>{[count(alike.length, '{n} service', '{n} services'), ...commonOf(alike)].join(t(', '))}</small>
+            <small>
+              {[pluralize(alike.length, '{n} service', '{n} services'), ...listCommonTraits(alike)].join(t(', '))}
+            </small>
           </h2>
-          <Growing
+          <IncrementalList
             all={alike}
-            size={NAMES}
+            size={NAMES_PER_BATCH}
             piece={(entries, at) => (
               <ul class="healthy" key={at}>
                 {entries.map(({ name, instances }) => (
                   <li key={name} class={name === chosen ? 'on' : undefined}>
                     <a
                       class="clip"
-                      href={address('services', fromText(name))}
+                      href={buildHref('services', fromText(name))}
                       aria-current={name === chosen ? 'true' : undefined}
                       title={name}
                     >
                       {name}
                     </a>
                     <span class="state good">
-                      {number(instances.length)}
+                      {formatNumber(instances.length)}
                       <Icon shape="check" />
                     </span>
                   </li>
@@ -101,20 +103,20 @@ function Group({
   entries,
   all,
   chosen,
-}: ListProps & { title: string; entries: readonly Unlike[] }): JSX.Element | null {
+}: ListProps & { title: string; entries: readonly Outlier[] }): JSX.Element | null {
   if (entries.length === 0) return null;
   return (
     <section class="part">
       <h2>
         {title} <small>{t('{n} of {all}', { n: entries.length, all: all.length })}</small>
       </h2>
-      <Growing
+      <IncrementalList
         all={entries}
-        size={ROWS}
+        size={ROWS_PER_BATCH}
         piece={(piece, at) => (
           <ul class="odd" key={at}>
             {piece.map((entry) => (
-              <UnlikeRow key={entry.service.name} entry={entry} isOpen={entry.service.name === chosen} />
+              <OutlierRow key={entry.service.name} entry={entry} isOpen={entry.service.name === chosen} />
             ))}
           </ul>
         )}
@@ -123,11 +125,11 @@ function Group({
   );
 }
 
-function UnlikeRow({ entry, isOpen }: { entry: Unlike; isOpen: boolean }): JSX.Element {
+function OutlierRow({ entry, isOpen }: { entry: Outlier; isOpen: boolean }): JSX.Element {
   const isBroken = entry.kind === 'down' || entry.kind === 'gone' || entry.kind === 'weightless';
   return (
     <Row service={entry.service} isOpen={isOpen} isBroken={isBroken}>
-      <Said phrase={sentenceOf(entry, overrideAuthors.value)} />
+      <PhraseText phrase={describeOutlier(entry, overrideAuthors.value)} />
     </Row>
   );
 }
@@ -146,7 +148,7 @@ function Row({ service, isOpen, isBroken = false, children }: RowProps): JSX.Ele
     <li class={classes || undefined}>
       <a
         class="clip"
-        href={address('services', fromText(name))}
+        href={buildHref('services', fromText(name))}
         aria-current={isOpen ? 'true' : undefined}
         title={name}
       >
@@ -159,21 +161,21 @@ function Row({ service, isOpen, isBroken = false, children }: RowProps): JSX.Ele
 }
 
 function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }): JSX.Element {
-  const found = useMemo(() => find(all, text), [all, text]);
+  const found = useMemo(() => searchServices(all, text), [all, text]);
   return (
     <section class="part">
       <h2>
         {t('Results')} <small>{t('{n} of {all}', { n: found.length, all: all.length })}</small>
       </h2>
       {found.length === 0 ? <p class="soft">{t('No matching services.')}</p> : null}
-      <Growing
+      <IncrementalList
         all={found}
-        size={ROWS}
+        size={ROWS_PER_BATCH}
         piece={(entries, at) => (
           <ul class="odd" key={at}>
             {entries.map((entry) => (
               <Row key={entry.service.name} service={entry.service} isOpen={entry.service.name === chosen}>
-                <Where found={entry} />
+                <MatchSummary found={entry} />
               </Row>
             ))}
           </ul>
@@ -184,9 +186,9 @@ function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }):
 }
 
 /** Shows the matching instances, or the instance count if the service itself matched. */
-function Where({ found: { service, instances } }: { found: Found }): JSX.Element {
+function MatchSummary({ found: { service, instances } }: { found: ServiceMatch }): JSX.Element {
   const [first] = instances;
-  if (first === undefined) return <>{count(service.instances.length, '{n} instance', '{n} instances')}</>;
+  if (first === undefined) return <>{pluralize(service.instances.length, '{n} instance', '{n} instances')}</>;
   return (
     <>
       {first.node} <span class="mono">{first.address}</span>

@@ -1,27 +1,27 @@
 /** The services screen: the service list on one side and the selected service's details on the other. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { followFleet } from '../../fleet/problems.ts';
+import { watchFleet } from '../../fleet/problems.ts';
 import { isFleetLoading, mirror, prefixes, services, setPrefixes } from '../../fleet/services.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { usePanes } from '../../parts/panes.ts';
-import { Wrong } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import { route } from '../../routing/route.ts';
 import { toText } from '../../store/bytes.ts';
 import { watchOverrideAuthors } from '../../store/override-authors.ts';
 import { t } from '../../text/text.ts';
 import { ServiceList } from './service-list.tsx';
 import { ServicePane } from './service-pane.tsx';
-import { order } from './unlike.ts';
+import { classifiedServices } from './unlike.ts';
 import '../../parts/opened.css';
 import './services.css';
 
 export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
-  useEffect(followFleet, []);
+  useEffect(watchFleet, []);
   const { chosen } = route.value;
   const main = usePanes(chosen);
-  const first = useFirst();
+  const first = useDefaultService();
   const name = chosen === undefined ? first : toText(chosen);
   return (
     <main
@@ -32,9 +32,9 @@ export function Screen(): JSX.Element {
     >
       <section class="pad list" aria-label={t('Services')}>
         {mirror.state.value === 'failed' ? (
-          <Wrong what={t('Failed to load services.')} error={mirror.error.value} />
+          <ErrorMessage what={t('Failed to load services.')} error={mirror.error.value} />
         ) : null}
-        {services.value.length === 0 ? <None /> : <ServiceList chosen={name} />}
+        {services.value.length === 0 ? <EmptyState /> : <ServiceList chosen={name} />}
       </section>
       {name === undefined ? (
         <section class="pad open" />
@@ -49,18 +49,18 @@ export function Screen(): JSX.Element {
  * Returns the default selection: the first service in the list at load time. It does not change if the list is
  * reordered.
  */
-function useFirst(): string | undefined {
+function useDefaultService(): string | undefined {
   const [first, setFirst] = useState<string>();
   const isReady = services.value.length > 0;
   useEffect(() => {
     if (!isReady) return;
-    const { unlike, alike } = order.peek();
+    const { unlike, alike } = classifiedServices.peek();
     setFirst((unlike[0]?.service ?? alike[0])?.name);
   }, [isReady]);
   return first;
 }
 
-function None(): JSX.Element | null {
+function EmptyState(): JSX.Element | null {
   if (mirror.state.value === 'failed') return null;
   const unknown = explainUnknownServices();
   return (

@@ -5,7 +5,7 @@ import { Icon, type Shape } from '../../parts/icon.tsx';
 import { t } from '../../text/text.ts';
 
 /** These labels are passed to `t`, which looks up translations by value. */
-const WORDS: Readonly<Record<InstanceState | 'flapping', readonly [Shape, string, string]>> = {
+const STATE_BADGES: Readonly<Record<InstanceState | 'flapping', readonly [Shape, string, string]>> = {
   up: ['check', 'Healthy', 'good'],
   expired: ['fail', 'Expired', 'bad'],
   held: ['behind', 'Held', 'warn'],
@@ -17,16 +17,16 @@ const WORDS: Readonly<Record<InstanceState | 'flapping', readonly [Shape, string
   starting: ['wait', 'Starting', ''],
 };
 
-export function StateWord({ instance }: { instance: Instance }): JSX.Element {
+export function StateBadge({ instance }: { instance: Instance }): JSX.Element {
   const state = instance.state === 'up' && isFlapping(instance) ? 'flapping' : instance.state;
-  const [shape, word, colour] = WORDS[state];
+  const [shape, label, color] = STATE_BADGES[state];
   return (
     <span
-      class={`state ${colour}`}
+      class={`state ${color}`}
       title={state === 'flapping' ? t('{n} status changes in the last 10 minutes', { n: instance.turns }) : undefined}
     >
       <Icon shape={shape} />
-      {t(word)}
+      {t(label)}
     </span>
   );
 }

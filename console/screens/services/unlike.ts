@@ -5,9 +5,16 @@
 
 import { computed } from '@preact/signals';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
-import { moment, type Phrase, phrase } from '../../fleet/phrase.ts';
-import { personOf } from '../../fleet/problems.ts';
-import { countIn, countUnreachable, type Instance, isFlapping, type Service, services } from '../../fleet/services.ts';
+import { buildPhrase, formatMoment, type Phrase } from '../../fleet/phrase.ts';
+import { formatAuthorName } from '../../fleet/problems.ts';
+import {
+  countByState,
+  countUnreachable,
+  type Instance,
+  isFlapping,
+  type Service,
+  services,
+} from '../../fleet/services.ts';
 import type { Author } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
 import { summarizeFailures } from './check-summary.ts';
@@ -33,19 +40,19 @@ const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 /** Kinds that indicate a deliberate or harmless difference in a healthy service. */
-const NOTES: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
-export const isHealthy = ({ kind }: Unlike): boolean => NOTES.includes(kind);
+const HARMLESS_KINDS: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
+export const isHealthy = ({ kind }: Outlier): boolean => HARMLESS_KINDS.includes(kind);
 
 /** Returns the `release` attribute, falling back to `version`. */
-export const versionOf = ({ attrs }: Instance): string | undefined => attrs.release ?? attrs.version;
+export const getInstanceVersion = ({ attrs }: Instance): string | undefined => attrs.release ?? attrs.version;
 
-export interface Unlike {
+export interface Outlier {
   readonly service: Service;
   readonly kind: Kind;
 }
 
-export interface Sorted {
-  readonly unlike: readonly Unlike[];
+export interface ClassifiedServices {
+  readonly unlike: readonly Outlier[];
   readonly alike: readonly Service[];
 }
 
@@ -58,26 +65,26 @@ interface Traits {
 }
 
 /** Classification of all services, computed once and shared by the screen and its list. */
-export const order = computed(() => sorted(services.value));
+export const classifiedServices = computed(() => classifyServices(services.value));
 
 /** Keyed by identity: any change to a service produces a new object. */
-const known = new WeakMap<Service, Traits>();
+const traitsCache = new WeakMap<Service, Traits>();
 
-export function sorted(found: readonly Service[]): Sorted {
-  const all = found.map((service) => ({ service, traits: traitsOf(service) }));
+export function classifyServices(found: readonly Service[]): ClassifiedServices {
+  const all = found.map((service) => ({ service, traits: getTraits(service) }));
   const isRare = (test: (traits: Traits) => boolean, among: (traits: Traits) => boolean = () => true) => {
     const group = all.filter(({ traits }) => among(traits));
     return 2 * group.filter(({ traits }) => test(traits)).length < group.length;
   };
   const isSpread = ({ isSingle, zones }: Traits) => !isSingle && zones !== undefined;
-  const tellsSingle = isRare(({ isSingle }) => isSingle);
-  const tellsZone = isRare(({ zones }) => zones === 1, isSpread);
-  const unlike: Unlike[] = [];
+  const isSingleRare = isRare(({ isSingle }) => isSingle);
+  const isOneZoneRare = isRare(({ zones }) => zones === 1, isSpread);
+  const unlike: Outlier[] = [];
   const alike: Service[] = [];
   for (const { service, traits } of all) {
     const { kind, isSingle, zones } = traits;
     const other =
-      tellsSingle && isSingle ? 'single' : tellsZone && isSpread(traits) && zones === 1 ? 'zone' : undefined;
+      isSingleRare && isSingle ? 'single' : isOneZoneRare && isSpread(traits) && zones === 1 ? 'zone' : undefined;
     const found = kind ?? other;
     if (found === undefined) alike.push(service);
     else unlike.push({ service, kind: found });
@@ -85,18 +92,22 @@ export function sorted(found: readonly Service[]): Sorted {
   return { unlike: unlike.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind)), alike };
 }
 
-function traitsOf(service: Service): Traits {
-  let traits = known.get(service);
+function getTraits(service: Service): Traits {
+  let traits = traitsCache.get(service);
   if (traits === undefined) {
     const { instances } = service;
     const zones = new Set(instances.flatMap(({ zone }) => zone ?? [])).size;
-    traits = { kind: kindOf(service), isSingle: instances.length === 1, zones: zones === 0 ? undefined : zones };
-    known.set(service, traits);
+    traits = {
+      kind: findOutlierKind(service),
+      isSingle: instances.length === 1,
+      zones: zones === 0 ? undefined : zones,
+    };
+    traitsCache.set(service, traits);
   }
   return traits;
 }
 
-function kindOf(service: Service): Kind | undefined {
+function findOutlierKind(service: Service): Kind | undefined {
   const { instances, total } = service;
   if (total === 0) return 'gone';
   const has = (...states: readonly string[]) => instances.some(({ state }) => states.includes(state));
@@ -109,8 +120,8 @@ function kindOf(service: Service): Kind | undefined {
   if (has('draining', 'maintenance')) return 'out';
   if (instances.some(isFlapping)) return 'flaps';
   if (has('starting')) return 'starts';
-  if (groupsOf(instances, versionOf).length > 1) return 'release';
-  return groupsOf(instances, ({ weight }) => weight).length > 1 ? 'weight' : undefined;
+  if (groupInstances(instances, getInstanceVersion).length > 1) return 'release';
+  return groupInstances(instances, ({ weight }) => weight).length > 1 ? 'weight' : undefined;
 }
 
 interface Group<T> {
@@ -119,7 +130,7 @@ interface Group<T> {
 }
 
 /** Groups instances by the value that `pick` returns. Groups are sorted by size, smallest first, and then by value. */
-function groupsOf<T extends string | number>(
+function groupInstances<T extends string | number>(
   instances: readonly Instance[],
   pick: (instance: Instance) => T | undefined,
 ): Group<T>[] {
@@ -137,106 +148,110 @@ function groupsOf<T extends string | number>(
 }
 
 /** `authors` identifies who took each instance out of service, keyed by `<name>/<id>`. */
-export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<string, Author>): Phrase {
+export function describeOutlier({ service, kind }: Outlier, authors: ReadonlyMap<string, Author>): Phrase {
   const { instances, goneAt, total: all } = service;
   switch (kind) {
     case 'gone':
       return goneAt === undefined
-        ? phrase(t('*No instances*'))
-        : phrase(t('*No instances* since {time}'), { time: moment(goneAt) });
+        ? buildPhrase(t('*No instances*'))
+        : buildPhrase(t('*No instances* since {time}'), { time: formatMoment(goneAt) });
     case 'weightless':
-      return phrase(t('*All weights are 0*'));
+      return buildPhrase(t('*All weights are 0*'));
     case 'down':
     case 'fails':
-      return failing(service, kind === 'down');
+      return describeFailing(service, kind === 'down');
     case 'held':
-      return phrase(t('*{n} of {all} held*'), { n: countIn(service, 'held'), all });
+      return buildPhrase(t('*{n} of {all} held*'), { n: countByState(service, 'held'), all });
     case 'expired':
-      return phrase(t('*{n} of {all} expired*'), { n: countUnreachable(service), all });
+      return buildPhrase(t('*{n} of {all} expired*'), { n: countUnreachable(service), all });
     case 'invalid':
-      return phrase(t('Invalid record'));
+      return buildPhrase(t('Invalid record'));
     case 'pending':
-      return phrase(t('Override not applied: still receiving traffic'));
+      return buildPhrase(t('Override not applied: still receiving traffic'));
     case 'flaps':
-      return phrase(t('Flapping'));
+      return buildPhrase(t('Flapping'));
     case 'out':
-      return outOfUse(service, deciders);
+      return describeOutOfService(service, authors);
     case 'starts':
-      return phrase(t('{n} of {all} starting'), {
+      return buildPhrase(t('{n} of {all} starting'), {
         n: instances.filter(({ state }) => state === 'starting').length,
         all,
       });
     case 'release':
-      return different(groupsOf(instances, versionOf), all, [
+      return describeGroups(groupInstances(instances, getInstanceVersion), all, [
         t('{n} of {all} on version {one}, the rest on {other}'),
         t('Mixed versions: {list}'),
       ]);
     case 'weight':
-      return weights(service);
+      return describeWeights(service);
     case 'zone':
-      return phrase(t('All {all} instances are in zone {zone}'), {
+      return buildPhrase(t('All {all} instances are in zone {zone}'), {
         all,
         zone: instances.find(({ zone }) => zone)?.zone ?? '',
       });
     case 'single':
-      return phrase(t('Only one instance'));
+      return buildPhrase(t('Only one instance'));
   }
 }
 
-function failing({ instances, total }: Service, isDown: boolean): Phrase {
+function describeFailing({ instances, total }: Service, isDown: boolean): Phrase {
   const failed = instances.filter(({ state }) => state === 'failing');
   const times = failed.flatMap(({ since }) => since ?? []);
   const values = {
     n: failed.length,
     all: total,
-    time: times.length === 0 ? '' : moment(Math.min(...times)),
+    time: times.length === 0 ? '' : formatMoment(Math.min(...times)),
   };
   const texts = isDown
     ? [t('*Down*'), t('*Down since {time}*')]
     : [t('*{n} of {all} unhealthy*'), t('*{n} of {all} unhealthy* since {time}')];
-  const said = summarizeFailures(failed);
-  const sentence = phrase(texts[times.length === 0 ? 0 : 1]!, values);
-  return said === '' ? sentence : [...sentence, { text: `${t(', ')}${said}`, marked: false }];
+  const summary = summarizeFailures(failed);
+  const sentence = buildPhrase(texts[times.length === 0 ? 0 : 1]!, values);
+  return summary === '' ? sentence : [...sentence, { text: `${t(', ')}${summary}`, marked: false }];
 }
 
-function outOfUse({ name, instances }: Service, deciders: ReadonlyMap<string, Author>): Phrase {
+function describeOutOfService({ name, instances }: Service, authors: ReadonlyMap<string, Author>): Phrase {
   const out = instances.filter(({ state }) => state === 'draining' || state === 'maintenance');
   const values = { n: out.length, all: instances.length };
   const start = out.every(({ state }) => state === 'maintenance')
-    ? phrase(t('{n} of {all} in maintenance'), values)
-    : phrase(t('{n} of {all} drained'), values);
-  const by = out.flatMap(({ id }) => deciders.get(`${name}/${id}`) ?? [])[0];
+    ? buildPhrase(t('{n} of {all} in maintenance'), values)
+    : buildPhrase(t('{n} of {all} drained'), values);
+  const by = out.flatMap(({ id }) => authors.get(`${name}/${id}`) ?? [])[0];
   if (by === undefined) return start;
-  const who = { who: personOf(by.name), time: moment(by.time.getTime()) };
-  const when = by.name === '' ? phrase(t(' since {time}'), who) : phrase(t(' since {time} ({who})'), who);
-  return [...start, ...when, ...(by.reason === '' ? [] : phrase(t(': “{reason}”'), { reason: by.reason }))];
+  const who = { who: formatAuthorName(by.name), time: formatMoment(by.time.getTime()) };
+  const when = by.name === '' ? buildPhrase(t(' since {time}'), who) : buildPhrase(t(' since {time} ({who})'), who);
+  return [...start, ...when, ...(by.reason === '' ? [] : buildPhrase(t(': “{reason}”'), { reason: by.reason }))];
 }
 
-function weights({ instances }: Service): Phrase {
-  const groups = groupsOf(instances, ({ weight }) => weight);
+function describeWeights({ instances }: Service): Phrase {
+  const groups = groupInstances(instances, ({ weight }) => weight);
   const [small, large] = groups;
   const [only] = small!.instances;
   if (groups.length === 2 && small!.instances.length === 1 && only!.node !== undefined) {
     const values = { host: only!.node, one: small!.value, other: large!.value };
-    return phrase(t('Weight {one} on {host}, {other} elsewhere'), values);
+    return buildPhrase(t('Weight {one} on {host}, {other} elsewhere'), values);
   }
-  return different(groups, instances.length, [
+  return describeGroups(groups, instances.length, [
     t('{n} of {all} at weight {one}, the rest at {other}'),
     t('Mixed weights: {list}'),
   ]);
 }
 
 /** `texts` holds one message for exactly two groups and one for more than two. */
-function different(groups: readonly Group<string | number>[], all: number, texts: readonly [string, string]): Phrase {
+function describeGroups(
+  groups: readonly Group<string | number>[],
+  all: number,
+  texts: readonly [string, string],
+): Phrase {
   const [small, large] = groups;
-  if (groups.length > 2) return phrase(texts[1], { list: groups.map(({ value }) => value).join(t(', ')) });
-  return phrase(texts[0], { n: small!.instances.length, all, one: small!.value, other: large!.value });
+  if (groups.length > 2) return buildPhrase(texts[1], { list: groups.map(({ value }) => value).join(t(', ')) });
+  return buildPhrase(texts[0], { n: small!.instances.length, all, one: small!.value, other: large!.value });
 }
 
 /** Lists the traits shared by all non-outlier services, such as `each in at least 2 zones` and `weight 10`. */
-export function commonOf(alike: readonly Service[]): string[] {
+export function listCommonTraits(alike: readonly Service[]): string[] {
   const found: string[] = [];
-  const zones = Math.min(...alike.map((service) => traitsOf(service).zones ?? 0));
+  const zones = Math.min(...alike.map((service) => getTraits(service).zones ?? 0));
   if (zones > 1) found.push(t('each in at least {n} zones', { n: zones }));
   const weight = alike[0]?.instances[0]?.weight;
   const isCommon = alike.every(({ instances }) => instances.every((instance) => instance.weight === weight));

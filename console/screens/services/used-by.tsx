@@ -1,41 +1,41 @@
 /** Lists the rendered files that depend on a service. Files that failed to update come first. */
 import type { JSX } from 'preact';
-import { files, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { refusalOf } from '../../fleet/said.ts';
-import { address } from '../../routing/route.ts';
-import { count, t } from '../../text/text.ts';
-import { FileState, goesOnWith } from '../files/file-state.tsx';
+import { files, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { describeFileFailure } from '../../fleet/said.ts';
+import { buildHref } from '../../routing/route.ts';
+import { pluralize, t } from '../../text/text.ts';
+import { describeActiveVersion, FileState } from '../files/file-state.tsx';
 
 /** Maximum number of files to list. */
 const SHOWN_MAX = 20;
 
 export function UsedBy({ name }: { name: string }): JSX.Element | null {
-  const users = files.value.filter((file) => readsService(file, name));
-  if (users.length === 0) return null;
-  const sorted = [...users.filter(isRefused), ...users.filter((file) => !isRefused(file))];
-  const hosts = new Set(users.map(({ host }) => host)).size;
+  const dependents = files.value.filter((file) => readsService(file, name));
+  if (dependents.length === 0) return null;
+  const sorted = [...dependents.filter(hasFailed), ...dependents.filter((file) => !hasFailed(file))];
+  const hosts = new Set(dependents.map(({ host }) => host)).size;
   return (
     <section class="part">
       <h2>
         {t('Used by')}{' '}
         <small>
           {t('{files} on {hosts}', {
-            files: count(users.length, '{n} file', '{n} files'),
-            hosts: count(hosts, '{n} host', '{n} hosts'),
+            files: pluralize(dependents.length, '{n} file', '{n} files'),
+            hosts: pluralize(hosts, '{n} host', '{n} hosts'),
           })}
         </small>
       </h2>
       <ul class="uses">
         {sorted.slice(0, SHOWN_MAX).map((file) => (
           <li key={file.id}>
-            <a class="clip" href={address('files', file.id)} title={file.path}>
-              {nameOf(file)}
+            <a class="clip" href={buildHref('files', file.id)} title={file.path}>
+              {getFileName(file)}
             </a>
             <span class="clip">{[file.host, ...(file.program === undefined ? [] : [file.program])].join(', ')}</span>
             <FileState file={file} />
-            {isRefused(file) ? (
+            {hasFailed(file) ? (
               <p>
-                {refusalOf(file)} {goesOnWith(file)}
+                {describeFileFailure(file)} {describeActiveVersion(file)}
               </p>
             ) : null}
           </li>
@@ -43,11 +43,11 @@ export function UsedBy({ name }: { name: string }): JSX.Element | null {
       </ul>
       {sorted.length > SHOWN_MAX ? (
         <p class="soft">
-          <a href={address('files')}>{t('and {n} more', { n: sorted.length - SHOWN_MAX })}</a>
+          <a href={buildHref('files')}>{t('and {n} more', { n: sorted.length - SHOWN_MAX })}</a>
         </p>
       ) : null}
     </section>
   );
 }
 
-const isRefused = ({ state }: RenderedFile): boolean => state !== 'ok' && state !== 'waiting';
+const hasFailed = ({ state }: RenderedFile): boolean => state !== 'ok' && state !== 'waiting';

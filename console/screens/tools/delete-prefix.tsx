@@ -5,35 +5,37 @@ import { type Bytes, fromText, prefixEnd } from '../../store/bytes.ts';
 import { deleteRangeCommands } from '../../store/commands.ts';
 import { readPrefix } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
-import { count, t } from '../../text/text.ts';
-import { Tool, useWork, Why } from './tool.tsx';
+import { pluralize, t } from '../../text/text.ts';
+import { ReasonInput, Tool, useTask } from './tool.tsx';
 
 /** Keys deleted per request, so that no single change is too large. */
-const BATCH = 1000;
+const BATCH_SIZE = 1000;
 
-interface Question {
+interface PendingDeletion {
   readonly text: string;
   readonly keys: number;
 }
 
 export function DeletePrefix(): JSX.Element {
-  const work = useWork();
-  const [question, ask] = useState<Question>();
-  const [why, setWhy] = useState('');
+  const work = useTask();
+  const [pending, setPending] = useState<PendingDeletion>();
+  const [deleteReason, setDeleteReason] = useState('');
   const submit = (event: Event) => {
     event.preventDefault();
     const text = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string;
     work.run(async () => {
       const { count: keys } = await readPrefix(fromText(text), { count_only: true });
       if (keys === 0) return t('No keys match this prefix.');
-      ask({ text, keys });
+      setPending({ text, keys });
       return '';
     });
   };
-  const remove = ({ text, keys }: Question) =>
-    work.run(async (tell) => {
-      const deleted = await deletePrefix(fromText(text), why, (n) => tell(t('{n} of {all} deleted', { n, all: keys })));
-      return count(deleted, '{n} key deleted', '{n} keys deleted');
+  const remove = ({ text, keys }: PendingDeletion) =>
+    work.run(async (report) => {
+      const deleted = await deletePrefix(fromText(text), deleteReason, (n) =>
+        report(t('{n} of {all} deleted', { n, all: keys })),
+      );
+      return pluralize(deleted, '{n} key deleted', '{n} keys deleted');
     });
   return (
     <Tool
@@ -47,17 +49,17 @@ export function DeletePrefix(): JSX.Element {
           {t('Delete…')}
         </button>
       </form>
-      {question === undefined ? null : (
+      {pending === undefined ? null : (
         <Confirm
-          title={count(question.keys, 'Delete {n} key?', 'Delete {n} keys?')}
+          title={pluralize(pending.keys, 'Delete {n} key?', 'Delete {n} keys?')}
           button={t('Delete')}
-          typed={question.text}
-          commands={() => deleteRangeCommands(fromText(question.text))}
-          onConfirm={() => remove(question)}
-          onClose={() => ask(undefined)}
+          typed={pending.text}
+          commands={() => deleteRangeCommands(fromText(pending.text))}
+          onConfirm={() => remove(pending)}
+          onClose={() => setPending(undefined)}
         >
           <p class="typed">
-            <Why onChange={setWhy} />
+            <ReasonInput onChange={setDeleteReason} />
           </p>
         </Confirm>
       )}
@@ -66,18 +68,18 @@ export function DeletePrefix(): JSX.Element {
 }
 
 async function deletePrefix(prefix: Bytes, reason: string, onDeleted: (keys: number) => void): Promise<number> {
-  let all = 0;
+  let total = 0;
   for (;;) {
-    const { pairs, count: left } = await readPrefix(prefix, { limit: String(BATCH), keys_only: true });
+    const { pairs, count: left } = await readPrefix(prefix, { limit: String(BATCH_SIZE), keys_only: true });
     const last = pairs.at(-1);
-    if (last === undefined) return all;
+    if (last === undefined) return total;
     const end = left > pairs.length ? `${last.key}\0` : prefixEnd(prefix);
     const { deleted } = await rpc<{ deleted?: string }>(
       'kv/deleterange',
       { key: btoa(prefix), range_end: btoa(end) },
       reason,
     );
-    all += Number(deleted ?? 0);
-    onDeleted(all);
+    total += Number(deleted ?? 0);
+    onDeleted(total);
   }
 }

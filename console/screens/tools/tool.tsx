@@ -1,21 +1,21 @@
 /** Common layout for a tool: description, controls, progress, and result. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Wrong } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../parts/wrong.tsx';
 import { t } from '../../text/text.ts';
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
 const REASON_MAX = 170;
 
-export interface Work {
+export interface Task {
   readonly state: string;
   readonly busy: boolean;
   readonly error: unknown;
-  run(work: (tell: (state: string) => void) => Promise<string>): void;
+  run(work: (report: (state: string) => void) => Promise<string>): void;
 }
 
 /** Runs one task at a time and tracks its progress, result, or error. */
-export function useWork(): Work {
+export function useTask(): Task {
   const [state, setState] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
@@ -38,7 +38,7 @@ export function useWork(): Work {
 }
 
 /** Input for the change reason that appears in the history. */
-export function Why({ onChange }: { onChange: (why: string) => void }): JSX.Element {
+export function ReasonInput({ onChange }: { onChange: (why: string) => void }): JSX.Element {
   return (
     <input
       class="field"
@@ -53,7 +53,7 @@ export function Why({ onChange }: { onChange: (why: string) => void }): JSX.Elem
 export interface ToolProps {
   readonly title: string;
   readonly text: string;
-  readonly work: Work;
+  readonly work: Task;
   readonly children: ComponentChildren;
 }
 
@@ -65,7 +65,7 @@ export function Tool({ title, text, work, children }: ToolProps): JSX.Element {
       <div class="work-area">
         {children}
         {work.state === '' ? null : <p role="status">{work.state}</p>}
-        {work.error === undefined ? null : <Wrong what={t('The operation failed.')} error={work.error} />}
+        {work.error === undefined ? null : <ErrorMessage what={t('The operation failed.')} error={work.error} />}
       </div>
     </section>
   );

@@ -3,16 +3,23 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
 import { CopyAs } from '../../parts/copy-as.tsx';
-import { fromText, shown } from '../../store/bytes.ts';
-import { allCommands, type Call, callCommands } from '../../store/call-commands.ts';
+import { fromText, toDisplayText } from '../../store/bytes.ts';
+import { type Call, callCommands, joinCallCommands } from '../../store/call-commands.ts';
 import { exportCommands } from '../../store/commands.ts';
 import { revision } from '../../store/live.ts';
 import { isRoot, readable, writable } from '../../store/permissions.ts';
 import { rpc } from '../../store/session.ts';
-import { exportPrefix, importCalls, type Plan, planImport, readSnapshot, runImport } from '../../store/transfer.ts';
-import { count, size, t } from '../../text/text.ts';
+import {
+  buildImportCalls,
+  exportPrefix,
+  type Plan,
+  planImport,
+  readSnapshot,
+  runImport,
+} from '../../store/transfer.ts';
+import { formatSize, pluralize, t } from '../../text/text.ts';
 import { DeletePrefix } from './delete-prefix.tsx';
-import { Tool, useWork, Why } from './tool.tsx';
+import { ReasonInput, Tool, useTask } from './tool.tsx';
 import { Transaction } from './transaction.tsx';
 import './tools.css';
 
@@ -39,15 +46,15 @@ export function Screen(): JSX.Element {
 }
 
 function Export(): JSX.Element {
-  const work = useWork();
+  const work = useTask();
   const submit = (event: Event) => {
     event.preventDefault();
     const prefix = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string;
-    work.run(async (tell) => {
-      const text = await exportPrefix(fromText(prefix), (n) => tell(count(n, '{n} key read', '{n} keys read')));
+    work.run(async (report) => {
+      const text = await exportPrefix(fromText(prefix), (n) => report(pluralize(n, '{n} key read', '{n} keys read')));
       const file = new Blob([text], { type: 'application/json' });
-      save(file, `keys${prefix.replace(/[^\w.-]+/g, '-').replace(/-$/, '')}.json`);
-      return t('Downloaded {size}', { size: size(file.size) });
+      downloadFile(file, `keys${prefix.replace(/[^\w.-]+/g, '-').replace(/-$/, '')}.json`);
+      return t('Downloaded {size}', { size: formatSize(file.size) });
     });
   };
   return (
@@ -67,7 +74,7 @@ function Export(): JSX.Element {
   );
 }
 
-function save(content: Blob, name: string): void {
+function downloadFile(content: Blob, name: string): void {
   const link = document.createElement('a');
   link.href = URL.createObjectURL(content);
   link.download = name;
@@ -76,12 +83,12 @@ function save(content: Blob, name: string): void {
 }
 
 /** Maximum number of keys listed in an import plan. */
-const NAMED_MAX = 8;
+const LISTED_KEYS_MAX = 8;
 
 function Import(): JSX.Element {
-  const work = useWork();
+  const work = useTask();
   const [plan, setPlan] = useState<Plan>();
-  const [why, setWhy] = useState('');
+  const [reason, setReason] = useState('');
   const choose = (event: Event) => {
     const [file] = (event.currentTarget as HTMLInputElement).files ?? [];
     setPlan(undefined);
@@ -93,10 +100,10 @@ function Import(): JSX.Element {
   };
   const changes = plan === undefined ? 0 : plan.create.length + plan.replace.length;
   const start = () =>
-    work.run(async (tell) => {
-      await runImport(plan!, why, (n) => tell(count(n, '{n} key written', '{n} keys written')));
+    work.run(async (report) => {
+      await runImport(plan!, reason, (n) => report(pluralize(n, '{n} key written', '{n} keys written')));
       setPlan(undefined);
-      return count(changes, '{n} key written', '{n} keys written');
+      return pluralize(changes, '{n} key written', '{n} keys written');
     });
   return (
     <Tool
@@ -115,21 +122,26 @@ function Import(): JSX.Element {
             })}
           </p>
           <ul class="mono">
-            {[...plan.create.map(({ key }) => `+ ${shown(key)}`), ...plan.replace.map(({ key }) => `~ ${shown(key)}`)]
-              .slice(0, NAMED_MAX)
+            {[
+              ...plan.create.map(({ key }) => `+ ${toDisplayText(key)}`),
+              ...plan.replace.map(({ key }) => `~ ${toDisplayText(key)}`),
+            ]
+              .slice(0, LISTED_KEYS_MAX)
               .map((line) => (
                 <li key={line} class="clip">
                   {line}
                 </li>
               ))}
-            {changes > NAMED_MAX ? <li class="soft">{t('and {n} more', { n: changes - NAMED_MAX })}</li> : null}
+            {changes > LISTED_KEYS_MAX ? (
+              <li class="soft">{t('and {n} more', { n: changes - LISTED_KEYS_MAX })}</li>
+            ) : null}
           </ul>
           <div class="acts">
-            <Why onChange={setWhy} />
+            <ReasonInput onChange={setReason} />
             <button type="button" class="btn main" disabled={work.busy || changes === 0} onClick={start}>
-              {count(changes, 'Import {n} key', 'Import {n} keys')}
+              {pluralize(changes, 'Import {n} key', 'Import {n} keys')}
             </button>
-            <CopyAs commands={() => allCommands(importCalls(plan))} />
+            <CopyAs commands={() => joinCallCommands(buildImportCalls(plan))} />
           </div>
         </>
       )}
@@ -138,12 +150,12 @@ function Import(): JSX.Element {
 }
 
 function Snapshot(): JSX.Element {
-  const work = useWork();
+  const work = useTask();
   const download = () =>
-    work.run(async (tell) => {
-      const file = await readSnapshot((bytes) => tell(t('{size} received', { size: size(bytes) })));
-      save(file, `roster-${revision.value}.db`);
-      return t('Downloaded {size}', { size: size(file.size) });
+    work.run(async (report) => {
+      const file = await readSnapshot((bytes) => report(t('{size} received', { size: formatSize(bytes) })));
+      downloadFile(file, `roster-${revision.value}.db`);
+      return t('Downloaded {size}', { size: formatSize(file.size) });
     });
   return (
     <Tool
@@ -161,21 +173,21 @@ function Snapshot(): JSX.Element {
   );
 }
 
-const compaction = (form: FormData): Call => ({
+const buildCompactionCall = (form: FormData): Call => ({
   path: 'kv/compaction',
   request: { revision: form.get('revision') },
 });
 
 function Compaction(): JSX.Element {
-  const work = useWork();
-  const [asked, ask] = useState<FormData>();
+  const work = useTask();
+  const [pendingForm, setPendingForm] = useState<FormData>();
   const submit = (event: Event) => {
     event.preventDefault();
-    ask(new FormData(event.currentTarget as HTMLFormElement));
+    setPendingForm(new FormData(event.currentTarget as HTMLFormElement));
   };
   const compact = (form: FormData) =>
     work.run(async () => {
-      const { path, request } = compaction(form);
+      const { path, request } = buildCompactionCall(form);
       await rpc(path, request);
       return t('Compacted the history before revision {n}.', { n: Number(form.get('revision')) });
     });
@@ -199,13 +211,13 @@ function Compaction(): JSX.Element {
           {t('Compact…')}
         </button>
       </form>
-      {asked === undefined ? null : (
+      {pendingForm === undefined ? null : (
         <Confirm
-          title={t('Compact the history before revision {n}?', { n: Number(asked.get('revision')) })}
+          title={t('Compact the history before revision {n}?', { n: Number(pendingForm.get('revision')) })}
           button={t('Compact')}
-          commands={() => callCommands(compaction(asked))}
-          onConfirm={() => compact(asked)}
-          onClose={() => ask(undefined)}
+          commands={() => callCommands(buildCompactionCall(pendingForm))}
+          onConfirm={() => compact(pendingForm)}
+          onClose={() => setPendingForm(undefined)}
         >
           <p class="named">
             {t('Deleted keys and previous values from before this revision can no longer be restored.')}

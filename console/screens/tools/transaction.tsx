@@ -1,18 +1,18 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { CopyAs } from '../../parts/copy-as.tsx';
-import { fromText, shown } from '../../store/bytes.ts';
+import { fromText, toDisplayText } from '../../store/bytes.ts';
 import { callCommands } from '../../store/call-commands.ts';
-import { pairOf, type WirePair } from '../../store/keys.ts';
+import { decodeKeyValue, type WirePair } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
-import { Tool, useWork, Why } from './tool.tsx';
+import { ReasonInput, Tool, useTask } from './tool.tsx';
 
 const EXAMPLE = `if version(/leader) = 0
 then put /leader me
 else get /leader`;
 
-interface Answer {
+interface TxnResponse {
   readonly succeeded?: boolean;
   readonly header: { readonly revision: string };
   readonly responses?: readonly { readonly response_range?: { readonly kvs?: readonly WirePair[] } }[];
@@ -20,17 +20,19 @@ interface Answer {
 
 /** Runs a transaction written as `if`, `then`, and `else` lines. */
 export function Transaction(): JSX.Element {
-  const work = useWork();
-  const [why, setWhy] = useState('');
+  const work = useTask();
+  const [reason, setReason] = useState('');
   const [text, setText] = useState('');
   const run = (event: Event) => {
     event.preventDefault();
     work.run(async () => {
-      const answer = await rpc<Answer>('kv/txn', parseTransaction(text), why);
-      const pairs = (answer.responses ?? []).flatMap(({ response_range: range }) => (range?.kvs ?? []).map(pairOf));
-      const read = pairs.map(({ key, value }) => `${shown(key)} = ${shown(value)}`).join('\n');
-      const which = answer.succeeded === true ? t('The conditions were met.') : t('The conditions were not met.');
-      return `${which} ${t('Revision {n}', { n: Number(answer.header.revision) })}\n${read}`.trimEnd();
+      const response = await rpc<TxnResponse>('kv/txn', parseTransaction(text), reason);
+      const pairs = (response.responses ?? []).flatMap(({ response_range: range }) =>
+        (range?.kvs ?? []).map(decodeKeyValue),
+      );
+      const read = pairs.map(({ key, value }) => `${toDisplayText(key)} = ${toDisplayText(value)}`).join('\n');
+      const outcome = response.succeeded === true ? t('The conditions were met.') : t('The conditions were not met.');
+      return `${outcome} ${t('Revision {n}', { n: Number(response.header.revision) })}\n${read}`.trimEnd();
     });
   };
   return (
@@ -51,7 +53,7 @@ export function Transaction(): JSX.Element {
           onInput={(event) => setText(event.currentTarget.value)}
         />
         <div class="acts">
-          <Why onChange={setWhy} />
+          <ReasonInput onChange={setReason} />
           <button type="submit" class="btn" disabled={work.busy}>
             {t('Run')}
           </button>
@@ -72,7 +74,7 @@ export function parseTransaction(text: string): object {
   for (const [i, line] of text.split('\n').entries()) {
     if (line.trim() === '') continue;
     const [, word, rest] = /^\s*(if|then|else)\s+(.*?)\s*$/.exec(line) ?? [];
-    const part = word === 'if' ? condition(rest!) : operation(rest ?? '');
+    const part = word === 'if' ? parseCondition(rest!) : parseOperation(rest ?? '');
     if (word === undefined || part === undefined) {
       throw new Error(
         t('line {n}: expected "if version(KEY) = 0", "then put KEY VALUE", "get KEY" or "delete KEY"', { n: i + 1 }),
@@ -83,19 +85,19 @@ export function parseTransaction(text: string): object {
   return { compare: parts.get('if'), success: parts.get('then'), failure: parts.get('else') };
 }
 
-function condition(text: string): object | undefined {
-  const [, target, key, sign, wanted] = CONDITION.exec(text) ?? [];
+function parseCondition(text: string): object | undefined {
+  const [, target, key, sign, operand] = CONDITION.exec(text) ?? [];
   if (target === undefined) return undefined;
-  if (target !== 'value' && !/^\d+$/.test(wanted!)) return undefined;
+  if (target !== 'value' && !/^\d+$/.test(operand!)) return undefined;
   return {
     key: btoa(fromText(key!)),
     target: target.toUpperCase(),
     result: RESULTS[sign as keyof typeof RESULTS],
-    [FIELDS[target as keyof typeof FIELDS]]: target === 'value' ? btoa(fromText(wanted!)) : wanted,
+    [FIELDS[target as keyof typeof FIELDS]]: target === 'value' ? btoa(fromText(operand!)) : operand,
   };
 }
 
-function operation(text: string): object | undefined {
+function parseOperation(text: string): object | undefined {
   const [, verb, name, value] = /^(put|get|delete)\s+(\S+)(?:\s+(.*))?$/.exec(text) ?? [];
   if (verb === undefined || (verb === 'put') !== (value !== undefined)) return undefined;
   const key = btoa(fromText(name!));

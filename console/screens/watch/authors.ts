@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 import type { Pair } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
 
-export interface Made {
+export interface Authorship {
   /** Unix time in milliseconds. */
   readonly time: number;
   /** Empty if the client gave no name. */
@@ -11,38 +11,38 @@ export interface Made {
 }
 
 /** Delay before a lookup. On a busy store, most rows are off screen by then. */
-const ASK_MS = 300;
+const LOOKUP_DELAY_MS = 300;
 /** Only this many of the most recently queued lookups are sent. */
-const ASKED_MAX = 100;
-const KNOWN_MAX = 10_000;
+const BATCH_MAX = 100;
+const CACHE_MAX = 10_000;
 
-const nameOf = ({ key, modRevision }: Pair) => `${modRevision} ${key}`;
+const toCacheKey = ({ key, modRevision }: Pair) => `${modRevision} ${key}`;
 
-export const known = signal<ReadonlyMap<string, Made>>(new Map());
-export const madeBy = (pair: Pair): Made | undefined => known.value.get(nameOf(pair));
+export const authorCache = signal<ReadonlyMap<string, Authorship>>(new Map());
+export const getAuthorship = (pair: Pair): Authorship | undefined => authorCache.value.get(toCacheKey(pair));
 
-let waiting: Pair[] = [];
+let queue: Pair[] = [];
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-export function askFor(pair: Pair): void {
-  if (known.peek().has(nameOf(pair))) return;
-  waiting.push(pair);
-  if (timer === undefined) timer = setTimeout(() => void ask(), ASK_MS);
+export function queueAuthorLookup(pair: Pair): void {
+  if (authorCache.peek().has(toCacheKey(pair))) return;
+  queue.push(pair);
+  if (timer === undefined) timer = setTimeout(() => void fetchAuthors(), LOOKUP_DELAY_MS);
 }
 
-async function ask(): Promise<void> {
-  const asked = waiting.slice(-ASKED_MAX);
-  [waiting, timer] = [[], undefined];
-  const changes = asked.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
+async function fetchAuthors(): Promise<void> {
+  const batch = queue.slice(-BATCH_MAX);
+  [queue, timer] = [[], undefined];
+  const changes = batch.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
   try {
-    const answer = await rpc<{ authors?: readonly { time_ms?: string; name?: string }[] }>('history/authors', {
+    const response = await rpc<{ authors?: readonly { time_ms?: string; name?: string }[] }>('history/authors', {
       changes,
     });
-    const found = asked.flatMap((pair, i) => {
-      const { time_ms: ms = '0', name = '' } = answer.authors?.[i] ?? {};
-      return ms === '0' ? [] : [[nameOf(pair), { time: Number(ms), name }] as const];
+    const found = batch.flatMap((pair, i) => {
+      const { time_ms: ms = '0', name = '' } = response.authors?.[i] ?? {};
+      return ms === '0' ? [] : [[toCacheKey(pair), { time: Number(ms), name }] as const];
     });
-    known.value = new Map([...[...known.value].slice(-KNOWN_MAX), ...found]);
+    authorCache.value = new Map([...[...authorCache.value].slice(-CACHE_MAX), ...found]);
   } catch {
     // The rows are shown without authors.
   }

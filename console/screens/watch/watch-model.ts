@@ -2,7 +2,7 @@
  * Watch state for a prefix: a ring buffer of the latest events, the event rate, and a pause that does not drop events.
  */
 import { signal } from '@preact/signals';
-import { type Bytes, prefixEnd, shown } from '../../store/bytes.ts';
+import { type Bytes, prefixEnd, toDisplayText } from '../../store/bytes.ts';
 import { type Change, revision, watch } from '../../store/live.ts';
 
 export interface Event extends Change {
@@ -14,10 +14,10 @@ export interface Event extends Change {
 /** Maximum number of events to keep. Older events are dropped. */
 export const EVENTS_MAX = 5000;
 /** Maximum number of events per message. Messages arrive several times per second, so more would be unreadable. */
-const NEWEST = 200;
-const RATE_MS = 5000;
+const EVENTS_PER_MESSAGE_MAX = 200;
+const RATE_WINDOW_MS = 5000;
 /** Minimum interval between screen updates, which keeps the UI responsive at high change rates. */
-const SHOW_MS = 250;
+const FLUSH_INTERVAL_MS = 250;
 
 /** The watched key prefix. */
 export const prefix = signal<Bytes>('');
@@ -41,33 +41,33 @@ export const note = signal<{ kind: 'compacted'; revision: number } | { kind: 're
 );
 
 /** Events that have not been displayed yet, newest first. */
-let held: Event[] = [];
+let buffered: Event[] = [];
 /** Number of changes since the last screen update. */
-let heldCount = 0;
+let bufferedCount = 0;
 /** Number of changes skipped since the last screen update. */
-let heldSkipped = 0;
-let shownAt = 0;
-let showing: ReturnType<typeof setTimeout> | undefined;
+let bufferedSkipped = 0;
+let flushedAt = 0;
+let flushTimer: ReturnType<typeof setTimeout> | undefined;
 let lastId = 0;
-let startedAt = 0;
+let startRevision = 0;
 let stop: (() => void) | undefined;
 let counts: { at: number; n: number }[] = [];
 let ticker: ReturnType<typeof setInterval> | undefined;
 
 export function start(key: Bytes, first: number | undefined): void {
-  end();
-  startedAt = revision.value;
+  stopWatch();
+  startRevision = revision.value;
   startedMs.value = Date.now();
   isCurrent.value = first === undefined;
   [prefix.value, from.value, running.value, paused.value, note.value] = [key, first, true, false, undefined];
   [events.value, total.value, skipped.value, waiting.value, rate.value] = [[], 0, 0, 0, 0];
-  [held, heldCount, heldSkipped, counts] = [[], 0, 0, []];
-  ticker = setInterval(measure, 1000);
+  [buffered, bufferedCount, bufferedSkipped, counts] = [[], 0, 0, []];
+  ticker = setInterval(updateRate, 1000);
   stop = watch({
     key,
-    end: endOf(key),
-    ...(first === undefined ? { newest: NEWEST } : { from: first }),
-    onChanges: take,
+    end: getRangeEnd(key),
+    ...(first === undefined ? { newest: EVENTS_PER_MESSAGE_MAX } : { from: first }),
+    onChanges: bufferChanges,
     onCurrent: () => {
       isCurrent.value = true;
     },
@@ -75,15 +75,15 @@ export function start(key: Bytes, first: number | undefined): void {
       note.value = { kind: 'compacted', revision: compacted };
     },
     onRefused: (reason) => {
-      end();
+      stopWatch();
       note.value = { kind: 'refused', reason };
     },
   });
 }
 
-const endOf = (key: Bytes) => (key === '' ? '\0' : prefixEnd(key));
+const getRangeEnd = (key: Bytes) => (key === '' ? '\0' : prefixEnd(key));
 
-function end(): void {
+function stopWatch(): void {
   stop?.();
   stop = undefined;
   clearInterval(ticker);
@@ -94,52 +94,52 @@ function end(): void {
 
 export function pause(on: boolean): void {
   paused.value = on;
-  if (!on) show();
+  if (!on) flush();
 }
 
-function take(changes: readonly Change[], _revision: number, left: number): void {
+function bufferChanges(changes: readonly Change[], _revision: number, omitted: number): void {
   const now = Date.now();
-  const isNew = ({ pair }: Change) => pair.modRevision > startedAt;
-  counts.push({ at: now, n: changes.filter(isNew).length + left });
+  const isNew = ({ pair }: Change) => pair.modRevision > startRevision;
+  counts.push({ at: now, n: changes.filter(isNew).length + omitted });
   const latest = changes
     .slice(-EVENTS_MAX)
     .map((change) => ({ ...change, id: ++lastId, at: isNew(change) ? now : undefined }))
     .reverse();
-  held = [...latest, ...held].slice(0, EVENTS_MAX);
-  heldCount += changes.length + left;
-  heldSkipped += left;
-  if (showing === undefined) showing = setTimeout(next, Math.max(0, shownAt + SHOW_MS - now));
+  buffered = [...latest, ...buffered].slice(0, EVENTS_MAX);
+  bufferedCount += changes.length + omitted;
+  bufferedSkipped += omitted;
+  if (flushTimer === undefined) flushTimer = setTimeout(onFlushTimer, Math.max(0, flushedAt + FLUSH_INTERVAL_MS - now));
 }
 
-function next(): void {
-  showing = undefined;
-  if (paused.value) waiting.value = heldCount;
-  else show();
+function onFlushTimer(): void {
+  flushTimer = undefined;
+  if (paused.value) waiting.value = bufferedCount;
+  else flush();
 }
 
-function show(): void {
-  shownAt = Date.now();
-  total.value += heldCount;
-  skipped.value += heldSkipped;
-  events.value = [...held, ...events.value].slice(0, EVENTS_MAX);
-  [held, heldCount, heldSkipped, waiting.value] = [[], 0, 0, 0];
+function flush(): void {
+  flushedAt = Date.now();
+  total.value += bufferedCount;
+  skipped.value += bufferedSkipped;
+  events.value = [...buffered, ...events.value].slice(0, EVENTS_MAX);
+  [buffered, bufferedCount, bufferedSkipped, waiting.value] = [[], 0, 0, 0];
 }
 
 /** Caches each event's searchable text, because the filter rescans all events whenever a new one arrives. */
-const texts = new WeakMap<Event, string>();
+const searchTextCache = new WeakMap<Event, string>();
 
 /** `query` must be lowercase. */
-export function matches(event: Event, wanted: string): boolean {
-  let text = texts.get(event);
+export function matches(event: Event, query: string): boolean {
+  let text = searchTextCache.get(event);
   if (text === undefined) {
-    text = `${shown(event.pair.key)} ${event.pair.value}`.toLowerCase();
-    texts.set(event, text);
+    text = `${toDisplayText(event.pair.key)} ${event.pair.value}`.toLowerCase();
+    searchTextCache.set(event, text);
   }
-  return text.includes(wanted);
+  return text.includes(query);
 }
 
-function measure(): void {
+function updateRate(): void {
   const now = Date.now();
-  counts = counts.filter(({ at }) => now - at < RATE_MS);
-  rate.value = counts.reduce((sum, { n }) => sum + n, 0) / (RATE_MS / 1000);
+  counts = counts.filter(({ at }) => now - at < RATE_WINDOW_MS);
+  rate.value = counts.reduce((sum, { n }) => sum + n, 0) / (RATE_WINDOW_MS / 1000);
 }

@@ -5,12 +5,12 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { CopyAs } from '../../parts/copy-as.tsx';
 import { KeyName } from '../../parts/name.tsx';
 import { Rows, useRowHeight } from '../../parts/rows.tsx';
-import { address, go, route } from '../../routing/route.ts';
-import { fromText, shown, toText } from '../../store/bytes.ts';
+import { buildHref, navigate, route } from '../../routing/route.ts';
+import { fromText, toDisplayText, toText } from '../../store/bytes.ts';
 import { watchCommands } from '../../store/commands.ts';
 import { readable } from '../../store/permissions.ts';
-import { count, moment, number, t, time } from '../../text/text.ts';
-import { askFor, madeBy } from './authors.ts';
+import { formatIsoTimeOrDate, formatNumber, formatTime, pluralize, t } from '../../text/text.ts';
+import { getAuthorship, queueAuthorLookup } from './authors.ts';
 import {
   EVENTS_MAX,
   type Event,
@@ -32,18 +32,18 @@ import {
 } from './watch-model.ts';
 import './watch.css';
 
-const ROW = 30;
+const ROW_HEIGHT = 30;
 /** Number of value characters shown in a row. */
-const EXCERPT = 200;
+const EXCERPT_LENGTH = 200;
 const filter = signal('');
 
 export function Screen(): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
-  const height = useRowHeight(ROW, 56);
-  const wanted = filter.value.toLowerCase();
+  const height = useRowHeight(ROW_HEIGHT, 56);
+  const filterText = filter.value.toLowerCase();
   const list = useMemo(
-    () => (wanted === '' ? events.value : events.value.filter((event) => matches(event, wanted))),
-    [events.value, wanted],
+    () => (filterText === '' ? events.value : events.value.filter((event) => matches(event, filterText))),
+    [events.value, filterText],
   );
   // The watch starts when the screen opens, using the URL's parameters, and keeps running while another screen is open.
   const { chosen, query } = route.value;
@@ -58,9 +58,9 @@ export function Screen(): JSX.Element {
     <main id="main" class="watch">
       <div class="lede">
         <h1>
-          <Sentence />
+          <Headline />
         </h1>
-        <p class="told">{stateText()}</p>
+        <p class="told">{describeWatchState()}</p>
       </div>
       <Controls />
       <div class="events" ref={scroller} role="table" aria-label={t('Changes')} aria-rowcount={list.length}>
@@ -93,7 +93,7 @@ function Controls(): JSX.Element {
         const revision = Number(data.get('from'));
         const key = fromText(data.get('prefix') as string);
         start(key, revision > 0 ? revision : undefined);
-        go(address('watch', key, revision > 0 ? { from: revision } : undefined));
+        navigate(buildHref('watch', key, revision > 0 ? { from: revision } : undefined));
       }}
     >
       <label>
@@ -129,35 +129,35 @@ function Controls(): JSX.Element {
   );
 }
 
-function Sentence(): JSX.Element {
+function Headline(): JSX.Element {
   if (note.value?.kind === 'refused') return <em class="bad">{t('The server rejected the watch.')}</em>;
   const values = {
-    changes: count(total.value, '{n} change', '{n} changes'),
-    keys: prefix.value === '' ? t('all keys') : shown(prefix.value),
+    changes: pluralize(total.value, '{n} change', '{n} changes'),
+    keys: prefix.value === '' ? t('all keys') : toDisplayText(prefix.value),
   };
   if (!isCurrent.value && total.value === 0) return <>{t('Loading…')}</>;
   if (paused.value) {
-    return <>{t('Paused, {changes} pending', { changes: count(waiting.value, '{n} change', '{n} changes') })}</>;
+    return <>{t('Paused, {changes} pending', { changes: pluralize(waiting.value, '{n} change', '{n} changes') })}</>;
   }
   return (
     <>
       {prefix.value === ''
-        ? t('{changes} since {time}', { ...values, time: beginText() })
-        : t('{changes} under {keys} since {time}', { ...values, time: beginText() })}
+        ? t('{changes} since {time}', { ...values, time: formatWatchStart() })
+        : t('{changes} under {keys} since {time}', { ...values, time: formatWatchStart() })}
     </>
   );
 }
 
-const beginText = (): string =>
-  from.value === undefined ? time(startedMs.value) : t('revision {n}', { n: String(from.value) });
+const formatWatchStart = (): string =>
+  from.value === undefined ? formatTime(startedMs.value) : t('revision {n}', { n: String(from.value) });
 
-function stateText(): string {
+function describeWatchState(): string {
   const { value } = note;
   if (value?.kind === 'refused') return value.reason;
   const parts = [
     ...(value === undefined ? [] : [t('Changes before revision {n} have been compacted', { n: value.revision })]),
-    t('{n} per second', { n: number(rate.value, { maximumFractionDigits: 1 }) }),
-    ...(skipped.value > 0 ? [t('{n} skipped because of high volume', { n: number(skipped.value) })] : []),
+    t('{n} per second', { n: formatNumber(rate.value, { maximumFractionDigits: 1 }) }),
+    ...(skipped.value > 0 ? [t('{n} skipped because of high volume', { n: formatNumber(skipped.value) })] : []),
     ...(total.value - skipped.value > EVENTS_MAX ? [t('showing the latest {n}', { n: EVENTS_MAX })] : []),
   ];
   return parts.join(' · ');
@@ -165,36 +165,36 @@ function stateText(): string {
 
 function Row({ event }: { event: Event }): JSX.Element {
   const { type, pair, at } = event;
-  useEffect(() => askFor(pair), []);
-  const made = madeBy(pair);
-  const when = made?.time ?? at;
-  const gone = type === 'delete';
+  useEffect(() => queueAuthorLookup(pair), []);
+  const authorship = getAuthorship(pair);
+  const when = authorship?.time ?? at;
+  const isDeleted = type === 'delete';
   const name = <KeyName name={pair.key} />;
-  const sign = gone ? '−' : pair.createRevision === pair.modRevision ? '+' : '~';
-  const words = { '−': t('Deleted'), '+': t('Created'), '~': t('Modified') };
+  const sign = isDeleted ? '−' : pair.createRevision === pair.modRevision ? '+' : '~';
+  const labels = { '−': t('Deleted'), '+': t('Created'), '~': t('Modified') };
   return (
     // biome-ignore lint/a11y/useFocusableInteractive: the row's link takes the focus
     <div class="event" role="row">
       <span class="soft n" role="cell">
-        {number(pair.modRevision)}
+        {formatNumber(pair.modRevision)}
       </span>
       <span class="soft" role="cell">
-        {when === undefined ? '' : moment(new Date(when).toISOString())}
+        {when === undefined ? '' : formatIsoTimeOrDate(new Date(when).toISOString())}
       </span>
-      <span class="mono" role="cell" title={words[sign]}>
+      <span class="mono" role="cell" title={labels[sign]}>
         <span aria-hidden="true">{sign}</span>
-        <span class="vh">{words[sign]}</span>
+        <span class="vh">{labels[sign]}</span>
       </span>
       <span role="cell">
-        <a class="mono" href={address('keys', pair.key, gone ? { rev: pair.modRevision } : undefined)}>
-          {gone ? <del>{name}</del> : name}
+        <a class="mono" href={buildHref('keys', pair.key, isDeleted ? { rev: pair.modRevision } : undefined)}>
+          {isDeleted ? <del>{name}</del> : name}
         </a>
       </span>
       <span class="mono soft clip" role="cell">
-        {gone ? '' : shown(pair.value.slice(0, EXCERPT))}
+        {isDeleted ? '' : toDisplayText(pair.value.slice(0, EXCERPT_LENGTH))}
       </span>
       <span class="soft clip" role="cell">
-        {made?.name ?? ''}
+        {authorship?.name ?? ''}
       </span>
     </div>
   );

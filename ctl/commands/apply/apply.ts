@@ -12,23 +12,23 @@ import { type ByteString, fromByteString, toByteString } from '../../../core/uti
 import { createConflictTest } from '../../../model/config/document.ts';
 import { APPLY_PREFIX } from '../../../model/prefixes.ts';
 import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../../model/releases/plan.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { ChangeWriter } from '../../changes/change-writer.ts';
-import type { Change, Wanted } from '../../changes/changes.ts';
-import { DIFFERS, plural, type ShowFlags, writeChanges } from '../../changes/plan.ts';
+import type { Change, DesiredEntry } from '../../changes/changes.ts';
+import { EXIT_HAS_CHANGES, pluralize, type ShowFlags, writeChanges } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
-import { folderOf } from '../../reading/children.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { ensureTrailingSeparator } from '../../reading/children.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import type { Outcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration } from '../releases/releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from '../releases/wait.ts';
-import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
+import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { type Decision, decide } from './decide.ts';
 import { addMappingFlags, isLossless, type MappingFlags, readPairs } from './mapping.ts';
 import { ApplyOutput } from './output.ts';
@@ -45,10 +45,10 @@ interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags, WaitFlag
 }
 
 /** Number of changes between progress bar updates. */
-const CHANGES_AT_ONCE = 500;
+const CHANGES_PER_STEP = 500;
 
 export function addApplyCommand(program: Command, context: Context): void {
-  const command = takesBytes(program.command('apply [args...]'), { options: ['prefix'] })
+  const command = allowBinaryArgs(program.command('apply [args...]'), { options: ['prefix'] })
     .usage('<directory> --prefix <prefix> [options]')
     .description('Syncs the keys under a prefix with the files in a directory')
     .requiredOption('--prefix <prefix>', 'key prefix; a trailing slash is added if missing')
@@ -67,7 +67,12 @@ export function addApplyCommand(program: Command, context: Context): void {
   addMappingFlags(command)
     .option('--all', 'show all changes instead of the first 50')
     .option('--keys-only', 'hide values, which may contain secrets')
-    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .option(
+      '--max-txn-ops <n>',
+      'maximum number of operations per transaction',
+      createIntegerParser('max-txn-ops'),
+      128,
+    )
     .addHelpText(
       'after',
       `
@@ -84,54 +89,54 @@ Examples:
     )
     .action(async (args: string[], flags: ApplyFlags) => {
       await apply(context, args, flags);
-      await waitForRollout(context, folderOf({ prefix: flags.prefix, separator: '/' }), flags);
+      await waitForRollout(context, ensureTrailingSeparator({ prefix: flags.prefix, separator: '/' }), flags);
     });
 }
 
 async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {
   const { format, message } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   if (args.length !== 1) throw new CommandError('apply requires exactly one directory', Exit.BAD_ARGUMENTS);
   if (flags.name === '' || flags.name.includes('/')) {
     throw new CommandError('--name must not be empty or contain slashes', Exit.BAD_ARGUMENTS);
   }
   checkCanaryFlags(context, flags);
-  const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
-  const wanted = await readPairs(context, args[0]!, prefix, flags);
-  const reserved = wanted.find(({ key }) => key.startsWith(APPLY_PREFIX));
+  const prefix = ensureTrailingSeparator({ prefix: flags.prefix, separator: '/' });
+  const desired = await readPairs(context, args[0]!, prefix, flags);
+  const reserved = desired.find(({ key }) => key.startsWith(APPLY_PREFIX));
   if (reserved !== undefined) {
     throw new CommandError(
-      `${shownKey(reserved.key)}: keys under ${APPLY_PREFIX} are reserved for Roster`,
+      `${formatDisplayKey(reserved.key)}: keys under ${APPLY_PREFIX} are reserved for Roster`,
       Exit.INVALID_INPUT,
     );
   }
-  if (wanted.length === 0 && flags.prune === true && flags.force !== true) {
+  if (desired.length === 0 && flags.prune === true && flags.force !== true) {
     const failure = new CommandError(`${args[0]!} contains no files: nothing was deleted`);
     failure.hint = 'if this is intended, use --force to delete all previously applied keys';
     throw failure;
   }
   const ownership = new Ownership(flags.name, prefix);
-  context.because(`applied from ${args[0]!}`);
+  context.setDefaultReason(`applied from ${args[0]!}`);
   const pruned = await PrunedKeys.read(context, flags.name, prefix);
-  const decision = await decisionOf(context, prefix, wanted, { ownership, pruned }, flags);
+  const decision = await planApply(context, prefix, desired, { ownership, pruned }, flags);
   const { changes, conflicts, records } = decision;
   const { maxTxnOps } = flags;
-  const writer = new ChangeWriter(context.client, context.call, maxTxnOps, (change) => ownership.recorded(change));
+  const writer = new ChangeWriter(context.client, context.call, maxTxnOps, (change) => ownership.buildRecordOp(change));
   const output = new ApplyOutput(context, prefix, decision, flags);
-  const isAtomic = message !== '' || changes.length === 0 || writer.joinAll(changes);
+  const isAtomic = message !== '' || changes.length === 0 || writer.tryMakeAtomic(changes);
   await output.showPlan(isAtomic);
-  await refuseMisfits(context, prefix, changes);
+  await assertMatchesSchemas(context, prefix, changes);
   if (flags.plan === true) {
     const validateRelease = () => prepareRelease(context, prefix, changes, flags).then((publish) => publish?.(0n));
-    if (message === '') await warnIfDenied(context, writer.validate(inParts(changes)));
+    if (message === '') await warnIfDenied(context, writer.validate(splitIntoSteps(changes)));
     else if (conflicts.length === 0) await warnIfDenied(context, validateRelease());
     output.showResult('Plan only: nothing was changed.');
-    if (changes.length + conflicts.length > 0) context.exitCode = DIFFERS;
+    if (changes.length + conflicts.length > 0) context.exitCode = EXIT_HAS_CHANGES;
     return;
   }
   if (conflicts.length > 0) {
     output.showResult();
-    const failure = new CommandError(`found ${plural(conflicts.length, 'conflict')}: nothing was changed`);
+    const failure = new CommandError(`found ${pluralize(conflicts.length, 'conflict')}: nothing was changed`);
     failure.hint = 'copy the conflicting changes into the directory, or overwrite them with --force';
     throw failure;
   }
@@ -144,8 +149,8 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
   };
   const publish = message === '' ? undefined : await prepareRelease(context, prefix, changes, flags);
   if (publish === undefined) {
-    if (!isAtomic) await writer.validate(inParts(changes));
-    if (changes.length > 0) await writeChanges(context, inParts(changes), writer, changes.length);
+    if (!isAtomic) await writer.validate(splitIntoSteps(changes));
+    if (changes.length > 0) await writeChanges(context, splitIntoSteps(changes), writer, changes.length);
     output.showResult(changes.length === 0 ? 'Nothing to change.' : undefined);
     return writeRecords();
   }
@@ -189,22 +194,24 @@ async function prepareRelease(
     // Pass an empty plan because the real plan has already been shown.
     const options = { plan: EMPTY_PLAN, flags, lease };
     const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
-    if (outcome === undefined) throw overtaken(prefix);
+    if (outcome === undefined) throw stalePlanError(prefix);
     return outcome;
   };
 }
 
-function overtaken(prefix: ByteString): CommandError {
-  const failure = new CommandError(`${shownKey(prefix)} changed after the plan was computed: nothing was changed`);
+function stalePlanError(prefix: ByteString): CommandError {
+  const failure = new CommandError(
+    `${formatDisplayKey(prefix)} changed after the plan was computed: nothing was changed`,
+  );
   failure.hint = 'run the command again to see an updated plan';
   return failure;
 }
 
 /** Reads the store at a single revision and compares it with the directory. */
-async function decisionOf(
+async function planApply(
   context: Context,
   prefix: ByteString,
-  wanted: readonly Wanted[],
+  desired: readonly DesiredEntry[],
   { ownership, pruned }: { ownership: Ownership; pruned: PrunedKeys },
   flags: ApplyFlags,
 ): Promise<Decision> {
@@ -212,20 +219,20 @@ async function decisionOf(
   const { header } = await context.client.range({ ...range, count_only: true }, context.call);
   const revision = header?.revision ?? 0;
   const owned = await ownership.read(context, revision);
-  const concerned = new Set([...owned.keys(), ...pruned.keys, ...wanted.map(({ key }) => key)]);
-  const contradicts = isLossless(flags) ? createConflictTest(wanted, false) : () => false;
+  const relevantKeys = new Set([...owned.keys(), ...pruned.keys, ...desired.map(({ key }) => key)]);
+  const contradicts = isLossless(flags) ? createConflictTest(desired, false) : () => false;
   const present = new Map<ByteString, KeyValue>();
   for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
-    for (const pair of kvs) if (concerned.has(pair.key) || contradicts(pair)) present.set(pair.key, pair);
+    for (const pair of kvs) if (relevantKeys.has(pair.key) || contradicts(pair)) present.set(pair.key, pair);
   }
   const unowned = [...present.values()].filter(({ key }) => !owned.has(key));
   for (const [key, record] of await pruned.findRestored(unowned.map(toEntry), revision)) owned.set(key, record);
-  const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(wanted) : () => flags.prune === true;
-  return decide({ wanted, present, owned, ownership, isPruned, contradicts, force: flags.force === true });
+  const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(desired) : () => flags.prune === true;
+  return decide({ wanted: desired, present, owned, ownership, isPruned, contradicts, force: flags.force === true });
 }
 
-function* inParts(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {
-  for (let at = 0; at < changes.length; at += CHANGES_AT_ONCE) {
-    yield { changes: changes.slice(at, at + CHANGES_AT_ONCE) };
+function* splitIntoSteps(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {
+  for (let at = 0; at < changes.length; at += CHANGES_PER_STEP) {
+    yield { changes: changes.slice(at, at + CHANGES_PER_STEP) };
   }
 }

@@ -4,9 +4,9 @@
  */
 import type { KeyValue } from '../../../client/index.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { type Change, changeOf, type Wanted } from '../../changes/changes.ts';
+import { type Change, computeChange, type DesiredEntry } from '../../changes/changes.ts';
 import type { Conflict } from '../../changes/conflicts.ts';
-import { hashOf, type Owned, type Ownership } from './ownership.ts';
+import { hashValue, type Ownership, type OwnershipRecord } from './ownership.ts';
 
 export interface Decision {
   changes: Change[];
@@ -22,11 +22,11 @@ export interface Decision {
   foreign: number;
 }
 
-export interface Situation {
-  wanted: readonly Wanted[];
+export interface DecisionInput {
+  wanted: readonly DesiredEntry[];
   /** Current key-value pairs for the keys in `wanted` or `owned`, plus any that contradict them. */
   present: ReadonlyMap<ByteString, KeyValue>;
-  owned: ReadonlyMap<ByteString, Owned>;
+  owned: ReadonlyMap<ByteString, OwnershipRecord>;
   ownership: Ownership;
   /** Whether to delete a key that is no longer in the directory. */
   isPruned: (pair: KeyValue) => boolean;
@@ -36,44 +36,45 @@ export interface Situation {
   force: boolean;
 }
 
-export function decide({ wanted, present, owned, ownership, isPruned, contradicts, force }: Situation): Decision {
+export function decide({ wanted, present, owned, ownership, isPruned, contradicts, force }: DecisionInput): Decision {
   const decision: Decision = { changes: [], conflicts: [], records: [], pruned: [], unchanged: 0, left: 0, foreign: 0 };
-  const add = (change: Change, why: string | undefined) => {
-    if (why === undefined || force) decision.changes.push(change);
-    else decision.conflicts.push({ change, why });
+  const add = (change: Change, conflictReason: string | undefined) => {
+    if (conflictReason === undefined || force) decision.changes.push(change);
+    else decision.conflicts.push({ change, why: conflictReason });
   };
   for (const pair of wanted) {
     const { key, value } = pair;
     const record = owned.get(key);
-    const change = changeOf(present.get(key), pair);
+    const change = computeChange(present.get(key), pair);
     if (change !== undefined) {
-      add(change, conflictOf(change.before, record));
+      add(change, findConflictReason(change.before, record));
       continue;
     }
     decision.unchanged++;
-    const hash = hashOf(value);
-    if (record?.hash !== hash || record.pair === undefined) decision.records.push(ownership.change(key, record, hash));
+    const hash = hashValue(value);
+    if (record?.hash !== hash || record.pair === undefined)
+      decision.records.push(ownership.buildRecordChange(key, record, hash));
   }
-  const inFolder = new Set(wanted.map(({ key }) => key));
-  const intruders = new Map(
-    [...present].filter(([key, pair]) => !inFolder.has(key) && !owned.get(key)?.written && contradicts(pair)),
+  const desiredKeys = new Set(wanted.map(({ key }) => key));
+  const contradicting = new Map(
+    [...present].filter(([key, pair]) => !desiredKeys.has(key) && !owned.get(key)?.written && contradicts(pair)),
   );
-  for (const [key, before] of intruders)
+  for (const [key, before] of contradicting)
     add({ key, before, after: undefined }, 'contradicts the file and was not written by rosterctl apply');
   for (const [key, record] of owned) {
-    if (inFolder.has(key) || intruders.has(key)) continue;
+    if (desiredKeys.has(key) || contradicting.has(key)) continue;
     const before = present.get(key);
     if (before !== undefined && !isPruned(before)) {
       decision.left++;
-      if (record.pair === undefined) decision.records.push(ownership.change(key, record, record.hash));
+      if (record.pair === undefined) decision.records.push(ownership.buildRecordChange(key, record, record.hash));
       continue;
     }
     if (record.written) decision.pruned.push(key);
     if (before !== undefined && record.written) {
-      add({ key, before, after: undefined }, conflictOf(before, record));
+      add({ key, before, after: undefined }, findConflictReason(before, record));
     } else {
       if (before !== undefined) decision.foreign++;
-      decision.records.push(ownership.change(key, record, undefined));
+      decision.records.push(ownership.buildRecordChange(key, record, undefined));
     }
   }
   decision.changes.sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -83,9 +84,9 @@ export function decide({ wanted, present, owned, ownership, isPruned, contradict
 /**
  * Returns the reason that changing a key requires --force, or undefined if the key is unchanged since the last apply.
  */
-function conflictOf(now: KeyValue | undefined, record: Owned | undefined): string | undefined {
+function findConflictReason(current: KeyValue | undefined, record: OwnershipRecord | undefined): string | undefined {
   if (record === undefined)
-    return now === undefined ? undefined : 'already exists and is not managed by rosterctl apply';
-  if (now === undefined) return 'deleted since the last apply';
-  return hashOf(now.value) === record.hash ? undefined : 'modified since the last apply';
+    return current === undefined ? undefined : 'already exists and is not managed by rosterctl apply';
+  if (current === undefined) return 'deleted since the last apply';
+  return hashValue(current.value) === record.hash ? undefined : 'modified since the last apply';
 }

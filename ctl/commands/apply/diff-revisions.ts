@@ -5,12 +5,12 @@
 import type { KeyValue } from '../../../client/index.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { type ByteString, bytesEqual } from '../../../core/util/bytes.ts';
-import { tableLines } from '../../../core/util/text-table.ts';
+import { formatTableLines } from '../../../core/util/text-table.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { textPrefix } from '../../input/key-range.ts';
-import { unsupported } from '../../output/print.ts';
-import { keyJson, preview } from '../../output/text.ts';
+import { toPrefixRange } from '../../input/key-range.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { encodeJsonKey, previewValue } from '../../output/text.ts';
 
 export async function diffRevisions(
   context: Context,
@@ -24,7 +24,8 @@ export async function diffRevisions(
       Exit.BAD_ARGUMENTS,
     );
   }
-  const pages = (at: number) => readPages(context.client, textPrefix(args[0] ?? ''), { ...context.call, revision: at });
+  const pages = (at: number) =>
+    readPages(context.client, toPrefixRange(args[0] ?? ''), { ...context.call, revision: at });
   const before = new Map<ByteString, KeyValue>();
   for await (const { kvs } of pages(flags.from)) for (const pair of kvs) before.set(pair.key, pair);
   const rows: string[][] = [];
@@ -33,11 +34,12 @@ export async function diffRevisions(
       const old = before.get(pair.key);
       before.delete(pair.key);
       const name = byteStringToText(pair.key);
-      if (old === undefined) rows.push(['+', name, '', preview(pair.value)]);
-      else if (!bytesEqual(old.value, pair.value)) rows.push(['~', name, preview(old.value), preview(pair.value)]);
+      if (old === undefined) rows.push(['+', name, '', previewValue(pair.value)]);
+      else if (!bytesEqual(old.value, pair.value))
+        rows.push(['~', name, previewValue(old.value), previewValue(pair.value)]);
     }
   }
-  for (const pair of before.values()) rows.push(['-', byteStringToText(pair.key), preview(pair.value), '']);
+  for (const pair of before.values()) rows.push(['-', byteStringToText(pair.key), previewValue(pair.value), '']);
   rows.sort((a, b) => (a[1]! < b[1]! ? -1 : 1));
   printDiff(context, rows);
 }
@@ -46,10 +48,11 @@ function printDiff(context: Context, rows: readonly string[][]): void {
   const { format } = context.globals;
   if (format === 'json') {
     context.print(
-      JSON.stringify(rows.map(([sign, key, from, to]) => ({ change: sign, key: keyJson(key!), from, to }))),
+      JSON.stringify(rows.map(([sign, key, from, to]) => ({ change: sign, key: encodeJsonKey(key!), from, to }))),
     );
-  } else if (format === 'table') for (const line of tableLines(['', 'key', 'from', 'to'], rows)) context.print(line);
-  else if (format !== 'simple') throw unsupported(format);
+  } else if (format === 'table')
+    for (const line of formatTableLines(['', 'key', 'from', 'to'], rows)) context.print(line);
+  else if (format !== 'simple') throw unsupportedFormatError(format);
   else {
     for (const [sign, key, from, to] of rows) {
       context.print(`${sign} ${key} ${[from, to].filter((text) => text !== '').join(' -> ')}`);

@@ -7,19 +7,19 @@ import type { KeyValue } from '../../../client/index.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
-import { isOwnRecord } from '../../../model/records/system-keys.ts';
-import { changeJson, changeLines, signOf } from '../../changes/change-text.ts';
-import { changesBetween, type Step, type Wanted } from '../../changes/changes.ts';
-import { widthOf } from '../../changes/plan.ts';
+import { isInternalRecord } from '../../../model/records/system-keys.ts';
+import { changeToJson, formatChangeLines, getChangeSign } from '../../changes/change-text.ts';
+import { computeChanges, type DesiredEntry, type Step } from '../../changes/changes.ts';
+import { getTerminalWidth } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { textPrefix } from '../../input/key-range.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
-import { AT_HELP, revisionFor } from '../../reading/at.ts';
-import { folderOf } from '../../reading/children.ts';
-import { explainedPages } from '../../reading/past-pages.ts';
-import { pairsOf, releaseAt } from '../releases/releases.ts';
+import { toPrefixRange } from '../../input/key-range.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { AT_HELP, resolveRevision } from '../../reading/at.ts';
+import { ensureTrailingSeparator } from '../../reading/children.ts';
+import { readPagesAtRevision } from '../../reading/past-pages.ts';
+import { releaseToPairs, resolveRelease } from '../releases/releases.ts';
 import { diffRevisions } from './diff-revisions.ts';
 import { addMappingFlags, type MappingFlags, readPairs } from './mapping.ts';
 
@@ -34,14 +34,14 @@ interface DiffFlags extends MappingFlags {
   to: number;
 }
 
-const DIFFERENT = 1;
+const EXIT_DIFFERENT = 1;
 
 export function addDiffCommand(program: Command, context: Context): void {
-  const command = takesBytes(program.command('diff [args...]'))
+  const command = allowBinaryArgs(program.command('diff [args...]'))
     .usage('[options] <prefix> [prefix]')
     .description('Compares a prefix with another prefix, an earlier revision or a directory')
-    .option('--rev1 <n>', 'revision of the first prefix; 0 for the latest', integer('rev1'), 0)
-    .option('--rev2 <n>', 'revision of the second prefix; 0 for the latest', integer('rev2'), 0)
+    .option('--rev1 <n>', 'revision of the first prefix; 0 for the latest', createIntegerParser('rev1'), 0)
+    .option('--rev2 <n>', 'revision of the second prefix; 0 for the latest', createIntegerParser('rev2'), 0)
     .option('--dir <directory>', 'compare with a directory; files map to keys as in rosterctl apply')
     .option('--at <time>', 'read the first prefix as of this time, such as "yesterday 18:00" or "2h ago"');
   addMappingFlags(command)
@@ -50,9 +50,9 @@ export function addDiffCommand(program: Command, context: Context): void {
     .option(
       '--from <rev>',
       'start revision to compare with --to (legacy; differences do not affect the exit code)',
-      integer('from'),
+      createIntegerParser('from'),
     )
-    .option('--to <rev>', 'end revision for --from; 0 for the latest', integer('to'), 0)
+    .option('--to <rev>', 'end revision for --from; 0 for the latest', createIntegerParser('to'), 0)
     .addHelpText(
       'after',
       `
@@ -72,82 +72,84 @@ Examples:
 async function diff(context: Context, args: readonly string[], flags: DiffFlags): Promise<void> {
   if (flags.from !== undefined) return diffRevisions(context, args, { from: flags.from, to: flags.to });
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   // A release given as the only argument is compared with the current keys.
-  const alone = args.length === 1 && flags.dir === undefined ? await releaseAt(context, args[0]!) : undefined;
-  const places = alone === undefined ? args : [...args, byteStringToText(alone.prefix)];
-  const { left, right } = await sidesOf(context, places, flags);
-  const steps = changesBetween(right.pairs, left.pairs);
+  const soleRelease =
+    args.length === 1 && flags.dir === undefined ? await resolveRelease(context, args[0]!) : undefined;
+  const operands = soleRelease === undefined ? args : [...args, byteStringToText(soleRelease.prefix)];
+  const { left, right } = await resolveSources(context, operands, flags);
+  const steps = computeChanges(right.pairs, left.pairs);
   const keysOnly = flags.keysOnly === true;
   if (format === 'json') await printJson(context, steps, keysOnly);
   else await printChanges(context, steps, { from: left.name, to: right.name, keysOnly });
 }
 
-interface Side<T> {
+interface DiffSource<T> {
   name: string;
   /** Keys are relative when two different locations are compared. */
   pairs: AsyncIterable<T[]>;
 }
 
-async function sidesOf(
+async function resolveSources(
   context: Context,
   args: readonly string[],
   flags: DiffFlags,
-): Promise<{ left: Side<KeyValue>; right: Side<Wanted> }> {
+): Promise<{ left: DiffSource<KeyValue>; right: DiffSource<DesiredEntry> }> {
   const { rev2, dir, at } = flags;
-  const places = args.length + (dir === undefined ? 0 : 1);
-  if (args.length === 0 || places > 2 || (places === 1 && at === undefined && flags.rev1 + rev2 === 0)) {
+  const operandCount = args.length + (dir === undefined ? 0 : 1);
+  if (args.length === 0 || operandCount > 2 || (operandCount === 1 && at === undefined && flags.rev1 + rev2 === 0)) {
     throw new CommandError('diff requires two prefixes, or one prefix and --at, --rev1 or --dir', Exit.BAD_ARGUMENTS);
   }
-  const rev1 = await revisionFor(context, at, flags.rev1);
-  const { header } = await context.client.range({ ...textPrefix(args[0]!), count_only: true }, context.call);
-  const now = header?.revision ?? 0;
+  const rev1 = await resolveRevision(context, at, flags.rev1);
+  const { header } = await context.client.range({ ...toPrefixRange(args[0]!), count_only: true }, context.call);
+  const currentRevision = header?.revision ?? 0;
   // When two locations are compared, Roster's internal keys are always included.
-  const own = flags.own === true || places === 2 || isOwnRecord(textToByteString(args[0]!));
-  const inStore = (prefix: ByteString, revision: number, cut: number): Side<KeyValue> => ({
+  const own = flags.own === true || operandCount === 2 || isInternalRecord(textToByteString(args[0]!));
+  const createStoreSource = (prefix: ByteString, revision: number, cut: number): DiffSource<KeyValue> => ({
     name: `${byteStringToText(prefix)}${revision === 0 ? '' : ` at revision ${revision}`}`,
-    pairs: storePairs(context, prefix, { at: revision || now, now, cut, own }),
+    pairs: readStorePairs(context, prefix, { at: revision || currentRevision, now: currentRevision, cut, own }),
   });
-  const sideOf = async (place: string, revision: number): Promise<Side<KeyValue>> => {
-    const release = await releaseAt(context, place);
-    const prefix = asFolder(place);
-    if (release === undefined) return inStore(prefix, revision, prefix.length);
-    const pairs = pairsOf(release.record, '');
-    return { name: `${byteStringToText(release.prefix)}@${release.number}`, pairs: once(pairs) };
+  const resolveSource = async (operand: string, revision: number): Promise<DiffSource<KeyValue>> => {
+    const release = await resolveRelease(context, operand);
+    const prefix = toDirectoryPrefix(operand);
+    if (release === undefined) return createStoreSource(prefix, revision, prefix.length);
+    const pairs = releaseToPairs(release.record, '');
+    return { name: `${byteStringToText(release.prefix)}@${release.number}`, pairs: yieldOnce(pairs) };
   };
   if (dir !== undefined) {
     const pairs = await readPairs(context, dir, '', flags);
-    return { left: await sideOf(args[0]!, rev1), right: { name: dir, pairs: once(pairs) } };
+    return { left: await resolveSource(args[0]!, rev1), right: { name: dir, pairs: yieldOnce(pairs) } };
   }
-  if (args.length === 2) return { left: await sideOf(args[0]!, rev1), right: asWanted(await sideOf(args[1]!, rev2)) };
+  if (args.length === 2)
+    return { left: await resolveSource(args[0]!, rev1), right: toDesiredSource(await resolveSource(args[1]!, rev2)) };
   const prefix = textToByteString(args[0]!);
-  return { left: inStore(prefix, rev1, 0), right: asWanted(inStore(prefix, rev2, 0)) };
+  return { left: createStoreSource(prefix, rev1, 0), right: toDesiredSource(createStoreSource(prefix, rev2, 0)) };
 }
 
-const asFolder = (prefix: string): ByteString => folderOf({ prefix, separator: '/' });
+const toDirectoryPrefix = (prefix: string): ByteString => ensureTrailingSeparator({ prefix, separator: '/' });
 
 /** `cut` is the number of bytes to strip from the start of each key. */
-async function* storePairs(
+async function* readStorePairs(
   context: Context,
   prefix: ByteString,
   { at, now, cut, own }: { at: number; now: number; cut: number; own: boolean },
 ): AsyncGenerator<KeyValue[], void> {
-  for await (const { kvs } of explainedPages(context, prefixRange(fromByteString(prefix)), at, now)) {
-    const wanted = own ? kvs : kvs.filter(({ key }) => !isOwnRecord(key));
-    yield wanted.map((pair) => ({ ...pair, key: pair.key.slice(cut) }));
+  for await (const { kvs } of readPagesAtRevision(context, prefixRange(fromByteString(prefix)), at, now)) {
+    const included = own ? kvs : kvs.filter(({ key }) => !isInternalRecord(key));
+    yield included.map((pair) => ({ ...pair, key: pair.key.slice(cut) }));
   }
 }
 
-async function* once<T>(item: T): AsyncGenerator<T, void> {
+async function* yieldOnce<T>(item: T): AsyncGenerator<T, void> {
   yield item;
 }
 
 /** Drops leases, which are not compared. */
-function asWanted({ name, pairs }: Side<KeyValue>): Side<Wanted> {
-  async function* converted(): AsyncGenerator<Wanted[], void> {
+function toDesiredSource({ name, pairs }: DiffSource<KeyValue>): DiffSource<DesiredEntry> {
+  async function* convertPages(): AsyncGenerator<DesiredEntry[], void> {
     for await (const page of pairs) yield page.map(({ key, value }) => ({ key, value, lease: undefined }));
   }
-  return { name, pairs: converted() };
+  return { name, pairs: convertPages() };
 }
 
 async function printChanges(
@@ -155,21 +157,21 @@ async function printChanges(
   steps: AsyncIterable<Step>,
   { from, to, keysOnly }: { from: string; to: string; keysOnly: boolean },
 ): Promise<void> {
-  const width = widthOf(context);
+  const width = getTerminalWidth(context);
   const counts = { '+': 0, '-': 0, '~': 0 };
   let equal = 0;
   for await (const { changes, unchanged } of steps) {
     equal += unchanged;
     if (changes.length > 0 && context.exitCode === undefined) {
-      context.exitCode = DIFFERENT;
+      context.exitCode = EXIT_DIFFERENT;
       context.print(`--- ${from}\n+++ ${to}\n`);
     }
     for (const change of changes) {
-      counts[signOf(change)]++;
-      for (const line of changeLines(change, width, keysOnly)) context.print(line);
+      counts[getChangeSign(change)]++;
+      for (const line of formatChangeLines(change, width, keysOnly)) context.print(line);
     }
   }
-  if (context.exitCode === DIFFERENT) {
+  if (context.exitCode === EXIT_DIFFERENT) {
     context.print(`\n${counts['+']} added, ${counts['~']} changed, ${counts['-']} removed, ${equal} unchanged`);
   } else if (equal === 0) context.warn('no keys found on either side');
 }
@@ -177,8 +179,8 @@ async function printChanges(
 async function printJson(context: Context, steps: AsyncIterable<Step>, keysOnly: boolean): Promise<void> {
   const rows: object[] = [];
   for await (const { changes } of steps) {
-    for (const change of changes) rows.push(changeJson(change, keysOnly));
+    for (const change of changes) rows.push(changeToJson(change, keysOnly));
   }
   context.print(JSON.stringify(rows));
-  if (rows.length > 0) context.exitCode = DIFFERENT;
+  if (rows.length > 0) context.exitCode = EXIT_DIFFERENT;
 }

@@ -1,9 +1,9 @@
 /** Helpers shared by the lossless importers. Errors include the file name and line number. */
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
 import type { SourceDocument } from '../../../lib/formats/documents/document.ts';
-import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
+import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { readDocuments } from '../../../lib/formats/documents/read.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import { createValueSeparator, type Entry, findHiddenValue } from '../../../model/config/document.ts';
 import { formatPropertyName } from '../../../model/config/key-path.ts';
 import { CommandError, Exit } from '../../context/context.ts';
@@ -12,9 +12,9 @@ export type Warn = (message: string) => void;
 
 export function readFile(path: string, bytes: Uint8Array, isSpring: boolean): SourceDocument[] {
   try {
-    return readDocuments(documentFormatOf(path)!, bytes, isSpring);
+    return readDocuments(detectDocumentFormat(path)!, bytes, isSpring);
   } catch (error) {
-    throw new CommandError(`${path}: ${messageOf(error)}`, Exit.INVALID_INPUT);
+    throw new CommandError(`${path}: ${toErrorMessage(error)}`, Exit.INVALID_INPUT);
   }
 }
 

@@ -1,8 +1,8 @@
 /** Converts a configuration file to keys, either losslessly or by confd's rules with a warning for each lost value. */
-import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
+import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { readDocuments } from '../../../lib/formats/documents/read.ts';
 import { parseValues } from '../../../lib/formats/value-file.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import { createValueSeparator, type Entry, listEntries, toKeys } from '../../../model/config/document.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
 import { CommandError, Exit } from '../../context/context.ts';
@@ -15,7 +15,7 @@ export function flattenLossless(path: string, bytes: Uint8Array, warn: Warn): Ma
   if (conditional !== undefined) {
     rejectAt(path, conditional.line, 'the document applies only to some Spring profiles; import it with --spring');
   }
-  const names = documentFormatOf(path) === 'properties' ? 'paths' : 'literal';
+  const names = detectDocumentFormat(path) === 'properties' ? 'paths' : 'literal';
   const roots = documents.map(({ root }) => root);
   if (roots.length > 1) warn(`${path}: its ${roots.length} documents are stored as a list, under 0/, 1/ and so on`);
   const entries = listEntries(roots.length === 1 ? roots[0]! : roots, names);
@@ -35,7 +35,7 @@ export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: Warn): M
     );
   } catch (error) {
     if ((error as Error).name !== 'ValueFileError') throw error;
-    throw new CommandError(messageOf(error), Exit.INVALID_INPUT);
+    throw new CommandError(toErrorMessage(error), Exit.INVALID_INPUT);
   }
   for (const loss of findLosses(path, bytes, keys)) warn(`${path}: ${loss}`);
   return keys;
@@ -45,9 +45,9 @@ export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: Warn): M
 function findLosses(path: string, bytes: Uint8Array, keys: ReadonlyMap<string, unknown>): string[] {
   let documents: ReturnType<typeof readDocuments>;
   try {
-    documents = readDocuments(documentFormatOf(path)!, bytes);
+    documents = readDocuments(detectDocumentFormat(path)!, bytes);
   } catch (error) {
-    return [`values may be lost: ${messageOf(error)}`];
+    return [`values may be lost: ${toErrorMessage(error)}`];
   }
   const [first, ...others] = documents;
   const entries = listEntries(first?.root ?? null, 'literal');
@@ -57,8 +57,8 @@ function findLosses(path: string, bytes: Uint8Array, keys: ReadonlyMap<string, u
     if (marker === 'list' && isInside(entries[at + 1], names)) return [];
     if (marker !== undefined)
       return `${key} is dropped, because it is ${marker === 'null' ? marker : `an empty ${marker}`}`;
-    const odd = names.find((name) => /^\.{0,2}$|\//.test(name));
-    if (odd !== undefined) return `the name ${JSON.stringify(odd)} is read as a path`;
+    const pathLikeName = names.find((name) => /^\.{0,2}$|\//.test(name));
+    if (pathLikeName !== undefined) return `the name ${JSON.stringify(pathLikeName)} is read as a path`;
     if (!keys.has(key)) return `${key} is dropped`;
     return keys.get(key) === value ? [] : `${key} is not stored as it is written`;
   };

@@ -11,37 +11,37 @@ import {
 } from '../../../core/util/bytes.ts';
 import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { CommandError, Exit } from '../../context/context.ts';
-import { humanBytes } from '../../output/text.ts';
+import { humanizeBytes } from '../../output/text.ts';
 
 /** Limits on the data held in memory. */
 export const KEYS_MAX = 100_000;
 const BYTES_MAX = 256 * 1024 * 1024;
 
-export interface FolderFlags {
+export interface DirectoryFlags {
   outsideLinks?: boolean;
   exclude?: Glob[];
 }
 
-export function addFolderFlags(command: Command): Command {
+export function addDirectoryFlags(command: Command): Command {
   return command
-    .option('--exclude <glob>', 'skip files and directories whose names match (repeatable)', collect)
+    .option('--exclude <glob>', 'skip files and directories whose names match (repeatable)', collectGlob)
     .option('--outside-links', 'follow symbolic links that point outside the directory');
 }
 
-function collect(pattern: string, others: Glob[] = []): Glob[] {
+function collectGlob(pattern: string, previous: Glob[] = []): Glob[] {
   try {
-    return [...others, compileGlob(pattern)];
+    return [...previous, compileGlob(pattern)];
   } catch (error) {
     throw new CommandError(`--exclude: ${(error as Error).message}`, Exit.BAD_ARGUMENTS);
   }
 }
 
 /** `path` may be a directory or a single file. On failure, throws a CommandError that includes the file name. */
-export function listFiles(path: string, flags: FolderFlags): Listing {
-  return new FolderReader(utf8ToByteString(resolve(path)), flags).read();
+export function listFiles(path: string, flags: DirectoryFlags): Listing {
+  return new DirectoryReader(utf8ToByteString(resolve(path)), flags).read();
 }
 
-const invalid = (message: string) => new CommandError(message, Exit.INVALID_INPUT);
+const invalidInputError = (message: string) => new CommandError(message, Exit.INVALID_INPUT);
 
 interface Listing {
   readonly files: SourceFile[];
@@ -57,80 +57,83 @@ export interface SourceFile {
 }
 
 /** Uses synchronous I/O, because thread pool overhead dominates when reading thousands of small files. */
-class FolderReader {
+class DirectoryReader {
   readonly #start: ByteString;
-  readonly #flags: FolderFlags;
-  readonly #found: SourceFile[] = [];
+  readonly #flags: DirectoryFlags;
+  readonly #files: SourceFile[] = [];
   readonly #ignored: string[] = [];
   #root: ByteString = '';
   #bytes = 0;
 
-  constructor(start: ByteString, flags: FolderFlags) {
+  constructor(start: ByteString, flags: DirectoryFlags) {
     this.#start = start;
     this.#flags = flags;
   }
 
   read(): Listing {
     try {
-      this.#root = realOf(this.#start);
-      const found = statSync(fileOf(this.#start));
-      if (found.isDirectory()) this.#readFolder(this.#start, '', []);
-      else if (found.isFile() || found.isFIFO()) this.#readFile(this.#start, undefined, found.size);
-      else throw invalid(`${shown(this.#start)} is not a regular file or directory`);
+      this.#root = resolveRealPath(this.#start);
+      const stats = statSync(toPathBuffer(this.#start));
+      if (stats.isDirectory()) this.#readDirectory(this.#start, '', []);
+      else if (stats.isFile() || stats.isFIFO()) this.#readFile(this.#start, undefined, stats.size);
+      else throw invalidInputError(`${formatPath(this.#start)} is not a regular file or directory`);
     } catch (error) {
       // The message of a failed system call names the file.
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
-      throw invalid(`cannot read ${shown(this.#start)}: ${(error as Error).message}`);
+      throw invalidInputError(`cannot read ${formatPath(this.#start)}: ${(error as Error).message}`);
     }
-    return { files: this.#found, ignored: this.#ignored };
+    return { files: this.#files, ignored: this.#ignored };
   }
 
   /** `ancestors` holds the real paths of the parent directories, to detect symlink cycles. */
-  #readFolder(path: ByteString, key: ByteString, above: readonly ByteString[]): void {
-    const real = realOf(path);
-    if (above.includes(real)) throw invalid(`${shown(path)} is a symbolic link to one of its parent directories`);
-    const names = readdirSync(fileOf(path), { encoding: 'buffer' });
+  #readDirectory(path: ByteString, key: ByteString, ancestors: readonly ByteString[]): void {
+    const real = resolveRealPath(path);
+    if (ancestors.includes(real))
+      throw invalidInputError(`${formatPath(path)} is a symbolic link to one of its parent directories`);
+    const names = readdirSync(toPathBuffer(path), { encoding: 'buffer' });
     for (const name of names.map((bytes) => toByteString(bytes)).sort()) {
-      if (this.#flags.exclude?.some((glob) => glob.match(shown(name)))) continue;
+      if (this.#flags.exclude?.some((glob) => glob.match(formatPath(name)))) continue;
       const child = `${path}/${name}`;
       if (isIgnored(name)) {
-        this.#ignored.push(shown(child));
+        this.#ignored.push(formatPath(child));
         continue;
       }
-      let found = lstatSync(fileOf(child));
-      if (found.isSymbolicLink()) {
+      let stats = lstatSync(toPathBuffer(child));
+      if (stats.isSymbolicLink()) {
         this.#checkLink(child);
-        found = statSync(fileOf(child));
+        stats = statSync(toPathBuffer(child));
       }
-      if (found.isDirectory()) this.#readFolder(child, `${key}${name}/`, [...above, real]);
-      else if (found.isFile()) this.#readFile(child, key + name, found.size);
-      else throw invalid(`${shown(child)} is not a regular file or directory`);
+      if (stats.isDirectory()) this.#readDirectory(child, `${key}${name}/`, [...ancestors, real]);
+      else if (stats.isFile()) this.#readFile(child, key + name, stats.size);
+      else throw invalidInputError(`${formatPath(child)} is not a regular file or directory`);
     }
   }
 
   /** A symlink in an untrusted pull request must not expose files on the host that runs the command. */
   #checkLink(path: ByteString): void {
-    const target = realOf(path);
+    const target = resolveRealPath(path);
     if (this.#flags.outsideLinks === true || `${target}/`.startsWith(`${this.#root}/`)) return;
-    throw invalid(
-      `${shown(path)} links to ${shown(target)}, which is outside the directory; use --outside-links to allow this`,
+    throw invalidInputError(
+      `${formatPath(path)} links to ${formatPath(target)}, which is outside the directory; use --outside-links to allow this`,
     );
   }
 
   #readFile(path: ByteString, key: ByteString | undefined, bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes > BYTES_MAX) throw invalid(`${shown(this.#start)} is larger than ${humanBytes(BYTES_MAX)}`);
-    this.#found.push({ key, value: readFileSync(fileOf(path)), path: shown(path) });
-    if (this.#found.length > KEYS_MAX) throw invalid(`${shown(this.#start)} has more than ${KEYS_MAX} keys`);
+    if (this.#bytes > BYTES_MAX)
+      throw invalidInputError(`${formatPath(this.#start)} is larger than ${humanizeBytes(BYTES_MAX)}`);
+    this.#files.push({ key, value: readFileSync(toPathBuffer(path)), path: formatPath(path) });
+    if (this.#files.length > KEYS_MAX)
+      throw invalidInputError(`${formatPath(this.#start)} has more than ${KEYS_MAX} keys`);
   }
 }
 
-const shown = byteStringToUtf8;
+const formatPath = byteStringToUtf8;
 /** Converts a path to raw bytes for system calls, because file names may not be valid UTF-8. */
-const fileOf = (path: ByteString): Buffer => Buffer.from(path, 'latin1');
+const toPathBuffer = (path: ByteString): Buffer => Buffer.from(path, 'latin1');
 
-const realOf = (path: ByteString): ByteString =>
-  toByteString(realpathSync.native(fileOf(path), { encoding: 'buffer' }));
+const resolveRealPath = (path: ByteString): ByteString =>
+  toByteString(realpathSync.native(toPathBuffer(path), { encoding: 'buffer' }));
 
 /**
  * Matches editor backups and hidden files, such as `.git` and the `..data` directory that a mounted ConfigMap's visible
@@ -144,7 +147,7 @@ const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
 /** Strips the trailing newline from single-line UTF-8 values. Other values are returned unchanged. */
-export function trimmed(value: Uint8Array): Uint8Array {
+export function trimTrailingNewline(value: Uint8Array): Uint8Array {
   const end = value.length - 1;
   if (end < 0 || value.indexOf(LINE_FEED) !== end || utf8ToText(value) === undefined) return value;
   return value.subarray(0, value[end - 1] === CARRIAGE_RETURN ? end - 1 : end);

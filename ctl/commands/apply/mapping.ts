@@ -1,17 +1,24 @@
 /** Flags that control how files map to keys. Parsers are loaded on demand. */
 import { type Command, Option } from 'commander';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
-import { DOCUMENT_SUFFIX, documentFormatOf } from '../../../lib/formats/documents/format.ts';
-import { formatOf } from '../../../lib/formats/format-of.ts';
-import type { Wanted } from '../../changes/changes.ts';
+import { DOCUMENT_SUFFIX, detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
+import { detectFormat } from '../../../lib/formats/format-of.ts';
+import type { DesiredEntry } from '../../changes/changes.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import type { Warn } from './documents.ts';
-import { addFolderFlags, type FolderFlags, KEYS_MAX, listFiles, type SourceFile, trimmed } from './folder.ts';
+import {
+  addDirectoryFlags,
+  type DirectoryFlags,
+  KEYS_MAX,
+  listFiles,
+  type SourceFile,
+  trimTrailingNewline,
+} from './folder.ts';
 
 const WARNINGS_SHOWN_MAX = 50;
 
-export interface MappingFlags extends FolderFlags {
+export interface MappingFlags extends DirectoryFlags {
   lossless?: boolean;
   spring?: boolean;
   profiles?: string[];
@@ -32,7 +39,7 @@ export function addMappingFlags(command: Command): Command {
     .addOption(profiles.argParser((text) => text.split(',').map((name) => name.trim())))
     .option('--flatten', "like --lossless, but with confd's lossy rules, for YAML, JSON and TOML files")
     .option('--trim', 'strip the trailing newline from single-line files');
-  return addFolderFlags(command);
+  return addDirectoryFlags(command);
 }
 
 /**
@@ -44,21 +51,21 @@ export async function readPairs(
   path: string,
   prefix: ByteString,
   flags: MappingFlags,
-): Promise<Wanted[]> {
+): Promise<DesiredEntry[]> {
   if (flags.profiles && !flags.spring) throw new CommandError('--profiles requires --spring', Exit.BAD_ARGUMENTS);
   const warnings: string[] = [];
   const warn: Warn = (message) => void warnings.push(message);
   const { files, ignored } = listFiles(path, flags);
   for (const file of flags.lossless ? ignored : []) {
-    if (documentFormatOf(file) === 'env') warn(`${file}: skipped, because it is hidden; apply it as a single file`);
+    if (detectDocumentFormat(file) === 'env') warn(`${file}: skipped, because it is hidden; apply it as a single file`);
   }
   const found = new Map<ByteString, Pair>();
   for await (const pair of (flags.spring ? mapSpringFiles : mapFiles)(files, flags, warn)) {
     const other = found.get(pair.key);
     if (other !== undefined)
-      throw invalid(`${other.path} and ${pair.path} both map to the key ${byteStringToUtf8(pair.key)}`);
+      throw invalidInputError(`${other.path} and ${pair.path} both map to the key ${byteStringToUtf8(pair.key)}`);
     found.set(pair.key, pair);
-    if (found.size > KEYS_MAX) throw invalid(`${path} has more than ${KEYS_MAX} keys`);
+    if (found.size > KEYS_MAX) throw invalidInputError(`${path} has more than ${KEYS_MAX} keys`);
   }
   showWarnings(context, warnings, flags);
   return Array.from(found.values(), ({ key, value }) => ({ key: prefix + key, value, lease: 0n })).sort((a, b) =>
@@ -75,20 +82,20 @@ async function* mapFiles(
 ): AsyncGenerator<Pair> {
   const parsers = lossless || flatten ? await import('./flatten.ts') : undefined;
   const [convert, findFormat] = lossless
-    ? [parsers?.flattenLossless, documentFormatOf]
-    : [parsers?.flattenLikeConfd, formatOf];
+    ? [parsers?.flattenLossless, detectDocumentFormat]
+    : [parsers?.flattenLikeConfd, detectFormat];
   for (const { key, value, path } of files) {
     if (convert !== undefined && findFormat(path) !== undefined) {
       yield* toPairs(convert(path, value, warn), path, key?.replace(DOCUMENT_SUFFIX, '/'));
       continue;
     }
     if (key === undefined) {
-      throw invalid(
+      throw invalidInputError(
         `${path} is not a directory; use --lossless to read a single YAML, JSON, TOML, .properties or .env file`,
       );
     }
-    if (flatten && documentFormatOf(path) !== undefined) warn(`${path}: the whole file is stored as one key`);
-    yield { key, value: trim ? trimmed(value) : value, path };
+    if (flatten && detectDocumentFormat(path) !== undefined) warn(`${path}: the whole file is stored as one key`);
+    yield { key, value: trim ? trimTrailingNewline(value) : value, path };
   }
 }
 
@@ -100,13 +107,14 @@ async function* mapSpringFiles(
   const { importSpringRepository } = await import('./spring-repository.ts');
   const sources = new Map<string, Uint8Array>();
   for (const { key, value, path } of files) {
-    const format = documentFormatOf(path);
+    const format = detectDocumentFormat(path);
     if (format !== 'yaml' && format !== 'properties')
       warn(`${path}: skipped, because it is not a YAML or .properties file`);
     else if (key?.includes('/')) warn(`${path}: skipped; apply each search path separately, with its own --name`);
     else sources.set(path, value);
   }
-  if (sources.size === 0) throw invalid('found no YAML or .properties file at the top level of the repository');
+  if (sources.size === 0)
+    throw invalidInputError('found no YAML or .properties file at the top level of the repository');
   yield* toPairs(importSpringRepository(sources, profiles, warn), 'the repository');
 }
 
@@ -116,11 +124,11 @@ function toPairs(keys: ReadonlyMap<string, string>, path: string, prefix = ''): 
 
 function showWarnings(context: Context, warnings: readonly string[], flags: MappingFlags): void {
   const shown = flags.all ? warnings : warnings.slice(0, WARNINGS_SHOWN_MAX);
-  for (const message of shown) context.warn(`Warning: ${printable(message)}`);
+  for (const message of shown) context.warn(`Warning: ${sanitizeForTerminal(message)}`);
   if (shown.length < warnings.length)
     context.warn(`${warnings.length - shown.length} more warnings; "apply --plan --all" shows them.`);
   if (shown.length > 0 && !isLossless(flags))
     context.warn('Use --lossless, or --spring for Spring files, to keep every value.');
 }
 
-const invalid = (message: string): CommandError => new CommandError(message, Exit.INVALID_INPUT);
+const invalidInputError = (message: string): CommandError => new CommandError(message, Exit.INVALID_INPUT);

@@ -1,11 +1,11 @@
 /** Output for `rosterctl apply`: the plan followed by the result as text, or both as a single line of JSON. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
-import { changeJson, shownKey } from '../../changes/change-text.ts';
+import { changeToJson, formatDisplayKey } from '../../changes/change-text.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
-import { plural, type ShowFlags, showPlan } from '../../changes/plan.ts';
+import { pluralize, type ShowFlags, showPlan } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
-import { keyJson } from '../../output/text.ts';
+import { encodeJsonKey } from '../../output/text.ts';
 import { type Outcome, showOutcome } from '../releases/outcome.ts';
 import type { Decision } from './decide.ts';
 
@@ -27,8 +27,9 @@ export class ApplyOutput {
   async showPlan(isAtomic: boolean): Promise<void> {
     const { changes, conflicts, unchanged, left, foreign } = this.#decision;
     const notes = [
-      left > 0 && `No longer in the directory: ${plural(left, 'key')}. Use --prune to delete previously applied keys.`,
-      foreign > 0 && `Keeping ${plural(foreign, 'key')} not managed by rosterctl apply.`,
+      left > 0 &&
+        `No longer in the directory: ${pluralize(left, 'key')}. Use --prune to delete previously applied keys.`,
+      foreign > 0 && `Keeping ${pluralize(foreign, 'key')} not managed by rosterctl apply.`,
       !isAtomic && 'The changes do not fit in one transaction, so clients may briefly see a partial update.',
     ].filter((note) => note !== false);
     if (this.#isJson) {
@@ -50,17 +51,17 @@ export class ApplyOutput {
     const { release } = outcome;
     if (this.#isJson) this.#printJson(release, outcome.kind === 'canary' ? outcome.selection.names : []);
     else if (outcome.kind === 'canary') showOutcome(this.#context, this.#prefix, outcome, { known: true });
-    else this.#context.print(`Published release ${release} of ${shownKey(this.#prefix)} to all instances.`);
+    else this.#context.print(`Published release ${release} of ${formatDisplayKey(this.#prefix)} to all instances.`);
   }
 
   #printJson(release: number | null, canary: readonly string[]): void {
     const { keysOnly } = this.#flags;
-    const changes = this.#decision.changes.map((change) => changeJson(change, keysOnly));
+    const changes = this.#decision.changes.map((change) => changeToJson(change, keysOnly));
     const conflicts = this.#decision.conflicts.map(({ change, why }) => ({
-      ...changeJson(change, keysOnly),
+      ...changeToJson(change, keysOnly),
       reason: why,
     }));
-    const prefix = keyJson(byteStringToText(this.#prefix));
+    const prefix = encodeJsonKey(byteStringToText(this.#prefix));
     this.#context.print(
       JSON.stringify({ prefix, release, canary, changes, ...(conflicts.length > 0 && { conflicts }) }),
     );

@@ -9,12 +9,12 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { del, put } from '../../../client/kv/txn.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
-import { objectOf, scalarText } from '../../../model/json.ts';
-import { appliedStart, appliedText } from '../../../model/releases/applied.ts';
+import { parseObjectOrEmpty, stringifyScalar } from '../../../model/json.ts';
+import { formatAppliedPrefix, formatAppliedRecord } from '../../../model/releases/applied.ts';
 import type { Change } from '../../changes/changes.ts';
 import type { Context } from '../../context/context.ts';
 
-export interface Owned {
+export interface OwnershipRecord {
   /** SHA-256 of the value. */
   hash: string;
   /** False if the key already had the desired value when it was first seen. Such keys are never deleted. */
@@ -25,51 +25,51 @@ export interface Owned {
 
 export class Ownership {
   readonly #prefix: ByteString;
-  readonly #start: ByteString;
+  readonly #recordPrefix: ByteString;
 
   /** `name` distinguishes multiple directories applied to the same prefix. */
   constructor(name: string, prefix: ByteString) {
     this.#prefix = prefix;
-    this.#start = appliedStart(name, prefix);
+    this.#recordPrefix = formatAppliedPrefix(name, prefix);
   }
 
   /** Returns the ownership records, indexed by managed key. */
-  async read(context: Context, revision: number): Promise<Map<ByteString, Owned>> {
-    const owned = new Map<ByteString, Owned>();
-    const range = prefixRange(fromByteString(this.#start));
+  async read(context: Context, revision: number): Promise<Map<ByteString, OwnershipRecord>> {
+    const owned = new Map<ByteString, OwnershipRecord>();
+    const range = prefixRange(fromByteString(this.#recordPrefix));
     for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
       for (const pair of kvs) {
-        owned.set(this.#prefix + pair.key.slice(this.#start.length), { ...recordOf(pair.value), pair });
+        owned.set(this.#prefix + pair.key.slice(this.#recordPrefix.length), { ...parseRecord(pair.value), pair });
       }
     }
     return owned;
   }
 
-  /** Builds the record update to include in the same transaction as `change`. */
-  recorded({ key, after }: Change): RequestOp {
-    const record = this.#keyOf(key);
+  /** Builds the record update to include in the same transaction as `buildRecordChange`. */
+  buildRecordOp({ key, after }: Change): RequestOp {
+    const record = this.#toRecordKey(key);
     if (after === undefined) return del({ key: record });
-    return put({ key: record }, content(hashOf(after.value), true));
+    return put({ key: record }, encodeRecord(hashValue(after.value), true));
   }
 
   /** Builds a change that affects only the record. An undefined `hash` deletes the record. */
-  change(key: ByteString, before: Owned | undefined, hash: string | undefined): Change {
-    const record = this.#keyOf(key);
-    const value = hash === undefined ? undefined : content(hash, before?.written ?? false);
+  buildRecordChange(key: ByteString, before: OwnershipRecord | undefined, hash: string | undefined): Change {
+    const record = this.#toRecordKey(key);
+    const value = hash === undefined ? undefined : encodeRecord(hash, before?.written ?? false);
     return { key: record, before: before?.pair, after: value && { key: record, value, lease: 0n } };
   }
 
-  #keyOf(key: ByteString): ByteString {
-    return this.#start + key.slice(this.#prefix.length);
+  #toRecordKey(key: ByteString): ByteString {
+    return this.#recordPrefix + key.slice(this.#prefix.length);
   }
 }
 
-export const hashOf = (value: Uint8Array): string => createHash('sha256').update(value).digest('hex');
+export const hashValue = (value: Uint8Array): string => createHash('sha256').update(value).digest('hex');
 
 /** A corrupt record matches no value, so its key is treated as externally modified. */
-function recordOf(value: Uint8Array): Omit<Owned, 'pair'> {
-  const { hash, written } = objectOf(Buffer.from(value).toString());
-  return { hash: scalarText(hash), written: written === true };
+function parseRecord(value: Uint8Array): Omit<OwnershipRecord, 'pair'> {
+  const { hash, written } = parseObjectOrEmpty(Buffer.from(value).toString());
+  return { hash: stringifyScalar(hash), written: written === true };
 }
 
-const content = (hash: string, written: boolean): Uint8Array => Buffer.from(appliedText(hash, written));
+const encodeRecord = (hash: string, written: boolean): Uint8Array => Buffer.from(formatAppliedRecord(hash, written));

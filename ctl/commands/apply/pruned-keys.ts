@@ -4,21 +4,21 @@
  */
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { tryParseJson } from '../../../model/json.ts';
-import { prunedKey } from '../../../model/releases/applied.ts';
-import { releaseKey } from '../../../model/releases/key-layout.ts';
+import { formatPrunedKey } from '../../../model/releases/applied.ts';
+import { formatReleaseKey } from '../../../model/releases/key-layout.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getStableRelease } from '../../../model/releases/state.ts';
 import { decodeValues, type Values } from '../../../model/releases/values.ts';
 import { type Entry, listEntries, readIfPermitted } from '../../../model/store.ts';
 import type { Context } from '../../context/context.ts';
 import { openReader, openStore } from '../releases/releases.ts';
-import { hashOf, type Owned } from './ownership.ts';
+import { hashValue, type OwnershipRecord } from './ownership.ts';
 
 /** Size limit for the list. The oldest entries are dropped first. */
 const LIST_BYTES_MAX = 256 * 1024;
 
 /** A key relative to the prefix, and the release that was stable when the key was deleted. */
-type Pruned = readonly [name: ByteString, release: number];
+type PrunedEntry = readonly [name: ByteString, release: number];
 
 interface Rollback {
   readonly values: Values;
@@ -33,8 +33,8 @@ export class PrunedKeys {
   readonly #name: string;
   readonly #prefix: ByteString;
 
-  private constructor(context: Context, name: string, prefix: ByteString, list: readonly Pruned[]) {
-    this.#releases = new Map(list.map(([each, release]) => [prefix + each, release]));
+  private constructor(context: Context, name: string, prefix: ByteString, list: readonly PrunedEntry[]) {
+    this.#releases = new Map(list.map(([relativeKey, release]) => [prefix + relativeKey, release]));
     this.#context = context;
     this.#name = name;
     this.#prefix = prefix;
@@ -42,7 +42,7 @@ export class PrunedKeys {
 
   static async read(context: Context, name: string, prefix: ByteString): Promise<PrunedKeys> {
     const store = openStore(context);
-    const lookup = await readIfPermitted(store, store.get([prunedKey(name, prefix)]));
+    const lookup = await readIfPermitted(store, store.get([formatPrunedKey(name, prefix)]));
     return new PrunedKeys(context, name, prefix, parseList(lookup?.entries[0]?.value ?? '[]'));
   }
 
@@ -51,8 +51,8 @@ export class PrunedKeys {
   }
 
   /** Returns ownership records for the listed keys that a rollback restored to a value from before their deletion. */
-  async findRestored(entries: readonly Entry[], revision: number): Promise<Map<ByteString, Owned>> {
-    const restored = new Map<ByteString, Owned>();
+  async findRestored(entries: readonly Entry[], revision: number): Promise<Map<ByteString, OwnershipRecord>> {
+    const restored = new Map<ByteString, OwnershipRecord>();
     const candidates = entries.filter(({ key }) => this.#releases.has(key));
     if (candidates.length === 0) return restored;
     const store = openStore(this.#context);
@@ -67,7 +67,7 @@ export class PrunedKeys {
       const rollback = rollbacks.get(release);
       const value = rollback?.values.get(key);
       if (rollback === undefined || value === undefined || rollback.origin > (this.#releases.get(key) ?? 0)) continue;
-      restored.set(key, { hash: hashOf(fromByteString(value)), written: true, pair: undefined });
+      restored.set(key, { hash: hashValue(fromByteString(value)), written: true, pair: undefined });
     }
     return restored;
   }
@@ -81,7 +81,7 @@ export class PrunedKeys {
     const added = new Set(keys);
     let bytes = 0;
     const list = [...new Set([...keys, ...this.keys])]
-      .map((key): Pruned => {
+      .map((key): PrunedEntry => {
         const release = added.has(key) ? undefined : this.#releases.get(key);
         return [key.slice(this.#prefix.length), release ?? getStableRelease(state)];
       })
@@ -89,7 +89,7 @@ export class PrunedKeys {
         bytes += JSON.stringify(pruned).length + 1;
         return bytes <= LIST_BYTES_MAX;
       });
-    const write = { key: prunedKey(this.#name, this.#prefix), value: JSON.stringify(list) };
+    const write = { key: formatPrunedKey(this.#name, this.#prefix), value: JSON.stringify(list) };
     await store.commit({ conditions: [], writes: [write] }).catch((error: unknown) => {
       if (!store.isPermissionDenied(error)) throw error;
       this.#context.warn(
@@ -102,7 +102,7 @@ export class PrunedKeys {
   async #readRollback(key: ByteString, revision: number): Promise<Rollback | undefined> {
     const read = (number: number) => openReader(this.#context).readRelease(this.#prefix, number, revision);
     let origin = Number(key.slice(key.lastIndexOf('/') + 1));
-    const record = key === releaseKey(this.#prefix, origin) ? await read(origin) : undefined;
+    const record = key === formatReleaseKey(this.#prefix, origin) ? await read(origin) : undefined;
     if (record?.again === undefined) return undefined;
     for (let again: number | undefined = record.again; again !== undefined && again < origin; ) {
       origin = again;
@@ -113,9 +113,9 @@ export class PrunedKeys {
 }
 
 /** Validates each entry, because any client could have written the record. */
-function parseList(value: ByteString): Pruned[] {
-  const isPruned = (each: unknown): each is Pruned =>
-    Array.isArray(each) && typeof each[0] === 'string' && typeof each[1] === 'number';
+function parseList(value: ByteString): PrunedEntry[] {
+  const isPruned = (item: unknown): item is PrunedEntry =>
+    Array.isArray(item) && typeof item[0] === 'string' && typeof item[1] === 'number';
   const list = tryParseJson(value);
   return Array.isArray(list) ? list.filter(isPruned) : [];
 }

@@ -16,7 +16,7 @@ export interface SpringDocument {
 /** Also matches `spring.profiles`, the syntax used before Spring Boot 2.4. */
 const ON_PROFILE = /^spring\.(?:config\.activate\.on[-_]?profile|profiles)(?:\[\d+\])?$/i;
 const ON_PLATFORM = /^spring\.config\.activate\.on[-_]?cloud[-_]?platform$/i;
-const LOADS_MORE = /^spring\.(?:config\.import|profiles\.(?:include|group))\b/;
+const IMPORT_DIRECTIVE = /^spring\.(?:config\.import|profiles\.(?:include|group))\b/;
 const PROFILE_NAME = /^[\p{L}\p{N}_.+@-]+$/u;
 
 export const isActivation = ({ steps }: Entry): boolean => ON_PROFILE.test(formatPropertyName(steps));
@@ -28,7 +28,7 @@ export function readSpringDocuments(path: string, bytes: Uint8Array, warn: Warn)
     const names = entries.map(({ steps }) => formatPropertyName(steps));
     if (names.some((name) => ON_PLATFORM.test(name)))
       rejectAt(path, line, 'on-cloud-platform is not supported; use a profile');
-    for (const name of new Set(names.flatMap((each) => LOADS_MORE.exec(each) ?? []))) {
+    for (const name of new Set(names.flatMap((each) => IMPORT_DIRECTIVE.exec(each) ?? []))) {
       warn(
         `${path}, line ${line}: ${name} is passed to the application, and does not make Roster serve additional sources`,
       );

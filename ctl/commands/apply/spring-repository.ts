@@ -4,10 +4,10 @@ import { createValueSeparator, toKeys } from '../../../model/config/document.ts'
 import { rejectAt, type Warn } from './documents.ts';
 import { readSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
 
-const SHARED = 'application';
+const SHARED_APP = 'application';
 /** In increasing order of precedence. */
 const SUFFIXES = ['.yaml', '.yml', '.properties'];
-const USUAL_PROFILES = 'default dev development local test qa uat stage staging prod production docker'.split(' ');
+const COMMON_PROFILES = 'default dev development local test qa uat stage staging prod production docker'.split(' ');
 
 interface Target {
   readonly app: string;
@@ -36,37 +36,38 @@ export function importSpringRepository(
 
 function readSources(
   files: ReadonlyMap<string, Uint8Array>,
-  chosen: readonly string[] | undefined,
+  explicitProfiles: readonly string[] | undefined,
   warn: Warn,
 ): Source[] {
   const rank = (path: string): number => SUFFIXES.indexOf(extname(path).toLowerCase());
-  const read = [...files]
+  const parsedFiles = [...files]
     .sort(([a], [b]) => rank(a) - rank(b))
     .map(([path, bytes]) => ({
       path,
       stem: basename(path, extname(path)),
       documents: readSpringDocuments(path, bytes, warn),
     }));
-  const stems = new Set(read.map(({ stem }) => stem));
-  const known = chosen ?? [
-    ...USUAL_PROFILES,
-    ...[...stems].flatMap(splitName).flatMap(({ app, profile }) => (app === SHARED ? profile : [])),
-    ...read.flatMap(({ documents }) => documents.flatMap(({ profiles }) => profiles)),
+  const stems = new Set(parsedFiles.map(({ stem }) => stem));
+  const known = explicitProfiles ?? [
+    ...COMMON_PROFILES,
+    ...[...stems].flatMap(splitName).flatMap(({ app, profile }) => (app === SHARED_APP ? profile : [])),
+    ...parsedFiles.flatMap(({ documents }) => documents.flatMap(({ profiles }) => profiles)),
   ];
   const findProfile = (stem: string): Required<Target> | undefined =>
-    splitName(stem).find(({ app, profile }) => app === SHARED || known.includes(profile));
+    splitName(stem).find(({ app, profile }) => app === SHARED_APP || known.includes(profile));
   const findTargets = (path: string, stem: string): Target[] => {
-    const certain = findProfile(stem);
-    if (certain !== undefined) {
+    const match = findProfile(stem);
+    if (match !== undefined) {
       // The name may be ambiguous: `load-test.yml` could also be an application.
-      const isGuess = chosen === undefined && certain.app !== SHARED && !stems.has(certain.app);
-      if (isGuess)
-        warn(`${path}: imported as the profile ${certain.profile} of ${certain.app}; choose with --profiles`);
-      return [certain];
+      const isGuess = explicitProfiles === undefined && match.app !== SHARED_APP && !stems.has(match.app);
+      if (isGuess) warn(`${path}: imported as the profile ${match.profile} of ${match.app}; choose with --profiles`);
+      return [match];
     }
     // Spring Cloud Config Server serves such a file under both names.
     const possible =
-      chosen === undefined ? splitName(stem).filter(({ app }) => stems.has(app) && findProfile(app) === undefined) : [];
+      explicitProfiles === undefined
+        ? splitName(stem).filter(({ app }) => stems.has(app) && findProfile(app) === undefined)
+        : [];
     for (const { app, profile } of possible) {
       warn(
         `${path}: imported as the application ${stem} and as the profile ${profile} of ${app}; choose with --profiles`,
@@ -74,7 +75,7 @@ function readSources(
     }
     return [{ app: stem }, ...possible];
   };
-  return read.flatMap(({ path, stem, documents }) =>
+  return parsedFiles.flatMap(({ path, stem, documents }) =>
     findTargets(path, stem).flatMap(({ app, profile }, at) =>
       documents.flatMap((document): Source | [] => {
         if (profile === undefined) return { ...document, app, isProfileFile: false };
@@ -106,13 +107,13 @@ function splitName(stem: string): Required<Target>[] {
  * orders disagree, the value that wins in Spring is repeated under the profile's prefix.
  */
 function buildLayers(sources: readonly Source[]): Map<string, Settings> {
-  const rank = ({ app, isProfileFile }: Source): number => 2 * Number(isProfileFile) + Number(app !== SHARED);
+  const rank = ({ app, isProfileFile }: Source): number => 2 * Number(isProfileFile) + Number(app !== SHARED_APP);
   const ranked = sources.toSorted((a, b) => rank(a) - rank(b));
   const select = (test: (source: Source) => boolean): Settings =>
     merge(ranked.filter(test).map(({ settings }) => settings));
   const layers = new Map<string, Settings>();
-  for (const app of new Set([SHARED, ...sources.map((source) => source.app)])) {
-    const applies = (source: Source): boolean => source.app === app || source.app === SHARED;
+  for (const app of new Set([SHARED_APP, ...sources.map((source) => source.app)])) {
+    const applies = (source: Source): boolean => source.app === app || source.app === SHARED_APP;
     layers.set(
       app,
       select((source) => source.app === app && source.profiles.length === 0),
@@ -121,7 +122,7 @@ function buildLayers(sources: readonly Source[]): Map<string, Settings> {
       const expected = select(
         (source) => applies(source) && (source.profiles.length === 0 || source.profiles.includes(profile)),
       );
-      const inherited = merge([SHARED, app, `${SHARED},${profile}`].flatMap((name) => layers.get(name) ?? []));
+      const inherited = merge([SHARED_APP, app, `${SHARED_APP},${profile}`].flatMap((name) => layers.get(name) ?? []));
       layers.set(
         `${app},${profile}`,
         new Map([...expected].filter(([key, entries]) => inherited.get(key) !== entries)),

@@ -12,31 +12,31 @@ import { RosterError } from '../../../core/errors.ts';
 import { CHANGES_MAX } from '../../../core/wire/history.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { backupFiles, backupPath, setAsideBackups } from '../../../server/storage/snapshot/backup-folder.ts';
+import { formatBackupPath, listBackupFiles, setAsideBackups } from '../../../server/storage/snapshot/backup-folder.ts';
 import {
   type ArchivedChanges,
-  archiveRecord,
+  encodeArchiveRecord,
   readArchiveFile,
 } from '../../../server/storage/snapshot/change-archive.ts';
 import type { Context } from '../../context/context.ts';
 
 /** Maximum delay before changes are flushed to disk. */
-const WRITE_MS = 500;
+const FLUSH_INTERVAL_MS = 500;
 /** Maximum size of the write buffer. Additional changes stay in the store until the buffer is flushed. */
-const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+const PENDING_BYTES_MAX = 16 * 1024 * 1024;
 const RETRY_MS = 5_000;
 const AUTHORS_TIMEOUT_MS = 1_000;
 /** Approximate memory overhead per change, excluding its key and value. */
 const RECORD_BYTES = 200;
-const EVERYTHING = prefixRange('');
+const ALL_KEYS = prefixRange('');
 
 export class ChangeArchiver {
   /** Resolves once the first archive file has been created or the command is interrupted. */
-  readonly begun: Promise<void>;
+  readonly started: Promise<void>;
   readonly #context: Context;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #tracker: FreshnessTracker;
-  #begin!: () => void;
+  #resolveStarted!: () => void;
   #incomplete = new AbortController();
   /** The last archived revision, or 0 if not yet known. */
   #revision = 0;
@@ -48,26 +48,26 @@ export class ChangeArchiver {
    */
   #interruptedMs: number | undefined;
   /** The minimum revision that a snapshot needs to cover the lost changes. */
-  #lost = 0;
+  #snapshotRevisionMin = 0;
   /** Number of gaps so far. Ensures that a snapshot started before a gap is not treated as covering it. */
-  #losses = 0;
+  #gapCount = 0;
   #path = '';
   #isFileDeleted = false;
   #file: FileHandle | undefined;
   /** Whether the next write should start a new file. */
-  #turn = false;
-  #waiting: ArchivedChanges[] = [];
-  #waitingBytes = 0;
+  #shouldRotate = false;
+  #pending: ArchivedChanges[] = [];
+  #pendingBytes = 0;
   /** Whether any received changes have not been written successfully. */
   #isBehind = false;
   #writing: Promise<void> = Promise.resolve();
 
-  constructor(context: Context, folder: string, tracker: FreshnessTracker) {
+  constructor(context: Context, directory: string, tracker: FreshnessTracker) {
     this.#tracker = tracker;
     this.#context = context;
-    this.#folder = folder;
-    this.begun = new Promise((resolve) => {
-      this.#begin = resolve;
+    this.#directory = directory;
+    this.started = new Promise((resolve) => {
+      this.#resolveStarted = resolve;
     });
   }
 
@@ -81,16 +81,16 @@ export class ChangeArchiver {
    * deleted.
    */
   async withSnapshot(save: () => Promise<number>): Promise<void> {
-    const losses = this.#losses;
+    const gapCount = this.#gapCount;
     const revision = await save();
-    this.#turn = true;
-    const isCovered = revision >= this.#lost && losses === this.#losses;
+    this.#shouldRotate = true;
+    const isCovered = revision >= this.#snapshotRevisionMin && gapCount === this.#gapCount;
     if (isCovered && this.incomplete.aborted) this.#incomplete = new AbortController();
   }
 
   #requestSnapshot(revisionMin: number): void {
-    this.#lost = revisionMin;
-    this.#losses++;
+    this.#snapshotRevisionMin = revisionMin;
+    this.#gapCount++;
     this.#incomplete.abort();
   }
 
@@ -107,7 +107,7 @@ export class ChangeArchiver {
         await sleep(RETRY_MS, io.signal);
       }
     }
-    this.#begin();
+    this.#resolveStarted();
   }
 
   async #archive(): Promise<void> {
@@ -116,7 +116,7 @@ export class ChangeArchiver {
     if (checkpoint === undefined) return;
     await this.#openFile();
     if (!this.#isBehind) this.#tracker.forget(this);
-    this.#begin();
+    this.#resolveStarted();
     const failed = new AbortController();
     let failure: unknown;
     const write = () => {
@@ -129,10 +129,10 @@ export class ChangeArchiver {
         });
       return this.#writing;
     };
-    const timer = setInterval(() => void write(), WRITE_MS);
+    const timer = setInterval(() => void write(), FLUSH_INTERVAL_MS);
     const signal = AbortSignal.any([io.signal, failed.signal]);
     try {
-      for await (const item of tail(client, checkpoint, this.#tailOptions(signal))) {
+      for await (const item of tail(client, checkpoint, this.#buildTailOptions(signal))) {
         if (item.kind === 'compacted') {
           await write();
           if (item.reset) await this.#startOver(item.compactRevision);
@@ -144,22 +144,22 @@ export class ChangeArchiver {
           continue;
         }
         this.#add(item);
-        if (this.#waitingBytes >= WAITING_BYTES_MAX) await write();
+        if (this.#pendingBytes >= PENDING_BYTES_MAX) await write();
       }
     } catch (error) {
       throw failure ?? error;
     } finally {
       clearInterval(timer);
       await write();
-      this.#waiting = [];
-      this.#waitingBytes = 0;
+      this.#pending = [];
+      this.#pendingBytes = 0;
       await this.#file?.close();
       this.#file = undefined;
     }
     if (failure !== undefined) throw failure;
   }
 
-  #tailOptions(signal: AbortSignal): TailOptions {
+  #buildTailOptions(signal: AbortSignal): TailOptions {
     return {
       signal,
       tracker: this.#tracker,
@@ -176,21 +176,21 @@ export class ChangeArchiver {
   async #resume(): Promise<Checkpoint | undefined> {
     const { client, io } = this.#context;
     if (this.#revision === 0) await this.#readPosition();
-    const options = this.#tailOptions(io.signal);
+    const options = this.#buildTailOptions(io.signal);
     while (!io.signal.aborted) {
       if (this.#revision === 0) {
-        const read = () => client.range({ key: EVERYTHING.key, count_only: true }, { signal: io.signal });
+        const read = () => client.range({ key: ALL_KEYS.key, count_only: true }, { signal: io.signal });
         this.#revision = (await readConfirmed(options, read))?.header?.revision ?? 0;
         continue;
       }
-      const checkpoint = new Checkpoint(client, EVERYTHING, { revision: this.#revision });
+      const checkpoint = new Checkpoint(client, ALL_KEYS, { revision: this.#revision });
       if (this.#lastEvent !== undefined) checkpoint.record(this.#revision, [this.#lastEvent]);
       const current = await readConfirmed(options, () => checkpoint.findReset(io.signal));
       if (io.signal.aborted) break;
       if (current !== undefined) await this.#startOver(current);
       else if (this.#lastEvent !== undefined) return checkpoint;
       // Start one revision back so that the store replays its latest change, which identifies its history.
-      else return new Checkpoint(client, EVERYTHING, { revision: this.#revision - 1 });
+      else return new Checkpoint(client, ALL_KEYS, { revision: this.#revision - 1 });
     }
     return undefined;
   }
@@ -200,8 +200,8 @@ export class ChangeArchiver {
    * would rotate out every backup.
    */
   async #startOver(revision: number): Promise<void> {
-    const kept = await setAsideBackups(this.#folder, this.#interruptedMs);
-    this.#context.warn(`the store was restored or rebuilt; moved the earlier backups to ${kept}; saving a snapshot`);
+    const movedTo = await setAsideBackups(this.#directory, this.#interruptedMs);
+    this.#context.warn(`the store was restored or rebuilt; moved the earlier backups to ${movedTo}; saving a snapshot`);
     this.#revision = revision;
     this.#lastEvent = undefined;
     // Accept any revision: a snapshot reports the revision of its newest key, and an empty store has no keys.
@@ -211,8 +211,9 @@ export class ChangeArchiver {
   #add(item: Exclude<WatchItem, { kind: 'compacted' }>): void {
     const { revision } = item;
     const events = item.kind === 'events' ? item.events : [];
-    this.#waiting.push({ time_ms: Date.now(), revision, events });
-    for (const { kv, prev_kv } of events) this.#waitingBytes += RECORD_BYTES + bytesOf(kv) + bytesOf(prev_kv);
+    this.#pending.push({ time_ms: Date.now(), revision, events });
+    for (const { kv, prev_kv } of events)
+      this.#pendingBytes += RECORD_BYTES + measureKeyValue(kv) + measureKeyValue(prev_kv);
   }
 
   #reportLost(compacted: number): void {
@@ -225,18 +226,18 @@ export class ChangeArchiver {
   }
 
   async #write(): Promise<void> {
-    if (this.#waiting.length === 0) return;
+    if (this.#pending.length === 0) return;
     this.#isBehind = true;
-    if (this.#turn) {
+    if (this.#shouldRotate) {
       await this.#file!.close();
       await this.#openFile();
     }
-    const all = this.#waiting;
-    const { revision } = all.at(-1)!;
-    this.#waiting = [];
-    this.#waitingBytes = 0;
-    await this.#addAuthors(all);
-    await this.#file!.appendFile(Buffer.concat(all.map(archiveRecord)));
+    const batch = this.#pending;
+    const { revision } = batch.at(-1)!;
+    this.#pending = [];
+    this.#pendingBytes = 0;
+    await this.#addAuthors(batch);
+    await this.#file!.appendFile(Buffer.concat(batch.map(encodeArchiveRecord)));
     await this.#file!.datasync();
     // Check that the file still exists, because writes to a deleted or moved file succeed silently.
     await access(this.#path).catch((error: unknown) => {
@@ -244,45 +245,45 @@ export class ChangeArchiver {
       throw error;
     });
     this.#revision = revision;
-    this.#noteLastEvent(all.findLast(({ events }) => events.length > 0));
+    this.#recordLastEvent(batch.findLast(({ events }) => events.length > 0));
     this.#isBehind = false;
     this.#tracker.forget(this);
   }
 
   /** Best effort: if the store does not respond, the changes are archived without authors. */
-  async #addAuthors(all: readonly ArchivedChanges[]): Promise<void> {
+  async #addAuthors(batch: readonly ArchivedChanges[]): Promise<void> {
     const { client } = this.#context;
-    const changed = all.filter(({ events }) => events.length > 0);
+    const changed = batch.filter(({ events }) => events.length > 0);
     for (let at = 0; at < changed.length; at += CHANGES_MAX) {
-      const some = changed.slice(at, at + CHANGES_MAX);
-      const changes = some.map(({ revision, events }) => ({ key: events[0]!.kv!.key, revision }));
-      const answer = await client.authors({ changes }, { timeoutMs: AUTHORS_TIMEOUT_MS }).catch((error: unknown) => {
+      const chunk = changed.slice(at, at + CHANGES_MAX);
+      const changes = chunk.map(({ revision, events }) => ({ key: events[0]!.kv!.key, revision }));
+      const response = await client.authors({ changes }, { timeoutMs: AUTHORS_TIMEOUT_MS }).catch((error: unknown) => {
         if (error instanceof RosterError) return undefined;
         throw error;
       });
-      if (answer === undefined) return;
-      for (const [i, author] of answer.authors.entries()) if (author.time_ms > 0) some[i]!.author = author;
+      if (response === undefined) return;
+      for (const [i, author] of response.authors.entries()) if (author.time_ms > 0) chunk[i]!.author = author;
     }
   }
 
   async #openFile(): Promise<void> {
-    this.#turn = false;
+    this.#shouldRotate = false;
     const time_ms = Date.now();
-    this.#path = backupPath(this.#folder, 'changes', time_ms, this.#revision);
+    this.#path = formatBackupPath(this.#directory, 'changes', time_ms, this.#revision);
     this.#file = await open(this.#path, 'w', 0o600);
     if (this.#isFileDeleted) this.#requestSnapshot(0);
     this.#isFileDeleted = false;
-    await this.#file.appendFile(archiveRecord({ time_ms, revision: this.#revision, events: [] }));
+    await this.#file.appendFile(encodeArchiveRecord({ time_ms, revision: this.#revision, events: [] }));
   }
 
   /** Finds where the previous run stopped. Its last file contains no changes if the store was idle. */
   async #readPosition(): Promise<void> {
     let position = 0;
-    for (const { path, revision } of (await backupFiles(this.#folder, 'changes')).reverse()) {
+    for (const { path, revision } of (await listBackupFiles(this.#directory, 'changes')).reverse()) {
       let end = revision;
       for await (const changes of readArchiveFile(path)) {
         end = changes.revision;
-        this.#noteLastEvent(changes);
+        this.#recordLastEvent(changes);
       }
       position ||= end;
       if (this.#lastEvent !== undefined || end < position) break;
@@ -292,12 +293,12 @@ export class ChangeArchiver {
     this.#revision = position;
   }
 
-  #noteLastEvent(changes: ArchivedChanges | undefined): void {
+  #recordLastEvent(changes: ArchivedChanges | undefined): void {
     const last = changes?.events.at(-1);
     if (last?.kv !== undefined) this.#lastEvent = { type: last.type, kv: last.kv };
   }
 }
 
-function bytesOf(kv: KeyValue | undefined): number {
+function measureKeyValue(kv: KeyValue | undefined): number {
   return kv === undefined ? 0 : kv.key.length + kv.value.length;
 }

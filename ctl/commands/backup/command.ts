@@ -10,15 +10,15 @@ import { RosterError } from '../../../core/errors.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { BACKUP_REPORT_KEY, writeBackupReport } from '../../../model/backup-report.ts';
-import { type FolderLock, lockFolder } from '../../../server/storage/disk/folder-lock.ts';
-import { backupFiles, backupPath } from '../../../server/storage/snapshot/backup-folder.ts';
-import { snapshotStatus } from '../../../server/storage/snapshot/status.ts';
+import { type DirectoryLock, lockDirectory } from '../../../server/storage/disk/folder-lock.ts';
+import { formatBackupPath, listBackupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { readSnapshotStatus } from '../../../server/storage/snapshot/status.ts';
 import { LISTEN_FLAG, withMonitor } from '../../connection/monitor.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { receiveSnapshot } from '../../etcdctl/v3/receive-snapshot.ts';
-import { integer } from '../../input/numbers.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { humanBytes } from '../../output/text.ts';
+import { humanizeBytes } from '../../output/text.ts';
 import { ChangeArchiver } from './archiver.ts';
 
 interface BackupFlags {
@@ -32,11 +32,11 @@ interface BackupFlags {
 }
 
 const DAY_MS = 24 * 3_600_000;
-const EVERY_MS_MIN = 1_000;
+const INTERVAL_MS_MIN = 1_000;
 /** Delay before retrying a failed snapshot, capped at the --every interval. */
 const RETRY_MS = 60_000;
 /** Matches the temporary file of an in-progress snapshot. */
-const PART = /^\.snapshot-\d+\.part$/;
+const PARTIAL_SNAPSHOT = /^\.snapshot-\d+\.part$/;
 
 export function addBackupCommand(program: Command, context: Context): void {
   program
@@ -46,13 +46,13 @@ export function addBackupCommand(program: Command, context: Context): void {
     .option(
       '--every <duration>',
       'keep running and save a snapshot at this interval, such as 6h or 1d',
-      duration('every'),
+      createDurationParser('every'),
     )
-    .option('--keep <n>', 'number of snapshots to keep (default: all)', integer('keep'))
+    .option('--keep <n>', 'number of snapshots to keep (default: all)', createIntegerParser('keep'))
     .option(
       '--keep-for <duration>',
       'delete snapshots older than this, such as 30d (default: never)',
-      duration('keep-for'),
+      createDurationParser('keep-for'),
     )
     .option('--archive', 'also archive every change, for point-in-time recovery (requires --every)')
     .option('--report', 'record each backup in the store, for doctor and the backup age alert')
@@ -74,10 +74,10 @@ To copy the data directory of a stopped member:
     .action((args: string[], flags: BackupFlags) => backup(context, args, flags));
 }
 
-function duration(flag: string): (text: string) => number {
+function createDurationParser(flag: string): (text: string) => number {
   return (text) => {
     const ms = parseDuration(text);
-    if (ms !== undefined && ms >= EVERY_MS_MIN) return ms;
+    if (ms !== undefined && ms >= INTERVAL_MS_MIN) return ms;
     throw new CommandError(
       `invalid argument "${text}" for "--${flag}" flag: expected a duration of at least 1s, such as 6h or 30d`,
     );
@@ -94,78 +94,83 @@ async function backup(context: Context, args: readonly string[], flags: BackupFl
   }
   if (flags.keep !== undefined && flags.keep < 1)
     throw new CommandError('--keep must be at least 1', Exit.BAD_ARGUMENTS);
-  const folder = args[0]!;
-  const lock = await openFolder(folder);
+  const directory = args[0]!;
+  const lock = await openBackupDirectory(directory);
   try {
-    await withMonitor(context, 'archiver', flags.listen, (tracker) => fill(context, folder, flags, tracker));
+    await withMonitor(context, 'archiver', flags.listen, (tracker) => runBackups(context, directory, flags, tracker));
   } finally {
     lock.release();
   }
 }
 
 /** Creates the directory if needed and locks it, because concurrent runs would delete each other's files. */
-async function openFolder(folder: string): Promise<FolderLock> {
-  let lock: FolderLock | undefined;
+async function openBackupDirectory(directory: string): Promise<DirectoryLock> {
+  let lock: DirectoryLock | undefined;
   try {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
+    await mkdir(directory, { recursive: true, mode: 0o700 });
     // Backups often live on file systems without socket support, where the lock is only effective within one host.
-    lock = await lockFolder(folder, { what: 'backup directory', warn: () => {} });
-    await removeOldParts(folder);
+    lock = await lockDirectory(directory, { what: 'backup directory', warn: () => {} });
+    await removeStalePartials(directory);
     return lock;
   } catch (error) {
     lock?.release();
     const { message } = error as Error;
-    throw new CommandError(error instanceof RosterError ? message : `cannot use ${folder}: ${message}`);
+    throw new CommandError(error instanceof RosterError ? message : `cannot use ${directory}: ${message}`);
   }
 }
 
-async function fill(context: Context, folder: string, flags: BackupFlags, tracker: FreshnessTracker): Promise<void> {
+async function runBackups(
+  context: Context,
+  directory: string,
+  flags: BackupFlags,
+  tracker: FreshnessTracker,
+): Promise<void> {
   if (flags.every === undefined) {
-    await takeSnapshot(context, folder);
-    await prune(context, folder, flags);
-    if (flags.report) await report(context);
+    await takeSnapshot(context, directory);
+    await prune(context, directory, flags);
+    if (flags.report) await reportBackup(context);
     return;
   }
-  const archiver = flags.archive === true ? new ChangeArchiver(context, folder, tracker) : undefined;
+  const archiver = flags.archive === true ? new ChangeArchiver(context, directory, tracker) : undefined;
   const archived = archiver?.run();
   // Start archiving before the first snapshot so that there is no gap between them.
-  await archiver?.begun;
-  if (archiver?.incomplete.aborted !== true) await tellNext(context, folder, flags.every);
-  await repeat(context, folder, { ...flags, every: flags.every }, archiver);
+  await archiver?.started;
+  if (archiver?.incomplete.aborted !== true) await printNextSnapshotTime(context, directory, flags.every);
+  await runSchedule(context, directory, { ...flags, every: flags.every }, archiver);
   await archived;
   context.exitCode = Exit.OK;
 }
 
 /** Prints when the next snapshot is due, because a recent snapshot can delay it by days. */
-async function tellNext(context: Context, folder: string, everyMs: number): Promise<void> {
-  const last = (await backupFiles(folder, 'snapshot')).at(-1);
+async function printNextSnapshotTime(context: Context, directory: string, everyMs: number): Promise<void> {
+  const last = (await listBackupFiles(directory, 'snapshot')).at(-1);
   if (last === undefined || last.timeMs + everyMs <= Date.now()) return;
   const due = new Date(last.timeMs + everyMs).toISOString().replace(/\.\d+/, '');
   context.print(`the newest snapshot is ${basename(last.path)}; the next one is due at ${due}`);
 }
 
 /** Runs until interrupted. */
-async function repeat(
+async function runSchedule(
   context: Context,
-  folder: string,
+  directory: string,
   flags: BackupFlags & { every: number },
   archiver: ChangeArchiver | undefined,
 ): Promise<void> {
   const { signal } = context.io;
   while (!signal.aborted) {
-    const last = (await backupFiles(folder, 'snapshot')).at(-1);
-    const leftMs = last === undefined ? 0 : last.timeMs + flags.every - Date.now();
-    if (leftMs > 0 && archiver?.incomplete.aborted !== true) {
-      const waiting = archiver === undefined ? signal : AbortSignal.any([signal, archiver.incomplete]);
+    const last = (await listBackupFiles(directory, 'snapshot')).at(-1);
+    const remainingMs = last === undefined ? 0 : last.timeMs + flags.every - Date.now();
+    if (remainingMs > 0 && archiver?.incomplete.aborted !== true) {
+      const wakeSignal = archiver === undefined ? signal : AbortSignal.any([signal, archiver.incomplete]);
       // Timers are limited to about 24 days.
-      await sleep(Math.min(leftMs, DAY_MS), waiting);
+      await sleep(Math.min(remainingMs, DAY_MS), wakeSignal);
       continue;
     }
     try {
-      const save = () => takeSnapshot(context, folder);
+      const save = () => takeSnapshot(context, directory);
       await (archiver?.withSnapshot(save) ?? save());
-      await prune(context, folder, flags);
-      if (flags.report) await report(context);
+      await prune(context, directory, flags);
+      if (flags.report) await reportBackup(context);
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof RosterError || error instanceof CommandError)) throw error;
@@ -177,30 +182,30 @@ async function repeat(
 }
 
 /** Returns the snapshot's revision. The file is renamed into place only after it has been read back and verified. */
-async function takeSnapshot(context: Context, folder: string): Promise<number> {
-  const part = join(folder, `.snapshot-${process.pid}.part`);
+async function takeSnapshot(context: Context, backupDirectory: string): Promise<number> {
+  const part = join(backupDirectory, `.snapshot-${process.pid}.part`);
   let revision = 0;
   await receiveSnapshot(context, part, async () => {
     // File names have one-second resolution. Round up so that every change in the snapshot predates its timestamp.
     const timeMs = Math.ceil(Date.now() / 1000) * 1000;
     const bar = new ProgressBar(context.io.stderr, 'verifying');
-    const status = await snapshotStatus(part, (done, total) => bar.show(done, total)).finally(() => bar.end());
+    const status = await readSnapshotStatus(part, (done, total) => bar.show(done, total)).finally(() => bar.end());
     ({ revision } = status);
-    const path = backupPath(folder, 'snapshot', timeMs, revision);
+    const path = formatBackupPath(backupDirectory, 'snapshot', timeMs, revision);
     await rename(part, path);
-    const directory = await open(folder, 'r');
+    const directory = await open(backupDirectory, 'r');
     try {
       await directory.sync();
     } finally {
       await directory.close();
     }
-    context.print(`saved ${basename(path)}: revision ${revision}, ${humanBytes(status.totalBytes)}`);
+    context.print(`saved ${basename(path)}: revision ${revision}, ${humanizeBytes(status.totalBytes)}`);
   });
   return revision;
 }
 
 /** A cluster that rejects writes can still be backed up, so a failure is only a warning. */
-async function report(context: Context): Promise<void> {
+async function reportBackup(context: Context): Promise<void> {
   try {
     await context.client.put(BACKUP_REPORT_KEY, writeBackupReport({ savedMs: Date.now() }), context.call);
   } catch (error) {
@@ -212,24 +217,25 @@ async function report(context: Context): Promise<void> {
 /**
  * Deletes snapshots beyond --keep or older than --keep-for, along with archive files that no remaining snapshot needs.
  */
-async function prune(context: Context, folder: string, { keep, keepFor }: BackupFlags): Promise<void> {
-  const snapshots = await backupFiles(folder, 'snapshot');
-  const tooMany = keep === undefined ? 0 : snapshots.length - keep;
-  const expiredMs = keepFor === undefined ? 0 : Date.now() - keepFor;
-  const old = snapshots.slice(0, -1).filter(({ timeMs }, i) => i < tooMany || timeMs < expiredMs);
+async function prune(context: Context, directory: string, { keep, keepFor }: BackupFlags): Promise<void> {
+  const snapshots = await listBackupFiles(directory, 'snapshot');
+  const excess = keep === undefined ? 0 : snapshots.length - keep;
+  const cutoffMs = keepFor === undefined ? 0 : Date.now() - keepFor;
+  const old = snapshots.slice(0, -1).filter(({ timeMs }, i) => i < excess || timeMs < cutoffMs);
   const oldest = snapshots.find((file) => !old.includes(file));
-  const changes = await backupFiles(folder, 'changes');
-  const unneeded = changes.filter(
+  const changes = await listBackupFiles(directory, 'changes');
+  const obsolete = changes.filter(
     (_, i) => (changes[i + 1]?.revision ?? Number.POSITIVE_INFINITY) <= (oldest?.revision ?? 0),
   );
-  for (const { path } of [...old, ...unneeded]) await rm(path, { force: true });
+  for (const { path } of [...old, ...obsolete]) await rm(path, { force: true });
   if (old.length > 0) context.print(`deleted ${old.map(({ path }) => basename(path)).join(', ')}`);
 }
 
 /** Removes partial snapshots left behind by killed runs. */
-async function removeOldParts(folder: string): Promise<void> {
-  for (const name of await readdir(folder)) {
-    const path = join(folder, name);
-    if (PART.test(name) && (await stat(path)).mtimeMs < Date.now() - DAY_MS) await rm(path, { force: true });
+async function removeStalePartials(directory: string): Promise<void> {
+  for (const name of await readdir(directory)) {
+    const path = join(directory, name);
+    if (PARTIAL_SNAPSHOT.test(name) && (await stat(path)).mtimeMs < Date.now() - DAY_MS)
+      await rm(path, { force: true });
   }
 }

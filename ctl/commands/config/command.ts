@@ -9,26 +9,26 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString } from '../../../core/util/bytes.ts';
 import { formatKey, parseKey } from '../../../model/config/key-path.ts';
-import { isOption, markersFirst, resolveSteps, writeEntry } from '../../../model/config/layers.ts';
+import { isOption, resolveSteps, sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
 import { type Directory, findNode, isDirectory, listValues } from '../../../model/config/tree.ts';
-import { shownKey, shownValue } from '../../changes/change-text.ts';
-import { widthOf } from '../../changes/plan.ts';
+import { formatDisplayKey, formatValuePreview } from '../../changes/change-text.ts';
+import { getTerminalWidth } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { isExportFormat } from '../../context/format.ts';
-import { integer } from '../../input/numbers.ts';
-import { fieldLine, quotedLine } from '../../output/fields.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { formatFieldLine, formatQuotedField } from '../../output/fields.ts';
 import { printListing } from '../../output/print.ts';
-import { valueJson } from '../../output/text.ts';
-import { AT_TEXT, revisionFor } from '../../reading/at.ts';
-import { folderOf } from '../../reading/children.ts';
+import { toJsonValue } from '../../output/text.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
+import { ensureTrailingSeparator } from '../../reading/children.ts';
 import { addPublishCommand } from '../releases/publish-command.ts';
-import { pairsOf, type Released, releaseAt } from '../releases/releases.ts';
+import { type ResolvedRelease, releaseToPairs, resolveRelease } from '../releases/releases.ts';
 import { addResumeCommand } from '../releases/resume.ts';
 import { addStatusCommand } from '../releases/status.ts';
 import { addTransitionCommands } from '../releases/transition-commands.ts';
 import { addSchemaCommand } from '../schema/schema.ts';
 import { exportConfiguration } from './export.ts';
-import { addSealCommand } from './seal.ts';
+import { addEncryptionCommands } from './seal.ts';
 
 interface Option {
   /** The key relative to its layer's prefix. */
@@ -53,7 +53,7 @@ export function addConfigCommand(program: Command, context: Context): void {
   addResumeCommand(config, context);
   addStatusCommand(config, context);
   addSchemaCommand(config, context);
-  addSealCommand(config, context);
+  addEncryptionCommands(config, context);
   config
     .command('show [args...]')
     .usage('<prefix>... [options]')
@@ -61,8 +61,8 @@ export function addConfigCommand(program: Command, context: Context): void {
     .option('--origin', 'show the source prefix of each value and the prefixes it overrides')
     .option('--typed', 'with -w json or -w yaml, print a document with the types of the schema')
     .option('--keep-case', 'with -w env, do not convert names to uppercase')
-    .option('--rev <n>', 'revision to read at; 0 for the latest', integer('rev'), 0)
-    .option('--at <time>', AT_TEXT)
+    .option('--rev <n>', 'revision to read at; 0 for the latest', createIntegerParser('rev'), 0)
+    .option('--at <time>', AT_DESCRIPTION)
     .addHelpText(
       'after',
       `
@@ -77,16 +77,16 @@ Examples:
 
 async function show(context: Context, args: readonly string[], flags: ShowFlags): Promise<void> {
   if (args.length === 0) throw new CommandError('config show requires at least one prefix', Exit.BAD_ARGUMENTS);
-  const releases = await Promise.all(args.map((arg) => releaseAt(context, arg)));
-  const layers = args.map((arg, i) => releases[i]?.prefix ?? folderOf({ prefix: arg, separator: '/' }));
+  const releases = await Promise.all(args.map((arg) => resolveRelease(context, arg)));
+  const layers = args.map((arg, i) => releases[i]?.prefix ?? ensureTrailingSeparator({ prefix: arg, separator: '/' }));
   const released = new Map(releases.flatMap((release) => (release === undefined ? [] : [[release.prefix, release]])));
   const { options, revision } = await readOptions(
     context,
     layers,
-    await revisionFor(context, flags.at, flags.rev),
+    await resolveRevision(context, flags.at, flags.rev),
     released,
   );
-  if (options.length === 0) context.warn(`no options found under ${layers.map(shownKey).join(' or ')}`);
+  if (options.length === 0) context.warn(`no options found under ${layers.map(formatDisplayKey).join(' or ')}`);
   if (flags.typed || isExportFormat(context.globals.format)) {
     if (flags.origin)
       throw new CommandError('--origin cannot be combined with --typed or this format', Exit.BAD_ARGUMENTS);
@@ -96,19 +96,19 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
     const [origin, ...overridden] = sources.map((layer) => byteStringToUtf8(layer)).reverse();
     return { key, value, origin: origin!, overridden };
   });
-  const width = widthOf(context);
+  const width = getTerminalWidth(context);
   printListing(context, {
     head: flags.origin === true ? ['option', 'value', 'origin', 'overrides'] : ['option', 'value'],
     rows: rows.map(({ key, value, origin, overridden }) => [
-      shownKey(key),
-      shownValue(value, width),
+      formatDisplayKey(key),
+      formatValuePreview(value, width),
       ...(flags.origin === true ? [origin, overridden.join(' ')] : []),
     ]),
     fields: () =>
       rows.flatMap(({ key, value, origin }) => [
-        quotedLine('Option', fromByteString(key)),
-        quotedLine('Value', value),
-        fieldLine('Origin', origin),
+        formatQuotedField('Option', fromByteString(key)),
+        formatQuotedField('Value', value),
+        formatFieldLine('Origin', origin),
         '',
       ]),
     json: () =>
@@ -116,17 +116,17 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
         Object.fromEntries(
           rows.map(({ key, value, origin, overridden }) => [
             byteStringToUtf8(key),
-            flags.origin === true ? { value: valueJson(value), origin, overrides: overridden } : valueJson(value),
+            flags.origin === true ? { value: toJsonValue(value), origin, overrides: overridden } : toJsonValue(value),
           ]),
         ),
       ),
     simple: () => {
       for (const { key, value, origin, overridden } of rows) {
-        const start = `${shownKey(key)} = `;
-        context.print(start + shownValue(value, Math.max(width - start.length, 12)));
+        const start = `${formatDisplayKey(key)} = `;
+        context.print(start + formatValuePreview(value, Math.max(width - start.length, 12)));
         if (flags.origin !== true) continue;
-        const over = overridden.length === 0 ? '' : `, overrides ${overridden.join(', ')}`;
-        context.print(`    ${origin}${over}`);
+        const overridesNote = overridden.length === 0 ? '' : `, overrides ${overridden.join(', ')}`;
+        context.print(`    ${origin}${overridesNote}`);
       }
     },
   });
@@ -139,7 +139,7 @@ async function readOptions(
   context: Context,
   layers: readonly ByteString[],
   at: number,
-  released: ReadonlyMap<ByteString, Released>,
+  released: ReadonlyMap<ByteString, ResolvedRelease>,
 ): Promise<{ options: Option[]; revision: number }> {
   const tree: Directory<Option> = new Map();
   /** Markers, keyed by the directory node that each one created. */
@@ -148,7 +148,7 @@ async function readOptions(
     const entries = pairs
       .filter(({ key }) => isOption(key, layer, layers))
       .map(({ key, value }) => ({ ...parseKey(key.slice(layer.length), value.length === 0), key, value }));
-    for (const entry of markersFirst(entries)) {
+    for (const entry of sortMarkersFirst(entries)) {
       const steps = resolveSteps(tree, entry.steps);
       const key = steps.length === entry.steps.length ? entry.key.slice(layer.length) : formatKey({ ...entry, steps });
       const path = steps.map(({ name }) => name);
@@ -163,7 +163,7 @@ async function readOptions(
   for (const layer of layers) {
     const release = released.get(layer);
     if (release !== undefined) {
-      add(layer, pairsOf(release.record, layer).toSorted(compareKeys));
+      add(layer, releaseToPairs(release.record, layer).toSorted(compareKeys));
       continue;
     }
     const list = await readAll(context.client, prefixRange(fromByteString(layer)), { ...context.call, revision });

@@ -1,5 +1,5 @@
 /** Prints a merged configuration in a machine-readable format. */
-import { prefixRange, textOf } from '../../../client/kv/key.ts';
+import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
@@ -11,10 +11,10 @@ import { mergeLayers } from '../../../model/config/layers.ts';
 import { splitKey, toPlain } from '../../../model/config/tree.ts';
 import { writeJson, writeProperties, writeYaml } from '../../../model/config/writers.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../../model/schemas/schema.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 
-export interface Merged {
+export interface MergedConfiguration {
   readonly layers: readonly ByteString[];
   readonly revision: number;
   /** The options that are not overridden by a later layer. The last element of `layers` is the option's own layer. */
@@ -27,7 +27,7 @@ export interface Merged {
 
 export async function exportConfiguration(
   context: Context,
-  merged: Merged,
+  merged: MergedConfiguration,
   { typed: isTyped, keepCase }: { typed?: boolean; keepCase?: boolean },
 ): Promise<void> {
   const { format } = context.globals;
@@ -35,8 +35,10 @@ export async function exportConfiguration(
     throw new CommandError('--typed requires -w json or -w yaml', Exit.BAD_ARGUMENTS);
   const pairs = merged.options.map(({ key, value }) => {
     const text = utf8ToText(value);
-    if (text === undefined) throw new CommandError(`cannot export ${shownKey(key)}: its value is not valid UTF-8`);
-    if (splitKey(key).length > DEPTH_MAX) throw new CommandError(`cannot export ${shownKey(key)}: it has ${TOO_DEEP}`);
+    if (text === undefined)
+      throw new CommandError(`cannot export ${formatDisplayKey(key)}: its value is not valid UTF-8`);
+    if (splitKey(key).length > DEPTH_MAX)
+      throw new CommandError(`cannot export ${formatDisplayKey(key)}: it has ${TOO_DEEP}`);
     return [byteStringToUtf8(key), text] as const;
   });
   const layers = merged.layers.map((layer) => ({
@@ -76,11 +78,13 @@ function toProperties(pairs: readonly (readonly [string, string])[]): Map<string
 const escapeNonAscii = (text: string): string =>
   text.replace(/[^\n -~]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
-function readSchemas({ client, call }: Context, { layers, revision }: Merged): Promise<SchemaLayer[]> {
+function readSchemas({ client, call }: Context, { layers, revision }: MergedConfiguration): Promise<SchemaLayer[]> {
   return Promise.all(
     listSchemaLayers(layers).map(async (prefix) => {
       const { kvs } = await readAll(client, prefixRange(fromByteString(prefix)), { ...call, revision });
-      const values = kvs.map(({ key, value }) => [byteStringToUtf8(key.slice(prefix.length)), textOf(value)] as const);
+      const values = kvs.map(
+        ({ key, value }) => [byteStringToUtf8(key.slice(prefix.length)), decodeText(value)] as const,
+      );
       return { prefix: byteStringToUtf8(prefix), values: Object.fromEntries(values) };
     }),
   );

@@ -2,10 +2,10 @@
 import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ByteText } from '../../../model/byte-text.ts';
-import { SEALED } from '../../../model/config/sealed-text.ts';
+import { SEALED_PATTERN } from '../../../model/config/sealed-text.ts';
 import { splitEvery } from '../../../model/nested-writes.ts';
-import { ownPrefixAt } from '../../../model/prefixes.ts';
-import { readManagedTest } from '../../../model/releases/applied.ts';
+import { findReservedPrefix } from '../../../model/prefixes.ts';
+import { loadManagedPredicate } from '../../../model/releases/applied.ts';
 import { listAncestors } from '../../../model/releases/key-layout.ts';
 import { type Change, findDrift } from '../../../model/releases/plan.ts';
 import {
@@ -16,43 +16,47 @@ import {
   validatePublication,
 } from '../../../model/releases/publication.ts';
 import { type Entry, readIfPermitted } from '../../../model/store.ts';
-import { shownKey } from '../../changes/change-text.ts';
-import { DIFFERS, plural } from '../../changes/plan.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
+import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { unsupported } from '../../output/print.ts';
-import { keyJson } from '../../output/text.ts';
-import { folderOf } from '../../reading/children.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { encodeJsonKey } from '../../output/text.ts';
+import { ensureTrailingSeparator } from '../../reading/children.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import { getAuthor } from '../releases/publish.ts';
 import { loadConfiguration, openReader, openStore } from '../releases/releases.ts';
 
-type Renewal = Change & { readonly before: Entry };
+type Reencryption = Change & { readonly before: Entry };
 
 export async function reencrypt(context: Context, text: string, keys: SecretKeys, isPlan: boolean): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
-  const prefix = folderOf({ prefix: text, separator: '/' });
-  const own = ownPrefixAt(prefix);
-  if (own !== undefined)
-    throw new CommandError(`the prefix must not overlap ${own}, which is reserved for Roster`, Exit.BAD_ARGUMENTS);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
+  const prefix = ensureTrailingSeparator({ prefix: text, separator: '/' });
+  const reservedPrefix = findReservedPrefix(prefix);
+  if (reservedPrefix !== undefined)
+    throw new CommandError(
+      `the prefix must not overlap ${reservedPrefix}, which is reserved for Roster`,
+      Exit.BAD_ARGUMENTS,
+    );
   const entries = [...(await openReader(context).readEntries(prefix).catch(rethrowForUser)).values()];
-  if (entries.length === 0) throw new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
-  const released = await findReleased(context, entries).catch(rethrowForUser);
-  const { renewals, failed } = await planRenewals(context, prefix, entries, keys);
+  if (entries.length === 0)
+    throw new CommandError(`no keys found under ${formatDisplayKey(prefix)}`, Exit.INVALID_INPUT);
+  const released = await findReleasedPrefixes(context, entries).catch(rethrowForUser);
+  const { renewals, failed } = await planReencryptions(context, prefix, entries, keys);
   const print = (line: string): void => (format === 'simple' ? context.print(line) : undefined);
-  for (const { key } of renewals) print(`~ ${shownKey(key)}`);
+  for (const { key } of renewals) print(`~ ${formatDisplayKey(key)}`);
   const message = context.globals.message || `Re-encrypt with key ${keys.names[0]}`;
-  context.because(message);
+  context.setDefaultReason(message);
   const releases: { prefix: string; release: number }[] = [];
-  for (const each of released) {
-    const changes = renewals.filter(({ key }) => key.startsWith(each));
+  for (const releasedPrefix of released) {
+    const changes = renewals.filter(({ key }) => key.startsWith(releasedPrefix));
     for (const part of splitEvery(changes, CHANGES_MAX)) {
-      const { release, drift } = await publish(context, each, part, message, isPlan).catch(rethrowForUser);
+      const { release, drift } = await publish(context, releasedPrefix, part, message, isPlan).catch(rethrowForUser);
       if (isPlan) continue;
-      releases.push({ prefix: toJsonKey(each), release });
-      const including = drift === 0 ? '' : `, including ${plural(drift, 'drifted key')}`;
-      print(`Published release ${release} of ${shownKey(each)}${including}.`);
+      releases.push({ prefix: toJsonKey(releasedPrefix), release });
+      const including = drift === 0 ? '' : `, including ${pluralize(drift, 'drifted key')}`;
+      print(`Published release ${release} of ${formatDisplayKey(releasedPrefix)}${including}.`);
     }
   }
   for (const renewal of renewals) {
@@ -61,9 +65,9 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
   if (renewals.length === 0) print('Nothing to change.');
   else if (isPlan) {
     print('Plan only: nothing was changed.');
-    context.exitCode = DIFFERS;
+    context.exitCode = EXIT_HAS_CHANGES;
   } else {
-    print(`Re-encrypted ${plural(renewals.length, 'value')} with key ${keys.names[0]}.`);
+    print(`Re-encrypted ${pluralize(renewals.length, 'value')} with key ${keys.names[0]}.`);
     print('Earlier releases, snapshots and backups still need the old key.');
   }
   if (format === 'json') {
@@ -71,16 +75,16 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
     context.print(JSON.stringify({ prefix: toJsonKey(prefix), ...lists }));
   }
   if (failed.length > 0)
-    throw new CommandError(`cannot re-encrypt ${plural(failed.length, 'value')}; keep the old key`);
+    throw new CommandError(`cannot re-encrypt ${pluralize(failed.length, 'value')}; keep the old key`);
 }
 
-const toJsonKey = (key: ByteText): string => keyJson(byteStringToText(key));
+const toJsonKey = (key: ByteText): string => encodeJsonKey(byteStringToText(key));
 
 /**
  * Returns the released prefixes that contain the entries. Rejects during a canary, because promoting it could restore
  * values encrypted with an old key.
  */
-async function findReleased(context: Context, entries: readonly Entry[]): Promise<ByteText[]> {
+async function findReleasedPrefixes(context: Context, entries: readonly Entry[]): Promise<ByteText[]> {
   const released: ByteText[] = [];
   for (const prefix of new Set(entries.flatMap(({ key }) => listAncestors(`${key}/`)))) {
     if (released.some((outer) => prefix.startsWith(outer))) continue;
@@ -92,22 +96,22 @@ async function findReleased(context: Context, entries: readonly Entry[]): Promis
   return released;
 }
 
-async function planRenewals(context: Context, prefix: ByteText, entries: readonly Entry[], keys: SecretKeys) {
+async function planReencryptions(context: Context, prefix: ByteText, entries: readonly Entry[], keys: SecretKeys) {
   const store = openStore(context);
-  const isManaged = await readIfPermitted(store, readManagedTest(store, prefix));
+  const isManaged = await readIfPermitted(store, loadManagedPredicate(store, prefix));
   if (isManaged === undefined)
     context.warn(
       'Warning: no permission to find the keys that rosterctl apply manages; it will report them as conflicts',
     );
-  const renewals: Renewal[] = [];
+  const renewals: Reencryption[] = [];
   const failed: ByteText[] = [];
   for (const before of entries) {
-    const skip = (reason: string): void => context.warnOnce(`skipped ${shownKey(before.key)}: ${reason}`);
+    const skip = (reason: string): void => context.warnOnce(`skipped ${formatDisplayKey(before.key)}: ${reason}`);
     try {
-      const value = before.value.replace(SEALED, (sealed, name: string) => {
+      const value = before.value.replace(SEALED_PATTERN, (sealed, name: string) => {
         const age = keys.names.indexOf(name);
         if (age < 0) skip(`key ${name} is not in the key file`);
-        return age > 0 ? keys.renew(sealed) : sealed;
+        return age > 0 ? keys.reencrypt(sealed) : sealed;
       });
       if (value === before.value) continue;
       // Skip managed keys. The next apply would report a conflict, and --force would restore the old ciphertext.
@@ -133,20 +137,20 @@ async function publish(
   const configuration = await loadConfiguration(context, prefix);
   const publication = prepareRelease(configuration, { changes, message, by: getAuthor(context) });
   if (isPlan) await warnIfDenied(context, validatePublication(store, publication));
-  else if (!(await commit(store, publication))) throw overtaken(prefix);
+  else if (!(await commit(store, publication))) throw concurrentChangeError(prefix);
   return { release: publication.release, drift: findDrift(configuration).length };
 }
 
-async function write(context: Context, { key, value, before }: Renewal, isPlan: boolean): Promise<void> {
+async function write(context: Context, { key, value, before }: Reencryption, isPlan: boolean): Promise<void> {
   const store = openStore(context);
   const writes = [{ key, value, lease: 'keep' as const }];
   if (isPlan) return warnIfDenied(context, store.validate(writes));
   const conditions = [{ key, operator: 'equals' as const, modRevision: before.modRevision }];
-  if (!(await store.commit({ conditions, writes }))) throw overtaken(key);
+  if (!(await store.commit({ conditions, writes }))) throw concurrentChangeError(key);
 }
 
-function overtaken(key: ByteText): CommandError {
-  const failure = new CommandError(`${shownKey(key)} changed after it was read, and was not overwritten`);
+function concurrentChangeError(key: ByteText): CommandError {
+  const failure = new CommandError(`${formatDisplayKey(key)} changed after it was read, and was not overwritten`);
   failure.hint = 'run the command again to re-encrypt the remaining values';
   return failure;
 }

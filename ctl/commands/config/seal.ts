@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../../client/secrets/key-file.ts';
-import { isSealed } from '../../../model/config/sealed-text.ts';
+import { containsCiphertext } from '../../../model/config/sealed-text.ts';
 import { CommandError, type Context, Exit, type Io } from '../../context/context.ts';
 import { readLimited } from '../../input/limited-input.ts';
 import { askSecret } from '../../input/prompt.ts';
@@ -12,7 +12,7 @@ import { askSecret } from '../../input/prompt.ts';
 /** Maximum input size. Larger values do not fit in the store. */
 const INPUT_BYTES_MAX = 8 * 2 ** 20;
 
-interface SealFlags {
+interface EncryptFlags {
   secretKeyFile?: string;
   newKey?: string;
   open?: boolean;
@@ -63,7 +63,7 @@ files of such values through config encrypt --renew. With -w json, prints
 Example:
   $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
 
-export function addSealCommand(config: Command, context: Context): void {
+export function addEncryptionCommands(config: Command, context: Context): void {
   // Ignore ETCDCTL_WRITE_OUT, because existing scripts that set it expect the bare value.
   const isJson = (): boolean =>
     context.globals.format === 'json' && config.getOptionValueSourceWithGlobals('writeOut') === 'cli';
@@ -74,13 +74,13 @@ export function addSealCommand(config: Command, context: Context): void {
     .option(...NEW_KEY)
     .option(...RENEW)
     .addHelpText('after', ENCRYPT_HELP)
-    .action((flags: SealFlags) => run(context, flags, isJson()));
+    .action((flags: EncryptFlags) => run(context, flags, isJson()));
   config
     .command('decrypt')
     .description('Decrypts encrypted values with a key file')
     .option(...KEY_FILE)
     .addHelpText('after', DECRYPT_HELP)
-    .action((flags: SealFlags) => run(context, { ...flags, open: true }, isJson()));
+    .action((flags: EncryptFlags) => run(context, { ...flags, open: true }, isJson()));
   config
     .command('reencrypt')
     .description('Re-encrypts the secrets under a prefix with the newest key')
@@ -88,11 +88,11 @@ export function addSealCommand(config: Command, context: Context): void {
     .option(...KEY_FILE)
     .option('--plan', 'list the keys without changing them; exit with 2 if there are any')
     .addHelpText('after', REENCRYPT_HELP)
-    .action(async (prefix: string, flags: SealFlags & { plan?: true }) => {
+    .action(async (prefix: string, flags: EncryptFlags & { plan?: true }) => {
       const { reencrypt } = await import('./reencrypt.ts');
       await reencrypt(context, prefix, await readSecretKeys(requireKeyFile(flags)), flags.plan === true);
     });
-  // This is a separate command rather than a commander alias because only `seal` accepts --open.
+  // This is a separate command rather than a commander alias because only `encrypt` accepts --open.
   config
     .command('seal', { hidden: true })
     .description('Alias for config encrypt and config decrypt')
@@ -100,15 +100,15 @@ export function addSealCommand(config: Command, context: Context): void {
     .option(...NEW_KEY)
     .option('--open', 'decrypt the input, like config decrypt')
     .option(...RENEW)
-    .action((flags: SealFlags) => run(context, flags, isJson()));
+    .action((flags: EncryptFlags) => run(context, flags, isJson()));
 }
 
-function requireKeyFile({ secretKeyFile }: SealFlags): string {
+function requireKeyFile({ secretKeyFile }: EncryptFlags): string {
   if (secretKeyFile === undefined) throw new CommandError('--secret-key-file is required', Exit.BAD_ARGUMENTS);
   return secretKeyFile;
 }
 
-async function run(context: Context, flags: SealFlags, isJson: boolean): Promise<void> {
+async function run(context: Context, flags: EncryptFlags, isJson: boolean): Promise<void> {
   const { newKey, open, renew } = flags;
   const file = requireKeyFile(flags);
   const modes = Object.entries({ '--new-key': newKey, '--open': open, '--renew': renew })
@@ -122,15 +122,15 @@ async function run(context: Context, flags: SealFlags, isJson: boolean): Promise
     return;
   }
   const keys = await readSecretKeys(file);
-  const encrypts = modes.length === 0;
-  const input = await secretFrom(context.io, encrypts ? 'Secret to encrypt: ' : 'Encrypted value: ');
-  if (encrypts) {
-    const value = keys.seal(secretOf(input));
+  const isEncrypting = modes.length === 0;
+  const input = await readInput(context.io, isEncrypting ? 'Secret to encrypt: ' : 'Encrypted value: ');
+  if (isEncrypting) {
+    const value = keys.encrypt(parseSecret(input));
     context.print(isJson ? JSON.stringify({ value }) : value);
     return;
   }
-  if (!isSealed(input)) throw new CommandError('the input contains no encrypted values', Exit.ERROR);
-  const output = open === true ? keys.open(input) : keys.renew(input);
+  if (!containsCiphertext(input)) throw new CommandError('the input contains no encrypted values', Exit.ERROR);
+  const output = open === true ? keys.decrypt(input) : keys.reencrypt(input);
   if (open === true && output === input) {
     throw new CommandError(`to decrypt {cipher} values, add a line "cipher PASSWORD" to ${file}`, Exit.ERROR);
   }
@@ -139,11 +139,11 @@ async function run(context: Context, flags: SealFlags, isJson: boolean): Promise
     return;
   }
   // The trailing newline that `get` or `echo` adds to a single line is not part of the value.
-  const lineEnd = input.length - withoutLineEnd(input).length;
+  const lineEnd = input.length - stripTrailingNewline(input).length;
   context.print(JSON.stringify({ value: output.slice(0, output.length - lineEnd) }));
 }
 
-async function secretFrom(io: Io, question: string): Promise<string> {
+async function readInput(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await askSecret(io, question)}\n`;
   const input = await readLimited(io.stdin, INPUT_BYTES_MAX);
   if (input === undefined) throw new CommandError('the input exceeds the limit of 8 MiB', Exit.BAD_ARGUMENTS);
@@ -154,16 +154,17 @@ async function secretFrom(io: Io, question: string): Promise<string> {
   }
 }
 
-function secretOf(input: string): string {
-  const secret = withoutLineEnd(input);
+function parseSecret(input: string): string {
+  const secret = stripTrailingNewline(input);
   // Empty input most likely comes from an unset shell variable.
   if (secret === '') throw new CommandError('nothing to encrypt: the input is empty', Exit.ERROR);
   // Readers decrypt only once, so they would mistake the inner ciphertext for the secret.
-  if (isSealed(secret)) {
+  if (containsCiphertext(secret)) {
     throw new CommandError('the input is already encrypted; use config encrypt --renew or config decrypt', Exit.ERROR);
   }
   return secret;
 }
 
 /** Strips the newline that `echo` adds. Multiline input keeps its trailing newline, which certificates require. */
-const withoutLineEnd = (text: string): string => (/^[^\r\n]*\r?\n$/.test(text) ? text.replace(/\r?\n$/, '') : text);
+const stripTrailingNewline = (text: string): string =>
+  /^[^\r\n]*\r?\n$/.test(text) ? text.replace(/\r?\n$/, '') : text;

@@ -2,8 +2,8 @@
  * Checks whether a cluster can tolerate a rolling upgrade, and reports what the operator needs to know before starting.
  */
 import type { Member } from '../../../client/index.ts';
-import { humanBytes, shortHexId } from '../../output/text.ts';
-import type { Examination, Examined, Finding } from './findings.ts';
+import { formatShortHexId, humanizeBytes } from '../../output/text.ts';
+import type { ClusterReport, EndpointReport, Finding } from './findings.ts';
 
 export type Note = Omit<Finding, 'severity'> & { severity: Finding['severity'] | 'note' };
 
@@ -13,14 +13,14 @@ const LAG_MAX = 1_000;
 export const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
 export const HOUR_MS = 60 * 60 * 1000;
 
-export function beforeUpgrade(examination: Examination, nowMs: number = Date.now()): Note[] {
-  const members = voters(examination);
+export function checkUpgradeReadiness(examination: ClusterReport, nowMs: number = Date.now()): Note[] {
+  const members = listVoters(examination);
   return [
-    ...majority(members),
-    ...contacts(members),
-    ...disks(examination.examined),
-    ...snapshot(examination.examined, nowMs),
-    ...releases(examination.examined),
+    ...checkQuorum(members),
+    ...checkPeerConnectivity(members),
+    ...checkDiskSpace(examination.examined),
+    ...checkSnapshotAge(examination.examined, nowMs),
+    ...describeVersions(examination.examined),
   ];
 }
 
@@ -28,35 +28,35 @@ interface Voter {
   readonly name: string;
   readonly id: string;
   /** Undefined if the member cannot serve requests. */
-  readonly working: Examined | undefined;
+  readonly working: EndpointReport | undefined;
 }
 
-function voters({ members, examined }: Examination): Voter[] {
+function listVoters({ members, examined }: ClusterReport): Voter[] {
   const newest = Math.max(0, ...examined.map(({ status }) => status?.raftIndex ?? 0));
-  const works = ({ status, readProblem }: Examined) =>
+  const isHealthy = ({ status, readProblem }: EndpointReport) =>
     readProblem === undefined && status?.leader !== 0n && newest - (status?.raftAppliedIndex ?? 0) <= LAG_MAX;
-  const serving = (member: Member) =>
-    examined.find((one) => one.status?.header?.member_id === member.ID && works(one)) ?? undefined;
+  const findHealthyEndpoint = (member: Member) =>
+    examined.find((one) => one.status?.header?.member_id === member.ID && isHealthy(one)) ?? undefined;
   return members
     .filter(({ isLearner }) => !isLearner)
     .map((member) => ({
-      name: member.name || shortHexId(member.ID),
+      name: member.name || formatShortHexId(member.ID),
       id: member.ID.toString(16),
-      working: serving(member),
+      working: findHealthyEndpoint(member),
     }));
 }
 
 /** The cluster must keep quorum while one member restarts. */
-function majority(all: readonly Voter[]): Note[] {
-  const absent = all.filter(({ working }) => working === undefined).map(({ name }) => name);
-  const needed = Math.floor(all.length / 2) + 1;
-  if (all.length - absent.length - 1 >= needed) return [];
-  if (absent.length > 0) {
-    const text = `restarting another member would lose quorum (unavailable: ${absent.join(', ')})`;
+function checkQuorum(voters: readonly Voter[]): Note[] {
+  const unavailable = voters.filter(({ working }) => working === undefined).map(({ name }) => name);
+  const needed = Math.floor(voters.length / 2) + 1;
+  if (voters.length - unavailable.length - 1 >= needed) return [];
+  if (unavailable.length > 0) {
+    const text = `restarting another member would lose quorum (unavailable: ${unavailable.join(', ')})`;
     return [{ severity: 'wrong', text, remedy: 'Wait until all members are healthy and caught up.' }];
   }
-  if (all.length === 0 || all.length > 2) return [];
-  const text = `a ${all.length}-member cluster cannot accept writes while a member restarts`;
+  if (voters.length === 0 || voters.length > 2) return [];
+  const text = `a ${voters.length}-member cluster cannot accept writes while a member restarts`;
   return [
     {
       severity: 'warning',
@@ -66,30 +66,32 @@ function majority(all: readonly Voter[]): Note[] {
   ];
 }
 
-function contacts(all: readonly Voter[]): Note[] {
-  return all.flatMap(({ name, working }) => {
+function checkPeerConnectivity(voters: readonly Voter[]): Note[] {
+  return voters.flatMap(({ name, working }) => {
     const connected = working?.reserves?.connected;
     // Connectivity is unknown without metrics.
     if (connected === undefined || connected.size === 0) return [];
-    const missing = all.filter((one) => one.name !== name && one.working !== undefined && !connected.has(one.id));
+    const missing = voters.filter(
+      (peer) => peer.name !== name && peer.working !== undefined && !connected.has(peer.id),
+    );
     if (missing.length === 0) return [];
-    const text = `${name} is not connected to ${missing.map((one) => one.name).join(', ')}`;
+    const text = `${name} is not connected to ${missing.map((peer) => peer.name).join(', ')}`;
     return [{ severity: 'wrong', text, remedy: 'Check the peer URLs and the network between these hosts.' }];
   });
 }
 
 /** A member that falls too far behind receives a full snapshot, which must fit on disk next to its current database. */
-function disks(examined: readonly Examined[]): Note[] {
+function checkDiskSpace(examined: readonly EndpointReport[]): Note[] {
   return examined.flatMap(({ endpoint, reserves }) => {
     const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
     if (diskFreeBytes === undefined || diskFreeBytes > databaseBytes) return [];
-    const text = `${endpoint} has ${humanBytes(diskFreeBytes)} of free disk space, less than its database size (${humanBytes(databaseBytes)})`;
+    const text = `${endpoint} has ${humanizeBytes(diskFreeBytes)} of free disk space, less than its database size (${humanizeBytes(databaseBytes)})`;
     const remedy = 'Free up disk space. A member that falls far behind needs room for a second copy of the database.';
     return [{ severity: 'wrong', text, remedy }];
   });
 }
 
-function snapshot(examined: readonly Examined[], nowMs: number): Note[] {
+function checkSnapshotAge(examined: readonly EndpointReport[], nowMs: number): Note[] {
   const times = examined.flatMap(({ reserves }) => [reserves?.snapshotAtMs ?? [], reserves?.backupAtMs ?? []].flat());
   const newest = Math.max(0, ...times);
   const remedy = 'Run rosterctl snapshot save FILE.';
@@ -105,7 +107,7 @@ function snapshot(examined: readonly Examined[], nowMs: number): Note[] {
 }
 
 /** Reports the running versions, the feature set that all members support, and the downgrade path. */
-function releases(examined: readonly Examined[]): Note[] {
+function describeVersions(examined: readonly EndpointReport[]): Note[] {
   const known = examined.flatMap(({ release }) => release?.replace('Roster ', '') ?? []);
   const running = [...new Set(known)].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
   if (running.length === 0) {
@@ -113,11 +115,13 @@ function releases(examined: readonly Examined[]): Note[] {
       'On etcd 3.6 or later, use rosterctl downgrade to return to the previous minor version. Otherwise, restore a snapshot.';
     return [{ severity: 'note', text: 'the cluster is running etcd, which has its own downgrade procedure', remedy }];
   }
-  const agreed = examined.map(({ status }) => status?.roster?.clusterRelease).find((release) => release !== undefined);
-  const used = agreed === undefined ? '' : ` with the ${agreed || '0.1.0'} feature set`;
+  const clusterVersion = examined
+    .map(({ status }) => status?.roster?.clusterRelease)
+    .find((release) => release !== undefined);
+  const featureSet = clusterVersion === undefined ? '' : ` with the ${clusterVersion || '0.1.0'} feature set`;
   const [oldest] = running;
   return [
-    { severity: 'note', text: `the cluster is running Roster ${running.join(' and ')}${used}`, remedy: '' },
+    { severity: 'note', text: `the cluster is running Roster ${running.join(' and ')}${featureSet}`, remedy: '' },
     {
       severity: 'note',
       text: `after the upgrade, you can downgrade to ${oldest} one member at a time and keep your data`,

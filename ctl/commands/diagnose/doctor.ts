@@ -9,12 +9,12 @@ import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { getDate, getText } from '../../connection/http.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { unsupported } from '../../output/print.ts';
-import { wrapped } from '../../output/wrap.ts';
-import { beforeUpgrade, type Note } from './before-upgrade.ts';
-import { type Examination, type Examined, findings } from './findings.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { wrapText } from '../../output/wrap.ts';
+import { checkUpgradeReadiness, type Note } from './before-upgrade.ts';
+import { type ClusterReport, collectFindings, type EndpointReport } from './findings.ts';
 import { examineNodes } from './fleet-trouble.ts';
-import { isRoster, readProblems, readProductionSettings, readReserves } from './problems.ts';
+import { isRoster, parseMemberReadiness, readProblems, readProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
 import { examineRollouts } from './rollout-trouble.ts';
 
@@ -47,42 +47,42 @@ export function addDoctorCommand(program: Command, context: Context): void {
 
 async function doctor(context: Context, { beforeUpgrade: upgrade, production }: DoctorFlags): Promise<void> {
   const { format, endpoints } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
-  const members = await memberList(context);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
+  const members = await listMembers(context);
   const advertised = members.flatMap(({ clientURLs }) => clientURLs);
   // Check user-supplied endpoints even if no member advertises them, because the user's applications connect to them.
-  const known = new Set(advertised.map(bare));
-  const asked = [...endpoints.filter((endpoint) => !known.has(bare(endpoint))), ...new Set(advertised)];
-  const examined = dropAliases(await Promise.all(asked.map((endpoint) => examine(context, endpoint))));
-  const examination = { members, examined, given: endpoints, certificate: ownCertificate(context) };
-  const found: Note[] = [...findings(examination), ...(upgrade ? beforeUpgrade(examination) : [])];
+  const known = new Set(advertised.map(normalizeEndpoint));
+  const targets = [...endpoints.filter((endpoint) => !known.has(normalizeEndpoint(endpoint))), ...new Set(advertised)];
+  const examined = dropAliases(await Promise.all(targets.map((endpoint) => examine(context, endpoint))));
+  const examination = { members, examined, given: endpoints, certificate: inspectClientCertificate(context) };
+  const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
   if (examined.some(({ status, readProblem }) => status !== undefined && readProblem === undefined)) {
     found.push(...(await examineNodes(context)), ...(await examineRollouts(context)));
   }
-  const isWrong = found.some(({ severity }) => severity === 'wrong');
+  const hasErrors = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];
   if (format === 'json') context.print(JSON.stringify([...found, ...checklist]));
   else {
     const reached = new Set(examined.flatMap(({ status }) => status?.header?.member_id ?? []));
-    tell(context, found, reached.size, members.length);
+    printFindings(context, found, reached.size, members.length);
     const older = examined.filter(({ problems }) => problems === 'older').map(({ endpoint }) => endpoint);
     if (older.length > 0) {
       const what = 'disk space, certificate and address checks';
       context.print(`Skipped the ${what} for ${older.join(', ')}: they require a newer Roster version.`);
     }
-    if (upgrade) context.print(isWrong ? NOT_READY : READY);
+    if (upgrade) context.print(hasErrors ? NOT_READY : READY);
     if (production) context.print(['', 'Production checklist:', ...formatChecklist(checklist)].join('\n'));
   }
-  if (isWrong || checklist.some(({ result }) => result !== 'pass')) throw new CommandError('');
+  if (hasErrors || checklist.some(({ result }) => result !== 'pass')) throw new CommandError('');
 }
 
 /**
  * Deduplicates endpoints that reach the same member, such as 127.0.0.1 and localhost. Among endpoints with the same
  * outcome, keeps the last one that served metrics, which is an advertised URL rather than a load balancer.
  */
-function dropAliases(examined: readonly Examined[]): Examined[] {
-  const identify = ({ endpoint, status, readProblem }: Examined) =>
+function dropAliases(examined: readonly EndpointReport[]): EndpointReport[] {
+  const identify = ({ endpoint, status, readProblem }: EndpointReport) =>
     status?.header ? [status.header.cluster_id, status.header.member_id, readProblem === undefined].join() : endpoint;
   const withMetrics = examined.filter(({ problems }) => problems !== undefined);
   return [...new Map([...examined, ...withMetrics].map((one) => [identify(one), one])).values()];
@@ -97,10 +97,10 @@ async function readAuthStatus({ client, call }: Context): Promise<boolean | unde
   }
 }
 
-const bare = (endpoint: string): string => endpoint.replace(/^https?:\/\//, '').replace(/\/$/, '');
+const normalizeEndpoint = (endpoint: string): string => endpoint.replace(/^https?:\/\//, '').replace(/\/$/, '');
 
 /** Lists the members through any reachable endpoint, even without quorum. Returns an empty list if none responds. */
-async function memberList(context: Context): Promise<Member[]> {
+async function listMembers(context: Context): Promise<Member[]> {
   try {
     return (await context.client.memberList({ serializable: true, ...context.call })).members;
   } catch (error) {
@@ -109,9 +109,9 @@ async function memberList(context: Context): Promise<Member[]> {
   }
 }
 
-async function examine(context: Context, endpoint: string): Promise<Examined> {
+async function examine(context: Context, endpoint: string): Promise<EndpointReport> {
   const target = { endpoint, ...context.call };
-  const examined: Examined = { endpoint, alarms: [] };
+  const examined: EndpointReport = { endpoint, alarms: [] };
   try {
     examined.status = await context.client.status(endpoint, context.call);
   } catch (error) {
@@ -140,15 +140,15 @@ async function examine(context: Context, endpoint: string): Promise<Examined> {
   const { roster } = examined.status;
   examined.problems = readProblems(metrics);
   examined.settings = readProductionSettings(metrics);
-  examined.reserves = readReserves(metrics);
+  examined.reserves = parseMemberReadiness(metrics);
   if (roster !== undefined) examined.release = `Roster ${roster.release}`;
   else if (isRoster(metrics)) examined.release = 'Roster 0.1.0';
-  examined.clockSkewMs = await clockSkew(context, endpoint);
+  examined.clockSkewMs = await measureClockSkew(context, endpoint);
   return examined;
 }
 
 /** Returns the validity period of the client certificate passed to rosterctl. */
-function ownCertificate({ globals }: Context): Examination['certificate'] {
+function inspectClientCertificate({ globals }: Context): ClusterReport['certificate'] {
   const cert = globals.tls?.cert;
   if (cert === undefined) return undefined;
   const { validFrom, validTo } = new X509Certificate(Buffer.from(cert as string));
@@ -159,16 +159,16 @@ function ownCertificate({ globals }: Context): Examination['certificate'] {
  * Estimates the server's clock skew from the Date header of an HTTP response. Returns undefined if the header is
  * unavailable.
  */
-async function clockSkew(context: Context, endpoint: string): Promise<number | undefined> {
-  const before = Date.now();
+async function measureClockSkew(context: Context, endpoint: string): Promise<number | undefined> {
+  const startedMs = Date.now();
   const date = await getDate(context, endpoint, '/version').catch(() => undefined);
-  const between = (before + Date.now()) / 2;
-  return date === undefined ? undefined : date - between;
+  const midpointMs = (startedMs + Date.now()) / 2;
+  return date === undefined ? undefined : date - midpointMs;
 }
 
 const LABELS = { wrong: 'Error', warning: 'Warning', note: 'Note' };
 
-function tell(context: Context, found: readonly Note[], reached: number, members: number): void {
+function printFindings(context: Context, found: readonly Note[], reached: number, members: number): void {
   const order = Object.keys(LABELS);
   for (const { severity, text, remedy } of found.toSorted(
     (a, b) => order.indexOf(a.severity) - order.indexOf(b.severity),
@@ -176,7 +176,7 @@ function tell(context: Context, found: readonly Note[], reached: number, members
     const finding = `${LABELS[severity]}: ${text}. ${remedy}`.trimEnd();
     // When output is piped, keep each finding on one line for grep.
     const { columns } = context.io.stdout as { columns?: number };
-    context.print(columns ? wrapped(finding, columns - 2).join('\n  ') : finding);
+    context.print(columns ? wrapText(finding, columns - 2).join('\n  ') : finding);
   }
   if (found.every(({ severity }) => severity === 'note')) {
     context.print(`${reached}/${Math.max(members, reached)} members healthy`);

@@ -1,5 +1,5 @@
 /**
- * The `failing` command: reports unhealthy service instances with their causes, and files that cannot be written. It
+ * The `listFailures` command: reports unhealthy service instances with their causes, and files that cannot be written. It
  * reads only agent and renderer records (`model/`), so it works with any etcd cluster.
  */
 
@@ -14,12 +14,12 @@ import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { FAILURES_PREFIX, readFailure } from '../../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
-import { unsupported } from '../../output/print.ts';
-import { warnOfScope } from '../../reading/own-permissions.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { warnPartialResult } from '../../reading/own-permissions.ts';
 import { readRecords } from '../../reading/read-records.ts';
 import { describeHalt, describeMember, suggestResume } from '../rollouts/wording.ts';
-import { readFleet, type View, warnOfDenial, warnOfHiddenFiles, wasRead } from '../services/read-fleet.ts';
+import { readFleet, type View, warnIfFilesUnreadable, warnPermissionDenied, wasRead } from '../services/read-fleet.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
 import { listNames, quote } from '../services/wording.ts';
@@ -27,7 +27,7 @@ import { readNodes } from './fleet-trouble.ts';
 import { readRollouts } from './rollout-trouble.ts';
 
 /** A failure on a specific host. */
-interface Trouble {
+interface Issue {
   readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem' | 'rollout';
   readonly name: string;
   readonly id?: string;
@@ -48,12 +48,12 @@ export function addFailingCommand(program: Command, context: Context): void {
       'after',
       '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
-    .action((service: string | undefined) => failing(context, service));
+    .action((service: string | undefined) => listFailures(context, service));
 }
 
-async function failing(context: Context, service: string | undefined): Promise<void> {
+async function listFailures(context: Context, service: string | undefined): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   if (service?.includes('/') || service === '') {
     throw new CommandError('failing expects a single service name, without slashes', Exit.BAD_ARGUMENTS);
   }
@@ -62,31 +62,31 @@ async function failing(context: Context, service: string | undefined): Promise<v
     required: ['failures'],
     optional: ['instances', ...STATUS_SOURCES.filter((source) => source !== 'failures')],
   });
-  warnOfHiddenFiles(context, view);
-  const instances: Trouble[] = [];
+  warnIfFilesUnreadable(context, view);
+  const instances: Issue[] = [];
   for (const prefix of view.prefixes.filter((each) => each.startsWith(FAILURES_PREFIX))) {
-    for (const trouble of await readRecords(context, prefix, instance)) instances.push(trouble);
+    for (const issue of await readRecords(context, prefix, parseInstanceFailure)) instances.push(issue);
   }
   // Without read permission for a layout, its services would appear to have no instances.
   const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
-  const nodes = await findNodeTroubles(context, view, service);
+  const nodes = await findNodeIssues(context, view, service);
   const groups = await findGroups(context, service);
-  const troubles = [
+  const issues = [
     ...instances,
     ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
     ...findFailedFiles(view, service),
     ...nodes,
-    ...groups.flatMap((group) => findRolloutTroubles(group, instances)),
+    ...groups.flatMap((group) => findRolloutIssues(group, instances)),
   ];
   // An unknown service is only a warning, because an older agent with a different prefix or layout leaves no trace of a
   // healthy service.
-  const isFound = troubles.length > 0 || groups.length > 0;
+  const isFound = issues.length > 0 || groups.length > 0;
   if (service !== undefined && isComplete(service) && !isFound && !isKnown(view, service)) {
     context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
   }
-  if (format === 'json') context.print(JSON.stringify(troubles));
-  else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
-  if (troubles.length > 0) throw new CommandError('');
+  if (format === 'json') context.print(JSON.stringify(issues));
+  else for (const issue of issues) for (const line of formatIssue(issue)) context.print(line);
+  if (issues.length > 0) throw new CommandError('');
   if (format === 'simple') context.print(`No failing ${service === undefined ? 'services' : 'instances'} reported.`);
 }
 
@@ -96,8 +96,8 @@ const isKnown = ({ services, nodes }: View, name: string): boolean =>
 /**
  * Finds problems that no failing health check reports. Omits expired instances whose node is already listed in `nodes`.
  */
-function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: readonly Trouble[]): Trouble[] {
-  const outage = (host: string, reason: string): Trouble => ({ kind: 'outage', name, host, reasons: [reason] });
+function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: readonly Issue[]): Issue[] {
+  const outage = (host: string, reason: string): Issue => ({ kind: 'outage', name, host, reasons: [reason] });
   if (total === 0) return usedBy.map((host) => outage(host, 'no instances, but a template uses the service'));
   const expired = instances.filter(
     ({ state, node }) => state === 'expired' && !nodes.some(({ kind, host }) => kind === 'node' && host === node),
@@ -112,7 +112,7 @@ function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: r
   ];
 }
 
-function findFailedFiles({ records }: View, service: string | undefined): Trouble[] {
+function findFailedFiles({ records }: View, service: string | undefined): Issue[] {
   const isInScope = (record: PublishedTemplate): boolean =>
     service === undefined || checkRendered(record, service, []).state !== 'unused';
   return records.flatMap((part) =>
@@ -125,27 +125,27 @@ function findFailedFiles({ records }: View, service: string | undefined): Troubl
 async function findGroups(context: Context, service: string | undefined): Promise<GroupProgress[]> {
   const { groups, coverage } = await readRollouts(context);
   const selected = groups.filter(({ group }) => service === undefined || group === service);
-  if (coverage === 'none') warnOfDenial(context, [SUBSCRIBERS_PREFIX]);
-  if (coverage === 'some' && (service === undefined || selected.length === 0)) warnOfScope(context, 'rollouts');
+  if (coverage === 'none') warnPermissionDenied(context, [SUBSCRIBERS_PREFIX]);
+  if (coverage === 'some' && (service === undefined || selected.length === 0)) warnPartialResult(context, 'rollouts');
   return selected;
 }
 
 /** Omits unhealthy members whose check output is already in `failures`. */
-function findRolloutTroubles(group: GroupProgress, failures: readonly Trouble[]): Trouble[] {
+function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Issue[] {
   const { group: name, prefix, halts, members } = group;
-  const trouble = (host: string, ...reasons: string[]): Trouble => ({ kind: 'rollout', name, prefix, host, reasons });
+  const createIssue = (host: string, ...reasons: string[]): Issue => ({ kind: 'rollout', name, prefix, host, reasons });
   const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
   return [
     ...halts.map((halt) =>
-      trouble(halt.instance, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
+      createIssue(halt.instance, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
     ),
     ...members
       .filter(({ instance, state }) => state === 'unhealthy' && !reported.has(instance))
-      .map((member) => trouble(member.instance, describeMember(member))),
+      .map((member) => createIssue(member.instance, describeMember(member))),
   ];
 }
 
-function instance(key: string, text: string): Trouble | undefined {
+function parseInstanceFailure(key: string, text: string): Issue | undefined {
   const record = readFailure(text);
   if (record === undefined) return undefined;
   const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
@@ -157,26 +157,26 @@ function instance(key: string, text: string): Trouble | undefined {
 }
 
 /** Returns an empty list if the file has not failed. */
-function describeFailedFile(host: string, record: PublishedTemplate): Trouble[] {
+function describeFailedFile(host: string, record: PublishedTemplate): Issue[] {
   const { state, dest, resource, error = '', failedAt: since } = record;
   if (state !== 'failed') return [];
   return [{ kind: 'file', name: dest ?? resource, host, since, reasons: [error] }];
 }
 
-function describeSubject({ kind, name, id, host, address, prefix }: Trouble): string {
+function describeSubject({ kind, name, id, host, address, prefix }: Issue): string {
   if (kind === 'node') return `node ${name}`;
   if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
   return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;
 }
 
-function linesOf(trouble: Trouble): string[] {
-  const { since, reasons } = trouble;
-  const head = `${describeSubject(trouble)}${since === undefined ? '' : ` since ${since}`}`;
-  return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
+function formatIssue(issue: Issue): string[] {
+  const { since, reasons } = issue;
+  const head = `${describeSubject(issue)}${since === undefined ? '' : ` since ${since}`}`;
+  return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(sanitizeForTerminal);
 }
 
 /** If `service` is set, includes only the nodes that ran the service, and only its holds and problems. */
-async function findNodeTroubles(context: Context, view: View, service: string | undefined): Promise<Trouble[]> {
+async function findNodeIssues(context: Context, view: View, service: string | undefined): Promise<Issue[]> {
   const nodes = await readNodes(context);
   if (nodes === undefined) return [];
   const unreachable = nodes.filter(({ processes }) =>
@@ -186,27 +186,25 @@ async function findNodeTroubles(context: Context, view: View, service: string | 
   );
   const seconds = await measureUnreachable(context, unreachable);
   return [
-    ...unreachable.map((node): Trouble => {
+    ...unreachable.map((node): Issue => {
       const { name } = node;
       return { kind: 'node', name, host: name, reasons: [describeUnreachable(node, seconds.get(name))] };
     }),
     ...nodes.flatMap(({ name: host, holds }) =>
       holds
         .filter((hold) => service === undefined || hold.service === service)
-        .map(({ service: name, instances, since }): Trouble => {
+        .map(({ service: name, instances, since }): Issue => {
           return { kind: 'hold', name, host, since, reasons: [`holding expired instances: ${listNames(instances)}`] };
         }),
     ),
     ...nodes.flatMap((node) =>
       findTeamProblems(node, (prefix) => wasRead(view, prefix))
         .filter(({ services }) => service === undefined || services.includes(service))
-        .map(
-          ({ subject, reason }): Trouble => ({ kind: 'problem', name: subject, host: node.name, reasons: [reason] }),
-        ),
+        .map(({ subject, reason }): Issue => ({ kind: 'problem', name: subject, host: node.name, reasons: [reason] })),
     ),
     ...(service === undefined ? nodes : []).flatMap(({ name: host, stale }) =>
       stale.map(
-        ({ reader: name, cause, since }): Trouble => ({
+        ({ reader: name, cause, since }): Issue => ({
           kind: 'reader',
           name,
           host,

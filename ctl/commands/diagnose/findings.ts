@@ -3,12 +3,12 @@ import type { AlarmMember, Member, StatusResponse } from '../../../client/index.
 import type { RosterError } from '../../../core/errors.ts';
 import { AlarmType } from '../../../core/wire/messages.ts';
 import type { ProductionSettings } from '../../../model/production-settings.ts';
-import { remedy } from '../../context/hints.ts';
-import { humanBytes, shortHexId } from '../../output/text.ts';
-import type { MemberProblem, MemberReserves } from './problems.ts';
+import { findErrorHint } from '../../context/hints.ts';
+import { formatShortHexId, humanizeBytes } from '../../output/text.ts';
+import type { MemberProblem, MemberReadiness } from './problems.ts';
 
 /** The results of probing one endpoint. */
-export interface Examined {
+export interface EndpointReport {
   endpoint: string;
   status?: StatusResponse;
   /** Set if the endpoint was unreachable. */
@@ -25,13 +25,13 @@ export interface Examined {
   /** Problems that the member reports about itself. `older` or undefined if it does not support reporting. */
   problems?: readonly MemberProblem[] | 'older' | undefined;
   settings?: Partial<ProductionSettings>;
-  reserves?: MemberReserves | undefined;
+  reserves?: MemberReadiness | undefined;
 }
 
-export interface Examination {
+export interface ClusterReport {
   /** The cluster's member list, or empty if no endpoint returned it. */
   members: readonly Member[];
-  examined: readonly Examined[];
+  examined: readonly EndpointReport[];
   /** The value of --endpoints. */
   given: readonly string[];
   /** The validity period of the client certificate, if one is in use. */
@@ -48,9 +48,9 @@ export interface Finding {
 const READ_MS_MAX = 100;
 /** Allows for the one-second resolution of HTTP dates. */
 const SKEW_MS_MAX = 2_000;
-const QUOTA_SHARE_MAX = 0.8;
+const QUOTA_USAGE_MAX = 0.8;
 /** Defragmentation is worthwhile once this fraction of a large database is free pages. Only etcd needs it. */
-const FREE_SHARE_MAX = 0.5;
+const FREE_RATIO_MAX = 0.5;
 const FREE_BYTES_MIN = 100_000_000;
 const APPLY_LAG_MAX = 1_000;
 const LEARNER_LAG_MAX = 1_000;
@@ -58,44 +58,47 @@ const LEARNER_LAG_MAX = 1_000;
  * A certificate is expiring soon once its remaining validity is below both this duration and this fraction of its
  * lifetime.
  */
-const CERTIFICATE_LEFT_MS = 14 * 24 * 60 * 60 * 1000;
-const CERTIFICATE_LEFT_PART = 1 / 5;
+const CERTIFICATE_WARNING_MS = 14 * 24 * 60 * 60 * 1000;
+const CERTIFICATE_WARNING_RATIO = 1 / 5;
 
-export function findings(examination: Examination): Finding[] {
+export function collectFindings(examination: ClusterReport): Finding[] {
   return [
-    reachability,
-    leadership,
-    alarms,
-    reports,
-    uncheckedPeerPorts,
-    reads,
-    quotas,
-    versions,
-    learners,
-    clocks,
-    lags,
-    certificate,
-  ].flatMap((look) => look(examination));
+    checkReachability,
+    checkLeadership,
+    checkAlarms,
+    collectReportedProblems,
+    findUncheckedPeerPorts,
+    checkReads,
+    checkQuotas,
+    checkVersions,
+    checkLearners,
+    checkClockSkew,
+    checkApplyLag,
+    checkCertificate,
+  ].flatMap((check) => check(examination));
 }
 
-const wrong = (text: string, what: string): Finding => ({ severity: 'wrong', text, remedy: what });
-const warning = (text: string, what: string): Finding => ({ severity: 'warning', text, remedy: what });
+const errorFinding = (text: string, fix: string): Finding => ({ severity: 'wrong', text, remedy: fix });
+const warningFinding = (text: string, fix: string): Finding => ({ severity: 'warning', text, remedy: fix });
 
-const sentence = (text: string): string => `${text[0]!.toUpperCase()}${text.slice(1)}${/[.?]$/.test(text) ? '' : '.'}`;
+const toSentence = (text: string): string =>
+  `${text[0]!.toUpperCase()}${text.slice(1)}${/[.?]$/.test(text) ? '' : '.'}`;
 
-function nameOf({ members }: Examination, id: bigint): string {
+function formatMemberName({ members }: ClusterReport, id: bigint): string {
   const name = members.find(({ ID }) => ID === id)?.name;
-  return name ? `${name} (${shortHexId(id)})` : shortHexId(id);
+  return name ? `${name} (${formatShortHexId(id)})` : formatShortHexId(id);
 }
 
-const answering = ({ examined }: Examination) =>
+const listReachable = ({ examined }: ClusterReport) =>
   examined.flatMap(({ status, ...rest }) => (status === undefined ? [] : [{ ...rest, status }]));
 
-function reachability({ members, examined }: Examination): Finding[] {
+function checkReachability({ members, examined }: ClusterReport): Finding[] {
   const found = examined.flatMap(({ endpoint, problem }) => {
     if (problem === undefined) return [];
-    const hint = remedy(problem) ?? 'check that the server is running';
-    return [wrong(`${endpoint} is unreachable: ${problem.message.replace(`${endpoint}: `, '')}`, sentence(hint))];
+    const hint = findErrorHint(problem) ?? 'check that the server is running';
+    return [
+      errorFinding(`${endpoint} is unreachable: ${problem.message.replace(`${endpoint}: `, '')}`, toSentence(hint)),
+    ];
   });
   for (const { ID, name, clientURLs, isLearner } of members) {
     if (name !== '') {
@@ -103,13 +106,16 @@ function reachability({ members, examined }: Examination): Finding[] {
       if (clientURLs.length > 0) continue;
       const text = `member ${name} has never joined the cluster`;
       found.push(
-        wrong(text, 'Start it with the same --initial-cluster as the other members. If it is running, check its log.'),
+        errorFinding(
+          text,
+          'Start it with the same --initial-cluster as the other members. If it is running, check its log.',
+        ),
       );
       continue;
     }
     found.push(
-      warning(
-        `member ${shortHexId(ID)} was added but never started`,
+      warningFinding(
+        `member ${formatShortHexId(ID)} was added but never started`,
         `Start it with --initial-cluster-state existing, or remove it${isLearner ? '' : ', because it counts toward quorum'}.`,
       ),
     );
@@ -117,46 +123,46 @@ function reachability({ members, examined }: Examination): Finding[] {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   if (voters > 0 && voters % 2 === 0) {
     const text = `${voters} voting members provide the same fault tolerance as ${voters - 1}`;
-    found.push(warning(text, 'Add or remove a member so that the number of voters is odd.'));
+    found.push(warningFinding(text, 'Add or remove a member so that the number of voters is odd.'));
   }
   return found;
 }
 
 /** Before 0.3.0, members do not report whether their peer port accepts user certificates. */
-function uncheckedPeerPorts(examination: Examination): Finding[] {
-  return answering(examination).flatMap(({ endpoint, status, release = '' }) => {
+function findUncheckedPeerPorts(examination: ClusterReport): Finding[] {
+  return listReachable(examination).flatMap(({ endpoint, status, release = '' }) => {
     const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
     if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
-    return warning(
+    return warningFinding(
       `${endpoint} runs ${release}, which cannot report whether its peer port accepts user certificates`,
       'Check that the CA in --peer-trusted-ca-file signs only member certificates (docs/tls.md), or upgrade.',
     );
   });
 }
 
-function leadership(examination: Examination): Finding[] {
+function checkLeadership(examination: ClusterReport): Finding[] {
   const found: Finding[] = [];
   const leaders = new Set<bigint>();
-  for (const { endpoint, status } of answering(examination)) {
+  for (const { endpoint, status } of listReachable(examination)) {
     if (status.leader === 0n) {
       const text = `${endpoint} has no leader and cannot serve reads or writes`;
       found.push(
-        wrong(text, 'Check that a majority of members are running and can reach each other at their peer URLs.'),
+        errorFinding(text, 'Check that a majority of members are running and can reach each other at their peer URLs.'),
       );
     } else leaders.add(status.leader);
   }
   if (leaders.size > 1) {
-    const names = [...leaders].map((id) => nameOf(examination, id)).join(' and ');
+    const names = [...leaders].map((id) => formatMemberName(examination, id)).join(' and ');
     const text = `members disagree on the leader: ${names}`;
     found.push(
-      warning(text, 'An election may be in progress. If this persists, check the network between the members.'),
+      warningFinding(text, 'An election may be in progress. If this persists, check the network between the members.'),
     );
   }
-  const clusters = new Set(answering(examination).map(({ status }) => status.header?.cluster_id));
+  const clusters = new Set(listReachable(examination).map(({ status }) => status.header?.cluster_id));
   if (clusters.size > 1) {
     const text = `the endpoints belong to ${clusters.size} different clusters`;
     found.push(
-      wrong(
+      errorFinding(
         text,
         'Use endpoints from a single cluster. If these members should form one cluster, they were bootstrapped separately.',
       ),
@@ -165,26 +171,26 @@ function leadership(examination: Examination): Finding[] {
   return found;
 }
 
-function alarms(examination: Examination): Finding[] {
+function checkAlarms(examination: ClusterReport): Finding[] {
   const raised = new Map<string, AlarmMember>();
-  for (const one of examination.examined.flatMap((examined) => examined.alarms)) {
-    raised.set(`${one.memberID} ${one.alarm}`, one);
+  for (const entry of examination.examined.flatMap((examined) => examined.alarms)) {
+    raised.set(`${entry.memberID} ${entry.alarm}`, entry);
   }
   return [...raised.values()].map(({ memberID, alarm }) => {
-    const name = nameOf(examination, memberID);
+    const name = formatMemberName(examination, memberID);
     if (alarm === AlarmType.values.NOSPACE) {
-      return wrong(
+      return errorFinding(
         `member ${name} is out of space, so the cluster is rejecting writes`,
         'Run rosterctl compaction REV (on etcd, also rosterctl defrag) or raise --quota-backend-bytes, then run rosterctl alarm disarm. If the disk is full, free up space first.',
       );
     }
     if (alarm === AlarmType.values.CORRUPT) {
-      return wrong(
+      return errorFinding(
         `member ${name} has inconsistent data, so the cluster is rejecting writes`,
         'Find the member that differs with rosterctl endpoint hashkv --cluster, remove and re-add it, then run rosterctl alarm disarm.',
       );
     }
-    return wrong(`member ${name} has raised alarm ${alarm}`, "Check the member's log.");
+    return errorFinding(`member ${name} has raised alarm ${alarm}`, "Check the member's log.");
   });
 }
 
@@ -192,7 +198,7 @@ function alarms(examination: Examination): Finding[] {
  * Collects the problems that members report. Deduplicates them, because several members can report the same problem
  * with a peer.
  */
-function reports({ examined }: Examination): Finding[] {
+function collectReportedProblems({ examined }: ClusterReport): Finding[] {
   const found = new Map<string, { readonly by: string[]; readonly problem: MemberProblem }>();
   for (const { endpoint, problems } of examined) {
     if (typeof problems !== 'object') continue;
@@ -209,88 +215,97 @@ function reports({ examined }: Examination): Finding[] {
   }));
 }
 
-function certificate({ certificate: given }: Examination): Finding[] {
+function checkCertificate({ certificate: given }: ClusterReport): Finding[] {
   if (given === undefined) return [];
   const { fromMs, toMs, nowMs } = given;
-  if (toMs - nowMs > Math.min(CERTIFICATE_LEFT_MS, (toMs - fromMs) * CERTIFICATE_LEFT_PART)) return [];
+  if (toMs - nowMs > Math.min(CERTIFICATE_WARNING_MS, (toMs - fromMs) * CERTIFICATE_WARNING_RATIO)) return [];
   const date = new Date(toMs).toISOString().slice(0, 10);
   return [
-    warning(
+    warningFinding(
       `the client certificate (--cert) expires on ${date}`,
       'Renew it and update every application that uses it.',
     ),
   ];
 }
 
-function reads({ examined }: Examination): Finding[] {
+function checkReads({ examined }: ClusterReport): Finding[] {
   return examined.flatMap(({ endpoint, readProblem, readMs, status }) => {
     if (readProblem !== undefined && status?.leader !== 0n && !status?.isLearner) {
-      const hint = remedy(readProblem) ?? "Check the member's log.";
-      return [wrong(`${endpoint} cannot serve reads: ${readProblem.message}`, sentence(hint))];
+      const hint = findErrorHint(readProblem) ?? "Check the member's log.";
+      return [errorFinding(`${endpoint} cannot serve reads: ${readProblem.message}`, toSentence(hint))];
     }
     if (readMs === undefined || readMs <= READ_MS_MAX) return [];
     const text = `reads from ${endpoint} take ${Math.round(readMs)} ms`;
-    return [warning(text, 'Check network latency to and between the members, and the CPU and disk load on the host.')];
+    return [
+      warningFinding(text, 'Check network latency to and between the members, and the CPU and disk load on the host.'),
+    ];
   });
 }
 
-function quotas(examination: Examination): Finding[] {
-  return answering(examination).flatMap(({ endpoint, status }) => {
+function checkQuotas(examination: ClusterReport): Finding[] {
+  return listReachable(examination).flatMap(({ endpoint, status }) => {
     const { dbSize, dbSizeInUse, dbSizeQuota } = status;
     const found: Finding[] = [];
-    if (dbSizeQuota > 0 && dbSizeInUse > dbSizeQuota * QUOTA_SHARE_MAX) {
-      const share = Math.round((dbSizeInUse / dbSizeQuota) * 100);
-      const text = `${endpoint} is using ${share}% of its ${humanBytes(dbSizeQuota)} quota`;
+    if (dbSizeQuota > 0 && dbSizeInUse > dbSizeQuota * QUOTA_USAGE_MAX) {
+      const percent = Math.round((dbSizeInUse / dbSizeQuota) * 100);
+      const text = `${endpoint} is using ${percent}% of its ${humanizeBytes(dbSizeQuota)} quota`;
       found.push(
-        warning(text, 'Delete keys, compact, shorten --auto-compaction-retention, or raise --quota-backend-bytes.'),
+        warningFinding(
+          text,
+          'Delete keys, compact, shorten --auto-compaction-retention, or raise --quota-backend-bytes.',
+        ),
       );
     }
-    if (dbSize - dbSizeInUse > Math.max(FREE_BYTES_MIN, dbSize * FREE_SHARE_MAX)) {
-      const text = `the database at ${endpoint} is using only ${humanBytes(dbSizeInUse)} of its allocated ${humanBytes(dbSize)}`;
-      found.push(warning(text, 'On etcd, run rosterctl defrag to reclaim the space. Roster reuses it automatically.'));
+    if (dbSize - dbSizeInUse > Math.max(FREE_BYTES_MIN, dbSize * FREE_RATIO_MAX)) {
+      const text = `the database at ${endpoint} is using only ${humanizeBytes(dbSizeInUse)} of its allocated ${humanizeBytes(dbSize)}`;
+      found.push(
+        warningFinding(text, 'On etcd, run rosterctl defrag to reclaim the space. Roster reuses it automatically.'),
+      );
     }
     return found;
   });
 }
 
-function versions(examination: Examination): Finding[] {
+function checkVersions(examination: ClusterReport): Finding[] {
   const seen = new Map<string, string[]>();
-  for (const { endpoint, status, release = status.version } of answering(examination)) {
+  for (const { endpoint, status, release = status.version } of listReachable(examination)) {
     seen.set(release, [...(seen.get(release) ?? []), endpoint]);
   }
   const found: Finding[] = [];
   if (seen.size > 1) {
     const list = [...seen].map(([version, endpoints]) => `${version} (${endpoints.join(', ')})`).join(', ');
     found.push(
-      warning(
+      warningFinding(
         `members are running different versions: ${list}`,
         'Finish the upgrade. Until then, the cluster is limited to the features of the oldest version.',
       ),
     );
   }
-  const changing = answering(examination).find(({ status }) => status.downgradeInfo?.enabled === true);
-  if (changing !== undefined) {
-    const target = changing.status.downgradeInfo!.targetVersion;
-    found.push(warning(`a downgrade to ${target} is in progress`, 'Finish it, or run rosterctl downgrade cancel.'));
+  const downgrading = listReachable(examination).find(({ status }) => status.downgradeInfo?.enabled === true);
+  if (downgrading !== undefined) {
+    const target = downgrading.status.downgradeInfo!.targetVersion;
+    found.push(
+      warningFinding(`a downgrade to ${target} is in progress`, 'Finish it, or run rosterctl downgrade cancel.'),
+    );
   }
   return found;
 }
 
-function learners(examination: Examination): Finding[] {
-  const newest = Math.max(0, ...answering(examination).map(({ status }) => status.raftIndex));
-  return answering(examination).flatMap(({ endpoint, status }) => {
+function checkLearners(examination: ClusterReport): Finding[] {
+  const newest = Math.max(0, ...listReachable(examination).map(({ status }) => status.raftIndex));
+  return listReachable(examination).flatMap(({ endpoint, status }) => {
     if (!status.isLearner) return [];
     const behind = newest - status.raftAppliedIndex;
-    const id = shortHexId(status.header?.member_id ?? 0n);
+    const id = formatShortHexId(status.header?.member_id ?? 0n);
     return behind > LEARNER_LAG_MAX
       ? [
-          warning(
+          warningFinding(
             `${endpoint} is a learner and is ${behind} entries behind`,
             'Wait until it has caught up, then promote it.',
           ),
         ]
       : [
-          warning(
+          warningFinding(
             `${endpoint} is a learner that has caught up`,
             `Promote it to a voter: rosterctl member promote ${id}`,
           ),
@@ -298,22 +313,22 @@ function learners(examination: Examination): Finding[] {
   });
 }
 
-function clocks({ examined }: Examination): Finding[] {
+function checkClockSkew({ examined }: ClusterReport): Finding[] {
   return examined.flatMap(({ endpoint, clockSkewMs }) => {
     if (clockSkewMs === undefined || Math.abs(clockSkewMs) <= SKEW_MS_MAX) return [];
     const seconds = Math.round(Math.abs(clockSkewMs) / 1_000);
     const text = `the clock on ${endpoint} is ${seconds} s ${clockSkewMs > 0 ? 'ahead of' : 'behind'} the local clock`;
-    return [warning(text, 'Certificates and signed tokens depend on accurate clocks. Run NTP on all hosts.')];
+    return [warningFinding(text, 'Certificates and signed tokens depend on accurate clocks. Run NTP on all hosts.')];
   });
 }
 
-function lags(examination: Examination): Finding[] {
-  return answering(examination).flatMap(({ endpoint, status }) => {
+function checkApplyLag(examination: ClusterReport): Finding[] {
+  return listReachable(examination).flatMap(({ endpoint, status }) => {
     const lag = status.raftIndex - status.raftAppliedIndex;
     const found: Finding[] = [];
     if (lag > APPLY_LAG_MAX) {
       found.push(
-        warning(
+        warningFinding(
           `${endpoint} has a backlog of ${lag} unapplied entries`,
           'Check whether its disk or CPU is overloaded.',
         ),
@@ -321,7 +336,7 @@ function lags(examination: Examination): Finding[] {
     }
     for (const text of status.errors) {
       if (/no leader|alarm/.test(text)) continue;
-      found.push(warning(`${endpoint} reports: ${text}`, "Check the member's log."));
+      found.push(warningFinding(`${endpoint} reports: ${text}`, "Check the member's log."));
     }
     return found;
   });

@@ -36,13 +36,13 @@ export async function examineNodes(context: Context): Promise<Note[]> {
   const unreachable = nodes.filter(({ state }) => state === 'unreachable').map(({ name }) => name);
   const held = [...new Set(nodes.flatMap(({ holds }) => holds.map(({ service }) => service)))];
   const stale = nodes.filter((node) => node.stale.length > 0).map(({ name }) => name);
-  const troubled = nodes.filter((node) => findNodeProblems(node).length > 0).map(({ name }) => name);
+  const withProblems = nodes.filter((node) => findNodeProblems(node).length > 0).map(({ name }) => name);
   const warn = (names: readonly string[], text: string, remedy: string): Note[] =>
     names.length === 0 ? [] : [{ severity: 'warning', text: `${text}: ${listNames(names)}`, remedy }];
   return [
     ...warn(unreachable, 'unreachable nodes', 'Restart their agents or renderers, or run rosterctl node forget NAME.'),
     ...warn(held, 'services with held instances', 'Check their agents, or run rosterctl service forget NAME.'),
     ...warn(stale, 'nodes with stale readers', 'Run rosterctl failing for the causes.'),
-    ...warn(troubled, 'nodes with agent problems', 'Run rosterctl failing for the causes.'),
+    ...warn(withProblems, 'nodes with agent problems', 'Run rosterctl failing for the causes.'),
   ];
 }

@@ -13,14 +13,14 @@ export interface MemberProblem {
 export function readProblems(metrics: string): readonly MemberProblem[] | 'older' | undefined {
   if (!/^roster_member_problems /m.test(metrics)) return isRoster(metrics) ? 'older' : undefined;
   return [...metrics.matchAll(/^roster_member_problem\{(.*)\} 1$/gm)].map(([, labels]) => {
-    const { severity, text = '', remedy = '' } = labelsOf(labels!);
+    const { severity, text = '', remedy = '' } = parseLabels(labels!);
     return { severity: severity === 'wrong' ? 'wrong' : 'warning', text, remedy };
   });
 }
 
 export function readProductionSettings(metrics: string): Partial<ProductionSettings> {
   const lines = metrics.matchAll(new RegExp(`^${PRODUCTION_SETTING_METRIC}\\{(.*)\\} (\\d)$`, 'gm'));
-  return Object.fromEntries([...lines].map(([, labels, value]) => [labelsOf(labels!).name, value === '1']));
+  return Object.fromEntries([...lines].map(([, labels, value]) => [parseLabels(labels!).name, value === '1']));
 }
 
 /** Whether the metrics come from a Roster server. */
@@ -29,7 +29,7 @@ export function isRoster(metrics: string): boolean {
 }
 
 /** Metrics to check before stopping a member. A field is undefined if the member does not report it, or has not yet. */
-export interface MemberReserves {
+export interface MemberReadiness {
   /** IDs of the peers that the member is connected to. */
   readonly connected: ReadonlySet<string>;
   readonly databaseBytes: number | undefined;
@@ -40,25 +40,25 @@ export interface MemberReserves {
   readonly backupAtMs?: number | undefined;
 }
 
-export function readReserves(metrics: string): MemberReserves {
-  const number = (name: string) => {
+export function parseMemberReadiness(metrics: string): MemberReadiness {
+  const readMetric = (name: string) => {
     const text = new RegExp(`^${name} (\\S+)$`, 'm').exec(metrics)?.[1];
     return text === undefined ? undefined : Number(text.replace('+Inf', 'Infinity'));
   };
   const peers = metrics.matchAll(/^etcd_network_active_peers\{(.*)\} 1$/gm);
-  const snapshotAt = number('roster_snapshot_sent_seconds');
-  const backupAt = number('roster_backup_saved_seconds');
+  const snapshotAt = readMetric('roster_snapshot_sent_seconds');
+  const backupAt = readMetric('roster_backup_saved_seconds');
   return {
-    connected: new Set([...peers].map(([, labels]) => labelsOf(labels!).Remote ?? '')),
-    databaseBytes: number('roster_db_file_bytes'),
-    diskFreeBytes: number('roster_disk_free_bytes'),
+    connected: new Set([...peers].map(([, labels]) => parseLabels(labels!).Remote ?? '')),
+    databaseBytes: readMetric('roster_db_file_bytes'),
+    diskFreeBytes: readMetric('roster_disk_free_bytes'),
     snapshotAtMs: snapshotAt === undefined ? undefined : snapshotAt * 1000,
     backupAtMs: backupAt === undefined ? undefined : backupAt * 1000,
   };
 }
 
 /** Parses a label set in the Prometheus text format. */
-function labelsOf(text: string): Partial<Record<string, string>> {
+function parseLabels(text: string): Partial<Record<string, string>> {
   const found = text.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g);
   return Object.fromEntries(
     [...found].map(([, name, value]) => [

@@ -1,8 +1,8 @@
 /** The `doctor --production` checklist. An item passes only if the cluster confirms it. */
 import type { ProductionSettings } from '../../../model/production-settings.ts';
-import { shortHexId } from '../../output/text.ts';
+import { formatShortHexId } from '../../output/text.ts';
 import { HOUR_MS, type Note, SNAPSHOT_AGE_MS_MAX } from './before-upgrade.ts';
-import type { Examination } from './findings.ts';
+import type { ClusterReport } from './findings.ts';
 
 interface Verdict {
   readonly result: 'pass' | 'fail' | 'unknown';
@@ -30,7 +30,7 @@ const UNKNOWN_REMEDY = 'This check needs an answer from members that run Roster 
 const passIf = (condition: boolean): Verdict => ({ result: condition ? 'pass' : 'fail' });
 
 export function checkProduction(
-  examination: Examination,
+  examination: ClusterReport,
   isAuthEnabled: boolean | undefined,
   nowMs: number = Date.now(),
 ): ChecklistItem[] {
@@ -61,22 +61,22 @@ function toItem(check: ChecklistItem['check'], { result, detail }: Verdict): Che
   };
 }
 
-function checkSetting({ members, examined }: Examination, setting: keyof ProductionSettings): Verdict {
+function checkSetting({ members, examined }: ClusterReport, setting: keyof ProductionSettings): Verdict {
   if (members.length === 0) return UNKNOWN;
   const listMembers = (value: boolean | undefined) =>
     members
       .filter(
         ({ ID }) => examined.find(({ status }) => status?.header?.member_id === ID)?.settings?.[setting] === value,
       )
-      .map(({ ID, name }) => name || shortHexId(ID))
+      .map(({ ID, name }) => name || formatShortHexId(ID))
       .sort()
       .join(', ');
-  const [failing, silent] = [listMembers(false), listMembers(undefined)];
+  const [failing, unreported] = [listMembers(false), listMembers(undefined)];
   if (failing !== '') return { result: 'fail', detail: `missing on ${failing}` };
-  return silent === '' ? { result: 'pass' } : { result: 'unknown', detail: `not reported by ${silent}` };
+  return unreported === '' ? { result: 'pass' } : { result: 'unknown', detail: `not reported by ${unreported}` };
 }
 
-function checkBackup({ examined }: Examination, nowMs: number): Verdict {
+function checkBackup({ examined }: ClusterReport, nowMs: number): Verdict {
   const times = examined.flatMap(({ reserves }) => reserves?.backupAtMs ?? []);
   if (times.length === 0) return UNKNOWN;
   const savedMs = Math.max(...times);
@@ -87,7 +87,7 @@ function checkBackup({ examined }: Examination, nowMs: number): Verdict {
   return { ...passIf(ageMs <= SNAPSHOT_AGE_MS_MAX), detail };
 }
 
-function checkVoters({ members }: Examination): Verdict {
+function checkVoters({ members }: ClusterReport): Verdict {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   return voters === 0 ? UNKNOWN : { ...passIf(voters >= 3 && voters % 2 === 1), detail: `found ${voters}` };
 }

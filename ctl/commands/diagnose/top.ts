@@ -3,15 +3,15 @@
  * Refreshes in place on a terminal.
  */
 import type { Command } from 'commander';
-import { tableLines } from '../../../core/util/text-table.ts';
+import { formatTableLines } from '../../../core/util/text-table.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { getText } from '../../connection/http.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { endpointsOf } from '../../etcdctl/v3/endpoint.ts';
-import { integer } from '../../input/numbers.ts';
-import { unsupported } from '../../output/print.ts';
-import { humanBytes } from '../../output/text.ts';
+import { resolveEndpoints } from '../../etcdctl/v3/endpoint.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { humanizeBytes } from '../../output/text.ts';
 
 interface TopFlags {
   interval: string;
@@ -19,7 +19,7 @@ interface TopFlags {
   cluster?: boolean;
 }
 
-interface Look {
+interface MemberSample {
   atMs: number;
   role: string;
   version: string;
@@ -37,7 +37,7 @@ export function addTopCommand(program: Command, context: Context): void {
     .description('Shows the live load on each member')
     .option('--cluster', 'use all endpoints from the cluster member list')
     .option('--interval <duration>', 'interval between updates', '2s')
-    .option('--count <n>', 'number of updates; 0 for no limit', integer('count'), 0)
+    .option('--count <n>', 'number of updates; 0 for no limit', createIntegerParser('count'), 0)
     .addHelpText('after', '\nExample:\n  $ rosterctl top --cluster --interval 1s')
     .action((flags: TopFlags) => top(context, flags));
 }
@@ -51,37 +51,40 @@ async function top(context: Context, flags: TopFlags): Promise<void> {
     );
   }
   const { format } = context.globals;
-  if (!['simple', 'table', 'json'].includes(format)) throw unsupported(format);
-  const endpoints = await endpointsOf(context, flags.cluster === true);
+  if (!['simple', 'table', 'json'].includes(format)) throw unsupportedFormatError(format);
+  const endpoints = await resolveEndpoints(context, flags.cluster === true);
   const { signal, stdout } = context.io;
-  let before = await lookAtAll(context, endpoints);
+  let previous = await sampleMembers(context, endpoints);
   for (let shown = 1; !signal.aborted; shown++) {
     await sleep(interval, signal);
     if (signal.aborted) break;
-    const now = await lookAtAll(context, endpoints);
-    const rows = endpoints.map((endpoint) => rowOf(endpoint, before.get(endpoint), now.get(endpoint)));
-    before = now;
+    const current = await sampleMembers(context, endpoints);
+    const rows = endpoints.map((endpoint) => formatRow(endpoint, previous.get(endpoint), current.get(endpoint)));
+    previous = current;
     if (format === 'json')
-      context.print(JSON.stringify(rows.map((row) => Object.fromEntries(row.map((cell, i) => [HEAD[i], cell])))));
+      context.print(JSON.stringify(rows.map((row) => Object.fromEntries(row.map((cell, i) => [COLUMNS[i], cell])))));
     else {
       const clear = (stdout as { isTTY?: boolean }).isTTY === true ? '\x1b[H\x1b[J' : '';
-      stdout.write(`${clear}${tableLines(HEAD, rows).join('\n')}\n`);
+      stdout.write(`${clear}${formatTableLines(COLUMNS, rows).join('\n')}\n`);
     }
     if (shown === flags.count) return;
   }
   context.exitCode = Exit.OK;
 }
 
-const HEAD = ['endpoint', 'role', 'version', 'db size', 'entries/s', 'requests/s', 'in/s', 'out/s', 'watchers'];
+const COLUMNS = ['endpoint', 'role', 'version', 'db size', 'entries/s', 'requests/s', 'in/s', 'out/s', 'watchers'];
 
-async function lookAtAll(context: Context, endpoints: readonly string[]): Promise<Map<string, Look | string>> {
-  const looks = await Promise.all(
-    endpoints.map((endpoint) => lookAt(context, endpoint).catch((error: Error) => error.message)),
+async function sampleMembers(
+  context: Context,
+  endpoints: readonly string[],
+): Promise<Map<string, MemberSample | string>> {
+  const samples = await Promise.all(
+    endpoints.map((endpoint) => sampleMember(context, endpoint).catch((error: Error) => error.message)),
   );
-  return new Map(endpoints.map((endpoint, i) => [endpoint, looks[i]!]));
+  return new Map(endpoints.map((endpoint, i) => [endpoint, samples[i]!]));
 }
 
-async function lookAt(context: Context, endpoint: string): Promise<Look> {
+async function sampleMember(context: Context, endpoint: string): Promise<MemberSample> {
   const status = await context.client.status(endpoint, context.call);
   const text = await getText(context, endpoint, '/metrics').catch(() => '');
   const role = status.isLearner ? 'learner' : status.leader === status.header?.member_id ? 'leader' : 'follower';
@@ -91,7 +94,7 @@ async function lookAt(context: Context, endpoint: string): Promise<Look> {
     version: status.version,
     dbBytes: status.dbSize,
     raftIndex: status.raftIndex,
-    totals: totalsOf(text),
+    totals: parseTotals(text),
   };
 }
 
@@ -102,39 +105,44 @@ const METRICS: Readonly<Record<string, RegExp>> = {
   watchers: /^etcd_debugging_mvcc_watcher_total (\S+)$/gm,
 };
 
-function totalsOf(text: string): Map<string, number> {
+function parseTotals(text: string): Map<string, number> {
   const totals = new Map<string, number>();
   for (const [name, pattern] of Object.entries(METRICS)) {
     const numbers = [...text.matchAll(pattern)].map((match) => Number(match[1]));
     if (numbers.length > 0)
       totals.set(
         name,
-        numbers.reduce((sum, one) => sum + one, 0),
+        numbers.reduce((sum, value) => sum + value, 0),
       );
   }
   return totals;
 }
 
-function rowOf(endpoint: string, before: Look | string | undefined, now: Look | string | undefined): string[] {
-  if (now === undefined || typeof now === 'string') return [endpoint, 'unreachable', '', '', '', '', '', '', ''];
-  const then = before === undefined || typeof before === 'string' ? now : before;
-  const seconds = Math.max((now.atMs - then.atMs) / 1_000, 0.001);
+function formatRow(
+  endpoint: string,
+  previous: MemberSample | string | undefined,
+  current: MemberSample | string | undefined,
+): string[] {
+  if (current === undefined || typeof current === 'string')
+    return [endpoint, 'unreachable', '', '', '', '', '', '', ''];
+  const baseline = previous === undefined || typeof previous === 'string' ? current : previous;
+  const seconds = Math.max((current.atMs - baseline.atMs) / 1_000, 0.001);
   const rate = (value: number, old: number) => Math.max(value - old, 0) / seconds;
-  const total = (name: string, spell: (value: number) => string) => {
-    const value = now.totals.get(name);
-    return value === undefined ? '-' : spell(rate(value, then.totals.get(name) ?? value));
+  const formatRate = (name: string, format: (value: number) => string) => {
+    const value = current.totals.get(name);
+    return value === undefined ? '-' : format(rate(value, baseline.totals.get(name) ?? value));
   };
-  const whole = (value: number) => String(Math.round(value));
-  const bytes = (value: number) => humanBytes(Math.round(value));
+  const formatInteger = (value: number) => String(Math.round(value));
+  const formatBytes = (value: number) => humanizeBytes(Math.round(value));
   return [
     endpoint,
-    now.role,
-    now.version,
-    humanBytes(now.dbBytes),
-    whole(rate(now.raftIndex, then.raftIndex)),
-    total('requests', whole),
-    total('received', bytes),
-    total('sent', bytes),
-    now.totals.has('watchers') ? whole(now.totals.get('watchers')!) : '-',
+    current.role,
+    current.version,
+    humanizeBytes(current.dbBytes),
+    formatInteger(rate(current.raftIndex, baseline.raftIndex)),
+    formatRate('requests', formatInteger),
+    formatRate('received', formatBytes),
+    formatRate('sent', formatBytes),
+    current.totals.has('watchers') ? formatInteger(current.totals.get('watchers')!) : '-',
   ];
 }

@@ -6,20 +6,20 @@ import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { printListing } from '../../output/print.ts';
-import { humanBytes, keyJson } from '../../output/text.ts';
-import { AT_TEXT, revisionFor } from '../../reading/at.ts';
-import { folderOf } from '../../reading/children.ts';
+import { encodeJsonKey, humanizeBytes } from '../../output/text.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
+import { ensureTrailingSeparator } from '../../reading/children.ts';
 
-export function addExploreCommands(program: Command, context: Context): void {
-  takesBytes(program.command('du [args...]'))
+export function addDuCommand(program: Command, context: Context): void {
+  allowBinaryArgs(program.command('du [args...]'))
     .usage('[options] [prefix]')
     .description('Shows key counts and sizes under a prefix, grouped by child')
     .option('--separator <text>', 'separator between key segments', '/')
-    .option('--rev <n>', 'revision to read at', integer('rev'), 0)
-    .option('--at <time>', AT_TEXT)
+    .option('--rev <n>', 'revision to read at', createIntegerParser('rev'), 0)
+    .option('--at <time>', AT_DESCRIPTION)
     .addHelpText('after', '\nExamples:\n  $ rosterctl du\n  $ rosterctl du /services -w table')
     .action((args: string[], flags: DuFlags) => du(context, args, flags));
 }
@@ -30,7 +30,7 @@ interface DuFlags {
   at?: string;
 }
 
-interface Sum {
+interface Usage {
   name: string;
   keys: number;
   keyBytes: number;
@@ -39,11 +39,11 @@ interface Sum {
 
 async function du(context: Context, args: readonly string[], flags: DuFlags): Promise<void> {
   if (args.length > 1) throw new CommandError('du accepts at most one prefix', Exit.BAD_ARGUMENTS);
-  const prefix = folderOf({ prefix: args[0] ?? '', separator: flags.separator });
+  const prefix = ensureTrailingSeparator({ prefix: args[0] ?? '', separator: flags.separator });
   const separator = textToByteString(flags.separator);
-  const revision = await revisionFor(context, flags.at, flags.rev);
-  const sums = new Map<ByteString, Sum>();
-  const total: Sum = { name: 'total', keys: 0, keyBytes: 0, valueBytes: 0 };
+  const revision = await resolveRevision(context, flags.at, flags.rev);
+  const sums = new Map<ByteString, Usage>();
+  const total: Usage = { name: 'total', keys: 0, keyBytes: 0, valueBytes: 0 };
   for await (const { kvs } of readPages(context.client, prefixRange(fromByteString(prefix)), {
     ...context.call,
     revision,
@@ -56,10 +56,10 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
         sum = { name: byteStringToText(child), keys: 0, keyBytes: 0, valueBytes: 0 };
         sums.set(child, sum);
       }
-      for (const one of [sum, total]) {
-        one.keys++;
-        one.keyBytes += key.length;
-        one.valueBytes += value.length;
+      for (const usage of [sum, total]) {
+        usage.keys++;
+        usage.keyBytes += key.length;
+        usage.valueBytes += value.length;
       }
     }
   }
@@ -69,8 +69,8 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
     rows: rows.map(({ name, keys, keyBytes, valueBytes }) => [
       name,
       String(keys),
-      humanBytes(keyBytes),
-      humanBytes(valueBytes),
+      humanizeBytes(keyBytes),
+      humanizeBytes(valueBytes),
     ]),
     fields: () =>
       rows.flatMap(({ name, keys, keyBytes, valueBytes }) => [
@@ -80,6 +80,6 @@ async function du(context: Context, args: readonly string[], flags: DuFlags): Pr
         `"ValuesSize" : ${valueBytes}`,
         '',
       ]),
-    json: () => JSON.stringify(rows.map((row) => ({ ...row, name: keyJson(row.name) }))),
+    json: () => JSON.stringify(rows.map((row) => ({ ...row, name: encodeJsonKey(row.name) }))),
   });
 }

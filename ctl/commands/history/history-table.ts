@@ -3,53 +3,57 @@
  * the change.
  */
 
-import { shownKey, shownValue } from '../../changes/change-text.ts';
-import { shownWho } from '../../output/author.ts';
-import { printable } from '../../output/columns.ts';
-import { shortTime } from '../../output/time.ts';
-import { chunks, wrapped } from '../../output/wrap.ts';
-import type { Valued } from './values.ts';
+import { formatDisplayKey, formatValuePreview } from '../../changes/change-text.ts';
+import { formatAuthor } from '../../output/author.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { formatShortTime } from '../../output/time.ts';
+import { splitByWidth, wrapText } from '../../output/wrap.ts';
+import type { ChangeWithValue } from './values.ts';
 
 /** Minimum width for displaying a value next to its key. */
-const VALUE_MIN = 12;
+const VALUE_WIDTH_MIN = 12;
 const GAP = '  ';
 
-export function historyTable(changes: readonly Valued[], width: number, withKeys: boolean): string[] {
+export function formatHistoryTable(changes: readonly ChangeWithValue[], width: number, withKeys: boolean): string[] {
   if (changes.length === 0) return [];
   const now = new Date();
   const rows = changes.map((change) => {
     const { author, revision } = change;
-    const when = author.time === undefined ? '-' : shortTime(author.time, now);
-    return { change, cells: [String(revision), when, shownWho(author)] };
+    const when = author.time === undefined ? '-' : formatShortTime(author.time, now);
+    return { change, cells: [String(revision), when, formatAuthor(author)] };
   });
   const head = ['REVISION', 'TIME', 'AUTHOR'];
   const widths = head.map((title, i) => Math.max(title.length, ...rows.map(({ cells }) => cells[i]!.length)));
-  const left = (cells: readonly string[]) =>
+  const padCells = (cells: readonly string[]) =>
     cells.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
-  const indent = left(['', '', '']);
-  const room = Math.max(width - indent.length, VALUE_MIN);
-  const lines = [`${left(head)}CHANGE`];
+  const indent = padCells(['', '', '']);
+  const room = Math.max(width - indent.length, VALUE_WIDTH_MIN);
+  const lines = [`${padCells(head)}CHANGE`];
   for (const [index, { change, cells }] of rows.entries()) {
-    const [first, ...more] = whatOf(change, room, withKeys);
-    lines.push(left(cells) + first);
+    const [first, ...more] = formatChangeCell(change, room, withKeys);
+    lines.push(padCells(cells) + first);
     for (const line of more) lines.push(indent + line);
     // Print the reason only once per transaction.
     if (changes[index + 1]?.revision === change.revision) continue;
-    for (const line of wrapped(printable(change.author.reason ?? ''), room - GAP.length))
+    for (const line of wrapText(sanitizeForTerminal(change.author.reason ?? ''), room - GAP.length))
       lines.push(`${indent}${GAP}${line}`);
   }
   return lines;
 }
 
 /** Uses the same signs as diff and restore: + created, ~ changed, - deleted. */
-function whatOf({ type, key, revision, createdRevision, value }: Valued, room: number, withKeys: boolean): string[] {
+function formatChangeCell(
+  { type, key, revision, createdRevision, value }: ChangeWithValue,
+  room: number,
+  withKeys: boolean,
+): string[] {
   const sign = type === 'delete' ? '-' : createdRevision === revision ? '+' : '~';
-  const head = withKeys ? `${sign} ${shownKey(key)}` : sign;
-  if (type === 'delete') return withKeys ? chunks(head, room) : ['- deleted'];
-  if (value === undefined) return chunks(head, room);
-  const beside = room - head.length - GAP.length;
-  const whole = shownValue(value, room - GAP.length);
-  if (whole.length <= beside) return [head + (withKeys ? GAP : ' ') + whole];
-  if (withKeys) return [...chunks(head, room), GAP + whole];
-  return [`${head} ${shownValue(value, room - 2)}`];
+  const head = withKeys ? `${sign} ${formatDisplayKey(key)}` : sign;
+  if (type === 'delete') return withKeys ? splitByWidth(head, room) : ['- deleted'];
+  if (value === undefined) return splitByWidth(head, room);
+  const inlineWidth = room - head.length - GAP.length;
+  const valueText = formatValuePreview(value, room - GAP.length);
+  if (valueText.length <= inlineWidth) return [head + (withKeys ? GAP : ' ') + valueText];
+  if (withKeys) return [...splitByWidth(head, room), GAP + valueText];
+  return [`${head} ${formatValuePreview(value, room - 2)}`];
 }

@@ -3,27 +3,27 @@
  */
 
 import type { Command } from 'commander';
-import { keepsNoHistory } from '../../../client/history/authors.ts';
+import { isHistoryUnsupported } from '../../../client/history/authors.ts';
 import type { PastChange } from '../../../client/history/past-change.ts';
-import { pastChanges } from '../../../client/history/past-changes.ts';
+import { listPastChanges } from '../../../client/history/past-changes.ts';
 import { type KeyRange, prefixRange } from '../../../client/kv/key.ts';
 import { toBase64 } from '../../../core/util/bytes.ts';
-import { shellWord } from '../../../core/util/shell-words.ts';
+import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../../lib/text/byte-text.ts';
-import { widthOf } from '../../changes/plan.ts';
+import { getTerminalWidth } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
-import { keyJson } from '../../output/text.ts';
-import { longTime } from '../../output/time.ts';
-import { timeOf, withoutTimes } from '../../reading/at.ts';
-import { compactRevisionOf } from '../../reading/past-pages.ts';
-import { historyLines } from './history-lines.ts';
-import { historyTable } from './history-table.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { encodeJsonKey } from '../../output/text.ts';
+import { formatLongTime } from '../../output/time.ts';
+import { noTimestampsError, parseTimeFlag } from '../../reading/at.ts';
+import { fetchCompactRevision } from '../../reading/past-pages.ts';
+import { formatHistoryLines } from './history-lines.ts';
+import { formatHistoryTable } from './history-table.ts';
 import { printReleases } from './releases.ts';
-import { type Valued, valuesOf } from './values.ts';
+import { type ChangeWithValue, fetchValues } from './values.ts';
 
 interface HistoryFlags {
   prefix?: boolean;
@@ -36,12 +36,12 @@ interface HistoryFlags {
 }
 
 /** Default number of changes in table output, unless --since or --limit is given. */
-const TABLE_CHANGES = 20;
+const DEFAULT_TABLE_LIMIT = 20;
 /** Maximum number of changes that one invocation holds in memory. --cursor fetches the rest. */
 const CHANGES_MAX = 10_000;
 
 export function addHistoryCommand(program: Command, context: Context): void {
-  takesBytes(program.command('history [args...]'))
+  allowBinaryArgs(program.command('history [args...]'))
     .usage('[options] [<key> | <prefix>/]')
     .description('Shows the change history of keys, with authors and reasons')
     .option('--prefix', 'treat the key as a prefix (implied by a trailing slash)')
@@ -49,7 +49,7 @@ export function addHistoryCommand(program: Command, context: Context): void {
     .option(
       '--limit <n>',
       'maximum number of changes; 0 for no limit (table output defaults to 20 unless --since is set)',
-      integer('limit'),
+      createIntegerParser('limit'),
     )
     .option('--cursor <cursor>', 'continue from the cursor printed by a previous command')
     .option('--keys-only', 'hide values, which may contain secrets')
@@ -75,45 +75,53 @@ Examples:
 
 async function history(context: Context, args: readonly string[], flags: HistoryFlags): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'table' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'table' && format !== 'json') throw unsupportedFormatError(format);
   if (args.length > 1) throw new CommandError('history accepts at most one key or prefix', Exit.BAD_ARGUMENTS);
   const name = args[0] ?? '';
   // Only a bare prefix lists releases. Any flag or the table format implies key changes.
   if (name.endsWith('/') && format !== 'table' && Object.keys(flags).length === 0) {
     if (await printReleases(context, textToByteString(name))) return;
   }
-  const range = rangeOf(name, flags);
+  const range = resolveRange(name, flags);
   const withKeys = isRange(range);
-  const isTable = format === 'table' || (format === 'simple' && !isForScripts(context, range, flags));
-  const found = await foundChanges(context, range, flags, isTable);
-  const changes: readonly Valued[] = flags.keysOnly === true ? found.changes : await valuesOf(context, found.changes);
+  const isTable = format === 'table' || (format === 'simple' && !usesLegacyFormat(context, range, flags));
+  const found = await fetchChanges(context, range, flags, isTable);
+  const changes: readonly ChangeWithValue[] =
+    flags.keysOnly === true ? found.changes : await fetchValues(context, found.changes);
   if (format === 'json') {
-    const compactRevision = await compactRevisionOf(context, range);
-    const rows = changes.map((change) => changeJson(change, withKeys)).reverse();
+    const compactRevision = await fetchCompactRevision(context, range);
+    const rows = changes.map((change) => toHistoryJson(change, withKeys)).reverse();
     const next = found.next === '' ? {} : { next: found.next };
-    context.print(JSON.stringify({ key: keyJson(name), compactRevision, changes: rows, ...next }));
+    context.print(JSON.stringify({ key: encodeJsonKey(name), compactRevision, changes: rows, ...next }));
     return;
   }
-  const lines = isTable ? historyTable(changes, widthOf(context), withKeys) : historyLines(changes);
+  const lines = isTable
+    ? formatHistoryTable(changes, getTerminalWidth(context), withKeys)
+    : formatHistoryLines(changes);
   for (const line of lines) context.print(line);
-  await notes(context, args, flags, found, isTable);
+  await printNotes(context, args, flags, found, isTable);
 }
 
-interface Found {
+interface HistoryResult {
   changes: readonly PastChange[];
   /** Cursor for fetching older changes, or empty if there are none. */
   next: string;
 }
 
-async function foundChanges(context: Context, range: KeyRange, flags: HistoryFlags, isTable: boolean): Promise<Found> {
-  const from = flags.since === undefined ? undefined : await sinceOf(context, flags.since);
-  const wanted = flags.limit ?? (from === undefined && isTable ? TABLE_CHANGES : 0);
-  const limit = Math.min(wanted || CHANGES_MAX, CHANGES_MAX);
+async function fetchChanges(
+  context: Context,
+  range: KeyRange,
+  flags: HistoryFlags,
+  isTable: boolean,
+): Promise<HistoryResult> {
+  const from = flags.since === undefined ? undefined : await resolveSince(context, flags.since);
+  const requested = flags.limit ?? (from === undefined && isTable ? DEFAULT_TABLE_LIMIT : 0);
+  const limit = Math.min(requested || CHANGES_MAX, CHANGES_MAX);
   const changes: PastChange[] = [];
   let next = flags.cursor ?? '';
   do {
     const options = { pageSize: limit - changes.length, cursor: next, own: flags.own === true };
-    const { value: page } = await pastChanges(context.client, range, options, context.call).next();
+    const { value: page } = await listPastChanges(context.client, range, options, context.call).next();
     if (page === undefined) break;
     // Changes without a timestamp predate all changes that have one.
     const end = page.changes.findIndex(
@@ -125,24 +133,24 @@ async function foundChanges(context: Context, range: KeyRange, flags: HistoryFla
   return { changes, next };
 }
 
-async function sinceOf(context: Context, text: string): Promise<Date> {
-  const { time, exact } = timeOf('--since', text);
+async function resolveSince(context: Context, text: string): Promise<Date> {
+  const { time, exact } = parseTimeFlag('--since', text);
   const { revision, first_time_ms: first } = await context.client
     .revisionAt(time.getTime(), context.call)
     .catch((error: unknown) => {
-      throw keepsNoHistory(error) ? withoutTimes('--since') : error;
+      throw isHistoryUnsupported(error) ? noTimestampsError('--since') : error;
     });
-  if (!exact) context.warn(`changes since ${longTime(time)}:`);
-  if (revision === 0 && first > 0) context.warn(`history only goes back to ${longTime(new Date(first))}`);
+  if (!exact) context.warn(`changes since ${formatLongTime(time)}:`);
+  if (revision === 0 && first > 0) context.warn(`history only goes back to ${formatLongTime(new Date(first))}`);
   return time;
 }
 
 /** Prints notes after the output, such as how to see more changes and which history is no longer available. */
-async function notes(
+async function printNotes(
   context: Context,
   args: readonly string[],
   flags: HistoryFlags,
-  { changes, next }: Found,
+  { changes, next }: HistoryResult,
   isTable: boolean,
 ): Promise<void> {
   const name = args[0] ?? '';
@@ -150,8 +158,8 @@ async function notes(
     if (changes.some(({ author }) => author.kind === 'claimed'))
       context.warn('(unverified): the client reported this name without authenticating');
     const [last] = changes;
-    if (last !== undefined && flags.cursor === undefined && !isRange(rangeOf(name, flags))) {
-      context.warn(`to undo the last change: rosterctl restore ${shellWord(name)} --rev ${last.revision - 1}`);
+    if (last !== undefined && flags.cursor === undefined && !isRange(resolveRange(name, flags))) {
+      context.warn(`to undo the last change: rosterctl restore ${quoteShellWord(name)} --rev ${last.revision - 1}`);
     }
   }
   if (next !== '') {
@@ -163,8 +171,8 @@ async function notes(
     if (changes.length === 0) context.warn('no changes in this period');
     return;
   }
-  const range = rangeOf(name, flags);
-  const compacted = await compactRevisionOf(context, range);
+  const range = resolveRange(name, flags);
+  const compacted = await fetchCompactRevision(context, range);
   if (compacted > 0) context.warn(`revisions before ${compacted} have been compacted and are no longer available`);
   if (changes.length > 0) return;
   context.warn(`no history found for ${goQuote(name)}`);
@@ -174,26 +182,26 @@ async function notes(
     context.call,
   );
   if (count > 0)
-    context.warn(`hint: to see the keys under this prefix, run rosterctl history ${shellWord(`${name}/`)}`);
+    context.warn(`hint: to see the keys under this prefix, run rosterctl history ${quoteShellWord(`${name}/`)}`);
 }
 
 const isTerminal = ({ io }: Context): boolean => (io.stdout as { isTTY?: boolean }).isTTY === true;
 /** Whether the output is piped and the invocation uses only arguments that version 0.1.0 supported. */
-const isForScripts = (context: Context, range: KeyRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
+const usesLegacyFormat = (context: Context, range: KeyRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
   !isTerminal(context) && !isRange(range) && Object.values(others).every((flag) => flag === undefined);
 const isRange = ({ range_end }: KeyRange): boolean => range_end !== '';
 
-function rangeOf(name: string, { prefix }: HistoryFlags): KeyRange {
+function resolveRange(name: string, { prefix }: HistoryFlags): KeyRange {
   if (prefix === true || name === '' || name.endsWith('/')) return prefixRange(textToBytes(name));
   return { key: textToByteString(name), range_end: '' };
 }
 
-function changeJson({ type, key, revision, author, version, value }: Valued, withKey: boolean): object {
+function toHistoryJson({ type, key, revision, author, version, value }: ChangeWithValue, withKey: boolean): object {
   const { time, name, kind, reason } = author;
   return {
     revision,
     type: type === 'put' ? 'PUT' : 'DELETE',
-    ...(withKey && { key: keyJson(byteStringToText(key)) }),
+    ...(withKey && { key: encodeJsonKey(byteStringToText(key)) }),
     ...(value !== undefined && { version, value: toBase64(value) }),
     author: time === undefined ? null : { time: time.toISOString(), name, kind, reason },
   };

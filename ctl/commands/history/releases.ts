@@ -3,7 +3,7 @@
  * each.
  */
 
-import { authorsOf } from '../../../client/history/authors.ts';
+import { fetchAuthors } from '../../../client/history/authors.ts';
 import type { Author } from '../../../client/index.ts';
 import { ignoreDenial } from '../../../client/kv/denial.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -12,14 +12,14 @@ import { listEditors } from '../../../model/releases/editors.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
-import { shellKey, shownKey } from '../../changes/change-text.ts';
-import { widthOf } from '../../changes/plan.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { getTerminalWidth } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
-import { shownWho } from '../../output/author.ts';
-import { printable } from '../../output/columns.ts';
-import { keyJson } from '../../output/text.ts';
-import { shortTime } from '../../output/time.ts';
-import { wrapped } from '../../output/wrap.ts';
+import { formatAuthor } from '../../output/author.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { encodeJsonKey } from '../../output/text.ts';
+import { formatShortTime } from '../../output/time.ts';
+import { wrapText } from '../../output/wrap.ts';
 import { describeSource, hasReleases, loadConfiguration, openReader } from '../releases/releases.ts';
 
 interface Row {
@@ -38,7 +38,7 @@ interface Row {
 
 const GAP = '  ';
 /** Minimum width of the message column. With less space, each message is printed below its row. */
-const MESSAGE_MIN = 20;
+const MESSAGE_WIDTH_MIN = 20;
 
 /** Returns false without printing if the prefix has no releases or the user lacks permission to read them. */
 export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
@@ -46,7 +46,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
   const configuration = await loadConfiguration(context, prefix);
   const reader = openReader(context);
   const found = await reader.readHistory(prefix, configuration.revision);
-  const authors = await authorsOf(
+  const authors = await fetchAuthors(
     context.client,
     found.map(({ creation }) => ({ key: creation.key, mod_revision: creation.modRevision })),
     context.call,
@@ -82,7 +82,7 @@ async function findEditors(
   const changes = writes.map(({ key, modRevision }) => ({ key, mod_revision: modRevision }));
   const toWriter = (author: Author) =>
     author.time === undefined ? undefined : { author, name: author.name ?? '', claimed: author.kind === 'claimed' };
-  const writers = (await authorsOf(client, changes, call)).map(toWriter);
+  const writers = (await fetchAuthors(client, changes, call)).map(toWriter);
   const { named, hasUnknown } = listEditors(toWriter(creator), writers, isComplete);
   return [...named.map(({ author }) => author), ...(hasUnknown ? [UNKNOWN_WRITER] : [])];
 }
@@ -91,36 +91,37 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
   const now = new Date();
   const cells = rows.map(({ release, author, current, only }) => [
     `${current ? '* ' : ''}${release}`,
-    shortTime(author.time!, now),
-    shownWho(author),
-    printable(only) || 'all',
+    formatShortTime(author.time!, now),
+    formatAuthor(author),
+    sanitizeForTerminal(only) || 'all',
   ]);
   const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
-  const start = (row: readonly string[]) =>
+  const padCells = (row: readonly string[]) =>
     row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
-  const width = widthOf(context);
-  const messageColumn = start(head).length;
-  const isBeside = width - messageColumn >= MESSAGE_MIN;
-  const indent = ' '.repeat(isBeside ? messageColumn : widths[0]! + 2 * GAP.length);
-  context.print(isBeside ? `${start(head)}MESSAGE` : start(head).trimEnd());
+  const width = getTerminalWidth(context);
+  const messageColumn = padCells(head).length;
+  const isInline = width - messageColumn >= MESSAGE_WIDTH_MIN;
+  const indent = ' '.repeat(isInline ? messageColumn : widths[0]! + 2 * GAP.length);
+  context.print(isInline ? `${padCells(head)}MESSAGE` : padCells(head).trimEnd());
   for (const [i, { message, source, editors }] of rows.entries()) {
-    const edited = editors.length === 0 ? '' : `(also written by ${editors.map(shownWho).join(', ')})`;
-    const lines = wrapped(
-      [printable(message), source, edited].filter(Boolean).join(' '),
-      Math.max(width - indent.length, MESSAGE_MIN),
+    const edited = editors.length === 0 ? '' : `(also written by ${editors.map(formatAuthor).join(', ')})`;
+    const lines = wrapText(
+      [sanitizeForTerminal(message), source, edited].filter(Boolean).join(' '),
+      Math.max(width - indent.length, MESSAGE_WIDTH_MIN),
     );
-    const beside = isBeside ? (lines.shift() ?? '') : '';
-    context.print((start(cells[i]!) + beside).trimEnd());
+    const inlineMessage = isInline ? (lines.shift() ?? '') : '';
+    context.print((padCells(cells[i]!) + inlineMessage).trimEnd());
     for (const line of lines) context.print(indent + line);
   }
   context.print('');
-  if (drifted.length > 0) context.print(`Drift (changed outside a release): ${drifted.map(shownKey).join(', ')}`);
-  context.print(`* Stable release. For per-key changes: rosterctl history ${shellKey(prefix)} --changes`);
+  if (drifted.length > 0)
+    context.print(`Drift (changed outside a release): ${drifted.map(formatDisplayKey).join(', ')}`);
+  context.print(`* Stable release. For per-key changes: rosterctl history ${shellQuoteKey(prefix)} --changes`);
 }
 
 function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
-  const name = (key: ByteString) => keyJson(byteStringToText(key));
+  const name = (key: ByteString) => encodeJsonKey(byteStringToText(key));
   const releases = rows.map(({ release, author: { time, name: by, kind }, editors, message, again, current, only }) => {
     const more = {
       ...(again !== undefined && { again }),

@@ -4,30 +4,31 @@ import type { PastChange } from '../../../client/history/past-change.ts';
 import type { KeyValue } from '../../../client/index.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { compactRevisionOf } from '../../reading/past-pages.ts';
+import { fetchCompactRevision } from '../../reading/past-pages.ts';
 
-const READS_AT_ONCE = 16;
+const READ_CONCURRENCY = 16;
 /** Maximum total size of the values held in memory. */
 const BYTES_MAX = 64 * 1024 * 1024;
 
 /** A change and the value it wrote. The value is absent if it has since been compacted. */
-export interface Valued extends PastChange {
+export interface ChangeWithValue extends PastChange {
   readonly value?: Uint8Array;
   readonly version?: number;
   readonly lease?: bigint;
 }
 
-export async function valuesOf(context: Context, changes: readonly PastChange[]): Promise<Valued[]> {
-  const valued: Valued[] = [...changes];
+export async function fetchValues(context: Context, changes: readonly PastChange[]): Promise<ChangeWithValue[]> {
+  const results: ChangeWithValue[] = [...changes];
   let next = 0;
   let bytes = 0;
-  let found: Promise<number> | undefined;
-  const oldest = () => (found ??= compactRevisionOf(context, { key: changes[0]!.key, range_end: '' }));
-  const reader = async (): Promise<void> => {
+  let compactRevision: Promise<number> | undefined;
+  const getCompactRevision = () =>
+    (compactRevision ??= fetchCompactRevision(context, { key: changes[0]!.key, range_end: '' }));
+  const runWorker = async (): Promise<void> => {
     while (next < changes.length) {
       const index = next++;
       const change = changes[index]!;
-      const pair = change.type === 'put' ? await pairOf(context, change, oldest) : undefined;
+      const pair = change.type === 'put' ? await readWrittenPair(context, change, getCompactRevision) : undefined;
       if (pair === undefined) continue;
       const { value, version, lease } = pair;
       bytes += value.length;
@@ -36,17 +37,17 @@ export async function valuesOf(context: Context, changes: readonly PastChange[])
         failure.hint = 'use a smaller --limit or --keys-only';
         throw failure;
       }
-      valued[index] = { ...change, value, version, lease };
+      results[index] = { ...change, value, version, lease };
     }
   };
-  await Promise.all(Array.from({ length: READS_AT_ONCE }, reader));
-  return valued;
+  await Promise.all(Array.from({ length: READ_CONCURRENCY }, runWorker));
+  return results;
 }
 
-async function pairOf(
+async function readWrittenPair(
   { client, call }: Context,
   { key, revision }: PastChange,
-  oldest: () => Promise<number>,
+  getCompactRevision: () => Promise<number>,
 ): Promise<KeyValue | undefined> {
   const readAt = async (at: number): Promise<KeyValue | undefined> =>
     (await client.range({ key, revision: at }, call)).kvs[0];
@@ -56,7 +57,7 @@ async function pairOf(
     if (!isCompacted(error)) throw error;
   }
   // The last change before a compaction is still readable at the compaction revision.
-  const pair = await readAt(await oldest()).catch((error: unknown) => {
+  const pair = await readAt(await getCompactRevision()).catch((error: unknown) => {
     if (!isCompacted(error)) throw error;
     return undefined;
   });

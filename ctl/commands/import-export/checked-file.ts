@@ -5,13 +5,13 @@
 import { stat } from 'node:fs/promises';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { CommandError, Exit } from '../../context/context.ts';
-import { humanBytes } from '../../output/text.ts';
+import { humanizeBytes } from '../../output/text.ts';
 import { type Entry, ExportFile } from './export-file.ts';
 
 /** Maximum size of an unsorted file, which must be sorted in memory. */
-const SORTED_BYTES_MAX = 256 * 1024 * 1024;
+const SORT_BYTES_MAX = 256 * 1024 * 1024;
 
-export interface CheckedFile {
+export interface ValidatedFile {
   prefix: ByteString | undefined;
   count: number;
   /** TTL of each lease, in seconds. */
@@ -20,7 +20,7 @@ export interface CheckedFile {
 }
 
 /** `name` identifies the file in error messages. */
-export async function checkedFile(path: string, name = path): Promise<CheckedFile> {
+export async function validateExportFile(path: string, name = path): Promise<ValidatedFile> {
   const { size } = await stat(path).catch((error: Error) => {
     throw new CommandError(`cannot read ${name}: ${error.message}`, Exit.INVALID_INPUT);
   });
@@ -33,8 +33,8 @@ export async function checkedFile(path: string, name = path): Promise<CheckedFil
   for await (const entries of file.entries()) {
     for (const entry of entries) {
       if (last !== undefined && entry.key < last.key) sorted = false;
-      if (entry.key === last?.key) throw twice(file, entry, last);
-      if (entry.lease !== undefined) learnLease(file, leases, entry);
+      if (entry.key === last?.key) throw duplicateKeyError(file, entry, last);
+      if (entry.lease !== undefined) recordLease(file, leases, entry);
       first ??= entry;
       last = entry;
     }
@@ -42,48 +42,49 @@ export async function checkedFile(path: string, name = path): Promise<CheckedFil
   }
   const { prefix } = file;
   if (sorted) {
-    expectPrefix(file, [first, last]);
+    assertPrefix(file, [first, last]);
     return { prefix, count, leases, entries: () => new ExportFile(path, name).entries() };
   }
-  if (size > SORTED_BYTES_MAX) {
+  if (size > SORT_BYTES_MAX) {
     throw new CommandError(
-      `${name} has unsorted keys and is too large to sort (${humanBytes(size)}; the limit is ${humanBytes(SORTED_BYTES_MAX)})`,
+      `${name} has unsorted keys and is too large to sort (${humanizeBytes(size)}; the limit is ${humanizeBytes(SORT_BYTES_MAX)})`,
       Exit.INVALID_INPUT,
     );
   }
-  const all = await sortedEntries(new ExportFile(path, name));
-  expectPrefix(file, [all[0], all.at(-1)]);
-  return { prefix, count, leases, entries: () => inParts(all) };
+  const all = await readSortedEntries(new ExportFile(path, name));
+  assertPrefix(file, [all[0], all.at(-1)]);
+  return { prefix, count, leases, entries: () => yieldBatches(all) };
 }
 
 /** The keys are sorted, so if the first and last have the prefix, they all do. */
-function expectPrefix(file: ExportFile, entries: readonly (Entry | undefined)[]): void {
+function assertPrefix(file: ExportFile, entries: readonly (Entry | undefined)[]): void {
   const { prefix } = file;
-  const wrong = entries.find((entry) => entry !== undefined && !entry.key.startsWith(prefix ?? ''));
-  if (wrong !== undefined) throw file.wrong(wrong.place, 'key does not start with the "prefix" declared in the file');
+  const mismatch = entries.find((entry) => entry !== undefined && !entry.key.startsWith(prefix ?? ''));
+  if (mismatch !== undefined)
+    throw file.errorAt(mismatch.place, 'key does not start with the "prefix" declared in the file');
 }
 
-async function sortedEntries(file: ExportFile): Promise<Entry[]> {
+async function readSortedEntries(file: ExportFile): Promise<Entry[]> {
   const all: Entry[] = [];
   for await (const entries of file.entries()) for (const entry of entries) all.push(entry);
   all.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.place.line - b.place.line));
   all.forEach((entry, i) => {
-    if (entry.key === all[i - 1]?.key) throw twice(file, entry, all[i - 1]!);
+    if (entry.key === all[i - 1]?.key) throw duplicateKeyError(file, entry, all[i - 1]!);
   });
   return all;
 }
 
-const PART = 500;
+const BATCH_SIZE = 500;
 
-async function* inParts(all: readonly Entry[]): AsyncGenerator<Entry[], void> {
-  for (let at = 0; at < all.length; at += PART) yield all.slice(at, at + PART);
+async function* yieldBatches(all: readonly Entry[]): AsyncGenerator<Entry[], void> {
+  for (let at = 0; at < all.length; at += BATCH_SIZE) yield all.slice(at, at + BATCH_SIZE);
 }
 
-const twice = (file: ExportFile, { place }: Entry, first: Entry): Error =>
-  file.wrong(place, `duplicate key (first defined on line ${first.place.line})`);
+const duplicateKeyError = (file: ExportFile, { place }: Entry, first: Entry): Error =>
+  file.errorAt(place, `duplicate key (first defined on line ${first.place.line})`);
 
-function learnLease(file: ExportFile, leases: Map<bigint, number>, { lease, ttl, place }: Entry): void {
+function recordLease(file: ExportFile, leases: Map<bigint, number>, { lease, ttl, place }: Entry): void {
   const known = leases.get(lease!) ?? ttl;
-  if (known !== ttl) throw file.wrong(place, `this lease was already defined with a ttl of ${known} seconds`);
+  if (known !== ttl) throw file.errorAt(place, `this lease was already defined with a ttl of ${known} seconds`);
   leases.set(lease!, ttl);
 }

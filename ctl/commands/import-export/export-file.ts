@@ -3,19 +3,19 @@
  * export-text.ts for the format.
  */
 import { type ByteString, fromBase64, toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
-import type { Wanted } from '../../changes/changes.ts';
+import type { DesiredEntry } from '../../changes/changes.ts';
 import { parseInteger } from '../../input/go-text.ts';
-import { BASE64_KEY } from '../../output/text.ts';
+import { BASE64_KEY_PREFIX } from '../../output/text.ts';
 import { VERSION } from './export-text.ts';
-import { JsonTokens, type Place, type Token } from './json-tokens.ts';
-import { textOf } from './text-source.ts';
+import { JsonTokenizer, type SourcePosition, type Token } from './json-tokens.ts';
+import { readTextChunks } from './text-source.ts';
 
-const ENTRIES_AT_ONCE = 500;
+const ENTRIES_PER_BATCH = 500;
 
-export interface Entry extends Wanted {
+export interface Entry extends DesiredEntry {
   /** TTL of the lease in seconds, if given. */
   ttl: number;
-  place: Place;
+  place: SourcePosition;
 }
 
 /**
@@ -23,97 +23,97 @@ export interface Entry extends Wanted {
  * input.
  */
 export class ExportFile {
-  readonly #tokens: JsonTokens;
+  readonly #tokens: JsonTokenizer;
   /** Available once all entries have been read. Undefined if the file declares no prefix. */
   prefix: ByteString | undefined;
 
   constructor(path: string, name = path) {
-    this.#tokens = new JsonTokens(name, textOf(path));
+    this.#tokens = new JsonTokenizer(name, readTextChunks(path));
   }
 
-  wrong(place: Place, what: string): Error {
-    return this.#tokens.wrong(place, what);
+  errorAt(position: SourcePosition, message: string): Error {
+    return this.#tokens.errorAt(position, message);
   }
 
   async *entries(): AsyncGenerator<Entry[], void> {
     const seen = new Set<string>();
     try {
       const start = await this.#expect('{', 'expected { at the start of the file');
-      for await (const field of this.#fields()) {
-        if (seen.has(field.text)) throw this.wrong(field, `duplicate field "${field.text}"`);
+      for await (const field of this.#readFieldNames()) {
+        if (seen.has(field.text)) throw this.errorAt(field, `duplicate field "${field.text}"`);
         seen.add(field.text);
         if (field.text === 'keys') {
           await this.#expect('{', '"keys" must be an object');
-          yield* this.#keys();
+          yield* this.#readKeys();
         } else if (field.text === 'prefix') {
-          this.prefix = this.#key(await this.#expect('string', '"prefix" must be a string'));
+          this.prefix = this.#decodeKey(await this.#expect('string', '"prefix" must be a string'));
         } else if (field.text === 'rosterExport') {
           const version = await this.#tokens.next();
           if (version.text !== String(VERSION)) {
-            throw this.wrong(version, `unsupported format version ${version.text}; expected ${VERSION}`);
+            throw this.errorAt(version, `unsupported format version ${version.text}; expected ${VERSION}`);
           }
-        } else throw this.wrong(field, `unknown field "${field.text}"; keys belong inside "keys": { }`);
+        } else throw this.errorAt(field, `unknown field "${field.text}"; keys belong inside "keys": { }`);
       }
-      if (!seen.has('keys')) throw this.wrong(start, 'missing field "keys"');
+      if (!seen.has('keys')) throw this.errorAt(start, 'missing field "keys"');
       await this.#expect('end', 'expected the file to end after the closing }');
     } finally {
       await this.#tokens.close();
     }
   }
 
-  async *#keys(): AsyncGenerator<Entry[], void> {
+  async *#readKeys(): AsyncGenerator<Entry[], void> {
     let entries: Entry[] = [];
-    for await (const name of this.#fields()) {
-      const key = this.#key(name);
-      if (key === '') throw this.wrong(name, 'keys must not be empty');
+    for await (const name of this.#readFieldNames()) {
+      const key = this.#decodeKey(name);
+      if (key === '') throw this.errorAt(name, 'keys must not be empty');
       const { line, column } = name;
-      entries.push({ key, ...(await this.#value(await this.#tokens.next())), place: { line, column } });
-      if (entries.length < ENTRIES_AT_ONCE) continue;
+      entries.push({ key, ...(await this.#readValue(await this.#tokens.next())), place: { line, column } });
+      if (entries.length < ENTRIES_PER_BATCH) continue;
       yield entries;
       entries = [];
     }
     yield entries;
   }
 
-  #key(token: Token): ByteString {
-    if (!token.text.startsWith(BASE64_KEY)) return utf8ToByteString(token.text);
-    return toByteString(this.#octets(token, token.text.slice(BASE64_KEY.length)));
+  #decodeKey(token: Token): ByteString {
+    if (!token.text.startsWith(BASE64_KEY_PREFIX)) return utf8ToByteString(token.text);
+    return toByteString(this.#decodeBase64(token, token.text.slice(BASE64_KEY_PREFIX.length)));
   }
 
-  async #value(token: Token): Promise<Pick<Entry, 'value' | 'lease' | 'ttl'>> {
+  async #readValue(token: Token): Promise<Pick<Entry, 'value' | 'lease' | 'ttl'>> {
     if (token.kind === 'string') return { value: Buffer.from(token.text), lease: undefined, ttl: 0 };
     if (token.kind !== '{') {
-      const written = token.kind === 'number' || token.kind === 'word' ? `; use "${token.text}"` : '';
-      throw this.wrong(token, `values must be strings${written}`);
+      const hint = token.kind === 'number' || token.kind === 'word' ? `; use "${token.text}"` : '';
+      throw this.errorAt(token, `values must be strings${hint}`);
     }
     let value: Uint8Array | undefined;
     let lease: bigint | undefined;
     let ttl = 0;
-    for await (const field of this.#fields()) {
+    for await (const field of this.#readFieldNames()) {
       if (['value', 'lines', 'base64'].includes(field.text)) {
-        if (value !== undefined) throw this.wrong(field, 'only one of "value", "lines" and "base64" is allowed');
-        value = await this.#content(field.text);
+        if (value !== undefined) throw this.errorAt(field, 'only one of "value", "lines" and "base64" is allowed');
+        value = await this.#readContent(field.text);
       } else if (field.text === 'lease') {
         const token = await this.#expect('string', '"lease" must be a hexadecimal string');
         const id = /^[\dA-Fa-f]{1,16}$/.test(token.text) ? BigInt.asIntN(64, BigInt(`0x${token.text}`)) : 0n;
-        if (id === 0n) throw this.wrong(token, '"lease" must be a nonzero hexadecimal ID');
+        if (id === 0n) throw this.errorAt(token, '"lease" must be a nonzero hexadecimal ID');
         lease = id;
       } else if (field.text === 'ttl') {
         const token = await this.#expect('number', '"ttl" must be a number of seconds');
         const seconds = parseInteger(token.text);
-        if (typeof seconds !== 'bigint' || seconds < 1n) throw this.wrong(token, '"ttl" must be a positive integer');
+        if (typeof seconds !== 'bigint' || seconds < 1n) throw this.errorAt(token, '"ttl" must be a positive integer');
         ttl = Number(seconds);
-      } else throw this.wrong(field, `unknown field "${field.text}"; expected value, lines, base64, lease or ttl`);
+      } else throw this.errorAt(field, `unknown field "${field.text}"; expected value, lines, base64, lease or ttl`);
     }
-    if (value === undefined) throw this.wrong(token, 'missing "value", "lines" or "base64"');
-    if ((lease === undefined) !== (ttl === 0)) throw this.wrong(token, '"lease" and "ttl" must be set together');
+    if (value === undefined) throw this.errorAt(token, 'missing "value", "lines" or "base64"');
+    if ((lease === undefined) !== (ttl === 0)) throw this.errorAt(token, '"lease" and "ttl" must be set together');
     return { value, lease, ttl };
   }
 
-  async #content(form: string): Promise<Uint8Array> {
+  async #readContent(form: string): Promise<Uint8Array> {
     if (form !== 'lines') {
       const token = await this.#expect('string', `"${form}" must be a string`);
-      return form === 'value' ? Buffer.from(token.text) : this.#octets(token, token.text);
+      return form === 'value' ? Buffer.from(token.text) : this.#decodeBase64(token, token.text);
     }
     await this.#expect('[', '"lines" must be a list of strings');
     const lines: string[] = [];
@@ -122,43 +122,45 @@ export class ExportFile {
       token.kind !== ']' || lines.length > 0;
       token = await this.#tokens.next()
     ) {
-      if (token.kind !== 'string') throw this.wrong(token, '"lines" must contain only strings, with no trailing comma');
+      if (token.kind !== 'string')
+        throw this.errorAt(token, '"lines" must contain only strings, with no trailing comma');
       lines.push(token.text);
       const next = await this.#tokens.next();
       if (next.kind === ']') break;
-      if (next.kind !== ',') throw this.wrong(next, 'missing comma before this line');
+      if (next.kind !== ',') throw this.errorAt(next, 'missing comma before this line');
     }
     return Buffer.from(lines.join('\n'));
   }
 
-  #octets(place: Place, text: string): Uint8Array {
-    const octets = fromBase64(text);
-    if (octets === undefined) throw this.wrong(place, 'invalid base64');
-    return octets;
+  #decodeBase64(position: SourcePosition, text: string): Uint8Array {
+    const bytes = fromBase64(text);
+    if (bytes === undefined) throw this.errorAt(position, 'invalid base64');
+    return bytes;
   }
 
   /** Yields an object's field names until the closing brace. The caller must consume each value. */
-  async *#fields(): AsyncGenerator<Token, void> {
+  async *#readFieldNames(): AsyncGenerator<Token, void> {
     let token = await this.#tokens.next();
     if (token.kind === '}') return;
     for (;;) {
-      if (token.kind === '}') throw this.wrong(token, 'trailing comma before } is not allowed');
-      if (token.kind !== 'string') throw this.wrong(token, `expected a name in double quotes, found ${found(token)}`);
+      if (token.kind === '}') throw this.errorAt(token, 'trailing comma before } is not allowed');
+      if (token.kind !== 'string')
+        throw this.errorAt(token, `expected a name in double quotes, found ${describeToken(token)}`);
       await this.#expect(':', 'expected : after the name');
       yield token;
       const next = await this.#tokens.next();
       if (next.kind === '}') return;
-      if (next.kind !== ',') throw this.wrong(next, `expected , or }, found ${found(next)}`);
+      if (next.kind !== ',') throw this.errorAt(next, `expected , or }, found ${describeToken(next)}`);
       token = await this.#tokens.next();
     }
   }
 
-  async #expect(kind: Token['kind'], what: string): Promise<Token> {
+  async #expect(kind: Token['kind'], message: string): Promise<Token> {
     const token = await this.#tokens.next();
     if (token.kind === kind) return token;
-    throw this.wrong(token, `${what}; found ${found(token)}`);
+    throw this.errorAt(token, `${message}; found ${describeToken(token)}`);
   }
 }
 
-const found = ({ kind, text }: Token): string =>
+const describeToken = ({ kind, text }: Token): string =>
   kind === 'end' ? 'the end of the file' : kind === 'string' ? `"${text.slice(0, 40)}"` : text;

@@ -7,14 +7,14 @@ import type { Command } from 'commander';
 import type { KeyValue } from '../../../client/index.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
-import { plural } from '../../changes/plan.ts';
+import { pluralize } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
-import { textPrefix } from '../../input/key-range.ts';
-import { expectArguments, integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
+import { toPrefixRange } from '../../input/key-range.ts';
+import { createIntegerParser, expectArguments } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { AT_TEXT, revisionFor } from '../../reading/at.ts';
-import { entryText, headText, TAIL_TEXT } from './export-text.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
+import { EXPORT_FOOTER, formatExportEntry, formatExportHeader } from './export-text.ts';
 
 interface ExportFlags {
   prefix?: string;
@@ -24,12 +24,12 @@ interface ExportFlags {
 }
 
 export function addExportCommand(program: Command, context: Context): void {
-  takesBytes(program.command('export [args...]'), { options: ['prefix'] })
+  allowBinaryArgs(program.command('export [args...]'), { options: ['prefix'] })
     .usage('[options] > <file.json>')
     .description('Exports keys and values as readable JSON')
     .option('--prefix <prefix>', 'export only keys with this prefix')
-    .option('--rev <n>', 'revision to export; 0 for the latest', integer('rev'), 0)
-    .option('--at <time>', AT_TEXT)
+    .option('--rev <n>', 'revision to export; 0 for the latest', createIntegerParser('rev'), 0)
+    .option('--at <time>', AT_DESCRIPTION)
     .option('--leases', 'include the lease and TTL of each key')
     .addHelpText(
       'after',
@@ -50,23 +50,23 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   const write = async (text: string): Promise<void> => {
     if (!context.io.stdout.write(text)) await once(context.io.stdout, 'drain', context.call);
   };
-  const revision = await revisionFor(context, flags.at, flags.rev);
-  const ttls = new LeaseTtls(context);
+  const revision = await resolveRevision(context, flags.at, flags.rev);
+  const ttls = new LeaseTtlCache(context);
   const bar = new ProgressBar(context.io.stderr, 'exporting');
   let written = 0;
   let leased = 0;
-  let ended = 0;
+  let expired = 0;
   try {
-    for await (const { kvs, left } of readPages(context.client, textPrefix(prefix), { ...context.call, revision })) {
+    for await (const { kvs, left } of readPages(context.client, toPrefixRange(prefix), { ...context.call, revision })) {
       // Write the header only after the first page arrives, so that an early error leaves no partial file.
-      if (written + ended === 0) await write(headText(textToByteString(prefix)));
-      if (flags.leases === true) await ttls.learn(kvs);
+      if (written + expired === 0) await write(formatExportHeader(textToByteString(prefix)));
+      if (flags.leases === true) await ttls.load(kvs);
       let text = '';
       for (const pair of kvs) {
-        const ttl = flags.leases === true && pair.lease !== 0n ? ttls.of(pair) : undefined;
+        const ttl = flags.leases === true && pair.lease !== 0n ? ttls.get(pair) : undefined;
         if (pair.lease !== 0n) leased++;
-        if (ttl === 0) ended++;
-        else text += entryText(pair, written++ === 0, ttl);
+        if (ttl === 0) expired++;
+        else text += formatExportEntry(pair, written++ === 0, ttl);
       }
       await write(text);
       bar.show(written, written + left - kvs.length, (keys) => `${keys} keys`);
@@ -74,35 +74,35 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   } finally {
     bar.end();
   }
-  await write(TAIL_TEXT);
-  if (ended > 0) context.warn(`skipped ${plural(ended, 'key')} with an expired lease`);
+  await write(EXPORT_FOOTER);
+  if (expired > 0) context.warn(`skipped ${pluralize(expired, 'key')} with an expired lease`);
   if (leased > 0 && flags.leases !== true) {
     context.warn(
-      `exported ${plural(leased, 'leased key')} without leases; imported keys will never expire (use --leases to keep their TTLs)`,
+      `exported ${pluralize(leased, 'leased key')} without leases; imported keys will never expire (use --leases to keep their TTLs)`,
     );
   }
 }
 
 /** Caches the granted TTL of each lease. Expired leases have a TTL of 0. */
-class LeaseTtls {
+class LeaseTtlCache {
   readonly #context: Context;
-  readonly #known = new Map<bigint, number>();
+  readonly #ttls = new Map<bigint, number>();
 
   constructor(context: Context) {
     this.#context = context;
   }
 
-  of({ lease }: KeyValue): number {
-    return this.#known.get(lease) ?? 0;
+  get({ lease }: KeyValue): number {
+    return this.#ttls.get(lease) ?? 0;
   }
 
-  async learn(pairs: readonly KeyValue[]): Promise<void> {
+  async load(pairs: readonly KeyValue[]): Promise<void> {
     const { client, call } = this.#context;
-    const unknown = new Set(pairs.map(({ lease }) => lease).filter((id) => id !== 0n && !this.#known.has(id)));
+    const unknown = new Set(pairs.map(({ lease }) => lease).filter((id) => id !== 0n && !this.#ttls.has(id)));
     await Promise.all(
       [...unknown].map(async (id) => {
         const { TTL, grantedTTL } = await client.leaseTimeToLive(id, call);
-        this.#known.set(id, TTL > 0 ? grantedTTL : 0);
+        this.#ttls.set(id, TTL > 0 ? grantedTTL : 0);
       }),
     );
   }

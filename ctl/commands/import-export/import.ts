@@ -13,12 +13,12 @@ import type { KeyValue } from '../../../client/index.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
-import { changeOf, changesBetween, type Step } from '../../changes/changes.ts';
-import { carryOut, type PlanFlags } from '../../changes/plan.ts';
+import { computeChange, computeChanges, type Step } from '../../changes/changes.ts';
+import { executePlan, type PlanFlags } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { integer } from '../../input/numbers.ts';
-import { unsupported } from '../../output/print.ts';
-import { type CheckedFile, checkedFile } from './checked-file.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { type ValidatedFile, validateExportFile } from './checked-file.ts';
 import type { Entry } from './export-file.ts';
 
 interface ImportFlags extends PlanFlags {
@@ -35,7 +35,12 @@ export function addImportCommand(program: Command, context: Context): void {
     .option('--dry-run', 'like --plan, but exit with code 0')
     .option('--yes', 'skip the confirmation prompt')
     .option('--all', 'show all changes instead of the first 50')
-    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .option(
+      '--max-txn-ops <n>',
+      'maximum number of operations per transaction',
+      createIntegerParser('max-txn-ops'),
+      128,
+    )
     .addHelpText(
       'after',
       `
@@ -53,23 +58,23 @@ To import an etcd 0.4 snapshot: rosterctl import --snap FILE`,
 }
 
 async function importFile(context: Context, args: readonly string[], flags: ImportFlags): Promise<void> {
-  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  if (context.globals.format !== 'simple') throw unsupportedFormatError(context.globals.format);
   if (args.length !== 1)
     throw new CommandError('import requires exactly one file, or - for standard input', Exit.BAD_ARGUMENTS);
-  context.because(`imported from ${args[0] === '-' ? 'standard input' : args[0]}`);
-  if (args[0] !== '-') return importFrom(context, await checkedFile(args[0]!), flags);
+  context.setDefaultReason(`imported from ${args[0] === '-' ? 'standard input' : args[0]}`);
+  if (args[0] !== '-') return importFrom(context, await validateExportFile(args[0]!), flags);
   // The file is read several times, so spool standard input to disk first.
-  const folder = await mkdtemp(join(tmpdir(), 'rosterctl-import-'));
+  const directory = await mkdtemp(join(tmpdir(), 'rosterctl-import-'));
   try {
-    const path = join(folder, 'stdin.json');
+    const path = join(directory, 'stdin.json');
     await pipeline(context.io.stdin, createWriteStream(path, { mode: 0o600 }), context.call);
-    await importFrom(context, await checkedFile(path, 'standard input'), flags);
+    await importFrom(context, await validateExportFile(path, 'standard input'), flags);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }
 
-async function importFrom(context: Context, file: CheckedFile, flags: ImportFlags): Promise<void> {
+async function importFrom(context: Context, file: ValidatedFile, flags: ImportFlags): Promise<void> {
   const { client, call } = context;
   if (flags.prune === true && file.prefix === undefined) {
     const failure = new CommandError('--prune requires a "prefix" field in the file', Exit.BAD_ARGUMENTS);
@@ -77,17 +82,17 @@ async function importFrom(context: Context, file: CheckedFile, flags: ImportFlag
     throw failure;
   }
   const range = prefixRange(fromByteString(file.prefix ?? ''));
-  const now = await client.range({ ...range, count_only: true }, call);
-  const revision = now.header?.revision ?? 0;
+  const current = await client.range({ ...range, count_only: true }, call);
+  const revision = current.header?.revision ?? 0;
   const live = file.leases.size === 0 ? [] : (await client.leases(call)).leases.map(({ ID }) => ID);
   const toGrant = new Map(file.leases);
   for (const id of live) toGrant.delete(id);
-  await carryOut(
+  await executePlan(
     context,
     {
-      keys: flags.prune === true ? Math.max(now.count, file.count) : file.count,
+      keys: flags.prune === true ? Math.max(current.count, file.count) : file.count,
       steps: () =>
-        flags.prune === true ? changesBetween(file.entries(), present()) : lookedUp(context, file, revision),
+        flags.prune === true ? computeChanges(file.entries(), readCurrent()) : diffByLookup(context, file, revision),
       notes: () =>
         toGrant.size === 0
           ? []
@@ -99,22 +104,22 @@ async function importFrom(context: Context, file: CheckedFile, flags: ImportFlag
     flags,
   );
 
-  async function* present(): AsyncGenerator<KeyValue[]> {
+  async function* readCurrent(): AsyncGenerator<KeyValue[]> {
     for await (const { kvs } of readPages(client, range, { ...call, revision })) yield kvs;
   }
 }
 
 /** Compares the file's keys with the same keys in the store, without scanning the whole prefix. */
-async function* lookedUp(context: Context, file: CheckedFile, revision: number): AsyncGenerator<Step, void> {
+async function* diffByLookup(context: Context, file: ValidatedFile, revision: number): AsyncGenerator<Step, void> {
   for await (const entries of file.entries()) {
     if (entries.length === 0) continue;
-    const present = await pairsOf(context, entries, revision);
-    const changes = entries.flatMap((entry) => changeOf(present.get(entry.key), entry) ?? []);
+    const current = await readCurrentPairs(context, entries, revision);
+    const changes = entries.flatMap((entry) => computeChange(current.get(entry.key), entry) ?? []);
     yield { changes, unchanged: entries.length - changes.length };
   }
 }
 
-async function pairsOf(
+async function readCurrentPairs(
   { client, call }: Context,
   entries: readonly Entry[],
   revision: number,
@@ -122,9 +127,9 @@ async function pairsOf(
   // The range usually contains few keys besides these, so a single read is enough.
   const span = { key: entries[0]!.key, range_end: `${entries.at(-1)!.key}\0`, revision };
   const { count } = await client.range({ ...span, count_only: true }, call);
-  if (count <= entries.length * 2) return byKey((await client.range(span, call)).kvs);
+  if (count <= entries.length * 2) return indexByKey((await client.range(span, call)).kvs);
   const found = await Promise.all(entries.map(({ key }) => client.range({ key, revision }, call)));
-  return byKey(found.flatMap(({ kvs }) => kvs));
+  return indexByKey(found.flatMap(({ kvs }) => kvs));
 }
 
-const byKey = (pairs: readonly KeyValue[]) => new Map(pairs.map((pair) => [pair.key, pair]));
+const indexByKey = (pairs: readonly KeyValue[]) => new Map(pairs.map((pair) => [pair.key, pair]));

@@ -8,18 +8,18 @@ import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { LISTEN_FLAG, withMonitor } from '../../connection/monitor.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
 import { copyAll } from './copy.ts';
-import { type Followed, follow } from './follow.ts';
+import { type ReplicationResult, replicate } from './follow.ts';
 import { LeaseMirror } from './leases.ts';
-import { Mark, sourceName } from './mark.ts';
-import { count, type Migration } from './migration.ts';
-import { patiently } from './retry.ts';
-import { addSideFlags, lookAt, type SideFlags, sideOf } from './side.ts';
-import { authOf, copyUsers } from './users.ts';
-import { verdict } from './verdict.ts';
+import { formatSourceId, ProgressRecord } from './mark.ts';
+import { formatCount, type Migration } from './migration.ts';
+import { withRetries } from './retry.ts';
+import { addSideFlags, connectSide, readSideStatus, type SideFlags } from './side.ts';
+import { copyUsers, readSourceAuth } from './users.ts';
+import { verifyMigration } from './verdict.ts';
 
 interface MigrateFlags {
   prefix?: string;
@@ -31,7 +31,7 @@ interface MigrateFlags {
 }
 
 export function addMigrateCommand(program: Command, context: Context): void {
-  const command = takesBytes(program.command('migrate [args...]'), { options: ['prefix', 'destPrefix'] })
+  const command = allowBinaryArgs(program.command('migrate [args...]'), { options: ['prefix', 'destPrefix'] })
     .usage('--from <endpoints> --to <endpoints> [options]')
     .description('Copies data between running Roster or etcd clusters');
   addSideFlags(command, 'from', 'source endpoints (never written to)');
@@ -42,7 +42,12 @@ export function addMigrateCommand(program: Command, context: Context): void {
     .option('--follow', 'keep replicating changes until interrupted')
     .option(...LISTEN_FLAG)
     .option('--overwrite', 'allow a non-empty target; its keys are changed or deleted to match the source')
-    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .option(
+      '--max-txn-ops <n>',
+      'maximum number of operations per transaction',
+      createIntegerParser('max-txn-ops'),
+      128,
+    )
     .addHelpText('after', HELP)
     .action((args: string[], flags: MigrateFlags & SideFlags) => migrate(context, args, flags));
   // Accept the flags of the etcdctl and etcdutl `migrate` commands, which convert data directories.
@@ -77,38 +82,45 @@ async function migrate(context: Context, args: readonly string[], flags: Migrate
     return;
   }
   if (args.length > 0) throw new CommandError('migrate takes no arguments; use --from and --to', Exit.BAD_ARGUMENTS);
-  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  if (context.globals.format !== 'simple') throw unsupportedFormatError(context.globals.format);
   if (flags.maxTxnOps < 2) throw new CommandError('--max-txn-ops must be at least 2', Exit.BAD_ARGUMENTS);
-  await withMonitor(context, 'migration', flags.listen, (tracker) => copy(context, flags, tracker));
+  await withMonitor(context, 'migration', flags.listen, (tracker) => runMigration(context, flags, tracker));
 }
 
-async function copy(context: Context, flags: MigrateFlags & SideFlags, tracker: FreshnessTracker): Promise<void> {
+async function runMigration(
+  context: Context,
+  flags: MigrateFlags & SideFlags,
+  tracker: FreshnessTracker,
+): Promise<void> {
   const { prefix = '', destPrefix = prefix } = flags;
-  context.because(`copied from ${String(flags.from)}`);
-  const from = await sideOf(context, flags, 'from', prefix);
-  const to = await sideOf(context, flags, 'to', destPrefix);
-  const ended = new AbortController();
+  context.setDefaultReason(`copied from ${String(flags.from)}`);
+  const from = await connectSide(context, flags, 'from', prefix);
+  const to = await connectSide(context, flags, 'to', destPrefix);
+  const finished = new AbortController();
   try {
-    const { cluster } = await lookAt(from);
+    const { cluster } = await readSideStatus(from);
     const migration: Migration = {
       context,
       from,
       to,
-      source: sourceName(cluster, from),
-      mark: await Mark.read(to),
+      source: formatSourceId(cluster, from),
+      mark: await ProgressRecord.read(to),
       leases: new LeaseMirror(from, to),
       opsMax: flags.maxTxnOps,
       overwrite: flags.overwrite === true,
       tracker,
     };
-    const start = await begin(migration);
-    const leases = migration.leases.follow(AbortSignal.any([ended.signal, context.io.signal]));
-    await Promise.race([run(migration, start, flags.follow === true), leases.then(() => new Promise<never>(() => {}))]);
+    const start = await prepareTarget(migration);
+    const leases = migration.leases.run(AbortSignal.any([finished.signal, context.io.signal]));
+    await Promise.race([
+      syncAndVerify(migration, start, flags.follow === true),
+      leases.then(() => new Promise<never>(() => {})),
+    ]);
   } catch (error) {
     if (context.io.signal.aborted) context.warn('Interrupted. Run the same command again to resume.');
     throw error;
   } finally {
-    ended.abort();
+    finished.abort();
     from.client.close();
     to.client.close();
   }
@@ -118,39 +130,39 @@ async function copy(context: Context, flags: MigrateFlags & SideFlags, tracker: 
  * Returns the source revision that the target is synced to, or 0 if all keys must be compared. Rejects a target that is
  * already in use.
  */
-async function begin(migration: Migration): Promise<number> {
+async function prepareTarget(migration: Migration): Promise<number> {
   const { context, from, to, mark, leases, source, overwrite } = migration;
-  const [here, there] = [await lookAt(from), await lookAt(to)];
+  const [sourceStatus, targetStatus] = [await readSideStatus(from), await readSideStatus(to)];
   context.print(
-    `Source ${from.name}: ${count(here.keys, 'key')} at revision ${here.revision}. Target ${to.name}: ${count(there.keys, 'key')}.`,
+    `Source ${from.name}: ${formatCount(sourceStatus.keys, 'key')} at revision ${sourceStatus.revision}. Target ${to.name}: ${formatCount(targetStatus.keys, 'key')}.`,
   );
-  const { standing } = mark;
-  const isSame = standing?.source === source && standing.revision <= here.revision;
-  if (!isSame && !overwrite && (there.keys > 0 || standing !== undefined)) {
-    const why = standing === undefined ? 'is not empty' : 'contains data from another unfinished migration';
-    const failure = new CommandError(`${to.name} ${why}: nothing was changed`);
+  const { position: standing } = mark;
+  const canResume = standing?.source === source && standing.revision <= sourceStatus.revision;
+  if (!canResume && !overwrite && (targetStatus.keys > 0 || standing !== undefined)) {
+    const problem = standing === undefined ? 'is not empty' : 'contains data from another unfinished migration';
+    const failure = new CommandError(`${to.name} ${problem}: nothing was changed`);
     failure.hint = 'use an empty target, or add --overwrite to change and delete its keys to match the source';
     throw failure;
   }
-  await mark.write({ source, revision: isSame ? standing.revision : 0 });
-  if (await mark.isIn(from)) {
+  await mark.write({ source, revision: canResume ? standing.revision : 0 });
+  if (await mark.existsIn(from)) {
     await mark.remove();
     throw new CommandError(`${from.name} and ${to.name} are the same store`, Exit.BAD_ARGUMENTS);
   }
-  if (!isSame || standing.revision === 0) return 0;
+  if (!canResume || standing.revision === 0) return 0;
   // A lease that is missing on the target may have expired there and taken its keys with it.
   if (from.prefix !== '' || (await leases.adoptAll()) > 0) return 0;
   context.print(`Resuming from revision ${standing.revision}.`);
   return standing.revision;
 }
 
-async function run(migration: Migration, start: number, forever: boolean): Promise<void> {
+async function syncAndVerify(migration: Migration, start: number, shouldFollow: boolean): Promise<void> {
   const { context, from, to, mark } = migration;
   const { signal } = context.io;
   const reached = await catchUp(migration, start);
-  const auth = from.prefix === '' ? await authOf(migration) : undefined;
-  const passwords = auth === undefined || (await copyUsers(migration, auth));
-  const compare = () => patiently(signal, () => verdict(migration, reached.revision));
+  const auth = from.prefix === '' ? await readSourceAuth(migration) : undefined;
+  const passwordsCopied = auth === undefined || (await copyUsers(migration, auth));
+  const compare = () => withRetries(signal, () => verifyMigration(migration, reached.revision));
   let equal = await compare();
   if (!equal && migration.leases.lost > 0) {
     context.print('Leases expired on the target before they could be renewed. Comparing and copying again.');
@@ -158,47 +170,47 @@ async function run(migration: Migration, start: number, forever: boolean): Promi
     equal = await compare();
   }
   if (!equal) throw new CommandError('the stores differ');
-  if (forever) {
+  if (shouldFollow) {
     context.print(`Replicating changes from ${from.name} until interrupted.`);
     for (let at = reached.revision; !signal.aborted; ) {
-      const { revision, compacted } = await follow(migration, at, undefined, signal);
+      const { revision, compacted } = await replicate(migration, at, undefined, signal);
       at = compacted ? (await catchUp(migration, 0)).revision : revision;
     }
     signal.throwIfAborted();
   }
-  const since = await catchUp(migration, reached.revision);
-  if (since.changes > 0) {
+  const latest = await catchUp(migration, reached.revision);
+  if (latest.changes > 0) {
     context.print(
-      `${from.name} is still receiving writes. Copied ${count(since.changes, 'more change')} after the comparison.`,
+      `${from.name} is still receiving writes. Copied ${formatCount(latest.changes, 'more change')} after the comparison.`,
     );
     context.print("To finish, stop the source's clients and run the same command again.");
     return;
   }
   // Read the status before enabling auth, because the client may have no credentials for the target.
-  const there = await lookAt(to);
+  const targetStatus = await readSideStatus(to);
   await mark.remove();
-  if (auth?.enabled === true) await enableAuth(migration, passwords);
+  if (auth?.enabled === true) await enableAuth(migration, passwordsCopied);
   context.print(`Migration complete. ${from.name} has no new changes, so you can switch clients to ${to.name}.`);
-  if (there.revision >= since.revision) return;
+  if (targetStatus.revision >= latest.revision) return;
   context.print(
-    `Restart any clients that use watches. They expect revision ${since.revision}, but the target is at ${there.revision}.`,
+    `Restart any clients that use watches. They expect revision ${latest.revision}, but the target is at ${targetStatus.revision}.`,
   );
 }
 
 /**
  * Performs a full copy if `start` is 0, then replicates changes until the target reaches the source's current revision.
  */
-async function catchUp(migration: Migration, start: number): Promise<Followed> {
+async function catchUp(migration: Migration, start: number): Promise<ReplicationResult> {
   const { context, from } = migration;
-  let again = false;
-  for (let at = start; ; again = true) {
+  let isRecopy = false;
+  for (let at = start; ; isRecopy = true) {
     try {
-      if (at === 0) at = await patiently(context.io.signal, () => copyAll(migration));
-      const { revision: goal } = await lookAt(from);
-      const followed = await follow(migration, at, goal, context.io.signal);
+      if (at === 0) at = await withRetries(context.io.signal, () => copyAll(migration));
+      const { revision: goal } = await readSideStatus(from);
+      const result = await replicate(migration, at, goal, context.io.signal);
       context.io.signal.throwIfAborted();
       // Changes made by a repeated full copy are not counted individually, so report at least one.
-      if (!followed.compacted) return again ? { ...followed, changes: followed.changes + 1 } : followed;
+      if (!result.compacted) return isRecopy ? { ...result, changes: result.changes + 1 } : result;
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'Compacted') throw error;
     }
@@ -207,8 +219,8 @@ async function catchUp(migration: Migration, start: number): Promise<Followed> {
   }
 }
 
-async function enableAuth({ context, to }: Migration, passwords: boolean): Promise<void> {
-  if (!passwords) {
+async function enableAuth({ context, to }: Migration, passwordsCopied: boolean): Promise<void> {
+  if (!passwordsCopied) {
     context.warn(
       `Authentication is still disabled on ${to.name} because passwords were not copied. Set the root password, then run rosterctl auth enable`,
     );

@@ -3,15 +3,15 @@
  * more than reading both stores.
  */
 import { ChangeWriter } from '../../changes/change-writer.ts';
-import { changesBetween, type Wanted } from '../../changes/changes.ts';
-import { count, type Migration, Progress } from './migration.ts';
-import { reasonsOf } from './origins.ts';
-import { lookAt, pairsOf, renamedKey } from './side.ts';
+import { computeChanges, type DesiredEntry } from '../../changes/changes.ts';
+import { formatCount, type Migration, Progress } from './migration.ts';
+import { buildReasons } from './origins.ts';
+import { readSidePairs, readSideStatus, rewriteKey } from './side.ts';
 
 /**
  * Concurrency is high because keys with different authors on the source are written in separate, small transactions.
  */
-const TRANSACTIONS_AT_ONCE = 16;
+const TRANSACTION_CONCURRENCY = 16;
 
 /**
  * Returns the source revision that was copied. Rejects with Compacted if the source compacts that revision during the
@@ -19,17 +19,17 @@ const TRANSACTIONS_AT_ONCE = 16;
  */
 export async function copyAll(migration: Migration): Promise<number> {
   const { context, from, to, mark, leases, source } = migration;
-  const { revision, keys } = await lookAt(from);
+  const { revision, keys } = await readSideStatus(from);
   await mark.write({ source, revision: 0 });
   if (from.prefix === '') await leases.adoptAll();
-  const writer = new ChangeWriter(to.client, to.call, migration.opsMax, undefined, TRANSACTIONS_AT_ONCE);
+  const writer = new ChangeWriter(to.client, to.call, migration.opsMax, undefined, TRANSACTION_CONCURRENCY);
   const progress = new Progress(context, 'copying');
   let read = 0;
-  const wanted = async function* (): AsyncGenerator<Wanted[], void> {
-    for await (const { pairs } of pairsOf(from, revision, to.prefix)) {
+  const readSource = async function* (): AsyncGenerator<DesiredEntry[], void> {
+    for await (const { pairs } of readSidePairs(from, revision, to.prefix)) {
       await leases.adopt(pairs.map(({ lease }) => lease));
-      const sources = pairs.map(({ key, mod_revision }) => ({ key: renamedKey(to, from.prefix, key), mod_revision }));
-      const reasons = await reasonsOf(from, sources, to.call.reason ?? '');
+      const sources = pairs.map(({ key, mod_revision }) => ({ key: rewriteKey(to, from.prefix, key), mod_revision }));
+      const reasons = await buildReasons(from, sources, to.call.reason ?? '');
       read += pairs.length;
       progress.show(read, Math.max(keys, read), 'key');
       yield pairs.map(({ key, value, lease }, i) => {
@@ -37,18 +37,18 @@ export async function copyAll(migration: Migration): Promise<number> {
       });
     }
   };
-  const present = async function* () {
-    for await (const { pairs } of pairsOf(to, 0)) yield pairs;
+  const readTarget = async function* () {
+    for await (const { pairs } of readSidePairs(to, 0)) yield pairs;
   };
   try {
-    for await (const { changes } of changesBetween(wanted(), present())) await writer.write(changes);
+    for await (const { changes } of computeChanges(readSource(), readTarget())) await writer.write(changes);
     await writer.finish();
   } finally {
     progress.end();
   }
   await mark.write({ source, revision });
   context.print(
-    `Copied revision ${revision}: ${count(read, 'key')}, ${writer.written.toLocaleString('en-US')} written.`,
+    `Copied revision ${revision}: ${formatCount(read, 'key')}, ${writer.written.toLocaleString('en-US')} written.`,
   );
   return revision;
 }

@@ -14,19 +14,19 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { EventType } from '../../../core/wire/messages.ts';
 import { Notifier } from '../../../lib/host/notifier.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
-import { Batches, OP_BYTES, type Sized } from '../../changes/batches.ts';
+import { Batcher, type BatchItem, OP_BYTES } from '../../changes/batches.ts';
 import { CommandError } from '../../context/context.ts';
-import { count, type Migration } from './migration.ts';
-import { reasonsOf } from './origins.ts';
-import { renamedKey } from './side.ts';
+import { formatCount, type Migration } from './migration.ts';
+import { buildReasons } from './origins.ts';
+import { rewriteKey } from './side.ts';
 
 /** Above this backlog, pending revisions with the same reason are merged. */
 const BEHIND_REVISIONS = 50;
 /** Above this backlog, all revisions that fit in a transaction are merged, and authors are not copied. */
 const FAR_BEHIND_REVISIONS = 500;
 /** Maximum number of watch items buffered for the target. Additional changes stay on the source until there is room. */
-const WAITING_ITEMS_MAX = 2_000;
-const WAITING_BYTES_MAX = 32 * 1024 * 1024;
+const PENDING_ITEMS_MAX = 2_000;
+const PENDING_BYTES_MAX = 32 * 1024 * 1024;
 const COMBINED_BYTES_MAX = 512 * 1024;
 /** Interval between watch progress requests to the source. */
 const PROGRESS_MS = 200;
@@ -39,7 +39,7 @@ const REPORT_MS = 30_000;
 /** The migration is reported as stale if writing one revision to the target takes longer than this. */
 const STALL_MS = 8_000;
 
-type Change = Sized & { event: Event };
+type Change = BatchItem & { event: Event };
 
 /** One or more revisions to write in a single transaction. */
 interface Step {
@@ -50,7 +50,7 @@ interface Step {
   reason: string | undefined;
 }
 
-export interface Followed {
+export interface ReplicationResult {
   /** The source revision that the target is synced to. */
   revision: number;
   changes: number;
@@ -61,22 +61,22 @@ export interface Followed {
 /**
  * Replicates all changes after revision `after` until `goal` is reached or, if there is no goal, until `signal` aborts.
  */
-export async function follow(
+export async function replicate(
   migration: Migration,
   after: number,
   goal: number | undefined,
   signal: AbortSignal,
-): Promise<Followed> {
+): Promise<ReplicationResult> {
   const { from, context } = migration;
-  const result: Followed = { revision: after, changes: 0, compacted: false };
+  const result: ReplicationResult = { revision: after, changes: 0, compacted: false };
   if (goal !== undefined && after >= goal) return result;
-  const inbox = new Inbox(migration, after, goal === undefined, signal);
+  const buffer = new WatchBuffer(migration, after, goal === undefined, signal);
   let quietSince = performance.now();
-  let said = { at: performance.now(), revision: after };
+  let lastReport = { at: performance.now(), revision: after };
   try {
     while (!signal.aborted) {
-      const items = await inbox.take();
-      const steps = await stepsOf(migration, items);
+      const items = await buffer.take();
+      const steps = await buildSteps(migration, items);
       for (const step of steps) {
         await reportStall(migration, write(migration, step));
         result.revision = step.revision;
@@ -93,13 +93,13 @@ export async function follow(
       else if (last.kind === 'progress' && now - quietSince >= QUIET_MS)
         result.revision = Math.max(result.revision, last.revision);
       if (goal !== undefined && result.revision >= goal) break;
-      if (now - said.at < REPORT_MS || result.revision === said.revision) continue;
-      said = { at: now, revision: result.revision };
-      const waiting = inbox.size > 0 ? `, ${count(inbox.size, 'revision')} pending` : '';
-      context.print(`Replicated ${from.name} up to revision ${result.revision}${waiting}.`);
+      if (now - lastReport.at < REPORT_MS || result.revision === lastReport.revision) continue;
+      lastReport = { at: now, revision: result.revision };
+      const backlog = buffer.size > 0 ? `, ${formatCount(buffer.size, 'revision')} pending` : '';
+      context.print(`Replicated ${from.name} up to revision ${result.revision}${backlog}.`);
     }
   } finally {
-    await inbox.close();
+    await buffer.close();
     // Stop tracking the watch: copying and comparing can take a long time and report their own progress.
     migration.tracker.forget(undefined);
   }
@@ -135,7 +135,7 @@ function confirmReset({ context, from, to, overwrite }: Migration): void {
 }
 
 /** Buffers watch items while writes to the target are in flight. */
-class Inbox {
+class WatchBuffer {
   readonly #items: WatchItem[] = [];
   readonly #stop = new AbortController();
   readonly #timer: NodeJS.Timeout;
@@ -181,7 +181,7 @@ class Inbox {
         this.#items.push(item);
         if (item.kind === 'events') this.#bytes += item.events.reduce((sum, { kv }) => sum + kv!.value.length, 0);
         this.#arrived.notify();
-        const isFull = this.#items.length >= WAITING_ITEMS_MAX || this.#bytes >= WAITING_BYTES_MAX;
+        const isFull = this.#items.length >= PENDING_ITEMS_MAX || this.#bytes >= PENDING_BYTES_MAX;
         if (isFull) await this.#taken.next({ signal: this.#stop.signal });
       }
     } catch (error) {
@@ -192,24 +192,25 @@ class Inbox {
   }
 }
 
-async function stepsOf({ from, to, opsMax }: Migration, items: readonly WatchItem[]): Promise<Step[]> {
-  const combine = items.length > BEHIND_REVISIONS;
+async function buildSteps({ from, to, opsMax }: Migration, items: readonly WatchItem[]): Promise<Step[]> {
+  const shouldMerge = items.length > BEHIND_REVISIONS;
   const received = items.filter((item) => item.kind === 'events');
-  const firsts = received.map(({ revision, events }) => ({ key: events[0]!.kv!.key, mod_revision: revision }));
-  const reasons = items.length > FAR_BEHIND_REVISIONS ? [] : await reasonsOf(from, firsts, to.call.reason ?? '');
+  const firstEvents = received.map(({ revision, events }) => ({ key: events[0]!.kv!.key, mod_revision: revision }));
+  const reasons =
+    items.length > FAR_BEHIND_REVISIONS ? [] : await buildReasons(from, firstEvents, to.call.reason ?? '');
   const steps: Step[] = [];
   for (const [i, item] of received.entries()) {
     const step: Step = { revision: item.revision, changes: new Map(), bytes: 0, reason: reasons[i] };
     for (const event of item.events) {
       if (event.kv!.key.startsWith(MIGRATION_PREFIX)) continue;
-      const key = renamedKey(from, to.prefix, event.kv!.key);
+      const key = rewriteKey(from, to.prefix, event.kv!.key);
       const change = { key, event, bytes: key.length + event.kv!.value.length + OP_BYTES };
       step.changes.set(key, change);
       step.bytes += change.bytes;
     }
     const last = steps.at(-1);
     const fits =
-      combine &&
+      shouldMerge &&
       last !== undefined &&
       last.reason === step.reason &&
       last.changes.size + step.changes.size < opsMax &&
@@ -231,14 +232,14 @@ async function stepsOf({ from, to, opsMax }: Migration, items: readonly WatchIte
  */
 async function write(migration: Migration, step: Step): Promise<void> {
   const { mark, source, opsMax, context } = migration;
-  const before = mark.standing?.revision ?? 0;
+  const previousRevision = mark.position?.revision ?? 0;
   let written = 0;
   let transactions = 0;
   // Reserve one operation for the progress record.
-  const batches = new Batches<Change>(opsMax - 1, 1, async (batch) => {
+  const batches = new Batcher<Change>(opsMax - 1, 1, async (batch) => {
     const isLast = written + batch.length === step.changes.size;
     await withLeases(migration, batch, (ops) =>
-      mark.write({ source, revision: isLast ? step.revision : before }, ops, step.reason),
+      mark.write({ source, revision: isLast ? step.revision : previousRevision }, ops, step.reason),
     );
     written += batch.length;
     transactions++;
@@ -259,7 +260,7 @@ async function withLeases(
   for (let attempt = 1; ; attempt++) {
     await leases.adopt(ids);
     try {
-      return await send(batch.map((change) => operation(change, leases.has(change.event.kv!.lease))));
+      return await send(batch.map((change) => toOperation(change, leases.has(change.event.kv!.lease))));
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound' || attempt === 3) throw error;
       for (const id of ids) leases.forget(id);
@@ -268,7 +269,7 @@ async function withLeases(
 }
 
 /** A key whose lease has expired on the source is written without a lease, because its delete event will follow. */
-function operation({ key, event }: Change, hasLease: boolean): RequestOp {
+function toOperation({ key, event }: Change, hasLease: boolean): RequestOp {
   if (event.type === EventType.values.DELETE) return del({ key });
   const { value, lease } = event.kv!;
   return put({ key }, value, hasLease ? lease : 0n);

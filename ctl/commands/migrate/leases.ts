@@ -5,17 +5,17 @@
 
 import { RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { patiently } from './retry.ts';
-import type { Side } from './side.ts';
+import { withRetries } from './retry.ts';
+import type { MigrationSide } from './side.ts';
 
-const CALLS_AT_ONCE = 32;
+const CALL_CONCURRENCY = 32;
 /** Number of times a lease is checked during its remaining TTL. */
-const LOOKS_PER_TTL = 3;
-const LOOK_MS_MAX = 60_000;
+const CHECKS_PER_TTL = 3;
+const CHECK_INTERVAL_MS_MAX = 60_000;
 /** Interval between scans for leases that are due for a check. */
-const ROUND_MS = 200;
+const SCAN_INTERVAL_MS = 200;
 
-interface Held {
+interface MirroredLease {
   ttlSeconds: number;
   /** When the lease would expire on the target, in performance.now() time. */
   endsAt: number;
@@ -23,19 +23,19 @@ interface Held {
 }
 
 export class LeaseMirror {
-  readonly #from: Side;
-  readonly #to: Side;
-  readonly #held = new Map<bigint, Held>();
+  readonly #from: MigrationSide;
+  readonly #to: MigrationSide;
+  readonly #leases = new Map<bigint, MirroredLease>();
   /** Number of leases that expired on the target, taking their keys with them. */
   lost = 0;
 
-  constructor(from: Side, to: Side) {
+  constructor(from: MigrationSide, to: MigrationSide) {
     this.#from = from;
     this.#to = to;
   }
 
   get size(): number {
-    return this.#held.size;
+    return this.#leases.size;
   }
 
   /** Grants all of the source's leases on the target. Returns the number that were missing. */
@@ -47,48 +47,50 @@ export class LeaseMirror {
   /** Grants the given leases on the target. Afterward, `has` returns false for any that have expired on the source. */
   async adopt(ids: Iterable<bigint>): Promise<number> {
     let granted = 0;
-    const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#held.has(id));
-    await inParallel(unknown, async (id) => {
+    const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#leases.has(id));
+    await forEachConcurrently(unknown, async (id) => {
       const { client, call } = this.#from;
-      const { TTL, grantedTTL } = await patiently(call.signal, () => client.leaseTimeToLive(id, call));
+      const { TTL, grantedTTL } = await withRetries(call.signal, () => client.leaseTimeToLive(id, call));
       if (TTL <= 0) return;
-      if (await patiently(call.signal, () => this.#grant(id, grantedTTL))) granted++;
-      this.#held.set(id, heldFor(grantedTTL));
+      if (await withRetries(call.signal, () => this.#grant(id, grantedTTL))) granted++;
+      this.#leases.set(id, createMirroredLease(grantedTTL));
     });
     return granted;
   }
 
   has(id: bigint): boolean {
-    return this.#held.has(id);
+    return this.#leases.has(id);
   }
 
   /** Must be called when the target reports a lease as missing, so that `adopt` grants it again. */
   forget(id: bigint): void {
-    this.#held.delete(id);
+    this.#leases.delete(id);
   }
 
   /** Keeps the leases in sync until `signal` aborts. Rejects if either store keeps failing for too long. */
-  async follow(signal: AbortSignal): Promise<void> {
+  async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const now = performance.now();
-      const due = [...this.#held].filter(([, { dueAt }]) => dueAt <= now);
-      await inParallel(due, ([id, held]) => patiently(signal, () => this.#look(id, held), isStoreError));
-      await sleep(ROUND_MS, signal);
+      const due = [...this.#leases].filter(([, { dueAt }]) => dueAt <= now);
+      await forEachConcurrently(due, ([id, lease]) =>
+        withRetries(signal, () => this.#checkLease(id, lease), isStoreError),
+      );
+      await sleep(SCAN_INTERVAL_MS, signal);
     }
   }
 
   /** Returns the number of leases that are missing on the target or have a shorter TTL there. */
-  async differences(): Promise<number> {
-    let different = 0;
-    await inParallel([...this.#held], async ([id, { ttlSeconds }]) => {
-      const there = await this.#to.client.leaseTimeToLive(id, this.#to.call);
-      if (there.TTL > 0 && there.grantedTTL >= ttlSeconds) return;
+  async countMismatches(): Promise<number> {
+    let mismatches = 0;
+    await forEachConcurrently([...this.#leases], async ([id, { ttlSeconds }]) => {
+      const onTarget = await this.#to.client.leaseTimeToLive(id, this.#to.call);
+      if (onTarget.TTL > 0 && onTarget.grantedTTL >= ttlSeconds) return;
       // The lease may have expired on the source too.
-      const here = await this.#from.client.leaseTimeToLive(id, this.#from.call);
-      if (here.TTL > 0) different++;
-      else this.#held.delete(id);
+      const onSource = await this.#from.client.leaseTimeToLive(id, this.#from.call);
+      if (onSource.TTL > 0) mismatches++;
+      else this.#leases.delete(id);
     });
-    return different;
+    return mismatches;
   }
 
   /** Returns false if the lease already exists on the target. */
@@ -103,23 +105,23 @@ export class LeaseMirror {
     }
   }
 
-  async #look(id: bigint, held: Held): Promise<void> {
-    const here = await this.#from.client.leaseTimeToLive(id, this.#from.call);
-    if (here.TTL <= 0) {
+  async #checkLease(id: bigint, lease: MirroredLease): Promise<void> {
+    const onSource = await this.#from.client.leaseTimeToLive(id, this.#from.call);
+    if (onSource.TTL <= 0) {
       // Delete events for the lease's keys will arrive through the watch. The target keeps the keys until then.
-      this.#held.delete(id);
+      this.#leases.delete(id);
       return;
     }
     const now = performance.now();
-    if (now + here.TTL * 1_000 <= held.endsAt) {
-      held.dueAt = dueAfter(here.TTL);
+    if (now + onSource.TTL * 1_000 <= lease.endsAt) {
+      lease.dueAt = computeNextCheck(onSource.TTL);
       return;
     }
     const { TTL } = await this.#to.client.leaseKeepAliveOnce(id, this.#to.call);
-    if (TTL > 0) this.#held.set(id, heldFor(held.ttlSeconds));
+    if (TTL > 0) this.#leases.set(id, createMirroredLease(lease.ttlSeconds));
     else {
       this.lost++;
-      this.#held.delete(id);
+      this.#leases.delete(id);
     }
   }
 }
@@ -127,19 +129,19 @@ export class LeaseMirror {
 /** Includes authentication failures, because a password rotation may be in progress. */
 const isStoreError = (error: unknown): boolean => error instanceof RosterError;
 
-const dueAfter = (seconds: number): number =>
-  performance.now() + Math.min((seconds * 1_000) / LOOKS_PER_TTL, LOOK_MS_MAX);
+const computeNextCheck = (seconds: number): number =>
+  performance.now() + Math.min((seconds * 1_000) / CHECKS_PER_TTL, CHECK_INTERVAL_MS_MAX);
 
-const heldFor = (ttlSeconds: number): Held => ({
+const createMirroredLease = (ttlSeconds: number): MirroredLease => ({
   ttlSeconds,
   endsAt: performance.now() + ttlSeconds * 1_000,
-  dueAt: dueAfter(ttlSeconds),
+  dueAt: computeNextCheck(ttlSeconds),
 });
 
-async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+async function forEachConcurrently<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < items.length) await work(items[next++]!);
   };
-  await Promise.all(Array.from({ length: Math.min(CALLS_AT_ONCE, items.length) }, worker));
+  await Promise.all(Array.from({ length: Math.min(CALL_CONCURRENCY, items.length) }, worker));
 }

@@ -7,71 +7,71 @@
 import type { RequestOp } from '../../../client/index.ts';
 import { del, get, put, unchanged } from '../../../client/kv/txn.ts';
 import { type ByteString, bytesEqual, fromByteString, toBase64 } from '../../../core/util/bytes.ts';
-import { objectOf } from '../../../model/json.ts';
+import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError } from '../../context/context.ts';
-import { patiently } from './retry.ts';
-import type { Side } from './side.ts';
+import { withRetries } from './retry.ts';
+import type { MigrationSide } from './side.ts';
 
-export interface Standing {
+export interface MigrationPosition {
   /** The source's cluster ID and prefix. */
   source: string;
   /** The source revision that the target is synced to, or 0 while the full copy is incomplete. */
   revision: number;
 }
 
-export class Mark {
-  readonly #side: Side;
+export class ProgressRecord {
+  readonly #side: MigrationSide;
   readonly #key: ByteString;
   /** Unique per run, so that two runs never write an identical record. */
-  readonly #run = crypto.randomUUID();
-  #written = 0;
+  readonly #runId = crypto.randomUUID();
+  #writeCount = 0;
   #modRevision = 0;
-  standing: Standing | undefined;
+  position: MigrationPosition | undefined;
 
-  private constructor(side: Side) {
+  private constructor(side: MigrationSide) {
     this.#side = side;
     this.#key = MIGRATION_PREFIX + side.prefix;
   }
 
   /** Reads the record from the target. `position` is undefined if no migration is in progress. */
-  static async read(side: Side): Promise<Mark> {
-    const mark = new Mark(side);
-    const found = (await side.client.range({ key: mark.#key }, side.call)).kvs[0];
+  static async read(side: MigrationSide): Promise<ProgressRecord> {
+    const record = new ProgressRecord(side);
+    const found = (await side.client.range({ key: record.#key }, side.call)).kvs[0];
     if (found !== undefined) {
-      mark.#modRevision = found.mod_revision;
-      const { source, revision } = objectOf(Buffer.from(found.value).toString());
+      record.#modRevision = found.mod_revision;
+      const { source, revision } = parseObjectOrEmpty(Buffer.from(found.value).toString());
       if (typeof source !== 'string' || typeof revision !== 'number') {
         throw new CommandError(
-          `the progress record ${shownKey(found.key)} on ${side.name} is damaged; delete it to start over`,
+          `the progress record ${formatDisplayKey(found.key)} on ${side.name} is damaged; delete it to start over`,
         );
       }
-      mark.standing = { source, revision };
+      record.position = { source, revision };
     }
-    return mark;
+    return record;
   }
 
   /** Whether `other` contains this run's record, which means that it is the same store as the target. */
-  async isIn(other: Side): Promise<boolean> {
+  async existsIn(other: MigrationSide): Promise<boolean> {
     const found = (await other.client.range({ key: this.#key }, other.call)).kvs[0];
-    return found !== undefined && Buffer.from(found.value).includes(this.#run);
+    return found !== undefined && Buffer.from(found.value).includes(this.#runId);
   }
 
   /**
    * Runs `ops` and writes the record in one transaction, exactly once. `reason` overrides the migration's default
    * reason.
    */
-  async write(standing: Standing, ops: readonly RequestOp[] = [], reason?: string): Promise<void> {
-    const value = Buffer.from(JSON.stringify({ ...standing, run: this.#run, written: ++this.#written }));
+  async write(position: MigrationPosition, ops: readonly RequestOp[] = [], reason?: string): Promise<void> {
+    const value = Buffer.from(JSON.stringify({ ...position, run: this.#runId, written: ++this.#writeCount }));
     await this.#commit([...ops, put({ key: this.#key }, value)], value, reason);
-    this.standing = standing;
+    this.position = position;
   }
 
   async remove(): Promise<void> {
     const value = Buffer.alloc(0);
     await this.#commit([del({ key: this.#key })], value);
-    this.standing = undefined;
+    this.position = undefined;
   }
 
   /** `value` is the new record, or empty if the record is being deleted. */
@@ -80,14 +80,14 @@ export class Mark {
     const failure = [get({ key: this.#key })];
     const { client } = this.#side;
     const call = reason === undefined ? this.#side.call : { ...this.#side.call, reason };
-    const answer = await patiently(call.signal, () => client.txn({ compare: [compare], success, failure }, call));
-    const found = answer.responses[0]?.response_range?.kvs[0];
-    if (answer.succeeded) this.#modRevision = value.length === 0 ? 0 : (answer.header?.revision ?? 0);
+    const response = await withRetries(call.signal, () => client.txn({ compare: [compare], success, failure }, call));
+    const found = response.responses[0]?.response_range?.kvs[0];
+    if (response.succeeded) this.#modRevision = value.length === 0 ? 0 : (response.header?.revision ?? 0);
     // An earlier attempt succeeded, but its response was lost.
     else if (bytesEqual(found?.value ?? new Uint8Array(0), value)) this.#modRevision = found?.mod_revision ?? 0;
     else throw new CommandError(`another migration is writing to ${this.#side.name}; run only one at a time`);
   }
 }
 
-export const sourceName = (cluster: bigint, { prefix }: Side): string =>
+export const formatSourceId = (cluster: bigint, { prefix }: MigrationSide): string =>
   `${BigInt.asUintN(64, cluster).toString(16)} ${toBase64(fromByteString(prefix))}`;

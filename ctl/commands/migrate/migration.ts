@@ -3,16 +3,16 @@ import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import type { Context } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import type { LeaseMirror } from './leases.ts';
-import type { Mark } from './mark.ts';
-import type { Side } from './side.ts';
+import type { ProgressRecord } from './mark.ts';
+import type { MigrationSide } from './side.ts';
 
 export interface Migration {
   context: Context;
-  from: Side;
-  to: Side;
+  from: MigrationSide;
+  to: MigrationSide;
   /** Identifies the source in the progress record. */
   source: string;
-  mark: Mark;
+  mark: ProgressRecord;
   leases: LeaseMirror;
   /** Maximum number of operations per transaction. */
   opsMax: number;
@@ -21,9 +21,9 @@ export interface Migration {
   tracker: FreshnessTracker;
 }
 
-const LINE_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 
-export const count = (number: number, noun: string): string =>
+export const formatCount = (number: number, noun: string): string =>
   `${number.toLocaleString('en-US')} ${noun}${number === 1 ? '' : 's'}`;
 
 /** Shows a progress bar on a terminal, or prints periodic log lines otherwise. */
@@ -31,7 +31,7 @@ export class Progress {
   readonly #context: Context;
   readonly #label: string;
   readonly #bar: ProgressBar;
-  #saidAt = performance.now();
+  #lastLoggedAt = performance.now();
 
   constructor(context: Context, label: string) {
     this.#context = context;
@@ -40,11 +40,11 @@ export class Progress {
   }
 
   show(done: number, total: number, noun: string): void {
-    this.#bar.show(done, total, (value) => count(value, noun));
+    this.#bar.show(done, total, (value) => formatCount(value, noun));
     const isTerminal = (this.#context.io.stderr as { isTTY?: boolean }).isTTY === true;
-    if (isTerminal || performance.now() - this.#saidAt < LINE_MS) return;
-    this.#saidAt = performance.now();
-    this.#context.print(`${this.#label}: ${count(done, noun)} of ${total.toLocaleString('en-US')}`);
+    if (isTerminal || performance.now() - this.#lastLoggedAt < LOG_INTERVAL_MS) return;
+    this.#lastLoggedAt = performance.now();
+    this.#context.print(`${this.#label}: ${formatCount(done, noun)} of ${total.toLocaleString('en-US')}`);
   }
 
   end(): void {

@@ -13,10 +13,10 @@ import { textToByteString } from '../../../lib/text/byte-text.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
 import { readCredentials, readTls } from '../../connection/credentials.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { textPrefix } from '../../input/key-range.ts';
-import { patiently } from './retry.ts';
+import { toPrefixRange } from '../../input/key-range.ts';
+import { withRetries } from './retry.ts';
 
-export interface Side {
+export interface MigrationSide {
   /** The endpoints as the user specified them. */
   name: string;
   client: Client;
@@ -35,15 +35,20 @@ const FLAGS: readonly [string, string][] = [
   ['key <file>', 'private key for the client certificate'],
 ];
 
-export function addSideFlags(command: Command, side: 'from' | 'to', what: string): void {
-  command.option(`--${side} <endpoints>`, what);
+export function addSideFlags(command: Command, side: 'from' | 'to', description: string): void {
+  command.option(`--${side} <endpoints>`, description);
   for (const [flag, text] of FLAGS) command.option(`--${side}-${flag}`, text);
 }
 
 export type SideFlags = Readonly<Record<string, unknown>>;
 
 /** Creates a client for one side. The caller must close it. */
-export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 'to', prefix: string): Promise<Side> {
+export async function connectSide(
+  context: Context,
+  flags: SideFlags,
+  side: 'from' | 'to',
+  prefix: string,
+): Promise<MigrationSide> {
   const flag = (name: string) => (flags[`${side}${name}`] as string | undefined) ?? '';
   const name = flags[side] as string | undefined;
   if (name === undefined) {
@@ -52,7 +57,7 @@ export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 
   const user = flag('User');
   const question = `Password for ${user} (--${side}): `;
   const tls = readTls({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, { prefix: `${side}-` });
-  const client = context.clientOf({
+  const client = context.createClient({
     endpoints: splitEndpoints(name),
     tls,
     credentials: await readCredentials(
@@ -61,7 +66,7 @@ export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 
       question,
     ),
   });
-  return { name, client, call: context.call, prefix: textToByteString(prefix), range: textPrefix(prefix) };
+  return { name, client, call: context.call, prefix: textToByteString(prefix), range: toPrefixRange(prefix) };
 }
 
 export interface PairsPage {
@@ -74,31 +79,37 @@ export interface PairsPage {
  * Reads all key-value pairs at `revision` (0 for the latest), excluding the progress record, and rewrites their keys to
  * `prefix`.
  */
-export async function* pairsOf(side: Side, revision: number, prefix = side.prefix): AsyncGenerator<PairsPage, void> {
+export async function* readSidePairs(
+  side: MigrationSide,
+  revision: number,
+  prefix = side.prefix,
+): AsyncGenerator<PairsPage, void> {
   for await (const { kvs, left } of readPages(side.client, side.range, { ...side.call, revision })) {
     const pairs = kvs.filter(({ key }) => !key.startsWith(MIGRATION_PREFIX));
     const renamed =
-      prefix === side.prefix ? pairs : pairs.map((pair) => ({ ...pair, key: renamedKey(side, prefix, pair.key) }));
+      prefix === side.prefix ? pairs : pairs.map((pair) => ({ ...pair, key: rewriteKey(side, prefix, pair.key) }));
     yield { pairs: renamed, left };
   }
 }
 
-export const renamedKey = (side: Side, prefix: ByteString, key: ByteString): ByteString =>
+export const rewriteKey = (side: MigrationSide, prefix: ByteString, key: ByteString): ByteString =>
   prefix + key.slice(side.prefix.length);
 
 /** Returns the current revision, key count and cluster ID. */
-export async function lookAt({
+export async function readSideStatus({
   client,
   range,
   call,
-}: Side): Promise<{ revision: number; keys: number; cluster: bigint }> {
-  const countOf = (keys: KeyRange) => patiently(call.signal, () => client.range({ ...keys, count_only: true }, call));
-  const { header, count } = await countOf(range);
-  const marks = await countOf(prefixRange(fromByteString(MIGRATION_PREFIX)));
-  const within = range.key <= MIGRATION_PREFIX && (range.range_end === '\0' || MIGRATION_PREFIX < range.range_end);
+}: MigrationSide): Promise<{ revision: number; keys: number; cluster: bigint }> {
+  const countKeys = (keys: KeyRange) =>
+    withRetries(call.signal, () => client.range({ ...keys, count_only: true }, call));
+  const { header, count } = await countKeys(range);
+  const progressRecords = await countKeys(prefixRange(fromByteString(MIGRATION_PREFIX)));
+  const includesRecords =
+    range.key <= MIGRATION_PREFIX && (range.range_end === '\0' || MIGRATION_PREFIX < range.range_end);
   return {
     revision: header?.revision ?? 0,
-    keys: within ? count - marks.count : count,
+    keys: includesRecords ? count - progressRecords.count : count,
     cluster: header?.cluster_id ?? 0n,
   };
 }

@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { CanaryWatch } from './canary-watch.ts';
 import type { Outcome } from './outcome.ts';
@@ -77,11 +77,11 @@ export async function autoPromote(
     const started = await start(lease.id);
     if (started?.kind !== 'canary') return;
     const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
-    const onProgress = (ms: number) => bar.show(ms, periodMs, (each) => `${Math.floor(each / 1_000)}s`);
+    const onProgress = (ms: number) => bar.show(ms, periodMs, (valueMs) => `${Math.floor(valueMs / 1_000)}s`);
     const watch = new CanaryWatch(context, { ...options, ...started, prefix, lost: lease.lost, onProgress });
     const { state, problem } = await watch.decide().finally(() => bar.end());
     await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
-    if (problem !== undefined) throw new CommandError(printable(problem));
+    if (problem !== undefined) throw new CommandError(sanitizeForTerminal(problem));
   } finally {
     await lease.revoke().catch(() => {
       // The lease will expire on its own.

@@ -8,7 +8,7 @@ import type { Instance } from '../../../model/services/instance.ts';
 import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
 import { listEntries } from '../../../model/store.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import { openStore } from './releases.ts';
 
 /** A new leader extends all leases by about one election timeout, which must not be mistaken for a renewal. */
@@ -40,21 +40,21 @@ export class ServiceHealth {
     for (const { name, reporters } of canaries) {
       const service = this.#service ?? reporters.find((each) => each.service !== undefined)?.service;
       if (!service) continue;
-      const byPlace = services.get(service) ?? (await this.#readService(service));
-      services.set(service, byPlace);
+      const byLocation = services.get(service) ?? (await this.#readService(service));
+      services.set(service, byLocation);
       const known = this.#canaries.get(name);
       // Prefer an instance whose ID matches the canary's name. Otherwise, any instance on its node could be the canary.
       const place =
-        known?.place ?? [name, ...reporters.flatMap(({ node }) => node ?? [])].find((each) => byPlace.has(each));
+        known?.place ?? [name, ...reporters.flatMap(({ node }) => node ?? [])].find((each) => byLocation.has(each));
       if (place === undefined) {
-        if (byPlace.size > 0 || this.#service !== undefined)
-          throw unknownHealth(`canary ${name} has no registered instance of the service ${service}`);
+        if (byLocation.size > 0 || this.#service !== undefined)
+          throw unknownHealthError(`canary ${name} has no registered instance of the service ${service}`);
         this.#context.warnOnce(
-          `Warning: the service ${printable(service)} is not registered, so it has no health checks to monitor`,
+          `Warning: the service ${sanitizeForTerminal(service)} is not registered, so it has no health checks to monitor`,
         );
         continue;
       }
-      const instances = byPlace.get(place) ?? [];
+      const instances = byLocation.get(place) ?? [];
       const count = Math.max(instances.length, known?.count ?? 0);
       this.#canaries.set(name, { place, count });
       const failing = instances.find(({ state }) => state === 'failing' || state === 'starting');
@@ -70,7 +70,7 @@ export class ServiceHealth {
     for (const root of [DEFAULT_PREFIXES.address, DEFAULT_PREFIXES.json]) {
       const entries = await listEntries(openStore(this.#context), encodeUtf8(`${root}/${service}/`)).catch(
         (error: unknown) => {
-          throw isDenial(error) ? unknownHealth(error.message) : error;
+          throw isDenial(error) ? unknownHealthError(error.message) : error;
         },
       );
       for (const { key, value } of entries) {
@@ -78,17 +78,19 @@ export class ServiceHealth {
         if (!(record instanceof InvalidRecord)) records.push(record);
       }
     }
-    const byPlace = new Map<string, Instance[]>();
+    const byLocation = new Map<string, Instance[]>();
     for (const { instance } of mergeRecords(records)) {
-      for (const place of new Set([instance.id, instance.node ?? instance.id]))
-        byPlace.set(place, [...(byPlace.get(place) ?? []), instance]);
+      for (const location of new Set([instance.id, instance.node ?? instance.id]))
+        byLocation.set(location, [...(byLocation.get(location) ?? []), instance]);
     }
-    return byPlace;
+    return byLocation;
   }
 }
 
-function unknownHealth(reason: string): CommandError {
-  const failure = new CommandError(`aborting the canary, because its health is unknown: ${printable(reason)}`);
+function unknownHealthError(reason: string): CommandError {
+  const failure = new CommandError(
+    `aborting the canary, because its health is unknown: ${sanitizeForTerminal(reason)}`,
+  );
   failure.hint =
     "a canary must have its agent's hostname or its instance's ID; to rely on other signals, add --no-service";
   return failure;
@@ -116,12 +118,12 @@ export class Liveness {
     const isProven = (lease: bigint): boolean => (this.#renewedMs.get(lease) ?? 0) >= sinceMs;
     for (const lease of leases) {
       if (isProven(lease)) continue;
-      const askedMs = performance.now();
+      const requestedMs = performance.now();
       const { TTL, grantedTTL, header } = await client.leaseTimeToLive(lease, call);
       if (this.#term !== undefined && header?.raft_term !== this.#term)
-        this.#trustedFromMs = askedMs + LEADER_CHANGE_MS;
+        this.#trustedFromMs = requestedMs + LEADER_CHANGE_MS;
       this.#term = header?.raft_term;
-      const renewedMs = askedMs - 1_000 * (Number(grantedTTL) - Number(TTL));
+      const renewedMs = requestedMs - 1_000 * (Number(grantedTTL) - Number(TTL));
       if (TTL > 0 && renewedMs >= this.#trustedFromMs) this.#renewedMs.set(lease, renewedMs);
     }
     return [...leases].every(isProven);

@@ -10,7 +10,7 @@ import type { CanaryState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
 import { readIfPermitted } from '../../../model/store.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { Liveness, ServiceHealth } from './canary-evidence.ts';
 import { openReader, openStore } from './releases.ts';
@@ -65,7 +65,7 @@ export class CanaryWatch {
     const { signal } = this.#context.call;
     for (;;) {
       const startMs = performance.now();
-      const decision = await this.#poll(startMs).catch((error: unknown) => this.#noteError(error));
+      const decision = await this.#poll(startMs).catch((error: unknown) => this.#handlePollError(error));
       if (decision !== undefined) return decision;
       const pollMs = performance.now() - Math.max(startMs, this.#lastCheck.endMs);
       await sleep(Math.min(Math.max(POLL_MS, 2 * pollMs), CHECK_INTERVAL_MS), signal);
@@ -74,7 +74,7 @@ export class CanaryWatch {
   }
 
   /** Time without observations does not count as healthy. */
-  #noteError(error: unknown): undefined {
+  #handlePollError(error: unknown): undefined {
     if (!isTransient(error)) throw error;
     const { lost, release } = this.#canary;
     if (lost.aborted) {
@@ -83,7 +83,7 @@ export class CanaryWatch {
       );
     }
     this.#context.warnOnce('Warning: the cluster is unreachable; the period starts over when it responds');
-    this.#monitor.startOver();
+    this.#monitor.restartPeriod();
     return undefined;
   }
 
@@ -97,9 +97,10 @@ export class CanaryWatch {
     }
     const hotfix = await this.#findHotfix();
     if (hotfix !== undefined)
-      return { state, problem: `${shownKey(hotfix)} was changed during the canary, which hides its new value` };
+      return { state, problem: `${formatDisplayKey(hotfix)} was changed during the canary, which hides its new value` };
     const subscribers = await reader.readSubscribers(state);
-    for (const each of subscribers) if (this.#subscribers.has(each.name)) this.#subscribers.set(each.name, each);
+    for (const subscriber of subscribers)
+      if (this.#subscribers.has(subscriber.name)) this.#subscribers.set(subscriber.name, subscriber);
     const canaries = [...this.#subscribers.values()];
     const unhealthy = await this.#health.read(canaries);
     const { client, call } = this.#context;

@@ -3,10 +3,10 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { type Edits, getCurrentValues } from '../../../model/releases/plan.ts';
 import { decodeValues } from '../../../model/releases/values.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { rethrowForUser } from './errors.ts';
-import { openReader, type Place, parsePlace, requireRelease } from './releases.ts';
+import { type ConfigRef, openReader, parseConfigRef, requireRelease } from './releases.ts';
 
 export interface EditFlags {
   delete: string[];
@@ -25,14 +25,17 @@ export async function readEdits(
     const key = prefix + textToByteString(option);
     if (option === '') throw new CommandError('option names must not be empty', Exit.BAD_ARGUMENTS);
     if (option.startsWith('/')) {
-      throw new CommandError(`${option}: option names must be relative to ${shownKey(prefix)}`, Exit.BAD_ARGUMENTS);
+      throw new CommandError(
+        `${option}: option names must be relative to ${formatDisplayKey(prefix)}`,
+        Exit.BAD_ARGUMENTS,
+      );
     }
     if (values.has(key)) throw new CommandError(`${option} is specified more than once`, Exit.BAD_ARGUMENTS);
     values.set(key, value);
   };
   for (const option of deleted) add(option, undefined);
   if (from !== undefined) {
-    for (const [option, value] of await copyOptions(context, parsePlace(from), args)) add(option, value);
+    for (const [option, value] of await copyOptions(context, parseConfigRef(from), args)) add(option, value);
     return values;
   }
   for (const argument of args) {
@@ -46,13 +49,13 @@ export async function readEdits(
 /** Reads the named options from another configuration. Every name must match at least one option. */
 async function copyOptions(
   context: Context,
-  place: Place,
+  source: ConfigRef,
   names: readonly string[],
 ): Promise<ReadonlyMap<string, ByteString>> {
   if (names.length === 0) {
     throw new CommandError("--from requires the names of the options to copy, such as 'db/*'", Exit.BAD_ARGUMENTS);
   }
-  const { prefix, release } = place;
+  const { prefix, release } = source;
   const values =
     release === undefined
       ? getCurrentValues({ entries: await openReader(context).readEntries(prefix).catch(rethrowForUser) })
@@ -60,12 +63,15 @@ async function copyOptions(
   const options = Array.from(values, ([key, value]) => [key.slice(prefix.length), value] as const);
   const found = new Map<string, ByteString>();
   for (const name of names) {
-    const wanted = textToByteString(name);
+    const pattern = textToByteString(name);
     const matches = options.filter(([option]) =>
-      wanted.endsWith('*') ? option.startsWith(wanted.slice(0, -1)) : option === wanted,
+      pattern.endsWith('*') ? option.startsWith(pattern.slice(0, -1)) : option === pattern,
     );
     if (matches.length === 0) {
-      throw new CommandError(`${shownKey(prefix)} has no option matching ${shownKey(wanted)}`, Exit.INVALID_INPUT);
+      throw new CommandError(
+        `${formatDisplayKey(prefix)} has no option matching ${formatDisplayKey(pattern)}`,
+        Exit.INVALID_INPUT,
+      );
     }
     for (const [option, value] of matches) found.set(byteStringToText(option), value);
   }

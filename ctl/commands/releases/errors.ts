@@ -1,11 +1,11 @@
 /** Translates the model's release errors into rosterctl messages. */
 import { ReleaseError } from '../../../model/releases/errors.ts';
-import { shellKey, shownKey } from '../../changes/change-text.ts';
-import { plural } from '../../changes/plan.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { pluralize } from '../../changes/plan.ts';
 import { CommandError, Exit } from '../../context/context.ts';
-import { humanBytes } from '../../output/text.ts';
+import { humanizeBytes } from '../../output/text.ts';
 
-interface Wording {
+interface ErrorDescription {
   readonly message: string;
   readonly hint?: string;
   readonly exitCode?: number;
@@ -20,42 +20,42 @@ export function rethrowForUser(error: unknown): never {
   throw failure;
 }
 
-function describeError({ prefix, problem }: ReleaseError): Wording {
-  const name = shownKey(prefix);
+function describeError({ prefix, problem }: ReleaseError): ErrorDescription {
+  const name = formatDisplayKey(prefix);
   switch (problem.kind) {
     case 'no-keys':
       return { message: `no keys found under ${name}`, exitCode: Exit.INVALID_INPUT };
     case 'overlap':
       return {
-        message: `${name} overlaps ${shownKey(problem.other)}, which already has releases`,
-        hint: `publish ${shellKey(problem.other)}, or use prefixes that are not nested`,
+        message: `${name} overlaps ${formatDisplayKey(problem.other)}, which already has releases`,
+        hint: `publish ${shellQuoteKey(problem.other)}, or use prefixes that are not nested`,
       };
     case 'too-large-to-read':
-      return { message: `cannot read ${name}: its values exceed ${humanBytes(problem.max)}` };
+      return { message: `cannot read ${name}: its values exceed ${humanizeBytes(problem.max)}` };
     case 'too-large':
       return {
-        message: `${name} has ${humanBytes(problem.bytes)} of values; a release is limited to ${humanBytes(problem.max)}`,
+        message: `${name} has ${humanizeBytes(problem.bytes)} of values; a release is limited to ${humanizeBytes(problem.max)}`,
         hint: 'split the configuration into smaller prefixes and publish each separately',
       };
     case 'too-many-changes':
       return {
-        message: `cannot publish ${plural(problem.changes, 'change')}; a release is limited to ${plural(problem.max, 'change')}`,
+        message: `cannot publish ${pluralize(problem.changes, 'change')}; a release is limited to ${pluralize(problem.max, 'change')}`,
         hint: 'run rosterctl apply without -m, then publish the result: rosterctl config publish PREFIX -m MESSAGE',
       };
     case 'canary-in-progress':
       return {
         message: `canary in progress for release ${problem.canary} of ${name}: nothing was changed`,
-        hint: `run rosterctl config promote ${shellKey(prefix)} or rosterctl config abort ${shellKey(prefix)}`,
+        hint: `run rosterctl config promote ${shellQuoteKey(prefix)} or rosterctl config abort ${shellQuoteKey(prefix)}`,
       };
     case 'interrupted':
       return {
-        message: `${name} changed during the rollback, after ${problem.written} of ${plural(problem.changes, 'change')}`,
+        message: `${name} changed during the rollback, after ${problem.written} of ${pluralize(problem.changes, 'change')}`,
         hint: 'the configuration is partly rolled back; run the same command again to finish',
       };
     case 'no-stable-release':
       return {
         message: `a canary requires a stable release, and ${name} has none`,
-        hint: `publish the current values first: rosterctl config publish ${shellKey(prefix)} -m MESSAGE`,
+        hint: `publish the current values first: rosterctl config publish ${shellQuoteKey(prefix)} -m MESSAGE`,
       };
     case 'no-subscribers':
       return {

@@ -5,13 +5,13 @@ import type { CanarySelection } from '../../../model/releases/canary.ts';
 import type { Change, Plan } from '../../../model/releases/plan.ts';
 import type { Release } from '../../../model/releases/release.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { changeJson, changeLines, shellKey, shownKey } from '../../changes/change-text.ts';
+import { changeToJson, formatChangeLines, formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
 import type { Change as PairChange } from '../../changes/changes.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
-import { DIFFERS, plural, widthOf } from '../../changes/plan.ts';
+import { EXIT_HAS_CHANGES, getTerminalWidth, pluralize } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
-import { keyJson } from '../../output/text.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { encodeJsonKey } from '../../output/text.ts';
 import { describeSource, toPair } from './releases.ts';
 
 export interface PrintFlags {
@@ -37,7 +37,7 @@ export type Outcome =
 const NAMES_MAX = 10;
 
 export function showPlanned(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
-  context.exitCode = DIFFERS;
+  context.exitCode = EXIT_HAS_CHANGES;
   if (context.globals.format === 'json') {
     printJson(context, prefix, { release: null, names: [], plan }, flags);
     return;
@@ -78,41 +78,43 @@ export function showOutcome(context: Context, prefix: ByteString, outcome: Outco
     return;
   }
   if (plan !== undefined && flags.known !== true) printChanges(context, plan, flags);
-  for (const line of linesOf(prefix, outcome)) context.print(line);
+  for (const line of formatOutcome(prefix, outcome)) context.print(line);
 }
 
-function linesOf(key: ByteString, outcome: Outcome): string[] {
-  const prefix = shownKey(key);
+function formatOutcome(key: ByteString, outcome: Outcome): string[] {
+  const prefix = formatDisplayKey(key);
   const { kind, release } = outcome;
   if (kind === 'unchanged') return [`Nothing to publish: the stable release (${release}) already has these values.`];
   if (kind === 'aborted')
     return [`Aborted the canary for release ${outcome.canary}. Release ${release} is active for all instances.`];
   if (kind === 'stable') {
     const { plan, keys, source } = outcome;
-    const same = source === undefined ? '' : ` ${describeSource(source.number, source.record)}`;
-    const isUnchanged = plan.changes.length === 0 && keys > 0 && same === '';
-    const what = isUnchanged ? `: ${plural(keys, 'key')}, no changes` : ' to all instances';
+    const sourceNote = source === undefined ? '' : ` ${describeSource(source.number, source.record)}`;
+    const isUnchanged = plan.changes.length === 0 && keys > 0 && sourceNote === '';
+    const detail = isUnchanged ? `: ${pluralize(keys, 'key')}, no changes` : ' to all instances';
     // Point out a new prefix so that a typo is easy to spot.
-    const isNew = release === 1 && keys === 0 ? [`${prefix} is a new prefix: it had no keys before this release.`] : [];
-    return [`Published release ${release} of ${prefix}${what}${same}.`, ...isNew];
+    const newPrefixNote =
+      release === 1 && keys === 0 ? [`${prefix} is a new prefix: it had no keys before this release.`] : [];
+    return [`Published release ${release} of ${prefix}${detail}${sourceNote}.`, ...newPrefixNote];
   }
   const { stable } = outcome;
   const { names, size } = outcome.selection;
-  const shown = names.slice(0, NAMES_MAX).map(printable).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
+  const shown =
+    names.slice(0, NAMES_MAX).map(sanitizeForTerminal).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
   return [
     `Started a canary for release ${release} of ${prefix} on ${size} instances (${shown}).`,
     `Other instances stay on release ${stable}.`,
-    `  To promote:  rosterctl config promote ${shellKey(key)}`,
-    `  To abort:    rosterctl config abort ${shellKey(key)}`,
+    `  To promote:  rosterctl config promote ${shellQuoteKey(key)}`,
+    `  To abort:    rosterctl config abort ${shellQuoteKey(key)}`,
   ];
 }
 
 function printChanges(context: Context, { changes, drift }: Plan, { keysOnly }: PrintFlags): void {
-  const width = widthOf(context);
-  for (const line of changes.flatMap((change) => changeLines(toPairChange(change), width, keysOnly)))
+  const width = getTerminalWidth(context);
+  for (const line of changes.flatMap((change) => formatChangeLines(toPairChange(change), width, keysOnly)))
     context.print(line);
   if (drift.length === 0) return;
-  context.print(`Drift included in this release: ${drift.map(shownKey).join(', ')}`);
+  context.print(`Drift included in this release: ${drift.map(formatDisplayKey).join(', ')}`);
 }
 
 function printJson(
@@ -121,10 +123,10 @@ function printJson(
   { release, names, plan }: { release: number | null; names: readonly string[]; plan: Plan | undefined },
   { keysOnly }: PrintFlags,
 ): void {
-  const toJson = (list: readonly Change[] = []) => list.map((change) => changeJson(toPairChange(change), keysOnly));
+  const toJson = (list: readonly Change[] = []) => list.map((change) => changeToJson(toPairChange(change), keysOnly));
   const lists = {
     changes: toJson(plan?.changes),
     ...(plan?.conflicts.length && { conflicts: toJson(plan.conflicts) }),
   };
-  context.print(JSON.stringify({ prefix: keyJson(byteStringToText(prefix)), release, canary: names, ...lists }));
+  context.print(JSON.stringify({ prefix: encodeJsonKey(byteStringToText(prefix)), release, canary: names, ...lists }));
 }

@@ -4,23 +4,23 @@
  */
 import type { Command } from 'commander';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { ownPrefixAt } from '../../../model/prefixes.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { findReservedPrefix } from '../../../model/prefixes.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from './auto-promote.ts';
 import { type EditFlags, readEdits } from './edits.ts';
-import { refuseMistyped } from './mistyped.ts';
+import { rejectMistypedPrefix } from './mistyped.ts';
 import { type PublishFlags, publish } from './publish.ts';
-import { parsePlace } from './releases.ts';
+import { parseConfigRef } from './releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
 
 type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags & WaitFlags;
 
 export function addPublishCommand(config: Command, context: Context): void {
   const command = config.command('publish [args...]');
-  takesBytes(command, { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
+  allowBinaryArgs(command, { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
     .usage('<prefix>[@N] [NAME=VALUE]... -m <text> [options]')
     .description('Publishes the keys under a prefix as a numbered release')
     .option('--delete <name>', 'delete an option (repeatable)', (name, names: string[]) => [...names, name], [])
@@ -49,18 +49,18 @@ Examples:
 
 async function runPublish(context: Context, args: readonly string[], flags: CommandFlags): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const [name, ...options] = args;
   if (name === undefined) throw new CommandError('config publish requires a prefix', Exit.BAD_ARGUMENTS);
-  const place = parsePlace(name);
-  refuseOwnKeys(place.prefix);
-  const isRepeat = place.release !== undefined;
-  if (isRepeat && options.length + flags.delete.length > 0) {
+  const place = parseConfigRef(name);
+  rejectReservedPrefix(place.prefix);
+  const isRepublish = place.release !== undefined;
+  if (isRepublish && options.length + flags.delete.length > 0) {
     throw new CommandError(`cannot modify ${name}; publish the changes as a new release`, Exit.BAD_ARGUMENTS);
   }
   const promoteAfter = readPromoteAfter(flags);
-  if (!isRepeat) await refuseMistyped(context, name);
-  const edits = isRepeat ? new Map() : await readEdits(context, place.prefix, options, flags);
+  if (!isRepublish) await rejectMistypedPrefix(context, name);
+  const edits = isRepublish ? new Map() : await readEdits(context, place.prefix, options, flags);
   const start = (lease: bigint) => publish(context, { place, edits, flags, lease });
   if (promoteAfter === undefined || flags.plan === true) await start(0n);
   else await autoPromote(context, place.prefix, promoteAfter, start);
@@ -68,12 +68,12 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
 }
 
 /** Throws a CommandError if the prefix overlaps keys that are reserved for Roster. */
-function refuseOwnKeys(prefix: ByteString): void {
-  const own = ownPrefixAt(prefix);
-  if (own === undefined) return;
-  const name = prefix === '' ? 'all keys' : shownKey(prefix);
+function rejectReservedPrefix(prefix: ByteString): void {
+  const reserved = findReservedPrefix(prefix);
+  if (reserved === undefined) return;
+  const name = prefix === '' ? 'all keys' : formatDisplayKey(prefix);
   throw new CommandError(
-    `${name}: keys under ${own} are reserved for Roster and cannot be published`,
+    `${name}: keys under ${reserved} are reserved for Roster and cannot be published`,
     Exit.BAD_ARGUMENTS,
   );
 }

@@ -1,5 +1,5 @@
 /** Translates a publish request into a model/releases transition, and retries if another client wins the race. */
-import { ownName } from '../../../client/etcd/author-name.ts';
+import { formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
 import { type CanarySelection, parseSelector, selectCanaries } from '../../../model/releases/canary.ts';
 import {
   applyChanges,
@@ -34,14 +34,14 @@ import {
   type ReleaseState,
 } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { shellKey, shownKey } from '../../changes/change-text.ts';
-import { plural } from '../../changes/plan.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { askLine } from '../../input/prompt.ts';
-import { printable } from '../../output/columns.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
+import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { rethrowForUser } from './errors.ts';
 import {
   type Outcome,
@@ -51,7 +51,7 @@ import {
   showPlanned,
   toPairChange,
 } from './outcome.ts';
-import { loadConfiguration, openReader, openStore, type Place, requireRelease } from './releases.ts';
+import { type ConfigRef, loadConfiguration, openReader, openStore, requireRelease } from './releases.ts';
 
 export interface PublishFlags extends PrintFlags {
   plan?: boolean;
@@ -60,7 +60,7 @@ export interface PublishFlags extends PrintFlags {
 }
 
 interface PublishRequest {
-  readonly place: Place;
+  readonly place: ConfigRef;
   /** Empty if `place` refers to an existing release. */
   readonly edits: Edits;
   readonly flags: PublishFlags;
@@ -73,7 +73,7 @@ interface PublishRequest {
 const ATTEMPTS_MAX = 10;
 
 export function getAuthor({ globals, io }: Context): string {
-  return globals.credentials.user ?? globals.author ?? ownName(io.env);
+  return globals.credentials.user ?? globals.author ?? formatDefaultAuthor(io.env);
 }
 
 /**
@@ -86,8 +86,8 @@ export function endCanary(
   release: number,
   flags: PublishFlags,
 ): Promise<unknown> {
-  const place = { prefix: state.prefix, release };
-  return publish(context, { place, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
+  const ref = { prefix: state.prefix, release };
+  return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
 }
 
 /** Returns undefined if only the plan was shown. */
@@ -98,36 +98,36 @@ export function publish(context: Context, request: PublishRequest): Promise<Outc
 async function publishWithRetries(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
   const { place, edits, flags, lease } = request;
   const { prefix } = place;
-  let first: Configuration | undefined;
+  let initial: Configuration | undefined;
   let message: string | undefined;
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-    const now = await loadConfiguration(context, prefix);
-    const isAbort = checkCanaryStep(now, request);
+    const current = await loadConfiguration(context, prefix);
+    const isAbort = checkCanaryStep(current, request);
     // An abort writes no values, so it must not be blocked by a schema or a corrupt stable release.
     const source =
       place.release === undefined || isAbort ? undefined : await requireRelease(context, prefix, place.release);
-    const plan = isAbort ? EMPTY_PLAN : planRequest(now, source, edits, flags);
-    first ??= now;
-    assertNotOvertaken(first, now, plan, place);
+    const plan = isAbort ? EMPTY_PLAN : planRequest(current, source, edits, flags);
+    initial ??= current;
+    assertNoConflictingRelease(initial, current, plan, place);
     const isRollback = source !== undefined && wasEverStable(source.record);
-    await refuseMisfits(context, prefix, plan.changes.map(toPairChange), isRollback);
-    if (!isAbort && plan.conflicts.length === 0 && (now.kind === 'canary' || needsRelease(now, plan)))
-      await checkRelease(context, prefix, applyChanges(now, plan.changes), isRollback);
+    await assertMatchesSchemas(context, prefix, plan.changes.map(toPairChange), isRollback);
+    if (!isAbort && plan.conflicts.length === 0 && (current.kind === 'canary' || needsRelease(current, plan)))
+      await checkRelease(context, prefix, applyChanges(current, plan.changes), isRollback);
     const submit = (text: string): Promise<Outcome | undefined> => {
-      if (now.kind === 'canary') return advanceCanary(context, now, source?.record, plan, request);
+      if (current.kind === 'canary') return advanceCanary(context, current, source?.record, plan, request);
       const draft = { changes: plan.changes, message: text, by: getAuthor(context), source };
-      return publishDraft(context, now, draft, { plan, flags, lease });
+      return publishDraft(context, current, draft, { plan, flags, lease });
     };
     let outcome: Outcome | undefined;
-    if (now.kind !== 'canary' && !needsRelease(now, plan))
-      outcome = { kind: 'unchanged', release: getStableRelease(now) };
+    if (current.kind !== 'canary' && !needsRelease(current, plan))
+      outcome = { kind: 'unchanged', release: getStableRelease(current) };
     else if (flags.plan === true) {
       if (plan.conflicts.length === 0) await warnIfDenied(context, submit(context.globals.message));
       showPlanned(context, prefix, plan, flags);
       return undefined;
     } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
     else {
-      message ??= await askMessage(context, place);
+      message ??= await promptForMessage(context, place);
       outcome = await submit(message);
     }
     if (outcome === undefined) continue;
@@ -135,32 +135,32 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     return outcome;
   }
   throw new CommandError(
-    `${shownKey(prefix)} kept changing; gave up after ${ATTEMPTS_MAX} attempts: nothing was published`,
+    `${formatDisplayKey(prefix)} kept changing; gave up after ${ATTEMPTS_MAX} attempts: nothing was published`,
   );
 }
 
-function planRequest(now: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
-  const planChanges = now.kind === 'canary' ? planPromotion : planRollback;
-  if (source !== undefined) return planChanges(now, source.record, { force: force === true });
+function planRequest(current: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
+  const planChanges = current.kind === 'canary' ? planPromotion : planRollback;
+  if (source !== undefined) return planChanges(current, source.record, { force: force === true });
   for (const [key, value] of edits) {
-    if (value === undefined && !now.entries.has(key)) {
-      throw new CommandError(`${shownKey(key)} does not exist`, Exit.INVALID_INPUT);
+    if (value === undefined && !current.entries.has(key)) {
+      throw new CommandError(`${formatDisplayKey(key)} does not exist`, Exit.INVALID_INPUT);
     }
   }
-  return planEdits(now, edits);
+  return planEdits(current, edits);
 }
 
 /**
  * Commits the publication, or only validates it with --plan. Returns false if the configuration changed concurrently.
  */
-async function send(context: Context, publication: Publication, flags: PublishFlags): Promise<boolean> {
+async function submitPublication(context: Context, publication: Publication, flags: PublishFlags): Promise<boolean> {
   const store = openStore(context);
   if (flags.plan === true) {
     await validatePublication(store, publication);
     return true;
   }
   const bar = new ProgressBar(context.io.stderr, 'rolling back');
-  const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => plural(keys, 'key'));
+  const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => pluralize(keys, 'key'));
   return commit(store, publication, onProgress).finally(() => bar.end());
 }
 
@@ -174,12 +174,13 @@ export async function publishDraft(
   const { canary } = flags;
   const release = getNextRelease(configuration);
   if (canary === undefined) {
-    if (!(await send(context, prepareRelease(configuration, draft), flags))) return undefined;
+    if (!(await submitPublication(context, prepareRelease(configuration, draft), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
   }
   assertCanaryAllowed(configuration);
   const { selection, canaries } = await resolveSelector(context, configuration, release, canary);
-  if (!(await send(context, prepareCanary(configuration, draft, selection, lease), flags))) return undefined;
+  if (!(await submitPublication(context, prepareCanary(configuration, draft, selection, lease), flags)))
+    return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable: configuration.record.release };
 }
 
@@ -198,14 +199,16 @@ async function advanceCanary(
   const stable = state.record.release;
   if (record === undefined) {
     const abort = prepareAbort(state, await openReader(context).readRelease(state.prefix, release));
-    return (await send(context, abort, flags)) ? { kind: 'aborted', release: stable, canary: release } : undefined;
+    return (await submitPublication(context, abort, flags))
+      ? { kind: 'aborted', release: stable, canary: release }
+      : undefined;
   }
   if (flags.canary === undefined) {
-    if (!(await send(context, preparePromotion(state, record, plan.changes), flags))) return undefined;
+    if (!(await submitPublication(context, preparePromotion(state, record, plan.changes), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
   const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
-  if (!(await send(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
+  if (!(await submitPublication(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable };
 }
 
@@ -228,7 +231,7 @@ async function resolveSelector(
   return { selection, canaries: subscribers.filter(({ name }) => names.has(name)) };
 }
 
-async function askMessage({ globals, io }: Context, { release }: Place): Promise<string> {
+async function promptForMessage({ globals, io }: Context, { release }: ConfigRef): Promise<string> {
   const { message } = globals;
   if (message !== '' || release !== undefined) return message;
   const answer = (await askLine(io, 'Release message: '))?.trim() ?? '';
@@ -252,19 +255,24 @@ function checkCanaryStep(state: ReleaseState, { place, flags, expectedCanary }: 
 }
 
 /** Edits can be applied on top of a concurrent release that changed other keys, but a rollback cannot. */
-function assertNotOvertaken(first: Configuration, now: Configuration, { changes }: Plan, place: Place): void {
-  const release = getStableRelease(now);
-  if (release === getStableRelease(first)) return;
-  const isUntouched = changes.every(({ key, before }) => first.entries.get(key)?.modRevision === before?.modRevision);
-  if (place.release === undefined && isUntouched) return;
+function assertNoConflictingRelease(
+  initial: Configuration,
+  current: Configuration,
+  { changes }: Plan,
+  ref: ConfigRef,
+): void {
+  const release = getStableRelease(current);
+  if (release === getStableRelease(initial)) return;
+  const isUntouched = changes.every(({ key, before }) => initial.entries.get(key)?.modRevision === before?.modRevision);
+  if (ref.release === undefined && isUntouched) return;
   throw new CommandError(
-    `${printable(now.stable?.by ?? 'another client')} published release ${release} concurrently: nothing was changed`,
+    `${sanitizeForTerminal(current.stable?.by ?? 'another client')} published release ${release} concurrently: nothing was changed`,
   );
 }
 
 function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
   showDriftConflicts(context, place.prefix, plan, flags);
-  const failure = new CommandError(`found ${plural(plan.conflicts.length, 'conflict')}: nothing was changed`);
-  failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shellKey(place.prefix)} -m MESSAGE`;
+  const failure = new CommandError(`found ${pluralize(plan.conflicts.length, 'conflict')}: nothing was changed`);
+  failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shellQuoteKey(place.prefix)} -m MESSAGE`;
   return failure;
 }

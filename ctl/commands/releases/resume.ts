@@ -2,19 +2,19 @@
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { printable } from '../../output/columns.ts';
-import { unsupported } from '../../output/print.ts';
-import { keyJson } from '../../output/text.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { encodeJsonKey } from '../../output/text.ts';
 import { suggestResume } from '../rollouts/wording.ts';
-import { refuseMistyped } from './mistyped.ts';
-import { parsePlace } from './releases.ts';
+import { rejectMistypedPrefix } from './mistyped.ts';
+import { parseConfigRef } from './releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
 
 export function addResumeCommand(config: Command, context: Context): void {
-  const command = takesBytes(config.command('resume [args...]'))
+  const command = allowBinaryArgs(config.command('resume [args...]'))
     .usage('<prefix> [options]')
     .description('Continues a halted rollout; the instance that failed retries last');
   addWaitFlags(command).action((args: string[], flags: WaitFlags) => resume(context, args, flags));
@@ -22,27 +22,28 @@ export function addResumeCommand(config: Command, context: Context): void {
 
 async function resume(context: Context, args: readonly string[], flags: WaitFlags): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const [name = ''] = args;
-  const { prefix, release } = parsePlace(name);
+  const { prefix, release } = parseConfigRef(name);
   if (args.length !== 1 || name === '' || release !== undefined)
     throw new CommandError('config resume requires one prefix, without @N', Exit.BAD_ARGUMENTS);
-  await refuseMistyped(context, name);
+  await rejectMistypedPrefix(context, name);
   const reader = new ProgressReader(context.client, context.call);
   const halted = (await reader.read(prefix)).filter(({ halts }) => halts.length > 0);
-  const own = halted.filter(({ halts }) => halts.some(({ record }) => record !== undefined));
-  if (own.length === 0) {
+  const resumable = halted.filter(({ halts }) => halts.some(({ record }) => record !== undefined));
+  if (resumable.length === 0) {
     const failure = new CommandError(
       halted.length === 0
-        ? `no rollout of ${shownKey(prefix)} is halted`
+        ? `no rollout of ${formatDisplayKey(prefix)} is halted`
         : 'the halted rollout belongs to another prefix',
     );
     if (halted[0] !== undefined) failure.hint = `a group belongs to its last prefix; run ${suggestResume(halted[0])}`;
     throw failure;
   }
   await reader.resume(prefix);
-  const groups = own.map(({ group }) => group);
-  if (format === 'json') context.print(JSON.stringify({ prefix: keyJson(byteStringToText(prefix)), resumed: groups }));
-  else for (const group of groups) context.print(`Resumed the rollout of ${printable(group)}.`);
+  const groups = resumable.map(({ group }) => group);
+  if (format === 'json')
+    context.print(JSON.stringify({ prefix: encodeJsonKey(byteStringToText(prefix)), resumed: groups }));
+  else for (const group of groups) context.print(`Resumed the rollout of ${sanitizeForTerminal(group)}.`);
   await waitForRollout(context, prefix, flags);
 }

@@ -10,52 +10,52 @@ import { getCanaryRelease, getStableRelease } from '../../../model/releases/stat
 import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { type GroupProgress, isRollingOut, listUncoordinated } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
-import { shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { printable } from '../../output/columns.ts';
-import { unsupported } from '../../output/print.ts';
-import { keyJson } from '../../output/text.ts';
-import { warnOfScope } from '../../reading/own-permissions.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { encodeJsonKey } from '../../output/text.ts';
+import { warnPartialResult } from '../../reading/own-permissions.ts';
 import { describeGroup, toGroupJson } from '../rollouts/wording.ts';
 import { listNames } from '../services/wording.ts';
 import { ListingCache } from './listing-cache.ts';
-import { refuseMistyped } from './mistyped.ts';
-import { loadConfiguration, openReader, parsePlace } from './releases.ts';
+import { rejectMistypedPrefix } from './mistyped.ts';
+import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
 
 /** Exit code when an instance is out of sync. */
-const DIFFERS = 2;
+const EXIT_OUT_OF_SYNC = 2;
 
 export function addStatusCommand(config: Command, context: Context): void {
-  takesBytes(config.command('status [args...]'))
+  allowBinaryArgs(config.command('status [args...]'))
     .usage('[<prefix>] [options]')
     .description("Shows each instance's release and any rollout; exits with code 2 if any instance is out of sync")
     .option('--all', 'list all instances, including those that are in sync')
-    .action((args: string[], { all = false }: { all?: boolean }) => status(context, args, all));
+    .action((args: string[], { all = false }: { all?: boolean }) => showStatus(context, args, all));
 }
 
-async function status(context: Context, args: readonly string[], all: boolean): Promise<void> {
+async function showStatus(context: Context, args: readonly string[], all: boolean): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   if (args.length > 1) throw new CommandError('config status accepts at most one prefix', Exit.BAD_ARGUMENTS);
   const [name] = args;
   const isOverview = name === undefined;
-  if (!isOverview) await refuseMistyped(context, name);
+  if (!isOverview) await rejectMistypedPrefix(context, name);
   const store = new ListingCache(context);
   const reader = openReader(context, store);
-  const prefixes = isOverview ? await reader.listConfigurations() : [parsePlace(name).prefix];
-  if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnOfScope(context, 'configurations');
+  const prefixes = isOverview ? await reader.listConfigurations() : [parseConfigRef(name).prefix];
+  if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
   const rows: object[] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   const progress = new ProgressReader(context.client, context.call, store);
   const allGroups = (await readIfPermitted(store, progress.read(isOverview ? '' : prefixes[0]!))) ?? [];
   const isUnder = (prefix: ByteString, group: GroupProgress): boolean =>
     utf8ToByteString(group.prefix).startsWith(prefix);
-  if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = DIFFERS;
+  if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = EXIT_OUT_OF_SYNC;
   for (const prefix of prefixes) {
     const groups = isOverview ? allGroups.filter((group) => isUnder(prefix, group)) : allGroups;
     const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
-    if (configuration === undefined || configuration.isDamaged) context.exitCode = DIFFERS;
+    if (configuration === undefined || configuration.isDamaged) context.exitCode = EXIT_OUT_OF_SYNC;
     if (configuration === undefined) continue;
     if (configuration.kind === 'unreleased' && groups.flatMap(describeGroup).length > 0) {
       if (format === 'json') rows.push(formatJson(configuration, [], groups));
@@ -66,17 +66,17 @@ async function status(context: Context, args: readonly string[], all: boolean): 
       throw explainUnreleased(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
     findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = findSubscribers(configuration);
-    if (!subscribers.every(isInSync)) context.exitCode = DIFFERS;
+    if (!subscribers.every(isInSync)) context.exitCode = EXIT_OUT_OF_SYNC;
     if (format === 'json') rows.push(formatJson(configuration, subscribers, groups));
     else {
-      if (isOverview) context.print(shownKey(prefix));
+      if (isOverview) context.print(formatDisplayKey(prefix));
       const lines = [...formatLines(configuration, subscribers, all), ...groups.flatMap(describeGroup)];
       for (const line of lines) context.print(isOverview ? `  ${line}` : line);
     }
     const uncoordinated = listUncoordinated(subscribers, allGroups).map(({ name }) => name);
     if (uncoordinated.length > 0)
       context.warn(
-        `Warning: these instances of ${printable(shownKey(prefix))} restart without taking turns:\n  ${listNames(uncoordinated)}`,
+        `Warning: these instances of ${sanitizeForTerminal(formatDisplayKey(prefix))} restart without taking turns:\n  ${listNames(uncoordinated)}`,
       );
   }
   // A prefix can have a rollout without having any releases.
@@ -86,7 +86,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
     const prefix = utf8ToByteString(group.prefix);
     if (format === 'json')
       rows.push({ prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] });
-    else for (const line of [shownKey(prefix), ...lines.map((each) => `  ${each}`)]) context.print(line);
+    else for (const line of [formatDisplayKey(prefix), ...lines.map((text) => `  ${text}`)]) context.print(line);
   }
   if (format === 'json') context.print(JSON.stringify(isOverview ? rows : rows[0]));
   else if (prefixes.length === 0)
@@ -99,14 +99,15 @@ async function loadOrWarn(context: Context, prefix: ByteString): Promise<Configu
     return await loadConfiguration(context, prefix);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    context.warn(`Warning: skipped ${shownKey(prefix)}: ${error.message}`);
+    context.warn(`Warning: skipped ${formatDisplayKey(prefix)}: ${error.message}`);
     return undefined;
   }
 }
 
 function explainUnreleased(prefix: ByteString, released: readonly ByteString[]): CommandError {
-  const failure = new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
-  if (released.length > 0) failure.hint = `prefixes with releases: ${released.slice(0, 5).map(shownKey).join(', ')}`;
+  const failure = new CommandError(`${formatDisplayKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
+  if (released.length > 0)
+    failure.hint = `prefixes with releases: ${released.slice(0, 5).map(formatDisplayKey).join(', ')}`;
   return failure;
 }
 
@@ -124,8 +125,8 @@ function formatLines(configuration: Configuration, subscribers: readonly Subscri
     ];
   });
   const drift = findDrift(configuration);
-  if (drift.length > 0) lines.push(`Drift (changed outside a release): ${drift.map(shownKey).join(', ')}`);
-  return lines.map(printable);
+  if (drift.length > 0) lines.push(`Drift (changed outside a release): ${drift.map(formatDisplayKey).join(', ')}`);
+  return lines.map(sanitizeForTerminal);
 }
 
 function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {
@@ -135,7 +136,7 @@ function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {
   return `${start} because it rejected release ${rejection.release}: ${rejection.why}`;
 }
 
-const formatKey = (key: ByteString): ReturnType<typeof keyJson> => keyJson(byteStringToText(key));
+const formatKey = (key: ByteString): ReturnType<typeof encodeJsonKey> => encodeJsonKey(byteStringToText(key));
 
 function formatJson(
   configuration: Configuration,

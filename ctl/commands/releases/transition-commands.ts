@@ -7,19 +7,19 @@ import { assertNoCanary } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { wasEverStable } from '../../../model/releases/release.ts';
 import type { CanaryState, ReleasedState } from '../../../model/releases/state.ts';
-import { type CanaryFailure, canaryFailure } from '../../../model/releases/subscribers.ts';
+import { type CanaryFailure, findCanaryFailure } from '../../../model/releases/subscribers.ts';
 import { readIfPermitted } from '../../../model/store.ts';
-import { shellKey, shownKey } from '../../changes/change-text.ts';
-import { plural } from '../../changes/plan.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { pluralize } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { printable } from '../../output/columns.ts';
-import { unsupported } from '../../output/print.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
 import { rethrowForUser } from './errors.ts';
-import { refuseMistyped } from './mistyped.ts';
+import { rejectMistypedPrefix } from './mistyped.ts';
 import { endCanary, type PublishFlags, publish } from './publish.ts';
-import { loadConfiguration, openReader, openStore, parsePlace, requireRelease } from './releases.ts';
+import { loadConfiguration, openReader, openStore, parseConfigRef, requireRelease } from './releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
 
 type RollbackFlags = PublishFlags & { to?: number };
@@ -30,7 +30,7 @@ export function addTransitionCommands(config: Command, context: Context): void {
     description: string,
     run: (state: Configuration & ReleasedState, flags: Flags) => Promise<unknown>,
   ): Command => {
-    const command = takesBytes(config.command(`${name} [args...]`))
+    const command = allowBinaryArgs(config.command(`${name} [args...]`))
       .usage(name === 'rollback' ? '<prefix> [options]' : '<prefix>[@N] [options]')
       .description(description);
     return addWaitFlags(command).action(async (args: string[], flags: Flags & WaitFlags) => {
@@ -39,12 +39,12 @@ export function addTransitionCommands(config: Command, context: Context): void {
       await waitForRollout(context, state.prefix, flags);
     });
   };
-  const addWriting = (command: Command): Command =>
+  const addWriteFlags = (command: Command): Command =>
     command
       .option('--plan', 'preview the changes; exit with code 2 if there are any')
       .option('--force', 'overwrite all drift (changes made outside a release)')
       .option('--keys-only', 'hide values, which may contain secrets');
-  addWriting(
+  addWriteFlags(
     add(
       'promote',
       'Rolls out the canary release to all instances; with @N, only if it is release N',
@@ -61,7 +61,9 @@ export function addTransitionCommands(config: Command, context: Context): void {
     'Restores the values of an earlier release, as a new release',
     (state, flags: RollbackFlags) => rollBack(context, state, flags).catch(rethrowForUser),
   );
-  addWriting(rollback.option('--to <n>', 'release number (default: the previous stable release)', integer('to')));
+  addWriteFlags(
+    rollback.option('--to <n>', 'release number (default: the previous stable release)', createIntegerParser('to')),
+  );
 }
 
 async function load(
@@ -70,30 +72,30 @@ async function load(
   args: readonly string[],
 ): Promise<Configuration & ReleasedState> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const [name] = args;
   if (name === undefined || args.length > 1)
     throw new CommandError(`config ${command} requires one prefix`, Exit.BAD_ARGUMENTS);
-  const { prefix, release } = parsePlace(name);
+  const { prefix, release } = parseConfigRef(name);
   if (release !== undefined && command === 'rollback') {
     const failure = new CommandError(`config rollback requires a prefix without @${release}`, Exit.BAD_ARGUMENTS);
     failure.hint = `use --to ${release}`;
     throw failure;
   }
-  await refuseMistyped(context, name);
+  await rejectMistypedPrefix(context, name);
   const configuration = await loadConfiguration(context, prefix);
   if (configuration.kind === 'unreleased')
-    throw new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
+    throw new CommandError(`${formatDisplayKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
   const canary = release === undefined ? undefined : requireCanary(configuration).canary.release;
   if (canary !== release)
-    throw new CommandError(`the canary of ${shownKey(prefix)} is release ${canary}, not ${release}`);
+    throw new CommandError(`the canary of ${formatDisplayKey(prefix)} is release ${canary}, not ${release}`);
   return configuration;
 }
 
 function requireCanary(state: ReleasedState): CanaryState {
   if (state.kind === 'canary') return state;
   throw new CommandError(
-    `${shownKey(state.prefix)} has no canary in progress; release ${state.record.release} is stable`,
+    `${formatDisplayKey(state.prefix)} has no canary in progress; release ${state.record.release} is stable`,
   );
 }
 
@@ -101,21 +103,21 @@ function requireCanary(state: ReleasedState): CanaryState {
 async function promote(context: Context, configuration: ReleasedState, flags: PublishFlags): Promise<void> {
   const state = requireCanary(configuration);
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
-  const failure = canaryFailure(state, subscribers ?? []);
+  const failure = findCanaryFailure(state, subscribers ?? []);
   if (failure !== undefined) context.warn(`Warning: ${describeFailure(failure)}`);
   await endCanary(context, state, state.canary.release, flags);
 }
 
 function describeFailure(failure: CanaryFailure): string {
-  if (failure.kind === 'rejected') return printable(`${failure.name} rejected this release: ${failure.why}`);
+  if (failure.kind === 'rejected') return sanitizeForTerminal(`${failure.name} rejected this release: ${failure.why}`);
   if (failure.kind === 'no-instances') return 'no instance reports that it has run this release';
-  return `${plural(failure.names.length, 'canary instance')} did not apply this release`;
+  return `${pluralize(failure.names.length, 'canary instance')} did not apply this release`;
 }
 
 async function rollBack(context: Context, state: ReleasedState, flags: RollbackFlags): Promise<void> {
   assertNoCanary(state);
   const { prefix, record } = state;
-  const name = shownKey(prefix);
+  const name = formatDisplayKey(prefix);
   if (flags.to === undefined && record.previous === 0) {
     const failure = new CommandError(`${name} has no release before release ${record.release}`, Exit.INVALID_INPUT);
     failure.hint = `to undo changes made outside a release, add --to ${record.release} --force`;
@@ -124,9 +126,9 @@ async function rollBack(context: Context, state: ReleasedState, flags: RollbackF
   const target = await requireRelease(context, prefix, flags.to ?? record.previous);
   if (!wasEverStable(target.record)) {
     const failure = new CommandError(`release ${target.number} of ${name} is an aborted canary`, Exit.INVALID_INPUT);
-    failure.hint = `to publish it anyway, run rosterctl config publish ${shellKey(`${prefix}@${target.number}`)}`;
+    failure.hint = `to publish it anyway, run rosterctl config publish ${shellQuoteKey(`${prefix}@${target.number}`)}`;
     throw failure;
   }
-  const place = { prefix, release: target.number };
-  await publish(context, { place, edits: new Map(), flags, lease: 0n, expectedCanary: null });
+  const ref = { prefix, release: target.number };
+  await publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: null });
 }

@@ -7,18 +7,18 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../model/releases/state.ts';
-import { Attendance } from '../../../model/rollouts/attendance.ts';
+import { InstanceTracker } from '../../../model/rollouts/attendance.ts';
 import { REPORT_DELAY_MS, type Tally, tallyRollout } from '../../../model/rollouts/completion.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
-import { shownKey } from '../../changes/change-text.ts';
-import { plural } from '../../changes/plan.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
+import { pluralize } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { keyJson } from '../../output/text.ts';
+import { encodeJsonKey } from '../../output/text.ts';
 import { suggestUndo } from '../rollouts/undo.ts';
 import { describeHalt, formatCount, suggestResume } from '../rollouts/wording.ts';
-import { timeoutOption } from '../services/wait-until.ts';
+import { createTimeoutOption } from '../services/wait-until.ts';
 import { listNames } from '../services/wording.ts';
 import { openReader } from './releases.ts';
 
@@ -43,7 +43,7 @@ interface Result extends Tally {
 export function addWaitFlags(command: Command): Command {
   return command
     .option('--wait', 'wait until every instance runs the new values; exit with code 1 if the rollout fails')
-    .addOption(timeoutOption('with --wait: how long to wait (default: 1h)'))
+    .addOption(createTimeoutOption('with --wait: how long to wait (default: 1h)'))
     .hook('preAction', () => {
       const { wait, timeout } = command.opts<WaitFlags>();
       if (timeout !== undefined && !wait) throw new CommandError('--timeout requires --wait', Exit.BAD_ARGUMENTS);
@@ -60,7 +60,7 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
   const failure = explainFailure(prefix, result);
   if (result.lost.length > 0)
     context.warn(
-      `Warning: these instances stopped reporting, and may run the previous values:\n  ${printable(listNames(result.lost))}`,
+      `Warning: these instances stopped reporting, and may run the previous values:\n  ${sanitizeForTerminal(listNames(result.lost))}`,
     );
   if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
@@ -74,29 +74,37 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   const progress = new ProgressReader(client, call);
   const startMs = performance.now();
   const endMs = startMs + (flags.timeout ?? DEFAULT_TIMEOUT_MS);
-  const first = await reader.readConfiguration(prefix);
-  const canary = flags.canary === undefined ? undefined : getCanaryRelease(first);
-  const hasDrift = first.kind === 'unreleased' || findDrift(first).length > 0;
-  const attendance = new Attendance();
+  const initial = await reader.readConfiguration(prefix);
+  const canary = flags.canary === undefined ? undefined : getCanaryRelease(initial);
+  const hasDrift = initial.kind === 'unreleased' || findDrift(initial).length > 0;
+  const attendance = new InstanceTracker();
   const observe = async (): Promise<Result> => {
     const state = await reader.readState(prefix);
-    if (getStableRelease(state) !== getStableRelease(first) || getCanaryRelease(state) !== getCanaryRelease(first))
+    if (getStableRelease(state) !== getStableRelease(initial) || getCanaryRelease(state) !== getCanaryRelease(initial))
       throw new CommandError(
-        `another client changed the release of ${shownKey(prefix)} before the rollout was complete`,
+        `another client changed the release of ${formatDisplayKey(prefix)} before the rollout was complete`,
       );
     const subscribers = await reader.readSubscribers(state);
     const groups = await progress.read(prefix);
     const stamps = await progress.readStamps(groups);
     const elapsedMs = performance.now() - startMs;
-    const tally = tallyRollout({ groups, subscribers, stamps, canary, hasDrift, revision: first.revision, elapsedMs });
+    const tally = tallyRollout({
+      groups,
+      subscribers,
+      stamps,
+      canary,
+      hasDrift,
+      revision: initial.revision,
+      elapsedMs,
+    });
     const exited = attendance.observe(tally, subscribers, elapsedMs);
     // Instances that do not take turns only start reporting with the first release, so give them time to appear.
     const isEarly = (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areStable(elapsedMs);
-    const isDoubtful = !attendance.isLasting(tally, elapsedMs) && groups.length > 0;
+    const mayBeTransient = !attendance.isRejectionPersistent(tally, elapsedMs) && groups.length > 0;
     let { completion } = tally;
     if (exited !== undefined)
       completion = { kind: 'rejected', instance: exited, why: 'it has exited or become unreachable' };
-    else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && isDoubtful)
+    else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && mayBeTransient)
       completion = { kind: 'pending' };
     return { ...tally, completion, state, groups, lost: [...attendance.lost] };
   };
@@ -120,9 +128,9 @@ function showProgress(context: Context, bar: ProgressBar, result: Result, last: 
   const { updated: done, total } = result;
   if (total === 0) return;
   bar.show(done, total, String);
-  const isNews = last === undefined || done !== last.updated || total !== last.total;
+  const hasChanged = last === undefined || done !== last.updated || total !== last.total;
   // There is no progress bar without a terminal, as in CI, so log a line instead.
-  if (isNews && !('isTTY' in context.io.stderr && context.io.stderr.isTTY))
+  if (hasChanged && !('isTTY' in context.io.stderr && context.io.stderr.isTTY))
     context.warn(`Waiting: ${formatCount(done, total)} updated.`);
 }
 
@@ -130,17 +138,17 @@ function describeSuccess({ groups, total, unpaced }: Result, elapsedMs: number):
   const names = groups.filter(({ members }) => members.length > 0).map(({ group }) => group);
   const seconds = Math.round(elapsedMs / 1_000);
   const time = seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m ${seconds % 60}s`;
-  const subject = names.length === 0 ? 'Rolled out' : `Rolled out to ${printable(listNames(names))}`;
+  const subject = names.length === 0 ? 'Rolled out' : `Rolled out to ${sanitizeForTerminal(listNames(names))}`;
   return [
     `${subject}: ${formatCount(total, total)} updated (${time}).`,
-    ...(unpaced === 0 ? [] : [`Not coordinated: ${plural(unpaced, 'instance')}, which applied the change at once.`]),
+    ...(unpaced === 0 ? [] : [`Not coordinated: ${pluralize(unpaced, 'instance')}, which applied the change at once.`]),
   ];
 }
 
 function explainFailure(prefix: ByteString, result: Result): string | undefined {
   const { completion, state, total, pending } = result;
   const count = formatCount(result.updated, total);
-  const names = printable(listNames(pending));
+  const names = sanitizeForTerminal(listNames(pending));
   const steps = suggestUndo(state, completion.kind === 'halted' ? completion.halt.record : undefined);
   const undo = steps.map((step, index) => `\n  ${(index === 0 ? 'To undo:' : '').padEnd(14)}${step}`).join('');
   switch (completion.kind) {
@@ -149,13 +157,13 @@ function explainFailure(prefix: ByteString, result: Result): string | undefined 
     case 'halted':
       return `the rollout halted after ${count}: ${describeHalt(completion.halt)}.${undo}\n  To continue:  ${suggestResume(completion.group)}`;
     case 'rejected':
-      return `${printable(completion.instance)} rejected the change:\n  ${printable(completion.why)}${undo}`;
+      return `${sanitizeForTerminal(completion.instance)} rejected the change:\n  ${sanitizeForTerminal(completion.why)}${undo}`;
     case 'unhealthy':
       return `${count} updated; still unhealthy: ${names}${undo}`;
     case 'unconfirmable':
       return `${count} updated; cannot confirm ${names}\n  These instances report only releases, so publish the change as a release.`;
     case 'no-instances':
-      return `no instance reports on ${shownKey(prefix)}\n  The change is stored, but not confirmed.`;
+      return `no instance reports on ${formatDisplayKey(prefix)}\n  The change is stored, but not confirmed.`;
     case 'pending':
       if (total > 0 && pending.length === 0) return `timed out with ${count} updated, but not yet stable`;
       return `timed out with ${count} updated; the rollout continues${pending.length > 0 ? `\n  Waiting for ${names}.` : ''}`;
@@ -171,7 +179,7 @@ function toJson(prefix: ByteString, result: Result, elapsedMs: number): object {
         ? { ...completion, reason: completion.why }
         : { instance: undefined, reason: undefined };
   return {
-    prefix: keyJson(byteStringToText(prefix)),
+    prefix: encodeJsonKey(byteStringToText(prefix)),
     release: getCanaryRelease(state) ?? getStableRelease(state),
     rollout: completion.kind === 'pending' ? 'timeout' : completion.kind,
     updated: result.updated,

@@ -6,16 +6,16 @@ import type { Command } from 'commander';
 import type { KeyValue } from '../../../client/index.ts';
 import type { KeyRange } from '../../../client/kv/key.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
-import { shownKey } from '../../changes/change-text.ts';
-import { changesBetween, type Wanted } from '../../changes/changes.ts';
-import { carryOut, type PlanFlags } from '../../changes/plan.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
+import { computeChanges, type DesiredEntry } from '../../changes/changes.ts';
+import { executePlan, type PlanFlags } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { textPrefix } from '../../input/key-range.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
-import { AT_HELP, revisionFor } from '../../reading/at.ts';
-import { explained, explainedPages } from '../../reading/past-pages.ts';
+import { toPrefixRange } from '../../input/key-range.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { AT_HELP, resolveRevision } from '../../reading/at.ts';
+import { explainRevisionError, readPagesAtRevision } from '../../reading/past-pages.ts';
 
 interface RestoreFlags extends PlanFlags {
   prefix?: string;
@@ -25,18 +25,23 @@ interface RestoreFlags extends PlanFlags {
 }
 
 export function addRestoreCommand(program: Command, context: Context): void {
-  takesBytes(program.command('restore [args...]'), { args: [0, 1], options: ['prefix'] })
+  allowBinaryArgs(program.command('restore [args...]'), { args: [0, 1], options: ['prefix'] })
     .usage('--at <time> (<key> | --prefix <prefix>) [options]')
     .description('Restores a key or prefix to an earlier revision or time')
     .option('--at <time>', 'time to restore to, such as "yesterday 18:00" or "2h ago"')
     .option('--prefix <prefix>', 'restore all keys with this prefix')
-    .option('--rev <n>', 'revision to restore to (the last known good revision)', integer('rev'), 0)
+    .option('--rev <n>', 'revision to restore to (the last known good revision)', createIntegerParser('rev'), 0)
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
     .option('--dry-run', 'like --plan, but exit with code 0')
     .option('--yes', 'skip the confirmation prompt')
     .option('--all', 'show all changes instead of the first 50')
     .option('--without-lease', 'also restore keys whose leases have expired; these keys become permanent')
-    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .option(
+      '--max-txn-ops <n>',
+      'maximum number of operations per transaction',
+      createIntegerParser('max-txn-ops'),
+      128,
+    )
     .addHelpText(
       'after',
       `
@@ -54,8 +59,8 @@ Examples:
 }
 
 async function restore(context: Context, args: readonly string[], flags: RestoreFlags): Promise<void> {
-  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
-  const range = rangeOf(args, flags.prefix);
+  if (context.globals.format !== 'simple') throw unsupportedFormatError(context.globals.format);
+  const range = resolveRange(args, flags.prefix);
   if (flags.at === undefined && flags.rev < 1) {
     const failure = new CommandError(
       'restore requires --at, or --rev with a revision of 1 or higher',
@@ -64,47 +69,49 @@ async function restore(context: Context, args: readonly string[], flags: Restore
     failure.hint = 'run rosterctl history to find a time or revision';
     throw failure;
   }
-  const wantedRevision = await revisionFor(context, flags.at, flags.rev);
-  context.because(`restored to revision ${wantedRevision}`);
+  const targetRevision = await resolveRevision(context, flags.at, flags.rev);
+  context.setDefaultReason(`restored to revision ${targetRevision}`);
   const { client, call } = context;
-  const now = await client.range({ ...range, count_only: true }, call);
-  const revision = now.header?.revision ?? 0;
-  const past = { ...range, count_only: true, revision: wantedRevision };
-  const then = await client.range(past, call).catch(async (error: unknown) => {
-    throw await explained(context, range, error, wantedRevision, revision);
+  const current = await client.range({ ...range, count_only: true }, call);
+  const revision = current.header?.revision ?? 0;
+  const pastRequest = { ...range, count_only: true, revision: targetRevision };
+  const historical = await client.range(pastRequest, call).catch(async (error: unknown) => {
+    throw await explainRevisionError(context, range, error, targetRevision, revision);
   });
-  if (flags.prefix === undefined && now.count + then.count === 0) {
-    context.warn(`key ${shownKey(range.key)} does not exist at either revision; to restore a prefix, use --prefix`);
+  if (flags.prefix === undefined && current.count + historical.count === 0) {
+    context.warn(
+      `key ${formatDisplayKey(range.key)} does not exist at either revision; to restore a prefix, use --prefix`,
+    );
   }
   const live = new Set((await client.leases(call)).leases.map(({ ID }) => ID));
-  let ended = 0;
-  const asWanted = (pairs: KeyValue[]): Wanted[] =>
+  let expired = 0;
+  const toDesired = (pairs: KeyValue[]): DesiredEntry[] =>
     pairs.map(({ key, value, lease }) => {
       if (lease === 0n || live.has(lease)) return { key, value, lease };
-      ended++;
+      expired++;
       return { key, value, lease: 0n, untouched: flags.withoutLease !== true };
     });
-  context.print(`Changes to restore revision ${wantedRevision} (current revision: ${revision}):\n`);
-  await carryOut(
+  context.print(`Changes to restore revision ${targetRevision} (current revision: ${revision}):\n`);
+  await executePlan(
     context,
     {
-      keys: Math.max(now.count, then.count),
-      steps: () => changesBetween(wanted(), present()),
-      notes: () => (ended === 0 ? [] : [endedNote(ended, flags.withoutLease === true)]),
+      keys: Math.max(current.count, historical.count),
+      steps: () => computeChanges(readDesired(), readCurrent()),
+      notes: () => (expired === 0 ? [] : [formatExpiredLeaseNote(expired, flags.withoutLease === true)]),
     },
     flags,
   );
 
-  async function* wanted(): AsyncGenerator<Wanted[]> {
-    for await (const { kvs } of explainedPages(context, range, wantedRevision, revision)) yield asWanted(kvs);
+  async function* readDesired(): AsyncGenerator<DesiredEntry[]> {
+    for await (const { kvs } of readPagesAtRevision(context, range, targetRevision, revision)) yield toDesired(kvs);
   }
-  async function* present(): AsyncGenerator<KeyValue[]> {
-    for await (const { kvs } of explainedPages(context, range, revision, revision)) yield kvs;
+  async function* readCurrent(): AsyncGenerator<KeyValue[]> {
+    for await (const { kvs } of readPagesAtRevision(context, range, revision, revision)) yield kvs;
   }
 }
 
-function rangeOf(args: readonly string[], prefix: string | undefined): KeyRange {
-  if (prefix !== undefined && args.length === 0) return textPrefix(prefix);
+function resolveRange(args: readonly string[], prefix: string | undefined): KeyRange {
+  if (prefix !== undefined && args.length === 0) return toPrefixRange(prefix);
   if (prefix === undefined && args.length === 1 && args[0] !== '') {
     return { key: textToByteString(args[0]!), range_end: '' };
   }
@@ -114,7 +121,7 @@ function rangeOf(args: readonly string[], prefix: string | undefined): KeyRange 
   );
 }
 
-function endedNote(count: number, restored: boolean): string {
+function formatExpiredLeaseNote(count: number, restored: boolean): string {
   const keys = count === 1 ? '1 key whose lease has expired' : `${count} keys whose leases have expired`;
   return restored
     ? `Restoring ${keys}. Keys restored without a lease never expire.`

@@ -2,28 +2,29 @@
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { countUpdated, type GroupProgress, isRollingOut, type ReportedHalt } from '../../../model/rollouts/progress.ts';
 import type { Member, MemberState } from '../../../model/rollouts/records.ts';
-import { shellKey } from '../../changes/change-text.ts';
-import { plural } from '../../changes/plan.ts';
-import { printable } from '../../output/columns.ts';
+import { shellQuoteKey } from '../../changes/change-text.ts';
+import { pluralize } from '../../changes/plan.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 
 const MEMBERS_MAX = 10;
 
-export const describeHalt = ({ instance, reason }: ReportedHalt): string => printable(`${instance} ${reason}`);
+export const describeHalt = ({ instance, reason }: ReportedHalt): string =>
+  sanitizeForTerminal(`${instance} ${reason}`);
 
 export const describeMember = ({ instance, state, reason }: Member): string =>
-  printable(`${instance} is ${state}${reason ? `: it ${reason}` : ''}`);
+  sanitizeForTerminal(`${instance} is ${state}${reason ? `: it ${reason}` : ''}`);
 
-export const formatCount = (updated: number, total: number): string => `${updated} of ${plural(total, 'instance')}`;
+export const formatCount = (updated: number, total: number): string => `${updated} of ${pluralize(total, 'instance')}`;
 
 export const suggestResume = ({ prefix }: GroupProgress): string =>
-  `rosterctl config resume ${shellKey(utf8ToByteString(prefix))}`;
+  `rosterctl config resume ${shellQuoteKey(utf8ToByteString(prefix))}`;
 
 /** Returns no lines for an idle, healthy group. */
 export function describeGroup(group: GroupProgress): string[] {
   const { members, halts } = group;
-  const name = printable(group.group);
+  const name = sanitizeForTerminal(group.group);
   const count = formatCount(countUpdated(group), members.length);
-  const listed = (states: readonly MemberState[]): string[] => {
+  const formatMembers = (states: readonly MemberState[]): string[] => {
     const found = members.filter(({ state }) => states.includes(state));
     const lines = found.map((member) => `  ${describeMember(member)}`);
     return found.length > MEMBERS_MAX
@@ -34,11 +35,12 @@ export function describeGroup(group: GroupProgress): string[] {
     return [
       `Rollout of ${name}: halted after ${count}.`,
       ...halts.map((halt) => `  ${describeHalt(halt)}.`),
-      ...listed(['restarting', 'unhealthy']),
+      ...formatMembers(['restarting', 'unhealthy']),
       `  To continue:  ${suggestResume(group)}`,
     ];
-  if (isRollingOut(group)) return [`Rollout of ${name}: ${count} updated.`, ...listed(['restarting', 'unhealthy'])];
-  const unhealthy = listed(['unhealthy']);
+  if (isRollingOut(group))
+    return [`Rollout of ${name}: ${count} updated.`, ...formatMembers(['restarting', 'unhealthy'])];
+  const unhealthy = formatMembers(['unhealthy']);
   return unhealthy.length === 0 ? [] : [`Group ${name}: ${count} healthy.`, ...unhealthy];
 }
 

@@ -6,58 +6,63 @@ import type { KeyValue } from '../../../client/index.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { ClientStore } from '../../../client/kv/model-store.ts';
 import { type ByteString, fromByteString, toByteString } from '../../../core/util/bytes.ts';
-import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
+import {
+  CHECK_MS_MAX,
+  computeParseBudgetMs,
+  formatSchemaRejection,
+  VALIDATION_TIMEOUT_MESSAGE,
+} from '../../../lib/formats/schema/refusal.ts';
 import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { Values } from '../../../model/releases/values.ts';
-import { findReleaseMisfit, LAYERS_KEYWORD, listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
+import { findSchemaViolation, LAYERS_KEYWORD, listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
 import { formatSchemaKey, groupBySchema, KEY_SYNTAX, sliceSchemaName } from '../../../model/schemas/schema.ts';
-import { shellKey, shownKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
 import type { Change } from '../../changes/changes.ts';
-import { plural } from '../../changes/plan.ts';
+import { pluralize } from '../../changes/plan.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { schemaHint } from '../../context/hints.ts';
-import { printable } from '../../output/columns.ts';
+import { formatSchemaHint } from '../../context/hints.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 
 /** Maximum number of schema violations to list. */
-const NAMED_MAX = 20;
+const REPORTED_VIOLATIONS_MAX = 20;
 
 export type Pair = Pick<KeyValue, 'key' | 'value'>;
 
 /** Reads the schema stored for this exact prefix. */
-export async function storedSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
+export async function readStoredSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
   return (await client.range({ key: formatSchemaKey(prefix) }, call)).kvs[0]?.value;
 }
 
 /** Collects schema violations. All are counted, but only the first few are listed. */
-export class Misfits {
+export class SchemaViolations {
   count = 0;
   readonly #lines: string[] = [];
-  readonly #limit = new TimeLimit();
+  readonly #runner = new TimeoutRunner();
 
   async check(prefix: ByteString, schema: Schema, pairs: readonly Pair[]): Promise<void> {
     // Imported lazily because most commands never encounter a schema.
-    const { brokenRule } = await import('../../../lib/formats/schema/check.ts');
+    const { findViolation: brokenRule } = await import('../../../lib/formats/schema/check.ts');
     for (const { key, value } of pairs) {
-      const rule = this.#limit.run(
+      const rule = this.#runner.run(
         () => brokenRule(schema, sliceSchemaName(key, prefix), toByteString(value)),
         value.length,
       );
       if (rule === undefined) continue;
       // Fail immediately, because every remaining value could take just as long.
-      if (rule === TOO_SLOW) throw new CommandError(refusalText(key, rule, prefix));
-      if (++this.count <= NAMED_MAX) this.#lines.push(refusalText(key, rule));
+      if (rule === VALIDATION_TIMEOUT_MESSAGE) throw new CommandError(formatSchemaRejection(key, rule, prefix));
+      if (++this.count <= REPORTED_VIOLATIONS_MAX) this.#lines.push(formatSchemaRejection(key, rule));
     }
   }
 
   show({ io }: Context): void {
-    const more = this.count > NAMED_MAX ? [`and ${this.count - NAMED_MAX} more`] : [];
+    const more = this.count > REPORTED_VIOLATIONS_MAX ? [`and ${this.count - REPORTED_VIOLATIONS_MAX} more`] : [];
     for (const line of [...this.#lines, ...more]) io.stderr.write(`! ${line}\n`);
   }
 
   /** For example, `2 values do not match`. */
   get summary(): string {
-    return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not match`;
+    return `${pluralize(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not match`;
   }
 }
 
@@ -65,18 +70,18 @@ export class Misfits {
  * Runs a check with a timeout. Only a vm script can be given a timeout, which also interrupts any functions that the
  * script calls.
  */
-class TimeLimit {
+class TimeoutRunner {
   readonly #script = new Script('check()');
   readonly #globals = createContext({});
 
   run(check: () => string | undefined, bytes: number): string | undefined {
     this.#globals.check = check;
     try {
-      return this.#script.runInContext(this.#globals, { timeout: CHECK_MS_MAX + readingMs(bytes) }) as
+      return this.#script.runInContext(this.#globals, { timeout: CHECK_MS_MAX + computeParseBudgetMs(bytes) }) as
         | string
         | undefined;
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return TOO_SLOW;
+      if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return VALIDATION_TIMEOUT_MESSAGE;
       throw error;
     }
   }
@@ -86,9 +91,9 @@ class TimeLimit {
  * Throws a CommandError if a new value under `rootPrefix` violates its schema. Schemas that the user cannot read are
  * left for the store to enforce.
  */
-export async function refuseMisfits(
+export async function assertMatchesSchemas(
   context: Context,
-  under: ByteString,
+  rootPrefix: ByteString,
   changes: readonly Change[],
   isRollback = false,
 ): Promise<void> {
@@ -96,19 +101,19 @@ export async function refuseMisfits(
   if (pairs.length === 0) return;
   for (const [prefix, group] of groupBySchema(
     pairs,
-    await listSchemaPrefixes(new ClientStore(context.client, context.call), under),
+    await listSchemaPrefixes(new ClientStore(context.client, context.call), rootPrefix),
   )) {
-    const stored = await storedSchema(context, prefix);
+    const stored = await readStoredSchema(context, prefix);
     if (stored === undefined) continue;
-    const misfits = new Misfits();
-    await misfits.check(prefix, parsed(prefix, stored), group);
-    if (misfits.count === 0) continue;
-    misfits.show(context);
-    const name = shownKey(prefix);
-    const failure = new CommandError(`${misfits.summary} the schema for ${name}; nothing was changed`);
+    const violations = new SchemaViolations();
+    await violations.check(prefix, parseStoredSchema(prefix, stored), group);
+    if (violations.count === 0) continue;
+    violations.show(context);
+    const name = formatDisplayKey(prefix);
+    const failure = new CommandError(`${violations.summary} the schema for ${name}; nothing was changed`);
     failure.hint = isRollback
-      ? `to roll back anyway, save the schema (rosterctl config schema ${shellKey(prefix)} > schema.json), remove it (rosterctl config schema ${shellKey(prefix)} --delete), and try again`
-      : schemaHint(byteStringToText(prefix));
+      ? `to roll back anyway, save the schema (rosterctl config schema ${shellQuoteKey(prefix)} > schema.json), remove it (rosterctl config schema ${shellQuoteKey(prefix)} --delete), and try again`
+      : formatSchemaHint(byteStringToText(prefix));
     throw failure;
   }
 }
@@ -124,34 +129,34 @@ export async function checkRelease(
   isRollback = false,
 ): Promise<void> {
   const bytes = [...values].reduce((sum, [key, value]) => sum + key.length + value.length, 0);
-  const misfit = await findReleaseMisfit(
+  const violation = await findSchemaViolation(
     new ClientStore(context.client, context.call),
     prefix,
     values,
     async (subject) => {
-      const { brokenFolderRule } = await import('../../../lib/formats/schema/check.ts');
-      const schema = parsed(subject.prefix, fromByteString(subject.text));
-      return new TimeLimit().run(() => brokenFolderRule(schema, subject.names, subject.folder), bytes);
+      const { findDirectoryViolation: brokenFolderRule } = await import('../../../lib/formats/schema/check.ts');
+      const schema = parseStoredSchema(subject.prefix, fromByteString(subject.text));
+      return new TimeoutRunner().run(() => brokenFolderRule(schema, subject.names, subject.folder), bytes);
     },
   ).catch((error: unknown) => {
     if (!isRollback || !(isDenial(error) || error instanceof CommandError)) throw error;
     context.warnOnce(`Warning: cannot validate the release: ${error.message}`);
   });
-  if (misfit === undefined) return;
-  const message = `the release does not match the schema for ${shownKey(misfit.prefix)}: ${printable(misfit.rule)}`;
+  if (violation === undefined) return;
+  const message = `the release does not match the schema for ${formatDisplayKey(violation.prefix)}: ${sanitizeForTerminal(violation.rule)}`;
   if (isRollback) return context.warnOnce(`Warning: ${message}`);
   const failure = new CommandError(`${message}; nothing was changed`);
   failure.hint = `correct the values; if another layer provides them, list its prefix in the schema under "${LAYERS_KEYWORD}"`;
   throw failure;
 }
 
-function parsed(prefix: ByteString, stored: Uint8Array): Schema {
+function parseStoredSchema(prefix: ByteString, stored: Uint8Array): Schema {
   try {
     return Schema.parse(Buffer.from(stored).toString(), KEY_SYNTAX);
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error;
-    const failure = new CommandError(`the schema for ${shownKey(prefix)} is invalid: ${error.message}`);
-    failure.hint = schemaHint(byteStringToText(prefix));
+    const failure = new CommandError(`the schema for ${formatDisplayKey(prefix)} is invalid: ${error.message}`);
+    failure.hint = formatSchemaHint(byteStringToText(prefix));
     throw failure;
   }
 }

@@ -1,12 +1,12 @@
 /** Reads a JSON Schema file written in JSON (with comments), YAML or TOML. */
 import { createReadStream } from 'node:fs';
 import { decodeText } from '../../../core/util/decode-text.ts';
-import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
+import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseJsonWithComments } from '../../../lib/formats/documents/json.ts';
 import { Schema } from '../../../lib/formats/schema/schema.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../../model/schemas/schema.ts';
 import { CommandError, Exit, type Io } from '../../context/context.ts';
 import { readLimited } from '../../input/limited-input.ts';
@@ -31,15 +31,15 @@ export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Sc
     const forms = [JSON.stringify(data ?? null, undefined, 2), JSON.stringify(data ?? null)];
     const text = forms.find((form) => Buffer.byteLength(form) <= SCHEMA_BYTES_MAX);
     if (text === undefined) throw new Error(TOO_LARGE);
-    return { schema: withRules(Schema.parse(text, KEY_SYNTAX)), text: Buffer.from(text) };
+    return { schema: requireRules(Schema.parse(text, KEY_SYNTAX)), text: Buffer.from(text) };
   } catch (error) {
-    const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? messageOf(error);
+    const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? toErrorMessage(error);
     throw new CommandError(`${file === '-' ? 'standard input' : file}: ${cause}`, Exit.INVALID_INPUT);
   }
 }
 
 function parse(file: string, source: string): unknown {
-  const format = documentFormatOf(file);
+  const format = detectDocumentFormat(file);
   if (format === 'toml') return parseToml(source);
   if (format === 'json' || /^\s*[{/]/.test(source)) return parseJsonWithComments(source);
   const [first, second] = [...parseYaml(source)].filter(({ data }) => data !== null);
@@ -50,7 +50,7 @@ function parse(file: string, source: string): unknown {
 /**
  * Rejects a schema with no rules. A values file passed by accident is also a valid schema, and would allow everything.
  */
-function withRules(schema: Schema): Schema {
+function requireRules(schema: Schema): Schema {
   const { properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items } =
     schema.root;
   const rules = [properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items];

@@ -18,18 +18,18 @@ import {
 } from '../../../model/schemas/schema.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
 import { listEntries } from '../../../model/store.ts';
-import { shownKey } from '../../changes/change-text.ts';
-import { DIFFERS, plural } from '../../changes/plan.ts';
+import { formatDisplayKey } from '../../changes/change-text.ts';
+import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { unsupported } from '../../output/print.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { keyJson } from '../../output/text.ts';
-import { folderOf } from '../../reading/children.ts';
-import { warnOfScope } from '../../reading/own-permissions.ts';
+import { encodeJsonKey } from '../../output/text.ts';
+import { ensureTrailingSeparator } from '../../reading/children.ts';
+import { warnPartialResult } from '../../reading/own-permissions.ts';
 import { ReadableStore } from '../../reading/readable-store.ts';
-import { Misfits, storedSchema } from './schema-check.ts';
+import { readStoredSchema, SchemaViolations } from './schema-check.ts';
 import { readSchemaFile } from './schema-file.ts';
 
 /** The prefixes that the agent registers services under, for each layout that has a default. */
@@ -42,7 +42,7 @@ interface SchemaFlags {
 }
 
 export function addSchemaCommand(config: Command, context: Context): void {
-  takesBytes(config.command('schema [args...]'), { args: [0, 1] })
+  allowBinaryArgs(config.command('schema [args...]'), { args: [0, 1] })
     .usage('[<prefix> [<file>]] [options]')
     .description('Sets or shows the JSON Schema that validates values under a prefix')
     .option('--plan', 'validate existing values without making changes; exit with code 2 if the schema would change')
@@ -66,46 +66,46 @@ Examples:
 
 async function run(context: Context, args: readonly string[], flags: SchemaFlags): Promise<void> {
   const { format } = context.globals;
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const [name, file] = args;
-  const deletes = flags.delete === true;
-  if (args.length > 2 || (deletes && args.length !== 1) || (!deletes && flags.plan === true && file === undefined)) {
+  const isDelete = flags.delete === true;
+  if (args.length > 2 || (isDelete && args.length !== 1) || (!isDelete && flags.plan === true && file === undefined)) {
     throw new CommandError('config schema expects a prefix followed by either a file or --delete', Exit.BAD_ARGUMENTS);
   }
-  if (name === undefined) return list(context);
-  const prefix = folderOf({ prefix: name, separator: '/' });
-  if (file !== undefined) return set(context, prefix, file, flags);
-  const stored = await storedSchema(context, prefix);
-  if (stored === undefined) throw await noSchema(context, prefix);
-  if (!deletes) context.print(Buffer.from(stored).toString().trimEnd());
-  else if (flags.plan === true) await planned(context, prefix, undefined);
+  if (name === undefined) return listSchemas(context);
+  const prefix = ensureTrailingSeparator({ prefix: name, separator: '/' });
+  if (file !== undefined) return setSchema(context, prefix, file, flags);
+  const stored = await readStoredSchema(context, prefix);
+  if (stored === undefined) throw await noSchemaError(context, prefix);
+  if (!isDelete) context.print(Buffer.from(stored).toString().trimEnd());
+  else if (flags.plan === true) await previewChange(context, prefix, undefined);
   else {
     await context.client.deleteRange({ key: formatSchemaKey(prefix) }, context.call);
-    report(context, prefix, 'deleted', `Deleted the schema for ${shownKey(prefix)}.`);
+    report(context, prefix, 'deleted', `Deleted the schema for ${formatDisplayKey(prefix)}.`);
   }
 }
 
-async function list(context: Context): Promise<void> {
+async function listSchemas(context: Context): Promise<void> {
   const store = new ReadableStore(context);
   const entries = await listEntries(store, SCHEMAS_PREFIX, { keysOnly: true });
   const prefixes = new Set(entries.flatMap(({ key }) => readSchemaKey(key) ?? []));
-  if (store.narrowed.size > 0) warnOfScope(context, 'schemas');
+  if (store.narrowed.size > 0) warnPartialResult(context, 'schemas');
   if (context.globals.format === 'json') return context.print(JSON.stringify([...prefixes].map(toJsonKey)));
   if (prefixes.size === 0) context.warn('no schemas found');
-  for (const prefix of prefixes) context.print(shownKey(prefix));
+  for (const prefix of prefixes) context.print(formatDisplayKey(prefix));
 }
 
-async function noSchema(context: Context, prefix: ByteString): Promise<CommandError> {
-  const failure = new CommandError(`${shownKey(prefix)} has no schema`);
+async function noSchemaError(context: Context, prefix: ByteString): Promise<CommandError> {
+  const failure = new CommandError(`${formatDisplayKey(prefix)} has no schema`);
   const outer = findSchemaPrefix(
     prefix,
     await listSchemaPrefixes(new ClientStore(context.client, context.call), prefix),
   );
-  if (outer !== undefined) failure.hint = `this prefix inherits the schema for ${shownKey(outer)}`;
+  if (outer !== undefined) failure.hint = `this prefix inherits the schema for ${formatDisplayKey(outer)}`;
   return failure;
 }
 
-const toJsonKey = (prefix: ByteString): string => keyJson(byteStringToText(prefix));
+const toJsonKey = (prefix: ByteString): string => encodeJsonKey(byteStringToText(prefix));
 
 function report(
   context: Context,
@@ -116,41 +116,41 @@ function report(
   context.print(context.globals.format === 'json' ? JSON.stringify({ prefix: toJsonKey(prefix), result }) : text);
 }
 
-async function planned(context: Context, prefix: ByteString, value: ByteString | undefined): Promise<void> {
+async function previewChange(context: Context, prefix: ByteString, value: ByteString | undefined): Promise<void> {
   const store = new ClientStore(context.client, context.call);
   await warnIfDenied(context, store.validate([{ key: formatSchemaKey(prefix), value }]));
   report(context, prefix, 'planned', 'Plan only: nothing was changed.');
-  context.exitCode = DIFFERS;
+  context.exitCode = EXIT_HAS_CHANGES;
 }
 
-async function set(context: Context, prefix: ByteString, file: string, flags: SchemaFlags): Promise<void> {
-  const name = shownKey(prefix);
-  const unfit = validateSchemaPrefix(prefix);
-  if (unfit !== undefined) throw new CommandError(`${name}: ${unfit}`, Exit.BAD_ARGUMENTS);
+async function setSchema(context: Context, prefix: ByteString, file: string, flags: SchemaFlags): Promise<void> {
+  const name = formatDisplayKey(prefix);
+  const problem = validateSchemaPrefix(prefix);
+  if (problem !== undefined) throw new CommandError(`${name}: ${problem}`, Exit.BAD_ARGUMENTS);
   const { schema, text } = await readSchemaFile(context.io, file);
-  const before = await checkValues(context, prefix, schema, 0);
-  if (flags.force !== true) refuseAtServices(prefix, before.leased);
-  if (before.misfits.count > 0) {
-    before.misfits.show(context);
-    const failure = new CommandError(`cannot set the schema: ${before.misfits.summary}`);
+  const existing = await checkValues(context, prefix, schema, 0);
+  if (flags.force !== true) rejectServicePrefix(prefix, existing.leased);
+  if (existing.misfits.count > 0) {
+    existing.misfits.show(context);
+    const failure = new CommandError(`cannot set the schema: ${existing.misfits.summary}`);
     failure.hint = 'fix these values or adjust the schema, then try again';
     throw failure;
   }
-  if (context.globals.format !== 'json') context.print(fitText(before.values));
-  const stored = await storedSchema(context, prefix);
+  if (context.globals.format !== 'json') context.print(formatValidationSummary(existing.values));
+  const stored = await readStoredSchema(context, prefix);
   if (stored !== undefined && bytesEqual(stored, text))
     return report(context, prefix, 'unchanged', `${name} already has this schema.`);
-  if (flags.plan === true) return planned(context, prefix, toByteString(text));
+  if (flags.plan === true) return previewChange(context, prefix, toByteString(text));
   await context.client.put(fromByteString(formatSchemaKey(prefix)), text, context.call);
   report(
     context,
     prefix,
     'set',
-    (await storeChecks(context))
+    (await supportsSchemaValidation(context))
       ? `Schema set. The cluster now validates every write under ${name}.`
       : 'Schema set. This cluster cannot validate writes, so only config publish and\napply enforce the schema.',
   );
-  const { misfits } = await checkValues(context, prefix, schema, before.revision + 1);
+  const { misfits } = await checkValues(context, prefix, schema, existing.revision + 1);
   if (misfits.count === 0) return;
   misfits.show(context);
   throw new CommandError(
@@ -158,25 +158,32 @@ async function set(context: Context, prefix: ByteString, file: string, flags: Sc
   );
 }
 
-function fitText(values: number): string {
+function formatValidationSummary(values: number): string {
   if (values === 0) return 'No existing values to validate.';
-  return values === 1 ? 'The existing value is valid.' : `All ${plural(values, 'value')} are valid.`;
+  return values === 1 ? 'The existing value is valid.' : `All ${pluralize(values, 'value')} are valid.`;
 }
 
 /** Validates the values written at or after revision `since`, except those covered by a more specific schema. */
 async function checkValues(context: Context, prefix: ByteString, schema: Schema, since: number) {
   const prefixes = (await listSchemaPrefixes(new ClientStore(context.client, context.call), prefix)).add(prefix);
-  const result = { misfits: new Misfits(), values: 0, revision: 0, leased: undefined as ByteString | undefined };
+  const result = {
+    misfits: new SchemaViolations(),
+    values: 0,
+    revision: 0,
+    leased: undefined as ByteString | undefined,
+  };
   const bar = new ProgressBar(context.io.stderr, 'checking');
   try {
     let read = 0;
     for await (const page of readWithProfiles(context, prefix)) {
-      const own = page.kvs.filter((kv) => kv.mod_revision >= since && findSchemaPrefix(kv.key, prefixes) === prefix);
-      await result.misfits.check(prefix, schema, own);
-      result.values += own.length;
+      const covered = page.kvs.filter(
+        (kv) => kv.mod_revision >= since && findSchemaPrefix(kv.key, prefixes) === prefix,
+      );
+      await result.misfits.check(prefix, schema, covered);
+      result.values += covered.length;
       result.revision ||= page.revision;
-      result.leased ??= own.find(({ lease }) => lease !== 0n)?.key;
-      bar.show(read + page.kvs.length, read + page.left, (keys) => plural(keys, 'key'));
+      result.leased ??= covered.find(({ lease }) => lease !== 0n)?.key;
+      bar.show(read + page.kvs.length, read + page.left, (keys) => pluralize(keys, 'key'));
       read += page.kvs.length;
     }
   } finally {
@@ -198,21 +205,21 @@ async function* readWithProfiles({ client, call }: Context, prefix: ByteString):
 }
 
 /** `leased` is any key under the prefix that has a lease, which suggests a service registration. */
-function refuseAtServices(prefix: ByteString, leased: ByteString | undefined): void {
-  const known = SERVICE_PREFIXES.find((one) => prefix.startsWith(one));
+function rejectServicePrefix(prefix: ByteString, leased: ByteString | undefined): void {
+  const known = SERVICE_PREFIXES.find((servicePrefix) => prefix.startsWith(servicePrefix));
   if (known === undefined && leased === undefined) return;
-  const sign =
+  const reason =
     known === undefined
-      ? `${shownKey(leased!)} has a lease, so it may be a service registration`
+      ? `${formatDisplayKey(leased!)} has a lease, so it may be a service registration`
       : `services register under ${known}`;
-  const failure = new CommandError(`cannot set the schema: ${sign}`);
+  const failure = new CommandError(`cannot set the schema: ${reason}`);
   failure.hint =
     'a single invalid service registration blocks all registrations from its node; pass --force to set the schema anyway';
   throw failure;
 }
 
 /** Whether the store enforces schemas. etcd and Roster 0.1.0 treat a schema like any other key. */
-async function storeChecks({ client, call, globals }: Context): Promise<boolean> {
+async function supportsSchemaValidation({ client, call, globals }: Context): Promise<boolean> {
   const status = await Promise.any(globals.endpoints.map((endpoint) => client.status(endpoint, call))).catch(() => {});
   // With auth enabled, etcd returns its status only to root.
   return status?.roster !== undefined;

@@ -11,20 +11,20 @@ import {
   readWeightAttribute,
 } from '../../../model/services/instance.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { printable, printText } from '../../output/columns.ts';
+import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import type { Scope, View } from './read-fleet.ts';
 import { checkRemaining, type RemainingFlags } from './remaining.ts';
 import {
   describeApplied,
-  filesJson,
-  instanceRecords,
-  judgeFiles,
+  evaluateFiles,
+  filesToJson,
+  listInstanceRecords,
   listRenderedFiles,
   type RenderedFile,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 import { listNames } from './wording.ts';
-import { type Edit, type Written, writeOverrides } from './write-overrides.ts';
+import { type Edit, type OverrideResult, writeOverrides } from './write-overrides.ts';
 
 /** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
@@ -41,23 +41,23 @@ export interface Change {
   /** Whether an instance record shows that the agent has applied the override. */
   readonly isApplied: (instance: Instance, layout: string) => boolean;
   /** Whether the change applies to the instance, even if it leaves the instance unchanged. */
-  readonly affects: (written: Written) => boolean;
+  readonly affects: (written: OverrideResult) => boolean;
   /** Whether the instance stays out of service because of an earlier override, which the output mentions. */
-  readonly isKept?: (written: Written) => boolean;
+  readonly isKept?: (written: OverrideResult) => boolean;
   readonly describe: (ids: string) => string;
   /** Appended to the error message if no agent applies the change. */
   readonly advice?: string;
 }
 
-export const END_AGENT_MAINTENANCE = 'end it on that node, for example with "consul maint -disable [-service ID]"';
+export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "consul maint -disable [-service ID]"';
 
-const isWithdrawn = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
+const isOutOfService = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
 
 export const DRAIN: Change = {
   edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
   stopsTraffic: true,
   // Being unhealthy is not enough, because a template that fails open still lists unhealthy instances.
-  isApplied: isWithdrawn,
+  isApplied: isOutOfService,
   affects: ({ after }) => after.state === 'draining',
   isKept: ({ after }) => after.state === 'maintenance',
   describe: (ids) => `Draining ${ids}.`,
@@ -66,7 +66,7 @@ export const DRAIN: Change = {
 export const MAINTENANCE: Change = {
   edit: { update: ({ node }) => ({ isMaintenance: true, node }) },
   stopsTraffic: true,
-  isApplied: isWithdrawn,
+  isApplied: isOutOfService,
   affects: () => true,
   describe: (ids) => `Started maintenance of ${ids}.`,
 };
@@ -80,11 +80,11 @@ export const RESUME: Change = {
       return before.isMaintenance ? { node: before.node } : {};
     },
   },
-  isApplied: (instance) => !isWithdrawn(instance),
+  isApplied: (instance) => !isOutOfService(instance),
   affects: ({ before, after }) => before.state !== undefined && after.state === undefined,
   isKept: ({ after }) => after.state !== undefined,
   describe: (ids) => `Resumed ${ids}.`,
-  advice: `; if the maintenance was started through the agent's API, ${END_AGENT_MAINTENANCE}`,
+  advice: `; if the maintenance was started through the agent's API, ${AGENT_MAINTENANCE_HINT}`,
 };
 
 export const drainNode = (node: string): Change => ({ ...DRAIN, edit: { update: (before) => ({ ...before, node }) } });
@@ -117,7 +117,7 @@ export async function applyChange(
   const written = await writeOverrides(context, targets, change.edit, guard);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still appear in a rendered file.
-  const { files, duplicates } = await confirm(context, flags.wait ? written : affected, change, flags).catch(
+  const { files, duplicates } = await waitUntilApplied(context, flags.wait ? written : affected, change, flags).catch(
     (error: unknown) => {
       if (error instanceof CommandError)
         error.hint = 'the override is saved; "rosterctl service explain" shows its effect';
@@ -126,12 +126,12 @@ export async function applyChange(
   );
   for (const [address, others] of groupBy(duplicates, formatEndpoint)) {
     const ids = listNames([...new Set(others.map(({ id }) => id))]);
-    context.warn(`Warning: ${printable(address)} may still receive traffic: it is also registered as ${ids}`);
+    context.warn(`Warning: ${sanitizeForTerminal(address)} may still receive traffic: it is also registered as ${ids}`);
   }
-  const listing = files.filter(({ unusable }) => unusable !== undefined || duplicates.length > 0);
-  for (const { path, node, unusable } of listing) {
+  const stillListing = files.filter(({ unusable }) => unusable !== undefined || duplicates.length > 0);
+  for (const { path, node, unusable } of stillListing) {
     if (unusable === undefined) continue;
-    const file = printable(`${path} on ${node}`);
+    const file = sanitizeForTerminal(`${path} on ${node}`);
     context.warn(
       `Warning: ${file} may still send traffic to ${listNames(unusable)}: its template selects drained instances`,
     );
@@ -143,10 +143,10 @@ export async function applyChange(
       node: targets[at]!.node,
       override: after,
     }));
-    context.print(JSON.stringify({ instances, files: filesJson(files) }));
+    context.print(JSON.stringify({ instances, files: filesToJson(files) }));
     return;
   }
-  const removed = files.filter((file) => !listing.includes(file));
+  const removed = files.filter((file) => !stillListing.includes(file));
   const sentences = [
     affected.length > 0 && change.describe(listNames(affected.map(({ id }) => id))),
     ...[
@@ -156,12 +156,12 @@ export async function applyChange(
       ),
     ].map(([state, kept]) => `Still ${state}: ${listNames(kept.map(({ id }) => id))}.`),
     ...describeApplied('Removed from', removed),
-    ...describeApplied('Applied to', listing),
+    ...describeApplied('Applied to', stillListing),
   ];
   printText(context, sentences.filter(Boolean).join(' ') || 'No selected instance is drained or in maintenance.');
 }
 
-function describeKept({ after, drainedNode }: Written): string {
+function describeKept({ after, drainedNode }: OverrideResult): string {
   if (after.state === 'maintenance') return 'in maintenance';
   return drainedNode === undefined ? 'drained by "service drain"' : 'drained by "node drain"';
 }
@@ -172,16 +172,16 @@ interface Outcome {
   readonly duplicates: readonly Instance[];
 }
 
-async function confirm(
+async function waitUntilApplied(
   context: Context,
   targets: readonly InstanceName[],
   change: Change,
   flags: ChangeFlags,
 ): Promise<Outcome> {
   if (targets.length === 0) return { files: [], duplicates: [] };
-  const byService = [...groupBy(targets, ({ name }) => name)].map(([name, all]) => ({
+  const byService = [...groupBy(targets, ({ name }) => name)].map(([name, instances]) => ({
     name,
-    ids: all.map(({ id }) => id),
+    ids: instances.map(({ id }) => id),
   }));
   const names = byService.map(({ name }) => name);
   const scope: Scope = {
@@ -199,7 +199,7 @@ async function confirm(
         ? undefined
         : `no agent has applied the change to ${listNames(unchanged)}${change.advice ?? ''}`;
     if (flags.wait)
-      return judgeFiles(
+      return evaluateFiles(
         byService.flatMap(({ name, ids }) => listRenderedFiles(view, name, ids)),
         names,
         pending,
@@ -210,14 +210,14 @@ async function confirm(
 }
 
 function findDuplicates(view: View, service: string, ids: ReadonlySet<string>): Instance[] {
-  const instances = instanceRecords(view, service).map(({ instance }) => instance);
-  const withdrawn = instances.filter((each) => ids.has(each.id) && isWithdrawn(each));
-  const addresses = new Set(withdrawn.map(formatAddressKey));
+  const instances = listInstanceRecords(view, service).map(({ instance }) => instance);
+  const outOfService = instances.filter((each) => ids.has(each.id) && isOutOfService(each));
+  const addresses = new Set(outOfService.map(formatAddressKey));
   return instances.filter((each) => !ids.has(each.id) && isUsable(each) && addresses.has(formatAddressKey(each)));
 }
 
 function findUnchanged(view: View, service: string, ids: ReadonlySet<string>, { isApplied }: Change): string[] {
-  const records = instanceRecords(view, service).filter(
+  const records = listInstanceRecords(view, service).filter(
     ({ instance, layout }) => ids.has(instance.id) && !isApplied(instance, layout),
   );
   return [...new Set(records.map(({ instance }) => instance.id))];

@@ -7,12 +7,12 @@ import { isFormerId } from '../../../model/services/former-id.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../../model/services/override.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import {
+  AGENT_MAINTENANCE_HINT,
   applyChange,
   type Change,
   type ChangeFlags,
   changeWeight,
   DRAIN,
-  END_AGENT_MAINTENANCE,
   MAINTENANCE,
   RESUME,
 } from './change.ts';
@@ -27,11 +27,11 @@ import {
 } from './flags.ts';
 import { forgetService } from './forget.ts';
 import type { PrefixFlags } from './read-fleet.ts';
-import { warnOfLastHealthy } from './remaining.ts';
+import { warnIfLastHealthy } from './remaining.ts';
 import { type SelectFlags, selectInstances } from './select.ts';
 import { getService, listServices, type ShowFlags } from './show.ts';
 import { type WaitFlags, waitForService } from './wait.ts';
-import { timeoutOption } from './wait-until.ts';
+import { createTimeoutOption } from './wait-until.ts';
 import { watchService } from './watch.ts';
 import { isJson, listNames, quote } from './wording.ts';
 
@@ -39,7 +39,7 @@ type Flags = SelectFlags & ChangeFlags;
 
 const UNKNOWN_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
 const TAG_HELP = 'include only the instances with this tag';
-const example = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
+const formatExample = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
 
 export function addServiceCommand(program: Command, context: Context): void {
   const service = program.command('service').description('Lists, drains and waits for the instances of services');
@@ -65,11 +65,11 @@ export function addServiceCommand(program: Command, context: Context): void {
     service,
     'wait <name>',
     'Waits until a service is healthy',
-    `Exits with code 1 on timeout.\n${RENDERED_HELP}${example('wait web --healthy 3 --rendered --timeout 2m')}`,
+    `Exits with code 1 on timeout.\n${RENDERED_HELP}${formatExample('wait web --healthy 3 --rendered --timeout 2m')}`,
   )
     .option('--healthy <count>', 'minimum number of healthy instances', parseCount, 1)
     .option('--rendered', 'also wait until every renderer has applied the current instances')
-    .addOption(timeoutOption())
+    .addOption(createTimeoutOption())
     .action((name: string, flags: WaitFlags) => waitForService(context, name, flags));
   addSubcommand(service, 'explain <name> [id]', 'Explains why instances are or are not in use', UNKNOWN_HELP).action(
     (name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags),
@@ -79,7 +79,7 @@ export function addServiceCommand(program: Command, context: Context): void {
     .description('Releases held instances in every reader')
     .addHelpText(
       'after',
-      `\nAffects only instances that have already expired. Exits with code 1 if the given\nID is not one of them.${example('forget web')}`,
+      `\nAffects only instances that have already expired. Exits with code 1 if the given\nID is not one of them.${formatExample('forget web')}`,
     )
     .action((name: string, id: string | undefined) => forgetService(context, name, id));
 }
@@ -94,19 +94,19 @@ function addChangeCommands(service: Command, context: Context): void {
     const { service, targets } = await selectInstances(context, name, ids, flags);
     const { edit } = change;
     const weight = 'weight' in edit ? edit.weight : undefined;
-    if (weight !== undefined) warnOfUnweighted(context, targets);
+    if (weight !== undefined) warnIfUnweighted(context, targets);
     if (weight !== undefined && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
       context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
-    else if (change.stopsTraffic) warnOfLastHealthy(context, [service], targets, flags);
+    else if (change.stopsTraffic) warnIfLastHealthy(context, [service], targets, flags);
     const all = change === RESUME ? withFormerIds(service, targets) : targets;
-    if (change === RESUME) rejectAgentState(all);
+    if (change === RESUME) rejectAgentMaintenance(all);
     await applyChange(context, all, change, flags);
   };
   addWaitFlags(
     add(
       'drain <name> [id...]',
       'Stops new traffic to instances until they are resumed',
-      `\n${RENDERED_HELP}${example('drain web --node app-2 -m "kernel upgrade" --wait')}`,
+      `\n${RENDERED_HELP}${formatExample('drain web --node app-2 -m "kernel upgrade" --wait')}`,
     ),
   )
     .addOption(minRemainingOption())
@@ -124,7 +124,7 @@ function addChangeCommands(service: Command, context: Context): void {
   add(
     'weight <name> <weight...>',
     'Sets the weight of instances, and keeps their state',
-    `\nThe weight "default" restores that of the service definition.${example('weight web app-1:web:8080 5')}`,
+    `\nThe weight "default" restores that of the service definition.${formatExample('weight web app-1:web:8080 5')}`,
   )
     .usage('[options] <name> [id...] <weight>')
     .addOption(minRemainingOption())
@@ -133,11 +133,11 @@ function addChangeCommands(service: Command, context: Context): void {
     );
 }
 
-function warnOfUnweighted(context: Context, targets: readonly InstanceStatus[]): void {
+function warnIfUnweighted(context: Context, targets: readonly InstanceStatus[]): void {
   const unweighted = targets.filter((target) => target.instance !== undefined && target.weight === undefined);
   if (unweighted.length > 0) {
-    const named = listNames(unweighted.map(({ id }) => id));
-    context.warn(`Warning: ${named}: no record in the json layout, so readers cannot see the weight`);
+    const names = listNames(unweighted.map(({ id }) => id));
+    context.warn(`Warning: ${names}: no record in the json layout, so readers cannot see the weight`);
   }
 }
 
@@ -156,18 +156,18 @@ function leavesOnlyZeroWeights(
  */
 function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceStatus[]): InstanceStatus[] {
   const others = instances.filter((each) => !targets.includes(each));
-  const had =
+  const hasFormerId =
     (id: string) =>
     ({ instance }: InstanceStatus) =>
       instance !== undefined && isFormerId(instance, id);
-  const formers = others.filter(
+  const formerInstances = others.filter(
     ({ id, node, keys, override }) =>
       override.state !== undefined &&
-      targets.some((target) => had(id)(target) && (keys.length === 0 || node !== target.node)),
+      targets.some((target) => hasFormerId(id)(target) && (keys.length === 0 || node !== target.node)),
   );
-  for (const former of formers) {
+  for (const former of formerInstances) {
     const affected = others.filter((each) =>
-      each === former ? each.keys.length > 0 : had(former.id)(each) && !each.override.state,
+      each === former ? each.keys.length > 0 : hasFormerId(former.id)(each) && !each.override.state,
     );
     if (affected.length === 0) continue;
     const names = listNames(affected.map(({ id }) => id));
@@ -177,17 +177,17 @@ function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceS
     error.hint = 'resume those instances too, or first drain them under their current IDs';
     throw error;
   }
-  return [...targets, ...formers];
+  return [...targets, ...formerInstances];
 }
 
 /** Maintenance that was started through the agent's API can only be ended by that agent. */
-function rejectAgentState(targets: readonly InstanceStatus[]): void {
-  const own = targets.filter(({ state, override }) => state === 'maintenance' && override.state === undefined);
-  if (own.length === 0 || targets.some(({ override }) => override.state !== undefined)) return;
+function rejectAgentMaintenance(targets: readonly InstanceStatus[]): void {
+  const agentManaged = targets.filter(({ state, override }) => state === 'maintenance' && override.state === undefined);
+  if (agentManaged.length === 0 || targets.some(({ override }) => override.state !== undefined)) return;
   const error = new CommandError(
-    `cannot resume ${listNames(own.map(({ id }) => id))}: the maintenance was started through the agent's API`,
+    `cannot resume ${listNames(agentManaged.map(({ id }) => id))}: the maintenance was started through the agent's API`,
   );
-  error.hint = END_AGENT_MAINTENANCE;
+  error.hint = AGENT_MAINTENANCE_HINT;
   throw error;
 }
 

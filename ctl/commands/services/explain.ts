@@ -6,10 +6,10 @@ import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { addHistory } from './history.ts';
-import { findService, type PrefixFlags, readFleet, warnOfHiddenFiles, wasRead } from './read-fleet.ts';
+import { findService, type PrefixFlags, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
 import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
 import { findInstance } from './select.ts';
-import { describeLost, describeMissing, instanceJson, serviceJson, serviceScope } from './show.ts';
+import { buildServiceScope, describeLost, describeMissing, instanceToJson, serviceToJson } from './show.ts';
 import { isJson, listNames } from './wording.ts';
 
 export async function explainService(
@@ -19,19 +19,19 @@ export async function explainService(
   flags: PrefixFlags,
 ): Promise<void> {
   const json = isJson(context);
-  const view = await readFleet(context, serviceScope(name, flags));
+  const view = await readFleet(context, buildServiceScope(name, flags));
   const service = await findService(context, view, name, flags);
-  const chosen = id === undefined ? service.instances : [findInstance(service, id)];
+  const selected = id === undefined ? service.instances : [findInstance(service, id)];
   const unreachable = new Set(view.nodes.flatMap((node) => (node.state === 'unreachable' ? node.name : [])));
-  const explained = (await addHistory(context, view, chosen)).map((instance) => ({
+  const explained = (await addHistory(context, view, selected)).map((instance) => ({
     instance,
     reasons: listReasons(instance, unreachable),
   }));
   const files = listRenderedFiles(view, name);
-  warnOfHiddenFiles(context, view);
+  warnIfFilesUnreadable(context, view);
   if (json) {
-    const instances = explained.map(({ instance, reasons }) => ({ ...instanceJson(instance), reasons }));
-    context.print(JSON.stringify({ ...serviceJson(service), instances, files }));
+    const instances = explained.map(({ instance, reasons }) => ({ ...instanceToJson(instance), reasons }));
+    context.print(JSON.stringify({ ...serviceToJson(service), instances, files }));
     return;
   }
   const summary = summarizeService(service);

@@ -1,6 +1,6 @@
 /** Flags and help text shared by the service and node commands. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { timeoutOption } from './wait-until.ts';
+import { createTimeoutOption } from './wait-until.ts';
 
 export function addSubcommand(parent: Command, usage: string, description: string, help: string): Command {
   return parent
@@ -9,13 +9,15 @@ export function addSubcommand(parent: Command, usage: string, description: strin
     .option(
       '--prefix <prefix>',
       'prefix of a layout; repeatable (default: /services and /catalog)',
-      (prefix: string, earlier?: readonly string[]) => [...(earlier ?? []), prefix],
+      (prefix: string, previous?: readonly string[]) => [...(previous ?? []), prefix],
     )
     .addHelpText('after', `\n${help}`);
 }
 
 export function addWaitFlags(command: Command): Command {
-  return command.option('--wait', 'wait until every renderer has removed the instances').addOption(timeoutOption());
+  return command
+    .option('--wait', 'wait until every renderer has removed the instances')
+    .addOption(createTimeoutOption());
 }
 
 export const minRemainingOption = (): Option =>

@@ -4,9 +4,9 @@ import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshne
 import { mirror } from '../../../client/mirror/mirror.ts';
 import { describeFreshness } from '../../../client/mirror/report.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { aborted, sleep } from '../../../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../../../lib/host/wait.ts';
 import type { Context } from '../../context/context.ts';
-import { buildView, readPair, rootsOf, type Scope, type StoredRecord, type View } from './read-fleet.ts';
+import { buildView, readPair, resolveLayoutRoots, type Scope, type StoredRecord, type View } from './read-fleet.ts';
 
 /** The keys for a single change arrive on separate watches. This delay coalesces them into one update. */
 const SETTLE_MS = 50;
@@ -15,14 +15,14 @@ const SETTLE_MS = 50;
  * Yields a view once all `prefixes` have been listed, then again after every change, until `signal` aborts. Prints a
  * warning when the view is stale.
  */
-export async function* followFleet(
+export async function* watchFleet(
   context: Context,
   scope: Scope,
   prefixes: readonly string[],
   signal: AbortSignal,
 ): AsyncGenerator<View, void, void> {
   const stop = new AbortController();
-  const until = AbortSignal.any([signal, stop.signal]);
+  const combinedSignal = AbortSignal.any([signal, stop.signal]);
   const warn = (freshness: Freshness) =>
     context.warn(
       freshness.state === 'current'
@@ -30,10 +30,10 @@ export async function* followFleet(
         : `Warning: ${describeFreshness('this view', freshness)}`,
     );
   const tracker = new FreshnessTracker(warn, () => context.warn('Warning: the store was restored or rebuilt'));
-  const roots = rootsOf(scope);
+  const roots = resolveLayoutRoots(scope);
   const copies = new Map<string, Map<string, StoredRecord>>();
   let changed = new AbortController();
-  const follow = async (prefix: string): Promise<void> => {
+  const watchPrefix = async (prefix: string): Promise<void> => {
     let copy = new Map<string, StoredRecord>();
     const set = (pair: KeyValue, isDeleted = false): void => {
       const record = isDeleted ? undefined : readPair(pair, roots);
@@ -41,7 +41,7 @@ export async function* followFleet(
       else copy.set(pair.key, record);
     };
     for await (const update of mirror(context.client, prefixRange(prefix), {
-      signal: until,
+      signal: combinedSignal,
       tracker,
       source: prefix,
     })) {
@@ -54,25 +54,25 @@ export async function* followFleet(
       changed.abort();
     }
   };
-  const following = Promise.all(prefixes.map(follow));
+  const watches = Promise.all(prefixes.map(watchPrefix));
   // Wake the loop when `signal` aborts or a mirror fails. Any failure is rethrown in the finally block.
   const wake = (): void => {
     stop.abort();
     changed.abort();
   };
-  void following.then(wake, wake);
+  void watches.then(wake, wake);
   try {
-    while (!until.aborted) {
-      await aborted(changed.signal);
-      await sleep(SETTLE_MS, until);
+    while (!combinedSignal.aborted) {
+      await waitForAbort(changed.signal);
+      await sleep(SETTLE_MS, combinedSignal);
       changed = new AbortController();
-      if (until.aborted || copies.size < prefixes.length) continue;
+      if (combinedSignal.aborted || copies.size < prefixes.length) continue;
       const records = [...copies.values()].flatMap((copy) => [...copy.values()]);
       yield buildView({ records, prefixes }, scope);
     }
   } finally {
     stop.abort();
     tracker.close();
-    await following;
+    await watches;
   }
 }

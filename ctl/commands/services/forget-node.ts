@@ -6,7 +6,7 @@ import { isDenial } from '../../../client/kv/denial.ts';
 import { absent, del, unchanged } from '../../../client/kv/txn.ts';
 import { formatNodeKey } from '../../../model/fleet/node-record.ts';
 import { isRegistered } from '../../../model/fleet/node-status.ts';
-import { objectOf } from '../../../model/json.ts';
+import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { readNodeFromId } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
@@ -15,7 +15,7 @@ import { printText } from '../../output/columns.ts';
 import { readRecords } from '../../reading/read-records.ts';
 import { findNode } from './nodes.ts';
 import { readFleet, type View } from './read-fleet.ts';
-import { count, isJson, quote } from './wording.ts';
+import { formatQuantity, isJson, quote } from './wording.ts';
 
 export async function forgetNode(context: Context, name: string): Promise<void> {
   const json = isJson(context);
@@ -37,7 +37,7 @@ export async function forgetNode(context: Context, name: string): Promise<void> 
   if (json) return context.print(JSON.stringify({ node: name, forgotten, overrides }));
   const removed = [
     ...(forgotten === 0 ? [] : [forgotten === 1 ? 'the unreachable process' : `${forgotten} unreachable processes`]),
-    ...(overrides === 0 ? [] : [count(overrides, 'override')]),
+    ...(overrides === 0 ? [] : [formatQuantity(overrides, 'override')]),
   ];
   printText(context, `Forgot ${removed.join(' and ')} on ${name}.`);
 }
@@ -64,7 +64,7 @@ async function removeOverrides(context: Context, { nodes, services, records }: V
   if (isRunning) return 0;
   // Drain records are the only way to find the node of an instance with a custom ID.
   const drained = new Set(
-    await readRecords(context, DRAINS_PREFIX, (key, text) => (objectOf(text).node === name ? key : '')),
+    await readRecords(context, DRAINS_PREFIX, (key, text) => (parseObjectOrEmpty(text).node === name ? key : '')),
   );
   let removed = 0;
   for (const part of records) {

@@ -1,8 +1,8 @@
 /** Enriches instance status with timestamps and reasons from a Roster store's history. etcd records neither. */
 
-import { authorsOf } from '../../../client/history/authors.ts';
+import { fetchAuthors } from '../../../client/history/authors.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
-import { textOf } from '../../../client/kv/key.ts';
+import { decodeText } from '../../../client/kv/key.ts';
 import { hasCode } from '../../../core/errors.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
@@ -10,7 +10,7 @@ import { findStateRevision } from '../../../model/fleet/state-change.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import type { Context } from '../../context/context.ts';
-import { shownWho } from '../../output/author.ts';
+import { formatAuthor } from '../../output/author.ts';
 import type { StoredRecord, View } from './read-fleet.ts';
 
 /**
@@ -30,7 +30,7 @@ export async function addHistory(
     const change = override ? await findOverrideChange(context, override.pair) : findChange(instance, records);
     if (change !== undefined) dated.push({ instance, ...change });
   }
-  const authors = await authorsOf(context.client, dated, context.call).catch((error: unknown) => {
+  const authors = await fetchAuthors(context.client, dated, context.call).catch((error: unknown) => {
     if (isDenial(error) || hasCode(error, 'Compacted')) return [];
     throw error;
   });
@@ -38,7 +38,8 @@ export async function addHistory(
   return instances.map((instance) => {
     const author = byInstance.get(instance);
     if (author === undefined) return instance;
-    const note = isOverridden(instance) && author.reason !== undefined ? `${shownWho(author)}: ${author.reason}` : '';
+    const note =
+      isOverridden(instance) && author.reason !== undefined ? `${formatAuthor(author)}: ${author.reason}` : '';
     return { ...instance, since: author.time?.getTime(), detail: [instance.detail, note].filter(Boolean).join('; ') };
   });
 }
@@ -46,7 +47,7 @@ export async function addHistory(
 const isOverridden = ({ state, override }: InstanceStatus): boolean => state === override.state;
 
 const toVersion = ({ value, mod_revision: modRevision, version }: KeyValue) => ({
-  value: textOf(value),
+  value: decodeText(value),
   modRevision,
   version,
 });

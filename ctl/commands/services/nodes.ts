@@ -2,17 +2,17 @@
 
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
-import { objectOf } from '../../../model/json.ts';
+import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
 import { readRecords } from '../../reading/read-records.ts';
 import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
-import { type PrefixFlags, readFleet, rootsOf, type View } from './read-fleet.ts';
-import { warnOfLastHealthy } from './remaining.ts';
+import { type PrefixFlags, readFleet, resolveLayoutRoots, type View } from './read-fleet.ts';
+import { warnIfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachable } from './unreachable.ts';
-import { count, isJson, listNames, notFound, quote } from './wording.ts';
+import { createNotFoundError, formatQuantity, isJson, listNames, quote } from './wording.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);
@@ -32,7 +32,7 @@ export async function listNodes(context: Context, { prefix }: PrefixFlags): Prom
     },
     { title: 'STATUS', cell: (node) => describeNode(node, seconds.get(node.name)) },
   ];
-  if (json) context.print(JSON.stringify(nodes.map((node) => nodeJson(node, seconds.get(node.name)))));
+  if (json) context.print(JSON.stringify(nodes.map((node) => nodeToJson(node, seconds.get(node.name)))));
   else if (nodes.length === 0) context.print('No nodes are reported.');
   else printColumns(context, columns, nodes);
 }
@@ -46,15 +46,17 @@ function describeNode(node: NodeStatus, seconds: number | undefined): string {
       : state === 'alive'
         ? 'alive'
         : 'unknown (does not report itself)',
-    ...(draining === 0 ? [] : [`${count(draining, 'instance')} draining`]),
+    ...(draining === 0 ? [] : [`${formatQuantity(draining, 'instance')} draining`]),
     ...stale.map(({ reader, cause }) => `${reader} stale (${cause})`),
     ...(held === 0
       ? []
-      : [`holding ${count(held, 'instance')} of ${listNames([...new Set(holds.map(({ service }) => service))])}`]),
+      : [
+          `holding ${formatQuantity(held, 'instance')} of ${listNames([...new Set(holds.map(({ service }) => service))])}`,
+        ]),
   ].join(', ');
 }
 
-function nodeJson(node: NodeStatus, minUnreachableSeconds: number | undefined): object {
+function nodeToJson(node: NodeStatus, minUnreachableSeconds: number | undefined): object {
   const { name, state, runs, versions, instances, draining, hadInstances, stale, holds } = node;
   const processes = node.processes.map(({ role, version, state, services, uses }) => ({
     role,
@@ -81,7 +83,7 @@ function nodeJson(node: NodeStatus, minUnreachableSeconds: number | undefined): 
 export function findNode({ nodes }: View, name: string): NodeStatus {
   const found = nodes.find((node) => node.name === name);
   if (found !== undefined) return found;
-  throw notFound(
+  throw createNotFoundError(
     `node ${quote(name)} not found`,
     name,
     nodes.map((node) => node.name),
@@ -105,7 +107,7 @@ async function readInstances(context: Context, name: string, { prefix }: PrefixF
   };
 }
 
-function printNothing(context: Context, name: string, verb: string): void {
+function printNoInstances(context: Context, name: string, verb: string): void {
   if (isJson(context)) context.print(JSON.stringify({ instances: [], files: [] }));
   else printText(context, `Node ${name} has no instances to ${verb}.`);
 }
@@ -116,17 +118,17 @@ export async function drainInstances(context: Context, name: string, flags: Chan
   // Only check that the node exists if it has no instances, because a cleanly stopped node is known only from its
   // overrides.
   if (instances.length === 0) findNode(view, name);
-  warnOfLastHealthy(context, view.services, instances, flags);
+  warnIfLastHealthy(context, view.services, instances, flags);
   if (instances.length > 0) await applyChange(context, instances, drainNode(name), flags);
   const missed = findUnlistedServices(view, name);
   if (missed.length > 0) {
     const error = new CommandError(
-      `cannot drain ${listNames(missed)} on node ${quote(name)}: its agent reports instances that are not under ${listNames(rootsOf(flags))}`,
+      `cannot drain ${listNames(missed)} on node ${quote(name)}: its agent reports instances that are not under ${listNames(resolveLayoutRoots(flags))}`,
     );
     error.hint = "pass the agent's --prefix; an agent with another layout, such as traefik, also needs --layout json";
     throw error;
   }
-  if (instances.length === 0) printNothing(context, name, 'drain');
+  if (instances.length === 0) printNoInstances(context, name, 'drain');
 }
 
 /** Returns the services for which the node's running agents report more instances than the view contains. */
@@ -149,11 +151,11 @@ export async function resumeInstances(context: Context, name: string, flags: Cha
   // Drain records also cover instances whose node cannot be determined from any other key.
   const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): Target[] => {
     const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
-    return objectOf(text).node === name ? [{ name: service, id, node: name }] : [];
+    return parseObjectOrEmpty(text).node === name ? [{ name: service, id, node: name }] : [];
   });
-  const withdrawn = instances.filter(({ override }) => override.state !== undefined);
-  const targets = new Map([...recorded.flat(), ...withdrawn].map((target) => [`${target.name}/${target.id}`, target]));
+  const overridden = instances.filter(({ override }) => override.state !== undefined);
+  const targets = new Map([...recorded.flat(), ...overridden].map((target) => [`${target.name}/${target.id}`, target]));
   if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE, flags);
   if (instances.length === 0) findNode(view, name);
-  printNothing(context, name, 'resume');
+  printNoInstances(context, name, 'resume');
 }

@@ -1,6 +1,6 @@
 /** Reads the keys that describe services and nodes at a single revision. */
 import { isDenial } from '../../../client/kv/denial.ts';
-import { prefixRange, textOf } from '../../../client/kv/key.ts';
+import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
@@ -15,9 +15,9 @@ import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { listReadable, warnOfScope } from '../../reading/own-permissions.ts';
-import { warnOfInvalidRecord } from '../../reading/read-records.ts';
-import { listNames, notFound, quote } from './wording.ts';
+import { listReadable, warnPartialResult } from '../../reading/own-permissions.ts';
+import { warnInvalidRecord } from '../../reading/read-records.ts';
+import { createNotFoundError, listNames, quote } from './wording.ts';
 
 export interface PrefixFlags {
   /** Layout prefixes to use instead of the defaults. */
@@ -55,7 +55,7 @@ export interface View extends Fleet {
   readonly prefixes: readonly string[];
 }
 
-interface Reading extends Pick<View, 'records' | 'prefixes'> {
+interface ReadResult extends Pick<View, 'records' | 'prefixes'> {
   /** Prefixes that could not be read at all. */
   readonly denied: readonly string[];
   /** Prefixes that could be read only in part. */
@@ -67,23 +67,23 @@ interface Reading extends Pick<View, 'records' | 'prefixes'> {
 export const wasRead = ({ prefixes }: Pick<View, 'prefixes'>, prefix: string): boolean =>
   prefixes.some((each) => prefix.startsWith(each));
 
-export const rootsOf = ({ prefix }: PrefixFlags): readonly string[] =>
+export const resolveLayoutRoots = ({ prefix }: PrefixFlags): readonly string[] =>
   prefix === undefined ? DEFAULT_ROOTS : [...new Set(prefix.map((each) => `${normalizePrefix(each)}/`))];
 
-function prefixesOf(source: Source, scope: Scope): readonly string[] {
+function listSourcePrefixes(source: Source, scope: Scope): readonly string[] {
   if (source !== 'instances' && !SOURCES[source].isPerService) return [SOURCES[source].prefix];
-  const roots = source === 'instances' ? rootsOf(scope) : [SOURCES[source].prefix];
+  const roots = source === 'instances' ? resolveLayoutRoots(scope) : [SOURCES[source].prefix];
   return roots.flatMap((root) => scope.services?.map((name) => `${root}${name}/`) ?? root);
 }
 
 /** Node records are never read partially, because they determine which renderers exist. */
-function mayNarrow(source: Source, { services, needsAllServices }: Scope): boolean {
+function allowsPartialRead(source: Source, { services, needsAllServices }: Scope): boolean {
   return source === 'files' || (source !== 'nodes' && services === undefined && !needsAllServices);
 }
 
 export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord | undefined {
   const record = readFleetKey(
-    { key: byteStringToUtf8(pair.key), value: textOf(pair.value), lease: String(pair.lease) },
+    { key: byteStringToUtf8(pair.key), value: decodeText(pair.value), lease: String(pair.lease) },
     roots,
   );
   return record && Object.assign(record, { pair });
@@ -95,7 +95,7 @@ export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord
  */
 export function buildView({ records, prefixes }: Pick<View, 'records' | 'prefixes'>, scope: Scope): View {
   const { services, nodes } = buildFleet(records);
-  const roots = rootsOf(scope);
+  const roots = resolveLayoutRoots(scope);
   const isDefault = roots.some((root) => DEFAULT_ROOTS.includes(root));
   const isInScope = ({ name, total }: ServiceStatus): boolean =>
     (scope.services?.includes(name) ?? true) &&
@@ -105,32 +105,32 @@ export function buildView({ records, prefixes }: Pick<View, 'records' | 'prefixe
 }
 
 export async function readFleet(context: Context, scope: Scope): Promise<View> {
-  const reading = await readSources(context, scope);
-  warnOfGaps(context, reading);
-  return buildView(reading, scope);
+  const result = await readSources(context, scope);
+  warnIfIncomplete(context, result);
+  return buildView(result, scope);
 }
 
 /**
  * Node records also list the services that each renderer uses, so only commands that show files warn about unreadable
  * file records.
  */
-function warnOfGaps(context: Context, { denied, narrowed }: Reading): void {
-  const matters = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
-  if (denied.some(matters)) warnOfDenial(context, denied.filter(matters));
-  if (narrowed.some(matters)) warnOfScope(context, 'services');
+function warnIfIncomplete(context: Context, { denied, narrowed }: ReadResult): void {
+  const isRelevant = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
+  if (denied.some(isRelevant)) warnPermissionDenied(context, denied.filter(isRelevant));
+  if (narrowed.some(isRelevant)) warnPartialResult(context, 'services');
 }
 
-export function warnOfHiddenFiles(context: Context, view: View): void {
-  if (!wasRead(view, PUBLISHED_PREFIX)) warnOfDenial(context, [PUBLISHED_PREFIX]);
+export function warnIfFilesUnreadable(context: Context, view: View): void {
+  if (!wasRead(view, PUBLISHED_PREFIX)) warnPermissionDenied(context, [PUBLISHED_PREFIX]);
 }
 
-export function warnOfDenial(context: Context, prefixes: readonly string[]): void {
+export function warnPermissionDenied(context: Context, prefixes: readonly string[]): void {
   context.warnOnce(`Warning: the result may be incomplete without read permission on ${listNames(prefixes)}`);
 }
 
 /** Like {@link readFleet}, but leaves it to the caller to report what could not be read. */
-export async function readSources(context: Context, scope: Scope): Promise<Reading> {
-  const roots = rootsOf(scope);
+export async function readSources(context: Context, scope: Scope): Promise<ReadResult> {
+  const roots = resolveLayoutRoots(scope);
   const records: StoredRecord[] = [];
   const prefixes: string[] = [];
   const denied: string[] = [];
@@ -143,7 +143,7 @@ export async function readSources(context: Context, scope: Scope): Promise<Readi
         for (const pair of page.kvs) {
           const record = readPair(pair, roots);
           if (record === undefined) continue;
-          if (isUnreadable(record)) warnOfInvalidRecord(context, pair.key);
+          if (isUnreadable(record)) warnInvalidRecord(context, pair.key);
           records.push(record);
         }
       }
@@ -155,19 +155,19 @@ export async function readSources(context: Context, scope: Scope): Promise<Readi
     }
   };
   const readParts = async (prefix: string): Promise<boolean> => {
-    const { length: before } = prefixes;
+    const { length: previousCount } = prefixes;
     for (const part of await listReadable(context, utf8ToByteString(prefix))) await read(byteStringToUtf8(part));
-    return prefixes.length > before;
+    return prefixes.length > previousCount;
   };
   for (const source of [...scope.required, ...(scope.optional ?? [])]) {
-    const wanted = prefixesOf(source, scope);
-    for (const prefix of wanted) {
+    const sourcePrefixes = listSourcePrefixes(source, scope);
+    for (const prefix of sourcePrefixes) {
       if (await read(prefix)) continue;
-      if (mayNarrow(source, scope) && (await readParts(prefix))) narrowed.push(prefix);
+      if (allowsPartialRead(source, scope) && (await readParts(prefix))) narrowed.push(prefix);
       else denied.push(prefix);
     }
-    if (scope.required.includes(source) && wanted.every((prefix) => denied.includes(prefix))) {
-      throw new CommandError(`permission denied: the user needs read permission on ${listNames(wanted)}`);
+    if (scope.required.includes(source) && sourcePrefixes.every((prefix) => denied.includes(prefix))) {
+      throw new CommandError(`permission denied: the user needs read permission on ${listNames(sourcePrefixes)}`);
     }
   }
   return { records, prefixes, denied, narrowed, revision };
@@ -191,5 +191,5 @@ export async function findService(
   if (service !== undefined) return service;
   const { records } = await readSources(context, { prefix: flags.prefix, required: [], optional: ['instances'] });
   const names = new Set(records.flatMap((record) => ('name' in record ? record.name : [])));
-  throw notFound(`service ${quote(name)} not found`, name, [...names], 'service list');
+  throw createNotFoundError(`service ${quote(name)} not found`, name, [...names], 'service list');
 }

@@ -13,7 +13,7 @@ import type { InstanceName } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { buildView, type PrefixFlags, readSources, type Scope, wasRead } from './read-fleet.ts';
-import { count, listNames, quote } from './wording.ts';
+import { formatQuantity, listNames, quote } from './wording.ts';
 
 /** Above this many services, the conditions cover all services so that they fit in one transaction. */
 const SERVICES_MAX = 8;
@@ -22,7 +22,7 @@ export interface RemainingFlags extends PrefixFlags {
   readonly minRemaining?: number;
 }
 
-export function warnOfLastHealthy(
+export function warnIfLastHealthy(
   context: Context,
   services: readonly ServiceStatus[],
   targets: readonly InstanceName[],
@@ -49,19 +49,19 @@ export async function checkRemaining(
   const names = [...byService.keys()];
   const services = names.length > SERVICES_MAX ? undefined : names;
   const scope: Scope = { prefix, services, needsAllServices: true, required: ['instances', 'overrides', 'failures'] };
-  const reading = await readSources(context, scope);
-  const view = buildView(reading, scope);
-  const counted = [...byService].flatMap(([name, own]) => {
+  const result = await readSources(context, scope);
+  const view = buildView(result, scope);
+  const counted = [...byService].flatMap(([name, serviceTargets]) => {
     const unread = [OVERRIDES_PREFIX, FAILURES_PREFIX]
       .map((root) => `${root}${name}/`)
       .filter((each) => !wasRead(view, each));
     if (unread.length > 0)
       throw new CommandError(`permission denied: the user needs read permission on ${listNames(unread)}`);
-    const remaining = listRemaining(view.services.find((each) => each.name === name)?.instances ?? [], own);
+    const remaining = listRemaining(view.services.find((each) => each.name === name)?.instances ?? [], serviceTargets);
     if (remaining.length >= minRemaining) return remaining.slice(0, minRemaining);
-    const left = count(remaining.length, 'healthy instance');
+    const remainingText = formatQuantity(remaining.length, 'healthy instance');
     throw new CommandError(
-      `service ${quote(name)} would keep ${left}, but --min-remaining is ${minRemaining}; nothing was changed`,
+      `service ${quote(name)} would keep ${remainingText}, but --min-remaining is ${minRemaining}; nothing was changed`,
     );
   });
   const pairs = new Map(
@@ -70,7 +70,7 @@ export async function checkRemaining(
   return [
     ...[OVERRIDES_PREFIX, DRAINS_PREFIX]
       .flatMap((root) => services?.map((name) => `${root}${name}/`) ?? root)
-      .map((each) => unchangedSince(prefixRange(each), reading.revision)),
+      .map((each) => unchangedSince(prefixRange(each), result.revision)),
     ...counted.flatMap(({ name, id, keys }) => [
       ...keys.map((key) => unchanged(pairs.get(key)!, pairs.get(key)!.mod_revision)),
       absent(`${FAILURES_PREFIX}${name}/${id}`),

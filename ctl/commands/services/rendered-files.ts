@@ -8,7 +8,7 @@ import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { checkRendered, listUnusable } from '../../../model/fleet/rendered.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { isReloadConfirmed, publishedKey } from '../../../model/renderer-report.ts';
+import { formatPublishedKey, isReloadConfirmed } from '../../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../../model/services/layout.ts';
 import { type View, wasRead } from './read-fleet.ts';
 import type { Verdict } from './wait-until.ts';
@@ -28,7 +28,7 @@ export interface RenderedFile {
 }
 
 /** Returns a service's valid instance records across all layouts. */
-export function instanceRecords({ records }: View, service: string): InstanceRecord[] {
+export function listInstanceRecords({ records }: View, service: string): InstanceRecord[] {
   return records.flatMap((part) =>
     part.kind !== 'instance' || part.name !== service || part.record instanceof InvalidRecord ? [] : part.record,
   );
@@ -36,7 +36,7 @@ export function instanceRecords({ records }: View, service: string): InstanceRec
 
 /** If `removedIds` is given, other held instances are allowed to remain in the files. */
 export function listRenderedFiles(view: View, service: string, removedIds?: readonly string[]): RenderedFile[] {
-  const instances = instanceRecords(view, service);
+  const instances = listInstanceRecords(view, service);
   const reporting = new Set<string>();
   const files = view.records.flatMap((part): RenderedFile | [] => {
     if (part.kind !== 'file' || part.record === undefined) return [];
@@ -55,9 +55,9 @@ export function listRenderedFiles(view: View, service: string, removedIds?: read
       reloadConfirmed: rendered.state === 'applied' ? isReloadConfirmed(record) : undefined,
     };
   });
-  const using = new Set(files.map(({ node }) => node));
+  const nodesWithFiles = new Set(files.map(({ node }) => node));
   const renderers = view.nodes.flatMap((node) =>
-    checkRenderers(view, node, service, using.has(node.name), reporting.has(node.name)),
+    checkRenderers(view, node, service, nodesWithFiles.has(node.name), reporting.has(node.name)),
   );
   return [...renderers, ...files];
 }
@@ -78,7 +78,7 @@ function checkRenderers(
         reason: shell`unreachable; if it is gone for good, run: rosterctl node forget ${[node]}`,
       };
     }
-    const reports = publishedKey(node, '');
+    const reports = formatPublishedKey(node, '');
     if (!wasRead(view, reports)) {
       return { node, state: 'unconfirmed', reason: `unknown without read permission on ${reports}` };
     }
@@ -93,12 +93,12 @@ export function describeFile({ path = 'the renderer', node, reason, reloadConfir
 }
 
 /** `pending`, if set, is the reason that the services themselves are not ready yet. */
-export function judgeFiles(
+export function evaluateFiles(
   files: readonly RenderedFile[],
   services: readonly string[],
   pending?: string,
 ): Verdict<readonly RenderedFile[]> {
-  const find = (wanted: RenderedFile['state']) => files.find(({ state }) => state === wanted);
+  const find = (expected: RenderedFile['state']) => files.find(({ state }) => state === expected);
   const unconfirmed = find('unconfirmed');
   if (unconfirmed !== undefined) return { state: 'failed', reason: describeFile(unconfirmed) };
   if (pending !== undefined) return { state: 'pending', reason: pending };
@@ -116,22 +116,22 @@ export function judgeFiles(
 export function summarizeFiles(files: readonly RenderedFile[]): string {
   const byName = groupBy(files, ({ path = '' }) => path.slice(path.lastIndexOf('/') + 1));
   return [...byName]
-    .map(([name, all]) => `${name} on ${listNames([...new Set(all.map(({ node }) => node))])}`)
+    .map(([name, group]) => `${name} on ${listNames([...new Set(group.map(({ node }) => node))])}`)
     .join('; ');
 }
 
 /** Returns up to two sentences. `label`, such as `Applied to`, is used only for files that are confirmed to be live. */
-export function describeApplied(lead: string, files: readonly RenderedFile[]): string[] {
+export function describeApplied(label: string, files: readonly RenderedFile[]): string[] {
   const unconfirmed = files.filter(({ reloadConfirmed }) => reloadConfirmed === false);
   const live = files.filter(({ reloadConfirmed }) => reloadConfirmed !== false);
   return [
-    ...(live.length > 0 ? [`${lead} ${summarizeFiles(live)}.`] : []),
+    ...(live.length > 0 ? [`${label} ${summarizeFiles(live)}.`] : []),
     ...(unconfirmed.length > 0 ? [`Reload sent, not confirmed: ${summarizeFiles(unconfirmed)}.`] : []),
   ];
 }
 
 /** Returns one entry per file, even if a file uses several of the services. */
-export function filesJson(files: readonly RenderedFile[]): object[] {
+export function filesToJson(files: readonly RenderedFile[]): object[] {
   const entries = files.map(({ node, path, reloadConfirmed }) => ({ node, path, reloadConfirmed }));
   return [...new Map(entries.map((entry) => [`${entry.node}\n${entry.path}`, entry])).values()];
 }

@@ -4,7 +4,7 @@ import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { findService, type PrefixFlags, readFleet } from './read-fleet.ts';
-import { checkNames, listNames, notFound, quote } from './wording.ts';
+import { checkNames, createNotFoundError, listNames, quote } from './wording.ts';
 
 export interface SelectFlags extends PrefixFlags {
   readonly node?: string;
@@ -34,7 +34,7 @@ export async function selectInstances(
   if (selected.length > 0) return { service, targets: selected };
   if (node === undefined) throw new CommandError(`service ${quote(name)} has no instances`);
   const nodes = service.instances.flatMap((instance) => instance.node ?? []);
-  throw notFound(
+  throw createNotFoundError(
     `service ${quote(name)} has no instance on node ${quote(node)}`,
     node,
     nodes,
@@ -58,5 +58,10 @@ export function findInstance({ name, instances }: ServiceStatus, id: string): In
   const found = instances.find((instance) => instance.id === id);
   if (found !== undefined) return found;
   const ids = instances.map((instance) => instance.id);
-  throw notFound(`service ${quote(name)} has no instance ${quote(id)}`, id, ids, shell`service get ${[name]}`);
+  throw createNotFoundError(
+    `service ${quote(name)} has no instance ${quote(id)}`,
+    id,
+    ids,
+    shell`service get ${[name]}`,
+  );
 }

@@ -9,8 +9,8 @@ import {
 import type { Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
 import { addHistory } from './history.ts';
-import { findService, type PrefixFlags, readFleet, rootsOf, type Scope, wasRead } from './read-fleet.ts';
-import { checkNames, count, formatAge, isJson, listNames, quote } from './wording.ts';
+import { findService, type PrefixFlags, readFleet, resolveLayoutRoots, type Scope, wasRead } from './read-fleet.ts';
+import { checkNames, formatAge, formatQuantity, isJson, listNames, quote } from './wording.ts';
 
 export interface ShowFlags extends PrefixFlags {
   readonly tag?: string;
@@ -48,7 +48,7 @@ function filterByTag(service: ServiceStatus, tag: string | undefined): ServiceSt
 export const STATUS_SOURCES = ['failures', 'overrides', 'markers', 'nodes', 'files'] as const;
 
 /** Builds a scope that covers every source for one service. */
-export function serviceScope(name: string, { prefix }: PrefixFlags): Scope {
+export function buildServiceScope(name: string, { prefix }: PrefixFlags): Scope {
   checkNames(name);
   return { prefix, services: [name], required: ['instances'], optional: STATUS_SOURCES };
 }
@@ -59,10 +59,10 @@ export async function listServices(context: Context, { prefix, tag }: ShowFlags)
   const services = view.services
     .map((service) => filterByTag(service, tag))
     .filter(({ total }) => tag === undefined || total > 0);
-  if (json) context.print(JSON.stringify(services.map(serviceJson)));
+  if (json) context.print(JSON.stringify(services.map(serviceToJson)));
   else if (services.length > 0) printColumns(context, SERVICE_COLUMNS, services);
   else {
-    const kind = rootsOf({ prefix }).some((root) => wasRead(view, root)) ? '' : 'readable ';
+    const kind = resolveLayoutRoots({ prefix }).some((root) => wasRead(view, root)) ? '' : 'readable ';
     context.print(
       tag === undefined ? `No ${kind}services are registered.` : `No ${kind}instances have the tag ${quote(tag)}.`,
     );
@@ -71,12 +71,12 @@ export async function listServices(context: Context, { prefix, tag }: ShowFlags)
 
 export async function getService(context: Context, name: string, flags: ShowFlags): Promise<void> {
   const json = isJson(context);
-  const view = await readFleet(context, serviceScope(name, flags));
+  const view = await readFleet(context, buildServiceScope(name, flags));
   const found = await findService(context, view, name, flags);
   const service = filterByTag(found, flags.tag);
   const instances = await addHistory(context, view, service.instances);
   if (json) {
-    context.print(JSON.stringify({ ...serviceJson(service), instances: instances.map(instanceJson) }));
+    context.print(JSON.stringify({ ...serviceToJson(service), instances: instances.map(instanceToJson) }));
     return;
   }
   if (instances.length > 0) printColumns(context, INSTANCE_COLUMNS, instances);
@@ -89,14 +89,14 @@ export const describeMissing = ({ name, usedBy }: ServiceStatus): string =>
   `${name} has no instances, but templates on ${listNames(usedBy)} use it. Start the application, or correct the name.`;
 
 export const describeLost = (lost: LostInstances): string =>
-  `Node ${lost.node} is unreachable and had ${count(lost.count, 'unlisted instance')}.`;
+  `Node ${lost.node} is unreachable and had ${formatQuantity(lost.count, 'unlisted instance')}.`;
 
-export function serviceJson(service: ServiceStatus): object {
+export function serviceToJson(service: ServiceStatus): object {
   const { name, healthy, total, lost, usedBy } = service;
   return { name, healthy, total, status: summarizeService(service), tags: listTags(service), lost, usedBy };
 }
 
-export function instanceJson(status: InstanceStatus): object {
+export function instanceToJson(status: InstanceStatus): object {
   const { id, node, address, zone, weight, tags, attrs, state, isInUse, since, detail, override, heldBy } = status;
   const time = since === undefined ? undefined : new Date(since).toISOString();
   return {

@@ -1,9 +1,9 @@
 /** Measures how long nodes have been unreachable, which can only be inferred from the leases on their records. */
 import { RosterError } from '../../../core/errors.ts';
-import { minUnreachableSeconds, NODE_RECORD_TTL_SECONDS } from '../../../model/fleet/node-record.ts';
+import { computeMinUnreachableSeconds, NODE_RECORD_TTL_SECONDS } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import type { Context } from '../../context/context.ts';
-import { count, formatAge } from './wording.ts';
+import { formatAge, formatQuantity } from './wording.ts';
 
 const PARALLEL_CALLS_MAX = 32;
 
@@ -18,7 +18,7 @@ export async function measureUnreachable(context: Context, nodes: readonly NodeS
       try {
         const { TTL, grantedTTL } = await context.client.leaseTimeToLive(next.lease, context.call);
         if (grantedTTL !== NODE_RECORD_TTL_SECONDS) continue;
-        seconds.set(next.name, Math.max(seconds.get(next.name) ?? 0, minUnreachableSeconds(TTL)));
+        seconds.set(next.name, Math.max(seconds.get(next.name) ?? 0, computeMinUnreachableSeconds(TTL)));
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
         // Stop early: the remaining calls would fail too, and the list is still useful without durations.
@@ -32,9 +32,10 @@ export async function measureUnreachable(context: Context, nodes: readonly NodeS
 
 /** Formats a status such as `unreachable for at least 12m (had 15 instances)`. */
 export function describeUnreachable({ processes, hadInstances }: NodeStatus, seconds = 0): string {
-  const vanished = processes.filter(({ state }) => state === 'unreachable');
-  const subject = vanished.length === processes.length ? '' : `${vanished.length} of ${processes.length} processes `;
+  const unreachable = processes.filter(({ state }) => state === 'unreachable');
+  const subject =
+    unreachable.length === processes.length ? '' : `${unreachable.length} of ${processes.length} processes `;
   const time = seconds > 0 ? ` for at least ${formatAge(seconds)}` : '';
-  const had = hadInstances > 0 ? ` (had ${count(hadInstances, 'instance')})` : '';
-  return `${subject}unreachable${time}${had}`;
+  const instanceNote = hadInstances > 0 ? ` (had ${formatQuantity(hadInstances, 'instance')})` : '';
+  return `${subject}unreachable${time}${instanceNote}`;
 }

@@ -2,8 +2,8 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { formatDuration, parseDuration } from '../../../lib/flags/duration.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
-import { followFleet } from './follow-fleet.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { watchFleet } from './follow-fleet.ts';
 import { readFleet, type Scope, type View } from './read-fleet.ts';
 
 export const WAIT_TIMEOUT_MS = 120_000;
@@ -13,7 +13,9 @@ export type Verdict<T> =
   | { readonly state: 'done'; readonly result: T }
   | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
-export function timeoutOption(description = `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)})`): Option {
+export function createTimeoutOption(
+  description = `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)})`,
+): Option {
   return new Option('--timeout <duration>', description).argParser((text) => {
     const ms = parseDuration(text);
     if (ms === undefined || ms > TIMEOUT_MS_MAX)
@@ -30,24 +32,24 @@ export async function waitUntil<T>(
   context: Context,
   scope: Scope,
   timeoutMs: number,
-  judge: (view: View) => Verdict<T>,
+  evaluate: (view: View) => Verdict<T>,
 ): Promise<T> {
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), timeoutMs);
   try {
     const first = await readFleet(context, scope);
-    let verdict = judge(first);
+    let verdict = evaluate(first);
     if (verdict.state === 'pending') {
       const signal = AbortSignal.any([context.io.signal, timeout.signal]);
-      for await (const view of followFleet(context, scope, first.prefixes, signal)) {
-        verdict = judge(view);
-        if (verdict.state !== 'pending') verdict = judge(await readFleet(context, scope));
+      for await (const view of watchFleet(context, scope, first.prefixes, signal)) {
+        verdict = evaluate(view);
+        if (verdict.state !== 'pending') verdict = evaluate(await readFleet(context, scope));
         if (verdict.state !== 'pending') break;
       }
     }
     if (verdict.state === 'done') return verdict.result;
-    const lead = verdict.state === 'pending' ? `timed out after ${formatDuration(timeoutMs)}: ` : '';
-    throw new CommandError(lead + printable(verdict.reason));
+    const timeoutNote = verdict.state === 'pending' ? `timed out after ${formatDuration(timeoutMs)}: ` : '';
+    throw new CommandError(timeoutNote + sanitizeForTerminal(verdict.reason));
   } finally {
     clearTimeout(timer);
   }

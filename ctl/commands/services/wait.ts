@@ -3,9 +3,9 @@ import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import type { PrefixFlags, Scope } from './read-fleet.ts';
-import { describeApplied, filesJson, judgeFiles, listRenderedFiles } from './rendered-files.ts';
+import { describeApplied, evaluateFiles, filesToJson, listRenderedFiles } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
-import { checkNames, count, isJson } from './wording.ts';
+import { checkNames, formatQuantity, isJson } from './wording.ts';
 
 export interface WaitFlags extends PrefixFlags {
   readonly healthy: number;
@@ -23,16 +23,16 @@ export async function waitForService(context: Context, name: string, flags: Wait
     optional: ['failures', 'overrides'],
   };
   let healthy = 0;
-  const describe = (): string => `${name} has ${count(healthy, 'healthy instance')}`;
+  const describe = (): string => `${name} has ${formatQuantity(healthy, 'healthy instance')}`;
   const files = await waitUntil(context, scope, flags.timeout ?? WAIT_TIMEOUT_MS, (view) => {
     const { instances = [] } = view.services[0] ?? {};
     healthy = instances.filter(({ state, isOverridePending }) => state === 'up' && !isOverridePending).length;
     let pending: string | undefined;
     if (healthy < flags.healthy) pending = `${describe()}, expected at least ${flags.healthy}`;
     else if (flags.healthy > 0 && hasOnlyZeroWeights(instances)) pending = `${describe()}, but all weights are 0`;
-    if (flags.rendered) return judgeFiles(listRenderedFiles(view, name), [name], pending);
+    if (flags.rendered) return evaluateFiles(listRenderedFiles(view, name), [name], pending);
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
-  if (json) context.print(JSON.stringify({ service: name, healthy, files: filesJson(files) }));
+  if (json) context.print(JSON.stringify({ service: name, healthy, files: filesToJson(files) }));
   else printText(context, [`${describe()}.`, ...describeApplied('Applied to', files)].join(' '));
 }

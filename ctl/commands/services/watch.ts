@@ -2,19 +2,19 @@
 import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
-import { shortTime } from '../../output/time.ts';
-import { followFleet } from './follow-fleet.ts';
+import { formatShortTime } from '../../output/time.ts';
+import { watchFleet } from './follow-fleet.ts';
 import { type PrefixFlags, readFleet, type View } from './read-fleet.ts';
-import { instanceJson, serviceScope } from './show.ts';
+import { buildServiceScope, instanceToJson } from './show.ts';
 import { isJson, quote } from './wording.ts';
 
 export async function watchService(context: Context, name: string, flags: PrefixFlags): Promise<void> {
   const json = isJson(context);
-  const scope = serviceScope(name, flags);
+  const scope = buildServiceScope(name, flags);
   const print = (fields: object, line: string): void => {
     const time = new Date();
     if (json) context.print(JSON.stringify({ time, service: name, ...fields }));
-    else printText(context, `${shortTime(time, time)}  ${line}`);
+    else printText(context, `${formatShortTime(time, time)}  ${line}`);
   };
   let known = new Map<string, InstanceStatus>();
   /** IDs of listed instances that have had a hold marker. If such an instance expires, its marker keeps it listed. */
@@ -24,7 +24,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
     for (const [id, instance] of current) {
       const before = known.get(id);
       if (before === undefined || describe(before) !== describe(instance))
-        print(instanceJson(instance), describe(instance));
+        print(instanceToJson(instance), describe(instance));
     }
     for (const [id, before] of known) {
       if (current.has(id)) continue;
@@ -32,7 +32,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
       const isMarked = view.records.some((part) => part.kind === 'marker' && part.id === id);
       const detail = isMarked ? 'expired' : explainRemoval(before, wasMarked);
       print(
-        { ...instanceJson(before), state: 'removed', inUse: false, since: undefined, detail },
+        { ...instanceToJson(before), state: 'removed', inUse: false, since: undefined, detail },
         `${id}  removed: ${detail}`,
       );
     }
@@ -42,7 +42,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
   const first = await readFleet(context, scope);
   if (!first.services[0]?.total) context.warn(`Warning: service ${quote(name)} has no instances yet`);
   printChanges(first);
-  for await (const view of followFleet(context, scope, first.prefixes, context.io.signal)) printChanges(view);
+  for await (const view of watchFleet(context, scope, first.prefixes, context.io.signal)) printChanges(view);
 }
 
 function describe({ id, address, weight, tags, state, detail }: InstanceStatus): string {

@@ -1,20 +1,25 @@
 /** Formatting helpers and argument validation shared by the service and node commands. */
-import { similarNames } from '../../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../../core/util/similar-names.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { printable } from '../../output/columns.ts';
-import { unsupported } from '../../output/print.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
 
 /** Maximum number of names to list in a message. */
-const NAMED_MAX = 5;
+const LISTED_NAMES_MAX = 5;
 
-export const quote = (text: string): string => printable(JSON.stringify(text));
+export const quote = (text: string): string => sanitizeForTerminal(JSON.stringify(text));
 
-export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
+export const formatQuantity = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
 
 /** Formats names as `a`, `a and b`, or `a, b, c, d, e and 7 more`. */
 export function listNames(names: readonly string[]): string {
-  const items = names.length > NAMED_MAX ? [...names.slice(0, NAMED_MAX), `${names.length - NAMED_MAX} more`] : names;
-  return printable(items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`);
+  const items =
+    names.length > LISTED_NAMES_MAX
+      ? [...names.slice(0, LISTED_NAMES_MAX), `${names.length - LISTED_NAMES_MAX} more`]
+      : names;
+  return sanitizeForTerminal(
+    items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`,
+  );
 }
 
 const UNITS = [
@@ -31,7 +36,7 @@ export function formatAge(seconds: number): string {
 
 /** Whether JSON output was requested. Throws if the format is not supported by these commands. */
 export function isJson({ globals: { format } }: Context): boolean {
-  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   return format === 'json';
 }
 
@@ -45,8 +50,13 @@ export function checkNames(...names: readonly (string | undefined)[]): void {
  * Creates a not-found error whose hint suggests a similar name from `known`, or otherwise running `command` to list
  * them. `command` must already be shell-quoted.
  */
-export function notFound(message: string, word: string, known: readonly string[], command: string): CommandError {
-  const guess = similarNames(word, known)[0] ?? known.find((name) => name.includes(word));
+export function createNotFoundError(
+  message: string,
+  word: string,
+  known: readonly string[],
+  command: string,
+): CommandError {
+  const guess = findSimilarNames(word, known)[0] ?? known.find((name) => name.includes(word));
   const error = new CommandError(message);
   error.hint = guess === undefined ? `run: rosterctl ${command}` : `did you mean ${quote(guess)}?`;
   return error;

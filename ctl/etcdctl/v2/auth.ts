@@ -5,7 +5,7 @@ import { type Context, PlainError } from '../../context/context.ts';
 import { askSecret } from '../../input/prompt.ts';
 import { getStore } from './current-store.ts';
 import { Exit2 } from './exit.ts';
-import { type Call2, json, messageOf } from './store.ts';
+import { extractErrorMessage, parseJsonReply, type V2Request } from './store.ts';
 
 interface Role {
   role: string;
@@ -19,14 +19,19 @@ interface User {
 
 export function addAuthCommands(program: Command, context: Context): void {
   const user = program.command('user').description('Manages users and their roles');
-  const one = (parent: Command, name: string, usage: string, text: string) =>
-    parent.command(`${name} [args...]`).usage(usage).description(text);
-  one(user, 'add', '<user>', 'Adds a new user').action((args: string[]) => addUser(context, args));
-  one(user, 'get', '<user>', 'Gets details for a user').action((args: string[]) => getUser(context, args));
-  one(user, 'list', '', 'Lists all current users').action((args: string[]) => listUsers(context, args));
-  one(user, 'remove', '<user>', 'Removes a user').action((args: string[]) => removeUser(context, args));
+  const subcommand = (parent: Command, name: string, usage: string, description: string) =>
+    parent.command(`${name} [args...]`).usage(usage).description(description);
+  subcommand(user, 'add', '<user>', 'Adds a new user').action((args: string[]) => addUser(context, args));
+  subcommand(user, 'get', '<user>', 'Gets details for a user').action((args: string[]) => getUser(context, args));
+  subcommand(user, 'list', '', 'Lists all current users').action((args: string[]) => listUsers(context, args));
+  subcommand(user, 'remove', '<user>', 'Removes a user').action((args: string[]) => removeUser(context, args));
   for (const verb of ['grant', 'revoke'] as const) {
-    one(user, verb, '--roles <list> <user>', verb === 'grant' ? 'Grants roles to a user' : 'Revokes roles from a user')
+    subcommand(
+      user,
+      verb,
+      '--roles <list> <user>',
+      verb === 'grant' ? 'Grants roles to a user' : 'Revokes roles from a user',
+    )
       .option(
         '--roles <list>',
         'list of roles to grant or revoke',
@@ -35,38 +40,40 @@ export function addAuthCommands(program: Command, context: Context): void {
       )
       .action((args: string[], flags: { roles: string[] }) => changeRoles(context, verb, args, flags.roles));
   }
-  one(user, 'passwd', '<user>', 'Changes the password of a user').action((args: string[]) => passwd(context, args));
-  addRoles(program, context);
+  subcommand(user, 'passwd', '<user>', 'Changes the password of a user').action((args: string[]) =>
+    changePassword(context, args),
+  );
+  addRoleCommands(program, context);
   const auth = program.command('auth').description('Enables or disables authentication');
   auth
     .command('enable')
     .description('Enables authentication')
-    .action(() => turn(context, 'PUT', 'Authentication Enabled'));
+    .action(() => toggleAuth(context, 'PUT', 'Authentication Enabled'));
   auth
     .command('disable')
     .description('Disables authentication')
-    .action(() => turn(context, 'DELETE', 'Authentication Disabled'));
+    .action(() => toggleAuth(context, 'DELETE', 'Authentication Disabled'));
 }
 
-const refusal = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
+const usageError = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
 
 /** Calls /v2/auth and returns the parsed response body. Throws if the request fails. */
-async function call(context: Context, what: Call2): Promise<unknown> {
-  const reply = await getStore(context).call(what);
-  if (reply.status !== 200 && reply.status !== 201) throw refusal(messageOf(reply));
-  return reply.text.trim() === '' ? undefined : json(reply);
+async function callAuth(context: Context, request: V2Request): Promise<unknown> {
+  const reply = await getStore(context).call(request);
+  if (reply.status !== 200 && reply.status !== 201) throw usageError(extractErrorMessage(reply));
+  return reply.text.trim() === '' ? undefined : parseJsonReply(reply);
 }
 
-async function turn(context: Context, method: 'PUT' | 'DELETE', said: string): Promise<void> {
-  await call(context, { method, path: '/v2/auth/enable' });
-  context.print(said);
+async function toggleAuth(context: Context, method: 'PUT' | 'DELETE', message: string): Promise<void> {
+  await callAuth(context, { method, path: '/v2/auth/enable' });
+  context.print(message);
 }
 
 const userPath = (name: string) => `/v2/auth/users/${encodeURIComponent(name)}`;
 const rolePath = (name: string) => `/v2/auth/roles/${encodeURIComponent(name)}`;
 
-function nameOf(args: readonly string[], what: string): string {
-  if (args.length !== 1) throw refusal(`Please provide a ${what}`);
+function requireName(args: readonly string[], label: string): string {
+  if (args.length !== 1) throw usageError(`Please provide a ${label}`);
   return args[0]!;
 }
 
@@ -75,31 +82,31 @@ async function exists(context: Context, path: string): Promise<boolean> {
 }
 
 async function addUser(context: Context, args: readonly string[]): Promise<void> {
-  const text = nameOf(args, 'username');
+  const text = requireName(args, 'username');
   const name = text.split(':')[0]!;
-  if (await exists(context, userPath(name))) throw refusal(`User ${name} already exists`);
+  if (await exists(context, userPath(name))) throw usageError(`User ${name} already exists`);
   const { user, password } = await readUserAndPassword(context.io, text, 'New password: ');
-  await call(context, { method: 'PUT', path: userPath(user), body: { user, password } });
+  await callAuth(context, { method: 'PUT', path: userPath(user), body: { user, password } });
   context.print(`User ${user} created`);
 }
 
 async function getUser(context: Context, args: readonly string[]): Promise<void> {
-  const name = nameOf(args, 'username');
-  const { user, roles } = (await call(context, { method: 'GET', path: userPath(name) })) as User;
+  const name = requireName(args, 'username');
+  const { user, roles } = (await callAuth(context, { method: 'GET', path: userPath(name) })) as User;
   context.print(`User: ${user}`);
   const names = (roles ?? []).map((role) => (typeof role === 'string' ? role : role.role));
   context.print(`Roles: ${names.map((role) => ` ${role}`).join('')}`);
 }
 
 async function listUsers(context: Context, args: readonly string[]): Promise<void> {
-  if (args.length > 0) throw refusal('No arguments accepted');
-  const { users } = (await call(context, { method: 'GET', path: '/v2/auth/users' })) as { users: User[] | null };
+  if (args.length > 0) throw usageError('No arguments accepted');
+  const { users } = (await callAuth(context, { method: 'GET', path: '/v2/auth/users' })) as { users: User[] | null };
   for (const { user } of users ?? []) context.print(user);
 }
 
 async function removeUser(context: Context, args: readonly string[]): Promise<void> {
-  const name = nameOf(args, 'username');
-  await call(context, { method: 'DELETE', path: userPath(name) });
+  const name = requireName(args, 'username');
+  await callAuth(context, { method: 'DELETE', path: userPath(name) });
   context.print(`User ${name} removed`);
 }
 
@@ -109,18 +116,18 @@ async function changeRoles(
   args: readonly string[],
   roles: readonly string[],
 ): Promise<void> {
-  if (roles.length === 0) throw refusal('No roles specified; please use `--roles`');
-  const user = nameOf(args, 'username');
-  await call(context, { method: 'GET', path: userPath(user) });
-  await call(context, { method: 'PUT', path: userPath(user), body: { user, [verb]: roles } });
+  if (roles.length === 0) throw usageError('No roles specified; please use `--roles`');
+  const user = requireName(args, 'username');
+  await callAuth(context, { method: 'GET', path: userPath(user) });
+  await callAuth(context, { method: 'PUT', path: userPath(user), body: { user, [verb]: roles } });
   context.print(`User ${user} updated`);
 }
 
-async function passwd(context: Context, args: readonly string[]): Promise<void> {
-  const user = nameOf(args, 'username');
-  await call(context, { method: 'GET', path: userPath(user) });
+async function changePassword(context: Context, args: readonly string[]): Promise<void> {
+  const user = requireName(args, 'username');
+  await callAuth(context, { method: 'GET', path: userPath(user) });
   const password = await askSecret(context.io, 'New password: ');
-  await call(context, { method: 'PUT', path: userPath(user), body: { user, password } });
+  await callAuth(context, { method: 'PUT', path: userPath(user), body: { user, password } });
   context.print('Password updated');
 }
 
@@ -131,31 +138,31 @@ interface PermissionFlags {
   readwrite?: boolean;
 }
 
-function addRoles(program: Command, context: Context): void {
+function addRoleCommands(program: Command, context: Context): void {
   const role = program.command('role').description('Manages roles and their permissions');
-  const one = (name: string, usage: string, text: string) =>
-    role.command(`${name} [args...]`).usage(usage).description(text);
-  one('add', '<role>', 'Adds a new role').action(async (args: string[]) => {
-    const name = nameOf(args, 'role name');
-    if (await exists(context, rolePath(name))) throw refusal(`Role ${name} already exists`);
+  const subcommand = (name: string, usage: string, description: string) =>
+    role.command(`${name} [args...]`).usage(usage).description(description);
+  subcommand('add', '<role>', 'Adds a new role').action(async (args: string[]) => {
+    const name = requireName(args, 'role name');
+    if (await exists(context, rolePath(name))) throw usageError(`Role ${name} already exists`);
     const body = { role: name, permissions: { kv: { read: null, write: null } } };
-    await call(context, { method: 'PUT', path: rolePath(name), body });
+    await callAuth(context, { method: 'PUT', path: rolePath(name), body });
     context.print(`Role ${name} created`);
   });
-  one('get', '<role>', 'Gets details for a role').action((args: string[]) => getRole(context, args));
-  one('list', '', 'Lists all roles').action(async (args: string[]) => {
-    if (args.length > 0) throw refusal('No arguments accepted');
-    const { roles } = (await call(context, { method: 'GET', path: '/v2/auth/roles' })) as { roles: Role[] | null };
+  subcommand('get', '<role>', 'Gets details for a role').action((args: string[]) => getRole(context, args));
+  subcommand('list', '', 'Lists all roles').action(async (args: string[]) => {
+    if (args.length > 0) throw usageError('No arguments accepted');
+    const { roles } = (await callAuth(context, { method: 'GET', path: '/v2/auth/roles' })) as { roles: Role[] | null };
     for (const found of roles ?? []) context.print(found.role);
   });
-  one('remove', '<role>', 'Removes a role').action(async (args: string[]) => {
-    const name = nameOf(args, 'role name');
-    await call(context, { method: 'DELETE', path: rolePath(name) });
+  subcommand('remove', '<role>', 'Removes a role').action(async (args: string[]) => {
+    const name = requireName(args, 'role name');
+    await callAuth(context, { method: 'DELETE', path: rolePath(name) });
     context.print(`Role ${name} removed`);
   });
   for (const verb of ['grant', 'revoke'] as const) {
     const description = verb === 'grant' ? 'Grants a role access to a path' : "Revokes a role's access to a path";
-    one(verb, '--path <path> --read|--write|--readwrite <role>', description)
+    subcommand(verb, '--path <path> --read|--write|--readwrite <role>', description)
       .option('--path <path>', 'key path that the permission applies to; can end with the * wildcard', '')
       .option('--read', 'read-only access')
       .option('--write', 'write-only access')
@@ -165,9 +172,9 @@ function addRoles(program: Command, context: Context): void {
 }
 
 async function getRole(context: Context, args: readonly string[]): Promise<void> {
-  const { role, permissions } = (await call(context, {
+  const { role, permissions } = (await callAuth(context, {
     method: 'GET',
-    path: rolePath(nameOf(args, 'role name')),
+    path: rolePath(requireName(args, 'role name')),
   })) as Role;
   context.print(`Role: ${role}`);
   context.print('KV Read:');
@@ -177,7 +184,7 @@ async function getRole(context: Context, args: readonly string[]): Promise<void>
 }
 
 /** Like Go's path.Clean, but keeps a trailing slash. */
-function canonical(path: string): string {
+function canonicalizePath(path: string): string {
   const segments = path.split('/').filter((segment) => segment !== '' && segment !== '.');
   return `/${segments.join('/')}${path.endsWith('/') && segments.length > 0 ? '/' : ''}`;
 }
@@ -188,14 +195,15 @@ async function changePermission(
   args: readonly string[],
   { path, read, write, readwrite }: PermissionFlags,
 ): Promise<void> {
-  if (path === '') throw refusal('No path specified; please use `--path`');
-  if (canonical(path) !== path) throw refusal(`Not canonical path; please use \`--path=${canonical(path)}\``);
+  if (path === '') throw usageError('No path specified; please use `--path`');
+  if (canonicalizePath(path) !== path)
+    throw usageError(`Not canonical path; please use \`--path=${canonicalizePath(path)}\``);
   if ([read, write, readwrite].filter(Boolean).length !== 1) {
-    throw refusal('Please specify exactly one of --read, --write or --readwrite');
+    throw usageError('Please specify exactly one of --read, --write or --readwrite');
   }
-  const role = nameOf(args, 'role name');
-  await call(context, { method: 'GET', path: rolePath(role) });
+  const role = requireName(args, 'role name');
+  await callAuth(context, { method: 'GET', path: rolePath(role) });
   const kv = { read: write ? null : [path], write: read ? null : [path] };
-  await call(context, { method: 'PUT', path: rolePath(role), body: { role, [verb]: { kv } } });
+  await callAuth(context, { method: 'PUT', path: rolePath(role), body: { role, [verb]: { kv } } });
   context.print(`Role ${role} updated`);
 }

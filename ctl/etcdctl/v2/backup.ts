@@ -5,11 +5,11 @@ import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { type Context, PlainError } from '../../context/context.ts';
-import { integer } from '../../input/numbers.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
 import { getStore } from './current-store.ts';
-import { badArguments, Exit2, failure } from './exit.ts';
-import { keyError, keyPath } from './keys-api.ts';
-import { type Entry04, entriesOf } from './snapshot-04.ts';
+import { badArguments, Exit2, v2Error } from './exit.ts';
+import { keyPath, toKeyError } from './keys-api.ts';
+import { type Entry04, parseSnapshotEntries } from './snapshot-04.ts';
 
 interface ImportFlags {
   snap: string;
@@ -38,7 +38,7 @@ export function addBackupCommands(program: Command, context: Context): void {
     .description('Imports an etcd 0.4 snapshot')
     .requiredOption('--snap <file>', 'path to the snapshot file')
     .option('--hidden <key>', 'hidden directory to include in the import', (text, all: string[]) => [...all, text], [])
-    .option('-c <n>', 'number of concurrent clients', integer('c'), 10)
+    .option('-c <n>', 'number of concurrent clients', createIntegerParser('c'), 10)
     .action((flags: ImportFlags) => importSnapshot(context, flags));
 }
 
@@ -49,7 +49,7 @@ async function backup(context: Context, flags: { dataDir: string; backupDir: str
     await backupDataDir(flags.dataDir, flags.backupDir);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    throw failure(error.message, Exit2.BAD_ARGUMENTS);
+    throw v2Error(error.message, Exit2.BAD_ARGUMENTS);
   }
   context.print(`backed up ${flags.dataDir} to ${flags.backupDir}`);
 }
@@ -59,7 +59,7 @@ async function importSnapshot(context: Context, flags: ImportFlags): Promise<voi
   const text = await readFile(flags.snap, 'utf8').catch(() => {
     throw new PlainError(`cannot read snapshot file ${flags.snap}`, Exit2.BAD_ARGUMENTS);
   });
-  const entries = entriesOf(text, flags.hidden, Date.now());
+  const entries = parseSnapshotEntries(text, flags.hidden, Date.now());
   if (entries === undefined) {
     throw new PlainError(
       `cannot recover the snapshot file: ${flags.snap} is not an etcd 0.4 snapshot`,
@@ -68,16 +68,16 @@ async function importSnapshot(context: Context, flags: ImportFlags): Promise<voi
   }
   context.print(`starting to import snapshot ${flags.snap} with ${flags.c} clients`);
   let next = 0;
-  const client = async (): Promise<void> => {
-    while (next < entries.length && !context.io.signal.aborted) await copy(context, entries[next++]!);
+  const worker = async (): Promise<void> => {
+    while (next < entries.length && !context.io.signal.aborted) await importEntry(context, entries[next++]!);
   };
-  await Promise.all(Array.from({ length: flags.c }, client));
+  await Promise.all(Array.from({ length: flags.c }, worker));
   context.print(`finished importing ${entries.length} keys`);
 }
 
-async function copy(context: Context, { key, value, ttlSeconds }: Entry04): Promise<void> {
+async function importEntry(context: Context, { key, value, ttlSeconds }: Entry04): Promise<void> {
   const ttl = ttlSeconds === undefined ? undefined : Math.max(ttlSeconds, TTL_SECONDS_MIN);
   const form = { value, ...(ttl !== undefined && { ttl: String(ttl) }) };
   const reply = await getStore(context).call({ method: 'PUT', path: keyPath(key), form });
-  if (reply.status !== 200 && reply.status !== 201) throw keyError(reply);
+  if (reply.status !== 200 && reply.status !== 201) throw toKeyError(reply);
 }

@@ -11,5 +11,5 @@ export const Exit2 = {
 } as const;
 
 /** Creates an error in etcdctl's format. */
-export const failure = (message: string, exitCode: number): CommandError => new CommandError(` ${message}`, exitCode);
-export const badArguments = (message: string): CommandError => failure(message, Exit2.BAD_ARGUMENTS);
+export const v2Error = (message: string, exitCode: number): CommandError => new CommandError(` ${message}`, exitCode);
+export const badArguments = (message: string): CommandError => v2Error(message, Exit2.BAD_ARGUMENTS);

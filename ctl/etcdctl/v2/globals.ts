@@ -1,18 +1,18 @@
 /** Global flags for the v2 commands, and the corresponding etcdctl environment variables. */
 
 import { type Command, Option } from 'commander';
-import { ownName } from '../../../client/etcd/author-name.ts';
-import { authorshipHeaders } from '../../../client/options/authorship.ts';
+import { formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
+import { buildAuthorshipHeaders } from '../../../client/options/authorship.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { readTlsFiles } from '../../../lib/host/credential-files.ts';
 import type { Pem } from '../../../lib/host/pem.ts';
 import { readUserAndPassword } from '../../connection/credentials.ts';
-import { discovered } from '../../connection/srv-discovery.ts';
+import { discoverEndpoints } from '../../connection/srv-discovery.ts';
 import type { Context } from '../../context/context.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { setStore } from './current-store.ts';
 import { badArguments } from './exit.ts';
-import { Store2 } from './store.ts';
+import { V2Client } from './store.ts';
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:2379,http://127.0.0.1:4001';
 
@@ -36,7 +36,7 @@ interface Flags {
 }
 
 /** Maps each flag to its environment variable. */
-const VARIABLES: Readonly<Record<string, string>> = {
+const FLAG_ENV_VARS: Readonly<Record<string, string>> = {
   peers: 'ETCDCTL_PEERS',
   endpoint: 'ETCDCTL_ENDPOINT',
   endpoints: 'ETCDCTL_ENDPOINTS',
@@ -49,7 +49,7 @@ const VARIABLES: Readonly<Record<string, string>> = {
   message: 'ETCDCTL_MESSAGE',
 };
 
-export function addGlobals2(program: Command, context: Context): void {
+export function addV2GlobalFlags(program: Command, context: Context): void {
   program
     .option('--debug', 'output cURL commands which can be used to reproduce the request')
     .option('--no-sync', "don't synchronize cluster information before sending request")
@@ -69,16 +69,16 @@ export function addGlobals2(program: Command, context: Context): void {
     .option('--author <name>', 'author recorded for unauthenticated writes (default: user@host)')
     .addHelpText(
       'after',
-      `\nFlags can also be set with these environment variables:\n  ${Object.values(VARIABLES).join('\n  ')}`,
+      `\nFlags can also be set with these environment variables:\n  ${Object.values(FLAG_ENV_VARS).join('\n  ')}`,
     )
     .hook('preAction', async () => {
-      setStore(context, await storeOf(program, context));
+      setStore(context, await createStore(program, context));
     });
 }
 
-async function storeOf(program: Command, context: Context): Promise<Store2> {
+async function createStore(program: Command, context: Context): Promise<V2Client> {
   const flags = { ...program.opts<Flags>() };
-  for (const [name, variable] of Object.entries(VARIABLES)) {
+  for (const [name, variable] of Object.entries(FLAG_ENV_VARS)) {
     const value = context.io.env[variable];
     if (value && program.getOptionValueSource(name) !== 'cli') (flags as Record<string, unknown>)[name] = value;
   }
@@ -87,27 +87,30 @@ async function storeOf(program: Command, context: Context): Promise<Store2> {
   if (output !== 'simple' && output !== 'extended' && output !== 'json') {
     throw badArguments(`unsupported output format ${JSON.stringify(output)}: use simple, extended or json`);
   }
-  return new Store2(context, {
-    endpoints: await endpointsOf(flags),
+  return new V2Client(context, {
+    endpoints: await resolveEndpoints(flags),
     sync: flags.sync,
     debug: flags.debug === true,
     output,
-    timeoutMs: duration(flags.timeout),
-    totalTimeoutMs: duration(flags.totalTimeout),
-    tls: tlsOf(flags),
-    authorship: authorshipHeaders({ author: flags.author ?? ownName(), reason: flags.message?.trim() }, badArguments),
+    timeoutMs: parseDurationFlag(flags.timeout),
+    totalTimeoutMs: parseDurationFlag(flags.totalTimeout),
+    tls: loadTls(flags),
+    authorship: buildAuthorshipHeaders(
+      { author: flags.author ?? formatDefaultAuthor(), reason: flags.message?.trim() },
+      badArguments,
+    ),
     credentials:
       flags.username === undefined ? undefined : await readUserAndPassword(context.io, flags.username, 'Password: '),
   });
 }
 
-function duration(text: string): number {
+function parseDurationFlag(text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
   throw badArguments(`invalid duration ${JSON.stringify(text)}: use a value such as 500ms, 2s or 1m30s`);
 }
 
-function tlsOf({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {
+function loadTls({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {
   try {
     return readTlsFiles({ ca, cert, key });
   } catch (error) {
@@ -115,8 +118,8 @@ function tlsOf({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {
   }
 }
 
-async function endpointsOf(flags: Flags): Promise<string[]> {
-  if (flags.discoverySrv) return discovered(flags.discoverySrv, '', flags.insecureDiscovery === true);
+async function resolveEndpoints(flags: Flags): Promise<string[]> {
+  if (flags.discoverySrv) return discoverEndpoints(flags.discoverySrv, '', flags.insecureDiscovery === true);
   const list = flags.peers || flags.endpoint || flags.endpoints || DEFAULT_ENDPOINTS;
   return list
     .split(',')

@@ -2,26 +2,26 @@
 
 import type { Context } from '../../context/context.ts';
 import { PlainError } from '../../context/context.ts';
-import { goString } from '../../output/go-json.ts';
+import { toGoJsonString } from '../../output/go-json.ts';
 import { getStore } from './current-store.ts';
-import { Exit2, failure } from './exit.ts';
-import { type Call2, json, type Reply2 } from './store.ts';
+import { Exit2, v2Error } from './exit.ts';
+import { parseJsonReply, type V2Request, type V2Response } from './store.ts';
 
-export interface Node2 {
+export interface V2Node {
   key?: string;
   dir?: boolean;
   value?: string;
-  nodes?: Node2[];
+  nodes?: V2Node[];
   createdIndex?: number;
   modifiedIndex?: number;
   expiration?: string;
   ttl?: number;
 }
 
-export interface Event2 {
+export interface V2Event {
   action: string;
-  node: Node2;
-  prevNode?: Node2;
+  node: V2Node;
+  prevNode?: V2Node;
   /** The X-Etcd-Index header. */
   index: number;
 }
@@ -40,23 +40,23 @@ export function keyPath(key: string): string {
 }
 
 /** Sends one request. Rejects with the server's error in etcdctl's format. */
-export async function callKeys(context: Context, call: Call2): Promise<Event2> {
+export async function callKeys(context: Context, call: V2Request): Promise<V2Event> {
   const reply = await getStore(context).call(call);
-  if (reply.status === 200 || reply.status === 201) return eventOf(reply);
-  throw keyError(reply);
+  if (reply.status === 200 || reply.status === 201) return parseEvent(reply);
+  throw toKeyError(reply);
 }
 
 /** Parses an event from a response. The body must not be empty, as it is when the server closes a watch. */
-export function eventOf(reply: Reply2): Event2 {
-  const event = json(reply) as Omit<Event2, 'index'>;
+export function parseEvent(reply: V2Response): V2Event {
+  const event = parseJsonReply(reply) as Omit<V2Event, 'index'>;
   return { ...event, index: Number(reply.headers['x-etcd-index'] ?? 0) };
 }
 
-export function keyError(reply: Reply2): Error {
-  const { errorCode, message, cause, index } = json(reply) as Partial<KeyError>;
+export function toKeyError(reply: V2Response): Error {
+  const { errorCode, message, cause, index } = parseJsonReply(reply) as Partial<KeyError>;
   const outdated = errorCode === EVENT_INDEX_CLEARED;
   const text = `${errorCode}: ${message} (${cause ?? ''}) [${index ?? 0}]`;
-  const error = failure(errorCode === undefined ? reply.text.trim() : text, Exit2.SERVER_ERROR);
+  const error = v2Error(errorCode === undefined ? reply.text.trim() : text, Exit2.SERVER_ERROR);
   if (errorCode === UNAUTHORIZED) error.hint = 'pass --username NAME[:PASSWORD] or set ETCDCTL_USERNAME';
   if (outdated)
     error.hint = `that index is no longer in the event history; to watch from now on, pass --after-index ${index}`;
@@ -67,15 +67,17 @@ const UNAUTHORIZED = 110;
 const EVENT_INDEX_CLEARED = 401;
 
 /** Prints the event, unless it is for a directory and the output format is `simple`, where there is nothing to show. */
-export function printUnlessPlainDirectory(context: Context, event: Event2): void {
+export function printUnlessPlainDirectory(context: Context, event: V2Event): void {
   if (event.node.dir !== true || getStore(context).settings.output !== 'simple') printEvent(context, event);
 }
 
-export function printEvent(context: Context, event: Event2): void {
+export function printEvent(context: Context, event: V2Event): void {
   const { output } = getStore(context).settings;
   const { node, prevNode, action, index } = event;
   if (output === 'json') {
-    context.print(`{"action":${goString(action)},"node":${nodeJson(node)},"prevNode":${nodeJson(prevNode)}}`);
+    context.print(
+      `{"action":${toGoJsonString(action)},"node":${formatNodeJson(node)},"prevNode":${formatNodeJson(prevNode)}}`,
+    );
     return;
   }
   if (output === 'extended') {
@@ -93,16 +95,17 @@ export function printEvent(context: Context, event: Event2): void {
 }
 
 /** Serializes a node the way Go marshals the etcd client's struct. */
-function nodeJson(node: Node2 | undefined): string {
+function formatNodeJson(node: V2Node | undefined): string {
   if (node === undefined) return 'null';
-  const members = [`"key":${goString(node.key ?? '')}`];
-  if (node.dir === true) members.push('"dir":true');
-  members.push(`"value":${goString(node.value ?? '')}`);
-  members.push(`"nodes":${node.nodes === undefined ? 'null' : `[${node.nodes.map(nodeJson).join(',')}]`}`);
-  members.push(`"createdIndex":${node.createdIndex ?? 0}`, `"modifiedIndex":${node.modifiedIndex ?? 0}`);
-  if (node.expiration !== undefined) members.push(`"expiration":${goString(node.expiration)}`);
-  if (node.ttl !== undefined) members.push(`"ttl":${node.ttl}`);
-  return `{${members.join(',')}}`;
+  const fields = [`"key":${toGoJsonString(node.key ?? '')}`];
+  if (node.dir === true) fields.push('"dir":true');
+  fields.push(`"value":${toGoJsonString(node.value ?? '')}`);
+  fields.push(`"nodes":${node.nodes === undefined ? 'null' : `[${node.nodes.map(formatNodeJson).join(',')}]`}`);
+  fields.push(`"createdIndex":${node.createdIndex ?? 0}`, `"modifiedIndex":${node.modifiedIndex ?? 0}`);
+  if (node.expiration !== undefined) fields.push(`"expiration":${toGoJsonString(node.expiration)}`);
+  if (node.ttl !== undefined) fields.push(`"ttl":${node.ttl}`);
+  return `{${fields.join(',')}}`;
 }
 
-export const isDirectory = (key: string): PlainError => new PlainError(`${key}: is a directory`, Exit2.BAD_ARGUMENTS);
+export const isDirectoryError = (key: string): PlainError =>
+  new PlainError(`${key}: is a directory`, Exit2.BAD_ARGUMENTS);

@@ -7,7 +7,7 @@ import { parseInteger } from '../../input/go-text.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { getStore } from './current-store.ts';
 import { badArguments } from './exit.ts';
-import { callKeys, isDirectory, keyPath, type Node2, printEvent, printUnlessPlainDirectory } from './keys-api.ts';
+import { callKeys, isDirectoryError, keyPath, printEvent, printUnlessPlainDirectory, type V2Node } from './keys-api.ts';
 
 interface WriteFlags {
   ttl: string;
@@ -30,48 +30,48 @@ interface RemoveFlags {
   withIndex: string;
 }
 
-const TTL = ['--ttl <seconds>', 'key time-to-live in seconds', '0'] as const;
-const QUORUM = ['-q, --quorum', 'require quorum for get request'] as const;
+const TTL_OPTION = ['--ttl <seconds>', 'key time-to-live in seconds', '0'] as const;
+const QUORUM_OPTION = ['-q, --quorum', 'require quorum for get request'] as const;
 
 export function addKeyCommands(program: Command, context: Context): void {
-  addWrites(program, context);
-  addDirectories(program, context);
-  const verb = (name: string, usage: string, text: string) =>
-    program.command(`${name} [args...]`).usage(usage).description(text);
-  verb('get', '<key>', 'Retrieves the value of a key')
+  addWriteCommands(program, context);
+  addDirectoryCommands(program, context);
+  const subcommand = (name: string, usage: string, description: string) =>
+    program.command(`${name} [args...]`).usage(usage).description(description);
+  subcommand('get', '<key>', 'Retrieves the value of a key')
     .option('--sort', 'returns result in sorted order')
-    .option(...QUORUM)
+    .option(...QUORUM_OPTION)
     .action((args: string[], flags: ListFlags) => get(context, args, flags));
-  verb('ls', '[key]', 'Retrieves a directory')
+  subcommand('ls', '[key]', 'Retrieves a directory')
     .option('--sort', 'returns result in sorted order')
     .option('-r, --recursive', 'returns all key names recursively for the given path')
     .option('-p', 'append slash (/) to directories')
-    .option(...QUORUM)
+    .option(...QUORUM_OPTION)
     .action((args: string[], flags: ListFlags) => ls(context, args, flags));
-  verb('rm', '<key>', 'Removes a key or a directory')
+  subcommand('rm', '<key>', 'Removes a key or a directory')
     .option('--dir', 'removes the key if it is an empty directory or a key-value pair')
     .option('-r, --recursive', 'removes the key and all child keys (if it is a directory)')
     .option('--with-value <value>', 'previous value')
     .option('--with-index <index>', 'previous index', '0')
     .action((args: string[], flags: RemoveFlags) => rm(context, args, flags));
-  verb('rmdir', '<key>', 'Removes the key if it is an empty directory or a key-value pair').action((args: string[]) =>
-    rm(context, args, { dir: true, withIndex: '0' }),
+  subcommand('rmdir', '<key>', 'Removes the key if it is an empty directory or a key-value pair').action(
+    (args: string[]) => rm(context, args, { dir: true, withIndex: '0' }),
   );
 }
 
-function addWrites(program: Command, context: Context): void {
+function addWriteCommands(program: Command, context: Context): void {
   program
     .command('set [args...]')
     .usage('<key> <value>')
     .description('Sets the value of a key')
-    .option(...TTL)
+    .option(...TTL_OPTION)
     .option('--swap-with-value <value>', 'previous value')
     .option('--swap-with-index <index>', 'previous index', '0')
     .addHelpText('after', '\nExamples:\n  $ rosterctl set /app/port 8080 --ttl 60\n  $ rosterctl set -- /app/offset -1')
     .action(async (args: string[], flags: WriteFlags) => {
       const query = {
         ...(flags.swapWithValue && { prevValue: flags.swapWithValue }),
-        ...nonZero('prevIndex', flags.swapWithIndex),
+        ...nonZeroParam('prevIndex', flags.swapWithIndex),
       };
       await write(context, 'PUT', args, flags.ttl, query);
     });
@@ -80,7 +80,7 @@ function addWrites(program: Command, context: Context): void {
     .usage('<key> <value>')
     .description('Makes a new key with a given value')
     .option('--in-order', 'create in-order key under directory <key>')
-    .option(...TTL)
+    .option(...TTL_OPTION)
     .action(async (args: string[], flags: WriteFlags) => {
       if (flags.inOrder) await write(context, 'POST', args, flags.ttl, {});
       else await write(context, 'PUT', args, flags.ttl, { prevExist: 'false' });
@@ -89,11 +89,11 @@ function addWrites(program: Command, context: Context): void {
     .command('update [args...]')
     .usage('<key> <value>')
     .description('Updates an existing key with a given value')
-    .option(...TTL)
+    .option(...TTL_OPTION)
     .action((args: string[], flags: WriteFlags) => write(context, 'PUT', args, flags.ttl, { prevExist: 'true' }));
 }
 
-function addDirectories(program: Command, context: Context): void {
+function addDirectoryCommands(program: Command, context: Context): void {
   for (const [name, text, query] of [
     ['mkdir', 'Makes a new directory', { prevExist: 'false' }],
     ['setdir', 'Creates a new directory, or updates the TTL of an existing one', {}],
@@ -103,26 +103,26 @@ function addDirectories(program: Command, context: Context): void {
       .command(`${name} [args...]`)
       .usage('<key>')
       .description(text)
-      .option(...TTL)
+      .option(...TTL_OPTION)
       .action(async (args: string[], flags: WriteFlags) => {
         const call = {
           method: 'PUT' as const,
-          path: keyPath(keyOf(args)),
+          path: keyPath(requireKey(args)),
           query: { dir: 'true', ...query },
-          form: nonZero('ttl', flags.ttl),
+          form: nonZeroParam('ttl', flags.ttl),
         };
         printUnlessPlainDirectory(context, await callKeys(context, call));
       });
   }
 }
 
-function keyOf(args: readonly string[]): string {
+function requireKey(args: readonly string[]): string {
   if (args[0] === undefined) throw badArguments('key required');
   return args[0];
 }
 
 /** Parses `text` as an integer and returns it as a request parameter. Omits the parameter if the value is 0. */
-function nonZero(name: string, text: string): Record<string, string> {
+function nonZeroParam(name: string, text: string): Record<string, string> {
   const value = parseInteger(text);
   if (typeof value !== 'bigint') throw badArguments(`invalid value "${text}" for ${name}: ${value.complaint}`);
   return value === 0n ? {} : { [name]: String(value) };
@@ -135,18 +135,18 @@ async function write(
   ttl: string,
   query: Record<string, string>,
 ): Promise<void> {
-  const key = keyOf(args);
+  const key = requireKey(args);
   const value = args[1] ?? expectText(bytesToText(await buffer(context.io.stdin)));
   if (args[1] === undefined && value === '') throw badArguments('value required');
-  const form = { value, ...nonZero('ttl', ttl) };
+  const form = { value, ...nonZeroParam('ttl', ttl) };
   printEvent(context, await callKeys(context, { method, path: keyPath(key), query, form }));
 }
 
 async function get(context: Context, args: readonly string[], flags: ListFlags): Promise<void> {
-  const key = keyOf(args);
+  const key = requireKey(args);
   const query = { sorted: String(flags.sort === true), quorum: String(flags.quorum === true), recursive: 'false' };
   const event = await callKeys(context, { method: 'GET', path: keyPath(key), query });
-  if (event.node.dir === true) throw isDirectory(event.node.key ?? key);
+  if (event.node.dir === true) throw isDirectoryError(event.node.key ?? key);
   printEvent(context, event);
 }
 
@@ -165,7 +165,7 @@ async function ls(context: Context, args: readonly string[], flags: ListFlags): 
   for (const node of event.node.nodes ?? []) printTree(context, node, flags.p === true);
 }
 
-function printTree(context: Context, node: Node2, slash: boolean): void {
+function printTree(context: Context, node: V2Node, slash: boolean): void {
   context.print(`${node.key}${slash && node.dir === true ? '/' : ''}`);
   for (const child of node.nodes ?? []) printTree(context, child, slash);
 }
@@ -175,8 +175,8 @@ async function rm(context: Context, args: readonly string[], flags: RemoveFlags)
     ...(flags.dir && { dir: 'true' }),
     ...(flags.recursive && { recursive: 'true' }),
     ...(flags.withValue && { prevValue: flags.withValue }),
-    ...nonZero('prevIndex', flags.withIndex),
+    ...nonZeroParam('prevIndex', flags.withIndex),
   };
-  const event = await callKeys(context, { method: 'DELETE', path: keyPath(keyOf(args)), query });
+  const event = await callKeys(context, { method: 'DELETE', path: keyPath(requireKey(args)), query });
   printUnlessPlainDirectory(context, event);
 }

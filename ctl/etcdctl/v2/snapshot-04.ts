@@ -34,16 +34,16 @@ const File = z.object({ state: z.union([z.string(), z.array(z.number())]) });
  * Returns the snapshot's key-value pairs, or undefined if `text` is not a snapshot. Skips expired keys, and hidden
  * directories that are not listed in `hidden`. `nowMs` is the current Unix time.
  */
-export function entriesOf(text: string, hidden: readonly string[], nowMs: number): Entry04[] | undefined {
-  const root = rootOf(text);
+export function parseSnapshotEntries(text: string, hidden: readonly string[], nowMs: number): Entry04[] | undefined {
+  const root = parseRoot(text);
   if (root === undefined) return undefined;
   const entries: Entry04[] = [];
-  const wanted = hidden.map((key) => `/${key.replace(/^\/+|\/+$/g, '')}`);
-  collect(root, wanted, nowMs, entries);
+  const hiddenPaths = hidden.map((key) => `/${key.replace(/^\/+|\/+$/g, '')}`);
+  collectEntries(root, hiddenPaths, nowMs, entries);
   return entries;
 }
 
-function rootOf(text: string): Node04 | undefined {
+function parseRoot(text: string): Node04 | undefined {
   // The server's snapshot file starts with a checksum line.
   const start = text.indexOf('{');
   const value = start === -1 ? undefined : tryParseJson(text.slice(start));
@@ -52,21 +52,21 @@ function rootOf(text: string): Node04 | undefined {
   const file = File.safeParse(value);
   if (!file.success) return undefined;
   const { state } = file.data;
-  const octets = typeof state === 'string' ? Buffer.from(state, 'base64') : Buffer.from(state);
-  const inner = Tree.safeParse(tryParseJson(octets.toString()));
+  const bytes = typeof state === 'string' ? Buffer.from(state, 'base64') : Buffer.from(state);
+  const inner = Tree.safeParse(tryParseJson(bytes.toString()));
   return inner.success ? inner.data.Root : undefined;
 }
 
-function collect(node: Node04, hidden: readonly string[], nowMs: number, entries: Entry04[]): void {
+function collectEntries(node: Node04, hidden: readonly string[], nowMs: number, entries: Entry04[]): void {
   const name = node.Path.slice(node.Path.lastIndexOf('/') + 1);
   if (name.startsWith('_') && !hidden.includes(node.Path)) return;
-  const end = node.ExpireTime === undefined ? Number.NaN : Date.parse(node.ExpireTime);
+  const expiresAtMs = node.ExpireTime === undefined ? Number.NaN : Date.parse(node.ExpireTime);
   // Go encodes "never expires" as the zero time (year 1).
-  const ttlSeconds = end > 0 ? Math.ceil((end - nowMs) / 1_000) : undefined;
+  const ttlSeconds = expiresAtMs > 0 ? Math.ceil((expiresAtMs - nowMs) / 1_000) : undefined;
   if (ttlSeconds !== undefined && ttlSeconds <= 0) return;
   if (node.Children === undefined || node.Children === null) {
     entries.push({ key: node.Path, value: node.Value ?? '', ttlSeconds });
     return;
   }
-  for (const child of Object.values(node.Children)) collect(child, hidden, nowMs, entries);
+  for (const child of Object.values(node.Children)) collectEntries(child, hidden, nowMs, entries);
 }

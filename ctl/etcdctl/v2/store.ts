@@ -4,13 +4,13 @@ import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { parseEndpoint } from '../../../client/transport/address.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { type Pem, pemOptions } from '../../../lib/host/pem.ts';
-import { objectOf, scalarText } from '../../../model/json.ts';
+import { buildTlsOptions, type Pem } from '../../../lib/host/pem.ts';
+import { parseObjectOrEmpty, stringifyScalar } from '../../../model/json.ts';
 import type { CommandError, Context } from '../../context/context.ts';
-import { remedy } from '../../context/hints.ts';
-import { Exit2, failure } from './exit.ts';
+import { findErrorHint } from '../../context/hints.ts';
+import { Exit2, v2Error } from './exit.ts';
 
-export interface Settings2 {
+export interface V2Settings {
   endpoints: string[];
   sync: boolean;
   debug: boolean;
@@ -23,7 +23,7 @@ export interface Settings2 {
   authorship: Readonly<Record<string, string>>;
 }
 
-export interface Call2 {
+export interface V2Request {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   path: string;
   query?: Record<string, string>;
@@ -35,27 +35,27 @@ export interface Call2 {
   patient?: boolean;
 }
 
-export interface Reply2 {
+export interface V2Response {
   status: number;
   text: string;
   headers: IncomingMessage['headers'];
 }
 
-export interface Member2 {
+export interface V2Member {
   id: string;
   name: string;
   peerURLs: string[];
   clientURLs: string[];
 }
 
-export class Store2 {
-  readonly settings: Settings2;
+export class V2Client {
+  readonly settings: V2Settings;
   readonly #context: Context;
   readonly #deadline: number;
   #endpoints: readonly string[];
   #synced = false;
 
-  constructor(context: Context, settings: Settings2) {
+  constructor(context: Context, settings: V2Settings) {
     this.#context = context;
     this.settings = settings;
     this.#endpoints = settings.endpoints;
@@ -66,29 +66,32 @@ export class Store2 {
    * Returns the response from the first member that responds. If none does, rejects with a CommandError that lists the
    * failed endpoints.
    */
-  async call(call: Call2): Promise<Reply2> {
+  async call(call: V2Request): Promise<V2Response> {
     if (this.settings.sync && !this.#synced) await this.#sync();
-    return this.direct(call);
+    return this.callDirect(call);
   }
 
   /** Like `call`, but does not fetch the member list first. */
-  async direct(call: Call2): Promise<Reply2> {
+  async callDirect(call: V2Request): Promise<V2Response> {
     const problems: string[] = [];
     for (const endpoint of this.#endpoints) {
-      const { reply, problem, sent } = await this.ask(endpoint, call);
+      const { reply, problem, sent } = await this.callEndpoint(endpoint, call);
       if (reply !== undefined && reply.status < 500) return reply;
       problems.push(
         reply === undefined ? `${endpoint}: ${problem}` : `${endpoint}: ${reply.status} ${reply.text.trim()}`,
       );
       if (this.#context.io.signal.aborted) break;
       // The request may have been applied, and retrying it could create an in-order key twice.
-      if (sent && call.method !== 'GET') throw doubtful(problems);
+      if (sent && call.method !== 'GET') throw unknownOutcomeError(problems);
     }
-    throw unavailable(problems);
+    throw unavailableError(problems);
   }
 
   /** Sends the request to a single endpoint. Returns the response, or the reason it failed. */
-  async ask(endpoint: string, call: Call2): Promise<{ reply?: Reply2; problem?: string; sent: boolean }> {
+  async callEndpoint(
+    endpoint: string,
+    call: V2Request,
+  ): Promise<{ reply?: V2Response; problem?: string; sent: boolean }> {
     const socket = /^unixs?:/.test(endpoint) ? parseEndpoint(endpoint, false) : undefined;
     if (socket === undefined && !/^https?:\/\//.test(endpoint)) {
       return { problem: 'not an http://, https:// or unix:// URL', sent: false };
@@ -96,26 +99,28 @@ export class Store2 {
     const base = socket === undefined ? endpoint.replace(/\/$/, '') : `${socket.secure ? 'https' : 'http'}://localhost`;
     const url = new URL(base + call.path);
     for (const [name, value] of Object.entries(call.query ?? {})) url.searchParams.set(name, value);
-    this.debug(() => `cURL Command: ${curl(url, call)}`);
+    this.debug(() => `cURL Command: ${formatCurlCommand(url, call)}`);
     try {
       return { reply: await this.#send(url, call, socket?.path), sent: true };
     } catch (error) {
       const { name, message, code } = error as NodeJS.ErrnoException;
-      const refused = name === 'TimeoutError' ? undefined : await this.#tlsRefusal(endpoint, code);
-      const problem = name === 'TimeoutError' ? 'request timed out' : (refused ?? message);
-      return { problem, sent: refused === undefined && !NEVER_CONNECTED.has(code ?? '') };
+      const tlsFailure = name === 'TimeoutError' ? undefined : await this.#diagnoseTlsFailure(endpoint, code);
+      const problem = name === 'TimeoutError' ? 'request timed out' : (tlsFailure ?? message);
+      return { problem, sent: tlsFailure === undefined && !NEVER_CONNECTED.has(code ?? '') };
     }
   }
 
   /** Returns the reason for a TLS-related connection failure, or undefined if TLS was not the cause. */
-  async #tlsRefusal(endpoint: string, code = ''): Promise<string | undefined> {
+  async #diagnoseTlsFailure(endpoint: string, code = ''): Promise<string | undefined> {
     if (NEVER_CONNECTED.has(code) || this.#context.io.signal.aborted) return undefined;
-    const { whyNotConnected } = await import('../../../client/transport/connection-probe.ts');
+    const { diagnoseConnectionFailure: whyNotConnected } = await import(
+      '../../../client/transport/connection-probe.ts'
+    );
     const { tls } = this.settings;
-    const why = await whyNotConnected(parseEndpoint(endpoint, false), tls, Date.now() + PROBE_MS).catch(
+    const reason = await whyNotConnected(parseEndpoint(endpoint, false), tls, Date.now() + PROBE_TIMEOUT_MS).catch(
       (error: unknown) => (error as Error).message,
     );
-    return OF_TLS.test(why) ? why : undefined;
+    return TLS_ERROR_PATTERN.test(reason) ? reason : undefined;
   }
 
   debug(line: () => string): void {
@@ -126,27 +131,27 @@ export class Store2 {
   async #sync(): Promise<void> {
     this.#synced = true;
     this.debug(() => `start to sync cluster using endpoints(${this.#endpoints.join(',')})`);
-    const reply = await this.direct({ method: 'GET', path: '/v2/members' });
+    const reply = await this.callDirect({ method: 'GET', path: '/v2/members' });
     // A user without permission to list the members can still use the given addresses.
     if (reply.status === 401) return;
-    const found = [...new Set(membersOf(reply).flatMap(({ clientURLs }) => clientURLs ?? []))];
+    const found = [...new Set(parseMembers(reply).flatMap(({ clientURLs }) => clientURLs ?? []))];
     if (found.length > 0) this.#endpoints = found;
     this.debug(() => `got endpoints(${found.join(',')}) after sync`);
     this.debug(() => `Cluster-Endpoints: ${this.#endpoints.join(', ')}`);
   }
 
-  async members(): Promise<Member2[]> {
-    return membersOf(await this.direct({ method: 'GET', path: '/v2/members' }));
+  async members(): Promise<V2Member[]> {
+    return parseMembers(await this.callDirect({ method: 'GET', path: '/v2/members' }));
   }
 
-  async #send(url: URL, call: Call2, socketPath?: string): Promise<Reply2> {
+  async #send(url: URL, call: V2Request, socketPath?: string): Promise<V2Response> {
     const { credentials, tls, authorship } = this.settings;
-    const body = bodyOf(call);
+    const body = encodeBody(call);
     const request = url.protocol === 'https:' ? secureRequest : plainRequest;
     const signals = [this.#context.io.signal];
     if (!call.patient) {
-      const left = Math.max(Math.min(this.settings.timeoutMs, this.#deadline - Date.now()), 1);
-      signals.push(AbortSignal.timeout(left));
+      const remainingMs = Math.max(Math.min(this.settings.timeoutMs, this.#deadline - Date.now()), 1);
+      signals.push(AbortSignal.timeout(remainingMs));
     }
     const options = {
       method: call.method,
@@ -157,7 +162,7 @@ export class Store2 {
         ...(body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) }),
         ...(credentials && { authorization: `Basic ${base64(`${credentials.user}:${credentials.password}`)}` }),
       },
-      ...pemOptions(tls),
+      ...buildTlsOptions(tls),
       ...(socketPath !== undefined && { socketPath }),
     };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -177,20 +182,20 @@ export class Store2 {
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-function bodyOf({ form, body }: Call2): { type: string; text: string } | undefined {
+function encodeBody({ form, body }: V2Request): { type: string; text: string } | undefined {
   if (form !== undefined) {
     return { type: 'application/x-www-form-urlencoded', text: new URLSearchParams(form).toString() };
   }
   return body === undefined ? undefined : { type: 'application/json', text: JSON.stringify(body) };
 }
 
-function curl(url: URL, call: Call2): string {
-  const body = bodyOf(call);
+function formatCurlCommand(url: URL, call: V2Request): string {
+  const body = encodeBody(call);
   return `curl -X ${call.method} ${url}${body === undefined ? '' : ` -d ${JSON.stringify(body.text)}`}`;
 }
 
-const PROBE_MS = 1_000;
-const OF_TLS = /TLS|certificate|PEM/;
+const PROBE_TIMEOUT_MS = 1_000;
+const TLS_ERROR_PATTERN = /TLS|certificate|PEM/;
 
 /** Error codes for connections that were never established. */
 const NEVER_CONNECTED = new Set([
@@ -203,18 +208,18 @@ const NEVER_CONNECTED = new Set([
   'EAI_AGAIN',
 ]);
 
-function doubtful(problems: readonly string[]): CommandError {
-  const failed = failure(`no response received: ${problems.join('; ')}`, Exit2.BAD_CONNECTION);
+function unknownOutcomeError(problems: readonly string[]): CommandError {
+  const failed = v2Error(`no response received: ${problems.join('; ')}`, Exit2.BAD_CONNECTION);
   failed.hint = 'the change may still have been applied; check before you retry';
   return failed;
 }
 
-function unavailable(problems: readonly string[]): CommandError {
+function unavailableError(problems: readonly string[]): CommandError {
   const text = `no cluster member is reachable: ${problems.join('; ')}`;
-  const failed = failure(text, Exit2.BAD_CONNECTION);
+  const failed = v2Error(text, Exit2.BAD_CONNECTION);
   const flag: Readonly<Record<string, string>> = { cacert: 'ca-file', cert: 'cert-file', key: 'key-file' };
-  failed.hint = OF_TLS.test(text)
-    ? remedy(otherError(GrpcStatus.UNAVAILABLE, text))?.replace(
+  failed.hint = TLS_ERROR_PATTERN.test(text)
+    ? findErrorHint(otherError(GrpcStatus.UNAVAILABLE, text))?.replace(
         /--(cacert|cert|key)\b/g,
         (_, name) => `--${flag[name]}`,
       )
@@ -223,22 +228,22 @@ function unavailable(problems: readonly string[]): CommandError {
 }
 
 /** Parses a JSON response. Throws a CommandError for anything else, which indicates that the server is not etcd. */
-export function json(reply: Reply2): unknown {
+export function parseJsonReply(reply: V2Response): unknown {
   try {
     return JSON.parse(reply.text);
   } catch {
-    const failed = failure(`the response is not JSON (HTTP ${reply.status})`, Exit2.SERVER_ERROR);
+    const failed = v2Error(`the response is not JSON (HTTP ${reply.status})`, Exit2.SERVER_ERROR);
     failed.hint = 'check that the server has the v2 API enabled (etcd: --enable-v2)';
     throw failed;
   }
 }
 
 /** Extracts the error message from a members API or auth API response. */
-export function messageOf(reply: Reply2): string {
-  return scalarText(objectOf(reply.text).message) || reply.text.trim() || `HTTP ${reply.status}`;
+export function extractErrorMessage(reply: V2Response): string {
+  return stringifyScalar(parseObjectOrEmpty(reply.text).message) || reply.text.trim() || `HTTP ${reply.status}`;
 }
 
-function membersOf(reply: Reply2): Member2[] {
-  if (reply.status !== 200) throw failure(messageOf(reply), Exit2.SERVER_ERROR);
-  return (json(reply) as { members: Member2[] }).members;
+function parseMembers(reply: V2Response): V2Member[] {
+  if (reply.status !== 200) throw v2Error(extractErrorMessage(reply), Exit2.SERVER_ERROR);
+  return (parseJsonReply(reply) as { members: V2Member[] }).members;
 }

@@ -9,7 +9,7 @@ import { parseInteger } from '../../input/go-text.ts';
 import { runForChange } from '../child.ts';
 import { getStore } from './current-store.ts';
 import { badArguments } from './exit.ts';
-import { type Event2, eventOf, keyError, keyPath, printEvent } from './keys-api.ts';
+import { keyPath, parseEvent, printEvent, toKeyError, type V2Event } from './keys-api.ts';
 
 interface WatchFlags {
   forever?: boolean;
@@ -18,7 +18,7 @@ interface WatchFlags {
 }
 
 /** Delay before polling again, in case the server closes watches immediately. */
-const RETRY_MS = 100;
+const RETRY_DELAY_MS = 100;
 
 export function addWatchCommands(program: Command, context: Context): void {
   program
@@ -48,7 +48,7 @@ Example:
 }
 
 /** Yields the changes after the given index, or from now on if no index is given. */
-async function* changes(context: Context, key: string, flags: WatchFlags): AsyncGenerator<Event2> {
+async function* watchChanges(context: Context, key: string, flags: WatchFlags): AsyncGenerator<V2Event> {
   const index = parseInteger(flags.afterIndex);
   if (typeof index !== 'bigint') throw badArguments(`invalid value "${flags.afterIndex}" for --after-index`);
   const { signal } = context.io;
@@ -60,14 +60,14 @@ async function* changes(context: Context, key: string, flags: WatchFlags): Async
       ...(next > 0 && { waitIndex: String(next) }),
     };
     const reply = await getStore(context).call({ method: 'GET', path: keyPath(key), query, patient: true });
-    if (reply.status !== 200) throw keyError(reply);
+    if (reply.status !== 200) throw toKeyError(reply);
     if (reply.text.trim() === '') {
       // The server closed the long poll. Pin the index so that no change is missed before the next request.
       if (next === 0) next = Number(reply.headers['x-etcd-index'] ?? 0) + 1;
-      await sleep(RETRY_MS, signal);
+      await sleep(RETRY_DELAY_MS, signal);
       continue;
     }
-    const event = eventOf(reply);
+    const event = parseEvent(reply);
     next = (event.node.modifiedIndex ?? 0) + 1;
     yield event;
   }
@@ -75,7 +75,7 @@ async function* changes(context: Context, key: string, flags: WatchFlags): Async
 
 async function watch(context: Context, args: readonly string[], flags: WatchFlags): Promise<void> {
   if (args[0] === undefined) throw badArguments('key required');
-  for await (const event of changes(context, args[0], flags)) {
+  for await (const event of watchChanges(context, args[0], flags)) {
     if (event.node.dir === true) continue;
     if (flags.recursive) context.print(`[${event.action}] ${event.node.key}`);
     printEvent(context, event);
@@ -86,7 +86,7 @@ async function watch(context: Context, args: readonly string[], flags: WatchFlag
 async function execWatch(context: Context, args: readonly string[], flags: WatchFlags): Promise<void> {
   const [key, ...command] = args;
   if (key === undefined || command.length === 0) throw badArguments('key and command to exec required');
-  for await (const event of changes(context, key, flags)) {
+  for await (const event of watchChanges(context, key, flags)) {
     if (event.node.dir === true) context.warn(`Ignored dir ${event.node.key} change`);
     else await execute(context, command, event);
   }
@@ -95,7 +95,7 @@ async function execWatch(context: Context, args: readonly string[], flags: Watch
 /**
  * Runs the command for one event and waits for it, so that commands see the changes in order. Ignores the exit code.
  */
-async function execute(context: Context, command: readonly string[], { action, node }: Event2): Promise<void> {
+async function execute(context: Context, command: readonly string[], { action, node }: V2Event): Promise<void> {
   const { key = '', value = '', modifiedIndex = 0 } = node;
   const variables = {
     ETCD_WATCH_ACTION: action,

@@ -3,14 +3,14 @@ import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { AlarmType, HashKVResponse, StatusResponse } from '../../../core/wire/messages.ts';
-import { CommandError, type Context, toldAlready } from '../../context/context.ts';
-import { goDuration } from '../../input/go-text.ts';
-import { integer } from '../../input/numbers.ts';
-import { fieldLine, headerLines, quotedLine } from '../../output/fields.ts';
-import { goJson, goString } from '../../output/go-json.ts';
+import { alreadyReportedError, CommandError, type Context } from '../../context/context.ts';
+import { formatGoDuration } from '../../input/go-text.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { formatFieldLine, formatHeaderFields, formatQuotedField } from '../../output/fields.ts';
+import { toGoJson, toGoJsonString } from '../../output/go-json.ts';
 import { printListing } from '../../output/print.ts';
-import { humanBytes, shortHexId } from '../../output/text.ts';
-import { incomparable, releaseOf } from './hash-notes.ts';
+import { formatShortHexId, humanizeBytes } from '../../output/text.ts';
+import { explainHashMismatch, fetchMemberVersion } from './hash-notes.ts';
 
 export function addEndpointCommands(program: Command, context: Context): void {
   const endpoint = program.command('endpoint').description('Checks the status, health and KV hash of endpoints');
@@ -19,23 +19,23 @@ export function addEndpointCommands(program: Command, context: Context): void {
     .command('health')
     .description('Checks the health of each endpoint in --endpoints')
     .option(...cluster)
-    .action((flags: { cluster?: boolean }) => health(context, flags.cluster === true));
+    .action((flags: { cluster?: boolean }) => checkHealth(context, flags.cluster === true));
   endpoint
     .command('status')
     .description('Shows the status of each endpoint in --endpoints')
     .option(...cluster)
     .addHelpText('after', '\nExample:\n  $ rosterctl endpoint status --cluster -w table')
-    .action((flags: { cluster?: boolean }) => status(context, flags.cluster === true));
+    .action((flags: { cluster?: boolean }) => showStatus(context, flags.cluster === true));
   endpoint
     .command('hashkv')
     .description('Prints the KV history hash for each endpoint in --endpoints')
     .option(...cluster)
-    .option('--rev <n>', 'maximum revision to hash (default: latest revision)', integer('rev'), 0)
-    .action((flags: { cluster?: boolean; rev: number }) => hashKv(context, flags.cluster === true, flags.rev));
+    .option('--rev <n>', 'maximum revision to hash (default: latest revision)', createIntegerParser('rev'), 0)
+    .action((flags: { cluster?: boolean; rev: number }) => showKvHashes(context, flags.cluster === true, flags.rev));
 }
 
 /** Returns the --endpoints list or, with --cluster, the members' advertised client URLs. */
-export async function endpointsOf(context: Context, cluster: boolean): Promise<string[]> {
+export async function resolveEndpoints(context: Context, cluster: boolean): Promise<string[]> {
   if (!cluster) return context.globals.endpoints;
   try {
     const { members } = await context.client.memberList(context.call);
@@ -48,7 +48,7 @@ export async function endpointsOf(context: Context, cluster: boolean): Promise<s
   }
 }
 
-interface Answered<T> {
+interface EndpointResult<T> {
   endpoint: string;
   answer: T;
 }
@@ -57,48 +57,51 @@ interface Answered<T> {
  * Queries all endpoints and returns the results in endpoint order. Warns about each failure and returns the last error
  * as `failed`.
  */
-async function askAll<T>(
+async function queryEndpoints<T>(
   context: Context,
   cluster: boolean,
-  what: string,
-  ask: (endpoint: string) => Promise<T>,
-): Promise<{ answers: Answered<T>[]; failed: Error | undefined }> {
-  const endpoints = await endpointsOf(context, cluster);
-  const settled = await Promise.allSettled(endpoints.map(ask));
-  const answers: Answered<T>[] = [];
+  label: string,
+  query: (endpoint: string) => Promise<T>,
+): Promise<{ answers: EndpointResult<T>[]; failed: Error | undefined }> {
+  const endpoints = await resolveEndpoints(context, cluster);
+  const settled = await Promise.allSettled(endpoints.map(query));
+  const answers: EndpointResult<T>[] = [];
   let failed: Error | undefined;
   for (const [i, outcome] of settled.entries()) {
     const endpoint = endpoints[i]!;
     if (outcome.status === 'fulfilled') answers.push({ endpoint, answer: outcome.value });
     else {
       failed = outcome.reason as Error;
-      context.warn(`Failed to get the ${what} of endpoint ${endpoint} (${failed.message})`);
+      context.warn(`Failed to get the ${label} of endpoint ${endpoint} (${failed.message})`);
     }
   }
   return { answers, failed };
 }
 
-async function status(context: Context, cluster: boolean): Promise<void> {
-  const { answers, failed } = await askAll(context, cluster, 'status', (endpoint) =>
+async function showStatus(context: Context, cluster: boolean): Promise<void> {
+  const { answers, failed } = await queryEndpoints(context, cluster, 'status', (endpoint) =>
     context.client.status(endpoint, context.call),
   );
   printListing(context, {
-    head: [...STATUS_HEAD, 'release'],
-    rows: answers.map((one) => [...statusRow(one), releaseText(one.answer)]),
+    head: [...STATUS_COLUMNS, 'release'],
+    rows: answers.map((one) => [...formatStatusRow(one), formatVersion(one.answer)]),
     simple: () => {
-      for (const one of answers) context.print(statusRow(one).join(', '));
+      for (const one of answers) context.print(formatStatusRow(one).join(', '));
     },
-    fields: () => answers.flatMap(statusLines),
-    json: () => listJson(answers, ({ answer }) => `"Status":${goJson(StatusResponse, answer)}`),
+    fields: () => answers.flatMap(formatStatusFields),
+    json: () => formatResultsJson(answers, ({ answer }) => `"Status":${toGoJson(StatusResponse, answer)}`),
   });
-  if (failed !== undefined) throw toldAlready(failed);
+  if (failed !== undefined) throw alreadyReportedError(failed);
 }
 
-function listJson<T>(answers: readonly Answered<T>[], member: (item: Answered<T>) => string): string {
-  return `[${answers.map((item) => `{"Endpoint":${goString(item.endpoint)},${member(item)}}`).join(',')}]`;
+function formatResultsJson<T>(
+  answers: readonly EndpointResult<T>[],
+  formatField: (item: EndpointResult<T>) => string,
+): string {
+  return `[${answers.map((item) => `{"Endpoint":${toGoJsonString(item.endpoint)},${formatField(item)}}`).join(',')}]`;
 }
 
-const STATUS_HEAD = [
+const STATUS_COLUMNS = [
   'endpoint',
   'ID',
   'version',
@@ -117,17 +120,17 @@ const STATUS_HEAD = [
   'downgrade enabled',
 ];
 
-function statusRow({ endpoint, answer: status }: Answered<StatusResponse>): string[] {
+function formatStatusRow({ endpoint, answer: status }: EndpointResult<StatusResponse>): string[] {
   const unused = status.dbSize === 0 ? 0 : 100 - Math.floor((status.dbSizeInUse * 100) / status.dbSize);
   return [
     endpoint,
-    shortHexId(status.header?.member_id ?? 0n),
+    formatShortHexId(status.header?.member_id ?? 0n),
     status.version,
     status.storageVersion,
-    humanBytes(status.dbSize),
-    humanBytes(status.dbSizeInUse),
+    humanizeBytes(status.dbSize),
+    humanizeBytes(status.dbSizeInUse),
     `${unused}%`,
-    humanBytes(status.dbSizeQuota),
+    humanizeBytes(status.dbSizeQuota),
     String(status.leader === status.header?.member_id),
     String(status.isLearner),
     String(status.raftTerm),
@@ -139,41 +142,41 @@ function statusRow({ endpoint, answer: status }: Answered<StatusResponse>): stri
   ];
 }
 
-function statusLines({ endpoint, answer: status }: Answered<StatusResponse>): string[] {
+function formatStatusFields({ endpoint, answer: status }: EndpointResult<StatusResponse>): string[] {
   return [
-    ...headerLines(status.header),
-    quotedLine('Version', status.version),
-    quotedLine('StorageVersion', status.storageVersion),
-    fieldLine('DBSize', status.dbSize),
-    fieldLine('DBSizeInUse', status.dbSizeInUse),
-    fieldLine('DBSizeQuota', status.dbSizeQuota),
-    fieldLine('Leader', status.leader),
-    fieldLine('IsLearner', status.isLearner),
-    fieldLine('RaftIndex', status.raftIndex),
-    fieldLine('RaftTerm', status.raftTerm),
-    fieldLine('RaftAppliedIndex', status.raftAppliedIndex),
-    fieldLine('Errors', `[${status.errors.join(' ')}]`),
-    quotedLine('Endpoint', endpoint),
-    quotedLine('DowngradeTargetVersion', status.downgradeInfo?.targetVersion ?? ''),
-    fieldLine('DowngradeEnabled', status.downgradeInfo?.enabled ?? false),
-    ...releaseLines(status),
+    ...formatHeaderFields(status.header),
+    formatQuotedField('Version', status.version),
+    formatQuotedField('StorageVersion', status.storageVersion),
+    formatFieldLine('DBSize', status.dbSize),
+    formatFieldLine('DBSizeInUse', status.dbSizeInUse),
+    formatFieldLine('DBSizeQuota', status.dbSizeQuota),
+    formatFieldLine('Leader', status.leader),
+    formatFieldLine('IsLearner', status.isLearner),
+    formatFieldLine('RaftIndex', status.raftIndex),
+    formatFieldLine('RaftTerm', status.raftTerm),
+    formatFieldLine('RaftAppliedIndex', status.raftAppliedIndex),
+    formatFieldLine('Errors', `[${status.errors.join(' ')}]`),
+    formatQuotedField('Endpoint', endpoint),
+    formatQuotedField('DowngradeTargetVersion', status.downgradeInfo?.targetVersion ?? ''),
+    formatFieldLine('DowngradeEnabled', status.downgradeInfo?.enabled ?? false),
+    ...formatVersionFields(status),
     '',
   ];
 }
 
 /** Formats the Roster version and commit. Returns `-` for etcd and Roster 0.1.0. */
-function releaseText({ roster }: StatusResponse): string {
+function formatVersion({ roster }: StatusResponse): string {
   if (roster === undefined) return '-';
   return roster.commit === '' ? roster.release : `${roster.release} (${roster.commit})`;
 }
 
-function releaseLines({ roster }: StatusResponse): string[] {
+function formatVersionFields({ roster }: StatusResponse): string[] {
   if (roster === undefined) return [];
-  return [quotedLine('Release', roster.release), quotedLine('Commit', roster.commit)];
+  return [formatQuotedField('Release', roster.release), formatQuotedField('Commit', roster.commit)];
 }
 
-async function hashKv(context: Context, cluster: boolean, revision: number): Promise<void> {
-  const { answers, failed } = await askAll(context, cluster, 'hash', (endpoint) =>
+async function showKvHashes(context: Context, cluster: boolean, revision: number): Promise<void> {
+  const { answers, failed } = await queryEndpoints(context, cluster, 'hash', (endpoint) =>
     context.client.call(rpcs.hashKv, { revision }, { endpoint, ...context.call }),
   );
   printListing(context, {
@@ -181,16 +184,16 @@ async function hashKv(context: Context, cluster: boolean, revision: number): Pro
     rows: answers.map(({ endpoint, answer }) => [endpoint, String(answer.hash), String(answer.hash_revision)]),
     fields: () =>
       answers.flatMap(({ endpoint, answer }) => [
-        ...headerLines(answer.header),
-        quotedLine('Endpoint', endpoint),
-        fieldLine('Hash', answer.hash),
-        fieldLine('HashRevision', answer.hash_revision),
+        ...formatHeaderFields(answer.header),
+        formatQuotedField('Endpoint', endpoint),
+        formatFieldLine('Hash', answer.hash),
+        formatFieldLine('HashRevision', answer.hash_revision),
         '',
       ]),
-    json: () => listJson(answers, ({ answer }) => `"HashKV":${goJson(HashKVResponse, answer)}`),
+    json: () => formatResultsJson(answers, ({ answer }) => `"HashKV":${toGoJson(HashKVResponse, answer)}`),
   });
-  const why = await incomparable(answers, (endpoint) => releaseOf(context, endpoint));
-  if (why !== undefined) context.warn(`hint: ${why}`);
+  const explanation = await explainHashMismatch(answers, (endpoint) => fetchMemberVersion(context, endpoint));
+  if (explanation !== undefined) context.warn(`hint: ${explanation}`);
   if (failed !== undefined) throw failed;
 }
 
@@ -200,56 +203,56 @@ interface Health {
   problem: string | undefined;
 }
 
-async function health(context: Context, cluster: boolean): Promise<void> {
-  const endpoints = await endpointsOf(context, cluster);
-  const found = await Promise.all(
+async function checkHealth(context: Context, cluster: boolean): Promise<void> {
+  const endpoints = await resolveEndpoints(context, cluster);
+  const results = await Promise.all(
     endpoints.map(async (endpoint): Promise<Health> => {
       const started = performance.now();
-      const problem = await problemOf(context, endpoint);
-      return { endpoint, problem, took: goDuration(performance.now() - started) };
+      const problem = await findHealthProblem(context, endpoint);
+      return { endpoint, problem, took: formatGoDuration(performance.now() - started) };
     }),
   );
   printListing(context, {
     head: ['endpoint', 'health', 'took', 'error'],
-    rows: found.map(({ endpoint, took, problem }) => [endpoint, String(problem === undefined), took, problem ?? '']),
-    fields: () => found.flatMap(healthLines),
-    json: () => `[${found.map(healthJson).join(',')}]`,
+    rows: results.map(({ endpoint, took, problem }) => [endpoint, String(problem === undefined), took, problem ?? '']),
+    fields: () => results.flatMap(formatHealthFields),
+    json: () => `[${results.map(formatHealthJson).join(',')}]`,
     simple: () => {
-      for (const one of found) tellHealth(context, one);
+      for (const result of results) printHealth(context, result);
     },
   });
-  if (found.every(({ problem }) => problem === undefined)) return;
+  if (results.every(({ problem }) => problem === undefined)) return;
   const unhealthy = new CommandError('unhealthy cluster');
   unhealthy.hint = 'run rosterctl doctor to diagnose the problem';
   throw unhealthy;
 }
 
-function tellHealth(context: Context, { endpoint, took, problem }: Health): void {
+function printHealth(context: Context, { endpoint, took, problem }: Health): void {
   if (problem === undefined) {
     context.print(`${endpoint} is healthy: successfully committed proposal: took = ${took}`);
   } else context.warn(`${endpoint} is unhealthy: failed to commit proposal: ${problem}`);
 }
 
-function healthLines({ endpoint, took, problem }: Health): string[] {
+function formatHealthFields({ endpoint, took, problem }: Health): string[] {
   return [
-    quotedLine('Endpoint', endpoint),
-    fieldLine('Health', problem === undefined),
-    fieldLine('Took', took),
-    fieldLine('Error', problem ?? ''),
+    formatQuotedField('Endpoint', endpoint),
+    formatFieldLine('Health', problem === undefined),
+    formatFieldLine('Took', took),
+    formatFieldLine('Error', problem ?? ''),
     '',
   ];
 }
 
-function healthJson({ endpoint, took, problem }: Health): string {
-  const error = problem === undefined ? '' : `,"error":${goString(problem)}`;
-  return `{"endpoint":${goString(endpoint)},"health":${problem === undefined},"took":"${took}"${error}}`;
+function formatHealthJson({ endpoint, took, problem }: Health): string {
+  const error = problem === undefined ? '' : `,"error":${toGoJsonString(problem)}`;
+  return `{"endpoint":${toGoJsonString(endpoint)},"health":${problem === undefined},"took":"${took}"${error}}`;
 }
 
 /**
  * Returns the reason an endpoint is unhealthy (a failed linearizable read or an active alarm), or undefined if it is
  * healthy.
  */
-async function problemOf(context: Context, endpoint: string): Promise<string | undefined> {
+async function findHealthProblem(context: Context, endpoint: string): Promise<string | undefined> {
   const options = { endpoint, ...context.call };
   try {
     await context.client.get('health', options);
@@ -258,7 +261,7 @@ async function problemOf(context: Context, endpoint: string): Promise<string | u
     if (!(error instanceof RosterError) || error.code !== 'PermissionDenied') return (error as Error).message;
   }
   try {
-    const raised = (await context.client.alarms(options)).map(({ alarm }) => alarmName(alarm));
+    const raised = (await context.client.alarms(options)).map(({ alarm }) => formatAlarmType(alarm));
     return raised.length === 0 ? undefined : `Active Alarm(s): ${raised.join(' ')} `;
   } catch {
     return 'Unable to fetch the alarm list';
@@ -266,10 +269,10 @@ async function problemOf(context: Context, endpoint: string): Promise<string | u
 }
 
 /** Returns NOSPACE, CORRUPT, or the numeric value for an unknown alarm type. */
-export function alarmName(alarm: number): string {
-  return ALARMS.get(alarm) ?? String(alarm);
+export function formatAlarmType(alarm: number): string {
+  return ALARM_NAMES.get(alarm) ?? String(alarm);
 }
 
-const ALARMS: ReadonlyMap<number, string> = new Map(
+const ALARM_NAMES: ReadonlyMap<number, string> = new Map(
   Object.entries(AlarmType.values).map(([name, number]) => [number, name]),
 );

@@ -5,15 +5,15 @@
 import type { HashKVResponse, StatusResponse } from '../../../core/wire/messages.ts';
 import type { Context } from '../../context/context.ts';
 
-interface Hashed {
+interface EndpointHash {
   endpoint: string;
   answer: HashKVResponse;
 }
 
 /** Explains which hashes are not comparable. Returns undefined if the hashes match or are all comparable. */
-export async function incomparable(
-  hashes: readonly Hashed[],
-  releaseOf: (endpoint: string) => Promise<string>,
+export async function explainHashMismatch(
+  hashes: readonly EndpointHash[],
+  fetchVersion: (endpoint: string) => Promise<string>,
 ): Promise<string | undefined> {
   const differ = (values: readonly unknown[]) => new Set(values).size > 1;
   if (!differ(hashes.map(({ answer }) => answer.hash))) return undefined;
@@ -24,27 +24,27 @@ export async function incomparable(
   if (differ(hashes.map(({ answer }) => answer.compact_revision))) {
     return 'the members have not all compacted to the same revision yet; try again';
   }
-  const releases = await Promise.all(hashes.map(({ endpoint }) => releaseOf(endpoint)));
+  const releases = await Promise.all(hashes.map(({ endpoint }) => fetchVersion(endpoint)));
   if (!differ(releases)) return undefined;
   const groups = [...new Set(releases)].map(
     (release) => [release, hashes.filter((_, i) => releases[i] === release)] as const,
   );
   const unequal = groups.find(([, members]) => differ(members.map(({ answer }) => answer.hash)));
   if (unequal !== undefined) {
-    return `the data differs between ${names(unequal[1])}, which run the same version; hashes are not comparable across versions`;
+    return `the data differs between ${joinEndpoints(unequal[1])}, which run the same version; hashes are not comparable across versions`;
   }
-  const list = groups.map(([release, members]) => `${names(members)} (${release})`).join('; ');
+  const list = groups.map(([release, members]) => `${joinEndpoints(members)} (${release})`).join('; ');
   return `different versions can hash the same data differently; compare hashes only within each group: ${list}`;
 }
 
-const names = (members: readonly Hashed[]): string => members.map(({ endpoint }) => endpoint).join(', ');
+const joinEndpoints = (members: readonly EndpointHash[]): string => members.map(({ endpoint }) => endpoint).join(', ');
 
 /** Returns the member's version, which determines how it computes hashes, or `unknown` if it is unreachable. */
-export async function releaseOf(context: Context, endpoint: string): Promise<string> {
-  return context.client.status(endpoint, context.call).then(releaseName, () => 'unknown');
+export async function fetchMemberVersion(context: Context, endpoint: string): Promise<string> {
+  return context.client.status(endpoint, context.call).then(formatServerVersion, () => 'unknown');
 }
 
 /** Returns a string such as `Roster 0.2.0`, or the etcd API version for other servers, including Roster 0.1.0. */
-function releaseName({ version, roster }: StatusResponse): string {
+function formatServerVersion({ version, roster }: StatusResponse): string {
   return roster === undefined ? version : `Roster ${roster.release}`;
 }

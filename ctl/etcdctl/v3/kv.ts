@@ -4,28 +4,28 @@
  */
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { authorsOf } from '../../../client/history/authors.ts';
+import { fetchAuthors } from '../../../client/history/authors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeResponse } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
-import { integer } from '../../input/numbers.ts';
-import { AT_TEXT, revisionFor } from '../../reading/at.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
 import { printChildren } from '../../reading/children.ts';
 import { printDelete, printPut, printRange } from './kv-answers.ts';
 import {
+  addDelFlags,
+  addGetFlags,
+  addPutFlags,
+  buildDeleteRequest,
+  buildPutRequest,
+  buildRangeRequest,
   type DelFlags,
-  delFlags,
-  delRequest,
   type GetFlags,
-  getFlags,
-  getRequest,
-  PUT_ARGUMENTS,
+  PUT_USAGE_MESSAGE,
   type PutFlags,
-  putFlags,
-  putRequest,
 } from './requests.ts';
 
 interface PutCommandFlags extends PutFlags {
@@ -40,15 +40,20 @@ interface GetCommandFlags extends GetFlags {
 }
 
 export function addKvCommands(program: Command, context: Context): void {
-  putFlags(program.command('put [args...]').description('Writes a key'))
-    .option('--ttl <seconds>', 'expire the key after this many seconds, using a new lease', integer('ttl'), 0)
+  addPutFlags(program.command('put [args...]').description('Writes a key'))
+    .option(
+      '--ttl <seconds>',
+      'expire the key after this many seconds, using a new lease',
+      createIntegerParser('ttl'),
+      0,
+    )
     .addHelpText(
       'after',
       '\nExamples:\n  $ rosterctl put /app/port 8080\n  $ rosterctl put /app/port 8080 -m "Match the proxy port"\n  $ rosterctl put /app/conf < app.conf\n  $ rosterctl put /app/seen now --ttl 60\n  $ rosterctl put -- /app/offset -1',
     )
     .action((args: string[], flags: PutCommandFlags) => put(context, args, flags));
-  getFlags(program.command('get [args...]').description('Reads a key or a range of keys'))
-    .option('--at <time>', AT_TEXT)
+  addGetFlags(program.command('get [args...]').description('Reads a key or a range of keys'))
+    .option('--at <time>', AT_DESCRIPTION)
     .option('--stream', 'stream the result in chunks (requires Roster or etcd 3.7)')
     .option('--children', 'list only the direct children of <key> (sends one request per child)')
     .option('--separator <text>', 'separator between key segments', '/')
@@ -57,20 +62,20 @@ export function addKvCommands(program: Command, context: Context): void {
       '\nExamples:\n  $ rosterctl get /app/port\n  $ rosterctl get /app/ --prefix --keys-only\n  $ rosterctl get /app/a /app/f    # range; the end key is excluded\n  $ rosterctl get /app/port --rev 1234 -w json\n  $ rosterctl get /app/port --at "yesterday 18:00"\n  $ rosterctl get /app/port -w fields      # includes author, time and reason\n  $ rosterctl get /services --children',
     )
     .action((args: string[], flags: GetCommandFlags) => get(context, args, flags));
-  delFlags(program.command('del [args...]').description('Deletes a key or a range of keys [key, range_end)'))
+  addDelFlags(program.command('del [args...]').description('Deletes a key or a range of keys [key, range_end)'))
     .addHelpText('after', '\nExamples:\n  $ rosterctl del /app/port --prev-kv\n  $ rosterctl del /app/ --prefix')
     .action((args: string[], flags: DelFlags) => del(context, args, flags));
 }
 
 async function put(context: Context, args: readonly string[], flags: PutCommandFlags): Promise<void> {
-  const request = putRequest(args, flags);
+  const request = buildPutRequest(args, flags);
   if (flags.ttl > 0 && flags.lease !== '0') {
     throw new CommandError('`--ttl` and `--lease` cannot be set at the same time, choose one', Exit.BAD_ARGUMENTS);
   }
   if (args.length === 1 && !flags.ignoreValue) {
     request.value = await buffer(context.io.stdin);
     // As in etcdctl, empty standard input means that no value was given. `put KEY ''` writes an empty value.
-    if (request.value.length === 0) throw new CommandError(PUT_ARGUMENTS, Exit.BAD_ARGUMENTS);
+    if (request.value.length === 0) throw new CommandError(PUT_USAGE_MESSAGE, Exit.BAD_ARGUMENTS);
   }
   if (flags.ttl > 0) request.lease = (await context.client.leaseGrant(flags.ttl, context.call)).ID;
   try {
@@ -83,8 +88,8 @@ async function put(context: Context, args: readonly string[], flags: PutCommandF
 }
 
 async function get(context: Context, args: readonly string[], flags: GetCommandFlags): Promise<void> {
-  const request = getRequest(args, flags);
-  request.revision = await revisionFor(context, flags.at, flags.rev);
+  const request = buildRangeRequest(args, flags);
+  request.revision = await resolveRevision(context, flags.at, flags.rev);
   const { format } = context.globals;
   if (flags.children) {
     await printChildren(context, { prefix: args[0]!, separator: flags.separator, revision: request.revision });
@@ -100,23 +105,23 @@ async function get(context: Context, args: readonly string[], flags: GetCommandF
     await printWithAuthors(context, await context.client.range(request, context.call), flags.printValueOnly);
     return;
   }
-  const whole: RangeResponse = defaults(RangeResponse);
-  for await (const { range_response: piece } of context.client.answers(rpcs.rangeStream, request, context.call)) {
-    if (piece === undefined) continue;
-    if (format === 'simple') printRange(context, piece, { valueOnly: flags.printValueOnly });
-    else Object.assign(whole, piece, { kvs: whole.kvs.concat(piece.kvs) });
+  const merged: RangeResponse = createDefaultMessage(RangeResponse);
+  for await (const { range_response: chunk } of context.client.answers(rpcs.rangeStream, request, context.call)) {
+    if (chunk === undefined) continue;
+    if (format === 'simple') printRange(context, chunk, { valueOnly: flags.printValueOnly });
+    else Object.assign(merged, chunk, { kvs: merged.kvs.concat(chunk.kvs) });
   }
-  if (format !== 'simple') await printWithAuthors(context, whole);
+  if (format !== 'simple') await printWithAuthors(context, merged);
 }
 
 async function printWithAuthors(context: Context, message: RangeResponse, valueOnly?: boolean): Promise<void> {
   const { client, call, globals } = context;
-  const authors = globals.format === 'fields' ? await authorsOf(client, message.kvs, call) : [];
+  const authors = globals.format === 'fields' ? await fetchAuthors(client, message.kvs, call) : [];
   printRange(context, message, { valueOnly, authors });
 }
 
 async function del(context: Context, args: readonly string[], flags: DelFlags): Promise<void> {
-  const request = delRequest(args, flags);
+  const request = buildDeleteRequest(args, flags);
   if (args.length === 2 && !flags.range) {
     context.warn(
       `Warning: Keys between ${goQuote(args[0]!)} and ${goQuote(args[1]!)} will be deleted. Please interrupt the command within next 2 seconds to cancel. You can provide \`--range\` flag to avoid the warning.`,

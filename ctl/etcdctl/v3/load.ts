@@ -5,14 +5,14 @@ import { sleep } from '../../../lib/host/wait.ts';
  * Paces requests at a fixed rate for a fixed duration, shared across all callers. Callers that fall behind do not have
  * to catch up.
  */
-export class Pace {
+export class Pacer {
   readonly #started = performance.now();
-  readonly #stepMs: number;
+  readonly #intervalMs: number;
   readonly #endMs: number;
   #nextMs = 0;
 
   constructor(perSecond: number, durationSeconds: number) {
-    this.#stepMs = 1_000 / perSecond;
+    this.#intervalMs = 1_000 / perSecond;
     this.#endMs = durationSeconds * 1_000;
   }
 
@@ -25,19 +25,19 @@ export class Pace {
     const now = performance.now() - this.#started;
     const at = Math.max(this.#nextMs, now - 1_000);
     if (at >= this.#endMs || signal.aborted) return false;
-    this.#nextMs = at + this.#stepMs;
+    this.#nextMs = at + this.#intervalMs;
     if (at > now) await sleep(at - now, signal);
     return !signal.aborted;
   }
 }
 
 /** Accumulates statistics without storing each request. */
-export class Results {
+export class LatencyStats {
   count = 0;
   /** Highest latency, in seconds. */
   slowest = 0;
   #sum = 0;
-  #squares = 0;
+  #sumOfSquares = 0;
   /** Number of errors by message. */
   readonly errors = new Map<string, number>();
 
@@ -49,13 +49,13 @@ export class Results {
     this.count++;
     this.slowest = Math.max(this.slowest, seconds);
     this.#sum += seconds;
-    this.#squares += seconds * seconds;
+    this.#sumOfSquares += seconds * seconds;
   }
 
   /** Standard deviation of the latency, in seconds. */
   get stddev(): number {
     if (this.count === 0) return 0;
     const mean = this.#sum / this.count;
-    return Math.sqrt(Math.max(this.#squares / this.count - mean * mean, 0));
+    return Math.sqrt(Math.max(this.#sumOfSquares / this.count - mean * mean, 0));
   }
 }

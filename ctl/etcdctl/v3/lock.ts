@@ -6,25 +6,25 @@ import type { Command } from 'commander';
 import type { KeptLease } from '../../../client/index.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeResponse } from '../../../core/wire/messages.ts';
 import { onAbort } from '../../../lib/host/wait.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { runCommand } from '../child.ts';
 import { printRange } from './kv-answers.ts';
 
 const SESSION_TTL_SECONDS = 60;
 /** Timeout for releasing the lock after an interrupt, which aborts all other calls. */
-const FAREWELL_MS = 5_000;
+const RELEASE_TIMEOUT_MS = 5_000;
 
 export function addLockCommands(program: Command, context: Context): void {
-  takesBytes(program.command('lock [args...]'))
+  allowBinaryArgs(program.command('lock [args...]'))
     .usage('<lockname> [exec-command arg1 arg2 ...]')
     .description('Acquires a named lock')
-    .option('--ttl <seconds>', 'seconds until the lock expires if rosterctl is killed', integer('ttl'), 10)
+    .option('--ttl <seconds>', 'seconds until the lock expires if rosterctl is killed', createIntegerParser('ttl'), 10)
     .addHelpText(
       'after',
       `
@@ -35,7 +35,7 @@ Examples:
   $ rosterctl lock backup -- /usr/local/bin/backup.sh`,
     )
     .action((args: string[], flags: { ttl: number }) => lock(context, args, flags.ttl));
-  takesBytes(program.command('elect [args...]'))
+  allowBinaryArgs(program.command('elect [args...]'))
     .usage('<election-name> [proposal]')
     .description('Observes and participates in leader election')
     .option('-l, --listen', 'observation mode')
@@ -49,7 +49,7 @@ async function withLease(context: Context, ttlSeconds: number, work: (lease: Kep
   try {
     await work(lease);
   } finally {
-    await lease.revoke({ timeoutMs: FAREWELL_MS }).catch(() => {});
+    await lease.revoke({ timeoutMs: RELEASE_TIMEOUT_MS }).catch(() => {});
   }
 }
 
@@ -72,20 +72,20 @@ async function lock(context: Context, args: readonly string[], ttlSeconds: numbe
       await execute(context, command, key, header?.revision ?? 0);
       return;
     }
-    const answer = await context.client.range({ key }, context.call);
-    if (answer.kvs.length === 0) throw new CommandError('lock lost on init');
-    printRange(context, answer);
-    await untilOver(context, lease);
+    const response = await context.client.range({ key }, context.call);
+    if (response.kvs.length === 0) throw new CommandError('lock lost on init');
+    printRange(context, response);
+    await waitForInterrupt(context, lease);
   });
 }
 
 /** Waits for an interrupt, which is the normal way to exit. Rejects if the lease is lost. */
-async function untilOver(context: Context, lease: KeptLease): Promise<void> {
-  const over = await new Promise<'interrupted' | 'lost'>((resolve) => {
+async function waitForInterrupt(context: Context, lease: KeptLease): Promise<void> {
+  const outcome = await new Promise<'interrupted' | 'lost'>((resolve) => {
     onAbort(context.io.signal, () => resolve('interrupted'));
     onAbort(lease.lost, () => resolve('lost'));
   });
-  if (over === 'lost') throw new CommandError('session expired');
+  if (outcome === 'lost') throw new CommandError('session expired');
   context.exitCode = Exit.OK;
 }
 
@@ -114,7 +114,7 @@ async function observe(context: Context, name: string): Promise<void> {
   const leaders = context.client.answers(rpcs.observe, { name: textToByteString(name) }, context.call);
   for await (const { header, kv } of leaders) {
     if (kv === undefined) continue;
-    printRange(context, { ...defaults(RangeResponse), ...(header && { header }), kvs: [kv], count: 1 });
+    printRange(context, { ...createDefaultMessage(RangeResponse), ...(header && { header }), kvs: [kv], count: 1 });
   }
 }
 
@@ -127,7 +127,7 @@ async function campaign(context: Context, name: string, proposal: string): Promi
     });
     printRange(context, await context.client.range({ key: leader!.key }, context.call));
     try {
-      await untilOver(context, lease);
+      await waitForInterrupt(context, lease);
     } catch (error) {
       if (error instanceof CommandError) throw new CommandError('elect: session expired');
       throw error;

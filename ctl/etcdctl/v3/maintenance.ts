@@ -1,4 +1,4 @@
-/** The `compaction`, `alarm`, `defrag`, `move-leader` and `downgrade` commands. */
+/** The `compact`, `alarm`, `defrag`, `move-leader` and `downgrade` commands. */
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -9,13 +9,13 @@ import {
   DowngradeResponse,
   MoveLeaderResponse,
 } from '../../../core/wire/messages.ts';
-import { CommandError, type Context, Exit, toldAlready } from '../../context/context.ts';
-import { goDuration, parseInteger } from '../../input/go-text.ts';
-import { clamped, expectArguments } from '../../input/numbers.ts';
-import { fieldLine, headerLines } from '../../output/fields.ts';
-import { printAnswer } from '../../output/print.ts';
-import { shortHexId } from '../../output/text.ts';
-import { alarmName, endpointsOf } from './endpoint.ts';
+import { alreadyReportedError, CommandError, type Context, Exit } from '../../context/context.ts';
+import { formatGoDuration, parseInteger } from '../../input/go-text.ts';
+import { clampToSafeInteger, expectArguments } from '../../input/numbers.ts';
+import { formatFieldLine, formatHeaderFields } from '../../output/fields.ts';
+import { printResponse } from '../../output/print.ts';
+import { formatShortHexId } from '../../output/text.ts';
+import { formatAlarmType, resolveEndpoints } from './endpoint.ts';
 import { resolveMemberId } from './member-id.ts';
 
 export function addMaintenanceCommands(program: Command, context: Context): void {
@@ -24,7 +24,7 @@ export function addMaintenanceCommands(program: Command, context: Context): void
     .usage('[options] <revision>')
     .description('Compacts the event history')
     .option('--physical', "'true' to wait for compaction to physically remove all old revisions")
-    .action((args: string[], flags: { physical?: boolean }) => compaction(context, args, flags.physical === true));
+    .action((args: string[], flags: { physical?: boolean }) => compact(context, args, flags.physical === true));
   const alarm = program.command('alarm').description('Lists and disarms alarms');
   alarm
     .command('disarm')
@@ -45,14 +45,14 @@ export function addMaintenanceCommands(program: Command, context: Context): void
     .usage('<name|ID>')
     .description('Transfers leadership to another member')
     .action((args: string[]) => moveLeader(context, args));
-  addDowngrade(program, context);
+  addDowngradeCommands(program, context);
 }
 
-async function compaction(context: Context, args: readonly string[], physical: boolean): Promise<void> {
+async function compact(context: Context, args: readonly string[], physical: boolean): Promise<void> {
   expectArguments(args, 1, 'compaction command needs 1 argument');
   const revision = parseInteger(args[0]!);
   if (typeof revision !== 'bigint') throw new CommandError(revision.complaint);
-  await context.client.compact(clamped(revision), { physical, ...context.call });
+  await context.client.compact(clampToSafeInteger(revision), { physical, ...context.call });
   context.print(`compacted revision ${revision}`);
 }
 
@@ -71,18 +71,18 @@ async function disarm(context: Context): Promise<void> {
 }
 
 function printAlarms(context: Context, message: AlarmResponse): void {
-  printAnswer(context, {
+  printResponse(context, {
     type: AlarmResponse,
     message,
     simple: () => {
       for (const { memberID, alarm } of message.alarms)
-        context.print(`memberID:${memberID} alarm:${alarmName(alarm)} `);
+        context.print(`memberID:${memberID} alarm:${formatAlarmType(alarm)} `);
     },
     fields: () => [
-      ...headerLines(message.header),
+      ...formatHeaderFields(message.header),
       ...message.alarms.flatMap(({ memberID, alarm }) => [
-        fieldLine('MemberID', memberID),
-        fieldLine('AlarmType', alarmName(alarm)),
+        formatFieldLine('MemberID', memberID),
+        formatFieldLine('AlarmType', formatAlarmType(alarm)),
         '',
       ]),
     ],
@@ -96,20 +96,20 @@ async function defrag(context: Context, flags: { cluster?: boolean; dataDir?: st
     );
     return;
   }
-  let failed: RosterError | undefined;
-  for (const endpoint of await endpointsOf(context, flags.cluster === true)) {
+  let lastError: RosterError | undefined;
+  for (const endpoint of await resolveEndpoints(context, flags.cluster === true)) {
     const started = performance.now();
-    const took = () => `took ${goDuration(performance.now() - started)}`;
+    const formatElapsed = () => `took ${formatGoDuration(performance.now() - started)}`;
     try {
       await context.client.call(rpcs.defragment, {}, { endpoint, ...context.call });
-      context.print(`Finished defragmenting etcd member[${endpoint}]. ${took()}`);
+      context.print(`Finished defragmenting etcd member[${endpoint}]. ${formatElapsed()}`);
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      failed = error;
-      context.warn(`Failed to defragment etcd member[${endpoint}]. ${took()}. (${error.message})`);
+      lastError = error;
+      context.warn(`Failed to defragment etcd member[${endpoint}]. ${formatElapsed()}. (${error.message})`);
     }
   }
-  if (failed !== undefined) throw toldAlready(failed);
+  if (lastError !== undefined) throw alreadyReportedError(lastError);
 }
 
 /** Only the leader can transfer leadership, so this searches the endpoints for the leader. */
@@ -117,33 +117,34 @@ async function moveLeader(context: Context, args: readonly string[]): Promise<vo
   expectArguments(args, 1, 'move-leader command needs 1 argument');
   const target = await resolveMemberId(context, args[0]!, (complaint) => complaint);
   const { endpoints } = context.globals;
-  let [known, failed]: [bigint | undefined, RosterError | undefined] = [undefined, undefined];
+  let [leaderId, lastError]: [bigint | undefined, RosterError | undefined] = [undefined, undefined];
   for (const endpoint of endpoints) {
     const status = await context.client.status(endpoint, context.call).catch((error: unknown) => {
       if (!(error instanceof RosterError)) throw error;
-      failed = error;
+      lastError = error;
     });
     if (status === undefined) continue;
     const { leader, header } = status;
-    known = leader;
+    leaderId = leader;
     if (leader !== header?.member_id) continue;
     const message = await context.client.call(rpcs.moveLeader, { targetID: target }, { endpoint, ...context.call });
-    printAnswer(context, {
+    printResponse(context, {
       type: MoveLeaderResponse,
       message,
-      simple: () => context.print(`Leadership transferred from ${shortHexId(leader)} to ${shortHexId(target)}`),
+      simple: () =>
+        context.print(`Leadership transferred from ${formatShortHexId(leader)} to ${formatShortHexId(target)}`),
     });
     return;
   }
-  if (known === undefined && failed !== undefined) throw failed;
-  const missing = new CommandError(`no leader endpoint given at [${endpoints.join(' ')}]`, Exit.BAD_ARGUMENTS);
+  if (leaderId === undefined && lastError !== undefined) throw lastError;
+  const noLeaderError = new CommandError(`no leader endpoint given at [${endpoints.join(' ')}]`, Exit.BAD_ARGUMENTS);
   const { members } = await context.client.memberList(context.call);
-  const urls = members.find(({ ID }) => ID === known)?.clientURLs ?? [];
-  if (urls.length > 0) missing.hint = `send the request to the leader: --endpoints=${urls.join(',')}`;
-  throw missing;
+  const urls = members.find(({ ID }) => ID === leaderId)?.clientURLs ?? [];
+  if (urls.length > 0) noLeaderError.hint = `send the request to the leader: --endpoints=${urls.join(',')}`;
+  throw noLeaderError;
 }
 
-function addDowngrade(program: Command, context: Context): void {
+function addDowngradeCommands(program: Command, context: Context): void {
   const downgrade = program
     .command('downgrade')
     .description('Validates, starts and cancels downgrades')
@@ -163,19 +164,19 @@ function addDowngrade(program: Command, context: Context): void {
       .action((args: string[]) => {
         if (args.length < 1) throw new CommandError('TARGET_VERSION not provided', Exit.BAD_ARGUMENTS);
         if (args.length > 1) throw new CommandError('too many arguments', Exit.BAD_ARGUMENTS);
-        return changeVersion(context, name, action, args[0]!);
+        return sendDowngradeRequest(context, name, action, args[0]!);
       });
   }
   downgrade
     .command('cancel')
     .description('Cancels the downgrade')
-    .action(() => changeVersion(context, 'cancel', CANCEL, ''));
+    .action(() => sendDowngradeRequest(context, 'cancel', CANCEL, ''));
 }
 
-async function changeVersion(context: Context, name: string, action: number, target: string): Promise<void> {
+async function sendDowngradeRequest(context: Context, name: string, action: number, target: string): Promise<void> {
   // Strip the prefix from versions such as v3.7, because only etcd 3.8 accepts it.
   const version = target.replace(/^v(?=\d)/, '');
   const message = await context.client.call(rpcs.downgrade, { action, version }, context.call);
   const simple = () => context.print(`Downgrade ${name} success, cluster version ${message.version}`);
-  printAnswer(context, { type: DowngradeResponse, message, simple });
+  printResponse(context, { type: DowngradeResponse, message, simple });
 }

@@ -13,20 +13,20 @@ import type { MessageType } from '../../../core/wire/schema.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { expectArguments } from '../../input/numbers.ts';
-import { fieldLine, headerLines, quotedLine } from '../../output/fields.ts';
-import { goJson } from '../../output/go-json.ts';
-import { printAnswer, printListing } from '../../output/print.ts';
-import { shortHexId } from '../../output/text.ts';
+import { formatFieldLine, formatHeaderFields, formatQuotedField } from '../../output/fields.ts';
+import { toGoJson } from '../../output/go-json.ts';
+import { printListing, printResponse } from '../../output/print.ts';
+import { formatShortHexId } from '../../output/text.ts';
 import {
   type AddFlags,
   checkMovedMember,
   checkNewMember,
-  initialCluster,
-  type Listed,
-  listenUrls,
+  formatInitialCluster,
+  formatListenUrls,
+  type ListedMember,
 } from '../members.ts';
 import { resolveMemberId } from './member-id.ts';
-import { serializable } from './requests.ts';
+import { isSerializable } from './requests.ts';
 
 interface UpdateFlags {
   peerUrls: string;
@@ -71,118 +71,128 @@ export function addMemberCommands(program: Command, context: Context): void {
 }
 
 /** Formats an ID like Go's %16x, padded with spaces. */
-const wideId = (id: bigint): string => shortHexId(id).padStart(16);
+const formatPaddedId = (id: bigint): string => formatShortHexId(id).padStart(16);
 
-function urlsOf(text: string): string[] {
+function parsePeerUrls(text: string): string[] {
   if (text === '') throw new CommandError('member peer urls not provided', Exit.BAD_ARGUMENTS);
   return text.split(',');
 }
 
-const listed = (members: readonly Member[]): Listed[] =>
-  members.map(({ ID, name, peerURLs, clientURLs }) => ({ id: shortHexId(ID), name, peerURLs, clientURLs }));
+const toMemberSummaries = (members: readonly Member[]): ListedMember[] =>
+  members.map(({ ID, name, peerURLs, clientURLs }) => ({ id: formatShortHexId(ID), name, peerURLs, clientURLs }));
 
 async function add(context: Context, args: readonly string[], flags: UpdateFlags & AddFlags): Promise<void> {
   if (args.length < 1) throw new CommandError('member name not provided', Exit.BAD_ARGUMENTS);
   if (args.length > 1) {
     const urls = args.filter((word) => /^(?:http|https|unix|unixs):\/\//.test(word));
-    const guess = urls.length === 0 ? '' : `, did you mean --peer-urls=${urls.join(',')}`;
-    throw new CommandError(`too many arguments${guess}`, Exit.BAD_ARGUMENTS);
+    const suggestion = urls.length === 0 ? '' : `, did you mean --peer-urls=${urls.join(',')}`;
+    throw new CommandError(`too many arguments${suggestion}`, Exit.BAD_ARGUMENTS);
   }
   const name = args[0]!;
-  const urls = urlsOf(flags.peerUrls);
-  const before = listed((await context.client.memberList(context.call)).members);
-  const reached = await checkNewMember(context, before, { name, urls }, flags);
+  const urls = parsePeerUrls(flags.peerUrls);
+  const existingMembers = toMemberSummaries((await context.client.memberList(context.call)).members);
+  const reached = await checkNewMember(context, existingMembers, { name, urls }, flags);
   const request = { peerURLs: urls, isLearner: flags.learner === true };
   const message = await context.client.call(rpcs.memberAdd, request, context.call);
   const member = message.member!;
   const kind = member.isLearner ? 'added as learner to' : 'added to';
-  printOne(context, MemberAddResponse, message, () => {
-    context.print(`Member ${wideId(member.ID)} ${kind} cluster ${wideId(message.header?.cluster_id ?? 0n)}`);
+  printMemberResponse(context, MemberAddResponse, message, () => {
+    context.print(
+      `Member ${formatPaddedId(member.ID)} ${kind} cluster ${formatPaddedId(message.header?.cluster_id ?? 0n)}`,
+    );
   });
   if (context.globals.format !== 'simple') return;
-  const cluster = initialCluster(listed(message.members), shortHexId(member.ID), name, reached);
+  const cluster = formatInitialCluster(toMemberSummaries(message.members), formatShortHexId(member.ID), name, reached);
   context.print('');
   context.print(`ETCD_NAME=${goQuote(name)}`);
   context.print(`ETCD_INITIAL_CLUSTER=${goQuote(cluster)}`);
   context.print(`ETCD_INITIAL_ADVERTISE_PEER_URLS=${goQuote(flags.peerUrls)}`);
   context.print('ETCD_INITIAL_CLUSTER_STATE="existing"');
-  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${listenUrls(urls)}`);
+  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${formatListenUrls(urls)}`);
   const voters = message.members.filter(({ isLearner }) => !isLearner);
-  if (voters.filter((one) => one.name !== '').length <= voters.length / 2) {
+  if (voters.filter((voter) => voter.name !== '').length <= voters.length / 2) {
     context.warn(`hint: the cluster cannot accept writes until ${name} joins`);
   }
 }
 
-function printOne<T extends MemberAddResponse | MemberListResponse>(
+function printMemberResponse<T extends MemberAddResponse | MemberListResponse>(
   context: Context,
   type: MessageType<T>,
   message: T,
   simple: () => void,
 ): void {
-  printAnswer(context, { type, message, simple });
+  printResponse(context, { type, message, simple });
 }
 
 async function remove(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'member ID is not provided');
   const ID = await resolveMemberId(context, args[0]!);
   const message = await context.client.call(rpcs.memberRemove, { ID }, context.call);
-  printOne(context, MemberRemoveResponse, message, () =>
-    context.print(`Member ${wideId(ID)} removed from cluster ${wideId(message.header?.cluster_id ?? 0n)}`),
+  printMemberResponse(context, MemberRemoveResponse, message, () =>
+    context.print(
+      `Member ${formatPaddedId(ID)} removed from cluster ${formatPaddedId(message.header?.cluster_id ?? 0n)}`,
+    ),
   );
 }
 
 async function update(context: Context, args: readonly string[], { peerUrls, force }: UpdateFlags): Promise<void> {
   expectArguments(args, 1, 'member ID is not provided');
   const ID = await resolveMemberId(context, args[0]!);
-  const urls = urlsOf(peerUrls);
+  const urls = parsePeerUrls(peerUrls);
   const { members } = await context.client.memberList(context.call);
-  const name = members.find((one) => one.ID === ID)?.name || shortHexId(ID);
+  const name = members.find((member) => member.ID === ID)?.name || formatShortHexId(ID);
   if (force !== true) {
-    checkMovedMember(listed(members.filter((one) => one.ID !== ID)), { name, urls });
+    checkMovedMember(toMemberSummaries(members.filter((member) => member.ID !== ID)), { name, urls });
   }
   const message = await context.client.call(rpcs.memberUpdate, { ID, peerURLs: urls }, context.call);
-  printOne(context, MemberUpdateResponse, message, () =>
-    context.print(`Member ${wideId(ID)} updated in cluster ${wideId(message.header?.cluster_id ?? 0n)}`),
+  printMemberResponse(context, MemberUpdateResponse, message, () =>
+    context.print(
+      `Member ${formatPaddedId(ID)} updated in cluster ${formatPaddedId(message.header?.cluster_id ?? 0n)}`,
+    ),
   );
   if (context.globals.format !== 'simple') return;
-  context.warn(`hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${listenUrls(urls)}`);
+  context.warn(
+    `hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${formatListenUrls(urls)}`,
+  );
 }
 
 async function promote(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'member ID is not provided');
   const ID = await resolveMemberId(context, args[0]!);
   const message = await context.client.call(rpcs.memberPromote, { ID }, context.call);
-  printOne(context, MemberPromoteResponse, message, () =>
-    context.print(`Member ${wideId(ID)} promoted in cluster ${wideId(message.header?.cluster_id ?? 0n)}`),
+  printMemberResponse(context, MemberPromoteResponse, message, () =>
+    context.print(
+      `Member ${formatPaddedId(ID)} promoted in cluster ${formatPaddedId(message.header?.cluster_id ?? 0n)}`,
+    ),
   );
 }
 
 async function list(context: Context, consistency: string): Promise<void> {
-  const message = await context.client.memberList({ serializable: serializable(consistency), ...context.call });
+  const message = await context.client.memberList({ serializable: isSerializable(consistency), ...context.call });
   if (context.globals.format === 'protobuf') {
-    printOne(context, MemberListResponse, message, () => {});
+    printMemberResponse(context, MemberListResponse, message, () => {});
     return;
   }
   printListing(context, {
     head: ['ID', 'Status', 'Name', 'Peer Addrs', 'Client Addrs', 'Is Learner'],
-    rows: message.members.map(memberRow),
-    fields: () => [...headerLines(message.header), ...message.members.flatMap(memberLines)],
-    json: () => goJson(MemberListResponse, message, { hexIds: context.globals.hex }),
+    rows: message.members.map(formatMemberRow),
+    fields: () => [...formatHeaderFields(message.header), ...message.members.flatMap(formatMemberFields)],
+    json: () => toGoJson(MemberListResponse, message, { hexIds: context.globals.hex }),
   });
 }
 
-function memberRow({ ID, name, peerURLs, clientURLs, isLearner }: Member): string[] {
+function formatMemberRow({ ID, name, peerURLs, clientURLs, isLearner }: Member): string[] {
   const state = name === '' ? 'unstarted' : 'started';
-  return [shortHexId(ID), state, name, peerURLs.join(','), clientURLs.join(','), String(isLearner)];
+  return [formatShortHexId(ID), state, name, peerURLs.join(','), clientURLs.join(','), String(isLearner)];
 }
 
-function memberLines({ ID, name, peerURLs, clientURLs, isLearner }: Member): string[] {
+function formatMemberFields({ ID, name, peerURLs, clientURLs, isLearner }: Member): string[] {
   return [
-    fieldLine('ID', ID),
-    quotedLine('Name', name),
-    ...peerURLs.map((url) => quotedLine('PeerURL', url)),
-    ...clientURLs.map((url) => quotedLine('ClientURL', url)),
-    fieldLine('IsLearner', isLearner),
+    formatFieldLine('ID', ID),
+    formatQuotedField('Name', name),
+    ...peerURLs.map((url) => formatQuotedField('PeerURL', url)),
+    ...clientURLs.map((url) => formatQuotedField('ClientURL', url)),
+    formatFieldLine('IsLearner', isLearner),
     '',
   ];
 }

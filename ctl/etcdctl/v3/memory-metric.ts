@@ -4,7 +4,7 @@ import { getText } from '../../connection/http.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 
 /** Returns the first endpoint's resident memory. Rejects with a CommandError if the metric is unavailable. */
-export async function residentBytes(context: Context): Promise<number> {
+export async function fetchResidentBytes(context: Context): Promise<number> {
   const endpoint = context.globals.endpoints[0]!;
   const text = await getText(context, endpoint, '/metrics').catch(() => '');
   const found = /^process_resident_memory_bytes (\S+)/m.exec(text)?.[1];

@@ -1,7 +1,7 @@
 /** The flags of `user add` that select a role preset and its scope. */
 import type { Command } from 'commander';
 import { type Grant, isScopedBy, listGrants, PRESETS, type Preset, type Scope } from '../../../model/access/presets.ts';
-import { ownPrefixAt } from '../../../model/prefixes.ts';
+import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 
 export interface PresetFlags extends Scope {
@@ -15,10 +15,10 @@ export interface ScopedPreset {
 
 const SCOPE_FLAGS = ['prefix', 'service', 'node'] as const;
 
-const invalid = (message: string) => new CommandError(message, Exit.BAD_ARGUMENTS);
+const usageError = (message: string) => new CommandError(message, Exit.BAD_ARGUMENTS);
 
 export function addPresetFlags(command: Command): Command {
-  const collect = (value: string, earlier: string[] = []) => [...earlier, value];
+  const collect = (value: string, previous: string[] = []) => [...previous, value];
   return command
     .option('--preset <name>', `also grant a least-privilege role: ${PRESETS.join(', ')}`)
     .option('--prefix <prefix>', 'key prefix that the preset covers; repeatable (default: none)', collect)
@@ -30,25 +30,26 @@ export function addPresetFlags(command: Command): Command {
 export function parsePresetFlags(flags: PresetFlags): ScopedPreset | undefined {
   const given = SCOPE_FLAGS.filter((flag) => flags[flag] !== undefined);
   if (flags.preset === undefined) {
-    if (given.length > 0) throw invalid(`--${given[0]} requires --preset`);
+    if (given.length > 0) throw usageError(`--${given[0]} requires --preset`);
     return undefined;
   }
   const preset = PRESETS.find((name) => name === flags.preset);
-  if (preset === undefined) throw invalid(`--preset must be one of: ${PRESETS.join(', ')}`);
+  if (preset === undefined) throw usageError(`--preset must be one of: ${PRESETS.join(', ')}`);
   for (const flag of given) {
-    if (!isScopedBy(preset, flag)) throw invalid(`--${flag} does not apply to the ${preset} preset`);
-    if (flags[flag]!.includes('')) throw invalid(`--${flag} cannot be empty`);
+    if (!isScopedBy(preset, flag)) throw usageError(`--${flag} does not apply to the ${preset} preset`);
+    if (flags[flag]!.includes('')) throw usageError(`--${flag} cannot be empty`);
   }
   const malformed = flags.service?.find((name) => /[/,*\s]/.test(name));
-  if (malformed !== undefined) throw invalid(`invalid service name "${malformed}"; pass one name per --service`);
-  if (preset === 'publisher' && flags.prefix === undefined) throw invalid('the publisher preset requires --prefix');
+  if (malformed !== undefined) throw usageError(`invalid service name "${malformed}"; pass one name per --service`);
+  if (preset === 'publisher' && flags.prefix === undefined) throw usageError('the publisher preset requires --prefix');
 
   // Without the slash, /config/web would also cover /config/web-admin.
   const prefixes = (flags.prefix ?? []).map((prefix) => prefix.replace(/\/?$/, '/'));
   const grants = listGrants(preset, { ...flags, prefix: prefixes });
   for (const { prefix, access } of grants) {
-    const reserved = access === 'readwrite' && prefixes.includes(prefix) ? ownPrefixAt(prefix) : undefined;
-    if (reserved !== undefined) throw invalid(`--prefix ${prefix} overlaps ${reserved}, which is reserved for Roster`);
+    const reserved = access === 'readwrite' && prefixes.includes(prefix) ? findReservedPrefix(prefix) : undefined;
+    if (reserved !== undefined)
+      throw usageError(`--prefix ${prefix} overlaps ${reserved}, which is reserved for Roster`);
   }
   return { preset, grants };
 }

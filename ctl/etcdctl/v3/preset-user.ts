@@ -9,7 +9,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { type AuthUserAddRequest, type Permission, PermissionType } from '../../../core/wire/messages.ts';
 import type { Grant } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { change } from '../../output/confirmed-change.ts';
+import { applyChange } from '../../output/confirmed-change.ts';
 import type { ScopedPreset } from './preset-flags.ts';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
@@ -24,32 +24,32 @@ export async function addPresetUser(
 ): Promise<void> {
   const { client, call } = context;
   const role = preset === 'backup' ? BACKUP_ROLE : `roster:${preset}:${name}`;
-  const existing = await client.call(rpcs.userGet, { name }, call).catch(ignore('UserNotFound'));
+  const existing = await client.call(rpcs.userGet, { name }, call).catch(ignoreErrorCode('UserNotFound'));
   if (existing === undefined && role !== BACKUP_ROLE) await checkLeftoverRole(context, role, grants);
   if (existing === undefined) await client.call(rpcs.userAdd, await describeUser(), call);
   else context.warn(`User ${name} already exists, and keeps its password and roles`);
-  await completeRole(context, role, grants);
+  await ensureRole(context, role, grants);
   const outcome = existing === undefined ? `User ${name} created with role ${role}` : `User ${name} has role ${role}`;
-  await change(context, rpcs.userGrantRole, { user: name, role }, outcome);
+  await applyChange(context, rpcs.userGrantRole, { user: name, role }, outcome);
 }
 
 /** A role outlives its user, and a new user with the same name must not inherit a wider scope. */
 async function checkLeftoverRole({ client, call }: Context, role: string, grants: readonly Grant[]): Promise<void> {
-  const leftover = await client.call(rpcs.roleGet, { role }, call).catch(ignore('RoleNotFound'));
-  const wanted = grants.map(toPermission);
-  if (leftover === undefined || leftover.perm.every((perm) => isListed(perm, wanted))) return;
+  const leftover = await client.call(rpcs.roleGet, { role }, call).catch(ignoreErrorCode('RoleNotFound'));
+  const desired = grants.map(toPermission);
+  if (leftover === undefined || leftover.perm.every((perm) => isCoveredBy(perm, desired))) return;
   throw new CommandError(`role ${role} exists with other permissions; delete it first`, Exit.ERROR);
 }
 
-async function completeRole(context: Context, role: string, grants: readonly Grant[]): Promise<void> {
+async function ensureRole(context: Context, role: string, grants: readonly Grant[]): Promise<void> {
   const { client, call } = context;
-  await client.call(rpcs.roleAdd, { name: role }, call).catch(ignore('RoleAlreadyExist'));
+  await client.call(rpcs.roleAdd, { name: role }, call).catch(ignoreErrorCode('RoleAlreadyExist'));
   const { perm: granted } = await client.call(rpcs.roleGet, { role }, call);
-  const wanted = grants.map(toPermission);
-  for (const perm of wanted) {
-    if (!isListed(perm, granted)) await client.call(rpcs.roleGrantPermission, { name: role, perm }, call);
+  const desired = grants.map(toPermission);
+  for (const perm of desired) {
+    if (!isCoveredBy(perm, granted)) await client.call(rpcs.roleGrantPermission, { name: role, perm }, call);
   }
-  if (granted.every((perm) => isListed(perm, wanted))) return;
+  if (granted.every((perm) => isCoveredBy(perm, desired))) return;
   context.warn(`Warning: role ${role} keeps its earlier, additional permissions`);
   context.warn('hint: to remove them, delete the role and repeat this command');
 }
@@ -58,7 +58,7 @@ function toPermission({ prefix, access }: Grant): Permission {
   return { permType: PERMISSION_TYPES[access], ...prefixRange(prefix) };
 }
 
-function isListed({ key, range_end, permType }: Permission, list: readonly Permission[]): boolean {
+function isCoveredBy({ key, range_end, permType }: Permission, list: readonly Permission[]): boolean {
   return list.some(
     (other) =>
       other.key === key &&
@@ -67,7 +67,7 @@ function isListed({ key, range_end, permType }: Permission, list: readonly Permi
   );
 }
 
-function ignore(code: ErrorCode): (error: unknown) => undefined {
+function ignoreErrorCode(code: ErrorCode): (error: unknown) => undefined {
   return (error) => {
     if (error instanceof RosterError && error.code === code) return undefined;
     throw error;

@@ -18,7 +18,7 @@ export async function receiveSnapshot(context: Context, path: string, finish: ()
     throw new CommandError(`could not open ${path} (${error.message})`);
   });
   try {
-    const version = await receive(context, file);
+    const version = await streamToFile(context, file);
     await file.sync();
     await file.close();
     await finish();
@@ -32,26 +32,26 @@ export async function receiveSnapshot(context: Context, path: string, finish: ()
 }
 
 /** Writes the stream to the file and verifies the trailing hash. Returns the snapshot's storage version. */
-async function receive(context: Context, file: FileHandle): Promise<string> {
+async function streamToFile(context: Context, file: FileHandle): Promise<string> {
   const bar = new ProgressBar(context.io.stderr, 'saving');
   const hash = createHash('sha256');
-  let held: Buffer = Buffer.alloc(0);
+  let tail: Buffer = Buffer.alloc(0);
   let bytes = 0;
   let version = '';
-  for await (const piece of context.client.answers(rpcs.snapshot, {}, context.call)) {
-    await file.write(piece.blob);
-    bytes += piece.blob.length;
-    version = piece.version || version;
+  for await (const chunk of context.client.answers(rpcs.snapshot, {}, context.call)) {
+    await file.write(chunk.blob);
+    bytes += chunk.blob.length;
+    version = chunk.version || version;
     // The trailing bytes are the hash itself, so exclude them from the digest.
-    held = Buffer.concat([held, piece.blob]);
-    const settled = Math.max(held.length - HASH_BYTES, 0);
-    hash.update(held.subarray(0, settled));
-    held = Buffer.from(held.subarray(settled));
-    bar.show(bytes, bytes + Number(piece.remaining_bytes));
+    tail = Buffer.concat([tail, chunk.blob]);
+    const hashableBytes = Math.max(tail.length - HASH_BYTES, 0);
+    hash.update(tail.subarray(0, hashableBytes));
+    tail = Buffer.from(tail.subarray(hashableBytes));
+    bar.show(bytes, bytes + Number(chunk.remaining_bytes));
   }
   bar.end();
   if (bytes % BLOCK_BYTES !== HASH_BYTES) throw new CommandError(`sha256 checksum not found [bytes: ${bytes}]`);
-  if (!hash.digest().equals(held))
+  if (!hash.digest().equals(tail))
     throw new CommandError('the downloaded snapshot is corrupt: SHA-256 checksum mismatch');
   return version;
 }

@@ -1,13 +1,13 @@
 /** Builds put, get and del requests from arguments and flags. Used by those commands and by `txn` input lines. */
 import type { Command } from 'commander';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from '../../../core/wire/messages.ts';
 import type { Decoded } from '../../../core/wire/schema.ts';
 import { textToByteString, textToBytes } from '../../../lib/text/byte-text.ts';
 import { CommandError, Exit } from '../../context/context.ts';
-import { keyRange, type RangeFlags } from '../../input/key-range.ts';
-import { integer, parseLeaseId } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
+import { parseKeyRange, type RangeFlags } from '../../input/key-range.ts';
+import { createIntegerParser, parseLeaseId } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
 
 export interface PutFlags {
   lease: string;
@@ -36,8 +36,8 @@ export interface DelFlags extends RangeFlags {
   range?: boolean;
 }
 
-export function putFlags(command: Command): Command {
-  return takesBytes(command)
+export function addPutFlags(command: Command): Command {
+  return allowBinaryArgs(command)
     .usage('[options] <key> <value>, or <key> < file')
     .option('--lease <id>', 'lease ID (in hexadecimal) to attach to the key', '0')
     .option('--prev-kv', 'return the previous key-value pair before modification')
@@ -45,15 +45,15 @@ export function putFlags(command: Command): Command {
     .option('--ignore-lease', 'updates the key using its current lease');
 }
 
-export const PUT_ARGUMENTS = 'put command needs 1 argument and input from stdin or 2 arguments';
+export const PUT_USAGE_MESSAGE = 'put command needs 1 argument and input from stdin or 2 arguments';
 
 /** Leaves the value empty if it comes from standard input. */
-export function putRequest(args: readonly string[], flags: PutFlags): Decoded<typeof PutRequest> {
+export function buildPutRequest(args: readonly string[], flags: PutFlags): Decoded<typeof PutRequest> {
   if (args.length === 0 || args.length > 2 || (args.length === 2 && flags.ignoreValue)) {
-    throw new CommandError(PUT_ARGUMENTS, Exit.BAD_ARGUMENTS);
+    throw new CommandError(PUT_USAGE_MESSAGE, Exit.BAD_ARGUMENTS);
   }
   return {
-    ...defaults(PutRequest),
+    ...createDefaultMessage(PutRequest),
     key: textToByteString(args[0]!),
     value: textToBytes(args[1] ?? ''),
     lease: parseLeaseId(flags.lease, 'lease ID'),
@@ -63,28 +63,28 @@ export function putRequest(args: readonly string[], flags: PutFlags): Decoded<ty
   };
 }
 
-export function getFlags(command: Command): Command {
-  return takesBytes(command)
+export function addGetFlags(command: Command): Command {
+  return allowBinaryArgs(command)
     .usage('[options] <key> [range_end]')
     .option('--consistency <l|s>', 'Linearizable(l) or Serializable(s)', 'l')
     .option('--order <order>', 'order of results; ASCEND or DESCEND (ASCEND by default)', '')
     .option('--sort-by <target>', 'sort target; CREATE, KEY, MODIFY, VALUE, or VERSION', '')
-    .option('--limit <n>', 'maximum number of results', integer('limit'), 0)
+    .option('--limit <n>', 'maximum number of results', createIntegerParser('limit'), 0)
     .option('--prefix', 'get keys with matching prefix')
     .option('--from-key', 'get keys that are greater than or equal to the given key using byte compare')
-    .option('--rev <n>', 'specify the kv revision', integer('rev'), 0)
+    .option('--rev <n>', 'specify the kv revision', createIntegerParser('rev'), 0)
     .option('--keys-only', 'get only the keys')
     .option('--count-only', 'get only the count (with -w fields)')
     .option('--print-value-only', 'only write values when using the "simple" output format')
-    .option('--min-create-rev <n>', 'minimum create revision', integer('min-create-rev'), 0)
-    .option('--max-create-rev <n>', 'maximum create revision', integer('max-create-rev'), 0)
-    .option('--min-mod-rev <n>', 'minimum modification revision', integer('min-mod-rev'), 0)
-    .option('--max-mod-rev <n>', 'maximum modification revision', integer('max-mod-rev'), 0);
+    .option('--min-create-rev <n>', 'minimum create revision', createIntegerParser('min-create-rev'), 0)
+    .option('--max-create-rev <n>', 'maximum create revision', createIntegerParser('max-create-rev'), 0)
+    .option('--min-mod-rev <n>', 'minimum modification revision', createIntegerParser('min-mod-rev'), 0)
+    .option('--max-mod-rev <n>', 'maximum modification revision', createIntegerParser('max-mod-rev'), 0);
 }
 
-export function getRequest(args: readonly string[], flags: GetFlags): Decoded<typeof RangeRequest> {
-  const complaint = 'get command needs one argument as key and an optional argument as range_end';
-  if (args.length === 0 || args.length > 2) throw new CommandError(complaint, Exit.BAD_ARGUMENTS);
+export function buildRangeRequest(args: readonly string[], flags: GetFlags): Decoded<typeof RangeRequest> {
+  const usage = 'get command needs one argument as key and an optional argument as range_end';
+  if (args.length === 0 || args.length > 2) throw new CommandError(usage, Exit.BAD_ARGUMENTS);
   if (flags.keysOnly && flags.countOnly) {
     throw new CommandError(
       '`--keys-only` and `--count-only` cannot be set at the same time, choose one',
@@ -92,13 +92,13 @@ export function getRequest(args: readonly string[], flags: GetFlags): Decoded<ty
     );
   }
   return {
-    ...defaults(RangeRequest),
-    ...keyRange(args, flags),
-    serializable: serializable(flags.consistency),
+    ...createDefaultMessage(RangeRequest),
+    ...parseKeyRange(args, flags),
+    serializable: isSerializable(flags.consistency),
     limit: flags.limit,
     revision: flags.rev,
-    sort_order: named(SortOrder.values, 'sort order', flags.order, SortOrder.values.NONE),
-    sort_target: named(SORT_TARGETS, 'sort target', flags.sortBy, SortTarget.values.KEY),
+    sort_order: parseEnumFlag(SortOrder.values, 'sort order', flags.order, SortOrder.values.NONE),
+    sort_target: parseEnumFlag(SORT_TARGETS, 'sort target', flags.sortBy, SortTarget.values.KEY),
     keys_only: flags.keysOnly === true,
     count_only: flags.countOnly === true,
     min_create_revision: flags.minCreateRev,
@@ -108,8 +108,8 @@ export function getRequest(args: readonly string[], flags: GetFlags): Decoded<ty
   };
 }
 
-export function delFlags(command: Command): Command {
-  return takesBytes(command)
+export function addDelFlags(command: Command): Command {
+  return allowBinaryArgs(command)
     .usage('[options] <key> [range_end]')
     .option('--prefix', 'delete keys with matching prefix')
     .option('--prev-kv', 'return deleted key-value pairs')
@@ -117,10 +117,10 @@ export function delFlags(command: Command): Command {
     .option('--range', 'delete a key range immediately, skipping the warning and two-second delay');
 }
 
-export function delRequest(args: readonly string[], flags: DelFlags): Decoded<typeof DeleteRangeRequest> {
-  const complaint = 'del command needs one argument as key and an optional argument as range_end';
-  if (args.length === 0 || args.length > 2) throw new CommandError(complaint, Exit.BAD_ARGUMENTS);
-  return { ...defaults(DeleteRangeRequest), ...keyRange(args, flags), prev_kv: flags.prevKv === true };
+export function buildDeleteRequest(args: readonly string[], flags: DelFlags): Decoded<typeof DeleteRangeRequest> {
+  const usage = 'del command needs one argument as key and an optional argument as range_end';
+  if (args.length === 0 || args.length > 2) throw new CommandError(usage, Exit.BAD_ARGUMENTS);
+  return { ...createDefaultMessage(DeleteRangeRequest), ...parseKeyRange(args, flags), prev_kv: flags.prevKv === true };
 }
 
 const SORT_TARGETS = {
@@ -131,15 +131,20 @@ const SORT_TARGETS = {
   VERSION: SortTarget.values.VERSION,
 };
 
-function named(values: Readonly<Record<string, number>>, what: string, text: string, otherwise: number): number {
+function parseEnumFlag(
+  values: Readonly<Record<string, number>>,
+  label: string,
+  text: string,
+  fallback: number,
+): number {
   const name = text.toUpperCase();
-  if (name === '') return otherwise;
-  if (name === 'NONE' || !Object.hasOwn(values, name)) throw new CommandError(`bad ${what} ${text}`, Exit.BAD_FEATURE);
+  if (name === '') return fallback;
+  if (name === 'NONE' || !Object.hasOwn(values, name)) throw new CommandError(`bad ${label} ${text}`, Exit.BAD_FEATURE);
   return values[name]!;
 }
 
 /** Returns whether `--consistency` selects a serializable read. */
-export function serializable(consistency: string): boolean {
+export function isSerializable(consistency: string): boolean {
   if (consistency === 's') return true;
   if (consistency === 'l') return false;
   throw new CommandError(`unknown consistency flag "${consistency}"`, Exit.BAD_FEATURE);

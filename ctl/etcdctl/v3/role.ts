@@ -7,10 +7,10 @@ import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { expectArguments } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { change } from '../../output/confirmed-change.ts';
-import { fieldLine, headerLines, keyLine } from '../../output/fields.ts';
-import { printAnswer } from '../../output/print.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { applyChange } from '../../output/confirmed-change.ts';
+import { formatFieldLine, formatHeaderFields, formatKeyField } from '../../output/fields.ts';
+import { printResponse } from '../../output/print.ts';
 
 interface RangeFlags {
   prefix?: boolean;
@@ -25,7 +25,7 @@ export function addRoleCommands(program: Command, context: Context): void {
     .description('Adds a new role')
     .action((args: string[]) => {
       expectArguments(args, 1, 'role add command requires role name as its argument');
-      return change(context, rpcs.roleAdd, { name: args[0]! }, `Role ${args[0]} created`);
+      return applyChange(context, rpcs.roleAdd, { name: args[0]! }, `Role ${args[0]} created`);
     });
   role
     .command('delete [args...]')
@@ -33,7 +33,7 @@ export function addRoleCommands(program: Command, context: Context): void {
     .description('Deletes a role')
     .action((args: string[]) => {
       expectArguments(args, 1, 'role delete command requires role name as its argument');
-      return change(context, rpcs.roleDelete, { role: args[0]! }, `Role ${args[0]} deleted`);
+      return applyChange(context, rpcs.roleDelete, { role: args[0]! }, `Role ${args[0]} deleted`);
     });
   role
     .command('get [args...]')
@@ -48,14 +48,14 @@ export function addRoleCommands(program: Command, context: Context): void {
     .usage('')
     .description('Lists all roles')
     .action((args: string[]) => list(context, args));
-  takesBytes(role.command('grant-permission [args...]'), { args: [2, 4] })
+  allowBinaryArgs(role.command('grant-permission [args...]'), { args: [2, 4] })
     .usage('[options] <role> <type> <key> [endkey]')
     .description('Grants a key to a role')
     .option('--prefix', 'grant a prefix permission')
     .option('--from-key', 'grant a permission of keys that are greater than or equal to the given key')
     .addHelpText('after', '\nExample:\n  $ rosterctl role grant-permission app readwrite /app/ --prefix')
     .action((args: string[], flags: RangeFlags) => grantPermission(context, args, flags));
-  takesBytes(role.command('revoke-permission [args...]'), { args: [1, 3] })
+  allowBinaryArgs(role.command('revoke-permission [args...]'), { args: [1, 3] })
     .usage('[options] <role name> <key> [endkey]')
     .description('Revokes a key from a role')
     .option('--prefix', 'revoke a prefix permission')
@@ -66,64 +66,66 @@ export function addRoleCommands(program: Command, context: Context): void {
 async function list(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 0, 'role list command requires no arguments');
   const message = await context.client.call(rpcs.roleList, {}, context.call);
-  printAnswer(context, {
+  printResponse(context, {
     type: rpcs.roleList.response,
     message,
     simple: () => {
       for (const role of message.roles) context.print(role);
     },
     fields: () => [
-      ...headerLines(message.header),
-      `"Roles" :${message.roles.map((one) => ` ${goQuote(one)}`).join('')}`,
+      ...formatHeaderFields(message.header),
+      `"Roles" :${message.roles.map((role) => ` ${goQuote(role)}`).join('')}`,
     ],
   });
 }
 
-const TYPES = PermissionType.values;
+const PERMISSION_TYPES = PermissionType.values;
 
 export function printRole(context: Context, role: string, message: AuthRoleGetResponse): void {
-  printAnswer(context, {
+  printResponse(context, {
     type: AuthRoleGetResponse,
     message,
     simple: () => {
       context.print(`Role ${role}`);
       context.print('KV Read:');
-      for (const one of message.perm) if (one.permType !== TYPES.WRITE) context.print(rangeText(one));
+      for (const perm of message.perm)
+        if (perm.permType !== PERMISSION_TYPES.WRITE) context.print(formatPermissionRange(perm));
       context.print('KV Write:');
-      for (const one of message.perm) if (one.permType !== TYPES.READ) context.print(rangeText(one));
+      for (const perm of message.perm)
+        if (perm.permType !== PERMISSION_TYPES.READ) context.print(formatPermissionRange(perm));
     },
     fields: () => [
-      ...headerLines(message.header),
+      ...formatHeaderFields(message.header),
       ...message.perm.flatMap(({ permType, key, range_end }) => [
-        fieldLine('PermType', ` ${Object.keys(TYPES)[permType]}`),
-        keyLine('Key', key),
-        keyLine('RangeEnd', range_end),
+        formatFieldLine('PermType', ` ${Object.keys(PERMISSION_TYPES)[permType]}`),
+        formatKeyField('Key', key),
+        formatKeyField('RangeEnd', range_end),
       ]),
     ],
   });
 }
 
-function rangeText({ key, range_end: end }: Permission): string {
+function formatPermissionRange({ key, range_end: end }: Permission): string {
   const text = byteStringToText(key);
   if (end === '') return `\t${text}`;
   const range = end === '\0' ? `[${text}, <open ended>` : `[${text}, ${byteStringToText(end)})`;
   return `\t${range}${prefixEnd(key) === end ? ` (prefix ${text})` : ''}`;
 }
 
-const ENDS = '--from-key and --prefix flags are mutually exclusive';
+const CONFLICTING_FLAGS_MESSAGE = '--from-key and --prefix flags are mutually exclusive';
 
-function rangeOf(args: readonly string[], flags: RangeFlags): { key: string; end: string } {
-  const bad = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);
+function parsePermissionRange(args: readonly string[], flags: RangeFlags): { key: string; end: string } {
+  const usageError = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);
   const [key, end] = args as [string, string | undefined];
   if (end === undefined) {
-    if (flags.fromKey && flags.prefix) throw bad(ENDS);
+    if (flags.fromKey && flags.prefix) throw usageError(CONFLICTING_FLAGS_MESSAGE);
     const bytes = textToByteString(key);
     if (flags.prefix) return bytes === '' ? { key: '\0', end: '\0' } : { key: bytes, end: prefixEnd(bytes) };
     if (flags.fromKey) return { key: bytes === '' ? '\0' : bytes, end: '\0' };
     return { key: bytes, end: '' };
   }
-  if (flags.prefix) throw bad('unexpected endkey argument with --prefix flag');
-  if (flags.fromKey) throw bad('unexpected endkey argument with --from-key flag');
+  if (flags.prefix) throw usageError('unexpected endkey argument with --prefix flag');
+  if (flags.fromKey) throw usageError('unexpected endkey argument with --from-key flag');
   return { key: textToByteString(key), end: textToByteString(end) };
 }
 
@@ -133,11 +135,11 @@ async function grantPermission(context: Context, args: readonly string[], flags:
     throw new CommandError(text, Exit.BAD_ARGUMENTS);
   }
   const [name, type] = args as [string, string];
-  const permType = Object.entries(TYPES).find(([word]) => word === type.toUpperCase())?.[1];
+  const permType = Object.entries(PERMISSION_TYPES).find(([word]) => word === type.toUpperCase())?.[1];
   if (permType === undefined) throw new CommandError(`invalid permission type: ${type}`, Exit.BAD_ARGUMENTS);
-  const { key, end } = rangeOf(args.slice(2), flags);
+  const { key, end } = parsePermissionRange(args.slice(2), flags);
   const perm = { permType, key, range_end: end };
-  await change(context, rpcs.roleGrantPermission, { name, perm }, `Role ${name} updated`);
+  await applyChange(context, rpcs.roleGrantPermission, { name, perm }, `Role ${name} updated`);
   if (end !== '' || !/[*/]$/.test(key)) return;
   const prefix = byteStringToText(key.replace(/\*$/, ''));
   context.warn(
@@ -151,9 +153,9 @@ async function revokePermission(context: Context, args: readonly string[], flags
     throw new CommandError(text, Exit.BAD_ARGUMENTS);
   }
   const role = args[0]!;
-  const { key, end } = rangeOf(args.slice(1), flags);
+  const { key, end } = parsePermissionRange(args.slice(1), flags);
   const [from, to] = [byteStringToText(key), byteStringToText(end)];
-  const what = end === '' ? `key ${from}` : `range [${from}, ${end === '\0' ? '<open ended>' : `${to})`}`;
-  const said = `Permission of ${what} is revoked from role ${role}`;
-  await change(context, rpcs.roleRevokePermission, { role, key, range_end: end }, said);
+  const target = end === '' ? `key ${from}` : `range [${from}, ${end === '\0' ? '<open ended>' : `${to})`}`;
+  const confirmation = `Permission of ${target} is revoked from role ${role}`;
+  await applyChange(context, rpcs.roleRevokePermission, { role, key, range_end: end }, confirmation);
 }

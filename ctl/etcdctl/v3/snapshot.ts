@@ -7,9 +7,9 @@ import type { Command } from 'commander';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { isExportFormat } from '../../context/format.ts';
-import { expectArguments, integer } from '../../input/numbers.ts';
-import { fieldLine } from '../../output/fields.ts';
-import { printLines, printListing, unsupported } from '../../output/print.ts';
+import { createIntegerParser, expectArguments } from '../../input/numbers.ts';
+import { formatFieldLine } from '../../output/fields.ts';
+import { printLines, printListing, unsupportedFormatError } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { receiveSnapshot } from './receive-snapshot.ts';
 
@@ -29,7 +29,7 @@ export function addSnapshotCommands(program: Command, context: Context): void {
     .usage('<filename>')
     .description('Verifies a Roster or etcd snapshot file and summarizes its contents')
     .addHelpText('after', '\nIf <filename> is a rosterctl backup directory, uses its newest valid snapshot.')
-    .action((args: string[]) => status(context, args));
+    .action((args: string[]) => showStatus(context, args));
   snapshot
     .command('restore [args...]')
     .usage('<filename> --data-dir <dir> [options]')
@@ -64,8 +64,8 @@ Examples:
     .command('hashkv [args...]')
     .usage('<filename> [options]')
     .description('Prints the KV history hash of a snapshot file')
-    .option('--rev <n>', 'maximum revision to hash (default: latest revision)', integer('rev'), 0)
-    .action((args: string[], flags: { rev: number }) => hashKv(context, args, flags.rev));
+    .option('--rev <n>', 'maximum revision to hash (default: latest revision)', createIntegerParser('rev'), 0)
+    .action((args: string[], flags: { rev: number }) => showKvHash(context, args, flags.rev));
 }
 
 async function save(context: Context, args: readonly string[]): Promise<void> {
@@ -78,19 +78,19 @@ async function save(context: Context, args: readonly string[]): Promise<void> {
     throw error;
   }
   const path = args[0]!;
-  const part = `${path}.part`;
-  const version = await receiveSnapshot(context, part, () => rename(part, path));
+  const partialPath = `${path}.part`;
+  const version = await receiveSnapshot(context, partialPath, () => rename(partialPath, path));
   context.print(`Snapshot saved at ${path}`);
   if (version !== '') context.print(`Server version ${version}`);
 }
 
-async function status(context: Context, args: readonly string[]): Promise<void> {
+async function showStatus(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'snapshot status requires exactly one argument');
   const { format } = context.globals;
-  if (format === 'protobuf' || isExportFormat(format)) throw unsupported(format);
-  const { statusLines } = await import('../../../server/storage/snapshot/status-text.ts');
-  const { snapshotStatus } = await import('../../../server/storage/snapshot/status.ts');
-  const { backupSource } = await import('../../../server/storage/snapshot/backup-source.ts');
+  if (format === 'protobuf' || isExportFormat(format)) throw unsupportedFormatError(format);
+  const { formatStatusLines: statusLines } = await import('../../../server/storage/snapshot/status-text.ts');
+  const { readSnapshotStatus: snapshotStatus } = await import('../../../server/storage/snapshot/status.ts');
+  const { resolveBackupSource: backupSource } = await import('../../../server/storage/snapshot/backup-source.ts');
   const source = await backupSource(args[0]!, Number.POSITIVE_INFINITY);
   for (const note of source?.notes ?? []) context.warn(note);
   if (source !== undefined) context.warn(`the newest valid snapshot is ${source.file}`);
@@ -103,13 +103,13 @@ async function status(context: Context, args: readonly string[]): Promise<void> 
 async function restore(context: Context, args: readonly string[], flags: RestoreFlags): Promise<void> {
   expectArguments(args, 1, 'snapshot restore requires exactly one argument');
   const { runSnapshotCommand } = await import('../../../server/programs/snapshot/snapshot.ts');
-  const given = Object.entries(flags).flatMap(([name, value]) => {
+  const flagArgs = Object.entries(flags).flatMap(([name, value]) => {
     const flag = `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
     return value === true ? [flag] : [`${flag}=${value}`];
   });
   const bar = new ProgressBar(context.io.stderr, 'restoring');
   try {
-    const text = await runSnapshotCommand(['restore', args[0]!, ...given], (done, total) => bar.show(done, total));
+    const text = await runSnapshotCommand(['restore', args[0]!, ...flagArgs], (done, total) => bar.show(done, total));
     bar.end();
     context.io.stdout.write(text);
   } catch (error) {
@@ -120,17 +120,17 @@ async function restore(context: Context, args: readonly string[], flags: Restore
   }
 }
 
-async function hashKv(context: Context, args: readonly string[], revision: number): Promise<void> {
+async function showKvHash(context: Context, args: readonly string[], revision: number): Promise<void> {
   expectArguments(args, 1, 'hashkv requires exactly one argument, a snapshot file');
-  const { snapshotKvHash } = await import('../../../server/storage/snapshot/kv-hash.ts');
+  const { computeSnapshotKvHash: snapshotKvHash } = await import('../../../server/storage/snapshot/kv-hash.ts');
   const { hash, hashRevision, compactRevision } = await snapshotKvHash(args[0]!, revision);
   printListing(context, {
     head: ['hash', 'hash revision', 'compact revision'],
     rows: [[String(hash), String(hashRevision), String(compactRevision)]],
     fields: () => [
-      fieldLine('Hash', hash),
-      fieldLine('HashRevision', hashRevision),
-      fieldLine('CompactRevision', compactRevision),
+      formatFieldLine('Hash', hash),
+      formatFieldLine('HashRevision', hashRevision),
+      formatFieldLine('CompactRevision', compactRevision),
     ],
     json: () => JSON.stringify({ hash, hashRevision, compactRevision }),
   });

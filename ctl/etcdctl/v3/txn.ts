@@ -7,21 +7,21 @@ import { readOnlyTxn, rpcs } from '../../../core/rpc/table.ts';
 import { asBuffer, fromByteString } from '../../../core/util/bytes.ts';
 import { type Compare, CompareResult, CompareTarget, type RequestOp } from '../../../core/wire/messages.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { normalised } from '../../input/arguments.ts';
+import { normalizeArgs } from '../../input/arguments.ts';
 import { argify, goQuote, goUnquote, parseInteger } from '../../input/go-text.ts';
-import { type LineSource, linesOf } from '../../input/lines.ts';
-import { clamped } from '../../input/numbers.ts';
+import { createLineReader, type LineSource } from '../../input/lines.ts';
+import { clampToSafeInteger } from '../../input/numbers.ts';
 import { printTxn } from './kv-answers.ts';
 import {
+  addDelFlags,
+  addGetFlags,
+  addPutFlags,
+  buildDeleteRequest,
+  buildPutRequest,
+  buildRangeRequest,
   type DelFlags,
-  delFlags,
-  delRequest,
   type GetFlags,
-  getFlags,
-  getRequest,
   type PutFlags,
-  putFlags,
-  putRequest,
 } from './requests.ts';
 
 const HELP = `
@@ -51,22 +51,22 @@ export function addTxnCommand(program: Command, context: Context): void {
     .description('Runs comparisons and requests in a single transaction')
     .option('-i, --interactive', 'print a prompt before each line of input')
     .addHelpText('after', HELP)
-    .action((args: string[], flags: { interactive?: boolean }) => txn(context, args, flags.interactive === true));
+    .action((args: string[], flags: { interactive?: boolean }) => runTxn(context, args, flags.interactive === true));
 }
 
-async function txn(context: Context, args: readonly string[], interactive: boolean): Promise<void> {
+async function runTxn(context: Context, args: readonly string[], interactive: boolean): Promise<void> {
   if (args.length > 0) throw new CommandError('txn command does not accept argument', Exit.BAD_ARGUMENTS);
   const prompt = (text: string) => {
     if (interactive) context.print(text);
   };
-  const lines = linesOf(context.io.stdin);
+  const lines = createLineReader(context.io.stdin);
   try {
     prompt('compares:');
-    const compare = await list(lines, parseCompare);
+    const compare = await readSection(lines, parseCompare);
     prompt('success requests (get, put, del):');
-    const success = await list(lines, parseRequest);
+    const success = await readSection(lines, parseRequest);
     prompt('failure requests (get, put, del):');
-    const failure = await list(lines, parseRequest);
+    const failure = await readSection(lines, parseRequest);
     const method = success.concat(failure).every((op) => op.request_range) ? readOnlyTxn : rpcs.txn;
     printTxn(context, await context.client.call(method, { compare, success, failure }, context.call));
   } finally {
@@ -74,7 +74,7 @@ async function txn(context: Context, args: readonly string[], interactive: boole
   }
 }
 
-async function list<T>(lines: LineSource, parse: (line: string) => T): Promise<T[]> {
+async function readSection<T>(lines: LineSource, parse: (line: string) => T): Promise<T[]> {
   const items: T[] = [];
   for (;;) {
     const line = (await lines.next())?.trim();
@@ -94,73 +94,74 @@ const OPERATORS: Readonly<Record<string, number>> = {
 /** Parses `mod("key") > "0"`. Throws a CommandError that quotes the line. */
 export function parseCompare(line: string): Compare {
   const open = line.indexOf('(');
-  if (open === -1) throw invalid(`malformed comparison: ${line}`);
+  if (open === -1) throw invalidInputError(`malformed comparison: ${line}`);
   const target = line.slice(0, open);
   const key = goUnquote(line.slice(open + 1).trimStart());
   const middle = /^\)\s*(\S+)\s*/.exec(key?.rest ?? '');
   const value = middle === null ? undefined : goUnquote(key!.rest.slice(middle[0].length));
-  const quoted = (text: string | undefined) => goQuote(asBuffer(fromByteString(text ?? '')));
+  const quote = (text: string | undefined) => goQuote(asBuffer(fromByteString(text ?? '')));
   if (value === undefined) {
-    const got = `${target}(${quoted(key?.value)}) ${middle?.[1] ?? ''} ""`;
-    throw invalid(`malformed comparison: ${line}; got ${got}`);
+    const got = `${target}(${quote(key?.value)}) ${middle?.[1] ?? ''} ""`;
+    throw invalidInputError(`malformed comparison: ${line}; got ${got}`);
   }
   const result = OPERATORS[middle![1]!];
-  if (result === undefined) throw invalid(`malformed comparison: ${line} (unknown operator ${middle![1]})`);
-  return { result, key: key!.value, range_end: '', ...operandOf(target, value.value, line) };
+  if (result === undefined) throw invalidInputError(`malformed comparison: ${line} (unknown operator ${middle![1]})`);
+  return { result, key: key!.value, range_end: '', ...parseOperand(target, value.value, line) };
 }
 
-function operandOf(target: string, text: string, line: string): Pick<Compare, 'target'> & Partial<Compare> {
+function parseOperand(target: string, text: string, line: string): Pick<Compare, 'target'> & Partial<Compare> {
   const { CREATE, MOD, VALUE, VERSION, LEASE } = CompareTarget.values;
-  const number = (base: 10 | 16) => {
+  const parseNumber = (base: 10 | 16) => {
     const value = parseInteger(text, base);
     if (typeof value === 'bigint') return value;
-    throw invalid(`invalid txn compare request: ${line} (${value.complaint})`);
+    throw invalidInputError(`invalid txn compare request: ${line} (${value.complaint})`);
   };
   switch (target) {
     case 'ver':
     case 'version':
-      return { target: VERSION, version: clamped(number(10)) };
+      return { target: VERSION, version: clampToSafeInteger(parseNumber(10)) };
     case 'c':
     case 'create':
-      return { target: CREATE, create_revision: clamped(number(10)) };
+      return { target: CREATE, create_revision: clampToSafeInteger(parseNumber(10)) };
     case 'm':
     case 'mod':
-      return { target: MOD, mod_revision: clamped(number(10)) };
+      return { target: MOD, mod_revision: clampToSafeInteger(parseNumber(10)) };
     case 'val':
     case 'value':
       return { target: VALUE, value: fromByteString(text) };
     case 'lease':
-      return { target: LEASE, lease: number(16) };
+      return { target: LEASE, lease: parseNumber(16) };
     default:
-      throw invalid(`malformed comparison: ${line} (unknown target ${target})`);
+      throw invalidInputError(`malformed comparison: ${line} (unknown target ${target})`);
   }
 }
 
 /** Parses `put KEY VALUE`, `get KEY` or `del KEY` with the flags of those commands. */
 export function parseRequest(line: string): RequestOp {
   const words = argify(line);
-  if (words.length < 2) throw invalid(`invalid txn compare request: ${line}`);
+  if (words.length < 2) throw invalidInputError(`invalid txn compare request: ${line}`);
   let op: RequestOp | undefined;
   const program = new Command('txn').exitOverride().configureOutput({ writeErr: () => {}, writeOut: () => {} });
-  const quiet = (command: Command) => command.exitOverride();
-  putFlags(quiet(program.command('put [args...]'))).action((args: string[], flags: PutFlags) => {
-    if (args.length === 1 && !flags.ignoreValue) throw invalid(`invalid txn request: ${line}: put needs a value`);
-    op = { request_put: putRequest(args, flags) };
+  const withExitOverride = (command: Command) => command.exitOverride();
+  addPutFlags(withExitOverride(program.command('put [args...]'))).action((args: string[], flags: PutFlags) => {
+    if (args.length === 1 && !flags.ignoreValue)
+      throw invalidInputError(`invalid txn request: ${line}: put needs a value`);
+    op = { request_put: buildPutRequest(args, flags) };
   });
-  getFlags(quiet(program.command('get [args...]'))).action((args: string[], flags: GetFlags) => {
-    op = { request_range: getRequest(args, flags) };
+  addGetFlags(withExitOverride(program.command('get [args...]'))).action((args: string[], flags: GetFlags) => {
+    op = { request_range: buildRangeRequest(args, flags) };
   });
-  delFlags(quiet(program.command('del [args...]'))).action((args: string[], flags: DelFlags) => {
-    op = { request_delete_range: delRequest(args, flags) };
+  addDelFlags(withExitOverride(program.command('del [args...]'))).action((args: string[], flags: DelFlags) => {
+    op = { request_delete_range: buildDeleteRequest(args, flags) };
   });
   try {
-    program.parse(normalised(program, words), { from: 'user' });
+    program.parse(normalizeArgs(program, words), { from: 'user' });
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw invalid(`invalid txn request: ${line}`);
+    throw invalidInputError(`invalid txn request: ${line}`);
   }
-  if (op === undefined) throw invalid(`invalid txn request: ${line}`);
+  if (op === undefined) throw invalidInputError(`invalid txn request: ${line}`);
   return op;
 }
 
-const invalid = (text: string) => new CommandError(text, Exit.INVALID_INPUT);
+const invalidInputError = (text: string) => new CommandError(text, Exit.INVALID_INPUT);

@@ -4,14 +4,14 @@ import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { AuthStatusResponse } from '../../../core/wire/messages.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { onByDefault } from '../../input/arguments.ts';
-import { linesOf } from '../../input/lines.ts';
+import { createDefaultTrueOption } from '../../input/arguments.ts';
+import { createLineReader } from '../../input/lines.ts';
 import { expectArguments } from '../../input/numbers.ts';
 import { askNewPassword } from '../../input/prompt.ts';
 import { expectText } from '../../input/raw-input.ts';
-import { change } from '../../output/confirmed-change.ts';
-import { fieldLine, headerLines } from '../../output/fields.ts';
-import { printAnswer } from '../../output/print.ts';
+import { applyChange } from '../../output/confirmed-change.ts';
+import { formatFieldLine, formatHeaderFields } from '../../output/fields.ts';
+import { printResponse } from '../../output/print.ts';
 import { addPresetFlags, type PresetFlags, parsePresetFlags } from './preset-flags.ts';
 import { addPresetUser } from './preset-user.ts';
 import { printRole } from './role.ts';
@@ -24,14 +24,14 @@ interface AddFlags extends PresetFlags {
 }
 
 export function addUserCommands(program: Command, context: Context): void {
-  addAuth(program, context);
+  addAuthCommands(program, context);
   const user = program.command('user').description('Manages users and their roles');
-  const interactive = () =>
-    onByDefault('--interactive', 'prompt for the password; set to false to read it from standard input');
+  const interactiveOption = () =>
+    createDefaultTrueOption('--interactive', 'prompt for the password; set to false to read it from standard input');
   addPresetFlags(user.command('add [args...]'))
     .usage('<user name or user:password> [options]')
     .description('Adds a new user')
-    .addOption(interactive())
+    .addOption(interactiveOption())
     .option('--new-user-password <password>', 'supply password from the command line flag', '')
     .option('--no-password', 'create a user without password (CN based auth only)')
     .addHelpText(
@@ -62,7 +62,7 @@ Examples:
     .command('passwd [args...]')
     .usage('<user name> [options]')
     .description('Changes password of user')
-    .addOption(interactive())
+    .addOption(interactiveOption())
     .action((args: string[], flags: { interactive: boolean }) => changePassword(context, args, flags.interactive));
   user
     .command('grant-role [args...]')
@@ -76,13 +76,13 @@ Examples:
     .action((args: string[]) => revokeRole(context, args));
 }
 
-function addAuth(program: Command, context: Context): void {
+function addAuthCommands(program: Command, context: Context): void {
   const auth = program.command('auth').description('Enables or disables authentication and shows its status');
   auth
     .command('enable [args...]')
     .usage('')
     .description('Enables authentication')
-    .action((args: string[]) => enable(context, args));
+    .action((args: string[]) => enableAuth(context, args));
   auth
     .command('disable [args...]')
     .usage('')
@@ -96,10 +96,10 @@ function addAuth(program: Command, context: Context): void {
     .command('status [args...]')
     .usage('')
     .description('Returns authentication status')
-    .action((args: string[]) => status(context, args));
+    .action((args: string[]) => showAuthStatus(context, args));
 }
 
-async function enable(context: Context, args: readonly string[]): Promise<void> {
+async function enableAuth(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 0, 'auth enable command does not accept any arguments');
   const { client, call } = context;
   try {
@@ -113,18 +113,22 @@ async function enable(context: Context, args: readonly string[]): Promise<void> 
   context.print('Authentication Enabled');
 }
 
-async function status(context: Context, args: readonly string[]): Promise<void> {
+async function showAuthStatus(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 0, 'auth status command does not accept any arguments');
   const message = await context.client.call(rpcs.authStatus, {}, context.call);
   const { header, enabled, authRevision } = message;
-  printAnswer(context, {
+  printResponse(context, {
     type: AuthStatusResponse,
     message,
     simple: () => {
       context.print(`Authentication Status: ${enabled}`);
       context.print(`AuthRevision: ${authRevision}`);
     },
-    fields: () => [...headerLines(header), fieldLine('Enabled', enabled), fieldLine('AuthRevision', authRevision)],
+    fields: () => [
+      ...formatHeaderFields(header),
+      formatFieldLine('Enabled', enabled),
+      formatFieldLine('AuthRevision', authRevision),
+    ],
   });
 }
 
@@ -134,10 +138,10 @@ async function add(context: Context, args: readonly string[], flags: AddFlags): 
   const { name, password } = parseNewUser(args[0]!, flags);
   const describeUser = async () => ({
     name,
-    password: password ?? (await passwordFor(context, name, flags.interactive)),
+    password: password ?? (await readPassword(context, name, flags.interactive)),
     options: { no_password: flags.password === false },
   });
-  if (preset === undefined) await change(context, rpcs.userAdd, await describeUser(), `User ${name} created`);
+  if (preset === undefined) await applyChange(context, rpcs.userAdd, await describeUser(), `User ${name} created`);
   else await addPresetUser(context, name, preset, describeUser);
 }
 
@@ -150,9 +154,9 @@ function parseNewUser(text: string, flags: AddFlags): { name: string; password?:
   return { name: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
-async function passwordFor(context: Context, user: string, interactive: boolean): Promise<string> {
+async function readPassword(context: Context, user: string, interactive: boolean): Promise<string> {
   if (interactive) return askNewPassword(context.io, user);
-  const lines = linesOf(context.io.stdin);
+  const lines = createLineReader(context.io.stdin);
   // Reads one word, like Go's Scanf.
   const word = (await lines.next())?.trim().split(/\s/)[0] ?? '';
   lines.close();
@@ -161,7 +165,7 @@ async function passwordFor(context: Context, user: string, interactive: boolean)
 
 async function remove(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'user delete command requires user name as its argument');
-  await change(context, rpcs.userDelete, { name: args[0]! }, `User ${args[0]} deleted`);
+  await applyChange(context, rpcs.userDelete, { name: args[0]! }, `User ${args[0]} deleted`);
 }
 
 async function get(context: Context, args: readonly string[], detail: boolean): Promise<void> {
@@ -169,7 +173,7 @@ async function get(context: Context, args: readonly string[], detail: boolean): 
   const name = args[0]!;
   const message = await context.client.call(rpcs.userGet, { name }, context.call);
   if (!detail) {
-    printAnswer(context, {
+    printResponse(context, {
       type: rpcs.userGet.response,
       message,
       simple: () => {
@@ -189,7 +193,7 @@ async function get(context: Context, args: readonly string[], detail: boolean): 
 async function list(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 0, 'user list command requires no arguments');
   const message = await context.client.call(rpcs.userList, {}, context.call);
-  printAnswer(context, {
+  printResponse(context, {
     type: rpcs.userList.response,
     message,
     simple: () => {
@@ -201,9 +205,9 @@ async function list(context: Context, args: readonly string[]): Promise<void> {
 async function changePassword(context: Context, args: readonly string[], interactive: boolean): Promise<void> {
   expectArguments(args, 1, 'user passwd command requires user name as its argument');
   const name = args[0]!;
-  const password = await passwordFor(context, name, interactive);
+  const password = await readPassword(context, name, interactive);
   const verify = () => verifyPassword(context, name, password);
-  await change(context, rpcs.userChangePassword, { name, password }, 'Password updated', verify);
+  await applyChange(context, rpcs.userChangePassword, { name, password }, 'Password updated', verify);
 }
 
 /**
@@ -212,7 +216,7 @@ async function changePassword(context: Context, args: readonly string[], interac
  */
 async function verifyPassword(context: Context, name: string, password: string): Promise<void> {
   // Use a separate client, because the password change may have invalidated this command's own credentials.
-  const client = context.clientOf({ credentials: {} });
+  const client = context.createClient({ credentials: {} });
   try {
     await client.call(rpcs.authenticate, { name, password }, context.call);
   } catch (error) {
@@ -232,11 +236,11 @@ async function verifyPassword(context: Context, name: string, password: string):
 async function grantRole(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 2, 'user grant command requires user name and role name as its argument');
   const [user, role] = args as [string, string];
-  await change(context, rpcs.userGrantRole, { user, role }, `Role ${role} is granted to user ${user}`);
+  await applyChange(context, rpcs.userGrantRole, { user, role }, `Role ${role} is granted to user ${user}`);
 }
 
 async function revokeRole(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 2, 'user revoke-role requires user name and role name as its argument');
   const [name, role] = args as [string, string];
-  await change(context, rpcs.userRevokeRole, { name, role }, `Role ${role} is revoked from user ${name}`);
+  await applyChange(context, rpcs.userRevokeRole, { name, role }, `Role ${role} is revoked from user ${name}`);
 }

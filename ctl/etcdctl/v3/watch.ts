@@ -5,13 +5,13 @@
 import { Command } from 'commander';
 import { fromByteString } from '../../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { normalised } from '../../input/arguments.ts';
+import { normalizeArgs } from '../../input/arguments.ts';
 import { argify, goQuote } from '../../input/go-text.ts';
-import { keyRange } from '../../input/key-range.ts';
-import { linesOf } from '../../input/lines.ts';
-import { integer } from '../../input/numbers.ts';
-import { takesBytes } from '../../input/raw-input.ts';
-import { type Followed, follow } from './follow.ts';
+import { parseKeyRange } from '../../input/key-range.ts';
+import { createLineReader } from '../../input/lines.ts';
+import { createIntegerParser } from '../../input/numbers.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { runWatch, type WatchSpec } from './follow.ts';
 
 interface WatchFlags {
   interactive?: boolean;
@@ -36,7 +36,7 @@ Examples:
   $ rosterctl watch /app/ --prefix -- sh -c 'echo $ETCD_WATCH_KEY'`;
 
 export function addWatchCommand(program: Command, context: Context): void {
-  watchFlags(program.command('watch [args...]'))
+  addWatchFlags(program.command('watch [args...]'))
     .description('Watches keys or prefixes and prints their events')
     .addHelpText('after', HELP)
     .action((args: string[], flags: WatchFlags) => {
@@ -46,16 +46,18 @@ export function addWatchCommand(program: Command, context: Context): void {
       if (key === '' && end !== '') {
         throw badArguments(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${goQuote(end)}`);
       }
-      return flags.interactive ? interactive(context) : follow(context, followed(context, keys, flags, afterDashes));
+      return flags.interactive
+        ? runInteractive(context)
+        : runWatch(context, buildWatchSpec(context, keys, flags, afterDashes));
     });
 }
 
-function watchFlags(command: Command): Command {
-  return takesBytes(command)
+function addWatchFlags(command: Command): Command {
+  return allowBinaryArgs(command)
     .usage('[options] <key> [range_end] [-- command [args...]]')
     .option('-i, --interactive', 'read watch commands from standard input')
     .option('--prefix', 'watch on a prefix if prefix is set')
-    .option('--rev <n>', 'revision to start watching', integer('rev'), 0)
+    .option('--rev <n>', 'revision to start watching', createIntegerParser('rev'), 0)
     .option('--prev-kv', 'get the previous key-value pair before the event happens')
     .option('--progress-notify', 'get periodic watch progress notification from server')
     .option('--resume', 'continue if --rev has been compacted, and report the missed revisions');
@@ -64,19 +66,19 @@ function watchFlags(command: Command): Command {
 const badArguments = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);
 
 /** Builds the watch spec. The keys come from the command line or the environment. */
-function followed(
+function buildWatchSpec(
   { io: { env } }: Context,
-  given: readonly string[],
+  args: readonly string[],
   flags: WatchFlags,
   command: readonly string[] | undefined,
-): Followed {
+): WatchSpec {
   if (command?.length === 0) throw badArguments('bad number of arguments (found separator --, but no commands)');
   const { ETCDCTL_WATCH_KEY: envKey, ETCDCTL_WATCH_RANGE_END: envEnd } = env;
-  if (given.length > 0 && envKey) throw badArguments('bad number of arguments (found conflicting environment key)');
-  const keys = envKey ? [envKey, ...(envEnd ? [envEnd] : [])] : given;
+  if (args.length > 0 && envKey) throw badArguments('bad number of arguments (found conflicting environment key)');
+  const keys = envKey ? [envKey, ...(envEnd ? [envEnd] : [])] : args;
   if (keys.length === 0 || keys.length > 2) throw badArguments('bad number of arguments');
   if (keys.length === 2 && flags.prefix) throw badArguments('`range_end` and `--prefix` are mutually exclusive');
-  const { key, range_end } = keyRange(keys, flags);
+  const { key, range_end } = parseKeyRange(keys, flags);
   return {
     key: fromByteString(key),
     rangeEnd: fromByteString(range_end),
@@ -89,18 +91,18 @@ function followed(
 }
 
 /** Starts one watch per input line and runs them all until the input is closed. */
-async function interactive(context: Context): Promise<void> {
-  const lines = linesOf(context.io.stdin);
-  const over = new Promise<undefined>((resolve) => {
+async function runInteractive(context: Context): Promise<void> {
+  const lines = createLineReader(context.io.stdin);
+  const aborted = new Promise<undefined>((resolve) => {
     context.io.signal.addEventListener('abort', () => resolve(undefined), { once: true });
   });
-  let failed: (error: unknown) => void = () => {};
+  let onError: (error: unknown) => void = () => {};
   const failure = new Promise<never>((_, reject) => {
-    failed = reject;
+    onError = reject;
   });
   try {
     for (;;) {
-      const line = await Promise.race([lines.next(), over, failure]);
+      const line = await Promise.race([lines.next(), aborted, failure]);
       if (context.io.signal.aborted) return;
       if (line === undefined) {
         throw new CommandError('error reading watch request line: EOF', Exit.INVALID_INPUT);
@@ -108,7 +110,7 @@ async function interactive(context: Context): Promise<void> {
       const [name] = argify(line);
       if (name === undefined) context.warn(`Invalid command: ${line} (watch and progress supported)`);
       else if (name === 'progress') context.client.requestProgress();
-      else if (name === 'watch') watchLine(context, line, failed);
+      else if (name === 'watch') startWatchFromLine(context, line, onError);
       else context.warn(`Invalid command ${line} (only support watch)`);
     }
   } finally {
@@ -116,22 +118,22 @@ async function interactive(context: Context): Promise<void> {
   }
 }
 
-function watchLine(context: Context, line: string, failed: (error: unknown) => void): void {
+function startWatchFromLine(context: Context, line: string, onError: (error: unknown) => void): void {
   const words = argify(line).slice(1);
   if (words.length === 0 && !context.io.env.ETCDCTL_WATCH_KEY) {
     context.warn(`Invalid command ${line} (command type or key is not provided)`);
     return;
   }
   const dashes = words.indexOf('--');
-  const own = dashes === -1 ? words : words.slice(0, dashes);
-  const parser = watchFlags(new Command('watch').argument('[args...]')).exitOverride();
+  const watchArgs = dashes === -1 ? words : words.slice(0, dashes);
+  const parser = addWatchFlags(new Command('watch').argument('[args...]')).exitOverride();
   parser.configureOutput({ writeErr: () => {}, writeOut: () => {} });
   parser.action((args: string[], flags: WatchFlags) => {
-    const what = followed(context, args, flags, dashes === -1 ? undefined : words.slice(dashes + 1));
-    follow(context, what).catch(failed);
+    const spec = buildWatchSpec(context, args, flags, dashes === -1 ? undefined : words.slice(dashes + 1));
+    runWatch(context, spec).catch(onError);
   });
   try {
-    parser.parse(normalised(parser, own), { from: 'user' });
+    parser.parse(normalizeArgs(parser, watchArgs), { from: 'user' });
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw badArguments((error as Error).message.replace(/^error: /, ''));

@@ -10,15 +10,15 @@ const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };
 /** @throws FormatError */
 export function readEnvDocuments(text: string): SourceDocument[] {
   const root: DocumentMap = new Map();
-  let at = 0;
+  let offset = 0;
   const take = (pattern: RegExp): string | undefined => {
-    pattern.lastIndex = at;
+    pattern.lastIndex = offset;
     const found = pattern.exec(text);
-    at += found?.[0].length ?? 0;
+    offset += found?.[0].length ?? 0;
     return found?.[1];
   };
   const fail = (reason: string): never => {
-    throw new FormatError(reason, text, at);
+    throw new FormatError(reason, text, offset);
   };
   const isAtLineEnd = (): boolean => take(/([ \t]*(?:#[^\n]*)?)(?:\n|$)/y) !== undefined;
   /** As in a shell, adjacent quoted parts are concatenated, which is how `'it'\''s'` embeds a quote. */
@@ -36,17 +36,17 @@ export function readEnvDocuments(text: string): SourceDocument[] {
   };
   /** Compose also accepts `'it\'s'`, which is invalid in a shell. */
   const readQuoted = (): string => {
-    const start = at;
+    const start = offset;
     const word = readShellWord();
     if (word !== undefined) return word;
-    const failedAt = at;
-    at = start;
+    const failedAt = offset;
+    offset = start;
     const escaped = take(/'([^'\\]*(?:\\.[^'\\]*)*)'/sy);
     if (escaped !== undefined && isAtLineEnd()) return escaped.replaceAll("\\'", "'");
-    at = failedAt;
+    offset = failedAt;
     return fail('unterminated quote, or text after a closing quote');
   };
-  while (at < text.length) {
+  while (offset < text.length) {
     if (take(/(\s+|#[^\n]*)/y) !== undefined) continue;
     const name = take(/(?:export[ \t]+)?([\w.:-]+)(?:[ \t]*=|:[ \t])/y) ?? fail('expected NAME=VALUE');
     const isQuoted = take(/([ \t]*)(?=['"])/y) !== undefined;

@@ -1,12 +1,12 @@
 /** Detects a configuration file's format from its name, without loading a parser. */
-import { type Format, formatOf } from '../format-of.ts';
+import { detectFormat, type Format } from '../format-of.ts';
 
 export type DocumentFormat = Format | 'properties' | 'env';
 
 export const DOCUMENT_SUFFIX = /\.(?:toml|ya?ml|jsonc?|properties|env)$/i;
 
-export function documentFormatOf(path: string): DocumentFormat | undefined {
+export function detectDocumentFormat(path: string): DocumentFormat | undefined {
   if (/\.jsonc$/i.test(path)) return 'json';
   if (/\.properties$/i.test(path)) return 'properties';
-  return formatOf(path) ?? (/\.env$|(?:^|\/)\.env\.[^/]*$/i.test(path) ? 'env' : undefined);
+  return detectFormat(path) ?? (/\.env$|(?:^|\/)\.env\.[^/]*$/i.test(path) ? 'env' : undefined);
 }

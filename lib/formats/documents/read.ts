@@ -31,13 +31,13 @@ export function readDocuments(format: DocumentFormat, bytes: Uint8Array, isSprin
   for (const { root, line } of documents) {
     if (typeof root === 'string') throw new Error(`expected a map or a list at line ${line}`);
     // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
-    if (isCodePage && isDamaged(root))
+    if (isCodePage && hasReplacementCharacter(root))
       throw new FormatError('invalid UTF-8; save the file as UTF-8', text, text.indexOf('\ufffd'));
   }
   return documents;
 }
 
-function isDamaged(node: DocumentNode): boolean {
+function hasReplacementCharacter(node: DocumentNode): boolean {
   if (node === null || typeof node === 'string') return node?.includes('\ufffd') === true;
-  return [...node].some(isDamaged);
+  return [...node].some(hasReplacementCharacter);
 }

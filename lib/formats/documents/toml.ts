@@ -14,13 +14,13 @@ export function readTomlDocuments(text: string): SourceDocument[] {
   const assign = (table: DocumentMap, pairs: readonly AST.TOMLKeyValue[]): DocumentMap => {
     for (const { key, value } of pairs) {
       const names = key.keys.map((part) => (part.type === 'TOMLBare' ? part.name : part.value));
-      openTable(table, names.slice(0, -1)).set(names.at(-1)!, convert(value));
+      getOrCreateTable(table, names.slice(0, -1)).set(names.at(-1)!, convert(value));
     }
     return table;
   };
   const root: DocumentMap = new Map();
   for (const node of parse(text).body[0].body) {
-    if (node.type === 'TOMLTable') assign(openTable(root, node.resolvedKey), node.body);
+    if (node.type === 'TOMLTable') assign(getOrCreateTable(root, node.resolvedKey), node.body);
     else assign(root, [node]);
   }
   return [{ root, line: 1 }];
@@ -37,11 +37,11 @@ function parse(text: string): AST.TOMLProgram {
 }
 
 /** A number in `path` is an index into an array of tables. */
-function openTable(root: DocumentMap, path: readonly (string | number)[]): DocumentMap {
+function getOrCreateTable(root: DocumentMap, path: readonly (string | number)[]): DocumentMap {
   let node: DocumentMap | DocumentNode[] = root;
-  for (const [at, step] of path.entries()) {
+  for (const [index, step] of path.entries()) {
     const found: DocumentNode | undefined = Array.isArray(node) ? node[Number(step)] : node.get(String(step));
-    const child: DocumentNode = found ?? (typeof path[at + 1] === 'number' ? [] : new Map());
+    const child: DocumentNode = found ?? (typeof path[index + 1] === 'number' ? [] : new Map());
     if (Array.isArray(node)) node[Number(step)] = child;
     else node.set(String(step), child);
     node = child as DocumentMap | DocumentNode[];

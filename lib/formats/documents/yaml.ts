@@ -2,9 +2,14 @@
 import { parseYaml, type YamlOptions } from '../yaml.ts';
 import type { DocumentNode, SourceDocument } from './document.ts';
 
-const AS_WRITTEN = { schema: 'failsafe', merge: true, isPlainData: true, customTags: ['null'] } satisfies YamlOptions;
+const VERBATIM_OPTIONS = {
+  schema: 'failsafe',
+  merge: true,
+  isPlainData: true,
+  customTags: ['null'],
+} satisfies YamlOptions;
 
-const implicit = (name: string, test: RegExp, resolve: (text: string) => string) => ({
+const implicitTag = (name: string, test: RegExp, resolve: (text: string) => string) => ({
   tag: `tag:yaml.org,2002:${name}`,
   default: true,
   test,
@@ -12,18 +17,18 @@ const implicit = (name: string, test: RegExp, resolve: (text: string) => string)
 });
 
 /** The values that a Spring application gets from SnakeYAML: `off` is `false`, `010` is `8`, and `1.10` is `1.1`. */
-const AS_IN_SPRING: YamlOptions = {
-  ...AS_WRITTEN,
+const SPRING_OPTIONS: YamlOptions = {
+  ...VERBATIM_OPTIONS,
   customTags: [
     'null',
-    implicit('bool', /^(?:[Yy]es|YES|[Tt]rue|TRUE|[Oo]n|ON)$/, () => 'true'),
-    implicit('bool', /^(?:[Nn]o|NO|[Ff]alse|FALSE|[Oo]ff|OFF)$/, () => 'false'),
-    implicit(
+    implicitTag('bool', /^(?:[Yy]es|YES|[Tt]rue|TRUE|[Oo]n|ON)$/, () => 'true'),
+    implicitTag('bool', /^(?:[Nn]o|NO|[Ff]alse|FALSE|[Oo]ff|OFF)$/, () => 'false'),
+    implicitTag(
       'int',
       /^[-+]?(?:0b_*[01][01_]*|0_*[0-7][0-7_]*|0|[1-9][\d_]*(?::[0-5]?\d)*|0x_*[\da-fA-F][\da-fA-F_]*)$/,
       formatInteger,
     ),
-    implicit(
+    implicitTag(
       'float',
       /^[-+]?(?:(?:\d[\d_]*\.[\d_]*|\._*\d[\d_]*)(?:[eE][-+]?\d+)?|\d[\d_]*[eE][-+]?\d+)$/,
       formatDouble,
@@ -33,7 +38,7 @@ const AS_IN_SPRING: YamlOptions = {
 
 /** @throws FormatError */
 export function readYamlDocuments(text: string, isSpring: boolean): SourceDocument[] {
-  return Array.from(parseYaml(text, isSpring ? AS_IN_SPRING : AS_WRITTEN), ({ data, line }) => ({
+  return Array.from(parseYaml(text, isSpring ? SPRING_OPTIONS : VERBATIM_OPTIONS), ({ data, line }) => ({
     root: convert(data),
     line,
   }));
@@ -59,6 +64,6 @@ function formatDouble(text: string): string {
   const value = Number(text.replaceAll('_', ''));
   if (!Number.isFinite(value)) return text;
   const isDecimal = value === 0 || (Math.abs(value) >= 1e-3 && Math.abs(value) < 1e7);
-  const written = isDecimal ? String(value) : value.toExponential().replace(/e\+?/, 'E');
-  return written.includes('.') ? written : written.replace(/\d+/, '$&.0');
+  const formatted = isDecimal ? String(value) : value.toExponential().replace(/e\+?/, 'E');
+  return formatted.includes('.') ? formatted : formatted.replace(/\d+/, '$&.0');
 }

@@ -4,20 +4,20 @@
  */
 
 import { DEPTH_MAX } from '../depth.ts';
-import { evaluate, KeyPath, type WholeFolder } from './evaluate.ts';
+import { type DirectoryNode, evaluate, KeyPath } from './evaluate.ts';
 import type { Schema } from './schema.ts';
 import { type ByteString, decodeLenient } from './utf8.ts';
-import { isMisfit, type Verdict } from './verdict.ts';
+import { isViolation, type Verdict } from './verdict.ts';
 
 /**
  * Returns the rule that the key-value pair violates, or undefined if it is valid. `name` is the key without the prefix.
  * Patterns may backtrack, so the running time is unbounded and callers must enforce a timeout.
  */
-export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
+export function findViolation(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
   const { names, marker } = schema.syntax.parseKey(decodeLenient(name), bytes === '');
   if (names.length === 0) return undefined;
   if (names.length > DEPTH_MAX) return `the key has more than ${DEPTH_MAX} levels of nesting`;
-  return describe(
+  return describeViolation(
     evaluate(schema, schema.root, new KeyPath(names, { name: names.at(-1)!, bytes, marker, isPartial: true })),
   );
 }
@@ -26,11 +26,17 @@ export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString):
  * Like {@link findViolation}, but validates all keys in a directory, including rules that span keys. `names` is the
  * path from the schema's prefix to the directory.
  */
-export function brokenFolderRule(schema: Schema, names: readonly string[], folder: WholeFolder): string | undefined {
-  return describe(evaluate(schema, schema.root, names.length === 0 ? folder : new KeyPath(names, folder)));
+export function findDirectoryViolation(
+  schema: Schema,
+  names: readonly string[],
+  directory: DirectoryNode,
+): string | undefined {
+  return describeViolation(
+    evaluate(schema, schema.root, names.length === 0 ? directory : new KeyPath(names, directory)),
+  );
 }
 
-function describe(verdict: Verdict): string | undefined {
-  if (!isMisfit(verdict)) return undefined;
+function describeViolation(verdict: Verdict): string | undefined {
+  if (!isViolation(verdict)) return undefined;
   return verdict.path.length === 0 ? verdict.rule : `at ${verdict.path.join('.')}: ${verdict.rule}`;
 }

@@ -9,7 +9,7 @@ export interface KeySyntax {
   readonly secret: RegExp;
 }
 
-export class Secrets {
+export class SecretMatcher {
   readonly #part: RegExp;
   readonly #whole: RegExp;
   readonly #stringOrPart: RegExp;
@@ -28,8 +28,8 @@ export class Secrets {
     return text.search(this.#part) >= 0;
   }
 
-  replace(text: string, standIn: string): string {
-    return text.replace(this.#part, standIn);
+  replace(text: string, placeholder: string): string {
+    return text.replace(this.#part, placeholder);
   }
 
   /** Quotes each secret that is not already inside a string, so that the JSON can be parsed. */

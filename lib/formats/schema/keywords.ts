@@ -5,7 +5,7 @@ export const TYPES = ['null', 'boolean', 'integer', 'number', 'array', 'object',
 export type Type = (typeof TYPES)[number];
 
 export type Rules = boolean | Keywords;
-type Named<T> = Readonly<Record<string, T>>;
+type ByName<T> = Readonly<Record<string, T>>;
 
 export interface Keywords {
   readonly $ref?: string;
@@ -45,23 +45,23 @@ export interface Keywords {
   readonly minContains?: number;
   readonly maxContains?: number;
 
-  readonly properties?: Named<Rules>;
-  readonly patternProperties?: Named<Rules>;
+  readonly properties?: ByName<Rules>;
+  readonly patternProperties?: ByName<Rules>;
   readonly additionalProperties?: Rules;
   readonly propertyNames?: Rules;
   readonly required?: readonly string[];
   readonly minProperties?: number;
   readonly maxProperties?: number;
-  readonly dependentRequired?: Named<readonly string[]>;
-  readonly dependentSchemas?: Named<Rules>;
+  readonly dependentRequired?: ByName<readonly string[]>;
+  readonly dependentSchemas?: ByName<Rules>;
   /** The pre-2019-09 form of `dependentRequired` and `dependentSchemas`. */
-  readonly dependencies?: Named<Rules | readonly string[]>;
+  readonly dependencies?: ByName<Rules | readonly string[]>;
 
-  readonly $defs?: Named<Rules>;
-  readonly definitions?: Named<Rules>;
+  readonly $defs?: ByName<Rules>;
+  readonly definitions?: ByName<Rules>;
 }
 
-export interface Form {
+export interface KeywordSpec {
   /** Describes a valid value. Follows "must be" in error messages. */
   readonly text: string;
   readonly has: (value: unknown) => boolean;
@@ -72,30 +72,35 @@ export interface Form {
 }
 
 const isRules = (value: unknown): boolean => typeof value === 'boolean' || isObject(value);
-const isNames = (value: unknown): boolean => Array.isArray(value) && value.every((name) => typeof name === 'string');
+const isStringArray = (value: unknown): boolean =>
+  Array.isArray(value) && value.every((name) => typeof name === 'string');
 const isType = (value: unknown): boolean => TYPES.includes(value as Type);
-const members = (value: object) => Object.entries(value).map(([name, inner]) => [`/${name}`, inner] as const);
+const listSubschemas = (value: object) => Object.entries(value).map(([name, inner]) => [`/${name}`, inner] as const);
 
-const ANY: Form = { text: 'a value', has: () => true };
-const TEXT: Form = { text: 'a string', has: (value) => typeof value === 'string' };
-const FLAG: Form = { text: 'true or false', has: (value) => typeof value === 'boolean' };
-const NUMBER: Form = { text: 'a number', has: Number.isFinite };
-const BOUND: Form = { text: 'a number', has: (value) => NUMBER.has(value) || FLAG.has(value) };
-const COUNT: Form = {
+const ANY: KeywordSpec = { text: 'a value', has: () => true };
+const TEXT: KeywordSpec = { text: 'a string', has: (value) => typeof value === 'string' };
+const FLAG: KeywordSpec = { text: 'true or false', has: (value) => typeof value === 'boolean' };
+const NUMBER: KeywordSpec = { text: 'a number', has: Number.isFinite };
+const BOUND: KeywordSpec = { text: 'a number', has: (value) => NUMBER.has(value) || FLAG.has(value) };
+const COUNT: KeywordSpec = {
   text: 'a non-negative integer',
   has: (value) => Number.isInteger(value) && (value as number) >= 0,
 };
-const SCHEMA: Form = { text: 'a schema', has: isRules, inner: (value) => [['', value]] };
-const SCHEMAS: Form = {
+const SCHEMA: KeywordSpec = { text: 'a schema', has: isRules, inner: (value) => [['', value]] };
+const SCHEMAS: KeywordSpec = {
   text: 'a list of schemas',
   has: (value) => Array.isArray(value) && value.length > 0,
-  inner: members,
+  inner: listSubschemas,
 };
-const NAMED_SCHEMAS: Form = { text: 'an object that maps property names to schemas', has: isObject, inner: members };
+const NAMED_SCHEMAS: KeywordSpec = {
+  text: 'an object that maps property names to schemas',
+  has: isObject,
+  inner: listSubschemas,
+};
 
-const of = (type: Type, form: Form): Form => ({ ...form, of: type });
+const forType = (type: Type, spec: KeywordSpec): KeywordSpec => ({ ...spec, of: type });
 
-export const FORMS: { readonly [K in keyof Keywords]-?: Form } = {
+export const KEYWORD_SPECS: { readonly [K in keyof Keywords]-?: KeywordSpec } = {
   $ref: TEXT,
   type: {
     text: `one of ${TYPES.join(', ')}, or a list of them`,
@@ -113,54 +118,57 @@ export const FORMS: { readonly [K in keyof Keywords]-?: Form } = {
   then: SCHEMA,
   else: SCHEMA,
 
-  minimum: of('number', NUMBER),
-  maximum: of('number', NUMBER),
-  exclusiveMinimum: of('number', BOUND),
-  exclusiveMaximum: of('number', BOUND),
-  multipleOf: of('number', { text: 'a positive number', has: (value) => NUMBER.has(value) && (value as number) > 0 }),
+  minimum: forType('number', NUMBER),
+  maximum: forType('number', NUMBER),
+  exclusiveMinimum: forType('number', BOUND),
+  exclusiveMaximum: forType('number', BOUND),
+  multipleOf: forType('number', {
+    text: 'a positive number',
+    has: (value) => NUMBER.has(value) && (value as number) > 0,
+  }),
 
-  minLength: of('string', COUNT),
-  maxLength: of('string', COUNT),
-  pattern: of('string', TEXT),
+  minLength: forType('string', COUNT),
+  maxLength: forType('string', COUNT),
+  pattern: forType('string', TEXT),
   format: TEXT,
 
-  prefixItems: of('array', SCHEMAS),
-  items: of('array', {
+  prefixItems: forType('array', SCHEMAS),
+  items: forType('array', {
     text: 'a schema',
     has: (value) => isRules(value) || Array.isArray(value),
-    inner: (value) => (Array.isArray(value) ? members(value) : [['', value]]),
+    inner: (value) => (Array.isArray(value) ? listSubschemas(value) : [['', value]]),
   }),
-  additionalItems: of('array', SCHEMA),
-  minItems: of('array', COUNT),
-  maxItems: of('array', COUNT),
-  uniqueItems: of('array', FLAG),
-  contains: of('array', SCHEMA),
-  minContains: of('array', COUNT),
-  maxContains: of('array', COUNT),
+  additionalItems: forType('array', SCHEMA),
+  minItems: forType('array', COUNT),
+  maxItems: forType('array', COUNT),
+  uniqueItems: forType('array', FLAG),
+  contains: forType('array', SCHEMA),
+  minContains: forType('array', COUNT),
+  maxContains: forType('array', COUNT),
 
-  properties: of('object', NAMED_SCHEMAS),
-  patternProperties: of('object', NAMED_SCHEMAS),
-  additionalProperties: of('object', SCHEMA),
-  propertyNames: of('object', SCHEMA),
-  required: of('object', { text: 'a list of property names', has: isNames }),
-  minProperties: of('object', COUNT),
-  maxProperties: of('object', COUNT),
-  dependentRequired: of('object', {
+  properties: forType('object', NAMED_SCHEMAS),
+  patternProperties: forType('object', NAMED_SCHEMAS),
+  additionalProperties: forType('object', SCHEMA),
+  propertyNames: forType('object', SCHEMA),
+  required: forType('object', { text: 'a list of property names', has: isStringArray }),
+  minProperties: forType('object', COUNT),
+  maxProperties: forType('object', COUNT),
+  dependentRequired: forType('object', {
     text: 'an object that maps property names to lists of property names',
-    has: (value) => isObject(value) && Object.values(value).every(isNames),
+    has: (value) => isObject(value) && Object.values(value).every(isStringArray),
   }),
-  dependentSchemas: of('object', NAMED_SCHEMAS),
-  dependencies: of('object', {
+  dependentSchemas: forType('object', NAMED_SCHEMAS),
+  dependencies: forType('object', {
     ...NAMED_SCHEMAS,
-    inner: (value) => members(value).filter(([, inner]) => !isNames(inner)),
+    inner: (value) => listSubschemas(value).filter(([, inner]) => !isStringArray(inner)),
   }),
 
   $defs: NAMED_SCHEMAS,
   definitions: NAMED_SCHEMAS,
 };
 
-export const formOf = (keyword: string): Form | undefined =>
-  Object.hasOwn(FORMS, keyword) ? FORMS[keyword as keyof Keywords] : undefined;
+export const findKeywordSpec = (keyword: string): KeywordSpec | undefined =>
+  Object.hasOwn(KEYWORD_SPECS, keyword) ? KEYWORD_SPECS[keyword as keyof Keywords] : undefined;
 
 /** Keywords that Roster cannot enforce. Schemas that use them are rejected, so that users do not rely on them. */
 export const UNSUPPORTED = ['unevaluatedProperties', 'unevaluatedItems', '$dynamicRef', '$recursiveRef'];

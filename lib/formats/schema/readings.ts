@@ -1,11 +1,11 @@
 /** Parses a stored value as the types that its schema expects. */
 
 import { FormatError } from '../format-error.ts';
-import { formatOf } from '../format-of.ts';
+import { detectFormat } from '../format-of.ts';
 import { parseJson } from '../json.ts';
 import { parseYaml } from '../yaml.ts';
 import type { Marker } from './key-syntax.ts';
-import { formOf, type Keywords, type Rules, type Type } from './keywords.ts';
+import { findKeywordSpec, type Keywords, type Rules, type Type } from './keywords.ts';
 import type { Schema } from './schema.ts';
 import { type ByteString, decodeStrict } from './utf8.ts';
 
@@ -19,7 +19,7 @@ export interface StoredValue {
   readonly isPartial?: boolean;
 }
 
-export const TYPE_WORDS: Readonly<Record<Type, string>> = {
+export const TYPE_DESCRIPTIONS: Readonly<Record<Type, string>> = {
   null: 'null',
   boolean: 'true or false',
   integer: 'an integer',
@@ -29,28 +29,32 @@ export const TYPE_WORDS: Readonly<Record<Type, string>> = {
   string: 'a string',
 };
 
-export function typeOf(value: unknown): Type {
+export function getJsonType(value: unknown): Type {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
   return Number.isInteger(value) ? 'integer' : (typeof value as Type);
 }
 
-export function declaredTypes({ type, nullable }: Keywords): Type[] | undefined {
+export function getDeclaredTypes({ type, nullable }: Keywords): Type[] | undefined {
   return type === undefined ? undefined : [type, nullable === true ? (['null'] as const) : []].flat();
 }
 
 /**
  * Returns the types that `rules` expects. Without `type`, infers them from other keywords: `maximum` implies a number.
  */
-export function wantedTypes(schema: Schema, rules: Rules | undefined): Type[] {
+export function inferTypes(schema: Schema, rules: Rules | undefined): Type[] {
   if (typeof rules !== 'object') return [];
-  if (rules.type !== undefined) return declaredTypes(rules)!;
-  if (rules.const !== undefined) return [typeOf(rules.const)];
-  if (rules.enum !== undefined) return rules.enum.map(typeOf);
+  if (rules.type !== undefined) return getDeclaredTypes(rules)!;
+  if (rules.const !== undefined) return [getJsonType(rules.const)];
+  if (rules.enum !== undefined) return rules.enum.map(getJsonType);
   const { $ref, allOf = [], anyOf = [], oneOf = [] } = rules;
   const others = [...($ref === undefined ? [] : [schema.target($ref)]), ...allOf, ...anyOf, ...oneOf];
-  const named = others.flatMap((other) => wantedTypes(schema, other));
-  return [...new Set(named.length > 0 ? named : Object.keys(rules).flatMap((keyword) => formOf(keyword)?.of ?? []))];
+  const inferred = others.flatMap((other) => inferTypes(schema, other));
+  return [
+    ...new Set(
+      inferred.length > 0 ? inferred : Object.keys(rules).flatMap((keyword) => findKeywordSpec(keyword)?.of ?? []),
+    ),
+  ];
 }
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
@@ -71,20 +75,20 @@ function readAs(schema: Schema, type: Type, text: string, name: string): unknown
     case 'boolean':
       return TRUE.test(text) ? true : FALSE.test(text) ? false : undefined;
     case 'integer':
-      return /^[+-]?\d+$/.test(text) ? finite(text) : undefined;
+      return /^[+-]?\d+$/.test(text) ? parseFinite(text) : undefined;
     case 'number':
-      return DECIMAL.test(text) ? finite(text) : undefined;
+      return DECIMAL.test(text) ? parseFinite(text) : undefined;
     default: {
       const data = readDocument(schema, text, name);
-      return typeOf(data) === type ? data : undefined;
+      return getJsonType(data) === type ? data : undefined;
     }
   }
 }
 
-const finite = (text: string): number | undefined => (Number.isFinite(Number(text)) ? Number(text) : undefined);
+const parseFinite = (text: string): number | undefined => (Number.isFinite(Number(text)) ? Number(text) : undefined);
 
 function readDocument(schema: Schema, text: string, name: string): unknown {
-  if (formatOf(name) === 'yaml') return [...parseYaml(text, { merge: true })][0]?.data;
+  if (detectFormat(name) === 'yaml') return [...parseYaml(text, { merge: true })][0]?.data;
   return parseJson(schema.secrets.quote(text).replace(/^\ufeff/, ''));
 }
 
@@ -106,29 +110,29 @@ export function readTyped(schema: Schema, types: ReadonlySet<Type>, text: string
 }
 
 /** Returns the documents after the first, if the value is valid YAML and its key has a YAML extension. */
-export function readLaterDocuments({ name, bytes }: StoredValue): unknown[] {
-  if (formatOf(name) !== 'yaml' || !/\n(?:---|\.\.\.)/.test(bytes)) return [];
+export function readAdditionalDocuments({ name, bytes }: StoredValue): unknown[] {
+  if (detectFormat(name) !== 'yaml' || !/\n(?:---|\.\.\.)/.test(bytes)) return [];
   return Array.from(parseYaml(decodeStrict(bytes) ?? '', { merge: true }), ({ data }) => data)
     .slice(1)
     .filter((data) => data !== null);
 }
 
 /** The parsed value, or a description of what was expected. */
-export type Reading = { readonly value: unknown } | { readonly expected: string };
+export type CoercionResult = { readonly value: unknown } | { readonly expected: string };
 
-export function readingOf(schema: Schema, type: Type, { name, bytes }: StoredValue): Reading {
+export function coerceValue(schema: Schema, type: Type, { name, bytes }: StoredValue): CoercionResult {
   const text = decodeStrict(bytes);
   if (text === undefined) return { expected: 'a UTF-8 string' };
-  const words = TYPE_WORDS[type];
+  const description = TYPE_DESCRIPTIONS[type];
   try {
     const value = readAs(schema, type, text, name);
     if (value !== undefined) return { value };
     const isPadded = type !== 'array' && type !== 'object' && readAs(schema, type, text.trim(), name) !== undefined;
-    return { expected: isPadded ? `${words} without surrounding whitespace or a trailing newline` : words };
+    return { expected: isPadded ? `${description} without surrounding whitespace or a trailing newline` : description };
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     // The parser's message may quote the value.
-    const format = formatOf(name) === 'yaml' ? 'YAML' : 'JSON';
-    return { expected: `${words} in ${format} (syntax error on line ${error.line})` };
+    const format = detectFormat(name) === 'yaml' ? 'YAML' : 'JSON';
+    return { expected: `${description} in ${format} (syntax error on line ${error.line})` };
   }
 }

@@ -2,27 +2,28 @@
 import { type ByteString, decodeLenient } from './utf8.ts';
 
 /** Maximum length of a key or rule in a message, because gRPC sends the message in a header. */
-const SHOWN_MAX = 300;
+const DISPLAY_LENGTH_MAX = 300;
 
 /** Returns the extra time allowed for parsing values of this size. YAML parses at about 1 MB/s. */
-export const readingMs = (bytes: number): number => Math.floor(bytes / 256);
+export const computeParseBudgetMs = (bytes: number): number => Math.floor(bytes / 256);
 
 /** Validation timeout, in addition to {@link computeParseBudgetMs}. */
 export const CHECK_MS_MAX = 1_000;
 
-export const TOO_SLOW = 'validation timed out; look for a pattern with nested quantifiers, such as (a+)+';
+export const VALIDATION_TIMEOUT_MESSAGE =
+  'validation timed out; look for a pattern with nested quantifiers, such as (a+)+';
 
 /**
  * Formats a message such as `/web/port: expected an integer (schema of /web/)`. If `prefix` is omitted, `key` is the
  * schema's own key.
  */
-export function refusalText(key: ByteString, rule: string, prefix?: ByteString): string {
-  const schema = prefix === undefined ? '' : ` (schema of ${shown(decodeLenient(prefix))})`;
-  return `${shown(decodeLenient(key))}: ${shown(rule)}${schema}`;
+export function formatSchemaRejection(key: ByteString, rule: string, prefix?: ByteString): string {
+  const schema = prefix === undefined ? '' : ` (schema of ${toDisplayText(decodeLenient(prefix))})`;
+  return `${toDisplayText(decodeLenient(key))}: ${toDisplayText(rule)}${schema}`;
 }
 
 /** Extracts the schema's prefix from a rejection message, if present. */
-export function refusingPrefix(message: string): string | undefined {
+export function extractSchemaPrefix(message: string): string | undefined {
   const prefix = / \(schema of (.*\/)\)$/.exec(message)?.[1];
   // Reverse `toDisplayText`, because suggested commands need the unescaped prefix.
   return prefix?.replace(/\\u(00[0189][\da-f]|007f|202[89])/g, (_, hex: string) =>
@@ -31,9 +32,9 @@ export function refusingPrefix(message: string): string | undefined {
 }
 
 /** Truncates and escapes text to a single line, because clients write errors to their logs. */
-function shown(text: string): string {
-  const cut = text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text;
-  return cut.replace(
+function toDisplayText(text: string): string {
+  const truncated = text.length > DISPLAY_LENGTH_MAX ? `${text.slice(0, DISPLAY_LENGTH_MAX)}...` : text;
+  return truncated.replace(
     /[\p{Cc}\p{Cs}\u2028\u2029]/gu,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

@@ -6,7 +6,7 @@ import { regexes } from 'zod/v4/core';
 import type { Keywords } from './keywords.ts';
 import type { Schema } from './schema.ts';
 
-export function numberRule(rules: Keywords, value: number): string | undefined {
+export function validateNumber(rules: Keywords, value: number): string | undefined {
   const { minimum, maximum, exclusiveMinimum, exclusiveMaximum, multipleOf } = rules;
   const above = exclusiveMinimum === true ? minimum : exclusiveMinimum;
   const below = exclusiveMaximum === true ? maximum : exclusiveMaximum;
@@ -14,35 +14,43 @@ export function numberRule(rules: Keywords, value: number): string | undefined {
   if (typeof below === 'number' && value >= below) return `expected a number less than ${below}`;
   if (minimum !== undefined && value < minimum) return `expected at least ${minimum}`;
   if (maximum !== undefined && value > maximum) return `expected at most ${maximum}`;
-  if (multipleOf !== undefined && !isWhole(value / multipleOf)) return `expected a multiple of ${multipleOf}`;
+  if (multipleOf !== undefined && !isNearlyInteger(value / multipleOf)) return `expected a multiple of ${multipleOf}`;
   return undefined;
 }
 
 /** Allows for rounding: 0.3 / 0.1 is 2.9999999999999996. */
-const isWhole = (ratio: number): boolean => Math.abs(ratio - Math.round(ratio)) <= 4 * Number.EPSILON * Math.abs(ratio);
+const isNearlyInteger = (ratio: number): boolean =>
+  Math.abs(ratio - Math.round(ratio)) <= 4 * Number.EPSILON * Math.abs(ratio);
 
 /** A string that contains a secret is valid if it passes with any of these placeholders substituted for the secret. */
-const STAND_INS = ['a', '1', 'a'.repeat(32), 'Aa1-'.repeat(8)];
+const SECRET_PLACEHOLDERS = ['a', '1', 'a'.repeat(32), 'Aa1-'.repeat(8)];
 
-export function stringRule(schema: Schema, rules: Keywords, text: string): string | undefined {
-  if (!schema.secrets.hasSecret(text)) return lengthRule(rules, text) ?? formRule(schema, rules, text);
-  const broken = STAND_INS.map((standIn) => formRule(schema, rules, schema.secrets.replace(text, standIn)));
-  return broken.includes(undefined) ? undefined : broken[0];
+export function validateString(schema: Schema, rules: Keywords, text: string): string | undefined {
+  if (!schema.secrets.hasSecret(text))
+    return validateLength(rules, text) ?? validateFormatAndPattern(schema, rules, text);
+  const violations = SECRET_PLACEHOLDERS.map((placeholder) =>
+    validateFormatAndPattern(schema, rules, schema.secrets.replace(text, placeholder)),
+  );
+  return violations.includes(undefined) ? undefined : violations[0];
 }
 
-function lengthRule({ minLength, maxLength }: Keywords, text: string): string | undefined {
+function validateLength({ minLength, maxLength }: Keywords, text: string): string | undefined {
   if (minLength === undefined && maxLength === undefined) return undefined;
   const length = text.replace(/[\ud800-\udbff][\udc00-\udfff]/g, '.').length;
-  return countRule(length, minLength, maxLength, 'character');
+  return validateCount(length, minLength, maxLength, 'character');
 }
 
-export function countRule(count: number, min = 0, max = count, unit: string): string | undefined {
+export function validateCount(count: number, min = 0, max = count, unit: string): string | undefined {
   const units = (number: number) => `${number} ${unit}${number === 1 ? '' : 's'}`;
   if (count < min) return `expected at least ${units(min)}`;
   return count > max ? `expected at most ${units(max)}` : undefined;
 }
 
-function formRule(schema: Schema, { pattern, format = '' }: Keywords, text: string): string | undefined {
+function validateFormatAndPattern(
+  schema: Schema,
+  { pattern, format = '' }: Keywords,
+  text: string,
+): string | undefined {
   // Check the format first: its name is more informative than the pattern that schema generators emit alongside it.
   if (FORMATS.get(format)?.(text) === false) return `expected the format ${format}`;
   if (pattern !== undefined && !schema.pattern(pattern).test(text)) return `expected a value matching ${pattern}`;

@@ -1,9 +1,9 @@
 /** Parses a JSON Schema. Rejects schemas that would silently enforce less than their author expects. */
-import { similarNames } from '../../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../../core/util/similar-names.ts';
 import { FormatError } from '../format-error.ts';
 import { isObject, parseJson } from '../json.ts';
-import { type KeySyntax, Secrets } from './key-syntax.ts';
-import { ANNOTATIONS, FORMS, formOf, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
+import { type KeySyntax, SecretMatcher } from './key-syntax.ts';
+import { ANNOTATIONS, findKeywordSpec, KEYWORD_SPECS, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
 import { decodeLenient } from './utf8.ts';
 
 /** Maximum length of a chain of schemas that apply to the same value via `$ref`, `allOf` and similar keywords. */
@@ -17,11 +17,11 @@ export class SchemaError extends Error {
 export class Schema {
   readonly root: Keywords;
   readonly syntax: KeySyntax;
-  readonly secrets: Secrets;
+  readonly secrets: SecretMatcher;
   readonly #patterns = new Map<string, RegExp>();
   readonly #targets = new Map<string, Rules>();
   /** Maps each subschema to its JSON Pointer. */
-  readonly #places = new Map<Keywords, string>();
+  readonly #pointers = new Map<Keywords, string>();
 
   /** Throws {@link SchemaError}. */
   static parse(text: string, syntax: KeySyntax): Schema {
@@ -37,12 +37,12 @@ export class Schema {
     if (!isObject(data)) throw new SchemaError('a schema must be an object, such as {"properties": {...}}');
     this.root = data;
     this.syntax = syntax;
-    this.secrets = new Secrets(syntax);
+    this.secrets = new SecretMatcher(syntax);
     this.#read(data, '#');
     // The loop also visits the schemas that it adds. Recursion could overflow the stack on a long chain.
-    for (const [{ $ref }, place] of this.#places) if ($ref !== undefined) this.#link($ref, place);
+    for (const [{ $ref }, pointer] of this.#pointers) if ($ref !== undefined) this.#link($ref, pointer);
     const heights = new Map<Keywords, number>();
-    for (const rules of this.#places.keys()) this.#measure(rules, heights, 0);
+    for (const rules of this.#pointers.keys()) this.#measureChain(rules, heights, 0);
   }
 
   pattern(source: string): RegExp {
@@ -53,37 +53,37 @@ export class Schema {
     return this.#targets.get($ref)!;
   }
 
-  #read(rules: unknown, place: string): void {
+  #read(rules: unknown, pointer: string): void {
     if (typeof rules === 'boolean') return;
-    if (!isObject(rules)) throw new SchemaError(`${place} must be a schema, such as {"type": "string"}`);
-    if (this.#places.has(rules)) return;
-    this.#places.set(rules, place);
+    if (!isObject(rules)) throw new SchemaError(`${pointer} must be a schema, such as {"type": "string"}`);
+    if (this.#pointers.has(rules)) return;
+    this.#pointers.set(rules, pointer);
     for (const [keyword, value] of Object.entries(rules)) {
-      const at = `${place}/${keyword}`;
-      const form = formOf(keyword);
-      if (form === undefined) refuseMistyped(keyword, at);
-      else if (!form.has(value)) throw new SchemaError(`${at} must be ${form.text}`);
-      else for (const [rest, inner] of form.inner?.(value as never) ?? []) this.#read(inner, at + rest);
+      const keywordPointer = `${pointer}/${keyword}`;
+      const spec = findKeywordSpec(keyword);
+      if (spec === undefined) checkUnknownKeyword(keyword, keywordPointer);
+      else if (!spec.has(value)) throw new SchemaError(`${keywordPointer} must be ${spec.text}`);
+      else for (const [rest, inner] of spec.inner?.(value as never) ?? []) this.#read(inner, keywordPointer + rest);
     }
     const { pattern, patternProperties = {} } = rules as Keywords;
-    if (pattern !== undefined) this.#compile(pattern, `${place}/pattern`);
-    for (const source of Object.keys(patternProperties)) this.#compile(source, `${place}/patternProperties`);
+    if (pattern !== undefined) this.#compile(pattern, `${pointer}/pattern`);
+    for (const source of Object.keys(patternProperties)) this.#compile(source, `${pointer}/patternProperties`);
   }
 
-  #compile(source: string, place: string): void {
+  #compile(source: string, pointer: string): void {
     // The spec calls for Unicode mode, but that forbids common escapes such as `\_`.
-    const pattern = compiled(source, 'u') ?? compiled(source, '');
+    const pattern = tryCompile(source, 'u') ?? tryCompile(source, '');
     if (pattern === undefined)
-      throw new SchemaError(`${place}: ${source} is not a valid JavaScript regular expression`);
+      throw new SchemaError(`${pointer}: ${source} is not a valid JavaScript regular expression`);
     this.#patterns.set(source, pattern);
   }
 
-  #link($ref: string, place: string): void {
+  #link($ref: string, pointer: string): void {
     if (!/^#(?:\/|$)/.test($ref)) {
-      throw new SchemaError(`${place}/$ref must refer to a location in this schema, such as #/$defs/NAME`);
+      throw new SchemaError(`${pointer}/$ref must refer to a location in this schema, such as #/$defs/NAME`);
     }
-    const target = pointedAt(this.root, $ref);
-    if (target === undefined) throw new SchemaError(`${place}/$ref: ${$ref} is not defined in the schema`);
+    const target = resolvePointer(this.root, $ref);
+    if (target === undefined) throw new SchemaError(`${pointer}/$ref: ${$ref} is not defined in the schema`);
     this.#read(target, $ref);
     this.#targets.set($ref, target as Rules);
   }
@@ -92,12 +92,12 @@ export class Schema {
    * Returns the length of the longest chain of schemas that apply to the same value. A cycle would make validation loop
    * forever.
    */
-  #measure(rules: Rules | undefined, heights: Map<Keywords, number>, above: number): number {
+  #measureChain(rules: Rules | undefined, heights: Map<Keywords, number>, depth: number): number {
     if (typeof rules !== 'object') return 0;
     let height = heights.get(rules);
-    if (above + (height ?? 0) > CHAIN_MAX) {
+    if (depth + (height ?? 0) > CHAIN_MAX) {
       throw new SchemaError(
-        `${this.#places.get(rules)!} has a circular reference or a chain of more than ${CHAIN_MAX} references`,
+        `${this.#pointers.get(rules)!} has a circular reference or a chain of more than ${CHAIN_MAX} references`,
       );
     }
     if (height !== undefined) return height;
@@ -106,21 +106,23 @@ export class Schema {
     const others = [...allOf, ...anyOf, ...oneOf, ...dependent, rules.not, rules.if, rules.then, rules.else];
     if ($ref !== undefined) others.push(this.target($ref));
     height = 0;
-    for (const other of others) height = Math.max(height, this.#measure(other, heights, above + 1));
+    for (const other of others) height = Math.max(height, this.#measureChain(other, heights, depth + 1));
     heights.set(rules, height + 1);
     return height + 1;
   }
 }
 
-function refuseMistyped(keyword: string, place: string): void {
-  if (UNSUPPORTED.includes(keyword)) throw new SchemaError(`${place}: this keyword is not supported`);
+function checkUnknownKeyword(keyword: string, pointer: string): void {
+  if (UNSUPPORTED.includes(keyword)) throw new SchemaError(`${pointer}: this keyword is not supported`);
   if (ANNOTATIONS.includes(keyword) || keyword.startsWith('x-')) return;
-  const [meant] = similarNames(keyword, Object.keys(FORMS));
-  if (meant === undefined) return;
-  throw new SchemaError(`${place} is not a known keyword: did you mean ${meant}? Custom keywords must start with x-`);
+  const [suggestion] = findSimilarNames(keyword, Object.keys(KEYWORD_SPECS));
+  if (suggestion === undefined) return;
+  throw new SchemaError(
+    `${pointer} is not a known keyword: did you mean ${suggestion}? Custom keywords must start with x-`,
+  );
 }
 
-function compiled(source: string, flags: string): RegExp | undefined {
+function tryCompile(source: string, flags: string): RegExp | undefined {
   try {
     return new RegExp(source, flags);
   } catch {
@@ -129,15 +131,15 @@ function compiled(source: string, flags: string): RegExp | undefined {
 }
 
 /** Unlike `decodeURIComponent`, tolerates a percent sign that does not start an escape. */
-function percentDecoded(text: string): string {
+function percentDecode(text: string): string {
   const toByte = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
   return text.replace(/(?:%[\da-f]{2})+/gi, (escapes) => decodeLenient(escapes.replace(/%(..)/g, toByte)));
 }
 
 /** Resolves a JSON Pointer in URL fragment form. */
-function pointedAt(root: unknown, pointer: string): unknown {
+function resolvePointer(root: unknown, pointer: string): unknown {
   let found = root;
-  for (const step of percentDecoded(pointer).split('/').slice(1)) {
+  for (const step of percentDecode(pointer).split('/').slice(1)) {
     const name = step.replaceAll('~1', '/').replaceAll('~0', '~');
     if (typeof found !== 'object' || found === null || !Object.hasOwn(found, name)) return undefined;
     found = (found as Record<string, unknown>)[name];

@@ -6,7 +6,7 @@ import type { Rules } from './keywords.ts';
 
 type Properties = Readonly<Record<string, Rules>>;
 
-export interface Respelled {
+export interface RelaxedMatch {
   readonly rules: Rules;
   /** The path segments under the property. */
   readonly rest: readonly string[];
@@ -21,7 +21,7 @@ export const foldName = (name: string): string => split(name).map(fold).join('.'
 const foldedNames = new WeakMap<Properties, (readonly [parts: string[], rules: Rules])[]>();
 
 /** Returns the properties that match the start of `names` in any spelling. */
-export function findRespelled(properties: Properties, names: readonly string[]): Respelled[] {
+export function findRelaxedMatches(properties: Properties, names: readonly string[]): RelaxedMatch[] {
   const declared =
     foldedNames.get(properties) ??
     Object.entries(properties).map(([name, rules]) => [split(name).map(fold), rules] as const);
@@ -29,6 +29,6 @@ export function findRespelled(properties: Properties, names: readonly string[]):
   const parts = names.flatMap(split);
   const folded = parts.map(fold);
   return declared
-    .filter(([own]) => own.length > 0 && own.every((part, index) => part === folded[index]))
-    .map(([own, rules]) => ({ rules, rest: parts.slice(own.length) }));
+    .filter(([segments]) => segments.length > 0 && segments.every((part, index) => part === folded[index]))
+    .map(([segments, rules]) => ({ rules, rest: parts.slice(segments.length) }));
 }

@@ -2,10 +2,10 @@
  * Converts configuration values to the types that their schemas declare. A value that cannot be converted remains a
  * string.
  */
-import { itemRules } from './evaluate.ts';
+import { getItemRules } from './evaluate.ts';
 import type { KeySyntax } from './key-syntax.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
-import { declaredTypes, readTyped, typeOf } from './readings.ts';
+import { getDeclaredTypes, getJsonType, readTyped } from './readings.ts';
 import { Schema, SchemaError } from './schema.ts';
 import { foldName } from './spellings.ts';
 
@@ -25,13 +25,13 @@ export function* applyTypes(tree: Tree, layers: readonly SchemaLayer[], syntax: 
       `typed values require a schema, but there is none under ${layers.map(({ prefix }) => prefix).join(' or ')}`,
     );
   }
-  const decided = new Map<Tree, Set<string>>();
+  const converted = new Map<Tree, Set<string>>();
   for (const [rest, text] of scopes) {
     const schema = Schema.parse(text, syntax);
     const start = syntax
       .parseKey(rest, false)
       .names.reduce<unknown>((node, name) => (node instanceof Map ? node.get(name) : undefined), tree);
-    if (start instanceof Map) yield* convert(schema, expand(schema, [schema.root]), start, decided);
+    if (start instanceof Map) yield* convert(schema, expand(schema, [schema.root]), start, converted);
     yield;
   }
 }
@@ -40,19 +40,19 @@ function* convert(
   schema: Schema,
   rules: readonly Keywords[],
   tree: Tree,
-  decided: Map<Tree, Set<string>>,
+  converted: Map<Tree, Set<string>>,
 ): Generator<void, void> {
-  const own = typesOf(rules);
-  if (own.has('array') !== own.has('object')) tree.marker ??= own.has('array') ? 'list' : 'map';
-  const done = decided.get(tree) ?? new Set();
-  decided.set(tree, done);
+  const ownTypes = collectTypes(rules);
+  if (ownTypes.has('array') !== ownTypes.has('object')) tree.marker ??= ownTypes.has('array') ? 'list' : 'map';
+  const done = converted.get(tree) ?? new Set();
+  converted.set(tree, done);
   for (const [name, child] of tree) {
     const inner = expand(
       schema,
-      rules.flatMap((each) => memberRules(schema, each, name)),
+      rules.flatMap((keywords) => findPropertyRules(schema, keywords, name)),
     );
-    const types = typesOf(inner);
-    if (child instanceof Map && inner.length > 0) yield* convert(schema, inner, child, decided);
+    const types = collectTypes(inner);
+    if (child instanceof Map && inner.length > 0) yield* convert(schema, inner, child, converted);
     else if (typeof child === 'string' && types.size > 0 && !done.has(name)) {
       done.add(name);
       tree.set(name, readTyped(schema, types, child));
@@ -62,8 +62,8 @@ function* convert(
 }
 
 /** Returns all schemas that may apply to the same value. */
-function expand(schema: Schema, given: readonly (Rules | undefined)[]): Keywords[] {
-  const all = new Set(given);
+function expand(schema: Schema, initial: readonly (Rules | undefined)[]): Keywords[] {
+  const all = new Set(initial);
   for (const rules of all) {
     if (typeof rules !== 'object') continue;
     const { $ref, allOf = [], anyOf = [], oneOf = [] } = rules;
@@ -74,21 +74,23 @@ function expand(schema: Schema, given: readonly (Rules | undefined)[]): Keywords
 }
 
 /** Assumes that every pattern matches, because running a pattern could block the cluster member. */
-function memberRules(schema: Schema, rules: Keywords, name: string): (Rules | undefined)[] {
+function findPropertyRules(schema: Schema, rules: Keywords, name: string): (Rules | undefined)[] {
   const { properties = {}, patternProperties = {}, additionalProperties } = rules;
   const folded = foldName(name);
   const declared = Object.hasOwn(properties, name)
     ? name
-    : Object.keys(properties).find((each) => foldName(each) === folded);
+    : Object.keys(properties).find((property) => foldName(property) === folded);
   if (declared !== undefined) return [properties[declared]];
-  const item = schema.syntax.isListIndex(name) ? itemRules(rules, Number(name)) : undefined;
+  const item = schema.syntax.isListIndex(name) ? getItemRules(rules, Number(name)) : undefined;
   return [item, additionalProperties, ...Object.values(patternProperties)];
 }
 
-function typesOf(rules: readonly Keywords[]): Set<Type> {
+function collectTypes(rules: readonly Keywords[]): Set<Type> {
   return new Set(
     rules.flatMap(
-      (each) => declaredTypes(each) ?? (each.enum ?? (each.const === undefined ? [] : [each.const])).map(typeOf),
+      (keywords) =>
+        getDeclaredTypes(keywords) ??
+        (keywords.enum ?? (keywords.const === undefined ? [] : [keywords.const])).map(getJsonType),
     ),
   );
 }

@@ -3,9 +3,9 @@
  * siblings.
  */
 
-export type Verdict = 'fits' | 'unknown' | Misfit;
+export type Verdict = 'fits' | 'unknown' | Violation;
 
-export interface Misfit {
+export interface Violation {
   /** Describes what the schema expects. Never includes any part of the value. */
   readonly rule: string;
   /** The location of the violation, if the value is a document. */
@@ -14,24 +14,24 @@ export interface Misfit {
   readonly types?: readonly string[];
 }
 
-export const misfit = (rule: string): Misfit => ({ rule, path: [] });
+export const violation = (rule: string): Violation => ({ rule, path: [] });
 
-export const isMisfit = (verdict: Verdict): verdict is Misfit => typeof verdict === 'object';
+export const isViolation = (verdict: Verdict): verdict is Violation => typeof verdict === 'object';
 
-export function wrongType(types: readonly string[]): Misfit {
+export function typeMismatch(types: readonly string[]): Violation {
   return { rule: `expected ${types.join(' or ')}`, path: [], types };
 }
 
 /** Makes a child's verdict relative to its parent object or list. */
-export function within(name: string, verdict: Verdict): Verdict {
-  return isMisfit(verdict) ? { rule: verdict.rule, path: [name, ...verdict.path] } : verdict;
+export function prependPath(name: string, verdict: Verdict): Verdict {
+  return isViolation(verdict) ? { rule: verdict.rule, path: [name, ...verdict.path] } : verdict;
 }
 
 /** Requires all verdicts to pass. Stops at the first violation. */
-export function all(verdicts: Iterable<Verdict>): Verdict {
+export function requireAll(verdicts: Iterable<Verdict>): Verdict {
   let result: Verdict = 'fits';
   for (const verdict of verdicts) {
-    if (isMisfit(verdict)) return verdict;
+    if (isViolation(verdict)) return verdict;
     if (verdict === 'unknown') result = verdict;
   }
   return result;
@@ -41,10 +41,10 @@ export function all(verdicts: Iterable<Verdict>): Verdict {
  * Requires at least one verdict to pass. Otherwise reports the closest alternative, preferring the right type and then
  * the deepest path.
  */
-export function some(verdicts: readonly Verdict[]): Verdict {
+export function requireAny(verdicts: readonly Verdict[]): Verdict {
   if (verdicts.includes('fits')) return 'fits';
   if (verdicts.includes('unknown')) return 'unknown';
-  const misfits = verdicts.filter(isMisfit);
-  const [closest] = misfits.filter(({ types }) => types === undefined).sort((a, b) => b.path.length - a.path.length);
-  return closest ?? wrongType([...new Set(misfits.flatMap(({ types }) => types!))]);
+  const violations = verdicts.filter(isViolation);
+  const [closest] = violations.filter(({ types }) => types === undefined).sort((a, b) => b.path.length - a.path.length);
+  return closest ?? typeMismatch([...new Set(violations.flatMap(({ types }) => types!))]);
 }

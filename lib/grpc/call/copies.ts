@@ -3,7 +3,7 @@
  * watch ID).
  */
 
-export class Copies<Res extends object = object> {
+export class FanOutResponse<Res extends object = object> {
   /** Shared with other copies, possibly on other streams, so it must not be mutated after it is sent. */
   readonly response: Res;
   readonly field: keyof Res & string;

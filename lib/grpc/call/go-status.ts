@@ -23,6 +23,6 @@ export const GO_STATUS_NAMES = [
 ] as const satisfies Record<GrpcStatus, string>;
 
 /** Formats an error like grpc-go. Clients match on this string in a watch's cancel reason. */
-export function goStatusText({ status, message }: RosterError): string {
+export function formatGoStatus({ status, message }: RosterError): string {
   return `rpc error: code = ${GO_STATUS_NAMES[status]} desc = ${message}`;
 }

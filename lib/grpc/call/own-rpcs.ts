@@ -2,10 +2,10 @@
 import { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
 import { assert } from '../../../core/util/assert.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from './service.ts';
 
-export class OwnRpcs {
+export class LocalRpcClient {
   readonly #methods: ReadonlyMap<string, Method>;
 
   constructor(methods: readonly Method[]) {
@@ -18,26 +18,26 @@ export class OwnRpcs {
     call: CallContext,
     request: Partial<Req> = {},
   ): Promise<Res> {
-    const result = await this.ask(rpc, call, request);
+    const result = await this.tryCall(rpc, call, request);
     if (result instanceof RosterError) throw result;
     return result;
   }
 
   /** Like {@link call}, but resolves to the error instead of rejecting. */
-  ask<Req extends object, Res extends object>(
+  tryCall<Req extends object, Res extends object>(
     rpc: Rpc<Req, Res>,
     call: CallContext,
     request: Partial<Req> = {},
   ): Promise<Res | RosterError> {
-    const method: UnaryMethod<Req, Res> = this.#method(rpc, 'unary');
-    return new Promise((resolve) => method.handle(call, { ...defaults(rpc.request), ...request }, resolve));
+    const method: UnaryMethod<Req, Res> = this.#findMethod(rpc, 'unary');
+    return new Promise((resolve) => method.handle(call, { ...createDefaultMessage(rpc.request), ...request }, resolve));
   }
 
   stream<Req extends object, Res extends object>(rpc: Rpc<Req, Res>): StreamMethod<Req, Res> {
-    return this.#method(rpc, 'stream');
+    return this.#findMethod(rpc, 'stream');
   }
 
-  #method<K extends Method['kind']>({ path }: Rpc, kind: K): Extract<Method, { kind: K }> {
+  #findMethod<K extends Method['kind']>({ path }: Rpc, kind: K): Extract<Method, { kind: K }> {
     const method = this.#methods.get(path);
     assert(method?.kind === kind, `${path} is not supported by this server`);
     return method as Extract<Method, { kind: K }>;

@@ -4,7 +4,7 @@
  */
 
 /** Number of pending requests on a stream at which the transport stops reading. */
-export const REQUESTS_WAITING_PAUSE = 500;
+export const PENDING_REQUESTS_HIGH_WATER_MARK = 500;
 
 export class RequestGate {
   /** Called when the last hold is released. */
@@ -34,26 +34,26 @@ export class RequestGate {
 }
 
 export class Hold {
-  readonly #change: (change: 1 | -1) => void;
-  #on = false;
+  readonly #onChange: (change: 1 | -1) => void;
+  #isActive = false;
 
   /** Called only by {@link RequestGate.hold}. */
-  constructor(change: (change: 1 | -1) => void) {
-    this.#change = change;
+  constructor(onChange: (change: 1 | -1) => void) {
+    this.#onChange = onChange;
   }
 
   /** Releasing a hold may synchronously run the next request's handler. */
-  set(on: boolean): void {
-    if (on === this.#on) return;
-    this.#on = on;
-    this.#change(on ? 1 : -1);
+  set(active: boolean): void {
+    if (active === this.#isActive) return;
+    this.#isActive = active;
+    this.#onChange(active ? 1 : -1);
   }
 
   /**
    * Activates the hold at {@link PENDING_REQUESTS_HIGH_WATER_MARK} pending requests, and releases it below half that
    * number.
    */
-  waiting(requests: number): void {
-    this.set(requests >= (this.#on ? REQUESTS_WAITING_PAUSE / 2 : REQUESTS_WAITING_PAUSE));
+  updatePending(requests: number): void {
+    this.set(requests >= (this.#isActive ? PENDING_REQUESTS_HIGH_WATER_MARK / 2 : PENDING_REQUESTS_HIGH_WATER_MARK));
   }
 }

@@ -5,7 +5,7 @@
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import type { Copies } from './copies.ts';
+import type { FanOutResponse } from './copies.ts';
 import type { RequestGate } from './request-gate.ts';
 
 /** The context of one call. */
@@ -53,7 +53,7 @@ export interface CallContext {
 }
 
 /** Receives the rejection error, or `undefined` if the call may proceed. */
-export type CheckDone = (refusal: RosterError | undefined) => void;
+export type CheckDone = (error: RosterError | undefined) => void;
 
 /**
  * Permission checks for the caller of one call. A check calls `done` at the moment of its decision, possibly before it
@@ -71,12 +71,12 @@ export interface Admission {
   /** Like `check`, but rejects only after a ReadIndex, because this member may lag behind. */
   checkConfirmed(request: object, done: CheckDone): void;
   /** Checks whether the caller may see `response`, if that depends on its content. */
-  checkAnswer(response: object, done: CheckDone): void;
+  checkResponse(response: object, done: CheckDone): void;
   /**
    * Repeats the check for an open stream as the previously identified user. Fails if that user was deleted or has a new
    * password.
    */
-  stillMay(request: object, done: CheckDone): void;
+  recheck(request: object, done: CheckDone): void;
   /** Proposes a request on behalf of the caller. Permissions are checked when the entry is applied. */
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void;
 }
@@ -103,7 +103,7 @@ export interface Responder<Res extends object> {
    * Sends one response. Returns false if it was queued because the peer is slow; wait for `onDrain` before sending
    * more.
    */
-  send(response: Res | Copies<Res>): boolean;
+  send(response: Res | FanOutResponse<Res>): boolean;
   /** Whether `send` accepts Copies (copies.ts). Otherwise each response must be sent separately. */
   readonly takesCopies?: boolean;
   /** Called when the queue is empty after a `send` that returned false. */

@@ -28,7 +28,7 @@ export class AssemblyMemory {
     return true;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#bytes -= bytes;
   }
 }
@@ -50,7 +50,7 @@ export class MessageReader {
   readonly #decompress: Decompress | undefined;
   readonly #prefix = Buffer.alloc(PREFIX_BYTES);
   #prefixBytes = 0;
-  #announced = 0;
+  #declaredBytes = 0;
   #body: Buffer | undefined;
   #bodyBytes = 0;
 
@@ -84,11 +84,11 @@ export class MessageReader {
         this.#prefixBytes += taken;
         at += taken;
         if (this.#prefixBytes < PREFIX_BYTES) return at;
-        this.#announced = this.#prefix.readUInt32BE(1);
-        this.#check();
-        this.#sink.announce?.(this.#announced);
+        this.#declaredBytes = this.#prefix.readUInt32BE(1);
+        this.#validatePrefix();
+        this.#sink.announce?.(this.#declaredBytes);
       }
-      const missing = this.#announced - this.#bodyBytes;
+      const missing = this.#declaredBytes - this.#bodyBytes;
       if (this.#bodyBytes === 0 && end - at >= missing) {
         at += missing;
         if (!this.#deliver(bytes, at - missing, at)) return at;
@@ -96,12 +96,12 @@ export class MessageReader {
       }
       if (at === end) return at;
       const taken = Math.min(missing, end - at);
-      this.#keep(bytes, at, at + taken);
+      this.#appendToBody(bytes, at, at + taken);
       at += taken;
-      if (this.#bodyBytes < this.#announced) return at;
+      if (this.#bodyBytes < this.#declaredBytes) return at;
       const body = this.#body!;
       this.release();
-      if (!this.#deliver(body, 0, this.#announced)) return at;
+      if (!this.#deliver(body, 0, this.#declaredBytes)) return at;
     }
     return at;
   }
@@ -109,11 +109,11 @@ export class MessageReader {
   /** Releases the shared memory. Must be called when the call ends. */
   release(): void {
     if (this.#body === undefined) return;
-    this.#memory.give(this.#body.length);
+    this.#memory.release(this.#body.length);
     this.#body = undefined;
   }
 
-  #check(): void {
+  #validatePrefix(): void {
     const compressed = this.#prefix[0]!;
     if (compressed > 1) {
       throw otherError(GrpcStatus.INTERNAL, `grpc: received unexpected payload format ${compressed}`);
@@ -121,17 +121,17 @@ export class MessageReader {
     if (compressed === 1 && this.#decompress === undefined) {
       throw otherError(GrpcStatus.INTERNAL, 'grpc: compressed flag set with identity or empty encoding');
     }
-    if (this.#announced > this.#bytesMax) throw tooLarge(this.#announced, this.#bytesMax);
+    if (this.#declaredBytes > this.#bytesMax) throw messageTooLargeError(this.#declaredBytes, this.#bytesMax);
   }
 
-  #keep(bytes: Buffer, start: number, end: number): void {
+  #appendToBody(bytes: Buffer, start: number, end: number): void {
     const needed = this.#bodyBytes + end - start;
     if (this.#body === undefined || this.#body.length < needed) {
       // The buffer grows with the bytes received, not with the declared length: a five-byte prefix must not reserve
       // memory for a whole message.
-      const size = Math.min(this.#announced, Math.max(BUFFER_BYTES_MIN, 2 * needed));
-      const more = size - (this.#body?.length ?? 0);
-      if (!this.#memory.take(more)) {
+      const size = Math.min(this.#declaredBytes, Math.max(BUFFER_BYTES_MIN, 2 * needed));
+      const extraBytes = size - (this.#body?.length ?? 0);
+      if (!this.#memory.take(extraBytes)) {
         throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too many concurrent incoming requests');
       }
       const larger = Buffer.allocUnsafeSlow(size);
@@ -152,6 +152,6 @@ export class MessageReader {
 }
 
 /** grpc-go's error for a message above the limit. */
-export function tooLarge(bytes: number, bytesMax: number): RosterError {
+export function messageTooLargeError(bytes: number, bytesMax: number): RosterError {
   return otherError(GrpcStatus.RESOURCE_EXHAUSTED, `grpc: received message larger than max (${bytes} vs. ${bytesMax})`);
 }

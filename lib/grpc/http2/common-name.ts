@@ -16,7 +16,7 @@ export function ignoreCommonName(socket: Duplex): void {
  * Returns undefined for a cleartext connection, a missing or unverified certificate, or a certificate with several
  * common names, where the user would be ambiguous.
  */
-export function commonNameOf(socket: Duplex): string | undefined {
+export function readCommonName(socket: Duplex): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized || ignored.has(socket)) return undefined;
   const name: unknown = socket.getPeerCertificate().subject?.CN;
   return typeof name === 'string' && name !== '' ? name : undefined;

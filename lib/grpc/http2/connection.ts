@@ -3,23 +3,23 @@
  * shutdown. receiver.ts validates incoming frames, sender.ts writes outgoing frames, and `onStream` handles requests.
  */
 import type { Duplex } from 'node:stream';
-import { commonNameOf } from './common-name.ts';
+import { readCommonName } from './common-name.ts';
 import {
   CLIENT_PREFACE,
   ErrorCode,
+  encodeSettings,
   FrameType,
   INITIAL_WINDOW_BYTES,
   putUint32,
   Setting,
   STREAM_ID_MAX,
-  settingsPayload,
 } from './frames.ts';
 import { Guard } from './guard.ts';
 import { type Http2Limits, resolveLimits } from './limits.ts';
 import { Receiver, type ReceiverOwner } from './receiver.ts';
 import { type ConnectionTotals, Sender } from './sender.ts';
 import type { CloseReason, Http2Stream } from './stream.ts';
-import { unwatch, watch } from './ticker.ts';
+import { addTickListener, removeTickListener } from './ticker.ts';
 
 /** The request handler of a connection, and overrides of the limits in limits.ts. */
 export interface Http2Options extends Partial<Http2Limits> {
@@ -54,7 +54,7 @@ export class Http2Connection {
   #prefaceBytes = 0;
 
   /** Data has arrived since the last tick. */
-  #heard = true;
+  #receivedSinceTick = true;
   /**
    * The count of complete frames when a tick first saw the current partial frame (-1 if there is none), and the time of
    * that tick.
@@ -80,35 +80,35 @@ export class Http2Connection {
     this.#limits = limits;
     this.#startedMs = nowMs;
     this.#writtenMs = nowMs;
-    this.remote = remoteOf(socket);
+    this.remote = formatRemoteAddress(socket);
     const guard = new Guard(limits);
     this.#sender = new Sender(socket, limits, guard, options.totals);
     const owner: ReceiverOwner = {
       remote: this.remote,
-      commonName: commonNameOf(socket),
+      commonName: readCommonName(socket),
       totals: options.totals,
       onStream: options.onStream,
       fail: (code, text) => this.#fail(code, text),
-      idle: () => this.#endIfDone(),
+      onIdle: () => this.#endIfDone(),
       onGoaway: () => {
         this.#goawayReceived = true;
         this.#endIfDone();
       },
-      pong: (payload) => {
-        if (this.#shutdownMs !== undefined && payload.equals(SHUTDOWN_PING)) this.#finalGoaway();
+      onPingAck: (payload) => {
+        if (this.#shutdownMs !== undefined && payload.equals(SHUTDOWN_PING)) this.#sendFinalGoaway();
       },
     };
     this.#receiver = new Receiver(owner, this.#sender, guard, limits, nowMs);
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     socket.on('end', () => this.destroy());
-    socket.on('drain', () => this.#drained());
+    socket.on('drain', () => this.#onDrain());
     socket.on('error', (error: Error) => {
-      this.#note(ErrorCode.NO_ERROR, error.message);
+      this.#recordEndReason(ErrorCode.NO_ERROR, error.message);
       this.destroy();
     });
     socket.on('close', () => this.destroy());
-    watch(this);
-    this.#greet();
+    addTickListener(this);
+    this.#sendPreface();
   }
 
   /** Number of open streams. */
@@ -132,17 +132,17 @@ export class Http2Connection {
    */
   shutdown(): void {
     if (this.#shutdownMs !== undefined || this.#ended) return;
-    this.#note(ErrorCode.NO_ERROR, 'shut down');
+    this.#recordEndReason(ErrorCode.NO_ERROR, 'shut down');
     this.#shutdownMs = performance.now();
-    this.#goaway(STREAM_ID_MAX, ErrorCode.NO_ERROR, 'server is shutting down');
-    this.#sender.control(FrameType.PING, 0, SHUTDOWN_PING);
+    this.#sendGoaway(STREAM_ID_MAX, ErrorCode.NO_ERROR, 'server is shutting down');
+    this.#sender.writeControlFrame(FrameType.PING, 0, SHUTDOWN_PING);
   }
 
   /** Closes the socket immediately, and all open streams with it. */
   destroy(): void {
     this.#endStreams({ by: 'connection', code: ErrorCode.CANCEL });
     this.#sender.close();
-    unwatch(this);
+    removeTickListener(this);
     this.#socket.destroy();
     const onClose = this.onClose;
     this.onClose = undefined;
@@ -152,7 +152,7 @@ export class Http2Connection {
   // ---- input and output
 
   #receive(chunk: Buffer): void {
-    this.#heard = true;
+    this.#receivedSinceTick = true;
     if (this.#ended) return;
     let at = 0;
     if (this.#prefaceBytes < CLIENT_PREFACE.length) {
@@ -171,41 +171,41 @@ export class Http2Connection {
     if (output.blocked) this.#socket.pause();
   }
 
-  #drained(): void {
-    this.#sender.drained();
+  #onDrain(): void {
+    this.#sender.onDrain();
     if (this.#socket.isPaused()) this.#socket.resume();
   }
 
-  #greet(): void {
+  #sendPreface(): void {
     const { maxConcurrentStreams, streamWindowBytes, headerListBytesMax, connectionWindowBytes } = this.#limits;
-    const settings = settingsPayload([
+    const settings = encodeSettings([
       [Setting.MAX_CONCURRENT_STREAMS, maxConcurrentStreams],
       [Setting.INITIAL_WINDOW_SIZE, streamWindowBytes],
       [Setting.MAX_HEADER_LIST_SIZE, headerListBytesMax],
     ]);
-    this.#sender.control(FrameType.SETTINGS, 0, settings);
-    const more = connectionWindowBytes - INITIAL_WINDOW_BYTES;
-    if (more > 0) this.#sender.word(FrameType.WINDOW_UPDATE, 0, more);
+    this.#sender.writeControlFrame(FrameType.SETTINGS, 0, settings);
+    const increment = connectionWindowBytes - INITIAL_WINDOW_BYTES;
+    if (increment > 0) this.#sender.writeUint32Frame(FrameType.WINDOW_UPDATE, 0, increment);
   }
 
   // ---- shutdown
 
-  #goaway(lastStreamId: number, code: ErrorCode, debug: string): void {
+  #sendGoaway(lastStreamId: number, code: ErrorCode, debug: string): void {
     const text = Buffer.from(debug);
     const payload = Buffer.allocUnsafe(8 + text.length);
     putUint32(payload, putUint32(payload, 0, lastStreamId), code);
     payload.set(text, 8);
-    this.#sender.control(FrameType.GOAWAY, 0, payload);
+    this.#sender.writeControlFrame(FrameType.GOAWAY, 0, payload);
   }
 
   /**
    * Sends the second GOAWAY. The peer has seen the first, so it can safely send later requests on another connection.
    */
-  #finalGoaway(): void {
+  #sendFinalGoaway(): void {
     const { streams } = this.#receiver;
     if (streams.servedId !== STREAM_ID_MAX || this.#ended) return;
     streams.servedId = streams.lastId;
-    this.#goaway(streams.lastId, ErrorCode.NO_ERROR, 'server is shutting down');
+    this.#sendGoaway(streams.lastId, ErrorCode.NO_ERROR, 'server is shutting down');
     this.#endIfDone();
   }
 
@@ -218,8 +218,8 @@ export class Http2Connection {
   /** Connection error: sends GOAWAY, closes all streams and gives the peer `lingerMs` to read it. */
   #fail(code: ErrorCode, text: string): void {
     if (this.#ended) return;
-    this.#note(code, text);
-    this.#goaway(this.#receiver.streams.lastId, code, text);
+    this.#recordEndReason(code, text);
+    this.#sendGoaway(this.#receiver.streams.lastId, code, text);
     this.#endStreams({ by: 'connection', code });
     this.#close();
   }
@@ -241,7 +241,7 @@ export class Http2Connection {
     this.#socket.resume();
   }
 
-  #note(code: ErrorCode, text: string): void {
+  #recordEndReason(code: ErrorCode, text: string): void {
     if (!this.#ended) this.#end = { code, text };
   }
 
@@ -254,32 +254,32 @@ export class Http2Connection {
       if (nowMs >= this.#lingerUntilMs) this.destroy();
       return;
     }
-    const late = this.#overdue(nowMs);
-    if (late !== undefined) {
-      this.#fail(ErrorCode.ENHANCE_YOUR_CALM, late);
+    const timeout = this.#findExpiredTimeout(nowMs);
+    if (timeout !== undefined) {
+      this.#fail(ErrorCode.ENHANCE_YOUR_CALM, timeout);
       return;
     }
-    if (this.#writeStalled(nowMs)) {
-      this.#note(ErrorCode.NO_ERROR, 'write timeout: the peer is not reading');
+    if (this.#isWriteStalled(nowMs)) {
+      this.#recordEndReason(ErrorCode.NO_ERROR, 'write timeout: the peer is not reading');
       this.destroy();
       return;
     }
     if (this.#sender.queuedBytes > 0) {
       for (const stream of this.#receiver.streams.all()) {
         // INTERNAL_ERROR, so that gRPC clients treat it as a transport failure and retry.
-        if (stream.stalled(nowMs)) stream.reset(ErrorCode.INTERNAL_ERROR);
+        if (stream.isStalled(nowMs)) stream.reset(ErrorCode.INTERNAL_ERROR);
       }
     }
     if (this.#shutdownMs !== undefined && nowMs - this.#shutdownMs >= this.#limits.shutdownNoticeMs) {
-      this.#finalGoaway();
+      this.#sendFinalGoaway();
     }
     this.#checkPeer(nowMs);
   }
 
   /** Describes the timeout that the peer has exceeded while sending its preface, a header block or a frame, if any. */
-  #overdue(nowMs: number): string | undefined {
+  #findExpiredTimeout(nowMs: number): string | undefined {
     const limits = this.#limits;
-    const { greeted, block, reader } = this.#receiver;
+    const { settingsReceived: greeted, block, reader } = this.#receiver;
     if (!greeted && nowMs - this.#startedMs >= limits.prefaceTimeoutMs) return 'timeout waiting for the client preface';
     if (block !== undefined && nowMs - block.startedMs >= limits.headerTimeoutMs) {
       return 'timeout waiting for the end of a header block';
@@ -292,7 +292,7 @@ export class Http2Connection {
     return nowMs - this.#partialSinceMs >= limits.frameTimeoutMs ? 'timeout waiting for the end of a frame' : undefined;
   }
 
-  #writeStalled(nowMs: number): boolean {
+  #isWriteStalled(nowMs: number): boolean {
     const waiting = this.#socket.writableLength;
     const written = this.#sender.output.flushedBytes - waiting;
     if (waiting === 0 || written !== this.#writtenBytes) {
@@ -305,21 +305,21 @@ export class Http2Connection {
 
   #checkPeer(nowMs: number): void {
     const { keepalive } = this.#receiver;
-    if (this.#heard) {
-      this.#heard = false;
-      keepalive.heard(nowMs);
+    if (this.#receivedSinceTick) {
+      this.#receivedSinceTick = false;
+      keepalive.recordActivity(nowMs);
       return;
     }
     const verdict = keepalive.check(nowMs);
-    if (verdict === 'ping') this.#sender.control(FrameType.PING, 0, KEEPALIVE_PING);
+    if (verdict === 'ping') this.#sender.writeControlFrame(FrameType.PING, 0, KEEPALIVE_PING);
     else if (verdict === 'close') {
-      this.#note(ErrorCode.NO_ERROR, 'keepalive timeout: no response to a ping');
+      this.#recordEndReason(ErrorCode.NO_ERROR, 'keepalive timeout: no response to a ping');
       this.destroy();
     }
   }
 }
 
-function remoteOf(socket: Duplex): string {
+function formatRemoteAddress(socket: Duplex): string {
   const { remoteAddress, remotePort } = socket as { remoteAddress?: string; remotePort?: number };
   if (remoteAddress === undefined) return '';
   return remoteAddress.includes(':') ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;

@@ -56,7 +56,7 @@ class Exchange implements StreamEvents {
   }
 
   async run(fetch: FetchHandler): Promise<void> {
-    const request = this.#request();
+    const request = this.#buildRequest();
     if (typeof request === 'number') sendStatus(this.#stream, request);
     else await this.#respond(await fetch(request), request.method === 'HEAD');
   }
@@ -64,20 +64,20 @@ class Exchange implements StreamEvents {
   // ---- the request
 
   /** Returns the request, or the status code to reject it with. */
-  #request(): Request | number {
+  #buildRequest(): Request | number {
     const { headers } = this.#stream;
-    const url = urlOf(headers);
+    const url = buildUrl(headers);
     if (url === undefined) return 400;
     if (headers.method === 'CONNECT' || headers.method === 'TRACE' || headers.method === 'TRACK') return 405;
     if (headers.contentLength > this.#limits.bodyBytesMax) return 413;
     const init: RequestInit & { duplex: 'half' } = {
       method: headers.method,
-      headers: headersOf(headers),
+      headers: toFetchHeaders(headers),
       signal: this.#abort.signal,
       duplex: 'half',
     };
     if (headers.method !== 'GET' && headers.method !== 'HEAD' && !this.#stream.requestEnded)
-      init.body = this.#bodyStream();
+      init.body = this.#createBodyStream();
     try {
       return new Request(url, init);
     } catch {
@@ -85,7 +85,7 @@ class Exchange implements StreamEvents {
     }
   }
 
-  #bodyStream(): ReadableStream<Uint8Array> {
+  #createBodyStream(): ReadableStream<Uint8Array> {
     return new ReadableStream<Uint8Array>(
       {
         start: (controller) => {
@@ -132,7 +132,7 @@ class Exchange implements StreamEvents {
       await response.body?.cancel();
       return;
     }
-    const block = encodeHeaderBlock(fieldsOf(response));
+    const block = encodeHeaderBlock(toHeaderFields(response));
     if (response.body === null || isHead) {
       stream.sendHeaders(block, true);
       await response.body?.cancel();
@@ -182,7 +182,7 @@ function sendStatus(stream: Http2Stream, status: number): void {
 }
 
 /** The absolute URL of a request, or undefined if it is invalid. */
-function urlOf(headers: RequestHeaders): string | undefined {
+function buildUrl(headers: RequestHeaders): string | undefined {
   const { scheme, authority, path } = headers;
   if (scheme !== 'http' && scheme !== 'https') return undefined;
   if (authority === undefined || !/^[A-Za-z0-9._~%!$&'()*+,;=:[\]-]+$/.test(authority)) return undefined;
@@ -191,7 +191,7 @@ function urlOf(headers: RequestHeaders): string | undefined {
   return URL.canParse(url) ? url : undefined;
 }
 
-function headersOf(from: RequestHeaders): Headers {
+function toFetchHeaders(from: RequestHeaders): Headers {
   const headers = new Headers();
   const cookies: string[] = [];
   for (let i = 0; i < from.fields.length; i += 2) {
@@ -205,7 +205,7 @@ function headersOf(from: RequestHeaders): Headers {
   return headers;
 }
 
-function fieldsOf(response: Response): HeaderField[] {
+function toHeaderFields(response: Response): HeaderField[] {
   const fields: HeaderField[] = [[':status', `${response.status}`]];
   for (const [name, value] of response.headers) if (!CONNECTION_FIELDS.has(name)) fields.push([name, value]);
   return fields;

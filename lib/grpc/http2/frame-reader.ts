@@ -68,13 +68,13 @@ export class FrameReader {
       this.#headerBytes += taken;
       at += taken;
       if (this.#headerBytes < FRAME_HEADER_BYTES) return -1;
-      const announced = (header[0]! << 16) | (header[1]! << 8) | header[2]!;
-      if (announced > this.#payloadBytesMax) {
+      const declaredBytes = (header[0]! << 16) | (header[1]! << 8) | header[2]!;
+      if (declaredBytes > this.#payloadBytesMax) {
         this.#stopped = true;
-        this.#sink.oversizedFrame(header[3]!, readUint31(header, 5), announced);
+        this.#sink.oversizedFrame(header[3]!, readUint31(header, 5), declaredBytes);
         return -1;
       }
-      this.#payload = Buffer.allocUnsafe(announced);
+      this.#payload = Buffer.allocUnsafe(declaredBytes);
       this.#payloadBytes = 0;
     }
     const payload = this.#payload!;

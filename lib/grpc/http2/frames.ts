@@ -101,14 +101,14 @@ export function readUint32(bytes: Uint8Array, at: number): number {
 }
 
 /** Encodes a complete frame into a new buffer. */
-export function frame(type: number, flags: number, streamId: number, payload: Uint8Array): Buffer {
+export function encodeFrame(type: number, flags: number, streamId: number, payload: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(FRAME_HEADER_BYTES + payload.length);
   bytes.set(payload, putFrameHeader(bytes, 0, payload.length, type, flags, streamId));
   return bytes;
 }
 
 /** Encodes the payload of a SETTINGS frame. */
-export function settingsPayload(settings: readonly (readonly [id: number, value: number])[]): Buffer {
+export function encodeSettings(settings: readonly (readonly [id: number, value: number])[]): Buffer {
   const bytes = Buffer.allocUnsafe(settings.length * 6);
   let at = 0;
   for (const [id, value] of settings) {

@@ -41,16 +41,16 @@ export class Guard {
   }
 
   /** Records that a frame carried part of a request or response. */
-  progress(): void {
+  recordProgress(): void {
     this.#control.refund(CONTROL_REFUND);
   }
 
-  streamCompleted(): void {
+  onStreamCompleted(): void {
     this.#resets.refund(1);
   }
 
   /** The socket has accepted all output. */
-  drained(): void {
+  onDrain(): void {
     this.#repliesOwed = 0;
   }
 }

@@ -13,7 +13,7 @@ export class HeaderBlock {
   readonly selfDependent: boolean;
   readonly startedMs: number;
   readonly #limits: Http2Limits;
-  readonly #pieces: Buffer[];
+  readonly #fragments: Buffer[];
   #bytes: number;
   #continuations = 0;
 
@@ -30,7 +30,7 @@ export class HeaderBlock {
     this.endStream = endStream;
     this.selfDependent = selfDependent;
     this.startedMs = nowMs;
-    this.#pieces = [Buffer.from(first)];
+    this.#fragments = [Buffer.from(first)];
     this.#bytes = first.length;
   }
 
@@ -41,11 +41,11 @@ export class HeaderBlock {
     if (this.#continuations > this.#limits.continuationsMax || this.#bytes > this.#limits.headerBlockBytesMax) {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'header block too large');
     }
-    this.#pieces.push(Buffer.from(fragment)); // copy, because a view would retain the whole received chunk
+    this.#fragments.push(Buffer.from(fragment)); // copy, because a view would retain the whole received chunk
   }
 
   /** Returns the complete block. */
   join(): Buffer {
-    return Buffer.concat(this.#pieces, this.#bytes);
+    return Buffer.concat(this.#fragments, this.#bytes);
   }
 }

@@ -26,7 +26,7 @@ export class HeaderList {
    * need no special handling.
    */
   get(name: string): string | undefined {
-    return firstValue(this.fields, name);
+    return findFirstValue(this.fields, name);
   }
 
   /** The request that these headers describe, or undefined if they are malformed. */
@@ -75,11 +75,11 @@ export class RequestHeaders {
 
   /** Returns the first value for a lowercase name. */
   get(name: string): string | undefined {
-    return firstValue(this.fields, name);
+    return findFirstValue(this.fields, name);
   }
 }
 
-interface Pseudo {
+interface PseudoHeaders {
   method: string | undefined;
   path: string | undefined;
   scheme: string | undefined;
@@ -87,7 +87,7 @@ interface Pseudo {
 }
 
 function readRequest(all: readonly string[]): RequestHeaders | undefined {
-  const pseudo: Pseudo = { method: undefined, path: undefined, scheme: undefined, authority: undefined };
+  const pseudo: PseudoHeaders = { method: undefined, path: undefined, scheme: undefined, authority: undefined };
   let at = 0;
   for (; at < all.length && all[at]!.startsWith(':'); at += 2) {
     if (!setPseudo(pseudo, all[at]!, all[at + 1]!)) return undefined;
@@ -103,7 +103,7 @@ function readRequest(all: readonly string[]): RequestHeaders | undefined {
     } else if (!isAllowedField(fields[i]!, value)) return undefined;
   }
   const { method, path, scheme } = pseudo;
-  const authority = pseudo.authority ?? firstValue(fields, 'host');
+  const authority = pseudo.authority ?? findFirstValue(fields, 'host');
   if (method === undefined || method === '') return undefined;
   if (method === 'CONNECT') {
     if (path !== undefined || scheme !== undefined || authority === undefined) return undefined;
@@ -114,7 +114,7 @@ function readRequest(all: readonly string[]): RequestHeaders | undefined {
 }
 
 /** False if the pseudo-header is unknown, belongs to responses, or occurs twice (RFC 9113 section 8.3). */
-function setPseudo(pseudo: Pseudo, name: string, value: string): boolean {
+function setPseudo(pseudo: PseudoHeaders, name: string, value: string): boolean {
   switch (name) {
     case ':method':
       if (pseudo.method !== undefined) return false;
@@ -160,7 +160,7 @@ function parseContentLength(value: string): number {
   return /^[0-9]{1,15}$/.test(value) ? Number(value) : -1;
 }
 
-function firstValue(fields: readonly string[], name: string): string | undefined {
+function findFirstValue(fields: readonly string[], name: string): string | undefined {
   for (let i = 0; i < fields.length; i += 2) if (fields[i] === name) return fields[i + 1];
   return undefined;
 }

@@ -33,11 +33,11 @@ for (const entry of ENTRIES.split('|')) {
 }
 
 /** The index of the field in the static table, or 0. */
-export function staticField(name: string, value: string): number {
+export function findStaticField(name: string, value: string): number {
   return byField.get(`${name}\0${value}`) ?? 0;
 }
 
 /** The first index of the name in the static table, or 0. */
-export function staticName(name: string): number {
+export function findStaticName(name: string): number {
   return byName.get(name) ?? 0;
 }

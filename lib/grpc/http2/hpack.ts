@@ -6,11 +6,11 @@ import { type HeaderField, HeaderList, isFieldName, isFieldValue } from './heade
 import {
   DEFAULT_TABLE_BYTES,
   FIELD_OVERHEAD_BYTES,
+  findStaticField,
+  findStaticName,
   STATIC_ENTRIES,
   STATIC_NAMES,
   STATIC_VALUES,
-  staticField,
-  staticName,
 } from './hpack-table.ts';
 import { huffmanDecode, huffmanEncode, huffmanLength } from './huffman.ts';
 
@@ -48,7 +48,7 @@ export class HpackDecoder {
   readonly #mask: number;
   readonly #names: string[];
   readonly #values: string[];
-  readonly #bad: Uint8Array;
+  readonly #invalid: Uint8Array;
   #newest = 0;
   #entries = 0;
   /** Incremented when the table changes: the same bytes may then decode differently. */
@@ -64,7 +64,7 @@ export class HpackDecoder {
   #listBytes = 0;
   #malformed = false;
   /** The last literal that was read contains forbidden octets. */
-  #badText = false;
+  #lastLiteralInvalid = false;
 
   /**
    * `listBytesMax` limits the decoded list (RFC 9113 section 6.5.2, SETTINGS_MAX_HEADER_LIST_SIZE); `tableBytesMax` is
@@ -79,7 +79,7 @@ export class HpackDecoder {
     this.#mask = capacity - 1;
     this.#names = new Array(capacity).fill('');
     this.#values = new Array(capacity).fill('');
-    this.#bad = new Uint8Array(capacity);
+    this.#invalid = new Uint8Array(capacity);
   }
 
   /** Size of the dynamic table as RFC 7541 counts it. */
@@ -93,7 +93,7 @@ export class HpackDecoder {
   decode(bytes: Buffer, start = 0, end = bytes.length): HeaderList {
     const cacheable = end - start <= CACHED_BLOCK_BYTES_MAX;
     if (cacheable) {
-      const cached = this.#cached(bytes, start, end);
+      const cached = this.#findCached(bytes, start, end);
       if (cached !== undefined) return cached;
     }
     const generation = this.#generation;
@@ -103,8 +103,8 @@ export class HpackDecoder {
     this.#fields = [];
     this.#listBytes = 0;
     this.#malformed = false;
-    this.#sizeUpdates();
-    while (this.#at < end) this.#field();
+    this.#readSizeUpdates();
+    while (this.#at < end) this.#readField();
     const list = new HeaderList(this.#fields, this.#malformed, this.#listBytes > this.#listBytesMax);
     if (cacheable && generation === this.#generation) {
       this.#cache[this.#cacheNext] = { bytes: Uint8Array.prototype.slice.call(bytes, start, end), generation, list };
@@ -114,7 +114,7 @@ export class HpackDecoder {
     return list;
   }
 
-  #cached(bytes: Buffer, start: number, end: number): HeaderList | undefined {
+  #findCached(bytes: Buffer, start: number, end: number): HeaderList | undefined {
     next: for (let i = 0; i < CACHED_BLOCKS; i++) {
       const entry = this.#cache[i];
       if (entry === undefined || entry.generation !== this.#generation || entry.bytes.length !== end - start) continue;
@@ -126,10 +126,10 @@ export class HpackDecoder {
   }
 
   /** Reads dynamic table size updates, which are allowed only at the beginning of a block. */
-  #sizeUpdates(): void {
+  #readSizeUpdates(): void {
     for (let updates = 1; this.#at < this.#end && (this.#bytes[this.#at]! & 0xe0) === 0x20; updates++) {
       if (updates > SIZE_UPDATES_MAX) throw new HpackError('too many dynamic table size updates');
-      const size = this.#integer(0x1f);
+      const size = this.#readInteger(0x1f);
       if (size > this.#tableBytesLimit) throw new HpackError('dynamic table size update exceeds the advertised limit');
       if (size === this.#tableBytesMax) continue;
       this.#tableBytesMax = size;
@@ -138,35 +138,35 @@ export class HpackDecoder {
     }
   }
 
-  #field(): void {
+  #readField(): void {
     const first = this.#bytes[this.#at]!;
     if ((first & 0x80) !== 0) {
-      const index = this.#integer(0x7f);
+      const index = this.#readInteger(0x7f);
       if (index <= STATIC_ENTRIES) {
         if (index === 0) throw new HpackError('index 0 is invalid');
         this.#add(STATIC_NAMES[index]!, STATIC_VALUES[index]!, false);
       } else {
-        const slot = this.#slot(index);
-        this.#add(this.#names[slot]!, this.#values[slot]!, this.#bad[slot] === 1);
+        const slot = this.#resolveSlot(index);
+        this.#add(this.#names[slot]!, this.#values[slot]!, this.#invalid[slot] === 1);
       }
       return;
     }
     const indexing = (first & 0x40) !== 0;
     if (!indexing && (first & 0x20) !== 0) throw new HpackError('dynamic table size update after a field');
-    const nameIndex = this.#integer(indexing ? 0x3f : 0x0f);
+    const nameIndex = this.#readInteger(indexing ? 0x3f : 0x0f);
     let name: string;
     let bad = false;
     if (nameIndex === 0) {
-      name = this.#text(true);
-      bad = this.#badText;
+      name = this.#readString(true);
+      bad = this.#lastLiteralInvalid;
     } else if (nameIndex <= STATIC_ENTRIES) name = STATIC_NAMES[nameIndex]!;
     else {
-      const slot = this.#slot(nameIndex);
+      const slot = this.#resolveSlot(nameIndex);
       name = this.#names[slot]!;
-      bad = this.#bad[slot] === 1;
+      bad = this.#invalid[slot] === 1;
     }
-    const value = this.#text(false);
-    bad ||= this.#badText;
+    const value = this.#readString(false);
+    bad ||= this.#lastLiteralInvalid;
     if (indexing) this.#insert(name, value, bad);
     this.#add(name, value, bad);
   }
@@ -177,7 +177,7 @@ export class HpackDecoder {
     if (this.#listBytes <= this.#listBytesMax) this.#fields.push(name, value);
   }
 
-  #slot(index: number): number {
+  #resolveSlot(index: number): number {
     const age = index - STATIC_ENTRIES - 1;
     if (age >= this.#entries) throw new HpackError('index outside the dynamic table');
     return (this.#newest - age) & this.#mask;
@@ -191,7 +191,7 @@ export class HpackDecoder {
     this.#newest = (this.#newest + 1) & this.#mask;
     this.#names[this.#newest] = name;
     this.#values[this.#newest] = value;
-    this.#bad[this.#newest] = bad ? 1 : 0;
+    this.#invalid[this.#newest] = bad ? 1 : 0;
     this.#entries++;
     this.#tableBytes += size;
   }
@@ -208,7 +208,7 @@ export class HpackDecoder {
   }
 
   /** Reads an integer (RFC 7541 section 5.1); `mask` selects the prefix bits of the first byte. */
-  #integer(mask: number): number {
+  #readInteger(mask: number): number {
     const bytes = this.#bytes;
     const small = bytes[this.#at++]! & mask;
     if (small < mask) return small;
@@ -223,24 +223,24 @@ export class HpackDecoder {
   }
 
   /** Reads a string (RFC 7541 section 5.2). Sets #lastLiteralInvalid. */
-  #text(isName: boolean): string {
+  #readString(isName: boolean): string {
     if (this.#at >= this.#end) throw new HpackError('missing string in header block');
     const huffman = (this.#bytes[this.#at]! & 0x80) !== 0;
-    const length = this.#integer(0x7f);
+    const length = this.#readInteger(0x7f);
     const start = this.#at;
     const end = start + length;
     if (end > this.#end) throw new HpackError('truncated string in header block');
     this.#at = end;
-    if (!huffman) return this.#checked(this.#bytes, start, end, isName);
-    const room = Math.ceil((length * 8) / 5);
-    if (room > scratch.length) scratch = Buffer.allocUnsafe(room);
+    if (!huffman) return this.#validateAndDecode(this.#bytes, start, end, isName);
+    const capacity = Math.ceil((length * 8) / 5);
+    if (capacity > scratch.length) scratch = Buffer.allocUnsafe(capacity);
     const decoded = huffmanDecode(this.#bytes, start, end, scratch);
     if (decoded < 0) throw new HpackError('malformed Huffman string');
-    return this.#checked(scratch, 0, decoded, isName);
+    return this.#validateAndDecode(scratch, 0, decoded, isName);
   }
 
-  #checked(octets: Buffer, start: number, end: number, isName: boolean): string {
-    this.#badText = !(isName ? isFieldName(octets, start, end) : isFieldValue(octets, start, end));
+  #validateAndDecode(octets: Buffer, start: number, end: number, isName: boolean): string {
+    this.#lastLiteralInvalid = !(isName ? isFieldName(octets, start, end) : isFieldValue(octets, start, end));
     return octets.toString('latin1', start, end);
   }
 }
@@ -248,7 +248,7 @@ export class HpackDecoder {
 // ---- encoding
 
 /** Upper bound for the bytes that {@link putLiteral} writes. */
-function literalBytesMax(name: string, value: string): number {
+function computeLiteralBytesMax(name: string, value: string): number {
   return 16 + name.length + value.length;
 }
 
@@ -264,7 +264,7 @@ function putInteger(out: Uint8Array, at: number, pattern: number, mask: number, 
   return at + 1;
 }
 
-function putText(out: Uint8Array, at: number, text: string): number {
+function putString(out: Uint8Array, at: number, text: string): number {
   const coded = huffmanLength(text);
   if (coded < text.length) return huffmanEncode(text, out, putInteger(out, at, 0x80, 0x7f, coded));
   at = putInteger(out, at, 0, 0x7f, text.length);
@@ -283,8 +283,8 @@ function putLiteral(
   value: string,
 ): number {
   at = putInteger(out, at, pattern, mask, nameIndex);
-  if (nameIndex === 0) at = putText(out, at, name);
-  return putText(out, at, value);
+  if (nameIndex === 0) at = putString(out, at, name);
+  return putString(out, at, value);
 }
 
 /**
@@ -292,14 +292,16 @@ function putLiteral(
  * pass lowercase names and latin1 strings, with pseudo-headers first.
  */
 export function encodeHeaderBlock(fields: readonly HeaderField[]): Buffer {
-  let room = 0;
-  for (const [name, value] of fields) room += literalBytesMax(name, value);
-  const out = Buffer.allocUnsafe(room);
+  let capacity = 0;
+  for (const [name, value] of fields) capacity += computeLiteralBytesMax(name, value);
+  const out = Buffer.allocUnsafe(capacity);
   let at = 0;
   for (const [name, value] of fields) {
-    const index = staticField(name, value);
+    const index = findStaticField(name, value);
     at =
-      index > 0 ? putInteger(out, at, 0x80, 0x7f, index) : putLiteral(out, at, 0, 0x0f, staticName(name), name, value);
+      index > 0
+        ? putInteger(out, at, 0x80, 0x7f, index)
+        : putLiteral(out, at, 0, 0x0f, findStaticName(name), name, value);
   }
   return out.subarray(0, at);
 }
@@ -325,9 +327,9 @@ export class HpackEncoder {
   }
 
   encode(fields: readonly HeaderField[]): Buffer {
-    let room = 8;
-    for (const [name, value] of fields) room += literalBytesMax(name, value);
-    const out = Buffer.allocUnsafe(room);
+    let capacity = 8;
+    for (const [name, value] of fields) capacity += computeLiteralBytesMax(name, value);
+    const out = Buffer.allocUnsafe(capacity);
     let at = 0;
     if (this.#sizeUpdate) {
       this.#sizeUpdate = false;
@@ -335,11 +337,14 @@ export class HpackEncoder {
     }
     for (const [name, value] of fields) {
       const key = `${name}\0${value}`;
-      const before = this.#inserted.get(key);
-      const index = before === undefined ? staticField(name, value) : STATIC_ENTRIES + this.#insertions - before;
+      const insertionIndex = this.#inserted.get(key);
+      const index =
+        insertionIndex === undefined
+          ? findStaticField(name, value)
+          : STATIC_ENTRIES + this.#insertions - insertionIndex;
       if (index > 0) at = putInteger(out, at, 0x80, 0x7f, index);
       else {
-        at = putLiteral(out, at, 0x40, 0x3f, staticName(name), name, value);
+        at = putLiteral(out, at, 0x40, 0x3f, findStaticName(name), name, value);
         this.#insert(key, name.length + value.length + FIELD_OVERHEAD_BYTES);
       }
     }

@@ -11,19 +11,19 @@ export class Keepalive {
   readonly #limits: Http2Limits;
   #strikes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
-  #heardMs: number;
+  #lastReceivedMs: number;
   #pingedMs: number | undefined;
 
   constructor(limits: Http2Limits, nowMs: number) {
     this.#limits = limits;
-    this.#heardMs = nowMs;
+    this.#lastReceivedMs = nowMs;
   }
 
   /**
    * Records a client ping. Returns false if the client pings too often. `replied` is true if HEADERS or DATA were sent
    * since its last ping.
    */
-  ping(nowMs: number, replied: boolean, streams: number): boolean {
+  recordPing(nowMs: number, replied: boolean, streams: number): boolean {
     const sinceMs = nowMs - this.#lastPingMs;
     this.#lastPingMs = nowMs;
     if (replied) {
@@ -36,17 +36,17 @@ export class Keepalive {
   }
 
   /** Records that data has arrived from the client. */
-  heard(nowMs: number): void {
-    this.#heardMs = nowMs;
+  recordActivity(nowMs: number): void {
+    this.#lastReceivedMs = nowMs;
     this.#pingedMs = undefined;
   }
 
-  /** Decides how to handle an idle client. Returns `ping` once per idle period. */
+  /** Decides how to handle an idle client. Returns `recordPing` once per idle period. */
   check(nowMs: number): 'nothing' | 'ping' | 'close' {
     if (this.#pingedMs !== undefined) {
       return nowMs - this.#pingedMs >= this.#limits.keepaliveTimeoutMs ? 'close' : 'nothing';
     }
-    if (nowMs - this.#heardMs < this.#limits.keepaliveTimeMs) return 'nothing';
+    if (nowMs - this.#lastReceivedMs < this.#limits.keepaliveTimeMs) return 'nothing';
     this.#pingedMs = nowMs;
     return 'ping';
   }

@@ -15,7 +15,7 @@ export const BUFFER_BYTES_MAX = 16 * 1024;
 /** Payloads of at least this size are passed to the socket by reference instead of being copied. */
 export const REFERENCE_BYTES_MIN = 8 * 1024;
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_BUFFER = Buffer.alloc(0);
 
 /**
  * Outputs to flush at the end of the current callback. `process.nextTick` runs after everything that one event has
@@ -26,22 +26,22 @@ const NOTHING = Buffer.alloc(0);
 const dirty: Output[] = [];
 
 function flushDirty(): void {
-  for (let i = 0; i < dirty.length; i++) dirty[i]!.turnEnds();
+  for (let i = 0; i < dirty.length; i++) dirty[i]!.flushScheduled();
   dirty.length = 0;
 }
 
 export class Output {
   readonly #socket: Duplex;
-  readonly #flushed: () => void;
+  readonly #onFlush: () => void;
   /** A plain socket is done with a written buffer once its own queue is empty; other streams may keep a reference. */
-  readonly #reuses: boolean;
+  readonly #canReuseBuffer: boolean;
   #scheduled = false;
   #closed = false;
   /** Full buffers and payloads kept by reference, in order; `buffer` follows them. */
   #sealed: Uint8Array[] = [];
   #sealedBytes = 0;
   /** The buffer that {@link reserve} allocated space in; valid until the next call. */
-  buffer: Buffer = NOTHING;
+  buffer: Buffer = EMPTY_BUFFER;
   #length = 0;
   /** The socket's buffer is full until it emits 'drain'. */
   blocked = false;
@@ -49,10 +49,10 @@ export class Output {
   flushedBytes = 0;
 
   /** `onFlush` is called after each write to the socket. */
-  constructor(socket: Duplex, flushed: () => void) {
+  constructor(socket: Duplex, onFlush: () => void) {
     this.#socket = socket;
-    this.#flushed = flushed;
-    this.#reuses = Object.getPrototypeOf(socket) === Socket.prototype;
+    this.#onFlush = onFlush;
+    this.#canReuseBuffer = Object.getPrototypeOf(socket) === Socket.prototype;
   }
 
   /** Bytes not yet written to the socket. */
@@ -106,7 +106,7 @@ export class Output {
     if (this.#length === 0) return;
     this.#sealed.push(this.buffer.subarray(0, this.#length));
     this.#sealedBytes += this.#length;
-    this.buffer = NOTHING;
+    this.buffer = EMPTY_BUFFER;
     this.#length = 0;
   }
 
@@ -117,7 +117,7 @@ export class Output {
   }
 
   /** Called at the end of an event loop iteration in which something was written. */
-  turnEnds(): void {
+  flushScheduled(): void {
     this.#scheduled = false;
     this.flush();
   }
@@ -132,7 +132,8 @@ export class Output {
       const all = this.#length === this.buffer.length ? this.buffer : this.buffer.subarray(0, this.#length);
       this.#length = 0;
       if (!socket.write(all)) this.blocked = true;
-      if (!this.#reuses || socket.writableLength > 0 || this.buffer.length > BUFFER_BYTES_MAX) this.buffer = NOTHING;
+      if (!this.#canReuseBuffer || socket.writableLength > 0 || this.buffer.length > BUFFER_BYTES_MAX)
+        this.buffer = EMPTY_BUFFER;
     } else {
       this.#seal();
       const pieces = this.#sealed;
@@ -142,7 +143,7 @@ export class Output {
       for (const piece of pieces) if (!socket.write(piece)) this.blocked = true;
       socket.uncork();
     }
-    this.#flushed();
+    this.#onFlush();
   }
 
   /** Discards pending output; later writes are ignored. */
@@ -155,6 +156,6 @@ export class Output {
     this.#sealed = [];
     this.#sealedBytes = 0;
     this.#length = 0;
-    this.buffer = NOTHING;
+    this.buffer = EMPTY_BUFFER;
   }
 }

@@ -34,11 +34,11 @@ export interface ReceiverOwner {
   /** Ends the connection with an error. */
   fail(code: ErrorCode, text: string): void;
   /** The last open stream has closed. */
-  idle(): void;
+  onIdle(): void;
   /** The peer has sent GOAWAY. */
   onGoaway(): void;
   /** The peer has acknowledged a PING; `payload` is its 8 bytes. */
-  pong(payload: Buffer): void;
+  onPingAck(payload: Buffer): void;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -54,7 +54,7 @@ export class Receiver implements FrameSink, StreamOwner {
   readonly streams: StreamTable;
   coarseNowMs: number;
   /** The client's SETTINGS have arrived. */
-  greeted = false;
+  settingsReceived = false;
   /** The header block being assembled, if any. */
   block: HeaderBlock | undefined;
   readonly reader: FrameReader;
@@ -99,7 +99,7 @@ export class Receiver implements FrameSink, StreamOwner {
   /** Called by the FrameReader. */
   frame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean {
     try {
-      if (!this.greeted && (type !== FrameType.SETTINGS || (flags & Flag.ACK) !== 0)) {
+      if (!this.settingsReceived && (type !== FrameType.SETTINGS || (flags & Flag.ACK) !== 0)) {
         throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'the first frame is not SETTINGS');
       }
       if (this.block !== undefined && (type !== FrameType.CONTINUATION || streamId !== this.block.streamId)) {
@@ -164,7 +164,7 @@ export class Receiver implements FrameSink, StreamOwner {
     this.#window -= flowBytes;
     if (this.#window < 0) throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'connection window exceeded');
     const endStream = (flags & Flag.END_STREAM) !== 0;
-    if (end > start) this.guard.progress();
+    if (end > start) this.guard.recordProgress();
     else if (!endStream) this.guard.chargeControl(1);
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
@@ -187,7 +187,7 @@ export class Receiver implements FrameSink, StreamOwner {
       error = ErrorCode.PROTOCOL_ERROR;
     if (error !== undefined) {
       this.credit(end - start);
-      this.#refuse(stream, error);
+      this.#rejectStream(stream, error);
       return;
     }
     if (endStream) stream.requestEnded = true;
@@ -231,7 +231,7 @@ export class Receiver implements FrameSink, StreamOwner {
     }
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
-      if (!this.streams.mayLinger(streamId) && !this.streams.endedLately(streamId)) {
+      if (!this.streams.mayLinger(streamId) && !this.streams.endedRecently(streamId)) {
         throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'stream ids must increase');
       }
       this.#onClosedStream(streamId, 'HEADERS');
@@ -239,10 +239,11 @@ export class Receiver implements FrameSink, StreamOwner {
       return;
     }
     const { contentLength } = stream.headers;
-    if (stream.requestEnded) this.#refuse(stream, ErrorCode.STREAM_CLOSED);
-    else if (!endStream || selfDependent || !list.isTrailerSection) this.#refuse(stream, ErrorCode.PROTOCOL_ERROR);
+    if (stream.requestEnded) this.#rejectStream(stream, ErrorCode.STREAM_CLOSED);
+    else if (!endStream || selfDependent || !list.isTrailerSection)
+      this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
     else if (contentLength >= 0 && contentLength !== stream.receivedBytes) {
-      this.#refuse(stream, ErrorCode.PROTOCOL_ERROR);
+      this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
     } else {
       stream.requestEnded = true;
       stream.events.end();
@@ -257,15 +258,15 @@ export class Receiver implements FrameSink, StreamOwner {
       return;
     }
     const headers = list.request;
-    const isFull = this.streams.size >= this.#limits.maxConcurrentStreams || this.streams.totalReached;
-    if (isFull) this.#refuseNew(streamId, ErrorCode.REFUSED_STREAM);
+    const isFull = this.streams.size >= this.#limits.maxConcurrentStreams || this.streams.isGlobalLimitReached;
+    if (isFull) this.#rejectNewStream(streamId, ErrorCode.REFUSED_STREAM);
     else if (list.tooLarge) {
-      this.sender.headers(streamId, HEADERS_TOO_LARGE, true);
-      if (!endStream) this.#refuseNew(streamId, ErrorCode.NO_ERROR);
+      this.sender.writeHeaders(streamId, HEADERS_TOO_LARGE, true);
+      if (!endStream) this.#rejectNewStream(streamId, ErrorCode.NO_ERROR);
     } else if (headers === undefined || selfDependent || (endStream && headers.contentLength > 0)) {
-      this.#refuseNew(streamId, ErrorCode.PROTOCOL_ERROR);
+      this.#rejectNewStream(streamId, ErrorCode.PROTOCOL_ERROR);
     } else {
-      this.guard.progress();
+      this.guard.recordProgress();
       const stream = new Http2Stream(this, streamId, headers, this.#streamWindow);
       stream.requestEnded = endStream;
       this.streams.add(stream);
@@ -289,17 +290,17 @@ export class Receiver implements FrameSink, StreamOwner {
       return;
     }
     const stream = this.streams.get(streamId);
-    if (stream === undefined) this.#requireUsed(streamId, 'WINDOW_UPDATE');
-    else if (increment === 0) this.#refuse(stream, ErrorCode.PROTOCOL_ERROR);
-    else if (stream.sendWindow + increment > WINDOW_BYTES_MAX) this.#refuse(stream, ErrorCode.FLOW_CONTROL_ERROR);
-    else stream.widen(increment);
+    if (stream === undefined) this.#assertNotIdle(streamId, 'WINDOW_UPDATE');
+    else if (increment === 0) this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
+    else if (stream.sendWindow + increment > WINDOW_BYTES_MAX) this.#rejectStream(stream, ErrorCode.FLOW_CONTROL_ERROR);
+    else stream.adjustSendWindow(increment);
   }
 
   #onReset(streamId: number, bytes: Buffer, start: number, end: number): void {
     if (end - start !== 4) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'RST_STREAM is not 4 bytes');
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
-      this.#requireUsed(streamId, 'RST_STREAM');
+      this.#assertNotIdle(streamId, 'RST_STREAM');
       this.guard.chargeControl(1);
       return;
     }
@@ -312,14 +313,14 @@ export class Receiver implements FrameSink, StreamOwner {
     if (end - start !== 8) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'PING is not 8 bytes');
     this.guard.chargeControl(1);
     if ((flags & Flag.ACK) !== 0) {
-      this.#owner.pong(bytes.subarray(start, end));
+      this.#owner.onPingAck(bytes.subarray(start, end));
       return;
     }
     this.guard.chargeReply();
-    this.sender.control(FrameType.PING, Flag.ACK, bytes.subarray(start, end));
+    this.sender.writeControlFrame(FrameType.PING, Flag.ACK, bytes.subarray(start, end));
     const replied = this.sender.repliedSincePing;
     this.sender.repliedSincePing = false;
-    if (!this.keepalive.ping(performance.now(), replied, this.streams.size)) {
+    if (!this.keepalive.recordPing(performance.now(), replied, this.streams.size)) {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too_many_pings');
     }
   }
@@ -339,13 +340,13 @@ export class Receiver implements FrameSink, StreamOwner {
     if (length / 6 > this.#limits.settingsEntriesMax) {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many settings in one frame');
     }
-    this.greeted = true;
+    this.settingsReceived = true;
     const { initialWindow } = readSettings(bytes, start, end);
     // A window change affects every stream, so its cost grows with the stream count.
     this.guard.chargeControl(1 + length / 6 + (initialWindow === undefined ? 0 : this.streams.size >>> 5));
     if (initialWindow !== undefined) this.#changeInitialWindow(initialWindow);
     this.guard.chargeReply();
-    this.sender.control(FrameType.SETTINGS, Flag.ACK, NO_BYTES);
+    this.sender.writeControlFrame(FrameType.SETTINGS, Flag.ACK, NO_BYTES);
   }
 
   /** RFC 9113 section 6.9.2: the windows of open streams change by the difference, and may become negative. */
@@ -357,7 +358,7 @@ export class Receiver implements FrameSink, StreamOwner {
       if (stream.sendWindow + difference > WINDOW_BYTES_MAX) {
         throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'stream window above 2^31-1');
       }
-      stream.widen(difference);
+      stream.adjustSendWindow(difference);
     }
   }
 
@@ -378,7 +379,7 @@ export class Receiver implements FrameSink, StreamOwner {
     if (readUint31(bytes, start) !== streamId) return;
     const stream = this.streams.get(streamId);
     if (stream === undefined) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'stream depends on itself');
-    this.#refuse(stream, ErrorCode.PROTOCOL_ERROR);
+    this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
   }
 
   #onGoaway(streamId: number, length: number): void {
@@ -394,30 +395,30 @@ export class Receiver implements FrameSink, StreamOwner {
    * Handles a frame on a closed stream. Frames that were in transit when we reset the stream are allowed (RFC 9113
    * section 5.1).
    */
-  #onClosedStream(streamId: number, what: string): void {
-    this.#requireUsed(streamId, what);
+  #onClosedStream(streamId: number, frameName: string): void {
+    this.#assertNotIdle(streamId, frameName);
     if (!this.streams.mayLinger(streamId)) {
-      throw new ConnectionError(ErrorCode.STREAM_CLOSED, `${what} on a closed stream`);
+      throw new ConnectionError(ErrorCode.STREAM_CLOSED, `${frameName} on a closed stream`);
     }
   }
 
-  #requireUsed(streamId: number, what: string): void {
+  #assertNotIdle(streamId: number, frameName: string): void {
     if (!this.streams.wasUsed(streamId)) {
-      throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, `${what} on an idle stream`);
+      throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, `${frameName} on an idle stream`);
     }
   }
 
   /** Resets a stream because of a peer error. This counts as a reset by the peer (CVE-2025-8671). */
-  #refuse(stream: Http2Stream, code: ErrorCode): void {
+  #rejectStream(stream: Http2Stream, code: ErrorCode): void {
     this.guard.chargeReply();
     stream.reset(code);
     this.guard.chargeReset();
   }
 
   /** Like {@link #rejectStream}, for a request that has no stream object yet. */
-  #refuseNew(streamId: number, code: ErrorCode): void {
+  #rejectNewStream(streamId: number, code: ErrorCode): void {
     this.guard.chargeReply();
-    this.sender.word(FrameType.RST_STREAM, streamId, code);
+    this.sender.writeUint32Frame(FrameType.RST_STREAM, streamId, code);
     this.streams.rememberReset(streamId);
     this.guard.chargeReset();
   }
@@ -431,14 +432,14 @@ export class Receiver implements FrameSink, StreamOwner {
     this.#unannouncedBytes += bytes;
     if (this.#unannouncedBytes * 2 < this.#limits.connectionWindowBytes || this.#stopped) return;
     this.#window += this.#unannouncedBytes;
-    this.sender.word(FrameType.WINDOW_UPDATE, 0, this.#unannouncedBytes);
+    this.sender.writeUint32Frame(FrameType.WINDOW_UPDATE, 0, this.#unannouncedBytes);
     this.#unannouncedBytes = 0;
   }
 
-  closed(stream: Http2Stream, reason: CloseReason, reset: boolean): void {
+  onStreamClosed(stream: Http2Stream, reason: CloseReason, reset: boolean): void {
     this.streams.remove(stream.id, reset);
-    if (reason.by === 'complete') this.guard.streamCompleted();
-    if (this.streams.size === 0) this.#owner.idle();
+    if (reason.by === 'complete') this.guard.onStreamCompleted();
+    if (this.streams.size === 0) this.#owner.onIdle();
   }
 }
 

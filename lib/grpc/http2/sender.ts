@@ -62,10 +62,10 @@ export class Sender {
     this.#totals = totals;
     this.limits = limits;
     this.#guard = guard;
-    this.output = new Output(socket, () => this.#flushed());
+    this.output = new Output(socket, () => this.#onFlush());
   }
 
-  queue(bytes: number): void {
+  addQueuedBytes(bytes: number): void {
     this.queuedBytes += bytes;
     if (this.#totals !== undefined) this.#totals.queuedBytes += bytes;
   }
@@ -77,23 +77,23 @@ export class Sender {
   }
 
   /** True while the socket keeps up, so that DATA may be written immediately. */
-  get open(): boolean {
+  get isWritable(): boolean {
     return !this.output.blocked && this.output.pendingBytes < this.limits.outputHighWaterBytes;
   }
 
   // ---- frames
 
-  headers(streamId: number, block: Uint8Array, endStream: boolean): void {
+  writeHeaders(streamId: number, block: Uint8Array, endStream: boolean): void {
     this.repliedSincePing = true;
     const endFlag = endStream ? Flag.END_STREAM : 0;
     if (block.length <= FRAME_BYTES_MAX) {
-      this.#frame(FrameType.HEADERS, endFlag | Flag.END_HEADERS, streamId, block, 0, block.length);
+      this.#writeFrame(FrameType.HEADERS, endFlag | Flag.END_HEADERS, streamId, block, 0, block.length);
       return;
     }
-    this.#frame(FrameType.HEADERS, endFlag, streamId, block, 0, FRAME_BYTES_MAX);
+    this.#writeFrame(FrameType.HEADERS, endFlag, streamId, block, 0, FRAME_BYTES_MAX);
     for (let at = FRAME_BYTES_MAX; at < block.length; at += FRAME_BYTES_MAX) {
       const end = Math.min(at + FRAME_BYTES_MAX, block.length);
-      this.#frame(FrameType.CONTINUATION, end === block.length ? Flag.END_HEADERS : 0, streamId, block, at, end);
+      this.#writeFrame(FrameType.CONTINUATION, end === block.length ? Flag.END_HEADERS : 0, streamId, block, at, end);
     }
   }
 
@@ -101,21 +101,21 @@ export class Sender {
    * Writes one DATA frame with `payload[start..end]` and deducts it from the connection window. The caller deducts it
    * from the stream window.
    */
-  data(streamId: number, payload: Uint8Array, start: number, end: number, endStream: boolean): void {
+  writeData(streamId: number, payload: Uint8Array, start: number, end: number, endStream: boolean): void {
     this.repliedSincePing = true;
     this.window -= end - start;
-    this.#guard.progress();
-    this.#frame(FrameType.DATA, endStream ? Flag.END_STREAM : 0, streamId, payload, start, end);
+    this.#guard.recordProgress();
+    this.#writeFrame(FrameType.DATA, endStream ? Flag.END_STREAM : 0, streamId, payload, start, end);
   }
 
   /**
    * Writes the header of a DATA frame and reserves its payload of `bytes` bytes, which the caller fills in
    * `output.buffer` from the returned position.
    */
-  dataFrame(streamId: number, bytes: number, endStream: boolean): number {
+  reserveDataFrame(streamId: number, bytes: number, endStream: boolean): number {
     this.repliedSincePing = true;
     this.window -= bytes;
-    this.#guard.progress();
+    this.#guard.recordProgress();
     const at = this.output.reserve(FRAME_HEADER_BYTES + bytes);
     return putFrameHeader(this.output.buffer, at, bytes, FrameType.DATA, endStream ? Flag.END_STREAM : 0, streamId);
   }
@@ -123,10 +123,10 @@ export class Sender {
   /**
    * Writes a complete response in one step. The caller has checked both windows and that the body fits in one frame.
    */
-  response(streamId: number, headers: Uint8Array, body: Uint8Array, trailers: Uint8Array): void {
+  writeResponse(streamId: number, headers: Uint8Array, body: Uint8Array, trailers: Uint8Array): void {
     this.repliedSincePing = true;
     this.window -= body.length;
-    this.#guard.progress();
+    this.#guard.recordProgress();
     const output = this.output;
     let at = output.reserve(3 * FRAME_HEADER_BYTES + headers.length + body.length + trailers.length);
     const out = output.buffer;
@@ -140,16 +140,16 @@ export class Sender {
   }
 
   /** Writes a frame whose payload is one 32-bit word (RST_STREAM or WINDOW_UPDATE). */
-  word(type: number, streamId: number, value: number): void {
+  writeUint32Frame(type: number, streamId: number, value: number): void {
     const at = this.output.reserve(FRAME_HEADER_BYTES + 4);
     putUint32(this.output.buffer, putFrameHeader(this.output.buffer, at, 4, type, 0, streamId), value);
   }
 
-  control(type: number, flags: number, payload: Uint8Array): void {
-    this.#frame(type, flags, 0, payload, 0, payload.length);
+  writeControlFrame(type: number, flags: number, payload: Uint8Array): void {
+    this.#writeFrame(type, flags, 0, payload, 0, payload.length);
   }
 
-  #frame(type: number, flags: number, streamId: number, payload: Uint8Array, start: number, end: number): void {
+  #writeFrame(type: number, flags: number, streamId: number, payload: Uint8Array, start: number, end: number): void {
     const bytes = end - start;
     const output = this.output;
     const whole = start === 0 && end === payload.length;
@@ -172,7 +172,7 @@ export class Sender {
     this.#schedulePump();
   }
 
-  forget(stream: QueuedStream): void {
+  dequeue(stream: QueuedStream): void {
     this.#ready.delete(stream);
   }
 
@@ -181,7 +181,7 @@ export class Sender {
     if (this.#pumping || this.#closed) return;
     this.#pumping = true;
     for (const stream of this.#ready) {
-      if (this.window <= 0 || !this.open) break;
+      if (this.window <= 0 || !this.isWritable) break;
       this.#ready.delete(stream);
       stream.sendQueued();
       if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream); // to the back of the queue
@@ -190,14 +190,14 @@ export class Sender {
   }
 
   /** Called when the socket accepts output again. */
-  drained(): void {
+  onDrain(): void {
     this.output.blocked = false;
-    this.#guard.drained();
+    this.#guard.onDrain();
     this.pump();
   }
 
-  #flushed(): void {
-    if (!this.output.blocked) this.#guard.drained();
+  #onFlush(): void {
+    if (!this.output.blocked) this.#guard.onDrain();
     this.#schedulePump();
   }
 

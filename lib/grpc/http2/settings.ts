@@ -3,7 +3,7 @@
 import { ConnectionError } from './connection-error.ts';
 import { ErrorCode, FRAME_BYTES_MAX, readUint32, Setting, WINDOW_BYTES_MAX } from './frames.ts';
 
-const FRAME_BYTES_LARGEST = 0xffffff;
+const FRAME_SIZE_SETTING_MAX = 0xffffff;
 
 /** The peer settings that affect our sender, which uses no dynamic table and never exceeds the minimum frame size. */
 export interface PeerSettings {
@@ -27,7 +27,7 @@ export function readSettings(bytes: Uint8Array, start: number, end: number): Pee
         initialWindow = value;
         break;
       case Setting.MAX_FRAME_SIZE:
-        if (value < FRAME_BYTES_MAX || value > FRAME_BYTES_LARGEST) {
+        if (value < FRAME_BYTES_MAX || value > FRAME_SIZE_SETTING_MAX) {
           throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'SETTINGS_MAX_FRAME_SIZE out of range');
         }
         break;

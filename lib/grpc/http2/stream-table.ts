@@ -25,7 +25,7 @@ export class StreamTable {
   }
 
   /** Whether the stream limit across all connections has been reached. */
-  get totalReached(): boolean {
+  get isGlobalLimitReached(): boolean {
     return this.#totals !== undefined && this.#totals.streams >= this.#totals.streamsMax;
   }
 
@@ -78,7 +78,7 @@ export class StreamTable {
   }
 
   /** True if the stream ended recently, other than by our reset. */
-  endedLately(id: number): boolean {
+  endedRecently(id: number): boolean {
     return this.#ended.includes(id);
   }
 }

@@ -42,7 +42,7 @@ export interface StreamOwner {
   /** Returns `bytes` to the connection's receive window. */
   credit(bytes: number): void;
   /** Called when the stream has closed. `reset` is true if we ended it with RST_STREAM. */
-  closed(stream: Http2Stream, reason: CloseReason, reset: boolean): void;
+  onStreamClosed(stream: Http2Stream, reason: CloseReason, reset: boolean): void;
 }
 
 /**
@@ -51,13 +51,13 @@ export interface StreamOwner {
 const COPIED_BYTES_MAX = BUFFER_BYTES_MAX - FRAME_HEADER_BYTES;
 
 const COMPLETE: CloseReason = Object.freeze({ by: 'complete', code: ErrorCode.NO_ERROR });
-const SILENT: StreamEvents = Object.freeze({ data() {}, end() {}, drain() {}, close() {} });
+const NOOP_EVENTS: StreamEvents = Object.freeze({ data() {}, end() {}, drain() {}, close() {} });
 
 export class Http2Stream {
   readonly id: number;
   readonly headers: RequestHeaders;
   /** Must be set before `onStream` returns; events that arrive without a handler are lost. */
-  events: StreamEvents = SILENT;
+  events: StreamEvents = NOOP_EVENTS;
   /** The peer has ended its side. */
   requestEnded = false;
   /** The stream has closed, and any later output is discarded. */
@@ -137,7 +137,7 @@ export class Http2Stream {
     this.#unannouncedBytes += bytes;
     if (this.#unannouncedBytes * 2 < this.#sender.limits.streamWindowBytes) return;
     this.receiveWindow += this.#unannouncedBytes;
-    this.#sender.word(FrameType.WINDOW_UPDATE, this.id, this.#unannouncedBytes);
+    this.#sender.writeUint32Frame(FrameType.WINDOW_UPDATE, this.id, this.#unannouncedBytes);
     this.#unannouncedBytes = 0;
   }
 
@@ -146,7 +146,7 @@ export class Http2Stream {
     if (this.closed) return;
     assert(!this.#headersSent, 'sendHeaders: headers were already sent');
     this.#headersSent = true;
-    this.#sender.headers(this.id, block instanceof Uint8Array ? block : encodeHeaderBlock(block), endStream);
+    this.#sender.writeHeaders(this.id, block instanceof Uint8Array ? block : encodeHeaderBlock(block), endStream);
     if (endStream) this.#finish();
   }
 
@@ -174,14 +174,14 @@ export class Http2Stream {
    * straight into the output buffer. Allocating memory for each chunk of a long response would trigger a full V8
    * garbage collection once or twice a second, delaying other requests by tens of milliseconds.
    */
-  sendLent(chunk: Uint8Array): boolean {
+  sendBorrowed(chunk: Uint8Array): boolean {
     if (this.closed) return true;
     let sent = 0;
     while (sent < chunk.length) {
       const bytes = Math.min(chunk.length - sent, this.sendWindow, this.#sender.window, COPIED_BYTES_MAX);
-      const room = bytes > 0 ? this.room(bytes) : undefined;
-      if (room === undefined) break;
-      room.set(chunk.subarray(sent, sent + bytes));
+      const reserved = bytes > 0 ? this.reserveBody(bytes) : undefined;
+      if (reserved === undefined) break;
+      reserved.set(chunk.subarray(sent, sent + bytes));
       sent += bytes;
     }
     if (sent === chunk.length) return true;
@@ -195,13 +195,13 @@ export class Http2Stream {
    * synchronously. Returns undefined if they would have to wait or do not fit in one frame; use `sendData` in that
    * case.
    */
-  room(bytes: number): Uint8Array | undefined {
+  reserveBody(bytes: number): Uint8Array | undefined {
     const sender = this.#sender;
     if (this.closed || this.#queuedBytes > 0 || bytes > FRAME_BYTES_MAX) return undefined;
-    if (bytes > this.sendWindow || bytes > sender.window || !sender.open) return undefined;
+    if (bytes > this.sendWindow || bytes > sender.window || !sender.isWritable) return undefined;
     assert(this.#headersSent && !this.#ended, 'room: no headers sent, or response ended');
     this.sendWindow -= bytes;
-    const at = sender.dataFrame(this.id, bytes, false);
+    const at = sender.reserveDataFrame(this.id, bytes, false);
     return sender.output.buffer.subarray(at, at + bytes);
   }
 
@@ -214,7 +214,7 @@ export class Http2Stream {
       this.#trailers = block;
       return;
     }
-    this.#sender.headers(this.id, block, true);
+    this.#sender.writeHeaders(this.id, block, true);
     this.#finish();
   }
 
@@ -227,10 +227,10 @@ export class Http2Stream {
     assert(!this.#headersSent, 'respond: headers were already sent');
     const sender = this.#sender;
     const bytes = body.length;
-    if (bytes < REFERENCE_BYTES_MIN && bytes <= this.sendWindow && bytes <= sender.window && sender.open) {
+    if (bytes < REFERENCE_BYTES_MIN && bytes <= this.sendWindow && bytes <= sender.window && sender.isWritable) {
       this.#headersSent = true;
       this.sendWindow -= bytes;
-      sender.response(this.id, headers, body, trailers);
+      sender.writeResponse(this.id, headers, body, trailers);
       this.#finish();
       return;
     }
@@ -242,7 +242,7 @@ export class Http2Stream {
   /** Ends the stream in both directions with RST_STREAM. */
   reset(code: ErrorCode): void {
     if (this.closed) return;
-    this.#sender.word(FrameType.RST_STREAM, this.id, code);
+    this.#sender.writeUint32Frame(FrameType.RST_STREAM, this.id, code);
     this.#close({ by: 'local', code }, true);
   }
 
@@ -263,10 +263,10 @@ export class Http2Stream {
    * Adds `bytes` to the send window. `bytes` is negative if the peer lowered its initial window. The caller has checked
    * for overflow.
    */
-  widen(bytes: number): void {
-    const before = this.sendWindow;
+  adjustSendWindow(bytes: number): void {
+    const previous = this.sendWindow;
     this.sendWindow += bytes;
-    if (before <= 0 && this.sendWindow > 0 && this.#queuedBytes > 0) this.#sender.enqueue(this);
+    if (previous <= 0 && this.sendWindow > 0 && this.#queuedBytes > 0) this.#sender.enqueue(this);
   }
 
   /** Writes one frame from the queue; called by the Sender. */
@@ -280,22 +280,22 @@ export class Http2Stream {
     this.#sentBytes += bytes;
     const endStream = last && this.#endsWithData;
     if (bytes >= REFERENCE_BYTES_MIN && front.length - this.#frontSent >= bytes) {
-      sender.data(this.id, front, this.#frontSent, this.#frontSent + bytes, endStream);
-      this.#take(bytes);
+      sender.writeData(this.id, front, this.#frontSent, this.#frontSent + bytes, endStream);
+      this.#advanceQueue(bytes);
     } else {
-      let at = sender.dataFrame(this.id, bytes, endStream);
+      let at = sender.reserveDataFrame(this.id, bytes, endStream);
       for (let left = bytes; left > 0; ) {
         const chunk = this.#queue[this.#front]!;
         const part = Math.min(left, chunk.length - this.#frontSent);
         sender.output.buffer.set(chunk.subarray(this.#frontSent, this.#frontSent + part), at);
         at += part;
         left -= part;
-        this.#take(part);
+        this.#advanceQueue(part);
       }
     }
     this.#queuedBytes -= bytes;
-    sender.queue(-bytes);
-    if (last) this.#queueEmptied();
+    sender.addQueuedBytes(-bytes);
+    if (last) this.#onQueueEmpty();
     if (this.#drainPending && !this.closed && this.#queuedBytes * 2 <= sender.limits.streamHighWaterBytes) {
       this.#drainPending = false;
       this.events.drain();
@@ -303,7 +303,7 @@ export class Http2Stream {
   }
 
   /** True if queued output has made too little progress within `streamStallTimeoutMs`. Called at every tick. */
-  stalled(nowMs: number): boolean {
+  isStalled(nowMs: number): boolean {
     if (this.#queuedBytes === 0) return false;
     const limits = this.#sender.limits;
     if (nowMs - this.#markMs < limits.streamStallTimeoutMs) return false;
@@ -318,14 +318,14 @@ export class Http2Stream {
   #sendNow(chunk: Uint8Array, endStream: boolean): number {
     const sender = this.#sender;
     if (chunk.length === 0) {
-      if (endStream) sender.data(this.id, chunk, 0, 0, true);
+      if (endStream) sender.writeData(this.id, chunk, 0, 0, true);
       return 0;
     }
     let sent = 0;
-    while (sent < chunk.length && sender.open) {
+    while (sent < chunk.length && sender.isWritable) {
       const bytes = Math.min(chunk.length - sent, this.sendWindow, sender.window, FRAME_BYTES_MAX);
       if (bytes <= 0) break;
-      sender.data(this.id, chunk, sent, sent + bytes, endStream && sent + bytes === chunk.length);
+      sender.writeData(this.id, chunk, sent, sent + bytes, endStream && sent + bytes === chunk.length);
       this.sendWindow -= bytes;
       sent += bytes;
     }
@@ -346,17 +346,17 @@ export class Http2Stream {
     if (this.#queuedBytes === 0) this.#mark(this.#owner.coarseNowMs);
     this.#queue.push(chunk);
     this.#queuedBytes += chunk.length;
-    sender.queue(chunk.length);
+    sender.addQueuedBytes(chunk.length);
     if (this.sendWindow > 0) sender.enqueue(this);
     if (this.#queuedBytes <= limits.streamHighWaterBytes) return true;
     this.#drainPending = true;
     return false;
   }
 
-  #take(bytes: number): void {
+  #advanceQueue(bytes: number): void {
     this.#frontSent += bytes;
     if (this.#frontSent < this.#queue[this.#front]!.length) return;
-    this.#queue[this.#front] = SENT;
+    this.#queue[this.#front] = EMPTY_CHUNK;
     this.#front++;
     this.#frontSent = 0;
     if (this.#front === this.#queue.length) {
@@ -368,9 +368,9 @@ export class Http2Stream {
     }
   }
 
-  #queueEmptied(): void {
+  #onQueueEmpty(): void {
     if (this.#trailers !== undefined) {
-      this.#sender.headers(this.id, this.#trailers, true);
+      this.#sender.writeHeaders(this.id, this.#trailers, true);
       this.#finish();
     } else if (this.#endsWithData) this.#finish();
   }
@@ -383,22 +383,22 @@ export class Http2Stream {
   /** Ends our side. If the client is still sending the request, RST_STREAM tells it to stop (RFC 9113 section 8.1). */
   #finish(): void {
     this.#ended = true;
-    if (!this.requestEnded) this.#sender.word(FrameType.RST_STREAM, this.id, ErrorCode.NO_ERROR);
+    if (!this.requestEnded) this.#sender.writeUint32Frame(FrameType.RST_STREAM, this.id, ErrorCode.NO_ERROR);
     this.#close(COMPLETE, !this.requestEnded);
   }
 
   #close(reason: CloseReason, reset: boolean): void {
     this.closed = true;
     if (this.#queuedBytes > 0) {
-      this.#sender.queue(-this.#queuedBytes);
+      this.#sender.addQueuedBytes(-this.#queuedBytes);
       this.#queuedBytes = 0;
       this.#queue = [];
-      this.#sender.forget(this);
+      this.#sender.dequeue(this);
     }
     if (this.#unconsumedBytes > 0) this.#owner.credit(this.#unconsumedBytes);
-    this.#owner.closed(this, reason, reset);
+    this.#owner.onStreamClosed(this, reason, reset);
     this.events.close(reason);
   }
 }
 
-const SENT = new Uint8Array(0);
+const EMPTY_CHUNK = new Uint8Array(0);

@@ -3,29 +3,29 @@
  * listener is registered, and never keeps the process alive.
  */
 
-export interface Ticking {
+export interface TickListener {
   /** Called about every {@link TICK_MS} with the monotonic time. */
   tick(nowMs: number): void;
 }
 
 export const TICK_MS = 500;
 
-const watched = new Set<Ticking>();
+const listeners = new Set<TickListener>();
 let timer: NodeJS.Timeout | undefined;
 
-export function watch(ticking: Ticking): void {
-  watched.add(ticking);
+export function addTickListener(listener: TickListener): void {
+  listeners.add(listener);
   if (timer !== undefined) return;
   timer = setInterval(() => {
     const nowMs = performance.now();
-    for (const one of watched) one.tick(nowMs);
+    for (const subscriber of listeners) subscriber.tick(nowMs);
   }, TICK_MS);
   timer.unref();
 }
 
-export function unwatch(ticking: Ticking): void {
-  watched.delete(ticking);
-  if (watched.size > 0) return;
+export function removeTickListener(listener: TickListener): void {
+  listeners.delete(listener);
+  if (listeners.size > 0) return;
   clearInterval(timer);
   timer = undefined;
 }

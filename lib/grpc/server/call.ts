@@ -10,9 +10,9 @@ import type { Admission, CallContext } from '../call/service.ts';
 import { type AssemblyMemory, MessageReader, type MessageSink } from '../framing/message-reader.ts';
 import { PREFIX_BYTES } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
-import { type Deadlines, Timed } from './deadlines.ts';
+import { DeadlineEntry, type Deadlines } from './deadlines.ts';
 import { chooseDecompressor } from './decompress.ts';
-import { trailers, trailersOnly } from './status.ts';
+import { encodeTrailers, encodeTrailersOnly } from './status.ts';
 
 /** Message bytes across all calls, including prefixes. */
 export interface Traffic {
@@ -30,11 +30,11 @@ export interface CallEnvironment {
   readonly onBug: (error: unknown) => void;
 }
 
-export abstract class Call extends Timed implements StreamEvents, CallContext, MessageSink {
+export abstract class Call extends DeadlineEntry implements StreamEvents, CallContext, MessageSink {
   protected readonly environment: CallEnvironment;
   protected readonly stream: Http2Stream;
   /** The status has been sent, or can no longer be sent. */
-  protected over = false;
+  protected finished = false;
   cancelled = false;
   cancelStatus: GrpcStatus = Status.CANCELLED;
   admission: Admission | undefined = undefined;
@@ -78,7 +78,7 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
   data(bytes: Buffer, start: number, end: number): void {
     this.stream.consumed(end - start);
     this.environment.traffic.received += end - start;
-    if (!this.over) this.read(bytes, start, end);
+    if (!this.finished) this.read(bytes, start, end);
   }
 
   /**
@@ -89,21 +89,21 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
     try {
       // Fast path: usually a frame contains exactly one message.
       if (this.#reader === undefined && end - start >= PREFIX_BYTES && bytes[start] === 0) {
-        const announced = bytes.readUInt32BE(start + 1);
-        if (announced === end - start - PREFIX_BYTES && announced <= this.environment.maxRequestBytes) {
+        const declaredBytes = bytes.readUInt32BE(start + 1);
+        if (declaredBytes === end - start - PREFIX_BYTES && declaredBytes <= this.environment.maxRequestBytes) {
           this.message(bytes, start + PREFIX_BYTES, end);
           return end;
         }
       }
-      return this.#assembler().push(bytes, start, end);
+      return this.#ensureReader().push(bytes, start, end);
     } catch (error) {
       if (error instanceof RosterError) this.fail(error.status, error.message);
-      else this.bug(error);
+      else this.handleBug(error);
       return end;
     }
   }
 
-  #assembler(): MessageReader {
+  #ensureReader(): MessageReader {
     const { maxRequestBytes, memory } = this.environment;
     this.#reader ??= new MessageReader(
       this,
@@ -115,17 +115,17 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
   }
 
   end(): void {
-    if (this.over) return;
+    if (this.finished) return;
     if (this.#reader?.midMessage === true) this.fail(Status.INTERNAL, 'unexpected EOF');
-    else this.halfClosed();
+    else this.onHalfClose();
   }
 
   close(reason: CloseReason): void {
     this.#reader?.release();
     this.environment.deadlines.clear(this);
     this.#whenSent?.();
-    if (this.over || reason.by === 'complete') return;
-    this.over = true;
+    if (this.finished || reason.by === 'complete') return;
+    this.finished = true;
     // We reset the stream because the client left too much output unread for too long.
     if (reason.by === 'local') this.cancelStatus = Status.INTERNAL;
     this.#cancel();
@@ -134,7 +134,7 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
   abstract drain(): void;
   abstract message(bytes: Uint8Array, start: number, end: number): boolean;
   /** The client has finished sending, and its last message is complete. */
-  protected abstract halfClosed(): void;
+  protected abstract onHalfClose(): void;
   /** The call has ended: the method must release its resources. */
   protected abstract release(): void;
 
@@ -147,7 +147,7 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
 
   /** Ends the call with a status, for a reason that originates outside the method. */
   fail(status: GrpcStatus, message: string): void {
-    if (this.over) return;
+    if (this.finished) return;
     this.finish(status, message);
     this.cancelStatus = status;
     this.#cancel();
@@ -155,17 +155,17 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
 
   /** Sends the status. */
   protected finish(status: GrpcStatus, message: string): void {
-    this.over = true;
+    this.finished = true;
     const { stream } = this;
-    if (stream.headersSent) stream.sendTrailers(trailers(status, message));
-    else stream.sendHeaders(trailersOnly(status, message), true);
+    if (stream.headersSent) stream.sendTrailers(encodeTrailers(status, message));
+    else stream.sendHeaders(encodeTrailersOnly(status, message), true);
   }
 
   /**
    * Handles an exception thrown by a method. The client gets only INTERNAL, `onBug` gets the error. After a failed
    * assertion no response is sent, because the state can no longer be trusted.
    */
-  protected bug(error: unknown): void {
+  protected handleBug(error: unknown): void {
     if (!(error instanceof AssertionError)) this.fail(Status.INTERNAL, 'internal error');
     this.environment.onBug(error);
   }

@@ -4,12 +4,12 @@
 
 import type { MessageType } from '../../../core/wire/schema.ts';
 import { Stencil } from '../../../core/wire/stencil.ts';
-import type { Copies } from '../call/copies.ts';
+import type { FanOutResponse } from '../call/copies.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 
 const stencil: unique symbol = Symbol('stencil');
 
-interface Carrier {
+interface StencilHolder {
   [stencil]?: Stencil<object>;
 }
 
@@ -17,8 +17,8 @@ interface Carrier {
  * Returns the response's cached stencil for length-prefixed messages. All copies of a response must vary the same
  * field.
  */
-export function stencilOf(type: MessageType<object>, { response, field }: Copies): Stencil<object> {
-  const carrier = response as Carrier;
-  carrier[stencil] ??= new Stencil(type, response, field as never, PREFIX_BYTES, writePrefix);
-  return carrier[stencil];
+export function getOrCreateStencil(type: MessageType<object>, { response, field }: FanOutResponse): Stencil<object> {
+  const holder = response as StencilHolder;
+  holder[stencil] ??= new Stencil(type, response, field as never, PREFIX_BYTES, writePrefix);
+  return holder[stencil];
 }

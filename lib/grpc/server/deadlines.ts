@@ -10,10 +10,10 @@ const SLOTS = 512;
 const IDLE_TICKS_MAX = 50;
 
 /** An object with a deadline. The timer wheel owns these fields. */
-export abstract class Timed {
+export abstract class DeadlineEntry {
   dueTick = -1;
-  next: Timed | undefined;
-  previous: Timed | undefined;
+  next: DeadlineEntry | undefined;
+  previous: DeadlineEntry | undefined;
 
   /** Time until the deadline, or Infinity if there is none. */
   get remainingMs(): number {
@@ -25,7 +25,7 @@ export abstract class Timed {
 }
 
 export class Deadlines {
-  readonly #slots: (Timed | undefined)[] = new Array(SLOTS).fill(undefined);
+  readonly #slots: (DeadlineEntry | undefined)[] = new Array(SLOTS).fill(undefined);
   #count = 0;
   #lastTick = 0;
   #idleTicks = 0;
@@ -37,7 +37,7 @@ export class Deadlines {
   }
 
   /** Calls `timed.expire()` after `afterMs`, unless `clear` is called first. */
-  set(timed: Timed, afterMs: number): void {
+  set(timed: DeadlineEntry, afterMs: number): void {
     const nowMs = performance.now();
     if (this.#timer === undefined) {
       this.#lastTick = Math.floor(nowMs / DEADLINE_TICK_MS);
@@ -54,7 +54,7 @@ export class Deadlines {
     this.#count++;
   }
 
-  clear(timed: Timed): void {
+  clear(timed: DeadlineEntry): void {
     if (timed.dueTick < 0) return;
     if (timed.previous === undefined) this.#slots[timed.dueTick % SLOTS] = timed.next;
     else timed.previous.next = timed.next;
@@ -67,7 +67,7 @@ export class Deadlines {
 
   #advance(): void {
     const tick = Math.floor(performance.now() / DEADLINE_TICK_MS);
-    const due: Timed[] = [];
+    const due: DeadlineEntry[] = [];
     for (let at = Math.max(this.#lastTick + 1, tick - SLOTS + 1); at <= tick; at++) {
       for (let timed = this.#slots[at % SLOTS]; timed !== undefined; timed = timed.next) {
         if (timed.dueTick <= tick) due.push(timed);

@@ -13,7 +13,7 @@ import type { RequestHeaders } from '../http2/header-list.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { Call, CallEnvironment, Traffic } from './call.ts';
 import { Deadlines, parseTimeout } from './deadlines.ts';
-import { trailersOnly } from './status.ts';
+import { encodeTrailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';
 
@@ -53,7 +53,7 @@ export function isGrpc(headers: RequestHeaders): boolean {
 }
 
 /** Creates the handler for streams that call one of `methods`. */
-export function grpcHandler(methods: readonly Method[], options: GrpcOptions): GrpcHandler {
+export function createGrpcHandler(methods: readonly Method[], options: GrpcOptions): GrpcHandler {
   const router = new Router(methods);
   const streaming = new Set<StreamCall>();
   let shutdownError: RosterError | undefined;
@@ -69,18 +69,18 @@ export function grpcHandler(methods: readonly Method[], options: GrpcOptions): G
     const { headers } = stream;
     const timeout = headers.get('grpc-timeout');
     const afterMs = timeout === undefined ? undefined : parseTimeout(timeout);
-    const rejection = rejectInvalid(headers, afterMs);
+    const rejection = validateRequest(headers, afterMs);
     if (rejection !== undefined) {
       stream.sendHeaders(rejection, true);
       return;
     }
     const method = router.find(headers.path);
     if (method === undefined) {
-      stream.sendHeaders(trailersOnly(GrpcStatus.UNIMPLEMENTED, router.explain(headers.path)), true);
+      stream.sendHeaders(encodeTrailersOnly(GrpcStatus.UNIMPLEMENTED, router.describeUnknownPath(headers.path)), true);
       return;
     }
     if (shutdownError !== undefined && method.kind !== 'unary') {
-      stream.sendHeaders(trailersOnly(shutdownError.status, shutdownError.message), true);
+      stream.sendHeaders(encodeTrailersOnly(shutdownError.status, shutdownError.message), true);
       return;
     }
     const call: Call =
@@ -99,31 +99,31 @@ export function grpcHandler(methods: readonly Method[], options: GrpcOptions): G
 }
 
 /** Returns the error response for an invalid request, or undefined if it is valid. `afterMs` is its parsed timeout. */
-function rejectInvalid(headers: RequestHeaders, afterMs: number | string | undefined): Uint8Array | undefined {
+function validateRequest(headers: RequestHeaders, afterMs: number | string | undefined): Uint8Array | undefined {
   const type = headers.get('content-type');
   // As in grpc-go, an unknown format after the plus sign means protobuf.
   if (type !== 'application/grpc' && !isGrpc(headers)) {
     const message = `invalid gRPC request content-type ${JSON.stringify(type ?? '')}`;
-    return trailersOnly(GrpcStatus.INVALID_ARGUMENT, message, 415);
+    return encodeTrailersOnly(GrpcStatus.INVALID_ARGUMENT, message, 415);
   }
   if (typeof afterMs === 'string') {
-    return trailersOnly(GrpcStatus.INTERNAL, `malformed grpc-timeout: ${afterMs}`, 400);
+    return encodeTrailersOnly(GrpcStatus.INTERNAL, `malformed grpc-timeout: ${afterMs}`, 400);
   }
   if (headers.method !== 'POST') {
     const method = JSON.stringify(headers.method);
-    return trailersOnly(
+    return encodeTrailersOnly(
       GrpcStatus.INTERNAL,
       `Received a HEADERS frame with :method ${method} which should be POST`,
       405,
     );
   }
   if (afterMs !== undefined && afterMs <= 0) {
-    return trailersOnly(GrpcStatus.DEADLINE_EXCEEDED, 'context deadline exceeded');
+    return encodeTrailersOnly(GrpcStatus.DEADLINE_EXCEEDED, 'context deadline exceeded');
   }
   const encoding = headers.get('grpc-encoding');
   if (encoding !== undefined && encoding !== '' && encoding !== 'identity' && encoding !== 'gzip') {
     const message = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encoding)}`;
-    return trailersOnly(GrpcStatus.UNIMPLEMENTED, message, 200, [['grpc-accept-encoding', 'identity,gzip']]);
+    return encodeTrailersOnly(GrpcStatus.UNIMPLEMENTED, message, 200, [['grpc-accept-encoding', 'identity,gzip']]);
   }
   return undefined;
 }
@@ -147,7 +147,7 @@ class Router {
   }
 
   /** Returns grpc-go's error message for a path that matches no method. */
-  explain(path: string): string {
+  describeUnknownPath(path: string): string {
     const text = byteStringToUtf8(path);
     const slash = text.lastIndexOf('/');
     if (!text.startsWith('/') || slash === 0) return `malformed method name: ${JSON.stringify(text)}`;

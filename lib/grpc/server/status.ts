@@ -13,21 +13,26 @@ export const RESPONSE_HEADERS: Uint8Array = encodeHeaderBlock([[':status', '200'
 export const OK_TRAILERS: Uint8Array = encodeHeaderBlock([['grpc-status', '0']]);
 
 /** Encodes the trailer section that follows the messages. */
-export function trailers(status: GrpcStatus, message: string): Uint8Array {
-  return status === GrpcStatus.OK ? OK_TRAILERS : encodeHeaderBlock(statusFields(status, message));
+export function encodeTrailers(status: GrpcStatus, message: string): Uint8Array {
+  return status === GrpcStatus.OK ? OK_TRAILERS : encodeHeaderBlock(buildStatusFields(status, message));
 }
 
 /** Encodes a response without messages, with headers and trailers in one block (Trailers-Only). */
-export function trailersOnly(
+export function encodeTrailersOnly(
   status: GrpcStatus,
   message: string,
   httpStatus = 200,
-  more: readonly HeaderField[] = [],
+  extraFields: readonly HeaderField[] = [],
 ): Uint8Array {
-  return encodeHeaderBlock([[':status', `${httpStatus}`], CONTENT_TYPE, ...more, ...statusFields(status, message)]);
+  return encodeHeaderBlock([
+    [':status', `${httpStatus}`],
+    CONTENT_TYPE,
+    ...extraFields,
+    ...buildStatusFields(status, message),
+  ]);
 }
 
-function statusFields(status: GrpcStatus, message: string): HeaderField[] {
+function buildStatusFields(status: GrpcStatus, message: string): HeaderField[] {
   const fields: HeaderField[] = [['grpc-status', `${status}`]];
   if (message !== '') fields.push(['grpc-message', percentEncode(message)]);
   return fields;

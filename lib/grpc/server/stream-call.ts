@@ -5,15 +5,15 @@
 import type { RosterError } from '../../../core/errors.ts';
 import { GrpcStatus } from '../../../core/errors.ts';
 import { allocateBytes } from '../../../core/util/bytes.ts';
-import { encodeLent } from '../../../core/wire/binary.ts';
-import { Copies } from '../call/copies.ts';
+import { encodeBorrowed } from '../../../core/wire/binary.ts';
+import { FanOutResponse } from '../call/copies.ts';
 import { RequestGate } from '../call/request-gate.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../call/service.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream } from '../http2/stream.ts';
 import { Call, type CallEnvironment } from './call.ts';
-import { missingRequest, multipleRequests } from './cardinality.ts';
-import { stencilOf } from './copies.ts';
+import { missingRequestError, multipleRequestsError } from './cardinality.ts';
+import { getOrCreateStencil } from './copies.ts';
 import { decodeRequest } from './decode.ts';
 import { HeldBytes } from './held-bytes.ts';
 import { RESPONSE_HEADERS } from './status.ts';
@@ -43,51 +43,51 @@ class CallResponder implements Responder<object> {
 export class StreamCall extends Call {
   readonly onlyEncodes = true;
   readonly #method: StreamMethod;
-  readonly #open: Set<StreamCall>;
+  readonly #activeCalls: Set<StreamCall>;
   readonly #responder: CallResponder;
   readonly requests = new RequestGate();
   readonly #unreadResponses = this.requests.hold();
-  readonly #turnOver = this.requests.hold();
+  readonly #yielding = this.requests.hold();
   readonly #queued = this.requests.hold();
   readonly #held = new HeldBytes();
   #handler: StreamHandler<object> | undefined;
   #messages = 0;
-  #messagesOfTurn = 0;
+  #messagesThisTurn = 0;
   #reading = false;
   /** The client has half-closed, but earlier requests are still buffered. */
-  #endHeld = false;
+  #endPending = false;
 
   /** `open` is the set of calls in progress. */
   constructor(environment: CallEnvironment, stream: Http2Stream, method: StreamMethod, open: Set<StreamCall>) {
     super(environment, stream);
     this.#method = method;
-    this.#open = open;
+    this.#activeCalls = open;
     this.#responder = new CallResponder(this);
     this.requests.onOpen = () => this.#readHeld();
   }
 
   /** Passes the call to the method. Separate from the constructor, because the method may respond immediately. */
   start(): void {
-    this.#open.add(this);
+    this.#activeCalls.add(this);
     try {
       const handler = this.#method.open(this, this.#responder);
       if (this.cancelled) handler.cancel();
-      else if (!this.over) this.#handler = handler;
+      else if (!this.finished) this.#handler = handler;
     } catch (error) {
-      this.bug(error);
+      this.handleBug(error);
     }
   }
 
   override data(bytes: Buffer, start: number, end: number): void {
     this.environment.traffic.received += end - start;
-    if (this.over) {
+    if (this.finished) {
       this.stream.consumed(end - start);
       return;
     }
-    this.#messagesOfTurn = 0;
+    this.#messagesThisTurn = 0;
     if (this.requests.open) this.#queueIfOverloaded();
     const at = this.#held.empty && this.requests.open ? this.#readMessages(bytes, start, end) : start;
-    if (at < end && !this.over) this.#held.add(bytes, at, end);
+    if (at < end && !this.finished) this.#held.add(bytes, at, end);
   }
 
   #queueIfOverloaded(): void {
@@ -99,18 +99,18 @@ export class StreamCall extends Call {
 
   override end(): void {
     if (this.#held.empty) super.end();
-    else this.#endHeld = true;
+    else this.#endPending = true;
   }
 
   #readHeld(): void {
     // If called while a request is being handled, the loop that delivered that request continues reading.
     if (this.#reading) return;
-    while (!this.over && this.requests.open && !this.#held.empty) {
+    while (!this.finished && this.requests.open && !this.#held.empty) {
       this.#held.read((bytes, start, end) => this.#readMessages(bytes, start, end));
     }
-    if (this.over) this.#held.clear();
-    else if (this.#endHeld && this.#held.empty) {
-      this.#endHeld = false;
+    if (this.finished) this.#held.clear();
+    else if (this.#endPending && this.#held.empty) {
+      this.#endPending = false;
       super.end();
     }
   }
@@ -125,42 +125,42 @@ export class StreamCall extends Call {
   }
 
   message(bytes: Uint8Array, start: number, end: number): boolean {
-    if (++this.#messages > 1 && this.#method.streaming === 'responses') throw multipleRequests();
+    if (++this.#messages > 1 && this.#method.streaming === 'responses') throw multipleRequestsError();
     this.#handler?.message(decodeRequest(this.#method.request, bytes, start, end));
-    if (++this.#messagesOfTurn === REQUESTS_PER_TURN_MAX) this.#endTurn();
-    return !this.over && this.requests.open;
+    if (++this.#messagesThisTurn === REQUESTS_PER_TURN_MAX) this.#endTurn();
+    return !this.finished && this.requests.open;
   }
 
   /** Yields until the next event loop iteration, so that a burst from one client does not block the loop. */
   #endTurn(): void {
-    this.#turnOver.set(true);
+    this.#yielding.set(true);
     setImmediate(() => {
-      this.#messagesOfTurn = 0;
-      this.#turnOver.set(false);
+      this.#messagesThisTurn = 0;
+      this.#yielding.set(false);
     });
   }
 
-  protected override halfClosed(): void {
+  protected override onHalfClose(): void {
     if (this.#messages === 0 && this.#method.streaming === 'responses') {
-      const { status, message } = missingRequest();
+      const { status, message } = missingRequestError();
       this.fail(status, message);
       return;
     }
     try {
       this.#handler?.halfClose();
     } catch (error) {
-      this.bug(error);
+      this.handleBug(error);
     }
   }
 
   override close(reason: CloseReason): void {
-    this.#open.delete(this);
+    this.#activeCalls.delete(this);
     this.#held.clear();
     super.close(reason);
   }
 
   drain(): void {
-    if (this.over) return;
+    if (this.finished) return;
     this.#responder.onDrain?.();
     // The method may have filled the queue again.
     this.#unreadResponses.set(this.stream.full);
@@ -175,32 +175,32 @@ export class StreamCall extends Call {
   // ---- called by the responder
 
   send(response: object): boolean {
-    if (this.over) return true;
+    if (this.finished) return true;
     if (!this.stream.headersSent) this.stream.sendHeaders(RESPONSE_HEADERS);
-    if (response instanceof Copies) return this.#sendCopies(response);
-    const bytes = writePrefix(encodeLent(this.#method.response, response, PREFIX_BYTES));
+    if (response instanceof FanOutResponse) return this.#sendCopies(response);
+    const bytes = writePrefix(encodeBorrowed(this.#method.response, response, PREFIX_BYTES));
     this.environment.traffic.sent += bytes.length;
-    return this.#sent(this.stream.sendLent(bytes));
+    return this.#applyBackpressure(this.stream.sendBorrowed(bytes));
   }
 
   /** Stops reading requests when there is no room for more responses. */
-  #sent(room: boolean): boolean {
-    if (!room) this.#unreadResponses.set(true);
-    return room;
+  #applyBackpressure(hasRoom: boolean): boolean {
+    if (!hasRoom) this.#unreadResponses.set(true);
+    return hasRoom;
   }
 
-  #sendCopies(copies: Copies): boolean {
-    const stencil = stencilOf(this.#method.response, copies);
-    const bytes = stencil.bytesFor(copies.values);
+  #sendCopies(copies: FanOutResponse): boolean {
+    const stencil = getOrCreateStencil(this.#method.response, copies);
+    const bytes = stencil.measure(copies.values);
     this.environment.traffic.sent += bytes;
-    const room = this.stream.room(bytes);
-    const into = room ?? allocateBytes(bytes);
-    stencil.write(copies.values, into);
-    return room !== undefined || this.#sent(this.stream.sendData(into));
+    const reserved = this.stream.reserveBody(bytes);
+    const target = reserved ?? allocateBytes(bytes);
+    stencil.write(copies.values, target);
+    return reserved !== undefined || this.#applyBackpressure(this.stream.sendData(target));
   }
 
   endWith(error: RosterError | undefined): void {
-    if (this.over) return;
+    if (this.finished) return;
     if (error === undefined) this.finish(GrpcStatus.OK, '');
     else this.finish(error.status, error.message);
   }

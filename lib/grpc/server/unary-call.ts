@@ -2,12 +2,12 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
-import { isPieced, type PiecedReply } from '../call/pieced-reply.ts';
+import { type ChunkedReply, isChunkedReply } from '../call/pieced-reply.ts';
 import type { UnaryMethod } from '../call/service.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import { Call, type CallEnvironment } from './call.ts';
-import { missingRequest, multipleRequests } from './cardinality.ts';
+import { missingRequestError, multipleRequestsError } from './cardinality.ts';
 import { decodeRequest } from './decode.ts';
 import { OK_TRAILERS, RESPONSE_HEADERS } from './status.ts';
 
@@ -21,7 +21,7 @@ export class UnaryCall extends Call {
   #start = 0;
   #end = 0;
   #done = false;
-  #pieces: PiecedReply | undefined;
+  #pieces: ChunkedReply | undefined;
   readonly onlyEncodes = true;
   readonly takesPieces = true;
 
@@ -36,7 +36,7 @@ export class UnaryCall extends Call {
 
   message(bytes: Uint8Array, start: number, end: number): boolean {
     if (this.#bytes !== undefined) {
-      throw multipleRequests();
+      throw multipleRequestsError();
     }
     this.#bytes = bytes;
     this.#start = start;
@@ -44,10 +44,10 @@ export class UnaryCall extends Call {
     return true;
   }
 
-  protected override halfClosed(): void {
+  protected override onHalfClose(): void {
     const bytes = this.#bytes;
     if (bytes === undefined) {
-      const { status, message } = missingRequest();
+      const { status, message } = missingRequestError();
       this.fail(status, message);
       return;
     }
@@ -59,7 +59,7 @@ export class UnaryCall extends Call {
       this.#bytes = copy;
       queue.add(() => {
         if (this.remainingMs <= 0) this.expire();
-        if (!this.over) this.#handle(copy, 0, copy.length);
+        if (!this.finished) this.#handle(copy, 0, copy.length);
       }, copy.length);
     }
   }
@@ -67,43 +67,43 @@ export class UnaryCall extends Call {
   #handle(bytes: Uint8Array, start: number, end: number): void {
     try {
       const request = decodeRequest(this.#method.request, bytes, start, end);
-      this.#method.handle(this, request, (result) => this.#answer(result));
+      this.#method.handle(this, request, (result) => this.#respond(result));
     } catch (error) {
       if (error instanceof RosterError) this.fail(error.status, error.message);
-      else this.bug(error);
+      else this.handleBug(error);
     }
   }
 
   drain(): void {
-    if (!this.over) this.#pieces?.drained();
+    if (!this.finished) this.#pieces?.drained();
   }
 
   protected override release(): void {
     this.#pieces?.cancel();
   }
 
-  #answer(result: object): void {
+  #respond(result: object): void {
     assert(!this.#done, `${this.#method.path}: answered twice`);
     this.#done = true;
-    if (this.over) {
-      if (isPieced(result)) result.cancel();
+    if (this.finished) {
+      if (isChunkedReply(result)) result.cancel();
       return;
     }
     if (result instanceof RosterError) {
       this.finish(result.status, result.message);
       return;
     }
-    if (isPieced(result)) {
+    if (isChunkedReply(result)) {
       this.#sendPieces(result);
       return;
     }
-    this.over = true;
+    this.finished = true;
     const bytes = writePrefix(encode(this.#method.response, result, PREFIX_BYTES));
     this.environment.traffic.sent += bytes.length;
     this.stream.respond(RESPONSE_HEADERS, bytes, OK_TRAILERS);
   }
 
-  #sendPieces(reply: PiecedReply): void {
+  #sendPieces(reply: ChunkedReply): void {
     if (reply.bytes > MESSAGE_BYTES_MAX) {
       reply.cancel();
       this.finish(
@@ -121,13 +121,13 @@ export class UnaryCall extends Call {
     reply.begin({
       write: (piece) => {
         this.environment.traffic.sent += piece.length;
-        return this.over || stream.sendLent(piece);
+        return this.finished || stream.sendBorrowed(piece);
       },
       end: () => {
-        if (!this.over) this.finish(GrpcStatus.OK, '');
+        if (!this.finished) this.finish(GrpcStatus.OK, '');
       },
       fail: (error) => {
-        if (!this.over) this.finish(error.status, error.message);
+        if (!this.finished) this.finish(error.status, error.message);
       },
     });
   }

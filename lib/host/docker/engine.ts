@@ -4,7 +4,7 @@
  */
 import { Agent, type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
-import { type Pem, pemOptions } from '../pem.ts';
+import { buildTlsOptions, type Pem } from '../pem.ts';
 
 /** The newest API version that this client supports. Older engines are used with their own version. */
 const API_NEWEST = '1.51';
@@ -136,7 +136,7 @@ export interface EventStream {
  * applies to TCP.
  * @throws EngineError if the address has any other format
  */
-export function engineAddress(text: string, tls?: Pem): EngineAddress {
+export function parseEngineAddress(text: string, tls?: Pem): EngineAddress {
   if (text.startsWith('/')) return { socketPath: text };
   if (text.startsWith('unix://')) return { socketPath: text.slice('unix://'.length) };
   if (text.startsWith('ssh://')) {
@@ -151,14 +151,14 @@ export function engineAddress(text: string, tls?: Pem): EngineAddress {
 }
 
 /** Returns the newest API version that both sides support, or undefined if the engine reports no version. */
-export function negotiate(offered: string | undefined): string | undefined {
+export function negotiateApiVersion(offered: string | undefined): string | undefined {
   if (offered === undefined || !/^\d+\.\d+$/.test(offered)) return undefined;
-  return minor(offered) < minor(API_NEWEST) ? offered : API_NEWEST;
+  return toVersionNumber(offered) < toVersionNumber(API_NEWEST) ? offered : API_NEWEST;
 }
 
-function minor(version: string): number {
-  const [major, rest] = version.split('.');
-  return Number(major) * 1_000 + Number(rest);
+function toVersionNumber(version: string): number {
+  const [major, minorPart] = version.split('.');
+  return Number(major) * 1_000 + Number(minorPart);
 }
 
 export class DockerEngine {
@@ -170,7 +170,7 @@ export class DockerEngine {
    * Version prefix for API paths. Without one, the engine uses its own version, even if a proxy hides which version
    * that is.
    */
-  #root = '';
+  #versionPrefix = '';
   #isPodman = false;
   /** Exposed ports by image id. */
   readonly #imagePorts = new Map<string, Record<string, unknown>>();
@@ -189,8 +189,8 @@ export class DockerEngine {
    */
   async ping(signal: AbortSignal): Promise<number | undefined> {
     const { response } = await this.#call('/_ping', signal, false);
-    const version = negotiate(response.headers['api-version']?.toString());
-    this.#root = version === undefined ? '' : `/v${version}`;
+    const version = negotiateApiVersion(response.headers['api-version']?.toString());
+    this.#versionPrefix = version === undefined ? '' : `/v${version}`;
     this.#isPodman = response.headers['libpod-api-version'] !== undefined;
     const seconds = Math.floor(Date.parse(response.headers.date ?? '') / 1000);
     return Number.isNaN(seconds) ? undefined : seconds;
@@ -207,22 +207,22 @@ export class DockerEngine {
   }
 
   /** Lists swarm services. Rejects if the engine is not a manager. */
-  swarmServices(signal: AbortSignal): Promise<SwarmService[]> {
+  listSwarmServices(signal: AbortSignal): Promise<SwarmService[]> {
     return this.#list('services', signal);
   }
 
   /** Lists swarm tasks whose desired state is running. */
-  swarmTasks(signal: AbortSignal): Promise<SwarmTask[]> {
+  listSwarmTasks(signal: AbortSignal): Promise<SwarmTask[]> {
     const filters = JSON.stringify({ 'desired-state': ['running'] });
     return this.#list(`tasks?${new URLSearchParams({ filters })}`, signal);
   }
 
-  networks(signal: AbortSignal): Promise<{ Id: string; Name: string; Ingress?: boolean }[]> {
+  listNetworks(signal: AbortSignal): Promise<{ Id: string; Name: string; Ingress?: boolean }[]> {
     return this.#list('networks', signal);
   }
 
   async #list<T>(path: string, signal: AbortSignal): Promise<T[]> {
-    const { body } = await this.#call(`${this.#root}/${path}`, signal, false);
+    const { body } = await this.#call(`${this.#versionPrefix}/${path}`, signal, false);
     const list = parseJson(body);
     if (!Array.isArray(list)) throw new EngineError(`unexpected response from ${path}: expected a JSON array`);
     return list as T[];
@@ -230,7 +230,7 @@ export class DockerEngine {
 
   /** Returns one container, or undefined if it does not exist. */
   async inspect(id: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
-    const path = `${this.#root}/containers/${encodeURIComponent(id)}/json`;
+    const path = `${this.#versionPrefix}/containers/${encodeURIComponent(id)}/json`;
     try {
       const { body } = await this.#call(path, signal, true);
       const container = parseJson(body) as Partial<ContainerInspect> | null;
@@ -244,7 +244,7 @@ export class DockerEngine {
       }
       if (this.#isPodman && container.Image) {
         // Podman 4 does not list the exposed ports of a container in a pod or on the host's network.
-        container.Config.ExposedPorts ??= await this.#exposedPorts(container.Image, signal);
+        container.Config.ExposedPorts ??= await this.#fetchExposedPorts(container.Image, signal);
       }
       return container as ContainerInspect;
     } catch (error) {
@@ -262,7 +262,7 @@ export class DockerEngine {
   ): Promise<EventStream> {
     const query = new URLSearchParams({ filters: JSON.stringify(filters) });
     if (sinceSeconds !== undefined) query.set('since', String(sinceSeconds));
-    const { call, response } = await this.#open(`${this.#root}/events?${query}`, signal, false);
+    const { call, response } = await this.#open(`${this.#versionPrefix}/events?${query}`, signal, false);
     if (response.statusCode !== 200) {
       throw statusError('cannot subscribe to events', response, await readBody(response));
     }
@@ -274,12 +274,12 @@ export class DockerEngine {
     return { ended: ended.finally(() => call.destroy()), close: () => call.destroy() };
   }
 
-  async #exposedPorts(image: string, signal: AbortSignal): Promise<Record<string, unknown>> {
-    const known = this.#imagePorts.get(image);
-    if (known !== undefined) return known;
-    const path = `${this.#root}/images/${encodeURIComponent(image)}/json`;
+  async #fetchExposedPorts(image: string, signal: AbortSignal): Promise<Record<string, unknown>> {
+    const cached = this.#imagePorts.get(image);
+    if (cached !== undefined) return cached;
+    const path = `${this.#versionPrefix}/images/${encodeURIComponent(image)}/json`;
     const body = await this.#call(path, signal, true).then(
-      (answer) => answer.body,
+      (result) => result.body,
       (error) => {
         // The container can outlive its image.
         if (error instanceof EngineError && error.status === 404) return '{}';
@@ -301,9 +301,9 @@ export class DockerEngine {
     signal: AbortSignal,
   ): Promise<string> {
     const create = { AttachStdout: true, AttachStderr: true, Cmd: command, Env: env };
-    const path = `${this.#root}/containers/${encodeURIComponent(id)}/exec`;
-    const made = parseJson((await this.#call(path, signal, false, create)).body) as { Id?: unknown };
-    if (typeof made.Id === 'string') return made.Id;
+    const path = `${this.#versionPrefix}/containers/${encodeURIComponent(id)}/exec`;
+    const created = parseJson((await this.#call(path, signal, false, create)).body) as { Id?: unknown };
+    if (typeof created.Id === 'string') return created.Id;
     throw new EngineError(`unexpected response: no exec ID for the command in container ${id}`);
   }
 
@@ -312,7 +312,7 @@ export class DockerEngine {
    * framing.
    */
   async startExec(execId: string, onOutput: (chunk: Buffer) => void, signal: AbortSignal): Promise<void> {
-    const path = `${this.#root}/exec/${encodeURIComponent(execId)}/start`;
+    const path = `${this.#versionPrefix}/exec/${encodeURIComponent(execId)}/start`;
     const { response } = await this.#open(path, signal, false, { Detach: false, Tty: false });
     if (response.statusCode !== 200) throw statusError(path, response, await readBody(response));
     try {
@@ -324,7 +324,7 @@ export class DockerEngine {
 
   /** Returns the exit status of a command, undefined while it runs, and -1 if it was never started. */
   async execStatus(execId: string, signal: AbortSignal): Promise<number | undefined> {
-    const { body } = await this.#call(`${this.#root}/exec/${encodeURIComponent(execId)}/json`, signal, false);
+    const { body } = await this.#call(`${this.#versionPrefix}/exec/${encodeURIComponent(execId)}/json`, signal, false);
     const { Running, ExitCode } = parseJson(body) as { Running?: boolean; ExitCode?: number | null };
     return Running ? undefined : (ExitCode ?? -1);
   }
@@ -332,14 +332,18 @@ export class DockerEngine {
   /** Lists the processes of a container, with one value for each of the ps(1) `columns`. Only the last may have spaces. */
   async top(id: string, columns: readonly string[], signal: AbortSignal): Promise<string[][]> {
     const query = new URLSearchParams({ ps_args: `-eww -o ${columns.join(',')}` });
-    const { body } = await this.#call(`${this.#root}/containers/${encodeURIComponent(id)}/top?${query}`, signal, false);
+    const { body } = await this.#call(
+      `${this.#versionPrefix}/containers/${encodeURIComponent(id)}/top?${query}`,
+      signal,
+      false,
+    );
     return (parseJson(body) as { Processes?: string[][] | null }).Processes ?? [];
   }
 
   /** Returns the last `count` lines of a container's standard output and standard error. */
   async logs(id: string, count: number, signal: AbortSignal): Promise<LogLine[]> {
     const query = `stdout=1&stderr=1&timestamps=1&tail=${count}`;
-    const path = `${this.#root}/containers/${encodeURIComponent(id)}/logs?${query}`;
+    const path = `${this.#versionPrefix}/containers/${encodeURIComponent(id)}/logs?${query}`;
     const { body } = await this.#call(path, signal, false);
     // Skips the binary frame headers, which precede the lines unless the container has a terminal.
     return [...body.matchAll(/(\d{4}-\d\d-\d\dT\S+) (.*)/g)].map(([, time, text]) => ({ time: time!, text: text! }));
@@ -381,7 +385,7 @@ export class DockerEngine {
       const { tls: _tls, basePath = '', ...place } = { tls: undefined, basePath: undefined, ...this.#address };
       const options: RequestOptions = {
         ...place,
-        ...pemOptions(this.#tls),
+        ...buildTlsOptions(this.#tls),
         path: `${basePath}${path}`,
         signal,
         agent: pooled ? this.#agent : false,
@@ -402,7 +406,7 @@ export class DockerEngine {
         reject(
           error instanceof EngineError
             ? error
-            : new EngineError(callFault(path, error, this.#address), 0, { cause: error }),
+            : new EngineError(describeCallError(path, error, this.#address), 0, { cause: error }),
         );
       });
       call.once('response', (response) => {
@@ -415,7 +419,7 @@ export class DockerEngine {
 }
 
 /** Describes why a call failed, with a remedy if access to the socket was denied. */
-function callFault(path: string, error: NodeJS.ErrnoException, address: EngineAddress): string {
+function describeCallError(path: string, error: NodeJS.ErrnoException, address: EngineAddress): string {
   if (error.code !== 'EACCES' || !('socketPath' in address)) return `${path}: ${error.message}`;
   const { socketPath } = address;
   const remedy = socketPath.includes('podman')
@@ -424,8 +428,8 @@ function callFault(path: string, error: NodeJS.ErrnoException, address: EngineAd
   return `permission denied for ${socketPath}; ${remedy}`;
 }
 
-function statusError(what: string, { statusCode = 0 }: IncomingMessage, body: string): EngineError {
-  return new EngineError(`${what}: status ${statusCode} ${body.slice(0, 200).trim()}`, statusCode);
+function statusError(context: string, { statusCode = 0 }: IncomingMessage, body: string): EngineError {
+  return new EngineError(`${context}: status ${statusCode} ${body.slice(0, 200).trim()}`, statusCode);
 }
 
 function tryParseJson(text: string): unknown {

@@ -8,7 +8,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { readTlsFiles } from '../credential-files.ts';
 import type { Pem } from '../pem.ts';
-import { EngineError, engineAddress } from './engine.ts';
+import { EngineError, parseEngineAddress } from './engine.ts';
 
 const SOCKETS = ['/var/run/docker.sock', '/tmp/docker.sock', '/run/podman/podman.sock'];
 
@@ -26,52 +26,52 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * if there is no socket.
  * @throws EngineError if the address is invalid, or a context or certificate cannot be read
  */
-export function locateEngine(env: Environment, given?: string, find = firstSocket): LocatedEngine {
+export function locateEngine(env: Environment, explicit?: string, find = findFirstSocket): LocatedEngine {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: context, DOCKER_TLS_VERIFY: verify, XDG_RUNTIME_DIR: run } = env;
-  const folder = env.DOCKER_CONFIG || join(homedir(), '.docker');
-  const docker = given || host;
+  const configDirectory = env.DOCKER_CONFIG || join(homedir(), '.docker');
+  const docker = explicit || host;
   if (docker) {
-    const overTcp = 'host' in engineAddress(docker);
-    return verify && overTcp ? { docker, tls: readTls(env.DOCKER_CERT_PATH || folder) } : { docker };
+    const overTcp = 'host' in parseEngineAddress(docker);
+    return verify && overTcp ? { docker, tls: readTls(env.DOCKER_CERT_PATH || configDirectory) } : { docker };
   }
-  if (context && context !== 'default') return readContext(folder, context);
-  const own = run ? [join(run, 'docker.sock'), join(run, 'podman/podman.sock')] : [];
-  const socket = find([...SOCKETS, ...own]);
+  if (context && context !== 'default') return readContext(configDirectory, context);
+  const userSockets = run ? [join(run, 'docker.sock'), join(run, 'podman/podman.sock')] : [];
+  const socket = find([...SOCKETS, ...userSockets]);
   if (socket !== undefined) return { docker: socket };
-  const current = context ? undefined : currentContext(folder);
-  return current === undefined ? { docker: SOCKETS[0]! } : readContext(folder, current);
+  const current = context ? undefined : readCurrentContext(configDirectory);
+  return current === undefined ? { docker: SOCKETS[0]! } : readContext(configDirectory, current);
 }
 
 /** Falls back to a socket in a directory that this user cannot access, so that the log names the right socket. */
-function firstSocket(paths: readonly string[]): string | undefined {
-  let hidden: string | undefined;
+function findFirstSocket(paths: readonly string[]): string | undefined {
+  let inaccessible: string | undefined;
   for (const path of paths) {
     try {
       accessSync(path);
       return path;
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EACCES') hidden ??= path;
+      if ((error as NodeJS.ErrnoException).code === 'EACCES') inaccessible ??= path;
     }
   }
-  return hidden;
+  return inaccessible;
 }
 
-function currentContext(folder: string): string | undefined {
+function readCurrentContext(configDirectory: string): string | undefined {
   try {
-    const { currentContext: name } = JSON.parse(readFileSync(join(folder, 'config.json'), 'utf8'));
+    const { currentContext: name } = JSON.parse(readFileSync(join(configDirectory, 'config.json'), 'utf8'));
     return typeof name === 'string' && name !== '' && name !== 'default' ? name : undefined;
   } catch {
     return undefined;
   }
 }
 
-function readContext(folder: string, name: string): LocatedEngine {
+function readContext(configDirectory: string, name: string): LocatedEngine {
   const id = createHash('sha256').update(name).digest('hex');
   try {
-    const meta = JSON.parse(readFileSync(join(folder, 'contexts/meta', id, 'meta.json'), 'utf8'));
+    const meta = JSON.parse(readFileSync(join(configDirectory, 'contexts/meta', id, 'meta.json'), 'utf8'));
     const docker: unknown = meta?.Endpoints?.docker?.Host;
     if (typeof docker !== 'string') throw new Error('the context has no Docker endpoint');
-    const tls = 'host' in engineAddress(docker) ? contextTls(folder, id) : undefined;
+    const tls = 'host' in parseEngineAddress(docker) ? readContextTls(configDirectory, id) : undefined;
     return tls === undefined ? { docker } : { docker, tls };
   } catch (error) {
     const reason = (error as Error).message;
@@ -80,17 +80,17 @@ function readContext(folder: string, name: string): LocatedEngine {
 }
 
 /** A context without certificates is used without TLS. */
-function contextTls(folder: string, id: string): Pem | undefined {
+function readContextTls(configDirectory: string, id: string): Pem | undefined {
   try {
-    return readTls(join(folder, 'contexts/tls', id, 'docker'));
+    return readTls(join(configDirectory, 'contexts/tls', id, 'docker'));
   } catch {
     return undefined;
   }
 }
 
-function readTls(folder: string): Pem {
+function readTls(directory: string): Pem {
   try {
-    const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => join(folder, `${name}.pem`));
+    const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => join(directory, `${name}.pem`));
     return readTlsFiles({ ca, cert, key });
   } catch (error) {
     throw new EngineError(

@@ -13,10 +13,10 @@ import { fullName, type Service } from '../../service/service.ts';
 import { OverrideIndex } from './override-index.ts';
 
 /** Maximum number of maintenance entries, which can outlive their services. The oldest entry is evicted first. */
-export const MAINTAINED_MAX = 10_000;
+export const MAINTENANCE_ENTRIES_MAX = 10_000;
 
 /** A Consul service stays in maintenance mode when it is re-registered with a different name or port. */
-const maintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
+const toMaintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
 
 export class DesiredState {
   readonly #log: Logger;
@@ -26,7 +26,7 @@ export class DesiredState {
   readonly #groups = new Map<string, readonly Service[]>();
   readonly #incomplete = new Set<string>();
   /** Maintenance reasons, keyed by service. */
-  #maintained = new Map<string, string>();
+  #maintenanceReasons = new Map<string, string>();
   #host = new HostState([]);
   #overrides = new OverrideIndex(new Map(), () => false);
   #conflicts: ReadonlySet<string> = new Set();
@@ -53,8 +53,8 @@ export class DesiredState {
   }
 
   set(group: string, services: readonly Service[], complete = true): void {
-    const before = this.#groups.get(group) ?? [];
-    if (complete !== this.#incomplete.has(group) && isSame(before, services)) return;
+    const previous = this.#groups.get(group) ?? [];
+    if (complete !== this.#incomplete.has(group) && areServicesEqual(previous, services)) return;
     if (complete) this.#incomplete.delete(group);
     else this.#incomplete.add(group);
     if (services.length === 0) this.#groups.delete(group);
@@ -69,28 +69,28 @@ export class DesiredState {
   }
 
   /** Enables or disables maintenance mode for a service. Returns false if the service does not exist. */
-  maintain(service: string, on: boolean, reason = ''): boolean {
+  setMaintenance(service: string, on: boolean, reason = ''): boolean {
     const found = this.services().get(service);
     if (found === undefined) return false;
-    const key = maintenanceKey(found);
-    if (!on && this.#maintained.has(key)) this.onResume((each) => fullName(each) === service);
+    const key = toMaintenanceKey(found);
+    if (!on && this.#maintenanceReasons.has(key)) this.onResume((each) => fullName(each) === service);
     // Keep the original reason, as Consul does.
-    if (on) this.#maintained.set(key, this.#maintained.get(key) ?? reason);
-    else this.#maintained.delete(key);
-    const [oldest] = this.#maintained.keys();
-    if (this.#maintained.size > MAINTAINED_MAX) this.#maintained.delete(oldest!);
+    if (on) this.#maintenanceReasons.set(key, this.#maintenanceReasons.get(key) ?? reason);
+    else this.#maintenanceReasons.delete(key);
+    const [oldest] = this.#maintenanceReasons.keys();
+    if (this.#maintenanceReasons.size > MAINTENANCE_ENTRIES_MAX) this.#maintenanceReasons.delete(oldest!);
     this.#onChange();
     return true;
   }
 
   /** Maintenance reasons, keyed by {@link toMaintenanceKey}. */
   get maintenance(): ReadonlyMap<string, string> {
-    return this.#maintained;
+    return this.#maintenanceReasons;
   }
 
   /** Restores the previous agent process's maintenance entries. Call before any service is reported. */
   restoreMaintenance(reasons: Iterable<readonly [string, string]>): void {
-    this.#maintained = new Map(reasons);
+    this.#maintenanceReasons = new Map(reasons);
   }
 
   get hostChecks(): readonly HostCheck[] {
@@ -106,7 +106,7 @@ export class DesiredState {
   }
 
   /** Replaces the overrides, keyed by `<name>/<id>`. */
-  override(overrides: ReadonlyMap<string, Override>): void {
+  setOverrides(overrides: ReadonlyMap<string, Override>): void {
     const index = new OverrideIndex(overrides, (name) =>
       [...this.#listReported()].some((each) => fullName(each) === name),
     );
@@ -132,12 +132,12 @@ export class DesiredState {
   }
 
   #merge(): Map<string, Service> {
-    const wanted = new Map<string, Service>();
+    const merged = new Map<string, Service>();
     const conflicts = new Set<string>();
     for (const service of this.#listReported()) {
       const name = fullName(service);
-      const holder = wanted.get(name);
-      if (holder === undefined) wanted.set(name, this.#host.apply(this.#overridden(service)));
+      const holder = merged.get(name);
+      if (holder === undefined) merged.set(name, this.#host.apply(this.#applyOverrides(service)));
       else {
         conflicts.add(name);
         if (this.#conflicts.has(name)) continue;
@@ -148,18 +148,18 @@ export class DesiredState {
       }
     }
     this.#conflicts = conflicts;
-    return wanted;
+    return merged;
   }
 
-  #overridden(service: Service): Service {
+  #applyOverrides(service: Service): Service {
     if (this.#draining) return { ...service, state: 'draining' };
     const { state, weight } = this.#overrides.find(service);
-    const reason = this.#maintained.get(maintenanceKey(service));
-    const decided = reason === undefined ? state : 'maintenance';
-    if (decided === undefined && weight === undefined) return service;
+    const reason = this.#maintenanceReasons.get(toMaintenanceKey(service));
+    const forcedState = reason === undefined ? state : 'maintenance';
+    if (forcedState === undefined && weight === undefined) return service;
     const attrs = weight === undefined ? service.attrs : { ...service.attrs, weight: String(weight) };
     const consul = service.consul && { consul: { ...service.consul, reason } };
-    return { ...service, attrs, state: decided ?? service.state, ...(reason ? { reason, ...consul } : {}) };
+    return { ...service, attrs, state: forcedState ?? service.state, ...(reason ? { reason, ...consul } : {}) };
   }
 }
 
@@ -167,9 +167,9 @@ export class DesiredState {
  * Compares by identity before comparing contents, because a group can have thousands of services and every check result
  * reports them all.
  */
-function isSame(before: readonly Service[], now: readonly Service[]): boolean {
+function areServicesEqual(previous: readonly Service[], current: readonly Service[]): boolean {
   return (
-    before.length === now.length &&
-    now.every((service, at) => service === before[at] || JSON.stringify(service) === JSON.stringify(before[at]))
+    previous.length === current.length &&
+    current.every((service, at) => service === previous[at] || JSON.stringify(service) === JSON.stringify(previous[at]))
   );
 }

@@ -7,7 +7,7 @@ import type { Service } from '../../service/service.ts';
 export class OverrideIndex {
   readonly #overrides: ReadonlyMap<string, Override>;
   readonly #isDefined: (path: string) => boolean;
-  #withoutPort: ReadonlyMap<string, readonly string[]> | undefined;
+  #pathsByStem: ReadonlyMap<string, readonly string[]> | undefined;
 
   /**
    * Both arguments use `<name>/<id>` paths. If `isDefined` returns true for a path, its override applies only to that
@@ -24,8 +24,8 @@ export class OverrideIndex {
     const { name, id, consul } = service;
     const current = this.#overrides.get(`${name}/${id}`) ?? {};
     if (consul === undefined) return current;
-    this.#withoutPort ??= groupBy(this.#overrides.keys(), stripPort);
-    const paths = [...(this.#withoutPort.get(stripPort(`${name}/${id}`)) ?? []), `${name}/${consul.formerId ?? id}`];
+    this.#pathsByStem ??= groupBy(this.#overrides.keys(), stripPort);
+    const paths = [...(this.#pathsByStem.get(stripPort(`${name}/${id}`)) ?? []), `${name}/${consul.formerId ?? id}`];
     return paths
       .filter(
         (path) =>

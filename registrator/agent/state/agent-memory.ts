@@ -17,17 +17,17 @@ const CHANGE_DELAY_MS = 50;
 const HEARTBEAT_DELAY_MS = 1_000;
 const RETRY_DELAY_MS = 10_000;
 
-type States = () => Iterable<readonly [string, CheckState]>;
+type CheckStateProvider = () => Iterable<readonly [string, CheckState]>;
 
-export interface Remembered {
+export interface PersistedComponents {
   readonly state: Pick<DesiredState, 'maintenance' | 'restoreMaintenance'>;
   readonly guard?: WithdrawalGuard | undefined;
 }
 
 export class AgentMemory implements CheckMemory {
   readonly #file: Pick<StateFile, 'load' | 'save'>;
-  readonly #parts: Remembered;
-  readonly #tracked: States[] = [];
+  readonly #components: PersistedComponents;
+  readonly #tracked: CheckStateProvider[] = [];
   /** Saved checks that no source has reported yet. */
   readonly #unclaimed: Map<string, CheckState>;
   /** After this time, the previous process's registrations may have expired, and its services may be long dead. */
@@ -35,28 +35,28 @@ export class AgentMemory implements CheckMemory {
   readonly #saves = new ScheduledTask(() => this.#save());
 
   /** Loads the file and restores the state of `components`. `ttlMs` is the agent's registration TTL. */
-  constructor(file: Pick<StateFile, 'load' | 'save'>, ttlMs: number, parts: Remembered) {
+  constructor(file: Pick<StateFile, 'load' | 'save'>, ttlMs: number, components: PersistedComponents) {
     const { maintenance, checks, guard, savedAtMs } = file.load();
     this.#file = file;
-    this.#parts = parts;
+    this.#components = components;
     this.#unclaimed = new Map(Object.entries(checks));
     this.#trustedUntilMs = savedAtMs + ttlMs;
-    parts.state.restoreMaintenance(Object.entries(maintenance));
-    parts.guard?.restore(guard, () => this.#isTrusted);
+    components.state.restoreMaintenance(Object.entries(maintenance));
+    components.guard?.restore(guard, () => this.#isTrusted);
   }
 
   get #isTrusted(): boolean {
     return monotonicMs() <= this.#trustedUntilMs;
   }
 
-  track(states: States): void {
+  track(states: CheckStateProvider): void {
     this.#tracked.push(states);
   }
 
   take(id: string): CheckState | undefined {
     const saved = this.#unclaimed.get(id);
     this.#unclaimed.delete(id);
-    return saved === undefined || this.#isTrusted ? saved : distrust(saved);
+    return saved === undefined || this.#isTrusted ? saved : markUnconfirmed(saved);
   }
 
   /** Called when every source has reported. A check that appears later belongs to a new instance. */
@@ -88,8 +88,8 @@ export class AgentMemory implements CheckMemory {
   }
 
   #collect(): AgentState {
-    const { state, guard } = this.#parts;
-    const unclaimed = [...this.#unclaimed].map(([id, saved]) => [id, distrust(saved)] as const);
+    const { state, guard } = this.#components;
+    const unclaimed = [...this.#unclaimed].map(([id, saved]) => [id, markUnconfirmed(saved)] as const);
     return {
       maintenance: Object.fromEntries(state.maintenance),
       checks: Object.fromEntries([...unclaimed, ...this.#tracked.flatMap((states) => [...states()])]),
@@ -98,6 +98,6 @@ export class AgentMemory implements CheckMemory {
   }
 }
 
-function distrust(saved: CheckState): CheckState {
+function markUnconfirmed(saved: CheckState): CheckState {
   return saved.health === 'up' ? { ...saved, health: 'unconfirmed' } : saved;
 }

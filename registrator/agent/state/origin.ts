@@ -3,7 +3,7 @@ import { createHmac } from 'node:crypto';
 import { join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { replaceFileSync } from '../../../lib/host/replace-file.ts';
-import { isString, objectOf } from '../../../model/json.ts';
+import { isString, parseObjectOrEmpty } from '../../../model/json.ts';
 
 const FILE = 'node-origin';
 
@@ -20,7 +20,7 @@ const hash = (machineId: string): string => createHmac('sha256', machineId).upda
  * machine ID on every boot. Returns `unsure` if only the machine ID differs, because a clone may be renamed later.
  */
 export function compareOrigin(stateDir: string, { host, machineId }: Machine): 'own' | 'unsure' | 'copied' {
-  const origin = objectOf(readFileOrEmpty(join(stateDir, FILE)));
+  const origin = parseObjectOrEmpty(readFileOrEmpty(join(stateDir, FILE)));
   if (machineId === undefined || !isString(origin.machine) || origin.machine === hash(machineId)) return 'own';
   return origin.host === host ? 'unsure' : 'copied';
 }

@@ -6,9 +6,9 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { replaceFileSync } from '../../../lib/host/replace-file.ts';
-import { isString, objectOf } from '../../../model/json.ts';
+import { isString, parseObjectOrEmpty } from '../../../model/json.ts';
 import type { HostNetwork } from '../../address/host-network.ts';
-import { type AddressRule, ruleText } from '../../address/rules.ts';
+import { type AddressRule, formatAddressRule } from '../../address/rules.ts';
 
 export const ADDRESS_FILE = 'host-address';
 
@@ -16,11 +16,15 @@ export const ADDRESS_FILE = 'host-address';
  * Restores the saved address if the address rules are unchanged. Returns a function that saves the address after a
  * change.
  */
-export function keepAddress(stateDir: string, addressRules: readonly AddressRule[], network: HostNetwork): () => void {
+export function persistAddress(
+  stateDir: string,
+  addressRules: readonly AddressRule[],
+  network: HostNetwork,
+): () => void {
   const path = join(stateDir, ADDRESS_FILE);
-  const rules = addressRules.map(ruleText).join(',');
+  const rules = addressRules.map(formatAddressRule).join(',');
   let stored = readFileOrEmpty(path);
-  const saved = objectOf(stored);
+  const saved = parseObjectOrEmpty(stored);
   if (saved.rules === rules && isString(saved.ip)) network.resume(saved.ip);
   const save = (): void => {
     const ip = network.routedIp;

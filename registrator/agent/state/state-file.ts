@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import type { CheckState } from '../../../health-checks/check.ts';
 import { monotonicMs, readBootId } from '../../../lib/host/boot.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { replaceStateFile } from '../../../lib/host/replace-file.ts';
 import type { GuardState } from '../../health/withdrawal-guard.ts';
 
 /** Has no `.json` suffix, because agents load every JSON file in this directory as a registration. */
 export const STATE_FILE = 'agent-state';
 const FORMAT = 1;
-const CORRUPT = 'the file is corrupt or has an unknown format';
-const LOST = 'maintenance mode was lost; enable it again where needed';
+const CORRUPT_FILE_MESSAGE = 'the file is corrupt or has an unknown format';
+const MAINTENANCE_LOST_MESSAGE = 'maintenance mode was lost; enable it again where needed';
 
 export interface AgentState {
   /** Maintenance reasons, keyed by `<name>/<id>`. */
@@ -69,9 +69,19 @@ export class StateFile {
    */
   get problems(): { subject: string; reason: string }[] {
     if (this.#loadError !== undefined)
-      return [{ subject: this.#path, reason: `${this.#loadError}; ${LOST}, then fix the file and restart` }];
+      return [
+        {
+          subject: this.#path,
+          reason: `${this.#loadError}; ${MAINTENANCE_LOST_MESSAGE}, then fix the file and restart`,
+        },
+      ];
     if (!existsSync(this.#corruptPath)) return [];
-    return [{ subject: this.#corruptPath, reason: `${CORRUPT}; ${LOST}, then delete the file` }];
+    return [
+      {
+        subject: this.#corruptPath,
+        reason: `${CORRUPT_FILE_MESSAGE}; ${MAINTENANCE_LOST_MESSAGE}, then delete the file`,
+      },
+    ];
   }
 
   get #corruptPath(): string {
@@ -92,8 +102,8 @@ export class StateFile {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'ENOENT') this.#stored = JSON.stringify(EMPTY_STATE);
       else {
-        const reason = code === undefined ? CORRUPT : messageOf(error);
-        if (code !== undefined || !this.#setAside()) this.#loadError = reason;
+        const reason = code === undefined ? CORRUPT_FILE_MESSAGE : toErrorMessage(error);
+        if (code !== undefined || !this.#quarantine()) this.#loadError = reason;
         this.#warn(
           reason,
           'cannot read the state file; health checks start over, and maintenance mode must be enabled again',
@@ -112,7 +122,7 @@ export class StateFile {
       await replaceStateFile(this.#path, JSON.stringify({ ...header, ...state }));
     } catch (error) {
       this.#warn(
-        messageOf(error),
+        toErrorMessage(error),
         'cannot write the state file; health check results and maintenance changes will not survive a restart; ' +
           'check the permissions and free space of --state-dir',
       );
@@ -123,7 +133,7 @@ export class StateFile {
     return true;
   }
 
-  #setAside(): boolean {
+  #quarantine(): boolean {
     try {
       renameSync(this.#path, this.#corruptPath);
       return true;

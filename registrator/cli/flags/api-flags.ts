@@ -1,13 +1,13 @@
 /** Flags for the registration API and for service discovery over DNS and xDS. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { each } from '../../../lib/cli/values.ts';
+import { toRepeatableParser } from '../../../lib/cli/values.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../../lib/http/address.ts';
-import { findMetaFault } from '../../../model/fleet/node-details.ts';
+import { validateNodeMeta } from '../../../model/fleet/node-details.ts';
 import { DEFAULT_DATACENTER } from '../../catalog/node.ts';
-import { type ApiSources, apiSources } from '../../sources/api/sources.ts';
+import { type ApiSources, createApiSources } from '../../sources/api/sources.ts';
 import type { TlsFlags } from './server-tls.ts';
-import { domainName, keyPrefix, listenAddress } from './values.ts';
+import { parseDomainName, parseKeyPrefix, parseListenFlag } from './values.ts';
 
 export interface ApiFlags extends TlsFlags {
   api?: ListenAddress[];
@@ -33,7 +33,7 @@ export function addApiFlags(command: Command): Command {
     .option(
       '--api <address>',
       'serve the registration API on this port, host:port or Unix socket path; repeatable',
-      each(apiAddress),
+      toRepeatableParser(parseApiAddress),
     )
     .option('--api-cert-file <file>', 'certificate for serving the API over HTTPS (PEM file)')
     .option('--api-key-file <file>', 'private key for --api-cert-file (PEM file)')
@@ -49,22 +49,22 @@ export function addApiFlags(command: Command): Command {
     .option(
       '--consul-kv <prefix>',
       'serve the keys under this prefix through the Consul KV API, including sessions and locks',
-      keyPrefix,
+      parseKeyPrefix,
     )
     .option('--consul-kv-writes', 'allow unauthenticated writes through the Consul KV API')
     .option('--consul-server', 'list this node under the service "consul", like a Consul server')
-    .option('--datacenter <name>', 'datacenter name in the Consul API and DNS', datacenterName, DEFAULT_DATACENTER)
+    .option('--datacenter <name>', 'datacenter name in the Consul API and DNS', parseDatacenterName, DEFAULT_DATACENTER)
     .option('--node-meta <key:value>', 'node metadata in the Consul API; repeatable', addNodeMeta)
     .optionsGroup('Outage protection for DNS, xDS and the API:')
     .option(
       '--max-hold <time>',
       'how long to hold expired instances; 0 turns holds off (default: 24h, or 5m with --no-hold-probes)',
-      holdDuration,
+      parseHoldDuration,
     )
     .option('--no-hold-probes', 'hold expired instances without checking that they accept connections')
     .optionsGroup('DNS:')
-    .option('--dns-listen <address>', 'serve DNS for the service catalog on this port or host:port', listenAddress)
-    .option('--dns-domain <domain>', 'DNS domain, as in NAME.service.<domain>', domainName, 'roster')
+    .option('--dns-listen <address>', 'serve DNS for the service catalog on this port or host:port', parseListenFlag)
+    .option('--dns-domain <domain>', 'DNS domain, as in NAME.service.<domain>', parseDomainName, 'roster')
     .addOption(
       new Option(
         '--catalog <scope>',
@@ -77,7 +77,7 @@ export function addApiFlags(command: Command): Command {
     .option(
       '--xds-listen <address>',
       'serve xDS on this port or host:port, so that gRPC clients can discover services as xds:///NAME',
-      listenAddress,
+      parseListenFlag,
     )
     .option('--xds-cert-file <file>', 'certificate for serving xDS over TLS (PEM file)')
     .option('--xds-key-file <file>', 'private key for --xds-cert-file (PEM file)')
@@ -88,31 +88,31 @@ export function addApiFlags(command: Command): Command {
 }
 
 /** Returns undefined unless `--api` is set. */
-export function sourcesOfApi({ api, apiCommands = false, stateDir }: ApiFlags): ApiSources | undefined {
-  return api === undefined ? undefined : apiSources(stateDir, apiCommands);
+export function createApiSourcesFromFlags({ api, apiCommands = false, stateDir }: ApiFlags): ApiSources | undefined {
+  return api === undefined ? undefined : createApiSources(stateDir, apiCommands);
 }
 
 /** Lowercases the name, as Consul does. */
-function datacenterName(text: string): string {
+function parseDatacenterName(text: string): string {
   if (!/^[\w-]{1,63}$/.test(text)) throw new InvalidArgumentError('Expected 1 to 63 letters, digits, "_" or "-".');
   return text.toLowerCase();
 }
 
-function addNodeMeta(text: string, before: Record<string, string> = {}): Record<string, string> {
+function addNodeMeta(text: string, previous: Record<string, string> = {}): Record<string, string> {
   const colon = text.indexOf(':');
-  const meta = { ...before, [text.slice(0, colon)]: text.slice(colon + 1) };
-  const fault = colon < 0 ? 'Expected key:value' : findMetaFault(meta);
+  const meta = { ...previous, [text.slice(0, colon)]: text.slice(colon + 1) };
+  const fault = colon < 0 ? 'Expected key:value' : validateNodeMeta(meta);
   if (fault !== undefined) throw new InvalidArgumentError(`${fault}.`);
   return meta;
 }
 
-function holdDuration(text: string): number {
+function parseHoldDuration(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined) throw new InvalidArgumentError('Expected a duration such as 30m, or 0.');
   return ms;
 }
 
-function apiAddress(text: string): ListenAddress {
+function parseApiAddress(text: string): ListenAddress {
   const address = parseListenAddress(text);
   if (address === undefined) throw new InvalidArgumentError('Expected a port, host:port or a Unix socket path.');
   return address;

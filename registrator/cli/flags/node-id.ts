@@ -7,13 +7,13 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { type Logger, messageOf, silentLogger } from '../../../lib/host/log.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../../lib/host/log.ts';
 import { readMachineId } from '../../../lib/host/machine-id.ts';
 import { replaceFileSync } from '../../../lib/host/replace-file.ts';
 import { HANDOVER_FILE } from '../../agent/state/lease-handover.ts';
 import { compareOrigin, type Machine, saveOrigin } from '../../agent/state/origin.ts';
 import { ADDRESS_FILE } from '../../agent/state/saved-address.ts';
-import { hostPart } from './values.ts';
+import { parseNodeId } from './values.ts';
 
 const FILE = 'node-id';
 
@@ -22,8 +22,8 @@ const FILE = 'node-id';
  * state directory.
  * @throws UsageError if the directory is unusable or the stored ID is invalid
  */
-export function nodeId(
-  chosen: string | undefined,
+export function resolveNodeId(
+  explicitId: string | undefined,
   stateDir: string | undefined,
   host = hostname(),
   {
@@ -31,11 +31,11 @@ export function nodeId(
     log = silentLogger,
   }: { machineId?: Machine['machineId']; log?: Logger | undefined } = {},
 ): string {
-  if (stateDir === undefined) return chosen ?? host;
+  if (stateDir === undefined) return explicitId ?? host;
   const path = join(stateDir, FILE);
-  const stored = readStored(path);
+  const stored = readStoredId(path);
   const origin = compareOrigin(stateDir, { host, machineId });
-  const id = chosen ?? (origin === 'copied' ? undefined : stored) ?? host;
+  const id = explicitId ?? (origin === 'copied' ? undefined : stored) ?? host;
   if (id !== stored) {
     try {
       mkdirSync(stateDir, { recursive: true });
@@ -44,9 +44,9 @@ export function nodeId(
         rmSync(join(stateDir, file), { force: true });
       replaceFileSync(path, `${id}\n`);
     } catch (error) {
-      throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
+      throw new UsageError(`--state-dir: cannot save the node ID: ${toErrorMessage(error)}`);
     }
-    if (origin === 'copied' && chosen === undefined) {
+    if (origin === 'copied' && explicitId === undefined) {
       log.warn(
         { previous: stored, nodeId: id },
         'the state directory comes from another machine; using a new node ID; set --hostname to keep the previous ID',
@@ -57,18 +57,18 @@ export function nodeId(
   return id;
 }
 
-function readStored(path: string): string | undefined {
+function readStoredId(path: string): string | undefined {
   let text: string;
   try {
     text = readFileSync(path, 'utf8').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw new UsageError(`--state-dir: cannot read the node ID: ${messageOf(error)}`);
+    throw new UsageError(`--state-dir: cannot read the node ID: ${toErrorMessage(error)}`);
   }
   // Versions before 0.4.0 could leave an empty file.
   if (text === '') return undefined;
   try {
-    return hostPart(text);
+    return parseNodeId(text);
   } catch {
     throw new UsageError(`${path} does not contain a valid node ID; fix or remove the file`);
   }

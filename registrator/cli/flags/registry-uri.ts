@@ -29,25 +29,25 @@ const OPTIONS: Readonly<Record<string, { readonly flag?: string; readonly value:
   };
 
 /** Translates gliderlabs/registrator options to this agent's flags. Leaves a wrapped command's arguments unchanged. */
-export function withOwnFlags(argv: readonly string[]): string[] {
-  const words: string[] = [];
+export function translateLegacyFlags(argv: readonly string[]): string[] {
+  const args: string[] = [];
   for (let at = 0; at < argv.length; at++) {
-    const word = argv[at]!;
-    if (word === '--' || word === 'exec') return [...words, ...argv.slice(at)];
-    const [, name = '', given] = /^--?([a-zA-Z-]+)(?:=(.*))?$/s.exec(word) ?? [];
+    const arg = argv[at]!;
+    if (arg === '--' || arg === 'exec') return [...args, ...argv.slice(at)];
+    const [, name = '', inlineValue] = /^--?([a-zA-Z-]+)(?:=(.*))?$/s.exec(arg) ?? [];
     const option = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined;
     // Flags common to both agents need no translation.
-    if (option === undefined || (option.value && word.startsWith(`--${option.flag?.slice(2)}`))) {
+    if (option === undefined || (option.value && arg.startsWith(`--${option.flag?.slice(2)}`))) {
       // Go programs accept a single dash for any flag.
-      words.push(/^-[a-zA-Z]{2}/.test(word) ? `-${word}` : word);
+      args.push(/^-[a-zA-Z]{2}/.test(arg) ? `-${arg}` : arg);
       continue;
     }
-    const value = option.value ? (given ?? argv[++at]) : undefined;
+    const value = option.value ? (inlineValue ?? argv[++at]) : undefined;
     // In gliderlabs/registrator, 0 disables an interval. Here, it selects the default.
-    if (option.flag === undefined || value === '0' || given === 'false') continue;
-    words.push(option.flag, ...(value === undefined ? [] : [`${option.before ?? ''}${value}`]));
+    if (option.flag === undefined || value === '0' || inlineValue === 'false') continue;
+    args.push(option.flag, ...(value === undefined ? [] : [`${option.before ?? ''}${value}`]));
   }
-  return words;
+  return args;
 }
 
 /** @throws UsageError if the registry is unsupported */

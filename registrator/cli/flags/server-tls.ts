@@ -1,7 +1,7 @@
 /** TLS flags for the API and xDS servers. */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import { readTls, type TlsFiles } from '../../../lib/http/certificate.ts';
 
 export interface TlsFlags {
@@ -17,7 +17,7 @@ export interface TlsFlags {
  * Returns a server's TLS files, or undefined if TLS is not configured.
  * @throws UsageError if the files are unusable
  */
-export function tlsOf(server: 'api' | 'xds', flags: TlsFlags): TlsFiles | undefined {
+export function resolveServerTls(server: 'api' | 'xds', flags: TlsFlags): TlsFiles | undefined {
   const cert = flags[`${server}CertFile`];
   const key = flags[`${server}KeyFile`];
   const clientCa = flags[`${server}TrustedCaFile`];
@@ -29,7 +29,7 @@ export function tlsOf(server: 'api' | 'xds', flags: TlsFlags): TlsFiles | undefi
   try {
     readTls(files);
   } catch (error) {
-    throw new UsageError(`--${server}-cert-file: ${messageOf(error)}`);
+    throw new UsageError(`--${server}-cert-file: ${toErrorMessage(error)}`);
   }
   return files;
 }

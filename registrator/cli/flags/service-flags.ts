@@ -3,16 +3,16 @@
 import type { Command } from 'commander';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { addLogFlags, type LogFlags } from '../../../lib/cli/context.ts';
-import { each, readWith, wholeNumber } from '../../../lib/cli/values.ts';
+import { createIntegerRangeParser, toFlagParser, toRepeatableParser } from '../../../lib/cli/values.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../../address/rules.ts';
 import type { AgentOptions } from '../../agent/agent.ts';
 import { splitList } from '../../definitions/labels/settings.ts';
 import type { Layout } from '../../layouts/layout.ts';
-import { defaultLayouts, LAYOUT_NAMES, parseLayout } from '../../layouts/layouts.ts';
-import { nodeId } from './node-id.ts';
-import { hostPart, ipAddress } from './values.ts';
+import { createDefaultLayouts, LAYOUT_NAMES, parseLayout } from '../../layouts/layouts.ts';
+import { resolveNodeId } from './node-id.ts';
+import { parseIpFlag, parseNodeId } from './values.ts';
 
 export interface ServiceFlags extends LogFlags {
   hostname?: string;
@@ -32,7 +32,7 @@ export function addServiceFlags(command: Command): Command {
     .option(
       '--hostname <name>',
       'node ID, used as the first part of default service IDs (default: the hostname)',
-      hostPart,
+      parseNodeId,
     )
     .option(
       '--state-dir <dir>',
@@ -41,13 +41,13 @@ export function addServiceFlags(command: Command): Command {
     .option(
       '--ip <address>',
       'IP address to register (default: the address of the interface with the default route)',
-      ipAddress,
+      parseIpFlag,
     )
     .option(
       '--address <rules>',
       'comma-separated address rules (the first match wins): host, container, interface:NAME, network:NAME, ' +
         'cidr:RANGE, label:NAME or an IP address',
-      readWith(parseAddressRules),
+      toFlagParser(parseAddressRules),
     )
     .option('--allow-loopback', 'also register loopback addresses, which only this host can reach')
     .option('--tags <list>', 'comma-separated tags to add to every service', splitList)
@@ -59,28 +59,28 @@ export function addServiceFlags(command: Command): Command {
     .option(
       '--layout <layout[:place]>',
       `key and value format: ${LAYOUT_NAMES.join(', ')}; repeatable (default: address and json, or only address with --prefix)`,
-      each(checkedLayout),
+      toRepeatableParser(validateLayout),
     )
     .option(
       '--ttl <seconds>',
       'how long registrations remain if the agent stops renewing them',
-      wholeNumber(1, 86_400),
+      createIntegerRangeParser(1, 86_400),
       15,
     );
   return addLogFlags(command);
 }
 
-function checkedLayout(text: string): string {
+function validateLayout(text: string): string {
   parseLayout(text);
   return text;
 }
 
 /** @throws UsageError if two layouts would write under the same prefix */
-export function serviceOptions(flags: ServiceFlags, internal = false, log?: Logger) {
+export function buildServiceOptions(flags: ServiceFlags, internal = false, log?: Logger) {
   const options = {
-    hostname: nodeId(flags.hostname, flags.stateDir, undefined, { log }),
-    layouts: layoutsOf(flags),
-    address: addressRules(flags, internal),
+    hostname: resolveNodeId(flags.hostname, flags.stateDir, undefined, { log }),
+    layouts: resolveLayouts(flags),
+    address: buildAddressRules(flags, internal),
     allowLoopback: flags.allowLoopback ?? false,
     tags: flags.tags ?? [],
     ttlSeconds: flags.ttl,
@@ -89,20 +89,20 @@ export function serviceOptions(flags: ServiceFlags, internal = false, log?: Logg
 }
 
 /** `--ip` and `--internal` are shorthand for address rules. Rules in `--address` take precedence. */
-function addressRules({ address = [], ip }: ServiceFlags, internal: boolean): AddressRule[] {
+function buildAddressRules({ address = [], ip }: ServiceFlags, internal: boolean): AddressRule[] {
   const host: AddressRule = ip === undefined ? { kind: 'host' } : { kind: 'ip', ip };
   if (address.length > 0 && ip === undefined && !internal) return address;
   return [...address, ...(internal ? [{ kind: 'container' } as const] : []), host];
 }
 
-function layoutsOf(flags: ServiceFlags): Layout[] {
-  if (flags.layout === undefined && flags.prefix === undefined) return defaultLayouts();
+function resolveLayouts(flags: ServiceFlags): Layout[] {
+  if (flags.layout === undefined && flags.prefix === undefined) return createDefaultLayouts();
   const { layout = ['address'], prefix = DEFAULT_PREFIXES.address } = flags;
   const layouts = layout.map((text) => parseLayout(text === 'address' ? `address:${prefix || '/'}` : text));
   const roots = layouts.map(({ root }) => root);
-  const twice = roots.find((root, at) => roots.indexOf(root) !== at);
-  if (twice === undefined) return layouts;
+  const duplicate = roots.find((root, at) => roots.indexOf(root) !== at);
+  if (duplicate === undefined) return layouts;
   throw new UsageError(
-    `two layouts use the same prefix ${twice}; give one of them a different prefix, such as --layout json:/catalog`,
+    `two layouts use the same prefix ${duplicate}; give one of them a different prefix, such as --layout json:/catalog`,
   );
 }

@@ -1,8 +1,8 @@
 /** Entry point for Kubernetes support. Loaded only when `--kubernetes` is set. */
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { Logger } from '../../../lib/host/log.ts';
-import { type Evidence, explainService } from '../../explain/kubernetes.ts';
-import { Replica, type ReplicaParts } from '../../replication/replica.ts';
+import { type ExplainSources, explainService } from '../../explain/kubernetes.ts';
+import { Replica, type ReplicaDeps } from '../../replication/replica.ts';
 import type { KubernetesStatus } from '../../replication/status.ts';
 import { ApiClient } from '../../sources/kubernetes/api/client.ts';
 import { Credentials } from '../../sources/kubernetes/api/credentials.ts';
@@ -10,7 +10,7 @@ import type { AccessOptions } from '../../sources/kubernetes/api/kubeconfig.ts';
 import type { InstanceOptions } from '../../sources/kubernetes/instances.ts';
 import { KubernetesSource } from '../../sources/kubernetes/source.ts';
 
-export type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaParts, 'ttlSeconds' | 'callTimeoutMs'>;
+export type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaDeps, 'ttlSeconds' | 'callTimeoutMs'>;
 
 export class KubernetesCluster implements KubernetesStatus {
   readonly source: KubernetesSource;
@@ -37,12 +37,12 @@ export class KubernetesCluster implements KubernetesStatus {
   }
 
   /** Joins the leader election. The agent is responsible for closing the replica and the source. */
-  join(parts: Pick<ReplicaParts, 'client' | 'createReconciler' | 'reporter'>): Replica {
-    this.#replica = new Replica({ ...this.#options, ...parts, source: this.source, log: this.#log });
+  join(deps: Pick<ReplicaDeps, 'client' | 'createReconciler' | 'reporter'>): Replica {
+    this.#replica = new Replica({ ...this.#options, ...deps, source: this.source, log: this.#log });
     return this.#replica;
   }
 
-  explain(service: string, evidence: Evidence, signal: AbortSignal): ReturnType<typeof explainService> {
+  explain(service: string, evidence: ExplainSources, signal: AbortSignal): ReturnType<typeof explainService> {
     return explainService(this.#api, service, { ...this.#options, ...evidence }, signal);
   }
 

@@ -2,17 +2,17 @@
 import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../../client/etcd/client.ts';
-import { openStore, type StoreSettings, storeForOthers } from '../../../client/flags/store-flags.ts';
-import { type Credentials, currentPassword } from '../../../client/transport/login.ts';
+import { createClientFactory, openStore, type StoreSettings } from '../../../client/flags/store-flags.ts';
+import { type Credentials, resolvePassword } from '../../../client/transport/login.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { pemOptions } from '../../../lib/host/pem.ts';
+import { buildTlsOptions } from '../../../lib/host/pem.ts';
 import { EtcdRegistry } from '../../write/registries/etcd-registry.ts';
 import { RedisRegistry } from '../../write/registries/redis-registry.ts';
 import type { Registry } from '../../write/registries/registry.ts';
 
 const RETRY_MS_MAX = 2_000;
 /** How long to wait for the server to close its end of the connection. */
-const DISCONNECT_MS = 500;
+const DISCONNECT_TIMEOUT_MS = 500;
 
 export interface OpenedRegistry {
   readonly registry: Registry;
@@ -26,18 +26,18 @@ export interface OpenedRegistry {
 /** Rejects with a UsageError if a flag or environment variable is invalid. */
 export async function openRegistry(settings: StoreSettings): Promise<OpenedRegistry> {
   const [url, ...others] = settings.endpoints;
-  const connect = storeForOthers(settings);
+  const connect = createClientFactory(settings);
   if (!settings.endpoints.some((endpoint) => /^rediss?:/i.test(endpoint))) {
     const client = openStore(settings);
     return { registry: new EtcdRegistry(client), client, connect, close: () => client.close() };
   }
   if (others.length > 0)
     throw new UsageError('--endpoints: a Redis registry must be a single server, such as redis://10.0.0.5:6379');
-  const options = redisOptions(url!, settings);
+  const options = buildRedisOptions(url!, settings);
   const { Redis } = await import('ioredis');
   const redis = new Redis(options);
   // Picks up renewed certificates and passwords.
-  redis.on('reconnecting', () => Object.assign(redis.options, redisOptions(url!, settings)));
+  redis.on('reconnecting', () => Object.assign(redis.options, buildRedisOptions(url!, settings)));
   return { registry: new RedisRegistry(redis), client: undefined, connect, close: () => redis.disconnect() };
 }
 
@@ -45,7 +45,7 @@ export async function openRegistry(settings: StoreSettings): Promise<OpenedRegis
  * Parses `redis://[user:password@]host[:port][/database]`. The `rediss` scheme enables TLS.
  * @throws UsageError if the URL is invalid
  */
-export function redisOptions(
+export function buildRedisOptions(
   text: string,
   { user, password, tls }: Pick<StoreSettings, 'user' | 'password' | 'tls'>,
 ): RedisOptions {
@@ -58,7 +58,7 @@ export function redisOptions(
   }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   const username = decodeURIComponent(url.username) || user;
-  const secret = decodeURIComponent(url.password) || currentPassword(password);
+  const secret = decodeURIComponent(url.password) || resolvePassword(password);
   return {
     host,
     port: Number(url.port || 6379),
@@ -68,7 +68,7 @@ export function redisOptions(
     ...(url.protocol === 'rediss:' && {
       // SNI does not allow IP addresses. Without `servername`, Node.js verifies the certificate against the address.
       tls: {
-        ...pemOptions(tls),
+        ...buildTlsOptions(tls),
         rejectUnauthorized: !tls?.insecureSkipVerify,
         ...(isIP(host) === 0 && { servername: host }),
       },
@@ -77,7 +77,7 @@ export function redisOptions(
     maxRetriesPerRequest: 0,
     // After a failover, this connection may still point to the old primary while the address resolves to the new one.
     reconnectOnError: ({ message }) => message.includes('READONLY'),
-    disconnectTimeout: DISCONNECT_MS,
+    disconnectTimeout: DISCONNECT_TIMEOUT_MS,
     retryStrategy: (attempts) => Math.min(50 * 2 ** Math.min(attempts, 10), RETRY_MS_MAX),
   };
 }

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { Hono } from 'hono';
-import { catalogFile } from '../../../client/catalog/catalog-storage.ts';
+import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
 import { probeAnyAddress } from '../../../client/catalog/prober.ts';
 import { mergeHolds } from '../../../client/catalog/report.ts';
 import type { Client } from '../../../client/etcd/client.ts';
@@ -10,9 +10,9 @@ import type { Readers } from '../../../client/mirror/report.ts';
 import type { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import type { Credentials } from '../../../client/transport/login.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import type { ListenAddress, TcpAddress } from '../../../lib/http/address.ts';
-import { type AgentOptions, ownAddress, type RunningAgent } from '../../agent/agent.ts';
+import { type AgentOptions, findOwnAddress, type RunningAgent } from '../../agent/agent.ts';
 import type { OverrideWatch } from '../../agent/overrides.ts';
 import { Catalog, type CatalogStore } from '../../catalog/catalog.ts';
 import { DEFAULT_DATACENTER } from '../../catalog/node.ts';
@@ -22,25 +22,25 @@ import type { ServiceLookup } from '../../catalog/service-lookup.ts';
 import type { KubernetesStatus } from '../../replication/status.ts';
 import { serveApi } from '../../serve/api-server.ts';
 import { Callers } from '../../serve/consul/access/callers.ts';
-import { localChecks } from '../../serve/consul/agent/local-checks.ts';
-import { memberLister } from '../../serve/consul/catalog/access.ts';
-import { catalogRoutes } from '../../serve/consul/catalog/routes.ts';
-import { externalRoutes } from '../../serve/consul/external/routes.ts';
-import { guardRoutes } from '../../serve/consul/guard.ts';
+import { createLocalChecks } from '../../serve/consul/agent/local-checks.ts';
+import { createMemberLister } from '../../serve/consul/catalog/access.ts';
+import { createCatalogRoutes } from '../../serve/consul/catalog/routes.ts';
+import { createExternalRoutes } from '../../serve/consul/external/routes.ts';
+import { createRouteGuard } from '../../serve/consul/guard.ts';
 import { type OpenedKv, openKv } from '../../serve/consul/kv/open.ts';
-import { leaderCheck } from '../../serve/consul/protocol/quorum.ts';
-import { Waits } from '../../serve/consul/protocol/waits.ts';
+import { createLeaderCheck } from '../../serve/consul/protocol/quorum.ts';
+import { BlockingQueryLimiter } from '../../serve/consul/protocol/waits.ts';
 import { QueryCounts } from '../../serve/dns/query-counts.ts';
 import { serveDns } from '../../serve/dns/server.ts';
 import { Zone } from '../../serve/dns/zone.ts';
 import { serveApp } from '../../serve/http/listen.ts';
-import { endpoints } from '../../serve/monitoring/routes.ts';
-import { prometheusTargets } from '../../serve/prometheus/targets.ts';
+import { monitoringRoutes } from '../../serve/monitoring/routes.ts';
+import { prometheusRoutes } from '../../serve/prometheus/targets.ts';
 import { serveXds } from '../../serve/xds/server.ts';
-import { Usage } from '../../serve/xds/usage.ts';
+import { XdsUsage } from '../../serve/xds/usage.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
 import { CATALOG_FILE } from '../../sources/api/state-directory.ts';
-import { type TlsFlags, tlsOf } from '../flags/server-tls.ts';
+import { resolveServerTls, type TlsFlags } from '../flags/server-tls.ts';
 
 export interface ServerFlags extends TlsFlags {
   listen?: TcpAddress;
@@ -60,7 +60,7 @@ export interface ServerFlags extends TlsFlags {
   consulKvWrites?: boolean;
 }
 
-export interface ServerParts {
+export interface AgentServerDeps {
   agent: RunningAgent;
   /** Undefined unless `--api` is set. */
   api: ApiSources | undefined;
@@ -84,20 +84,20 @@ interface OpenServer {
 export async function openServers(
   flags: ServerFlags,
   options: AgentOptions,
-  parts: ServerParts,
+  deps: AgentServerDeps,
 ): Promise<() => Promise<void>> {
   const { listen, api = [], allowHost = [], hostname, dnsListen, dnsDomain, xdsListen } = flags;
   const { datacenter = DEFAULT_DATACENTER } = flags;
-  const { agent, api: sources, store, kubernetes, log } = parts;
-  const tls = tlsOf('api', flags);
-  const xdsTls = tlsOf('xds', flags);
-  const waits = new Waits();
+  const { agent, api: sources, store, kubernetes, log } = deps;
+  const tls = resolveServerTls('api', flags);
+  const xdsTls = resolveServerTls('xds', flags);
+  const waits = new BlockingQueryLimiter();
   const { layouts = [] } = options;
-  checkFlags(flags, parts);
-  const callers = new Callers(store, { connect: parts.connect, requireToken: flags.apiRequireToken ?? false });
-  const kv = makeKv(flags, options, parts, waits, callers);
+  checkFlags(flags, deps);
+  const callers = new Callers(store, { connect: deps.connect, requireToken: flags.apiRequireToken ?? false });
+  const kv = openKvIfEnabled(flags, options, deps, waits, callers);
   const open: OpenServer[] = [];
-  const { catalog, onDemand } = makeCatalogs(flags, options, store, log);
+  const { catalog, onDemand } = createCatalogs(flags, options, store, log);
   const nodes = catalog && new NodeDirectory(catalog, { client: store, local: agent.node, log });
   const close = async (): Promise<void> => {
     await Promise.all([
@@ -116,11 +116,11 @@ export async function openServers(
       log.info({ flag, port: server.port }, 'listening');
     } catch (error) {
       await close();
-      throw new UsageError(`${flag}: ${messageOf(error)}; choose a different address or port`);
+      throw new UsageError(`${flag}: ${toErrorMessage(error)}; choose a different address or port`);
     }
   };
   const readers = (): Readers => ({
-    overrides: parts.overrides?.freshness,
+    overrides: deps.overrides?.freshness,
     catalog: catalog?.freshness,
     services: onDemand?.freshness,
     kubernetes: kubernetes?.freshness,
@@ -128,29 +128,29 @@ export async function openServers(
   });
   // Each catalog can hold only the instances that it has seen, so merge their holds.
   const holds = () => mergeHolds([catalog, onDemand].flatMap((each) => each?.holds ?? []));
-  parts.reporter?.addSources({ readers, holds });
-  if (parts.reporter !== undefined) agent.node.reportTo(parts.reporter);
+  deps.reporter?.addSources({ readers, holds });
+  if (deps.reporter !== undefined) agent.node.reportTo(deps.reporter);
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
-  const xds = xdsListen === undefined ? undefined : new Usage();
+  const xds = xdsListen === undefined ? undefined : new XdsUsage();
   const observed = { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning };
-  const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
+  const targets = catalog === undefined ? new Hono() : prometheusRoutes(catalog);
   const allowedHosts = hostname === undefined ? allowHost : [hostname, ...allowHost];
-  const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  const guard = createRouteGuard({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   if (listen !== undefined || sources !== undefined) callers.start();
   if (listen !== undefined) {
-    const app = new Hono().route('/', guard).route('/', endpoints(agent, observed)).route('/', targets);
+    const app = new Hono().route('/', guard).route('/', monitoringRoutes(agent, observed)).route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
   if (sources !== undefined) {
-    const found = new Hono().route('/', targets);
+    const discoveryRoutes = new Hono().route('/', targets);
     const discovery = catalog && nodes && { catalog, nodes, waits, callers };
-    const listMembers = discovery && memberLister(discovery);
-    if (discovery !== undefined) found.route('/', catalogRoutes(discovery));
+    const listMembers = discovery && createMemberLister(discovery);
+    if (discovery !== undefined) discoveryRoutes.route('/', createCatalogRoutes(discovery));
     if (discovery !== undefined && store !== undefined) {
-      found.route('/', externalRoutes({ ...discovery, client: store, layouts, log }));
+      discoveryRoutes.route('/', createExternalRoutes({ ...discovery, client: store, layouts, log }));
     }
-    if (kv !== undefined) found.route('/', kv.routes);
-    const hasLeader = leaderCheck(agent, store, layouts);
+    if (kv !== undefined) discoveryRoutes.route('/', kv.routes);
+    const hasLeader = createLeaderCheck(agent, store, layouts);
     const settings = {
       allowedHosts,
       tls,
@@ -163,32 +163,32 @@ export async function openServers(
       datacenter,
       dnsAddress: dnsListen,
     };
-    for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
+    for (const address of api) await add('--api', serveApi(agent, sources, address, discoveryRoutes, settings));
   }
-  const copied = async (flag: string): Promise<ServiceLookup> => {
+  const requireCatalog = async (flag: string): Promise<ServiceLookup> => {
     if (onDemand !== undefined) return onDemand;
     if (catalog !== undefined) {
       catalog.start();
       return catalog;
     }
     await close();
-    const lacking = store === undefined ? 'an etcd v3 store, not Redis' : 'the json or address layout';
-    throw new UsageError(`${flag} requires ${lacking}`);
+    const requirement = store === undefined ? 'an etcd v3 store, not Redis' : 'the json or address layout';
+    throw new UsageError(`${flag} requires ${requirement}`);
   };
   if (dnsListen !== undefined) {
-    const services = await copied('--dns-listen');
+    const services = await requireCatalog('--dns-listen');
     if (onDemand === undefined) nodes?.start();
     const zone = new Zone({
       domain: dnsDomain,
       catalog: services,
       nodes,
       datacenter,
-      ownAddress: () => ownAddress(options),
+      ownAddress: () => findOwnAddress(options),
     });
     await add('--dns-listen', serveDns(zone, dnsListen, queries));
   }
   if (xdsListen !== undefined) {
-    const services = await copied('--xds-listen');
+    const services = await requireCatalog('--xds-listen');
     await add('--xds-listen', serveXds(xdsListen, { catalog: services, log, tls: xdsTls, usage: xds }));
   }
   return close;
@@ -197,7 +197,7 @@ export async function openServers(
 /** @throws UsageError if the flags are inconsistent */
 function checkFlags(
   { api, listen, apiRequireToken, consulKv, consulKvWrites }: ServerFlags,
-  { store }: ServerParts,
+  { store }: AgentServerDeps,
 ): void {
   if (consulKv !== undefined) {
     if (api === undefined) throw new UsageError('--consul-kv requires --api ADDRESS to serve the KV store');
@@ -211,19 +211,27 @@ function checkFlags(
   }
 }
 
-function makeKv(
+function openKvIfEnabled(
   { consulKv: prefix, consulKvWrites: anyoneWrites = false }: ServerFlags,
   { hostname: node }: AgentOptions,
-  { store, api, log }: ServerParts,
-  waits: Waits,
+  { store, api, log }: AgentServerDeps,
+  waits: BlockingQueryLimiter,
   callers: Callers,
 ): OpenedKv | undefined {
   if (prefix === undefined || store === undefined) return undefined;
-  return openKv(store, { prefix, node, anyoneWrites, callers, log, waits, ...(api && { checks: localChecks(api) }) });
+  return openKv(store, {
+    prefix,
+    node,
+    anyoneWrites,
+    callers,
+    log,
+    waits,
+    ...(api && { checks: createLocalChecks(api) }),
+  });
 }
 
 /** A catalog merges the first `json` layout and the first `address` layout. */
-function makeCatalogs(
+function createCatalogs(
   { catalog: scope, stateDir, maxHold: maxMs, holdProbes = true }: ServerFlags,
   { layouts = [], allowLinkLocalChecks }: AgentOptions,
   store: CatalogStore | undefined,
@@ -232,7 +240,7 @@ function makeCatalogs(
   const roots = ['json', 'address'].flatMap((kind) => layouts.find((layout) => layout.kind === kind) ?? []);
   if (roots.length === 0 || store === undefined) return {};
   const probe = holdProbes && (allowLinkLocalChecks ? probeAnyAddress : undefined);
-  const storage = stateDir === undefined ? undefined : catalogFile(join(stateDir, CATALOG_FILE));
+  const storage = stateDir === undefined ? undefined : createCatalogFileStorage(join(stateDir, CATALOG_FILE));
   const catalog = new Catalog(store, roots, log, { hold: { maxMs, probe, storage } });
   if (scope !== 'on-demand') return { catalog };
   const directory = stateDir === undefined ? undefined : join(stateDir, 'catalog.d');

@@ -1,11 +1,11 @@
 /** Handles stop signals for the agent and for one-shot commands. */
 
 import {
-  exitCodeOf,
+  listStopSignals,
   onStopRequest,
-  SAME_REQUEST_MS,
+  SIGNAL_DEBOUNCE_MS,
   type Signals,
-  stopSignals,
+  signalToExitCode,
 } from '../../../lib/host/stop-requests.ts';
 
 export type { Signals };
@@ -18,21 +18,21 @@ export const RESTART_SIGNAL: NodeJS.Signals = 'SIGUSR2';
  * signal kills the process.
  */
 export class StopSignals {
-  #forget = (): void => {};
+  #removeHandlers = (): void => {};
   readonly #second = new AbortController();
   readonly first: Promise<NodeJS.Signals>;
 
   /** `extraSignals` lists signals to handle in addition to the standard stop signals. */
-  constructor(signals: Signals, more: readonly NodeJS.Signals[] = []) {
+  constructor(signals: Signals, extraSignals: readonly NodeJS.Signals[] = []) {
     this.first = new Promise((resolve) => {
       const stop = (count: number, name: NodeJS.Signals) => {
         resolve(name);
         if (count === 1) return;
         this.#second.abort();
         // A duplicate delivery of this signal must not count as a third request.
-        setTimeout(() => this.forget(), SAME_REQUEST_MS).unref();
+        setTimeout(() => this.dispose(), SIGNAL_DEBOUNCE_MS).unref();
       };
-      this.#forget = onStopRequest(stop, { signals, names: [...stopSignals(), ...more] });
+      this.#removeHandlers = onStopRequest(stop, { signals, names: [...listStopSignals(), ...extraSignals] });
     });
   }
 
@@ -40,8 +40,8 @@ export class StopSignals {
     return this.#second.signal;
   }
 
-  forget(): void {
-    this.#forget();
+  dispose(): void {
+    this.#removeHandlers();
   }
 }
 
@@ -49,16 +49,16 @@ export class StopSignals {
  * Runs a one-shot command. A signal aborts it with the exit code that shells expect, even if the engine or the store is
  * unresponsive.
  */
-export async function untilSignal(signals: Signals, run: (signal: AbortSignal) => Promise<number>): Promise<number> {
+export async function runUntilSignal(signals: Signals, run: (signal: AbortSignal) => Promise<number>): Promise<number> {
   const stop = new StopSignals(signals);
   const abort = new AbortController();
   const stopped = stop.first.then((name) => {
     abort.abort();
-    return exitCodeOf(name);
+    return signalToExitCode(name);
   });
   try {
     return await Promise.race([run(abort.signal), stopped]);
   } finally {
-    stop.forget();
+    stop.dispose();
   }
 }

@@ -3,7 +3,7 @@ import { isIPv6 } from 'node:net';
 import { CHECK_INTERVAL_MIN_MS } from '../../../health-checks/check.ts';
 import type { CheckDefinition } from '../../../health-checks/definition.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import type { RegisteredCheck } from '../native/registration.ts';
 import type { ConsulCheck } from './schema.ts';
 
@@ -18,33 +18,36 @@ const TIMER_DAYS_MAX = 21;
  * `serviceAddress` is the service's registered address.
  * @throws RequestError if the check is invalid
  */
-export function toRegisteredCheck(given: ConsulCheck, own: { address: string; port: number }): RegisteredCheck {
-  const { id, status, header } = given;
-  const { place, ...probe } = readProbe(given, own);
-  const intervalMs = readDuration(given, 'interval', TIMER_DAYS_MAX) ?? INTERVAL_DEFAULT_MS;
-  const deregisterAfterMs = readDuration(given, 'deregistercriticalserviceafter');
+export function toRegisteredCheck(
+  check: ConsulCheck,
+  serviceAddress: { address: string; port: number },
+): RegisteredCheck {
+  const { id, status, header } = check;
+  const { place, ...probe } = readProbe(check, serviceAddress);
+  const intervalMs = readDuration(check, 'interval', TIMER_DAYS_MAX) ?? INTERVAL_DEFAULT_MS;
+  const deregisterAfterMs = readDuration(check, 'deregistercriticalserviceafter');
   // Consul does not apply thresholds to TTL checks.
-  const thresholds: Partial<ConsulCheck> = probe.ttl === undefined ? given : {};
+  const thresholds: Partial<ConsulCheck> = probe.ttl === undefined ? check : {};
   return {
     id,
-    name: given.name || undefined,
-    notes: given.notes || undefined,
+    name: check.name || undefined,
+    notes: check.notes || undefined,
     place,
     status: status || undefined,
     warnAfter: thresholds.failuresbeforewarning || undefined,
-    outputCharsMax: given.outputmaxsize || undefined,
+    outputCharsMax: check.outputmaxsize || undefined,
     deregisterAfterMs: deregisterAfterMs && Math.max(deregisterAfterMs, DEREGISTER_AFTER_MIN_MS),
     definition: {
       ...probe,
       consul: true,
-      method: given.method || undefined,
+      method: check.method || undefined,
       headers: Object.fromEntries(Object.entries(header ?? {}).map(([name, values]) => [name, values.join(', ')])),
-      body: given.body || undefined,
-      disable_redirects: given.disableredirects || undefined,
-      tls_skip_verify: given.tlsskipverify || undefined,
-      tls_server_name: given.tlsservername || undefined,
+      body: check.body || undefined,
+      disable_redirects: check.disableredirects || undefined,
+      tls_skip_verify: check.tlsskipverify || undefined,
+      tls_server_name: check.tlsservername || undefined,
       interval: intervalMs < CHECK_INTERVAL_MIN_MS ? CONSUL_INTERVAL_MIN_MS : intervalMs,
-      timeout: readDuration(given, 'timeout', TIMER_DAYS_MAX),
+      timeout: readDuration(check, 'timeout', TIMER_DAYS_MAX),
       rise: thresholds.successbeforepassing || 1,
       fall: thresholds.failuresbeforecritical || 1,
       grace: 0,
@@ -54,21 +57,21 @@ export function toRegisteredCheck(given: ConsulCheck, own: { address: string; po
 }
 
 function readProbe(
-  given: ConsulCheck,
+  check: ConsulCheck,
   { address, port }: { address: string; port: number },
 ): CheckDefinition & Pick<RegisteredCheck, 'place'> {
-  const { http, tcp, grpc } = given;
-  const [ttl, command] = [readDuration(given, 'ttl'), readCommand(given)];
+  const { http, tcp, grpc } = check;
+  const [ttl, command] = [readDuration(check, 'ttl'), readCommand(check)];
   if ([http, tcp, grpc, ttl, command].filter(Boolean).length !== 1) {
-    throw invalid(given, 'expected exactly one of "http", "tcp", "grpc", "args" and "ttl"');
+    throw invalidCheckError(check, 'expected exactly one of "http", "tcp", "grpc", "args" and "ttl"');
   }
-  if (tcp) return { tcp: true, tls: given.tcpusetls || undefined, place: readPlace(given, 'tcp', tcp) };
+  if (tcp) return { tcp: true, tls: check.tcpusetls || undefined, place: parseCheckTarget(check, 'tcp', tcp) };
   if (grpc) {
     const [target = '', ...name] = grpc.split('/');
     return {
       grpc: name.join('/') || true,
-      tls: given.grpcusetls || undefined,
-      place: readPlace(given, 'grpc', target),
+      tls: check.grpcusetls || undefined,
+      place: parseCheckTarget(check, 'grpc', target),
     };
   }
   if (!http) return { ttl, command };
@@ -76,7 +79,7 @@ function readProbe(
   // gliderlabs/registrator omits the brackets around IPv6 addresses, and Go treats an empty host as localhost.
   const bracketed = isIPv6(address) ? http.replace(`//${address}:${port}`, `//[${address}]:${port}`) : http;
   const url = bracketed.replace(/^(https?:\/\/):/i, '$1localhost:');
-  if (!/^https?:\/\//i.test(url) || !URL.canParse(url)) throw invalid(given, 'http: expected an http(s) URL');
+  if (!/^https?:\/\//i.test(url) || !URL.canParse(url)) throw invalidCheckError(check, 'http: expected an http(s) URL');
   return { http: new URL(url).href };
 }
 
@@ -88,27 +91,30 @@ function readCommand({ args, scriptargs, script }: ConsulCheck): CheckDefinition
   return file === undefined ? undefined : [file, ...rest];
 }
 
-function readPlace(given: ConsulCheck, field: string, target: string): RegisteredCheck['place'] {
+function parseCheckTarget(check: ConsulCheck, field: string, target: string): RegisteredCheck['place'] {
   const [, host, digits] = /^\[?([^/]*?)\]?:(\d+)$/.exec(target) ?? [];
-  if (host === undefined || Number(digits) > 65_535) throw invalid(given, `${field}: expected "host:port"`);
+  if (host === undefined || Number(digits) > 65_535) throw invalidCheckError(check, `${field}: expected "host:port"`);
   return { ip: host || 'localhost', port: Number(digits) };
 }
 
 /** Returns undefined for zero, which means that the field is not set. */
 function readDuration(
-  given: ConsulCheck,
+  check: ConsulCheck,
   field: 'ttl' | 'interval' | 'timeout' | 'deregistercriticalserviceafter',
   daysMax = Number.POSITIVE_INFINITY,
 ): number | undefined {
-  const text = given[field] || '0';
+  const text = check[field] || '0';
   const ms = parseDuration(text, 'ms');
   if (ms === undefined) {
-    throw invalid(given, `${field}: invalid duration ${JSON.stringify(text)}; expected a value such as "10s"`);
+    throw invalidCheckError(
+      check,
+      `${field}: invalid duration ${JSON.stringify(text)}; expected a value such as "10s"`,
+    );
   }
-  if (ms > daysMax * 86_400_000) throw invalid(given, `${field}: the limit is ${daysMax} days`);
+  if (ms > daysMax * 86_400_000) throw invalidCheckError(check, `${field}: the limit is ${daysMax} days`);
   return Math.ceil(ms) || undefined;
 }
 
-function invalid({ id }: ConsulCheck, reason: string): Refusal {
-  return new Refusal(400, `Invalid check ${JSON.stringify(id)}: ${reason}`);
+function invalidCheckError({ id }: ConsulCheck, reason: string): RequestError {
+  return new RequestError(400, `Invalid check ${JSON.stringify(id)}: ${reason}`);
 }

@@ -1,14 +1,14 @@
 /** Extracts services and checks from Consul configuration files. */
 import { isObject, isString } from '../../../model/json.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import { CHECKS_MAX } from '../native/registration.ts';
 import { toRegisteredCheck } from './check.ts';
-import { type Defined, toRegistration } from './form.ts';
+import { type SourcedDefinition, toRegistration } from './form.ts';
 import {
   type ConsulCheck,
   type ConsulService,
   DECODE_FAILED,
-  plainFields,
+  normalizeFieldNames,
   readConsulCheck,
   readConsulService,
   withChecks,
@@ -31,7 +31,7 @@ export interface FileProblem {
 
 /** All definitions in a directory, keyed by ID. */
 export interface MergedFiles {
-  readonly services: ReadonlyMap<string, Defined & { readonly file: string }>;
+  readonly services: ReadonlyMap<string, SourcedDefinition & { readonly file: string }>;
   readonly nodeChecks: ReadonlyMap<string, { readonly check: ConsulCheck; readonly file: string }>;
   /** IDs of services omitted from `services`. Their existing registrations are kept. */
   readonly rejected: ReadonlySet<string>;
@@ -50,12 +50,12 @@ export function splitDocument(data: unknown): {
 } {
   if (!isObject(data)) return { services: [data].flat(), checks: [], settings: {} };
   const entries = Object.entries(data);
-  const valuesOf = (name: RegExp): unknown[] =>
+  const collectValues = (name: RegExp): unknown[] =>
     entries.flatMap(([key, value]) => (name.test(key) ? (value ?? []) : []));
-  const services = valuesOf(/^services?$/i);
-  if (services.length === 0 && valuesOf(/^name$/i).length > 0) return splitDocument([data]);
+  const services = collectValues(/^services?$/i);
+  if (services.length === 0 && collectValues(/^name$/i).length > 0) return splitDocument([data]);
   const settings = Object.fromEntries(entries.filter(([key]) => !/^(?:service|check)s?$/i.test(key)));
-  return { services, checks: valuesOf(/^checks?$/i), settings };
+  return { services, checks: collectValues(/^checks?$/i), settings };
 }
 
 /** An invalid definition does not affect the others. */
@@ -67,7 +67,7 @@ export function readConsulFile(data: unknown): { consul: ConsulFile; faults: str
       try {
         return [read(item)];
       } catch (error) {
-        if (!(error instanceof Refusal)) throw error;
+        if (!(error instanceof RequestError)) throw error;
         faults.push(`${kind}[${at}]: ${error.message.replace(DECODE_FAILED, '')}`);
         return [];
       }
@@ -85,7 +85,7 @@ export function readConsulFile(data: unknown): { consul: ConsulFile; faults: str
     return check;
   });
   const unchecked = [...invalid]
-    .map(plainFields)
+    .map(normalizeFieldNames)
     .filter(isObject)
     .map(({ serviceid }) => serviceid)
     .filter(isString);
@@ -94,20 +94,23 @@ export function readConsulFile(data: unknown): { consul: ConsulFile; faults: str
 
 /** As in Consul, a check may belong to a service in another file, and the last definition of an ID wins. */
 export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles {
-  const services = new Map<string, Defined & { file: string }>();
+  const services = new Map<string, SourcedDefinition & { file: string }>();
   const nodeChecks = new Map<string, { check: ConsulCheck; file: string }>();
   const errors: FileProblem[] = [];
   const warnings: FileProblem[] = [];
   const sorted = [...files].sort(([a], [b]) => (a < b ? -1 : 1));
   const define = <T extends { file: string }>(all: Map<string, T>, kind: string, id: string, item: T): void => {
-    const earlier = all.get(id);
+    const previous = all.get(id);
     const reason = `${kind} ${JSON.stringify(id)} is replaced by a later definition of this ID in ${item.file}`;
-    if (earlier !== undefined) warnings.push({ file: earlier.file, reason });
+    if (previous !== undefined) warnings.push({ file: previous.file, reason });
     all.set(id, item);
   };
   for (const [file, content] of sorted) {
     for (const service of content.services) {
-      define(services, 'service', service.id, { file, definition: withChecks(service, service.checks.map(asNested)) });
+      define(services, 'service', service.id, {
+        file,
+        definition: withChecks(service, service.checks.map(toNestedCheck)),
+      });
     }
   }
   for (const [file, { checks }] of sorted) {
@@ -115,7 +118,7 @@ export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles 
       const owner = services.get(check.serviceid ?? '');
       if (!check.serviceid) define(nodeChecks, 'check', check.id, { check, file });
       else if (owner)
-        services.set(check.serviceid, { ...owner, definition: withChecks(owner.definition, [asNested(check)]) });
+        services.set(check.serviceid, { ...owner, definition: withChecks(owner.definition, [toNestedCheck(check)]) });
       else
         errors.push({
           file,
@@ -139,7 +142,7 @@ export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles 
 }
 
 /** Clears `serviceid`, which in a registration marks checks that were added through the API. */
-const asNested = (check: ConsulCheck): ConsulCheck => ({ ...check, serviceid: undefined });
+const toNestedCheck = (check: ConsulCheck): ConsulCheck => ({ ...check, serviceid: undefined });
 
 function findConflict({ checks }: ConsulService, checkIds: ReadonlySet<string>): string | undefined {
   if (checks.length > CHECKS_MAX) return `a service is limited to ${CHECKS_MAX} checks`;

@@ -1,14 +1,14 @@
 /** Converts a Consul service definition to a registration. */
 import { type ConsulDetails, isHostname } from '../../../model/services/consul-details.ts';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
-import { nameFault } from '../../../model/services/name-rules.ts';
+import { findNameError } from '../../../model/services/name-rules.ts';
 import { isWildcard } from '../../address/host.ts';
 import { withPort } from '../../address/tagged.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import { NO_PORT } from '../native/definition.ts';
 import {
-  definedService,
   type FormContext,
+  parseServiceFields,
   type Registration,
   type RegistrationForm,
   type RegistrationRequest,
@@ -20,12 +20,12 @@ import { readRegistratorId, toStoreId } from './store-id.ts';
 export const FILE_FORM = 'consul-file';
 
 /** A service definition and its source file. `file` is undefined for API registrations. */
-export interface Defined {
+export interface SourcedDefinition {
   readonly definition: ConsulService;
   readonly file?: string | undefined;
 }
 
-export function toRequest({ definition, file }: Defined): RegistrationRequest {
+export function toRequest({ definition, file }: SourcedDefinition): RegistrationRequest {
   return file === undefined ? { form: 'consul', body: definition } : { form: FILE_FORM, body: { definition, file } };
 }
 
@@ -33,7 +33,7 @@ export function toRequest({ definition, file }: Defined): RegistrationRequest {
  * The inverse of {@link toRequest}.
  * @throws RequestError if the definition is invalid
  */
-export function fromRequest({ form, body }: RegistrationRequest): Defined {
+export function fromRequest({ form, body }: RegistrationRequest): SourcedDefinition {
   if (form !== FILE_FORM) return { definition: readConsulService(body) };
   const { definition, file } = Object(body) as Record<string, unknown>;
   return { definition: readConsulService(definition), file: String(file) };
@@ -46,19 +46,26 @@ export const consulFileForm: RegistrationForm = (body, context, canKeep) =>
   toRegistration(fromRequest({ form: FILE_FORM, body }), context, canKeep);
 
 /** @throws RequestError if the definition is invalid */
-export function toRegistration({ definition, file }: Defined, context: FormContext, canKeep: boolean): Registration {
+export function toRegistration(
+  { definition, file }: SourcedDefinition,
+  context: FormContext,
+  canKeep: boolean,
+): Registration {
   const { id: alias, name, weights } = definition;
-  const own = { address: (definition.address ?? '').replace(/^\[(.*)\]$/, '$1'), port: definition.port ?? 0 };
-  const hostname = readHostname(own.address);
-  const id = toStoreId(context.hostname, alias, own.port);
+  const serviceAddress = {
+    address: (definition.address ?? '').replace(/^\[(.*)\]$/, '$1'),
+    port: definition.port ?? 0,
+  };
+  const hostname = readHostname(serviceAddress.address);
+  const id = toStoreId(context.hostname, alias, serviceAddress.port);
   const { protocol = 'tcp' } = readRegistratorId(alias) ?? {};
   const meta = definition.meta ?? {};
   const fields = {
     name,
     id,
     // For a hostname, this is a placeholder until the name is resolved.
-    ip: hostname === undefined ? own.address : (context.ownAddress() ?? '127.0.0.1'),
-    port: own.port || NO_PORT,
+    ip: hostname === undefined ? serviceAddress.address : (context.ownAddress() ?? '127.0.0.1'),
+    port: serviceAddress.port || NO_PORT,
     protocol,
     tags: (definition.tags ?? []).filter((tag) => protocol === 'tcp' || tag !== protocol),
     // Drop `weight`: the attribute affects traffic, whereas Consul metadata never does.
@@ -66,11 +73,11 @@ export function toRegistration({ definition, file }: Defined, context: FormConte
     weight: weights?.passing || undefined,
     addresses: formatTaggedAddresses(definition),
   };
-  const { service } = definedService(fields, file === undefined ? 'consul' : `file:${file}`, context);
+  const { service } = parseServiceFields(fields, file === undefined ? 'consul' : `file:${file}`, context);
   const hadOwnKey = file !== undefined || readRegistratorId(alias) !== undefined;
   const consul: ConsulDetails = {
     id: alias,
-    formerId: hadOwnKey && alias !== id && nameFault(alias) === undefined ? alias : undefined,
+    formerId: hadOwnKey && alias !== id && findNameError(alias) === undefined ? alias : undefined,
     hostname,
     meta,
     warningWeight: weights?.warning ?? 1,
@@ -78,7 +85,7 @@ export function toRegistration({ definition, file }: Defined, context: FormConte
     checks: [],
   };
   const checks = definition.checks.map((check) => ({
-    ...toRegisteredCheck(check, own),
+    ...toRegisteredCheck(check, serviceAddress),
     isFromFile: file !== undefined && !check.serviceid,
   }));
   // Persist anything registered through the API, as Consul does.
@@ -90,7 +97,7 @@ export function toRegistration({ definition, file }: Defined, context: FormConte
 function readHostname(address: string): string | undefined {
   if (address === '' || (isInstanceAddress(address) && !isWildcard(address))) return undefined;
   if (isHostname(address)) return address;
-  throw new Refusal(
+  throw new RequestError(
     400,
     `Invalid service address ${JSON.stringify(address)}: expected a host name, or an IP address without a zone (%) ` +
       'that other hosts can connect to',

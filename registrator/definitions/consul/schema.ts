@@ -6,10 +6,10 @@ import { z } from 'zod';
 import { isObject } from '../../../model/json.ts';
 import { CHECK_STATUSES } from '../../../model/services/check-result.ts';
 import { CONSUL_WEIGHT_MAX } from '../../../model/services/consul-details.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 
-const NO_MESH = 'Roster does not provide a service mesh';
-const OTHER_CHECK = 'use an HTTP, TCP, gRPC, script or TTL check';
+const NO_MESH_MESSAGE = 'Roster does not provide a service mesh';
+const SUPPORTED_CHECKS_HINT = 'use an HTTP, TCP, gRPC, script or TTL check';
 
 /** Go clients send every unset field with its zero value. */
 export function isEmpty(value: unknown): boolean {
@@ -17,7 +17,7 @@ export function isEmpty(value: unknown): boolean {
 }
 
 /** Lowercases an object's field names and strips their underscores. */
-export function plainFields(data: unknown): unknown {
+export function normalizeFieldNames(data: unknown): unknown {
   if (!isObject(data)) return data;
   return Object.fromEntries(
     Object.entries(data).map(([name, value]) => [name.toLowerCase().replaceAll('_', ''), value]),
@@ -29,7 +29,7 @@ const mergeBlocks = (value: unknown): unknown =>
   Array.isArray(value) && value.every(isObject) ? Object.fromEntries(value.flatMap(Object.entries)) : value;
 
 const fields = <Shape extends z.ZodRawShape>(shape: Shape) =>
-  z.preprocess((value) => plainFields(mergeBlocks(value)), z.strictObject(shape));
+  z.preprocess((value) => normalizeFieldNames(mergeBlocks(value)), z.strictObject(shape));
 const map = <T extends z.ZodType>(value: T) => z.preprocess(mergeBlocks, z.record(z.string(), value)).nullish();
 const list = <T extends z.ZodType>(item: T) => z.preprocess((value) => [value].flat(), z.array(item));
 const scalar = z.union([z.string(), z.number(), z.boolean()], { error: 'expected a string' }).transform(String);
@@ -57,7 +57,7 @@ const unsupported = (reason: string) =>
     .optional();
 const tenancy = z.enum(['', 'default'], { error: 'is not supported: only "default" exists' }).nullish();
 /** Schema for fields that only matter in combination with an unsupported field. */
-const inert = z.unknown().optional();
+const ignored = z.unknown().optional();
 
 const check = fields({
   id: text,
@@ -93,15 +93,15 @@ const check = fields({
   token: text,
   namespace: tenancy,
   partition: tenancy,
-  dockercontainerid: unsupported(`${OTHER_CHECK} instead of a Docker check`),
-  udp: unsupported(OTHER_CHECK),
-  h2ping: unsupported(OTHER_CHECK),
-  osservice: unsupported(OTHER_CHECK),
-  aliasnode: unsupported(`${OTHER_CHECK} instead of an alias check`),
-  aliasservice: unsupported(`${OTHER_CHECK} instead of an alias check`),
-  shell: inert,
-  h2pingusetls: inert,
-  exposedport: inert,
+  dockercontainerid: unsupported(`${SUPPORTED_CHECKS_HINT} instead of a Docker check`),
+  udp: unsupported(SUPPORTED_CHECKS_HINT),
+  h2ping: unsupported(SUPPORTED_CHECKS_HINT),
+  osservice: unsupported(SUPPORTED_CHECKS_HINT),
+  aliasnode: unsupported(`${SUPPORTED_CHECKS_HINT} instead of an alias check`),
+  aliasservice: unsupported(`${SUPPORTED_CHECKS_HINT} instead of an alias check`),
+  shell: ignored,
+  h2pingusetls: ignored,
+  exposedport: ignored,
 });
 
 const service = fields({
@@ -125,11 +125,11 @@ const service = fields({
   connect: z.unknown().optional(),
   namespace: tenancy,
   partition: tenancy,
-  kind: unsupported(NO_MESH),
-  proxy: unsupported(NO_MESH),
+  kind: unsupported(NO_MESH_MESSAGE),
+  proxy: unsupported(NO_MESH_MESSAGE),
   socketpath: unsupported('services require an address and a port'),
   ports: unsupported('register one service for each port'),
-  locality: inert,
+  locality: ignored,
 });
 
 /** `serviceid` is set only if the check was defined separately from its service. */
@@ -148,10 +148,10 @@ export type ConsulService = Omit<z.output<typeof service>, 'id' | 'check' | 'che
 export function readConsulService(data: unknown): ConsulService {
   const { check: first, checks: others, ...rest } = read(service, data);
   const id = rest.id || rest.name;
-  const given = [...(first ?? []), ...(others ?? [])].filter((each) => !isEmpty(each));
-  const checks = given.map((each, at) => ({
+  const definedChecks = [...(first ?? []), ...(others ?? [])].filter((each) => !isEmpty(each));
+  const checks = definedChecks.map((each, at) => ({
     ...each,
-    id: each.checkid || each.id || `service:${id}${given.length > 1 ? `:${at + 1}` : ''}`,
+    id: each.checkid || each.id || `service:${id}${definedChecks.length > 1 ? `:${at + 1}` : ''}`,
   }));
   return withChecks({ ...rest, id, checks: [] }, checks);
 }
@@ -161,10 +161,10 @@ export function readConsulService(data: unknown): ConsulService {
  * @throws RequestError if the definition is invalid
  */
 export function readConsulCheck(data: unknown): ConsulCheck {
-  const given = read(check, data);
-  const id = given.checkid || given.id || given.name;
-  if (!id) throw new Refusal(400, 'Missing check name');
-  return { ...given, id };
+  const parsed = read(check, data);
+  const id = parsed.checkid || parsed.id || parsed.name;
+  if (!id) throw new RequestError(400, 'Missing check name');
+  return { ...parsed, id };
 }
 
 /** Adds checks, replacing existing checks with the same ID. */
@@ -175,9 +175,9 @@ export function withChecks(definition: ConsulService, added: readonly ConsulChec
 
 /** Lists the unsupported parts of a definition. The service is still registered without them. */
 export function listOmissions({ connect, token, checks, enabletagoverride }: ConsulService): string[] {
-  const { sidecarservice, native } = Object(plainFields(mergeBlocks(connect))) as Record<string, unknown>;
+  const { sidecarservice, native } = Object(normalizeFieldNames(mergeBlocks(connect))) as Record<string, unknown>;
   return [
-    (sidecarservice || native) && `connect: ${NO_MESH}, so there is no sidecar and no mutual TLS`,
+    (sidecarservice || native) && `connect: ${NO_MESH_MESSAGE}, so there is no sidecar and no mutual TLS`,
     enabletagoverride &&
       'enable_tag_override: the catalog API cannot change the tags; register the service again instead',
     (token || checks.some((each) => each.token)) && 'token: the agent registers services with its own credentials',
@@ -187,10 +187,10 @@ export function listOmissions({ connect, token, checks, enabletagoverride }: Con
 export const DECODE_FAILED = 'Request decode failed: ';
 
 function read<T>(schema: z.ZodType<T>, data: unknown): T {
-  if (!isObject(data)) throw new Refusal(400, `${DECODE_FAILED}expected an object`);
+  if (!isObject(data)) throw new RequestError(400, `${DECODE_FAILED}expected an object`);
   const result = schema.safeParse(data);
   if (result.success) return result.data;
   const { path, message } = result.error.issues[0]!;
   const field = path.join('.').replace(/^check\.0/, 'check');
-  throw new Refusal(400, `${DECODE_FAILED}${[field, message].filter(Boolean).join(': ')}`);
+  throw new RequestError(400, `${DECODE_FAILED}${[field, message].filter(Boolean).join(': ')}`);
 }

@@ -2,7 +2,7 @@
  * Maps Consul agent settings to their Roster equivalents. The agent reads only services and checks from Consul files.
  */
 
-const FLAGS: Readonly<Record<string, string>> = {
+const REPLACEMENTS: Readonly<Record<string, string>> = {
   datacenter: '--datacenter',
   node_name: '--hostname',
   node_meta: '--node-meta',
@@ -35,7 +35,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   recursors: 'a resolver that forwards only the Consul domain to the agent',
 };
 
-const UNNEEDED = new Set([
+const IGNORED_SETTINGS = new Set([
   'bootstrap',
   'bootstrap_expect',
   'disable_remote_exec',
@@ -48,15 +48,16 @@ const UNNEEDED = new Set([
   'retry_interval',
 ]);
 
-export const isKnownSetting = (name: string): boolean => Object.hasOwn(FLAGS, name) || UNNEEDED.has(name);
+export const isKnownSetting = (name: string): boolean =>
+  Object.hasOwn(REPLACEMENTS, name) || IGNORED_SETTINGS.has(name);
 
 /** Returns one line for each setting that a migration would lose. Values are omitted because they may be secrets. */
 export function describeSettings(settings: Readonly<Record<string, unknown>>): string[] {
   return Object.entries(settings)
-    .filter(([name, value]) => value !== false && !UNNEEDED.has(name))
+    .filter(([name, value]) => value !== false && !IGNORED_SETTINGS.has(name))
     .map(([name]) =>
-      Object.hasOwn(FLAGS, name)
-        ? `setting "${name}" is not read from files; use ${FLAGS[name]!}`
+      Object.hasOwn(REPLACEMENTS, name)
+        ? `setting "${name}" is not read from files; use ${REPLACEMENTS[name]!}`
         : `setting ${JSON.stringify(name)} is not supported`,
     );
 }

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { formatDefaultId, type Protocol } from '../../../model/services/instance.ts';
-import { nameFault } from '../../../model/services/name-rules.ts';
+import { findNameError } from '../../../model/services/name-rules.ts';
 
 /** The gliderlabs/registrator ID format: `<hostname>:<container>:<port>`, optionally followed by the protocol. */
 const REGISTRATOR_ID = /^([^:]+):[^:]+:\d+(?::(tcp|udp|sctp))?$/;
@@ -19,7 +19,7 @@ export function readRegistratorId(id: string): { readonly host: string; readonly
 export function toStoreId(node: string, id: string, port: number): string {
   const { host, protocol = 'tcp' } = readRegistratorId(id) ?? {};
   const plain = host === node ? id : formatDefaultId(node, id, port, protocol);
-  if (nameFault(plain) === undefined && !/\p{Surrogate}/u.test(plain)) return plain;
+  if (findNameError(plain) === undefined && !/\p{Surrogate}/u.test(plain)) return plain;
   // Percent-encoding is not an option, because proxies use IDs as server names. The hash distinguishes `a/b` from
   // `a-b`.
   const readable = id.replace(/[^\w.-]/g, '-').slice(0, READABLE_CHARS_MAX);

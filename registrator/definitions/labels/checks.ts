@@ -5,11 +5,11 @@
 
 import type { Check, Probe } from '../../../health-checks/check.ts';
 import {
+  buildCheck,
   type CheckContext,
   type CheckDefinition,
-  type CheckedPlace,
+  type CheckTarget,
   makeCheck,
-  timedCheck,
 } from '../../../health-checks/definition.ts';
 import { parseStatuses, type StatusRanges } from '../../../health-checks/statuses.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
@@ -27,47 +27,47 @@ export type ScriptProbe = (script: string, variables: Readonly<Record<string, st
  * Returns all checks that the settings define.
  * @throws SettingError if a setting is invalid
  */
-export function settingChecks(
+export function buildChecksFromSettings(
   settings: Settings,
-  place: CheckedPlace,
+  target: CheckTarget,
   context: CheckContext,
   script: ScriptProbe,
 ): Check[] {
   const text = (key: string): string | undefined => settings.get(`check_${key}`)?.value || undefined;
-  const switched = (key: string): boolean => isOn(text(key));
-  const times = {
-    interval: duration(settings, 'interval', INTERVAL_MIN_MS) ?? DEFAULTS.interval,
-    timeout: duration(settings, 'timeout', 10) ?? DEFAULTS.timeout,
-    grace: duration(settings, 'grace', 0),
-    rise: count(settings, 'rise'),
-    fall: count(settings, 'fall') ?? DEFAULTS.fall,
+  const isEnabled = (key: string): boolean => isOn(text(key));
+  const common = {
+    interval: readDuration(settings, 'interval', INTERVAL_MIN_MS) ?? DEFAULTS.interval,
+    timeout: readDuration(settings, 'timeout', 10) ?? DEFAULTS.timeout,
+    grace: readDuration(settings, 'grace', 0),
+    rise: readCount(settings, 'rise'),
+    fall: readCount(settings, 'fall') ?? DEFAULTS.fall,
     initial: text('initial_status') === 'passing' ? 'up' : undefined,
-    tls_skip_verify: switched('tls_skip_verify'),
+    tls_skip_verify: isEnabled('tls_skip_verify'),
     tls_server_name: text('tls_server_name'),
-    accept_status: statuses(settings),
+    accept_status: readStatusRanges(settings),
   } as const;
   const definitions: CheckDefinition[] = [];
   for (const scheme of ['http', 'https'] as const) {
     const path = text(scheme);
     if (path === undefined) continue;
     const http = path.startsWith('/') ? path : `/${path}`;
-    definitions.push({ ...times, http, tls: scheme === 'https', method: text(`${scheme}_method`) ?? 'GET' });
+    definitions.push({ ...common, http, tls: scheme === 'https', method: text(`${scheme}_method`) ?? 'GET' });
   }
-  if (switched('tcp')) definitions.push({ ...times, tcp: true });
-  if (switched('grpc')) definitions.push({ ...times, grpc: true, tls: switched('grpc_use_tls') });
-  const ttl = duration(settings, 'ttl', 1_000);
+  if (isEnabled('tcp')) definitions.push({ ...common, tcp: true });
+  if (isEnabled('grpc')) definitions.push({ ...common, grpc: true, tls: isEnabled('grpc_use_tls') });
+  const ttl = readDuration(settings, 'ttl', 1_000);
   // The probe only reads memory, so a short interval costs nothing.
-  if (ttl !== undefined) definitions.push({ ...times, ttl, interval: INTERVAL_MIN_MS });
-  const checks = definitions.map((definition) => makeCheck(definition, place, context));
+  if (ttl !== undefined) definitions.push({ ...common, ttl, interval: INTERVAL_MIN_MS });
+  const checks = definitions.map((definition) => makeCheck(definition, target, context));
   const command = text('script') ?? text('cmd');
   if (command !== undefined) {
-    const variables = { SERVICE_IP: place.ip, SERVICE_PORT: String(place.port) };
-    checks.push(timedCheck(script(command, variables), times));
+    const variables = { SERVICE_IP: target.ip, SERVICE_PORT: String(target.port) };
+    checks.push(buildCheck(script(command, variables), common));
   }
   return checks;
 }
 
-function duration(settings: Settings, key: string, minMs: number): number | undefined {
+function readDuration(settings: Settings, key: string, minMs: number): number | undefined {
   const setting = settings.get(`check_${key}`);
   if (setting === undefined || setting.value === '') return undefined;
   const ms = parseDuration(setting.value, 'ms');
@@ -78,7 +78,7 @@ function duration(settings: Settings, key: string, minMs: number): number | unde
   );
 }
 
-function statuses(settings: Settings): StatusRanges | undefined {
+function readStatusRanges(settings: Settings): StatusRanges | undefined {
   const setting = settings.get('check_accept_status');
   if (setting === undefined || setting.value === '') return undefined;
   const ranges = parseStatuses(setting.value);
@@ -88,7 +88,7 @@ function statuses(settings: Settings): StatusRanges | undefined {
   );
 }
 
-function count(settings: Settings, key: string): number | undefined {
+function readCount(settings: Settings, key: string): number | undefined {
   const setting = settings.get(`check_${key}`);
   if (setting === undefined || setting.value === '') return undefined;
   if (/^[1-9]\d?$/.test(setting.value)) return Number(setting.value);

@@ -1,9 +1,9 @@
 /** Derives a port's name, ID, tags and attributes from its settings. Throws on invalid settings. */
 
-import { dataTemplate } from '../../../lib/go-template/data-template.ts';
+import { compileDataTemplate } from '../../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../../lib/go-template/errors.ts';
 import { formatDefaultId, type Protocol } from '../../../model/services/instance.ts';
-import { nameFault, trimmed } from '../../../model/services/name-rules.ts';
+import { findNameError, trimAndUnquote } from '../../../model/services/name-rules.ts';
 import { isOn, type Settings, splitList } from './settings.ts';
 
 /** Thrown for an invalid setting. Only the affected port is skipped. */
@@ -30,7 +30,7 @@ export interface NamingContext {
   data: object;
 }
 
-export interface Naming {
+export interface ServiceNaming {
   /** Has multiple entries if the setting is a comma-separated list. */
   names: string[];
   id: string;
@@ -39,10 +39,10 @@ export interface Naming {
 }
 
 /** Reserved settings. All other settings, except checks, become attributes. */
-const OWN_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
+const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
-export function unwantedReason(settings: Settings, explicit: boolean): string | undefined {
+export function findSkipReason(settings: Settings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
   if (isOn(ignore?.value)) return `${ignore!.source} is set`;
   if (explicit && !settings.get('name')?.value) return 'it does not set SERVICE_NAME, which --explicit requires';
@@ -50,28 +50,36 @@ export function unwantedReason(settings: Settings, explicit: boolean): string | 
 }
 
 /** @throws SettingError if a setting is invalid */
-export function nameService(settings: Settings, port: number, protocol: Protocol, context: NamingContext): Naming {
-  const text = (key: string): string => render(settings.get(key)?.value ?? '', sourceOf(settings, key), context.data);
-  const chosen = splitList(text('name'));
-  const ofPort = chosen.length > 0 && settings.get('name')!.ofPort;
+export function nameService(
+  settings: Settings,
+  port: number,
+  protocol: Protocol,
+  context: NamingContext,
+): ServiceNaming {
+  const text = (key: string): string =>
+    render(settings.get(key)?.value ?? '', describeSource(settings, key), context.data);
+  const explicitNames = splitList(text('name'));
+  const isPortSpecific = explicitNames.length > 0 && settings.get('name')!.ofPort;
   const suffixed = context.suffix === 'always' || (context.suffix === 'auto' && context.severalPorts);
-  const suffix = suffixed && !ofPort ? `-${port}` : '';
-  const names = (chosen.length > 0 ? chosen : [context.defaultName]).map((name) => trimmed(name) + suffix);
-  for (const name of names) refuse(name, sourceOf(settings, 'name'));
+  const suffix = suffixed && !isPortSpecific ? `-${port}` : '';
+  const names = (explicitNames.length > 0 ? explicitNames : [context.defaultName]).map(
+    (name) => trimAndUnquote(name) + suffix,
+  );
+  for (const name of names) assertValidName(name, describeSource(settings, 'name'));
   const id = text('id') || formatDefaultId(context.hostname, context.unit, port, protocol);
-  refuse(id, sourceOf(settings, 'id'));
+  assertValidName(id, describeSource(settings, 'id'));
   const extra = context.extraTags.flatMap((tag) => splitList(render(tag, '--tags', context.data)));
   const tags = [...splitList(text('tags')), ...extra, ...(protocol === 'tcp' ? [] : [protocol])];
-  const attrs = [...settings.keys()].filter((key) => !OWN_KEYS.has(key) && !key.startsWith('check_'));
+  const attrs = [...settings.keys()].filter((key) => !RESERVED_KEYS.has(key) && !key.startsWith('check_'));
   return { names: [...new Set(names)], id, tags, attrs: Object.fromEntries(attrs.map((key) => [key, text(key)])) };
 }
 
-function sourceOf(settings: Settings, key: string): string {
+function describeSource(settings: Settings, key: string): string {
   return settings.get(key)?.source ?? `the default ${key}`;
 }
 
-function refuse(text: string, source: string): void {
-  const fault = nameFault(text);
+function assertValidName(text: string, source: string): void {
+  const fault = findNameError(text);
   if (fault !== undefined) throw new SettingError(`${source}: ${JSON.stringify(text)} is not allowed: ${fault}`);
 }
 
@@ -82,7 +90,7 @@ function refuse(text: string, source: string): void {
 function render(text: string, source: string, data: object): string {
   if (!text.includes('{{')) return text;
   try {
-    const output = dataTemplate(source, text)(data);
+    const output = compileDataTemplate(source, text)(data);
     if (output.includes('<no value>'))
       throw new SettingError(`${source}: the template uses a field that the container does not have`);
     return output;

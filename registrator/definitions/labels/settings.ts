@@ -4,7 +4,7 @@
  */
 import { parseBoolean } from '../../../lib/flags/boolean.ts';
 import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
-import { trimmed } from '../../../model/services/name-rules.ts';
+import { trimAndUnquote } from '../../../model/services/name-rules.ts';
 
 export interface Setting {
   readonly value: string;
@@ -33,7 +33,7 @@ const PORTS_KEY = new RegExp(`^(\\d+)(?:-(\\d+))?_(?:(${PROTOCOLS.join('|')})_)?
  * for a single port, for a range, for all ports. At equal specificity, a label overrides an environment variable, and
  * `roster.*` overrides `SERVICE_*`.
  */
-export function portSettings(
+export function readPortSettings(
   env: readonly string[],
   labels: Readonly<Record<string, string>>,
   port: number,
@@ -41,27 +41,27 @@ export function portSettings(
   labelKind: 'label' | 'annotation' = 'label',
 ): Settings {
   const settings = new Map<string, Setting & { rank: number }>();
-  const offer = (name: string, value: string, what: string): void => {
+  const addSetting = (name: string, value: string, sourceKind: string): void => {
     const parsed = parseName(name);
     if (parsed === undefined || port < parsed.first || port > parsed.last) return;
     if (parsed.protocol !== undefined && parsed.protocol !== protocol) return;
     const ofPort = parsed.last !== Number.POSITIVE_INFINITY;
     const rank = ofPort ? (parsed.protocol === undefined ? 0 : 4) + (parsed.first === parsed.last ? 2 : 1) : 0;
     if (rank < (settings.get(parsed.key)?.rank ?? 0)) return;
-    settings.set(parsed.key, { value: trimmed(value), source: `${what} ${name}`, ofPort, rank });
+    settings.set(parsed.key, { value: trimAndUnquote(value), source: `${sourceKind} ${name}`, ofPort, rank });
   };
   for (const pair of env) {
     const at = pair.indexOf('=');
-    if (at > 0) offer(pair.slice(0, at), pair.slice(at + 1), 'environment variable');
+    if (at > 0) addSetting(pair.slice(0, at), pair.slice(at + 1), 'environment variable');
   }
   const isOwn = (name: string): number => Number(name.startsWith(LABEL_PREFIX));
   for (const [name, value] of Object.entries(labels).sort(([a], [b]) => isOwn(a) - isOwn(b)))
-    offer(name, value, labelKind);
+    addSetting(name, value, labelKind);
   return settings;
 }
 
 /** Returns the ports that the settings refer to, such as `443/tcp` for `SERVICE_443_NAME`. */
-export function namedPorts(env: readonly string[], labels: Readonly<Record<string, string>>): string[] {
+export function listConfiguredPorts(env: readonly string[], labels: Readonly<Record<string, string>>): string[] {
   const names = [...env.map((pair) => pair.split('=', 1)[0]!), ...Object.keys(labels)];
   return names.flatMap((name) => {
     const parsed = parseName(name);

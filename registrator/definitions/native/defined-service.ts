@@ -7,15 +7,15 @@ import { DefinitionError, type ServiceDefinition } from './definition.ts';
  * Builds a service from a definition, excluding its checks. `path` identifies the definition in error messages, such as
  * `service[0]`.
  */
-export function serviceOf(
+export function buildService(
   definition: ServiceDefinition,
-  place: string,
+  path: string,
   origin: string,
   { hostname, tags: common, ownAddress }: Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>,
 ): Service {
   const { name, port, protocol = 'tcp', attrs = {}, tags = [], ip = ownAddress(), addresses, reads } = definition;
   if (ip === undefined) {
-    throw new DefinitionError(`${place}.ip: this host has no externally reachable address; set this field or --ip`);
+    throw new DefinitionError(`${path}.ip: this host has no externally reachable address; set this field or --ip`);
   }
   return {
     name,

@@ -10,9 +10,9 @@ import { parseStatuses } from '../../../health-checks/statuses.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { PROTOCOLS } from '../../../model/services/instance.ts';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
-import { nameFault, trimmed } from '../../../model/services/name-rules.ts';
+import { findNameError, trimAndUnquote } from '../../../model/services/name-rules.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../../model/services/override.ts';
-import { READS_MAX, readKeyFault } from '../../../model/services/reads.ts';
+import { findReadKeyError, READS_MAX } from '../../../model/services/reads.ts';
 import { withPort } from '../../address/tagged.ts';
 import { splitList } from '../labels/settings.ts';
 
@@ -31,9 +31,9 @@ const FIELD_ALIASES: Readonly<Record<string, string>> = {
   tcp_use_tls: 'tls',
 };
 /** Purely descriptive Consul fields. */
-const FIELDS_IGNORED = new Set(['check_id', 'notes', 'service_id']);
+const IGNORED_FIELDS = new Set(['check_id', 'notes', 'service_id']);
 /** Consul fields that are accepted for compatibility but have no effect, and so produce a warning. */
-const FIELDS_INEFFECTIVE = new Set([
+const NO_OP_FIELDS = new Set([
   'enable_tag_override',
   'kind',
   'token',
@@ -46,7 +46,7 @@ const FIELDS_INEFFECTIVE = new Set([
  * Converts strings to numbers and booleans. YAML scalars are read as strings, because YAML's implicit typing would
  * mangle `1.10` and `no`.
  */
-const fromText = (value: unknown): unknown => {
+const coerceScalar = (value: unknown): unknown => {
   if (typeof value !== 'string') return value;
   if (/^\d+$/.test(value)) return Number(value);
   return value === 'true' ? true : value === 'false' ? false : value;
@@ -68,9 +68,9 @@ const duration = (minMs: number, maxMs = HOUR_MS, max = 'one hour') =>
 
 const keyPart = z
   .string()
-  .transform(trimmed)
+  .transform(trimAndUnquote)
   .superRefine((text, context) => {
-    const fault = nameFault(text);
+    const fault = findNameError(text);
     if (fault !== undefined) context.addIssue({ code: 'custom', message: `"${text}" is not allowed: ${fault}` });
   });
 const address = z
@@ -81,24 +81,24 @@ const address = z
   });
 /** Explicit `port` value for a service with no port, so that omitting the field is still an error. */
 export const NO_PORT = 'none';
-const PORT_EXPECTED = 'expected a single port from 1 to 65535 (the port that clients connect to)';
-const WEIGHT_EXPECTED = `expected an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`;
-const port = z.preprocess(fromText, z.int({ error: PORT_EXPECTED }).min(1).max(65_535));
+const PORT_ERROR = 'expected a single port from 1 to 65535 (the port that clients connect to)';
+const WEIGHT_ERROR = `expected an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`;
+const port = z.preprocess(coerceScalar, z.int({ error: PORT_ERROR }).min(1).max(65_535));
 const text = z.string({ error: 'expected a string; put the value in quotes' });
 const attribute = z.union([z.string(), z.number(), z.boolean()]).transform(String);
-const times = z.preprocess(fromText, z.int().min(1).max(100));
-const flag = z.preprocess(fromText, z.boolean());
-const place = z.string().regex(/^(?:\[[^\]]+\]|[^:]+):\d+$/);
+const threshold = z.preprocess(coerceScalar, z.int().min(1).max(100));
+const flag = z.preprocess(coerceScalar, z.boolean());
+const hostPort = z.string().regex(/^(?:\[[^\]]+\]|[^:]+):\d+$/);
 const command = z
   .array(text)
   .min(1)
   .transform((words) => words as [string, ...string[]]);
 
-const readKeys = z
+const readsSchema = z
   .union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of keys' })
   .superRefine((keys, context) => {
     const fault =
-      keys.length > READS_MAX ? `too many keys; the limit is ${READS_MAX}` : keys.map(readKeyFault).find(Boolean);
+      keys.length > READS_MAX ? `too many keys; the limit is ${READS_MAX}` : keys.map(findReadKeyError).find(Boolean);
     if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
   });
 
@@ -109,9 +109,9 @@ const check = z
     /** A path on the registered address, or a full HTTP or HTTPS URL. */
     http: z.string().regex(/^(?:\/|https?:\/\/)/, { error: 'expected a path ("/health") or an http(s) URL' }),
     /** `true` for the registered address, or another `host:port`. */
-    tcp: z.preprocess(fromText, z.union([z.literal(true), place], { error: 'expected true or "host:port"' })),
+    tcp: z.preprocess(coerceScalar, z.union([z.literal(true), hostPort], { error: 'expected true or "host:port"' })),
     /** gRPC health checking protocol: `true` for the whole server, or a service name. */
-    grpc: z.preprocess(fromText, z.union([z.literal(true), z.string()])),
+    grpc: z.preprocess(coerceScalar, z.union([z.literal(true), z.string()])),
     /** A command to run on this host, with its arguments. */
     command,
     /** Maximum time between heartbeats. */
@@ -131,8 +131,8 @@ const check = z
     headers: z.record(z.string(), z.union([z.string(), z.array(z.string()).transform((values) => values.join(', '))])),
     interval: duration(CHECK_INTERVAL_MIN_MS),
     timeout: duration(10),
-    rise: times,
-    fall: times,
+    rise: threshold,
+    fall: threshold,
     grace: duration(0),
     initial: z.enum(['up', 'starting', 'passing', 'critical', 'warning']).transform((word) => {
       // A warning does not take a service out of rotation.
@@ -160,7 +160,7 @@ const fields = z.strictObject({
   id: keyPart.optional(),
   ip: z.preprocess((value) => (value === '' ? undefined : value), address.optional()),
   /** Becomes 0 for a service without a port. */
-  port: z.union([z.literal(NO_PORT).transform(() => 0), port], { error: PORT_EXPECTED }),
+  port: z.union([z.literal(NO_PORT).transform(() => 0), port], { error: PORT_ERROR }),
   protocol: z
     .string()
     .toLowerCase()
@@ -169,12 +169,12 @@ const fields = z.strictObject({
   tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of strings' }).optional(),
   attrs: z.record(z.string(), attribute).optional(),
   /** Overrides the `weight` attribute. */
-  weight: z.preprocess(fromText, z.int({ error: WEIGHT_EXPECTED }).min(0).max(OVERRIDE_WEIGHT_MAX)).optional(),
+  weight: z.preprocess(coerceScalar, z.int({ error: WEIGHT_ERROR }).min(0).max(OVERRIDE_WEIGHT_MAX)).optional(),
   /** The keys that the service reads. A trailing slash denotes every key under that prefix. */
-  reads: readKeys.optional(),
+  reads: readsSchema.optional(),
   /** Additional addresses, keyed by tag: `ip`, `ip:port`, or a Consul-style object with `address` and `port`. */
   addresses: z.record(z.string(), z.union([z.string().min(1), taggedAddress])).optional(),
-  check: z.union([check.transform((one) => [one]), z.array(check)]).optional(),
+  check: z.union([check.transform((single) => [single]), z.array(check)]).optional(),
 });
 
 const service = fields
@@ -184,7 +184,7 @@ const service = fields
   })
   .transform(({ addresses, ...rest }) => ({
     ...rest,
-    addresses: addresses && completeAddresses(addresses, rest.port),
+    addresses: addresses && normalizeAddresses(addresses, rest.port),
   }));
 
 function needsPort({ http, tcp }: z.output<typeof check>): boolean {
@@ -192,7 +192,7 @@ function needsPort({ http, tcp }: z.output<typeof check>): boolean {
 }
 
 /** Returns `ip:port` for each tag. The port defaults to the service's port. */
-function completeAddresses(
+function normalizeAddresses(
   addresses: NonNullable<z.output<typeof fields>['addresses']>,
   port: number,
 ): Record<string, string> {
@@ -216,48 +216,47 @@ export class DefinitionError extends Error {
  * @throws DefinitionError if the service is invalid
  */
 export function readService(data: unknown, path: string, warnings: string[] = []): ServiceDefinition {
-  const result = service.safeParse(withOwnNames(data, path, warnings));
+  const result = service.safeParse(canonicalizeFields(data, path, warnings));
   if (result.success) return result.data;
-  throw new DefinitionError(result.error.issues.flatMap((issue) => issueLines(issue, path)).join('\n'));
+  throw new DefinitionError(result.error.issues.flatMap((issue) => formatIssue(issue, path)).join('\n'));
 }
 
 /** Converts field names to Roster's, including inside checks. Accepts any case and Consul's names. */
-function withOwnNames(data: unknown, path: string, warnings: string[]): unknown {
-  if (Array.isArray(data)) return data.map((item, at) => withOwnNames(item, `${path}[${at}]`, warnings));
+function canonicalizeFields(data: unknown, path: string, warnings: string[]): unknown {
+  if (Array.isArray(data)) return data.map((item, at) => canonicalizeFields(item, `${path}[${at}]`, warnings));
   if (typeof data !== 'object' || data === null) return data;
   const fields: Record<string, unknown> = {};
   let consul = false;
-  for (const [written, value] of Object.entries(data)) {
-    const words = written.replace(/([a-z])([A-Z])/g, '$1_$2').replace(/([A-Z])([A-Z][a-z])/g, '$1_$2');
+  for (const [rawName, value] of Object.entries(data)) {
+    const words = rawName.replace(/([a-z])([A-Z])/g, '$1_$2').replace(/([A-Z])([A-Z][a-z])/g, '$1_$2');
     const snake = words.toLowerCase();
-    if (FIELDS_INEFFECTIVE.has(snake) && value)
-      warnings.push(`${path}.${written}: has no effect in a native definition`);
-    if (FIELDS_IGNORED.has(snake) || FIELDS_INEFFECTIVE.has(snake)) continue;
+    if (NO_OP_FIELDS.has(snake) && value) warnings.push(`${path}.${rawName}: has no effect in a native definition`);
+    if (IGNORED_FIELDS.has(snake) || NO_OP_FIELDS.has(snake)) continue;
     const name = FIELD_ALIASES[snake] ?? snake;
     // Native checks use `command` and HTTP paths, so `args` or a full URL indicates a Consul check.
     consul ||= snake === 'args' || (snake === 'http' && /^https?:/.test(String(value)));
     if (name in fields)
-      throw new DefinitionError(`${path}: "${written}" and another field both set "${name}"; remove one of them`);
-    fields[name] = name === 'check' ? withOwnNames(value, `${path}.check`, warnings) : value;
+      throw new DefinitionError(`${path}: "${rawName}" and another field both set "${name}"; remove one of them`);
+    fields[name] = name === 'check' ? canonicalizeFields(value, `${path}.check`, warnings) : value;
   }
   return consul ? { consul, ...fields } : fields;
 }
 
-function issueLines(issue: z.core.$ZodIssue, path: string): string[] {
-  const place = issue.path.reduce<string>(
-    (before, part) => (typeof part === 'number' ? `${before}[${part}]` : `${before}.${String(part)}`),
+function formatIssue(issue: z.core.$ZodIssue, path: string): string[] {
+  const fieldPath = issue.path.reduce<string>(
+    (prefix, part) => (typeof part === 'number' ? `${prefix}[${part}]` : `${prefix}.${String(part)}`),
     path,
   );
   // A union reports errors for every alternative. The alternative with the deepest error path is the best match.
   if (issue.code === 'invalid_union' && issue.errors.length > 0) {
-    const deepest = issue.errors.toSorted((a, b) => depth(b) - depth(a))[0]!;
-    if (depth(deepest) > 0 || issue.message === 'Invalid input') {
-      return deepest.flatMap((inner) => issueLines({ ...inner, path: [...issue.path, ...inner.path] }, path));
+    const deepest = issue.errors.toSorted((a, b) => maxPathDepth(b) - maxPathDepth(a))[0]!;
+    if (maxPathDepth(deepest) > 0 || issue.message === 'Invalid input') {
+      return deepest.flatMap((inner) => formatIssue({ ...inner, path: [...issue.path, ...inner.path] }, path));
     }
   }
-  return [`${place}: ${issue.message}`];
+  return [`${fieldPath}: ${issue.message}`];
 }
 
-function depth(issues: readonly z.core.$ZodIssue[]): number {
+function maxPathDepth(issues: readonly z.core.$ZodIssue[]): number {
   return Math.max(0, ...issues.map((issue) => issue.path.length));
 }

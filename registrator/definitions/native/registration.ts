@@ -5,10 +5,10 @@ import type { CheckDefinition } from '../../../health-checks/definition.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { isObject } from '../../../model/json.ts';
 import type { CheckStatus } from '../../../model/services/check-result.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { SourceContext } from '../source-context.ts';
-import { serviceOf } from './defined-service.ts';
+import { buildService } from './defined-service.ts';
 import { DefinitionError, readService } from './definition.ts';
 
 /** Maximum number of checks per service. */
@@ -66,47 +66,47 @@ const options = z.object({
 });
 
 /** Parses the service file format, plus the optional `keep` and `deregister_after` fields. */
-export const ownForm: RegistrationForm = (body, context, canKeep) => {
-  const data = unwrapped(body);
-  const read = options.safeParse(data);
-  if (!read.success) throw new Refusal(400, read.error.issues.map(({ message }) => message).join('\n'));
-  const { keep, deregister_after: deregisterAfterMs } = read.data;
+export const nativeForm: RegistrationForm = (body, context, canKeep) => {
+  const data = unwrapService(body);
+  const parsed = options.safeParse(data);
+  if (!parsed.success) throw new RequestError(400, parsed.error.issues.map(({ message }) => message).join('\n'));
+  const { keep, deregister_after: deregisterAfterMs } = parsed.data;
   const { keep: _keep, deregister_after: _after, ...fields } = data;
   if (keep && !canKeep) {
-    throw new Refusal(
+    throw new RequestError(
       400,
       'keep: this agent cannot persist registrations without a state directory; start it with --state-dir',
     );
   }
-  const { service, checks } = definedService(fields, 'api', context);
+  const { service, checks } = parseServiceFields(fields, 'api', context);
   if (deregisterAfterMs !== undefined && checks.length === 0) {
-    throw new Refusal(400, 'deregister_after: requires a health check; add "check" to the service');
+    throw new RequestError(400, 'deregister_after: requires a health check; add "check" to the service');
   }
   return { service, checks: checks.map((check) => ({ ...check, deregisterAfterMs })), keep };
 };
 
 /** Validates a service using the service file rules, and applies defaults. */
-export function definedService(
+export function parseServiceFields(
   fields: unknown,
   origin: string,
   context: FormContext,
 ): { service: Service; checks: RegisteredCheck[] } {
   try {
     const definition = readService(fields, 'service');
-    const service = serviceOf(definition, 'service', origin, context);
+    const service = buildService(definition, 'service', origin, context);
     const checks = (definition.check ?? []).map((check, i) => ({
       id: `${fullName(service)}/${i + 1}`,
       definition: check,
     }));
     return { service, checks };
   } catch (error) {
-    throw error instanceof DefinitionError ? new Refusal(400, error.message) : error;
+    throw error instanceof DefinitionError ? new RequestError(400, error.message) : error;
   }
 }
 
 /** Also accepts `{"service": {...}}`, the format of a service file. */
-function unwrapped(body: unknown): Record<string, unknown> {
+function unwrapService(body: unknown): Record<string, unknown> {
   const inner = isObject(body) && Object.keys(body).length === 1 && isObject(body.service) ? body.service : body;
   if (isObject(inner)) return inner;
-  throw new Refusal(400, 'expected one service as a JSON object, such as {"name": "shop", "port": 8080}');
+  throw new RequestError(400, 'expected one service as a JSON object, such as {"name": "shop", "port": 8080}');
 }

@@ -1,15 +1,15 @@
 /**
  * Routes that let applications register, deregister and report their status. They extend the service routes in
- * operate/http.ts, which also apply to services registered through this API.
+ * serve/monitoring/routes.ts, which also apply to services registered through this API.
  */
 
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { STORE_WAIT_MS, waitForStore } from '../../agent/store-wait.ts';
 import type { Registration } from '../../definitions/native/registration.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import { fullName, type Service } from '../../service/service.ts';
-import { REGISTRATIONS_MAX, type Registered, type Registrations } from '../../sources/api/registrations.ts';
+import { REGISTRATIONS_MAX, type RegisteredService, type Registrations } from '../../sources/api/registrations.ts';
 import { readJson } from '../http/body.ts';
 
 /** Maximum length of reported check output, in characters. */
@@ -17,39 +17,40 @@ export const OUTPUT_CHARS_MAX = 4_096;
 
 const STATUS = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
 
-export function serviceRoutes(agent: RunningAgent, registrations: Registrations): Hono {
+export function createServiceRoutes(agent: RunningAgent, registrations: Registrations): Hono {
   const app = new Hono();
   /** Returns 202 if the change has not reached the store yet. The agent keeps retrying. */
-  const settled = async (name: string): Promise<200 | 202> => ((await agent.flush(STORE_WAIT_MS, name)) ? 200 : 202);
+  const waitForStatus = async (name: string): Promise<200 | 202> =>
+    (await agent.flush(STORE_WAIT_MS, name)) ? 200 : 202;
   /** Deregistrations that have not yet been confirmed to a caller, oldest first. */
   const unconfirmed = new Set<string>();
 
   app.on(['POST', 'PUT'], '/services', async (context) => {
     const body = await readJson(context);
-    const registered = await registrations.register('api', body, refuseTaken(agent, registrations));
-    const status = await settled(registered.service.name);
-    refuseDenied(agent, registered.service.name);
-    return json(context, shown(agent, registered), status);
+    const registered = await registrations.register('api', body, createConflictCheck(agent, registrations));
+    const status = await waitForStatus(registered.service.name);
+    assertNotDenied(agent, registered.service.name);
+    return jsonResponse(context, toServiceResponse(agent, registered), status);
   });
   app.get('/services/:name/:id', (context) => {
     const { name, id } = context.req.param();
     const registered = registrations.get(`${name}/${id}`);
-    if (registered !== undefined) return json(context, shown(agent, registered));
+    if (registered !== undefined) return jsonResponse(context, toServiceResponse(agent, registered));
     const service = agent.services().get(`${name}/${id}`);
     if (service === undefined) return context.text(`service ${name}/${id} not found\n`, 404);
     const { checks: _checks, ...fields } = service;
-    return json(context, fields);
+    return jsonResponse(context, fields);
   });
   app.delete('/services/:name/:id', async (context) => {
     const { name, id } = context.req.param();
     const service = `${name}/${id}`;
     const registered = registrations.get(service)?.service;
-    if (registered !== undefined && isFromFile(registered)) throw notRemovable(registered);
+    if (registered !== undefined && isFromFile(registered)) throw notRemovableError(registered);
     const isRetry = unconfirmed.has(service) && registered === undefined && !agent.services().has(service);
     if (!isRetry) await deregister(service, agent, registrations);
     unconfirmed.add(service);
     if (unconfirmed.size > REGISTRATIONS_MAX) unconfirmed.delete(unconfirmed.values().next().value!);
-    const status = await settled(name);
+    const status = await waitForStatus(name);
     if (status === 200) unconfirmed.delete(service);
     return context.text('ok\n', status);
   });
@@ -59,7 +60,7 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
     const registered = registrations.get(`${name}/${id}`);
     if (registered === undefined) return next();
     if (!registered.checks.some((check) => check.hasTtl)) {
-      throw new Refusal(409, `${name}/${id} has no TTL check, so it does not accept heartbeats`);
+      throw new RequestError(409, `${name}/${id} has no TTL check, so it does not accept heartbeats`);
     }
     const reason = (context.req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
     registrations.report(`${name}/${id}`, STATUS[word as keyof typeof STATUS], reason);
@@ -69,13 +70,17 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
 }
 
 /** @throws RequestError if the agent lacks permission to write the service */
-export function refuseDenied(agent: RunningAgent, name: string): void {
+export function assertNotDenied(agent: RunningAgent, name: string): void {
   const reason = agent.writes.denials.get(name);
-  if (reason !== undefined) throw new Refusal(403, `${reason}; the agent retries until you deregister the service`);
+  if (reason !== undefined)
+    throw new RequestError(403, `${reason}; the agent retries until you deregister the service`);
 }
 
 /** Returns a validator that rejects a service whose name and ID are already used by another source. */
-export function refuseTaken(agent: RunningAgent, registrations: Registrations): (registration: Registration) => void {
+export function createConflictCheck(
+  agent: RunningAgent,
+  registrations: Registrations,
+): (registration: Registration) => void {
   return ({ service }) => {
     const name = fullName(service);
     const registered = registrations.get(name)?.service;
@@ -83,7 +88,7 @@ export function refuseTaken(agent: RunningAgent, registrations: Registrations): 
     if (registered !== undefined && (service.consul !== undefined || !isFromFile(registered))) return;
     const holder = agent.services().get(name);
     if (holder === undefined) return;
-    throw new Refusal(409, `${name} is already defined by ${holder.origin}; choose a different ID`);
+    throw new RequestError(409, `${name} is already defined by ${holder.origin}; choose a different ID`);
   };
 }
 
@@ -91,25 +96,28 @@ export function refuseTaken(agent: RunningAgent, registrations: Registrations): 
 export async function deregister(service: string, agent: RunningAgent, registrations: Registrations): Promise<void> {
   if (registrations.get(service) === undefined) {
     const other = agent.services().get(service);
-    if (other === undefined) throw new Refusal(404, `service ${service} not found`);
-    throw notRemovable(other);
+    if (other === undefined) throw new RequestError(404, `service ${service} not found`);
+    throw notRemovableError(other);
   }
-  agent.maintain(service, false);
+  agent.setMaintenance(service, false);
   await registrations.deregister(service);
 }
 
 const isFromFile = ({ origin }: Service): boolean => origin.startsWith('file:');
 
-function notRemovable(service: Service): Refusal {
-  return new Refusal(409, `${fullName(service)} is defined by ${service.origin} and cannot be removed through the API`);
+function notRemovableError(service: Service): RequestError {
+  return new RequestError(
+    409,
+    `${fullName(service)} is defined by ${service.origin} and cannot be removed through the API`,
+  );
 }
 
 /** Appends a newline for readability in a terminal. */
-function json(context: Context, value: object, status: 200 | 202 = 200): Response {
+function jsonResponse(context: Context, value: object, status: 200 | 202 = 200): Response {
   return context.body(`${JSON.stringify(value)}\n`, status, { 'content-type': 'application/json' });
 }
 
-function shown(agent: RunningAgent, { service, checks }: Registered): object {
+function toServiceResponse(agent: RunningAgent, { service, checks }: RegisteredService): object {
   // Omit `failures`, because the checks below already include the reasons.
   const { checks: _checks, failures: _failures, ...fields } = agent.services().get(fullName(service)) ?? service;
   return {

@@ -11,21 +11,21 @@ import type { ApiSources } from '../../sources/api/sources.ts';
 import { readJson } from '../http/body.ts';
 import { type Access, prefixAccess } from './access/caller.ts';
 import type { Callers } from './access/callers.ts';
-import { layoutAccesses, serviceAccesses } from './access/service-keys.ts';
+import { listLayoutAccesses, listServiceAccesses } from './access/service-keys.ts';
 import { LocalServices } from './agent/local-services.ts';
-import { answerError } from './kv/parts.ts';
+import { toErrorResponse } from './kv/parts.ts';
 
 /** Checking a write permission costs a Raft entry, so heartbeats reuse a grant for Consul's default token TTL. */
 const HEARTBEAT_GRANT_MS = 30_000;
 
 /** Probes and metrics. Consul also serves `/v1/status/` without a token. */
-const OPEN = ['/health', '/ready', '/metrics', '/v1/status/*'];
+const PUBLIC_ROUTES = ['/health', '/ready', '/metrics', '/v1/status/*'];
 /** These routes authorize the keys that they access themselves. */
-const SELF_CHECKED = ['/v1/kv/*', '/v1/session/*', '/v1/txn'];
+const SELF_AUTHORIZED_ROUTES = ['/v1/kv/*', '/v1/session/*', '/v1/txn'];
 /** These routes and their rules look up the agent's own services and checks. */
-const LOCAL = ['/services/*', '/v1/agent/*'];
+const LOCAL_ROUTES = ['/services/*', '/v1/agent/*'];
 
-export interface GuardParts {
+export interface GuardDeps {
   readonly agent: RunningAgent;
   /** Undefined unless `--api` is set. */
   readonly sources: ApiSources | undefined;
@@ -35,41 +35,41 @@ export interface GuardParts {
   readonly catalogRoot: string | undefined;
 }
 
-type Needs = (context: Context) => Promise<readonly Access[]> | readonly Access[];
-type Rule = readonly [methods: string[], paths: string[], needs: Needs, maxAgeMs?: number];
+type AccessResolver = (context: Context) => Promise<readonly Access[]> | readonly Access[];
+type Rule = readonly [methods: string[], paths: string[], needs: AccessResolver, maxAgeMs?: number];
 
 /** Returns middleware to mount before the routes. */
-export function guardRoutes(parts: GuardParts): Hono {
+export function createRouteGuard(deps: GuardDeps): Hono {
   const app = new Hono();
-  for (const path of LOCAL) {
+  for (const path of LOCAL_ROUTES) {
     // Wait for services to load: clients treat a 404 as final, and a service that is not loaded yet would bypass
     // authorization.
     app.use(path, async (_context, next) => {
-      await parts.agent.loaded;
+      await deps.agent.loaded;
       await next();
     });
   }
-  const decided = new WeakSet<Context>();
-  for (const path of [...OPEN, ...SELF_CHECKED]) {
+  const handled = new WeakSet<Context>();
+  for (const path of [...PUBLIC_ROUTES, ...SELF_AUTHORIZED_ROUTES]) {
     app.use(path, (context, next) => {
-      decided.add(context);
+      handled.add(context);
       return next();
     });
   }
-  const otherwise: Rule = [['ALL'], ['*'], () => []];
+  const fallbackRule: Rule = [['ALL'], ['*'], () => []];
   for (const [methods, paths, needs, maxAgeMs] of [
-    ...catalogRules(parts),
-    ...nativeRules(parts),
-    ...apiRules(parts),
-    otherwise,
+    ...buildCatalogRules(deps),
+    ...buildNativeRules(deps),
+    ...buildApiRules(deps),
+    fallbackRule,
   ]) {
     app.on(methods, paths, async (context, next) => {
-      if (decided.has(context)) return next();
-      decided.add(context);
+      if (handled.has(context)) return next();
+      handled.add(context);
       try {
-        await parts.callers.checkLocal(context, () => needs(context), maxAgeMs);
+        await deps.callers.checkLocal(context, () => needs(context), maxAgeMs);
       } catch (error) {
-        return answerError(error as Error, context);
+        return toErrorResponse(error as Error, context);
       }
       return next();
     });
@@ -78,7 +78,7 @@ export function guardRoutes(parts: GuardParts): Hono {
 }
 
 /** `/v1/catalog/register` and `deregister` also check the keys that they write. */
-function catalogRules({ catalogRoot: root }: GuardParts): Rule[] {
+function buildCatalogRules({ catalogRoot: root }: GuardDeps): Rule[] {
   if (root === undefined) return [];
   const read = (name: string | undefined) => [prefixAccess(name === undefined ? root : `${root}${name}/`, false)];
   const byName = ['catalog/service', 'catalog/connect', 'health/service', 'health/checks', 'health/connect'];
@@ -90,56 +90,56 @@ function catalogRules({ catalogRoot: root }: GuardParts): Rule[] {
   ];
 }
 
-function nativeRules({ agent, sources, layouts }: GuardParts): Rule[] {
-  const named =
-    (writes: boolean): Needs =>
+function buildNativeRules({ agent, sources, layouts }: GuardDeps): Rule[] {
+  const byService =
+    (writes: boolean): AccessResolver =>
     ({ req }) => {
       const name = `${req.param('name')!}/${req.param('id')!}`;
       const service = agent.services().get(name) ?? sources?.registrations.get(name)?.service;
-      return service === undefined ? [] : serviceAccesses([service], layouts, writes);
+      return service === undefined ? [] : listServiceAccesses([service], layouts, writes);
     };
   return [
-    [['GET'], ['/services'], () => layoutAccesses(layouts, false)],
-    [['GET'], ['/services/:name/:id'], named(false)],
-    [['PUT'], ['/services/:name/:id/:word{pass|warn|fail}'], named(true), HEARTBEAT_GRANT_MS],
-    [['PUT', 'DELETE'], ['/services/:name/:id', '/services/:name/:id/maintenance'], named(true)],
+    [['GET'], ['/services'], () => listLayoutAccesses(layouts, false)],
+    [['GET'], ['/services/:name/:id'], byService(false)],
+    [['PUT'], ['/services/:name/:id/:word{pass|warn|fail}'], byService(true), HEARTBEAT_GRANT_MS],
+    [['PUT', 'DELETE'], ['/services/:name/:id', '/services/:name/:id/maintenance'], byService(true)],
   ];
 }
 
-function apiRules({ agent, sources, layouts }: GuardParts): Rule[] {
+function buildApiRules({ agent, sources, layouts }: GuardDeps): Rule[] {
   if (sources === undefined) return [];
   const { registrations, hostChecks } = sources;
   const services = new LocalServices(agent, sources);
-  const reads = (found: readonly Service[]) => serviceAccesses(found, layouts, false);
+  const reads = (found: readonly Service[]) => listServiceAccesses(found, layouts, false);
   const writes = (...found: (Service | undefined)[]) =>
-    serviceAccesses(
-      found.filter((one) => one !== undefined),
+    listServiceAccesses(
+      found.filter((service) => service !== undefined),
       layouts,
       true,
     );
   const byId = ({ req }: Context): Service => services.find(req.param('id')!).service;
   // Host checks and node maintenance affect every service on the host.
-  const wholeHost = () => layoutAccesses(layouts, true);
-  const byCheck: Needs = ({ req }) => {
+  const wholeHost = () => listLayoutAccesses(layouts, true);
+  const byCheck: AccessResolver = ({ req }) => {
     const id = req.param('id')!;
-    return hostChecks.get(id) ? wholeHost() : writes(registrations.byCheck(id)?.service);
+    return hostChecks.get(id) ? wholeHost() : writes(registrations.findByCheck(id)?.service);
   };
   const register =
-    (form: string): Needs =>
+    (form: string): AccessResolver =>
     async (context) => {
       const { service } = registrations.parse(form, await readJson(context));
-      const replaced = [registrations.get(fullName(service)), registrations.byAlias(service.consul?.id ?? '')];
-      return writes(service, ...replaced.map((one) => one?.service));
+      const replaced = [registrations.get(fullName(service)), registrations.findByAlias(service.consul?.id ?? '')];
+      return writes(service, ...replaced.map((entry) => entry?.service));
     };
-  const registerCheck: Needs = async (context) => {
+  const registerCheck: AccessResolver = async (context) => {
     const { serviceid } = readConsulCheck(await readJson(context));
-    return serviceid ? writes(registrations.byAlias(serviceid)?.service) : wholeHost();
+    return serviceid ? writes(registrations.findByAlias(serviceid)?.service) : wholeHost();
   };
-  const byName: Needs = ({ req }) =>
+  const byName: AccessResolver = ({ req }) =>
     reads([...agent.services().values()].filter(({ name }) => name === req.param('name')));
   return [
     [['POST', 'PUT'], ['/services'], register('api')],
-    [['GET'], ['/v1/agent/services', '/v1/agent/checks'], () => layoutAccesses(layouts, false)],
+    [['GET'], ['/v1/agent/services', '/v1/agent/checks'], () => listLayoutAccesses(layouts, false)],
     [
       ['GET'],
       ['/v1/agent/service/:id{.+}', '/v1/agent/health/service/id/:id{.+}'],

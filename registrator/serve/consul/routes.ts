@@ -4,16 +4,16 @@
  */
 import { Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
-import { checkRoutes } from './agent/check-routes.ts';
+import { createCheckRoutes } from './agent/check-routes.ts';
 import { LocalServices } from './agent/local-services.ts';
-import type { AgentParts } from './agent/parts.ts';
-import { selfRoutes } from './agent/self-routes.ts';
-import { serviceRoutes } from './agent/service-routes.ts';
+import type { AgentRouteDeps } from './agent/parts.ts';
+import { createSelfRoutes } from './agent/self-routes.ts';
+import { createAgentServiceRoutes } from './agent/service-routes.ts';
 
 /** Mutating endpoints. As in Consul, they accept only PUT. */
-const CHANGES = [
+const MUTATING_PATHS = [
   '/agent/service/register',
   '/agent/service/:word{deregister|maintenance}/*',
   '/agent/check/*',
@@ -24,19 +24,19 @@ const CHANGES = [
 export function consulRoutes(
   agent: RunningAgent,
   sources: ApiSources,
-  shared: Pick<AgentParts, 'waits' | 'hasLeader' | 'listMembers' | 'dnsAddress'>,
+  shared: Pick<AgentRouteDeps, 'waits' | 'hasLeader' | 'listMembers' | 'dnsAddress'>,
 ): Hono {
   const app = new Hono().basePath('/v1');
   const parts = { agent, ...sources, services: new LocalServices(agent, sources), ...shared };
   app.onError((error, context) => {
-    if (error instanceof Refusal) return context.text(error.message, error.status);
+    if (error instanceof RequestError) return context.text(error.message, error.status);
     throw error;
   });
-  app.on(['GET', 'POST', 'DELETE'], CHANGES, (context) =>
+  app.on(['GET', 'POST', 'DELETE'], MUTATING_PATHS, (context) =>
     context.text(`method ${context.req.method} not allowed`, 405, { allow: 'PUT' }),
   );
-  app.route('/', selfRoutes(parts));
-  app.route('/', serviceRoutes(parts));
-  app.route('/', checkRoutes(parts));
+  app.route('/', createSelfRoutes(parts));
+  app.route('/', createAgentServiceRoutes(parts));
+  app.route('/', createCheckRoutes(parts));
   return app;
 }

@@ -15,12 +15,12 @@ export function unavailableRoutes(hasCatalog: boolean): Hono {
   app.all('/acl/*', (context) => context.text('ACL support disabled', 401));
   app.all('/*', (context) => {
     const { method, path } = context.req;
-    return context.text(`${method} ${path}: ${reasonFor(path, hasCatalog)}`, 501);
+    return context.text(`${method} ${path}: ${explainUnavailable(path, hasCatalog)}`, 501);
   });
   return app;
 }
 
-function reasonFor(path: string, hasCatalog: boolean): string {
+function explainUnavailable(path: string, hasCatalog: boolean): string {
   if (NEEDS_CATALOG.test(path) && !hasCatalog) {
     return 'this agent has no service catalog; start it with --layout json and an etcd v3 store';
   }

@@ -1,5 +1,5 @@
 /** Builds the answer for the healthy endpoints of a service. */
-import { inRandomOrder, inStableOrder } from './order.ts';
+import { rankForClient, shuffleByWeight } from './order.ts';
 import { type Endpoint, encodeRecord } from './records.ts';
 
 /** Encoded records. */
@@ -20,18 +20,18 @@ export type ZoneResolver = (hostname: string, type?: string) => Buffer[] | undef
  */
 export function answerService(all: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
   const endpoints = type === 'A' || type === 'AAAA' ? preferWeighted(all, type) : all;
-  const glueOf = ({ target, isHostname, address }: Endpoint, only?: string): Buffer[] =>
-    (isHostname ? resolve(target, only) : undefined) ??
-    (address && (!only || only === address.type) ? [address.glue] : []);
-  const shuffled = inRandomOrder(endpoints);
+  const findGlue = ({ target, isHostname, address }: Endpoint, onlyType?: string): Buffer[] =>
+    (isHostname ? resolve(target, onlyType) : undefined) ??
+    (address && (!onlyType || onlyType === address.type) ? [address.glue] : []);
+  const shuffled = shuffleByWeight(endpoints);
   if (type !== 'SRV' && endpoints.every(({ isHostname }) => isHostname)) {
-    const chosen = shuffled.find((endpoint) => glueOf(endpoint, type).length > 0) ?? shuffled[0]!;
-    return { answers: [encodeRecord({ type: 'CNAME', data: chosen.target }), ...glueOf(chosen, type)] };
+    const chosen = shuffled.find((endpoint) => findGlue(endpoint, type).length > 0) ?? shuffled[0]!;
+    return { answers: [encodeRecord({ type: 'CNAME', data: chosen.target }), ...findGlue(chosen, type)] };
   }
   return {
     answers: listRecords(shuffled, type),
-    additionals: type === 'SRV' ? uniqueTargets(shuffled).flatMap((endpoint) => glueOf(endpoint)) : [],
-    rankFor: (client) => listRecords(inStableOrder(endpoints, client), type),
+    additionals: type === 'SRV' ? dedupeByTarget(shuffled).flatMap((endpoint) => findGlue(endpoint)) : [],
+    rankFor: (client) => listRecords(rankForClient(endpoints, client), type),
   };
 }
 
@@ -51,11 +51,11 @@ function preferWeighted(endpoints: readonly Endpoint[], type: string): readonly 
 function listRecords(endpoints: readonly Endpoint[], type: string): Buffer[] {
   if (type === 'TXT') return endpoints.map(({ txt }) => txt);
   if (type === 'SRV') return endpoints.map(({ srv }) => srv).filter((srv) => srv !== undefined);
-  return uniqueTargets(endpoints).flatMap(({ isHostname, address }) =>
+  return dedupeByTarget(endpoints).flatMap(({ isHostname, address }) =>
     !isHostname && address?.type === type ? address.answer : [],
   );
 }
 
-function uniqueTargets(endpoints: readonly Endpoint[]): Endpoint[] {
+function dedupeByTarget(endpoints: readonly Endpoint[]): Endpoint[] {
   return [...new Map(endpoints.map((endpoint) => [endpoint.target, endpoint])).values()];
 }

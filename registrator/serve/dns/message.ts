@@ -46,20 +46,20 @@ export interface Query {
 export function readQuery(bytes: Buffer): Query | Buffer | undefined {
   // Never reply to a response, or two servers could loop forever.
   if (bytes.length < HEADER_BYTES || (bytes[2]! & RESPONSE) !== 0) return undefined;
-  if ((bytes[2]! & OPCODE) !== 0) return refusal(bytes, 'NOTIMP');
+  if ((bytes[2]! & OPCODE) !== 0) return encodeErrorResponse(bytes, 'NOTIMP');
   let packet: Packet;
   try {
     packet = decode(bytes);
   } catch {
-    return refusal(bytes, 'FORMERR');
+    return encodeErrorResponse(bytes, 'FORMERR');
   }
   const [question, ...others] = packet.questions ?? [];
-  const end = question === undefined ? undefined : questionEnd(bytes);
-  if (question === undefined || others.length > 0 || end === undefined) return refusal(bytes, 'FORMERR');
+  const end = question === undefined ? undefined : findQuestionEnd(bytes);
+  if (question === undefined || others.length > 0 || end === undefined) return encodeErrorResponse(bytes, 'FORMERR');
   const opt = packet.additionals?.find((record): record is OptAnswer => record.type === 'OPT');
   const udpBytes = Math.max(opt?.udpPayloadSize ?? 0, UDP_BYTES_DEFAULT);
   const query = { head: bytes.subarray(0, end), question, edns: opt !== undefined, udpBytes };
-  return opt !== undefined && opt.ednsVersion > 0 ? write(query, 0, 0, [[], [], []], BADVERS_UPPER) : query;
+  return opt !== undefined && opt.ednsVersion > 0 ? encodeResponse(query, 0, 0, [[], [], []], BADVERS_UPPER) : query;
 }
 
 /** Omits records that do not fit. If any answers are omitted, sets the TC flag so that the client retries over TCP. */
@@ -67,14 +67,18 @@ export function writeReply(query: Query, reply: Reply, bytesMax: number, client:
   const { rcode, answers, authorities = [], additionals = [] } = reply;
   const flags = rcode === 'REFUSED' ? 0 : AUTHORITATIVE;
   const room = bytesMax - query.head.length - (query.edns ? OPT_BYTES : 0);
-  const spare = room - sizeOf(answers) - sizeOf(authorities);
+  const spare = room - sumBytes(answers) - sumBytes(authorities);
   if (spare >= 0) {
-    return write(query, flags, RCODES[rcode], [answers, authorities, sizeOf(additionals) <= spare ? additionals : []]);
+    return encodeResponse(query, flags, RCODES[rcode], [
+      answers,
+      authorities,
+      sumBytes(additionals) <= spare ? additionals : [],
+    ]);
   }
-  return write(query, flags | TRUNCATED, RCODES[rcode], [truncate(reply, room, client), [], []]);
+  return encodeResponse(query, flags | TRUNCATED, RCODES[rcode], [truncate(reply, room, client), [], []]);
 }
 
-const sizeOf = (records: readonly Buffer[]): number => records.reduce((sum, { length }) => sum + length, 0);
+const sumBytes = (records: readonly Buffer[]): number => records.reduce((sum, { length }) => sum + length, 0);
 
 /**
  * A client that does not retry treats missing records as removed instances, so it must get the same subset every time.
@@ -92,17 +96,17 @@ function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string)
 
 /** Encodes an empty, truncated response that makes the client retry over TCP. It is no larger than the query. */
 export function writeTruncated(query: Query): Buffer {
-  return write(query, TRUNCATED, 0, [[], [], []]);
+  return encodeResponse(query, TRUNCATED, 0, [[], [], []]);
 }
 
-function write(
+function encodeResponse(
   { head, edns }: Pick<Query, 'head' | 'edns'>,
   flags: number,
   rcode: number,
   [answers, authorities, additionals]: readonly [readonly Buffer[], readonly Buffer[], readonly Buffer[]],
   extendedRcode = 0,
 ): Buffer {
-  const opt = edns ? [optRecord(extendedRcode)] : [];
+  const opt = edns ? [encodeOptRecord(extendedRcode)] : [];
   const response = Buffer.concat([head, ...answers, ...authorities, ...additionals, ...opt]);
   response[2] = RESPONSE | flags | (head[2]! & RECURSION_DESIRED);
   response[3] = rcode;
@@ -113,23 +117,23 @@ function write(
 }
 
 /** Layout: root name, type 41, this server's UDP payload size, extended RCODE, version 0, no flags, no options. */
-function optRecord(extendedRcode: number): Buffer {
+function encodeOptRecord(extendedRcode: number): Buffer {
   return Buffer.from([0, 0, 41, PUBLIC_BYTES_MAX >> 8, PUBLIC_BYTES_MAX & 0xff, extendedRcode, 0, 0, 0, 0, 0]);
 }
 
 /**
  * Returns the end offset of the question, or undefined if its name uses a compression pointer, which no client sends.
  */
-function questionEnd(bytes: Buffer): number | undefined {
-  let at = HEADER_BYTES;
-  for (let length = bytes[at]; length !== 0; length = bytes[at]) {
+function findQuestionEnd(bytes: Buffer): number | undefined {
+  let offset = HEADER_BYTES;
+  for (let length = bytes[offset]; length !== 0; length = bytes[offset]) {
     if (length === undefined || length > LABEL_BYTES_MAX) return undefined;
-    at += 1 + length;
+    offset += 1 + length;
   }
-  return at + 1 + QUESTION_TAIL_BYTES;
+  return offset + 1 + QUESTION_TAIL_BYTES;
 }
 
-function refusal(bytes: Buffer, rcode: 'FORMERR' | 'NOTIMP'): Buffer {
+function encodeErrorResponse(bytes: Buffer, rcode: 'FORMERR' | 'NOTIMP'): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   bytes.copy(header, 0, 0, 3);
   header[2] = RESPONSE | (header[2]! & (OPCODE | RECURSION_DESIRED));

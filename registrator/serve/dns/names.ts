@@ -25,8 +25,8 @@ export type ZoneName =
 const KINDS = ['service', 'node', 'addr'] as const;
 
 /** Returns undefined for a name outside the domain. `domain` and `datacenter` must be lowercase. */
-export function parseName(written: string, domain: string, datacenter: string): ZoneName | undefined {
-  const name = written.toLowerCase().replace(/\.$/, '');
+export function parseName(rawName: string, domain: string, datacenter: string): ZoneName | undefined {
+  const name = rawName.toLowerCase().replace(/\.$/, '');
   if (name === domain) return { kind: 'apex' };
   if (name === `ns.${domain}`) return { kind: 'ns' };
   if (!name.endsWith(`.${domain}`)) return undefined;

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { isUsable } from '../../../model/services/catalog.ts';
 import type { Instance } from '../../../model/services/instance.ts';
-import { addressHex } from '../../catalog/address-hex.ts';
+import { addressToHex } from '../../catalog/address-hex.ts';
 import { listServerInstances } from '../../catalog/consul-entries.ts';
 import type { CatalogNode } from '../../catalog/node.ts';
 import type { NodeDirectory } from '../../catalog/nodes.ts';
@@ -21,22 +21,22 @@ export class NodeIndex {
     });
   }
 
-  /** `hex` is an {@link addressHex}. */
+  /** `hex` is an {@link addressToHex}. */
   at(hex: string): CatalogNode | undefined {
-    this.#byAddress ??= new Map(this.#withIp().map((node) => [addressHex(node.address), node]));
+    this.#byAddress ??= new Map(this.#listNodesWithIp().map((node) => [addressToHex(node.address), node]));
     return this.#byAddress.get(hex);
   }
 
   /** The healthy instances of the `consul` service. */
   get servers(): readonly Instance[] {
-    this.#servers ??= this.#withIp()
+    this.#servers ??= this.#listNodesWithIp()
       .filter(({ isAlive, isHeld }) => isAlive || isHeld)
       .flatMap(listServerInstances)
       .filter(isUsable);
     return this.#servers;
   }
 
-  #withIp(): CatalogNode[] {
-    return this.#directory?.all().filter(({ address }) => isIP(address) !== 0) ?? [];
+  #listNodesWithIp(): CatalogNode[] {
+    return this.#directory?.listAll().filter(({ address }) => isIP(address) !== 0) ?? [];
   }
 }

@@ -3,7 +3,7 @@ import { crc32 } from '../../../core/util/crc32.ts';
 import type { Endpoint } from './records.ts';
 
 /** Weighted shuffle. The order matters because most clients use the first record. */
-export function inRandomOrder(endpoints: readonly Endpoint[]): Endpoint[] {
+export function shuffleByWeight(endpoints: readonly Endpoint[]): Endpoint[] {
   return sortByDraw(endpoints, () => Math.random());
 }
 
@@ -11,7 +11,7 @@ export function inRandomOrder(endpoints: readonly Endpoint[]): Endpoint[] {
  * Ranks endpoints for inclusion in a truncated response. Rendezvous hashing keeps a client's subset stable as other
  * instances are added and removed, and spreads different clients across all instances.
  */
-export function inStableOrder(endpoints: readonly Endpoint[], client: string): Endpoint[] {
+export function rankForClient(endpoints: readonly Endpoint[], client: string): Endpoint[] {
   const seed = crc32(Buffer.from(client));
   return sortByDraw(endpoints, ({ hash }) => mix(hash ^ seed) / 2 ** 32).sort((a, b) => a.priority - b.priority);
 }

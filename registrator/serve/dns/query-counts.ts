@@ -2,7 +2,7 @@
 
 export type Transport = 'udp' | 'tcp';
 /** The response code, `LIMITED` if the client was rate-limited, or `INVALID` if the query could not be parsed. */
-export type Outcome = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL' | 'LIMITED' | 'INVALID';
+export type QueryOutcome = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL' | 'LIMITED' | 'INVALID';
 
 /** All other types share one counter, because clients can query thousands of different types. */
 const TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'SOA', 'NS', 'ANY']);
@@ -10,7 +10,7 @@ const TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'S
 export interface QueryCount {
   readonly transport: Transport;
   readonly type: string;
-  readonly outcome: Outcome;
+  readonly outcome: QueryOutcome;
   count: number;
 }
 
@@ -18,8 +18,8 @@ export class QueryCounts {
   readonly #counts = new Map<string, QueryCount>();
 
   /** `queryType` is undefined if the query could not be parsed. */
-  add(transport: Transport, asked: string | undefined, outcome: Outcome): void {
-    const type = asked !== undefined && TYPES.has(asked) ? asked : 'other';
+  add(transport: Transport, queryType: string | undefined, outcome: QueryOutcome): void {
+    const type = queryType !== undefined && TYPES.has(queryType) ? queryType : 'other';
     const key = `${transport} ${type} ${outcome}`;
     const found = this.#counts.get(key);
     if (found === undefined) this.#counts.set(key, { transport, type, outcome, count: 1 });

@@ -10,13 +10,13 @@ export const CLIENT_RATE = 1_000;
 /** Maximum number of tracked clients. The oldest entry is evicted first. */
 export const CLIENTS_MAX = 10_000;
 
-interface Budget {
+interface TokenBucket {
   left: number;
   atMs: number;
 }
 
-export class RateLimit {
-  readonly #clients = new Map<string, Budget>();
+export class RateLimiter {
+  readonly #clients = new Map<string, TokenBucket>();
   readonly #nowMs: () => number;
 
   constructor(nowMs: () => number = () => performance.now()) {
@@ -24,20 +24,20 @@ export class RateLimit {
   }
 
   /** Consumes one token. Returns false if the client is over its limit. */
-  allows(address: string): boolean {
+  allow(address: string): boolean {
     if (isLoopback(address)) return true;
     const atMs = this.#nowMs();
-    let budget = this.#clients.get(address);
-    if (budget === undefined) {
+    let bucket = this.#clients.get(address);
+    if (bucket === undefined) {
       const [oldest] = this.#clients.keys();
       if (this.#clients.size >= CLIENTS_MAX) this.#clients.delete(oldest!);
-      budget = { left: CLIENT_RATE, atMs };
-      this.#clients.set(address, budget);
+      bucket = { left: CLIENT_RATE, atMs };
+      this.#clients.set(address, bucket);
     }
-    budget.left = Math.min(CLIENT_RATE, budget.left + ((atMs - budget.atMs) / 1_000) * CLIENT_RATE);
-    budget.atMs = atMs;
-    if (budget.left < 1) return false;
-    budget.left--;
+    bucket.left = Math.min(CLIENT_RATE, bucket.left + ((atMs - bucket.atMs) / 1_000) * CLIENT_RATE);
+    bucket.atMs = atMs;
+    if (bucket.left < 1) return false;
+    bucket.left--;
     return true;
   }
 
@@ -45,7 +45,7 @@ export class RateLimit {
    * Charges an allowed response one token per packet, so that large responses do not increase an attack's bandwidth.
    */
   charge(address: string, bytes: number): void {
-    const budget = this.#clients.get(address);
-    if (budget !== undefined) budget.left -= Math.ceil(bytes / PUBLIC_BYTES_MAX) - 1;
+    const bucket = this.#clients.get(address);
+    if (bucket !== undefined) bucket.left -= Math.ceil(bytes / PUBLIC_BYTES_MAX) - 1;
   }
 }

@@ -4,10 +4,10 @@
 import { isIPv4 } from 'node:net';
 import { type Answer, encode } from 'dns-packet';
 import { crc32 } from '../../../core/util/crc32.ts';
-import { consulStatusOf } from '../../../model/services/consul-view.ts';
+import { computeConsulStatus } from '../../../model/services/consul-view.ts';
 import { type Instance, readWeightAttribute } from '../../../model/services/instance.ts';
-import { addressHex } from '../../catalog/address-hex.ts';
-import { PRIORITY_DEFAULT, priorityOf, uint16 } from '../../catalog/priority.ts';
+import { addressToHex } from '../../catalog/address-hex.ts';
+import { PRIORITY_DEFAULT, readPriority, toUint16 } from '../../catalog/priority.ts';
 
 /** How long resolvers may cache an answer, including a negative answer. */
 export const TTL_SECONDS = 1;
@@ -15,7 +15,7 @@ const HEADER_BYTES = 12;
 /** Compression pointer to the question name, which follows the header. */
 const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES]);
 /** Maximum size of one string in a TXT record. */
-const TEXT_BYTES_MAX = 255;
+const TXT_STRING_BYTES_MAX = 255;
 /** Maximum total size of the strings in a TXT record: half of the largest DNS message. */
 const TXT_BYTES_MAX = 32 * 1024;
 
@@ -34,18 +34,18 @@ export function encodeRecord(data: RecordData, owner?: string): Buffer {
   return owner === undefined ? Buffer.concat([QUESTION_NAME, bytes.subarray(1)]) : bytes;
 }
 
-export const addressType = (ip: string): 'A' | 'AAAA' => (isIPv4(ip) ? 'A' : 'AAAA');
+export const toAddressType = (ip: string): 'A' | 'AAAA' => (isIPv4(ip) ? 'A' : 'AAAA');
 export const encodeAddress = (ip: string, owner?: string): Buffer =>
-  encodeRecord({ type: addressType(ip), data: ip }, owner);
+  encodeRecord({ type: toAddressType(ip), data: ip }, owner);
 
 /** Encodes one TXT record per entry. As in Consul, if the key starts with `rfc1035-`, only the value is included. */
 export function encodeNodeMeta(meta: Readonly<Record<string, string>>): Buffer[] {
   return Object.entries(meta).map(([key, value]) => {
     const text = Buffer.from(/^rfc1035-/i.test(key) ? value : `${key}=${value}`);
-    const data = Array.from({ length: Math.ceil(text.length / TEXT_BYTES_MAX) || 1 }, (_, i) =>
-      text.subarray(i * TEXT_BYTES_MAX, (i + 1) * TEXT_BYTES_MAX),
+    const data = Array.from({ length: Math.ceil(text.length / TXT_STRING_BYTES_MAX) || 1 }, (_, i) =>
+      text.subarray(i * TXT_STRING_BYTES_MAX, (i + 1) * TXT_STRING_BYTES_MAX),
     );
-    return encodeRecord({ type: 'TXT', data: data.slice(0, TXT_BYTES_MAX / TEXT_BYTES_MAX) });
+    return encodeRecord({ type: 'TXT', data: data.slice(0, TXT_BYTES_MAX / TXT_STRING_BYTES_MAX) });
   });
 }
 
@@ -74,7 +74,7 @@ export class RecordCache {
     this.#domain = domain;
   }
 
-  of(instance: Instance): Endpoint {
+  get(instance: Instance): Endpoint {
     let endpoint = this.#endpoints.get(instance);
     if (endpoint === undefined) {
       endpoint = this.#encode(instance);
@@ -85,10 +85,10 @@ export class RecordCache {
 
   #encode(instance: Instance): Endpoint {
     const { id, ip, port, consul } = instance;
-    const target = consul?.hostname ?? `${addressHex(ip)}.addr.${this.#domain}`;
+    const target = consul?.hostname ?? `${addressToHex(ip)}.addr.${this.#domain}`;
     // Metadata has no effect on Consul's DNS.
-    const priority = instance.consul ? PRIORITY_DEFAULT : priorityOf(instance);
-    const weight = weightOf(instance);
+    const priority = instance.consul ? PRIORITY_DEFAULT : readPriority(instance);
+    const weight = computeWeight(instance);
     // Consul also lists instances without a port.
     const hasSrv = port !== 0 || consul !== undefined;
     return {
@@ -96,31 +96,31 @@ export class RecordCache {
       isHostname: consul?.hostname !== undefined,
       address: consul?.isUnresolved
         ? undefined
-        : { type: addressType(ip), answer: encodeAddress(ip), glue: encodeAddress(ip, target) },
+        : { type: toAddressType(ip), answer: encodeAddress(ip), glue: encodeAddress(ip, target) },
       srv: hasSrv
-        ? encodeRecord({ type: 'SRV', data: { priority, weight: uint16(weight, 1), port, target } })
+        ? encodeRecord({ type: 'SRV', data: { priority, weight: toUint16(weight, 1), port, target } })
         : undefined,
-      txt: encodeRecord({ type: 'TXT', data: texts(instance) }),
+      txt: encodeRecord({ type: 'TXT', data: buildTxtStrings(instance) }),
       priority,
       weight,
-      isWeightless: passingWeightOf(instance) === 0,
+      isWeightless: getPassingWeight(instance) === 0,
       hash: crc32(Buffer.from(`${id} ${target}`)),
     };
   }
 }
 
-const passingWeightOf = ({ consul, attrs, weight }: Instance): number =>
+const getPassingWeight = ({ consul, attrs, weight }: Instance): number =>
   consul?.isUnresolved ? readWeightAttribute(attrs) : weight;
 
-function weightOf(instance: Instance): number {
+function computeWeight(instance: Instance): number {
   const { consul } = instance;
-  const passing = passingWeightOf(instance);
+  const passing = getPassingWeight(instance);
   // A warning status must not route traffic to an instance whose weight an operator has set to 0.
-  return consul && passing > 0 && consulStatusOf(instance) === 'warning' ? consul.warningWeight : passing;
+  return consul && passing > 0 && computeConsulStatus(instance) === 'warning' ? consul.warningWeight : passing;
 }
 
 /** Formats the ID, tags and attributes as `name=value` strings, as in DNS-based service discovery (RFC 6763). */
-function texts({ id, tags, attrs }: Instance): string[] {
+function buildTxtStrings({ id, tags, attrs }: Instance): string[] {
   const pairs = [
     `id=${id}`,
     ...tags.map((tag) => `tag=${tag}`),
@@ -130,7 +130,7 @@ function texts({ id, tags, attrs }: Instance): string[] {
   let room = TXT_BYTES_MAX;
   for (const text of pairs) {
     const bytes = Buffer.byteLength(text);
-    if (bytes > TEXT_BYTES_MAX) continue;
+    if (bytes > TXT_STRING_BYTES_MAX) continue;
     room -= 1 + bytes;
     if (room < 0) break;
     fitting.push(text);

@@ -5,8 +5,8 @@ import { startListening } from '../../../lib/host/listen.ts';
 import { isLoopback } from '../../address/host.ts';
 import { type Query, readQuery, TCP_BYTES_MAX, writeReply, writeTruncated } from './message.ts';
 import { QueryCounts, type Transport } from './query-counts.ts';
-import { RateLimit } from './rate-limit.ts';
-import { udpBytesFor } from './udp-size.ts';
+import { RateLimiter } from './rate-limit.ts';
+import { computeUdpLimit } from './udp-size.ts';
 import { listenUdp, type UdpSockets } from './udp-sockets.ts';
 import type { Zone } from './zone.ts';
 
@@ -36,17 +36,17 @@ export async function serveDns(
 ): Promise<DnsServer> {
   const connections = new Set<Socket>();
   for (let attempt = 1; ; attempt++) {
-    const tcp = createServer((socket) => follow(socket, zone, connections, counts));
+    const tcp = createServer((socket) => handleConnection(socket, zone, connections, counts));
     tcp.maxConnections = TCP_CONNECTIONS_MAX;
-    const chosen = await startListening(tcp, { host, port });
-    const limit = new RateLimit();
+    const boundPort = await startListening(tcp, { host, port });
+    const limit = new RateLimiter();
     let udp: UdpSockets;
     try {
-      udp = await listenUdp({ host, port: chosen }, (bytes, client, reply) => {
+      udp = await listenUdp({ host, port: boundPort }, (bytes, client, reply) => {
         const query = readQuery(bytes);
         if (query === undefined) return;
         whenPrepared(query, zone, () => {
-          const response = answerDatagram(query, zone, unmapped(client.address), limit, counts);
+          const response = answerDatagram(query, zone, unmapIpv4(client.address), limit, counts);
           if (response !== undefined) reply(response);
         });
       });
@@ -56,7 +56,7 @@ export async function serveDns(
       continue;
     }
     return {
-      port: chosen,
+      port: boundPort,
       async close() {
         udp.close();
         for (const socket of connections) socket.destroy();
@@ -77,10 +77,10 @@ function answerDatagram(
   query: Query | Buffer,
   zone: Zone,
   client: string,
-  limit: RateLimit,
+  limit: RateLimiter,
   counts: QueryCounts,
 ): Buffer | undefined {
-  if (limit.allows(client)) {
+  if (limit.allow(client)) {
     const response = answer(query, zone, 'udp', client, counts);
     limit.charge(client, response.length);
     return response;
@@ -98,15 +98,15 @@ function answer(query: Query | Buffer, zone: Zone, transport: Transport, client:
   }
   const reply = zone.answer(query.question);
   counts.add(transport, query.question.type, reply.rcode);
-  const bytesMax = transport === 'udp' ? udpBytesFor(client, query.udpBytes) : TCP_BYTES_MAX;
+  const bytesMax = transport === 'udp' ? computeUdpLimit(client, query.udpBytes) : TCP_BYTES_MAX;
   return writeReply(query, reply, bytesMax, isLoopback(client) ? LOCAL_CLIENT : client);
 }
 
 /** A dual-stack socket reports IPv4 clients as IPv6 addresses. */
-const unmapped = (address = ''): string => address.replace(/^::ffff:/, '');
+const unmapIpv4 = (address = ''): string => address.replace(/^::ffff:/, '');
 
 /** Over TCP, each message has a two-byte length prefix. */
-function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: QueryCounts): void {
+function handleConnection(socket: Socket, zone: Zone, connections: Set<Socket>, counts: QueryCounts): void {
   let received = Buffer.alloc(0);
   connections.add(socket);
   socket.setTimeout(TCP_IDLE_MS, () => socket.destroy());
@@ -128,7 +128,7 @@ function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: Qu
         return;
       }
       whenPrepared(query, zone, () => {
-        const response = answer(query, zone, 'tcp', unmapped(socket.remoteAddress), counts);
+        const response = answer(query, zone, 'tcp', unmapIpv4(socket.remoteAddress), counts);
         const head = Buffer.alloc(2);
         head.writeUInt16BE(response.length);
         socket.write(Buffer.concat([head, response]));

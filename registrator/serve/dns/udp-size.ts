@@ -17,7 +17,7 @@ privateNetworks.addSubnet('172.16.0.0', 12);
 privateNetworks.addSubnet('192.168.0.0', 16);
 privateNetworks.addSubnet('fc00::', 7, 'ipv6');
 
-export function udpBytesFor(client: string, requestedBytes: number): number {
+export function computeUdpLimit(client: string, requestedBytes: number): number {
   if (requestedBytes <= PUBLIC_BYTES_MAX) return requestedBytes;
   if (isLoopback(client)) return Math.min(requestedBytes, LOOPBACK_BYTES_MAX);
   const isPrivate = privateNetworks.check(client, isIPv6(client) ? 'ipv6' : 'ipv4');

@@ -60,9 +60,9 @@ export async function listenUdp(
   };
   const rescan = async (): Promise<void> => {
     const usable = listAddresses().filter((address) => host === '::' || !isIPv6(address));
-    const wanted = new Set([host, ...usable.slice(0, ADDRESSES_MAX)]);
-    for (const address of sockets.keys()) if (!wanted.has(address)) close(address);
-    await Promise.all([...wanted].filter((address) => !sockets.has(address)).map(bind));
+    const desired = new Set([host, ...usable.slice(0, ADDRESSES_MAX)]);
+    for (const address of sockets.keys()) if (!desired.has(address)) close(address);
+    await Promise.all([...desired].filter((address) => !sockets.has(address)).map(bind));
   };
   // An address, such as a new IPv6 address, can be temporarily unusable. The next scan retries it.
   const tryRescan = (): Promise<void> => rescan().catch(() => {});

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import type { Question } from 'dns-packet';
 import { isHostname } from '../../../model/services/consul-details.ts';
 import type { Instance } from '../../../model/services/instance.ts';
-import { reverseHex } from '../../catalog/address-hex.ts';
+import { reverseNameToHex } from '../../catalog/address-hex.ts';
 import { SERVER_SERVICE } from '../../catalog/consul-entries.ts';
 import { type CatalogNode, DEFAULT_DATACENTER } from '../../catalog/node.ts';
 import type { NodeDirectory } from '../../catalog/nodes.ts';
@@ -11,8 +11,8 @@ import type { ServiceLookup } from '../../catalog/service-lookup.ts';
 import { answerService, type Records, type ZoneResolver } from './answers.ts';
 import { parseName, type ServiceName, type ZoneName } from './names.ts';
 import { NodeIndex } from './node-index.ts';
-import { addressType, encodeAddress, encodeNodeMeta, encodeRecord, RecordCache, TTL_SECONDS } from './records.ts';
-import { isParentName, selectInstances, serviceLabel } from './selection.ts';
+import { encodeAddress, encodeNodeMeta, encodeRecord, RecordCache, TTL_SECONDS, toAddressType } from './records.ts';
+import { chooseServiceLabel, isParentName, selectInstances } from './selection.ts';
 
 export type Rcode = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL';
 
@@ -37,9 +37,9 @@ export interface ZoneOptions {
 const REFUSED: Reply = { rcode: 'REFUSED', answers: [] };
 const SERVFAIL: Reply = { rcode: 'SERVFAIL', answers: [] };
 const NO_RECORDS = { answers: [] };
-const nothing: Lookup = () => NO_RECORDS;
+const emptyLookup: Lookup = () => NO_RECORDS;
 /** Minimal answer to ANY queries (RFC 8482), which can be abused for amplification. */
-const MINIMAL = { answers: [encodeRecord({ type: 'HINFO', data: { cpu: 'RFC8482', os: '' } })] };
+const MINIMAL_ANY_ANSWER = { answers: [encodeRecord({ type: 'HINFO', data: { cpu: 'RFC8482', os: '' } })] };
 
 export class Zone {
   readonly #domain: string;
@@ -70,22 +70,22 @@ export class Zone {
   answer({ name, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): Reply {
     if (kind !== 'IN' || type === 'AXFR' || type === 'IXFR') return REFUSED;
     const parsed = this.#parse(name);
-    if (parsed === undefined) return this.#reverse(name.toLowerCase(), type);
+    if (parsed === undefined) return this.#answerReverse(name.toLowerCase(), type);
     const { isPartial, revision } = this.#catalog;
-    if (isPartial && (parsed.kind === 'node' || namesServers(parsed))) return REFUSED;
-    if (parsed.kind === 'service' ? !this.#catalog.knows(parsed.name) : revision === 0 && !isPartial) return SERVFAIL;
+    if (isPartial && (parsed.kind === 'node' || isServerServiceName(parsed))) return REFUSED;
+    if (parsed.kind === 'service' ? !this.#catalog.isKnown(parsed.name) : revision === 0 && !isPartial) return SERVFAIL;
     const needsDetails = parsed.kind === 'service' && (parsed.tag || parsed.protocol === 'udp');
     if (needsDetails && this.#catalog.hidesDetails(parsed.name)) return SERVFAIL;
     const lookup = this.#find(parsed);
     if (lookup === undefined) {
       // The address may belong to a service that is not watched.
       if (isPartial && parsed.kind === 'addr') return REFUSED;
-      if (this.#nodes?.isReady === false && (parsed.kind === 'node' || namesServers(parsed))) return SERVFAIL;
-      return { rcode: 'NXDOMAIN', answers: [], authorities: [this.#soa(this.#domain)] };
+      if (this.#nodes?.isReady === false && (parsed.kind === 'node' || isServerServiceName(parsed))) return SERVFAIL;
+      return { rcode: 'NXDOMAIN', answers: [], authorities: [this.#encodeSoa(this.#domain)] };
     }
-    const records = type === 'ANY' ? MINIMAL : lookup(type);
+    const records = type === 'ANY' ? MINIMAL_ANY_ANSWER : lookup(type);
     if (records.answers.length > 0) return { rcode: 'NOERROR', ...records };
-    return { rcode: 'NOERROR', answers: [], authorities: [this.#soa(this.#domain)] };
+    return { rcode: 'NOERROR', answers: [], authorities: [this.#encodeSoa(this.#domain)] };
   }
 
   #parse(name: string): ZoneName | undefined {
@@ -94,33 +94,35 @@ export class Zone {
 
   /** Returns undefined if the name does not exist. */
   #find(name: ZoneName): Lookup | undefined {
-    if (name.kind === 'apex') return (type) => this.#apex(type);
-    if (name.kind === 'parent') return nothing;
-    if (name.kind === 'service') return this.#service(name);
-    if (name.kind === 'node') return this.#node(name.name);
-    const ips = this.#ipsOf(name);
+    if (name.kind === 'apex') return (type) => this.#answerApex(type);
+    if (name.kind === 'parent') return emptyLookup;
+    if (name.kind === 'service') return this.#findService(name);
+    if (name.kind === 'node') return this.#findNode(name.name);
+    const ips = this.#resolveIps(name);
     return ips.length === 0 ? undefined : (type) => ({ answers: encodeAddresses(ips, type) });
   }
 
-  #service(name: ServiceName): Lookup | undefined {
-    const endpoints = this.#instancesOf(name).map((instance) => this.#records.of(instance));
+  #findService(name: ServiceName): Lookup | undefined {
+    const endpoints = this.#listInstances(name).map((instance) => this.#records.get(instance));
     if (endpoints.length > 0) return (type) => answerService(endpoints, type, this.#resolve);
-    return isParentName(this.#catalog, name) ? nothing : undefined;
+    return isParentName(this.#catalog, name) ? emptyLookup : undefined;
   }
 
-  #instancesOf(name: ServiceName): Instance[] {
+  #listInstances(name: ServiceName): Instance[] {
     const registered = selectInstances(this.#catalog, name);
-    return namesServers(name) ? [...registered, ...this.#nodeIndex.servers] : registered;
+    return isServerServiceName(name) ? [...registered, ...this.#nodeIndex.servers] : registered;
   }
 
   /** As in Consul, a node resolves regardless of its health. */
-  #node(name: string): Lookup | undefined {
+  #findNode(name: string): Lookup | undefined {
     const node = this.#nodes?.get(name);
-    if (node !== undefined) return (type) => ({ answers: this.#nodeRecords(node, type) });
-    return this.#nodes?.all().some((each) => each.name.toLowerCase().endsWith(`.${name}`)) ? nothing : undefined;
+    if (node !== undefined) return (type) => ({ answers: this.#encodeNodeRecords(node, type) });
+    return this.#nodes?.listAll().some((each) => each.name.toLowerCase().endsWith(`.${name}`))
+      ? emptyLookup
+      : undefined;
   }
 
-  #nodeRecords({ address, meta }: CatalogNode, type: string): Buffer[] {
+  #encodeNodeRecords({ address, meta }: CatalogNode, type: string): Buffer[] {
     if (type === 'TXT') return encodeNodeMeta(meta);
     if (isIP(address) !== 0) return encodeAddresses([address], type);
     return [encodeRecord({ type: 'CNAME', data: address }), ...(this.#resolve(address, type) ?? [])];
@@ -129,17 +131,17 @@ export class Zone {
   readonly #resolve: ZoneResolver = (hostname, type) => {
     const name = this.#parse(hostname);
     // With a domain such as `example.org`, other hosts in it belong to another name server.
-    return name && name.kind !== 'unknown' ? encodeAddresses(this.#ipsOf(name), type, hostname) : undefined;
+    return name && name.kind !== 'unknown' ? encodeAddresses(this.#resolveIps(name), type, hostname) : undefined;
   };
 
   /** Does not follow host names, which could form a loop. */
-  #ipsOf(name: ZoneName): string[] {
+  #resolveIps(name: ZoneName): string[] {
     const ifIp = (address = ''): string[] => (isIP(address) === 0 ? [] : [address]);
     switch (name.kind) {
       case 'service':
         return [
           ...new Set(
-            this.#instancesOf(name)
+            this.#listInstances(name)
               .filter(hasIp)
               .map(({ ip }) => ip),
           ),
@@ -156,31 +158,31 @@ export class Zone {
   }
 
   /** Unknown addresses get REFUSED because they belong to another zone. */
-  #reverse(name: string, type: string): Reply {
-    const hex = reverseHex(name);
+  #answerReverse(name: string, type: string): Reply {
+    const hex = reverseNameToHex(name);
     if (hex === undefined) return REFUSED;
     if (this.#catalog.revision === 0 && !this.#catalog.isPartial) return SERVFAIL;
-    const names = this.#namesAt(hex);
+    const names = this.#findNamesByAddress(hex);
     if (names.length === 0) return REFUSED;
-    if (type !== 'PTR') return { rcode: 'NOERROR', answers: [], authorities: [this.#soa(name)] };
+    if (type !== 'PTR') return { rcode: 'NOERROR', answers: [], authorities: [this.#encodeSoa(name)] };
     return { rcode: 'NOERROR', answers: names.map((data) => encodeRecord({ type, data })) };
   }
 
   /** Returns the names of the services at an address, falling back to the node name. */
-  #namesAt(hex: string): string[] {
+  #findNamesByAddress(hex: string): string[] {
     const services = new Set([...this.#catalog.at(hex)].filter(hasIp).map(({ name }) => name));
-    const labels = new Set([...services].map((name) => serviceLabel(this.#catalog, name)));
+    const labels = new Set([...services].map((name) => chooseServiceLabel(this.#catalog, name)));
     if (labels.size > 0) return [...labels].map((label) => `${label}.service.${this.#domain}`);
     const node = this.#nodeIndex.at(hex);
     return node === undefined ? [] : [`${node.name}.node.${this.#datacenter}.${this.#domain}`].filter(isHostname);
   }
 
-  #apex(type: string): Records {
-    if (type === 'SOA') return { answers: [this.#soa(this.#domain)] };
+  #answerApex(type: string): Records {
+    if (type === 'SOA') return { answers: [this.#encodeSoa(this.#domain)] };
     return { answers: type === 'NS' ? [encodeRecord({ type, data: `ns.${this.#domain}` })] : [] };
   }
 
-  #soa(owner: string): Buffer {
+  #encodeSoa(owner: string): Buffer {
     const data = {
       mname: `ns.${this.#domain}`,
       rname: `hostmaster.${this.#domain}`,
@@ -196,11 +198,11 @@ export class Zone {
 
 const hasIp = ({ consul }: Instance): boolean => !consul?.isUnresolved;
 
-function namesServers(name: ZoneName): boolean {
+function isServerServiceName(name: ZoneName): boolean {
   return name.kind === 'service' && name.name === SERVER_SERVICE && !name.tag && (name.protocol ?? 'tcp') === 'tcp';
 }
 
 /** Without `type`, encodes both A and AAAA records. */
 function encodeAddresses(ips: readonly string[], type?: string, owner?: string): Buffer[] {
-  return ips.filter((ip) => type === undefined || addressType(ip) === type).map((ip) => encodeAddress(ip, owner));
+  return ips.filter((ip) => type === undefined || toAddressType(ip) === type).map((ip) => encodeAddress(ip, owner));
 }

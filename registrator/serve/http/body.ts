@@ -2,8 +2,8 @@
 import type { Context, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { parseJson } from '../../../lib/formats/json.ts';
-import { messageOf } from '../../../lib/host/log.ts';
-import { Refusal } from '../../request-error.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
+import { RequestError } from '../../request-error.ts';
 
 export const BODY_BYTES_MAX = 64 * 1024;
 
@@ -13,24 +13,24 @@ export const limitBodies: MiddlewareHandler = bodyLimit({
 });
 
 /** Routes that accept larger bodies and enforce their own limit. */
-const VALUES = /^\/v1\/(?:kv\/|txn$)/;
+const LARGE_BODY_ROUTES = /^\/v1\/(?:kv\/|txn$)/;
 
-export const limitMostBodies: MiddlewareHandler = (context, next) => {
+export const defaultBodyLimit: MiddlewareHandler = (context, next) => {
   // Skip `bodyLimit` where possible: it opens the body as a web stream, which costs more than serving most requests.
   // Node.js enforces Content-Length.
   const { req } = context;
-  const isFree =
-    req.method === 'GET' || Number(req.header('content-length')) <= BODY_BYTES_MAX || VALUES.test(req.path);
-  return isFree ? next() : limitBodies(context, next);
+  const canSkip =
+    req.method === 'GET' || Number(req.header('content-length')) <= BODY_BYTES_MAX || LARGE_BODY_ROUTES.test(req.path);
+  return canSkip ? next() : limitBodies(context, next);
 };
 
 /** Parses the body as JSON regardless of content type, because curl does not send a JSON content type by default. */
 export async function readJson({ req }: Context): Promise<unknown> {
   const text = await req.text();
-  if (text.trim() === '') throw new Refusal(400, 'the request has no body; expected JSON');
+  if (text.trim() === '') throw new RequestError(400, 'the request has no body; expected JSON');
   try {
     return parseJson(text);
   } catch (error) {
-    throw new Refusal(400, `the request body is not valid JSON: ${messageOf(error)}`);
+    throw new RequestError(400, `the request body is not valid JSON: ${toErrorMessage(error)}`);
   }
 }

@@ -1,11 +1,12 @@
 /** Spreads API request handling across event loop iterations so that heavy load cannot delay lease renewal. */
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 
 const SLICE_MS = 5;
 /** Exceeds the API's connection limit, so only pipelined requests can reach it. */
 export const QUEUED_MAX = 10_000;
 
-const overloaded = () => new Refusal(429, `this agent has reached the limit of ${QUEUED_MAX} queued requests`);
+const overloadedError = () =>
+  new RequestError(429, `this agent has reached the limit of ${QUEUED_MAX} queued requests`);
 
 export class Pacer {
   readonly #queue: (() => void)[] = [];
@@ -19,8 +20,8 @@ export class Pacer {
   }
 
   /** Admits callers one at a time. A caller's work counts toward the time slice until it waits for I/O. */
-  turn(): Promise<void> {
-    if (this.#queue.length >= QUEUED_MAX) return Promise.reject(overloaded());
+  waitForTurn(): Promise<void> {
+    if (this.#queue.length >= QUEUED_MAX) return Promise.reject(overloadedError());
     return new Promise((resolve) => {
       this.#queue.push(resolve);
       if (!this.#isAdmitting) this.#admit();
@@ -52,7 +53,7 @@ export class SerialQueue {
   #length = 0;
 
   run<T>(job: () => Promise<T>): Promise<T> {
-    if (this.#length >= QUEUED_MAX) return Promise.reject(overloaded());
+    if (this.#length >= QUEUED_MAX) return Promise.reject(overloadedError());
     this.#length++;
     const result = this.#last.then(job);
     const leave = () => this.#length--;

@@ -3,18 +3,21 @@ import { Counter, Gauge, Registry } from 'prom-client';
 import type { RunningAgent } from '../../agent/agent.ts';
 import type { KubernetesStatus } from '../../replication/status.ts';
 import type { QueryCounts } from '../dns/query-counts.ts';
-import type { Usage } from '../xds/usage.ts';
+import type { XdsUsage } from '../xds/usage.ts';
 
 /** Counters from whichever optional components are enabled. */
-export interface ServerCounts {
+export interface ComponentCounters {
   /** DNS server counters. */
   readonly queries?: QueryCounts | undefined;
   /** xDS server counters. */
-  readonly xds?: Usage | undefined;
+  readonly xds?: XdsUsage | undefined;
   readonly kubernetes?: KubernetesStatus | undefined;
 }
 
-export function agentMetrics(agent: RunningAgent, { queries, xds, kubernetes }: ServerCounts = {}): Registry {
+export function createAgentMetrics(
+  agent: RunningAgent,
+  { queries, xds, kubernetes }: ComponentCounters = {},
+): Registry {
   const registry = new Registry();
   const registers = [registry];
   const gauge = (name: string, help: string, read: () => number): void => {
@@ -27,7 +30,7 @@ export function agentMetrics(agent: RunningAgent, { queries, xds, kubernetes }: 
       },
     });
   };
-  const total = (name: string, help: string, read: () => number): void => {
+  const counter = (name: string, help: string, read: () => number): void => {
     new Counter({
       name: `roster_registrator_${name}`,
       help,
@@ -75,8 +78,8 @@ export function agentMetrics(agent: RunningAgent, { queries, xds, kubernetes }: 
   }
   if (xds !== undefined) {
     gauge('xds_clients', 'Number of open xDS streams from gRPC clients.', () => xds.clients);
-    total('xds_answers_total', 'Total number of xDS responses sent to clients.', () => xds.answers);
-    total('xds_refusals_total', 'Total number of xDS responses rejected by clients.', () => xds.refusals);
+    counter('xds_answers_total', 'Total number of xDS responses sent to clients.', () => xds.responses);
+    counter('xds_refusals_total', 'Total number of xDS responses rejected by clients.', () => xds.rejections);
   }
   if (kubernetes !== undefined) {
     gauge('kubernetes_leader', 'Whether this replica is the leader (1) or a standby (0).', () =>

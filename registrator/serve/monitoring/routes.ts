@@ -16,12 +16,12 @@ import {
 import { REPORTED_FAILURE } from '../../../health-checks/heartbeats.ts';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { waitForStore } from '../../agent/store-wait.ts';
-import { agentMetrics, type ServerCounts } from './metrics.ts';
+import { type ComponentCounters, createAgentMetrics } from './metrics.ts';
 
 /** Maximum length of the reason in a heartbeat. */
 const REASON_CHARS_MAX = 1_000;
 
-export interface Observed extends ServerCounts {
+export interface MonitoringSources extends ComponentCounters {
   readonly readers?: (() => Readers) | undefined;
   readonly catalogWarning?: () => string | undefined;
   readonly holds?: (() => readonly HoldStatus[]) | undefined;
@@ -32,16 +32,16 @@ function describeKubernetes(freshness: Freshness | undefined): string | undefine
   return freshness?.state === 'stale' ? `kubernetes is stale: ${freshness.reason}` : undefined;
 }
 
-export function endpoints(
+export function monitoringRoutes(
   agent: RunningAgent,
-  { readers = () => ({}), holds = () => [], catalogWarning, ...counts }: Observed = {},
+  { readers = () => ({}), holds = () => [], catalogWarning, ...counts }: MonitoringSources = {},
 ): Hono {
   let ready = false;
   void agent.ready.then(() => {
     ready = true;
   });
   const app = new Hono();
-  const metrics = agentMetrics(agent, counts);
+  const metrics = createAgentMetrics(agent, counts);
   app.get('/health', (context) => {
     const { url } = context.req;
     const held = holds();
@@ -58,13 +58,13 @@ export function endpoints(
     const denials = [...agent.writes.denials.values()];
     // With Kubernetes, denials are only warnings: anyone can annotate a Service, and an unready replica would block
     // eviction of the other replica.
-    const tolerated = counts.kubernetes === undefined ? [] : denials.splice(0);
-    const trouble = agent.writes.trouble || denials.join('\n');
+    const warnings = counts.kubernetes === undefined ? [] : denials.splice(0);
+    const failure = agent.writes.trouble || denials.join('\n');
     const { length: errors } = agent.definitionErrors();
-    if (errors > 0) tolerated.push(`invalid service definitions: ${errors}; see the agent's log`);
-    if (ready && trouble === '')
-      return context.text(`ready\n${tolerated.map((each) => `warning: ${each}\n`).join('')}`);
-    const reason = trouble || describeKubernetes(readers().kubernetes) || 'not all services are registered yet';
+    if (errors > 0) warnings.push(`invalid service definitions: ${errors}; see the agent's log`);
+    if (ready && failure === '')
+      return context.text(`ready\n${warnings.map((warning) => `warning: ${warning}\n`).join('')}`);
+    const reason = failure || describeKubernetes(readers().kubernetes) || 'not all services are registered yet';
     return context.text(`${reason}\n`, 503);
   });
   app.get('/metrics', async (context) => {
@@ -85,13 +85,13 @@ export function endpoints(
     const service = `${name}/${id}`;
     if (!agent.services().has(service)) return context.text(`service ${service} not found\n`, 404);
     const reason = (context.req.query('reason') ?? '').slice(0, REASON_CHARS_MAX);
-    if (word === 'maintenance') agent.maintain(service, true);
+    if (word === 'maintenance') agent.setMaintenance(service, true);
     else agent.heartbeat(service, word === 'pass' ? '' : reason || REPORTED_FAILURE);
     return context.text('ok\n', word === 'pass' || (await waitForStore(agent, name)) ? 200 : 202);
   });
   app.delete('/services/:name/:id/maintenance', (context) => {
     const { name, id } = context.req.param();
-    return agent.maintain(`${name}/${id}`, false)
+    return agent.setMaintenance(`${name}/${id}`, false)
       ? context.text('ok\n')
       : context.text(`service ${name}/${id} not found\n`, 404);
   });

@@ -8,17 +8,17 @@ const LIST_WAIT_MS = 5_000;
 const PREFIX = '__meta_roster_';
 
 /** `?service=NAME` and `?tag=TAG` filter the targets. The catalog starts watching the store on the first request. */
-export function prometheusTargets(catalog: Catalog): Hono {
+export function prometheusRoutes(catalog: Catalog): Hono {
   const app = new Hono();
   app.get('/sd/prometheus', async (context) => {
     catalog.start();
-    await catalog.after(0, LIST_WAIT_MS);
+    await catalog.waitPastRevision(0, LIST_WAIT_MS);
     // Prometheus keeps its current targets on a non-200 response.
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
     await catalog.demand(service);
     if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED}\n`, 503);
-    const found = catalog.all(
+    const found = catalog.listAll(
       ({ name, port, protocol, tags, consul }) =>
         !consul?.isUnresolved &&
         port !== 0 &&
@@ -26,28 +26,28 @@ export function prometheusTargets(catalog: Catalog): Hono {
         (service === undefined || name === service) &&
         (tag === undefined || tags.includes(tag)),
     );
-    const targets = found.map((instance) => ({ targets: [formatEndpoint(instance)], labels: labelsOf(instance) }));
+    const targets = found.map((instance) => ({ targets: [formatEndpoint(instance)], labels: buildLabels(instance) }));
     return context.body(`${JSON.stringify(targets)}\n`, 200, { 'content-type': 'application/json' });
   });
   return app;
 }
 
-function labelsOf({ name, id, state, tags, attrs, addresses }: Instance): Record<string, string> {
-  const ofAddresses = Object.entries(addresses).map(([tag, address]) => [
-    `${PREFIX}address_${labelName(tag)}`,
+function buildLabels({ name, id, state, tags, attrs, addresses }: Instance): Record<string, string> {
+  const addressLabels = Object.entries(addresses).map(([tag, address]) => [
+    `${PREFIX}address_${toLabelName(tag)}`,
     address,
   ]);
-  const ofAttributes = Object.entries(attrs).map(([key, value]) => [`${PREFIX}attr_${labelName(key)}`, value]);
+  const attributeLabels = Object.entries(attrs).map(([key, value]) => [`${PREFIX}attr_${toLabelName(key)}`, value]);
   return {
     [`${PREFIX}service`]: name,
     [`${PREFIX}id`]: id,
     [`${PREFIX}state`]: state,
     // Surrounding every tag with commas lets a relabeling rule match `,TAG,`.
     [`${PREFIX}tags`]: tags.length === 0 ? '' : `,${tags.join(',')},`,
-    ...Object.fromEntries([...ofAttributes, ...ofAddresses]),
+    ...Object.fromEntries([...attributeLabels, ...addressLabels]),
   };
 }
 
-function labelName(text: string): string {
+function toLabelName(text: string): string {
   return text.replace(/[^a-zA-Z0-9_]/g, '_');
 }

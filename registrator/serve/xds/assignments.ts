@@ -5,9 +5,9 @@
 
 import type { Instance } from '../../../model/services/instance.ts';
 import type { ServiceLookup } from '../../catalog/service-lookup.ts';
-import { localities } from './localities.ts';
+import { buildLocalities } from './localities.ts';
 import type { Any } from './messages.ts';
-import { endpoints } from './resources.ts';
+import { encodeEndpoints } from './resources.ts';
 
 /** Called when a service's endpoints first become known, and after each change. */
 export type AssignmentListener = (name: string) => void;
@@ -38,7 +38,7 @@ export class Assignments {
   subscribe(name: string, listener: AssignmentListener): void {
     let assignment = this.#byName.get(name);
     if (assignment === undefined) {
-      const unsubscribe = this.#catalog.subscribe(name, () => this.#note(name));
+      const unsubscribe = this.#catalog.subscribe(name, () => this.#scheduleUpdate(name));
       assignment = { listeners: new Set(), unsubscribe, usable: [], zones: new Set(), encoded: new Map() };
       this.#byName.set(name, assignment);
       this.#update(name, assignment);
@@ -58,14 +58,14 @@ export class Assignments {
    * Returns the endpoints of a subscribed service for a client in `zone`, or undefined if they have not been loaded
    * from the store yet.
    */
-  of(name: string, zone: string): Any | undefined {
+  get(name: string, zone: string): Any | undefined {
     const assignment = this.#byName.get(name);
     if (assignment === undefined || assignment.encoded.size === 0) return undefined;
     const { encoded, usable, zones } = assignment;
     const key = zones.has(zone) ? zone : '';
-    const known = encoded.get(key) ?? endpoints(name, localities(usable, key));
-    encoded.set(key, known);
-    return known;
+    const resource = encoded.get(key) ?? encodeEndpoints(name, buildLocalities(usable, key));
+    encoded.set(key, resource);
+    return resource;
   }
 
   /** Whether a subscribed service is known to have no usable instances. */
@@ -80,7 +80,7 @@ export class Assignments {
   }
 
   /** Batches changes that arrive in the same event loop iteration. */
-  #note(name: string): void {
+  #scheduleUpdate(name: string): void {
     if (this.#changed.size === 0) setImmediate(() => this.#updateChanged());
     this.#changed.add(name);
   }
@@ -98,15 +98,15 @@ export class Assignments {
 
   /** Returns whether the endpoints that clients see have changed. */
   #update(name: string, assignment: Assignment): boolean {
-    if (!this.#catalog.knows(name)) return false;
+    if (!this.#catalog.isKnown(name)) return false;
     const { encoded } = assignment;
     // gRPC clients connect before sending a request, so the response need not wait for the probes.
     void this.#catalog.demand(name);
     const usable = this.#catalog
-      .guarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)
+      .listGuarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)
       .filter(({ weight }) => weight > 0);
     const before = encoded.get('');
-    const after = endpoints(name, localities(usable, ''));
+    const after = encodeEndpoints(name, buildLocalities(usable, ''));
     if (before !== undefined && Buffer.compare(before.value, after.value) === 0) return false;
     assignment.usable = usable;
     assignment.zones = new Set(usable.map(({ attrs }) => attrs.zone ?? ''));

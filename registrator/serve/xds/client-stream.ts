@@ -15,8 +15,8 @@ import {
   type DiscoveryResponse,
   Listener,
 } from './messages.ts';
-import { cluster, listener, typeUrl } from './resources.ts';
-import type { Usage } from './usage.ts';
+import { encodeCluster, encodeListener, toTypeUrl } from './resources.ts';
+import type { XdsUsage } from './usage.ts';
 
 /** Maximum number of services per client. */
 export const NAMES_MAX = 1_000;
@@ -24,7 +24,7 @@ export const NAMES_MAX = 1_000;
  * Maximum size of the endpoints in one response, unless a single service exceeds it. gRPC clients reject responses over
  * 4 MiB.
  */
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const RESPONSE_BYTES_MAX = 1024 * 1024;
 /** Maximum length of a logged NACK reason. */
 const REASON_CHARS_MAX = 1_000;
 
@@ -43,17 +43,17 @@ interface Subscription {
   refusal: string;
 }
 
-const ENDPOINTS = typeUrl(ClusterLoadAssignment);
+const ENDPOINTS = toTypeUrl(ClusterLoadAssignment);
 /** Builders for the resources that depend only on the name. */
-const FIXED: ReadonlyMap<string, (name: string) => Any> = new Map([
-  [typeUrl(Listener), listener],
-  [typeUrl(Cluster), cluster],
+const STATIC_RESOURCES: ReadonlyMap<string, (name: string) => Any> = new Map([
+  [toTypeUrl(Listener), encodeListener],
+  [toTypeUrl(Cluster), encodeCluster],
 ]);
 
 export interface ClientStreamOptions {
   readonly remote: string;
   readonly assignments: Assignments;
-  readonly usage: Usage;
+  readonly usage: XdsUsage;
   readonly version: () => string;
   readonly log: Logger;
 }
@@ -65,7 +65,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
   #node = '';
   #zone = '';
   #isEnvoy = false;
-  #answers = 0;
+  #responseCount = 0;
 
   constructor(responder: Responder<DiscoveryResponse>, options: ClientStreamOptions) {
     this.#responder = responder;
@@ -86,42 +86,45 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
       this.#zone = node.locality?.zone ?? '';
       this.#isEnvoy = node.user_agent_name === 'envoy';
     }
-    if (type !== ENDPOINTS && !FIXED.has(type)) return;
+    if (type !== ENDPOINTS && !STATIC_RESOURCES.has(type)) return;
     if (names.length === 0 && !this.#subscriptions.has(type)) {
       // To Envoy, an empty list is a wildcard subscription. grpc-java sends one for types that it gets from another
       // server.
       if (this.#isEnvoy) {
-        this.#refuse(
+        this.#closeWithError(
           GrpcStatus.UNIMPLEMENTED,
           'this xDS server supports only gRPC clients that request services by name',
         );
       }
       return;
     }
-    const subscription = this.#subscriptionTo(type);
+    const subscription = this.#ensureSubscription(type);
     // Stale nonce: the client sent this request before it received the last response, and will repeat the names in its
     // ACK.
     if (nonce !== subscription.nonce) return;
     subscription.unanswered = false;
-    this.#noteRefusal(subscription, error_detail?.message);
-    if (this.#want(subscription, names)) this.#answer(subscription);
+    this.#recordNack(subscription, error_detail?.message);
+    if (this.#updateSubscription(subscription, names)) this.#respond(subscription);
   }
 
   /** Returns false if a subscription limit was exceeded, in which case the stream has been closed. */
-  #want(subscription: Subscription, names: readonly string[]): boolean {
+  #updateSubscription(subscription: Subscription, names: readonly string[]): boolean {
     const { requested } = subscription;
     if (names.length === requested.length && names.every((name, i) => name === requested[i])) return true;
-    const wanted = new Set(names);
-    if (wanted.size > NAMES_MAX) {
-      const text = `each client is limited to ${NAMES_MAX} services, but this client requested ${wanted.size}`;
-      this.#refuse(GrpcStatus.RESOURCE_EXHAUSTED, text);
+    const desired = new Set(names);
+    if (desired.size > NAMES_MAX) {
+      const text = `each client is limited to ${NAMES_MAX} services, but this client requested ${desired.size}`;
+      this.#closeWithError(GrpcStatus.RESOURCE_EXHAUSTED, text);
       return false;
     }
-    for (const name of subscription.names) if (!wanted.has(name)) this.#remove(subscription, name);
-    for (const name of wanted) {
+    for (const name of subscription.names) if (!desired.has(name)) this.#remove(subscription, name);
+    for (const name of desired) {
       if (subscription.names.has(name)) continue;
       if (!this.#options.usage.addName()) {
-        this.#refuse(GrpcStatus.RESOURCE_EXHAUSTED, 'this agent has reached its limit on xDS service subscriptions');
+        this.#closeWithError(
+          GrpcStatus.RESOURCE_EXHAUSTED,
+          'this agent has reached its limit on xDS service subscriptions',
+        );
         return false;
       }
       this.#add(subscription, name);
@@ -140,7 +143,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     this.#release();
   }
 
-  #subscriptionTo(type: string): Subscription {
+  #ensureSubscription(type: string): Subscription {
     let subscription = this.#subscriptions.get(type);
     if (subscription === undefined) {
       subscription = {
@@ -178,46 +181,46 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
   }
 
   readonly #onChange = (name: string): void => {
-    const subscription = this.#subscriptionTo(ENDPOINTS);
+    const subscription = this.#ensureSubscription(ENDPOINTS);
     subscription.due.add(name);
-    this.#answer(subscription);
+    this.#respond(subscription);
   };
 
   /** Sends any pending resources. */
-  #answer(subscription: Subscription): void {
+  #respond(subscription: Subscription): void {
     const { type, names, due } = subscription;
     if (subscription.unanswered || due.size === 0) return;
-    const make = FIXED.get(type);
-    const resources = make === undefined ? this.#endpointsDue(due) : [...names].map(make);
+    const make = STATIC_RESOURCES.get(type);
+    const resources = make === undefined ? this.#takePendingEndpoints(due) : [...names].map(make);
     if (make !== undefined) due.clear();
     if (resources.length === 0) return;
-    subscription.nonce = String(++this.#answers);
+    subscription.nonce = String(++this.#responseCount);
     subscription.unanswered = true;
-    this.#options.usage.answers++;
+    this.#options.usage.responses++;
     // Clients treat omitted listeners and clusters as deleted, so the full set is always sent.
     const version_info = make === undefined ? this.#options.version() : '1';
     this.#responder.send({ version_info, resources, type_url: type, nonce: subscription.nonce });
   }
 
   /** Returns pending resources up to the size limit and removes their names from `due`. */
-  #endpointsDue(due: Set<string>): Any[] {
+  #takePendingEndpoints(due: Set<string>): Any[] {
     const resources: Any[] = [];
     let bytes = 0;
     for (const name of due) {
-      const found = this.#options.assignments.of(name, this.#zone);
+      const found = this.#options.assignments.get(name, this.#zone);
       if (found === undefined) continue;
       bytes += found.value.length;
-      if (bytes > ANSWER_BYTES_MAX && resources.length > 0) break;
+      if (bytes > RESPONSE_BYTES_MAX && resources.length > 0) break;
       due.delete(name);
       resources.push(found);
     }
     return resources;
   }
 
-  #noteRefusal(subscription: Subscription, message: string | undefined): void {
+  #recordNack(subscription: Subscription, message: string | undefined): void {
     const reason = (message ?? '').slice(0, REASON_CHARS_MAX);
     if (message !== undefined) {
-      this.#options.usage.refusals++;
+      this.#options.usage.rejections++;
       if (reason !== subscription.refusal) {
         const resources = subscription.type.slice(subscription.type.lastIndexOf('.') + 1);
         const { log, remote } = this.#options;
@@ -230,7 +233,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     subscription.refusal = reason;
   }
 
-  #refuse(status: GrpcStatus, text: string): void {
+  #closeWithError(status: GrpcStatus, text: string): void {
     this.#release();
     this.#responder.end(otherError(status, text));
   }

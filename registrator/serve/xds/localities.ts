@@ -1,7 +1,7 @@
 /** Groups a service's instances by priority, zone and weight for gRPC load balancing. */
 import { isIPv6, SocketAddress } from 'node:net';
 import { formatEndpoint, type Instance } from '../../../model/services/instance.ts';
-import { priorityOf } from '../../catalog/priority.ts';
+import { readPriority } from '../../catalog/priority.ts';
 import type { LocalityLbEndpoints } from './messages.ts';
 
 /** Maximum total weight within one priority. Clients reject larger totals. */
@@ -21,25 +21,25 @@ interface Group {
  * gRPC balances by locality weight and ignores endpoint weights. Instances with the same zone and weight therefore form
  * one locality, whose weight is the sum of theirs.
  */
-export function localities(instances: readonly Instance[], clientZone: string): LocalityLbEndpoints[] {
+export function buildLocalities(instances: readonly Instance[], clientZone: string): LocalityLbEndpoints[] {
   const ranks = new Map<number, Map<string, Group>>();
-  for (const instance of distinct(instances)) {
+  for (const instance of dedupeByAddress(instances)) {
     const { weight, attrs } = instance;
     // Normalize to the wire encoding: lone surrogates could give two localities the same name, which clients reject.
     const zone = Buffer.from(attrs.zone ?? '').toString();
     const isNear = zone !== '' && zone === clientZone;
-    const rank = 2 * priorityOf(instance) + (isNear ? 0 : 1);
+    const rank = 2 * readPriority(instance) + (isNear ? 0 : 1);
     const groups = getOrAdd(ranks, rank, () => new Map<string, Group>());
     getOrAdd(groups, `${weight} ${zone}`, () => ({ zone, weight, instances: [] })).instances.push(instance);
   }
-  const inOrder = [...ranks].sort(([a], [b]) => a - b);
+  const sorted = [...ranks].sort(([a], [b]) => a - b);
   // Clients require priorities to be consecutive, starting at 0.
-  return inOrder.flatMap(([, groups], priority) => withPriority([...groups.values()], priority));
+  return sorted.flatMap(([, groups], priority) => withPriority([...groups.values()], priority));
 }
 
 function withPriority(groups: readonly Group[], priority: number): LocalityLbEndpoints[] {
-  const sumOf = ({ weight, instances }: Group): number => weight * instances.length;
-  const total = groups.reduce((sum, group) => sum + sumOf(group), 0);
+  const sumWeights = ({ weight, instances }: Group): number => weight * instances.length;
+  const total = groups.reduce((sum, group) => sum + sumWeights(group), 0);
   const scale = Math.min(1, (WEIGHTS_MAX - groups.length) / total);
   return groups.map((group) => ({
     // Clients keep their connections to an instance as long as its locality name is unchanged.
@@ -47,7 +47,7 @@ function withPriority(groups: readonly Group[], priority: number): LocalityLbEnd
     lb_endpoints: group.instances.map(({ ip: address, port: port_value }) => ({
       endpoint: { address: { socket_address: { address, port_value } } },
     })),
-    load_balancing_weight: { value: Math.max(1, Math.floor(sumOf(group) * scale)) },
+    load_balancing_weight: { value: Math.max(1, Math.floor(sumWeights(group) * scale)) },
     priority,
   }));
 }
@@ -56,11 +56,11 @@ function withPriority(groups: readonly Group[], priority: number): LocalityLbEnd
  * Sorts the instances so that the encoding is deterministic, and removes duplicate addresses, which clients reject. A
  * duplicate can occur when an instance re-registers under a different ID.
  */
-function distinct(instances: readonly Instance[]): Instance[] {
-  const inOrder = instances
+function dedupeByAddress(instances: readonly Instance[]): Instance[] {
+  const sorted = instances
     .map((instance) => ({ ...instance, ip: canonicalize(instance.ip) }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
-  return [...new Map(inOrder.map((instance) => [formatEndpoint(instance), instance])).values()];
+  return [...new Map(sorted.map((instance) => [formatEndpoint(instance), instance])).values()];
 }
 
 /** Clients compare parsed addresses, so every spelling of an address must map to the same string. */

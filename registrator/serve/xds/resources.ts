@@ -21,13 +21,13 @@ import {
  */
 const CONCURRENT_CALLS_MAX = 2 ** 31 - 1;
 
-export const typeUrl = ({ name }: MessageType<object>): string => `type.googleapis.com/${name}`;
+export const toTypeUrl = ({ name }: MessageType<object>): string => `type.googleapis.com/${name}`;
 
 function pack<T extends object>(type: MessageType<T>, message: Partial<T>): Any {
-  return { type_url: typeUrl(type), value: encode(type, message) };
+  return { type_url: toTypeUrl(type), value: encode(type, message) };
 }
 
-export function listener(name: string): Any {
+export function encodeListener(name: string): Any {
   const route = { match: { prefix: '' }, route: { cluster: name } };
   const manager = pack(HttpConnectionManager, {
     route_config: { name, virtual_hosts: [{ name, domains: ['*'], routes: [route] }] },
@@ -36,7 +36,7 @@ export function listener(name: string): Any {
   return pack(Listener, { name, api_listener: { api_listener: manager } });
 }
 
-export function cluster(name: string): Any {
+export function encodeCluster(name: string): Any {
   return pack(Cluster, {
     name,
     type: DiscoveryType.values.EDS,
@@ -45,6 +45,6 @@ export function cluster(name: string): Any {
   });
 }
 
-export function endpoints(name: string, localities: LocalityLbEndpoints[]): Any {
+export function encodeEndpoints(name: string, localities: LocalityLbEndpoints[]): Any {
   return pack(ClusterLoadAssignment, { cluster_name: name, endpoints: localities });
 }

@@ -10,16 +10,16 @@ import { rpc } from '../../../core/rpc/rpc.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { stream } from '../../../lib/grpc/call/service.ts';
 import { Http2Connection, type Http2Options } from '../../../lib/grpc/http2/connection.ts';
-import { grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { createGrpcHandler } from '../../../lib/grpc/server/server.ts';
 import { shareConnectionBudget } from '../../../lib/host/descriptors.ts';
 import { startListening } from '../../../lib/host/listen.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from '../../../lib/http/certificate.ts';
 import type { ServiceLookup } from '../../catalog/service-lookup.ts';
 import { Assignments } from './assignments.ts';
 import { ClientStream } from './client-stream.ts';
 import { DiscoveryRequest, DiscoveryResponse } from './messages.ts';
-import { Usage } from './usage.ts';
+import { XdsUsage } from './usage.ts';
 
 /** Maximum request size. A request names up to 1,000 services. */
 export const REQUEST_BYTES_MAX = 256 * 1024;
@@ -43,7 +43,7 @@ export interface XdsOptions {
   readonly log: Logger;
   /** Serve over TLS, with this certificate. */
   readonly tls?: TlsFiles | undefined;
-  readonly usage?: Usage | undefined;
+  readonly usage?: XdsUsage | undefined;
 }
 
 export interface XdsServer {
@@ -54,7 +54,7 @@ export interface XdsServer {
 /** Rejects if the server cannot listen on the address, or cannot use the certificate. */
 export async function serveXds(
   { host, port }: { host: string; port: number },
-  { catalog, log, tls, usage = new Usage() }: XdsOptions,
+  { catalog, log, tls, usage = new XdsUsage() }: XdsOptions,
 ): Promise<XdsServer> {
   const assignments = new Assignments(catalog);
   const method = stream(RPC, (call, responder) => {
@@ -67,16 +67,16 @@ export async function serveXds(
     const version = () => String(catalog.revision);
     return new ClientStream(responder, { remote: call.remote, assignments, usage, version, log });
   });
-  const onStream = grpcHandler([method], {
+  const onStream = createGrpcHandler([method], {
     maxRequestBytes: REQUEST_BYTES_MAX,
     onBug(error) {
       if (error instanceof AssertionError) throw error;
-      log.error({ reason: messageOf(error) }, 'unexpected xDS server error');
+      log.error({ reason: toErrorMessage(error) }, 'unexpected xDS server error');
     },
   });
   const http2: Http2Options = { onStream, maxConcurrentStreams: STREAMS_MAX, keepaliveTimeMs: KEEPALIVE_MS };
   const accept = (socket: Socket): void => void new Http2Connection(socket, http2);
-  const server = tls === undefined ? createServer({ noDelay: true }, accept) : secured(accept, tls, log);
+  const server = tls === undefined ? createServer({ noDelay: true }, accept) : createTlsServer(accept, tls, log);
   server.maxConnections = CONNECTIONS_MAX;
   shareConnectionBudget(server);
   // Track raw sockets so that `close` also destroys those that are still in the TLS handshake.
@@ -85,9 +85,9 @@ export async function serveXds(
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket));
   });
-  const listening = await startListening(server, { host, port, backlog: CONNECTIONS_MAX });
+  const boundPort = await startListening(server, { host, port, backlog: CONNECTIONS_MAX });
   return {
-    port: listening,
+    port: boundPort,
     async close() {
       const closed = new Promise((resolve) => server.close(resolve));
       for (const socket of sockets) socket.destroy();
@@ -97,7 +97,7 @@ export async function serveXds(
   };
 }
 
-function secured(accept: (socket: Socket) => void, files: TlsFiles, log: Logger): Server {
+function createTlsServer(accept: (socket: Socket) => void, files: TlsFiles, log: Logger): Server {
   const server = createSecureServer(
     {
       ...readTls(files),

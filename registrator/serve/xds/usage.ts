@@ -3,20 +3,20 @@
 /**
  * Maximum number of subscribed names across all clients. Each takes a few hundred bytes, and each service needs three.
  */
-export const ALL_NAMES_MAX = 500_000;
+export const TOTAL_NAMES_MAX = 500_000;
 
-export class Usage {
+export class XdsUsage {
   /** Open streams. */
   clients = 0;
   /** Responses sent since startup. */
-  answers = 0;
+  responses = 0;
   /** Responses that clients have rejected since startup. */
-  refusals = 0;
+  rejections = 0;
   #names = 0;
 
   /** Returns false if the limit has been reached. */
   addName(): boolean {
-    if (this.#names >= ALL_NAMES_MAX) return false;
+    if (this.#names >= TOTAL_NAMES_MAX) return false;
     this.#names++;
     return true;
   }

@@ -9,12 +9,12 @@ import {
   type MergedFiles,
   mergeFiles,
 } from '../../definitions/consul/config-file.ts';
-import { type Defined, FILE_FORM, fromRequest, toRequest } from '../../definitions/consul/form.ts';
+import { FILE_FORM, fromRequest, type SourcedDefinition, toRequest } from '../../definitions/consul/form.ts';
 import { withChecks } from '../../definitions/consul/schema.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import { fullName } from '../../service/service.ts';
 import type { HostChecks } from './host-checks.ts';
-import type { Registered, Registrations } from './registrations.ts';
+import type { RegisteredService, Registrations } from './registrations.ts';
 
 export class FileDefinitions {
   readonly #registrations: Registrations;
@@ -41,7 +41,7 @@ export class FileDefinitions {
   async apply(files: ReadonlyMap<string, ConsulFile>): Promise<Pick<MergedFiles, 'errors' | 'warnings'>> {
     const merged = mergeFiles(files);
     const errors: FileProblem[] = [...merged.errors];
-    const before = this.#applied;
+    const previous = this.#applied;
     const applied = new Set<string>();
     this.#applied = applied;
     const attempt = async (
@@ -51,14 +51,14 @@ export class FileDefinitions {
     ): Promise<void> => {
       const text = JSON.stringify(item);
       try {
-        if (!before.has(text)) await register();
+        if (!previous.has(text)) await register();
         applied.add(text);
       } catch (error) {
-        if (!(error instanceof Refusal)) throw error;
+        if (!(error instanceof RequestError)) throw error;
         errors.push({ file: item.file, reason: `${subject}: ${error.message}` });
       }
     };
-    await this.#removeOthers(merged);
+    await this.#removeObsolete(merged);
     for (const [id, item] of merged.nodeChecks) {
       await attempt(`check ${JSON.stringify(id)}`, item, () => this.#hostChecks.register(item.check, item.file));
     }
@@ -72,21 +72,24 @@ export class FileDefinitions {
   }
 
   /** Resolves when every node check has a result. */
-  decided(): Promise<void> {
-    return this.#hostChecks.decided();
+  waitForResults(): Promise<void> {
+    return this.#hostChecks.waitForResults();
   }
 
   /** Keeps the checks that were added through the API. */
-  #register({ definition, file }: Defined): Promise<unknown> {
+  #register({ definition, file }: SourcedDefinition): Promise<unknown> {
     return this.#registrations.update(() => {
-      const { request } = this.#registrations.byAlias(definition.id) ?? {};
+      const { request } = this.#registrations.findByAlias(definition.id) ?? {};
       const added = request ? fromRequest(request).definition.checks.filter(({ serviceid }) => serviceid) : [];
       return toRequest({ file, definition: withChecks({ ...definition, checks: added }, definition.checks) });
     });
   }
 
-  async #removeOthers({ services, rejected, nodeChecks }: MergedFiles): Promise<void> {
-    const retain = async (from: Registrations, isDefined: (registered: Registered) => boolean): Promise<void> => {
+  async #removeObsolete({ services, rejected, nodeChecks }: MergedFiles): Promise<void> {
+    const retain = async (
+      from: Registrations,
+      isDefined: (registered: RegisteredService) => boolean,
+    ): Promise<void> => {
       await from.idle();
       for (const registered of from.all()) {
         if (registered.request.form !== FILE_FORM || isDefined(registered)) continue;

@@ -7,7 +7,7 @@ import type { ConsulCheck } from '../../definitions/consul/schema.ts';
 import type { SourceContext } from '../../definitions/source-context.ts';
 import { MAINTENANCE } from '../../health/host-state.ts';
 import { HealthMonitor } from '../../health/monitor.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { Registrations, type RegistrationsOptions } from './registrations.ts';
@@ -36,20 +36,20 @@ export class HostChecks implements Source {
   start(sink: Sink, context: SourceContext): void {
     const monitor = new HealthMonitor(() => {}, context.log, context.memory);
     this.#monitor = monitor;
-    const own: Sink = {
+    const innerSink: Sink = {
       set: (group, services, complete) => {
         // The maintenance check has nothing to run. It stays critical until an operator disables maintenance mode.
-        if (!group.endsWith(serviceId(MAINTENANCE_ID))) monitor.set(group, services, complete);
+        if (!group.endsWith(deriveServiceId(MAINTENANCE_ID))) monitor.set(group, services, complete);
         const checks = this.all();
         const text = JSON.stringify(checks);
         if (text === this.#reported) return;
         this.#reported = text;
-        sink.checkHost(checks);
+        sink.setHostChecks(checks);
       },
-      checkHost() {},
-      ready: () => void this.decided().then(() => sink.ready()),
+      setHostChecks() {},
+      ready: () => void this.waitForResults().then(() => sink.ready()),
     };
-    this.registrations.start(own, {
+    this.registrations.start(innerSink, {
       ...context,
       hostname: HOST,
       // Placeholder: every service needs an address, but these checks specify their own target.
@@ -59,8 +59,8 @@ export class HostChecks implements Source {
   }
 
   /** Resolves when every check has a result. */
-  async decided(): Promise<void> {
-    await this.#monitor?.decided();
+  async waitForResults(): Promise<void> {
+    await this.#monitor?.waitForInitialResults();
   }
 
   async close(): Promise<void> {
@@ -81,40 +81,40 @@ export class HostChecks implements Source {
     return id === MAINTENANCE_ID ? undefined : this.registrations.findCheck(id);
   }
 
-  /** Rejects with a {@link Refusal}. */
+  /** Rejects with a {@link RequestError}. */
   async register(check: ConsulCheck, file?: string): Promise<void> {
     if (check.id === MAINTENANCE_ID || check.id === 'serfHealth') {
-      throw new Refusal(400, `the check ID "${check.id}" is reserved`);
+      throw new RequestError(400, `the check ID "${check.id}" is reserved`);
     }
     await this.#register(check, file, () => {
       if (this.get(check.id) !== undefined || this.registrations.all().length < HOST_CHECKS_MAX) return;
-      throw new Refusal(503, `this node has reached the limit of ${HOST_CHECKS_MAX} node-level checks`);
+      throw new RequestError(503, `this node has reached the limit of ${HOST_CHECKS_MAX} node-level checks`);
     });
   }
 
   async deregister(id: string): Promise<void> {
-    await this.registrations.deregister(`${HOST}/${serviceId(id)}`);
+    await this.registrations.deregister(`${HOST}/${deriveServiceId(id)}`);
   }
 
   /** Enables or disables maintenance mode for all services of the node, including future ones. */
-  async maintain(isOn: boolean, reason: string): Promise<void> {
+  async setMaintenance(isOn: boolean, reason: string): Promise<void> {
     if (!isOn) return this.deregister(MAINTENANCE_ID);
-    if (this.registrations.byCheck(MAINTENANCE_ID) !== undefined) return;
+    if (this.registrations.findByCheck(MAINTENANCE_ID) !== undefined) return;
     await this.#register({ id: MAINTENANCE_ID, name: 'Node Maintenance Mode', notes: reason, ttl: '1h' });
   }
 
-  async #register(given: ConsulCheck, file?: string, vet?: () => void): Promise<void> {
-    const check = { ...given, name: given.name || given.id, deregistercriticalserviceafter: null };
-    const service = { name: HOST, id: serviceId(check.id) };
+  async #register(input: ConsulCheck, file?: string, validate?: () => void): Promise<void> {
+    const check = { ...input, name: input.name || input.id, deregistercriticalserviceafter: null };
+    const service = { name: HOST, id: deriveServiceId(check.id) };
     // Version 0.2.0 reads the saved check from `check`.
     const request =
       file === undefined
         ? { form: HOST, body: { ...service, check } }
         : toRequest({ file, definition: { ...service, checks: [check] } });
-    await this.registrations.update(() => request, vet);
+    await this.registrations.update(() => request, validate);
   }
 }
 
-function serviceId(check: string): string {
+function deriveServiceId(check: string): string {
   return `${HOST}:${createHash('sha256').update(check).digest('hex').slice(0, 16)}:0`;
 }

@@ -3,10 +3,10 @@
  * the state directory and restored when the agent restarts.
  */
 import { existsSync } from 'node:fs';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import type { CheckStatus } from '../../../model/services/check-result.ts';
-import { Hostnames } from '../../address/hostnames.ts';
+import { HostnameResolver } from '../../address/hostnames.ts';
 import {
   CHECKS_MAX,
   type RegisteredCheck,
@@ -15,25 +15,25 @@ import {
   type RegistrationRequest,
 } from '../../definitions/native/registration.ts';
 import type { SourceContext } from '../../definitions/source-context.ts';
-import { Refusal } from '../../request-error.ts';
+import { RequestError } from '../../request-error.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
-import type { SavedFile, StateFolder } from './state-directory.ts';
+import type { SavedFile, StateDirectory } from './state-directory.ts';
 import { TrackedCheck } from './tracked-check.ts';
 
 /** Maximum number of services registered through the API at any one time. */
 export const REGISTRATIONS_MAX = 5_000;
 
 /** The caller's view of a registered service and its checks. */
-export interface Registered {
+export interface RegisteredService {
   readonly service: Service;
   readonly checks: readonly TrackedCheck[];
   /** The request that registered the service. */
   readonly request: RegistrationRequest;
 }
 
-interface Entry extends Registered {
+interface Entry extends RegisteredService {
   readonly keep: boolean;
   /** The result of {@link formatPassingTtls} when the registration was last saved. */
   saved?: string;
@@ -45,7 +45,7 @@ export interface RegistrationsOptions {
   /** Request body parsers, keyed by format name. */
   readonly forms: Readonly<Record<string, RegistrationForm>>;
   /** Where registrations with `keep` are saved. */
-  readonly state?: StateFolder | undefined;
+  readonly state?: StateDirectory | undefined;
   /** Whether a service may have a check that runs a command on this host. */
   readonly allowCommands: boolean;
 }
@@ -59,12 +59,12 @@ export class Registrations implements Source {
   readonly #byCheck = new Map<string, Entry>();
   readonly #listeners: (() => void)[] = [];
   /** Errors from restoring saved registrations, keyed by path. */
-  readonly #unrestored = new Map<string, string>();
-  #hostnames: Hostnames | undefined;
+  readonly #restoreErrors = new Map<string, string>();
+  #hostnames: HostnameResolver | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
   /** Tail of the change queue. Changes run serially so that memory and disk stay consistent. */
-  #last: Promise<unknown> = Promise.resolve();
+  #queueTail: Promise<unknown> = Promise.resolve();
 
   constructor(options: RegistrationsOptions) {
     this.#options = options;
@@ -76,19 +76,19 @@ export class Registrations implements Source {
     const onChange = (name: string): void => {
       for (const entry of this.#entries.values()) if (entry.service.consul?.hostname === name) this.#publish(entry);
     };
-    this.#hostnames = new Hostnames({ ...context, onChange });
-    void this.#inTurn(() => this.#restore(context.log)).then(() => sink.ready());
+    this.#hostnames = new HostnameResolver({ ...context, onChange });
+    void this.#enqueue(() => this.#restore(context.log)).then(() => sink.ready());
   }
 
   async close(): Promise<void> {
     this.#sink = undefined;
-    await this.#last;
+    await this.#queueTail;
     this.#hostnames?.close();
   }
 
   /** Updates the services that were registered without an address to use the host's current address. */
   readdress(): void {
-    void this.#inTurn(async () => {
+    void this.#enqueue(async () => {
       const ip = this.address;
       if (ip === undefined) return;
       const context = { ...this.#context!, ownAddress: () => ip };
@@ -98,19 +98,19 @@ export class Registrations implements Source {
         if (service.ip === ip) continue;
         const registration = forms[request.form]!(request.body, context, state !== undefined);
         if (registration.service.ip === service.ip) continue;
-        this.#succeed([entry], this.#entry(registration, request, false), registration);
+        this.#supersede([entry], this.#createEntry(registration, request, false), registration);
       }
     });
   }
 
   /** Resolves when the saved registrations have been restored, and all earlier changes are complete. */
   async idle(): Promise<void> {
-    await this.#last;
+    await this.#queueTail;
   }
 
   /** Resolves when every current check has a result or has been removed. */
-  async decided(): Promise<void> {
-    await Promise.all(this.all().flatMap(({ checks }) => checks.map((check) => check.decided)));
+  async waitForResults(): Promise<void> {
+    await Promise.all(this.all().flatMap(({ checks }) => checks.map((check) => check.firstResult)));
   }
 
   /** Calls `listener` after a check is added, is removed or changes status. */
@@ -119,8 +119,8 @@ export class Registrations implements Source {
   }
 
   get problems(): ReportedProblem[] {
-    for (const path of this.#unrestored.keys()) if (!existsSync(path)) this.#unrestored.delete(path);
-    return Array.from(this.#unrestored, ([subject, reason]) => ({ subject, reason, services: [] }));
+    for (const path of this.#restoreErrors.keys()) if (!existsSync(path)) this.#restoreErrors.delete(path);
+    return Array.from(this.#restoreErrors, ([subject, reason]) => ({ subject, reason, services: [] }));
   }
 
   get hostname(): string {
@@ -132,17 +132,17 @@ export class Registrations implements Source {
     return this.#context?.ownAddress();
   }
 
-  get(service: string): Registered | undefined {
+  get(service: string): RegisteredService | undefined {
     return this.#entries.get(service);
   }
 
   /** Returns the service with this Consul ID. */
-  byAlias(alias: string): Registered | undefined {
+  findByAlias(alias: string): RegisteredService | undefined {
     return this.#byAlias.get(alias);
   }
 
   /** Returns the service that owns the check with this ID. */
-  byCheck(check: string): Registered | undefined {
+  findByCheck(check: string): RegisteredService | undefined {
     return this.#byCheck.get(check);
   }
 
@@ -150,7 +150,7 @@ export class Registrations implements Source {
     return this.#byCheck.get(id)?.checks.find((check) => check.id === id);
   }
 
-  all(): Registered[] {
+  all(): RegisteredService[] {
     return [...this.#entries.values()];
   }
 
@@ -161,25 +161,29 @@ export class Registrations implements Source {
   }
 
   /**
-   * Registers a service, or replaces the registration with the same name and ID. Rejects with a {@link Refusal}.
+   * Registers a service, or replaces the registration with the same name and ID. Rejects with a {@link RequestError}.
    * `validate` can throw to reject the service before anything changes.
    */
-  register(form: string, body: unknown, vet?: (registration: Registration) => void): Promise<Registered> {
-    return this.update(() => ({ form, body }), vet);
+  register(form: string, body: unknown, validate?: (registration: Registration) => void): Promise<RegisteredService> {
+    return this.update(() => ({ form, body }), validate);
   }
 
   /** Like {@link register}, for a request that depends on the current registration. No other change can interleave. */
-  async update(change: () => RegistrationRequest, vet?: (registration: Registration) => void): Promise<Registered> {
-    const registered = await this.#inTurn(async () => {
+  async update(
+    change: () => RegistrationRequest,
+    validate?: (registration: Registration) => void,
+  ): Promise<RegisteredService> {
+    const registered = await this.#enqueue(async () => {
       const request = change();
       const registration = this.parse(request.form, request.body);
-      vet?.(registration);
+      validate?.(registration);
       const name = fullName(registration.service);
       const replaced = this.#findReplaced(registration);
-      const entry = this.#entry(registration, request, false);
+      const entry = this.#createEntry(registration, request, false);
       if (entry.keep) await this.#save(entry);
-      for (const before of replaced) if (!entry.keep || fullName(before.service) !== name) await this.#unsave(before);
-      this.#succeed(replaced, entry, registration);
+      for (const previous of replaced)
+        if (!entry.keep || fullName(previous.service) !== name) await this.#removeSaved(previous);
+      this.#supersede(replaced, entry, registration);
       for (const reason of replaced.length === 0 ? (registration.omissions ?? []) : []) {
         this.#context!.log.warn({ service: name, reason }, 'part of a service definition is not supported');
       }
@@ -193,11 +197,11 @@ export class Registrations implements Source {
    * Resolves to false if the service is not registered through the API. With `only`, removes that registration but not
    * a later one.
    */
-  deregister(service: string, only?: Registered): Promise<boolean> {
-    return this.#inTurn(async () => {
+  deregister(service: string, only?: RegisteredService): Promise<boolean> {
+    return this.#enqueue(async () => {
       const entry = this.#entries.get(service);
       if (entry === undefined || (only !== undefined && entry !== only)) return false;
-      await this.#unsave(entry);
+      await this.#removeSaved(entry);
       this.#replace([entry]);
       return true;
     });
@@ -209,18 +213,19 @@ export class Registrations implements Source {
   }
 
   /** Replaces entries with a new entry whose checks inherit their results. */
-  #succeed(replaced: readonly Entry[], entry: Entry, registration: Registration): void {
+  #supersede(replaced: readonly Entry[], entry: Entry, registration: Registration): void {
     for (const [at, check] of entry.checks.entries()) {
-      const before = this.findCheck(check.id);
-      if (before === check) check.registered = registration.checks[at]!;
-      else if (before !== undefined && (entry.service.consul || (before.hasTtl && check.hasTtl))) check.inherit(before);
+      const previous = this.findCheck(check.id);
+      if (previous === check) check.registered = registration.checks[at]!;
+      else if (previous !== undefined && (entry.service.consul || (previous.hasTtl && check.hasTtl)))
+        check.inherit(previous);
     }
     this.#replace(replaced, entry);
   }
 
-  #inTurn<T>(change: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(change);
-    this.#last = result.catch(() => {});
+  #enqueue<T>(change: () => Promise<T>): Promise<T> {
+    const result = this.#queueTail.then(change);
+    this.#queueTail = result.catch(() => {});
     return result;
   }
 
@@ -229,45 +234,46 @@ export class Registrations implements Source {
     const holder = this.#entries.get(fullName(service));
     const [alias, holderAlias] = [service.consul?.id, holder?.service.consul?.id];
     if (alias !== undefined && holderAlias !== undefined && alias !== holderAlias) {
-      throw new Refusal(
+      throw new RequestError(
         409,
         `the service ${JSON.stringify(holderAlias)} is already stored as ${service.id}; choose a different ID`,
       );
     }
     const replaced = [...new Set([this.#byAlias.get(alias ?? ''), holder])].filter((entry) => entry !== undefined);
     if (this.#entries.size - replaced.length >= REGISTRATIONS_MAX) {
-      throw new Refusal(
+      throw new RequestError(
         503,
         `this agent has reached the limit of ${REGISTRATIONS_MAX} services from its API and Consul files`,
       );
     }
     const taken = checks.find(({ id }) => this.#byCheck.has(id) && !replaced.includes(this.#byCheck.get(id)!));
-    if (taken !== undefined) throw new Refusal(409, `the check ID "${taken.id}" is already used by another service`);
+    if (taken !== undefined)
+      throw new RequestError(409, `the check ID "${taken.id}" is already used by another service`);
     return replaced;
   }
 
-  #entry({ service, checks, keep }: Registration, request: RegistrationRequest, isRestored: boolean): Entry {
-    if (checks.length > CHECKS_MAX) throw new Refusal(400, `a service is limited to ${CHECKS_MAX} checks`);
+  #createEntry({ service, checks, keep }: Registration, request: RegistrationRequest, isRestored: boolean): Entry {
+    if (checks.length > CHECKS_MAX) throw new RequestError(400, `a service is limited to ${CHECKS_MAX} checks`);
     const tracked = checks.map((check) => this.#track(service, check, isRestored));
     return { service: { ...service, checks: tracked.map(({ check }) => check) }, checks: tracked, keep, request };
   }
 
   #track(service: Service, registered: RegisteredCheck, isRestored: boolean): TrackedCheck {
     if (registered.definition.command !== undefined && !registered.isFromFile && !this.#options.allowCommands) {
-      throw new Refusal(
+      throw new RequestError(
         403,
         'command checks are disabled for API clients; start the agent with --api-commands, or define the service ' +
           'in a file',
       );
     }
     const name = fullName(service);
-    const onResult = (check: TrackedCheck, hasChanged: boolean): void => this.#noteResult(name, check, hasChanged);
+    const onResult = (check: TrackedCheck, hasChanged: boolean): void => this.#handleResult(name, check, hasChanged);
     const tracked = new TrackedCheck(registered, { service, context: this.#context!.checks, isRestored, onResult });
     // Reuse an unchanged check, because the health monitor keeps running it.
     return this.#entries.get(name)?.checks.find(({ key }) => key === tracked.key) ?? tracked;
   }
 
-  #noteResult(name: string, tracked: TrackedCheck, hasChanged: boolean): void {
+  #handleResult(name: string, tracked: TrackedCheck, hasChanged: boolean): void {
     const entry = this.#entries.get(name);
     if (!entry?.checks.includes(tracked)) return;
     if (hasChanged) {
@@ -278,19 +284,19 @@ export class Registrations implements Source {
       const fields = { service: name, reason: tracked.output };
       this.#context!.log.warn(fields, 'service deregistered because its health check kept failing');
       void this.deregister(name, entry).catch((error) =>
-        this.#context!.log.warn({ service: name, reason: messageOf(error) }, 'cannot deregister the service'),
+        this.#context!.log.warn({ service: name, reason: toErrorMessage(error) }, 'cannot deregister the service'),
       );
-    } else if (entry.keep && tracked.hasTtl && passingTtls(entry) !== entry.saved) {
-      void this.#inTurn(async () => {
+    } else if (entry.keep && tracked.hasTtl && formatPassingTtls(entry) !== entry.saved) {
+      void this.#enqueue(async () => {
         if (this.#entries.get(name) === entry) await this.#save(entry);
       }).catch((error) =>
-        this.#context!.log.warn({ service: name, reason: messageOf(error) }, 'cannot save the check status'),
+        this.#context!.log.warn({ service: name, reason: toErrorMessage(error) }, 'cannot save the check status'),
       );
     }
   }
 
   async #save(entry: Entry): Promise<void> {
-    const passing = passingTtls(entry);
+    const passing = formatPassingTtls(entry);
     entry.saved = passing;
     try {
       await this.#options.state!.save(fullName(entry.service), {
@@ -298,24 +304,24 @@ export class Registrations implements Source {
         passing: passing === '' ? [] : passing.split('\n'),
         hasDeadlines: true,
       });
-      this.#unrestored.delete(this.#options.state!.pathOf(fullName(entry.service)));
+      this.#restoreErrors.delete(this.#options.state!.resolvePath(fullName(entry.service)));
     } catch (error) {
-      throw new Refusal(500, `cannot save the registration to the state directory: ${messageOf(error)}`);
+      throw new RequestError(500, `cannot save the registration to the state directory: ${toErrorMessage(error)}`);
     }
   }
 
-  async #unsave({ keep, service }: Entry): Promise<void> {
+  async #removeSaved({ keep, service }: Entry): Promise<void> {
     try {
       if (keep) await this.#options.state?.remove(fullName(service));
     } catch (error) {
-      throw new Refusal(500, `cannot remove the registration from the state directory: ${messageOf(error)}`);
+      throw new RequestError(500, `cannot remove the registration from the state directory: ${toErrorMessage(error)}`);
     }
   }
 
   /** Synchronous, so that a replaced service or check never appears to be missing. */
   #replace(replaced: readonly Entry[], entry?: Entry): void {
     if (entry !== undefined) this.#hostnames!.add(entry.service);
-    for (const before of replaced) this.#drop(before, entry);
+    for (const previous of replaced) this.#drop(previous, entry);
     if (entry !== undefined) this.#adopt(entry);
     for (const listener of this.#listeners) listener();
   }
@@ -357,10 +363,13 @@ export class Registrations implements Source {
     try {
       files = (await state?.load()) ?? [];
     } catch (error) {
-      log.error({ reason: messageOf(error) }, 'cannot read the state directory; saved registrations were not restored');
-      this.#unrestored.set(
+      log.error(
+        { reason: toErrorMessage(error) },
+        'cannot read the state directory; saved registrations were not restored',
+      );
+      this.#restoreErrors.set(
         state!.path,
-        `cannot restore the saved registrations: ${messageOf(error)}; fix the directory and restart`,
+        `cannot restore the saved registrations: ${toErrorMessage(error)}; fix the directory and restart`,
       );
       this.#sink?.set('api:state', [], false);
     }
@@ -368,7 +377,7 @@ export class Registrations implements Source {
       try {
         const form = forms[saved?.form ?? ''];
         if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
-        const entry = this.#entry(form(saved.body, this.#context!, true), saved, true);
+        const entry = this.#createEntry(form(saved.body, this.#context!, true), saved, true);
         await state!.claim(file, fullName(entry.service));
         if (saved.hasDeadlines) entry.saved = saved.passing.join('\n');
         // Version 0.2.0 saved no deadlines, so its passing checks get a full TTL.
@@ -378,10 +387,10 @@ export class Registrations implements Source {
         }
         this.#replace([], entry);
       } catch (error) {
-        log.error({ file, reason: messageOf(error) }, 'cannot restore a registration; register the service again');
-        this.#unrestored.set(
+        log.error({ file, reason: toErrorMessage(error) }, 'cannot restore a registration; register the service again');
+        this.#restoreErrors.set(
           file,
-          `cannot restore a registration: ${messageOf(error)}; register the service again or delete the file`,
+          `cannot restore a registration: ${toErrorMessage(error)}; register the service again or delete the file`,
         );
         this.#sink?.set(`api:${file}`, [], false);
       }
@@ -390,7 +399,7 @@ export class Registrations implements Source {
   }
 }
 
-function passingTtls({ checks }: Registered): string {
+function formatPassingTtls({ checks }: RegisteredService): string {
   return checks
     .filter((check) => check.hasTtl && check.status !== 'critical')
     .map(({ id }) => id)

@@ -8,7 +8,7 @@ import { replaceStateFile } from '../../../lib/host/replace-file.ts';
 /** Stored in the same directory as the registrations. */
 export const CATALOG_FILE = 'catalog.json';
 
-const saved = z.object({
+const savedRegistrationSchema = z.object({
   /** The request format: Roster's or Consul's. */
   form: z.string(),
   body: z.unknown(),
@@ -20,7 +20,7 @@ const saved = z.object({
    */
   hasDeadlines: z.boolean().optional(),
 });
-export type SavedRegistration = z.infer<typeof saved>;
+export type SavedRegistration = z.infer<typeof savedRegistrationSchema>;
 
 /** A file and its contents. `saved` is undefined if the file is unreadable. */
 export interface SavedFile {
@@ -28,11 +28,11 @@ export interface SavedFile {
   readonly saved: SavedRegistration | undefined;
 }
 
-export class StateFolder {
+export class StateDirectory {
   readonly path: string;
 
-  constructor(folder: string) {
-    this.path = folder;
+  constructor(directory: string) {
+    this.path = directory;
   }
 
   /** Creates the directory if it is missing. Rejects if the directory is unusable. */
@@ -44,7 +44,7 @@ export class StateFolder {
     for (const name of names) {
       const file = join(this.path, name);
       try {
-        files.push({ file, saved: saved.parse(JSON.parse(await readFile(file, 'utf8'))) });
+        files.push({ file, saved: savedRegistrationSchema.parse(JSON.parse(await readFile(file, 'utf8'))) });
       } catch {
         files.push({ file, saved: undefined });
       }
@@ -54,20 +54,20 @@ export class StateFolder {
 
   /** Resolves once the registration is on disk. */
   async save(service: string, registration: SavedRegistration): Promise<void> {
-    await replaceStateFile(this.pathOf(service), JSON.stringify(registration));
+    await replaceStateFile(this.resolvePath(service), JSON.stringify(registration));
   }
 
   /** Renames a loaded file if an upgrade has changed the ID of its service. */
   async claim(file: string, service: string): Promise<void> {
-    if (file !== this.pathOf(service)) await rename(file, this.pathOf(service));
+    if (file !== this.resolvePath(service)) await rename(file, this.resolvePath(service));
   }
 
   async remove(service: string): Promise<void> {
-    await rm(this.pathOf(service), { force: true });
+    await rm(this.resolvePath(service), { force: true });
   }
 
   /** Hashes the service name, which can contain characters that are invalid in file names. */
-  pathOf(service: string): string {
+  resolvePath(service: string): string {
     return join(this.path, `${createHash('sha256').update(service).digest('hex').slice(0, 32)}.json`);
   }
 }

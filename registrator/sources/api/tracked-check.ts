@@ -1,19 +1,19 @@
 /** A registered service's check and its latest result, which API clients can read. */
 
-import { type Check, type CheckState, CheckWarning, type Probe, Verdict } from '../../../health-checks/check.ts';
+import { type Check, type CheckState, CheckWarning, HealthTracker, type Probe } from '../../../health-checks/check.ts';
 import { type CheckContext, type CheckDefinition, makeCheck } from '../../../health-checks/definition.ts';
 import { Heartbeats, NO_HEARTBEAT, REPORTED_FAILURE } from '../../../health-checks/heartbeats.ts';
 import { findLocalError } from '../../../lib/host/local-errors.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import type { CheckResult, CheckStatus } from '../../../model/services/check-result.ts';
 import type { RegisteredCheck } from '../../definitions/native/registration.ts';
-import { safeText } from '../../service/safe-text.ts';
+import { sanitizeText } from '../../service/safe-text.ts';
 import { fullName, type Service } from '../../service/service.ts';
 
 /** A TTL probe only reads memory, so a short interval costs little. */
 const TTL_INTERVAL_MS = 100;
 
-export interface TrackedOptions {
+export interface TrackedCheckOptions {
   readonly service: Service;
   readonly context: CheckContext;
   /**
@@ -34,24 +34,24 @@ export class TrackedCheck {
   readonly check: Check;
   /** May be replaced by a definition with the same {@link key}. */
   registered: RegisteredCheck;
-  readonly #options: TrackedOptions;
+  readonly #options: TrackedCheckOptions;
   /** Private to this check, so that no heartbeat outlives it. */
   readonly #heartbeats = new Heartbeats();
-  readonly #verdict: Verdict;
-  #results = 0;
+  readonly #verdict: HealthTracker;
+  #resultCount = 0;
   #isInherited = false;
-  #warned: boolean;
+  #isWarning: boolean;
   #failures = 0;
   #output = '';
   #publishedOutput = '';
   #criticalSinceMs = performance.now();
-  #decide = (): void => {};
+  #resolveFirstResult = (): void => {};
   /** Resolves with the first result, or when the check is closed. */
-  readonly decided = new Promise<void>((resolve) => {
-    this.#decide = resolve;
+  readonly firstResult = new Promise<void>((resolve) => {
+    this.#resolveFirstResult = resolve;
   });
 
-  constructor(registered: RegisteredCheck, options: TrackedOptions) {
+  constructor(registered: RegisteredCheck, options: TrackedCheckOptions) {
     const { id, definition, place, status } = registered;
     const { service, context, isRestored } = options;
     let check = makeCheck(definition, { ...service, ip: service.consul?.hostname ?? service.ip, ...place }, context);
@@ -62,15 +62,15 @@ export class TrackedCheck {
     this.id = id;
     this.registered = registered;
     this.#options = options;
-    this.#verdict = new Verdict(check);
-    this.#warned = status === 'warning';
+    this.#verdict = new HealthTracker(check);
+    this.#isWarning = status === 'warning';
     this.check = { ...check, probe: this.#observe(check.probe) };
     this.key = JSON.stringify(this.check);
   }
 
   get status(): CheckStatus {
     if (this.#verdict.health !== 'up') return 'critical';
-    return this.#warned || this.#failures >= (this.registered.warnAfter ?? Number.POSITIVE_INFINITY)
+    return this.#isWarning || this.#failures >= (this.registered.warnAfter ?? Number.POSITIVE_INFINITY)
       ? 'warning'
       : 'passing';
   }
@@ -82,7 +82,7 @@ export class TrackedCheck {
 
   get result(): CheckResult {
     const { id, name = `Service '${this.#options.service.name}' check`, notes = '', definition } = this.registered;
-    return { id, name, status: this.status, notes, output: this.#output, type: typeOf(definition) };
+    return { id, name, status: this.status, notes, output: this.#output, type: getCheckType(definition) };
   }
 
   /** The result with the first output seen in the current status, so that output changes alone cause no writes. */
@@ -109,16 +109,16 @@ export class TrackedCheck {
   }
 
   /** A redefined check keeps its status until its first result, as in Consul. */
-  inherit(before: TrackedCheck): void {
-    if (this.hasTtl) this.report(before.status, before.output);
+  inherit(previous: TrackedCheck): void {
+    if (this.hasTtl) this.report(previous.status, previous.output);
     else {
-      this.#adopt(before.#verdict.health, before.status === 'warning', before.output);
+      this.#adopt(previous.#verdict.health, previous.status === 'warning', previous.output);
       this.#isInherited = true;
     }
   }
 
   close(): void {
-    this.#decide();
+    this.#resolveFirstResult();
   }
 
   #observe(probe: Probe): Probe {
@@ -128,11 +128,11 @@ export class TrackedCheck {
       details: [this.id, probe.details],
       run: (timeoutMs, signal) => this.#run(probe, timeoutMs, signal),
       inheritedHealth: () => (this.#isInherited ? this.#verdict.health : undefined),
-      save: () => ({ ...probe.save?.(), result: { warning: this.#warned, output: this.#output } }),
+      save: () => ({ ...probe.save?.(), result: { warning: this.#isWarning, output: this.#output } }),
       restore: (state) => {
         probe.restore?.(state);
         // A status reported to this process is newer than the saved status.
-        if (this.#results > 0) return;
+        if (this.#resultCount > 0) return;
         this.#adopt(state.health, state.result?.warning ?? false, state.result?.output ?? '');
         // Deferred because the health monitor is still starting this check.
         queueMicrotask(() => this.#options.onResult(this, true));
@@ -141,48 +141,48 @@ export class TrackedCheck {
   }
 
   async #run(probe: Probe, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const results = this.#results;
+    const results = this.#resultCount;
     // Ignore the result if the probe was canceled, or if a newer heartbeat arrived while it ran.
-    const isCurrent = (): boolean => !signal?.aborted && results === this.#results;
+    const isCurrent = (): boolean => !signal?.aborted && results === this.#resultCount;
     try {
       await probe.run(timeoutMs, signal);
     } catch (error) {
-      const output = messageOf(error);
+      const output = toErrorMessage(error);
       if (isCurrent() && findLocalError(error) === undefined)
         this.#record(error instanceof CheckWarning ? 'warning' : 'critical', output);
       throw error;
     }
     if (!isCurrent()) return;
-    if (this.hasTtl) this.#record(this.#warned ? 'warning' : 'passing', this.#output);
+    if (this.hasTtl) this.#record(this.#isWarning ? 'warning' : 'passing', this.#output);
     else this.#record('passing', '');
   }
 
-  #adopt(health: CheckState['health'], warned: boolean, output: string): void {
+  #adopt(health: CheckState['health'], isWarning: boolean, output: string): void {
     this.#verdict.restore(health);
-    this.#warned = warned;
+    this.#isWarning = isWarning;
     this.#output = output;
-    this.#publishedOutput = safeText(output);
+    this.#publishedOutput = sanitizeText(output);
   }
 
   #record(result: CheckStatus, output: string, isReported = false): void {
     const [status, publishedOutput] = [this.status, this.#publishedOutput];
     const hasFailed = result === 'critical';
     if (this.#verdict.count(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
-    if (!hasFailed) this.#warned = result === 'warning';
+    if (!hasFailed) this.#isWarning = result === 'warning';
     this.#failures = hasFailed ? this.#failures + 1 : 0;
-    this.#results++;
-    this.#decide();
+    this.#resultCount++;
+    this.#resolveFirstResult();
     // Consul clients expect to read back only the output that they sent.
     const isPlaceholder =
       this.#options.service.consul !== undefined && [NO_HEARTBEAT, REPORTED_FAILURE].includes(output);
     this.#output = isPlaceholder ? '' : output.slice(0, this.registered.outputCharsMax);
     const isFirstOutput = publishedOutput === '' && this.#output !== '' && result === status;
-    if (this.status !== status || isFirstOutput) this.#publishedOutput = safeText(this.#output);
+    if (this.status !== status || isFirstOutput) this.#publishedOutput = sanitizeText(this.#output);
     this.#options.onResult(this, this.status !== status || this.#publishedOutput !== publishedOutput);
   }
 }
 
 /** Returns Consul's name for the check type. */
-function typeOf(definition: CheckDefinition): string {
+function getCheckType(definition: CheckDefinition): string {
   return (['ttl', 'http', 'tcp', 'grpc'] as const).find((type) => definition[type] !== undefined) ?? 'script';
 }

@@ -2,7 +2,7 @@
 import type { ContainerInspect, ContainerSummary } from '../../../lib/host/docker/engine.ts';
 import type { HostAddress } from '../../address/host.ts';
 
-export const ISOLATED_AGENT =
+export const ISOLATED_AGENT_MESSAGE =
   "the agent runs in a container network and cannot see the host's address; " +
   'set --ip HOST_ADDRESS or --internal, or run the agent on the host network';
 

@@ -4,15 +4,15 @@
  */
 
 import { type ContainerInspect, EngineError } from '../../../lib/host/docker/engine.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import type { Service } from '../../service/service.ts';
-import { networkPeer } from './reach.ts';
-import { containerName, containerState } from './services.ts';
+import { findNetworkPeer } from './reach.ts';
+import { deriveContainerState, getContainerName } from './services.ts';
 
 /** How long a container that ignores its stop signal is considered draining. */
-export const STOP_SIGNAL_HOLDS_MS = 120_000;
+export const STOP_DRAIN_TIMEOUT_MS = 120_000;
 /** Linux signals in numeric order, starting at 1. The local host's numbers may differ if the engine is remote. */
 const SIGNALS = [
   'HUP',
@@ -49,7 +49,7 @@ const SIGNALS = [
 ];
 const [KILL, TERM, RTMIN, RTMAX] = [9, 15, 34, 64];
 
-export interface ContainerParts {
+export interface ContainerDeps {
   inspect: (id: string, signal: AbortSignal) => Promise<ContainerInspect | undefined>;
   /** Returns the services of a running container. */
   services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => Service[];
@@ -63,7 +63,7 @@ export interface ContainerParts {
 }
 
 /** Parses a signal such as `15`, `SIGTERM`, `TERM` or `SIGRTMIN+3`. Returns 0 for any other string. */
-export function signalNumber(text: string): number {
+export function parseSignal(text: string): number {
   const number = Number(text);
   if (Number.isInteger(number)) return number;
   const name = text.toUpperCase().replace(/^SIG/, '');
@@ -75,7 +75,7 @@ export function signalNumber(text: string): number {
  * Converts an RFC 3339 timestamp with up to nine decimal places to Unix nanoseconds. Returns 0 if it is missing or
  * invalid.
  */
-export function nanoseconds(time: string | undefined): bigint {
+export function parseUnixNanos(time: string | undefined): bigint {
   const match = /^(.*:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(time ?? '');
   if (match === null) return 0n;
   const seconds = Date.parse(match[1]! + match[3]!);
@@ -86,14 +86,14 @@ export function nanoseconds(time: string | undefined): bigint {
 /**
  * Returns whether the container exited on its own with an error. An exit code with the 128 bit set indicates a signal.
  */
-function crashed(container: ContainerInspect): boolean {
+function hasCrashed(container: ContainerInspect): boolean {
   const code = container.State.ExitCode ?? 0;
   return !container.State.Running && code !== 0 && (code & 128) === 0;
 }
 
-export class FollowedContainer {
+export class TrackedContainer {
   readonly id: string;
-  readonly #parts: ContainerParts;
+  readonly #deps: ContainerDeps;
   #running: Promise<void> | undefined;
   #dirty = false;
   #stop: { signal: number; atNano: bigint; untilMs: number } | undefined;
@@ -102,15 +102,15 @@ export class FollowedContainer {
   #timer: NodeJS.Timeout | undefined;
   #state: ServiceState | 'gone' = 'gone';
   /** Whether the container has a HEALTHCHECK. */
-  hasHealth = false;
+  hasHealthCheck = false;
   /** True once the engine has removed the container, so it no longer needs tracking. */
-  gone = false;
+  isRemoved = false;
   /** The container whose network this one shares. */
   peerId: string | undefined;
 
-  constructor(id: string, parts: ContainerParts) {
+  constructor(id: string, deps: ContainerDeps) {
     this.id = id;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Cancels the next scheduled inspection. */
@@ -119,7 +119,7 @@ export class FollowedContainer {
   }
 
   /** Whether a stop signal or crash is on record, in which case the state can change without an event. */
-  get unsettled(): boolean {
+  get isUnsettled(): boolean {
     return this.#stop !== undefined || this.#heldUntilMs !== 0;
   }
 
@@ -127,9 +127,9 @@ export class FollowedContainer {
    * Records a signal sent to the container at `atNano` on the engine's clock. The next inspection determines whether it
    * is the container's stop signal.
    */
-  signalled(signal: number, atNano: bigint): void {
+  recordSignal(signal: number, atNano: bigint): void {
     if (this.#stop === undefined || atNano >= this.#stop.atNano) {
-      this.#stop = { signal, atNano, untilMs: Date.now() + this.#parts.stopHoldsMs };
+      this.#stop = { signal, atNano, untilMs: Date.now() + this.#deps.stopHoldsMs };
     }
   }
 
@@ -143,24 +143,24 @@ export class FollowedContainer {
   }
 
   async #run(): Promise<void> {
-    const { signal, log } = this.#parts;
+    const { signal, log } = this.#deps;
     const backoff = new Backoff();
     while (this.#dirty && !signal.aborted) {
       this.#dirty = false;
       try {
-        const container = await this.#parts.inspect(this.id, signal);
-        this.peerId = container === undefined ? undefined : networkPeer(container);
-        const peer = this.peerId === undefined ? undefined : await this.#parts.inspect(this.peerId, signal);
+        const container = await this.#deps.inspect(this.id, signal);
+        this.peerId = container === undefined ? undefined : findNetworkPeer(container);
+        const peer = this.peerId === undefined ? undefined : await this.#deps.inspect(this.peerId, signal);
         // The peer may be configured by name, but events contain ids.
         this.peerId = peer?.Id ?? this.peerId;
-        if (!signal.aborted) this.#look(container, peer);
+        if (!signal.aborted) this.#applyInspection(container, peer);
       } catch (error) {
         if (!(error instanceof EngineError)) throw error;
         if (signal.aborted) break;
         this.#dirty = true;
         const waitMs = backoff.next();
         log.warn(
-          { container: this.id.slice(0, 12), reason: messageOf(error), waitMs },
+          { container: this.id.slice(0, 12), reason: toErrorMessage(error), waitMs },
           'cannot inspect the container; retrying',
         );
         await sleep(waitMs, signal);
@@ -170,28 +170,28 @@ export class FollowedContainer {
     this.#running = undefined;
   }
 
-  #look(container: ContainerInspect | undefined, peer: ContainerInspect | undefined): void {
-    this.gone = container === undefined;
-    this.hasHealth = Boolean(container?.State.Health?.Status);
-    const running = container === undefined ? undefined : containerState(container);
+  #applyInspection(container: ContainerInspect | undefined, peer: ContainerInspect | undefined): void {
+    this.isRemoved = container === undefined;
+    this.hasHealthCheck = Boolean(container?.State.Health?.Status);
+    const running = container === undefined ? undefined : deriveContainerState(container);
     if (container !== undefined && running !== undefined) {
       this.#heldUntilMs = 0;
       // Podman reports the state instead of the signal.
-      if (running === 'draining') this.signalled(TERM, nanoseconds(container.State.StartedAt));
+      if (running === 'draining') this.recordSignal(TERM, parseUnixNanos(container.State.StartedAt));
       const state = this.#isStopping(container) ? 'draining' : running;
-      this.#tell(containerName(container), state);
-      this.#publish(this.#parts.services(container, state, peer));
+      this.#logStateChange(getContainerName(container), state);
+      this.#publish(this.#deps.services(container, state, peer));
     } else if (container !== undefined && this.#holdCrashed(container)) {
-      this.#lookAgainIn(this.#heldUntilMs - Date.now());
+      this.#scheduleRefresh(this.#heldUntilMs - Date.now());
     } else {
       this.#heldUntilMs = 0;
-      this.#tell(container === undefined ? this.id.slice(0, 12) : containerName(container), 'gone');
+      this.#logStateChange(container === undefined ? this.id.slice(0, 12) : getContainerName(container), 'gone');
       this.#publish([]);
     }
   }
 
-  #tell(name: string, state: ServiceState | 'gone'): void {
-    if (state !== this.#state) this.#parts.log.debug({ container: name, state }, 'container state changed');
+  #logStateChange(name: string, state: ServiceState | 'gone'): void {
+    if (state !== this.#state) this.#deps.log.debug({ container: name, state }, 'container state changed');
     this.#state = state;
   }
 
@@ -202,14 +202,14 @@ export class FollowedContainer {
   #isStopping(container: ContainerInspect): boolean {
     const stop = this.#stop;
     if (stop === undefined) return false;
-    const stops = [KILL, TERM, signalNumber(container.Config.StopSignal ?? 'SIGTERM')].includes(stop.signal);
-    const restarted = nanoseconds(container.State.StartedAt) > stop.atNano;
-    const restMs = stop.untilMs - Date.now();
-    if (!stops || restarted || restMs <= 0) {
+    const isStopSignal = [KILL, TERM, parseSignal(container.Config.StopSignal ?? 'SIGTERM')].includes(stop.signal);
+    const restarted = parseUnixNanos(container.State.StartedAt) > stop.atNano;
+    const remainingMs = stop.untilMs - Date.now();
+    if (!isStopSignal || restarted || remainingMs <= 0) {
       this.#stop = undefined;
       return false;
     }
-    this.#lookAgainIn(restMs);
+    this.#scheduleRefresh(remainingMs);
     return true;
   }
 
@@ -218,20 +218,20 @@ export class FollowedContainer {
    * monitoring can see it.
    */
   #holdCrashed(container: ContainerInspect): boolean {
-    const { crashHoldsMs } = this.#parts;
-    if (crashHoldsMs === 0 || this.#published.length === 0 || this.#stop !== undefined || !crashed(container))
+    const { crashHoldsMs } = this.#deps;
+    if (crashHoldsMs === 0 || this.#published.length === 0 || this.#stop !== undefined || !hasCrashed(container))
       return false;
     if (this.#heldUntilMs === 0) this.#heldUntilMs = Date.now() + crashHoldsMs;
     return Date.now() < this.#heldUntilMs;
   }
 
-  #lookAgainIn(ms: number): void {
+  #scheduleRefresh(ms: number): void {
     clearTimeout(this.#timer);
-    if (!this.#parts.signal.aborted) this.#timer = setTimeout(() => void this.refresh(), Math.max(ms, 1));
+    if (!this.#deps.signal.aborted) this.#timer = setTimeout(() => void this.refresh(), Math.max(ms, 1));
   }
 
   #publish(services: readonly Service[]): void {
     this.#published = services;
-    this.#parts.publish(services);
+    this.#deps.publish(services);
   }
 }

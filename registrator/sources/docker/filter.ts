@@ -24,7 +24,7 @@ export function parseFilter(text: string): ContainerFilter {
 }
 
 /** Returns why the filters exclude a container, or undefined if they do not. */
-export function filteredReason(
+export function findExclusionReason(
   container: ContainerInspect,
   { include, exclude }: { include: readonly ContainerFilter[]; exclude: readonly ContainerFilter[] },
 ): string | undefined {
@@ -36,11 +36,11 @@ export function filteredReason(
 
 function matches(container: ContainerInspect, { kind, pattern }: ContainerFilter): boolean {
   const labels = Object.entries(container.Config.Labels ?? {}).flatMap(([name, value]) => [name, `${name}=${value}`]);
-  const texts = {
+  const candidates = {
     label: () => labels,
     name: () => [container.Name.replace(/^\//, '')],
     image: () => [container.Config.Image ?? ''],
     network: () => Object.keys(container.NetworkSettings?.Networks ?? {}),
   }[kind]();
-  return texts.some((text) => pattern.test(text));
+  return candidates.some((text) => pattern.test(text));
 }

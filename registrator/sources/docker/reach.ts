@@ -2,18 +2,18 @@
 import { isIPv6 } from 'node:net';
 import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
 import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
-import type { Place, Reach } from '../../address/rules.ts';
-import { namedPorts } from '../../definitions/labels/settings.ts';
+import type { PortBindings, SocketAddress } from '../../address/rules.ts';
+import { listConfiguredPorts } from '../../definitions/labels/settings.ts';
 
 export interface ContainerPort {
   /** The port inside the container. Service names, IDs and settings refer to this port. */
   readonly port: number;
   readonly protocol: Protocol;
-  readonly reach: Reach;
+  readonly reach: PortBindings;
 }
 
 /** Returns the id or name of the container whose network this one shares (`--network container:<id or name>`). */
-export function networkPeer(container: ContainerInspect): string | undefined {
+export function findNetworkPeer(container: ContainerInspect): string | undefined {
   const mode = container.HostConfig?.NetworkMode ?? '';
   return mode.startsWith('container:') ? mode.slice('container:'.length) : undefined;
 }
@@ -23,28 +23,29 @@ export function networkPeer(container: ContainerInspect): string | undefined {
  * `peer`'s network can also declare ports in its settings. On `peer`'s network, the addresses and published ports come
  * from `peer`.
  */
-export function containerPorts(container: ContainerInspect, peer: ContainerInspect | undefined): ContainerPort[] {
-  const shared = networkPeer(container) !== undefined;
+export function listContainerPorts(container: ContainerInspect, peer: ContainerInspect | undefined): ContainerPort[] {
+  const shared = findNetworkPeer(container) !== undefined;
   const owner = shared ? peer : container;
-  const atHost = owner?.HostConfig?.NetworkMode === 'host';
+  const usesHostNetwork = owner?.HostConfig?.NetworkMode === 'host';
   const published = owner?.NetworkSettings?.Ports ?? {};
-  const named = shared || atHost ? namedPorts(container.Config.Env ?? [], container.Config.Labels ?? {}) : [];
+  const named =
+    shared || usesHostNetwork ? listConfiguredPorts(container.Config.Env ?? [], container.Config.Labels ?? {}) : [];
   // A port published by the peer belongs to this container only if this container exposes or declares it.
   const names = new Set([
     ...Object.keys(container.Config.ExposedPorts ?? {}),
     ...named,
     ...(shared ? [] : Object.keys(published)),
   ]);
-  const own = owner === undefined || atHost ? [] : ownAddresses(owner);
+  const own = owner === undefined || usesHostNetwork ? [] : listContainerAddresses(owner);
   const ports: ContainerPort[] = [];
   for (const name of names) {
     const [number, protocol = 'tcp'] = name.split('/');
     const port = Number(number);
     if (!Number.isInteger(port) || port < 1 || !(PROTOCOLS as readonly string[]).includes(protocol)) continue;
-    const bindings: Place[] = (published[name] ?? [])
+    const bindings: SocketAddress[] = (published[name] ?? [])
       .filter(({ HostPort }) => Number(HostPort) > 0)
       .map(({ HostIp, HostPort }) => ({ ip: HostIp ?? '', port: Number(HostPort) }));
-    const reach = { published: atHost ? [{ ip: '', port }] : bindings, own, port };
+    const reach = { published: usesHostNetwork ? [{ ip: '', port }] : bindings, own, port };
     ports.push({ port, protocol: protocol as Protocol, reach });
   }
   return ports.sort((a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol));
@@ -55,7 +56,7 @@ export function containerPorts(container: ContainerInspect, peer: ContainerInspe
  * created on comes first, then the rest by name. The order is stable so that a restart does not change the selected
  * address. Skips Swarm's `ingress` network, which only connects the nodes' published ports.
  */
-function ownAddresses(container: ContainerInspect): { network: string; ip: string }[] {
+function listContainerAddresses(container: ContainerInspect): { network: string; ip: string }[] {
   const mode = container.HostConfig?.NetworkMode ?? '';
   const first = mode === 'default' ? 'bridge' : mode;
   const isTask = container.Config.Labels?.['com.docker.swarm.task.id'] !== undefined;

@@ -6,26 +6,26 @@
 import type { CheckContext } from '../../../health-checks/definition.ts';
 import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
 import { formatEndpoint, type ServiceState } from '../../../model/services/instance.ts';
-import { READS_MAX, readKeyFault } from '../../../model/services/reads.ts';
+import { findReadKeyError, READS_MAX } from '../../../model/services/reads.ts';
 import type { HostAddress } from '../../address/host.ts';
-import { namedRules, noPlaceReason } from '../../address/no-place.ts';
+import { explainMissingAddress, filterNamedRules } from '../../address/no-place.ts';
 import {
   type AddressRule,
-  choosePlaces,
-  type Place,
+  formatAddressRule,
+  type PortBindings,
   parseAddressRules,
-  type Reach,
   RuleError,
-  ruleText,
+  type SocketAddress,
+  selectAddresses,
 } from '../../address/rules.ts';
-import { parseTaggedRules, type TaggedRules, taggedPlaces } from '../../address/tagged.ts';
-import { type ScriptProbe, settingChecks } from '../../definitions/labels/checks.ts';
-import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../../definitions/labels/naming.ts';
-import { portSettings, type Setting, type Settings, splitList } from '../../definitions/labels/settings.ts';
-import { imageName, type Service } from '../../service/service.ts';
-import { ISOLATED_AGENT, runsOnlyAgent } from './agent-container.ts';
-import { type ContainerFilter, filteredReason } from './filter.ts';
-import { type ContainerPort, containerPorts } from './reach.ts';
+import { parseTaggedRules, selectTaggedAddresses, type TaggedRules } from '../../address/tagged.ts';
+import { buildChecksFromSettings, type ScriptProbe } from '../../definitions/labels/checks.ts';
+import { findSkipReason, nameService, SettingError, type SuffixPolicy } from '../../definitions/labels/naming.ts';
+import { readPortSettings, type Setting, type Settings, splitList } from '../../definitions/labels/settings.ts';
+import { parseImageName, type Service } from '../../service/service.ts';
+import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
+import { type ContainerFilter, findExclusionReason } from './filter.ts';
+import { type ContainerPort, listContainerPorts } from './reach.ts';
 
 export interface ContainerOptions {
   hostname: string;
@@ -45,7 +45,7 @@ export interface ContainerOptions {
 }
 
 /** The input of {@link describeContainer}. */
-export interface ContainerFacts {
+export interface ContainerInput {
   readonly container: ContainerInspect;
   readonly state: ServiceState;
   /** The container whose network this one shares. */
@@ -59,7 +59,7 @@ export interface ContainerFacts {
 }
 
 /** The result for one port of a container. */
-export interface PortAccount {
+export interface PortReport {
   /** Port and protocol, such as `80/tcp`. */
   readonly port: string;
   readonly settings: Settings;
@@ -74,15 +74,15 @@ export interface PortAccount {
   readonly unplaced?: boolean;
 }
 
-export interface ContainerAccount {
+export interface ContainerReport {
   /** Why the entire container is skipped. */
   readonly reason?: string;
-  readonly ports: readonly PortAccount[];
+  readonly ports: readonly PortReport[];
 }
 
 interface ReachablePort extends ContainerPort {
   readonly settings: Settings;
-  readonly places: readonly Place[];
+  readonly places: readonly SocketAddress[];
   readonly addresses: Readonly<Record<string, string>>;
   readonly rule: string;
 }
@@ -91,7 +91,7 @@ interface ReachablePort extends ContainerPort {
  * Returns the state of a container, or undefined if it is not running. `starting` and `failing` come from its
  * HEALTHCHECK. Only Podman reports that a container is stopping.
  */
-export function containerState(container: ContainerInspect): ServiceState | undefined {
+export function deriveContainerState(container: ContainerInspect): ServiceState | undefined {
   const { State: state } = container;
   if (state.Running === false && (state.Status === 'stopping' || state.Status === 'running')) return 'draining';
   if (!state.Running || state.Restarting) return undefined;
@@ -102,97 +102,97 @@ export function containerState(container: ContainerInspect): ServiceState | unde
 }
 
 /** Returns the latest HEALTHCHECK output if the container is unhealthy. */
-function healthFailures(container: ContainerInspect, state: ServiceState): Pick<Service, 'failures'> {
+function readHealthFailures(container: ContainerInspect, state: ServiceState): Pick<Service, 'failures'> {
   if (state !== 'failing') return {};
   const { End = '', Output: output = '' } = container.State.Health?.Log?.at(-1) ?? {};
   return { failures: [{ check: 'HEALTHCHECK', sinceMs: Date.parse(End) || Date.now(), output }] };
 }
 
 /** Returns the container's name without the leading slash that the engine adds. */
-export function containerName(container: Pick<ContainerInspect, 'Name'>): string {
+export function getContainerName(container: Pick<ContainerInspect, 'Name'>): string {
   return container.Name.replace(/^\//, '');
 }
 
 /** Returns whether this is the infra container that holds the network namespace of a Podman or Kubernetes pod. */
 function isInfra({ Name, Config: { Image = '', Labels } }: ContainerInspect): boolean {
-  const ofPodman = /^\/?[0-9a-f]{12}-infra$/.test(Name) || /(?:^|\/)podman-pause(?::|$)/.test(Image);
-  return ofPodman || Labels?.['io.kubernetes.docker.type'] === 'podsandbox';
+  const isPodmanInfra = /^\/?[0-9a-f]{12}-infra$/.test(Name) || /(?:^|\/)podman-pause(?::|$)/.test(Image);
+  return isPodmanInfra || Labels?.['io.kubernetes.docker.type'] === 'podsandbox';
 }
 
-export function describeContainer(facts: ContainerFacts, options: ContainerOptions): ContainerAccount {
+export function describeContainer(facts: ContainerInput, options: ContainerOptions): ContainerReport {
   const { container, peer } = facts;
   const reason = isInfra(container)
     ? "it is a pod's infra container; the pod's other containers are registered individually"
-    : filteredReason(container, options);
+    : findExclusionReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
-  const ports = containerPorts(container, peer).map((port) => judgePort(port, facts, options));
+  const ports = listContainerPorts(container, peer).map((port) => evaluatePort(port, facts, options));
   // Skipped ports must not cause a port suffix to be added to the remaining service names.
   const severalPorts = ports.filter((port) => 'places' in port).length > 1;
   return {
     ports: ports.map((port) => {
       if (!('places' in port)) return port;
-      return accountOf(port, () => portServices(port, severalPorts, facts, options));
+      return buildPortReport(port, () => buildPortServices(port, severalPorts, facts, options));
     }),
   };
 }
 
 /** Decides whether to register a port and selects its addresses. */
-function judgePort(
+function evaluatePort(
   port: ContainerPort,
-  { container, isAgentIsolated }: ContainerFacts,
+  { container, isAgentIsolated }: ContainerInput,
   options: ContainerOptions,
-): ReachablePort | PortAccount {
+): ReachablePort | PortReport {
   const labels = container.Config.Labels ?? {};
-  const settings = portSettings(container.Config.Env ?? [], labels, port.port, port.protocol);
-  const reason = unwantedReason(settings, options.explicit) ?? agentReason(container, settings);
-  if (reason !== undefined) return { port: portName(port), settings, services: [], reason };
+  const settings = readPortSettings(container.Config.Env ?? [], labels, port.port, port.protocol);
+  const reason = findSkipReason(settings, options.explicit) ?? findAgentSkipReason(container, settings);
+  if (reason !== undefined) return { port: formatPort(port), settings, services: [], reason };
   try {
     const { allowLoopback } = options;
     const visible = options.hostAddresses();
     const hosts = isAgentIsolated ? visible.filter(({ ip }) => listensAt(port.reach, ip)) : visible;
     const context = { hosts, labels, allowLoopback };
-    const rules = addressRules(settings, options);
-    const chosen = choosePlaces(port.reach, rules, context);
+    const rules = resolveAddressRules(settings, options);
+    const chosen = selectAddresses(port.reach, rules, context);
     if (chosen !== undefined) {
       const places = options.allAddresses ? chosen.places : chosen.places.slice(0, 1);
-      const addresses = taggedPlaces(port.reach, taggedRules(settings, options), context);
-      return { ...port, settings, places, addresses, rule: ruleText(chosen.rule) };
+      const addresses = selectTaggedAddresses(port.reach, resolveTaggedRules(settings, options), context);
+      return { ...port, settings, places, addresses, rule: formatAddressRule(chosen.rule) };
     }
     // A published port that other hosts cannot reach is probably misconfigured, so it is logged as an error.
     const mistake = port.reach.published.length > 0;
-    const unplaced = !mistake && namedRules(rules).length > 0;
-    const lacksHost = choosePlaces(port.reach, rules, { ...context, hosts: visible }) !== undefined;
-    const reason = lacksHost ? ISOLATED_AGENT : noPlaceReason(port.reach, rules, hosts);
-    return { port: portName(port), settings, services: [], reason, mistake, unplaced };
+    const unplaced = !mistake && filterNamedRules(rules).length > 0;
+    const lacksHost = selectAddresses(port.reach, rules, { ...context, hosts: visible }) !== undefined;
+    const reason = lacksHost ? ISOLATED_AGENT_MESSAGE : explainMissingAddress(port.reach, rules, hosts);
+    return { port: formatPort(port), settings, services: [], reason, mistake, unplaced };
   } catch (error) {
-    return mistakeOf(port, settings, error);
+    return buildErrorReport(port, settings, error);
   }
 }
 
 /** Skips Roster agent containers. The image exposes the server's ports, which an agent does not listen on. */
-function agentReason(container: ContainerInspect, settings: Settings): string | undefined {
+function findAgentSkipReason(container: ContainerInspect, settings: Settings): string | undefined {
   if (settings.get('name')?.value || !runsOnlyAgent(container)) return undefined;
   return 'it belongs to a Roster agent and does not set SERVICE_NAME';
 }
 
 /** Returns whether the container shares the agent's network and publishes the port under the same number. */
-function listensAt({ own, published, port }: Reach, ip: string): boolean {
+function listensAt({ own, published, port }: PortBindings, ip: string): boolean {
   return own.some((address) => address.ip === ip) && published.every((place) => place.port === port);
 }
 
-function addressRules(settings: Settings, options: ContainerOptions): readonly AddressRule[] {
+function resolveAddressRules(settings: Settings, options: ContainerOptions): readonly AddressRule[] {
   const own = settings.get('address');
-  return own === undefined || own.value === '' ? options.address : ownRules(own, parseAddressRules);
+  return own === undefined || own.value === '' ? options.address : parseRuleSetting(own, parseAddressRules);
 }
 
-function taggedRules(settings: Settings, { taggedAddresses }: ContainerOptions): TaggedRules {
+function resolveTaggedRules(settings: Settings, { taggedAddresses }: ContainerOptions): TaggedRules {
   const own = settings.get('addresses');
   if (own === undefined || own.value === '') return taggedAddresses;
-  const rules = ownRules(own, (text) => text.split(';').map(parseTaggedRules));
+  const rules = parseRuleSetting(own, (text) => text.split(';').map(parseTaggedRules));
   return { ...taggedAddresses, ...Object.fromEntries(rules) };
 }
 
-function ownRules<T>({ value, source }: Setting, parse: (text: string) => T): T {
+function parseRuleSetting<T>({ value, source }: Setting, parse: (text: string) => T): T {
   try {
     return parse(value);
   } catch (error) {
@@ -200,20 +200,20 @@ function ownRules<T>({ value, source }: Setting, parse: (text: string) => T): T 
   }
 }
 
-function accountOf(port: ReachablePort, make: () => Service[]): PortAccount {
+function buildPortReport(port: ReachablePort, make: () => Service[]): PortReport {
   try {
-    return { port: portName(port), settings: port.settings, services: make(), rule: port.rule };
+    return { port: formatPort(port), settings: port.settings, services: make(), rule: port.rule };
   } catch (error) {
-    return mistakeOf(port, port.settings, error);
+    return buildErrorReport(port, port.settings, error);
   }
 }
 
-function mistakeOf(port: ContainerPort, settings: Settings, error: unknown): PortAccount {
+function buildErrorReport(port: ContainerPort, settings: Settings, error: unknown): PortReport {
   if (!(error instanceof SettingError)) throw error;
-  return { port: portName(port), settings, services: [], reason: error.message, mistake: true };
+  return { port: formatPort(port), settings, services: [], reason: error.message, mistake: true };
 }
 
-function portName({ port, protocol }: ContainerPort): string {
+function formatPort({ port, protocol }: ContainerPort): string {
   return `${port}/${protocol}`;
 }
 
@@ -221,30 +221,30 @@ function portName({ port, protocol }: ContainerPort): string {
  * The `reads` setting is also kept as an attribute, as in version 0.1.0. That version allowed any value, so invalid
  * keys are ignored.
  */
-function readsOf({ reads = '' }: Service['attrs']): Pick<Service, 'reads'> {
-  const keys = splitList(reads).filter((key) => readKeyFault(key) === undefined);
+function parseReads({ reads = '' }: Service['attrs']): Pick<Service, 'reads'> {
+  const keys = splitList(reads).filter((key) => findReadKeyError(key) === undefined);
   return keys.length === 0 ? {} : { reads: keys.slice(0, READS_MAX) };
 }
 
 /** Returns one service for each name and address of a port. */
-function portServices(
+function buildPortServices(
   { port, protocol, settings, places, addresses }: ReachablePort,
   severalPorts: boolean,
-  { container, state, checks: context, script }: ContainerFacts,
+  { container, state, checks: context, script }: ContainerInput,
   { hostname, suffix, tags: extraTags }: ContainerOptions,
 ): Service[] {
-  const unit = containerName(container);
-  const defaultName = imageName(container.Config.Image ?? '', container.Image) || unit;
+  const unit = getContainerName(container);
+  const defaultName = parseImageName(container.Config.Image ?? '', container.Image) || unit;
   const naming = { hostname, unit, defaultName, suffix, severalPorts, extraTags, data: container };
   const { names, id: firstId, tags, attrs } = nameService(settings, port, protocol, naming);
-  const more = { ...healthFailures(container, state), ...readsOf(attrs) };
+  const extras = { ...readHealthFailures(container, state), ...parseReads(attrs) };
   const origin = `docker:${unit}`;
   return names.flatMap((name) =>
     places.map((place, at) => {
       const id = at === 0 ? firstId : `${firstId}@${formatEndpoint(place)}`;
       const tagged = Object.keys(addresses).length === 0 ? {} : { addresses };
-      const service = { id, name, ...place, protocol, state, tags, attrs, ...tagged, ...more, origin };
-      const checks = settingChecks(settings, service, context, script);
+      const service = { id, name, ...place, protocol, state, tags, attrs, ...tagged, ...extras, origin };
+      const checks = buildChecksFromSettings(settings, service, context, script);
       return checks.length === 0 ? service : { ...service, checks };
     }),
   );

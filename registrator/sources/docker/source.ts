@@ -13,17 +13,17 @@ import {
   EngineError,
   type EngineEvent,
 } from '../../../lib/host/docker/engine.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
-import { hostIp } from '../../address/rules.ts';
+import { selectHostIp } from '../../address/rules.ts';
 import type { Service } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
-import { FollowedContainer, STOP_SIGNAL_HOLDS_MS, signalNumber } from './container.ts';
-import { Mistakes } from './mistakes.ts';
-import { containerScript } from './script.ts';
+import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
+import { SkippedPortLogger } from './mistakes.ts';
+import { createScriptProbe } from './script.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
 
 /** Docker reports container removal as `destroy`, Podman as `remove`. */
@@ -53,7 +53,7 @@ const UNLISTED = '';
  * about 1 ms per container, so poll every second, or less often to keep listing under 2% of the time. The interval is
  * capped so that one slow response cannot hide the next stop for long.
  */
-export function podmanPauseMs(listMs: number): number {
+export function computePodmanPollMs(listMs: number): number {
   return Math.min(Math.max(1_000, 50 * listMs), 10_000);
 }
 
@@ -64,7 +64,7 @@ export interface DockerSourceOptions extends ContainerOptions {
   resyncMs: number;
   /** How long a crashed container's services stay registered. 0 with `--deregister always`. */
   crashHoldsMs: number;
-  /** Default: {@link STOP_SIGNAL_HOLDS_MS}. */
+  /** Default: {@link STOP_DRAIN_TIMEOUT_MS}. */
   stopHoldsMs?: number;
   /** Timeout for a single engine call. */
   callTimeoutMs?: number;
@@ -74,7 +74,7 @@ export interface DockerSourceOptions extends ContainerOptions {
  * Serializes the fields of a container summary that can affect its services. The container is re-inspected when this
  * string changes.
  */
-export function fingerprint(summary: ContainerSummary): string {
+export function computeFingerprint(summary: ContainerSummary): string {
   const ports = (summary.Ports ?? [])
     .map((p) => `${p.IP ?? ''} ${p.PublicPort ?? ''} ${p.PrivatePort} ${p.Type}`)
     .sort();
@@ -89,7 +89,7 @@ export function fingerprint(summary: ContainerSummary): string {
  * Returns the event's timestamp in nanoseconds on the engine's clock. JSON numbers are accurate to about 200 ns, which
  * is sufficient.
  */
-function eventTime({ timeNano }: EngineEvent): bigint {
+function readEventTime({ timeNano }: EngineEvent): bigint {
   return typeof timeNano === 'number' && Number.isInteger(timeNano) ? BigInt(timeNano) : 0n;
 }
 
@@ -98,21 +98,21 @@ export class DockerSource implements Source {
   readonly #options: DockerSourceOptions;
   readonly #log: Logger;
   readonly #engine: DockerEngine;
-  readonly #containers = new Map<string, FollowedContainer>();
+  readonly #containers = new Map<string, TrackedContainer>();
   readonly #fingerprints = new Map<string, string>();
-  readonly #mistakes: Mistakes;
+  readonly #skippedPorts: SkippedPortLogger;
   readonly #stopping = new AbortController();
   #sink: Sink | undefined;
   #finished: Promise<void> | undefined;
   #ready = false;
   #hasListed = false;
   #isAgentIsolated = false;
-  #trouble = '';
+  #lastError = '';
 
   constructor(options: DockerSourceOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
-    this.#mistakes = new Mistakes(log);
+    this.#skippedPorts = new SkippedPortLogger(log);
     // Every pending inspection and wait adds a listener to this signal.
     setMaxListeners(0, this.#stopping.signal);
     this.#engine = new DockerEngine(options.engine, options.callTimeoutMs);
@@ -124,7 +124,7 @@ export class DockerSource implements Source {
   }
 
   readdress(): void {
-    if (this.#hasListed) for (const id of this.#containers.keys()) void this.#look(id);
+    if (this.#hasListed) for (const id of this.#containers.keys()) void this.#refreshContainer(id);
   }
 
   async close(): Promise<void> {
@@ -138,18 +138,18 @@ export class DockerSource implements Source {
     const { signal } = this.#stopping;
     const backoff = new Backoff();
     while (!signal.aborted) {
-      const reason = await this.#session(backoff);
+      const reason = await this.#runSession(backoff);
       if (signal.aborted) return;
       const waitMs = backoff.next();
-      const level = reason === this.#trouble ? 'debug' : 'warn';
-      this.#trouble = reason;
+      const level = reason === this.#lastError ? 'debug' : 'warn';
+      this.#lastError = reason;
       this.#log[level]({ reason, waitMs }, 'cannot watch Docker; keeping the known services and retrying');
       await sleep(waitMs, signal);
     }
   }
 
   /** Runs one connection, from the initial ping until the event stream ends. Resolves to the reason that it ended. */
-  async #session(backoff: Backoff): Promise<string> {
+  async #runSession(backoff: Backoff): Promise<string> {
     const session = new AbortController();
     const signal = AbortSignal.any([session.signal, this.#stopping.signal]);
     try {
@@ -159,33 +159,33 @@ export class DockerSource implements Source {
       const ended = stream.ended.finally(() => session.abort());
       await this.#resync(signal, 'all');
       this.#log.info({ containers: this.#containers.size }, 'watching Docker for container events');
-      this.#trouble = '';
+      this.#lastError = '';
       backoff.reset();
-      await this.#compare(signal);
+      await this.#resyncPeriodically(signal);
       return await ended;
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
-      return messageOf(error);
+      return toErrorMessage(error);
     } finally {
       session.abort();
     }
   }
 
   /** Periodically resyncs with the engine's container list until the session ends. */
-  async #compare(signal: AbortSignal): Promise<void> {
+  async #resyncPeriodically(signal: AbortSignal): Promise<void> {
     const { resyncMs } = this.#options;
-    let restMs = resyncMs;
+    let remainingMs = resyncMs;
     let listMs = 0;
     while (!signal.aborted) {
-      const paceMs = this.#engine.isPodman ? podmanPauseMs(listMs) : resyncMs;
-      const waitMs = Math.min(paceMs, restMs);
+      const intervalMs = this.#engine.isPodman ? computePodmanPollMs(listMs) : resyncMs;
+      const waitMs = Math.min(intervalMs, remainingMs);
       await sleep(waitMs, signal);
       if (signal.aborted) return;
-      restMs -= waitMs;
+      remainingMs -= waitMs;
       const beganMs = performance.now();
-      await this.#resync(signal, restMs === 0 ? 'unlisted' : 'changed');
+      await this.#resync(signal, remainingMs === 0 ? 'unlisted' : 'changed');
       listMs = performance.now() - beganMs;
-      if (restMs === 0) restMs = resyncMs;
+      if (remainingMs === 0) remainingMs = resyncMs;
     }
   }
 
@@ -193,24 +193,25 @@ export class DockerSource implements Source {
    * Compares the engine's list with the known containers. `changed` inspects the containers whose fingerprint differs;
    * `unlisted` also inspects containers that can change without the list showing it.
    */
-  async #resync(signal: AbortSignal, which: 'all' | 'unlisted' | 'changed'): Promise<void> {
+  async #resync(signal: AbortSignal, scope: 'all' | 'unlisted' | 'changed'): Promise<void> {
     const summaries = await this.#engine.list(signal);
     this.#hasListed = true;
     // The engine may list the agent's own container late.
-    const inspectsAll = this.#detectIsolation(summaries) || which === 'all';
-    const listed = new Map(summaries.map((summary) => [summary.Id, fingerprint(summary)]));
-    const looks: Promise<void>[] = [];
+    const inspectsAll = this.#detectIsolation(summaries) || scope === 'all';
+    const listed = new Map(summaries.map((summary) => [summary.Id, computeFingerprint(summary)]));
+    const inspections: Promise<void>[] = [];
     for (const id of new Set([...listed.keys(), ...this.#containers.keys()])) {
       // A container known only from an event may stop before it appears in any list, which also counts as a change.
-      const print = listed.get(id) ?? UNLISTED;
-      const changed = this.#fingerprints.get(id) !== print || (print !== UNLISTED && !this.#containers.has(id));
-      this.#fingerprints.set(id, print);
-      if (inspectsAll || changed || (which === 'unlisted' && this.#changesUnlisted(id))) looks.push(this.#look(id));
+      const current = listed.get(id) ?? UNLISTED;
+      const changed = this.#fingerprints.get(id) !== current || (current !== UNLISTED && !this.#containers.has(id));
+      this.#fingerprints.set(id, current);
+      if (inspectsAll || changed || (scope === 'unlisted' && this.#canChangeSilently(id)))
+        inspections.push(this.#refreshContainer(id));
     }
     for (const id of this.#fingerprints.keys()) {
       if (!listed.has(id) && !this.#containers.has(id)) this.#fingerprints.delete(id);
     }
-    if (!this.#ready) void this.#announceReady(looks);
+    if (!this.#ready) void this.#announceReady(inspections);
   }
 
   /** Returns true the first time that the agent is found to be running in a container network. */
@@ -220,7 +221,7 @@ export class DockerSource implements Source {
     const hosts = hostAddresses();
     if (!isInContainerNetwork(hosts, containers)) return false;
     this.#isAgentIsolated = true;
-    const ip = hostIp(address, { hosts, labels: {}, allowLoopback });
+    const ip = selectHostIp(address, { hosts, labels: {}, allowLoopback });
     if (hosts.some((host) => host.ip === ip)) {
       this.#log.warn(
         { ip },
@@ -231,17 +232,17 @@ export class DockerSource implements Source {
   }
 
   /** Podman's list omits container health, and its health events can be disabled. */
-  #changesUnlisted(id: string): boolean {
+  #canChangeSilently(id: string): boolean {
     const container = this.#containers.get(id);
-    return container?.unsettled === true || (this.#engine.isPodman && container?.hasHealth === true);
+    return container?.isUnsettled === true || (this.#engine.isPodman && container?.hasHealthCheck === true);
   }
 
   /**
    * Reports the source as ready once every container from one listing has been inspected. Inspections continue if the
    * connection drops.
    */
-  async #announceReady(looks: readonly Promise<void>[]): Promise<void> {
-    await Promise.all(looks);
+  async #announceReady(inspections: readonly Promise<void>[]): Promise<void> {
+    await Promise.all(inspections);
     if (this.#ready || this.#stopping.signal.aborted) return;
     this.#ready = true;
     this.#sink?.ready();
@@ -257,47 +258,47 @@ export class DockerSource implements Source {
     if (type === 'container') {
       if (!CONTAINER_EVENTS.includes(action) && !action.startsWith('health_status')) return;
       // Podman does not report the signal.
-      const signal = action === 'kill' ? signalNumber(attributes.signal ?? '') : 0;
-      if (signal !== 0) this.#follow(id).signalled(signal, eventTime(event));
+      const signal = action === 'kill' ? parseSignal(attributes.signal ?? '') : 0;
+      if (signal !== 0) this.#track(id).recordSignal(signal, readEventTime(event));
     } else if (type !== 'network') return;
     // Address selection depends on the first listing, which inspects every tracked container anyway.
-    if (this.#hasListed) void this.#look(id);
-    else this.#follow(id);
+    if (this.#hasListed) void this.#refreshContainer(id);
+    else this.#track(id);
     for (const container of this.#containers.values()) if (container.peerId === id) void container.refresh();
   }
 
-  #follow(id: string): FollowedContainer {
+  #track(id: string): TrackedContainer {
     let container = this.#containers.get(id);
     if (container === undefined) {
-      container = new FollowedContainer(id, {
+      container = new TrackedContainer(id, {
         inspect: (which, signal) => this.#engine.inspect(which, signal),
-        services: (found, state, peer) => this.#services(found, state, peer),
+        services: (found, state, peer) => this.#deriveServices(found, state, peer),
         publish: (services) => this.#sink?.set(`docker:${id}`, services),
         log: this.#log,
         signal: this.#stopping.signal,
         crashHoldsMs: this.#options.crashHoldsMs,
-        stopHoldsMs: this.#options.stopHoldsMs ?? STOP_SIGNAL_HOLDS_MS,
+        stopHoldsMs: this.#options.stopHoldsMs ?? STOP_DRAIN_TIMEOUT_MS,
       });
       this.#containers.set(id, container);
     }
     return container;
   }
 
-  #services(container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined): Service[] {
+  #deriveServices(container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined): Service[] {
     const { checks } = this.#options;
-    const script = containerScript(this.#engine, container.Id);
+    const script = createScriptProbe(this.#engine, container.Id);
     const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
     const { ports } = describeContainer(facts, this.#options);
-    this.#mistakes.tell(container, ports);
+    this.#skippedPorts.report(container, ports);
     return ports.flatMap(({ services }) => services);
   }
 
-  async #look(id: string): Promise<void> {
-    const container = this.#follow(id);
+  async #refreshContainer(id: string): Promise<void> {
+    const container = this.#track(id);
     await container.refresh();
-    if (!container.gone) return;
+    if (!container.isRemoved) return;
     container.close();
     this.#containers.delete(id);
-    this.#mistakes.forget(id);
+    this.#skippedPorts.forget(id);
   }
 }

@@ -13,12 +13,12 @@ import {
   type PortBinding,
   type SwarmService,
 } from '../../../lib/host/docker/engine.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
-import { Mistakes } from './mistakes.ts';
+import { SkippedPortLogger } from './mistakes.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
 
 /** Polling is needed because the engine sends no events for tasks on other nodes. */
@@ -35,7 +35,7 @@ export class SwarmSource implements Source {
   readonly #options: SwarmSourceOptions;
   readonly #log: Logger;
   readonly #engine: DockerEngine;
-  readonly #mistakes: Mistakes;
+  readonly #skippedPorts: SkippedPortLogger;
   readonly #stopping = new AbortController();
   #known: ReadonlySet<string> = new Set();
   #finished: Promise<void> | undefined;
@@ -44,7 +44,7 @@ export class SwarmSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#engine = new DockerEngine(options.engine);
-    this.#mistakes = new Mistakes(log);
+    this.#skippedPorts = new SkippedPortLogger(log);
     setMaxListeners(0, this.#stopping.signal);
   }
 
@@ -61,30 +61,30 @@ export class SwarmSource implements Source {
   async #run(sink: Sink): Promise<void> {
     const { signal } = this.#stopping;
     const backoff = new Backoff();
-    let trouble: string | undefined = '';
+    let lastError: string | undefined = '';
     let ready = false;
     while (!signal.aborted) {
       let waitMs = this.#options.pollMs ?? POLL_MS;
-      let answered = true;
+      let hasResponded = true;
       try {
-        if (trouble !== undefined) await this.#engine.ping(signal);
+        if (lastError !== undefined) await this.#engine.ping(signal);
         await this.#report(sink, signal);
         backoff.reset();
-        trouble = undefined;
+        lastError = undefined;
       } catch (error) {
         if (!(error instanceof EngineError)) throw error;
         if (signal.aborted) return;
-        const reason = messageOf(error);
+        const reason = toErrorMessage(error);
         // A non-manager node cannot list services, so startup need not wait for it.
-        answered = /not a swarm manager/i.test(reason);
-        if (!answered) waitMs = backoff.next();
-        if (reason !== trouble) {
+        hasResponded = /not a swarm manager/i.test(reason);
+        if (!hasResponded) waitMs = backoff.next();
+        if (reason !== lastError) {
           const message = 'cannot list Swarm services; keeping the known services and retrying';
           this.#log.warn({ reason, waitMs }, message);
         }
-        trouble = reason;
+        lastError = reason;
       }
-      if (answered && !ready) {
+      if (hasResponded && !ready) {
         ready = true;
         sink.ready();
       }
@@ -94,9 +94,9 @@ export class SwarmSource implements Source {
 
   async #report(sink: Sink, signal: AbortSignal): Promise<void> {
     const [services, tasks, networks, containers] = await Promise.all([
-      this.#engine.swarmServices(signal),
-      this.#engine.swarmTasks(signal),
-      this.#engine.networks(signal),
+      this.#engine.listSwarmServices(signal),
+      this.#engine.listSwarmTasks(signal),
+      this.#engine.listNetworks(signal),
       this.#engine.list(signal),
     ]);
     if (signal.aborted) return;
@@ -109,20 +109,27 @@ export class SwarmSource implements Source {
     for (const service of services) {
       const container = asContainer(service, names);
       const state = running.has(service.ID) ? 'up' : 'starting';
-      const facts = { container, state, peer: undefined, checks, script: noScript, isAgentIsolated } as const;
+      const facts = {
+        container,
+        state,
+        peer: undefined,
+        checks,
+        script: unsupportedScriptProbe,
+        isAgentIsolated,
+      } as const;
       const { ports } = describeContainer(facts, this.#options);
-      this.#mistakes.tell(container, ports);
+      this.#skippedPorts.report(container, ports);
       const found = ports.flatMap((port) => port.services);
       seen.add(service.ID);
       sink.set(
         `swarm:${service.ID}`,
-        found.map((one) => ({ ...one, origin: `swarm:${service.Spec.Name}` })),
+        found.map((instance) => ({ ...instance, origin: `swarm:${service.Spec.Name}` })),
       );
     }
     for (const id of this.#known) {
       if (seen.has(id)) continue;
       sink.set(`swarm:${id}`, []);
-      this.#mistakes.forget(id);
+      this.#skippedPorts.forget(id);
     }
     this.#known = seen;
   }
@@ -154,7 +161,7 @@ function asContainer(service: SwarmService, networks: ReadonlyMap<string, string
   };
 }
 
-const noScript = (script: string) => ({
+const unsupportedScriptProbe = (script: string) => ({
   text: `script: ${script}`,
   title: 'script',
   run: async () => {

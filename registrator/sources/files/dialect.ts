@@ -5,7 +5,7 @@
 import { basename, resolve } from 'node:path';
 import { isObject, isString } from '../../../model/json.ts';
 import { splitDocument } from '../../definitions/consul/config-file.ts';
-import { plainFields } from '../../definitions/consul/schema.ts';
+import { normalizeFieldNames } from '../../definitions/consul/schema.ts';
 import { isKnownSetting } from '../../definitions/consul/settings.ts';
 
 export const DIALECTS = ['native', 'consul'] as const;
@@ -23,17 +23,17 @@ const CONSUL_FIELDS = new Set([
 type Fields = Readonly<Record<string, unknown>>;
 
 /** Returns the dialect to assume for files that are valid in both dialects. */
-export function defaultDialect(directory: string): Dialect {
+export function inferDefaultDialect(directory: string): Dialect {
   return basename(resolve(directory)) === 'consul.d' ? 'consul' : 'native';
 }
 
 /** Returns undefined if the document uses only fields common to both dialects. */
 export function detectDialect(data: unknown): Dialect | undefined {
   const document = splitDocument(data);
-  const services = document.services.map(plainFields).filter(isObject);
+  const services = document.services.map(normalizeFieldNames).filter(isObject);
   const checks = services
     .flatMap(({ check, checks: others }) => [check, others].flat())
-    .map(plainFields)
+    .map(normalizeFieldNames)
     .filter(isObject);
   const names = [...services, ...checks].flatMap(Object.keys);
   if (names.some((name) => NATIVE_FIELDS.has(name)) || services.some(isNativeService) || checks.some(isNativeCheck)) {

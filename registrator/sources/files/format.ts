@@ -1,9 +1,9 @@
 /** Parses TOML, YAML, JSON and HCL definition files and extracts their services. */
 
 import { checkHoldAttribute } from '../../../client/registration/hold-attribute.ts';
-import { similarNames } from '../../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../../core/util/similar-names.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
-import { formatOf, SUFFIXES } from '../../../lib/formats/format-of.ts';
+import { detectFormat, SUFFIXES } from '../../../lib/formats/format-of.ts';
 import { parseHcl } from '../../../lib/formats/hcl.ts';
 import { parseJson } from '../../../lib/formats/json.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';
@@ -19,7 +19,7 @@ export const FILE_SERVICES_MAX = 1_000;
 export const DEFINITION_SUFFIXES = [...SUFFIXES, '.hcl'];
 
 const isHcl = (name: string): boolean => /\.hcl$/i.test(name);
-export const isDefinitionFile = (name: string): boolean => isHcl(name) || formatOf(name) !== undefined;
+export const isDefinitionFile = (name: string): boolean => isHcl(name) || detectFormat(name) !== undefined;
 
 /** Writing to a full disk leaves an empty file, so an empty file does not mean that its services were removed. */
 export const isEmpty = (text: string): boolean => text.trim() === '';
@@ -50,7 +50,7 @@ export interface Definitions {
 export function parseDefinitions(fileName: string, text: string, fallback: Dialect = 'native'): Definitions {
   const documents = parseText(fileName, text);
   const [data = {}] = documents;
-  const detected = formatOf(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
+  const detected = detectFormat(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
   const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
   if ((detected ?? fallback) === 'native')
     return { ...readNative(documents), isAmbiguous: detected === undefined, isCleared };
@@ -86,7 +86,7 @@ function hasEmptyList(data: unknown): boolean {
  */
 function findMisspelledBlocks(settings: ConsulFile['settings']): string[] {
   return Object.entries(settings).flatMap(([name, value]) => {
-    const [guess] = isObject(value) ? similarNames(name, DEFINITION_FIELDS) : [];
+    const [guess] = isObject(value) ? findSimilarNames(name, DEFINITION_FIELDS) : [];
     return guess === undefined ? [] : `(file): unknown block ${JSON.stringify(name)}; did you mean "${guess}"?`;
   });
 }
@@ -102,7 +102,7 @@ function checkCount({ length }: readonly unknown[]): void {
 }
 
 export function readNative(documents: readonly unknown[]): Definitions {
-  const found = documents.flatMap(rawServices);
+  const found = documents.flatMap(extractServices);
   checkCount(found);
   const warnings: string[] = [];
   const services: ServiceDefinition[] = [];
@@ -127,7 +127,7 @@ function parseText(fileName: string, text: string): unknown[] {
   if (isEmpty(text)) return [];
   try {
     if (isHcl(fileName)) return [parseKeepingNumbers(text, parseHcl)];
-    const format = formatOf(fileName);
+    const format = detectFormat(fileName);
     if (format === 'toml') return [parseKeepingNumbers(text, parseToml)];
     if (format === 'json') return [parseKeepingNumbers(text, parseJson)];
     // Read every scalar as a string, because YAML would convert version 1.10 to the number 1.1.
@@ -141,17 +141,17 @@ function parseText(fileName: string, text: string): unknown[] {
 }
 
 /** Extracts a document's services, which may be under `service` or `services`, a plain list, or a single service. */
-function rawServices(data: unknown): unknown[] {
+function extractServices(data: unknown): unknown[] {
   if (Array.isArray(data)) return data;
   if (!isObject(data)) throw new DefinitionError('(file): expected services under "service"');
   const entries = Object.entries(data);
   if (entries.length === 0) return [];
-  if (!entries.some(([name]) => isServices(name))) {
+  if (!entries.some(([name]) => isServicesKey(name))) {
     if (entries.some(([name]) => name.toLowerCase() === 'name')) return [data];
     throw new DefinitionError(`(file): expected "service", not ${entries.map(([name]) => `"${name}"`).join(', ')}`);
   }
   return entries.flatMap(([name, value]) => {
-    if (!isServices(name)) throw new DefinitionError(`(file): unknown top-level field "${name}"`);
+    if (!isServicesKey(name)) throw new DefinitionError(`(file): unknown top-level field "${name}"`);
     if (Array.isArray(value)) return value;
     if (value === null || value === '') return [];
     if (typeof value === 'object' && Object.values(value).some((inner) => isObject(inner) && 'image' in inner)) {
@@ -161,7 +161,7 @@ function rawServices(data: unknown): unknown[] {
   });
 }
 
-const isServices = (name: string): boolean => /^services?$/i.test(name);
+const isServicesKey = (name: string): boolean => /^services?$/i.test(name);
 
 function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;

@@ -4,13 +4,13 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { replaceStateFile } from '../../../lib/host/replace-file.ts';
-import { objectOf } from '../../../model/json.ts';
+import { parseObjectOrEmpty } from '../../../model/json.ts';
 import type { ConsulFile } from '../../definitions/consul/config-file.ts';
 import type { Dialect } from './dialect.ts';
 
-export class LastValid {
+export class LastValidDefinitions {
   readonly #path: string | undefined;
   readonly #log: Logger;
   #saved: Promise<string> | undefined;
@@ -24,12 +24,12 @@ export class LastValid {
 
   /** Returns the saved document in this dialect. The caller must validate it. */
   async get(file: string): Promise<unknown> {
-    const saved = objectOf(await this.#load());
+    const saved = parseObjectOrEmpty(await this.#load());
     return Object.hasOwn(saved, file) ? saved[file] : undefined;
   }
 
   async listFiles(): Promise<string[]> {
-    return Object.keys(objectOf(await this.#load()));
+    return Object.keys(parseObjectOrEmpty(await this.#load()));
   }
 
   /** Replaces all documents. Resolves to false if the write fails. Calls must not overlap. */
@@ -44,7 +44,10 @@ export class LastValid {
       return true;
     } catch (error) {
       if (!this.#hasWarned) {
-        this.#log.warn({ file: this.#path, reason: messageOf(error) }, 'cannot save the valid service definitions');
+        this.#log.warn(
+          { file: this.#path, reason: toErrorMessage(error) },
+          'cannot save the valid service definitions',
+        );
       }
       this.#hasWarned = true;
       return false;
@@ -67,14 +70,17 @@ export function salvage(text: string): ConsulFile | undefined {
 }
 
 /** Carries over the previous definitions that are missing from a file with errors. */
-export function keepPrevious(before: ConsulFile | undefined, now: ConsulFile | undefined): ConsulFile | undefined {
-  if (before === undefined || now === undefined) return now ?? before;
+export function keepPrevious(
+  previous: ConsulFile | undefined,
+  current: ConsulFile | undefined,
+): ConsulFile | undefined {
+  if (previous === undefined || current === undefined) return current ?? previous;
   const merge = <T extends { id: string }>(...all: T[]): T[] => [
     ...new Map(all.map((each) => [each.id, each])).values(),
   ];
   return {
-    ...now,
-    services: merge(...before.services, ...now.services),
-    checks: merge(...before.checks, ...now.checks),
+    ...current,
+    services: merge(...previous.services, ...current.services),
+    checks: merge(...previous.checks, ...current.checks),
   };
 }

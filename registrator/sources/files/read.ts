@@ -2,7 +2,7 @@
 import { readFile, readlink, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { decodeText } from '../../../core/util/decode-text.ts';
-import { serviceOf } from '../../definitions/native/defined-service.ts';
+import { buildService } from '../../definitions/native/defined-service.ts';
 import { DefinitionError, type ServiceDefinition } from '../../definitions/native/definition.ts';
 import type { FormContext } from '../../definitions/native/registration.ts';
 import { fullName, type Service } from '../../service/service.ts';
@@ -42,7 +42,7 @@ export function resolveDefinitions(
 ): Service[] {
   const seen = new Set<string>();
   return definitions.map((definition, i) => {
-    const service = serviceOf(definition, `service[${i}]`, `file:${path}`, context);
+    const service = buildService(definition, `service[${i}]`, `file:${path}`, context);
     if (seen.has(fullName(service))) {
       throw new DefinitionError(
         `service[${i}].id: duplicate ID "${service.id}" for service "${service.name}"; give each instance a unique ID`,

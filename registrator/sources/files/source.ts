@@ -8,8 +8,8 @@ import { readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { type CheckContext, makeCheck } from '../../../health-checks/definition.ts';
-import { formatOf } from '../../../lib/formats/format-of.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { detectFormat } from '../../../lib/formats/format-of.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import { type ConsulFile, type FileProblem, readConsulFile } from '../../definitions/consul/config-file.ts';
@@ -18,7 +18,7 @@ import { fullName, type Service } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { FileDefinitions } from '../api/file-definitions.ts';
 import type { Source } from '../source.ts';
-import { type Dialect, defaultDialect } from './dialect.ts';
+import { type Dialect, inferDefaultDialect } from './dialect.ts';
 import {
   DEFINITION_SUFFIXES,
   type Definitions,
@@ -29,7 +29,7 @@ import {
   parseDefinitions,
   readNative,
 } from './format.ts';
-import { keepPrevious, LastValid, salvage } from './last-valid.ts';
+import { keepPrevious, LastValidDefinitions, salvage } from './last-valid.ts';
 import { FILES_MAX, findBrokenLink, readDefinitionText, resolveDefinitions } from './read.ts';
 
 /**
@@ -42,8 +42,8 @@ const UNFINISHED_MS = 1_000;
 /** Rescan interval for changes that the watcher misses, such as on network mounts or in a directory created later. */
 const RESCAN_MS = 10_000;
 /** Rescan interval when there is no watcher because the user's inotify instance or watch limit has been reached. */
-const RESCAN_ALONE_MS = 1_000;
-const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
+const RESCAN_UNWATCHED_MS = 1_000;
+const RESOURCE_LIMIT_CODES = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 const NOT_A_FILE = 'not a regular file; restore the file, or delete this path to deregister its services';
 const MAY_BE_TRUNCATED =
   'the file is empty, and may have defined services before the agent started; restore it, delete it, or set --state-dir';
@@ -59,7 +59,7 @@ export interface FileSourceOptions {
   dialect?: Dialect | undefined;
   stateDir?: string | undefined;
   /** Registers the definitions from Consul-format files. */
-  consul: Pick<FileDefinitions, 'apply' | 'decided' | 'invalidate'>;
+  consul: Pick<FileDefinitions, 'apply' | 'waitForResults' | 'invalidate'>;
 }
 
 interface KnownFile {
@@ -79,14 +79,14 @@ export class FileSource implements Source {
   readonly name = 'files';
   readonly #options: FileSourceOptions;
   readonly #log: Logger;
-  readonly #lastValid: Readonly<Record<Dialect, LastValid>>;
+  readonly #lastValid: Readonly<Record<Dialect, LastValidDefinitions>>;
   readonly #files = new Map<string, KnownFile>();
-  #leftAlone: ReadonlySet<string> = new Set();
+  #skippedFiles: ReadonlySet<string> = new Set();
   #sink: Sink | undefined;
   #watcher: FSWatcher | undefined;
-  readonly #scans = new ScheduledTask(() => this.#scanFolder());
+  readonly #scans = new ScheduledTask(() => this.#scanDirectory());
   #ready = false;
-  #trouble = '';
+  #directoryError = '';
   /** Whether the Consul files have changed since they were last applied. */
   #isDirty = true;
   #isSaved = false;
@@ -99,8 +99,8 @@ export class FileSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#lastValid = {
-      native: new LastValid(options.stateDir, 'native', log),
-      consul: new LastValid(options.stateDir, 'consul', log),
+      native: new LastValidDefinitions(options.stateDir, 'native', log),
+      consul: new LastValidDefinitions(options.stateDir, 'consul', log),
     };
   }
 
@@ -108,7 +108,7 @@ export class FileSource implements Source {
     this.#sink = sink;
     this.#watcher = watch(this.#options.folder, { depth: 0, ignoreInitial: true, alwaysStat: false });
     this.#watcher.on('all', () => this.#scans.runNow());
-    this.#watcher.on('error', (error) => this.#unwatched(error));
+    this.#watcher.on('error', (error) => this.#handleWatchError(error));
     this.#scans.runNow();
   }
 
@@ -134,7 +134,7 @@ export class FileSource implements Source {
       return reasons.map((reason) => ({ subject, reason, services }));
     };
     return [
-      ...(this.#trouble === '' ? [] : describe(folder, [this.#trouble], [...this.#files.values()])),
+      ...(this.#directoryError === '' ? [] : describe(folder, [this.#directoryError], [...this.#files.values()])),
       ...[...this.#files].flatMap(([name, file]) => describe(join(folder, name), getReasons(file), [file])),
       ...this.#mergeErrors.flatMap(({ file, reason }) =>
         describe(file, [reason], [this.#files.get(basename(file)) ?? []].flat()),
@@ -152,15 +152,15 @@ export class FileSource implements Source {
     this.#scans.runNow();
   }
 
-  #unwatched(error: unknown): void {
-    const fields = { folder: this.#options.folder, reason: messageOf(error) };
-    if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) {
+  #handleWatchError(error: unknown): void {
+    const fields = { folder: this.#options.folder, reason: toErrorMessage(error) };
+    if (!RESOURCE_LIMIT_CODES.has((error as NodeJS.ErrnoException).code)) {
       this.#log.warn(
         fields,
         `error watching service files; changes may take up to ${RESCAN_MS / 1_000} s to be detected`,
       );
     } else if (this.#rescanMs === RESCAN_MS) {
-      this.#rescanMs = RESCAN_ALONE_MS;
+      this.#rescanMs = RESCAN_UNWATCHED_MS;
       this.#log.warn(
         fields,
         'inotify instance limit reached; polling service files every second; raise the sysctl ' +
@@ -174,13 +174,13 @@ export class FileSource implements Source {
     await Promise.all([this.#scans.close(), this.#watcher?.close()]);
   }
 
-  async #scanFolder(): Promise<void> {
+  async #scanDirectory(): Promise<void> {
     const reloads = this.#reloads.splice(0);
     // An explicit reload implies that the files are fully written.
     const isForced = reloads.length > 0;
     const names = await this.#list();
     if (names !== undefined) await this.#read(names, isForced);
-    else if (!this.#ready) await this.#restoreFolder();
+    else if (!this.#ready) await this.#restoreDirectory();
     for (const resolve of reloads) resolve();
     this.#scans.runIn(this.#rescanMs);
   }
@@ -188,9 +188,9 @@ export class FileSource implements Source {
   async #read(names: readonly string[], isForced: boolean): Promise<void> {
     let settled = true;
     const ip = this.#options.ip();
-    for (const name of names) settled = (await this.#look(name, ip, isForced)) && settled;
+    for (const name of names) settled = (await this.#scanFile(name, ip, isForced)) && settled;
     for (const [name, file] of this.#files) {
-      if (!names.includes(name)) settled = this.#missing(name, file, isForced) && settled;
+      if (!names.includes(name)) settled = this.#handleMissingFile(name, file, isForced) && settled;
     }
     if (this.#scans.isClosed) return;
     // A service and its checks can be in different files, so Consul's files are applied together.
@@ -200,11 +200,11 @@ export class FileSource implements Source {
     if (!this.#isSaved) this.#isSaved = await this.#save();
     if (this.#ready) return;
     this.#ready = true;
-    void this.#options.consul.decided().then(() => this.#sink?.ready());
+    void this.#options.consul.waitForResults().then(() => this.#sink?.ready());
   }
 
   /** Registers the last valid definitions when this process has never been able to read the directory. */
-  async #restoreFolder(): Promise<void> {
+  async #restoreDirectory(): Promise<void> {
     const saved = await Promise.all(Object.values(this.#lastValid).map((each) => each.listFiles()));
     for (const path of saved.flat()) {
       const name = basename(path);
@@ -214,7 +214,7 @@ export class FileSource implements Source {
       this.#files.set(name, file);
       await this.#restore(path, file);
       if (this.#scans.isClosed) return;
-      this.#sink?.set(this.#group(name), file.services, false);
+      this.#sink?.set(this.#formatGroupName(name), file.services, false);
     }
     if (this.#isDirty && [...this.#files.values()].some(({ consul }) => consul)) await this.#applyConsulFiles();
   }
@@ -232,7 +232,8 @@ export class FileSource implements Source {
     const { errors, warnings } = await consul.apply(files);
     for (const error of errors) this.#log.error(error, 'definition skipped; any previous registration is kept');
     for (const warning of warnings) this.#log.warn(warning, 'duplicate definition');
-    if (errors.length + this.#mergeErrors.length > 0) this.#sink?.set(this.#group(''), [], errors.length === 0);
+    if (errors.length + this.#mergeErrors.length > 0)
+      this.#sink?.set(this.#formatGroupName(''), [], errors.length === 0);
     this.#mergeErrors = errors;
   }
 
@@ -255,39 +256,45 @@ export class FileSource implements Source {
       const entries = await readdir(folder);
       const visible = entries.filter((name) => !name.startsWith('.'));
       const names = visible.filter(isDefinitionFile).sort();
-      this.#sayLeftAlone(visible.filter((name) => !isDefinitionFile(name)));
+      this.#logSkippedFiles(visible.filter((name) => !isDefinitionFile(name)));
       const excess = names.length > FILES_MAX ? `more than ${FILES_MAX} files` : '';
-      this.#say(excess, `too many service files; loading only the first ${FILES_MAX} in name order; merge some files`);
+      this.#setDirectoryError(
+        excess,
+        `too many service files; loading only the first ${FILES_MAX} in name order; merge some files`,
+      );
       return names.slice(0, FILES_MAX);
     } catch (error) {
-      this.#say(messageOf(error), 'cannot read the service file directory; keeping the known services');
+      this.#setDirectoryError(
+        toErrorMessage(error),
+        'cannot read the service file directory; keeping the known services',
+      );
       return undefined;
     }
   }
 
   /** Logs once for each file that is skipped because of its name. */
-  #sayLeftAlone(names: readonly string[]): void {
+  #logSkippedFiles(names: readonly string[]): void {
     for (const name of names) {
-      if (this.#leftAlone.has(name)) continue;
+      if (this.#skippedFiles.has(name)) continue;
       const file = join(this.#options.folder, name);
       this.#log.info(
         { file },
         `file skipped: service file names must end with one of ${DEFINITION_SUFFIXES.join(', ')}`,
       );
     }
-    this.#leftAlone = new Set(names);
+    this.#skippedFiles = new Set(names);
   }
 
   /** Logs a directory error unless it is the same as the previous error. */
-  #say(trouble: string, message: string): void {
-    if (trouble === this.#trouble) return;
-    this.#trouble = trouble;
-    const fields = { folder: this.#options.folder, reason: trouble };
-    if (trouble !== '') this.#log.warn(fields, message);
+  #setDirectoryError(reason: string, message: string): void {
+    if (reason === this.#directoryError) return;
+    this.#directoryError = reason;
+    const fields = { folder: this.#options.folder, reason: reason };
+    if (reason !== '') this.#log.warn(fields, message);
   }
 
   /** Reads a file if it has changed. Returns false if it may be incomplete and must be read again soon. */
-  async #look(name: string, ip: string | undefined, isForced: boolean): Promise<boolean> {
+  async #scanFile(name: string, ip: string | undefined, isForced: boolean): Promise<boolean> {
     const path = join(this.#options.folder, name);
     const known = this.#files.get(name);
     const file = known ?? createKnownFile();
@@ -297,14 +304,15 @@ export class FileSource implements Source {
     } catch (error) {
       const isAbsent = (error as NodeJS.ErrnoException).code === 'ENOENT';
       const target = isAbsent ? await findBrokenLink(path) : undefined;
-      if (isAbsent && target === undefined) return known === undefined || this.#missing(name, known, isForced);
+      if (isAbsent && target === undefined)
+        return known === undefined || this.#handleMissingFile(name, known, isForced);
       const reason = `the link's target ${target} does not exist; restore it, or delete the link to deregister its services`;
-      await this.#keep(name, file, isAbsent ? reason : messageOf(error));
+      await this.#keepPreviousServices(name, file, isAbsent ? reason : toErrorMessage(error));
       return true;
     }
     if (!stats.isFile()) {
       // Docker creates a directory in place of a bind-mounted file that is missing.
-      if (await this.#hadDefinitions(path, file)) await this.#keep(name, file, NOT_A_FILE);
+      if (await this.#hadDefinitions(path, file)) await this.#keepPreviousServices(name, file, NOT_A_FILE);
       return true;
     }
     const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}/${ip}`;
@@ -320,7 +328,7 @@ export class FileSource implements Source {
     try {
       text = await readDefinitionText(path);
       if (mayGrow && (isEmpty(text) || looksCutOff(name, text))) return false;
-      const found = parseDefinitions(name, text, this.#options.dialect ?? defaultDialect(this.#options.folder));
+      const found = parseDefinitions(name, text, this.#options.dialect ?? inferDefaultDialect(this.#options.folder));
       if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
       if (found.faults.length > 0) await this.#restore(path, file);
@@ -336,14 +344,14 @@ export class FileSource implements Source {
       file.stamp = stamp;
     } catch (error) {
       if (mayGrow) return false;
-      await this.#keep(name, file, messageOf(error), text);
+      await this.#keepPreviousServices(name, file, toErrorMessage(error), text);
       if (!isSystemError(error)) file.stamp = stamp;
     }
     return true;
   }
 
   /** Keeps the previous services of an unusable file, and makes the next scan reread it. */
-  async #keep(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
+  async #keepPreviousServices(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
     const path = join(this.#options.folder, name);
     const isRepeated = file.stamp === this.#unreadStamp && file.faults[0] === reason;
     this.#files.set(name, file);
@@ -359,7 +367,7 @@ export class FileSource implements Source {
       { file: path, reason, kept: countDefinitions(file) },
       'invalid service file; keeping its existing registrations',
     );
-    if (!this.#scans.isClosed) this.#sink?.set(this.#group(name), file.services, false);
+    if (!this.#scans.isClosed) this.#sink?.set(this.#formatGroupName(name), file.services, false);
   }
 
   async #hadDefinitions(path: string, file: KnownFile): Promise<boolean> {
@@ -385,18 +393,18 @@ export class FileSource implements Source {
   }
 
   /** Removes the services of a missing file. Returns false while the file may still be replaced. */
-  #missing(name: string, file: KnownFile, isForced: boolean): boolean {
+  #handleMissingFile(name: string, file: KnownFile, isForced: boolean): boolean {
     file.goneSinceMs ??= Date.now();
     if (!isForced && Date.now() - file.goneSinceMs < SETTLE_MS) return false;
     this.#files.delete(name);
     this.#isSaved = false;
     this.#isDirty ||= file.consul !== undefined;
-    this.#sink?.set(this.#group(name), []);
+    this.#sink?.set(this.#formatGroupName(name), []);
     this.#log.info({ file: join(this.#options.folder, name) }, 'service file removed');
     return true;
   }
 
-  #group(name: string): string {
+  #formatGroupName(name: string): string {
     return `file:${join(this.#options.folder, name)}`;
   }
 
@@ -423,7 +431,7 @@ export class FileSource implements Source {
     file.written = [...found.written, ...file.written.filter((_, at) => isKept[at])];
     this.#isSaved = false;
     file.services = [...services, ...kept];
-    this.#sink?.set(this.#group(name), file.services, faults.length === 0);
+    this.#sink?.set(this.#formatGroupName(name), file.services, faults.length === 0);
     for (const reason of faults)
       this.#log.error({ file: path, reason }, 'invalid service skipped; the other services in the file are registered');
     for (const { name: service, id } of kept) {
@@ -450,5 +458,5 @@ function countDefinitions({ services, consul }: KnownFile | Definitions): number
 
 /** TOML and YAML have no terminator, so a file without a trailing newline may be incomplete. */
 function looksCutOff(name: string, text: string): boolean {
-  return text !== '' && !text.endsWith('\n') && ['toml', 'yaml'].includes(formatOf(name) ?? '');
+  return text !== '' && !text.endsWith('\n') && ['toml', 'yaml'].includes(detectFormat(name) ?? '');
 }

@@ -1,7 +1,7 @@
 /** Tracks whether the Kubernetes cache is current, using the same rules as the store's readers. */
 import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { ApiError } from './api/client.ts';
 
 const READER = 'kubernetes';
@@ -31,7 +31,7 @@ export class ApiFreshness {
   fail(path: string, error: unknown): void {
     const isRejected = error instanceof ApiError && (error.status === 401 || error.status === 403);
     const status = isRejected ? GrpcStatus.PERMISSION_DENIED : GrpcStatus.UNAVAILABLE;
-    this.#tracker.fail(path, error instanceof ApiError ? otherError(status, messageOf(error)) : error);
+    this.#tracker.fail(path, error instanceof ApiError ? otherError(status, toErrorMessage(error)) : error);
   }
 
   close(): void {

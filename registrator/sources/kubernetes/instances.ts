@@ -5,14 +5,14 @@
 import { parseBoolean } from '../../../lib/flags/boolean.ts';
 import { isOneOf } from '../../../model/json.ts';
 import { formatDefaultId, readWeightAttribute } from '../../../model/services/instance.ts';
-import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../../definitions/labels/naming.ts';
-import { namedPorts, portSettings, type Settings } from '../../definitions/labels/settings.ts';
+import { findSkipReason, nameService, SettingError, type SuffixPolicy } from '../../definitions/labels/naming.ts';
+import { listConfiguredPorts, readPortSettings, type Settings } from '../../definitions/labels/settings.ts';
 import type { Service } from '../../service/service.ts';
 import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
 import type { KubePort, KubeService } from './api/resources.ts';
 import { findTargets, type ServiceObjects } from './targets.ts';
 
-export const REGISTER = 'roster.register';
+export const REGISTER_ANNOTATION = 'roster.register';
 /** Limits on a port's names, tags and attributes, which are duplicated for every endpoint. */
 const NAMES_MAX = 16;
 const METADATA_BYTES_MAX = 4_096;
@@ -52,10 +52,10 @@ export function describeService(objects: ServiceObjects, options: InstanceOption
   const { service } = objects;
   const omission = findOmission(service);
   if (omission !== undefined) return { ports: [], omission, warnings: [] };
-  const { [REGISTER]: _, ...annotations } = service.annotations;
+  const { [REGISTER_ANNOTATION]: _, ...annotations } = service.annotations;
   const all = service.ports.map((port) => {
-    const settings = portSettings([], annotations, port.port, port.protocol, 'annotation');
-    return { port, settings, ignored: unwantedReason(settings, false) };
+    const settings = readPortSettings([], annotations, port.port, port.protocol, 'annotation');
+    return { port, settings, ignored: findSkipReason(settings, false) };
   });
   // Ignored ports must not cause a port suffix to be added to the remaining service names.
   const severalPorts = all.filter(({ ignored }) => ignored === undefined).length > 1;
@@ -84,14 +84,14 @@ function hasInvalidWeight({ instances }: Pick<PortOutcome, 'instances'>): boolea
 
 function findOmission({ annotations, labels, type, ports }: KubeService): Omission | undefined {
   const invalid = (reason: string): Omission => ({ reason, isError: true });
-  const value = annotations[REGISTER];
+  const value = annotations[REGISTER_ANNOTATION];
   if (value === undefined) {
-    if (REGISTER in labels) return invalid(`${REGISTER} must be an annotation, not a label`);
-    return { reason: `it lacks the annotation ${REGISTER}: "true"` };
+    if (REGISTER_ANNOTATION in labels) return invalid(`${REGISTER_ANNOTATION} must be an annotation, not a label`);
+    return { reason: `it lacks the annotation ${REGISTER_ANNOTATION}: "true"` };
   }
-  const isWanted = parseBoolean(value);
-  if (isWanted === undefined) return invalid(`annotation ${REGISTER} must be "true" or "false"`);
-  if (!isWanted) return { reason: `annotation ${REGISTER} is ${JSON.stringify(value)}` };
+  const isEnabled = parseBoolean(value);
+  if (isEnabled === undefined) return invalid(`annotation ${REGISTER_ANNOTATION} must be "true" or "false"`);
+  if (!isEnabled) return { reason: `annotation ${REGISTER_ANNOTATION} is ${JSON.stringify(value)}` };
   if (type === 'ExternalName') return invalid('an ExternalName Service has no endpoints');
   return ports.length === 0 ? invalid('it has no ports') : undefined;
 }
@@ -143,7 +143,7 @@ function listInstances(
 
 function listWarnings(service: KubeService, ports: readonly PortOutcome[]): string[] {
   const warnings = new Set<string>();
-  for (const named of namedPorts([], service.annotations).map((port) => Number.parseInt(port, 10))) {
+  for (const named of listConfiguredPorts([], service.annotations).map((port) => Number.parseInt(port, 10))) {
     if (service.ports.some(({ port }) => port === named)) continue;
     warnings.add(`annotations for port ${named} are ignored: the Service has no such port`);
   }

@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { SetIndex } from '../../../core/util/set-index.ts';
-import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
@@ -25,7 +25,13 @@ import {
 } from './api/resources.ts';
 import { InstanceDigest } from './digest.ts';
 import { ApiFreshness } from './freshness.ts';
-import { describeService, type InstanceOptions, isInvalid, REGISTER, type ServiceOutcome } from './instances.ts';
+import {
+  describeService,
+  type InstanceOptions,
+  isInvalid,
+  REGISTER_ANNOTATION,
+  type ServiceOutcome,
+} from './instances.ts';
 import { type NamedPorts, resolveNamedPorts, type ServiceObjects } from './targets.ts';
 
 export class KubernetesSource implements Source {
@@ -64,13 +70,13 @@ export class KubernetesSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#freshness = new ApiFreshness(log);
-    this.#services = this.#reflect(SERVICES, (key) => this.#changed.add(key));
-    this.#slices = this.#reflect(SLICES, (_key, before, after) => {
+    this.#services = this.#createReflector(SERVICES, (key) => this.#changed.add(key));
+    this.#slices = this.#createReflector(SLICES, (_key, before, after) => {
       if (before) this.#slicesByService.delete(before.service, before);
       if (after) this.#slicesByService.add(after.service, after);
       for (const slice of [before, after]) if (slice) this.#changed.add(slice.service);
     });
-    this.#nodes = this.#reflect(NODES, (name) => {
+    this.#nodes = this.#createReflector(NODES, (name) => {
       // Before the first flush, every Service is already marked as changed.
       if (!this.#isReady) return;
       for (const { service, endpoints } of this.#slices.objects.values()) {
@@ -154,7 +160,7 @@ export class KubernetesSource implements Source {
     await Promise.all(this.#reflectors.map((reflector) => reflector.run(signal)));
   }
 
-  #reflect<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
+  #createReflector<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
     // Deferring the flush lets a burst of events recompute each Service only once.
     const scheduleFlush = (): void => {
       this.#flushing ??= setImmediate(() => this.#flush());
@@ -169,7 +175,7 @@ export class KubernetesSource implements Source {
         scheduleFlush();
       },
       onFailure: (error) => {
-        this.#log.debug({ reason: messageOf(error) }, 'Kubernetes request failed; listing again');
+        this.#log.debug({ reason: toErrorMessage(error) }, 'Kubernetes request failed; listing again');
         this.#freshness.fail(resource.path, error);
       },
     });
@@ -189,34 +195,34 @@ export class KubernetesSource implements Source {
   #report(key: string): void {
     const service = this.#services.objects.get(key);
     const slices = [...this.#slicesByService.get(key)];
-    if (service?.annotations[REGISTER] === undefined) this.#lastValid.delete(key);
-    if (service === undefined) this.#noteProblems(key, []);
+    if (service?.annotations[REGISTER_ANNOTATION] === undefined) this.#lastValid.delete(key);
+    if (service === undefined) this.#recordProblems(key, []);
     this.#invalid.delete(key);
     const namedPorts =
-      service?.annotations[REGISTER] === undefined
+      service?.annotations[REGISTER_ANNOTATION] === undefined
         ? undefined
         : resolveNamedPorts(service, slices, this.#namedPorts.get(key));
     if (namedPorts?.size) this.#namedPorts.set(key, namedPorts);
     else this.#namedPorts.delete(key);
     const outcome = service && this.#describe(key, { service, slices, namedPorts, nodes: this.#nodes.objects });
-    const before = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
+    const previous = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
     const instances = (outcome?.ports ?? [])
       .flatMap((port) => port.instances)
-      .map((instance) => continueInstance(before.get(fullName(instance)), instance));
+      .map((instance) => mergeWithPrevious(previous.get(fullName(instance)), instance));
     if (instances.length > 0) this.#reported.set(key, instances);
     else if (!this.#reported.delete(key)) return;
-    this.#warnOfRename(key, [...before.values()], instances);
+    this.#warnIfRenamed(key, [...previous.values()], instances);
     this.#digest.set(key, instances);
     this.#sink?.set(`kubernetes:${key}`, instances);
   }
 
-  #warnOfRename(service: string, before: readonly Service[], after: readonly Service[]): void {
+  #warnIfRenamed(service: string, before: readonly Service[], after: readonly Service[]): void {
     const names = new Set(after.map(({ name }) => name));
     const ids = new Set(after.map(({ id }) => id));
-    const left = before.find(({ name, id }) => ids.has(id) && !names.has(name));
-    if (left === undefined) return;
+    const renamed = before.find(({ name, id }) => ids.has(id) && !names.has(name));
+    if (renamed === undefined) return;
     this.#log.warn(
-      { service, from: left.name, to: [...names] },
+      { service, from: renamed.name, to: [...names] },
       'the Service is now registered under other names; to keep a name when ports change, set roster.<port>.name',
     );
   }
@@ -233,11 +239,11 @@ export class KubernetesSource implements Source {
     const kept =
       annotations && describeService({ ...objects, service: { ...objects.service, annotations } }, this.#options);
     const isKept = kept !== undefined && kept.omission === undefined && !isInvalid(kept);
-    this.#noteProblems(key, listProblems(outcome, isKept ? 'keeping its last valid annotations' : 'not registered'));
+    this.#recordProblems(key, listProblems(outcome, isKept ? 'keeping its last valid annotations' : 'not registered'));
     return isKept ? kept : outcome;
   }
 
-  #noteProblems(service: string, problems: readonly string[]): void {
+  #recordProblems(service: string, problems: readonly string[]): void {
     const known = this.#problems.get(service) ?? [];
     for (const reason of problems) {
       if (!known.includes(reason)) this.#log.warn({ service, reason }, 'misconfigured Kubernetes Service');
@@ -249,8 +255,8 @@ export class KubernetesSource implements Source {
 
 function listProblems({ omission, ports, warnings }: ServiceOutcome, effect: string): string[] {
   if (omission?.isError) return [`${effect}: ${omission.reason}`];
-  const errors = ports.flatMap((each) =>
-    each.omission?.isError ? `${each.port} is ${effect}: ${each.omission.reason}` : [],
+  const errors = ports.flatMap((outcome) =>
+    outcome.omission?.isError ? `${outcome.port} is ${effect}: ${outcome.omission.reason}` : [],
   );
   return [...errors, ...warnings];
 }
@@ -259,7 +265,7 @@ function listProblems({ omission, ports, warnings }: ServiceOutcome, effect: str
  * Preserves the start time of an ongoing failure. Returns the previous object if nothing changed, because later stages
  * cache by object identity.
  */
-function continueInstance(before: Service | undefined, instance: Service): Service {
+function mergeWithPrevious(before: Service | undefined, instance: Service): Service {
   const failures = before?.failures ?? [{ check: 'Kubernetes readiness', sinceMs: Date.now(), output: 'not ready' }];
   const after = instance.state === 'failing' ? { ...instance, failures } : instance;
   return before !== undefined && isDeepStrictEqual(before, after) ? before : after;

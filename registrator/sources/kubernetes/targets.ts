@@ -109,9 +109,9 @@ function findTargetPort(
 /** Uses only nodes that host an endpoint, which works with either `externalTrafficPolicy`. */
 function findNodePorts({ service, nodes }: ServiceObjects, { nodePort }: KubePort, pods: readonly Target[]): Target[] {
   if (!nodePort) throw new SettingError('it has no node port; change the Service type to NodePort');
-  const isOfFamily = (ip: string): boolean => isInstanceAddress(ip) && `IPv${isIP(ip)}` === service.family;
+  const matchesFamily = (ip: string): boolean => isInstanceAddress(ip) && `IPv${isIP(ip)}` === service.family;
   const targets = pods.flatMap(({ node = '', zone, state }) => {
-    const ip = nodes.get(node)?.addresses.find(isOfFamily);
+    const ip = nodes.get(node)?.addresses.find(matchesFamily);
     return ip === undefined ? [] : { unit: node, ip, port: nodePort, state, node, zone };
   });
   return pickBest(targets);

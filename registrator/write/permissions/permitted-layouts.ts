@@ -31,7 +31,7 @@ export class PermittedLayouts {
   }
 
   /** If the implicit layout caused `error`, excludes that layout from now on and returns it. */
-  async blame(error: unknown, service: string, options: CallOptions): Promise<Layout | undefined> {
+  async excludeIfDenied(error: unknown, service: string, options: CallOptions): Promise<Layout | undefined> {
     const [implicit, [first]] = [this.#implicit, this.#all];
     if (implicit === undefined || first === undefined || this.#isDenied || !isDenial(error)) return undefined;
     this.#probedService = service;

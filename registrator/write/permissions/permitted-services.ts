@@ -4,7 +4,7 @@
  */
 import type { CallOptions } from '../../../client/kv/api.ts';
 import type { Logger } from '../../../lib/host/log.ts';
-import { type Entry, entriesOf } from '../../layouts/entries.ts';
+import { buildEntries, type Entry } from '../../layouts/entries.ts';
 import type { Layout } from '../../layouts/layout.ts';
 import type { Service } from '../../service/service.ts';
 import { isWritable, type Registry } from '../registries/registry.ts';
@@ -44,7 +44,7 @@ export class PermittedServices {
    * Excludes the services that are denied in any of `layouts`, and returns their instances. Excludes nothing if every
    * service is denied and `verifyUser` fails, because the problem is then the user rather than a definition.
    */
-  async blame(
+  async excludeDenied(
     entries: Entries,
     layouts: readonly Layout[],
     verifyUser: () => Promise<boolean>,
@@ -88,7 +88,7 @@ export function explainDenial(service: Service, layouts: readonly Layout[]): str
 
 /** Lists every key that the instance could have, including in layouts that omit unusable or portless instances. */
 export function listKeys(service: Service, layouts: readonly Layout[]): string[] {
-  return [...entriesOf([{ ...service, state: 'up', port: service.port || 1 }], layouts).keys()];
+  return [...buildEntries([{ ...service, state: 'up', port: service.port || 1 }], layouts).keys()];
 }
 
 function pickInstances(entries: Entries): Map<string, Service> {

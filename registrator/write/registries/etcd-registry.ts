@@ -30,7 +30,7 @@ export class EtcdRegistry implements Registry {
     const { kvs } = await (limit === undefined
       ? this.#client.getPrefix(prefix, options)
       : this.#client.range({ ...prefixRange(prefix), limit }, options));
-    return kvs.map(storedKey);
+    return kvs.map(toStoredKey);
   }
 
   async read(keys: readonly string[], options: CallOptions): Promise<(StoredKey | undefined)[]> {
@@ -38,20 +38,21 @@ export class EtcdRegistry implements Registry {
     const { responses } = await this.#client.txn({ compare: [], success, failure: [] }, options);
     return keys.map((_, at) => {
       const kv = responses[at]?.response_range?.kvs[0];
-      return kv === undefined ? undefined : storedKey(kv);
+      return kv === undefined ? undefined : toStoredKey(kv);
     });
   }
 
   async write(writes: readonly Write[], options: CallOptions): Promise<boolean> {
     const compare = writes.flatMap((write) => (write.kind === 'put' ? [hasLease(write.key, write.holder)] : []));
-    return (await this.#client.txn({ compare, success: writes.map(writeOp), failure: [] }, options)).succeeded;
+    return (await this.#client.txn({ compare, success: writes.map(toRequestOp), failure: [] }, options)).succeeded;
   }
 
   async watch(key: string, signal: AbortSignal, listener: (found: StoredKey | undefined) => void): Promise<WatchEnd> {
     try {
       for await (const item of this.#client.watch(key, { signal, history: ALWAYS_RESET })) {
         if (item.kind !== 'events') continue;
-        for (const { type, kv } of item.events) listener(type === EventType.values.DELETE ? undefined : storedKey(kv));
+        for (const { type, kv } of item.events)
+          listener(type === EventType.values.DELETE ? undefined : toStoredKey(kv));
       }
       return 'interrupted';
     } catch (error) {
@@ -68,22 +69,22 @@ export class EtcdRegistry implements Registry {
     return this.#client.resumeLease(id, options);
   }
 
-  async leaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
+  async listLeaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
     return (await this.#client.leaseTimeToLive(id, { ...options, keys: true })).keys.map(byteStringToUtf8);
   }
 
-  async leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined> {
+  async readLeaseTtlMs(id: bigint, options: CallOptions): Promise<number | undefined> {
     const { TTL: seconds } = await this.#client.leaseTimeToLive(id, options);
     return seconds < 0 ? undefined : seconds * 1_000;
   }
 }
 
-function storedKey(kv: KeyValue): StoredKey {
+function toStoredKey(kv: KeyValue): StoredKey {
   const value = Buffer.from(kv.value).toString('utf8');
   return { key: byteStringToUtf8(kv.key), value, lease: kv.lease, revision: kv.mod_revision };
 }
 
-function writeOp(write: Write): RequestOp {
+function toRequestOp(write: Write): RequestOp {
   const { key } = write;
   if (write.kind === 'put') return put(key, new TextEncoder().encode(write.value), write.lease);
   const guard = write.kind === 'delete' ? hasLease(key, write.lease) : unchanged(key, write.seen.revision);

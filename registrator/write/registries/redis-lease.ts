@@ -1,6 +1,6 @@
 /** An emulated Redis lease. Renews itself every third of its TTL and reports when its keys may have expired. */
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
-import { checkedSignal } from '../../../client/kv/checked-signal.ts';
+import { withAbortCheck } from '../../../client/kv/checked-signal.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
 
@@ -8,7 +8,7 @@ const RENEWALS_PER_TTL = 3;
 /** Maximum delay before retrying a failed renewal. */
 const RETRY_MS = 1_000;
 
-export interface RedisLeaseParts {
+export interface RedisLeaseDeps {
   /** Resolves to false if the lease has expired on the server. */
   renew: (timeoutMs: number) => Promise<boolean>;
   revoke: (options?: CallOptions) => Promise<void>;
@@ -18,7 +18,7 @@ export interface RedisLeaseParts {
 export class RedisLease implements KeptLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  readonly #parts: RedisLeaseParts;
+  readonly #deps: RedisLeaseDeps;
   readonly #clock = new SleepAwareClock();
   readonly #lost = new AbortController();
   /** The earliest time that the lease can expire, because the server's TTL starts only when the renewal arrives. */
@@ -27,12 +27,12 @@ export class RedisLease implements KeptLease {
   #closed = false;
 
   /** Must be constructed before the lease is granted, so that the local TTL starts before the server's. */
-  constructor(id: bigint, ttlSeconds: number, parts: RedisLeaseParts) {
+  constructor(id: bigint, ttlSeconds: number, deps: RedisLeaseDeps) {
     this.id = id;
     this.ttlSeconds = ttlSeconds;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#lostAt = this.#clock.nowMs() + this.#ttlMs;
-    checkedSignal(this.#lost.signal, () => this.#check());
+    withAbortCheck(this.#lost.signal, () => this.#check());
   }
 
   get lost(): AbortSignal {
@@ -54,7 +54,7 @@ export class RedisLease implements KeptLease {
 
   revoke(options?: CallOptions): Promise<void> {
     this.close();
-    return this.#parts.revoke(options);
+    return this.#deps.revoke(options);
   }
 
   #renewIn(ms: number): void {
@@ -65,10 +65,10 @@ export class RedisLease implements KeptLease {
     const periodMs = this.#ttlMs / RENEWALS_PER_TTL;
     const sentAt = this.#clock.nowMs();
     try {
-      const known = await this.#parts.renew(periodMs);
+      const exists = await this.#deps.renew(periodMs);
       if (this.#closed) return;
-      if (!known) {
-        this.#lose();
+      if (!exists) {
+        this.#markLost();
         return;
       }
       this.#lostAt = sentAt + this.#ttlMs;
@@ -76,17 +76,17 @@ export class RedisLease implements KeptLease {
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       if (this.#closed) return;
-      this.#parts.onUnreachable?.(error);
+      this.#deps.onUnreachable?.(error);
       this.#check();
       this.#renewIn(Math.min(RETRY_MS, periodMs));
     }
   }
 
   #check(): void {
-    if (!this.#closed && this.#clock.nowMs() >= this.#lostAt) this.#lose();
+    if (!this.#closed && this.#clock.nowMs() >= this.#lostAt) this.#markLost();
   }
 
-  #lose(): void {
+  #markLost(): void {
     this.close();
     this.#lost.abort(rosterError('LeaseNotFound'));
   }

@@ -8,23 +8,23 @@ import { randomBytes } from 'node:crypto';
 import type { Redis } from 'ioredis';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import { onAbort } from '../../../lib/host/wait.ts';
 import { RedisLease } from './redis-lease.ts';
 import type { Registry, StoredKey, Write } from './registry.ts';
 
-const LEASE = 'roster:lease:';
-const OWNER = 'roster:owner:';
+const LEASE_PREFIX = 'roster:lease:';
+const OWNER_PREFIX = 'roster:owner:';
 const CALL_TIMEOUT_MS = 5_000;
 const SCAN_COUNT = 1_000;
 /** Keys per MGET while listing. */
-const LIST_KEYS = 500;
+const LIST_BATCH_SIZE = 500;
 
 /** Returns a key's lease, or '0'. A deleted key has no lease, even if its owner is still recorded. */
 const HOLDER = `
 local function holder(key)
   if redis.call('EXISTS', key) == 0 then return '0' end
-  return redis.call('GET', '${OWNER}' .. key) or '0'
+  return redis.call('GET', '${OWNER_PREFIX}' .. key) or '0'
 end
 `;
 
@@ -33,7 +33,7 @@ const WRITE = `${HOLDER}
 for i, key in ipairs(KEYS) do
   local at = i * 4 - 3
   if ARGV[at] == 'put' then
-    if redis.call('EXISTS', '${LEASE}' .. ARGV[at + 1]) == 0 then return -1 end
+    if redis.call('EXISTS', '${LEASE_PREFIX}' .. ARGV[at + 1]) == 0 then return -1 end
     if holder(key) ~= ARGV[at + 2] then return 0 end
   end
 end
@@ -41,12 +41,12 @@ for i, key in ipairs(KEYS) do
   local at = i * 4 - 3
   local kind, lease, value = ARGV[at], ARGV[at + 1], ARGV[at + 3]
   if kind == 'put' then
-    local ttl = redis.call('PTTL', '${LEASE}' .. lease)
+    local ttl = redis.call('PTTL', '${LEASE_PREFIX}' .. lease)
     redis.call('SET', key, value, 'PX', ttl)
-    redis.call('SET', '${OWNER}' .. key, lease, 'PX', ttl)
-    redis.call('SADD', '${LEASE}' .. lease, key)
+    redis.call('SET', '${OWNER_PREFIX}' .. key, lease, 'PX', ttl)
+    redis.call('SADD', '${LEASE_PREFIX}' .. lease, key)
   elseif holder(key) == lease and (kind == 'delete' or redis.call('GET', key) == value) then
-    redis.call('DEL', key, '${OWNER}' .. key)
+    redis.call('DEL', key, '${OWNER_PREFIX}' .. key)
   end
 end
 return 1`;
@@ -55,9 +55,9 @@ const RENEW = `
 if redis.call('EXISTS', KEYS[1]) == 0 then return 0 end
 redis.call('PEXPIRE', KEYS[1], ARGV[2])
 for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
-  if redis.call('GET', '${OWNER}' .. key) == ARGV[1] then
+  if redis.call('GET', '${OWNER_PREFIX}' .. key) == ARGV[1] then
     redis.call('PEXPIRE', key, ARGV[2])
-    redis.call('PEXPIRE', '${OWNER}' .. key, ARGV[2])
+    redis.call('PEXPIRE', '${OWNER_PREFIX}' .. key, ARGV[2])
   elseif key ~= '' then
     redis.call('SREM', KEYS[1], key)
   end
@@ -66,13 +66,13 @@ return 1`;
 
 const REVOKE = `
 for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
-  if redis.call('GET', '${OWNER}' .. key) == ARGV[1] then redis.call('DEL', key, '${OWNER}' .. key) end
+  if redis.call('GET', '${OWNER_PREFIX}' .. key) == ARGV[1] then redis.call('DEL', key, '${OWNER_PREFIX}' .. key) end
 end
 redis.call('DEL', KEYS[1])
 return 1`;
 
 /** Hints for errors that only the operator can fix. */
-const REFUSALS: readonly (readonly [RegExp, string])[] = [
+const ERROR_HINTS: readonly (readonly [RegExp, string])[] = [
   [/^NOAUTH/, 'the Redis server requires authentication; use redis://USER:PASSWORD@HOST or set --user NAME:PASSWORD'],
   [/^WRONGPASS|invalid password/, 'Redis authentication failed; check the username and password'],
   [/^NOPERM/, 'permission denied: the Redis user needs access to all commands on the key prefix and on roster:*'],
@@ -81,16 +81,16 @@ const REFUSALS: readonly (readonly [RegExp, string])[] = [
 export class RedisRegistry implements Registry {
   readonly #redis: Redis;
   /** The last connection error, which individual command errors do not include. */
-  #trouble = '';
+  #connectionError = '';
 
   /** The caller closes the client. */
   constructor(redis: Redis) {
     this.#redis = redis;
     redis.on('error', (error: Error) => {
-      this.#trouble = error.message;
+      this.#connectionError = error.message;
     });
     redis.on('ready', () => {
-      this.#trouble = '';
+      this.#connectionError = '';
     });
   }
 
@@ -105,15 +105,15 @@ export class RedisRegistry implements Registry {
     }
     const all = [...keys].sort();
     const pairs: StoredKey[] = [];
-    for (let at = 0; at < all.length; at += LIST_KEYS) {
-      for (const pair of await this.read(all.slice(at, at + LIST_KEYS), options)) if (pair) pairs.push(pair);
+    for (let at = 0; at < all.length; at += LIST_BATCH_SIZE) {
+      for (const pair of await this.read(all.slice(at, at + LIST_BATCH_SIZE), options)) if (pair) pairs.push(pair);
     }
     return pairs;
   }
 
   async read(keys: readonly string[], options: CallOptions): Promise<(StoredKey | undefined)[]> {
     if (keys.length === 0) return [];
-    const found = await this.#call(this.#redis.mget(...keys, ...keys.map((key) => OWNER + key)), options);
+    const found = await this.#call(this.#redis.mget(...keys, ...keys.map((key) => OWNER_PREFIX + key)), options);
     return keys.map((key, at) => {
       const value = found[at];
       if (value === null || value === undefined) return undefined;
@@ -126,7 +126,7 @@ export class RedisRegistry implements Registry {
     const result = await this.#run(
       WRITE,
       writes.map(({ key }) => key),
-      writes.flatMap(writeArguments),
+      writes.flatMap(toScriptArguments),
       options,
     );
     if (result === -1) throw rosterError('LeaseNotFound');
@@ -138,16 +138,17 @@ export class RedisRegistry implements Registry {
     const ttlMs = ttlSeconds * 1_000;
     const lease = new RedisLease(id, ttlSeconds, {
       renew: async (timeoutMs) =>
-        (await this.#run(RENEW, [LEASE + hex(id)], [hex(id), String(ttlMs)], { timeoutMs })) === 1,
-      revoke: async (how = {}) => void (await this.#run(REVOKE, [LEASE + hex(id)], [hex(id)], how)),
+        (await this.#run(RENEW, [LEASE_PREFIX + toHex(id)], [toHex(id), String(ttlMs)], { timeoutMs })) === 1,
+      revoke: async (callOptions = {}) =>
+        void (await this.#run(REVOKE, [LEASE_PREFIX + toHex(id)], [toHex(id)], callOptions)),
       onUnreachable: options.onUnreachable,
     });
     // The empty member keeps the set alive while the lease has no keys.
     await this.#call(
       this.#redis
         .multi()
-        .sadd(LEASE + hex(id), '')
-        .pexpire(LEASE + hex(id), ttlMs)
+        .sadd(LEASE_PREFIX + toHex(id), '')
+        .pexpire(LEASE_PREFIX + toHex(id), ttlMs)
         .exec(),
       options,
     );
@@ -155,13 +156,13 @@ export class RedisRegistry implements Registry {
     return lease;
   }
 
-  async leaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
-    return (await this.#call(this.#redis.smembers(LEASE + hex(id)), options)).filter((key) => key !== '');
+  async listLeaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
+    return (await this.#call(this.#redis.smembers(LEASE_PREFIX + toHex(id)), options)).filter((key) => key !== '');
   }
 
-  async leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined> {
-    const restMs = await this.#call(this.#redis.pttl(LEASE + hex(id)), options);
-    return restMs < 0 ? undefined : restMs;
+  async readLeaseTtlMs(id: bigint, options: CallOptions): Promise<number | undefined> {
+    const remainingMs = await this.#call(this.#redis.pttl(LEASE_PREFIX + toHex(id)), options);
+    return remainingMs < 0 ? undefined : remainingMs;
   }
 
   async #run(
@@ -174,43 +175,45 @@ export class RedisRegistry implements Registry {
   }
 
   /** Resolves to a command's reply. Rejects on timeout, although the server may still run the command. */
-  async #call<T>(answer: Promise<T>, { signal, timeoutMs = CALL_TIMEOUT_MS }: CallOptions): Promise<T> {
+  async #call<T>(reply: Promise<T>, { signal, timeoutMs = CALL_TIMEOUT_MS }: CallOptions): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
-    let forget = (): void => {};
+    let removeAbortListener = (): void => {};
     const limit = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
-        const reason = this.#trouble || `no response within ${timeoutMs} ms`;
+        const reason = this.#connectionError || `no response within ${timeoutMs} ms`;
         reject(otherError(GrpcStatus.UNAVAILABLE, `redis: ${reason}`));
       }, timeoutMs);
-      forget = onAbort(signal, () => reject(otherError(GrpcStatus.CANCELLED, 'redis: the call was canceled')));
+      removeAbortListener = onAbort(signal, () =>
+        reject(otherError(GrpcStatus.CANCELLED, 'redis: the call was canceled')),
+      );
     });
     try {
-      return await Promise.race([answer, limit]);
+      return await Promise.race([reply, limit]);
     } catch (error) {
-      throw this.#explained(error);
+      throw this.#translateError(error);
     } finally {
       clearTimeout(timer);
-      forget();
+      removeAbortListener();
     }
   }
 
-  #explained(error: unknown): RosterError {
+  #translateError(error: unknown): RosterError {
     if (error instanceof Error && error.name === 'RosterError') return error as RosterError;
     const name = error instanceof Error ? error.name : '';
     // When the connection drops during a command, the ioredis message refers to its own settings, so replace it.
-    const lost = name === 'MaxRetriesPerRequestError' ? 'the connection was lost' : messageOf(error);
-    const reason = name === 'ReplyError' ? messageOf(error) : this.#trouble || lost;
-    const advice = REFUSALS.find(([pattern]) => pattern.test(reason))?.[1];
+    const lost = name === 'MaxRetriesPerRequestError' ? 'the connection was lost' : toErrorMessage(error);
+    const reason = name === 'ReplyError' ? toErrorMessage(error) : this.#connectionError || lost;
+    const advice = ERROR_HINTS.find(([pattern]) => pattern.test(reason))?.[1];
     return otherError(GrpcStatus.UNAVAILABLE, advice ?? `redis: ${reason}`);
   }
 }
 
-function hex(lease: bigint): string {
+function toHex(lease: bigint): string {
   return lease.toString(16);
 }
 
-function writeArguments(write: Write): string[] {
-  if (write.kind === 'put') return ['put', hex(write.lease), hex(write.holder), write.value];
-  if (write.kind === 'delete') return ['delete', hex(write.lease), '', ''];
-  return ['sweep', hex(write.seen.lease), '', write.seen.value];
+function toScriptArguments(write: Write): string[] {
+  if (write.kind === 'put') return ['put', toHex(write.lease), toHex(write.holder), write.value];
+  if (write.kind === 'delete') return ['delete', toHex(write.lease), '', ''];
+  return ['sweep', toHex(write.seen.lease), '', write.seen.value];
 }

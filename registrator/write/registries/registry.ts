@@ -69,9 +69,9 @@ export interface Registry {
    * Returns the keys attached to a lease, possibly including keys that have since been detached. Empty if the lease has
    * expired.
    */
-  leaseKeys(id: bigint, options: CallOptions): Promise<string[]>;
+  listLeaseKeys(id: bigint, options: CallOptions): Promise<string[]>;
   /** Returns the lease's remaining TTL in milliseconds, or `undefined` if it has expired. */
-  leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined>;
+  readLeaseTtlMs(id: bigint, options: CallOptions): Promise<number | undefined>;
 }
 
 /** Lists the keys attached to `leases`, skipping any lease that holds a key the user cannot read. */
@@ -80,7 +80,7 @@ export async function listLeasedKeys(
   leases: readonly bigint[],
   options: CallOptions,
 ): Promise<string[]> {
-  const lists = await Promise.all(leases.map((id) => registry.leaseKeys(id, options).catch(ignoreDenial)));
+  const lists = await Promise.all(leases.map((id) => registry.listLeaseKeys(id, options).catch(ignoreDenial)));
   return lists.flatMap((keys = []) => keys);
 }
 

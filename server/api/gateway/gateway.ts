@@ -10,25 +10,25 @@ import { AssertionError } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../../core/wire/json.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import { isPieced } from '../../../lib/grpc/call/pieced-reply.ts';
+import { isChunkedReply } from '../../../lib/grpc/call/pieced-reply.ts';
 import type { RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
-import { tooLarge } from '../../../lib/grpc/framing/message-reader.ts';
-import { heldBody } from '../http/held-body.ts';
+import { messageTooLargeError } from '../../../lib/grpc/framing/message-reader.ts';
+import { createBufferedBody } from '../http/held-body.ts';
 import { HttpCall } from '../http/http-call.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';
-import { errorBody, httpStatusOf } from './grpc-status.ts';
+import { toErrorBody, toHttpStatus } from './grpc-status.ts';
 import { JsonSequence } from './json-sequence.ts';
-import { JSON_HEADERS, LineAnswer } from './line-answer.ts';
-import { isOldPath } from './old-prefix.ts';
-import { piecedJson } from './pieced-answer.ts';
+import { JSON_HEADERS, LineResponder } from './line-answer.ts';
+import { isLegacyPath } from './old-prefix.ts';
+import { streamChunkedJson } from './pieced-answer.ts';
 
 /** A JSON body is larger than the message it encodes, because of base64 and field names. */
 const JSON_OVERHEAD = 2;
 
 /** Returns the maximum size of one JSON request. */
-export function jsonBytesMax(maxRequestBytes: number): number {
+export function computeJsonLimit(maxRequestBytes: number): number {
   return (maxRequestBytes + GRPC_OVERHEAD_BYTES) * JSON_OVERHEAD;
 }
 
@@ -39,31 +39,31 @@ export function mountGateway(
   maxRequestBytes: number,
   stopping?: AbortSignal,
 ): void {
-  const open = new Set<LineAnswer>();
+  const open = new Set<LineResponder>();
   stopping?.addEventListener('abort', () => {
-    for (const answer of [...open]) answer.refuse(rosterError('Stopped'));
+    for (const response of [...open]) response.abort(rosterError('Stopped'));
   });
   const messageBytesMax = maxRequestBytes + GRPC_OVERHEAD_BYTES;
   for (const method of methods) {
     for (const path of method.http) {
       app.post(path, (c) => {
-        if (method.kind === 'unary') return unary(c, method, messageBytesMax);
-        const serve = method.streaming === 'responses' ? serverStream : duplex;
+        if (method.kind === 'unary') return handleUnary(c, method, messageBytesMax);
+        const serve = method.streaming === 'responses' ? handleServerStream : handleDuplex;
         return serve(c, method, messageBytesMax, open);
       });
-      app.all(path, (c) => errorResponse(c, otherError(GrpcStatus.UNIMPLEMENTED, 'Method Not Allowed')));
+      app.all(path, (c) => toErrorResponse(c, otherError(GrpcStatus.UNIMPLEMENTED, 'Method Not Allowed')));
     }
   }
-  app.all('/v3/*', (c) => errorResponse(c, otherError(GrpcStatus.NOT_FOUND, 'Not Found')));
+  app.all('/v3/*', (c) => toErrorResponse(c, otherError(GrpcStatus.NOT_FOUND, 'Not Found')));
 }
 
-function errorResponse(c: Context, error: RosterError): Response {
-  const old = isOldPath(new URL(c.req.url).pathname);
-  return c.json(errorBody(error, old), httpStatusOf(error, old) as 500);
+function toErrorResponse(c: Context, error: RosterError): Response {
+  const isLegacy = isLegacyPath(new URL(c.req.url).pathname);
+  return c.json(toErrorBody(error, isLegacy), toHttpStatus(error, isLegacy) as 500);
 }
 
 /** Handlers fail only with a RosterError. Anything else is a bug and is rethrown, which stops the process. */
-function expected(error: unknown): RosterError {
+function expectRosterError(error: unknown): RosterError {
   if (error instanceof RosterError) return error;
   throw error;
 }
@@ -73,7 +73,7 @@ function parseRequest(type: MessageType<object>, text: string, messageBytesMax: 
   const request = fromJson(type, text.trim() === '' ? '{}' : text);
   if (text.length > messageBytesMax) {
     const { length } = encode(type, request);
-    if (length > messageBytesMax) throw tooLarge(length, messageBytesMax);
+    if (length > messageBytesMax) throw messageTooLargeError(length, messageBytesMax);
   }
   return request;
 }
@@ -91,62 +91,67 @@ async function readRequest(c: Context, type: MessageType<object>, messageBytesMa
   return parseRequest(type, body.toString('utf8'), messageBytesMax);
 }
 
-async function unary(c: Context, method: UnaryMethod, messageBytesMax: number): Promise<Response> {
+async function handleUnary(c: Context, method: UnaryMethod, messageBytesMax: number): Promise<Response> {
   const call = new HttpCall(c);
   call.takesPieces = true;
-  let sent: (() => void) | undefined;
+  let onSent: (() => void) | undefined;
   call.whenSent = (free) => {
-    sent = free;
+    onSent = free;
   };
   try {
     const request = await readRequest(c, method.request, messageBytesMax);
     const result = await new Promise<object>((resolve) => {
-      call.limit(resolve);
-      method.handle(call, request, (answer) => {
-        if (!call.cancelled) return resolve(answer);
-        if (isPieced(answer)) answer.cancel();
-        sent?.();
+      call.startDeadline(resolve);
+      method.handle(call, request, (response) => {
+        if (!call.cancelled) return resolve(response);
+        if (isChunkedReply(response)) response.cancel();
+        onSent?.();
         resolve(rosterError('Canceled'));
       });
     });
-    if (result instanceof RosterError) return errorResponse(c, result);
-    if (isPieced(result)) return c.body(piecedJson(method.response, result), 200, JSON_HEADERS);
+    if (result instanceof RosterError) return toErrorResponse(c, result);
+    if (isChunkedReply(result)) return c.body(streamChunkedJson(method.response, result), 200, JSON_HEADERS);
     const text = toJson(method.response, result);
-    return c.body(sent === undefined ? text : heldBody(Buffer.from(text), sent), 200, JSON_HEADERS);
+    return c.body(onSent === undefined ? text : createBufferedBody(Buffer.from(text), onSent), 200, JSON_HEADERS);
   } catch (error) {
-    return errorResponse(c, expected(error));
+    return toErrorResponse(c, expectRosterError(error));
   } finally {
-    call.over();
+    call.finish();
   }
 }
 
 /** Handles calls with one request and a chunked response. */
-async function serverStream(
+async function handleServerStream(
   c: Context,
   method: StreamMethod,
   messageBytesMax: number,
-  open: Set<LineAnswer>,
+  open: Set<LineResponder>,
 ): Promise<Response> {
   let request: object;
   try {
     request = await readRequest(c, method.request, messageBytesMax);
   } catch (error) {
-    return errorResponse(c, expected(error));
+    return toErrorResponse(c, expectRosterError(error));
   }
-  return answered(c, method, open, async (handler) => {
+  return runStream(c, method, open, async (handler) => {
     handler.message(request);
     handler.halfClose();
   });
 }
 
 /** Handles calls with a chunked response and any number of requests, which are read from the body as they arrive. */
-function duplex(c: Context, method: StreamMethod, messageBytesMax: number, open: Set<LineAnswer>): Promise<Response> {
-  return answered(c, method, open, async (handler, { requests }) => {
+function handleDuplex(
+  c: Context,
+  method: StreamMethod,
+  messageBytesMax: number,
+  open: Set<LineResponder>,
+): Promise<Response> {
+  return runStream(c, method, open, async (handler, { requests }) => {
     const sequence = new JsonSequence(messageBytesMax * JSON_OVERHEAD);
     const body = (c.req.raw.body ?? []) as unknown as AsyncIterable<Uint8Array>;
     for await (const chunk of body) {
       for (const text of sequence.push(chunk)) {
-        if (!requests.open) await opened(requests);
+        if (!requests.open) await waitUntilOpen(requests);
         handler.message(parseRequest(method.request, text, messageBytesMax));
       }
     }
@@ -155,47 +160,47 @@ function duplex(c: Context, method: StreamMethod, messageBytesMax: number, open:
   });
 }
 
-function answered(
+function runStream(
   c: Context,
   method: StreamMethod,
-  open: Set<LineAnswer>,
+  open: Set<LineResponder>,
   feed: (handler: ReturnType<StreamMethod['open']>, call: HttpCall) => Promise<void>,
 ): Promise<Response> {
   return new Promise((resolve) => {
     const call = new HttpCall(c);
-    const answer = new LineAnswer(method, call.requests, resolve);
-    open.add(answer);
-    answer.onOver = () => {
-      open.delete(answer);
-      call.over();
+    const responder = new LineResponder(method, call.requests, resolve);
+    open.add(responder);
+    responder.onFinish = () => {
+      open.delete(responder);
+      call.finish();
     };
-    call.onCancel(() => answer.leave());
+    call.onCancel(() => responder.handleDisconnect());
     try {
-      call.limit((error) => answer.refuse(error));
+      call.startDeadline((error) => responder.abort(error));
     } catch (error) {
-      answer.end(expected(error));
+      responder.end(expectRosterError(error));
       return;
     }
-    const handler = method.open(call, answer);
-    answer.onCancel = () => handler.cancel();
+    const handler = method.open(call, responder);
+    responder.onCancel = () => handler.cancel();
     feed(handler, call).catch((error: unknown) => {
       if (error instanceof AssertionError) throw error;
       // Any other error is a connection error that cut the body short.
-      if (error instanceof RosterError) answer.refuse(undecodable(error));
-      else answer.leave();
+      if (error instanceof RosterError) responder.abort(wrapDecodeError(error));
+      else responder.handleDisconnect();
     });
   });
 }
 
 /** Resolves when the method is ready for more requests, or the call has ended. */
-function opened(requests: RequestGate): Promise<void> {
+function waitUntilOpen(requests: RequestGate): Promise<void> {
   return new Promise((resolve) => {
     requests.onOpen = resolve;
   });
 }
 
 /** Adds the error prefix that grpc-gateway uses for client-streaming calls. */
-function undecodable(error: RosterError): RosterError {
+function wrapDecodeError(error: RosterError): RosterError {
   if (error.status !== GrpcStatus.INVALID_ARGUMENT) return error;
   return otherError(error.status, `Failed to decode request: ${error.message}`, { cause: error });
 }

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { endOfScalar } from '../../../core/wire/json-text.ts';
+import { scanScalar } from '../../../core/wire/json-text.ts';
 
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
@@ -38,18 +38,18 @@ export class JsonSequence {
         if (byte === OPEN) {
           this.#depth = 1;
           start = i;
-        } else if (byte > 0x20) throw noObject(chunk.subarray(i));
+        } else if (byte > 0x20) throw unexpectedTokenError(chunk.subarray(i));
       } else if (this.#step(byte)) {
-        this.#keep(chunk.subarray(start, i + 1));
+        this.#append(chunk.subarray(start, i + 1));
         yield this.#take();
       }
     }
-    if (this.#depth > 0) this.#keep(chunk.slice(start));
+    if (this.#depth > 0) this.#append(chunk.slice(start));
   }
 
   /** Called when the input has ended. Throws if it ended inside an object. */
   end(): void {
-    if (this.#depth > 0) throw invalid('unexpected EOF');
+    if (this.#depth > 0) throw invalidArgumentError('unexpected EOF');
   }
 
   /** Advances one byte within an object. Returns true if the byte closes the top-level object. */
@@ -66,7 +66,7 @@ export class JsonSequence {
     return false;
   }
 
-  #keep(part: Uint8Array): void {
+  #append(part: Uint8Array): void {
     this.#bytes += part.length;
     if (this.#bytes > this.#bytesMax) {
       throw otherError(
@@ -81,18 +81,18 @@ export class JsonSequence {
     const whole = Buffer.concat(this.#parts);
     this.#parts = [];
     this.#bytes = 0;
-    if (!isUtf8(whole)) throw invalid('proto: syntax error: invalid UTF-8 in string');
+    if (!isUtf8(whole)) throw invalidArgumentError('proto: syntax error: invalid UTF-8 in string');
     return whole.toString('utf8');
   }
 }
 
-function invalid(what: string) {
-  return otherError(GrpcStatus.INVALID_ARGUMENT, what);
+function invalidArgumentError(message: string) {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, message);
 }
 
 /** Matches the message from Go's decoders, like the other request errors. */
-function noObject(bytes: Uint8Array) {
+function unexpectedTokenError(bytes: Uint8Array) {
   const text = Buffer.from(bytes).toString('utf8');
-  const token = text.startsWith('[') ? '[' : text.slice(0, endOfScalar(text, 0));
-  return invalid(`proto: syntax error (line 1:1): unexpected token ${token}`);
+  const token = text.startsWith('[') ? '[' : text.slice(0, scanScalar(text, 0));
+  return invalidArgumentError(`proto: syntax error (line 1:1): unexpected token ${token}`);
 }

@@ -8,9 +8,9 @@ import { toJson } from '../../../core/wire/json.ts';
 import { WatchResponse } from '../../../core/wire/messages.ts';
 import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { Responder, StreamMethod } from '../../../lib/grpc/call/service.ts';
-import { PerDelivery } from '../http/per-delivery.ts';
-import { TextBody, UNBUFFERED } from '../http/text-body.ts';
-import { httpStatusOf, streamErrorBody } from './grpc-status.ts';
+import { DeliveryCache } from '../http/per-delivery.ts';
+import { StreamingBody, UNBUFFERED_HEADERS } from '../http/text-body.ts';
+import { toHttpStatus, toStreamErrorBody } from './grpc-status.ts';
 
 /** Headers that grpc-gateway sends with every response. */
 export const JSON_HEADERS: Readonly<Record<string, string>> = {
@@ -18,58 +18,58 @@ export const JSON_HEADERS: Readonly<Record<string, string>> = {
   'Grpc-Metadata-Content-Type': 'application/grpc',
 };
 
-const encodedEvents = new PerDelivery<Buffer>();
+const encodedEvents = new DeliveryCache<Buffer>();
 
-export class LineAnswer implements Responder<object> {
+export class LineResponder implements Responder<object> {
   onDrain: (() => void) | undefined;
   /** Notifies the handler to release its resources. Called at most once, and never after `end`. */
   onCancel: () => void = () => {};
   /** Called when the call has ended, for any reason. */
-  onOver: () => void = () => {};
+  onFinish: () => void = () => {};
   readonly #method: StreamMethod;
   readonly #resolve: (response: Response) => void;
-  readonly #unread: Hold;
-  #body: TextBody | undefined;
-  #over = false;
+  readonly #backpressure: Hold;
+  #body: StreamingBody | undefined;
+  #isFinished = false;
 
   constructor(method: StreamMethod, requests: RequestGate, resolve: (response: Response) => void) {
     this.#method = method;
-    this.#unread = requests.hold();
+    this.#backpressure = requests.hold();
     this.#resolve = resolve;
   }
 
   send(response: object): boolean {
-    if (this.#over) return true;
-    const room = this.#open().write(this.#encode(response));
-    if (!room) this.#unread.set(true);
-    return room;
+    if (this.#isFinished) return true;
+    const hasRoom = this.#open().write(this.#encode(response));
+    if (!hasRoom) this.#backpressure.set(true);
+    return hasRoom;
   }
 
   end(error?: RosterError): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.onOver();
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.onFinish();
     if (error !== undefined && this.#body === undefined) {
       const headers = { 'Content-Type': 'application/json' };
-      this.#resolve(new Response(errorLine(error), { status: httpStatusOf(error), headers }));
+      this.#resolve(new Response(formatErrorLine(error), { status: toHttpStatus(error), headers }));
       return;
     }
     const body = this.#open();
-    if (error !== undefined) body.write(errorLine(error));
+    if (error !== undefined) body.write(formatErrorLine(error));
     body.end();
   }
 
   /** Called when the client has disconnected. */
-  leave(): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.onOver();
+  handleDisconnect(): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.onFinish();
     this.onCancel();
   }
 
   /** Ends the call because a request is invalid or the deadline has expired. */
-  refuse(error: RosterError): void {
-    if (this.#over) return;
+  abort(error: RosterError): void {
+    if (this.#isFinished) return;
     this.onCancel();
     this.end(error);
   }
@@ -83,21 +83,21 @@ export class LineAnswer implements Responder<object> {
     return encodedEvents.get(events, `${header!.revision} ${watch_id} ${fragment}`, encode);
   }
 
-  #open(): TextBody {
+  #open(): StreamingBody {
     if (this.#body !== undefined) return this.#body;
-    const body = new TextBody();
+    const body = new StreamingBody();
     body.onDrain = () => {
       this.onDrain?.();
       // The method may have filled the buffer again.
-      this.#unread.set(body.full);
+      this.#backpressure.set(body.full);
     };
-    body.onLeave = () => this.leave();
+    body.onDisconnect = () => this.handleDisconnect();
     this.#body = body;
-    this.#resolve(new Response(body.stream, { status: 200, headers: { ...JSON_HEADERS, ...UNBUFFERED } }));
+    this.#resolve(new Response(body.stream, { status: 200, headers: { ...JSON_HEADERS, ...UNBUFFERED_HEADERS } }));
     return body;
   }
 }
 
-function errorLine(error: RosterError): string {
-  return `${JSON.stringify(streamErrorBody(error))}\n`;
+function formatErrorLine(error: RosterError): string {
+  return `${JSON.stringify(toStreamErrorBody(error))}\n`;
 }

@@ -7,42 +7,42 @@ import type { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import { toJson } from '../../../core/wire/json.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import type { PiecedReply, PieceSink } from '../../../lib/grpc/call/pieced-reply.ts';
-import { LONG_READ_BUFFER_BYTES, TextBody } from '../http/text-body.ts';
+import type { ChunkedReply, ChunkSink } from '../../../lib/grpc/call/pieced-reply.ts';
+import { LONG_READ_BUFFER_BYTES, StreamingBody } from '../http/text-body.ts';
 
-export function piecedJson(type: MessageType<object>, reply: PiecedReply): ReadableStream<Uint8Array> {
-  const body = new TextBody(LONG_READ_BUFFER_BYTES);
-  const answer = new PiecedAnswer(type, body);
+export function streamChunkedJson(type: MessageType<object>, reply: ChunkedReply): ReadableStream<Uint8Array> {
+  const body = new StreamingBody(LONG_READ_BUFFER_BYTES);
+  const sink = new ChunkedJsonWriter(type, body);
   body.onDrain = () => reply.drained();
-  body.onLeave = () => reply.cancel();
-  reply.begin(answer);
+  body.onDisconnect = () => reply.cancel();
+  reply.begin(sink);
   return body.stream;
 }
 
 /** Matches the start of a list field, which is always the only field in its chunk. */
-const LIST = /^"\w+":\[/;
+const LIST_START = /^"\w+":\[/;
 
-class PiecedAnswer implements PieceSink {
+class ChunkedJsonWriter implements ChunkSink {
   readonly #type: MessageType<object>;
-  readonly #body: TextBody;
+  readonly #body: StreamingBody;
   /** The opening text of the current list, which the next chunk may continue. */
   #list: string | undefined;
   #first = true;
 
-  constructor(type: MessageType<object>, body: TextBody) {
+  constructor(type: MessageType<object>, body: StreamingBody) {
     this.#type = type;
     this.#body = body;
   }
 
   write(piece: Uint8Array): boolean {
     const fields = toJson(this.#type, decode(this.#type, piece)).slice(1, -1);
-    const list = LIST.exec(fields)?.[0];
+    const list = LIST_START.exec(fields)?.[0];
     if (list !== undefined && list === this.#list) return this.#body.write(`,${fields.slice(list.length, -1)}`);
     if (fields === '') return !this.#body.full;
-    const before = this.#first ? '{' : `${this.#closing},`;
+    const prefix = this.#first ? '{' : `${this.#closing},`;
     this.#first = false;
     this.#list = list;
-    return this.#body.write(before + (list === undefined ? fields : fields.slice(0, -1)));
+    return this.#body.write(prefix + (list === undefined ? fields : fields.slice(0, -1)));
   }
 
   end(): void {
@@ -51,7 +51,7 @@ class PiecedAnswer implements PieceSink {
   }
 
   fail(error: RosterError): void {
-    this.#body.breakOff(error);
+    this.#body.abort(error);
   }
 
   get #closing(): string {

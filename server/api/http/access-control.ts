@@ -2,8 +2,8 @@
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { Context, MiddlewareHandler } from 'hono';
-import { originOf } from '../../../lib/flags/values.ts';
-import { commonNameOf } from '../../../lib/grpc/http2/common-name.ts';
+import { parseOrigin } from '../../../lib/flags/values.ts';
+import { readCommonName } from '../../../lib/grpc/http2/common-name.ts';
 
 /** A request's connection details: the HTTP/1.1 message, or the listener's information about an HTTP/2 connection. */
 export interface HttpEnvironment {
@@ -12,9 +12,9 @@ export interface HttpEnvironment {
 }
 
 /** Returns the common name of the client's certificate, if there is one. */
-export function commonNameAt(environment: HttpEnvironment | undefined): string | undefined {
+export function readClientCommonName(environment: HttpEnvironment | undefined): string | undefined {
   const socket = environment?.incoming?.socket;
-  return socket === undefined ? environment?.commonName : commonNameOf(socket);
+  return socket === undefined ? environment?.commonName : readCommonName(socket);
 }
 
 export interface AccessControl {
@@ -32,7 +32,7 @@ export interface AccessControl {
 const MISDIRECTED_REQUEST = 421;
 /** Additional headers that pages may send to `/kv/` and read from its responses. */
 const PLAIN_HEADERS = ', if-match, if-none-match, last-event-id, x-roster-author, x-roster-reason';
-const PLAIN_EXPOSED =
+const PLAIN_EXPOSED_HEADERS =
   'etag, x-roster-revision, x-roster-create-revision, x-roster-version, x-roster-lease, x-roster-count';
 
 const COMMON_NAME_IGNORED =
@@ -41,26 +41,26 @@ const COMMON_NAME_IGNORED =
 /** Rejects unknown hosts, responds to OPTIONS and adds the CORS headers (etcd: embed.accessController). */
 export function accessControl(control: AccessControl): MiddlewareHandler {
   const { cors, hostWhitelist, onRefused, refusesOtherSites, onOtherSite } = control;
-  const originFor = (sent: string | undefined) => {
+  const matchOrigin = (sent: string | undefined) => {
     if (cors.includes('*')) return '*';
-    const origin = sent === undefined ? undefined : originOf(sent);
+    const origin = sent === undefined ? undefined : parseOrigin(sent);
     return origin !== undefined && cors.includes(origin) ? sent : undefined;
   };
   return async (c, next) => {
     if (!hostWhitelist.includes('*') && !isSecure(c.env as HttpEnvironment | undefined)) {
-      const host = hostName(c.req.header('host') ?? new URL(c.req.url).host);
+      const host = parseHostname(c.req.header('host') ?? new URL(c.req.url).host);
       if (!hostWhitelist.includes(host)) {
         onRefused?.(host);
-        return c.text(unrecognized(host), MISDIRECTED_REQUEST);
+        return c.text(formatUnknownHostError(host), MISDIRECTED_REQUEST);
       }
     }
-    if (refusesOtherSites?.() === true && isFromOtherSite(c)) {
+    if (refusesOtherSites?.() === true && isCrossSite(c)) {
       const site = c.req.header('origin') ?? 'another site';
       onOtherSite?.(site);
-      return c.text(otherSite(site), 403);
+      return c.text(formatCrossSiteError(site), 403);
     }
-    const origin = originFor(c.req.header('origin'));
-    const headers = origin === undefined ? {} : corsHeaders(origin, cors.includes('*'), c.req.path);
+    const origin = matchOrigin(c.req.header('origin'));
+    const headers = origin === undefined ? {} : buildCorsHeaders(origin, cors.includes('*'), c.req.path);
     if (c.req.method === 'OPTIONS') return c.body(null, 200, headers);
     await next();
     for (const [name, value] of Object.entries(headers)) c.res.headers.set(name, value);
@@ -72,24 +72,24 @@ export function accessControl(control: AccessControl): MiddlewareHandler {
  * Rejects calls whose client certificate has a common name while auth is enabled. The gateway ignores certificates, so
  * a client that relies on one must get an error (CVE-2018-16886).
  */
-export function refuseCommonNames(authEnabled: () => boolean): MiddlewareHandler {
+export function rejectCommonNames(authEnabled: () => boolean): MiddlewareHandler {
   return async (c, next) => {
-    if (authEnabled() && commonNameAt(c.env as HttpEnvironment | undefined) !== undefined)
+    if (authEnabled() && readClientCommonName(c.env as HttpEnvironment | undefined) !== undefined)
       return c.text(`${COMMON_NAME_IGNORED}\n`, 400);
     await next();
     return undefined;
   };
 }
 
-function corsHeaders(origin: string, anyone: boolean, path: string): Record<string, string> {
+function buildCorsHeaders(origin: string, allowsAnyOrigin: boolean, path: string): Record<string, string> {
   const plain = path.startsWith('/kv/');
   return {
     'Access-Control-Allow-Methods': 'POST, GET, OPTIONS, PUT, DELETE',
     'Access-Control-Allow-Origin': origin,
     'Access-Control-Allow-Headers': `accept, content-type, authorization${plain ? PLAIN_HEADERS : ''}`,
-    ...(plain ? { 'Access-Control-Expose-Headers': PLAIN_EXPOSED } : {}),
+    ...(plain ? { 'Access-Control-Expose-Headers': PLAIN_EXPOSED_HEADERS } : {}),
     // A cache must not return one origin's response to another.
-    ...(anyone ? {} : { Vary: 'Origin' }),
+    ...(allowsAnyOrigin ? {} : { Vary: 'Origin' }),
   };
 }
 
@@ -99,20 +99,20 @@ const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|::1)$/;
  * Whether the request comes from a page served by neither this server nor localhost. Behind a proxy, the Host header
  * may differ from the page's host, but browsers still report the request as same-origin.
  */
-function isFromOtherSite(c: Context): boolean {
+function isCrossSite(c: Context): boolean {
   const site = c.req.header('sec-fetch-site');
   if (site === 'same-origin' || site === 'none') return false;
   const origin = c.req.header('origin');
   if (origin !== undefined) {
     const host = URL.canParse(origin) ? new URL(origin).host : '';
-    return host !== c.req.header('host') && !LOOPBACK_NAME.test(hostName(host));
+    return host !== c.req.header('host') && !LOOPBACK_NAME.test(parseHostname(host));
   }
   // Read-only requests can lack an Origin header. Allow them cross-site only for navigation, such as following a link.
   return site === 'cross-site' && c.req.header('sec-fetch-mode') !== 'navigate';
 }
 
-function otherSite(site: string): string {
-  const allowed = originOf(site) ?? 'https://HOST';
+function formatCrossSiteError(site: string): string {
+  const allowed = parseOrigin(site) ?? 'https://HOST';
   return (
     `Cross-origin request from ${site} rejected because authentication is disabled. ` +
     `To allow it, start the server with --cors ${allowed}\n`
@@ -126,12 +126,12 @@ export function isSecure(environment: HttpEnvironment | undefined): boolean {
 }
 
 /** Strips the port and any IPv6 brackets. */
-export function hostName(host: string): string {
+export function parseHostname(host: string): string {
   return host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
 }
 
 /** Matches etcd's message (embed.errCVE20185702). */
-function unrecognized(host: string): string {
+function formatUnknownHostError(host: string): string {
   return `
 etcd received your request, but the Host header was unrecognized.
 

@@ -3,18 +3,18 @@
  * disconnected or stalled for too long.
  */
 
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 /** How long a client may stall, matching watches and gRPC streams. Other reads may be waiting for this memory. */
 export const STALL_MS_MAX = 60_000;
 
-export function heldBody(bytes: Uint8Array, free: () => void): ReadableStream<Uint8Array> {
-  let at = 0;
+export function createBufferedBody(bytes: Uint8Array, free: () => void): ReadableStream<Uint8Array> {
+  let offset = 0;
   let timer: NodeJS.Timeout | undefined;
   const end = () => {
     clearTimeout(timer);
     free();
   };
-  const wait = (controller: ReadableStreamDefaultController<Uint8Array>) => {
+  const resetStallTimer = (controller: ReadableStreamDefaultController<Uint8Array>) => {
     clearTimeout(timer);
     timer = setTimeout(() => {
       controller.error(new Error('timed out waiting for the client to read the response'));
@@ -23,16 +23,16 @@ export function heldBody(bytes: Uint8Array, free: () => void): ReadableStream<Ui
   };
   return new ReadableStream<Uint8Array>(
     {
-      start: wait,
+      start: resetStallTimer,
       pull(controller) {
-        if (at >= bytes.length) {
+        if (offset >= bytes.length) {
           controller.close();
           end();
           return;
         }
-        controller.enqueue(bytes.subarray(at, at + PIECE_BYTES));
-        at += PIECE_BYTES;
-        wait(controller);
+        controller.enqueue(bytes.subarray(offset, offset + CHUNK_BYTES));
+        offset += CHUNK_BYTES;
+        resetStallTimer(controller);
       },
       cancel: end,
     },

@@ -53,7 +53,7 @@ export class HttpCall implements CallContext {
    * Starts the deadline from the `Grpc-Timeout` header. When it expires, passes the error to `onExpired` and cancels
    * the call. Throws if the header is invalid.
    */
-  limit(expired: (error: RosterError) => void): void {
+  startDeadline(onExpired: (error: RosterError) => void): void {
     const timeout = this.#context.req.header('grpc-timeout');
     if (timeout === undefined || timeout === '') return;
     const afterMs = parseTimeout(timeout);
@@ -63,16 +63,16 @@ export class HttpCall implements CallContext {
     this.#timer = setTimeout(
       () => {
         this.cancelStatus = GrpcStatus.DEADLINE_EXCEEDED;
-        expired(otherError(this.cancelStatus, 'context deadline exceeded'));
+        onExpired(otherError(this.cancelStatus, 'context deadline exceeded'));
         this.cancel();
       },
       Math.min(Math.max(Math.ceil(afterMs), 0), TIMER_MS_MAX),
     );
-    this.onCancel(() => this.over());
+    this.onCancel(() => this.finish());
   }
 
   /** Called when the call has completed. */
-  over(): void {
+  finish(): void {
     clearTimeout(this.#timer);
     this.#listeners = [];
     this.requests.end();

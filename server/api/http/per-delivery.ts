@@ -6,7 +6,7 @@ interface Entry<T> {
 }
 
 /** Caches results only until the current delivery, which is synchronous, completes. */
-export class PerDelivery<T> {
+export class DeliveryCache<T> {
   readonly #byFirstEvent = new Map<object, Map<string, Entry<T>>>();
 
   /** `events` must not be empty. `variant` identifies everything else that the result depends on. */
@@ -15,9 +15,9 @@ export class PerDelivery<T> {
     const variants = this.#byFirstEvent.get(events[0]!) ?? new Map<string, Entry<T>>();
     this.#byFirstEvent.set(events[0]!, variants);
     const key = `${events.length} ${variant}`;
-    const known = variants.get(key);
-    if (known !== undefined && (known.events === events || known.events.every((event, i) => event === events[i]))) {
-      return known.result;
+    const cached = variants.get(key);
+    if (cached !== undefined && (cached.events === events || cached.events.every((event, i) => event === events[i]))) {
+      return cached.result;
     }
     const result = compute();
     variants.set(key, { events, result });

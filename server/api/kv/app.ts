@@ -5,25 +5,25 @@
 
 import { type Context, Hono } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
-import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { authorJson, listChanges, NO_AUTHORS, revisionAt } from './author-json.ts';
+import { findRevisionAt, listChanges, NO_AUTHORS, toAuthorJson } from './author-json.ts';
 import { Callers } from './callers.ts';
 import { type ChangeRequest, deleteKey, deletePrefix, putKey, readValue } from './change-key.ts';
-import { childrenMethod } from './children-call.ts';
-import { conditionsOf } from './conditions.ts';
-import { badRequest, errorResponse, HttpError } from './errors.ts';
+import { createChildrenMethod } from './children-call.ts';
+import { parseConditions } from './conditions.ts';
+import { badRequest, HttpError, toErrorResponse } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import { type AuthorField, type ListRequest, listChildren, listPrefix } from './list.ts';
-import { type OpenApiOptions, openApiDocument } from './openapi.ts';
+import { buildOpenApiDocument, type OpenApiOptions } from './openapi.ts';
 import { Parameters } from './parameters.ts';
 import { readKey } from './read-key.ts';
-import { keyTarget, parseTarget, type Target } from './target.ts';
+import { parseTarget, readKeyTarget, type Target } from './target.ts';
 import { TtlLeases } from './ttl-leases.ts';
 import { Watches } from './watch.ts';
-import { WATCH_TIMES, type WatchTimes } from './watch-answer.ts';
+import { WATCH_TIMINGS, type WatchTimings } from './watch-answer.ts';
 
 export interface KvAppOptions extends OpenApiOptions {
   readonly context: RpcContext;
@@ -31,7 +31,7 @@ export interface KvAppOptions extends OpenApiOptions {
   readonly methods: readonly Method[];
   /** Maximum value size. */
   readonly maxRequestBytes: number;
-  readonly watchTimes?: WatchTimes;
+  readonly watchTimes?: WatchTimings;
 }
 
 const METHODS = 'GET, HEAD, PUT, DELETE';
@@ -43,18 +43,18 @@ interface Connection extends HttpEnvironment {
   readonly cut?: () => void;
 }
 
-export function kvApp(options: KvAppOptions): Hono {
+export function createKvApp(options: KvAppOptions): Hono {
   const handler = new KvHandler(options);
   const app = new Hono();
   app.all('/kv/*', (c) => handler.serve(c));
-  app.get('/openapi.json', (c) => c.json(openApiDocument(options)));
+  app.get('/openapi.json', (c) => c.json(buildOpenApiDocument(options)));
   return app;
 }
 
 class KvHandler {
   readonly #options: KvAppOptions;
-  readonly #own: OwnRpcs;
-  readonly #children: ReturnType<typeof childrenMethod>;
+  readonly #rpcs: LocalRpcClient;
+  readonly #children: ReturnType<typeof createChildrenMethod>;
   readonly #leases: TtlLeases;
   readonly #callers: Callers;
   readonly #watches: Watches;
@@ -62,12 +62,12 @@ class KvHandler {
   constructor(options: KvAppOptions) {
     const { context, methods } = options;
     this.#options = options;
-    this.#own = new OwnRpcs(methods);
-    this.#callers = new Callers(this.#own, () => context.machine.auth.enabled);
-    this.#children = childrenMethod(context);
-    this.#leases = new TtlLeases(this.#own, () => context.machine.lessor);
-    const times = options.watchTimes ?? WATCH_TIMES;
-    this.#watches = new Watches(this.#own, times, () => this.#compactRevision, context.stopping);
+    this.#rpcs = new LocalRpcClient(methods);
+    this.#callers = new Callers(this.#rpcs, () => context.machine.auth.enabled);
+    this.#children = createChildrenMethod(context);
+    this.#leases = new TtlLeases(this.#rpcs, () => context.machine.lessor);
+    const times = options.watchTimes ?? WATCH_TIMINGS;
+    this.#watches = new Watches(this.#rpcs, times, () => this.#compactRevision, context.stopping);
   }
 
   get #compactRevision(): number {
@@ -76,24 +76,24 @@ class KvHandler {
 
   async serve(c: Context): Promise<Response> {
     try {
-      return await this.#answer(c);
+      return await this.#handle(c);
     } catch (error) {
-      if (error instanceof RosterError) return errorResponse(error, this.#compactRevision);
+      if (error instanceof RosterError) return toErrorResponse(error, this.#compactRevision);
       throw error;
     }
   }
 
-  async #answer(c: Context): Promise<Response> {
-    const method = this.#methodOf(c);
-    const target = parseTarget(keyTarget(c.req.raw, c.env)!);
+  async #handle(c: Context): Promise<Response> {
+    const method = this.#resolveMethod(c);
+    const target = parseTarget(readKeyTarget(c.req.raw, c.env)!);
     const parameters = Parameters.parse(method, target.query);
-    this.#check(c, target, parameters);
+    this.#validate(c, target, parameters);
     const body = method === 'PUT' ? await readValue(c, this.#options.maxRequestBytes) : undefined;
     return this.#callers.run(c, (call) => this.#run(c, call, target, parameters, body));
   }
 
   /** A WebSocket arrives as a POST, but it is always a watch. */
-  #methodOf(c: Context): string {
+  #resolveMethod(c: Context): string {
     if ((c.env as Connection | undefined)?.webSocket === true) return 'GET';
     const { method } = c.req.raw;
     if (METHODS.split(', ').includes(method)) return method;
@@ -105,7 +105,7 @@ class KvHandler {
     });
   }
 
-  #check(c: Context, { key }: Target, { use }: Parameters): void {
+  #validate(c: Context, { key }: Target, { use }: Parameters): void {
     const { webSocket } = (c.env ?? {}) as Connection;
     if (key === '' && (use === 'read' || use === 'put' || use === 'delete')) {
       throw badRequest(
@@ -134,25 +134,25 @@ class KvHandler {
     c: Context,
     call: KvCall,
     { key }: Target,
-    given: Parameters,
+    rawParameters: Parameters,
     body: Uint8Array | undefined,
   ): Promise<Response> {
-    const { use } = given;
-    const parameters = await this.#atTime(call, given);
+    const { use } = rawParameters;
+    const parameters = await this.#resolveTimestamp(call, rawParameters);
     const authors = parameters.flag('authors') ? this.#authors : NO_AUTHORS;
     const accept = c.req.header('accept') ?? '';
-    const conditions = conditionsOf((name) => c.req.header(name));
+    const conditions = parseConditions((name) => c.req.header(name));
     const change: ChangeRequest = { call, key, parameters, conditions };
     const list: ListRequest = { call, key, parameters, authors, lines: accept.includes('application/x-ndjson') };
-    if (use === 'put') return putKey(this.#own, this.#leases, change, body!);
-    if (use === 'delete') return deleteKey(this.#own, this.#leases, change);
-    if (use === 'delete-prefix') return deletePrefix(this.#own, change);
-    if (use === 'list') return listPrefix(this.#own, list);
+    if (use === 'put') return putKey(this.#rpcs, this.#leases, change, body!);
+    if (use === 'delete') return deleteKey(this.#rpcs, this.#leases, change);
+    if (use === 'delete-prefix') return deletePrefix(this.#rpcs, change);
+    if (use === 'list') return listPrefix(this.#rpcs, list);
     if (use === 'children') return listChildren(this.#children, list);
-    if (use === 'history') return listChanges(this.#own, list);
+    if (use === 'history') return listChanges(this.#rpcs, list);
     if (use === 'read') {
       const json = accept.includes('application/json') || authors !== NO_AUTHORS;
-      return readKey(this.#own, { ...change, json, authors });
+      return readKey(this.#rpcs, { ...change, json, authors });
     }
     const { webSocket, incoming, cut } = (c.env ?? {}) as Connection;
     return this.#watches.watch({
@@ -168,10 +168,10 @@ class KvHandler {
 
   /** The caller has already read the key or event, so it is allowed to see the author. */
   readonly #authors: AuthorField = (revision) => ({
-    author: authorJson(this.#options.context.machine.store.authors.of(revision)),
+    author: toAuthorJson(this.#options.context.machine.store.authors.find(revision)),
   });
 
-  async #atTime(call: KvCall, parameters: Parameters): Promise<Parameters> {
+  async #resolveTimestamp(call: KvCall, parameters: Parameters): Promise<Parameters> {
     const time = parameters.text('at');
     if (time === undefined) return parameters;
     if (parameters.number('rev') !== undefined || parameters.text('cursor') !== undefined) {
@@ -181,6 +181,6 @@ class KvHandler {
         'Remove one of the parameters.',
       );
     }
-    return parameters.atRevision(await revisionAt(this.#own, call, time));
+    return parameters.withRevision(await findRevisionAt(this.#rpcs, call, time));
   }
 }

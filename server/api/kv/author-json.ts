@@ -2,11 +2,11 @@
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Author, AuthorKind } from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import { badRequest, HttpError } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import { type AuthorField, type ListRequest, prefixRange } from './list.ts';
-import { keyField } from './pair-json.ts';
+import { encodeKeyField } from './pair-json.ts';
 
 export const NO_AUTHORS: AuthorField = () => ({});
 
@@ -15,7 +15,7 @@ const KINDS: Readonly<Record<number, string>> = Object.fromEntries(
 );
 
 /** Returns null if no author was recorded for the change. */
-export function authorJson(author: Author | undefined): object | null {
+export function toAuthorJson(author: Author | undefined): object | null {
   if (author === undefined || author.time_ms === 0) return null;
   const { time_ms, name, kind, reason } = author;
   return {
@@ -27,17 +27,20 @@ export function authorJson(author: Author | undefined): object | null {
 }
 
 /** Lists the changes to a key, or to all keys under a prefix, newest first. */
-export async function listChanges(own: OwnRpcs, { call, key, parameters }: ListRequest): Promise<Response> {
-  const { header, changes, next } = await own.call(rpcs.changes, call, {
+export async function listChanges(
+  localRpcs: LocalRpcClient,
+  { call, key, parameters }: ListRequest,
+): Promise<Response> {
+  const { header, changes, next } = await localRpcs.call(rpcs.changes, call, {
     ...(parameters.flag('prefix') ? prefixRange(key) : { key }),
     limit: parameters.number('limit') ?? 0,
     cursor: parameters.text('cursor') ?? '',
   });
   const entries = changes.map(({ type, key: changed, revision, author }) => ({
     type: type === EventType.values.PUT ? 'put' : 'delete',
-    ...keyField(changed),
+    ...encodeKeyField(changed),
     modRevision: revision,
-    author: authorJson(author),
+    author: toAuthorJson(author),
   }));
   const list = entries.map((entry) => `\n${JSON.stringify(entry)}`).join();
   const rest = JSON.stringify({ ...(next === '' ? {} : { next }), revision: header!.revision });
@@ -47,7 +50,7 @@ export async function listChanges(own: OwnRpcs, { call, key, parameters }: ListR
 }
 
 /** Returns the store revision at `time`, given as Unix milliseconds or an ISO 8601 date. */
-export async function revisionAt(own: OwnRpcs, call: KvCall, time: string): Promise<number> {
+export async function findRevisionAt(localRpcs: LocalRpcClient, call: KvCall, time: string): Promise<number> {
   const time_ms = /^\d{1,15}$/.test(time) ? Number(time) : Date.parse(time);
   if (!/^\d{4}-\d\d-\d\d|^\d+$/.test(time) || !(time_ms >= 0)) {
     throw badRequest(
@@ -56,7 +59,7 @@ export async function revisionAt(own: OwnRpcs, call: KvCall, time: string): Prom
       'Use a timestamp such as 2026-12-24T18:00:00Z, or Unix time in milliseconds.',
     );
   }
-  const { revision, first_time_ms: first } = await own.call(rpcs.revisionAt, call, { time_ms });
+  const { revision, first_time_ms: first } = await localRpcs.call(rpcs.revisionAt, call, { time_ms });
   if (revision > 0) return revision;
   throw new HttpError(`no history is available for ${new Date(time_ms).toISOString()}`, {
     status: 410,

@@ -27,12 +27,12 @@ export class BasicLogins {
 
   /** Returns the token for these credentials. Concurrent requests share one login. Failed logins are not cached. */
   async token(name: string, password: string, login: Login): Promise<string> {
-    const id = this.#idOf(name, password);
-    const known = this.#tokens.get(id);
-    const token = known ?? login(name, password);
+    const id = this.#hashCredentials(name, password);
+    const cached = this.#tokens.get(id);
+    const token = cached ?? login(name, password);
     this.#tokens.delete(id);
     this.#tokens.set(id, token);
-    if (this.#tokens.size > this.#loginsMax) this.#forgetOldest();
+    if (this.#tokens.size > this.#loginsMax) this.#evictOldest();
     try {
       return await token;
     } catch (error) {
@@ -43,17 +43,17 @@ export class BasicLogins {
 
   /** Called when the token for these credentials is no longer valid. */
   forget(name: string, password: string): void {
-    this.#tokens.delete(this.#idOf(name, password));
+    this.#tokens.delete(this.#hashCredentials(name, password));
   }
 
-  #forgetOldest(): void {
+  #evictOldest(): void {
     for (const oldest of this.#tokens.keys()) {
       this.#tokens.delete(oldest);
       return;
     }
   }
 
-  #idOf(name: string, password: string): string {
+  #hashCredentials(name: string, password: string): string {
     const hash = createHmac('sha256', this.#secret);
     return hash.update(`${Buffer.byteLength(name)}:${name}${password}`).digest('base64');
   }

@@ -2,20 +2,24 @@
 import type { Context } from 'hono';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import { BasicLogins } from './basic-logins.ts';
-import { type Credentials, credentialsOf, KvCall } from './kv-call.ts';
+import { type Credentials, KvCall, readCredentials } from './kv-call.ts';
 
 /** Errors that can indicate that a cached token has expired. */
-const STALE: ReadonlySet<ErrorCode | 'Other'> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
+const STALE_TOKEN_ERRORS: ReadonlySet<ErrorCode | 'Other'> = new Set([
+  'InvalidAuthToken',
+  'AuthOldRevision',
+  'UserEmpty',
+]);
 
 export class Callers {
-  readonly #own: OwnRpcs;
+  readonly #rpcs: LocalRpcClient;
   readonly #authEnabled: () => boolean;
   readonly #logins = new BasicLogins();
 
-  constructor(own: OwnRpcs, authEnabled: () => boolean) {
-    this.#own = own;
+  constructor(localRpcs: LocalRpcClient, authEnabled: () => boolean) {
+    this.#rpcs = localRpcs;
     this.#authEnabled = authEnabled;
   }
 
@@ -26,20 +30,20 @@ export class Callers {
   async run(
     c: Context,
     run: (call: KvCall) => Promise<Response>,
-    credentials: Credentials = credentialsOf(c),
+    credentials: Credentials = readCredentials(c),
   ): Promise<Response> {
     try {
-      return await run(new KvCall(c, await this.#tokenOf(c, credentials, false)));
+      return await run(new KvCall(c, await this.#resolveToken(c, credentials, false)));
     } catch (error) {
-      const stale = error instanceof RosterError && STALE.has(error.code);
+      const stale = error instanceof RosterError && STALE_TOKEN_ERRORS.has(error.code);
       if (!stale || credentials.kind !== 'password') throw error;
       this.#logins.forget(credentials.name, credentials.password);
-      return run(new KvCall(c, await this.#tokenOf(c, credentials, true)));
+      return run(new KvCall(c, await this.#resolveToken(c, credentials, true)));
     }
   }
 
   /** With `force`, logs in even if auth appears to be disabled, because this member may be lagging. */
-  async #tokenOf(c: Context, credentials: Credentials, force: boolean): Promise<string | undefined> {
+  async #resolveToken(c: Context, credentials: Credentials, force: boolean): Promise<string | undefined> {
     if (credentials.kind === 'none') return undefined;
     if (credentials.kind === 'token') return credentials.token;
     const { name, password } = credentials;
@@ -48,6 +52,6 @@ export class Callers {
   }
 
   async #login(call: KvCall, name: string, password: string): Promise<string> {
-    return (await this.#own.call(rpcs.authenticate, call, { name, password })).token;
+    return (await this.#rpcs.call(rpcs.authenticate, call, { name, password })).token;
   }
 }

@@ -2,17 +2,17 @@
 import type { Context } from 'hono';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
-import { type Conditions, comparesOf, etag } from './conditions.ts';
+import { buildCompares, type Conditions, formatEtag } from './conditions.ts';
 import { badRequest, HttpError } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import { prefixRange } from './list.ts';
-import { keyField, leaseText, pairJson } from './pair-json.ts';
+import { encodeKeyField, formatLeaseId, toKeyValueJson } from './pair-json.ts';
 import type { Parameters } from './parameters.ts';
-import { conditionFailed } from './read-key.ts';
+import { conditionFailedError } from './read-key.ts';
 import type { TtlLeases } from './ttl-leases.ts';
 
 /** A request to modify one key, or all keys under a prefix. */
@@ -41,54 +41,64 @@ export async function readValue(c: Context, bytesMax: number): Promise<Uint8Arra
   });
 }
 
-export function putKey(own: OwnRpcs, leases: TtlLeases, request: ChangeRequest, value: Uint8Array): Promise<Response> {
+export function putKey(
+  localRpcs: LocalRpcClient,
+  leases: TtlLeases,
+  request: ChangeRequest,
+  value: Uint8Array,
+): Promise<Response> {
   const { call, key, parameters } = request;
   const ttlSeconds = parameters.number('ttl');
-  const given = parameters.text('lease');
-  if (ttlSeconds !== undefined && given !== undefined) {
+  const leaseParameter = parameters.text('lease');
+  if (ttlSeconds !== undefined && leaseParameter !== undefined) {
     throw badRequest(
       'BadParameter',
       'parameters "ttl" and "lease" cannot be combined',
       'Use ?ttl to create a new lease, or ?lease to attach the key to an existing lease.',
     );
   }
-  const put = { ...defaults(m.PutRequest), key, value, lease: given === undefined ? 0n : leaseOf(given) };
-  return leases.replacing(call, key, () => {
-    if (ttlSeconds === undefined) return putOnce(own, request, put);
-    return leases.granted(call, ttlSeconds, (lease, ttl) => putOnce(own, request, { ...put, lease }, ttl));
+  const put = {
+    ...createDefaultMessage(m.PutRequest),
+    key,
+    value,
+    lease: leaseParameter === undefined ? 0n : parseLeaseId(leaseParameter),
+  };
+  return leases.withLeaseCleanup(call, key, () => {
+    if (ttlSeconds === undefined) return putOnce(localRpcs, request, put);
+    return leases.withLease(call, ttlSeconds, (lease, ttl) => putOnce(localRpcs, request, { ...put, lease }, ttl));
   });
 }
 
 async function putOnce(
-  own: OwnRpcs,
+  localRpcs: LocalRpcClient,
   request: ChangeRequest,
   put: m.PutRequest,
   ttlSeconds?: number,
 ): Promise<Response> {
   const prev_kv = request.parameters.flag('prev');
-  const { header, prev_kv: prev } = await conditional(own, request, {
-    plain: () => own.call(rpcs.put, request.call, { ...put, prev_kv }),
+  const { header, prev_kv: prev } = await applyConditionally(localRpcs, request, {
+    plain: () => localRpcs.call(rpcs.put, request.call, { ...put, prev_kv }),
     op: { request_put: { ...put, prev_kv } },
     answer: ({ response_put }) => response_put!,
   });
   const { revision } = header!;
   const body = {
-    ...keyField(put.key),
+    ...encodeKeyField(put.key),
     revision,
-    ...(put.lease === 0n ? {} : { lease: leaseText(put.lease) }),
+    ...(put.lease === 0n ? {} : { lease: formatLeaseId(put.lease) }),
     ...(ttlSeconds === undefined ? {} : { ttl: ttlSeconds }),
-    ...(prev_kv ? { prev: prev === undefined ? null : pairJson(prev) } : {}),
+    ...(prev_kv ? { prev: prev === undefined ? null : toKeyValueJson(prev) } : {}),
   };
-  return answered(body, { ETag: etag(revision), 'X-Roster-Revision': `${revision}` });
+  return toJsonResponse(body, { ETag: formatEtag(revision), 'X-Roster-Revision': `${revision}` });
 }
 
-export function deleteKey(own: OwnRpcs, leases: TtlLeases, request: ChangeRequest): Promise<Response> {
+export function deleteKey(localRpcs: LocalRpcClient, leases: TtlLeases, request: ChangeRequest): Promise<Response> {
   const { call, key, parameters } = request;
   const prev_kv = parameters.flag('prev');
-  const deletion = { ...defaults(m.DeleteRangeRequest), key, prev_kv };
-  return leases.replacing(call, key, async () => {
-    const { header, deleted, prev_kvs } = await conditional(own, request, {
-      plain: () => own.call(rpcs.deleteRange, call, deletion),
+  const deletion = { ...createDefaultMessage(m.DeleteRangeRequest), key, prev_kv };
+  return leases.withLeaseCleanup(call, key, async () => {
+    const { header, deleted, prev_kvs } = await applyConditionally(localRpcs, request, {
+      plain: () => localRpcs.call(rpcs.deleteRange, call, deletion),
       op: { request_delete_range: deletion },
       answer: ({ response_delete_range }) => response_delete_range!,
     });
@@ -96,14 +106,14 @@ export function deleteKey(own: OwnRpcs, leases: TtlLeases, request: ChangeReques
     const body = {
       deleted,
       revision: header!.revision,
-      ...(prev_kv ? { prev: prev === undefined ? null : pairJson(prev) } : {}),
+      ...(prev_kv ? { prev: prev === undefined ? null : toKeyValueJson(prev) } : {}),
     };
-    return answered(body, { 'X-Roster-Revision': `${header!.revision}` });
+    return toJsonResponse(body, { 'X-Roster-Revision': `${header!.revision}` });
   });
 }
 
 export async function deletePrefix(
-  own: OwnRpcs,
+  localRpcs: LocalRpcClient,
   { call, key, parameters, conditions }: ChangeRequest,
 ): Promise<Response> {
   if (conditions.match !== undefined || conditions.noneMatch !== undefined) {
@@ -116,9 +126,9 @@ export async function deletePrefix(
   if (key === '' && !parameters.flag('all')) {
     throw badRequest('BadParameter', 'this request would delete every key in the store', 'Add &all to confirm.');
   }
-  const request = { ...defaults(m.DeleteRangeRequest), ...prefixRange(key) };
-  const { header, deleted } = await own.call(rpcs.deleteRange, call, request);
-  return answered({ deleted, revision: header!.revision }, { 'X-Roster-Revision': `${header!.revision}` });
+  const request = { ...createDefaultMessage(m.DeleteRangeRequest), ...prefixRange(key) };
+  const { header, deleted } = await localRpcs.call(rpcs.deleteRange, call, request);
+  return toJsonResponse({ deleted, revision: header!.revision }, { 'X-Roster-Revision': `${header!.revision}` });
 }
 
 interface Change<Res> {
@@ -128,21 +138,25 @@ interface Change<Res> {
 }
 
 /** Applies the change, in a transaction if there are conditions. Rejects with 412 if they are not met. */
-async function conditional<Res extends { header?: m.ResponseHeader | undefined }>(
-  own: OwnRpcs,
+async function applyConditionally<Res extends { header?: m.ResponseHeader | undefined }>(
+  localRpcs: LocalRpcClient,
   { call, key, conditions }: ChangeRequest,
   { plain, op, answer }: Change<Res>,
 ): Promise<Res> {
-  const compare = comparesOf(key, conditions);
+  const compare = buildCompares(key, conditions);
   if (compare.length === 0) return plain();
-  const look = { ...defaults(m.RangeRequest), key, keys_only: true };
-  const result = await own.call(rpcs.txn, call, { compare, success: [op], failure: [{ request_range: look }] });
+  const readBack = { ...createDefaultMessage(m.RangeRequest), key, keys_only: true };
+  const result = await localRpcs.call(rpcs.txn, call, {
+    compare,
+    success: [op],
+    failure: [{ request_range: readBack }],
+  });
   if (result.succeeded) return { ...answer(result.responses[0]!), header: result.header };
   const [kv] = result.responses[0]!.response_range!.kvs;
-  throw conditionFailed(kv?.mod_revision, result.header!.revision);
+  throw conditionFailedError(kv?.mod_revision, result.header!.revision);
 }
 
-function leaseOf(text: string): bigint {
+function parseLeaseId(text: string): bigint {
   const id = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
   const lease = id === undefined ? 0n : BigInt.asIntN(64, BigInt(`0x${id}`));
   if (lease !== 0n) return lease;
@@ -153,6 +167,6 @@ function leaseOf(text: string): bigint {
   );
 }
 
-function answered(body: object, headers: Record<string, string>): Response {
+function toJsonResponse(body: object, headers: Record<string, string>): Response {
   return new Response(`${JSON.stringify(body)}\n`, { headers: { ...headers, 'Content-Type': 'application/json' } });
 }

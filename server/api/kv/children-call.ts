@@ -3,18 +3,18 @@
  * result in chunks with backpressure. Not exposed over gRPC.
  */
 import type { ChildrenReader } from '../../../core/apply/children-reader.ts';
-import { rangeNeeds } from '../../../core/auth/needs.ts';
+import { authorizeRange } from '../../../core/auth/needs.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { prefixEnd } from '../../../core/util/bytes.ts';
 import { bool, type Decoded, key, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
 import { type StreamMethod, stream } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { guarded } from '../rpc/guard.ts';
+import { withGuards } from '../rpc/guard.ts';
 import { PacedCall } from '../rpc/paced-call.ts';
 
 /** Maximum number of children read and sent per event loop iteration. */
-export const CHILDREN_PIECE_MAX = 500;
+export const CHILDREN_PER_CHUNK_MAX = 500;
 /** `key` and `range_end` span the whole prefix, because permissions are checked against that range. */
 export const ChildrenCallRequest = message('rosterpb.ChildrenRequest', {
   key: key(1),
@@ -46,32 +46,32 @@ export type ChildrenPiece = Decoded<typeof ChildrenPiece>;
 
 const childrenRpc = rpc('/rosterpb.KV/Children', ChildrenCallRequest, ChildrenPiece, {
   streaming: 'responses',
-  access: { when: 'handler', need: rangeNeeds },
+  access: { when: 'handler', checkRequest: authorizeRange },
 });
 
-export function childrenRequest(
+export function buildChildrenRequest(
   parts: Pick<ChildrenCallRequest, 'prefix' | 'delimiter' | 'from' | 'revision' | 'limit' | 'serializable'>,
 ): ChildrenCallRequest {
   const { prefix } = parts;
   return { ...parts, key: prefix === '' ? '\0' : prefix, range_end: prefixEnd(prefix) };
 }
 
-export function childrenMethod(context: RpcContext): StreamMethod<ChildrenCallRequest, ChildrenPiece> {
+export function createChildrenMethod(context: RpcContext): StreamMethod<ChildrenCallRequest, ChildrenPiece> {
   const method = stream(
     childrenRpc,
     (call, responder) =>
       new PacedCall<ChildrenCallRequest, ChildrenPiece>(context, call, responder, {
         open: (request) => {
           const reader = context.machine.childrenReader(request);
-          return reader instanceof RosterError ? reader : { reader, next: () => nextPiece(reader) };
+          return reader instanceof RosterError ? reader : { reader, next: () => readNextChunk(reader) };
         },
       }),
   );
-  return guarded(context, [method])[0] as StreamMethod<ChildrenCallRequest, ChildrenPiece>;
+  return withGuards(context, [method])[0] as StreamMethod<ChildrenCallRequest, ChildrenPiece>;
 }
 
-function nextPiece(reader: ChildrenReader): ChildrenPiece | undefined | RosterError {
-  const read = reader.step(CHILDREN_PIECE_MAX);
+function readNextChunk(reader: ChildrenReader): ChildrenPiece | undefined | RosterError {
+  const read = reader.step(CHILDREN_PER_CHUNK_MAX);
   if (read instanceof RosterError) return read;
   const children = read.map(({ name, group, modRevision, keys }) => ({
     name,

@@ -3,7 +3,7 @@
  * write transaction. This module does not access the store.
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { badRequest } from './errors.ts';
 
@@ -18,16 +18,16 @@ export interface Conditions {
 /** Maximum number of revisions per header. */
 const MATCHES_MAX = 100;
 
-export function etag(revision: number): string {
+export function formatEtag(revision: number): string {
   return `"${revision}"`;
 }
 
 /** Throws a RosterError if a header is invalid. */
-export function conditionsOf(header: (name: string) => string | undefined): Conditions {
-  return { match: matchOf('If-Match', header), noneMatch: matchOf('If-None-Match', header) };
+export function parseConditions(header: (name: string) => string | undefined): Conditions {
+  return { match: parseMatchHeader('If-Match', header), noneMatch: parseMatchHeader('If-None-Match', header) };
 }
 
-function matchOf(name: string, header: (name: string) => string | undefined): Match | undefined {
+function parseMatchHeader(name: string, header: (name: string) => string | undefined): Match | undefined {
   const value = header(name)?.trim();
   if (value === undefined) return undefined;
   if (value === '*') return '*';
@@ -56,12 +56,12 @@ export function matches(match: Match, revision: number | undefined): boolean {
  * Converts the conditions on `key` to transaction comparisons. Throws a RosterError if they cannot be expressed that
  * way.
  */
-export function comparesOf(key: ByteString, { match, noneMatch }: Conditions): m.Compare[] {
+export function buildCompares(key: ByteString, { match, noneMatch }: Conditions): m.Compare[] {
   const compares: m.Compare[] = [];
   const { EQUAL, GREATER, NOT_EQUAL } = m.CompareResult.values;
   const { CREATE, MOD } = m.CompareTarget.values;
   const add = (result: number, target: number, field: Partial<m.Compare>) =>
-    compares.push({ ...defaults(m.Compare), key, result, target, ...field });
+    compares.push({ ...createDefaultMessage(m.Compare), key, result, target, ...field });
   if (match === '*') add(GREATER, CREATE, { create_revision: 0 });
   else if (match !== undefined) {
     if (match.length > 1)

@@ -6,14 +6,14 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { badRequest } from './errors.ts';
 import type { Parameters } from './parameters.ts';
 
-export interface Place {
+export interface PageStart {
   /** 0 means the current revision. */
   readonly revision: number;
   /** First key of the page, or '' to start at the beginning. */
   readonly from: ByteString;
 }
 
-export function cursorOf(revision: number, from: ByteString): string {
+export function encodeCursor(revision: number, from: ByteString): string {
   return `${revision}.${Buffer.from(from, 'latin1').toString('base64url')}`;
 }
 
@@ -21,7 +21,7 @@ export function cursorOf(revision: number, from: ByteString): string {
  * Returns where a list under `prefix` starts, based on `cursor` or `rev`. Throws a RosterError if the cursor belongs to
  * a different list.
  */
-export function placeOf(parameters: Parameters, prefix: ByteString): Place {
+export function parsePageStart(parameters: Parameters, prefix: ByteString): PageStart {
   const cursor = parameters.text('cursor');
   const revision = parameters.number('rev');
   if (cursor === undefined) return { revision: revision ?? 0, from: '' };

@@ -3,7 +3,7 @@
  * credentials; the RPCs verify them.
  */
 import type { Context } from 'hono';
-import { commonNameAt, type HttpEnvironment } from '../http/access-control.ts';
+import { type HttpEnvironment, readClientCommonName } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
 
 /** Credentials sent with a request. */
@@ -23,7 +23,9 @@ export class KvCall extends HttpCall {
   constructor(c: Context, token: string | undefined) {
     super(c);
     this.#token = token;
-    this.commonName = isForeign(c) ? undefined : commonNameAt(c.env as HttpEnvironment | undefined);
+    this.commonName = isCrossOriginWebSocket(c)
+      ? undefined
+      : readClientCommonName(c.env as HttpEnvironment | undefined);
   }
 
   override metadata(name: string): string | undefined {
@@ -36,12 +38,12 @@ export class KvCall extends HttpCall {
  * Extracts the request's credentials. Ignores a password on a cross-origin WebSocket, because the browser may have
  * added it automatically.
  */
-export function credentialsOf(c: Context): Credentials {
+export function readCredentials(c: Context): Credentials {
   const header = c.req.header('authorization')?.trim();
   if (header === undefined || header === '') return { kind: 'none' };
   const basic = /^basic +([A-Za-z0-9+/=_-]*)$/i.exec(header);
   if (basic === null) return { kind: 'token', token: header.replace(/^bearer +/i, '') };
-  if (isForeign(c)) return { kind: 'none' };
+  if (isCrossOriginWebSocket(c)) return { kind: 'none' };
   const text = Buffer.from(basic[1]!, 'base64').toString('utf8');
   const colon = text.indexOf(':');
   if (colon < 0) return { kind: 'password', name: text, password: '' };
@@ -52,7 +54,7 @@ export function credentialsOf(c: Context): Credentials {
  * Whether this is a WebSocket opened by a cross-origin page. Browsers allow that without a CORS check, and attach
  * stored passwords and certificates. Only a token in the subprotocol list comes from the page itself.
  */
-function isForeign(c: Context): boolean {
+function isCrossOriginWebSocket(c: Context): boolean {
   const { webSocket } = (c.env ?? {}) as { webSocket?: true };
   const origin = c.req.header('origin');
   if (webSocket !== true || origin === undefined) return false;

@@ -4,7 +4,7 @@
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { Responder } from '../../../lib/grpc/call/service.ts';
-import { LONG_READ_BUFFER_BYTES, TextBody } from '../http/text-body.ts';
+import { LONG_READ_BUFFER_BYTES, StreamingBody } from '../http/text-body.ts';
 
 export interface ListFormat {
   /** Name of the array in the JSON object. */
@@ -12,17 +12,17 @@ export interface ListFormat {
   readonly lines: boolean;
 }
 
-export class ListAnswer<Res extends object> implements Responder<Res> {
+export class ListResponder<Res extends object> implements Responder<Res> {
   onDrain: (() => void) | undefined;
   /** Called when the client has disconnected. */
-  onLeave: () => void = () => {};
-  over = false;
+  onDisconnect: () => void = () => {};
+  isFinished = false;
   readonly #format: ListFormat;
   readonly #entries: (response: Res) => Iterable<object>;
   readonly #summary: () => object;
   readonly #resolve: (response: Response) => void;
   readonly #reject: (error: RosterError) => void;
-  #body: TextBody | undefined;
+  #body: StreamingBody | undefined;
   #first = true;
 
   /**
@@ -42,7 +42,7 @@ export class ListAnswer<Res extends object> implements Responder<Res> {
   }
 
   send(response: Res): boolean {
-    if (this.over) return true;
+    if (this.isFinished) return true;
     let text = '';
     for (const entry of this.#entries(response)) {
       if (!this.#format.lines) text += this.#first ? `{"${this.#format.name}":[\n` : ',\n';
@@ -54,11 +54,11 @@ export class ListAnswer<Res extends object> implements Responder<Res> {
   }
 
   end(error?: RosterError): void {
-    if (this.over) return;
-    this.over = true;
+    if (this.isFinished) return;
+    this.isFinished = true;
     if (error !== undefined) {
       if (this.#body === undefined) this.#reject(error);
-      else this.#body.breakOff(error);
+      else this.#body.abort(error);
       return;
     }
     const summary = JSON.stringify(this.#summary());
@@ -68,11 +68,11 @@ export class ListAnswer<Res extends object> implements Responder<Res> {
     body.end();
   }
 
-  #open(): TextBody {
+  #open(): StreamingBody {
     if (this.#body !== undefined) return this.#body;
-    const body = new TextBody(LONG_READ_BUFFER_BYTES);
+    const body = new StreamingBody(LONG_READ_BUFFER_BYTES);
     body.onDrain = () => this.onDrain?.();
-    body.onLeave = () => this.onLeave();
+    body.onDisconnect = () => this.onDisconnect();
     this.#body = body;
     const type = this.#format.lines ? 'application/x-ndjson' : 'application/json';
     this.#resolve(new Response(body.stream, { status: 200, headers: { 'Content-Type': type, Vary: 'Accept' } }));

@@ -2,7 +2,7 @@
 
 import { rpcs } from '../../../core/rpc/table.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
-import { PARAMETERS, type Parameter, type Use } from './parameters.ts';
+import { PARAMETERS, type Parameter, type RequestKind } from './parameters.ts';
 
 type Json = Record<string, unknown>;
 
@@ -163,7 +163,7 @@ const HEADERS: Json = {
   'X-Roster-Revision': { description: 'The store revision.', schema: { type: 'integer' } },
 };
 
-const FAILED = { description: 'Error details and a suggested fix.', content: json(ref('Error')) };
+const ERROR_RESPONSE = { description: 'Error details and a suggested fix.', content: json(ref('Error')) };
 
 /** `{key}` may contain slashes, which OpenAPI cannot express. */
 const KEY = {
@@ -186,29 +186,29 @@ const IF_NONE_MATCH = header(
   'Succeeds only if the key does not have this ETag. Use * to require that the key does not exist.',
 );
 
-const SIGNATURE = [
+const ATTRIBUTION_HEADERS = [
   header('X-Roster-Author', 'Author name to record for unauthenticated requests, in percent-encoded UTF-8.'),
   header('X-Roster-Reason', 'One-line reason for the change, in percent-encoded UTF-8.'),
 ];
 
-function parametersOf(uses: readonly Use[]): Json[] {
+function describeParameters(uses: readonly RequestKind[]): Json[] {
   return PARAMETERS.filter((each) => each.uses.some((use) => uses.includes(use))).map((each) => ({
     name: each.name,
     in: 'query',
     description: each.text,
     required: false,
     ...(each.kind === 'flag' ? { allowEmptyValue: true } : {}),
-    schema: schemaOf(each),
+    schema: toParameterSchema(each),
   }));
 }
 
-function schemaOf({ kind }: Parameter): Json {
+function toParameterSchema({ kind }: Parameter): Json {
   if (kind === 'flag') return { type: 'boolean' };
   if (kind === 'number') return { type: 'integer', minimum: 1 };
   return kind === 'text' ? { type: 'string', minLength: 1 } : { type: 'string', enum: kind };
 }
 
-function keyPath(): Json {
+function describeKeyPath(): Json {
   const value = { schema: { type: 'string', contentMediaType: 'application/octet-stream' } };
   return {
     parameters: [KEY],
@@ -216,7 +216,7 @@ function keyPath(): Json {
       operationId: 'get',
       summary: 'Reads a key. Use query parameters to list keys, list children, or watch for changes.',
       parameters: [
-        ...parametersOf(['read', 'list', 'children', 'history', 'watch']),
+        ...describeParameters(['read', 'list', 'children', 'history', 'watch']),
         IF_MATCH,
         IF_NONE_MATCH,
         header('Last-Event-ID', 'Resumes a watch after this revision.'),
@@ -234,13 +234,13 @@ function keyPath(): Json {
           },
         },
         304: { description: 'The key has not been modified.', headers: HEADERS },
-        default: FAILED,
+        default: ERROR_RESPONSE,
       },
     },
     head: {
       operationId: 'head',
       summary: 'Returns the same headers as GET, without the value.',
-      parameters: parametersOf(['read']),
+      parameters: describeParameters(['read']),
       responses: {
         200: { description: 'The key exists.', headers: HEADERS },
         default: { description: 'An error. Status codes are the same as for GET.' },
@@ -249,42 +249,42 @@ function keyPath(): Json {
     put: {
       operationId: 'put',
       summary: 'Stores the raw request body as the value of the key.',
-      parameters: [...parametersOf(['put']), IF_MATCH, IF_NONE_MATCH, ...SIGNATURE],
+      parameters: [...describeParameters(['put']), IF_MATCH, IF_NONE_MATCH, ...ATTRIBUTION_HEADERS],
       requestBody: { content: { '*/*': value } },
       responses: {
         200: { description: 'The value was stored.', headers: HEADERS, content: json(ref('Put')) },
-        default: FAILED,
+        default: ERROR_RESPONSE,
       },
     },
     delete: {
       operationId: 'delete',
       summary: 'Deletes a key. With ?prefix, deletes all keys under the prefix.',
-      parameters: [...parametersOf(['delete', 'delete-prefix']), IF_MATCH, IF_NONE_MATCH, ...SIGNATURE],
-      responses: { 200: { description: 'Success.', content: json(ref('Deleted')) }, default: FAILED },
+      parameters: [...describeParameters(['delete', 'delete-prefix']), IF_MATCH, IF_NONE_MATCH, ...ATTRIBUTION_HEADERS],
+      responses: { 200: { description: 'Success.', content: json(ref('Deleted')) }, default: ERROR_RESPONSE },
     },
   };
 }
 
 /** Operations on all keys, which have no key in the path. */
-function rootPath(): Json {
+function describeRootPath(): Json {
   return {
     get: {
       operationId: 'getAll',
       summary: 'Lists, counts, or watches all keys, or lists the top-level children.',
-      parameters: parametersOf(['list', 'children', 'history', 'watch']),
+      parameters: describeParameters(['list', 'children', 'history', 'watch']),
       responses: {
         200: {
           description: 'The requested list or watch.',
           content: json({ anyOf: [ref('List'), ref('Children'), ref('Changes')] }),
         },
-        default: FAILED,
+        default: ERROR_RESPONSE,
       },
     },
     delete: {
       operationId: 'deleteAll',
       summary: 'Deletes every key. Requires ?prefix&all.',
-      parameters: [...parametersOf(['delete-prefix']), ...SIGNATURE],
-      responses: { 200: { description: 'Success.', content: json(ref('Deleted')) }, default: FAILED },
+      parameters: [...describeParameters(['delete-prefix']), ...ATTRIBUTION_HEADERS],
+      responses: { 200: { description: 'Success.', content: json(ref('Deleted')) }, default: ERROR_RESPONSE },
     },
   };
 }
@@ -295,21 +295,21 @@ const PROBES: readonly (readonly [path: string, summary: string, type: string])[
   ['/readyz', 'Readiness probe. Checks that this member can serve requests.', 'text/plain'],
 ];
 
-function probePath(summary: string, type: string): Json {
-  const answer = { content: { [type]: { schema: type === 'text/plain' ? { type: 'string' } : { type: 'object' } } } };
+function describeProbePath(summary: string, type: string): Json {
+  const body = { content: { [type]: { schema: type === 'text/plain' ? { type: 'string' } : { type: 'object' } } } };
   return {
     get: {
       summary,
       security: [{}],
       responses: {
-        200: { description: 'The check passed.', ...answer },
+        200: { description: 'The check passed.', ...body },
         503: { description: 'The check failed. The response body contains the reason.' },
       },
     },
   };
 }
 
-function gatewayPath(rpc: string): Json {
+function describeGatewayPath(rpc: string): Json {
   return {
     post: {
       summary: `Calls the ${rpc.slice(1)} RPC with a JSON request. See docs/http.md.`,
@@ -320,8 +320,10 @@ function gatewayPath(rpc: string): Json {
   };
 }
 
-function gatewayPaths(): Json {
-  return Object.fromEntries(Object.values(rpcs).flatMap(({ path, http }) => http.map((at) => [at, gatewayPath(path)])));
+function describeGatewayPaths(): Json {
+  return Object.fromEntries(
+    Object.values(rpcs).flatMap(({ path, http }) => http.map((at) => [at, describeGatewayPath(path)])),
+  );
 }
 
 export interface OpenApiOptions {
@@ -331,7 +333,7 @@ export interface OpenApiOptions {
   readonly morePaths?: Readonly<Json>;
 }
 
-export function openApiDocument({ gateway, morePaths = {} }: OpenApiOptions): Json {
+export function buildOpenApiDocument({ gateway, morePaths = {} }: OpenApiOptions): Json {
   return {
     openapi: '3.1.0',
     info: {
@@ -347,10 +349,10 @@ export function openApiDocument({ gateway, morePaths = {} }: OpenApiOptions): Js
       { name: 'console', description: 'Additional endpoints used by the web console.' },
     ],
     paths: {
-      '/kv/{key}': keyPath(),
-      '/kv/': rootPath(),
-      ...Object.fromEntries(PROBES.map(([path, summary, type]) => [path, probePath(summary, type)])),
-      ...(gateway ? gatewayPaths() : {}),
+      '/kv/{key}': describeKeyPath(),
+      '/kv/': describeRootPath(),
+      ...Object.fromEntries(PROBES.map(([path, summary, type]) => [path, describeProbePath(summary, type)])),
+      ...(gateway ? describeGatewayPaths() : {}),
       ...morePaths,
     },
     components: {

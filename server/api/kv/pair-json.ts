@@ -6,28 +6,28 @@ import { type ByteString, fromByteString, toBase64, utf8ToText } from '../../../
 import type { KeyValue } from '../../../core/wire/messages.ts';
 
 /** Returns `{name: text}`, or `{name: base64, nameEncoding: 'base64'}`. */
-export function textField(name: string, bytes: Uint8Array): Record<string, string> {
+export function encodeField(name: string, bytes: Uint8Array): Record<string, string> {
   const text = utf8ToText(bytes);
   return text === undefined ? { [name]: toBase64(bytes), [`${name}Encoding`]: 'base64' } : { [name]: text };
 }
 
-export function keyField(key: ByteString, name = 'key'): Record<string, string> {
-  return textField(name, fromByteString(key));
+export function encodeKeyField(key: ByteString, name = 'key'): Record<string, string> {
+  return encodeField(name, fromByteString(key));
 }
 
-export function pairJson(pair: KeyValue, withValue = true): Record<string, unknown> {
+export function toKeyValueJson(pair: KeyValue, withValue = true): Record<string, unknown> {
   const { create_revision, mod_revision, version, lease } = pair;
   return {
-    ...keyField(pair.key),
-    ...(withValue ? textField('value', pair.value) : {}),
+    ...encodeKeyField(pair.key),
+    ...(withValue ? encodeField('value', pair.value) : {}),
     createRevision: create_revision,
     modRevision: mod_revision,
     version,
-    ...(lease === 0n ? {} : { lease: leaseText(lease) }),
+    ...(lease === 0n ? {} : { lease: formatLeaseId(lease) }),
   };
 }
 
 /** Formats a lease ID in hexadecimal, as etcdctl does. */
-export function leaseText(lease: bigint): string {
+export function formatLeaseId(lease: bigint): string {
   return BigInt.asUintN(64, lease).toString(16);
 }

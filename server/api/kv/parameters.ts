@@ -5,15 +5,24 @@
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { badRequest } from './errors.ts';
 
-export const USES = ['read', 'list', 'children', 'history', 'watch', 'put', 'delete', 'delete-prefix'] as const;
-export type Use = (typeof USES)[number];
+export const REQUEST_KINDS = [
+  'read',
+  'list',
+  'children',
+  'history',
+  'watch',
+  'put',
+  'delete',
+  'delete-prefix',
+] as const;
+export type RequestKind = (typeof REQUEST_KINDS)[number];
 
-type Kind = 'flag' | 'number' | 'text' | readonly string[];
+type ParameterKind = 'flag' | 'number' | 'text' | readonly string[];
 
 export interface Parameter {
   readonly name: string;
-  readonly kind: Kind;
-  readonly uses: readonly Use[];
+  readonly kind: ParameterKind;
+  readonly uses: readonly RequestKind[];
   /** Description for the OpenAPI document. The first sentence summarizes the parameter. */
   readonly text: string;
 }
@@ -21,7 +30,7 @@ export interface Parameter {
 /** Maximum page size and revision: the largest integer that a JSON number represents exactly. */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER;
 
-const READING: readonly Use[] = ['read', 'list', 'children'];
+const READ_KINDS: readonly RequestKind[] = ['read', 'list', 'children'];
 
 const TABLE = [
   {
@@ -46,13 +55,13 @@ const TABLE = [
   {
     name: 'rev',
     kind: 'number',
-    uses: [...READING, 'watch'],
+    uses: [...READ_KINDS, 'watch'],
     text: 'Reads at this revision, or starts a watch from it.',
   },
   {
     name: 'at',
     kind: 'text',
-    uses: READING,
+    uses: READ_KINDS,
     text: 'Reads the data as of a timestamp such as `2026-12-24T18:00:00Z`, or a Unix time in milliseconds.',
   },
   {
@@ -86,7 +95,7 @@ const TABLE = [
   {
     name: 'serializable',
     kind: 'flag',
-    uses: READING,
+    uses: READ_KINDS,
     text: 'Reads local data without contacting other members. The result may be stale.',
   },
   {
@@ -115,10 +124,10 @@ export const PARAMETERS: readonly Parameter[] = TABLE;
 export type ParameterName = (typeof TABLE)[number]['name'];
 
 export class Parameters {
-  readonly use: Use;
+  readonly use: RequestKind;
   readonly #values: ReadonlyMap<string, ByteString>;
 
-  private constructor(use: Use, values: ReadonlyMap<string, ByteString>) {
+  private constructor(use: RequestKind, values: ReadonlyMap<string, ByteString>) {
     this.use = use;
     this.#values = values;
   }
@@ -128,23 +137,27 @@ export class Parameters {
     const values = new Map<string, ByteString>();
     for (const [name, value] of query) {
       const parameter = PARAMETERS.find((each) => each.name === name);
-      if (parameter === undefined) throw unknown(name);
-      if (values.has(name)) throw wrong(name, 'is specified more than once', 'Remove the duplicate.');
-      check(parameter, value);
+      if (parameter === undefined) throw unknownParameterError(name);
+      if (values.has(name)) throw invalidParameterError(name, 'is specified more than once', 'Remove the duplicate.');
+      validateValue(parameter, value);
       if (parameter.kind !== 'flag') values.set(name, value);
-      else if (flagOf(value) === true) values.set(name, '');
+      else if (parseFlag(value) === true) values.set(name, '');
     }
-    const use = useOf(method, values);
+    const use = classifyRequest(method, values);
     for (const name of values.keys()) {
       const { uses } = PARAMETERS.find((each) => each.name === name)!;
       if (!uses.includes(use))
-        throw wrong(name, `cannot be used with ${described(use)}`, `Use it with: ${uses.map(described).join('; ')}.`);
+        throw invalidParameterError(
+          name,
+          `cannot be used with ${describeRequestKind(use)}`,
+          `Use it with: ${uses.map(describeRequestKind).join('; ')}.`,
+        );
     }
     return new Parameters(use, values);
   }
 
   /** Returns a copy with `at` replaced by the revision that it resolved to. */
-  atRevision(revision: number): Parameters {
+  withRevision(revision: number): Parameters {
     const values = new Map(this.#values);
     values.delete('at');
     values.set('rev', `${revision}`);
@@ -165,48 +178,53 @@ export class Parameters {
   }
 }
 
-function useOf(method: string, given: ReadonlyMap<string, unknown>): Use {
+function classifyRequest(method: string, values: ReadonlyMap<string, unknown>): RequestKind {
   if (method === 'PUT') return 'put';
-  if (method === 'DELETE') return given.has('prefix') ? 'delete-prefix' : 'delete';
-  if (given.has('watch')) return 'watch';
-  if (given.has('children')) return 'children';
-  if (given.has('history')) return 'history';
-  return given.has('prefix') || given.has('count') ? 'list' : 'read';
+  if (method === 'DELETE') return values.has('prefix') ? 'delete-prefix' : 'delete';
+  if (values.has('watch')) return 'watch';
+  if (values.has('children')) return 'children';
+  if (values.has('history')) return 'history';
+  return values.has('prefix') || values.has('count') ? 'list' : 'read';
 }
 
-function described(use: Use): string {
+function describeRequestKind(use: RequestKind): string {
   if (use === 'read') return 'GET';
   if (use === 'put' || use === 'delete') return use.toUpperCase();
   if (use === 'delete-prefix') return 'DELETE ?prefix';
   return `GET ?${use === 'list' ? 'prefix' : use}`;
 }
 
-function flagOf(value: string): boolean | undefined {
+function parseFlag(value: string): boolean | undefined {
   if (value === '' || value === 'true' || value === '1') return true;
   return value === 'false' || value === '0' ? false : undefined;
 }
 
-function check({ name, kind }: Parameter, value: ByteString): void {
+function validateValue({ name, kind }: Parameter, value: ByteString): void {
   if (kind === 'flag') {
-    if (flagOf(value) !== undefined) return;
-    throw wrong(name, `has an invalid value: "${value}"`, `Use ?${name} without a value, and put the key in the path.`);
+    if (parseFlag(value) !== undefined) return;
+    throw invalidParameterError(
+      name,
+      `has an invalid value: "${value}"`,
+      `Use ?${name} without a value, and put the key in the path.`,
+    );
   }
   if (kind === 'number') {
     if (/^[1-9][0-9]{0,15}$/.test(value) && Number(value) <= NUMBER_MAX) return;
-    throw wrong(name, `has an invalid value: "${value}"`, 'Use a positive integer.');
+    throw invalidParameterError(name, `has an invalid value: "${value}"`, 'Use a positive integer.');
   }
   if (kind === 'text') {
     if (value !== '') return;
-    throw wrong(name, 'is empty', 'Provide a value, or omit the parameter.');
+    throw invalidParameterError(name, 'is empty', 'Provide a value, or omit the parameter.');
   }
-  if (!kind.includes(value)) throw wrong(name, `has an invalid value: "${value}"`, `Use one of: ${kind.join(', ')}.`);
+  if (!kind.includes(value))
+    throw invalidParameterError(name, `has an invalid value: "${value}"`, `Use one of: ${kind.join(', ')}.`);
 }
 
-function wrong(name: string, what: string, hint: string) {
-  return badRequest('BadParameter', `parameter "${name}" ${what}`, hint);
+function invalidParameterError(name: string, problem: string, hint: string) {
+  return badRequest('BadParameter', `parameter "${name}" ${problem}`, hint);
 }
 
-function unknown(name: string) {
+function unknownParameterError(name: string) {
   const names = PARAMETERS.map((each) => each.name).join(', ');
   return badRequest('BadParameter', `unknown parameter "${name}"`, `Supported parameters: ${names}.`);
 }

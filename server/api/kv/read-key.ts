@@ -4,12 +4,12 @@ import { isUtf8 } from 'node:buffer';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
-import { type Conditions, etag, matches } from './conditions.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import { type Conditions, formatEtag, matches } from './conditions.ts';
 import { HttpError } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import type { AuthorField } from './list.ts';
-import { leaseText, pairJson } from './pair-json.ts';
+import { formatLeaseId, toKeyValueJson } from './pair-json.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface ReadRequest {
@@ -21,9 +21,9 @@ export interface ReadRequest {
   readonly authors: AuthorField;
 }
 
-export async function readKey(own: OwnRpcs, request: ReadRequest): Promise<Response> {
+export async function readKey(localRpcs: LocalRpcClient, request: ReadRequest): Promise<Response> {
   const { call, key, parameters, conditions, json, authors } = request;
-  const { header, kvs } = await own.call(rpcs.range, call, {
+  const { header, kvs } = await localRpcs.call(rpcs.range, call, {
     key,
     revision: parameters.number('rev') ?? 0,
     serializable: parameters.flag('serializable'),
@@ -31,7 +31,8 @@ export async function readKey(own: OwnRpcs, request: ReadRequest): Promise<Respo
   const [pair] = kvs;
   const revision = header!.revision;
   const { match, noneMatch } = conditions;
-  if (match !== undefined && !matches(match, pair?.mod_revision)) throw conditionFailed(pair?.mod_revision, revision);
+  if (match !== undefined && !matches(match, pair?.mod_revision))
+    throw conditionFailedError(pair?.mod_revision, revision);
   if (pair === undefined) {
     throw new HttpError('key not found', {
       status: 404,
@@ -41,11 +42,11 @@ export async function readKey(own: OwnRpcs, request: ReadRequest): Promise<Respo
       headers: { 'X-Roster-Revision': `${revision}` },
     });
   }
-  const headers = headersOf(pair, revision);
+  const headers = buildKeyHeaders(pair, revision);
   if (noneMatch !== undefined && matches(noneMatch, pair.mod_revision))
     return new Response(null, { status: 304, headers });
   if (json) {
-    const body = JSON.stringify({ ...pairJson(pair), ...authors(pair.mod_revision), revision });
+    const body = JSON.stringify({ ...toKeyValueJson(pair), ...authors(pair.mod_revision), revision });
     return new Response(`${body}\n`, { headers: { ...headers, 'Content-Type': 'application/json' } });
   }
   const { value } = pair;
@@ -59,27 +60,30 @@ export async function readKey(own: OwnRpcs, request: ReadRequest): Promise<Respo
 }
 
 /** Builds a 412 error with the key's current revision. `modRevision` is undefined if the key does not exist. */
-export function conditionFailed(modRevision: number | undefined, revision: number): HttpError {
+export function conditionFailedError(modRevision: number | undefined, revision: number): HttpError {
   const text = modRevision === undefined ? 'the key does not exist' : `the key is at revision ${modRevision}`;
   return new HttpError(`condition not met: ${text}`, {
     status: 412,
     code: 'ConditionFailed',
     hint: 'Read the key again to get its current revision, then retry.',
     details: { modRevision: modRevision ?? null, revision },
-    headers: { 'X-Roster-Revision': `${revision}`, ...(modRevision === undefined ? {} : { ETag: etag(modRevision) }) },
+    headers: {
+      'X-Roster-Revision': `${revision}`,
+      ...(modRevision === undefined ? {} : { ETag: formatEtag(modRevision) }),
+    },
   });
 }
 
-function headersOf(
+function buildKeyHeaders(
   { create_revision, mod_revision, version, lease }: KeyValue,
   revision: number,
 ): Record<string, string> {
   return {
-    ETag: etag(mod_revision),
+    ETag: formatEtag(mod_revision),
     'X-Roster-Revision': `${revision}`,
     'X-Roster-Create-Revision': `${create_revision}`,
     'X-Roster-Version': `${version}`,
-    ...(lease === 0n ? {} : { 'X-Roster-Lease': leaseText(lease) }),
+    ...(lease === 0n ? {} : { 'X-Roster-Lease': formatLeaseId(lease) }),
     // The value can change at any time, and a request with If-None-Match is cheap.
     'Cache-Control': 'no-cache',
     // Stops browsers from rendering a value as a page on this origin.

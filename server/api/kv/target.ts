@@ -22,22 +22,22 @@ interface Environment {
 }
 
 /** Returns the path and query, in raw form if possible, or undefined if the request is not for a key. */
-export function keyTarget(request: Request, environment: unknown): string | undefined {
+export function readKeyTarget(request: Request, environment: unknown): string | undefined {
   const { incoming, target } = (environment ?? {}) as Environment;
   const sent = incoming?.url ?? target;
-  if (sent !== undefined && namesKey(sent)) return sent;
+  if (sent !== undefined && isKeyTarget(sent)) return sent;
   // The target was absolute, or reaches /kv/ only after `..` is resolved.
   const resolved = request.url.replace(/^[^:]+:\/\/[^/?#]*/, '');
-  return namesKey(resolved) ? resolved : undefined;
+  return isKeyTarget(resolved) ? resolved : undefined;
 }
 
-function namesKey(target: string): boolean {
+function isKeyTarget(target: string): boolean {
   return target === '/kv' || target.startsWith('/kv?') || target.startsWith(ROOT);
 }
 
 /** Returns only the path of the target, for the router. */
-export function keyPath(request: Request, environment: unknown): string | undefined {
-  return keyTarget(request, environment)?.split('?', 1)[0];
+export function readKeyPath(request: Request, environment: unknown): string | undefined {
+  return readKeyTarget(request, environment)?.split('?', 1)[0];
 }
 
 /** Throws a RosterError if the percent-encoding is invalid. */
@@ -50,13 +50,16 @@ export function parseTarget(target: string): Target {
     .map((part) => {
       const equals = part.indexOf('=');
       const name = equals < 0 ? part : part.slice(0, equals);
-      return [decoded(name), equals < 0 ? '' : decoded(part.slice(equals + 1).replaceAll('+', ' '))] as const;
+      return [
+        percentDecode(name),
+        equals < 0 ? '' : percentDecode(part.slice(equals + 1).replaceAll('+', ' ')),
+      ] as const;
     });
-  return { key: decoded(path.slice(ROOT.length)), query };
+  return { key: percentDecode(path.slice(ROOT.length)), query };
 }
 
 /** Returns the URL path for `key`. Only the keys `.` and `..` have no path that survives URL parsing. */
-export function pathOf(key: ByteString): string {
+export function encodeKeyPath(key: ByteString): string {
   // URL parsing would remove dot segments, so encode the dots and slashes of keys that contain any.
   const dots = /(^|\/)\.{1,2}(?=\/|$)/.test(key);
   const text = key.replace(dots ? /[^A-Za-z0-9_~-]/g : /[^A-Za-z0-9_.~/-]/g, (unit) => {
@@ -65,14 +68,14 @@ export function pathOf(key: ByteString): string {
   return `${ROOT}${text}`;
 }
 
-function decoded(text: string): ByteString {
-  let wrong = false;
+function percentDecode(text: string): ByteString {
+  let isInvalid = false;
   const bytes = text.replace(/%(.{0,2})/gs, (_whole, digits: string) => {
     if (/^[0-9a-fA-F]{2}$/.test(digits)) return String.fromCharCode(Number.parseInt(digits, 16));
-    wrong = true;
+    isInvalid = true;
     return '';
   });
-  if (wrong) {
+  if (isInvalid) {
     throw badRequest('BadEncoding', `invalid percent-encoding in "${text}"`, 'Encode a literal percent sign as %25.');
   }
   // A target from the network has one character per byte, but in-process callers may pass any string.

@@ -7,11 +7,11 @@ import { randomBytes } from 'node:crypto';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { KvCall } from './kv-call.ts';
 
 /** The upper 16 bits of each ID, chosen so that IDs are positive. */
-const MARK = 0x4b56n;
+const ID_PREFIX = 0x4b56n;
 const RANDOM_BITS = 48n;
 /**
  * Maximum attempts to find an unused ID. This many consecutive collisions between random IDs indicate some other
@@ -20,7 +20,7 @@ const RANDOM_BITS = 48n;
 const GRANT_TRIES_MAX = 8;
 
 /** Errors that leave the outcome of the put unknown. The lease may hold the key, so it is left to expire. */
-const UNDECIDED: ReadonlySet<string> = new Set([
+const AMBIGUOUS_ERRORS: ReadonlySet<string> = new Set([
   'Timeout',
   'TimeoutDueToLeaderFail',
   'TimeoutDueToConnectionLost',
@@ -30,31 +30,35 @@ const UNDECIDED: ReadonlySet<string> = new Set([
 ]);
 
 /** This member's local view of the leases. */
-export interface LeasesHere {
-  leaseOf(key: ByteString): bigint;
-  keysOf(lease: bigint): Iterable<ByteString>;
+export interface LocalLeases {
+  getLeaseId(key: ByteString): bigint;
+  getKeys(lease: bigint): Iterable<ByteString>;
 }
 
 export function isTtlLease(id: bigint): boolean {
-  return id >> RANDOM_BITS === MARK;
+  return id >> RANDOM_BITS === ID_PREFIX;
 }
 
 export class TtlLeases {
-  readonly #own: OwnRpcs;
-  readonly #here: () => LeasesHere;
+  readonly #rpcs: LocalRpcClient;
+  readonly #getLocalLeases: () => LocalLeases;
 
-  constructor(own: OwnRpcs, here: () => LeasesHere) {
-    this.#own = own;
-    this.#here = here;
+  constructor(localRpcs: LocalRpcClient, getLocalLeases: () => LocalLeases) {
+    this.#rpcs = localRpcs;
+    this.#getLocalLeases = getLocalLeases;
   }
 
   /** Calls `run` with a new lease, and revokes the lease if `run` definitely had no effect. */
-  async granted<T>(call: KvCall, ttlSeconds: number, run: (id: bigint, ttlSeconds: number) => Promise<T>): Promise<T> {
+  async withLease<T>(
+    call: KvCall,
+    ttlSeconds: number,
+    run: (id: bigint, ttlSeconds: number) => Promise<T>,
+  ): Promise<T> {
     const { ID, TTL } = await this.#grant(call, ttlSeconds);
     try {
       return await run(ID, Number(TTL));
     } catch (error) {
-      if (error instanceof RosterError && !UNDECIDED.has(error.code)) await this.#revoke(call, ID);
+      if (error instanceof RosterError && !AMBIGUOUS_ERRORS.has(error.code)) await this.#revoke(call, ID);
       throw error;
     }
   }
@@ -63,23 +67,23 @@ export class TtlLeases {
    * Calls `change`, a put or delete of `key`, then revokes the key's previous `?ttl` lease if that lease has no keys
    * left.
    */
-  async replacing<T>(call: KvCall, key: ByteString, change: () => Promise<T>): Promise<T> {
-    const before = this.#here().leaseOf(key);
+  async withLeaseCleanup<T>(call: KvCall, key: ByteString, change: () => Promise<T>): Promise<T> {
+    const previous = this.#getLocalLeases().getLeaseId(key);
     const result = await change();
-    if (isTtlLease(before) && this.#isEmpty(before)) await this.#revoke(call, before);
+    if (isTtlLease(previous) && this.#isEmpty(previous)) await this.#revoke(call, previous);
     return result;
   }
 
   #isEmpty(lease: bigint): boolean {
-    for (const _key of this.#here().keysOf(lease)) return false;
+    for (const _key of this.#getLocalLeases().getKeys(lease)) return false;
     return true;
   }
 
   async #grant(call: KvCall, ttlSeconds: number): Promise<{ ID: bigint; TTL: bigint | number }> {
     for (let tries = 1; ; tries++) {
-      const ID = (MARK << RANDOM_BITS) | BigInt(randomBytes(6).readUIntBE(0, 6));
+      const ID = (ID_PREFIX << RANDOM_BITS) | BigInt(randomBytes(6).readUIntBE(0, 6));
       try {
-        return await this.#own.call(rpcs.leaseGrant, call, { ID, TTL: BigInt(ttlSeconds) });
+        return await this.#rpcs.call(rpcs.leaseGrant, call, { ID, TTL: BigInt(ttlSeconds) });
       } catch (error) {
         const taken = error instanceof RosterError && error.code === 'LeaseExist';
         if (!taken || tries === GRANT_TRIES_MAX) throw error;
@@ -89,7 +93,7 @@ export class TtlLeases {
 
   /** Ignores errors, because the lease expires anyway. */
   async #revoke(call: KvCall, id: bigint): Promise<void> {
-    await this.#own.call(rpcs.leaseRevoke, call, { ID: id }).catch((error: unknown) => {
+    await this.#rpcs.call(rpcs.leaseRevoke, call, { ID: id }).catch((error: unknown) => {
       if (!(error instanceof RosterError)) throw error;
     });
   }

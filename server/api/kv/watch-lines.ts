@@ -4,10 +4,10 @@
  */
 import { type Event, EventType } from '../../../core/wire/messages.ts';
 import type { AuthorField } from './list.ts';
-import { keyField, pairJson } from './pair-json.ts';
+import { encodeKeyField, toKeyValueJson } from './pair-json.ts';
 
 /** `seen` is the revision up to which all changes have been sent, if known. */
-export type Format = (message: WatchMessage, seen: number | undefined) => string;
+export type WatchFormatter = (message: WatchMessage, seen: number | undefined) => string;
 
 /** All changes in a revision have the same author. */
 interface EventsMessage {
@@ -25,7 +25,7 @@ export type WatchMessage =
   | { type: 'compacted'; compactRevision: number; error: string; hint: string }
   | { type: 'failed'; error: unknown; code: unknown; hint: unknown };
 
-export const asLine: Format = (message) => `${JSON.stringify(message)}\n`;
+export const formatJsonLine: WatchFormatter = (message) => `${JSON.stringify(message)}\n`;
 
 /** How long a browser waits before reconnecting. */
 const RETRY_MS = 1000;
@@ -34,7 +34,7 @@ const RETRY_MS = 1000;
  * Browsers send the ID as Last-Event-ID when they reconnect. Change events are unnamed so that `onmessage` receives
  * them.
  */
-export const asServerSentEvent: Format = (message, seen) => {
+export const formatServerSentEvent: WatchFormatter = (message, seen) => {
   const { type, ...data } = message;
   if (type === 'keep-alive') return ': keep-alive\n\n';
   const retry = type === 'watching' ? `retry: ${RETRY_MS}\n` : '';
@@ -44,17 +44,17 @@ export const asServerSentEvent: Format = (message, seen) => {
 };
 
 /** Groups events into one message per revision. `events` must contain complete revisions, in order. */
-export function* revisionMessages(events: readonly Event[], authors: AuthorField): Generator<EventsMessage> {
+export function* groupByRevision(events: readonly Event[], authors: AuthorField): Generator<EventsMessage> {
   for (let i = 0; i < events.length; ) {
     const revision = events[i]!.kv!.mod_revision;
     const group: object[] = [];
-    for (; i < events.length && events[i]!.kv!.mod_revision === revision; i++) group.push(eventJson(events[i]!));
+    for (; i < events.length && events[i]!.kv!.mod_revision === revision; i++) group.push(toEventJson(events[i]!));
     yield { type: 'events', revision, ...authors(revision), events: group };
   }
 }
 
-function eventJson({ type, kv, prev_kv }: Event): object {
-  const prev = prev_kv === undefined ? {} : { prev: pairJson(prev_kv) };
-  if (type === EventType.values.PUT) return { type: 'put', ...pairJson(kv!), ...prev };
-  return { type: 'delete', ...keyField(kv!.key), modRevision: kv!.mod_revision, ...prev };
+function toEventJson({ type, kv, prev_kv }: Event): object {
+  const prev = prev_kv === undefined ? {} : { prev: toKeyValueJson(prev_kv) };
+  if (type === EventType.values.PUT) return { type: 'put', ...toKeyValueJson(kv!), ...prev };
+  return { type: 'delete', ...encodeKeyField(kv!.key), modRevision: kv!.mod_revision, ...prev };
 }

@@ -3,15 +3,15 @@
 import { rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import { badRequest } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import { type AuthorField, prefixRange } from './list.ts';
 import type { Parameters } from './parameters.ts';
-import { WatchAnswer, type WatchTimes } from './watch-answer.ts';
-import { asLine, asServerSentEvent } from './watch-lines.ts';
+import { WatchResponder, type WatchTimings } from './watch-answer.ts';
+import { formatJsonLine, formatServerSentEvent } from './watch-lines.ts';
 
 export interface WatchRequest {
   readonly call: KvCall;
@@ -25,18 +25,23 @@ export interface WatchRequest {
 }
 
 export class Watches {
-  readonly #own: OwnRpcs;
-  readonly #times: WatchTimes;
+  readonly #rpcs: LocalRpcClient;
+  readonly #times: WatchTimings;
   readonly #compactRevision: () => number;
-  readonly #open = new Set<WatchAnswer>();
+  readonly #open = new Set<WatchResponder>();
 
   /** All open watches are closed when `stopping` is aborted. */
-  constructor(own: OwnRpcs, times: WatchTimes, compactRevision: () => number, stopping: AbortSignal | undefined) {
-    this.#own = own;
+  constructor(
+    localRpcs: LocalRpcClient,
+    times: WatchTimings,
+    compactRevision: () => number,
+    stopping: AbortSignal | undefined,
+  ) {
+    this.#rpcs = localRpcs;
     this.#times = times;
     this.#compactRevision = compactRevision;
     stopping?.addEventListener('abort', () => {
-      for (const answer of [...this.#open]) answer.stop(rosterError('Stopped'));
+      for (const responder of [...this.#open]) responder.stop(rosterError('Stopped'));
     });
   }
 
@@ -47,33 +52,33 @@ export class Watches {
   watch(request: WatchRequest): Promise<Response> {
     const { call, key, parameters, authors, serverSentEvents: sse, cut } = request;
     const create: m.WatchCreateRequest = {
-      ...defaults(m.WatchCreateRequest),
+      ...createDefaultMessage(m.WatchCreateRequest),
       ...(parameters.flag('prefix') ? prefixRange(key) : { key }),
-      start_revision: startOf(request),
+      start_revision: resolveStartRevision(request),
       prev_kv: parameters.flag('prev'),
       progress_notify: true,
     };
     return new Promise((resolve, reject) => {
-      const answer: WatchAnswer = new WatchAnswer({
+      const responder: WatchResponder = new WatchResponder({
         call,
         create,
         cut,
         authors,
-        format: sse ? asServerSentEvent : asLine,
+        format: sse ? formatServerSentEvent : formatJsonLine,
         contentType: sse ? 'text/event-stream' : 'application/x-ndjson',
         times: this.#times,
         compactRevision: this.#compactRevision,
         settle: { resolve, reject },
-        onOver: () => this.#open.delete(answer),
+        onOver: () => this.#open.delete(responder),
       });
-      this.#open.add(answer);
-      answer.begin(this.#own.stream(rpcs.watch));
+      this.#open.add(responder);
+      responder.begin(this.#rpcs.stream(rpcs.watch));
     });
   }
 }
 
 /** Last-Event-ID takes precedence over `rev`. Returns 0 to start at the next change. */
-function startOf({ parameters, lastEventId }: WatchRequest): number {
+function resolveStartRevision({ parameters, lastEventId }: WatchRequest): number {
   if (lastEventId === undefined || lastEventId === '') return parameters.number('rev') ?? 0;
   const seen = /^[0-9]{1,15}$/.test(lastEventId) ? Number(lastEventId) : Number.NaN;
   if (Number.isSafeInteger(seen)) return seen + 1;

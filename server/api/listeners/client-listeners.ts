@@ -17,17 +17,17 @@ import { HTTP2_DEFAULTS } from '../../../lib/grpc/http2/limits.ts';
 import type { ConnectionTotals } from '../../../lib/grpc/http2/sender.ts';
 import type { Http2Stream } from '../../../lib/grpc/http2/stream.ts';
 import type { Traffic } from '../../../lib/grpc/server/call.ts';
-import { type GrpcHandler, grpcHandler, isGrpc } from '../../../lib/grpc/server/server.ts';
+import { createGrpcHandler, type GrpcHandler, isGrpc } from '../../../lib/grpc/server/server.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { isSecureUrl } from '../../config/socket-address.ts';
 import { createListener, type Listener } from '../../transport/listen/http2-listener.ts';
-import { Listening } from '../../transport/listen/listen.ts';
-import { RefusalLog } from '../../transport/tls/refusals.ts';
+import { ListenerGroup } from '../../transport/listen/listen.ts';
+import { RejectionLog } from '../../transport/tls/refusals.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
-import { jsonBytesMax } from '../gateway/gateway.ts';
+import { computeJsonLimit } from '../gateway/gateway.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';
-import { WebSockets, wantsWebSocket } from './web-socket.ts';
+import { isWebSocketUpgrade, WebSockets } from './web-socket.ts';
 
 /** HTTP/1.1 timeout from the first byte of a request to the end of its headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
@@ -75,10 +75,10 @@ interface Endpoint {
   /** Identifies the flag that the URL came from. */
   readonly serves: 'client' | 'http' | 'metrics';
   readonly grpc: boolean;
-  readonly http: HttpSide | undefined;
+  readonly http: HttpFrontend | undefined;
 }
 
-interface HttpSide {
+interface HttpFrontend {
   readonly app: Hono;
   /** Never listens itself. The listeners hand their sockets to it. */
   readonly server: Server;
@@ -90,13 +90,13 @@ export class ClientListeners {
   readonly #log: Logger;
   readonly #tls: Tls | undefined;
   readonly #grpc: GrpcHandler;
-  #client: HttpSide | undefined;
-  #monitoring: HttpSide | undefined;
+  #client: HttpFrontend | undefined;
+  #monitoring: HttpFrontend | undefined;
   #webSockets: WebSockets | undefined;
   readonly #listeners: Listener[] = [];
-  readonly #listening = new Listening();
+  readonly #listening = new ListenerGroup();
   readonly #totals: ConnectionTotals;
-  readonly #refusals: RefusalLog;
+  readonly #rejectionLog: RejectionLog;
   readonly #requests = new RequestQueue();
   #urls: string[] = [];
 
@@ -111,8 +111,8 @@ export class ClientListeners {
     };
     this.#tls = tls;
     this.#log = log;
-    this.#refusals = new RefusalLog(log, 'client');
-    this.#grpc = grpcHandler(methods, {
+    this.#rejectionLog = new RejectionLog(log, 'client');
+    this.#grpc = createGrpcHandler(methods, {
       maxRequestBytes: flags['max-request-bytes'] + GRPC_OVERHEAD_BYTES,
       queue: this.#requests,
       onBug: (error) => {
@@ -129,16 +129,16 @@ export class ClientListeners {
    */
   serve({ client, monitoring }: ClientApps): void {
     // Used by Node 24.9 and later, but not declared in its types yet.
-    const side = httpSide(client, { shouldUpgradeCallback: wantsWebSocket });
+    const frontend = createHttpFrontend(client, { shouldUpgradeCallback: isWebSocketUpgrade });
     const webSockets = new WebSockets({
       fetch: client.fetch,
-      onRequest: side.onRequest,
-      limits: { messageBytesMax: jsonBytesMax(this.#flags['max-request-bytes']) },
+      onRequest: frontend.onRequest,
+      limits: { messageBytesMax: computeJsonLimit(this.#flags['max-request-bytes']) },
       onBug: (error) => this.#log.error({ error }, 'unexpected error on a WebSocket connection'),
     });
-    side.server.on('upgrade', (request, socket, head) => webSockets.upgrade(request, socket, head));
-    this.#client = side;
-    this.#monitoring = httpSide(monitoring);
+    frontend.server.on('upgrade', (request, socket, head) => webSockets.upgrade(request, socket, head));
+    this.#client = frontend;
+    this.#monitoring = createHttpFrontend(monitoring);
     this.#webSockets = webSockets;
   }
 
@@ -175,7 +175,7 @@ export class ClientListeners {
 
   /** Listens on the client URLs. Rejects like {@link listenForMonitoring}. */
   async listen(): Promise<void> {
-    const endpoints = this.#endpoints();
+    const endpoints = this.#listEndpoints();
     const urls = await this.#open(endpoints);
     this.#urls = urls.filter((_url, i) => endpoints[i]!.grpc);
   }
@@ -183,7 +183,7 @@ export class ClientListeners {
   /** Returns the URLs with the ports that were actually bound. */
   #open(endpoints: readonly Endpoint[]): Promise<string[]> {
     const opening = endpoints.map((endpoint) => {
-      const listener = this.#listener(endpoint);
+      const listener = this.#createListener(endpoint);
       this.#listeners.push(listener);
       return { url: endpoint.url, server: listener.server, serves: endpoint.serves };
     });
@@ -192,19 +192,19 @@ export class ClientListeners {
     );
   }
 
-  #listener(endpoint: Endpoint): Listener {
+  #createListener(endpoint: Endpoint): Listener {
     const { url, http } = endpoint;
     const secure = isSecureUrl(url);
     return createListener({
       ...(secure ? { tls: this.#tls } : {}),
       ...(endpoint.grpc && { requests: this.#requests }),
-      onRefused: (refusal) => this.#refusals.add(refusal),
+      onRefused: (rejection) => this.#rejectionLog.add(rejection),
       http2: {
         onStream: (stream) => this.#onStream(stream, secure, endpoint),
         totals: this.#totals,
         maxConcurrentStreams: this.#flags['max-concurrent-streams'],
         keepaliveMinTimeMs: this.#flags['grpc-keepalive-min-time'],
-        ...keepalive(this.#flags),
+        ...toKeepaliveOptions(this.#flags),
       },
       onHttp1: (socket) => (http === undefined ? socket.destroy() : http.server.emit('connection', socket)),
       onEnd: (remote, end) => {
@@ -214,7 +214,7 @@ export class ClientListeners {
   }
 
   /** As in etcd, the client URLs serve only gRPC if --listen-client-http-urls is set. */
-  #endpoints(): Endpoint[] {
+  #listEndpoints(): Endpoint[] {
     const httpUrls = this.#flags['listen-client-http-urls'];
     const client = this.#client;
     const split = httpUrls.length > 0;
@@ -235,7 +235,7 @@ export class ClientListeners {
     const closed = Promise.all(this.#listeners.map((listener) => listener.close()));
     this.#grpc.endStreams(rosterError('Stopped'));
     // Closes idle connections. The callback's error only indicates that the server was not listening.
-    const servers = [this.#client, this.#monitoring].flatMap((side) => side?.server ?? []);
+    const servers = [this.#client, this.#monitoring].flatMap((frontend) => frontend?.server ?? []);
     for (const server of servers) server.close(() => {});
     const timer = setTimeout(() => {
       for (const server of servers) server.closeAllConnections();
@@ -250,8 +250,12 @@ export class ClientListeners {
     else {
       // Stream bodies are unbounded here, because the reader limits each message.
       const limits = { bodyBytesMax: Number.POSITIVE_INFINITY };
-      const known = { target: stream.headers.path, remote: stream.remote, cut: () => stream.reset(ErrorCode.CANCEL) };
-      const environment = secure ? { ...known, commonName: stream.commonName } : known;
+      const streamInfo = {
+        target: stream.headers.path,
+        remote: stream.remote,
+        cut: () => stream.reset(ErrorCode.CANCEL),
+      };
+      const environment = secure ? { ...streamInfo, commonName: stream.commonName } : streamInfo;
       const fetch = (request: Request) => http!.app.fetch(request, environment);
       serveFetch(stream, fetch, limits, (error) =>
         this.#log.error({ error }, 'unexpected error while handling an HTTP request'),
@@ -260,9 +264,9 @@ export class ClientListeners {
   }
 }
 
-function httpSide(app: Hono, more: object = {}): HttpSide {
+function createHttpFrontend(app: Hono, extraOptions: object = {}): HttpFrontend {
   const options: ServerOptions = {
-    ...more,
+    ...extraOptions,
     headersTimeout: HEADERS_TIMEOUT_MS,
     maxHeaderSize: HTTP2_DEFAULTS.headerListBytesMax,
     keepAliveTimeout: IDLE_TIMEOUT_MS,
@@ -272,7 +276,7 @@ function httpSide(app: Hono, more: object = {}): HttpSide {
   };
   const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
   const onRequest = (request: IncomingMessage, response: ServerResponse) => {
-    closeAfterRefusal(request, response);
+    closeIfBodyUnread(request, response);
     void listener(request, response);
   };
   const server = createServer(options, onRequest);
@@ -286,7 +290,7 @@ function httpSide(app: Hono, more: object = {}): HttpSide {
  * A connection cannot be reused if the response is sent before the request body has been read. Disables keep-alive in
  * that case, because the client's next request would be lost.
  */
-function closeAfterRefusal(request: IncomingMessage, response: ServerResponse): void {
+function closeIfBodyUnread(request: IncomingMessage, response: ServerResponse): void {
   const { 'transfer-encoding': encoding, 'content-length': length } = request.headers;
   if (encoding === undefined && Number(length ?? 0) === 0) return;
   const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => ServerResponse;
@@ -296,7 +300,7 @@ function closeAfterRefusal(request: IncomingMessage, response: ServerResponse): 
   };
 }
 
-function keepalive(flags: ListenerFlags): { keepaliveTimeMs: number; keepaliveTimeoutMs: number } {
+function toKeepaliveOptions(flags: ListenerFlags): { keepaliveTimeMs: number; keepaliveTimeoutMs: number } {
   const { 'grpc-keepalive-interval': keepaliveTimeMs, 'grpc-keepalive-timeout': keepaliveTimeoutMs } = flags;
   const off = keepaliveTimeMs === 0 || keepaliveTimeoutMs === 0;
   return { keepaliveTimeMs: off ? Number.POSITIVE_INFINITY : keepaliveTimeMs, keepaliveTimeoutMs };

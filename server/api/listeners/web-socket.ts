@@ -7,7 +7,7 @@
 import { type IncomingMessage, type RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
-import { currentPath } from '../gateway/old-prefix.ts';
+import { normalizeGatewayPath } from '../gateway/old-prefix.ts';
 
 export interface WebSocketLimits {
   /** Maximum number of open sockets. Additional upgrade requests get a 503. */
@@ -48,8 +48,8 @@ const GOING_AWAY = 1001;
 const INTERNAL = 1011;
 
 /** Whether `request` is a WebSocket upgrade on a supported path. Other requests should be served without an upgrade. */
-export function wantsWebSocket(request: IncomingMessage): boolean {
-  const path = currentPath(request.url ?? '');
+export function isWebSocketUpgrade(request: IncomingMessage): boolean {
+  const path = normalizeGatewayPath(request.url ?? '');
   return request.headers.upgrade?.toLowerCase() === 'websocket' && /^\/(?:v3|kv|console)\//.test(path);
 }
 
@@ -83,7 +83,7 @@ export class WebSockets {
   /** Handles the `upgrade` event of an HTTP server. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.on('error', () => socket.destroy());
-    if (!wantsWebSocket(request)) {
+    if (!isWebSocketUpgrade(request)) {
       this.#serve(request, socket);
       return;
     }
@@ -97,30 +97,30 @@ export class WebSockets {
       this.#timer ??= setInterval(() => this.#ping(), this.#limits.pingIntervalMs);
       this.#timer.unref();
       exchange
-        .run(requestOf(request, exchange), (each) =>
-          this.#options.fetch(each, { incoming: { socket, url: request.url }, webSocket: true }),
+        .run(toGatewayRequest(request, exchange), (httpRequest) =>
+          this.#options.fetch(httpRequest, { incoming: { socket, url: request.url }, webSocket: true }),
         )
         .catch((error: unknown) => {
           webSocket.close(INTERNAL);
           this.#options.onBug(error);
         })
-        .finally(() => this.#ended(exchange));
+        .finally(() => this.#onEnded(exchange));
     });
   }
 
   /** Closes all sockets. Clients that have not closed their side after `closeGraceMs` are disconnected. */
   async close(): Promise<void> {
     this.#closing = true;
-    const left = [...this.#open];
+    const remaining = [...this.#open];
     const timer = setTimeout(() => {
-      for (const exchange of left) exchange.terminate();
+      for (const exchange of remaining) exchange.terminate();
     }, this.#limits.closeGraceMs);
-    await Promise.all(left.map((exchange) => exchange.shutDown()));
+    await Promise.all(remaining.map((exchange) => exchange.shutDown()));
     clearTimeout(timer);
     this.#server.close();
   }
 
-  #ended(exchange: Exchange): void {
+  #onEnded(exchange: Exchange): void {
     this.#open.delete(exchange);
     if (this.#open.size > 0) return;
     clearInterval(this.#timer);
@@ -155,11 +155,11 @@ class Exchange {
   readonly body: ReadableStream<Uint8Array>;
   readonly #socket: WebSocket;
   readonly #limits: WebSocketLimits;
-  readonly #gone = new AbortController();
+  readonly #disconnected = new AbortController();
   readonly #closed: Promise<void>;
   #body!: ReadableStreamDefaultController<Uint8Array>;
-  #bodyOver = false;
-  #answered = true;
+  #isBodyClosed = false;
+  #hasReceivedPong = true;
 
   constructor(socket: WebSocket, limits: WebSocketLimits) {
     this.#socket = socket;
@@ -174,23 +174,23 @@ class Exchange {
       },
       { highWaterMark: limits.requestBytesMax, size: (message) => message!.length },
     );
-    socket.on('message', (data) => this.#message(data));
+    socket.on('message', (data) => this.#onMessage(data));
     socket.on('pong', () => {
-      this.#answered = true;
+      this.#hasReceivedPong = true;
     });
     // The socket closes after an error, and the close code carries the reason.
     socket.on('error', () => {});
     this.#closed = new Promise((resolve) => {
       socket.once('close', () => {
         this.#endBody();
-        this.#gone.abort();
+        this.#disconnected.abort();
         resolve();
       });
     });
   }
 
   get signal(): AbortSignal {
-    return this.#gone.signal;
+    return this.#disconnected.signal;
   }
 
   async run(request: Request, fetch: (request: Request) => Response | Promise<Response>): Promise<void> {
@@ -199,22 +199,22 @@ class Exchange {
     const cancel = () => {
       reader?.cancel().catch(() => {}); // the client has disconnected
     };
-    if (this.#gone.signal.aborted) cancel();
-    else this.#gone.signal.addEventListener('abort', cancel, { once: true });
+    if (this.#disconnected.signal.aborted) cancel();
+    else this.#disconnected.signal.addEventListener('abort', cancel, { once: true });
     /** Buffered chunks of an incomplete line. */
-    let begun: Uint8Array[] = [];
+    let partialLine: Uint8Array[] = [];
     for (;;) {
       const chunk = (await reader?.read())?.value;
       if (chunk === undefined) break;
       let from = 0;
       for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, from)) {
-        await this.#send([...begun, chunk.subarray(from, end)]);
-        begun = [];
+        await this.#send([...partialLine, chunk.subarray(from, end)]);
+        partialLine = [];
         from = end + 1;
       }
-      if (from < chunk.length) begun.push(chunk.subarray(from));
+      if (from < chunk.length) partialLine.push(chunk.subarray(from));
     }
-    await this.#send(begun);
+    await this.#send(partialLine);
     this.#socket.close(NORMAL);
     await this.#closed;
   }
@@ -222,9 +222,9 @@ class Exchange {
   ping(): void {
     // A paused socket cannot receive the pong.
     if (this.#socket.isPaused) return;
-    if (this.#answered) this.#socket.ping();
+    if (this.#hasReceivedPong) this.#socket.ping();
     else this.terminate();
-    this.#answered = false;
+    this.#hasReceivedPong = false;
   }
 
   shutDown(): Promise<void> {
@@ -236,8 +236,8 @@ class Exchange {
     this.#socket.terminate();
   }
 
-  #message(data: RawData): void {
-    if (this.#bodyOver) return;
+  #onMessage(data: RawData): void {
+    if (this.#isBodyClosed) return;
     const bytes = Array.isArray(data) ? Buffer.concat(data) : Buffer.from(data as ArrayBuffer);
     this.#body.enqueue(Buffer.concat([bytes, Buffer.of(NEWLINE)]));
     if ((this.#body.desiredSize ?? 0) <= 0) this.#socket.pause();
@@ -245,13 +245,13 @@ class Exchange {
 
   /** Called when no more requests are needed. The socket must still be read for control frames. */
   #ignoreRequests(): void {
-    this.#bodyOver = true;
+    this.#isBodyClosed = true;
     this.#socket.resume();
   }
 
   #endBody(): void {
-    if (this.#bodyOver) return;
-    this.#bodyOver = true;
+    if (this.#isBodyClosed) return;
+    this.#isBodyClosed = true;
     this.#body.close();
   }
 
@@ -259,7 +259,7 @@ class Exchange {
   async #send(parts: readonly Uint8Array[]): Promise<void> {
     const line = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
     if (line.length === 0) return;
-    const { signal } = this.#gone;
+    const { signal } = this.#disconnected;
     const sent = new Promise<void>((resolve) => this.#socket.send(line, { binary: false }, () => resolve()));
     if (this.#socket.bufferedAmount > this.#limits.answerBytesMax && !signal.aborted) await sent;
   }
@@ -268,7 +268,7 @@ class Exchange {
 const NEWLINE = 0x0a;
 
 /** Builds the gateway request, which is always a POST. */
-function requestOf(from: IncomingMessage, exchange: Exchange): Request {
+function toGatewayRequest(from: IncomingMessage, exchange: Exchange): Request {
   const headers = new Headers();
   for (const name of ['host', 'origin', 'referer', 'authorization'] as const) {
     const value = from.headers[name];
@@ -276,7 +276,7 @@ function requestOf(from: IncomingMessage, exchange: Exchange): Request {
   }
   const { cookie } = from.headers;
   if (cookie !== undefined && from.url?.startsWith('/console/')) headers.set('cookie', cookie);
-  const token = bearer(from.headers['sec-websocket-protocol']);
+  const token = parseBearerProtocol(from.headers['sec-websocket-protocol']);
   if (token !== undefined) headers.set('authorization', token);
   const { body, signal } = exchange;
   const request = { method: 'POST', headers, body, duplex: 'half', signal };
@@ -286,7 +286,7 @@ function requestOf(from: IncomingMessage, exchange: Exchange): Request {
 /**
  * Extracts the token from the subprotocol list (`Bearer, TOKEN`), the only header that pages can set on a WebSocket.
  */
-function bearer(protocols: string | undefined): string | undefined {
+function parseBearerProtocol(protocols: string | undefined): string | undefined {
   const token = protocols?.split('Bearer,', 2)[1]?.trim();
   return token === undefined ? undefined : `Bearer ${token}`;
 }

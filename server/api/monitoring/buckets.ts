@@ -5,31 +5,32 @@
  */
 import { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 
-const doubling = (firstMs: number, buckets: number) => DurationHistogram.doubling(firstMs, buckets).boundsMs;
+const buildDoublingBounds = (firstMs: number, buckets: number) =>
+  DurationHistogram.exponential(firstMs, buckets).boundsMs;
 
 export const BOUNDS_MS = {
   /** etcd_server_request_duration_seconds */
-  request: doubling(1, 14),
+  request: buildDoublingBounds(1, 14),
   /** etcd_server_range_duration_seconds */
-  range: doubling(0.1, 20),
+  range: buildDoublingBounds(0.1, 20),
   /** grpc_server_handling_seconds, which uses the Go Prometheus client's defaults. */
   handling: [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000],
   /** etcd_mvcc_hash_duration_seconds, etcd_mvcc_hash_rev_duration_seconds */
-  hash: doubling(10, 15),
+  hash: buildDoublingBounds(10, 15),
   /** etcd_disk_backend_snapshot_duration_seconds */
-  snapshot: doubling(10, 17),
+  snapshot: buildDoublingBounds(10, 17),
   /** etcd_disk_backend_defrag_duration_seconds */
-  defrag: doubling(100, 13),
+  defrag: buildDoublingBounds(100, 13),
 } as const satisfies Record<string, readonly number[]>;
 
 const CALL_BOUNDS_MS = [...new Set(Object.values(BOUNDS_MS).flat())].sort((a, b) => a - b);
 
-export function callHistogram(): DurationHistogram {
+export function createCallHistogram(): DurationHistogram {
   return new DurationHistogram(CALL_BOUNDS_MS);
 }
 
 /** Merges adjacent buckets. `boundsMs` must be a subset of the histogram's bounds. */
-export function coarser(histogram: DurationHistogram, boundsMs: readonly number[]): DurationHistogram {
+export function rebucket(histogram: DurationHistogram, boundsMs: readonly number[]): DurationHistogram {
   const result = new DurationHistogram(boundsMs);
   let bucket = 0;
   histogram.counts.forEach((count, i) => {
@@ -42,9 +43,9 @@ export function coarser(histogram: DurationHistogram, boundsMs: readonly number[
 }
 
 /** Adds two histograms with the same bounds. */
-export function merged(one: DurationHistogram, other: DurationHistogram): DurationHistogram {
-  const both = new DurationHistogram(one.boundsMs);
-  for (let i = 0; i < both.counts.length; i++) both.counts[i] = one.counts[i]! + other.counts[i]!;
-  both.sumMs = one.sumMs + other.sumMs;
-  return both;
+export function mergeHistograms(one: DurationHistogram, other: DurationHistogram): DurationHistogram {
+  const sum = new DurationHistogram(one.boundsMs);
+  for (let i = 0; i < sum.counts.length; i++) sum.counts[i] = one.counts[i]! + other.counts[i]!;
+  sum.sumMs = one.sumMs + other.sumMs;
+  return sum;
 }

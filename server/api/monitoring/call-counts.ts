@@ -5,11 +5,11 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { Copies } from '../../../lib/grpc/call/copies.ts';
+import { FanOutResponse } from '../../../lib/grpc/call/copies.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
-import { callHistogram } from './buckets.ts';
+import { createCallHistogram } from './buckets.ts';
 import { ClientRequests } from './client-requests.ts';
 
 /** Counters for one RPC. `handled` is indexed by gRPC status. */
@@ -48,11 +48,14 @@ export interface CountOptions {
 }
 
 /** Statuses of streams that ended because a request was invalid. */
-const UNREADABLE: ReadonlySet<number> = new Set([GrpcStatus.RESOURCE_EXHAUSTED, GrpcStatus.INVALID_ARGUMENT]);
+const INVALID_REQUEST_STATUSES: ReadonlySet<number> = new Set([
+  GrpcStatus.RESOURCE_EXHAUSTED,
+  GrpcStatus.INVALID_ARGUMENT,
+]);
 /** Keys in reports are truncated to this many characters. */
 const KEY_LENGTH_MAX = 128;
 /** These calls block on other clients, so long durations are normal. */
-const WAITING: readonly string[] = [rpcs.lock, rpcs.campaign].map(({ path }) => path);
+const BLOCKING_RPCS: readonly string[] = [rpcs.lock, rpcs.campaign].map(({ path }) => path);
 
 export interface CountedMethods {
   readonly methods: readonly Method[];
@@ -61,7 +64,7 @@ export interface CountedMethods {
 }
 
 /** Wraps the methods with counters. */
-export function counted(methods: readonly Method[], options: CountOptions): CountedMethods {
+export function instrumentMethods(methods: readonly Method[], options: CountOptions): CountedMethods {
   const clients = new ClientRequests();
   const counts = new Map<string, CallCounts>();
   const wrapped = methods.map((method) => {
@@ -73,8 +76,8 @@ export function counted(methods: readonly Method[], options: CountOptions): Coun
       sent: 0,
       refusals: new Map(),
       broken: { receive: 0, send: 0 },
-      succeeded: callHistogram(),
-      failed: callHistogram(),
+      succeeded: createCallHistogram(),
+      failed: createCallHistogram(),
     };
     counts.set(method.path, count);
     return method.kind === 'unary' ? countUnary(method, count, clients, options) : countStream(method, count, clients);
@@ -82,7 +85,7 @@ export function counted(methods: readonly Method[], options: CountOptions): Coun
   return { methods: wrapped, counts, clients };
 }
 
-function add(count: CallCounts, status: number): void {
+function recordStatus(count: CallCounts, status: number): void {
   count.handled[status] = (count.handled[status] ?? 0) + 1;
 }
 
@@ -92,7 +95,7 @@ function countUnary(
   clients: ClientRequests,
   { slowMs, onSlow }: CountOptions,
 ): UnaryMethod {
-  const limitMs = slowMs > 0 && !WAITING.includes(method.path) ? slowMs : Number.POSITIVE_INFINITY;
+  const limitMs = slowMs > 0 && !BLOCKING_RPCS.includes(method.path) ? slowMs : Number.POSITIVE_INFINITY;
   return {
     ...method,
     handle(call, request, done) {
@@ -103,8 +106,8 @@ function countUnary(
       method.handle(call, request, (result) => {
         const tookMs = performance.now() - beganMs;
         // If the call was canceled, record the status that the client saw.
-        const status = call.cancelled ? cancelStatus(call) : result instanceof RosterError ? result.status : 0;
-        add(count, status);
+        const status = call.cancelled ? getCancelStatus(call) : result instanceof RosterError ? result.status : 0;
+        recordStatus(count, status);
         if (status === 0) {
           count.sent++;
           count.succeeded.observe(tookMs);
@@ -112,14 +115,20 @@ function countUnary(
         if (method.path === rpcs.memberPromote.path && result instanceof RosterError && result.code !== 'Other') {
           count.refusals.set(result.message, (count.refusals.get(result.message) ?? 0) + 1);
         }
-        if (tookMs > limitMs) onSlow(slowCall(method.path, tookMs, status, call, request));
+        if (tookMs > limitMs) onSlow(describeSlowCall(method.path, tookMs, status, call, request));
         done(result);
       });
     },
   };
 }
 
-function slowCall(method: string, tookMs: number, status: number, call: CallContext, request: object): SlowCall {
+function describeSlowCall(
+  method: string,
+  tookMs: number,
+  status: number,
+  call: CallContext,
+  request: object,
+): SlowCall {
   const key: unknown = 'key' in request ? request.key : undefined;
   return {
     method,
@@ -130,7 +139,7 @@ function slowCall(method: string, tookMs: number, status: number, call: CallCont
   };
 }
 
-function cancelStatus(call: CallContext): GrpcStatus {
+function getCancelStatus(call: CallContext): GrpcStatus {
   return call.cancelStatus ?? GrpcStatus.CANCELLED;
 }
 
@@ -143,20 +152,20 @@ function countStream(method: StreamMethod, count: CallCounts, clients: ClientReq
       const beganMs = method.streaming === 'responses' ? performance.now() : undefined;
       const { end, send } = responder;
       responder.send = (response) => {
-        count.sent += response instanceof Copies ? response.values.length : 1;
+        count.sent += response instanceof FanOutResponse ? response.values.length : 1;
         return send.call(responder, response);
       };
       responder.end = (error) => {
-        add(count, error?.status ?? 0);
+        recordStatus(count, error?.status ?? 0);
         if (beganMs !== undefined) {
           (error === undefined ? count.succeeded : count.failed).observe(performance.now() - beganMs);
         }
         end.call(responder, error);
       };
       call.onCancel(() => {
-        const status = cancelStatus(call);
-        add(count, status);
-        if (UNREADABLE.has(status)) count.broken.receive++;
+        const status = getCancelStatus(call);
+        recordStatus(count, status);
+        if (INVALID_REQUEST_STATUSES.has(status)) count.broken.receive++;
         else if (status === GrpcStatus.INTERNAL) count.broken.send++;
       });
       const handler = method.open(call, responder);

@@ -2,7 +2,7 @@
 import type { Registry } from 'prom-client';
 import type { CallContext, Method } from '../../../lib/grpc/call/service.ts';
 import { CLIENT_API_VERSION } from '../rpc/guard.ts';
-import { plainMetrics } from './plain-metrics.ts';
+import { createPlainMetrics } from './plain-metrics.ts';
 
 /** Maximum number of distinct versions, because clients can send any value. Additional versions count as `other`. */
 export const CLIENT_VERSIONS_MAX = 100;
@@ -13,11 +13,11 @@ export class ClientRequests {
   readonly #counts = new Map<string, { unary: number; stream: number }>();
 
   add(kind: Method['kind'], call: CallContext): void {
-    this.#count(call.metadata(CLIENT_API_VERSION) ?? 'unknown')[kind]++;
+    this.#getCounts(call.metadata(CLIENT_API_VERSION) ?? 'unknown')[kind]++;
   }
 
   register(registry: Registry): void {
-    plainMetrics(registry).counter(
+    createPlainMetrics(registry).counter(
       'etcd_server_client_requests_total',
       'The total number of client requests per client version.',
       () =>
@@ -28,9 +28,9 @@ export class ClientRequests {
     );
   }
 
-  #count(version: string): { unary: number; stream: number } {
-    const known = this.#counts.get(version);
-    if (known !== undefined) return known;
+  #getCounts(version: string): { unary: number; stream: number } {
+    const existing = this.#counts.get(version);
+    if (existing !== undefined) return existing;
     const fits = this.#counts.size < CLIENT_VERSIONS_MAX && version.length <= VERSION_CHARS_MAX;
     const name = fits ? version : 'other';
     const count = this.#counts.get(name) ?? { unary: 0, stream: 0 };

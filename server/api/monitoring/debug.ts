@@ -3,8 +3,8 @@
  * /debug/pprof.
  */
 import type { Hono } from 'hono';
-import { descriptorLimit } from '../../../lib/host/descriptors.ts';
-import { shownArguments } from '../../config/secrets.ts';
+import { readDescriptorLimit } from '../../../lib/host/descriptors.ts';
+import { redactArguments } from '../../config/secrets.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
 const NO_PROFILES = `Go profiles are not available. Use the Node.js tools instead: kill -USR1 PID opens the inspector
@@ -13,17 +13,17 @@ on 127.0.0.1:9229 (chrome://inspect); node --cpu-prof and node --heap-prof write
 
 /** Adds the debugging endpoints to `app`. With `pprof`, requests for Go profiles get an explanation. */
 export function mountDebug(app: Hono, context: RpcContext, pprof: boolean): void {
-  app.get('/debug/vars', (c) => c.json(variables(context)));
+  app.get('/debug/vars', (c) => c.json(collectDebugVars(context)));
   if (pprof) app.all('/debug/pprof/*', (c) => c.text(NO_PROFILES, 404));
 }
 
-function variables({ node, identity }: RpcContext): object {
+function collectDebugVars({ node, identity }: RpcContext): object {
   const memory = process.memoryUsage();
   const status = node.status();
   const role = status.isLearner ? 'StateLearner' : 'StateFollower';
   return {
-    cmdline: [...process.argv.slice(0, 2), ...shownArguments(process.argv.slice(2))],
-    file_descriptor_limit: descriptorLimit(),
+    cmdline: [...process.argv.slice(0, 2), ...redactArguments(process.argv.slice(2))],
+    file_descriptor_limit: readDescriptorLimit(),
     memstats: {
       Alloc: memory.heapUsed,
       Sys: memory.rss,

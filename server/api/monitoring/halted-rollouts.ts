@@ -60,7 +60,7 @@ function createSource(getStore: () => Store): HaltSource {
     async readStamps(ranges) {
       const stamps: [string, Stamp][] = [];
       for (const range of ranges) {
-        const kvs = readPairs(getStore(), utf8ToByteString(range), 0);
+        const kvs = readKeyValues(getStore(), utf8ToByteString(range), 0);
         if (kvs) stamps.push([range, [kvs.reduce((max, pair) => Math.max(max, pair.mod_revision), 0), kvs.length]]);
         await nextTurn();
       }
@@ -70,7 +70,7 @@ function createSource(getStore: () => Store): HaltSource {
 }
 
 function read(store: Store, range: ByteString, revision = 0) {
-  return readPairs(store, range, revision)?.map(({ key, value, mod_revision: modRevision }) => ({
+  return readKeyValues(store, range, revision)?.map(({ key, value, mod_revision: modRevision }) => ({
     key,
     value: toByteString(value),
     modRevision,
@@ -78,7 +78,7 @@ function read(store: Store, range: ByteString, revision = 0) {
 }
 
 /** Returns undefined if the revision is unavailable or the range exceeds the limits. */
-function readPairs(store: Store, range: ByteString, revision: number): KeyValue[] | undefined {
+function readKeyValues(store: Store, range: ByteString, revision: number): KeyValue[] | undefined {
   const end = range.endsWith('/') ? prefixEnd(range) : '';
   if (end !== '' && store.keys(range, end, RANGE_KEYS_MAX).next !== undefined) return undefined;
   const found = store.range(range, end, { revision, bytesMax: RANGE_BYTES_MAX });

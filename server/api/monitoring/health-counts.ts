@@ -20,13 +20,13 @@ export class HealthCounts {
   }
 
   /** Records the result of a /health request. */
-  health(well: boolean): void {
-    if (well) this.successes++;
+  recordHealth(isHealthy: boolean): void {
+    if (isHealthy) this.successes++;
     else this.failures++;
   }
 
   /** Records the result of a /livez or /readyz check. */
-  check(type: 'livez' | 'readyz', name: string, well: boolean): void {
+  recordCheck(type: 'livez' | 'readyz', name: string, well: boolean): void {
     const key = `${type}/${name}`;
     let count = this.#checks.get(key);
     if (count === undefined) {

@@ -2,12 +2,12 @@
 import type { Metric, Registry } from 'prom-client';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 
-export interface LabelledHistogram {
+export interface LabeledHistogram {
   readonly labels: Readonly<Record<string, string>>;
   readonly histogram: DurationHistogram;
 }
 
-interface Value {
+interface Sample {
   labels: Record<string, string | number>;
   value: number;
   metricName: string;
@@ -18,11 +18,11 @@ const SECOND_MS = 1000;
 /**
  * Values are exported in seconds by default, as Prometheus recommends. Some older etcd metrics use a different unit.
  */
-export function histogramMetric(
+export function registerHistogram(
   registry: Registry,
   name: string,
   help: string,
-  read: () => readonly LabelledHistogram[],
+  read: () => readonly LabeledHistogram[],
   unitMs: number = SECOND_MS,
 ): void {
   const metric = {
@@ -30,18 +30,18 @@ export function histogramMetric(
     get: () => Promise.resolve({ name, help, type: 'histogram', aggregator: 'sum', values: read().flatMap(values) }),
     reset: () => {},
   };
-  const values = (one: LabelledHistogram) => valuesOf(name, one, unitMs);
+  const values = (series: LabeledHistogram) => toSamples(name, series, unitMs);
   // The registry uses only `name` and `get`, but its type requires one of the package's own classes.
   registry.registerMetric(metric as unknown as Metric);
 }
 
-function valuesOf(name: string, { labels, histogram }: LabelledHistogram, unitMs: number): Value[] {
-  let below = 0;
-  const values: Value[] = histogram.boundsMs.map((bound, i) => {
-    below += histogram.counts[i]!;
-    return { labels: { ...labels, le: bound / unitMs }, value: below, metricName: `${name}_bucket` };
+function toSamples(name: string, { labels, histogram }: LabeledHistogram, unitMs: number): Sample[] {
+  let cumulative = 0;
+  const values: Sample[] = histogram.boundsMs.map((bound, i) => {
+    cumulative += histogram.counts[i]!;
+    return { labels: { ...labels, le: bound / unitMs }, value: cumulative, metricName: `${name}_bucket` };
   });
-  const count = below + histogram.counts.at(-1)!;
+  const count = cumulative + histogram.counts.at(-1)!;
   values.push({ labels: { ...labels, le: '+Inf' }, value: count, metricName: `${name}_bucket` });
   values.push({ labels: { ...labels }, value: histogram.sumMs / unitMs, metricName: `${name}_sum` });
   values.push({ labels: { ...labels }, value: count, metricName: `${name}_count` });

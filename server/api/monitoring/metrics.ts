@@ -11,22 +11,22 @@ import { FEATURE_GATES } from '../../config/feature-gates.ts';
 import { RETENTION_METRIC, type Retention } from '../../config/retention.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from '../../config/version.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
-import type { CertificateLife } from '../../member/problems/certificates.ts';
+import type { CertificateValidity } from '../../member/problems/certificates.ts';
 import type { Problem } from '../../member/problems/problem.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { BOUNDS_MS, coarser } from './buckets.ts';
+import { BOUNDS_MS, rebucket } from './buckets.ts';
 import type { RpcCounts } from './call-counts.ts';
 import type { ClientRequests } from './client-requests.ts';
 import type { HealthCounts } from './health-counts.ts';
-import { histogramMetric } from './histogram-metric.ts';
-import { type PeerTraffic, peerMetrics, snapshotMetrics } from './peer-metrics.ts';
-import { plainMetrics } from './plain-metrics.ts';
-import { processMetrics } from './process-metrics.ts';
-import { rpcMetrics } from './rpc-metrics.ts';
+import { registerHistogram } from './histogram-metric.ts';
+import { type PeerTraffic, registerPeerMetrics, registerSnapshotMetrics } from './peer-metrics.ts';
+import { createPlainMetrics } from './plain-metrics.ts';
+import { registerProcessMetrics } from './process-metrics.ts';
+import { registerRpcMetrics } from './rpc-metrics.ts';
 import { scrape } from './scrape.ts';
-import { storeMetrics } from './store-metrics.ts';
-import { v2Metrics } from './v2-metrics.ts';
-import { maintenanceMetrics, workMetrics } from './work-metrics.ts';
+import { registerStoreMetrics } from './store-metrics.ts';
+import { registerV2Metrics } from './v2-metrics.ts';
+import { registerMaintenanceMetrics, registerWorkMetrics } from './work-metrics.ts';
 
 export interface Metrics {
   readonly type: string;
@@ -49,7 +49,7 @@ export interface MetricsSources {
   readonly problems: () => readonly Problem[];
   readonly productionSettings: () => ProductionSettings;
   readonly retention: Retention | undefined;
-  readonly certificates: () => readonly CertificateLife[];
+  readonly certificates: () => readonly CertificateValidity[];
   /** Free space on the database disk. */
   readonly diskFreeBytes: () => number;
   /** Bytes transferred on client connections, across all protocols. */
@@ -66,37 +66,37 @@ export function createMetrics(context: RpcContext, sources: MetricsSources): Met
   const { calls, clients, peers, health, measurements } = sources;
   const registry = new Registry();
   clients.register(registry);
-  serverMetrics(registry, context, sources);
-  storeMetrics(registry, context, calls, {
+  registerServerMetrics(registry, context, sources);
+  registerStoreMetrics(registry, context, calls, {
     leaseTtl: measurements.leaseTtl,
     compactedAtMs: () => measurements.compactedAtMs,
     diskFreeBytes: sources.diskFreeBytes,
   });
-  identity(registry, context, sources.gates);
-  peerMetrics(registry, context, peers);
-  snapshotMetrics(registry, measurements.stages.snapshots);
-  v2Metrics(registry, context.machine.v2Counts);
-  rpcMetrics(registry, calls, sources.extensive);
-  histogramMetric(registry, 'etcd_server_range_duration_seconds', RANGES, () => {
+  registerIdentityMetrics(registry, context, sources.gates);
+  registerPeerMetrics(registry, context, peers);
+  registerSnapshotMetrics(registry, measurements.stages.snapshots);
+  registerV2Metrics(registry, context.machine.v2Counts);
+  registerRpcMetrics(registry, calls, sources.extensive);
+  registerHistogram(registry, 'etcd_server_range_duration_seconds', RANGE_DURATION_HELP, () => {
     const { succeeded, failed } = calls.get(rpcs.range.path)!;
     return [
-      { labels: { success: 'true' }, histogram: coarser(succeeded, BOUNDS_MS.range) },
-      { labels: { success: 'false' }, histogram: coarser(failed, BOUNDS_MS.range) },
+      { labels: { success: 'true' }, histogram: rebucket(succeeded, BOUNDS_MS.range) },
+      { labels: { success: 'false' }, histogram: rebucket(failed, BOUNDS_MS.range) },
     ];
   });
-  workMetrics(registry, measurements);
-  maintenanceMetrics(registry, calls, measurements);
-  checks(registry, health);
-  problemMetrics(registry, sources);
-  processMetrics(registry);
+  registerWorkMetrics(registry, measurements);
+  registerMaintenanceMetrics(registry, calls, measurements);
+  registerHealthMetrics(registry, health);
+  registerProblemMetrics(registry, sources);
+  registerProcessMetrics(registry);
   return { type: registry.contentType, text: () => scrape(registry) };
 }
 
-const RANGES = 'The latency distributions of txn.Range';
+const RANGE_DURATION_HELP = 'The latency distributions of txn.Range';
 
-function serverMetrics(registry: Registry, context: RpcContext, sources: MetricsSources): void {
+function registerServerMetrics(registry: Registry, context: RpcContext, sources: MetricsSources): void {
   const { calls, leaders, measurements, clientBytes, grpcBytes } = sources;
-  const { gauge, counter } = plainMetrics(registry);
+  const { gauge, counter } = createPlainMetrics(registry);
   const { node } = context;
   gauge('etcd_server_has_leader', 'Whether or not a leader exists. 1 is existence, 0 is not.', () =>
     node.status().leader === 0n ? 0 : 1,
@@ -124,7 +124,7 @@ function serverMetrics(registry: Registry, context: RpcContext, sources: Metrics
     () => node.pendingProposals,
   );
   counter('etcd_server_proposals_failed_total', 'The total number of failed proposals seen.', () =>
-    failedWrites(calls),
+    countFailedWrites(calls),
   );
   counter(
     'etcd_server_slow_apply_total',
@@ -165,25 +165,25 @@ function serverMetrics(registry: Registry, context: RpcContext, sources: Metrics
   counter('roster_client_sent_bytes_total', 'Bytes sent on client connections.', () => clientBytes().sent);
 }
 
-const WRITES = [rpcs.put, rpcs.deleteRange, rpcs.txn, rpcs.compact, rpcs.leaseGrant, rpcs.leaseRevoke];
+const WRITE_RPCS = [rpcs.put, rpcs.deleteRange, rpcs.txn, rpcs.compact, rpcs.leaseGrant, rpcs.leaseRevoke];
 /** Statuses for timeouts and loss of the leader. Such a write may still have been applied. */
-const FAILED = [GrpcStatus.CANCELLED, GrpcStatus.DEADLINE_EXCEEDED, GrpcStatus.UNAVAILABLE];
+const FAILED_WRITE_STATUSES = [GrpcStatus.CANCELLED, GrpcStatus.DEADLINE_EXCEEDED, GrpcStatus.UNAVAILABLE];
 
-function failedWrites(calls: RpcCounts): number {
+function countFailedWrites(calls: RpcCounts): number {
   let failed = 0;
-  for (const { path } of WRITES) {
+  for (const { path } of WRITE_RPCS) {
     const handled = calls.get(path)?.handled;
-    for (const status of FAILED) failed += handled?.[status] ?? 0;
+    for (const status of FAILED_WRITE_STATUSES) failed += handled?.[status] ?? 0;
   }
   return failed;
 }
 
 /** Read by `rosterctl doctor`, which uses the first metric to detect that this member supports problem reporting. */
-function problemMetrics(
+function registerProblemMetrics(
   registry: Registry,
   { problems, productionSettings, retention, certificates }: MetricsSources,
 ): void {
-  const { gauge } = plainMetrics(registry);
+  const { gauge } = createPlainMetrics(registry);
   gauge('roster_member_problems', 'Number of active problems on this member.', () => problems().length);
   gauge('roster_member_problem', 'Set to 1 for each active problem on this member.', () =>
     problems().map(({ name, severity, text, remedy }) => ({ labels: { name, severity, text, remedy }, value: 1 })),
@@ -203,8 +203,8 @@ function problemMetrics(
 }
 
 /** Metrics for /health, /livez and /readyz. */
-function checks(registry: Registry, health: HealthCounts): void {
-  const { gauge, counter } = plainMetrics(registry);
+function registerHealthMetrics(registry: Registry, health: HealthCounts): void {
+  const { gauge, counter } = createPlainMetrics(registry);
   counter('etcd_server_health_success', 'The total number of successful health checks', () => health.successes);
   counter('etcd_server_health_failures', 'The total number of failed health checks', () => health.failures);
   gauge('etcd_server_healthcheck', 'The result of each kind of healthcheck.', () =>
@@ -218,11 +218,11 @@ function checks(registry: Registry, health: HealthCounts): void {
   );
 }
 
-function identity(registry: Registry, context: RpcContext, gates: ReadonlyMap<string, boolean>): void {
-  const { gauge } = plainMetrics(registry);
-  const one = (name: string, help: string, label: string, value: string) =>
+function registerIdentityMetrics(registry: Registry, context: RpcContext, gates: ReadonlyMap<string, boolean>): void {
+  const { gauge } = createPlainMetrics(registry);
+  const infoGauge = (name: string, help: string, label: string, value: string) =>
     gauge(name, help, () => [{ labels: { [label]: value }, value: 1 }]);
-  one(
+  infoGauge(
     'etcd_server_version',
     "Which version is running. 1 for 'server_version' label with current version.",
     'server_version',
@@ -239,13 +239,13 @@ function identity(registry: Registry, context: RpcContext, gates: ReadonlyMap<st
       return [{ labels: { cluster_version: clusterVersion.replace(/\.\d+$/, '') }, value: 1 }];
     },
   );
-  one(
+  infoGauge(
     'etcd_server_go_version',
     "Which Go version server is running with. 1 for 'server_go_version' label with current version.",
     'server_go_version',
     `node ${process.version}`,
   );
-  one(
+  infoGauge(
     'etcd_server_id',
     "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
     'server_id',

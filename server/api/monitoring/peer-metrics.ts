@@ -4,8 +4,8 @@ import type { SnapshotTransfers } from '../../member/measurements/snapshot-trans
 import type { ReceivedCounters } from '../../member/peer/incoming.ts';
 import type { SentCounters } from '../../member/peer/transport.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { histogramMetric } from './histogram-metric.ts';
-import { plainMetrics, type Series } from './plain-metrics.ts';
+import { registerHistogram } from './histogram-metric.ts';
+import { createPlainMetrics, type Series } from './plain-metrics.ts';
 
 /** Per-peer traffic counters. */
 export interface PeerTraffic {
@@ -13,14 +13,17 @@ export interface PeerTraffic {
   received(): ReadonlyMap<bigint, Readonly<ReceivedCounters>>;
 }
 
-export function peerMetrics(registry: Registry, context: RpcContext, traffic: PeerTraffic): void {
-  const { gauge, counter } = plainMetrics(registry);
+export function registerPeerMetrics(registry: Registry, context: RpcContext, traffic: PeerTraffic): void {
+  const { gauge, counter } = createPlainMetrics(registry);
   const Local = context.identity.memberId.toString(16);
   const remotes = (read: (sent: Readonly<SentCounters>) => number) => () =>
-    [...traffic.sent()].map(([id, one]) => ({ labels: { Local, Remote: id.toString(16) }, value: read(one) }));
-  const to = (read: (sent: Readonly<SentCounters>) => number) => () => byPeer('To', traffic.sent(), read);
+    [...traffic.sent()].map(([id, counters]) => ({
+      labels: { Local, Remote: id.toString(16) },
+      value: read(counters),
+    }));
+  const to = (read: (sent: Readonly<SentCounters>) => number) => () => toPeerSeries('To', traffic.sent(), read);
   const from = (read: (received: Readonly<ReceivedCounters>) => number) => () =>
-    byPeer('From', traffic.received(), read);
+    toPeerSeries('From', traffic.received(), read);
 
   gauge('etcd_network_known_peers', 'The current number of known peers.', () =>
     context.machine.membership.members.map(({ ID }) => ({ labels: { Local, Remote: ID.toString(16) }, value: 1 })),
@@ -55,7 +58,7 @@ export function peerMetrics(registry: Registry, context: RpcContext, traffic: Pe
     'The total number of receive failures from peers.',
     from(({ receiveFailures }) => receiveFailures),
   );
-  histogramMetric(
+  registerHistogram(
     registry,
     'etcd_network_peer_round_trip_time_seconds',
     'Round-Trip-Time histogram between peers',
@@ -65,28 +68,28 @@ export function peerMetrics(registry: Registry, context: RpcContext, traffic: Pe
 }
 
 /** As in etcd, a peer has series only after a snapshot has been exchanged with it. */
-export function snapshotMetrics(registry: Registry, transfers: SnapshotTransfers): void {
-  const { gauge, counter } = plainMetrics(registry);
-  for (const [way, label] of [
+export function registerSnapshotMetrics(registry: Registry, transfers: SnapshotTransfers): void {
+  const { gauge, counter } = createPlainMetrics(registry);
+  for (const [direction, label] of [
     ['send', 'To'],
     ['receive', 'From'],
   ] as const) {
-    const name = `etcd_network_snapshot_${way}`;
-    counter(`${name}_success`, `Total number of successful snapshot ${way}s`, () =>
-      byPeer(label, transfers.get(way), ({ completed }) => completed),
+    const name = `etcd_network_snapshot_${direction}`;
+    counter(`${name}_success`, `Total number of successful snapshot ${direction}s`, () =>
+      toPeerSeries(label, transfers.get(direction), ({ completed }) => completed),
     );
-    counter(`${name}_failures`, `Total number of snapshot ${way} failures`, () =>
-      byPeer(label, transfers.get(way), ({ failed }) => failed),
+    counter(`${name}_failures`, `Total number of snapshot ${direction} failures`, () =>
+      toPeerSeries(label, transfers.get(direction), ({ failed }) => failed),
     );
-    gauge(`${name}_inflights_total`, `Total number of inflight snapshot ${way}s`, () =>
-      byPeer(label, transfers.get(way), ({ beganMs }) => (beganMs === undefined ? 0 : 1)),
+    gauge(`${name}_inflights_total`, `Total number of inflight snapshot ${direction}s`, () =>
+      toPeerSeries(label, transfers.get(direction), ({ beganMs }) => (beganMs === undefined ? 0 : 1)),
     );
-    histogramMetric(
+    registerHistogram(
       registry,
       `${name}_total_duration_seconds`,
-      `Total latency distributions of v3 snapshot ${way}s`,
+      `Total latency distributions of v3 snapshot ${direction}s`,
       () =>
-        [...transfers.get(way)].map(([id, { duration }]) => ({
+        [...transfers.get(direction)].map(([id, { duration }]) => ({
           labels: { [label]: id.toString(16) },
           histogram: duration,
         })),
@@ -94,6 +97,6 @@ export function snapshotMetrics(registry: Registry, transfers: SnapshotTransfers
   }
 }
 
-function byPeer<T>(label: 'To' | 'From', all: ReadonlyMap<bigint, T>, read: (one: T) => number): Series[] {
-  return [...all].map(([id, one]) => ({ labels: { [label]: id.toString(16) }, value: read(one) }));
+function toPeerSeries<T>(label: 'To' | 'From', all: ReadonlyMap<bigint, T>, read: (one: T) => number): Series[] {
+  return [...all].map(([id, counters]) => ({ labels: { [label]: id.toString(16) }, value: read(counters) }));
 }

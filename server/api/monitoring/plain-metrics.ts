@@ -10,16 +10,16 @@ export interface Series {
 }
 
 /** Returns a number if the metric has no labels. */
-type Read = () => number | Promise<number> | readonly Series[];
+type MetricReader = () => number | Promise<number> | readonly Series[];
 
 export interface PlainMetrics {
-  gauge(name: string, help: string, read: Read): void;
+  gauge(name: string, help: string, read: MetricReader): void;
   /** The value of `read` must never decrease. */
-  counter(name: string, help: string, read: Read): void;
+  counter(name: string, help: string, read: MetricReader): void;
 }
 
-export function plainMetrics(registry: Registry): PlainMetrics {
-  const add = (type: 'gauge' | 'counter') => (name: string, help: string, read: Read) => {
+export function createPlainMetrics(registry: Registry): PlainMetrics {
+  const add = (type: 'gauge' | 'counter') => (name: string, help: string, read: MetricReader) => {
     const get = async () => {
       const result = await read();
       const values =

@@ -14,16 +14,16 @@ export type HealthContext = Pick<RpcContext, 'node' | 'machine' | 'isLearner' | 
 type Check = (context: HealthContext) => string | Promise<string>;
 
 const LIVEZ_CHECKS: Readonly<Record<string, Check>> = {
-  serializable_read: (context) => rangeError(context, true),
+  serializable_read: (context) => checkRange(context, true),
 };
 const READYZ_CHECKS: Readonly<Record<string, Check>> = {
   data_corruption: ({ machine }) =>
     machine.alarms.list(AlarmType.values.CORRUPT).length > 0 ? 'alarm activated: CORRUPT' : '',
-  linearizable_read: (context) => rangeError(context, false),
+  linearizable_read: (context) => checkRange(context, false),
   // Exceeding the quota does not fail this check: reads still work, and every member rejects writes alike.
   disk_space: ({ quota }) => (quota?.isDiskFull === true ? 'the disk is full: this member is rejecting writes' : ''),
   non_learner: ({ isLearner }) => (isLearner() ? 'not supported for learner' : ''),
-  serializable_read: (context) => rangeError(context, true),
+  serializable_read: (context) => checkRange(context, true),
 };
 
 /** etcd has no such check, so it is listed only when it fails or is the only check requested. */
@@ -38,8 +38,8 @@ const ALARM_REASONS: ReadonlyMap<number, string> = new Map([
 export function mountProbes(app: Hono, context: HealthContext, counts: HealthCounts): void {
   app.get('/health', async (c) => {
     const excluded = new Set(c.req.queries('exclude'));
-    const reason = await unhealthyReason(context, c.req.query('serializable') === 'true', excluded);
-    counts.health(reason === '');
+    const reason = await findUnhealthyReason(context, c.req.query('serializable') === 'true', excluded);
+    counts.recordHealth(reason === '');
     if (reason === '') return c.json({ health: 'true', reason });
     return c.text(`${JSON.stringify({ health: 'false', reason })}\n`, 503);
   });
@@ -53,7 +53,7 @@ export function mountProbes(app: Hono, context: HealthContext, counts: HealthCou
  * /health; see "Monitoring etcd" in its docs). Ignores the alarms in `excluded`. A serializable check does not require
  * a leader.
  */
-export async function unhealthyReason(
+export async function findUnhealthyReason(
   context: Pick<RpcContext, 'node' | 'machine'>,
   serializable: boolean,
   excluded: ReadonlySet<string> = new Set(),
@@ -63,7 +63,7 @@ export async function unhealthyReason(
     if (!excluded.has(name)) return `ALARM ${name}`;
   }
   if (!serializable && context.node.status().leader === 0n) return 'RAFT NO LEADER';
-  const error = await readError(context, serializable);
+  const error = await checkRead(context, serializable);
   return error === '' ? '' : `RANGE ERROR:${error}`;
 }
 
@@ -74,10 +74,10 @@ function mountChecks(
   context: HealthContext,
   counts: HealthCounts,
 ): void {
-  const answer = async (c: Context, names: readonly string[]) => {
+  const respond = async (c: Context, names: readonly string[]) => {
     const all = await Promise.all(names.map(async (name) => ({ name, error: await checks[name]!(context) })));
     const results = all.filter(({ name, error }) => name !== DISK_SPACE || error !== '' || names.length === 1);
-    for (const { name, error } of results) counts.check(type, name, error === '');
+    for (const { name, error } of results) counts.recordCheck(type, name, error === '');
     const lines = results.map(({ name, error }) =>
       error === '' ? `[+]${name} ok\n` : `[-]${name} failed: ${error}\n`,
     );
@@ -89,14 +89,14 @@ function mountChecks(
   const names = Object.keys(checks);
   app.get(`/${type}`, (c) => {
     const excluded = new Set(c.req.queries('exclude'));
-    return answer(
+    return respond(
       c,
       names.filter((name) => !excluded.has(name)),
     );
   });
   app.all(`/${type}`, methodNotAllowed);
   for (const name of names) {
-    app.get(`/${type}/${name}`, (c) => answer(c, [name]));
+    app.get(`/${type}/${name}`, (c) => respond(c, [name]));
     app.all(`/${type}/${name}`, methodNotAllowed);
   }
 }
@@ -105,13 +105,13 @@ function methodNotAllowed(c: Context): Response {
   return c.text('Method Not Allowed\n', 405, { Allow: 'GET' });
 }
 
-async function rangeError(context: HealthContext, serializable: boolean): Promise<string> {
-  const error = await readError(context, serializable);
+async function checkRange(context: HealthContext, serializable: boolean): Promise<string> {
+  const error = await checkRead(context, serializable);
   return error === '' ? '' : `range error: ${error}`;
 }
 
 /** Performs a read that returns no data. Resolves to the error message, or '' on success. */
-function readError({ node, machine }: Pick<RpcContext, 'node' | 'machine'>, serializable: boolean): Promise<string> {
+function checkRead({ node, machine }: Pick<RpcContext, 'node' | 'machine'>, serializable: boolean): Promise<string> {
   return new Promise((resolve) => {
     const read = (error?: RosterError) => {
       const result = error ?? machine.store.range('health', '', { countOnly: true });

@@ -5,18 +5,18 @@
 import type { Registry } from 'prom-client';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
-import { BOUNDS_MS, coarser, merged } from './buckets.ts';
+import { BOUNDS_MS, mergeHistograms, rebucket } from './buckets.ts';
 import type { CallCounts, RpcCounts } from './call-counts.ts';
-import { histogramMetric } from './histogram-metric.ts';
-import { type Labels, plainMetrics } from './plain-metrics.ts';
+import { registerHistogram } from './histogram-metric.ts';
+import { createPlainMetrics, type Labels } from './plain-metrics.ts';
 
 /** `extensive` adds call duration histograms. */
-export function rpcMetrics(registry: Registry, counts: RpcCounts, extensive: boolean): void {
+export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extensive: boolean): void {
   const methods = [...counts].map(([path, count]) => {
-    const labels = labelsOf(path, count);
+    const labels = buildMethodLabels(path, count);
     return { count, labels, byStatus: GO_STATUS_NAMES.map((grpc_code) => ({ grpc_code, ...labels })) };
   });
-  const { counter } = plainMetrics(registry);
+  const { counter } = createPlainMetrics(registry);
   const total = (name: string, help: string, read: (count: CallCounts) => number) =>
     counter(name, help, () => methods.map(({ labels, count }) => ({ labels, value: read(count) })));
   total('grpc_server_started_total', 'Total number of RPCs started on the server.', ({ started }) => started);
@@ -34,7 +34,7 @@ export function rpcMetrics(registry: Registry, counts: RpcCounts, extensive: boo
         byStatus.map((labels, status) => ({ labels, value: count.handled[status] ?? 0 })),
       ),
   );
-  histogramMetric(
+  registerHistogram(
     registry,
     'etcd_server_request_duration_seconds',
     'Response latency distribution in seconds for each type.',
@@ -44,20 +44,20 @@ export function rpcMetrics(registry: Registry, counts: RpcCounts, extensive: boo
         if (count.streaming !== 'none' || count.started === 0) return [];
         const type = labels.grpc_method!;
         return [
-          { labels: { type, success: 'true' }, histogram: coarser(count.succeeded, BOUNDS_MS.request) },
-          { labels: { type, success: 'false' }, histogram: coarser(count.failed, BOUNDS_MS.request) },
+          { labels: { type, success: 'true' }, histogram: rebucket(count.succeeded, BOUNDS_MS.request) },
+          { labels: { type, success: 'false' }, histogram: rebucket(count.failed, BOUNDS_MS.request) },
         ];
       }),
   );
   if (!extensive) return;
-  histogramMetric(
+  registerHistogram(
     registry,
     'grpc_server_handling_seconds',
     'Histogram of response latency (seconds) of gRPC that had been application-level handled by the server.',
     () =>
       methods.map(({ labels, count: { succeeded, failed } }) => ({
         labels,
-        histogram: coarser(merged(succeeded, failed), BOUNDS_MS.handling),
+        histogram: rebucket(mergeHistograms(succeeded, failed), BOUNDS_MS.handling),
       })),
   );
 }
@@ -67,7 +67,7 @@ const GRPC_TYPES = { none: 'unary', responses: 'server_stream', both: 'bidi_stre
   string
 >;
 
-function labelsOf(path: string, { streaming }: CallCounts): Labels {
+function buildMethodLabels(path: string, { streaming }: CallCounts): Labels {
   const [, service = '', method = ''] = path.split('/');
   return { grpc_method: method, grpc_service: service, grpc_type: GRPC_TYPES[streaming] };
 }

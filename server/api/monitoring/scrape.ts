@@ -5,16 +5,16 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Registry } from 'prom-client';
 
-const TURN_MS = 2;
+const SLICE_MS = 2;
 
 export async function scrape(registry: Registry): Promise<string> {
   const metrics: string[] = [];
-  let turnBeganMs = performance.now();
+  let sliceStartMs = performance.now();
   for (const { name } of registry.getMetricsAsArray()) {
     metrics.push(await registry.getSingleMetricAsString(name));
-    if (performance.now() - turnBeganMs < TURN_MS) continue;
+    if (performance.now() - sliceStartMs < SLICE_MS) continue;
     await nextTurn();
-    turnBeganMs = performance.now();
+    sliceStartMs = performance.now();
   }
   return `${metrics.join('\n')}\n`;
 }

@@ -6,12 +6,12 @@
 /** Maximum reports per second. Additional slow calls are only counted. */
 export const SLOW_REPORTS_PER_SECOND_MAX = 10;
 
-export class SlowReports<T extends object> {
+export class SlowCallReporter<T extends object> {
   readonly #report: (slow: T & { leftOut?: number }) => void;
   readonly #nowMs: () => number;
-  #secondBeganMs = Number.NEGATIVE_INFINITY;
+  #windowStartMs = Number.NEGATIVE_INFINITY;
   #reported = 0;
-  #leftOut = 0;
+  #suppressed = 0;
 
   /** `nowMs` must be monotonic. */
   constructor(report: (slow: T & { leftOut?: number }) => void, nowMs: () => number = () => performance.now()) {
@@ -21,16 +21,16 @@ export class SlowReports<T extends object> {
 
   add(slow: T): void {
     const nowMs = this.#nowMs();
-    if (nowMs - this.#secondBeganMs >= 1000) {
-      this.#secondBeganMs = nowMs;
+    if (nowMs - this.#windowStartMs >= 1000) {
+      this.#windowStartMs = nowMs;
       this.#reported = 0;
     }
     if (this.#reported === SLOW_REPORTS_PER_SECOND_MAX) {
-      this.#leftOut++;
+      this.#suppressed++;
       return;
     }
     this.#reported++;
-    this.#report(this.#leftOut === 0 ? slow : { ...slow, leftOut: this.#leftOut });
-    this.#leftOut = 0;
+    this.#report(this.#suppressed === 0 ? slow : { ...slow, leftOut: this.#suppressed });
+    this.#suppressed = 0;
   }
 }

@@ -11,11 +11,11 @@ import { AlarmType } from '../../../core/wire/messages.ts';
 import { BACKUP_REPORT_KEY, readBackupReport } from '../../../model/backup-report.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { storeSize } from '../rpc/store-size.ts';
+import { computeStoreSize } from '../rpc/store-size.ts';
 import type { RpcCounts } from './call-counts.ts';
 import { countHaltedRollouts } from './halted-rollouts.ts';
-import { histogramMetric } from './histogram-metric.ts';
-import { plainMetrics } from './plain-metrics.ts';
+import { registerHistogram } from './histogram-metric.ts';
+import { createPlainMetrics } from './plain-metrics.ts';
 
 export interface StoreSources extends Pick<Measurements, 'leaseTtl'> {
   readonly compactedAtMs: () => number;
@@ -23,17 +23,17 @@ export interface StoreSources extends Pick<Measurements, 'leaseTtl'> {
   readonly diskFreeBytes: () => number;
 }
 
-export function storeMetrics(
+export function registerStoreMetrics(
   registry: Registry,
   context: RpcContext,
   calls: RpcCounts,
   { compactedAtMs, diskFreeBytes, leaseTtl }: StoreSources,
 ): void {
-  const { gauge, counter } = plainMetrics(registry);
+  const { gauge, counter } = createPlainMetrics(registry);
   const { machine, node } = context;
   const started = ({ path }: Rpc) => calls.get(path)?.started ?? 0;
 
-  spaceMetrics(registry, context);
+  registerSpaceMetrics(registry, context);
   gauge('roster_disk_free_bytes', 'Free space on the database disk, in bytes.', diskFreeBytes);
   gauge(
     'roster_snapshot_sent_seconds',
@@ -105,17 +105,17 @@ export function storeMetrics(
   );
   counter('etcd_debugging_server_lease_expired_total', 'The total number of expired leases.', () => node.expiredLeases);
   const ttls = () => [{ labels: {}, histogram: leaseTtl }];
-  histogramMetric(registry, 'etcd_debugging_lease_ttl_total', 'Bucketed histogram of lease TTLs.', ttls, 1);
+  registerHistogram(registry, 'etcd_debugging_lease_ttl_total', 'Bucketed histogram of lease TTLs.', ttls, 1);
 }
 
 /**
  * The etcd size metrics report usage that counts against the quota (live keys and retained history), because alerts
  * compare them with the quota. The file also contains reusable free pages, so its size matters only for disk usage.
  */
-function spaceMetrics(registry: Registry, context: RpcContext): void {
-  const { gauge } = plainMetrics(registry);
+function registerSpaceMetrics(registry: Registry, context: RpcContext): void {
+  const { gauge } = createPlainMetrics(registry);
   const { machine } = context;
-  const size = () => storeSize(context);
+  const size = () => computeStoreSize(context);
   const allocated = 'Database size that counts against the quota, in bytes.';
   gauge('etcd_mvcc_db_total_size_in_bytes', allocated, () => size().total);
   gauge(

@@ -1,7 +1,7 @@
 /** Metrics for v2 operations, with the names used by etcd's v2 store. */
 import type { Registry } from 'prom-client';
 import type { V2Counts } from '../../../core/v2/counts.ts';
-import { plainMetrics } from './plain-metrics.ts';
+import { createPlainMetrics } from './plain-metrics.ts';
 
 /** Maps etcd's action names to their counters. */
 const WRITES = {
@@ -13,8 +13,8 @@ const WRITES = {
   compareAndDelete: 'compareAndDeletes',
 } as const satisfies Record<string, keyof V2Counts>;
 
-export function v2Metrics(registry: Registry, counts: V2Counts): void {
-  const { counter } = plainMetrics(registry);
+export function registerV2Metrics(registry: Registry, counts: V2Counts): void {
+  const { counter } = createPlainMetrics(registry);
   const byAction = (name: string, help: string, read: () => readonly (readonly [string, number])[]) =>
     counter(name, help, () => read().map(([action, value]) => ({ labels: { action }, value })));
   const writes = (outcome: 'success' | 'fail') => () =>

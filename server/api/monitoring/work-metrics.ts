@@ -8,26 +8,26 @@ import type { Rpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
-import { BOUNDS_MS, coarser, merged } from './buckets.ts';
+import { BOUNDS_MS, mergeHistograms, rebucket } from './buckets.ts';
 import type { RpcCounts } from './call-counts.ts';
-import { histogramMetric } from './histogram-metric.ts';
-import { plainMetrics } from './plain-metrics.ts';
+import { registerHistogram } from './histogram-metric.ts';
+import { createPlainMetrics } from './plain-metrics.ts';
 
-export function workMetrics(registry: Registry, measurements: Measurements): void {
+export function registerWorkMetrics(registry: Registry, measurements: Measurements): void {
   const { walWrite, backendCommit, compaction, loopLag, stages } = measurements;
-  const { gauge, counter } = plainMetrics(registry);
-  const one = (name: string, help: string, histogram: DurationHistogram) =>
-    histogramMetric(registry, name, help, () => [{ labels: {}, histogram }]);
-  one('etcd_disk_wal_fsync_duration_seconds', 'The latency distributions of fsync called by WAL.', walWrite);
+  const { gauge, counter } = createPlainMetrics(registry);
+  const addHistogram = (name: string, help: string, histogram: DurationHistogram) =>
+    registerHistogram(registry, name, help, () => [{ labels: {}, histogram }]);
+  addHistogram('etcd_disk_wal_fsync_duration_seconds', 'The latency distributions of fsync called by WAL.', walWrite);
   // Roster writes and syncs in a single call, so both metrics share a histogram.
-  one('etcd_disk_wal_write_duration_seconds', 'The latency distributions of write called by WAL.', walWrite);
+  addHistogram('etcd_disk_wal_write_duration_seconds', 'The latency distributions of write called by WAL.', walWrite);
   gauge('etcd_disk_wal_write_bytes_total', 'Total number of bytes written in WAL.', () => measurements.walWriteBytes);
-  one(
+  addHistogram(
     'etcd_disk_backend_commit_duration_seconds',
     'The latency distributions of commit called by backend.',
     backendCommit,
   );
-  histogramMetric(
+  registerHistogram(
     registry,
     'etcd_debugging_mvcc_db_compaction_total_duration_milliseconds',
     'Bucketed histogram of db compaction total duration.',
@@ -36,19 +36,19 @@ export function workMetrics(registry: Registry, measurements: Measurements): voi
   );
   // Entries are applied in batches, which mix requests of all kinds.
   const applied = { version: 'v3', op: 'Batch', success: 'true' };
-  histogramMetric(
+  registerHistogram(
     registry,
     'etcd_server_apply_duration_seconds',
     'The latency distributions of v2 apply called by backend.',
     () => [{ labels: applied, histogram: stages.apply }],
   );
-  one('roster_event_loop_lag_seconds', 'Event loop lag, sampled ten times per second.', loopLag);
+  addHistogram('roster_event_loop_lag_seconds', 'Event loop lag, sampled ten times per second.', loopLag);
   counter(
     'roster_event_loop_busy_seconds_total',
     'Total time the event loop has been busy, in seconds.',
     () => performance.eventLoopUtilization().active / 1000,
   );
-  histogramMetric(registry, 'roster_stage_duration_seconds', 'Duration of each write stage, per batch.', () => [
+  registerHistogram(registry, 'roster_stage_duration_seconds', 'Duration of each write stage, per batch.', () => [
     { labels: { stage: 'turn' }, histogram: stages.turn },
     { labels: { stage: 'log' }, histogram: stages.log },
     { labels: { stage: 'commit' }, histogram: stages.commit },
@@ -60,28 +60,33 @@ export function workMetrics(registry: Registry, measurements: Measurements): voi
 /**
  * etcd measures these durations inside each operation. Roster reports the duration of the corresponding RPC instead.
  */
-export function maintenanceMetrics(registry: Registry, calls: RpcCounts, { stages }: Measurements): void {
-  const { gauge, counter } = plainMetrics(registry);
-  const ofCalls = (name: string, help: string, rpc: Rpc, boundsMs: readonly number[]) =>
-    histogramMetric(registry, name, help, () => {
+export function registerMaintenanceMetrics(registry: Registry, calls: RpcCounts, { stages }: Measurements): void {
+  const { gauge, counter } = createPlainMetrics(registry);
+  const addRpcHistogram = (name: string, help: string, rpc: Rpc, boundsMs: readonly number[]) =>
+    registerHistogram(registry, name, help, () => {
       const { succeeded, failed } = calls.get(rpc.path)!;
-      return [{ labels: {}, histogram: coarser(merged(succeeded, failed), boundsMs) }];
+      return [{ labels: {}, histogram: rebucket(mergeHistograms(succeeded, failed), boundsMs) }];
     });
   const { hash, snapshot, defrag } = BOUNDS_MS;
-  ofCalls('etcd_mvcc_hash_duration_seconds', 'The latency distribution of storage hash operation.', rpcs.hash, hash);
-  ofCalls(
+  addRpcHistogram(
+    'etcd_mvcc_hash_duration_seconds',
+    'The latency distribution of storage hash operation.',
+    rpcs.hash,
+    hash,
+  );
+  addRpcHistogram(
     'etcd_mvcc_hash_rev_duration_seconds',
     'The latency distribution of storage hash by revision operation.',
     rpcs.hashKv,
     hash,
   );
-  ofCalls(
+  addRpcHistogram(
     'etcd_disk_backend_snapshot_duration_seconds',
     'The latency distribution of backend snapshots.',
     rpcs.snapshot,
     snapshot,
   );
-  ofCalls(
+  addRpcHistogram(
     'etcd_disk_backend_defrag_duration_seconds',
     'The latency distribution of backend defragmentation.',
     rpcs.defragment,
@@ -95,7 +100,7 @@ export function maintenanceMetrics(registry: Registry, calls: RpcCounts, { stage
       return started > handled.reduce((sum, count) => sum + count, 0) ? 1 : 0;
     },
   );
-  receivedSnapshots(registry, stages);
+  registerReceivedSnapshotMetrics(registry, stages);
 
   const promote = () => calls.get(rpcs.memberPromote.path)!;
   counter(
@@ -130,15 +135,19 @@ const STREAMS = [
  * Received snapshots are written directly to a database, so there is no separate file to sync and the fsync histograms
  * stay empty.
  */
-function receivedSnapshots(registry: Registry, { snapshots }: Measurements['stages']): void {
-  const one = (name: string, help: string, read: () => DurationHistogram) =>
-    histogramMetric(registry, name, help, () => [{ labels: {}, histogram: read() }]);
-  one('etcd_snap_db_save_total_duration_seconds', 'The total latency distributions of v3 snapshot save', () =>
+function registerReceivedSnapshotMetrics(registry: Registry, { snapshots }: Measurements['stages']): void {
+  const addHistogram = (name: string, help: string, read: () => DurationHistogram) =>
+    registerHistogram(registry, name, help, () => [{ labels: {}, histogram: read() }]);
+  addHistogram('etcd_snap_db_save_total_duration_seconds', 'The total latency distributions of v3 snapshot save', () =>
     [...snapshots.get('receive').values()]
       .map(({ duration }) => duration)
-      .reduce(merged, DurationHistogram.doubling(100, 10)),
+      .reduce(mergeHistograms, DurationHistogram.exponential(100, 10)),
   );
-  const never = DurationHistogram.doubling(1, 14);
-  one('etcd_snap_db_fsync_duration_seconds', 'The latency distributions of fsyncing .snap.db file', () => never);
-  one('etcd_snap_fsync_duration_seconds', 'The latency distributions of fsync called by snap.', () => never);
+  const empty = DurationHistogram.exponential(1, 14);
+  addHistogram(
+    'etcd_snap_db_fsync_duration_seconds',
+    'The latency distributions of fsyncing .snap.db file',
+    () => empty,
+  );
+  addHistogram('etcd_snap_fsync_duration_seconds', 'The latency distributions of fsync called by snap.', () => empty);
 }

@@ -3,7 +3,7 @@
  * This member's state may be stale, so a denial can be confirmed with a ReadIndex. Per-RPC requirements are listed in
  * core/rpc/table.ts.
  */
-import { entryRefusal } from '../../../core/auth/needs.ts';
+import { authorizeEntry } from '../../../core/auth/needs.ts';
 import type { Permit } from '../../../core/auth/permit.ts';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
@@ -42,18 +42,18 @@ export class CallAdmission implements Admission {
 
   check(request: object, done: CheckDone): void {
     this.#withPermit((permit) =>
-      done(this.#decide(permit, (known) => this.#access.need(known, request, this.#leases))),
+      done(this.#decide(permit, (known) => this.#access.checkRequest(known, request, this.#leases))),
     );
   }
 
   checkConfirmed(request: object, done: CheckDone): void {
-    this.check(request, (refusal) => {
-      if (refusal === undefined) return done(undefined);
+    this.check(request, (denial) => {
+      if (denial === undefined) return done(undefined);
       this.#context.node.linearizableRead((error) => (error === undefined ? this.check(request, done) : done(error)));
     });
   }
 
-  checkAnswer(response: object, done: CheckDone): void {
+  checkResponse(response: object, done: CheckDone): void {
     const access = this.#access;
     if (access.answer === undefined) {
       done(undefined);
@@ -62,7 +62,7 @@ export class CallAdmission implements Admission {
     this.#withPermit((permit) => done(this.#decide(permit, (known) => access.answer!(known, response, this.#leases))));
   }
 
-  stillMay(request: object, done: CheckDone): void {
+  recheck(request: object, done: CheckDone): void {
     const { auth } = this.#context.machine;
     const session = this.#session;
     // Auth was disabled until now, so the caller has not been identified yet.
@@ -74,7 +74,7 @@ export class CallAdmission implements Admission {
       done(rosterError('InvalidAuthToken'));
       return;
     }
-    done(this.#access.need(auth.permit(session.user)!, request, this.#leases));
+    done(this.#access.checkRequest(auth.permit(session.user)!, request, this.#leases));
   }
 
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void {
@@ -107,17 +107,18 @@ export class CallAdmission implements Admission {
     retries: number,
     confirmed: boolean,
   ): void {
-    this.#identify((who) => {
+    this.#identify((caller) => {
       const { node, machine } = this.#context;
       const { auth } = machine;
-      const stamped = who instanceof RosterError || who === undefined ? request : this.#stamped(request, who);
-      const refusal = !auth.enabled
+      const stamped =
+        caller instanceof RosterError || caller === undefined ? request : this.#withRequester(request, caller);
+      const denial = !auth.enabled
         ? undefined
-        : who instanceof RosterError
-          ? who
-          : entryRefusal(auth, stamped, machine.lessor);
-      if (refusal !== undefined) {
-        if (confirmed) return done(refusal);
+        : caller instanceof RosterError
+          ? caller
+          : authorizeEntry(auth, stamped, machine.lessor);
+      if (denial !== undefined) {
+        if (confirmed) return done(denial);
         node.linearizableRead((error) =>
           error === undefined ? this.#propose(request, done, retries, true) : done(error),
         );
@@ -126,15 +127,16 @@ export class CallAdmission implements Admission {
       this.decided = true;
       node.propose(stamped, (result) => {
         // The entry had no effect. If the identity has no auth revision, check it again and retry the request.
-        const passed = result instanceof RosterError && result.code === 'AuthOldRevision';
-        const again = passed && !(who instanceof RosterError) && who?.revision === undefined && retries > 0;
-        if (again) this.#propose(request, done, retries - 1, false);
+        const isStaleRevision = result instanceof RosterError && result.code === 'AuthOldRevision';
+        const shouldRetry =
+          isStaleRevision && !(caller instanceof RosterError) && caller?.revision === undefined && retries > 0;
+        if (shouldRetry) this.#propose(request, done, retries - 1, false);
         else done(result);
       });
     });
   }
 
-  #stamped<R extends ProposedRequest>(request: R, { user, revision }: KnownUser): R {
+  #withRequester<R extends ProposedRequest>(request: R, { user, revision }: KnownUser): R {
     const auth_revision = revision ?? this.#context.machine.auth.revision;
     return { ...request, requester: { user, auth_revision, internal: false } };
   }
@@ -150,9 +152,9 @@ export class CallAdmission implements Admission {
     permit: Permit | RosterError | undefined,
     need: (permit: Permit) => RosterError | undefined,
   ): RosterError | undefined {
-    const refusal = permit === undefined ? undefined : permit instanceof RosterError ? permit : need(permit);
-    if (refusal === undefined) this.decided = true;
-    return refusal;
+    const denial = permit === undefined ? undefined : permit instanceof RosterError ? permit : need(permit);
+    if (denial === undefined) this.decided = true;
+    return denial;
   }
 
   /**
@@ -170,19 +172,19 @@ export class CallAdmission implements Admission {
       done(auth.permit(session.user));
       return;
     }
-    this.#identify((who) => {
+    this.#identify((caller) => {
       if (!auth.enabled) done(undefined);
-      else done(who instanceof RosterError ? who : this.#permitOf(who));
+      else done(caller instanceof RosterError ? caller : this.#resolvePermit(caller));
     });
   }
 
-  #permitOf(who: KnownUser | undefined): Permit | RosterError {
+  #resolvePermit(caller: KnownUser | undefined): Permit | RosterError {
     const { auth } = this.#context.machine;
-    if (who === undefined || who.user === '') return rosterError('UserEmpty');
-    if (who.revision !== undefined && who.revision < auth.revision) return rosterError('AuthOldRevision');
-    const permit = auth.permit(who.user);
+    if (caller === undefined || caller.user === '') return rosterError('UserEmpty');
+    if (caller.revision !== undefined && caller.revision < auth.revision) return rosterError('AuthOldRevision');
+    const permit = auth.permit(caller.user);
     if (permit === undefined) return rosterError('PermissionDenied');
-    this.#session = { user: who.user, password: auth.user(who.user)!.password };
+    this.#session = { user: caller.user, password: auth.user(caller.user)!.password };
     return permit;
   }
 
@@ -199,9 +201,9 @@ export class CallAdmission implements Admission {
    * A token takes precedence over a client certificate. An invalid token is rejected even if a certificate is present.
    */
   #identify(decide: (who: KnownUser | undefined | RosterError) => void): void {
-    const done = (who: KnownUser | undefined | RosterError) => {
-      if (!(who instanceof RosterError)) this.user = who?.user;
-      decide(who);
+    const done = (caller: KnownUser | undefined | RosterError) => {
+      if (!(caller instanceof RosterError)) this.user = caller?.user;
+      decide(caller);
     };
     const token = this.#call.metadata('token') ?? this.#call.metadata('authorization');
     if (token === undefined) {

@@ -5,15 +5,15 @@
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
-import { afterReadIndex, proposed, type RpcContext } from './context.ts';
+import { afterReadIndex, proposeRequest, type RpcContext } from './context.ts';
 
-export function alarmMethod(context: RpcContext): Method {
+export function createAlarmMethod(context: RpcContext): Method {
   const { machine } = context;
   return unary(rpcs.alarm, (call, request, done) => {
     const { action, memberID, alarm } = request;
     const { ACTIVATE, DEACTIVATE } = m.AlarmAction.values;
     if (action === ACTIVATE || action === DEACTIVATE) {
-      proposed(context, call, { alarm: { action, memberID, alarm, automatic: false } }, done);
+      proposeRequest(context, call, { alarm: { action, memberID, alarm, automatic: false } }, done);
       return;
     }
     const list = (): m.AlarmResponse => ({
@@ -25,7 +25,7 @@ export function alarmMethod(context: RpcContext): Method {
 }
 
 /** Formats an alarm as protobuf text, for Status. */
-export function alarmText({ memberID, alarm }: m.AlarmMember): string {
+export function formatAlarm({ memberID, alarm }: m.AlarmMember): string {
   const name = Object.entries(m.AlarmType.values).find(([, number]) => number === alarm)?.[0] ?? String(alarm);
   return `memberID:${memberID} alarm:${name}`;
 }

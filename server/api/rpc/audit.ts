@@ -5,55 +5,55 @@
  */
 import { type ErrorCode, GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
-import { changeOf, keysOf, settingsOf } from './audited-change.ts';
+import { describeChange, extractKeys, extractSettings } from './audited-change.ts';
 import type { RpcContext } from './context.ts';
 
-const REFUSED: ReadonlySet<ErrorCode | 'Other'> = new Set<ErrorCode>([
+const AUTH_ERROR_CODES: ReadonlySet<ErrorCode | 'Other'> = new Set<ErrorCode>([
   'PermissionDenied',
   'InvalidAuthToken',
   'UserEmpty',
 ]);
 /** With these statuses, the entry may have been applied even though the client received an error. */
-const UNKNOWN: ReadonlySet<GrpcStatus> = new Set([
+const UNKNOWN_OUTCOME_STATUSES: ReadonlySet<GrpcStatus> = new Set([
   GrpcStatus.CANCELLED,
   GrpcStatus.DEADLINE_EXCEEDED,
   GrpcStatus.UNAVAILABLE,
 ]);
 
-export function audited(context: RpcContext, methods: readonly Method[]): Method[] {
+export function withAudit(context: RpcContext, methods: readonly Method[]): Method[] {
   if (context.audit === undefined) return [...methods];
-  return methods.map((method) => (method.kind === 'unary' ? unary(context, method) : stream(context, method)));
+  return methods.map((method) => (method.kind === 'unary' ? wrapUnary(context, method) : wrapStream(context, method)));
 }
 
 /** Logs a rejected call if the error is an authentication or permission failure. */
-export function auditRefusal(
+export function auditDenial(
   { audit }: RpcContext,
   { path, request: type }: Pick<Method, 'path' | 'request'>,
   call: CallContext,
   request: object,
   error: RosterError,
 ): void {
-  if (audit === undefined || !REFUSED.has(error.code)) return;
-  const place = { ...keysOf(request, undefined), ...settingsOf(type, request) };
-  audit.add({ ...callerOf(call), rpc: path.slice(1), ...place, error: error.message });
+  if (audit === undefined || !AUTH_ERROR_CODES.has(error.code)) return;
+  const target = { ...extractKeys(request, undefined), ...extractSettings(type, request) };
+  audit.add({ ...describeCaller(call), rpc: path.slice(1), ...target, error: error.message });
 }
 
-function unary(context: RpcContext, method: UnaryMethod): UnaryMethod {
+function wrapUnary(context: RpcContext, method: UnaryMethod): UnaryMethod {
   const { path, writes, request: type } = method;
   return {
     ...method,
     handle(call, request, done) {
       method.handle(call, request, (result) => {
         if (!(result instanceof RosterError)) {
-          const change = writes ? changeOf(request, result) : undefined;
+          const change = writes ? describeChange(request, result) : undefined;
           if (change !== undefined) {
-            const settings = settingsOf(type, request, result);
-            context.audit!.add({ ...callerOf(call), rpc: path.slice(1), ...change, ...settings });
+            const settings = extractSettings(type, request, result);
+            context.audit!.add({ ...describeCaller(call), rpc: path.slice(1), ...change, ...settings });
           }
-        } else if (writes && UNKNOWN.has(result.status)) {
-          const place = { ...keysOf(request, undefined), ...settingsOf(type, request) };
-          context.audit!.add({ ...callerOf(call), rpc: path.slice(1), ...place, error: result.message });
-        } else auditRefusal(context, method, call, request, result);
+        } else if (writes && UNKNOWN_OUTCOME_STATUSES.has(result.status)) {
+          const target = { ...extractKeys(request, undefined), ...extractSettings(type, request) };
+          context.audit!.add({ ...describeCaller(call), rpc: path.slice(1), ...target, error: result.message });
+        } else auditDenial(context, method, call, request, result);
         done(result);
       });
     },
@@ -61,14 +61,14 @@ function unary(context: RpcContext, method: UnaryMethod): UnaryMethod {
 }
 
 /** Streams never write, so only denials are logged. */
-function stream(context: RpcContext, method: StreamMethod): StreamMethod {
+function wrapStream(context: RpcContext, method: StreamMethod): StreamMethod {
   return {
     ...method,
     open(call, responder) {
       let last: object = {};
       const { end } = responder;
       responder.end = (error) => {
-        if (error !== undefined) auditRefusal(context, method, call, last, error);
+        if (error !== undefined) auditDenial(context, method, call, last, error);
         end.call(responder, error);
       };
       const handler = method.open(call, responder);
@@ -83,7 +83,11 @@ function stream(context: RpcContext, method: StreamMethod): StreamMethod {
 }
 
 /** While auth is disabled, the user is the common name of the client certificate, if any. */
-function callerOf({ admission, commonName, remote }: CallContext): { user?: string; via?: string; remote: string } {
+function describeCaller({ admission, commonName, remote }: CallContext): {
+  user?: string;
+  via?: string;
+  remote: string;
+} {
   const user = admission?.user ?? commonName;
   if (user === undefined || user === '') return { remote };
   return admission?.author === undefined ? { user, remote } : { user: admission.author, via: user, remote };

@@ -1,6 +1,6 @@
 /** Extracts the audit log fields of a request: the affected keys and settings, never values or passwords. */
 import { type ByteString, fromByteString, prefixEnd, toBase64, utf8ToText } from '../../../core/util/bytes.ts';
-import { V2Refusal } from '../../../core/v2/errors.ts';
+import { V2StoreError } from '../../../core/v2/errors.ts';
 import {
   type Permission,
   PermissionType,
@@ -15,10 +15,10 @@ const KEYS_MAX = 128;
 /** Maximum logged key length, in characters. */
 const KEY_LENGTH_MAX = 1024;
 
-type Place = string | { prefix: string } | { from: string; to?: string };
+type KeySpec = string | { prefix: string } | { from: string; to?: string };
 
-export interface Keys {
-  keys?: Place[];
+export interface AuditedKeys {
+  keys?: KeySpec[];
   /** Number of keys omitted from the list. */
   more?: number;
 }
@@ -47,16 +47,16 @@ interface AnyResponse {
   deleted?: number;
   succeeded?: boolean;
   responses?: readonly ResponseOp[];
-  result?: { index: number } | V2Refusal;
+  result?: { index: number } | V2StoreError;
 }
 
 /** Returns the keys and revision of a successful write, or undefined if it changed nothing. */
-export function changeOf(request: object, response: object): (Keys & { revision?: number }) | undefined {
+export function describeChange(request: object, response: object): (AuditedKeys & { revision?: number }) | undefined {
   const { header, deleted, responses, result } = response as AnyResponse;
-  if (deleted === 0 || (request as AnyRequest).action === 0 || result instanceof V2Refusal) return undefined;
+  if (deleted === 0 || (request as AnyRequest).action === 0 || result instanceof V2StoreError) return undefined;
   if (responses !== undefined && !responses.some(hasWritten)) return undefined;
   const revision = result?.index ?? header?.revision ?? 0;
-  return { ...keysOf(request, response), ...(revision > 0 && { revision }) };
+  return { ...extractKeys(request, response), ...(revision > 0 && { revision }) };
 }
 
 function hasWritten({ response_put, response_delete_range, response_txn }: ResponseOp): boolean {
@@ -65,54 +65,54 @@ function hasWritten({ response_put, response_delete_range, response_txn }: Respo
 }
 
 /** Lists the keys of a request. `response` determines which transaction branch ran and supplies the key of a lock. */
-export function keysOf(request: object, response: object | undefined): Keys {
-  const places = placesOf(request as AnyRequest, response as AnyResponse | undefined);
-  if (places.length === 0) return {};
-  const more = places.length - KEYS_MAX;
-  return more > 0 ? { keys: places.slice(0, KEYS_MAX), more } : { keys: places };
+export function extractKeys(request: object, response: object | undefined): AuditedKeys {
+  const specs = collectKeySpecs(request as AnyRequest, response as AnyResponse | undefined);
+  if (specs.length === 0) return {};
+  const more = specs.length - KEYS_MAX;
+  return more > 0 ? { keys: specs.slice(0, KEYS_MAX), more } : { keys: specs };
 }
 
-function placesOf(request: AnyRequest, response: AnyResponse | undefined): Place[] {
+function collectKeySpecs(request: AnyRequest, response: AnyResponse | undefined): KeySpec[] {
   const { key, range_end = '', success, failure, path, create_request, perm, leader } = request;
   if (success !== undefined && failure !== undefined) {
     const taken = response === undefined ? [...success, ...failure] : response.succeeded ? success : failure;
-    return taken.flatMap((op, i) => placesOfOp(op, response?.responses?.[i]));
+    return taken.flatMap((op, i) => collectOpKeySpecs(op, response?.responses?.[i]));
   }
   const inner = create_request ?? perm ?? leader ?? response?.leader;
-  if (inner !== undefined) return placesOf(inner, undefined);
+  if (inner !== undefined) return collectKeySpecs(inner, undefined);
   const name = key ?? path ?? response?.key;
-  return name === undefined ? [] : [placeOf(name, range_end)];
+  return name === undefined ? [] : [toKeySpec(name, range_end)];
 }
 
 /** Lists only writes, unless the whole transaction was rejected. */
-function placesOfOp(op: RequestOp, response: ResponseOp | undefined): Place[] {
-  if (op.request_txn !== undefined) return placesOf(op.request_txn, response?.response_txn);
+function collectOpKeySpecs(op: RequestOp, response: ResponseOp | undefined): KeySpec[] {
+  if (op.request_txn !== undefined) return collectKeySpecs(op.request_txn, response?.response_txn);
   if (op.request_range !== undefined && response !== undefined) return [];
   if (response?.response_delete_range?.deleted === 0) return [];
   const request = op.request_put ?? op.request_delete_range ?? op.request_range;
-  return request === undefined ? [] : placesOf(request, undefined);
+  return request === undefined ? [] : collectKeySpecs(request, undefined);
 }
 
-function placeOf(key: ByteString, end: ByteString): Place {
-  if (end === '') return textOf(key);
+function toKeySpec(key: ByteString, end: ByteString): KeySpec {
+  if (end === '') return formatKey(key);
   if (key === '\0' && end === '\0') return { prefix: '' };
-  if (end === prefixEnd(key) && end !== '\0') return { prefix: textOf(key) };
-  return end === '\0' ? { from: textOf(key) } : { from: textOf(key), to: textOf(end) };
+  if (end === prefixEnd(key) && end !== '\0') return { prefix: formatKey(key) };
+  return end === '\0' ? { from: formatKey(key) } : { from: formatKey(key), to: formatKey(end) };
 }
 
-function textOf(key: ByteString): string {
+function formatKey(key: ByteString): string {
   const bytes = fromByteString(key);
   const text = utf8ToText(bytes) ?? `base64:${toBase64(bytes)}`;
   return text.length > KEY_LENGTH_MAX ? `${text.slice(0, KEY_LENGTH_MAX)}...` : text;
 }
 
 /** Fields of lease, member, user and role requests that are safe to log. */
-const SETTINGS: ReadonlySet<string> = new Set(
+const LOGGED_FIELDS: ReadonlySet<string> = new Set(
   'name user role ID TTL peerURLs isLearner targetID memberID alarm version revision physical perm'.split(' '),
 );
 
 /** IDs are logged in hexadecimal, as in rosterctl. A server-assigned lease ID is taken from the response. */
-export function settingsOf(
+export function extractSettings(
   type: MessageType<object>,
   request: object,
   response: { ID?: bigint } = {},
@@ -120,16 +120,16 @@ export function settingsOf(
   const settings: Record<string, unknown> = {};
   for (const [name, { kind, enumType }] of Object.entries(type.fields)) {
     const value = (request as Record<string, unknown>)[name] || (name === 'ID' && response.ID);
-    if (!SETTINGS.has(name) || !value || (Array.isArray(value) && value.length === 0)) continue;
-    if (kind === 'key') settings[name] = textOf(value as ByteString);
-    else if (kind === 'message') settings[name] = nameOf(PermissionType, (value as Permission).permType);
+    if (!LOGGED_FIELDS.has(name) || !value || (Array.isArray(value) && value.length === 0)) continue;
+    if (kind === 'key') settings[name] = formatKey(value as ByteString);
+    else if (kind === 'message') settings[name] = findEnumName(PermissionType, (value as Permission).permType);
     else if (name === 'TTL') settings[name] = Number(value);
     else if (typeof value === 'bigint') settings[name] = BigInt.asUintN(64, value).toString(16);
     else if (enumType === undefined) settings[name] = value;
-    else settings[name] = nameOf(enumType, value as number);
+    else settings[name] = findEnumName(enumType, value as number);
   }
   return Object.keys(settings).length === 0 ? {} : { request: settings };
 }
 
-const nameOf = ({ values }: EnumType, value: number): string | undefined =>
+const findEnumName = ({ values }: EnumType, value: number): string | undefined =>
   Object.entries(values).find(([, number]) => number === value)?.[0];

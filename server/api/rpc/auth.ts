@@ -11,70 +11,70 @@ import { fromBase64 } from '../../../core/util/bytes.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
 import { isBcryptHash } from '../security/passwords.ts';
-import { afterReadIndex, header, proposed, type RpcContext } from './context.ts';
-import { authenticate } from './login.ts';
+import { afterReadIndex, createResponseHeader, proposeRequest, type RpcContext } from './context.ts';
+import { createAuthenticateMethod } from './login.ts';
 
 /** Reported as the permission of the root role. */
-const EVERYTHING: m.Permission = { permType: m.PermissionType.values.READWRITE, key: '', range_end: '\0' };
+const ROOT_PERMISSION: m.Permission = { permType: m.PermissionType.values.READWRITE, key: '', range_end: '\0' };
 
-export function authMethods(context: RpcContext): Method[] {
+export function createAuthMethods(context: RpcContext): Method[] {
   return [
-    unary(rpcs.authEnable, (call, request, done) => proposed(context, call, { auth_enable: request }, done)),
-    unary(rpcs.authDisable, (call, request, done) => proposed(context, call, { auth_disable: request }, done)),
-    status(context),
-    authenticate(context),
-    userAdd(context),
-    userChangePassword(context),
-    unary(rpcs.userDelete, (call, request, done) => proposed(context, call, { auth_user_delete: request }, done)),
+    unary(rpcs.authEnable, (call, request, done) => proposeRequest(context, call, { auth_enable: request }, done)),
+    unary(rpcs.authDisable, (call, request, done) => proposeRequest(context, call, { auth_disable: request }, done)),
+    createStatusMethod(context),
+    createAuthenticateMethod(context),
+    createUserAddMethod(context),
+    createChangePasswordMethod(context),
+    unary(rpcs.userDelete, (call, request, done) => proposeRequest(context, call, { auth_user_delete: request }, done)),
     unary(rpcs.userGrantRole, (call, request, done) =>
-      proposed(context, call, { auth_user_grant_role: request }, done),
+      proposeRequest(context, call, { auth_user_grant_role: request }, done),
     ),
     unary(rpcs.userRevokeRole, (call, request, done) =>
-      proposed(context, call, { auth_user_revoke_role: request }, done),
+      proposeRequest(context, call, { auth_user_revoke_role: request }, done),
     ),
-    unary(rpcs.roleAdd, (call, request, done) => proposed(context, call, { auth_role_add: request }, done)),
-    unary(rpcs.roleDelete, (call, request, done) => proposed(context, call, { auth_role_delete: request }, done)),
+    unary(rpcs.roleAdd, (call, request, done) => proposeRequest(context, call, { auth_role_add: request }, done)),
+    unary(rpcs.roleDelete, (call, request, done) => proposeRequest(context, call, { auth_role_delete: request }, done)),
     unary(rpcs.roleGrantPermission, (call, request, done) =>
-      proposed(context, call, { auth_role_grant_permission: request }, done),
+      proposeRequest(context, call, { auth_role_grant_permission: request }, done),
     ),
     unary(rpcs.roleRevokePermission, (call, request, done) =>
-      proposed(context, call, { auth_role_revoke_permission: request }, done),
+      proposeRequest(context, call, { auth_role_revoke_permission: request }, done),
     ),
-    ...readMethods(context),
+    ...createReadMethods(context),
   ];
 }
 
 /** Requires no authentication, because clients call it to find out whether they need credentials. */
-function status(context: RpcContext): Method {
+function createStatusMethod(context: RpcContext): Method {
   const { machine, node } = context;
   return unary(rpcs.authStatus, (_call, _request, done) =>
     node.linearizableRead((error) => {
       if (error !== undefined) return done(error);
       const { enabled, revision: authRevision } = machine.auth;
-      done({ header: header(context, machine.store.revision), enabled, authRevision });
+      done({ header: createResponseHeader(context, machine.store.revision), enabled, authRevision });
     }),
   );
 }
 
 // ---- passwords
 
-function userAdd(context: RpcContext): Method {
+function createUserAddMethod(context: RpcContext): Method {
   return unary(rpcs.userAdd, (call, request, done) => {
     const { name, options } = request;
     if (options?.no_password === true) {
       const auth_user_add = { name, password_hash: new Uint8Array(0), no_password: true };
-      return proposed(context, call, { auth_user_add }, done);
+      return proposeRequest(context, call, { auth_user_add }, done);
     }
     withHash(context, call, request.password, done, (password_hash) =>
-      proposed(context, call, { auth_user_add: { name, password_hash, no_password: false } }, done),
+      proposeRequest(context, call, { auth_user_add: { name, password_hash, no_password: false } }, done),
     );
   });
 }
 
-function userChangePassword(context: RpcContext): Method {
+function createChangePasswordMethod(context: RpcContext): Method {
   return unary(rpcs.userChangePassword, (call, { name, password, hashedPassword }, done) => {
     const change = (password_hash: Uint8Array) =>
-      proposed(context, call, { auth_user_change_password: { name, password_hash, no_password: false } }, done);
+      proposeRequest(context, call, { auth_user_change_password: { name, password_hash, no_password: false } }, done);
     if (password !== '' || hashedPassword === '') return withHash(context, call, password, done, change);
     // As in etcd 3.5 and later, accepting a hash lets operators copy a user to another cluster without knowing the
     // password.
@@ -93,16 +93,16 @@ function withHash<Res extends object>(
   call: CallContext,
   password: string,
   done: UnaryDone<Res>,
-  go: (hash: Uint8Array) => void,
+  onHash: (hash: Uint8Array) => void,
 ): void {
-  context.security.passwords.hash(password, (hash) => (hash instanceof RosterError ? done(hash) : go(hash)), call);
+  context.security.passwords.hash(password, (hash) => (hash instanceof RosterError ? done(hash) : onHash(hash)), call);
 }
 
 // ---- reads
 
-function readMethods(context: RpcContext): Method[] {
+function createReadMethods(context: RpcContext): Method[] {
   const { machine } = context;
-  const reading = <Req extends object, Res extends { header?: m.ResponseHeader | undefined }>(
+  const serveRead = <Req extends object, Res extends { header?: m.ResponseHeader | undefined }>(
     call: CallContext,
     request: Req,
     done: UnaryDone<Res>,
@@ -116,30 +116,30 @@ function readMethods(context: RpcContext): Method[] {
       () => {
         const result = read(machine.auth);
         if (result instanceof RosterError) return result;
-        return { header: header(context, machine.store.revision), ...result } as Res;
+        return { header: createResponseHeader(context, machine.store.revision), ...result } as Res;
       },
       done,
     );
 
   return [
     unary(rpcs.userGet, (call, request, done) =>
-      reading(call, request, done, (auth) => {
+      serveRead(call, request, done, (auth) => {
         const user = auth.user(request.name);
         return user === undefined ? rosterError('UserNotFound') : { roles: user.roles };
       }),
     ),
     unary(rpcs.userList, (call, request, done) =>
-      reading(call, request, done, (auth) => ({ users: auth.userNames() })),
+      serveRead(call, request, done, (auth) => ({ users: auth.userNames() })),
     ),
     unary(rpcs.roleGet, (call, request, done) =>
-      reading(call, request, done, (auth) => {
+      serveRead(call, request, done, (auth) => {
         const role = auth.role(request.role);
         if (role === undefined) return rosterError('RoleNotFound');
-        return { perm: role.name === ROOT_ROLE ? [EVERYTHING] : role.keyPermission };
+        return { perm: role.name === ROOT_ROLE ? [ROOT_PERMISSION] : role.keyPermission };
       }),
     ),
     unary(rpcs.roleList, (call, request, done) =>
-      reading(call, request, done, (auth) => ({ roles: auth.roleNames() })),
+      serveRead(call, request, done, (auth) => ({ roles: auth.roleNames() })),
     ),
   ];
 }

@@ -16,14 +16,14 @@ const CONTROL = /[\p{Cc}\u2028\u2029]/u;
  * Returns undefined if the client sent no author information, and INVALID_ARGUMENT if a header is malformed or too
  * long.
  */
-export function signatureOf(call: CallContext): Signature | RosterError | undefined {
+export function parseSignature(call: CallContext): Signature | RosterError | undefined {
   const sentName = call.metadata(AUTHOR_HEADER);
   const sentReason = call.metadata(REASON_HEADER);
   const { commonName = '' } = call;
   if (sentName === undefined && sentReason === undefined && commonName === '') return undefined;
-  const name = textOf(AUTHOR_HEADER, sentName, AUTHOR_BYTES_MAX);
+  const name = decodeHeader(AUTHOR_HEADER, sentName, AUTHOR_BYTES_MAX);
   if (name instanceof RosterError) return name;
-  const reason = textOf(REASON_HEADER, sentReason, REASON_BYTES_MAX);
+  const reason = decodeHeader(REASON_HEADER, sentReason, REASON_BYTES_MAX);
   if (reason instanceof RosterError) return reason;
   const automated = isAgentClient(name);
   if (call.admission !== undefined) {
@@ -35,18 +35,18 @@ export function signatureOf(call: CallContext): Signature | RosterError | undefi
 }
 
 /** `sent` has one character per byte. */
-function textOf(header: string, sent: ByteString | undefined, bytesMax: number): string | RosterError {
+function decodeHeader(header: string, sent: ByteString | undefined, bytesMax: number): string | RosterError {
   if (sent === undefined) return '';
   const unescaped = sent.replace(ESCAPED_BYTE, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
   const text = utf8ToText(fromByteString(unescaped))?.trim();
-  if (text === undefined) return refused(header, 'is not valid UTF-8: encode it with encodeURIComponent');
+  if (text === undefined) return invalidHeaderError(header, 'is not valid UTF-8: encode it with encodeURIComponent');
   if (CONTROL.test(text))
-    return refused(header, 'contains a line break or other control character: use a single line of text');
+    return invalidHeaderError(header, 'contains a line break or other control character: use a single line of text');
   const length = utf8Length(text);
   if (length <= bytesMax) return text;
-  return refused(header, `is too long: ${length} bytes (limit ${bytesMax})`);
+  return invalidHeaderError(header, `is too long: ${length} bytes (limit ${bytesMax})`);
 }
 
-function refused(header: string, why: string): RosterError {
-  return otherError(GrpcStatus.INVALID_ARGUMENT, `the ${header} header ${why}`);
+function invalidHeaderError(header: string, problem: string): RosterError {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `the ${header} header ${problem}`);
 }

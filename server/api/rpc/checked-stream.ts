@@ -5,7 +5,7 @@ import type { CheckDone, Responder } from '../../../lib/grpc/call/service.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
 
 /** Maximum number of messages awaiting a permission check, for transports that cannot apply backpressure. */
-export const CHECKS_WAITING_MAX = 1000;
+export const PENDING_CHECKS_MAX = 1000;
 
 const HALF_CLOSE = Symbol('the client has finished sending');
 
@@ -26,46 +26,46 @@ export class CheckedStream extends StreamInterceptor {
   }
 
   override message(request: object): void {
-    if (this.#waiting.length >= CHECKS_WAITING_MAX) this.refuse(tooMany());
-    else this.#take(request);
+    if (this.#waiting.length >= PENDING_CHECKS_MAX) this.reject(tooManyPendingError());
+    else this.#enqueue(request);
   }
 
   override halfClose(): void {
-    this.#take(HALF_CLOSE);
+    this.#enqueue(HALF_CLOSE);
   }
 
-  protected override finished(): void {
+  protected override onFinished(): void {
     this.#waiting = [];
   }
 
-  #take(next: object | typeof HALF_CLOSE): void {
+  #enqueue(next: object | typeof HALF_CLOSE): void {
     this.#waiting.push(next);
-    while (!this.#busy && !this.over && this.#waiting.length > 0) this.#step(this.#waiting.shift()!);
-    this.#hold?.waiting(this.#waiting.length);
+    while (!this.#busy && !this.closed && this.#waiting.length > 0) this.#process(this.#waiting.shift()!);
+    this.#hold?.updatePending(this.#waiting.length);
   }
 
-  #step(next: object | typeof HALF_CLOSE): void {
+  #process(next: object | typeof HALF_CLOSE): void {
     if (typeof next === 'symbol') {
       super.halfClose();
       return;
     }
     this.#busy = true;
-    let waited = false;
-    this.#check(next, (refusal) => {
+    let isAsync = false;
+    this.#check(next, (denial) => {
       this.#busy = false;
-      if (refusal === undefined) super.message(next);
-      else this.refuse(refusal);
-      if (waited) this.#goOn();
+      if (denial === undefined) super.message(next);
+      else this.reject(denial);
+      if (isAsync) this.#resume();
     });
-    waited = true;
+    isAsync = true;
   }
 
-  #goOn(): void {
-    while (!this.#busy && !this.over && this.#waiting.length > 0) this.#step(this.#waiting.shift()!);
-    this.#hold?.waiting(this.#waiting.length);
+  #resume(): void {
+    while (!this.#busy && !this.closed && this.#waiting.length > 0) this.#process(this.#waiting.shift()!);
+    this.#hold?.updatePending(this.#waiting.length);
   }
 }
 
-function tooMany(): RosterError {
+function tooManyPendingError(): RosterError {
   return otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many pending requests on one stream');
 }

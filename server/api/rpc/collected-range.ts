@@ -8,23 +8,23 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import { decodePair } from '../../../core/mvcc/pairs.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { type KeyValue, type RangeRequest, RangeResponse, SortTarget } from '../../../core/wire/messages.ts';
-import type { PiecedReply, PieceSink } from '../../../lib/grpc/call/pieced-reply.ts';
+import type { ChunkedReply, ChunkSink } from '../../../lib/grpc/call/pieced-reply.ts';
 import type { CallContext } from '../../../lib/grpc/call/service.ts';
-import { completed, header, type RpcContext } from './context.ts';
-import { EncodedPairs, fieldBytes } from './encoded-pairs.ts';
-import { PacedReading, PIECE } from './paced-reading.ts';
-import { reserveFor, type Share, SMALL_READ_BYTES, tooLargeRead } from './read-budget.ts';
-import { inSlices } from './slice-pause.ts';
+import { completeResponse, createResponseHeader, type RpcContext } from './context.ts';
+import { computeFieldBytes, EncodedPairs } from './encoded-pairs.ts';
+import { CHUNK_LIMITS, ReadPacer } from './paced-reading.ts';
+import { type Reservation, readTooLargeError, reserveForOpenRead, SMALL_READ_BYTES } from './read-budget.ts';
+import { runInSlices } from './slice-pause.ts';
 
 /** Upper bound on the encoded size of a key-value pair, excluding the key and value. */
-const NUMBERS_BYTES = 64;
+const PAIR_METADATA_BYTES = 64;
 /** Memory overhead per key-value pair when sorting by value, in addition to its encoded size. */
-const VALUE_BYTES = 200;
+const VALUE_SORT_OVERHEAD_BYTES = 200;
 /** Number of key-value pairs measured per event loop turn. */
 const MEASURED_PER_TURN = 2000;
 
 /**
- * `done` receives a complete response if the result is small or the transport does not accept chunks, and a PiecedReply
+ * `done` receives a complete response if the result is small or the transport does not accept chunks, and a ChunkedReply
  * otherwise.
  */
 export function collectRange(
@@ -32,20 +32,20 @@ export function collectRange(
   call: CallContext,
   request: RangeRequest,
   reader: RangeReader,
-  done: (result: RangeResponse | PiecedReply | RosterError) => void,
+  done: (result: RangeResponse | ChunkedReply | RosterError) => void,
 ): void {
   const fail = (error: RosterError): true => {
-    reader.held.letGo();
+    reader.held.release();
     done(error);
     return true;
   };
-  const estimate = new Estimate(request);
-  inSlices(context, () => {
+  const estimate = new MemoryEstimate(request);
+  runInSlices(context, () => {
     const measured = reader.measure((bytes) => estimate.add(bytes));
     if (measured instanceof RosterError) return fail(measured);
     if (call.cancelled) return fail(rosterError('Canceled'));
     if (!measured) return false;
-    reserveFor(context.reads, reader.held, estimate.bytes(reader.measuredKeyBytes), call, (share) => {
+    reserveForOpenRead(context.reads, reader.held, estimate.bytes(reader.measuredKeyBytes), call, (share) => {
       if (share instanceof RosterError) return done(share);
       readAll(context, call, { request, reader, share }, (result) => {
         if (!('pieced' in result)) share.release();
@@ -57,7 +57,7 @@ export function collectRange(
 }
 
 /** Computes an upper bound on the memory that the result needs. */
-class Estimate {
+class MemoryEstimate {
   readonly #request: RangeRequest;
   #pairs = 0;
   #bytes = 0;
@@ -75,125 +75,127 @@ class Estimate {
 
   bytes(keyBytes: number): number {
     const { limit, keys_only, sort_target } = this.#request;
-    const all = (keys_only ? keyBytes : this.#bytes) + this.#pairs * NUMBERS_BYTES;
+    const all = (keys_only ? keyBytes : this.#bytes) + this.#pairs * PAIR_METADATA_BYTES;
     const comparesValues = sort_target === SortTarget.values.VALUE;
-    const compared = comparesValues ? this.#bytes + this.#pairs * VALUE_BYTES : 0;
+    const compared = comparesValues ? this.#bytes + this.#pairs * VALUE_SORT_OVERHEAD_BYTES : 0;
     if (limit <= 0 || limit > KEPT_LIMIT_MAX) return all + compared;
     // The buffer grows to twice the limit plus one slice before it is trimmed back to the top results.
-    const kept = 2 * (limit + 1) + PIECE.pairs;
-    const each = (this.#largest + NUMBERS_BYTES) * (comparesValues ? 2 : 1) + (comparesValues ? VALUE_BYTES : 0);
-    return Math.min(all + compared, kept * each);
+    const kept = 2 * (limit + 1) + CHUNK_LIMITS.pairs;
+    const bytesPerPair =
+      (this.#largest + PAIR_METADATA_BYTES) * (comparesValues ? 2 : 1) +
+      (comparesValues ? VALUE_SORT_OVERHEAD_BYTES : 0);
+    return Math.min(all + compared, kept * bytesPerPair);
   }
 }
 
-interface Reserved {
+interface ReservedRead {
   readonly request: RangeRequest;
   readonly reader: RangeReader;
-  readonly share: Share;
+  readonly share: Reservation;
 }
 
 function readAll(
   context: RpcContext,
   call: CallContext,
-  { request, reader, share }: Reserved,
-  done: (result: RangeResponse | PiecedReply | RosterError) => void,
+  { request, reader, share }: ReservedRead,
+  done: (result: RangeResponse | ChunkedReply | RosterError) => void,
 ): void {
   const collected = new CollectedPairs(request);
   const take = (pair: Uint8Array) => collected.add(pair);
-  inSlices(context, () => {
-    let refused = reader.stepEncoded(PIECE, take);
+  runInSlices(context, () => {
+    let error = reader.stepEncoded(CHUNK_LIMITS, take);
     collected.endSlice();
     // Filters and larger key-value pairs can make the estimate inaccurate, so enforce the limit on the actual size.
-    if (collected.bytes > share.bytes + SMALL_READ_BYTES) refused ??= tooLargeRead(share.bytes);
-    if (call.cancelled) refused ??= rosterError('Canceled');
-    if (refused === undefined && !reader.done) return false;
-    reader.held.letGo();
-    if (refused !== undefined) done(refused);
-    else answer(context, call, { request, reader, share }, collected, done);
+    if (collected.bytes > share.bytes + SMALL_READ_BYTES) error ??= readTooLargeError(share.bytes);
+    if (call.cancelled) error ??= rosterError('Canceled');
+    if (error === undefined && !reader.done) return false;
+    reader.held.release();
+    if (error !== undefined) done(error);
+    else respond(context, call, { request, reader, share }, collected, done);
     return true;
   });
 }
 
-function answer(
+function respond(
   context: RpcContext,
   call: CallContext,
-  { reader, share }: Reserved,
+  { reader, share }: ReservedRead,
   collected: CollectedPairs,
-  done: (result: RangeResponse | PiecedReply) => void,
+  done: (result: RangeResponse | ChunkedReply) => void,
 ): void {
   const last = { more: collected.more, count: reader.count };
-  const begun = { header: header(context, reader.held.storeRevision) };
+  const head = { header: createResponseHeader(context, reader.held.storeRevision) };
   if (call.takesPieces !== true || collected.bytes <= SMALL_READ_BYTES) {
     const kvs: KeyValue[] = [];
     const all = { pairs: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
     collected.take(all, (pair) => kvs.push(decodePair(pair.slice())));
-    done(completed(context, { ...begun, kvs, ...last }) as RangeResponse);
+    done(completeResponse(context, { ...head, kvs, ...last }) as RangeResponse);
     return;
   }
   let bytes = 0;
-  inSlices(context, () => {
+  runInSlices(context, () => {
     const measured = collected.measure(MEASURED_PER_TURN, (pairBytes) => {
-      bytes += fieldBytes(pairBytes);
+      bytes += computeFieldBytes(pairBytes);
     });
     if (!measured && !call.cancelled) return false;
-    const [first, end] = [encode(RangeResponse, begun), encode(RangeResponse, last)];
+    const [first, end] = [encode(RangeResponse, head), encode(RangeResponse, last)];
     done(new CollectedReply(context, collected, share, { first, bytes, last: end }));
     return true;
   });
 }
 
 const pairs = new EncodedPairs();
-const take = (pair: Uint8Array): void => pairs.add(pair);
+const addPair = (pair: Uint8Array): void => pairs.add(pair);
 
-class CollectedReply implements PiecedReply {
+class CollectedReply implements ChunkedReply {
   readonly pieced = true;
   readonly bytes: number;
   readonly #collected: CollectedPairs;
   readonly #last: Uint8Array;
-  readonly #pace: PacedReading;
+  readonly #pacer: ReadPacer;
   #first: Uint8Array | undefined;
-  #sink: PieceSink | undefined;
+  #sink: ChunkSink | undefined;
 
   constructor(
     context: RpcContext,
     collected: CollectedPairs,
-    share: Share,
+    share: Reservation,
     { first, bytes, last }: { first: Uint8Array; bytes: number; last: Uint8Array },
   ) {
     this.#collected = collected;
     this.#first = first;
     this.#last = last;
     this.bytes = first.length + bytes + last.length;
-    this.#pace = new PacedReading(context, {
+    this.#pacer = new ReadPacer(context, {
       share,
-      piece: () => this.#piece(this.#sink!),
+      piece: () => this.#writeChunk(this.#sink!),
       fail: (error) => this.#sink!.fail(error),
     });
   }
 
-  begin(sink: PieceSink): void {
+  begin(sink: ChunkSink): void {
     this.#sink = sink;
-    this.#pace.step();
+    this.#pacer.step();
   }
 
   drained(): void {
-    this.#pace.drained();
+    this.#pacer.drained();
   }
 
   cancel(): void {
-    this.#pace.stop();
+    this.#pacer.stop();
   }
 
-  #piece(sink: PieceSink): boolean {
+  #writeChunk(sink: ChunkSink): boolean {
     if (this.#first !== undefined) {
       const first = this.#first;
       this.#first = undefined;
       return sink.write(first);
     }
-    const over = this.#collected.take(PIECE, take);
-    const goesOn = sink.write(pairs.take());
-    if (!over || this.#pace.over) return goesOn;
-    this.#pace.stop();
+    const isLast = this.#collected.take(CHUNK_LIMITS, addPair);
+    const canWrite = sink.write(pairs.take());
+    if (!isLast || this.#pacer.stopped) return canWrite;
+    this.#pacer.stop();
     sink.write(this.#last);
     sink.end();
     return false;

@@ -15,7 +15,7 @@ import type { Identity } from '../../config/identity.ts';
 import type { SpaceQuota } from '../../member/upkeep/quota.ts';
 import { Schemas } from '../schemas/schemas.ts';
 import { Security } from '../security/security.ts';
-import { signatureOf } from './author.ts';
+import { parseSignature } from './author.ts';
 import { ReadBudget } from './read-budget.ts';
 
 export interface RpcContext {
@@ -59,7 +59,7 @@ export interface RpcLimits {
 }
 
 /** Creates a context whose members come from the state machine. Security defaults to etcd's defaults. */
-export function rpcContext(
+export function createRpcContext(
   parts: Pick<RpcContext, 'identity' | 'node' | 'machine' | 'limits' | 'quota' | 'audit' | 'stopping'> & {
     security?: Security;
     reads?: ReadBudget;
@@ -86,13 +86,13 @@ export interface WithHeader {
 }
 
 /** Creates a response header for this member. `revision` is 0 for calls that do not involve the keyspace. */
-export function header(context: RpcContext, revision: number): ResponseHeader {
+export function createResponseHeader(context: RpcContext, revision: number): ResponseHeader {
   const { clusterId, memberId } = context.identity;
   return { cluster_id: clusterId, member_id: memberId, revision, raft_term: context.node.term };
 }
 
 /** Adds the cluster ID, member ID and term to the response header. The state machine sets only the revision. */
-export function completed<T extends object>(context: RpcContext, result: T | RosterError): T | RosterError {
+export function completeResponse<T extends object>(context: RpcContext, result: T | RosterError): T | RosterError {
   context.answers.count++;
   if (result instanceof RosterError) return result;
   const { header: begun } = result as WithHeader;
@@ -108,21 +108,21 @@ export function completed<T extends object>(context: RpcContext, result: T | Ros
  * Proposes `request` on behalf of the caller and responds with the result of applying it. The node takes ownership of
  * `request`. Values must conform to the schemas of their prefixes.
  */
-export function proposed<R extends ProposedRequest>(
+export function proposeRequest<R extends ProposedRequest>(
   context: RpcContext,
   call: CallContext,
   request: R,
   done: (result: ResultOf<R>) => void,
 ): void {
-  const pairs = context.schemas.concerned(request);
+  const pairs = context.schemas.findPairsToCheck(request);
   if (pairs.length === 0) {
     proposeNow(context, call, request, done);
     return;
   }
   const check: CheckDone = (denied) => {
     if (denied !== undefined) return done(denied);
-    context.schemas.check(pairs, (refusal) => {
-      if (refusal !== undefined) done(refusal);
+    context.schemas.check(pairs, (violation) => {
+      if (violation !== undefined) done(violation);
       else if (call.cancelled) done(rosterError('Canceled'));
       else proposeNow(context, call, request, done);
     });
@@ -139,16 +139,16 @@ function proposeNow<R extends ProposedRequest>(
   request: R,
   done: (result: ResultOf<R>) => void,
 ): void {
-  const signature = signatureOf(call);
+  const signature = parseSignature(call);
   if (signature instanceof RosterError) {
     done(signature);
     return;
   }
   if (signature !== undefined && context.machine.keepsAuthors) (request as ProposedRequest).signature = signature;
-  const answer = (result: ResultOf<R>) => done(completed(context, result));
-  if (call.admission !== undefined) call.admission.propose(request, answer);
-  else if (!context.machine.auth.enabled) context.node.propose(request, answer);
-  else answer(switchedOn());
+  const respond = (result: ResultOf<R>) => done(completeResponse(context, result));
+  if (call.admission !== undefined) call.admission.propose(request, respond);
+  else if (!context.machine.auth.enabled) context.node.propose(request, respond);
+  else respond(authJustEnabledError());
 }
 
 /**
@@ -167,8 +167,8 @@ export function afterReadIndex<Res extends object>(
     if (error !== undefined) done(error);
     else if (call.cancelled) done(rosterError('Canceled'));
     // Fast path while auth is disabled; the last branch gives the same result.
-    else if (call.admission === undefined && !context.machine.auth.enabled) done(completed(context, read()));
-    else permitted(context, call, request, (refusal) => done(refusal ?? completed(context, read())));
+    else if (call.admission === undefined && !context.machine.auth.enabled) done(completeResponse(context, read()));
+    else checkPermission(context, call, request, (denial) => done(denial ?? completeResponse(context, read())));
   };
   if (serializable) run();
   else queueLinearizableRead(context, call, run);
@@ -192,12 +192,12 @@ export function queueLinearizableRead(
 /**
  * Checks the caller's permission for `request` against this member's state. `done` runs before that state can change.
  */
-export function permitted(context: RpcContext, call: CallContext, request: object, done: CheckDone): void {
+export function checkPermission(context: RpcContext, call: CallContext, request: object, done: CheckDone): void {
   if (call.admission !== undefined) call.admission.check(request, done);
-  else done(context.machine.auth.enabled ? switchedOn() : undefined);
+  else done(context.machine.auth.enabled ? authJustEnabledError() : undefined);
 }
 
 /** Auth was enabled during the call, so the caller was never identified. The client must retry. */
-function switchedOn(): RosterError {
+function authJustEnabledError(): RosterError {
   return rosterError('AuthOldRevision');
 }

@@ -10,57 +10,58 @@ import { bytesEqual, prefixEnd } from '../../../core/util/bytes.ts';
 import * as m from '../../../core/wire/messages.ts';
 import type { Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { stream, unary } from '../../../lib/grpc/call/service.ts';
-import { answerWith, asPlain, InnerCalls, type InnerMethods } from './inner-calls.ts';
+import { InnerCalls, type InnerMethods, respondWith, toPlainError } from './inner-calls.ts';
 import {
   awaitTurn,
-  claimKey,
+  buildClaimKey,
+  buildOldestKeyRequest,
+  cleanUp,
+  compareCreateRevision,
+  ensureLease,
   getOp,
-  madeAt,
-  oldest,
   plainError,
   putOp,
-  session,
-  undo,
-  withdraw,
+  releaseClaim,
 } from './lock-queue.ts';
 
 const LEADER_MISSING = '"leader" field must be provided';
 const NOT_LEADER = 'election: not leader';
 
-export function electionMethods(inner: InnerMethods): Method[] {
+export function createElectionMethods(inner: InnerMethods): Method[] {
   return [
-    unary(rpcs.campaign, (call, request, done) => answerWith(inner, call, (calls) => campaign(calls, request), done)),
-    unary(rpcs.proclaim, (call, request, done) => answerWith(inner, call, (calls) => proclaim(calls, request), done)),
-    unary(rpcs.leader, (call, request, done) => answerWith(inner, call, (calls) => leader(calls, request), done)),
+    unary(rpcs.campaign, (call, request, done) => respondWith(inner, call, (calls) => campaign(calls, request), done)),
+    unary(rpcs.proclaim, (call, request, done) => respondWith(inner, call, (calls) => proclaim(calls, request), done)),
+    unary(rpcs.leader, (call, request, done) => respondWith(inner, call, (calls) => findLeader(calls, request), done)),
     stream(rpcs.observe, (call, responder) => new Observation(new InnerCalls(inner, call), responder)),
-    unary(rpcs.resign, (call, request, done) => answerWith(inner, call, (calls) => resign(calls, request), done)),
+    unary(rpcs.resign, (call, request, done) => respondWith(inner, call, (calls) => resign(calls, request), done)),
   ];
 }
 
 async function campaign(calls: InnerCalls, request: m.CampaignRequest): Promise<m.CampaignResponse> {
   const { name, value } = request;
-  const { lease, own } = await session(calls, request.lease);
+  const { lease, own } = await ensureLease(calls, request.lease);
   const prefix = `${name}/`;
-  const key = claimKey(prefix, lease);
+  const key = buildClaimKey(prefix, lease);
   const revoke = () => (own ? calls.revoke(lease) : Promise.resolve());
-  const made = await calls
-    .txn({ compare: [madeAt(key, 0)], success: [putOp(key, value, lease)], failure: [getOp({ key })] })
+  const created = await calls
+    .txn({ compare: [compareCreateRevision(key, 0)], success: [putOp(key, value, lease)], failure: [getOp({ key })] })
     .catch(async (error: unknown) => {
-      await undo(revoke);
+      await cleanUp(revoke);
       throw error;
     });
-  const { succeeded, responses, header } = made;
-  const known = responses[0]!.response_range?.kvs[0];
-  const claim = { key, revision: succeeded ? header!.revision : known!.create_revision };
+  const { succeeded, responses, header } = created;
+  const existing = responses[0]!.response_range?.kvs[0];
+  const claim = { key, revision: succeeded ? header!.revision : existing!.create_revision };
   const leaderKey = { name, key, rev: claim.revision, lease };
   try {
-    calls.check();
-    if (known !== undefined && !bytesEqual(known.value, value)) await proclaim(calls, { leader: leaderKey, value });
+    calls.throwIfEnded();
+    if (existing !== undefined && !bytesEqual(existing.value, value))
+      await proclaim(calls, { leader: leaderKey, value });
     if (!(await awaitTurn(calls, prefix, claim))) throw plainError(NOT_LEADER);
-    calls.check();
+    calls.throwIfEnded();
     return { header, leader: leaderKey };
   } catch (error) {
-    await undo(() => withdraw(calls, claim), revoke);
+    await cleanUp(() => releaseClaim(calls, claim), revoke);
     throw error;
   }
 }
@@ -68,13 +69,16 @@ async function campaign(calls: InnerCalls, request: m.CampaignRequest): Promise<
 async function proclaim(calls: InnerCalls, { leader: by, value }: m.ProclaimRequest): Promise<m.ProclaimResponse> {
   if (by === undefined) throw plainError(LEADER_MISSING);
   const { key, rev, lease } = by;
-  const { succeeded, header } = await calls.txn({ compare: [madeAt(key, rev)], success: [putOp(key, value, lease)] });
+  const { succeeded, header } = await calls.txn({
+    compare: [compareCreateRevision(key, rev)],
+    success: [putOp(key, value, lease)],
+  });
   if (!succeeded) throw plainError(NOT_LEADER);
   return { header };
 }
 
-async function leader(calls: InnerCalls, { name }: m.LeaderRequest): Promise<m.LeaderResponse> {
-  const { kvs, header } = await calls.range(oldest(`${name}/`));
+async function findLeader(calls: InnerCalls, { name }: m.LeaderRequest): Promise<m.LeaderResponse> {
+  const { kvs, header } = await calls.range(buildOldestKeyRequest(`${name}/`));
   if (kvs[0] === undefined) throw plainError('election: no leader');
   return { header, kv: kvs[0] };
 }
@@ -82,7 +86,7 @@ async function leader(calls: InnerCalls, { name }: m.LeaderRequest): Promise<m.L
 /** Succeeds even if the caller is no longer the leader. */
 async function resign(calls: InnerCalls, { leader: by }: m.ResignRequest): Promise<m.ResignResponse> {
   if (by === undefined) throw plainError(LEADER_MISSING);
-  const { header } = await withdraw(calls, { key: by.key, revision: by.rev });
+  const { header } = await releaseClaim(calls, { key: by.key, revision: by.rev });
   return { header };
 }
 
@@ -93,27 +97,27 @@ async function resign(calls: InnerCalls, { leader: by }: m.ResignRequest): Promi
 class Observation implements StreamHandler<m.LeaderRequest> {
   readonly #calls: InnerCalls;
   readonly #responder: Responder<m.LeaderResponse>;
-  #begun = false;
-  #drained: (() => void) | undefined;
-  #over = false;
+  #started = false;
+  #onDrain: (() => void) | undefined;
+  #closed = false;
 
   constructor(calls: InnerCalls, responder: Responder<m.LeaderResponse>) {
     this.#calls = calls;
     this.#responder = responder;
     responder.onDrain = () => {
-      const drained = this.#drained;
-      this.#drained = undefined;
+      const drained = this.#onDrain;
+      this.#onDrain = undefined;
       drained?.();
     };
   }
 
   message({ name }: m.LeaderRequest): void {
-    if (this.#begun) return;
-    this.#begun = true;
+    if (this.#started) return;
+    this.#started = true;
     this.#run(`${name}/`).catch((error: unknown) => {
-      const reason: RosterError = asPlain(error);
-      if (this.#over) return;
-      this.#over = true;
+      const reason: RosterError = toPlainError(error);
+      if (this.#closed) return;
+      this.#closed = true;
       this.#calls.end();
       this.#responder.end(reason);
     });
@@ -122,25 +126,25 @@ class Observation implements StreamHandler<m.LeaderRequest> {
   halfClose(): void {}
 
   cancel(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#calls.end();
-    this.#drained?.();
+    this.#onDrain?.();
   }
 
   async #run(prefix: string): Promise<void> {
-    while (!this.#over) {
-      const { kvs, header } = await this.#calls.range(oldest(prefix));
+    while (!this.#closed) {
+      const { kvs, header } = await this.#calls.range(buildOldestKeyRequest(prefix));
       const kv = kvs[0];
-      if (kv === undefined) await this.#untilPut(prefix, header!.revision + 1);
+      if (kv === undefined) await this.#waitForPut(prefix, header!.revision + 1);
       else {
         await this.#send({ header, kv });
-        await this.#follow(kv.key, header!.revision + 1);
+        await this.#watchLeader(kv.key, header!.revision + 1);
       }
     }
   }
 
   /** Waits until a key may exist under the prefix. */
-  async #untilPut(prefix: string, start_revision: number): Promise<void> {
+  async #waitForPut(prefix: string, start_revision: number): Promise<void> {
     const range_end = prefixEnd(prefix);
     const watch = this.#calls.watch({
       key: prefix,
@@ -156,7 +160,7 @@ class Observation implements StreamHandler<m.LeaderRequest> {
   }
 
   /** Sends each value that the leader proclaims, until its key is deleted. */
-  async #follow(key: string, start_revision: number): Promise<void> {
+  async #watchLeader(key: string, start_revision: number): Promise<void> {
     const watch = this.#calls.watch({ key, start_revision });
     try {
       for (;;) {
@@ -173,10 +177,10 @@ class Observation implements StreamHandler<m.LeaderRequest> {
   }
 
   async #send(response: m.LeaderResponse): Promise<void> {
-    this.#calls.check();
-    if (this.#over || this.#responder.send(response)) return;
+    this.#calls.throwIfEnded();
+    if (this.#closed || this.#responder.send(response)) return;
     await new Promise<void>((resolve) => {
-      this.#drained = resolve;
+      this.#onDrain = resolve;
     });
   }
 }

@@ -8,7 +8,7 @@ import { assert } from '../../../core/util/assert.ts';
 const KVS_TAG = 0x12;
 const LENGTH_BYTES_MAX = 5;
 /** A buffer that grows beyond this size is not reused for the next chunk. */
-const KEPT_BYTES_MAX = 1024 * 1024;
+const RETAINED_BYTES_MAX = 1024 * 1024;
 const BYTES_MIN = 128 * 1024;
 
 export class EncodedPairs {
@@ -17,8 +17,8 @@ export class EncodedPairs {
 
   /** Copies `pair`, an encoded mvccpb.KeyValue. */
   add(pair: Uint8Array): void {
-    const most = this.#length + 1 + LENGTH_BYTES_MAX + pair.length;
-    if (most > this.#bytes.length) this.#grow(most);
+    const needed = this.#length + 1 + LENGTH_BYTES_MAX + pair.length;
+    if (needed > this.#bytes.length) this.#grow(needed);
     const bytes = this.#bytes;
     let at = this.#length;
     bytes[at++] = KVS_TAG;
@@ -33,7 +33,7 @@ export class EncodedPairs {
   take(): Uint8Array {
     const piece = this.#bytes.subarray(0, this.#length);
     this.#length = 0;
-    if (this.#bytes.length > KEPT_BYTES_MAX) this.#bytes = new Uint8Array(BYTES_MIN);
+    if (this.#bytes.length > RETAINED_BYTES_MAX) this.#bytes = new Uint8Array(BYTES_MIN);
     return piece;
   }
 
@@ -47,7 +47,7 @@ export class EncodedPairs {
 }
 
 /** Returns the number of bytes that {@link EncodedPairs.add} writes for a key-value pair of size `pairBytes`. */
-export function fieldBytes(pairBytes: number): number {
+export function computeFieldBytes(pairBytes: number): number {
   assert(pairBytes < 2 ** 31, 'a pair fits into a message');
   let lengthBytes = 1;
   for (let rest = pairBytes; rest >= 0x80; rest >>>= 7) lengthBytes++;

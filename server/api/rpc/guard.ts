@@ -32,23 +32,23 @@ import { StreamInterceptor } from './stream-interceptor.ts';
  */
 export const LEADERLESS_ELECTIONS_MAX = 3;
 /** etcd's default election timeout, used if {@link RpcLimits} does not set one. */
-const ELECTION_MS = 1000;
+const DEFAULT_ELECTION_MS = 1000;
 
 /** Metadata key that identifies the client; etcd clients send their version. Any value is accepted and counted. */
 export const CLIENT_API_VERSION = 'client-api-version';
 
-export function guarded(context: RpcContext, methods: readonly Method[]): Method[] {
+export function withGuards(context: RpcContext, methods: readonly Method[]): Method[] {
   const guard = new Guard(context);
-  return methods.map((method) => (method.kind === 'unary' ? guard.unary(method) : guard.stream(method)));
+  return methods.map((method) => (method.kind === 'unary' ? guard.unary(method) : guard.wrapStream(method)));
 }
 
 class Guard {
   readonly #context: RpcContext;
-  readonly #leaderWatch: LeaderWatch;
+  readonly #leaderMonitor: LeaderMonitor;
 
   constructor(context: RpcContext) {
     this.#context = context;
-    this.#leaderWatch = new LeaderWatch(context);
+    this.#leaderMonitor = new LeaderMonitor(context);
   }
 
   unary(method: UnaryMethod): UnaryMethod {
@@ -58,8 +58,8 @@ class Guard {
       handle: (call, request, done) => {
         const forLearner =
           learner === 'always' || (learner === 'serializable' && (request as RangeRequest).serializable);
-        const refusal = this.#refusal(call, forLearner);
-        if (refusal !== undefined) done(refusal);
+        const rejection = this.#checkPreconditions(call, forLearner);
+        if (rejection !== undefined) done(rejection);
         else if (access.when === 'never' || !this.#context.machine.auth.enabled) method.handle(call, request, done);
         else this.#admit(method, call, request, done);
       },
@@ -71,16 +71,16 @@ class Guard {
     const { access } = method;
     const admission = new CallAdmission(this.#context, call, access);
     call.admission = admission;
-    const answer: UnaryDone<object> = (result) => {
+    const respond: UnaryDone<object> = (result) => {
       if (result instanceof RosterError) return done(result);
       assert(admission.decided, `${method.path} replied without an authorization check`);
-      admission.checkAnswer(result, (refusal) => done(refusal ?? result));
+      admission.checkResponse(result, (denial) => done(denial ?? result));
     };
-    if (access.when === 'handler') method.handle(call, request, answer);
+    if (access.when === 'handler') method.handle(call, request, respond);
     else {
-      this.#check(access, admission, request, (refusal) => {
-        if (refusal === undefined) method.handle(call, request, answer);
-        else done(refusal);
+      this.#check(access, admission, request, (denial) => {
+        if (denial === undefined) method.handle(call, request, respond);
+        else done(denial);
       });
     }
   }
@@ -95,17 +95,17 @@ class Guard {
     }
   }
 
-  stream(method: StreamMethod): StreamMethod {
+  wrapStream(method: StreamMethod): StreamMethod {
     return {
       ...method,
       open: (call, responder) => {
-        const refusal = this.#refusal(call, method.learner === 'always');
-        if (refusal !== undefined) {
-          responder.end(refusal);
+        const rejection = this.#checkPreconditions(call, method.learner === 'always');
+        if (rejection !== undefined) {
+          responder.end(rejection);
           return IGNORE_ALL;
         }
-        if (!demandsLeader(call)) return this.#open(method, call, responder);
-        const stream = new LedStream(responder, this.#leaderWatch);
+        if (!requiresLeader(call)) return this.#open(method, call, responder);
+        const stream = new RequireLeaderStream(responder, this.#leaderMonitor);
         return stream.begin(this.#open(method, call, stream));
       },
     };
@@ -130,10 +130,10 @@ class Guard {
     return stream.begin(method.open(call, stream));
   }
 
-  #refusal(call: CallContext, forLearner: boolean): RosterError | undefined {
+  #checkPreconditions(call: CallContext, forLearner: boolean): RosterError | undefined {
     if (!forLearner && this.#context.isLearner()) return rosterError('NotSupportedForLearner');
     if (!isUtf8Text(call.metadata(CLIENT_API_VERSION))) return rosterError('InvalidClientAPIVersion');
-    if (demandsLeader(call) && !hasLeader(this.#context)) return rosterError('NoLeader');
+    if (requiresLeader(call) && !hasLeader(this.#context)) return rosterError('NoLeader');
     return undefined;
   }
 }
@@ -145,7 +145,7 @@ function isUtf8Text(text: string | undefined): boolean {
   return text === undefined || /^[ -~]*$/.test(text) || utf8ToText(fromByteString(text)) !== undefined;
 }
 
-function demandsLeader(call: CallContext): boolean {
+function requiresLeader(call: CallContext): boolean {
   return call.metadata('hasleader') === 'true';
 }
 
@@ -157,58 +157,58 @@ function hasLeader(context: RpcContext): boolean {
  * Closes streams that require a leader after {@link LEADERLESS_ELECTIONS_MAX} leaderless election timeouts. Polls once
  * per election timeout while any such stream is open.
  */
-class LeaderWatch {
+class LeaderMonitor {
   readonly #context: RpcContext;
-  readonly #streams = new Set<LedStream>();
+  readonly #streams = new Set<RequireLeaderStream>();
   #timer: NodeJS.Timeout | undefined;
-  #leaderless = 0;
+  #leaderlessTicks = 0;
 
   constructor(context: RpcContext) {
     this.#context = context;
   }
 
-  add(stream: LedStream): void {
+  add(stream: RequireLeaderStream): void {
     this.#streams.add(stream);
     if (this.#timer !== undefined) return;
-    this.#leaderless = 0;
-    this.#timer = setInterval(() => this.#look(), this.#context.limits.electionMs ?? ELECTION_MS);
+    this.#leaderlessTicks = 0;
+    this.#timer = setInterval(() => this.#poll(), this.#context.limits.electionMs ?? DEFAULT_ELECTION_MS);
     this.#timer.unref();
   }
 
-  delete(stream: LedStream): void {
+  delete(stream: RequireLeaderStream): void {
     this.#streams.delete(stream);
     if (this.#streams.size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
-  #look(): void {
-    this.#leaderless = hasLeader(this.#context) ? 0 : this.#leaderless + 1;
-    if (this.#leaderless < LEADERLESS_ELECTIONS_MAX) return;
-    for (const stream of [...this.#streams]) stream.leaderLost();
+  #poll(): void {
+    this.#leaderlessTicks = hasLeader(this.#context) ? 0 : this.#leaderlessTicks + 1;
+    if (this.#leaderlessTicks < LEADERLESS_ELECTIONS_MAX) return;
+    for (const stream of [...this.#streams]) stream.onLeaderLost();
   }
 }
 
 /** A stream that is closed if the cluster has no leader for too long. */
-class LedStream extends StreamInterceptor {
-  readonly #watch: LeaderWatch;
+class RequireLeaderStream extends StreamInterceptor {
+  readonly #monitor: LeaderMonitor;
 
-  constructor(responder: Responder<object>, watch: LeaderWatch) {
+  constructor(responder: Responder<object>, monitor: LeaderMonitor) {
     super(responder);
-    this.#watch = watch;
+    this.#monitor = monitor;
   }
 
   override begin(handler: StreamHandler<object>): this {
     super.begin(handler);
-    if (!this.over) this.#watch.add(this);
+    if (!this.closed) this.#monitor.add(this);
     return this;
   }
 
-  leaderLost(): void {
-    this.refuse(rosterError('NoLeader'));
+  onLeaderLost(): void {
+    this.reject(rosterError('NoLeader'));
   }
 
-  protected override finished(): void {
-    this.#watch.delete(this);
+  protected override onFinished(): void {
+    this.#monitor.delete(this);
   }
 }

@@ -10,7 +10,7 @@ import { type Method, stream, unary } from '../../../lib/grpc/call/service.ts';
 
 const { SERVING, SERVICE_UNKNOWN } = m.ServingStatus.values;
 
-export function healthMethods(): Method[] {
+export function createHealthMethods(): Method[] {
   const check = unary(rpcs.healthCheck, (_call, request, done) =>
     done(request.service === '' ? { status: SERVING } : otherError(GrpcStatus.NOT_FOUND, 'unknown service')),
   );

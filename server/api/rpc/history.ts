@@ -3,65 +3,71 @@
  * Changes are looked up in the index; their authors are stored alongside the key-value pairs.
  */
 
-import { headerAt } from '../../../core/apply/header.ts';
+import { createHeader } from '../../../core/apply/header.ts';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ChangesQuery, KeyChange } from '../../../core/mvcc/newest-changes.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { exclusiveEnd } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { toExclusiveEnd } from '../../../core/util/bytes.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as h from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
-import { afterReadIndex, completed, permitted, type RpcContext } from './context.ts';
-import { inSlices } from './slice-pause.ts';
+import { afterReadIndex, checkPermission, completeResponse, type RpcContext } from './context.ts';
+import { runInSlices } from './slice-pause.ts';
 
 /** Maximum total key size per response. The first key is returned regardless of its size. */
 const KEY_BYTES_MAX = 1024 * 1024;
 const CURSOR = /^([1-9]\d{0,15})\.(\d{1,10})$/;
 
-export function historyMethods(context: RpcContext): Method[] {
+export function createHistoryMethods(context: RpcContext): Method[] {
   return [
-    unary(rpcs.changes, (call, request, done) => changes(context, call, request, done)),
+    unary(rpcs.changes, (call, request, done) => listChanges(context, call, request, done)),
     unary(rpcs.authors, (call, request, done) => {
       if (request.changes.length > h.CHANGES_MAX) {
         const text = `too many changes (${request.changes.length}): the limit is ${h.CHANGES_MAX} per request`;
         return done(otherError(GrpcStatus.INVALID_ARGUMENT, text));
       }
-      afterReadIndex(context, call, request, false, () => authors(context, request), done);
+      afterReadIndex(context, call, request, false, () => lookUpAuthors(context, request), done);
     }),
     unary(rpcs.revisionAt, (call, request, done) =>
-      afterReadIndex(context, call, request, false, () => revisionAt(context, request), done),
+      afterReadIndex(context, call, request, false, () => findRevisionAt(context, request), done),
     ),
   ];
 }
 
-function changes(
+function listChanges(
   context: RpcContext,
   call: CallContext,
   request: h.ChangesRequest,
   done: UnaryDone<h.ChangesResponse>,
 ): void {
-  const query = queryOf(request);
+  const query = parseQuery(request);
   if (query instanceof RosterError) {
     done(query);
     return;
   }
   const search = () => {
-    const newest = context.machine.store.newestChanges(query);
-    inSlices(context, () => {
+    const newest = context.machine.store.searchNewestChanges(query);
+    runInSlices(context, () => {
       if (call.cancelled) done(rosterError('Canceled'));
       else if (!newest.step()) return false;
-      else done(completed(context, listed(context, newest.take())));
+      else done(completeResponse(context, buildChangesResponse(context, newest.take())));
       return true;
     });
   };
   context.node.linearizableRead((error) => {
     if (error !== undefined) done(error);
-    else permitted(context, call, request, (refusal) => (refusal === undefined ? search() : done(refusal)));
+    else checkPermission(context, call, request, (denial) => (denial === undefined ? search() : done(denial)));
   });
 }
 
-function queryOf({ key, range_end: end, limit, min_revision, cursor }: h.ChangesRequest): ChangesQuery | RosterError {
+function parseQuery({
+  key,
+  range_end: end,
+  limit,
+  min_revision,
+  cursor,
+}: h.ChangesRequest): ChangesQuery | RosterError {
   if (key === '') return rosterError('EmptyKey');
   const [, main, sub] = CURSOR.exec(cursor) ?? [];
   if (cursor !== '' && main === undefined) {
@@ -69,60 +75,60 @@ function queryOf({ key, range_end: end, limit, min_revision, cursor }: h.Changes
   }
   return {
     from: key,
-    to: exclusiveEnd(key, end),
+    to: toExclusiveEnd(key, end),
     limit: Math.min(limit > 0 ? limit : h.CHANGES_DEFAULT, h.CHANGES_MAX),
     since: min_revision,
     before: main === undefined ? undefined : { main: Number(main), sub: Number(sub) },
   };
 }
 
-function listed(
+function buildChangesResponse(
   { machine }: RpcContext,
   { changes: found, more }: { changes: readonly KeyChange[]; more: boolean },
 ): h.ChangesResponse {
   const { store } = machine;
   let bytes = 0;
-  const fits = found.findIndex(({ key }, i) => {
+  const cutoff = found.findIndex(({ key }, i) => {
     bytes += key.length;
     return i > 0 && bytes > KEY_BYTES_MAX;
   });
-  const given = fits < 0 ? found : found.slice(0, fits);
-  const last = given.at(-1);
-  const isWhole = !more && given.length === found.length;
+  const page = cutoff < 0 ? found : found.slice(0, cutoff);
+  const last = page.at(-1);
+  const isComplete = !more && page.length === found.length;
   return {
-    header: headerAt(store.revision),
-    changes: given.map(({ key, main, created }) => ({
+    header: createHeader(store.revision),
+    changes: page.map(({ key, main, created }) => ({
       type: created === 0 ? EventType.values.DELETE : EventType.values.PUT,
       key,
       revision: main,
       create_revision: created,
-      author: store.authors.of(main) ?? defaults(h.Author),
+      author: store.authors.find(main) ?? createDefaultMessage(h.Author),
     })),
-    next: isWhole || last === undefined ? '' : `${last.main}.${last.sub}`,
+    next: isComplete || last === undefined ? '' : `${last.main}.${last.sub}`,
   };
 }
 
-function authors({ machine }: RpcContext, { changes: asked }: h.AuthorsRequest): h.AuthorsResponse {
+function lookUpAuthors({ machine }: RpcContext, { changes: asked }: h.AuthorsRequest): h.AuthorsResponse {
   const { store } = machine;
   return {
-    header: headerAt(store.revision),
+    header: createHeader(store.revision),
     authors: asked.map(({ key, revision }) => {
-      const changed = store.changeOf(key, revision);
-      return (changed === undefined ? undefined : store.authors.of(changed)) ?? defaults(h.Author);
+      const changed = store.findChangeRevision(key, revision);
+      return (changed === undefined ? undefined : store.authors.find(changed)) ?? createDefaultMessage(h.Author);
     }),
   };
 }
 
-function revisionAt({ machine }: RpcContext, { time_ms }: h.RevisionAtRequest): h.RevisionAtResponse {
+function findRevisionAt({ machine }: RpcContext, { time_ms }: h.RevisionAtRequest): h.RevisionAtResponse {
   const { store } = machine;
   const { authors: known, revision: current } = store;
   const from = Math.max(store.compactRevision, 1);
-  const first = known.firstKnown(from, current);
+  const first = known.findFirstKnown(from, current);
   const revision = known.revisionAt(time_ms, from, current) ?? 0;
   return {
-    header: headerAt(current),
+    header: createHeader(current),
     revision,
-    time_ms: known.of(revision)?.time_ms ?? 0,
-    first_time_ms: first === undefined ? 0 : known.of(first)!.time_ms,
+    time_ms: known.find(revision)?.time_ms ?? 0,
+    first_time_ms: first === undefined ? 0 : known.find(first)!.time_ms,
   };
 }

@@ -5,9 +5,9 @@
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import type {
   CallContext,
   Method,
@@ -19,14 +19,14 @@ import type {
 
 /** The RPC methods available to inner calls, wrapped in their guards. */
 export class InnerMethods {
-  readonly own: OwnRpcs;
+  readonly own: LocalRpcClient;
   /** Callers with calls in progress. */
   readonly callers = new Set<InnerCalls>();
   readonly #stopping: AbortSignal | undefined;
 
   /** `stopping` is aborted on server shutdown, which cancels all pending waits. */
   constructor(methods: readonly Method[], stopping: AbortSignal | undefined) {
-    this.own = new OwnRpcs(methods);
+    this.own = new LocalRpcClient(methods);
     this.#stopping = stopping;
     stopping?.addEventListener('abort', () => {
       for (const calls of [...this.callers]) calls.end(rosterError('Stopped'));
@@ -66,7 +66,7 @@ export class InnerCalls {
   }
 
   /** Throws the reason if the call has ended. */
-  check(): void {
+  throwIfEnded(): void {
     if (this.#ended.signal.aborted) throw this.#reason;
   }
 
@@ -92,7 +92,7 @@ export class InnerCalls {
 
   /** Opens a watch. The caller must close it. */
   watch(create: Partial<m.WatchCreateRequest>): InnerWatch {
-    const request = { ...defaults(m.WatchCreateRequest), ...create };
+    const request = { ...createDefaultMessage(m.WatchCreateRequest), ...create };
     return new InnerWatch(
       this.#methods.own.stream(rpcs.watch),
       this.#call,
@@ -109,11 +109,11 @@ export class InnerWatch implements Responder<m.WatchResponse> {
   readonly #handler: StreamHandler<m.WatchRequest>;
   readonly #signal: AbortSignal;
   readonly #reason: () => RosterError;
-  readonly #answers: m.WatchResponse[] = [];
+  readonly #responses: m.WatchResponse[] = [];
   readonly #abort = () => this.#end(this.#reason());
-  #ended: RosterError | undefined;
+  #endError: RosterError | undefined;
   #wake: (() => void) | undefined;
-  #over = false;
+  #closed = false;
 
   constructor(
     method: StreamMethod<m.WatchRequest, m.WatchResponse>,
@@ -128,7 +128,7 @@ export class InnerWatch implements Responder<m.WatchResponse> {
     if (signal.aborted) this.#abort();
     else {
       signal.addEventListener('abort', this.#abort, { once: true });
-      if (this.#ended === undefined) this.#handler.message({ create_request: request });
+      if (this.#endError === undefined) this.#handler.message({ create_request: request });
     }
   }
 
@@ -138,44 +138,44 @@ export class InnerWatch implements Responder<m.WatchResponse> {
    */
   async next(): Promise<m.WatchResponse> {
     for (;;) {
-      const answer = this.#answers.shift();
-      if (answer === undefined) {
-        if (this.#ended !== undefined) throw this.#ended;
+      const response = this.#responses.shift();
+      if (response === undefined) {
+        if (this.#endError !== undefined) throw this.#endError;
         this.onDrain?.();
-        if (this.#answers.length === 0 && this.#ended === undefined) {
+        if (this.#responses.length === 0 && this.#endError === undefined) {
           await new Promise<void>((resolve) => {
             this.#wake = resolve;
           });
         }
-      } else if (answer.canceled && answer.compact_revision === 0) {
-        throw otherError(GrpcStatus.UNKNOWN, answer.cancel_reason);
-      } else if (answer.canceled || answer.events.length > 0) return answer;
+      } else if (response.canceled && response.compact_revision === 0) {
+        throw otherError(GrpcStatus.UNKNOWN, response.cancel_reason);
+      } else if (response.canceled || response.events.length > 0) return response;
     }
   }
 
   close(): void {
     this.#signal.removeEventListener('abort', this.#abort);
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#closed) return;
+    this.#closed = true;
     this.#handler.cancel();
   }
 
   // ---- Responder interface, called by the watch handler
 
   send(response: m.WatchResponse): boolean {
-    if (this.#over) return true;
-    this.#answers.push(response);
+    if (this.#closed) return true;
+    this.#responses.push(response);
     this.#wakeUp();
     return false;
   }
 
   end(error: RosterError = rosterError('Stopped')): void {
-    this.#over = true;
+    this.#closed = true;
     this.#end(error);
   }
 
   #end(error: RosterError): void {
-    this.#ended ??= error;
+    this.#endError ??= error;
     this.#wakeUp();
   }
 
@@ -190,7 +190,7 @@ export class InnerWatch implements Responder<m.WatchResponse> {
  * Responds with the result of `work`. etcd implements these services as a client of itself and returns that client's
  * errors as plain errors, so every error keeps its message and gets status UNKNOWN.
  */
-export function answerWith<Res extends object>(
+export function respondWith<Res extends object>(
   inner: InnerMethods,
   call: CallContext,
   work: (calls: InnerCalls) => Promise<Res>,
@@ -201,13 +201,13 @@ export function answerWith<Res extends object>(
     done(
       await work(calls)
         .finally(() => calls.end())
-        .catch(asPlain),
+        .catch(toPlainError),
     );
   void run();
 }
 
 /** Converts an error for {@link respondWith}. Rethrows anything that is not an operational error. */
-export function asPlain(error: unknown): RosterError {
+export function toPlainError(error: unknown): RosterError {
   if (!(error instanceof RosterError)) throw error;
   if (error.code === 'Canceled' || error.code === 'Stopped') return error;
   return otherError(GrpcStatus.UNKNOWN, error.message, { cause: error });

@@ -1,50 +1,50 @@
 /** etcdserverpb.KV: runs stateless request validation, then either reads after a ReadIndex or proposes the write. */
 
-import { deleteReadBytes, txnReadBytes } from '../../../core/apply/read-cost.ts';
+import { estimateDeleteReadBytes, estimateTxnReadBytes } from '../../../core/apply/read-cost.ts';
 import { isReadOnly, isSerializable } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { checkDeleteRange, checkPut, checkRange, checkTxn } from '../../../core/rpc/validate.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
-import { afterReadIndex, proposed, type RpcContext } from './context.ts';
-import { rangeCall } from './range.ts';
-import { rangeStreamMethod } from './range-stream.ts';
+import { afterReadIndex, proposeRequest, type RpcContext } from './context.ts';
+import { handleRange } from './range.ts';
+import { createRangeStreamMethod } from './range-stream.ts';
 import { withMemory } from './read-budget.ts';
 
-export function kvMethods(context: RpcContext): Method[] {
+export function createKvMethods(context: RpcContext): Method[] {
   const store = () => context.machine.store;
   return [
     unary(rpcs.range, (call, request, done) => {
-      const refusal = checkRange(request);
-      if (refusal !== undefined) return done(refusal);
-      rangeCall(context, call, request, done);
+      const error = checkRange(request);
+      if (error !== undefined) return done(error);
+      handleRange(context, call, request, done);
     }),
-    rangeStreamMethod(context),
+    createRangeStreamMethod(context),
     unary(rpcs.put, (call, request, done) => {
-      const refusal = checkPut(request);
-      if (refusal !== undefined) return done(refusal);
-      proposed(context, call, { put: request }, done);
+      const error = checkPut(request);
+      if (error !== undefined) return done(error);
+      proposeRequest(context, call, { put: request }, done);
     }),
     unary(rpcs.deleteRange, (call, request, done) => {
-      const refusal = checkDeleteRange(request);
-      if (refusal !== undefined) return done(refusal);
-      withMemory(context.reads, deleteReadBytes(store(), request), call, done, (answer) =>
-        proposed(context, call, { delete_range: request }, answer),
+      const error = checkDeleteRange(request);
+      if (error !== undefined) return done(error);
+      withMemory(context.reads, estimateDeleteReadBytes(store(), request), call, done, (respond) =>
+        proposeRequest(context, call, { delete_range: request }, respond),
       );
     }),
     unary(rpcs.txn, (call, request, done) => {
-      const refusal = checkTxn(request, { maxTxnOps: context.limits.maxTxnOps });
-      if (refusal !== undefined) return done(refusal);
-      withMemory(context.reads, txnReadBytes(store(), request), call, done, (answer) => {
-        if (!isReadOnly(request)) return proposed(context, call, { txn: request }, answer);
+      const error = checkTxn(request, { maxTxnOps: context.limits.maxTxnOps });
+      if (error !== undefined) return done(error);
+      withMemory(context.reads, estimateTxnReadBytes(store(), request), call, done, (respond) => {
+        if (!isReadOnly(request)) return proposeRequest(context, call, { txn: request }, respond);
         const read = () => context.machine.readTxn(request);
-        afterReadIndex(context, call, request, isSerializable(request), read, answer);
+        afterReadIndex(context, call, request, isSerializable(request), read, respond);
       });
     }),
     unary(rpcs.compact, (call, request, done) => {
-      proposed(context, call, { compaction: request }, (answer) => {
-        if (!request.physical || answer instanceof RosterError) return done(answer);
-        context.machine.whenCompacted(request.revision, () => done(answer));
+      proposeRequest(context, call, { compaction: request }, (result) => {
+        if (!request.physical || result instanceof RosterError) return done(result);
+        context.machine.whenCompacted(request.revision, () => done(result));
       });
     }),
   ];

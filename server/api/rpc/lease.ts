@@ -13,20 +13,26 @@ import {
   type UnaryDone,
   unary,
 } from '../../../lib/grpc/call/service.ts';
-import { afterReadIndex, completed, header, proposed, type RpcContext } from './context.ts';
+import { afterReadIndex, completeResponse, createResponseHeader, proposeRequest, type RpcContext } from './context.ts';
 import { withMemory } from './read-budget.ts';
 
 /**
  * Maximum number of attempts to find an unused ID. Random 63-bit IDs do not collide this many times in a row, so
  * reaching the limit indicates another problem.
  */
-const GRANT_TRIES_MAX = 8;
+const GRANT_ATTEMPTS_MAX = 8;
 /** Approximate memory used by each key and each lease ID in a response. */
 const KEY_BYTES = 200;
 const ID_BYTES = 100;
 
-export function leaseMethods(context: RpcContext): Method[] {
-  return [grant(context), revoke(context), keepAlive(context), timeToLive(context), leases(context)];
+export function createLeaseMethods(context: RpcContext): Method[] {
+  return [
+    createGrantMethod(context),
+    createRevokeMethod(context),
+    createKeepAliveMethod(context),
+    createTimeToLiveMethod(context),
+    createLeasesMethod(context),
+  ];
 }
 
 /** Returns a positive 63-bit ID. */
@@ -35,26 +41,28 @@ function randomLeaseId(): bigint {
   return id === 0n ? 1n : id;
 }
 
-function grant(context: RpcContext): Method {
+function createGrantMethod(context: RpcContext): Method {
   const propose = (
     call: CallContext,
     request: m.LeaseGrantRequest,
-    triesLeft: number,
+    attemptsLeft: number,
     done: UnaryDone<m.LeaseGrantResponse>,
   ) => {
     // Choose the ID before replicating the request, so that every replica grants the same lease.
     const chosen = request.ID !== 0n ? request : { ...request, ID: randomLeaseId() };
-    proposed(context, call, { lease_grant: chosen }, (result) => {
+    proposeRequest(context, call, { lease_grant: chosen }, (result) => {
       const taken = result instanceof RosterError && result.code === 'LeaseExist' && request.ID === 0n;
-      if (taken && triesLeft > 1) propose(call, request, triesLeft - 1, done);
+      if (taken && attemptsLeft > 1) propose(call, request, attemptsLeft - 1, done);
       else done(result);
     });
   };
-  return unary(rpcs.leaseGrant, (call, request, done) => propose(call, request, GRANT_TRIES_MAX, done));
+  return unary(rpcs.leaseGrant, (call, request, done) => propose(call, request, GRANT_ATTEMPTS_MAX, done));
 }
 
-function revoke(context: RpcContext): Method {
-  return unary(rpcs.leaseRevoke, (call, request, done) => proposed(context, call, { lease_revoke: request }, done));
+function createRevokeMethod(context: RpcContext): Method {
+  return unary(rpcs.leaseRevoke, (call, request, done) =>
+    proposeRequest(context, call, { lease_revoke: request }, done),
+  );
 }
 
 /**
@@ -62,22 +70,22 @@ function revoke(context: RpcContext): Method {
  * expired.
  */
 function renew(context: RpcContext, ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
-  const before = header(context, context.machine.store.revision);
+  const before = createResponseHeader(context, context.machine.store.revision);
   context.node.renewLease(ID, (result) =>
     done(result instanceof RosterError ? result : { header: before, ID, TTL: result }),
   );
 }
 
-function keepAlive(context: RpcContext): StreamMethod<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse> {
+function createKeepAliveMethod(context: RpcContext): StreamMethod<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse> {
   return {
     ...rpcs.leaseKeepAlive,
     kind: 'stream',
     open(call, responder) {
-      const answers = new OrderedAnswers(responder, call.requests);
+      const responses = new OrderedResponses(responder, call.requests);
       return {
-        message: (request) => renew(context, request.ID, answers.next()),
-        halfClose: () => answers.finish(),
-        cancel: () => answers.drop(),
+        message: (request) => renew(context, request.ID, responses.next()),
+        halfClose: () => responses.finish(),
+        cancel: () => responses.drop(),
       };
     },
   };
@@ -87,12 +95,12 @@ function keepAlive(context: RpcContext): StreamMethod<m.LeaseKeepAliveRequest, m
  * Sends responses in request order, regardless of completion order. Applies backpressure to a client with many
  * outstanding requests.
  */
-export class OrderedAnswers<Res extends object> {
+export class OrderedResponses<Res extends object> {
   readonly #responder: Responder<Res>;
   readonly #hold: Hold | undefined;
   #waiting: { answer: Res | RosterError | undefined }[] = [];
   #finishing = false;
-  #over = false;
+  #closed = false;
 
   constructor(responder: Responder<Res>, requests: RequestGate | undefined) {
     this.#responder = responder;
@@ -101,11 +109,11 @@ export class OrderedAnswers<Res extends object> {
 
   /** Reserves a slot for the next response. */
   next(): UnaryDone<Res> {
-    const place: { answer: Res | RosterError | undefined } = { answer: undefined };
-    this.#waiting.push(place);
-    this.#hold?.waiting(this.#waiting.length);
-    return (answer) => {
-      place.answer = answer;
+    const slot: { answer: Res | RosterError | undefined } = { answer: undefined };
+    this.#waiting.push(slot);
+    this.#hold?.updatePending(this.#waiting.length);
+    return (response) => {
+      slot.answer = response;
       this.#flush();
     };
   }
@@ -116,46 +124,46 @@ export class OrderedAnswers<Res extends object> {
   }
 
   drop(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#waiting = [];
   }
 
   #flush(): void {
-    while (!this.#over && this.#waiting.length > 0) {
+    while (!this.#closed && this.#waiting.length > 0) {
       const { answer } = this.#waiting[0]!;
       if (answer === undefined) break;
       this.#waiting.shift();
       if (answer instanceof RosterError) this.#end(answer);
       else this.#responder.send(answer);
     }
-    this.#hold?.waiting(this.#waiting.length);
-    if (this.#finishing && !this.#over && this.#waiting.length === 0) this.#end();
+    this.#hold?.updatePending(this.#waiting.length);
+    if (this.#finishing && !this.#closed && this.#waiting.length === 0) this.#end();
   }
 
   #end(error?: RosterError): void {
-    this.#over = true;
+    this.#closed = true;
     this.#responder.end(error);
   }
 }
 
-function timeToLive(context: RpcContext): Method {
+function createTimeToLiveMethod(context: RpcContext): Method {
   return unary(rpcs.leaseTimeToLive, (call, { ID, keys }, done) => {
-    const bytes = keys ? context.machine.lessor.keysOf(ID).size * KEY_BYTES : 0;
-    withMemory<m.LeaseTimeToLiveResponse>(context.reads, bytes, call, done, (answer) =>
-      context.node.leaseTimeToLive(ID, keys, (result) => answer(completed(context, result))),
+    const bytes = keys ? context.machine.lessor.getKeys(ID).size * KEY_BYTES : 0;
+    withMemory<m.LeaseTimeToLiveResponse>(context.reads, bytes, call, done, (respond) =>
+      context.node.leaseTimeToLive(ID, keys, (result) => respond(completeResponse(context, result))),
     );
   });
 }
 
-function leases(context: RpcContext): Method {
+function createLeasesMethod(context: RpcContext): Method {
   const { machine } = context;
   const read = (): m.LeaseLeasesResponse => ({
-    header: header(context, machine.store.revision),
+    header: createResponseHeader(context, machine.store.revision),
     leases: machine.lessor.list().map((ID) => ({ ID })),
   });
   return unary(rpcs.leaseLeases, (call, request, done) =>
-    withMemory(context.reads, machine.lessor.size * ID_BYTES, call, done, (answer) =>
-      afterReadIndex(context, call, request, false, read, answer),
+    withMemory(context.reads, machine.lessor.size * ID_BYTES, call, done, (respond) =>
+      afterReadIndex(context, call, request, false, read, respond),
     ),
   );
 }

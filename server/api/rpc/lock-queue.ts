@@ -5,7 +5,7 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { type ByteString, prefixEnd } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import type { InnerCalls, InnerWatch } from './inner-calls.ts';
 
@@ -28,42 +28,42 @@ export interface Claim {
  * Returns the caller's lease, or grants one if `lease` is 0. A newly granted lease is marked `own` and must be revoked
  * if the call fails.
  */
-export async function session(calls: InnerCalls, lease: bigint): Promise<{ lease: bigint; own: boolean }> {
+export async function ensureLease(calls: InnerCalls, lease: bigint): Promise<{ lease: bigint; own: boolean }> {
   if (lease !== 0n) return { lease, own: false };
   return { lease: (await calls.grant(SESSION_TTL_SECONDS)).ID, own: true };
 }
 
 /** Returns `<prefix><lease in hex>`, with the lease formatted as a signed number, as in Go. */
-export function claimKey(prefix: ByteString, lease: bigint): ByteString {
+export function buildClaimKey(prefix: ByteString, lease: bigint): ByteString {
   return `${prefix}${lease.toString(16)}`;
 }
 
 /** Compares the key's create revision. A revision of 0 means that the key does not exist. */
-export function madeAt(key: ByteString, revision: number): m.Compare {
+export function compareCreateRevision(key: ByteString, revision: number): m.Compare {
   const target = m.CompareTarget.values.CREATE;
-  return { ...defaults(m.Compare), key, target, create_revision: revision };
+  return { ...createDefaultMessage(m.Compare), key, target, create_revision: revision };
 }
 
 export const putOp = (key: ByteString, value: Uint8Array, lease: bigint): m.RequestOp => ({
-  request_put: { ...defaults(m.PutRequest), key, value, lease },
+  request_put: { ...createDefaultMessage(m.PutRequest), key, value, lease },
 });
 
 export const getOp = (request: Partial<m.RangeRequest>): m.RequestOp => ({
-  request_range: { ...defaults(m.RangeRequest), ...request },
+  request_range: { ...createDefaultMessage(m.RangeRequest), ...request },
 });
 
 export const deleteOp = (key: ByteString): m.RequestOp => ({
-  request_delete_range: { ...defaults(m.DeleteRangeRequest), key },
+  request_delete_range: { ...createDefaultMessage(m.DeleteRangeRequest), key },
 });
 
 /** Range request for the oldest key under a prefix. */
-export function oldest(prefix: ByteString): Partial<m.RangeRequest> {
+export function buildOldestKeyRequest(prefix: ByteString): Partial<m.RangeRequest> {
   return { key: prefix, range_end: prefixEnd(prefix), limit: 1, sort_target: CREATE, sort_order: ASCEND };
 }
 
 /** Deletes the claim's key, unless it has since been recreated. */
-export function withdraw(calls: InnerCalls, { key, revision }: Claim): Promise<m.TxnResponse> {
-  return calls.txn({ compare: [madeAt(key, revision)], success: [deleteOp(key)] });
+export function releaseClaim(calls: InnerCalls, { key, revision }: Claim): Promise<m.TxnResponse> {
+  return calls.txn({ compare: [compareCreateRevision(key, revision)], success: [deleteOp(key)] });
 }
 
 /**
@@ -71,10 +71,10 @@ export function withdraw(calls: InnerCalls, { key, revision }: Claim): Promise<m
  * key was deleted, which forfeits its place in the queue. Throws if the caller cancels or a request is rejected.
  */
 export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Claim): Promise<boolean> {
-  let own = new Deletion(calls, claim.key, claim.revision + 1);
+  let own = new DeletionWatch(calls, claim.key, claim.revision + 1);
   try {
     for (;;) {
-      calls.check();
+      calls.throwIfEnded();
       const { kvs, header } = await calls.range({
         key: prefix,
         range_end: prefixEnd(prefix),
@@ -83,15 +83,16 @@ export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Cl
         sort_target: CREATE,
         sort_order: DESCEND,
       });
-      const before = kvs[0];
-      if (before !== undefined) await eitherGone(own, new Deletion(calls, before.key, header!.revision + 1));
+      const predecessor = kvs[0];
+      if (predecessor !== undefined)
+        await waitForEitherDeletion(own, new DeletionWatch(calls, predecessor.key, header!.revision + 1));
       const { revision, kv } = await read(calls, claim.key);
       if (kv?.create_revision !== claim.revision) return false;
-      if (before === undefined) return true;
+      if (predecessor === undefined) return true;
       if (!own.fired) continue;
       // A compaction canceled the watch, but the key still exists.
       own.close();
-      own = new Deletion(calls, claim.key, revision + 1);
+      own = new DeletionWatch(calls, claim.key, revision + 1);
     }
   } finally {
     own.close();
@@ -99,7 +100,7 @@ export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Cl
 }
 
 /** Waits until either key may have been deleted, then closes `other`. */
-async function eitherGone(own: Deletion, other: Deletion): Promise<void> {
+async function waitForEitherDeletion(own: DeletionWatch, other: DeletionWatch): Promise<void> {
   try {
     await Promise.race([own.seen, other.seen]);
   } finally {
@@ -113,7 +114,7 @@ async function read(calls: InnerCalls, key: ByteString): Promise<{ revision: num
 }
 
 /** Watches a key for deletion. */
-class Deletion {
+class DeletionWatch {
   /** Resolves when the key is deleted or a compaction cancels the watch. */
   readonly seen: Promise<void>;
   fired = false;
@@ -125,7 +126,7 @@ class Deletion {
       this.fired = true;
     });
     // Avoids an unhandled rejection if the watch ends after its last waiter is gone.
-    this.seen.catch(ignoreRefusal);
+    this.seen.catch(ignoreRosterError);
   }
 
   close(): void {
@@ -134,11 +135,11 @@ class Deletion {
 }
 
 /** Runs cleanup steps, ignoring any RosterError. Anything left behind is removed when the lease expires. */
-export async function undo(...steps: (() => Promise<unknown>)[]): Promise<void> {
-  for (const step of steps) await step().catch(ignoreRefusal);
+export async function cleanUp(...steps: (() => Promise<unknown>)[]): Promise<void> {
+  for (const step of steps) await step().catch(ignoreRosterError);
 }
 
-function ignoreRefusal(error: unknown): void {
+function ignoreRosterError(error: unknown): void {
   if (!(error instanceof RosterError)) throw error;
 }
 

@@ -7,24 +7,24 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
-import { answerWith, type InnerCalls, type InnerMethods } from './inner-calls.ts';
+import { type InnerCalls, type InnerMethods, respondWith } from './inner-calls.ts';
 import {
   awaitTurn,
-  claimKey,
+  buildClaimKey,
+  buildOldestKeyRequest,
+  cleanUp,
+  compareCreateRevision,
+  ensureLease,
   getOp,
-  madeAt,
-  oldest,
   plainError,
   putOp,
-  session,
-  undo,
-  withdraw,
+  releaseClaim,
 } from './lock-queue.ts';
 
-export function lockMethods(inner: InnerMethods): Method[] {
+export function createLockMethods(inner: InnerMethods): Method[] {
   return [
-    unary(rpcs.lock, (call, request, done) => answerWith(inner, call, (calls) => lock(calls, request), done)),
-    unary(rpcs.unlock, (call, request, done) => answerWith(inner, call, (calls) => unlock(calls, request), done)),
+    unary(rpcs.lock, (call, request, done) => respondWith(inner, call, (calls) => lock(calls, request), done)),
+    unary(rpcs.unlock, (call, request, done) => respondWith(inner, call, (calls) => unlock(calls, request), done)),
   ];
 }
 
@@ -33,35 +33,35 @@ async function unlock(calls: InnerCalls, { key }: m.UnlockRequest): Promise<m.Un
   return { header };
 }
 
-async function lock(calls: InnerCalls, { name, lease: given }: m.LockRequest): Promise<m.LockResponse> {
-  const { lease, own } = await session(calls, given);
+async function lock(calls: InnerCalls, { name, lease: requestedLease }: m.LockRequest): Promise<m.LockResponse> {
+  const { lease, own } = await ensureLease(calls, requestedLease);
   const prefix = `${name}/`;
-  const key = claimKey(prefix, lease);
+  const key = buildClaimKey(prefix, lease);
   const revoke = () => (own ? calls.revoke(lease) : Promise.resolve());
-  const made = await calls
+  const created = await calls
     .txn({
-      compare: [madeAt(key, 0)],
-      success: [putOp(key, EMPTY_BYTES, lease), getOp(oldest(prefix))],
-      failure: [getOp({ key }), getOp(oldest(prefix))],
+      compare: [compareCreateRevision(key, 0)],
+      success: [putOp(key, EMPTY_BYTES, lease), getOp(buildOldestKeyRequest(prefix))],
+      failure: [getOp({ key }), getOp(buildOldestKeyRequest(prefix))],
     })
     .catch(async (error: unknown) => {
-      await undo(revoke);
+      await cleanUp(revoke);
       throw error;
     });
-  const { succeeded, responses, header } = made;
+  const { succeeded, responses, header } = created;
   const revision = succeeded ? header!.revision : responses[0]!.response_range!.kvs[0]!.create_revision;
   const claim = { key, revision };
   try {
-    calls.check();
+    calls.throwIfEnded();
     if (responses[1]!.response_range!.kvs[0]?.create_revision === revision) return { header, key };
     if (!(await awaitTurn(calls, prefix, claim))) throw plainError('mutex: session is expired');
     // Read again after the wait, so that the response's revision can serve as a fencing token.
     const held = await calls.range({ key });
     if (held.kvs[0]?.create_revision !== revision) throw plainError('mutex: session is expired');
-    calls.check();
+    calls.throwIfEnded();
     return { header: held.header, key };
   } catch (error) {
-    await undo(() => withdraw(calls, claim), revoke);
+    await cleanUp(() => releaseClaim(calls, claim), revoke);
     throw error;
   }
 }

@@ -8,12 +8,12 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
-import { header, type RpcContext } from './context.ts';
+import { createResponseHeader, type RpcContext } from './context.ts';
 
 /** Maximum number of attempts to issue a token when the auth state changes after the password was verified. */
-export const TOKEN_TRIES_MAX = 8;
+export const TOKEN_ATTEMPTS_MAX = 8;
 
-export function authenticate(context: RpcContext): Method {
+export function createAuthenticateMethod(context: RpcContext): Method {
   return unary(rpcs.authenticate, (call, { name, password }, done) => {
     // During a login storm, most attempts are rejected here without a round trip to the leader.
     if (context.machine.auth.enabled && context.security.passwords.isOverloaded(call)) {
@@ -47,24 +47,24 @@ function checkPassword(
   // Users without a password cannot log in. etcd has a separate error for them, which reveals that the user exists.
   const stored = machine.auth.user(name)?.password;
   const hash = stored === undefined || stored.length === 0 ? undefined : stored;
-  const compared = (same: boolean | RosterError) => {
-    security.gate.leave(remote, name, same === false);
-    if (same instanceof RosterError) return done(same);
-    if (!same || hash === undefined) {
+  const onCompared = (matches: boolean | RosterError) => {
+    security.gate.leave(remote, name, matches === false);
+    if (matches instanceof RosterError) return done(matches);
+    if (!matches || hash === undefined) {
       security.onLoginFailed(name, remote);
       return done(rosterError('AuthFailed'));
     }
-    issue(context, name, hash, TOKEN_TRIES_MAX, done);
+    issueToken(context, name, hash, TOKEN_ATTEMPTS_MAX, done);
   };
-  security.passwords.compare(password, hash, compared, call, name);
+  security.passwords.compare(password, hash, onCompared, call, name);
 }
 
 /** `hash` is the password hash that was checked. */
-function issue(
+function issueToken(
   context: RpcContext,
   name: string,
   hash: Uint8Array,
-  tries: number,
+  attemptsLeft: number,
   done: UnaryDone<m.AuthenticateResponse>,
 ): void {
   const { security, machine } = context;
@@ -73,14 +73,15 @@ function issue(
     done(rosterError('AuthNotEnabled'));
     return;
   }
-  const now = auth.user(name);
-  if (now === undefined || !bytesEqual(now.password, hash)) {
+  const user = auth.user(name);
+  if (user === undefined || !bytesEqual(user.password, hash)) {
     done(rosterError('AuthFailed'));
     return;
   }
   security.tokens.issue(name, auth.revision, (token) => {
-    if (!(token instanceof RosterError)) done({ header: header(context, machine.store.revision), token });
-    else if (token.code === 'AuthOldRevision' && tries > 1) issue(context, name, hash, tries - 1, done);
+    if (!(token instanceof RosterError)) done({ header: createResponseHeader(context, machine.store.revision), token });
+    else if (token.code === 'AuthOldRevision' && attemptsLeft > 1)
+      issueToken(context, name, hash, attemptsLeft - 1, done);
     else done(token);
   });
 }

@@ -8,31 +8,31 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
-import { alarmMethod, alarmText } from './alarm.ts';
-import { header, type RpcContext } from './context.ts';
-import { downgradeMethod } from './downgrade.ts';
-import { snapshotMethod } from './snapshot.ts';
-import { storeSize } from './store-size.ts';
+import { createAlarmMethod, formatAlarm } from './alarm.ts';
+import { createResponseHeader, type RpcContext } from './context.ts';
+import { createDowngradeMethod } from './downgrade.ts';
+import { createSnapshotMethod } from './snapshot.ts';
+import { computeStoreSize } from './store-size.ts';
 
-export function maintenanceMethods(context: RpcContext): Method[] {
+export function createMaintenanceMethods(context: RpcContext): Method[] {
   return [
-    unary(rpcs.status, (_call, _request, done) => done(status(context))),
-    alarmMethod(context),
-    hash(context),
-    hashKv(context),
-    moveLeader(context),
-    defragment(context),
-    downgradeMethod(context),
-    snapshotMethod(context),
+    unary(rpcs.status, (_call, _request, done) => done(buildStatusResponse(context))),
+    createAlarmMethod(context),
+    createHashMethod(context),
+    createHashKvMethod(context),
+    createMoveLeaderMethod(context),
+    createDefragmentMethod(context),
+    createDowngradeMethod(context),
+    createSnapshotMethod(context),
   ];
 }
 
-function status(context: RpcContext): m.StatusResponse {
+function buildStatusResponse(context: RpcContext): m.StatusResponse {
   const node = context.node.status();
-  const size = storeSize(context);
+  const size = computeStoreSize(context);
   const { downgradeTarget } = context.machine.membership;
   return {
-    header: header(context, context.machine.store.revision),
+    header: createResponseHeader(context, context.machine.store.revision),
     version: ETCD_VERSION,
     dbSize: size.total,
     leader: node.leader,
@@ -41,7 +41,7 @@ function status(context: RpcContext): m.StatusResponse {
     raftAppliedIndex: node.appliedIndex,
     errors: [
       ...(node.leader === 0n ? [rosterError('NoLeader').message] : []),
-      ...context.machine.alarms.list().map(alarmText),
+      ...context.machine.alarms.list().map(formatAlarm),
     ],
     dbSizeInUse: size.inUse,
     isLearner: context.isLearner(),
@@ -52,21 +52,21 @@ function status(context: RpcContext): m.StatusResponse {
   };
 }
 
-function hash(context: RpcContext): Method {
+function createHashMethod(context: RpcContext): Method {
   return unary(rpcs.hash, (_call, _request, done) =>
     context.machine.hashBackend((result) => {
       if (result instanceof RosterError) done(result);
-      else done({ header: header(context, context.machine.store.revision), hash: result });
+      else done({ header: createResponseHeader(context, context.machine.store.revision), hash: result });
     }),
   );
 }
 
-function hashKv(context: RpcContext): Method {
+function createHashKvMethod(context: RpcContext): Method {
   return unary(rpcs.hashKv, (_call, request, done) =>
     context.machine.hashKeys(request.revision, (result) => {
       if (result instanceof RosterError) return done(result);
       done({
-        header: header(context, context.machine.store.revision),
+        header: createResponseHeader(context, context.machine.store.revision),
         hash: result.hash,
         compact_revision: result.compactRevision,
         hash_revision: result.revision,
@@ -79,14 +79,14 @@ function hashKv(context: RpcContext): Method {
  * There is nothing to defragment: free pages are reused and compaction removes history. The call commits all applied
  * entries to the database, as etcd's defragmentation does.
  */
-function defragment(context: RpcContext): Method {
+function createDefragmentMethod(context: RpcContext): Method {
   return unary(rpcs.defragment, (_call, _request, done) =>
     context.machine.commit((error) => done(error === undefined ? {} : rosterError('Stopped'))),
   );
 }
 
 /** Only the leader accepts this call, and only a voting member can become leader. */
-function moveLeader(context: RpcContext): Method {
+function createMoveLeaderMethod(context: RpcContext): Method {
   return unary(rpcs.moveLeader, (_call, { targetID }, done) => {
     const { node, machine } = context;
     if (!node.status().isLeader) return done(rosterError('NotLeader'));

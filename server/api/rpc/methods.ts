@@ -1,34 +1,37 @@
 /** All RPCs of this server. The gRPC server and the JSON gateway are built from this table. */
 
 import type { Method } from '../../../lib/grpc/call/service.ts';
-import { audited } from './audit.ts';
-import { authMethods } from './auth.ts';
-import { clusterMethods } from './cluster.ts';
+import { withAudit } from './audit.ts';
+import { createAuthMethods } from './auth.ts';
+import { createClusterMethods } from './cluster.ts';
 import type { RpcContext } from './context.ts';
-import { electionMethods } from './election.ts';
-import { guarded } from './guard.ts';
-import { healthMethods } from './health.ts';
-import { historyMethods } from './history.ts';
+import { createElectionMethods } from './election.ts';
+import { withGuards } from './guard.ts';
+import { createHealthMethods } from './health.ts';
+import { createHistoryMethods } from './history.ts';
 import { InnerMethods } from './inner-calls.ts';
-import { kvMethods } from './kv.ts';
-import { leaseMethods } from './lease.ts';
-import { lockMethods } from './lock.ts';
-import { maintenanceMethods } from './maintenance.ts';
-import { withinQuota } from './quota.ts';
-import { watchMethods } from './watch.ts';
+import { createKvMethods } from './kv.ts';
+import { createLeaseMethods } from './lease.ts';
+import { createLockMethods } from './lock.ts';
+import { createMaintenanceMethods } from './maintenance.ts';
+import { withQuota } from './quota.ts';
+import { createWatchMethods } from './watch.ts';
 
-export function allMethods(context: RpcContext): Method[] {
-  const stored = withinQuota(context, [...kvMethods(context), ...leaseMethods(context)]);
-  const methods = guarded(context, [
-    ...stored,
-    ...watchMethods(context),
-    ...historyMethods(context),
-    ...clusterMethods(context),
-    ...maintenanceMethods(context),
-    ...authMethods(context),
-    ...healthMethods(),
+export function createAllMethods(context: RpcContext): Method[] {
+  const quotaLimited = withQuota(context, [...createKvMethods(context), ...createLeaseMethods(context)]);
+  const methods = withGuards(context, [
+    ...quotaLimited,
+    ...createWatchMethods(context),
+    ...createHistoryMethods(context),
+    ...createClusterMethods(context),
+    ...createMaintenanceMethods(context),
+    ...createAuthMethods(context),
+    ...createHealthMethods(),
   ]);
   // Lock and Election call the other methods through their guards.
   const inner = new InnerMethods(methods, context.stopping);
-  return audited(context, [...methods, ...guarded(context, [...lockMethods(inner), ...electionMethods(inner)])]);
+  return withAudit(context, [
+    ...methods,
+    ...withGuards(context, [...createLockMethods(inner), ...createElectionMethods(inner)]),
+  ]);
 }

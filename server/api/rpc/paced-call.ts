@@ -5,12 +5,12 @@
 import { RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
-import { permitted, type RpcContext } from './context.ts';
-import { PacedReading } from './paced-reading.ts';
-import { PACED_READ_BYTES, reserveFor } from './read-budget.ts';
+import { checkPermission, type RpcContext } from './context.ts';
+import { ReadPacer } from './paced-reading.ts';
+import { PACED_READ_BYTES, reserveForOpenRead } from './read-budget.ts';
 
 /** A response that is read one chunk at a time. */
-export interface Pieces<Res extends object> {
+export interface ChunkSource<Res extends object> {
   /** `reader.done` is true after the last chunk. */
   readonly reader: { readonly held: HeldStore; readonly done: boolean };
   /**
@@ -24,39 +24,39 @@ export interface PacedRequest {
   readonly serializable: boolean;
 }
 
-export interface Paced<Req, Res extends object> {
+export interface PacedHandler<Req, Res extends object> {
   /** Returns an error if the request is invalid, regardless of the caller's permissions. */
   refusal?(request: Req): RosterError | undefined;
   /** Opens the response. Called after the permission check. */
-  open(request: Req): Pieces<Res> | RosterError;
+  open(request: Req): ChunkSource<Res> | RosterError;
 }
 
 export class PacedCall<Req extends PacedRequest, Res extends object> implements StreamHandler<Req> {
   readonly #context: RpcContext;
   readonly #call: CallContext;
   readonly #responder: Responder<Res>;
-  readonly #paced: Paced<Req, Res>;
-  #asked = false;
-  #pace: PacedReading | undefined;
-  #over = false;
+  readonly #handler: PacedHandler<Req, Res>;
+  #started = false;
+  #pacer: ReadPacer | undefined;
+  #closed = false;
 
-  constructor(context: RpcContext, call: CallContext, responder: Responder<Res>, paced: Paced<Req, Res>) {
+  constructor(context: RpcContext, call: CallContext, responder: Responder<Res>, handler: PacedHandler<Req, Res>) {
     this.#context = context;
     this.#call = call;
     this.#responder = responder;
-    this.#paced = paced;
-    responder.onDrain = () => this.#pace?.drained();
+    this.#handler = handler;
+    responder.onDrain = () => this.#pacer?.drained();
   }
 
   message(request: Req): void {
-    if (this.#asked) return;
-    this.#asked = true;
-    const refused = this.#paced.refusal?.(request);
-    if (refused !== undefined) this.#end(refused);
-    else if (request.serializable) this.#askLeave(request);
+    if (this.#started) return;
+    this.#started = true;
+    const invalid = this.#handler.refusal?.(request);
+    if (invalid !== undefined) this.#end(invalid);
+    else if (request.serializable) this.#authorize(request);
     else {
       this.#context.node.linearizableRead((error) => {
-        if (error === undefined) this.#askLeave(request);
+        if (error === undefined) this.#authorize(request);
         else this.#end(error);
       });
     }
@@ -65,36 +65,36 @@ export class PacedCall<Req extends PacedRequest, Res extends object> implements 
   halfClose(): void {}
 
   cancel(): void {
-    this.#over = true;
-    this.#pace?.stop();
+    this.#closed = true;
+    this.#pacer?.stop();
   }
 
-  #askLeave(request: Req): void {
-    permitted(this.#context, this.#call, request, (refusal) => {
-      if (this.#over) return;
-      if (refusal === undefined) this.#begin(request);
-      else this.#end(refusal);
+  #authorize(request: Req): void {
+    checkPermission(this.#context, this.#call, request, (denial) => {
+      if (this.#closed) return;
+      if (denial === undefined) this.#begin(request);
+      else this.#end(denial);
     });
   }
 
   #begin(request: Req): void {
-    const pieces = this.#paced.open(request);
+    const pieces = this.#handler.open(request);
     if (pieces instanceof RosterError) {
       this.#end(pieces);
       return;
     }
     const { held } = pieces.reader;
-    reserveFor(this.#context.reads, held, PACED_READ_BYTES, this.#call, (share) => {
+    reserveForOpenRead(this.#context.reads, held, PACED_READ_BYTES, this.#call, (share) => {
       if (share instanceof RosterError) return this.#end(share);
       const parts = { held, share, piece: () => this.#send(pieces), fail: (error: RosterError) => this.#end(error) };
-      this.#pace = new PacedReading(this.#context, parts);
-      if (this.#over) this.#pace.stop();
-      else this.#pace.step();
+      this.#pacer = new ReadPacer(this.#context, parts);
+      if (this.#closed) this.#pacer.stop();
+      else this.#pacer.step();
     });
   }
 
   /** Returns whether the client can accept more data. */
-  #send(pieces: Pieces<Res>): boolean {
+  #send(pieces: ChunkSource<Res>): boolean {
     const piece = pieces.next();
     if (piece instanceof RosterError) this.#end(piece);
     else if (!pieces.reader.done) return piece === undefined || this.#responder.send(piece);
@@ -106,7 +106,7 @@ export class PacedCall<Req extends PacedRequest, Res extends object> implements 
   }
 
   #end(error?: RosterError): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.cancel();
     this.#responder.end(error);
   }

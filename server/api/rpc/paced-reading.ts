@@ -5,21 +5,21 @@
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
 import type { RpcContext } from './context.ts';
-import { PACED_READ_BYTES, type Share } from './read-budget.ts';
+import { PACED_READ_BYTES, type Reservation } from './read-budget.ts';
 import { SlicePause } from './slice-pause.ts';
 
 /** Limits on the data read and sent per event loop turn. They bound how long a single-key read may have to wait. */
-export const PIECE = { pairs: 500, bytes: 64 * 1024 } as const;
+export const CHUNK_LIMITS = { pairs: 500, bytes: 64 * 1024 } as const;
 /** How long a stalled client can block compaction. */
 const HOLD_MS_MAX = 5000;
 /** How long a client can stall a response that is buffered in memory. */
 const STALL_MS_MAX = 5 * 60_000;
 
-export interface PacedParts {
+export interface ReadPacerOptions {
   /** The store being read, or undefined if the result has already been read in full. */
   readonly held?: HeldStore;
   /** Released when the read ends. */
-  readonly share: Share;
+  readonly share: Reservation;
   /**
    * Reads and sends the next slice, and returns whether the client can accept more. Must call {@link ReadPacer.stop}
    * after the last slice.
@@ -29,35 +29,36 @@ export interface PacedParts {
   readonly fail: (error: RosterError) => void;
 }
 
-export class PacedReading {
-  readonly #parts: PacedParts;
+export class ReadPacer {
+  readonly #options: ReadPacerOptions;
   readonly #pause: SlicePause;
   #timer: NodeJS.Timeout | undefined;
   #waiting = false;
-  #over = false;
+  #stopped = false;
 
-  constructor(context: RpcContext, parts: PacedParts) {
-    this.#parts = parts;
+  constructor(context: RpcContext, options: ReadPacerOptions) {
+    this.#options = options;
     this.#pause = new SlicePause(context);
   }
 
   /** Whether {@link stop} was called. */
-  get over(): boolean {
-    return this.#over;
+  get stopped(): boolean {
+    return this.#stopped;
   }
 
   /** Reads one slice now and schedules the rest for later event loop turns. */
   step(): void {
-    const goesOn = this.#parts.piece();
-    if (this.#over) return;
-    if (goesOn) {
-      this.#later();
+    const canContinue = this.#options.piece();
+    if (this.#stopped) return;
+    if (canContinue) {
+      this.#scheduleNext();
       return;
     }
     this.#waiting = true;
-    const { held, share } = this.#parts;
-    if (held !== undefined) this.#timer = setTimeout(() => held.letGo(), HOLD_MS_MAX);
-    else if (share.bytes > PACED_READ_BYTES) this.#timer = setTimeout(() => this.#fail(stalled()), STALL_MS_MAX);
+    const { held, share } = this.#options;
+    if (held !== undefined) this.#timer = setTimeout(() => held.release(), HOLD_MS_MAX);
+    else if (share.bytes > PACED_READ_BYTES)
+      this.#timer = setTimeout(() => this.#fail(clientStalledError()), STALL_MS_MAX);
   }
 
   /** Called when the client accepts data again. */
@@ -65,32 +66,32 @@ export class PacedReading {
     if (!this.#waiting) return;
     this.#waiting = false;
     clearTimeout(this.#timer);
-    const gone = this.#parts.held?.goOn();
-    if (gone === undefined) this.#later();
-    else this.#fail(gone);
+    const error = this.#options.held?.resume();
+    if (error === undefined) this.#scheduleNext();
+    else this.#fail(error);
   }
 
   /** Stops the read and releases its resources. */
   stop(): void {
-    this.#over = true;
+    this.#stopped = true;
     this.#waiting = false;
     clearTimeout(this.#timer);
-    this.#parts.held?.letGo();
-    this.#parts.share.release();
+    this.#options.held?.release();
+    this.#options.share.release();
   }
 
   #fail(error: RosterError): void {
     this.stop();
-    this.#parts.fail(error);
+    this.#options.fail(error);
   }
 
-  #later(): void {
-    this.#pause.before(() => {
-      if (!this.#over) this.step();
+  #scheduleNext(): void {
+    this.#pause.schedule(() => {
+      if (!this.#stopped) this.step();
     });
   }
 }
 
-function stalled(): RosterError {
+function clientStalledError(): RosterError {
   return otherError(GrpcStatus.UNAVAILABLE, `the client has not read any data for ${STALL_MS_MAX / 1000} seconds`);
 }

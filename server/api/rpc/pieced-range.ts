@@ -8,12 +8,12 @@ import { RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { type RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
-import type { PiecedReply, PieceSink } from '../../../lib/grpc/call/pieced-reply.ts';
-import { header, type RpcContext } from './context.ts';
-import { EncodedPairs, fieldBytes } from './encoded-pairs.ts';
-import { PacedReading, PIECE } from './paced-reading.ts';
-import type { Share } from './read-budget.ts';
-import { inSlices } from './slice-pause.ts';
+import type { ChunkedReply, ChunkSink } from '../../../lib/grpc/call/pieced-reply.ts';
+import { createResponseHeader, type RpcContext } from './context.ts';
+import { computeFieldBytes, EncodedPairs } from './encoded-pairs.ts';
+import { CHUNK_LIMITS, ReadPacer } from './paced-reading.ts';
+import type { Reservation } from './read-budget.ts';
+import { runInSlices } from './slice-pause.ts';
 
 /**
  * Calls `done` with the response or an error. Fields are sent in order: the header, the key-value pairs, then `more`
@@ -21,103 +21,103 @@ import { inSlices } from './slice-pause.ts';
  */
 export function measureRange(
   context: RpcContext,
-  { reader, share }: { reader: RangeReader; share: Share },
-  gone: () => boolean,
-  done: (result: PiecedReply | RosterError) => void,
+  { reader, share }: { reader: RangeReader; share: Reservation },
+  isCanceled: () => boolean,
+  done: (result: ChunkedReply | RosterError) => void,
 ): void {
   let bytes = 0;
-  inSlices(context, () => {
+  runInSlices(context, () => {
     const measured = reader.measure((pairBytes) => {
-      bytes += fieldBytes(pairBytes);
+      bytes += computeFieldBytes(pairBytes);
     });
     if (measured instanceof RosterError) {
-      reader.held.letGo();
+      reader.held.release();
       share.release();
       done(measured);
       return true;
     }
-    if (!measured && !gone()) return false;
-    const { leavesOut: more, count } = reader;
-    const first = encode(RangeResponse, { header: header(context, reader.held.storeRevision) });
+    if (!measured && !isCanceled()) return false;
+    const { willTruncate: more, count } = reader;
+    const first = encode(RangeResponse, { header: createResponseHeader(context, reader.held.storeRevision) });
     const last = encode(RangeResponse, { more, count });
-    done(new PiecedRange(context, { reader, share }, { first, bytes, last }));
+    done(new ChunkedRange(context, { reader, share }, { first, bytes, last }));
     return true;
   });
 }
 
 /** Whether the response contains key-value pairs exactly as they are stored. */
-export function isStored({ keys_only, count_only }: RangeRequest): boolean {
+export function returnsFullPairs({ keys_only, count_only }: RangeRequest): boolean {
   return !keys_only && !count_only;
 }
 
 const pairs = new EncodedPairs();
-const take = (pair: Uint8Array): void => pairs.add(pair);
+const addPair = (pair: Uint8Array): void => pairs.add(pair);
 
-class PiecedRange implements PiecedReply {
+class ChunkedRange implements ChunkedReply {
   readonly pieced = true;
   readonly bytes: number;
   readonly #reader: RangeReader;
   /** Bytes left to send before the final chunk. */
-  #left: number;
+  #remainingBytes: number;
   #first: Uint8Array | undefined;
   readonly #last: Uint8Array;
-  readonly #pace: PacedReading;
-  #sink: PieceSink | undefined;
+  readonly #pacer: ReadPacer;
+  #sink: ChunkSink | undefined;
 
   constructor(
     context: RpcContext,
-    { reader, share }: { reader: RangeReader; share: Share },
+    { reader, share }: { reader: RangeReader; share: Reservation },
     { first, bytes, last }: { first: Uint8Array; bytes: number; last: Uint8Array },
   ) {
     this.#reader = reader;
     this.#first = first;
     this.#last = last;
     this.bytes = first.length + bytes + last.length;
-    this.#left = this.bytes - last.length;
-    this.#pace = new PacedReading(context, {
+    this.#remainingBytes = this.bytes - last.length;
+    this.#pacer = new ReadPacer(context, {
       held: reader.held,
       share,
-      piece: () => this.#piece(this.#sink!),
+      piece: () => this.#writeChunk(this.#sink!),
       fail: (error) => this.#fail(error),
     });
   }
 
-  begin(sink: PieceSink): void {
+  begin(sink: ChunkSink): void {
     this.#sink = sink;
-    this.#pace.step();
+    this.#pacer.step();
   }
 
   drained(): void {
-    this.#pace.drained();
+    this.#pacer.drained();
   }
 
   cancel(): void {
-    this.#pace.stop();
+    this.#pacer.stop();
   }
 
-  #piece(sink: PieceSink): boolean {
+  #writeChunk(sink: ChunkSink): boolean {
     let piece = this.#first;
     this.#first = undefined;
     if (piece === undefined) {
-      const refused = this.#reader.stepEncoded(PIECE, take);
+      const error = this.#reader.stepEncoded(CHUNK_LIMITS, addPair);
       piece = pairs.take();
-      if (refused !== undefined) {
-        this.#fail(refused);
+      if (error !== undefined) {
+        this.#fail(error);
         return false;
       }
     }
-    this.#left -= piece.length;
-    assert(this.#left >= 0, 'range: more was read than had been measured');
-    const goesOn = sink.write(piece);
-    if (this.#left > 0 || this.#pace.over) return goesOn;
-    this.#pace.stop();
+    this.#remainingBytes -= piece.length;
+    assert(this.#remainingBytes >= 0, 'range: more was read than had been measured');
+    const canWrite = sink.write(piece);
+    if (this.#remainingBytes > 0 || this.#pacer.stopped) return canWrite;
+    this.#pacer.stop();
     sink.write(this.#last);
     sink.end();
     return false;
   }
 
   #fail(error: RosterError): void {
-    this.#pace.stop();
+    this.#pacer.stop();
     this.#sink!.fail(error);
   }
 }

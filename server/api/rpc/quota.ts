@@ -7,7 +7,7 @@ import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from './context.ts';
 
 /** Returns the methods with the quota applied, if the context has one. */
-export function withinQuota({ quota }: RpcContext, methods: readonly Method[]): Method[] {
+export function withQuota({ quota }: RpcContext, methods: readonly Method[]): Method[] {
   if (quota === undefined) return [...methods];
   return methods.map((method) => {
     if (method.cost === undefined || method.kind !== 'unary') return method;

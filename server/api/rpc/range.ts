@@ -2,40 +2,40 @@
  * etcdserverpb.KV/Range: reads small ranges in one step and large ranges in slices, so that a single-key read never
  * waits behind a full scan.
  */
-import { isPlain, readLimit } from '../../../core/apply/range.ts';
+import { computeReadLimit, isStreamable } from '../../../core/apply/range.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import { collectRange } from './collected-range.ts';
-import { completed, permitted, queueLinearizableRead, type RpcContext } from './context.ts';
-import { isStored, measureRange } from './pieced-range.ts';
-import { PACED_READ_BYTES, reserveFor, SMALL_READ_BYTES } from './read-budget.ts';
+import { checkPermission, completeResponse, queueLinearizableRead, type RpcContext } from './context.ts';
+import { measureRange, returnsFullPairs } from './pieced-range.ts';
+import { PACED_READ_BYTES, reserveForOpenRead, SMALL_READ_BYTES } from './read-budget.ts';
 
 /** Ranges with more keys than this are read in slices. */
 export const RANGE_TURN_PAIRS_MAX = 1000;
 
 /** `request` must already have passed checkRange. */
-export function rangeCall(
+export function handleRange(
   context: RpcContext,
   call: CallContext,
   request: RangeRequest,
   done: UnaryDone<RangeResponse>,
 ): void {
-  const read = (refusal?: RosterError) => {
-    if (refusal !== undefined) done(refusal);
+  const read = (denial?: RosterError) => {
+    if (denial !== undefined) done(denial);
     else {
-      const response = isLarge(context, request) ? undefined : readAtOnce(context, call, request);
+      const response = isLarge(context, request) ? undefined : readInOneTurn(context, call, request);
       if (response === undefined) readInSlices(context, call, request, done);
-      else done(completed(context, response));
+      else done(completeResponse(context, response));
     }
   };
-  const permittedRead = (error?: RosterError) => {
+  const authorizeAndRead = (error?: RosterError) => {
     if (error !== undefined) done(error);
     else if (call.cancelled) done(rosterError('Canceled'));
-    else permitted(context, call, request, read);
+    else checkPermission(context, call, request, read);
   };
-  if (request.serializable) permittedRead();
-  else queueLinearizableRead(context, call, permittedRead);
+  if (request.serializable) authorizeAndRead();
+  else queueLinearizableRead(context, call, authorizeAndRead);
 }
 
 /**
@@ -46,21 +46,25 @@ function isLarge({ machine }: RpcContext, request: RangeRequest): boolean {
   const { key, range_end: end, count_only, revision } = request;
   if (end === '') return false;
   if (revision > 0 && revision !== store.revision) return true;
-  const limit = readLimit(request);
+  const limit = computeReadLimit(request);
   if (count_only || (limit > 0 && limit <= RANGE_TURN_PAIRS_MAX)) return false;
   const count = store.knownCount(key, end === '\0' ? undefined : end, store.revision);
   return count === undefined || count > RANGE_TURN_PAIRS_MAX;
 }
 
 /** Returns undefined if the result is too large to read in one event loop turn. */
-function readAtOnce(
+function readInOneTurn(
   { machine }: RpcContext,
   call: CallContext,
   request: RangeRequest,
 ): RangeResponse | RosterError | undefined {
   // A single key is never too large.
   const bytesMax = request.range_end === '' ? Number.POSITIVE_INFINITY : SMALL_READ_BYTES;
-  return machine.rangeWithin(request, bytesMax, call.onlyEncodes === true && isPlain(request) && isStored(request));
+  return machine.rangeWithin(
+    request,
+    bytesMax,
+    call.onlyEncodes === true && isStreamable(request) && returnsFullPairs(request),
+  );
 }
 
 function readInSlices(
@@ -70,15 +74,15 @@ function readInSlices(
   done: UnaryDone<RangeResponse>,
 ): void {
   // The cast is safe because only transports that accept chunks receive a chunked reply.
-  const answer = done as (result: object) => void;
-  const pieces = call.takesPieces === true && isPlain(request) && isStored(request);
-  const reader = context.machine.rangeReader(pieces ? request : { ...request, limit: readLimit(request) });
+  const respond = done as (result: object) => void;
+  const isChunked = call.takesPieces === true && isStreamable(request) && returnsFullPairs(request);
+  const reader = context.machine.rangeReader(isChunked ? request : { ...request, limit: computeReadLimit(request) });
   if (reader instanceof RosterError) done(reader);
-  else if (!pieces) collectRange(context, call, request, reader, answer);
+  else if (!isChunked) collectRange(context, call, request, reader, respond);
   else {
-    reserveFor(context.reads, reader.held, PACED_READ_BYTES, call, (share) => {
+    reserveForOpenRead(context.reads, reader.held, PACED_READ_BYTES, call, (share) => {
       if (share instanceof RosterError) done(share);
-      else measureRange(context, { reader, share }, () => call.cancelled, answer);
+      else measureRange(context, { reader, share }, () => call.cancelled, respond);
     });
   }
 }

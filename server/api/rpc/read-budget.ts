@@ -22,19 +22,19 @@ export interface ReadLimits {
   readonly waitingMax: number;
 }
 
-export function readLimits(): ReadLimits {
+export function computeDefaultReadLimits(): ReadLimits {
   return { bytesMax: Math.floor(getHeapStatistics().heap_size_limit / 4), waitMs: 10_000, waitingMax: 1000 };
 }
 
 /** The portion of the budget reserved by one read. */
-export class Share {
-  readonly #change: (bytes: number) => boolean;
+export class Reservation {
+  readonly #adjust: (bytes: number) => boolean;
   #bytes = 0;
-  #over = false;
+  #released = false;
 
   /** Called only by {@link ReadBudget}. `adjust` reserves or releases bytes, and returns false if there is no room. */
-  constructor(change: (bytes: number) => boolean) {
-    this.#change = change;
+  constructor(adjust: (bytes: number) => boolean) {
+    this.#adjust = adjust;
   }
 
   get bytes(): number {
@@ -44,20 +44,20 @@ export class Share {
   /** Grows the reservation to `bytes`. Returns false and leaves it unchanged if there is no room. */
   grow(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
-    if (this.#over || !this.#change(bytes - this.#bytes)) return false;
+    if (this.#released || !this.#adjust(bytes - this.#bytes)) return false;
     this.#bytes = bytes;
     return true;
   }
 
   /** Must be called once the response has been sent or is no longer needed. */
   release(): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.#change(-this.#bytes);
+    if (this.#released) return;
+    this.#released = true;
+    this.#adjust(-this.#bytes);
   }
 }
 
-interface Waiting {
+interface QueuedRead {
   readonly bytes: number;
   readonly begin: () => void;
 }
@@ -67,17 +67,17 @@ type Caller = Pick<CallContext, 'onCancel' | 'cancelled'>;
 
 export class ReadBudget {
   readonly limits: ReadLimits;
-  #taken = 0;
+  #reservedBytes = 0;
   /** In order of arrival. */
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<QueuedRead>();
 
-  constructor(limits: ReadLimits = readLimits()) {
+  constructor(limits: ReadLimits = computeDefaultReadLimits()) {
     this.limits = limits;
   }
 
   /** Bytes currently reserved. */
   get taken(): number {
-    return this.#taken;
+    return this.#reservedBytes;
   }
 
   /** Number of queued reads. */
@@ -89,7 +89,7 @@ export class ReadBudget {
    * Calls `done` with a reservation, immediately if there is room, or with an error if the read is rejected. A read
    * that needs more than the whole budget gets all of it once no other read is in flight.
    */
-  reserve(bytes: number, caller: Caller, done: (result: Share | RosterError) => void): void {
+  reserve(bytes: number, caller: Caller, done: (result: Reservation | RosterError) => void): void {
     const { bytesMax, waitMs, waitingMax } = this.limits;
     const needed = Math.min(bytes, bytesMax);
     const share = this.share();
@@ -98,15 +98,15 @@ export class ReadBudget {
       return;
     }
     if (this.#waiting.size >= waitingMax) {
-      done(tooManyReads());
+      done(tooManyReadsError());
       return;
     }
-    const leave = (error: RosterError) => {
+    const abandon = (error: RosterError) => {
       clearTimeout(timer);
       if (this.#waiting.delete(waiting)) done(error);
     };
-    const timer = setTimeout(() => leave(tooManyReads()), waitMs);
-    const waiting: Waiting = {
+    const timer = setTimeout(() => abandon(tooManyReadsError()), waitMs);
+    const waiting: QueuedRead = {
       bytes: needed,
       begin: () => {
         clearTimeout(timer);
@@ -115,23 +115,23 @@ export class ReadBudget {
       },
     };
     this.#waiting.add(waiting);
-    caller.onCancel(() => leave(rosterError('Canceled')));
+    caller.onCancel(() => abandon(rosterError('Canceled')));
   }
 
   /** Returns an empty reservation, for a read whose size is not known in advance. Never waits. */
-  share(): Share {
-    return new Share((bytes) => {
-      if (bytes > 0 && this.#taken + bytes > this.limits.bytesMax) return false;
-      this.#taken += bytes;
-      if (bytes < 0) this.#next();
+  share(): Reservation {
+    return new Reservation((bytes) => {
+      if (bytes > 0 && this.#reservedBytes + bytes > this.limits.bytesMax) return false;
+      this.#reservedBytes += bytes;
+      if (bytes < 0) this.#admitQueued();
       return true;
     });
   }
 
   /** Starts every queued read that now fits. A smaller read may overtake a larger one. */
-  #next(): void {
+  #admitQueued(): void {
     for (const waiting of this.#waiting) {
-      if (this.#taken + waiting.bytes > this.limits.bytesMax) continue;
+      if (this.#reservedBytes + waiting.bytes > this.limits.bytesMax) continue;
       this.#waiting.delete(waiting);
       waiting.begin();
     }
@@ -141,23 +141,23 @@ export class ReadBudget {
 /**
  * Like {@link ReadBudget.reserve}, for a read that is already open. Compaction is not blocked while the read is queued.
  */
-export function reserveFor(
+export function reserveForOpenRead(
   budget: ReadBudget,
   held: HeldStore,
   bytes: number,
   caller: Caller,
-  done: (result: Share | RosterError) => void,
+  done: (result: Reservation | RosterError) => void,
 ): void {
   let decided = false;
   budget.reserve(bytes, caller, (share) => {
     decided = true;
-    const gone = share instanceof RosterError ? share : held.goOn();
-    if (gone === undefined) return done(share);
-    if (share instanceof Share) share.release();
-    held.letGo();
-    done(gone);
+    const error = share instanceof RosterError ? share : held.resume();
+    if (error === undefined) return done(share);
+    if (share instanceof Reservation) share.release();
+    held.release();
+    done(error);
   });
-  if (!decided) held.letGo();
+  if (!decided) held.release();
 }
 
 /**
@@ -173,7 +173,7 @@ export function withMemory<Res extends object>(
 ): void {
   const { bytesMax } = budget.limits;
   if (bytes <= SMALL_READ_BYTES) work(done);
-  else if (bytes > bytesMax) done(tooLargeRead(bytesMax));
+  else if (bytes > bytesMax) done(readTooLargeError(bytesMax));
   else {
     budget.reserve(bytes, call, (share) => {
       if (share instanceof RosterError) return done(share);
@@ -187,7 +187,7 @@ export function withMemory<Res extends object>(
   }
 }
 
-export function tooManyReads(): RosterError {
+export function tooManyReadsError(): RosterError {
   return otherError(
     GrpcStatus.RESOURCE_EXHAUSTED,
     'too many large reads at the same time: wait a moment and try again, or read fewer keys at once',
@@ -195,7 +195,7 @@ export function tooManyReads(): RosterError {
 }
 
 /** Creates the error for a read whose result exceeds its reservation. */
-export function tooLargeRead(bytesMax: number): RosterError {
+export function readTooLargeError(bytesMax: number): RosterError {
   return otherError(
     GrpcStatus.RESOURCE_EXHAUSTED,
     `the result needs more than ${Math.floor(bytesMax / 2 ** 20)} MiB of memory: ` +

@@ -11,28 +11,28 @@ export const PAUSE_MS = 2;
  * How long throttling continues after another request was served. A sequential client sends a request every few
  * milliseconds, so most slices see none complete even though one may arrive during any slice.
  */
-const REMEMBERED_MS = 50;
+const THROTTLE_WINDOW_MS = 50;
 
 export class SlicePause {
   readonly #context: Pick<RpcContext, 'machine' | 'answers'>;
-  #seen: number;
-  #pausesUntilMs = 0;
+  #lastActivity: number;
+  #throttleUntilMs = 0;
   #resumedMs = performance.now();
 
   constructor(context: Pick<RpcContext, 'machine' | 'answers'>) {
     this.#context = context;
-    this.#seen = this.#others();
+    this.#lastActivity = this.#countActivity();
   }
 
   /** Calls `next` once, in a later turn of the event loop. */
-  before(next: () => void): void {
+  schedule(next: () => void): void {
     const nowMs = performance.now();
-    const others = this.#others();
-    if (others !== this.#seen) {
-      this.#seen = others;
-      this.#pausesUntilMs = nowMs + REMEMBERED_MS;
+    const activity = this.#countActivity();
+    if (activity !== this.#lastActivity) {
+      this.#lastActivity = activity;
+      this.#throttleUntilMs = nowMs + THROTTLE_WINDOW_MS;
     }
-    if (nowMs >= this.#pausesUntilMs || nowMs - this.#resumedMs < RUN_MS) {
+    if (nowMs >= this.#throttleUntilMs || nowMs - this.#resumedMs < RUN_MS) {
       setImmediate(next);
       return;
     }
@@ -43,16 +43,16 @@ export class SlicePause {
   }
 
   /** Increases with every response from this member and every write made through other members. */
-  #others(): number {
+  #countActivity(): number {
     return this.#context.answers.count + this.#context.machine.appliedIndex;
   }
 }
 
 /** Calls `step` now, and again after a pause each time it returns false. */
-export function inSlices(context: Pick<RpcContext, 'machine' | 'answers'>, step: () => boolean): void {
+export function runInSlices(context: Pick<RpcContext, 'machine' | 'answers'>, step: () => boolean): void {
   const pause = new SlicePause(context);
   const run = (): void => {
-    if (!step()) pause.before(run);
+    if (!step()) pause.schedule(run);
   };
   run();
 }

@@ -21,13 +21,13 @@ import type { RpcContext } from './context.ts';
 /** Maximum number of concurrent snapshots. Each one prevents reuse of the pages it reads. */
 export const SNAPSHOTS_OPEN_MAX = 16;
 /** Number of blobs sent per event loop turn. */
-const TURN_BLOBS = 3;
+const BLOBS_PER_TURN = 3;
 /**
  * A snapshot is aborted if its client reads nothing for this long, because the database grows while a snapshot is open.
  */
 export const SNAPSHOT_STALL_MS = 5 * 60_000;
 
-export function snapshotMethod(context: RpcContext): StreamMethod<m.SnapshotRequest, m.SnapshotResponse> {
+export function createSnapshotMethod(context: RpcContext): StreamMethod<m.SnapshotRequest, m.SnapshotResponse> {
   const open = new Set<SnapshotCall>();
   return stream(rpcs.snapshot, (call, responder) => new SnapshotCall(context, call, responder, open));
 }
@@ -37,10 +37,10 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
   readonly #call: CallContext;
   readonly #responder: Responder<m.SnapshotResponse>;
   readonly #open: Set<SnapshotCall>;
-  #begun = false;
-  #over = false;
+  #started = false;
+  #closed = false;
   #sender: SnapshotSender | undefined;
-  #stalled: NodeJS.Timeout | undefined;
+  #stallTimer: NodeJS.Timeout | undefined;
 
   constructor(
     context: RpcContext,
@@ -52,12 +52,12 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
     this.#call = call;
     this.#responder = responder;
     this.#open = open;
-    responder.onDrain = () => this.#drained();
+    responder.onDrain = () => this.#onDrain();
   }
 
   message(): void {
-    if (this.#begun) return;
-    this.#begun = true;
+    if (this.#started) return;
+    this.#started = true;
     if (this.#open.size >= SNAPSHOTS_OPEN_MAX) {
       this.#end(rosterError('RequestTooManyRequests'));
       return;
@@ -65,9 +65,9 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
     this.#open.add(this);
     // The snapshot reads the last commit, so everything applied has to be committed first.
     this.#context.machine.commit((error) => {
-      if (this.#over) return;
+      if (this.#closed) return;
       if (error !== undefined) this.#end(rosterError('Stopped'));
-      else this.#guarded(() => this.#begin());
+      else this.#runOrFail(() => this.#begin());
     });
   }
 
@@ -85,11 +85,11 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
 
   #measure(sender: SnapshotSender): void {
     const measured = sender.measure();
-    this.#later(() => (measured ? this.#send(sender) : this.#measure(sender)));
+    this.#schedule(() => (measured ? this.#send(sender) : this.#measure(sender)));
   }
 
   #send(sender: SnapshotSender): void {
-    for (let sent = 0; sent < TURN_BLOBS; sent++) {
+    for (let sent = 0; sent < BLOBS_PER_TURN; sent++) {
       const blob = sender.next();
       if (blob === undefined) {
         this.#context.snapshots.sentAtMs = Date.now();
@@ -98,31 +98,31 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
       }
       const bytes = this.#call.onlyEncodes === true ? blob.bytes : Buffer.from(blob.bytes);
       if (!this.#responder.send({ remaining_bytes: blob.remainingBytes, blob: bytes, version: STORAGE_VERSION })) {
-        this.#stalled = setTimeout(() => this.#end(stalled()), SNAPSHOT_STALL_MS);
+        this.#stallTimer = setTimeout(() => this.#end(snapshotStalledError()), SNAPSHOT_STALL_MS);
         return;
       }
     }
-    this.#later(() => this.#send(sender));
+    this.#schedule(() => this.#send(sender));
   }
 
-  #drained(): void {
-    if (this.#stalled === undefined) return;
-    clearTimeout(this.#stalled);
-    this.#stalled = undefined;
-    this.#later(() => this.#send(this.#sender!));
+  #onDrain(): void {
+    if (this.#stallTimer === undefined) return;
+    clearTimeout(this.#stallTimer);
+    this.#stallTimer = undefined;
+    this.#schedule(() => this.#send(this.#sender!));
   }
 
   /**
    * Yields to other requests between slices, but does not pause any longer, because the database grows while a snapshot
    * is open.
    */
-  #later(run: () => void): void {
+  #schedule(run: () => void): void {
     setImmediate(() => {
-      if (!this.#over) this.#guarded(run);
+      if (!this.#closed) this.#runOrFail(run);
     });
   }
 
-  #guarded(run: () => void): void {
+  #runOrFail(run: () => void): void {
     try {
       run();
     } catch (error) {
@@ -132,21 +132,21 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
   }
 
   #end(error?: RosterError): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#finish();
     this.#responder.end(error);
   }
 
   #finish(): void {
-    this.#over = true;
-    clearTimeout(this.#stalled);
+    this.#closed = true;
+    clearTimeout(this.#stallTimer);
     this.#open.delete(this);
     this.#sender?.close();
     this.#sender = undefined;
   }
 }
 
-function stalled(): RosterError {
+function snapshotStalledError(): RosterError {
   const text = `snapshot aborted: the client has not read any data for ${SNAPSHOT_STALL_MS / 1000} seconds`;
   return otherError(GrpcStatus.UNAVAILABLE, text);
 }

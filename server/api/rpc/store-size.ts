@@ -13,7 +13,7 @@ const PAGE_BYTES = 4096;
  * Both values are the size that counts against the quota. Clients treat any difference between them as space that
  * defragmentation could reclaim, and there is no such space.
  */
-export function storeSize({ machine }: Pick<RpcContext, 'machine'>): StoreSize {
+export function computeStoreSize({ machine }: Pick<RpcContext, 'machine'>): StoreSize {
   const bytes = Math.max(machine.usedBytes, PAGE_BYTES);
   return { total: bytes, inUse: bytes };
 }

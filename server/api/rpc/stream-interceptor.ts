@@ -8,7 +8,7 @@ import type { Responder, StreamHandler } from '../../../lib/grpc/call/service.ts
 export class StreamInterceptor implements Responder<object>, StreamHandler<object> {
   readonly #responder: Responder<object>;
   #handler: StreamHandler<object> | undefined;
-  #over = false;
+  #closed = false;
 
   constructor(responder: Responder<object>) {
     this.#responder = responder;
@@ -20,19 +20,19 @@ export class StreamInterceptor implements Responder<object>, StreamHandler<objec
     return this;
   }
 
-  protected get over(): boolean {
-    return this.#over;
+  protected get closed(): boolean {
+    return this.#closed;
   }
 
   /** Ends the call on both sides with `error`. */
-  protected refuse(error: RosterError): void {
-    if (this.#over) return;
+  protected reject(error: RosterError): void {
+    if (this.#closed) return;
     this.cancel();
     this.#responder.end(error);
   }
 
   /** Called when the call has ended, for any reason. */
-  protected finished(): void {}
+  protected onFinished(): void {}
 
   // ---- called by the method
 
@@ -60,21 +60,21 @@ export class StreamInterceptor implements Responder<object>, StreamHandler<objec
   // ---- called by the transport
 
   message(request: object): void {
-    if (!this.#over) this.#handler?.message(request);
+    if (!this.#closed) this.#handler?.message(request);
   }
 
   halfClose(): void {
-    if (!this.#over) this.#handler?.halfClose();
+    if (!this.#closed) this.#handler?.halfClose();
   }
 
   cancel(): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#finish();
     this.#handler?.cancel();
   }
 
   #finish(): void {
-    this.#over = true;
-    this.finished();
+    this.#closed = true;
+    this.onFinished();
   }
 }

@@ -6,10 +6,10 @@
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { WatchSink, WatchStream } from '../../../core/watch/watch-stream.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { Copies } from '../../../lib/grpc/call/copies.ts';
-import { goStatusText } from '../../../lib/grpc/call/go-status.ts';
+import { FanOutResponse } from '../../../lib/grpc/call/copies.ts';
+import { formatGoStatus } from '../../../lib/grpc/call/go-status.ts';
 import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
 import {
   type CallContext,
@@ -18,21 +18,24 @@ import {
   type StreamHandler,
   stream,
 } from '../../../lib/grpc/call/service.ts';
-import { auditRefusal } from './audit.ts';
-import { completed, type RpcContext } from './context.ts';
+import { auditDenial } from './audit.ts';
+import { completeResponse, type RpcContext } from './context.ts';
 
 /** Maximum number of requests awaiting a permission check, for transports that cannot apply backpressure. */
-export const REQUESTS_WAITING_MAX = 1000;
+export const PENDING_REQUESTS_MAX = 1000;
 
-export function watchMethods(context: RpcContext): Method[] {
+export function createWatchMethods(context: RpcContext): Method[] {
   return [stream(rpcs.watch, (call, responder) => new WatchCall(context, call, responder))];
 }
 
-function sinkOf(context: RpcContext, responder: Responder<m.WatchResponse>): WatchSink {
-  const complete = (response: m.WatchResponse) => completed(context, response) as m.WatchResponse;
+function createSink(context: RpcContext, responder: Responder<m.WatchResponse>): WatchSink {
+  const complete = (response: m.WatchResponse) => completeResponse(context, response) as m.WatchResponse;
   const send = (response: m.WatchResponse) => responder.send(complete(response));
   if (responder.takesCopies !== true) return { send };
-  return { send, sendCopies: (response, ids) => responder.send(new Copies(complete(response), 'watch_id', ids)) };
+  return {
+    send,
+    sendCopies: (response, ids) => responder.send(new FanOutResponse(complete(response), 'watch_id', ids)),
+  };
 }
 
 class WatchCall implements StreamHandler<m.WatchRequest> {
@@ -44,21 +47,21 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
   readonly #hold: Hold | undefined;
   #waiting: m.WatchRequest[] = [];
   #checking = false;
-  #over = false;
+  #closed = false;
 
   constructor(context: RpcContext, call: CallContext, responder: Responder<m.WatchResponse>) {
     this.#context = context;
     this.#call = call;
     this.#responder = responder;
     this.#hold = call.requests?.hold();
-    this.#stream = context.machine.hub.stream(sinkOf(context, responder));
+    this.#stream = context.machine.hub.openStream(createSink(context, responder));
     responder.onDrain = () => this.#stream.drained();
-    this.#stopListening = context.security.onChange(() => this.#authChanged());
+    this.#stopListening = context.security.onChange(() => this.#onAuthChange());
   }
 
   message(request: m.WatchRequest): void {
-    if (this.#over) return;
-    if (this.#waiting.length >= REQUESTS_WAITING_MAX) {
+    if (this.#closed) return;
+    if (this.#waiting.length >= PENDING_REQUESTS_MAX) {
       const error = otherError(
         GrpcStatus.RESOURCE_EXHAUSTED,
         'etcdserver: too many pending requests on one watch stream',
@@ -67,14 +70,14 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
       return;
     }
     this.#waiting.push(request);
-    this.#goOn();
-    this.#hold?.waiting(this.#waiting.length);
+    this.#processQueue();
+    this.#hold?.updatePending(this.#waiting.length);
   }
 
-  #goOn(): void {
-    while (!this.#checking && !this.#over && this.#waiting.length > 0) {
+  #processQueue(): void {
+    while (!this.#checking && !this.#closed && this.#waiting.length > 0) {
       const request = this.#waiting.shift()!;
-      if (request.create_request === undefined) this.#answered(this.#take(request));
+      if (request.create_request === undefined) this.#endOnError(this.#handleControlRequest(request));
       else this.#create(request, request.create_request);
     }
   }
@@ -83,50 +86,50 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
   #create(request: m.WatchRequest, create: m.WatchCreateRequest): void {
     const { admission } = this.#call;
     if (admission === undefined) {
-      this.#answered(this.#stream.create(create));
+      this.#endOnError(this.#stream.create(create));
       return;
     }
     this.#checking = true;
-    let waited = false;
-    admission.checkConfirmed(request, (refusal) => {
+    let isAsync = false;
+    admission.checkConfirmed(request, (denial) => {
       this.#checking = false;
-      if (this.#over) return;
-      if (refusal === undefined) this.#answered(this.#stream.create(create));
+      if (this.#closed) return;
+      if (denial === undefined) this.#endOnError(this.#stream.create(create));
       else {
-        auditRefusal(this.#context, rpcs.watch, this.#call, create, refusal);
-        this.#answered(this.#stream.refuse(goStatusText(refusal)));
+        auditDenial(this.#context, rpcs.watch, this.#call, create, denial);
+        this.#endOnError(this.#stream.reject(formatGoStatus(denial)));
       }
-      if (!waited) return;
-      this.#goOn();
-      this.#hold?.waiting(this.#waiting.length);
+      if (!isAsync) return;
+      this.#processQueue();
+      this.#hold?.updatePending(this.#waiting.length);
     });
-    waited = true;
+    isAsync = true;
   }
 
-  #take(request: m.WatchRequest): RosterError | undefined {
+  #handleControlRequest(request: m.WatchRequest): RosterError | undefined {
     if (request.cancel_request !== undefined) return this.#stream.cancel(request.cancel_request.watch_id);
     if (request.progress_request !== undefined) return this.#stream.requestProgress();
     return undefined;
   }
 
   /** Cancels watches whose caller has lost permission. etcd, by contrast, keeps sending events. */
-  #authChanged(): void {
+  #onAuthChange(): void {
     const { admission } = this.#call;
     if (admission === undefined || !this.#context.machine.auth.enabled) return;
     for (const { id, key, rangeEnd } of [...this.#stream.watches()]) {
-      const create_request = { ...defaults(m.WatchCreateRequest), key, range_end: rangeEnd };
-      admission.stillMay({ create_request }, (refusal) => {
-        if (refusal !== undefined) this.#answered(this.#stream.revoke(id, goStatusText(refusal)));
+      const create_request = { ...createDefaultMessage(m.WatchCreateRequest), key, range_end: rangeEnd };
+      admission.recheck({ create_request }, (denial) => {
+        if (denial !== undefined) this.#endOnError(this.#stream.revoke(id, formatGoStatus(denial)));
       });
     }
   }
 
-  #answered(error: RosterError | undefined): void {
+  #endOnError(error: RosterError | undefined): void {
     if (error !== undefined) this.#end(error);
   }
 
   #end(error: RosterError): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.cancel();
     this.#responder.end(error);
   }
@@ -135,7 +138,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
   halfClose(): void {}
 
   cancel(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#waiting = [];
     this.#stopListening();
     this.#stream.close();

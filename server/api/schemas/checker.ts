@@ -5,12 +5,12 @@
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { CHECK_MS_MAX, readingMs, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
-import { bundleText } from '../../config/package-files.ts';
-import { JobThreads, type Task, TookTooLong } from '../threads/job-threads.ts';
+import { CHECK_MS_MAX, computeParseBudgetMs, VALIDATION_TIMEOUT_MESSAGE } from '../../../lib/formats/schema/refusal.ts';
+import { readBundleSource } from '../../config/package-files.ts';
+import { JobThreads, JobTimeoutError, type Task } from '../threads/job-threads.ts';
 import type { Finding, Job } from './thread.ts';
 
-const QUICK_MS = 100;
+const FAST_TIMEOUT_MS = 100;
 /** Limits on all queued and running checks. */
 export const CHECKS_MAX = 4_096;
 export const CHECK_BYTES_MAX = 64 * 1024 * 1024;
@@ -19,18 +19,22 @@ export const SLOW_CHECKS_MAX = 8;
 /** Once a schema has this many slow keys, all of its keys go to the slow thread. */
 const SLOW_KEYS_MAX = 3;
 /** How long a schema's slow keys are tracked after its last timeout. */
-const REMEMBERED_MS = 60_000;
+const SLOW_KEYS_TTL_MS = 60_000;
 
 /** Evaluates the source code passed as `data` as a CommonJS module. */
-const THREAD = `(text) => {
+const THREAD_CODE = `(text) => {
   const module = { exports: {} };
   (0, eval)(text)(module.exports, require, module);
   return module.exports.start();
 }`;
 
 /** Threads start lazily, so a store without schemas never starts one or loads its code. */
-const newThread = () =>
-  new JobThreads<Job, Finding>({ code: THREAD, data: () => bundleText('dist/threads/schemas.cjs'), threadsMax: 1 });
+const createThread = () =>
+  new JobThreads<Job, Finding>({
+    code: THREAD_CODE,
+    data: () => readBundleSource('dist/threads/schemas.cjs'),
+    threadsMax: 1,
+  });
 
 export interface Check {
   /** The schema's prefix and the first key being checked. */
@@ -46,58 +50,62 @@ interface SlowKeys {
 }
 
 export class Checker {
-  readonly #quickThread = newThread();
-  readonly #slowThread = newThread();
+  readonly #fastThread = createThread();
+  readonly #slowThread = createThread();
   /** Checks that are queued or running on the fast thread. */
-  readonly #quick = new Map<Check, Task<Job, Finding>>();
+  readonly #fastChecks = new Map<Check, Task<Job, Finding>>();
   readonly #slowKeys = new Map<ByteString, SlowKeys>();
   #bytes = 0;
   #isClosed = false;
 
   add(check: Check): void {
-    const bytes = bytesOf(check.job);
+    const bytes = measureJob(check.job);
     if (this.#isClosed) check.done(rosterError('Stopped'));
-    else if (this.#quick.size >= CHECKS_MAX || this.#bytes + bytes > CHECK_BYTES_MAX) {
+    else if (this.#fastChecks.size >= CHECKS_MAX || this.#bytes + bytes > CHECK_BYTES_MAX) {
       check.done(rosterError('RequestTooManyRequests'));
     } else {
       this.#bytes += bytes;
-      if (this.#isSlow(check)) this.#runSlowly(check);
-      else this.#runQuickly(check);
+      if (this.#isSlow(check)) this.#runOnSlowThread(check);
+      else this.#runOnFastThread(check);
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const { timer } of this.#slowKeys.values()) clearTimeout(timer);
-    await Promise.all([this.#quickThread, this.#slowThread].map((thread) => thread.close(rosterError('Stopped'))));
+    await Promise.all([this.#fastThread, this.#slowThread].map((thread) => thread.close(rosterError('Stopped'))));
   }
 
-  #runQuickly(check: Check): void {
-    const answered = (result: Finding | Error) => {
-      this.#quick.delete(check);
-      if (result instanceof TookTooLong) this.#overran(check);
+  #runOnFastThread(check: Check): void {
+    const onResult = (result: Finding | Error) => {
+      this.#fastChecks.delete(check);
+      if (result instanceof JobTimeoutError) this.#onFastTimeout(check);
       else this.#finish(check, result);
     };
-    const task = this.#quickThread.add(check.job, answered, QUICK_MS + readingMs(valueBytesOf(check.job)));
+    const task = this.#fastThread.add(
+      check.job,
+      onResult,
+      FAST_TIMEOUT_MS + computeParseBudgetMs(sumValueBytes(check.job)),
+    );
     // If the thread failed to start, the check has already failed and must not be recorded.
-    if (this.#quickThread.jobs > 0) this.#quick.set(check, task);
+    if (this.#fastThread.jobs > 0) this.#fastChecks.set(check, task);
   }
 
-  #overran(check: Check): void {
+  #onFastTimeout(check: Check): void {
     const { prefix, key } = check;
     const slow = this.#slowKeys.get(prefix) ?? {
       keys: new Set(),
-      timer: setTimeout(() => this.#slowKeys.delete(prefix), REMEMBERED_MS).unref(),
+      timer: setTimeout(() => this.#slowKeys.delete(prefix), SLOW_KEYS_TTL_MS).unref(),
     };
     this.#slowKeys.set(prefix, slow);
     slow.timer.refresh();
     if (slow.keys.size < SLOW_KEYS_MAX) slow.keys.add(key);
-    this.#runSlowly(check);
+    this.#runOnSlowThread(check);
     // Cancel the running check last, because canceling it starts a new thread for the next queued check.
-    for (const [other, task] of [...this.#quick].reverse()) {
-      if (!this.#isSlow(other) || !this.#quickThread.cancel(task, true)) continue;
-      this.#quick.delete(other);
-      this.#runSlowly(other);
+    for (const [other, task] of [...this.#fastChecks].reverse()) {
+      if (!this.#isSlow(other) || !this.#fastThread.cancel(task, true)) continue;
+      this.#fastChecks.delete(other);
+      this.#runOnSlowThread(other);
     }
   }
 
@@ -106,28 +114,28 @@ export class Checker {
     return keys !== undefined && (keys.has(key) || keys.size >= SLOW_KEYS_MAX);
   }
 
-  #runSlowly(check: Check): void {
+  #runOnSlowThread(check: Check): void {
     if (this.#slowThread.jobs >= SLOW_CHECKS_MAX) {
       this.#finish(check, rosterError('RequestTooManyRequests'));
       return;
     }
-    const answered = (result: Finding | Error) => {
-      if (result instanceof TookTooLong) this.#slowKeys.get(check.prefix)?.timer.refresh();
+    const onResult = (result: Finding | Error) => {
+      if (result instanceof JobTimeoutError) this.#slowKeys.get(check.prefix)?.timer.refresh();
       else this.#slowKeys.get(check.prefix)?.keys.delete(check.key);
-      this.#finish(check, result instanceof TookTooLong ? { at: 0, rule: TOO_SLOW } : result);
+      this.#finish(check, result instanceof JobTimeoutError ? { at: 0, rule: VALIDATION_TIMEOUT_MESSAGE } : result);
     };
-    this.#slowThread.add(check.job, answered, CHECK_MS_MAX + readingMs(valueBytesOf(check.job)));
+    this.#slowThread.add(check.job, onResult, CHECK_MS_MAX + computeParseBudgetMs(sumValueBytes(check.job)));
   }
 
   #finish({ job, done }: Check, result: Finding | Error): void {
-    this.#bytes -= bytesOf(job);
+    this.#bytes -= measureJob(job);
     if (!(result instanceof Error) || result instanceof RosterError) done(result);
     else done(otherError(GrpcStatus.INTERNAL, `etcdserver: cannot run schema validation: ${result.message}`));
   }
 }
 
-const valueBytesOf = ({ values }: Job): number =>
+const sumValueBytes = ({ values }: Job): number =>
   values.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
 
 /** Value checks share their schema's source, so it is not counted. */
-const bytesOf = (job: Job): number => (job.values.length === 0 ? job.schema.length : valueBytesOf(job));
+const measureJob = (job: Job): number => (job.values.length === 0 ? job.schema.length : sumValueBytes(job));

@@ -6,7 +6,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { refusalText, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
+import { formatSchemaRejection, VALIDATION_TIMEOUT_MESSAGE } from '../../../lib/formats/schema/refusal.ts';
 import {
   findSchemaPrefix,
   groupBySchema,
@@ -18,14 +18,14 @@ import {
 } from '../../../model/schemas/schema.ts';
 import { Checker } from './checker.ts';
 import { StoredSchemas } from './stored-schemas.ts';
-import { type WrittenPair, writtenPairs } from './written-pairs.ts';
+import { listWrittenPairs, type WrittenPair } from './written-pairs.ts';
 
 /** The first version that validates writes. */
 const SCHEMAS_SINCE = '0.2.0';
 
 const NONE: readonly WrittenPair[] = [];
 
-type Done = (refusal: RosterError | undefined) => void;
+type Done = (error: RosterError | undefined) => void;
 
 export class Schemas {
   readonly #machine: StateMachine;
@@ -40,10 +40,10 @@ export class Schemas {
   /**
    * Returns the key-value pairs in `request` that need validation: keys covered by a schema, and schemas themselves.
    */
-  concerned(request: ProposedRequest): readonly WrittenPair[] {
+  findPairsToCheck(request: ProposedRequest): readonly WrittenPair[] {
     // Fast path for most writes, without allocations.
     if (request.put !== undefined && !this.#needsCheck(request.put)) return NONE;
-    return writtenPairs(request, this.#machine.store).filter(this.#needsCheck);
+    return listWrittenPairs(request, this.#machine.store).filter(this.#needsCheck);
   }
 
   readonly #needsCheck = ({ key }: WrittenPair): boolean => {
@@ -55,9 +55,9 @@ export class Schemas {
   check(pairs: readonly WrittenPair[], done: Done): void {
     const { texts } = this.#stored;
     const schemas = pairs.filter(({ key }) => key.startsWith(SCHEMAS_PREFIX));
-    const refusal = this.#unfitSchema(schemas);
-    if (refusal !== undefined) {
-      done(refusal);
+    const error = this.#checkSchemaPreconditions(schemas);
+    if (error !== undefined) {
+      done(error);
       return;
     }
     const steps = schemas.map((pair) => (next: Done) => this.#checkSchema(pair, next));
@@ -65,7 +65,8 @@ export class Schemas {
       const schema = texts.get(prefix)!;
       steps.push((next) => this.#checkValues(prefix, schema, group, next));
     }
-    const next: Done = (refused) => (refused !== undefined || steps.length === 0 ? done(refused) : steps.pop()!(next));
+    const next: Done = (stepError) =>
+      stepError !== undefined || steps.length === 0 ? done(stepError) : steps.pop()!(next);
     next(undefined);
   }
 
@@ -73,9 +74,9 @@ export class Schemas {
     return this.#checker.close();
   }
 
-  #unfitSchema(schemas: readonly WrittenPair[]): RosterError | undefined {
+  #checkSchemaPreconditions(schemas: readonly WrittenPair[]): RosterError | undefined {
     if (schemas.length === 0) return undefined;
-    if (!this.#machine.everyMemberHas(SCHEMAS_SINCE)) {
+    if (!this.#machine.allMembersSupport(SCHEMAS_SINCE)) {
       const text = `etcdserver: not capable: schemas require Roster ${SCHEMAS_SINCE} or later on every member`;
       return otherError(GrpcStatus.FAILED_PRECONDITION, text);
     }
@@ -83,12 +84,13 @@ export class Schemas {
     const added = new Set<ByteString>();
     for (const { key, value } of schemas) {
       const prefix = key.slice(SCHEMAS_PREFIX.length);
-      const unfit = validateSchemaPrefix(prefix);
-      if (unfit !== undefined) return refused(key, unfit);
-      if (value.length > SCHEMA_BYTES_MAX) return refused(key, `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB`);
+      const problem = validateSchemaPrefix(prefix);
+      if (problem !== undefined) return validationError(key, problem);
+      if (value.length > SCHEMA_BYTES_MAX)
+        return validationError(key, `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB`);
       if (texts.has(prefix)) continue;
       if (texts.size + added.add(prefix).size > SCHEMAS_MAX) {
-        return refused(key, `the store is limited to ${SCHEMAS_MAX} schemas: delete an unused schema first`);
+        return validationError(key, `the store is limited to ${SCHEMAS_MAX} schemas: delete an unused schema first`);
       }
     }
     return undefined;
@@ -100,7 +102,7 @@ export class Schemas {
       key,
       job: { schema: toByteString(value), values: [] },
       done: (found) =>
-        done(found instanceof RosterError ? found : found === null ? undefined : refused(key, found.rule)),
+        done(found instanceof RosterError ? found : found === null ? undefined : validationError(key, found.rule)),
     });
   }
 
@@ -113,13 +115,14 @@ export class Schemas {
       done: (found) => {
         if (found === null || found instanceof RosterError) done(found ?? undefined);
         // A timeout cannot be attributed to one of several values, so the error names the prefix.
-        else if (found.rule === TOO_SLOW && pairs.length > 1) done(refused(prefix, found.rule, prefix));
-        else done(refused(pairs[found.at]!.key, found.rule, prefix));
+        else if (found.rule === VALIDATION_TIMEOUT_MESSAGE && pairs.length > 1)
+          done(validationError(prefix, found.rule, prefix));
+        else done(validationError(pairs[found.at]!.key, found.rule, prefix));
       },
     });
   }
 }
 
-function refused(key: ByteString, rule: string, prefix?: ByteString): RosterError {
-  return otherError(GrpcStatus.INVALID_ARGUMENT, `etcdserver: ${refusalText(key, rule, prefix)}`);
+function validationError(key: ByteString, rule: string, prefix?: ByteString): RosterError {
+  return otherError(GrpcStatus.INVALID_ARGUMENT, `etcdserver: ${formatSchemaRejection(key, rule, prefix)}`);
 }

@@ -1,12 +1,12 @@
 /** Entry point of the schema validation threads. The build bundles it into a single file (packaging/bundle.mjs). */
 import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
-import { brokenRule } from '../../../lib/formats/schema/check.ts';
+import { findViolation } from '../../../lib/formats/schema/check.ts';
 import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
 import { KEY_SYNTAX } from '../../../model/schemas/schema.ts';
 
 /** Maximum number of parsed schemas cached per thread. */
-const KEPT_MAX = 200;
+const CACHED_SCHEMAS_MAX = 200;
 
 /** Values to validate against one schema. If there are none, the schema itself is validated. */
 export interface Job {
@@ -21,26 +21,26 @@ export type Finding = { readonly at: number; readonly rule: string } | null;
 export function start(): (job: Job) => Finding {
   // Load the parser up front so that loading does not count against a check's timeout.
   parseYaml('').next();
-  const kept = new Map<ByteString, Schema | SchemaError>();
+  const cache = new Map<ByteString, Schema | SchemaError>();
   return ({ schema: text, values }) => {
-    const schema = kept.get(text) ?? parsed(text);
-    kept.delete(text);
-    kept.set(text, schema);
-    if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value!);
+    const schema = cache.get(text) ?? parseSchema(text);
+    cache.delete(text);
+    cache.set(text, schema);
+    if (cache.size > CACHED_SCHEMAS_MAX) cache.delete(cache.keys().next().value!);
     if (schema instanceof SchemaError) {
       // An invalid stored schema can only come from a restored snapshot or an older member.
       const cause = values.length === 0 ? '' : 'the stored schema is invalid and must be replaced or deleted: ';
       return { at: 0, rule: cause + schema.message };
     }
     for (const [at, [name, value]] of values.entries()) {
-      const rule = brokenRule(schema, name, value);
+      const rule = findViolation(schema, name, value);
       if (rule !== undefined) return { at, rule };
     }
     return null;
   };
 }
 
-function parsed(bytes: ByteString): Schema | SchemaError {
+function parseSchema(bytes: ByteString): Schema | SchemaError {
   const text = utf8ToText(fromByteString(bytes));
   if (text === undefined) return new SchemaError('the schema must be UTF-8 encoded JSON');
   try {

@@ -6,7 +6,7 @@ import { duration } from '../../../lib/flags/values.ts';
 import type { JwtOptions } from './jwt-tokens.ts';
 
 /** etcd's default for `ttl`. */
-const TTL_MS = 5 * 60_000;
+const DEFAULT_TTL_MS = 5 * 60_000;
 /** RFC 7518, 3.3 and 3.5: shorter keys must not be used to sign or verify. */
 const RSA_BITS_MIN = 2048;
 const OPTIONS = ['pub-key', 'priv-key', 'sign-method', 'ttl'] as const;
@@ -35,79 +35,83 @@ const METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
 export function readAuthToken(text: string): 'simple' | JwtOptions {
   const [kind, ...parts] = text.split(',');
   if (kind === 'simple' && parts.length === 0) return 'simple';
-  if (kind !== 'jwt') throw wrong(`expected "simple" or "jwt,...", got ${JSON.stringify(text)}`);
-  const given = readParts(parts);
-  const method = given.get('sign-method');
-  if (method === undefined) throw wrong('jwt requires sign-method, such as sign-method=RS256');
-  const kindOfKey = Object.hasOwn(METHODS, method) ? METHODS[method]! : undefined;
-  if (kindOfKey === undefined) {
-    throw wrong(`unsupported sign-method ${JSON.stringify(method)}; use one of ${Object.keys(METHODS).join(', ')}`);
+  if (kind !== 'jwt') throw invalidAuthTokenFlag(`expected "simple" or "jwt,...", got ${JSON.stringify(text)}`);
+  const options = parseOptions(parts);
+  const method = options.get('sign-method');
+  if (method === undefined) throw invalidAuthTokenFlag('jwt requires sign-method, such as sign-method=RS256');
+  const keyType = Object.hasOwn(METHODS, method) ? METHODS[method]! : undefined;
+  if (keyType === undefined) {
+    throw invalidAuthTokenFlag(
+      `unsupported sign-method ${JSON.stringify(method)}; use one of ${Object.keys(METHODS).join(', ')}`,
+    );
   }
-  return { method, ttlSeconds: readTtlSeconds(given.get('ttl')), ...readKeys(method, kindOfKey, given) };
+  return { method, ttlSeconds: readTtlSeconds(options.get('ttl')), ...readKeys(method, keyType, options) };
 }
 
-function readParts(parts: readonly string[]): ReadonlyMap<string, string> {
-  const given = new Map<string, string>();
+function parseOptions(parts: readonly string[]): ReadonlyMap<string, string> {
+  const options = new Map<string, string>();
   for (const part of parts) {
     const at = part.indexOf('=');
     const name = part.slice(0, at);
     if (at < 0 || !(OPTIONS as readonly string[]).includes(name)) {
-      throw wrong(
+      throw invalidAuthTokenFlag(
         `invalid option ${JSON.stringify(part)}; jwt accepts ${OPTIONS.map((option) => `${option}=...`).join(', ')}`,
       );
     }
-    if (given.has(name)) throw wrong(`${name} is specified more than once`);
-    given.set(name, part.slice(at + 1));
+    if (options.has(name)) throw invalidAuthTokenFlag(`${name} is specified more than once`);
+    options.set(name, part.slice(at + 1));
   }
-  return given;
+  return options;
 }
 
 function readTtlSeconds(text: string | undefined): number {
-  const ttlMs = text === undefined ? TTL_MS : duration(TTL_MS, 1000, '').parse(text);
+  const ttlMs = text === undefined ? DEFAULT_TTL_MS : duration(DEFAULT_TTL_MS, 1000, '').parse(text);
   return Math.floor(ttlMs / 1000);
 }
 
 function readKeys(
   method: string,
-  wanted: { type: string; curve?: string },
-  given: ReadonlyMap<string, string>,
+  expected: { type: string; curve?: string },
+  options: ReadonlyMap<string, string>,
 ): Pick<JwtOptions, 'signKey' | 'verifyKey'> {
-  const [publicFile, privateFile] = [given.get('pub-key'), given.get('priv-key')];
-  if (wanted.type === 'oct') {
+  const [publicFile, privateFile] = [options.get('pub-key'), options.get('priv-key')];
+  if (expected.type === 'oct') {
     if (privateFile === undefined)
-      throw wrong(`${method} requires priv-key=FILE, where FILE contains the shared secret`);
-    const key = keyFrom('priv-key', privateFile, createSecretKey);
+      throw invalidAuthTokenFlag(`${method} requires priv-key=FILE, where FILE contains the shared secret`);
+    const key = loadKey('priv-key', privateFile, createSecretKey);
     if (key.symmetricKeySize === 0)
-      throw wrong(`priv-key=${privateFile}: the file is empty; it must contain the shared secret`);
+      throw invalidAuthTokenFlag(`priv-key=${privateFile}: the file is empty; it must contain the shared secret`);
     return { signKey: key, verifyKey: key };
   }
   if (publicFile === undefined && privateFile === undefined)
-    throw wrong(`${method} requires priv-key=FILE, pub-key=FILE, or both`);
-  const signKey = privateFile === undefined ? undefined : keyFrom('priv-key', privateFile, createPrivateKey);
+    throw invalidAuthTokenFlag(`${method} requires priv-key=FILE, pub-key=FILE, or both`);
+  const signKey = privateFile === undefined ? undefined : loadKey('priv-key', privateFile, createPrivateKey);
   const verifyKey =
-    publicFile === undefined ? createPublicKey(signKey!) : keyFrom('pub-key', publicFile, createPublicKey);
+    publicFile === undefined ? createPublicKey(signKey!) : loadKey('pub-key', publicFile, createPublicKey);
   for (const key of [signKey, verifyKey]) {
     if (key === undefined) continue;
     const { asymmetricKeyType: type, asymmetricKeyDetails: details } = key;
-    const fits = type === wanted.type && (wanted.curve === undefined || details?.namedCurve === wanted.curve);
+    const fits = type === expected.type && (expected.curve === undefined || details?.namedCurve === expected.curve);
     if (!fits)
-      throw wrong(`${method} cannot use a key of type ${type}${details?.namedCurve ? ` (${details.namedCurve})` : ''}`);
+      throw invalidAuthTokenFlag(
+        `${method} cannot use a key of type ${type}${details?.namedCurve ? ` (${details.namedCurve})` : ''}`,
+      );
     const bits = details?.modulusLength ?? RSA_BITS_MIN;
     if (bits < RSA_BITS_MIN) {
       const file = key === signKey ? `priv-key=${privateFile}` : `pub-key=${publicFile ?? privateFile}`;
-      throw wrong(
+      throw invalidAuthTokenFlag(
         `${file} is a ${bits}-bit RSA key, but ${method} requires at least ${RSA_BITS_MIN} bits: generate a new key`,
       );
     }
   }
   if (signKey !== undefined && !createPublicKey(signKey).equals(verifyKey)) {
-    throw wrong('priv-key and pub-key do not match');
+    throw invalidAuthTokenFlag('priv-key and pub-key do not match');
   }
   return { signKey, verifyKey };
 }
 
 /** Returns a warning if the shared secret is short enough to brute-force (RFC 7518, 3.2). */
-export function weakSecret({ method, verifyKey }: JwtOptions): string | undefined {
+export function checkSecretStrength({ method, verifyKey }: JwtOptions): string | undefined {
   const bytesMin = Number(method.slice(2)) / 8;
   const bytes = verifyKey.symmetricKeySize ?? bytesMin;
   if (bytes >= bytesMin) return undefined;
@@ -117,14 +121,14 @@ export function weakSecret({ method, verifyKey }: JwtOptions): string | undefine
   );
 }
 
-function keyFrom(name: string, file: string, make: (bytes: Buffer) => KeyObject): KeyObject {
+function loadKey(name: string, file: string, make: (bytes: Buffer) => KeyObject): KeyObject {
   try {
     return make(readFileSync(file));
   } catch (error) {
-    throw wrong(`${name}=${file}: ${(error as Error).message}`);
+    throw invalidAuthTokenFlag(`${name}=${file}: ${(error as Error).message}`);
   }
 }
 
-function wrong(what: string): UsageError {
-  return new UsageError(`--auth-token: ${what}`);
+function invalidAuthTokenFlag(problem: string): UsageError {
+  return new UsageError(`--auth-token: ${problem}`);
 }

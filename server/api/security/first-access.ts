@@ -12,7 +12,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 import { hashPassword, type Passwords } from './passwords.ts';
 
-export interface FirstAccessWorld {
+export interface AuthBootstrapDeps {
   readonly machine: Pick<StateMachine, 'auth' | 'store'>;
   readonly node: Pick<Node, 'propose'>;
   readonly passwords: Passwords;
@@ -31,19 +31,19 @@ const REVISION_MAX = 3;
  * to do. `isNewCluster` is true if this member is bootstrapping a new cluster. Rejects with a RosterError if the
  * password is invalid.
  */
-export async function firstAccess(
+export async function prepareAuthBootstrap(
   password: string | undefined,
-  founds: boolean,
-  world: FirstAccessWorld,
+  isNewCluster: boolean,
+  deps: AuthBootstrapDeps,
 ): Promise<((signal: AbortSignal) => Promise<void>) | undefined> {
-  const { machine, passwords } = world;
-  if (password === undefined || !founds || !isUntouched(machine)) return undefined;
+  const { machine, passwords } = deps;
+  if (password === undefined || !isNewCluster || !isUntouched(machine)) return undefined;
   const hash = await hashPassword(passwords, password);
-  return (signal) => protect(hash, world, signal);
+  return (signal) => enableAuth(hash, deps, signal);
 }
 
 /** Call only after the member has caught up. Until then, it cannot know whether authentication is enabled. */
-export function warnOfIgnoredPassword({ machine, log }: FirstAccessWorld): void {
+export function warnOfIgnoredPassword({ machine, log }: AuthBootstrapDeps): void {
   if (machine.auth.enabled) return;
   log.warn(
     'ETCD_ROOT_PASSWORD is ignored: it only applies when a new cluster starts for the first time. ' +
@@ -52,13 +52,17 @@ export function warnOfIgnoredPassword({ machine, log }: FirstAccessWorld): void 
 }
 
 /** Also true if {@link enableAuth} was interrupted. */
-function isUntouched({ auth, store }: FirstAccessWorld['machine']): boolean {
+function isUntouched({ auth, store }: AuthBootstrapDeps['machine']): boolean {
   const onlyRoot = auth.userNames().every((name) => name === ROOT_USER);
   return !auth.enabled && auth.revision <= REVISION_MAX && store.revision === 1 && onlyRoot;
 }
 
 /** Several members may run this concurrently. The first member's password wins. */
-async function protect(hash: Uint8Array, { machine, node, log }: FirstAccessWorld, signal: AbortSignal): Promise<void> {
+async function enableAuth(
+  hash: Uint8Array,
+  { machine, node, log }: AuthBootstrapDeps,
+  signal: AbortSignal,
+): Promise<void> {
   const steps: readonly ProposedRequest[] = [
     { auth_user_add: { name: ROOT_USER, password_hash: hash, no_password: false } },
     { auth_user_grant_role: { user: ROOT_USER, role: ROOT_ROLE } },

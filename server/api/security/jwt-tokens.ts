@@ -19,7 +19,7 @@ export interface JwtOptions {
   readonly ttlSeconds: number;
 }
 
-interface Verified {
+interface VerifiedToken {
   /** Undefined if the token was revoked on this member. */
   readonly identity: KnownUser | undefined;
   /** Unix time in seconds, or Infinity if the token never expires. */
@@ -29,18 +29,18 @@ interface Verified {
 export class JwtTokens implements Tokens {
   readonly #options: JwtOptions;
   /** Oldest first. */
-  readonly #verified = new Map<string, Verified>();
+  readonly #verified = new Map<string, VerifiedToken>();
 
   constructor(options: JwtOptions) {
     this.#options = options;
   }
 
   identify(token: string, done: (identity: KnownUser | undefined) => void): void {
-    const known = this.#verified.get(token);
-    if (known !== undefined) {
-      const valid = known.expires > nowSeconds();
+    const cached = this.#verified.get(token);
+    if (cached !== undefined) {
+      const valid = cached.expires > nowSeconds();
       if (!valid) this.#verified.delete(token);
-      done(valid ? known.identity : undefined);
+      done(valid ? cached.identity : undefined);
       return;
     }
     void settle(this.#verify(token), (verified) =>
@@ -64,8 +64,8 @@ export class JwtTokens implements Tokens {
 
   end(token: string, done: () => void): void {
     this.identify(token, () => {
-      const known = this.#verified.get(token);
-      if (known !== undefined) this.#verified.set(token, { ...known, identity: undefined });
+      const cached = this.#verified.get(token);
+      if (cached !== undefined) this.#verified.set(token, { ...cached, identity: undefined });
       done();
     });
   }

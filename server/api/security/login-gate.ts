@@ -6,10 +6,10 @@
 /** Maximum number of concurrent password checks per address. */
 export const LOGINS_PER_ADDRESS_MAX = 16;
 /** Burst size for failed logins, and the interval at which one more failure is allowed. */
-export const FAILURES_AT_ONCE_MAX = 10;
+export const FAILURE_BURST_MAX = 10;
 export const FAILURE_INTERVAL_MS = 1000;
 /** Maximum number of tracked address and user combinations. */
-export const FAILURES_REMEMBERED_MAX = 10_000;
+export const TRACKED_FAILURES_MAX = 10_000;
 
 interface Failures {
   count: number;
@@ -18,7 +18,7 @@ interface Failures {
 
 export class LoginGate {
   readonly #clock: { nowMs(): number };
-  readonly #underWay = new Map<string, number>();
+  readonly #inFlight = new Map<string, number>();
   /** Least recent failure first. */
   readonly #failures = new Map<string, Failures>();
 
@@ -28,28 +28,28 @@ export class LoginGate {
 
   /** Returns false if the check is throttled. If it returns true, the caller must call {@link leave}. */
   enter(remote: string, user: string): boolean {
-    const address = addressOf(remote);
-    const underWay = this.#underWay.get(address) ?? 0;
-    if (underWay >= LOGINS_PER_ADDRESS_MAX) return false;
-    const failures = this.#failures.get(pair(address, user));
-    if (failures !== undefined && this.#left(failures) + underWay >= FAILURES_AT_ONCE_MAX) return false;
-    this.#underWay.set(address, underWay + 1);
+    const address = stripPort(remote);
+    const inFlight = this.#inFlight.get(address) ?? 0;
+    if (inFlight >= LOGINS_PER_ADDRESS_MAX) return false;
+    const failures = this.#failures.get(buildFailureKey(address, user));
+    if (failures !== undefined && this.#countRecentFailures(failures) + inFlight >= FAILURE_BURST_MAX) return false;
+    this.#inFlight.set(address, inFlight + 1);
     return true;
   }
 
   leave(remote: string, user: string, failed: boolean): void {
-    const address = addressOf(remote);
-    const underWay = this.#underWay.get(address)! - 1;
-    if (underWay === 0) this.#underWay.delete(address);
-    else this.#underWay.set(address, underWay);
-    if (failed) this.#fail(pair(address, user));
+    const address = stripPort(remote);
+    const inFlight = this.#inFlight.get(address)! - 1;
+    if (inFlight === 0) this.#inFlight.delete(address);
+    else this.#inFlight.set(address, inFlight);
+    if (failed) this.#recordFailure(buildFailureKey(address, user));
   }
 
-  #fail(key: string): void {
+  #recordFailure(key: string): void {
     const known = this.#failures.get(key);
-    const count = (known === undefined ? 0 : this.#left(known)) + 1;
+    const count = (known === undefined ? 0 : this.#countRecentFailures(known)) + 1;
     this.#failures.delete(key);
-    if (this.#failures.size >= FAILURES_REMEMBERED_MAX) {
+    if (this.#failures.size >= TRACKED_FAILURES_MAX) {
       for (const oldest of this.#failures.keys()) {
         this.#failures.delete(oldest);
         break;
@@ -59,17 +59,17 @@ export class LoginGate {
   }
 
   /** Returns the failure count after decay. */
-  #left({ count, atMs }: Failures): number {
+  #countRecentFailures({ count, atMs }: Failures): number {
     return Math.max(0, count - (this.#clock.nowMs() - atMs) / FAILURE_INTERVAL_MS);
   }
 }
 
-function pair(address: string, user: string): string {
+function buildFailureKey(address: string, user: string): string {
   return `${address} ${user}`;
 }
 
 /** Removes the port, which differs for each connection. */
-function addressOf(remote: string): string {
+function stripPort(remote: string): string {
   if (remote.startsWith('[')) return remote.slice(0, remote.indexOf(']') + 1);
   return remote.replace(/:\d+$/, '');
 }

@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { encodeBase64 } from 'bcryptjs';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
-import { moduleText } from '../../config/package-files.ts';
+import { readModuleSource } from '../../config/package-files.ts';
 import { JobThreads, type Task } from '../threads/job-threads.ts';
 
 /** bcrypt ignores bytes beyond this length. As in etcd, longer passwords are rejected. */
@@ -23,10 +23,10 @@ export const PASSWORD_CALLERS_MAX = 1_024;
  * At this cost and above, the thread is terminated when its caller cancels, because the hash is slow (half a second at
  * cost 13). At lower costs, starting a new thread would take as long as finishing the hash.
  */
-const ENDED_FROM_COST = 13;
+const TERMINATE_COST_MIN = 13;
 
 /** Fraction of a caller's deadline available for hashing. The rest covers issuing the token and estimation error. */
-const DEADLINE_SHARE = 0.75;
+const DEADLINE_FRACTION = 0.75;
 const SMOOTHING = 0.2;
 
 const SALT_BYTES = 16;
@@ -81,7 +81,7 @@ interface Job {
 
 type HashDone = (hash: string | RosterError) => void;
 
-interface Pending {
+interface PendingHash {
   readonly callers: Set<HashDone>;
   /** Number of bcrypt rounds, which doubles with each cost increment. */
   readonly rounds: number;
@@ -89,7 +89,7 @@ interface Pending {
 }
 
 /** Returns '' for an invalid salt, so that no password matches. */
-const THREAD = `(bcrypt) => {
+const THREAD_CODE = `(bcrypt) => {
   const module = { exports: {} };
   eval(bcrypt)(module.exports, require, module);
   const { hashSync } = module.exports;
@@ -106,15 +106,15 @@ export class WorkerPasswords implements Passwords {
   readonly #cost: number;
   readonly #jobsMax: number;
   readonly #thread = new JobThreads<Job, string>({
-    code: THREAD,
-    data: () => moduleText('bcryptjs'),
+    code: THREAD_CODE,
+    data: () => readModuleSource('bcryptjs'),
     threadsMax: 1,
   });
-  readonly #pending = new Map<unknown, Pending>();
+  readonly #pending = new Map<unknown, PendingHash>();
   /** Moving average of the time per bcrypt round. */
   #roundMs = 0;
   /** When the thread started its current hash. */
-  #begunMs = 0;
+  #startedMs = 0;
   #closed = false;
 
   constructor(cost: number = BCRYPT_COST, jobsMax: number = PASSWORD_JOBS_MAX) {
@@ -123,13 +123,14 @@ export class WorkerPasswords implements Passwords {
   }
 
   hash(password: string, done: (result: Uint8Array | RosterError) => void, caller?: PasswordCaller): void {
-    const refusal = checkLength(password);
-    if (refusal !== undefined) {
-      done(refusal);
+    const error = checkLength(password);
+    if (error !== undefined) {
+      done(error);
       return;
     }
-    const told = (hash: string | RosterError) => done(hash instanceof RosterError ? hash : Buffer.from(hash, 'latin1'));
-    this.#add({ password, settings: freshSettings(this.#cost) }, told, caller);
+    const onHash = (hash: string | RosterError) =>
+      done(hash instanceof RosterError ? hash : Buffer.from(hash, 'latin1'));
+    this.#add({ password, settings: generateSettings(this.#cost) }, onHash, caller);
   }
 
   compare(
@@ -139,14 +140,15 @@ export class WorkerPasswords implements Passwords {
     caller?: PasswordCaller,
     user?: string,
   ): void {
-    const wanted = hash === undefined ? undefined : Buffer.from(hash).toString('latin1');
-    const settings = wanted?.slice(0, SETTINGS_LENGTH) ?? freshSettings(this.#cost);
-    const told = (found: string | RosterError) => done(found instanceof RosterError ? found : isSame(found, wanted));
+    const expected = hash === undefined ? undefined : Buffer.from(hash).toString('latin1');
+    const settings = expected?.slice(0, SETTINGS_LENGTH) ?? generateSettings(this.#cost);
+    const onHash = (actual: string | RosterError) =>
+      done(actual instanceof RosterError ? actual : constantTimeEqual(actual, expected));
     this.#add(
       { password, settings },
-      told,
+      onHash,
       caller,
-      user === undefined ? undefined : JSON.stringify([user, wanted, password]),
+      user === undefined ? undefined : JSON.stringify([user, expected, password]),
     );
   }
 
@@ -162,14 +164,14 @@ export class WorkerPasswords implements Passwords {
 
   /** Calls with the same `identity` share a hash. */
   #add(job: Job, done: HashDone, caller: PasswordCaller | undefined, identity: unknown = job): void {
-    const cost = costOf(job.settings);
+    const cost = parseCost(job.settings);
     // Check capacity even if the hash could be shared. Otherwise a rejection would reveal that a guess is wrong.
     if (this.#closed || !this.#hasRoom(2 ** cost, caller?.remainingMs)) {
       done(rosterError(this.#closed ? 'Stopped' : 'RequestTooManyRequests'));
       return;
     }
-    const pending: Pending = this.#pending.get(identity) ?? { callers: new Set(), rounds: 2 ** cost };
-    if (this.#pending.size === 0) this.#begunMs = performance.now();
+    const pending: PendingHash = this.#pending.get(identity) ?? { callers: new Set(), rounds: 2 ** cost };
+    if (this.#pending.size === 0) this.#startedMs = performance.now();
     this.#pending.set(identity, pending);
     pending.callers.add(done);
     pending.task ??= this.#thread.add(job, (result) => {
@@ -180,7 +182,7 @@ export class WorkerPasswords implements Passwords {
     caller?.onCancel(() => {
       if (!callers.has(done)) return;
       if (callers.size === 1) {
-        if (!this.#thread.cancel(task, cost >= ENDED_FROM_COST)) return;
+        if (!this.#thread.cancel(task, cost >= TERMINATE_COST_MIN)) return;
         this.#pending.delete(identity);
       }
       callers.delete(done);
@@ -195,18 +197,18 @@ export class WorkerPasswords implements Passwords {
       rounds += pending.rounds;
       callers += pending.callers.size;
     }
-    const isInTime = this.#pending.size <= 1 || rounds * this.#roundMs <= remainingMs * DEADLINE_SHARE;
+    const isInTime = this.#pending.size <= 1 || rounds * this.#roundMs <= remainingMs * DEADLINE_FRACTION;
     return isInTime && this.#pending.size < this.#jobsMax && callers < PASSWORD_CALLERS_MAX;
   }
 
-  #finish({ callers, rounds }: Pending, result: string | Error): void {
+  #finish({ callers, rounds }: PendingHash, result: string | Error): void {
     const nowMs = performance.now();
     // Skip cheaper hashes, whose duration is mostly overhead.
     if (rounds >= 2 ** BCRYPT_COST) {
-      const roundMs = (nowMs - this.#begunMs) / rounds;
+      const roundMs = (nowMs - this.#startedMs) / rounds;
       this.#roundMs += (roundMs - this.#roundMs) * SMOOTHING;
     }
-    this.#begunMs = nowMs;
+    this.#startedMs = nowMs;
     const outcome =
       result instanceof Error && !(result instanceof RosterError)
         ? otherError(GrpcStatus.INTERNAL, `the password hashing thread failed: ${result.message}`, { cause: result })
@@ -219,7 +221,7 @@ export class WorkerPasswords implements Passwords {
 }
 
 /** Parses the cost from `$2a$14$...`. Returns 0 if the string is not a bcrypt hash. */
-function costOf(settings: string): number {
+function parseCost(settings: string): number {
   return Number(/^\$2[a-z]?\$(\d\d)\$/.exec(settings)?.[1] ?? 0);
 }
 
@@ -230,7 +232,7 @@ export function checkLength(password: string): RosterError | undefined {
 }
 
 /** Returns the cost and a new salt. `$2a$` is supported everywhere and is equivalent to `$2b$` for UTF-8 passwords. */
-export function freshSettings(cost: number): string {
+export function generateSettings(cost: number): string {
   return `$2a$${String(cost).padStart(2, '0')}$${encodeBase64(randomBytes(SALT_BYTES), SALT_BYTES)}`;
 }
 
@@ -238,9 +240,9 @@ export function freshSettings(cost: number): string {
  * Compares in constant time, so that timing does not reveal the first mismatch. Returns false if `expected` is
  * undefined or empty.
  */
-export function isSame(found: string, wanted: string | undefined): boolean {
-  if (wanted === undefined || wanted === '' || found.length !== wanted.length) return false;
+export function constantTimeEqual(actual: string, expected: string | undefined): boolean {
+  if (expected === undefined || expected === '' || actual.length !== expected.length) return false;
   let difference = 0;
-  for (let i = 0; i < found.length; i++) difference |= found.charCodeAt(i) ^ wanted.charCodeAt(i);
+  for (let i = 0; i < actual.length; i++) difference |= actual.charCodeAt(i) ^ expected.charCodeAt(i);
   return difference === 0;
 }

@@ -8,17 +8,17 @@ import { join } from 'node:path';
 import { type AuthStore, ROOT_USER } from '../../../core/auth/auth-store.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { ITSELF } from '../../../core/node/parts.ts';
+import { INTERNAL_REQUESTER } from '../../../core/node/parts.ts';
 import { replaceFile } from '../../../lib/host/replace-file.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
-import { syncFolder } from '../../storage/disk/marker.ts';
+import { syncDirectory } from '../../storage/disk/marker.ts';
 import { hashPassword, isBcryptHash, WorkerPasswords } from './passwords.ts';
 
 const FILE = 'root-password-reset';
 const RETRY_MS = 1_000;
 
-export interface ResetParts {
+export interface PasswordResetDeps {
   readonly dataDir: string;
   readonly auth: AuthStore;
   readonly node: Pick<Node, 'propose'>;
@@ -31,9 +31,9 @@ export interface ResetParts {
  * value.
  */
 export async function stageRootPassword(dataDir: string, auth: AuthStore, password: string): Promise<void> {
-  const obstacle = findObstacle(auth);
-  if (obstacle !== undefined) {
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot reset the root password: ${obstacle}`);
+  const blocker = findResetBlocker(auth);
+  if (blocker !== undefined) {
+    throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot reset the root password: ${blocker}`);
   }
   const passwords = new WorkerPasswords();
   try {
@@ -41,28 +41,28 @@ export async function stageRootPassword(dataDir: string, auth: AuthStore, passwo
   } finally {
     await passwords.close();
   }
-  syncFolder(dataDir);
+  syncDirectory(dataDir);
 }
 
 /** Retries until the cluster has committed the staged password, if there is one, or `signal` is aborted. */
-export async function commitRootPassword(parts: ResetParts, signal: AbortSignal): Promise<void> {
-  const { dataDir, auth, node, log } = parts;
+export async function commitRootPassword(deps: PasswordResetDeps, signal: AbortSignal): Promise<void> {
+  const { dataDir, auth, node, log } = deps;
   const path = join(dataDir, FILE);
   if (!existsSync(path)) return;
   const password_hash = await readFile(path);
   const change = { name: ROOT_USER, password_hash, no_password: false };
   while (!signal.aborted) {
-    const obstacle = isBcryptHash(password_hash) ? findObstacle(auth) : `${path} is damaged`;
-    if (obstacle !== undefined) {
-      log.error(`discarded the root password from roster recover: ${obstacle}`);
+    const blocker = isBcryptHash(password_hash) ? findResetBlocker(auth) : `${path} is damaged`;
+    if (blocker !== undefined) {
+      log.error(`discarded the root password from roster recover: ${blocker}`);
       return discard(dataDir);
     }
     const result = await new Promise<object>((resolve) =>
-      node.propose({ auth_user_change_password: change, requester: ITSELF }, resolve),
+      node.propose({ auth_user_change_password: change, requester: INTERNAL_REQUESTER }, resolve),
     );
     if (!(result instanceof RosterError)) {
       log.warn('the root password has been reset by roster recover');
-      parts.onReset();
+      deps.onReset();
       return discard(dataDir);
     }
     log.warn({ error: result }, 'cannot reset the root password yet; retrying');
@@ -73,10 +73,10 @@ export async function commitRootPassword(parts: ResetParts, signal: AbortSignal)
 /** Syncs the deletion to disk, because a repeated reset would undo later password changes. */
 async function discard(dataDir: string): Promise<void> {
   await rm(join(dataDir, FILE));
-  syncFolder(dataDir);
+  syncDirectory(dataDir);
 }
 
-function findObstacle(auth: AuthStore): string | undefined {
+function findResetBlocker(auth: AuthStore): string | undefined {
   const root = auth.user(ROOT_USER);
   if (root === undefined) return 'this member has no root user';
   if (root.options?.no_password) return 'root has no password; issue a client certificate with the common name root';

@@ -26,7 +26,7 @@ export interface SecurityOptions extends Pick<SimpleTokensOptions, 'onTokenLimit
   readonly clock?: { nowMs(): number };
 }
 
-const monotonic = { nowMs: () => performance.now() };
+const monotonicClock = { nowMs: () => performance.now() };
 
 export class Security {
   readonly tokens: Tokens;
@@ -36,7 +36,7 @@ export class Security {
   readonly #listeners = new Set<() => void>();
 
   constructor(options: SecurityOptions) {
-    const { node, machine, authToken = 'simple', clock = monotonic, onTokenLimit } = options;
+    const { node, machine, authToken = 'simple', clock = monotonicClock, onTokenLimit } = options;
     const ttlSeconds = options.tokenTtlSeconds ?? SIMPLE_TOKEN_TTL_SECONDS;
     this.tokens =
       authToken === 'simple'

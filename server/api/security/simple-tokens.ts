@@ -18,9 +18,9 @@ export const TOKENS_PER_ENTRY_MAX = 1000;
 /** Interval at which a member checks its tokens. */
 export const TOKEN_TICK_MS = 1000;
 /** A member reports a token's use to the cluster after this fraction of the TTL. */
-const REPORT_PART = 1 / 4;
+const REPORT_TTL_FRACTION = 1 / 4;
 /** The leader removes a token this many TTLs after the last report, by which time no member accepts it. */
-const END_PART = 3 / 2;
+const REMOVAL_TTL_FACTOR = 3 / 2;
 
 const LIMIT_REPORT_MS = 60_000;
 
@@ -39,7 +39,7 @@ export interface SimpleTokensOptions {
 }
 
 /** This member's usage record for a token, timed by its local clock. */
-interface Seen {
+interface TokenUsage {
   /** The renewal that `reportedMs` belongs to. */
   renewed: number;
   /** When this member received that renewal, or reported the token itself. */
@@ -53,9 +53,9 @@ interface Seen {
 export class SimpleTokens implements Tokens {
   readonly #options: SimpleTokensOptions;
   readonly #ttlMs: number;
-  readonly #seen = new Map<ByteString, Seen>();
+  readonly #usage = new Map<ByteString, TokenUsage>();
   #timer: NodeJS.Timeout | undefined;
-  #ending = false;
+  #removalPending = false;
   #limitReportedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SimpleTokensOptions) {
@@ -69,7 +69,7 @@ export class SimpleTokens implements Tokens {
       done(undefined);
       return;
     }
-    const hash = hashOf(match[1]!);
+    const hash = hashSecret(match[1]!);
     const index = Number(match[2]);
     const known = this.#use(hash, index, passive);
     if (known !== undefined || index <= this.#options.machine.appliedIndex) {
@@ -88,7 +88,7 @@ export class SimpleTokens implements Tokens {
     }
     let secret = '';
     for (let i = 0; i < SECRET_LETTERS; i++) secret += LETTERS[randomInt(LETTERS.length)]!;
-    const auth_login = { user, token_hash: hashOf(secret), auth_revision: revision };
+    const auth_login = { user, token_hash: hashSecret(secret), auth_revision: revision };
     this.#options.node.propose({ auth_login }, (result) =>
       done(result instanceof RosterError ? result : `${secret}.${result.index}`),
     );
@@ -97,7 +97,7 @@ export class SimpleTokens implements Tokens {
   end(token: string, done: () => void): void {
     const match = TOKEN.exec(token);
     if (match === null) done();
-    else this.#options.node.propose({ auth_tokens_end: { hashes: [hashOf(match[1]!)] } }, () => done());
+    else this.#options.node.propose({ auth_tokens_end: { hashes: [hashSecret(match[1]!)] } }, () => done());
   }
 
   start(): void {
@@ -113,33 +113,36 @@ export class SimpleTokens implements Tokens {
   tick(): void {
     const { node, machine, clock } = this.#options;
     const { tokens } = machine.auth;
-    this.#forgetGone(tokens.size);
+    this.#pruneUsage(tokens.size);
     if (tokens.size === 0) return;
     const now = clock.nowMs();
     const used: ByteString[] = [];
-    const over: ByteString[] = [];
+    const expired: ByteString[] = [];
     for (const token of tokens.all()) {
-      const seen = this.#seenOf(token, now);
-      if (seen.usedMs > 0 && now - seen.reportedMs >= this.#ttlMs * REPORT_PART) {
+      const usage = this.#trackUsage(token, now);
+      if (usage.usedMs > 0 && now - usage.reportedMs >= this.#ttlMs * REPORT_TTL_FRACTION) {
         if (used.length < TOKENS_PER_ENTRY_MAX) used.push(token.hash);
-      } else if (now - lastUse(seen) >= this.#ttlMs * END_PART && over.length < TOKENS_PER_ENTRY_MAX) {
-        over.push(token.hash);
+      } else if (
+        now - computeLastUseMs(usage) >= this.#ttlMs * REMOVAL_TTL_FACTOR &&
+        expired.length < TOKENS_PER_ENTRY_MAX
+      ) {
+        expired.push(token.hash);
       }
     }
     if (used.length > 0) this.#report(used, now);
-    if (over.length === 0 || this.#ending || !node.status().isLeader) return;
-    this.#ending = true;
-    node.propose({ auth_tokens_end: { hashes: over } }, () => {
-      this.#ending = false;
+    if (expired.length === 0 || this.#removalPending || !node.status().isLeader) return;
+    this.#removalPending = true;
+    node.propose({ auth_tokens_end: { hashes: expired } }, () => {
+      this.#removalPending = false;
     });
   }
 
   /** A lost report is harmless, because the next use is reported after another quarter of the TTL. */
   #report(hashes: ByteString[], now: number): void {
     for (const hash of hashes) {
-      const seen = this.#seen.get(hash)!;
-      seen.reportedMs = now;
-      seen.usedMs = 0;
+      const usage = this.#usage.get(hash)!;
+      usage.reportedMs = now;
+      usage.usedMs = 0;
     }
     this.#options.node.propose({ auth_tokens_renew: { hashes } }, () => {});
   }
@@ -148,37 +151,37 @@ export class SimpleTokens implements Tokens {
     const token = this.#options.machine.auth.tokens.get(hash);
     if (token === undefined || token.index !== index) return undefined;
     const now = this.#options.clock.nowMs();
-    const seen = this.#seenOf(token, now);
-    if (now - lastUse(seen) >= this.#ttlMs) return undefined;
-    if (!passive) seen.usedMs = now;
+    const usage = this.#trackUsage(token, now);
+    if (now - computeLastUseMs(usage) >= this.#ttlMs) return undefined;
+    if (!passive) usage.usedMs = now;
     return { user: token.user, revision: undefined };
   }
 
-  #seenOf({ hash, renewed }: LoginToken, now: number): Seen {
-    let seen = this.#seen.get(hash);
-    if (seen === undefined) {
-      seen = { renewed, reportedMs: now, usedMs: 0 };
-      this.#seen.set(hash, seen);
-    } else if (seen.renewed !== renewed) {
-      seen.renewed = renewed;
-      seen.reportedMs = now;
+  #trackUsage({ hash, renewed }: LoginToken, now: number): TokenUsage {
+    let usage = this.#usage.get(hash);
+    if (usage === undefined) {
+      usage = { renewed, reportedMs: now, usedMs: 0 };
+      this.#usage.set(hash, usage);
+    } else if (usage.renewed !== renewed) {
+      usage.renewed = renewed;
+      usage.reportedMs = now;
     }
-    return seen;
+    return usage;
   }
 
-  #forgetGone(size: number): void {
-    if (this.#seen.size <= size) return;
-    for (const hash of this.#seen.keys()) {
-      if (this.#options.machine.auth.tokens.get(hash) === undefined) this.#seen.delete(hash);
+  #pruneUsage(size: number): void {
+    if (this.#usage.size <= size) return;
+    for (const hash of this.#usage.keys()) {
+      if (this.#options.machine.auth.tokens.get(hash) === undefined) this.#usage.delete(hash);
     }
   }
 }
 
-function lastUse({ reportedMs, usedMs }: Seen): number {
+function computeLastUseMs({ reportedMs, usedMs }: TokenUsage): number {
   return Math.max(reportedMs, usedMs);
 }
 
 /** Only the hash of the secret is replicated, so the log, database and backups contain no usable tokens. */
-function hashOf(secret: string): ByteString {
+function hashSecret(secret: string): ByteString {
   return toByteString(createHash('sha256').update(secret).digest());
 }

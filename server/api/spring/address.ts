@@ -28,7 +28,7 @@ const PROFILES_MAX = 20;
 const DOCUMENT = /^(.+)-([^-]+)\.(json|ya?ml|properties)$/s;
 
 /** Spring clients encode a slash as `(_)`. */
-const withSlashes = (text: string): string => text.replaceAll('(_)', '/');
+const decodeSlashes = (text: string): string => text.replaceAll('(_)', '/');
 
 /**
  * `path` starts with `/config/` and is still URL-encoded. Throws a RosterError if it is not a valid configuration path.
@@ -37,24 +37,24 @@ export function parseAddress(path: string, useDefaultLabel: boolean): Address {
   const parts = path
     .slice('/config/'.length)
     .split('/')
-    .map((part) => decoded(part));
-  if (parts.includes('')) throw unknown(path);
+    .map((part) => decodeSegment(part));
+  if (parts.includes('')) throw invalidPathError(path);
   const document = parts.length <= 2 ? DOCUMENT.exec(parts.at(-1)!) : null;
   if (document !== null) {
     const [, app, profiles, suffix] = document;
     const format = suffix === 'yml' ? 'yaml' : (suffix as DocumentFormat);
-    return addressOf(app!, profiles!, parts.length === 2 ? parts[0] : undefined, { kind: 'document', format });
+    return buildAddress(app!, profiles!, parts.length === 2 ? parts[0] : undefined, { kind: 'document', format });
   }
   const [app, profiles, label, ...names] = parts;
-  if (app === undefined || profiles === undefined) throw unknown(path);
+  if (app === undefined || profiles === undefined) throw invalidPathError(path);
   if (useDefaultLabel && label !== undefined) {
-    return addressOf(app, profiles, undefined, { kind: 'value', name: [label, ...names].join('/') });
+    return buildAddress(app, profiles, undefined, { kind: 'value', name: [label, ...names].join('/') });
   }
-  if (names.length > 0) return addressOf(app, profiles, label, { kind: 'value', name: names.join('/') });
-  return addressOf(app, profiles, label, { kind: 'environment' });
+  if (names.length > 0) return buildAddress(app, profiles, label, { kind: 'value', name: names.join('/') });
+  return buildAddress(app, profiles, label, { kind: 'environment' });
 }
 
-function addressOf(app: string, profiles: string, label: string | undefined, form: Address['form']): Address {
+function buildAddress(app: string, profiles: string, label: string | undefined, form: Address['form']): Address {
   const names = profiles.split(',').filter((name) => name !== '');
   if (names.length > PROFILES_MAX) {
     throw badRequest(
@@ -63,10 +63,15 @@ function addressOf(app: string, profiles: string, label: string | undefined, for
       'List only the profiles that the application uses.',
     );
   }
-  return { app: withSlashes(app), profiles: names, label: label === undefined ? undefined : withSlashes(label), form };
+  return {
+    app: decodeSlashes(app),
+    profiles: names,
+    label: label === undefined ? undefined : decodeSlashes(label),
+    form,
+  };
 }
 
-function decoded(part: string): string {
+function decodeSegment(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
@@ -74,7 +79,7 @@ function decoded(part: string): string {
   }
 }
 
-function unknown(path: string): HttpError {
+function invalidPathError(path: string): HttpError {
   return new HttpError(`${path} is not a valid configuration path`, {
     status: 404,
     code: 'BadPath',

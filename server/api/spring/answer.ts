@@ -5,7 +5,7 @@ import { SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { applyTypes } from '../../../lib/formats/schema/typing.ts';
 import type { Directory } from '../../../model/config/tree.ts';
 import {
-  type Pieces,
+  type TextChunks,
   writeJson,
   writeProperties,
   writePropertySources,
@@ -16,10 +16,10 @@ import { badRequest, HttpError } from '../kv/errors.ts';
 import type { Address, DocumentFormat } from './address.ts';
 import { resolvePlaceholders } from './placeholders.ts';
 import { buildTree, mergeSources, type Properties, type Property, readProperties, toValues } from './properties.ts';
-import { labelPrefixes, prefixesOf, type Source, type Sources, tooLarge } from './sources.ts';
+import { configTooLargeError, listLabelPrefixes, listPrefixes, type Source, type Sources } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
-export interface Answer {
+export interface ConfigResponse {
   readonly type: string;
   /** Changes when the configuration values change, but not when unrelated keys do. */
   readonly etag: string;
@@ -27,7 +27,7 @@ export interface Answer {
   readonly revision: number;
 }
 
-export interface AnswerOptions {
+export interface RenderOptions {
   readonly acceptsEnvironment: boolean;
   readonly resolvesPlaceholders: boolean;
   /** Whether a label without keys is an error. */
@@ -35,16 +35,16 @@ export interface AnswerOptions {
 }
 
 /** The media type that Spring clients accept. Values may omit their origin. */
-export const ENVIRONMENT = 'application/vnd.spring-cloud.config-server.v2+json';
+export const ENVIRONMENT_MEDIA_TYPE = 'application/vnd.spring-cloud.config-server.v2+json';
 /** Escaping and indentation can make the body several times larger than its keys and values. */
 const BODY_BYTES_MAX = 64 * 2 ** 20;
 const CHUNK_CHARS = 64 * 1024;
 
-export function* renderAnswer(address: Address, read: Sources, options: AnswerOptions): Work<Answer> {
+export function* renderResponse(address: Address, read: Sources, options: RenderOptions): Work<ConfigResponse> {
   const { form } = address;
   const { sources, revision } = read;
   if (options.requiresLabel) checkLabel(address, sources);
-  if (form.kind === 'value') return valueAnswer(form.name, read);
+  if (form.kind === 'value') return renderValue(form.name, read);
   if (form.kind === 'environment') return yield* renderEnvironment(address, read, options);
   const { chunks, etag } = yield* encode(yield* prepareDocument(address, form.format, sources, options));
   const type = form.format === 'json' ? 'application/json' : 'text/plain; charset=utf-8';
@@ -53,15 +53,15 @@ export function* renderAnswer(address: Address, read: Sources, options: AnswerOp
 
 /** Spring's client tries its next label only after a 404. */
 function checkLabel(address: Address, sources: readonly Source[]): void {
-  const folders = labelPrefixes(address);
-  const unlabeled = prefixesOf({ ...address, label: undefined });
+  const labelDirectories = listLabelPrefixes(address);
+  const unlabeled = listPrefixes({ ...address, label: undefined });
   const isLabeled = ({ prefix }: Source): boolean =>
-    !unlabeled.includes(prefix) && folders.some((folder) => prefix.startsWith(folder));
-  if (folders.length === 0 || sources.some(isLabeled)) return;
+    !unlabeled.includes(prefix) && labelDirectories.some((directory) => prefix.startsWith(directory));
+  if (labelDirectories.length === 0 || sources.some(isLabeled)) return;
   throw new HttpError(`no such label: ${address.label!}`, {
     status: 404,
     code: 'KeyNotFound',
-    hint: `Omit the label, or add keys for this application under ${folders.join(' or ')}.`,
+    hint: `Omit the label, or add keys for this application under ${labelDirectories.join(' or ')}.`,
   });
 }
 
@@ -69,17 +69,17 @@ function* prepareDocument(
   address: Address,
   format: DocumentFormat,
   all: readonly Source[],
-  options: AnswerOptions,
-): Work<Pieces> {
+  options: RenderOptions,
+): Work<TextChunks> {
   const sources = all.filter(({ prefix }) => !prefix.startsWith(SCHEMAS_PREFIX));
   // JSON is read by applications in any language, so it uses the merge rule of `client.config` instead of Spring's.
   const properties = yield* format === 'json' ? concatenate(sources.toReversed()) : mergeSources(sources);
-  const written = yield* toValues(properties);
-  const values = options.resolvesPlaceholders ? yield* resolvePlaceholders(written) : written;
+  const rawValues = yield* toValues(properties);
+  const values = options.resolvesPlaceholders ? yield* resolvePlaceholders(rawValues) : rawValues;
   if (format === 'properties') return writeProperties(values);
   const tree = yield* buildTree(properties, values);
   if (address.isTyped) yield* applySchemas(tree, address, all);
-  return format === 'yaml' ? writeYaml(tree) : endLine(writeJson(tree));
+  return format === 'yaml' ? writeYaml(tree) : appendNewline(writeJson(tree));
 }
 
 function* concatenate(sources: readonly Source[]): Work<Property[]> {
@@ -89,7 +89,7 @@ function* concatenate(sources: readonly Source[]): Work<Property[]> {
 }
 
 function* applySchemas(tree: Directory<string>, address: Address, sources: readonly Source[]): Work<void> {
-  const layers = prefixesOf(address)
+  const layers = listPrefixes(address)
     .filter((prefix) => prefix.startsWith(SCHEMAS_PREFIX))
     .map((prefix) => {
       const stored = sources.find((source) => source.prefix === prefix)?.values ?? [];
@@ -106,7 +106,7 @@ function* applySchemas(tree: Directory<string>, address: Address, sources: reado
   }
 }
 
-function* endLine(pieces: Pieces): Pieces {
+function* appendNewline(pieces: TextChunks): TextChunks {
   yield* pieces;
   yield '\n';
 }
@@ -114,8 +114,8 @@ function* endLine(pieces: Pieces): Pieces {
 function* renderEnvironment(
   { app, profiles, label }: Address,
   { sources, revision }: Sources,
-  { acceptsEnvironment }: AnswerOptions,
-): Work<Answer> {
+  { acceptsEnvironment }: RenderOptions,
+): Work<ConfigResponse> {
   const named = new Map<string, Properties>();
   for (const source of sources) named.set(source.prefix, yield* toValues(yield* readProperties(source)));
   // The ETag excludes the version, which also changes with unrelated keys.
@@ -124,10 +124,10 @@ function* renderEnvironment(
   const head = { name: app, profiles: [profiles.join(',')], label: label ?? null, version: `${revision}`, state: null };
   const start = `${JSON.stringify(head).slice(0, -1)},"propertySources":`;
   const body = Buffer.concat([Buffer.from(start), ...chunks, Buffer.from('}\n')]);
-  return { type: acceptsEnvironment ? ENVIRONMENT : 'application/json', etag: `W/${etag}`, body, revision };
+  return { type: acceptsEnvironment ? ENVIRONMENT_MEDIA_TYPE : 'application/json', etag: `W/${etag}`, body, revision };
 }
 
-function valueAnswer(name: string, { sources, revision }: Sources): Answer {
+function renderValue(name: string, { sources, revision }: Sources): ConfigResponse {
   const source = sources.find(({ values }) => values.has(name));
   if (source === undefined) {
     throw new HttpError(`configuration key ${name} not found`, {
@@ -149,7 +149,8 @@ function* encode(pieces: Iterable<string>): Work<{ chunks: Buffer[]; etag: strin
     const chunk = Buffer.from(text);
     text = '';
     bytes += chunk.length;
-    if (bytes > BODY_BYTES_MAX) throw tooLarge(`the response exceeds the ${BODY_BYTES_MAX / 2 ** 20} MiB limit`);
+    if (bytes > BODY_BYTES_MAX)
+      throw configTooLargeError(`the response exceeds the ${BODY_BYTES_MAX / 2 ** 20} MiB limit`);
     hash.update(chunk);
     chunks.push(chunk);
   };

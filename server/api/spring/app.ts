@@ -5,19 +5,19 @@
  */
 import { type Context, Hono } from 'hono';
 import { RosterError, rosterError } from '../../../core/errors.ts';
-import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
-import { heldBody } from '../http/held-body.ts';
+import { createBufferedBody } from '../http/held-body.ts';
 import { Callers } from '../kv/callers.ts';
-import { badRequest, errorResponse, HttpError } from '../kv/errors.ts';
-import { credentialsOf, type KvCall } from '../kv/kv-call.ts';
+import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
+import { type KvCall, readCredentials } from '../kv/kv-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { parseAddress } from './address.ts';
-import { ENVIRONMENT } from './answer.ts';
+import { ENVIRONMENT_MEDIA_TYPE } from './answer.ts';
 import { authorize } from './permission.ts';
 import type { Queues, Rendering } from './rendering.ts';
 import { Snapshots } from './snapshots.ts';
-import { prefixesOf } from './sources.ts';
+import { listPrefixes } from './sources.ts';
 import { WorkQueue } from './work-queue.ts';
 
 export interface ConfigAppOptions {
@@ -32,36 +32,36 @@ const WAIT_SECONDS_MAX = 300;
 /** Larger bodies are streamed from the shared buffer, which stays pinned until the client has read them. */
 const DIRECT_BODY_BYTES_MAX = 64 * 1024;
 
-interface Route {
+interface RouteDeps {
   readonly context: RpcContext;
-  readonly own: OwnRpcs;
+  readonly own: LocalRpcClient;
   readonly queues: Queues;
   readonly snapshots: Snapshots;
 }
 
-export function configApp({ context, methods, hasStrictLabels = false }: ConfigAppOptions): Hono {
-  const own = new OwnRpcs(methods);
+export function createConfigApp({ context, methods, hasStrictLabels = false }: ConfigAppOptions): Hono {
+  const own = new LocalRpcClient(methods);
   const callers = new Callers(own, () => context.machine.auth.enabled);
   const queues = { small: new WorkQueue(context), large: new WorkQueue(context) };
   const route = { context, own, queues, snapshots: new Snapshots(context, queues) };
   const app = new Hono();
   app.all('/config/*', async (c) => {
     try {
-      const request = requestOf(c, hasStrictLabels);
+      const request = parseRequest(c, hasStrictLabels);
       const token = c.req.header('x-config-token');
-      const credentials = token === undefined ? credentialsOf(c) : ({ kind: 'token', token } as const);
+      const credentials = token === undefined ? readCredentials(c) : ({ kind: 'token', token } as const);
       return await callers.run(c, (call) => serve(route, call, request), credentials);
     } catch (error) {
-      if (error instanceof RosterError) return errorResponse(error, context.machine.store.compactRevision);
+      if (error instanceof RosterError) return toErrorResponse(error, context.machine.store.compactRevision);
       throw error;
     }
   });
   return app;
 }
 
-type ConfigRequest = ReturnType<typeof requestOf>;
+type ConfigRequest = ReturnType<typeof parseRequest>;
 
-function requestOf(c: Context, requiresLabel: boolean) {
+function parseRequest(c: Context, requiresLabel: boolean) {
   if (c.req.method !== 'GET' && c.req.method !== 'HEAD') {
     throw new HttpError(`method ${c.req.method} is not supported`, {
       status: 405,
@@ -86,41 +86,42 @@ function requestOf(c: Context, requiresLabel: boolean) {
   }
   return {
     address,
-    prefixes: prefixesOf(address),
+    prefixes: listPrefixes(address),
     untilMs: performance.now() + Number(wait ?? 0) * 1000,
     isHead: c.req.method === 'HEAD',
     signal: c.req.raw.signal,
     noneMatch: c.req.header('if-none-match') ?? '',
     options: {
-      acceptsEnvironment: address.form.kind === 'environment' && (c.req.header('accept') ?? '').includes(ENVIRONMENT),
+      acceptsEnvironment:
+        address.form.kind === 'environment' && (c.req.header('accept') ?? '').includes(ENVIRONMENT_MEDIA_TYPE),
       resolvesPlaceholders: c.req.query('resolvePlaceholders') !== 'false',
       requiresLabel,
     },
   };
 }
 
-async function serve(route: Route, call: KvCall, request: ConfigRequest): Promise<Response> {
+async function serve(route: RouteDeps, call: KvCall, request: ConfigRequest): Promise<Response> {
   const { address, options, prefixes, noneMatch, untilMs, signal } = request;
   await authorize(route.own, call, prefixes, false);
   const query = { user: call.admission?.user, address, options };
-  const isOver = () => signal.aborted || route.context.stopping?.aborted === true;
+  const isAborted = () => signal.aborted || route.context.stopping?.aborted === true;
   for (;;) {
     if (signal.aborted) throw rosterError('Canceled');
     const response = await route.snapshots.join(query, async (snapshot) => {
       const known = snapshot.etag;
       const result =
-        known !== undefined && isKnown(known, noneMatch)
+        known !== undefined && matchesEtag(known, noneMatch)
           ? { etag: known }
           : await sendIfModified(route, call, request, snapshot.render());
       if (!('etag' in result)) return result;
       const watch = snapshot.watch!;
-      const leftMs = untilMs - performance.now();
-      if (leftMs > 0 && !isOver()) {
+      const remainingMs = untilMs - performance.now();
+      if (remainingMs > 0 && !isAborted()) {
         // A partitioned member sees no changes, so a quiet watch does not prove that nothing changed.
-        if (!(await watch.wait(leftMs, signal)) && !isOver()) await authorize(route.own, call, prefixes, false);
-        if (!isOver() && !snapshot.isCurrent) return undefined;
+        if (!(await watch.wait(remainingMs, signal)) && !isAborted()) await authorize(route.own, call, prefixes, false);
+        if (!isAborted() && !snapshot.isCurrent) return undefined;
       }
-      return new Response(null, { status: 304, headers: headersOf(result.etag, watch.revision) });
+      return new Response(null, { status: 304, headers: buildHeaders(result.etag, watch.revision) });
     });
     if (response !== undefined) return response;
   }
@@ -128,7 +129,7 @@ async function serve(route: Route, call: KvCall, request: ConfigRequest): Promis
 
 /** Kept as a separate function so that a request that goes on to long-poll holds no reference to the body. */
 async function sendIfModified(
-  { own, queues }: Route,
+  { own, queues }: RouteDeps,
   call: KvCall,
   { prefixes, noneMatch, isHead, signal }: ConfigRequest,
   rendering: Rendering,
@@ -142,23 +143,25 @@ async function sendIfModified(
     await queues.small.call(() => authorize(own, call, prefixes, true), call);
     const { type, etag, body, revision } = await rendering.answer;
     if (signal.aborted) throw rosterError('Canceled');
-    if (isKnown(etag, noneMatch)) return { etag };
-    const headers = { ...headersOf(etag, revision), 'Content-Type': type, 'Content-Length': `${body.length}` };
+    if (matchesEtag(etag, noneMatch)) return { etag };
+    const headers = { ...buildHeaders(etag, revision), 'Content-Type': type, 'Content-Length': `${body.length}` };
     if (isHead) return new Response(null, { headers });
     isStreamed = body.length > DIRECT_BODY_BYTES_MAX;
-    return new Response(isStreamed ? heldBody(body, release) : (body as Uint8Array<ArrayBuffer>), { headers });
+    return new Response(isStreamed ? createBufferedBody(body, release) : (body as Uint8Array<ArrayBuffer>), {
+      headers,
+    });
   } finally {
     if (!isStreamed) release();
   }
 }
 
 /** Ignores the `W/` prefix, because proxies that compress responses weaken ETags. */
-function isKnown(etag: string, noneMatch: string): boolean {
-  const plain = (tag: string) => tag.trim().replace(/^W\//, '');
-  return noneMatch.split(',').some((tag) => plain(tag) === plain(etag));
+function matchesEtag(etag: string, noneMatch: string): boolean {
+  const normalize = (tag: string) => tag.trim().replace(/^W\//, '');
+  return noneMatch.split(',').some((tag) => normalize(tag) === normalize(etag));
 }
 
-function headersOf(etag: string, revision: number): Record<string, string> {
+function buildHeaders(etag: string, revision: number): Record<string, string> {
   return {
     ETag: etag,
     'X-Roster-Revision': `${revision}`,

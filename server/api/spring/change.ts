@@ -2,13 +2,13 @@
  * A single watch on a configuration's keys, shared by all requests that depend on them. It exposes no keys or values.
  */
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { rangeOf } from './sources.ts';
+import { buildPrefixRange } from './sources.ts';
 
 /** Changes within this window are coalesced into one response. */
-const SETTLE_MS = 100;
+const DEBOUNCE_MS = 100;
 
 export class ChangeWatch {
   /** The keys are known to be unchanged up to this revision. */
@@ -16,15 +16,15 @@ export class ChangeWatch {
   readonly #stream: WatchStream;
   readonly #waiters = new Set<() => void>();
   #changed = false;
-  #settling: NodeJS.Timeout | undefined;
+  #debounceTimer: NodeJS.Timeout | undefined;
 
   /** Starts after the current revision. */
   constructor({ machine }: RpcContext, prefixes: readonly string[]) {
     this.revision = machine.store.revision;
-    this.#stream = machine.hub.stream({ send: (response) => this.#receive(response) });
+    this.#stream = machine.hub.openStream({ send: (response) => this.#receive(response) });
     for (const prefix of prefixes) {
-      const { key, range_end } = rangeOf(prefix);
-      this.#stream.create({ ...defaults(WatchCreateRequest), key, range_end });
+      const { key, range_end } = buildPrefixRange(prefix);
+      this.#stream.create({ ...createDefaultMessage(WatchCreateRequest), key, range_end });
     }
   }
 
@@ -52,13 +52,13 @@ export class ChangeWatch {
       const timer = setTimeout(wake, waitMs);
       signal.addEventListener('abort', wake);
       this.#waiters.add(wake);
-      if (this.#changed) this.#settle();
+      if (this.#changed) this.#scheduleWake();
     });
   }
 
   wakeAll(): void {
-    clearTimeout(this.#settling);
-    this.#settling = undefined;
+    clearTimeout(this.#debounceTimer);
+    this.#debounceTimer = undefined;
     for (const wake of this.#waiters) wake();
   }
 
@@ -76,10 +76,10 @@ export class ChangeWatch {
 
   #noteChange(): void {
     this.#changed = true;
-    this.#settle();
+    this.#scheduleWake();
   }
 
-  #settle(): void {
-    if (this.#waiters.size > 0) this.#settling ??= setTimeout(() => this.wakeAll(), SETTLE_MS);
+  #scheduleWake(): void {
+    if (this.#waiters.size > 0) this.#debounceTimer ??= setTimeout(() => this.wakeAll(), DEBOUNCE_MS);
   }
 }

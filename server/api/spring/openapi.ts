@@ -2,16 +2,21 @@
 
 type Json = Readonly<Record<string, unknown>>;
 
-const path = (name: string, description: string): Json => ({
+const pathParameter = (name: string, description: string): Json => ({
   name,
   in: 'path',
   required: true,
   schema: { type: 'string' },
   description,
 });
-const query = (name: string, schema: Json, description: string): Json => ({ name, in: 'query', schema, description });
+const queryParameter = (name: string, schema: Json, description: string): Json => ({
+  name,
+  in: 'query',
+  schema,
+  description,
+});
 
-const APP = path('app', 'Application name.');
+const APP = pathParameter('app', 'Application name.');
 const NONE_MATCH: Json = {
   name: 'If-None-Match',
   in: 'header',
@@ -20,9 +25,13 @@ const NONE_MATCH: Json = {
 };
 const PARAMETERS = [
   NONE_MATCH,
-  query('wait', { type: 'integer', maximum: 300 }, 'Seconds to wait for a change. Use with If-None-Match.'),
-  query('resolvePlaceholders', { type: 'boolean' }, 'Set to false to return values with placeholders unresolved.'),
-  query('typed', { type: 'boolean' }, 'Return JSON or YAML values with the types of their schema.'),
+  queryParameter('wait', { type: 'integer', maximum: 300 }, 'Seconds to wait for a change. Use with If-None-Match.'),
+  queryParameter(
+    'resolvePlaceholders',
+    { type: 'boolean' },
+    'Set to false to return values with placeholders unresolved.',
+  ),
+  queryParameter('typed', { type: 'boolean' }, 'Return JSON or YAML values with the types of their schema.'),
 ];
 
 const operation = (summary: string, types: readonly string[]): Json => ({
@@ -43,13 +52,13 @@ export const CONFIG_PATHS: Json = {
   '/config/{app}-{profile}.{format}': {
     parameters: [
       APP,
-      path('profile', 'Comma-separated list of profiles, or `default`. Later profiles take precedence.'),
-      path('format', 'Output format: `json`, `yaml`, or `properties`.'),
+      pathParameter('profile', 'Comma-separated list of profiles, or `default`. Later profiles take precedence.'),
+      pathParameter('format', 'Output format: `json`, `yaml`, or `properties`.'),
     ],
     get: operation('Returns the merged configuration for an application.', ['application/json', 'text/plain']),
   },
   '/config/{app}/{profiles}': {
-    parameters: [APP, path('profiles', 'Comma-separated list of profiles.')],
+    parameters: [APP, pathParameter('profiles', 'Comma-separated list of profiles.')],
     get: operation('Returns all property sources in Spring Cloud Config Server format.', ['application/json']),
   },
 };

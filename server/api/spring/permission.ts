@@ -3,27 +3,29 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import { HttpError } from '../kv/errors.ts';
 import type { KvCall } from '../kv/kv-call.ts';
-import { rangeOf } from './sources.ts';
+import { buildPrefixRange } from './sources.ts';
 
 /**
  * Runs a count-only read on behalf of the caller, which goes through every read check without loading values. Unless
  * `serializable` is set, it also ensures that this member has applied every write acknowledged before the call.
  */
 export async function authorize(
-  own: OwnRpcs,
+  own: LocalRpcClient,
   call: KvCall,
   prefixes: readonly string[],
   serializable: boolean,
 ): Promise<void> {
-  const count = (prefix: string) => ({ ...rangeOf(prefix), count_only: true, serializable });
-  const error = await own.ask(rpcs.txn, call, { success: prefixes.map((one) => ({ request_range: count(one) })) });
+  const count = (prefix: string) => ({ ...buildPrefixRange(prefix), count_only: true, serializable });
+  const error = await own.tryCall(rpcs.txn, call, {
+    success: prefixes.map((prefix) => ({ request_range: count(prefix) })),
+  });
   if (!(error instanceof RosterError)) return;
   // A partial configuration would be worse than none, so the error names the prefix that is denied.
   for (const prefix of isDenied(error) ? prefixes : []) {
-    if (!isDenied(await own.ask(rpcs.range, call, count(prefix)))) continue;
+    if (!isDenied(await own.tryCall(rpcs.range, call, count(prefix)))) continue;
     throw new HttpError(`${error.message}: ${prefix}`, {
       status: 403,
       code: 'PermissionDenied',

@@ -29,7 +29,7 @@ export function* resolvePlaceholders(properties: Properties): Work<Properties> {
 class Resolver {
   readonly #properties: Properties;
   /** Resolved values by name. An entry is undefined while its name is being resolved, which breaks cycles. */
-  readonly #known = new Map<string, string | undefined>();
+  readonly #resolved = new Map<string, string | undefined>();
   #length = 0;
   #placeholders = 0;
   #scanned = 0;
@@ -45,56 +45,58 @@ class Resolver {
       const start = text.indexOf('${', at);
       if (start < 0 || depth === DEPTH_MAX) break;
       if (++this.#placeholders > PLACEHOLDERS_MAX)
-        throw overLimit(`the configuration contains more than ${PLACEHOLDERS_MAX} placeholders`);
+        throw limitExceededError(`the configuration contains more than ${PLACEHOLDERS_MAX} placeholders`);
       if (text[start - 1] === '\\') {
         result += `${text.slice(at, start - 1)}\${`;
         at = start + 2;
         continue;
       }
-      const end = endOf(text, start + 2);
+      const end = findClosingBrace(text, start + 2);
       // Nested placeholders are scanned once per level.
       this.#scanned += (end < 0 ? text.length : end) - start;
-      if (this.#scanned > SCANNED_CHARS_MAX) throw overLimit('the placeholders are too long or too deeply nested');
+      if (this.#scanned > SCANNED_CHARS_MAX)
+        throw limitExceededError('the placeholders are too long or too deeply nested');
       if (end < 0) break;
       result +=
-        text.slice(at, start) + (this.#valueOf(text.slice(start + 2, end), depth) ?? text.slice(start, end + 1));
+        text.slice(at, start) +
+        (this.#resolvePlaceholder(text.slice(start + 2, end), depth) ?? text.slice(start, end + 1));
       at = end + 1;
-      this.#check(result.length);
+      this.#checkLength(result.length);
     }
     result += text.slice(at);
     this.#length += result.length;
-    this.#check(0);
+    this.#checkLength(0);
     return result;
   }
 
-  #valueOf(placeholder: string, depth: number): string | undefined {
+  #resolvePlaceholder(placeholder: string, depth: number): string | undefined {
     const inner = this.resolve(placeholder, depth + 1);
-    const whole = this.#named(inner, depth);
+    const whole = this.#resolveName(inner, depth);
     const colon = inner.indexOf(':');
     if (whole !== undefined || colon < 0) return whole;
-    return this.#named(inner.slice(0, colon), depth) ?? inner.slice(colon + 1);
+    return this.#resolveName(inner.slice(0, colon), depth) ?? inner.slice(colon + 1);
   }
 
-  #named(name: string, depth: number): string | undefined {
-    if (this.#known.has(name)) return this.#known.get(name);
+  #resolveName(name: string, depth: number): string | undefined {
+    if (this.#resolved.has(name)) return this.#resolved.get(name);
     const value = this.#properties.get(name) ?? this.#properties.get(name.replace(/\.(\d+)(?=$|[.[])/g, '[$1]'));
     if (value === undefined) return undefined;
-    this.#known.set(name, undefined);
+    this.#resolved.set(name, undefined);
     const result = this.resolve(value, depth + 1);
-    this.#known.set(name, result);
+    this.#resolved.set(name, result);
     return result;
   }
 
-  #check(more: number): void {
-    if (this.#length + more <= LENGTH_MAX) return;
-    throw overLimit('the configuration values are too long after resolving placeholders');
+  #checkLength(extraLength: number): void {
+    if (this.#length + extraLength <= LENGTH_MAX) return;
+    throw limitExceededError('the configuration values are too long after resolving placeholders');
   }
 }
 
-const overLimit = (text: string) => badRequest('TooLarge', text, 'Add ?resolvePlaceholders=false.');
+const limitExceededError = (text: string) => badRequest('TooLarge', text, 'Add ?resolvePlaceholders=false.');
 
 /** Returns the index of a placeholder's closing brace, skipping nested braces, or -1 if it is unclosed. */
-function endOf(text: string, from: number): number {
+function findClosingBrace(text: string, from: number): number {
   let open = 1;
   for (let at = from; at < text.length; at++) {
     const character = text[at];

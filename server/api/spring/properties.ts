@@ -3,10 +3,10 @@ import { utf8ToText } from '../../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
 import type { Entry } from '../../../model/config/document.ts';
 import { formatPropertyName, parseKey, type Step } from '../../../model/config/key-path.ts';
-import { markersFirst, writeEntry } from '../../../model/config/layers.ts';
+import { sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
 import { type Directory, isListIndex } from '../../../model/config/tree.ts';
 import { badRequest } from '../kv/errors.ts';
-import { type Source, tooLarge } from './sources.ts';
+import { configTooLargeError, type Source } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 /** Stores the key rather than its parsed steps, which would use many times more memory. */
@@ -29,7 +29,7 @@ export function* readProperties({ values }: Source): Work<Property[]> {
       properties.push({ key, name: formatPropertyName(steps), marker, value });
     yield;
   }
-  return markersFirst(properties);
+  return sortMarkersFirst(properties);
 }
 
 /**
@@ -42,14 +42,14 @@ export function* toValues(properties: readonly Property[]): Work<Properties> {
   for (const { name, marker, value } of properties) {
     if (marker === 'list') lists.add(name);
     if (marker !== 'map') values.set(name, value);
-    if (lists.size > 0) for (const parent of indexedParents(name)) if (lists.delete(parent)) values.delete(parent);
+    if (lists.size > 0) for (const parent of listIndexedParents(name)) if (lists.delete(parent)) values.delete(parent);
     yield;
   }
   return values;
 }
 
 /** Yields `a` and `a[0].b` for `a[0].b[1]`. */
-function* indexedParents(name: string): Generator<string, void> {
+function* listIndexedParents(name: string): Generator<string, void> {
   let count = 0;
   for (const { index } of name.matchAll(/\[\d+\]/g)) {
     if (++count > DEPTH_MAX) return;
@@ -74,7 +74,7 @@ export function* mergeSources(sources: readonly Source[]): Work<Property[]> {
   const merged = new Map<string, Property>();
   for (const layer of layers) {
     for (const property of layer) {
-      const unit = [...indexedParents(property.name)].find((parent) => lists.has(parent)) ?? property.name;
+      const unit = [...listIndexedParents(property.name)].find((parent) => lists.has(parent)) ?? property.name;
       if (!owners.has(unit)) owners.set(unit, layer);
       const winner = merged.get(property.name);
       if (owners.get(unit) === layer) merged.set(property.name, property);
@@ -101,16 +101,16 @@ export function* buildTree(properties: readonly Property[], values: Properties):
     const resolved = value.includes('${') ? (values.get(name) ?? value) : value;
     containers += writeEntry(root, { steps: steps.length > 0 ? steps : [{ name, form: 'literal' }], marker }, resolved);
     if (containers > CONTAINERS_MAX)
-      throw tooLarge(`the configuration contains more than ${CONTAINERS_MAX} maps and lists`);
+      throw configTooLargeError(`the configuration contains more than ${CONTAINERS_MAX} maps and lists`);
     yield;
   }
   return root;
 }
 
 /** As in Spring, a dot stays in the name if the part before it has its own value, which splitting would overwrite. */
-function splitDots(given: readonly Step[], values: Properties): Step[] {
+function splitDots(parsedSteps: readonly Step[], values: Properties): Step[] {
   const steps: Step[] = [];
-  for (const step of given) {
+  for (const step of parsedSteps) {
     // The first and the last part can be empty.
     const names = step.form === 'plain' ? step.name.split(/[.[\]]+/, DEPTH_MAX + 2).filter(Boolean) : [step.name];
     let path = names.length > 1 ? formatPropertyName(steps) : '';

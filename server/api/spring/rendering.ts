@@ -1,7 +1,13 @@
 /** A single render of a response. Its memory counts against the read budget until the last holder releases it. */
 import { RosterError } from '../../../core/errors.ts';
-import { type ReadBudget, type Share, SMALL_READ_BYTES, tooLargeRead, tooManyReads } from '../rpc/read-budget.ts';
-import type { Answer } from './answer.ts';
+import {
+  type ReadBudget,
+  type Reservation,
+  readTooLargeError,
+  SMALL_READ_BYTES,
+  tooManyReadsError,
+} from '../rpc/read-budget.ts';
+import type { ConfigResponse } from './answer.ts';
 import type { Work, WorkQueue } from './work-queue.ts';
 
 /** Small configurations have their own queue so that they do not wait behind large ones. */
@@ -14,13 +20,13 @@ export interface Queues {
 const RESPONSE_FACTOR = 2;
 
 export class Rendering {
-  readonly answer: Promise<Answer>;
+  readonly answer: Promise<ConfigResponse>;
   cancelled = false;
   #holders = 0;
   readonly #onCancel: (() => void)[] = [];
 
   /** `estimate` returns the memory needed for the keys that `work` reads. */
-  constructor(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<Answer>) {
+  constructor(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<ConfigResponse>) {
     this.answer = this.#render(budget, queues, estimate, work);
   }
 
@@ -46,22 +52,27 @@ export class Rendering {
     return release;
   }
 
-  async #render(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<Answer>): Promise<Answer> {
+  async #render(
+    budget: ReadBudget,
+    queues: Queues,
+    estimate: () => number,
+    work: Work<ConfigResponse>,
+  ): Promise<ConfigResponse> {
     const readBytes = await queues.small.call(estimate, this);
     const { bytesMax } = budget.limits;
     const bytes = RESPONSE_FACTOR * readBytes;
     const isLarge = bytes > SMALL_READ_BYTES;
-    if (isLarge && readBytes > bytesMax) throw tooLargeRead(bytesMax);
+    if (isLarge && readBytes > bytesMax) throw readTooLargeError(bytesMax);
     const share = isLarge ? await this.#reserve(budget, bytes) : budget.share();
     this.onCancel(() => share.release());
-    const answer = await (isLarge ? queues.large : queues.small).run(work, this);
+    const response = await (isLarge ? queues.large : queues.small).run(work, this);
     // Placeholders, escapes and indentation can make a response much larger than its values.
-    const { length } = answer.body;
-    if (share.grow(length) || length <= SMALL_READ_BYTES) return answer;
-    throw length > bytesMax ? tooLargeRead(bytesMax) : tooManyReads();
+    const { length } = response.body;
+    if (share.grow(length) || length <= SMALL_READ_BYTES) return response;
+    throw length > bytesMax ? readTooLargeError(bytesMax) : tooManyReadsError();
   }
 
-  #reserve(budget: ReadBudget, bytes: number): Promise<Share> {
+  #reserve(budget: ReadBudget, bytes: number): Promise<Reservation> {
     return new Promise((resolve, reject) => {
       budget.reserve(bytes, this, (share) => (share instanceof RosterError ? reject(share) : resolve(share)));
     });

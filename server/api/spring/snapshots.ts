@@ -5,10 +5,10 @@
  */
 import type { RpcContext } from '../rpc/context.ts';
 import type { Address } from './address.ts';
-import { type Answer, type AnswerOptions, renderAnswer } from './answer.ts';
+import { type ConfigResponse, type RenderOptions, renderResponse } from './answer.ts';
 import { ChangeWatch } from './change.ts';
 import { type Queues, Rendering } from './rendering.ts';
-import { estimateBytes, prefixesOf, readSources } from './sources.ts';
+import { estimateBytes, listPrefixes, readSources } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 /** Everything that a response depends on besides the keys. */
@@ -16,7 +16,7 @@ export interface Query {
   /** Undefined while authentication is disabled. */
   readonly user: string | undefined;
   readonly address: Address;
-  readonly options: AnswerOptions;
+  readonly options: RenderOptions;
 }
 
 /**
@@ -51,7 +51,7 @@ export class Snapshot {
    */
   render(): Rendering {
     if (this.#rendering === undefined) {
-      const prefixes = prefixesOf(this.#query.address);
+      const prefixes = listPrefixes(this.#query.address);
       const estimate = () => estimateBytes(this.#context, prefixes);
       this.#rendering = new Rendering(this.#context.reads, this.#queues, estimate, this.#compute(prefixes));
       this.#rendering.onCancel(() => {
@@ -61,12 +61,12 @@ export class Snapshot {
     return this.#rendering;
   }
 
-  *#compute(prefixes: readonly string[]): Work<Answer> {
+  *#compute(prefixes: readonly string[]): Work<ConfigResponse> {
     const { address, options } = this.#query;
     this.watch ??= new ChangeWatch(this.#context, prefixes);
-    const answer = yield* renderAnswer(address, yield* readSources(this.#context, prefixes), options);
-    this.etag = answer.etag;
-    return answer;
+    const response = yield* renderResponse(address, yield* readSources(this.#context, prefixes), options);
+    this.etag = response.etag;
+    return response;
   }
 }
 

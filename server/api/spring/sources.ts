@@ -1,14 +1,14 @@
 /** Reads all keys of a configuration at a single revision. */
 
-import { txnReadBytes } from '../../../core/apply/read-cost.ts';
+import { estimateTxnReadBytes } from '../../../core/apply/read-cost.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeRequest, TxnRequest } from '../../../core/wire/messages.ts';
 import { listSchemaLayers } from '../../../model/schemas/schema.ts';
 import { badRequest, HttpError } from '../kv/errors.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { PIECE } from '../rpc/paced-reading.ts';
+import { CHUNK_LIMITS } from '../rpc/paced-reading.ts';
 import type { Address } from './address.ts';
 import type { Work } from './work-queue.ts';
 
@@ -19,7 +19,7 @@ export const KEYS_MAX = 100_000;
 /** Matches the default operation limit of the transaction that checks permissions. */
 const PREFIXES_MAX = 128;
 /** Name of the configuration shared by all applications. */
-const SHARED = 'application';
+const SHARED_APP = 'application';
 
 /** The keys under one prefix. */
 export interface Source {
@@ -34,11 +34,11 @@ export interface Sources {
 }
 
 /** Returns the prefixes in descending order of precedence. As in Spring, a profile takes precedence over a label. */
-export function prefixesOf(address: Address): string[] {
-  const folders = [...labelPrefixes(address), '/config/'];
-  const names = [...new Set([...splitList(address.app), SHARED])];
+export function listPrefixes(address: Address): string[] {
+  const directories = [...listLabelPrefixes(address), '/config/'];
+  const names = [...new Set([...splitList(address.app), SHARED_APP])];
   const suffixes = [...new Set([...address.profiles.toReversed().map((profile) => `,${profile}`), ''])];
-  if (folders.length * names.length * suffixes.length * (address.isTyped ? 2 : 1) > PREFIXES_MAX) {
+  if (directories.length * names.length * suffixes.length * (address.isTyped ? 2 : 1) > PREFIXES_MAX) {
     throw badRequest(
       'BadPath',
       `the request needs more than ${PREFIXES_MAX} prefixes`,
@@ -46,29 +46,30 @@ export function prefixesOf(address: Address): string[] {
     );
   }
   const prefixes = suffixes.flatMap((suffix) =>
-    folders.flatMap((folder) => names.map((name) => `${folder}${name}${suffix}/`)),
+    directories.flatMap((directory) => names.map((name) => `${directory}${name}${suffix}/`)),
   );
   return address.isTyped ? [...prefixes, ...listSchemaLayers(prefixes.toReversed())] : prefixes;
 }
 
-export const labelPrefixes = ({ label = '' }: Address): string[] => splitList(label).map((name) => `/config/${name}/`);
+export const listLabelPrefixes = ({ label = '' }: Address): string[] =>
+  splitList(label).map((name) => `/config/${name}/`);
 
 const splitList = (text: string): string[] => [...new Set(text.split(',').reverse())].filter(Boolean);
 
 /** Estimates the memory needed for the keys without reading them. */
 export function estimateBytes({ machine }: RpcContext, prefixes: readonly string[]): number {
-  const success = prefixes.map((prefix) => ({ request_range: rangeOf(prefix) }));
-  return txnReadBytes(machine.store, { ...defaults(TxnRequest), success });
+  const success = prefixes.map((prefix) => ({ request_range: buildPrefixRange(prefix) }));
+  return estimateTxnReadBytes(machine.store, { ...createDefaultMessage(TxnRequest), success });
 }
 
 /** Reads at the store's revision as of the first step. Does not check permissions. */
 export function* readSources({ machine }: RpcContext, prefixes: readonly string[]): Work<Sources> {
   const { revision } = machine.store;
-  const readers = prefixes.map((prefix) => orThrow(machine.rangeReader(rangeOf(prefix))));
-  const exceeds = (limit: string) =>
-    tooLarge(`the configuration under ${prefixes.join(' and ')} exceeds the limit of ${limit}`);
+  const readers = prefixes.map((prefix) => orThrow(machine.rangeReader(buildPrefixRange(prefix))));
+  const limitError = (limit: string) =>
+    configTooLargeError(`the configuration under ${prefixes.join(' and ')} exceeds the limit of ${limit}`);
   try {
-    if (readers.reduce((sum, { count }) => sum + count, 0) > KEYS_MAX) throw exceeds(`${KEYS_MAX} keys`);
+    if (readers.reduce((sum, { count }) => sum + count, 0) > KEYS_MAX) throw limitError(`${KEYS_MAX} keys`);
     const sources: Source[] = [];
     let [nameBytes, valueBytes] = [0, 0];
     for (const [index, reader] of readers.entries()) {
@@ -76,26 +77,26 @@ export function* readSources({ machine }: RpcContext, prefixes: readonly string[
       const prefixBytes = Buffer.byteLength(prefix);
       const values = new Map<string, Uint8Array>();
       while (!reader.done) {
-        for (const { key, value } of orThrow(reader.step(PIECE))) {
+        for (const { key, value } of orThrow(reader.step(CHUNK_LIMITS))) {
           nameBytes += key.length - prefixBytes;
           valueBytes += value.length;
           values.set(byteStringToUtf8(key.slice(prefixBytes)), value);
         }
-        if (nameBytes > NAME_BYTES_MAX) throw exceeds(`${NAME_BYTES_MAX / 2 ** 20} MiB of names`);
-        if (valueBytes > VALUE_BYTES_MAX) throw exceeds(`${VALUE_BYTES_MAX / 2 ** 20} MiB of values`);
+        if (nameBytes > NAME_BYTES_MAX) throw limitError(`${NAME_BYTES_MAX / 2 ** 20} MiB of names`);
+        if (valueBytes > VALUE_BYTES_MAX) throw limitError(`${VALUE_BYTES_MAX / 2 ** 20} MiB of values`);
         yield;
       }
       if (values.size > 0) sources.push({ prefix, values });
     }
     return { revision, sources };
   } finally {
-    for (const { held } of readers) held.letGo();
+    for (const { held } of readers) held.release();
   }
 }
 
-export function rangeOf(prefix: string): RangeRequest {
+export function buildPrefixRange(prefix: string): RangeRequest {
   const key = utf8ToByteString(prefix);
-  return { ...defaults(RangeRequest), key, range_end: prefixEnd(key) };
+  return { ...createDefaultMessage(RangeRequest), key, range_end: prefixEnd(key) };
 }
 
 function orThrow<T>(result: T | RosterError): T {
@@ -103,7 +104,7 @@ function orThrow<T>(result: T | RosterError): T {
   return result;
 }
 
-export function tooLarge(text: string): HttpError {
+export function configTooLargeError(text: string): HttpError {
   return new HttpError(text, {
     status: 413,
     code: 'TooLarge',

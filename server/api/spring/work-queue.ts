@@ -1,7 +1,7 @@
 /** Runs jobs one at a time in short slices, so that neither one long job nor many short ones block the event loop. */
 import { rosterError } from '../../../core/errors.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { inSlices } from '../rpc/slice-pause.ts';
+import { runInSlices } from '../rpc/slice-pause.ts';
 
 /** A computation that yields wherever it can be interrupted. */
 export type Work<T> = Generator<void, T, void>;
@@ -20,7 +20,7 @@ export class WorkQueue {
   /** Starts `work` in a later event loop turn, and aborts it if `caller` is canceled. */
   run<T>(work: Work<T>, caller: { readonly cancelled: boolean }): Promise<T> {
     return new Promise((resolve, reject) => {
-      if (this.#jobs.size === 0) setImmediate(() => inSlices(this.#context, () => this.#runSlice()));
+      if (this.#jobs.size === 0) setImmediate(() => runInSlices(this.#context, () => this.#runSlice()));
       this.#jobs.add(() => {
         try {
           const step = caller.cancelled ? work.throw(rosterError('Canceled')) : work.next();
@@ -36,7 +36,7 @@ export class WorkQueue {
 
   /** Like {@link run}, for a job with a single step. */
   async call<T>(job: () => T | Promise<T>, caller: { readonly cancelled: boolean }): Promise<T> {
-    return await this.run(oneStep(job), caller);
+    return await this.run(toWork(job), caller);
   }
 
   /** Returns whether the queue is empty. */
@@ -52,7 +52,7 @@ export class WorkQueue {
   }
 }
 
-function* oneStep<T>(job: () => T): Work<T> {
+function* toWork<T>(job: () => T): Work<T> {
   yield;
   return job();
 }

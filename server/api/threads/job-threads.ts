@@ -38,7 +38,7 @@ interface Thread<Job, Result> {
 /** A thread's first message, once it has loaded its code. */
 const READY = 'ready';
 
-type Answer<Result> = { readonly result: Result } | { readonly error: string };
+type JobReply<Result> = { readonly result: Result } | { readonly error: string };
 
 export class JobThreads<Job, Result> {
   readonly #options: JobThreadsOptions;
@@ -60,7 +60,7 @@ export class JobThreads<Job, Result> {
   add(job: Job, done: (result: Result | Error) => void, limitMs?: number): Task<Job, Result> {
     const task = { job, done, limitMs };
     this.#waiting.add(task);
-    this.#next();
+    this.#dispatch();
     return task;
   }
 
@@ -68,12 +68,12 @@ export class JobThreads<Job, Result> {
    * Cancels a queued job. With `force`, also cancels a running job, at the cost of starting a new thread. Returns
    * whether the job was canceled, in which case its `done` is never called.
    */
-  cancel(task: Task<Job, Result>, evenRunning: boolean): boolean {
+  cancel(task: Task<Job, Result>, force: boolean): boolean {
     if (this.#waiting.delete(task)) return true;
-    const thread = [...this.#threads].find((one) => one.task === task);
-    if (thread === undefined || !evenRunning) return false;
+    const thread = [...this.#threads].find((candidate) => candidate.task === task);
+    if (thread === undefined || !force) return false;
     thread.task = undefined;
-    void this.#end(thread);
+    void this.#terminate(thread);
     return true;
   }
 
@@ -81,25 +81,25 @@ export class JobThreads<Job, Result> {
   async close(reason: Error): Promise<void> {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
-    const ended = [...this.#threads].map((thread) => this.#end(thread, reason));
+    const ended = [...this.#threads].map((thread) => this.#terminate(thread, reason));
     for (const { done } of waiting) done(reason);
     await Promise.all(ended);
   }
 
-  #next(): void {
+  #dispatch(): void {
     for (const task of this.#waiting) {
-      const thread = [...this.#threads].find((one) => one.task === undefined);
+      const thread = [...this.#threads].find((candidate) => candidate.task === undefined);
       if (thread === undefined && this.#threads.size >= this.#options.threadsMax) return;
       this.#waiting.delete(task);
-      if (thread === undefined) this.#begin(task);
+      if (thread === undefined) this.#spawn(task);
       else this.#run(thread, task);
     }
   }
 
-  #begin(task: Task<Job, Result>): void {
+  #spawn(task: Task<Job, Result>): void {
     let worker: Worker;
     try {
-      worker = new Worker(threadCode(this.#options.code), { eval: true, workerData: this.#options.data?.() });
+      worker = new Worker(buildThreadCode(this.#options.code), { eval: true, workerData: this.#options.data?.() });
     } catch (error) {
       // The system's thread limit was reached, or the thread's data could not be read.
       task.done(error as Error);
@@ -109,66 +109,66 @@ export class JobThreads<Job, Result> {
     this.#threads.add(thread);
     // The thread must not keep the process running.
     worker.unref();
-    worker.on('message', (answer: Answer<Result> | typeof READY) => {
-      if (answer !== READY) this.#answered(thread, answer);
+    worker.on('message', (reply: JobReply<Result> | typeof READY) => {
+      if (reply !== READY) this.#onReply(thread, reply);
       // Thread startup does not count against the timeout.
-      else if (thread.task === task) this.#limit(thread, task);
+      else if (thread.task === task) this.#startTimeout(thread, task);
     });
     // Without a listener, an error would crash the process.
-    worker.on('error', (error) => void this.#end(thread, error));
-    worker.on('exit', () => void this.#end(thread, new Error('the worker thread exited unexpectedly')));
+    worker.on('error', (error) => void this.#terminate(thread, error));
+    worker.on('exit', () => void this.#terminate(thread, new Error('the worker thread exited unexpectedly')));
     worker.postMessage(task.job);
   }
 
   #run(thread: Thread<Job, Result>, task: Task<Job, Result>): void {
     thread.task = task;
-    this.#limit(thread, task);
+    this.#startTimeout(thread, task);
     thread.worker.postMessage(task.job);
   }
 
-  #limit(thread: Thread<Job, Result>, task: Task<Job, Result>): void {
+  #startTimeout(thread: Thread<Job, Result>, task: Task<Job, Result>): void {
     clearTimeout(thread.timer);
     const { limitMs } = task;
     if (limitMs === undefined) return;
     thread.timer = setTimeout(() => {
       // A reply may have arrived while the event loop was busy. Deferring lets it be delivered first.
       setImmediate(() => {
-        if (thread.task === task) void this.#end(thread, new TookTooLong());
+        if (thread.task === task) void this.#terminate(thread, new JobTimeoutError());
       });
     }, limitMs);
   }
 
-  #answered(thread: Thread<Job, Result>, answer: Answer<Result>): void {
+  #onReply(thread: Thread<Job, Result>, reply: JobReply<Result>): void {
     const { task } = thread;
     if (task === undefined) return;
     thread.task = undefined;
     clearTimeout(thread.timer);
-    thread.timer = setTimeout(() => void this.#end(thread), IDLE_MS).unref();
-    this.#next();
-    task.done('error' in answer ? new Error(answer.error) : answer.result);
+    thread.timer = setTimeout(() => void this.#terminate(thread), IDLE_MS).unref();
+    this.#dispatch();
+    task.done('error' in reply ? new Error(reply.error) : reply.result);
   }
 
   /** Idempotent, because the thread's exit event calls it again. */
-  async #end(thread: Thread<Job, Result>, reason?: Error): Promise<void> {
+  async #terminate(thread: Thread<Job, Result>, reason?: Error): Promise<void> {
     if (!this.#threads.delete(thread)) return;
     clearTimeout(thread.timer);
     const { task } = thread;
     thread.task = undefined;
     const ended = thread.worker.terminate();
-    this.#next();
+    this.#dispatch();
     if (reason !== undefined) task?.done(reason);
     await ended;
   }
 }
 
 /** Reported when a job exceeds its timeout. */
-export class TookTooLong extends Error {
+export class JobTimeoutError extends Error {
   constructor() {
     super('the worker thread timed out');
   }
 }
 
-function threadCode(code: string): string {
+function buildThreadCode(code: string): string {
   return `
 const { parentPort, workerData } = require('node:worker_threads');
 const handle = (${code})(workerData);

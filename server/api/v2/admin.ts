@@ -5,31 +5,31 @@
 import type { Context } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { V2Call } from './call.ts';
-import type { CredentialCheck } from './credentials.ts';
+import type { CredentialVerifier } from './credentials.ts';
 import { isUnauthorized } from './errors.ts';
-import { quoted } from './json.ts';
-import { notAllowed } from './keys.ts';
+import { quoteJson } from './json.ts';
+import { methodNotAllowed } from './keys.ts';
 import type { V2Methods } from './methods.ts';
 
 /** An HTTP error response. */
-export class HttpRefusal {
+export class AdminError {
   readonly status: number;
   readonly message: string;
   /**
    * Whether the response includes the cluster ID. etcd clients use it to determine which server layer rejected the
    * request.
    */
-  readonly ofCluster: boolean;
+  readonly includesClusterId: boolean;
 
-  constructor(status: number, message: string, ofCluster = true) {
+  constructor(status: number, message: string, includesClusterId = true) {
     this.status = status;
     this.message = message;
-    this.ofCluster = ofCluster;
+    this.includesClusterId = includesClusterId;
   }
 }
 
@@ -37,23 +37,23 @@ export interface AdminOptions {
   readonly context: RpcContext;
   readonly methods: readonly Method[];
   readonly v2: V2Methods;
-  readonly credentials: CredentialCheck;
+  readonly credentials: CredentialVerifier;
 }
 
-export const UNAUTHORIZED = new HttpRefusal(401, 'Insufficient credentials', false);
+export const UNAUTHORIZED = new AdminError(401, 'Insufficient credentials', false);
 
 export class Admin {
   readonly context: RpcContext;
   readonly v2: V2Methods;
   readonly clusterId: Readonly<Record<string, string>>;
-  readonly own: OwnRpcs;
-  readonly #credentials: CredentialCheck;
+  readonly own: LocalRpcClient;
+  readonly #credentials: CredentialVerifier;
 
   constructor({ context, methods, v2, credentials }: AdminOptions) {
     this.context = context;
     this.v2 = v2;
     this.clusterId = { 'X-Etcd-Cluster-Id': context.identity.clusterId.toString(16) };
-    this.own = new OwnRpcs([...methods, ...Object.values(v2)]);
+    this.own = new LocalRpcClient([...methods, ...Object.values(v2)]);
     this.#credentials = credentials;
   }
 
@@ -61,20 +61,20 @@ export class Admin {
   async run(
     c: Context,
     allowed: readonly string[],
-    work: (request: AdminRequest) => Promise<Response | HttpRefusal | RosterError>,
+    work: (request: AdminRequest) => Promise<Response | AdminError | RosterError>,
   ): Promise<Response> {
-    if (!allowed.includes(c.req.raw.method)) return notAllowed(allowed);
+    if (!allowed.includes(c.req.raw.method)) return methodNotAllowed(allowed);
     const call = new V2Call(c);
-    const unknown = await call.identify(this.context, this.#credentials);
-    const result = unknown ?? (await work(new AdminRequest(c, call, this)));
-    call.over();
+    const authError = await call.identify(this.context, this.#credentials);
+    const result = authError ?? (await work(new AdminRequest(c, call, this)));
+    call.finish();
     if (result instanceof Response) return result;
-    return this.refused(result instanceof RosterError ? refusalOf(result) : result);
+    return this.renderError(result instanceof RosterError ? toAdminError(result) : result);
   }
 
-  refused({ status, message, ofCluster }: HttpRefusal): Response {
+  renderError({ status, message, includesClusterId: ofCluster }: AdminError): Response {
     const headers = { 'Content-Type': 'application/json', ...(ofCluster ? this.clusterId : {}) };
-    return new Response(`{"message":${quoted(message)}}`, { status, headers });
+    return new Response(`{"message":${quoteJson(message)}}`, { status, headers });
   }
 }
 
@@ -96,7 +96,7 @@ export class AdminRequest {
     rpc: Rpc<Req, Res>,
     request: Partial<Req> = {},
   ): Promise<Res | RosterError> {
-    return this.#admin.own.ask(rpc, this.call, request);
+    return this.#admin.own.tryCall(rpc, this.call, request);
   }
 
   /** Returns the body if it is a JSON object of at most --max-request-bytes, otherwise undefined. */
@@ -118,15 +118,15 @@ export class AdminRequest {
   }
 
   json(value: unknown, status = 200): Response {
-    return new Response(`${goJson(value)}\n`, {
+    return new Response(`${toGoJson(value)}\n`, {
       status,
       headers: { 'Content-Type': 'application/json', ...this.#admin.clusterId },
     });
   }
 
   /** Like {@link json}, but omits the cluster ID, because the response describes only this member. */
-  ownJson(value: unknown): Response {
-    return new Response(`${goJson(value)}\n`, { headers: { 'Content-Type': 'application/json' } });
+  localJson(value: unknown): Response {
+    return new Response(`${toGoJson(value)}\n`, { headers: { 'Content-Type': 'application/json' } });
   }
 
   /** Creates the empty response for a successful change. */
@@ -140,12 +140,12 @@ export class AdminRequest {
 }
 
 /** Converts an RPC error for v2 clients. */
-function refusalOf(error: RosterError): HttpRefusal {
-  return isUnauthorized(error) ? UNAUTHORIZED : new HttpRefusal(500, error.message);
+function toAdminError(error: RosterError): AdminError {
+  return isUnauthorized(error) ? UNAUTHORIZED : new AdminError(500, error.message);
 }
 
 /** Serializes to JSON with Go's escaping. */
-function goJson(value: unknown): string {
+function toGoJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[<>&\u2028\u2029]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,

@@ -7,11 +7,11 @@ import type { Context } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { AuthStatusResponse } from '../../../core/wire/messages.ts';
-import { type Admin, type AdminRequest, HttpRefusal, notFound } from './admin.ts';
-import { targetOf } from './call.ts';
-import { FormError, unescapedPath } from './form.ts';
-import { listRoles, ofRole } from './roles.ts';
-import { listUsers, ofUser } from './users.ts';
+import { type Admin, AdminError, type AdminRequest, notFound } from './admin.ts';
+import { parseRequestTarget } from './call.ts';
+import { FormError, unescapePath } from './form.ts';
+import { handleRole, listRoles } from './roles.ts';
+import { handleUser, listUsers } from './users.ts';
 
 const PREFIX = '/v2/auth/';
 
@@ -23,17 +23,17 @@ export class AuthHandler {
   }
 
   async handle(c: Context): Promise<Response> {
-    const path = unescapedPath(targetOf(c).path.slice(PREFIX.length));
+    const path = unescapePath(parseRequestTarget(c).path.slice(PREFIX.length));
     const [kind, name = '', ...more] =
       path instanceof FormError ? [] : Buffer.from(path, 'latin1').toString().split('/');
     if (kind === 'enable' && name === '') {
-      return this.#admin.run(c, ['GET', 'PUT', 'DELETE'], (request) => this.#switch(request));
+      return this.#admin.run(c, ['GET', 'PUT', 'DELETE'], (request) => this.#handleEnable(request));
     }
     if (kind !== 'users' && kind !== 'roles') return notFound();
-    if (more.length > 0) return this.#admin.refused(new HttpRefusal(400, 'Invalid path', false));
-    if (name === '') return this.#admin.run(c, ['GET'], (request) => this.#asRoot(request, LISTS[kind]));
+    if (more.length > 0) return this.#admin.renderError(new AdminError(400, 'Invalid path', false));
+    if (name === '') return this.#admin.run(c, ['GET'], (request) => this.#asRoot(request, LIST_HANDLERS[kind]));
     return this.#admin.run(c, ['GET', 'PUT', 'DELETE'], (request) =>
-      this.#asRoot(request, (each) => ONES[kind](each, name)),
+      this.#asRoot(request, (authorized) => ITEM_HANDLERS[kind](authorized, name)),
     );
   }
 
@@ -43,7 +43,7 @@ export class AuthHandler {
     return allowed instanceof RosterError ? allowed : work(request);
   }
 
-  async #switch(request: AdminRequest): Promise<Response | HttpRefusal | RosterError> {
+  async #handleEnable(request: AdminRequest): Promise<Response | AdminError | RosterError> {
     const status = await request.rpc(rpcs.authStatus);
     if (status instanceof RosterError) return status;
     if (request.method === 'GET') return request.json({ enabled: status.enabled });
@@ -51,26 +51,26 @@ export class AuthHandler {
   }
 }
 
-const LISTS = { users: listUsers, roles: listRoles };
-const ONES = { users: ofUser, roles: ofRole };
+const LIST_HANDLERS = { users: listUsers, roles: listRoles };
+const ITEM_HANDLERS = { users: handleUser, roles: handleRole };
 
 async function enable(
   request: AdminRequest,
   { enabled }: AuthStatusResponse,
-): Promise<Response | HttpRefusal | RosterError> {
-  if (enabled) return new HttpRefusal(409, 'auth: already enabled');
+): Promise<Response | AdminError | RosterError> {
+  if (enabled) return new AdminError(409, 'auth: already enabled');
   const result = await request.rpc(rpcs.authEnable);
   if (!(result instanceof RosterError)) return request.done();
   return result.code === 'RootUserNotExist' || result.code === 'RootRoleNotExist'
-    ? new HttpRefusal(409, 'auth: No root user available, please create one')
+    ? new AdminError(409, 'auth: No root user available, please create one')
     : result;
 }
 
 async function disable(
   request: AdminRequest,
   { enabled }: AuthStatusResponse,
-): Promise<Response | HttpRefusal | RosterError> {
-  if (!enabled) return new HttpRefusal(409, 'auth: already disabled');
+): Promise<Response | AdminError | RosterError> {
+  if (!enabled) return new AdminError(409, 'auth: already disabled');
   const result = await request.rpc(rpcs.authDisable);
   return result instanceof RosterError ? result : request.done();
 }

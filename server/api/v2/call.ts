@@ -5,11 +5,11 @@
 import type { Context } from 'hono';
 import type { RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
-import { commonNameOf } from '../../../lib/grpc/http2/common-name.ts';
+import { readCommonName } from '../../../lib/grpc/http2/common-name.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { type CredentialCheck, readBasic } from './credentials.ts';
+import { type CredentialVerifier, parseBasicAuth } from './credentials.ts';
 
 export class V2Call extends HttpCall {
   /** The user identified by password or certificate. */
@@ -21,23 +21,23 @@ export class V2Call extends HttpCall {
     this.#authorization = c.req.header('authorization');
     const environment = c.env as HttpEnvironment | undefined;
     const socket = environment?.incoming?.socket;
-    this.commonName = socket === undefined ? environment?.commonName : commonNameOf(socket);
+    this.commonName = socket === undefined ? environment?.commonName : readCommonName(socket);
   }
 
   /** Basic credentials are not a token. */
   override metadata(name: string): string | undefined {
     if (name === AUTHOR_HEADER || name === REASON_HEADER) return super.metadata(name);
     if (name !== 'authorization') return undefined;
-    return readBasic(this.#authorization) === undefined ? this.#authorization : undefined;
+    return parseBasicAuth(this.#authorization) === undefined ? this.#authorization : undefined;
   }
 
   /**
    * Verifies Basic credentials if they are present and auth is enabled. Returns undefined if there is nothing to
    * verify.
    */
-  identify({ machine }: RpcContext, check: CredentialCheck): Promise<RosterError | undefined> | undefined {
+  identify({ machine }: RpcContext, check: CredentialVerifier): Promise<RosterError | undefined> | undefined {
     if (this.#authorization === undefined || !machine.auth.enabled) return undefined;
-    const credentials = readBasic(this.#authorization);
+    const credentials = parseBasicAuth(this.#authorization);
     if (credentials === undefined) return undefined;
     return new Promise((resolve) => {
       check.check(credentials, this, (error) => {
@@ -49,7 +49,7 @@ export class V2Call extends HttpCall {
 }
 
 /** Returns the raw path and query, with one character per byte. */
-export function targetOf(c: Context): { path: string; query: string } {
+export function parseRequestTarget(c: Context): { path: string; query: string } {
   const { url } = c.req.raw;
   const start = url.indexOf('/', url.indexOf('://') + 3);
   const target = start < 0 ? '/' : url.slice(start);

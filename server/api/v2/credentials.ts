@@ -9,7 +9,7 @@ import type { CallContext } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
 /** Maximum number of cached credentials, with LRU eviction. */
-export const CREDENTIALS_REMEMBERED_MAX = 1000;
+export const CACHED_CREDENTIALS_MAX = 1000;
 
 const BASIC = /^basic +([A-Za-z0-9+/=_-]+) *$/i;
 
@@ -19,7 +19,7 @@ export interface BasicCredentials {
 }
 
 /** Returns undefined if the header has no Basic credentials. */
-export function readBasic(header: string | undefined): BasicCredentials | undefined {
+export function parseBasicAuth(header: string | undefined): BasicCredentials | undefined {
   const match = header === undefined ? null : BASIC.exec(header);
   if (match === null) return undefined;
   const text = Buffer.from(match[1]!, 'base64').toString('utf8');
@@ -29,13 +29,13 @@ export function readBasic(header: string | undefined): BasicCredentials | undefi
 
 type Caller = Pick<CallContext, 'remote' | 'onCancel'>;
 
-export class CredentialCheck {
+export class CredentialVerifier {
   readonly #context: Pick<RpcContext, 'machine' | 'node' | 'security'>;
   /**
    * Maps a digest of valid credentials, which does not reveal the password, to the password hash they were verified
    * against.
    */
-  readonly #right = new Map<string, Uint8Array>();
+  readonly #verified = new Map<string, Uint8Array>();
   readonly #secret = randomBytes(32);
 
   constructor(context: Pick<RpcContext, 'machine' | 'node' | 'security'>) {
@@ -45,12 +45,12 @@ export class CredentialCheck {
   /** May call `done` synchronously. Fails with AuthFailed for invalid credentials, or with RequestTooManyRequests. */
   check(credentials: BasicCredentials, call: Caller, done: (error?: RosterError) => void): void {
     const digest = this.#digest(credentials);
-    const known = this.#right.get(digest);
-    const stored = this.#storedHash(credentials.user);
-    if (known !== undefined && stored !== undefined && bytesEqual(known, stored)) {
+    const cached = this.#verified.get(digest);
+    const stored = this.#findStoredHash(credentials.user);
+    if (cached !== undefined && stored !== undefined && bytesEqual(cached, stored)) {
       // Move the entry to the end, because eviction starts at the front.
-      this.#right.delete(digest);
-      this.#right.set(digest, known);
+      this.#verified.delete(digest);
+      this.#verified.set(digest, cached);
       done();
       return;
     }
@@ -69,33 +69,33 @@ export class CredentialCheck {
       done(rosterError('RequestTooManyRequests'));
       return;
     }
-    const hash = this.#storedHash(user);
-    const compared = (same: boolean | RosterError) => {
-      security.gate.leave(remote, user, same === false);
-      if (same instanceof RosterError) return done(same);
-      if (!same || hash === undefined) {
+    const hash = this.#findStoredHash(user);
+    const onCompared = (matches: boolean | RosterError) => {
+      security.gate.leave(remote, user, matches === false);
+      if (matches instanceof RosterError) return done(matches);
+      if (!matches || hash === undefined) {
         security.onLoginFailed(user, remote);
         return done(rosterError('AuthFailed'));
       }
-      this.#remember(digest, hash);
+      this.#addToCache(digest, hash);
       done();
     };
-    security.passwords.compare(password, hash, compared, call, user);
+    security.passwords.compare(password, hash, onCompared, call, user);
   }
 
-  #remember(digest: string, hash: Uint8Array): void {
-    this.#right.delete(digest);
-    if (this.#right.size >= CREDENTIALS_REMEMBERED_MAX) {
-      for (const oldest of this.#right.keys()) {
-        this.#right.delete(oldest);
+  #addToCache(digest: string, hash: Uint8Array): void {
+    this.#verified.delete(digest);
+    if (this.#verified.size >= CACHED_CREDENTIALS_MAX) {
+      for (const oldest of this.#verified.keys()) {
+        this.#verified.delete(oldest);
         break;
       }
     }
-    this.#right.set(digest, hash);
+    this.#verified.set(digest, hash);
   }
 
   /** Users without a password cannot log in. */
-  #storedHash(user: string): Uint8Array | undefined {
+  #findStoredHash(user: string): Uint8Array | undefined {
     const stored = this.#context.machine.auth.user(user)?.password;
     return stored === undefined || stored.length === 0 ? undefined : stored;
   }

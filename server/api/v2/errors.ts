@@ -1,8 +1,8 @@
 /** v2 API errors (etcd: v2error), each with a code, a message and an HTTP status. */
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import type { V2Refusal } from '../../../core/v2/errors.ts';
-import { refusingPrefix } from '../../../lib/formats/schema/refusal.ts';
+import type { V2StoreError } from '../../../core/v2/errors.ts';
+import { extractSchemaPrefix } from '../../../lib/formats/schema/refusal.ts';
 
 export const V2ErrorCode = {
   UNAUTHORIZED: 110,
@@ -18,7 +18,7 @@ export const V2ErrorCode = {
 } as const;
 
 /** Message and HTTP status by code. */
-const TABLE: Readonly<Record<number, readonly [words: string, status: number]>> = {
+const ERRORS_BY_CODE: Readonly<Record<number, readonly [words: string, status: number]>> = {
   100: ['Key not found', 404],
   101: ['Compare failed', 412],
   102: ['Not a file', 403],
@@ -51,24 +51,24 @@ export class V2Error {
   }
 
   get status(): number {
-    return TABLE[this.code]![1];
+    return ERRORS_BY_CODE[this.code]![1];
   }
 
   get message(): string {
-    return TABLE[this.code]![0];
+    return ERRORS_BY_CODE[this.code]![0];
   }
 }
 
-export function storeError({ code, cause, index }: V2Refusal): V2Error {
-  return new V2Error(code, textOf(cause), index);
+export function fromStoreError({ code, cause, index }: V2StoreError): V2Error {
+  return new V2Error(code, decodeText(cause), index);
 }
 
 /** Converts an RPC error for v2 clients. */
-export function callError(error: RosterError): V2Error {
+export function fromRpcError(error: RosterError): V2Error {
   if (isUnauthorized(error)) return new V2Error(V2ErrorCode.UNAUTHORIZED, 'Insufficient credentials');
   // Clients retry on status 500, so report schema violations as client errors.
-  const isMisfit = refusingPrefix(error.message) !== undefined;
-  return new V2Error(isMisfit ? V2ErrorCode.INVALID_FIELD : V2ErrorCode.RAFT_INTERNAL, error.message);
+  const isSchemaViolation = extractSchemaPrefix(error.message) !== undefined;
+  return new V2Error(isSchemaViolation ? V2ErrorCode.INVALID_FIELD : V2ErrorCode.RAFT_INTERNAL, error.message);
 }
 
 /** Whether the caller is unknown or lacks permission. */
@@ -82,11 +82,11 @@ export function isUnauthorized({ code }: RosterError): boolean {
   );
 }
 
-function textOf(bytes: ByteString): string {
+function decodeText(bytes: ByteString): string {
   return byteStringToUtf8(bytes);
 }
 
 /** Converts a store error or an RPC error. */
-export function asV2Error(refusal: V2Refusal | RosterError): V2Error {
-  return refusal instanceof RosterError ? callError(refusal) : storeError(refusal);
+export function toV2Error(error: V2StoreError | RosterError): V2Error {
+  return error instanceof RosterError ? fromRpcError(error) : fromStoreError(error);
 }

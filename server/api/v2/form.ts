@@ -19,8 +19,8 @@ export type Form = ReadonlyMap<string, ByteString>;
 /** `query` and `body` are as received, with one character per byte. `body` is undefined if there is none. */
 export function readForm(query: string, body: string | undefined): Form | FormError {
   const form = new Map<string, ByteString>();
-  const wrong = (body === undefined ? undefined : readInto(form, body)) ?? readInto(form, query);
-  return wrong ?? form;
+  const error = (body === undefined ? undefined : readInto(form, body)) ?? readInto(form, query);
+  return error ?? form;
 }
 
 function readInto(form: Map<string, ByteString>, text: string): FormError | undefined {
@@ -29,26 +29,26 @@ function readInto(form: Map<string, ByteString>, text: string): FormError | unde
     if (pair === '') continue;
     if (pair.includes(';')) return new FormError('invalid semicolon separator in query');
     const at = pair.indexOf('=');
-    const name = unescaped(at < 0 ? pair : pair.slice(0, at));
+    const name = unescapeQuery(at < 0 ? pair : pair.slice(0, at));
     if (name instanceof FormError) return name;
-    const value = at < 0 ? '' : unescaped(pair.slice(at + 1));
+    const value = at < 0 ? '' : unescapeQuery(pair.slice(at + 1));
     if (value instanceof FormError) return value;
     if (!form.has(name)) form.set(name, value);
   }
   return undefined;
 }
 
-function unescaped(text: string): ByteString | FormError {
+function unescapeQuery(text: string): ByteString | FormError {
   const spaced = text.includes('+') ? text.replaceAll('+', ' ') : text;
-  return unescapedPath(spaced);
+  return unescapePath(spaced);
 }
 
 /** Decodes each `%xx` escape to its byte. */
-export function unescapedPath(text: string): ByteString | FormError {
+export function unescapePath(text: string): ByteString | FormError {
   if (!text.includes('%')) return text;
-  const wrong = /%(?![0-9A-Fa-f]{2})/.exec(text);
-  if (wrong !== null) {
-    return new FormError(`invalid URL escape ${JSON.stringify(text.slice(wrong.index, wrong.index + 3))}`);
+  const invalid = /%(?![0-9A-Fa-f]{2})/.exec(text);
+  if (invalid !== null) {
+    return new FormError(`invalid URL escape ${JSON.stringify(text.slice(invalid.index, invalid.index + 3))}`);
   }
   return text.replace(/%([0-9A-Fa-f]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }

@@ -3,7 +3,7 @@
  * they do not block other requests.
  */
 import { asBuffer, byteStringToUtf8 } from '../../../core/util/bytes.ts';
-import type { V2Answer, V2Node } from '../../../core/v2/node.ts';
+import type { V2Node, V2Result } from '../../../core/v2/node.ts';
 import { ROOT } from '../../../core/v2/paths.ts';
 import { V2Action } from '../../../core/wire/stored.ts';
 import type { V2Error } from './errors.ts';
@@ -22,7 +22,7 @@ const ACTIONS: Readonly<Record<number, string>> = {
 };
 
 /** Number of characters of a tree written per chunk. */
-export const JSON_PIECE_CHARS = 64 * 1024;
+export const JSON_CHUNK_CHARS = 64 * 1024;
 
 /** Time source for computing TTLs. */
 export interface Clock {
@@ -36,28 +36,28 @@ export interface Clock {
 }
 
 /** Whether etcd responds with 201 Created. */
-export function isCreated({ action, prevNode }: V2Answer): boolean {
+export function isCreated({ action, prevNode }: V2Result): boolean {
   return action === CREATE || (action === SET && prevNode === undefined);
 }
 
 /** The output ends with a newline, like all v2 API responses. */
-export function answerText(answer: V2Answer, clock: Clock, withNodes = true): string {
-  const { action, node, prevNode, timeMs } = answer;
+export function formatResult(result: V2Result, clock: Clock, withNodes = true): string {
+  const { action, node, prevNode, timeMs } = result;
   let text = `{"action":"${ACTIONS[action]}"`;
   if (withNodes) {
     const at = timeMs === 0 ? clock : { ...clock, nowMs: timeMs };
-    text += `,"node":${nodeText(node, at)}`;
-    if (prevNode !== undefined) text += `,"prevNode":${nodeText(prevNode, at)}`;
+    text += `,"node":${formatNode(node, at)}`;
+    if (prevNode !== undefined) text += `,"prevNode":${formatNode(prevNode, at)}`;
   }
   return `${text}}\n`;
 }
 
 /** Formats a read response in chunks of about {@link JSON_CHUNK_CHARS} characters. */
-export function* readTexts(node: V2Node, clock: Clock): Generator<string, void> {
+export function* formatReadChunks(node: V2Node, clock: Clock): Generator<string, void> {
   let text = '{"action":"get","node":';
-  for (const piece of nodeTexts(node, clock)) {
+  for (const piece of formatTree(node, clock)) {
     text += piece;
-    if (text.length < JSON_PIECE_CHARS) continue;
+    if (text.length < JSON_CHUNK_CHARS) continue;
     yield text;
     text = '';
   }
@@ -69,45 +69,45 @@ export function isSmall({ nodes }: V2Node): boolean {
   return nodes === undefined || nodes.length === 0;
 }
 
-function* nodeTexts(node: V2Node, clock: Clock): Generator<string, void> {
+function* formatTree(node: V2Node, clock: Clock): Generator<string, void> {
   const { nodes } = node;
   if (nodes === undefined || nodes.length === 0) {
-    yield nodeText(node, clock);
+    yield formatNode(node, clock);
     return;
   }
-  yield `${headText(node, clock)}"nodes":[`;
+  yield `${formatHead(node, clock)}"nodes":[`;
   let first = true;
-  for (const inner of nodes) {
+  for (const child of nodes) {
     if (!first) yield ',';
     first = false;
-    yield* nodeTexts(inner, clock);
+    yield* formatTree(child, clock);
   }
-  yield `]${tailText(node, ',')}`;
+  yield `]${formatTail(node, ',')}`;
 }
 
-function nodeText(node: V2Node, clock: Clock): string {
-  const head = headText(node, clock);
+function formatNode(node: V2Node, clock: Clock): string {
+  const head = formatHead(node, clock);
   // Only the root has no index.
-  return node.modified === 0 ? `${head.slice(0, -1)}}` : head + tailText(node, '');
+  return node.modified === 0 ? `${head.slice(0, -1)}}` : head + formatTail(node, '');
 }
 
 /** Formats the fields before "nodes", with a trailing comma. */
-function headText(node: V2Node, clock: Clock): string {
+function formatHead(node: V2Node, clock: Clock): string {
   const { path, value, dir } = node;
-  let text = path === ROOT ? '{' : `{"key":${quoted(byteStringToUtf8(path))},`;
-  if (value !== undefined) text += `"value":${quoted(asBuffer(value).toString('utf8'))},`;
+  let text = path === ROOT ? '{' : `{"key":${quoteJson(byteStringToUtf8(path))},`;
+  if (value !== undefined) text += `"value":${quoteJson(asBuffer(value).toString('utf8'))},`;
   if (dir) text += '"dir":true,';
-  return node.expiresMs === 0 && node.lease === 0n ? text : text + timeText(node, clock);
+  return node.expiresMs === 0 && node.lease === 0n ? text : text + formatExpiration(node, clock);
 }
 
-function tailText({ modified, created }: V2Node, comma: string): string {
+function formatTail({ modified, created }: V2Node, comma: string): string {
   if (modified === 0) return '}';
   return created === 0
     ? `${comma}"modifiedIndex":${modified}}`
     : `${comma}"modifiedIndex":${modified},"createdIndex":${created}}`;
 }
 
-function timeText({ expiresMs, lease }: V2Node, clock: Clock): string {
+function formatExpiration({ expiresMs, lease }: V2Node, clock: Clock): string {
   let atMs = expiresMs;
   if (atMs === 0) {
     const seconds = clock.leaseSeconds(lease);
@@ -119,14 +119,14 @@ function timeText({ expiresMs, lease }: V2Node, clock: Clock): string {
   return ttl === 0 ? expiration : `${expiration}"ttl":${ttl},`;
 }
 
-export function errorText({ code, message, cause, index }: V2Error): string {
-  return `{"errorCode":${code},"message":"${message}","cause":${quoted(cause)},"index":${index}}\n`;
+export function formatV2Error({ code, message, cause, index }: V2Error): string {
+  return `{"errorCode":${code},"message":"${message}","cause":${quoteJson(cause)},"index":${index}}\n`;
 }
 
 const ESCAPED = /[<>&\u2028\u2029]/;
 
 /** Quotes a string as Go's JSON encoder does, which makes it safe to embed in HTML. */
-export function quoted(text: string): string {
+export function quoteJson(text: string): string {
   const json = JSON.stringify(text);
   if (!ESCAPED.test(json)) return json;
   return json.replace(/[<>&\u2028\u2029]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);

@@ -43,7 +43,7 @@ export type KeyRequest = KeyRead | KeyWrite | KeyWatch;
 const UINT64_MAX = 2n ** 64n - 1n;
 
 /** `path` is the unescaped part after /v2/keys. `nowMs` is the wall-clock time. */
-export function readKeyRequest(
+export function parseKeyRequest(
   method: string,
   path: ByteString,
   form: Form | FormError,
@@ -51,14 +51,18 @@ export function readKeyRequest(
 ): KeyRequest | V2Error {
   if (form instanceof FormError) return new V2Error(V2ErrorCode.INVALID_FORM, form.text);
   // Fast path: two thirds of all requests have no parameters.
-  const fields = form.size === 0 ? NOTHING : readFields(method, form);
+  const fields = form.size === 0 ? DEFAULT_FIELDS : readFields(method, form);
   if (fields instanceof V2Error) return fields;
   const clean = cleanPath(path);
   if (!isUtf8(clean)) return new V2Error(V2ErrorCode.INVALID_FIELD, 'the key is not valid UTF-8');
   if (isTooDeep(clean))
     return new V2Error(V2ErrorCode.INVALID_FIELD, `the key is nested more than ${DEPTH_MAX} directories deep`);
   if (method !== 'GET' && method !== 'HEAD') {
-    return { kind: 'write', request: writeRequest(method, clean, fields, nowMs), noValueOnSuccess: fields.noValue };
+    return {
+      kind: 'write',
+      request: buildWriteRequest(method, clean, fields, nowMs),
+      noValueOnSuccess: fields.noValue,
+    };
   }
   const { recursive, sorted } = fields;
   // As in etcd, a linearizable read ignores `wait`.
@@ -67,7 +71,13 @@ export function readKeyRequest(
     const asDirectory = path.endsWith('/');
     return { kind: 'read', path: clean, recursive, sorted, asDirectory, quorum };
   }
-  return { kind: 'watch', path: clean, recursive, stream: fields.stream, waitIndex: safe(fields.waitIndex) };
+  return {
+    kind: 'watch',
+    path: clean,
+    recursive,
+    stream: fields.stream,
+    waitIndex: clampToSafeInteger(fields.waitIndex),
+  };
 }
 
 interface Fields {
@@ -87,7 +97,7 @@ interface Fields {
   readonly prevExist: boolean | undefined;
 }
 
-const NOTHING: Fields = {
+const DEFAULT_FIELDS: Fields = {
   prevIndex: 0n,
   waitIndex: 0n,
   recursive: false,
@@ -176,10 +186,10 @@ class FieldReader {
   }
 }
 
-function writeRequest(method: string, path: ByteString, fields: Fields, nowMs: number): V2Request {
+function buildWriteRequest(method: string, path: ByteString, fields: Fields, nowMs: number): V2Request {
   const { dir, recursive, refresh, ttl, value, prevValue, prevIndex } = fields;
   return {
-    op: opOf(method, fields),
+    op: selectOp(method, fields),
     path,
     value: value === '' ? EMPTY_BYTES : fromByteString(value),
     dir: dir || (method === 'DELETE' && recursive),
@@ -194,7 +204,7 @@ function writeRequest(method: string, path: ByteString, fields: Fields, nowMs: n
 }
 
 /** Selects the operation the same way as etcd's applierV2store. */
-function opOf(method: string, { prevExist, prevIndex, prevValue }: Fields): number {
+function selectOp(method: string, { prevExist, prevIndex, prevValue }: Fields): number {
   const { SET, CREATE, POST, UPDATE, COMPARE_AND_SWAP, DELETE, COMPARE_AND_DELETE } = V2Op.values;
   if (method === 'POST') return POST;
   const compares = prevIndex !== 0n || prevValue !== '';
@@ -204,6 +214,6 @@ function opOf(method: string, { prevExist, prevIndex, prevValue }: Fields): numb
   return prevExist === true ? UPDATE : SET;
 }
 
-function safe(number: bigint): number {
+function clampToSafeInteger(number: bigint): number {
   return number > BigInt(Number.MAX_SAFE_INTEGER) ? Number.MAX_SAFE_INTEGER : Number(number);
 }

@@ -2,19 +2,19 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Context } from 'hono';
 import { RosterError, rosterError } from '../../../core/errors.ts';
-import { V2Refusal } from '../../../core/v2/errors.ts';
+import { V2StoreError } from '../../../core/v2/errors.ts';
 import type { V2Node } from '../../../core/v2/node.ts';
 import { cleanPath } from '../../../core/v2/paths.ts';
 import { V2Op } from '../../../core/wire/stored.ts';
-import { heldBody } from '../http/held-body.ts';
+import { createBufferedBody } from '../http/held-body.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { targetOf, V2Call } from './call.ts';
-import type { CredentialCheck } from './credentials.ts';
-import { asV2Error, callError, storeError, V2Error } from './errors.ts';
-import { type Form, FormError, readForm, unescapedPath } from './form.ts';
-import { answerText, type Clock, errorText, isCreated, isSmall, readTexts } from './json.ts';
-import { type KeyRead, type KeyRequest, type KeyWatch, type KeyWrite, readKeyRequest } from './key-request.ts';
+import { parseRequestTarget, V2Call } from './call.ts';
+import type { CredentialVerifier } from './credentials.ts';
+import { fromRpcError, fromStoreError, toV2Error, V2Error } from './errors.ts';
+import { type Form, FormError, readForm, unescapePath } from './form.ts';
+import { type Clock, formatReadChunks, formatResult, formatV2Error, isCreated, isSmall } from './json.ts';
+import { type KeyRead, type KeyRequest, type KeyWatch, type KeyWrite, parseKeyRequest } from './key-request.ts';
 import type { V2Methods } from './methods.ts';
 import { V2WatchResponder } from './watch-responder.ts';
 
@@ -27,7 +27,7 @@ const FORM_SLACK_BYTES = 64 * 1024;
 export interface KeysOptions {
   readonly context: RpcContext;
   readonly methods: V2Methods;
-  readonly credentials: CredentialCheck;
+  readonly credentials: CredentialVerifier;
   /** Open watches. */
   readonly watches: Set<V2WatchResponder>;
 }
@@ -35,7 +35,7 @@ export interface KeysOptions {
 export class KeysHandler {
   readonly #context: RpcContext;
   readonly #methods: V2Methods;
-  readonly #credentials: CredentialCheck;
+  readonly #credentials: CredentialVerifier;
   readonly #watches: Set<V2WatchResponder>;
   readonly #bodyBytesMax: number;
   readonly #clusterId: string;
@@ -51,15 +51,15 @@ export class KeysHandler {
 
   async handle(c: Context): Promise<Response> {
     const { method } = c.req.raw;
-    if (!METHODS.includes(method)) return notAllowed(METHODS);
-    const { path: sent, query } = targetOf(c);
-    const path = unescapedPath(sent);
+    if (!METHODS.includes(method)) return methodNotAllowed(METHODS);
+    const { path: rawPath, query } = parseRequestTarget(c);
+    const path = unescapePath(rawPath);
     if (path instanceof FormError) return new Response('400 Bad Request', { status: 400 });
-    const moved = redirected(method, path, query);
-    if (moved !== undefined) return moved;
-    const form = await this.#form(c, query);
-    const request = readKeyRequest(method, path.slice(KEYS_PREFIX.length), form, Date.now());
-    if (request instanceof V2Error) return this.#error(request);
+    const redirect = redirectToCleanPath(method, path, query);
+    if (redirect !== undefined) return redirect;
+    const form = await this.#readForm(c, query);
+    const request = parseKeyRequest(method, path.slice(KEYS_PREFIX.length), form, Date.now());
+    if (request instanceof V2Error) return this.#renderError(request);
     const response = await this.#serve(c, request);
     // Hono drops the body of a HEAD response without canceling it, which would leak its read budget reservation.
     if (method === 'HEAD') await response.body?.cancel();
@@ -69,13 +69,13 @@ export class KeysHandler {
   async #serve(c: Context, request: KeyRequest): Promise<Response> {
     const call = new V2Call(c);
     const identified = call.identify(this.#context, this.#credentials);
-    const unknown = identified === undefined ? undefined : await identified;
-    if (unknown !== undefined) return this.#error(callError(unknown));
+    const authError = identified === undefined ? undefined : await identified;
+    if (authError !== undefined) return this.#renderError(fromRpcError(authError));
     if (request.kind === 'read') return this.#read(call, request);
     return request.kind === 'write' ? this.#write(call, request) : this.#watch(call, request);
   }
 
-  async #form(c: Context, query: string): Promise<Form | FormError> {
+  async #readForm(c: Context, query: string): Promise<Form | FormError> {
     const { method } = c.req.raw;
     const type = method === 'PUT' || method === 'POST' ? c.req.header('content-type') : undefined;
     if (type === undefined || !/^application\/x-www-form-urlencoded *(?:;|$)/i.test(type)) {
@@ -92,20 +92,22 @@ export class KeysHandler {
   #read(call: V2Call, request: KeyRead): Promise<Response> {
     return new Promise((resolve, reject) => {
       this.#methods.read.handle(call, request, (result) => {
-        call.over();
-        if (result instanceof RosterError) return resolve(this.#error(callError(result)));
+        call.finish();
+        if (result instanceof RosterError) return resolve(this.#renderError(fromRpcError(result)));
         const { node, index, share } = result;
-        if (node instanceof V2Refusal || isSmall(node)) share?.release();
-        if (node instanceof V2Refusal) return resolve(this.#error(storeError(node)));
-        const headers = this.#headers(index);
-        const clock = this.#clock(Date.now());
+        if (node instanceof V2StoreError || isSmall(node)) share?.release();
+        if (node instanceof V2StoreError) return resolve(this.#renderError(fromStoreError(node)));
+        const headers = this.#buildHeaders(index);
+        const clock = this.#createClock(Date.now());
         if (isSmall(node)) {
-          const [text] = readTexts(node, clock);
+          const [text] = formatReadChunks(node, clock);
           return resolve(new Response(text, { headers }));
         }
-        written(node, clock).then(
+        formatLargeResponse(node, clock).then(
           (body) =>
-            resolve(new Response(share === undefined ? body : heldBody(body, () => share.release()), { headers })),
+            resolve(
+              new Response(share === undefined ? body : createBufferedBody(body, () => share.release()), { headers }),
+            ),
           reject,
         );
       });
@@ -115,14 +117,16 @@ export class KeysHandler {
   #write(call: V2Call, { request, noValueOnSuccess }: KeyWrite): Promise<Response> {
     return new Promise((resolve) => {
       this.#methods.write.handle(call, request, (written) => {
-        call.over();
+        call.finish();
         const result = written instanceof RosterError ? written : written.result;
-        if (result instanceof RosterError || result instanceof V2Refusal) {
-          return resolve(this.#error(asV2Error(result)));
+        if (result instanceof RosterError || result instanceof V2StoreError) {
+          return resolve(this.#renderError(toV2Error(result)));
         }
         const withNodes = !noValueOnSuccess || isDelete(request.op);
-        const text = answerText(result, this.#clock(request.time_ms), withNodes);
-        resolve(new Response(text, { status: isCreated(result) ? 201 : 200, headers: this.#headers(result.index) }));
+        const text = formatResult(result, this.#createClock(request.time_ms), withNodes);
+        resolve(
+          new Response(text, { status: isCreated(result) ? 201 : 200, headers: this.#buildHeaders(result.index) }),
+        );
       });
     });
   }
@@ -130,17 +134,17 @@ export class KeysHandler {
   #watch(call: V2Call, watch: KeyWatch): Promise<Response> {
     return new Promise((resolve) => {
       const responder = new V2WatchResponder(watch.stream, {
-        headers: (index) => this.#headers(index),
-        clock: () => this.#clock(Date.now()),
-        refused: (error) => this.#error(error instanceof RosterError ? callError(error) : error),
+        headers: (index) => this.#buildHeaders(index),
+        clock: () => this.#createClock(Date.now()),
+        renderError: (error) => this.#renderError(error instanceof RosterError ? fromRpcError(error) : error),
         resolve,
       });
       this.#watches.add(responder);
-      responder.onOver = () => {
+      responder.onClose = () => {
         this.#watches.delete(responder);
-        call.over();
+        call.finish();
       };
-      call.onCancel(() => responder.leave());
+      call.onCancel(() => responder.onDisconnect());
       const handler = this.#methods.watch.open(call, responder);
       responder.onCancel = () => handler.cancel();
       handler.message(watch);
@@ -149,7 +153,7 @@ export class KeysHandler {
 
   // ---- common to all responses
 
-  #headers(index: number): Record<string, string> {
+  #buildHeaders(index: number): Record<string, string> {
     const { machine, node } = this.#context;
     return {
       'Content-Type': 'application/json',
@@ -160,8 +164,8 @@ export class KeysHandler {
     };
   }
 
-  #error(error: V2Error): Response {
-    return new Response(errorText(error), {
+  #renderError(error: V2Error): Response {
+    return new Response(formatV2Error(error), {
       status: error.status,
       headers: {
         'Content-Type': 'application/json',
@@ -171,20 +175,20 @@ export class KeysHandler {
     });
   }
 
-  #clock(nowMs: number): Clock {
+  #createClock(nowMs: number): Clock {
     const { lessor } = this.#context.machine;
     return { nowMs, leaseSeconds: (lease) => lessor.timeToLive(lease)?.remainingSeconds };
   }
 }
 
 /** Formats a large response, one chunk per event loop turn. */
-async function written(node: V2Node, clock: Clock): Promise<Buffer> {
-  const pieces: Buffer[] = [];
-  for (const text of readTexts(node, clock)) {
-    pieces.push(Buffer.from(text, 'utf8'));
+async function formatLargeResponse(node: V2Node, clock: Clock): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  for (const text of formatReadChunks(node, clock)) {
+    chunks.push(Buffer.from(text, 'utf8'));
     await nextTurn();
   }
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
 /** Deletions always return the deleted node. */
@@ -192,7 +196,7 @@ function isDelete(op: number): boolean {
   return op === V2Op.values.DELETE || op === V2Op.values.COMPARE_AND_DELETE;
 }
 
-export function notAllowed(methods: readonly string[]): Response {
+export function methodNotAllowed(methods: readonly string[]): Response {
   return new Response('Method Not Allowed\n', {
     status: 405,
     headers: {
@@ -204,11 +208,11 @@ export function notAllowed(methods: readonly string[]): Response {
 }
 
 /** Redirects paths with empty components, as Go's server does. */
-function redirected(method: string, path: string, query: string): Response | undefined {
+function redirectToCleanPath(method: string, path: string, query: string): Response | undefined {
   const clean = cleanPath(path);
-  const wanted = path.endsWith('/') && clean !== '/' ? `${clean}/` : clean;
-  if (wanted === path) return undefined;
-  const escaped = encodeURI(Buffer.from(wanted, 'latin1').toString('utf8'))
+  const canonical = path.endsWith('/') && clean !== '/' ? `${clean}/` : clean;
+  if (canonical === path) return undefined;
+  const escaped = encodeURI(Buffer.from(canonical, 'latin1').toString('utf8'))
     .replaceAll('?', '%3F')
     .replaceAll('#', '%23');
   const location = query === '' ? escaped : `${escaped}?${query}`;
@@ -220,6 +224,6 @@ function redirected(method: string, path: string, query: string): Response | und
 }
 
 /** Called when the server stops. */
-export function endAll(watches: Iterable<V2WatchResponder>): void {
-  for (const watch of [...watches]) watch.refuse(rosterError('Stopped'));
+export function closeAllWatches(watches: Iterable<V2WatchResponder>): void {
+  for (const watch of [...watches]) watch.abort(rosterError('Stopped'));
 }

@@ -3,14 +3,14 @@
  * independent of HTTP and are not exposed over gRPC.
  */
 
-import { v2ReadNeeds } from '../../../core/auth/needs.ts';
+import { authorizeV2Read } from '../../../core/auth/needs.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
-import { type Access, ROOT, USER, v2WriteOrReadNeeds } from '../../../core/rpc/access.ts';
-import { v2Cost } from '../../../core/rpc/cost.ts';
+import { type Access, authorizeV2Request, ROOT, USER } from '../../../core/rpc/access.ts';
+import { estimateV2Cost } from '../../../core/rpc/cost.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { V2Refusal } from '../../../core/v2/errors.ts';
-import type { V2Answer, V2Node } from '../../../core/v2/node.ts';
+import { V2StoreError } from '../../../core/v2/errors.ts';
+import type { V2Node, V2Result } from '../../../core/v2/node.ts';
 import { isDir, isFile } from '../../../core/v2/tree.ts';
 import { type MessageType, message } from '../../../core/wire/schema.ts';
 import type { V2Request } from '../../../core/wire/stored.ts';
@@ -23,45 +23,45 @@ import {
   type UnaryMethod,
   unary,
 } from '../../../lib/grpc/call/service.ts';
-import { audited } from '../rpc/audit.ts';
-import { permitted, proposed, type RpcContext } from '../rpc/context.ts';
-import { guarded } from '../rpc/guard.ts';
-import { withinQuota } from '../rpc/quota.ts';
-import { type Share, SMALL_READ_BYTES, tooManyReads } from '../rpc/read-budget.ts';
-import { inSlices } from '../rpc/slice-pause.ts';
+import { withAudit } from '../rpc/audit.ts';
+import { checkPermission, proposeRequest, type RpcContext } from '../rpc/context.ts';
+import { withGuards } from '../rpc/guard.ts';
+import { withQuota } from '../rpc/quota.ts';
+import { type Reservation, SMALL_READ_BYTES, tooManyReadsError } from '../rpc/read-budget.ts';
+import { runInSlices } from '../rpc/slice-pause.ts';
 import type { KeyRead, KeyWatch } from './key-request.ts';
-import { type V2WatchAnswer, V2WatchCall } from './watch.ts';
+import { V2WatchCall, type V2WatchMessage } from './watch.ts';
 
 /** Placeholder message type. It is never encoded, because these RPCs are only called from this directory. */
-const inner = <T extends object>() => message('roster.Inner', {}) as MessageType<T>;
+const internalMessage = <T extends object>() => message('roster.Inner', {}) as MessageType<T>;
 
 /** Ratio of total memory (nodes plus their JSON) to the memory of the nodes alone. */
-const TEXT_FACTOR = 2;
+const JSON_MEMORY_FACTOR = 2;
 
 /** Handlers pass the node being read when they check permissions. */
-const READS: Access = { when: 'handler', need: v2ReadNeeds };
+const READ_ACCESS: Access = { when: 'handler', checkRequest: authorizeV2Read };
 
 const v2Rpcs = {
-  read: rpc('/roster.V2/Read', inner<KeyRead>(), inner<V2Read>(), { access: READS }),
-  write: rpc('/roster.V2/Write', inner<V2Request>(), inner<V2Written>(), {
+  read: rpc('/roster.V2/Read', internalMessage<KeyRead>(), internalMessage<V2Read>(), { access: READ_ACCESS }),
+  write: rpc('/roster.V2/Write', internalMessage<V2Request>(), internalMessage<V2WriteResult>(), {
     writes: true,
-    access: { when: 'handler', need: v2WriteOrReadNeeds },
-    cost: v2Cost,
+    access: { when: 'handler', checkRequest: authorizeV2Request },
+    cost: estimateV2Cost,
   }),
-  watch: rpc('/roster.V2/Watch', inner<KeyWatch>(), inner<V2WatchAnswer>(), {
+  watch: rpc('/roster.V2/Watch', internalMessage<KeyWatch>(), internalMessage<V2WatchMessage>(), {
     streaming: 'responses',
-    access: READS,
+    access: READ_ACCESS,
   }),
   /** Statistics and member addresses. */
-  member: rpc('/roster.V2/Member', inner<object>(), inner<object>(), { access: USER.local }),
+  member: rpc('/roster.V2/Member', internalMessage<object>(), internalMessage<object>(), { access: USER.local }),
   /** Users and roles. */
-  admin: rpc('/roster.V2/Admin', inner<object>(), inner<object>(), { access: ROOT.confirmed }),
+  admin: rpc('/roster.V2/Admin', internalMessage<object>(), internalMessage<object>(), { access: ROOT.confirmed }),
 };
 
 export interface V2Methods {
   readonly read: UnaryMethod<KeyRead, V2Read>;
-  readonly write: UnaryMethod<V2Request, V2Written>;
-  readonly watch: StreamMethod<KeyWatch, V2WatchAnswer>;
+  readonly write: UnaryMethod<V2Request, V2WriteResult>;
+  readonly watch: StreamMethod<KeyWatch, V2WatchMessage>;
   /** Requires an authenticated user but no specific permission. */
   readonly member: UnaryMethod<object, object>;
   /** Requires permission to manage users and roles. */
@@ -69,23 +69,23 @@ export interface V2Methods {
 }
 
 export interface V2Read {
-  readonly node: V2Node | V2Refusal;
+  readonly node: V2Node | V2StoreError;
   readonly index: number;
   /** Memory reserved for a large response. Must be released once the response has been written. */
-  readonly share: Share | undefined;
+  readonly share: Reservation | undefined;
 }
 
-export interface V2Written {
-  readonly result: V2Answer | V2Refusal;
+export interface V2WriteResult {
+  readonly result: V2Result | V2StoreError;
 }
 
-export function v2Methods(context: RpcContext): V2Methods {
-  const done: UnaryMethod['handle'] = (_call, _request, answer) => answer({});
+export function createV2Methods(context: RpcContext): V2Methods {
+  const done: UnaryMethod['handle'] = (_call, _request, respond) => respond({});
   const guard = <M extends Method>(method: M) =>
-    audited(context, guarded(context, withinQuota(context, [method])))[0] as M;
+    withAudit(context, withGuards(context, withQuota(context, [method])))[0] as M;
   return {
-    read: guard(unary(v2Rpcs.read, reading(context))),
-    write: guard(unary(v2Rpcs.write, writing(context))),
+    read: guard(unary(v2Rpcs.read, createReadHandler(context))),
+    write: guard(unary(v2Rpcs.write, createWriteHandler(context))),
     watch: guard(stream(v2Rpcs.watch, (call, responder) => new V2WatchCall(context, call, responder))),
     member: guard(unary(v2Rpcs.member, done)),
     admin: guard(unary(v2Rpcs.admin, done)),
@@ -94,12 +94,12 @@ export function v2Methods(context: RpcContext): V2Methods {
 
 // ---- reads
 
-function reading(context: RpcContext): UnaryMethod<KeyRead, V2Read>['handle'] {
+function createReadHandler(context: RpcContext): UnaryMethod<KeyRead, V2Read>['handle'] {
   return (call, query, done) => {
     const read = (error?: RosterError) => {
       if (error !== undefined) done(error);
       else if (call.admission === undefined && !context.machine.auth.enabled) readNow(context, call, query, done);
-      else readPermitted(context, call, query, done);
+      else authorizeAndRead(context, call, query, done);
     };
     if (query.quorum) context.node.linearizableRead(read);
     else read();
@@ -111,31 +111,31 @@ function reading(context: RpcContext): UnaryMethod<KeyRead, V2Read>['handle'] {
  * depends on the node type: `subtree` covers everything under the path, and `itself` covers the key with that exact
  * name. Checks again if the node turns out to be of the other type.
  */
-function readPermitted(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryDone<V2Read>): void {
+function authorizeAndRead(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryDone<V2Read>): void {
   const { path, recursive, asDirectory } = query;
-  const ask = (subtree: boolean, itself: boolean): void =>
-    permitted(context, call, { path, subtree, itself }, (refusal) => {
-      if (refusal !== undefined) return done(refusal);
+  const authorize = (subtree: boolean, itself: boolean): void =>
+    checkPermission(context, call, { path, subtree, itself }, (denial) => {
+      if (denial !== undefined) return done(denial);
       const { store } = context.machine;
       const file = isFile(store, path);
-      if (!subtree && !file && isDir(store, path)) ask(true, itself);
-      else if (!itself && file) ask(subtree, true);
+      if (!subtree && !file && isDir(store, path)) authorize(true, itself);
+      else if (!itself && file) authorize(subtree, true);
       else readNow(context, call, query, done);
     });
-  ask(recursive || asDirectory, !asDirectory);
+  authorize(recursive || asDirectory, !asDirectory);
 }
 
 function readNow(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryDone<V2Read>): void {
   const { machine } = context;
   const reader = machine.v2Reader(query);
-  let share: Share | undefined;
-  inSlices(context, () => {
+  let share: Reservation | undefined;
+  runInSlices(context, () => {
     let error = reader.step();
-    const bytes = TEXT_FACTOR * reader.bytes;
+    const bytes = JSON_MEMORY_FACTOR * reader.bytes;
     if (bytes > SMALL_READ_BYTES) {
       share ??= context.reads.share();
       // Grow in large increments so that most slices need no new reservation.
-      if (!share.grow(Math.ceil(bytes / SMALL_READ_BYTES) * SMALL_READ_BYTES)) error ??= tooManyReads();
+      if (!share.grow(Math.ceil(bytes / SMALL_READ_BYTES) * SMALL_READ_BYTES)) error ??= tooManyReadsError();
     }
     // Even a canceled call must get exactly one response.
     if (error !== undefined || (call.cancelled && !reader.done)) {
@@ -146,7 +146,7 @@ function readNow(context: RpcContext, call: CallContext, query: KeyRead, done: U
     }
     if (!reader.done) return false;
     const { node, revision: index } = reader;
-    machine.v2Counts.read(!(node instanceof V2Refusal));
+    machine.v2Counts.recordRead(!(node instanceof V2StoreError));
     done({ node, index, share });
     return true;
   });
@@ -154,25 +154,25 @@ function readNow(context: RpcContext, call: CallContext, query: KeyRead, done: U
 
 // ---- writes
 
-function writing(context: RpcContext): UnaryMethod<V2Request, V2Written>['handle'] {
+function createWriteHandler(context: RpcContext): UnaryMethod<V2Request, V2WriteResult>['handle'] {
   return (call, request, done) =>
-    proposed(context, call, { v2: request }, (result) => {
+    proposeRequest(context, call, { v2: request }, (result) => {
       if (result instanceof RosterError) done(result);
-      else if (result instanceof V2Refusal || call.admission === undefined) done({ result });
-      else withoutSecrets(context, call, request.path, result, (shown) => done({ result: shown }));
+      else if (result instanceof V2StoreError || call.admission === undefined) done({ result });
+      else redactUnreadableValues(context, call, request.path, result, (redacted) => done({ result: redacted }));
     });
 }
 
 /** Redacts the previous value, and the value retained by a refresh, if the caller has write but not read permission. */
-function withoutSecrets(
+function redactUnreadableValues(
   context: RpcContext,
   call: CallContext,
   path: ByteString,
-  answer: V2Answer,
-  done: (answer: V2Answer) => void,
+  answer: V2Result,
+  done: (answer: V2Result) => void,
 ): void {
-  permitted(context, call, { path, subtree: false }, (refusal) => {
-    if (refusal === undefined) done(answer);
+  checkPermission(context, call, { path, subtree: false }, (denial) => {
+    if (denial === undefined) done(answer);
     else {
       const node = answer.refresh ? { ...answer.node, value: undefined } : answer.node;
       done({ ...answer, node, prevNode: undefined });

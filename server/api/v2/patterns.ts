@@ -17,7 +17,7 @@ export const NO_PATTERNS: Patterns = { read: [], write: [] };
 /** Shown for the root role. */
 export const ROOT_PATTERNS: Patterns = { read: ['/*'], write: ['/*'] };
 
-export function patternsOf(permissions: readonly Permission[]): Patterns {
+export function toPatterns(permissions: readonly Permission[]): Patterns {
   const read: string[] = [];
   const write: string[] = [];
   for (const { permType, key, range_end } of permissions) {
@@ -31,15 +31,15 @@ export function patternsOf(permissions: readonly Permission[]): Patterns {
 }
 
 /** Returns undefined if `pattern` is invalid. A bare `*` matches every node. */
-export function rangeOf(pattern: string): Pick<Permission, 'key' | 'range_end'> | undefined {
-  const whole = pattern === '*' ? '/*' : pattern;
-  if (!whole.startsWith('/')) return undefined;
-  const key = utf8ToByteString(whole.endsWith('*') ? whole.slice(0, -1) : whole);
-  return { key, range_end: whole.endsWith('*') ? prefixEnd(key) : '' };
+export function parsePattern(pattern: string): Pick<Permission, 'key' | 'range_end'> | undefined {
+  const normalized = pattern === '*' ? '/*' : pattern;
+  if (!normalized.startsWith('/')) return undefined;
+  const key = utf8ToByteString(normalized.endsWith('*') ? normalized.slice(0, -1) : normalized);
+  return { key, range_end: normalized.endsWith('*') ? prefixEnd(key) : '' };
 }
 
 /** Returns the v3 permission type that a role needs for `pattern`, or undefined if it needs no permission. */
-export function typeOf(pattern: string, { read, write }: Patterns): number | undefined {
+export function resolvePermissionType(pattern: string, { read, write }: Patterns): number | undefined {
   const reads = read.includes(pattern);
   const writes = write.includes(pattern);
   if (reads) return writes ? READWRITE : READ;

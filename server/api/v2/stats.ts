@@ -3,8 +3,8 @@ import type { Context } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { PeerTraffic } from '../monitoring/peer-metrics.ts';
-import { type Admin, type AdminRequest, HttpRefusal, notFound } from './admin.ts';
-import { targetOf } from './call.ts';
+import { type Admin, AdminError, type AdminRequest, notFound } from './admin.ts';
+import { parseRequestTarget } from './call.ts';
 
 export interface StatsOptions {
   readonly traffic: PeerTraffic;
@@ -24,40 +24,42 @@ export class StatsHandler {
   }
 
   async handle(c: Context): Promise<Response> {
-    const { path } = targetOf(c);
-    const tell = { '/v2/stats/self': this.#self, '/v2/stats/leader': this.#leader, '/v2/stats/store': this.#store }[
-      path
-    ];
-    if (tell === undefined) return notFound();
+    const { path } = parseRequestTarget(c);
+    const report = {
+      '/v2/stats/self': this.#reportSelf,
+      '/v2/stats/leader': this.#reportLeader,
+      '/v2/stats/store': this.#reportStore,
+    }[path];
+    if (report === undefined) return notFound();
     return this.#admin.run(c, ['GET'], async (request) => {
-      const refusal = await request.rpc(this.#admin.v2.member);
-      return refusal instanceof RosterError ? refusal : tell.call(this, request);
+      const result = await request.rpc(this.#admin.v2.member);
+      return result instanceof RosterError ? result : report.call(this, request);
     });
   }
 
-  #self(request: AdminRequest): Response {
+  #reportSelf(request: AdminRequest): Response {
     const { identity, node, machine } = this.#admin.context;
     const { leader, isLeader } = node.status();
     const { traffic, leaders } = this.#options;
     const sinceMs = leaders.sinceMs;
-    return request.ownJson({
+    return request.localJson({
       name: machine.membership.member(identity.memberId)?.name ?? '',
       id: identity.memberId.toString(16),
       state: isLeader ? 'StateLeader' : 'StateFollower',
       startTime: this.#startTime,
       leaderInfo: {
         leader: leader.toString(16),
-        uptime: goDuration(Date.now() - sinceMs),
+        uptime: formatGoDuration(Date.now() - sinceMs),
         startTime: new Date(sinceMs).toISOString(),
       },
-      recvAppendRequestCnt: isLeader ? 0 : sum(traffic.received().values(), (one) => one.receivedMessages),
-      sendAppendRequestCnt: isLeader ? sum(traffic.sent().values(), (one) => one.sentMessages) : 0,
+      recvAppendRequestCnt: isLeader ? 0 : sumBy(traffic.received().values(), (peer) => peer.receivedMessages),
+      sendAppendRequestCnt: isLeader ? sumBy(traffic.sent().values(), (peer) => peer.sentMessages) : 0,
     });
   }
 
-  #leader(request: AdminRequest): Response | HttpRefusal {
+  #reportLeader(request: AdminRequest): Response | AdminError {
     const { identity, node } = this.#admin.context;
-    if (!node.status().isLeader) return new HttpRefusal(403, 'not current leader', false);
+    if (!node.status().isLeader) return new AdminError(403, 'not current leader', false);
     const followers: Record<string, object> = Object.create(null);
     for (const [id, { roundTripMs, sentMessages, sendFailures }] of this.#options.traffic.sent()) {
       const ms = roundTripMs;
@@ -66,12 +68,12 @@ export class StatsHandler {
         counts: { fail: sendFailures, success: sentMessages },
       };
     }
-    return request.ownJson({ leader: identity.memberId.toString(16), followers });
+    return request.localJson({ leader: identity.memberId.toString(16), followers });
   }
 
-  #store(request: AdminRequest): Response {
+  #reportStore(request: AdminRequest): Response {
     const counts = this.#admin.context.machine.v2Counts;
-    return request.ownJson({
+    return request.localJson({
       getsSuccess: counts.gets.success,
       getsFail: counts.gets.fail,
       setsSuccess: counts.sets.success,
@@ -92,14 +94,14 @@ export class StatsHandler {
   }
 }
 
-function sum<T>(all: Iterable<T>, of: (one: T) => number): number {
+function sumBy<T>(items: Iterable<T>, select: (one: T) => number): number {
   let total = 0;
-  for (const one of all) total += of(one);
+  for (const item of items) total += select(item);
   return total;
 }
 
 /** Formats a duration as Go does: `1h2m3.004s`. */
-export function goDuration(ms: number): string {
+export function formatGoDuration(ms: number): string {
   const seconds = (ms % 60_000) / 1000;
   const minutes = Math.floor(ms / 60_000);
   if (minutes === 0) return `${seconds}s`;

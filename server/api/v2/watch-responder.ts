@@ -4,79 +4,79 @@
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { Responder } from '../../../lib/grpc/call/service.ts';
-import { PerDelivery } from '../http/per-delivery.ts';
-import { TextBody, UNBUFFERED } from '../http/text-body.ts';
+import { DeliveryCache } from '../http/per-delivery.ts';
+import { StreamingBody, UNBUFFERED_HEADERS } from '../http/text-body.ts';
 import { V2Error, V2ErrorCode } from './errors.ts';
-import { answerText, type Clock } from './json.ts';
-import type { V2WatchAnswer } from './watch.ts';
+import { type Clock, formatResult } from './json.ts';
+import type { V2WatchMessage } from './watch.ts';
 
-export interface WatchResponse {
+export interface WatchResponderDeps {
   headers(index: number): Record<string, string>;
   clock(): Clock;
   /** Builds the response for a rejected watch. */
-  refused(error: RosterError | V2Error): Response;
+  renderError(error: RosterError | V2Error): Response;
   /** Called once. */
   resolve(response: Response): void;
 }
 
-const encodedEvents = new PerDelivery<Buffer[]>();
+const encodedEvents = new DeliveryCache<Buffer[]>();
 
-export class V2WatchResponder implements Responder<V2WatchAnswer> {
+export class V2WatchResponder implements Responder<V2WatchMessage> {
   onDrain: (() => void) | undefined;
   /** Cancels the watch. Called at most once, and never after `end`. */
   onCancel: () => void = () => {};
   /** Called when the watch has ended, for any reason. */
-  onOver: () => void = () => {};
+  onClose: () => void = () => {};
   readonly #stream: boolean;
-  readonly #to: WatchResponse;
-  #body: TextBody | undefined;
-  #over = false;
+  readonly #deps: WatchResponderDeps;
+  #body: StreamingBody | undefined;
+  #closed = false;
 
-  constructor(stream: boolean, to: WatchResponse) {
+  constructor(stream: boolean, deps: WatchResponderDeps) {
     this.#stream = stream;
-    this.#to = to;
+    this.#deps = deps;
   }
 
-  send(answer: V2WatchAnswer): boolean {
-    if (this.#over) return true;
-    if ('began' in answer) this.#begin(answer.began);
-    else if ('cleared' in answer) this.#cleared(answer.cleared);
-    else return this.#events(this.#body!, answer.events);
+  send(message: V2WatchMessage): boolean {
+    if (this.#closed) return true;
+    if ('began' in message) this.#begin(message.began);
+    else if ('cleared' in message) this.#sendIndexCleared(message.cleared);
+    else return this.#sendEvents(this.#body!, message.events);
     return true;
   }
 
   /** Ends the response. As in etcd, a watch that has already started ends without an error, and the client retries. */
   end(error?: RosterError): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#finish();
     if (this.#body !== undefined) this.#body.end();
-    else if (error !== undefined) this.#to.resolve(this.#to.refused(error));
+    else if (error !== undefined) this.#deps.resolve(this.#deps.renderError(error));
   }
 
   /** Called when the client has disconnected. */
-  leave(): void {
-    if (this.#over) return;
+  onDisconnect(): void {
+    if (this.#closed) return;
     this.#finish();
     this.onCancel();
   }
 
-  refuse(error: RosterError): void {
-    if (this.#over) return;
+  abort(error: RosterError): void {
+    if (this.#closed) return;
     this.onCancel();
     this.end(error);
   }
 
-  #cleared({ oldest, asked, index }: { oldest: number; asked: number; index: number }): void {
+  #sendIndexCleared({ oldest, asked, index }: { oldest: number; asked: number; index: number }): void {
     const cause = `the requested history has been cleared [${oldest}/${asked}]`;
     this.#finish();
-    this.#to.resolve(this.#to.refused(new V2Error(V2ErrorCode.EVENT_INDEX_CLEARED, cause, index)));
+    this.#deps.resolve(this.#deps.renderError(new V2Error(V2ErrorCode.EVENT_INDEX_CLEARED, cause, index)));
   }
 
-  #events(body: TextBody, events: Extract<V2WatchAnswer, { events: unknown }>['events']): boolean {
+  #sendEvents(body: StreamingBody, events: Extract<V2WatchMessage, { events: unknown }>['events']): boolean {
     const sent = this.#stream ? events : events.slice(0, 1);
     const lines = encodedEvents.get(sent, '', () => {
-      const clock = this.#to.clock();
-      return sent.map((event) => Buffer.from(answerText(event, clock)));
+      const clock = this.#deps.clock();
+      return sent.map((event) => Buffer.from(formatResult(event, clock)));
     });
     for (const line of lines) body.write(line);
     if (!this.#stream) {
@@ -89,18 +89,18 @@ export class V2WatchResponder implements Responder<V2WatchAnswer> {
   }
 
   #begin(index: number): void {
-    const body = new TextBody();
+    const body = new StreamingBody();
     body.onDrain = () => this.onDrain?.();
-    body.onLeave = () => this.leave();
+    body.onDisconnect = () => this.onDisconnect();
     this.#body = body;
     // An explicit Transfer-Encoding makes Node send the headers immediately, so the client knows that the watch has
     // started.
-    const headers = { ...this.#to.headers(index), ...UNBUFFERED, 'Transfer-Encoding': 'chunked' };
-    this.#to.resolve(new Response(body.stream, { headers }));
+    const headers = { ...this.#deps.headers(index), ...UNBUFFERED_HEADERS, 'Transfer-Encoding': 'chunked' };
+    this.#deps.resolve(new Response(body.stream, { headers }));
   }
 
   #finish(): void {
-    this.#over = true;
-    this.onOver();
+    this.#closed = true;
+    this.onClose();
   }
 }

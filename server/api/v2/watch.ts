@@ -3,50 +3,50 @@
  * start anywhere in the retained history, buffers nothing for a slow client, and ends when the caller loses permission.
  */
 import type { RosterError } from '../../../core/errors.ts';
-import { v2Events, watchedSpans } from '../../../core/v2/events.ts';
-import type { V2Answer } from '../../../core/v2/node.ts';
+import { computeWatchSpans, toV2Events } from '../../../core/v2/events.ts';
+import type { V2Result } from '../../../core/v2/node.ts';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { type Event, WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
-import { PerDelivery } from '../http/per-delivery.ts';
+import { DeliveryCache } from '../http/per-delivery.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { KeyWatch } from './key-request.ts';
 
 /** Messages sent by a watch: first whether it started, then its events. */
-export type V2WatchAnswer =
+export type V2WatchMessage =
   | { readonly began: number }
   | { readonly cleared: { readonly oldest: number; readonly asked: number; readonly index: number } }
-  | { readonly events: readonly V2Answer[] };
+  | { readonly events: readonly V2Result[] };
 
-const convertedEvents = new PerDelivery<V2Answer[]>();
+const convertedEvents = new DeliveryCache<V2Result[]>();
 
 export class V2WatchCall implements StreamHandler<KeyWatch> {
   readonly #context: RpcContext;
   readonly #call: CallContext;
-  readonly #responder: Responder<V2WatchAnswer>;
+  readonly #responder: Responder<V2WatchMessage>;
   readonly #stream: WatchStream;
   readonly #stopListening: () => void;
   #watch: KeyWatch | undefined;
-  #over = false;
+  #closed = false;
 
-  constructor(context: RpcContext, call: CallContext, responder: Responder<V2WatchAnswer>) {
+  constructor(context: RpcContext, call: CallContext, responder: Responder<V2WatchMessage>) {
     this.#context = context;
     this.#call = call;
     this.#responder = responder;
-    this.#stream = context.machine.hub.stream({ send: (response) => this.#take(response) });
+    this.#stream = context.machine.hub.openStream({ send: (response) => this.#onResponse(response) });
     responder.onDrain = () => this.#stream.drained();
-    this.#stopListening = context.security.onChange(() => this.#authChanged());
+    this.#stopListening = context.security.onChange(() => this.#onAuthChange());
   }
 
   message(watch: KeyWatch): void {
     const { admission } = this.#call;
     if (admission === undefined) this.#begin(watch);
     else {
-      admission.checkConfirmed(needed(watch), (refusal) => {
-        if (this.#over) return;
-        if (refusal === undefined) this.#begin(watch);
-        else this.#end(refusal);
+      admission.checkConfirmed(toAccessRequest(watch), (denial) => {
+        if (this.#closed) return;
+        if (denial === undefined) this.#begin(watch);
+        else this.#end(denial);
       });
     }
   }
@@ -62,9 +62,9 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
     }
     this.#watch = watch;
     this.#responder.send({ began: index });
-    if (this.#over) return;
-    const { nodes, markers } = watchedSpans(watch);
-    const request = { ...defaults(WatchCreateRequest), key: nodes.from, range_end: nodes.to };
+    if (this.#closed) return;
+    const { nodes, markers } = computeWatchSpans(watch);
+    const request = { ...createDefaultMessage(WatchCreateRequest), key: nodes.from, range_end: nodes.to };
     const error = this.#stream.create(
       { ...request, start_revision: watch.waitIndex },
       { key: markers.from, rangeEnd: markers.to },
@@ -73,8 +73,8 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
   }
 
   /** Handles a watch response from the store. Returns false to apply backpressure. */
-  #take(response: WatchResponse): boolean {
-    if (this.#over) return true;
+  #onResponse(response: WatchResponse): boolean {
+    if (this.#closed) return true;
     // History was compacted before the watch could read it. The client retries and gets the error on that request.
     if (response.canceled) {
       this.#end();
@@ -82,34 +82,36 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
     }
     if (response.events.length === 0) return true;
     const { path, recursive } = this.#watch!;
-    const events = convertedEvents.get(response.events, `${recursive} ${path}`, () => this.#eventsOf(response.events));
+    const events = convertedEvents.get(response.events, `${recursive} ${path}`, () =>
+      this.#toV2Events(response.events),
+    );
     return events.length === 0 || this.#responder.send({ events });
   }
 
-  #eventsOf(all: readonly Event[]): V2Answer[] {
+  #toV2Events(all: readonly Event[]): V2Result[] {
     const { store } = this.#context.machine;
-    const answers: V2Answer[] = [];
+    const converted: V2Result[] = [];
     for (let start = 0; start < all.length; ) {
       const revision = all[start]!.kv!.mod_revision;
       let end = start + 1;
       while (end < all.length && all[end]!.kv!.mod_revision === revision) end++;
-      const ofRevision = start === 0 && end === all.length ? all : all.slice(start, end);
-      for (const answer of v2Events(store, revision, ofRevision, this.#watch!)) answers.push(answer);
+      const revisionEvents = start === 0 && end === all.length ? all : all.slice(start, end);
+      for (const event of toV2Events(store, revision, revisionEvents, this.#watch!)) converted.push(event);
       start = end;
     }
-    return answers;
+    return converted;
   }
 
-  #authChanged(): void {
+  #onAuthChange(): void {
     const { admission } = this.#call;
     if (admission === undefined || this.#watch === undefined || !this.#context.machine.auth.enabled) return;
-    admission.stillMay(needed(this.#watch), (refusal) => {
-      if (refusal !== undefined) this.#end(refusal);
+    admission.recheck(toAccessRequest(this.#watch), (denial) => {
+      if (denial !== undefined) this.#end(denial);
     });
   }
 
   #end(error?: RosterError): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.cancel();
     this.#responder.end(error);
   }
@@ -117,12 +119,12 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
   halfClose(): void {}
 
   cancel(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#stopListening();
     this.#stream.close();
   }
 }
 
-function needed({ path, recursive }: KeyWatch): object {
+function toAccessRequest({ path, recursive }: KeyWatch): object {
   return { path, subtree: recursive };
 }

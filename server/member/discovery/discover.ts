@@ -6,29 +6,32 @@
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { loadTls } from '../../../lib/flags/connection.ts';
 import type { DiscoveryFlags } from '../../config/discovery-flags.ts';
-import { memberId } from '../../config/identity.ts';
+import { computeMemberId } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import type { BootstrapFlags } from '../start/bootstrap.ts';
 import { Dns } from './dns.ts';
-import { membersBySrv } from './srv.ts';
+import { lookUpSrvMembers } from './srv.ts';
 
 /**
  * Returns `flags` with the members filled in, or `flags` itself if there is nothing to discover. Throws RosterError or
  * UsageError if the discovery fails.
  */
-export async function discovered<Flags extends BootstrapFlags & DiscoveryFlags>(
+export async function discoverMembers<Flags extends BootstrapFlags & DiscoveryFlags>(
   flags: Flags,
   log: Logger,
   signal: AbortSignal,
 ): Promise<Flags> {
-  if (flags['discovery-srv'] !== '') return bySrv(flags, log);
-  if (flags['discovery-endpoints'].length > 0) return byRegistry(flags, log, signal);
+  if (flags['discovery-srv'] !== '') return discoverViaSrv(flags, log);
+  if (flags['discovery-endpoints'].length > 0) return discoverViaRegistry(flags, log, signal);
   return flags;
 }
 
-async function bySrv<Flags extends BootstrapFlags & DiscoveryFlags>(flags: Flags, log: Logger): Promise<Flags> {
+async function discoverViaSrv<Flags extends BootstrapFlags & DiscoveryFlags>(
+  flags: Flags,
+  log: Logger,
+): Promise<Flags> {
   const domain = flags['discovery-srv'];
-  const { initialCluster, ownUrls } = await membersBySrv(
+  const { initialCluster, ownUrls } = await lookUpSrvMembers(
     new Dns(flags['discovery-dns-servers']),
     { domain, serviceName: flags['discovery-srv-name'] },
     { name: flags.name, advertised: flags['initial-advertise-peer-urls'] },
@@ -38,7 +41,7 @@ async function bySrv<Flags extends BootstrapFlags & DiscoveryFlags>(flags: Flags
   return { ...flags, 'initial-cluster': initialCluster, 'initial-advertise-peer-urls': ownUrls };
 }
 
-async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
+async function discoverViaRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
   flags: Flags,
   log: Logger,
   signal: AbortSignal,
@@ -55,14 +58,18 @@ async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
     import('./registry.ts'),
   ]);
   const peerUrls = flags['initial-advertise-peer-urls'];
-  const founder = { id: memberId(peerUrls, token), urls: peerUrls.map((url) => `${name}=${url}`).join(',') };
-  const upstream = new Upstream({ endpoints, tls: tlsOf(flags), dialTimeoutMs: flags['discovery-dial-timeout'] });
+  const founder = { id: computeMemberId(peerUrls, token), urls: peerUrls.map((url) => `${name}=${url}`).join(',') };
+  const upstream = new Upstream({
+    endpoints,
+    tls: loadDiscoveryTls(flags),
+    dialTimeoutMs: flags['discovery-dial-timeout'],
+  });
   try {
     log.info({ endpoints, token }, 'registering with the discovery service');
     const registry = new Registry({
       upstream,
       token,
-      ...userOf(flags),
+      ...parseCredentials(flags),
       log,
       requestTimeoutMs: flags['discovery-request-timeout'],
     });
@@ -75,7 +82,7 @@ async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
   }
 }
 
-function tlsOf(flags: DiscoveryFlags) {
+function loadDiscoveryTls(flags: DiscoveryFlags) {
   const insecureSkipTlsVerify = flags['discovery-insecure-skip-tls-verify'];
   const files = { cacert: flags['discovery-cacert'], cert: flags['discovery-cert'], key: flags['discovery-key'] };
   return loadTls(
@@ -88,7 +95,7 @@ function tlsOf(flags: DiscoveryFlags) {
 }
 
 /** As in etcdctl, the password may follow the name after a colon, unless it is given separately. */
-function userOf(flags: DiscoveryFlags): { user: string; password: string } {
+function parseCredentials(flags: DiscoveryFlags): { user: string; password: string } {
   const { 'discovery-user': text, 'discovery-password': given } = flags;
   const colon = text.indexOf(':');
   if (given !== '' || colon === -1) return { user: text, password: given };

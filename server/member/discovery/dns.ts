@@ -40,7 +40,7 @@ export class Dns {
    * Returns the records sorted by priority, host and port, or an empty list if the name does not exist. Throws a
    * RosterError if the lookup fails.
    */
-  async srv(name: string): Promise<SrvRecord[]> {
+  async resolveSrv(name: string): Promise<SrvRecord[]> {
     const found = await this.#resolver.resolveSrv(name).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOTFOUND' || error.code === 'ENODATA') return [];
       throw otherError(GrpcStatus.UNAVAILABLE, `cannot look up the SRV records of ${name}: ${error.message}`);
@@ -52,11 +52,11 @@ export class Dns {
     const records = found.map(({ name: host, port, priority, weight }) => {
       return { host: host.replace(/\.$/, ''), port, priority, weight };
     });
-    return records.sort((a, b) => a.priority - b.priority || order(a.host, b.host) || a.port - b.port);
+    return records.sort((a, b) => a.priority - b.priority || compareStrings(a.host, b.host) || a.port - b.port);
   }
 
   /** Returns an empty list if the lookup fails for any reason. */
-  async addresses(host: string): Promise<string[]> {
+  async resolveAddresses(host: string): Promise<string[]> {
     if (isIP(host) !== 0) return [host];
     // localhost resolves without a DNS query (RFC 6761).
     if (host === 'localhost') return ['127.0.0.1', '::1'];
@@ -69,6 +69,6 @@ export class Dns {
   }
 }
 
-function order(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

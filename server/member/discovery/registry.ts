@@ -6,7 +6,7 @@
 import { GrpcStatus, hasCode, isTransient, otherError, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { retry } from '../../../lib/host/retry.ts';
 import { sleep } from '../../../lib/host/wait.ts';
@@ -15,7 +15,7 @@ import type { Logger } from '../../config/log.ts';
 import type { Upstream, UpstreamCall } from '../../transport/upstream/upstream.ts';
 
 /** Interval at which the registry is polled for new members. */
-export const REGISTRY_LOOK_MS = 1000;
+export const REGISTRY_POLL_MS = 1000;
 
 export interface RegistryOptions {
   readonly upstream: Pick<Upstream, 'call'>;
@@ -36,13 +36,13 @@ export interface Founder {
   readonly urls: string;
 }
 
-interface State {
+interface RegistryState {
   readonly size: number;
   /** In order of registration. */
   readonly founders: readonly { readonly key: string; readonly urls: string }[];
 }
 
-const isTokenGone = (error: unknown): boolean => hasCode(error, 'InvalidAuthToken', 'AuthOldRevision');
+const isStaleTokenError = (error: unknown): boolean => hasCode(error, 'InvalidAuthToken', 'AuthOldRevision');
 
 export class Registry {
   readonly #options: RegistryOptions;
@@ -61,47 +61,50 @@ export class Registry {
    */
   async join(founder: Founder, signal: AbortSignal): Promise<string> {
     const key = `${this.#prefix}/members/${founder.id.toString(16)}`;
-    await this.#retry(signal, () => this.#look(key, signal));
+    await this.#retry(signal, () => this.#readState(key, signal));
     await this.#retry(signal, () => this.#register(key, founder.urls, signal));
-    let told = -1;
+    let loggedCount = -1;
     for (;;) {
       // Another member may have taken the last slot in the meantime.
-      const { size, founders } = await this.#retry(signal, () => this.#look(key, signal));
-      if (founders.length >= size) return clusterOf(founders.slice(0, size));
-      if (founders.length !== told) {
-        told = founders.length;
+      const { size, founders } = await this.#retry(signal, () => this.#readState(key, signal));
+      if (founders.length >= size) return buildInitialCluster(founders.slice(0, size));
+      if (founders.length !== loggedCount) {
+        loggedCount = founders.length;
         this.#options.log.info(
-          { registered: told, size },
+          { registered: loggedCount, size },
           'waiting for the other members to register with the discovery service',
         );
       }
-      await sleep(this.#options.lookMs ?? REGISTRY_LOOK_MS, signal);
+      await sleep(this.#options.lookMs ?? REGISTRY_POLL_MS, signal);
     }
   }
 
   /** Reads the registry. Throws if the cluster has no slot for `key`, whether or not it has already registered. */
-  async #look(key: string, signal: AbortSignal): Promise<State> {
-    const size = sizeOf((await this.#range(`${this.#prefix}/_config/size`, '', signal)).kvs[0], this.#options.token);
+  async #readState(key: string, signal: AbortSignal): Promise<RegistryState> {
+    const size = parseClusterSize(
+      (await this.#range(`${this.#prefix}/_config/size`, '', signal)).kvs[0],
+      this.#options.token,
+    );
     const prefix = `${this.#prefix}/members/`;
     const { kvs } = await this.#range(prefix, prefixEnd(utf8ToByteString(prefix)), signal);
     const founders = kvs
       .sort((a, b) => a.create_revision - b.create_revision)
       .map((kv) => ({ key: byteStringToUtf8(kv.key), urls: Buffer.from(kv.value).toString().trim() }));
-    const place = founders.findIndex((one) => one.key === key);
-    if (place >= size || (place === -1 && founders.length >= size)) {
-      throw refusal(`discovery: cluster is full: ${size} members have already registered with this token`);
+    const position = founders.findIndex((founder) => founder.key === key);
+    if (position >= size || (position === -1 && founders.length >= size)) {
+      throw discoveryError(`discovery: cluster is full: ${size} members have already registered with this token`);
     }
     return { size, founders };
   }
 
   async #register(key: string, urls: string, signal: AbortSignal): Promise<void> {
-    const request = { ...defaults(m.PutRequest), key: utf8ToByteString(key), value: Buffer.from(urls) };
+    const request = { ...createDefaultMessage(m.PutRequest), key: utf8ToByteString(key), value: Buffer.from(urls) };
     // Safe to retry, because the position depends on the key's create revision.
     await this.#call(signal, (call) => this.#options.upstream.call(rpcs.put, request, call));
   }
 
   #range(key: string, rangeEnd: string, signal: AbortSignal): Promise<m.RangeResponse> {
-    const request = { ...defaults(m.RangeRequest), key: utf8ToByteString(key), range_end: rangeEnd };
+    const request = { ...createDefaultMessage(m.RangeRequest), key: utf8ToByteString(key), range_end: rangeEnd };
     return this.#call(signal, (call) => this.#options.upstream.call(rpcs.range, request, call));
   }
 
@@ -112,14 +115,14 @@ export class Registry {
     try {
       return await run({ signal, timeoutMs, metadata: { token: this.#authToken } });
     } catch (error) {
-      if (isTokenGone(error)) this.#authToken = undefined;
+      if (isStaleTokenError(error)) this.#authToken = undefined;
       throw error;
     }
   }
 
   async #logIn(signal: AbortSignal): Promise<string> {
     const { upstream, user: name, password, requestTimeoutMs: timeoutMs } = this.#options;
-    const request = { ...defaults(m.AuthenticateRequest), name, password };
+    const request = { ...createDefaultMessage(m.AuthenticateRequest), name, password };
     return (await upstream.call(rpcs.authenticate, request, { signal, timeoutMs })).token;
   }
 
@@ -129,7 +132,7 @@ export class Registry {
       signal.throwIfAborted();
       return await retry(run, {
         signal,
-        isRetryable: (error) => isTransient(error) || isTokenGone(error),
+        isRetryable: (error) => isTransient(error) || isStaleTokenError(error),
         onRetry: (error) => this.#options.log.warn({ error }, 'the discovery service is unavailable; retrying'),
       });
     } catch (error) {
@@ -139,36 +142,41 @@ export class Registry {
   }
 }
 
-function sizeOf(kv: m.KeyValue | undefined, token: string): number {
+function parseClusterSize(kv: m.KeyValue | undefined, token: string): number {
   const key = `/_etcd/registry/${token}/_config/size`;
   if (kv === undefined) {
-    throw refusal(`discovery: size key not found: set ${key} to the initial cluster size in the discovery service`);
+    throw discoveryError(
+      `discovery: size key not found: set ${key} to the initial cluster size in the discovery service`,
+    );
   }
   const text = Buffer.from(kv.value).toString();
   const size = /^\+?\d{1,9}$/.test(text) ? Number(text) : 0;
   if (size <= 0)
-    throw refusal(`discovery: size key is bad: ${key} is ${JSON.stringify(text)}, which is not a valid cluster size`);
+    throw discoveryError(
+      `discovery: size key is bad: ${key} is ${JSON.stringify(text)}, which is not a valid cluster size`,
+    );
   return size;
 }
 
 /** Rejects duplicate names, because two members with the same name would be merged into one. */
-function clusterOf(founders: readonly { readonly urls: string }[]): string {
+function buildInitialCluster(founders: readonly { readonly urls: string }[]): string {
   const names = new Set<string>();
   for (const { urls } of founders) {
-    let here: string[];
+    let memberNames: string[];
     try {
-      here = [...parseInitialCluster(urls).keys()];
+      memberNames = [...parseInitialCluster(urls).keys()];
     } catch (error) {
-      throw refusal(`discovery: invalid peer URL: a member registered ${urls}: ${(error as Error).message}`);
+      throw discoveryError(`discovery: invalid peer URL: a member registered ${urls}: ${(error as Error).message}`);
     }
-    for (const name of here) {
-      if (names.has(name)) throw refusal(`discovery: two members are named ${name}; give each member a unique --name`);
+    for (const name of memberNames) {
+      if (names.has(name))
+        throw discoveryError(`discovery: two members are named ${name}; give each member a unique --name`);
       names.add(name);
     }
   }
   return founders.map(({ urls }) => urls).join(',');
 }
 
-function refusal(message: string): RosterError {
+function discoveryError(message: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, message);
 }

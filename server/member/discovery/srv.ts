@@ -19,7 +19,7 @@ export interface SrvUrl {
   readonly weight: number;
 }
 
-interface Found extends SrvRecord {
+interface ResolvedRecord extends SrvRecord {
   readonly scheme: 'http' | 'https';
   readonly url: string;
 }
@@ -35,53 +35,67 @@ export interface DiscoveredMembers {
  * Returns the initial members. This member is identified by the record whose host and port, or address and port, match
  * one of its advertised URLs. Throws a RosterError if there are no records or none match.
  */
-export async function membersBySrv(
-  dns: Pick<Dns, 'srv' | 'addresses'>,
-  at: SrvDomain,
+export async function lookUpSrvMembers(
+  dns: Pick<Dns, 'resolveSrv' | 'resolveAddresses'>,
+  target: SrvDomain,
   self: { readonly name: string; readonly advertised: readonly string[] },
 ): Promise<DiscoveredMembers> {
-  const found = await recordsOf(dns, 'etcd-server', at);
+  const found = await lookUpRecords(dns, 'etcd-server', target);
   const own = new Map<string, string>();
-  for (const url of self.advertised) for (const place of await placesOf(dns, hostAndPort(url))) own.set(place, url);
+  for (const url of self.advertised)
+    for (const address of await resolveHostPorts(dns, splitHostPort(url))) own.set(address, url);
   const parts: string[] = [];
   const ownUrls: string[] = [];
   const reasons: string[] = [];
   let others = 0;
   for (const record of found) {
-    const places = await placesOf(dns, record);
-    const place = places.find((one) => own.has(one));
-    const advertised = place === undefined ? undefined : own.get(place)!;
+    const addresses = await resolveHostPorts(dns, record);
+    const match = addresses.find((address) => own.has(address));
+    const advertised = match === undefined ? undefined : own.get(match)!;
     if (advertised !== undefined && !advertised.startsWith(`${record.scheme}:`)) {
       reasons.push(`${record.url} uses a different scheme than --initial-advertise-peer-urls ${advertised}`);
     } else if (advertised !== undefined) {
       parts.push(`${self.name}=${record.url}`);
       ownUrls.push(record.url);
-    } else parts.push(`${nameOf(others++, self.name)}=${record.url}`);
+    } else parts.push(`${buildPlaceholderName(others++, self.name)}=${record.url}`);
   }
   if (ownUrls.length === 0) {
     const records = found.map(({ url }) => url).join(', ');
-    const why = [
+    const details = [
       ...reasons,
       `the SRV records point to ${records}, but --initial-advertise-peer-urls is ${self.advertised.join(', ')}`,
     ];
-    throw refusal(`cannot find local etcd member "${self.name}" in SRV records of ${at.domain}: ${why.join('; ')}`);
+    throw discoveryError(
+      `cannot find local etcd member "${self.name}" in SRV records of ${target.domain}: ${details.join('; ')}`,
+    );
   }
   return { initialCluster: parts.join(','), ownUrls: ownUrls.sort() };
 }
 
 /** Returns the client URLs, lowest priority value first. Throws a RosterError if there are no records. */
-export async function endpointsBySrv(dns: Pick<Dns, 'srv'>, at: SrvDomain): Promise<SrvUrl[]> {
-  return (await recordsOf(dns, 'etcd-client', at)).map(({ url, priority, weight }) => ({ url, priority, weight }));
+export async function lookUpSrvEndpoints(dns: Pick<Dns, 'resolveSrv'>, target: SrvDomain): Promise<SrvUrl[]> {
+  return (await lookUpRecords(dns, 'etcd-client', target)).map(({ url, priority, weight }) => ({
+    url,
+    priority,
+    weight,
+  }));
 }
 
 /** Combines the records of both schemes, as etcd does. If the lookup of one scheme fails, the other is still used. */
-async function recordsOf(dns: Pick<Dns, 'srv'>, service: string, at: SrvDomain): Promise<Found[]> {
-  const suffix = at.serviceName === '' ? '' : `-${at.serviceName}`;
-  const names = { https: `_${service}-ssl${suffix}._tcp.${at.domain}`, http: `_${service}${suffix}._tcp.${at.domain}` };
+async function lookUpRecords(
+  dns: Pick<Dns, 'resolveSrv'>,
+  service: string,
+  target: SrvDomain,
+): Promise<ResolvedRecord[]> {
+  const suffix = target.serviceName === '' ? '' : `-${target.serviceName}`;
+  const names = {
+    https: `_${service}-ssl${suffix}._tcp.${target.domain}`,
+    http: `_${service}${suffix}._tcp.${target.domain}`,
+  };
   const errors: RosterError[] = [];
-  const found: Found[] = [];
+  const found: ResolvedRecord[] = [];
   for (const scheme of ['https', 'http'] as const) {
-    const records = await dns.srv(names[scheme]).catch((error: RosterError) => {
+    const records = await dns.resolveSrv(names[scheme]).catch((error: RosterError) => {
       errors.push(error);
       return [];
     });
@@ -91,26 +105,29 @@ async function recordsOf(dns: Pick<Dns, 'srv'>, service: string, at: SrvDomain):
     }
   }
   if (found.length > 0) return found;
-  throw errors[0] ?? refusal(`no SRV records found for ${names.https} or ${names.http}`);
+  throw errors[0] ?? discoveryError(`no SRV records found for ${names.https} or ${names.http}`);
 }
 
 /** Returns `host:port` for the host name and for each of its addresses. */
-async function placesOf(dns: Pick<Dns, 'addresses'>, at: { host: string; port: number }): Promise<string[]> {
-  const hosts = [at.host.toLowerCase(), ...(await dns.addresses(at.host))];
-  return hosts.map((host) => `${host}:${at.port}`);
+async function resolveHostPorts(
+  dns: Pick<Dns, 'resolveAddresses'>,
+  endpoint: { host: string; port: number },
+): Promise<string[]> {
+  const hosts = [endpoint.host.toLowerCase(), ...(await dns.resolveAddresses(endpoint.host))];
+  return hosts.map((host) => `${host}:${endpoint.port}`);
 }
 
-function hostAndPort(url: string): { host: string; port: number } {
+function splitHostPort(url: string): { host: string; port: number } {
   const { protocol, hostname, port } = new URL(url);
   const host = hostname.replace(/^\[|\]$/g, '');
   return { host, port: port === '' ? (protocol === 'https:' ? 443 : 80) : Number(port) };
 }
 
 /** Returns the index as a name, prefixed with `_` if it collides with this member's name. */
-function nameOf(index: number, ownName: string): string {
+function buildPlaceholderName(index: number, ownName: string): string {
   return String(index) === ownName ? `_${index}` : String(index);
 }
 
-function refusal(message: string): RosterError {
+function discoveryError(message: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, message);
 }

@@ -8,7 +8,7 @@ export class DurationHistogram {
   sumMs = 0;
 
   /** Creates a histogram with `buckets` exponential bounds, as in etcd: `firstMs`, 2 * `firstMs`, ... */
-  static doubling(firstMs: number, buckets: number): DurationHistogram {
+  static exponential(firstMs: number, buckets: number): DurationHistogram {
     return new DurationHistogram(Array.from({ length: buckets }, (_, i) => firstMs * 2 ** i));
   }
 

@@ -21,7 +21,7 @@ export class LeaderChanges {
    * Records the current leader, or 0n if there is none. As in etcd, the same leader counts again after a leaderless
    * gap.
    */
-  known(leader: bigint): void {
+  observe(leader: bigint): void {
     if (leader !== 0n && leader !== this.#leader) {
       this.#count++;
       this.#sinceMs = Date.now();
@@ -31,7 +31,7 @@ export class LeaderChanges {
 }
 
 /** Returns a human-readable description of the role of member `self`. `leader` is 0n if no leader is known. */
-export function roleText(self: bigint, leader: bigint, members: readonly Member[]): string {
+export function describeRole(self: bigint, leader: bigint, members: readonly Member[]): string {
   if (leader === 0n) return 'no leader: writes are blocked until the cluster has quorum';
   if (leader !== self)
     return `follower (leader: ${members.find(({ ID }) => ID === leader)?.name || leader.toString(16)})`;

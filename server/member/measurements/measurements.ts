@@ -2,32 +2,32 @@
  * Collects this member's metrics: disk latency, request stages and event loop lag. Stores plain numbers for /metrics to
  * read.
  */
-import type { NodeObserver, NodeWal, SnapshotPhase, World } from '../../../core/node/world.ts';
+import type { NodeDeps, NodeObserver, NodeWal, SnapshotPhase } from '../../../core/node/world.ts';
 import { DurationHistogram } from './duration-histogram.ts';
-import { SnapshotTransfers, type TransferWay } from './snapshot-transfers.ts';
+import { SnapshotTransfers, type TransferDirection } from './snapshot-transfers.ts';
 
 /** Interval at which event loop lag is sampled. */
 const LOOP_INTERVAL_MS = 100;
 /** Maximum number of log writes tracked concurrently for commit latency. Additional writes are not measured. */
-export const FOLLOWED_MAX = 256;
+export const TRACKED_WRITES_MAX = 256;
 
 /** etcd's disk buckets range from 1 ms to 8 s. These start lower, because good disks are faster than that. */
-const disk = () => DurationHistogram.doubling(0.125, 17);
-const stage = () => DurationHistogram.doubling(0.05, 21);
+const createDiskHistogram = () => DurationHistogram.exponential(0.125, 17);
+const createStageHistogram = () => DurationHistogram.exponential(0.05, 21);
 
 export class Measurements {
   /** Durations of durable writes to the log. */
-  readonly walWrite = disk();
+  readonly walWrite = createDiskHistogram();
   walWriteBytes = 0;
-  readonly backendCommit = disk();
+  readonly backendCommit = createDiskHistogram();
   /** TTLs of granted leases. Values are in seconds, although the histogram labels them as milliseconds. */
-  readonly leaseTtl = DurationHistogram.doubling(1, 24);
+  readonly leaseTtl = DurationHistogram.exponential(1, 24);
   /** Compaction durations, measured until the last row is removed. */
-  readonly compaction = DurationHistogram.doubling(100, 14);
+  readonly compaction = DurationHistogram.exponential(100, 14);
   /** When the last compaction finished, in Unix milliseconds, or 0 if there has been none. */
   compactedAtMs = 0;
   #compactingSinceMs: number | undefined;
-  readonly loopLag = DurationHistogram.doubling(1, 13);
+  readonly loopLag = DurationHistogram.exponential(1, 13);
   /** See {@link Stages}. */
   readonly stages: Stages;
   /** Number of heartbeats that this member sent, as leader, late enough for followers to have missed one. */
@@ -39,15 +39,15 @@ export class Measurements {
     this.stages = new Stages(options);
   }
 
-  walWritten(ms: number, bytes: number): void {
+  recordWalWrite(ms: number, bytes: number): void {
     this.walWrite.observe(ms);
     this.walWriteBytes += bytes;
   }
 
   /** A compaction that begins during another one is counted as part of it. */
-  compacting(underWay: boolean): void {
+  setCompacting(inProgress: boolean): void {
     const nowMs = performance.now();
-    if (underWay) this.#compactingSinceMs ??= nowMs;
+    if (inProgress) this.#compactingSinceMs ??= nowMs;
     else if (this.#compactingSinceMs !== undefined) {
       this.compaction.observe(nowMs - this.#compactingSinceMs);
       this.#compactingSinceMs = undefined;
@@ -56,10 +56,10 @@ export class Measurements {
   }
 
   /** Must be called at every tick, which should happen every `intervalMs`. */
-  ticked(intervalMs: number, leads: boolean): void {
+  recordTick(intervalMs: number, isLeader: boolean): void {
     const nowMs = performance.now();
     const late = this.#tickedMs !== undefined && nowMs - this.#tickedMs > 2 * intervalMs;
-    if (late && leads) this.lateHeartbeats++;
+    if (late && isLeader) this.lateHeartbeats++;
     this.#tickedMs = nowMs;
   }
 
@@ -92,7 +92,7 @@ export interface StageOptions {
 }
 
 /** A write to the log whose entries have not been applied yet. */
-interface Followed {
+interface TrackedWrite {
   readonly index: number;
   readonly beganMs: number;
 }
@@ -102,18 +102,18 @@ interface Followed {
  * (replicating to a quorum), `apply`, and `answer` (responding to clients).
  */
 export class Stages implements NodeObserver {
-  readonly turn = stage();
-  readonly log = stage();
+  readonly turn = createStageHistogram();
+  readonly log = createStageHistogram();
   /** From the start of the write to the start of apply. Includes `log`, which runs in parallel with replication. */
-  readonly commit = stage();
-  readonly apply = stage();
-  readonly answer = stage();
+  readonly commit = createStageHistogram();
+  readonly apply = createStageHistogram();
+  readonly answer = createStageHistogram();
   slowApplies = 0;
   readonly snapshots = new SnapshotTransfers();
   readonly #options: StageOptions;
-  readonly #followed: Followed[] = [];
+  readonly #tracked: TrackedWrite[] = [];
   #lastIndex = 0;
-  #pageBeganMs = 0;
+  #applyStartedMs = 0;
   #appliedMs = 0;
 
   constructor(options: StageOptions) {
@@ -121,13 +121,13 @@ export class Stages implements NodeObserver {
   }
 
   /** Returns an instrumented copy of `deps`. */
-  observe(world: World): World {
+  observe(deps: NodeDeps): NodeDeps {
     return {
-      ...world,
-      wal: this.#observeWal(world.wal),
+      ...deps,
+      wal: this.#observeWal(deps.wal),
       schedule: (run) => {
         const beganMs = performance.now();
-        world.schedule(() => {
+        deps.schedule(() => {
           this.turn.observe(performance.now() - beganMs);
           run();
         });
@@ -138,16 +138,15 @@ export class Stages implements NodeObserver {
 
   applying(lastIndex: number): void {
     const nowMs = performance.now();
-    this.#pageBeganMs = nowMs;
+    this.#applyStartedMs = nowMs;
     this.#lastIndex = lastIndex;
-    const followed = this.#followed;
-    while (followed.length > 0 && followed[0]!.index <= lastIndex)
-      this.commit.observe(nowMs - followed.shift()!.beganMs);
+    const tracked = this.#tracked;
+    while (tracked.length > 0 && tracked[0]!.index <= lastIndex) this.commit.observe(nowMs - tracked.shift()!.beganMs);
   }
 
   applied(): void {
     this.#appliedMs = performance.now();
-    const tookMs = this.#appliedMs - this.#pageBeganMs;
+    const tookMs = this.#appliedMs - this.#applyStartedMs;
     this.apply.observe(tookMs);
     const { slowApplyMs, onSlowApply } = this.#options;
     if (slowApplyMs === 0 || tookMs <= slowApplyMs) return;
@@ -155,22 +154,22 @@ export class Stages implements NodeObserver {
     onSlowApply({ tookMs: Math.round(tookMs), lastIndex: this.#lastIndex });
   }
 
-  answered(): void {
+  responded(): void {
     this.answer.observe(performance.now() - this.#appliedMs);
   }
 
-  snapshot(way: TransferWay, peer: bigint, phase: SnapshotPhase): void {
-    this.snapshots.observe(way, peer, phase);
+  snapshot(direction: TransferDirection, peer: bigint, phase: SnapshotPhase): void {
+    this.snapshots.observe(direction, peer, phase);
   }
 
   #observeWal(wal: NodeWal): NodeWal {
     return {
-      get lacksSpace() {
-        return wal.lacksSpace;
+      get isOutOfSpace() {
+        return wal.isOutOfSpace;
       },
       append: (entries, hardState, done) => {
         const beganMs = performance.now();
-        if (entries.length > 0) this.#follow(entries[0]!.index, entries.at(-1)!.index, beganMs);
+        if (entries.length > 0) this.#track(entries[0]!.index, entries.at(-1)!.index, beganMs);
         wal.append(entries, hardState, (error) => {
           this.log.observe(performance.now() - beganMs);
           done(error);
@@ -178,7 +177,7 @@ export class Stages implements NodeObserver {
       },
       reset: (index, term, hardState, done) => {
         // A snapshot has replaced the earlier entries, so they will never be applied.
-        this.#followed.length = 0;
+        this.#tracked.length = 0;
         wal.reset(index, term, hardState, done);
       },
       release: (index) => wal.release(index),
@@ -186,10 +185,10 @@ export class Stages implements NodeObserver {
     };
   }
 
-  #follow(firstIndex: number, index: number, beganMs: number): void {
-    const followed = this.#followed;
+  #track(firstIndex: number, index: number, beganMs: number): void {
+    const tracked = this.#tracked;
     // Drop tracked writes that a new leader has overwritten.
-    while (followed.length > 0 && followed.at(-1)!.index >= firstIndex) followed.pop();
-    if (followed.length < FOLLOWED_MAX) followed.push({ index, beganMs });
+    while (tracked.length > 0 && tracked.at(-1)!.index >= firstIndex) tracked.pop();
+    if (tracked.length < TRACKED_WRITES_MAX) tracked.push({ index, beganMs });
   }
 }

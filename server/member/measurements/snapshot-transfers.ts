@@ -2,9 +2,9 @@
 import type { SnapshotPhase } from '../../../core/node/world.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 
-export type TransferWay = 'send' | 'receive';
+export type TransferDirection = 'send' | 'receive';
 
-export interface Transfers {
+export interface TransferStats {
   completed: number;
   failed: number;
   /** When the transfer in progress began, on a monotonic clock; undefined if there is none. */
@@ -14,15 +14,15 @@ export interface Transfers {
 }
 
 export class SnapshotTransfers {
-  readonly #byPeer = { send: new Map<bigint, Transfers>(), receive: new Map<bigint, Transfers>() };
+  readonly #byPeer = { send: new Map<bigint, TransferStats>(), receive: new Map<bigint, TransferStats>() };
 
   /** Keyed by peer ID. Contains only peers that have sent or received a snapshot. */
-  get(way: TransferWay): ReadonlyMap<bigint, Readonly<Transfers>> {
-    return this.#byPeer[way];
+  get(direction: TransferDirection): ReadonlyMap<bigint, Readonly<TransferStats>> {
+    return this.#byPeer[direction];
   }
 
-  observe(way: TransferWay, peer: bigint, phase: SnapshotPhase): void {
-    const transfers = this.#of(way, peer);
+  observe(direction: TransferDirection, peer: bigint, phase: SnapshotPhase): void {
+    const transfers = this.#getOrCreate(direction, peer);
     const { beganMs } = transfers;
     transfers.beganMs = phase === 'begun' ? performance.now() : undefined;
     if (phase === 'failed') transfers.failed++;
@@ -31,12 +31,12 @@ export class SnapshotTransfers {
     if (beganMs !== undefined) transfers.duration.observe(performance.now() - beganMs);
   }
 
-  #of(way: TransferWay, peer: bigint): Transfers {
-    let transfers = this.#byPeer[way].get(peer);
+  #getOrCreate(direction: TransferDirection, peer: bigint): TransferStats {
+    let transfers = this.#byPeer[direction].get(peer);
     if (transfers === undefined) {
       // etcd's buckets.
-      transfers = { completed: 0, failed: 0, beganMs: undefined, duration: DurationHistogram.doubling(100, 10) };
-      this.#byPeer[way].set(peer, transfers);
+      transfers = { completed: 0, failed: 0, beganMs: undefined, duration: DurationHistogram.exponential(100, 10) };
+      this.#byPeer[direction].set(peer, transfers);
     }
     return transfers;
   }

@@ -11,27 +11,27 @@ export interface PeerAddress {
 }
 
 /** An announced address is dropped this long after the member was last connected. */
-export const ANNOUNCED_MS = 10_000;
+export const ANNOUNCEMENT_TTL_MS = 10_000;
 
-interface Announced {
+interface Announcement {
   readonly urls: readonly string[];
   heardMs: number;
 }
 
 export class AddressBook {
   readonly #self: bigint;
-  readonly #strangersMax: number;
+  readonly #unknownPeersMax: number;
   #members = new Map<bigint, readonly string[]>();
   #removed: ReadonlySet<bigint> = new Set();
-  readonly #announced = new Map<bigint, Announced>();
+  readonly #announced = new Map<bigint, Announcement>();
 
   /**
    * `unknownPeersMax` limits how many peers outside the membership can have an announced address. Additional
    * announcements are ignored.
    */
-  constructor(self: bigint, strangersMax: number) {
+  constructor(self: bigint, unknownPeersMax: number) {
     this.#self = self;
-    this.#strangersMax = strangersMax;
+    this.#unknownPeersMax = unknownPeersMax;
   }
 
   /** Sets the current members and the IDs of all members that have ever been removed. */
@@ -45,14 +45,15 @@ export class AddressBook {
    * Records that member `id` is connected and announces `urls`. Call periodically while the connection is open. Returns
    * true if {@link addresses} changed.
    */
-  heard(id: bigint, urls: readonly string[], nowMs: number): boolean {
+  recordAnnouncement(id: bigint, urls: readonly string[], nowMs: number): boolean {
     if (id === this.#self || urls.length === 0 || this.#removed.has(id)) return false;
-    const before = this.#announced.get(id);
-    if (before !== undefined && before.urls.join() === urls.join()) {
-      before.heardMs = nowMs;
+    const previous = this.#announced.get(id);
+    if (previous !== undefined && previous.urls.join() === urls.join()) {
+      previous.heardMs = nowMs;
       return false;
     }
-    if (before === undefined && !this.#members.has(id) && this.#strangers >= this.#strangersMax) return false;
+    if (previous === undefined && !this.#members.has(id) && this.#unknownPeerCount >= this.#unknownPeersMax)
+      return false;
     this.#announced.set(id, { urls: [...urls], heardMs: nowMs });
     return true;
   }
@@ -64,7 +65,7 @@ export class AddressBook {
   expire(nowMs: number): boolean {
     const { size } = this.#announced;
     for (const [id, { heardMs }] of this.#announced) {
-      if (nowMs - heardMs > ANNOUNCED_MS) this.#announced.delete(id);
+      if (nowMs - heardMs > ANNOUNCEMENT_TTL_MS) this.#announced.delete(id);
     }
     return this.#announced.size < size;
   }
@@ -81,7 +82,7 @@ export class AddressBook {
     });
   }
 
-  get #strangers(): number {
+  get #unknownPeerCount(): number {
     return [...this.#announced.keys()].filter((id) => !this.#members.has(id)).length;
   }
 }

@@ -7,16 +7,16 @@ import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { WebSocket } from 'ws';
 import type { Identity } from '../../config/identity.ts';
-import { isSecureUrl, requestTo } from '../../config/socket-address.ts';
+import { isSecureUrl, resolveRequestTarget } from '../../config/socket-address.ts';
 import { dialOptions, type Tls } from '../../transport/tls/tls.ts';
 import {
-  handshakeHeaders,
+  buildHandshakeHeaders,
+  type ExclusionReason,
+  formatRejection,
   type Introduction,
   LANE_PATHS,
   type Lane,
-  rejectionText,
-  type Verdict,
-  verdictOf,
+  parseExclusionReason,
 } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 
@@ -27,7 +27,7 @@ export interface DialTarget {
   readonly introduction: Introduction;
 }
 
-export interface Dialed {
+export interface DialedConnection {
   readonly socket: WebSocket;
   /** The underlying socket. */
   readonly raw: Socket;
@@ -36,18 +36,18 @@ export interface Dialed {
 export interface DialFailure {
   readonly text: string;
   /** Set if the peer reports that this member must stop. */
-  readonly verdict: Verdict | undefined;
+  readonly verdict: ExclusionReason | undefined;
 }
 
 /** The dialed member sends only pongs and a close frame. */
-const ANSWER_BYTES_MAX = 1024;
+const INCOMING_BYTES_MAX = 1024;
 
 /**
  * Masking protects proxies from bytes chosen by browser scripts (RFC 6455 section 10.3), which is not a threat between
  * members. In JavaScript it costs 12 ns per byte across both ends, ten times more than everything else. A zero key
  * leaves the data unchanged.
  */
-function zeroKey(mask: Buffer): void {
+function generateZeroMask(mask: Buffer): void {
   mask.fill(0);
 }
 
@@ -60,53 +60,53 @@ export function dial(
   identity: Identity,
   tls: Tls | undefined,
   limits: PeerLimits,
-  done: (result: Dialed | DialFailure) => void,
+  done: (result: DialedConnection | DialFailure) => void,
 ): () => void {
   let settled = false;
-  const settle = (result: Dialed | DialFailure): void => {
+  const settle = (result: DialedConnection | DialFailure): void => {
     if (settled) return;
     settled = true;
     clearTimeout(timer);
     done(result);
   };
   let socket: WebSocket | undefined;
-  const fail = (text: string, verdict?: Verdict): void => {
+  const fail = (text: string, verdict?: ExclusionReason): void => {
     settle({ text, verdict });
     socket?.terminate();
   };
   const timer = setTimeout(() => fail(`no response within ${limits.dialTimeoutMs} ms`), limits.dialTimeoutMs);
-  const giveUp = (): void => {
+  const cancel = (): void => {
     settled = true;
     clearTimeout(timer);
     socket?.terminate();
   };
   try {
-    const { url, socketPath } = requestTo(target.url, LANE_PATHS[target.lane]);
+    const { url, socketPath } = resolveRequestTarget(target.url, LANE_PATHS[target.lane]);
     const secure = isSecureUrl(target.url) ? dialOptions(tls) : undefined;
     socket = new WebSocket(url, {
-      headers: handshakeHeaders(identity, target.to, target.introduction),
+      headers: buildHandshakeHeaders(identity, target.to, target.introduction),
       perMessageDeflate: false,
-      maxPayload: ANSWER_BYTES_MAX,
-      generateMask: zeroKey,
+      maxPayload: INCOMING_BYTES_MAX,
+      generateMask: generateZeroMask,
       ...secure,
-      ...(socketPath === undefined ? {} : { createConnection: () => connectTo(socketPath, secure) }),
+      ...(socketPath === undefined ? {} : { createConnection: () => connectUnixSocket(socketPath, secure) }),
     });
   } catch (error) {
     // The URL or the certificate is invalid.
     const { message } = error as Error;
     queueMicrotask(() => fail(message));
-    return giveUp;
+    return cancel;
   }
-  socket.on('error', (error) => fail(reasonOf(error)));
+  socket.on('error', (error) => fail(describeDialError(error)));
   socket.once('upgrade', ({ socket: raw }) => socket!.once('open', () => settle({ socket: socket!, raw })));
   socket.once('unexpected-response', (_request, response: IncomingMessage) => {
     const { statusCode, headers } = response;
     readText(response, limits.refusalBytesMax, (text) => {
-      const verdict = verdictOf(statusCode, headers, identity.memberId);
-      fail(rejectionText(statusCode, text), verdict);
+      const verdict = parseExclusionReason(statusCode, headers, identity.memberId);
+      fail(formatRejection(statusCode, text), verdict);
     });
   });
-  return giveUp;
+  return cancel;
 }
 
 const RENEW = "renew that member's --peer-cert-file; it is reloaded without a restart";
@@ -123,13 +123,13 @@ const REMEDIES: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'add the issuing CA to --peer-trusted-ca-file',
 };
 
-function reasonOf({ message, code = '' }: NodeJS.ErrnoException): string {
+function describeDialError({ message, code = '' }: NodeJS.ErrnoException): string {
   const remedy = REMEDIES[code];
   return remedy === undefined ? message : `${message}: ${remedy}`;
 }
 
 /** If `secure` is set, connects with TLS and requires a certificate for localhost. */
-function connectTo(path: string, secure: ConnectionOptions | undefined): Socket {
+function connectUnixSocket(path: string, secure: ConnectionOptions | undefined): Socket {
   return secure === undefined ? connect({ path }) : connectTls({ ...secure, path, servername: 'localhost' });
 }
 

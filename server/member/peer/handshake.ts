@@ -42,7 +42,7 @@ const MISMATCH_REMEDY =
   "If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)";
 
 /** Formats an ID as etcd does in its logs. */
-export function hexId(id: bigint): string {
+export function formatHexId(id: bigint): string {
   return id.toString(16);
 }
 
@@ -57,19 +57,19 @@ export interface Introduction {
   readonly origin: string | undefined;
 }
 
-const NOTHING: Introduction = { peerUrls: [], origin: undefined };
+const EMPTY_INTRODUCTION: Introduction = { peerUrls: [], origin: undefined };
 
 /** Builds the headers that member `identity` sends when it dials member `to`. */
-export function handshakeHeaders(
+export function buildHandshakeHeaders(
   identity: Identity,
   to: bigint,
-  { peerUrls, origin }: Introduction = NOTHING,
+  { peerUrls, origin }: Introduction = EMPTY_INTRODUCTION,
 ): Record<string, string> {
-  const announced = peerUrls.filter(isAnnounced).slice(0, ANNOUNCED_URLS_MAX);
+  const announced = peerUrls.filter(isAnnounceable).slice(0, ANNOUNCED_URLS_MAX);
   return {
-    [CLUSTER_ID_HEADER]: hexId(identity.clusterId),
-    [FROM_HEADER]: hexId(identity.memberId),
-    [TO_HEADER]: hexId(to),
+    [CLUSTER_ID_HEADER]: formatHexId(identity.clusterId),
+    [FROM_HEADER]: formatHexId(identity.memberId),
+    [TO_HEADER]: formatHexId(to),
     [PROTOCOL_HEADER]: PEER_PROTOCOL,
     ...(announced.length === 0 ? {} : { [PEER_URLS_HEADER]: announced.join() }),
     ...(origin === undefined ? {} : { [ORIGIN_HEADER]: `o${origin}` }),
@@ -77,26 +77,26 @@ export function handshakeHeaders(
 }
 
 /** Unix sockets are never announced, so that a peer cannot trick a member into opening an arbitrary path. */
-const isAnnounced = (url: string): boolean => /^https?:/.test(url);
+const isAnnounceable = (url: string): boolean => /^https?:/.test(url);
 
 /**
  * Parses the peer URLs that the dialing member announces. Returns an empty list if the header is missing (older
  * versions) or malformed.
  */
-function announcedUrls(header: string | string[] | undefined): string[] {
+function parseAnnouncedUrls(header: string | string[] | undefined): string[] {
   if (typeof header !== 'string') return [];
   const urls = header.split(',');
-  return urls.length > ANNOUNCED_URLS_MAX ? [] : (parsePeerUrls(urls) ?? []).filter(isAnnounced);
+  return urls.length > ANNOUNCED_URLS_MAX ? [] : (parsePeerUrls(urls) ?? []).filter(isAnnounceable);
 }
 
-export interface Accepted {
+export interface AcceptedHandshake {
   readonly from: bigint;
   readonly lane: Lane;
   /** URLs at which the member can be reached. */
   readonly peerUrls: readonly string[];
 }
 
-export interface Refused {
+export interface RejectedHandshake {
   readonly status: number;
   /** The reason, which the dialing member logs. */
   readonly text: string;
@@ -119,7 +119,7 @@ export function checkHandshake(
   headers: IncomingHttpHeaders,
   identity: Identity,
   { isRemoved, origin, followsLiveLeader = false }: HandshakeState,
-): Accepted | Refused {
+): AcceptedHandshake | RejectedHandshake {
   const lane = (Object.keys(LANE_PATHS) as Lane[]).find((name) => LANE_PATHS[name] === path);
   if (lane === undefined) return { status: 404, text: 'unknown peer connection path' };
   if (headers[PROTOCOL_HEADER] !== PEER_PROTOCOL) {
@@ -128,9 +128,9 @@ export function checkHandshake(
       text: `this member requires version ${PEER_PROTOCOL} of the peer protocol; run compatible Roster versions on all members`,
     };
   }
-  const cluster = idOf(headers[CLUSTER_ID_HEADER]);
-  const from = idOf(headers[FROM_HEADER]);
-  const to = idOf(headers[TO_HEADER]);
+  const cluster = parseHexId(headers[CLUSTER_ID_HEADER]);
+  const from = parseHexId(headers[FROM_HEADER]);
+  const to = parseHexId(headers[TO_HEADER]);
   if (cluster === undefined || from === undefined || to === undefined) {
     return {
       status: 400,
@@ -140,57 +140,61 @@ export function checkHandshake(
   if (cluster !== identity.clusterId) {
     return {
       status: 412,
-      text: `${MISMATCH}: this member belongs to cluster ${hexId(identity.clusterId)}, but member ${hexId(from)} belongs to cluster ${hexId(cluster)}`,
+      text: `${MISMATCH}: this member belongs to cluster ${formatHexId(identity.clusterId)}, but member ${formatHexId(from)} belongs to cluster ${formatHexId(cluster)}`,
     };
   }
   if (isRemoved(from)) {
     return {
       status: 410,
-      text: removedText(from),
-      headers: { [REMOVED_HEADER]: hexId(from) },
+      text: formatRemovedMessage(from),
+      headers: { [REMOVED_HEADER]: formatHexId(from) },
     };
   }
   if (to !== identity.memberId) {
-    return { status: 421, text: `this is member ${hexId(identity.memberId)}, not member ${hexId(to)}` };
+    return { status: 421, text: `this is member ${formatHexId(identity.memberId)}, not member ${formatHexId(to)}` };
   }
-  if (from === identity.memberId) return { status: 400, text: `member ${hexId(from)} cannot connect to itself` };
-  const theirs = headers[ORIGIN_HEADER];
-  if (origin !== undefined && theirs !== undefined && theirs !== `o${origin}`) {
+  if (from === identity.memberId) return { status: 400, text: `member ${formatHexId(from)} cannot connect to itself` };
+  const peerOrigin = headers[ORIGIN_HEADER];
+  if (origin !== undefined && peerOrigin !== undefined && peerOrigin !== `o${origin}`) {
     return {
       status: 409,
-      text: foreignText(from),
+      text: formatForeignMessage(from),
       // Without a leader, this member itself may be the one that does not belong to the cluster.
-      ...(followsLiveLeader ? { headers: { [FOREIGN_HEADER]: hexId(from) } } : {}),
+      ...(followsLiveLeader ? { headers: { [FOREIGN_HEADER]: formatHexId(from) } } : {}),
     };
   }
-  return { from, lane, peerUrls: announcedUrls(headers[PEER_URLS_HEADER]) };
+  return { from, lane, peerUrls: parseAnnouncedUrls(headers[PEER_URLS_HEADER]) };
 }
 
-export function removedText(id: bigint): string {
-  return `member ${hexId(id)} has been removed from the cluster`;
+export function formatRemovedMessage(id: bigint): string {
+  return `member ${formatHexId(id)} has been removed from the cluster`;
 }
 
-function foreignText(id: bigint): string {
-  return `the data directory of member ${hexId(id)} does not belong to this cluster: the member was restored from a snapshot without the rest of the cluster, or vice versa`;
+function formatForeignMessage(id: bigint): string {
+  return `the data directory of member ${formatHexId(id)} does not belong to this cluster: the member was restored from a snapshot without the rest of the cluster, or vice versa`;
 }
 
 /** Why a member must stop, as reported by a peer. */
-export type Verdict = 'removed' | 'foreign';
+export type ExclusionReason = 'removed' | 'foreign';
 
 /** Returns why member `id` must stop, based on the response status and headers, or undefined if it may retry. */
-export function verdictOf(status: number | undefined, headers: IncomingHttpHeaders, id: bigint): Verdict | undefined {
-  if (status === 410 && headers[REMOVED_HEADER] === hexId(id)) return 'removed';
-  if (status === 409 && headers[FOREIGN_HEADER] === hexId(id)) return 'foreign';
+export function parseExclusionReason(
+  status: number | undefined,
+  headers: IncomingHttpHeaders,
+  id: bigint,
+): ExclusionReason | undefined {
+  if (status === 410 && headers[REMOVED_HEADER] === formatHexId(id)) return 'removed';
+  if (status === 409 && headers[FOREIGN_HEADER] === formatHexId(id)) return 'foreign';
   return undefined;
 }
 
 /** Formats a rejection for the rejected member's log, including a suggested fix. */
-export function rejectionText(status: number | undefined, text: string): string {
-  const told = `rejected with status ${status}: ${text.trim()}`;
-  return text.startsWith(MISMATCH) ? `${told}. ${MISMATCH_REMEDY}` : told;
+export function formatRejection(status: number | undefined, text: string): string {
+  const message = `rejected with status ${status}: ${text.trim()}`;
+  return text.startsWith(MISMATCH) ? `${message}. ${MISMATCH_REMEDY}` : message;
 }
 
 /** Parses a hexadecimal ID. Returns undefined for any other value. */
-export function idOf(value: string | string[] | undefined): bigint | undefined {
+export function parseHexId(value: string | string[] | undefined): bigint | undefined {
   return typeof value === 'string' && /^[0-9a-f]{1,16}$/.test(value) ? BigInt(`0x${value}`) : undefined;
 }

@@ -7,7 +7,7 @@ import type { WebSocket } from 'ws';
 import { RosterError } from '../../../core/errors.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { Logger } from '../../config/log.ts';
-import { type Accepted, hexId, type Lane } from './handshake.ts';
+import { type AcceptedHandshake, formatHexId, type Lane } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 import { decodeFrame } from './peer-frame.ts';
 
@@ -47,20 +47,20 @@ export class IncomingConnection {
   readonly #raw: Socket;
   /** Bytes read as of the last tick, and the number of consecutive ticks without new data. */
   #bytesRead = 0;
-  #intervalsSilent = 0;
-  #ending: NodeJS.Timeout | undefined;
+  #idleIntervals = 0;
+  #closeTimer: NodeJS.Timeout | undefined;
 
-  constructor(accepted: Accepted, socket: WebSocket, raw: Socket, options: IncomingOptions) {
+  constructor(accepted: AcceptedHandshake, socket: WebSocket, raw: Socket, options: IncomingOptions) {
     this.from = accepted.from;
     this.lane = accepted.lane;
     this.peerUrls = accepted.peerUrls;
     this.#socket = socket;
     this.#raw = raw;
     this.#options = options;
-    socket.on('message', (data, isBinary) => this.#frame(data as Buffer, isBinary));
+    socket.on('message', (data, isBinary) => this.#onFrame(data as Buffer, isBinary));
     // An invalid or oversized WebSocket frame. ws has already sent the close code.
-    socket.on('error', (error) => this.#refuse(CloseCode.INVALID, error.message));
-    socket.once('close', () => clearTimeout(this.#ending));
+    socket.on('error', (error) => this.#reject(CloseCode.INVALID, error.message));
+    socket.once('close', () => clearTimeout(this.#closeTimer));
   }
 
   /** Calls `closed` once the connection has closed. */
@@ -71,11 +71,11 @@ export class IncomingConnection {
   /** Must be called every `pingIntervalMs`, the interval at which the dialing member pings. */
   tick(): void {
     const { bytesRead } = this.#raw;
-    this.#intervalsSilent = bytesRead === this.#bytesRead ? this.#intervalsSilent + 1 : 0;
+    this.#idleIntervals = bytesRead === this.#bytesRead ? this.#idleIntervals + 1 : 0;
     this.#bytesRead = bytesRead;
-    if (this.#intervalsSilent < this.#options.limits.silentIntervalsMax) return;
+    if (this.#idleIntervals < this.#options.limits.silentIntervalsMax) return;
     this.#options.log.warn(
-      { member: hexId(this.from), lane: this.lane },
+      { member: formatHexId(this.from), lane: this.lane },
       'peer is unresponsive; closing its incoming connection',
     );
     this.#socket.terminate();
@@ -83,15 +83,15 @@ export class IncomingConnection {
 
   /** Stops accepting frames and closes the connection with a reason. Terminates it forcibly after `closeGraceMs`. */
   end(code: number, reason: string): void {
-    if (this.#ending !== undefined) return;
-    this.#ending = setTimeout(() => this.#socket.terminate(), this.#options.limits.closeGraceMs);
+    if (this.#closeTimer !== undefined) return;
+    this.#closeTimer = setTimeout(() => this.#socket.terminate(), this.#options.limits.closeGraceMs);
     this.#socket.close(code, reason);
   }
 
-  #frame(data: Buffer, isBinary: boolean): void {
-    if (this.#ending !== undefined) return;
+  #onFrame(data: Buffer, isBinary: boolean): void {
+    if (this.#closeTimer !== undefined) return;
     if (!isBinary) {
-      this.#refuse(CloseCode.UNSUPPORTED, 'unexpected text frame');
+      this.#reject(CloseCode.UNSUPPORTED, 'unexpected text frame');
       return;
     }
     let messages: PeerMessage[];
@@ -99,16 +99,16 @@ export class IncomingConnection {
       messages = decodeFrame(data, this.#options.limits.frameMessagesMax);
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      this.#refuse(CloseCode.INVALID, error.message);
+      this.#reject(CloseCode.INVALID, error.message);
       return;
     }
     const { counters, onMessages } = this.#options;
     counters.receivedBytes += data.length;
-    const wrong = messages.findIndex((message) => !this.#hasValidAddresses(message));
-    const valid = wrong < 0 ? messages : messages.slice(0, wrong);
+    const firstInvalid = messages.findIndex((message) => !this.#hasValidAddresses(message));
+    const valid = firstInvalid < 0 ? messages : messages.slice(0, firstInvalid);
     counters.receivedMessages += valid.length;
     onMessages(valid);
-    if (wrong >= 0) this.#refuse(CloseCode.POLICY, 'message has the wrong sender or recipient');
+    if (firstInvalid >= 0) this.#reject(CloseCode.POLICY, 'message has the wrong sender or recipient');
   }
 
   #hasValidAddresses({ from, to, raft }: PeerMessage): boolean {
@@ -116,12 +116,12 @@ export class IncomingConnection {
     return raft === undefined || (raft.from === from && raft.to === to);
   }
 
-  #refuse(code: number, reason: string): void {
-    if (this.#ending !== undefined) return;
+  #reject(code: number, reason: string): void {
+    if (this.#closeTimer !== undefined) return;
     const { counters, log } = this.#options;
     counters.receiveFailures++;
     log.warn(
-      { member: hexId(this.from), lane: this.lane, reason },
+      { member: formatHexId(this.from), lane: this.lane, reason },
       'received invalid data from peer; closing the connection',
     );
     this.end(code, reason.slice(0, 100));

@@ -122,8 +122,8 @@ export const PEER_DEFAULTS: PeerLimits = Object.freeze({
 });
 
 /** Returns the defaults with `overrides` applied, and asserts that the result is consistent. */
-export function peerLimits(changes: Partial<PeerLimits> = {}): PeerLimits {
-  const limits = { ...PEER_DEFAULTS, ...changes };
+export function resolvePeerLimits(overrides: Partial<PeerLimits> = {}): PeerLimits {
+  const limits = { ...PEER_DEFAULTS, ...overrides };
   assert(limits.frameBytesTarget <= limits.messageBytesMax, 'frameBytesTarget must not exceed messageBytesMax');
   assert(
     limits.redialMinMs > 0 && limits.redialMinMs <= limits.redialMaxMs,

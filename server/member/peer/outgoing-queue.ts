@@ -92,13 +92,13 @@ export class OutgoingQueue {
     for (const fifo of [this.#urgent, this.#backlog]) {
       for (let item = fifo.first; item !== undefined; item = fifo.first) {
         const full = bytes + item.length > frameBytesTarget || items.length === frameMessagesMax;
-        if (full && items.length > 0) return joined(items, bytes);
+        if (full && items.length > 0) return concatFrames(items, bytes);
         fifo.shift();
         items.push(item);
         bytes += item.length;
       }
     }
-    return items.length === 0 ? undefined : joined(items, bytes);
+    return items.length === 0 ? undefined : concatFrames(items, bytes);
   }
 
   /** Drops all non-urgent messages and returns the number dropped. */
@@ -117,7 +117,7 @@ export class OutgoingQueue {
   }
 }
 
-function joined(items: readonly Uint8Array[], bytes: number): OutgoingFrame {
+function concatFrames(items: readonly Uint8Array[], bytes: number): OutgoingFrame {
   if (items.length === 1) return { bytes: items[0]!, messages: 1 };
   const frame = Buffer.allocUnsafe(bytes);
   let at = 0;

@@ -4,9 +4,9 @@ import { RosterError } from '../../../core/errors.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Versions } from '../../config/version.ts';
-import { CLUSTER_ID_HEADER, hexId, LANE_PATHS } from './handshake.ts';
+import { CLUSTER_ID_HEADER, formatHexId, LANE_PATHS } from './handshake.ts';
 
-export interface PeerAnswers {
+export interface PeerHandlers {
   /** The cluster members as known to this member. */
   readonly members: () => readonly Member[];
   readonly version: () => Versions;
@@ -40,35 +40,35 @@ export interface KeysHash {
 }
 
 /** `onBug` is called if a request fails unexpectedly. */
-export function createPeerApp(identity: Identity, answers: PeerAnswers, onBug: (error: Error) => void): Hono {
+export function createPeerApp(identity: Identity, handlers: PeerHandlers, onBug: (error: Error) => void): Hono {
   const app = new Hono();
   app.onError((error, c) => {
     onBug(error);
     return c.text('internal error\n', 500);
   });
-  app.get('/version', (c) => c.json(answers.version()));
+  app.get('/version', (c) => c.json(handlers.version()));
   app.get('/members', (c) =>
-    c.text(membersJson(answers.members()), 200, {
+    c.text(serializeMembers(handlers.members()), 200, {
       'Content-Type': 'application/json',
-      [CLUSTER_ID_HEADER]: hexId(identity.clusterId),
+      [CLUSTER_ID_HEADER]: formatHexId(identity.clusterId),
     }),
   );
   app.get('/health', async (c) => {
-    const reason = await answers.health();
+    const reason = await handlers.health();
     return c.json({ health: String(reason === ''), reason }, reason === '' ? 200 : 503);
   });
   app.get('/members/hashkv', async (c) => {
     const revision = Number(c.req.query('revision') ?? '0');
-    if (answers.hashKv === undefined || !Number.isSafeInteger(revision)) return c.text('Not Found\n', 404);
+    if (handlers.hashKv === undefined || !Number.isSafeInteger(revision)) return c.text('Not Found\n', 404);
     try {
-      return c.json(await answers.hashKv(revision));
+      return c.json(await handlers.hashKv(revision));
     } catch (error) {
       if (error instanceof RosterError) return c.text(`${error.message}\n`, 503);
       throw error;
     }
   });
   app.get('/members/status', (c) =>
-    answers.status === undefined ? c.text('Not Found\n', 404) : c.json(answers.status()),
+    handlers.status === undefined ? c.text('Not Found\n', 404) : c.json(handlers.status()),
   );
   for (const path of ['/version', '/members', '/health', '/members/hashkv', '/members/status']) {
     app.all(path, (c) => c.text('Method Not Allowed\n', 405, { Allow: 'GET' }));
@@ -80,7 +80,7 @@ export function createPeerApp(identity: Identity, answers: PeerAnswers, onBug: (
 }
 
 /** Serializes members in etcd's JSON format, where IDs are 64-bit numbers that JSON.stringify cannot represent. */
-export function membersJson(members: readonly Member[]): string {
+export function serializeMembers(members: readonly Member[]): string {
   const objects = members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => {
     const rest = {
       peerURLs,

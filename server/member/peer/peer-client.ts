@@ -6,14 +6,14 @@ import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import { requestTo } from '../../config/socket-address.ts';
+import { resolveRequestTarget } from '../../config/socket-address.ts';
 import { dialOptions, type Tls } from '../../transport/tls/tls.ts';
-import { CLUSTER_ID_HEADER, idOf } from './handshake.ts';
+import { CLUSTER_ID_HEADER, parseHexId } from './handshake.ts';
 import { PEER_DEFAULTS } from './limits.ts';
 import type { KeysHash, MemberStatus } from './peer-app.ts';
 import type { MemberVersion } from './peer-schemas.ts';
 
-export interface AskOptions {
+export interface PeerRequestOptions {
   readonly tls?: Tls | undefined;
   /** Per-URL timeout, from connecting to the end of the response. */
   readonly timeoutMs: number;
@@ -30,10 +30,10 @@ export interface ClusterMembers {
  * Fetches the members from the first peer URL that responds. If none does, rejects with an UNAVAILABLE RosterError that
  * lists every failure.
  */
-export async function fetchMembers(urls: readonly string[], options: AskOptions): Promise<ClusterMembers> {
+export async function fetchMembers(urls: readonly string[], options: PeerRequestOptions): Promise<ClusterMembers> {
   const { membersSchema } = await loadSchemas();
-  return firstAnswer(urls, '/members', options, ({ body, clusterId }) => {
-    const id = idOf(clusterId);
+  return fetchFromAny(urls, '/members', options, ({ body, clusterId }) => {
+    const id = parseHexId(clusterId);
     if (id === undefined) throw new Error(`response is missing the ${CLUSTER_ID_HEADER} header`);
     // JSON.parse would round the ids. The pattern cannot match inside a string, where quotes are escaped.
     const members = membersSchema.parse(JSON.parse(body.replace(/"id"\s*:\s*(\d+)/g, '"id":"$1"')));
@@ -54,17 +54,17 @@ export async function fetchMembers(urls: readonly string[], options: AskOptions)
  * Fetches the versions from the first peer URL that responds. If none does, rejects with an UNAVAILABLE RosterError
  * that lists every failure.
  */
-export async function fetchVersion(urls: readonly string[], options: AskOptions): Promise<MemberVersion> {
+export async function fetchVersion(urls: readonly string[], options: PeerRequestOptions): Promise<MemberVersion> {
   const { versionSchema } = await loadSchemas();
-  return firstAnswer(urls, '/version', options, ({ body }) => versionSchema.parse(JSON.parse(body)));
+  return fetchFromAny(urls, '/version', options, ({ body }) => versionSchema.parse(JSON.parse(body)));
 }
 
 /**
  * Whether a member at one of the peer URLs reports itself healthy, meaning that its cluster has a leader and quorum.
  */
-export async function isHealthy(urls: readonly string[], options: AskOptions): Promise<boolean> {
+export async function isHealthy(urls: readonly string[], options: PeerRequestOptions): Promise<boolean> {
   try {
-    return await firstAnswer(urls, '/health', options, ({ body }) => {
+    return await fetchFromAny(urls, '/health', options, ({ body }) => {
       return (JSON.parse(body) as { health?: unknown } | null)?.health === 'true';
     });
   } catch (error) {
@@ -77,47 +77,54 @@ export async function isHealthy(urls: readonly string[], options: AskOptions): P
  * Fetches the key hash at `revision` from the first peer URL that responds. Rejects with an UNAVAILABLE RosterError if
  * none does.
  */
-export async function fetchHash(urls: readonly string[], revision: number, options: AskOptions): Promise<KeysHash> {
+export async function fetchHash(
+  urls: readonly string[],
+  revision: number,
+  options: PeerRequestOptions,
+): Promise<KeysHash> {
   const { hashSchema } = await loadSchemas();
   const path = `/members/hashkv?revision=${revision}`;
-  return firstAnswer(urls, path, options, ({ body }) => hashSchema.parse(JSON.parse(body)));
+  return fetchFromAny(urls, path, options, ({ body }) => hashSchema.parse(JSON.parse(body)));
 }
 
 /** Fetches the status from the first peer URL that responds. Rejects with an UNAVAILABLE RosterError if none does. */
-export async function fetchStatus(urls: readonly string[], options: AskOptions): Promise<MemberStatus> {
+export async function fetchStatus(urls: readonly string[], options: PeerRequestOptions): Promise<MemberStatus> {
   const { statusSchema } = await loadSchemas();
-  return firstAnswer(urls, '/members/status', options, ({ body }) => statusSchema.parse(JSON.parse(body)));
+  return fetchFromAny(urls, '/members/status', options, ({ body }) => statusSchema.parse(JSON.parse(body)));
 }
 
 /** Loaded on demand, so that a single-member cluster starts without loading the schema library. */
 const loadSchemas = () => import('./peer-schemas.ts');
 
-interface Answer {
+interface PeerResponse {
   readonly body: string;
   readonly clusterId: string | string[] | undefined;
 }
 
-async function firstAnswer<T>(
+async function fetchFromAny<T>(
   urls: readonly string[],
   path: string,
-  options: AskOptions,
-  read: (answer: Answer) => T,
+  options: PeerRequestOptions,
+  parse: (response: PeerResponse) => T,
 ): Promise<T> {
   const reasons: string[] = [];
   for (const url of urls) {
     try {
-      return read(await ask(requestTo(url, path), options));
+      return parse(await sendRequest(resolveRequestTarget(url, path), options));
     } catch (error) {
       options.signal?.throwIfAborted();
       const { name, message } = error as Error;
-      const isOther = name === 'ZodError' || name === 'SyntaxError';
-      reasons.push(`${url}: ${isOther ? 'not a valid peer response' : message}`);
+      const isMalformed = name === 'ZodError' || name === 'SyntaxError';
+      reasons.push(`${url}: ${isMalformed ? 'not a valid peer response' : message}`);
     }
   }
   throw otherError(GrpcStatus.UNAVAILABLE, `no member responded: ${reasons.join('; ') || 'no peer URLs given'}`);
 }
 
-function ask({ url, socketPath }: ReturnType<typeof requestTo>, options: AskOptions): Promise<Answer> {
+function sendRequest(
+  { url, socketPath }: ReturnType<typeof resolveRequestTarget>,
+  options: PeerRequestOptions,
+): Promise<PeerResponse> {
   const { tls, timeoutMs, signal } = options;
   const secure = url.protocol === 'https:';
   const timeout = AbortSignal.timeout(timeoutMs);

@@ -15,8 +15,8 @@ const PeerFrame = message('roster.PeerFrame', { messages: repeated(sub(1, () => 
 const MESSAGE_TAG = 0x0a;
 
 /** Encodes a frame with one message. Such frames can be concatenated. */
-export function encodeFrame(one: PeerMessage): Uint8Array {
-  return encode(PeerFrame, { messages: [one] });
+export function encodeFrame(peerMessage: PeerMessage): Uint8Array {
+  return encode(PeerFrame, { messages: [peerMessage] });
 }
 
 /**

@@ -4,16 +4,16 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import type { Pace } from '../../../core/node/world.ts';
+import type { SendUrgency } from '../../../core/node/world.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { DurationHistogram } from '../measurements/duration-histogram.ts';
-import { type Dialed, type DialFailure, dial } from './dial.ts';
-import { hexId, type Introduction, type Lane, type Verdict } from './handshake.ts';
+import { type DialedConnection, type DialFailure, dial } from './dial.ts';
+import { type ExclusionReason, formatHexId, type Introduction, type Lane } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 import { OutgoingQueue } from './outgoing-queue.ts';
-import { SMALL_FRAME_BYTES_MAX, smallFrame } from './small-frame.ts';
+import { encodeSmallFrame, SMALL_FRAME_BYTES_MAX } from './small-frame.ts';
 
 export interface LinkOptions {
   readonly identity: Identity;
@@ -27,7 +27,7 @@ export interface LinkOptions {
   /** Called when messages have been or will be lost. Never called synchronously from `send`. */
   readonly onLoss: () => void;
   /** Called when the peer reports that this member must stop. */
-  readonly onVerdict: (verdict: Verdict) => void;
+  readonly onVerdict: (verdict: ExclusionReason) => void;
 }
 
 /** RFC 6455 section 7.4.1. */
@@ -45,20 +45,20 @@ export class PeerLink {
   /** Round-trip time of the last acknowledged ping, or 0 before the first pong. */
   roundTripMs = 0;
   /** Round-trip times of all acknowledged pings, in etcd's buckets. */
-  readonly roundTrips = DurationHistogram.doubling(0.1, 16);
+  readonly roundTrips = DurationHistogram.exponential(0.1, 16);
 
   readonly #options: LinkOptions;
   readonly #queue: OutgoingQueue;
-  readonly #fields: { member: string; lane: Lane };
+  readonly #logFields: { member: string; lane: Lane };
   #urls: readonly string[];
   /** Selects the URL to dial. Incremented when a URL fails. */
-  #turn = 0;
+  #urlIndex = 0;
   /** The URL of the current dial or connection. */
   #url = '';
   /** Consecutive dials that did not lead to a stable connection. */
   #failures = 0;
   #reportedFailure = '';
-  #redial: NodeJS.Timeout | undefined;
+  #redialTimer: NodeJS.Timeout | undefined;
   #cancelDial: (() => void) | undefined;
   #socket: WebSocket | undefined;
   /** The socket underlying `#socket`. */
@@ -66,9 +66,9 @@ export class PeerLink {
   #openedMs = 0;
   /** Bytes written to the socket but not yet accepted by the kernel. */
   #unwritten = 0;
-  #flushDue = false;
-  #linger: NodeJS.Timeout | undefined;
-  #lossDue = false;
+  #flushScheduled = false;
+  #lingerTimer: NodeJS.Timeout | undefined;
+  #lossPending = false;
   #pingedMs: number | undefined;
   #intervalsUnanswered = 0;
   #closing: Promise<void> | undefined;
@@ -76,7 +76,7 @@ export class PeerLink {
   constructor(options: LinkOptions, urls: readonly string[]) {
     this.#options = options;
     this.#queue = new OutgoingQueue(options.limits);
-    this.#fields = { member: hexId(options.to), lane: options.lane };
+    this.#logFields = { member: formatHexId(options.to), lane: options.lane };
     this.#urls = urls;
     this.#dial();
   }
@@ -97,25 +97,28 @@ export class PeerLink {
   }
 
   /** Queues an encoded message (peer-frame.ts). */
-  send(item: Uint8Array, urgent: boolean, pace: Pace = 'soon'): void {
+  send(item: Uint8Array, urgent: boolean, pace: SendUrgency = 'soon'): void {
     if (this.#closing !== undefined) return;
     const { limits } = this.#options;
     if (item.length > limits.messageBytesMax) {
-      this.#options.log.error({ ...this.#fields, bytes: item.length }, 'dropped a message that exceeds the size limit');
-      this.#lose(1);
+      this.#options.log.error(
+        { ...this.#logFields, bytes: item.length },
+        'dropped a message that exceeds the size limit',
+      );
+      this.#recordLoss(1);
     } else if (urgent && item.length <= limits.urgentMessageBytesMax) {
       if (!this.#queue.pushUrgent(item)) this.dropped++;
-    } else if (this.#socket === undefined || !this.#queue.push(item)) this.#lose(1);
+    } else if (this.#socket === undefined || !this.#queue.push(item)) this.#recordLoss(1);
     if (pace === 'now') this.#write();
-    else if (pace === 'linger') this.#linger ??= setTimeout(() => this.#lingered(), limits.lingerMs);
-    else this.#flushSoon();
+    else if (pace === 'linger') this.#lingerTimer ??= setTimeout(() => this.#onLingerTimeout(), limits.lingerMs);
+    else this.#scheduleFlush();
   }
 
   /** Sets the member's URLs. An open connection is kept if its URL is still in the list. */
   setUrls(urls: readonly string[]): void {
     if (urls.join() === this.#urls.join()) return;
     this.#urls = urls;
-    this.#turn = 0;
+    this.#urlIndex = 0;
     this.#failures = 0;
     const idle = this.#socket === undefined && this.#cancelDial === undefined;
     if (!idle && urls.includes(this.#url)) return;
@@ -135,7 +138,7 @@ export class PeerLink {
     const { pingsUnansweredMax, bulkPingsUnansweredMax } = limits;
     if (this.#intervalsUnanswered >= (lane === 'bulk' ? bulkPingsUnansweredMax : pingsUnansweredMax)) {
       this.#options.log.warn(
-        { ...this.#fields, url: this.#url },
+        { ...this.#logFields, url: this.#url },
         'peer is not responding to pings; closing the connection',
       );
       socket.terminate();
@@ -155,8 +158,8 @@ export class PeerLink {
   }
 
   async #close(): Promise<void> {
-    clearTimeout(this.#redial);
-    clearTimeout(this.#linger);
+    clearTimeout(this.#redialTimer);
+    clearTimeout(this.#lingerTimer);
     this.#cancelDial?.();
     const socket = this.#socket;
     if (socket === undefined) return;
@@ -169,9 +172,9 @@ export class PeerLink {
   }
 
   #dial(): void {
-    clearTimeout(this.#redial);
+    clearTimeout(this.#redialTimer);
     this.#cancelDial?.();
-    this.#url = this.#urls[this.#turn % this.#urls.length] ?? '';
+    this.#url = this.#urls[this.#urlIndex % this.#urls.length] ?? '';
     const { identity, tls, limits, lane, to, introduction } = this.#options;
     this.#cancelDial = dial(
       { url: this.#url, lane, to, introduction: introduction() },
@@ -180,26 +183,26 @@ export class PeerLink {
       limits,
       (result) => {
         this.#cancelDial = undefined;
-        if ('socket' in result) this.#opened(result);
-        else this.#failed(result);
+        if ('socket' in result) this.#onOpen(result);
+        else this.#onDialFailed(result);
       },
     );
   }
 
-  #failed(failure: DialFailure): void {
+  #onDialFailed(failure: DialFailure): void {
     const { lane, log, onVerdict } = this.#options;
     this.dialsFailed++;
     // Repeated failures and failures on the bulk lane are logged at debug level.
     const level = failure.text === this.#reportedFailure || lane === 'bulk' ? 'debug' : 'warn';
     this.#reportedFailure = failure.text;
-    log[level]({ ...this.#fields, url: this.#url, reason: failure.text }, 'cannot reach peer');
-    const waited = this.#queue.clear();
-    if (waited > 0) this.#lose(waited);
-    this.#redialLater(false);
+    log[level]({ ...this.#logFields, url: this.#url, reason: failure.text }, 'cannot reach peer');
+    const discarded = this.#queue.clear();
+    if (discarded > 0) this.#recordLoss(discarded);
+    this.#scheduleRedial(false);
     if (failure.verdict !== undefined) onVerdict(failure.verdict);
   }
 
-  #opened({ socket, raw }: Dialed): void {
+  #onOpen({ socket, raw }: DialedConnection): void {
     this.#socket = socket;
     this.#raw = raw;
     this.#openedMs = performance.now();
@@ -216,57 +219,57 @@ export class PeerLink {
       this.#pingedMs = undefined;
     });
     socket.on('message', () => socket.terminate());
-    socket.once('close', (code, reason) => this.#closed(code, reason.toString()));
+    socket.once('close', (code, reason) => this.#onClose(code, reason.toString()));
     this.#options.log[this.#options.lane === 'bulk' ? 'debug' : 'info'](
-      { ...this.#fields, url: this.#url },
+      { ...this.#logFields, url: this.#url },
       'connected to peer',
     );
     this.#write();
   }
 
-  #closed(code: number, reason: string): void {
+  #onClose(code: number, reason: string): void {
     this.#socket = undefined;
     if (this.#closing !== undefined) return;
     this.disconnects++;
     const { lane, limits, log } = this.#options;
-    log[lane === 'bulk' ? 'debug' : 'warn']({ ...this.#fields, code, reason }, 'lost connection to peer');
-    this.#lose(this.#queue.clearBacklog());
-    this.#redialLater(performance.now() - this.#openedMs >= limits.stableMs);
+    log[lane === 'bulk' ? 'debug' : 'warn']({ ...this.#logFields, code, reason }, 'lost connection to peer');
+    this.#recordLoss(this.#queue.clearBacklog());
+    this.#scheduleRedial(performance.now() - this.#openedMs >= limits.stableMs);
   }
 
   /** `wasStable` is true if the last dial produced a stable connection. */
-  #redialLater(useful: boolean): void {
+  #scheduleRedial(wasStable: boolean): void {
     const { redialMinMs, redialMaxMs } = this.#options.limits;
-    if (useful) this.#failures = 0;
+    if (wasStable) this.#failures = 0;
     else {
       this.#failures++;
-      this.#turn++;
+      this.#urlIndex++;
     }
     const rounds = Math.ceil(this.#failures / Math.max(1, this.#urls.length)) - 1;
-    const longest = Math.min(redialMaxMs, redialMinMs * 2 ** Math.max(0, rounds));
-    this.#redial = setTimeout(() => this.#dial(), longest * (0.5 + Math.random() / 2));
+    const backoffMs = Math.min(redialMaxMs, redialMinMs * 2 ** Math.max(0, rounds));
+    this.#redialTimer = setTimeout(() => this.#dial(), backoffMs * (0.5 + Math.random() / 2));
   }
 
-  #lose(messages: number): void {
+  #recordLoss(messages: number): void {
     this.dropped += messages;
-    this.#lossDue = true;
-    this.#flushSoon();
+    this.#lossPending = true;
+    this.#scheduleFlush();
   }
 
-  #flushSoon(): void {
-    if (this.#flushDue) return;
-    this.#flushDue = true;
+  #scheduleFlush(): void {
+    if (this.#flushScheduled) return;
+    this.#flushScheduled = true;
     process.nextTick(() => {
-      this.#flushDue = false;
+      this.#flushScheduled = false;
       this.#write();
-      if (!this.#lossDue || this.#closing !== undefined) return;
-      this.#lossDue = false;
+      if (!this.#lossPending || this.#closing !== undefined) return;
+      this.#lossPending = false;
       this.#options.onLoss();
     });
   }
 
-  #lingered(): void {
-    this.#linger = undefined;
+  #onLingerTimeout(): void {
+    this.#lingerTimer = undefined;
     this.#write();
   }
 
@@ -278,8 +281,8 @@ export class PeerLink {
       const frame = this.#queue.takeFrame();
       if (frame === undefined) {
         // If left running, the timer would shorten the linger time of a later message.
-        clearTimeout(this.#linger);
-        this.#linger = undefined;
+        clearTimeout(this.#lingerTimer);
+        this.#lingerTimer = undefined;
         return;
       }
       const { length } = frame.bytes;
@@ -287,17 +290,17 @@ export class PeerLink {
       this.sentBytes += length;
       // At most one such frame can stay in the buffer, so it need not be counted.
       if (length <= SMALL_FRAME_BYTES_MAX && this.#raw!.writableLength === 0) {
-        this.#raw!.write(smallFrame(frame.bytes));
+        this.#raw!.write(encodeSmallFrame(frame.bytes));
         continue;
       }
       this.#unwritten += length;
       socket.send(frame.bytes, (error) => {
-        if (socket === this.#socket && !error) this.#written(length);
+        if (socket === this.#socket && !error) this.#onWritten(length);
       });
     }
   }
 
-  #written(bytes: number): void {
+  #onWritten(bytes: number): void {
     // When the kernel buffers are full, they drain only if the peer is reading. That proves liveness as well as a pong
     // does, and the pong may itself be queued behind this data.
     if (this.#unwritten >= this.#options.limits.writeHighWaterBytes) this.#intervalsUnanswered = 0;

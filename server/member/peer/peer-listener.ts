@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Logger } from '../../config/log.ts';
 import { isSecureUrl } from '../../config/socket-address.ts';
-import { RefusalLog } from '../../transport/tls/refusals.ts';
+import { RejectionLog } from '../../transport/tls/refusals.ts';
 import { Tls } from '../../transport/tls/tls.ts';
 import { createTlsServer } from '../../transport/tls/tls-server.ts';
 import type { PeerLimits } from './limits.ts';
@@ -44,9 +44,9 @@ export class PeerListener {
       noDelay: true,
     };
     this.#http = createServer(http, options.onRequest);
-    this.server = isSecureUrl(url) ? this.#tlsServer(url) : this.#http;
+    this.server = isSecureUrl(url) ? this.#buildTlsServer(url) : this.#http;
     // Track the raw sockets, which with TLS exist before the handshake completes and even if it fails.
-    this.server.prependListener('connection', (socket: Socket) => this.#accepted(socket));
+    this.server.prependListener('connection', (socket: Socket) => this.#onConnection(socket));
     this.#http.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
       options.onUpgrade(request, socket as Socket, head),
     );
@@ -62,7 +62,7 @@ export class PeerListener {
     });
   }
 
-  #accepted(socket: Socket): void {
+  #onConnection(socket: Socket): void {
     const { sockets, limits } = this.#options;
     // Until an owner attaches its own listener, an error such as a connection reset would crash the process.
     socket.on('error', () => socket.destroy());
@@ -74,9 +74,9 @@ export class PeerListener {
     socket.once('close', () => sockets.delete(socket));
   }
 
-  #tlsServer(url: string): NetServer {
+  #buildTlsServer(url: string): NetServer {
     const { limits, log, tls = new Tls({}, {}) } = this.#options;
-    const refusals = new RefusalLog(log, 'peer');
+    const rejections = new RejectionLog(log, 'peer');
     let server: NetServer;
     try {
       server = createTlsServer({
@@ -87,7 +87,7 @@ export class PeerListener {
           handshakePatienceMs: limits.tlsHandshakePatienceMs,
         },
         onSecure: (socket) => this.#http.emit('connection', socket),
-        onRefused: (refusal) => refusals.add(refusal),
+        onRefused: (rejection) => rejections.add(rejection),
       });
     } catch (error) {
       const text = `cannot listen for peers on ${url}: ${(error as Error).message}`;

@@ -6,27 +6,27 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
-import type { Pace, Transport } from '../../../core/node/world.ts';
+import type { SendUrgency, Transport } from '../../../core/node/world.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import { DEFAULT_PEER_URL, type ServeFlags } from '../../config/serve-flags.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { AddressBook } from './address-book.ts';
 import { PEER_DEFAULTS } from './limits.ts';
-import type { KeysHash, MemberStatus, PeerAnswers } from './peer-app.ts';
+import type { KeysHash, MemberStatus, PeerHandlers } from './peer-app.ts';
 import { fetchHash, fetchStatus, fetchVersion } from './peer-client.ts';
 import type { MemberVersion } from './peer-schemas.ts';
 import { findRelocatedPeers } from './relocation.ts';
 import { PeerServer } from './server.ts';
 import { PeerTransport, type SentCounters } from './transport.ts';
 
-export interface PeersOptions extends PeerAnswers {
+export interface PeersOptions extends PeerHandlers {
   readonly flags: ServeFlags;
   /** For https:// URLs. */
   readonly tls: Tls | undefined;
   readonly identity: Identity;
   readonly machine: Pick<StateMachine, 'membership' | 'confState'>;
-  readonly node: Pick<Node, 'step' | 'unreachable' | 'followsLiveLeader'>;
+  readonly node: Pick<Node, 'step' | 'reportUnreachable' | 'hasLiveLeader'>;
   readonly log: Logger;
   /** Wraps `deliver`, which passes one frame's messages to the node. */
   readonly aroundFrame: (deliver: () => void) => void;
@@ -56,9 +56,9 @@ export class Peers implements Transport {
       tls: this.#tls,
       log,
       introduction: () => ({ peerUrls: this.#ownUrls, origin: this.#origin }),
-      followsLiveLeader: () => node.followsLiveLeader,
+      followsLiveLeader: () => node.hasLiveLeader,
       onForeign: () => options.onForeign(),
-      onUnreachable: (id) => node.unreachable(id),
+      onUnreachable: (id) => node.reportUnreachable(id),
       onRemoved: () => options.onRemoved(),
     });
     this.#server = new PeerServer({
@@ -70,9 +70,9 @@ export class Peers implements Transport {
           for (const message of messages) node.step(message);
         }),
       origin: () => this.#origin,
-      followsLiveLeader: () => node.followsLiveLeader,
+      followsLiveLeader: () => node.hasLiveLeader,
       onAddress: (id, urls) => {
-        if (this.#addresses.heard(id, urls, performance.now())) this.#connect();
+        if (this.#addresses.recordAnnouncement(id, urls, performance.now())) this.#connect();
       },
       members,
       version,
@@ -80,8 +80,8 @@ export class Peers implements Transport {
       ...(hashKv === undefined ? {} : { hashKv }),
       ...(status === undefined ? {} : { status }),
     });
-    machine.membership.onChange = () => this.#follow();
-    this.#follow();
+    machine.membership.onChange = () => this.#syncMembership();
+    this.#syncMembership();
     this.#ticker = setInterval(() => {
       if (this.#addresses.expire(performance.now())) this.#connect();
     }, PEER_DEFAULTS.pingIntervalMs);
@@ -107,18 +107,18 @@ export class Peers implements Transport {
     return this.#server.urls;
   }
 
-  send(messages: readonly PeerMessage[], pace?: Pace): void {
+  send(messages: readonly PeerMessage[], pace?: SendUrgency): void {
     this.#transport.send(messages, pace);
   }
 
   /** Whether member `id` is currently reachable. */
-  reaches(id: bigint): boolean {
+  isReachable(id: bigint): boolean {
     return this.#transport.activeSince(id) !== undefined;
   }
 
   /** Returns the URL of the open connection to member `id`, if any. */
-  urlOf(id: bigint): string | undefined {
-    return this.#transport.urlOf(id);
+  findConnectedUrl(id: bigint): string | undefined {
+    return this.#transport.findConnectedUrl(id);
   }
 
   /** Returns the versions of the member at `peerUrl`. */
@@ -149,7 +149,7 @@ export class Peers implements Transport {
     await Promise.all([this.#transport.close(), this.#server.close()]);
   }
 
-  #follow(): void {
+  #syncMembership(): void {
     const { members, removed } = this.#options.machine.membership;
     this.#addresses.setMembers(
       members.map(({ ID, name, peerURLs }) => ({
@@ -181,8 +181,8 @@ export class Peers implements Transport {
    */
   get #ownUrls(): readonly string[] {
     const { flags, identity, machine } = this.#options;
-    const known = machine.membership.member(identity.memberId)?.peerURLs ?? [];
-    const given = flags['initial-advertise-peer-urls'].filter((url) => url !== DEFAULT_PEER_URL);
-    return [...new Set([...known, ...given])];
+    const registered = machine.membership.member(identity.memberId)?.peerURLs ?? [];
+    const configured = flags['initial-advertise-peer-urls'].filter((url) => url !== DEFAULT_PEER_URL);
+    return [...new Set([...registered, ...configured])];
   }
 }

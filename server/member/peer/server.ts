@@ -10,15 +10,21 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
-import { Listening } from '../../transport/listen/listen.ts';
+import { ListenerGroup } from '../../transport/listen/listen.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
-import { type Accepted, checkHandshake, hexId, type Refused, removedText } from './handshake.ts';
+import {
+  type AcceptedHandshake,
+  checkHandshake,
+  formatHexId,
+  formatRemovedMessage,
+  type RejectedHandshake,
+} from './handshake.ts';
 import { CloseCode, IncomingConnection, type ReceivedCounters } from './incoming.ts';
-import { type PeerLimits, peerLimits } from './limits.ts';
-import { createPeerApp, type PeerAnswers } from './peer-app.ts';
+import { type PeerLimits, resolvePeerLimits } from './limits.ts';
+import { createPeerApp, type PeerHandlers } from './peer-app.ts';
 import { PeerListener } from './peer-listener.ts';
 
-export interface PeerServerOptions extends PeerAnswers {
+export interface PeerServerOptions extends PeerHandlers {
   readonly identity: Identity;
   /** For https:// URLs. */
   readonly tls?: Tls | undefined;
@@ -45,7 +51,7 @@ export class PeerServer {
   readonly #upgrades: WebSocketServer;
   readonly #sockets = new Set<Socket>();
   readonly #listeners: PeerListener[] = [];
-  readonly #listening = new Listening();
+  readonly #listening = new ListenerGroup();
   #urls: readonly string[] = [];
   /** Keyed by lane and member ID. */
   readonly #connections = new Map<string, IncomingConnection>();
@@ -57,7 +63,7 @@ export class PeerServer {
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
-    this.#limits = peerLimits(options.limits);
+    this.#limits = resolvePeerLimits(options.limits);
     this.#upgrades = new WebSocketServer({
       noServer: true,
       clientTracking: false,
@@ -108,10 +114,10 @@ export class PeerServer {
   setMembers(members: Iterable<bigint>, removed: Iterable<bigint>): void {
     this.#members = new Set(members);
     for (const id of removed) this.#removed.add(id);
-    for (const id of this.#counters.keys()) this.#forgetStranger(id);
+    for (const id of this.#counters.keys()) this.#pruneUnknownPeer(id);
     for (const connection of this.#connections.values()) {
       // The peer will redial and be rejected for the same reason.
-      if (this.#removed.has(connection.from)) connection.end(CloseCode.REMOVED, removedText(connection.from));
+      if (this.#removed.has(connection.from)) connection.end(CloseCode.REMOVED, formatRemovedMessage(connection.from));
     }
   }
 
@@ -144,10 +150,10 @@ export class PeerServer {
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    const verdict = this.#check(request);
-    if (!('from' in verdict)) {
-      refuse(socket, verdict);
-      const { status, text } = verdict;
+    const result = this.#check(request);
+    if (!('from' in result)) {
+      rejectUpgrade(socket, result);
+      const { status, text } = result;
       this.#options.log.debug(
         { remote: request.socket.remoteAddress, status, reason: text },
         'rejected peer connection',
@@ -156,9 +162,9 @@ export class PeerServer {
     }
     this.#upgrades.handleUpgrade(request, socket, head, (websocket) => {
       const { log, onMessages, identity } = this.#options;
-      const connection = new IncomingConnection(verdict, websocket, socket, {
+      const connection = new IncomingConnection(result, websocket, socket, {
         self: identity.memberId,
-        counters: this.#countersOf(verdict.from),
+        counters: this.#getOrCreateCounters(result.from),
         limits: this.#limits,
         log,
         onMessages,
@@ -167,46 +173,47 @@ export class PeerServer {
     });
   }
 
-  #check(request: IncomingMessage): Accepted | Refused {
+  #check(request: IncomingMessage): AcceptedHandshake | RejectedHandshake {
     if (this.#closing !== undefined) return { status: 503, text: 'this member is stopping' };
     const { url, headers } = request;
     const { identity, origin, followsLiveLeader } = this.#options;
-    const verdict = checkHandshake(url, headers, identity, {
+    const result = checkHandshake(url, headers, identity, {
       isRemoved: (id) => this.#removed.has(id),
       origin: origin?.(),
       followsLiveLeader: followsLiveLeader?.() ?? false,
     });
-    if (!('from' in verdict) || this.#members.has(verdict.from)) return verdict;
-    const strangers = [...this.#connections.values()].filter(({ from }) => !this.#members.has(from));
-    if (strangers.length < this.#limits.strangersMax || this.#connections.has(keyOf(verdict))) return verdict;
+    if (!('from' in result) || this.#members.has(result.from)) return result;
+    const unknownPeers = [...this.#connections.values()].filter(({ from }) => !this.#members.has(from));
+    if (unknownPeers.length < this.#limits.strangersMax || this.#connections.has(toConnectionKey(result)))
+      return result;
     return { status: 503, text: 'too many connections from unknown members' };
   }
 
   #add(connection: IncomingConnection): void {
     const { log } = this.#options;
-    const key = keyOf(connection);
-    const fields = { member: hexId(connection.from), lane: connection.lane };
-    const older = this.#connections.get(key);
-    if (older !== undefined) {
+    const key = toConnectionKey(connection);
+    const fields = { member: formatHexId(connection.from), lane: connection.lane };
+    const previous = this.#connections.get(key);
+    if (previous !== undefined) {
       log.info(fields, 'peer reconnected; closing its previous connection');
-      older.end(CloseCode.REPLACED, 'replaced by a newer connection');
+      previous.end(CloseCode.REPLACED, 'replaced by a newer connection');
     }
     this.#connections.set(key, connection);
     log.debug(fields, 'peer connected');
     this.#options.onAddress?.(connection.from, connection.peerUrls);
     connection.onClose(() => {
       if (this.#connections.get(key) === connection) this.#connections.delete(key);
-      this.#forgetStranger(connection.from);
+      this.#pruneUnknownPeer(connection.from);
     });
   }
 
   /** Anyone can make up an ID, so an unknown member's counters are dropped when it disconnects. */
-  #forgetStranger(id: bigint): void {
+  #pruneUnknownPeer(id: bigint): void {
     if (this.#members.has(id)) return;
     if ([...this.#connections.values()].every(({ from }) => from !== id)) this.#counters.delete(id);
   }
 
-  #countersOf(id: bigint): ReceivedCounters {
+  #getOrCreateCounters(id: bigint): ReceivedCounters {
     let counters = this.#counters.get(id);
     if (counters === undefined) {
       counters = { receivedMessages: 0, receivedBytes: 0, receiveFailures: 0 };
@@ -216,12 +223,12 @@ export class PeerServer {
   }
 }
 
-function keyOf({ from, lane }: Accepted): string {
-  return `${lane} ${hexId(from)}`;
+function toConnectionKey({ from, lane }: AcceptedHandshake): string {
+  return `${lane} ${formatHexId(from)}`;
 }
 
 /** Rejects a WebSocket request with an HTTP response. */
-function refuse(socket: Socket, { status, text, headers }: Refused): void {
+function rejectUpgrade(socket: Socket, { status, text, headers }: RejectedHandshake): void {
   const body = `${text}\n`;
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,

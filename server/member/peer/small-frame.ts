@@ -8,18 +8,18 @@ export const SMALL_FRAME_BYTES_MAX = 4096;
 const FINAL_BINARY = 0x82;
 const MASKED = 0x80;
 /** Payloads of this length or more use a two-byte extended length field. */
-const LONG = 126;
-const KEY_BYTES = 4;
+const EXTENDED_LENGTH = 126;
+const MASK_KEY_BYTES = 4;
 
 /** Encodes a binary client frame, masked with the zero key (see dial.ts). */
-export function smallFrame(payload: Uint8Array): Buffer {
+export function encodeSmallFrame(payload: Uint8Array): Buffer {
   const { length } = payload;
-  const start = (length < LONG ? 2 : 4) + KEY_BYTES;
+  const start = (length < EXTENDED_LENGTH ? 2 : 4) + MASK_KEY_BYTES;
   const frame = Buffer.allocUnsafe(start + length);
   frame[0] = FINAL_BINARY;
-  frame[1] = MASKED | Math.min(length, LONG);
-  if (length >= LONG) frame.writeUInt16BE(length, 2);
-  frame.writeUInt32BE(0, start - KEY_BYTES);
+  frame[1] = MASKED | Math.min(length, EXTENDED_LENGTH);
+  if (length >= EXTENDED_LENGTH) frame.writeUInt16BE(length, 2);
+  frame.writeUInt32BE(0, start - MASK_KEY_BYTES);
   frame.set(payload, start);
   return frame;
 }

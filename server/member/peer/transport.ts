@@ -2,16 +2,16 @@
  * The sending side of peer traffic: two connections to each member, one for snapshot data and one for everything else.
  * Messages to unknown members are dropped. server.ts is the receiving side.
  */
-import { laneOf, type PeerMessage } from '../../../core/node/peer-message.ts';
-import type { Pace, Transport } from '../../../core/node/world.ts';
+import { type PeerMessage, selectLane } from '../../../core/node/peer-message.ts';
+import type { SendUrgency, Transport } from '../../../core/node/world.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import type { DurationHistogram } from '../measurements/duration-histogram.ts';
 import type { PeerAddress } from './address-book.ts';
-import { hexId, type Introduction, type Lane, removedText, type Verdict } from './handshake.ts';
-import { type PeerLimits, peerLimits } from './limits.ts';
+import { type ExclusionReason, formatHexId, formatRemovedMessage, type Introduction, type Lane } from './handshake.ts';
+import { type PeerLimits, resolvePeerLimits } from './limits.ts';
 import { encodeFrame, isUrgent } from './peer-frame.ts';
 import { PeerLink } from './peer-link.ts';
 
@@ -65,7 +65,7 @@ export interface SentCounters {
  * A removed member may learn of its removal before it notices that its leader is unreachable, so the conflict is logged
  * only after this delay.
  */
-const CONTRADICTION_MS = 10_000;
+const CONFLICT_GRACE_MS = 10_000;
 
 type Peer = Readonly<Record<Lane, PeerLink>>;
 
@@ -73,16 +73,16 @@ export class PeerTransport implements Transport {
   readonly #options: PeerTransportOptions;
   readonly #limits: PeerLimits;
   readonly #peers = new Map<bigint, Peer>();
-  readonly #ending = new Set<Promise<unknown>>();
+  readonly #pendingCloses = new Set<Promise<unknown>>();
   readonly #ticker: NodeJS.Timeout;
   #excluded = false;
   /** When a peer first reported that this member does not belong to the cluster, as a `performance.now()` timestamp. */
-  #contradictedMs: number | undefined;
+  #conflictSinceMs: number | undefined;
   #closed = false;
 
   constructor(options: PeerTransportOptions) {
     this.#options = options;
-    this.#limits = peerLimits(options.limits);
+    this.#limits = resolvePeerLimits(options.limits);
     this.#ticker = setInterval(() => this.#tick(), this.#limits.pingIntervalMs);
   }
 
@@ -93,14 +93,14 @@ export class PeerTransport implements Transport {
   setMembers(members: readonly PeerAddress[]): void {
     if (this.#closed) return;
     const others = new Map(
-      members.filter(({ id }) => id !== this.#options.identity.memberId).map((one) => [one.id, one]),
+      members.filter(({ id }) => id !== this.#options.identity.memberId).map((member) => [member.id, member]),
     );
     for (const [id, peer] of this.#peers) {
       if (others.has(id)) continue;
       this.#peers.delete(id);
-      const ending: Promise<unknown> = Promise.all([peer.stream.close(), peer.bulk.close()]);
-      this.#ending.add(ending);
-      void ending.then(() => this.#ending.delete(ending));
+      const closing: Promise<unknown> = Promise.all([peer.stream.close(), peer.bulk.close()]);
+      this.#pendingCloses.add(closing);
+      void closing.then(() => this.#pendingCloses.delete(closing));
     }
     for (const { id, peerUrls } of others.values()) {
       const peer = this.#peers.get(id);
@@ -112,10 +112,10 @@ export class PeerTransport implements Transport {
   /**
    * Never fails and never calls back synchronously. Messages that cannot be sent are lost, as {@link Transport} allows.
    */
-  send(messages: readonly PeerMessage[], pace: Pace = 'soon'): void {
+  send(messages: readonly PeerMessage[], pace: SendUrgency = 'soon'): void {
     for (const message of messages) {
       assert(message.from === this.#options.identity.memberId, 'the sender of a message must be this member');
-      const link = this.#peers.get(message.to)?.[laneOf(message)];
+      const link = this.#peers.get(message.to)?.[selectLane(message)];
       link?.send(encodeFrame(message), isUrgent(message), pace);
     }
   }
@@ -129,13 +129,13 @@ export class PeerTransport implements Transport {
   }
 
   /** Returns the URL of the open connection to the member, if any. */
-  urlOf(id: bigint): string | undefined {
+  findConnectedUrl(id: bigint): string | undefined {
     return this.#peers.get(id)?.stream.openUrl;
   }
 
   /** Keyed by member ID. */
   counters(): Map<bigint, SentCounters> {
-    return new Map([...this.#peers].map(([id, peer]) => [id, countersOf(peer)]));
+    return new Map([...this.#peers].map(([id, peer]) => [id, collectCounters(peer)]));
   }
 
   /** Sends whatever the connections accept immediately, then closes them, subject to a timeout. */
@@ -143,7 +143,7 @@ export class PeerTransport implements Transport {
     this.#closed = true;
     clearInterval(this.#ticker);
     const links = [...this.#peers.values()].flatMap(({ stream, bulk }) => [stream, bulk]);
-    await Promise.all([...this.#ending, ...links.map((link) => link.close())]);
+    await Promise.all([...this.#pendingCloses, ...links.map((link) => link.close())]);
     this.#peers.clear();
   }
 
@@ -165,7 +165,7 @@ export class PeerTransport implements Transport {
     } = this.#options;
     const link = (lane: Lane) => {
       const onLoss = lane === 'stream' ? () => onUnreachable(to) : () => {};
-      const onVerdict = (verdict: Verdict) => this.#onVerdict(verdict, to);
+      const onVerdict = (verdict: ExclusionReason) => this.#onExcluded(verdict, to);
       return new PeerLink(
         { identity, tls, limits: this.#limits, log, to, lane, introduction, onLoss, onVerdict },
         urls,
@@ -174,27 +174,27 @@ export class PeerTransport implements Transport {
     return { stream: link('stream'), bulk: link('bulk') };
   }
 
-  #onVerdict(verdict: Verdict, by: bigint): void {
+  #onExcluded(reason: ExclusionReason, reporter: bigint): void {
     if (this.#excluded || this.#closed) return;
     const { identity, log, followsLiveLeader, onRemoved, onForeign } = this.#options;
     if (followsLiveLeader?.() === true) {
       const nowMs = performance.now();
-      this.#contradictedMs ??= nowMs;
-      if (nowMs - this.#contradictedMs < CONTRADICTION_MS) return;
-      this.#contradictedMs = Number.POSITIVE_INFINITY;
+      this.#conflictSinceMs ??= nowMs;
+      if (nowMs - this.#conflictSinceMs < CONFLICT_GRACE_MS) return;
+      this.#conflictSinceMs = Number.POSITIVE_INFINITY;
       log.error(
-        { member: hexId(by) },
+        { member: formatHexId(reporter) },
         'a peer reports that this member is not part of its cluster, but this cluster is healthy. The peer may have been started with --force-new-cluster; stop that peer, remove it from the cluster, and add it again',
       );
       return;
     }
     this.#excluded = true;
-    if (verdict === 'removed') onRemoved(removedText(identity.memberId));
+    if (reason === 'removed') onRemoved(formatRemovedMessage(identity.memberId));
     else onForeign?.();
   }
 }
 
-function countersOf({ stream, bulk }: Peer): SentCounters {
+function collectCounters({ stream, bulk }: Peer): SentCounters {
   return {
     sentMessages: stream.sentMessages + bulk.sentMessages,
     sentBytes: stream.sentBytes + bulk.sentBytes,

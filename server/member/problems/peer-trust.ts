@@ -1,9 +1,9 @@
 /** Detects a peer port that accepts client certificates. Peers have full access, regardless of user permissions. */
 import { X509Certificate } from 'node:crypto';
-import type { TlsSide } from './certificates.ts';
+import type { ListenerTls } from './certificates.ts';
 import type { Problem } from './problem.ts';
 
-export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
+export function findPeerTrustProblems(sides: readonly ListenerTls[]): Problem[] {
   const [client, peer] = ['client', 'peer'].map((name) => sides.find(({ side }) => side === name)?.tls);
   if (client === undefined || peer === undefined) return [];
   if ((client.credentials.ca ?? []).length > 0 && (peer.credentials.ca ?? []).length === 0) {

@@ -2,15 +2,15 @@
 import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
-import { certificateProblems, type TlsSide } from './certificates.ts';
-import { peerTrustProblems } from './peer-trust.ts';
+import { findCertificateProblems, type ListenerTls } from './certificates.ts';
+import { findPeerTrustProblems } from './peer-trust.ts';
 import type { Problem } from './problem.ts';
 
 /** Interval at which new problems are detected and logged. */
-const LOOK_MS = 60_000;
+const POLL_INTERVAL_MS = 60_000;
 
 export interface ProblemSources {
-  readonly tls: readonly TlsSide[];
+  readonly tls: readonly ListenerTls[];
   /** Whether any of this member's disks is full. */
   readonly isDiskFull: () => boolean;
   readonly members: () => readonly Member[];
@@ -21,7 +21,7 @@ export interface ProblemSources {
   readonly settings: () => readonly string[];
 }
 
-export function problemsOf(sources: ProblemSources, nowMs: number = Date.now()): Problem[] {
+export function collectProblems(sources: ProblemSources, nowMs: number = Date.now()): Problem[] {
   const found: Problem[] = [];
   if (sources.isDiskFull()) {
     found.push({
@@ -43,9 +43,9 @@ export function problemsOf(sources: ProblemSources, nowMs: number = Date.now()):
   for (const text of sources.settings()) found.push({ name: 'settings', severity: 'warning', text, remedy: '' });
   return [
     ...found,
-    ...movedMembers(sources),
-    ...certificateProblems(sources.tls, nowMs),
-    ...peerTrustProblems(sources.tls),
+    ...findMovedMembers(sources),
+    ...findCertificateProblems(sources.tls, nowMs),
+    ...findPeerTrustProblems(sources.tls),
   ];
 }
 
@@ -53,7 +53,7 @@ export function problemsOf(sources: ProblemSources, nowMs: number = Date.now()):
  * A member restarted at a new address announces it to the peers that it reaches, but the cluster does not persist the
  * address. If those peers stop, or the member becomes the leader, it can no longer be found.
  */
-function movedMembers({ members, urlOf }: ProblemSources): Problem[] {
+function findMovedMembers({ members, urlOf }: ProblemSources): Problem[] {
   return members().flatMap(({ ID, name, peerURLs }) => {
     const url = urlOf(ID);
     if (url === undefined || peerURLs.includes(url)) return [];
@@ -64,20 +64,29 @@ function movedMembers({ members, urlOf }: ProblemSources): Problem[] {
 }
 
 /** Problems that are already logged at their source. */
-const LOGGED: ReadonlySet<string> = new Set(['disk_full', 'audit_log_not_written', 'settings', 'tls_files_unusable']);
+const ALREADY_LOGGED: ReadonlySet<string> = new Set([
+  'disk_full',
+  'audit_log_not_written',
+  'settings',
+  'tls_files_unusable',
+]);
 
 /** Logs every other problem when it first appears, until `signal` is aborted. */
-export function keepLogging(problems: () => readonly Problem[], log: Pick<Logger, 'warn'>, signal: AbortSignal): void {
+export function logNewProblems(
+  problems: () => readonly Problem[],
+  log: Pick<Logger, 'warn'>,
+  signal: AbortSignal,
+): void {
   let known: ReadonlySet<string> = new Set();
-  const look = () => {
-    const now = problems().filter(({ name }) => !LOGGED.has(name));
-    for (const { name, text, remedy } of now) {
+  const poll = () => {
+    const current = problems().filter(({ name }) => !ALREADY_LOGGED.has(name));
+    for (const { name, text, remedy } of current) {
       if (!known.has(text)) log.warn({ problem: name }, `${text}. ${remedy}`.trim());
     }
-    known = new Set(now.map(({ text }) => text));
+    known = new Set(current.map(({ text }) => text));
   };
-  look();
-  const timer = setInterval(look, LOOK_MS);
+  poll();
+  const timer = setInterval(poll, POLL_INTERVAL_MS);
   timer.unref();
   signal.addEventListener('abort', () => clearInterval(timer), { once: true });
 }

@@ -4,11 +4,11 @@
  */
 
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import { shellWord } from '../../../core/util/shell-words.ts';
+import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
-import { clusterId } from '../../config/identity.ts';
-import { type InitialFlags, type InitialMember, initialMembers } from '../../config/initial-cluster.ts';
+import { computeClusterId } from '../../config/identity.ts';
+import { type InitialFlags, type InitialMember, resolveInitialMembers } from '../../config/initial-cluster.ts';
 import type { Logger } from '../../config/log.ts';
 
 /** The response to /members on a running member's peer URL. */
@@ -18,7 +18,7 @@ export interface RemoteCluster {
 }
 
 /** Fetches the cluster's ID and members from a peer URL. Rejects if the peer does not respond within `timeoutMs`. */
-export type AskCluster = (peerUrl: string, timeoutMs: number) => Promise<RemoteCluster>;
+export type FetchCluster = (peerUrl: string, timeoutMs: number) => Promise<RemoteCluster>;
 
 /**
  * Timeout for a founding member's check that it was not bootstrapped before. Short, because its peers are rarely up
@@ -46,26 +46,28 @@ export interface BootstrapFlags extends InitialFlags {
  * Throws a UsageError if the flags conflict, and a RosterError if the cluster is unreachable or its membership does not
  * match the flags.
  */
-export async function bootstrap(flags: BootstrapFlags, ask: AskCluster, log: Logger): Promise<Bootstrap> {
-  const { members, own } = initialMembers(flags);
-  return flags['initial-cluster-state'] === 'new' ? found(flags, members, own, ask, log) : join(members, own, ask, log);
+export async function bootstrap(flags: BootstrapFlags, fetchCluster: FetchCluster, log: Logger): Promise<Bootstrap> {
+  const { members, own } = resolveInitialMembers(flags);
+  return flags['initial-cluster-state'] === 'new'
+    ? bootstrapNewCluster(flags, members, own, fetchCluster, log)
+    : joinExistingCluster(members, own, fetchCluster, log);
 }
 
 /**
  * Returns the founding members of the cluster in `identity`, or undefined if the flags no longer list them. The cluster
  * ID is a hash of their IDs, so it reveals a mismatch.
  */
-export function founders(identity: Identity, flags: InitialFlags): Bootstrap | undefined {
-  if (clusterId([identity.memberId]) === identity.clusterId) {
+export function findFounders(identity: Identity, flags: InitialFlags): Bootstrap | undefined {
+  if (computeClusterId([identity.memberId]) === identity.clusterId) {
     const peerUrls = flags['initial-advertise-peer-urls'];
-    return asFounders(identity, [{ id: identity.memberId, name: flags.name, peerUrls }]);
+    return buildFounderBootstrap(identity, [{ id: identity.memberId, name: flags.name, peerUrls }]);
   }
-  const { members, own } = initialMembers(flags);
-  const isOurs = own.id === identity.memberId && clusterId(members.map(({ id }) => id)) === identity.clusterId;
-  return isOurs ? asFounders(identity, members) : undefined;
+  const { members, own } = resolveInitialMembers(flags);
+  const isOurs = own.id === identity.memberId && computeClusterId(members.map(({ id }) => id)) === identity.clusterId;
+  return isOurs ? buildFounderBootstrap(identity, members) : undefined;
 }
 
-function asFounders(identity: Identity, initial: readonly InitialMember[]): Bootstrap {
+function buildFounderBootstrap(identity: Identity, initial: readonly InitialMember[]): Bootstrap {
   const members = initial.map(({ id, name, peerUrls }) => ({
     ID: id,
     name,
@@ -77,54 +79,54 @@ function asFounders(identity: Identity, initial: readonly InitialMember[]): Boot
   return { identity, members, voters: members.map(({ ID }) => ID) };
 }
 
-async function found(
+async function bootstrapNewCluster(
   flags: BootstrapFlags,
   initial: readonly InitialMember[],
   own: InitialMember,
-  ask: AskCluster,
+  fetchCluster: FetchCluster,
   log: Logger,
 ): Promise<Bootstrap> {
-  const cluster = clusterId(initial.map(({ id }) => id));
+  const cluster = computeClusterId(initial.map(({ id }) => id));
   const others = initial.filter((member) => member !== own).flatMap(({ peerUrls }) => peerUrls);
-  const answers = await Promise.allSettled(others.map((url) => ask(url, FOUNDER_TIMEOUT_MS)));
-  const entries = answers
+  const responses = await Promise.allSettled(others.map((url) => fetchCluster(url, FOUNDER_TIMEOUT_MS)));
+  const entries = responses
     .flatMap((answer) => (answer.status === 'fulfilled' && answer.value.clusterId === cluster ? [answer.value] : []))
     .map(({ members }) => members.find(({ ID }) => ID === own.id));
   // The cluster has removed this founding member, so this process must be its replacement.
-  if (entries.includes(undefined)) return join(initial, own, ask, log);
+  if (entries.includes(undefined)) return joinExistingCluster(initial, own, fetchCluster, log);
   // This member has voted before and has lost its log. With the same ID it could vote twice in one term.
   if (entries.some((entry) => entry!.clientURLs.length > 0)) {
-    throw refusal(
-      `member ${hex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing, or run roster join ENDPOINT --replace ${shellWord(flags.name)}`,
+    throw preconditionError(
+      `member ${toHex(own.id)} has already been bootstrapped, but the data directory of ${flags.name} is empty. Remove the member, add it again, and start it with --initial-cluster-state existing, or run roster join ENDPOINT --replace ${quoteShellWord(flags.name)}`,
     );
   }
-  return asFounders({ memberId: own.id, clusterId: cluster }, initial);
+  return buildFounderBootstrap({ memberId: own.id, clusterId: cluster }, initial);
 }
 
-async function join(
+async function joinExistingCluster(
   initial: readonly InitialMember[],
   own: InitialMember,
-  ask: AskCluster,
+  fetchCluster: FetchCluster,
   log: Logger,
 ): Promise<Bootstrap> {
   const urls = initial.filter((member) => member !== own).flatMap(({ peerUrls }) => peerUrls);
   if (urls.length === 0) {
-    throw refusal('--initial-cluster-state existing requires --initial-cluster to list the existing members');
+    throw preconditionError('--initial-cluster-state existing requires --initial-cluster to list the existing members');
   }
   log.info({ 'peer-urls': urls }, "fetching the cluster's member list");
-  const refusals: RosterError[] = [];
+  const rejections: RosterError[] = [];
   // A lagging peer may not know about this member yet, so one matching response is enough.
-  const answers = urls.map(async (url) => {
-    const remote = await ask(url, JOIN_TIMEOUT_MS);
-    const member = matchingMember(initial, own, remote.members);
+  const attempts = urls.map(async (url) => {
+    const remote = await fetchCluster(url, JOIN_TIMEOUT_MS);
+    const member = findMatchingMember(initial, own, remote.members);
     if (!('ID' in member)) {
-      refusals.push(member);
+      rejections.push(member);
       throw member;
     }
     return { remote, member };
   });
-  const { remote, member } = await Promise.any(answers).catch((error: AggregateError) => {
-    throw refusals[0] ?? unreachable(urls, error.errors as Error[]);
+  const { remote, member } = await Promise.any(attempts).catch((error: AggregateError) => {
+    throw rejections[0] ?? unreachableError(urls, error.errors as Error[]);
   });
   return {
     identity: { memberId: member.ID, clusterId: remote.clusterId },
@@ -137,43 +139,43 @@ async function join(
  * Returns this member's entry in the cluster's member list, or an error that explains the mismatch (etcd:
  * membership.ValidateClusterAndAssignIDs).
  */
-function matchingMember(
+function findMatchingMember(
   initial: readonly InitialMember[],
   own: InitialMember,
   existing: readonly Member[],
 ): Member | RosterError {
-  const ofUrls = (peerUrls: readonly string[]) =>
+  const findByUrls = (peerUrls: readonly string[]) =>
     existing.find((member) => [...member.peerURLs].sort().join() === peerUrls.join());
-  const member = ofUrls(own.peerUrls);
+  const member = findByUrls(own.peerUrls);
   if (member === undefined) {
-    return refusal(
-      `${own.name} is not a member of the cluster; add it first with rosterctl member add ${shellWord(own.name)} --peer-urls=${shellWord(own.peerUrls.join(','))}`,
+    return preconditionError(
+      `${own.name} is not a member of the cluster; add it first with rosterctl member add ${quoteShellWord(own.name)} --peer-urls=${quoteShellWord(own.peerUrls.join(','))}`,
     );
   }
   if (existing.length !== initial.length) {
-    return refusal(
-      `member count is unequal: the cluster has ${existing.length} members (${existing.map(describe).join(', ')}), but --initial-cluster lists ${initial.length}`,
+    return preconditionError(
+      `member count is unequal: the cluster has ${existing.length} members (${existing.map(describeMember).join(', ')}), but --initial-cluster lists ${initial.length}`,
     );
   }
-  const strange = initial.find(({ peerUrls }) => ofUrls(peerUrls) === undefined);
-  if (strange !== undefined) {
-    return refusal(
-      `unmatched member while checking PeerURLs: the cluster has no member with the URLs ${strange.peerUrls.join(',')} that --initial-cluster lists for ${strange.name}`,
+  const unmatched = initial.find(({ peerUrls }) => findByUrls(peerUrls) === undefined);
+  if (unmatched !== undefined) {
+    return preconditionError(
+      `unmatched member while checking PeerURLs: the cluster has no member with the URLs ${unmatched.peerUrls.join(',')} that --initial-cluster lists for ${unmatched.name}`,
     );
   }
   if (member.name !== '') {
-    return refusal(
-      `member ${hex(member.ID)} (${member.name}) has been started before, but its data directory is empty; reusing its ID could let it vote twice in one election. Remove the member and add it again`,
+    return preconditionError(
+      `member ${toHex(member.ID)} (${member.name}) has been started before, but its data directory is empty; reusing its ID could let it vote twice in one election. Remove the member and add it again`,
     );
   }
   return member;
 }
 
-function describe({ ID, name, peerURLs }: Member): string {
-  return `${name === '' ? hex(ID) : name}=${peerURLs.join('+')}`;
+function describeMember({ ID, name, peerURLs }: Member): string {
+  return `${name === '' ? toHex(ID) : name}=${peerURLs.join('+')}`;
 }
 
-function unreachable(urls: readonly string[], errors: readonly Error[]): RosterError {
+function unreachableError(urls: readonly string[], errors: readonly Error[]): RosterError {
   const reasons = urls.map((url, i) => `${url}: ${errors[i]!.message}`).join('; ');
   return otherError(
     GrpcStatus.UNAVAILABLE,
@@ -181,11 +183,11 @@ function unreachable(urls: readonly string[], errors: readonly Error[]): RosterE
   );
 }
 
-function refusal(message: string): RosterError {
+function preconditionError(message: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, message);
 }
 
-function hex(id: bigint): string {
+function toHex(id: bigint): string {
   return id.toString(16);
 }
 

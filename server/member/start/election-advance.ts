@@ -6,26 +6,26 @@ import type { ServeFlags } from '../../config/serve-flags.ts';
 
 /** How long to wait for a peer to become reachable (etcd: rafthttp.ConnReadTimeout). */
 const WAIT_MS = 5000;
-const CHECK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 /** Ticks left before the election, so that an existing leader still has time to send a heartbeat. */
 const TICKS_LEFT = 2;
 
 /** If there is no leader, skips most of the first election timeout as soon as `canReachPeers` returns true. */
-export async function hastenElection(
+export async function advanceElectionTicks(
   flags: ServeFlags,
   node: Pick<Node, 'status' | 'tick'>,
-  reachesOthers: () => boolean,
+  canReachPeers: () => boolean,
   signal: AbortSignal,
 ): Promise<void> {
   // Without pre-vote, an early election would disrupt an existing leader.
   if (!flags['initial-election-tick-advance'] || !flags['pre-vote']) return;
-  for (let waitedMs = 0; waitedMs < WAIT_MS; waitedMs += CHECK_MS) {
+  for (let waitedMs = 0; waitedMs < WAIT_MS; waitedMs += POLL_INTERVAL_MS) {
     if (signal.aborted || node.status().leader !== 0n) return;
-    if (reachesOthers()) {
+    if (canReachPeers()) {
       const electionTicks = Math.round(flags['election-timeout'] / flags['heartbeat-interval']);
       for (let i = TICKS_LEFT; i < electionTicks; i++) node.tick();
       return;
     }
-    await sleep(CHECK_MS, signal);
+    await sleep(POLL_INTERVAL_MS, signal);
   }
 }

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { NodeWal, RecoveredLog } from '../../../core/node/world.ts';
 import {
+  applyConfEntry,
   ConfChange,
   ConfChangeType,
   ConfTransition,
-  confAfter,
   isJoint,
   LEAVE_JOINT,
 } from '../../../core/raft/conf-change.ts';
@@ -20,7 +20,7 @@ import { encode } from '../../../core/wire/binary.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { type Entry, EntryType, type HardState, MemberChange } from '../../../core/wire/stored.ts';
 import type { Logger } from '../../config/log.ts';
-import { calledBack } from '../../storage/disk/called-back.ts';
+import { fromCallback } from '../../storage/disk/called-back.ts';
 
 /**
  * Marker file kept in the data directory while the flag stays set, so that a restart does not remove newly added
@@ -51,23 +51,23 @@ export async function forceNewCluster(options: ForceOptions): Promise<RecoveredL
     log.warn('ignoring --force-new-cluster because it was already applied on an earlier start; remove the flag');
     return recovered;
   }
-  const forced = forcedEntries(recovered, applied, self);
+  const forced = buildForcedEntries(recovered, applied, self);
   if (forced instanceof RosterError) throw forced;
   const { entries, hardState } = forced ?? { entries: [], hardState: recovered.hardState };
   if (forced === undefined) log.warn('--force-new-cluster: this member is already the only member of its cluster');
   else {
-    const working = await options.findWorking();
-    if (working !== undefined) throw worksStill(working);
+    const healthyPeer = await options.findWorking();
+    if (healthyPeer !== undefined) throw clusterStillHealthyError(healthyPeer);
     const removed = forced.removed.map((id) => id.toString(16));
     log.warn({ removed }, 'FORCING A NEW CLUSTER: all other members are permanently removed and must not be restarted');
-    await calledBack((done) => wal.append(entries, hardState, done));
+    await fromCallback((done) => wal.append(entries, hardState, done));
   }
   // If the process crashes before the marker is written, the next run finds a single voter and has nothing to do.
   writeMarker(marker);
   return { ...recovered, hardState, entries: [...recovered.entries, ...entries] };
 }
 
-function worksStill({ name, ID, peerURLs }: Member): RosterError {
+function clusterStillHealthyError({ name, ID, peerURLs }: Member): RosterError {
   return otherError(
     GrpcStatus.FAILED_PRECONDITION,
     `--force-new-cluster: member ${name === '' ? ID.toString(16) : name} at ${peerURLs.join(', ')} is healthy, so the cluster still has quorum; forcing a new cluster would cause a split brain. Start without the flag, or stop the other members first`,
@@ -85,7 +85,7 @@ function writeMarker(path: string): void {
 }
 
 /** Called when the member starts without the flag, so that the flag takes effect the next time it is set. */
-export function forgetForced(directory: string): void {
+export function clearForcedMarker(directory: string): void {
   fs.rmSync(join(directory, MARKER), { force: true });
 }
 
@@ -106,14 +106,14 @@ export interface ForcedEntries {
  * Returns the entries that make `self` the only voter, or undefined if it already is. Returns FAILED_PRECONDITION if
  * `self` is not a member, because it then has no data to keep.
  */
-export function forcedEntries(
+export function buildForcedEntries(
   log: RecoveredLog,
   applied: AppliedConf,
   self: bigint,
 ): ForcedEntries | undefined | RosterError {
   let conf = applied.conf;
   for (const entry of log.entries) {
-    if (entry.index > applied.index && entry.type === EntryType.values.CONF_CHANGE) conf = confAfter(conf, entry);
+    if (entry.index > applied.index && entry.type === EntryType.values.CONF_CHANGE) conf = applyConfEntry(conf, entry);
   }
   const { vote } = log.hardState ?? { vote: 0n };
   // A founding member that never reached its peers is still in term 0, which is not a valid term for an entry.
@@ -123,10 +123,11 @@ export function forcedEntries(
     const index = log.prevIndex + log.entries.length + entries.length + 1;
     const entry = { type: EntryType.values.CONF_CHANGE, term, index, data: encode(ConfChange, change) };
     entries.push(entry);
-    conf = confAfter(conf, entry);
+    conf = applyConfEntry(conf, entry);
   };
   if (isJoint(conf)) append(LEAVE_JOINT);
-  if (conf.learners.includes(self)) append(single(ConfChangeType.values.ADD_VOTER, self, { id: 0n, promote: self }));
+  if (conf.learners.includes(self))
+    append(createSingleChange(ConfChangeType.values.ADD_VOTER, self, { id: 0n, promote: self }));
   if (!conf.voters.includes(self)) {
     return otherError(
       GrpcStatus.FAILED_PRECONDITION,
@@ -134,13 +135,13 @@ export function forcedEntries(
     );
   }
   const removed = [...conf.voters, ...conf.learners].filter((id) => id !== self);
-  for (const id of removed) append(single(ConfChangeType.values.REMOVE, id, { id: 0n, remove: id }));
+  for (const id of removed) append(createSingleChange(ConfChangeType.values.REMOVE, id, { id: 0n, remove: id }));
   const last = entries.at(-1);
   if (last === undefined) return undefined;
   return { entries, hardState: { term, vote, commit: last.index }, removed };
 }
 
-function single(type: number, node: bigint, change: MemberChange): ConfChange {
+function createSingleChange(type: number, node: bigint, change: MemberChange): ConfChange {
   return {
     transition: ConfTransition.values.AUTO,
     changes: [{ type: type as ConfChange['changes'][number]['type'], node }],

@@ -5,16 +5,16 @@
 import { readApplied } from '../../../core/apply/applied.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { Backend } from '../../../core/mvcc/backend.ts';
-import { confStateOf } from '../../../core/raft/conf-change.ts';
+import { createConfState } from '../../../core/raft/conf-change.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { calledBack } from '../../storage/disk/called-back.ts';
+import { fromCallback } from '../../storage/disk/called-back.ts';
 import type { Bootstrap } from './bootstrap.ts';
 
 /**
  * Removes the rows left by a first startup that was interrupted before it created the log. Call this on a database that
  * has no log, before reading it. A state with applied entries is left intact, so that recovery reports the missing log.
  */
-export function forgetUnfinishedStart(backend: Backend): void {
+export function clearIncompleteBootstrap(backend: Backend): void {
   if (readApplied(backend).index > 0) return;
   for (const bucket of ['meta', 'members', 'members_removed', 'cluster'] as const) {
     const keys: ByteString[] = [];
@@ -28,6 +28,6 @@ export function forgetUnfinishedStart(backend: Backend): void {
 
 /** Durably writes the initial `members` and `voters` to the state machine. */
 export function writeBootstrap(machine: StateMachine, { members, voters }: Bootstrap): Promise<void> {
-  machine.bootstrap(members, confStateOf(voters));
-  return calledBack((done) => machine.commit(done));
+  machine.bootstrap(members, createConfState(voters));
+  return fromCallback((done) => machine.commit(done));
 }

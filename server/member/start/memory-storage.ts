@@ -3,10 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import { createWal } from '../../../core/log/open.ts';
 import type { Wal } from '../../../core/log/wal.ts';
-import { calledBack } from '../../storage/disk/called-back.ts';
+import { fromCallback } from '../../storage/disk/called-back.ts';
 import { MemoryBackend } from '../../storage/memory/memory-backend.ts';
 import { MemoryLog } from '../../storage/memory/memory-log.ts';
-import { MemoryPlace, MemoryStaging } from '../../storage/memory/memory-staging.ts';
+import { MemoryLocation, MemoryStaging } from '../../storage/memory/memory-staging.ts';
 import { writeBootstrap } from './founding.ts';
 import type { StorageOptions } from './open-storage.ts';
 import type { Storage } from './storage.ts';
@@ -19,18 +19,18 @@ export async function openMemoryStorage({
   clock,
   limits,
 }: Pick<StorageOptions, 'bootstrap' | 'clock' | 'limits'>): Promise<Storage> {
-  const place = new MemoryPlace();
-  const backend = new MemoryBackend(setImmediate, place.disk);
-  const machine = createStateMachine({ backend, staging: new MemoryStaging(place, setImmediate), clock, limits });
+  const location = new MemoryLocation();
+  const backend = new MemoryBackend(setImmediate, location.disk);
+  const machine = createStateMachine({ backend, staging: new MemoryStaging(location, setImmediate), clock, limits });
   for (const _ of machine.restore()) {
     // There is nothing to restore, but the state machine must still run its restore step.
   }
-  const begin = await bootstrap();
-  await writeBootstrap(machine, begin);
-  const { identity } = begin;
+  const initial = await bootstrap();
+  await writeBootstrap(machine, initial);
+  const { identity } = initial;
   const owner = { ...identity, nonce: randomBytes(8).readBigUInt64BE() };
   const empty = { kind: 'empty', leftovers: [] } as const;
-  const wal = await calledBack<Wal>((done) =>
+  const wal = await fromCallback<Wal>((done) =>
     createWal(new MemoryLog(), empty, owner, { segmentBytes: SEGMENT_BYTES }, done),
   );
   return {
@@ -38,9 +38,9 @@ export async function openMemoryStorage({
     wal,
     identity,
     isNew: true,
-    hasInitialRetention: begin.voters.length > 0,
+    hasInitialRetention: initial.voters.length > 0,
     recovered: { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] },
-    space: { availableBytes: Number.POSITIVE_INFINITY, isFull: false, fits: () => true, look: async () => {} },
+    space: { availableBytes: Number.POSITIVE_INFINITY, isFull: false, fits: () => true, refresh: async () => {} },
     stopWaitingForRoom() {},
     async close() {},
   };

@@ -10,15 +10,15 @@ import { createStateMachine, type StateMachineLimits } from '../../../core/apply
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { type OpenLog, openForState, recoverForState } from '../../../core/log/after-snapshot.ts';
-import { segmentNumber } from '../../../core/log/format.ts';
+import { parseSegmentNumber } from '../../../core/log/format.ts';
 import { createWal } from '../../../core/log/open.ts';
-import { damageError } from '../../../core/log/verdict.ts';
+import { toDamageError } from '../../../core/log/verdict.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import type { RecoveredLog } from '../../../core/node/world.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
-import { calledBack } from '../../storage/disk/called-back.ts';
-import { addAgain, replaceDamagedLog } from '../../storage/disk/damaged-log.ts';
+import { fromCallback } from '../../storage/disk/called-back.ts';
+import { formatReAddInstructions, replaceDamagedLog } from '../../storage/disk/damaged-log.ts';
 import { type DataDir, openDataDir } from '../../storage/disk/data-dir.ts';
 import { DiskSpace } from '../../storage/disk/disk-space.ts';
 import { DATA_FILE } from '../../storage/disk/lmdb-check.ts';
@@ -26,9 +26,9 @@ import { LmdbStaging } from '../../storage/disk/lmdb-staging.ts';
 import { LogFiles } from '../../storage/disk/log-files.ts';
 import type { Measurements } from '../measurements/measurements.ts';
 import type { Bootstrap } from './bootstrap.ts';
-import { forceNewCluster, forgetForced } from './force-new-cluster.ts';
-import { forgetUnfinishedStart, writeBootstrap } from './founding.ts';
-import { refuseUnusable } from './rejoin.ts';
+import { clearForcedMarker, forceNewCluster } from './force-new-cluster.ts';
+import { clearIncompleteBootstrap, writeBootstrap } from './founding.ts';
+import { assertUsable } from './rejoin.ts';
 import type { Storage } from './storage.ts';
 
 /** Startup work yields after this long so that signal handlers and timers can run. */
@@ -77,7 +77,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   });
   let staging: LmdbStaging | undefined;
   try {
-    refuseUnusable(dataDir.path, options.forceNewCluster);
+    assertUsable(dataDir.path, options.forceNewCluster);
     const backends = new LmdbStaging({
       folder: dataDir.db,
       onCommit: (ms) => measurements?.backendCommit.observe(ms),
@@ -87,16 +87,16 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     const { clock, limits } = options;
     const machine = createStateMachine({ backend: backends.first, staging: backends, clock, limits });
     const disk = new LogFiles(dataDir.walPath, {
-      onWrite: (ms, bytes) => measurements?.walWritten(ms, bytes),
+      onWrite: (ms, bytes) => measurements?.recordWalWrite(ms, bytes),
       companion: () => join(dataDir.dbPath, DATA_FILE),
     });
-    if (!disk.list().some((name) => segmentNumber(name) !== undefined)) forgetUnfinishedStart(backends.first);
-    await inSlices(machine.restore(), (rows) => {
+    if (!disk.list().some((name) => parseSegmentNumber(name) !== undefined)) clearIncompleteBootstrap(backends.first);
+    await runInSlices(machine.restore(), (rows) => {
       log.info({ rows }, 'loading the store');
       options.onProgress?.(`loading the store: ${rows} rows`);
     });
     const opened = await openLog(disk, machine, dataDir, options);
-    keepIdentity(dataDir, opened.identity, log);
+    persistIdentity(dataDir, opened.identity, log);
     // A joining member has no voters yet and must skip this: as leader, it would delete history that its cluster is
     // meant to keep.
     if (options.hasInitialRetention && opened.isNew && machine.confState.voters.length > 0) {
@@ -114,10 +114,10 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
         log,
       }),
       stopWaitingForRoom: () => backends.stopWaitingForRoom(),
-      recovered: await forced(opened, machine, dataDir.path, options),
+      recovered: await applyForceNewCluster(opened, machine, dataDir.path, options),
       async close() {
-        if (disk.lostFile?.startsWith(dataDir.walPath)) await complete(machine, dataDir, log);
-        await calledBack((done) => disk.close(done));
+        if (disk.lostFile?.startsWith(dataDir.walPath)) await flushAfterLogLoss(machine, dataDir, log);
+        await fromCallback((done) => disk.close(done));
         await backends.close();
         dataDir.close();
       },
@@ -137,7 +137,7 @@ async function openLog(
 ): Promise<Pick<Storage, 'wal' | 'recovered' | 'identity' | 'isNew'>> {
   const { appliedIndex, snapshotMark } = machine;
   const read = (mark: typeof snapshotMark) =>
-    inSlices(recoverForState(disk, { appliedIndex }, mark), (progress) => {
+    runInSlices(recoverForState(disk, { appliedIndex }, mark), (progress) => {
       log.info(progress, 'reading the write-ahead log');
       onProgress?.('reading the write-ahead log');
     });
@@ -148,39 +148,42 @@ async function openLog(
     // The new log starts right after the state, whether or not that state came from a snapshot.
     found = await read(undefined);
   }
-  if (found.kind === 'damaged') throw damageError(found);
+  if (found.kind === 'damaged') throw toDamageError(found);
   if (found.kind === 'empty') {
-    const begin = await bootstrap();
-    await writeBootstrap(machine, begin);
-    const { identity } = begin;
+    const initial = await bootstrap();
+    await writeBootstrap(machine, initial);
+    const { identity } = initial;
     const owner = { ...identity, nonce: randomBytes(8).readBigUInt64BE() };
-    const wal = await calledBack<Wal>((done) => createWal(disk, found, owner, {}, done));
+    const wal = await fromCallback<Wal>((done) => createWal(disk, found, owner, {}, done));
     const recovered = { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] };
     return { wal, recovered, identity, isNew: true };
   }
   if (found.torn) log.info('discarded an incomplete, unacknowledged write from before the last shutdown');
   const { identity } = found;
-  if (machine.membership.members.length === 0) await writeBootstrap(machine, foundersOf(identity, founders, log));
-  const { wal, start } = await calledBack<OpenLog>((done) => openForState(disk, found, {}, done));
+  if (machine.membership.members.length === 0) await writeBootstrap(machine, recoverFounders(identity, founders, log));
+  const { wal, start } = await fromCallback<OpenLog>((done) => openForState(disk, found, {}, done));
   if (found.resetTo !== undefined) log.info({ ...found.resetTo }, 'resuming the log from the last installed snapshot');
   if (snapshotMark !== undefined) machine.installed();
   return { wal, recovered: start, identity, isNew: false };
 }
 
 /** Recovers the founding members when the database is empty or missing but the log still has the full history. */
-function foundersOf(identity: Identity, founders: StorageOptions['founders'], log: Logger): Bootstrap {
-  const begin = founders(identity);
-  if (begin === undefined)
-    throw otherError(GrpcStatus.FAILED_PRECONDITION, `the database is missing. ${addAgain(identity.memberId)}`);
+function recoverFounders(identity: Identity, founders: StorageOptions['founders'], log: Logger): Bootstrap {
+  const initial = founders(identity);
+  if (initial === undefined)
+    throw otherError(
+      GrpcStatus.FAILED_PRECONDITION,
+      `the database is missing. ${formatReAddInstructions(identity.memberId)}`,
+    );
   log.warn('the database is missing; rebuilding it from the write-ahead log, which has the full history');
-  return begin;
+  return initial;
 }
 
 /**
  * Stores the identity so that a lost log can be recreated. Also clears `completeAt`, because the next entry may exist
  * only in the log.
  */
-function keepIdentity(dataDir: DataDir, { memberId, clusterId }: Identity, log: Logger): void {
+function persistIdentity(dataDir: DataDir, { memberId, clusterId }: Identity, log: Logger): void {
   const { identity, completeAt } = dataDir.marker;
   if (identity?.memberId === memberId && identity.clusterId === clusterId && completeAt === undefined) return;
   try {
@@ -195,10 +198,10 @@ function keepIdentity(dataDir: DataDir, { memberId, clusterId }: Identity, log: 
  * Handles a log that was deleted while the member was running: its entries are still in memory, so flush them to the
  * database.
  */
-async function complete(machine: StateMachine, dataDir: DataDir, log: Logger): Promise<void> {
+async function flushAfterLogLoss(machine: StateMachine, dataDir: DataDir, log: Logger): Promise<void> {
   if (machine.snapshotMark !== undefined) return;
   try {
-    await calledBack((done) => machine.commit(done));
+    await fromCallback((done) => machine.commit(done));
     dataDir.mark({ completeAt: machine.appliedIndex });
     log.info({ index: machine.appliedIndex }, 'all acknowledged writes are saved in the database; restart the member');
   } catch (error) {
@@ -207,14 +210,14 @@ async function complete(machine: StateMachine, dataDir: DataDir, log: Logger): P
 }
 
 /** Applies --force-new-cluster if it is set, and returns the log to resume from. */
-async function forced(
+async function applyForceNewCluster(
   { wal, recovered, identity, isNew }: Pick<Storage, 'wal' | 'recovered' | 'identity' | 'isNew'>,
   machine: StateMachine,
   directory: string,
-  { forceNewCluster: wanted, log, isHealthy = async () => false }: StorageOptions,
+  { forceNewCluster: isRequested, log, isHealthy = async () => false }: StorageOptions,
 ): Promise<RecoveredLog> {
-  if (!wanted || isNew) {
-    forgetForced(directory);
+  if (!isRequested || isNew) {
+    clearForcedMarker(directory);
     return recovered;
   }
   const applied = { index: machine.appliedIndex, conf: machine.confState };
@@ -228,12 +231,12 @@ async function forced(
 }
 
 /** Runs a generator to completion without blocking the event loop. */
-async function inSlices<Progress, Result>(
+async function runInSlices<Progress, Result>(
   steps: Generator<Progress, Result>,
   report: (progress: Progress) => void,
 ): Promise<Result> {
-  let sliceBeganMs = performance.now();
-  let reportedMs = sliceBeganMs;
+  let sliceStartMs = performance.now();
+  let reportedMs = sliceStartMs;
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -242,9 +245,9 @@ async function inSlices<Progress, Result>(
       reportedMs = nowMs;
       report(step.value);
     }
-    if (nowMs - sliceBeganMs > SLICE_MS) {
+    if (nowMs - sliceStartMs > SLICE_MS) {
       await nextTurn();
-      sliceBeganMs = performance.now();
+      sliceStartMs = performance.now();
     }
   }
 }

@@ -7,7 +7,7 @@ import type { Logger } from '../../config/log.ts';
 
 const RETRY_MS = 500;
 
-export interface PromotionWorld {
+export interface PromotionDeps {
   readonly node: Pick<Node, 'changeMembers'>;
   readonly machine: Pick<StateMachine, 'membership'>;
   readonly log: Logger;
@@ -16,7 +16,7 @@ export interface PromotionWorld {
 /** Resolves when the member is no longer a learner, or when `signal` is aborted. */
 export async function promoteSelf(
   id: bigint,
-  { node, machine, log }: PromotionWorld,
+  { node, machine, log }: PromotionDeps,
   signal: AbortSignal,
 ): Promise<void> {
   let reported = '';

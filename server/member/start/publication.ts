@@ -12,7 +12,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 /** Delay between attempts. Without a leader, each attempt runs until the normal request timeout. */
 const RETRY_MS = 500;
 
-export interface PublicationWorld {
+export interface PublicationDeps {
   readonly node: Pick<Node, 'propose'>;
   membership(): Pick<Membership, 'member'>;
   /** Called before each retry. */
@@ -25,12 +25,12 @@ export interface PublicationWorld {
  */
 export async function publish(
   attributes: MemberAttributes,
-  { node, membership, onRetry }: PublicationWorld,
+  { node, membership, onRetry }: PublicationDeps,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     const known = membership().member(attributes.ID);
-    if (known?.name === attributes.name && sameUrls(known.clientURLs, attributes.clientURLs)) return;
+    if (known?.name === attributes.name && areUrlsEqual(known.clientURLs, attributes.clientURLs)) return;
     const result = await new Promise<object>((resolve) => node.propose({ member_attributes: attributes }, resolve));
     if (!(result instanceof RosterError) || result.code === 'MemberNotFound' || result.code === 'Stopped') return;
     onRetry(result);
@@ -38,6 +38,6 @@ export async function publish(
   }
 }
 
-function sameUrls(a: readonly string[], b: readonly string[]): boolean {
+function areUrlsEqual(a: readonly string[], b: readonly string[]): boolean {
   return [...a].sort().join() === [...b].sort().join();
 }

@@ -7,12 +7,12 @@
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { aborted, sleep } from '../../../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 /** Interval between startup progress messages. */
 const REPORT_INTERVAL_MS = 3000;
-const CHECK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 
 export interface ReadinessOptions {
   readonly node: Pick<Node, 'linearizableRead' | 'status'>;
@@ -33,43 +33,50 @@ export interface ReadinessOptions {
 }
 
 /** Resolves when clients may be served, or when `signal` is aborted. */
-export async function whenReady(options: ReadinessOptions, signal: AbortSignal): Promise<void> {
+export async function waitUntilReady(options: ReadinessOptions, signal: AbortSignal): Promise<void> {
   const done = new AbortController();
   const either = AbortSignal.any([signal, done.signal]);
   try {
-    await Promise.race([inOrder(options, signal), withoutLeader(options, either), aborted(signal)]);
+    await Promise.race([
+      runStartupSequence(options, signal),
+      waitForLeaderlessTimeout(options, either),
+      waitForAbort(signal),
+    ]);
   } finally {
     done.abort();
   }
 }
 
 /** The normal startup sequence. Continues in the background if the member starts serving clients early. */
-async function inOrder({ node, machine, publish, onJoined }: ReadinessOptions, signal: AbortSignal): Promise<void> {
+async function runStartupSequence(
+  { node, machine, publish, onJoined }: ReadinessOptions,
+  signal: AbortSignal,
+): Promise<void> {
   for (;;) {
     // Wait for a leader first, because a pending request would delay shutdown.
-    while (node.status().leader === 0n && !signal.aborted) await sleep(CHECK_MS, signal);
+    while (node.status().leader === 0n && !signal.aborted) await sleep(POLL_INTERVAL_MS, signal);
     if (signal.aborted) return;
     const error = await new Promise<RosterError | undefined>((resolve) => node.linearizableRead(resolve));
     if (error === undefined) break;
     // Retry: a request times out after a few seconds, but loading a long log or a snapshot can take longer.
-    await sleep(CHECK_MS, signal);
+    await sleep(POLL_INTERVAL_MS, signal);
   }
   await publish();
-  while (machine.membership.clusterVersion === '' && !signal.aborted) await sleep(CHECK_MS, signal);
+  while (machine.membership.clusterVersion === '' && !signal.aborted) await sleep(POLL_INTERVAL_MS, signal);
   if (!signal.aborted) onJoined();
 }
 
 /** Logs progress. Resolves when there has been no leader for `patienceMs`. */
-async function withoutLeader(options: ReadinessOptions, signal: AbortSignal): Promise<void> {
+async function waitForLeaderlessTimeout(options: ReadinessOptions, signal: AbortSignal): Promise<void> {
   const { node, machine, log, patienceMs } = options;
-  const ended = new Promise<void>(() => {});
+  const never = new Promise<void>(() => {});
   let reported = node.status().appliedIndex;
-  for (let aloneMs = 0; ; ) {
+  for (let leaderlessMs = 0; ; ) {
     const waitMs = Math.min(REPORT_INTERVAL_MS, patienceMs);
     await sleep(waitMs, signal);
-    if (signal.aborted) return ended;
+    if (signal.aborted) return never;
     const { leader, appliedIndex, commitIndex } = node.status();
-    aloneMs = leader === 0n ? aloneMs + waitMs : 0;
+    leaderlessMs = leader === 0n ? leaderlessMs + waitMs : 0;
     if (appliedIndex > reported) {
       reported = appliedIndex;
       options.onProgress(`catching up with the log: ${appliedIndex} of ${commitIndex} entries`);
@@ -78,7 +85,7 @@ async function withoutLeader(options: ReadinessOptions, signal: AbortSignal): Pr
     const fields = { leader: leader.toString(16), appliedIndex, commitIndex, reachable: options.reachable() };
     if (joining) log.info(fields, 'waiting for the leader to send the cluster state');
     else if (leader !== 0n || appliedIndex < commitIndex) log.info(fields, 'catching up with the log');
-    else if (aloneMs < patienceMs) log.info(fields, 'waiting for a leader');
+    else if (leaderlessMs < patienceMs) log.info(fields, 'waiting for a leader');
     else {
       log.warn(fields, 'no leader: serving clients anyway; only local reads are available until a leader is elected');
       return;

@@ -2,19 +2,19 @@
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import { remoteWarning } from '../../storage/disk/file-system.ts';
+import { checkRemoteFileSystem } from '../../storage/disk/file-system.ts';
 import type { Storage } from './storage.ts';
 
 const WILDCARD = /^https?:\/\/(?:0\.0\.0\.0|\[::\])(?::|$)/;
 const LOOPBACK = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?::|$)/;
 
 /** Warns if the data directory or the WAL is not on a local disk. */
-export function folderWarnings(flags: ServeFlags): string[] {
-  const folders = [flags['data-dir'], flags['wal-dir']].filter((path) => path !== '');
-  return folders.flatMap((path) => remoteWarning(path) ?? []);
+export function checkDirectories(flags: ServeFlags): string[] {
+  const directories = [flags['data-dir'], flags['wal-dir']].filter((path) => path !== '');
+  return directories.flatMap((path) => checkRemoteFileSystem(path) ?? []);
 }
 
-export function historyWarnings(flags: ServeFlags): string[] {
+export function checkRetention(flags: ServeFlags): string[] {
   if (parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']) !== undefined) return [];
   return [
     'history is never compacted automatically, so it can fill the storage quota and block writes; set --auto-compaction-retention to 24h, for example, or to 0 to silence this warning',
@@ -22,7 +22,7 @@ export function historyWarnings(flags: ServeFlags): string[] {
 }
 
 /** Wildcard addresses are valid for listening, but other hosts cannot connect to them. */
-export function wildcardWarnings(flags: ServeFlags, isNew: boolean): string[] {
+export function checkWildcardUrls(flags: ServeFlags, isNew: boolean): string[] {
   // After the first startup, the peer URLs come from the data directory.
   const names = ['advertise-client-urls', ...(isNew ? (['initial-advertise-peer-urls'] as const) : [])] as const;
   return names.flatMap((name) =>
@@ -45,9 +45,11 @@ export function isReachable(url: string): boolean {
 }
 
 /** Applies when authentication is enabled, because user authentication does not cover peer connections. */
-export function peerWarnings(flags: ServeFlags): string[] {
-  const certified = flags['peer-client-cert-auth'] || flags['peer-trusted-ca-file'] !== '';
-  const open = flags['listen-peer-urls'].filter((url) => isReachable(url) && !(certified && url.startsWith('https:')));
+export function checkPeerExposure(flags: ServeFlags): string[] {
+  const requiresCert = flags['peer-client-cert-auth'] || flags['peer-trusted-ca-file'] !== '';
+  const open = flags['listen-peer-urls'].filter(
+    (url) => isReachable(url) && !(requiresCert && url.startsWith('https:')),
+  );
   if (open.length === 0) return [];
   return [
     `anyone who can reach ${open.join(' or ')} can impersonate a member and read or modify all keys without authenticating; use https:// with --peer-trusted-ca-file, or restrict access to the other members`,
@@ -55,10 +57,10 @@ export function peerWarnings(flags: ServeFlags): string[] {
 }
 
 /** Applies when authentication is disabled. */
-export function openWarnings(flags: ServeFlags): string[] {
-  const certified = flags['client-cert-auth'] || flags['trusted-ca-file'] !== '';
+export function checkClientExposure(flags: ServeFlags): string[] {
+  const requiresCert = flags['client-cert-auth'] || flags['trusted-ca-file'] !== '';
   const open = [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].filter(
-    (url) => isReachable(url) && !(certified && url.startsWith('https:')),
+    (url) => isReachable(url) && !(requiresCert && url.startsWith('https:')),
   );
   if (open.length === 0) return [];
   return [
@@ -67,7 +69,7 @@ export function openWarnings(flags: ServeFlags): string[] {
 }
 
 /** As in etcd, an existing data directory takes precedence over these flags. */
-export function warnOfOtherPeerUrls(
+export function warnIfPeerUrlsDiffer(
   { isNew, machine, identity }: Pick<Storage, 'isNew' | 'machine' | 'identity'>,
   flags: ServeFlags,
   log: Logger,

@@ -14,7 +14,7 @@ export interface Storage {
   isNew: boolean;
   /** Whether --initial-auto-compaction-retention applies to this data. */
   hasInitialRetention: boolean;
-  space: Pick<DiskSpace, 'availableBytes' | 'fits' | 'isFull' | 'look'>;
+  space: Pick<DiskSpace, 'availableBytes' | 'fits' | 'isFull' | 'refresh'>;
   /** Called before the node is stopped, so that a full disk cannot delay it. */
   stopWaitingForRoom(): void;
   /** Called after the node has stopped: closes the backend and releases the lock. */

@@ -14,7 +14,7 @@ const PROGRESS_INTERVAL_MS = 2000;
 export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> {
   const { log, onProgress, walDir = '' } = options;
   let reportedMs = Number.NEGATIVE_INFINITY;
-  const taken = await takeOver({
+  const converted = await takeOver({
     ...options,
     walDir,
     warn: (message) => log.warn(message),
@@ -26,8 +26,8 @@ export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> 
       onProgress?.(`reading the etcd database: ${Math.floor((100 * bytes) / Math.max(1, total))}%`);
     },
   });
-  if (taken === undefined) return;
-  const { revision, unapplied, kept } = taken;
+  if (converted === undefined) return;
+  const { revision, unapplied, kept } = converted;
   log.warn(
     { revision, replayed: unapplied },
     `converted the etcd data directory. The original files are preserved in ${kept}; remove them when you no longer need them`,

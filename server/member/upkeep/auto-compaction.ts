@@ -15,17 +15,17 @@ export const REVISION_INTERVAL_MS = 5 * 60_000;
 const PERIOD_INTERVAL_MS_MAX = 3_600_000;
 const SAMPLES_PER_INTERVAL = 10;
 /** Fraction of the space quota above which history is compacted ahead of the retention schedule. */
-export const PRESSURE_PART = 0.6;
+export const PRESSURE_RATIO = 0.6;
 /**
  * Minimum fraction of the quota that history must occupy for an early compaction. Below it, live keys are filling the
  * quota and compaction does not help.
  */
-const PRESSURE_HISTORY_PART = 0.05;
+const PRESSURE_HISTORY_RATIO = 0.05;
 
 /** Decides when to compact, and up to which revision. */
 export interface Schedule {
   /** Polled frequently. Returns the revision to compact now, if any. Only the leader (`isLeader`) compacts. */
-  due(nowMs: number, revision: number, leading: boolean): number | undefined;
+  due(nowMs: number, revision: number, isLeader: boolean): number | undefined;
   /** Called once the returned `revision` has been compacted. */
   done(nowMs: number, revision: number): void;
 }
@@ -52,7 +52,7 @@ export class PeriodicSchedule implements Schedule {
     this.#lastDoneMs = nowMs;
   }
 
-  due(nowMs: number, revision: number, leading: boolean): number | undefined {
+  due(nowMs: number, revision: number, isLeader: boolean): number | undefined {
     if (nowMs < this.#nextSampleMs) return undefined;
     const oldest = this.#samples[0];
     // After a long suspension, take one sample instead of making up for all the missed ones.
@@ -60,7 +60,7 @@ export class PeriodicSchedule implements Schedule {
     this.#samples.push(revision);
     if (this.#samples.length > this.#samplesMax) this.#samples.shift();
     const waitMs = this.#first ? this.#periodMs : this.#intervalMs;
-    if (!leading || oldest === undefined || nowMs - this.#lastDoneMs < waitMs) return undefined;
+    if (!isLeader || oldest === undefined || nowMs - this.#lastDoneMs < waitMs) return undefined;
     return oldest === this.#lastRevision ? undefined : oldest;
   }
 
@@ -82,11 +82,11 @@ export class RevisionSchedule implements Schedule {
     this.#nextMs = nowMs + REVISION_INTERVAL_MS;
   }
 
-  due(nowMs: number, revision: number, leading: boolean): number | undefined {
+  due(nowMs: number, revision: number, isLeader: boolean): number | undefined {
     if (nowMs < this.#nextMs) return undefined;
     this.#nextMs = nowMs + REVISION_INTERVAL_MS;
     const target = revision - this.#revisions;
-    return leading && target > 0 && target !== this.#last ? target : undefined;
+    return isLeader && target > 0 && target !== this.#last ? target : undefined;
   }
 
   done(_nowMs: number, revision: number): void {
@@ -124,24 +124,24 @@ export class AutoCompaction {
   }
 
   /** Must be called several times a second. */
-  look(): void {
+  tick(): void {
     const { machine, node, clock } = this.#options;
-    const leading = node.status().isLeader;
-    const due = this.#schedule.due(clock.nowMs(), machine.store.revision, leading);
-    if (!leading || this.#busy) return;
+    const isLeader = node.status().isLeader;
+    const due = this.#schedule.due(clock.nowMs(), machine.store.revision, isLeader);
+    if (!isLeader || this.#busy) return;
     if (due !== undefined) this.#compact(due, 'auto-compaction', () => this.#schedule.done(clock.nowMs(), due));
     else {
-      const early = this.#pressed();
+      const early = this.#findEarlyTarget();
       if (early !== undefined) this.#compact(early, 'early auto-compaction (the storage quota is nearly full)');
     }
   }
 
   /** Returns the revision to compact when space is low: half of the history, or as much as the retention allows. */
-  #pressed(): number | undefined {
+  #findEarlyTarget(): number | undefined {
     const { retention, floorRevisions, machine, quota } = this.#options;
     const { store } = machine;
-    if (floorRevisions < 0 || quota.usedPart < PRESSURE_PART || machine.compacting) return undefined;
-    if (store.bytes.history < PRESSURE_HISTORY_PART * quota.bytesMax) return undefined;
+    if (floorRevisions < 0 || quota.usedPart < PRESSURE_RATIO || machine.compacting) return undefined;
+    if (store.bytes.history < PRESSURE_HISTORY_RATIO * quota.bytesMax) return undefined;
     const compacted = Math.max(0, store.compactRevision);
     const half = compacted + Math.ceil((store.revision - compacted) / 2);
     const target =
@@ -151,16 +151,16 @@ export class AutoCompaction {
     return target > compacted ? target : undefined;
   }
 
-  #compact(revision: number, what: string, done: () => void = () => {}): void {
+  #compact(revision: number, label: string, done: () => void = () => {}): void {
     const { node, log } = this.#options;
     this.#busy = true;
     node.propose({ compaction: { revision, physical: false } }, (result) => {
       this.#busy = false;
       // A Compacted error means that another request has already compacted past this revision.
       const failed = result instanceof RosterError && result.code !== 'Compacted';
-      if (failed) log.warn({ error: result, revision }, `${what} failed; retrying`);
+      if (failed) log.warn({ error: result, revision }, `${label} failed; retrying`);
       else {
-        log.info({ revision }, what);
+        log.info({ revision }, label);
         done();
       }
     });

@@ -7,23 +7,23 @@
 import type { RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import type { Membership } from '../../../core/membership/membership.ts';
-import { compareReleases, lowerRelease, parseRelease } from '../../../core/membership/releases.ts';
+import { compareRosterVersions, minRosterVersion, parseRosterVersion } from '../../../core/membership/releases.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 
 /** etcd: monitorVersionInterval. */
-const LOOK_INTERVAL_MS = 4000;
+const MONITOR_INTERVAL_MS = 4000;
 /** Interval at which a member checks whether it has become the leader. */
 const LEADER_CHECK_MS = 100;
 /** Shorter interval used until there is a cluster version, because no member serves clients before then. */
-const FOUNDING_CHECK_MS = 10;
-const ASK_TIMEOUT_MS = 1000;
+const BOOTSTRAP_CHECK_MS = 10;
+const FETCH_TIMEOUT_MS = 1000;
 /**
  * How long the first leader waits for the other members to start, so that the initial cluster version does not fall
  * back to the minimum.
  */
-const FOUNDING_PATIENCE_MS = 2000;
+const BOOTSTRAP_GRACE_MS = 2000;
 /** Proposed if a member is unreachable and there is no cluster version yet (etcd: MinClusterVersion). */
 export const MIN_CLUSTER_VERSION = '3.0.0';
 
@@ -39,7 +39,7 @@ export interface KnownVersion extends OwnVersion {
   readonly clusterRelease: string;
 }
 
-export interface ClusterVersionWorld {
+export interface ClusterVersionDeps {
   readonly node: Pick<Node, 'propose' | 'status'>;
   readonly selfId: bigint;
   /** The versions of this server. */
@@ -51,34 +51,34 @@ export interface ClusterVersionWorld {
 }
 
 /** Runs until `signal` is aborted. */
-export async function keepClusterVersion(world: ClusterVersionWorld, signal: AbortSignal): Promise<void> {
+export async function monitorClusterVersion(deps: ClusterVersionDeps, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
-    if (world.node.status().isLeader) {
-      await look(world, signal);
-      await sleep(LOOK_INTERVAL_MS, signal);
-    } else await sleep(world.membership().clusterVersion === '' ? FOUNDING_CHECK_MS : LEADER_CHECK_MS, signal);
+    if (deps.node.status().isLeader) {
+      await updateClusterVersion(deps, signal);
+      await sleep(MONITOR_INTERVAL_MS, signal);
+    } else await sleep(deps.membership().clusterVersion === '' ? BOOTSTRAP_CHECK_MS : LEADER_CHECK_MS, signal);
   }
 }
 
-async function look(world: ClusterVersionWorld, signal: AbortSignal): Promise<void> {
-  const { members, clusterVersion, downgradeTarget } = world.membership();
-  const deadlineMs = performance.now() + (clusterVersion === '' ? FOUNDING_PATIENCE_MS : 0);
-  const ask = () => Promise.all(members.map((member) => versionOf(member, world)));
-  let versions = await ask();
+async function updateClusterVersion(deps: ClusterVersionDeps, signal: AbortSignal): Promise<void> {
+  const { members, clusterVersion, downgradeTarget } = deps.membership();
+  const deadlineMs = performance.now() + (clusterVersion === '' ? BOOTSTRAP_GRACE_MS : 0);
+  const fetchAll = () => Promise.all(members.map((member) => fetchMemberVersion(member, deps)));
+  let versions = await fetchAll();
   while (versions.includes(undefined) && performance.now() < deadlineMs && !signal.aborted) {
     await sleep(LEADER_CHECK_MS, signal);
-    versions = await ask();
+    versions = await fetchAll();
   }
   if (signal.aborted) return;
-  const agreed = world.agreedRelease();
+  const agreed = deps.agreedRelease();
   const version = decideClusterVersion(
     clusterVersion,
     versions.map((known) => known?.etcdserver),
   );
-  const target = parseRelease(downgradeTarget);
+  const target = parseRosterVersion(downgradeTarget);
   // Errors are ignored, because this leader or the next will retry.
   const propose = (request: ProposedRequest) =>
-    new Promise<object | RosterError>((resolve) => world.node.propose(request, resolve));
+    new Promise<object | RosterError>((resolve) => deps.node.propose(request, resolve));
   if (target !== undefined && isDowngraded(target, versions)) {
     await propose({ downgrade: { version: '' } });
     return;
@@ -89,10 +89,10 @@ async function look(world: ClusterVersionWorld, signal: AbortSignal): Promise<vo
 }
 
 /** Returns undefined if the member is unreachable. */
-async function versionOf(member: Member, world: ClusterVersionWorld): Promise<KnownVersion | undefined> {
-  if (member.ID === world.selfId) return { ...world.own, clusterRelease: world.agreedRelease() };
-  const answers = member.peerURLs.map((url) => world.askVersion(url, ASK_TIMEOUT_MS));
-  return Promise.any(answers).catch(() => undefined);
+async function fetchMemberVersion(member: Member, deps: ClusterVersionDeps): Promise<KnownVersion | undefined> {
+  if (member.ID === deps.selfId) return { ...deps.own, clusterRelease: deps.agreedRelease() };
+  const responses = member.peerURLs.map((url) => deps.askVersion(url, FETCH_TIMEOUT_MS));
+  return Promise.any(responses).catch(() => undefined);
 }
 
 /**
@@ -102,9 +102,9 @@ async function versionOf(member: Member, world: ClusterVersionWorld): Promise<Kn
 export function decideClusterVersion(current: string, versions: readonly (string | undefined)[]): string | undefined {
   const parsed = versions.map((version) => (version === undefined ? undefined : parse(version)));
   if (parsed.includes(undefined)) return current === '' ? MIN_CLUSTER_VERSION : undefined;
-  const [lowest] = (parsed as Minor[]).sort(compare);
-  const now = parse(current);
-  if (lowest === undefined || (now !== undefined && compare(lowest, now) <= 0)) return undefined;
+  const [lowest] = (parsed as MinorVersion[]).sort(compare);
+  const currentMinor = parse(current);
+  if (lowest === undefined || (currentMinor !== undefined && compare(lowest, currentMinor) <= 0)) return undefined;
   return `${lowest.major}.${lowest.minor}.0`;
 }
 
@@ -119,11 +119,11 @@ export function decideRelease(
   target?: string,
 ): string | undefined {
   const known = members.filter((member) => member !== undefined);
-  const [oldest] = known.map(({ release }) => release).sort(compareReleases);
+  const [oldest] = known.map(({ release }) => release).sort(compareRosterVersions);
   if (oldest === undefined) return undefined;
-  const lowest = target === undefined ? oldest : lowerRelease(oldest, target);
+  const lowest = target === undefined ? oldest : minRosterVersion(oldest, target);
   // An unreachable member may be older, so never raise the version until every member responds.
-  if (known.length < members.length && compareReleases(lowest, agreed) >= 0) return undefined;
+  if (known.length < members.length && compareRosterVersions(lowest, agreed) >= 0) return undefined;
   const isKnown = known.every(({ release, clusterRelease }) => release === '' || clusterRelease === lowest);
   return lowest === agreed && isKnown ? undefined : lowest;
 }
@@ -133,19 +133,19 @@ export function decideRelease(
  * manually.
  */
 function isDowngraded(target: string, members: readonly (KnownVersion | undefined)[]): boolean {
-  return members.every((member) => member?.release && compareReleases(member.release, target) <= 0);
+  return members.every((member) => member?.release && compareRosterVersions(member.release, target) <= 0);
 }
 
-interface Minor {
+interface MinorVersion {
   readonly major: number;
   readonly minor: number;
 }
 
-function parse(version: string): Minor | undefined {
+function parse(version: string): MinorVersion | undefined {
   const match = /^(\d+)\.(\d+)\.\d+/.exec(version);
   return match === null ? undefined : { major: Number(match[1]), minor: Number(match[2]) };
 }
 
-function compare(a: Minor, b: Minor): number {
+function compare(a: MinorVersion, b: MinorVersion): number {
   return a.major - b.major || a.minor - b.minor;
 }

@@ -13,7 +13,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 /** Generous, because the member hashes all of its data in the background. */
-const ASK_TIMEOUT_MS = 60_000;
+const FETCH_TIMEOUT_MS = 60_000;
 /** As in etcd, reported as the corrupt member if no majority agrees. */
 const UNKNOWN_MEMBER = 0n;
 
@@ -23,7 +23,7 @@ export interface MemberHash extends KvHashResult {
   readonly currentRevision: number;
 }
 
-export interface CorruptionWorld {
+export interface CorruptionCheckDeps {
   readonly selfId: bigint;
   readonly node: Pick<Node, 'propose' | 'status' | 'linearizableRead'>;
   readonly machine: Pick<StateMachine, 'hashKeys' | 'membership' | 'store' | 'alarms'>;
@@ -33,28 +33,32 @@ export interface CorruptionWorld {
 }
 
 /** Runs until `signal` is aborted. The leader compares the members every `intervalMs`. */
-export async function keepComparing(world: CorruptionWorld, intervalMs: number, signal: AbortSignal): Promise<void> {
+export async function monitorCorruption(
+  deps: CorruptionCheckDeps,
+  intervalMs: number,
+  signal: AbortSignal,
+): Promise<void> {
   for (;;) {
     await sleep(intervalMs, signal);
     if (signal.aborted) return;
-    if (!world.node.status().isLeader) continue;
-    await compareMembers(world).catch((error: unknown) => {
+    if (!deps.node.status().isLeader) continue;
+    await compareMembers(deps).catch((error: unknown) => {
       if (!(error instanceof RosterError)) throw error;
-      world.log.warn({ error }, 'cannot run the data consistency check');
+      deps.log.warn({ error }, 'cannot run the data consistency check');
     });
   }
 }
 
 /** Compares the members once and raises the resulting alarms. Returns the members that differ. */
-export async function compareMembers(world: CorruptionWorld): Promise<bigint[]> {
-  await read(world);
-  const own = await hashOf(world.machine, 0);
-  const others = await hashesOfOthers(world, own.revision);
+export async function compareMembers(deps: CorruptionCheckDeps): Promise<bigint[]> {
+  await awaitLinearizableRead(deps);
+  const own = await computeMemberHash(deps.machine, 0);
+  const others = await fetchPeerHashes(deps, own.revision);
   // After this read, the local store has every revision that the other members could have had when they responded.
-  await read(world);
-  const { revision } = world.machine.store;
-  const corrupt = judge(new Map([[world.selfId, own], ...others]), revision);
-  for (const memberID of corrupt) await raise(world, memberID);
+  await awaitLinearizableRead(deps);
+  const { revision } = deps.machine.store;
+  const corrupt = findCorruptMembers(new Map([[deps.selfId, own], ...others]), revision);
+  for (const memberID of corrupt) await raiseCorruptAlarm(deps, memberID);
   return corrupt;
 }
 
@@ -62,19 +66,19 @@ export async function compareMembers(world: CorruptionWorld): Promise<bigint[]> 
  * Throws a DATA_LOSS RosterError if this member's keys differ from at least half of the comparable members (etcd:
  * InitialCorruptCheck).
  */
-export async function checkBeforeStart(world: CorruptionWorld): Promise<void> {
-  const own = await hashOf(world.machine, 0);
-  const others = await hashesOfOthers(world, own.revision);
-  const same = [...others.values()].filter((other) => comparable(own, other));
-  const different = same.filter(({ hash }) => hash !== own.hash);
-  world.log.info(
-    { revision: own.revision, compared: same.length, different: different.length },
+export async function checkBeforeStart(deps: CorruptionCheckDeps): Promise<void> {
+  const own = await computeMemberHash(deps.machine, 0);
+  const others = await fetchPeerHashes(deps, own.revision);
+  const comparableHashes = [...others.values()].filter((other) => isComparable(own, other));
+  const different = comparableHashes.filter(({ hash }) => hash !== own.hash);
+  deps.log.info(
+    { revision: own.revision, compared: comparableHashes.length, different: different.length },
     'compared data with the other members',
   );
-  if (different.length === 0 || different.length < same.length / 2) return;
+  if (different.length === 0 || different.length < comparableHashes.length / 2) return;
   throw otherError(
     GrpcStatus.DATA_LOSS,
-    `found data inconsistency with peers: at revision ${own.revision}, ${different.length} of ${same.length} members have different data from this member. Remove this member and add it again with an empty data directory`,
+    `found data inconsistency with peers: at revision ${own.revision}, ${different.length} of ${comparableHashes.length} members have different data from this member. Remove this member and add it again with an empty data directory`,
   );
 }
 
@@ -82,42 +86,45 @@ export async function checkBeforeStart(world: CorruptionWorld): Promise<void> {
  * Returns the members whose hash differs from the majority, or {@link UNKNOWN_MEMBER} if there is no majority. Members
  * ahead of the leader's revision, `current`, are always included.
  */
-export function judge(hashes: ReadonlyMap<bigint, MemberHash>, current: number): bigint[] {
+export function findCorruptMembers(hashes: ReadonlyMap<bigint, MemberHash>, current: number): bigint[] {
   const ahead = [...hashes].filter(([, { currentRevision }]) => currentRevision > current).map(([id]) => id);
   // Hashes are comparable only at the same revision and compact revision. Members that differ in either are left for
   // the next check.
   const groups = new Map<string, Map<number, bigint[]>>();
   for (const [id, { hash, revision, compactRevision }] of hashes) {
     if (ahead.includes(id)) continue;
-    const place = `${revision} ${compactRevision}`;
-    const byHash = groups.get(place) ?? new Map<number, bigint[]>();
+    const groupKey = `${revision} ${compactRevision}`;
+    const byHash = groups.get(groupKey) ?? new Map<number, bigint[]>();
     byHash.set(hash, [...(byHash.get(hash) ?? []), id]);
-    groups.set(place, byHash);
+    groups.set(groupKey, byHash);
   }
   const corrupt = [...ahead];
   for (const byHash of groups.values()) {
     if (byHash.size < 2) continue;
     const sorted = [...byHash.values()].sort((a, b) => b.length - a.length);
-    const [most, ...rest] = sorted as [bigint[], ...bigint[][]];
+    const [largest, ...rest] = sorted as [bigint[], ...bigint[][]];
     const others = rest.flat();
-    if (most.length > others.length) corrupt.push(...others);
+    if (largest.length > others.length) corrupt.push(...others);
     else corrupt.push(UNKNOWN_MEMBER);
   }
   return corrupt;
 }
 
-function comparable(a: KvHashResult, b: KvHashResult): boolean {
+function isComparable(a: KvHashResult, b: KvHashResult): boolean {
   return a.revision === b.revision && a.compactRevision === b.compactRevision;
 }
 
-function read(world: CorruptionWorld): Promise<void> {
+function awaitLinearizableRead(deps: CorruptionCheckDeps): Promise<void> {
   return new Promise((resolve, reject) => {
-    world.node.linearizableRead((error) => (error === undefined ? resolve() : reject(error)));
+    deps.node.linearizableRead((error) => (error === undefined ? resolve() : reject(error)));
   });
 }
 
 /** Hashes the keys of this member at `revision` (0 for the current one). Rejects with a RosterError. */
-export function hashOf(machine: Pick<StateMachine, 'hashKeys' | 'store'>, revision: number): Promise<MemberHash> {
+export function computeMemberHash(
+  machine: Pick<StateMachine, 'hashKeys' | 'store'>,
+  revision: number,
+): Promise<MemberHash> {
   return new Promise((resolve, reject) => {
     const done = (result: KvHashResult | RosterError) => {
       if (result instanceof RosterError) reject(result);
@@ -128,30 +135,30 @@ export function hashOf(machine: Pick<StateMachine, 'hashKeys' | 'store'>, revisi
 }
 
 /** Omits members that do not respond. */
-async function hashesOfOthers(world: CorruptionWorld, revision: number): Promise<Map<bigint, MemberHash>> {
-  const others = world.machine.membership.members.filter(({ ID }) => ID !== world.selfId);
-  const answers = await Promise.all(others.map((member) => ask(world, member, revision)));
-  return new Map(answers.flatMap((answer, i) => (answer === undefined ? [] : [[others[i]!.ID, answer] as const])));
+async function fetchPeerHashes(deps: CorruptionCheckDeps, revision: number): Promise<Map<bigint, MemberHash>> {
+  const others = deps.machine.membership.members.filter(({ ID }) => ID !== deps.selfId);
+  const responses = await Promise.all(others.map((member) => fetchPeerHash(deps, member, revision)));
+  return new Map(responses.flatMap((answer, i) => (answer === undefined ? [] : [[others[i]!.ID, answer] as const])));
 }
 
-async function ask(
-  world: CorruptionWorld,
+async function fetchPeerHash(
+  deps: CorruptionCheckDeps,
   { peerURLs, ID }: Member,
   revision: number,
 ): Promise<MemberHash | undefined> {
   try {
-    return await Promise.any(peerURLs.map((url) => world.askHash(url, revision, ASK_TIMEOUT_MS)));
+    return await Promise.any(peerURLs.map((url) => deps.askHash(url, revision, FETCH_TIMEOUT_MS)));
   } catch (error) {
     const { errors } = error as AggregateError;
-    world.log.warn({ member: ID.toString(16), error: errors[0] }, "cannot fetch a member's data hash");
+    deps.log.warn({ member: ID.toString(16), error: errors[0] }, "cannot fetch a member's data hash");
     return undefined;
   }
 }
 
-function raise(world: CorruptionWorld, memberID: bigint): Promise<void> {
+function raiseCorruptAlarm(deps: CorruptionCheckDeps, memberID: bigint): Promise<void> {
   const { CORRUPT } = AlarmType.values;
-  if (world.machine.alarms.of(memberID, CORRUPT) !== undefined) return Promise.resolve();
-  world.log.error(
+  if (deps.machine.alarms.find(memberID, CORRUPT) !== undefined) return Promise.resolve();
+  deps.log.error(
     { member: memberID.toString(16) },
     memberID === UNKNOWN_MEMBER
       ? 'CORRUPT: members have inconsistent data and no majority agrees. Writes are rejected until the alarm is disarmed'
@@ -159,8 +166,8 @@ function raise(world: CorruptionWorld, memberID: bigint): Promise<void> {
   );
   const alarm = { action: AlarmAction.values.ACTIVATE, memberID, alarm: CORRUPT, automatic: false };
   return new Promise((resolve) => {
-    world.node.propose({ alarm }, (result) => {
-      if (result instanceof RosterError) world.log.error({ error: result }, 'cannot raise the CORRUPT alarm');
+    deps.node.propose({ alarm }, (result) => {
+      if (result instanceof RosterError) deps.log.error({ error: result }, 'cannot raise the CORRUPT alarm');
       resolve();
     });
   });

@@ -14,12 +14,12 @@ export const QUIET_TURN_MS = 0.25;
 
 const REAL_CLOCK: IdleClock = { nowMs: () => performance.now(), immediate: setImmediate, later: setTimeout };
 
-export class IdleTurns {
+export class IdleScheduler {
   readonly #clock: IdleClock;
   #tasks: (() => void)[] = [];
   #scheduled = false;
   /** Time spent on background work since the last pause. */
-  #heldMs = 0;
+  #busyMs = 0;
 
   constructor(clock = REAL_CLOCK) {
     this.#clock = clock;
@@ -34,14 +34,14 @@ export class IdleTurns {
     this.#tasks.push(task);
     if (this.#scheduled) return;
     this.#scheduled = true;
-    const beganMs = this.#clock.nowMs();
+    const startMs = this.#clock.nowMs();
     this.#clock.immediate(() => {
-      const heldMs = this.#heldMs;
-      if (this.#clock.nowMs() - beganMs < QUIET_TURN_MS) this.#heldMs = 0;
+      const busyMs = this.#busyMs;
+      if (this.#clock.nowMs() - startMs < QUIET_TURN_MS) this.#busyMs = 0;
       // Timers wait for at least one millisecond.
-      else if (heldMs >= 1) {
-        this.#heldMs = 0;
-        this.#clock.later(() => this.#run(), heldMs);
+      else if (busyMs >= 1) {
+        this.#busyMs = 0;
+        this.#clock.later(() => this.#run(), busyMs);
         return;
       }
       this.#run();
@@ -52,8 +52,8 @@ export class IdleTurns {
     const tasks = this.#tasks;
     this.#tasks = [];
     this.#scheduled = false;
-    const beganMs = this.#clock.nowMs();
+    const startMs = this.#clock.nowMs();
     for (const task of tasks) task();
-    this.#heldMs += this.#clock.nowMs() - beganMs;
+    this.#busyMs += this.#clock.nowMs() - startMs;
   }
 }

@@ -13,14 +13,14 @@ import type { DiskSpace } from '../../storage/disk/disk-space.ts';
 /** etcd's default, used for --quota-backend-bytes 0. */
 export const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
 /** An automatic alarm clears below this fraction of the quota, so that it does not flap with every request. */
-export const QUOTA_CLEAR_PART = 0.9;
+export const QUOTA_CLEAR_RATIO = 0.9;
 /** Fractions of the quota at which a warning is logged. */
-const WARN_PARTS = [0.8, 0.9] as const;
+const WARN_RATIOS = [0.8, 0.9] as const;
 /**
  * Minimum interval between leadership transfers caused by a full disk, because the other members' disks may be full
  * too.
  */
-const HANDOVER_INTERVAL_MS = 60_000;
+const TRANSFER_INTERVAL_MS = 60_000;
 
 const { ACTIVATE, DEACTIVATE } = AlarmAction.values;
 const { NOSPACE } = AlarmType.values;
@@ -59,11 +59,11 @@ export class Quota implements SpaceQuota {
   /** Whether a proposal is in flight. */
   #busy = false;
   #waiting: (() => void)[] = [];
-  #handedOverMs = Number.NEGATIVE_INFINITY;
+  #lastTransferMs = Number.NEGATIVE_INFINITY;
   /** Whether the alarm was raised for a full disk rather than for the quota. */
   #raisedForDisk = false;
   /** Index into WARN_RATIOS of the last warning; -1 for none. */
-  #warned = -1;
+  #lastWarningIndex = -1;
 
   constructor(options: QuotaOptions) {
     this.#options = options;
@@ -85,7 +85,7 @@ export class Quota implements SpaceQuota {
   }
 
   raise(done: () => void): void {
-    if (this.#raised !== undefined || this.isDiskFull) done();
+    if (this.#activeAlarm !== undefined || this.isDiskFull) done();
     else {
       this.#waiting.push(done);
       this.#propose(ACTIVATE);
@@ -96,22 +96,22 @@ export class Quota implements SpaceQuota {
    * Raises the alarm when needed and clears alarms that were raised automatically. Must be called several times a
    * second.
    */
-  look(): void {
+  tick(): void {
     this.#warn();
     const { manualDisarm, node } = this.#options;
     if (this.#busy || node.status().leader === 0n) return;
-    const raised = this.#raised;
+    const raised = this.#activeAlarm;
     const isFull = this.isDiskFull;
     if (raised === undefined) {
       if (!this.#fitsQuota(0)) this.#propose(ACTIVATE);
-      else if (isFull && node.status().isLeader) this.#handOver();
-    } else if (raised.automatic && !manualDisarm && !isFull && this.usedPart < this.#clearPart) {
+      else if (isFull && node.status().isLeader) this.#transferLeadership();
+    } else if (raised.automatic && !manualDisarm && !isFull && this.usedPart < this.#clearRatio) {
       this.#propose(DEACTIVATE);
     }
   }
 
-  get #clearPart(): number {
-    return this.#raisedForDisk ? 1 : QUOTA_CLEAR_PART;
+  get #clearRatio(): number {
+    return this.#raisedForDisk ? 1 : QUOTA_CLEAR_RATIO;
   }
 
   get isDiskFull(): boolean {
@@ -122,22 +122,22 @@ export class Quota implements SpaceQuota {
    * Transfers leadership so that the cluster can keep accepting writes. If no member takes over, raises the alarm
    * instead.
    */
-  #handOver(): void {
+  #transferLeadership(): void {
     const { node } = this.#options;
     const nowMs = performance.now();
-    if (nowMs - this.#handedOverMs < HANDOVER_INTERVAL_MS) {
+    if (nowMs - this.#lastTransferMs < TRANSFER_INTERVAL_MS) {
       this.#propose(ACTIVATE);
       return;
     }
-    this.#handedOverMs = nowMs;
+    this.#lastTransferMs = nowMs;
     this.#busy = true;
     node.transferToSuccessor(() => {
       this.#busy = false;
     });
   }
 
-  get #raised(): { readonly automatic: boolean } | undefined {
-    return this.#options.machine.alarms.of(this.#options.memberId, NOSPACE);
+  get #activeAlarm(): { readonly automatic: boolean } | undefined {
+    return this.#options.machine.alarms.find(this.#options.memberId, NOSPACE);
   }
 
   #propose(action: number): void {
@@ -162,17 +162,17 @@ export class Quota implements SpaceQuota {
   }
 
   #warn(): void {
-    const part = this.usedPart;
-    const reached = WARN_PARTS.findLastIndex((warnPart) => part >= warnPart);
+    const ratio = this.usedPart;
+    const reached = WARN_RATIOS.findLastIndex((threshold) => ratio >= threshold);
     // Hysteresis: usage must drop clearly below the threshold first, so that a store hovering around it does not flood
     // the log.
-    if (reached < this.#warned && part >= WARN_PARTS[this.#warned]! - 0.05) return;
-    if (reached > this.#warned) {
+    if (reached < this.#lastWarningIndex && ratio >= WARN_RATIOS[this.#lastWarningIndex]! - 0.05) return;
+    if (reached > this.#lastWarningIndex) {
       this.#options.log.warn(
         { 'used-bytes': this.#options.machine.usedBytes, 'quota-bytes': this.bytesMax },
-        `${Math.floor(part * 100)}% of the storage quota is in use`,
+        `${Math.floor(ratio * 100)}% of the storage quota is in use`,
       );
     }
-    this.#warned = reached;
+    this.#lastWarningIndex = reached;
   }
 }

@@ -4,11 +4,11 @@
  */
 export class TurnScheduler {
   #isCollecting = false;
-  #due: (() => void) | undefined;
+  #pendingTurn: (() => void) | undefined;
 
   /** The node schedules one turn at a time. */
   readonly schedule = (turn: () => void): void => {
-    if (this.#isCollecting) this.#due = turn;
+    if (this.#isCollecting) this.#pendingTurn = turn;
     else setImmediate(turn);
   };
 
@@ -17,8 +17,8 @@ export class TurnScheduler {
     this.#isCollecting = true;
     work();
     this.#isCollecting = false;
-    const turn = this.#due;
-    this.#due = undefined;
+    const turn = this.#pendingTurn;
+    this.#pendingTurn = undefined;
     turn?.();
   };
 }

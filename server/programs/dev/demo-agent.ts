@@ -6,7 +6,7 @@ import type { Credentials } from '../../../client/transport/login.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../../registrator/agent/overrides.ts';
-import { sourcesOfApi } from '../../../registrator/cli/flags/api-flags.ts';
+import { createApiSourcesFromFlags } from '../../../registrator/cli/flags/api-flags.ts';
 import { openServers } from '../../../registrator/cli/startup/open-servers.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { ServiceChange } from '../../../registrator/service/service.ts';
@@ -65,7 +65,7 @@ export async function startDemoAgent(options: DemoAgentOptions): Promise<DemoAge
     consulKvWrites: true,
     dnsDomain: 'roster',
   };
-  const api = sourcesOfApi(flags)!;
+  const api = createApiSourcesFromFlags(flags)!;
   const layouts = LAYOUTS.map(parseLayout);
   const settings = { hostname: hostname(), files, layouts, onChange, api };
   const { agent, close: closeAgent } = await startWithOverrides(client, settings);

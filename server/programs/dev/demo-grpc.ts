@@ -9,7 +9,7 @@ import { rpc } from '../../../core/rpc/rpc.ts';
 import { message, string } from '../../../core/wire/schema.ts';
 import { unary } from '../../../lib/grpc/call/service.ts';
 import { Http2Connection } from '../../../lib/grpc/http2/connection.ts';
-import { grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { createGrpcHandler } from '../../../lib/grpc/server/server.ts';
 import { startListening } from '../../../lib/host/listen.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
@@ -37,7 +37,7 @@ export interface DemoGrpc {
 
 /** Returns undefined if the gRPC packages are missing, as they are in a packaged install. */
 export async function startDemoGrpc(client: Client, { folder, servicesDir }: Workspace): Promise<DemoGrpc | undefined> {
-  const packages = whereGrpcIs();
+  const packages = resolveGrpcPackage();
   if (packages === undefined) return undefined;
   const greeters = await Promise.all(['greeter-1', 'greeter-2'].map(startGreeter));
   const definitions = greeters.map(
@@ -54,7 +54,7 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
   await writeFile(join(folder, 'xds.json'), `${JSON.stringify(bootstrap, null, 2)}\n`);
   await writeFile(join(folder, 'greeter.proto'), SCHEMA);
   const script = join(folder, 'greet.mjs');
-  await writeFile(script, callerOf(folder, packages));
+  await writeFile(script, formatClientScript(folder, packages));
   return {
     script,
     async close() {
@@ -66,7 +66,7 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
 }
 
 /** Returns a file path from which the gRPC packages can be resolved. */
-function whereGrpcIs(): string | undefined {
+function resolveGrpcPackage(): string | undefined {
   if (isExecutable()) return undefined;
   try {
     return createRequire(import.meta.url).resolve('@grpc/grpc-js-xds');
@@ -77,7 +77,7 @@ function whereGrpcIs(): string | undefined {
 
 async function startGreeter(name: string): Promise<{ name: string; port: number; close: () => void }> {
   const method = unary(GREET, (_call, { text }, done) => done({ text: `hello ${text}, this is ${name}` }));
-  const onStream = grpcHandler([method], {
+  const onStream = createGrpcHandler([method], {
     maxRequestBytes: 64 * 1024,
     onBug(error) {
       throw error;
@@ -99,7 +99,7 @@ async function startGreeter(name: string): Promise<{ name: string; port: number;
 }
 
 /** Returns the client script's source. Users may read it and use it as a starting point. */
-function callerOf(folder: string, packages: string): string {
+function formatClientScript(directory: string, packages: string): string {
   return `// Calls the greeter service. gRPC discovers its instances through the xDS server in xds.json.
 import { createRequire } from 'node:module';
 import { setTimeout } from 'node:timers/promises';
@@ -109,9 +109,9 @@ const { credentials, loadPackageDefinition } = require('@grpc/grpc-js');
 const { register } = require('@grpc/grpc-js-xds');
 const { loadSync } = require('@grpc/proto-loader');
 
-process.env.GRPC_XDS_BOOTSTRAP = ${JSON.stringify(join(folder, 'xds.json'))};
+process.env.GRPC_XDS_BOOTSTRAP = ${JSON.stringify(join(directory, 'xds.json'))};
 register();
-const { demo } = loadPackageDefinition(loadSync(${JSON.stringify(join(folder, 'greeter.proto'))}));
+const { demo } = loadPackageDefinition(loadSync(${JSON.stringify(join(directory, 'greeter.proto'))}));
 const client = new demo.Greeter('xds:///greeter', credentials.createInsecure());
 for (let i = 0; i < 6; i++) {
   await new Promise((done) => {

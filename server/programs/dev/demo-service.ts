@@ -11,15 +11,15 @@ export type DemoMessage = { readonly port: number } | { readonly greeting: strin
 /** Reports the port to the parent process, and exits when the parent does. */
 export async function runDemoService(env: NodeJS.ProcessEnv): Promise<void> {
   const { DEMO_NAME: name = 'demo', DEMO_PORT: port, DEMO_STORE: store = '' } = env;
-  const tell = (message: DemoMessage) => void process.send?.(message);
+  const notifyParent = (message: DemoMessage) => void process.send?.(message);
   process.on('disconnect', () => process.exit());
   // Ctrl-C signals the whole process group, but the parent decides when its services stop.
   process.on('SIGINT', () => {});
   const client = connect({ endpoints: [store] });
   const config = await client.config<DemoOptions>(CONFIGURATION, { instance: name });
-  config.on('change', ({ greeting }) => tell({ greeting }));
+  config.on('change', ({ greeting }) => notifyParent({ greeting }));
   const server = createServer((_request, response) => {
     response.end(`${config.value.greeting} from ${name} (pid ${process.pid})\n`);
   });
-  server.listen(Number(port), '127.0.0.1', () => tell({ port: (server.address() as { port: number }).port }));
+  server.listen(Number(port), '127.0.0.1', () => notifyParent({ port: (server.address() as { port: number }).port }));
 }

@@ -1,6 +1,6 @@
 /** The demo services of `roster dev`: child processes that can be stopped and restarted on the same port. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { rosterCommand } from '../../config/package-files.ts';
+import { resolveRosterCommand } from '../../config/package-files.ts';
 import type { DemoMessage } from './demo-service.ts';
 
 export interface DemoService {
@@ -43,11 +43,11 @@ export class DemoServices {
 
   /** Starts a service, reusing its previous port if it has one. Resolves once the service is listening. */
   async start(name: string): Promise<void> {
-    const before = this.#services.get(name);
-    if (before?.child !== undefined) return;
-    const [program, ...args] = rosterCommand();
+    const previous = this.#services.get(name);
+    if (previous?.child !== undefined) return;
+    const [program, ...args] = resolveRosterCommand();
     const child = spawn(program, [...args, 'demo-service'], {
-      env: { ...process.env, DEMO_NAME: name, DEMO_PORT: String(before?.port ?? 0), DEMO_STORE: this.#store },
+      env: { ...process.env, DEMO_NAME: name, DEMO_PORT: String(previous?.port ?? 0), DEMO_STORE: this.#store },
       // stdin stays with `roster dev`, which reads keypresses.
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });
@@ -76,9 +76,9 @@ export class DemoServices {
     const running = [...this.#services.values()].flatMap(({ child }) => (child === undefined ? [] : [child]));
     await Promise.all(
       running.map((child) => {
-        const gone = new Promise((resolve) => child.once('exit', resolve));
+        const exited = new Promise((resolve) => child.once('exit', resolve));
         child.kill('SIGKILL');
-        return gone;
+        return exited;
       }),
     );
   }

@@ -1,8 +1,8 @@
 /** The commands that `roster dev` suggests. Each step must work after the previous ones. */
 
 import { join } from 'node:path';
-import { shellWord } from '../../../core/util/shell-words.ts';
-import { rosterCommand } from '../../config/package-files.ts';
+import { quoteShellWord } from '../../../core/util/shell-words.ts';
+import { resolveRosterCommand } from '../../config/package-files.ts';
 import { CONFIGURATION } from './demo-config.ts';
 import type { DemoService } from './demo-services.ts';
 
@@ -23,11 +23,11 @@ type Step = readonly [title: string, ...commands: string[]];
 export function formatSteps({ url, consulPort, upstreams, services, grpcClient }: StepOptions): string {
   const [first, second] = services as readonly [DemoService, DemoService];
   const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
-  const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(shellWord).join(' ');
+  const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quoteShellWord).join(' ');
   const steps: Step[] = [
     [
       'Point rosterctl at the demo, and list the web instances.',
-      `alias rosterctl=${shellWord(rosterctl)}`,
+      `alias rosterctl=${quoteShellWord(rosterctl)}`,
       'rosterctl service get web',
     ],
     [
@@ -44,7 +44,7 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     [
       `Stop ${first.name}. Roster detects the failure and updates the nginx upstream.`,
       `kill ${first.pid}`,
-      `cat ${shellWord(upstreams)}`,
+      `cat ${quoteShellWord(upstreams)}`,
     ],
     [
       'Find the healthy instance through the Consul API.',
@@ -52,7 +52,7 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     ],
   ];
   if (grpcClient !== undefined) {
-    steps.push(['Call a gRPC service by its name, xds:///greeter.', `node ${shellWord(grpcClient)}`]);
+    steps.push(['Call a gRPC service by its name, xds:///greeter.', `node ${quoteShellWord(grpcClient)}`]);
   }
   const blocks = steps.map(([title, ...commands], i) => [`${i + 1}. ${title}`, ...commands].join('\n     '));
   return `Try these steps in another terminal:\n\n${blocks.join('\n\n')}`;
@@ -62,6 +62,6 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
  * Avoids `npx rosterctl`, which would fetch a package of that name from npm when run outside this package's directory.
  */
 function findRosterctl(): string[] {
-  const [, main] = rosterCommand();
+  const [, main] = resolveRosterCommand();
   return main === undefined ? ['rosterctl'] : ['node', join(main, '../../ctl/main.js')];
 }

@@ -4,14 +4,14 @@
  */
 
 import { readFile } from 'node:fs/promises';
-import { agentName } from '../../../client/etcd/author-name.ts';
+import { formatAgentAuthor } from '../../../client/etcd/author-name.ts';
 import { Client } from '../../../client/etcd/client.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
 import { tryPort } from '../../../lib/host/free-port.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { aborted } from '../../../lib/host/wait.ts';
+import { waitForAbort } from '../../../lib/host/wait.ts';
 import { DEMO_MEMBER } from '../../../model/demo.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { NAME_KEY } from '../../../model/store-name.ts';
@@ -34,23 +34,23 @@ const SERVICES = { 'web-1': 'blue', 'web-2': 'green' } as const;
 /** Interval at which the renderer checks the rendered file. */
 const RECONCILE_INTERVAL_MS = 10_000;
 
-export type Say = (line: string) => void;
+export type PrintLine = (line: string) => void;
 
 /** Runs until `signal` is aborted. If a component fails to start, stops the rest and rejects. */
-export async function runDev(signal: AbortSignal, say: Say = console.log): Promise<void> {
+export async function runDev(signal: AbortSignal, print: PrintLine = console.log): Promise<void> {
   const closers: (() => Promise<unknown>)[] = [];
   try {
-    await start(signal, say, closers);
+    await start(signal, print, closers);
   } finally {
     // Restoring a closed terminal fails, but the remaining closers must still run.
     const failures: unknown[] = [];
     for (const close of closers.reverse()) await close().catch((error: unknown) => failures.push(error));
-    if (failures.length > 0 && !signal.aborted) say(`cannot clean up: ${failures.map(String).join('; ')}`);
+    if (failures.length > 0 && !signal.aborted) print(`cannot clean up: ${failures.map(String).join('; ')}`);
   }
 }
 
-async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unknown>)[]): Promise<void> {
-  const tell: Say = (line) => say(`${new Date().toTimeString().slice(0, 8)}  ${line}`);
+async function start(signal: AbortSignal, print: PrintLine, closers: (() => Promise<unknown>)[]): Promise<void> {
+  const logEvent: PrintLine = (line) => print(`${new Date().toTimeString().slice(0, 8)}  ${line}`);
   const workspace = await createWorkspace();
   closers.push(() => workspace.remove());
 
@@ -81,13 +81,14 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   closers.push(() => server.stop());
 
   // The console lists changes by any other author as user activity.
-  const client = new Client({ endpoints: [url], author: agentName('registrator') });
+  const client = new Client({ endpoints: [url], author: formatAgentAuthor('registrator') });
   closers.push(async () => client.close());
   await client.put(NAME_KEY, 'demo');
   await publishReleases(url);
   const demo = new DemoServices(SERVICES, url, {
-    onExit: (name) => tell(`process exited      ${name}`),
-    onGreeting: (name, greeting) => tell(`config applied      ${name}: greeting=${JSON.stringify(greeting ?? null)}`),
+    onExit: (name) => logEvent(`process exited      ${name}`),
+    onGreeting: (name, greeting) =>
+      logEvent(`config applied      ${name}: greeting=${JSON.stringify(greeting ?? null)}`),
   });
   closers.push(() => demo.close());
   for (const name of Object.keys(SERVICES)) await demo.start(name);
@@ -96,11 +97,11 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   const grpc = await startDemoGrpc(client, workspace);
   if (grpc !== undefined) closers.push(grpc.close);
 
-  introduce(say, url, workspace);
-  if (port !== PREFERRED_PORT) say(`Port ${PREFERRED_PORT} is in use, so the demo listens on port ${port}.\n`);
+  printIntro(print, url, workspace);
+  if (port !== PREFERRED_PORT) print(`Port ${PREFERRED_PORT} is in use, so the demo listens on port ${port}.\n`);
 
   const apiPort = await choosePort(CONSUL_PORT);
-  const onChange = (change: ServiceChange) => tell(describe(change));
+  const onChange = (change: ServiceChange) => logEvent(describeChange(change));
   const agent = await startDemoAgent({ url, client, files: workspace.servicesDir, apiPort, onChange });
   closers.push(() => agent.close());
   const registered = [agent.ready];
@@ -109,13 +110,13 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
     closers.push(() => sample.close());
     registered.push(sample.ready);
   }
-  await Promise.race([Promise.all(registered), aborted(signal)]);
+  await Promise.race([Promise.all(registered), waitForAbort(signal)]);
 
-  let rendered = () => {};
+  let markRendered = () => {};
   const firstServices = new Promise<void>((resolve) => {
-    rendered = resolve;
+    markRendered = resolve;
   });
-  const rendererClient = new Client({ endpoints: [url], author: agentName('confd') });
+  const rendererClient = new Client({ endpoints: [url], author: formatAgentAuthor('confd') });
   closers.push(async () => rendererClient.close());
   const rendering = workspace.renderers.map(({ host, confDir }) => {
     // The console shows the state of the templates.
@@ -134,9 +135,9 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
       hooks: {
         onRender({ dest }) {
           if (dest !== workspace.upstreams) return;
-          void show(tell, say, dest).then(rendered);
+          void printRenderedFile(logEvent, print, dest).then(markRendered);
         },
-        onFailure: ({ stage, message }) => tell(`${stage} failed  ${message}`),
+        onFailure: ({ stage, message }) => logEvent(`${stage} failed  ${message}`),
       },
     });
     const stop = new AbortController();
@@ -149,21 +150,21 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
   });
 
   // Suggests commands only once the first services are in the rendered file.
-  await Promise.race([firstServices, aborted(signal)]);
+  await Promise.race([firstServices, waitForAbort(signal)]);
   if (signal.aborted) return;
   const { upstreams } = workspace;
-  say(`\n${formatSteps({ url, consulPort: apiPort, upstreams, services: demo.list(), grpcClient: grpc?.script })}\n`);
-  if (process.stdin.isTTY) say('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
-  say(`Open the console at ${url}/console/\n`);
-  closers.push(toggleByKeys(demo, tell));
+  print(`\n${formatSteps({ url, consulPort: apiPort, upstreams, services: demo.list(), grpcClient: grpc?.script })}\n`);
+  if (process.stdin.isTTY) print('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
+  print(`Open the console at ${url}/console/\n`);
+  closers.push(bindToggleKeys(demo, logEvent));
 
-  const failure = await Promise.race([aborted(signal), server.ended, ...rendering]);
+  const failure = await Promise.race([waitForAbort(signal), server.ended, ...rendering]);
   if (failure instanceof Error) throw failure;
-  say('\nStopping the demo.');
+  print('\nStopping the demo.');
 }
 
-function introduce(say: Say, url: string, workspace: Workspace): void {
-  say(`Roster demo: a store, agents and renderers in one process. The web service has
+function printIntro(print: PrintLine, url: string, workspace: Workspace): void {
+  print(`Roster demo: a store, agents and renderers in one process. The web service has
 two real instances; services tagged "sample" and their hosts are simulated.
 Press Ctrl-C to stop the demo and remove its files.
 
@@ -178,22 +179,22 @@ Press Ctrl-C to stop the demo and remove its files.
 const STATE_NAMES: Readonly<Record<string, string>> = { up: 'healthy', failing: 'unhealthy' };
 
 /** Changes come from the `json` layout, which also includes unhealthy services. */
-function describe({ kind, service }: ServiceChange): string {
+function describeChange({ kind, service }: ServiceChange): string {
   const { name, id, state, tags } = service;
   const health = kind === 'down' ? 'removed' : (STATE_NAMES[state] ?? state);
   const tagList = tags.length === 0 ? '' : `, tags: ${tags.join(', ')}`;
   return `instance ${health.padEnd(9)}  ${name}/${id} at ${formatEndpoint(service)}${tagList}`;
 }
 
-async function show(tell: Say, say: Say, dest: string): Promise<void> {
+async function printRenderedFile(logEvent: PrintLine, print: PrintLine, dest: string): Promise<void> {
   // The next change may have replaced or removed the file already; it prints its own message.
   const text = await readFile(dest, 'utf8').catch(() => '');
-  tell(`file rendered       ${dest}`);
-  say(text.trimEnd().replace(/^/gm, '          | '));
+  logEvent(`file rendered       ${dest}`);
+  print(text.trimEnd().replace(/^/gm, '          | '));
 }
 
 /** On a terminal, the digit keys stop and start the services. Returns a function that restores the terminal. */
-function toggleByKeys(demo: DemoServices, tell: Say): () => Promise<void> {
+function bindToggleKeys(demo: DemoServices, logEvent: PrintLine): () => Promise<void> {
   const { stdin } = process;
   if (!stdin.isTTY) return async () => {};
   const onKey = (data: Buffer) => {
@@ -202,7 +203,7 @@ function toggleByKeys(demo: DemoServices, tell: Say): () => Promise<void> {
     if (key === '\x03' || key === 'q') process.kill(process.pid, 'SIGINT');
     else if (service === undefined) return;
     else if (service.pid !== undefined) demo.stop(service.name);
-    else demo.start(service.name).catch((error: Error) => tell(error.message));
+    else demo.start(service.name).catch((error: Error) => logEvent(error.message));
   };
   stdin.setRawMode(true);
   stdin.on('data', onKey);

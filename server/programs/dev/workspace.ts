@@ -61,39 +61,39 @@ const FILES = [
 
 /** Rejects with a RosterError if the directory cannot be created. */
 export async function createWorkspace(): Promise<Workspace> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-dev-')).catch((error: NodeJS.ErrnoException) => {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-dev-')).catch((error: NodeJS.ErrnoException) => {
     const text = `cannot create a directory in ${tmpdir()}: ${error.message}; set TMPDIR to a writable directory`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });
   });
-  const servicesDir = join(folder, 'services.d');
+  const servicesDir = join(directory, 'services.d');
   await mkdir(servicesDir);
-  const agents = SAMPLE_HOSTS.map(({ name }) => ({ host: name, files: join(folder, name, 'services.d') }));
+  const agents = SAMPLE_HOSTS.map(({ name }) => ({ host: name, files: join(directory, name, 'services.d') }));
   for (const [i, { files }] of agents.entries()) {
     await mkdir(files, { recursive: true });
     await writeFile(join(files, 'samples.toml'), formatSampleServices(i));
   }
-  const confDirOf = (host: string) => join(folder, host, 'confd');
+  const resolveConfDir = (host: string) => join(directory, host, 'confd');
   for (const { host, name, template, keys = [], hint = '' } of FILES) {
-    const confDir = confDirOf(host);
+    const confDir = resolveConfDir(host);
     for (const part of ['conf.d', 'templates']) await mkdir(join(confDir, part), { recursive: true });
     await writeFile(join(confDir, 'templates', `${name}.hbs`), template);
     const resource = `[template]
 src = "${name}.hbs"
-dest = ${JSON.stringify(join(folder, name))}
+dest = ${JSON.stringify(join(directory, name))}
 keys = ${JSON.stringify(keys)}
 ${hint}`;
     await writeFile(join(confDir, 'conf.d', `${parse(name).name}.toml`), resource);
   }
   return {
-    folder,
-    dataDir: join(folder, 'store'),
+    folder: directory,
+    dataDir: join(directory, 'store'),
     servicesDir,
     agents,
-    renderers: [...new Set(FILES.map(({ host }) => host))].map((host) => ({ host, confDir: confDirOf(host) })),
+    renderers: [...new Set(FILES.map(({ host }) => host))].map((host) => ({ host, confDir: resolveConfDir(host) })),
     definition: join(servicesDir, 'demo.toml'),
-    template: join(confDirOf(PROXY_HOST), 'templates', 'upstreams.conf.hbs'),
-    upstreams: join(folder, 'upstreams.conf'),
-    remove: () => rm(folder, { recursive: true, force: true }),
+    template: join(resolveConfDir(PROXY_HOST), 'templates', 'upstreams.conf.hbs'),
+    upstreams: join(directory, 'upstreams.conf'),
+    remove: () => rm(directory, { recursive: true, force: true }),
   };
 }
 

@@ -3,7 +3,7 @@
  * client can connect, but only on 127.0.0.1.
  */
 import { createServer } from 'node:net';
-import { namesCheck, wrong } from '../../../client/kv/call-options.ts';
+import { createOptionNameCheck, invalidOption } from '../../../client/kv/call-options.ts';
 import { startListening } from '../../../lib/host/listen.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
@@ -15,7 +15,7 @@ const HOST = '127.0.0.1';
 /** Another process may grab a port after it is chosen but before it is bound. */
 const ATTEMPTS_MAX = 5;
 /** Short timeouts are safe here: members in one process stall together, so they do not mistake each other for dead. */
-const CLUSTER_TIMES: Flags = { 'heartbeat-interval': 20, 'election-timeout': 200 };
+const CLUSTER_TIMING_FLAGS: Flags = { 'heartbeat-interval': 20, 'election-timeout': 200 };
 
 /** `roster serve` flags without the leading dashes, such as `{ 'max-txn-ops': 500 }`. */
 export type Flags = Readonly<Record<string, string | number | boolean>>;
@@ -51,14 +51,20 @@ export interface EmbeddedCluster extends AsyncDisposable {
 }
 
 /** Rejects unknown option names, because a typo could silently select a different data directory. */
-const checkNode = namesCheck<NodeOptions>({ dataDir: 'data', port: 'data', flags: 'data' }, { dataDir: ['path'] });
-const checkCluster = namesCheck<ClusterOptions>({ size: 'data', flags: 'data' }, { size: ['members', 'nodes'] });
+const checkNode = createOptionNameCheck<NodeOptions>(
+  { dataDir: 'data', port: 'data', flags: 'data' },
+  { dataDir: ['path'] },
+);
+const checkCluster = createOptionNameCheck<ClusterOptions>(
+  { size: 'data', flags: 'data' },
+  { size: ['members', 'nodes'] },
+);
 
 /** Starts a single-member cluster. Resolves once it is serving clients. */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
   checkNode('startNode', options);
   const { dataDir = IN_MEMORY, port, flags = {} } = options;
-  if (port !== undefined && !(Number(port) >= 0 && Number(port) <= 65_535)) throw wrong('port', 'a port', port);
+  if (port !== undefined && !(Number(port) >= 0 && Number(port) <= 65_535)) throw invalidOption('port', 'a port', port);
   return withFreePorts(port === undefined ? 1 : 0, ([free]) => {
     // No other member will join.
     const peers = { 'listen-peer-urls': `http://${HOST}:0` };
@@ -70,18 +76,22 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
 export async function startCluster(options: ClusterOptions = {}): Promise<EmbeddedCluster> {
   checkCluster('startCluster', options);
   const { size = 3, flags = {} } = options;
-  if (!Number.isInteger(size) || size < 1) throw wrong('size', 'a positive integer', size);
+  if (!Number.isInteger(size) || size < 1) throw invalidOption('size', 'a positive integer', size);
   return withFreePorts(2 * size, async (ports) => {
-    const places = Array.from({ length: size }, (_, index) => ({
+    const specs = Array.from({ length: size }, (_, index) => ({
       name: `m${index + 1}`,
       port: ports[index]!,
       peerUrl: `http://${HOST}:${ports[size + index]}`,
     }));
-    const all = places.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
+    const initialCluster = specs.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
     const starts = await Promise.allSettled(
-      places.map(({ name, port, peerUrl }) => {
-        const peers = { 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl, 'initial-cluster': all };
-        return startMember(name, port, IN_MEMORY, { ...CLUSTER_TIMES, ...peers, ...flags });
+      specs.map(({ name, port, peerUrl }) => {
+        const peers = {
+          'listen-peer-urls': peerUrl,
+          'initial-advertise-peer-urls': peerUrl,
+          'initial-cluster': initialCluster,
+        };
+        return startMember(name, port, IN_MEMORY, { ...CLUSTER_TIMING_FLAGS, ...peers, ...flags });
       }),
     );
     const members = starts.flatMap((start) => (start.status === 'fulfilled' ? [start.value] : []));
@@ -98,7 +108,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Embedd
   });
 }
 
-async function startMember(name: string, port: number, dataDir: string, more: Flags): Promise<EmbeddedNode> {
+async function startMember(name: string, port: number, dataDir: string, extraFlags: Flags): Promise<EmbeddedNode> {
   const endpoint = `${HOST}:${port}`;
   const url = `http://${endpoint}`;
   const flags: Flags = {
@@ -107,7 +117,7 @@ async function startMember(name: string, port: number, dataDir: string, more: Fl
     'listen-client-urls': url,
     'advertise-client-urls': url,
     'log-level': 'error',
-    ...more,
+    ...extraFlags,
   };
   const values = readServeFlags(
     Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
@@ -123,7 +133,7 @@ async function startMember(name: string, port: number, dataDir: string, more: Fl
 async function withFreePorts<T>(count: number, start: (ports: number[]) => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await start(await freePorts(count));
+      return await start(await findFreePorts(count));
     } catch (error) {
       if (attempt === ATTEMPTS_MAX || count === 0 || !String(error).includes('EADDRINUSE')) throw error;
     }
@@ -131,7 +141,7 @@ async function withFreePorts<T>(count: number, start: (ports: number[]) => Promi
 }
 
 /** Keeps every port bound until all have been allocated, so that they are distinct. */
-async function freePorts(count: number): Promise<number[]> {
+async function findFreePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   const ports = await Promise.all(servers.map((server) => startListening(server, { host: HOST, port: 0 })));
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));

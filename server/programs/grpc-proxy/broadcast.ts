@@ -4,7 +4,7 @@
  */
 
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { encodedEvent } from '../../../core/watch/responses.ts';
+import { ensureEventEncoded } from '../../../core/watch/responses.ts';
 import type { Event, ResponseHeader, WatchResponse } from '../../../core/wire/messages.ts';
 
 /** A single client watch. */
@@ -53,7 +53,7 @@ export class Broadcast {
   }
 
   /** True if a receiver at `next` would miss nothing here and would not have to wait for older history. */
-  suits(next: number): boolean {
+  canServe(next: number): boolean {
     if (next === 0) return this.next === 0 || this.live;
     return this.next > 0 && (this.next === next || (this.live && this.next < next));
   }
@@ -65,7 +65,7 @@ export class Broadcast {
   }
 
   /** Called when the store confirms the watch. */
-  begun(upstreamId: bigint, header: ResponseHeader): void {
+  onCreated(upstreamId: bigint, header: ResponseHeader): void {
     this.upstreamId = upstreamId;
     this.header = header;
     if (this.next === 0) this.next = header.revision + 1;
@@ -74,7 +74,7 @@ export class Broadcast {
   }
 
   /** Called when the upstream stream breaks. The watch will be recreated at its current position. */
-  interrupted(): void {
+  onInterrupted(): void {
     this.upstreamId = undefined;
     this.live = false;
   }
@@ -100,7 +100,7 @@ export class Broadcast {
   }
 
   /** Called when the store has sent everything up to the header's revision. */
-  progressed(header: ResponseHeader): void {
+  onProgress(header: ResponseHeader): void {
     this.header = header;
     this.live = true;
     this.next = Math.max(this.next, header.revision + 1);
@@ -128,26 +128,26 @@ export class Broadcast {
 /** Caches an event list with and without previous values, so that each variant is built only once. */
 class EventVariants {
   readonly #events: readonly Event[];
-  readonly #several: boolean;
-  readonly #made = new Map<boolean, Event[]>();
+  readonly #isShared: boolean;
+  readonly #variants = new Map<boolean, Event[]>();
 
   /** If `isShared`, the events go to several receivers, so they are encoded once up front. */
-  constructor(events: readonly Event[], several: boolean) {
+  constructor(events: readonly Event[], isShared: boolean) {
     this.#events = events;
-    this.#several = several;
+    this.#isShared = isShared;
   }
 
   from(next: number, prevKv: boolean): Event[] {
-    const all = this.#made.get(prevKv) ?? this.#make(prevKv);
-    this.#made.set(prevKv, all);
+    const all = this.#variants.get(prevKv) ?? this.#build(prevKv);
+    this.#variants.set(prevKv, all);
     const first = all.findIndex(({ kv }) => kv!.mod_revision >= next);
     return first === 0 ? all : first === -1 ? [] : all.slice(first);
   }
 
-  #make(prevKv: boolean): Event[] {
+  #build(prevKv: boolean): Event[] {
     return this.#events.map((event) => {
-      const wanted = prevKv || event.prev_kv === undefined ? event : { ...event, prev_kv: undefined };
-      return this.#several ? encodedEvent(wanted) : wanted;
+      const variant = prevKv || event.prev_kv === undefined ? event : { ...event, prev_kv: undefined };
+      return this.#isShared ? ensureEventEncoded(variant) : variant;
     });
   }
 }

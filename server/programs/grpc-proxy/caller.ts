@@ -9,7 +9,7 @@ import { AUTHOR_HEADER, AUTHOR_TOKEN_HEADER, REASON_HEADER } from '../../../core
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 
 /** The metadata keys that etcd and Roster servers read. All others are dropped. */
-const FORWARDED = [
+const FORWARDED_METADATA = [
   'token',
   'authorization',
   'client-api-version',
@@ -20,9 +20,9 @@ const FORWARDED = [
 ] as const;
 
 /** The metadata to forward with a call. */
-export function metadataOf(call: CallContext): RequestMetadata {
+export function extractMetadata(call: CallContext): RequestMetadata {
   const metadata: Record<string, string> = {};
-  for (const name of FORWARDED) {
+  for (const name of FORWARDED_METADATA) {
     const value = call.metadata(name);
     if (value !== undefined) metadata[name] = value;
   }
@@ -36,8 +36,8 @@ export interface Caller {
   readonly metadata: RequestMetadata;
 }
 
-export function callerOf(call: CallContext): Caller {
-  const { token, authorization } = metadataOf(call);
+export function identifyCaller(call: CallContext): Caller {
+  const { token, authorization } = extractMetadata(call);
   const metadata = {
     ...(token === undefined ? {} : { token }),
     ...(authorization === undefined ? {} : { authorization }),
@@ -54,7 +54,7 @@ export function verifiesHistory(call: CallContext): boolean {
 }
 
 /** Returns a signal that aborts when the caller disconnects or its deadline passes. */
-export function signalOf(call: CallContext): AbortSignal {
+export function createCallSignal(call: CallContext): AbortSignal {
   const controller = new AbortController();
   call.onCancel(() => controller.abort());
   return controller.signal;
@@ -62,17 +62,17 @@ export function signalOf(call: CallContext): AbortSignal {
 
 /** Completes a call with the result of `work`. An unexpected error is a bug and is thrown. */
 export function settle<Res>(work: Promise<Res>, done: UnaryDone<Res>): void {
-  const run = async () => done(await work.catch(operational));
+  const run = async () => done(await work.catch(asOperationalError));
   void run();
 }
 
 /** Returns an operational error, and rethrows any other. */
-export function operational(error: unknown): RosterError {
+export function asOperationalError(error: unknown): RosterError {
   if (error instanceof RosterError) return error;
   throw error;
 }
 
 /** Creates the error for an exceeded proxy limit. */
-export function tooMany(what: string, limit: number): RosterError {
+export function proxyLimitError(what: string, limit: number): RosterError {
   return otherError(GrpcStatus.RESOURCE_EXHAUSTED, `grpc-proxy: too many ${what} (limit ${limit})`);
 }

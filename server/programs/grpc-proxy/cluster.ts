@@ -7,23 +7,23 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { settle } from './caller.ts';
-import { forwarded } from './forward.ts';
-import { proxyMember, type Registration } from './registration.ts';
+import { forwardUnary } from './forward.ts';
+import { createProxyMember, type Registration } from './registration.ts';
 
-export interface ClusterWorld {
+export interface ClusterProxyDeps {
   readonly upstream: Upstream;
   /** See --advertise-client-url. If empty, the real members are listed. */
   readonly advertised: string;
   readonly registration: Pick<Registration, 'members'> | undefined;
 }
 
-export function clusterMethods({ upstream, advertised, registration }: ClusterWorld): Method[] {
-  if (advertised === '') return [forwarded(upstream, rpcs.memberList)];
-  const own = proxyMember(hostname(), advertised);
-  const members = async () => {
+export function createClusterProxyMethods({ upstream, advertised, registration }: ClusterProxyDeps): Method[] {
+  if (advertised === '') return [forwardUnary(upstream, rpcs.memberList)];
+  const own = createProxyMember(hostname(), advertised);
+  const listMembers = async () => {
     const registered = await registration?.members();
     // No proxy is registered yet, so list at least this one.
     return { members: registered === undefined || registered.length === 0 ? [own] : registered };
   };
-  return [unary(rpcs.memberList, (_call, _request, done) => settle(members(), done))];
+  return [unary(rpcs.memberList, (_call, _request, done) => settle(listMembers(), done))];
 }

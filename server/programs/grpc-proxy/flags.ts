@@ -7,21 +7,21 @@ import {
   duration,
   durationOrOff,
   flag,
+  integer,
   list,
   literal,
   optionalUrls,
   text,
-  whole,
 } from '../../../lib/flags/values.ts';
 import { srvFlags } from '../../config/discovery-flags.ts';
-import { hostPort } from '../tcp-gateway/flags.ts';
+import { parseHostPort } from '../tcp-gateway/flags.ts';
 
 const UINT32_MAX = 0xffff_ffff;
 const MIB = 1024 * 1024;
 const YEARS_MAX = 100;
 
 /** Defines an etcd flag that is rejected, because silently ignoring it would mislead the operator. */
-function unsupported(initial: string, reason: string): Flag<string> {
+function unsupportedFlag(initial: string, reason: string): Flag<string> {
   return {
     initial,
     help: `not supported: ${reason}`,
@@ -35,7 +35,7 @@ function unsupported(initial: string, reason: string): Flag<string> {
 export const proxyFlags = {
   'listen-addr': text('127.0.0.1:23790', 'address to listen on, as host:port'),
   endpoints: { ...list('cluster endpoints, as host:port or URL'), initial: ['127.0.0.1:2379'] },
-  'endpoints-auto-sync-interval': unsupported('0', 'use --endpoints or --discovery-srv to set the endpoints'),
+  'endpoints-auto-sync-interval': unsupportedFlag('0', 'use --endpoints or --discovery-srv to set the endpoints'),
   'discovery-srv': {
     ...srvFlags['discovery-srv'],
     help: 'DNS domain to query for SRV records of the endpoints; overrides --endpoints',
@@ -52,12 +52,17 @@ export const proxyFlags = {
     'proxy address to return in member list responses (empty: return the cluster members)',
   ),
   'resolver-prefix': literal('', 'key prefix under which proxies register themselves in the store'),
-  'resolver-ttl': whole(0, 0, UINT32_MAX, "TTL of the proxy's registration, in seconds"),
+  'resolver-ttl': integer(0, 0, UINT32_MAX, "TTL of the proxy's registration, in seconds"),
   'cache-max-age': duration(1000, 0, 'maximum age of cached responses to serializable reads (0: disable the cache)'),
-  'cache-max-bytes': whole(64 * MIB, 0, Number.MAX_SAFE_INTEGER, 'maximum size of the read cache, in bytes'),
+  'cache-max-bytes': integer(64 * MIB, 0, Number.MAX_SAFE_INTEGER, 'maximum size of the read cache, in bytes'),
   'metrics-addr': optionalUrls('additional URLs that serve /metrics and /health'),
-  'max-send-bytes': whole(1.5 * MIB, 1, 64 * MIB, 'maximum request size, in bytes'),
-  'max-concurrent-streams': whole(10_000, 1, UINT32_MAX, 'maximum number of concurrent HTTP/2 streams per connection'),
+  'max-send-bytes': integer(1.5 * MIB, 1, 64 * MIB, 'maximum request size, in bytes'),
+  'max-concurrent-streams': integer(
+    10_000,
+    1,
+    UINT32_MAX,
+    'maximum number of concurrent HTTP/2 streams per connection',
+  ),
   'grpc-keepalive-min-time': durationOrOff(
     5000,
     'minimum interval between client pings; clients that ping more often are disconnected (0: no limit)',
@@ -83,7 +88,7 @@ export const proxyFlags = {
   ),
   'client-crl-file': text('', 'revocation list for client certificates (X.509 CRL, PEM or DER file)'),
   'auto-tls': flag(false, 'generate a self-signed certificate for client connections if --cert-file is not set'),
-  'self-signed-cert-validity': whole(1, 1, YEARS_MAX, 'validity period of the --auto-tls certificate, in years'),
+  'self-signed-cert-validity': integer(1, 1, YEARS_MAX, 'validity period of the --auto-tls certificate, in years'),
   'data-dir': literal('default.proxy', 'directory for the --auto-tls certificate'),
   'listen-cipher-suites': list('TLS 1.2 cipher suites for client connections, using Go names'),
   'tls-min-version': choice('TLS1.2', ['TLS1.2', 'TLS1.3'], 'minimum TLS version'),
@@ -92,11 +97,11 @@ export const proxyFlags = {
     false,
     'ensure that serializable reads never return an older revision than a previous read; disables the cache',
   ),
-  'experimental-leasing-prefix': unsupported('', 'with leasing, a disconnected proxy could serve stale values'),
+  'experimental-leasing-prefix': unsupportedFlag('', 'with leasing, a disconnected proxy could serve stale values'),
   debug: flag(false, 'same as --log-level debug'),
   'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),
   'log-format': choice('json', ['json', 'console'], "log format: 'json', or 'console' for human-readable output"),
-  'max-recv-bytes': whole(2 ** 31 - 1, 1, Number.MAX_SAFE_INTEGER, 'has no effect: response size is unlimited'),
+  'max-recv-bytes': integer(2 ** 31 - 1, 1, Number.MAX_SAFE_INTEGER, 'has no effect: response size is unlimited'),
   'dial-keepalive-time': duration(0, 0, 'has no effect: dead connections are always detected'),
   'dial-keepalive-timeout': duration(20_000, 0, 'has no effect: see --dial-keepalive-time'),
   'permit-without-stream': flag(false, 'has no effect: see --dial-keepalive-time'),
@@ -106,14 +111,14 @@ export const proxyFlags = {
 
 export type ProxyFlags = FlagValues<typeof proxyFlags>;
 
-const WITHOUT_EFFECT = Object.entries(proxyFlags)
+const IGNORED_FLAGS = Object.entries(proxyFlags)
   .filter(([, { help }]) => help.startsWith('has no effect'))
   .map(([name]) => name);
 
 /** Throws UsageError. `ignored` lists the flags that were set but have no effect. */
 export function readProxyFlags(args: readonly string[]): { flags: ProxyFlags; ignored: string[] } {
   const { values: flags, given } = parseFlags(proxyFlags, args, {});
-  hostPort(flags['listen-addr'], 'listen-addr');
+  parseHostPort(flags['listen-addr'], 'listen-addr');
   if (flags.endpoints.length === 0) throw new UsageError('--endpoints must list at least one member');
   for (const [cert, key] of [
     ['cert', 'key'],
@@ -136,5 +141,5 @@ export function readProxyFlags(args: readonly string[]): { flags: ProxyFlags; ig
     throw new UsageError('--trusted-ca-file requires --cert-file or --auto-tls; otherwise clients connect without TLS');
   }
   if (flags.debug) flags['log-level'] = 'debug';
-  return { flags, ignored: WITHOUT_EFFECT.filter((name) => given.has(name)).map((name) => `--${name}`) };
+  return { flags, ignored: IGNORED_FLAGS.filter((name) => given.has(name)).map((name) => `--${name}`) };
 }

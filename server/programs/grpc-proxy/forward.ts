@@ -5,26 +5,26 @@ import type { Rpc } from '../../../core/rpc/rpc.ts';
 import type { CallContext, Method, Responder, StreamHandler, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import { stream, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { metadataOf, operational, settle, signalOf } from './caller.ts';
+import { asOperationalError, createCallSignal, extractMetadata, settle } from './caller.ts';
 
 /**
  * Forwards a call with the caller's credentials, and cancels it when the caller disconnects. Rejects with a
  * RosterError.
  */
-export function callFor<Req extends object, Res extends object>(
+export function forwardCall<Req extends object, Res extends object>(
   upstream: Upstream,
   rpc: Rpc<Req, Res>,
   call: CallContext,
   request: Req,
 ): Promise<Res> {
-  return upstream.call(rpc, request, { metadata: metadataOf(call), signal: signalOf(call) });
+  return upstream.call(rpc, request, { metadata: extractMetadata(call), signal: createCallSignal(call) });
 }
 
-export function forwarded<Req extends object, Res extends object>(
+export function forwardUnary<Req extends object, Res extends object>(
   upstream: Upstream,
   rpc: Rpc<Req, Res>,
 ): UnaryMethod<Req, Res> {
-  return unary(rpc, (call, request, done) => settle(callFor(upstream, rpc, call, request), done));
+  return unary(rpc, (call, request, done) => settle(forwardCall(upstream, rpc, call, request), done));
 }
 
 /** Transforms requests and responses in transit. Returning a RosterError rejects the request. */
@@ -34,7 +34,7 @@ export interface Mapping<Req, Res> {
 }
 
 /** Forwards a server-streaming RPC. */
-export function forwardedStream<Req extends object, Res extends object>(
+export function forwardStream<Req extends object, Res extends object>(
   upstream: Upstream,
   rpc: Rpc<Req, Res>,
   mapping: Mapping<Req, Res>,
@@ -49,7 +49,7 @@ class ForwardedStream<Req extends object, Res extends object> implements StreamH
   readonly #call: CallContext;
   readonly #responder: Responder<Res>;
   #stream: Duplex<Req, Res> | undefined;
-  #over = false;
+  #isClosed = false;
 
   constructor(
     upstream: Upstream,
@@ -69,20 +69,20 @@ class ForwardedStream<Req extends object, Res extends object> implements StreamH
   message(request: Req): void {
     const mapped = this.#mapping.request(request);
     if (mapped instanceof Error) this.#end(mapped);
-    else void this.#run(mapped).catch((error: unknown) => this.#end(operational(error)));
+    else void this.#run(mapped).catch((error: unknown) => this.#end(asOperationalError(error)));
   }
 
   halfClose(): void {}
 
   cancel(): void {
-    this.#over = true;
+    this.#isClosed = true;
     this.#stream?.cancel();
   }
 
   async #run(request: Req): Promise<void> {
-    const call = { metadata: metadataOf(this.#call), signal: signalOf(this.#call) };
+    const call = { metadata: extractMetadata(this.#call), signal: createCallSignal(this.#call) };
     const { stream, endpoint } = await this.#upstream.stream(this.#rpc, call);
-    if (this.#over) {
+    if (this.#isClosed) {
       stream.cancel();
       return;
     }
@@ -91,14 +91,14 @@ class ForwardedStream<Req extends object, Res extends object> implements StreamH
       if (!this.#responder.send(this.#mapping.response(response))) stream.pause();
     });
     stream.on('end', () => this.#end());
-    stream.on('error', (error: Error) => this.#end(endpoint.errorOf(error)));
+    stream.on('error', (error: Error) => this.#end(endpoint.toRosterError(error)));
     stream.write(request);
     stream.end();
   }
 
   #end(error?: RosterError): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#responder.end(error);
   }
 }

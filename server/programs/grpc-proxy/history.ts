@@ -3,23 +3,26 @@ import { rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { settle } from './caller.ts';
-import { callFor, forwarded } from './forward.ts';
-import type { KvWorld } from './kv.ts';
+import { forwardCall, forwardUnary } from './forward.ts';
+import type { KvProxyDeps } from './kv.ts';
 
-export function historyMethods({ upstream, namespace }: Pick<KvWorld, 'upstream' | 'namespace'>): Method[] {
+export function createHistoryProxyMethods({
+  upstream,
+  namespace,
+}: Pick<KvProxyDeps, 'upstream' | 'namespace'>): Method[] {
   return [
     unary(rpcs.changes, (call, request, done) => {
       // Check here, because the store would not see an empty key once the namespace is prepended.
       if (request.key === '') return done(rosterError('EmptyKey'));
-      const work = callFor(upstream, rpcs.changes, call, namespace.changes(request));
+      const work = forwardCall(upstream, rpcs.changes, call, namespace.changes(request));
       settle(
-        work.then((response) => namespace.changesAnswer(response)),
+        work.then((response) => namespace.stripChangesResponse(response)),
         done,
       );
     }),
     unary(rpcs.authors, (call, request, done) =>
-      settle(callFor(upstream, rpcs.authors, call, namespace.authors(request)), done),
+      settle(forwardCall(upstream, rpcs.authors, call, namespace.authors(request)), done),
     ),
-    forwarded(upstream, rpcs.revisionAt),
+    forwardUnary(upstream, rpcs.revisionAt),
   ];
 }

@@ -6,7 +6,11 @@ import { scrape } from '../../api/monitoring/scrape.ts';
 import { ETCD_VERSION } from '../../config/version.ts';
 
 /** `health` resolves to the reason the store is unavailable, or '' if it is healthy. */
-export function proxyApps(metrics: Registry, health: () => Promise<string>, onBug: (error: Error) => void): ClientApps {
+export function createProxyApps(
+  metrics: Registry,
+  health: () => Promise<string>,
+  onBug: (error: Error) => void,
+): ClientApps {
   const app = new Hono();
   app.onError((error, c) => {
     onBug(error);

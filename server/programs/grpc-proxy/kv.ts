@@ -10,12 +10,12 @@ import { readOnlyTxn, rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { callerOf, settle } from './caller.ts';
-import { callFor, forwardedStream } from './forward.ts';
+import { identifyCaller, settle } from './caller.ts';
+import { forwardCall, forwardStream } from './forward.ts';
 import type { ReadCache } from './read-cache.ts';
 import type { Revisions } from './revisions.ts';
 
-export interface KvWorld {
+export interface KvProxyDeps {
   readonly upstream: Upstream;
   readonly namespace: Namespace;
   readonly cache: ReadCache;
@@ -24,74 +24,76 @@ export interface KvWorld {
   readonly ordered: boolean;
 }
 
-export function kvMethods(world: KvWorld): Method[] {
-  const { upstream, namespace, cache, revisions } = world;
+export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
+  const { upstream, namespace, cache, revisions } = deps;
   return [
     unary(rpcs.range, (call, request, done) => {
-      const asked = namespace.range(request);
-      if (asked instanceof RosterError) done(asked);
-      else settle(range(world, call, asked), done);
+      const namespaced = namespace.range(request);
+      if (namespaced instanceof RosterError) done(namespaced);
+      else settle(handleRange(deps, call, namespaced), done);
     }),
-    forwardedStream(upstream, rpcs.rangeStream, {
+    forwardStream(upstream, rpcs.rangeStream, {
       request: (request: m.RangeRequest) => namespace.range(request),
-      response: (response: m.RangeStreamResponse) => namespace.streamAnswer(response),
+      response: (response: m.RangeStreamResponse) => namespace.stripStreamResponse(response),
     }),
     unary(rpcs.put, (call, request, done) => {
-      const asked = namespace.put(request);
-      if (asked instanceof RosterError) return done(asked);
+      const namespaced = namespace.put(request);
+      if (namespaced instanceof RosterError) return done(namespaced);
       // Invalidate even after an error: a put that timed out may have been applied.
-      const work = callFor(upstream, rpcs.put, call, asked).finally(() => cache.changed(asked.key));
+      const work = forwardCall(upstream, rpcs.put, call, namespaced).finally(() => cache.invalidate(namespaced.key));
       settle(
-        work.then((response) => namespace.putAnswer(revisions.seen(response))),
+        work.then((response) => namespace.stripPutResponse(revisions.observe(response))),
         done,
       );
     }),
     unary(rpcs.deleteRange, (call, request, done) => {
-      const asked = namespace.deleteRange(request);
-      if (asked instanceof RosterError) return done(asked);
-      const work = callFor(upstream, rpcs.deleteRange, call, asked).finally(() =>
-        cache.changed(asked.key, asked.range_end),
+      const namespaced = namespace.deleteRange(request);
+      if (namespaced instanceof RosterError) return done(namespaced);
+      const work = forwardCall(upstream, rpcs.deleteRange, call, namespaced).finally(() =>
+        cache.invalidate(namespaced.key, namespaced.range_end),
       );
       settle(
-        work.then((response) => namespace.deleteAnswer(revisions.seen(response))),
+        work.then((response) => namespace.stripDeleteResponse(revisions.observe(response))),
         done,
       );
     }),
     unary(rpcs.txn, (call, request, done) => {
-      const asked = namespace.txn(request);
-      if (asked instanceof RosterError) return done(asked);
-      const rpc = isReadOnly(asked) ? readOnlyTxn : rpcs.txn;
-      const work = callFor(upstream, rpc, call, asked).finally(() => invalidateTxn(cache, asked));
+      const namespaced = namespace.txn(request);
+      if (namespaced instanceof RosterError) return done(namespaced);
+      const rpc = isReadOnly(namespaced) ? readOnlyTxn : rpcs.txn;
+      const work = forwardCall(upstream, rpc, call, namespaced).finally(() => invalidateTxn(cache, namespaced));
       settle(
-        work.then((response) => namespace.txnAnswer(revisions.seen(response))),
+        work.then((response) => namespace.stripTxnResponse(revisions.observe(response))),
         done,
       );
     }),
     unary(rpcs.compact, (call, request, done) => {
-      const work = callFor(upstream, rpcs.compact, call, request).finally(() => cache.compacted(request.revision));
+      const work = forwardCall(upstream, rpcs.compact, call, request).finally(() =>
+        cache.evictCompacted(request.revision),
+      );
       settle(
-        work.then((response) => revisions.seen(response)),
+        work.then((response) => revisions.observe(response)),
         done,
       );
     }),
   ];
 }
 
-async function range(world: KvWorld, call: CallContext, request: m.RangeRequest): Promise<m.RangeResponse> {
-  const { upstream, namespace, cache, revisions, ordered } = world;
-  const caller = callerOf(call);
+async function handleRange(deps: KvProxyDeps, call: CallContext, request: m.RangeRequest): Promise<m.RangeResponse> {
+  const { upstream, namespace, cache, revisions, ordered } = deps;
+  const caller = identifyCaller(call);
   const nowMs = performance.now();
   if (request.serializable && !ordered) {
-    const kept = cache.find(caller.id, request, nowMs);
-    if (kept !== undefined) return kept;
+    const cached = cache.find(caller.id, request, nowMs);
+    if (cached !== undefined) return cached;
   }
-  const reading = cache.begin(caller.id, request, nowMs);
+  const pendingRead = cache.begin(caller.id, request, nowMs);
   try {
     const floor = revisions.latest;
-    let response = await callFor(upstream, rpcs.range, call, request);
+    let response = await forwardCall(upstream, rpcs.range, call, request);
     if (ordered && request.serializable && (response.header?.revision ?? 0) < floor) {
       // The member is behind a revision that a client has already seen: repeat the read as a linearizable one.
-      response = await callFor(upstream, rpcs.range, call, { ...request, serializable: false });
+      response = await forwardCall(upstream, rpcs.range, call, { ...request, serializable: false });
     }
     const revision = response.header?.revision ?? floor;
     if (!request.serializable && revision < floor) {
@@ -99,11 +101,11 @@ async function range(world: KvWorld, call: CallContext, request: m.RangeRequest)
       cache.clear();
     }
     // The cache holds responses without the namespace's prefix, which is the same for all callers.
-    const answer = namespace.rangeAnswer(revisions.seen(response));
-    reading.keep(answer);
-    return answer;
+    const result = namespace.stripRangeResponse(revisions.observe(response));
+    pendingRead.keep(result);
+    return result;
   } catch (error) {
-    reading.drop();
+    pendingRead.drop();
     throw error;
   }
 }
@@ -112,8 +114,8 @@ async function range(world: KvWorld, call: CallContext, request: m.RangeRequest)
 function invalidateTxn(cache: ReadCache, request: m.TxnRequest): void {
   for (const op of [...request.success, ...request.failure]) {
     const { request_put: put, request_delete_range: del, request_txn: txn } = op;
-    if (put !== undefined) cache.changed(put.key);
-    if (del !== undefined) cache.changed(del.key, del.range_end);
+    if (put !== undefined) cache.invalidate(put.key);
+    if (del !== undefined) cache.invalidate(del.key, del.range_end);
     if (txn !== undefined) invalidateTxn(cache, txn);
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Namespace } from '../../../client/etcd/namespace.ts';
-import type { LastingStream } from '../../../client/transport/persistent-stream.ts';
+import type { PersistentStream } from '../../../client/transport/persistent-stream.ts';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
@@ -15,15 +15,15 @@ import {
   type UnaryDone,
   unary,
 } from '../../../lib/grpc/call/service.ts';
-import { OrderedAnswers } from '../../api/rpc/lease.ts';
+import { OrderedResponses } from '../../api/rpc/lease.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { type Caller, callerOf, settle, tooMany } from './caller.ts';
-import { callFor } from './forward.ts';
+import { type Caller, identifyCaller, proxyLimitError, settle } from './caller.ts';
+import { forwardCall } from './forward.ts';
 
 /** Maximum number of pending renewals across all callers with the same token. */
 export const RENEWALS_MAX = 100_000;
 /** A renewal that has been pending for this long fails when the stream to the store breaks. */
-const RENEWAL_PATIENCE_MS = 5000;
+const RENEWAL_RETRY_WINDOW_MS = 5000;
 
 export interface LeaseCounts {
   /** Renewals requested by clients, and renewals sent to the store. */
@@ -31,19 +31,21 @@ export interface LeaseCounts {
   sent: number;
 }
 
-export interface LeaseWorld {
+export interface LeaseProxyDeps {
   readonly upstream: Upstream;
   readonly namespace: Namespace;
   readonly leases: LeaseCounts;
 }
 
-export function leaseMethods(world: LeaseWorld): Method[] {
-  const { upstream, namespace } = world;
-  const keepers = new Map<string, Renewals>();
+export function createLeaseProxyMethods(deps: LeaseProxyDeps): Method[] {
+  const { upstream, namespace } = deps;
+  const renewalsByCaller = new Map<string, Renewals>();
   return [
     unary(rpcs.leaseTimeToLive, (call, request, done) =>
       settle(
-        callFor(upstream, rpcs.leaseTimeToLive, call, request).then((response) => namespace.leaseAnswer(response)),
+        forwardCall(upstream, rpcs.leaseTimeToLive, call, request).then((response) =>
+          namespace.stripLeaseResponse(response),
+        ),
         done,
       ),
     ),
@@ -51,13 +53,14 @@ export function leaseMethods(world: LeaseWorld): Method[] {
       ...rpcs.leaseKeepAlive,
       kind: 'stream',
       open(call: CallContext, responder: Responder<m.LeaseKeepAliveResponse>) {
-        const caller = callerOf(call);
-        const renewals = keepers.get(caller.id) ?? new Renewals(world, caller, () => keepers.delete(caller.id));
-        keepers.set(caller.id, renewals);
+        const caller = identifyCaller(call);
+        const renewals =
+          renewalsByCaller.get(caller.id) ?? new Renewals(deps, caller, () => renewalsByCaller.delete(caller.id));
+        renewalsByCaller.set(caller.id, renewals);
         renewals.calls++;
         let open = true;
         const close = () => {
-          if (open) renewals.closed();
+          if (open) renewals.onCallClosed();
           open = false;
         };
         // Called on error, or once all responses have been sent after the client's half-close.
@@ -66,12 +69,15 @@ export function leaseMethods(world: LeaseWorld): Method[] {
           responder.end(error);
         };
         const send = (response: m.LeaseKeepAliveResponse) => responder.send(response);
-        const answers = new OrderedAnswers<m.LeaseKeepAliveResponse>({ send, end, onDrain: undefined }, call.requests);
+        const responses = new OrderedResponses<m.LeaseKeepAliveResponse>(
+          { send, end, onDrain: undefined },
+          call.requests,
+        );
         return {
-          message: (request: m.LeaseKeepAliveRequest) => renewals.renew(request.ID, answers.next()),
-          halfClose: () => answers.finish(),
+          message: (request: m.LeaseKeepAliveRequest) => renewals.renew(request.ID, responses.next()),
+          halfClose: () => responses.finish(),
           cancel: () => {
-            answers.drop();
+            responses.drop();
             close();
           },
         };
@@ -88,29 +94,29 @@ interface Renewal {
 class Renewals {
   /** Number of open client streams. */
   calls = 0;
-  readonly #world: LeaseWorld;
-  readonly #stream: LastingStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
+  readonly #deps: LeaseProxyDeps;
+  readonly #stream: PersistentStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
   readonly #onEnd: () => void;
   readonly #pending = new Map<bigint, Renewal>();
   #waiting = 0;
 
-  constructor(world: LeaseWorld, { metadata }: Caller, onEnd: () => void) {
-    this.#world = world;
+  constructor(deps: LeaseProxyDeps, { metadata }: Caller, onEnd: () => void) {
+    this.#deps = deps;
     this.#onEnd = onEnd;
     const owner = {
       opened: () => {
         for (const ID of this.#pending.keys()) this.#send(ID);
       },
-      message: (response: m.LeaseKeepAliveResponse) => this.#answered(response),
-      broken: (error: RosterError) => this.#broken(error),
+      message: (response: m.LeaseKeepAliveResponse) => this.#onResponse(response),
+      broken: (error: RosterError) => this.#onStreamError(error),
     };
-    this.#stream = world.upstream.lasting(rpcs.leaseKeepAlive, owner, { metadata });
+    this.#stream = deps.upstream.openPersistentStream(rpcs.leaseKeepAlive, owner, { metadata });
   }
 
   renew(ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
-    this.#world.leases.asked++;
+    this.#deps.leases.asked++;
     if (this.#waiting >= RENEWALS_MAX) {
-      done(tooMany('pending lease renewals', RENEWALS_MAX));
+      done(proxyLimitError('pending lease renewals', RENEWALS_MAX));
       return;
     }
     this.#waiting++;
@@ -124,16 +130,16 @@ class Renewals {
     this.#send(ID);
   }
 
-  closed(): void {
+  onCallClosed(): void {
     this.calls--;
     this.#endWhenIdle();
   }
 
   #send(ID: bigint): void {
-    if (this.#stream.send({ ID })) this.#world.leases.sent++;
+    if (this.#stream.send({ ID })) this.#deps.leases.sent++;
   }
 
-  #answered(response: m.LeaseKeepAliveResponse): void {
+  #onResponse(response: m.LeaseKeepAliveResponse): void {
     this.#settle(response.ID, response);
     this.#endWhenIdle();
   }
@@ -142,10 +148,10 @@ class Renewals {
    * A permanent error fails all pending renewals. If the store is merely unavailable, recent renewals are retried on
    * the next stream.
    */
-  #broken(error: RosterError): void {
-    const passing = error.status === GrpcStatus.UNAVAILABLE;
-    const before = performance.now() - RENEWAL_PATIENCE_MS;
-    for (const [ID, { sinceMs }] of [...this.#pending]) if (!passing || sinceMs < before) this.#settle(ID, error);
+  #onStreamError(error: RosterError): void {
+    const isTransient = error.status === GrpcStatus.UNAVAILABLE;
+    const cutoffMs = performance.now() - RENEWAL_RETRY_WINDOW_MS;
+    for (const [ID, { sinceMs }] of [...this.#pending]) if (!isTransient || sinceMs < cutoffMs) this.#settle(ID, error);
     this.#endWhenIdle();
   }
 

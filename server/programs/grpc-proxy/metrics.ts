@@ -1,9 +1,9 @@
 /** The proxy's Prometheus metrics. Metrics that also exist in etcd's proxy use the same names. */
 import { Registry } from 'prom-client';
 import type { RpcCounts } from '../../api/monitoring/call-counts.ts';
-import { plainMetrics } from '../../api/monitoring/plain-metrics.ts';
-import { processMetrics } from '../../api/monitoring/process-metrics.ts';
-import { rpcMetrics } from '../../api/monitoring/rpc-metrics.ts';
+import { createPlainMetrics } from '../../api/monitoring/plain-metrics.ts';
+import { registerProcessMetrics } from '../../api/monitoring/process-metrics.ts';
+import { registerRpcMetrics } from '../../api/monitoring/rpc-metrics.ts';
 import type { LeaseCounts } from './lease.ts';
 import type { ReadCache } from './read-cache.ts';
 import type { WatchCounts } from './watch-hub.ts';
@@ -16,9 +16,9 @@ export interface ProxyMetricsSources {
   readonly clientBytes: () => { readonly received: number; readonly sent: number };
 }
 
-export function proxyMetrics({ cache, watches, leases, calls, clientBytes }: ProxyMetricsSources): Registry {
+export function createProxyMetrics({ cache, watches, leases, calls, clientBytes }: ProxyMetricsSources): Registry {
   const registry = new Registry();
-  const { gauge, counter } = plainMetrics(registry);
+  const { gauge, counter } = createPlainMetrics(registry);
   const prefix = 'etcd_grpc_proxy_';
   counter(`${prefix}cache_hits_total`, 'Serializable reads answered from the cache.', () => cache.hits);
   counter(`${prefix}cache_misses_total`, 'Serializable reads not answered from the cache.', () => cache.misses);
@@ -50,7 +50,7 @@ export function proxyMetrics({ cache, watches, leases, calls, clientBytes }: Pro
     'The total number of bytes sent to grpc clients.',
     () => clientBytes().sent,
   );
-  rpcMetrics(registry, calls, false);
-  processMetrics(registry);
+  registerRpcMetrics(registry, calls, false);
+  registerProcessMetrics(registry);
   return registry;
 }

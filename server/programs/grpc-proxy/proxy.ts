@@ -7,36 +7,36 @@ import { Namespace } from '../../../client/etcd/namespace.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeRequest } from '../../../core/wire/messages.ts';
 import { loadTls } from '../../../lib/flags/connection.ts';
 import type { Method, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import type { Pem } from '../../../lib/host/pem.ts';
 import { ClientListeners, type ListenerFlags } from '../../api/listeners/client-listeners.ts';
-import { counted } from '../../api/monitoring/call-counts.ts';
-import { electionMethods } from '../../api/rpc/election.ts';
-import { healthMethods } from '../../api/rpc/health.ts';
+import { instrumentMethods } from '../../api/monitoring/call-counts.ts';
+import { createElectionMethods } from '../../api/rpc/election.ts';
+import { createHealthMethods } from '../../api/rpc/health.ts';
 import { InnerMethods } from '../../api/rpc/inner-calls.ts';
-import { lockMethods } from '../../api/rpc/lock.ts';
+import { createLockMethods } from '../../api/rpc/lock.ts';
 import type { Logger } from '../../config/log.ts';
 import { Dns } from '../../member/discovery/dns.ts';
-import { endpointsBySrv } from '../../member/discovery/srv.ts';
+import { lookUpSrvEndpoints } from '../../member/discovery/srv.ts';
 import { Upstream } from '../../transport/upstream/upstream.ts';
-import { type HostPort, hostPort } from '../tcp-gateway/flags.ts';
-import { clusterMethods } from './cluster.ts';
+import { type HostPort, parseHostPort } from '../tcp-gateway/flags.ts';
+import { createClusterProxyMethods } from './cluster.ts';
 import type { ProxyFlags } from './flags.ts';
-import { forwarded, forwardedStream } from './forward.ts';
-import { historyMethods } from './history.ts';
-import { proxyApps } from './http.ts';
-import { type KvWorld, kvMethods } from './kv.ts';
-import { type LeaseCounts, leaseMethods } from './lease.ts';
+import { forwardStream, forwardUnary } from './forward.ts';
+import { createHistoryProxyMethods } from './history.ts';
+import { createProxyApps } from './http.ts';
+import { createKvProxyMethods, type KvProxyDeps } from './kv.ts';
+import { createLeaseProxyMethods, type LeaseCounts } from './lease.ts';
 import { openListenerTls } from './listener-tls.ts';
-import { proxyMetrics } from './metrics.ts';
+import { createProxyMetrics } from './metrics.ts';
 import { ReadCache } from './read-cache.ts';
 import { Registration } from './registration.ts';
 import { Revisions } from './revisions.ts';
-import { invalidating, passedThrough } from './rpcs.ts';
-import { watchMethods } from './watch.ts';
+import { invalidatingRpcs, passthroughRpcs } from './rpcs.ts';
+import { createWatchProxyMethods } from './watch.ts';
 import type { WatchCounts } from './watch-hub.ts';
 
 export interface RunningProxy {
@@ -52,54 +52,57 @@ export interface RunningProxy {
 /** Maximum number of cached responses. */
 const CACHE_ENTRIES_MAX = 16_384;
 /** Large in-flight responses may use up to Node's heap limit divided by this number. */
-const RESPONSE_HEAP_PART = 8;
+const RESPONSE_HEAP_DIVISOR = 8;
 /** Timeout for a store health check. */
 const HEALTH_TIMEOUT_MS = 1000;
 
 /** Throws UsageError or RosterError if flags, files or the port cannot be used. */
 export async function startProxy(flags: ProxyFlags, log: Logger): Promise<RunningProxy> {
-  const tls = storeTls(flags, log);
-  const endpoints = await endpointsOf(flags);
+  const tls = loadUpstreamTls(flags, log);
+  const endpoints = await resolveEndpoints(flags);
   const client = { endpoints, ...(tls === undefined ? {} : { tls }) };
   // A decoded response takes several times its wire size.
-  const responseBytesMax = Math.floor(getHeapStatistics().heap_size_limit / RESPONSE_HEAP_PART);
+  const responseBytesMax = Math.floor(getHeapStatistics().heap_size_limit / RESPONSE_HEAP_DIVISOR);
   const upstream = new Upstream({ ...client, dialTimeoutMs: flags['dial-timeout'], responseBytesMax });
-  const at = hostPort(flags['listen-addr'], 'listen-addr');
-  const listenerTls = await openListenerTls(flags, at.host, log);
-  const registration = registrationOf(flags, client, log);
+  const listenAddress = parseHostPort(flags['listen-addr'], 'listen-addr');
+  const listenerTls = await openListenerTls(flags, listenAddress.host, log);
+  const registration = createRegistration(flags, client, log);
   const stopping = new AbortController();
   const watches: WatchCounts = { receivers: 0, broadcasts: 0, created: 0, eventsShared: 0 };
   const leases: LeaseCounts = { asked: 0, sent: 0 };
-  const world = worldOf(flags, upstream);
+  const deps = createKvDeps(flags, upstream);
   const basic: Method[] = [
-    ...kvMethods(world),
-    ...watchMethods({ ...world, counts: watches }),
-    ...historyMethods(world),
-    ...leaseMethods({ ...world, leases }),
-    ...clusterMethods({ upstream, advertised: flags['advertise-client-url'], registration }),
-    ...passedThrough.map((rpc) => tracked(world, forwarded(upstream, rpc), false)),
-    ...invalidating.map((rpc) => tracked(world, forwarded(upstream, rpc), true)),
-    forwardedStream(upstream, rpcs.snapshot, { request: (request) => request, response: (response) => response }),
-    ...healthMethods(),
+    ...createKvProxyMethods(deps),
+    ...createWatchProxyMethods({ ...deps, counts: watches }),
+    ...createHistoryProxyMethods(deps),
+    ...createLeaseProxyMethods({ ...deps, leases }),
+    ...createClusterProxyMethods({ upstream, advertised: flags['advertise-client-url'], registration }),
+    ...passthroughRpcs.map((rpc) => withTracking(deps, forwardUnary(upstream, rpc), false)),
+    ...invalidatingRpcs.map((rpc) => withTracking(deps, forwardUnary(upstream, rpc), true)),
+    forwardStream(upstream, rpcs.snapshot, { request: (request) => request, response: (response) => response }),
+    ...createHealthMethods(),
   ];
   // Built on the other methods, so that they use the namespace and share watches.
   const inner = new InnerMethods(basic, stopping.signal);
-  const all = counted([...basic, ...lockMethods(inner), ...electionMethods(inner)], { slowMs: 0, onSlow: () => {} });
+  const all = instrumentMethods([...basic, ...createLockMethods(inner), ...createElectionMethods(inner)], {
+    slowMs: 0,
+    onSlow: () => {},
+  });
   const listeners = new ClientListeners({
-    flags: listenerFlags(flags, at, listenerTls !== undefined),
+    flags: toListenerFlags(flags, listenAddress, listenerTls !== undefined),
     tls: listenerTls?.tls,
     methods: all.methods,
     log,
   });
-  const metrics = proxyMetrics({
-    cache: world.cache,
+  const metrics = createProxyMetrics({
+    cache: deps.cache,
     watches,
     leases,
     calls: all.counts,
     clientBytes: () => listeners.grpcBytes,
   });
   const onBug = (error: Error) => log.error({ error }, 'HTTP request failed');
-  listeners.serve(proxyApps(metrics, () => health(upstream), onBug));
+  listeners.serve(createProxyApps(metrics, () => checkHealth(upstream), onBug));
   const close = async () => {
     stopping.abort();
     await registration?.close();
@@ -116,10 +119,10 @@ export async function startProxy(flags: ProxyFlags, log: Logger): Promise<Runnin
   }
   const url = listeners.urls[0]!;
   log.info({ url, endpoints, namespace: flags.namespace }, 'grpc-proxy: serving clients');
-  return { url, watches, leases, cache: world.cache, close };
+  return { url, watches, leases, cache: deps.cache, close };
 }
 
-function worldOf(flags: ProxyFlags, upstream: Upstream): KvWorld {
+function createKvDeps(flags: ProxyFlags, upstream: Upstream): KvProxyDeps {
   const ordered = flags['experimental-serializable-ordering'];
   const cache = new ReadCache({
     ageMaxMs: ordered ? 0 : flags['cache-max-age'],
@@ -130,7 +133,7 @@ function worldOf(flags: ProxyFlags, upstream: Upstream): KvWorld {
   return { upstream, namespace, cache, revisions: new Revisions(), ordered };
 }
 
-function listenerFlags(flags: ProxyFlags, { host, port }: HostPort, secure: boolean): ListenerFlags {
+function toListenerFlags(flags: ProxyFlags, { host, port }: HostPort, secure: boolean): ListenerFlags {
   const name = host === '' ? '[::]' : host.includes(':') ? `[${host}]` : host;
   return {
     ...flags,
@@ -142,31 +145,31 @@ function listenerFlags(flags: ProxyFlags, { host, port }: HostPort, secure: bool
 }
 
 /** Wraps a forwarded method so that it records revisions and, if `invalidatesAll` is set, clears the cache. */
-function tracked({ cache, revisions }: KvWorld, method: UnaryMethod, invalidatesAll: boolean): Method {
+function withTracking({ cache, revisions }: KvProxyDeps, method: UnaryMethod, invalidatesAll: boolean): Method {
   return {
     ...method,
     handle: (call, request, done) =>
       method.handle(call, request, (result) => {
         if (invalidatesAll) cache.clear();
-        done(result instanceof RosterError ? result : revisions.seen(result));
+        done(result instanceof RosterError ? result : revisions.observe(result));
       }),
   };
 }
 
 /** Probes the store with a linearizable read, as etcd's proxy does. A permission error still counts as healthy. */
-async function health(upstream: Upstream): Promise<string> {
+async function checkHealth(upstream: Upstream): Promise<string> {
   try {
-    const request = { ...defaults(RangeRequest), key: 'a' };
+    const request = { ...createDefaultMessage(RangeRequest), key: 'a' };
     await upstream.call(rpcs.range, request, { timeoutMs: HEALTH_TIMEOUT_MS });
     return '';
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    const refused = error.code === 'UserEmpty' || error.code === 'PermissionDenied';
-    return refused ? '' : error.message;
+    const isDenied = error.code === 'UserEmpty' || error.code === 'PermissionDenied';
+    return isDenied ? '' : error.message;
   }
 }
 
-function storeTls(flags: ProxyFlags, log: Logger) {
+function loadUpstreamTls(flags: ProxyFlags, log: Logger) {
   const check = ({ cert }: Pem): void => {
     if (cert !== undefined) rejectCommonName(flags.cert, cert);
   };
@@ -196,18 +199,18 @@ function rejectCommonName(file: string, pem: string | Uint8Array): void {
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
-async function endpointsOf(flags: ProxyFlags): Promise<readonly string[]> {
+async function resolveEndpoints(flags: ProxyFlags): Promise<readonly string[]> {
   const domain = flags['discovery-srv'];
   if (domain === '') return flags.endpoints;
   const dns = new Dns(flags['discovery-dns-servers']);
-  const found = await endpointsBySrv(dns, { domain, serviceName: flags['discovery-srv-name'] });
+  const found = await lookUpSrvEndpoints(dns, { domain, serviceName: flags['discovery-srv-name'] });
   const usable = found.filter(({ url }) => flags['insecure-discovery'] || url.startsWith('https:'));
   if (usable.length > 0) return usable.map(({ url }) => url);
   const text = `the SRV records for ${domain} list only endpoints without TLS (${found.map(({ url }) => url).join(', ')}), which cannot be verified; enable TLS on the members and publish _etcd-client-ssl records, or use --insecure-discovery`;
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
-function registrationOf(flags: ProxyFlags, client: ClientOptions, log: Logger): Registration | undefined {
+function createRegistration(flags: ProxyFlags, client: ClientOptions, log: Logger): Registration | undefined {
   if (flags['resolver-prefix'] === '') return undefined;
   return new Registration({
     client,

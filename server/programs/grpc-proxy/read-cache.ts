@@ -68,10 +68,10 @@ export class ReadCache {
 
   /** Returns this caller's cached response to a serializable read, if it is fresh enough. */
   find(callerId: string, request: RangeRequest, nowMs: number): RangeResponse | undefined {
-    const id = idOf(callerId, request);
+    const id = computeCacheKey(callerId, request);
     const entry = this.#entries.get(id);
     if (entry?.response === undefined || nowMs - entry.readAtMs >= this.#limits.ageMaxMs) {
-      if (entry !== undefined) this.#forget(entry);
+      if (entry !== undefined) this.#evict(entry);
       this.misses++;
       return undefined;
     }
@@ -87,7 +87,7 @@ export class ReadCache {
     const [start, to] = end === '' ? [key, `${key}\0`] : [key, end];
     if (this.#limits.ageMaxMs === 0 || (to !== OPEN_END && start >= to)) return { keep() {}, drop() {} };
     const entry: Entry = {
-      id: idOf(callerId, request),
+      id: computeCacheKey(callerId, request),
       start,
       end: to,
       atRevision: revision,
@@ -96,24 +96,24 @@ export class ReadCache {
       readAtMs: nowMs,
     };
     this.#ranges.add(entry.start, entry.end, entry);
-    let gone = false;
-    const under = {
+    let isSettled = false;
+    const pendingRead = {
       keep: (response: RangeResponse) => {
-        if (gone || this.#invalid.delete(entry)) return;
-        gone = true;
-        this.#keep(entry, response);
+        if (isSettled || this.#invalid.delete(entry)) return;
+        isSettled = true;
+        this.#insert(entry, response);
       },
       drop: () => {
-        if (gone || this.#invalid.delete(entry)) return;
-        gone = true;
+        if (isSettled || this.#invalid.delete(entry)) return;
+        isSettled = true;
         this.#ranges.delete(entry.start, entry.end, entry);
       },
     };
-    return under;
+    return pendingRead;
   }
 
   /** Invalidates `key`, or the range from `key` to `rangeEnd`, after a write that may have changed it. */
-  changed(key: ByteString, rangeEnd: ByteString = ''): void {
+  invalidate(key: ByteString, rangeEnd: ByteString = ''): void {
     const found: Entry[] = [];
     if (rangeEnd === '') this.#ranges.match(key, found);
     else {
@@ -122,28 +122,28 @@ export class ReadCache {
     for (const entry of found) {
       if (rangeEnd !== '' && !overlaps(entry, key, rangeEnd)) continue;
       // A read at a fixed revision always returns the same result.
-      if (entry.atRevision === 0) this.#forget(entry);
+      if (entry.atRevision === 0) this.#evict(entry);
     }
   }
 
   /** Evicts reads at revisions before `revision`, which the store now rejects. */
-  compacted(revision: number): void {
+  evictCompacted(revision: number): void {
     const found: Entry[] = [];
     this.#ranges.collectAll(found);
-    for (const entry of found) if (entry.atRevision > 0 && entry.atRevision < revision) this.#forget(entry);
+    for (const entry of found) if (entry.atRevision > 0 && entry.atRevision < revision) this.#evict(entry);
   }
 
   /** Evicts everything. Used when permissions change, or when it is unknown which keys changed. */
   clear(): void {
     const found: Entry[] = [];
     this.#ranges.collectAll(found);
-    for (const entry of found) this.#forget(entry);
+    for (const entry of found) this.#evict(entry);
   }
 
-  #keep(entry: Entry, response: RangeResponse): void {
+  #insert(entry: Entry, response: RangeResponse): void {
     const bytes = encode(RangeResponse, response).length + 2 * entry.id.length + ENTRY_BYTES;
     const older = this.#entries.get(entry.id);
-    if (older !== undefined) this.#forget(older);
+    if (older !== undefined) this.#evict(older);
     if (bytes > this.#limits.bytesMax * SHARE_MAX) {
       this.#ranges.delete(entry.start, entry.end, entry);
       return;
@@ -154,11 +154,11 @@ export class ReadCache {
     this.#entries.set(entry.id, entry);
     for (const oldest of this.#entries.values()) {
       if (this.#bytes <= this.#limits.bytesMax && this.#entries.size <= this.#limits.entriesMax) break;
-      this.#forget(oldest);
+      this.#evict(oldest);
     }
   }
 
-  #forget(entry: Entry): void {
+  #evict(entry: Entry): void {
     this.#ranges.delete(entry.start, entry.end, entry);
     if (entry.response === undefined) {
       this.#invalid.add(entry);
@@ -174,6 +174,6 @@ function overlaps({ start, end }: Entry, key: ByteString, rangeEnd: ByteString):
 }
 
 /** Ignores the `serializable` flag, because the response to a linearizable read can also serve serializable reads. */
-function idOf(callerId: string, request: RangeRequest): string {
+function computeCacheKey(callerId: string, request: RangeRequest): string {
   return `${callerId}${toByteString(encode(RangeRequest, { ...request, serializable: true }))}`;
 }

@@ -4,12 +4,12 @@
  */
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
 import { KeptKeys } from '../../../client/presence/kept-keys.ts';
-import type { WantedPairs } from '../../../client/presence/lease-writer.ts';
+import type { DesiredKeys } from '../../../client/presence/lease-writer.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { Backoff } from '../../../lib/host/wait.ts';
-import { objectOf } from '../../../model/json.ts';
+import { parseObjectOrEmpty } from '../../../model/json.ts';
 
 export interface RegistrationOptions {
   readonly client: ClientOptions;
@@ -29,7 +29,7 @@ const RETRY_MAX_MS = 5_000;
 export class Registration extends KeptKeys {
   protected override readonly title = 'this proxy';
   readonly #prefix: string;
-  readonly #wanted: WantedPairs;
+  readonly #desired: DesiredKeys;
   readonly #client: Client;
 
   constructor(options: RegistrationOptions) {
@@ -39,7 +39,7 @@ export class Registration extends KeptKeys {
     const client = new Client(options.client);
     super(client, { ttlSeconds }, { allowWriteOnly: true, backoff: new Backoff(RETRY_MIN_MS, RETRY_MAX_MS) });
     this.#prefix = prefix;
-    this.#wanted = new Map([[key, Buffer.from(value)]]);
+    this.#desired = new Map([[key, Buffer.from(value)]]);
     this.#client = client;
     this.on('written', () => log.info({ key }, 'registered under the resolver prefix'));
     this.on('problem', ({ cause }) => {
@@ -51,7 +51,7 @@ export class Registration extends KeptKeys {
   /** All registered proxies. Rejects with a RosterError. */
   async members(): Promise<Member[]> {
     const { kvs } = await this.#client.getPrefix(`${this.#prefix}/`);
-    return kvs.flatMap((kv) => memberOf(kv) ?? []);
+    return kvs.flatMap((kv) => parseProxyMember(kv) ?? []);
   }
 
   /** Removes this proxy's registration. */
@@ -60,20 +60,20 @@ export class Registration extends KeptKeys {
     this.#client.close();
   }
 
-  protected override wanted(): WantedPairs {
-    return this.#wanted;
+  protected override wanted(): DesiredKeys {
+    return this.#desired;
   }
 }
 
 /** Returns undefined if the value is not a registration. */
-function memberOf(kv: KeyValue): Member | undefined {
-  const { Addr: address, Metadata: metadata } = objectOf(Buffer.from(kv.value).toString());
+function parseProxyMember(kv: KeyValue): Member | undefined {
+  const { Addr: address, Metadata: metadata } = parseObjectOrEmpty(Buffer.from(kv.value).toString());
   if (typeof address !== 'string') return undefined;
-  const name = typeof metadata === 'string' ? objectOf(metadata).name : undefined;
-  return proxyMember(typeof name === 'string' ? name : byteStringToUtf8(kv.key), address);
+  const name = typeof metadata === 'string' ? parseObjectOrEmpty(metadata).name : undefined;
+  return createProxyMember(typeof name === 'string' ? name : byteStringToUtf8(kv.key), address);
 }
 
 /** Builds a member list entry for a proxy, which has no ID or peer URLs. */
-export function proxyMember(name: string, address: string): Member {
+export function createProxyMember(name: string, address: string): Member {
   return { ID: 0n, name, peerURLs: [], clientURLs: [address], isLearner: false };
 }

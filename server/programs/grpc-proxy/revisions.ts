@@ -14,7 +14,7 @@ export class Revisions {
   }
 
   /** Records the revision in the header of `response`, and returns the response. */
-  seen<T extends WithHeader>(response: T): T {
+  observe<T extends WithHeader>(response: T): T {
     const revision = response.header?.revision ?? 0;
     if (revision > this.#latest) this.#latest = revision;
     return response;

@@ -5,7 +5,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 // biome-ignore lint/suspicious/noExplicitAny: a list holds RPCs of every type
 type AnyRpc = Rpc<any, any>;
 
-export const passedThrough: readonly AnyRpc[] = [
+export const passthroughRpcs: readonly AnyRpc[] = [
   rpcs.leaseGrant,
   rpcs.leaseLeases,
   rpcs.memberAdd,
@@ -28,7 +28,7 @@ export const passedThrough: readonly AnyRpc[] = [
 ];
 
 /** These RPCs change permissions, or keys that the request does not name, so they invalidate the whole cache. */
-export const invalidating: readonly AnyRpc[] = [
+export const invalidatingRpcs: readonly AnyRpc[] = [
   rpcs.leaseRevoke,
   rpcs.authEnable,
   rpcs.authDisable,

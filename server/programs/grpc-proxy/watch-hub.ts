@@ -5,11 +5,11 @@
  */
 
 import type { Namespace } from '../../../client/etcd/namespace.ts';
-import type { LastingStream } from '../../../client/transport/persistent-stream.ts';
+import type { PersistentStream } from '../../../client/transport/persistent-stream.ts';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { NO_WATCH } from '../../../core/watch/responses.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import {
   type ResponseHeader,
   WatchCreateRequest,
@@ -22,7 +22,7 @@ import type { Caller } from './caller.ts';
 import type { ReadCache } from './read-cache.ts';
 import type { Revisions } from './revisions.ts';
 
-export interface WatchWorld {
+export interface WatchProxyDeps {
   readonly upstream: Upstream;
   readonly namespace: Namespace;
   readonly cache: ReadCache;
@@ -56,7 +56,7 @@ export interface HubMember {
 }
 
 /** Non-retryable status codes. */
-const FINAL: ReadonlySet<number> = new Set([
+const PERMANENT_STATUSES: ReadonlySet<number> = new Set([
   GrpcStatus.UNIMPLEMENTED,
   GrpcStatus.PERMISSION_DENIED,
   GrpcStatus.UNAUTHENTICATED,
@@ -65,8 +65,8 @@ const FINAL: ReadonlySet<number> = new Set([
 
 export class WatchHub {
   readonly members = new Set<HubMember>();
-  readonly #world: WatchWorld;
-  readonly #stream: LastingStream<WatchRequest, WatchResponse>;
+  readonly #deps: WatchProxyDeps;
+  readonly #stream: PersistentStream<WatchRequest, WatchResponse>;
   readonly #byRange = new Map<string, Set<Broadcast>>();
   /**
    * Watches requested on the current stream and awaiting confirmation; the store responds in order. An undefined slot
@@ -78,28 +78,28 @@ export class WatchHub {
   /** Client streams waiting for a progress response. */
   readonly #waiting = new Set<HubMember>();
 
-  constructor(world: WatchWorld, { metadata }: Caller) {
-    this.#world = world;
+  constructor(deps: WatchProxyDeps, { metadata }: Caller) {
+    this.#deps = deps;
     const owner = {
-      opened: () => this.#opened(),
-      message: (response: WatchResponse) => this.#received(response),
-      broken: (error: RosterError) => this.#broken(error),
+      opened: () => this.#onOpen(),
+      message: (response: WatchResponse) => this.#onResponse(response),
+      broken: (error: RosterError) => this.#onStreamError(error),
     };
-    this.#stream = world.upstream.lasting(rpcs.watch, owner, { metadata, requireLeader: true });
+    this.#stream = deps.upstream.openPersistentStream(rpcs.watch, owner, { metadata, requireLeader: true });
   }
 
   /** Adds the receiver to a suitable watch, or creates one. */
   join(receiver: Receiver): void {
-    const id = rangeId(receiver);
-    const same = this.#byRange.get(id) ?? new Set();
-    this.#byRange.set(id, same);
-    this.#world.counts.receivers++;
-    const suiting = [...same].filter((broadcast) => broadcast.suits(receiver.next));
-    let broadcast = suiting.find(({ live }) => live) ?? suiting[0];
+    const id = toRangeId(receiver);
+    const siblings = this.#byRange.get(id) ?? new Set();
+    this.#byRange.set(id, siblings);
+    this.#deps.counts.receivers++;
+    const candidates = [...siblings].filter((broadcast) => broadcast.canServe(receiver.next));
+    let broadcast = candidates.find(({ live }) => live) ?? candidates[0];
     if (broadcast === undefined) {
       broadcast = new Broadcast(receiver.key, receiver.rangeEnd, receiver.next);
-      same.add(broadcast);
-      this.#world.counts.broadcasts++;
+      siblings.add(broadcast);
+      this.#deps.counts.broadcasts++;
       this.#stream.start();
       if (this.#open) this.#create(broadcast);
     }
@@ -112,13 +112,13 @@ export class WatchHub {
     if (broadcast === undefined) return;
     broadcast.receivers.delete(receiver);
     receiver.broadcast = undefined;
-    this.#left(broadcast);
+    this.#onReceiverRemoved(broadcast);
   }
 
   /** Called after a receiver was removed because its client is not reading. */
-  left(receiver: Receiver): void {
-    this.#world.counts.receivers--;
-    for (const broadcast of this.#byRange.get(rangeId(receiver)) ?? []) {
+  onParked(receiver: Receiver): void {
+    this.#deps.counts.receivers--;
+    for (const broadcast of this.#byRange.get(toRangeId(receiver)) ?? []) {
       if (broadcast.receivers.size === 0) this.#end(broadcast);
     }
   }
@@ -134,22 +134,22 @@ export class WatchHub {
     this.members.delete(member);
     this.#waiting.delete(member);
     if (this.members.size > 0) return;
-    this.#forgetStream();
+    this.#resetStreamState();
     this.#stream.stop();
   }
 
-  #left(broadcast: Broadcast): void {
-    this.#world.counts.receivers--;
+  #onReceiverRemoved(broadcast: Broadcast): void {
+    this.#deps.counts.receivers--;
     if (broadcast.receivers.size === 0) this.#end(broadcast);
   }
 
   #end(broadcast: Broadcast): void {
-    const same = this.#byRange.get(rangeId(broadcast));
-    if (same?.delete(broadcast) !== true) return;
-    if (same.size === 0) this.#byRange.delete(rangeId(broadcast));
-    this.#world.counts.broadcasts--;
-    const place = this.#creating.indexOf(broadcast);
-    if (place !== -1) this.#creating[place] = undefined;
+    const siblings = this.#byRange.get(toRangeId(broadcast));
+    if (siblings?.delete(broadcast) !== true) return;
+    if (siblings.size === 0) this.#byRange.delete(toRangeId(broadcast));
+    this.#deps.counts.broadcasts--;
+    const index = this.#creating.indexOf(broadcast);
+    if (index !== -1) this.#creating[index] = undefined;
     const { upstreamId } = broadcast;
     if (upstreamId === undefined || !this.#byId.delete(upstreamId)) return;
     if (this.#open) this.#stream.send({ cancel_request: { watch_id: upstreamId } });
@@ -157,55 +157,55 @@ export class WatchHub {
 
   // ---- the stream to the store
 
-  #opened(): void {
-    this.#forgetStream();
+  #onOpen(): void {
+    this.#resetStreamState();
     this.#open = true;
-    for (const same of this.#byRange.values()) for (const broadcast of same) this.#create(broadcast);
+    for (const siblings of this.#byRange.values()) for (const broadcast of siblings) this.#create(broadcast);
   }
 
   #create(broadcast: Broadcast): void {
     const { key, rangeEnd, next } = broadcast;
     this.#creating.push(broadcast);
-    this.#world.counts.created++;
-    const create = { ...defaults(WatchCreateRequest), key, range_end: rangeEnd, start_revision: next };
+    this.#deps.counts.created++;
+    const create = { ...createDefaultMessage(WatchCreateRequest), key, range_end: rangeEnd, start_revision: next };
     // Always request previous values and progress notifications; the proxy strips them for clients that did not ask.
-    const create_request = this.#world.namespace.watch({ ...create, prev_kv: true, progress_notify: true });
+    const create_request = this.#deps.namespace.watch({ ...create, prev_kv: true, progress_notify: true });
     this.#stream.send({ create_request });
   }
 
-  #received(response: WatchResponse): void {
-    this.#world.revisions.seen(response);
+  #onResponse(response: WatchResponse): void {
+    this.#deps.revisions.observe(response);
     const header = response.header ?? NO_HEADER;
-    if (response.created) this.#created(response, header);
-    else if (response.canceled) this.#canceled(response);
-    else if (response.events.length > 0) this.#events(response, header);
-    else if (response.watch_id === NO_WATCH) this.#progress(header);
+    if (response.created) this.#onCreated(response, header);
+    else if (response.canceled) this.#onCanceled(response);
+    else if (response.events.length > 0) this.#onEvents(response, header);
+    else if (response.watch_id === NO_WATCH) this.#onProgress(header);
     else {
       const broadcast = this.#byId.get(response.watch_id);
       if (broadcast === undefined) return;
-      broadcast.progressed(header);
+      broadcast.onProgress(header);
       this.#merge(broadcast);
     }
   }
 
-  #created(response: WatchResponse, header: ResponseHeader): void {
+  #onCreated(response: WatchResponse, header: ResponseHeader): void {
     const broadcast = this.#creating.shift();
     if (response.canceled) {
-      if (broadcast !== undefined) this.#refused(broadcast, response);
+      if (broadcast !== undefined) this.#cancelReceivers(broadcast, response);
     } else if (broadcast === undefined) this.#stream.send({ cancel_request: { watch_id: response.watch_id } });
     else {
       this.#byId.set(response.watch_id, broadcast);
-      broadcast.begun(response.watch_id, header);
+      broadcast.onCreated(response.watch_id, header);
       this.#merge(broadcast);
     }
   }
 
-  #events({ watch_id: id, events }: WatchResponse, header: ResponseHeader): void {
-    const { cache, namespace, counts } = this.#world;
+  #onEvents({ watch_id: id, events }: WatchResponse, header: ResponseHeader): void {
+    const { cache, namespace, counts } = this.#deps;
     const broadcast = this.#byId.get(id);
     for (const event of events) {
-      cache.changed(event.kv!.key);
-      namespace.event(event);
+      cache.invalidate(event.kv!.key);
+      namespace.stripEvent(event);
     }
     if (broadcast === undefined) return;
     const served = broadcast.deliver(header, events);
@@ -213,23 +213,23 @@ export class WatchHub {
     this.#merge(broadcast);
   }
 
-  #canceled(response: WatchResponse): void {
+  #onCanceled(response: WatchResponse): void {
     const broadcast = this.#byId.get(response.watch_id);
     if (broadcast === undefined) return;
     // After a compaction, the store keeps counting the watch until it is canceled explicitly. In every other case, the
     // store has already removed it.
     if (response.compact_revision === 0) this.#byId.delete(response.watch_id);
-    this.#refused(broadcast, response);
+    this.#cancelReceivers(broadcast, response);
   }
 
-  #refused(broadcast: Broadcast, response: WatchResponse): void {
+  #cancelReceivers(broadcast: Broadcast, response: WatchResponse): void {
     for (const receiver of [...broadcast.receivers]) {
       this.leave(receiver);
       receiver.canceled(response);
     }
   }
 
-  #progress(header: ResponseHeader): void {
+  #onProgress(header: ResponseHeader): void {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const member of waiting) member.progress(header);
@@ -237,12 +237,13 @@ export class WatchHub {
 
   /** Moves receivers from watches that have caught up to a live watch on the same range. */
   #merge({ key, rangeEnd }: Broadcast): void {
-    const same = this.#byRange.get(rangeId({ key, rangeEnd }));
-    if (same === undefined || same.size < 2) return;
+    const siblings = this.#byRange.get(toRangeId({ key, rangeEnd }));
+    if (siblings === undefined || siblings.size < 2) return;
     let target: Broadcast | undefined;
-    for (const one of same) if (one.live && (target === undefined || one.next < target.next)) target = one;
+    for (const candidate of siblings)
+      if (candidate.live && (target === undefined || candidate.next < target.next)) target = candidate;
     if (target === undefined) return;
-    for (const other of [...same]) {
+    for (const other of [...siblings]) {
       if (other === target || other.upstreamId === undefined || other.next < target.next) continue;
       for (const receiver of other.receivers) {
         receiver.broadcast = target;
@@ -253,24 +254,24 @@ export class WatchHub {
     }
   }
 
-  #broken(error: RosterError): void {
-    this.#forgetStream();
-    const final = FINAL.has(error.status);
+  #onStreamError(error: RosterError): void {
+    this.#resetStreamState();
+    const isPermanent = PERMANENT_STATUSES.has(error.status);
     const leaderless = error.code === 'NoLeader';
     for (const member of [...this.members]) {
-      if (final || member.verifiesHistory || (leaderless && member.wantsLeader)) member.fail(error);
+      if (isPermanent || member.verifiesHistory || (leaderless && member.wantsLeader)) member.fail(error);
     }
   }
 
-  #forgetStream(): void {
+  #resetStreamState(): void {
     this.#open = false;
     this.#creating = [];
     this.#byId.clear();
     this.#waiting.clear();
-    for (const same of this.#byRange.values()) for (const broadcast of same) broadcast.interrupted();
+    for (const siblings of this.#byRange.values()) for (const broadcast of siblings) broadcast.onInterrupted();
   }
 }
 
-function rangeId({ key, rangeEnd }: Pick<Receiver, 'key' | 'rangeEnd'>): string {
+function toRangeId({ key, rangeEnd }: Pick<Receiver, 'key' | 'rangeEnd'>): string {
   return `${key.length}:${key}${rangeEnd}`;
 }

@@ -7,40 +7,46 @@ import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { OPEN_END } from '../../../core/watch/interval-tree.ts';
-import { encodedEvent, eventsResponse, eventsThatFit, NO_WATCH, watchResponse } from '../../../core/watch/responses.ts';
+import {
+  createEventsResponse,
+  createWatchResponse,
+  ensureEventEncoded,
+  findFragmentEnd,
+  NO_WATCH,
+} from '../../../core/watch/responses.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type Event, FilterType, type ResponseHeader } from '../../../core/wire/messages.ts';
 import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import type { Broadcast, Receiver } from './broadcast.ts';
-import { callerOf, verifiesHistory, wantsLeader } from './caller.ts';
-import { type HubMember, WatchHub, type WatchWorld } from './watch-hub.ts';
+import { identifyCaller, verifiesHistory, wantsLeader } from './caller.ts';
+import { type HubMember, WatchHub, type WatchProxyDeps } from './watch-hub.ts';
 
 /** Maximum number of watches per client stream; the same limit that a member enforces. */
 export const STREAM_WATCHES_MAX = 100_000;
 /** Maximum number of requests queued behind an earlier request on a transport without backpressure. */
 export const STREAM_REQUESTS_MAX = 10_000;
 /** Maximum number of unread responses before a stalled client's stream is closed. */
-export const UNREAD_ANSWERS_MAX = 1_000;
+export const UNREAD_RESPONSES_MAX = 1_000;
 /** Size at which a response is fragmented, for clients that can reassemble it. */
 const FRAGMENT_BYTES = 2 * 1024 * 1024;
 
 const FIRST_KEY: ByteString = '\0';
 
-export function watchMethods(world: WatchWorld): Method[] {
+export function createWatchProxyMethods(deps: WatchProxyDeps): Method[] {
   const hubs = new Map<string, WatchHub>();
   return [
     {
       ...rpcs.watch,
       kind: 'stream',
       open: (call: CallContext, responder: Responder<m.WatchResponse>) => {
-        const caller = callerOf(call);
-        const hub = hubs.get(caller.id) ?? new WatchHub(world, caller);
+        const caller = identifyCaller(call);
+        const hub = hubs.get(caller.id) ?? new WatchHub(deps, caller);
         hubs.set(caller.id, hub);
         const onEnd = () => {
           if (hub.members.size === 0) hubs.delete(caller.id);
         };
-        return new WatchCall(world, hub, responder, call, onEnd);
+        return new WatchCall(deps, hub, responder, call, onEnd);
       },
     },
   ];
@@ -50,7 +56,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   readonly wantsLeader: boolean;
   readonly verifiesHistory: boolean;
   blocked = false;
-  readonly #world: WatchWorld;
+  readonly #deps: WatchProxyDeps;
   readonly #hub: WatchHub;
   readonly #responder: Responder<m.WatchResponse>;
   readonly #onEnd: () => void;
@@ -60,19 +66,19 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   #waiting: m.WatchRequest[] = [];
   /** The watch being created. Later requests wait for it, because clients rely on the order of responses. */
   #creating: ClientWatch | undefined;
-  #going = false;
+  #isProcessing = false;
   #nextId = 0n;
   #unread = 0;
-  #over = false;
+  #isClosed = false;
 
   constructor(
-    world: WatchWorld,
+    deps: WatchProxyDeps,
     hub: WatchHub,
     responder: Responder<m.WatchResponse>,
     call: CallContext,
     onEnd: () => void,
   ) {
-    this.#world = world;
+    this.#deps = deps;
     this.#hub = hub;
     this.#responder = responder;
     this.#onEnd = onEnd;
@@ -80,25 +86,25 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.wantsLeader = wantsLeader(call);
     this.verifiesHistory = verifiesHistory(call);
     hub.members.add(this);
-    responder.onDrain = () => this.#drained();
+    responder.onDrain = () => this.#onDrain();
   }
 
   message(request: m.WatchRequest): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     if (this.#waiting.length >= STREAM_REQUESTS_MAX) {
       this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many pending requests on one watch stream'));
       return;
     }
     this.#waiting.push(request);
-    this.#goOn();
+    this.#processQueue();
   }
 
   /** Keeps sending events, because a client may half-close after its last request. */
   halfClose(): void {}
 
   cancel(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#waiting = [];
     for (const watch of this.#watches.values()) this.#hub.leave(watch);
     this.#watches.clear();
@@ -112,11 +118,11 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   progress(header: ResponseHeader): void {
     if (this.#parked.size > 0 || this.#creating !== undefined) return;
     for (const { next } of this.#watches.values()) if (next > header.revision + 1) return;
-    this.#answer({ ...watchResponse(0, NO_WATCH), header });
+    this.#respond({ ...createWatchResponse(0, NO_WATCH), header });
   }
 
   fail(error: RosterError): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.cancel();
     this.#responder.end(error);
   }
@@ -124,63 +130,67 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   // ---- called by the watches
 
   send(response: m.WatchResponse): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     if (!this.#responder.send(response)) this.blocked = true;
   }
 
-  created(watch: ClientWatch, header: ResponseHeader): void {
+  onWatchCreated(watch: ClientWatch, header: ResponseHeader): void {
     if (this.#creating !== watch) return;
     this.#creating = undefined;
-    this.#answer({ ...watchResponse(0, watch.id), header, created: true });
-    this.#goOn();
+    this.#respond({ ...createWatchResponse(0, watch.id), header, created: true });
+    this.#processQueue();
   }
 
-  ended(watch: ClientWatch, response: m.WatchResponse): void {
+  onWatchEnded(watch: ClientWatch, response: m.WatchResponse): void {
     this.#watches.delete(watch.id);
     const creating = this.#creating === watch;
     if (creating) this.#creating = undefined;
-    if (creating && response.created) this.#answer({ ...response, watch_id: NO_WATCH });
-    else this.#answer({ ...response, watch_id: watch.id, created: false });
-    if (creating) this.#goOn();
+    if (creating && response.created) this.#respond({ ...response, watch_id: NO_WATCH });
+    else this.#respond({ ...response, watch_id: watch.id, created: false });
+    if (creating) this.#processQueue();
   }
 
   park(watch: ClientWatch): void {
     this.#parked.add(watch);
-    this.#hub.left(watch);
+    this.#hub.onParked(watch);
   }
 
   // ---- internals
 
-  #goOn(): void {
-    if (this.#going) return;
-    this.#going = true;
-    while (!this.#over && this.#creating === undefined && this.#waiting.length > 0) {
+  #processQueue(): void {
+    if (this.#isProcessing) return;
+    this.#isProcessing = true;
+    while (!this.#isClosed && this.#creating === undefined && this.#waiting.length > 0) {
       const request = this.#waiting.shift()!;
       if (request.create_request !== undefined) this.#create(request.create_request);
       else if (request.cancel_request !== undefined) this.#cancelWatch(request.cancel_request.watch_id);
       else if (request.progress_request !== undefined) this.#requestProgress();
     }
-    this.#going = false;
-    this.#hold?.waiting(this.#waiting.length);
+    this.#isProcessing = false;
+    this.#hold?.updatePending(this.#waiting.length);
   }
 
   #create(request: m.WatchCreateRequest): void {
     const key = request.key === '' ? FIRST_KEY : request.key;
-    const reason = this.#refusal(request, key);
+    const reason = this.#findRejectionReason(request, key);
     if (reason !== undefined) {
-      const refused = { ...watchResponse(this.#world.revisions.latest, NO_WATCH), created: true, canceled: true };
-      this.#answer({ ...refused, cancel_reason: reason });
+      const rejection = {
+        ...createWatchResponse(this.#deps.revisions.latest, NO_WATCH),
+        created: true,
+        canceled: true,
+      };
+      this.#respond({ ...rejection, cancel_reason: reason });
       return;
     }
-    const id = this.#takeId(request.watch_id);
-    const watch = new ClientWatch(this, id, key, request, this.#world.revisions.latest);
+    const id = this.#allocateId(request.watch_id);
+    const watch = new ClientWatch(this, id, key, request, this.#deps.revisions.latest);
     this.#watches.set(id, watch);
     this.#creating = watch;
     this.#hub.join(watch);
   }
 
   /** Applies the same validation as the store, with the same error messages. */
-  #refusal({ start_revision: start, range_end: end, watch_id: id }: m.WatchCreateRequest, key: ByteString) {
+  #findRejectionReason({ start_revision: start, range_end: end, watch_id: id }: m.WatchCreateRequest, key: ByteString) {
     if (start < 0) return rosterError('Compacted').message;
     if (end !== '' && end !== OPEN_END && key >= end) return 'mvcc: watcher range is empty';
     if (id !== 0n && this.#watches.has(id)) return 'mvcc: duplicate watch ID provided on the WatchStream';
@@ -188,8 +198,8 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     return `grpc-proxy: too many watches on one stream (limit ${STREAM_WATCHES_MAX})`;
   }
 
-  #takeId(wanted: bigint): bigint {
-    if (wanted !== 0n) return wanted;
+  #allocateId(requestedId: bigint): bigint {
+    if (requestedId !== 0n) return requestedId;
     while (this.#watches.has(this.#nextId)) this.#nextId++;
     return this.#nextId++;
   }
@@ -199,7 +209,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     if (watch === undefined) return;
     this.#watches.delete(id);
     if (!this.#parked.delete(watch)) this.#hub.leave(watch);
-    this.#answer({ ...watchResponse(this.#world.revisions.latest, id), canceled: true });
+    this.#respond({ ...createWatchResponse(this.#deps.revisions.latest, id), canceled: true });
   }
 
   /** As in etcd, sends no response if there are no watches or any watch is behind; the client retries. */
@@ -208,17 +218,17 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   }
 
   /** Sends a response even if the client is not reading, up to a limit. */
-  #answer(response: m.WatchResponse): void {
-    if (this.#over) return;
-    if (this.blocked && ++this.#unread > UNREAD_ANSWERS_MAX) {
+  #respond(response: m.WatchResponse): void {
+    if (this.#isClosed) return;
+    if (this.blocked && ++this.#unread > UNREAD_RESPONSES_MAX) {
       this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client is not reading its responses'));
       return;
     }
     this.send(response);
   }
 
-  #drained(): void {
-    if (this.#over) return;
+  #onDrain(): void {
+    if (this.#isClosed) return;
     this.blocked = false;
     this.#unread = 0;
     for (const watch of [...this.#parked]) {
@@ -237,9 +247,9 @@ class ClientWatch implements Receiver {
   readonly floor: number;
   broadcast: Broadcast | undefined;
   readonly #call: WatchCall;
-  readonly #progress: boolean;
+  readonly #progressNotify: boolean;
   readonly #fragment: boolean;
-  readonly #without: readonly number[];
+  readonly #excludedTypes: readonly number[];
 
   constructor(call: WatchCall, id: bigint, key: ByteString, request: m.WatchCreateRequest, floor: number) {
     this.#call = call;
@@ -249,11 +259,13 @@ class ClientWatch implements Receiver {
     this.prevKv = request.prev_kv;
     this.next = request.start_revision;
     this.floor = floor;
-    this.#progress = request.progress_notify;
+    this.#progressNotify = request.progress_notify;
     this.#fragment = request.fragment;
     const { NOPUT, NODELETE } = FilterType.values;
     // The event types that the client filters out: 0 is a put, 1 is a delete.
-    this.#without = request.filters.flatMap((filter) => (filter === NOPUT ? [0] : filter === NODELETE ? [1] : []));
+    this.#excludedTypes = request.filters.flatMap((filter) =>
+      filter === NOPUT ? [0] : filter === NODELETE ? [1] : [],
+    );
   }
 
   get blocked(): boolean {
@@ -261,31 +273,32 @@ class ClientWatch implements Receiver {
   }
 
   created(header: ResponseHeader): void {
-    this.#call.created(this, header);
+    this.#call.onWatchCreated(this, header);
   }
 
   events(header: ResponseHeader, events: Event[]): void {
-    const wanted = this.#without.length === 0 ? events : events.filter(({ type }) => !this.#without.includes(type));
-    if (wanted.length === 0) return;
+    const filtered =
+      this.#excludedTypes.length === 0 ? events : events.filter(({ type }) => !this.#excludedTypes.includes(type));
+    if (filtered.length === 0) return;
     if (!this.#fragment) {
-      this.#call.send({ ...eventsResponse(0, this.id, wanted), header });
+      this.#call.send({ ...createEventsResponse(0, this.id, filtered), header });
       return;
     }
-    const sized = wanted.map(encodedEvent);
+    const sized = filtered.map(ensureEventEncoded);
     for (let from = 0; from < sized.length; ) {
-      const cut = eventsThatFit(sized, from, sized.length, FRAGMENT_BYTES);
-      const part = eventsResponse(0, this.id, sized.slice(from, cut));
+      const cut = findFragmentEnd(sized, from, sized.length, FRAGMENT_BYTES);
+      const part = createEventsResponse(0, this.id, sized.slice(from, cut));
       this.#call.send({ ...part, header, fragment: cut < sized.length });
       from = cut;
     }
   }
 
   progress(header: ResponseHeader): void {
-    if (this.#progress) this.#call.send({ ...watchResponse(0, this.id), header });
+    if (this.#progressNotify) this.#call.send({ ...createWatchResponse(0, this.id), header });
   }
 
   canceled(response: m.WatchResponse): void {
-    this.#call.ended(this, response);
+    this.#call.onWatchEnded(this, response);
   }
 
   parked(): void {

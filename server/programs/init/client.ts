@@ -3,8 +3,8 @@ import { resolve } from 'node:path';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type FlagTable, parseFlags } from '../../../lib/flags/table.ts';
 import { flag, list } from '../../../lib/flags/values.ts';
-import { endpointUrl } from '../setup/addresses.ts';
-import { bundleFiles, checkBundle } from '../setup/bundle.ts';
+import { toEndpointUrl } from '../setup/addresses.ts';
+import { checkBundle, resolveBundleFiles } from '../setup/bundle.ts';
 import { grantFiles, SERVICES, serviceFlags } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
 
@@ -19,12 +19,12 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   const { values } = parseFlags({ ...clientFlags, ...serviceFlags }, args, {});
   if (values.endpoints.length === 0) throw new UsageError(`roster init ${role} requires --endpoints`);
   if (values['no-docker'] && role !== 'agent') throw new UsageError('--no-docker applies only to roster init agent');
-  const tls = values.tls === '' ? undefined : bundleFiles(values.tls);
-  const endpoints = values.endpoints.map((endpoint) => endpointUrl(endpoint, tls !== undefined)).join(',');
+  const tls = values.tls === '' ? undefined : resolveBundleFiles(values.tls);
+  const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, tls !== undefined)).join(',');
   if (tls !== undefined) checkBundle(values.tls, 'client');
   const service = SERVICES[role];
   const file = new SettingsFile(resolve(values.output || service.settings));
-  if (tls === undefined) file.refuseTlsRemoval();
+  if (tls === undefined) file.rejectTlsRemoval();
   const wasConfigured = Object.keys(file.variables).some((name) => /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE)$/.test(name));
   file.set(
     {

@@ -5,7 +5,7 @@ import { memberFlags } from '../setup/member-setup.ts';
 import { serviceFlags } from '../setup/services.ts';
 import { clientFlags, initClient } from './client.ts';
 import { initMember } from './member.ts';
-import { type Ask, initOwnUnit, ownUnitFlags } from './own-unit.ts';
+import { initStandaloneUnit, type Prompt, standaloneUnitFlags } from './own-unit.ts';
 
 const HELP = `usage: roster init member [flags]
        roster init agent --endpoints LIST [flags]
@@ -34,16 +34,16 @@ without TLS. In a terminal, prompts for the members unless --name, --address,
 or --members is set.
 
 Flags without a subcommand:
-${describeFlags(ownUnitFlags)}
+${describeFlags(standaloneUnitFlags)}
 `;
 
 /** Returns the command's standard output. Rejects with a UsageError or RosterError. */
-export async function runInit(args: readonly string[], ask?: Ask): Promise<string> {
+export async function runInit(args: readonly string[], ask?: Prompt): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
   const [role = '-', ...rest] = args;
   if (role === 'member') return initMember(rest);
   if (role === 'agent' || role === 'renderer' || role === 'backup') return initClient(role, rest);
   const needsRole = args.some((arg) => /^--?(?:tls|endpoints|output)(?:=|$)/.test(arg));
-  if (role.startsWith('-') && !needsRole) return initOwnUnit(args, ask);
+  if (role.startsWith('-') && !needsRole) return initStandaloneUnit(args, ask);
   throw new UsageError('expected member, agent, renderer or backup after roster init');
 }

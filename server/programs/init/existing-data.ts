@@ -7,13 +7,13 @@ import { Membership } from '../../../core/membership/membership.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
-import { messageOf } from '../../../lib/host/log.ts';
-import { calledBack } from '../../storage/disk/called-back.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
+import { fromCallback } from '../../storage/disk/called-back.ts';
 import { openDataDir } from '../../storage/disk/data-dir.ts';
 import { setupError } from '../setup/files.ts';
 
 /** Only names are compared, because addresses may change. */
-interface Names {
+interface MemberNames {
   readonly self: string;
   /** Empty if unspecified. A member that has never started is named ''. */
   readonly members: readonly string[];
@@ -23,8 +23,13 @@ interface Names {
  * Rejects with a RosterError unless the data in `dataDir` matches `expected`. `saved` holds the settings from before
  * the change.
  */
-export async function checkExistingData(dataDir: string, id: bigint, wanted: Names, saved: Environment): Promise<void> {
-  const refusal = (problem: string, advice: string) =>
+export async function checkExistingData(
+  dataDir: string,
+  id: bigint,
+  expected: MemberNames,
+  saved: Environment,
+): Promise<void> {
+  const conflictError = (problem: string, advice: string) =>
     setupError(`${problem}
 To keep the data, ${advice}.
 To create a new cluster, stop the member and move its data aside:
@@ -34,22 +39,22 @@ To create a new cluster, stop the member and move its data aside:
     members = await readMembers(dataDir);
   } catch (error) {
     // A running member locks its data directory, but reconfiguring it with its current names is safe.
-    if (matches(configuredNames(saved), wanted)) return;
-    throw refusal(
-      `cannot check the existing membership: ${messageOf(error)}`,
+    if (matches(readConfiguredNames(saved), expected)) return;
+    throw conflictError(
+      `cannot check the existing membership: ${toErrorMessage(error)}`,
       'stop the member and repeat the command',
     );
   }
   const self = members.find(({ ID }) => ID === id)?.name;
   const names = members.map(({ name }) => name).sort();
-  if (self === undefined || matches({ self, members: names }, wanted)) return;
-  throw refusal(
+  if (self === undefined || matches({ self, members: names }, expected)) return;
+  throw conflictError(
     `${dataDir} belongs to member "${self}" of another cluster (members: ${names.filter(Boolean).join(', ')})`,
     'use these names, and add members with roster join',
   );
 }
 
-function matches(actual: Names, { self, members }: Names): boolean {
+function matches(actual: MemberNames, { self, members }: MemberNames): boolean {
   if (actual.self !== '' && actual.self !== self) return false;
   if (members.length === 0) return true;
   return (
@@ -57,7 +62,10 @@ function matches(actual: Names, { self, members }: Names): boolean {
   );
 }
 
-function configuredNames({ ETCD_NAME: self = 'default', ETCD_INITIAL_CLUSTER: cluster = self }: Environment): Names {
+function readConfiguredNames({
+  ETCD_NAME: self = 'default',
+  ETCD_INITIAL_CLUSTER: cluster = self,
+}: Environment): MemberNames {
   return { self, members: [...new Set(cluster.split(',').map((entry) => entry.split('=')[0]!))] };
 }
 
@@ -72,7 +80,7 @@ async function readMembers(path: string): Promise<readonly Member[]> {
       membership.restore();
       return membership.members;
     } finally {
-      await calledBack((done) => backend.close(done));
+      await fromCallback((done) => backend.close(done));
     }
   } finally {
     dataDir.close();

@@ -3,13 +3,13 @@
 import { randomBytes } from 'node:crypto';
 import { shell } from '../../../core/util/shell-words.ts';
 import { parseFlags } from '../../../lib/flags/table.ts';
-import { membersOf, parseMembers } from '../setup/addresses.ts';
+import { parseMembers, resolveMembers } from '../setup/addresses.ts';
 import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
 import { SERVICES } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
 import { checkExistingData } from './existing-data.ts';
 
-const EXISTING_DATA = `
+const EXISTING_DATA_NOTE = `
 The data directory already belongs to a cluster. These settings change neither
 its membership nor its users, and do not enable authentication.
 `;
@@ -17,14 +17,19 @@ its membership nor its users, and do not enable authentication.
 export async function initMember(args: readonly string[]): Promise<string> {
   const { values } = parseFlags(memberFlags, args, {});
   const { name, address } = identify(values);
-  const setup = new MemberSetup(values, name, membersOf(name, values, address));
+  const setup = new MemberSetup(values, name, resolveMembers(name, values, address));
   const { file } = setup;
   const identity = setup.readIdentity();
   const isNew = identity === undefined;
   setup.setFounders(values);
   if (!isNew) {
-    const wanted = { self: name, members: [...parseMembers(values.members).keys()] };
-    await checkExistingData(setup.flags['data-dir'], identity.memberId, wanted, new SettingsFile(file.path).variables);
+    const expected = { self: name, members: [...parseMembers(values.members).keys()] };
+    await checkExistingData(
+      setup.flags['data-dir'],
+      identity.memberId,
+      expected,
+      new SettingsFile(file.path).variables,
+    );
   }
   // This enables authentication before the first client connects. Root logs in by certificate, so the members need not
   // agree on a password, and none has to be distributed.
@@ -36,5 +41,5 @@ export async function initMember(args: readonly string[]): Promise<string> {
   // The unit does not become ready until a quorum of members has started.
   const startUnit = `systemctl ${isNew ? 'enable --now' : 'restart'} --no-block ${unit}`;
   const start = setup.isPackaged ? startUnit : shell`roster serve --env-file ${file.path}`;
-  return `wrote ${file.path}\n${isNew ? '' : EXISTING_DATA}\nTo start this member:\n  ${start}\n`;
+  return `wrote ${file.path}\n${isNew ? '' : EXISTING_DATA_NOTE}\nTo start this member:\n  ${start}\n`;
 }

@@ -5,30 +5,30 @@ import { hostname } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { shell, shellWord } from '../../../core/util/shell-words.ts';
+import { quoteShellWord, shell } from '../../../core/util/shell-words.ts';
 import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
 import { flag, literal, text } from '../../../lib/flags/values.ts';
 import { isExecutable } from '../../config/package-files.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import {
   addressFlags,
+  buildUrlSettings,
   DATA_DIR,
-  initialCluster,
+  formatInitialCluster,
   isHost,
-  LOCAL,
-  membersOf,
-  type Plan,
+  LOCAL_ADDRESS,
+  type MemberPlan,
   RETENTION,
-  urlSettings,
+  resolveMembers,
 } from '../setup/addresses.ts';
 import { LOCAL_MEMBER_UNIT } from '../setup/services.ts';
-import { isInHome, unitText } from './unit.ts';
+import { isInHome, renderUnit } from './unit.ts';
 
 const PACKAGED_UNIT = '/usr/lib/systemd/system/roster.service';
 /** Member names used in interactive mode. */
 const NAMES = ['a', 'b', 'c'];
 
-export const ownUnitFlags = {
+export const standaloneUnitFlags = {
   config: literal('/etc/roster/roster.yaml', 'configuration file to write'),
   unit: literal(LOCAL_MEMBER_UNIT, 'systemd unit file to write; leave empty to skip the unit'),
   user: text('roster', 'user that the systemd service runs as'),
@@ -36,27 +36,27 @@ export const ownUnitFlags = {
 
 const flags = {
   ...addressFlags,
-  ...ownUnitFlags,
+  ...standaloneUnitFlags,
   'data-dir': literal(DATA_DIR, 'data directory'),
   force: flag(false, 'overwrite existing files'),
 } as const satisfies FlagTable;
 
 /** Prompts for a value. Empty input selects `initial`. */
-export type Ask = (question: string, initial: string) => Promise<string>;
+export type Prompt = (question: string, initial: string) => Promise<string>;
 
 /** Returns the command's standard output. Rejects with a UsageError or RosterError. */
-export async function initOwnUnit(
+export async function initStandaloneUnit(
   args: readonly string[],
-  ask: Ask | undefined = process.stdin.isTTY ? askOnTerminal : undefined,
+  ask: Prompt | undefined = process.stdin.isTTY ? promptOnTerminal : undefined,
 ): Promise<string> {
   const { values, given } = parseFlags(flags, args, {});
-  const isTold = (['name', 'address', 'members'] as const).some((name) => given.has(name));
-  const plan = planOf(values, isTold || ask === undefined ? undefined : await askForMembers(ask));
+  const hasMemberFlags = (['name', 'address', 'members'] as const).some((name) => given.has(name));
+  const plan = buildPlan(values, hasMemberFlags || ask === undefined ? undefined : await promptForMembers(ask));
   const settings = {
     name: plan.name,
     'data-dir': plan.dataDir,
-    ...urlSettings(plan),
-    'initial-cluster': initialCluster(plan),
+    ...buildUrlSettings(plan),
+    'initial-cluster': formatInitialCluster(plan),
     'auto-compaction-retention': RETENTION,
   };
   // Validates what the flags above do not, such as the characters allowed in a name.
@@ -65,45 +65,51 @@ export async function initOwnUnit(
     {},
   );
   const configFile = resolve(values.config);
-  const files = new Map([[configFile, configText(settings, configFile)]]);
+  const files = new Map([[configFile, formatConfigFile(settings, configFile)]]);
   const unit = values.unit === '' ? undefined : resolve(values.unit);
-  if (unit !== undefined) files.set(unit, await unitText({ configFile, dataDir: plan.dataDir, user: values.user }));
+  if (unit !== undefined) files.set(unit, await renderUnit({ configFile, dataDir: plan.dataDir, user: values.user }));
   writeFiles(files, values.force);
-  return `${[...files.keys()].map((path) => `wrote ${path}\n`).join('')}\n${nextSteps(plan, values, configFile)}`;
+  return `${[...files.keys()].map((path) => `wrote ${path}\n`).join('')}\n${formatNextSteps(plan, values, configFile)}`;
 }
 
-function planOf(values: FlagValues<typeof flags>, asked?: Pick<Plan, 'name' | 'members'>): Plan {
+function buildPlan(values: FlagValues<typeof flags>, prompted?: Pick<MemberPlan, 'name' | 'members'>): MemberPlan {
   const plan = {
     dataDir: resolve(values['data-dir']),
     clientPort: values['client-port'],
     peerPort: values['peer-port'],
     scheme: 'http',
   } as const;
-  if (asked !== undefined) return { ...plan, ...asked };
+  if (prompted !== undefined) return { ...plan, ...prompted };
   const name = values.name || hostname();
-  return { ...plan, name, members: membersOf(name, values) };
+  return { ...plan, name, members: resolveMembers(name, values) };
 }
 
-async function askForMembers(ask: Ask): Promise<Pick<Plan, 'name' | 'members'>> {
-  const until = async (question: string, initial: string, fits: (answer: string) => boolean): Promise<string> => {
+async function promptForMembers(ask: Prompt): Promise<Pick<MemberPlan, 'name' | 'members'>> {
+  const promptUntilValid = async (
+    question: string,
+    initial: string,
+    isValid: (answer: string) => boolean,
+  ): Promise<string> => {
     for (;;) {
       const answer = await ask(question, initial);
-      if (fits(answer)) return answer;
+      if (isValid(answer)) return answer;
     }
   };
-  const count = await until('Number of members: 1, or 3 to tolerate one failure', '1', (text) => /^[13]$/.test(text));
+  const count = await promptUntilValid('Number of members: 1, or 3 to tolerate one failure', '1', (text) =>
+    /^[13]$/.test(text),
+  );
   if (count === '1') {
-    const address = await until('Address that other hosts use to reach this member', LOCAL, isHost);
+    const address = await promptUntilValid('Address that other hosts use to reach this member', LOCAL_ADDRESS, isHost);
     return { name: hostname(), members: new Map([[hostname(), address]]) };
   }
   const members = new Map<string, string>();
-  for (const name of NAMES) members.set(name, await until(`Address of member ${name}`, '', isHost));
-  const name = await until('Which member runs on this host', NAMES[0]!, (text) => members.has(text));
+  for (const name of NAMES) members.set(name, await promptUntilValid(`Address of member ${name}`, '', isHost));
+  const name = await promptUntilValid('Which member runs on this host', NAMES[0]!, (text) => members.has(text));
   return { name, members };
 }
 
 /** Ctrl-C and Ctrl-D cancel the command. */
-async function askOnTerminal(question: string, initial: string): Promise<string> {
+async function promptOnTerminal(question: string, initial: string): Promise<string> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   const closed = new AbortController();
   terminal.once('close', () => closed.abort());
@@ -117,9 +123,9 @@ async function askOnTerminal(question: string, initial: string): Promise<string>
   }
 }
 
-function configText(settings: Readonly<Record<string, string>>, path: string): string {
+function formatConfigFile(settings: Readonly<Record<string, string>>, path: string): string {
   const lines = Object.entries(settings).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
-  return `# Flags for roster serve. Validate with: roster config check --config-file ${shellWord(path)}\n${lines.join('\n')}\n`;
+  return `# Flags for roster serve. Validate with: roster config check --config-file ${quoteShellWord(path)}\n${lines.join('\n')}\n`;
 }
 
 /** Writes all files, or none if any already exists and `force` is not set. */
@@ -141,15 +147,15 @@ function writeFiles(files: ReadonlyMap<string, string>, force: boolean): void {
   }
 }
 
-function nextSteps(plan: Plan, values: FlagValues<typeof flags>, configFile: string): string {
+function formatNextSteps(plan: MemberPlan, values: FlagValues<typeof flags>, configFile: string): string {
   const { user } = values;
-  const own = plan.dataDir !== flags['data-dir'].initial;
+  const hasCustomDataDir = plan.dataDir !== flags['data-dir'].initial;
   const start =
     values.unit === ''
       ? [shell`roster serve --config-file ${configFile}`]
       : [
           ...(user === 'root' ? [] : [shell`id ${user} || useradd --system ${user}`]),
-          ...(own ? [shell`install --directory --owner ${user} --mode 700 ${plan.dataDir}`] : []),
+          ...(hasCustomDataDir ? [shell`install --directory --owner ${user} --mode 700 ${plan.dataDir}`] : []),
           'systemctl daemon-reload',
           shell`systemctl enable --now ${basename(values.unit, '.service')}`,
         ];
@@ -157,11 +163,11 @@ function nextSteps(plan: Plan, values: FlagValues<typeof flags>, configFile: str
   const others = [...plan.members.keys()]
     .filter((name) => name !== plan.name)
     .map((name) => shell`roster init --name ${name} --members ${members}`);
-  const block = (title: string, commands: readonly string[]) =>
+  const formatBlock = (title: string, commands: readonly string[]) =>
     commands.length === 0 ? [] : [`${title}\n${commands.map((command) => `  ${command}\n`).join('')}`];
   return [
-    ...block('To start this member:', start),
-    ...block('On the other hosts, run:', others),
+    ...formatBlock('To start this member:', start),
+    ...formatBlock('On the other hosts, run:', others),
     ...(values.unit === LOCAL_MEMBER_UNIT && existsSync(PACKAGED_UNIT)
       ? ['This unit overrides the packaged unit, which roster init member configures.\n']
       : []),

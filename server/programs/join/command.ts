@@ -4,9 +4,9 @@ import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import {
-  chooseLogin,
   loadCredentials,
   loadTls,
+  selectAuthMethod,
   splitEndpoints,
   withEtcdctlVariables,
 } from '../../../lib/flags/connection.ts';
@@ -14,8 +14,8 @@ import type { Environment } from '../../../lib/flags/environment.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, type FlagValues, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
 import { duration, list, literal, text } from '../../../lib/flags/values.ts';
-import { checkAddress, endpointUrl, parseMembers } from '../setup/addresses.ts';
-import { bundleFiles } from '../setup/bundle.ts';
+import { checkAddress, parseMembers, toEndpointUrl } from '../setup/addresses.ts';
+import { resolveBundleFiles } from '../setup/bundle.ts';
 import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
 import { Join } from './join.ts';
 
@@ -92,7 +92,7 @@ function connect(
 ): { client: Client; endpoints: string[]; tls: TlsOptions | undefined } {
   const given = {
     endpoints: addresses,
-    cacert: values.cacert || (values.tls === '' ? undefined : bundleFiles(values.tls).ca),
+    cacert: values.cacert || (values.tls === '' ? undefined : resolveBundleFiles(values.tls).ca),
     cert: values.cert || undefined,
     key: values.key || undefined,
     user: values.user || undefined,
@@ -104,9 +104,9 @@ function connect(
     throw new UsageError('--tls requires the --cert and --key of a user with the root role');
   }
   const tls = loadTls(settings);
-  const endpoints = addresses.map((address) => endpointUrl(address, tls !== undefined));
+  const endpoints = addresses.map((address) => toEndpointUrl(address, tls !== undefined));
   return {
-    client: new Client({ endpoints, ...(tls && { tls }), ...loadCredentials(chooseLogin(settings)) }),
+    client: new Client({ endpoints, ...(tls && { tls }), ...loadCredentials(selectAuthMethod(settings)) }),
     endpoints,
     tls,
   };

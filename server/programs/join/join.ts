@@ -7,14 +7,14 @@ import type { Client } from '../../../client/etcd/client.ts';
 import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { shellWord } from '../../../core/util/shell-words.ts';
+import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { setupError } from '../setup/files.ts';
 import type { MemberSetup } from '../setup/member-setup.ts';
 import { checkDataDir, SERVICES, systemctl } from '../setup/services.ts';
-import { type Cluster, labelOf, planJoin } from './plan.ts';
-import { checkPeerAccess, checkRemoval, lacksQuorum, responds } from './preflight.ts';
+import { type Cluster, formatMemberLabel, planJoin } from './plan.ts';
+import { checkPeerAccess, checkRemoval, isResponding, lacksQuorum } from './preflight.ts';
 import { inheritRetention } from './retention.ts';
 
 const RETRY_MS = 500;
@@ -22,7 +22,7 @@ const NO_QUORUM = `no quorum
 None of the responding members has a leader. Restart or reconnect the others.
 If a majority is lost, see "Recover from quorum loss" in docs/recovery.md.`;
 /** The variable that records the --replace target before that member is removed. */
-const REPLACED = 'ROSTER_REPLACED_MEMBER';
+const REPLACED_VARIABLE = 'ROSTER_REPLACED_MEMBER';
 /** Errors caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
 const CONFLICTS = [
   'TooManyLearners',
@@ -64,7 +64,7 @@ export class Join {
     const id = await this.#retry('the cluster', () => this.#enroll());
     if (!setup.isPackaged) {
       report(
-        `The member is promoted after it catches up. To start it:\n  roster serve --env-file ${shellWord(setup.file.path)}`,
+        `The member is promoted after it catches up. To start it:\n  roster serve --env-file ${quoteShellWord(setup.file.path)}`,
       );
       return;
     }
@@ -98,7 +98,7 @@ export class Join {
   /** Returns this member's ID. */
   async #enroll(): Promise<bigint> {
     const { client, tls, setup, replace, report } = this.#options;
-    const isResumed = setup.file.variables[REPLACED] === replace;
+    const isResumed = setup.file.variables[REPLACED_VARIABLE] === replace;
     const { self, remove, peers, replacesSelf } = planJoin(await this.#readCluster(), {
       name: this.#name,
       peerUrl: this.#peerUrl,
@@ -107,7 +107,7 @@ export class Join {
       replace,
       isResumed,
     });
-    if (self !== undefined && replacesSelf) await this.#checkRepetition(self, isResumed);
+    if (self !== undefined && replacesSelf) await this.#checkRepeatedReplace(self, isResumed);
     if (remove !== undefined) await checkRemoval(client, remove, peers);
     if (self === undefined) await checkPeerAccess(setup.flags, peers);
     if (setup.readIdentity() === undefined) this.#retentionNote ??= await inheritRetention(setup.file, peers, tls);
@@ -116,7 +116,7 @@ export class Join {
     if (setup.isPackaged) systemctl('enable', SERVICES.member.unit);
     if (remove !== undefined) {
       await client.call(rpcs.memberRemove, { ID: remove.ID });
-      report(`removed member ${labelOf(remove)}`);
+      report(`removed member ${formatMemberLabel(remove)}`);
     }
     const id = self?.ID ?? (await this.#addLearner());
     if (this.#retentionNote !== undefined) report(this.#retentionNote);
@@ -125,13 +125,13 @@ export class Join {
   }
 
   /** A member that is replaced because of its data must not restart with that data. */
-  async #checkRepetition(self: Member, isResumed: boolean): Promise<void> {
+  async #checkRepeatedReplace(self: Member, isResumed: boolean): Promise<void> {
     const { client, setup, report } = this.#options;
     const advice = `stop the service and move ${setup.flags['data-dir']} aside`;
-    if (!isResumed || !(self.isLearner || (await responds(client, self)))) {
-      throw setupError(`cannot replace ${labelOf(self)}: this host still has its data\nFirst ${advice}.`);
+    if (!isResumed || !(self.isLearner || (await isResponding(client, self)))) {
+      throw setupError(`cannot replace ${formatMemberLabel(self)}: this host still has its data\nFirst ${advice}.`);
     }
-    report(`${labelOf(self)} keeps its data from an earlier replacement\nTo replace it again, ${advice}.`);
+    report(`${formatMemberLabel(self)} keeps its data from an earlier replacement\nTo replace it again, ${advice}.`);
   }
 
   async #addLearner(): Promise<bigint> {
@@ -145,11 +145,11 @@ export class Join {
 
   #saveSettings(peers: readonly Member[]): Promise<void> {
     const { setup, replace } = this.#options;
-    const entries = peers.flatMap((peer) => peer.peerURLs.map((url) => `${labelOf(peer)}=${url}`));
+    const entries = peers.flatMap((peer) => peer.peerURLs.map((url) => `${formatMemberLabel(peer)}=${url}`));
     const variables = {
       ETCD_INITIAL_CLUSTER: [...entries, `${this.#name}=${this.#peerUrl}`].sort().join(','),
       ETCD_INITIAL_CLUSTER_STATE: 'existing',
-      [REPLACED]: replace || undefined,
+      [REPLACED_VARIABLE]: replace || undefined,
     };
     setup.file.set(variables, { force: true });
     return setup.save();
@@ -178,11 +178,11 @@ export class Join {
         return await attempt();
       } catch (error) {
         if (!(error instanceof RosterError) || !(isTransient(error) || hasCode(error, ...CONFLICTS))) throw error;
-        const isLate = performance.now() >= this.#deadlineMs;
-        if (quiet && !isLate) continue;
+        const isPastDeadline = performance.now() >= this.#deadlineMs;
+        if (quiet && !isPastDeadline) continue;
         const isLeaderless = await lacksQuorum(this.#options.client, this.#options.endpoints);
-        const reason = `waiting for ${subject}: ${isLeaderless ? NO_QUORUM : explain(error)}`;
-        if (isLate) {
+        const reason = `waiting for ${subject}: ${isLeaderless ? NO_QUORUM : explainError(error)}`;
+        if (isPastDeadline) {
           const text = `timed out ${reason}${isLeaderless ? '' : `\n${advice}`}`;
           throw otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause: error });
         }
@@ -193,7 +193,7 @@ export class Join {
   }
 }
 
-function explain({ code, message }: RosterError): string {
+function explainError({ code, message }: RosterError): string {
   if (code === 'Unhealthy') return 'a member is down; restart it, or use --replace';
   return code === 'TooManyLearners' ? 'another learner must be promoted or removed first' : message;
 }

@@ -32,7 +32,7 @@ export interface JoinPlan {
   readonly peers: readonly Member[];
 }
 
-export const labelOf = ({ ID, name }: Member): string => name || ID.toString(16);
+export const formatMemberLabel = ({ ID, name }: Member): string => name || ID.toString(16);
 
 /** Throws a RosterError if the candidate must not join. */
 export function planJoin(cluster: Cluster, candidate: Candidate): JoinPlan {
@@ -53,7 +53,9 @@ function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: Cand
     throw setupError(`${dataDir} contains the data of ${owner}; stop the service and move the directory aside`);
   }
   if (self.peerURLs.includes(peerUrl)) return self;
-  throw setupError(`${dataDir} belongs to member ${labelOf(self)} at ${self.peerURLs.join(',')}, not ${peerUrl}`);
+  throw setupError(
+    `${dataDir} belongs to member ${formatMemberLabel(self)} at ${self.peerURLs.join(',')}, not ${peerUrl}`,
+  );
 }
 
 function findReplaced({ members }: Cluster, candidate: Candidate, self: Member | undefined): Member | undefined {
@@ -62,7 +64,7 @@ function findReplaced({ members }: Cluster, candidate: Candidate, self: Member |
   const [found, another] = findMembers(members, replace);
   if (another !== undefined) throw setupError(`several members are named ${replace}; pass an ID to --replace`);
   if (found === undefined && !isResumed && replace !== name) {
-    throw setupError(`cannot replace ${replace}: the members are ${members.map(labelOf).join(', ')}`);
+    throw setupError(`cannot replace ${replace}: the members are ${members.map(formatMemberLabel).join(', ')}`);
   }
   if (found === undefined || found === self) return undefined;
   if (identity !== undefined) throw setupError(`cannot replace ${replace}: this host is already a member`);
@@ -70,7 +72,7 @@ function findReplaced({ members }: Cluster, candidate: Candidate, self: Member |
 }
 
 function checkPeer(peer: Member, { name, peerUrl }: Candidate): void {
-  const label = labelOf(peer);
+  const label = formatMemberLabel(peer);
   if (peer.name === name || peer.peerURLs.includes(peerUrl)) {
     const taken = peer.name === name ? 'name' : 'address';
     throw setupError(`member ${label} already has this ${taken}; if it is dead, add --replace ${label}`);

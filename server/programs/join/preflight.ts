@@ -6,7 +6,7 @@ import type { ServeFlags } from '../../config/serve-flags.ts';
 import { fetchMembers } from '../../member/peer/peer-client.ts';
 import { openMemberTls } from '../../transport/tls/member-tls.ts';
 import { setupError } from '../setup/files.ts';
-import { labelOf } from './plan.ts';
+import { formatMemberLabel } from './plan.ts';
 
 const TIMEOUT_MS = 5000;
 
@@ -27,11 +27,13 @@ export async function checkPeerAccess(flags: ServeFlags, peers: readonly Member[
 /** The leader also protects the quorum, but only with --strict-reconfig-check. */
 export async function checkRemoval(client: Client, member: Member, remaining: readonly Member[]): Promise<void> {
   const voters = remaining.filter(({ isLearner }) => !isLearner);
-  const [isAlive, ...responses] = await Promise.all([member, ...voters].map((one) => responds(client, one)));
-  if (isAlive) throw setupError(`cannot replace ${labelOf(member)}: it is still running; stop it first`);
-  const silent = voters.filter((_, i) => !responses[i]).map(labelOf);
-  if (silent.length * 2 >= voters.length) {
-    throw setupError(`cannot replace ${labelOf(member)} without risking quorum: no response from ${silent.join(', ')}`);
+  const [isAlive, ...responses] = await Promise.all([member, ...voters].map((peer) => isResponding(client, peer)));
+  if (isAlive) throw setupError(`cannot replace ${formatMemberLabel(member)}: it is still running; stop it first`);
+  const unreachable = voters.filter((_, i) => !responses[i]).map(formatMemberLabel);
+  if (unreachable.length * 2 >= voters.length) {
+    throw setupError(
+      `cannot replace ${formatMemberLabel(member)} without risking quorum: no response from ${unreachable.join(', ')}`,
+    );
   }
 }
 
@@ -42,7 +44,7 @@ export async function lacksQuorum(client: Client, endpoints: readonly string[]):
   return responses.length > 0 && responses.every(({ value }) => value.leader === 0n);
 }
 
-export async function responds(client: Client, { ID, clientURLs }: Member): Promise<boolean> {
+export async function isResponding(client: Client, { ID, clientURLs }: Member): Promise<boolean> {
   const results = await Promise.allSettled(clientURLs.map((url) => client.status(url, { timeoutMs: TIMEOUT_MS })));
   return results.some((result) => result.status === 'fulfilled' && result.value.header?.member_id === ID);
 }

@@ -39,10 +39,10 @@ export async function inheritRetention(
 
 /** Returns undefined if some member might retain more, because its setting is unknown or uses a different unit. */
 export function findLongest(reported: readonly (ReportedRetention | undefined)[]): ReportedRetention | undefined {
-  const known = reported.filter((each) => each !== undefined).sort((a, b) => b.amount - a.amount);
+  const known = reported.filter((retention) => retention !== undefined).sort((a, b) => b.amount - a.amount);
   const [longest] = known;
   if (known.at(-1)?.amount === 0) return known.at(-1);
-  return reported.every((each) => each?.mode === longest?.mode) ? longest : undefined;
+  return reported.every((retention) => retention?.mode === longest?.mode) ? longest : undefined;
 }
 
 /** Returns undefined if the member is unreachable, runs etcd, or is older than version 0.4.0. */

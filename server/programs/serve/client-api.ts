@@ -4,21 +4,21 @@ import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
-import { ORIGINS_BY_DEFAULT, type ServeFlags } from '../../config/serve-flags.ts';
+import { DEFAULT_CORS_ORIGINS, type ServeFlags } from '../../config/serve-flags.ts';
 import { ClusterState } from '../../console/cluster.ts';
 import type { LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Peers } from '../../member/peer/peers.ts';
-import type { CertificateLife } from '../../member/problems/certificates.ts';
+import type { CertificateValidity } from '../../member/problems/certificates.ts';
 import type { Problem } from '../../member/problems/problem.ts';
 import { checkProductionSettings } from '../../member/start/production-settings.ts';
 import { listensLocally } from '../../member/start/start-warnings.ts';
 import type { Storage } from '../../member/start/storage.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
-import { clientApp, monitoringApp } from './http-apps.ts';
+import { createClientApp, createMonitoringApp } from './http-apps.ts';
 import type { Rpcs } from './rpcs.ts';
 
-export interface ClientApiParts {
+export interface ClientApiDeps {
   readonly flags: ServeFlags;
   /** For https:// URLs. */
   readonly tls: Tls | undefined;
@@ -29,11 +29,11 @@ export interface ClientApiParts {
   readonly leaders: LeaderChanges;
   readonly measurements: Measurements;
   readonly problems: () => readonly Problem[];
-  readonly certificates: () => readonly CertificateLife[];
+  readonly certificates: () => readonly CertificateValidity[];
 }
 
-export function createClientApi(parts: ClientApiParts): ClientListeners {
-  const { flags, tls, log, space, rpcs, peers, leaders, measurements } = parts;
+export function createClientApi(deps: ClientApiDeps): ClientListeners {
+  const { flags, tls, log, space, rpcs, peers, leaders, measurements } = deps;
   const { context, methods, traffic } = rpcs;
   const { machine } = context;
   const listeners = new ClientListeners({ flags, tls, methods, log });
@@ -47,10 +47,10 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     clientBytes: () => listeners.bytes,
     grpcBytes: () => listeners.grpcBytes,
     measurements,
-    problems: parts.problems,
-    productionSettings: () => checkProductionSettings(flags, parts.problems()),
+    problems: deps.problems,
+    productionSettings: () => checkProductionSettings(flags, deps.problems()),
     retention: parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']),
-    certificates: parts.certificates,
+    certificates: deps.certificates,
     diskFreeBytes: () => space.availableBytes,
     extensive: flags.metrics === 'extensive',
     gates: flags['feature-gates'],
@@ -58,12 +58,12 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
   const cluster = new ClusterState({
     context,
     traffic,
-    reaches: (id) => peers.reaches(id),
+    reaches: (id) => peers.isReachable(id),
     ask: (peerUrls, timeoutMs) => peers.status(peerUrls, timeoutMs),
   });
   const onBug = (error: Error) => log.error({ error }, 'request failed with an unexpected error');
   const isLocal = listensLocally(flags);
-  const client = clientApp({
+  const client = createClientApp({
     context,
     methods,
     metrics,
@@ -73,7 +73,7 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
       hostWhitelist: flags['host-whitelist'],
       onRefused: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
       // Other hosts cannot reach a loopback-only store, but any web page open in a local browser could.
-      refusesOtherSites: () => flags.cors === ORIGINS_BY_DEFAULT && isLocal && !machine.auth.enabled,
+      refusesOtherSites: () => flags.cors === DEFAULT_CORS_ORIGINS && isLocal && !machine.auth.enabled,
       onOtherSite: (origin) =>
         log.warn(
           { origin },
@@ -92,6 +92,6 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
     },
     onBug,
   });
-  listeners.serve({ client, monitoring: monitoringApp({ context, metrics, health, onBug }) });
+  listeners.serve({ client, monitoring: createMonitoringApp({ context, metrics, health, onBug }) });
   return listeners;
 }

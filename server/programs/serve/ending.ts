@@ -5,28 +5,28 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { RosterError } from '../../../core/errors.ts';
-import type { Contradiction } from '../../../core/raft/contradiction.ts';
+import type { Inconsistency } from '../../../core/raft/contradiction.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import { contradictionError, foreignError } from '../../member/start/rejoin.ts';
+import { contradictionError, foreignDataDirError } from '../../member/start/rejoin.ts';
 import type { Storage } from '../../member/start/storage.ts';
 
-export type EndReason = RosterError | 'removed';
+export type ShutdownReason = RosterError | 'removed';
 
-export class Ending {
+export class Shutdown {
   /** Resolves when the member has to stop on its own. */
-  readonly reason: Promise<EndReason>;
+  readonly reason: Promise<ShutdownReason>;
   readonly #flags: ServeFlags;
   readonly #storage: Pick<Storage, 'machine' | 'identity'>;
   readonly #log: Logger;
-  readonly #over = new AbortController();
-  #settle!: (reason: EndReason) => void;
+  readonly #controller = new AbortController();
+  #settle!: (reason: ShutdownReason) => void;
   #failure: RosterError | undefined;
 
   constructor(flags: ServeFlags, storage: Pick<Storage, 'machine' | 'identity'>, log: Logger) {
     // Every component of the member listens, so exceeding Node's default of 10 listeners is not a leak.
-    setMaxListeners(0, this.#over.signal);
+    setMaxListeners(0, this.#controller.signal);
     this.#flags = flags;
     this.#storage = storage;
     this.#log = log;
@@ -37,7 +37,7 @@ export class Ending {
 
   /** Aborted when the member stops or must stop. */
   get signal(): AbortSignal {
-    return this.#over.signal;
+    return this.#controller.signal;
   }
 
   /** The fatal error, if there was one. */
@@ -46,18 +46,18 @@ export class Ending {
   }
 
   /** Called when the node cannot continue. See the node's `onFatal` callback. */
-  fail(error: RosterError, contradiction?: Contradiction): void {
+  fail(error: RosterError, contradiction?: Inconsistency): void {
     const { 'data-dir': directory } = this.#flags;
     // Marks the directory as unusable if necessary, even during shutdown.
     this.#fail(contradiction === undefined ? error : contradictionError(error, contradiction, this.#self, directory));
   }
 
   /** Called when the other members report that this member's data does not belong to their cluster. */
-  foreign(): void {
-    this.#fail(foreignError(this.#self, this.#flags['data-dir']));
+  onForeignData(): void {
+    this.#fail(foreignDataDirError(this.#self, this.#flags['data-dir']));
   }
 
-  removed(): void {
+  onRemoved(): void {
     if (this.signal.aborted) return;
     this.#log.warn(
       { 'member-id': this.#storage.identity.memberId.toString(16), 'data-dir': this.#flags['data-dir'] },
@@ -68,7 +68,7 @@ export class Ending {
 
   /** Called when the owner stops the member. */
   stop(): void {
-    this.#over.abort();
+    this.#controller.abort();
   }
 
   #fail(error: RosterError): void {
@@ -78,9 +78,9 @@ export class Ending {
     this.#finish(error);
   }
 
-  #finish(reason: EndReason): void {
+  #finish(reason: ShutdownReason): void {
     this.#settle(reason);
-    this.#over.abort();
+    this.#controller.abort();
   }
 
   /** This member's membership entry. */

@@ -3,23 +3,23 @@ import type { Hono } from 'hono';
 import { getPath } from 'hono/utils/url';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { mountGateway } from '../../api/gateway/gateway.ts';
-import { currentPath } from '../../api/gateway/old-prefix.ts';
-import { type AccessControl, accessControl, refuseCommonNames } from '../../api/http/access-control.ts';
+import { normalizeGatewayPath } from '../../api/gateway/old-prefix.ts';
+import { type AccessControl, accessControl, rejectCommonNames } from '../../api/http/access-control.ts';
 import { createApp, type Feature } from '../../api/http/app.ts';
-import { kvApp } from '../../api/kv/app.ts';
-import { keyPath } from '../../api/kv/target.ts';
+import { createKvApp } from '../../api/kv/app.ts';
+import { readKeyPath } from '../../api/kv/target.ts';
 import { mountDebug } from '../../api/monitoring/debug.ts';
 import type { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import type { Metrics } from '../../api/monitoring/metrics.ts';
 import { mountProbes } from '../../api/monitoring/probes.ts';
 import type { RpcContext } from '../../api/rpc/context.ts';
-import { configApp } from '../../api/spring/app.ts';
+import { createConfigApp } from '../../api/spring/app.ts';
 import { CONFIG_PATHS } from '../../api/spring/openapi.ts';
 import { mountV2, type V2Options } from '../../api/v2/mount.ts';
-import { versions } from '../../config/version.ts';
+import { buildVersions } from '../../config/version.ts';
 import type { ClusterState } from '../../console/cluster.ts';
 import { mountConsole } from '../../console/console.ts';
-import { knownNames } from '../../console/guards.ts';
+import { listKnownHosts } from '../../console/guards.ts';
 import { CONSOLE_PATHS } from '../../console/openapi.ts';
 
 export interface MonitoringOptions {
@@ -51,43 +51,48 @@ export interface ClientAppOptions extends MonitoringOptions {
 }
 
 /** Creates the app served on --listen-client-urls. */
-export function clientApp(options: ClientAppOptions): Hono {
+export function createClientApp(options: ClientAppOptions): Hono {
   const { context, methods, maxRequestBytes, v2 } = options;
   const { machine } = context;
   const morePaths = { ...CONFIG_PATHS, ...(options.console.mode === 'off' ? {} : CONSOLE_PATHS) };
   const features: Feature[] = [
     // Must come first, because the CORS headers must not apply to cookie-authenticated routes.
-    webConsole(options),
+    createConsoleFeature(options),
     (app) => app.use(accessControl(options.access)),
-    monitoring(options),
-    (app) => app.get('/version', (c) => c.json(versions(machine.membership.clusterVersion, machine.agreedRelease))),
+    createMonitoringFeature(options),
+    (app) =>
+      app.get('/version', (c) => c.json(buildVersions(machine.membership.clusterVersion, machine.agreedRelease))),
     (app) => mountDebug(app, context, options.pprof),
     (app) =>
       app.use(
         '/v3/*',
-        refuseCommonNames(() => machine.auth.enabled),
+        rejectCommonNames(() => machine.auth.enabled),
       ),
-    (app) => app.route('/', configApp(options)),
-    (app) => app.route('/', kvApp({ ...options, morePaths })),
+    (app) => app.route('/', createConfigApp(options)),
+    (app) => app.route('/', createKvApp({ ...options, morePaths })),
   ];
   if (options.gateway) features.push((app) => mountGateway(app, methods, maxRequestBytes, context.stopping));
   if (v2 !== undefined) features.push((app) => mountV2(app, { context, methods, stats: v2 }));
-  return createApp({ features, paths: [keyPath, (request) => currentPath(getPath(request))], onBug: options.onBug });
+  return createApp({
+    features,
+    paths: [readKeyPath, (request) => normalizeGatewayPath(getPath(request))],
+    onBug: options.onBug,
+  });
 }
 
-function webConsole({ console, access, ...options }: ClientAppOptions): Feature {
+function createConsoleFeature({ console, access, ...options }: ClientAppOptions): Feature {
   const { mode, cluster, urls } = console;
   if (mode === 'off') return () => {};
-  const names = knownNames(urls, access.hostWhitelist);
+  const names = listKnownHosts(urls, access.hostWhitelist);
   return (app) => mountConsole(app, { ...options, mode, cluster, names, onRefused: access.onRefused ?? (() => {}) });
 }
 
 /** Creates the app served on --listen-metrics-urls, which has only probes and metrics. */
-export function monitoringApp(options: MonitoringOptions): Hono {
-  return createApp({ features: [monitoring(options)], onBug: options.onBug });
+export function createMonitoringApp(options: MonitoringOptions): Hono {
+  return createApp({ features: [createMonitoringFeature(options)], onBug: options.onBug });
 }
 
-function monitoring({ context, metrics, health }: MonitoringOptions): Feature {
+function createMonitoringFeature({ context, metrics, health }: MonitoringOptions): Feature {
   return (app) => {
     mountProbes(app, context, health);
     app.get('/metrics', async (c) => c.text(await metrics.text(), 200, { 'Content-Type': metrics.type }));

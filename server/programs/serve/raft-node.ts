@@ -2,24 +2,24 @@
 import { randomBytes } from 'node:crypto';
 import zlib from 'node:zlib';
 import { Node } from '../../../core/node/node.ts';
-import { NODE_LIMITS, nodeConfig, type World } from '../../../core/node/world.ts';
+import { createNodeConfig, NODE_LIMITS, type NodeDeps } from '../../../core/node/world.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/storage.ts';
-import { IdleTurns } from '../../member/upkeep/idle.ts';
+import { IdleScheduler } from '../../member/upkeep/idle.ts';
 
-export interface RaftNodeParts
-  extends Required<Pick<World, 'transport' | 'schedule' | 'onFatal' | 'onRemoved' | 'onLeader'>> {
+export interface RaftNodeDeps
+  extends Required<Pick<NodeDeps, 'transport' | 'schedule' | 'onFatal' | 'onRemoved' | 'onLeader'>> {
   readonly flags: ServeFlags;
   readonly storage: Pick<Storage, 'wal' | 'machine' | 'recovered' | 'identity'>;
   readonly measurements: Measurements;
 }
 
 /** Throws a RosterError if the log and the state do not match. */
-export function createRaftNode({ flags, storage, measurements, ...outside }: RaftNodeParts): Node {
+export function createRaftNode({ flags, storage, measurements, ...rest }: RaftNodeDeps): Node {
   const { wal, machine, recovered, identity } = storage;
-  const config = nodeConfig(identity.memberId, {
+  const config = createNodeConfig(identity.memberId, {
     tickMs: flags['heartbeat-interval'],
     electionMs: flags['election-timeout'],
     preVote: flags['pre-vote'],
@@ -31,14 +31,14 @@ export function createRaftNode({ flags, storage, measurements, ...outside }: Raf
       catchupEntries: flags['snapshot-catchup-entries'],
     },
   });
-  const world: World = {
-    ...outside,
+  const deps: NodeDeps = {
+    ...rest,
     wal,
     machine,
-    scheduleIdle: new IdleTurns().schedule,
+    scheduleIdle: new IdleScheduler().schedule,
     crc32: zlib.crc32,
     clock: { nowMs: Date.now },
     prng: new Prng(randomBytes(4).readUInt32BE()),
   };
-  return new Node(config, measurements.stages.observe(world), recovered);
+  return new Node(config, measurements.stages.observe(deps), recovered);
 }

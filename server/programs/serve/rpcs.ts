@@ -1,9 +1,9 @@
 /** Builds a member's RPCs, including their guards, counters, and recent load statistics. */
 import type { Node } from '../../../core/node/node.ts';
-import { type CountedMethods, counted, type SlowCall } from '../../api/monitoring/call-counts.ts';
-import { SlowReports } from '../../api/monitoring/slow-reports.ts';
-import { type RpcContext, rpcContext } from '../../api/rpc/context.ts';
-import { allMethods } from '../../api/rpc/methods.ts';
+import { type CountedMethods, instrumentMethods, type SlowCall } from '../../api/monitoring/call-counts.ts';
+import { SlowCallReporter } from '../../api/monitoring/slow-reports.ts';
+import { createRpcContext, type RpcContext } from '../../api/rpc/context.ts';
+import { createAllMethods } from '../../api/rpc/methods.ts';
 import type { Security } from '../../api/security/security.ts';
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Logger } from '../../config/log.ts';
@@ -13,7 +13,7 @@ import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/storage.ts';
 import type { Quota } from '../../member/upkeep/quota.ts';
 
-export interface RpcParts {
+export interface RpcDeps {
   readonly flags: ServeFlags;
   readonly log: Logger;
   readonly storage: Pick<Storage, 'machine' | 'identity'>;
@@ -31,9 +31,9 @@ export interface Rpcs extends CountedMethods {
   readonly traffic: Traffic;
 }
 
-export function createRpcs(parts: RpcParts): Rpcs {
-  const { flags, log, storage, node, security, quota, audit, measurements, stopping } = parts;
-  const context = rpcContext({
+export function createRpcs(deps: RpcDeps): Rpcs {
+  const { flags, log, storage, node, security, quota, audit, measurements, stopping } = deps;
+  const context = createRpcContext({
     identity: storage.identity,
     node,
     machine: storage.machine,
@@ -47,8 +47,8 @@ export function createRpcs(parts: RpcParts): Rpcs {
     ...(audit === undefined ? {} : { audit }),
     stopping,
   });
-  const slowCalls = new SlowReports((slow: SlowCall) => log.warn(slow, 'request took too long'));
-  const methods = counted(allMethods(context), {
+  const slowCalls = new SlowCallReporter((slow: SlowCall) => log.warn(slow, 'request took too long'));
+  const methods = instrumentMethods(createAllMethods(context), {
     slowMs: flags['warning-unary-request-duration'],
     onSlow: (slow) => slowCalls.add(slow),
   });

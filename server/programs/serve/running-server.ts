@@ -1,13 +1,13 @@
 /** The handle to a running member, held by `roster serve`, `roster dev`, or a test. */
 import type { AuditSink } from '../../config/audit-log.ts';
-import type { FirstAccess } from '../../config/image-variables.ts';
-import type { EndReason } from './ending.ts';
+import type { AuthBootstrapOptions } from '../../config/image-variables.ts';
+import type { ShutdownReason } from './ending.ts';
 
 export interface RunningServer {
   /** The client URLs, with the ports that were actually bound. Empty if the member never started serving. */
   readonly clientUrls: readonly string[];
   /** Settles when the server must be stopped, because of a fatal error or its removal from the cluster. */
-  readonly ended: Promise<EndReason>;
+  readonly ended: Promise<ShutdownReason>;
   /**
    * Resolves when the member has caught up and is known to the cluster. Requests that need no leader are served
    * earlier.
@@ -24,7 +24,7 @@ export interface RunningServer {
 
 export interface ServeOptions {
   /** See image-variables.ts. */
-  readonly access?: FirstAccess;
+  readonly access?: AuthBootstrapOptions;
   /**
    * Keeps everything in memory and ignores the data directory. Only for new members, which then cannot be restarted.
    */

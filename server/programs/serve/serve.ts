@@ -7,10 +7,10 @@ import { readAuthToken } from '../../api/security/auth-token.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import { discovered } from '../../member/discovery/discover.ts';
+import { discoverMembers } from '../../member/discovery/discover.ts';
 import { Measurements } from '../../member/measurements/measurements.ts';
 import { fetchMembers, isHealthy } from '../../member/peer/peer-client.ts';
-import { bootstrap, founders } from '../../member/start/bootstrap.ts';
+import { bootstrap, findFounders } from '../../member/start/bootstrap.ts';
 import { openMemoryStorage } from '../../member/start/memory-storage.ts';
 import { openStorage, type StorageOptions } from '../../member/start/open-storage.ts';
 import type { Storage } from '../../member/start/storage.ts';
@@ -59,7 +59,7 @@ async function startWithTls(
     onSlowApply: (slow) => log.warn(slow, 'applying a batch of entries took too long'),
   });
   const { onProgress, inMemory = false } = options;
-  const settings = storageOptions(flags, tls, log, signal);
+  const settings = buildStorageOptions(flags, tls, log, signal);
   if (!inMemory) await takeOverEtcd({ ...settings, ...(onProgress === undefined ? {} : { onProgress }) });
   const storage = await (inMemory ? openMemoryStorage : openStorage)({
     ...settings,
@@ -87,16 +87,16 @@ function wantsInitialRetention(flags: ServeFlags): boolean {
   return retention !== undefined && flags['auto-compaction-mode'] === 'periodic';
 }
 
-function storageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: AbortSignal): StorageOptions {
-  const ask = (peerUrl: string, timeoutMs: number) => fetchMembers([peerUrl], { tls: tls.peer, timeoutMs });
+function buildStorageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: AbortSignal): StorageOptions {
+  const fetchCluster = (peerUrl: string, timeoutMs: number) => fetchMembers([peerUrl], { tls: tls.peer, timeoutMs });
   return {
     dataDir: flags['data-dir'],
     walDir: flags['wal-dir'],
     // A rolling deployment starts the new process before it stops the old one, so wait for the lock. A repair must not
     // wait, or it could start at an unexpected time.
     wait: flags['force-new-cluster'] ? undefined : signal,
-    bootstrap: async () => bootstrap(await discovered(flags, log, signal), ask, log),
-    founders: (identity) => founders(identity, flags),
+    bootstrap: async () => bootstrap(await discoverMembers(flags, log, signal), fetchCluster, log),
+    founders: (identity) => findFounders(identity, flags),
     forceNewCluster: flags['force-new-cluster'],
     hasInitialRetention: wantsInitialRetention(flags),
     isHealthy: (urls) => isHealthy(urls, { tls: tls.peer, timeoutMs: HEALTH_TIMEOUT_MS }),

@@ -7,49 +7,54 @@ import type { Node } from '../../../core/node/node.ts';
 import { NO_NODE } from '../../../core/raft/config.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ClientListeners } from '../../api/listeners/client-listeners.ts';
-import { unhealthyReason } from '../../api/monitoring/probes.ts';
+import { findUnhealthyReason } from '../../api/monitoring/probes.ts';
 import type { Schemas } from '../../api/schemas/schemas.ts';
-import { readAuthToken, weakSecret } from '../../api/security/auth-token.ts';
-import { firstAccess, warnOfIgnoredPassword } from '../../api/security/first-access.ts';
+import { checkSecretStrength, readAuthToken } from '../../api/security/auth-token.ts';
+import { prepareAuthBootstrap, warnOfIgnoredPassword } from '../../api/security/first-access.ts';
 import { commitRootPassword } from '../../api/security/root-password-reset.ts';
 import { Security } from '../../api/security/security.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import { ETCD_VERSION, ROSTER_VERSION, versions } from '../../config/version.ts';
-import { ownStatus } from '../../console/cluster.ts';
-import { LeaderChanges, roleText } from '../../member/measurements/leader-changes.ts';
+import { buildVersions, ETCD_VERSION, ROSTER_VERSION } from '../../config/version.ts';
+import { buildLocalStatus } from '../../console/cluster.ts';
+import { describeRole, LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
-import { Outgoing } from '../../member/peer/outgoing.ts';
+import { DeferredTransport } from '../../member/peer/outgoing.ts';
 import { Peers } from '../../member/peer/peers.ts';
-import { certificateLives, type TlsSide } from '../../member/problems/certificates.ts';
+import { type ListenerTls, listCertificateValidities } from '../../member/problems/certificates.ts';
 import type { Problem } from '../../member/problems/problem.ts';
-import { keepLogging, problemsOf } from '../../member/problems/sources.ts';
-import { hastenElection } from '../../member/start/election-advance.ts';
+import { collectProblems, logNewProblems } from '../../member/problems/sources.ts';
+import { advanceElectionTicks } from '../../member/start/election-advance.ts';
 import { promoteSelf } from '../../member/start/promotion.ts';
 import { publish } from '../../member/start/publication.ts';
-import { whenReady } from '../../member/start/readiness.ts';
-import { refuseDirectoryOfOther } from '../../member/start/rejoin.ts';
+import { waitUntilReady } from '../../member/start/readiness.ts';
+import { assertOwnDataDir } from '../../member/start/rejoin.ts';
 import {
-  folderWarnings,
-  historyWarnings,
-  openWarnings,
-  peerWarnings,
-  warnOfOtherPeerUrls,
-  wildcardWarnings,
+  checkClientExposure,
+  checkDirectories,
+  checkPeerExposure,
+  checkRetention,
+  checkWildcardUrls,
+  warnIfPeerUrlsDiffer,
 } from '../../member/start/start-warnings.ts';
 import type { Storage } from '../../member/start/storage.ts';
-import { keepClusterVersion } from '../../member/upkeep/cluster-version.ts';
-import { type CorruptionWorld, checkBeforeStart, hashOf, keepComparing } from '../../member/upkeep/corruption-check.ts';
+import { monitorClusterVersion } from '../../member/upkeep/cluster-version.ts';
+import {
+  type CorruptionCheckDeps,
+  checkBeforeStart,
+  computeMemberHash,
+  monitorCorruption,
+} from '../../member/upkeep/corruption-check.ts';
 import { TurnScheduler } from '../../member/upkeep/turn-scheduler.ts';
 import type { MemberTls } from '../../transport/tls/member-tls.ts';
 import { createClientApi } from './client-api.ts';
-import { Ending, type EndReason } from './ending.ts';
+import { Shutdown, type ShutdownReason } from './ending.ts';
 import { createRaftNode } from './raft-node.ts';
 import { createRpcs } from './rpcs.ts';
 import type { RunningServer, ServeOptions } from './running-server.ts';
 import { Upkeep } from './upkeep.ts';
 
-export interface ServerParts {
+export interface ServerDeps {
   readonly flags: ServeFlags;
   readonly tls: MemberTls;
   readonly log: Logger;
@@ -66,7 +71,7 @@ export class Server implements RunningServer {
   readonly #log: Logger;
   readonly #storage: Storage;
   readonly #measurements: Measurements;
-  readonly #ending: Ending;
+  readonly #shutdown: Shutdown;
   readonly #node: Node;
   readonly #peers: Peers;
   readonly #leaders = new LeaderChanges();
@@ -74,33 +79,33 @@ export class Server implements RunningServer {
   readonly #schemas: Schemas;
   readonly #upkeep: Upkeep;
   readonly #listeners: ClientListeners;
-  readonly #comparison: CorruptionWorld;
+  readonly #corruptionCheck: CorruptionCheckDeps;
   /** These warnings were already logged when the directories were opened. */
-  readonly #folderWarnings: readonly string[];
+  readonly #directoryWarnings: readonly string[];
   readonly #weakSecret: string | undefined;
-  #join!: () => void;
+  #resolveJoined!: () => void;
   /** The applied index at the last call to {@link isAlive}. */
   #seenIndex = -1;
   #ticker: NodeJS.Timeout | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor({ flags, tls, log, storage, measurements, options }: ServerParts) {
+  constructor({ flags, tls, log, storage, measurements, options }: ServerDeps) {
     this.#options = options;
     this.#flags = flags;
     this.#tls = tls;
     this.#log = log;
     this.#storage = storage;
     this.#measurements = measurements;
-    this.#ending = new Ending(flags, storage, log);
+    this.#shutdown = new Shutdown(flags, storage, log);
     this.joined = new Promise((resolve) => {
-      this.#join = resolve;
+      this.#resolveJoined = resolve;
     });
     const { machine, identity } = storage;
     const authToken = readAuthToken(flags['auth-token']);
-    this.#folderWarnings = folderWarnings(flags);
-    this.#weakSecret = authToken === 'simple' ? undefined : weakSecret(authToken);
-    const ending = this.#ending;
-    const outgoing = new Outgoing();
+    this.#directoryWarnings = checkDirectories(flags);
+    this.#weakSecret = authToken === 'simple' ? undefined : checkSecretStrength(authToken);
+    const shutdown = this.#shutdown;
+    const outgoing = new DeferredTransport();
     const { schedule, withTurn } = new TurnScheduler();
     // Create the node first: it throws if the log and the state do not match, and nothing else needs closing yet.
     const node = createRaftNode({
@@ -109,13 +114,13 @@ export class Server implements RunningServer {
       measurements,
       transport: outgoing,
       schedule,
-      onFatal: (error, contradiction) => ending.fail(error, contradiction),
-      onRemoved: () => ending.removed(),
-      onLeader: (leader, term) => this.#led(leader, term),
+      onFatal: (error, contradiction) => shutdown.fail(error, contradiction),
+      onRemoved: () => shutdown.onRemoved(),
+      onLeader: (leader, term) => this.#onLeaderChange(leader, term),
     });
     this.#node = node;
     machine.onWork = () => node.requestWork();
-    machine.onCompaction = (underWay) => measurements.compacting(underWay);
+    machine.onCompaction = (inProgress) => measurements.setCompacting(inProgress);
     machine.onLeaseGranted = (ttlSeconds) => measurements.leaseTtl.observe(ttlSeconds);
     this.#security = new Security({
       node,
@@ -140,7 +145,7 @@ export class Server implements RunningServer {
       quota: this.#upkeep.quota,
       audit: options.audit,
       measurements,
-      stopping: ending.signal,
+      stopping: shutdown.signal,
     });
     this.#schemas = rpcs.context.schemas;
     const peers = new Peers({
@@ -151,17 +156,17 @@ export class Server implements RunningServer {
       node,
       log,
       aroundFrame: withTurn,
-      onRemoved: () => ending.removed(),
-      onForeign: () => ending.foreign(),
+      onRemoved: () => shutdown.onRemoved(),
+      onForeign: () => shutdown.onForeignData(),
       members: () => machine.membership.members,
-      version: () => versions(machine.membership.clusterVersion, machine.agreedRelease),
-      health: () => unhealthyReason({ node, machine }, false),
-      hashKv: (revision) => hashOf(machine, revision),
-      status: () => ownStatus(rpcs.context, rpcs.traffic),
+      version: () => buildVersions(machine.membership.clusterVersion, machine.agreedRelease),
+      health: () => findUnhealthyReason({ node, machine }, false),
+      hashKv: (revision) => computeMemberHash(machine, revision),
+      status: () => buildLocalStatus(rpcs.context, rpcs.traffic),
     });
     this.#peers = peers;
     outgoing.transport = peers;
-    this.#comparison = {
+    this.#corruptionCheck = {
       selfId: identity.memberId,
       node,
       machine,
@@ -178,11 +183,11 @@ export class Server implements RunningServer {
       leaders: this.#leaders,
       measurements,
       problems: this.#problems,
-      certificates: () => this.#tlsSides.flatMap(certificateLives),
+      certificates: () => this.#tlsConfigs.flatMap(listCertificateValidities),
     });
   }
 
-  get #tlsSides(): readonly TlsSide[] {
+  get #tlsConfigs(): readonly ListenerTls[] {
     return [
       { side: 'client', tls: this.#tls.client },
       { side: 'peer', tls: this.#tls.peer },
@@ -190,61 +195,61 @@ export class Server implements RunningServer {
   }
 
   readonly #problems = (): readonly Problem[] =>
-    problemsOf({
-      tls: this.#tlsSides,
+    collectProblems({
+      tls: this.#tlsConfigs,
       isDiskFull: () => this.#upkeep.quota.isDiskFull,
       members: () => this.#storage.machine.membership.members,
-      urlOf: (id) => this.#peers.urlOf(id),
+      urlOf: (id) => this.#peers.findConnectedUrl(id),
       isAuditFailing: () => this.#options.audit?.isFailing === true,
-      settings: () => [...this.#folderWarnings, ...this.#flagWarnings, ...this.#accessWarnings],
+      settings: () => [...this.#directoryWarnings, ...this.#flagWarnings, ...this.#accessWarnings],
     });
 
   get #flagWarnings(): readonly string[] {
     const secret = this.#weakSecret === undefined ? [] : [this.#weakSecret];
-    return [...secret, ...wildcardWarnings(this.#flags, this.#storage.isNew)];
+    return [...secret, ...checkWildcardUrls(this.#flags, this.#storage.isNew)];
   }
 
   get #accessWarnings(): readonly string[] {
-    if (this.#storage.machine.auth.enabled) return peerWarnings(this.#flags);
-    return this.#options.access?.openOnPurpose === true ? [] : openWarnings(this.#flags);
+    if (this.#storage.machine.auth.enabled) return checkPeerExposure(this.#flags);
+    return this.#options.access?.openOnPurpose === true ? [] : checkClientExposure(this.#flags);
   }
 
   get clientUrls(): readonly string[] {
     return this.#listeners.urls;
   }
 
-  get ended(): Promise<EndReason> {
-    return this.#ending.reason;
+  get ended(): Promise<ShutdownReason> {
+    return this.#shutdown.reason;
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    refuseDirectoryOfOther(this.#storage, this.#flags);
-    warnOfOtherPeerUrls(this.#storage, this.#flags, this.#log);
+    assertOwnDataDir(this.#storage, this.#flags);
+    warnIfPeerUrlsDiffer(this.#storage, this.#flags, this.#log);
     await this.#peers.listen();
-    if (this.#flags['experimental-initial-corrupt-check']) await checkBeforeStart(this.#comparison);
+    if (this.#flags['experimental-initial-corrupt-check']) await checkBeforeStart(this.#corruptionCheck);
     this.#run();
     await this.#listeners.listenForMonitoring();
     for (const warning of this.#flagWarnings) this.#log.warn(warning);
-    if (this.#options.expectsRetention) for (const warning of historyWarnings(this.#flags)) this.#log.warn(warning);
-    const end = AbortSignal.any([signal, this.#ending.signal]);
-    await this.#ready(end);
-    if (this.#ending.failure !== undefined) throw this.#ending.failure;
-    if (end.aborted) return;
+    if (this.#options.expectsRetention) for (const warning of checkRetention(this.#flags)) this.#log.warn(warning);
+    const stopSignal = AbortSignal.any([signal, this.#shutdown.signal]);
+    await this.#waitUntilReady(stopSignal);
+    if (this.#shutdown.failure !== undefined) throw this.#shutdown.failure;
+    if (stopSignal.aborted) return;
     await this.#listeners.listen();
     this.#announce();
     for (const warning of this.#accessWarnings) this.#log.warn(warning);
     // Promote last, because a voter that then failed to start could cost the cluster its quorum.
-    if (this.#flags['auto-promote']) void this.#promote(end);
+    if (this.#flags['auto-promote']) void this.#promote(stopSignal);
   }
 
   isAlive(): boolean {
     const { appliedIndex, commitIndex } = this.#node.status();
     // Installing a snapshot replaces the whole state, which can take a long time.
-    const waits =
+    const hasPendingEntries =
       appliedIndex < commitIndex && this.#node.snapshotCounts.installing === 0 && !this.#storage.space.isFull;
-    const moves = appliedIndex !== this.#seenIndex;
+    const hasProgressed = appliedIndex !== this.#seenIndex;
     this.#seenIndex = appliedIndex;
-    return this.#ending.failure === undefined && (moves || !waits);
+    return this.#shutdown.failure === undefined && (hasProgressed || !hasPendingEntries);
   }
 
   stop(): Promise<void> {
@@ -253,7 +258,7 @@ export class Server implements RunningServer {
   }
 
   async #stop(): Promise<void> {
-    this.#ending.stop();
+    this.#shutdown.stop();
     this.#upkeep.stop();
     this.#measurements.close();
     // Transfer leadership first, while everything is still running, so that the other members avoid an election.
@@ -284,12 +289,12 @@ export class Server implements RunningServer {
   #run(): void {
     const node = this.#node;
     const { machine, identity } = this.#storage;
-    const over = this.#ending.signal;
+    const shutdownSignal = this.#shutdown.signal;
     const { 'heartbeat-interval': heartbeatMs, 'corrupt-check-time': compareMs } = this.#flags;
     this.#measurements.start();
     node.start();
     this.#ticker = setInterval(() => {
-      this.#measurements.ticked(heartbeatMs, node.status().isLeader);
+      this.#measurements.recordTick(heartbeatMs, node.status().isLeader);
       // Without quorum, waiting for pending requests would only prolong a full-cluster restart.
       if (this.#stopping !== undefined && !this.#mayHaveQuorum()) node.abandonRequests();
       node.tick();
@@ -297,9 +302,9 @@ export class Server implements RunningServer {
     }, heartbeatMs);
     this.#security.start();
     this.#upkeep.start();
-    keepLogging(this.#problems, this.#log, over);
-    void hastenElection(this.#flags, node, () => this.#reachable().length > 0, over);
-    void keepClusterVersion(
+    logNewProblems(this.#problems, this.#log, shutdownSignal);
+    void advanceElectionTicks(this.#flags, node, () => this.#listReachablePeers().length > 0, shutdownSignal);
+    void monitorClusterVersion(
       {
         node,
         selfId: identity.memberId,
@@ -308,21 +313,21 @@ export class Server implements RunningServer {
         agreedRelease: () => machine.agreedRelease,
         askVersion: (url, timeoutMs) => this.#peers.version(url, timeoutMs),
       },
-      over,
+      shutdownSignal,
     );
-    if (compareMs > 0) void keepComparing(this.#comparison, compareMs, over);
+    if (compareMs > 0) void monitorCorruption(this.#corruptionCheck, compareMs, shutdownSignal);
   }
 
   /** Resolves when clients may be served, or when `signal` is aborted. */
-  async #ready(end: AbortSignal): Promise<void> {
+  async #waitUntilReady(signal: AbortSignal): Promise<void> {
     const { machine } = this.#storage;
     const node = this.#node;
     const password = this.#options.access?.rootPassword;
     // A joining member knows of no voters yet, regardless of its flags.
-    const founds = this.#flags['initial-cluster-state'] === 'new' && machine.confState.voters.length > 0;
+    const isFounder = this.#flags['initial-cluster-state'] === 'new' && machine.confState.voters.length > 0;
     const access = { machine, node, passwords: this.#security.passwords, log: this.#log };
-    const protect = await firstAccess(password, founds, access);
-    await whenReady(
+    const protect = await prepareAuthBootstrap(password, isFounder, access);
+    await waitUntilReady(
       {
         node,
         machine,
@@ -331,17 +336,17 @@ export class Server implements RunningServer {
         patienceMs: protect === undefined ? 5000 + 2 * this.#flags['election-timeout'] : Number.POSITIVE_INFINITY,
         publish: async () => {
           await this.#publish();
-          await protect?.(this.#ending.signal);
+          await protect?.(this.#shutdown.signal);
           await this.#commitRootPassword();
         },
         onJoined: () => {
           if (password !== undefined) warnOfIgnoredPassword(access);
-          this.#join();
+          this.#resolveJoined();
         },
         onProgress: (status) => this.#options.onProgress?.(status),
-        reachable: () => this.#reachable().map(({ name }) => name),
+        reachable: () => this.#listReachablePeers().map(({ name }) => name),
       },
-      end,
+      signal,
     );
   }
 
@@ -350,14 +355,14 @@ export class Server implements RunningServer {
     const onReset = () => this.#options.audit?.add({ rpc: 'roster recover --reset-root-password' });
     return commitRootPassword(
       { dataDir: this.#flags['data-dir'], auth: this.#storage.machine.auth, node: this.#node, log, onReset },
-      this.#ending.signal,
+      this.#shutdown.signal,
     ).catch((error: unknown) => log.error({ error }, 'cannot complete the root password reset'));
   }
 
-  async #promote(end: AbortSignal): Promise<void> {
+  async #promote(signal: AbortSignal): Promise<void> {
     const { machine, identity } = this.#storage;
     await this.joined;
-    await promoteSelf(identity.memberId, { node: this.#node, machine, log: this.#log }, end);
+    await promoteSelf(identity.memberId, { node: this.#node, machine, log: this.#log }, signal);
   }
 
   #publish(): Promise<void> {
@@ -370,19 +375,19 @@ export class Server implements RunningServer {
         membership: () => machine.membership,
         onRetry: (error) => this.#log.warn({ error }, "cannot publish this member's name to the cluster; retrying"),
       },
-      this.#ending.signal,
+      this.#shutdown.signal,
     );
   }
 
   /** Called when the known leader changes. `leader` is 0n if there is none. */
-  #led(leader: bigint, term: number): void {
+  #onLeaderChange(leader: bigint, term: number): void {
     const { machine, identity } = this.#storage;
-    this.#leaders.known(leader);
+    this.#leaders.observe(leader);
     const fields = { leader: leader.toString(16), term };
     if (leader === 0n) this.#log.warn(fields, 'lost leader');
     else if (leader === identity.memberId) this.#log.info(fields, 'elected leader');
     else this.#log.info(fields, 'following leader');
-    this.#options.onStatus?.(roleText(identity.memberId, leader, machine.membership.members));
+    this.#options.onStatus?.(describeRole(identity.memberId, leader, machine.membership.members));
   }
 
   #announce(): void {
@@ -406,11 +411,13 @@ export class Server implements RunningServer {
     if (this.#node.status().leader !== NO_NODE) return true;
     const { machine, identity } = this.#storage;
     const voters = machine.membership.members.filter(({ isLearner }) => !isLearner);
-    return 2 * voters.filter(({ ID }) => ID === identity.memberId || this.#peers.reaches(ID)).length > voters.length;
+    return (
+      2 * voters.filter(({ ID }) => ID === identity.memberId || this.#peers.isReachable(ID)).length > voters.length
+    );
   }
 
   /** Returns the peers that this member is connected to. */
-  #reachable(): Member[] {
-    return this.#storage.machine.membership.members.filter(({ ID }) => this.#peers.reaches(ID));
+  #listReachablePeers(): Member[] {
+    return this.#storage.machine.membership.members.filter(({ ID }) => this.#peers.isReachable(ID));
   }
 }

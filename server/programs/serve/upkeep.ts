@@ -9,7 +9,7 @@ import { Quota } from '../../member/upkeep/quota.ts';
 
 const INTERVAL_MS = 250;
 
-export interface UpkeepParts {
+export interface UpkeepDeps {
   readonly flags: ServeFlags;
   readonly storage: Pick<Storage, 'machine' | 'identity' | 'space'>;
   readonly node: Node;
@@ -22,7 +22,7 @@ export class Upkeep {
   readonly #compaction: AutoCompaction | undefined;
   #ticker: NodeJS.Timeout | undefined;
 
-  constructor({ flags, storage, node, log }: UpkeepParts) {
+  constructor({ flags, storage, node, log }: UpkeepDeps) {
     const { machine, identity, space } = storage;
     this.#space = space;
     this.quota = new Quota({
@@ -48,16 +48,16 @@ export class Upkeep {
   }
 
   start(): void {
-    this.#ticker = setInterval(() => this.#look(), INTERVAL_MS);
+    this.#ticker = setInterval(() => this.#tick(), INTERVAL_MS);
   }
 
   stop(): void {
     clearInterval(this.#ticker);
   }
 
-  #look(): void {
-    void this.#space.look();
-    this.quota.look();
-    this.#compaction?.look();
+  #tick(): void {
+    void this.#space.refresh();
+    this.quota.tick();
+    this.#compaction?.tick();
   }
 }

@@ -27,13 +27,13 @@ const HELPER_TIMEOUT_MS = 10_000;
 
 /** `address` is a path, or `@name` for an abstract socket. Warns if systemd might not accept the messages. */
 export async function openNotifySocket(address: string, warn: (message: string) => void): Promise<NotifySocket> {
-  let told = false;
-  const failed = (reason: string) => {
-    if (!told) warn(`cannot notify the service manager at ${address}: ${reason}`);
-    told = true;
+  let hasWarned = false;
+  const onFailure = (reason: string) => {
+    if (!hasWarned) warn(`cannot notify the service manager at ${address}: ${reason}`);
+    hasWarned = true;
   };
   if (/^[/@]/.test(address) && Buffer.byteLength(address) < PATH_BYTES_MAX) {
-    const socket = await libcSocket(address, failed);
+    const socket = await openLibcSocket(address, onFailure);
     if (socket !== undefined) return socket;
   }
   warn('using systemd-notify to notify the service manager; the unit must set NotifyAccess=all');
@@ -47,14 +47,14 @@ export async function openNotifySocket(address: string, warn: (message: string) 
         .then(() => promisify(execFile)('systemd-notify', [...lines], { env, timeout: HELPER_TIMEOUT_MS }))
         .then(
           () => {},
-          (error: Error) => failed(error.message),
+          (error: Error) => onFailure(error.message),
         );
     },
   };
 }
 
 /** Returns undefined if koffi is not installed or has no binary for this platform. */
-async function libcSocket(address: string, failed: (reason: string) => void): Promise<NotifySocket | undefined> {
+async function openLibcSocket(address: string, onFailure: (reason: string) => void): Promise<NotifySocket | undefined> {
   const koffi = process.platform === 'linux' ? await import('koffi').catch(() => undefined) : undefined;
   if (koffi === undefined) return undefined;
   const libc = koffi.load(null);
@@ -64,22 +64,22 @@ async function libcSocket(address: string, failed: (reason: string) => void): Pr
   ) as (fd: number, data: Buffer, length: number, flags: number, to: Buffer, toLength: number) => number;
   const { EAGAIN } = koffi.os.errno;
   const fd = open(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  const to = socketAddress(address);
+  const to = encodeSocketAddress(address);
   const send = (data: Buffer): void => {
     if (sendTo(fd, data, data.length, MSG_DONTWAIT | MSG_NOSIGNAL, to, to.length) >= 0) return;
     const code = koffi.errno();
     if (code === EAGAIN) setTimeout(() => send(data), RETRY_MS).unref();
-    else failed(nameOf(code, koffi.os.errno));
+    else onFailure(formatErrno(code, koffi.os.errno));
   };
   return { send: (lines) => send(Buffer.from(lines.join('\n'))) };
 }
 
-function nameOf(code: number, names: Readonly<Record<string, number>>): string {
+function formatErrno(code: number, names: Readonly<Record<string, number>>): string {
   return Object.keys(names).find((name) => names[name] === code) ?? `errno ${code}`;
 }
 
 /** Builds a `struct sockaddr_un`: the family, then the path. The name of an abstract socket begins with a zero byte. */
-function socketAddress(address: string): Buffer {
+function encodeSocketAddress(address: string): Buffer {
   const family = Buffer.alloc(2);
   if (endianness() === 'LE') family.writeUInt16LE(AF_UNIX);
   else family.writeUInt16BE(AF_UNIX);

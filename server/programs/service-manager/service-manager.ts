@@ -27,18 +27,18 @@ export class ServiceManager {
   static async connect(environment: NodeJS.ProcessEnv, warn: (message: string) => void): Promise<ServiceManager> {
     const { NOTIFY_SOCKET: address = '', WATCHDOG_USEC: period, WATCHDOG_PID: pid = '' } = environment;
     const socket = address === '' ? undefined : await openNotifySocket(address, warn);
-    const watched = pid === '' || pid === String(process.pid);
+    const isWatched = pid === '' || pid === String(process.pid);
     // Ping at half the watchdog timeout, as sd_watchdog_enabled(3) recommends.
-    return new ServiceManager(socket, watched ? Number(period ?? 0) / 2000 : 0);
+    return new ServiceManager(socket, isWatched ? Number(period ?? 0) / 2000 : 0);
   }
 
   /** Reports progress during a slow startup. Must be called repeatedly. */
-  working(status: string): void {
+  notifyProgress(status: string): void {
     if (this.#state === 'starting') this.#send([`EXTEND_TIMEOUT_USEC=${EXTENSION_USEC}`], status);
   }
 
   /** Reports that the service is ready. From then on, pings the watchdog while `alive` returns true. */
-  ready(alive: () => boolean = () => true): void {
+  notifyReady(alive: () => boolean = () => true): void {
     if (this.#state !== 'starting') return;
     this.#state = 'ready';
     this.#send(['READY=1']);
@@ -70,7 +70,7 @@ export class ServiceManager {
   }
 
   /** Reports shutdown and stops the watchdog pings, because systemd has a separate stop timeout. */
-  stopping(): void {
+  notifyStopping(): void {
     if (this.#state === 'stopping') return;
     this.#state = 'stopping';
     clearInterval(this.#pings);

@@ -3,22 +3,22 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { FlagTable } from '../../../lib/flags/table.ts';
-import { checkUrl, list, text, whole } from '../../../lib/flags/values.ts';
+import { checkUrl, integer, list, text } from '../../../lib/flags/values.ts';
 
-export const LOCAL = '127.0.0.1';
+export const LOCAL_ADDRESS = '127.0.0.1';
 export const DATA_DIR = '/var/lib/roster';
 export const RETENTION = '24h';
 const CLIENT_PORT = 2379;
 
 export const addressFlags = {
   name: text('', 'name of this member (default: the hostname)'),
-  address: text('', `address that other hosts use to reach this member (default: ${LOCAL}, local access only)`),
+  address: text('', `address that other hosts use to reach this member (default: ${LOCAL_ADDRESS}, local access only)`),
   members: list('all cluster members, including this one, as NAME=ADDRESS; use instead of --address'),
-  'client-port': whole(CLIENT_PORT, 1, 65_535, 'port for client traffic'),
-  'peer-port': whole(2380, 1, 65_535, 'port for peer traffic'),
+  'client-port': integer(CLIENT_PORT, 1, 65_535, 'port for client traffic'),
+  'peer-port': integer(2380, 1, 65_535, 'port for peer traffic'),
 } as const satisfies FlagTable;
 
-export interface Plan {
+export interface MemberPlan {
   readonly name: string;
   /** Maps each member's name to its IP address or hostname. */
   readonly members: ReadonlyMap<string, string>;
@@ -29,11 +29,11 @@ export interface Plan {
 }
 
 /** Returns the members of a new cluster, from --members or --address. Throws a UsageError. */
-export function membersOf(
+export function resolveMembers(
   name: string,
   flags: { address: string; members: readonly string[] },
-  defaultAddress = LOCAL,
-): Plan['members'] {
+  defaultAddress = LOCAL_ADDRESS,
+): MemberPlan['members'] {
   if (flags.members.length === 0) return new Map([[name, checkAddress(flags.address || defaultAddress)]]);
   if (flags.address !== '') throw new UsageError("--members already includes this member's address; remove --address");
   const members = parseMembers(flags.members);
@@ -62,30 +62,30 @@ export function parseMembers(words: readonly string[]): Map<string, string> {
 /** Whether `address` is an IP address or a host name, without a port. */
 export function isHost(address: string): boolean {
   const isWellFormed = isIP(address) !== 0 || /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(address);
-  return isWellFormed && URL.canParse(url('http', address, CLIENT_PORT));
+  return isWellFormed && URL.canParse(formatUrl('http', address, CLIENT_PORT));
 }
 
 /** Returns the `roster serve` flags that hold this member's URLs. */
-export function urlSettings({ name, members, clientPort, peerPort, scheme }: Plan): Record<string, string> {
+export function buildUrlSettings({ name, members, clientPort, peerPort, scheme }: MemberPlan): Record<string, string> {
   const address = members.get(name)!;
-  const clientUrl = (host: string) => url(scheme, host, clientPort);
-  const peerUrl = (host: string) => url(scheme, host, peerPort);
+  const clientUrl = (host: string) => formatUrl(scheme, host, clientPort);
+  const peerUrl = (host: string) => formatUrl(scheme, host, peerPort);
   return {
-    'listen-client-urls': listenHosts(address, true).map(clientUrl).join(','),
+    'listen-client-urls': selectListenHosts(address, true).map(clientUrl).join(','),
     'advertise-client-urls': clientUrl(address),
-    'listen-peer-urls': listenHosts(address, false).map(peerUrl).join(','),
+    'listen-peer-urls': selectListenHosts(address, false).map(peerUrl).join(','),
     'initial-advertise-peer-urls': peerUrl(address),
   };
 }
 
-export function initialCluster({ members, peerPort, scheme }: Plan): string {
-  return [...members].map(([name, host]) => `${name}=${url(scheme, host, peerPort)}`).join(',');
+export function formatInitialCluster({ members, peerPort, scheme }: MemberPlan): string {
+  return [...members].map(([name, host]) => `${name}=${formatUrl(scheme, host, peerPort)}`).join(',');
 }
 
 /** Expands `host` or `host:port` into a client URL. Throws a UsageError. */
-export function endpointUrl(endpoint: string, hasTls: boolean): string {
+export function toEndpointUrl(endpoint: string, hasTls: boolean): string {
   const scheme = hasTls ? 'https' : 'http';
-  if (isHost(endpoint)) return url(scheme, endpoint, CLIENT_PORT);
+  if (isHost(endpoint)) return formatUrl(scheme, endpoint, CLIENT_PORT);
   if (hasTls && endpoint.startsWith('http://')) throw new UsageError(`${endpoint} does not use TLS; use https://`);
   return checkUrl(endpoint.includes('://') ? endpoint : `${scheme}://${endpoint}`);
 }
@@ -94,22 +94,22 @@ export function endpointUrl(endpoint: string, hasTls: boolean): string {
  * The member listens on its own address, plus 127.0.0.1 for local clients. A hostname or a NAT address does not match
  * any interface, so in that case it listens on all interfaces.
  */
-function listenHosts(address: string, forClients: boolean): string[] {
+function selectListenHosts(address: string, forClients: boolean): string[] {
   if (isLoopback(address)) return [address];
-  const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  if (!own.some((one) => one.address === address)) return ['0.0.0.0'];
+  const interfaces = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
+  if (!interfaces.some((entry) => entry.address === address)) return ['0.0.0.0'];
   return forClients ? [address, '127.0.0.1'] : [address];
 }
 
 /** `host` must satisfy {@link isHost}. */
 export function isWildcard(host: string): boolean {
-  return ['0.0.0.0', '[::]'].includes(new URL(url('http', host, CLIENT_PORT)).hostname);
+  return ['0.0.0.0', '[::]'].includes(new URL(formatUrl('http', host, CLIENT_PORT)).hostname);
 }
 
 export function isLoopback(address: string): boolean {
   return address === 'localhost' || address === '::1' || (isIP(address) === 4 && address.startsWith('127.'));
 }
 
-function url(scheme: Plan['scheme'], host: string, port: number): string {
+function formatUrl(scheme: MemberPlan['scheme'], host: string, port: number): string {
   return `${scheme}://${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
 }

@@ -8,22 +8,25 @@ import { resolve } from 'node:path';
 import { readParsed, setupError } from './files.ts';
 
 /** The client port and the peer port have separate CAs. These are the prefixes of their file and flag names. */
-export const SIDES = ['', 'peer-'] as const;
-export type Side = (typeof SIDES)[number];
+export const TLS_PREFIXES = ['', 'peer-'] as const;
+export type TlsPrefix = (typeof TLS_PREFIXES)[number];
 
-export interface Holder {
+export interface CertificateHolder {
   readonly kind: 'member' | 'client';
   readonly name: string;
   /** A member's DNS names and IP addresses. */
   readonly hosts: readonly string[];
 }
 
-export function sidesOf(kind: Holder['kind']): readonly Side[] {
-  return kind === 'member' ? SIDES : [''];
+export function listTlsPrefixes(kind: CertificateHolder['kind']): readonly TlsPrefix[] {
+  return kind === 'member' ? TLS_PREFIXES : [''];
 }
 
-export function bundleFiles(directory: string, side: Side = ''): { ca: string; cert: string; key: string } {
-  const path = (name: string) => resolve(directory, `${side}${name}.pem`);
+export function resolveBundleFiles(
+  directory: string,
+  prefix: TlsPrefix = '',
+): { ca: string; cert: string; key: string } {
+  const path = (name: string) => resolve(directory, `${prefix}${name}.pem`);
   return { ca: path('ca'), cert: path('cert'), key: path('key') };
 }
 
@@ -36,12 +39,12 @@ export function readCertificates(path: string): X509Certificate[] {
   });
 }
 
-export function readCertificate(directory: string, side: Side = ''): X509Certificate {
-  return readCertificates(bundleFiles(directory, side).cert)[0]!;
+export function readCertificate(directory: string, prefix: TlsPrefix = ''): X509Certificate {
+  return readCertificates(resolveBundleFiles(directory, prefix).cert)[0]!;
 }
 
-export function readHolder(directory: string): Holder {
-  const kind = existsSync(bundleFiles(directory, 'peer-').cert) ? 'member' : 'client';
+export function readHolder(directory: string): CertificateHolder {
+  const kind = existsSync(resolveBundleFiles(directory, 'peer-').cert) ? 'member' : 'client';
   const { subject, subjectAltName = '' } = readCertificate(directory, kind === 'member' ? 'peer-' : '');
   const hosts = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)].map(([, address]) =>
     isIP(address!) === 6 ? new SocketAddress({ address, family: 'ipv6' }).address : address!,
@@ -50,13 +53,13 @@ export function readHolder(directory: string): Holder {
 }
 
 /** Throws a RosterError unless a service could use the bundle. A member's certificates must cover `address`. */
-export function checkBundle(directory: string, kind: Holder['kind'], address?: string): void {
+export function checkBundle(directory: string, kind: CertificateHolder['kind'], address?: string): void {
   if (readHolder(directory).kind !== kind) {
     throw setupError(`${directory} does not contain a ${kind} certificate; create one with roster tls ${kind}`);
   }
-  for (const side of sidesOf(kind)) {
-    const { ca, cert, key } = bundleFiles(directory, side);
-    const certificate = readCertificate(directory, side);
+  for (const prefix of listTlsPrefixes(kind)) {
+    const { ca, cert, key } = resolveBundleFiles(directory, prefix);
+    const certificate = readCertificate(directory, prefix);
     readCertificates(ca);
     if (!certificate.checkPrivateKey(readParsed(key, createPrivateKey))) {
       throw setupError(`${key} does not match ${cert}; copy the directory again`);

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import { messageOf } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/host/log.ts';
 import { replaceFile } from '../../../lib/host/replace-file.ts';
 
 export function setupError(message: string, cause?: unknown): RosterError {
@@ -13,7 +13,7 @@ export function fileError(action: string, path: string, error: unknown): RosterE
   const { code } = error as NodeJS.ErrnoException;
   const isDenied = code === 'EACCES' || code === 'EPERM';
   return setupError(
-    `cannot ${action} ${path}: ${isDenied ? 'permission denied; run as root' : messageOf(error)}`,
+    `cannot ${action} ${path}: ${isDenied ? 'permission denied; run as root' : toErrorMessage(error)}`,
     error,
   );
 }

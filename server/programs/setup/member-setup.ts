@@ -3,14 +3,22 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RosterError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { type Environment, environmentName } from '../../../lib/flags/environment.ts';
+import { type Environment, toEnvVarName } from '../../../lib/flags/environment.ts';
 import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
 import { literal, text } from '../../../lib/flags/values.ts';
 import type { Identity } from '../../config/identity.ts';
 import { readServeFlags, type ServeFlags } from '../../config/serve-flags.ts';
 import { MARKER, readMarker } from '../../storage/disk/marker.ts';
-import { addressFlags, DATA_DIR, initialCluster, LOCAL, type Plan, RETENTION, urlSettings } from './addresses.ts';
-import { bundleFiles, checkBundle, readHolder, SIDES } from './bundle.ts';
+import {
+  addressFlags,
+  buildUrlSettings,
+  DATA_DIR,
+  formatInitialCluster,
+  LOCAL_ADDRESS,
+  type MemberPlan,
+  RETENTION,
+} from './addresses.ts';
+import { checkBundle, readHolder, resolveBundleFiles, TLS_PREFIXES } from './bundle.ts';
 import { fileError, setupError } from './files.ts';
 import { checkMemberUnit, grantFiles, SERVICES, serviceFlags } from './services.ts';
 import { SettingsFile } from './settings-file.ts';
@@ -18,7 +26,10 @@ import { SettingsFile } from './settings-file.ts';
 export const memberFlags = {
   ...addressFlags,
   name: text('', 'name of this member (default: from the certificate, or the hostname)'),
-  address: text('', `address that other hosts use to reach this member (default: from the certificate, or ${LOCAL})`),
+  address: text(
+    '',
+    `address that other hosts use to reach this member (default: from the certificate, or ${LOCAL_ADDRESS})`,
+  ),
   'data-dir': literal(
     '',
     `data directory; the packaged unit needs ReadWritePaths= for another location (default: the current setting, or ${DATA_DIR})`,
@@ -33,29 +44,29 @@ export function identify({ name, address, tls }: MemberFlags): { name: string; a
   const holder = tls === '' ? undefined : readHolder(tls);
   if (holder !== undefined) checkBundle(tls, 'member');
   if (/[,=]/.test(name)) throw new UsageError('a member name cannot contain "," or "="');
-  return { name: name || holder?.name || hostname(), address: address || holder?.hosts[0] || LOCAL };
+  return { name: name || holder?.name || hostname(), address: address || holder?.hosts[0] || LOCAL_ADDRESS };
 }
 
 export class MemberSetup {
   readonly file: SettingsFile;
   readonly isPackaged: boolean;
-  readonly #plan: Plan;
+  readonly #plan: MemberPlan;
   readonly #tls: string;
 
   /** `members` maps names to addresses, and includes this member. Writes nothing. */
-  constructor(values: MemberFlags, name: string, members: Plan['members']) {
+  constructor(values: MemberFlags, name: string, members: MemberPlan['members']) {
     const { tls, 'client-port': clientPort, 'peer-port': peerPort } = values;
     if (clientPort === peerPort) throw new UsageError('--client-port and --peer-port must differ');
     if (tls !== '') checkBundle(tls, 'member', members.get(name));
     this.isPackaged = values.output === '';
     if (this.isPackaged) checkMemberUnit();
     this.file = new SettingsFile(resolve(values.output || SERVICES.member.settings));
-    if (tls === '') this.file.refuseTlsRemoval();
+    if (tls === '') this.file.rejectTlsRemoval();
     const dataDir = resolve(values['data-dir'] || this.file.variables.ETCD_DATA_DIR || DATA_DIR);
     this.#plan = { name, members, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
     this.#tls = tls;
-    const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...urlSettings(this.#plan) };
-    this.file.set(toVariables({ ...settings, ...tlsSettings(tls) }), values);
+    const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...buildUrlSettings(this.#plan) };
+    this.file.set(toVariables({ ...settings, ...buildTlsSettings(tls) }), values);
   }
 
   /** The flags that the member would start with. Throws a UsageError if they are invalid. */
@@ -78,7 +89,10 @@ export class MemberSetup {
     if (new Set(this.#plan.members.values()).size < this.#plan.members.size) {
       throw new UsageError('two members have the same address');
     }
-    this.file.set({ ETCD_INITIAL_CLUSTER: initialCluster(this.#plan), ETCD_INITIAL_CLUSTER_STATE: 'new' }, options);
+    this.file.set(
+      { ETCD_INITIAL_CLUSTER: formatInitialCluster(this.#plan), ETCD_INITIAL_CLUSTER_STATE: 'new' },
+      options,
+    );
     // Compaction would delete history that an existing member was meant to keep.
     if (this.readIdentity() === undefined && this.file.variables.ETCD_AUTO_COMPACTION_MODE !== 'revision') {
       this.file.setDefault('ETCD_AUTO_COMPACTION_RETENTION', RETENTION);
@@ -87,21 +101,22 @@ export class MemberSetup {
 
   async save(): Promise<void> {
     if (this.flags['force-new-cluster']) throw setupError(`remove ETCD_FORCE_NEW_CLUSTER from ${this.file.path} first`);
-    const files = this.#tls === '' ? [] : SIDES.flatMap((side) => Object.values(bundleFiles(this.#tls, side)));
+    const files =
+      this.#tls === '' ? [] : TLS_PREFIXES.flatMap((prefix) => Object.values(resolveBundleFiles(this.#tls, prefix)));
     if (this.isPackaged) grantFiles(SERVICES.member, files);
     await this.file.save();
   }
 }
 
-function tlsSettings(directory: string): Environment {
-  const settings = SIDES.flatMap((side) => {
-    const { ca, cert, key } = bundleFiles(directory, side);
+function buildTlsSettings(directory: string): Environment {
+  const settings = TLS_PREFIXES.flatMap((prefix) => {
+    const { ca, cert, key } = resolveBundleFiles(directory, prefix);
     const values = { 'cert-file': cert, 'key-file': key, 'trusted-ca-file': ca, 'client-cert-auth': 'true' };
-    return Object.entries(values).map(([name, value]) => [side + name, directory === '' ? undefined : value]);
+    return Object.entries(values).map(([name, value]) => [prefix + name, directory === '' ? undefined : value]);
   });
   return Object.fromEntries(settings);
 }
 
 function toVariables(settings: Environment): Environment {
-  return Object.fromEntries(Object.entries(settings).map(([name, value]) => [environmentName(name), value]));
+  return Object.fromEntries(Object.entries(settings).map(([name, value]) => [toEnvVarName(name), value]));
 }

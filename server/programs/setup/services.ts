@@ -34,13 +34,14 @@ export const serviceFlags = {
 } as const satisfies FlagTable;
 
 /** Paths hidden by `ProtectHome=` and `PrivateTmp=`. */
-const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
+const HIDDEN_PATHS = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
 /** Makes the service user the owner of `files`. Throws a RosterError if the service still could not read them. */
 export function grantFiles({ unit, user }: Service, files: readonly string[]): void {
-  const uid = uidOf(user);
+  const uid = lookUpUid(user);
   for (const path of files.flatMap((file) => [file, realpathSync(file)])) {
-    if (HIDDEN.test(path)) throw setupError(`${unit} cannot read ${dirname(path)}; move the files under /etc/roster`);
+    if (HIDDEN_PATHS.test(path))
+      throw setupError(`${unit} cannot read ${dirname(path)}; move the files under /etc/roster`);
     if (uid !== 0) checkSearchable(dirname(path), user, uid);
   }
   if (uid === 0) return;
@@ -69,12 +70,12 @@ export function checkUnshared(user: string, files: readonly string[], services: 
 }
 
 /** Throws a RosterError unless the member's unit, including its drop-ins, can write to `directory`. */
-export function checkDataDir(directory: string, property = memberUnitProperty): void {
+export function checkDataDir(directory: string, property = readMemberUnitProperty): void {
   // systemd creates the default directory and sets its owner.
   if (directory === DATA_DIR) return;
   const { unit } = SERVICES.member;
   const user = property('User') || 'root';
-  const uid = uidOf(user);
+  const uid = lookUpUid(user);
   const stats = existsSync(directory) ? statSync(directory) : undefined;
   if (!stats?.isDirectory() || stats.uid !== uid || (stats.mode & 0o700) !== 0o700) {
     throw setupError(
@@ -94,17 +95,17 @@ export function checkDataDir(directory: string, property = memberUnitProperty): 
     );
   }
   const sandbox = /^(?:\/var)?\/tmp\//.test(path) ? 'PrivateTmp' : 'ProtectHome';
-  if (HIDDEN.test(path) && property(sandbox) !== 'no') {
+  if (HIDDEN_PATHS.test(path) && property(sandbox) !== 'no') {
     throw setupError(`${sandbox}= hides ${path} from the service; choose another --data-dir`);
   }
   checkSearchable(dirname(path), user, uid);
 }
 
-function memberUnitProperty(name: string): string {
+function readMemberUnitProperty(name: string): string {
   return systemctl('show', '--value', '--property', name, SERVICES.member.unit);
 }
 
-function uidOf(user: string): number {
+function lookUpUid(user: string): number {
   const { status, stdout } = spawnSync('id', ['-u', user], { encoding: 'utf8' });
   if (status !== 0) throw setupError(`user ${user} does not exist; install the package, or set --output`);
   return Number(stdout);

@@ -34,7 +34,7 @@ export class SettingsFile {
   }
 
   /** Called when --tls is not set. Throws if the file uses TLS, because not even --force may turn TLS off. */
-  refuseTlsRemoval(): void {
+  rejectTlsRemoval(): void {
     const { variables } = this;
     const names = Object.keys(variables).filter((name) => TLS_FILE.test(name) && variables[name] !== undefined);
     if (names.length === 0) return;

@@ -5,13 +5,13 @@
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
-import { choice, flag, literal, text, urls, whole } from '../../../lib/flags/values.ts';
+import { choice, flag, integer, literal, text, urls } from '../../../lib/flags/values.ts';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import { DEFAULT_PEER_URL } from '../../config/serve-flags.ts';
-import { type BackupSource, backupSource } from '../../storage/snapshot/backup-source.ts';
+import { type BackupSource, resolveBackupSource } from '../../storage/snapshot/backup-source.ts';
 import { restoreSnapshot } from '../../storage/snapshot/restore.ts';
-import { snapshotStatus } from '../../storage/snapshot/status.ts';
-import { STATUS_FORMATS, statusLines } from '../../storage/snapshot/status-text.ts';
+import { readSnapshotStatus } from '../../storage/snapshot/status.ts';
+import { formatStatusLines, STATUS_FORMATS } from '../../storage/snapshot/status-text.ts';
 
 const statusFlags = {
   'write-out': choice('simple', STATUS_FORMATS, `output format: ${STATUS_FORMATS.join(', ')} (short form: -w)`),
@@ -34,7 +34,7 @@ const restoreFlags = {
     false,
     'restore a file that has no integrity hash, such as member/snap/db from an etcd data directory',
   ),
-  'bump-revision': whole(
+  'bump-revision': integer(
     0,
     0,
     Number.MAX_SAFE_INTEGER / 2,
@@ -48,7 +48,7 @@ const restoreFlags = {
     '',
     'point in time to restore from a backup directory, such as 2026-01-31T12:00:00Z (default: the latest)',
   ),
-  'initial-memory-map-size': whole(0, 0, Number.MAX_SAFE_INTEGER, 'has no effect: the database grows as needed'),
+  'initial-memory-map-size': integer(0, 0, Number.MAX_SAFE_INTEGER, 'has no effect: the database grows as needed'),
 } as const satisfies FlagTable;
 
 const help = `usage: roster snapshot status FILE [flags]
@@ -78,27 +78,27 @@ export async function runSnapshotCommand(
 ): Promise<string> {
   const [command, ...rest] = args;
   if (command === undefined || rest.concat(command).some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
-  if (command === 'status') return status(rest, onNote);
-  if (command === 'restore') return restore(rest, onRead);
+  if (command === 'status') return runStatus(rest, onNote);
+  if (command === 'restore') return runRestore(rest, onRead);
   throw new UsageError(`unknown command snapshot ${JSON.stringify(command)}: use status or restore`);
 }
 
-async function status(args: readonly string[], onNote: (line: string) => void): Promise<string> {
-  const { file, flags } = split(statusFlags, args, 'status');
-  const long = flags.map((flag) => flag.replace(/^-w(?==|$)/, '--write-out'));
-  const { values } = parseFlags(statusFlags, long, {});
-  const source = await backupSource(file, Number.POSITIVE_INFINITY);
+async function runStatus(args: readonly string[], onNote: (line: string) => void): Promise<string> {
+  const { file, flags } = splitArgs(statusFlags, args, 'status');
+  const longFlags = flags.map((flag) => flag.replace(/^-w(?==|$)/, '--write-out'));
+  const { values } = parseFlags(statusFlags, longFlags, {});
+  const source = await resolveBackupSource(file, Number.POSITIVE_INFINITY);
   for (const note of source?.notes ?? []) onNote(note);
   if (source !== undefined) onNote(`the latest valid snapshot is ${source.file}`);
-  const found = await snapshotStatus(source?.file ?? file);
-  return `${statusLines(found, values['write-out']).join('\n')}\n`;
+  const found = await readSnapshotStatus(source?.file ?? file);
+  return `${formatStatusLines(found, values['write-out']).join('\n')}\n`;
 }
 
-async function restore(
+async function runRestore(
   args: readonly string[],
   onRead: ((bytes: number, total: number) => void) | undefined,
 ): Promise<string> {
-  const { file, flags } = split(restoreFlags, args, 'restore');
+  const { file, flags } = splitArgs(restoreFlags, args, 'restore');
   const { values } = parseFlags(restoreFlags, flags, {});
   if (values['bump-revision'] > 0 !== values['mark-compacted']) {
     throw new UsageError('--bump-revision and --mark-compacted must be set together');
@@ -107,7 +107,7 @@ async function restore(
   const initialCluster = values['initial-cluster'] || advertised.map((url) => `${values.name}=${url}`).join(',');
   parseInitialCluster(initialCluster);
   const dataDir = values['data-dir'] || `${values.name}.etcd`;
-  const source = await sourceOf(file, values.until);
+  const source = await resolveSource(file, values.until);
   const { identity, revision, facts } = await restoreSnapshot({
     ...source,
     dataDir,
@@ -130,13 +130,13 @@ async function restore(
 }
 
 /** Resolves a backup directory to the snapshot to restore. A single snapshot file is used as is. */
-async function sourceOf(path: string, until: string): Promise<BackupSource> {
+async function resolveSource(path: string, until: string): Promise<BackupSource> {
   const untilMs = until === '' ? Number.POSITIVE_INFINITY : Date.parse(until);
   if (Number.isNaN(untilMs))
     throw new UsageError(
       `--until ${JSON.stringify(until)} is not a valid time; use a format such as 2026-01-31T12:00:00Z`,
     );
-  const source = await backupSource(path, untilMs);
+  const source = await resolveBackupSource(path, untilMs);
   if (source !== undefined) return source;
   if (until !== '')
     throw new UsageError(`--until requires a directory created by rosterctl backup, but ${path} is a file`);
@@ -144,7 +144,7 @@ async function sourceOf(path: string, until: string): Promise<BackupSource> {
 }
 
 /** Separates the file name from the flags around it. */
-function split(table: FlagTable, args: readonly string[], command: string): { file: string; flags: string[] } {
+function splitArgs(table: FlagTable, args: readonly string[], command: string): { file: string; flags: string[] } {
   const { operands: files, flagArgs: flags } = splitOperands(table, args);
   if (files.length !== 1) throw new UsageError(`roster snapshot ${command} requires one argument, the snapshot file`);
   return { file: files[0]!, flags };

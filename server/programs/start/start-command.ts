@@ -3,7 +3,7 @@
  */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { aborted } from '../../../lib/host/wait.ts';
+import { waitForAbort } from '../../../lib/host/wait.ts';
 
 export interface StartCommand {
   /** The command name that follows `roster`. */
@@ -23,15 +23,16 @@ export async function runStartCommand(
   signal: AbortSignal,
   onReady: () => void = () => {},
 ): Promise<number> {
-  const [word, ...flags] = args;
-  if (word === undefined || args.some((arg) => /^--?(?:help|h)$/.test(arg))) {
+  const [subcommand, ...flags] = args;
+  if (subcommand === undefined || args.some((arg) => /^--?(?:help|h)$/.test(arg))) {
     process.stdout.write(help);
     return 0;
   }
-  if (word !== 'start') throw new UsageError(`unknown command ${JSON.stringify(word)}; use: roster ${name} start`);
+  if (subcommand !== 'start')
+    throw new UsageError(`unknown command ${JSON.stringify(subcommand)}; use: roster ${name} start`);
   const stop = await start(flags);
   onReady();
-  await aborted(signal);
+  await waitForAbort(signal);
   await stop();
   return 0;
 }

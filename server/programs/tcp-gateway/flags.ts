@@ -2,7 +2,7 @@
 
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
-import { choice, duration, flag, list, text, whole } from '../../../lib/flags/values.ts';
+import { choice, duration, flag, integer, list, text } from '../../../lib/flags/values.ts';
 import { srvFlags } from '../../config/discovery-flags.ts';
 
 const { 'discovery-srv': srv, 'discovery-srv-name': srvName, 'discovery-dns-servers': dnsServers } = srvFlags;
@@ -22,7 +22,7 @@ export const gatewayFlags = {
     'CA certificates used to verify the endpoints (PEM file); endpoints that fail verification are skipped',
   ),
   'retry-delay': duration(60_000, 1, 'interval between attempts to reach an unavailable endpoint'),
-  'max-connections': whole(10_000, 1, 1_000_000, 'maximum number of concurrent client connections'),
+  'max-connections': integer(10_000, 1, 1_000_000, 'maximum number of concurrent client connections'),
   'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),
   'log-format': choice('json', ['json', 'console'], "log format: 'json', or 'console' for human-readable output"),
 } satisfies FlagTable;
@@ -36,7 +36,7 @@ export interface HostPort {
 }
 
 /** Parses `host:port` or `http(s)://host:port`. Throws a UsageError that names the flag. */
-export function hostPort(value: string, flagName: string): HostPort {
+export function parseHostPort(value: string, flagName: string): HostPort {
   const match = /^(?:https?:\/\/)?(?:\[([0-9A-Fa-f:.%]+)\]|([^\s:/[\]@]*)):(\d{1,5})\/?$/.exec(value);
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {

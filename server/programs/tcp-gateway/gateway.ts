@@ -19,15 +19,15 @@ export interface GatewayOptions {
 }
 
 /** Minimum interval between log messages about rejected connections. */
-const REFUSALS_INTERVAL_MS = 60_000;
+const REJECTION_LOG_INTERVAL_MS = 60_000;
 
 export class Gateway {
   readonly #options: GatewayOptions;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
-  #retry: NodeJS.Timeout | undefined;
-  #refusedLoggedMs = Number.NEGATIVE_INFINITY;
-  #refused = 0;
+  #retryTimer: NodeJS.Timeout | undefined;
+  #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
+  #rejectedCount = 0;
 
   constructor(options: GatewayOptions) {
     this.#options = options;
@@ -36,7 +36,7 @@ export class Gateway {
       void this.#serve(socket);
     });
     this.#server.maxConnections = options.connectionsMax;
-    this.#server.on('drop', () => this.#dropped());
+    this.#server.on('drop', () => this.#onDrop());
   }
 
   /** Number of open sockets, both client and upstream. */
@@ -48,7 +48,7 @@ export class Gateway {
    * Resolves with the address once connections are accepted. Rejects with a RosterError if the address cannot be used.
    */
   async listen(host: string, port: number): Promise<AddressInfo> {
-    await this.#options.remotes.revive();
+    await this.#options.remotes.probeUnavailable();
     await new Promise<void>((resolve, reject) => {
       // The listener stays attached, because an accept error (such as too many open files) must not crash the process.
       this.#server.on('error', (error) => {
@@ -56,20 +56,20 @@ export class Gateway {
       });
       this.#server.listen(port, host, resolve);
     });
-    this.#retry = setInterval(() => void this.#options.remotes.revive(), this.#options.retryDelayMs);
+    this.#retryTimer = setInterval(() => void this.#options.remotes.probeUnavailable(), this.#options.retryDelayMs);
     return this.#server.address() as AddressInfo;
   }
 
   /** Drops all connections, because the gateway cannot tell when the proxied protocol has finished. */
   async close(): Promise<void> {
-    clearInterval(this.#retry);
+    clearInterval(this.#retryTimer);
     const closed = new Promise<void>((resolve) => void this.#server.close(() => resolve()));
     for (const socket of [...this.#sockets]) socket.destroy();
     await closed;
   }
 
   async #serve(client: Socket): Promise<void> {
-    this.#own(client);
+    this.#track(client);
     const { remotes, log } = this.#options;
     const tried = new Set<Remote>();
     for (let remote = remotes.next(tried); remote !== undefined; remote = remotes.next(tried)) {
@@ -82,8 +82,8 @@ export class Gateway {
       if (upstream instanceof Error) remotes.report(remote, upstream);
       else {
         remotes.report(remote);
-        this.#own(upstream);
-        carry(client, upstream);
+        this.#track(upstream);
+        pipeSockets(client, upstream);
         return;
       }
     }
@@ -91,7 +91,7 @@ export class Gateway {
     client.destroy();
   }
 
-  #own(socket: Socket): void {
+  #track(socket: Socket): void {
     this.#sockets.add(socket);
     socket.setKeepAlive(true);
     socket.once('close', () => this.#sockets.delete(socket));
@@ -99,13 +99,13 @@ export class Gateway {
     socket.on('error', () => {});
   }
 
-  #dropped(): void {
-    this.#refused++;
-    if (performance.now() - this.#refusedLoggedMs < REFUSALS_INTERVAL_MS) return;
-    const fields = { 'max-connections': this.#options.connectionsMax, refused: this.#refused };
+  #onDrop(): void {
+    this.#rejectedCount++;
+    if (performance.now() - this.#rejectionLoggedMs < REJECTION_LOG_INTERVAL_MS) return;
+    const fields = { 'max-connections': this.#options.connectionsMax, refused: this.#rejectedCount };
     this.#options.log.warn(fields, 'rejected connections: connection limit reached');
-    this.#refusedLoggedMs = performance.now();
-    this.#refused = 0;
+    this.#rejectionLoggedMs = performance.now();
+    this.#rejectedCount = 0;
   }
 }
 
@@ -117,14 +117,14 @@ function dial({ host, port }: Remote): Promise<Socket | Error> {
       () => socket.destroy(new Error(`connection timed out after ${DIAL_TIMEOUT_MS} ms`)),
       DIAL_TIMEOUT_MS,
     );
-    const failed = (error: Error) => {
+    const onError = (error: Error) => {
       clearTimeout(timer);
       resolve(error);
     };
-    socket.once('error', failed);
+    socket.once('error', onError);
     socket.once('connect', () => {
       clearTimeout(timer);
-      socket.off('error', failed);
+      socket.off('error', onError);
       resolve(socket);
     });
   });
@@ -134,10 +134,10 @@ function dial({ host, port }: Remote): Promise<Socket | Error> {
  * Forwards data in both directions with backpressure. Each direction ends separately; an error such as a reset closes
  * both.
  */
-function carry(one: Socket, other: Socket): void {
+function pipeSockets(a: Socket, b: Socket): void {
   for (const [from, to] of [
-    [one, other],
-    [other, one],
+    [a, b],
+    [b, a],
   ] as const) {
     from.pipe(to);
     from.once('error', () => to.resetAndDestroy());

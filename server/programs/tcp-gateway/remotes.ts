@@ -4,7 +4,7 @@
  */
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { trustOptions } from '../../../lib/host/trust-anchors.ts';
+import { buildTrustOptions } from '../../../lib/host/trust-anchors.ts';
 
 export interface RemoteAddress {
   readonly host: string;
@@ -22,7 +22,7 @@ export interface RemoteAddress {
  * TLS requirements that a remote must meet before it is used: a certificate signed by `ca` for `serverName`, or for its
  * own host.
  */
-export interface Proof {
+export interface TlsVerification {
   /** PEM-encoded; undefined to use the system CAs. */
   readonly ca: string | undefined;
   readonly serverName: string | undefined;
@@ -42,22 +42,22 @@ const WEIGHT_UNIT = 100;
 
 export class Remotes {
   readonly all: readonly Remote[];
-  readonly #proof: Proof | undefined;
+  readonly #verification: TlsVerification | undefined;
   readonly #onChange: (remote: Remote, error: Error | undefined) => void;
 
   /** If `verification` is set, no remote is used until it has been verified. */
   constructor(
     addresses: readonly RemoteAddress[],
-    proof: Proof | undefined,
+    verification: TlsVerification | undefined,
     onChange: (remote: Remote, error: Error | undefined) => void,
   ) {
     this.all = addresses.map((address) => ({
       ...address,
       name: `${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`,
-      alive: proof === undefined,
+      alive: verification === undefined,
       credit: 0,
     }));
-    this.#proof = proof;
+    this.#verification = verification;
     this.#onChange = onChange;
   }
 
@@ -66,10 +66,10 @@ export class Remotes {
    * enabled.
    */
   next(tried: ReadonlySet<Remote>): Remote | undefined {
-    const left = this.all.filter((remote) => !tried.has(remote));
-    const alive = left.filter((remote) => remote.alive);
-    if (alive.length > 0) return nextByWeight(alive);
-    return this.#proof === undefined ? nextByWeight(left) : undefined;
+    const untried = this.all.filter((remote) => !tried.has(remote));
+    const alive = untried.filter((remote) => remote.alive);
+    if (alive.length > 0) return selectByWeight(alive);
+    return this.#verification === undefined ? selectByWeight(untried) : undefined;
   }
 
   /** Records the result of a connection attempt; it succeeded if there is no `error`. */
@@ -81,47 +81,47 @@ export class Remotes {
   }
 
   /** Probes the unavailable remotes. Never rejects. */
-  async revive(): Promise<void> {
+  async probeUnavailable(): Promise<void> {
     const dead = this.all.filter((remote) => !remote.alive);
     await Promise.all(
       dead.map(async (remote) => {
         const error = await this.#probe(remote);
         if (error === undefined) this.report(remote);
-        else if (this.#proof !== undefined) this.#onChange(remote, error);
+        else if (this.#verification !== undefined) this.#onChange(remote, error);
       }),
     );
   }
 
   #probe({ host, port }: Remote): Promise<Error | undefined> {
-    const proof = this.#proof;
+    const verification = this.#verification;
     return new Promise((resolve) => {
       const socket =
-        proof === undefined
+        verification === undefined
           ? connectTcp({ host, port })
           : connectTls({
               host,
               port,
-              ...(proof.ca === undefined ? {} : trustOptions(proof.ca)),
-              ...serverName(proof.serverName ?? host),
+              ...(verification.ca === undefined ? {} : buildTrustOptions(verification.ca)),
+              ...toSniOptions(verification.serverName ?? host),
             });
       const settle = (error?: Error) => {
         resolve(error);
         socket.destroy();
       };
       socket.setTimeout(DIAL_TIMEOUT_MS, () => settle(new Error(`connection timed out after ${DIAL_TIMEOUT_MS} ms`)));
-      socket.once(proof === undefined ? 'connect' : 'secureConnect', () => settle());
+      socket.once(verification === undefined ? 'connect' : 'secureConnect', () => settle());
       socket.on('error', settle);
     });
   }
 }
 
 /** An IP address must not be sent as the server name (RFC 6066); the certificate must then name the address. */
-function serverName(name: string): { servername?: string } {
+function toSniOptions(name: string): { servername?: string } {
   return isIP(name) === 0 ? { servername: name } : {};
 }
 
 /** Smooth weighted round robin among the remotes with the lowest priority: each gets its share, spread evenly. */
-function nextByWeight(remotes: readonly Remote[]): Remote | undefined {
+function selectByWeight(remotes: readonly Remote[]): Remote | undefined {
   if (remotes.length === 0) return undefined;
   const best = Math.min(...remotes.map(({ priority }) => priority));
   const candidates = remotes.filter(({ priority }) => priority === best);

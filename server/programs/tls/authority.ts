@@ -6,18 +6,18 @@ import { createPrivateKey, randomBytes, type X509Certificate } from 'node:crypto
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CertificateRequest, issueCertificate, type KeyPair } from '../../transport/tls/issue.ts';
-import { readCertificates, type Side } from '../setup/bundle.ts';
+import { readCertificates, type TlsPrefix } from '../setup/bundle.ts';
 import { readParsed, setupError, writePrivate } from '../setup/files.ts';
 
-export class Authority {
+export class CertificateAuthority {
   readonly certFile: string;
   readonly keyFile: string;
   readonly #label: string;
 
-  constructor(directory: string, side: Side) {
-    this.certFile = join(directory, `${side}ca.pem`);
-    this.keyFile = join(directory, `${side}ca.key`);
-    this.#label = side === '' ? 'Roster CA' : 'Roster peer CA';
+  constructor(directory: string, prefix: TlsPrefix) {
+    this.certFile = join(directory, `${prefix}ca.pem`);
+    this.keyFile = join(directory, `${prefix}ca.key`);
+    this.#label = prefix === '' ? 'Roster CA' : 'Roster peer CA';
   }
 
   /** Also true while the key is stored elsewhere. */

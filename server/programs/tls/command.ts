@@ -2,9 +2,9 @@
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
-import { literal, whole } from '../../../lib/flags/values.ts';
+import { integer, literal } from '../../../lib/flags/values.ts';
 import { isHost, isWildcard } from '../setup/addresses.ts';
-import { type Holder, readCertificate } from '../setup/bundle.ts';
+import { type CertificateHolder, readCertificate } from '../setup/bundle.ts';
 import { setupError } from '../setup/files.ts';
 import { Pki } from './pki.ts';
 
@@ -12,7 +12,7 @@ const CA_DAYS = 3650;
 
 const flags = {
   dir: literal('tls', 'directory for the CAs and certificates'),
-  days: whole(365, 1, 36_500, `validity period; the default for a CA is ${CA_DAYS}`),
+  days: integer(365, 1, 36_500, `validity period; the default for a CA is ${CA_DAYS}`),
 } as const satisfies FlagTable;
 
 const HELP = `usage: roster tls ca [flags]
@@ -63,7 +63,7 @@ export async function runTls(args: readonly string[]): Promise<string> {
   }
 }
 
-function parseHolders(kind: Holder['kind'], words: readonly string[]): Holder[] {
+function parseHolders(kind: CertificateHolder['kind'], words: readonly string[]): CertificateHolder[] {
   if (words.length === 0) throw new UsageError(`roster tls ${kind} requires at least one name`);
   const holders = words.map((word) => (kind === 'member' ? parseMember(word) : { kind, name: word, hosts: [] }));
   const seen = new Set<string>();
@@ -78,7 +78,7 @@ function parseHolders(kind: Holder['kind'], words: readonly string[]): Holder[] 
   return holders;
 }
 
-function parseMember(word: string): Holder {
+function parseMember(word: string): CertificateHolder {
   const [, name = '', addresses = ''] = /^([^=]+)=(.*)$/.exec(word) ?? [];
   const hosts = addresses.split(',');
   const wildcard = hosts.filter(isHost).find(isWildcard);
@@ -88,10 +88,14 @@ function parseMember(word: string): Holder {
   throw new UsageError(`invalid member ${JSON.stringify(word)}: expected NAME=ADDRESS, as in a=10.0.0.1 b=10.0.0.2`);
 }
 
-async function issue(pki: Pki, holders: readonly Holder[], days: number): Promise<string> {
+async function issue(pki: Pki, holders: readonly CertificateHolder[], days: number): Promise<string> {
   await pki.issue(holders, days);
-  const expiry = (bundle: string) => new Date(readCertificate(bundle).validTo).toISOString().slice(0, 10);
-  return holders.map(({ name }) => `wrote ${pki.bundleOf(name)}, valid until ${expiry(pki.bundleOf(name))}\n`).join('');
+  const formatExpiry = (bundle: string) => new Date(readCertificate(bundle).validTo).toISOString().slice(0, 10);
+  return holders
+    .map(
+      ({ name }) => `wrote ${pki.resolveBundlePath(name)}, valid until ${formatExpiry(pki.resolveBundlePath(name))}\n`,
+    )
+    .join('');
 }
 
 function renew(directory: string, names: readonly string[], days: number): Promise<string> {

@@ -2,9 +2,17 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CertificateRequest } from '../../transport/tls/issue.ts';
-import { bundleFiles, type Holder, readCertificate, readHolder, SIDES, type Side, sidesOf } from '../setup/bundle.ts';
+import {
+  type CertificateHolder,
+  listTlsPrefixes,
+  readCertificate,
+  readHolder,
+  resolveBundleFiles,
+  TLS_PREFIXES,
+  type TlsPrefix,
+} from '../setup/bundle.ts';
 import { setupError, writePrivate } from '../setup/files.ts';
-import { Authority } from './authority.ts';
+import { CertificateAuthority } from './authority.ts';
 
 export class Pki {
   readonly #directory: string;
@@ -28,39 +36,43 @@ export class Pki {
     return pki;
   }
 
-  get authorities(): Authority[] {
-    return SIDES.map((side) => this.#authority(side));
+  get authorities(): CertificateAuthority[] {
+    return TLS_PREFIXES.map((prefix) => this.#openAuthority(prefix));
   }
 
   /** Ignores renamed copies of bundles. */
-  get holders(): Holder[] {
+  get holders(): CertificateHolder[] {
     return readdirSync(this.#directory)
       .sort()
       .flatMap((name) => this.find(name) ?? []);
   }
 
-  find(name: string): Holder | undefined {
-    const bundle = this.bundleOf(name);
-    const holder = existsSync(bundleFiles(bundle).cert) ? readHolder(bundle) : undefined;
+  find(name: string): CertificateHolder | undefined {
+    const bundle = this.resolveBundlePath(name);
+    const holder = existsSync(resolveBundleFiles(bundle).cert) ? readHolder(bundle) : undefined;
     return holder?.name === name ? holder : undefined;
   }
 
-  bundleOf(name: string): string {
+  resolveBundlePath(name: string): string {
     return join(this.#directory, name);
   }
 
   /** Creates or replaces bundles, with new keys. */
-  async issue(holders: readonly Holder[], days: number): Promise<void> {
+  async issue(holders: readonly CertificateHolder[], days: number): Promise<void> {
     for (const { name, kind } of holders) {
       const existing = this.find(name)?.kind ?? kind;
       if (existing !== kind) throw setupError(`${name} already has a ${existing} certificate; choose another name`);
     }
     for (const holder of holders) {
       // Write the peer files first, so that a partially written member bundle never looks like a client bundle.
-      for (const side of sidesOf(holder.kind).toReversed()) {
-        const authority = this.#authority(side);
-        const { cert, key } = await authority.issue({ subject: { CN: holder.name }, days, ...profile(holder, side) });
-        const files = bundleFiles(this.bundleOf(holder.name), side);
+      for (const prefix of listTlsPrefixes(holder.kind).toReversed()) {
+        const authority = this.#openAuthority(prefix);
+        const { cert, key } = await authority.issue({
+          subject: { CN: holder.name },
+          days,
+          ...selectCertificateProfile(holder, prefix),
+        });
+        const files = resolveBundleFiles(this.resolveBundlePath(holder.name), prefix);
         await writePrivate(files.ca, authority.trusted);
         await writePrivate(files.key, key);
         await writePrivate(files.cert, cert);
@@ -75,7 +87,9 @@ export class Pki {
 
   async finishRotation(): Promise<void> {
     const outdated = this.holders.filter(({ name, kind }) =>
-      sidesOf(kind).some((side) => !this.#authority(side).hasSigned(readCertificate(this.bundleOf(name), side))),
+      listTlsPrefixes(kind).some(
+        (prefix) => !this.#openAuthority(prefix).hasSigned(readCertificate(this.resolveBundlePath(name), prefix)),
+      ),
     );
     if (outdated.length > 0) {
       const names = outdated.map(({ name }) => name).join(', ');
@@ -87,20 +101,26 @@ export class Pki {
 
   async #updateTrustFiles(): Promise<void> {
     for (const { name, kind } of this.holders) {
-      for (const side of sidesOf(kind)) {
-        await writePrivate(bundleFiles(this.bundleOf(name), side).ca, this.#authority(side).trusted);
+      for (const prefix of listTlsPrefixes(kind)) {
+        await writePrivate(
+          resolveBundleFiles(this.resolveBundlePath(name), prefix).ca,
+          this.#openAuthority(prefix).trusted,
+        );
       }
     }
   }
 
-  #authority(side: Side): Authority {
-    return new Authority(this.#directory, side);
+  #openAuthority(prefix: TlsPrefix): CertificateAuthority {
+    return new CertificateAuthority(this.#directory, prefix);
   }
 }
 
-function profile({ kind, hosts }: Holder, side: Side): Pick<CertificateRequest, 'usage' | 'hosts'> {
+function selectCertificateProfile(
+  { kind, hosts }: CertificateHolder,
+  prefix: TlsPrefix,
+): Pick<CertificateRequest, 'usage' | 'hosts'> {
   if (kind === 'client') return { usage: ['clientAuth'] };
-  if (side === 'peer-') return { usage: ['serverAuth', 'clientAuth'], hosts };
+  if (prefix === 'peer-') return { usage: ['serverAuth', 'clientAuth'], hosts };
   // Omit clientAuth, which would let a member's name act as a username.
   return { usage: ['serverAuth'], hosts: [...new Set([...hosts, 'localhost', '127.0.0.1'])] };
 }

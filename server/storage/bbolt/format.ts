@@ -91,6 +91,6 @@ function checksum(meta: Buffer): bigint {
 }
 
 /** Creates the error for an unusable file. `problem` describes the defect and omits the file name. */
-export function pageError(how: string): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, how);
+export function pageError(problem: string): RosterError {
+  return otherError(GrpcStatus.DATA_LOSS, problem);
 }

@@ -55,7 +55,7 @@ export class BboltReader {
   /** Throws a RosterError if the file has no valid meta page or is truncated. */
   constructor(source: PageSource) {
     this.#source = source;
-    const meta = newestMeta(source);
+    const meta = readNewestMeta(source);
     if (meta === undefined)
       throw pageError('the file has no valid meta page, so it is not an etcd database or snapshot');
     if (meta.pages * meta.pageBytes > source.bytes) {
@@ -91,7 +91,7 @@ export class BboltReader {
   }
 
   /** Reads page `id` with its overflow pages. */
-  page(id: number): Page {
+  readPage(id: number): Page {
     const { pageBytes, pages } = this.#meta;
     if (id < FIRST_PAGE || id >= pages) throw pageError(`invalid reference to page ${id}: the file has ${pages} pages`);
     const first = this.#source.read(id * pageBytes, pageBytes);
@@ -109,15 +109,15 @@ export class BboltReader {
  * Returns the current meta page. The first meta page gives the offset of the second; if it is corrupt, all possible
  * offsets are tried.
  */
-function newestMeta(source: PageSource): Meta | undefined {
-  const first = metaAt(source, 0);
-  const places = first === undefined ? PAGE_SIZES : [first.pageBytes];
-  const second = places.map((at) => metaAt(source, at)).find((meta, i) => meta?.pageBytes === places[i]);
+function readNewestMeta(source: PageSource): Meta | undefined {
+  const first = readMetaAt(source, 0);
+  const offsets = first === undefined ? PAGE_SIZES : [first.pageBytes];
+  const second = offsets.map((at) => readMetaAt(source, at)).find((meta, i) => meta?.pageBytes === offsets[i]);
   if (first === undefined || second === undefined) return first ?? second;
   return second.transaction > first.transaction ? second : first;
 }
 
-function metaAt(source: PageSource, offset: number): Meta | undefined {
+function readMetaAt(source: PageSource, offset: number): Meta | undefined {
   const length = Math.min(META_PAGE_BYTES, source.bytes - offset);
   return length < META_PAGE_BYTES ? undefined : decodeMetaPage(source.read(offset, length));
 }
@@ -145,7 +145,7 @@ class Page {
   }
 
   /** Returns `length` bytes of element `index`, starting `skip` bytes after the start of its key. */
-  data(index: number, position: number, skip: number, length: number): Buffer {
+  readData(index: number, position: number, skip: number, length: number): Buffer {
     const start = PAGE_HEADER_BYTES + index * ELEMENT_HEADER_BYTES + position + skip;
     const headersEnd = PAGE_HEADER_BYTES + this.count * ELEMENT_HEADER_BYTES;
     if (start < headersEnd || start + length > this.bytes.length) {
@@ -166,20 +166,20 @@ export class BucketRows {
   value: Buffer = EMPTY;
   readonly #reader: BboltReader;
   /** For error messages. */
-  readonly #what: string;
+  readonly #label: string;
   readonly #holdsBuckets: boolean;
   readonly #branches: Branch[] = [];
   #leaf: Page;
   #index = 0;
   /** Lower bound for the keys in the current leaf. */
-  #lowest: Buffer = EMPTY;
+  #lowerBound: Buffer = EMPTY;
 
-  constructor(reader: BboltReader, root: number, inline: Buffer, what: string, holdsBuckets: boolean) {
+  constructor(reader: BboltReader, root: number, inline: Buffer, label: string, holdsBuckets: boolean) {
     this.#reader = reader;
-    this.#what = what;
+    this.#label = label;
     this.#holdsBuckets = holdsBuckets;
-    this.#leaf = root === 0 ? new Page(what, inline) : this.#descend(root);
-    if (this.#leaf.isBranch) throw pageError(`${what} is stored inline but has branches`);
+    this.#leaf = root === 0 ? new Page(label, inline) : this.#descend(root);
+    if (this.#leaf.isBranch) throw pageError(`${label} is stored inline but has branches`);
   }
 
   /** Advances to the next row; false at the end. */
@@ -190,13 +190,13 @@ export class BucketRows {
     const header = PAGE_HEADER_BYTES + index * ELEMENT_HEADER_BYTES;
     const position = leaf.bytes.readUInt32LE(header + 4);
     const keyBytes = leaf.bytes.readUInt32LE(header + 8);
-    const key = leaf.data(index, position, 0, keyBytes);
+    const key = leaf.readData(index, position, 0, keyBytes);
     if (keyBytes === 0) throw pageError(`row ${index + 1} of ${leaf.name} has no key`);
-    if (index === 0 && this.#lowest.compare(key) > 0)
+    if (index === 0 && this.#lowerBound.compare(key) > 0)
       throw pageError(`${leaf.name} starts with a key below the range of its parent page`);
-    if (this.key.length > 0 && this.key.compare(key) >= 0) throw this.#outOfOrder(leaf);
+    if (this.key.length > 0 && this.key.compare(key) >= 0) throw this.#outOfOrderError(leaf);
     this.key = key;
-    this.value = leaf.data(index, position, keyBytes, leaf.bytes.readUInt32LE(header + 12));
+    this.value = leaf.readData(index, position, keyBytes, leaf.bytes.readUInt32LE(header + 12));
     const isBucket = leaf.bytes.readUInt32LE(header) === BUCKET_FLAG;
     if (isBucket !== this.#holdsBuckets) {
       throw pageError(`row ${index + 1} of ${leaf.name} is ${isBucket ? 'a nested bucket' : 'not a bucket'}`);
@@ -207,7 +207,7 @@ export class BucketRows {
   #nextLeaf(): boolean {
     for (let branch = this.#branches.at(-1); branch !== undefined; branch = this.#branches.at(-1)) {
       if (++branch.index < branch.page.count) {
-        this.#leaf = this.#descend(this.#child(branch));
+        this.#leaf = this.#descend(this.#readChildId(branch));
         this.#index = 0;
         return true;
       }
@@ -221,23 +221,27 @@ export class BucketRows {
    * excessive depth.
    */
   #descend(id: number): Page {
-    for (let page = this.#reader.page(id); ; page = this.#reader.page(this.#child(this.#branches.at(-1)!))) {
+    for (
+      let page = this.#reader.readPage(id);
+      ;
+      page = this.#reader.readPage(this.#readChildId(this.#branches.at(-1)!))
+    ) {
       if (page.count === 0 && (page.isBranch || this.#branches.length > 0)) throw pageError(`${page.name} is empty`);
       if (!page.isBranch) return page;
-      if (this.#branches.length === DEPTH_MAX) throw pageError(`${this.#what} has more than ${DEPTH_MAX} levels`);
+      if (this.#branches.length === DEPTH_MAX) throw pageError(`${this.#label} has more than ${DEPTH_MAX} levels`);
       this.#branches.push({ page, index: 0 });
     }
   }
 
-  #child({ page, index }: Branch): number {
+  #readChildId({ page, index }: Branch): number {
     const header = PAGE_HEADER_BYTES + index * ELEMENT_HEADER_BYTES;
-    const key = page.data(index, page.bytes.readUInt32LE(header), 0, page.bytes.readUInt32LE(header + 4));
-    if (this.key.length > 0 && this.key.compare(key) >= 0) throw this.#outOfOrder(page);
-    this.#lowest = key;
+    const key = page.readData(index, page.bytes.readUInt32LE(header), 0, page.bytes.readUInt32LE(header + 4));
+    if (this.key.length > 0 && this.key.compare(key) >= 0) throw this.#outOfOrderError(page);
+    this.#lowerBound = key;
     return readUint64(page.bytes, header + 8);
   }
 
-  #outOfOrder(page: Page) {
-    return pageError(`the rows of ${this.#what} are out of order at ${page.name}`);
+  #outOfOrderError(page: Page) {
+    return pageError(`the rows of ${this.#label} are out of order at ${page.name}`);
   }
 }

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../../core/util/assert.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
+import { type BorrowedRow, toBorrowedRow } from '../../../core/util/lent-row.ts';
 import {
   BUCKET_FLAG,
   BUCKET_HEADER_BYTES,
@@ -33,7 +33,7 @@ export interface Layout {
 export type Emit = (bytes: Buffer) => void;
 
 /** Encodes the two meta pages that start a file with this layout. */
-export function metaPages(layout: Layout): Buffer {
+export function encodeMetaPages(layout: Layout): Buffer {
   const meta = { ...layout, pageBytes: PAGE_BYTES };
   // Both have the same content; the higher transaction number makes the first one current.
   return Buffer.concat([
@@ -47,7 +47,7 @@ export class BboltWriter {
   readonly #buckets: { name: ByteString; value: Buffer }[] = [];
   #bucket: { name: ByteString; tree: Tree } | undefined;
   #nextPage = FIRST_PAGE;
-  #memory = Buffer.alloc(PAGE_BYTES);
+  #pageBuffer = Buffer.alloc(PAGE_BYTES);
 
   /** Without `emit`, the rows are only measured. */
   constructor(emit?: Emit) {
@@ -56,9 +56,9 @@ export class BboltWriter {
 
   /** Starts bucket `name`. Buckets must be added in name order. */
   begin(name: ByteString): void {
-    this.#end();
+    this.#endBucket();
     assert(name > (this.#buckets.at(-1)?.name ?? ''), 'buckets come in order');
-    this.#bucket = { name, tree: this.#tree(0) };
+    this.#bucket = { name, tree: this.#createTree(0) };
   }
 
   /** Copies a row into the current bucket. Rows must be added in key order. */
@@ -68,25 +68,25 @@ export class BboltWriter {
   }
 
   /** Like {@link add}, but optimized for scans: key order is checked only between pages. */
-  addLent(row: LentRow): void {
+  addBorrowed(row: BorrowedRow): void {
     assert(this.#bucket !== undefined, 'a row belongs to a bucket');
-    this.#bucket.tree.addLent(row);
+    this.#bucket.tree.addBorrowed(row);
   }
 
   /** Ends the last bucket and writes the root bucket. */
   finish(): Layout {
-    this.#end();
-    const tree = this.#tree(BUCKET_FLAG);
+    this.#endBucket();
+    const tree = this.#createTree(BUCKET_FLAG);
     for (const { name, value } of this.#buckets) tree.add(name, value);
     const root = tree.finish();
     return { root, pages: this.#nextPage };
   }
 
-  #tree(flags: number): Tree {
-    return new Tree(this.#page, new Leaf(flags, this.#emit !== undefined));
+  #createTree(flags: number): Tree {
+    return new Tree(this.#makePage, new Leaf(flags, this.#emit !== undefined));
   }
 
-  #end(): void {
+  #endBucket(): void {
     if (this.#bucket === undefined) return;
     const { name, tree } = this.#bucket;
     const value = Buffer.alloc(BUCKET_HEADER_BYTES);
@@ -96,14 +96,14 @@ export class BboltWriter {
   }
 
   /** Allocates a page of `bytes` bytes, including overflow pages, and encodes it unless this is the measuring pass. */
-  readonly #page: MakePage = (type, count, bytes, fill) => {
+  readonly #makePage: MakePage = (type, count, bytes, fill) => {
     const id = this.#nextPage;
     const pages = Math.ceil(bytes / PAGE_BYTES);
     this.#nextPage += pages;
     if (this.#emit === undefined) return id;
     const length = pages * PAGE_BYTES;
-    if (this.#memory.length < length) this.#memory = Buffer.alloc(length);
-    const page = this.#memory.subarray(0, length).fill(0, bytes);
+    if (this.#pageBuffer.length < length) this.#pageBuffer = Buffer.alloc(length);
+    const page = this.#pageBuffer.subarray(0, length).fill(0, bytes);
     writePageHeader(page, id, type, count, pages - 1);
     fill(page);
     this.#emit(page);
@@ -125,7 +125,7 @@ class Tree {
   readonly #makePage: MakePage;
   readonly #leaf: Leaf;
   readonly #levels: Level[] = [];
-  #last: ByteString = '';
+  #lastKey: ByteString = '';
 
   constructor(makePage: MakePage, leaf: Leaf) {
     this.#makePage = makePage;
@@ -133,26 +133,26 @@ class Tree {
   }
 
   add(key: ByteString, value: Uint8Array): void {
-    this.#follow(key);
-    if (this.#append(lentRow(key, value))) this.#leaf.firstKey = key;
+    this.#checkKeyOrder(key);
+    if (this.#append(toBorrowedRow(key, value))) this.#leaf.firstKey = key;
   }
 
-  addLent(row: LentRow): void {
+  addBorrowed(row: BorrowedRow): void {
     if (!this.#append(row)) return;
     this.#leaf.firstKey = toByteString(row.keyBytes, row.keyStart, row.keyEnd);
-    this.#follow(this.#leaf.firstKey);
+    this.#checkKeyOrder(this.#leaf.firstKey);
   }
 
-  #follow(key: ByteString): void {
-    assert(key > this.#last && key.length <= KEY_BYTES_MAX, 'rows come in order, each with a key');
-    this.#last = key;
+  #checkKeyOrder(key: ByteString): void {
+    assert(key > this.#lastKey && key.length <= KEY_BYTES_MAX, 'rows come in order, each with a key');
+    this.#lastKey = key;
   }
 
   /** Returns whether the row is the first in its leaf. */
-  #append(row: LentRow): boolean {
+  #append(row: BorrowedRow): boolean {
     const leaf = this.#leaf;
     const bytes = ELEMENT_HEADER_BYTES + row.keyEnd - row.keyStart + row.valueEnd;
-    if (leaf.rows > 0 && leaf.bytes + bytes > PAGE_BYTES) this.#toParent(0, this.#endLeaf());
+    if (leaf.rows > 0 && leaf.bytes + bytes > PAGE_BYTES) this.#addToParent(0, this.#endLeaf());
     leaf.add(row);
     return leaf.rows === 1;
   }
@@ -161,7 +161,7 @@ class Tree {
   finish(): number {
     let top = this.#endLeaf();
     for (let height = 0; height < this.#levels.length; height++) {
-      this.#toParent(height, top);
+      this.#addToParent(height, top);
       top = this.#endBranch(this.#levels[height]!, this.#levels[height]!.children.length);
     }
     return top.page;
@@ -176,14 +176,14 @@ class Tree {
   }
 
   /** Adds `child` to the open branch `height` levels above the leaves. */
-  #toParent(height: number, child: Child): void {
+  #addToParent(height: number, child: Child): void {
     const level = this.#levels[height] ?? new Level();
     this.#levels[height] = level;
     const bytes = ELEMENT_HEADER_BYTES + child.key.length;
     const isFull = level.bytes + bytes > PAGE_BYTES || level.children.length === ELEMENTS_MAX;
     // Keep the last child for the next branch: etcd eventually panics on a branch with a single child.
     if (isFull && level.children.length > 2) {
-      this.#toParent(height + 1, this.#endBranch(level, level.children.length - 1));
+      this.#addToParent(height + 1, this.#endBranch(level, level.children.length - 1));
     }
     level.add(child);
   }
@@ -238,7 +238,7 @@ class Leaf {
   }
 
   /** Only the first row may exceed a page. */
-  add({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }: LentRow): void {
+  add({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }: BorrowedRow): void {
     let at = this.#dataBytes;
     const end = at + keyEnd - keyStart + valueEnd;
     if (this.#data !== undefined) {

@@ -7,14 +7,14 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { LogDisk } from '../../../core/log/disk.ts';
 import { readIdentity, setAside } from '../../../core/log/set-aside.ts';
-import { damageError, isRefillable, type LogDamage } from '../../../core/log/verdict.ts';
+import { isRefillable, type LogDamage, toDamageError } from '../../../core/log/verdict.ts';
 import { canRefill } from '../../../core/raft/refill.ts';
 import type { Identity } from '../../config/identity.ts';
-import { clusterId } from '../../config/identity.ts';
+import { computeClusterId } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
-import { calledBack } from './called-back.ts';
+import { fromCallback } from './called-back.ts';
 
-export interface DamagedLog {
+export interface DamagedLogOptions {
   readonly disk: LogDisk;
   readonly damage: LogDamage;
   readonly machine: StateMachine;
@@ -31,50 +31,51 @@ export interface DamagedLog {
  * Resolves once the log has been replaced with an empty one. Rejects with an error that describes the damage and how to
  * recover.
  */
-export async function replaceDamagedLog(options: DamagedLog): Promise<void> {
+export async function replaceDamagedLog(options: DamagedLogOptions): Promise<void> {
   const { disk, damage, machine, log } = options;
-  const identity = readIdentity(disk) ?? options.identity ?? soleIdentity(machine);
+  const identity = readIdentity(disk) ?? options.identity ?? inferSoleIdentity(machine);
   const isSole = isSoleVoter(machine, identity?.memberId);
   const isComplete = isSole && damage.reason === 'missing-segment' && options.completeAt === machine.appliedIndex;
-  const refills = identity !== undefined && canRefill(machine.confState, identity.memberId);
-  const mayReplace = refills || isComplete || (isSole && options.acceptLoss);
-  if (identity === undefined || !isRefillable(damage) || !mayReplace) throw refusal(options, identity?.memberId);
-  const place = { index: machine.appliedIndex, term: machine.appliedTerm };
-  const suffix = await replaced(disk, identity, place, !refills);
-  const fields = { error: damageError(damage), file: damage.file, offset: damage.offset, 'set-aside': `*${suffix}` };
-  if (refills) {
+  const isRefillPossible = identity !== undefined && canRefill(machine.confState, identity.memberId);
+  const mayReplace = isRefillPossible || isComplete || (isSole && options.acceptLoss);
+  if (identity === undefined || !isRefillable(damage) || !mayReplace)
+    throw unrecoverableLogError(options, identity?.memberId);
+  const position = { index: machine.appliedIndex, term: machine.appliedTerm };
+  const suffix = await replaceLog(disk, identity, position, !isRefillPossible);
+  const fields = { error: toDamageError(damage), file: damage.file, offset: damage.offset, 'set-aside': `*${suffix}` };
+  if (isRefillPossible) {
     log.error(
       fields,
       'the write-ahead log is damaged and has been moved aside. This member cannot vote until it has fetched the lost entries from its peers. Check the disk',
     );
   } else if (isComplete) {
     log.warn(
-      place,
+      position,
       'the write-ahead log was deleted while the member was running. No data was lost: the database is complete, and a new log has been started',
     );
   } else {
     const { message } = fields.error;
     log.warn(
-      { damage: message, 'set-aside': fields['set-aside'], ...place },
+      { damage: message, 'set-aside': fields['set-aside'], ...position },
       'started a new write-ahead log after the last entry in the database. Entries that existed only in the old log are lost',
     );
   }
 }
 
-function replaced(
+function replaceLog(
   disk: LogDisk,
   identity: Identity,
-  place: { index: number; term: number },
+  position: { index: number; term: number },
   alone: boolean,
 ): Promise<string> {
   const nonce = randomBytes(8).readBigUInt64BE() | 1n;
-  return calledBack((done) => setAside(disk, { identity: { ...identity, nonce }, ...place, alone }, {}, done));
+  return fromCallback((done) => setAside(disk, { identity: { ...identity, nonce }, ...position, alone }, {}, done));
 }
 
 /** Infers the identity of a sole member, assuming that it bootstrapped its cluster alone, as is usually the case. */
-function soleIdentity({ confState: { voters } }: StateMachine): Identity | undefined {
+function inferSoleIdentity({ confState: { voters } }: StateMachine): Identity | undefined {
   const memberId = voters.length === 1 ? voters[0] : undefined;
-  return memberId === undefined ? undefined : { memberId, clusterId: clusterId([memberId]) };
+  return memberId === undefined ? undefined : { memberId, clusterId: computeClusterId([memberId]) };
 }
 
 function isSoleVoter({ confState }: StateMachine, memberId: bigint | undefined): boolean {
@@ -82,17 +83,17 @@ function isSoleVoter({ confState }: StateMachine, memberId: bigint | undefined):
   return voters.length === 1 && voters[0] === memberId && outgoing.length === 0;
 }
 
-function refusal({ damage, machine }: DamagedLog, memberId: bigint | undefined): RosterError {
-  const error = damageError(damage);
+function unrecoverableLogError({ damage, machine }: DamagedLogOptions, memberId: bigint | undefined): RosterError {
+  const error = toDamageError(damage);
   if (!isRefillable(damage)) return error;
-  return new RosterError(error.code, error.status, `${error.message}. ${remedy(machine, memberId)}`);
+  return new RosterError(error.code, error.status, `${error.message}. ${describeRemedy(machine, memberId)}`);
 }
 
 /** Returns instructions for recovering the member. */
-function remedy({ appliedIndex, confState, membership }: StateMachine, memberId: bigint | undefined): string {
+function describeRemedy({ appliedIndex, confState, membership }: StateMachine, memberId: bigint | undefined): string {
   const { voters } = confState;
   if (voters.length === 0) {
-    return `The database is missing or empty. ${addAgain(memberId)} For a single-member cluster, restore a backup or snapshot (roster snapshot restore)`;
+    return `The database is missing or empty. ${formatReAddInstructions(memberId)} For a single-member cluster, restore a backup or snapshot (roster snapshot restore)`;
   }
   if (voters.length === 1) {
     return `The database is complete up to entry ${appliedIndex}, but writes acknowledged in the last few seconds before shutdown may exist only in the log. To continue from the database and accept that loss, run: roster recover --data-dir DIR --accept-loss`;
@@ -101,10 +102,10 @@ function remedy({ appliedIndex, confState, membership }: StateMachine, memberId:
     const other = membership.members.find(({ ID }) => ID !== memberId)?.name ?? 'the other member';
     return `All acknowledged writes are on ${other}: restart that member once with --force-new-cluster, then add this member again with an empty data directory`;
   }
-  return addAgain(memberId);
+  return formatReAddInstructions(memberId);
 }
 
-export function addAgain(memberId: bigint | undefined): string {
+export function formatReAddInstructions(memberId: bigint | undefined): string {
   const id = memberId === undefined ? 'ID' : memberId.toString(16);
   return `In a multi-member cluster, remove this member and add it again: run \`rosterctl member remove ${id}\` and \`rosterctl member add NAME --peer-urls=URL\`, then start it with an empty data directory and --initial-cluster-state existing.`;
 }

@@ -5,15 +5,15 @@
 import fs from 'node:fs';
 import { basename, join } from 'node:path';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import { systemCode } from './disk-error.ts';
+import { getErrorCode } from './disk-error.ts';
 
 /** The initial directory, which needs no pointer file. */
-const FIRST = 'db';
-const POINTER = 'db.current';
-const TEMPORARY = `${POINTER}.tmp`;
-const NAME = /^db(?:\.([1-9][0-9]{0,14}))?$/;
+const INITIAL_NAME = 'db';
+const POINTER_FILE = 'db.current';
+const POINTER_TEMP_FILE = `${POINTER_FILE}.tmp`;
+const NAME_PATTERN = /^db(?:\.([1-9][0-9]{0,14}))?$/;
 
-export class DbFolder {
+export class DbDirectory {
   readonly #parent: string;
   #current: string;
   /** The highest number used in a name, so that none is reused. */
@@ -26,10 +26,10 @@ export class DbFolder {
   constructor(parent: string) {
     this.#parent = parent;
     const names = fs.readdirSync(parent);
-    const databases = names.filter((name) => NAME.test(name));
+    const databases = names.filter((name) => NAME_PATTERN.test(name));
     this.#current = this.#find(databases);
-    this.#highest = Math.max(0, ...databases.map(numberOf));
-    if (names.includes(TEMPORARY)) fs.rmSync(join(parent, TEMPORARY));
+    this.#highest = Math.max(0, ...databases.map(parseSequenceNumber));
+    if (names.includes(POINTER_TEMP_FILE)) fs.rmSync(join(parent, POINTER_TEMP_FILE));
     for (const name of databases) {
       if (name !== this.#current) fs.rmSync(join(parent, name), { recursive: true });
     }
@@ -42,7 +42,7 @@ export class DbFolder {
 
   /** Returns an unused directory path for the next database. */
   next(): string {
-    return join(this.#parent, `${FIRST}.${++this.#highest}`);
+    return join(this.#parent, `${INITIAL_NAME}.${++this.#highest}`);
   }
 
   /**
@@ -50,9 +50,9 @@ export class DbFolder {
    * may find either database.
    */
   async switchTo(path: string): Promise<void> {
-    await syncFolder(path);
-    await syncFolder(this.#parent);
-    const temporary = join(this.#parent, TEMPORARY);
+    await syncDirectory(path);
+    await syncDirectory(this.#parent);
+    const temporary = join(this.#parent, POINTER_TEMP_FILE);
     const file = await fs.promises.open(temporary, 'w', 0o600);
     try {
       await file.writeFile(`${basename(path)}\n`);
@@ -60,46 +60,49 @@ export class DbFolder {
     } finally {
       await file.close();
     }
-    await fs.promises.rename(temporary, join(this.#parent, POINTER));
-    await syncFolder(this.#parent);
+    await fs.promises.rename(temporary, join(this.#parent, POINTER_FILE));
+    await syncDirectory(this.#parent);
     this.#current = basename(path);
   }
 
   #find(databases: readonly string[]): string {
-    const pointer = join(this.#parent, POINTER);
+    const pointer = join(this.#parent, POINTER_FILE);
     const name = readPointer(pointer);
     if (name === undefined) {
-      if (databases.length === 0 || databases.includes(FIRST)) return FIRST;
-      throw refusal(`${this.#parent} contains a database (${databases[0]}), but the file ${pointer} is missing`);
+      if (databases.length === 0 || databases.includes(INITIAL_NAME)) return INITIAL_NAME;
+      throw preconditionError(
+        `${this.#parent} contains a database (${databases[0]}), but the file ${pointer} is missing`,
+      );
     }
-    if (!NAME.test(name)) throw refusal(`${pointer} is damaged: it must contain the name of the database directory`);
+    if (!NAME_PATTERN.test(name))
+      throw preconditionError(`${pointer} is damaged: it must contain the name of the database directory`);
     if (databases.includes(name)) return name;
-    throw refusal(`the database ${join(this.#parent, name)}, referenced by ${pointer}, is missing`);
+    throw preconditionError(`the database ${join(this.#parent, name)}, referenced by ${pointer}, is missing`);
   }
 }
 
-function numberOf(name: string): number {
-  return Number(NAME.exec(name)?.[1] ?? 0);
+function parseSequenceNumber(name: string): number {
+  return Number(NAME_PATTERN.exec(name)?.[1] ?? 0);
 }
 
 function readPointer(path: string): string | undefined {
   try {
     return fs.readFileSync(path, 'utf8').replace(/\n$/, '');
   } catch (error) {
-    if (systemCode(error) === 'ENOENT') return undefined;
+    if (getErrorCode(error) === 'ENOENT') return undefined;
     throw error;
   }
 }
 
-async function syncFolder(path: string): Promise<void> {
-  const folder = await fs.promises.open(path, 'r');
+async function syncDirectory(path: string): Promise<void> {
+  const handle = await fs.promises.open(path, 'r');
   try {
-    await folder.sync();
+    await handle.sync();
   } finally {
-    await folder.close();
+    await handle.close();
   }
 }
 
-function refusal(message: string): RosterError {
+function preconditionError(message: string): RosterError {
   return new RosterError('Other', GrpcStatus.FAILED_PRECONDITION, message);
 }

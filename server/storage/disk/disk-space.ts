@@ -5,11 +5,11 @@
 import type { Wal } from '../../../core/log/wal.ts';
 import type { Logger } from '../../config/log.ts';
 import type { LmdbStaging } from './lmdb-staging.ts';
-import { NO_LIMIT, type Room, roomOn } from './room.ts';
+import { type DiskCapacity, NO_LIMIT, readDiskCapacity } from './room.ts';
 
 const MIB = 1024 * 1024;
 /** Fraction of the database's disk reserved for commits, capped at RESERVE_BYTES_MAX. */
-const RESERVE_PART = 1 / 16;
+const RESERVE_RATIO = 1 / 16;
 const RESERVE_BYTES_MAX = 32 * MIB;
 /** Space kept free in the existing log segments while the disk has no room for a new segment. */
 const LOG_RESERVE_BYTES = 16 * MIB;
@@ -21,16 +21,16 @@ export interface DiskSpaceOptions {
   readonly databasePath: () => string;
   readonly databases: Pick<LmdbStaging, 'pendingBytes' | 'reusableBytes' | 'isCommitting' | 'lacksRoom'>;
   readonly logPath: string;
-  readonly wal: Pick<Wal, 'lacksSpace' | 'roomBytes' | 'retrySpace'>;
+  readonly wal: Pick<Wal, 'isOutOfSpace' | 'roomBytes' | 'retrySpace'>;
   readonly log: Pick<Logger, 'error' | 'info'>;
 }
 
 export class DiskSpace {
   readonly #options: DiskSpaceOptions;
-  #room: Room = NO_LIMIT;
+  #space: DiskCapacity = NO_LIMIT;
   #reusableBytes = 0;
   #fullPath: string | undefined;
-  #looking = false;
+  #isRefreshing = false;
 
   constructor(options: DiskSpaceOptions) {
     this.#options = options;
@@ -42,56 +42,58 @@ export class DiskSpace {
 
   /** Free space on the database's disk. */
   get availableBytes(): number {
-    return this.#room.availableBytes;
+    return this.#space.availableBytes;
   }
 
   /** Whether another `costBytes` bytes fit. */
   fits(costBytes: number): boolean {
-    if (!this.isFull) this.#change(this.#pathWithout(costBytes));
+    if (!this.isFull) this.#setFullPath(this.#findFullPath(costBytes));
     return !this.isFull;
   }
 
   /** Must be called several times a second. */
-  async look(): Promise<void> {
-    if (this.#looking) return;
-    this.#looking = true;
+  async refresh(): Promise<void> {
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
     const { databasePath, databases, wal } = this.#options;
-    if (wal.lacksSpace) wal.retrySpace();
+    if (wal.isOutOfSpace) wal.retrySpace();
     // Skip measuring during a commit: it has already used some space while its rows still count as pending.
     if (!databases.isCommitting) {
-      const room = await roomOn(databasePath()).catch(() => NO_LIMIT);
+      const space = await readDiskCapacity(databasePath()).catch(() => NO_LIMIT);
       if (!databases.isCommitting) {
-        this.#room = room;
+        this.#space = space;
         this.#reusableBytes = databases.reusableBytes;
       }
     }
-    this.#looking = false;
+    this.#isRefreshing = false;
     // Require extra headroom before accepting writes again, to avoid flapping.
-    this.#change(this.#pathWithout(this.isFull ? this.#reserveBytes : 0));
+    this.#setFullPath(this.#findFullPath(this.isFull ? this.#reserveBytes : 0));
   }
 
   get #reserveBytes(): number {
-    return Math.min(this.#room.totalBytes * RESERVE_PART, RESERVE_BYTES_MAX);
+    return Math.min(this.#space.totalBytes * RESERVE_RATIO, RESERVE_BYTES_MAX);
   }
 
   /** Returns the directory whose disk cannot fit another `bytes` bytes, if any. */
-  #pathWithout(bytes: number): string | undefined {
+  #findFullPath(bytes: number): string | undefined {
     const { databasePath, databases, logPath, wal } = this.#options;
-    if (wal.lacksSpace && wal.roomBytes < LOG_RESERVE_BYTES + bytes) return logPath;
+    if (wal.isOutOfSpace && wal.roomBytes < LOG_RESERVE_BYTES + bytes) return logPath;
     const needed = this.#reserveBytes + ROW_OVERHEAD * (databases.pendingBytes + bytes);
-    return databases.lacksRoom || this.#room.availableBytes + this.#reusableBytes < needed ? databasePath() : undefined;
+    return databases.lacksRoom || this.#space.availableBytes + this.#reusableBytes < needed
+      ? databasePath()
+      : undefined;
   }
 
-  #change(fullPath: string | undefined): void {
-    const before = this.#fullPath;
+  #setFullPath(fullPath: string | undefined): void {
+    const previous = this.#fullPath;
     this.#fullPath = fullPath;
     const { log } = this.#options;
-    if (before === undefined && fullPath !== undefined) {
+    if (previous === undefined && fullPath !== undefined) {
       log.error(
         `no space left on ${fullPath}: this member is rejecting writes but still serving reads. Free up space on that disk`,
       );
-    } else if (before !== undefined && fullPath === undefined) {
-      log.info(`space is available again on ${before}: this member is accepting writes`);
+    } else if (previous !== undefined && fullPath === undefined) {
+      log.info(`space is available again on ${previous}: this member is accepting writes`);
     }
   }
 }

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 
 /** Remote file systems by statfs(2) f_type. */
-const REMOTE: ReadonlyMap<number, string> = new Map([
+const REMOTE_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
   [0x6969, 'NFS'],
   [0xff534d42, 'CIFS'],
   [0xfe534d42, 'SMB'],
@@ -21,16 +21,16 @@ const REMOTE: ReadonlyMap<number, string> = new Map([
 ]);
 
 /** Returns the name of the remote file system with this type, or undefined for a local or unknown type. */
-export function remoteFileSystem(type: number): string | undefined {
+export function identifyRemoteFileSystem(type: number): string | undefined {
   // Some systems return the type as a signed 32-bit number.
-  return REMOTE.get(type >>> 0);
+  return REMOTE_FILE_SYSTEMS.get(type >>> 0);
 }
 
 /** Returns a warning if `path` is on a remote file system. */
-export function remoteWarning(path: string): string | undefined {
+export function checkRemoteFileSystem(path: string): string | undefined {
   let name: string | undefined;
   try {
-    name = remoteFileSystem(fs.statfsSync(path).type);
+    name = identifyRemoteFileSystem(fs.statfsSync(path).type);
   } catch {
     return undefined;
   }

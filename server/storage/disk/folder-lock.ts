@@ -5,7 +5,7 @@
 import { hostname } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { claimFolder, type Holder, isOwnerName } from './owner-socket.ts';
+import { claimDirectory, isOwnerName, type LockHolder } from './owner-socket.ts';
 import { isLockName, lockByPid } from './process-lock.ts';
 
 /** How often a waiting process retries the lock. */
@@ -13,7 +13,7 @@ const WAIT_POLL_MS = 200;
 /** How often the message about a long wait is repeated. */
 const WAIT_REPORT_MS = 60_000;
 
-export interface FolderLock {
+export interface DirectoryLock {
   release(): void;
 }
 
@@ -28,7 +28,7 @@ export interface LockOptions {
 }
 
 /** Whether `name` is one of the directory's lock files. */
-export function isFolderLockName(name: string): boolean {
+export function isDirectoryLockName(name: string): boolean {
   return isOwnerName(name) || isLockName(name);
 }
 
@@ -36,13 +36,13 @@ export function isFolderLockName(name: string): boolean {
  * Locks `directory`, which must exist. Rejects with a RosterError: FAILED_PRECONDITION names the owner, and CANCELLED
  * means that the wait was aborted.
  */
-export async function lockFolder(folder: string, options: LockOptions): Promise<FolderLock> {
+export async function lockDirectory(directory: string, options: LockOptions): Promise<DirectoryLock> {
   const { what, wait, warn } = options;
   let reportedMs = Number.NEGATIVE_INFINITY;
   for (;;) {
-    const taken = await tryLock(folder, options);
-    if ('release' in taken) return taken;
-    const inUse = `the ${what} ${folder} is in use by ${describe(taken)}`;
+    const result = await tryLock(directory, options);
+    if ('release' in result) return result;
+    const inUse = `the ${what} ${directory} is in use by ${describeHolder(result)}`;
     if (wait === undefined) throw otherError(GrpcStatus.FAILED_PRECONDITION, inUse);
     if (performance.now() - reportedMs > WAIT_REPORT_MS) {
       reportedMs = performance.now();
@@ -54,12 +54,12 @@ export async function lockFolder(folder: string, options: LockOptions): Promise<
   }
 }
 
-async function tryLock(folder: string, { what, warn }: LockOptions): Promise<FolderLock | Holder> {
-  const claim = await claimFolder(folder);
+async function tryLock(directory: string, { what, warn }: LockOptions): Promise<DirectoryLock | LockHolder> {
+  const claim = await claimDirectory(directory);
   if (claim !== undefined && 'holder' in claim) return claim.holder;
-  let byPid: FolderLock | number;
+  let byPid: DirectoryLock | number;
   try {
-    byPid = lockByPid(folder);
+    byPid = lockByPid(directory);
   } catch (error) {
     claim?.release();
     throw error;
@@ -70,7 +70,7 @@ async function tryLock(folder: string, { what, warn }: LockOptions): Promise<Fol
   }
   if (claim === undefined) {
     warn(
-      `the ${what} ${folder} is on a file system without Unix socket support, so it cannot be locked against processes in other containers. Use a local file system`,
+      `the ${what} ${directory} is on a file system without Unix socket support, so it cannot be locked against processes in other containers. Use a local file system`,
     );
   }
   const { release } = byPid;
@@ -82,7 +82,7 @@ async function tryLock(folder: string, { what, warn }: LockOptions): Promise<Fol
   };
 }
 
-function describe({ pid, host }: Holder): string {
+function describeHolder({ pid, host }: LockHolder): string {
   if (pid === undefined) return 'an unresponsive process';
   if (host !== hostname()) return `process ${pid} on host ${host}`;
   return pid === process.pid ? 'this process' : `process ${pid}`;

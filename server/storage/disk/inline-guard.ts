@@ -21,7 +21,7 @@ export const PAUSE_WRITES_MIN = 16;
 export const PAUSE_WRITES_MAX = 4096;
 
 /** Number of consecutive fast inline writes needed to halve the next pause. */
-export const FORGIVEN_WRITES = 16;
+export const RECOVERY_WRITES = 16;
 
 export class InlineGuard {
   /** Writes remaining until inline writing is tried again. */
@@ -39,14 +39,14 @@ export class InlineGuard {
   }
 
   /** Records the duration of an inline write. */
-  took(milliseconds: number): void {
+  recordDuration(milliseconds: number): void {
     this.#creditMs = Math.min(this.#creditMs + INLINE_MILLISECONDS_MAX - milliseconds, CREDIT_MILLISECONDS_MAX);
     if (this.#creditMs < 0) {
       this.#creditMs = 0;
       this.#pauseWrites = this.#nextPauseWrites;
       this.#nextPauseWrites = Math.min(this.#nextPauseWrites * 2, PAUSE_WRITES_MAX);
       this.#fastWrites = 0;
-    } else if (++this.#fastWrites >= FORGIVEN_WRITES) {
+    } else if (++this.#fastWrites >= RECOVERY_WRITES) {
       this.#nextPauseWrites = Math.max(this.#nextPauseWrites / 2, PAUSE_WRITES_MIN);
       this.#fastWrites = 0;
     }

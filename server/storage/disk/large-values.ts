@@ -8,7 +8,7 @@ export const BLOCK_BYTES = 4 * 1024 * 1024;
 /** Maximum number of blocks, in use or free. Beyond this, values stay in their own buffers. */
 export const BLOCKS_MAX = 16;
 
-export class LargeValues {
+export class LargeValuePool {
   readonly #blocks = new Set<ArrayBufferLike>();
   readonly #free: ArrayBufferLike[] = [];
   /** The blocks written since the last `seal`. The last block is filled up to `#used`. */
@@ -16,18 +16,18 @@ export class LargeValues {
   #used = BLOCK_BYTES;
 
   /** Returns `value`, copied into a block if it is large. Smaller values stay in the key-value cache anyway. */
-  hold(value: Uint8Array): Uint8Array {
+  store(value: Uint8Array): Uint8Array {
     const { length } = value;
     if (length <= CACHED_WRITE_BYTES_MAX || length > BLOCK_BYTES) return value;
     if (this.#used + length > BLOCK_BYTES && !this.#openBlock()) return value;
-    const held = new Uint8Array(this.#open.at(-1)!, this.#used, length);
-    held.set(value);
+    const pooled = new Uint8Array(this.#open.at(-1)!, this.#used, length);
+    pooled.set(value);
     this.#used += length;
-    return held;
+    return pooled;
   }
 
   /** Returns `value` in memory that is never reused, copying it out of the pool if necessary. */
-  lasting(value: Uint8Array): Uint8Array {
+  detach(value: Uint8Array): Uint8Array {
     return value.length > CACHED_WRITE_BYTES_MAX && this.#blocks.has(value.buffer) ? Buffer.from(value) : value;
   }
 

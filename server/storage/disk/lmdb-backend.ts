@@ -9,13 +9,21 @@ import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket 
 import { type Generation, Overlay } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
+import { type BorrowedRow, toBorrowedRow } from '../../../core/util/lent-row.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { diskError, isFullDisk } from './disk-error.ts';
-import { LargeValues } from './large-values.ts';
+import { diskError, isDiskFullError } from './disk-error.ts';
+import { LargeValuePool } from './large-values.ts';
 import { checkStoreDirectory, DATA_FILE, openError } from './lmdb-check.ts';
 import { RowWriter } from './lmdb-rows.ts';
-import { getLent, LmdbRow, LmdbView, ROW_OPTIONS, scanLent, type Table, TableCursor } from './lmdb-table.ts';
+import {
+  LmdbRow,
+  LmdbView,
+  ROW_OPTIONS,
+  readBorrowedValue,
+  scanBorrowedRows,
+  type Table,
+  TableCursor,
+} from './lmdb-table.ts';
 import { reserveUpTo } from './room.ts';
 
 /** Initially reserved address space (etcd's initial mmap); LMDB maps more when the file outgrows it. */
@@ -32,7 +40,7 @@ export interface LmdbBackendOptions {
 }
 
 /** Polling interval for free space. */
-const ROOM_INTERVAL_MS = 250;
+const SPACE_POLL_MS = 250;
 /**
  * Minimum space for a commit. Rows take more than their raw size, and each may dirty a page, which is then copied on
  * write.
@@ -53,20 +61,20 @@ export class LmdbBackend implements Backend {
   readonly #tables: Readonly<Record<Bucket, Table>>;
   readonly #writer: RowWriter;
   readonly #overlay = new Overlay();
-  readonly #large = new LargeValues();
+  readonly #largeValues = new LargeValuePool();
   /** Reused for every borrowed row. */
-  readonly #lent = new LmdbRow();
+  readonly #borrowedRow = new LmdbRow();
   readonly #file: string;
   readonly #onCommit: ((ms: number) => void) | undefined;
-  readonly #waitsForRoom: boolean;
-  readonly #waitEnd = new AbortController();
+  readonly #waitsForSpace: boolean;
+  readonly #waitController = new AbortController();
   #lacksRoom = false;
   readonly #queue: Commit[] = [];
   readonly #views = new Set<LmdbView>();
   #running = false;
   #failure: Error | undefined;
   #size: BackendSize | undefined;
-  #whenClosed: ((error?: Error) => void) | undefined;
+  #onClosed: ((error?: Error) => void) | undefined;
 
   /** Opens or creates the environment. Throws a RosterError that describes what is wrong with the directory. */
   constructor({ directory, mapBytesInitial = MAP_BYTES_INITIAL, onCommit, waitsForRoom }: LmdbBackendOptions) {
@@ -88,7 +96,7 @@ export class LmdbBackend implements Backend {
     }
     this.#file = join(directory, DATA_FILE);
     this.#onCommit = onCommit;
-    this.#waitsForRoom = waitsForRoom ?? false;
+    this.#waitsForSpace = waitsForRoom ?? false;
     this.#writer = new RowWriter(this.#root, this.#tables);
   }
 
@@ -112,20 +120,20 @@ export class LmdbBackend implements Backend {
 
   /** From now on, a commit without enough space fails instead of waiting. */
   stopWaitingForRoom(): void {
-    this.#waitEnd.abort();
+    this.#waitController.abort();
   }
 
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined {
     this.#assertOpen();
     const row = this.#overlay.get(bucket, key);
     if (row === undefined) return this.#tables[bucket].get(key);
-    return row === null ? undefined : this.#large.lasting(row);
+    return row === null ? undefined : this.#largeValues.detach(row);
   }
 
-  getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined {
+  getBorrowed(bucket: Bucket, key: ByteString): Uint8Array | undefined {
     this.#assertOpen();
     const row = this.#overlay.get(bucket, key);
-    return row === undefined ? getLent(this.#tables[bucket], key, this.#lent) : (row ?? undefined);
+    return row === undefined ? readBorrowedValue(this.#tables[bucket], key, this.#borrowedRow) : (row ?? undefined);
   }
 
   scan(
@@ -136,26 +144,31 @@ export class LmdbBackend implements Backend {
   ): void {
     this.#assertOpen();
     if (to !== undefined && to <= from) return;
-    const below = new TableCursor(this.#tables[bucket], from, to, undefined);
+    const cursor = new TableCursor(this.#tables[bucket], from, to, undefined);
     try {
-      this.#overlay.scan(bucket, from, to, below, (key, value) => visit(key, this.#large.lasting(value)));
+      this.#overlay.scan(bucket, from, to, cursor, (key, value) => visit(key, this.#largeValues.detach(value)));
     } finally {
-      below.close();
+      cursor.close();
     }
   }
 
-  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void {
+  scanBorrowed(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (row: BorrowedRow) => boolean,
+  ): void {
     if (!this.#overlay.isEmpty(bucket)) {
-      this.scan(bucket, from, to, (key, value) => visit(lentRow(key, value)));
+      this.scan(bucket, from, to, (key, value) => visit(toBorrowedRow(key, value)));
       return;
     }
     this.#assertOpen();
-    scanLent(this.#tables[bucket], from, to, visit);
+    scanBorrowedRows(this.#tables[bucket], from, to, visit);
   }
 
   put(bucket: Bucket, key: ByteString, value: Uint8Array): void {
     this.#assertOpen();
-    this.#overlay.set(bucket, key, this.#large.hold(value));
+    this.#overlay.set(bucket, key, this.#largeValues.store(value));
   }
 
   delete(bucket: Bucket, key: ByteString): void {
@@ -165,7 +178,7 @@ export class LmdbBackend implements Backend {
 
   commit(done: (error?: Error) => void): void {
     this.#assertOpen();
-    this.#queue.push({ generation: this.#overlay.seal(), free: this.#large.seal(), done });
+    this.#queue.push({ generation: this.#overlay.seal(), free: this.#largeValues.seal(), done });
     if (!this.#running) void this.#run();
   }
 
@@ -189,7 +202,7 @@ export class LmdbBackend implements Backend {
   close(done: (error?: Error) => void): void {
     this.#assertOpen();
     this.stopWaitingForRoom();
-    this.#whenClosed = done;
+    this.#onClosed = done;
     // LMDB crashes if a transaction ends after its environment.
     for (const view of this.#views) view.close();
     if (!this.#running) void this.#closeRoot(done);
@@ -201,10 +214,10 @@ export class LmdbBackend implements Backend {
     while (this.#queue.length > 0) {
       const commits = this.#queue.splice(0);
       const generations = commits.map((commit) => commit.generation);
-      this.#failure ??= await this.#makeRoom(generations);
-      const beganMs = performance.now();
+      this.#failure ??= await this.#reserveSpace(generations);
+      const startMs = performance.now();
       this.#failure ??= await this.#writer.write(generations);
-      this.#onCommit?.(performance.now() - beganMs);
+      this.#onCommit?.(performance.now() - startMs);
       if (this.#failure === undefined) {
         this.#size = undefined;
         for (const { generation, free } of commits) {
@@ -215,14 +228,14 @@ export class LmdbBackend implements Backend {
       for (const commit of commits) commit.done(this.#failure);
     }
     this.#running = false;
-    if (this.#whenClosed !== undefined) await this.#closeRoot(this.#whenClosed);
+    if (this.#onClosed !== undefined) await this.#closeRoot(this.#onClosed);
   }
 
   /**
    * lmdb 3.5 crashes the process on a full disk, because the error message for a failed write overruns a buffer. A
    * commit therefore starts only once there is space for everything it may write.
    */
-  async #makeRoom(generations: readonly Generation[]): Promise<Error | undefined> {
+  async #reserveSpace(generations: readonly Generation[]): Promise<Error | undefined> {
     let rows = 0;
     let bytes = 0;
     for (const generation of generations) {
@@ -241,9 +254,9 @@ export class LmdbBackend implements Backend {
         this.#lacksRoom = false;
         return undefined;
       } catch (error) {
-        this.#lacksRoom = this.#waitsForRoom && isFullDisk(error) && !this.#waitEnd.signal.aborted;
+        this.#lacksRoom = this.#waitsForSpace && isDiskFullError(error) && !this.#waitController.signal.aborted;
         if (!this.#lacksRoom) return diskError('write', this.#file, error);
-        await sleep(ROOM_INTERVAL_MS, this.#waitEnd.signal);
+        await sleep(SPACE_POLL_MS, this.#waitController.signal);
       }
     }
   }
@@ -259,14 +272,14 @@ export class LmdbBackend implements Backend {
   /** Pages in use include the tables, the root table that lists them, LMDB's free list, and the two header pages. */
   #measure(): BackendSize {
     const environment = this.#root.getStats() as EnvironmentStats;
-    let pages = 2 + pagesOf(environment.root) + pagesOf(environment.free);
-    for (const bucket of BUCKETS) pages += pagesOf(this.#tables[bucket].getStats() as TreeStats);
+    let pages = 2 + countPages(environment.root) + countPages(environment.free);
+    for (const bucket of BUCKETS) pages += countPages(this.#tables[bucket].getStats() as TreeStats);
     const pageBytes = environment.root.pageSize;
     return { total: (environment.lastPageNumber + 1) * pageBytes, inUse: pages * pageBytes };
   }
 
   #assertOpen(): void {
-    assert(this.#whenClosed === undefined, 'the backend is closed');
+    assert(this.#onClosed === undefined, 'the backend is closed');
   }
 }
 
@@ -283,6 +296,6 @@ interface EnvironmentStats {
   free: TreeStats;
 }
 
-function pagesOf(stats: TreeStats): number {
+function countPages(stats: TreeStats): number {
   return stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
 }

@@ -47,7 +47,7 @@ export class RowWriter {
       else await this.#root.childTransaction(() => this.#putSliced(generations));
       return undefined;
     } catch (error) {
-      return await reasonOf(error as CommitFailure);
+      return await toCommitError(error as CommitFailure);
     }
   }
 
@@ -84,7 +84,7 @@ export class RowWriter {
   }
 }
 
-async function reasonOf(error: CommitFailure): Promise<Error> {
+async function toCommitError(error: CommitFailure): Promise<Error> {
   const reason = await Promise.race([error.commitError?.catch((cause: unknown) => cause), nextTurn()]);
   const text = reason instanceof Error ? reason.message : error.message;
   return new Error(`cannot write to the store: ${text}`, { cause: error });

@@ -6,13 +6,13 @@ import fs from 'node:fs';
 import type { Backend } from '../../../core/mvcc/backend.ts';
 import type { Staging } from '../../../core/mvcc/staging.ts';
 import { assert } from '../../../core/util/assert.ts';
-import { calledBack } from './called-back.ts';
-import type { DbFolder } from './db-folder.ts';
+import { fromCallback } from './called-back.ts';
+import type { DbDirectory } from './db-folder.ts';
 import { diskError } from './disk-error.ts';
 import { LmdbBackend } from './lmdb-backend.ts';
 
 export interface LmdbStagingOptions {
-  folder: DbFolder;
+  folder: DbDirectory;
   /** Called when a directory cannot be removed. The next startup removes it. */
   warn: (error: Error) => void;
   /** Called after a commit on any backend. */
@@ -22,18 +22,18 @@ export interface LmdbStagingOptions {
 export class LmdbStaging implements Staging {
   /** The backend that is current at startup. */
   readonly first: Backend;
-  readonly #folder: DbFolder;
+  readonly #directory: DbDirectory;
   readonly #warn: (error: Error) => void;
   readonly #onCommit: ((ms: number) => void) | undefined;
   /** Every open backend and its directory. */
   readonly #open = new Map<Backend, { readonly path: string; readonly lmdb: LmdbBackend }>();
   #staged: Backend | undefined;
   /** Pending switches and removals. */
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #pendingTasks = new Set<Promise<void>>();
 
   /** Opens the current database. Throws a RosterError that describes what is wrong with it. */
   constructor({ folder, warn, onCommit }: LmdbStagingOptions) {
-    this.#folder = folder;
+    this.#directory = folder;
     this.#warn = warn;
     this.#onCommit = onCommit;
     this.first = this.#openIn(folder.path);
@@ -71,7 +71,7 @@ export class LmdbStaging implements Staging {
 
   begin(): Backend {
     assert(this.#staged === undefined, 'one state is staged at a time');
-    this.#staged = this.#openIn(this.#folder.next());
+    this.#staged = this.#openIn(this.#directory.next());
     return this.#staged;
   }
 
@@ -79,7 +79,7 @@ export class LmdbStaging implements Staging {
     const path = this.#open.get(backend)?.path;
     assert(path !== undefined && backend === this.#staged, 'only what was begun can be adopted');
     this.#staged = undefined;
-    this.#follow(this.#switchTo(path, done));
+    this.#track(this.#switchTo(path, done));
   }
 
   discard(backend: Backend): void {
@@ -92,8 +92,8 @@ export class LmdbStaging implements Staging {
     const path = this.#open.get(backend)?.path;
     assert(path !== undefined, 'only an open backend can be retired');
     this.#open.delete(backend);
-    this.#follow(
-      calledBack((done) => backend.close(done))
+    this.#track(
+      fromCallback((done) => backend.close(done))
         .then(() => fs.promises.rm(path, { recursive: true }))
         .catch((error: unknown) => this.#warn(diskError('remove', path, error))),
     );
@@ -102,16 +102,16 @@ export class LmdbStaging implements Staging {
   /** Closes every backend. A staged state that was not adopted is abandoned, and the next startup removes it. */
   async close(): Promise<void> {
     // A completed switch retires the previous database.
-    while (this.#underWay.size > 0) await Promise.all(this.#underWay);
+    while (this.#pendingTasks.size > 0) await Promise.all(this.#pendingTasks);
     const backends = [...this.#open.keys()];
     this.#open.clear();
-    await Promise.all(backends.map((backend) => calledBack((done) => backend.close(done))));
+    await Promise.all(backends.map((backend) => fromCallback((done) => backend.close(done))));
   }
 
   async #switchTo(path: string, done: (error?: Error) => void): Promise<void> {
     let failure: Error | undefined;
     try {
-      await this.#folder.switchTo(path);
+      await this.#directory.switchTo(path);
     } catch (error) {
       failure = diskError('switch to the database in', path, error);
     }
@@ -128,14 +128,14 @@ export class LmdbStaging implements Staging {
     return lmdb;
   }
 
-  #sum(of: (lmdb: LmdbBackend) => number): number {
+  #sum(measure: (lmdb: LmdbBackend) => number): number {
     let sum = 0;
-    for (const { lmdb } of this.#open.values()) sum += of(lmdb);
+    for (const { lmdb } of this.#open.values()) sum += measure(lmdb);
     return sum;
   }
 
-  #follow(task: Promise<void>): void {
-    const followed = task.finally(() => this.#underWay.delete(followed));
-    this.#underWay.add(followed);
+  #track(task: Promise<void>): void {
+    const tracked = task.finally(() => this.#pendingTasks.delete(tracked));
+    this.#pendingTasks.add(tracked);
   }
 }

@@ -4,10 +4,10 @@ import type { BackendView, Bucket } from '../../../core/mvcc/backend.ts';
 import type { Row, RowSource } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type ByteString, EMPTY_BYTES, toByteString } from '../../../core/util/bytes.ts';
-import type { LentRow } from '../../../core/util/lent-row.ts';
+import type { BorrowedRow } from '../../../core/util/lent-row.ts';
 
 /** A row in LMDB's own buffers. */
-export class LmdbRow implements LentRow {
+export class LmdbRow implements BorrowedRow {
   keyBytes: Uint8Array = EMPTY_BYTES;
   keyStart = 0;
   keyEnd = 0;
@@ -21,16 +21,16 @@ export class LmdbRow implements LentRow {
  * Set while a borrowed row is being read. The decoders then record the row's position here instead of allocating a key
  * and value.
  */
-let lending: LmdbRow | undefined;
+let borrowTarget: LmdbRow | undefined;
 
 /** Keys are byte strings, read and written as latin1 without an intermediate copy. */
 const latin1Keys = {
   writeKey: (key: ByteString, target: Buffer, start: number): number => start + target.write(key, start, 'latin1'),
   readKey: (source: Buffer, start: number, end: number): ByteString => {
-    if (lending === undefined) return toByteString(source, start, end);
-    lending.keyBytes = source;
-    lending.keyStart = start;
-    lending.keyEnd = end;
+    if (borrowTarget === undefined) return toByteString(source, start, end);
+    borrowTarget.keyBytes = source;
+    borrowTarget.keyStart = start;
+    borrowTarget.keyEnd = end;
     return '';
   },
 };
@@ -44,17 +44,17 @@ const pooledValues = {
   decode: (scratch: Uint8Array): Uint8Array => {
     // lmdb sets `length` to the size of the value; the buffer itself is larger.
     const { length } = scratch;
-    if (lending === undefined) {
+    if (borrowTarget === undefined) {
       const value = Buffer.allocUnsafe(length);
       value.set(new Uint8Array(scratch.buffer, scratch.byteOffset, length));
       return value;
     }
     // Nearly always the same buffer as before. Creating a view of it would double the cost of reading a row.
-    if (lending.scratch !== scratch) {
-      lending.scratch = scratch;
-      lending.valueBytes = new Uint8Array(scratch.buffer, scratch.byteOffset);
+    if (borrowTarget.scratch !== scratch) {
+      borrowTarget.scratch = scratch;
+      borrowTarget.valueBytes = new Uint8Array(scratch.buffer, scratch.byteOffset);
     }
-    lending.valueEnd = length;
+    borrowTarget.valueEnd = length;
     return EMPTY_BYTES;
   },
 };
@@ -64,29 +64,29 @@ export const ROW_OPTIONS = { encoding: 'binary', encoder: pooledValues, keyEncod
 export type Table = Database<Buffer, ByteString>;
 
 /** Returns the value of `key`, borrowed through `row` without copying. */
-export function getLent(table: Table, key: ByteString, row: LmdbRow): Uint8Array | undefined {
-  lending = row;
+export function readBorrowedValue(table: Table, key: ByteString, row: LmdbRow): Uint8Array | undefined {
+  borrowTarget = row;
   try {
     if (table.get(key) === undefined) return undefined;
   } finally {
-    lending = undefined;
+    borrowTarget = undefined;
   }
   return row.valueBytes.subarray(0, row.valueEnd);
 }
 
 /** Scans borrowed rows (see Backend). Reads from `transaction` if given, or else from the current state. */
-export function scanLent(
+export function scanBorrowedRows(
   table: Table,
   from: ByteString,
   to: ByteString | undefined,
-  visit: (row: LentRow) => boolean,
+  visit: (row: BorrowedRow) => boolean,
   transaction?: Transaction,
 ): void {
   if (to !== undefined && to <= from) return;
-  const rows = rowsOf(table, from, to, transaction);
+  const rows = iterateRows(table, from, to, transaction);
   const row = new LmdbRow();
   try {
-    while (!lent(rows, row) && visit(row));
+    while (!borrowNextRow(rows, row) && visit(row));
   } finally {
     rows.return?.();
   }
@@ -134,9 +134,14 @@ export class LmdbView implements BackendView {
     }
   }
 
-  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void {
+  scanBorrowed(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (row: BorrowedRow) => boolean,
+  ): void {
     assert(this.#transaction !== undefined, 'the view is closed');
-    scanLent(this.#tables[bucket], from, to, visit, this.#transaction);
+    scanBorrowedRows(this.#tables[bucket], from, to, visit, this.#transaction);
   }
 
   close(): void {
@@ -148,7 +153,7 @@ export class LmdbView implements BackendView {
 
 type Rows = Iterator<{ key: ByteString; value: Uint8Array }>;
 
-function rowsOf(
+function iterateRows(
   table: Table,
   from: ByteString,
   to: ByteString | undefined,
@@ -162,12 +167,12 @@ function rowsOf(
 }
 
 /** Reads the next row into `row`. Returns true at the end. */
-function lent(rows: Iterator<unknown>, row: LmdbRow): boolean {
-  lending = row;
+function borrowNextRow(rows: Iterator<unknown>, row: LmdbRow): boolean {
+  borrowTarget = row;
   try {
     return rows.next().done === true;
   } finally {
-    lending = undefined;
+    borrowTarget = undefined;
   }
 }
 
@@ -179,7 +184,7 @@ export class TableCursor implements RowSource {
 
   /** Reads from `transaction` if given, or else from the current state. */
   constructor(table: Table, from: ByteString, to: ByteString | undefined, transaction: Transaction | undefined) {
-    this.#rows = rowsOf(table, from, to, transaction);
+    this.#rows = iterateRows(table, from, to, transaction);
     this.advance();
   }
 

@@ -16,13 +16,13 @@ import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import zlib from 'node:zlib';
 import type { Done, LogDisk, RoomBytes, WriteHint } from '../../../core/log/disk.ts';
-import { segmentNumber } from '../../../core/log/format.ts';
+import { parseSegmentNumber } from '../../../core/log/format.ts';
 import type { Crc32 } from '../../../core/util/crc32.ts';
-import { diskError, systemCode } from './disk-error.ts';
+import { diskError, getErrorCode } from './disk-error.ts';
 import { InlineGuard } from './inline-guard.ts';
 import { writeNewLogFile } from './new-log-file.ts';
-import { inodeOf, OpenLogFile } from './open-log-file.ts';
-import { requireRoom } from './room.ts';
+import { OpenLogFile, readInode } from './open-log-file.ts';
+import { requireFreeSpace } from './room.ts';
 
 /**
  * The log alternates between two files. An additional file is created only if the same amount of space remains free
@@ -30,10 +30,10 @@ import { requireRoom } from './room.ts';
  */
 const FILES_NEEDED = 2;
 /** Always kept free, so that zero-filling a new file never fills the disk. */
-const SPARED_BYTES = 8 * 1024 * 1024;
+const RESERVED_BYTES = 8 * 1024 * 1024;
 const TEMPORARY_SUFFIX = '.tmp';
 /** How often to verify that the log and its companion file still exist at their paths. */
-const FOUND_INTERVAL_MS = 100;
+const PATH_CHECK_INTERVAL_MS = 100;
 /** The current segment and the one being prepared. */
 const DESCRIPTORS_MAX = 2;
 
@@ -48,21 +48,21 @@ export interface LogFilesOptions {
 
 export class LogFiles implements LogDisk {
   readonly crc32: Crc32 = zlib.crc32;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #inline: boolean;
   readonly #onWrite: ((ms: number, bytes: number) => void) | undefined;
   readonly #guard = new InlineGuard();
   readonly #companion: (() => string) | undefined;
   /** Files open for durable writes, oldest first. */
   readonly #descriptors = new Map<string, OpenLogFile>();
-  #foundMs = 0;
+  #lastPathCheckMs = 0;
   #lostFile: string | undefined;
-  #underWay = 0;
-  #closing: Done | undefined;
+  #pendingCount = 0;
+  #onClosed: Done | undefined;
 
   /** `directory` must exist and be locked. */
-  constructor(folder: string, options: LogFilesOptions = {}) {
-    this.#folder = folder;
+  constructor(directory: string, options: LogFilesOptions = {}) {
+    this.#directory = directory;
     this.#inline = options.inline ?? true;
     this.#onWrite = options.onWrite;
     this.#companion = options.companion;
@@ -74,7 +74,7 @@ export class LogFiles implements LogDisk {
   }
 
   list(): string[] {
-    return fs.readdirSync(this.#folder).sort();
+    return fs.readdirSync(this.#directory).sort();
   }
 
   size(name: string): number {
@@ -84,13 +84,13 @@ export class LogFiles implements LogDisk {
   read(name: string, offset: number, into: Uint8Array): number {
     const descriptor = fs.openSync(this.#path(name), 'r');
     try {
-      let got = 0;
-      while (got < into.length) {
-        const more = fs.readSync(descriptor, into, got, into.length - got, offset + got);
-        if (more === 0) break;
-        got += more;
+      let total = 0;
+      while (total < into.length) {
+        const bytesRead = fs.readSync(descriptor, into, total, into.length - total, offset + total);
+        if (bytesRead === 0) break;
+        total += bytesRead;
       }
-      return got;
+      return total;
     } finally {
       fs.closeSync(descriptor);
     }
@@ -101,32 +101,34 @@ export class LogFiles implements LogDisk {
     const path = this.#path(name);
     const temporary = path + TEMPORARY_SUFFIX;
     const discard = (error?: unknown) => fs.unlink(temporary, () => finish(error));
-    const written = (isComplete: boolean) => {
+    const onWritten = (isComplete: boolean) => {
       if (!isComplete) return discard();
-      this.#forget(name);
-      fs.rename(temporary, path, (error) => (error === null ? this.#syncFolder(finish) : discard(error)));
+      this.#closeFile(name);
+      fs.rename(temporary, path, (error) => (error === null ? this.#syncDirectory(finish) : discard(error)));
     };
     // Preallocating a spare file is slow, so abandon it on close instead of waiting for it.
-    const wanted = room === undefined ? () => 0 : () => (this.#closing === undefined ? room() : undefined);
-    void this.#requireRoom(sizeBytes)
-      .then(() => writeNewLogFile(temporary, sizeBytes, content, wanted))
-      .then(written, discard);
+    const remainingSpace = room === undefined ? () => 0 : () => (this.#onClosed === undefined ? room() : undefined);
+    void this.#requireSpace(sizeBytes)
+      .then(() => writeNewLogFile(temporary, sizeBytes, content, remainingSpace))
+      .then(onWritten, discard);
   }
 
   rename(from: string, to: string, done: Done): void {
     const finish = this.#begin('rename', from, done);
-    this.#forget(from);
-    fs.rename(this.#path(from), this.#path(to), (error) => (error === null ? this.#syncFolder(finish) : finish(error)));
+    this.#closeFile(from);
+    fs.rename(this.#path(from), this.#path(to), (error) =>
+      error === null ? this.#syncDirectory(finish) : finish(error),
+    );
   }
 
   remove(name: string, done: Done): void {
     const finish = this.#begin('remove', name, done);
-    this.#forget(name);
-    fs.unlink(this.#path(name), (error) => (error === null ? this.#syncFolder(finish) : finish(error)));
+    this.#closeFile(name);
+    fs.unlink(this.#path(name), (error) => (error === null ? this.#syncDirectory(finish) : finish(error)));
   }
 
   syncNames(done: Done): void {
-    this.#syncFolder(this.#begin('sync', '', done));
+    this.#syncDirectory(this.#begin('sync', '', done));
   }
 
   write(name: string, offset: number, bytes: Uint8Array, hint: WriteHint, done: Done): void {
@@ -143,46 +145,46 @@ export class LogFiles implements LogDisk {
       process.nextTick(finish, error);
       return;
     }
-    const begin = performance.now();
+    const startMs = performance.now();
     fs.write(file.descriptor, bytes, 0, bytes.length, offset, (error, written) => {
-      this.#onWrite?.(performance.now() - begin, bytes.length);
-      finish(error ?? shortWrite(written, bytes.length) ?? this.#removed(file));
+      this.#onWrite?.(performance.now() - startMs, bytes.length);
+      finish(error ?? checkShortWrite(written, bytes.length) ?? this.#checkRemoved(file));
     });
   }
 
   close(done: Done): void {
-    this.#closing = done;
-    if (this.#underWay === 0) process.nextTick(() => this.#closeNow());
+    this.#onClosed = done;
+    if (this.#pendingCount === 0) process.nextTick(() => this.#closeNow());
   }
 
-  async #requireRoom(sizeBytes: number): Promise<void> {
-    const names = await fs.promises.readdir(this.#folder);
-    const segments = names.filter((name) => segmentNumber(name) !== undefined).length;
-    const sparedBytes = segments < FILES_NEEDED ? SPARED_BYTES : Math.max(sizeBytes, SPARED_BYTES);
-    await requireRoom(this.#folder, sizeBytes + sparedBytes);
+  async #requireSpace(sizeBytes: number): Promise<void> {
+    const names = await fs.promises.readdir(this.#directory);
+    const segments = names.filter((name) => parseSegmentNumber(name) !== undefined).length;
+    const reservedBytes = segments < FILES_NEEDED ? RESERVED_BYTES : Math.max(sizeBytes, RESERVED_BYTES);
+    await requireFreeSpace(this.#directory, sizeBytes + reservedBytes);
   }
 
   #path(name: string): string {
-    return join(this.#folder, name);
+    return join(this.#directory, name);
   }
 
   /**
    * Tracks the operation as pending until the returned callback is called, and adds its action and path to any error.
    */
   #begin(action: string, name: string, done: Done): (error?: unknown) => void {
-    this.#underWay++;
+    this.#pendingCount++;
     return (error) => {
-      this.#underWay--;
-      const cause = systemCode(error) === 'ENOENT' ? this.#lost(this.#path(name)) : error;
+      this.#pendingCount--;
+      const cause = getErrorCode(error) === 'ENOENT' ? this.#markLost(this.#path(name)) : error;
       done(cause == null ? undefined : diskError(action, this.#path(name), cause));
-      if (this.#closing !== undefined && this.#underWay === 0) this.#closeNow();
+      if (this.#onClosed !== undefined && this.#pendingCount === 0) this.#closeNow();
     };
   }
 
   #open(name: string): OpenLogFile {
     const open = this.#descriptors.get(name);
     if (open !== undefined) return open;
-    for (const older of this.#descriptors.keys()) if (this.#descriptors.size >= DESCRIPTORS_MAX) this.#forget(older);
+    for (const older of this.#descriptors.keys()) if (this.#descriptors.size >= DESCRIPTORS_MAX) this.#closeFile(older);
     const file = new OpenLogFile(this.#path(name));
     this.#descriptors.set(name, file);
     return file;
@@ -192,58 +194,58 @@ export class LogFiles implements LogDisk {
    * A file that was deleted, or moved with its directory, still accepts writes that a restart would never find. The
    * cheap check for this runs after every write, and the more expensive checks run periodically.
    */
-  #removed(file: OpenLogFile): Error | undefined {
-    if (!file.isInPlace) return this.#lost(file.path);
+  #checkRemoved(file: OpenLogFile): Error | undefined {
+    if (!file.isInPlace) return this.#markLost(file.path);
     const nowMs = performance.now();
-    if (nowMs - this.#foundMs < FOUND_INTERVAL_MS) return undefined;
-    this.#foundMs = nowMs;
-    if (!file.isFound) return this.#lost(file.path);
+    if (nowMs - this.#lastPathCheckMs < PATH_CHECK_INTERVAL_MS) return undefined;
+    this.#lastPathCheckMs = nowMs;
+    if (!file.existsAtPath) return this.#markLost(file.path);
     const companion = this.#companion?.();
-    return companion !== undefined && inodeOf(companion) === undefined ? this.#lost(companion) : undefined;
+    return companion !== undefined && readInode(companion) === undefined ? this.#markLost(companion) : undefined;
   }
 
-  #lost(path: string): Error {
+  #markLost(path: string): Error {
     this.#lostFile ??= path;
     return new Error(`${path} was removed, moved, or unmounted while it was in use`);
   }
 
-  #forget(name: string): void {
+  #closeFile(name: string): void {
     this.#descriptors.get(name)?.close();
     this.#descriptors.delete(name);
   }
 
   #writeInline(name: string, offset: number, bytes: Uint8Array): unknown {
-    const begin = performance.now();
+    const startMs = performance.now();
     try {
       const file = this.#open(name);
       const written = fs.writeSync(file.descriptor, bytes, 0, bytes.length, offset);
-      return shortWrite(written, bytes.length) ?? this.#removed(file);
+      return checkShortWrite(written, bytes.length) ?? this.#checkRemoved(file);
     } catch (error) {
       return error;
     } finally {
-      const ms = performance.now() - begin;
-      this.#guard.took(ms);
+      const ms = performance.now() - startMs;
+      this.#guard.recordDuration(ms);
       this.#onWrite?.(ms, bytes.length);
     }
   }
 
   /** Makes the directory entries durable. */
-  #syncFolder(finish: (error?: unknown) => void): void {
-    fs.open(this.#folder, 'r', (openError, descriptor) => {
+  #syncDirectory(finish: (error?: unknown) => void): void {
+    fs.open(this.#directory, 'r', (openError, descriptor) => {
       if (openError !== null) return finish(openError);
       fs.fsync(descriptor, (syncError) => fs.close(descriptor, (closeError) => finish(syncError ?? closeError)));
     });
   }
 
   #closeNow(): void {
-    const done = this.#closing;
-    this.#closing = undefined;
-    for (const name of [...this.#descriptors.keys()]) this.#forget(name);
+    const done = this.#onClosed;
+    this.#onClosed = undefined;
+    for (const name of [...this.#descriptors.keys()]) this.#closeFile(name);
     done?.();
   }
 }
 
 /** A write into allocated blocks is short only if the disk has failed or is full. */
-function shortWrite(written: number, wanted: number): Error | undefined {
-  return written === wanted ? undefined : new Error(`only ${written} of ${wanted} bytes were written`);
+function checkShortWrite(written: number, expected: number): Error | undefined {
+  return written === expected ? undefined : new Error(`only ${written} of ${expected} bytes were written`);
 }

@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import { dirname } from 'node:path';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Identity } from '../../config/identity.ts';
-import { systemCode } from './disk-error.ts';
+import { getErrorCode } from './disk-error.ts';
 
 /** The data format version. A directory with a higher version was written by a newer Roster and is never modified. */
 export const DATA_FORMAT = 1;
@@ -34,13 +34,13 @@ export function readMarker(path: string): Marker | undefined {
   try {
     text = fs.readFileSync(path, 'utf8');
   } catch (error) {
-    if (systemCode(error) === 'ENOENT') return undefined;
+    if (getErrorCode(error) === 'ENOENT') return undefined;
     throw error;
   }
   const marker = parse(text);
-  if (marker === undefined) throw refusal(`${path} is damaged: it must contain {"format":${DATA_FORMAT}}`);
+  if (marker === undefined) throw preconditionError(`${path} is damaged: it must contain {"format":${DATA_FORMAT}}`);
   if (marker.format > DATA_FORMAT) {
-    throw refusal(
+    throw preconditionError(
       `${dirname(path)} was written by a newer version of Roster (data format ${marker.format}); this version supports formats up to ${DATA_FORMAT}`,
     );
   }
@@ -64,10 +64,10 @@ export function writeMarker(path: string, { format, identity, completeAt, hasIni
     fs.closeSync(descriptor);
   }
   fs.renameSync(`${path}.tmp`, path);
-  syncFolder(dirname(path));
+  syncDirectory(dirname(path));
 }
 
-export function syncFolder(path: string): void {
+export function syncDirectory(path: string): void {
   const descriptor = fs.openSync(path, 'r');
   try {
     fs.fsyncSync(descriptor);
@@ -79,25 +79,25 @@ export function syncFolder(path: string): void {
 function parse(text: string): Marker | undefined {
   try {
     const value = JSON.parse(text) as Record<string, unknown> | null;
-    const count = (name: string) => {
+    const readPositiveInteger = (name: string) => {
       const found = value?.[name];
       return typeof found === 'number' && Number.isInteger(found) && found > 0 ? found : undefined;
     };
-    const format = count('format');
-    const [clusterId, memberId] = [idOf(value?.['cluster-id']), idOf(value?.['member-id'])];
+    const format = readPositiveInteger('format');
+    const [clusterId, memberId] = [parseId(value?.['cluster-id']), parseId(value?.['member-id'])];
     if (format === undefined) return undefined;
     const identity = clusterId === undefined || memberId === undefined ? undefined : { clusterId, memberId };
     const hasInitialRetention = value?.['initial-retention'] === true || undefined;
-    return { format, identity, completeAt: count('complete-at'), hasInitialRetention };
+    return { format, identity, completeAt: readPositiveInteger('complete-at'), hasInitialRetention };
   } catch {
     return undefined;
   }
 }
 
-function idOf(value: unknown): bigint | undefined {
+function parseId(value: unknown): bigint | undefined {
   return typeof value === 'string' && /^[0-9a-f]{1,16}$/.test(value) ? BigInt(`0x${value}`) : undefined;
 }
 
-function refusal(message: string) {
+function preconditionError(message: string) {
   return otherError(GrpcStatus.FAILED_PRECONDITION, message);
 }

@@ -17,10 +17,10 @@ export const O_DURABLE: number = fs.constants.O_DSYNC ?? fs.constants.O_SYNC;
  * end, 0.9 ms with 1 MiB chunks, and 0.4 ms with this size, which still writes 64 MiB in 0.2 s. (Deleting such a file
  * delays appends by 100 ms, which is why segments are reused.)
  */
-const HASTY_PIECE_BYTES = 256 * 1024;
-const ZEROS = new Uint8Array(HASTY_PIECE_BYTES);
+const URGENT_CHUNK_BYTES = 256 * 1024;
+const ZEROS = new Uint8Array(URGENT_CHUNK_BYTES);
 /** Small, so that a concurrent append waits only briefly. */
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 /** Pause after each chunk, as a multiple of the time that it took to write. Writing 64 MiB takes about 20 s. */
 const PAUSE_FACTOR = 20;
 const PAUSE_MS_MAX = 100;
@@ -33,25 +33,25 @@ export async function writeNewLogFile(
   path: string,
   sizeBytes: number,
   content: Iterable<Uint8Array>,
-  room: RoomBytes,
+  remainingSpace: RoomBytes,
 ): Promise<boolean> {
   const file = await fs.promises.open(path, O_WRONLY | O_CREAT | O_TRUNC | O_DURABLE, FILE_MODE);
   try {
     let offset = 0;
-    for (const piece of content) {
-      await writeAll(file, piece, offset);
-      offset += piece.length;
+    for (const chunk of content) {
+      await writeAll(file, chunk, offset);
+      offset += chunk.length;
     }
     while (offset < sizeBytes) {
-      const roomBytes = room();
-      if (roomBytes === undefined) return false;
-      const leftBytes = sizeBytes - offset;
-      const isHasty = roomBytes < leftBytes;
-      const piece = ZEROS.subarray(0, Math.min(leftBytes, isHasty ? HASTY_PIECE_BYTES : PIECE_BYTES));
-      const beganMs = performance.now();
-      await writeAll(file, piece, offset);
-      offset += piece.length;
-      if (!isHasty) await sleep(Math.min(PAUSE_FACTOR * (performance.now() - beganMs), PAUSE_MS_MAX));
+      const spaceBytes = remainingSpace();
+      if (spaceBytes === undefined) return false;
+      const remainingBytes = sizeBytes - offset;
+      const isUrgent = spaceBytes < remainingBytes;
+      const chunk = ZEROS.subarray(0, Math.min(remainingBytes, isUrgent ? URGENT_CHUNK_BYTES : CHUNK_BYTES));
+      const startMs = performance.now();
+      await writeAll(file, chunk, offset);
+      offset += chunk.length;
+      if (!isUrgent) await sleep(Math.min(PAUSE_FACTOR * (performance.now() - startMs), PAUSE_MS_MAX));
     }
     // O_DSYNC has already made the data durable; this flushes the remaining metadata.
     await file.sync();

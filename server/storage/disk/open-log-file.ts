@@ -8,14 +8,14 @@ export class OpenLogFile {
   readonly #inode: number;
   readonly #link: string;
   /** The open file's path according to /proc; undefined where /proc is unavailable. */
-  readonly #place: string | undefined;
+  readonly #procPath: string | undefined;
 
   constructor(path: string) {
     this.path = path;
     this.descriptor = fs.openSync(path, fs.constants.O_WRONLY | O_DURABLE);
     this.#inode = fs.fstatSync(this.descriptor).ino;
     this.#link = `/proc/self/fd/${this.descriptor}`;
-    this.#place = placeOf(this.#link);
+    this.#procPath = tryReadLink(this.#link);
   }
 
   /**
@@ -23,12 +23,12 @@ export class OpenLogFile {
    * journal its timestamps, raising the cost of a write plus this check from 200 µs to 240 µs.
    */
   get isInPlace(): boolean {
-    return this.#place === undefined ? this.isFound : placeOf(this.#link) === this.#place;
+    return this.#procPath === undefined ? this.existsAtPath : tryReadLink(this.#link) === this.#procPath;
   }
 
   /** Whether a restart would find this file at its path. Also detects a file system mounted over its directory. */
-  get isFound(): boolean {
-    return inodeOf(this.path) === this.#inode;
+  get existsAtPath(): boolean {
+    return readInode(this.path) === this.#inode;
   }
 
   /** Ignores errors, because every acknowledged write is already durable. */
@@ -37,7 +37,7 @@ export class OpenLogFile {
   }
 }
 
-function placeOf(link: string): string | undefined {
+function tryReadLink(link: string): string | undefined {
   try {
     return fs.readlinkSync(link);
   } catch {
@@ -46,7 +46,7 @@ function placeOf(link: string): string | undefined {
 }
 
 /** Returns undefined if the file cannot be accessed. */
-export function inodeOf(path: string): number | undefined {
+export function readInode(path: string): number | undefined {
   try {
     return fs.statSync(path, { throwIfNoEntry: false })?.ino;
   } catch {

@@ -14,32 +14,32 @@ import net from 'node:net';
 import { hostname } from 'node:os';
 import { basename, dirname, join, resolve as resolvePath } from 'node:path';
 import { sleep } from '../../../lib/host/wait.ts';
-import { systemCode } from './disk-error.ts';
+import { getErrorCode } from './disk-error.ts';
 
-const NAME = /^owner\.[0-9a-f]{16}(?:\.tmp)?$/;
-const TEMPORARY = '.tmp';
+const NAME_PATTERN = /^owner\.[0-9a-f]{16}(?:\.tmp)?$/;
+const TEMPORARY_SUFFIX = '.tmp';
 /** A process that does not respond within this time, because its event loop is busy, is treated as the owner. */
-const ANSWER_TIMEOUT_MS = 1000;
-const ANSWER_BYTES_MAX = 1024;
+const RESPONSE_TIMEOUT_MS = 1000;
+const RESPONSE_BYTES_MAX = 1024;
 /** Delay between rounds. Simultaneous claims take a few rounds to resolve. */
 const CLAIM_PAUSE_MS = 10;
 const CLAIM_TIMEOUT_MS = 2000;
-const TRIES = 5;
+const ATTEMPTS_MAX = 5;
 /** Maximum number of concurrent queries. Additional processes are disconnected and treat this process as the owner. */
 const CONNECTIONS_MAX = 64;
 /** sockaddr_un holds 107 bytes on Linux and 103 on other systems. */
 const PATH_BYTES_MAX = 100;
 /** Error codes from file systems without socket support (FAT, and some FUSE and 9p mounts). */
-const UNSUPPORTED = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL']);
+const UNSUPPORTED_CODES = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL']);
 
 /** A directory's owner, as reported by that process. */
-export interface Holder {
+export interface LockHolder {
   /** The PID in the owner's own namespace; undefined if the owner does not respond. */
   readonly pid?: number;
   readonly host?: string;
 }
 
-interface Answer extends Holder {
+interface ClaimResponse extends LockHolder {
   /** False while the process is still checking for competing claims. */
   readonly owns: boolean;
 }
@@ -50,7 +50,7 @@ export interface OwnerSocket {
 
 /** Whether `name` is the file name of an owner socket. */
 export function isOwnerName(name: string): boolean {
-  return NAME.test(name);
+  return NAME_PATTERN.test(name);
 }
 
 /**
@@ -58,11 +58,13 @@ export function isOwnerName(name: string): boolean {
  * process exits; the current owner; or undefined if the file system does not support sockets. Rejects with a system
  * error.
  */
-export async function claimFolder(folder: string): Promise<OwnerSocket | { readonly holder: Holder } | undefined> {
+export async function claimDirectory(
+  directory: string,
+): Promise<OwnerSocket | { readonly holder: LockHolder } | undefined> {
   // Check before creating a claim, because a waiting process polls frequently.
-  const before = (await answers(folder, '')).find(({ owns }) => owns);
-  if (before !== undefined) return { holder: before };
-  const claim = await listeningClaim(folder);
+  const currentOwner = (await queryClaims(directory, '')).find(({ owns }) => owns);
+  if (currentOwner !== undefined) return { holder: currentOwner };
+  const claim = await openClaim(directory);
   if (claim === undefined) return undefined;
   try {
     const holder = await claim.settle();
@@ -76,41 +78,41 @@ export async function claimFolder(folder: string): Promise<OwnerSocket | { reado
 }
 
 /** Returns undefined if the file system does not support sockets. */
-async function listeningClaim(folder: string): Promise<Claim | undefined> {
-  for (let tries = 1; ; tries++) {
-    const claim = new Claim(folder);
+async function openClaim(directory: string): Promise<Claim | undefined> {
+  for (let attempt = 1; ; attempt++) {
+    const claim = new Claim(directory);
     try {
       await claim.listen();
       return claim;
     } catch (error) {
-      const code = systemCode(error);
-      if (UNSUPPORTED.has(code)) return undefined;
+      const code = getErrorCode(error);
+      if (UNSUPPORTED_CODES.has(code)) return undefined;
       // ENOENT means that another process removed the temporary socket, mistaking it for a dead one.
-      if (code !== 'ENOENT' || tries === TRIES) throw error;
+      if (code !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error;
     }
   }
 }
 
 class Claim implements OwnerSocket {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #name = `owner.${randomBytes(8).toString('hex')}`;
   readonly #server: net.Server;
   #owns = false;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
     this.#server = net.createServer((socket) => {
       socket.on('error', () => {}).unref();
-      const answer: Answer = { owns: this.#owns, pid: process.pid, host: hostname() };
-      socket.end(`${JSON.stringify(answer)}\n`);
+      const response: ClaimResponse = { owns: this.#owns, pid: process.pid, host: hostname() };
+      socket.end(`${JSON.stringify(response)}\n`);
     });
     this.#server.maxConnections = CONNECTIONS_MAX;
     this.#server.unref();
   }
 
   async listen(): Promise<void> {
-    const path = join(this.#folder, this.#name);
-    await atShortPath(path + TEMPORARY, (short) => {
+    const path = join(this.#directory, this.#name);
+    await withShortPath(path + TEMPORARY_SUFFIX, (short) => {
       return new Promise<void>((resolve, reject) => {
         // World-writable, so that processes running as other users can still connect.
         this.#server.once('error', reject).listen({ path: short, exclusive: true, writableAll: true }, () => {
@@ -120,7 +122,7 @@ class Claim implements OwnerSocket {
       });
     });
     try {
-      fs.renameSync(path + TEMPORARY, path);
+      fs.renameSync(path + TEMPORARY_SUFFIX, path);
     } catch (error) {
       this.release();
       throw error;
@@ -130,67 +132,67 @@ class Claim implements OwnerSocket {
   /**
    * Checks for competing claims. Resolves to undefined if this process becomes the owner, or to the owner otherwise.
    */
-  async settle(): Promise<Holder | undefined> {
-    for (const began = performance.now(); ; await sleep(CLAIM_PAUSE_MS)) {
-      const others = await answers(this.#folder, this.#name);
+  async settle(): Promise<LockHolder | undefined> {
+    for (const startMs = performance.now(); ; await sleep(CLAIM_PAUSE_MS)) {
+      const others = await queryClaims(this.#directory, this.#name);
       if (others.length === 0) {
         this.#owns = true;
         return undefined;
       }
       // If several processes claim the directory simultaneously, the lowest name wins.
-      const stronger = others.find(({ owns, name }) => owns || name < this.#name);
-      if (stronger !== undefined) return stronger;
-      if (performance.now() - began > CLAIM_TIMEOUT_MS) return others[0];
+      const winner = others.find(({ owns, name }) => owns || name < this.#name);
+      if (winner !== undefined) return winner;
+      if (performance.now() - startMs > CLAIM_TIMEOUT_MS) return others[0];
     }
   }
 
   release(): void {
-    fs.rmSync(join(this.#folder, this.#name), { force: true });
+    fs.rmSync(join(this.#directory, this.#name), { force: true });
     this.#server.close();
   }
 }
 
 /** Queries every live process with a claim on `directory`, except `ownName`. Removes the sockets of dead processes. */
-async function answers(folder: string, own: string): Promise<(Answer & { name: string })[]> {
-  const names = fs.readdirSync(folder).filter((name) => name !== own && isOwnerName(name));
-  const asked = names.map(async (name) => {
-    const path = join(folder, name);
-    const answer = await atShortPath(path, askUntilAnswered);
-    if (answer === 'dead') fs.rmSync(path, { force: true });
+async function queryClaims(directory: string, ownName: string): Promise<(ClaimResponse & { name: string })[]> {
+  const names = fs.readdirSync(directory).filter((name) => name !== ownName && isOwnerName(name));
+  const queries = names.map(async (name) => {
+    const path = join(directory, name);
+    const response = await withShortPath(path, queryWithRetry);
+    if (response === 'dead') fs.rmSync(path, { force: true });
     // Ignore temporary sockets, which may not be listening or visible to other processes yet.
-    return answer === 'dead' || name.endsWith(TEMPORARY) ? [] : [{ ...answer, name }];
+    return response === 'dead' || name.endsWith(TEMPORARY_SUFFIX) ? [] : [{ ...response, name }];
   });
-  return (await Promise.all(asked)).flat();
+  return (await Promise.all(queries)).flat();
 }
 
 /** Retries because a process that closes the connection without responding may be about to exit. */
-async function askUntilAnswered(path: string): Promise<Answer | 'dead'> {
-  for (let tries = 1; tries < TRIES; tries++) {
-    const answer = await ask(path);
-    if (answer !== undefined) return answer;
+async function queryWithRetry(path: string): Promise<ClaimResponse | 'dead'> {
+  for (let attempt = 1; attempt < ATTEMPTS_MAX; attempt++) {
+    const response = await querySocket(path);
+    if (response !== undefined) return response;
     await sleep(CLAIM_PAUSE_MS);
   }
   return { owns: true };
 }
 
-function ask(path: string): Promise<Answer | 'dead' | undefined> {
+function querySocket(path: string): Promise<ClaimResponse | 'dead' | undefined> {
   return new Promise((resolve) => {
     const socket = net.connect(path);
     let text = '';
-    const end = (answer: Answer | 'dead' | undefined) => {
+    const end = (response: ClaimResponse | 'dead' | undefined) => {
       clearTimeout(timer);
       socket.destroy();
-      resolve(answer);
+      resolve(response);
     };
-    const timer = setTimeout(() => end({ owns: true }), ANSWER_TIMEOUT_MS);
+    const timer = setTimeout(() => end({ owns: true }), RESPONSE_TIMEOUT_MS);
     socket.setEncoding('utf8');
     socket.on('data', (chunk: string) => {
       text += chunk;
-      if (text.endsWith('\n') || text.length > ANSWER_BYTES_MAX) end(parseAnswer(text));
+      if (text.endsWith('\n') || text.length > RESPONSE_BYTES_MAX) end(parseResponse(text));
     });
     socket.on('close', () => end(undefined));
     socket.on('error', (error) => {
-      const code = systemCode(error);
+      const code = getErrorCode(error);
       if (code === 'ECONNREFUSED' || code === 'ENOENT') end('dead');
       else if (code === 'ECONNRESET' || code === 'EPIPE') end(undefined);
       // Any other error (no permission, too many connections) means that a process is listening.
@@ -199,7 +201,7 @@ function ask(path: string): Promise<Answer | 'dead' | undefined> {
   });
 }
 
-function parseAnswer(text: string): Answer {
+function parseResponse(text: string): ClaimResponse {
   try {
     const { owns, pid, host } = JSON.parse(text) as Record<string, unknown>;
     if (typeof pid === 'number' && typeof host === 'string') return { owns: owns !== false, pid, host };
@@ -210,9 +212,9 @@ function parseAnswer(text: string): Answer {
 }
 
 /** Calls `use` with an equivalent path that is short enough for a socket address. */
-async function atShortPath<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
+async function withShortPath<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(path) <= PATH_BYTES_MAX) return use(path);
-  if (!fs.existsSync('/proc/self/fd')) return throughLink(path, use);
+  if (!fs.existsSync('/proc/self/fd')) return withSymlink(path, use);
   const descriptor = fs.openSync(dirname(path), 'r');
   try {
     return await use(`/proc/self/fd/${descriptor}/${basename(path)}`);
@@ -221,7 +223,7 @@ async function atShortPath<T>(path: string, use: (path: string) => Promise<T>): 
   }
 }
 
-async function throughLink<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
+async function withSymlink<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
   // Avoid TMPDIR, which may itself be too long.
   const directory = fs.mkdtempSync('/tmp/roster-');
   const link = join(directory, 'link');

@@ -3,30 +3,33 @@ import fs from 'node:fs';
 
 const ZEROS = new Uint8Array(1024 * 1024);
 /** With this much headroom, no other process can fill the disk before a write completes. */
-const PLENTY_BYTES = 1024 * 1024 * 1024;
+const AMPLE_HEADROOM_BYTES = 1024 * 1024 * 1024;
 /** Left free by {@link reserveUpTo}, for holes in the file and for file system metadata. */
 const MARGIN_BYTES = 1024 * 1024;
 
 /** Both values are infinite if the file system reports no limit. */
-export interface Room {
+export interface DiskCapacity {
   readonly availableBytes: number;
   readonly totalBytes: number;
 }
 
-export const NO_LIMIT: Room = { availableBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
+export const NO_LIMIT: DiskCapacity = {
+  availableBytes: Number.POSITIVE_INFINITY,
+  totalBytes: Number.POSITIVE_INFINITY,
+};
 
 /** Returns the capacity of the disk that holds `path`. */
-export async function roomOn(path: string): Promise<Room> {
-  return roomOf(await fs.promises.statfs(path));
+export async function readDiskCapacity(path: string): Promise<DiskCapacity> {
+  return toDiskCapacity(await fs.promises.statfs(path));
 }
 
 /** Rejects with ENOSPC unless `bytes` bytes can be written under `path`. */
-export async function requireRoom(path: string, bytes: number): Promise<void> {
-  check((await roomOn(path)).availableBytes, bytes);
+export async function requireFreeSpace(path: string, bytes: number): Promise<void> {
+  assertEnoughSpace((await readDiskCapacity(path)).availableBytes, bytes);
 }
 
-export function requireRoomSync(path: string, bytes: number): void {
-  check(roomOf(fs.statfsSync(path)).availableBytes, bytes);
+export function requireFreeSpaceSync(path: string, bytes: number): void {
+  assertEnoughSpace(toDiskCapacity(fs.statfsSync(path)).availableBytes, bytes);
 }
 
 /**
@@ -36,10 +39,10 @@ export function requireRoomSync(path: string, bytes: number): void {
 export async function reserveUpTo(path: string, bytes: number): Promise<void> {
   const { size } = await fs.promises.stat(path);
   const missing = Math.max(0, bytes - size);
-  const { availableBytes } = await roomOn(path);
+  const { availableBytes } = await readDiskCapacity(path);
   const needed = missing + MARGIN_BYTES;
-  check(availableBytes, needed);
-  if (missing === 0 || availableBytes > needed + PLENTY_BYTES) return;
+  assertEnoughSpace(availableBytes, needed);
+  if (missing === 0 || availableBytes > needed + AMPLE_HEADROOM_BYTES) return;
   const file = await fs.promises.open(path, 'a');
   try {
     for (let left = missing; left > 0; ) {
@@ -50,13 +53,13 @@ export async function reserveUpTo(path: string, bytes: number): Promise<void> {
   }
 }
 
-function roomOf({ bavail, blocks, bsize }: fs.StatsFs): Room {
+function toDiskCapacity({ bavail, blocks, bsize }: fs.StatsFs): DiskCapacity {
   return blocks === 0 ? NO_LIMIT : { availableBytes: bavail * bsize, totalBytes: blocks * bsize };
 }
 
-function check(available: number, needed: number): void {
+function assertEnoughSpace(available: number, needed: number): void {
   if (available >= needed) return;
-  const mebibytes = (bytes: number) => (bytes / 2 ** 20).toFixed(1);
-  const text = `${mebibytes(needed)} MiB required, ${mebibytes(available)} MiB available`;
+  const formatMebibytes = (bytes: number) => (bytes / 2 ** 20).toFixed(1);
+  const text = `${formatMebibytes(needed)} MiB required, ${formatMebibytes(available)} MiB available`;
   throw Object.assign(new Error(text), { code: 'ENOSPC' });
 }

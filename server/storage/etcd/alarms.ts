@@ -8,7 +8,7 @@ import {
   type TxnRequest,
 } from '../../../core/wire/messages.ts';
 import type { BboltReader } from '../bbolt/reader.ts';
-import { rowsOf } from '../snapshot/from-etcd.ts';
+import { readBucketRows } from '../snapshot/from-etcd.ts';
 import type { RaftRequest } from './messages.ts';
 import type { Rule } from './version.ts';
 
@@ -19,14 +19,14 @@ export class EtcdAlarms {
   active: AlarmMember[] = [];
 
   constructor(database: BboltReader | undefined) {
-    for (const [key] of database === undefined ? [] : rowsOf(database, 'alarm')) {
+    for (const [key] of database === undefined ? [] : readBucketRows(database, 'alarm')) {
       this.active.push(decode(AlarmMember, Buffer.from(key, 'latin1')));
     }
   }
 
   apply({ action, memberID, alarm }: AlarmRequest): void {
     if ((action !== ACTIVATE && action !== DEACTIVATE) || alarm === NONE) return;
-    this.active = this.active.filter((each) => each.memberID !== memberID || each.alarm !== alarm);
+    this.active = this.active.filter((existing) => existing.memberID !== memberID || existing.alarm !== alarm);
     if (action === ACTIVATE) this.active.push({ memberID, alarm });
   }
 

@@ -10,23 +10,23 @@ import { createStateMachine } from '../../../core/apply/create.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { Membership } from '../../../core/membership/membership.ts';
-import { confStateOf } from '../../../core/raft/conf-change.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createConfState } from '../../../core/raft/conf-change.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { AlarmAction, AlarmType, Member } from '../../../core/wire/messages.ts';
-import { clusterId, type Identity } from '../../config/identity.ts';
-import { calledBack } from '../disk/called-back.ts';
+import { computeClusterId, type Identity } from '../../config/identity.ts';
+import { fromCallback } from '../disk/called-back.ts';
 import { openDataDir } from '../disk/data-dir.ts';
 import { LmdbBackend } from '../disk/lmdb-backend.ts';
 import { SnapshotFile } from '../snapshot/file.ts';
-import { UNUSABLE } from '../snapshot/format.ts';
-import { committed, copyRows, createLog } from '../snapshot/new-state.ts';
+import { UNUSABLE_PREFIX } from '../snapshot/format.ts';
+import { commitBackend, copyRows, createLog } from '../snapshot/new-state.ts';
 import { EtcdAlarms } from './alarms.ts';
 import { type EtcdCluster, replayCluster } from './cluster.ts';
 import { type LogEntries, type LogHead, readLogEntries, readLogHead } from './log.ts';
 import type { EtcdMember } from './other-members.ts';
-import { refusal } from './refusal.ts';
+import { conversionError } from './refusal.ts';
 import { type ReplayCounts, replayV3 } from './replay.ts';
-import { receivedDatabasePath } from './snap-files.ts';
+import { resolveReceivedDatabasePath } from './snap-files.ts';
 import { type AddedV2Keys, addV2Keys, checkV2Store, raiseRevision, type V2Options } from './v2-keys.ts';
 import type { ExactVersion } from './version.ts';
 
@@ -40,14 +40,14 @@ export interface BuildOptions extends V2Options {
   readonly onRead: (bytes: number, total: number) => void;
 }
 
-export interface Built extends Added {
+export interface BuildResult extends StateSummary {
   readonly member: EtcdMember;
   readonly identity: Identity;
   /** Number of log entries that the database did not include. */
   readonly unapplied: number;
 }
 
-interface Added extends AddedV2Keys, ReplayCounts {
+interface StateSummary extends AddedV2Keys, ReplayCounts {
   readonly revision: number;
   /** Number of v3 keys and leases, excluding those that represent v2 keys. */
   readonly keys: number;
@@ -60,7 +60,7 @@ interface Added extends AddedV2Keys, ReplayCounts {
 }
 
 /** The state read from etcd's directory. */
-interface Source {
+interface EtcdSource {
   readonly file: SnapshotFile;
   readonly log: LogEntries;
   readonly cluster: EtcdCluster;
@@ -68,41 +68,41 @@ interface Source {
 }
 
 /** Throws a RosterError that names the file if one of etcd's files is damaged. */
-export async function buildFromEtcd(path: string, options: BuildOptions): Promise<Built> {
+export async function buildFromEtcd(path: string, options: BuildOptions): Promise<BuildResult> {
   const { source, onRead } = options;
   const head = await readLogHead(source.wal);
   let database = join(source.snap, 'db');
   let file: SnapshotFile | undefined;
   try {
     file = await SnapshotFile.open(database, { allowDatabase: true, onRead });
-    const received = receivedDatabasePath(source.snap, head.snapshot);
+    const received = resolveReceivedDatabasePath(source.snap, head.snapshot);
     if (file.facts.index < head.snapshot.index && fs.existsSync(received)) {
       await file.close();
       database = received;
       file = await SnapshotFile.open(database, { allowDatabase: true, onRead });
     }
     if (file.facts.index < head.snapshot.index) {
-      const why = `it ends at entry ${file.facts.index}, but the log continues after entry ${head.snapshot.index}`;
-      throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${why}`);
+      const reason = `it ends at entry ${file.facts.index}, but the log continues after entry ${head.snapshot.index}`;
+      throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${reason}`);
     }
     return await build(path, file, head, options);
   } catch (error) {
-    if (!(error instanceof RosterError && error.message.startsWith(UNUSABLE))) throw error;
-    const cause = error.message.slice(UNUSABLE.length);
+    if (!(error instanceof RosterError && error.message.startsWith(UNUSABLE_PREFIX))) throw error;
+    const cause = error.message.slice(UNUSABLE_PREFIX.length);
     throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${cause}`, { cause: error });
   } finally {
     await file?.close();
   }
 }
 
-async function build(path: string, file: SnapshotFile, head: LogHead, options: BuildOptions): Promise<Built> {
+async function build(path: string, file: SnapshotFile, head: LogHead, options: BuildOptions): Promise<BuildResult> {
   const { wal, snap } = options.source;
   const { memberId, snapshot } = head;
   const log = await readLogEntries(wal, snapshot, file.facts.index);
   const cluster = replayCluster({ file, snap, snapshot, entries: log.entries }, options.etcdVersion);
   const { current } = cluster.members;
   const member: EtcdMember = {
-    self: { ...(current.get(memberId) ?? defaults(Member)), ID: memberId, isLearner: false },
+    self: { ...(current.get(memberId) ?? createDefaultMessage(Member)), ID: memberId, isLearner: false },
     others: [...current.values()].filter(({ ID }) => ID !== memberId),
     removed: !current.has(memberId),
     wasLearner: current.get(memberId)?.isLearner === true,
@@ -113,17 +113,17 @@ async function build(path: string, file: SnapshotFile, head: LogHead, options: B
   await options.check(member);
   checkV2Store(cluster.v2, options);
   // A member of a larger cluster starts a new cluster, which needs a new ID so that it is not mistaken for the old one.
-  const isSame = member.others.length === 0 && !member.removed;
-  const identity = { memberId, clusterId: isSame ? head.clusterId : clusterId([memberId]) };
+  const isSameCluster = member.others.length === 0 && !member.removed;
+  const identity = { memberId, clusterId: isSameCluster ? head.clusterId : computeClusterId([memberId]) };
   const dataDir = await openDataDir(path);
   try {
     const backend = new LmdbBackend({ directory: dataDir.dbPath });
-    let added: Added & { index: number };
+    let added: StateSummary & { index: number };
     try {
       await copyRows(file, backend);
       added = await addState(backend, { file, log, cluster, member }, options);
     } finally {
-      await calledBack((done) => backend.close(done));
+      await fromCallback((done) => backend.close(done));
     }
     const { index, ...rest } = added;
     await createLog(dataDir.walPath, identity, { index, term: Math.max(member.term, head.highestTerm) });
@@ -134,24 +134,28 @@ async function build(path: string, file: SnapshotFile, head: LogHead, options: B
 }
 
 /** Adds the member, the entries that the database lacks, and the v2 keys. `index` is the last applied entry. */
-async function addState(backend: LmdbBackend, source: Source, options: V2Options): Promise<Added & { index: number }> {
+async function addState(
+  backend: LmdbBackend,
+  source: EtcdSource,
+  options: V2Options,
+): Promise<StateSummary & { index: number }> {
   const { file, log, cluster, member } = source;
   const { v2 } = cluster;
   new Membership(backend).bootstrap([member.self]);
   writeApplied(backend, {
     index: log.last.index > file.facts.index ? file.facts.index : member.index,
     term: Math.max(log.appliedTerm, file.facts.term),
-    conf: confStateOf([member.self.ID]),
+    conf: createConfState([member.self.ID]),
     release: '',
   });
   let machine = await restoreMachine(backend);
   const alarms = new EtcdAlarms(file.database);
   const v3 = await replayV3(machine, log.entries, alarms, cluster.version, member.self.ID);
   checkRoles(machine);
-  const counts = countsOf(machine);
+  const counts = collectCounts(machine);
   // v2 clients remember indexes, which are revisions from now on.
   if (v2.used && v2.index > machine.store.revision) {
-    await calledBack((done) => machine.commit(done));
+    await fromCallback((done) => machine.commit(done));
     raiseRevision(backend, v2.index);
     machine = await restoreMachine(backend);
   }
@@ -161,7 +165,7 @@ async function addState(backend: LmdbBackend, source: Source, options: V2Options
     machine.alarms.apply({ ...alarm, action: AlarmAction.values.ACTIVATE, automatic: true }, revision);
   }
   for (const { ID } of member.others) machine.alarms.forget(ID);
-  await calledBack((done) => machine.commit(done));
+  await fromCallback((done) => machine.commit(done));
   const replayed = v3.replayed + cluster.replayed;
   const rejected = v3.rejected + cluster.rejected;
   const isCorrupt = alarms.active.some(
@@ -171,7 +175,7 @@ async function addState(backend: LmdbBackend, source: Source, options: V2Options
 }
 
 async function restoreMachine(backend: LmdbBackend): Promise<StateMachine> {
-  await committed(backend);
+  await commitBackend(backend);
   const machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
   for (const _ of machine.restore()) await nextTurn();
   return machine;
@@ -181,13 +185,13 @@ async function restoreMachine(backend: LmdbBackend): Promise<StateMachine> {
 function checkRoles({ auth }: StateMachine): void {
   for (const name of auth.roleNames()) {
     if (!auth.role(name)!.keyPermission.some(({ key, range_end }) => key === '' && range_end !== '')) continue;
-    throw refusal(
+    throw conversionError(
       `role ${name} has a permission with an empty start key, which grants nothing in etcd but would grant access in Roster. Revoke the permission or delete the role in etcd first`,
     );
   }
 }
 
-function countsOf({ store, lessor, auth }: StateMachine) {
+function collectCounts({ store, lessor, auth }: StateMachine) {
   return {
     keys: store.keyCount,
     leases: lessor.size,

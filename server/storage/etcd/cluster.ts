@@ -5,12 +5,12 @@
 import fs from 'node:fs';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { SnapshotFile } from '../snapshot/file.ts';
-import { rowsOf } from '../snapshot/from-etcd.ts';
+import { readBucketRows } from '../snapshot/from-etcd.ts';
 import { EtcdMembers } from './conf.ts';
 import type { EntryId } from './log.ts';
 import { EntryType, type WalEntry } from './messages.ts';
-import { clusterRequestOf, v2RequestOf } from './requests.ts';
-import { readV2Snapshot, v2SnapshotPath } from './snap-files.ts';
+import { decodeClusterRequest, decodeV2Request } from './requests.ts';
+import { readV2Snapshot, resolveV2SnapshotPath } from './snap-files.ts';
 import { V2Store } from './v2-store.ts';
 import { EtcdVersion, type ExactVersion } from './version.ts';
 
@@ -37,10 +37,10 @@ export interface EtcdCluster {
 
 export function replayCluster(source: ClusterSource, exact: ExactVersion | undefined): EtcdCluster {
   const { file, snapshot, entries } = source;
-  const version = new EtcdVersion(clusterVersionOf(source), exact);
+  const version = new EtcdVersion(findClusterVersion(source), exact);
   const v2 = new V2Store(version);
   const members = new EtcdMembers();
-  const path = v2SnapshotPath(source.snap, snapshot);
+  const path = resolveV2SnapshotPath(source.snap, snapshot);
   // In 3.4, `etcdctl snapshot restore` leaves the old members in the database, regardless of which version wrote it.
   const mayBeRestored = file.facts.index === snapshot.index && fs.existsSync(path);
   const fromDatabase = !version.hasV2Store && !mayBeRestored;
@@ -64,45 +64,45 @@ export function replayCluster(source: ClusterSource, exact: ExactVersion | undef
       count(writes > 0);
       continue;
     }
-    const attributes = attributesIn(entry);
-    const request = v2RequestOf(entry.data);
+    const attributes = extractAttributes(entry);
+    const request = decodeV2Request(entry.data);
     if (attributes !== undefined) {
       if (!members.current.has(attributes.id)) continue;
       members.merge(attributes.id, attributes.json);
       v2.skip(1);
-    } else if (versionIn(entry) !== undefined) v2.skip(1);
+    } else if (extractVersion(entry) !== undefined) v2.skip(1);
     else if (request !== undefined && version.hasV2Store) count(v2.apply(request, entry.index));
   }
   return { version, members, v2, ...counts };
 }
 
-function clusterVersionOf({ entries, file }: ClusterSource): string {
-  const entry = entries.findLast((each) => versionIn(each) !== undefined);
-  if (entry !== undefined) return versionIn(entry)!;
-  return rows(file, 'cluster').get('clusterVersion') ?? file.facts.storage_version;
+function findClusterVersion({ entries, file }: ClusterSource): string {
+  const entry = entries.findLast((candidate) => extractVersion(candidate) !== undefined);
+  if (entry !== undefined) return extractVersion(entry)!;
+  return readBucketStrings(file, 'cluster').get('clusterVersion') ?? file.facts.storage_version;
 }
 
-function versionIn({ type, data }: WalEntry): string | undefined {
+function extractVersion({ type, data }: WalEntry): string | undefined {
   if (type !== EntryType.NORMAL) return undefined;
-  const request = v2RequestOf(data);
-  if (request === undefined) return clusterRequestOf(data)?.cluster_version_set?.ver;
+  const request = decodeV2Request(data);
+  if (request === undefined) return decodeClusterRequest(data)?.cluster_version_set?.ver;
   return request.method === 'PUT' && request.path === VERSION_PATH ? request.value : undefined;
 }
 
 /** Extracts the name and client URLs that a member publishes at startup. */
-function attributesIn({ data }: WalEntry): { id: bigint; json: string } | undefined {
-  const request = v2RequestOf(data);
+function extractAttributes({ data }: WalEntry): { id: bigint; json: string } | undefined {
+  const request = decodeV2Request(data);
   if (request !== undefined) {
     const id = request.method === 'PUT' ? ATTRIBUTES_PATH.exec(request.path)?.[1] : undefined;
     return id === undefined ? undefined : { id: BigInt(`0x${id}`), json: byteStringToUtf8(request.value) };
   }
-  const set = clusterRequestOf(data)?.cluster_member_attr_set;
+  const set = decodeClusterRequest(data)?.cluster_member_attr_set;
   return set === undefined ? undefined : { id: set.member_ID, json: JSON.stringify(set.attributes ?? {}) };
 }
 
 function loadFromDatabase(members: EtcdMembers, file: SnapshotFile): void {
-  for (const [id, json] of rows(file, 'members')) members.merge(BigInt(`0x${id}`), json);
-  for (const id of rows(file, 'members_removed').keys()) members.removed.add(BigInt(`0x${id}`));
+  for (const [id, json] of readBucketStrings(file, 'members')) members.merge(BigInt(`0x${id}`), json);
+  for (const id of readBucketStrings(file, 'members_removed').keys()) members.removed.add(BigInt(`0x${id}`));
 }
 
 function loadFromV2(members: EtcdMembers, v2: V2Store): void {
@@ -112,9 +112,9 @@ function loadFromV2(members: EtcdMembers, v2: V2Store): void {
   for (const id of v2.list('/0/removed_members').keys()) members.removed.add(BigInt(`0x${id}`));
 }
 
-function rows({ database }: SnapshotFile, bucket: string): Map<string, string> {
+function readBucketStrings({ database }: SnapshotFile, bucket: string): Map<string, string> {
   const found = new Map<string, string>();
-  for (const [key, value] of database === undefined ? [] : rowsOf(database, bucket)) {
+  for (const [key, value] of database === undefined ? [] : readBucketRows(database, bucket)) {
     found.set(key, Buffer.from(value).toString());
   }
   return found;

@@ -2,7 +2,7 @@
 import { decode } from '../../../core/wire/binary.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { ConfChangeType, WalConfChange } from './messages.ts';
-import { damaged } from './wal-records.ts';
+import { corruptLogError } from './wal-records.ts';
 
 /** etcd's JSON representation of a member. Omits `id`, which exceeds the precision of JSON.parse. */
 interface MemberJson extends Partial<Omit<Member, 'ID'>> {
@@ -65,6 +65,6 @@ function parseMember(json: string): MemberJson {
   try {
     return (JSON.parse(json) as MemberJson | null) ?? {};
   } catch (error) {
-    throw damaged('a member record', String(error));
+    throw corruptLogError('a member record', String(error));
   }
 }

@@ -4,54 +4,54 @@
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { MARKER, syncFolder } from '../disk/marker.ts';
+import { MARKER, syncDirectory } from '../disk/marker.ts';
 import { inheritOwner } from '../disk/ownership.ts';
-import { refusal } from './refusal.ts';
+import { conversionError } from './refusal.ts';
 
 /** The directory that holds etcd's files after the swap. */
-export const KEPT = 'member.etcd';
+export const PRESERVED_DIR = 'member.etcd';
 /** Names of the new directory while it is being built and once it is complete. */
-export const UNFINISHED = 'roster.tmp';
-const COMPLETE = 'roster.new';
+export const UNFINISHED_DIR = 'roster.tmp';
+const COMPLETE_DIR = 'roster.new';
 
 /** Whether the directory contains etcd's files and not Roster's. */
-export function holdsEtcd(root: string): boolean {
+export function isEtcdDataDir(root: string): boolean {
   return fs.existsSync(join(root, 'member', 'snap')) && !fs.existsSync(join(root, MARKER));
 }
 
 /** Whether a crash interrupted {@link exchange} after etcd's files were moved. */
 export function isHalfExchanged(root: string): boolean {
-  return fs.existsSync(join(root, COMPLETE)) && fs.existsSync(join(root, KEPT)) && !holdsEtcd(root);
+  return fs.existsSync(join(root, COMPLETE_DIR)) && fs.existsSync(join(root, PRESERVED_DIR)) && !isEtcdDataDir(root);
 }
 
 /** Throws a RosterError if files from an earlier conversion are in the way. */
-export function refuseKept(root: string): void {
-  const kept = join(root, KEPT);
+export function assertNoPreservedDir(root: string): void {
+  const kept = join(root, PRESERVED_DIR);
   if (!fs.existsSync(kept)) return;
-  throw refusal(`${kept} contains etcd files from an earlier conversion; move or remove that directory first`);
+  throw conversionError(`${kept} contains etcd files from an earlier conversion; move or remove that directory first`);
 }
 
 /** Removes leftovers from an interrupted conversion. */
-export function clear(root: string): void {
-  for (const name of [UNFINISHED, COMPLETE]) fs.rmSync(join(root, name), { recursive: true, force: true });
+export function removeLeftovers(root: string): void {
+  for (const name of [UNFINISHED_DIR, COMPLETE_DIR]) fs.rmSync(join(root, name), { recursive: true, force: true });
 }
 
 /** Replaces etcd's files with the new ones in UNFINISHED_DIR. */
 export function exchange(root: string): void {
-  inheritOwner(join(root, UNFINISHED), root);
-  fs.renameSync(join(root, UNFINISHED), join(root, COMPLETE));
-  syncFolder(root);
-  fs.renameSync(join(root, 'member'), join(root, KEPT));
-  syncFolder(root);
+  inheritOwner(join(root, UNFINISHED_DIR), root);
+  fs.renameSync(join(root, UNFINISHED_DIR), join(root, COMPLETE_DIR));
+  syncDirectory(root);
+  fs.renameSync(join(root, 'member'), join(root, PRESERVED_DIR));
+  syncDirectory(root);
   finishExchange(root);
 }
 
 /** Moves the marker last, because without it the directory is not recognized as a Roster data directory. */
 export function finishExchange(root: string): void {
-  const complete = join(root, COMPLETE);
+  const complete = join(root, COMPLETE_DIR);
   for (const name of ['member', MARKER]) {
     if (fs.existsSync(join(complete, name))) fs.renameSync(join(complete, name), join(root, name));
-    syncFolder(root);
+    syncDirectory(root);
   }
   fs.rmSync(complete, { recursive: true });
 }

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { systemCode } from '../disk/disk-error.ts';
-import { refusal } from './refusal.ts';
+import { getErrorCode } from '../disk/disk-error.ts';
+import { conversionError } from './refusal.ts';
 
 /** These values are the same on Linux, macOS, and the BSDs. */
 const LOCK_SH = 1;
@@ -21,17 +21,17 @@ export async function lockDatabase(root: string): Promise<() => void> {
   try {
     fd = fs.openSync(path, 'r');
   } catch (error) {
-    throw refusal(`cannot open the etcd database ${path}: ${systemCode(error) || String(error)}`);
+    throw conversionError(`cannot open the etcd database ${path}: ${getErrorCode(error) || String(error)}`);
   }
-  const result = (await lockWithLibc(fd)) ?? lockWithProgram(fd);
+  const result = (await lockWithLibc(fd)) ?? lockWithCommand(fd);
   if (result === 'locked') return () => fs.closeSync(fd);
   fs.closeSync(fd);
-  if (result === 'in use') throw stillRunning(root);
-  throw refusal(`cannot check whether etcd is running on ${root}: ${result.failed}`);
+  if (result === 'in use') throw etcdStillRunningError(root);
+  throw conversionError(`cannot check whether etcd is running on ${root}: ${result.failed}`);
 }
 
-export function stillRunning(root: string): Error {
-  return refusal(`etcd is still running on ${root}: stop it first`);
+export function etcdStillRunningError(root: string): Error {
+  return conversionError(`etcd is still running on ${root}: stop it first`);
 }
 
 /** Returns undefined if koffi is not installed or has no binary for this platform. */
@@ -46,7 +46,7 @@ async function lockWithLibc(fd: number): Promise<LockResult | undefined> {
 }
 
 /** The lock belongs to the inherited open file description, so it outlives flock(1). */
-function lockWithProgram(fd: number): LockResult {
+function lockWithCommand(fd: number): LockResult {
   const { status, error, stderr } = spawnSync('flock', ['-n', '-s', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
   if (error !== undefined) return { failed: 'install the flock program (util-linux) or the npm package koffi' };
   if (status === 0) return 'locked';
@@ -58,8 +58,8 @@ function lockWithProgram(fd: number): LockResult {
  * Fingerprints the files in `directories` by size and modification time. The lock alone is not enough, because
  * defragmentation replaces the file that etcd locks.
  */
-export function traces(folders: readonly string[]): string {
-  const files = folders.flatMap((folder) => fs.readdirSync(folder).map((name) => join(folder, name)));
+export function fingerprintFiles(directories: readonly string[]): string {
+  const files = directories.flatMap((directory) => fs.readdirSync(directory).map((name) => join(directory, name)));
   return files
     .map((path) => {
       const { size, mtimeMs } = fs.statSync(path);

@@ -7,7 +7,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import { EntryType, RecordType, WalEntry, WalHardState, WalMetadata, WalSnapshot } from './messages.ts';
 import { isClusterRequest } from './requests.ts';
-import { damaged, type WalFile, walFiles, walRecords } from './wal-records.ts';
+import { corruptLogError, listWalFiles, readWalRecords, type WalFile } from './wal-records.ts';
 
 /** Number of records to read before yielding to the event loop. */
 const RECORDS_PER_TURN = 5000;
@@ -36,21 +36,21 @@ export interface LogEntries {
 }
 
 /** Throws a RosterError if the log is damaged. */
-export async function readLogHead(folder: string): Promise<LogHead> {
+export async function readLogHead(directory: string): Promise<LogHead> {
   let metadata: { NodeID: bigint; ClusterID: bigint } | undefined;
   const snapshots: EntryId[] = [];
   let commit = 0;
   let highestTerm = 0;
-  await scan(walFiles(folder), (type, data) => {
+  await scan(listWalFiles(directory), (type, data) => {
     if (type === RecordType.METADATA) metadata = decode(WalMetadata, data);
     else if (type === RecordType.SNAPSHOT) snapshots.push(decode(WalSnapshot, data));
     else if (type === RecordType.STATE) {
       const state = decode(WalHardState, data);
       commit = state.commit;
       highestTerm = Math.max(highestTerm, state.term);
-    } else if (type !== RecordType.ENTRY) throw damaged(folder, `found a record of unknown type ${type}`);
+    } else if (type !== RecordType.ENTRY) throw corruptLogError(directory, `found a record of unknown type ${type}`);
   });
-  if (metadata === undefined) throw damaged(folder, 'the member metadata is missing');
+  if (metadata === undefined) throw corruptLogError(directory, 'the member metadata is missing');
   // etcd ignores a received snapshot if it stopped before it recorded the new commit index.
   const snapshot = snapshots.findLast(({ index }) => index <= commit) ?? { index: 0, term: 0 };
   return { memberId: metadata.NodeID, clusterId: metadata.ClusterID, snapshot, highestTerm };
@@ -59,8 +59,8 @@ export async function readLogHead(folder: string): Promise<LogHead> {
 /**
  * `applied` is the database's index, which must be at least the snapshot's. Throws a RosterError if the log is corrupt.
  */
-export async function readLogEntries(folder: string, snapshot: EntryId, applied: number): Promise<LogEntries> {
-  const files = walFiles(folder);
+export async function readLogEntries(directory: string, snapshot: EntryId, applied: number): Promise<LogEntries> {
+  const files = listWalFiles(directory);
   const first = files.findLastIndex(({ index }) => index <= snapshot.index);
   const entries: WalEntry[] = [];
   /** The terms of the entries after the snapshot. */
@@ -84,7 +84,7 @@ export async function readLogEntries(folder: string, snapshot: EntryId, applied:
     if (index === snapshot.index) termAtSnapshot = term;
     if (index <= snapshot.index) return;
     const previous = snapshot.index + terms.length;
-    if (index !== previous + 1) throw damaged(folder, `entry ${index} follows entry ${previous}`);
+    if (index !== previous + 1) throw corruptLogError(directory, `entry ${index} follows entry ${previous}`);
     terms.push(term);
     if (index > applied || entry.type !== EntryType.NORMAL || isClusterRequest(entry.data)) {
       // Copy the data, because the record is a view into the whole file's buffer.
@@ -98,12 +98,12 @@ export async function readLogEntries(folder: string, snapshot: EntryId, applied:
 
 async function scan(files: readonly WalFile[], read: (type: number, data: Uint8Array) => void): Promise<void> {
   let records = 0;
-  for (const { type, data } of walRecords(files)) {
+  for (const { type, data } of readWalRecords(files)) {
     try {
       read(type, data);
     } catch (error) {
       if (error instanceof RosterError && error.message.startsWith('proto:')) {
-        throw damaged(files.at(-1)!.path, error.message);
+        throw corruptLogError(files.at(-1)!.path, error.message);
       }
       throw error;
     }

@@ -1,8 +1,8 @@
 /** Decides whether a member of an etcd cluster may start a new cluster. */
 import { connect } from 'node:net';
 import type { Member } from '../../../core/wire/messages.ts';
-import { systemCode } from '../disk/disk-error.ts';
-import { refusal } from './refusal.ts';
+import { getErrorCode } from '../disk/disk-error.ts';
+import { conversionError } from './refusal.ts';
 
 const CONNECT_TIMEOUT_MS = 3000;
 
@@ -33,26 +33,30 @@ export async function checkOtherMembers(root: string, member: EtcdMember, option
   if (!options.forceNewCluster) {
     const role = removed ? 'which was removed from its' : `one of ${others.length + 1} members of an`;
     const voters = [...(removed || wasLearner ? [] : [self]), ...others.filter(({ isLearner }) => !isLearner)];
-    throw refusal(
-      `${root} belongs to ${wasLearner ? 'learner' : 'member'} ${nameOf(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries; the comparison must include a majority of the voters (${voters.map(nameOf).join(', ')}). Pick the member with the highest term, breaking ties by the highest entry, and start it with --force-new-cluster to make it the first member of a new cluster. Then add each remaining member with \`rosterctl member add\` and start it with an empty --data-dir and --initial-cluster-state existing`,
+    throw conversionError(
+      `${root} belongs to ${wasLearner ? 'learner' : 'member'} ${formatMemberName(self)}, ${role} etcd cluster; its last entry is ${index} of term ${term}. Stop all members and compare their last entries; the comparison must include a majority of the voters (${voters.map(formatMemberName).join(', ')}). Pick the member with the highest term, breaking ties by the highest entry, and start it with --force-new-cluster to make it the first member of a new cluster. Then add each remaining member with \`rosterctl member add\` and start it with an empty --data-dir and --initial-cluster-state existing`,
     );
   }
   const { assumeStopped = [] } = options;
-  const probed = others.filter(({ name, ID }) => !assumeStopped.some((each) => [name, ID.toString(16)].includes(each)));
-  const problems = await Promise.all(probed.flatMap((other) => other.peerURLs.map((url) => problemWith(other, url))));
+  const probed = others.filter(
+    ({ name, ID }) => !assumeStopped.some((nameOrId) => [name, ID.toString(16)].includes(nameOrId)),
+  );
+  const problems = await Promise.all(
+    probed.flatMap((other) => other.peerURLs.map((url) => checkMemberStopped(other, url))),
+  );
   const found = problems.filter((problem) => problem !== undefined);
   if (found.length === 0) return;
-  throw refusal(
+  throw conversionError(
     `--force-new-cluster: ${found.join('; ')}. A running member would diverge from the new cluster, so stop all members of the old cluster first. If you have verified that a member is stopped, run roster convert with --assume-stopped NAME`,
   );
 }
 
 /** Only a refused connection proves that a member is stopped. A plain TCP probe needs no peer certificate. */
-async function problemWith(member: Member, url: string): Promise<string | undefined> {
+async function checkMemberStopped(member: Member, url: string): Promise<string | undefined> {
   const result = await probe(url);
   if (result === 'ECONNREFUSED') return undefined;
-  const who = `member ${nameOf(member)} at ${url}`;
-  return result === 'connected' ? `${who} is still running` : `cannot check whether ${who} is stopped (${result})`;
+  const label = `member ${formatMemberName(member)} at ${url}`;
+  return result === 'connected' ? `${label} is still running` : `cannot check whether ${label} is stopped (${result})`;
 }
 
 function probe(url: string): Promise<string> {
@@ -72,12 +76,12 @@ function probe(url: string): Promise<string> {
     socket.once('timeout', () => finish('timeout'));
     socket.once('error', (error) => {
       // A hostname with several addresses produces one error per address.
-      const codes = (error instanceof AggregateError ? error.errors : [error]).map(systemCode);
+      const codes = (error instanceof AggregateError ? error.errors : [error]).map(getErrorCode);
       finish(codes.find((code) => code !== 'ECONNREFUSED') ?? 'ECONNREFUSED');
     });
   });
 }
 
-function nameOf({ name, ID }: Member): string {
+function formatMemberName({ name, ID }: Member): string {
   return name === '' ? ID.toString(16) : name;
 }

@@ -21,7 +21,7 @@ export function isPermitted(machine: StateMachine, request: RaftRequest, has: (r
 
   const mayRead = (key: ByteString, end = '') => current?.mayRead(key, end) === true;
   const mayWrite = (key: ByteString, end = '') => current?.mayWrite(key, end) === true;
-  const mayUseLease = (id: bigint) => current?.isRoot === true || [...lessor.keysOf(id)].every((key) => mayWrite(key));
+  const mayUseLease = (id: bigint) => current?.isRoot === true || [...lessor.getKeys(id)].every((key) => mayWrite(key));
   const mayUseOptions = ({ key, lease, prev_kv }: PutRequest) => mayUseLease(lease) && (!prev_kv || mayRead(key));
   const mayDelete = ({ key, range_end, prev_kv }: DeleteRangeRequest) =>
     mayWrite(key, range_end) && (!prev_kv || mayRead(key, range_end));

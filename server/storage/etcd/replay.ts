@@ -4,18 +4,18 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
-import { keyRange } from '../../../core/auth/ranges.ts';
+import { toKeyRange } from '../../../core/auth/ranges.ts';
 import { writeRevision, writeRole } from '../../../core/auth/records.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import type { AuthRoleGrantPermissionRequest, RequestOp } from '../../../core/wire/messages.ts';
 import type { Requester } from '../../../core/wire/stored.ts';
-import { calledBack } from '../disk/called-back.ts';
+import { fromCallback } from '../disk/called-back.ts';
 import type { EtcdAlarms } from './alarms.ts';
 import { EntryType, RaftRequest, type WalEntry } from './messages.ts';
 import { isPermitted } from './permissions.ts';
-import { LET_ETCD_APPLY, refusal } from './refusal.ts';
-import { changesState, clusterRequestOf, toRosterRequest, v2RequestOf } from './requests.ts';
+import { APPLY_IN_ETCD_ADVICE, conversionError } from './refusal.ts';
+import { changesState, decodeClusterRequest, decodeV2Request, toRosterRequest } from './requests.ts';
 import type { EtcdVersion, Rule } from './version.ts';
 
 /** Bounds the memory used by changes that are not yet committed to the new database. */
@@ -23,7 +23,7 @@ const PENDING_WRITES_MAX = 10_000;
 const ENTRIES_PER_TURN = 200;
 
 /** Bypasses Roster's permission checks. */
-export const INTERNAL: Requester = { user: '', auth_revision: 0, internal: true };
+export const INTERNAL_REQUESTER: Requester = { user: '', auth_revision: 0, internal: true };
 
 export interface ReplayCounts {
   readonly replayed: number;
@@ -42,10 +42,10 @@ export async function replayV3(
   const counts = { replayed: 0, rejected: 0 };
   for (const entry of entries) {
     const { index, term, type, data } = entry;
-    const isV3 = type === EntryType.NORMAL && v2RequestOf(data) === undefined;
+    const isV3 = type === EntryType.NORMAL && decodeV2Request(data) === undefined;
     // Apply alarms even from entries that the database includes: etcd 3.4 saves an alarm without advancing the
     // database's index.
-    const alarm = isV3 ? clusterRequestOf(data)?.alarm : undefined;
+    const alarm = isV3 ? decodeClusterRequest(data)?.alarm : undefined;
     if (alarm !== undefined) alarms.apply(alarm);
     if (index <= machine.appliedIndex) continue;
     const request = isV3 ? decodeRequest(entry) : undefined;
@@ -55,18 +55,18 @@ export async function replayV3(
       if (!apply(machine, request, entry, { alarms, has, memberId })) counts.rejected++;
     }
     if (machine.appliedIndex < index) machine.apply(index, term, undefined);
-    await pause(machine);
+    await commitOrYield(machine);
   }
   return counts;
 }
 
 /** Call after each entry, to bound memory and keep the event loop running. */
-export async function pause(machine: StateMachine): Promise<void> {
-  if (machine.pendingWrites > PENDING_WRITES_MAX) await calledBack((finished) => machine.commit(finished));
+export async function commitOrYield(machine: StateMachine): Promise<void> {
+  if (machine.pendingWrites > PENDING_WRITES_MAX) await fromCallback((finished) => machine.commit(finished));
   else if (machine.appliedIndex % ENTRIES_PER_TURN === 0) await nextTurn();
 }
 
-interface Rules {
+interface ReplayContext {
   readonly alarms: EtcdAlarms;
   readonly has: (rule: Rule) => boolean;
   readonly memberId: bigint;
@@ -93,24 +93,24 @@ function apply(
   machine: StateMachine,
   request: RaftRequest,
   { index, term }: WalEntry,
-  { alarms, has, memberId }: Rules,
+  { alarms, has, memberId }: ReplayContext,
 ): boolean {
   if (alarms.rejects(request, has)) return false;
   const writes = withoutReads(request, memberId);
   if (!isPermitted(machine, request, has)) {
-    if (writes !== undefined && isPermitted(machine, writes, has)) throw cannotReplay(index, FAILED_READ);
+    if (writes !== undefined && isPermitted(machine, writes, has)) throw replayError(index, FAILED_READ);
     if (alarms.active.length === 0 || has('checks permissions during an alarm')) return false;
     // Older versions skip the checks from the moment the alarm is raised until they restart.
-    throw cannotReplay(index, 'etcd may have skipped the permission check because of an alarm; disarm the alarm');
+    throw replayError(index, 'etcd may have skipped the permission check because of an alarm; disarm the alarm');
   }
   const grant = request.auth_role_grant_permission;
   if (grant !== undefined) return grantPermission(machine, grant, has);
-  const result = machine.apply(index, term, { ...toRosterRequest(request, has), requester: INTERNAL });
+  const result = machine.apply(index, term, { ...toRosterRequest(request, has), requester: INTERNAL_REQUESTER });
   if (!(result instanceof RosterError)) return true;
   // Every error that etcd can also return has a specific code.
-  if (result.code === 'Other') throw cannotReplay(index, result.message);
+  if (result.code === 'Other') throw replayError(index, result.message);
   const isFailedRead = result.code === 'Compacted' || result.code === 'FutureRev';
-  if (isFailedRead && writes !== undefined) throw cannotReplay(index, FAILED_READ);
+  if (isFailedRead && writes !== undefined) throw replayError(index, FAILED_READ);
   return false;
 }
 
@@ -122,7 +122,7 @@ function grantPermission(
 ): boolean {
   const role = auth.role(name);
   if (role === undefined || perm === undefined) return false;
-  const isEmpty = perm.key === '' || keyRange(perm.key, perm.range_end) === undefined;
+  const isEmpty = perm.key === '' || toKeyRange(perm.key, perm.range_end) === undefined;
   if (isEmpty && has('rejects a permission with an empty key range')) return false;
   const keyPermission = [...role.keyPermission];
   const first = keyPermission.findIndex(({ key }) => key === perm.key);
@@ -138,13 +138,13 @@ function decodeRequest({ index, data }: WalEntry): RaftRequest {
   try {
     return decode(RaftRequest, data);
   } catch (error) {
-    if (error instanceof RosterError) throw cannotReplay(index, error.message);
+    if (error instanceof RosterError) throw replayError(index, error.message);
     throw error;
   }
 }
 
-function cannotReplay(index: number, why: string): RosterError {
-  return refusal(
-    `cannot replay etcd log entry ${index}: ${why}. To let etcd apply the entry itself, ${LET_ETCD_APPLY}`,
+function replayError(index: number, reason: string): RosterError {
+  return conversionError(
+    `cannot replay etcd log entry ${index}: ${reason}. To let etcd apply the entry itself, ${APPLY_IN_ETCD_ADVICE}`,
   );
 }

@@ -5,22 +5,22 @@
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { systemCode } from '../disk/disk-error.ts';
-import { lockFolder } from '../disk/folder-lock.ts';
-import { type BuildOptions, type Built, buildFromEtcd } from './build.ts';
+import { getErrorCode } from '../disk/disk-error.ts';
+import { lockDirectory } from '../disk/folder-lock.ts';
+import { type BuildOptions, type BuildResult, buildFromEtcd } from './build.ts';
 import {
-  clear,
+  assertNoPreservedDir,
   exchange,
   finishExchange,
-  holdsEtcd,
+  isEtcdDataDir,
   isHalfExchanged,
-  KEPT,
-  refuseKept,
-  UNFINISHED,
+  PRESERVED_DIR,
+  removeLeftovers,
+  UNFINISHED_DIR,
 } from './exchange.ts';
-import { lockDatabase, stillRunning, traces } from './in-use.ts';
+import { etcdStillRunningError, fingerprintFiles, lockDatabase } from './in-use.ts';
 import { checkOtherMembers, type NewClusterOptions } from './other-members.ts';
-import { refusal } from './refusal.ts';
+import { conversionError } from './refusal.ts';
 
 export interface TakeOverOptions extends NewClusterOptions, Omit<BuildOptions, 'source' | 'check'> {
   readonly dataDir: string;
@@ -31,7 +31,7 @@ export interface TakeOverOptions extends NewClusterOptions, Omit<BuildOptions, '
   readonly warn: (message: string) => void;
 }
 
-export interface TakenOver extends Built {
+export interface TakeOverResult extends BuildResult {
   /** The directory that holds etcd's original files. */
   readonly kept: string;
 }
@@ -40,32 +40,32 @@ export interface TakenOver extends Built {
  * Returns undefined if the directory does not belong to etcd. Throws a RosterError, leaving the directory unchanged, if
  * it cannot be converted.
  */
-export async function takeOver(options: TakeOverOptions): Promise<TakenOver | undefined> {
+export async function takeOver(options: TakeOverOptions): Promise<TakeOverResult | undefined> {
   const root = resolve(options.dataDir);
-  if (!holdsEtcd(root) && !isHalfExchanged(root)) return undefined;
-  const lock = await lockFolder(root, { what: 'data directory', warn: options.warn, wait: options.wait });
+  if (!isEtcdDataDir(root) && !isHalfExchanged(root)) return undefined;
+  const lock = await lockDirectory(root, { what: 'data directory', warn: options.warn, wait: options.wait });
   try {
     if (isHalfExchanged(root)) {
       finishExchange(root);
       return undefined;
     }
     // Another process may have converted the directory first.
-    return holdsEtcd(root) ? await convert(root, options) : undefined;
+    return isEtcdDataDir(root) ? await convert(root, options) : undefined;
   } finally {
     lock.release();
   }
 }
 
 /** Runs the same checks and conversion as {@link takeOver}, but in a temporary directory that is removed afterward. */
-export async function dryRun(options: TakeOverOptions): Promise<Built | undefined> {
+export async function dryRun(options: TakeOverOptions): Promise<BuildResult | undefined> {
   const root = resolve(options.dataDir);
   if (isHalfExchanged(root))
-    throw refusal(`the conversion of ${root} was interrupted: start roster serve to finish it`);
-  if (!holdsEtcd(root)) return undefined;
-  refuseKept(root);
+    throw conversionError(`the conversion of ${root} was interrupted: start roster serve to finish it`);
+  if (!isEtcdDataDir(root)) return undefined;
+  assertNoPreservedDir(root);
   const temporary = makeTemporaryDirectory();
   try {
-    return await buildLocked(root, join(temporary, UNFINISHED), options, () => {});
+    return await buildLocked(root, join(temporary, UNFINISHED_DIR), options, () => {});
   } finally {
     fs.rmSync(temporary, { recursive: true, force: true });
   }
@@ -75,41 +75,46 @@ function makeTemporaryDirectory(): string {
   try {
     return fs.mkdtempSync(join(tmpdir(), 'roster-convert-'));
   } catch (error) {
-    throw refusal(
-      `cannot create a directory in ${tmpdir()} (${systemCode(error)}): set TMPDIR to a writable directory`,
+    throw conversionError(
+      `cannot create a directory in ${tmpdir()} (${getErrorCode(error)}): set TMPDIR to a writable directory`,
     );
   }
 }
 
-async function convert(root: string, options: TakeOverOptions): Promise<TakenOver> {
-  refuseKept(root);
-  clear(root);
+async function convert(root: string, options: TakeOverOptions): Promise<TakeOverResult> {
+  assertNoPreservedDir(root);
+  removeLeftovers(root);
   try {
-    const built = await buildLocked(root, join(root, UNFINISHED), options, () => exchange(root));
-    return { ...built, kept: join(root, KEPT) };
+    const built = await buildLocked(root, join(root, UNFINISHED_DIR), options, () => exchange(root));
+    return { ...built, kept: join(root, PRESERVED_DIR) };
   } catch (error) {
-    fs.rmSync(join(root, UNFINISHED), { recursive: true, force: true });
+    fs.rmSync(join(root, UNFINISHED_DIR), { recursive: true, force: true });
     throw error;
   }
 }
 
 /** Builds the new directory at `target` and calls `finish`, while etcd is locked out. */
-async function buildLocked(root: string, target: string, options: TakeOverOptions, finish: () => void): Promise<Built> {
+async function buildLocked(
+  root: string,
+  target: string,
+  options: TakeOverOptions,
+  finish: () => void,
+): Promise<BuildResult> {
   const source = { wal: join(root, 'member', 'wal'), snap: join(root, 'member', 'snap') };
   if (options.walDir !== '' || !fs.existsSync(source.wal)) {
-    throw refusal(
+    throw conversionError(
       `the etcd write-ahead log is not in ${source.wal}. Stop etcd, copy its --wal-dir directory to that path, and start without --wal-dir`,
     );
   }
   const unlock = await lockDatabase(root);
   try {
-    const before = traces(Object.values(source));
+    const fingerprint = fingerprintFiles(Object.values(source));
     const built = await buildFromEtcd(target, {
       ...options,
       source,
       check: (member) => checkOtherMembers(root, member, options),
     });
-    if (traces(Object.values(source)) !== before) throw stillRunning(root);
+    if (fingerprintFiles(Object.values(source)) !== fingerprint) throw etcdStillRunningError(root);
     finish();
     return built;
   } finally {

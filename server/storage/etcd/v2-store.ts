@@ -7,11 +7,11 @@ import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { isUtf8 } from '../../../core/v2/paths.ts';
 import type { V2RaftRequest } from './messages.ts';
 import type { EtcdVersion } from './version.ts';
-import { damaged } from './wal-records.ts';
+import { corruptLogError } from './wal-records.ts';
 
 /** etcd keeps client keys under `/1`, cluster data under `/0`, and v2 users under `/2`. */
-const KEYS = '1';
-const READ_ONLY: readonly ByteString[] = ['', '0', KEYS];
+const KEYS_DIR = '1';
+const READ_ONLY_PATHS: readonly ByteString[] = ['', '0', KEYS_DIR];
 const IN_ORDER_DIGITS = 20;
 const NS_PER_MS = 1_000_000n;
 /** Later than any time that fits in etcd's 64-bit timestamps. */
@@ -59,29 +59,29 @@ export class V2Store {
   /** The first entry whose outcome depends on bytes that were lost in the snapshot. */
   uncertainEntry: number | undefined;
   readonly #version: EtcdVersion;
-  #root = directory(0);
+  #root = createDirectoryNode(0);
   #snapshotIndex = 0;
-  #lostNames = false;
+  #hasLossyNames = false;
   /** No node expires before this time. Avoids a tree walk for most SYNC entries. */
   #nextExpiry = 0n;
 
   constructor(version: EtcdVersion) {
     this.#version = version;
-    this.#root.children!.set(KEYS, directory(0));
+    this.#root.children!.set(KEYS_DIR, createDirectoryNode(0));
   }
 
   /** Loads `json`, the contents of the snapshot file at `path`. */
   load(json: string, path: string): void {
     try {
       const store = JSON.parse(json) as StoredStore;
-      this.#root = this.#nodeFrom(store.Root);
+      this.#root = this.#parseNode(store.Root);
       this.index = store.CurrentIndex;
       this.#snapshotIndex = this.index;
       const events = store.WatcherHub?.EventHistory?.Queue?.Events ?? [];
-      this.used = this.list(KEYS).size > 0 || events.some((event) => event?.node?.key?.startsWith(`/${KEYS}/`));
+      this.used = this.list(KEYS_DIR).size > 0 || events.some((event) => event?.node?.key?.startsWith(`/${KEYS_DIR}/`));
     } catch (error) {
       if (!(error instanceof SyntaxError || error instanceof TypeError || error instanceof RangeError)) throw error;
-      throw damaged(path, `its v2 store cannot be read: ${error.message}`);
+      throw corruptLogError(path, `its v2 store cannot be read: ${error.message}`);
     }
   }
 
@@ -93,9 +93,9 @@ export class V2Store {
       this.#expire(this.#root, time);
     }
     if (method !== 'POST' && method !== 'PUT' && method !== 'DELETE') return true;
-    const parts = partsOf(path);
+    const parts = splitPath(path);
     if (method === 'POST') parts.push(String(this.index + 1).padStart(IN_ORDER_DIGITS, '0'));
-    if (READ_ONLY.includes(parts.join('/'))) return false;
+    if (READ_ONLY_PATHS.includes(parts.join('/'))) return false;
     const found = this.#find(parts);
     if (this.#needsLostBytes(request, found)) this.uncertainEntry ??= entry;
     let accepted: boolean;
@@ -104,7 +104,7 @@ export class V2Store {
     else accepted = found === undefined && this.#create(parts, request.value, request);
     if (!accepted) return false;
     this.index++;
-    this.used ||= parts[0] === KEYS;
+    this.used ||= parts[0] === KEYS_DIR;
     return true;
   }
 
@@ -115,17 +115,17 @@ export class V2Store {
 
   /** Returns the names and values in the directory at `path` in etcd's store. */
   list(path: ByteString): Map<ByteString, ByteString> {
-    return new Map([...(this.#find(partsOf(path))?.children ?? [])].map(([name, { value }]) => [name, value]));
+    return new Map([...(this.#find(splitPath(path))?.children ?? [])].map(([name, { value }]) => [name, value]));
   }
 
   /** Yields the client keys that have not expired as of `nowMs`, parents first. */
   *leaves(nowMs: number): Generator<V2Leaf, void> {
-    const keys = this.#find([KEYS]);
-    if (keys !== undefined) yield* leavesOf(keys, '', BigInt(nowMs) * NS_PER_MS);
+    const keys = this.#find([KEYS_DIR]);
+    if (keys !== undefined) yield* walkLeaves(keys, '', BigInt(nowMs) * NS_PER_MS);
   }
 
   #needsLostBytes({ path, prev_value }: V2RaftRequest, found: Node | undefined): boolean {
-    if (this.#lostNames && !isUtf8(path)) return true;
+    if (this.#hasLossyNames && !isUtf8(path)) return true;
     if (found === undefined || found.modified > this.#snapshotIndex) return false;
     return found.value.includes(REPLACEMENT) && !isUtf8(prev_value);
   }
@@ -134,10 +134,10 @@ export class V2Store {
     const { prev_exist, refresh, expiration } = request;
     const value = refresh === true ? found?.value : request.value;
     if (value === undefined) return false;
-    if (prev_exist === undefined && !compares(request)) {
+    if (prev_exist === undefined && !isConditional(request)) {
       return found?.children === undefined && this.#create(parts, value, request);
     }
-    if (found === undefined || (compares(request) && !matches(found, request))) return false;
+    if (found === undefined || (isConditional(request) && !matches(found, request))) return false;
     if (found.children === undefined) found.value = value;
     else if (request.value !== '' || this.#version.has('rejects a TTL update of a v2 directory', entry)) return false;
     found.modified = this.index + 1;
@@ -146,7 +146,7 @@ export class V2Store {
   }
 
   #delete(parts: readonly ByteString[], found: Node | undefined, request: V2RaftRequest): boolean {
-    if (found === undefined || (compares(request) && !matches(found, request))) return false;
+    if (found === undefined || (isConditional(request) && !matches(found, request))) return false;
     const { children } = found;
     if (children !== undefined && !request.recursive && !(request.dir && children.size === 0)) return false;
     return this.#find(parts.slice(0, -1))!.children!.delete(parts.at(-1)!);
@@ -157,12 +157,12 @@ export class V2Store {
     const modified = this.index + 1;
     let siblings = this.#root.children!;
     for (const part of parts.slice(0, -1)) {
-      const parent = siblings.get(part) ?? directory(modified);
+      const parent = siblings.get(part) ?? createDirectoryNode(modified);
       if (parent.children === undefined) return false;
       siblings.set(part, parent);
       siblings = parent.children;
     }
-    const node = dir ? directory(modified) : { value, children: undefined, expires: NEVER, modified };
+    const node = dir ? createDirectoryNode(modified) : { value, children: undefined, expires: NEVER, modified };
     if (expiration >= EXPIRATION_MIN) this.#setExpiry(node, expiration);
     siblings.set(parts.at(-1)!, node);
     return true;
@@ -194,25 +194,25 @@ export class V2Store {
     }
   }
 
-  #nodeFrom({ Value = '', ModifiedIndex = 0, ExpireTime = '', Children }: StoredNode): Node {
+  #parseNode({ Value = '', ModifiedIndex = 0, ExpireTime = '', Children }: StoredNode): Node {
     const children = Children === null || Children === undefined ? undefined : new Map<ByteString, Node>();
     for (const [name, child] of Object.entries(Children ?? {})) {
-      this.#lostNames ||= name.includes('\ufffd');
-      children!.set(utf8ToByteString(name), this.#nodeFrom(child));
+      this.#hasLossyNames ||= name.includes('\ufffd');
+      children!.set(utf8ToByteString(name), this.#parseNode(child));
     }
     return { value: utf8ToByteString(Value), children, expires: parseTime(ExpireTime), modified: ModifiedIndex };
   }
 }
 
-function partsOf(path: ByteString): ByteString[] {
+function splitPath(path: ByteString): ByteString[] {
   return path.split('/').filter((part) => part !== '');
 }
 
-function directory(modified: number): Node {
+function createDirectoryNode(modified: number): Node {
   return { value: '', children: new Map(), expires: NEVER, modified };
 }
 
-function compares({ prev_value, prev_index }: V2RaftRequest): boolean {
+function isConditional({ prev_value, prev_index }: V2RaftRequest): boolean {
   return prev_value !== '' || prev_index !== 0n;
 }
 
@@ -228,16 +228,17 @@ function parseTime(text: string): bigint {
   return BigInt(Date.parse(text.replace(/\.\d+/, ''))) * NS_PER_MS + BigInt(fraction.padEnd(9, '0'));
 }
 
-function* leavesOf(node: Node, path: ByteString, now: bigint): Generator<V2Leaf, void> {
+function* walkLeaves(node: Node, path: ByteString, now: bigint): Generator<V2Leaf, void> {
   for (const [name, child] of node.children ?? []) {
     const { children, value, expires } = child;
     if (expires <= now) continue;
-    const below = `${path}/${name}`;
-    const implied = expires === NEVER && [...(children?.values() ?? [])].some((each) => each.expires > now);
-    if (!implied) {
+    const childPath = `${path}/${name}`;
+    const isImplied =
+      expires === NEVER && [...(children?.values() ?? [])].some((descendant) => descendant.expires > now);
+    if (!isImplied) {
       const expiresMs = expires === NEVER ? undefined : Number(expires / NS_PER_MS);
-      yield { path: below, dir: children !== undefined, value, expiresMs };
+      yield { path: childPath, dir: children !== undefined, value, expiresMs };
     }
-    yield* leavesOf(child, below, now);
+    yield* walkLeaves(child, childPath, now);
   }
 }

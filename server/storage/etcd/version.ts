@@ -2,7 +2,7 @@
  * Behavior that changed between etcd versions. etcd logs a request before validating it, so the log alone does not show
  * whether the request was accepted. A data directory records the minor version but not the patch version.
  */
-import { refusal } from './refusal.ts';
+import { conversionError } from './refusal.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 const OLDEST_MINOR = 4;
@@ -46,7 +46,7 @@ export class EtcdVersion {
     if (exact === undefined || this.#minor < OLDEST_MINOR) return;
     // During a rolling upgrade, a member is one minor version ahead of its cluster.
     if (exact.minor !== this.#minor && exact.minor !== this.#minor + 1) {
-      throw refusal(
+      throw conversionError(
         `--etcd-version specifies etcd 3.${exact.minor}, but the directory was written by etcd 3.${this.#minor}`,
       );
     }
@@ -67,7 +67,7 @@ export class EtcdVersion {
     if (minor >= OLDEST_MINOR && first === undefined) return true;
     if (first === NEVER) return false;
     if (this.#exact !== undefined) return this.#exact.patch >= (first ?? NEVER);
-    throw refusal(
+    throw conversionError(
       `cannot determine whether etcd accepted log entry ${index}: it depends on whether etcd ${rule}, and the directory does not record the exact etcd version. Run roster convert with --etcd-version, set to the version that \`etcd --version\` prints`,
     );
   }

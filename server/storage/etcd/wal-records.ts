@@ -18,7 +18,7 @@ const RECORD_BYTES_MAX = 64 * 1024 * 1024;
 const LENGTH_BYTES = 8;
 /** Disks write whole sectors, so an interrupted write leaves a sector of zeros. */
 const SECTOR_BYTES = 512;
-const NAME = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
+const NAME_PATTERN = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 
 export interface WalFile {
   readonly path: string;
@@ -29,19 +29,22 @@ export interface WalFile {
 }
 
 /** Lists the log's files in order. Throws a RosterError if there is a gap in the sequence. */
-export function walFiles(folder: string): WalFile[] {
+export function listWalFiles(directory: string): WalFile[] {
   const files = fs
-    .readdirSync(folder)
+    .readdirSync(directory)
     .sort()
     .flatMap((name): WalFile[] => {
-      const [, sequence, index] = NAME.exec(name) ?? [];
+      const [, sequence, index] = NAME_PATTERN.exec(name) ?? [];
       if (sequence === undefined || index === undefined) return [];
-      return [{ path: join(folder, name), sequence: Number(`0x${sequence}`), index: Number(`0x${index}`) }];
+      return [{ path: join(directory, name), sequence: Number(`0x${sequence}`), index: Number(`0x${index}`) }];
     });
   for (const [i, { path, sequence }] of files.entries()) {
-    const before = files[i - 1];
-    if (before !== undefined && before.sequence + 1 !== sequence) {
-      throw damaged(path, `the preceding file is missing: ${before.path} has sequence number ${before.sequence}`);
+    const previous = files[i - 1];
+    if (previous !== undefined && previous.sequence + 1 !== sequence) {
+      throw corruptLogError(
+        path,
+        `the preceding file is missing: ${previous.path} has sequence number ${previous.sequence}`,
+      );
     }
   }
   return files;
@@ -51,7 +54,7 @@ export function walFiles(folder: string): WalFile[] {
  * Yields the records in `files` up to the end of the log. The data is a view into the whole file, so copy anything that
  * you keep. Throws a RosterError that names the file and offset of any corruption, except for a torn final write.
  */
-export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof WalRecord>, void> {
+export function* readWalRecords(files: readonly WalFile[]): Generator<Decoded<typeof WalRecord>, void> {
   let crc = 0;
   for (const [i, { path }] of files.entries()) {
     const bytes = readFile(path);
@@ -66,18 +69,21 @@ export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof
         // Tolerate a write that was interrupted while extending the file. Unused space at the end would be zeros.
         const tail = bytes.length - (bytes.length % SECTOR_BYTES || SECTOR_BYTES);
         if (isLast && length <= RECORD_BYTES_MAX && !isTorn(bytes, Math.max(start, tail), bytes.length)) return;
-        throw damaged(path, `the record at byte ${at} claims ${length} bytes, but the file ends at ${bytes.length}`);
+        throw corruptLogError(
+          path,
+          `the record at byte ${at} claims ${length} bytes, but the file ends at ${bytes.length}`,
+        );
       }
-      const record = recordAt(bytes, start, start + length);
+      const record = tryDecodeRecord(bytes, start, start + length);
       if (record?.type === RecordType.CRC) {
         if (crc !== 0 && record.crc !== crc)
-          throw damaged(path, 'its initial checksum does not match the final checksum of the preceding file');
+          throw corruptLogError(path, 'its initial checksum does not match the final checksum of the preceding file');
         crc = record.crc;
       } else {
         const sum = record === undefined ? 0 : crc32c(record.data, crc);
         if (record === undefined || sum !== record.crc) {
           if (isLast && isTorn(bytes, start, end)) return;
-          throw damaged(path, `checksum mismatch in the record at byte ${at}`);
+          throw corruptLogError(path, `checksum mismatch in the record at byte ${at}`);
         }
         crc = sum;
         yield record;
@@ -87,17 +93,18 @@ export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof
   }
 }
 
-export function damaged(path: string, why: string): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, `the etcd log is damaged: ${path}: ${why}`);
+export function corruptLogError(path: string, reason: string): RosterError {
+  return otherError(GrpcStatus.DATA_LOSS, `the etcd log is damaged: ${path}: ${reason}`);
 }
 
 function readFile(path: string): Buffer {
   const { size } = fs.statSync(path);
-  if (size > FILE_BYTES_MAX) throw damaged(path, `the file is too large to be an etcd WAL file (size: ${size} bytes)`);
+  if (size > FILE_BYTES_MAX)
+    throw corruptLogError(path, `the file is too large to be an etcd WAL file (size: ${size} bytes)`);
   return fs.readFileSync(path);
 }
 
-function recordAt(bytes: Buffer, start: number, end: number): Decoded<typeof WalRecord> | undefined {
+function tryDecodeRecord(bytes: Buffer, start: number, end: number): Decoded<typeof WalRecord> | undefined {
   try {
     return decode(WalRecord, bytes, start, end);
   } catch (error) {

@@ -8,7 +8,7 @@ import { type Generation, Overlay, type Row } from '../../../core/mvcc/overlay.t
 import { assert } from '../../../core/util/assert.ts';
 import { BTree } from '../../../core/util/btree.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { type LentRow, lentRow } from '../../../core/util/lent-row.ts';
+import { type BorrowedRow, toBorrowedRow } from '../../../core/util/lent-row.ts';
 
 /** The committed data. */
 export class MemoryDisk {
@@ -31,7 +31,7 @@ export class MemoryDisk {
       const tree = this.rows[bucket];
       generation.rows[bucket].scan('', undefined, (key, row) => {
         const old = tree.get(key);
-        for (const view of this.views) view.keep(bucket, key, old ?? null);
+        for (const view of this.views) view.preserve(bucket, key, old ?? null);
         if (old !== undefined) this.bytes -= key.length + old.length;
         if (row === null) tree.delete(key);
         else {
@@ -52,7 +52,7 @@ export class MemoryDisk {
 class MemoryView implements BackendView {
   readonly #disk: MemoryDisk;
   /** The old versions of changed rows. */
-  readonly #kept = new Overlay();
+  readonly #oldRows = new Overlay();
 
   constructor(disk: MemoryDisk) {
     this.#disk = disk;
@@ -60,13 +60,13 @@ class MemoryView implements BackendView {
   }
 
   /** Called with a row's old value before it changes; `row` is null if the row is being created. */
-  keep(bucket: Bucket, key: ByteString, row: Row): void {
-    if (this.#kept.get(bucket, key) === undefined) this.#kept.set(bucket, key, row);
+  preserve(bucket: Bucket, key: ByteString, row: Row): void {
+    if (this.#oldRows.get(bucket, key) === undefined) this.#oldRows.set(bucket, key, row);
   }
 
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined {
     this.#assertOpen();
-    const row = this.#kept.get(bucket, key);
+    const row = this.#oldRows.get(bucket, key);
     return row === undefined ? this.#disk.rows[bucket].get(key) : (row ?? undefined);
   }
 
@@ -77,11 +77,16 @@ class MemoryView implements BackendView {
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void {
     this.#assertOpen();
-    this.#kept.scan(bucket, from, to, this.#disk.rows[bucket].cursor(from), visit);
+    this.#oldRows.scan(bucket, from, to, this.#disk.rows[bucket].cursor(from), visit);
   }
 
-  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void {
-    this.scan(bucket, from, to, (key, value) => visit(lentRow(key, value)));
+  scanBorrowed(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (row: BorrowedRow) => boolean,
+  ): void {
+    this.scan(bucket, from, to, (key, value) => visit(toBorrowedRow(key, value)));
   }
 
   close(): void {
@@ -97,8 +102,8 @@ export class MemoryBackend implements Backend {
   readonly disk: MemoryDisk;
   readonly #defer: (task: () => void) => void;
   readonly #overlay = new Overlay();
-  #underWay = 0;
-  #whenIdle: (() => void) | undefined;
+  #pendingCommits = 0;
+  #onIdle: (() => void) | undefined;
   #closed = false;
 
   /**
@@ -122,7 +127,7 @@ export class MemoryBackend implements Backend {
     return row === undefined ? this.disk.rows[bucket].get(key) : (row ?? undefined);
   }
 
-  getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined {
+  getBorrowed(bucket: Bucket, key: ByteString): Uint8Array | undefined {
     return this.get(bucket, key);
   }
 
@@ -136,8 +141,13 @@ export class MemoryBackend implements Backend {
     this.#overlay.scan(bucket, from, to, this.disk.rows[bucket].cursor(from), visit);
   }
 
-  scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void {
-    this.scan(bucket, from, to, (key, value) => visit(lentRow(key, value)));
+  scanBorrowed(
+    bucket: Bucket,
+    from: ByteString,
+    to: ByteString | undefined,
+    visit: (row: BorrowedRow) => boolean,
+  ): void {
+    this.scan(bucket, from, to, (key, value) => visit(toBorrowedRow(key, value)));
   }
 
   put(bucket: Bucket, key: ByteString, value: Uint8Array): void {
@@ -153,13 +163,13 @@ export class MemoryBackend implements Backend {
   commit(done: (error?: Error) => void): void {
     this.#assertOpen();
     const generation = this.#overlay.seal();
-    this.#underWay++;
+    this.#pendingCommits++;
     this.#defer(() => {
       this.disk.write(generation);
       this.#overlay.drop(generation);
-      this.#underWay--;
+      this.#pendingCommits--;
       done();
-      if (this.#underWay === 0) this.#whenIdle?.();
+      if (this.#pendingCommits === 0) this.#onIdle?.();
     });
   }
 
@@ -180,8 +190,8 @@ export class MemoryBackend implements Backend {
     this.#assertOpen();
     this.#closed = true;
     this.disk.views.clear();
-    if (this.#underWay === 0) this.#defer(() => done());
-    else this.#whenIdle = () => done();
+    if (this.#pendingCommits === 0) this.#defer(() => done());
+    else this.#onIdle = () => done();
   }
 
   #assertOpen(): void {

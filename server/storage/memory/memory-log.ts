@@ -25,9 +25,9 @@ export class MemoryLog implements LogDisk {
   create(name: string, sizeBytes: number, content: Iterable<Uint8Array>, done: Done): void {
     const bytes = new Uint8Array(sizeBytes);
     let at = 0;
-    for (const piece of content) {
-      bytes.set(piece, at);
-      at += piece.length;
+    for (const chunk of content) {
+      bytes.set(chunk, at);
+      at += chunk.length;
     }
     this.#files.set(name, bytes);
     process.nextTick(done);

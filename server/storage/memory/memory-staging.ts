@@ -9,7 +9,7 @@ import { assert } from '../../../core/util/assert.ts';
 import { MemoryBackend, MemoryDisk } from './memory-backend.ts';
 
 /** Holds the disk that a member opens on its next startup. */
-export class MemoryPlace {
+export class MemoryLocation {
   disk: MemoryDisk;
 
   constructor(disk: MemoryDisk = new MemoryDisk()) {
@@ -18,7 +18,7 @@ export class MemoryPlace {
 }
 
 export class MemoryStaging implements Staging {
-  readonly #place: MemoryPlace;
+  readonly #location: MemoryLocation;
   readonly #defer: (task: () => void) => void;
   readonly #makeDisk: () => MemoryDisk;
   #staged: MemoryBackend | undefined;
@@ -27,8 +27,12 @@ export class MemoryStaging implements Staging {
    * `defer` works as in MemoryBackend: an adoption completes when its task runs. `makeDisk` creates the disk for a
    * newly staged state.
    */
-  constructor(place: MemoryPlace, defer: (task: () => void) => void, makeDisk = (): MemoryDisk => new MemoryDisk()) {
-    this.#place = place;
+  constructor(
+    location: MemoryLocation,
+    defer: (task: () => void) => void,
+    makeDisk = (): MemoryDisk => new MemoryDisk(),
+  ) {
+    this.#location = location;
     this.#defer = defer;
     this.#makeDisk = makeDisk;
   }
@@ -42,7 +46,7 @@ export class MemoryStaging implements Staging {
   adopt(backend: Backend, done: (error?: Error) => void): void {
     const { disk } = this.#take(backend);
     this.#defer(() => {
-      this.#place.disk = disk;
+      this.#location.disk = disk;
       done();
     });
   }

@@ -14,11 +14,11 @@ export interface SnapshotAuth {
 }
 
 /** Throws a RosterError if the file is damaged. */
-export async function snapshotAuth(path: string): Promise<SnapshotAuth> {
+export async function readSnapshotAuth(path: string): Promise<SnapshotAuth> {
   const auth: SnapshotAuth = { enabled: false, users: [], roles: [] };
   const file = await SnapshotFile.open(path);
   try {
-    for (let rows = await file.rows(); rows !== undefined; rows = await file.rows()) {
+    for (let rows = await file.readRows(); rows !== undefined; rows = await file.readRows()) {
       for (const { bucket, key, value } of rows) {
         const name = BUCKETS[bucket];
         if (name === 'auth' && key === 'authEnabled') auth.enabled = value[0] === 1;

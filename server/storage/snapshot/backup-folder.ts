@@ -15,16 +15,16 @@ export interface BackupFile {
   revision: number;
 }
 
-type Kind = 'snapshot' | 'changes';
+type BackupKind = 'snapshot' | 'changes';
 
 /** `snapshot-20260131T120000Z-1234.db`, `changes-20260131T120000Z-1234.log` */
-const NAMES: Readonly<Record<Kind, RegExp>> = {
+const NAME_PATTERNS: Readonly<Record<BackupKind, RegExp>> = {
   snapshot: /^snapshot-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-(\d+)\.db$/,
   changes: /^changes-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-(\d+)\.log$/,
 };
 
-export function backupPath(folder: string, kind: Kind, timeMs: number, revision: number): string {
-  return join(folder, `${kind}-${formatTime(timeMs)}-${revision}.${kind === 'snapshot' ? 'db' : 'log'}`);
+export function formatBackupPath(directory: string, kind: BackupKind, timeMs: number, revision: number): string {
+  return join(directory, `${kind}-${formatTime(timeMs)}-${revision}.${kind === 'snapshot' ? 'db' : 'log'}`);
 }
 
 const formatTime = (timeMs: number): string => new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
@@ -33,26 +33,26 @@ const formatTime = (timeMs: number): string => new Date(timeMs).toISOString().re
  * Moves all changes files, and the snapshots completed by `untilMs`, into a new subdirectory that is itself a backup
  * directory. Returns its path.
  */
-export async function setAsideBackups(folder: string, untilMs = Date.now()): Promise<string> {
-  const target = join(folder, `before-reset-${formatTime(Date.now())}`);
+export async function setAsideBackups(directory: string, untilMs = Date.now()): Promise<string> {
+  const target = join(directory, `before-reset-${formatTime(Date.now())}`);
   await mkdir(target, { recursive: true, mode: 0o700 });
   // Timestamps in file names are rounded up to whole seconds.
-  const snapshots = (await backupFiles(folder, 'snapshot')).filter(({ timeMs }) => timeMs < untilMs + 1_000);
+  const snapshots = (await listBackupFiles(directory, 'snapshot')).filter(({ timeMs }) => timeMs < untilMs + 1_000);
   // Move the changes files last, so that the reset is detected again after a crash.
-  for (const { path } of [...snapshots, ...(await backupFiles(folder, 'changes'))]) {
+  for (const { path } of [...snapshots, ...(await listBackupFiles(directory, 'changes'))]) {
     await rename(path, join(target, basename(path)));
   }
   return target;
 }
 
 /** Lists the files of one kind, oldest first. */
-export async function backupFiles(folder: string, kind: Kind): Promise<BackupFile[]> {
-  const files = (await readdir(folder)).flatMap((name): BackupFile[] => {
-    const parts = NAMES[kind].exec(name);
+export async function listBackupFiles(directory: string, kind: BackupKind): Promise<BackupFile[]> {
+  const files = (await readdir(directory)).flatMap((name): BackupFile[] => {
+    const parts = NAME_PATTERNS[kind].exec(name);
     if (parts === null) return [];
     const [, year, month, dayAndHour, minute, second, revision] = parts;
     const timeMs = Date.parse(`${year}-${month}-${dayAndHour}:${minute}:${second}`);
-    return [{ path: join(folder, name), timeMs, revision: Number(revision) }];
+    return [{ path: join(directory, name), timeMs, revision: Number(revision) }];
   });
   return files.sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
 }
@@ -61,12 +61,12 @@ export async function backupFiles(folder: string, kind: Kind): Promise<BackupFil
  * Returns the newest snapshot completed by `untilMs` that has a valid hash. Calls `onDamaged` for each corrupt snapshot
  * that it skips. Throws a RosterError if there is no valid snapshot.
  */
-export async function newestGood(
-  folder: string,
+export async function findLatestValidSnapshot(
+  directory: string,
   untilMs: number,
   onDamaged: (path: string, error: RosterError) => void,
 ): Promise<BackupFile> {
-  const files = (await backupFiles(folder, 'snapshot')).filter(({ timeMs }) => timeMs <= untilMs);
+  const files = (await listBackupFiles(directory, 'snapshot')).filter(({ timeMs }) => timeMs <= untilMs);
   for (const file of files.reverse()) {
     try {
       await (await SnapshotFile.open(file.path)).close();
@@ -77,5 +77,5 @@ export async function newestGood(
     }
   }
   const until = untilMs === Number.POSITIVE_INFINITY ? '' : ` from before ${new Date(untilMs).toISOString()}`;
-  throw otherError(GrpcStatus.NOT_FOUND, `${folder} contains no valid snapshot${until}`);
+  throw otherError(GrpcStatus.NOT_FOUND, `${directory} contains no valid snapshot${until}`);
 }

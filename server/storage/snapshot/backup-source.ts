@@ -1,7 +1,7 @@
 /** Selects what to restore from a `rosterctl backup` directory: a snapshot and the changes after it. */
 import { stat } from 'node:fs/promises';
-import { backupFiles, newestGood } from './backup-folder.ts';
-import { archivedChanges } from './change-archive.ts';
+import { findLatestValidSnapshot, listBackupFiles } from './backup-folder.ts';
+import { readArchivedChanges } from './change-archive.ts';
 import type { RestoreOptions } from './restore.ts';
 
 export interface BackupSource extends Pick<RestoreOptions, 'file' | 'changesAfter'> {
@@ -13,26 +13,26 @@ export interface BackupSource extends Pick<RestoreOptions, 'file' | 'changesAfte
  * Returns undefined if `path` is not a directory. Throws a RosterError if the directory has no valid snapshot from
  * before `untilMs`.
  */
-export async function backupSource(path: string, untilMs: number): Promise<BackupSource | undefined> {
+export async function resolveBackupSource(path: string, untilMs: number): Promise<BackupSource | undefined> {
   const found = await stat(path).catch(() => undefined);
   if (found?.isDirectory() !== true) return undefined;
   const notes: string[] = [];
-  const { path: file } = await newestGood(path, untilMs, (damaged, { message }) => {
+  const { path: file } = await findLatestValidSnapshot(path, untilMs, (damaged, { message }) => {
     notes.push(`skipped ${damaged}: ${message}`);
   });
-  if ((await backupFiles(path, 'changes')).length === 0) return { file, notes };
-  return { file, notes, changesAfter: (revision) => noted(path, revision, untilMs, notes) };
+  if ((await listBackupFiles(path, 'changes')).length === 0) return { file, notes };
+  return { file, notes, changesAfter: (revision) => readChangesWithNote(path, revision, untilMs, notes) };
 }
 
-async function* noted(
+async function* readChangesWithNote(
   path: string,
   after: number,
   untilMs: number,
   notes: string[],
-): ReturnType<typeof archivedChanges> {
+): ReturnType<typeof readArchivedChanges> {
   let count = 0;
   let timeMs = 0;
-  for await (const changes of archivedChanges(path, after, untilMs)) {
+  for await (const changes of readArchivedChanges(path, after, untilMs)) {
     if (changes.events.length > 0) count++;
     timeMs = changes.time_ms;
     yield changes;

@@ -9,7 +9,7 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { Author } from '../../../core/wire/history.ts';
 import { Event } from '../../../core/wire/messages.ts';
 import { counter, type Decoded, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
-import { backupFiles } from './backup-folder.ts';
+import { listBackupFiles } from './backup-folder.ts';
 
 /**
  * All changes in one revision. A record without events confirms that there were no other changes up to that revision.
@@ -30,7 +30,7 @@ const PREFIX_BYTES = 8;
 const RECORD_BYTES_MAX = 256 * 1024 * 1024;
 const READ_BYTES = 1024 * 1024;
 
-export function archiveRecord(changes: ArchivedChanges): Uint8Array {
+export function encodeArchiveRecord(changes: ArchivedChanges): Uint8Array {
   const body = encode(ArchivedChanges, changes);
   const prefix = Buffer.alloc(PREFIX_BYTES);
   prefix.writeUInt32BE(body.length, 0);
@@ -39,20 +39,20 @@ export function archiveRecord(changes: ArchivedChanges): Uint8Array {
 }
 
 export async function* readArchiveFile(path: string): AsyncGenerator<ArchivedChanges, void> {
-  let held: Buffer = Buffer.alloc(0);
+  let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of createReadStream(path, { highWaterMark: READ_BYTES }) as AsyncIterable<Buffer>) {
-    held = held.length === 0 ? chunk : Buffer.concat([held, chunk]);
+    buffered = buffered.length === 0 ? chunk : Buffer.concat([buffered, chunk]);
     let at = 0;
-    while (held.length - at >= PREFIX_BYTES) {
-      const end = at + PREFIX_BYTES + held.readUInt32BE(at);
+    while (buffered.length - at >= PREFIX_BYTES) {
+      const end = at + PREFIX_BYTES + buffered.readUInt32BE(at);
       if (end - at > RECORD_BYTES_MAX) return;
-      if (end > held.length) break;
-      const body = held.subarray(at + PREFIX_BYTES, end);
-      if (crc32(body) !== held.readUInt32BE(at + 4)) return;
+      if (end > buffered.length) break;
+      const body = buffered.subarray(at + PREFIX_BYTES, end);
+      if (crc32(body) !== buffered.readUInt32BE(at + 4)) return;
       yield decode(ArchivedChanges, body);
       at = end;
     }
-    held = held.subarray(at);
+    buffered = buffered.subarray(at);
   }
 }
 
@@ -60,12 +60,12 @@ export async function* readArchiveFile(path: string): AsyncGenerator<ArchivedCha
  * Yields the changes after revision `after` and up to `untilMs` from all files in a directory. Throws a RosterError if
  * there is a gap.
  */
-export async function* archivedChanges(
-  folder: string,
+export async function* readArchivedChanges(
+  directory: string,
   after: number,
   untilMs: number,
 ): AsyncGenerator<ArchivedChanges, void> {
-  const files = await backupFiles(folder, 'changes');
+  const files = await listBackupFiles(directory, 'changes');
   let reached = after;
   let timeMs = 0;
   for (const [i, { path, revision }] of files.entries()) {
@@ -74,7 +74,7 @@ export async function* archivedChanges(
     // The first record only marks when the file was started.
     for await (const changes of readArchiveFile(path)) {
       if (changes.time_ms > untilMs) return;
-      if (revision > reached) throw missing(folder, reached, revision, timeMs);
+      if (revision > reached) throw missingRevisionsError(directory, reached, revision, timeMs);
       if (changes.revision <= reached) continue;
       reached = changes.revision;
       timeMs = changes.time_ms;
@@ -84,11 +84,11 @@ export async function* archivedChanges(
 }
 
 /** `reachedMs` is the time of the last change before the gap, or 0 if there is none. */
-function missing(folder: string, reached: number, next: number, reachedMs: number): Error {
+function missingRevisionsError(directory: string, reached: number, next: number, reachedMs: number): Error {
   const remedy =
     reachedMs === 0
       ? 'restore to a later point in time'
       : `use --until ${new Date(reachedMs).toISOString()} to restore to the last point before the gap`;
-  const text = `${folder} is missing revisions ${reached + 1} to ${next}; ${remedy}`;
+  const text = `${directory} is missing revisions ${reached + 1} to ${next}; ${remedy}`;
   return otherError(GrpcStatus.DATA_LOSS, text);
 }

@@ -6,14 +6,14 @@ import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { decodeRows, placeOf, type StateRow } from '../../../core/apply/state-rows.ts';
+import { decodeRows, encodeRowPosition, type StateRow } from '../../../core/apply/state-rows.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { pageError } from '../bbolt/format.ts';
 import { BboltReader } from '../bbolt/reader.ts';
-import { systemCode } from '../disk/disk-error.ts';
-import { damaged, HASH_BYTES, isFormat1, SnapshotDecoder, type SnapshotFacts } from './format.ts';
-import { etcdFacts, etcdRows } from './from-etcd.ts';
+import { getErrorCode } from '../disk/disk-error.ts';
+import { corruptSnapshotError, HASH_BYTES, isFormat1, SnapshotDecoder, type SnapshotFacts } from './format.ts';
+import { readEtcdFacts, readEtcdRows } from './from-etcd.ts';
 
 const READ_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 512;
@@ -28,7 +28,7 @@ export interface SnapshotFileOptions {
 }
 
 /** The format-specific part of a snapshot file. */
-interface Content {
+interface FormatReader {
   readonly facts: SnapshotFacts;
   readonly database: BboltReader | undefined;
   rows(): Promise<StateRow[] | undefined>;
@@ -42,10 +42,10 @@ export class SnapshotFile {
   /** The raw buckets, if the file is in etcd's format. */
   readonly database: BboltReader | undefined;
   readonly #handle: FileHandle;
-  readonly #content: Content;
-  #last: ByteString = '';
+  readonly #content: FormatReader;
+  #lastPosition: ByteString = '';
 
-  private constructor(handle: FileHandle, content: Content, bytes: number) {
+  private constructor(handle: FileHandle, content: FormatReader, bytes: number) {
     this.#handle = handle;
     this.#content = content;
     this.facts = content.facts;
@@ -56,9 +56,9 @@ export class SnapshotFile {
   /** Throws a RosterError if the file at `path` is not a valid snapshot. */
   static async open(path: string, options: SnapshotFileOptions = {}): Promise<SnapshotFile> {
     const handle = await open(path, 'r').catch((error: unknown) => {
-      const code = systemCode(error);
-      const why = code === 'ENOENT' ? 'no such file or directory' : code || String(error);
-      throw otherError(GrpcStatus.NOT_FOUND, `cannot read the snapshot ${path}: ${why}`);
+      const code = getErrorCode(error);
+      const reason = code === 'ENOENT' ? 'no such file or directory' : code || String(error);
+      throw otherError(GrpcStatus.NOT_FOUND, `cannot read the snapshot ${path}: ${reason}`);
     });
     try {
       const stats = await handle.stat();
@@ -69,13 +69,13 @@ export class SnapshotFile {
         );
       }
       const { size } = stats;
-      const hashed = size % BLOCK_BYTES === HASH_BYTES;
-      const fileBytes = hashed ? size - HASH_BYTES : size;
-      const isOurs = isFormat1(await reader(handle)(Math.min(size, BLOCK_BYTES)));
-      if (options.skipHashCheck !== true && (hashed || isOurs || options.allowDatabase !== true)) {
-        await checkHash(handle, size, hashed);
+      const hasHash = size % BLOCK_BYTES === HASH_BYTES;
+      const fileBytes = hasHash ? size - HASH_BYTES : size;
+      const isLegacyFormat = isFormat1(await createSequentialReader(handle)(Math.min(size, BLOCK_BYTES)));
+      if (options.skipHashCheck !== true && (hasHash || isLegacyFormat || options.allowDatabase !== true)) {
+        await checkHash(handle, size, hasHash);
       }
-      const content = await (isOurs ? format1 : etcdForm)(handle, fileBytes, options.onRead);
+      const content = await (isLegacyFormat ? openFormat1 : openEtcdFormat)(handle, fileBytes, options.onRead);
       return new SnapshotFile(handle, content, size);
     } catch (error) {
       await handle.close();
@@ -84,15 +84,15 @@ export class SnapshotFile {
   }
 
   /**
-   * Returns the next rows, in the order of {@link placeOf}, or undefined at the end. With etcd's format, omits the rows
+   * Returns the next rows, in the order of {@link encodeRowPosition}, or undefined at the end. With etcd's format, omits the rows
    * that belong to the old cluster: members, alarms and versions. Throws a RosterError.
    */
-  async rows(): Promise<StateRow[] | undefined> {
+  async readRows(): Promise<StateRow[] | undefined> {
     const rows = await this.#content.rows();
     for (const { bucket, key } of rows ?? []) {
-      const place = placeOf(bucket, key);
-      if (place <= this.#last) throw damaged('its rows are out of order');
-      this.#last = place;
+      const position = encodeRowPosition(bucket, key);
+      if (position <= this.#lastPosition) throw corruptSnapshotError('its rows are out of order');
+      this.#lastPosition = position;
     }
     return rows;
   }
@@ -102,55 +102,59 @@ export class SnapshotFile {
   }
 }
 
-async function format1(handle: FileHandle, fileBytes: number, onRead: SnapshotFileOptions['onRead']): Promise<Content> {
-  const read = reader(handle);
+async function openFormat1(
+  handle: FileHandle,
+  fileBytes: number,
+  onRead: SnapshotFileOptions['onRead'],
+): Promise<FormatReader> {
+  const read = createSequentialReader(handle);
   let bytes = 0;
-  const counted = async (length: number) => {
+  const readWithProgress = async (length: number) => {
     const piece = await read(length);
     bytes += length;
     onRead?.(bytes, fileBytes);
     return piece;
   };
-  const decoder = new SnapshotDecoder(counted, fileBytes);
-  const facts = await decoder.head();
+  const decoder = new SnapshotDecoder(readWithProgress, fileBytes);
+  const facts = await decoder.readHeader();
   const rows = async () => {
-    const piece = await decoder.piece();
+    const piece = await decoder.readChunk();
     if (piece === undefined) return undefined;
     const decoded = decodeRows(piece);
-    if (decoded instanceof RosterError) throw damaged(decoded.message);
+    if (decoded instanceof RosterError) throw corruptSnapshotError(decoded.message);
     return decoded;
   };
   return { facts, rows, database: undefined };
 }
 
-async function etcdForm(
+async function openEtcdFormat(
   handle: FileHandle,
   fileBytes: number,
   onRead: SnapshotFileOptions['onRead'],
-): Promise<Content> {
+): Promise<FormatReader> {
   let bytes = 0;
   const read = (offset: number, length: number) => {
     bytes += length;
     return readExactly(handle, offset, length);
   };
-  const database = inSnapshot(() => new BboltReader({ bytes: fileBytes, read }));
-  const pieces = etcdRows(database);
+  const database = withSnapshotErrors(() => new BboltReader({ bytes: fileBytes, read }));
+  const pieces = readEtcdRows(database);
   const rows = async () => {
     // Pages are read on the calling thread, because the hash check has already loaded them into the page cache.
     await nextTurn();
-    const piece = inSnapshot(() => pieces.next());
+    const piece = withSnapshotErrors(() => pieces.next());
     onRead?.(piece.done === true ? fileBytes : Math.min(bytes, fileBytes), fileBytes);
     return piece.value ?? undefined;
   };
-  return { facts: inSnapshot(() => etcdFacts(database)), rows, database };
+  return { facts: withSnapshotErrors(() => readEtcdFacts(database)), rows, database };
 }
 
 /** Runs `read`, converting any page error into a snapshot error. */
-export function inSnapshot<T>(read: () => T): T {
+export function withSnapshotErrors<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw error instanceof RosterError ? damaged(error.message) : error;
+    throw error instanceof RosterError ? corruptSnapshotError(error.message) : error;
   }
 }
 
@@ -164,14 +168,14 @@ function readExactly(handle: FileHandle, offset: number, length: number): Buffer
   return bytes;
 }
 
-async function checkHash(handle: FileHandle, size: number, hashed: boolean): Promise<void> {
-  if (!hashed) {
-    throw damaged(
+async function checkHash(handle: FileHandle, size: number, hasHash: boolean): Promise<void> {
+  if (!hasHash) {
+    throw corruptSnapshotError(
       `the file (${size} bytes) has no integrity hash: it is incomplete or was copied from a data directory (use --skip-hash-check to restore it anyway)`,
     );
   }
   const hash = createHash('sha256');
-  const take = reader(handle);
+  const take = createSequentialReader(handle);
   for (let left = size - HASH_BYTES; left > 0; ) {
     const bytes = await take(Math.min(left, READ_BYTES));
     hash.update(bytes);
@@ -180,17 +184,17 @@ async function checkHash(handle: FileHandle, size: number, hashed: boolean): Pro
   const expected = await take(HASH_BYTES);
   const actual = hash.digest();
   if (!actual.equals(expected)) {
-    throw damaged(`SHA-256 mismatch: got ${actual.toString('hex')}, expected ${expected.toString('hex')}`);
+    throw corruptSnapshotError(`SHA-256 mismatch: got ${actual.toString('hex')}, expected ${expected.toString('hex')}`);
   }
 }
 
-function reader(handle: FileHandle): (length: number) => Promise<Buffer> {
+function createSequentialReader(handle: FileHandle): (length: number) => Promise<Buffer> {
   let at = 0;
   return async (length) => {
     const bytes = Buffer.allocUnsafeSlow(length);
     for (let done = 0; done < length; ) {
       const { bytesRead } = await handle.read(bytes, done, length - done, at);
-      if (bytesRead === 0) throw damaged('unexpected end of file');
+      if (bytesRead === 0) throw corruptSnapshotError('unexpected end of file');
       done += bytesRead;
       at += bytesRead;
     }

@@ -14,9 +14,9 @@ const MAGIC = Buffer.from('\x89ROSTER\n', 'latin1');
 const SNAPSHOT_FORMAT = 1;
 const HEADER_BYTES_MAX = 64 * 1024;
 /** A chunk holds at least one row, whose value may be as large as a request. */
-const PIECE_BYTES_MAX = 128 * 1024 * 1024;
+const CHUNK_BYTES_MAX = 128 * 1024 * 1024;
 /** Size of a chunk's length and checksum fields. */
-const PIECE_PREFIX_BYTES = 8;
+const CHUNK_PREFIX_BYTES = 8;
 /** etcd's tools consider a file complete if its size is a multiple of this, plus a hash. */
 const BLOCK_BYTES = 512;
 export const HASH_BYTES = 32;
@@ -51,7 +51,7 @@ export class SnapshotDecoder {
   readonly #read: ReadExactly;
   readonly #fileBytes: number;
   #crc = 0;
-  #pieces = 0;
+  #chunkCount = 0;
   #offset = 0;
 
   constructor(read: ReadExactly, fileBytes: number) {
@@ -59,68 +59,71 @@ export class SnapshotDecoder {
     this.#fileBytes = fileBytes;
   }
 
-  async head(): Promise<SnapshotFacts> {
+  async readHeader(): Promise<SnapshotFacts> {
     const start = await this.#take(MAGIC.length + 8, 'the file signature');
     assert(isFormat1(start), 'the file has another format');
     const format = start.readUInt32BE(MAGIC.length);
     if (format !== SNAPSHOT_FORMAT) {
-      throw damaged(`it has format ${format}, but this version of Roster reads only format ${SNAPSHOT_FORMAT}`);
+      throw corruptSnapshotError(
+        `it has format ${format}, but this version of Roster reads only format ${SNAPSHOT_FORMAT}`,
+      );
     }
     const length = start.readUInt32BE(MAGIC.length + 4);
-    if (length > HEADER_BYTES_MAX) throw damaged(`invalid header length of ${length} bytes`);
+    if (length > HEADER_BYTES_MAX) throw corruptSnapshotError(`invalid header length of ${length} bytes`);
     const body = await this.#take(length, 'the header');
     this.#crc = crc32(body, crc32(start));
     if ((await this.#take(4, 'the header')).readUInt32BE() !== this.#crc)
-      throw damaged('checksum mismatch in the header');
+      throw corruptSnapshotError('checksum mismatch in the header');
     try {
       return decode(SnapshotFacts, body);
     } catch (error) {
-      if (error instanceof RosterError) throw damaged(`cannot read the header: ${error.message}`);
+      if (error instanceof RosterError) throw corruptSnapshotError(`cannot read the header: ${error.message}`);
       throw error;
     }
   }
 
   /** Returns the rows of the next chunk, or undefined once the whole file has been read and verified. */
-  async piece(): Promise<Buffer | undefined> {
+  async readChunk(): Promise<Buffer | undefined> {
     const at = this.#offset;
-    const prefix = await this.#take(PIECE_PREFIX_BYTES, `chunk ${this.#pieces + 1}`);
+    const prefix = await this.#take(CHUNK_PREFIX_BYTES, `chunk ${this.#chunkCount + 1}`);
     const length = prefix.readUInt32BE();
     const crc = prefix.readUInt32BE(4);
     if (length === 0) {
-      await this.#end(crc);
+      await this.#readTrailer(crc);
       return undefined;
     }
-    if (length > PIECE_BYTES_MAX) throw damaged(`the chunk at offset ${at} has an invalid length of ${length} bytes`);
+    if (length > CHUNK_BYTES_MAX)
+      throw corruptSnapshotError(`the chunk at offset ${at} has an invalid length of ${length} bytes`);
     const rows = await this.#take(length, `the chunk at offset ${at}`);
     this.#crc = crc32(rows, this.#crc);
-    if (this.#crc !== crc) throw damaged(`checksum mismatch in the chunk at offset ${at}`);
-    this.#pieces++;
+    if (this.#crc !== crc) throw corruptSnapshotError(`checksum mismatch in the chunk at offset ${at}`);
+    this.#chunkCount++;
     return rows;
   }
 
-  async #end(crc: number): Promise<void> {
+  async #readTrailer(crc: number): Promise<void> {
     const count = await this.#take(4, 'the trailer');
-    if (crc32(count, this.#crc) !== crc) throw damaged('checksum mismatch in the trailer');
-    if (count.readUInt32BE() !== this.#pieces) {
-      throw damaged(`found ${this.#pieces} chunks, expected ${count.readUInt32BE()}`);
+    if (crc32(count, this.#crc) !== crc) throw corruptSnapshotError('checksum mismatch in the trailer');
+    if (count.readUInt32BE() !== this.#chunkCount) {
+      throw corruptSnapshotError(`found ${this.#chunkCount} chunks, expected ${count.readUInt32BE()}`);
     }
     const rest = this.#fileBytes - this.#offset;
-    if (rest >= BLOCK_BYTES) throw damaged(`found ${rest} extra bytes after the trailer`);
+    if (rest >= BLOCK_BYTES) throw corruptSnapshotError(`found ${rest} extra bytes after the trailer`);
     if ((await this.#take(rest, 'the trailer')).some((byte) => byte !== 0))
-      throw damaged('found unexpected data after the trailer');
+      throw corruptSnapshotError('found unexpected data after the trailer');
   }
 
-  async #take(length: number, what: string): Promise<Buffer> {
+  async #take(length: number, section: string): Promise<Buffer> {
     if (length > this.#fileBytes - this.#offset)
-      throw damaged(`the file is truncated in ${what} (${this.#fileBytes} bytes)`);
+      throw corruptSnapshotError(`the file is truncated in ${section} (${this.#fileBytes} bytes)`);
     this.#offset += length;
     return this.#read(length);
   }
 }
 
 /** The message prefix of every error from {@link corruptSnapshotError}. */
-export const UNUSABLE = 'the snapshot cannot be used: ';
+export const UNUSABLE_PREFIX = 'the snapshot cannot be used: ';
 
-export function damaged(how: string): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, `${UNUSABLE}${how}`);
+export function corruptSnapshotError(reason: string): RosterError {
+  return otherError(GrpcStatus.DATA_LOSS, `${UNUSABLE_PREFIX}${reason}`);
 }

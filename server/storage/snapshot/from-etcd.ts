@@ -6,9 +6,9 @@ import type { StateRow } from '../../../core/apply/state-rows.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
-import { REVISION_BYTES, revisionIn } from '../../../core/mvcc/revision.ts';
+import { REVISION_BYTES, tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import { User } from '../../../core/wire/messages.ts';
 import { pageError } from '../bbolt/format.ts';
 import type { BboltReader, BucketRows } from '../bbolt/reader.ts';
@@ -16,11 +16,11 @@ import { SnapshotFacts } from './format.ts';
 import { FACTS_KEY, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
 
 /** Target size of each chunk of rows. */
-const PIECE_BYTES = 256 * 1024;
-const ROW_BYTES = 64;
+const CHUNK_BYTES = 256 * 1024;
+const ROW_OVERHEAD_BYTES = 64;
 /** All other rows belong to the old cluster or are meaningful only to etcd. */
-const META_KEPT: readonly ByteString[] = ['consistent_index', 'term', 'finishedCompactRev', 'scheduledCompactRev'];
-const AUTH_KEPT: readonly ByteString[] = ['authEnabled', 'authRevision'];
+const KEPT_META_KEYS: readonly ByteString[] = ['consistent_index', 'term', 'finishedCompactRev', 'scheduledCompactRev'];
+const KEPT_AUTH_KEYS: readonly ByteString[] = ['authEnabled', 'authRevision'];
 
 type Row = [key: ByteString, value: Uint8Array];
 
@@ -28,60 +28,60 @@ type Row = [key: ByteString, value: Uint8Array];
  * Yields chunks of rows in the order in which members send them to each other. Throws a RosterError if the file is
  * corrupt.
  */
-export function* etcdRows(reader: BboltReader): Generator<StateRow[], void> {
-  yield* pieces('key', pairs(reader));
-  yield* pieces('meta', metaRows(reader));
-  yield* pieces('lease', rowsOf(reader, 'lease'));
-  yield* pieces('auth', kept(reader, 'auth', AUTH_KEPT));
-  yield* pieces('authUsers', userRows(reader));
-  yield* pieces('authRoles', rowsOf(reader, 'authRoles'));
+export function* readEtcdRows(reader: BboltReader): Generator<StateRow[], void> {
+  yield* chunkRows('key', readKeyRows(reader));
+  yield* chunkRows('meta', readMetaRows(reader));
+  yield* chunkRows('lease', readBucketRows(reader, 'lease'));
+  yield* chunkRows('auth', readSelectedRows(reader, 'auth', KEPT_AUTH_KEYS));
+  yield* chunkRows('authUsers', readUserRows(reader));
+  yield* chunkRows('authRoles', readBucketRows(reader, 'authRoles'));
 }
 
 /** Returns the snapshot's origin. Files written by etcd record very little of it. */
-export function etcdFacts(reader: BboltReader): SnapshotFacts {
-  const facts = defaults(SnapshotFacts);
-  for (const [key, value] of rowsOf(reader, ROSTER_BUCKET)) {
+export function readEtcdFacts(reader: BboltReader): SnapshotFacts {
+  const facts = createDefaultMessage(SnapshotFacts);
+  for (const [key, value] of readBucketRows(reader, ROSTER_BUCKET)) {
     if (key === FACTS_KEY) Object.assign(facts, readFacts(value));
     break;
   }
-  for (const [key, value] of rowsOf(reader, 'meta')) {
-    if (key === 'consistent_index') facts.index = numberIn(value);
-    if (key === 'term') facts.term = numberIn(value);
+  for (const [key, value] of readBucketRows(reader, 'meta')) {
+    if (key === 'consistent_index') facts.index = decodeUint64(value);
+    if (key === 'term') facts.term = decodeUint64(value);
     if (key === 'storageVersion') facts.storage_version = Buffer.from(value).toString();
   }
   return facts;
 }
 
-function* pieces(bucket: Bucket, rows: Iterable<Row>): Generator<StateRow[], void> {
-  const number = BUCKETS.indexOf(bucket);
-  let piece: StateRow[] = [];
+function* chunkRows(bucket: Bucket, rows: Iterable<Row>): Generator<StateRow[], void> {
+  const bucketIndex = BUCKETS.indexOf(bucket);
+  let chunk: StateRow[] = [];
   let bytes = 0;
   for (const [key, value] of rows) {
     if (key.length > BACKEND_KEY_BYTES_MAX) {
       throw pageError(`bucket "${bucket}" has a key of ${key.length} bytes; the limit is ${BACKEND_KEY_BYTES_MAX}`);
     }
-    piece.push({ bucket: number, key, value });
-    bytes += key.length + value.length + ROW_BYTES;
-    if (bytes < PIECE_BYTES) continue;
-    yield piece;
-    piece = [];
+    chunk.push({ bucket: bucketIndex, key, value });
+    bytes += key.length + value.length + ROW_OVERHEAD_BYTES;
+    if (bytes < CHUNK_BYTES) continue;
+    yield chunk;
+    chunk = [];
     bytes = 0;
   }
-  if (piece.length > 0) yield piece;
+  if (chunk.length > 0) yield chunk;
 }
 
 /** Yields the rows of one bucket, or nothing if the bucket does not exist. */
-export function* rowsOf(reader: BboltReader, name: string): Generator<Row, void> {
-  const rows = open(reader, name);
+export function* readBucketRows(reader: BboltReader, name: string): Generator<Row, void> {
+  const rows = openBucket(reader, name);
   while (rows?.next()) yield [toByteString(rows.key), rows.value];
 }
 
-function* kept(reader: BboltReader, bucket: Bucket, names: readonly ByteString[]): Generator<Row, void> {
-  for (const row of rowsOf(reader, bucket)) if (names.includes(row[0])) yield row;
+function* readSelectedRows(reader: BboltReader, bucket: Bucket, names: readonly ByteString[]): Generator<Row, void> {
+  for (const row of readBucketRows(reader, bucket)) if (names.includes(row[0])) yield row;
 }
 
-function* userRows(reader: BboltReader): Generator<Row, void> {
-  for (const [key, value] of rowsOf(reader, 'authUsers')) yield [key, withoutUnusableHash(value)];
+function* readUserRows(reader: BboltReader): Generator<Row, void> {
+  for (const [key, value] of readBucketRows(reader, 'authUsers')) yield [key, withoutUnusableHash(value)];
 }
 
 /** etcd 3.4 stores a new password for a passwordless user but rejects the login. Roster accepts any stored hash. */
@@ -97,46 +97,47 @@ function withoutUnusableHash(row: Uint8Array): Uint8Array {
   }
 }
 
-function* metaRows(reader: BboltReader): Generator<Row, void> {
+function* readMetaRows(reader: BboltReader): Generator<Row, void> {
   // Author rows sort before the other meta rows.
-  for (const [key, value] of rowsOf(reader, ROSTER_BUCKET)) {
+  for (const [key, value] of readBucketRows(reader, ROSTER_BUCKET)) {
     const name = key.slice(META_PREFIX.length);
     if (key.startsWith(META_PREFIX) && isAuthorsRow(name)) yield [name, value];
   }
-  yield* kept(reader, 'meta', META_KEPT);
+  yield* readSelectedRows(reader, 'meta', KEPT_META_KEYS);
 }
 
 /** Yields the rows of the `key` bucket, merged in revision order with the key-value pairs from the reserved range. */
-function* pairs(reader: BboltReader): Generator<Row, void> {
-  const reserved = reservedPairs(reader);
+function* readKeyRows(reader: BboltReader): Generator<Row, void> {
+  const reserved = readReservedRows(reader);
   let next = reserved.next().value;
-  for (const row of rowsOf(reader, 'key')) {
-    const revision = revisionOf(row[0]);
-    while (next !== undefined && revisionOf(next[0]) < revision) {
+  for (const row of readBucketRows(reader, 'key')) {
+    const revision = stripTombstoneMarker(row[0]);
+    while (next !== undefined && stripTombstoneMarker(next[0]) < revision) {
       yield next;
       next = reserved.next().value;
     }
     // An empty row is only a placeholder for the reserved key at the same revision.
-    if (row[1].length > 0 || next === undefined || revisionOf(next[0]) !== revision) yield row;
+    if (row[1].length > 0 || next === undefined || stripTombstoneMarker(next[0]) !== revision) yield row;
   }
   if (next !== undefined) yield next;
   yield* reserved;
 }
 
-function* reservedPairs(reader: BboltReader): Generator<Row, undefined> {
-  for (const [key, value] of rowsOf(reader, ROSTER_BUCKET)) {
+function* readReservedRows(reader: BboltReader): Generator<Row, undefined> {
+  for (const [key, value] of readBucketRows(reader, ROSTER_BUCKET)) {
     if (key.startsWith(PAIR_PREFIX)) yield [key.slice(PAIR_PREFIX.length), value];
   }
 }
 
 /** Returns the revision part of a row key, without the tombstone marker. */
-function revisionOf(key: ByteString): ByteString {
-  if (revisionIn(Buffer.from(key, 'latin1')) === undefined) throw pageError('a row in bucket "key" has no revision');
+function stripTombstoneMarker(key: ByteString): ByteString {
+  if (tryDecodeRevision(Buffer.from(key, 'latin1')) === undefined)
+    throw pageError('a row in bucket "key" has no revision');
   return key.length > REVISION_BYTES ? key.slice(0, REVISION_BYTES) : key;
 }
 
-function open(reader: BboltReader, name: string): BucketRows | undefined {
-  const bucket = reader.buckets.find((each) => each.name === name);
+function openBucket(reader: BboltReader, name: string): BucketRows | undefined {
+  const bucket = reader.buckets.find((candidate) => candidate.name === name);
   return bucket === undefined ? undefined : reader.rows(bucket);
 }
 
@@ -150,7 +151,7 @@ function readFacts(value: Uint8Array): SnapshotFacts {
 }
 
 /** Reads a big-endian 64-bit integer. Returns 0 if it is not a safe integer. */
-function numberIn(value: Uint8Array): number {
+function decodeUint64(value: Uint8Array): number {
   const number = value.length === 8 ? Number(Buffer.from(value).readBigUInt64BE()) : 0;
   return Number.isSafeInteger(number) ? number : 0;
 }

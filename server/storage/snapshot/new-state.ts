@@ -8,39 +8,39 @@ import { type EmptyLog, recover } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import { type Backend, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
-import { parseRevision, revisionIn } from '../../../core/mvcc/revision.ts';
+import { parseRevision, tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Identity } from '../../config/identity.ts';
-import { calledBack } from '../disk/called-back.ts';
+import { fromCallback } from '../disk/called-back.ts';
 import { LogFiles } from '../disk/log-files.ts';
 import type { SnapshotFile } from './file.ts';
 
 /** Bytes of row data per commit. */
 export const COMMIT_BYTES = 8 * 1024 * 1024;
 /** Buckets that describe the old cluster rather than its data. */
-const DROPPED: readonly Bucket[] = ['members', 'members_removed', 'cluster', 'alarm'];
+const DROPPED_BUCKETS: readonly Bucket[] = ['members', 'members_removed', 'cluster', 'alarm'];
 /** The `meta` rows that track compaction progress. Apart from author rows, these are the only `meta` rows copied. */
-const PROGRESS: readonly ByteString[] = ['scheduledCompactRev', 'finishedCompactRev'];
+const COMPACTION_PROGRESS_KEYS: readonly ByteString[] = ['scheduledCompactRev', 'finishedCompactRev'];
 
 /** Returns the snapshot's revision. */
 export async function copyRows(file: SnapshotFile, backend: Backend): Promise<number> {
   let revision = 1;
   let bytes = 0;
-  for (let rows = await file.rows(); rows !== undefined; rows = await file.rows()) {
+  for (let rows = await file.readRows(); rows !== undefined; rows = await file.readRows()) {
     for (const { bucket, key, value } of rows) {
       const name = BUCKETS[bucket]!;
-      const isProgress = name === 'meta' && PROGRESS.includes(key);
-      if (DROPPED.includes(name) || (name === 'meta' && !isProgress && !isAuthorsRow(key))) continue;
+      const isProgress = name === 'meta' && COMPACTION_PROGRESS_KEYS.includes(key);
+      if (DROPPED_BUCKETS.includes(name) || (name === 'meta' && !isProgress && !isAuthorsRow(key))) continue;
       backend.put(name, key, value);
       bytes += key.length + value.length;
       // A compaction may have removed the newest rows.
-      const newest = name === 'key' ? parseRevision(key) : isProgress ? revisionIn(value) : undefined;
+      const newest = name === 'key' ? parseRevision(key) : isProgress ? tryDecodeRevision(value) : undefined;
       revision = Math.max(revision, newest?.main ?? 0);
     }
     if (bytes < COMMIT_BYTES) continue;
     bytes = 0;
-    await committed(backend);
+    await commitBackend(backend);
   }
   return revision;
 }
@@ -54,16 +54,16 @@ export async function createLog(
   const disk = new LogFiles(walPath);
   try {
     const owner = { ...identity, nonce: randomBytes(8).readBigUInt64BE() };
-    const wal = await calledBack<Wal>((done) => createWal(disk, emptyLog(disk), owner, {}, done));
+    const wal = await fromCallback<Wal>((done) => createWal(disk, recoverEmptyLog(disk), owner, {}, done));
     const hardState = { term, vote: 0n, commit: index };
-    await calledBack((done) => wal.reset(index, term, hardState, done));
-    await calledBack((done) => wal.close(done));
+    await fromCallback((done) => wal.reset(index, term, hardState, done));
+    await fromCallback((done) => wal.close(done));
   } finally {
-    await calledBack((done) => disk.close(done));
+    await fromCallback((done) => disk.close(done));
   }
 }
 
-function emptyLog(disk: LogFiles): EmptyLog {
+function recoverEmptyLog(disk: LogFiles): EmptyLog {
   const steps = recover(disk, {});
   let step = steps.next();
   while (step.done !== true) step = steps.next();
@@ -71,6 +71,6 @@ function emptyLog(disk: LogFiles): EmptyLog {
   return step.value;
 }
 
-export function committed(backend: Backend): Promise<void> {
-  return calledBack((done) => backend.commit(done));
+export function commitBackend(backend: Backend): Promise<void> {
+  return fromCallback((done) => backend.commit(done));
 }

@@ -1,5 +1,5 @@
 /** Adds archived changes to a restored state, as the rows that the store would have written for them. */
-import { leaseKey, leaseValue } from '../../../core/lease/lease-record.ts';
+import { encodeLeaseKey, encodeLeaseValue } from '../../../core/lease/lease-record.ts';
 import type { Authors } from '../../../core/mvcc/authors.ts';
 import type { Backend } from '../../../core/mvcc/backend.ts';
 import { revisionKey, tombstoneKey } from '../../../core/mvcc/revision.ts';
@@ -11,7 +11,7 @@ import type { ArchivedChanges } from './change-archive.ts';
  * TTL for leases granted after the snapshot, because their real TTL is not archived. Clients that are still running
  * will renew them.
  */
-const LEASE_SECONDS = 60;
+const FALLBACK_LEASE_TTL_SECONDS = 60;
 
 /** Returns the number of row bytes written. `authors` must be flushed before a commit. */
 export function replay(backend: Backend, authors: Authors, { revision, events, author }: ArchivedChanges): number {
@@ -23,8 +23,12 @@ export function replay(backend: Backend, authors: Authors, { revision, events, a
     const row = encode(KeyValue, deleted ? { key } : kv!);
     backend.put('key', deleted ? tombstoneKey(revision, sub) : revisionKey(revision, sub), row);
     bytes += row.length;
-    if (lease === 0n || backend.get('lease', leaseKey(lease)) !== undefined) continue;
-    backend.put('lease', leaseKey(lease), leaseValue({ ID: lease, TTL: LEASE_SECONDS, remaining_TTL: 0 }));
+    if (lease === 0n || backend.get('lease', encodeLeaseKey(lease)) !== undefined) continue;
+    backend.put(
+      'lease',
+      encodeLeaseKey(lease),
+      encodeLeaseValue({ ID: lease, TTL: FALLBACK_LEASE_TTL_SECONDS, remaining_TTL: 0 }),
+    );
   }
   return bytes;
 }

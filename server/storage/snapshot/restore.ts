@@ -13,18 +13,18 @@ import { Membership } from '../../../core/membership/membership.ts';
 import { Authors } from '../../../core/mvcc/authors.ts';
 import type { Backend } from '../../../core/mvcc/backend.ts';
 import { scheduleCompaction } from '../../../core/mvcc/compaction.ts';
-import { confStateOf } from '../../../core/raft/conf-change.ts';
+import { createConfState } from '../../../core/raft/conf-change.ts';
 import type { Identity } from '../../config/identity.ts';
-import { clusterId } from '../../config/identity.ts';
-import { type InitialFlags, initialMembers } from '../../config/initial-cluster.ts';
-import { calledBack } from '../disk/called-back.ts';
+import { computeClusterId } from '../../config/identity.ts';
+import { type InitialFlags, resolveInitialMembers } from '../../config/initial-cluster.ts';
+import { fromCallback } from '../disk/called-back.ts';
 import { openDataDir } from '../disk/data-dir.ts';
 import { LmdbBackend } from '../disk/lmdb-backend.ts';
 import { inheritOwner } from '../disk/ownership.ts';
 import type { ArchivedChanges } from './change-archive.ts';
 import { SnapshotFile } from './file.ts';
 import type { SnapshotFacts } from './format.ts';
-import { COMMIT_BYTES, committed, copyRows, createLog } from './new-state.ts';
+import { COMMIT_BYTES, commitBackend, copyRows, createLog } from './new-state.ts';
 import { replay } from './replay.ts';
 
 export interface RestoreOptions extends InitialFlags {
@@ -46,7 +46,7 @@ export interface RestoreOptions extends InitialFlags {
   readonly onRead?: ((bytes: number, total: number) => void) | undefined;
 }
 
-export interface Restored {
+export interface RestoreResult {
   readonly identity: Identity;
   readonly revision: number;
   /** The origin of the snapshot. */
@@ -55,24 +55,24 @@ export interface Restored {
 
 /** The restored state's log position. No member will ever request this entry, because all members start with it. */
 const START = { index: 1, term: 1, release: '' } as const;
-const TEMPORARY = 'restore.tmp';
+const TEMPORARY_DIR = 'restore.tmp';
 /** Throws a RosterError if the snapshot or directory is unusable, and a UsageError if the flags conflict. */
-export async function restoreSnapshot(options: RestoreOptions): Promise<Restored> {
-  const { members, own } = initialMembers(options);
-  const identity = { memberId: own.id, clusterId: clusterId(members.map(({ id }) => id)) };
+export async function restoreSnapshot(options: RestoreOptions): Promise<RestoreResult> {
+  const { members, own } = resolveInitialMembers(options);
+  const identity = { memberId: own.id, clusterId: computeClusterId(members.map(({ id }) => id)) };
   const target = resolve(options.dataDir);
   const file = await SnapshotFile.open(options.file, options);
   try {
-    const giveBack = [claim(target, 'data-dir')];
+    const cleanups = [claimEmptyDirectory(target, 'data-dir')];
     try {
-      if (options.walDir !== undefined) giveBack.push(claim(resolve(options.walDir), 'wal-dir'));
-      const temporary = join(target, TEMPORARY);
+      if (options.walDir !== undefined) cleanups.push(claimEmptyDirectory(resolve(options.walDir), 'wal-dir'));
+      const temporary = join(target, TEMPORARY_DIR);
       const revision = await build(temporary, file, options, identity);
       inheritOwner(temporary, target);
-      moveUp(temporary, target);
+      moveIntoPlace(temporary, target);
       return { identity, revision, facts: file.facts };
     } catch (error) {
-      for (const each of giveBack) each();
+      for (const cleanup of cleanups) cleanup();
       throw error;
     }
   } finally {
@@ -84,19 +84,19 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
  * Creates the directory, or checks that it is empty apart from `lost+found`. Returns a function that reverts it to its
  * original state.
  */
-function claim(path: string, flag: string): () => void {
+function claimEmptyDirectory(path: string, flag: string): () => void {
   if (!fs.existsSync(path)) {
     fs.mkdirSync(path, { recursive: true, mode: 0o700 });
     return () => fs.rmSync(path, { recursive: true, force: true });
   }
-  const content = () => fs.readdirSync(path).filter((name) => name !== 'lost+found');
-  if (!fs.statSync(path).isDirectory() || content().length > 0) {
-    throw refusal(
+  const listEntries = () => fs.readdirSync(path).filter((name) => name !== 'lost+found');
+  if (!fs.statSync(path).isDirectory() || listEntries().length > 0) {
+    throw preconditionError(
       `${flag} "${path}" not empty or could not be read: restore the snapshot into a new or empty directory`,
     );
   }
   return () => {
-    for (const name of content()) fs.rmSync(join(path, name), { recursive: true, force: true });
+    for (const name of listEntries()) fs.rmSync(join(path, name), { recursive: true, force: true });
   };
 }
 
@@ -108,17 +108,17 @@ async function build(path: string, file: SnapshotFile, options: RestoreOptions, 
     try {
       const copied = await copyRows(file, backend);
       const added = await addChanges(backend, options.changesAfter?.(copied));
-      writeCluster(backend, options, originOf(file.facts, options.bumpRevision, added));
-      await committed(backend);
-      const revision = await check(backend);
+      writeCluster(backend, options, formatOrigin(file.facts, options.bumpRevision, added));
+      await commitBackend(backend);
+      const revision = await verifyState(backend);
       if (options.bumpRevision > 0) {
         scheduleCompaction(backend, revision + options.bumpRevision);
-        await committed(backend);
+        await commitBackend(backend);
       }
       await createLog(dataDir.walPath, identity, START);
       return revision + options.bumpRevision;
     } finally {
-      await calledBack((done) => backend.close(done));
+      await fromCallback((done) => backend.close(done));
     }
   } finally {
     dataDir.close();
@@ -126,17 +126,17 @@ async function build(path: string, file: SnapshotFile, options: RestoreOptions, 
 }
 
 /** Returns the last revision added, or 0 if there were none. */
-async function addChanges(backend: Backend, all: AsyncIterable<ArchivedChanges> | undefined): Promise<number> {
+async function addChanges(backend: Backend, archive: AsyncIterable<ArchivedChanges> | undefined): Promise<number> {
   const authors = new Authors(backend);
   let revision = 0;
   let bytes = 0;
-  for await (const changes of all ?? []) {
+  for await (const changes of archive ?? []) {
     ({ revision } = changes);
     bytes += replay(backend, authors, changes);
     if (bytes < COMMIT_BYTES) continue;
     bytes = 0;
     authors.flush();
-    await committed(backend);
+    await commitBackend(backend);
   }
   authors.flush();
   return revision;
@@ -144,7 +144,7 @@ async function addChanges(backend: Backend, all: AsyncIterable<ArchivedChanges> 
 
 /** Writes the same rows on every member of the new cluster, so that all start with the same state at the same index. */
 function writeCluster(backend: Backend, flags: InitialFlags, origin: string): void {
-  const { members } = initialMembers(flags);
+  const { members } = resolveInitialMembers(flags);
   const sorted = members
     .map(({ id, name, peerUrls }) => ({
       ID: id,
@@ -155,28 +155,28 @@ function writeCluster(backend: Backend, flags: InitialFlags, origin: string): vo
     }))
     .sort((a, b) => (a.ID < b.ID ? -1 : 1));
   new Membership(backend).bootstrap(sorted, origin);
-  writeApplied(backend, { ...START, conf: confStateOf(sorted.map(({ ID }) => ID)) });
+  writeApplied(backend, { ...START, conf: createConfState(sorted.map(({ ID }) => ID)) });
 }
 
 /**
  * Builds the {@link Membership.origin} value, which reveals that a member restored on its own does not belong to the
  * running cluster.
  */
-function originOf({ cluster_id, index, term }: SnapshotFacts, bumpRevision: number, added: number): string {
+function formatOrigin({ cluster_id, index, term }: SnapshotFacts, bumpRevision: number, added: number): string {
   return `${cluster_id.toString(16)}-${term}-${index}-${bumpRevision}${added === 0 ? '' : `-${added}`}`;
 }
 
 /**
  * Loads the whole state as startup would, and returns its revision. Throws a RosterError if the state is inconsistent.
  */
-async function check(backend: Backend): Promise<number> {
+async function verifyState(backend: Backend): Promise<number> {
   const machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
   for (const _ of machine.restore()) await nextTurn();
   return machine.store.revision;
 }
 
 /** Moves the marker file last, because without it the directory is not recognized as a data directory. */
-function moveUp(temporary: string, target: string): void {
+function moveIntoPlace(temporary: string, target: string): void {
   const names = fs.readdirSync(temporary).sort((a, b) => Number(a.endsWith('.json')) - Number(b.endsWith('.json')));
   for (const name of names) fs.renameSync(join(temporary, name), join(target, name));
   fs.rmdirSync(temporary);
@@ -188,6 +188,6 @@ function moveUp(temporary: string, target: string): void {
   }
 }
 
-function refusal(message: string): RosterError {
+function preconditionError(message: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, message);
 }

@@ -3,9 +3,9 @@
  * reserved key range (which holds v2 API directories), and change authors. etcd's tools preserve the bucket but never
  * read it.
  */
-import { keyOfPair } from '../../../core/mvcc/pairs.ts';
+import { decodePairKey } from '../../../core/mvcc/pairs.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { RESERVED } from '../../../core/v2/paths.ts';
+import { RESERVED_PREFIX } from '../../../core/v2/paths.ts';
 
 /** Sorts after etcd's buckets, so that they come first in a file. */
 export const ROSTER_BUCKET = 'roster';
@@ -23,5 +23,5 @@ export const META_PREFIX: ByteString = 'row/';
 export function isReservedPair(value: Uint8Array): boolean {
   let at = 1;
   while (value[at]! >= 0x80) at++;
-  return value[at + 1] === 0 && keyOfPair(value).startsWith(RESERVED);
+  return value[at + 1] === 0 && decodePairKey(value).startsWith(RESERVED_PREFIX);
 }

@@ -5,8 +5,8 @@
 import { createHash } from 'node:crypto';
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
 import { assert } from '../../../core/util/assert.ts';
-import { defaults } from '../../../core/wire/binary.ts';
-import { BboltWriter, type Layout, metaPages, PAGE_BYTES } from '../bbolt/writer.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
+import { BboltWriter, encodeMetaPages, type Layout, PAGE_BYTES } from '../bbolt/writer.ts';
 import { SnapshotFacts } from './format.ts';
 import { writeState } from './to-etcd.ts';
 
@@ -42,7 +42,7 @@ export class SnapshotSender {
     const { index, term } = reader.point;
     // Contains nothing specific to this member: members that have applied the same entry send the same file.
     const facts = { cluster_id: clusterId, index, term, server_version: serverVersion };
-    this.#facts = { ...defaults(SnapshotFacts), ...facts };
+    this.#facts = { ...createDefaultMessage(SnapshotFacts), ...facts };
     this.#steps = writeState(reader, this.#facts, new BboltWriter());
   }
 
@@ -54,7 +54,7 @@ export class SnapshotSender {
     const layout = step.value;
     this.#remainingBytes = layout.pages * PAGE_BYTES;
     const push = (part: Buffer) => this.#push(part);
-    push(metaPages(layout));
+    push(encodeMetaPages(layout));
     this.#steps = writeState(this.#reader, this.#facts, new BboltWriter(push));
     this.#state = 'cutting';
     return true;

@@ -5,11 +5,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StateRow } from '../../../core/apply/state-rows.ts';
 import { BUCKETS } from '../../../core/mvcc/backend.ts';
-import { revisionIn } from '../../../core/mvcc/revision.ts';
+import { tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import { fromByteString } from '../../../core/util/bytes.ts';
 import { crc32c } from '../../../core/util/crc32.ts';
 import type { BboltReader, BucketRows } from '../bbolt/reader.ts';
-import { inSnapshot, SnapshotFile, type SnapshotFileOptions } from './file.ts';
+import { SnapshotFile, type SnapshotFileOptions, withSnapshotErrors } from './file.ts';
 import { HASH_BYTES, type SnapshotFacts } from './format.ts';
 
 export interface SnapshotStatus {
@@ -29,10 +29,13 @@ export interface SnapshotStatus {
 type Counts = Pick<SnapshotStatus, 'hash' | 'revision' | 'totalKeys' | 'totalBytes'>;
 
 /** Number of rows read in one turn of the event loop. */
-const TURN_ROWS = 5000;
+const ROWS_PER_TURN = 5000;
 
 /** Also accepts an etcd database without a hash. Throws a RosterError if the file is corrupt. */
-export async function snapshotStatus(path: string, onRead?: SnapshotFileOptions['onRead']): Promise<SnapshotStatus> {
+export async function readSnapshotStatus(
+  path: string,
+  onRead?: SnapshotFileOptions['onRead'],
+): Promise<SnapshotStatus> {
   const file = await SnapshotFile.open(path, { allowDatabase: true, onRead });
   try {
     const { facts, database } = file;
@@ -51,13 +54,13 @@ async function countBuckets(database: BboltReader, onRead: SnapshotFileOptions['
   let bytes = 0;
   for (const bucket of database.buckets) {
     hash = crc32c(fromByteString(bucket.name), hash);
-    const rows = inSnapshot(() => database.rows(bucket));
-    while (inSnapshot(() => rows.next())) {
+    const rows = withSnapshotErrors(() => database.rows(bucket));
+    while (withSnapshotErrors(() => rows.next())) {
       const { key, value } = rows;
       hash = crc32c(value, crc32c(key, hash));
-      if (bucket.name === 'key') revision = mainRevision(rows);
+      if (bucket.name === 'key') revision = readMainRevision(rows);
       bytes += key.length + value.length;
-      if (++totalKeys % TURN_ROWS !== 0) continue;
+      if (++totalKeys % ROWS_PER_TURN !== 0) continue;
       onRead?.(Math.min(bytes, totalBytes), totalBytes);
       await nextTurn();
     }
@@ -66,8 +69,8 @@ async function countBuckets(database: BboltReader, onRead: SnapshotFileOptions['
   return { hash, revision, totalKeys, totalBytes };
 }
 
-function mainRevision({ key }: BucketRows): number {
-  return revisionIn(key)?.main ?? 0;
+function readMainRevision({ key }: BucketRows): number {
+  return tryDecodeRevision(key)?.main ?? 0;
 }
 
 /** The resulting hash matches what the member returned for Maintenance.Hash. */
@@ -75,22 +78,22 @@ async function countFormat1(file: SnapshotFile): Promise<Counts> {
   const hash = new RowHash();
   let totalKeys = 0;
   let revision = 1;
-  for (let rows = await file.rows(); rows !== undefined; rows = await file.rows()) {
+  for (let rows = await file.readRows(); rows !== undefined; rows = await file.readRows()) {
     totalKeys += rows.length;
     for (const row of rows) {
       hash.add(row);
-      revision = Math.max(revision, revisionTold(row));
+      revision = Math.max(revision, extractRevision(row));
     }
   }
   return { hash: hash.end(), revision, totalKeys, totalBytes: file.bytes - HASH_BYTES };
 }
 
 /** Returns the revision of a row, or of the compaction that it records, which may have removed the newest rows. */
-function revisionTold({ bucket, key, value }: StateRow): number {
+function extractRevision({ bucket, key, value }: StateRow): number {
   const name = BUCKETS[bucket];
-  if (name === 'key') return revisionIn(fromByteString(key))?.main ?? 0;
+  if (name === 'key') return tryDecodeRevision(fromByteString(key))?.main ?? 0;
   if (name !== 'meta' || !/^(?:scheduled|finished)CompactRev$/.test(key)) return 0;
-  return revisionIn(value)?.main ?? 0;
+  return tryDecodeRevision(value)?.main ?? 0;
 }
 
 /** Computes the hash of core/mvcc/backend-hash.ts from a sequence of rows. */

@@ -7,9 +7,9 @@
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
 import { AUTHORS_ROWS } from '../../../core/mvcc/authors.ts';
 import type { Bucket } from '../../../core/mvcc/backend.ts';
-import { parseRevision, revisionIn, tombstoneKey } from '../../../core/mvcc/revision.ts';
+import { parseRevision, tombstoneKey, tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../../core/util/bytes.ts';
-import type { LentRow } from '../../../core/util/lent-row.ts';
+import type { BorrowedRow } from '../../../core/util/lent-row.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { AlarmMember, Member } from '../../../core/wire/messages.ts';
 import { StoredAlarm } from '../../../core/wire/stored.ts';
@@ -20,45 +20,45 @@ import { FACTS_KEY, isReservedPair, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } fr
 /** Number of row bytes to read between yields. */
 const SLICE_BYTES = 128 * 1024;
 /** Estimated per-row overhead. */
-const ROW_BYTES = 64;
-const META_KEPT: readonly ByteString[] = ['consistent_index', 'finishedCompactRev', 'scheduledCompactRev'];
-const AUTH_KEPT: readonly ByteString[] = ['authEnabled', 'authRevision'];
+const ROW_OVERHEAD_BYTES = 64;
+const EXPORTED_META_KEYS: readonly ByteString[] = ['consistent_index', 'finishedCompactRev', 'scheduledCompactRev'];
+const EXPORTED_AUTH_KEYS: readonly ByteString[] = ['authEnabled', 'authRevision'];
 
 /** `value` is only valid during the call. */
-type Visit = (key: ByteString, value: Uint8Array) => void;
+type RowVisitor = (key: ByteString, value: Uint8Array) => void;
 type Row = [key: ByteString, value: Uint8Array];
 
 /** Writes all of `state` to `writer`, yielding after each slice. Identical states produce identical rows. */
 export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: BboltWriter): Generator<void, Layout> {
-  const same: Visit = (key, value) => writer.add(key, value);
+  const copyRow: RowVisitor = (key, value) => writer.add(key, value);
   writer.begin('alarm');
-  yield* sorted(state, 'alarm', writer, alarmRow);
+  yield* writeSorted(state, 'alarm', writer, toAlarmRow);
   writer.begin('auth');
-  yield* rows(state, 'auth', (key, value) => {
-    if (AUTH_KEPT.includes(key)) writer.add(key, value);
+  yield* scanRows(state, 'auth', (key, value) => {
+    if (EXPORTED_AUTH_KEYS.includes(key)) writer.add(key, value);
   });
   for (const bucket of ['authRoles', 'authUsers'] as const) {
     writer.begin(bucket);
-    yield* rows(state, bucket, same);
+    yield* scanRows(state, bucket, copyRow);
   }
   writer.begin('cluster');
   writer.begin('key');
   const reserved = yield* writePairs(state, writer);
   writer.begin('lease');
-  yield* rows(state, 'lease', same);
+  yield* scanRows(state, 'lease', copyRow);
   writer.begin('members');
-  yield* sorted(state, 'members', writer, memberRow);
+  yield* writeSorted(state, 'members', writer, toMemberRow);
   writer.begin('members_removed');
-  yield* sorted(state, 'members_removed', writer, (key, value) => [memberKey(idIn(key)), value]);
+  yield* writeSorted(state, 'members_removed', writer, (key, value) => [formatMemberKey(parseMemberId(key)), value]);
   writer.begin('meta');
-  yield* rows(state, 'meta', (key, value) => {
-    if (META_KEPT.includes(key)) writer.add(key, value);
+  yield* scanRows(state, 'meta', (key, value) => {
+    if (EXPORTED_META_KEYS.includes(key)) writer.add(key, value);
   });
   writer.begin(ROSTER_BUCKET);
   writer.add(FACTS_KEY, encode(SnapshotFacts, facts));
   if (reserved !== undefined) {
     const { first, last } = reserved;
-    yield* rows(
+    yield* scanRows(
       state,
       'key',
       (key, value) => isReservedPair(value) && writer.add(PAIR_PREFIX + key, value),
@@ -66,7 +66,7 @@ export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: Bbo
       last,
     );
   }
-  yield* rows(state, 'meta', (key, value) => writer.add(META_PREFIX + key, value), ...AUTHORS_ROWS);
+  yield* scanRows(state, 'meta', (key, value) => writer.add(META_PREFIX + key, value), ...AUTHORS_ROWS);
   return writer.finish();
 }
 
@@ -78,13 +78,13 @@ function* writePairs(
   let first: ByteString | undefined;
   let last: ByteString = '';
   let lastMain = 0;
-  yield* lentRows(state, 'key', (row) => {
+  yield* scanBorrowedRows(state, 'key', (row) => {
     if (row.valueEnd > 0 && isReservedPair(row.valueBytes)) {
-      last = keyOf(row);
+      last = readRowKey(row);
       first ??= last;
     } else {
-      writer.addLent(row);
-      lastMain = revisionIn(row.keyBytes, row.keyStart, row.keyEnd)!.main;
+      writer.addBorrowed(row);
+      lastMain = tryDecodeRevision(row.keyBytes, row.keyStart, row.keyEnd)!.main;
     }
   });
   if (first === undefined) return undefined;
@@ -96,32 +96,44 @@ function* writePairs(
 }
 
 /** Visits the rows of `bucket` from `from` through `last` (inclusive), or to the end if `last` is omitted. */
-function rows(state: ViewReader, bucket: Bucket, visit: Visit, from?: ByteString, last?: ByteString): Generator<void> {
-  return lentRows(state, bucket, (row) => visit(keyOf(row), row.valueBytes.subarray(0, row.valueEnd)), from, last);
+function scanRows(
+  state: ViewReader,
+  bucket: Bucket,
+  visit: RowVisitor,
+  from?: ByteString,
+  last?: ByteString,
+): Generator<void> {
+  return scanBorrowedRows(
+    state,
+    bucket,
+    (row) => visit(readRowKey(row), row.valueBytes.subarray(0, row.valueEnd)),
+    from,
+    last,
+  );
 }
 
-function keyOf({ keyBytes, keyStart, keyEnd }: LentRow): ByteString {
+function readRowKey({ keyBytes, keyStart, keyEnd }: BorrowedRow): ByteString {
   return toByteString(keyBytes, keyStart, keyEnd);
 }
 
-function* lentRows(
+function* scanBorrowedRows(
   state: ViewReader,
   bucket: Bucket,
-  visit: (row: LentRow) => void,
+  visit: (row: BorrowedRow) => void,
   from: ByteString = '',
   last?: ByteString,
 ): Generator<void> {
   let next: ByteString | undefined = from;
   while (next !== undefined) {
-    let left = SLICE_BYTES;
+    let remainingBytes = SLICE_BYTES;
     const begin: ByteString = next;
     next = undefined;
     state.scanLent(bucket, begin, last === undefined ? undefined : `${last}\0`, (row) => {
-      if (left <= 0) {
-        next = keyOf(row);
+      if (remainingBytes <= 0) {
+        next = readRowKey(row);
         return false;
       }
-      left -= row.keyEnd - row.keyStart + row.valueEnd + ROW_BYTES;
+      remainingBytes -= row.keyEnd - row.keyStart + row.valueEnd + ROW_OVERHEAD_BYTES;
       visit(row);
       return true;
     });
@@ -130,18 +142,18 @@ function* lentRows(
 }
 
 /** Transforms and re-sorts a bucket whose key order differs in etcd. Only suitable for small buckets. */
-function* sorted(
+function* writeSorted(
   state: ViewReader,
   bucket: Bucket,
   writer: BboltWriter,
-  change: (key: ByteString, value: Uint8Array) => Row,
+  transform: (key: ByteString, value: Uint8Array) => Row,
 ): Generator<void> {
   const changed: Row[] = [];
-  yield* rows(state, bucket, (key, value) => void changed.push(change(key, Buffer.from(value))));
+  yield* scanRows(state, bucket, (key, value) => void changed.push(transform(key, Buffer.from(value))));
   for (const [key, value] of changed.sort(([a], [b]) => (a < b ? -1 : 1))) writer.add(key, value);
 }
 
-function alarmRow(_key: ByteString, value: Uint8Array): Row {
+function toAlarmRow(_key: ByteString, value: Uint8Array): Row {
   const { memberID, alarm } = decode(StoredAlarm, value);
   return [Buffer.from(encode(AlarmMember, { memberID, alarm })).toString('latin1'), EMPTY_BYTES];
 }
@@ -149,7 +161,7 @@ function alarmRow(_key: ByteString, value: Uint8Array): Row {
 /**
  * Formats a member as JSON the way etcd does, omitting empty fields. The ID can exceed JavaScript's safe integer range.
  */
-function memberRow(_key: ByteString, value: Uint8Array): Row {
+function toMemberRow(_key: ByteString, value: Uint8Array): Row {
   const { ID, name, peerURLs, clientURLs, isLearner } = decode(Member, value);
   const rest = {
     peerURLs,
@@ -157,14 +169,14 @@ function memberRow(_key: ByteString, value: Uint8Array): Row {
     ...(name === '' ? {} : { name }),
     ...(clientURLs.length === 0 ? {} : { clientURLs }),
   };
-  return [memberKey(ID), Buffer.from(`{"id":${ID},${JSON.stringify(rest).slice(1)}`)];
+  return [formatMemberKey(ID), Buffer.from(`{"id":${ID},${JSON.stringify(rest).slice(1)}`)];
 }
 
 /** etcd's member key: the ID in hexadecimal, without leading zeros. */
-function memberKey(id: bigint): ByteString {
+function formatMemberKey(id: bigint): ByteString {
   return id.toString(16);
 }
 
-function idIn(key: ByteString): bigint {
+function parseMemberId(key: ByteString): bigint {
   return Buffer.from(fromByteString(key)).readBigUInt64BE();
 }

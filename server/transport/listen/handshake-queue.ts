@@ -58,20 +58,20 @@ export class HandshakeQueue {
       early = Buffer.concat([early, chunk]);
       if (early.length > EARLY_BYTES_MAX) socket.pause();
     };
-    const leave = (): void => {
+    const dequeue = (): void => {
       clearTimeout(timer);
-      socket.off('data', onData).off('close', leave);
+      socket.off('data', onData).off('close', dequeue);
       if (early.length > 0) this.#waiting.splice(this.#waiting.lastIndexOf(begin), 1);
     };
     const begin = (): void => {
-      leave();
+      dequeue();
       if (!socket.readable) socket.destroy();
       else {
         socket.pause().unshift(early);
         this.#begin(socket);
       }
     };
-    socket.on('data', onData).on('close', leave).resume();
+    socket.on('data', onData).on('close', dequeue).resume();
     this.#accepts++;
     this.#schedule();
   }

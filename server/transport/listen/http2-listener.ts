@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import { ignoreCommonName } from '../../../lib/grpc/http2/common-name.ts';
 import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../../lib/grpc/http2/connection.ts';
 import { CLIENT_PREFACE } from '../../../lib/grpc/http2/frames.ts';
-import type { Refusal } from '../tls/refusals.ts';
+import type { ConnectionRejection } from '../tls/refusals.ts';
 import type { Tls } from '../tls/tls.ts';
 import { createTlsServer } from '../tls/tls-server.ts';
 import { HandshakeQueue, type RequestBacklog } from './handshake-queue.ts';
@@ -46,7 +46,7 @@ export interface ListenerOptions {
   /** If set, the port accepts TLS only. The listener selects the protocol by ALPN. */
   readonly tls?: Tls | undefined;
   /** TLS only: called when a client is rejected. */
-  readonly onRefused?: (refusal: Refusal) => void;
+  readonly onRefused?: (refusal: ConnectionRejection) => void;
   /** TLS only: handshakes queue behind these requests. */
   readonly requests?: RequestBacklog;
   readonly http2: Http2Options;
@@ -113,7 +113,7 @@ class PortListener implements Listener {
         alpnProtocols: ['h2', 'http/1.1'],
         onSecure: (socket) => {
           if (!tls.policy.nameIsUser) ignoreCommonName(socket);
-          this.#secured(socket);
+          this.#onSecure(socket);
         },
         onRefused,
       });
@@ -124,7 +124,7 @@ class PortListener implements Listener {
       this.server.once('close', () => secure.close());
     }
     // Track the raw sockets, which exist before the TLS handshake completes and even if it fails.
-    this.server.prependListener('connection', (socket: Socket) => this.#accepted(socket));
+    this.server.prependListener('connection', (socket: Socket) => this.#onAccept(socket));
   }
 
   get connections(): number {
@@ -169,7 +169,7 @@ class PortListener implements Listener {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  #accepted(socket: Socket): void {
+  #onAccept(socket: Socket): void {
     if (this.#sockets.size >= this.#limits.connectionsMax) {
       socket.destroy();
       return;
@@ -184,7 +184,7 @@ class PortListener implements Listener {
     socket.on('error', () => socket.destroy());
   }
 
-  #secured(socket: TLSSocket): void {
+  #onSecure(socket: TLSSocket): void {
     if (socket.alpnProtocol === 'h2') this.#startHttp2(socket);
     else if (socket.alpnProtocol === 'http/1.1') this.#options.onHttp1(socket);
     else this.#sniff(socket);

@@ -5,7 +5,7 @@
 import { lstatSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { startListening } from '../../../lib/host/listen.ts';
-import { isSecureUrl, socketAddress } from '../../config/socket-address.ts';
+import { isSecureUrl, parseSocketAddress } from '../../config/socket-address.ts';
 
 /** Maximum length of a Unix socket path, in bytes (sockaddr_un). */
 const PATH_BYTES_MAX = 107;
@@ -25,7 +25,7 @@ export interface Binding {
   readonly serves: unknown;
 }
 
-export class Listening {
+export class ListenerGroup {
   /** Sockets shared by two servers. Unshared sockets close along with their server. */
   readonly #shared: Server[] = [];
 
@@ -33,7 +33,7 @@ export class Listening {
    * Resolves with the URLs, including their actual ports, once all servers are accepting connections. On failure,
    * rejects with the error returned by `wrapError`, and the caller must still call {@link close}.
    */
-  async open(bindings: readonly Binding[], failed: (url: string, error: Error) => Error): Promise<string[]> {
+  async open(bindings: readonly Binding[], wrapError: (url: string, error: Error) => Error): Promise<string[]> {
     const urls: string[] = [];
     const open = new Set<Binding>();
     for (const binding of bindings) {
@@ -42,7 +42,7 @@ export class Listening {
         urls.push(url);
         continue;
       }
-      const other = bindings.find((one) => !open.has(one) && mayShare(binding, one));
+      const other = bindings.find((one) => !open.has(one) && canShareSocket(binding, one));
       let socket = server;
       if (other !== undefined) {
         open.add(other);
@@ -51,7 +51,7 @@ export class Listening {
       }
       urls.push(
         await listen(socket, url).catch((error: Error) => {
-          throw failed(url, error);
+          throw wrapError(url, error);
         }),
       );
     }
@@ -67,8 +67,8 @@ export class Listening {
  * Returns true if both URLs have the same address and exactly one uses TLS. Port 0 is never shared because each server
  * gets a different port.
  */
-function mayShare(a: Binding, b: Binding): boolean {
-  const [one, other] = [socketAddress(a.url), socketAddress(b.url)];
+function canShareSocket(a: Binding, b: Binding): boolean {
+  const [one, other] = [parseSocketAddress(a.url), parseSocketAddress(b.url)];
   const same =
     'path' in one
       ? 'path' in other && one.path === other.path
@@ -78,7 +78,7 @@ function mayShare(a: Binding, b: Binding): boolean {
 
 /** Returns the URL with its actual port. */
 async function listen(server: Server, url: string): Promise<string> {
-  const address = socketAddress(url);
+  const address = parseSocketAddress(url);
   if ('path' in address) await removeStaleSocket(address.path);
   const port = await startListening(server, address);
   if ('path' in address) return url;
@@ -88,26 +88,26 @@ async function listen(server: Server, url: string): Promise<string> {
 
 /** Creates a server that routes connections starting with a TLS handshake to `secure` and all others to `plain`. */
 function splitByTls(plain: Server, secure: Server): Server {
-  const undecided = new Set<Socket>();
+  const pending = new Set<Socket>();
   // Node's HTTP server only starts tracking its connections after this event.
   for (const server of [plain, secure]) server.emit('listening');
   return createServer({ noDelay: true }, (socket) => {
-    if (undecided.size >= UNDECIDED_MAX) {
+    if (pending.size >= UNDECIDED_MAX) {
       socket.destroy();
       return;
     }
-    undecided.add(socket);
+    pending.add(socket);
     const timer = setTimeout(() => socket.destroy(), FIRST_BYTE_TIMEOUT_MS);
-    const decided = (): void => {
+    const clearPending = (): void => {
       clearTimeout(timer);
-      undecided.delete(socket);
+      pending.delete(socket);
     };
     const drop = (): void => void socket.destroy();
     socket.on('error', drop);
-    socket.once('close', decided);
+    socket.once('close', clearPending);
     socket.once('data', (chunk: Buffer) => {
-      decided();
-      socket.off('close', decided);
+      clearPending();
+      socket.off('close', clearPending);
       socket.pause();
       socket.unshift(chunk);
       const isTls = chunk[0] === TLS_HANDSHAKE;

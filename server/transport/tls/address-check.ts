@@ -4,71 +4,73 @@
  */
 import { lookup, reverse } from 'node:dns/promises';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
-import { addressBytes, plainAddress } from './ip-address.ts';
+import { toAddressBytes, unmapAddress } from './ip-address.ts';
 
 /** Maximum number of certificate hostnames to resolve. Additional names are ignored. */
-export const NAMES_LOOKED_UP_MAX = 32;
+export const HOST_LOOKUPS_MAX = 32;
 export const LOOKUP_TIMEOUT_MS = 5000;
 
 export interface Resolver {
   /** Forward lookup. Rejects if the name has no addresses. */
-  addressesOf(name: string): Promise<readonly string[]>;
+  lookupHost(name: string): Promise<readonly string[]>;
   /** Reverse lookup. Rejects if the address has no names. */
-  namesOf(address: string): Promise<readonly string[]>;
+  lookupAddress(address: string): Promise<readonly string[]>;
 }
 
 /** Includes the hosts file, as Go's resolver does. */
-const system: Resolver = {
-  addressesOf: async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
-  namesOf: (address) => reverse(address),
+const systemResolver: Resolver = {
+  lookupHost: async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
+  lookupAddress: (address) => reverse(address),
 };
 
 /**
  * Returns the reason to reject the connection, or undefined if the certificate lists the remote address or no hosts at
  * all.
  */
-export async function addressRejection(
+export async function checkPeerAddress(
   remoteAddress: string,
   certificate: PeerCertificate,
-  resolver: Resolver = system,
+  resolver: Resolver = systemResolver,
 ): Promise<string | undefined> {
   const names = [...(certificate.subjectaltname ?? '').matchAll(/(DNS|IP Address):([^,\s"]+)/g)];
   const hosts = names.filter(([, kind]) => kind === 'DNS').map(([, , host]) => host!);
   if (names.length === 0) return undefined;
-  const remote = plainAddress(remoteAddress);
+  const remote = unmapAddress(remoteAddress);
   if (checkServerIdentity(remote, certificate) === undefined) return undefined;
   const reason =
     `the certificate is valid for ${names.map(([, , name]) => name).join(', ')}, ` +
     `but the connection is from ${remote}`;
-  const checks = hosts.slice(0, NAMES_LOOKED_UP_MAX).map((host) => isAt(host, remote, resolver).catch(() => false));
-  return (await firstTrue(checks)) ? undefined : reason;
+  const checks = hosts
+    .slice(0, HOST_LOOKUPS_MAX)
+    .map((host) => matchesRemote(host, remote, resolver).catch(() => false));
+  return (await waitForAnyMatch(checks)) ? undefined : reason;
 }
 
-async function isAt(host: string, remote: string, resolver: Resolver): Promise<boolean> {
+async function matchesRemote(host: string, remote: string, resolver: Resolver): Promise<boolean> {
   if (host.startsWith('*.')) {
     const suffix = host.slice(1).toLowerCase();
-    return (await resolver.namesOf(remote)).some((name) => isOneLabelBefore(name.toLowerCase(), suffix));
+    return (await resolver.lookupAddress(remote)).some((name) => matchesWildcardSuffix(name.toLowerCase(), suffix));
   }
-  const wanted = addressBytes(remote);
-  return (await resolver.addressesOf(host)).some((address) => addressBytes(plainAddress(address)).equals(wanted));
+  const remoteBytes = toAddressBytes(remote);
+  return (await resolver.lookupHost(host)).some((address) => toAddressBytes(unmapAddress(address)).equals(remoteBytes));
 }
 
-function isOneLabelBefore(name: string, suffix: string): boolean {
+function matchesWildcardSuffix(name: string, suffix: string): boolean {
   const label = name.replace(/\.$/, '').slice(0, -suffix.length);
   return name.replace(/\.$/, '').endsWith(suffix) && label !== '' && !label.includes('.');
 }
 
 /** Lookups can take minutes, so any lookup that exceeds the timeout counts as false. */
-function firstTrue(checks: readonly Promise<boolean>[]): Promise<boolean> {
+function waitForAnyMatch(checks: readonly Promise<boolean>[]): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => settle(false), LOOKUP_TIMEOUT_MS);
-    const settle = (yes: boolean): void => {
+    const settle = (matched: boolean): void => {
       clearTimeout(timer);
-      resolve(yes);
+      resolve(matched);
     };
     for (const check of checks) {
-      void check.then((yes) => {
-        if (yes) settle(true);
+      void check.then((matched) => {
+        if (matched) settle(true);
       });
     }
     void Promise.all(checks).then(() => settle(false));

@@ -22,7 +22,7 @@ export function readClientCertificate(
 }
 
 /** Returns the reason to reject a client after the handshake, or undefined if it may connect. */
-export function clientRejection(
+export function checkClientCertificate(
   socket: TLSSocket,
   certificate: PeerCertificate | undefined,
   tls: TlsSettings,
@@ -31,8 +31,8 @@ export function clientRejection(
   // Without a client certificate, Node returns an empty object.
   if (certificate?.raw === undefined) return 'the client presented no certificate';
   if (!socket.authorized && !isPinned(certificate, tls))
-    return chainReason(String(socket.authorizationError), certificate);
-  return revokedReason(certificate as DetailedPeerCertificate, tls) ?? nameReason(certificate, tls);
+    return describeChainError(String(socket.authorizationError), certificate);
+  return checkRevocation(certificate as DetailedPeerCertificate, tls) ?? checkAllowedNames(certificate, tls);
 }
 
 /** Whether the CA file lists the client's own certificate, which a Node.js server accepts only if it is self-signed. */
@@ -43,15 +43,19 @@ function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: TlsSet
 }
 
 /** Returns an error if the certificate is not valid for the dialed server, or undefined if it is. */
-export function serverRejection(host: string, certificate: PeerCertificate, tls: TlsSettings): Error | undefined {
-  const wrong = checkServerIdentity(host, certificate);
-  if (wrong !== undefined) return wrong;
-  const reason = revokedReason(certificate as DetailedPeerCertificate, tls) ?? nameReason(certificate, tls);
+export function checkServerCertificate(
+  host: string,
+  certificate: PeerCertificate,
+  tls: TlsSettings,
+): Error | undefined {
+  const identityError = checkServerIdentity(host, certificate);
+  if (identityError !== undefined) return identityError;
+  const reason = checkRevocation(certificate as DetailedPeerCertificate, tls) ?? checkAllowedNames(certificate, tls);
   return reason === undefined ? undefined : new Error(reason);
 }
 
 /** Describes an OpenSSL chain verification error code (X509_V_ERR_*). */
-function chainReason(code: string, certificate: PeerCertificate): string {
+function describeChainError(code: string, certificate: PeerCertificate): string {
   switch (code) {
     case 'CERT_HAS_EXPIRED':
       return `the client certificate (valid until ${certificate.valid_to}) or a CA in its chain has expired`;
@@ -72,7 +76,7 @@ function chainReason(code: string, certificate: PeerCertificate): string {
   }
 }
 
-function revokedReason(certificate: DetailedPeerCertificate, tls: TlsSettings): string | undefined {
+function checkRevocation(certificate: DetailedPeerCertificate, tls: TlsSettings): string | undefined {
   const { revoked } = tls.credentials;
   if (revoked === undefined) return undefined;
   let current: DetailedPeerCertificate | undefined = certificate;
@@ -89,7 +93,7 @@ function revokedReason(certificate: DetailedPeerCertificate, tls: TlsSettings): 
  * Enforces etcd's --peer-cert-allowed-* and --client-cert-allowed-hostname flags. They apply in both directions, so a
  * dialed member also needs an allowed name.
  */
-function nameReason(certificate: PeerCertificate, { policy }: TlsSettings): string | undefined {
+function checkAllowedNames(certificate: PeerCertificate, { policy }: TlsSettings): string | undefined {
   const { allowedCn, allowedHostname } = policy;
   if (allowedCn.length === 0 && allowedHostname.length === 0) return undefined;
   const { CN } = (certificate.subject ?? {}) as { CN?: string | string[] };

@@ -5,7 +5,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { pemBlocks } from './pem.ts';
+import { parsePemBlocks } from './pem.ts';
 import { type Revocations, readRevocations } from './revocation.ts';
 
 /** File paths. An empty string means not configured. */
@@ -19,15 +19,15 @@ export interface TlsPaths {
   readonly crlFile: string;
 }
 
-export interface Pair {
+export interface CertKeyPair {
   /** PEM-encoded. */
   readonly cert: string;
   readonly key: string;
 }
 
 export interface Credentials {
-  readonly own?: Pair;
-  readonly dial?: Pair;
+  readonly own?: CertKeyPair;
+  readonly dial?: CertKeyPair;
   /** The trusted CAs in PEM format; never empty. If absent, dialed servers are verified against the system CAs. */
   readonly ca?: readonly string[];
   readonly revoked?: Revocations;
@@ -40,62 +40,62 @@ export const TLS_FILE_BYTES_MAX = 16 * 1024 * 1024;
 export async function readCredentials(paths: TlsPaths): Promise<Credentials> {
   const own = await readPair(paths.certFile, paths.keyFile);
   const dial = await readPair(paths.dialCertFile, paths.dialKeyFile);
-  const ca = await readAuthorities(paths.caFile);
-  const revoked = await readRevoked(paths.crlFile);
+  const ca = await readCaCertificates(paths.caFile);
+  const revoked = await readCrlFile(paths.crlFile);
   return { ...(own && { own }), ...(dial && { dial }), ...(ca && { ca }), ...(revoked && { revoked }) };
 }
 
-async function readPair(certFile: string, keyFile: string): Promise<Pair | undefined> {
+async function readPair(certFile: string, keyFile: string): Promise<CertKeyPair | undefined> {
   if (certFile === '') return undefined;
-  const cert = await read(certFile);
-  const key = await read(keyFile);
-  const certificate = about(certFile, () => {
-    const blocks = pemBlocks(cert, 'CERTIFICATE').map((block) => new X509Certificate(block));
+  const cert = await readTlsFile(certFile);
+  const key = await readTlsFile(keyFile);
+  const certificate = withFileContext(certFile, () => {
+    const blocks = parsePemBlocks(cert, 'CERTIFICATE').map((block) => new X509Certificate(block));
     if (blocks[0] === undefined) throw new Error('no certificate found');
     return blocks[0];
   });
-  const privateKey = about(keyFile, () => createPrivateKey(key));
+  const privateKey = withFileContext(keyFile, () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
-    throw unusable(keyFile, `the private key does not match the certificate in ${certFile}`);
+    throw tlsFileError(keyFile, `the private key does not match the certificate in ${certFile}`);
   }
   return { cert, key };
 }
 
-async function readAuthorities(file: string): Promise<string[] | undefined> {
+async function readCaCertificates(file: string): Promise<string[] | undefined> {
   if (file === '') return undefined;
-  const text = await read(file);
-  return about(file, () => {
-    const blocks = pemBlocks(text, 'CERTIFICATE').map((block) => new X509Certificate(block).toString());
+  const text = await readTlsFile(file);
+  return withFileContext(file, () => {
+    const blocks = parsePemBlocks(text, 'CERTIFICATE').map((block) => new X509Certificate(block).toString());
     // With an empty list, OpenSSL would fall back to the system CAs and accept almost any public certificate.
     if (blocks.length === 0) throw new Error('no certificate found');
     return blocks;
   });
 }
 
-async function readRevoked(file: string): Promise<Revocations | undefined> {
+async function readCrlFile(file: string): Promise<Revocations | undefined> {
   if (file === '') return undefined;
-  const text = await read(file, 'latin1');
-  return about(file, () => readRevocations(Buffer.from(text, 'latin1')));
+  const text = await readTlsFile(file, 'latin1');
+  return withFileContext(file, () => readRevocations(Buffer.from(text, 'latin1')));
 }
 
-async function read(file: string, encoding: 'utf8' | 'latin1' = 'utf8'): Promise<string> {
+async function readTlsFile(file: string, encoding: 'utf8' | 'latin1' = 'utf8'): Promise<string> {
   try {
     const bytes = await readFile(file);
     if (bytes.length > TLS_FILE_BYTES_MAX) throw new Error(`the file is larger than ${TLS_FILE_BYTES_MAX} bytes`);
     return bytes.toString(encoding);
   } catch (error) {
-    throw unusable(file, (error as Error).message);
+    throw tlsFileError(file, (error as Error).message);
   }
 }
 
-function about<T>(file: string, parse: () => T): T {
+function withFileContext<T>(file: string, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
-    throw unusable(file, (error as Error).message);
+    throw tlsFileError(file, (error as Error).message);
   }
 }
 
-function unusable(file: string, reason: string): Error {
+function tlsFileError(file: string, reason: string): Error {
   return otherError(GrpcStatus.FAILED_PRECONDITION, `cannot use the TLS file ${file}: ${reason}`);
 }

@@ -18,7 +18,7 @@ export interface Element {
 const LENGTH_BYTES_MAX = 4;
 
 /** Reads the consecutive elements in `bytes`. */
-export function elements(bytes: Buffer): Element[] {
+export function readElements(bytes: Buffer): Element[] {
   const found: Element[] = [];
   for (let at = 0; at < bytes.length; ) {
     const element = readElement(bytes, at);

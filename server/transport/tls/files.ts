@@ -27,10 +27,10 @@ export async function openTlsFiles(
 ): Promise<TlsFiles> {
   const files = [...new Set(Object.values(paths))].filter((path) => path !== '');
   // Computed before reading the files so that a change during the read is detected.
-  const seen = await signatureOf(files);
+  const seen = await computeSignature(files);
   const tls = new Tls(policy, await readCredentials(paths));
-  warnOfDates(tls.credentials, paths, log);
-  const watch = new Watch(tls, paths, files, log, seen);
+  warnAboutValidity(tls.credentials, paths, log);
+  const watch = new TlsFileWatcher(tls, paths, files, log, seen);
   const timer = setInterval(() => void watch.check(), intervalMs);
   return {
     tls,
@@ -41,60 +41,60 @@ export async function openTlsFiles(
   };
 }
 
-class Watch {
+class TlsFileWatcher {
   closed = false;
   readonly #tls: Tls;
   readonly #paths: TlsPaths;
   readonly #files: readonly string[];
   readonly #log: Logger;
   /** Signature of the files when they were last read, whether or not they were valid. */
-  #read: string;
-  #seen: string;
+  #lastReadSignature: string;
+  #lastPolledSignature: string;
   #checking = false;
-  #reported = '';
+  #lastLoggedError = '';
 
   constructor(tls: Tls, paths: TlsPaths, files: readonly string[], log: Logger, seen: string) {
     this.#tls = tls;
     this.#paths = paths;
     this.#files = files;
     this.#log = log;
-    this.#read = seen;
-    this.#seen = seen;
+    this.#lastReadSignature = seen;
+    this.#lastPolledSignature = seen;
   }
 
   async check(): Promise<void> {
     if (this.#checking) return;
     this.#checking = true;
-    const now = await signatureOf(this.#files);
+    const signature = await computeSignature(this.#files);
     // A write may still be in progress, so only read the files once they have been stable for a full interval.
-    const quiet = now === this.#seen;
-    this.#seen = now;
-    if (quiet && now !== this.#read) await this.#reload(now);
+    const isStable = signature === this.#lastPolledSignature;
+    this.#lastPolledSignature = signature;
+    if (isStable && signature !== this.#lastReadSignature) await this.#reload(signature);
     this.#checking = false;
   }
 
   async #reload(signature: string): Promise<void> {
-    this.#read = signature;
+    this.#lastReadSignature = signature;
     try {
       const credentials = await readCredentials(this.#paths);
       if (this.closed) return;
       this.#tls.replace(credentials);
-      this.#reported = '';
-      this.#tls.unusable = undefined;
-      this.#log.info({ files: this.#files, ...about(credentials) }, 'TLS files reloaded');
-      warnOfDates(credentials, this.#paths, this.#log);
+      this.#lastLoggedError = '';
+      this.#tls.reloadError = undefined;
+      this.#log.info({ files: this.#files, ...toLogFields(credentials) }, 'TLS files reloaded');
+      warnAboutValidity(credentials, this.#paths, this.#log);
     } catch (error) {
       const reason = (error as Error).message;
-      if (reason === this.#reported || this.closed) return;
-      this.#reported = reason;
-      this.#tls.unusable = reason;
+      if (reason === this.#lastLoggedError || this.closed) return;
+      this.#lastLoggedError = reason;
+      this.#tls.reloadError = reason;
       this.#log.warn({ reason }, 'cannot use the changed TLS files; keeping the previous certificates');
     }
   }
 }
 
 /** The signature changes whenever a file is modified or replaced, or a symlink is retargeted. */
-async function signatureOf(files: readonly string[]): Promise<string> {
+async function computeSignature(files: readonly string[]): Promise<string> {
   const parts = files.map(async (file) => {
     try {
       const { dev, ino, size, mtimeNs, ctimeNs } = await stat(file, { bigint: true });
@@ -106,7 +106,7 @@ async function signatureOf(files: readonly string[]): Promise<string> {
   return (await Promise.all(parts)).join(' ');
 }
 
-function about({ own, ca }: Credentials): Record<string, unknown> {
+function toLogFields({ own, ca }: Credentials): Record<string, unknown> {
   const certificate = own === undefined ? undefined : new X509Certificate(own.cert);
   return {
     ...(certificate && { serial: certificate.serialNumber, 'valid-to': certificate.validTo }),
@@ -115,7 +115,7 @@ function about({ own, ca }: Credentials): Record<string, unknown> {
 }
 
 /** Warns if the certificate is expired or not yet valid, or if the revocation list is out of date. */
-function warnOfDates({ own, revoked }: Credentials, { certFile, crlFile }: TlsPaths, log: Logger): void {
+function warnAboutValidity({ own, revoked }: Credentials, { certFile, crlFile }: TlsPaths, log: Logger): void {
   const nowMs = Date.now();
   if (own !== undefined) {
     const { validTo, validFrom } = new X509Certificate(own.cert);

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 
 /** Returns 4 or 16 bytes. `text` must be a valid IP address without a zone. */
-export function addressBytes(text: string): Buffer {
+export function toAddressBytes(text: string): Buffer {
   if (isIP(text) === 4) return Buffer.from(text.split('.').map(Number));
   // The URL parser normalizes the address, so no dotted quad remains.
   const plain = new URL(`http://[${text}]`).hostname.slice(1, -1);
@@ -15,6 +15,6 @@ export function addressBytes(text: string): Buffer {
 }
 
 /** An IPv4 client on an IPv6 socket has a mapped address: `::ffff:10.0.0.1` becomes `10.0.0.1`. */
-export function plainAddress(text: string): string {
+export function unmapAddress(text: string): string {
   return /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(text)?.[1] ?? text;
 }

@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { createPrivateKey, generateKeyPairSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
-import { addressBytes } from './ip-address.ts';
+import { toAddressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** Certificates are backdated to tolerate clock skew. */
@@ -49,7 +49,7 @@ export async function issueCertificate(
     signingKey: await webcrypto.subtle.importKey('pkcs8', signingKey, ALGORITHM, false, ['sign']),
     signingAlgorithm: ALGORITHM,
     extensions: [
-      ...usageExtensions(usage),
+      ...buildUsageExtensions(usage),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
       ...(parentKeyId === undefined ? [] : [new x509.AuthorityKeyIdentifierExtension(parentKeyId)]),
       ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
@@ -61,10 +61,10 @@ export async function issueCertificate(
 function toGeneralName(host: string): x509.JsonGeneralName {
   if (isIP(host) !== 6) return { type: isIP(host) === 4 ? 'ip' : 'dns', value: host };
   // The library misreads IPv6 addresses that end in dotted notation.
-  return { type: 'ip', value: addressBytes(host).toString('hex').match(/.{4}/g)!.join(':') };
+  return { type: 'ip', value: toAddressBytes(host).toString('hex').match(/.{4}/g)!.join(':') };
 }
 
-function usageExtensions(usage: CertificateRequest['usage']): x509.Extension[] {
+function buildUsageExtensions(usage: CertificateRequest['usage']): x509.Extension[] {
   const { keyCertSign, cRLSign, digitalSignature } = x509.KeyUsageFlags;
   if (usage === 'ca') {
     return [

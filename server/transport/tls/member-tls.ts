@@ -4,14 +4,14 @@
  */
 import { join } from 'node:path';
 import type { SecureVersion } from 'node:tls';
-import { openSslCiphers } from '../../config/cipher-suites.ts';
+import { toOpenSslCiphers } from '../../config/cipher-suites.ts';
 import type { Logger } from '../../config/log.ts';
-import { isSecureUrl, requestTo } from '../../config/socket-address.ts';
+import { isSecureUrl, resolveRequestTarget } from '../../config/socket-address.ts';
 import type { TlsFlags } from '../../config/tls-flags.ts';
 import type { TlsPaths } from './credentials.ts';
 import { openTlsFiles, type TlsFiles } from './files.ts';
 import type { TlsPolicy } from './policy.ts';
-import { selfSignedFiles } from './self-signed.ts';
+import { ensureSelfSignedFiles } from './self-signed.ts';
 import type { Tls } from './tls.ts';
 
 export type MemberTlsFlags = TlsFlags & {
@@ -30,10 +30,10 @@ export interface MemberTls {
 
 /** Rejects with a RosterError that names the unusable file. */
 export async function openMemberTls(flags: MemberTlsFlags, log: Logger): Promise<MemberTls> {
-  warnOfIgnoredFlags(flags, log);
-  const client = await openSide(flags, '', log);
+  warnAboutIgnoredFlags(flags, log);
+  const client = await openEndpointTls(flags, '', log);
   try {
-    const peer = await openSide(flags, 'peer-', log);
+    const peer = await openEndpointTls(flags, 'peer-', log);
     return {
       client: client?.tls,
       peer: peer?.tls,
@@ -48,22 +48,26 @@ export async function openMemberTls(flags: MemberTlsFlags, log: Logger): Promise
   }
 }
 
-async function openSide(flags: MemberTlsFlags, prefix: '' | 'peer-', log: Logger): Promise<TlsFiles | undefined> {
-  const paths = pathsOf(flags, prefix);
+async function openEndpointTls(
+  flags: MemberTlsFlags,
+  prefix: '' | 'peer-',
+  log: Logger,
+): Promise<TlsFiles | undefined> {
+  const paths = pathsFromFlags(flags, prefix);
   const urls = flags[prefix === '' ? 'listen-client-urls' : 'listen-peer-urls'];
   const secure = urls.some(isSecureUrl);
   const automatic = flags[`${prefix}auto-tls`] && paths.certFile === '' && secure;
   if (automatic) {
-    const made = await selfSigned(flags, prefix, urls, log);
-    return openTlsFiles({ ...paths, ...made }, { ...policyOf(flags, prefix), selfSigned: true }, log);
+    const generated = await ensureAutoTlsFiles(flags, prefix, urls, log);
+    return openTlsFiles({ ...paths, ...generated }, { ...policyFromFlags(flags, prefix), selfSigned: true }, log);
   }
   if (Object.values(paths).every((path) => path === '')) return undefined;
   // These flags have no effect unless a client URL uses TLS, because members are dialed with the peer flags.
   if (prefix === '' && !secure) return undefined;
-  return openTlsFiles(paths, policyOf(flags, prefix), log);
+  return openTlsFiles(paths, policyFromFlags(flags, prefix), log);
 }
 
-function pathsOf(flags: MemberTlsFlags, prefix: '' | 'peer-'): TlsPaths {
+function pathsFromFlags(flags: MemberTlsFlags, prefix: '' | 'peer-'): TlsPaths {
   return {
     certFile: flags[`${prefix}cert-file`],
     keyFile: flags[`${prefix}key-file`],
@@ -74,9 +78,9 @@ function pathsOf(flags: MemberTlsFlags, prefix: '' | 'peer-'): TlsPaths {
   };
 }
 
-function policyOf(flags: MemberTlsFlags, prefix: '' | 'peer-'): Partial<TlsPolicy> {
-  const version = (value: string, otherwise: SecureVersion): SecureVersion =>
-    value === '' ? otherwise : value === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3';
+function policyFromFlags(flags: MemberTlsFlags, prefix: '' | 'peer-'): Partial<TlsPolicy> {
+  const parseVersion = (value: string, fallback: SecureVersion): SecureVersion =>
+    value === '' ? fallback : value === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3';
   const peer = prefix === 'peer-';
   return {
     // As in etcd, a trusted CA file alone already requires client certificates.
@@ -85,22 +89,22 @@ function policyOf(flags: MemberTlsFlags, prefix: '' | 'peer-'): Partial<TlsPolic
     allowedCn: peer ? flags['peer-cert-allowed-cn'] : [],
     allowedHostname: flags[peer ? 'peer-cert-allowed-hostname' : 'client-cert-allowed-hostname'],
     checkAddress: peer && !flags['peer-skip-client-san-verification'],
-    minVersion: version(flags['tls-min-version'], 'TLSv1.2'),
-    maxVersion: version(flags['tls-max-version'], 'TLSv1.3'),
-    ciphers: openSslCiphers(flags['cipher-suites']),
+    minVersion: parseVersion(flags['tls-min-version'], 'TLSv1.2'),
+    maxVersion: parseVersion(flags['tls-max-version'], 'TLSv1.3'),
+    ciphers: toOpenSslCiphers(flags['cipher-suites']),
   };
 }
 
-async function selfSigned(
+async function ensureAutoTlsFiles(
   flags: MemberTlsFlags,
   prefix: '' | 'peer-',
   urls: readonly string[],
   log: Logger,
 ): Promise<Pick<TlsPaths, 'certFile' | 'keyFile'>> {
-  const folder = join(flags['data-dir'], 'fixtures', prefix === '' ? 'client' : 'peer');
-  const hosts = [...new Set(urls.map((url) => requestTo(url, '/').url.hostname.replace(/^\[|\]$/g, '')))];
-  const { certFile, keyFile, madeUntil } = await selfSignedFiles(
-    folder,
+  const directory = join(flags['data-dir'], 'fixtures', prefix === '' ? 'client' : 'peer');
+  const hosts = [...new Set(urls.map((url) => resolveRequestTarget(url, '/').url.hostname.replace(/^\[|\]$/g, '')))];
+  const { certFile, keyFile, madeUntil } = await ensureSelfSignedFiles(
+    directory,
     hosts,
     flags['self-signed-cert-validity'],
     Date.now(),
@@ -110,7 +114,7 @@ async function selfSigned(
 }
 
 /** Warns about security flags that have no effect. */
-function warnOfIgnoredFlags(flags: MemberTlsFlags, log: Logger): void {
+function warnAboutIgnoredFlags(flags: MemberTlsFlags, log: Logger): void {
   if (flags['client-cert-file'] !== '') {
     log.info('--client-cert-file and --client-key-file have no effect: the JSON gateway is built into the server');
   }
@@ -119,7 +123,7 @@ function warnOfIgnoredFlags(flags: MemberTlsFlags, log: Logger): void {
     if (flags[`${prefix}auto-tls`] && flags[`${prefix}cert-file`] !== '') {
       log.warn(`ignoring --${prefix}auto-tls because --${prefix}cert-file is set`);
     }
-    for (const url of flags[`listen-${side}-urls`].filter((one) => !isSecureUrl(one))) {
+    for (const url of flags[`listen-${side}-urls`].filter((candidate) => !isSecureUrl(candidate))) {
       const ignored = [`${prefix}cert-file`, `${prefix}client-cert-auth`, `${prefix}auto-tls`] as const;
       const given = ignored.filter((name) => flags[name] !== '' && flags[name] !== false);
       if (given.length > 0) log.warn({ url }, `ignoring --${given.join(', --')} for a URL that does not use TLS`);

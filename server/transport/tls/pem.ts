@@ -4,7 +4,7 @@
  * Returns the decoded contents of all blocks with `label`, in order. Throws a plain Error that identifies the invalid
  * block.
  */
-export function pemBlocks(text: string, label: string): Buffer[] {
+export function parsePemBlocks(text: string, label: string): Buffer[] {
   const begin = `-----BEGIN ${label}-----`;
   const end = `-----END ${label}-----`;
   const blocks: Buffer[] = [];
@@ -13,8 +13,8 @@ export function pemBlocks(text: string, label: string): Buffer[] {
     const endAt = text.indexOf(end, bodyAt);
     const nextAt = text.indexOf(begin, bodyAt);
     const body = text.slice(bodyAt, endAt).replace(/\s+/g, '');
-    const cut = endAt < 0 || (nextAt >= 0 && nextAt < endAt);
-    if (cut || !/^[A-Za-z0-9+/]+={0,2}$/.test(body)) {
+    const isTruncated = endAt < 0 || (nextAt >= 0 && nextAt < endAt);
+    if (isTruncated || !/^[A-Za-z0-9+/]+={0,2}$/.test(body)) {
       throw new Error(`PEM block ${blocks.length + 1} (${label}) is incomplete or malformed`);
     }
     blocks.push(Buffer.from(body, 'base64'));

@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../../config/log.ts';
 
-export interface Refusal {
+export interface ConnectionRejection {
   readonly remote: string;
   readonly reason: string;
   /** From the client's certificate, if it presented one. */
@@ -24,13 +24,13 @@ export const PAIRS_MAX = 256;
  */
 export const LINES_MAX = 100;
 
-export class RefusalLog {
+export class RejectionLog {
   readonly #log: Logger;
   readonly #message: string;
   readonly #nowMs: () => number;
   /** Last log time and number of occurrences since then, keyed by reason and address. */
   readonly #pairs = new Map<string, { loggedMs: number; since: number }>();
-  #intervalMs = Number.NEGATIVE_INFINITY;
+  #intervalStartMs = Number.NEGATIVE_INFINITY;
   #lines = 0;
   #suppressed = 0;
 
@@ -41,21 +41,21 @@ export class RefusalLog {
     this.#nowMs = nowMs;
   }
 
-  add(refusal: Refusal): void {
-    const { harmless = false, ...fields } = refusal;
+  add(rejection: ConnectionRejection): void {
+    const { harmless = false, ...fields } = rejection;
     if (harmless) {
       this.#log.debug(fields, this.#message);
       return;
     }
     const nowMs = this.#nowMs();
-    const key = `${refusal.remote} ${refusal.reason}`;
+    const key = `${rejection.remote} ${rejection.reason}`;
     const known = this.#pairs.get(key);
     if (known !== undefined && nowMs - known.loggedMs < REPEAT_INTERVAL_MS) {
       known.since++;
       return;
     }
-    if (nowMs - this.#intervalMs >= REPEAT_INTERVAL_MS) {
-      this.#intervalMs = nowMs;
+    if (nowMs - this.#intervalStartMs >= REPEAT_INTERVAL_MS) {
+      this.#intervalStartMs = nowMs;
       this.#lines = 0;
     }
     if (this.#lines >= LINES_MAX) {

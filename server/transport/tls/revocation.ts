@@ -2,8 +2,8 @@
  * Certificate revocation lists (RFC 5280 section 5). As in etcd, the file is trusted and its signature is not checked.
  * An outdated list is still enforced, because revoked certificates would otherwise be accepted.
  */
-import { type Element, elements, readElement, readTime, Tag } from './der.ts';
-import { pemBlocks } from './pem.ts';
+import { type Element, readElement, readElements, readTime, Tag } from './der.ts';
+import { parsePemBlocks } from './pem.ts';
 
 export interface Revocations {
   /** Returns true if the DER-encoded certificate is on one of its issuer's lists. */
@@ -20,39 +20,39 @@ const VERSION_TAG = 0xa0;
  */
 export function readRevocations(bytes: Buffer): Revocations {
   const text = bytes.toString('latin1');
-  const lists = text.includes('-----BEGIN ') ? pemBlocks(text, 'X509 CRL') : [bytes];
+  const lists = text.includes('-----BEGIN ') ? parsePemBlocks(text, 'X509 CRL') : [bytes];
   if (lists.length === 0) throw new Error('no X509 CRL block found');
   const revoked = new Set<string>();
   let nextUpdateMs = Number.POSITIVE_INFINITY;
   for (const list of lists) nextUpdateMs = Math.min(nextUpdateMs, addList(list, revoked));
-  return { nextUpdateMs, has: (certificate) => revoked.has(identityOf(certificate)) };
+  return { nextUpdateMs, has: (certificate) => revoked.has(readCertificateId(certificate)) };
 }
 
 /** TBSCertList: version?, signature, issuer, thisUpdate, nextUpdate?, revokedCertificates?, extensions?. */
 function addList(list: Buffer, revoked: Set<string>): number {
-  const [version, ...rest] = elements(readElement(readElement(list).body).body);
+  const [version, ...rest] = readElements(readElement(readElement(list).body).body);
   const fields = version?.tag === Tag.INTEGER ? rest : [version, ...rest];
   const [, issuer, thisUpdate, ...optional] = fields;
   if (issuer?.tag !== Tag.SEQUENCE || thisUpdate === undefined || !isTime(thisUpdate)) {
     throw new Error('not a valid certificate revocation list');
   }
-  const name = nameKey(issuer);
+  const name = normalizeName(issuer);
   const next = optional[0] !== undefined && isTime(optional[0]) ? optional.shift() : undefined;
   if (optional[0]?.tag === Tag.SEQUENCE) {
-    for (const entry of elements(optional[0].body)) revoked.add(key(name, readElement(entry.body)));
+    for (const entry of readElements(optional[0].body)) revoked.add(formatCertificateId(name, readElement(entry.body)));
   }
   return next === undefined ? Number.POSITIVE_INFINITY : readTime(next);
 }
 
 /** TBSCertificate: [0] version?, serialNumber, signature, issuer, ... */
-function identityOf(certificate: Buffer): string {
-  const fields = elements(readElement(readElement(certificate).body).body);
+function readCertificateId(certificate: Buffer): string {
+  const fields = readElements(readElement(readElement(certificate).body).body);
   const [serial, , issuer] = fields[0]?.tag === VERSION_TAG ? fields.slice(1) : fields;
   if (serial === undefined || issuer === undefined) throw new Error('not a valid certificate');
-  return key(nameKey(issuer), serial);
+  return formatCertificateId(normalizeName(issuer), serial);
 }
 
-function key(issuer: string, serial: Element): string {
+function formatCertificateId(issuer: string, serial: Element): string {
   return `${serial.body.toString('hex')} ${issuer}`;
 }
 
@@ -60,11 +60,11 @@ function key(issuer: string, serial: Element): string {
  * Serial numbers are only unique per issuer. The certificate and the list may encode the issuer name differently, so
  * names are compared as text, ignoring case and repeated spaces (RFC 5280 section 7.1).
  */
-function nameKey(name: Element): string {
+function normalizeName(name: Element): string {
   const parts: string[] = [];
-  for (const set of elements(name.body)) {
-    for (const pair of elements(set.body)) {
-      const [type, value] = elements(pair.body);
+  for (const set of readElements(name.body)) {
+    for (const pair of readElements(set.body)) {
+      const [type, value] = readElements(pair.body);
       if (type === undefined || value === undefined) throw new Error('the issuer name has an attribute with no value');
       const text =
         value.tag === Tag.BMP_STRING ? Buffer.from(value.body).swap16().toString('utf16le') : value.body.toString();

@@ -22,7 +22,11 @@ export interface SelfSignedFiles {
 }
 
 /** Creates a certificate for these DNS names and IP addresses, usable by servers and clients. */
-export async function makeSelfSigned(hosts: readonly string[], validityYears: number, nowMs: number): Promise<KeyPair> {
+export async function createSelfSigned(
+  hosts: readonly string[],
+  validityYears: number,
+  nowMs: number,
+): Promise<KeyPair> {
   const { issueCertificate } = await import('./issue.ts');
   const usage = ['serverAuth', 'clientAuth'] as const;
   return issueCertificate({ subject: { O: 'roster' }, usage, hosts, days: validityYears * 365 }, undefined, nowMs);
@@ -32,23 +36,23 @@ export async function makeSelfSigned(hosts: readonly string[], validityYears: nu
  * Returns the certificate and key files in `directory`, creating them if they are missing or unusable. Throws a
  * RosterError if they cannot be written.
  */
-export async function selfSignedFiles(
-  folder: string,
+export async function ensureSelfSignedFiles(
+  directory: string,
   hosts: readonly string[],
   validityYears: number,
   nowMs: number,
 ): Promise<SelfSignedFiles> {
-  const certFile = resolve(join(folder, 'cert.pem'));
-  const keyFile = resolve(join(folder, 'key.pem'));
+  const certFile = resolve(join(directory, 'cert.pem'));
+  const keyFile = resolve(join(directory, 'key.pem'));
   if (isUsable(certFile, keyFile, hosts, nowMs)) return { certFile, keyFile };
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    const { cert, key } = await makeSelfSigned(hosts, validityYears, nowMs);
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    const { cert, key } = await createSelfSigned(hosts, validityYears, nowMs);
     replaceFileSync(keyFile, key, 0o600);
     replaceFileSync(certFile, cert, 0o600);
     return { certFile, keyFile, madeUntil: new Date(new X509Certificate(cert).validTo) };
   } catch (error) {
-    const text = `cannot create a self-signed certificate in ${folder}: ${(error as Error).message}`;
+    const text = `cannot create a self-signed certificate in ${directory}: ${(error as Error).message}`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });
   }
 }
@@ -57,10 +61,10 @@ function isUsable(certFile: string, keyFile: string, hosts: readonly string[], n
   if (!existsSync(certFile) || !existsSync(keyFile)) return false;
   try {
     const certificate = new X509Certificate(readFileSync(certFile));
-    const fits = hosts.every((host) =>
+    const coversHosts = hosts.every((host) =>
       isIP(host) === 0 ? certificate.checkHost(host) !== undefined : certificate.checkIP(host) !== undefined,
     );
-    return fits && Date.parse(certificate.validTo) - nowMs > RENEW_BEFORE_MS;
+    return coversHosts && Date.parse(certificate.validTo) - nowMs > RENEW_BEFORE_MS;
   } catch {
     return false;
   }

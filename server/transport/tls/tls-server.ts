@@ -5,9 +5,9 @@
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
-import { addressRejection } from './address-check.ts';
-import { clientRejection, readClientCertificate } from './certificate-check.ts';
-import type { Refusal } from './refusals.ts';
+import { checkPeerAddress } from './address-check.ts';
+import { checkClientCertificate, readClientCertificate } from './certificate-check.ts';
+import type { ConnectionRejection } from './refusals.ts';
 import type { Tls } from './tls.ts';
 
 export interface HandshakeLimits {
@@ -28,13 +28,13 @@ export interface TlsServerOptions {
   readonly alpnProtocols?: string[];
   /** Called after the handshake if the client may connect. */
   readonly onSecure: (socket: TLSSocket) => void;
-  readonly onRefused: (refusal: Refusal) => void;
+  readonly onRefused: (refusal: ConnectionRejection) => void;
 }
 
 /** Creates the server without starting to listen. Throws Node's error if the certificate is unusable. */
 export function createTlsServer(options: TlsServerOptions): Server {
   const { tls, limits, alpnProtocols } = options;
-  const handshakes = new Handshakes(limits);
+  const handshakes = new HandshakeTracker(limits);
   const server = createServer(
     {
       ...tls.serverOptions(),
@@ -45,16 +45,16 @@ export function createTlsServer(options: TlsServerOptions): Server {
     (socket) => {
       // Without a listener, any later error (such as a reset) would crash the process.
       socket.on('error', () => socket.destroy());
-      checkClient(socket, options, () => handshakes.over(socket));
+      checkClient(socket, options, () => handshakes.finish(socket));
     },
   );
   // This event delivers raw sockets, before the handshake starts.
   server.prependListener('connection', (socket: Socket) => {
-    const remote = addressOf(socket);
+    const remote = getRemoteAddress(socket);
     if (!handshakes.begin(socket)) options.onRefused({ remote, reason: 'too many concurrent TLS handshakes' });
   });
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
-    options.onRefused({ remote: addressOf(socket), ...handshakeReason(error, limits, tls) });
+    options.onRefused({ remote: getRemoteAddress(socket), ...describeHandshakeError(error, limits, tls) });
     socket.destroy();
   });
   const stop = tls.onReplace(() => server.setSecureContext(tls.serverOptions()));
@@ -62,45 +62,50 @@ export function createTlsServer(options: TlsServerOptions): Server {
   return server;
 }
 
-function checkClient(socket: TLSSocket, { tls, onSecure, onRefused }: TlsServerOptions, over: () => void): void {
+function checkClient(socket: TLSSocket, { tls, onSecure, onRefused }: TlsServerOptions, onDone: () => void): void {
   // Read now, because a destroyed socket has no address.
-  const remote = addressOf(socket);
+  const remote = getRemoteAddress(socket);
   const certificate = readClientCertificate(socket, tls);
   const settle = (reason: string | undefined): void => {
-    over();
+    onDone();
     if (reason === undefined) {
       if (!socket.destroyed) onSecure(socket);
       return;
     }
-    onRefused({ remote, reason, ...describe(certificate) });
+    onRefused({ remote, reason, ...describeCertificate(certificate) });
     socket.destroy();
   };
-  const reason = clientRejection(socket, certificate, tls);
+  const reason = checkClientCertificate(socket, certificate, tls);
   if (reason !== undefined || !tls.policy.checkAddress || certificate === undefined) settle(reason);
-  else void addressRejection(remote, certificate).then(settle);
+  else void checkPeerAddress(remote, certificate).then(settle);
 }
 
-function describe(certificate: Partial<ReturnType<TLSSocket['getPeerCertificate']>> | undefined): Partial<Refusal> {
+function describeCertificate(
+  certificate: Partial<ReturnType<TLSSocket['getPeerCertificate']>> | undefined,
+): Partial<ConnectionRejection> {
   const { subject, issuer } = certificate ?? {};
-  return { ...(subject && { subject: nameText(subject) }), ...(issuer && { issuer: nameText(issuer) }) };
+  return {
+    ...(subject && { subject: formatDistinguishedName(subject) }),
+    ...(issuer && { issuer: formatDistinguishedName(issuer) }),
+  };
 }
 
-function nameText(name: object): string {
+function formatDistinguishedName(name: object): string {
   return Object.entries(name)
     .map(([type, value]) => `${type}=${String(value)}`)
     .join(', ');
 }
 
-function addressOf(socket: Socket): string {
+function getRemoteAddress(socket: Socket): string {
   return socket.remoteAddress ?? 'unknown';
 }
 
 /** Describes an OpenSSL or Node error code for a failed handshake. */
-function handshakeReason(
+function describeHandshakeError(
   error: NodeJS.ErrnoException,
   limits: HandshakeLimits,
   tls: Tls,
-): Pick<Refusal, 'reason' | 'harmless'> {
+): Pick<ConnectionRejection, 'reason' | 'harmless'> {
   // OpenSSL 3.2 renamed the SSLv3 alerts.
   const code = error.code?.replace('SSL/TLS_ALERT', 'SSLV3_ALERT');
   switch (code) {
@@ -121,13 +126,13 @@ function handshakeReason(
     // Go clients send this alert for every kind of certificate problem.
     case 'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE':
     case 'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED':
-      return { reason: `the client rejected this member's certificate: ${certificateFault(tls, code)}` };
+      return { reason: `the client rejected this member's certificate: ${diagnoseCertificate(tls, code)}` };
     default:
       return { reason: `the TLS handshake failed: ${(error as { reason?: string }).reason ?? error.message}` };
   }
 }
 
-function certificateFault({ credentials: { own } }: Tls, code: string): string {
+function diagnoseCertificate({ credentials: { own } }: Tls, code: string): string {
   const { validFrom, validTo } = own === undefined ? {} : new X509Certificate(own.cert);
   if (validTo !== undefined && Date.parse(validTo) < Date.now()) {
     return `it expired on ${validTo}. Replace the certificate file; no restart is needed`;
@@ -142,7 +147,7 @@ function certificateFault({ credentials: { own } }: Tls, code: string): string {
  * Tracks handshakes in progress, oldest first. They are keyed by remote address, which a TLS socket shares with its
  * underlying raw socket.
  */
-class Handshakes {
+class HandshakeTracker {
   readonly #limits: HandshakeLimits;
   readonly #open = new Map<string, { socket: Socket; startedMs: number }>();
 
@@ -163,7 +168,7 @@ class Handshakes {
       this.#open.delete(key);
       oldest.socket.destroy();
     }
-    const key = keyOf(socket);
+    const key = toSocketKey(socket);
     const handshake = { socket, startedMs: nowMs };
     this.#open.set(key, handshake);
     socket.once('close', () => {
@@ -172,11 +177,11 @@ class Handshakes {
     return true;
   }
 
-  over(socket: TLSSocket): void {
-    this.#open.delete(keyOf(socket));
+  finish(socket: TLSSocket): void {
+    this.#open.delete(toSocketKey(socket));
   }
 }
 
-function keyOf(socket: Socket): string {
+function toSocketKey(socket: Socket): string {
   return `${socket.remoteAddress} ${socket.remotePort}`;
 }

@@ -4,8 +4,8 @@
  */
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate, TlsOptions } from 'node:tls';
-import { trustOptions } from '../../../lib/host/trust-anchors.ts';
-import { serverRejection } from './certificate-check.ts';
+import { buildTrustOptions } from '../../../lib/host/trust-anchors.ts';
+import { checkServerCertificate } from './certificate-check.ts';
 import type { Credentials } from './credentials.ts';
 import { DEFAULT_POLICY, type TlsPolicy } from './policy.ts';
 
@@ -14,7 +14,7 @@ export class Tls {
   #credentials: Credentials;
   readonly #listeners = new Set<() => void>();
   /** The reason the changed files could not be loaded, or undefined if the current files are in use. */
-  unusable: string | undefined;
+  reloadError: string | undefined;
 
   constructor(policy: Partial<TlsPolicy>, credentials: Credentials) {
     this.policy = { ...DEFAULT_POLICY, ...policy };
@@ -45,7 +45,7 @@ export class Tls {
     const { own } = this.#credentials;
     return {
       ...(own === undefined ? {} : { cert: own.cert, key: own.key }),
-      ...this.#common(),
+      ...this.#commonOptions(),
       requestCert: this.policy.demandCertificate,
       // Node would drop the connection without logging a reason; tls-server.ts rejects unauthorized clients.
       rejectUnauthorized: false,
@@ -60,20 +60,20 @@ export class Tls {
     const { own, dial = own } = this.#credentials;
     return {
       ...(dial === undefined ? {} : { cert: dial.cert, key: dial.key }),
-      ...this.#common(),
+      ...this.#commonOptions(),
       rejectUnauthorized: !this.policy.selfSigned,
       checkServerIdentity: (host: string, certificate: PeerCertificate) =>
-        this.policy.selfSigned ? undefined : serverRejection(host, certificate, this),
+        this.policy.selfSigned ? undefined : checkServerCertificate(host, certificate, this),
     };
   }
 
-  #common(): Pick<ConnectionOptions, 'ca' | 'minVersion' | 'maxVersion' | 'ciphers'> {
+  #commonOptions(): Pick<ConnectionOptions, 'ca' | 'minVersion' | 'maxVersion' | 'ciphers'> {
     const { minVersion, maxVersion, ciphers } = this.policy;
     const { ca } = this.#credentials;
     return {
       minVersion,
       maxVersion,
-      ...(ca === undefined ? {} : trustOptions(ca.join(''))),
+      ...(ca === undefined ? {} : buildTrustOptions(ca.join(''))),
       ...(ciphers === undefined ? {} : { ciphers }),
     };
   }

@@ -4,7 +4,7 @@
  */
 
 import {
-  cancelled,
+  canceledError,
   type Duplex,
   type Endpoint,
   type RequestMetadata,
@@ -13,10 +13,10 @@ import {
 } from '../../../client/transport/endpoint.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { ResponseBudget } from '../../../client/transport/grpc/response-budget.ts';
-import { LastingStream, type StreamOwner } from '../../../client/transport/persistent-stream.ts';
+import { PersistentStream, type StreamOwner } from '../../../client/transport/persistent-stream.ts';
 import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import type { Callable } from '../../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../../core/rpc/rpc.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 
 export interface UpstreamOptions {
@@ -55,7 +55,7 @@ export class Upstream {
 
   /** Rejects with a RosterError: either the upstream error or UNAVAILABLE. */
   async call<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     request: Req,
     { metadata = {}, signal, timeoutMs = Number.POSITIVE_INFINITY }: UpstreamCall = {},
   ): Promise<Res> {
@@ -63,42 +63,42 @@ export class Upstream {
     const deadline = started + timeoutMs;
     const backoff = new Backoff();
     for (;;) {
-      const endpoint = await this.#endpoints.connected(Math.min(deadline, started + this.#dialTimeoutMs), signal);
+      const endpoint = await this.#endpoints.connect(Math.min(deadline, started + this.#dialTimeoutMs), signal);
       try {
         return await endpoint.unary(method, request, deadline, signal, metadata);
       } catch (error) {
         if (!(error instanceof RosterError) || error.status !== GrpcStatus.UNAVAILABLE) throw error;
-        this.#endpoints.failed(endpoint);
-        const pause = backoff.next();
-        const mayRepeat = method.repeatable || wasUnhandled(error);
-        if (!mayRepeat || Date.now() + pause >= started + this.#dialTimeoutMs) throw error;
-        await sleep(pause, signal);
+        this.#endpoints.markFailed(endpoint);
+        const delayMs = backoff.next();
+        const canRetry = method.repeatable || wasUnhandled(error);
+        if (!canRetry || Date.now() + delayMs >= started + this.#dialTimeoutMs) throw error;
+        await sleep(delayMs, signal);
       }
     }
   }
 
   /** Opens a stream on a connected endpoint. Rejects with a RosterError. */
   async stream<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     { metadata = {}, signal }: UpstreamCall = {},
   ): Promise<UpstreamStream<Req, Res>> {
-    const endpoint = await this.#endpoints.connected(Date.now() + this.#dialTimeoutMs, signal);
-    if (signal?.aborted) throw cancelled(signal);
+    const endpoint = await this.#endpoints.connect(Date.now() + this.#dialTimeoutMs, signal);
+    if (signal?.aborted) throw canceledError(signal);
     return { stream: endpoint.stream(method, { metadata }), endpoint };
   }
 
   /** Creates a stream that reconnects after failures until its owner stops it. */
-  lasting<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+  openPersistentStream<Req extends object, Res extends object>(
+    method: ClientRpc<Req, Res>,
     owner: StreamOwner<Res>,
     options: StreamOptions,
-  ): LastingStream<Req, Res> {
-    return new LastingStream(this.#endpoints, method, owner, options);
+  ): PersistentStream<Req, Res> {
+    return new PersistentStream(this.#endpoints, method, owner, options);
   }
 
   /** Reports that a stream to `endpoint` failed so that the next call tries another endpoint first. */
-  failed(endpoint: Endpoint): void {
-    this.#endpoints.failed(endpoint);
+  markFailed(endpoint: Endpoint): void {
+    this.#endpoints.markFailed(endpoint);
   }
 
   close(): void {

@@ -20,7 +20,7 @@ afterAll(async () => {
 
 type AnyFunction = (...args: unknown[]) => unknown;
 /** Returns the error thrown by a call or, for a generator, by its first iteration. */
-const errorOf = async (call: () => unknown): Promise<unknown> => {
+const captureError = async (call: () => unknown): Promise<unknown> => {
   try {
     const result = await call();
     const { next } = (result ?? {}) as { next?: () => unknown };
@@ -29,18 +29,18 @@ const errorOf = async (call: () => unknown): Promise<unknown> => {
     return error;
   }
 };
-const refused = (text = '') => ({ name: 'RosterError', kind: 'refused', message: expect.stringContaining(text) });
+const rejectionWith = (text = '') => ({ name: 'RosterError', kind: 'refused', message: expect.stringContaining(text) });
 const isClass = (value: unknown) => /^class\b/.test(String(value));
 
 it('every exported function rejects missing arguments', async () => {
   /** These functions either need no arguments or are byte helpers with one obvious argument. */
-  const free = ['connect', 'byteStringToUtf8', 'fromByteString'];
+  const exempt = ['connect', 'byteStringToUtf8', 'fromByteString'];
   for (const [name, value] of Object.entries(rosterd)) {
-    if (typeof value !== 'function' || isClass(value) || free.includes(name)) continue;
+    if (typeof value !== 'function' || isClass(value) || exempt.includes(name)) continue;
     const call = value as AnyFunction;
-    expect([name, await errorOf(() => call())]).toEqual([name, expect.objectContaining(refused())]);
+    expect([name, await captureError(() => call())]).toEqual([name, expect.objectContaining(rejectionWith())]);
     if (call.length < 2) continue;
-    expect([name, await errorOf(() => call(client))]).toEqual([name, expect.objectContaining(refused())]);
+    expect([name, await captureError(() => call(client))]).toEqual([name, expect.objectContaining(rejectionWith())]);
   }
 });
 
@@ -48,7 +48,7 @@ it('every client method rejects missing arguments', async () => {
   for (const name of Object.getOwnPropertyNames(rosterd.RosterClient.prototype)) {
     if (name === 'constructor' || name === 'close') continue;
     const call = (Reflect.get(client, name) as AnyFunction).bind(client);
-    expect([name, await errorOf(() => call())]).toEqual([name, expect.objectContaining(refused())]);
+    expect([name, await captureError(() => call())]).toEqual([name, expect.objectContaining(rejectionWith())]);
   }
 });
 
@@ -65,5 +65,5 @@ it.each<[string, (any: Record<string, AnyFunction>, client: rosterd.RosterClient
   ['the options must be an object, not 60', (_, own) => own.put('a', '1', 60 as never)],
   ['size must be a positive integer, not 0', () => embedded.startCluster({ size: 0 })],
 ])('%s', async (text, call) => {
-  expect(await errorOf(() => call(rosterd as never, client))).toMatchObject(refused(text));
+  expect(await captureError(() => call(rosterd as never, client))).toMatchObject(rejectionWith(text));
 });

@@ -9,19 +9,19 @@ import * as embedded from '../../../server/programs/embedded/embedded.ts';
  * takes none. A new export fails the test until it is listed, so its options cannot go unchecked.
  */
 type Call = (options: object) => unknown;
-const NONE = 'takes no options';
+const NO_OPTIONS = 'takes no options';
 /** The low-level byte client is used by Roster's own commands and is typed by etcd's protobuf messages. */
-const BYTES = 'belongs to the client for bytes';
+const BYTE_CLIENT = 'belongs to the client for bytes';
 
 let node: embedded.EmbeddedNode;
 let client: rosterd.RosterClient<rosterd.Client>;
-let page: browser.BrowserClient;
+let browserClient: browser.BrowserClient;
 const warnings: string[] = [];
 
 beforeAll(async () => {
   node = await embedded.startNode();
   client = rosterd.connect(node.endpoint);
-  page = browser.connect(`http://${node.endpoint}`);
+  browserClient = browser.connect(`http://${node.endpoint}`);
   vi.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(String(text)));
 });
 afterEach(() => void warnings.splice(0));
@@ -31,25 +31,25 @@ afterAll(async () => {
   await node?.stop();
 });
 
-const job = async () => {
+const takeJob = async () => {
   const queue = new rosterd.WorkQueue(client, 'jobs');
   await queue.put('a');
   return queue.take();
 };
 const ONE_LINE_FILE = fileURLToPath(new URL('password.txt', import.meta.url));
-const fill = { port: 1, address: '10.0.0.1', id: 'a' };
+const instanceDefaults = { port: 1, address: '10.0.0.1', id: 'a' };
 
-const exported: Record<string, Call | string> = {
-  byteStringToUtf8: NONE,
-  fromByteString: NONE,
-  keyBytes: NONE,
-  prefixRange: NONE,
-  Client: BYTES,
-  RosterError: NONE,
-  RosterClient: NONE,
+const clientCalls: Record<string, Call | string> = {
+  byteStringToUtf8: NO_OPTIONS,
+  fromByteString: NO_OPTIONS,
+  keyBytes: NO_OPTIONS,
+  prefixRange: NO_OPTIONS,
+  Client: BYTE_CLIENT,
+  RosterError: NO_OPTIONS,
+  RosterClient: NO_OPTIONS,
   connect: (options) => rosterd.connect({ ...options }).close(),
   key: (options) => rosterd.key('a').put('1', options),
-  prefix: NONE,
+  prefix: NO_OPTIONS,
   readTlsFiles: (options) => rosterd.readTlsFiles({}, options),
   readPasswordFile: (options) => rosterd.readPasswordFile(ONE_LINE_FILE, options),
   acquireLock: (options) => rosterd.acquireLock(client, 'a', options).then((lock) => lock.release()),
@@ -60,11 +60,11 @@ const exported: Record<string, Call | string> = {
   campaign: (options) => rosterd.campaign(client, 'b', 'c', options).then((office) => office.resign()),
   lead: (options) => rosterd.lead(client, 'b', 'c', async () => {}, options),
   leaderOf: (options) => rosterd.leaderOf(client, 'b', options),
-  observe: NONE,
+  observe: NO_OPTIONS,
   meet: (options) => rosterd.meet(client, 'd', 1, options).then((participant) => participant.leave()),
   atomically: (options) => rosterd.atomically(client, async () => {}, options),
   publish: (options) => rosterd.publish(client, 'e', 'f', options),
-  subscribe: NONE,
+  subscribe: NO_OPTIONS,
   'Gate.shut': (options) => new rosterd.Gate(client, 'g').shut(options),
   'Gate.open': (options) => new rosterd.Gate(client, 'g').open(options),
   'Gate.pass': (options) => new rosterd.Gate(client, 'h').pass(options),
@@ -77,7 +77,7 @@ const exported: Record<string, Call | string> = {
   'WorkQueue.put': (options) => new rosterd.WorkQueue(client, 'l').put('m', options),
   'WorkQueue.take': async (options) => (await new rosterd.WorkQueue(client, 'l').take(options)).done(),
   'WorkQueue.size': (options) => new rosterd.WorkQueue(client, 'l').size(options),
-  'WorkQueue.close': NONE,
+  'WorkQueue.close': NO_OPTIONS,
   'RosterClient.get': (options) => client.get('a', options),
   'RosterClient.getBytes': (options) => client.getBytes('a', options),
   'RosterClient.getEntry': (options) => client.getEntry('a', options),
@@ -94,35 +94,35 @@ const exported: Record<string, Call | string> = {
     expect(() => service.pick(options)).toThrow('no available instances');
   },
   'RosterClient.register': async (options) => {
-    const registration = await client.register('a', { ...fill, ...options });
+    const registration = await client.register('a', { ...instanceDefaults, ...options });
     await registration.update(options);
     await registration.close();
   },
   'RosterClient.keep': async (options) => (await client.keep('n', 'o', options)).close(),
   'RosterClient.lease': async (options) => (await client.lease(5, options)).revoke(),
-  'RosterClient.namespace': NONE,
-  'RosterClient.close': NONE,
+  'RosterClient.namespace': NO_OPTIONS,
+  'RosterClient.close': NO_OPTIONS,
   'proclaim and resign': async (options) => {
     const office = await rosterd.campaign(client, 'p', 'q');
     await office.proclaim('r', options);
     await office.resign();
   },
   'done and release': async (options) => {
-    await (await job()).release(options);
-    await (await job()).done(options);
+    await (await takeJob()).release(options);
+    await (await takeJob()).done(options);
   },
 };
-const inBrowser: Record<string, Call | string> = {
-  StoreError: NONE,
-  BrowserClient: NONE,
+const browserCalls: Record<string, Call | string> = {
+  StoreError: NO_OPTIONS,
+  BrowserClient: NO_OPTIONS,
   connect: (options) => browser.connect({ ...options }),
-  'BrowserClient.get': (options) => page.get('a', options),
-  'BrowserClient.getEntry': (options) => page.getEntry('a', options),
-  'BrowserClient.put': (options) => page.put('a', '1', options),
-  'BrowserClient.delete': (options) => page.delete('a', options),
-  'BrowserClient.list': (options) => page.list('a', options).next(),
-  'BrowserClient.history': (options) => page.history('a', options).next(),
-  'BrowserClient.watch': (options) => page.watch('a', options).return(undefined),
+  'BrowserClient.get': (options) => browserClient.get('a', options),
+  'BrowserClient.getEntry': (options) => browserClient.getEntry('a', options),
+  'BrowserClient.put': (options) => browserClient.put('a', '1', options),
+  'BrowserClient.delete': (options) => browserClient.delete('a', options),
+  'BrowserClient.list': (options) => browserClient.list('a', options).next(),
+  'BrowserClient.history': (options) => browserClient.history('a', options).next(),
+  'BrowserClient.watch': (options) => browserClient.watch('a', options).return(undefined),
 };
 const embeddedCalls: Record<string, Call | string> = {
   startNode: async (options) => (await embedded.startNode(options)).stop(),
@@ -130,7 +130,7 @@ const embeddedCalls: Record<string, Call | string> = {
 };
 
 /** Lists a module's functions and class methods, excluding the methods of the byte client. */
-function functionsOf(module: object): string[] {
+function listFunctions(module: object): string[] {
   return Object.entries(module).flatMap(([name, value]) => {
     if (typeof value !== 'function') return [];
     if (name === 'Client' || !/^class\b/.test(String(value))) return [name];
@@ -142,13 +142,13 @@ function functionsOf(module: object): string[] {
 }
 
 describe.each([
-  ['rosterd', rosterd, exported],
-  ['rosterd/browser', browser, inBrowser],
+  ['rosterd', rosterd, clientCalls],
+  ['rosterd/browser', browser, browserCalls],
   ['rosterd/embedded', embedded, embeddedCalls],
 ] as const)('%s options', (_, module, table) => {
   it('are covered for every function and method', () => {
     const errors = ['RosterError.kind'];
-    expect(functionsOf(module).filter((name) => !(name in table) && !errors.includes(name))).toEqual([]);
+    expect(listFunctions(module).filter((name) => !(name in table) && !errors.includes(name))).toEqual([]);
   });
 
   const calls = Object.entries(table).filter((entry): entry is [string, Call] => typeof entry[1] === 'function');
@@ -159,7 +159,7 @@ describe.each([
 });
 
 describe('a misnamed option', () => {
-  const refused = async (work: () => unknown, text: string) => {
+  const expectRejection = async (work: () => unknown, text: string) => {
     const error = await Promise.resolve()
       .then(work)
       .catch((reason: unknown) => reason);
@@ -168,20 +168,29 @@ describe('a misnamed option', () => {
   const put = (options: object) => () => client.put('x', '1', options);
 
   it('is rejected if ignoring it would write the wrong data', async () => {
-    await refused(put({ ttlSeconds: 5 }), 'put has no option "ttlSeconds"; use ttl');
-    await refused(put({ leaseId: 5n }), 'put has no option "leaseId"; use lease');
-    await refused(put({ ifrevision: 0 }), 'put has no option "ifrevision"; use ifRevision');
-    await refused(() => client.delete('x', { prefx: true } as object), 'delete has no option "prefx"; use prefix');
+    await expectRejection(put({ ttlSeconds: 5 }), 'put has no option "ttlSeconds"; use ttl');
+    await expectRejection(put({ leaseId: 5n }), 'put has no option "leaseId"; use lease');
+    await expectRejection(put({ ifrevision: 0 }), 'put has no option "ifrevision"; use ifRevision');
+    await expectRejection(
+      () => client.delete('x', { prefx: true } as object),
+      'delete has no option "prefx"; use prefix',
+    );
     const then = Object.fromEntries([['then', [rosterd.key('x').put('1')]]]);
-    await refused(() => client.transaction(then), 'transaction has no option "then"; use do');
-    await refused(
+    await expectRejection(() => client.transaction(then), 'transaction has no option "then"; use do');
+    await expectRejection(
       () => rosterd.connect({ endpoint: 'a:1' } as object),
       'connect has no option "endpoint"; use endpoints',
     );
-    await refused(() => page.put('x', '1', { expires: 5, lease: 1n } as object), 'put has no option "lease"; use ttl');
+    await expectRejection(
+      () => browserClient.put('x', '1', { expires: 5, lease: 1n } as object),
+      'put has no option "lease"; use ttl',
+    );
     const bytes = client.etcd;
-    await refused(() => bytes.put('x', '1', { ttl: 5 } as object), 'put has no option "ttl"; use lease');
-    await refused(() => bytes.put('x', '1', { ifRevision: 0 } as object), 'put has no option "ifRevision"; use txn');
+    await expectRejection(() => bytes.put('x', '1', { ttl: 5 } as object), 'put has no option "ttl"; use lease');
+    await expectRejection(
+      () => bytes.put('x', '1', { ifRevision: 0 } as object),
+      'put has no option "ifRevision"; use txn',
+    );
     expect(await client.get('x')).toBeUndefined();
   });
 
@@ -207,14 +216,14 @@ describe('put', () => {
     expect(await leases()).toBe(before);
     await client.put('once', '2', { ifRevision: first });
     await expect(client.delete('once', { ifRevision: first })).rejects.toMatchObject(failed);
-    const kept = client.lease(60);
-    await client.put('promised', '1', { lease: kept });
-    const { id } = await kept;
-    for (const form of [id, await kept, id.toString(16), `0x${id.toString(16)}`]) {
+    const pendingLease = client.lease(60);
+    await client.put('promised', '1', { lease: pendingLease });
+    const { id } = await pendingLease;
+    for (const form of [id, await pendingLease, id.toString(16), `0x${id.toString(16)}`]) {
       await client.put('leased', '1', { lease: form });
       expect((await client.getEntry('leased'))?.lease).toBe(id);
     }
-    await (await kept).revoke();
+    await (await pendingLease).revoke();
     expect(await client.get('promised')).toBeUndefined();
     await expect(client.put('a', '1', { ttl: 5, lease: id })).rejects.toThrow('ttl and lease cannot be used together');
     await expect(client.put('a', '1', { ttl: 0 })).rejects.toThrow('ttl must be a positive whole number of seconds');

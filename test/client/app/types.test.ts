@@ -22,18 +22,18 @@ it.each([
   ['nodenext', 'nodenext'],
   ['esnext', 'bundler'],
 ])('a strict TypeScript program compiles against the package: %s, %s', (module, resolution) => {
-  const folder = mkdtempSync(join(tmpdir(), 'roster-types-'));
+  const directory = mkdtempSync(join(tmpdir(), 'roster-types-'));
   try {
-    mkdirSync(join(folder, 'node_modules'));
-    symlinkSync(PACKAGE, join(folder, 'node_modules', 'rosterd'));
-    symlinkSync(join(PACKAGE, 'node_modules', '@types'), join(folder, 'node_modules', '@types'));
-    writeFileSync(join(folder, 'program.mts'), PROGRAM);
+    mkdirSync(join(directory, 'node_modules'));
+    symlinkSync(PACKAGE, join(directory, 'node_modules', 'rosterd'));
+    symlinkSync(join(PACKAGE, 'node_modules', '@types'), join(directory, 'node_modules', '@types'));
+    writeFileSync(join(directory, 'program.mts'), PROGRAM);
     const flags = ['--noEmit', '--strict', '--target', 'es2022', '--module', module, '--moduleResolution', resolution];
     const compiler = join(PACKAGE, 'node_modules', '.bin', 'tsc');
-    const { stdout, status } = spawnSync(compiler, [...flags, 'program.mts'], { cwd: folder, encoding: 'utf8' });
+    const { stdout, status } = spawnSync(compiler, [...flags, 'program.mts'], { cwd: directory, encoding: 'utf8' });
     expect({ status, stdout }).toEqual({ status: 0, stdout: '' });
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });
 

@@ -18,9 +18,9 @@ describe.skipIf(path === undefined)('browser client on a cross-origin page', () 
   const modules = fileURLToPath(new URL('../../../dist/client/browser', import.meta.url));
   let store: RunningRoster;
   let browser: Browser;
-  let pages: Server;
+  let pageServer: Server;
   beforeAll(async () => {
-    pages = createServer((request, response) => {
+    pageServer = createServer((request, response) => {
       if (request.url === '/') response.setHeader('content-type', 'text/html').end(PAGE);
       else {
         response.setHeader('content-type', 'text/javascript');
@@ -30,18 +30,18 @@ describe.skipIf(path === undefined)('browser client on a cross-origin page', () 
         );
       }
     });
-    await new Promise<void>((resolve) => pages.listen(0, '127.0.0.1', resolve));
+    await new Promise<void>((resolve) => pageServer.listen(0, '127.0.0.1', resolve));
     [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
   });
   afterAll(async () => {
     await browser?.close();
     await store?.stop();
-    pages.closeAllConnections();
-    await new Promise((resolve) => pages.close(resolve));
+    pageServer.closeAllConnections();
+    await new Promise((resolve) => pageServer.close(resolve));
   });
 
   it('loads as an ES module without a build step', async () => {
-    const { page } = await openTab(browser, `http://127.0.0.1:${(pages.address() as AddressInfo).port}/`);
+    const { page } = await openTab(browser, `http://127.0.0.1:${(pageServer.address() as AddressInfo).port}/`);
     const seen = await page.evaluate(async (url) => {
       const { connect } = globalThis as unknown as typeof import('../../../client/browser/index.ts');
       const client = connect(url);

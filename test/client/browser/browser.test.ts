@@ -10,7 +10,7 @@ import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/
 
 /** The browser client also runs in Node.js, but Node.js 20 has no global WebSocket. */
 const scope = globalThis as { WebSocket?: unknown };
-const own = scope.WebSocket;
+const originalWebSocket = scope.WebSocket;
 
 describe('browser client', () => {
   let node: EmbeddedNode;
@@ -20,24 +20,24 @@ describe('browser client', () => {
   });
   afterAll(async () => {
     await node?.stop();
-    scope.WebSocket = own;
+    scope.WebSocket = originalWebSocket;
   });
-  const stops: AbortController[] = [];
+  const controllers: AbortController[] = [];
   afterEach(() => {
-    for (const stop of stops.splice(0)) stop.abort();
+    for (const stop of controllers.splice(0)) stop.abort();
   });
   const client = () => connect(`http://${node.endpoint}/`);
-  const stopped = () => {
+  const createController = () => {
     const stop = new AbortController();
-    stops.push(stop);
+    controllers.push(stop);
     return stop;
   };
-  const seen = (change: Change) =>
+  const formatChange = (change: Change) =>
     change.type === 'put' ? `${change.key}=${change.value}` : `${change.key} deleted${change.gap ? ' in a gap' : ''}`;
 
   it('records the author and reason, and reads them back', async () => {
     const store = connect({ url: `http://${node.endpoint}`, author: 'ann in the browser' });
-    const changes = store.watch('who/a', { authors: true, signal: stopped().signal });
+    const changes = store.watch('who/a', { authors: true, signal: createController().signal });
     const first = changes.next();
     await store.put('who/a', '1', { reason: 'größer' });
     const author = { time: expect.any(Date), name: 'ann in the browser', kind: 'claimed', reason: 'größer' };
@@ -98,8 +98,8 @@ describe('browser client', () => {
   it('watches changes in order, starting with the existing keys', async () => {
     const store = client();
     await store.put('watched/a', '1');
-    const changes = store.watch('watched/', { prefix: true, initial: true, signal: stopped().signal });
-    const next = async () => seen((await changes.next()).value as Change);
+    const changes = store.watch('watched/', { prefix: true, initial: true, signal: createController().signal });
+    const next = async () => formatChange((await changes.next()).value as Change);
     expect(await next()).toBe('watched/a=1');
     await store.put('watched/b', '2');
     await store.delete('watched/a');
@@ -113,35 +113,35 @@ describe('browser client', () => {
     await store.put('cut/a', '1');
     await store.put('cut/gone', '1');
     const sockets: WebSocket[] = [];
-    let refuses = false;
+    let isUnreachable = false;
     scope.WebSocket = class extends WebSocket {
       constructor(url: string, protocols: string[]) {
-        super(refuses ? 'ws://127.0.0.1:1' : url, protocols);
+        super(isUnreachable ? 'ws://127.0.0.1:1' : url, protocols);
         this.on('error', () => {});
         sockets.push(this);
       }
     };
-    const changes = store.watch('cut/', { prefix: true, initial: true, signal: stopped().signal });
-    const next = async () => seen((await changes.next()).value as Change);
+    const changes = store.watch('cut/', { prefix: true, initial: true, signal: createController().signal });
+    const next = async () => formatChange((await changes.next()).value as Change);
     expect([await next(), await next()]).toEqual(['cut/a=1', 'cut/gone=1']);
     const third = next();
     await expect.poll(() => sockets.at(-1)?.readyState).toBe(WebSocket.OPEN);
-    refuses = true;
+    isUnreachable = true;
     sockets.at(-1)!.terminate();
     await store.put('cut/a', '2');
-    refuses = false;
+    isUnreachable = false;
     expect(await third).toBe('cut/a=2');
 
     const fourth = next();
     await expect.poll(() => sockets.at(-1)?.readyState).toBe(WebSocket.OPEN);
-    refuses = true;
+    isUnreachable = true;
     sockets.at(-1)!.terminate();
     await store.delete('cut/gone');
     const revision = await store.put('cut/b', '3');
     const admin = connectNode(node.endpoint);
     await admin.etcd.compact(revision);
     admin.close();
-    refuses = false;
+    isUnreachable = false;
     expect([await fourth, await next()]).toEqual(['cut/b=3', 'cut/gone deleted in a gap']);
     scope.WebSocket = WebSocket;
   });
@@ -171,17 +171,17 @@ describe('browser client', () => {
     try {
       const store = connect({ url: `http://${node.endpoint}`, user: 'web', password: 'w' });
       await store.put('web/a', '1');
-      const changes = store.watch('web/', { prefix: true, initial: true, signal: stopped().signal });
-      expect(seen((await changes.next()).value as Change)).toBe('web/a=1');
+      const changes = store.watch('web/', { prefix: true, initial: true, signal: createController().signal });
+      expect(formatChange((await changes.next()).value as Change)).toBe('web/a=1');
       const next = changes.next();
       // Changing the password invalidates all of the user's tokens and closes their watches.
       await root.etcd.call(rpcs.userChangePassword, { name: 'web', password: 'w' });
       await root.put('web/a', '2');
-      expect(seen((await next).value as Change)).toBe('web/a=2');
+      expect(formatChange((await next).value as Change)).toBe('web/a=2');
       await expect(store.get('other')).rejects.toMatchObject({ kind: 'refused', code: 'PermissionDenied' });
       await expect(store.watch('other').next()).rejects.toMatchObject({ kind: 'refused', code: 'PermissionDenied' });
-      const stranger = connect({ url: `http://${node.endpoint}`, user: 'web', password: 'wrong' });
-      await expect(stranger.get('web/a')).rejects.toMatchObject({ kind: 'refused' });
+      const badPasswordClient = connect({ url: `http://${node.endpoint}`, user: 'web', password: 'wrong' });
+      await expect(badPasswordClient.get('web/a')).rejects.toMatchObject({ kind: 'refused' });
     } finally {
       await root.etcd.call(rpcs.authDisable, {});
       admin.close();

@@ -12,7 +12,7 @@ import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../confd/services/service-reader.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { aborted } from '../../../lib/host/wait.ts';
+import { waitForAbort } from '../../../lib/host/wait.ts';
 import { ALL_SERVICES } from '../../../model/holds/hold-records.ts';
 import { isUsable } from '../../../model/services/catalog.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
@@ -20,11 +20,11 @@ import type { Instance } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
-import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
-import { catalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
-import { Waits } from '../../../registrator/serve/consul/protocol/waits.ts';
+import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import { createCatalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
+import { BlockingQueryLimiter } from '../../../registrator/serve/consul/protocol/waits.ts';
 import { Zone } from '../../../registrator/serve/dns/zone.ts';
-import { prometheusTargets } from '../../../registrator/serve/prometheus/targets.ts';
+import { prometheusRoutes } from '../../../registrator/serve/prometheus/targets.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startRoster } from '../../support/roster.ts';
 
@@ -59,11 +59,11 @@ afterAll(async () => {
   await store.stop();
 });
 
-const addressOf = (id: string) => ({ ip: `10.0.${count}.1`, port: id.charCodeAt(0) });
+const makeAddress = (id: string) => ({ ip: `10.0.${count}.1`, port: id.charCodeAt(0) });
 const putAddress = (id: string) =>
-  root.put(`${ADDRESS}${name}/${id}`, Object.values(addressOf(id)).join(':'), { lease });
+  root.put(`${ADDRESS}${name}/${id}`, Object.values(makeAddress(id)).join(':'), { lease });
 const putDocument = (id: string, state = 'up') =>
-  root.put(`${JSON_LAYOUT}${name}/${id}`, JSON.stringify({ ...addressOf(id), state, tags: ['blue'] }), { lease });
+  root.put(`${JSON_LAYOUT}${name}/${id}`, JSON.stringify({ ...makeAddress(id), state, tags: ['blue'] }), { lease });
 const remove = (prefix: string, id: string) => root.delete(`${prefix}${name}/${id}`);
 
 async function register(...ids: string[]): Promise<void> {
@@ -75,7 +75,7 @@ async function register(...ids: string[]): Promise<void> {
   }
 }
 
-async function withdraw(id: string, state = 'draining'): Promise<void> {
+async function takeOutOfService(id: string, state = 'draining'): Promise<void> {
   await remove(MARKERS_PREFIX, id);
   await remove(ADDRESS, id);
   await putDocument(id, state);
@@ -86,24 +86,24 @@ function createLaggingClient() {
   const paused = new Map<string, Promise<unknown>>();
   const compacted = new Set<string>();
   const calls: string[] = [];
-  const prefixOf = (key: unknown) =>
+  const findPrefix = (key: unknown) =>
     [ADDRESS, JSON_LAYOUT, MARKERS_PREFIX, OVERRIDES_PREFIX].find((prefix) => String(key).startsWith(prefix)) ?? '';
   async function* watch(...[key, options]: Parameters<Client['watch']>): AsyncGenerator<WatchItem> {
-    calls.push(`watch ${prefixOf(key)}`);
+    calls.push(`watch ${findPrefix(key)}`);
     for await (const item of root.watch(key, options)) {
-      await Promise.race([paused.get(prefixOf(key)), aborted(options!.signal!)]);
-      if (compacted.delete(prefixOf(key))) return yield { kind: 'compacted', compactRevision: 1 };
+      await Promise.race([paused.get(findPrefix(key)), waitForAbort(options!.signal!)]);
+      if (compacted.delete(findPrefix(key))) return yield { kind: 'compacted', compactRevision: 1 };
       yield item;
     }
   }
   const range: Client['range'] = async (request, options) => {
-    calls.push(`range ${prefixOf(request.key)}`);
-    await paused.get(`list ${prefixOf(request.key)}`);
+    calls.push(`range ${findPrefix(request.key)}`);
+    await paused.get(`list ${findPrefix(request.key)}`);
     return root.range(request, options);
   };
-  const pause = (what: string): (() => void) => {
+  const pause = (target: string): (() => void) => {
     let resume = () => {};
-    paused.set(what, new Promise<void>((resolve) => (resume = resolve)));
+    paused.set(target, new Promise<void>((resolve) => (resume = resolve)));
     onTestFinished(resume);
     return resume;
   };
@@ -133,7 +133,7 @@ const OUTPUTS: Record<string, Output> = {
     return () => service.freshness;
   },
   async agent(client, show) {
-    const catalog = new Catalog(client, defaultLayouts(), silentLogger, { hold: { probe: false } });
+    const catalog = new Catalog(client, createDefaultLayouts(), silentLogger, { hold: { probe: false } });
     onTestFinished(() => catalog.close());
     catalog.subscribe(name, () => show(catalog.instancesOf(name)));
     catalog.start();
@@ -151,7 +151,7 @@ const OUTPUTS: Record<string, Output> = {
 
 describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   /** Records each distinct list of usable instances. Instances with tags appear in uppercase. */
-  function read(client: KeyCalls) {
+  function startReader(client: KeyCalls) {
     const lists: string[] = [];
     const opening = open(client, (instances) => {
       const ids = instances.filter(isUsable).map(({ id, tags }) => (tags.length > 0 ? id.toUpperCase() : id));
@@ -174,11 +174,11 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   ])('does not relist an instance while the %s watch lags (%s)', async (prefix, state) => {
     const { client, pause } = createLaggingClient();
     await register('a', 'b');
-    const { lists, shows } = read(client);
+    const { lists, shows } = startReader(client);
     await shows('AB');
     const resume = pause(prefix);
     await root.put(`${OVERRIDES_PREFIX}${name}/a`, '{"state":"draining"}');
-    await withdraw('a', state);
+    await takeOutOfService('a', state);
     await shows('B');
     await remove(JSON_LAYOUT, 'a');
     await putDocument('c');
@@ -192,12 +192,12 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   it('does not relist an instance whose document arrives after the drain', async () => {
     const { client, pause } = createLaggingClient();
     await register('b');
-    const { lists, shows } = read(client);
+    const { lists, shows } = startReader(client);
     await shows('B');
     const resume = pause(JSON_LAYOUT);
     await register('a');
     await shows('Ba');
-    await withdraw('a');
+    await takeOutOfService('a');
     await shows('B');
     resume();
     await putDocument('c');
@@ -208,10 +208,10 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   it('does not relist an instance whose document is missing after a resync', async () => {
     const { client, pause, compacted } = createLaggingClient();
     await register('a', 'b');
-    const { lists, shows } = read(client);
+    const { lists, shows } = startReader(client);
     await shows('AB');
     pause(ADDRESS);
-    await withdraw('a');
+    await takeOutOfService('a');
     await shows('B');
     compacted.add(JSON_LAYOUT);
     await remove(JSON_LAYOUT, 'a');
@@ -225,9 +225,9 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await register('a', 'b');
     pause(ADDRESS);
     const resume = pause(`list ${JSON_LAYOUT}`);
-    const { lists, shows } = read(client);
+    const { lists, shows } = startReader(client);
     await poll(() => calls).toContain(`range ${JSON_LAYOUT}`);
-    await withdraw('a');
+    await takeOutOfService('a');
     await remove(JSON_LAYOUT, 'a');
     resume();
     await shows('B');
@@ -238,7 +238,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await register('b');
     await putAddress('a');
     await putDocument('a', 'failing');
-    const { shows } = read(root);
+    const { shows } = startReader(root);
     await shows('B');
     await remove(JSON_LAYOUT, 'a');
     await shows('Ba');
@@ -247,7 +247,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   it('holds an instance that expired twice while the address watch lagged', async () => {
     const { client, pause } = createLaggingClient();
     await register('a');
-    const { shows, lists } = read(client);
+    const { shows, lists } = startReader(client);
     await shows('A');
     const resume = pause(ADDRESS);
     for (const _round of [1, 2]) {
@@ -256,10 +256,10 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
       await root.leaseRevoke(lease);
     }
     lease = (await root.leaseGrant(600)).ID;
-    await root.put(`${JSON_LAYOUT}${name}/b`, JSON.stringify({ ...addressOf('b'), weight: 0, tags: ['blue'] }));
+    await root.put(`${JSON_LAYOUT}${name}/b`, JSON.stringify({ ...makeAddress('b'), weight: 0, tags: ['blue'] }));
     await poll(() => lists.at(-1)).toContain('B');
     resume();
-    await root.put(`${ADDRESS}${name}/c`, Object.values(addressOf('c')).join(':'));
+    await root.put(`${ADDRESS}${name}/c`, Object.values(makeAddress('c')).join(':'));
     await poll(() => lists.at(-1)).toContain('c');
     await remove(ADDRESS, 'c');
     await poll(() => lists.at(-1)?.toUpperCase()).toBe('AB');
@@ -268,9 +268,9 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   it('handles a drain with one range read and one watch per layout', async () => {
     const { client, calls } = createLaggingClient();
     await register('a', 'b');
-    const { shows } = read(client);
+    const { shows } = startReader(client);
     await shows('AB');
-    await withdraw('a');
+    await takeOutOfService('a');
     await putAddress('c');
     await shows('Bc');
     await remove(JSON_LAYOUT, 'a');
@@ -282,13 +282,13 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
 
   it('keeps its list and still watches addresses when document access is revoked', async () => {
     await register('a', 'b', 'c');
-    await withdraw('c');
+    await takeOutOfService('c');
     await putDocument('d');
-    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    const { lists, shows, isRejected } = startReader(await connectWith(ADDRESS, JSON_LAYOUT));
     await shows('ABD');
     await revoke(JSON_LAYOUT);
     await isRejected();
-    await withdraw('a');
+    await takeOutOfService('a');
     await shows('BD');
     await register('c');
     await shows('BDc');
@@ -301,7 +301,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     // No marker here: with one, the instance would keep its details for a grace period anyway.
     await putDocument('a');
     await putAddress('a');
-    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    const { lists, shows, isRejected } = startReader(await connectWith(ADDRESS, JSON_LAYOUT));
     await shows('A');
     await remove(ADDRESS, 'a');
     await putAddress('a');
@@ -317,7 +317,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   it('resumes watching documents when access is restored, even if none has changed', async () => {
     await putDocument('a');
     await putAddress('a');
-    const { shows, isRejected, opening } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    const { shows, isRejected, opening } = startReader(await connectWith(ADDRESS, JSON_LAYOUT));
     await shows('A');
     await revoke(JSON_LAYOUT);
     await isRejected();
@@ -330,7 +330,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
 
   it('keeps its list when access to both layouts is revoked', async () => {
     await register('a');
-    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    const { lists, shows, isRejected } = startReader(await connectWith(ADDRESS, JSON_LAYOUT));
     await shows('A');
     for (const prefix of [ADDRESS, JSON_LAYOUT]) await revoke(prefix);
     await isRejected();
@@ -343,7 +343,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   if (output === 'resolve') return;
   it('lists addresses without permission to read documents', async () => {
     await register('a');
-    const { shows, opening } = read(await connectWith(ADDRESS));
+    const { shows, opening } = startReader(await connectWith(ADDRESS));
     await shows('a');
     expect((await opening)()).toMatchObject({ state: 'current' });
   });
@@ -351,7 +351,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   if (output !== 'agent') return;
   it('loads details soon after addresses if both were denied at startup', async () => {
     await register('a');
-    const { shows, isRejected } = read(await connectWith());
+    const { shows, isRejected } = startReader(await connectWith());
     await isRejected();
     for (const prefix of [JSON_LAYOUT, ADDRESS]) await grant(prefix);
     await shows('A');
@@ -359,7 +359,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
 });
 
 function startCatalog(client: KeyCalls, storage?: CatalogStorage): Catalog {
-  const catalog = new Catalog(client, defaultLayouts(), silentLogger, { hold: { probe: false, storage } });
+  const catalog = new Catalog(client, createDefaultLayouts(), silentLogger, { hold: { probe: false, storage } });
   onTestFinished(() => catalog.close());
   catalog.start();
   return catalog;
@@ -368,7 +368,7 @@ function startCatalog(client: KeyCalls, storage?: CatalogStorage): Catalog {
 function serveConsul(catalog: Catalog, client: Client) {
   const nodes = new NodeDirectory(catalog, { client, log: silentLogger });
   onTestFinished(() => nodes.close());
-  return catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { async checkLocal() {} } });
+  return createCatalogRoutes({ catalog, nodes, waits: new BlockingQueryLimiter(), callers: { async checkLocal() {} } });
 }
 
 describe('an agent that restarts with a saved catalog', () => {
@@ -384,7 +384,7 @@ describe('an agent that restarts with a saved catalog', () => {
     await putAddress('a');
     await putAddress('z');
     const first = startCatalog(root, storage);
-    await first.listed();
+    await first.waitForInitialSync();
     await first.close();
     const second = startCatalog(await connectWith(), storage);
     await poll(() => [second.freshness, second.instancesOf(name).length]).toMatchObject([REJECTED, 2]);
@@ -396,7 +396,7 @@ describe('an agent that restarts with a saved catalog', () => {
     await register('a');
     const client = await connectWith(ADDRESS);
     const first = startCatalog(client, storage);
-    await first.listed();
+    await first.waitForInitialSync();
     const consul = serveConsul(first, client);
     const filters = ['Service.Meta.zone==a', 'blue in Service.Tags', 'Node.Node==h1', 'Service.Weights.Passing==5'];
     const statuses = ['', '?tag=blue', '?node-meta=a:b', ...filters.map((filter) => `?filter=${filter}`)].map(
@@ -407,7 +407,7 @@ describe('an agent that restarts with a saved catalog', () => {
     await first.close();
     await revoke(ADDRESS);
     const second = startCatalog(client, storage);
-    await second.listed();
+    await second.waitForInitialSync();
     expect(second.hidesDetails(name)).toBe(true);
   });
 
@@ -415,14 +415,14 @@ describe('an agent that restarts with a saved catalog', () => {
     const client = new Client({ endpoints: ['127.0.0.1:1'] });
     onTestFinished(() => client.close());
     const catalog = startCatalog(client, storage);
-    await catalog.listed();
+    await catalog.waitForInitialSync();
     return catalog;
   };
 
   it('does not mistake missing documents for denied access while the cluster is unreachable', async () => {
     await putAddress('z');
     const first = startCatalog(root, storage);
-    await first.listed();
+    await first.waitForInitialSync();
     await first.close();
     const second = await startOffline();
     expect(second.instancesOf(name)).toHaveLength(1);
@@ -433,7 +433,7 @@ describe('an agent that restarts with a saved catalog', () => {
     await register('a');
     const client = await connectWith(ADDRESS, JSON_LAYOUT);
     const first = startCatalog(client, storage);
-    await first.listed();
+    await first.waitForInitialSync();
     await revoke(JSON_LAYOUT);
     await poll(() => first.freshness).toMatchObject(REJECTED);
     await register('b');
@@ -442,21 +442,21 @@ describe('an agent that restarts with a saved catalog', () => {
     const offline = await startOffline();
     expect(offline.hidesDetails(name)).toBe(true);
     const denied = startCatalog(client, storage);
-    await denied.listed();
+    await denied.waitForInitialSync();
     expect(denied.hidesDetails(name)).toBe(true);
   });
 
   it('holds nothing if it cannot read the hold markers, which may have been deleted', async () => {
     await register('a');
     const first = startCatalog(root, storage);
-    await first.listed();
+    await first.waitForInitialSync();
     await root.leaseRevoke(lease);
     await poll(() => first.instancesOf(name)).toMatchObject([{ held: true }]);
     await first.close();
     const client = await connectWith(ADDRESS, JSON_LAYOUT);
     await revoke('/_roster/');
     const second = startCatalog(client, storage);
-    await second.listed();
+    await second.waitForInitialSync();
     await poll(() => second.instancesOf(name)).toEqual([]);
   });
 });
@@ -485,7 +485,7 @@ const DETAIL_TEMPLATES = [
 async function startRenderer(client: Client) {
   const catalog = new ServiceCatalog({ client }, silentLogger, { onTouch() {}, onChange() {} });
   onTestFinished(() => catalog.close());
-  for (const each of [name, ALL_SERVICES]) catalog.request(each);
+  for (const service of [name, ALL_SERVICES]) catalog.request(service);
   await catalog.load(new AbortController().signal);
   const render = ([file, text]: readonly [string, string]) => {
     const keys = new Reader(new KeyTree(), '', []);
@@ -514,15 +514,15 @@ it('outputs list an instance registered after access was revoked, but never filt
   const client = await connectWith(ADDRESS, JSON_LAYOUT);
   const catalog = startCatalog(client);
   const { catalog: renderer, render, expectOnlyAddresses } = await startRenderer(client);
-  await catalog.listed();
+  await catalog.waitForInitialSync();
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   const consul = serveConsul(catalog, client);
-  const ask = async (tag?: string) => {
+  const queryOutputs = async (tag?: string) => {
     const query = tag === undefined ? '' : `&tag=${tag}`;
     return [
       zone.answer({ name: [tag, name, 'service.roster'].filter(Boolean).join('.'), type: 'A' }).rcode,
       (await consul.request(`/v1/health/service/${name}?passing${query}`)).status,
-      (await prometheusTargets(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
+      (await prometheusRoutes(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
     ];
   };
   const renderAll = () => [...ADDRESS_TEMPLATES, ...DETAIL_TEMPLATES].map(render);
@@ -530,13 +530,13 @@ it('outputs list an instance registered after access was revoked, but never filt
 
   await revoke(JSON_LAYOUT);
   await poll(() => [catalog.freshness, renderer.freshness]).toMatchObject([REJECTED, REJECTED]);
-  expect(await ask('blue')).toEqual(['NOERROR', 200, 200]);
+  expect(await queryOutputs('blue')).toEqual(['NOERROR', 200, 200]);
   expect(renderAll).not.toThrow();
   expect(await readPartialFlag(`/v1/health/service/${name}`)).toBeNull();
 
   await register('b');
   await poll(() => [catalog.instancesOf(name).length, renderer.select(name).length]).toEqual([3, 3]);
-  expect([await ask('blue'), await ask()]).toEqual([
+  expect([await queryOutputs('blue'), await queryOutputs()]).toEqual([
     ['SERVFAIL', 500, 503],
     ['NOERROR', 200, 200],
   ]);
@@ -546,7 +546,7 @@ it('outputs list an instance registered after access was revoked, but never filt
   expectOnlyAddresses(3);
 
   await grant(JSON_LAYOUT);
-  await poll(() => ask('blue')).toEqual(['NOERROR', 200, 200]);
+  await poll(() => queryOutputs('blue')).toEqual(['NOERROR', 200, 200]);
   await poll(renderAll).toBeDefined();
 });
 

@@ -6,41 +6,41 @@ import { connect } from '../../../client/index.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 
 it('does not overwrite a non-empty snapshot with an empty list', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-empty-'));
-  const snapshot = join(folder, 'web.json');
+  const directory = await mkdtemp(join(tmpdir(), 'roster-empty-'));
+  const snapshot = join(directory, 'web.json');
   const node = await startNode();
   const client = connect({ endpoints: [node.endpoint], dialTimeoutMs: 500 });
-  const last = async () => {
+  const resolveOnce = async () => {
     const web = await client.resolve('web', { snapshot, keepMs: 0 });
     web.close();
     return { source: web.source, ids: web.value.map(({ id }) => id) };
   };
-  const saved = () => readFile(snapshot, 'utf8');
+  const readSnapshot = () => readFile(snapshot, 'utf8');
   try {
     // A corrupt snapshot is overwritten, even by an empty list.
     await writeFile(snapshot, 'damaged');
-    expect(await last()).toEqual({ source: 'store', ids: [] });
-    await expect.poll(saved).toContain('"layers"');
+    expect(await resolveOnce()).toEqual({ source: 'store', ids: [] });
+    await expect.poll(readSnapshot).toContain('"layers"');
     await client.put('/services/web/a', '10.0.0.1:80');
-    expect(await last()).toEqual({ source: 'store', ids: ['a'] });
-    await expect.poll(saved).toContain('10.0.0.1:80');
+    expect(await resolveOnce()).toEqual({ source: 'store', ids: ['a'] });
+    await expect.poll(readSnapshot).toContain('10.0.0.1:80');
     await client.delete('/services/web/a');
-    expect(await last()).toEqual({ source: 'store', ids: [] });
+    expect(await resolveOnce()).toEqual({ source: 'store', ids: [] });
     await node.stop();
     // The non-empty snapshot is kept because an outage can empty the store.
-    expect(await last()).toEqual({ source: 'snapshot', ids: ['a'] });
+    expect(await resolveOnce()).toEqual({ source: 'snapshot', ids: ['a'] });
     await rm(snapshot);
-    await expect(last()).rejects.toMatchObject({ kind: 'unreachable' });
+    await expect(resolveOnce()).rejects.toMatchObject({ kind: 'unreachable' });
   } finally {
     client.close();
     await node.stop();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 });
 
 it('starts without the cluster if the service had no instances on the previous run', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-empty-'));
-  const snapshot = join(folder, 'web.json');
+  const directory = await mkdtemp(join(tmpdir(), 'roster-empty-'));
+  const snapshot = join(directory, 'web.json');
   const node = await startNode();
   const client = connect({ endpoints: [node.endpoint], dialTimeoutMs: 500 });
   try {
@@ -53,6 +53,6 @@ it('starts without the cluster if the service had no instances on the previous r
   } finally {
     client.close();
     await node.stop();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 });

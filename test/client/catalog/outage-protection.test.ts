@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { catalogFile } from '../../../client/catalog/catalog-storage.ts';
+import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
 import { Client, connect } from '../../../client/index.ts';
 import { forgetInstances } from '../../../client/registration/forget.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
@@ -14,7 +14,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { startAgent } from '../../../registrator/agent/agent.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
-import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
 import { startRelay } from '../../registrator/store.ts';
 import { startEtcd } from '../../support/etcd.ts';
@@ -23,7 +23,7 @@ import { startRoster } from '../../support/roster.ts';
 
 const etcd = findPeer('etcd');
 const poll = <T>(read: () => T | Promise<T>) => expect.poll(read, { timeout: 30_000, interval: 20 });
-const show = (list: readonly { id: string; held?: true }[]) =>
+const formatIds = (list: readonly { id: string; held?: true }[]) =>
   list
     .map(({ id, held }) => (held ? `${id}*` : id))
     .sort()
@@ -60,7 +60,7 @@ describe.each([
 
   async function addHost(id: string, port: number, attrs = {}, service = name, tags: string[] = []) {
     const relay = await startRelay(store.endpoint);
-    const own = new Client({ endpoints: [relay.endpoint] });
+    const agentClient = new Client({ endpoints: [relay.endpoint] });
     const instance = {
       name: service,
       id,
@@ -80,11 +80,11 @@ describe.each([
       },
       async close() {},
     };
-    const options = { hostname: `${name}-${id}`, layouts: defaultLayouts(), ttlSeconds: 2, sources: [source] };
-    const agent = await startAgent(options, { client: own });
+    const options = { hostname: `${name}-${id}`, layouts: createDefaultLayouts(), ttlSeconds: 2, sources: [source] };
+    const agent = await startAgent(options, { client: agentClient });
     cleanups.push(async () => {
       await agent.close({ kind: 'restart' });
-      own.close();
+      agentClient.close();
       await relay.close();
     });
     await agent.ready;
@@ -92,55 +92,55 @@ describe.each([
   }
 
   /** `lists` returns the instances as seen by a template, the catalog and `resolve`. */
-  async function startReaders(folder: string) {
-    const catalog = new Catalog(client, defaultLayouts(), silentLogger, {
-      hold: { storage: catalogFile(join(folder, 'agent')) },
+  async function startReaders(directory: string) {
+    const catalog = new Catalog(client, createDefaultLayouts(), silentLogger, {
+      hold: { storage: createCatalogFileStorage(join(directory, 'agent')) },
     });
     const mirror = new Mirror(client, silentLogger, {
       watch: true,
-      hold: { storage: catalogFile(join(folder, 'renderer')) },
+      hold: { storage: createCatalogFileStorage(join(directory, 'renderer')) },
     });
     const app = connect([store.endpoint]);
     const scope = `/services/${name}`;
     catalog.start();
     mirror.setScopes([scope]);
-    const service = await app.resolve(name, { snapshot: join(folder, 'app') });
-    await Promise.all([catalog.listed(), mirror.snapshot([scope], new AbortController().signal, () => {})]);
+    const service = await app.resolve(name, { snapshot: join(directory, 'app') });
+    await Promise.all([catalog.waitForInitialSync(), mirror.snapshot([scope], new AbortController().signal, () => {})]);
     await catalog.demand(name);
     const close = async () => {
       app.close();
       await Promise.all([catalog.close(), mirror.close()]);
     };
     cleanups.push(close);
-    const keys = (seesHeld: boolean) => new Reader(mirror.tree, '', [scope]).withHeld(seesHeld).list(scope);
-    const inTemplate = () =>
-      keys(true)
-        .map((id) => (keys(false).includes(id) ? id : `${id}*`))
+    const listKeys = (includeHeld: boolean) => new Reader(mirror.tree, '', [scope]).withHeld(includeHeld).list(scope);
+    const listFromTemplate = () =>
+      listKeys(true)
+        .map((id) => (listKeys(false).includes(id) ? id : `${id}*`))
         .join(' ');
-    const lists = () => [inTemplate(), show(catalog.named(name)), show(service.value)];
+    const lists = () => [listFromTemplate(), formatIds(catalog.listByName(name)), formatIds(service.value)];
     return { close, lists, mirror, reach: (list: string) => poll(lists).toEqual([list, list, list]) };
   }
 
-  async function startSite(ids: string, attrs = {}) {
+  async function startDeployment(ids: string, attrs = {}) {
     name = `web${++count}`;
-    const folder = await mkdtemp(join(tmpdir(), 'holds-'));
-    cleanups.push(() => rm(folder, { recursive: true, force: true, maxRetries: 5 }));
+    const directory = await mkdtemp(join(tmpdir(), 'holds-'));
+    cleanups.push(() => rm(directory, { recursive: true, force: true, maxRetries: 5 }));
     const servers = await Promise.all([...ids].map(listen));
     const hosts = await Promise.all(servers.map(({ port }, index) => addHost(ids[index]!, port, attrs)));
-    const readers = await startReaders(folder);
+    const readers = await startReaders(directory);
     await readers.reach([...ids].join(' '));
     const cut = () => {
       for (const { relay } of hosts) relay.cut();
     };
-    return { folder, servers, hosts, readers, cut };
+    return { folder: directory, servers, hosts, readers, cut };
   }
 
   it('holds partitioned instances until they return, stop or are drained', async () => {
-    const { servers, hosts, readers, cut } = await startSite('abc');
+    const { servers, hosts, readers, cut } = await startDeployment('abc');
     cut();
     await readers.reach('a* b* c*');
     expect(readers.mirror.holds).toMatchObject([{ service: name, instances: ['a', 'b', 'c'] }]);
-    hosts[0]!.relay.mend();
+    hosts[0]!.relay.restore();
     servers[1]!.close();
     await readers.reach('a c*');
     await client.put(`/_roster/overrides/${name}/c`, '{"state":"draining"}');
@@ -148,7 +148,7 @@ describe.each([
   });
 
   it('resumes a hold after a restart, excluding an instance that was forgotten in the meantime', async () => {
-    const { folder, readers, cut } = await startSite('ab');
+    const { folder, readers, cut } = await startDeployment('ab');
     expect(await forgetInstances(client, name, 'a')).toEqual({ forgotten: [], registered: ['a'] });
     cut();
     await readers.reach('a* b*');
@@ -158,7 +158,7 @@ describe.each([
   });
 
   it('releases an instance when an agent registers its address for another service', async () => {
-    const { servers, readers, cut } = await startSite('a');
+    const { servers, readers, cut } = await startDeployment('a');
     cut();
     await readers.reach('a*');
     await addHost('x', servers[0]!.port, {}, `${name}-other`);
@@ -166,7 +166,7 @@ describe.each([
   });
 
   it('releases an instance when an application registers its address, and releases the application when its client closes', async () => {
-    const { servers, readers, cut } = await startSite('a');
+    const { servers, readers, cut } = await startDeployment('a');
     cut();
     await readers.reach('a*');
     const app = connect([store.endpoint]);
@@ -180,7 +180,7 @@ describe.each([
   });
 
   it('releases an old primary when another instance takes its tag', async () => {
-    const { readers } = await startSite('');
+    const { readers } = await startDeployment('');
     const primary = await addHost('a', (await listen()).port, {}, name, ['primary']);
     await readers.reach('a');
     await primary.agent.flush(30_000);
@@ -193,11 +193,11 @@ describe.each([
   it.each(['release', 'keep'] as const)(
     'holds nothing after stopping in %s mode, even though the port is open',
     async (kind) => {
-      const { folder, hosts, readers } = await startSite('a');
+      const { folder, hosts, readers } = await startDeployment('a');
       // Otherwise a reader could still be loading the marker, and `resolve` would apply its guard.
       hosts[0]!.relay.cut();
       await readers.reach('a*');
-      hosts[0]!.relay.mend();
+      hosts[0]!.relay.restore();
       await readers.reach('a');
       await hosts[0]!.agent.flush(30_000);
       await hosts[0]!.agent.close({ kind });
@@ -208,13 +208,13 @@ describe.each([
   );
 
   it('holds nothing with hold=false', async () => {
-    const { readers, cut } = await startSite('a', { hold: 'false' });
+    const { readers, cut } = await startDeployment('a', { hold: 'false' });
     cut();
     await readers.reach('');
   });
 
   it('expires lock, election and leader keys in a template while an adjacent instance is held', async () => {
-    const { readers, cut } = await startSite('a');
+    const { readers, cut } = await startDeployment('a');
     const { port } = await listen();
     const keys = ['/locks/deploy/1', '/election/db/1', `/services/${name}/leader`];
     const scopes = ['/locks', '/election', `/services/${name}`];
@@ -231,7 +231,7 @@ describe.each([
   });
 
   it('holds a registered application only if it opts in, and not after it closes', async () => {
-    const { hosts, readers } = await startSite('a');
+    const { hosts, readers } = await startDeployment('a');
     const relay = await startRelay(store.endpoint);
     const app = connect([relay.endpoint]);
     cleanups.push(
@@ -246,7 +246,7 @@ describe.each([
     await poll(() => readers.lists().slice(0, 2)).toEqual(['p q', 'p q']);
     relay.cut();
     await poll(() => readers.lists().slice(0, 2)).toEqual(['p*', 'p*']);
-    relay.mend();
+    relay.restore();
     await readers.reach('p q');
     await Promise.all(registrations.map((registration) => registration.close()));
     await readers.reach('');

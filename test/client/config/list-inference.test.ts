@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { validate } from '../../../client/config/validation.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const text = z.string();
 const list = z.array(text);
@@ -55,15 +55,15 @@ it.for<[title: string, schema: z.ZodType, message: string]>([
 
 it('validates once if there are no lists, and twice for any number of sibling lists', async () => {
   let calls = 0;
-  const count = (schema: z.ZodType) =>
+  const withCallCounter = (schema: z.ZodType) =>
     z.preprocess((value) => {
       calls++;
       return value;
     }, schema);
-  await read(count(record), ['0']);
+  await read(withCallCounter(record), ['0']);
   expect(calls).toBe(1);
   await read(
-    count(z.record(text, list)),
+    withCallCounter(z.record(text, list)),
     Array.from({ length: 1_000 }, (_, i) => `name-${i}/0`),
   );
   expect(calls).toBe(3);
@@ -75,8 +75,8 @@ it('reconstructs any document of lists, records and objects from its keys', asyn
     readonly keys: readonly string[];
     readonly value: unknown;
   }
-  const under = (name: string, { keys }: Sample) => keys.map((key) => `${name}/${key}`);
-  const repeat = (inner: Sample) => [...under('0', inner), ...under('1', inner)];
+  const prefixKeys = (name: string, { keys }: Sample) => keys.map((key) => `${name}/${key}`);
+  const repeat = (inner: Sample) => [...prefixKeys('0', inner), ...prefixKeys('1', inner)];
   const sample = (depth: number): fc.Arbitrary<Sample> => {
     const leaf = fc.constant({ schema: text, keys: [''], value: 'x' });
     if (depth === 0) return leaf;
@@ -88,15 +88,15 @@ it('reconstructs any document of lists, records and objects from its keys', asyn
       inner.map((a) => ({ ...a, schema: z.union([z.literal('off'), a.schema]) })),
       fc.tuple(inner, inner).map(([a, b]) => ({
         schema: z.object({ a: a.schema, b: b.schema.optional() }),
-        keys: [...under('a', a), ...under('b', b)],
+        keys: [...prefixKeys('a', a), ...prefixKeys('b', b)],
         value: { a: a.value, b: b.value },
       })),
     );
   };
   await fc.assert(
     fc.asyncProperty(sample(4), async (a) => {
-      expect(await read(z.object({ a: a.schema }), under('a', a))).toEqual({ a: a.value });
+      expect(await read(z.object({ a: a.schema }), prefixKeys('a', a))).toEqual({ a: a.value });
     }),
-    { numRuns: runs(1_000) },
+    { numRuns: scaleRuns(1_000) },
   );
 });

@@ -41,11 +41,11 @@ describe('client against an etcd process', () => {
     };
     try {
       let created = 0;
-      const three = Array.from({ length: 3 }, () => client.watch('a', { onCreated: () => created++ }));
+      const watches = Array.from({ length: 3 }, () => client.watch('a', { onCreated: () => created++ }));
       await expect.poll(() => created).toBe(3);
       expect(await watchers()).toBe('3');
       for (const expected of ['2', '1', '0']) {
-        await three.pop()!.return!();
+        await watches.pop()!.return!();
         await expect.poll(watchers).toBe(expected);
       }
     } finally {

@@ -11,21 +11,21 @@ import {
   WorkQueue,
 } from '../../../client/index.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
-import { type SlowLine, slowLine } from '../../support/slow-line.ts';
+import { type FaultProxy, startFaultProxy } from '../../support/slow-line.ts';
 
 /** Tests how clients that hold or wait for a lease-backed resource behave when an outage outlasts the lease. */
 
 let store: EmbeddedNode;
-let relay: SlowLine;
+let relay: FaultProxy;
 const clients: RosterClient[] = [];
 const open = (endpoint: string) => {
   const client = connect({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 20_000 });
   clients.push(client);
   return client;
 };
-const far = () => open(relay.endpoint);
-const near = () => open(store.endpoint);
-const countUnder = async (prefix: string) => (await near().list(prefix).toArray()).length;
+const openRelayed = () => open(relay.endpoint);
+const openDirect = () => open(store.endpoint);
+const countUnder = async (prefix: string) => (await openDirect().list(prefix).toArray()).length;
 const cut = () => {
   relay.refuses = true;
   relay.cut();
@@ -33,7 +33,7 @@ const cut = () => {
 
 beforeAll(async () => {
   store = await startNode();
-  relay = await slowLine(store.endpoint);
+  relay = await startFaultProxy(store.endpoint);
 });
 afterEach(() => {
   relay.refuses = false;
@@ -48,34 +48,34 @@ const TTL = { ttlSeconds: 2 };
 
 describe('a lease lost during an outage', () => {
   it('keeps lock, election and barrier waiters waiting', async () => {
-    const client = far();
-    const lock = await acquireLock(near(), 'lock');
-    const office = await campaign(near(), 'office', 'near');
+    const client = openRelayed();
+    const lock = await acquireLock(openDirect(), 'lock');
+    const leadership = await campaign(openDirect(), 'office', 'near');
     const waiting = Promise.all([
       acquireLock(client, 'lock', TTL),
       campaign(client, 'office', 'far', TTL),
       meet(client, 'meeting', 2, TTL),
     ]);
-    const places = async () => [
+    const countWaiters = async () => [
       await countUnder('lock/'),
       await countUnder('office/'),
       await countUnder('meeting/waiting/'),
     ];
-    await expect.poll(places).toEqual([2, 2, 1]);
+    await expect.poll(countWaiters).toEqual([2, 2, 1]);
     cut();
-    await expect.poll(places).toEqual([1, 1, 0]);
+    await expect.poll(countWaiters).toEqual([1, 1, 0]);
     relay.refuses = false;
-    await expect.poll(places).toEqual([2, 2, 1]);
+    await expect.poll(countWaiters).toEqual([2, 2, 1]);
     await lock.release();
-    await office.resign();
-    const other = meet(near(), 'meeting', 2);
-    const [later, led] = await waiting;
-    expect([later.lost.aborted, led.lost.aborted]).toEqual([false, false]);
+    await leadership.resign();
+    const other = meet(openDirect(), 'meeting', 2);
+    const [nextLock, nextLeadership] = await waiting;
+    expect([nextLock.lost.aborted, nextLeadership.lost.aborted]).toEqual([false, false]);
     await other;
   });
 
   it('loses a lock permanently, while `lead` campaigns again', async () => {
-    const client = far();
+    const client = openRelayed();
     const lock = await acquireLock(client, 'held', TTL);
     const terms: Leadership[] = [];
     const leading = lead(
@@ -102,25 +102,25 @@ describe('a lease lost during an outage', () => {
   });
 
   it('lets a worker reclaim its items', async () => {
-    const queue = new WorkQueue(far(), 'work', TTL);
+    const queue = new WorkQueue(openRelayed(), 'work', TTL);
     await queue.put('item');
     const first = await queue.take();
     cut();
     await expect.poll(() => countUnder('work/claims/')).toBe(0);
     await expect.poll(() => first.lost.aborted).toBe(true);
     relay.refuses = false;
-    const again = await queue.take();
-    expect(again.id).toBe(first.id);
-    await again.done();
+    const reclaimed = await queue.take();
+    expect(reclaimed.id).toBe(first.id);
+    await reclaimed.done();
     expect(await queue.size()).toBe(0);
   });
 });
 
 describe('`lead`', () => {
   it('rejects when its callback throws or its signal aborts', async () => {
-    const client = near();
-    const fails = lead(client, 'fails', 'a', () => Promise.reject(new Error('broken')));
-    await expect(fails).rejects.toThrow('broken');
+    const client = openDirect();
+    const failing = lead(client, 'fails', 'a', () => Promise.reject(new Error('broken')));
+    await expect(failing).rejects.toThrow('broken');
     const holder = await campaign(client, 'fails', 'b');
     const stop = new AbortController();
     const waiting = lead(client, 'fails', 'a', () => Promise.resolve(), { signal: stop.signal });
@@ -133,23 +133,23 @@ describe('`lead`', () => {
 
 describe('a client closed before the resources it holds', () => {
   it('still releases its lock, leadership and items', async () => {
-    const other = near();
-    const client = near();
+    const other = openDirect();
+    const client = openDirect();
     {
       await using _lock = await acquireLock(client, 'closed/lock', { ttlSeconds: 600 });
-      const office = await campaign(client, 'closed/office', 'a', { ttlSeconds: 600 });
+      const leadership = await campaign(client, 'closed/office', 'a', { ttlSeconds: 600 });
       await using queue = new WorkQueue(client, 'closed/work', { ttlSeconds: 600 });
       await queue.put('item');
       await queue.take();
       client.close();
-      await office.resign();
+      await leadership.resign();
     }
     expect(await tryLock(other, 'closed/lock')).toBeDefined();
     expect([await countUnder('closed/office/'), await countUnder('closed/work/claims/')]).toEqual([0, 0]);
   });
 
   it('reports an unreleased lock as lost', async () => {
-    const client = near();
+    const client = openDirect();
     const lock = await acquireLock(client, 'closed/kept', TTL);
     client.close();
     expect(lock.lost.aborted).toBe(false);

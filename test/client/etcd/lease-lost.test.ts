@@ -2,22 +2,22 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { LeaseKeeper } from '../../../client/etcd/lease-keeper.ts';
 import { acquireLock, Client, campaign } from '../../../client/index.ts';
-import { lostOr } from '../../../client/kv/checked-signal.ts';
+import { combineWithLostSignal } from '../../../client/kv/checked-signal.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { type SlowLine, slowLine } from '../../support/slow-line.ts';
+import { type FaultProxy, startFaultProxy } from '../../support/slow-line.ts';
 
 let store: RunningRoster;
 const clients: Client[] = [];
-const lines: SlowLine[] = [];
+const proxies: FaultProxy[] = [];
 const children: ChildProcess[] = [];
 beforeAll(async () => {
   store = await startRoster();
 });
 afterEach(async () => {
   for (const client of clients.splice(0)) client.close();
-  for (const line of lines.splice(0)) await line.close();
+  for (const proxy of proxies.splice(0)) await proxy.close();
   for (const child of children.splice(0)) child.kill('SIGKILL');
 });
 afterAll(() => store?.stop());
@@ -27,22 +27,22 @@ const connect = (...endpoints: string[]): Client => {
   clients.push(client);
   return client;
 };
-const line = async (): Promise<SlowLine> => {
-  const made = await slowLine(store.endpoint);
-  lines.push(made);
-  return made;
+const startSlowProxy = async (): Promise<FaultProxy> => {
+  const proxy = await startFaultProxy(store.endpoint);
+  proxies.push(proxy);
+  return proxy;
 };
 
 describe('a lease holder', () => {
   it('detects a lost lock over a slow connection before another client acquires it', async () => {
-    const slow = await line();
-    const far = connect(slow.endpoint);
-    const near = connect(store.endpoint);
-    const lock = await acquireLock(far, 'slow/lock', { ttlSeconds: 3 });
-    const office = await campaign(far, 'slow/office', 'far', { ttlSeconds: 3 });
+    const slow = await startSlowProxy();
+    const slowClient = connect(slow.endpoint);
+    const directClient = connect(store.endpoint);
+    const lock = await acquireLock(slowClient, 'slow/lock', { ttlSeconds: 3 });
+    const leadership = await campaign(slowClient, 'slow/office', 'far', { ttlSeconds: 3 });
     const next = Promise.all([
-      acquireLock(near, 'slow/lock').then(() => lock.lost.aborted),
-      campaign(near, 'slow/office', 'near').then(() => office.lost.aborted),
+      acquireLock(directClient, 'slow/lock').then(() => lock.lost.aborted),
+      campaign(directClient, 'slow/office', 'near').then(() => leadership.lost.aborted),
     ]);
     slow.answerDelayMs = 900;
     // One renewal gets a late response, and the next gets none.
@@ -53,15 +53,15 @@ describe('a lease holder', () => {
   });
 
   it('keeps the lease if one of its endpoints stops responding', async () => {
-    const first = await line();
+    const first = await startSlowProxy();
     const client = connect(first.endpoint, store.endpoint);
-    const near = connect(store.endpoint);
+    const directClient = connect(store.endpoint);
     const lease = await client.keepLease(6);
     first.silent = true;
-    const left = async () => (await near.leaseTimeToLive(lease.id)).TTL;
+    const readTtl = async () => (await directClient.leaseTimeToLive(lease.id)).TTL;
     // The TTL drops while renewals are lost, then rises when a renewal reaches the other endpoint.
-    await expect.poll(left, { timeout: 10_000 }).toBeLessThanOrEqual(3);
-    await expect.poll(left, { timeout: 10_000 }).toBeGreaterThan(3);
+    await expect.poll(readTtl, { timeout: 10_000 }).toBeLessThanOrEqual(3);
+    await expect.poll(readTtl, { timeout: 10_000 }).toBeGreaterThan(3);
     expect(lease.lost.aborted).toBe(false);
   });
 
@@ -83,19 +83,19 @@ describe('a lease holder', () => {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     children.push(holder);
-    let said = '';
+    let output = '';
     holder.stdout.setEncoding('utf8').on('data', (text: string) => {
-      said += text;
+      output += text;
     });
-    await expect.poll(() => said, { timeout: 20_000 }).toContain('works');
+    await expect.poll(() => output, { timeout: 20_000 }).toContain('works');
     holder.kill('SIGSTOP');
     await acquireLock(connect(store.endpoint), 'stopped');
-    const ended = new Promise((resolve) => holder.once('close', resolve));
+    const exited = new Promise((resolve) => holder.once('close', resolve));
     const continuedAt = Date.now();
     holder.kill('SIGCONT');
-    await ended;
-    const later = said.split('\n').filter((line) => Number(line.split(' ')[1]) >= continuedAt);
-    expect(later).toEqual([expect.stringMatching(/^lost /)]);
+    await exited;
+    const linesAfterResume = output.split('\n').filter((line) => Number(line.split(' ')[1]) >= continuedAt);
+    expect(linesAfterResume).toEqual([expect.stringMatching(/^lost /)]);
   });
 });
 
@@ -107,22 +107,22 @@ describe('a lease after system sleep', () => {
       wall: () => time.wall,
       sinceBoot: () => time.boot,
     });
-    const pass = (ms: number) => {
+    const advance = (ms: number) => {
       for (const name of ['awake', 'wall', 'boot'] as const) time[name] += ms;
     };
     const endpoints = new EndpointSet(['127.0.0.1:1'], undefined);
     const keeper = new LeaseKeeper(endpoints, () => Promise.resolve(), clock);
     const lease = keeper.keep(1n, 10, clock.nowMs());
-    const either = lostOr(lease.lost, new AbortController().signal);
-    pass(4_000);
+    const combinedSignal = combineWithLostSignal(lease.lost, new AbortController().signal);
+    advance(4_000);
     // A wall clock jump does not affect the lease.
     time.wall += 3_600_000;
-    expect({ now: clock.nowMs(), lost: either.aborted }).toEqual({ now: 5_000, lost: false });
+    expect({ now: clock.nowMs(), lost: combinedSignal.aborted }).toEqual({ now: 5_000, lost: false });
     // The monotonic clock stops while the system sleeps.
     time.wall += 6_000;
     time.boot += 6_000;
     expect(clock.nowMs()).toBe(11_000);
-    expect(() => either.throwIfAborted()).toThrow('not renewed within its TTL of 10 s');
+    expect(() => combinedSignal.throwIfAborted()).toThrow('not renewed within its TTL of 10 s');
     expect(lease.lost.reason).toMatchObject({ code: 'LeaseNotFound' });
     expect(lease.lost.aborted).toBe(true);
     keeper.close();

@@ -1,40 +1,44 @@
 import { hostname, userInfo } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { agentName, ownName } from '../../../client/etcd/author-name.ts';
+import { formatAgentAuthor, formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
 import { type Client, connect, type PastChange, type RosterClient } from '../../../client/index.ts';
-import { authorshipHeaders } from '../../../client/options/authorship.ts';
+import { buildAuthorshipHeaders } from '../../../client/options/authorship.ts';
 import { AUTHOR_BYTES_MAX, AUTHOR_HEADER, REASON_BYTES_MAX, REASON_HEADER } from '../../../core/wire/history.ts';
 import { type Store, stores } from '../../ctl/stores.ts';
 
-const all = async <T>(items: AsyncIterable<T>): Promise<T[]> => {
+const collect = async <T>(items: AsyncIterable<T>): Promise<T[]> => {
   const list: T[] = [];
   for await (const item of items) list.push(item);
   return list;
 };
-const short = ({ type, key, created, author: { name, kind, reason } }: PastChange) =>
+const formatChange = ({ type, key, created, author: { name, kind, reason } }: PastChange) =>
   [type, key, created, kind, name, reason].join(' ').trim();
 
 describe('authorship', () => {
   it('defaults the author to user@host, using the invoking user under sudo', () => {
-    expect(ownName({})).toBe(`${userInfo().username}@${hostname()}`);
-    expect(ownName({ SUDO_USER: 'ann' })).toBe(`ann@${hostname()}`);
-    expect(ownName({ SUDO_USER: 'é'.repeat(200) })).toHaveLength(AUTHOR_BYTES_MAX);
-    expect(agentName('registrator')).toBe(`registrator@${hostname()}`);
+    expect(formatDefaultAuthor({})).toBe(`${userInfo().username}@${hostname()}`);
+    expect(formatDefaultAuthor({ SUDO_USER: 'ann' })).toBe(`ann@${hostname()}`);
+    expect(formatDefaultAuthor({ SUDO_USER: 'é'.repeat(200) })).toHaveLength(AUTHOR_BYTES_MAX);
+    expect(formatAgentAuthor('registrator')).toBe(`registrator@${hostname()}`);
   });
 
   it('encodes the author and reason in the format the server expects', () => {
-    const refuse = (text: string) => new Error(text);
+    const createError = (text: string) => new Error(text);
     const longest = { author: 'n'.repeat(AUTHOR_BYTES_MAX), reason: 'é'.repeat(REASON_BYTES_MAX / 2) };
-    expect(authorshipHeaders(longest, refuse)).toEqual({
+    expect(buildAuthorshipHeaders(longest, createError)).toEqual({
       [AUTHOR_HEADER]: longest.author,
       [REASON_HEADER]: encodeURIComponent(longest.reason),
     });
-    expect(authorshipHeaders({ author: '', reason: '' }, refuse)).toEqual({});
-    expect(() => authorshipHeaders({ author: `${longest.author}n` }, refuse)).toThrow(
+    expect(buildAuthorshipHeaders({ author: '', reason: '' }, createError)).toEqual({});
+    expect(() => buildAuthorshipHeaders({ author: `${longest.author}n` }, createError)).toThrow(
       'author is too long: 129 bytes (the limit is 128)',
     );
-    expect(() => authorshipHeaders({ reason: 'two\nlines' }, refuse)).toThrow('reason must be a single line of text');
-    expect(() => authorshipHeaders({ reason: 5 as never }, refuse)).toThrow('reason must be a string, not number');
+    expect(() => buildAuthorshipHeaders({ reason: 'two\nlines' }, createError)).toThrow(
+      'reason must be a single line of text',
+    );
+    expect(() => buildAuthorshipHeaders({ reason: 5 as never }, createError)).toThrow(
+      'reason must be a string, not number',
+    );
   });
 });
 
@@ -62,20 +66,24 @@ describe.each(stores)('key history on %s', (name, start) => {
         ? ['claimed ann@pc not needed', 'claimed ann@pc', 'claimed ann@pc größer', 'claimed ann@pc first try']
         : Array(4).fill('unknown')
     ) as string[];
-    const wanted = ['delete /h/a false', 'put /h/a false', 'put /h/b true', 'put /h/a true'].map(
+    const expected = ['delete /h/a false', 'put /h/a false', 'put /h/b true', 'put /h/a true'].map(
       (text, i) => `${text} ${lines[i]}`,
     );
     const prefix = { prefix: true };
-    expect((await all(client.history('/h/', prefix))).map(short)).toEqual(wanted);
-    expect((await all(client.history('/h/', { ...prefix, pageSize: 1 }))).map(short)).toEqual(wanted);
-    expect((await all(client.history('/h/a'))).map(short)).toEqual(wanted.filter((line) => line.includes('/h/a')));
-    expect((await all(client.namespace('/h').history('/b'))).map(short)).toEqual([wanted[2]!.replace('/h/b', '/b')]);
-    expect(await all(client.history('/', prefix))).toHaveLength(4);
-    expect(await all(client.history('/', { ...prefix, own: true }))).toHaveLength(5);
-    expect(await all(client.history('/_roster/', prefix))).toHaveLength(1);
-    expect(await all(client.history('/none'))).toEqual([]);
+    expect((await collect(client.history('/h/', prefix))).map(formatChange)).toEqual(expected);
+    expect((await collect(client.history('/h/', { ...prefix, pageSize: 1 }))).map(formatChange)).toEqual(expected);
+    expect((await collect(client.history('/h/a'))).map(formatChange)).toEqual(
+      expected.filter((line) => line.includes('/h/a')),
+    );
+    expect((await collect(client.namespace('/h').history('/b'))).map(formatChange)).toEqual([
+      expected[2]!.replace('/h/b', '/b'),
+    ]);
+    expect(await collect(client.history('/', prefix))).toHaveLength(4);
+    expect(await collect(client.history('/', { ...prefix, own: true }))).toHaveLength(5);
+    expect(await collect(client.history('/_roster/', prefix))).toHaveLength(1);
+    expect(await collect(client.history('/none'))).toEqual([]);
     await client.put('/_roster/overrides/shop/a', '{"state":"draining"}', { reason: 'new disk' });
-    expect(await all(client.history('/', prefix))).toHaveLength(5);
+    expect(await collect(client.history('/', prefix))).toHaveLength(5);
     await client.delete('/_roster/overrides/shop/a');
   });
 
@@ -86,10 +94,12 @@ describe.each(stores)('key history on %s', (name, start) => {
     const revision = await client.put('/c/new', '1');
     await (client.etcd as Client).compact(revision);
     await client.put('/c/new', '2');
-    const found = (await all(client.history('/c/', { prefix: true }))).map(({ key, created }) => `${key} ${created}`);
+    const found = (await collect(client.history('/c/', { prefix: true }))).map(
+      ({ key, created }) => `${key} ${created}`,
+    );
     expect(found).toEqual(['/c/new false', '/c/new true', '/c/old false']);
-    expect(await all(client.history('/c/old'))).toHaveLength(1);
-    expect(await all(client.history('/c/gone'))).toEqual([]);
+    expect(await collect(client.history('/c/old'))).toHaveLength(1);
+    expect(await collect(client.history('/c/gone'))).toEqual([]);
   });
 
   it('includes authors in entries and changes on request', async () => {

@@ -1,11 +1,11 @@
 import { pino } from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { untilAnswered } from '../../../client/kv/until-answered.ts';
-import { persist } from '../../../confd/program/persist.ts';
+import { retryTransient } from '../../../client/kv/until-answered.ts';
+import { retryUntilAvailable } from '../../../confd/program/persist.ts';
 import { rosterError } from '../../../core/errors.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { KeyValue } from '../../../core/wire/messages.ts';
-import { patiently } from '../../../ctl/commands/migrate/retry.ts';
+import { withRetries } from '../../../ctl/commands/migrate/retry.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { retry } from '../../../lib/host/retry.ts';
 import { sleep } from '../../../lib/host/wait.ts';
@@ -35,14 +35,14 @@ function failWith(...errors: Error[]): Call {
 }
 
 /** Bootstraps a single-member cluster, calling `beforeRequest` before each request. */
-function discover(before: Call): Promise<string> {
+function discover(beforeRequest: Call): Promise<string> {
   const urls = 'a=http://127.0.0.1:2380';
   const call = async (_method: unknown, { key }: { key: string }) => {
-    await before();
+    await beforeRequest();
     const pair = key.endsWith('/size')
       ? { key, value: Buffer.from('1') }
       : { key: `${key}1`, value: Buffer.from(urls) };
-    return { kvs: [{ ...defaults(KeyValue), ...pair }] };
+    return { kvs: [{ ...createDefaultMessage(KeyValue), ...pair }] };
   };
   const upstream = { call } as unknown as RegistryOptions['upstream'];
   const log = pino({ enabled: false });
@@ -67,9 +67,9 @@ describe('retry', () => {
 });
 
 describe.each<[string, (call: Call) => Promise<unknown>]>([
-  ['the client', (call) => untilAnswered(signal, call)],
-  ['the renderer', (call) => persist(call, 60_000, signal, silentLogger)],
-  ['a migration', (call) => patiently(signal, call)],
+  ['the client', (call) => retryTransient(signal, call)],
+  ['the renderer', (call) => retryUntilAvailable(call, 60_000, signal, silentLogger)],
+  ['a migration', (call) => withRetries(signal, call)],
   ['cluster discovery', discover],
 ])('%s', (_name, run) => {
   it('retries while the cluster is unreachable or overloaded', async () => {
@@ -84,12 +84,12 @@ describe.each<[string, (call: Call) => Promise<unknown>]>([
 describe('a migration', () => {
   it('gives up after a minute of failures', async () => {
     const startMs = performance.now();
-    expect(await settle(patiently(signal, () => Promise.reject(timeout)))).toBe(timeout);
+    expect(await settle(withRetries(signal, () => Promise.reject(timeout)))).toBe(timeout);
     expect(performance.now() - startMs).toBeGreaterThan(60_000);
   });
 
   it('resets the one-minute limit after a long call', async () => {
     const call = failWith(timeout, timeout, timeout);
-    expect(await settle(patiently(signal, () => sleep(90_000).then(call)))).toBe('done');
+    expect(await settle(withRetries(signal, () => sleep(90_000).then(call)))).toBe('done');
   });
 });

@@ -3,9 +3,9 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { CONFIRMATION_TTL_MS, FreshnessTracker, STALE_AFTER_MS } from '../../../client/mirror/freshness.ts';
 import { Watch } from '../../../client/watch/watch.ts';
 import { rosterError } from '../../../core/errors.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { KeyValue, WatchResponse } from '../../../core/wire/messages.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -39,7 +39,7 @@ it('is current only while every source has a recent confirmation and no persiste
       tracker.close();
       expect(vi.getTimerCount()).toBe(0);
     }),
-    { numRuns: runs(2_000) },
+    { numRuns: scaleRuns(2_000) },
   );
 });
 
@@ -53,7 +53,10 @@ it('does not confirm a watch that receives changes long after they were made', (
   const receiveAfter = (delayMs: number, mod_revision: number) => {
     const earlier = { revision: 10, atMs: performance.now() };
     vi.advanceTimersByTime(delayMs);
-    watch.receive({ ...defaults(WatchResponse), events: [{ type: 0, kv: { ...defaults(KeyValue), mod_revision } }] });
+    watch.receive({
+      ...createDefaultMessage(WatchResponse),
+      events: [{ type: 0, kv: { ...createDefaultMessage(KeyValue), mod_revision } }],
+    });
     watch.confirm(earlier);
   };
   receiveAfter(10, 2);

@@ -5,16 +5,25 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../../client/etcd/client.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { backupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { listBackupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../../support/roster.ts';
-import { type SlowLine, slowLine } from '../../support/slow-line.ts';
-import { each, PASSWORD, PROGRAM_READERS, READERS, type Readers, startReaders, summarize, USERS } from './readers.ts';
+import { type FaultProxy, startFaultProxy } from '../../support/slow-line.ts';
+import {
+  PASSWORD,
+  PROCESS_READERS,
+  READERS,
+  type Readers,
+  recordWithValue,
+  startReaders,
+  summarize,
+  USERS,
+} from './readers.ts';
 
 const STALE_WITHIN_MS = 15_000;
 
 describe('every long-running reader', () => {
   let cluster: RunningCluster;
-  let line: SlowLine;
+  let proxy: FaultProxy;
   let root: Client;
   let readers: Readers;
   const addresses: string[] = [];
@@ -40,14 +49,14 @@ describe('every long-running reader', () => {
     }
     await root.call(rpcs.authEnable, {});
     await register();
-    line = await slowLine(endpoint);
-    readers = await startReaders(line.endpoint, { hasAuth: true });
+    proxy = await startFaultProxy(endpoint);
+    readers = await startReaders(proxy.endpoint, { hasAuth: true });
     await readers.ready();
   });
   afterAll(async () => {
     root?.close();
     await readers?.stop();
-    await line?.close();
+    await proxy?.close();
     await cluster?.stop();
   });
 
@@ -55,8 +64,8 @@ describe('every long-running reader', () => {
     {
       fault: 'is unreachable',
       cause: 'unreachable',
-      begin: () => Object.assign(line, { refuses: true }).cut(),
-      end: () => Object.assign(line, { refuses: false }),
+      begin: () => Object.assign(proxy, { refuses: true }).cut(),
+      end: () => Object.assign(proxy, { refuses: false }),
     },
     {
       fault: 'is silent',
@@ -83,18 +92,18 @@ describe('every long-running reader', () => {
       end: () => Promise.all(USERS.map((user) => root.call(rpcs.userGrantRole, { user, role: 'root' }))),
     },
   ])('becomes stale when the cluster $fault, then recovers', async ({ cause, begin, end }) => {
-    const logged = Object.values(readers.programs).map(({ errors }) => errors.length);
-    const before = new Date();
+    const logged = Object.values(readers.programs).map(({ stderr: errors }) => errors.length);
+    const faultStart = new Date();
     await begin();
     try {
       const states = async () => summarize(await readers.freshness());
-      await expect.poll(states, { timeout: STALE_WITHIN_MS }).toEqual(each(READERS, cause));
+      await expect.poll(states, { timeout: STALE_WITHIN_MS }).toEqual(recordWithValue(READERS, cause));
       for (const { confirmedAt } of Object.values(await readers.freshness())) {
-        expect(before.getTime() - new Date(confirmedAt!).getTime()).toBeLessThan(STALE_WITHIN_MS);
+        expect(faultStart.getTime() - new Date(confirmedAt!).getTime()).toBeLessThan(STALE_WITHIN_MS);
       }
-      expect(await readers.metrics()).toEqual(each(PROGRAM_READERS, 1));
+      expect(await readers.metrics()).toEqual(recordWithValue(PROCESS_READERS, 1));
       for (const [i, program] of Object.values(readers.programs).entries()) {
-        await expect.poll(() => program.errors.slice(logged[i])).toContain('is stale: ');
+        await expect.poll(() => program.stderr.slice(logged[i])).toContain('is stale: ');
       }
       const args = [rosterMain, 'confd', 'status', '--listen', readers.at.renderer];
       const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' });
@@ -109,14 +118,14 @@ describe('every long-running reader', () => {
     // As in version 0.2.0, an application's watch fails when the server rejects it.
     const hasEnded = cause === 'rejected';
     if (hasEnded) expect(await readers.watching).toMatchObject({ kind: 'refused' });
-    const running = (names: string[]) => names.filter((name) => name !== 'watch' || !hasEnded);
+    const filterRunning = (names: string[]) => names.filter((name) => name !== 'watch' || !hasEnded);
     const address = await register();
     await expect
       .poll(async () => summarize(await readers.freshness()))
-      .toMatchObject(each(running(READERS), 'current'));
-    expect(await readers.metrics()).toEqual(each(PROGRAM_READERS, 0));
-    const showing = running(Object.keys(await readers.addresses()));
-    await expect.poll(() => readers.addresses()).toMatchObject(each(showing, addresses));
+      .toMatchObject(recordWithValue(filterRunning(READERS), 'current'));
+    expect(await readers.metrics()).toEqual(recordWithValue(PROCESS_READERS, 0));
+    const showing = filterRunning(Object.keys(await readers.addresses()));
+    await expect.poll(() => readers.addresses()).toMatchObject(recordWithValue(showing, addresses));
     await expect.poll(() => readers.archived()).toContain(address);
   });
 
@@ -130,12 +139,12 @@ describe('every long-running reader', () => {
     await target.start();
     await mkdir(backups);
     await expect.poll(states).toMatchObject({ migration: 'current', archiver: 'current' });
-    await expect.poll(() => backupFiles(backups, 'snapshot')).toHaveLength(1);
+    await expect.poll(() => listBackupFiles(backups, 'snapshot')).toHaveLength(1);
   });
 
   it('is covered by a packaged alert rule', async () => {
     const rules = JSON.stringify(parse(readFileSync('packaging/monitoring/roster-rules.yaml', 'utf8')));
     expect(rules).toContain('"expr":"roster_reader_stale == 1"');
-    expect(Object.keys(await readers.metrics()).sort()).toEqual(PROGRAM_READERS.toSorted());
+    expect(Object.keys(await readers.metrics()).sort()).toEqual(PROCESS_READERS.toSorted());
   });
 });

@@ -5,16 +5,16 @@ import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { connect, type Freshness } from '../../../client/index.ts';
 import { isReport } from '../../../model/records/system-keys.ts';
-import { backupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
-import { archivedChanges } from '../../../server/storage/snapshot/change-archive.ts';
-import { Actor } from '../../e2e/discovery/stage.ts';
+import { listBackupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { readArchivedChanges } from '../../../server/storage/snapshot/change-archive.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 
 /** Each reader has its own user because the server throttles failed logins per user. */
 export const USERS = ['renderer', 'agent', 'archiver', 'migration', 'application'] as const;
 export const PASSWORD = 'secret';
-export const PROGRAM_READERS = [
+export const PROCESS_READERS = [
   'renderer',
   'catalog',
   'overrides',
@@ -23,20 +23,20 @@ export const PROGRAM_READERS = [
   'archiver',
   'migration',
 ];
-export const READERS = [...PROGRAM_READERS, 'config', 'resolve', 'watch'];
+export const READERS = [...PROCESS_READERS, 'config', 'resolve', 'watch'];
 
 export type Readers = Awaited<ReturnType<typeof startReaders>>;
 
 /** The readers expose the keys under `/services/web/`, whose values are addresses. */
 export async function startReaders(endpoint: string, { hasAuth = false, migrateFlags = [] as string[] } = {}) {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-readers-'));
-  const [file, backups] = [join(folder, 'upstreams'), join(folder, 'backups')];
-  for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-readers-'));
+  const [file, backups] = [join(directory, 'upstreams'), join(directory, 'backups')];
+  for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name));
   await writeFile(
-    join(folder, 'conf.d/a.toml'),
+    join(directory, 'conf.d/a.toml'),
     `[template]\nsrc = "a.tmpl"\ndest = "${file}"\nkeys = ["/services/web"]\n`,
   );
-  await writeFile(join(folder, 'templates/a.tmpl'), '{{range gets "/services/web/*"}}{{.Value}}\n{{end}}');
+  await writeFile(join(directory, 'templates/a.tmpl'), '{{range gets "/services/web/*"}}{{.Value}}\n{{end}}');
   const target = await startRoster();
   const address = async () => `127.0.0.1:${await freePort()}`;
   const at = {
@@ -47,7 +47,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
   };
   const start = (user: (typeof USERS)[number], main: string, line: string) => {
     const env = hasAuth && user !== 'migration' ? { ETCDCTL_USER: `${user}:${PASSWORD}` } : {};
-    return new Actor(process.execPath, [main, ...line.trim().split(/\s+/)], env);
+    return new TestProcess(process.execPath, [main, ...line.trim().split(/\s+/)], env);
   };
   const migrate = `migrate --from ${endpoint} --to ${target.endpoint} --prefix /services/ --follow ${migrateFlags.join(' ')}`;
   const login = hasAuth ? `--from-user migration:${PASSWORD}` : '';
@@ -55,7 +55,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
     renderer: start(
       'renderer',
       rosterMain,
-      `confd --watch --confdir ${folder} --node ${endpoint} --listen ${at.renderer}`,
+      `confd --watch --confdir ${directory} --node ${endpoint} --listen ${at.renderer}`,
     ),
     agent: start(
       'agent',
@@ -95,7 +95,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
   let blocking = Promise.resolve();
   /** The values seen by a Consul client that only updates when its blocking query returns. */
   let consulValues: string[] = [];
-  const block = async () => {
+  const runBlockingQueries = async () => {
     for (let index = '0'; !stop.signal.aborted; ) {
       try {
         const response = await fetch(`http://${at.agent}/v1/kv/web/?recurse&index=${index}`, { signal: stop.signal });
@@ -155,32 +155,43 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
     /** The values that a restore would replay on top of the latest snapshot. */
     async archived(): Promise<string[]> {
       const values: string[] = [];
-      const { revision } = (await backupFiles(backups, 'snapshot')).at(-1)!;
-      for await (const { events } of archivedChanges(backups, revision, Number.POSITIVE_INFINITY)) {
+      const { revision } = (await listBackupFiles(backups, 'snapshot')).at(-1)!;
+      for await (const { events } of readArchivedChanges(backups, revision, Number.POSITIVE_INFINITY)) {
         for (const { kv } of events) if (!isReport(kv!.key)) values.push(Buffer.from(kv!.value).toString());
       }
       return values;
     },
     async ready() {
-      const until = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000, interval: 100 });
-      await until(async () => expect((await get(at.agent, '/v1/catalog/service/web')).status).toBe(200));
-      blocking = block();
-      await until(() => expect(migrationOutput + programs.migration.errors).toContain('until interrupted'));
-      await until(async () => expect(await backupFiles(backups, 'snapshot')).toHaveLength(1));
-      await until(async () => expect(summarize(await readers.freshness())).toEqual(each(READERS, 'current')));
+      const waitFor = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000, interval: 100 });
+      await waitFor(async () => expect((await get(at.agent, '/v1/catalog/service/web')).status).toBe(200));
+      blocking = runBlockingQueries();
+      await waitFor(() => expect(migrationOutput + programs.migration.stderr).toContain('until interrupted'));
+      await waitFor(async () => expect(await listBackupFiles(backups, 'snapshot')).toHaveLength(1));
+      await waitFor(async () =>
+        expect(summarize(await readers.freshness())).toEqual(recordWithValue(READERS, 'current')),
+      );
     },
     async stop() {
       stop.abort();
-      for (const one of [client, targetClient]) one.close();
-      await Promise.all([blocking, target.stop(), ...Object.values(programs).map((program) => program.end('SIGKILL'))]);
-      await rm(folder, { recursive: true, force: true });
+      for (const connection of [client, targetClient]) connection.close();
+      await Promise.all([
+        blocking,
+        target.stop(),
+        ...Object.values(programs).map((program) => program.kill('SIGKILL')),
+      ]);
+      await rm(directory, { recursive: true, force: true });
     },
   };
   return readers;
 }
 
 export const summarize = (all: Record<string, Freshness>): Record<string, string> =>
-  Object.fromEntries(Object.entries(all).map(([name, one]) => [name, one.state === 'stale' ? one.cause : one.state]));
+  Object.fromEntries(
+    Object.entries(all).map(([name, freshness]) => [
+      name,
+      freshness.state === 'stale' ? freshness.cause : freshness.state,
+    ]),
+  );
 
-export const each = <T>(names: readonly string[], value: T): Record<string, T> =>
+export const recordWithValue = <T>(names: readonly string[], value: T): Record<string, T> =>
   Object.fromEntries(names.map((name) => [name, value]));

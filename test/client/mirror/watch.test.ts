@@ -13,14 +13,14 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import type { KeyCalls } from '../../../client/kv/key-calls.ts';
 import { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { mirror } from '../../../client/mirror/mirror.ts';
-import { Actor } from '../../e2e/discovery/stage.ts';
-import { proxyOf } from '../../server/programs/grpc-proxy/start.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { startTestProxy } from '../../server/programs/grpc-proxy/start.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { readMetric } from '../../support/metrics.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
-import { slowLine } from '../../support/slow-line.ts';
+import { startFaultProxy } from '../../support/slow-line.ts';
 
 function open(endpoint: string): Client {
   const client = new Client({ endpoints: [endpoint] });
@@ -37,7 +37,7 @@ function collect<T>(items: AsyncIterable<T>): T[] {
 }
 
 /** Watches `/w/` with a fast heartbeat. */
-function monitor(client: KeyCalls, options: WatchOptions = {}) {
+function startMonitor(client: KeyCalls, options: WatchOptions = {}) {
   const state = { confirmations: 0, doubts: [] as string[] };
   const heartbeat = {
     intervalMs: 50,
@@ -45,11 +45,11 @@ function monitor(client: KeyCalls, options: WatchOptions = {}) {
     onUnconfirmed: ({ message }: Error) => void state.doubts.push(message),
   };
   const items = collect(client.watch('/w/', { prefix: true, heartbeat, ...options }));
-  const confirmed = async () => {
-    const goal = state.confirmations + 3;
-    await expect.poll(() => state.confirmations).toBeGreaterThanOrEqual(goal);
+  const waitForConfirmations = async () => {
+    const target = state.confirmations + 3;
+    await expect.poll(() => state.confirmations).toBeGreaterThanOrEqual(target);
   };
-  return { state, items, confirmed };
+  return { state, items, confirmed: waitForConfirmations };
 }
 
 const summarize = (items: WatchItem[]) => items.map((item) => (item.kind === 'events' ? item.revision : item));
@@ -108,7 +108,7 @@ describe.each([
     async () => {
       const { endpoint, client } = await startStore();
       const future = collect(client.watch('/future', { start_revision: 1_000_000 }));
-      const { state, items, confirmed } = monitor(client);
+      const { state, items, confirmed } = startMonitor(client);
       for (let i = 0; i < 3; i++) {
         await client.put('/other', `${i}`);
         await confirmed();
@@ -121,7 +121,7 @@ describe.each([
   it.skipIf(isMissing)('replaces a stream that stalls while reads still work', async () => {
     const { endpoint, client } = await startStore();
     const proxy = await startProxy(endpoint);
-    const { state, items, confirmed } = monitor(open(proxy.endpoint));
+    const { state, items, confirmed } = startMonitor(open(proxy.endpoint));
     await confirmed();
     proxy.stall();
     await client.put('/w/a', '1');
@@ -133,7 +133,7 @@ describe.each([
   it.skipIf(isMissing)('ends with a reset when the store is replaced behind a proxy', async () => {
     const [old, rebuilt] = await Promise.all([startStore(), startStore()]);
     const proxy = await startProxy(old.endpoint);
-    const { items, confirmed } = monitor(open(proxy.endpoint));
+    const { items, confirmed } = startMonitor(open(proxy.endpoint));
     await confirmed();
     await old.client.put('/w/a', '1');
     await expect.poll(() => items.length).toBe(1);
@@ -145,22 +145,22 @@ describe.each([
     'reports no reset after reconnecting, even with filters, a future start revision or a namespace',
     async () => {
       const { endpoint, client } = await startStore();
-      const line = await slowLine(endpoint);
-      onTestFinished(() => line.close());
-      const far = open(line.endpoint);
-      const plain = monitor(far, { start_revision: 1 });
-      const filtered = monitor(far, { start_revision: 1, filters: [0] });
-      const future = monitor(far, { start_revision: 5 });
+      const proxy = await startFaultProxy(endpoint);
+      onTestFinished(() => proxy.close());
+      const proxiedClient = open(proxy.endpoint);
+      const plain = startMonitor(proxiedClient, { start_revision: 1 });
+      const filtered = startMonitor(proxiedClient, { start_revision: 1, filters: [0] });
+      const future = startMonitor(proxiedClient, { start_revision: 5 });
       const stop = new AbortController();
       onTestFinished(() => stop.abort());
       const options = { signal: stop.signal, tracker: new FreshnessTracker() };
-      const updates = collect(mirror(new NamespacedClient(far, '/w/'), prefixRange(''), options));
+      const updates = collect(mirror(new NamespacedClient(proxiedClient, '/w/'), prefixRange(''), options));
       await expect.poll(() => updates.length).toBe(1);
       const writes = [() => client.put('/w/a', '1'), () => client.delete('/w/a'), () => client.put('/w/a', '2')];
       for (const write of [...writes, () => client.put('/w/b', '1')]) {
         await write();
         await plain.confirmed();
-        line.cut();
+        proxy.cut();
         for (const watch of [plain, filtered, future]) await watch.confirmed();
       }
       expect([plain, filtered, future].map(({ items }) => summarize(items))).toEqual([[2, 3, 4, 5], [3], [5]]);
@@ -183,7 +183,7 @@ it.skipIf(etcd === undefined)(
     });
     const client = open(endpoint);
     await expect.poll(() => client.put('/other', '0')).toBeDefined();
-    const watches = [monitor(client, { start_revision: 3 }), monitor(open(endpoint), { start_revision: 3 })];
+    const watches = [startMonitor(client, { start_revision: 3 }), startMonitor(open(endpoint), { start_revision: 3 })];
     for (let i = 0; i < 3; i++) {
       await client.put('/other', `${i}`);
       for (const { confirmed } of watches) await confirmed();
@@ -194,40 +194,48 @@ it.skipIf(etcd === undefined)(
 
 it("detects a rebuild through Roster's gRPC proxy, in a browser and in rosterctl", async () => {
   const store = await startRoster();
-  const line = await slowLine(store.endpoint);
-  const proxy = await proxyOf(line.endpoint);
-  const ctl = new Actor(process.execPath, [rosterctlMain, '--endpoints', line.endpoint, 'watch', '/w/a', '--rev', '1']);
+  const relay = await startFaultProxy(store.endpoint);
+  const proxy = await startTestProxy(relay.endpoint);
+  const ctl = new TestProcess(process.execPath, [
+    rosterctlMain,
+    '--endpoints',
+    relay.endpoint,
+    'watch',
+    '/w/a',
+    '--rev',
+    '1',
+  ]);
   const stop = new AbortController();
   vi.stubGlobal('WebSocket', WebSocket);
   onTestFinished(async () => {
     stop.abort();
     vi.unstubAllGlobals();
-    await Promise.all([ctl.end('SIGKILL'), proxy.close()]);
-    await Promise.all([line.close(), store.stop()]);
+    await Promise.all([ctl.kill('SIGKILL'), proxy.close()]);
+    await Promise.all([relay.close(), store.stop()]);
   });
   const [client, proxied] = [open(store.endpoint), open(proxy.endpoint)];
   for (const key of ['/other', '/other', '/w/a']) await client.put(key, 'old');
-  const { items } = monitor(proxied, { start_revision: 1 });
+  const { items } = startMonitor(proxied, { start_revision: 1 });
   const options = { prefix: true, initial: true, signal: stop.signal };
-  const changes = collect(connectBrowser(`http://${line.endpoint}`).watch('/w/', options));
+  const changes = collect(connectBrowser(`http://${relay.endpoint}`).watch('/w/', options));
   await ctl.listening;
   await expect.poll(() => [items.length, changes.length]).toEqual([1, 1]);
 
-  line.refuses = true;
+  relay.refuses = true;
   await store.kill();
   await rm(store.dataDir, { recursive: true });
   await store.start();
   await client.put('/w/b', 'new');
-  line.refuses = false;
+  relay.refuses = false;
   await expect.poll(() => summarize(items)).toEqual([4, { kind: 'compacted', compactRevision: 2, reset: true }]);
   await expect
     .poll(() => changes.map(({ type, key }) => `${type} ${key}`))
     .toEqual(['put /w/a', 'put /w/b', 'delete /w/a']);
-  await ctl.says('the store was restored or rebuilt');
+  await ctl.waitForLog('the store was restored or rebuilt');
 
-  const again = monitor(proxied);
-  await again.confirmed();
+  const secondWatch = startMonitor(proxied);
+  await secondWatch.confirmed();
   await client.put('/w/c', 'new');
-  await expect.poll(() => summarize(again.items)).toEqual([3]);
-  expect(again.state.doubts).toEqual([]);
+  await expect.poll(() => summarize(secondWatch.items)).toEqual([3]);
+  expect(secondWatch.state.doubts).toEqual([]);
 });

@@ -7,7 +7,7 @@ import { rosterctlMain, startRoster } from '../../support/roster.ts';
 
 const ctl = (...args: string[]) => execFileSync(process.execPath, [rosterctlMain, ...args], { stdio: 'pipe' });
 /** Shorter than the periodic verification interval, which would also restore the key. */
-const PROMPTLY = { timeout: 25_000 };
+const SHORT_POLL = { timeout: 25_000 };
 
 it('rewrites a kept key after a restore that preserves its lease and after a rebuild that does not', async () => {
   const store = await startRoster();
@@ -32,10 +32,10 @@ it('rewrites a kept key after a restore that preserves its lease and after a reb
   await kept.update('new');
 
   await replaceStore(() => ctl('snapshot', 'restore', snapshot, '--data-dir', store.dataDir));
-  await expect.poll(() => client.get('kept'), PROMPTLY).toBe('new');
+  await expect.poll(() => client.get('kept'), SHORT_POLL).toBe('new');
   expect(await readLease()).toBe(lease);
 
   await replaceStore(() => {});
-  await expect.poll(() => client.get('kept'), PROMPTLY).toBe('new');
+  await expect.poll(() => client.get('kept'), SHORT_POLL).toBe('new');
   expect(await readLease()).not.toBe(lease);
 });

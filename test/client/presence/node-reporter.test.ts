@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { textOf } from '../../../client/kv/key.ts';
+import { decodeText } from '../../../client/kv/key.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
@@ -33,7 +33,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     await store.stop();
   });
 
-  function report(node: string, name = 'web', recoveryMs = 0): NodeReporter {
+  function startReporter(node: string, name = 'web', recoveryMs = 0): NodeReporter {
     const reporter = new NodeReporter(client, { node, role: 'agent', identity: '', log: silentLogger, recoveryMs });
     reporters.push(reporter);
     reporter.addSources({ uses: () => [name] });
@@ -44,7 +44,7 @@ describe.each(stores)('on %s', (_kind, start) => {
   async function readProcesses(node: string) {
     const keys = (await readKeys(node)).map(({ key, value, lease }) => ({
       key,
-      value: textOf(value),
+      value: decodeText(value),
       lease: String(lease),
     }));
     return buildFleet(keys.flatMap((key) => readFleetKey(key) ?? [])).nodes[0]?.processes ?? [];
@@ -63,9 +63,9 @@ describe.each(stores)('on %s', (_kind, start) => {
       const node = `model-${run++}`;
       const running: { name: string; reporter: NodeReporter }[] = [];
       let vanished = 0;
-      for (const [at, [action, pick]] of steps.entries()) {
+      for (const [index, [action, pick]] of steps.entries()) {
         const [chosen] = action === 'start' ? [] : running.splice(pick % Math.max(running.length, 1), 1);
-        if (chosen === undefined) running.push({ name: `p${at}`, reporter: report(node, `p${at}`) });
+        if (chosen === undefined) running.push({ name: `p${index}`, reporter: startReporter(node, `p${index}`) });
         else if (action === 'stop') await chosen.reporter.close();
         else await crash(node, chosen.reporter, chosen.name);
         const names = running
@@ -81,11 +81,11 @@ describe.each(stores)('on %s', (_kind, start) => {
             ? found
             : undefined;
         });
-        const now = processes.length - running.length;
+        const vanishedNow = processes.length - running.length;
         expect(chosen === undefined ? [vanished, vanished - 1] : [vanished + Number(action === 'crash')]).toContain(
-          now,
+          vanishedNow,
         );
-        vanished = now;
+        vanished = vanishedNow;
       }
     });
     await fc.assert(property, { numRuns: 6, endOnFailure: true });
@@ -93,7 +93,7 @@ describe.each(stores)('on %s', (_kind, start) => {
 
   it("only renews its record's lease while idle, without writing", async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-    const reporter = report('idle');
+    const reporter = startReporter('idle');
     const [{ lease } = { lease: '' }] = await eventually('the record', async () => {
       const found = await readProcesses('idle');
       return found.length > 0 ? found : undefined;
@@ -114,7 +114,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const confirmedAt = new Date('2026-01-02T03:04:05Z');
     const catalog: Freshness = { state: 'stale', cause: 'rejected', reason: 'secret', confirmedAt };
-    const pair = [report('lasting'), report('recovering', 'web', 3_600_000)];
+    const pair = [startReporter('lasting'), startReporter('recovering', 'web', 3_600_000)];
     for (const reporter of pair) reporter.addSources({ readers: () => ({ catalog }) });
     for (let poll = 0; poll < 2; poll++) {
       vi.advanceTimersByTime(1_000);
@@ -127,7 +127,7 @@ describe.each(stores)('on %s', (_kind, start) => {
   });
 
   it('restores its keys after they are deleted', async () => {
-    await report('deleted').start();
+    await startReporter('deleted').start();
     await rosterctl(['--endpoints', store.endpoint, 'del', '--prefix', formatNodePrefix('deleted')]);
     await expect.poll(() => readProcesses('deleted'), { timeout: 30_000 }).toMatchObject([{ state: 'alive' }]);
   });

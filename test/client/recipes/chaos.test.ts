@@ -3,21 +3,21 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RosterClient, WorkQueue } from '../../../client/index.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { byTier, runs, setting } from '../../support/tier.ts';
+import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
 
 /**
  * Tests locks and queues while the processes using them are paused and killed. Scale the tests up with
  * `ROSTER_CHAOS_CONTENDERS`, `ROSTER_CHAOS_WRITES`, `ROSTER_CHAOS_WORKERS`, `ROSTER_CHAOS_ITEMS` and
  * `ROSTER_CHAOS_FAULTS`.
  */
-const sizeOf = (name: string, fallback: number) => setting(`ROSTER_CHAOS_${name}`, fallback);
-const CONTENDERS = sizeOf('CONTENDERS', 6);
-const WRITES = sizeOf('WRITES', runs(60));
-const WORKERS = sizeOf('WORKERS', 3);
-const ITEMS = sizeOf('ITEMS', runs(60));
-const FAULTS = sizeOf('FAULTS', runs(4));
-const PER_PROCESS = 2;
-const LIMIT_MS = byTier({ ci: 120_000, soak: 1_800_000 });
+const readChaosSetting = (name: string, fallback: number) => readEnvInteger(`ROSTER_CHAOS_${name}`, fallback);
+const CONTENDERS = readChaosSetting('CONTENDERS', 6);
+const WRITES = readChaosSetting('WRITES', scaleRuns(60));
+const WORKERS = readChaosSetting('WORKERS', 3);
+const ITEMS = readChaosSetting('ITEMS', scaleRuns(60));
+const FAULTS = readChaosSetting('FAULTS', scaleRuns(4));
+const CONTENDERS_PER_PROCESS = 2;
+const TIMEOUT_MS = byTier({ ci: 120_000, soak: 1_800_000 });
 
 const worker = fileURLToPath(new URL('./chaos-worker.mjs', import.meta.url));
 const clientModule = new URL('../../../dist/client/index.js', import.meta.url).href;
@@ -48,17 +48,17 @@ afterAll(async () => {
 });
 
 /** Starts a worker process and replies to each of its messages with the result of `respond`. */
-function start(role: string, count: number, answer: (message: Message, child: ChildProcess) => object): void {
+function startWorker(role: string, count: number, respond: (message: Message, child: ChildProcess) => object): void {
   const child = fork(worker, [clientModule, store.endpoint, role, String(count)]);
   processes.add(child);
   child.on('message', (message: Message) => {
-    const reply = { question: message.question, ...answer(message, child) };
+    const reply = { question: message.question, ...respond(message, child) };
     // The worker may have been killed in the meantime.
     if (child.connected) child.send(reply, () => {});
   });
 }
 
-function replace(child: ChildProcess, restart: () => void): void {
+function replaceWorker(child: ChildProcess, restart: () => void): void {
   child.kill('SIGKILL');
   processes.delete(child);
   restart();
@@ -66,14 +66,14 @@ function replace(child: ChildProcess, restart: () => void): void {
 
 describe('under pauses and kills', () => {
   it('a lock with fencing tokens prevents two holders from updating a register concurrently', {
-    timeout: LIMIT_MS,
+    timeout: TIMEOUT_MS,
   }, async () => {
     const register = { value: 0, token: 0 };
     const written: number[] = [];
     let refused = 0;
     /** Called after a holder reads the register and before it writes. */
     let onRead: ((holder: ChildProcess) => void) | undefined;
-    const answer = ({ read, write, token = 0 }: Message, child: ChildProcess) => {
+    const respond = ({ read, write, token = 0 }: Message, child: ChildProcess) => {
       if (token < register.token) {
         refused++;
         return {};
@@ -87,63 +87,63 @@ describe('under pauses and kills', () => {
       written.push(write!);
       return {};
     };
-    const begin = () => start('lock', PER_PROCESS, answer);
-    for (let i = 0; i < CONTENDERS; i += PER_PROCESS) begin();
+    const spawnWorker = () => startWorker('lock', CONTENDERS_PER_PROCESS, respond);
+    for (let i = 0; i < CONTENDERS; i += CONTENDERS_PER_PROCESS) spawnWorker();
     for (let fault = 1; fault <= FAULTS; fault++) {
       const due = Math.floor((WRITES * fault) / (FAULTS + 1));
-      await expect.poll(() => written.length, { timeout: LIMIT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
-      const pauses = fault % 2 === 1;
+      await expect.poll(() => written.length, { timeout: TIMEOUT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
+      const shouldPause = fault % 2 === 1;
       const victim = await new Promise<ChildProcess>((resolve) => {
         onRead = (holder) => {
           onRead = undefined;
-          if (pauses) holder.kill('SIGSTOP');
-          else replace(holder, begin);
+          if (shouldPause) holder.kill('SIGSTOP');
+          else replaceWorker(holder, spawnWorker);
           resolve(holder);
         };
       });
-      if (!pauses) continue;
+      if (!shouldPause) continue;
       const before = { ...register, refused };
       // Wait until another contender has held the lock. The paused holder then attempts its stale write.
-      await expect.poll(() => register.token, { timeout: LIMIT_MS }).toBeGreaterThan(before.token);
+      await expect.poll(() => register.token, { timeout: TIMEOUT_MS }).toBeGreaterThan(before.token);
       victim.kill('SIGCONT');
-      await expect.poll(() => refused, { timeout: LIMIT_MS }).toBeGreaterThan(before.refused);
+      await expect.poll(() => refused, { timeout: TIMEOUT_MS }).toBeGreaterThan(before.refused);
     }
-    await expect.poll(() => written.length, { timeout: LIMIT_MS }).toBeGreaterThanOrEqual(WRITES);
+    await expect.poll(() => written.length, { timeout: TIMEOUT_MS }).toBeGreaterThanOrEqual(WRITES);
     // Two concurrent holders would have written the same number.
-    const doubles = written.filter((value, i) => value !== i + 1).length;
+    const duplicates = written.filter((value, i) => value !== i + 1).length;
     console.log(
       `${CONTENDERS} contenders, ${written.length} writes, ${FAULTS} faults, ${refused} stale requests refused`,
     );
-    expect({ doubleHoldersAccepted: doubles }).toEqual({ doubleHoldersAccepted: 0 });
+    expect({ doubleHoldersAccepted: duplicates }).toEqual({ doubleHoldersAccepted: 0 });
   });
 
-  it('a work queue never loses an item or completes one twice', { timeout: LIMIT_MS }, async () => {
+  it('a work queue never loses an item or completes one twice', { timeout: TIMEOUT_MS }, async () => {
     const queue = new WorkQueue(client, 'chaos/queue');
     const items = Array.from({ length: ITEMS }, (_, i) => `item ${i}`);
     for (let i = 0; i < ITEMS; i += 50) await Promise.all(items.slice(i, i + 50).map((item) => queue.put(item)));
-    const took = new Set<string>();
+    const taken = new Set<string>();
     const done: string[] = [];
     let latest: ChildProcess | undefined;
-    const answer = (message: Message, child: ChildProcess) => {
+    const respond = (message: Message, child: ChildProcess) => {
       latest = child;
-      if (message.took !== undefined) took.add(message.took);
+      if (message.took !== undefined) taken.add(message.took);
       if (message.done !== undefined) done.push(message.done);
       return {};
     };
-    const begin = () => start('queue', 1, answer);
-    for (let i = 0; i < WORKERS; i++) begin();
+    const spawnWorker = () => startWorker('queue', 1, respond);
+    for (let i = 0; i < WORKERS; i++) spawnWorker();
     for (let fault = 1; fault <= FAULTS; fault++) {
       const due = Math.floor((ITEMS * fault) / (FAULTS + 1));
-      await expect.poll(() => took.size, { timeout: LIMIT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
-      replace(latest!, begin);
+      await expect.poll(() => taken.size, { timeout: TIMEOUT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
+      replaceWorker(latest!, spawnWorker);
     }
-    await expect.poll(() => queue.size(), { timeout: LIMIT_MS }).toBe(0);
+    await expect.poll(() => queue.size(), { timeout: TIMEOUT_MS }).toBe(0);
     // The last acknowledgments are still in flight.
     for (const child of processes) child.kill('SIGTERM');
     console.log(
       `${ITEMS} items, ${WORKERS} workers, ${FAULTS} kills, ${ITEMS - done.length} acknowledged by a killed worker`,
     );
-    expect({ lost: items.filter((item) => !took.has(item)), doneTwice: done.length - new Set(done).size }).toEqual({
+    expect({ lost: items.filter((item) => !taken.has(item)), doneTwice: done.length - new Set(done).size }).toEqual({
       lost: [],
       doneTwice: 0,
     });

@@ -1,8 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Content, type MarkedInstance, MarkerContents } from '../../../client/registration/marker-contents.ts';
-import { runs } from '../../support/tier.ts';
+import {
+  type MarkedInstance,
+  MarkerContents,
+  type RecordContent,
+} from '../../../client/registration/marker-contents.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const BASE: MarkedInstance = { ip: '10.0.0.1', port: 80, protocol: 'tcp', attrs: {}, leases: new Map([['/a/', 1n]]) };
 const edit = fc.constantFrom<Partial<MarkedInstance> | undefined>(
@@ -23,20 +27,20 @@ it('matches a full recomputation after any edits, and lists exactly the changed 
   const property = fc.property(batches, (all) => {
     const instances = new Map<string, MarkedInstance>();
     const contents = new MarkerContents();
-    let stored = new Map<string, { content: Content }>();
+    let stored = new Map<string, { content: RecordContent }>();
     for (const batch of all) {
       for (const [name, fields] of batch) {
         if (fields === undefined) instances.delete(name);
         else instances.set(name, { ...BASE, ...instances.get(name), ...fields });
       }
       const fresh = new MarkerContents();
-      for (const each of [contents, fresh]) each.update(instances);
-      const wanted = fresh.listChanged(new Map());
-      const differing = wanted.filter(([key, content]) => !isDeepStrictEqual(stored.get(key)?.content, content));
-      expect(new Map(contents.listChanged(new Map()))).toEqual(new Map(wanted));
+      for (const target of [contents, fresh]) target.update(instances);
+      const expected = fresh.listChanged(new Map());
+      const differing = expected.filter(([key, content]) => !isDeepStrictEqual(stored.get(key)?.content, content));
+      expect(new Map(contents.listChanged(new Map()))).toEqual(new Map(expected));
       expect(new Map(contents.listChanged(stored))).toEqual(new Map(differing));
-      stored = new Map(wanted.map(([key, content]) => [key, { content }]));
+      stored = new Map(expected.map(([key, content]) => [key, { content }]));
     }
   });
-  fc.assert(property, { numRuns: runs(300) });
+  fc.assert(property, { numRuns: scaleRuns(300) });
 });

@@ -9,7 +9,7 @@ import { ENDPOINTS_MAX, EndpointSet } from '../../../client/transport/endpoint-s
 import { WATCHES_MAX } from '../../../client/watch/watch-hub.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
-import { slowLine } from '../../support/slow-line.ts';
+import { startFaultProxy } from '../../support/slow-line.ts';
 
 const identity = (bytes: Buffer): Buffer => bytes;
 const unary = (path: string) => ({
@@ -30,15 +30,15 @@ afterEach(() => {
 });
 
 /** Starts a server that fails every call with `status`, or succeeds if it is undefined, and counts calls per method. */
-async function fakeServer(answer: Partial<grpc.StatusObject> | undefined) {
-  const asked: Record<string, number> = {};
+async function startFakeServer(status: Partial<grpc.StatusObject> | undefined) {
+  const callCounts: Record<string, number> = {};
   const server = new grpc.Server();
   const handler =
     (name: string): grpc.handleUnaryCall<Buffer, Buffer> =>
     (_call, done) => {
-      asked[name] = (asked[name] ?? 0) + 1;
-      if (answer === undefined) done(null, Buffer.alloc(0));
-      else done(answer);
+      callCounts[name] = (callCounts[name] ?? 0) + 1;
+      if (status === undefined) done(null, Buffer.alloc(0));
+      else done(status);
     };
   const names = ['Range', 'Put', 'DeleteRange', 'Txn', 'Compact'];
   const keepAlive = { ...unary('/etcdserverpb.Lease/LeaseKeepAlive'), requestStream: true, responseStream: true };
@@ -46,7 +46,7 @@ async function fakeServer(answer: Partial<grpc.StatusObject> | undefined) {
     { ...Object.fromEntries(names.map((name) => [name, unary(`/etcdserverpb.KV/${name}`)])), keepAlive },
     {
       ...Object.fromEntries(names.map((name) => [name, handler(name)])),
-      keepAlive: (call: grpc.ServerDuplexStream<Buffer, Buffer>) => call.emit('error', answer),
+      keepAlive: (call: grpc.ServerDuplexStream<Buffer, Buffer>) => call.emit('error', status),
     },
   );
   const port = await new Promise<number>((resolve, reject) => {
@@ -55,11 +55,15 @@ async function fakeServer(answer: Partial<grpc.StatusObject> | undefined) {
     );
   });
   servers.push(server);
-  return { endpoint: `127.0.0.1:${port}`, asked };
+  return { endpoint: `127.0.0.1:${port}`, asked: callCounts };
 }
 
 /** Starts a server that responds to each login with `outcome` after `ms`, and to each read with an empty result. */
-async function loginServer(outcome: Partial<grpc.StatusObject> | null, ms = 0, onLogin = () => {}): Promise<string> {
+async function startAuthServer(
+  outcome: Partial<grpc.StatusObject> | null,
+  ms = 0,
+  onLogin = () => {},
+): Promise<string> {
   const server = new grpc.Server();
   servers.push(server);
   server.addService(
@@ -90,8 +94,8 @@ describe('retries', () => {
   const read = { success: [{ request_range: undefined, request_txn: { compare: [], success: [], failure: [] } }] };
 
   it('retries a read on the next endpoint', async () => {
-    const bad = await fakeServer(noLeader);
-    const good = await fakeServer(undefined);
+    const bad = await startFakeServer(noLeader);
+    const good = await startFakeServer(undefined);
     const client = new Client({ endpoints: [bad.endpoint, good.endpoint], dialTimeoutMs: 30_000, timeoutMs: 30_000 });
     clients.push(client);
     expect(await client.get('a')).toBeUndefined();
@@ -103,8 +107,8 @@ describe('retries', () => {
   });
 
   it('never retries a write that may have been applied', async () => {
-    const bad = await fakeServer(noLeader);
-    const good = await fakeServer(undefined);
+    const bad = await startFakeServer(noLeader);
+    const good = await startFakeServer(undefined);
     for (const write of [
       (client: Client) => client.put('a', 'b'),
       (client: Client) => client.delete('a'),
@@ -119,13 +123,13 @@ describe('retries', () => {
   });
 
   it("gives up after the dial timeout with the server's error", async () => {
-    const bad = await fakeServer(noLeader);
+    const bad = await startFakeServer(noLeader);
     await expect(connect(bad.endpoint).get('a')).rejects.toMatchObject({ code: 'NoLeader' });
     expect(bad.asked.Range).toBeGreaterThan(1);
   });
 
   it('does not retry a rejected request', async () => {
-    const bad = await fakeServer({ code: grpc.status.INVALID_ARGUMENT, details: 'no' });
+    const bad = await startFakeServer({ code: grpc.status.INVALID_ARGUMENT, details: 'no' });
     const error = await connect(bad.endpoint)
       .get('a')
       .catch((reason: unknown) => reason);
@@ -135,32 +139,32 @@ describe('retries', () => {
   });
 
   it('does not retry a watch that the server does not implement', async () => {
-    const { endpoint } = await fakeServer(undefined);
+    const { endpoint } = await startFakeServer(undefined);
     await expect(connect(endpoint).watch('a').next()).rejects.toMatchObject({ status: grpc.status.UNIMPLEMENTED });
   });
 });
 
 describe('an unresponsive endpoint', () => {
   it('is not used for the next call', async () => {
-    const [first, second] = [await fakeServer(undefined), await fakeServer(undefined)];
-    const line = await slowLine(first.endpoint);
+    const [first, second] = [await startFakeServer(undefined), await startFakeServer(undefined)];
+    const proxy = await startFaultProxy(first.endpoint);
     try {
-      const client = connect(line.endpoint, second.endpoint);
+      const client = connect(proxy.endpoint, second.endpoint);
       await client.get('a');
-      line.silent = true;
+      proxy.silent = true;
       await expect(client.put('a', 'b', { timeoutMs: 200 })).rejects.toMatchObject({ kind: 'unreachable' });
       await client.put('a', 'b', { timeoutMs: 30_000 });
       expect(second.asked).toEqual({ Put: 1 });
     } finally {
-      await line.close();
+      await proxy.close();
     }
   });
 
   it.each(['context deadline exceeded', 'context canceled', 'raft proposal dropped', 'raft: stopped'])(
     'is treated as unreachable if it returns UNKNOWN with "%s", as etcd 3.4 does',
     async (details) => {
-      const bad = await fakeServer({ code: grpc.status.UNKNOWN, details });
-      const good = await fakeServer(undefined);
+      const bad = await startFakeServer({ code: grpc.status.UNKNOWN, details });
+      const good = await startFakeServer(undefined);
       const client = connect(bad.endpoint, good.endpoint);
       await expect(client.put('a', 'b')).rejects.toMatchObject({ kind: 'unreachable' });
       await client.put('a', 'b');
@@ -170,7 +174,7 @@ describe('an unresponsive endpoint', () => {
 
   it('is skipped for the next login', async () => {
     const client = new Client({
-      endpoints: [await loginServer({ code: grpc.status.UNAVAILABLE }), await loginServer(null)],
+      endpoints: [await startAuthServer({ code: grpc.status.UNAVAILABLE }), await startAuthServer(null)],
       user: 'u',
       password: 'p',
       timeoutMs: 30_000,
@@ -182,7 +186,7 @@ describe('an unresponsive endpoint', () => {
 
   it('is skipped after a failed lease renewal or streaming call', async () => {
     const noLeader = { code: grpc.status.UNAVAILABLE, details: 'etcdserver: no leader' };
-    const [bad, good] = [await fakeServer(noLeader), await fakeServer(undefined)];
+    const [bad, good] = [await startFakeServer(noLeader), await startFakeServer(undefined)];
     const calls: ((client: Client) => Promise<unknown>)[] = [
       (client) => client.leaseKeepAliveOnce(1n),
       (client) => client.answers(rpcs.range, { key: 'a' }).next(),
@@ -209,36 +213,36 @@ describe('enqueuing an item', () => {
 describe('a slow login', () => {
   let logins = 0;
 
-  const slowLogin = (ms: number) => {
+  const startSlowAuthServer = (ms: number) => {
     logins = 0;
-    return loginServer(null, ms, () => logins++);
+    return startAuthServer(null, ms, () => logins++);
   };
-  const loggedIn = (endpoint: string, timeoutMs: number) => {
+  const connectWithAuth = (endpoint: string, timeoutMs: number) => {
     const client = new Client({ endpoints: [endpoint], user: 'u', password: 'p', dialTimeoutMs: 1_000, timeoutMs });
     clients.push(client);
     return client;
   };
 
   it('is bounded by the call timeout rather than the dial timeout', async () => {
-    expect(await loggedIn(await slowLogin(1_500), 30_000).get('a')).toBeUndefined();
+    expect(await connectWithAuth(await startSlowAuthServer(1_500), 30_000).get('a')).toBeUndefined();
   });
 
   it('is shared by concurrent calls, each with its own timeout', async () => {
-    const client = loggedIn(await slowLogin(500), 30_000);
+    const client = connectWithAuth(await startSlowAuthServer(500), 30_000);
     await Promise.all(Array.from({ length: 5 }, () => client.get('a')));
     expect(logins).toBe(1);
-    const cancelled = loggedIn(await slowLogin(3_600_000), 30_000);
-    const patient = cancelled.get('a').catch(() => 'ended');
+    const cancelled = connectWithAuth(await startSlowAuthServer(3_600_000), 30_000);
+    const waitingCall = cancelled.get('a').catch(() => 'ended');
     await expect(cancelled.get('a', { signal: AbortSignal.timeout(100) })).rejects.toMatchObject({
       status: grpc.status.CANCELLED,
     });
     cancelled.close();
-    expect(await patient).toBe('ended');
+    expect(await waitingCall).toBe('ended');
   });
 
   it('is mentioned in the timeout error', async () => {
-    const endpoint = await slowLogin(3_600_000);
-    await expect(loggedIn(endpoint, 1_200).get('a')).rejects.toMatchObject({
+    const endpoint = await startSlowAuthServer(3_600_000);
+    await expect(connectWithAuth(endpoint, 1_200).get('a')).rejects.toMatchObject({
       status: grpc.status.DEADLINE_EXCEEDED,
       message: expect.stringMatching(`^${endpoint}: authentication timed out after \\d+\\.\\d s$`),
     });
@@ -248,7 +252,7 @@ describe('a slow login', () => {
 describe('limits', () => {
   it('a listing restarts after a compaction a limited number of times', async () => {
     const details = 'etcdserver: mvcc: required revision has been compacted';
-    const { endpoint, asked } = await fakeServer({ code: grpc.status.OUT_OF_RANGE, details });
+    const { endpoint, asked } = await startFakeServer({ code: grpc.status.OUT_OF_RANGE, details });
     await expect(connect(endpoint).getPrefix('a')).rejects.toMatchObject({ code: 'Compacted' });
     expect(asked).toEqual({ Range: LISTING_ATTEMPTS_MAX });
   });
@@ -265,11 +269,11 @@ describe('limits', () => {
     const endpoints = new EndpointSet(['127.0.0.1:1'], undefined);
     const keeper = new LeaseKeeper(endpoints, () => Promise.resolve());
     for (let id = 1; id < KEPT_LEASES_MAX; id++) keeper.keep(BigInt(id), 3_600);
-    expect(() => keeper.refuseWhenFull()).not.toThrow();
+    expect(() => keeper.assertHasCapacity()).not.toThrow();
     const last = keeper.keep(0n, 3_600);
-    expect(() => keeper.refuseWhenFull()).toThrow(/at most 10000 leases/);
+    expect(() => keeper.assertHasCapacity()).toThrow(/at most 10000 leases/);
     last.close();
-    expect(() => keeper.refuseWhenFull()).not.toThrow();
+    expect(() => keeper.assertHasCapacity()).not.toThrow();
     keeper.close();
     endpoints.close();
   });
@@ -305,10 +309,11 @@ describe('endpoints', () => {
   );
 
   it('must number between 1 and 64', () => {
-    const many = (count: number) => () => connect(...Array.from({ length: count }, (_, i) => `127.0.0.1:${i + 1}`));
-    expect(many(ENDPOINTS_MAX)).not.toThrow();
-    expect(many(ENDPOINTS_MAX + 1)).toThrow(/between 1 and 64 endpoints/);
-    expect(many(0)).toThrow(/between 1 and 64 endpoints/);
+    const connectToMany = (count: number) => () =>
+      connect(...Array.from({ length: count }, (_, i) => `127.0.0.1:${i + 1}`));
+    expect(connectToMany(ENDPOINTS_MAX)).not.toThrow();
+    expect(connectToMany(ENDPOINTS_MAX + 1)).toThrow(/between 1 and 64 endpoints/);
+    expect(connectToMany(0)).toThrow(/between 1 and 64 endpoints/);
   });
 });
 
@@ -332,11 +337,11 @@ describe('arguments of the wrong type', () => {
 describe('retry backoff', () => {
   it('grows from 50 ms to 2 s with jitter, and resets after a success', () => {
     const backoff = new Backoff();
-    const pauses = Array.from({ length: 50 }, () => backoff.next());
-    expect(Math.min(...pauses)).toBeGreaterThanOrEqual(50);
-    expect(Math.max(...pauses)).toBeLessThanOrEqual(2_000);
-    expect(Math.min(...pauses.slice(10))).toBeGreaterThanOrEqual(1_000);
-    expect(new Set(pauses.slice(10)).size).toBeGreaterThan(1);
+    const delays = Array.from({ length: 50 }, () => backoff.next());
+    expect(Math.min(...delays)).toBeGreaterThanOrEqual(50);
+    expect(Math.max(...delays)).toBeLessThanOrEqual(2_000);
+    expect(Math.min(...delays.slice(10))).toBeGreaterThanOrEqual(1_000);
+    expect(new Set(delays.slice(10)).size).toBeGreaterThan(1);
     backoff.reset();
     expect(backoff.next()).toBeLessThanOrEqual(50);
   });
@@ -344,9 +349,9 @@ describe('retry backoff', () => {
   it('respects custom bounds', () => {
     const backoff = new Backoff(100, 5_000);
     expect(backoff.next()).toBe(100);
-    const pauses = Array.from({ length: 50 }, () => backoff.next());
-    expect(Math.min(...pauses.slice(10))).toBeGreaterThanOrEqual(2_500);
-    expect(Math.max(...pauses)).toBeLessThanOrEqual(5_000);
+    const delays = Array.from({ length: 50 }, () => backoff.next());
+    expect(Math.min(...delays.slice(10))).toBeGreaterThanOrEqual(2_500);
+    expect(Math.max(...delays)).toBeLessThanOrEqual(5_000);
   });
 
   it('ends early when its signal is aborted', async () => {

@@ -8,7 +8,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import { LeaseKeeper } from '../../../client/etcd/lease-keeper.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { Channel } from '../../../client/transport/grpc/channel.ts';
-import { LastingStream } from '../../../client/transport/persistent-stream.ts';
+import { PersistentStream } from '../../../client/transport/persistent-stream.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
@@ -78,13 +78,13 @@ it('stays on the same endpoint after closing its last watch', async () => {
     undefined,
   );
   onTestFinished(() => endpoints.close());
-  const used = await endpoints.connected(Date.now() + 60_000);
-  const stream = new LastingStream(endpoints, rpcs.watch, { opened() {}, message() {}, broken() {} }, {});
+  const used = await endpoints.connect(Date.now() + 60_000);
+  const stream = new PersistentStream(endpoints, rpcs.watch, { opened() {}, message() {}, broken() {} }, {});
   stream.start();
   const [call] = await once(first, 'stream');
   stream.stop();
   await new Promise((resolve) => call.resume().once('close', resolve));
-  expect((await endpoints.connected(Date.now() + 60_000)).name).toBe(used.name);
+  expect((await endpoints.connect(Date.now() + 60_000)).name).toBe(used.name);
 });
 
 /** The test advances the keeper's clock manually. */

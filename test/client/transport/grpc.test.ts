@@ -11,21 +11,21 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { Channel, type ChannelOptions } from '../../../client/transport/grpc/channel.ts';
 import { GrpcError } from '../../../client/transport/grpc/grpc-error.ts';
 import { MessageStream } from '../../../client/transport/grpc/message-stream.ts';
-import { proxyFor } from '../../../client/transport/grpc/proxy.ts';
+import { findProxy } from '../../../client/transport/grpc/proxy.ts';
 import { MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
 import { freePort } from '../../support/ports.ts';
-import { slowLine } from '../../support/slow-line.ts';
+import { startFaultProxy } from '../../support/slow-line.ts';
 
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
-type Answer = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
+type CallHandler = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
 /** Starts `server` on a free loopback port. The server and its connections are closed after the test. */
-async function listening(server: Server): Promise<number> {
+async function listen(server: Server): Promise<number> {
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {
     sockets.add(socket);
@@ -33,7 +33,7 @@ async function listening(server: Server): Promise<number> {
     socket.once('close', () => sockets.delete(socket));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  closing.push(() => {
+  cleanups.push(() => {
     for (const socket of sockets) socket.destroy();
     return new Promise((resolve) => server.close(resolve));
   });
@@ -41,11 +41,11 @@ async function listening(server: Server): Promise<number> {
 }
 
 /** Creates a server that passes every call to `handler`. */
-function grpcServer(answer: Answer) {
+function createGrpcServer(handler: CallHandler) {
   const server = createHttp2Server();
   server.on('stream', (stream, headers) => {
     stream.on('error', () => {});
-    answer(stream, headers);
+    handler(stream, headers);
   });
   server.on('session', (session) => session.on('error', () => {}));
   return server;
@@ -63,9 +63,9 @@ function respond(
   stream.end();
 }
 
-async function channelTo(port: number, options: Partial<ChannelOptions> = {}) {
+async function openChannel(port: number, options: Partial<ChannelOptions> = {}) {
   const channel = new Channel({ address: { host: '127.0.0.1', port }, authority: 'test', ...options });
-  closing.push(() => channel.close());
+  cleanups.push(() => channel.close());
   expect({ connected: await channel.connect(Date.now() + 60_000), reason: channel.reason }).toEqual({
     connected: true,
     reason: '',
@@ -74,7 +74,7 @@ async function channelTo(port: number, options: Partial<ChannelOptions> = {}) {
 }
 
 const request = { path: '/test.Test/Call', metadata: {} };
-const outcome = (promise: Promise<Buffer>) =>
+const toOutcome = (promise: Promise<Buffer>) =>
   promise.then(
     (bytes) => ({ answer: bytes.toString() }),
     ({ status, message, unhandled }: GrpcError) => ({ status, message, unhandled }),
@@ -112,9 +112,9 @@ describe('response messages', () => {
 });
 
 describe('a unary call', () => {
-  const call = async (answer: Answer, options?: Partial<ChannelOptions>) => {
-    const channel = await channelTo(await listening(grpcServer(answer)), options);
-    return outcome(channel.unary(request, Buffer.from('question')));
+  const call = async (handler: CallHandler, options?: Partial<ChannelOptions>) => {
+    const channel = await openChannel(await listen(createGrpcServer(handler)), options);
+    return toOutcome(channel.unary(request, Buffer.from('question')));
   };
 
   it("returns the response, or the server's status and message", async () => {
@@ -125,8 +125,13 @@ describe('a unary call', () => {
       message: 'café 100%',
       unhandled: false,
     });
-    const alone = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '5', 'grpc-message': 'no 100%' };
-    expect(await call((stream) => stream.respond(alone, { endStream: true }))).toEqual({
+    const trailersOnly = {
+      ':status': 200,
+      'content-type': 'application/grpc',
+      'grpc-status': '5',
+      'grpc-message': 'no 100%',
+    };
+    expect(await call((stream) => stream.respond(trailersOnly, { endStream: true }))).toEqual({
       status: 5,
       message: 'no 100%',
       unhandled: false,
@@ -156,12 +161,12 @@ describe('a unary call', () => {
   });
 
   it('fails if the request or response is too large', async () => {
-    const answer: Answer = (stream) => respond(stream, ['x'.repeat(100)]);
-    expect(await call(answer, { sendBytesMax: 7 })).toMatchObject({
+    const handler: CallHandler = (stream) => respond(stream, ['x'.repeat(100)]);
+    expect(await call(handler, { sendBytesMax: 7 })).toMatchObject({
       status: 8,
       message: 'grpc: trying to send message larger than max (8 vs. 7)',
     });
-    expect(await call(answer, { receiveBytesMax: 99 })).toMatchObject({
+    expect(await call(handler, { receiveBytesMax: 99 })).toMatchObject({
       status: 8,
       message: 'grpc: received message larger than max (100 vs. 99)',
     });
@@ -169,26 +174,26 @@ describe('a unary call', () => {
 
   it('sends its deadline to the server and fails when the deadline passes', async () => {
     const seen: IncomingHttpHeaders[] = [];
-    const channel = await channelTo(await listening(grpcServer((_stream, headers) => seen.push(headers))));
+    const channel = await openChannel(await listen(createGrpcServer((_stream, headers) => seen.push(headers))));
     const deadline = Date.now() + 200;
-    const late = await outcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)));
+    const late = await toOutcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)));
     expect(late).toMatchObject({ status: 4, message: expect.stringMatching(/^no response within \d+\.\d{3} s$/) });
     expect(seen[0]!['grpc-timeout']).toMatch(/^\d{1,3}m$/);
   });
 });
 
 describe('a stream', () => {
-  const text = { encode: (one: string) => Buffer.from(one), decode: (bytes: Buffer) => bytes.toString() };
+  const text = { encode: (message: string) => Buffer.from(message), decode: (bytes: Buffer) => bytes.toString() };
   const open = (channel: Channel) => new MessageStream(text, (events) => channel.call(request, events));
 
   it('buffers responses while paused and ends after delivering them', async () => {
-    const channel = await channelTo(await listening(grpcServer((stream) => respond(stream, ['a', 'b', 'c']))));
+    const channel = await openChannel(await listen(createGrpcServer((stream) => respond(stream, ['a', 'b', 'c']))));
     const stream = open(channel);
     const seen: string[] = [];
     const ended = new Promise<void>((resolve) => stream.once('end', resolve));
     await new Promise<void>((resolve) => {
-      stream.on('data', (one) => {
-        seen.push(one);
+      stream.on('data', (message) => {
+        seen.push(message);
         if (seen.length > 1) return;
         stream.pause();
         resolve();
@@ -202,24 +207,24 @@ describe('a stream', () => {
 
   it('is async iterable and is canceled when the loop exits early', async () => {
     const closed: Promise<number>[] = [];
-    const server = grpcServer((stream) => {
+    const server = createGrpcServer((stream) => {
       closed.push(new Promise((resolve) => stream.once('close', () => resolve(stream.rstCode ?? 0))));
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
-      for (const one of ['a', 'b', 'c']) stream.write(addPrefix(Buffer.from(one)));
+      for (const message of ['a', 'b', 'c']) stream.write(addPrefix(Buffer.from(message)));
     });
-    const channel = await channelTo(await listening(server));
+    const channel = await openChannel(await listen(server));
     const seen: string[] = [];
-    for await (const one of open(channel)) if (seen.push(one) === 2) break;
+    for await (const message of open(channel)) if (seen.push(message) === 2) break;
     expect(seen).toEqual(['a', 'b']);
     expect(await closed[0]).toBe(8);
   });
 
   it('throws a server error after its responses, and throws if the channel is closed', async () => {
     const trailers = { 'grpc-status': '14', 'grpc-message': 'stopped' };
-    const channel = await channelTo(await listening(grpcServer((stream) => respond(stream, ['a'], trailers))));
+    const channel = await openChannel(await listen(createGrpcServer((stream) => respond(stream, ['a'], trailers))));
     const seen: string[] = [];
     const read = async () => {
-      for await (const one of open(channel)) seen.push(one);
+      for await (const message of open(channel)) seen.push(message);
     };
     await expect(read()).rejects.toMatchObject({ status: 14, message: 'stopped' });
     expect(seen).toEqual(['a']);
@@ -231,19 +236,19 @@ describe('a stream', () => {
 describe('a connection', () => {
   it('is closed when the server does not acknowledge a ping', async () => {
     // The proxy forwards traffic until `isDropping` is set.
-    const target = await listening(grpcServer(() => {}));
-    let silent = false;
-    const line = createServer((client) => {
+    const target = await listen(createGrpcServer(() => {}));
+    let isDropping = false;
+    const proxy = createServer((client) => {
       const server = connect(target, '127.0.0.1');
       for (const socket of [client, server]) socket.on('error', () => {});
-      client.on('data', (chunk) => silent || server.write(chunk));
-      server.on('data', (chunk) => silent || client.write(chunk));
+      client.on('data', (chunk) => isDropping || server.write(chunk));
+      server.on('data', (chunk) => isDropping || client.write(chunk));
       client.once('close', () => server.destroy());
     });
-    const channel = await channelTo(await listening(line), { keepalive: { timeMs: 50, timeoutMs: 500 } });
-    const answer = outcome(channel.unary(request, Buffer.alloc(0)));
-    silent = true;
-    expect(await answer).toEqual({
+    const channel = await openChannel(await listen(proxy), { keepalive: { timeMs: 50, timeoutMs: 500 } });
+    const result = toOutcome(channel.unary(request, Buffer.alloc(0)));
+    isDropping = true;
+    expect(await result).toEqual({
       status: 14,
       message: 'no response to a keepalive ping within 0.5 s',
       unhandled: false,
@@ -257,7 +262,7 @@ it('sets up TLS only after the server accepts the connection', async () => {
   };
   for (const [port, reason] of [
     [await freePort(), 'ECONNREFUSED'],
-    [await listening(createServer()), 'TLS was set up'],
+    [await listen(createServer()), 'TLS was set up'],
   ] as const) {
     const channel = new Channel({ address: { host: '127.0.0.1', port }, authority: 'test', tls });
     expect(await channel.connect(Date.now() + 60_000)).toBe(false);
@@ -267,19 +272,19 @@ it('sets up TLS only after the server accepts the connection', async () => {
 
 describe('an unresponsive connection', () => {
   it('is replaced even if every call on it ends before a ping is due', async () => {
-    const target = await listening(grpcServer((stream) => respond(stream, ['answer'])));
-    const line = await slowLine(`127.0.0.1:${target}`);
-    closing.push(() => line.close());
-    const port = Number(line.endpoint.split(':')[1]);
-    const channel = await channelTo(port, { keepalive: { timeMs: 1_000, timeoutMs: 200 } });
+    const target = await listen(createGrpcServer((stream) => respond(stream, ['answer'])));
+    const proxy = await startFaultProxy(`127.0.0.1:${target}`);
+    cleanups.push(() => proxy.close());
+    const port = Number(proxy.endpoint.split(':')[1]);
+    const channel = await openChannel(port, { keepalive: { timeMs: 1_000, timeoutMs: 200 } });
     const call = async () => {
       await channel.connect(Date.now() + 60_000);
-      return outcome(channel.unary({ ...request, deadline: Date.now() + 200 }, Buffer.alloc(0)));
+      return toOutcome(channel.unary({ ...request, deadline: Date.now() + 200 }, Buffer.alloc(0)));
     };
-    line.silent = true;
+    proxy.silent = true;
     expect(await call()).toMatchObject({ status: 4 });
     // From now on, only a new connection works.
-    line.silent = false;
+    proxy.silent = false;
     await expect.poll(call).toEqual({ answer: 'answer' });
   });
 });
@@ -299,17 +304,17 @@ describe('a proxy configured in the environment', () => {
     [{ http_proxy: 'http://a:1', no_proxy: '10.0.0.0/8' }, '11.1.2.3', 'a:1'],
     [{ http_proxy: 'http://a:1', no_proxy: '0.1' }, '10.0.0.1', 'a:1'],
   ])('with %j, %s is reached through %s', (env, host, expected) => {
-    const proxy = proxyFor(host, env);
+    const proxy = findProxy(host, env);
     expect(proxy && `${proxy.host}:${proxy.port}`).toBe(expected);
   });
 
   it('tunnels calls, and is identified in the error if it rejects the tunnel', async () => {
-    const asked: { url: string; login: string | undefined }[] = [];
+    const requests: { url: string; login: string | undefined }[] = [];
     const proxy = createHttpServer();
     proxy.on('connect', ({ url = '', headers }, client) => {
-      asked.push({ url, login: headers['proxy-authorization'] });
+      requests.push({ url, login: headers['proxy-authorization'] });
       client.on('error', () => {});
-      if (asked.length > 1) {
+      if (requests.length > 1) {
         client.end('HTTP/1.1 403 Forbidden\r\n\r\n');
         return;
       }
@@ -319,23 +324,23 @@ describe('a proxy configured in the environment', () => {
       });
       server.on('error', () => {});
     });
-    const port = await listening(proxy);
-    const target = await listening(grpcServer((stream) => respond(stream, ['answer'])));
+    const port = await listen(proxy);
+    const target = await listen(createGrpcServer((stream) => respond(stream, ['answer'])));
     const names = ['grpc_proxy', 'no_proxy', 'no_grpc_proxy'];
-    const before = names.map((name) => process.env[name]);
-    closing.push(() => {
+    const savedEnv = names.map((name) => process.env[name]);
+    cleanups.push(() => {
       for (const [i, name] of names.entries()) {
-        if (before[i] === undefined) delete process.env[name];
-        else process.env[name] = before[i];
+        if (savedEnv[i] === undefined) delete process.env[name];
+        else process.env[name] = savedEnv[i];
       }
     });
     for (const name of names) delete process.env[name];
     process.env.grpc_proxy = `http://u:p@127.0.0.1:${port}`;
-    const channel = await channelTo(target);
-    expect(await outcome(channel.unary(request, Buffer.alloc(0)))).toEqual({ answer: 'answer' });
-    const refused = new Channel({ address: { host: '127.0.0.1', port: target }, authority: 'test' });
-    expect(await refused.connect(Date.now() + 60_000)).toBe(false);
-    expect(refused.reason).toBe(`cannot connect through proxy 127.0.0.1:${port}: status 403`);
-    expect(asked[0]).toEqual({ url: `127.0.0.1:${target}`, login: 'Basic dTpw' });
+    const channel = await openChannel(target);
+    expect(await toOutcome(channel.unary(request, Buffer.alloc(0)))).toEqual({ answer: 'answer' });
+    const rejected = new Channel({ address: { host: '127.0.0.1', port: target }, authority: 'test' });
+    expect(await rejected.connect(Date.now() + 60_000)).toBe(false);
+    expect(rejected.reason).toBe(`cannot connect through proxy 127.0.0.1:${port}: status 403`);
+    expect(requests[0]).toEqual({ url: `127.0.0.1:${target}`, login: 'Basic dTpw' });
   });
 });

@@ -20,17 +20,23 @@ describe('a client with a username and password', () => {
   });
   /** Changing the password invalidates all of the user's tokens. */
   const expireToken = () => client.call(rpcs.userChangePassword, { name: 'root', password: 'r' });
-  const revision = async () => (await client.get('a'))?.mod_revision;
-  const firstChange = async () => (await client.watch('a', { start_revision: 1 }).next()).value.revision;
+  const readRevision = async () => (await client.get('a'))?.mod_revision;
+  const readFirstChange = async () => (await client.watch('a', { start_revision: 1 }).next()).value.revision;
 
   it('authenticates when auth is enabled after its first call', async () => {
-    expect(await revision()).toBe(2);
+    expect(await readRevision()).toBe(2);
   });
 
   it('reauthenticates for all calls and watches that used the expired token', async () => {
     await expireToken();
-    const answers = await Promise.all([revision(), firstChange(), revision(), firstChange(), revision()]);
-    expect(answers).toEqual([2, 2, 2, 2, 2]);
+    const revisions = await Promise.all([
+      readRevision(),
+      readFirstChange(),
+      readRevision(),
+      readFirstChange(),
+      readRevision(),
+    ]);
+    expect(revisions).toEqual([2, 2, 2, 2, 2]);
   });
 
   it('reauthenticates for a streaming call', async () => {

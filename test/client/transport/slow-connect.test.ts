@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 
 /** Starts a server that accepts connections but never responds. */
-async function silentServer() {
+async function startUnresponsiveServer() {
   const sockets: Socket[] = [];
   const server = createServer((socket) => sockets.push(socket.on('error', () => {}))).listen(0, '127.0.0.1');
   onTestFinished(() => {
@@ -17,18 +17,18 @@ async function silentServer() {
 }
 
 it('uses a slow connection that completes while the next endpoint is being dialed, and cancels that dial', async () => {
-  const servers = await Promise.all([silentServer(), silentServer(), silentServer()]);
+  const servers = await Promise.all([startUnresponsiveServer(), startUnresponsiveServer(), startUnresponsiveServer()]);
   const [slow, next, last] = servers;
   const endpoints = new EndpointSet(
     servers.map(({ name }) => name),
     undefined,
   );
   onTestFinished(() => endpoints.close());
-  const calls = [9_000, 60_000].map((ms) => endpoints.connected(Date.now() + ms));
+  const calls = [9_000, 60_000].map((ms) => endpoints.connect(Date.now() + ms));
   const [loser] = await once(next.server, 'connection');
   createHttp2Server().emit('connection', slow.sockets[0]);
   await new Promise((resolve) => loser.resume().once('close', resolve));
-  calls.push(endpoints.connected(Date.now()));
+  calls.push(endpoints.connect(Date.now()));
   expect((await Promise.all(calls)).map(({ name }) => name)).toEqual(Array(3).fill(slow.name));
   expect(last.sockets).toEqual([]);
 });

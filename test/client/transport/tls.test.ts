@@ -9,7 +9,7 @@ import nodeTls from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
-import { connectionOptions } from '../../../client/transport/tls.ts';
+import { buildTlsConnectOptions } from '../../../client/transport/tls.ts';
 
 // Test-only key and certificate, valid for 127.0.0.1 from 2020 to 2120. They protect nothing.
 const key = `-----BEGIN PRIVATE KEY-----
@@ -30,7 +30,7 @@ wCJcsXSY3Dn54dCD5TYel2CU08kCq3NvDFmtgx4mMg==
 
 // Uses the same key but is not valid for the IP address 127.0.0.1. It covers the IP address 127.0.0.2 and the DNS names
 // `localhost`, `127.0.0.1` and `ip-address.invalid`.
-const certOfAnother = `-----BEGIN CERTIFICATE-----
+const mismatchedCert = `-----BEGIN CERTIFICATE-----
 MIIBhjCCASygAwIBAgIBAjAKBggqhkjOPQQDAjAUMRIwEAYDVQQDDAkxMjcuMC4w
 LjEwIBcNMjAwMTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBQxEjAQBgNVBAMM
 CTEyNy4wLjAuMTBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABMTrjBv233IFOrDH
@@ -98,10 +98,10 @@ async function get(endpoint: string, tls?: ClientOptions['tls']): Promise<unknow
 
 describe('TLS', () => {
   let port = 0;
-  let portOfAnother = 0;
+  let mismatchedPort = 0;
   beforeAll(async () => {
     port = await serve(cert);
-    portOfAnother = await serve(certOfAnother);
+    mismatchedPort = await serve(mismatchedCert);
   });
   it('is used with client certificates for https:// and, if configured, for host:port', async () => {
     expect(await get(`https://127.0.0.1:${port}`, { ca: cert, cert, key })).toBeUndefined();
@@ -120,15 +120,15 @@ describe('TLS', () => {
   });
 
   it('rejects a certificate that does not cover the IP address, regardless of its DNS names', async () => {
-    const known = new X509Certificate(certOfAnother);
+    const known = new X509Certificate(mismatchedCert);
     expect({ name: known.checkHost('localhost'), address: known.checkIP('127.0.0.2') }).toEqual({
       name: 'localhost',
       address: '127.0.0.2',
     });
-    const tls = { ca: certOfAnother, cert, key };
-    expect(await get(`https://127.0.0.1:${portOfAnother}`, tls)).toMatch(/IP: 127\.0\.0\.1 is not in the cert's list/);
+    const tls = { ca: mismatchedCert, cert, key };
+    expect(await get(`https://127.0.0.1:${mismatchedPort}`, tls)).toMatch(/IP: 127\.0\.0\.1 is not in the cert's list/);
     // The same certificate is valid for localhost.
-    expect(await get(`https://localhost:${portOfAnother}`, tls)).toBeUndefined();
+    expect(await get(`https://localhost:${mismatchedPort}`, tls)).toBeUndefined();
   });
 
   it('explains the failure when only one side uses TLS', async () => {
@@ -144,18 +144,18 @@ describe('TLS', () => {
 });
 
 describe('a Unix socket', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'roster-socket-'));
-  afterAll(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'roster-socket-'));
+  afterAll(() => rmSync(directory, { recursive: true }));
 
   it('can be an endpoint, with and without TLS', async () => {
-    const [plain, secure] = [join(folder, 'plain.sock'), join(folder, 'secure.sock')];
+    const [plain, secure] = [join(directory, 'plain.sock'), join(directory, 'secure.sock')];
     await serve('', `unix:${plain}`);
     await serve(cert, `unix:${secure}`);
     expect(await get(`unix://${plain}`)).toBeUndefined();
     expect(await get(`unix:${plain}`)).toBeUndefined();
     expect(await get(`unixs://${secure}`, { ca: cert, cert, key })).toBeUndefined();
     expect(await get(`unix://${secure}`)).toMatch(/expects TLS/);
-    expect(await get(`unix://${folder}/none.sock`)).toMatch(/none\.sock: connect ENOENT/);
+    expect(await get(`unix://${directory}/none.sock`)).toMatch(/none\.sock: connect ENOENT/);
   });
 });
 
@@ -175,7 +175,7 @@ it.each([
   const socket = nodeTls.connect(
     (server.address() as AddressInfo).port,
     '127.0.0.1',
-    connectionOptions('127.0.0.1', { ca: cert }),
+    buildTlsConnectOptions('127.0.0.1', { ca: cert }),
   );
   const isConnected = await once(socket, 'secureConnect').then(
     () => true,
@@ -200,9 +200,9 @@ it('waits for a queued handshake unless a dial timeout is set, even if the serve
     onTestFinished(() => client.close());
     return client.get('a').catch((error: Error) => error.message);
   };
-  const patient = call({});
+  const waitingCall = call({});
   expect(await call({ dialTimeoutMs: 2_500 })).toContain('no response');
   for (const socket of queued) server.emit('connection', socket);
-  expect(await patient).toBe('answered');
+  expect(await waitingCall).toBe('answered');
   expect(queued).toHaveLength(2);
 });

@@ -5,7 +5,7 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import { Checkpoint, COMPARED_KEYS_MAX } from '../../../client/watch/checkpoint.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { EventType, type KeyValue, type RangeRequest } from '../../../core/wire/messages.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 /** An undefined value deletes the key. */
 type Write = readonly [key: string, value: string | undefined];
@@ -21,12 +21,12 @@ class History {
 
   constructor(padding: number, writes: readonly Write[]) {
     const keys = Array.from({ length: padding }, (_, i) => `/w/padding/${i}`);
-    this.states.push(new Map(keys.map((key) => [key, pair(key, '', 2, undefined)])));
+    this.states.push(new Map(keys.map((key) => [key, makeKeyValue(key, '', 2, undefined)])));
     for (const [key, value] of writes) {
       const state = new Map(this.states.at(-1));
       const revision = this.states.length;
       if (value === undefined && !state.delete(key)) continue;
-      const kv = pair(key, value ?? '', revision, state.get(key));
+      const kv = makeKeyValue(key, value ?? '', revision, state.get(key));
       if (value !== undefined) state.set(key, kv);
       this.states.push(state);
       if (key.startsWith('/w/'))
@@ -58,8 +58,8 @@ class History {
   }
 }
 
-function pair(key: string, value: string, revision: number, before: KeyValue | undefined): KeyValue {
-  const history = { create_revision: before?.create_revision ?? revision, version: (before?.version ?? 0) + 1 };
+function makeKeyValue(key: string, value: string, revision: number, previous: KeyValue | undefined): KeyValue {
+  const history = { create_revision: previous?.create_revision ?? revision, version: (previous?.version ?? 0) + 1 };
   return { key, value: Buffer.from(value), mod_revision: revision, lease: 0n, ...history };
 }
 
@@ -67,8 +67,8 @@ function pair(key: string, value: string, revision: number, before: KeyValue | u
  * Creates the checkpoint of a reader that listed `seen` at some revision, watched it to the end, and now queries
  * `store`.
  */
-function read(seen: History, share: number, hasProgress: boolean, store: History): Checkpoint {
-  const revision = 2 + Math.floor(share * (seen.revision - 2));
+function createCheckpoint(seen: History, fraction: number, hasProgress: boolean, store: History): Checkpoint {
+  const revision = 2 + Math.floor(fraction * (seen.revision - 2));
   const checkpoint = new Checkpoint(store, prefixRange('/w/'), { revision, kvs: seen.list(revision) });
   checkpoint.record(revision, [], seen.header());
   for (const event of seen.events)
@@ -81,8 +81,8 @@ const LARGE = COMPARED_KEYS_MAX + 1;
 const { signal } = new AbortController();
 const writes = (...values: string[]) =>
   fc.array(fc.tuple(fc.constantFrom('/w/a', '/w/b', '/w/c', '/other'), fc.constantFrom(...values, undefined)));
-const share = fc.constantFrom(0, 0.3, 0.6, 1);
-const options = { numRuns: runs(2_000) };
+const fractions = fc.constantFrom(0, 0.3, 0.6, 1);
+const options = { numRuns: scaleRuns(2_000) };
 
 it('never reports a reset for a history that has only grown or been compacted', async () => {
   const padding = fc.constantFrom(0, COMPARED_KEYS_MAX - 1, LARGE);
@@ -91,13 +91,15 @@ it('never reports a reset for a history that has only grown or been compacted', 
       padding,
       writes('1'),
       writes('1'),
-      share,
+      fractions,
       fc.boolean(),
-      share,
+      fractions,
       async (keys, past, later, at, hasProgress, compacted) => {
         const store = new History(keys, [...past, ...later]);
         store.compacted = Math.floor(compacted * store.revision);
-        expect(await read(new History(keys, past), at, hasProgress, store).findReset(signal)).toBeUndefined();
+        expect(
+          await createCheckpoint(new History(keys, past), at, hasProgress, store).findReset(signal),
+        ).toBeUndefined();
       },
     ),
     options,
@@ -110,11 +112,11 @@ it('reports a reset for a small range if and only if the store differs from what
       writes('1'),
       writes('1', '2'),
       writes('1', '2'),
-      share,
+      fractions,
       fc.boolean(),
       async (kept, lost, later, at, hasProgress) => {
         const [seen, store] = [new History(0, [...kept, ...lost]), new History(0, [...kept, ...later])];
-        const checkpoint = read(seen, at, hasProgress, store);
+        const checkpoint = createCheckpoint(seen, at, hasProgress, store);
         const show = (history: History) =>
           history
             .list(checkpoint.revision)
@@ -135,15 +137,15 @@ it('reports a reset for a large range that lost its last write or gained a diffe
       writes('1'),
       writes('old'),
       writes('new'),
-      share,
+      fractions,
       fc.boolean(),
       async (kept, lost, later, at, hasProgress) => {
-        const puts = (some: Write[]) => some.filter(([, value]) => value !== undefined);
+        const puts = (batch: Write[]) => batch.filter(([, value]) => value !== undefined);
         const [seen, store] = [
           new History(LARGE, [...kept, ...puts(lost)]),
           new History(LARGE, [...kept, ...puts(later)]),
         ];
-        const checkpoint = read(seen, at, hasProgress, store);
+        const checkpoint = createCheckpoint(seen, at, hasProgress, store);
         const { revision } = checkpoint;
         const has = (history: History, value: string) => history.list(revision).some((kv) => `${kv.value}` === value);
         const differs = revision > store.revision || has(seen, 'old') || has(store, 'new');
@@ -163,18 +165,18 @@ it('detects that the last observed deletion is missing', async () => {
     ['/w/b', '1'],
     ['/w/c', '1'],
   ]);
-  expect(await read(seen, 0, false, store).findReset(signal)).toBe(store.revision);
+  expect(await createCheckpoint(seen, 0, false, store).findReset(signal)).toBe(store.revision);
 });
 
 it('detects a different cluster ID, even if the history is compacted', async () => {
   const store = Object.assign(new History(0, [['/other', '1']]), { clusterId: 2n, compacted: 3 });
-  expect(await read(new History(0, []), 0, false, store).findReset(signal)).toBe(3);
+  expect(await createCheckpoint(new History(0, []), 0, false, store).findReset(signal)).toBe(3);
 });
 
 it('requests a relist if a compaction prevents the comparison', async () => {
   const verify = async (compacted: number) => {
     const store = Object.assign(new History(0, [['/other', '1']]), { compacted });
-    const checkpoint = read(new History(0, []), 0, false, store);
+    const checkpoint = createCheckpoint(new History(0, []), 0, false, store);
     return [await checkpoint.findReset(signal), checkpoint.unverifiedAt];
   };
   expect(await verify(2)).toEqual([undefined, undefined]);
@@ -184,7 +186,7 @@ it('requests a relist if a compaction prevents the comparison', async () => {
 it('distinguishes a revision bump from a compaction', async () => {
   const findReset = (revision: number) => {
     const store = new History(0, []);
-    const checkpoint = read(new History(0, []), 0, false, Object.assign(store, { compacted: revision }));
+    const checkpoint = createCheckpoint(new History(0, []), 0, false, Object.assign(store, { compacted: revision }));
     Object.defineProperty(store, 'revision', { value: revision });
     store.list = () => [];
     return checkpoint.findReset(signal);
@@ -199,7 +201,7 @@ it('verifies a large range with a single key, and scans it only if it has been i
   ];
   for (const hasProgress of [false, true]) {
     const store = new History(LARGE, history);
-    await read(store, 0, hasProgress, store).findReset(signal);
+    await createCheckpoint(store, 0, hasProgress, store).findReset(signal);
     expect(store.cost).toEqual({ pairs: 1, scans: Number(hasProgress) });
   }
 });

@@ -7,10 +7,10 @@ import { Checkpoint } from '../../../client/watch/checkpoint.ts';
 import { Heartbeat } from '../../../client/watch/heartbeat.ts';
 import { HEARTBEAT_INTERVAL_MS, Watch } from '../../../client/watch/watch.ts';
 import { rosterError } from '../../../core/errors.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { KeyValue, WatchResponse } from '../../../core/wire/messages.ts';
 import { advanceTime } from '../../support/advance-time.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => {
@@ -22,15 +22,15 @@ type StoreState = 'healthy' | 'rejecting' | 'silent';
 
 /** Starts a reader with `count` ranges on one stream. */
 function startReader(count: number, isGrouped: boolean) {
-  const life = new AbortController();
+  const controller = new AbortController();
   const store = { state: 'healthy' as StoreState, revision: 1 };
   const reports: string[] = [];
   const tracker = new FreshnessTracker(({ state }) => reports.push(state));
-  let answer = () => {};
+  let unblock = () => {};
   const heartbeat = new Heartbeat(
     {
       async readRevision() {
-        if (store.state === 'silent') await new Promise<void>((resolve) => (answer = resolve));
+        if (store.state === 'silent') await new Promise<void>((resolve) => (unblock = resolve));
         if (store.state === 'rejecting') throw rosterError('AuthFailed');
         return store.revision;
       },
@@ -42,14 +42,14 @@ function startReader(count: number, isGrouped: boolean) {
       probe: () => expect.unreachable(),
       restart: () => expect.unreachable(),
     },
-    life.signal,
+    controller.signal,
   );
-  const leave = (watch: Watch) => heartbeat.delete(watch);
+  const unregister = (watch: Watch) => heartbeat.delete(watch);
   const watches: Watch[] = [];
   const client: MirrorClient = {
     range: () => expect.unreachable(),
     watch(_key, options) {
-      const watch = new Watch({ create() {}, release: leave, remove: leave }, { start_revision: 2 }, options);
+      const watch = new Watch({ create() {}, release: unregister, remove: unregister }, { start_revision: 2 }, options);
       watches.push(watch);
       heartbeat.add(watch);
       return watch;
@@ -58,7 +58,7 @@ function startReader(count: number, isGrouped: boolean) {
   for (let source = 0; source < count; source++) {
     const checkpoint = new Checkpoint(client, prefixRange(`/${source}/`), { revision: 1 });
     tracker.confirm(source);
-    void tail(client, checkpoint, { signal: life.signal, tracker, source, isGrouped }).next();
+    void tail(client, checkpoint, { signal: controller.signal, tracker, source, isGrouped }).next();
   }
   return {
     tracker,
@@ -66,18 +66,18 @@ function startReader(count: number, isGrouped: boolean) {
     watches,
     setStore(state: StoreState) {
       store.state = state;
-      if (state !== 'silent') answer();
+      if (state !== 'silent') unblock();
     },
     /** Delivers a current write, or a backlogged one if `isLate` is set. */
     deliver(watch: Watch, isLate: boolean) {
       store.revision += 100;
       const revision = isLate ? watch.createRequest().start_revision : store.revision;
-      const kv = { ...defaults(KeyValue), mod_revision: revision };
+      const kv = { ...createDefaultMessage(KeyValue), mod_revision: revision };
       heartbeat.ungroup(watch);
-      watch.receive({ ...defaults(WatchResponse), events: [{ type: 0, kv, prev_kv: undefined }] });
+      watch.receive({ ...createDefaultMessage(WatchResponse), events: [{ type: 0, kv, prev_kv: undefined }] });
     },
     stop() {
-      life.abort();
+      controller.abort();
       tracker.close();
     },
   };
@@ -109,7 +109,7 @@ it('reports the same freshness whether or not idle ranges are confirmed together
       single.stop();
       grouped.stop();
     }),
-    { numRuns: runs(300) },
+    { numRuns: scaleRuns(300) },
   );
   expect([...seen].sort()).toEqual(['current', 'lagging', 'rejected']);
 });

@@ -1,7 +1,7 @@
 import * as grpc from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import { WatchRequest, WatchResponse } from '../../../core/wire/messages.ts';
 
 type Call = grpc.ServerDuplexStream<WatchRequest, WatchResponse>;
@@ -17,11 +17,12 @@ afterEach(() => {
  * Starts a watch server that records requests as `+key` for a create and `-id` for a cancel. Like etcd, it acknowledges
  * both. IDs start at 1. The test sends all other responses with `send`.
  */
-async function watchServer() {
-  const asked: string[] = [];
+async function startWatchServer() {
+  const requests: string[] = [];
   const calls: Call[] = [];
   const server = new grpc.Server();
-  const send = (part: Partial<WatchResponse>) => calls.at(-1)!.write({ ...defaults(WatchResponse), ...part });
+  const send = (part: Partial<WatchResponse>) =>
+    calls.at(-1)!.write({ ...createDefaultMessage(WatchResponse), ...part });
   let lastId = 0n;
   server.addService(
     {
@@ -40,11 +41,11 @@ async function watchServer() {
         calls.push(call);
         call.on('data', ({ create_request: create, cancel_request: cancel }: WatchRequest) => {
           if (create !== undefined) {
-            asked.push(`+${create.key}`);
+            requests.push(`+${create.key}`);
             send({ created: true, watch_id: ++lastId });
           }
           if (cancel !== undefined) {
-            asked.push(`-${cancel.watch_id}`);
+            requests.push(`-${cancel.watch_id}`);
             send({ canceled: true, watch_id: cancel.watch_id });
           }
         });
@@ -64,21 +65,21 @@ async function watchServer() {
     const created = new Promise<void>((resolve) => {
       onCreated = resolve;
     });
-    const made = client.watch(key, { onCreated: () => onCreated() });
+    const watcher = client.watch(key, { onCreated: () => onCreated() });
     await created;
-    return made;
+    return watcher;
   };
-  return { asked, calls, send, watch };
+  return { asked: requests, calls, send, watch };
 }
 
 describe('a watch canceled by the server', () => {
   it('is also canceled by the client after a compaction, because etcd withholds progress until then', async () => {
-    const { asked, calls, send, watch } = await watchServer();
-    const overtaken = await watch('a');
+    const { asked, calls, send, watch } = await startWatchServer();
+    const compacted = await watch('a');
     const other = await watch('b');
     send({ canceled: true, watch_id: 1n, compact_revision: 7 });
-    expect((await overtaken.next()).value).toEqual({ kind: 'compacted', compactRevision: 7 });
-    expect((await overtaken.next()).done).toBe(true);
+    expect((await compacted.next()).value).toEqual({ kind: 'compacted', compactRevision: 7 });
+    expect((await compacted.next()).done).toBe(true);
     await watch('c');
     expect(asked).toEqual(['+a', '+b', '-1', '+c']);
     // The client ignores the cancel response, and the stream stays open.
@@ -88,21 +89,21 @@ describe('a watch canceled by the server', () => {
   });
 
   it('is not canceled again if the reason was not a compaction', async () => {
-    const { asked, send, watch } = await watchServer();
-    const refused = await watch('a');
+    const { asked, send, watch } = await startWatchServer();
+    const denied = await watch('a');
     await watch('b');
     send({ canceled: true, watch_id: 1n, cancel_reason: 'etcdserver: permission denied' });
-    await expect(refused.next()).rejects.toMatchObject({ code: 'PermissionDenied' });
+    await expect(denied.next()).rejects.toMatchObject({ code: 'PermissionDenied' });
     await watch('c');
     expect(asked).toEqual(['+a', '+b', '+c']);
   });
 
   it('closes the stream if it was the last watch', async () => {
-    const { calls, send, watch } = await watchServer();
-    const overtaken = await watch('a');
+    const { calls, send, watch } = await startWatchServer();
+    const compacted = await watch('a');
     const cancelled = new Promise((resolve) => calls[0]!.once('cancelled', resolve));
     send({ canceled: true, watch_id: 1n, compact_revision: 7 });
-    expect((await overtaken.next()).value).toEqual({ kind: 'compacted', compactRevision: 7 });
+    expect((await compacted.next()).value).toEqual({ kind: 'compacted', compactRevision: 7 });
     await cancelled;
   });
 });

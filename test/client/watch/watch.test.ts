@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { WATCH_QUEUE_BYTES_MAX, WATCH_QUEUE_ITEMS_MAX, Watch, type WatchHost } from '../../../client/watch/watch.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { type Event, KeyValue, WatchResponse } from '../../../core/wire/messages.ts';
 
 /** Stands in for the stream and records the watch's requests. */
@@ -24,9 +24,9 @@ class RecordingHost implements WatchHost {
 
 const put = (revision: number, size = 0): Event => ({
   type: 0,
-  kv: { ...defaults(KeyValue), key: 'k', mod_revision: revision, value: new Uint8Array(size) },
+  kv: { ...createDefaultMessage(KeyValue), key: 'k', mod_revision: revision, value: new Uint8Array(size) },
 });
-const response = (part: Partial<WatchResponse>): WatchResponse => ({ ...defaults(WatchResponse), ...part });
+const response = (part: Partial<WatchResponse>): WatchResponse => ({ ...createDefaultMessage(WatchResponse), ...part });
 const header = (revision: number) => ({ cluster_id: 0n, member_id: 0n, revision, raft_term: 0 });
 
 async function drain(watch: Watch, count: number): Promise<number[]> {

@@ -2,32 +2,32 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import { eventually } from '../../registrator/wait.ts';
-import { setting } from '../../support/tier.ts';
+import { readEnvInteger } from '../../support/tier.ts';
 import { type Datacenter, NODES, type NodeName } from './datacenter.ts';
 import { DIFFERENCES, type Mismatch } from './differences.ts';
 import { NAMES, type State } from './requests.ts';
-import { type Fields, identityOf, isObject, type Request, Side } from './side.ts';
+import { type Fields, identify, isObject, NormalizingClient, type Request } from './side.ts';
 
-const CONVERGENCE_MS = 1_000 * setting('ROSTER_CONSUL_WAIT', 40);
+const CONVERGENCE_MS = 1_000 * readEnvInteger('ROSTER_CONSUL_WAIT', 40);
 const CONCURRENT_READS = 16;
 /** Maximum number of mismatches listed in an error message. */
-const REPORTED_MAX = 25;
+const REPORTED_MISMATCHES_MAX = 25;
 
 export class Comparison {
-  readonly #consul: Side;
-  readonly #roster: Side;
+  readonly #consul: NormalizingClient;
+  readonly #roster: NormalizingClient;
   readonly #history: Request[] = [];
 
   constructor(consul: Datacenter, roster: Datacenter) {
-    this.#consul = new Side(consul);
-    this.#roster = new Side(roster);
+    this.#consul = new NormalizingClient(consul);
+    this.#roster = new NormalizingClient(roster);
   }
 
   async change(request: Request): Promise<void> {
     this.#history.push(request);
     for (const side of [this.#consul, this.#roster]) side.step = this.#history.length;
     const mismatches = await this.#compare(request);
-    if (mismatches.length > 0) throw this.#failure(mismatches);
+    if (mismatches.length > 0) throw this.#createMismatchError(mismatches);
   }
 
   /** Retries each read until both sides agree. */
@@ -42,7 +42,7 @@ export class Comparison {
       }
       if (mismatches.length === 0) return;
       deadline ??= performance.now() + CONVERGENCE_MS;
-      if (performance.now() > deadline) throw this.#failure(mismatches);
+      if (performance.now() > deadline) throw this.#createMismatchError(mismatches);
       pending = [...new Set(mismatches.map(({ request }) => request))];
       await sleep(backoff.next());
     }
@@ -53,53 +53,54 @@ export class Comparison {
    */
   async settle(): Promise<State> {
     const [h1, h2] = await Promise.all(
-      NODES.map((node) => eventually(`Consul syncs ${node}`, () => this.#synced(node))),
+      NODES.map((node) => eventually(`Consul syncs ${node}`, () => this.#readIfSynced(node))),
     );
-    const { body: tagsByName } = await this.#consul.ask({ node: 'h1', method: 'GET', path: 'catalog/services' });
+    const { body: tagsByName } = await this.#consul.send({ node: 'h1', method: 'GET', path: 'catalog/services' });
     return {
       registered: Object.keys(Object(tagsByName)),
       services: { h1: h1!.services, h2: h2!.services },
       checks: { h1: h1!.checks, h2: h2!.checks },
-      renamed: (await Promise.all(NAMES.map((name) => this.#renamed(name)))).flat(),
+      renamed: (await Promise.all(NAMES.map((name) => this.#findRenamedServices(name)))).flat(),
       sessions: (await this.#list('h1', 'session/list')).map(({ ID }) => String(ID)),
     };
   }
 
-  async #synced(node: NodeName): Promise<{ services: string[]; checks: Fields[] } | undefined> {
+  async #readIfSynced(node: NodeName): Promise<{ services: string[]; checks: Fields[] } | undefined> {
     const services = await this.#list(node, 'agent/services');
     const checks = await this.#list(node, 'agent/checks');
     const listed = [
       ...(await this.#list(node, `catalog/node/${node}`, 'Services')),
       ...(await this.#list(node, `health/node/${node}`)),
     ];
-    const summary = (items: Fields[]) =>
+    const summarize = (items: Fields[]) =>
       items
         .filter(({ ID }) => ID !== 'consul')
         .map(({ ID, Tags, CheckID, Status }) => `${ID ?? CheckID} ${Tags ?? Status}`)
         .sort();
     const local = [...services, ...checks, { CheckID: 'serfHealth', Status: 'passing' }];
-    if (!isDeepStrictEqual(summary(local), summary(listed))) return undefined;
+    if (!isDeepStrictEqual(summarize(local), summarize(listed))) return undefined;
     return {
       services: services.map(({ ID }) => String(ID)),
       checks: checks.filter(({ Type }) => Type !== 'maintenance'),
     };
   }
 
-  async #renamed(name: string): Promise<string[]> {
+  async #findRenamedServices(name: string): Promise<string[]> {
     const checks = (await this.#list('h1', `health/service/${name}`)).flatMap(({ Checks }) => Checks as Fields[]);
     const stale = checks.filter(({ ServiceName }) => ServiceName !== '' && ServiceName !== name);
     return stale.flatMap(({ ServiceName }) => [name.toLowerCase(), String(ServiceName).toLowerCase()]);
   }
 
   async #list(node: NodeName, path: string, field?: string): Promise<Fields[]> {
-    const { body } = await this.#consul.ask({ node, method: 'GET', path });
+    const { body } = await this.#consul.send({ node, method: 'GET', path });
     return Object.values(Object(field === undefined ? body : Object(body)[field]));
   }
 
   async #compare(request: Request): Promise<Mismatch[]> {
-    const ask = (side: Side, name: string) => side.ask(request).catch((error) => ({ status: `${name}: ${error}` }));
-    const [consul, roster] = await Promise.all([ask(this.#consul, 'Consul'), ask(this.#roster, 'Roster')]);
-    return unexplained({
+    const send = (side: NormalizingClient, name: string) =>
+      side.send(request).catch((error) => ({ status: `${name}: ${error}` }));
+    const [consul, roster] = await Promise.all([send(this.#consul, 'Consul'), send(this.#roster, 'Roster')]);
+    return findUnexplained({
       request,
       answers: { consul, roster },
       path: '',
@@ -109,30 +110,33 @@ export class Comparison {
     });
   }
 
-  #failure(mismatches: readonly Mismatch[]): Error {
+  #createMismatchError(mismatches: readonly Mismatch[]): Error {
     const format = ({ node, method, path, body = '' }: Request) =>
       `${node} ${method} ${path} ${body.replaceAll('\n', ' ')}`;
-    const brief = (value: unknown) => JSON.stringify(Array.isArray(value) ? value.map(identityOf) : value);
+    const formatValue = (value: unknown) => JSON.stringify(Array.isArray(value) ? value.map(identify) : value);
     const distinct = new Map(
-      mismatches.map((one) => [`Consul ${brief(one.consul)}, Roster ${brief(one.roster)}`, one]),
+      mismatches.map((mismatch) => [
+        `Consul ${formatValue(mismatch.consul)}, Roster ${formatValue(mismatch.roster)}`,
+        mismatch,
+      ]),
     );
     const lines = [...distinct]
-      .slice(0, REPORTED_MAX)
+      .slice(0, REPORTED_MISMATCHES_MAX)
       .map(
         ([values, { request, path, parents }]) =>
-          `! ${format(request)}${path} (${identityOf(parents.consul)}): ${values}`,
+          `! ${format(request)}${path} (${identify(parents.consul)}): ${values}`,
       );
-    const steps = this.#history.map((request, at) => `${at + 1}. ${format(request)}`);
+    const steps = this.#history.map((request, index) => `${index + 1}. ${format(request)}`);
     return new Error(['Roster differs from Consul after these steps:', ...steps, ...lines].join('\n'));
   }
 }
 
-function unexplained(mismatch: Mismatch): Mismatch[] {
+function findUnexplained(mismatch: Mismatch): Mismatch[] {
   const { path, consul, roster } = mismatch;
   if (isDeepStrictEqual(consul, roster) || DIFFERENCES.some(({ explains }) => explains?.(mismatch))) return [];
   if (!isObject(consul) || !isObject(roster) || consul.length !== roster.length) return [mismatch];
   return Object.keys({ ...consul, ...roster }).flatMap((name) =>
-    unexplained({
+    findUnexplained({
       ...mismatch,
       path: `${path}.${name}`,
       parents: { consul, roster },

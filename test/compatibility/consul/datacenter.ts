@@ -2,7 +2,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Actor } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
@@ -23,14 +23,14 @@ export interface Agent {
 }
 
 interface Product {
-  launch(agent: Agent, peer: Agent): Promise<Actor>;
+  launch(agent: Agent, peer: Agent): Promise<TestProcess>;
   /** Stops the agent without deregistering its node. */
   readonly restartSignal: NodeJS.Signals;
   readonly readyPath: string;
 }
 
-export function consul(program: string): Product {
-  const launch = async ({ node, dir, files, ports }: Agent, peer: Agent): Promise<Actor> => {
+export function createConsulProduct(binary: string): Product {
+  const launch = async ({ node, dir, files, ports }: Agent, peer: Agent): Promise<TestProcess> => {
     const config = {
       node_name: node,
       node_meta: { Rack: node },
@@ -51,14 +51,14 @@ export function consul(program: string): Product {
     };
     const file = join(dir, 'agent.json');
     await writeFile(file, JSON.stringify(config));
-    return new Actor(program, ['agent', '-config-file', file, '-config-dir', files]);
+    return new TestProcess(binary, ['agent', '-config-file', file, '-config-dir', files]);
   };
   return { launch, restartSignal: 'SIGKILL', readyPath: '/v1/agent/self' };
 }
 
-export function roster(endpoint: string): Product {
-  const launch = async ({ node, dir, files, ports }: Agent): Promise<Actor> =>
-    new Actor(process.execPath, [
+export function createRosterProduct(endpoint: string): Product {
+  const launch = async ({ node, dir, files, ports }: Agent): Promise<TestProcess> =>
+    new TestProcess(process.execPath, [
       rosterMain,
       'registrator',
       '--no-docker',
@@ -98,7 +98,7 @@ export function roster(endpoint: string): Product {
 export class Datacenter {
   readonly agents: Readonly<Record<NodeName, Agent>>;
   readonly #product: Product;
-  readonly #processes = new Map<NodeName, Actor>();
+  readonly #processes = new Map<NodeName, TestProcess>();
 
   private constructor(product: Product, agents: Record<NodeName, Agent>) {
     this.#product = product;
@@ -112,7 +112,7 @@ export class Datacenter {
   /** Starts the agents, or restarts them if they are running. */
   async start(nodes: readonly NodeName[] = NODES): Promise<void> {
     for (const node of nodes) {
-      await this.#processes.get(node)?.end(this.#product.restartSignal);
+      await this.#processes.get(node)?.kill(this.#product.restartSignal);
       const actor = await this.#product.launch(this.agents[node], this.agents[node === 'h1' ? 'h2' : 'h1']);
       actor.child.stdout!.resume();
       this.#processes.set(node, actor);
@@ -122,7 +122,7 @@ export class Datacenter {
 
   async stop(): Promise<void> {
     for (const node of NODES) {
-      await this.#processes.get(node)?.end('SIGKILL');
+      await this.#processes.get(node)?.kill('SIGKILL');
       await rm(this.agents[node].dir, { recursive: true });
     }
   }
@@ -135,7 +135,7 @@ export class Datacenter {
   }
 
   async #isReady(node: NodeName): Promise<boolean> {
-    const { child, errors } = this.#processes.get(node)!;
+    const { child, stderr: errors } = this.#processes.get(node)!;
     if (child.exitCode !== null) throw new Error(`${node} has exited:\n${errors}`);
     for (const path of [this.#product.readyPath, '/v1/session/list?consistent']) {
       const response = await this.fetch(node, path).catch(() => undefined);

@@ -2,12 +2,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ADDRESSES, DATACENTER } from './datacenter.ts';
 import { EXTERNAL_NODES } from './requests.ts';
-import { type Answer, type Fields, isObject, type Request } from './side.ts';
+import { type Fields, isObject, type NormalizedResponse, type Request } from './side.ts';
 
 /** A part of a response on which the two sides disagree. */
 export interface Mismatch {
   readonly request: Request;
-  readonly answers: { readonly consul: Answer; readonly roster: Answer };
+  readonly answers: { readonly consul: NormalizedResponse; readonly roster: NormalizedResponse };
   /** For example, `.body.0.Service.Port`. Empty for the whole response. */
   readonly path: string;
   /** The objects that contain the mismatched value. */
@@ -27,12 +27,12 @@ interface Difference {
 const NODE_ADDRESSES: Fields = { ...ADDRESSES, ...EXTERNAL_NODES };
 
 /** Matches a mismatch whose path matches `field`, in the response to a request whose `METHOD PATH` matches `route`. */
-const at =
+const matchField =
   (route: RegExp, field: RegExp, test: (mismatch: Mismatch) => boolean) =>
   (mismatch: Mismatch): boolean =>
     field.test(mismatch.path) && route.test(`${mismatch.request.method} ${mismatch.request.path}`) && test(mismatch);
 
-const values =
+const hasValues =
   (consul: unknown, roster: unknown) =>
   (mismatch: Mismatch): boolean =>
     isDeepStrictEqual([mismatch.consul, mismatch.roster], [consul, roster]);
@@ -42,7 +42,7 @@ const isEmpty = (value: unknown): boolean =>
   isObject(value) ? Object.values(value).every(isEmpty) : !value || value === '0s';
 
 /** Finds the node of the instance that contains the mismatch. */
-function nodeOf({ request, answers, path }: Mismatch): string {
+function findNode({ request, answers, path }: Mismatch): string {
   if (request.path.startsWith('agent/')) return request.node;
   const { body } = answers.consul;
   const { Node } = Array.isArray(body) ? body[Number(path.split('.')[2])] : body;
@@ -50,25 +50,25 @@ function nodeOf({ request, answers, path }: Mismatch): string {
 }
 
 /** An instance's last tag ends with a serial number that increases with each registration. */
-const serialOf = ({ ServiceTags }: Fields): number => Number(/\d+$/.exec(String(ServiceTags))?.[0] ?? -1);
+const parseSerial = ({ ServiceTags }: Fields): number => Number(/\d+$/.exec(String(ServiceTags))?.[0] ?? -1);
 
-const WHOLE = /^$/;
+const WHOLE_RESPONSE = /^$/;
 const SERVICE_READS = /^GET (?:agent|catalog|health)/;
 
 export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Service addresses',
     reason: 'APISIX does not fall back to the address of the node',
-    explains: at(
+    explains: matchField(
       SERVICE_READS,
       /\.(?:Service)?Address$/,
-      (one) => one.consul === '' && one.roster === NODE_ADDRESSES[nodeOf(one)],
+      (mismatch) => mismatch.consul === '' && mismatch.roster === NODE_ADDRESSES[findNode(mismatch)],
     ),
   },
   {
     topic: 'Tagged addresses',
     reason: 'Consul adds copies of the service address',
-    explains: at(
+    explains: matchField(
       SERVICE_READS,
       /TaggedAddresses\.[lw]an_ipv[46]$/,
       ({ consul, roster }) => isObject(consul) && roster === undefined,
@@ -77,7 +77,7 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'External nodes',
     reason: 'Traefik tells instances apart by node ID and service ID',
-    explains: at(SERVICE_READS, /\.ID$/, values('', '<uuid>')),
+    explains: matchField(SERVICE_READS, /\.ID$/, hasValues('', '<uuid>')),
   },
   { topic: 'Failed hosts', reason: 'instances are attached to leases; no agent fails here' },
   { topic: 'Flapping instances', reason: 'each change can reload proxies; here, every instance has a tag of its own' },
@@ -88,21 +88,21 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Check output',
     reason: 'both defer output to save writes, Consul until a random later sync',
-    explains: at(/^GET health/, /\.Output$/, ({ parents }) => parents.roster.Type === 'ttl'),
+    explains: matchField(/^GET health/, /\.Output$/, ({ parents }) => parents.roster.Type === 'ttl'),
   },
   {
     topic: 'Check fields',
     reason: 'Consul copies them when the check is registered, and misses later changes to the service',
-    explains: at(
+    explains: matchField(
       SERVICE_READS,
       /\.Service(?:Name|Tags)$/,
-      ({ parents: { consul, roster } }) => 'CheckID' in consul && serialOf(consul) < serialOf(roster),
+      ({ parents: { consul, roster } }) => 'CheckID' in consul && parseSerial(consul) < parseSerial(roster),
     ),
   },
   {
     topic: 'Check fields',
     reason: 'in Consul, the default name of a check keeps the former name of its service',
-    explains: at(
+    explains: matchField(
       SERVICE_READS,
       /\.Name$/,
       ({ consul, roster, parents }) =>
@@ -113,7 +113,7 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Check fields',
     reason: 'Consul omits the type in agent/health, and for top-level checks in files',
-    explains: at(
+    explains: matchField(
       SERVICE_READS,
       /\.Type$/,
       ({ request, consul, parents }) =>
@@ -130,27 +130,31 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'LockIndex',
     reason: 'Consul resets it when a key is written without `acquire`',
-    explains: at(/^GET kv|^PUT txn/, /\.LockIndex$/, ({ consul, roster }) => Number(roster) > Number(consul)),
+    explains: matchField(/^GET kv|^PUT txn/, /\.LockIndex$/, ({ consul, roster }) => Number(roster) > Number(consul)),
   },
   { topic: 'Transactions', reason: 'agents own the catalog; here, all operations are on keys' },
   { topic: 'CreateIndex', reason: 'the store changes a key once per revision; here, deletions come last' },
   { topic: 'Double slashes', reason: 'a redirect turns the PUT of many clients into a GET; see kv-scripts.ts' },
   { topic: 'DNS names', reason: '0.2.0 equates order_db and order-db; here, each is resolved only while registered' },
-  { topic: 'DNS records', reason: 'resolvers may cache them briefly', explains: at(/^DNS/, /\.ttl$/, values(0, 1)) },
+  {
+    topic: 'DNS records',
+    reason: 'resolvers may cache them briefly',
+    explains: matchField(/^DNS/, /\.ttl$/, hasValues(0, 1)),
+  },
   {
     topic: 'SRV targets',
     reason: 'the names of 0.2.0; the addresses of the targets are compared',
-    explains: at(/^DNS SRV/, /\.target$/, ({ roster }) => /^[0-9a-f]+\.addr\.consul$/.test(String(roster))),
+    explains: matchField(/^DNS SRV/, /\.target$/, ({ roster }) => /^[0-9a-f]+\.addr\.consul$/.test(String(roster))),
   },
   {
     topic: 'SRV targets',
     reason: 'Consul resolves any address, even if nothing is registered there',
-    explains: at(/^DNS A \w+\.addr\./, WHOLE, ({ answers }) => answers.roster.status === 'NXDOMAIN'),
+    explains: matchField(/^DNS A \w+\.addr\./, WHOLE_RESPONSE, ({ answers }) => answers.roster.status === 'NXDOMAIN'),
   },
   {
     topic: 'CNAME answers',
     reason: 'stub resolvers need the address, which Consul adds only with a recursor',
-    explains: at(
+    explains: matchField(
       /^DNS A/,
       /^\.body\.A/,
       ({ consul, roster }) => consul === undefined && Object(roster).name === 'localhost',
@@ -159,14 +163,14 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'CNAME answers',
     reason: 'a cached CNAME would hide the addresses of the other family',
-    explains: at(/^DNS A/, /^\.body\.CNAME /, ({ answers }) =>
+    explains: matchField(/^DNS A/, /^\.body\.CNAME /, ({ answers }) =>
       isDeepStrictEqual(answers.roster, { status: 'NOERROR', body: {} }),
     ),
   },
   {
     topic: 'Empty fields',
     reason: 'Consul varies between null, empty and absent, depending on the endpoint',
-    explains: at(
+    explains: matchField(
       SERVICE_READS,
       /\.(?:Service)?(?:Meta|Tags|TaggedAddresses|Proxy|Definition)$/,
       ({ consul, roster }) => isEmpty(consul) && isObject(roster) && Object.keys(roster).length === 0,
@@ -175,31 +179,35 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Consul internals',
     reason: 'there are no network segments',
-    explains: at(SERVICE_READS, /Meta\.consul-network-segment$/, values('', undefined)),
+    explains: matchField(SERVICE_READS, /Meta\.consul-network-segment$/, hasValues('', undefined)),
   },
   {
     topic: 'Consul internals',
     reason: 'there is no server RPC port, and no Serf or Raft protocol version',
-    explains: at(/^GET catalog\/node/, /\.Services\.consul\.(?:Port|Meta)$/, () => true),
+    explains: matchField(/^GET catalog\/node/, /\.Services\.consul\.(?:Port|Meta)$/, () => true),
   },
   {
     topic: 'Errors',
     reason: 'a Consul client forwards requests to a server',
-    explains: at(/^PUT/, /^\.body$/, ({ consul, roster }) => consul === `rpc error making call: ${roster}`),
+    explains: matchField(/^PUT/, /^\.body$/, ({ consul, roster }) => consul === `rpc error making call: ${roster}`),
   },
   {
     topic: 'Errors',
     reason: 'a check for an unknown service is a mistake of the caller',
-    explains: at(/^PUT agent\/check\/register/, /^\.status$/, values(500, 400)),
+    explains: matchField(/^PUT agent\/check\/register/, /^\.status$/, hasValues(500, 400)),
   },
   {
     topic: 'Newer Consul versions',
     reason: 'unknown IDs return 404',
-    explains: at(/^PUT agent\/\w+\/\w+\/none\b/, WHOLE, ({ answers }) => answers.roster.status === 404),
+    explains: matchField(
+      /^PUT agent\/\w+\/\w+\/none\b/,
+      WHOLE_RESPONSE,
+      ({ answers }) => answers.roster.status === 404,
+    ),
   },
   {
     topic: 'Newer Consul versions',
     reason: 'local services name their datacenter',
-    explains: at(/^GET agent/, /\.Datacenter$/, values(undefined, DATACENTER)),
+    explains: matchField(/^GET agent/, /\.Datacenter$/, hasValues(undefined, DATACENTER)),
   },
 ];

@@ -6,32 +6,35 @@ import { readFile } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
-import { byTier, runs, setting } from '../../support/tier.ts';
+import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { Comparison } from './comparison.ts';
-import { consul, Datacenter, roster } from './datacenter.ts';
+import { createConsulProduct, createRosterProduct, Datacenter } from './datacenter.ts';
 import { DIFFERENCES } from './differences.ts';
-import { listReads, Requests, STATE_READS } from './requests.ts';
+import { listReads, RequestGenerator, STATE_READS } from './requests.ts';
 
-const SEED = setting('ROSTER_CONSUL_SEED', byTier({ ci: 1, soak: Date.now() % 1e6 }));
-const STEPS = setting('ROSTER_CONSUL_STEPS', runs(200));
+const SEED = readEnvInteger('ROSTER_CONSUL_SEED', byTier({ ci: 1, soak: Date.now() % 1e6 }));
+const STEPS = readEnvInteger('ROSTER_CONSUL_STEPS', scaleRuns(200));
 /** Each step compares the state and a sample of the other reads. All reads are compared every `SWEEP_STEPS` steps. */
 const SAMPLE_SIZE = 12;
 const SWEEP_STEPS = 50;
 
-const program = findPeer('consul');
+const consulBinary = findPeer('consul');
 
-it.skipIf(program === undefined)(
+it.skipIf(consulBinary === undefined)(
   `matches Consul's responses (ROSTER_CONSUL_SEED=${SEED})`,
   { timeout: 120_000 + STEPS * 2_000 },
   async () => {
     const store = await startRoster();
     onTestFinished(() => store.stop());
-    const sides = [await Datacenter.create(consul(program!)), await Datacenter.create(roster(store.endpoint))] as const;
+    const sides = [
+      await Datacenter.create(createConsulProduct(consulBinary!)),
+      await Datacenter.create(createRosterProduct(store.endpoint)),
+    ] as const;
     for (const side of sides) onTestFinished(() => side.stop());
     await Promise.all(sides.map((side) => side.start()));
 
     const comparison = new Comparison(...sides);
-    const requests = new Requests(SEED);
+    const requests = new RequestGenerator(SEED);
     let state = await comparison.settle();
     for (let step = 1; step <= STEPS; step++) {
       for (const request of requests.next(state)) await comparison.change(request);

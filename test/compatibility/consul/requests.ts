@@ -45,12 +45,12 @@ export interface State {
 type Change = Omit<Request, 'node'>;
 
 const put = (path: string, body?: unknown): Change => ({ method: 'PUT', path, body: JSON.stringify(body) });
-const encode = (id: string): string => encodeURIComponent(id).replaceAll('%2F', '/');
-const atEachNode = (method: Request['method'], paths: readonly string[]): Request[] =>
+const encodeId = (id: string): string => encodeURIComponent(id).replaceAll('%2F', '/');
+const forAllNodes = (method: Request['method'], paths: readonly string[]): Request[] =>
   NODES.flatMap((node) => paths.map((path) => ({ node, method, path })));
 
 /** Together, these reads cover the entire state. */
-export const STATE_READS = atEachNode('GET', [
+export const STATE_READS = forAllNodes('GET', [
   'agent/services',
   'agent/checks',
   'health/state/any',
@@ -77,7 +77,7 @@ export function listReads({ services, sessions, registered, renamed }: State): R
     ]),
     ...nodes.flatMap((node) => [`catalog/node/${node}`, `health/node/${node}`, `session/node/${node}`]),
     ...sessions.map((id) => `session/info/${id}`),
-    ...KEYS.flatMap((key) => [`kv/${encode(key)}`, `kv/${encode(key)}?raw`]),
+    ...KEYS.flatMap((key) => [`kv/${encodeId(key)}`, `kv/${encodeId(key)}?raw`]),
     ...PREFIXES.flatMap((prefix) => ['recurse', 'keys', 'keys&separator=/'].map((query) => `kv/${prefix}?${query}`)),
   ];
   const dnsNames = names.map((name) => (/[-_]/.test(name) && !registered.includes(name) ? 'none' : name));
@@ -95,13 +95,13 @@ export function listReads({ services, sessions, registered, renamed }: State): R
   ];
   const local = NODES.flatMap((node) =>
     services[node]
-      .flatMap((id) => [`agent/service/${encode(id)}`, `agent/health/service/id/${encode(id)}`])
+      .flatMap((id) => [`agent/service/${encodeId(id)}`, `agent/health/service/id/${encodeId(id)}`])
       .map((path): Request => ({ node, method: 'GET', path })),
   );
-  return [...atEachNode('GET', http), ...atEachNode('DNS', dns), ...local];
+  return [...forAllNodes('GET', http), ...forAllNodes('DNS', dns), ...local];
 }
 
-export class Requests {
+export class RequestGenerator {
   readonly #random: Prng;
   #serial = 0;
 
@@ -111,33 +111,33 @@ export class Requests {
 
   next({ services, checks, sessions }: State): Request[] {
     const node = this.pick(NODES);
-    const service = () => this.#existing(services[node], 'none');
+    const service = () => this.#pickExisting(services[node], 'none');
     const check = () =>
-      this.#existing(
+      this.#pickExisting(
         checks[node].map(({ CheckID }) => String(CheckID)),
         'none',
       );
-    const session = () => this.#existing(sessions, '<session 0>');
+    const session = () => this.#pickExisting(sessions, '<session 0>');
     const weighted: [weight: number, () => Change][] = [
       [14, () => this.#registerService(node)],
-      [5, () => put(`agent/service/deregister/${encode(service())}`)],
+      [5, () => put(`agent/service/deregister/${encodeId(service())}`)],
       [4, () => this.#registerCheck(service())],
-      [2, () => put('agent/check/register', { ...this.#check(), Name: this.pick(['disk', 'Free memory']) })],
-      [4, () => put(`agent/check/deregister/${encode(check())}`)],
+      [2, () => put('agent/check/register', { ...this.#makeCheck(), Name: this.pick(['disk', 'Free memory']) })],
+      [4, () => put(`agent/check/deregister/${encodeId(check())}`)],
       [14, () => this.#updateCheck(check())],
-      [4, () => put(`agent/service/maintenance/${encode(service())}?${this.#maintenance()}`)],
-      [3, () => put(`agent/maintenance?${this.#maintenance()}`)],
-      [7, () => this.#external()],
-      [4, () => this.#file(node)],
+      [4, () => put(`agent/service/maintenance/${encodeId(service())}?${this.#pickMaintenanceQuery()}`)],
+      [3, () => put(`agent/maintenance?${this.#pickMaintenanceQuery()}`)],
+      [7, () => this.#changeExternalNode()],
+      [4, () => this.#writeDefinitionFile(node)],
       [8, () => this.#createSession(check)],
       [4, () => put(`session/${this.pick(['renew', 'destroy'])}/${session()}`)],
-      [15, () => this.#kv(session())],
-      [10, () => this.#txn(session)],
+      [15, () => this.#makeKvRequest(session())],
+      [10, () => this.#makeTxn(session)],
       [2, () => ({ method: 'RESTART', path: '' })],
     ];
     const change = this.pick(weighted.flatMap(([weight, make]) => this.times(weight, () => make)))();
     const heartbeats = change.method === 'RESTART' ? checks[node].map(heartbeatBeforeRestart) : [];
-    return [...heartbeats, change].map((each) => ({ node, ...each }));
+    return [...heartbeats, change].map((step) => ({ node, ...step }));
   }
 
   pick<T>(items: readonly T[]): T {
@@ -152,11 +152,11 @@ export class Requests {
     return this.#random.int(2) === 0 ? undefined : this.pick(items);
   }
 
-  #existing(ids: readonly string[], missing: string): string {
+  #pickExisting(ids: readonly string[], missing: string): string {
     return ids.length === 0 || this.#random.int(15) === 0 ? missing : this.pick(ids);
   }
 
-  #instance(node: string, id: string) {
+  #makeInstance(node: string, id: string) {
     // If several instances on a node share an address and port, Consul's DNS picks one at random.
     const port = 1_024 + (crc32(Buffer.from(id)) % 60_000);
     return {
@@ -169,27 +169,30 @@ export class Requests {
     };
   }
 
-  #service(node: NodeName, ID: string | undefined) {
+  #makeService(node: NodeName, ID: string | undefined) {
     const Name = this.pick(NAMES);
-    const check = (at: number) => ({ ...this.#check(), CheckID: this.#maybe(`${ID ?? Name}/Check${at}`) });
+    const check = (index: number) => ({ ...this.#makeCheck(), CheckID: this.#maybe(`${ID ?? Name}/Check${index}`) });
     const checks = this.pick([{}, { Check: check(0) }, { Checks: this.times(1 + this.#random.int(3), check) }]);
-    return { ID, Name, ...this.#instance(node, ID ?? Name), ...checks };
+    return { ID, Name, ...this.#makeInstance(node, ID ?? Name), ...checks };
   }
 
   /** `Notes` records the initial status. */
-  #check() {
+  #makeCheck() {
     const Status = this.pick([...STATUSES, undefined]);
     return { Name: this.#maybe('Is alive'), Notes: Status, TTL: '10h', Status };
   }
 
   #registerService(node: NodeName): Change {
-    const service = { ...this.#service(node, this.pick([...IDS, undefined])), EnableTagOverride: this.#maybe(false) };
+    const service = {
+      ...this.#makeService(node, this.pick([...IDS, undefined])),
+      EnableTagOverride: this.#maybe(false),
+    };
     return put(`agent/service/register${this.#maybe('?replace-existing-checks=true') ?? ''}`, service);
   }
 
   #registerCheck(ServiceID: string): Change {
     return put('agent/check/register', {
-      ...this.#check(),
+      ...this.#makeCheck(),
       ServiceID,
       Name: `More ${ServiceID}`,
       ID: this.#maybe(`${ServiceID}+1`),
@@ -198,19 +201,19 @@ export class Requests {
 
   #updateCheck(id: string): Change {
     return this.pick([
-      put(`agent/check/${this.pick(['pass', 'pass', 'warn', 'fail'])}/${encode(id)}${this.#maybe('?note=hm') ?? ''}`),
-      put(`agent/check/update/${encode(id)}`, { Status: this.pick(STATUSES), Output: this.#maybe('two\nlines') }),
+      put(`agent/check/${this.pick(['pass', 'pass', 'warn', 'fail'])}/${encodeId(id)}${this.#maybe('?note=hm') ?? ''}`),
+      put(`agent/check/update/${encodeId(id)}`, { Status: this.pick(STATUSES), Output: this.#maybe('two\nlines') }),
     ]);
   }
 
-  #maintenance(): string {
+  #pickMaintenanceQuery(): string {
     return this.pick(['enable=false', 'enable=false', `enable=true${this.#maybe('&reason=upgrade') ?? ''}`]);
   }
 
-  #external(): Change {
+  #changeExternalNode(): Change {
     const [Node, Address] = this.pick(Object.entries(EXTERNAL_NODES));
     const ID = this.pick(IDS.slice(0, 3));
-    const Service = { ID, Service: this.pick(NAMES), ...this.#instance(Node, ID) };
+    const Service = { ID, Service: this.pick(NAMES), ...this.#makeInstance(Node, ID) };
     const Check = {
       CheckID: `${ID}/${this.#random.int(2)}`,
       Name: 'External',
@@ -228,11 +231,11 @@ export class Requests {
     ]);
   }
 
-  #file(node: NodeName): Change {
+  #writeDefinitionFile(node: NodeName): Change {
     const format = this.pick(['json', 'hcl']);
-    const services = this.times(this.#random.int(3), (at) => this.#service(node, `${format}/File${at}`));
+    const services = this.times(this.#random.int(3), (index) => this.#makeService(node, `${format}/File${index}`));
     const check = this.#maybe({
-      ...this.#check(),
+      ...this.#makeCheck(),
       Name: `Top-level ${services[0]?.ID ?? format}`,
       service_id: services[0]?.ID,
     });
@@ -260,10 +263,10 @@ export class Requests {
     });
   }
 
-  #kv(session: string): Change {
+  #makeKvRequest(session: string): Change {
     const key = this.pick(KEYS);
-    const path = `kv/${encode(key)}`;
-    const cas = `cas=${this.#index(key)}`;
+    const path = `kv/${encodeId(key)}`;
+    const cas = `cas=${this.#pickIndex(key)}`;
     if (this.#random.int(5) === 0) {
       return { method: 'DELETE', path: this.pick([path, `${path}?${cas}`, `kv/${this.pick(PREFIXES)}?recurse`]) };
     }
@@ -272,19 +275,26 @@ export class Requests {
   }
 
   /** Deletes come last so that no key is recreated. */
-  #txn(session: () => string): Change {
-    const operations = this.times(1 + this.#random.int(3), () => ({ KV: this.#txnOperation(session()) }));
+  #makeTxn(session: () => string): Change {
+    const operations = this.times(1 + this.#random.int(3), () => ({ KV: this.#makeTxnOperation(session()) }));
     operations.sort((a, b) => Number(a.KV.Verb.startsWith('delete')) - Number(b.KV.Verb.startsWith('delete')));
     return put('txn', operations);
   }
 
-  #txnOperation(Session: string) {
+  #makeTxnOperation(Session: string) {
     const Verb = this.pick(TXN_VERBS);
     const Key = this.pick(Verb.endsWith('-tree') ? PREFIXES : KEYS);
-    return { Verb, Key, Session, Value: btoa(`\xff${this.#serial++}`), Flags: this.#maybe(7), Index: this.#index(Key) };
+    return {
+      Verb,
+      Key,
+      Session,
+      Value: btoa(`\xff${this.#serial++}`),
+      Flags: this.#maybe(7),
+      Index: this.#pickIndex(Key),
+    };
   }
 
-  #index(key: string): string | number {
+  #pickIndex(key: string): string | number {
     return this.pick([0, 1, `<index ${key}>`, `<index ${key}>`]);
   }
 }
@@ -296,7 +306,7 @@ export class Requests {
 function heartbeatBeforeRestart({ CheckID, Notes, Status, Output }: Fields): Change {
   const isInFile = /^(?:service:)?(?:json|hcl)\/[^+]+$/.test(String(CheckID));
   const result = isInFile ? { Status: Notes || 'critical' } : { Status, Output };
-  return put(`agent/check/update/${encode(String(CheckID))}`, result);
+  return put(`agent/check/update/${encodeId(String(CheckID))}`, result);
 }
 
 /** Converts API field names to their configuration file equivalents. */

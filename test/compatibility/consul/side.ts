@@ -20,7 +20,7 @@ export interface Request {
   readonly body?: string | undefined;
 }
 
-export interface Answer {
+export interface NormalizedResponse {
   readonly status: number | string;
   readonly body?: unknown;
   readonly hasIndex?: boolean;
@@ -34,7 +34,7 @@ const UNKNOWN_SESSION = '11111111-1111-1111-1111-111111111111';
 
 export const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
-export class Side {
+export class NormalizingClient {
   step = 0;
   readonly #datacenter: Datacenter;
   /** Placeholders by session ID. */
@@ -46,7 +46,7 @@ export class Side {
     this.#datacenter = datacenter;
   }
 
-  async ask(request: Request): Promise<Answer> {
+  async send(request: Request): Promise<NormalizedResponse> {
     const { node, method, path, body } = request;
     const { dir, files, ports } = this.#datacenter.agents[node];
     switch (method) {
@@ -58,13 +58,13 @@ export class Side {
       case 'FILE':
         await writeFile(join(dir, path), body!);
         await rename(join(dir, path), join(files, path));
-        return this.#http({ node, method: 'PUT', path: 'agent/reload' });
+        return this.#sendHttp({ node, method: 'PUT', path: 'agent/reload' });
       default:
-        return this.#http(request);
+        return this.#sendHttp(request);
     }
   }
 
-  async #http({ node, method, path, body }: Request): Promise<Answer> {
+  async #sendHttp({ node, method, path, body }: Request): Promise<NormalizedResponse> {
     const init = { method, body: body === undefined ? null : await this.#expand(body) };
     const response = await this.#datacenter.fetch(node, `/v1/${await this.#expand(path)}`, init);
     const raw = await response.text();
@@ -83,8 +83,8 @@ export class Side {
   }
 
   async #expand(template: string): Promise<string> {
-    const idOf = (placeholder: string) => [...this.#sessions].find(([, name]) => name === placeholder)?.[0];
-    let text = template.replace(/<session \d+>/g, (placeholder) => idOf(placeholder) ?? UNKNOWN_SESSION);
+    const findSessionId = (placeholder: string) => [...this.#sessions].find(([, name]) => name === placeholder)?.[0];
+    let text = template.replace(/<session \d+>/g, (placeholder) => findSessionId(placeholder) ?? UNKNOWN_SESSION);
     for (const [placeholder, key] of template.matchAll(/"?<index ([^>]+)>"?/g)) {
       const entries = await (await this.#datacenter.fetch('h1', `/v1/kv/${encodeURI(key!)}`)).text();
       text = text.replace(placeholder, entries === '' ? '0' : JSON.parse(entries)[0].ModifyIndex);
@@ -97,7 +97,7 @@ export class Side {
       if (path.startsWith('catalog/services')) return value.toSorted();
       const items = value.map((item) => this.#normalize(item, path));
       const isOrdered = /^(?:kv|txn)/.test(path) || !items.every(isObject);
-      return isOrdered ? items : items.toSorted((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
+      return isOrdered ? items : items.toSorted((a, b) => (identify(a) < identify(b) ? -1 : 1));
     }
     if (!isObject(value)) return value;
     const fields = Object.entries(value).map(([name, field]) => {
@@ -113,14 +113,14 @@ export class Side {
 }
 
 /** Identifies a node, instance, check or session within a list. */
-export function identityOf(item: unknown): string {
+export function identify(item: unknown): string {
   if (!isObject(item)) return typeof item === 'string' ? item : '';
   const { Node, Service, CheckID, ServiceID, ID, Name } = item;
-  return [Node, Service, CheckID ?? ServiceID ?? ID ?? Name].map(identityOf).join(' ').trim();
+  return [Node, Service, CheckID ?? ServiceID ?? ID ?? Name].map(identify).join(' ').trim();
 }
 
 /** Uses TCP because Consul returns a random subset of records over UDP. */
-async function resolve(port: number, question: string): Promise<Answer> {
+async function resolve(port: number, question: string): Promise<NormalizedResponse> {
   const [type, name] = question.split(' ') as [RecordType, string];
   const socket = connect(port, '127.0.0.1');
   socket.setTimeout(DNS_TIMEOUT_MS, () => socket.destroy());
@@ -131,15 +131,17 @@ async function resolve(port: number, question: string): Promise<Answer> {
     const packet = received.length > 2 ? streamDecode(received) : null;
     if (packet === null) continue;
     const { rcode, answers = [], additionals = [] } = packet as typeof packet & { rcode: string };
-    return { status: rcode, body: recordSet(answers, additionals) };
+    return { status: rcode, body: toRecordSet(answers, additionals) };
   }
   throw new Error(`no answer to ${question}`);
 }
 
 /** Returns the records keyed by `TYPE DATA`. For an SRV record, the data includes the target's address. */
-function recordSet(answers: readonly DnsRecord[], additionals: readonly DnsRecord[]): Fields {
+function toRecordSet(answers: readonly DnsRecord[], additionals: readonly DnsRecord[]): Fields {
   const glue = new Map(
-    additionals.flatMap((one) => (one.type === 'A' || one.type === 'AAAA' ? [[one.name, one.data]] : [])),
+    additionals.flatMap((record) =>
+      record.type === 'A' || record.type === 'AAAA' ? [[record.name, record.data]] : [],
+    ),
   );
   const entries = answers.flatMap((record): [string, Fields][] => {
     if (record.type === 'OPT') return [];

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { base64, type Json, rangeEnd, type Stream, text } from './http.ts';
-import { onEveryServer, plain } from './sides.ts';
+import { base64, fromBase64, type Json, rangeEnd, type Stream } from './http.ts';
+import { describeEachServer, normalize } from './sides.ts';
 
 /**
  * Replays the requests that APISIX sends through lua-resty-etcd (lib/resty/etcd/v3.lua): camel-case transactions,
  * prefix reads and one long-running watch.
  */
-onEveryServer('APISIX', (server, record) => {
+describeEachServer('APISIX', (server, record) => {
   const post = (path: string, body?: Json) => server.client.post(`/v3${path}`, body);
   const dirs = ['routes', 'upstreams', 'services', 'ssls', 'consumers'];
   const json = (value: unknown) => base64(JSON.stringify(value));
@@ -19,15 +19,15 @@ onEveryServer('APISIX', (server, record) => {
 
   it('creates its directories without any response resembling an error', async () => {
     for (const dir of dirs) {
-      const answer = await post('/kv/put', { key: base64(`/apisix/${dir}/`), value: base64('init_dir') });
-      expect(answer.status).toBe(200);
-      expect(answer.text).not.toMatch(/error|404 page not found/);
+      const response = await post('/kv/put', { key: base64(`/apisix/${dir}/`), value: base64('init_dir') });
+      expect(response.status).toBe(200);
+      expect(response.text).not.toMatch(/error|404 page not found/);
     }
   });
 
   it('reads a directory', async () => {
     await post('/kv/put', { key: base64('/apisix/routes/1'), value: json({ uri: '/a' }), prev_kv: true });
-    const answer = await post('/kv/range', {
+    const response = await post('/kv/range', {
       key: base64('/apisix/routes'),
       range_end: rangeEnd('/apisix/routes'),
       limit: 0,
@@ -42,9 +42,9 @@ onEveryServer('APISIX', (server, record) => {
       min_create_revision: 0,
       max_create_revision: 0,
     });
-    const kvs = answer.body.kvs as Json[];
-    expect(kvs.map(({ key }) => text(key))).toEqual(['/apisix/routes/', '/apisix/routes/1']);
-    record('readdir', plain(answer.body));
+    const kvs = response.body.kvs as Json[];
+    expect(kvs.map(({ key }) => fromBase64(key))).toEqual(['/apisix/routes/', '/apisix/routes/1']);
+    record('readdir', normalize(response.body));
   });
 
   let stream: Stream;
@@ -71,17 +71,17 @@ onEveryServer('APISIX', (server, record) => {
         ({ result }) => ((result as Json).events as { type?: string; kv: Json; prev_kv: Json }[]) ?? [],
       );
     await expect.poll(() => events().length).toBe(2);
-    const [changed, gone] = events();
-    expect({ kv: text(changed!.kv.value), prev_kv: text(changed!.prev_kv.value) }).toEqual({
+    const [changed, deleted] = events();
+    expect({ kv: fromBase64(changed!.kv.value), prev_kv: fromBase64(changed!.prev_kv.value) }).toEqual({
       kv: '{"uri":"/b"}',
       prev_kv: '{"uri":"/a"}',
     });
-    expect({ type: gone!.type, kv: gone!.kv.value, prev_kv: text(gone!.prev_kv.value) }).toEqual({
+    expect({ type: deleted!.type, kv: deleted!.kv.value, prev_kv: fromBase64(deleted!.prev_kv.value) }).toEqual({
       type: 'DELETE',
       kv: undefined,
       prev_kv: '{"uri":"/b"}',
     });
-    record('watchdir', plain(events()));
+    record('watchdir', normalize(events()));
     stream.close();
   });
 
@@ -89,19 +89,19 @@ onEveryServer('APISIX', (server, record) => {
     const compare = [{ target: 'CREATE', key: base64('/apisix/x'), createRevision: 0 }];
     const requestPut = { key: base64('/apisix/x'), value: json(1) };
     const setnx = { compare, success: [{ requestPut }] };
-    const answers = [
+    const responses = [
       await post('/kv/txn', setnx),
       await post('/kv/txn', setnx),
       await post('/kv/txn', { compare, failure: [{ requestPut: { ...requestPut, value: json(2) } }] }),
       await post('/kv/range', { key: base64('/apisix/x') }),
     ];
-    expect(answers.map(({ status }) => status)).toEqual([200, 200, 200, 200]);
+    expect(responses.map(({ status }) => status)).toEqual([200, 200, 200, 200]);
     expect({
-      answers0BodySucceeded: answers[0]!.body.succeeded,
-      answers1BodySucceeded: answers[1]!.body.succeeded,
+      answers0BodySucceeded: responses[0]!.body.succeeded,
+      answers1BodySucceeded: responses[1]!.body.succeeded,
     }).toEqual({ answers0BodySucceeded: true, answers1BodySucceeded: undefined });
-    expect(text((answers[3]!.body.kvs as Json[])[0]!.value)).toBe('2');
-    record('setnx and setx', plain(answers.map(({ body }) => body)));
+    expect(fromBase64((responses[3]!.body.kvs as Json[])[0]!.value)).toBe('2');
+    record('setnx and setx', normalize(responses.map(({ body }) => body)));
   });
 
   it('uses leases through the legacy paths', async () => {
@@ -109,19 +109,19 @@ onEveryServer('APISIX', (server, record) => {
     const { ID } = granted.body as { ID: string };
     await post('/kv/put', { key: base64('/apisix/live'), value: json(1), lease: ID });
     const alive = await post('/lease/keepalive', { ID });
-    const left = await post('/kv/lease/timetolive', { ID, keys: true });
-    expect((left.body.keys as string[]).map(text)).toEqual(['/apisix/live']);
+    const timeToLive = await post('/kv/lease/timetolive', { ID, keys: true });
+    expect((timeToLive.body.keys as string[]).map(fromBase64)).toEqual(['/apisix/live']);
     expect((await post('/lease/leases')).body.leases).toEqual([{ ID }]);
     const revoked = await post('/kv/lease/revoke', { ID });
-    const twice = await post('/kv/lease/revoke', { ID });
-    expect({ revokedStatus: revoked.status, twiceStatus: twice.status, code: twice.body.code }).toEqual({
+    const revokedAgain = await post('/kv/lease/revoke', { ID });
+    expect({ revokedStatus: revoked.status, twiceStatus: revokedAgain.status, code: revokedAgain.body.code }).toEqual({
       revokedStatus: 200,
       twiceStatus: 404,
       code: 5,
     });
-    const { TTL, ...rest } = left.body;
+    const { TTL, ...rest } = timeToLive.body;
     expect(Number(TTL)).toBeGreaterThan(0);
-    record('lease', plain([granted.body, alive.body, rest, revoked.body]));
+    record('lease', normalize([granted.body, alive.body, rest, revoked.body]));
   });
 
   it('receives the compact revision when watching from an older revision', async () => {
@@ -134,7 +134,7 @@ onEveryServer('APISIX', (server, record) => {
     });
     await expect.poll(() => old.lines.length).toBe(2);
     expect(old.lines[1]).toMatchObject({ result: { canceled: true, compact_revision: header.revision } });
-    record('compacted', plain(old.lines));
+    record('compacted', normalize(old.lines));
     old.close();
   });
 });

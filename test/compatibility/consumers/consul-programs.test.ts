@@ -14,13 +14,13 @@ import { type RunningStore, startStore } from '../../registrator/store.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 
-const PATIENT = { timeout: 60_000 };
+const LONG_TIMEOUT = { timeout: 60_000 };
 
 let store: RunningStore;
 let agent: Awaited<ReturnType<typeof startApiAgent>>;
 let address: string;
-let folder: string;
-const ending: (() => unknown)[] = [];
+let directory: string;
+const cleanups: (() => unknown)[] = [];
 
 beforeAll(async () => {
   store = await startStore();
@@ -28,15 +28,15 @@ beforeAll(async () => {
   agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true, kv: '/config' });
   await agent.agent.ready;
   address = new URL(agent.url).host;
-  folder = await mkdtemp(join(tmpdir(), 'roster-consul-programs-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-consul-programs-'));
 });
 afterEach(async () => {
-  for (const end of ending.splice(0)) await end();
+  for (const cleanup of cleanups.splice(0)) await cleanup();
 });
 afterAll(async () => {
   await agent?.stop();
   await store?.stop();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 const put = async (path: string, body: unknown): Promise<void> => {
@@ -46,19 +46,19 @@ const register = (fields: object) => put('agent/service/register', { Address: '1
 
 /** Runs a process until the test ends. */
 function run(program: string, args: readonly string[]): void {
-  const child = spawn(program, args, { stdio: 'ignore', cwd: folder });
-  ending.push(async () => {
+  const child = spawn(program, args, { stdio: 'ignore', cwd: directory });
+  cleanups.push(async () => {
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, 'exit');
+    const exited = once(child, 'exit');
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   });
 }
 
 async function serve(text: string): Promise<number> {
   const server: Server = createServer((_request, response) => response.end(text));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  ending.push(() => {
+  cleanups.push(() => {
     server.closeAllConnections();
     server.close();
   });
@@ -67,18 +67,18 @@ async function serve(text: string): Promise<number> {
 
 it('consul-template renders services and keys, and watches both', async (context) => {
   const { 'consul-template': program } = requirePeers(context, 'consul-template');
-  const [template, file] = [join(folder, 'web.tmpl'), join(folder, 'web.conf')];
+  const [template, file] = [join(directory, 'web.tmpl'), join(directory, 'web.conf')];
   const line = '{{ range service "web" }}{{ .Address }}:{{ .Port }} {{ end }}{{ key "app/name" }}';
   await writeFile(template, `${line}{{ range ls "app/list" }} {{ .Key }}={{ .Value }}{{ end }}`);
   await register({ Name: 'web', Port: 80 });
   await put('kv/app/name', 'one');
   await put('kv/app/list/a', '1');
   run(program, ['-consul-addr', address, '-template', `${template}:${file}`]);
-  const written = () => readFile(file, 'utf8').catch(() => '');
-  await expect.poll(written, PATIENT).toBe('127.0.0.1:80 one a=1');
+  const readRendered = () => readFile(file, 'utf8').catch(() => '');
+  await expect.poll(readRendered, LONG_TIMEOUT).toBe('127.0.0.1:80 one a=1');
   await register({ Name: 'web', Port: 81 });
   await put('kv/app/list/b', '2');
-  await expect.poll(written, PATIENT).toBe('127.0.0.1:81 one a=1 b=2');
+  await expect.poll(readRendered, LONG_TIMEOUT).toBe('127.0.0.1:81 one a=1 b=2');
 });
 
 it('Traefik routes using both the catalog and KV providers', async (context) => {
@@ -94,31 +94,31 @@ it('Traefik routes using both the catalog and KV providers', async (context) => 
     },
   };
   // JSON is valid YAML.
-  await writeFile(join(folder, 'traefik.yml'), JSON.stringify(settings));
+  await writeFile(join(directory, 'traefik.yml'), JSON.stringify(settings));
   const Tags = ['traefik.enable=true', 'traefik.http.routers.shop.rule=PathPrefix(`/shop`)'];
   await register({ Name: 'shop', Port: first, Tags });
   await put('kv/traefik/http/routers/news/rule', 'PathPrefix(`/news`)');
   await put('kv/traefik/http/routers/news/service', 'news');
   await put('kv/traefik/http/services/news/loadBalancer/servers/0/url', `http://127.0.0.1:${second}`);
-  run(traefik, ['--configFile', join(folder, 'traefik.yml')]);
+  run(traefik, ['--configFile', join(directory, 'traefik.yml')]);
   const visit = async (path: string): Promise<string> =>
     fetch(`http://127.0.0.1:${port}/${path}`).then(
       (response) => response.text(),
       () => '',
     );
-  await expect.poll(() => visit('shop'), PATIENT).toBe('first');
-  await expect.poll(() => visit('news'), PATIENT).toBe('second');
+  await expect.poll(() => visit('shop'), LONG_TIMEOUT).toBe('first');
+  await expect.poll(() => visit('news'), LONG_TIMEOUT).toBe('second');
   await register({ Name: 'shop', Port: third, Tags });
   await put('kv/traefik/http/services/news/loadBalancer/servers/0/url', `http://127.0.0.1:${first}`);
-  await expect.poll(() => visit('shop'), PATIENT).toBe('third');
-  await expect.poll(() => visit('news'), PATIENT).toBe('first');
+  await expect.poll(() => visit('shop'), LONG_TIMEOUT).toBe('third');
+  await expect.poll(() => visit('news'), LONG_TIMEOUT).toBe('first');
 });
 
 it('OpenTofu stores its state and respects a lock held by another run', async (context) => {
   const { tofu } = requirePeers(context, 'tofu');
-  const wait = `touch ${folder}/started; while [ ! -e ${folder}/go ]; do sleep 0.1; done`;
+  const wait = `touch ${directory}/started; while [ ! -e ${directory}/go ]; do sleep 0.1; done`;
   await writeFile(
-    join(folder, 'main.tf'),
+    join(directory, 'main.tf'),
     `terraform {
   backend "consul" {
     address = "${address}"
@@ -135,17 +135,17 @@ output "value" { value = terraform_data.one.output }
 `,
   );
   const env = { ...process.env, CHECKPOINT_DISABLE: '1', TF_IN_AUTOMATION: '1' };
-  const ask = (...args: string[]) => promisify(execFile)(tofu, args, { cwd: folder, env });
-  const apply = (value: string) => ask('apply', '-auto-approve', '-no-color', `-var=value=${value}`);
-  await ask('init', '-no-color');
+  const runTofu = (...args: string[]) => promisify(execFile)(tofu, args, { cwd: directory, env });
+  const apply = (value: string) => runTofu('apply', '-auto-approve', '-no-color', `-var=value=${value}`);
+  await runTofu('init', '-no-color');
   const first = apply('first');
-  await expect.poll(() => readFile(join(folder, 'started')).catch(() => undefined), PATIENT).toBeDefined();
+  await expect.poll(() => readFile(join(directory, 'started')).catch(() => undefined), LONG_TIMEOUT).toBeDefined();
   await expect(apply('second')).rejects.toThrow('Error acquiring the state lock');
-  await writeFile(join(folder, 'go'), '');
+  await writeFile(join(directory, 'go'), '');
   await first;
-  expect((await ask('output', '-raw', 'value')).stdout).toBe('first');
+  expect((await runTofu('output', '-raw', 'value')).stdout).toBe('first');
   await apply('second');
-  expect((await ask('output', '-raw', 'value')).stdout).toBe('second');
+  expect((await runTofu('output', '-raw', 'value')).stdout).toBe('second');
 });
 
 /** Prints one line for each step. */
@@ -173,7 +173,7 @@ const changed = (method, options, isDone) => new Promise((resolve, reject) => {
   await consul.agent.service.deregister('npm');
 })();
 `;
-const PRINTED = `80
+const EXPECTED_OUTPUT = `80
 true
 two [ 'npm/a' ] undefined
 true true
@@ -184,5 +184,5 @@ it('the consul npm package watches a service and a key, and acquires a lock', as
   const { 'consul.js': module } = requirePeers(context, 'consul.js');
   const script = SCRIPT.replace("require('consul')", `require(${JSON.stringify(module)})`);
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', script, new URL(agent.url).port]);
-  expect(stdout).toBe(PRINTED);
+  expect(stdout).toBe(EXPECTED_OUTPUT);
 });

@@ -4,7 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
-import { type RunningStore, recordingLog, startStore } from '../../registrator/store.ts';
+import { createRecordingLog, type RunningStore, startStore } from '../../registrator/store.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { freePort } from '../../support/ports.ts';
 
@@ -25,7 +25,7 @@ beforeAll(async () => {
   resolver.setServers([`127.0.0.1:${dnsPort}`]);
   const flags = `--no-docker --endpoints ${store.endpoint} --hostname h1 --ip 10.0.0.7 --layout json
     --api ${apiPort} --dns-listen ${dnsPort} --dns-domain consul`;
-  exited = runRegistrator(flags.split(/\s+/), { env: {}, signals, log: recordingLog() });
+  exited = runRegistrator(flags.split(/\s+/), { env: {}, signals, log: createRecordingLog() });
   await eventually('the agent is ready', async () => (await fetch(`${api}/ready`).catch(() => undefined))?.ok);
 });
 afterAll(async () => {
@@ -39,7 +39,7 @@ async function put(path: string, body?: object): Promise<void> {
   const response = await fetch(`${api}/v1/agent/service/${path}`, { method: 'PUT', body: JSON.stringify(body) });
   expect([response.status, await response.text()]).toEqual([200, '']);
 }
-const passing = async (name: string) => (await fetch(`${api}/v1/health/service/${name}?passing`)).json();
+const listPassing = async (name: string) => (await fetch(`${api}/v1/health/service/${name}?passing`)).json();
 
 it('Spring Cloud Consul reads back its hostname, ID and metadata', async () => {
   const service = {
@@ -51,11 +51,11 @@ it('Spring Cloud Consul reads back its hostname, ID and metadata', async () => {
   };
   const Check = { Interval: '10s', HTTP: `http://localhost:${port}/actuator/health`, Header: {} };
   await put('register', { ...service, Name: 'orders', Check });
-  await expect.poll(() => passing('orders')).toMatchObject([{ Service: service }]);
+  await expect.poll(() => listPassing('orders')).toMatchObject([{ Service: service }]);
   expect(await resolver.resolveSrv('orders.service.consul')).toMatchObject([{ name: 'localhost', port }]);
   expect(await resolver.resolve4('orders.service.consul')).toEqual(['10.0.0.7']);
   await put('deregister/orders');
-  await expect.poll(() => passing('orders')).toEqual([]);
+  await expect.poll(() => listPassing('orders')).toEqual([]);
 });
 
 it("Patroni moves the primary's DNS name during a failover", async () => {
@@ -71,13 +71,13 @@ it("Patroni moves the primary's DNS name during a failover", async () => {
         { http: `http://127.0.0.1:${port}/${tags[0]}`, interval: '5s', DeregisterCriticalServiceAfter: '150.0s' },
       ],
     });
-  const addressesOf = (role: string) => expect.poll(() => resolver.resolve4(`${role}.shop.service.consul`));
+  const pollAddresses = (role: string) => expect.poll(() => resolver.resolve4(`${role}.shop.service.consul`));
   await register(1, 'primary', 'master');
   await register(2, 'replica');
-  await addressesOf('primary').toEqual(['10.0.1.1']);
-  await addressesOf('replica').toEqual(['10.0.1.2']);
+  await pollAddresses('primary').toEqual(['10.0.1.1']);
+  await pollAddresses('replica').toEqual(['10.0.1.2']);
   await put('deregister/shop/pg1');
   await register(2, 'primary', 'master');
-  await addressesOf('primary').toEqual(['10.0.1.2']);
-  expect(await passing('shop')).toMatchObject([{ Service: { ID: 'shop/pg2', Tags: ['primary', 'master'] } }]);
+  await pollAddresses('primary').toEqual(['10.0.1.2']);
+  expect(await listPassing('shop')).toMatchObject([{ Service: { ID: 'shop/pg2', Tags: ['primary', 'master'] } }]);
 });

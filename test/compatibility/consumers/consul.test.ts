@@ -11,7 +11,7 @@ import { Prometheus } from '../../server/api/monitoring/prometheus.ts';
 import { findPeer, requirePeers } from '../../support/peers.ts';
 
 /** Uses Debian's `python3-consul` package. Prints one line per step. */
-const PYTHON = `
+const PYTHON_SCRIPT = `
 import consul, sys
 c = consul.Consul(port=int(sys.argv[1]))
 check = {'ttl': '1h', 'status': 'passing'}
@@ -28,7 +28,7 @@ print(c.kv.put('lock', 'me', acquire=session), c.session.renew(session)['Name'],
 print(c.session.destroy(session), 'Session' in c.kv.get('lock')[1])
 print(c.kv.delete('', recurse=True))
 `;
-const PRINTED = `True
+const EXPECTED_OUTPUT = `True
 [('10.0.0.7', 8080, ['v1'])]
 True
 b'a value' 3304740253564472344
@@ -55,8 +55,8 @@ describe('Consul API clients', () => {
   it('python-consul registers and finds a service, and uses keys and locks', async (context) => {
     requirePeers(context, 'consul.py');
     const { port } = new URL(agent.url);
-    const { stdout } = await promisify(execFile)('/usr/bin/python3', ['-c', PYTHON, port]);
-    expect(stdout).toBe(PRINTED);
+    const { stdout } = await promisify(execFile)('/usr/bin/python3', ['-c', PYTHON_SCRIPT, port]);
+    expect(stdout).toBe(EXPECTED_OUTPUT);
   });
 
   it('Prometheus finds its targets with consul_sd_configs', async (context) => {

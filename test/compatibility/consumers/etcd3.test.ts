@@ -32,12 +32,12 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
   let stop: () => Promise<void> = async () => {};
   let hosts: string;
   let client: Etcd3;
-  const others: Etcd3[] = [];
+  const clients: Etcd3[] = [];
 
   const connect = (options: Partial<IOptions> = {}): Etcd3 => {
-    const made = new Etcd3({ hosts, ...options });
-    others.push(made);
-    return made;
+    const created = new Etcd3({ hosts, ...options });
+    clients.push(created);
+    return created;
   };
 
   beforeAll(async () => {
@@ -51,7 +51,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
   });
   afterEach(async () => {
     await client.delete().all();
-    for (const each of others.splice(0)) each.close();
+    for (const opened of clients.splice(0)) opened.close();
   });
 
   it('puts, gets, sorts, counts and deletes keys', async () => {
@@ -98,10 +98,10 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
     expect((await set('2', '1')).succeeded).toBe(false);
     await client.put('k').value('1');
     expect((await set('2', '1')).succeeded).toBe(true);
-    const refused = await set('3', '1');
+    const rejected = await set('3', '1');
     expect({
-      succeeded: refused.succeeded,
-      kvs0: refused.responses[0]!.response_range!.kvs[0]!.value.toString(),
+      succeeded: rejected.succeeded,
+      kvs0: rejected.responses[0]!.response_range!.kvs[0]!.value.toString(),
     }).toEqual({ succeeded: false, kvs0: '2' });
     const { succeeded } = await client
       .if('k', 'Version', '>', 1)
@@ -179,17 +179,17 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
   it('watches keys, prefixes and ranges, with a start revision, previous values and filters', async () => {
     const seen: string[] = [];
     const watcher = await client.watch().prefix('w/').withPreviousKV().create();
-    watcher.on('put', (kv, before) => seen.push(`put ${kv.key} ${kv.value} ${before?.value ?? ''}`));
-    watcher.on('delete', (kv, before) => seen.push(`delete ${kv.key} ${before?.value ?? ''}`));
-    const only: string[] = [];
+    watcher.on('put', (kv, previous) => seen.push(`put ${kv.key} ${kv.value} ${previous?.value ?? ''}`));
+    watcher.on('delete', (kv, previous) => seen.push(`delete ${kv.key} ${previous?.value ?? ''}`));
+    const filteredEvents: string[] = [];
     const deletes = await client.namespace('w/').watch().key('a').only('delete').create();
-    deletes.on('data', ({ events }) => only.push(...events.map(({ type, kv }) => `${type} ${kv.key}`)));
+    deletes.on('data', ({ events }) => filteredEvents.push(...events.map(({ type, kv }) => `${type} ${kv.key}`)));
     const { header } = await client.put('w/a').value('1');
     await client.put('w/a').value('2');
     await client.put('x').value('other');
     await client.delete().key('w/a');
     await expect.poll(() => seen, WAIT).toEqual(['put w/a 1 ', 'put w/a 2 1', 'delete w/a 2']);
-    await expect.poll(() => only, WAIT).toEqual(['Delete a']);
+    await expect.poll(() => filteredEvents, WAIT).toEqual(['Delete a']);
 
     const history: string[] = [];
     const past = await client.watch().inRange({ start: 'w/', end: 'w0' }).startRevision(header.revision).create();

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { base64, type Json, rangeEnd, text } from './http.ts';
-import { onEveryServer, plain } from './sides.ts';
+import { base64, fromBase64, type Json, rangeEnd } from './http.ts';
+import { describeEachServer, normalize } from './sides.ts';
 
 /**
  * Replays the requests that OpenStack's etcd3gw (etcd3gw/client.py, lease.py, lock.py, watch.py) sends when used by
  * tooz.
  */
-onEveryServer('etcd3gw', (server, record) => {
+describeEachServer('etcd3gw', (server, record) => {
   const post = (path: string, body: Json) => server.client.post(`/v3${path}`, body);
 
   it('detects the API path from the version', async () => {
@@ -30,7 +30,7 @@ onEveryServer('etcd3gw', (server, record) => {
       success: [{ request_put: { key: base64(key), value: base64(to) } }],
       failure: [],
     });
-    const answers = [
+    const responses = [
       await post('/kv/txn', create('/g/a', '1')),
       await post('/kv/txn', create('/g/a', '2')),
       await post('/kv/txn', replace('/g/a', '1', '3')),
@@ -38,21 +38,28 @@ onEveryServer('etcd3gw', (server, record) => {
       await post('/kv/put', { key: base64('/g/b'), value: base64('') }),
       await post('/kv/put', { key: base64('/g/c'), value: base64('2') }),
     ];
-    expect(answers.map(({ body }) => body.succeeded)).toEqual([true, undefined, true, undefined, undefined, undefined]);
+    expect(responses.map(({ body }) => body.succeeded)).toEqual([
+      true,
+      undefined,
+      true,
+      undefined,
+      undefined,
+      undefined,
+    ]);
     for (let order = 0; order < 3; order++) {
       for (let target = 0; target < 5; target++) {
         const range = { key: base64('/g/'), range_end: rangeEnd('/g/'), sort_order: order, sort_target: target };
-        answers.push(await post('/kv/range', range));
+        responses.push(await post('/kv/range', range));
       }
     }
-    const [, second] = answers.at(-1)!.body.kvs as Json[];
-    expect({ key: text(second!.key), second: text(second!.value) }).toEqual({ key: '/g/c', second: '2' });
-    answers.push(await post('/kv/range', { key: base64('\0'), range_end: base64('\0'), sort_target: 0 }));
-    answers.push(await post('/kv/deleterange', { key: base64('/g/c') }));
-    answers.push(await post('/kv/deleterange', { key: base64('/g/c') }));
-    expect(answers.slice(-2).map(({ body }) => body.deleted)).toEqual(['1', undefined]);
-    answers.push(await post('/kv/deleterange', { key: base64('/g/'), range_end: rangeEnd('/g/') }));
-    record('kv', plain(answers.map(({ body }) => body)));
+    const [, second] = responses.at(-1)!.body.kvs as Json[];
+    expect({ key: fromBase64(second!.key), second: fromBase64(second!.value) }).toEqual({ key: '/g/c', second: '2' });
+    responses.push(await post('/kv/range', { key: base64('\0'), range_end: base64('\0'), sort_target: 0 }));
+    responses.push(await post('/kv/deleterange', { key: base64('/g/c') }));
+    responses.push(await post('/kv/deleterange', { key: base64('/g/c') }));
+    expect(responses.slice(-2).map(({ body }) => body.deleted)).toEqual(['1', undefined]);
+    responses.push(await post('/kv/deleterange', { key: base64('/g/'), range_end: rangeEnd('/g/') }));
+    record('kv', normalize(responses.map(({ body }) => body)));
   });
 
   it('acquires, refreshes and releases a lock with a lease', async () => {
@@ -64,21 +71,21 @@ onEveryServer('etcd3gw', (server, record) => {
       const response = await fetch(`${server.client.base}/v3/kv/txn`, { method: 'POST', body });
       return (await response.json()) as Json;
     };
-    const answers = [await acquire('one'), await acquire('two')];
-    expect(answers.map(({ succeeded }) => succeeded)).toEqual([true, undefined]);
-    const held = (answers[1]!.responses as { response_range: { kvs: Json[] } }[])[0]!.response_range.kvs[0]!;
-    expect({ held: text(held.value), lease: held.lease }).toEqual({ held: 'one', lease: String(id) });
+    const responses = [await acquire('one'), await acquire('two')];
+    expect(responses.map(({ succeeded }) => succeeded)).toEqual([true, undefined]);
+    const held = (responses[1]!.responses as { response_range: { kvs: Json[] } }[])[0]!.response_range.kvs[0]!;
+    expect({ held: fromBase64(held.value), lease: held.lease }).toEqual({ held: 'one', lease: String(id) });
     const refreshed = await server.client.post('/v3/lease/keepalive', { ID: String(id) });
     expect((refreshed.body.result as Json).TTL).toBe('30');
     const ttl = await post('/lease/timetolive', { ID: String(id), keys: true });
-    expect((ttl.body.keys as string[]).map(text)).toEqual(['/locks/x']);
+    expect((ttl.body.keys as string[]).map(fromBase64)).toEqual(['/locks/x']);
     const release = await post('/kv/txn', {
       compare: [{ key: base64('/locks/x'), result: 'EQUAL', target: 'VALUE', value: base64('one') }],
       success: [{ request_delete_range: { key: base64('/locks/x') } }],
     });
     expect(release.body.succeeded).toBe(true);
     expect((await post('/lease/revoke', { ID: String(id) })).status).toBe(200);
-    record('lock', plain([answers, refreshed.body, release.body]));
+    record('lock', normalize([responses, refreshed.body, release.body]));
   });
 
   it('receives watch events as JSON lines, with no value for a delete', async () => {
@@ -93,7 +100,7 @@ onEveryServer('etcd3gw', (server, record) => {
     const events = stream.lines.slice(1).flatMap(({ result }) => (result as Json).events as Json[]);
     expect(events).toMatchObject([{ kv: { key: base64('/w/1') } }, { type: 'DELETE' }]);
     expect(events[1]!.kv).not.toHaveProperty('value');
-    record('watch', plain(stream.lines));
+    record('watch', normalize(stream.lines));
     stream.close();
   });
 

@@ -1,18 +1,18 @@
 /** An HTTP client that mimics the tested applications: it posts JSON and reads JSON or a stream of JSON lines. */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 
-const ANSWER_LIMIT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 
 export type Json = Record<string, unknown>;
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly body: Json;
   readonly text: string;
 }
 
 export const base64 = (text: string) => Buffer.from(text).toString('base64');
-export const text = (encoded: unknown) => Buffer.from(encoded as string, 'base64').toString();
+export const fromBase64 = (encoded: unknown) => Buffer.from(encoded as string, 'base64').toString();
 
 /** Returns the base64-encoded range end for the prefix `key`. */
 export function rangeEnd(key: string): string {
@@ -30,13 +30,13 @@ export class HttpClient {
     this.base = base;
   }
 
-  async get(path: string): Promise<HttpAnswer> {
-    return answerOf(await fetch(`${this.base}${path}`, { signal: AbortSignal.timeout(ANSWER_LIMIT_MS) }));
+  async get(path: string): Promise<HttpResponse> {
+    return readResponse(await fetch(`${this.base}${path}`, { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) }));
   }
 
-  async post(path: string, body?: Json): Promise<HttpAnswer> {
-    const request = { method: 'POST', headers: this.headers, signal: AbortSignal.timeout(ANSWER_LIMIT_MS) };
-    return answerOf(
+  async post(path: string, body?: Json): Promise<HttpResponse> {
+    const request = { method: 'POST', headers: this.headers, signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) };
+    return readResponse(
       await fetch(`${this.base}${path}`, body === undefined ? request : { ...request, body: JSON.stringify(body) }),
     );
   }
@@ -63,7 +63,7 @@ export class HttpClient {
   }
 }
 
-async function answerOf(response: Response): Promise<HttpAnswer> {
+async function readResponse(response: Response): Promise<HttpResponse> {
   const body = await response.text();
   return { status: response.status, body: JSON.parse(body) as Json, text: body };
 }
@@ -72,14 +72,14 @@ export class Stream {
   readonly status: number;
   readonly lines: Json[] = [];
   readonly #response: IncomingMessage;
-  #rest = '';
+  #partialLine = '';
 
   constructor(response: IncomingMessage) {
     this.#response = response;
     this.status = response.statusCode!;
     response.setEncoding('utf8').on('data', (chunk: string) => {
-      const lines = (this.#rest + chunk).split('\n');
-      this.#rest = lines.pop()!;
+      const lines = (this.#partialLine + chunk).split('\n');
+      this.#partialLine = lines.pop()!;
       for (const line of lines) if (line !== '') this.lines.push(JSON.parse(line) as Json);
     });
     response.on('error', () => {});

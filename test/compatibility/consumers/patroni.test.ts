@@ -1,27 +1,27 @@
 import { expect, it } from 'vitest';
-import { base64, type Json, rangeEnd, type Stream, text } from './http.ts';
-import { onEveryServer, plain } from './sides.ts';
+import { base64, fromBase64, type Json, rangeEnd, type Stream } from './http.ts';
+import { describeEachServer, normalize } from './sides.ts';
 
 /**
  * Replays the requests of Patroni's etcd3 client (patroni/dcs/etcd3.py) in HA loop order, and checks the response
  * fields that it reads. Covers the leader race, the nested `update_leader` transaction, the watch that fills its cache,
  * lease loss and auth.
  */
-onEveryServer('Patroni', (server, record) => {
+describeEachServer('Patroni', (server, record) => {
   const key = (name: string) => base64(`/service/demo/${name}`);
   const post = async (path: string, body: Json) => {
-    const answer = await server.client.post(`/v3${path}`, body);
+    const response = await server.client.post(`/v3${path}`, body);
     // Patroni's `_check_cluster_raft_term` reads these fields.
-    if (answer.status === 200 && path !== '/lease/keepalive') {
-      expect(answer.body.header).toMatchObject({
+    if (response.status === 200 && path !== '/lease/keepalive') {
+      expect(response.body.header).toMatchObject({
         cluster_id: expect.stringMatching(/^\d+$/),
         raft_term: expect.stringMatching(/^\d+$/),
       });
     }
-    return answer;
+    return response;
   };
   /** Patroni's `_raise_for_data` identifies errors by these values. */
-  const refusal = ({ status, body }: { status: number; body: Json }) => [status, body.code, body.message];
+  const toErrorTuple = ({ status, body }: { status: number; body: Json }) => [status, body.code, body.message];
 
   it('reads the version and the members', async () => {
     const { body } = await server.client.get('/version');
@@ -35,9 +35,9 @@ onEveryServer('Patroni', (server, record) => {
   });
 
   it('gets an error when authenticating while auth is disabled', async () => {
-    const answer = await post('/auth/authenticate', { name: 'patroni', password: 'secret' });
+    const response = await post('/auth/authenticate', { name: 'patroni', password: 'secret' });
     // The HTTP status is 400, but 412 in grpc-gateway v1.
-    expect(refusal(answer).slice(1)).toEqual([9, 'etcdserver: authentication is not enabled']);
+    expect(toErrorTuple(response).slice(1)).toEqual([9, 'etcdserver: authentication is not enabled']);
   });
 
   let lease: string;
@@ -66,7 +66,7 @@ onEveryServer('Patroni', (server, record) => {
     expect(won.body).toMatchObject({ succeeded: true, responses: [{ response_put: {} }] });
     const lost = await post('/kv/txn', { compare: [compare], success: [put] });
     expect(lost.body).not.toHaveProperty('succeeded');
-    record('race', plain([won.body, lost.body]));
+    record('race', normalize([won.body, lost.body]));
   });
 
   it('updates the leader in a nested transaction', async () => {
@@ -95,7 +95,7 @@ onEveryServer('Patroni', (server, record) => {
     const again = await post('/kv/txn', update(mod_revision));
     expect(again.body).toMatchObject({ responses: [{ response_txn: { succeeded: true } }] });
     expect(create_revision).toMatch(/^\d+$/);
-    record('update_leader', plain([kept.body, stale.body, again.body]));
+    record('update_leader', normalize([kept.body, stale.body, again.body]));
   });
 
   it('renews its lease, and detects a missing one', async () => {
@@ -103,9 +103,9 @@ onEveryServer('Patroni', (server, record) => {
     expect((kept.body.result as Json).TTL).toBe('30');
     const lost = await post('/lease/keepalive', { ID: '77' });
     expect((lost.body.result as Json).TTL).toBeUndefined();
-    const refused = await post('/kv/put', { key: key('members/node1'), value: base64('{}'), lease: '77' });
-    expect(refusal(refused)).toEqual([404, 5, 'etcdserver: requested lease not found']);
-    record('lease', plain([kept.body, lost.body, refusal(refused)]));
+    const rejected = await post('/kv/put', { key: key('members/node1'), value: base64('{}'), lease: '77' });
+    expect(toErrorTuple(rejected)).toEqual([404, 5, 'etcdserver: requested lease not found']);
+    record('lease', normalize([kept.body, lost.body, toErrorTuple(rejected)]));
   });
 
   it('receives every change through its watch', async () => {
@@ -119,7 +119,7 @@ onEveryServer('Patroni', (server, record) => {
       stream.lines.flatMap(
         ({ result }) => ((result as Json).events as { type?: string; kv: Json }[] | undefined) ?? [],
       );
-    const seen = () => events().map(({ type, kv }) => [type ?? 'PUT', text(kv.key), text(kv.value ?? '')]);
+    const seen = () => events().map(({ type, kv }) => [type ?? 'PUT', fromBase64(kv.key), fromBase64(kv.value ?? '')]);
     await expect.poll(() => seen().at(-1), { timeout: 20_000 }).toEqual(['DELETE', '/service/demo/status', '']);
     expect(
       seen()
@@ -127,7 +127,7 @@ onEveryServer('Patroni', (server, record) => {
         .map(([type]) => type),
     ).toEqual(['PUT', 'PUT', 'DELETE', 'PUT']);
     expect(stream.lines[0]).toMatchObject({ result: { created: true } });
-    record('watch', plain(events()));
+    record('watch', normalize(events()));
     stream.close();
   });
 
@@ -138,13 +138,13 @@ onEveryServer('Patroni', (server, record) => {
     await post('/auth/user/grant', { user: 'root', role: 'root' });
     await post('/auth/enable', {});
     const range = { key: key(''), serializable: true };
-    const without = refusal(await post('/kv/range', range));
-    expect(without).toEqual([400, 3, 'etcdserver: user name is empty']);
-    const wrong = refusal(await post('/auth/authenticate', { ...user, password: 'no' }));
-    expect(wrong).toEqual([400, 3, 'etcdserver: authentication failed, invalid user ID or password']);
+    const noToken = toErrorTuple(await post('/kv/range', range));
+    expect(noToken).toEqual([400, 3, 'etcdserver: user name is empty']);
+    const wrongPassword = toErrorTuple(await post('/auth/authenticate', { ...user, password: 'no' }));
+    expect(wrongPassword).toEqual([400, 3, 'etcdserver: authentication failed, invalid user ID or password']);
     server.client.headers = { authorization: 'nonsense.1' };
-    const bad = refusal(await post('/kv/range', range));
-    expect(bad).toEqual([401, 16, 'etcdserver: invalid auth token']);
+    const badToken = toErrorTuple(await post('/kv/range', range));
+    expect(badToken).toEqual([401, 16, 'etcdserver: invalid auth token']);
     server.client.headers = {};
     const { token } = (await post('/auth/authenticate', user)).body;
     server.client.headers = { authorization: token as string };
@@ -152,7 +152,7 @@ onEveryServer('Patroni', (server, record) => {
     const watch = await server.client.stream('/v3/watch', { create_request: { key: key(''), filters: [] } });
     await expect.poll(() => watch.lines[0]).toMatchObject({ result: { created: true } });
     watch.close();
-    record('auth', [without, wrong, bad]);
+    record('auth', [noToken, wrongPassword, badToken]);
     server.client.headers = {};
   });
 

@@ -13,7 +13,7 @@ export interface TestedServer {
 }
 
 /** Runs `body` against each server. Values passed to `record` must match across servers. */
-export function onEveryServer(
+export function describeEachServer(
   name: string,
   body: (server: TestedServer, record: (what: string, seen: unknown) => void) => void,
 ): void {
@@ -34,18 +34,18 @@ export function onEveryServer(
       server.client?.close();
       await stop();
     });
-    body(server, (what, seen) => {
-      const byServer = records.get(what) ?? new Map<string, unknown>();
-      records.set(what, byServer.set(serverName, seen));
-      const theirs = byServer.get('etcd');
-      if (serverName === 'roster' && theirs !== undefined) expect(seen, what).toEqual(theirs);
+    body(server, (label, seen) => {
+      const byServer = records.get(label) ?? new Map<string, unknown>();
+      records.set(label, byServer.set(serverName, seen));
+      const etcdValue = byServer.get('etcd');
+      if (serverName === 'roster' && etcdValue !== undefined) expect(seen, label).toEqual(etcdValue);
     });
   });
 }
 
 /** Masks server-assigned values in a response, such as IDs and tokens. */
-export function plain(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(plain);
+export function normalize(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(normalize);
   if (typeof value !== 'object' || value === null) return value;
   const fields = Object.entries(value).filter(([name]) => !['http_status'].includes(name));
   return Object.fromEntries(
@@ -53,7 +53,7 @@ export function plain(value: unknown): unknown {
       ['cluster_id', 'member_id', 'raft_term', 'ID', 'lease', 'token', 'version'].includes(name) &&
       typeof field === 'string'
         ? [name, name === 'version' && /^\d+$/.test(field) ? field : 'set']
-        : [name, plain(field)],
+        : [name, normalize(field)],
     ),
   );
 }

@@ -3,24 +3,25 @@
  * entries are part of the table in differences.ts and follow the same rules.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { founded } from './auth-generators.ts';
-import type { AnswerCase, Difference } from './differences.ts';
+import { authSetup } from './auth-generators.ts';
+import type { Difference, ResponseMismatch } from './differences.ts';
 import type { Caller, Operation } from './operations.ts';
 
 const DENIED = 'etcdserver: permission denied';
-const EMPTY = 'etcdserver: user name is empty';
-const INVALID = 'etcdserver: invalid auth token';
-const FAILED = 'etcdserver: authentication failed, invalid user ID or password';
-const REFUSED: readonly string[] = [DENIED, EMPTY, INVALID];
+const EMPTY_USER = 'etcdserver: user name is empty';
+const INVALID_TOKEN = 'etcdserver: invalid auth token';
+const AUTH_FAILED = 'etcdserver: authentication failed, invalid user ID or password';
+const AUTH_ERRORS: readonly string[] = [DENIED, EMPTY_USER, INVALID_TOKEN];
 
-const refusal = ({ roster }: AnswerCase): string | undefined => ('refusal' in roster ? roster.refusal.text : undefined);
-const isRefused = (found: AnswerCase): boolean =>
-  found.auth && found.by !== undefined && REFUSED.includes(refusal(found) ?? '');
-const isTaken = ({ etcd }: AnswerCase): boolean => 'message' in etcd;
+const getRosterError = ({ roster }: ResponseMismatch): string | undefined =>
+  'refusal' in roster ? roster.refusal.text : undefined;
+const isDeniedByRoster = (found: ResponseMismatch): boolean =>
+  found.auth && found.by !== undefined && AUTH_ERRORS.includes(getRosterError(found) ?? '');
+const isAcceptedByEtcd = ({ etcd }: ResponseMismatch): boolean => 'message' in etcd;
 
 const u1: Caller = { user: 'u1', token: 'last' };
-const leased: Operation[] = [
-  ...founded,
+const leaseSetup: Operation[] = [
+  ...authSetup,
   { op: 'leaseGrant', slot: 0, ttlSeconds: 600n },
   { op: 'put', request: { key: 'd', lease: { leaseIn: 0 } } },
 ];
@@ -35,41 +36,42 @@ export const authDifferences: readonly Difference[] = [
       !auth &&
       by !== undefined &&
       (op === 'watch'
-        ? 'message' in etcd && (etcd.message.cancel_reason as string).endsWith(INVALID)
+        ? 'message' in etcd && (etcd.message.cancel_reason as string).endsWith(INVALID_TOKEN)
         : 'refusal' in etcd &&
-          etcd.refusal.text === INVALID &&
-          !('refusal' in roster && roster.refusal.text === INVALID)),
+          etcd.refusal.text === INVALID_TOKEN &&
+          !('refusal' in roster && roster.refusal.text === INVALID_TOKEN)),
   },
   {
     name: 'lease grant without a user',
     reason: '3.4 requires no authentication (CVE-2026-33413)',
-    shows: [...founded, { op: 'leaseGrant', slot: 0, ttlSeconds: 600n, by: 'nobody' }],
+    shows: [...authSetup, { op: 'leaseGrant', slot: 0, ttlSeconds: 600n, by: 'nobody' }],
     redo: 'roster',
-    answer: (found) => found.op === 'leaseGrant' && found.auth && refusal(found) === EMPTY,
+    answer: (found) => found.op === 'leaseGrant' && found.auth && getRosterError(found) === EMPTY_USER,
   },
   {
     name: 'compaction without permission',
     reason: '3.4 requires no permission (CVE-2026-33413)',
     shows: [
-      ...founded,
+      ...authSetup,
       { op: 'put', request: { key: 'a' } },
       { op: 'compact', request: { revision: { revisionOf: 'current', plus: 0 } }, by: u1 },
     ],
     redo: 'roster',
-    answer: (found) => found.op === 'compact' && isRefused(found),
+    answer: (found) => found.op === 'compact' && isDeniedByRoster(found),
   },
   {
     name: 'login with a token',
     reason: '3.4 refuses a login with an unknown token; later releases ignore the token',
-    shows: [...founded, { op: 'authenticate', request: { name: 'u1', password: 'u1' }, by: { raw: 'x' } }],
+    shows: [...authSetup, { op: 'authenticate', request: { name: 'u1', password: 'u1' }, by: { raw: 'x' } }],
     redo: 'etcd',
-    answer: ({ op, auth, etcd }) => op === 'authenticate' && auth && 'refusal' in etcd && etcd.refusal.text === INVALID,
+    answer: ({ op, auth, etcd }) =>
+      op === 'authenticate' && auth && 'refusal' in etcd && etcd.refusal.text === INVALID_TOKEN,
   },
   {
     name: 'login of a user without a password',
     reason: 'etcd reports that the user has no password; Roster returns the same error as for any failed login',
     shows: [
-      ...founded,
+      ...authSetup,
       { op: 'userAdd', request: { name: 'u4', options: { no_password: true } } },
       { op: 'authenticate', request: { name: 'u4', password: 'u4' } },
     ],
@@ -77,13 +79,13 @@ export const authDifferences: readonly Difference[] = [
       found.op === 'authenticate' &&
       'refusal' in found.etcd &&
       found.etcd.refusal.text.endsWith('authentication failed, password was given for no password user') &&
-      refusal(found) === FAILED,
+      getRosterError(found) === AUTH_FAILED,
   },
   {
     name: 'too many failed logins',
     reason: 'Roster allows ten failed logins in a row, and then one a second',
     shows: [
-      ...founded,
+      ...authSetup,
       ...Array.from(
         { length: 12 },
         (): Operation => ({
@@ -92,12 +94,12 @@ export const authDifferences: readonly Difference[] = [
         }),
       ),
     ],
-    answer: (found) => found.op === 'authenticate' && refusal(found) === 'etcdserver: too many requests',
+    answer: (found) => found.op === 'authenticate' && getRosterError(found) === 'etcdserver: too many requests',
   },
   {
     name: 'watch of an open-ended range',
     reason: '3.4 requires read permission only for the first key (GHSA-xg4h-6gfc-h4m8)',
-    shows: [...founded, { op: 'watch', stream: 0, request: { key: 'a', range_end: '\0' }, by: u1 }],
+    shows: [...authSetup, { op: 'watch', stream: 0, request: { key: 'a', range_end: '\0' }, by: u1 }],
     answer: ({ op, auth, request, etcd, roster }) =>
       op === 'watch' &&
       auth &&
@@ -105,60 +107,60 @@ export const authDifferences: readonly Difference[] = [
       'message' in etcd &&
       'message' in roster &&
       !etcd.message.canceled &&
-      isRefusedWatch(roster.message),
+      isDeniedWatch(roster.message),
   },
   {
     name: 'lease revocation without a user',
     reason: '3.4 checks only permissions for the keys of the lease; later releases require a user first',
-    shows: [...founded, { op: 'leaseRevoke', request: { ID: 99n }, by: 'nobody' }],
+    shows: [...authSetup, { op: 'leaseRevoke', request: { ID: 99n }, by: 'nobody' }],
     redo: 'roster',
-    answer: (found) => found.op === 'leaseRevoke' && found.auth && refusal(found) === EMPTY,
+    answer: (found) => found.op === 'leaseRevoke' && found.auth && getRosterError(found) === EMPTY_USER,
   },
   {
     name: 'lease renewal',
     reason: '3.4 requires no permission; later releases require write permission for all keys of the lease',
-    shows: [...leased, { op: 'leaseKeepAlive', request: { ID: { leaseIn: 0 } }, by: u1 }],
-    answer: (found) => found.op === 'leaseKeepAlive' && isTaken(found) && isRefused(found),
+    shows: [...leaseSetup, { op: 'leaseKeepAlive', request: { ID: { leaseIn: 0 } }, by: u1 }],
+    answer: (found) => found.op === 'leaseKeepAlive' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
   },
   {
     name: 'keys of a lease',
     reason: '3.4 requires no permission; later releases require read permission for all of them',
-    shows: [...leased, { op: 'leaseTimeToLive', request: { ID: { leaseIn: 0 }, keys: true }, by: u1 }],
-    answer: (found) => found.op === 'leaseTimeToLive' && isTaken(found) && isRefused(found),
+    shows: [...leaseSetup, { op: 'leaseTimeToLive', request: { ID: { leaseIn: 0 }, keys: true }, by: u1 }],
+    answer: (found) => found.op === 'leaseTimeToLive' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
   },
   {
     name: 'list of leases',
     reason: '3.4 requires no permission; later releases require read permission for all their keys',
-    shows: [...leased, { op: 'leaseLeases', by: u1 }],
-    answer: (found) => found.op === 'leaseLeases' && isTaken(found) && isRefused(found),
+    shows: [...leaseSetup, { op: 'leaseLeases', by: u1 }],
+    answer: (found) => found.op === 'leaseLeases' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
   },
   {
     name: 'empty transaction',
     reason: 'etcd checks permissions for each operation, so anybody may run it; Roster requires a user',
-    shows: [...founded, { op: 'txn', request: { compare: [], success: [], failure: [] }, by: 'nobody' }],
+    shows: [...authSetup, { op: 'txn', request: { compare: [], success: [], failure: [] }, by: 'nobody' }],
     answer: (found) =>
       found.op === 'txn' &&
-      isTaken(found) &&
-      isRefused(found) &&
+      isAcceptedByEtcd(found) &&
+      isDeniedByRoster(found) &&
       ['compare', 'success', 'failure'].every((list) => ((found.request[list] ?? []) as object[]).length === 0),
   },
   {
     name: 'nested transaction',
     reason: '3.4 checks no permissions for its operations (CVE-2026-33343)',
     shows: [
-      ...founded,
+      ...authSetup,
       { op: 'txn', request: { success: [{ request_txn: { success: [{ request_put: { key: 'd' } }] } }] }, by: u1 },
     ],
     redo: 'roster',
     answer: (found) =>
-      found.op === 'txn' && isRefused(found) && JSON.stringify(found.request).includes('"request_txn"'),
+      found.op === 'txn' && isDeniedByRoster(found) && JSON.stringify(found.request).includes('"request_txn"'),
   },
   {
     name: 'put in a transaction',
     reason:
       '3.4 requires only write permission for the key, not read permission for prev_kv, nor permission for the other keys of its lease (CVE-2026-44283)',
     shows: [
-      ...founded,
+      ...authSetup,
       {
         op: 'txn',
         request: { compare: [], success: [{ request_put: { key: 'a', prev_kv: true } }], failure: [] },
@@ -169,27 +171,29 @@ export const authDifferences: readonly Difference[] = [
     answer: (found) =>
       found.op === 'txn' &&
       found.auth &&
-      refusal(found) === DENIED &&
+      getRosterError(found) === DENIED &&
       /"request_put":\{[^}]*("prev_kv":true|"lease":"[^"0])/.test(JSON.stringify(found.request)),
   },
   {
     name: 'order of size and permission checks',
     reason:
       'etcd checks the size first, and permissions when it applies the entry; Roster writes no refused request to its log',
-    shows: [...founded, { op: 'put', request: { key: 'a', value: { fill: 1_572_864 } }, by: 'nobody' }],
+    shows: [...authSetup, { op: 'put', request: { key: 'a', value: { fill: 1_572_864 } }, by: 'nobody' }],
     answer: (found) =>
-      isRefused(found) && 'refusal' in found.etcd && found.etcd.refusal.text === 'etcdserver: request is too large',
+      isDeniedByRoster(found) &&
+      'refusal' in found.etcd &&
+      found.etcd.refusal.text === 'etcdserver: request is too large',
   },
   {
     name: 'UserGet without a name',
     reason: '3.4 treats a caller without a user as the user without a name, and reports that it does not exist',
-    shows: [...founded, { op: 'userGet', request: { name: '' }, by: 'nobody' }],
-    answer: (found) => found.op === 'userGet' && isRefused(found) && found.request.name === '',
+    shows: [...authSetup, { op: 'userGet', request: { name: '' }, by: 'nobody' }],
+    answer: (found) => found.op === 'userGet' && isDeniedByRoster(found) && found.request.name === '',
   },
   {
     name: 'role root',
     reason: '3.4 returns the permissions granted to it; later releases return its actual permission, for all keys',
-    shows: [...founded, { op: 'roleAdd', request: { name: 'root' } }, { op: 'roleGet', request: { role: 'root' } }],
+    shows: [...authSetup, { op: 'roleAdd', request: { name: 'root' } }, { op: 'roleGet', request: { role: 'root' } }],
     answer: ({ op, request, etcd, roster }) =>
       op === 'roleGet' &&
       request.role === 'root' &&
@@ -203,7 +207,7 @@ export const authDifferences: readonly Difference[] = [
     reason:
       'the range ends before it begins: which grants etcd finds for it depends on the shape of its tree; Roster requires one for its first key',
     shows: [
-      ...founded,
+      ...authSetup,
       ...(['r2', 'r3'] as const).map((role): Operation => ({ op: 'userGrantRole', request: { user: 'u1', role } })),
       { op: 'roleGrantPermission', request: { name: 'r3', perm: { permType: 0, key: 'c', range_end: '\0' } } },
       { op: 'range', request: { key: '\xff', range_end: 'a' }, by: u1 },
@@ -211,8 +215,8 @@ export const authDifferences: readonly Difference[] = [
     redo: 'denied',
     answer({ request, auth, etcd, roster }) {
       if (!auth || !hasEmptyRange(request)) return false;
-      const denials = [etcd, roster].map((answer) =>
-        'refusal' in answer ? answer.refusal.text === DENIED : isRefusedWatch(answer.message),
+      const denials = [etcd, roster].map((response) =>
+        'refusal' in response ? response.refusal.text === DENIED : isDeniedWatch(response.message),
       );
       return denials.includes(true);
     },
@@ -227,6 +231,6 @@ function hasEmptyRange(request: unknown): boolean {
   return Object.values(request).some(hasEmptyRange);
 }
 
-function isRefusedWatch({ canceled, cancel_reason: reason }: Record<string, unknown>): boolean {
-  return canceled === true && REFUSED.some((text) => (reason as string).endsWith(text));
+function isDeniedWatch({ canceled, cancel_reason: reason }: Record<string, unknown>): boolean {
+  return canceled === true && AUTH_ERRORS.some((text) => (reason as string).endsWith(text));
 }

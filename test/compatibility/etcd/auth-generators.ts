@@ -26,7 +26,7 @@ const GRANTS: readonly (readonly [role: string, key: string, rangeEnd: string])[
   ['r4', 'a', ''],
 ];
 
-const often = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
+const mostly = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
   fc.oneof({ weight, arbitrary: common }, { weight: 1, arbitrary: rare });
 
 const user = fc.oneof({ weight: 9, arbitrary: fc.constantFrom('u1', 'u2', 'u3') }, fc.constantFrom(...USERS, 'u4'));
@@ -35,23 +35,23 @@ const grant = fc.constantFrom(...GRANTS);
 const permType = fc.constantFrom(0, 1, 2);
 
 /** The root password always equals the username because the test needs it for cleanup. */
-const named = (password: fc.Arbitrary<string>) =>
+const credentials = (password: fc.Arbitrary<string>) =>
   fc
-    .record({ name: user, other: password, usual: often(6, fc.constant(true), fc.constant(false)) })
+    .record({ name: user, other: password, usual: mostly(6, fc.constant(true), fc.constant(false)) })
     .map(({ name, other, usual }) => ({ name, password: usual || name === 'root' ? name : other }));
-const without = { options: { no_password: true }, password: '' };
+const noPassword = { options: { no_password: true }, password: '' };
 
-const change: fc.Arbitrary<AuthOperation> = fc.oneof(
-  { weight: 3, arbitrary: op('userAdd', named(fc.constant(''))) },
+const authWrite: fc.Arbitrary<AuthOperation> = fc.oneof(
+  { weight: 3, arbitrary: op('userAdd', credentials(fc.constant(''))) },
   {
     weight: 1,
     arbitrary: op(
       'userAdd',
-      fc.constantFrom('u1', 'u2', 'u3').map((name) => ({ name, ...without })),
+      fc.constantFrom('u1', 'u2', 'u3').map((name) => ({ name, ...noPassword })),
     ),
   },
   { weight: 2, arbitrary: op('userDelete', fc.record({ name: user })) },
-  { weight: 2, arbitrary: op('userChangePassword', named(fc.constantFrom('other', ''))) },
+  { weight: 2, arbitrary: op('userChangePassword', credentials(fc.constantFrom('other', ''))) },
   { weight: 6, arbitrary: op('userGrantRole', fc.record({ user, role })) },
   { weight: 3, arbitrary: op('userRevokeRole', fc.record({ name: user, role })) },
   { weight: 3, arbitrary: op('roleAdd', fc.record({ name: role })) },
@@ -78,14 +78,14 @@ const change: fc.Arbitrary<AuthOperation> = fc.oneof(
   },
 );
 
-const question: fc.Arbitrary<AuthOperation> = fc.oneof(
+const authRead: fc.Arbitrary<AuthOperation> = fc.oneof(
   op('userGet', fc.record({ name: user })),
   op('userList', fc.constant({})),
   op('roleGet', fc.record({ role })),
   op('roleList', fc.constant({})),
 );
 
-const login: fc.Arbitrary<AuthOperation> = op('authenticate', named(fc.constantFrom('other', '', 'wrong')));
+const login: fc.Arbitrary<AuthOperation> = op('authenticate', credentials(fc.constantFrom('other', '', 'wrong')));
 
 const caller: fc.Arbitrary<Caller> = fc.oneof(
   { weight: 30, arbitrary: fc.record({ user, token: fc.constant('last' as const) }) },
@@ -95,37 +95,37 @@ const caller: fc.Arbitrary<Caller> = fc.oneof(
 );
 
 /** Sends the operation as the administrator most of the time. */
-const byFew = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
-  often(5, operation as fc.Arbitrary<Operation>, byAnybody(operation));
-const byAnybody = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
+const withMostlyAdminCaller = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
+  mostly(5, operation as fc.Arbitrary<Operation>, withRandomCaller(operation));
+const withRandomCaller = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
   fc.record({ operation, by: caller }).map(({ operation: inner, by }) => ({ ...inner, by }) as Operation);
 
 const unary: fc.Arbitrary<Operation> = fc.oneof(
-  { weight: 28, arbitrary: byFew(change) },
-  { weight: 8, arbitrary: byAnybody(question) },
-  { weight: 8, arbitrary: byFew(login) },
-  { weight: 3, arbitrary: byFew(op('authEnable', fc.constant({}))) },
-  { weight: 1, arbitrary: byFew(op('authDisable', fc.constant({}))) },
-  { weight: 80, arbitrary: byAnybody(unaryOperation) },
+  { weight: 28, arbitrary: withMostlyAdminCaller(authWrite) },
+  { weight: 8, arbitrary: withRandomCaller(authRead) },
+  { weight: 8, arbitrary: withMostlyAdminCaller(login) },
+  { weight: 3, arbitrary: withMostlyAdminCaller(op('authEnable', fc.constant({}))) },
+  { weight: 1, arbitrary: withMostlyAdminCaller(op('authDisable', fc.constant({}))) },
+  { weight: 80, arbitrary: withRandomCaller(unaryOperation) },
 );
 
-const whole: fc.Arbitrary<Operation> = fc.oneof(
+const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 128, arbitrary: unary },
-  { weight: 4, arbitrary: byAnybody(leaseKeepAlive) },
+  { weight: 4, arbitrary: withRandomCaller(leaseKeepAlive) },
   {
     weight: 6,
-    arbitrary: byAnybody(
+    arbitrary: withRandomCaller(
       fc.record({ op: fc.constant('watch' as const), stream: fc.constant(0), request: watchRequest }),
     ),
   },
 );
 
 function op<O extends AuthOperation['op'], R>(name: O, request: fc.Arbitrary<R>): fc.Arbitrary<AuthOperation> {
-  return request.map((made) => ({ op: name, request: made }) as unknown as AuthOperation);
+  return request.map((generated) => ({ op: name, request: generated }) as unknown as AuthOperation);
 }
 
 /** Sets up three users with different permissions. */
-export const founded: readonly Operation[] = [
+export const authSetup: readonly Operation[] = [
   { op: 'userAdd', request: { name: 'root', password: 'root' } },
   { op: 'userGrantRole', request: { user: 'root', role: 'root' } },
   ...['r1', 'r2', 'r3'].map((name): Operation => ({ op: 'roleAdd', request: { name } })),
@@ -150,16 +150,16 @@ export const founded: readonly Operation[] = [
   ...['u1', 'u2', 'u3', 'root'].map((name): Operation => ({ op: 'authenticate', request: { name, password: name } })),
 ];
 
-const MAX = 150;
+const SEQUENCE_LENGTH_MAX = 150;
 
-function sequences(operation: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> {
-  const start = often(9, fc.constant(founded), fc.constant(founded.slice(0, 2)));
+function buildSequences(operation: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> {
+  const start = mostly(9, fc.constant(authSetup), fc.constant(authSetup.slice(0, 2)));
   return fc
-    .record({ start, rest: fc.array(operation, { minLength: 1, maxLength: MAX, size: 'max' }) })
+    .record({ start, rest: fc.array(operation, { minLength: 1, maxLength: SEQUENCE_LENGTH_MAX, size: 'max' }) })
     .map(({ start: first, rest }) => [...first, ...rest]);
 }
 
 /** Sequences that start by creating users and roles. */
-export const authSequence = sequences(whole);
+export const authSequence = buildSequences(anyOperation);
 /** Like `authSequence`, but without streaming operations. */
-export const unaryAuthSequence = sequences(unary);
+export const unaryAuthSequence = buildSequences(unary);

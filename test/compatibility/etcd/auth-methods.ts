@@ -1,11 +1,11 @@
 /** Maps operations to RPCs, and lists every JSON gateway path shared by etcd 3.4 and 3.7. */
-import type { Callable } from '../../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { UnaryOperation } from './operations.ts';
 
 /** Returns the RPC that an operation calls. */
-export function methodOf(op: UnaryOperation['op']): Callable<object, object> {
-  return rpcs[op] as unknown as Callable<object, object>;
+export function lookupMethod(op: UnaryOperation['op']): ClientRpc<object, object> {
+  return rpcs[op] as unknown as ClientRpc<object, object>;
 }
 
 /** JSON gateway paths, keyed by RPC path. */
@@ -36,5 +36,5 @@ export const JSON_PATHS: ReadonlyMap<string, string> = new Map(
     roleDelete: '/v3/auth/role/delete',
     roleGrantPermission: '/v3/auth/role/grant',
     roleRevokePermission: '/v3/auth/role/revoke',
-  }).map(([op, path]) => [methodOf(op as UnaryOperation['op']).path, path]),
+  }).map(([op, path]) => [lookupMethod(op as UnaryOperation['op']).path, path]),
 );

@@ -3,33 +3,33 @@
  * valid across user and role changes. Only sends Authenticate requests.
  */
 import type * as m from '../../../core/wire/messages.ts';
-import { methodOf } from './auth-methods.ts';
+import { lookupMethod } from './auth-methods.ts';
 import type { Caller, UnaryOperation } from './operations.ts';
-import type { Answer, Side } from './side.ts';
+import type { RpcResult, ServerClient } from './side.ts';
 
 /** The administrator's password equals the username. */
 const ADMINISTRATOR = 'root';
 
 /** Operations that may invalidate all of the administrator's tokens. */
-const ENDS_TOKENS: ReadonlySet<string> = new Set<UnaryOperation['op']>(['authEnable', 'userChangePassword']);
+const TOKEN_INVALIDATING_OPS: ReadonlySet<string> = new Set<UnaryOperation['op']>(['authEnable', 'userChangePassword']);
 
 export class AuthSession {
   /** Whether auth is enabled. */
-  on = false;
+  isEnabled = false;
   /** Whether users or roles may exist. */
-  touched = false;
-  readonly #sides: readonly Side[];
-  readonly #administrator = new Map<Side, string>();
+  isDirty = false;
+  readonly #sides: readonly ServerClient[];
+  readonly #adminTokens = new Map<ServerClient, string>();
   /** Tokens by server and user, oldest first. */
-  readonly #tokens = new Map<Side, Map<string, string[]>>();
+  readonly #tokens = new Map<ServerClient, Map<string, string[]>>();
 
-  constructor(sides: readonly Side[]) {
+  constructor(sides: readonly ServerClient[]) {
     this.#sides = sides;
   }
 
   /** Returns the token that `caller` sends, or `undefined` if there is none. */
-  token(side: Side, caller: Caller | undefined): string | undefined {
-    if (caller === undefined) return this.on ? this.#administrator.get(side) : undefined;
+  token(side: ServerClient, caller: Caller | undefined): string | undefined {
+    if (caller === undefined) return this.isEnabled ? this.#adminTokens.get(side) : undefined;
     if (caller === 'nobody') return undefined;
     if ('raw' in caller) return caller.raw;
     return this.#tokens
@@ -42,42 +42,47 @@ export class AuthSession {
    * Records an operation that both servers accepted. Returns true if it may have closed watches, which must then be
    * reopened.
    */
-  async accepted(op: UnaryOperation['op'], request: object, answers: readonly object[]): Promise<boolean> {
-    this.touched ||= op.startsWith('user') || op.startsWith('role');
+  async recordAccepted(op: UnaryOperation['op'], request: object, responses: readonly object[]): Promise<boolean> {
+    this.isDirty ||= op.startsWith('user') || op.startsWith('role');
     if (op === 'authenticate') {
       const { name } = request as m.AuthenticateRequest;
       for (const [index, side] of this.#sides.entries()) {
-        this.#keep(side, name, (answers[index] as m.AuthenticateResponse).token);
+        this.#storeToken(side, name, (responses[index] as m.AuthenticateResponse).token);
       }
     }
     if (op === 'authDisable') {
-      const was = this.on;
-      this.on = false;
-      return was;
+      const wasEnabled = this.isEnabled;
+      this.isEnabled = false;
+      return wasEnabled;
     }
-    if (op === 'authEnable') this.on = true;
-    const whose = op === 'userChangePassword' ? (request as m.AuthUserChangePasswordRequest).name : ADMINISTRATOR;
-    if (!this.on || !ENDS_TOKENS.has(op) || whose !== ADMINISTRATOR) return false;
-    for (const side of this.#sides) this.#administrator.set(side, await this.#login(side));
+    if (op === 'authEnable') this.isEnabled = true;
+    const affectedUser =
+      op === 'userChangePassword' ? (request as m.AuthUserChangePasswordRequest).name : ADMINISTRATOR;
+    if (!this.isEnabled || !TOKEN_INVALIDATING_OPS.has(op) || affectedUser !== ADMINISTRATOR) return false;
+    for (const side of this.#sides) this.#adminTokens.set(side, await this.#login(side));
     return true;
   }
 
   /** Clears all user tokens. */
-  forget(): void {
+  reset(): void {
     this.#tokens.clear();
-    this.touched = false;
+    this.isDirty = false;
   }
 
-  #keep(side: Side, user: string, token: string): void {
-    const ofSide = this.#tokens.get(side) ?? new Map<string, string[]>();
-    this.#tokens.set(side, ofSide);
-    ofSide.set(user, [...(ofSide.get(user) ?? []), token]);
+  #storeToken(side: ServerClient, user: string, token: string): void {
+    const tokensByUser = this.#tokens.get(side) ?? new Map<string, string[]>();
+    this.#tokens.set(side, tokensByUser);
+    tokensByUser.set(user, [...(tokensByUser.get(user) ?? []), token]);
   }
 
-  async #login(side: Side): Promise<string> {
+  async #login(side: ServerClient): Promise<string> {
     const request = { name: ADMINISTRATOR, password: ADMINISTRATOR };
-    const answer = (await side.call('grpc', methodOf('authenticate'), request)) as Answer<m.AuthenticateResponse>;
-    if ('message' in answer) return answer.message.token;
-    throw new Error(`${side.name} refuses the login of the administrator: ${answer.refusal.text}`);
+    const response = (await side.call(
+      'grpc',
+      lookupMethod('authenticate'),
+      request,
+    )) as RpcResult<m.AuthenticateResponse>;
+    if ('message' in response) return response.message.token;
+    throw new Error(`${side.name} refuses the login of the administrator: ${response.refusal.text}`);
   }
 }

@@ -5,7 +5,7 @@
  */
 import type * as m from '../../../core/wire/messages.ts';
 import { SortTarget } from '../../../core/wire/messages.ts';
-import type { Side } from './side.ts';
+import type { ServerClient } from './side.ts';
 
 const { KEY, VERSION, CREATE, MOD, VALUE } = SortTarget.values;
 
@@ -13,9 +13,9 @@ const { KEY, VERSION, CREATE, MOD, VALUE } = SortTarget.values;
  * Converts `value` to plain data: server IDs and server-assigned lease IDs become names, bytes become strings, and
  * undefined fields are dropped.
  */
-export function plain(side: Side, value: unknown): unknown {
+export function toPlainData(side: ServerClient, value: unknown): unknown {
   const walk = (inner: unknown, name: string): unknown => {
-    if (inner instanceof Uint8Array) return shortened(Buffer.from(inner).toString('latin1'));
+    if (inner instanceof Uint8Array) return truncate(Buffer.from(inner).toString('latin1'));
     if (Array.isArray(inner)) return inner.map((item) => walk(item, name));
     if (typeof inner === 'object' && inner !== null) {
       const entries = Object.entries(inner).filter(([, field]) => field !== undefined);
@@ -33,12 +33,12 @@ export function plain(side: Side, value: unknown): unknown {
 }
 
 /** Large values would make a report unreadable. */
-function shortened(text: string): string {
+function truncate(text: string): string {
   return text.length > 100 ? `${text.slice(0, 10)}... (${text.length} bytes)` : text;
 }
 
 /** Orders tied key-value pairs by key. A tie group that the limit may have truncated is reduced to its size. */
-export function settleTies(request: Partial<m.RangeRequest>, response: m.RangeResponse): object {
+export function normalizeTies(request: Partial<m.RangeRequest>, response: m.RangeResponse): object {
   const { sort_target: target = KEY, keys_only: keysOnly = false } = request;
   if (target === KEY) return response;
   // Ties cannot be detected without the values.
@@ -46,7 +46,7 @@ export function settleTies(request: Partial<m.RangeRequest>, response: m.RangeRe
   const groups: m.KeyValue[][] = [];
   let last: string | undefined;
   for (const kv of response.kvs) {
-    const rank = hidden ? '' : rankOf(kv, target);
+    const rank = hidden ? '' : getSortKey(kv, target);
     if (rank === last) groups.at(-1)!.push(kv);
     else groups.push([kv]);
     last = rank;
@@ -56,7 +56,7 @@ export function settleTies(request: Partial<m.RangeRequest>, response: m.RangeRe
   return { ...response, kvs: groups.flat(), cut: cut === undefined ? undefined : { rank: last, size: cut.length } };
 }
 
-function rankOf(kv: m.KeyValue, target: number): string {
+function getSortKey(kv: m.KeyValue, target: number): string {
   switch (target) {
     case VERSION:
       return String(kv.version);
@@ -70,28 +70,28 @@ function rankOf(kv: m.KeyValue, target: number): string {
 }
 
 /** Applies `normalizeTies` to every range in a transaction, at any depth. */
-export function settleTxn(request: Partial<m.TxnRequest>, response: m.TxnResponse): object {
+export function normalizeTxn(request: Partial<m.TxnRequest>, response: m.TxnResponse): object {
   const ops = (response.succeeded ? request.success : request.failure) ?? [];
-  const responses = response.responses.map((answer, index) => {
+  const responses = response.responses.map((opResponse, index) => {
     const op = ops[index];
-    if (answer.response_range !== undefined && op?.request_range !== undefined) {
-      return { response_range: settleTies(op.request_range, answer.response_range) };
+    if (opResponse.response_range !== undefined && op?.request_range !== undefined) {
+      return { response_range: normalizeTies(op.request_range, opResponse.response_range) };
     }
-    if (answer.response_txn !== undefined && op?.request_txn !== undefined) {
-      return { response_txn: settleTxn(op.request_txn, answer.response_txn) };
+    if (opResponse.response_txn !== undefined && op?.request_txn !== undefined) {
+      return { response_txn: normalizeTxn(op.request_txn, opResponse.response_txn) };
     }
-    return answer;
+    return opResponse;
   });
   return { ...response, responses };
 }
 
 /** The remaining TTL depends on the clock, so only check that it is plausible. */
-export function settleTimeToLive(response: m.LeaseTimeToLiveResponse): object {
+export function normalizeTimeToLive(response: m.LeaseTimeToLiveResponse): object {
   const { TTL, grantedTTL, keys } = response;
   return { ...response, TTL: TTL > 0 && TTL <= grantedTTL ? 'running' : TTL, keys: keys.toSorted() };
 }
 
 /** Leases are returned in order of remaining TTL, which may differ between the servers. */
-export function settleLeases(leases: unknown[]): unknown[] {
+export function normalizeLeases(leases: unknown[]): unknown[] {
   return leases.toSorted((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
 }

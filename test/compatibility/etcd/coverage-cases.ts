@@ -5,7 +5,7 @@
 import type { Json } from './rpc-client.ts';
 
 /** Server-specific values. */
-export interface Here {
+export interface ServerIdentity {
   readonly self: bigint;
   learner: bigint;
   readonly peerUrl: string;
@@ -14,7 +14,7 @@ export interface Here {
 export interface Case {
   readonly rpc: string;
   /** Only streaming RPCs have more than one request. */
-  readonly requests: (here: Here) => readonly object[];
+  readonly requests: (server: ServerIdentity) => readonly object[];
   /** The number of response messages to wait for. */
   readonly count: number;
 }
@@ -29,10 +29,10 @@ const ELECTION = 'v3electionpb.Election/';
 const HEALTH = 'grpc.health.v1.Health/';
 
 /** Creates one case per request. */
-const each = (rpc: string, ...requests: (object | ((here: Here) => object))[]): Case[] =>
+const toCases = (rpc: string, ...requests: (object | ((server: ServerIdentity) => object))[]): Case[] =>
   requests.map((request) => ({
     rpc: `/${rpc}`,
-    requests: (here) => [typeof request === 'function' ? request(here) : request],
+    requests: (server) => [typeof request === 'function' ? request(server) : request],
     count: 1,
   }));
 const watch = (count: number, ...requests: Json[]): Case => ({
@@ -40,11 +40,11 @@ const watch = (count: number, ...requests: Json[]): Case => ({
   requests: () => requests,
   count,
 });
-const created = (request: Json, count = 1) => watch(count, { create_request: request });
+const createWatch = (request: Json, count = 1) => watch(count, { create_request: request });
 
-const octets = (text: string) => new Uint8Array(Buffer.from(text));
-const put = (key: string, more: object = {}) => ({ request_put: { key, value: octets('n'), ...more } });
-const compares = (...list: object[]) => list.map((compare) => ({ compare: [compare] }));
+const toBytes = (text: string) => new Uint8Array(Buffer.from(text));
+const put = (key: string, overrides: object = {}) => ({ request_put: { key, value: toBytes('n'), ...overrides } });
+const toCompareTxns = (...list: object[]) => list.map((compare) => ({ compare: [compare] }));
 
 const ranges = [
   { key: 'a' },
@@ -67,27 +67,27 @@ const ranges = [
 ];
 
 const kv: Case[] = [
-  ...each(
+  ...toCases(
     `${KV}Put`,
-    { key: 'p', value: octets('1') },
-    { key: '', value: octets('1') },
-    { key: 'p', value: octets('2'), prev_kv: true },
+    { key: 'p', value: toBytes('1') },
+    { key: '', value: toBytes('1') },
+    { key: 'p', value: toBytes('2'), prev_kv: true },
     { key: 'p', lease: 100n },
     { key: 'p', lease: 999n },
     { key: 'p', ignore_value: true, lease: 100n },
-    { key: 'p', value: octets('1'), ignore_value: true },
-    { key: 'p', value: octets('3'), ignore_lease: true },
-    { key: 'nothing', value: octets('3'), ignore_lease: true },
+    { key: 'p', value: toBytes('1'), ignore_value: true },
+    { key: 'p', value: toBytes('3'), ignore_lease: true },
+    { key: 'nothing', value: toBytes('3'), ignore_lease: true },
   ),
-  ...each(`${KV}Range`, ...ranges),
-  ...each(
+  ...toCases(`${KV}Range`, ...ranges),
+  ...toCases(
     `${KV}Txn`,
-    ...compares(
+    ...toCompareTxns(
       { key: 'a', target: 0, result: 0, version: 1 },
       { key: 'a', target: 0, result: 1, version: 0 },
       { key: 'a', target: 1, result: 2, create_revision: 9 },
       { key: 'a', target: 2, result: 3, mod_revision: 1 },
-      { key: 'a', target: 3, result: 0, value: octets('a') },
+      { key: 'a', target: 3, result: 0, value: toBytes('a') },
       { key: 'a', target: 4, result: 0, lease: 5n },
       { key: 'a', range_end: 'f', target: 0, result: 1, version: 0 },
     ),
@@ -97,38 +97,38 @@ const kv: Case[] = [
     { success: [{ request_txn: { success: [put('t3'), { request_range: { key: 't3' } }] } }] },
     {
       compare: [{ key: 'a', target: 0, version: 7 }],
-      failure: [{ request_txn: { compare: [{ key: 'a', target: 3, value: octets('x') }], failure: [put('t4')] } }],
+      failure: [{ request_txn: { compare: [{ key: 'a', target: 3, value: toBytes('x') }], failure: [put('t4')] } }],
     },
     { success: [put('same'), put('same')] },
   ),
-  ...each(
+  ...toCases(
     `${KV}DeleteRange`,
     { key: 't1' },
     { key: 't2', range_end: 't9', prev_kv: true },
     { key: 't1', prev_kv: true },
     { key: '' },
   ),
-  ...each(`${KV}Compact`, { revision: 2 }, { revision: 4, physical: true }, { revision: 1 }, { revision: 99_999 }),
-  ...each(`${KV}RangeStream`, ...ranges),
+  ...toCases(`${KV}Compact`, { revision: 2 }, { revision: 4, physical: true }, { revision: 1 }, { revision: 99_999 }),
+  ...toCases(`${KV}RangeStream`, ...ranges),
 ];
 
 const watches: Case[] = [
-  created({ key: 'a' }),
-  created({ key: 'a', range_end: 'f', start_revision: 5 }, 2),
-  created({ key: 'a', start_revision: 1 }, 2),
-  created({ key: 'a', progress_notify: true }),
-  created({ key: 'p', filters: [0], start_revision: 5 }),
-  created({ key: 'p', filters: [1], start_revision: 9 }, 2),
-  created({ key: 'p', prev_kv: true, start_revision: 9 }, 2),
-  created({ key: 'a', watch_id: 42n }),
-  created({ key: 'p', fragment: true, start_revision: 9 }, 2),
-  created({ key: 'c', range_end: 'b' }, 1),
+  createWatch({ key: 'a' }),
+  createWatch({ key: 'a', range_end: 'f', start_revision: 5 }, 2),
+  createWatch({ key: 'a', start_revision: 1 }, 2),
+  createWatch({ key: 'a', progress_notify: true }),
+  createWatch({ key: 'p', filters: [0], start_revision: 5 }),
+  createWatch({ key: 'p', filters: [1], start_revision: 9 }, 2),
+  createWatch({ key: 'p', prev_kv: true, start_revision: 9 }, 2),
+  createWatch({ key: 'a', watch_id: 42n }),
+  createWatch({ key: 'p', fragment: true, start_revision: 9 }, 2),
+  createWatch({ key: 'c', range_end: 'b' }, 1),
   watch(2, { create_request: { key: 'a', watch_id: 3n } }, { cancel_request: { watch_id: 3n } }),
   watch(2, { create_request: { key: 'a' } }, { progress_request: {} }),
 ];
 
 const history: Case[] = [
-  ...each(
+  ...toCases(
     'roster.History/Changes',
     { key: 'a' },
     { key: 'a', range_end: 'f', limit: 2 },
@@ -136,12 +136,12 @@ const history: Case[] = [
     { key: 'a', cursor: '3.0' },
     { key: 'a', cursor: 'x' },
   ),
-  ...each('roster.History/Authors', { changes: [{ key: 'a' }, { key: 'b', revision: 3 }] }),
-  ...each('roster.History/RevisionAt', { time_ms: Date.now() }),
+  ...toCases('roster.History/Authors', { changes: [{ key: 'a' }, { key: 'b', revision: 3 }] }),
+  ...toCases('roster.History/RevisionAt', { time_ms: Date.now() }),
 ];
 
 const leases: Case[] = [
-  ...each(
+  ...toCases(
     `${LEASE}LeaseGrant`,
     { TTL: 600n, ID: 200n },
     { TTL: 600n, ID: 200n },
@@ -150,116 +150,125 @@ const leases: Case[] = [
   ),
   // Revoke this lease now. It would otherwise expire after two seconds, at a different moment on each server, and their
   // lease lists would differ.
-  ...each(`${LEASE}LeaseRevoke`, { ID: 201n }),
+  ...toCases(`${LEASE}LeaseRevoke`, { ID: 201n }),
   { rpc: `/${LEASE}LeaseKeepAlive`, requests: () => [{ ID: 200n }, { ID: 999n }], count: 2 },
-  ...each(`${LEASE}LeaseTimeToLive`, { ID: 200n }, { ID: 100n, keys: true }, { ID: 999n }),
-  ...each(`${LEASE}LeaseLeases`, {}),
-  ...each(`${LEASE}LeaseRevoke`, { ID: 200n }, { ID: 200n }),
+  ...toCases(`${LEASE}LeaseTimeToLive`, { ID: 200n }, { ID: 100n, keys: true }, { ID: 999n }),
+  ...toCases(`${LEASE}LeaseLeases`, {}),
+  ...toCases(`${LEASE}LeaseRevoke`, { ID: 200n }, { ID: 200n }),
 ];
 
 const cluster: Case[] = [
-  ...each(`${CLUSTER}MemberList`, {}, { linearizable: true }),
-  ...each(
+  ...toCases(`${CLUSTER}MemberList`, {}, { linearizable: true }),
+  ...toCases(
     `${CLUSTER}MemberAdd`,
     { peerURLs: ['http://127.0.0.1:1'], isLearner: true },
     { peerURLs: ['http://127.0.0.1:1', 'http://127.0.0.1:3'], isLearner: true },
     { peerURLs: ['nonsense'] },
     {},
   ),
-  ...each(
+  ...toCases(
     `${CLUSTER}MemberUpdate`,
     { ID: 1n, peerURLs: ['http://127.0.0.1:2'] },
-    (here) => ({ ID: here.self, peerURLs: ['nonsense'] }),
-    (here) => ({ ID: here.self, peerURLs: [here.peerUrl] }),
+    (server) => ({ ID: server.self, peerURLs: ['nonsense'] }),
+    (server) => ({ ID: server.self, peerURLs: [server.peerUrl] }),
   ),
-  ...each(
+  ...toCases(
     `${CLUSTER}MemberPromote`,
-    (here) => ({ ID: here.learner }),
-    (here) => ({ ID: here.self }),
+    (server) => ({ ID: server.learner }),
+    (server) => ({ ID: server.self }),
     { ID: 1n },
   ),
-  ...each(
+  ...toCases(
     `${CLUSTER}MemberRemove`,
     { ID: 1n },
-    (here) => ({ ID: here.learner }),
-    (here) => ({ ID: here.learner }),
+    (server) => ({ ID: server.learner }),
+    (server) => ({ ID: server.learner }),
   ),
 ];
 
 const maintenance: Case[] = [
-  ...each(
+  ...toCases(
     `${MAINTENANCE}Alarm`,
     {},
-    (here) => ({ action: 1, memberID: here.self, alarm: 1 }),
+    (server) => ({ action: 1, memberID: server.self, alarm: 1 }),
     { alarm: 1 },
-    (here) => ({ memberID: here.self }),
-    (here) => ({ action: 2, memberID: here.self, alarm: 1 }),
-    (here) => ({ action: 1, memberID: here.self, alarm: 2 }),
-    (here) => ({ action: 2, memberID: here.self, alarm: 2 }),
+    (server) => ({ memberID: server.self }),
+    (server) => ({ action: 2, memberID: server.self, alarm: 1 }),
+    (server) => ({ action: 1, memberID: server.self, alarm: 2 }),
+    (server) => ({ action: 2, memberID: server.self, alarm: 2 }),
   ),
-  ...each(`${MAINTENANCE}Status`, {}),
-  ...each(`${MAINTENANCE}Defragment`, {}),
-  ...each(`${MAINTENANCE}Hash`, {}),
-  ...each(`${MAINTENANCE}HashKV`, {}, { revision: 8 }, { revision: 1 }, { revision: 99_999 }),
-  ...each(`${MAINTENANCE}Snapshot`, {}),
-  ...each(`${MAINTENANCE}MoveLeader`, { targetID: 1n }, (here) => ({ targetID: here.self })),
-  ...each(`${MAINTENANCE}Downgrade`, { action: 0, version: '3.6.0' }, { action: 1, version: 'x' }, { action: 2 }),
+  ...toCases(`${MAINTENANCE}Status`, {}),
+  ...toCases(`${MAINTENANCE}Defragment`, {}),
+  ...toCases(`${MAINTENANCE}Hash`, {}),
+  ...toCases(`${MAINTENANCE}HashKV`, {}, { revision: 8 }, { revision: 1 }, { revision: 99_999 }),
+  ...toCases(`${MAINTENANCE}Snapshot`, {}),
+  ...toCases(`${MAINTENANCE}MoveLeader`, { targetID: 1n }, (server) => ({ targetID: server.self })),
+  ...toCases(`${MAINTENANCE}Downgrade`, { action: 0, version: '3.6.0' }, { action: 1, version: 'x' }, { action: 2 }),
 ];
 
 const recipes: Case[] = [
-  ...each(`${LOCK}Lock`, { name: 'l', lease: 100n }, { name: 'l', lease: 999n }),
-  ...each(`${LOCK}Unlock`, { key: 'l/64' }, { key: 'none' }),
-  ...each(
+  ...toCases(`${LOCK}Lock`, { name: 'l', lease: 100n }, { name: 'l', lease: 999n }),
+  ...toCases(`${LOCK}Unlock`, { key: 'l/64' }, { key: 'none' }),
+  ...toCases(
     `${ELECTION}Campaign`,
-    { name: 'e', lease: 100n, value: octets('me') },
-    { name: 'e', lease: 100n, value: octets('me again') },
+    { name: 'e', lease: 100n, value: toBytes('me') },
+    { name: 'e', lease: 100n, value: toBytes('me again') },
   ),
-  ...each(`${ELECTION}Leader`, { name: 'e' }, { name: 'nobody' }),
-  ...each(`${ELECTION}Observe`, { name: 'e' }),
-  ...each(`${ELECTION}Proclaim`, { leader: { name: 'e', key: 'e/64', rev: 1, lease: 100n }, value: octets('now') }, {}),
-  ...each(`${ELECTION}Resign`, { leader: { name: 'e', key: 'e/64', rev: 1, lease: 100n } }, {}),
-  ...each(`${HEALTH}Check`, {}, { service: 'none' }),
-  ...each(`${HEALTH}Watch`, {}, { service: 'none' }),
-  ...each(`${HEALTH}List`, {}),
+  ...toCases(`${ELECTION}Leader`, { name: 'e' }, { name: 'nobody' }),
+  ...toCases(`${ELECTION}Observe`, { name: 'e' }),
+  ...toCases(
+    `${ELECTION}Proclaim`,
+    { leader: { name: 'e', key: 'e/64', rev: 1, lease: 100n }, value: toBytes('now') },
+    {},
+  ),
+  ...toCases(`${ELECTION}Resign`, { leader: { name: 'e', key: 'e/64', rev: 1, lease: 100n } }, {}),
+  ...toCases(`${HEALTH}Check`, {}, { service: 'none' }),
+  ...toCases(`${HEALTH}Watch`, {}, { service: 'none' }),
+  ...toCases(`${HEALTH}List`, {}),
 ];
 
 /** Clients should not send this field: the server computes it from the password. */
-const HASHED = 'bm8gaGFzaA==';
+const HASHED_PASSWORD = 'bm8gaGFzaA==';
 
 const grant = (permType: number, key: string, range_end = '') => ({ name: 'r', perm: { permType, key, range_end } });
 
 const auth: Case[] = [
-  ...each(`${AUTH}AuthStatus`, {}),
-  ...each(`${AUTH}Authenticate`, { name: 'u', password: 'x' }),
-  ...each(
+  ...toCases(`${AUTH}AuthStatus`, {}),
+  ...toCases(`${AUTH}Authenticate`, { name: 'u', password: 'x' }),
+  ...toCases(
     `${AUTH}UserAdd`,
     { name: 'u', password: 'secret' },
     { name: 'u', password: 'secret' },
     { name: 'n', options: { no_password: true } },
     { name: '', password: 'x' },
-    { name: 'h', password: 'x', hashedPassword: HASHED },
+    { name: 'h', password: 'x', hashedPassword: HASHED_PASSWORD },
   ),
-  ...each(`${AUTH}UserList`, {}),
-  ...each(
+  ...toCases(`${AUTH}UserList`, {}),
+  ...toCases(
     `${AUTH}UserChangePassword`,
-    { name: 'u', password: 'other', hashedPassword: HASHED },
+    { name: 'u', password: 'other', hashedPassword: HASHED_PASSWORD },
     { name: 'none', password: 'x' },
   ),
-  ...each(`${AUTH}RoleAdd`, { name: 'r' }, { name: 'r' }, { name: '' }),
-  ...each(`${AUTH}RoleList`, {}),
-  ...each(`${AUTH}RoleGrantPermission`, grant(0, 'a'), grant(1, 'b', 'd'), grant(2, 'x', '\0'), {
+  ...toCases(`${AUTH}RoleAdd`, { name: 'r' }, { name: 'r' }, { name: '' }),
+  ...toCases(`${AUTH}RoleList`, {}),
+  ...toCases(`${AUTH}RoleGrantPermission`, grant(0, 'a'), grant(1, 'b', 'd'), grant(2, 'x', '\0'), {
     ...grant(0, 'a'),
     name: 'none',
   }),
-  ...each(`${AUTH}RoleGet`, { role: 'r' }, { role: 'none' }),
-  ...each(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'b', range_end: 'd' }, { role: 'r', key: 'zz' }),
-  ...each(`${AUTH}UserGrantRole`, { user: 'u', role: 'r' }, { user: 'none', role: 'r' }, { user: 'u', role: 'none' }),
-  ...each(`${AUTH}UserGet`, { name: 'u' }, { name: 'none' }),
-  ...each(`${AUTH}UserRevokeRole`, { name: 'u', role: 'r' }, { name: 'u', role: 'r' }),
-  ...each(`${AUTH}RoleDelete`, { role: 'r' }, { role: 'r' }),
-  ...each(`${AUTH}UserDelete`, { name: 'u' }, { name: 'n' }, { name: 'h' }, { name: 'u' }),
-  ...each(`${AUTH}AuthEnable`, {}),
-  ...each(`${AUTH}AuthDisable`, {}),
+  ...toCases(`${AUTH}RoleGet`, { role: 'r' }, { role: 'none' }),
+  ...toCases(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'b', range_end: 'd' }, { role: 'r', key: 'zz' }),
+  ...toCases(
+    `${AUTH}UserGrantRole`,
+    { user: 'u', role: 'r' },
+    { user: 'none', role: 'r' },
+    { user: 'u', role: 'none' },
+  ),
+  ...toCases(`${AUTH}UserGet`, { name: 'u' }, { name: 'none' }),
+  ...toCases(`${AUTH}UserRevokeRole`, { name: 'u', role: 'r' }, { name: 'u', role: 'r' }),
+  ...toCases(`${AUTH}RoleDelete`, { role: 'r' }, { role: 'r' }),
+  ...toCases(`${AUTH}UserDelete`, { name: 'u' }, { name: 'n' }, { name: 'h' }, { name: 'u' }),
+  ...toCases(`${AUTH}AuthEnable`, {}),
+  ...toCases(`${AUTH}AuthDisable`, {}),
 ];
 
 export const CASES: readonly Case[] = [

@@ -3,20 +3,20 @@
  * difference it describes, and an entry that matches nothing fails the test.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Json, Protocol, Seen } from './rpc-client.ts';
+import type { CallResult, Json, Protocol } from './rpc-client.ts';
 
-export interface Found {
+export interface CoverageMismatch {
   readonly rpc: string;
   readonly protocol: Protocol;
   readonly request: readonly object[];
-  readonly etcd: Seen;
-  readonly roster: Seen;
+  readonly etcd: CallResult;
+  readonly roster: CallResult;
 }
 
 export interface CoverageDifference {
   readonly name: string;
   readonly reason: string;
-  explains(found: Found): boolean;
+  explains(found: CoverageMismatch): boolean;
 }
 
 /** RPCs that etcd 3.4 lacks, with the version that added them. */
@@ -32,7 +32,7 @@ const MAINTENANCE = '/etcdserverpb.Maintenance/';
 const FAILED_PRECONDITION = 9;
 
 /** Removes the named fields from each message. */
-function without(seen: Seen, ...names: string[]): object {
+function omitFields(seen: CallResult, ...names: string[]): object {
   const messages = seen.messages.map((message) =>
     Object.fromEntries(Object.entries(message).filter(([name]) => !names.includes(name))),
   );
@@ -40,9 +40,9 @@ function without(seen: Seen, ...names: string[]): object {
 }
 
 /** Whether both servers responded with messages that are equal apart from the named fields. */
-function sameBut({ etcd, roster }: Found, ...names: string[]): boolean {
-  const whole = etcd.messages.length > 0 && etcd.refusal === undefined;
-  return whole && isDeepStrictEqual(without(etcd, ...names), without(roster, ...names));
+function isEqualExcept({ etcd, roster }: CoverageMismatch, ...names: string[]): boolean {
+  const succeeded = etcd.messages.length > 0 && etcd.refusal === undefined;
+  return succeeded && isDeepStrictEqual(omitFields(etcd, ...names), omitFields(roster, ...names));
 }
 
 export const COVERAGE_DIFFERENCES: readonly CoverageDifference[] = [
@@ -60,7 +60,7 @@ export const COVERAGE_DIFFERENCES: readonly CoverageDifference[] = [
     explains: (found) =>
       found.rpc === `${MAINTENANCE}Alarm` &&
       found.etcd.messages.every((message) => message.header === undefined) &&
-      sameBut(found, 'header'),
+      isEqualExcept(found, 'header'),
   },
   {
     name: 'server details in Status',
@@ -68,7 +68,7 @@ export const COVERAGE_DIFFERENCES: readonly CoverageDifference[] = [
       'version, size, log position and release belong to the server; storageVersion, dbSizeQuota and downgradeInfo came with 3.6',
     explains: (found) =>
       found.rpc === `${MAINTENANCE}Status` &&
-      sameBut(
+      isEqualExcept(
         found,
         'version',
         'dbSize',
@@ -85,7 +85,7 @@ export const COVERAGE_DIFFERENCES: readonly CoverageDifference[] = [
   {
     name: 'Hash',
     reason: 'it covers the whole database as stored, which differs between implementations',
-    explains: (found) => found.rpc === `${MAINTENANCE}Hash` && sameBut(found, 'hash'),
+    explains: (found) => found.rpc === `${MAINTENANCE}Hash` && isEqualExcept(found, 'hash'),
   },
   {
     name: 'hash_revision of HashKV',
@@ -93,7 +93,7 @@ export const COVERAGE_DIFFERENCES: readonly CoverageDifference[] = [
     explains: (found) =>
       found.rpc === `${MAINTENANCE}HashKV` &&
       found.roster.messages[0]?.hash === found.etcd.messages[0]?.hash &&
-      sameBut(found, 'hash_revision'),
+      isEqualExcept(found, 'hash_revision'),
   },
   {
     name: 'path of HashKV',
@@ -107,7 +107,7 @@ export const COVERAGE_DIFFERENCES: readonly CoverageDifference[] = [
     explains: (found) =>
       found.rpc === `${MAINTENANCE}Snapshot` &&
       [found.etcd, found.roster].every(({ messages }) => ((messages[0] as Json).blob as string).length > 100) &&
-      sameBut(found, 'blob', 'remaining_bytes', 'version'),
+      isEqualExcept(found, 'blob', 'remaining_bytes', 'version'),
   },
   {
     name: 'invalid peer URLs',

@@ -8,18 +8,18 @@ import { authDifferences } from './auth-differences.ts';
 import type { Caller, Operation } from './operations.ts';
 
 /** A response in canonical form. */
-export type PlainAnswer = { message: Record<string, unknown> } | { refusal: { code: number; text: string } & object };
+export type PlainResponse = { message: Record<string, unknown> } | { refusal: { code: number; text: string } & object };
 
 /** Two differing responses to one operation. `request` is the request sent to Roster. */
-export interface AnswerCase {
+export interface ResponseMismatch {
   op: Operation['op'];
   request: Record<string, unknown>;
   /** The caller; `undefined` for the administrator. */
   by: Caller | undefined;
   /** Whether auth is enabled. */
   auth: boolean;
-  etcd: PlainAnswer;
-  roster: PlainAnswer;
+  etcd: PlainResponse;
+  roster: PlainResponse;
 }
 
 export interface PlainEvent {
@@ -28,7 +28,7 @@ export interface PlainEvent {
 }
 
 /** Differing event sequences from the two servers for one watch. */
-export interface WatchCase {
+export interface WatchMismatch {
   /** The compact revision when the watch was created. */
   compacted: number;
   /** The first revision that the watch covers. */
@@ -56,9 +56,9 @@ export interface Difference {
    */
   redo?: 'etcd' | 'roster' | 'denied';
   /** Whether this entry fully explains the difference between two responses. */
-  answer?(found: AnswerCase): boolean;
+  answer?(found: ResponseMismatch): boolean;
   /** Whether this entry fully explains the difference between two event sequences. */
-  watch?(found: WatchCase): boolean;
+  watch?(found: WatchMismatch): boolean;
   /** Whether etcd 3.4 responds to a progress request that 3.7 ignores. */
   progress?(found: ProgressCase): boolean;
 }
@@ -67,14 +67,14 @@ const INVALID_SORT = 'etcdserver: invalid sort option';
 const FAILED_PRECONDITION = 9;
 
 /** Put and range errors that are only detected when the transaction is applied. */
-const PUT_REFUSALS = ['etcdserver: key not found', 'etcdserver: requested lease not found'];
-const RANGE_REFUSALS = [
+const PUT_ERRORS = ['etcdserver: key not found', 'etcdserver: requested lease not found'];
+const RANGE_ERRORS = [
   'etcdserver: mvcc: required revision is a future revision',
   'etcdserver: mvcc: required revision has been compacted',
 ];
 
 /** Errors that 3.7 returns only for requests that are otherwise valid. */
-const AUTH_REFUSALS = [
+const AUTH_ERRORS = [
   'etcdserver: permission denied',
   'etcdserver: user name is empty',
   'etcdserver: invalid auth token',
@@ -90,7 +90,7 @@ export const differences: readonly Difference[] = [
     answer: ({ op, request, etcd, roster }) =>
       op === 'range' &&
       ![0, 1, 2].includes(request.sort_order as number) &&
-      ('message' in etcd || [...RANGE_REFUSALS, ...AUTH_REFUSALS].includes(etcd.refusal.text)) &&
+      ('message' in etcd || [...RANGE_ERRORS, ...AUTH_ERRORS].includes(etcd.refusal.text)) &&
       'refusal' in roster &&
       roster.refusal.text === INVALID_SORT,
   },
@@ -112,8 +112,8 @@ export const differences: readonly Difference[] = [
       op === 'txn' &&
       'refusal' in etcd &&
       'refusal' in roster &&
-      PUT_REFUSALS.includes(etcd.refusal.text) &&
-      RANGE_REFUSALS.includes(roster.refusal.text),
+      PUT_ERRORS.includes(etcd.refusal.text) &&
+      RANGE_ERRORS.includes(roster.refusal.text),
   },
   {
     name: 'watch from a negative revision',
@@ -159,13 +159,13 @@ export const differences: readonly Difference[] = [
     watch({ compacted, start, etcd, roster }) {
       if (start > compacted) return false;
       // Later events in the same revision survive, because a transaction may delete everything and then put a key.
-      const isGone = ({ kv }: PlainEvent, at: number) =>
+      const isDropped = ({ kv }: PlainEvent, at: number) =>
         kv.mod_revision === compacted &&
         roster.some(
           (other, index) =>
             index >= at && other.type === 1 && other.kv.key === kv.key && other.kv.mod_revision === compacted,
         );
-      const expected = roster.filter((event, at) => !isGone(event, at));
+      const expected = roster.filter((event, at) => !isDropped(event, at));
       return isDeepStrictEqual(etcd, expected);
     },
   },

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { findPeer, requirePeers } from '../../support/peers.ts';
-import { byTier, setting } from '../../support/tier.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { authSequence, unaryAuthSequence } from './auth-generators.ts';
 import { differences } from './differences.ts';
 import { Differential } from './differential.ts';
@@ -13,8 +13,8 @@ import type { Transport } from './side.ts';
  * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` sets the approximate number of operations,
  * and `ROSTER_DIFF_SEED` makes the sequences reproducible.
  */
-const OPERATIONS = setting('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
-const SEED = setting('ROSTER_DIFF_SEED', 20_261_122);
+const OPERATIONS = readEnvInteger('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
+const SEED = readEnvInteger('ROSTER_DIFF_SEED', 20_261_122);
 // Set `ROSTER_DIFF_SHRINK=0` to report the first failing sequence without shrinking it. Each shrink attempt starts new
 // servers.
 /** Number of JSON over HTTP/1.1 operations, as a fraction of the gRPC operations. */
@@ -25,14 +25,14 @@ const SEQUENCE_MAX = 100;
 /** The mean length of the sequences that fast-check generates, including the operations that set up auth. */
 const SHORT = { mean: 36, examples: [] };
 const LONG = { mean: 70, examples: [] };
-const sequenceOf = (operations: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> =>
+const buildSequence = (operations: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> =>
   fc.array(operations, { minLength: 1, maxLength: SEQUENCE_MAX, size: 'max' });
 /** Servers are replaced after this many operations to reset compaction and history. */
-const OPERATIONS_PER_SERVERS = 5_000;
+const OPERATIONS_PER_SERVER_PAIR = 5_000;
 /** After this time, no new sequences start and shrinking stops, so a slow machine runs fewer comparisons. */
 const TIME_LIMIT_MS = 60_000 + OPERATIONS * 60;
 
-const NO_REQUESTS = [
+const INVALID_JSON_BODIES = [
   '{"key": 5}',
   '{"key": ["YQ=="]}',
   '{"key": "YQ=="',
@@ -52,14 +52,14 @@ const NO_REQUESTS = [
 ];
 
 /** Reuses a pair of servers as long as they agree. After a mismatch, their stores have diverged. */
-class Servers {
+class SequenceRunner {
   operations = 0;
   readonly explained = new Map<string, number>();
-  readonly ran = new Map<string, number>();
+  readonly operationCounts = new Map<string, number>();
   readonly #etcd: string;
   readonly #transport: Transport;
   #pair: Differential | undefined;
-  #used = 0;
+  #operationsOnPair = 0;
   /** The sequence in progress. fast-check does not wait for it when the time limit expires. */
   #running: Promise<void> = Promise.resolve();
 
@@ -69,7 +69,7 @@ class Servers {
   }
 
   /** Counts how often the named table entry has explained a difference. */
-  timesOf(name: string): number {
+  countExplained(name: string): number {
     return (this.explained.get(name) ?? 0) + (this.#pair?.explained.get(name) ?? 0);
   }
 
@@ -85,9 +85,9 @@ class Servers {
   }
 
   async #run(sequence: readonly Operation[]): Promise<void> {
-    if (this.#used > OPERATIONS_PER_SERVERS) await this.#stop();
+    if (this.#operationsOnPair > OPERATIONS_PER_SERVER_PAIR) await this.#stop();
     this.#pair ??= await Differential.start(this.#etcd, this.#transport);
-    this.#used += sequence.length;
+    this.#operationsOnPair += sequence.length;
     this.operations += sequence.length;
     try {
       await this.#pair.run(sequence);
@@ -100,20 +100,20 @@ class Servers {
   async #stop(): Promise<void> {
     const pair = this.#pair;
     this.#pair = undefined;
-    this.#used = 0;
+    this.#operationsOnPair = 0;
     if (pair === undefined) return;
-    add(this.explained, pair.explained);
-    add(this.ran, pair.ran);
+    addCounts(this.explained, pair.explained);
+    addCounts(this.operationCounts, pair.operationCounts);
     await pair.close();
   }
 }
 
-function add(to: Map<string, number>, more: ReadonlyMap<string, number>): void {
-  for (const [name, times] of more) to.set(name, (to.get(name) ?? 0) + times);
+function addCounts(to: Map<string, number>, from: ReadonlyMap<string, number>): void {
+  for (const [name, times] of from) to.set(name, (to.get(name) ?? 0) + times);
 }
 
-const counts = (of: ReadonlyMap<string, number>): string =>
-  [...of]
+const formatCounts = (counts: ReadonlyMap<string, number>): string =>
+  [...counts]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, times]) => `\n  ${times} x ${name}`)
     .join('');
@@ -124,7 +124,7 @@ async function compare(
   sequences: fc.Arbitrary<Operation[]>,
   { total, mean, examples }: { total: number; mean: number; examples: readonly Operation[] },
 ): Promise<void> {
-  const servers = new Servers(etcd, transport);
+  const servers = new SequenceRunner(etcd, transport);
   try {
     await fc.assert(
       fc.asyncProperty(sequences, (sequence) => servers.run(sequence)),
@@ -139,7 +139,7 @@ async function compare(
   } finally {
     await servers.close();
     console.log(
-      `${servers.operations} operations over ${transport} have been compared${counts(servers.ran)}\nexplained differences:${counts(servers.explained)}`,
+      `${servers.operations} operations over ${transport} have been compared${formatCounts(servers.operationCounts)}\nexplained differences:${formatCounts(servers.explained)}`,
     );
   }
   expect(servers.operations).toBeGreaterThan(0);
@@ -150,12 +150,12 @@ describe('Roster responds like etcd', () => {
 
   it('over gRPC', { timeout }, async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    await compare(etcd, 'grpc', sequenceOf(operation), { ...SHORT, total: OPERATIONS, examples: largeResponses });
+    await compare(etcd, 'grpc', buildSequence(operation), { ...SHORT, total: OPERATIONS, examples: largeResponses });
   });
 
   it('as JSON over HTTP/1.1', { timeout }, async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    await compare(etcd, 'json', sequenceOf(unaryOperation), { ...SHORT, total: OPERATIONS * JSON_SHARE });
+    await compare(etcd, 'json', buildSequence(unaryOperation), { ...SHORT, total: OPERATIONS * JSON_SHARE });
   });
 
   it('over gRPC with authentication', { timeout }, async (context) => {
@@ -184,12 +184,12 @@ describe('Roster responds like etcd', () => {
     const { etcd } = requirePeers(context, 'etcd');
     const pair = await Differential.start(etcd, 'json');
     try {
-      for (const body of NO_REQUESTS) {
+      for (const body of INVALID_JSON_BODIES) {
         const [expected, actual] = await Promise.all(
           [pair.etcd, pair.roster].map(async (side) => {
-            const answer = await side.post('/v3/kv/range', body);
+            const response = await side.post('/v3/kv/range', body);
             // Each parser words its errors differently, so only the codes are compared.
-            return { body, status: answer.status, code: (JSON.parse(answer.body) as { code: number }).code };
+            return { body, status: response.status, code: (JSON.parse(response.body) as { code: number }).code };
           }),
         );
         expect(actual).toEqual(expected);
@@ -204,7 +204,7 @@ describe('Roster responds like etcd', () => {
 describe('differences from etcd 3.4', () => {
   const etcd = findPeer('etcd') ?? '';
   // All tests share the servers because every sequence cleans up after itself.
-  const servers = { grpc: new Servers(etcd, 'grpc'), json: new Servers(etcd, 'json') };
+  const servers = { grpc: new SequenceRunner(etcd, 'grpc'), json: new SequenceRunner(etcd, 'json') };
   afterAll(async () => {
     await servers.grpc.close();
     await servers.json.close();
@@ -212,8 +212,8 @@ describe('differences from etcd 3.4', () => {
 
   it.skipIf(etcd === '').each(differences)('$name', async ({ name, shows, transport }) => {
     const pair = servers[transport ?? 'grpc'];
-    const before = pair.timesOf(name);
+    const before = pair.countExplained(name);
     await pair.run(shows);
-    expect(pair.timesOf(name)).toBeGreaterThan(before);
+    expect(pair.countExplained(name)).toBeGreaterThan(before);
   });
 });

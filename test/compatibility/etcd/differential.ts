@@ -7,12 +7,12 @@ import { isDeepStrictEqual } from 'node:util';
 import type * as m from '../../../core/wire/messages.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { startRoster } from '../../support/roster.ts';
-import { methodOf } from './auth-methods.ts';
+import { lookupMethod } from './auth-methods.ts';
 import { AuthSession } from './auth-session.ts';
-import { plain } from './canonical.ts';
+import { toPlainData } from './canonical.ts';
 import { Comparison } from './comparison.ts';
 import { type Difference, differences } from './differences.ts';
-import { resolved } from './names.ts';
+import { resolveSymbolic } from './names.ts';
 import {
   type Caller,
   LEASE_IDS,
@@ -22,16 +22,16 @@ import {
   TXN_OPS_MAX,
   type UnaryOperation,
 } from './operations.ts';
-import { ANSWER_LIMIT_MS, type Answer, Side, type Transport, type WatchRecorder } from './side.ts';
+import { RESPONSE_TIMEOUT_MS, type RpcResult, ServerClient, type Transport, type WatchRecorder } from './side.ts';
 import { StreamPair } from './stream-pair.ts';
-import { coursesOf, type Happened, lastDue, watchOf } from './watch-log.ts';
+import { buildTraces, buildWatch, findLastExpectedRevision, type ObservedEvent } from './watch-log.ts';
 
 /** Leases with a shorter TTL could expire during a sequence, so they are revoked immediately. */
 const SHORT_TTL_SECONDS = 600;
 /** How long to wait for each progress response from Roster, and how many requests to send before giving up. */
-const PROGRESS_ASK_MS = 500;
-const PROGRESS_ASKS_MAX = 20;
-const ENDS_WATCHES: ReadonlySet<string> = new Set<UnaryOperation['op']>([
+const PROGRESS_TIMEOUT_MS = 500;
+const PROGRESS_ATTEMPTS_MAX = 20;
+const WATCH_CLOSING_OPS: ReadonlySet<string> = new Set<UnaryOperation['op']>([
   'authEnable',
   'authDisable',
   'userChangePassword',
@@ -41,17 +41,17 @@ const PERMISSION_DENIED = 7;
 const UNKNOWN_WATCH = 12_345n;
 
 export class Differential {
-  readonly etcd: Side;
-  readonly roster: Side;
+  readonly etcd: ServerClient;
+  readonly roster: ServerClient;
   readonly transport: Transport;
   readonly #comparison: Comparison;
   /** How many operations of each kind have run. */
-  readonly ran = new Map<string, number>();
+  readonly operationCounts = new Map<string, number>();
   #revision = 1;
   #compacted = -1;
   #start = 1;
   /** All events since the servers started. */
-  readonly #history: Happened[] = [];
+  readonly #history: ObservedEvent[] = [];
   #streams = new Map<number, StreamPair>();
   #halfClosed: StreamPair[] = [];
   /** Watches all keys. */
@@ -60,15 +60,15 @@ export class Differential {
   #observedFrom = 1;
   readonly #auth: AuthSession;
   /** Whether this sequence has sent a large value. */
-  #large = false;
+  #hasLargeValue = false;
   /** Whether a historical watch may still be catching up. */
-  #lagging = false;
+  #isLagging = false;
 
   static async start(etcdBinary: string, transport: Transport): Promise<Differential> {
     const flags = ['--max-txn-ops', String(TXN_OPS_MAX)];
-    const etcd = new Side('etcd', await startEtcd(etcdBinary, flags));
+    const etcd = new ServerClient('etcd', await startEtcd(etcdBinary, flags));
     try {
-      const differential = new Differential(etcd, new Side('roster', await startRoster(flags)), transport);
+      const differential = new Differential(etcd, new ServerClient('roster', await startRoster(flags)), transport);
       await differential.#observe();
       return differential;
     } catch (error) {
@@ -77,7 +77,7 @@ export class Differential {
     }
   }
 
-  private constructor(etcd: Side, roster: Side, transport: Transport) {
+  private constructor(etcd: ServerClient, roster: ServerClient, transport: Transport) {
     this.etcd = etcd;
     this.roster = roster;
     this.transport = transport;
@@ -97,7 +97,7 @@ export class Differential {
     for (const [index, operation] of operations.entries()) {
       try {
         const kind = operation.by === undefined ? operation.op : `${operation.op} by a user`;
-        this.ran.set(kind, (this.ran.get(kind) ?? 0) + 1);
+        this.operationCounts.set(kind, (this.operationCounts.get(kind) ?? 0) + 1);
         await this.#step(operation);
       } catch (error) {
         throw new Error(`operation ${index} (${operation.op}): ${(error as Error).message}`);
@@ -118,29 +118,29 @@ export class Differential {
     switch (operation.op) {
       case 'watch': {
         const { start_revision: start = 0 } = this.#resolve<m.WatchCreateRequest>(this.etcd, operation.request);
-        if (operation.by !== undefined) return this.#watchBy(operation.by, operation.request);
+        if (operation.by !== undefined) return this.#watchAs(operation.by, operation.request);
         if (start < 0) return this.#watchNegative(operation.request);
-        await this.#watch(this.#stream(operation.stream), operation.request);
+        await this.#watch(this.#getStream(operation.stream), operation.request);
         return;
       }
       case 'cancelWatch': {
-        const stream = this.#stream(operation.stream);
+        const stream = this.#getStream(operation.stream);
         const ids = [...stream.live.keys()];
         return this.#cancel(stream, ids[operation.nth % ids.length] ?? UNKNOWN_WATCH);
       }
       case 'cancelUnknown':
-        return this.#cancel(this.#stream(operation.stream), operation.id);
+        return this.#cancel(this.#getStream(operation.stream), operation.id);
       case 'progress':
-        return this.#progress(this.#stream(operation.stream));
+        return this.#requestProgress(this.#getStream(operation.stream));
       case 'watchNothing': {
-        const stream = this.#stream(operation.stream);
+        const stream = this.#getStream(operation.stream);
         for (const recorder of [stream.etcd, stream.roster]) recorder.send({});
         return;
       }
       case 'leaseExpire':
         return this.#expire(operation.keys);
       case 'halfClose': {
-        const stream = this.#stream(operation.stream);
+        const stream = this.#getStream(operation.stream);
         stream.etcd.halfClose();
         stream.roster.halfClose();
         this.#halfClosed.push(stream);
@@ -148,7 +148,7 @@ export class Differential {
         return;
       }
       case 'closeStream': {
-        const stream = this.#stream(operation.stream);
+        const stream = this.#getStream(operation.stream);
         await this.#settle();
         this.#compareStream(stream);
         stream.close();
@@ -158,13 +158,13 @@ export class Differential {
       case 'leaseKeepAlive': {
         const { by } = operation;
         const [etcd, roster] = await Promise.all(
-          [this.etcd, this.roster].map(async (side): Promise<Answer> => {
+          [this.etcd, this.roster].map(async (side): Promise<RpcResult> => {
             const request = this.#resolve<m.LeaseKeepAliveRequest>(side, operation.request);
             if (by === undefined) return { message: await side.keepAlive(request) };
             return side.keepAliveOnce(request, this.#auth.token(side, by));
           }),
         );
-        this.#same(operation.op, {}, etcd!, roster!, { by });
+        this.#compareResponses(operation.op, {}, etcd!, roster!, { by });
         return;
       }
       default:
@@ -180,7 +180,7 @@ export class Differential {
         return this.#call('leaseLeases', {}, operation);
       case 'compact': {
         // A compaction cancels watches that lag behind it.
-        await this.#passCatchUp();
+        await this.#waitForCatchUp();
         await this.#settle();
         const revision = this.#resolve<m.CompactionRequest>(this.etcd, operation.request).revision ?? 0;
         await this.#call('compact', operation.request, operation, () => {
@@ -198,44 +198,50 @@ export class Differential {
     op: UnaryOperation['op'],
     request: object,
     { by }: { by?: Caller } = {},
-    accepted: (etcd: object, roster: object) => void = () => {},
+    onAccepted: (etcd: object, roster: object) => void = () => {},
   ): Promise<void> {
     const requests = [this.#resolve(this.etcd, request), this.#resolve(this.roster, request)] as const;
-    const send = (side: Side, caller: Caller | undefined) =>
-      side.call(this.transport, methodOf(op), requests[side === this.etcd ? 0 : 1], this.#auth.token(side, caller));
+    const send = (side: ServerClient, caller: Caller | undefined) =>
+      side.call(this.transport, lookupMethod(op), requests[side === this.etcd ? 0 : 1], this.#auth.token(side, caller));
     // Wait for all events before an operation that closes the watches.
-    if (ENDS_WATCHES.has(op)) await this.#settle();
+    if (WATCH_CLOSING_OPS.has(op)) await this.#settle();
     let [etcd, roster] = await Promise.all([send(this.etcd, by), send(this.roster, by)]);
-    if ('message' in etcd && 'message' in roster) accepted(etcd.message, roster.message);
-    const redo = this.#same(op, requests[1], etcd, roster, { by, forEtcd: requests[0] })?.redo;
+    if ('message' in etcd && 'message' in roster) onAccepted(etcd.message, roster.message);
+    const redo = this.#compareResponses(op, requests[1], etcd, roster, { by, forEtcd: requests[0] })?.redo;
     if (redo !== undefined) {
       // One server applied the operation, so the other must apply it too.
       if (redo === 'etcd' || (redo === 'denied' && isDenied(etcd))) etcd = await send(this.etcd, undefined);
       else roster = await send(this.roster, undefined);
-      if ('message' in etcd && 'message' in roster) accepted(etcd.message, roster.message);
-      this.#same(op, requests[1], etcd, roster, { forEtcd: requests[0] });
+      if ('message' in etcd && 'message' in roster) onAccepted(etcd.message, roster.message);
+      this.#compareResponses(op, requests[1], etcd, roster, { forEtcd: requests[0] });
     }
     if (!('message' in etcd && 'message' in roster)) return;
-    if (await this.#auth.accepted(op, request, [etcd.message, roster.message])) await this.#observe();
+    if (await this.#auth.recordAccepted(op, request, [etcd.message, roster.message])) await this.#observe();
   }
 
   async #grant(slot: number, ttlSeconds: bigint, by?: Caller): Promise<void> {
-    const wanted = LEASE_IDS[slot]!;
+    const requestedId = LEASE_IDS[slot]!;
     // Revoke the slot's previous lease now, because its ID is about to be overwritten.
-    if (wanted === 0n && this.etcd.leaseIds.has(slot)) await this.#call('leaseRevoke', { ID: { leaseIn: slot } });
+    if (requestedId === 0n && this.etcd.leaseIds.has(slot)) await this.#call('leaseRevoke', { ID: { leaseIn: slot } });
     let granted = 0;
-    await this.#call('leaseGrant', { ID: wanted, TTL: ttlSeconds }, by === undefined ? {} : { by }, (etcd, roster) => {
-      const [ours, theirs] = [etcd, roster] as [m.LeaseGrantResponse, m.LeaseGrantResponse];
-      granted = ours.TTL;
-      if (wanted === 0n && (ours.ID <= 0n || theirs.ID <= 0n)) throw new Error('a lease id that is not positive');
-      for (const [side, id] of [
-        [this.etcd, ours.ID],
-        [this.roster, theirs.ID],
-      ] as const) {
-        side.leaseIds.set(slot, id);
-        if (wanted === 0n) side.leaseNames.set(id, `lease ${side.leaseNames.size}`);
-      }
-    });
+    await this.#call(
+      'leaseGrant',
+      { ID: requestedId, TTL: ttlSeconds },
+      by === undefined ? {} : { by },
+      (etcd, roster) => {
+        const [etcdLease, rosterLease] = [etcd, roster] as [m.LeaseGrantResponse, m.LeaseGrantResponse];
+        granted = etcdLease.TTL;
+        if (requestedId === 0n && (etcdLease.ID <= 0n || rosterLease.ID <= 0n))
+          throw new Error('a lease id that is not positive');
+        for (const [side, id] of [
+          [this.etcd, etcdLease.ID],
+          [this.roster, rosterLease.ID],
+        ] as const) {
+          side.leaseIds.set(slot, id);
+          if (requestedId === 0n) side.leaseNames.set(id, `lease ${side.leaseNames.size}`);
+        }
+      },
+    );
     if (granted > 0 && granted < SHORT_TTL_SECONDS) await this.#call('leaseRevoke', { ID: { leaseIn: slot } });
   }
 
@@ -245,7 +251,7 @@ export class Differential {
   async #expire(keys: readonly string[]): Promise<void> {
     await this.#call('leaseGrant', { ID: SHORT_LEASE_ID, TTL: 1n });
     for (const key of keys) await this.#call('put', { key, lease: SHORT_LEASE_ID });
-    const deadline = Date.now() + ANSWER_LIMIT_MS;
+    const deadline = Date.now() + RESPONSE_TIMEOUT_MS;
     for (const side of [this.etcd, this.roster]) {
       while (await side.hasLease(SHORT_LEASE_ID, this.#auth.token(side, undefined))) {
         if (Date.now() > deadline) throw new Error(`${side.name} does not revoke an expired lease`);
@@ -260,16 +266,16 @@ export class Differential {
    * Returns the table entry that explains why the responses differ, and throws if they differ without one. Also records
    * the response revision.
    */
-  #same(
+  #compareResponses(
     op: Operation['op'],
     request: object,
-    etcd: Answer,
-    roster: Answer,
+    etcd: RpcResult,
+    roster: RpcResult,
     { by, forEtcd = request }: { by?: Caller | undefined; forEtcd?: object } = {},
   ): Difference | undefined {
     const { header } = ('message' in etcd ? etcd.message : {}) as { header?: m.ResponseHeader };
     this.#revision = Math.max(this.#revision, header?.revision ?? 0);
-    return this.#comparison.same(op, request, etcd, roster, { by, auth: this.#auth.on, forEtcd });
+    return this.#comparison.compareResponses(op, request, etcd, roster, { by, auth: this.#auth.isEnabled, forEtcd });
   }
 
   // Watches.
@@ -278,7 +284,7 @@ export class Differential {
     return new StreamPair(this.etcd, this.roster, (side) => this.#auth.token(side, by));
   }
 
-  #stream(slot: number): StreamPair {
+  #getStream(slot: number): StreamPair {
     let stream = this.#streams.get(slot);
     if (stream === undefined) {
       stream = this.#open();
@@ -299,16 +305,16 @@ export class Differential {
   async #watch(stream: StreamPair, symbolic: Symbolic<m.WatchCreateRequest>, by?: Caller): Promise<boolean> {
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic) as m.WatchCreateRequest;
     const { created: before, ended } = stream.etcd;
-    await stream.both('an answer to a watch request', { create_request: request }, (r) => r.created > before);
-    const [etcd, roster] = [lastCreated(stream.etcd), lastCreated(stream.roster)];
-    const difference = this.#same('watch', request, { message: etcd }, { message: roster }, { by });
+    await stream.sendAndWait('an answer to a watch request', { create_request: request }, (r) => r.created > before);
+    const [etcd, roster] = [findLastCreated(stream.etcd), findLastCreated(stream.roster)];
+    const difference = this.#compareResponses('watch', request, { message: etcd }, { message: roster }, { by });
     if (difference !== undefined || etcd.canceled) return difference === undefined;
-    const watch = { ...watchOf(request, this.#revision, this.#compacted), id: etcd.watch_id };
+    const watch = { ...buildWatch(request, this.#revision, this.#compacted), id: etcd.watch_id };
     stream.all.push(watch);
     stream.live.set(watch.id, watch);
-    if (watch.start <= this.#revision) this.#lagging = true;
+    if (watch.start <= this.#revision) this.#isLagging = true;
     if (!watch.overtaken) return true;
-    await stream.both(`the end of watch ${watch.id}`, undefined, (r) => r.ended > ended);
+    await stream.sendAndWait(`the end of watch ${watch.id}`, undefined, (r) => r.ended > ended);
     return true;
   }
 
@@ -316,7 +322,7 @@ export class Differential {
    * Watches on a dedicated stream until a new event arrives. The stream is then closed because a later role change
    * would cancel the watch on only one server.
    */
-  async #watchBy(by: Caller, symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
+  async #watchAs(by: Caller, symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
     const stream = this.#open(by);
     this.#halfClosed.push(stream);
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic);
@@ -336,8 +342,13 @@ export class Differential {
   async #watchNegative(symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
     const stream = this.#open();
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic) as m.WatchCreateRequest;
-    await stream.both('an answer to a watch request', { create_request: request }, (r) => r.created > 0);
-    this.#same('watch', request, { message: lastCreated(stream.etcd) }, { message: lastCreated(stream.roster) });
+    await stream.sendAndWait('an answer to a watch request', { create_request: request }, (r) => r.created > 0);
+    this.#compareResponses(
+      'watch',
+      request,
+      { message: findLastCreated(stream.etcd) },
+      { message: findLastCreated(stream.roster) },
+    );
     stream.close();
   }
 
@@ -350,11 +361,11 @@ export class Differential {
       stream.roster.send(message);
       return;
     }
-    await stream.both(`the end of watch ${id}`, message, (r) => r.ended > ended);
+    await stream.sendAndWait(`the end of watch ${id}`, message, (r) => r.ended > ended);
   }
 
-  async #progress(stream: StreamPair): Promise<void> {
-    await this.#passCatchUp();
+  async #requestProgress(stream: StreamPair): Promise<void> {
+    await this.#waitForCatchUp();
     await this.#settle();
     const watches = [...stream.live.values()].filter(({ overtaken }) => !overtaken);
     const found = {
@@ -364,38 +375,38 @@ export class Differential {
     const message = { progress_request: {} };
     stream.etcd.send(message);
     const due = stream.etcd.progress + 1;
-    if (!(await stream.etcd.until(() => stream.etcd.progress >= due)))
+    if (!(await stream.etcd.waitUntil(() => stream.etcd.progress >= due)))
       throw new Error('etcd does not answer a progress request');
     const difference = differences.find((entry) => entry.progress?.(found));
     if (difference !== undefined) {
       stream.roster.send(message);
-      this.#comparison.explain(difference.name);
+      this.#comparison.recordExplained(difference.name);
       return;
     }
     const before = stream.roster.progress;
-    for (let asks = 0; stream.roster.progress === before; asks++) {
-      if (asks === PROGRESS_ASKS_MAX) throw new Error('roster does not answer progress requests');
+    for (let attempts = 0; stream.roster.progress === before; attempts++) {
+      if (attempts === PROGRESS_ATTEMPTS_MAX) throw new Error('roster does not answer progress requests');
       stream.roster.send(message);
-      await stream.roster.until(() => stream.roster.progress > before, PROGRESS_ASK_MS);
+      await stream.roster.waitUntil(() => stream.roster.progress > before, PROGRESS_TIMEOUT_MS);
     }
     stream.progress++;
     const [etcd, roster] = [stream.etcd.responses.at(-1)!, stream.roster.responses.at(-1)!];
-    this.#same('progress', {}, { message: etcd }, { message: roster });
+    this.#compareResponses('progress', {}, { message: etcd }, { message: roster });
   }
 
   /**
    * Waits until every watch has received all events so that both servers are in the same state for the next operation.
    */
   async #settle(): Promise<void> {
-    await this.#observer.both(`the events up to revision ${this.#revision}`, undefined, (recorder) => {
+    await this.#observer.sendAndWait(`the events up to revision ${this.#revision}`, undefined, (recorder) => {
       return (recorder.lastEvent.get(0n) ?? this.#observedFrom) >= this.#revision;
     });
     this.#compareObserver();
     for (const stream of [...this.#streams.values(), ...this.#halfClosed]) {
       for (const watch of stream.live.values()) {
         const what = `the events for watch ${watch.id}`;
-        await stream.both(what, undefined, (recorder) => {
-          const due = lastDue(watch, this.#history, recorder.side === 'roster');
+        await stream.sendAndWait(what, undefined, (recorder) => {
+          const due = findLastExpectedRevision(watch, this.#history, recorder.side === 'roster');
           return (recorder.lastEvent.get(watch.id) ?? 0) >= due;
         });
       }
@@ -406,18 +417,18 @@ export class Differential {
    * Waits until historical watches have caught up. etcd syncs them in rounds, so a new one is synced with or after all
    * earlier ones.
    */
-  async #passCatchUp(): Promise<void> {
-    if (!this.#lagging) return;
+  async #waitForCatchUp(): Promise<void> {
+    if (!this.#isLagging) return;
     await this.#call('put', { key: 'round' });
     const start_revision = this.#revision;
     const stream = this.#open();
-    await stream.both(
+    await stream.sendAndWait(
       'an event that has just happened',
       { create_request: { key: '\0', range_end: '\0', start_revision } as m.WatchCreateRequest },
       (recorder) => recorder.lastEvent.get(0n) === start_revision,
     );
     stream.close();
-    this.#lagging = false;
+    this.#isLagging = false;
   }
 
   /**
@@ -427,10 +438,10 @@ export class Differential {
   #compareObserver(): void {
     const [etcd, roster] = [this.#observer.etcd.responses.splice(0), this.#observer.roster.responses.splice(0)];
     const parts = (responses: m.WatchResponse[]) =>
-      this.#large ? responses.flatMap(({ events }) => events) : responses;
+      this.#hasLargeValue ? responses.flatMap(({ events }) => events) : responses;
     const [theirs, ours] = [parts(etcd), parts(roster)];
     for (let i = 0; i < Math.max(theirs.length, ours.length); i++) {
-      const [expected, actual] = [plain(this.etcd, theirs[i]), plain(this.roster, ours[i])];
+      const [expected, actual] = [toPlainData(this.etcd, theirs[i]), toPlainData(this.roster, ours[i])];
       if (!isDeepStrictEqual(expected, actual)) {
         throw new Error(
           `a watch of everything\n  etcd:   ${JSON.stringify(expected)}\n  roster: ${JSON.stringify(actual)}`,
@@ -448,13 +459,13 @@ export class Differential {
     }
     if (stream.progress === 0 && stream.roster.progress > 0)
       throw new Error('roster reported progress before all watches were synced');
-    const [etcd, roster] = [coursesOf(stream.etcd), coursesOf(stream.roster)];
+    const [etcd, roster] = [buildTraces(stream.etcd), buildTraces(stream.roster)];
     if (etcd.length !== roster.length) throw new Error(`etcd created ${etcd.length} watches, roster ${roster.length}`);
     const watches = stream.all[Symbol.iterator]();
     for (const [index, theirs] of etcd.entries()) {
       const ours = roster[index]!;
-      this.#same('watch', {}, { message: theirs.answers }, { message: ours.answers });
-      if (theirs.id !== NO_WATCH) this.#comparison.sameEvents(watches.next().value!, theirs.events, ours.events);
+      this.#compareResponses('watch', {}, { message: theirs.answers }, { message: ours.answers });
+      if (theirs.id !== NO_WATCH) this.#comparison.compareEvents(watches.next().value!, theirs.events, ours.events);
     }
   }
 
@@ -476,22 +487,22 @@ export class Differential {
     }
     this.#streams.clear();
     this.#halfClosed = [];
-    this.#large = false;
+    this.#hasLargeValue = false;
   }
 
   async #removeUsers(): Promise<void> {
-    if (this.#auth.on) await this.#call('authDisable', {});
-    if (!this.#auth.touched) return;
+    if (this.#auth.isEnabled) await this.#call('authDisable', {});
+    if (!this.#auth.isDirty) return;
     let [users, roles]: [string[], string[]] = [[], []];
-    await this.#call('userList', {}, {}, (answer) => {
-      users = (answer as m.AuthUserListResponse).users;
+    await this.#call('userList', {}, {}, (response) => {
+      users = (response as m.AuthUserListResponse).users;
     });
-    await this.#call('roleList', {}, {}, (answer) => {
-      roles = (answer as m.AuthRoleListResponse).roles;
+    await this.#call('roleList', {}, {}, (response) => {
+      roles = (response as m.AuthRoleListResponse).roles;
     });
     for (const name of users) await this.#call('userDelete', { name });
     for (const role of roles) await this.#call('roleDelete', { role });
-    this.#auth.forget();
+    this.#auth.reset();
   }
 
   /** Compares all of the sequence's events as streamed by the JSON gateway. */
@@ -503,37 +514,37 @@ export class Differential {
       this.etcd.jsonWatch(request, this.#revision),
       this.roster.jsonWatch(request, this.#revision),
     ]);
-    this.#same('watch', request, { message: etcd[0]! }, { message: roster[0]! });
+    this.#compareResponses('watch', request, { message: etcd[0]! }, { message: roster[0]! });
     const [theirs, ours] = [etcd, roster].map((lines) => lines.flatMap(({ events }) => events)) as [
       m.Event[],
       m.Event[],
     ];
-    this.#comparison.sameEvents({ ...watchOf(request, this.#revision, this.#compacted), id: 0n }, theirs, ours);
+    this.#comparison.compareEvents({ ...buildWatch(request, this.#revision, this.#compacted), id: 0n }, theirs, ours);
   }
 
   // Symbolic values.
 
-  #resolve<T extends object>(side: Side, symbolic: Symbolic<T>): Partial<T> {
-    return resolved(symbolic, {
+  #resolve<T extends object>(side: ServerClient, symbolic: Symbolic<T>): Partial<T> {
+    return resolveSymbolic(symbolic, {
       leaseIds: side.leaseIds,
-      revision: (name) => this.#base(name),
+      revision: (name) => this.#resolveBaseRevision(name),
       onFill: () => {
-        this.#large = true;
+        this.#hasLargeValue = true;
       },
     });
   }
 
-  #base(name: string): number {
+  #resolveBaseRevision(name: string): number {
     if (name === 'zero') return 0;
     if (name === 'start') return this.#start;
     return name === 'compacted' ? this.#compacted : this.#revision;
   }
 }
 
-function isDenied(answer: Answer): boolean {
-  return 'refusal' in answer && answer.refusal.code === PERMISSION_DENIED;
+function isDenied(response: RpcResult): boolean {
+  return 'refusal' in response && response.refusal.code === PERMISSION_DENIED;
 }
 
-function lastCreated(recorder: WatchRecorder): m.WatchResponse {
+function findLastCreated(recorder: WatchRecorder): m.WatchResponse {
   return recorder.responses.findLast(({ created }) => created)!;
 }

@@ -21,12 +21,12 @@ const TOO_LARGE = [1_572_864, 2_200_000];
 /** Three values of this size force a watch response to be split. */
 const LARGE = 900_000;
 
-const often = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
+const mostly = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
   fc.oneof({ weight, arbitrary: common }, { weight: 1, arbitrary: rare });
 /** Mostly false. */
-const flag = (weight = 4): fc.Arbitrary<boolean> => often(weight, fc.constant(false), fc.constant(true));
+const flag = (weight = 4): fc.Arbitrary<boolean> => mostly(weight, fc.constant(false), fc.constant(true));
 
-const key = often(40, fc.constantFrom(...KEYS), fc.constant(''));
+const key = mostly(40, fc.constantFrom(...KEYS), fc.constant(''));
 const rangeEnd = fc.oneof(
   { weight: 4, arbitrary: fc.constant('') },
   { weight: 3, arbitrary: fc.constant('\0') },
@@ -39,7 +39,7 @@ const value = fc.oneof(
 );
 const smallValue = fc.constantFrom(...VALUES);
 
-const revision: fc.Arbitrary<RevisionRef> = often(
+const revision: fc.Arbitrary<RevisionRef> = mostly(
   30,
   fc.record({
     revisionOf: fc.constantFrom('zero', 'start', 'compacted', 'current', 'current'),
@@ -50,11 +50,11 @@ const revision: fc.Arbitrary<RevisionRef> = often(
     plus: fc.constantFrom(Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER),
   }),
 );
-const someRevision = often(2, fc.constant(0 as number | RevisionRef), revision);
+const someRevision = mostly(2, fc.constant(0 as number | RevisionRef), revision);
 const leaseRef: fc.Arbitrary<LeaseRef> = fc.record({ leaseIn: fc.nat({ max: LEASE_IDS.length - 1 }) });
-const someLease = often(2, fc.constant(0n as bigint | LeaseRef), leaseRef);
+const someLease = mostly(2, fc.constant(0n as bigint | LeaseRef), leaseRef);
 /** Only leases with a fixed ID, because server-assigned IDs compare differently on each server. */
-const comparableLease = often(
+const comparableLease = mostly(
   2,
   fc.constant(0n as bigint | LeaseRef),
   fc.record({ leaseIn: fc.constantFrom(...LEASE_IDS.flatMap((id, slot) => (id === 0n ? [] : [slot]))) }),
@@ -63,24 +63,24 @@ const comparableLease = often(
 const range: fc.Arbitrary<Symbolic<m.RangeRequest>> = fc.record({
   key,
   range_end: rangeEnd,
-  limit: often(1, fc.constant(0), fc.constantFrom(-1, 1, 2, 3, 100)),
-  revision: often(3, fc.constant(0 as number | RevisionRef), revision),
+  limit: mostly(1, fc.constant(0), fc.constantFrom(-1, 1, 2, 3, 100)),
+  revision: mostly(3, fc.constant(0 as number | RevisionRef), revision),
   sort_order: fc.constantFrom(0, 0, 1, 2),
   sort_target: fc.constantFrom(0, 0, 1, 2, 3, 4),
   serializable: flag(),
   keys_only: flag(),
   count_only: flag(8),
-  min_mod_revision: often(8, fc.constant(0 as number | RevisionRef), revision),
-  max_mod_revision: often(8, fc.constant(0 as number | RevisionRef), revision),
-  min_create_revision: often(8, fc.constant(0 as number | RevisionRef), revision),
-  max_create_revision: often(8, fc.constant(0 as number | RevisionRef), revision),
+  min_mod_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
+  max_mod_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
+  min_create_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
+  max_create_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
 });
 
 /**
  * A range with an invalid sort order. Not used in transactions, where the servers would apply different writes (see
  * differences.ts).
  */
-const unsortable: fc.Arbitrary<Symbolic<m.RangeRequest>> = fc
+const invalidSortRange: fc.Arbitrary<Symbolic<m.RangeRequest>> = fc
   .record({ range, order: fc.constantFrom(-1, 3) })
   .map(({ range: request, order }) => ({ ...request, sort_order: order, sort_target: 0 }));
 
@@ -102,10 +102,10 @@ const deleteRange: fc.Arbitrary<Symbolic<m.DeleteRangeRequest>> = fc.record({
 
 const compare: fc.Arbitrary<Symbolic<m.Compare>> = fc
   .record({
-    result: often(60, fc.constantFrom(0, 1, 2, 3), fc.constantFrom(-1, 4)),
-    target: often(60, fc.constantFrom(0, 1, 2, 3, 4), fc.constant(5)),
+    result: mostly(60, fc.constantFrom(0, 1, 2, 3), fc.constantFrom(-1, 4)),
+    target: mostly(60, fc.constantFrom(0, 1, 2, 3, 4), fc.constant(5)),
     key,
-    range_end: often(2, fc.constant(''), rangeEnd),
+    range_end: mostly(2, fc.constant(''), rangeEnd),
     right: fc.oneof(
       fc.record({ version: fc.integer({ min: -1, max: 4 }) }),
       fc.record({ create_revision: someRevision }),
@@ -118,9 +118,13 @@ const compare: fc.Arbitrary<Symbolic<m.Compare>> = fc
   })
   .map(({ right, matching, target, ...rest }) => {
     const [name] = Object.keys(right);
-    const meant = ['version', 'create_revision', 'mod_revision', 'value', 'lease'].indexOf(name ?? '');
+    const matchingTarget = ['version', 'create_revision', 'mod_revision', 'value', 'lease'].indexOf(name ?? '');
     // A value for a different target is valid and treated as zero. Usually the target and value match.
-    return { ...rest, target: matching || meant < 0 ? target : meant, ...right } as Symbolic<m.Compare>;
+    return {
+      ...rest,
+      target: matching || matchingTarget < 0 ? target : matchingTarget,
+      ...right,
+    } as Symbolic<m.Compare>;
   });
 
 const OP_NESTING_MAX = 2;
@@ -154,16 +158,16 @@ const longTxn: fc.Arbitrary<Symbolic<m.TxnRequest>> = fc
  * etcd panics when an operation fails in the middle of a transaction that writes. A put with `ignore_value` or
  * `ignore_lease` fails after an open-ended delete, so such transactions are sent without these flags.
  */
-function survivable(txn: Symbolic<m.TxnRequest>): Symbolic<m.TxnRequest> {
+function avoidEtcdPanic(txn: Symbolic<m.TxnRequest>): Symbolic<m.TxnRequest> {
   return hasOpenDelete(txn) ? withoutIgnore(txn) : txn;
 }
 
-function opsOf(txn: Symbolic<m.TxnRequest>): Symbolic<m.RequestOp>[] {
+function listOps(txn: Symbolic<m.TxnRequest>): Symbolic<m.RequestOp>[] {
   return [...(txn.success ?? []), ...(txn.failure ?? [])];
 }
 
 function hasOpenDelete(txn: Symbolic<m.TxnRequest>): boolean {
-  return opsOf(txn).some(
+  return listOps(txn).some(
     ({ request_delete_range: remove, request_txn: inner }) =>
       remove?.range_end === '\0' || (inner !== undefined && hasOpenDelete(inner)),
   );
@@ -193,18 +197,21 @@ const ttlSeconds = fc.oneof(
 );
 
 const LEASE_SLOT = fc.nat({ max: LEASE_IDS.length - 1 });
-const leaseId = often(12, leaseRef as fc.Arbitrary<bigint | LeaseRef>, fc.constant(0n));
+const leaseId = mostly(12, leaseRef as fc.Arbitrary<bigint | LeaseRef>, fc.constant(0n));
 
 /** All unary operations. */
 export const unaryOperation: fc.Arbitrary<UnaryOperation> = fc.oneof(
-  { weight: 18, arbitrary: fc.record({ op: fc.constant('range' as const), request: often(80, range, unsortable) }) },
+  {
+    weight: 18,
+    arbitrary: fc.record({ op: fc.constant('range' as const), request: mostly(80, range, invalidSortRange) }),
+  },
   { weight: 20, arbitrary: fc.record({ op: fc.constant('put' as const), request: put(value) }) },
   { weight: 7, arbitrary: fc.record({ op: fc.constant('deleteRange' as const), request: deleteRange }) },
   {
     weight: 20,
     arbitrary: fc.record({
       op: fc.constant('txn' as const),
-      request: often(15, txnTree(OP_NESTING_MAX), longTxn).map(survivable),
+      request: mostly(15, txnTree(OP_NESTING_MAX), longTxn).map(avoidEtcdPanic),
     }),
   },
   {
@@ -232,13 +239,13 @@ export const unaryOperation: fc.Arbitrary<UnaryOperation> = fc.oneof(
 const stream = fc.nat({ max: WATCH_STREAMS - 1 });
 
 export const watchRequest: fc.Arbitrary<Symbolic<m.WatchCreateRequest>> = fc.record({
-  key: often(8, fc.constantFrom(...KEYS), fc.constant('')),
+  key: mostly(8, fc.constantFrom(...KEYS), fc.constant('')),
   range_end: rangeEnd,
   start_revision: someRevision,
   progress_notify: flag(),
-  filters: fc.array(often(10, fc.constantFrom(0, 1), fc.constant(7)), { maxLength: 2 }),
+  filters: fc.array(mostly(10, fc.constantFrom(0, 1), fc.constant(7)), { maxLength: 2 }),
   prev_kv: fc.boolean(),
-  watch_id: often(3, fc.constant(0n), fc.constantFrom(1n, 5n, 6n, -3n)),
+  watch_id: mostly(3, fc.constant(0n), fc.constantFrom(1n, 5n, 6n, -3n)),
   fragment: fc.boolean(),
 });
 

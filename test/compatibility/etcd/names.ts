@@ -1,7 +1,7 @@
 /** Replaces an operation's symbolic values with the concrete values for its server at send time. */
 import { NO_LEASE, type Symbolic } from './operations.ts';
 
-export interface Meanings {
+export interface ResolveContext {
   readonly leaseIds: ReadonlyMap<number, bigint>;
   /** Returns the base revision that an offset is added to. */
   revision(name: string): number;
@@ -10,9 +10,9 @@ export interface Meanings {
 }
 
 /** Returns the request with all symbolic values resolved. */
-export function resolved<T extends object>(
+export function resolveSymbolic<T extends object>(
   symbolic: Symbolic<T>,
-  { leaseIds, revision, onFill }: Meanings,
+  { leaseIds, revision, onFill }: ResolveContext,
 ): Partial<T> {
   const walk = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;

@@ -3,22 +3,22 @@
  * across protocols and servers.
  */
 import * as grpc from '@grpc/grpc-js';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import { toJson } from '../../../core/wire/json.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 
 export type Protocol = 'gRPC' | 'JSON';
 export type Json = Record<string, unknown>;
 /** Response messages, an error, or messages followed by an error. */
-export interface Seen {
+export interface CallResult {
   messages: Json[];
   refusal?: { code: number; text: string; httpStatus?: number };
 }
 
-const ANSWER_LIMIT_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 /** Whether the JSON gateway has a path for the RPC. */
-export function hasJson(method: Method): boolean {
+export function hasJsonPath(method: Method): boolean {
   return method.http.length > 0;
 }
 
@@ -40,17 +40,17 @@ export class RpcClient {
   }
 
   /** Sends `requests` (more than one only for streaming RPCs) and waits for `count` messages or an error. */
-  call(protocol: Protocol, method: Method, requests: readonly object[], count: number): Promise<Seen> {
-    const full = requests.map((request) => ({ ...defaults(method.request), ...request }));
-    return protocol === 'gRPC' ? this.#grpc(method, full, count) : this.#json(method, full, count);
+  call(protocol: Protocol, method: Method, requests: readonly object[], count: number): Promise<CallResult> {
+    const full = requests.map((request) => ({ ...createDefaultMessage(method.request), ...request }));
+    return protocol === 'gRPC' ? this.#callGrpc(method, full, count) : this.#callJson(method, full, count);
   }
 
-  #grpc(method: Method, requests: readonly object[], count: number): Promise<Seen> {
-    const same = (bytes: Buffer) => bytes;
+  #callGrpc(method: Method, requests: readonly object[], count: number): Promise<CallResult> {
+    const identity = (bytes: Buffer) => bytes;
     const metadata = new grpc.Metadata();
     if (this.token !== '') metadata.set('token', this.token);
-    const options = { deadline: Date.now() + ANSWER_LIMIT_MS };
-    const call = this.#client.makeBidiStreamRequest(method.path, same, same, metadata, options);
+    const options = { deadline: Date.now() + RESPONSE_TIMEOUT_MS };
+    const call = this.#client.makeBidiStreamRequest(method.path, identity, identity, metadata, options);
     const messages: Json[] = [];
     return new Promise((resolve) => {
       call.on('data', (bytes: Buffer) => {
@@ -68,18 +68,18 @@ export class RpcClient {
     });
   }
 
-  async #json(method: Method, requests: readonly object[], count: number): Promise<Seen> {
-    const leave = new AbortController();
-    const timer = setTimeout(() => leave.abort(), ANSWER_LIMIT_MS);
+  async #callJson(method: Method, requests: readonly object[], count: number): Promise<CallResult> {
+    const controller = new AbortController();
+    const timer = setTimeout(() => controller.abort(), RESPONSE_TIMEOUT_MS);
     const response = await fetch(`http://${this.#endpoint}${method.http[0]}`, {
       method: 'POST',
       body: requests.map((request) => toJson(method.request, request)).join('\n'),
       headers: this.token === '' ? {} : { Authorization: this.token },
-      signal: leave.signal,
+      signal: controller.signal,
     });
     const messages: Json[] = [];
-    const refused = (answer: Json): Seen => {
-      const body = (answer.error instanceof Object ? answer.error : answer) as Json;
+    const toErrorResult = (payload: Json): CallResult => {
+      const body = (payload.error instanceof Object ? payload.error : payload) as Json;
       const code = (body.code ?? body.grpc_code) as number;
       return { messages, refusal: { code, text: body.message as string, httpStatus: response.status } };
     };
@@ -90,8 +90,8 @@ export class RpcClient {
         if (!text.startsWith('{')) {
           return { messages, refusal: { code: -1, text: text.trim(), httpStatus: response.status } };
         }
-        const answer = JSON.parse(text) as Json;
-        return response.ok ? { messages: [answer] } : refused(answer);
+        const payload = JSON.parse(text) as Json;
+        return response.ok ? { messages: [payload] } : toErrorResult(payload);
       }
       let rest = '';
       for await (const chunk of response.body!) {
@@ -99,14 +99,14 @@ export class RpcClient {
         rest = lines.pop()!;
         for (const line of lines) {
           const { result, error } = JSON.parse(line) as { result?: Json; error?: Json };
-          if (error !== undefined) return refused({ error });
+          if (error !== undefined) return toErrorResult({ error });
           if (messages.push(result!) === count) return { messages };
         }
       }
-      return rest === '' ? { messages } : refused(JSON.parse(rest) as Json);
+      return rest === '' ? { messages } : toErrorResult(JSON.parse(rest) as Json);
     } finally {
       clearTimeout(timer);
-      leave.abort();
+      controller.abort();
     }
   }
 }

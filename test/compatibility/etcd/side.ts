@@ -1,8 +1,8 @@
 /** A client for one of the two servers under comparison. Sends raw gRPC or JSON calls and records stream responses. */
 import * as grpc from '@grpc/grpc-js';
-import type { Callable } from '../../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../../core/wire/json.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../core/wire/messages.ts';
@@ -10,16 +10,16 @@ import type { MessageType } from '../../../core/wire/schema.ts';
 import { JSON_PATHS } from './auth-methods.ts';
 
 /** Long enough for a busy machine. After this, the server is considered unresponsive. */
-export const ANSWER_LIMIT_MS = 20_000;
+export const RESPONSE_TIMEOUT_MS = 20_000;
 
-export interface Refusal {
+export interface RpcError {
   code: number;
   text: string;
   /** Only set by the JSON gateway. */
   httpStatus?: number;
 }
 /** A response message or an error. */
-export type Answer<Res extends object = object> = { message: Res } | { refusal: Refusal };
+export type RpcResult<Res extends object = object> = { message: Res } | { refusal: RpcError };
 
 /** A running server, as started by etcd.ts or roster.ts in the support directory. */
 export interface Server {
@@ -31,7 +31,7 @@ export type Transport = 'grpc' | 'json';
 
 const identity = (bytes: Buffer): Buffer => bytes;
 
-export class Side {
+export class ServerClient {
   readonly name: string;
   readonly server: Server;
   /** Lease IDs on this server, keyed by slot. */
@@ -56,43 +56,46 @@ export class Side {
   /** Makes one call. Rejects only if the server does not respond or the response does not match its type. */
   call<Req extends object, Res extends object>(
     transport: Transport,
-    method: Callable<Req, Res>,
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     token?: string,
-  ): Promise<Answer<Res>> {
-    return transport === 'grpc' ? this.#grpc(method, request, token) : this.#json(method, request, token);
+  ): Promise<RpcResult<Res>> {
+    return transport === 'grpc' ? this.#callGrpc(method, request, token) : this.#callJson(method, request, token);
   }
 
   watch(token?: string): WatchRecorder {
-    return new WatchRecorder(this.name, this.#duplex(rpcs.watch, token));
+    return new WatchRecorder(this.name, this.#openDuplex(rpcs.watch, token));
   }
 
   /** Renews a lease on the long-lived stream. */
   keepAlive(request: Partial<m.LeaseKeepAliveRequest>): Promise<m.LeaseKeepAliveResponse> {
-    this.#keepAlive ??= new LeaseStream(this.name, this.#duplex(rpcs.leaseKeepAlive));
-    return this.#keepAlive.ask(request);
+    this.#keepAlive ??= new LeaseStream(this.name, this.#openDuplex(rpcs.leaseKeepAlive));
+    return this.#keepAlive.renew(request);
   }
 
   /** Renews a lease on a dedicated stream. */
-  keepAliveOnce(request: Partial<m.LeaseKeepAliveRequest>, token?: string): Promise<Answer<m.LeaseKeepAliveResponse>> {
-    const stream = this.#duplex(rpcs.leaseKeepAlive, token);
+  keepAliveOnce(
+    request: Partial<m.LeaseKeepAliveRequest>,
+    token?: string,
+  ): Promise<RpcResult<m.LeaseKeepAliveResponse>> {
+    const stream = this.#openDuplex(rpcs.leaseKeepAlive, token);
     return new Promise((resolve, reject) => {
-      const limit = new Error(`${this.name} did not answer a keep-alive`);
-      const timer = setTimeout(() => reject(limit), ANSWER_LIMIT_MS);
+      const timeoutError = new Error(`${this.name} did not answer a keep-alive`);
+      const timer = setTimeout(() => reject(timeoutError), RESPONSE_TIMEOUT_MS);
       stream.once('data', (message: m.LeaseKeepAliveResponse) => resolve({ message }));
       stream.on('error', (error: grpc.ServiceError) => {
         resolve({ refusal: { code: error.code, text: error.details } });
       });
       stream.on('data', () => clearTimeout(timer)).on('error', () => clearTimeout(timer));
       stream.write(request as m.LeaseKeepAliveRequest);
-    }).finally(() => stream.cancel()) as Promise<Answer<m.LeaseKeepAliveResponse>>;
+    }).finally(() => stream.cancel()) as Promise<RpcResult<m.LeaseKeepAliveResponse>>;
   }
 
   /** Whether the lease has not expired yet. */
   async hasLease(id: bigint, token?: string): Promise<boolean> {
-    const answer = await this.call('grpc', rpcs.leaseTimeToLive, { ID: id }, token);
-    if ('refusal' in answer) throw new Error(`${this.name} refuses LeaseTimeToLive: ${answer.refusal.text}`);
-    return answer.message.grantedTTL > 0;
+    const result = await this.call('grpc', rpcs.leaseTimeToLive, { ID: id }, token);
+    if ('refusal' in result) throw new Error(`${this.name} refuses LeaseTimeToLive: ${result.refusal.text}`);
+    return result.message.grantedTTL > 0;
   }
 
   /** Posts an arbitrary body. */
@@ -105,7 +108,7 @@ export class Side {
       method: 'POST',
       body,
       headers: token === undefined ? {} : { authorization: token },
-      signal: AbortSignal.timeout(ANSWER_LIMIT_MS),
+      signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
     });
     return {
       status: response.status,
@@ -117,12 +120,12 @@ export class Side {
   /** Collects watch responses from the JSON gateway, up to the event at revision `last`. */
   async jsonWatch(request: Partial<m.WatchCreateRequest>, last: number): Promise<m.WatchResponse[]> {
     const responses: m.WatchResponse[] = [];
-    const leave = new AbortController();
-    const timer = setTimeout(() => leave.abort(), ANSWER_LIMIT_MS);
+    const controller = new AbortController();
+    const timer = setTimeout(() => controller.abort(), RESPONSE_TIMEOUT_MS);
     const response = await fetch(`http://${this.server.endpoint}/v3/watch`, {
       method: 'POST',
-      body: toJson(WatchRequest, { create_request: { ...defaults(WatchCreateRequest), ...request } }),
-      signal: leave.signal,
+      body: toJson(WatchRequest, { create_request: { ...createDefaultMessage(WatchCreateRequest), ...request } }),
+      signal: controller.signal,
     });
     let rest = '';
     for await (const chunk of response.body!) {
@@ -133,7 +136,7 @@ export class Side {
       if (responses.at(-1)?.events.at(-1)?.kv?.mod_revision === last) break;
     }
     clearTimeout(timer);
-    leave.abort();
+    controller.abort();
     return responses;
   }
 
@@ -142,23 +145,23 @@ export class Side {
     await this.server.stop();
   }
 
-  #grpc<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+  #callGrpc<Req extends object, Res extends object>(
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     token?: string,
-  ): Promise<Answer<Res>> {
+  ): Promise<RpcResult<Res>> {
     const body = Buffer.from(encode(method.request, request));
     return new Promise((resolve, reject) => {
-      const options = { deadline: Date.now() + ANSWER_LIMIT_MS };
+      const options = { deadline: Date.now() + RESPONSE_TIMEOUT_MS };
       this.#client.makeUnaryRequest(
         method.path,
         identity,
         identity,
         body,
-        presenting(token),
+        toMetadata(token),
         options,
         (error, bytes) => {
-          if (error === null) resolve({ message: wholly(this.name, method.response, bytes!) });
+          if (error === null) resolve({ message: decodeStrict(this.name, method.response, bytes!) });
           else if (isFatal(error.code))
             reject(new Error(`${this.name} did not answer ${method.path}: ${error.message}`));
           else resolve({ refusal: { code: error.code, text: error.details } });
@@ -167,37 +170,37 @@ export class Side {
     });
   }
 
-  async #json<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+  async #callJson<Req extends object, Res extends object>(
+    method: ClientRpc<Req, Res>,
     request: Partial<Req>,
     token?: string,
-  ): Promise<Answer<Res>> {
+  ): Promise<RpcResult<Res>> {
     const path = JSON_PATHS.get(method.path)!;
     const { status, contentType, body } = await this.post(path, toJson(method.request, request), token);
     if (contentType !== 'application/json') throw new Error(`${this.name} answered ${path} with ${contentType}`);
-    if (status !== 200) return { refusal: refusalOf(this.name, status, body) };
+    if (status !== 200) return { refusal: parseGatewayError(this.name, status, body) };
     const message = fromJson(method.response, body);
     // The decoded message must round-trip, or comparing messages would miss differences.
-    if (canonicalText(JSON.parse(body)) !== canonicalText(JSON.parse(toJson(method.response, message)))) {
+    if (toCanonicalJson(JSON.parse(body)) !== toCanonicalJson(JSON.parse(toJson(method.response, message)))) {
       throw new Error(`${this.name} sent more than a ${method.response.name}: ${body}`);
     }
     return { message };
   }
 
-  #duplex<Req extends object, Res extends object>(
-    method: Callable<Req, Res>,
+  #openDuplex<Req extends object, Res extends object>(
+    method: ClientRpc<Req, Res>,
     token?: string,
   ): grpc.ClientDuplexStream<Req, Res> {
     return this.#client.makeBidiStreamRequest(
       method.path,
       (request: Req) => Buffer.from(encode(method.request, request)),
-      (bytes: Buffer) => wholly(this.name, method.response, bytes),
-      presenting(token),
+      (bytes: Buffer) => decodeStrict(this.name, method.response, bytes),
+      toMetadata(token),
     );
   }
 }
 
-function presenting(token: string | undefined): grpc.Metadata {
+function toMetadata(token: string | undefined): grpc.Metadata {
   const metadata = new grpc.Metadata();
   if (token !== undefined) metadata.set('token', token);
   return metadata;
@@ -208,7 +211,7 @@ function isFatal(code: grpc.status): boolean {
 }
 
 /** Decodes a message. Throws if decoding loses data, because comparing messages would miss that difference. */
-function wholly<T extends object>(side: string, type: MessageType<T>, bytes: Buffer): T {
+function decodeStrict<T extends object>(side: string, type: MessageType<T>, bytes: Buffer): T {
   const message = decode(type, bytes);
   if (!bytes.equals(encode(type, message))) {
     throw new Error(`${side} sent a ${type.name} that is not encoded as expected: ${bytes.toString('hex')}`);
@@ -217,7 +220,7 @@ function wholly<T extends object>(side: string, type: MessageType<T>, bytes: Buf
 }
 
 /** Serializes to JSON with the keys of every object sorted. */
-function canonicalText(value: unknown): string {
+function toCanonicalJson(value: unknown): string {
   return JSON.stringify(value, (_name, inner: unknown) =>
     typeof inner === 'object' && inner !== null && !Array.isArray(inner)
       ? Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -226,7 +229,7 @@ function canonicalText(value: unknown): string {
 }
 
 /** Parses an error from either gateway. etcd 3.4 sends the message twice, as `error` and as `message`. */
-function refusalOf(side: string, httpStatus: number, body: string): Refusal {
+function parseGatewayError(side: string, httpStatus: number, body: string): RpcError {
   const { code, message, ...rest } = JSON.parse(body) as { code: number; message: string; error?: string };
   const extra = Object.keys(rest).filter((name) => name !== 'error');
   if (extra.length > 0 || (rest.error !== undefined && rest.error !== message)) {
@@ -248,9 +251,12 @@ class LeaseStream {
     stream.on('error', () => {});
   }
 
-  ask(request: Partial<m.LeaseKeepAliveRequest>): Promise<m.LeaseKeepAliveResponse> {
+  renew(request: Partial<m.LeaseKeepAliveRequest>): Promise<m.LeaseKeepAliveResponse> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`${this.#side} did not answer a keep-alive`)), ANSWER_LIMIT_MS);
+      const timer = setTimeout(
+        () => reject(new Error(`${this.#side} did not answer a keep-alive`)),
+        RESPONSE_TIMEOUT_MS,
+      );
       this.#waiting = (response) => {
         clearTimeout(timer);
         resolve(response);
@@ -279,7 +285,7 @@ export class WatchRecorder {
   constructor(side: string, stream: grpc.ClientDuplexStream<m.WatchRequest, m.WatchResponse>) {
     this.side = side;
     this.#stream = stream;
-    stream.on('data', (response: m.WatchResponse) => this.#take(response));
+    stream.on('data', (response: m.WatchResponse) => this.#record(response));
     stream.on('error', (error: Error) => {
       this.failure = error;
       this.#check?.();
@@ -300,7 +306,7 @@ export class WatchRecorder {
   }
 
   /** Resolves to true once `condition` holds, or to false after `timeoutMs`. */
-  until(condition: () => boolean, limitMs = ANSWER_LIMIT_MS): Promise<boolean> {
+  waitUntil(condition: () => boolean, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {
       const settle = (result: boolean) => {
@@ -308,7 +314,7 @@ export class WatchRecorder {
         this.#check = undefined;
         resolve(result);
       };
-      const timer = setTimeout(() => settle(false), limitMs);
+      const timer = setTimeout(() => settle(false), timeoutMs);
       this.#check = () => {
         if (condition()) settle(true);
         else if (this.failure !== undefined) settle(false);
@@ -316,7 +322,7 @@ export class WatchRecorder {
     });
   }
 
-  #take(response: m.WatchResponse): void {
+  #record(response: m.WatchResponse): void {
     this.responses.push(response);
     const { watch_id: id, created, canceled, events } = response;
     if (created) {

@@ -1,6 +1,6 @@
 /** A pair of watch streams, one per server. Tracks their watches and waits for conditions on both. */
 import type * as m from '../../../core/wire/messages.ts';
-import type { Side, WatchRecorder } from './side.ts';
+import type { ServerClient, WatchRecorder } from './side.ts';
 import type { Watch } from './watch-log.ts';
 
 export class StreamPair {
@@ -14,9 +14,9 @@ export class StreamPair {
   progress = 0;
 
   /** `getToken` returns the auth token for a server. */
-  constructor(etcd: Side, roster: Side, token: (side: Side) => string | undefined) {
-    this.etcd = etcd.watch(token(etcd));
-    this.roster = roster.watch(token(roster));
+  constructor(etcd: ServerClient, roster: ServerClient, getToken: (side: ServerClient) => string | undefined) {
+    this.etcd = etcd.watch(getToken(etcd));
+    this.roster = roster.watch(getToken(roster));
   }
 
   get recorders(): readonly WatchRecorder[] {
@@ -24,15 +24,15 @@ export class StreamPair {
   }
 
   /** Sends `message` on both streams and waits until `condition` holds on both. */
-  async both(
-    what: string,
+  async sendAndWait(
+    description: string,
     message: m.WatchRequest | undefined,
     condition: (recorder: WatchRecorder) => boolean,
   ): Promise<void> {
     const arrivals = this.recorders.map(async (recorder) => {
       if (message !== undefined) recorder.send(message);
-      if (await recorder.until(() => condition(recorder))) return;
-      throw new Error(`${recorder.side} has not sent ${what}: ${recorder.failure?.message ?? 'silence'}`);
+      if (await recorder.waitUntil(() => condition(recorder))) return;
+      throw new Error(`${recorder.side} has not sent ${description}: ${recorder.failure?.message ?? 'silence'}`);
     });
     await Promise.all(arrivals);
   }

@@ -6,7 +6,7 @@ import type * as m from '../../../core/wire/messages.ts';
 import type { WatchRecorder } from './side.ts';
 
 /** An event received by the all-keys watch. */
-export interface Happened {
+export interface ObservedEvent {
   revision: number;
   type: number;
   key: string;
@@ -32,7 +32,7 @@ export interface Watch {
 const NO_WATCH = -1n;
 
 /** Builds the watch that results if the create request succeeds. `revision` is the current store revision. */
-export function watchOf(request: Partial<m.WatchCreateRequest>, revision: number, compacted: number): Watch {
+export function buildWatch(request: Partial<m.WatchCreateRequest>, revision: number, compacted: number): Watch {
   const { start_revision: start = 0, filters = [] } = request;
   return {
     id: NO_WATCH,
@@ -48,7 +48,11 @@ export function watchOf(request: Partial<m.WatchCreateRequest>, revision: number
 }
 
 /** Returns the revision of the last event that `watch` must have received, or 0 if there is none. */
-export function lastDue(watch: Watch, history: readonly Happened[], tombstonesKept: boolean): number {
+export function findLastExpectedRevision(
+  watch: Watch,
+  history: readonly ObservedEvent[],
+  tombstonesKept: boolean,
+): number {
   if (watch.overtaken) return 0;
   for (let i = history.length - 1; i >= 0 && history[i]!.revision >= watch.start; i--) {
     const { revision, type, key } = history[i]!;
@@ -61,12 +65,12 @@ export function lastDue(watch: Watch, history: readonly Happened[], tombstonesKe
   return 0;
 }
 
-function isDeletedAt(history: readonly Happened[], revision: number, key: string): boolean {
+function isDeletedAt(history: readonly ObservedEvent[], revision: number, key: string): boolean {
   return history.findLast((event) => event.revision === revision && event.key === key)?.type === 1;
 }
 
 /** The responses for one watch ID. Rejected create requests have ID -1. */
-export interface Course {
+export interface WatchTrace {
   id: bigint;
   /** Responses without events, in order. */
   answers: m.WatchResponse[];
@@ -77,50 +81,50 @@ export interface Course {
 const FRAGMENT_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Returns the traces in creation order. Throws if responses are split or ordered illegally. */
-export function coursesOf(recorder: WatchRecorder): Course[] {
-  const courses: Course[] = [];
-  const current = new Map<bigint, Course>();
+export function buildTraces(recorder: WatchRecorder): WatchTrace[] {
+  const traces: WatchTrace[] = [];
+  const current = new Map<bigint, WatchTrace>();
   const partial = new Set<bigint>();
   for (const response of recorder.responses) {
     const { watch_id: id, created, canceled, events, fragment } = response;
     if (!created && !canceled && events.length === 0) continue;
     if (created) {
-      const course: Course = { id, answers: [response], events: [] };
-      courses.push(course);
-      if (!canceled) current.set(id, course);
+      const trace: WatchTrace = { id, answers: [response], events: [] };
+      traces.push(trace);
+      if (!canceled) current.set(id, trace);
       continue;
     }
-    const course = current.get(id);
-    if (course === undefined) throw new Error(`${recorder.side} sent a response for the unknown watch ${id}`);
+    const activeTrace = current.get(id);
+    if (activeTrace === undefined) throw new Error(`${recorder.side} sent a response for the unknown watch ${id}`);
     if (canceled) {
-      course.answers.push(response);
+      activeTrace.answers.push(response);
       if (events.length > 0) throw new Error(`${recorder.side} sent events with the end of watch ${id}`);
       continue;
     }
-    checkOrder(recorder.side, course, response, partial.has(id));
-    course.events.push(...events);
+    checkOrder(recorder.side, activeTrace, response, partial.has(id));
+    activeTrace.events.push(...events);
     if (fragment) partial.add(id);
     else partial.delete(id);
   }
   if (partial.size > 0) throw new Error(`${recorder.side} has not finished a fragmented response`);
-  return courses;
+  return traces;
 }
 
-function checkOrder(side: string, course: Course, response: m.WatchResponse, within: boolean): void {
+function checkOrder(side: string, trace: WatchTrace, response: m.WatchResponse, isMidFragment: boolean): void {
   const first = response.events[0]!.kv!.mod_revision;
-  const before = course.events.at(-1)?.kv?.mod_revision ?? 0;
-  if (first < before || (first === before && !within)) {
-    throw new Error(`${side} sent events of revision ${first} after ${before} to watch ${course.id}`);
+  const previous = trace.events.at(-1)?.kv?.mod_revision ?? 0;
+  if (first < previous || (first === previous && !isMidFragment)) {
+    throw new Error(`${side} sent events of revision ${first} after ${previous} to watch ${trace.id}`);
   }
   if (response.header!.revision < response.events.at(-1)!.kv!.mod_revision) {
-    throw new Error(`${side} sent events above the revision of their header to watch ${course.id}`);
+    throw new Error(`${side} sent events above the revision of their header to watch ${trace.id}`);
   }
-  const bytes = response.events.reduce((sum, { kv, prev_kv }) => sum + sizeOf(kv) + sizeOf(prev_kv), 0);
+  const bytes = response.events.reduce((sum, { kv, prev_kv }) => sum + countBytes(kv) + countBytes(prev_kv), 0);
   if (response.fragment && response.events.length > 1 && bytes > FRAGMENT_BYTES_MAX) {
-    throw new Error(`${side} sent a fragment of ${bytes} bytes to watch ${course.id}`);
+    throw new Error(`${side} sent a fragment of ${bytes} bytes to watch ${trace.id}`);
   }
 }
 
-function sizeOf(kv: m.KeyValue | undefined): number {
+function countBytes(kv: m.KeyValue | undefined): number {
   return kv === undefined ? 0 : kv.key.length + kv.value.length;
 }

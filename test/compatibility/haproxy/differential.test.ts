@@ -5,48 +5,49 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { planChanges } from '../../../confd/reload/haproxy/changes.ts';
 import { HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import { Authority, hasOpenssl, TlsFolder } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/authority.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { byTier, runs, setting } from '../../support/tier.ts';
+import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { Haproxy, type Row } from './process.ts';
 import { type Environment, RandomConfig } from './random-config.ts';
 import { Upstreams } from './upstreams.ts';
 
-const FIRST_SEED = setting('ROSTER_HAPROXY_SEED', byTier({ ci: 1, soak: randomInt(1e9) }));
-const SEEDS = setting('ROSTER_HAPROXY_SEEDS', runs(15));
+const FIRST_SEED = readEnvInteger('ROSTER_HAPROXY_SEED', byTier({ ci: 1, soak: randomInt(1e9) }));
+const SEEDS = readEnvInteger('ROSTER_HAPROXY_SEEDS', scaleRuns(15));
 const STEPS = 8;
-const SETTLING = { timeout: 20_000, interval: 25 };
+const SETTLE_POLL_OPTIONS = { timeout: 20_000, interval: 25 };
 
 /**
  * Numeric IDs and initial weights are omitted because the socket cannot set them, and a file that uses them triggers a
  * reload.
  */
-const STATE = `srv_addr srv_port srv_op_state srv_admin_state srv_uweight srv_check_port srv_check_addr srv_agent_addr
+const STATE_COLUMNS =
+  `srv_addr srv_port srv_op_state srv_admin_state srv_uweight srv_check_port srv_check_addr srv_agent_addr
   srv_agent_port`.split(/\s+/);
-const STATISTICS = 'status weight act bck slim qlimit cookie check_rise check_fall agent_rise agent_fall'.split(' ');
-const POOL = ['purge_delay', 'idle_lim'];
+const STAT_COLUMNS = 'status weight act bck slim qlimit cookie check_rise check_fall agent_rise agent_fall'.split(' ');
+const POOL_COLUMNS = ['purge_delay', 'idle_lim'];
 /** Bits of `srv_check_state` and `srv_agent_state`. */
 const CONFIGURED_AND_ENABLED = 0x06;
 
 const select = (row: Row | undefined, columns: readonly string[]) =>
   Object.fromEntries(columns.map((column) => [column, row?.[column]]));
 
-interface Site {
+interface Fixture {
   readonly upstreams: Upstreams;
   readonly environment: Environment;
 }
 
-async function createSite(): Promise<Site> {
-  const [authority, directory] = [new Authority('haproxy'), new TlsFolder()];
-  const upstreams = new Upstreams(authority.issue('upstream'));
+async function createFixture(): Promise<Fixture> {
+  const [ca, directory] = [new TestCa('haproxy'), new TlsDirectory()];
+  const upstreams = new Upstreams(ca.issue('upstream'));
   onTestFinished(() => {
     upstreams.close();
-    authority.remove();
+    ca.remove();
     directory.remove();
   });
-  const client = authority.issue('client');
-  directory.write('ca.pem', authority.cert);
+  const client = ca.issue('client');
+  directory.write('ca.pem', ca.cert);
   directory.write('client.pem', client.cert + client.key);
   const addresses = [`127.0.0.1:${await freePort()}`, `[::1]:${await upstreams.listen('::1')}`];
   for (const host of ['127.0.0.1', '127.0.0.2', '127.0.0.3']) addresses.push(`${host}:${await upstreams.listen(host)}`);
@@ -70,11 +71,11 @@ async function observe(haproxy: Haproxy, config: RandomConfig, upstreams: Upstre
     isChecked &&= stat.status === 'MAINT' || !results.includes('INI');
     const isUp = state.srv_op_state !== '0';
     servers[name] = {
-      ...select(state, STATE),
-      ...select(stat, STATISTICS),
+      ...select(state, STATE_COLUMNS),
+      ...select(stat, STAT_COLUMNS),
       ...select(
         pools.find((pool) => pool['bkname/svname'] === `web/${name}`),
-        POOL,
+        POOL_COLUMNS,
       ),
       checks: [state.srv_check_state, state.srv_agent_state].map((bits) => Number(bits) & CONFIGURED_AND_ENABLED),
       results,
@@ -106,14 +107,14 @@ async function update(runtime: HaproxyRuntime, before: string, after: string): P
 /** Returns, for each change, whether it was applied at runtime. */
 async function runSeed(
   seed: number,
-  program: string,
-  { environment, upstreams }: Site,
+  binary: string,
+  { environment, upstreams }: Fixture,
   report: (step: string) => void,
 ) {
   const random = new Prng(seed);
   const config = new RandomConfig(random, environment);
   report(`ROSTER_HAPROXY_SEED=${seed} ROSTER_HAPROXY_SEEDS=1, at the start:\n${config.text}`);
-  let running = await Haproxy.start(program, config.text);
+  let running = await Haproxy.start(binary, config.text);
   let runtime = new HaproxyRuntime(running.socket);
   const held: IncomingMessage[] = [];
   const outcomes: boolean[] = [];
@@ -131,13 +132,13 @@ async function runSeed(
     for (const name of config.names) if (!present.includes(name)) upstreams.checks.delete(`${running.node}/${name}`);
     const isLive = await update(runtime, before, config.text);
     outcomes.push(isLive);
-    const fresh = await Haproxy.start(program, config.text);
+    const fresh = await Haproxy.start(binary, config.text);
     if (isLive) {
       await vi.waitFor(async () => {
         const expected = await observe(fresh, config, upstreams);
         expect(await observe(running, config, upstreams)).toEqual({ ...expected, isChecked: true });
         expect(expected.isChecked).toBe(true);
-      }, SETTLING);
+      }, SETTLE_POLL_OPTIONS);
       await fresh.stop();
     } else {
       await running.stop();
@@ -154,7 +155,7 @@ it.skipIf(!hasOpenssl)(
   { timeout: 60_000 + SEEDS * 10_000 },
   async (context) => {
     const { haproxy } = requirePeers(context, 'haproxy');
-    const site = await createSite();
+    const fixture = await createFixture();
     let lastStep = '';
     context.onTestFailed(() => void process.stderr.write(lastStep));
     const report = (step: string) => {
@@ -162,7 +163,7 @@ it.skipIf(!hasOpenssl)(
     };
     const outcomes: boolean[] = [];
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-      outcomes.push(...(await runSeed(seed, haproxy, site, report)));
+      outcomes.push(...(await runSeed(seed, haproxy, fixture, report)));
     }
     const live = outcomes.filter(Boolean).length;
     process.stderr.write(`${live} of ${outcomes.length} changes were applied at runtime\n`);

@@ -24,9 +24,9 @@ export class Haproxy {
   readonly #exited: Promise<unknown>;
   #output = '';
 
-  private constructor(program: string, config: string) {
+  private constructor(binary: string, config: string) {
     writeFileSync(join(this.#directory, 'haproxy.cfg'), config);
-    this.#child = spawn(program, ['-db', '-f', 'haproxy.cfg'], {
+    this.#child = spawn(binary, ['-db', '-f', 'haproxy.cfg'], {
       cwd: this.#directory,
       env: { NODE_NAME: this.node },
       stdio: ['ignore', 'ignore', 'pipe'],
@@ -38,10 +38,10 @@ export class Haproxy {
   }
 
   /** The process is stopped automatically when the test ends. */
-  static async start(program: string, config: string): Promise<Haproxy> {
-    const haproxy = new Haproxy(program, config);
+  static async start(binary: string, config: string): Promise<Haproxy> {
+    const haproxy = new Haproxy(binary, config);
     onTestFinished(() => haproxy.stop());
-    const readInfo = () => haproxy.ask('show info').catch(String);
+    const readInfo = () => haproxy.runCommand('show info').catch(String);
     await expect.poll(readInfo, { interval: 10 }).toContain('Uptime');
     return haproxy;
   }
@@ -52,7 +52,7 @@ export class Haproxy {
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  ask(command: string): Promise<string> {
+  runCommand(command: string): Promise<string> {
     const socket = connect(this.socket);
     socket.write(`${command}\n`);
     return text(socket).catch((cause) => {
@@ -62,8 +62,8 @@ export class Haproxy {
 
   /** Parses a response whose header line starts with `# `. */
   async table(command: string, separator = ' '): Promise<Row[]> {
-    const answer = await this.ask(command);
-    const lines = answer.slice(answer.indexOf('# ') + 2).split('\n');
+    const response = await this.runCommand(command);
+    const lines = response.slice(response.indexOf('# ') + 2).split('\n');
     const [header, ...rows] = lines.filter((line) => line !== '').map((line) => line.split(separator));
     return rows.map((row) => Object.fromEntries(header!.map((name, index) => [name, row[index] ?? ''])));
   }

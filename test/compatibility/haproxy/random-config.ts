@@ -47,12 +47,12 @@ export class RandomConfig {
   constructor(random: Prng, environment: Environment) {
     this.#random = random;
     this.#environment = environment;
-    const ordered = this.#rarely(['first', 'uri', 'uri\n  hash-type consistent']);
+    const ordered = this.#pickRarely(['first', 'uri', 'uri\n  hash-type consistent']);
     const hasOnlyBackups = random.int(6) === 0;
     const allBackups = hasOnlyBackups ? '' : this.#pick(['', 'option allbackups', 'option allbackups']);
     this.isDeterministic = ordered !== '' || hasOnlyBackups;
-    this.#profiles = [1, 2].map(() => `${this.#options()} ${hasOnlyBackups ? 'backup' : ''}`);
-    this.#middle = this.#pick(['', `  default-server ${this.#options()}`]);
+    this.#profiles = [1, 2].map(() => `${this.#pickOptions()} ${hasOnlyBackups ? 'backup' : ''}`);
+    this.#middle = this.#pick(['', `  default-server ${this.#pickOptions()}`]);
     this.#head = `${GLOBAL}
   max-spread-checks 10ms
   ca-base ${environment.tlsDirectory}
@@ -61,12 +61,12 @@ export class RandomConfig {
   ${this.#pick(['', 'ssl-default-server-ciphersuites TLS_CHACHA20_POLY1305_SHA256'])}
 defaults parent
 ${BASE}
-  default-server ${this.#options()}
+  default-server ${this.#pickOptions()}
 defaults child from parent
-  default-server ${this.#options()}
+  default-server ${this.#pickOptions()}
 defaults
 ${BASE}
-  default-server ${this.#pick(['', this.#options()])}
+  default-server ${this.#pick(['', this.#pickOptions()])}
 frontend front
   ${BIND}
   default_backend web
@@ -75,12 +75,12 @@ backend certificates
 backend web ${this.#pick(['', 'from parent', 'from child'])} # the backend under test
   balance ${ordered || this.#pick(['roundrobin', 'leastconn', 'random'])}
   ${allBackups}
-  ${this.#rarely(['cookie id insert dynamic\n  dynamic-cookie-key secret', 'cookie id insert'])}
+  ${this.#pickRarely(['cookie id insert dynamic\n  dynamic-cookie-key secret', 'cookie id insert'])}
   option httpchk
   http-check send-state
   http-send-name-header x-name
   use-server %[req.hdr(x-server)] if { req.hdr(x-server) -m found }
-  default-server ${this.#pick(['', 'check', `check ${this.#options()}`])}`;
+  default-server ${this.#pick(['', 'check', `check ${this.#pickOptions()}`])}`;
     for (const name of NAMES) if (random.int(2) === 0) this.#add(name);
   }
 
@@ -115,7 +115,7 @@ backend web ${this.#pick(['', 'from parent', 'from child'])} # the backend under
     this.#servers.set(name, { address, weight: this.#pick(WEIGHTS), options: this.#pick(this.#profiles) });
   }
 
-  #options(): string {
+  #pickOptions(): string {
     const { checkPort, agentPort } = this.#environment;
     const verified = 'ssl verify required ca-file ca.pem verifyhost localhost';
     const common = [
@@ -145,10 +145,10 @@ backend web ${this.#pick(['', 'from parent', 'from child'])} # the backend under
     ];
     const unsupported = ['disabled', 'slowstart 1m', 'cookie one', 'no-check-ssl', 'no-send-proxy', 'sni "str(a)"'];
     const options = Array.from({ length: this.#random.int(4) }, () => this.#pick(common));
-    return [...options, this.#rarely(unsupported, 25)].join(' ');
+    return [...options, this.#pickRarely(unsupported, 25)].join(' ');
   }
 
-  #rarely(choices: readonly string[], odds = 10): string {
+  #pickRarely(choices: readonly string[], odds = 10): string {
     return this.#random.int(odds) === 0 ? this.#pick(choices) : '';
   }
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { Agent, createServer, get, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { Workshop } from '../../confd/workshop.ts';
+import { RendererFixture } from '../../confd/workshop.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 
@@ -11,7 +11,7 @@ const SERVERS = 40;
 const FLIPS = 60;
 
 /** Reads the HAProxy example from docs/load-balancing.md. */
-function example(language: string): string {
+function readExample(language: string): string {
   const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
   const rest = page.slice(page.indexOf('## HAProxy\n'));
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
@@ -23,14 +23,14 @@ function listen(name: string): Promise<Server> {
 }
 
 describe('HAProxy', () => {
-  const shop = new Workshop();
+  const fixture = new RendererFixture();
 
   it('applies endpoint changes without a reload or a failed request', async (context) => {
     const { haproxy } = requirePeers(context, 'haproxy');
     const port = await freePort();
-    const socket = shop.out('admin.sock');
-    const config = shop.out('haproxy.cfg');
-    const local = (text: string) =>
+    const socket = fixture.outPath('admin.sock');
+    const config = fixture.outPath('haproxy.cfg');
+    const localize = (text: string) =>
       text
         .replaceAll('/run/haproxy/admin.sock', socket)
         .replaceAll('/etc/haproxy/haproxy.cfg', config)
@@ -39,7 +39,7 @@ describe('HAProxy', () => {
         .replace('bind :80', `bind 127.0.0.1:${port}`)
         .replace(
           '"systemctl reload haproxy"',
-          `"${haproxy} -D -f ${config} -p ${shop.out('pid')} -sf $(cat ${shop.out('pid')} 2>/dev/null) && echo r >> ${shop.out('log')}"`,
+          `"${haproxy} -D -f ${config} -p ${fixture.outPath('pid')} -sf $(cat ${fixture.outPath('pid')} 2>/dev/null) && echo r >> ${fixture.outPath('log')}"`,
         );
     const servers = await Promise.all(Array.from({ length: SERVERS }, (_, i) => listen(`s${i}`)));
     const address = (i: number) => `127.0.0.1:${(servers[i]!.address() as AddressInfo).port}`;
@@ -54,51 +54,55 @@ describe('HAProxy', () => {
           response.on('end', () => resolve(response.statusCode === 200 ? body : `status ${response.statusCode}`));
         }).on('error', (error) => resolve(error.message));
       });
-    const put = (i: number) => shop.put({ [`/services/web/s${i}`]: address(i) });
+    const put = (i: number) => fixture.put({ [`/services/web/s${i}`]: address(i) });
     try {
-      await shop.template('haproxy.tmpl', local(example('go')));
-      await shop.resource('haproxy', local(example('toml')));
+      await fixture.writeTemplate('haproxy.tmpl', localize(readExample('go')));
+      await fixture.writeResource('haproxy', localize(readExample('toml')));
       for (let i = 0; i < SERVERS / 2; i++) await put(i);
       // HAProxy does not allow spaces in server names.
-      await shop.put({ '/services/web/my shop': address(SERVERS - 1) });
-      const renderer = shop.start();
-      await expect.poll(() => shop.lines('log')).toEqual(['r']);
+      await fixture.put({ '/services/web/my shop': address(SERVERS - 1) });
+      const renderer = fixture.start();
+      await expect.poll(() => fixture.readLines('log')).toEqual(['r']);
       await expect.poll(request).toMatch(/^s\d+$/);
 
-      let loaded = true;
-      const answers: string[] = [];
+      let isLoadRunning = true;
+      const responses: string[] = [];
       const load = Promise.all(
         Array.from({ length: 8 }, async () => {
-          while (loaded) answers.push(await request());
+          while (isLoadRunning) responses.push(await request());
         }),
       );
       // Each round adds one server and removes another.
       for (let flip = 0; flip < FLIPS; flip++) {
         await put((flip + SERVERS / 2) % SERVERS);
-        await shop.client.delete(`/services/web/s${flip % SERVERS}`);
+        await fixture.client.delete(`/services/web/s${flip % SERVERS}`);
       }
       const last = Array.from({ length: SERVERS / 2 }, (_, i) => `s${(FLIPS + i) % SERVERS}`).sort();
-      const seen = async () => {
+      const sampleServers = async () => {
         const found = new Set<string>();
         for (let i = 0; i < SERVERS * 2; i++) found.add(await request());
         return [...found].sort();
       };
-      await expect.poll(seen).toEqual(last);
+      await expect.poll(sampleServers).toEqual(last);
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      loaded = false;
+      isLoadRunning = false;
       await load;
-      expect(answers.filter((answer) => !/^s\d+$/.test(answer))).toEqual([]);
-      expect(shop.lines('log')).toEqual(['r']);
+      expect(responses.filter((response) => !/^s\d+$/.test(response))).toEqual([]);
+      expect(fixture.readLines('log')).toEqual(['r']);
 
       // Any other configuration change requires a reload.
-      await shop.template('haproxy.tmpl', local(example('go')).replace('timeout client 30s', 'timeout client 31s'));
-      await expect.poll(() => shop.lines('log')).toEqual(['r', 'r']);
+      await fixture.writeTemplate(
+        'haproxy.tmpl',
+        localize(readExample('go')).replace('timeout client 30s', 'timeout client 31s'),
+      );
+      await expect.poll(() => fixture.readLines('log')).toEqual(['r', 'r']);
     } finally {
       agent.destroy();
       for (const server of servers) server.close();
       // Otherwise a reload that is still being confirmed would fail, and its rollback would start HAProxy again.
-      await shop.stop();
-      for (const pid of shop.lines('pid')) execFileSync('/bin/sh', ['-c', `kill ${pid} || true`], { stdio: 'ignore' });
+      await fixture.stop();
+      for (const pid of fixture.readLines('pid'))
+        execFileSync('/bin/sh', ['-c', `kill ${pid} || true`], { stdio: 'ignore' });
     }
   });
 });

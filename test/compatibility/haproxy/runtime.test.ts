@@ -55,7 +55,7 @@ it('revives a re-added server that still has connections, unless its options dif
   expect(await haproxy.request('/')).toBe('status 503');
   await change(`server a ${address} weight 7 maxconn 9`);
   expect(await haproxy.request('/')).toBe('a');
-  expect(await haproxy.ask('get weight web/a')).toMatch(/^7 /);
+  expect(await haproxy.runCommand('get weight web/a')).toMatch(/^7 /);
   await change('');
   await expect(change(`server a ${address} maxconn 8`)).rejects.toThrow('different options');
 });

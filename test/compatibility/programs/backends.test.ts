@@ -3,12 +3,12 @@ import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { ListedKeys } from '../../../confd/keys/backends/listed-keys.ts';
 import { RECONCILE_MS, RedisBackend, STRING_BYTES_MAX } from '../../../confd/keys/backends/redis.ts';
-import { openBackends, redisNode } from '../../../confd/program/open-keys.ts';
+import { openBackends, parseRedisNode } from '../../../confd/program/open-keys.ts';
 import { readSettings } from '../../../confd/program/settings.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { redisPlace, storePlace } from '../../confd/keys/backends/places.ts';
+import { createRedisFixture, createStoreFixture } from '../../confd/keys/backends/places.ts';
 import { keySourceConformance } from '../../conformance/key-source.ts';
-import { Authority, hasOpenssl } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa } from '../../server/transport/tls/authority.ts';
 import { type RunningEtcd, startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
@@ -18,7 +18,9 @@ const etcdPath = findPeer('etcd');
 const redisPath = findPeer('redis-server');
 /** The Redis ACL permissions listed in docs/confd.md. */
 const MANUAL = readFileSync(new URL('../../../docs/confd.md', import.meta.url), 'utf8');
-const RIGHTS = [...MANUAL.matchAll(/`(\+(?:ping|psubscribe) [^`]+)`/g)].map(([, rights]) => rights).join(' ');
+const PERMISSIONS = [...MANUAL.matchAll(/`(\+(?:ping|psubscribe) [^`]+)`/g)]
+  .map(([, permissions]) => permissions)
+  .join(' ');
 
 describe.skipIf(etcdPath === undefined)("Debian's etcd", () => {
   let etcd: RunningEtcd;
@@ -26,18 +28,18 @@ describe.skipIf(etcdPath === undefined)("Debian's etcd", () => {
     etcd = await startEtcd(etcdPath);
   });
   afterAll(() => etcd?.stop());
-  keySourceConformance('etcd', () => storePlace(etcd.endpoint));
+  keySourceConformance('etcd', () => createStoreFixture(etcd.endpoint));
 });
 
 describe.skipIf(redisPath === undefined)('the Redis backend with a real server', () => {
-  const soon = { timeout: 60_000 };
-  const never = new AbortController().signal;
+  const pollOptions = { timeout: 60_000 };
+  const neverAborted = new AbortController().signal;
   let redis: RunningRedis;
   let admin: Redis;
   let source: ListedKeys | undefined;
   const connect = (options: object) => new Redis({ lazyConnect: true, retryStrategy: () => null, ...options });
-  const options = (nodes: readonly string[], separator = '/', more = {}) => ({
-    nodes: nodes.map((node) => redisNode(node, more)),
+  const options = (nodes: readonly string[], separator = '/', overrides = {}) => ({
+    nodes: nodes.map((node) => parseRedisNode(node, overrides)),
     separator,
     connect,
   });
@@ -56,25 +58,25 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await admin.flushall();
   });
 
-  function open(nodes: readonly string[], scopes: readonly string[], separator?: string, more = {}): ListedKeys {
-    source = new ListedKeys(new RedisBackend(options(nodes, separator, more), silentLogger), silentLogger, {
+  function open(nodes: readonly string[], scopes: readonly string[], separator?: string, overrides = {}): ListedKeys {
+    source = new ListedKeys(new RedisBackend(options(nodes, separator, overrides), silentLogger), silentLogger, {
       watch: true,
     });
     source.setScopes(scopes);
     return source;
   }
-  const content = () =>
+  const readContent = () =>
     Object.fromEntries([...source!.tree.keysUnder('')].sort().map((key) => [key, source!.tree.node(key)?.value]));
-  const loaded = (scopes: readonly string[]) => source!.snapshot(scopes, never, content);
+  const awaitSnapshot = (scopes: readonly string[]) => source!.snapshot(scopes, neverAborted, readContent);
 
-  keySourceConformance('Redis', async () => redisPlace(new Redis(redis.port), options([redis.endpoint])));
+  keySourceConformance('Redis', async () => createRedisFixture(new Redis(redis.port), options([redis.endpoint])));
 
   it("reads strings and hashes in confd's layout and watches both for changes", async () => {
     await admin.set('/key', 'foobar');
     await admin.hset('/prefix/database', { host: '127.0.0.1', 'deep/er': 'x' });
     await admin.rpush('/prefix/list', 'no text');
     open([redis.endpoint], ['/key', '/prefix']);
-    expect(await loaded(['/key', '/prefix'])).toEqual({
+    expect(await awaitSnapshot(['/key', '/prefix'])).toEqual({
       '/key': 'foobar',
       '/prefix/database/host': '127.0.0.1',
       '/prefix/database/deep/er': 'x',
@@ -82,16 +84,16 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await admin.hset('/prefix/database', 'host', '10.0.0.1');
     await admin.hdel('/prefix/database', 'deep/er');
     await admin.append('/key', '!');
-    await expect.poll(content, soon).toEqual({ '/key': 'foobar!', '/prefix/database/host': '10.0.0.1' });
+    await expect.poll(readContent, pollOptions).toEqual({ '/key': 'foobar!', '/prefix/database/host': '10.0.0.1' });
     // A string key shadows a hash field of the same name until the string is deleted.
     await admin.set('/prefix/database/host', 'own');
-    await expect.poll(content, soon).toMatchObject({ '/prefix/database/host': 'own' });
+    await expect.poll(readContent, pollOptions).toMatchObject({ '/prefix/database/host': 'own' });
     await admin.rename('/key', '/moved');
     await admin.del('/prefix/database/host');
-    await expect.poll(content, soon).toEqual({ '/prefix/database/host': '10.0.0.1' });
+    await expect.poll(readContent, pollOptions).toEqual({ '/prefix/database/host': '10.0.0.1' });
     await admin.set('/key', 'short', 'PX', 50);
-    await expect.poll(() => admin.exists('/key'), soon).toBe(0);
-    await expect.poll(content, soon).toEqual({ '/prefix/database/host': '10.0.0.1' });
+    await expect.poll(() => admin.exists('/key'), pollOptions).toBe(0);
+    await expect.poll(readContent, pollOptions).toEqual({ '/prefix/database/host': '10.0.0.1' });
   });
 
   it('supports a database number, a custom separator, and names with special characters', async () => {
@@ -100,9 +102,13 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await second.set('app:a_b:host', 'other');
     await second.set('app', 'self');
     open([`${redis.endpoint}/2`], ['/app/a*b', '/app'], ':');
-    expect(await loaded(['/app/a*b'])).toEqual({ '/app': 'self', '/app/a*b/host': 'x', '/app/a_b/host': 'other' });
+    expect(await awaitSnapshot(['/app/a*b'])).toEqual({
+      '/app': 'self',
+      '/app/a*b/host': 'x',
+      '/app/a_b/host': 'other',
+    });
     await second.set('app:a*b:host', 'y');
-    await expect.poll(content, soon).toMatchObject({ '/app/a*b/host': 'y' });
+    await expect.poll(readContent, pollOptions).toMatchObject({ '/app/a*b/host': 'y' });
     second.disconnect();
   });
 
@@ -110,9 +116,9 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await admin.config('SET', 'notify-keyspace-events', '');
     await admin.set('/a/b', '1');
     open([redis.endpoint], ['/a']);
-    expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
+    expect(await awaitSnapshot(['/a'])).toEqual({ '/a/b': '1' });
     await admin.set('/a/b', '2');
-    await expect.poll(content, soon).toEqual({ '/a/b': '2' });
+    await expect.poll(readContent, pollOptions).toEqual({ '/a/b': '2' });
     await admin.config('SET', 'notify-keyspace-events', 'KA');
   });
 
@@ -123,9 +129,9 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
       /cannot subscribe to keyspace notifications/,
     ],
     ['no right to CONFIG GET', '+@read +@connection +psubscribe &*', /cannot determine whether .* CONFIG GET/],
-    ['all rights in the manual', RIGHTS, /^Redis keyspace notifications are enabled$/],
-  ])('works with a read-only user: %s', async (_, rights, told) => {
-    await admin.call('ACL', 'SETUSER', 'reader', 'reset', 'on', '>secret', '~/a*', ...rights.split(' '));
+    ['all rights in the manual', PERMISSIONS, /^Redis keyspace notifications are enabled$/],
+  ])('works with a read-only user: %s', async (_, permissions, expectedMessage) => {
+    await admin.call('ACL', 'SETUSER', 'reader', 'reset', 'on', '>secret', '~/a*', ...permissions.split(' '));
     await admin.set('/a/b', '1');
     await admin.hset('/a/c', 'd', '1');
     const lines: string[] = [];
@@ -137,36 +143,36 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     const opened = await openBackends(settings, { environment: {}, resolveSrv: async () => [] });
     source = opened.open(log, { watch: true }) as ListedKeys;
     source.setScopes(['/a']);
-    expect(await loaded(['/a'])).toEqual({ '/a/b': '1', '/a/c/d': '1' });
+    expect(await awaitSnapshot(['/a'])).toEqual({ '/a/b': '1', '/a/c/d': '1' });
     await admin.set('/a/b', '2');
-    await expect.poll(content, soon).toEqual({ '/a/b': '2', '/a/c/d': '1' });
-    expect(lines).toEqual([expect.stringMatching(told)]);
+    await expect.poll(readContent, pollOptions).toEqual({ '/a/b': '2', '/a/c/d': '1' });
+    expect(lines).toEqual([expect.stringMatching(expectedMessage)]);
   });
 
   it('detects FLUSHALL, which triggers no notification', async () => {
     await admin.set('/a/b', '1');
     open([redis.endpoint], ['/a']);
-    expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
+    expect(await awaitSnapshot(['/a'])).toEqual({ '/a/b': '1' });
     await admin.flushall();
-    await expect.poll(content, { timeout: RECONCILE_MS / 2 }).toEqual({});
+    await expect.poll(readContent, { timeout: RECONCILE_MS / 2 }).toEqual({});
   });
 
   it('keeps its keys while Redis is down and catches up afterward', async () => {
     await admin.set('/a/b', '1');
     open([`127.0.0.1:${await freePort()}`, redis.endpoint], ['/a']);
-    expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
+    expect(await awaitSnapshot(['/a'])).toEqual({ '/a/b': '1' });
     await redis.kill();
-    expect(content()).toEqual({ '/a/b': '1' });
+    expect(readContent()).toEqual({ '/a/b': '1' });
     await redis.start();
     await admin.set('/a/c', '2');
-    await expect.poll(content, soon).toEqual({ '/a/c': '2' });
+    await expect.poll(readContent, pollOptions).toEqual({ '/a/c': '2' });
   });
 
   it('includes the server, key and cause in error messages', async () => {
-    const read = async (node: string, more = {}) => {
-      const backend = new RedisBackend(options([node], '/', more), silentLogger);
+    const read = async (node: string, overrides = {}) => {
+      const backend = new RedisBackend(options([node], '/', overrides), silentLogger);
       try {
-        return await backend.read(['/a'], never).then(
+        return await backend.read(['/a'], neverAborted).then(
           () => 'no error',
           (error: Error) => error.message,
         );
@@ -174,8 +180,8 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
         await backend.close();
       }
     };
-    const nobody = `127.0.0.1:${await freePort()}`;
-    expect(await read(nobody)).toContain(`cannot reach any Redis server: ${nobody}: connect ECONNREFUSED`);
+    const unreachable = `127.0.0.1:${await freePort()}`;
+    expect(await read(unreachable)).toContain(`cannot reach any Redis server: ${unreachable}: connect ECONNREFUSED`);
     await admin.setrange('/a/large', STRING_BYTES_MAX, 'x');
     expect(await read(redis.endpoint)).toBe(
       `redis ${redis.endpoint}: the value of /a/large exceeds the limit of 16 MiB`,
@@ -190,20 +196,20 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
   });
 
   it.skipIf(!hasOpenssl)('connects over TLS', async () => {
-    const authority = new Authority('redis');
-    const { cert, key } = authority.issue('redis', { names: 'IP:127.0.0.1' });
-    const secure = await startRedis(redisPath!, [], { cert, key, ca: authority.cert });
-    const tls = { ca: authority.cert, cert, key };
+    const ca = new TestCa('redis');
+    const { cert, key } = ca.issue('redis', { names: 'IP:127.0.0.1' });
+    const secure = await startRedis(redisPath!, [], { cert, key, ca: ca.cert });
+    const tls = { ca: ca.cert, cert, key };
     try {
       const backend = new RedisBackend(options([`rediss://${secure.endpoint}`], '/', { tls }), silentLogger);
-      expect(await backend.read([''], never)).toEqual({ whole: true, pairs: new Map() });
+      expect(await backend.read([''], neverAborted)).toEqual({ whole: true, pairs: new Map() });
       await backend.close();
-      const stranger = new RedisBackend(options([`rediss://${secure.endpoint}`]), silentLogger);
-      await expect(stranger.read([''], never)).rejects.toThrow('certificate');
-      await stranger.close();
+      const backendWithoutCa = new RedisBackend(options([`rediss://${secure.endpoint}`]), silentLogger);
+      await expect(backendWithoutCa.read([''], neverAborted)).rejects.toThrow('certificate');
+      await backendWithoutCa.close();
     } finally {
       await secure.stop();
-      authority.remove();
+      ca.remove();
     }
   });
 });

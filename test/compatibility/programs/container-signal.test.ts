@@ -1,17 +1,17 @@
 import { constants } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Workshop } from '../../confd/workshop.ts';
-import { dockerObstacle, type RunningDocker, startDocker } from '../../support/docker.ts';
+import { RendererFixture } from '../../confd/workshop.ts';
+import { findDockerSkipReason, type RunningDocker, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';
 
 const dockerd = findPeer('dockerd');
 const busybox = findPeer('busybox');
 
-describe.skipIf(dockerd === undefined || busybox === undefined || dockerObstacle() !== undefined)(
+describe.skipIf(dockerd === undefined || busybox === undefined || findDockerSkipReason() !== undefined)(
   'a service in a container',
   () => {
-    const shop = new Workshop();
-    const before = process.env.DOCKER_HOST;
+    const fixture = new RendererFixture();
+    const originalHost = process.env.DOCKER_HOST;
     let docker: RunningDocker;
 
     beforeAll(async () => {
@@ -19,8 +19,8 @@ describe.skipIf(dockerd === undefined || busybox === undefined || dockerObstacle
       process.env.DOCKER_HOST = docker.host;
     });
     afterAll(async () => {
-      if (before === undefined) delete process.env.DOCKER_HOST;
-      else process.env.DOCKER_HOST = before;
+      if (originalHost === undefined) delete process.env.DOCKER_HOST;
+      else process.env.DOCKER_HOST = originalHost;
       await docker?.stop();
     });
 
@@ -28,18 +28,18 @@ describe.skipIf(dockerd === undefined || busybox === undefined || dockerObstacle
       // The container exits with status 7 on the signal, or is killed by it if the signal arrives before the trap is
       // set.
       const command = ['/bin/sh', '-c', 'trap "exit 7" USR1; while :; do /bin/busybox sleep 0.1; done'];
-      await shop.put({ '/app/a': '1' });
-      await shop.template('x', '{{getv "/app/a"}}');
-      await shop.resource(
+      await fixture.put({ '/app/a': '1' });
+      await fixture.writeTemplate('x', '{{getv "/app/a"}}');
+      await fixture.writeResource(
         'x',
         '[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\nreload_container = "proxy"\nreload_signal = "USR1"',
       );
-      const renderer = shop.start();
+      const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/^SIGUSR1 to container proxy: status 404/);
       await docker.start('proxy', { command, network: 'none' });
-      const state = async () =>
+      const readExitCode = async () =>
         ((await docker.api('GET', '/containers/proxy/json')) as { State: { ExitCode: number } }).State.ExitCode;
-      await expect.poll(async () => [7, 128 + constants.signals.SIGUSR1].includes(await state())).toBe(true);
+      await expect.poll(async () => [7, 128 + constants.signals.SIGUSR1].includes(await readExitCode())).toBe(true);
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     });
   },

@@ -7,12 +7,12 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect, createServer } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connectionOptions } from '../../../client/transport/tls.ts';
+import { buildTlsConnectOptions } from '../../../client/transport/tls.ts';
 import { readTls } from '../../../lib/http/certificate.ts';
 import { Credentials } from '../../../registrator/sources/kubernetes/api/credentials.ts';
 import { Tls } from '../../../server/transport/tls/tls.ts';
-import { Actor } from '../../e2e/discovery/stage.ts';
-import { hasOpenssl, TlsFolder } from '../../server/transport/tls/authority.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { hasOpenssl, TlsDirectory } from '../../server/transport/tls/authority.ts';
 import { get, startTlsServer } from '../../server/transport/tls/server.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
@@ -60,11 +60,14 @@ const CA_FILES = [
   'of-issuing server',
 ];
 
-const folder = new TlsFolder();
-const path = (name: string) => join(folder.path, name);
-const bundle = (names: string) =>
+const directory = new TlsDirectory();
+const path = (name: string) => join(directory.path, name);
+const readBundle = (names: string) =>
   names.replace(/(\S+) ?/g, (_all, name: string) => readFileSync(path(`${name}.pem`), 'utf8'));
-const pair = (chain: string) => ({ cert: bundle(chain), key: readFileSync(path(`${chain.split(' ')[0]}.key`)) });
+const readKeyPair = (chain: string) => ({
+  cert: readBundle(chain),
+  key: readFileSync(path(`${chain.split(' ')[0]}.key`)),
+});
 
 async function listAccepted(accepts: (chain: string) => Promise<boolean>): Promise<string[]> {
   const accepted: string[] = [];
@@ -75,7 +78,7 @@ async function listAccepted(accepts: (chain: string) => Promise<boolean>): Promi
 /** Starts a server with each chain. `dial` resolves to true if the client trusts that server. */
 const listTrustedServers = (dial: (port: number, handshake: Promise<boolean>) => Promise<boolean>) =>
   listAccepted(async (chain) => {
-    const server = createServer({ ...pair(chain), ALPNProtocols: ['h2'] }).listen(0, '127.0.0.1');
+    const server = createServer({ ...readKeyPair(chain), ALPNProtocols: ['h2'] }).listen(0, '127.0.0.1');
     const handshake = new Promise<boolean>((resolve) => {
       server.on('tlsClientError', () => resolve(false));
       server.on('secureConnection', (socket) => {
@@ -101,16 +104,20 @@ describe.skipIf(!hasOpenssl)('a CA file', () => {
       const request = `req -x509 -config /dev/null -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2`;
       const files = `-subj /CN=${name} -keyout ${name}.key -out ${name}.pem`;
       const signer = issuer === undefined ? [] : ['-CA', `${issuer}.pem`, '-CAkey', `${issuer}.key`];
-      const args = [...`${request} ${files}`.split(' '), ...signer, ...extensions.flatMap((each) => ['-addext', each])];
-      execFileSync('openssl', args, { cwd: folder.path, stdio: 'pipe' });
+      const args = [
+        ...`${request} ${files}`.split(' '),
+        ...signer,
+        ...extensions.flatMap((extension) => ['-addext', extension]),
+      ];
+      execFileSync('openssl', args, { cwd: directory.path, stdio: 'pipe' });
     }
   });
-  afterAll(() => folder.remove());
+  afterAll(() => directory.remove());
 
   it.for(CA_FILES)('containing %s admits the same clients as etcd does', async (names, context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    const own = ['--cert-file', path('of-root.pem'), '--key-file', path('of-root.key')];
-    const flags = [...own, '--trusted-ca-file', folder.write('ca', bundle(names)), '--client-cert-auth'];
+    const certFlags = ['--cert-file', path('of-root.pem'), '--key-file', path('of-root.key')];
+    const flags = [...certFlags, '--trusted-ca-file', directory.write('ca', readBundle(names)), '--client-cert-auth'];
     const [etcdPort, peerPort] = [await freePort(), await freePort()];
     const url = `https://127.0.0.1:${etcdPort}`;
     const urls = [
@@ -121,14 +128,14 @@ describe.skipIf(!hasOpenssl)('a CA file', () => {
       '--listen-peer-urls',
       `http://127.0.0.1:${peerPort}`,
     ];
-    const real = new Actor(etcd, ['--data-dir', path(`etcd ${names}`), ...urls, ...flags]);
-    context.onTestFinished(() => real.end('SIGKILL'));
-    await real.says('serving client requests');
+    const etcdProcess = new TestProcess(etcd, ['--data-dir', path(`etcd ${names}`), ...urls, ...flags]);
+    context.onTestFinished(() => etcdProcess.kill('SIGKILL'));
+    await etcdProcess.waitForLog('serving client requests');
     const member = await startTlsServer(path(`data ${names}`), flags);
     context.onTestFinished(() => member.stop());
     const listAdmitted = (port: number) =>
       listAccepted((chain) =>
-        get(port, { ...pair(chain), rejectUnauthorized: false }).then(
+        get(port, { ...readKeyPair(chain), rejectUnauthorized: false }).then(
           () => true,
           () => false,
         ),
@@ -148,14 +155,14 @@ describe.skipIf(!hasOpenssl)('a CA file', () => {
   });
 
   it('is rejected if empty, rather than falling back to public CAs', () => {
-    const files = { cert: path('of-root.pem'), key: path('of-root.key'), clientCa: folder.write('empty', '') };
+    const files = { cert: path('of-root.pem'), key: path('of-root.key'), clientCa: directory.write('empty', '') };
     expect(() => readTls(files)).toThrow('contains no certificate');
   });
 
   it.for(CA_FILES)('containing %s trusts the same servers as etcdctl does', async (names, context) => {
     const { etcdctl } = requirePeers(context, 'etcdctl');
-    const ca = bundle(names);
-    const caFile = folder.write('ca', ca);
+    const ca = readBundle(names);
+    const caFile = directory.write('ca', ca);
     const expected = await listTrustedServers(async (port, handshake) => {
       const args = [
         '--endpoints',
@@ -181,10 +188,10 @@ describe.skipIf(!hasOpenssl)('a CA file', () => {
       contexts: [{ name: 'c', context: { cluster: 'c' } }],
       clusters: [{ name: 'c', cluster }],
     };
-    const kubernetes = new Credentials({ kubeconfig: folder.write('kubeconfig', JSON.stringify(config)), env: {} });
+    const kubernetes = new Credentials({ kubeconfig: directory.write('kubeconfig', JSON.stringify(config)), env: {} });
     expect(expected.length).toBeGreaterThan(0);
     expect({
-      client: await listTrustedServers(dialWith(connectionOptions('127.0.0.1', { ca }))),
+      client: await listTrustedServers(dialWith(buildTlsConnectOptions('127.0.0.1', { ca }))),
       peer: await listTrustedServers(dialWith(new Tls({}, { ca: [ca] }).dialOptions())),
       kubernetes: await listTrustedServers(dialWith((await kubernetes.read()) as ConnectionOptions)),
     }).toEqual({ client: expected, peer: expected, kubernetes: expected });

@@ -8,22 +8,22 @@ import { silentLogger } from '../../../lib/host/log.ts';
 const environment = { DB_HOST: 'h', MAX__CONNS: '9', PROD_DB_HOST: 'p' };
 
 describe('`keys` with the environment backend', () => {
-  let folder: string;
+  let directory: string;
   const warnings: string[] = [];
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-environment-'));
-    await mkdir(join(folder, 'conf.d'));
-    await mkdir(join(folder, 'templates'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-environment-'));
+    await mkdir(join(directory, 'conf.d'));
+    await mkdir(join(directory, 'templates'));
     warnings.length = 0;
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
   const render = async (template: string, fields: string, ...argv: string[]) => {
-    await writeFile(join(folder, 'templates/t'), template);
-    await writeFile(join(folder, 'conf.d/r.toml'), `[template]\nsrc = "t"\ndest = "${folder}/out"\n${fields}`);
+    await writeFile(join(directory, 'templates/t'), template);
+    await writeFile(join(directory, 'conf.d/r.toml'), `[template]\nsrc = "t"\ndest = "${directory}/out"\n${fields}`);
     const printed: string[] = [];
     const code = await runConfd(
-      ['--confdir', folder, '--backend', 'env', ...(argv.length === 0 ? ['--stdout'] : argv)],
+      ['--confdir', directory, '--backend', 'env', ...(argv.length === 0 ? ['--stdout'] : argv)],
       new AbortController().signal,
       {
         environment,

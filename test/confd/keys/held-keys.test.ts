@@ -14,8 +14,8 @@ it('marks every instance in a directory as unproven when a restore brings it bac
   const stored = new StoredKeys(tree);
   const saved: SavedCatalog[] = [];
   const storage = { load: async () => undefined, save: async (catalog: SavedCatalog) => void saved.push(catalog) };
-  const parts = { client: {} as MirrorClient, tracker, log: silentLogger, tree, stored, onChange() {} };
-  const keys = new HeldKeys({ maxMs: 0, storage }, parts);
+  const deps = { client: {} as MirrorClient, tracker, log: silentLogger, tree, stored, onChange() {} };
+  const keys = new HeldKeys({ maxMs: 0, storage }, deps);
   onTestFinished(() => tracker.close());
   const pairs = [1, 2, 3].map((number) => [`/services/web/${number}`, `10.0.0.${number}:80`] as const);
 

@@ -3,11 +3,17 @@ import { describe, expect, it } from 'vitest';
 import { DependencyIndex } from '../../../confd/keys/dependency-index.ts';
 import { type Change, isCleanKey, KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
-import { effectivePrefix, inScope, mergeScopes, normalPath, rangesWith } from '../../../confd/keys/scope.ts';
+import {
+  findRangesForScope,
+  inScope,
+  mergeScopes,
+  normalizePath,
+  resolveEffectivePrefix,
+} from '../../../confd/keys/scope.ts';
 import { textToBytes } from '../../../lib/text/byte-text.ts';
 import { compileGlob } from '../../../lib/text/glob.ts';
 import { cleanPath, compareText, sortText } from '../../../lib/text/go-path.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const segment = fc.constantFrom('a', 'b', 'ab', 'a-b', 'a.b', '__proto__', 'constructor', 'é');
 const key = fc.array(segment, { minLength: 1, maxLength: 4 }).map((parts) => `/${parts.join('/')}`);
@@ -21,24 +27,26 @@ const pattern = fc
 const write = fc.record({ key, value: fc.option(fc.constantFrom('1', '2', ''), { nil: undefined }) });
 
 /** Reference model that, like confd, scans a flat map for every query. */
-function naive(model: ReadonlyMap<string, string>, prefix: string, scopes: readonly string[]) {
+function createNaiveReader(model: ReadonlyMap<string, string>, prefix: string, scopes: readonly string[]) {
   const all = [...model]
-    .filter(([name]) => scopes.some((held) => inScope(held, name)) && inScope(prefix, name) && name !== prefix)
+    .filter(
+      ([name]) => scopes.some((candidate) => inScope(candidate, name)) && inScope(prefix, name) && name !== prefix,
+    )
     .map(([name, value]) => ({ key: name.slice(prefix.length), value }))
     .sort((a, b) => compareText(a.key, b.key));
-  const below = (path: string) => all.filter((pair) => pair.key.startsWith(`${path}/`));
+  const listUnder = (path: string) => all.filter((pair) => pair.key.startsWith(`${path}/`));
   const unique = (names: string[]) => [...new Set(names)].sort(compareText);
   return {
     value: (name: string) => all.find((pair) => pair.key === name)?.value,
     glob: (text: string) => all.filter((pair) => compileGlob(text).match(pair.key)),
     list: (path: string) =>
       unique([
-        ...below(path).map((pair) => pair.key.slice(path.length + 1).split('/')[0]!),
+        ...listUnder(path).map((pair) => pair.key.slice(path.length + 1).split('/')[0]!),
         ...(all.some((pair) => pair.key === path) ? [path.split('/').at(-1)!] : []),
       ]),
     listDirectories: (path: string) =>
       unique(
-        below(path)
+        listUnder(path)
           .map((pair) => pair.key.slice(path.length + 1).split('/'))
           .filter((parts) => parts.length > 1)
           .map((parts) => parts[0]!),
@@ -47,7 +55,7 @@ function naive(model: ReadonlyMap<string, string>, prefix: string, scopes: reado
 }
 
 /** Runs every query that a template can make and serializes the results. */
-function ask(source: ReturnType<typeof naive> | Reader, name: string, text: string): string {
+function runQueries(source: ReturnType<typeof createNaiveReader> | Reader, name: string, text: string): string {
   return JSON.stringify([
     source.value(name),
     source.glob(text),
@@ -80,16 +88,18 @@ describe('the key tree', () => {
         fc.array(scope, { maxLength: 3 }),
         key,
         pattern,
-        (writes, prefix, below, name, text) => {
+        (writes, prefix, subpaths, name, text) => {
           const tree = new KeyTree();
           const model = new Map<string, string>();
-          for (const each of writes) apply(tree, model, each);
-          const scopes = below.map((part) => normalPath(`${prefix}/${part}`));
+          for (const operation of writes) apply(tree, model, operation);
+          const scopes = subpaths.map((part) => normalizePath(`${prefix}/${part}`));
           expect(tree.size).toBe(model.size);
-          expect(ask(new Reader(tree, prefix, scopes), name, text)).toBe(ask(naive(model, prefix, scopes), name, text));
+          expect(runQueries(new Reader(tree, prefix, scopes), name, text)).toBe(
+            runQueries(createNaiveReader(model, prefix, scopes), name, text),
+          );
         },
       ),
-      { numRuns: runs(2_000) },
+      { numRuns: scaleRuns(2_000) },
     );
   });
 
@@ -102,23 +112,23 @@ describe('the key tree', () => {
         fc.array(scope, { minLength: 1, maxLength: 2 }),
         key,
         pattern,
-        (writes, last, prefix, below, name, text) => {
+        (writes, last, prefix, subpaths, name, text) => {
           const tree = new KeyTree();
           const model = new Map<string, string>();
-          for (const each of writes) apply(tree, model, each);
-          const scopes = below.map((part) => normalPath(`${prefix}/${part}`));
+          for (const operation of writes) apply(tree, model, operation);
+          const scopes = subpaths.map((part) => normalizePath(`${prefix}/${part}`));
           const reader = new Reader(tree, prefix, scopes);
-          const before = ask(reader, name, text);
+          const before = runQueries(reader, name, text);
           const index = new DependencyIndex<string>();
           index.set('it', reader.reads);
           const change = apply(tree, model, last);
-          const after = ask(new Reader(tree, prefix, scopes), name, text);
+          const after = runQueries(new Reader(tree, prefix, scopes), name, text);
           const found = new Set<string>();
           if (change !== undefined) index.collect(change, found);
           if (before !== after) expect(found).toContain('it');
         },
       ),
-      { numRuns: runs(3_000) },
+      { numRuns: scaleRuns(3_000) },
     );
   });
 
@@ -131,21 +141,21 @@ describe('the key tree', () => {
     reader.value('/db/a');
     const index = new DependencyIndex<string>();
     index.set('it', reader.reads);
-    const concerned = (change: Change | undefined) => {
+    const affectsReader = (change: Change | undefined) => {
       const found = new Set<string>();
       if (change !== undefined) index.collect(change, found);
       return found.size > 0;
     };
-    expect(concerned(tree.set('/web/b/1', 'y'))).toBe(false);
-    expect(concerned(tree.set('/web/b/2', 'y'))).toBe(false);
-    expect(concerned(tree.set('/webber/x', 'y'))).toBe(false);
-    expect(concerned(tree.set('/db/b', 'y'))).toBe(false);
-    expect(concerned(tree.set('/web/a', 'x'))).toBe(false);
-    expect(concerned(tree.set('/web/a', 'z'))).toBe(true);
-    expect(concerned(tree.set('/web/c/1', 'z'))).toBe(true);
-    expect(concerned(tree.delete('/db/a'))).toBe(true);
+    expect(affectsReader(tree.set('/web/b/1', 'y'))).toBe(false);
+    expect(affectsReader(tree.set('/web/b/2', 'y'))).toBe(false);
+    expect(affectsReader(tree.set('/webber/x', 'y'))).toBe(false);
+    expect(affectsReader(tree.set('/db/b', 'y'))).toBe(false);
+    expect(affectsReader(tree.set('/web/a', 'x'))).toBe(false);
+    expect(affectsReader(tree.set('/web/a', 'z'))).toBe(true);
+    expect(affectsReader(tree.set('/web/c/1', 'z'))).toBe(true);
+    expect(affectsReader(tree.delete('/db/a'))).toBe(true);
     index.delete('it');
-    expect(concerned(tree.set('/web/a', 'zz'))).toBe(false);
+    expect(affectsReader(tree.set('/web/a', 'zz'))).toBe(false);
   });
 
   it('accepts only keys that are clean paths', () => {
@@ -176,34 +186,36 @@ describe('scopes', () => {
       fc.property(fc.array(scope, { maxLength: 6 }), key, (scopes, name) => {
         const ranges = mergeScopes(scopes);
         const raw = Buffer.from(name).toString('latin1');
-        const holding = ranges.filter((range) => range.start <= raw && raw < range.end);
-        expect(holding.length).toBeLessThanOrEqual(1);
-        const wanted = scopes.some((held) => inScope(held, name));
-        expect(holding.some((range) => range.scopes.some((held) => inScope(held, name)))).toBe(wanted);
+        const containing = ranges.filter((range) => range.start <= raw && raw < range.end);
+        expect(containing.length).toBeLessThanOrEqual(1);
+        const expected = scopes.some((held) => inScope(held, name));
+        expect(containing.some((range) => range.scopes.some((held) => inScope(held, name)))).toBe(expected);
         for (const [i, range] of ranges.slice(1).entries()) expect(ranges[i]!.end <= range.start).toBe(true);
       }),
-      { numRuns: runs(1_000) },
+      { numRuns: scaleRuns(1_000) },
     );
   });
 
   it('map to the ranges that contain their keys', () => {
     fc.assert(
-      fc.property(fc.array(scope, { maxLength: 12 }), scope, (scopes, wanted) => {
+      fc.property(fc.array(scope, { maxLength: 12 }), scope, (scopes, target) => {
         const ranges = mergeScopes(scopes);
-        const isRelated = (held: string) => inScope(held, wanted) || inScope(wanted, held);
-        expect(rangesWith(ranges, wanted)).toEqual(ranges.filter((range) => range.scopes.some(isRelated)));
-        const outer = scopes.filter((one) => !scopes.some((other) => other !== one && inScope(other, one)));
+        const isRelated = (held: string) => inScope(held, target) || inScope(target, held);
+        expect(findRangesForScope(ranges, target)).toEqual(ranges.filter((range) => range.scopes.some(isRelated)));
+        const outer = scopes.filter(
+          (candidate) => !scopes.some((other) => other !== candidate && inScope(other, candidate)),
+        );
         expect(ranges.flatMap((range) => range.scopes).sort()).toEqual([...new Set(outer)].sort());
       }),
-      { numRuns: runs(1_000) },
+      { numRuns: scaleRuns(1_000) },
     );
   });
 
   it('join or replace the prefix', () => {
-    expect(effectivePrefix('', 'app', 'replace')).toBe('/app');
-    expect(effectivePrefix('/production/', '/app', 'replace')).toBe('/production');
-    expect(effectivePrefix('/production/', '/app', 'join')).toBe('/production/app');
-    expect(effectivePrefix('', '/', 'join')).toBe('');
+    expect(resolveEffectivePrefix('', 'app', 'replace')).toBe('/app');
+    expect(resolveEffectivePrefix('/production/', '/app', 'replace')).toBe('/production');
+    expect(resolveEffectivePrefix('/production/', '/app', 'join')).toBe('/production/app');
+    expect(resolveEffectivePrefix('', '/', 'join')).toBe('');
   });
 });
 

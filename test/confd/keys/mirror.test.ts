@@ -1,12 +1,12 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { PAGE_PAIRS } from '../../../client/kv/pages.ts';
+import { DEFAULT_PAGE_SIZE } from '../../../client/kv/pages.ts';
 import type { Change } from '../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { type StallingClient, stalling } from '../stalling-client.ts';
+import { createStallingClient, type StallingClient } from '../stalling-client.ts';
 
 describe('Mirror with a real store', () => {
   let store: RunningRoster;
@@ -14,7 +14,7 @@ describe('Mirror with a real store', () => {
   let network: StallingClient;
   let mirror: Mirror;
   const seen: Change[] = [];
-  const never = new AbortController().signal;
+  const neverAborted = new AbortController().signal;
 
   beforeAll(async () => {
     store = await startRoster();
@@ -30,28 +30,28 @@ describe('Mirror with a real store', () => {
     await client.delete('/', { prefix: true });
   });
 
-  function begin(scopes: string[], watch = true): Mirror {
-    network = stalling(client);
+  function startMirror(scopes: string[], watch = true): Mirror {
+    network = createStallingClient(client);
     mirror = new Mirror(network, silentLogger, { watch });
     seen.length = 0;
     mirror.onChange((changes) => seen.push(...changes));
     mirror.setScopes(scopes);
     return mirror;
   }
-  const content = () =>
+  const readContent = () =>
     Object.fromEntries([...mirror.tree.keysUnder('')].sort().map((key) => [key, mirror.tree.node(key)?.value]));
-  const loaded = (scopes: string[]) => mirror.snapshot(scopes, never, () => content());
+  const awaitSnapshot = (scopes: string[]) => mirror.snapshot(scopes, neverAborted, () => readContent());
 
   it('lists keys, watches for changes, and reports only keys that actually changed', async () => {
     await client.put('/a/1', 'x');
-    begin(['/a']);
-    expect(await loaded(['/a'])).toEqual({ '/a/1': 'x' });
+    startMirror(['/a']);
+    expect(await awaitSnapshot(['/a'])).toEqual({ '/a/1': 'x' });
     seen.length = 0;
     await client.put('/a/1', 'x');
     await client.put('/a/2', 'y');
     await client.delete('/a/1');
     await client.put('/a', 'self');
-    await expect.poll(content).toEqual({ '/a': 'self', '/a/2': 'y' });
+    await expect.poll(readContent).toEqual({ '/a': 'self', '/a/2': 'y' });
     expect(seen.map((change) => change.key)).toEqual(['/a/2', '/a/1', '/a']);
   });
 
@@ -59,11 +59,11 @@ describe('Mirror with a real store', () => {
     const scopes = Array.from({ length: 50 }, (_, i) => `/s${i}`);
     const pairs = (names: string[]) => Object.fromEntries(names.map((scope) => [`${scope}/k`, scope]));
     await Promise.all(scopes.map((scope) => client.put(`${scope}/k`, scope)));
-    begin(scopes.slice(0, 40));
-    expect(await loaded(scopes)).toEqual(pairs(scopes.slice(0, 40)));
+    startMirror(scopes.slice(0, 40));
+    expect(await awaitSnapshot(scopes)).toEqual(pairs(scopes.slice(0, 40)));
     mirror.setScopes(scopes.slice(20));
     expect(mirror.revisionOf(scopes.slice(20, 40))).toBeGreaterThan(0);
-    expect(await loaded(scopes)).toEqual(pairs(scopes.slice(20)));
+    expect(await awaitSnapshot(scopes)).toEqual(pairs(scopes.slice(20)));
   });
 
   it.each([
@@ -73,24 +73,24 @@ describe('Mirror with a real store', () => {
     const scopes = Array.from({ length: 33 }, (_, i) => `/s${10 + i}`);
     const keys = [...scopes.map((scope) => `${scope}/k`), ...Array.from({ length: 100 }, (_, i) => `/s20/${i}`)];
     await Promise.all(keys.map((key) => client.put(key, 'old')));
-    begin(scopes, false);
+    startMirror(scopes, false);
     network.txn = async ({ success = [] }) => {
       await client.put('/s40/k', 'new');
       return client.txn({ success: isRejected ? Array(10).fill(success).flat() : success });
     };
-    await mirror.refresh(never);
-    expect(content()).toEqual(Object.fromEntries(keys.map((key) => [key, 'old'])));
+    await mirror.refresh(neverAborted);
+    expect(readContent()).toEqual(Object.fromEntries(keys.map((key) => [key, 'old'])));
     expect(network.ranges).toBe(reads);
   });
 
   it('ignores keys that merely share a string prefix with the scope', async () => {
-    begin(['/foo']);
-    await loaded(['/foo']);
+    startMirror(['/foo']);
+    await awaitSnapshot(['/foo']);
     for (const key of ['/foobar/x', '/foo-bar', '/foo.d/x', '/fo', '/foo/', '/foo//x', '/foo/../x'])
       await client.put(key, '1');
     await client.put('/foo/end', '1');
     await expect.poll(() => seen.map((change) => change.key)).toEqual(['/foo/end']);
-    expect(content()).toEqual({ '/foo/end': '1' });
+    expect(readContent()).toEqual({ '/foo/end': '1' });
   });
 
   it('keeps unusual keys and binary values unchanged', async () => {
@@ -98,23 +98,25 @@ describe('Mirror with a real store', () => {
     for (const key of keys) await client.put(key, `v${key}`);
     await client.put('/h/bytes', Uint8Array.of(0xff, 0));
     await client.put(Buffer.from('/h/\xff', 'latin1'), 'no text');
-    begin(['/h']);
-    const all = await loaded(['/h']);
+    startMirror(['/h']);
+    const all = await awaitSnapshot(['/h']);
     expect(Object.keys(all)).toHaveLength(5);
     for (const key of keys) expect(mirror.tree.node(key)?.value).toBe(`v${key}`);
     expect(mirror.tree.node('/h/bytes')?.value).toEqual(Uint8Array.of(0xff, 0));
   });
 
   it('paginates, and reduces the page size if the store rejects it', async () => {
-    const total = PAGE_PAIRS + 1;
-    for (let at = 0; at < total; at += 100) {
-      await Promise.all(Array.from({ length: Math.min(100, total - at) }, (_, i) => client.put(`/p/${at + i}`, 'x')));
+    const total = DEFAULT_PAGE_SIZE + 1;
+    for (let offset = 0; offset < total; offset += 100) {
+      await Promise.all(
+        Array.from({ length: Math.min(100, total - offset) }, (_, i) => client.put(`/p/${offset + i}`, 'x')),
+      );
     }
-    begin(['/p'], false);
-    await mirror.refresh(never);
+    startMirror(['/p'], false);
+    await mirror.refresh(neverAborted);
     expect(mirror.tree.size).toBe(total);
     await mirror.close();
-    begin(['/p'], false);
+    startMirror(['/p'], false);
     const limits: number[] = [];
     const { range } = network;
     network.range = (request, options) => {
@@ -122,7 +124,7 @@ describe('Mirror with a real store', () => {
       if (request.limit! > 300) return Promise.reject(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too large'));
       return range(request, options);
     };
-    await mirror.refresh(never);
+    await mirror.refresh(neverAborted);
     expect(mirror.tree.size).toBe(total);
     expect(limits.slice(0, 2)).toEqual([1_000, 250]);
   });
@@ -131,7 +133,7 @@ describe('Mirror with a real store', () => {
     await client.put('/c/stays', '1');
     await client.put('/c/goes', '1');
     await client.put('/c/changes', '1');
-    begin(['/c']);
+    startMirror(['/c']);
     // Delay the watch that follows the list until its start revision has been compacted.
     const { watch } = network;
     let reconnect = () => {};
@@ -146,7 +148,7 @@ describe('Mirror with a real store', () => {
         yield* watch(key, options);
       })();
     };
-    await loaded(['/c']);
+    await awaitSnapshot(['/c']);
     seen.length = 0;
     await client.put('/c/changes', 'lost');
     await client.delete('/c/goes');
@@ -154,7 +156,7 @@ describe('Mirror with a real store', () => {
     const { header } = await client.put('/c/new', '1');
     await client.compact(header!.revision);
     reconnect();
-    await expect.poll(content).toEqual({ '/c/stays': '1', '/c/changes': '2', '/c/new': '1' });
+    await expect.poll(readContent).toEqual({ '/c/stays': '1', '/c/changes': '2', '/c/new': '1' });
     expect(seen.map((change) => change.key).sort()).toEqual(['/c/changes', '/c/goes', '/c/new']);
     await client.put('/c/last', '1');
     await expect.poll(() => mirror.tree.node('/c/last')?.value).toBe('1');
@@ -162,8 +164,8 @@ describe('Mirror with a real store', () => {
   });
 
   it('reads multiple ranges at one revision, even if a watch lags', async () => {
-    begin(['/a', '/z']);
-    await loaded(['/a', '/z']);
+    startMirror(['/a', '/z']);
+    await awaitSnapshot(['/a', '/z']);
     const put = (key: string, value: string) => ({
       request_put: {
         key,
@@ -185,7 +187,7 @@ describe('Mirror with a real store', () => {
     const pairs = new Map<string, unknown[]>();
     while (pairs.size < 20) {
       await new Promise(setImmediate);
-      const pair = await mirror.snapshot(['/a', '/z'], never, (tree) =>
+      const pair = await mirror.snapshot(['/a', '/z'], neverAborted, (tree) =>
         ['/a/n', '/z/n'].map((n) => tree.node(n)?.value),
       );
       pairs.set(pair.join(), pair);
@@ -196,14 +198,14 @@ describe('Mirror with a real store', () => {
   });
 
   it('does not wait forever for a stuck watch', async () => {
-    begin(['/a', '/z']);
-    await loaded(['/a', '/z']);
+    startMirror(['/a', '/z']);
+    await awaitSnapshot(['/a', '/z']);
     network.hold('/z');
     await client.put('/z/n', '1');
     await client.put('/z/n', '2');
     await client.put('/a/n', '1');
     await expect.poll(() => mirror.tree.node('/a/n')?.value).toBe('1');
-    expect(await loaded(['/a', '/z'])).toEqual({ '/a/n': '1', '/z/n': '2' });
+    expect(await awaitSnapshot(['/a', '/z'])).toEqual({ '/a/n': '1', '/z/n': '2' });
     // The late events are already reflected in the list.
     seen.length = 0;
     network.release();
@@ -212,36 +214,36 @@ describe('Mirror with a real store', () => {
   });
 
   it('sends no additional requests for a single range', async () => {
-    begin(['/a']);
-    await loaded(['/a']);
+    startMirror(['/a']);
+    await awaitSnapshot(['/a']);
     const before = network.ranges;
     for (let i = 0; i < 5; i++) await client.put('/a/n', `${i}`);
-    await expect.poll(content).toEqual({ '/a/n': '4' });
-    await loaded(['/a']);
+    await expect.poll(readContent).toEqual({ '/a/n': '4' });
+    await awaitSnapshot(['/a']);
     expect(network.ranges).toBe(before);
   });
 
   it('adds and removes scopes at runtime', async () => {
     for (const key of ['/a/1', '/b/1', '/b/sub/1', '/c/1']) await client.put(key, 'x');
-    begin(['/a', '/b']);
-    await loaded(['/a', '/b']);
+    startMirror(['/a', '/b']);
+    await awaitSnapshot(['/a', '/b']);
     seen.length = 0;
     mirror.setScopes(['/b/sub', '/c']);
-    expect(await loaded(['/b/sub', '/c'])).toEqual({ '/b/sub/1': 'x', '/c/1': 'x' });
+    expect(await awaitSnapshot(['/b/sub', '/c'])).toEqual({ '/b/sub/1': 'x', '/c/1': 'x' });
     expect(seen.map((change) => change.key).sort()).toEqual(['/a/1', '/b/1', '/c/1']);
     mirror.setScopes(['']);
-    expect(Object.keys(await loaded(['']))).toHaveLength(4);
+    expect(Object.keys(await awaitSnapshot(['']))).toHaveLength(4);
     await client.put('/d', 'x');
     await expect.poll(() => mirror.tree.node('/d')?.value).toBe('x');
   });
 
   it('retries until the store responds or the caller aborts', async () => {
     await client.put('/a/1', 'x');
-    network = stalling(client);
+    network = createStallingClient(client);
     network.failRanges(2);
     mirror = new Mirror(network, silentLogger, { watch: true });
     mirror.setScopes(['/a']);
-    expect(await loaded(['/a'])).toEqual({ '/a/1': 'x' });
+    expect(await awaitSnapshot(['/a'])).toEqual({ '/a/1': 'x' });
     const stop = new AbortController();
     mirror.setScopes(['/a', '/later']);
     network.failRanges(1_000);
@@ -252,13 +254,13 @@ describe('Mirror with a real store', () => {
 
   it('warns once, naming the path, when it holds too many keys', async () => {
     for (const key of ['/many/1', '/many/2', '/few/1']) await client.put(key, 'x');
-    network = stalling(client);
+    network = createStallingClient(client);
     const warnings: string[] = [];
     const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
     mirror = new Mirror(network, log, { watch: false, manyKeys: 1 });
     mirror.setScopes(['/few', '/many']);
-    await mirror.refresh(never);
-    await mirror.refresh(never);
+    await mirror.refresh(neverAborted);
+    await mirror.refresh(neverAborted);
     expect(warnings).toEqual([expect.stringMatching(/^more than 1 keys under \/many: each key uses about 1 KB/)]);
   });
 });

@@ -12,11 +12,11 @@ function setUp(scopes: string[], ...keys: string[]) {
     under: (scope) => [...tree].filter((key) => inScope(scope, key)),
     release: (released) => released.map((key) => tree.delete(key)),
   });
-  const after = (checks: number) => {
+  const advance = (checks: number) => {
     vi.advanceTimersByTime(checks * RETAIN_CHECK_MS);
     return [...tree];
   };
-  return { tree, retained, after };
+  return { tree, retained, after: advance };
 }
 
 it('drops keys lost in a reset once agents have had time to re-register', () => {

@@ -7,43 +7,43 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../../client/etcd/client.ts';
 import { type ConfdIo, runConfd } from '../../../confd/program/cli.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { Authority, hasOpenssl } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa } from '../../server/transport/tls/authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { startDns } from '../../support/dns.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 
 describe('roster confd', { timeout: 60_000 }, () => {
-  const soon = { timeout: 30_000 };
-  let folder: string;
-  const target = (name = 'x') => join(folder, 'out', name);
-  const content = (name?: string) => (existsSync(target(name)) ? readFileSync(target(name), 'utf8') : undefined);
+  const pollOptions = { timeout: 30_000 };
+  let directory: string;
+  const target = (name = 'x') => join(directory, 'out', name);
+  const readTarget = (name?: string) => (existsSync(target(name)) ? readFileSync(target(name), 'utf8') : undefined);
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-command-'));
-    for (const name of ['conf.d', 'templates', 'out']) await mkdir(join(folder, name));
-    await resource('x', '{{range gets "/app/*"}}{{.Key}}={{.Value}} {{end}}');
+    directory = await mkdtemp(join(tmpdir(), 'roster-command-'));
+    for (const name of ['conf.d', 'templates', 'out']) await mkdir(join(directory, name));
+    await writeResource('x', '{{range gets "/app/*"}}{{.Key}}={{.Value}} {{end}}');
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
-  async function resource(name: string, template: string, keys = '"/app"'): Promise<void> {
-    await writeFile(join(folder, 'templates', `${name}.tmpl`), template);
+  async function writeResource(name: string, template: string, keys = '"/app"'): Promise<void> {
+    await writeFile(join(directory, 'templates', `${name}.tmpl`), template);
     const fields = `src = "${name}.tmpl"\ndest = "${target(name)}"\nkeys = [${keys}]\n`;
-    await writeFile(join(folder, 'conf.d', `${name}.toml`), `[template]\n${fields}`);
+    await writeFile(join(directory, 'conf.d', `${name}.toml`), `[template]\n${fields}`);
   }
 
   /** Runs the command to completion and returns its exit code and messages. */
   async function confd(argv: readonly string[], io: ConfdIo = {}) {
-    const said: string[] = [];
-    const note = (fields: object, message: string) => void said.push(`${message} ${JSON.stringify(fields)}`);
-    const log = { ...silentLogger, info: note, warn: note, error: note };
-    const complain = (text: string) => void said.push(text);
-    const code = await runConfd(['-confdir', folder, ...argv], new AbortController().signal, {
+    const messages: string[] = [];
+    const record = (fields: object, message: string) => void messages.push(`${message} ${JSON.stringify(fields)}`);
+    const log = { ...silentLogger, info: record, warn: record, error: record };
+    const complain = (text: string) => void messages.push(text);
+    const code = await runConfd(['-confdir', directory, ...argv], new AbortController().signal, {
       environment: {},
       log,
       complain,
       ...io,
     });
-    return { code, said: said.join('\n') };
+    return { code, said: messages.join('\n') };
   }
 
   describe('with a store that requires authentication', () => {
@@ -56,11 +56,11 @@ describe('roster confd', { timeout: 60_000 }, () => {
       await client.put('/app/a', '1');
       client.close();
       const post = async (path: string, body: object) => {
-        const answer = await fetch(`http://${store.endpoint}/v3/auth/${path}`, {
+        const response = await fetch(`http://${store.endpoint}/v3/auth/${path}`, {
           method: 'POST',
           body: JSON.stringify(body),
         });
-        expect(answer.status).toBe(200);
+        expect(response.status).toBe(200);
       };
       await post('user/add', { name: 'root', password: 'secret' });
       await post('role/add', { name: 'root' });
@@ -77,9 +77,9 @@ describe('roster confd', { timeout: 60_000 }, () => {
       expect(await confd([...once, '-basic-auth', '-username', 'root', '-password', 'secret'])).toMatchObject({
         code: 0,
       });
-      expect(content()).toBe('/app/a=1 ');
-      const wrong = await confd([...once, '-username', 'root', '-password', 'wrong']);
-      expect(wrong).toMatchObject({ code: 1, said: expect.stringContaining('authentication failed') });
+      expect(readTarget()).toBe('/app/a=1 ');
+      const wrongPassword = await confd([...once, '-username', 'root', '-password', 'wrong']);
+      expect(wrongPassword).toMatchObject({ code: 1, said: expect.stringContaining('authentication failed') });
       expect((await confd(once)).code).toBe(1);
     });
 
@@ -88,26 +88,31 @@ describe('roster confd', { timeout: 60_000 }, () => {
       const resolver = new Resolver();
       resolver.setServers([dns.address]);
       const io = { resolveSrv: (name: string) => resolver.resolveSrv(name) };
-      const login = ['-onetime', '-backend', 'etcd', '-username', 'root', '-password', 'secret'];
-      expect(await confd([...login, '-srv-domain', 'example.com', '-scheme', 'http'], io)).toMatchObject({ code: 0 });
-      expect(content()).toBe('/app/a=1 ');
-      const none = await confd([...login, '-srv-record', '_none._tcp.example.com'], io);
-      expect(none).toMatchObject({ code: 1, said: expect.stringContaining('SRV records for _none._tcp.example.com') });
+      const baseArgs = ['-onetime', '-backend', 'etcd', '-username', 'root', '-password', 'secret'];
+      expect(await confd([...baseArgs, '-srv-domain', 'example.com', '-scheme', 'http'], io)).toMatchObject({
+        code: 0,
+      });
+      expect(readTarget()).toBe('/app/a=1 ');
+      const noRecords = await confd([...baseArgs, '-srv-record', '_none._tcp.example.com'], io);
+      expect(noRecords).toMatchObject({
+        code: 1,
+        said: expect.stringContaining('SRV records for _none._tcp.example.com'),
+      });
     });
   });
 
   it.skipIf(!hasOpenssl)('presents its client certificate to a store that requires one', async () => {
-    const authority = new Authority('store');
-    const [server, own] = [authority.issue('server'), authority.issue('confd')];
+    const ca = new TestCa('store');
+    const [server, client] = [ca.issue('server'), ca.issue('confd')];
     const files = {
-      'ca.pem': authority.cert,
+      'ca.pem': ca.cert,
       'server.pem': server.cert,
       'server.key': server.key,
-      'own.pem': own.cert,
-      'own.key': own.key,
+      'own.pem': client.cert,
+      'own.key': client.key,
     };
-    for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
-    const path = (name: string) => join(folder, name);
+    for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text);
+    const path = (name: string) => join(directory, name);
     const store = await startTlsServer(path('data'), [
       '--cert-file',
       path('server.pem'),
@@ -119,7 +124,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
     ]);
     const endpoint = `https://127.0.0.1:${store.port}`;
     try {
-      const shown = [
+      const tlsFlags = [
         '-client-cert',
         path('own.pem'),
         '-client-key',
@@ -127,111 +132,111 @@ describe('roster confd', { timeout: 60_000 }, () => {
         '-client-ca-keys',
         path('ca.pem'),
       ];
-      expect(await confd(['-onetime', '-node', endpoint, ...shown])).toMatchObject({ code: 0 });
-      expect(content()).toBe('');
-      const unverified = ['-onetime', '-node', endpoint, ...shown.slice(0, 4)];
+      expect(await confd(['-onetime', '-node', endpoint, ...tlsFlags])).toMatchObject({ code: 0 });
+      expect(readTarget()).toBe('');
+      const unverified = ['-onetime', '-node', endpoint, ...tlsFlags.slice(0, 4)];
       expect(await confd(unverified, { environment: { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'yes' } })).toMatchObject({
         code: 0,
       });
       expect((await confd(['-onetime', '-node', endpoint, '-client-insecure'])).code).toBe(1);
     } finally {
       await store.stop();
-      authority.remove();
+      ca.remove();
     }
   });
 
   it('merges files and the environment, with the later backend taking precedence', async () => {
-    await writeFile(join(folder, 'values.yaml'), 'app: {a: file, b: file}\n');
-    const argv = ['-onetime', '-backend', 'file,env', '-file', join(folder, 'values.yaml')];
+    await writeFile(join(directory, 'values.yaml'), 'app: {a: file, b: file}\n');
+    const argv = ['-onetime', '-backend', 'file,env', '-file', join(directory, 'values.yaml')];
     expect(await confd(argv, { environment: { APP_B: 'env', APP_C: 'env' } })).toMatchObject({ code: 0 });
-    expect(content()).toBe('/app/a=file /app/b=env /app/c=env ');
+    expect(readTarget()).toBe('/app/a=file /app/b=env /app/c=env ');
   });
 
   it('renders immediately from a static source, even with -watch', async () => {
     const stop = new AbortController();
     const io = { environment: { APP_A: '1' }, log: silentLogger };
-    const running = runConfd(['-watch', '-backend', 'env', '-confdir', folder], stop.signal, io);
-    await expect.poll(() => content(), soon).toBe('/app/a=1 ');
+    const running = runConfd(['-watch', '-backend', 'env', '-confdir', directory], stop.signal, io);
+    await expect.poll(() => readTarget(), pollOptions).toBe('/app/a=1 ');
     stop.abort();
     expect(await running).toBe(0);
   });
 
   it('reloads its settings on request and keeps the old settings if the new ones are invalid', async () => {
-    const settings = (text: string) => writeFile(join(folder, 'confd.toml'), text);
-    await writeFile(join(folder, 'a.yaml'), 'app: {a: 1}');
-    await writeFile(join(folder, 'b.yaml'), 'app: {b: 2}');
-    await settings(`backend = "file"\nfile = "${folder}/a.yaml"\nwatch = true\n`);
+    const writeSettings = (text: string) => writeFile(join(directory, 'confd.toml'), text);
+    await writeFile(join(directory, 'a.yaml'), 'app: {a: 1}');
+    await writeFile(join(directory, 'b.yaml'), 'app: {b: 2}');
+    await writeSettings(`backend = "file"\nfile = "${directory}/a.yaml"\nwatch = true\n`);
     const stop = new AbortController();
     const errors: string[] = [];
     let reload: () => unknown = () => {};
-    const running = runConfd(['-confdir', folder], stop.signal, {
+    const running = runConfd(['-confdir', directory], stop.signal, {
       environment: {},
       log: { ...silentLogger, error: (fields) => void errors.push(JSON.stringify(fields)) },
-      onReload: (given) => {
-        reload = given;
+      onReload: (callback) => {
+        reload = callback;
       },
     });
-    await expect.poll(() => content(), soon).toBe('/app/a=1 ');
-    await settings('backend = "mysql"\n');
+    await expect.poll(() => readTarget(), pollOptions).toBe('/app/a=1 ');
+    await writeSettings('backend = "mysql"\n');
     reload();
-    await expect.poll(() => errors.join(), soon).toContain('mysql');
-    await writeFile(join(folder, 'a.yaml'), 'app: {a: still here}');
-    await expect.poll(() => content(), soon).toBe('/app/a=still here ');
-    await settings(`backend = "file"\nfile = "${folder}/b.yaml"\nwatch = true\n`);
+    await expect.poll(() => errors.join(), pollOptions).toContain('mysql');
+    await writeFile(join(directory, 'a.yaml'), 'app: {a: still here}');
+    await expect.poll(() => readTarget(), pollOptions).toBe('/app/a=still here ');
+    await writeSettings(`backend = "file"\nfile = "${directory}/b.yaml"\nwatch = true\n`);
     reload();
-    await expect.poll(() => content(), soon).toBe('/app/b=2 ');
+    await expect.poll(() => readTarget(), pollOptions).toBe('/app/b=2 ');
     stop.abort();
     expect(await running).toBe(0);
   });
 
   it('keeps its child process across a settings reload unless the command has changed', async () => {
-    const settings = (value: string) => writeFile(join(folder, 'a.yaml'), `app: {a: ${value}}`);
-    const log = join(folder, 'log');
+    const writeValue = (value: string) => writeFile(join(directory, 'a.yaml'), `app: {a: ${value}}`);
+    const log = join(directory, 'log');
     const lines = () => (existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : []);
     // The child logs when it starts, when it exits, and the file's content on each SIGHUP.
-    const child = (name: string, more = '') =>
-      resource('x', '{{getv "/app/a"}}').then(() =>
+    const defineChild = (name: string, extraFields = '') =>
+      writeResource('x', '{{getv "/app/a"}}').then(() =>
         appendFile(
-          join(folder, 'conf.d', 'x.toml'),
-          `exec_cmd = '''say() { echo "${name} $1" >> ${log}; }; trap 'say "hup $(cat ${target()})"' HUP; trap 'say end; exit' TERM; say start; while :; do sleep 0.05; done'''\nreload_signal = "HUP"\n${more}`,
+          join(directory, 'conf.d', 'x.toml'),
+          `exec_cmd = '''say() { echo "${name} $1" >> ${log}; }; trap 'say "hup $(cat ${target()})"' HUP; trap 'say end; exit' TERM; say start; while :; do sleep 0.05; done'''\nreload_signal = "HUP"\n${extraFields}`,
         ),
       );
-    await settings('1');
-    await child('one');
+    await writeValue('1');
+    await defineChild('one');
     const stop = new AbortController();
     let reload: () => unknown = () => {};
     let sessions = 0;
     const running = runConfd(
-      ['-watch', '-backend', 'file', '-file', join(folder, 'a.yaml'), '-confdir', folder],
+      ['-watch', '-backend', 'file', '-file', join(directory, 'a.yaml'), '-confdir', directory],
       stop.signal,
       {
         environment: {},
         log: silentLogger,
         onReady: () => void sessions++,
-        onReload: (given) => {
-          reload = given;
+        onReload: (callback) => {
+          reload = callback;
         },
       },
     );
-    const again = async () => {
+    const reloadAndWait = async () => {
       const before = sessions;
       reload();
-      await expect.poll(() => sessions, soon).toBe(before + 1);
+      await expect.poll(() => sessions, pollOptions).toBe(before + 1);
     };
-    await expect.poll(lines, soon).toEqual(['one start']);
-    await expect.poll(() => sessions, soon).toBe(1);
-    await again();
-    await settings('2');
-    await expect.poll(lines, soon).toEqual(['one start', 'one hup 2']);
-    await writeFile(join(folder, 'conf.d', 'x.toml'), 'not a resource');
-    await again();
-    await child('one', 'min_reload_interval = "10ms"\n');
-    await again();
-    await settings('3');
-    await expect.poll(lines, soon).toEqual(['one start', 'one hup 2', 'one hup 3']);
-    await child('two');
-    await again();
-    await expect.poll(() => lines().slice(3).sort(), soon).toEqual(['one end', 'two start']);
+    await expect.poll(lines, pollOptions).toEqual(['one start']);
+    await expect.poll(() => sessions, pollOptions).toBe(1);
+    await reloadAndWait();
+    await writeValue('2');
+    await expect.poll(lines, pollOptions).toEqual(['one start', 'one hup 2']);
+    await writeFile(join(directory, 'conf.d', 'x.toml'), 'not a resource');
+    await reloadAndWait();
+    await defineChild('one', 'min_reload_interval = "10ms"\n');
+    await reloadAndWait();
+    await writeValue('3');
+    await expect.poll(lines, pollOptions).toEqual(['one start', 'one hup 2', 'one hup 3']);
+    await defineChild('two');
+    await reloadAndWait();
+    await expect.poll(() => lines().slice(3).sort(), pollOptions).toEqual(['one end', 'two start']);
     stop.abort();
     expect(await running).toBe(0);
     expect(lines().at(-1)).toBe('two end');

@@ -14,7 +14,7 @@ import { type RunningRoster, startRoster } from '../../support/roster.ts';
 const page = readFileSync(new URL('../../../docs/confd.md', import.meta.url), 'utf8');
 
 /** Returns the first code block in the given language after `heading`. */
-function blockAfter(heading: string, language: string): string {
+function findCodeBlock(heading: string, language: string): string {
   const rest = page.slice(page.indexOf(`${heading}\n`));
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
 }
@@ -22,22 +22,22 @@ function blockAfter(heading: string, language: string): string {
 describe('the nginx examples in docs/confd.md', () => {
   let store: RunningRoster;
   let client: Client;
-  let folder: string;
+  let directory: string;
 
   beforeAll(async () => {
     store = await startRoster();
     client = new Client({ endpoints: [store.endpoint] });
-    folder = await mkdtemp(join(tmpdir(), 'roster-manual-'));
-    for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+    directory = await mkdtemp(join(tmpdir(), 'roster-manual-'));
+    for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name));
   });
   afterAll(async () => {
     client?.close();
     await store?.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   const confd = () =>
-    runConfd(['--onetime', '--confdir', folder], new AbortController().signal, {
+    runConfd(['--onetime', '--confdir', directory], new AbortController().signal, {
       environment: {},
       client,
       log: silentLogger,
@@ -46,26 +46,29 @@ describe('the nginx examples in docs/confd.md', () => {
   it('write multiple files together, and one file per key', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
     const port = await freePort();
-    const files = join(folder, 'nginx');
+    const files = join(directory, 'nginx');
     await mkdir(join(files, 'sites'), { recursive: true });
-    const run = `${nginx} -p ${files} -e ${files}/error.log -c ${files}/nginx.conf`;
-    const local = (text: string) =>
+    const nginxCommand = `${nginx} -p ${files} -e ${files}/error.log -c ${files}/nginx.conf`;
+    const localize = (text: string) =>
       text
-        .replaceAll('"nginx -t -q -c /etc/nginx/nginx.conf"', `"${run} -t -q"`)
-        .replaceAll('"nginx -s reload"', `"${run} -s reload"\nnginx_pid_file = "${files}/nginx.pid"`)
+        .replaceAll('"nginx -t -q -c /etc/nginx/nginx.conf"', `"${nginxCommand} -t -q"`)
+        .replaceAll('"nginx -s reload"', `"${nginxCommand} -s reload"\nnginx_pid_file = "${files}/nginx.pid"`)
         .replaceAll('/etc/nginx', files);
-    await writeFile(join(folder, 'conf.d/nginx.toml'), local(blockAfter('### Multiple files for one service', 'toml')));
-    await writeFile(join(folder, 'conf.d/vhosts.toml'), local(blockAfter('### One file per key', 'toml')));
     await writeFile(
-      join(folder, 'templates/vhost.tmpl'),
-      blockAfter('### One file per key', 'nginx').replace('listen 80', `listen ${port}`),
+      join(directory, 'conf.d/nginx.toml'),
+      localize(findCodeBlock('### Multiple files for one service', 'toml')),
+    );
+    await writeFile(join(directory, 'conf.d/vhosts.toml'), localize(findCodeBlock('### One file per key', 'toml')));
+    await writeFile(
+      join(directory, 'templates/vhost.tmpl'),
+      findCodeBlock('### One file per key', 'nginx').replace('listen 80', `listen ${port}`),
     );
     await writeFile(
-      join(folder, 'templates/upstreams.hbs'),
+      join(directory, 'templates/upstreams.hbs'),
       'upstream web { {{#gets "/services/web/*"}}server {{value}};{{/gets}} }',
     );
     await writeFile(
-      join(folder, 'templates/nginx.hbs'),
+      join(directory, 'templates/nginx.hbs'),
       `events {}\npid nginx.pid;\nhttp {\n  access_log off;\n  include upstreams.conf;\n  include sites/*.conf;\n` +
         `  server { listen ${port} default_server; return 200 "{{getv "/nginx/title"}}"; }\n}\n`,
     );
@@ -74,11 +77,11 @@ describe('the nginx examples in docs/confd.md', () => {
     await client.put('/vhosts/example.com/root', '/srv');
     // Start the nginx instance that the renderer will reload.
     await writeFile(join(files, 'nginx.conf'), `events {}\npid nginx.pid;\nhttp { server { listen ${port}; } }\n`);
-    execFileSync('/bin/sh', ['-c', run]);
+    execFileSync('/bin/sh', ['-c', nginxCommand]);
     try {
-      const title = () => fetch(`http://127.0.0.1:${port}/`).then((response) => response.text());
+      const fetchTitle = () => fetch(`http://127.0.0.1:${port}/`).then((response) => response.text());
       expect(await confd()).toBe(0);
-      expect(await title()).toBe('one');
+      expect(await fetchTitle()).toBe('one');
       expect(await readFile(join(files, 'sites/example.com.conf'), 'utf8')).toContain('root /srv;');
       await client.put('/nginx/title', '"; broken');
       await client.put('/services/web/b', '127.0.0.1:8081');
@@ -86,9 +89,9 @@ describe('the nginx examples in docs/confd.md', () => {
       expect(await confd()).toBe(1);
       expect(await readFile(join(files, 'upstreams.conf'), 'utf8')).not.toContain('8081');
       expect(existsSync(join(files, 'sites/example.com.conf'))).toBe(false);
-      expect(await title()).toBe('one');
+      expect(await fetchTitle()).toBe('one');
     } finally {
-      execFileSync('/bin/sh', ['-c', `${run} -s stop`]);
+      execFileSync('/bin/sh', ['-c', `${nginxCommand} -s stop`]);
     }
   });
 });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { Actor } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
 
 /**
@@ -13,7 +13,7 @@ import { rosterMain, startRoster } from '../../support/roster.ts';
  */
 const WITHOUT_INOTIFY = 'echo 0 > /proc/sys/user/max_inotify_instances && exec "$0" "$@"';
 
-function namespacesAllowed(): boolean {
+function canCreateUserNamespaces(): boolean {
   try {
     execFileSync('unshare', ['-Ur', 'sh', '-c', WITHOUT_INOTIFY, 'true'], { stdio: 'ignore' });
     return true;
@@ -23,53 +23,53 @@ function namespacesAllowed(): boolean {
   }
 }
 
-it.skipIf(!namespacesAllowed())(
+it.skipIf(!canCreateUserNamespaces())(
   'the renderer and the agent detect file changes when no inotify instance is available',
   async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-inotify-'));
+    const directory = await mkdtemp(join(tmpdir(), 'roster-inotify-'));
     const store = await startRoster();
     const client = new Client({ endpoints: [store.endpoint] });
-    const template = join(folder, 'templates', 'a.tmpl');
-    const service = (port: number) =>
-      writeFile(join(folder, 'web.json'), `{"service":[{"name":"web","port":${port}}]}`);
-    await mkdir(join(folder, 'conf.d'));
-    await mkdir(join(folder, 'templates'));
+    const template = join(directory, 'templates', 'a.tmpl');
+    const writeService = (port: number) =>
+      writeFile(join(directory, 'web.json'), `{"service":[{"name":"web","port":${port}}]}`);
+    await mkdir(join(directory, 'conf.d'));
+    await mkdir(join(directory, 'templates'));
     await writeFile(
-      join(folder, 'conf.d', 'a.toml'),
-      `[template]\nsrc = "a.tmpl"\ndest = "${folder}/out"\nkeys = ["/a"]\n`,
+      join(directory, 'conf.d', 'a.toml'),
+      `[template]\nsrc = "a.tmpl"\ndest = "${directory}/out"\nkeys = ["/a"]\n`,
     );
     await writeFile(template, 'first');
-    await service(1);
+    await writeService(1);
     const run = (...args: string[]) =>
-      new Actor('unshare', ['-Ur', 'sh', '-c', WITHOUT_INOTIFY, process.execPath, rosterMain, ...args]);
-    const renderer = run('confd', '--watch', '--confdir', folder, '--node', store.endpoint);
+      new TestProcess('unshare', ['-Ur', 'sh', '-c', WITHOUT_INOTIFY, process.execPath, rosterMain, ...args]);
+    const renderer = run('confd', '--watch', '--confdir', directory, '--node', store.endpoint);
     const agent = run(
       'registrator',
       '--no-docker',
       '--files',
-      folder,
+      directory,
       '--endpoints',
       store.endpoint,
       '--ip',
       '10.0.0.1',
     );
-    const soon = { timeout: 20_000 };
-    const published = async () =>
+    const pollOptions = { timeout: 20_000 };
+    const listPublished = async () =>
       (await client.getPrefix('/services/web/')).kvs.map(({ value }) => Buffer.from(value).toString());
     try {
-      await expect.poll(() => readFile(join(folder, 'out'), 'utf8').catch(String), soon).toBe('first');
-      await expect.poll(published, soon).toEqual(['10.0.0.1:1']);
+      await expect.poll(() => readFile(join(directory, 'out'), 'utf8').catch(String), pollOptions).toBe('first');
+      await expect.poll(listPublished, pollOptions).toEqual(['10.0.0.1:1']);
       await writeFile(template, 'second');
-      await service(2);
-      await expect.poll(() => readFile(join(folder, 'out'), 'utf8'), soon).toBe('second');
-      await expect.poll(published, soon).toEqual(['10.0.0.1:2']);
-      for (const { errors } of [renderer, agent])
+      await writeService(2);
+      await expect.poll(() => readFile(join(directory, 'out'), 'utf8'), pollOptions).toBe('second');
+      await expect.poll(listPublished, pollOptions).toEqual(['10.0.0.1:2']);
+      for (const { stderr: errors } of [renderer, agent])
         expect(errors.match(/inotify instance limit reached/g)).toHaveLength(1);
     } finally {
-      for (const actor of [renderer, agent]) await actor.end('SIGTERM');
+      for (const actor of [renderer, agent]) await actor.kill('SIGTERM');
       client.close();
       await store.stop();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     }
   },
   90_000,

@@ -11,23 +11,23 @@ import { silentLogger } from '../../../lib/host/log.ts';
  * Simulates previewing a server's configuration on a laptop that lacks everything needed only for writing the files.
  */
 it("previews work without the server's users, directories, executables, sockets or certificates", async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-previews-'));
+  const directory = await mkdtemp(join(tmpdir(), 'roster-previews-'));
   const busy = createServer();
   await new Promise<void>((resolve) => busy.listen(0, '127.0.0.1', resolve));
   try {
-    for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+    for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name));
     const address = `127.0.0.1:${(busy.address() as AddressInfo).port}`;
     await writeFile(
-      join(folder, 'confd.toml'),
+      join(directory, 'confd.toml'),
       `client_cert = "/nowhere/cert.pem"\nclient_key = "/nowhere/key.pem"\nclient_cakeys = "/nowhere/ca.pem"\nlisten = "${address}"\n`,
     );
-    await writeFile(join(folder, 'templates/t'), 'x {{getv "/a"}}\n');
-    await writeFile(join(folder, 'v.yaml'), 'a: "1"\n');
+    await writeFile(join(directory, 'templates/t'), 'x {{getv "/a"}}\n');
+    await writeFile(join(directory, 'v.yaml'), 'a: "1"\n');
     await writeFile(
-      join(folder, 'conf.d/t.toml'),
+      join(directory, 'conf.d/t.toml'),
       `[template]
 src = "t"
-dest = "${folder}/etc/nginx/nginx.conf"
+dest = "${directory}/etc/nginx/nginx.conf"
 keys = ["/a"]
 owner = "nginx-of-the-server"
 group = "nginx-of-the-server"
@@ -45,7 +45,7 @@ rollback = true
     const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
     const preview = async (...argv: string[]) => {
       const printed: string[] = [];
-      const code = await runConfd(['--confdir', folder, ...argv], new AbortController().signal, {
+      const code = await runConfd(['--confdir', directory, ...argv], new AbortController().signal, {
         environment: {},
         log,
         print: (text) => void printed.push(text),
@@ -54,24 +54,27 @@ rollback = true
       });
       return { code, printed: printed.join('') };
     };
-    const values = ['--backend', 'file', '--file', join(folder, 'v.yaml')];
+    const values = ['--backend', 'file', '--file', join(directory, 'v.yaml')];
     const missing = ['owner: unknown user', 'group: unknown group'].map(
       (reason) => `${reason} "nginx-of-the-server" on this host`,
     );
-    const warned = missing.map((warning) => `warning: ${folder}/conf.d/t.toml: ${warning}\n`).join('');
-    expect(await preview('--check-config')).toEqual({ code: 0, printed: `${warned}1 template: no errors found\n` });
+    const warningOutput = missing.map((warning) => `warning: ${directory}/conf.d/t.toml: ${warning}\n`).join('');
+    expect(await preview('--check-config')).toEqual({
+      code: 0,
+      printed: `${warningOutput}1 template: no errors found\n`,
+    });
     expect(await preview('--stdout', ...values)).toEqual({ code: 0, printed: 'x 1\n' });
     const { code, printed } = await preview('--onetime', '--noop', ...values);
     expect({ code, printed }).toEqual({ code: 0, printed: expect.stringContaining('+x 1\n') });
     expect(warnings).toEqual([...missing, ...missing]);
-    expect((await readdir(folder)).sort()).toEqual(['conf.d', 'confd.toml', 'templates', 'v.yaml']);
+    expect((await readdir(directory)).sort()).toEqual(['conf.d', 'confd.toml', 'templates', 'v.yaml']);
 
     // Outside of a preview, the missing user is an error.
-    await writeFile(join(folder, 'confd.toml'), '');
+    await writeFile(join(directory, 'confd.toml'), '');
     expect((await preview('--onetime', ...values)).code).toBe(1);
-    expect(existsSync(join(folder, 'etc'))).toBe(false);
+    expect(existsSync(join(directory, 'etc'))).toBe(false);
   } finally {
     busy.close();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 });

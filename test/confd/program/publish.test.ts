@@ -5,18 +5,18 @@ import { describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { type ConfdIo, runConfd } from '../../../confd/program/cli.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
-import { keptOutput } from '../../../confd/targets/target-history.ts';
+import { createExcerpt } from '../../../confd/targets/target-history.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { OUTPUT_BYTES_MAX, PUBLISHED_PREFIX, type PublishedTemplate } from '../../../model/renderer-report.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { recordingLog, startStore } from '../../registrator/store.ts';
-import { Workshop } from '../workshop.ts';
+import { createRecordingLog, startStore } from '../../registrator/store.ts';
+import { RendererFixture } from '../workshop.ts';
 
 describe('--publish', () => {
-  const shop = new Workshop();
+  const fixture = new RendererFixture();
   const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/);
 
-  const published = async (client = shop.client) => {
+  const readPublished = async (client = fixture.client) => {
     const { kvs } = await client.getPrefix(PUBLISHED_PREFIX);
     return Object.fromEntries(
       kvs.map(({ key, value }) => [
@@ -29,27 +29,30 @@ describe('--publish', () => {
   /** Runs `roster confd` until the returned function is called. */
   const run = (argv: readonly string[], io: ConfdIo = {}) => {
     const stop = new AbortController();
-    const all = ['-watch', '-confdir', shop.folder, ...argv];
-    const code = runConfd(all, stop.signal, { environment: {}, client: shop.client, ...io });
+    const args = ['-watch', '-confdir', fixture.directory, ...argv];
+    const code = runConfd(args, stop.signal, { environment: {}, client: fixture.client, ...io });
     return async () => {
       stop.abort();
       expect(await code).toBe(0);
     };
   };
 
-  const simple = async (name: string, template: string, more = '') => {
-    await shop.template(`${name}.hbs`, template);
-    await shop.resource(name, `[template]\nsrc = "${name}.hbs"\ndest = "OUT/${name}"\nkeys = ["/app"]\n${more}`);
+  const defineResource = async (name: string, template: string, extraFields = '') => {
+    await fixture.writeTemplate(`${name}.hbs`, template);
+    await fixture.writeResource(
+      name,
+      `[template]\nsrc = "${name}.hbs"\ndest = "OUT/${name}"\nkeys = ["/app"]\n${extraFields}`,
+    );
   };
 
   it("publishes a template's state and output while the renderer runs", async () => {
-    await shop.put({ '/app/a': '1' });
-    await simple('x', 'a={{getv "/app/a"}}', 'check_cmd = "! grep bad {{src}}"\nreload_cmd = "true"\n');
+    await fixture.put({ '/app/a': '1' });
+    await defineResource('x', 'a={{getv "/app/a"}}', 'check_cmd = "! grep bad {{src}}"\nreload_cmd = "true"\n');
     const stop = run(['-publish', 'output', '-node-name', 'rack 1/a']);
     const good = {
       resource: 'x.toml',
-      template: join(shop.folder, 'templates/x.hbs'),
-      dest: shop.out('x'),
+      template: join(fixture.directory, 'templates/x.hbs'),
+      dest: fixture.outPath('x'),
       engine: 'handlebars',
       prefixes: ['/app'],
       reads: ['/app/a'],
@@ -66,10 +69,10 @@ describe('--publish', () => {
       onDisk: 'same',
       output: 'a=1',
     };
-    await expect.poll(() => published()).toEqual({ 'rack%201%2Fa/x.toml': good });
-    await shop.put({ '/app/a': 'bad' });
+    await expect.poll(() => readPublished()).toEqual({ 'rack%201%2Fa/x.toml': good });
+    await fixture.put({ '/app/a': 'bad' });
     await expect
-      .poll(() => published())
+      .poll(() => readPublished())
       .toEqual({
         'rack%201%2Fa/x.toml': {
           ...good,
@@ -82,56 +85,58 @@ describe('--publish', () => {
           current: 'a=1',
         },
       });
-    const refused = Object.values(await published())[0]!;
-    await expect.poll(async () => Object.values(await published())[0]!.nextRetry).not.toBe(refused.nextRetry);
-    const { failedAt, writtenAt } = refused;
-    expect(Object.values(await published())[0]).toMatchObject({ failedAt, writtenAt });
+    const failedReport = Object.values(await readPublished())[0]!;
+    await expect.poll(async () => Object.values(await readPublished())[0]!.nextRetry).not.toBe(failedReport.nextRetry);
+    const { failedAt, writtenAt } = failedReport;
+    expect(Object.values(await readPublished())[0]).toMatchObject({ failedAt, writtenAt });
     expect(failedAt! > writtenAt!).toBe(true);
-    const told = await rosterctl(['--endpoints', shop.endpoint, 'failing']);
-    expect(told).toMatchObject({
+    const result = await rosterctl(['--endpoints', fixture.endpoint, 'failing']);
+    expect(result).toMatchObject({
       code: 1,
-      stdout: expect.stringContaining(`${shop.out('x')} on rack 1/a since ${failedAt}\n  check: `),
+      stdout: expect.stringContaining(`${fixture.outPath('x')} on rack 1/a since ${failedAt}\n  check: `),
     });
-    await shop.put({ '/app/a': '2' });
-    await expect.poll(() => published()).toEqual({ 'rack%201%2Fa/x.toml': { ...good, reloads: 2, output: 'a=2' } });
+    await fixture.put({ '/app/a': '2' });
+    await expect.poll(() => readPublished()).toEqual({ 'rack%201%2Fa/x.toml': { ...good, reloads: 2, output: 'a=2' } });
     await stop();
-    expect(await published()).toEqual({});
+    expect(await readPublished()).toEqual({});
   });
 
   it('writes nothing while idle, even if a template reads every key', async () => {
     const reports = { '/_roster/failures/shop/a': '{}', '/_roster/reads/shop/a': '{}', '/_roster/programs/a': '{}' };
-    await shop.put({ '/app/a': '1', ...reports });
-    await simple('x', '{{#each (ls "/")}}{{this}} {{/each}}{{#gets "/*/*/*/*"}}{{key}}{{/gets}}', '');
-    await shop.resource('x', '[template]\nsrc = "x.hbs"\ndest = "OUT/x"\nkeys = ["/"]\n');
+    await fixture.put({ '/app/a': '1', ...reports });
+    await defineResource('x', '{{#each (ls "/")}}{{this}} {{/each}}{{#gets "/*/*/*/*"}}{{key}}{{/gets}}', '');
+    await fixture.writeResource('x', '[template]\nsrc = "x.hbs"\ndest = "OUT/x"\nkeys = ["/"]\n');
     let runs = 0;
     const onRun = () => void runs++;
     const stop = run(['-publish', 'state', '-interval', '50ms'], { hooks: { onRun } });
-    await expect.poll(() => published()).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok', prefixes: ['/'] } });
+    await expect
+      .poll(() => readPublished())
+      .toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok', prefixes: ['/'] } });
     // The first report may be followed by a second one that completes it.
     const isQuiet = async () => {
-      const { revision } = await shop.client.getPrefix('/');
+      const { revision } = await fixture.client.getPrefix('/');
       const before = runs;
       await expect.poll(() => runs).toBeGreaterThan(before + 40);
-      return (await shop.client.getPrefix('/')).revision === revision;
+      return (await fixture.client.getPrefix('/')).revision === revision;
     };
     expect((await isQuiet()) || (await isQuiet())).toBe(true);
-    expect(shop.read('x')).toBe('app ');
+    expect(fixture.read('x')).toBe('app ');
     await stop();
   });
 
   it('is off by default and has no effect without a store', async () => {
-    await shop.put({ '/app/a': '1' });
-    await simple('x', 'a={{getv "/app/a"}}');
+    await fixture.put({ '/app/a': '1' });
+    await defineResource('x', 'a={{getv "/app/a"}}');
     const stop = run([]);
-    await expect.poll(() => shop.read('x')).toBe('a=1');
+    await expect.poll(() => fixture.read('x')).toBe('a=1');
     await stop();
-    const { revision, kvs } = await shop.client.getPrefix('/');
+    const { revision, kvs } = await fixture.client.getPrefix('/');
     expect({ keys: kvs.length, revision }).toEqual({ keys: 1, revision: kvs[0]!.mod_revision });
-    const log = recordingLog();
-    const values = join(shop.folder, 'values.yaml');
+    const log = createRecordingLog();
+    const values = join(fixture.directory, 'values.yaml');
     await writeFile(values, 'app: {a: 2}\n');
     const stopFile = run(['-publish', 'state', '-backend', 'file', '-file', values], { log });
-    await expect.poll(() => shop.read('x')).toBe('a=2');
+    await expect.poll(() => fixture.read('x')).toBe('a=2');
     await stopFile();
     expect(log.lines).toContain('warn --publish has no effect without --backend etcdv3');
     const complaints: string[] = [];
@@ -142,34 +147,34 @@ describe('--publish', () => {
   });
 
   it('republishes after losing its lease', async () => {
-    await shop.put({ '/app/a': '1' });
-    await simple('x', 'a={{getv "/app/a"}}');
+    await fixture.put({ '/app/a': '1' });
+    await defineResource('x', 'a={{getv "/app/a"}}');
     const stop = run(['-publish', 'state']);
-    const lease = async () => (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs[0]?.lease;
+    const lease = async () => (await fixture.client.getPrefix(PUBLISHED_PREFIX)).kvs[0]?.lease;
     await expect.poll(lease).toBeTypeOf('bigint');
     const first = await lease();
-    await shop.client.leaseRevoke(first!);
+    await fixture.client.leaseRevoke(first!);
     await expect.poll(async () => ![undefined, first].includes(await lease())).toBe(true);
     await stop();
   });
 
   it('restores a report that was deleted or overwritten', async () => {
-    await shop.put({ '/app/a': '1' });
-    await simple('x', 'a={{getv "/app/a"}}');
+    await fixture.put({ '/app/a': '1' });
+    await defineResource('x', 'a={{getv "/app/a"}}');
     const stop = run(['-publish', 'state', '-node-name', 'n']);
     const restored = { 'n/x.toml': { state: 'ok' } };
-    await expect.poll(() => published()).toMatchObject(restored);
-    await shop.client.delete(PUBLISHED_PREFIX, { prefix: true });
-    await expect.poll(() => published()).toMatchObject(restored);
-    await shop.client.put(`${PUBLISHED_PREFIX}n/x.toml`, '{}');
-    await expect.poll(() => published()).toMatchObject(restored);
+    await expect.poll(() => readPublished()).toMatchObject(restored);
+    await fixture.client.delete(PUBLISHED_PREFIX, { prefix: true });
+    await expect.poll(() => readPublished()).toMatchObject(restored);
+    await fixture.client.put(`${PUBLISHED_PREFIX}n/x.toml`, '{}');
+    await expect.poll(() => readPublished()).toMatchObject(restored);
     await stop();
   });
 
   it('publishes more reports than fit in one transaction, uses one watch, and rewrites only changed reports', async () => {
-    const client = new Client({ endpoints: [shop.endpoint] });
+    const client = new Client({ endpoints: [fixture.endpoint] });
     const watch = vi.spyOn(client, 'watch');
-    const publisher = new Publisher(client, { node: 'n', withOutput: true, log: recordingLog() });
+    const publisher = new Publisher(client, { node: 'n', withOutput: true, log: createRecordingLog() });
     const reports = Array.from({ length: 150 }, (_, index): PublishedTemplate => {
       const output = 'x'.repeat(index < 40 ? OUTPUT_BYTES_MAX : 1);
       return { resource: `r${index}`, prefixes: [], reloads: 0, state: 'ok', output };
@@ -189,27 +194,27 @@ describe('--publish', () => {
   });
 
   it('keeps the published keys across a settings reload', async () => {
-    await shop.put({ '/app/a': '1' });
-    await simple('x', 'a={{getv "/app/a"}}');
+    await fixture.put({ '/app/a': '1' });
+    await defineResource('x', 'a={{getv "/app/a"}}');
     let reload = () => {};
     const onReload = (start: () => void) => {
       reload = start;
     };
     const stop = run(['-publish', 'state'], { onReload });
-    await expect.poll(() => published()).not.toEqual({});
-    const [first] = (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs;
+    await expect.poll(() => readPublished()).not.toEqual({});
+    const [first] = (await fixture.client.getPrefix(PUBLISHED_PREFIX)).kvs;
     reload();
-    const current = async () => (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs[0];
+    const current = async () => (await fixture.client.getPrefix(PUBLISHED_PREFIX)).kvs[0];
     await expect.poll(async () => (await current())?.lease !== first!.lease).toBe(true);
     expect(await current()).toMatchObject({ create_revision: first!.create_revision });
     await stop();
   });
 
   it('reports multi-template resources, for_each resources and invalid resource files', async () => {
-    await shop.put({ '/app/a': '1', '/app/b': '2' });
-    await shop.template('each.tmpl', '{{$v := .Value}}{{$v}}\n');
-    await shop.template('two.tmpl', '{{$v := getv "/app/c"}}{{$v}}');
-    await shop.resource(
+    await fixture.put({ '/app/a': '1', '/app/b': '2' });
+    await fixture.writeTemplate('each.tmpl', '{{$v := .Value}}{{$v}}\n');
+    await fixture.writeTemplate('two.tmpl', '{{$v := getv "/app/c"}}{{$v}}');
+    await fixture.writeResource(
       'all',
       `[[template]]
 src = "each.tmpl"
@@ -221,26 +226,26 @@ dest = "OUT/two"
 keys = ["/app"]
 `,
     );
-    await shop.resource('bad', '[template]\nsrc = "x"\n');
+    await fixture.writeResource('bad', '[template]\nsrc = "x"\n');
     const stop = run(['-publish', 'output', '-node-name', 'n']);
-    const each = {
+    const forEachReport = {
       engine: 'go',
-      dest: shop.out('{{name}}'),
+      dest: fixture.outPath('{{name}}'),
       state: 'ok',
       onDisk: 'same',
-      output: `==> ${shop.out('a')} <==\n1\n==> ${shop.out('b')} <==\n2\n`,
+      output: `==> ${fixture.outPath('a')} <==\n1\n==> ${fixture.outPath('b')} <==\n2\n`,
     };
     await expect
-      .poll(() => published())
+      .poll(() => readPublished())
       .toMatchObject({
-        'n/all.toml': each,
+        'n/all.toml': forEachReport,
         'n/all.toml%232': { state: 'failed', error: expect.stringContaining('key does not exist: /app/c') },
         'n/bad.toml': { resource: 'bad.toml', state: 'failed', error: expect.stringContaining('template.dest') },
       });
-    await shop.resource('all', 'x = ');
+    await fixture.writeResource('all', 'x = ');
     await expect
-      .poll(() => published())
-      .toMatchObject({ 'n/all.toml': { ...each, state: 'failed', error: expect.stringContaining('line 1') } });
+      .poll(() => readPublished())
+      .toMatchObject({ 'n/all.toml': { ...forEachReport, state: 'failed', error: expect.stringContaining('line 1') } });
     await stop();
   });
 
@@ -254,19 +259,19 @@ keys = ["/app"]
     const client = new Client({ endpoints: [store.endpoint], user: 'reader', password: 'pw' });
     const root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
     try {
-      const open = access.slice(0, 2);
+      const anonymous = access.slice(0, 2);
       for (const command of ['user add root:pw', 'user grant-role root root', 'user add reader:pw', 'role add reader'])
-        await ctl(command, open);
-      await ctl('role grant-permission reader read /app --prefix', open);
-      await ctl('user grant-role reader reader', open);
-      await ctl('put /app/a 1', open);
-      await ctl('auth enable', open);
-      await simple('x', 'a={{getv "/app/a"}}');
-      const log = recordingLog();
+        await ctl(command, anonymous);
+      await ctl('role grant-permission reader read /app --prefix', anonymous);
+      await ctl('user grant-role reader reader', anonymous);
+      await ctl('put /app/a 1', anonymous);
+      await ctl('auth enable', anonymous);
+      await defineResource('x', 'a={{getv "/app/a"}}');
+      const log = createRecordingLog();
       const stop = run(['-publish', 'state'], { client, log });
       const warnings = () => log.lines.filter((line) => line.startsWith('warn'));
-      const refused = () => log.lines.filter((line) => line.includes('cannot publish')).length;
-      await expect.poll(refused).toBeGreaterThan(1);
+      const countRejections = () => log.lines.filter((line) => line.includes('cannot publish')).length;
+      await expect.poll(countRejections).toBeGreaterThan(1);
       await expect
         .poll(() => warnings().sort())
         .toEqual([
@@ -274,10 +279,10 @@ keys = ["/app"]
           'warn cannot report this node; rosterctl node list will not show its status',
         ]);
       await ctl('put /app/a 2');
-      await expect.poll(() => shop.read('x')).toBe('a=2');
+      await expect.poll(() => fixture.read('x')).toBe('a=2');
       // Write permission alone is sufficient.
       await ctl(`role grant-permission reader write ${PUBLISHED_PREFIX} --prefix`);
-      await expect.poll(() => published(root)).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok' } });
+      await expect.poll(() => readPublished(root)).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok' } });
       await stop();
     } finally {
       client.close();
@@ -288,12 +293,17 @@ keys = ["/app"]
 });
 
 describe('a template that keeps failing', () => {
-  const shop = new Workshop();
+  const fixture = new RendererFixture();
 
   it('is republished only when it fails in a different way', async () => {
-    const publisher = new Publisher(shop.client, { node: 'n', withOutput: false, log: recordingLog(), steadyMs: 1 });
+    const publisher = new Publisher(fixture.client, {
+      node: 'n',
+      withOutput: false,
+      log: createRecordingLog(),
+      steadyMs: 1,
+    });
     const time = (n: number) => new Date(n).toISOString();
-    const failing = (n: number, error: string): PublishedTemplate => ({
+    const failedReport = (n: number, error: string): PublishedTemplate => ({
       resource: 'x',
       prefixes: [],
       reloads: 0,
@@ -302,32 +312,33 @@ describe('a template that keeps failing', () => {
       checkedAt: time(n),
       nextRetry: time(n + 1),
     });
-    const stored = async () =>
-      (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs.find(({ key }) => key.endsWith('/x'));
-    const told = async () => JSON.parse(Buffer.from((await stored())?.value ?? '{}').toString()) as PublishedTemplate;
+    const readStored = async () =>
+      (await fixture.client.getPrefix(PUBLISHED_PREFIX)).kvs.find(({ key }) => key.endsWith('/x'));
+    const readReport = async () =>
+      JSON.parse(Buffer.from((await readStored())?.value ?? '{}').toString()) as PublishedTemplate;
     let reads = 0;
-    const update = async (one: () => PublishedTemplate) => {
+    const update = async (createReport: () => PublishedTemplate) => {
       const before = reads;
       publisher.update(() => {
         reads++;
-        return [one()];
+        return [createReport()];
       });
       await expect.poll(() => reads).toBeGreaterThan(before);
     };
-    const attempt = () => failing(reads, `check: attempt ${reads}`);
+    const attempt = () => failedReport(reads, `check: attempt ${reads}`);
     try {
       await update(attempt);
       // Once the template has been failing for long enough, the report omits the next retry time.
       await update(attempt);
-      await expect.poll(told).toMatchObject({ error: 'check: attempt 1' });
-      await expect.poll(told).not.toHaveProperty('nextRetry');
-      const before = await stored();
+      await expect.poll(readReport).toMatchObject({ error: 'check: attempt 1' });
+      await expect.poll(readReport).not.toHaveProperty('nextRetry');
+      const before = await readStored();
       for (let i = 0; i < 2; i++) await update(attempt);
-      await update(() => failing(9, 'reload: refused'));
-      await expect.poll(told).toMatchObject({ error: 'reload: refused', checkedAt: time(9) });
-      expect((await stored())!.version).toBe(before!.version + 1);
-      await update(() => ({ ...failing(10, 'reload: refused again'), renderedAt: time(10) }));
-      await expect.poll(told).toMatchObject({ error: 'reload: refused again' });
+      await update(() => failedReport(9, 'reload: refused'));
+      await expect.poll(readReport).toMatchObject({ error: 'reload: refused', checkedAt: time(9) });
+      expect((await readStored())!.version).toBe(before!.version + 1);
+      await update(() => ({ ...failedReport(10, 'reload: refused again'), renderedAt: time(10) }));
+      await expect.poll(readReport).toMatchObject({ error: 'reload: refused again' });
     } finally {
       await publisher.close();
     }
@@ -335,11 +346,11 @@ describe('a template that keeps failing', () => {
 });
 
 it('truncates published output at a character boundary', () => {
-  const { text, truncated } = keptOutput(Buffer.from(`a${'é'.repeat(OUTPUT_BYTES_MAX / 2)}`));
+  const { text, truncated } = createExcerpt(Buffer.from(`a${'é'.repeat(OUTPUT_BYTES_MAX / 2)}`));
   expect({ length: Buffer.byteLength(text), last: text.at(-1), truncated }).toEqual({
     length: OUTPUT_BYTES_MAX - 1,
     last: 'é',
     truncated: true,
   });
-  expect(keptOutput(Buffer.from('é'))).toEqual({ text: 'é', truncated: false });
+  expect(createExcerpt(Buffer.from('é'))).toEqual({ text: 'é', truncated: false });
 });

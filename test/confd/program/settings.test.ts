@@ -3,25 +3,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readSettings } from '../../../confd/program/settings.ts';
-import { usage } from '../../../confd/program/settings-table.ts';
+import { formatUsage } from '../../../confd/program/settings-table.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 
 it('wraps its help text at 80 columns', () => {
   expect(
-    usage()
+    formatUsage()
       .split('\n')
       .filter((line) => line.length > 80),
   ).toEqual([]);
 });
 
 describe("confd's command line", () => {
-  let folder: string;
+  let directory: string;
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-settings-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-settings-'));
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
   const read = async (argv: string[], environment: NodeJS.ProcessEnv = {}) =>
-    (await readSettings(['--confdir', folder, ...argv], environment))!;
+    (await readSettings(['--confdir', directory, ...argv], environment))!;
 
   it('accepts every flag from confd 0.16 and its final version, with one dash or two', async () => {
     const flags = [
@@ -46,9 +46,9 @@ describe("confd's command line", () => {
   });
 
   it('treats a bare --publish as "state" without consuming the next flag', async () => {
-    const alone = { publish: 'state', nodeName: 'rack-1' };
-    expect(await read(['--publish', '--node-name', 'rack-1'])).toMatchObject(alone);
-    expect(await read(['--node-name', 'rack-1', '--publish'])).toMatchObject(alone);
+    const expected = { publish: 'state', nodeName: 'rack-1' };
+    expect(await read(['--publish', '--node-name', 'rack-1'])).toMatchObject(expected);
+    expect(await read(['--node-name', 'rack-1', '--publish'])).toMatchObject(expected);
     for (const flags of [['--publish', 'output'], ['--publish=output']]) {
       expect(await read(flags)).toMatchObject({ publish: 'output' });
     }
@@ -65,7 +65,7 @@ describe("confd's command line", () => {
 
   it('reads every confd.toml field and lets flags override the file', async () => {
     await writeFile(
-      join(folder, 'confd.toml'),
+      join(directory, 'confd.toml'),
       `backend = "redis"
 basic_auth = true
 client_cakeys = "/ca"
@@ -106,7 +106,7 @@ table = ""
       password: 'p',
       authToken: 't',
       srvRecord: '_redis._tcp.example.com',
-      confDir: folder,
+      confDir: directory,
       keepStageFile: true,
     });
     expect(await read(['-username', 'v', '-srv-record', '_x._tcp.y', '-backend', 'env'])).toMatchObject({
@@ -140,10 +140,10 @@ table = ""
       password: 'p',
     });
     await expect(read([], { ETCDCTL_USER: 'web' })).rejects.toThrow('ETCDCTL_USER: missing password');
-    await writeFile(join(folder, 'confd.toml'), 'client_cert = "own.pem"\n');
-    const own = await read(['-node', 'c:3'], { ...environment, CONFD_AUTH_TOKEN: 't' });
-    expect(own).toMatchObject({ endpoints: ['c:3'], clientCa: 'ca.pem', clientCert: 'own.pem', authToken: 't' });
-    expect([own.clientKey, own.username, own.password]).toEqual([undefined, undefined, undefined]);
+    await writeFile(join(directory, 'confd.toml'), 'client_cert = "own.pem"\n');
+    const overridden = await read(['-node', 'c:3'], { ...environment, CONFD_AUTH_TOKEN: 't' });
+    expect(overridden).toMatchObject({ endpoints: ['c:3'], clientCa: 'ca.pem', clientCert: 'own.pem', authToken: 't' });
+    expect([overridden.clientKey, overridden.username, overridden.password]).toEqual([undefined, undefined, undefined]);
     expect((await read(['-backend', 'redis,etcd'], environment)).clientCa).toBeUndefined();
   });
 

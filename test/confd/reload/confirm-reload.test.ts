@@ -1,14 +1,14 @@
 import { appendFile, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
-import { statusTable } from '../../../confd/program/status-command.ts';
+import { formatStatusTable } from '../../../confd/program/status-command.ts';
 import { listLogFiles } from '../../../confd/reload/nginx/log.ts';
 import { READ_BYTES_MAX, tailFile } from '../../../confd/reload/observe/log-tail.ts';
 import { LoggedErrors, QUOTED_LINE_LENGTH_MAX, QUOTED_LINES_MAX } from '../../../confd/reload/observe/observation.ts';
 import { parseResources } from '../../../confd/resources/template-resource.ts';
 import { isReloadConfirmed } from '../../../model/renderer-report.ts';
-import { Workshop } from '../workshop.ts';
+import { RendererFixture } from '../workshop.ts';
 
-const shop = new Workshop();
+const fixture = new RendererFixture();
 
 describe('confirm_reload', () => {
   const parse = (fields: string) =>
@@ -40,38 +40,38 @@ describe('confirm_reload', () => {
     ['reload_cmd = "true"\nprobe_cmd = "true"', true],
     ['reload_cmd = "true"\nconfirm_reload = "status"', true],
   ])('given %j, reports reloadConfirmed as %s', async (fields, expected) => {
-    await shop.template('x', 'x');
-    await shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\n${fields}`);
-    const renderer = shop.start();
+    await fixture.writeTemplate('x', 'x');
+    await fixture.writeResource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\n${fields}`);
+    const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     const resources = renderer.status();
     expect(resources[0]!.reloadConfirmed).toBe(expected);
-    const table = statusTable({ revision: 1, resources, files: [] }, 0);
+    const table = formatStatusTable({ revision: 1, resources, files: [] }, 0);
     expect(table.includes('reload sent, not confirmed')).toBe(expected === false);
   });
 
   it('keeps a multi-line error in one row of the status table', () => {
     const error = { stage: 'reload', message: 'one\n  two' } as const;
     const resource = { resource: 'x', dest: '/x', state: 'failed', revision: 1, error, nextRetryMs: 0 } as const;
-    expect(statusTable({ revision: 1, resources: [resource], files: [] }, 0)).toMatch(/reload: one two\n$/);
+    expect(formatStatusTable({ revision: 1, resources: [resource], files: [] }, 0)).toMatch(/reload: one two\n$/);
   });
 
   it('ignores a confirmation record for a different version, and removes the record along with its file', async (context) => {
-    const once = (syncOnly = false) => shop.renderer({ syncOnly }).once(context.signal);
+    const once = (syncOnly = false) => fixture.createRenderer({ syncOnly }).once(context.signal);
     const fields = 'for_each = "/app"\nreload_cmd = "true"\nconfirm_reload = "status"';
-    await shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/{{name}}"\n${fields}`);
-    await shop.template('x', '{{.Value}}');
-    await shop.put({ '/app/a': '1' });
+    await fixture.writeResource('x', `[template]\nsrc = "x"\ndest = "OUT/{{name}}"\n${fields}`);
+    await fixture.writeTemplate('x', '{{.Value}}');
+    await fixture.put({ '/app/a': '1' });
     await once();
     await once();
-    expect(shop.reloads).toHaveLength(1);
-    await shop.put({ '/app/a': '2' });
+    expect(fixture.reloads).toHaveLength(1);
+    await fixture.put({ '/app/a': '2' });
     await once(true);
     await once();
-    expect(shop.reloads).toHaveLength(2);
-    await shop.client.delete('/app/a');
+    expect(fixture.reloads).toHaveLength(2);
+    await fixture.client.delete('/app/a');
     await once();
-    expect((await shop.files()).filter((name) => !name.startsWith('.roster-files'))).toEqual([]);
+    expect((await fixture.listFiles()).filter((name) => !name.startsWith('.roster-files'))).toEqual([]);
   });
 
   it('treats reloads by renderers older than 0.4.0 as unconfirmed', () => {
@@ -82,7 +82,7 @@ describe('confirm_reload', () => {
 
 describe("a proxy's log", () => {
   it('is tailed in whole lines, and tailing continues after an oversized line', async () => {
-    const path = shop.out('log');
+    const path = fixture.outPath('log');
     await writeFile(path, 'old\n');
     const tail = (await tailFile(path))!;
     await appendFile(path, 'one\ntw');
@@ -95,16 +95,19 @@ describe("a proxy's log", () => {
   it('is quoted with limits on line count and length', () => {
     const errors = new LoggedErrors();
     for (let line = 0; line < 100; line++) errors.add(`${line} ${'x'.repeat(1_000)}`);
-    const lines = errors.failure('').output.split('\n');
+    const lines = errors.toFailure('').output.split('\n');
     expect(lines.map(({ length }) => length)).toEqual(Array(QUOTED_LINES_MAX).fill(QUOTED_LINE_LENGTH_MAX));
     expect(lines.at(-1)).toMatch(/^99 /);
   });
 
   it("is located from nginx's command line and configuration", async () => {
-    await writeFile(shop.out('main.conf'), '# error_log /off;\nerror_log logs/error.log warn;');
-    const title = `nginx: master process nginx -p ${shop.out('')} -c main.conf -e /early -g error_log /main;`;
-    expect(await listLogFiles(title)).toEqual(['/early', '/main', shop.out('logs/error.log')]);
-    await writeFile(shop.out('main.conf'), Array.from({ length: 100 }, (_, at) => `error_log /${at};`).join(''));
+    await writeFile(fixture.outPath('main.conf'), '# error_log /off;\nerror_log logs/error.log warn;');
+    const title = `nginx: master process nginx -p ${fixture.outPath('')} -c main.conf -e /early -g error_log /main;`;
+    expect(await listLogFiles(title)).toEqual(['/early', '/main', fixture.outPath('logs/error.log')]);
+    await writeFile(
+      fixture.outPath('main.conf'),
+      Array.from({ length: 100 }, (_, index) => `error_log /${index};`).join(''),
+    );
     expect(await listLogFiles(title)).toHaveLength(8);
   });
 });

@@ -7,39 +7,39 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fillCommand } from '../../../confd/reload/placeholders.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { setting } from '../../support/tier.ts';
+import { readEnvInteger } from '../../support/tier.ts';
 
-let folder: string;
+let directory: string;
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-placeholders-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-placeholders-'));
 });
-afterAll(() => rm(folder, { recursive: true }));
+afterAll(() => rm(directory, { recursive: true }));
 
-const SHOW = "printf '<%s>'";
+const PRINT = "printf '<%s>'";
 /** Commands that print the path in angle brackets, with the placeholder in each shell syntax context. */
 const POSITIONS: Readonly<Record<string, string>> = {
-  bare: `${SHOW} {{src}}`,
-  'in double quotes': `${SHOW} "{{ .src }}"`,
-  'in single quotes': `${SHOW} '{{src}}'`,
-  'with text attached': `${SHOW} --config={{src}}.bak`,
-  'with text attached in quotes': `${SHOW} "--config={{src}}"'.bak'`,
-  'in a substitution': `printf %s "$(${SHOW} {{src}})"`,
-  'in a quoted substitution': `printf %s "$(${SHOW} "{{src}}")"`,
-  'in backquotes': `printf %s "\`${SHOW} {{src}}\`"`,
-  'in quotes in backquotes': `x=\`${SHOW} "{{src}}"\`; printf %s "$x"`,
-  'in the script of another shell': `sh -c '${SHOW.replaceAll("'", '"')} {{src}}'`,
+  bare: `${PRINT} {{src}}`,
+  'in double quotes': `${PRINT} "{{ .src }}"`,
+  'in single quotes': `${PRINT} '{{src}}'`,
+  'with text attached': `${PRINT} --config={{src}}.bak`,
+  'with text attached in quotes': `${PRINT} "--config={{src}}"'.bak'`,
+  'in a substitution': `printf %s "$(${PRINT} {{src}})"`,
+  'in a quoted substitution': `printf %s "$(${PRINT} "{{src}}")"`,
+  'in backquotes': `printf %s "\`${PRINT} {{src}}\`"`,
+  'in quotes in backquotes': `x=\`${PRINT} "{{src}}"\`; printf %s "$x"`,
+  'in the script of another shell': `sh -c '${PRINT.replaceAll("'", '"')} {{src}}'`,
   'in quotes in the script of another shell': `sh -ec 'printf "<%s>" "{{src}}"'`,
-  'in a script in double quotes': `env A=1 sh -c "${SHOW} {{src}}"`,
-  'in single quotes in a script in double quotes': `/bin/sh -c "${SHOW} '{{src}}'"`,
+  'in a script in double quotes': `env A=1 sh -c "${PRINT} {{src}}"`,
+  'in single quotes in a script in double quotes': `/bin/sh -c "${PRINT} '{{src}}'"`,
   'in a script in a script': `sh -c 'sh -c "printf \\"<%s>\\" {{src}}"'`,
-  'in the script of find': `find / -maxdepth 0 -exec sh -c '${SHOW.replaceAll("'", '"')} {{src}}' \\;`,
-  'in an assignment': `f={{src}}; ${SHOW} "$f"`,
-  'as a default': `${SHOW} \${NOPE:-"{{src}}"}`,
-  'after a comment with a quote': `: # it's {{src}}\n${SHOW} {{src}}`,
-  'after an escaped quote': `: \\' "\\"" '\\'; ${SHOW} {{src}}`,
-  'in a branch of case in a substitution': `printf %s "$(case a in a) ${SHOW} {{src}} ;; esac)"`,
-  'beside a redirection': `${SHOW} {{src}} 2>/dev/null >&1`,
-  'after a here-document': `cat <<'END' >/dev/null\nit's\nEND\n${SHOW} {{src}}`,
+  'in the script of find': `find / -maxdepth 0 -exec sh -c '${PRINT.replaceAll("'", '"')} {{src}}' \\;`,
+  'in an assignment': `f={{src}}; ${PRINT} "$f"`,
+  'as a default': `${PRINT} \${NOPE:-"{{src}}"}`,
+  'after a comment with a quote': `: # it's {{src}}\n${PRINT} {{src}}`,
+  'after an escaped quote': `: \\' "\\"" '\\'; ${PRINT} {{src}}`,
+  'in a branch of case in a substitution': `printf %s "$(case a in a) ${PRINT} {{src}} ;; esac)"`,
+  'beside a redirection': `${PRINT} {{src}} 2>/dev/null >&1`,
+  'after a here-document': `cat <<'END' >/dev/null\nit's\nEND\n${PRINT} {{src}}`,
   'as text to print': `printf '%s>' "<{{src}}"`,
 };
 const segment = fc.string({
@@ -54,26 +54,26 @@ const SAMPLES = [
   '`touch MARK`',
   "a'b; touch MARK; '",
   '"; touch MARK; "',
-  ...fc.sample(segment, { numRuns: 20, seed: setting('FC_SEED', 2026) }),
+  ...fc.sample(segment, { numRuns: 20, seed: readEnvInteger('FC_SEED', 2026) }),
 ];
 
 describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %s command', (shell) => {
   it.for(Object.entries(POSITIONS))('is passed as a single word %s', ([position, command], context) => {
     if (shell === 'busybox') requirePeers(context, 'busybox');
-    const start = shell === 'busybox' ? ['sh', '-c'] : ['-c'];
+    const shellArgs = shell === 'busybox' ? ['sh', '-c'] : ['-c'];
     const paths = SAMPLES.map((name) => `/d/${name}`);
     const script = paths.map((src) => `${fillCommand(command, { src, dest: '/d' })}\nprintf '\\0'\n`).join('');
-    const printed = execFileSync(shell, [...start, script], { encoding: 'utf8', cwd: folder })
+    const printed = execFileSync(shell, [...shellArgs, script], { encoding: 'utf8', cwd: directory })
       .split('\0')
       .slice(0, -1);
-    const added = position.startsWith('with text') ? ['--config=', '.bak'] : ['', ''];
-    expect(printed).toEqual(paths.map((path) => `<${added[0]}${path}${added[1]}>`));
-    expect(existsSync(join(folder, 'MARK'))).toBe(false);
+    const affixes = position.startsWith('with text') ? ['--config=', '.bak'] : ['', ''];
+    expect(printed).toEqual(paths.map((path) => `<${affixes[0]}${path}${affixes[1]}>`));
+    expect(existsSync(join(directory, 'MARK'))).toBe(false);
   });
 });
 
 describe('placeholder substitution', () => {
-  const odd = { src: "/d/x');touch MARK", dest: '/d/x' };
+  const unsafePaths = { src: "/d/x');touch MARK", dest: '/d/x' };
 
   it('inserts plain paths without quoting', () => {
     const files = { src: '/d/.out.1', dest: '/d/out' };
@@ -94,7 +94,7 @@ describe('placeholder substitution', () => {
     ': $(({{src}}))',
     `: "\${x:-{{src}}}"`,
   ])('rejects a path that could be interpreted as code in another language: %s', (command) => {
-    expect(() => fillCommand(command, odd)).toThrow(
+    expect(() => fillCommand(command, unsafePaths)).toThrow(
       /\{\{src\}\} is inside a string passed to another command.*separate argument/,
     );
     expect(fillCommand(command, { src: '/d/two words', dest: '/d' })).toContain('/d/two words');
@@ -110,16 +110,16 @@ describe('placeholder substitution', () => {
   });
 
   it('passes the raw path in an argument list, but quotes it inside an embedded script', () => {
-    expect(fillCommand(['test', '-s', '{{src}}'], odd)).toEqual(['test', '-s', odd.src]);
-    expect(fillCommand(['sh', '-eo', 'pipefail', '-c', 'test -s {{src}}', '{{src}}'], odd)).toEqual([
+    expect(fillCommand(['test', '-s', '{{src}}'], unsafePaths)).toEqual(['test', '-s', unsafePaths.src]);
+    expect(fillCommand(['sh', '-eo', 'pipefail', '-c', 'test -s {{src}}', '{{src}}'], unsafePaths)).toEqual([
       'sh',
       '-eo',
       'pipefail',
       '-c',
       `test -s '/d/x'\\'');touch MARK'`,
-      odd.src,
+      unsafePaths.src,
     ]);
-    expect(() => fillCommand(['php', '-r', "require '{{src}}';"], odd)).toThrow('as a separate argument');
+    expect(() => fillCommand(['php', '-r', "require '{{src}}';"], unsafePaths)).toThrow('as a separate argument');
   });
 
   it('always inserts the configured path into a command that runs after the file is in place', () => {

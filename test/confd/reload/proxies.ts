@@ -37,7 +37,7 @@ backend web
 `;
 
 /** Uses a new connection so that a draining worker cannot respond. Resolves to undefined on error. */
-export function ask(port: number): Promise<string | undefined> {
+export function fetchBody(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     get({ host: '127.0.0.1', port, agent: false }, (response) => {
       response.toArray().then(

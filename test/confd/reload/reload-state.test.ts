@@ -1,9 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { REFUSED_MAX_MS, REFUSED_MIN_MS, Refusals } from '../../../confd/reload/refusals.ts';
+import {
+  REJECTION_BACKOFF_MS_MAX,
+  REJECTION_BACKOFF_MS_MIN,
+  RejectionTracker,
+} from '../../../confd/reload/refusals.ts';
 import { type Phase, type Reload, type ReloadEvent, ReloadState } from '../../../confd/reload/reload-state.ts';
 
 /** Event sequences that lead to each phase, including variants with a pending reload where possible. */
-const WAYS: Readonly<Record<string, readonly ReloadEvent[]>> = {
+const EVENT_SEQUENCES: Readonly<Record<string, readonly ReloadEvent[]>> = {
   waiting: [],
   wanted: ['want'],
   'wanted, reload due': ['want', 'write', 'want'],
@@ -18,18 +22,18 @@ const WAYS: Readonly<Record<string, readonly ReloadEvent[]>> = {
   refused: ['want', 'stage', 'write', 'begin', 'fail', 'restore', 'begin', 'load'],
 };
 
-function stateAfter(events: readonly ReloadEvent[]): ReloadState {
+function replayEvents(events: readonly ReloadEvent[]): ReloadState {
   const state = new ReloadState();
   for (const event of events) state.step(event);
   return state;
 }
 
-const nameOf = (phase: Phase, reload: Reload) => (reload === 'none' ? phase : `${phase}, reload ${reload}`);
+const formatState = (phase: Phase, reload: Reload) => (reload === 'none' ? phase : `${phase}, reload ${reload}`);
 
 describe("a target's reload state", () => {
-  it.each(Object.entries(WAYS))('reaches "%s" through its event sequence', (name, way) => {
-    const { phase, reload } = stateAfter(way);
-    expect(nameOf(phase, reload)).toBe(name);
+  it.each(Object.entries(EVENT_SEQUENCES))('reaches "%s" through its event sequence', (name, events) => {
+    const { phase, reload } = replayEvents(events);
+    expect(formatState(phase, reload)).toBe(name);
   });
 
   it.each([
@@ -63,9 +67,9 @@ describe("a target's reload state", () => {
     ['restored, reload running', 'load', 'refused'],
     ['restored, reload running', 'fail', 'wanted, reload due'],
   ] as const)('%s --%s--> %s', (from, event, to) => {
-    const state = stateAfter(WAYS[from]!);
+    const state = replayEvents(EVENT_SEQUENCES[from]!);
     state.step(event);
-    expect(nameOf(state.phase, state.reload)).toBe(to);
+    expect(formatState(state.phase, state.reload)).toBe(to);
   });
 
   it('does not change when a render produces the same version', () => {
@@ -79,8 +83,8 @@ describe("a target's reload state", () => {
   });
 
   it('requires another reload for a file written during a reload', () => {
-    const state = stateAfter(['want', 'write', 'begin', 'want', 'stage', 'write', 'load']);
-    expect(nameOf(state.phase, state.reload)).toBe('written, reload due');
+    const state = replayEvents(['want', 'write', 'begin', 'want', 'stage', 'write', 'load']);
+    expect(formatState(state.phase, state.reload)).toBe('written, reload due');
   });
 });
 
@@ -88,51 +92,51 @@ describe('rejected files', () => {
   const error = new Error('x');
 
   it('are retried with increasing backoff, up to a limit', () => {
-    const refusals = new Refusals();
-    refusals.refuseKeys('a', 0);
-    expect(refusals.mustWait('a', REFUSED_MIN_MS - 1)).toBe(true);
-    expect(refusals.mustWait('a', REFUSED_MIN_MS)).toBe(false);
-    refusals.refuseKeys('a', 0);
-    expect(refusals.mustWait('a', REFUSED_MIN_MS * 2 - 1)).toBe(true);
-    for (let i = 0; i < 20; i++) refusals.refuseKeys('a', 0);
-    expect(refusals.mustWait('a', REFUSED_MAX_MS - 1)).toBe(true);
-    expect(refusals.mustWait('a', REFUSED_MAX_MS)).toBe(false);
+    const rejections = new RejectionTracker();
+    rejections.recordKeyRejection('a', 0);
+    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
+    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    rejections.recordKeyRejection('a', 0);
+    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MIN * 2 - 1)).toBe(true);
+    for (let i = 0; i < 20; i++) rejections.recordKeyRejection('a', 0);
+    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MAX - 1)).toBe(true);
+    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MAX)).toBe(false);
   });
 
   it('are retried immediately if their content changes or the service has loaded other files', () => {
-    const refusals = new Refusals();
-    refusals.refuseKeys('a', 0);
-    expect(refusals.mustWait('b', 0)).toBe(false);
-    refusals.load(true);
-    expect(refusals.mustWait('a', 0)).toBe(false);
+    const rejections = new RejectionTracker();
+    rejections.recordKeyRejection('a', 0);
+    expect(rejections.mustWait('b', 0)).toBe(false);
+    rejections.recordLoad(true);
+    expect(rejections.mustWait('a', 0)).toBe(false);
   });
 
   it('are not rolled back again if the service cannot load the previous files either', () => {
-    const refusals = new Refusals();
-    refusals.blameService('a');
-    expect(refusals.isServiceToBlame('a')).toBe(true);
-    expect(refusals.isServiceToBlame('b')).toBe(false);
-    refusals.load(false);
-    expect(refusals.isServiceToBlame('a')).toBe(false);
+    const rejections = new RejectionTracker();
+    rejections.recordServiceFailure('a');
+    expect(rejections.isServiceAtFault('a')).toBe(true);
+    expect(rejections.isServiceAtFault('b')).toBe(false);
+    rejections.recordLoad(false);
+    expect(rejections.isServiceAtFault('a')).toBe(false);
   });
 
   it('from a new template leave the accepted template in use', () => {
-    const refusals = new Refusals();
-    expect(refusals.prefersAccepted(['new'], 'a', 0)).toBe(false);
-    refusals.refuseTemplates(['new'], 'a', error, 0);
-    refusals.load(false);
-    expect(refusals.prefersAccepted(['new'], 'a', REFUSED_MIN_MS - 1)).toBe(true);
-    expect(refusals.prefersAccepted(['new'], 'a', REFUSED_MIN_MS)).toBe(false);
-    refusals.load(true);
-    expect(refusals.prefersAccepted(['new'], 'a', 0)).toBe(false);
+    const rejections = new RejectionTracker();
+    expect(rejections.prefersAccepted(['new'], 'a', 0)).toBe(false);
+    rejections.recordTemplateRejection(['new'], 'a', error, 0);
+    rejections.recordLoad(false);
+    expect(rejections.prefersAccepted(['new'], 'a', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
+    expect(rejections.prefersAccepted(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    rejections.recordLoad(true);
+    expect(rejections.prefersAccepted(['new'], 'a', 0)).toBe(false);
   });
 
   it('from a new template are retried after a minute if the keys change, and immediately if the template changes', () => {
-    const refusals = new Refusals();
-    for (let i = 0; i < 5; i++) refusals.refuseTemplates(['new'], 'a', error, 0);
-    expect(refusals.prefersAccepted(['new'], 'a', REFUSED_MIN_MS)).toBe(true);
-    expect(refusals.prefersAccepted(['new'], 'b', REFUSED_MIN_MS - 1)).toBe(true);
-    expect(refusals.prefersAccepted(['new'], 'b', REFUSED_MIN_MS)).toBe(false);
-    expect(refusals.prefersAccepted(['newer'], 'b', 0)).toBe(false);
+    const rejections = new RejectionTracker();
+    for (let i = 0; i < 5; i++) rejections.recordTemplateRejection(['new'], 'a', error, 0);
+    expect(rejections.prefersAccepted(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(true);
+    expect(rejections.prefersAccepted(['new'], 'b', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
+    expect(rejections.prefersAccepted(['new'], 'b', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    expect(rejections.prefersAccepted(['newer'], 'b', 0)).toBe(false);
   });
 });

@@ -6,7 +6,7 @@ import { AcceptedTemplates } from '../../../confd/render/accepted-templates.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
-import { Workshop } from '../workshop.ts';
+import { RendererFixture } from '../workshop.ts';
 
 const LIST = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
 const LIST_HBS = '{{#gets "/up/*"}}server {{value}};\n{{/gets}}';
@@ -19,18 +19,22 @@ interface Case {
   says: RegExp;
 }
 
-const go = { main: LIST };
+const goTemplates = { main: LIST };
 const withInclude = { main: `{{include "part"}}${LIST}`, part: '# by hand\n' };
 const withPartial = { main: `{{> part}}${LIST_HBS}`, part: '# by hand\n' };
 
 const CASES: Readonly<Record<string, Case>> = {
-  'a missing end': { good: go, broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'], says: /main:1/ },
+  'a missing end': { good: goTemplates, broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'], says: /main:1/ },
   'an unclosed block of Handlebars': { good: { main: LIST_HBS }, broken: ['main', '{{#gets "/up/*"}}'], says: /main/ },
-  'an unknown function': { good: go, broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`], says: /plugin/ },
-  'a key that does not exist': { good: go, broken: ['main', `{{getv "/up/typo"}}${LIST}`], says: /\/up\/typo/ },
-  'UTF-16 text': { good: go, broken: ['main', '{\0{\0x\0}\0}\0'], says: /UTF-16/ },
-  'a deleted file': { good: go, broken: ['main', undefined], says: /ENOENT/ },
-  'a file without content': { good: go, broken: ['main', ''], says: /main: the file is now empty/ },
+  'an unknown function': { good: goTemplates, broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`], says: /plugin/ },
+  'a key that does not exist': {
+    good: goTemplates,
+    broken: ['main', `{{getv "/up/typo"}}${LIST}`],
+    says: /\/up\/typo/,
+  },
+  'UTF-16 text': { good: goTemplates, broken: ['main', '{\0{\0x\0}\0}\0'], says: /UTF-16/ },
+  'a deleted file': { good: goTemplates, broken: ['main', undefined], says: /ENOENT/ },
+  'a file without content': { good: goTemplates, broken: ['main', ''], says: /main: the file is now empty/ },
   'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], says: /part:1/ },
   'a deleted included file': { good: withInclude, broken: ['part', undefined], says: /file "part" not found/ },
   'an included file without content': { good: withInclude, broken: ['part', ''], says: /part: the file is now empty/ },
@@ -39,33 +43,33 @@ const CASES: Readonly<Record<string, Case>> = {
 };
 
 describe('a template that breaks', () => {
-  const shop = new Workshop();
+  const fixture = new RendererFixture();
 
   const write = async (name: string, text: string | undefined) => {
-    if (text === undefined) await rm(join(shop.folder, 'templates', name));
-    else await shop.template(name, text);
+    if (text === undefined) await rm(join(fixture.directory, 'templates', name));
+    else await fixture.writeTemplate(name, text);
   };
-  const resource = (more = '') =>
-    shop.resource('r', `[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/up"]\n${more}`);
-  const servers = (name = 'f') => shop.lines(name).filter((line) => line.startsWith('server'));
+  const defineResource = (extraFields = '') =>
+    fixture.writeResource('r', `[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/up"]\n${extraFields}`);
+  const readServers = (name = 'f') => fixture.readLines(name).filter((line) => line.startsWith('server'));
 
   it.each(Object.entries(CASES))('keeps its last good version: %s', async (_name, { good, broken, says }) => {
-    await shop.put({ '/up/a': '1', '/up/b': '2' });
+    await fixture.put({ '/up/a': '1', '/up/b': '2' });
     for (const [name, text] of Object.entries(good)) await write(name, text);
-    await resource();
-    const renderer = shop.start();
-    await expect.poll(() => servers()).toEqual(['server 1;', 'server 2;']);
+    await defineResource();
+    const renderer = fixture.start();
+    await expect.poll(() => readServers()).toEqual(['server 1;', 'server 2;']);
     const [name, text] = broken;
     await write(name, text);
     await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(says);
     expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
     expect(renderer.status()[0]?.state).toBe('failed');
-    await shop.client.delete('/up/b');
-    await expect.poll(() => servers()).toEqual(['server 1;']);
-    await shop.put({ '/up/c': '3' });
-    await expect.poll(() => servers()).toEqual(['server 1;', 'server 3;']);
+    await fixture.client.delete('/up/b');
+    await expect.poll(() => readServers()).toEqual(['server 1;']);
+    await fixture.put({ '/up/c': '3' });
+    await expect.poll(() => readServers()).toEqual(['server 1;', 'server 3;']);
     await write(name, `${good[name]}# mended\n`);
-    await expect.poll(() => shop.read('f')).toContain('# mended');
+    await expect.poll(() => fixture.read('f')).toContain('# mended');
     await expect
       .poll(() => renderer.status().map(({ state, error }) => ({ state, error })))
       .toEqual([{ state: 'in sync', error: undefined }]);
@@ -74,139 +78,139 @@ describe('a template that breaks', () => {
   it('keeps its last good version while its output fails the check', async () => {
     const errors: string[] = [];
     const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
-    await shop.put({ '/up/a': '1', '/up/b': '2' });
+    await fixture.put({ '/up/a': '1', '/up/b': '2' });
     await write('main', LIST);
-    await resource('check_cmd = "! grep bad {{src}}"\n');
-    const renderer = shop.start({ log });
-    await expect.poll(() => servers()).toEqual(['server 1;', 'server 2;']);
+    await defineResource('check_cmd = "! grep bad {{src}}"\n');
+    const renderer = fixture.start({ log });
+    await expect.poll(() => readServers()).toEqual(['server 1;', 'server 2;']);
     await write('main', `bad\n${LIST}`);
     await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('check');
     expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
-    await shop.client.delete('/up/b');
-    await expect.poll(() => shop.lines('f')).toEqual(['server 1;']);
+    await fixture.client.delete('/up/b');
+    await expect.poll(() => fixture.readLines('f')).toEqual(['server 1;']);
     // Neither version passes the check with this value, so the file is left unchanged.
-    await shop.put({ '/up/c': 'bad' });
+    await fixture.put({ '/up/c': 'bad' });
     await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
-    expect(shop.lines('f')).toEqual(['server 1;']);
-    await shop.put({ '/up/c': '3' });
-    await expect.poll(() => shop.lines('f')).toEqual(['server 1;', 'server 3;']);
+    expect(fixture.readLines('f')).toEqual(['server 1;']);
+    await fixture.put({ '/up/c': '3' });
+    await expect.poll(() => fixture.readLines('f')).toEqual(['server 1;', 'server 3;']);
     await write('main', `good\n${LIST}`);
-    await expect.poll(() => shop.lines('f')).toEqual(['good', 'server 1;', 'server 3;']);
+    await expect.poll(() => fixture.readLines('f')).toEqual(['good', 'server 1;', 'server 3;']);
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     expect(errors.filter((error) => error.includes('last working version')).length).toBeLessThanOrEqual(2);
   });
 
   it('keeps its last good version while its output is not valid for output_format', async () => {
-    await shop.put({ '/up/a': '1' });
+    await fixture.put({ '/up/a': '1' });
     await write('main', '{"a": {{getv "/up/a"}}}');
-    await resource('output_format = "JSON"\n');
-    const renderer = shop.start();
-    await expect.poll(() => shop.read('f')).toBe('{"a": 1}');
+    await defineResource('output_format = "JSON"\n');
+    const renderer = fixture.start();
+    await expect.poll(() => fixture.read('f')).toBe('{"a": 1}');
     await write('main', '{"a": {{getv "/up/a"}},}');
     await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/^the output is not valid JSON: .*line 1/);
-    await shop.put({ '/up/a': '2' });
-    await expect.poll(() => shop.read('f')).toBe('{"a": 2}');
-    await shop.put({ '/up/a': 'two words' });
+    await fixture.put({ '/up/a': '2' });
+    await expect.poll(() => fixture.read('f')).toBe('{"a": 2}');
+    await fixture.put({ '/up/a': 'two words' });
     await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
-    expect(shop.read('f')).toBe('{"a": 2}');
+    expect(fixture.read('f')).toBe('{"a": 2}');
   });
 
   it('is logged once and published as failed', async () => {
     const errors: string[] = [];
     const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
-    await shop.put({ '/up/a': '1' });
+    await fixture.put({ '/up/a': '1' });
     await write('main', LIST);
-    await resource();
+    await defineResource();
     const states: (string | undefined)[] = [];
     const update = (read: () => readonly { error?: string | undefined }[]) => void states.push(read()[0]?.error);
-    shop.start({ log, publisher: { withOutput: false, update } });
-    await expect.poll(() => servers()).toEqual(['server 1;']);
+    fixture.start({ log, publisher: { withOutput: false, update } });
+    await expect.poll(() => readServers()).toEqual(['server 1;']);
     await write('main', '{{end}}');
     await expect.poll(() => states.at(-1)).toMatch(/^render: .*main:1/);
     for (const value of ['2', '3']) {
-      await shop.put({ '/up/a': value });
-      await expect.poll(() => servers()).toEqual([`server ${value};`]);
+      await fixture.put({ '/up/a': value });
+      await expect.poll(() => readServers()).toEqual([`server ${value};`]);
     }
     expect(errors).toHaveLength(1);
   });
 
   describe('so that the service cannot load it', () => {
-    const lines = () => shop.lines('f');
+    const lines = () => fixture.readLines('f');
     /** The service rejects files that contain "bad", and fails every reload while the file "down" exists. */
     const service = 'test ! -e OUT/down && cat OUT/* | tee -a OUT/../log | { ! grep -q bad; }';
-    const attempts = () =>
-      readFileSync(join(shop.folder, 'log'), 'utf8')
+    const countAttempts = () =>
+      readFileSync(join(fixture.directory, 'log'), 'utf8')
         .split('\n')
         .filter((line) => line === 'bad').length;
 
-    it.each(['', 'rollback = true\n'])('keeps its last good version (%j)', async (more) => {
-      await shop.put({ '/up/a': '1' });
+    it.each(['', 'rollback = true\n'])('keeps its last good version (%j)', async (extraFields) => {
+      await fixture.put({ '/up/a': '1' });
       await write('main', LIST);
-      await resource(`reload_cmd = "${service}"\n${more}`);
-      const renderer = shop.start();
+      await defineResource(`reload_cmd = "${service}"\n${extraFields}`);
+      const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       await write('main', `bad\n${LIST}`);
       await expect.poll(() => renderer.status()[0]?.error?.message).toContain('still using the last working version');
       expect(renderer.status()[0]?.error?.stage).toBe('reload');
       for (const value of ['2', '3']) {
-        await shop.put({ '/up/a': value });
+        await fixture.put({ '/up/a': value });
         await expect.poll(lines).toEqual([`server ${value};`]);
       }
-      expect(attempts()).toBe(1);
+      expect(countAttempts()).toBe(1);
       await write('main', `good\n${LIST}`);
       await expect.poll(lines).toEqual(['good', 'server 3;']);
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      await expect.poll(() => shop.files()).toEqual(['f']);
+      await expect.poll(() => fixture.listFiles()).toEqual(['f']);
     });
 
     it('keeps its last good version for all for_each files, including new ones', async () => {
-      await shop.put({ '/up/a': '1', '/up/b': '1' });
+      await fixture.put({ '/up/a': '1', '/up/b': '1' });
       await write('main', 'server {{.Value}};');
-      await shop.resource(
+      await fixture.writeResource(
         'r',
         `[template]\nsrc = "main"\ndest = "OUT/{{name}}"\nfor_each = "/up"\nreload_cmd = "${service}"\n`,
       );
-      const renderer = shop.start();
+      const renderer = fixture.start();
       await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
       await write('main', 'bad {{.Value}}');
       await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('reload');
-      await shop.put({ '/up/b': '2', '/up/c': '3' });
-      const files = () => ['a', 'b', 'c'].map((name) => shop.read(name));
+      await fixture.put({ '/up/b': '2', '/up/c': '3' });
+      const files = () => ['a', 'b', 'c'].map((name) => fixture.read(name));
       await expect.poll(files).toEqual(['server 1;', 'server 2;', 'server 3;']);
     });
 
     it('stays in place while the service is down', async () => {
-      await shop.put({ '/up/a': '1' });
+      await fixture.put({ '/up/a': '1' });
       await write('main', LIST);
-      await resource(`reload_cmd = "${service}"\n`);
-      const renderer = shop.start();
+      await defineResource(`reload_cmd = "${service}"\n`);
+      const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      await writeFile(shop.out('down'), '');
+      await writeFile(fixture.outPath('down'), '');
       await write('main', `new\n${LIST}`);
-      await expect.poll(() => shop.reloads.length).toBeGreaterThan(6);
+      await expect.poll(() => fixture.reloads.length).toBeGreaterThan(6);
       expect(lines()).toEqual(['new', 'server 1;']);
-      await rm(shop.out('down'));
+      await rm(fixture.outPath('down'));
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       expect(lines()).toEqual(['new', 'server 1;']);
-      expect(await shop.files()).toEqual(['f']);
+      expect(await fixture.listFiles()).toEqual(['f']);
     });
 
     it('also tries the accepted version only once if the keys are bad', async () => {
-      await shop.put({ '/up/a': '1' });
+      await fixture.put({ '/up/a': '1' });
       await write('main', LIST);
-      await resource(`reload_cmd = "${service}"\nrollback = true\n`);
-      const renderer = shop.start();
+      await defineResource(`reload_cmd = "${service}"\nrollback = true\n`);
+      const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       await write('main', `bad\n${LIST}`);
       await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('reload');
-      await shop.put({ '/up/a': 'bad' });
+      await fixture.put({ '/up/a': 'bad' });
       await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
-      const before = shop.reloads.length;
+      const before = fixture.reloads.length;
       let passes = 0;
       await expect.poll(() => passes++).toBeGreaterThan(10);
-      expect(shop.reloads).toHaveLength(before);
+      expect(fixture.reloads).toHaveLength(before);
       expect(lines()).toEqual(['server 1;']);
-      await shop.put({ '/up/a': '2' });
+      await fixture.put({ '/up/a': '2' });
       await expect.poll(lines).toEqual(['server 2;']);
     });
   });
@@ -216,85 +220,85 @@ describe('a template that breaks', () => {
     ['its own check', 'reload_cmd = "true"\n', 'check_cmd = "! grep bad {{src}}"\n'],
     ['the reload', 'reload_cmd = "! cat OUT/main OUT/other | grep bad"\n', ''],
   ])('keeps the last good versions of all files in a group if %s fails', async (_name, common, own) => {
-    await shop.put({ '/up/a': '1' });
+    await fixture.put({ '/up/a': '1' });
     const table = (name: string) => `[[template]]\nsrc = "${name}"\ndest = "OUT/${name}"\nkeys = ["/up"]\n${own}`;
     await write('main', 'old {{getv "/up/a"}}');
     await write('other', 'old {{getv "/up/a"}}');
-    await shop.resource('r', `${common}${table('main')}${table('other')}`);
-    const renderer = shop.start();
-    const both = () => [shop.read('main'), shop.read('other')];
+    await fixture.writeResource('r', `${common}${table('main')}${table('other')}`);
+    const renderer = fixture.start();
+    const readBoth = () => [fixture.read('main'), fixture.read('other')];
     await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
     await write('other', 'bad {{getv "/up/a"}}');
     await expect.poll(() => renderer.status()[1]?.error?.message).toContain('still using the last working version');
     await write('main', 'new {{getv "/up/a"}}');
-    await shop.put({ '/up/a': '2' });
-    await expect.poll(both).toEqual(['old 2', 'old 2']);
+    await fixture.put({ '/up/a': '2' });
+    await expect.poll(readBoth).toEqual(['old 2', 'old 2']);
     await write('other', 'new {{getv "/up/a"}}');
-    await expect.poll(both).toEqual(['new 2', 'new 2']);
+    await expect.poll(readBoth).toEqual(['new 2', 'new 2']);
     await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
-    expect(await shop.files()).toEqual(['main', 'other']);
+    expect(await fixture.listFiles()).toEqual(['main', 'other']);
   });
 
   it('also uses its last good version for new for_each files', async () => {
-    await shop.put({ '/up/a': '1' });
+    await fixture.put({ '/up/a': '1' });
     await write('main', 'server {{.Value}};');
-    await shop.resource('r', '[template]\nsrc = "main"\ndest = "OUT/{{name}}"\nfor_each = "/up"');
-    const renderer = shop.start();
-    await expect.poll(() => shop.read('a')).toBe('server 1;');
+    await fixture.writeResource('r', '[template]\nsrc = "main"\ndest = "OUT/{{name}}"\nfor_each = "/up"');
+    const renderer = fixture.start();
+    await expect.poll(() => fixture.read('a')).toBe('server 1;');
     await write('main', '{{end}}');
     await expect.poll(() => renderer.status()[0]?.error).toBeDefined();
-    await shop.put({ '/up/b': '2' });
-    await expect.poll(() => shop.read('b')).toBe('server 2;');
+    await fixture.put({ '/up/b': '2' });
+    await expect.poll(() => fixture.read('b')).toBe('server 2;');
   });
 
   it('reverts the other files in its resource to their last good versions', async () => {
-    await shop.put({ '/up/a': '1' });
+    await fixture.put({ '/up/a': '1' });
     await write('main', 'old {{getv "/up/a"}}');
     await write('other', 'old {{getv "/up/a"}}');
     const table = (name: string) => `[[template]]\nsrc = "${name}"\ndest = "OUT/${name}"\nkeys = ["/up"]\n`;
-    await shop.resource('r', `reload_cmd = "true"\n${table('main')}${table('other')}`);
+    await fixture.writeResource('r', `reload_cmd = "true"\n${table('main')}${table('other')}`);
     let published: readonly PublishedTemplate[] = [];
     let publications = 0;
     const update = (read: () => readonly PublishedTemplate[]) => {
       published = read();
       publications++;
     };
-    const renderer = shop.start({ publisher: { withOutput: true, update } });
-    await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['old 1', 'old 1']);
+    const renderer = fixture.start({ publisher: { withOutput: true, update } });
+    await expect.poll(() => [fixture.read('main'), fixture.read('other')]).toEqual(['old 1', 'old 1']);
     await write('other', '{{end}}');
     await expect.poll(() => renderer.status()[1]?.error).toBeDefined();
     await write('main', 'new {{getv "/up/a"}}');
-    await shop.put({ '/up/a': '2' });
-    await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['old 2', 'old 2']);
+    await fixture.put({ '/up/a': '2' });
+    await expect.poll(() => [fixture.read('main'), fixture.read('other')]).toEqual(['old 2', 'old 2']);
     // Each retry also renders the new version of the first file, but that must not be published as a change.
     await expect.poll(() => published.map(({ output }) => output)).toEqual(['old 2', 'old 2']);
     const [before, since] = [published, publications];
     await expect.poll(() => publications).toBeGreaterThan(since + 3);
     expect(published.map(({ renderedAt }) => renderedAt)).toEqual(before.map(({ renderedAt }) => renderedAt));
     await write('other', 'new {{getv "/up/a"}}');
-    await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['new 2', 'new 2']);
+    await expect.poll(() => [fixture.read('main'), fixture.read('other')]).toEqual(['new 2', 'new 2']);
   });
 
   it('keeps its last good version across resource and settings changes, unless `keys` changes', async () => {
-    await shop.put({ '/up/a': '1', '/down/a': '9' });
+    await fixture.put({ '/up/a': '1', '/down/a': '9' });
     await write('main', LIST);
-    await resource();
+    await defineResource();
     const accepted = new AcceptedTemplates();
-    const first = shop.start({ accepted });
-    await expect.poll(() => servers()).toEqual(['server 1;']);
-    await rename(join(shop.folder, 'templates/main'), join(shop.folder, 'templates/moved'));
-    await mkdir(join(shop.folder, 'templates/main'));
+    const first = fixture.start({ accepted });
+    await expect.poll(() => readServers()).toEqual(['server 1;']);
+    await rename(join(fixture.directory, 'templates/main'), join(fixture.directory, 'templates/moved'));
+    await mkdir(join(fixture.directory, 'templates/main'));
     await expect.poll(() => first.status()[0]?.error?.message).toContain('EISDIR');
-    await resource('backup = true');
-    await shop.put({ '/up/a': '2' });
-    await expect.poll(() => servers()).toEqual(['server 2;']);
-    await shop.stop();
-    const second = shop.start({ accepted });
-    await shop.put({ '/up/a': '3' });
-    await expect.poll(() => servers()).toEqual(['server 3;']);
-    await shop.resource('r', '[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/down"]');
+    await defineResource('backup = true');
+    await fixture.put({ '/up/a': '2' });
+    await expect.poll(() => readServers()).toEqual(['server 2;']);
+    await fixture.stop();
+    const second = fixture.start({ accepted });
+    await fixture.put({ '/up/a': '3' });
+    await expect.poll(() => readServers()).toEqual(['server 3;']);
+    await fixture.writeResource('r', '[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/down"]');
     await expect.poll(() => second.status()[0]?.error?.message).not.toContain('last working version');
-    expect(servers()).toEqual(['server 3;']);
-    expect(existsSync(shop.out('f'))).toBe(true);
+    expect(readServers()).toEqual(['server 3;']);
+    expect(existsSync(fixture.outPath('f'))).toBe(true);
   });
 });

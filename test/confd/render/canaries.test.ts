@@ -5,17 +5,17 @@ import { runConfd } from '../../../confd/program/cli.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../../model/renderer-report.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { Workshop } from '../workshop.ts';
+import { RendererFixture } from '../workshop.ts';
 
-const P = '/config/web/';
+const PREFIX = '/config/web/';
 
 describe('a canary release on renderers', () => {
-  const shop = new Workshop();
-  const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: shop.endpoint } });
+  const fixture = new RendererFixture();
+  const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: fixture.endpoint } });
   const publish = (...args: string[]) => ctl('config', 'publish', ...args);
-  const status = async () => JSON.parse((await ctl('config', 'status', P, '-w', 'json')).stdout);
-  const told = async () => {
-    const { kvs } = await shop.client.getPrefix(PUBLISHED_PREFIX);
+  const status = async () => JSON.parse((await ctl('config', 'status', PREFIX, '-w', 'json')).stdout);
+  const readReports = async () => {
+    const { kvs } = await fixture.client.getPrefix(PUBLISHED_PREFIX);
     return Object.fromEntries(
       kvs.map(({ key, value }) => {
         const { runs, refuses } = JSON.parse(Buffer.from(value).toString()) as PublishedTemplate;
@@ -31,44 +31,48 @@ describe('a canary release on renderers', () => {
   };
 
   /** Starts a renderer per host, all with the same template. Each target is named after its host. */
-  const run = async (more = '', hosts = ['a', 'b']) => {
+  const run = async (extraFields = '', hosts = ['a', 'b']) => {
     const stop = new AbortController();
     const codes = hosts.map(async (host) => {
-      const folder = join(shop.folder, host);
-      for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name), { recursive: true });
-      await writeFile(join(folder, 'templates/x'), 'port {{getv "/config/web/port"}} pool {{getv "/config/web/pool"}}');
-      const resource = `[template]\nsrc = "x"\ndest = "${shop.out(host)}"\nkeys = ${KEYS[host]}\n${more.replace('DEST', shop.out(host))}`;
-      await writeFile(join(folder, 'conf.d/x.toml'), resource);
-      const argv = ['-watch', '-confdir', folder, '-publish', 'state', '-node-name', host];
-      return runConfd(argv, stop.signal, { environment: {}, client: shop.client });
+      const directory = join(fixture.directory, host);
+      for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name), { recursive: true });
+      await writeFile(
+        join(directory, 'templates/x'),
+        'port {{getv "/config/web/port"}} pool {{getv "/config/web/pool"}}',
+      );
+      const resource = `[template]\nsrc = "x"\ndest = "${fixture.outPath(host)}"\nkeys = ${KEYS[host]}\n${extraFields.replace('DEST', fixture.outPath(host))}`;
+      await writeFile(join(directory, 'conf.d/x.toml'), resource);
+      const argv = ['-watch', '-confdir', directory, '-publish', 'state', '-node-name', host];
+      return runConfd(argv, stop.signal, { environment: {}, client: fixture.client });
     });
     for (const host of hosts) {
-      await expect.poll(async () => (await told())[`${host}/x.toml`]?.runs, { timeout: 30_000 }).toBeDefined();
+      await expect.poll(async () => (await readReports())[`${host}/x.toml`]?.runs, { timeout: 30_000 }).toBeDefined();
     }
     return async () => {
       stop.abort();
       expect(new Set(await Promise.all(codes))).toEqual(new Set([0]));
     };
   };
-  const settled = () => expect.poll(async () => (await ctl('config', 'status', P)).code, { timeout: 30_000 }).toBe(0);
+  const waitUntilSettled = () =>
+    expect.poll(async () => (await ctl('config', 'status', PREFIX)).code, { timeout: 30_000 }).toBe(0);
 
   it('is rendered by the selected hosts, and by all hosts after promotion', async () => {
-    await publish(P, 'port=1', 'pool=1', '-m', 'First');
+    await publish(PREFIX, 'port=1', 'pool=1', '-m', 'First');
     const stop = await run();
-    const runs = (release: number) => ({ runs: { [P]: release }, refuses: undefined });
-    await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(1) });
-    const { stdout } = await publish(P, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
+    const runs = (release: number) => ({ runs: { [PREFIX]: release }, refuses: undefined });
+    await expect.poll(readReports).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(1) });
+    const { stdout } = await publish(PREFIX, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
     expect(stdout).toContain('on 1 of 2 instances (b)');
-    await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(2) });
-    expect([shop.read('a'), shop.read('b')]).toEqual(['port 1 pool 1', 'port 2 pool 2']);
-    await shop.put({ [`${P}port`]: '9' });
-    await expect.poll(() => shop.read('a')).toBe('port 9 pool 1');
-    await expect.poll(() => shop.read('b')).toBe('port 9 pool 2');
-    await shop.put({ [`${P}port`]: '1' });
-    await publish(`${P}@2`);
-    await settled();
-    expect(await told()).toEqual({ 'a/x.toml': runs(2), 'b/x.toml': runs(2) });
-    expect([shop.read('a'), shop.read('b')]).toEqual(['port 2 pool 2', 'port 2 pool 2']);
+    await expect.poll(readReports).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(2) });
+    expect([fixture.read('a'), fixture.read('b')]).toEqual(['port 1 pool 1', 'port 2 pool 2']);
+    await fixture.put({ [`${PREFIX}port`]: '9' });
+    await expect.poll(() => fixture.read('a')).toBe('port 9 pool 1');
+    await expect.poll(() => fixture.read('b')).toBe('port 9 pool 2');
+    await fixture.put({ [`${PREFIX}port`]: '1' });
+    await publish(`${PREFIX}@2`);
+    await waitUntilSettled();
+    expect(await readReports()).toEqual({ 'a/x.toml': runs(2), 'b/x.toml': runs(2) });
+    expect([fixture.read('a'), fixture.read('b')]).toEqual(['port 2 pool 2', 'port 2 pool 2']);
     await stop();
   });
 
@@ -77,37 +81,39 @@ describe('a canary release on renderers', () => {
     ['its child', `exec_cmd = "! grep 99 DEST && exec sleep 60"\n`, /^x\.toml: exec_cmd exited: exit status 1/],
     ['the reload', 'reload_cmd = "! grep 99 {{dest}}"\n', /^x\.toml: reload: /],
     ['the reload, with a rollback', 'reload_cmd = "! grep 99 {{dest}}"\nrollback = true\n', /^x\.toml: reload: /],
-  ])('is reverted on a host where %s rejects it', async (_name, more, why) => {
-    await publish(P, 'port=1', 'pool=1', '-m', 'First');
-    const stop = await run(more);
-    await publish(P, 'port=2', 'pool=99', '-m', 'Second', '--canary', 'instance=b');
-    const refused = { release: 2, why: expect.stringMatching(why) };
-    await expect.poll(async () => (await told())['b/x.toml']).toEqual({ runs: { [P]: 1 }, refuses: { [P]: refused } });
-    expect(shop.read('b')).toBe('port 1 pool 1');
+  ])('is reverted on a host where %s rejects it', async (_name, extraFields, reason) => {
+    await publish(PREFIX, 'port=1', 'pool=1', '-m', 'First');
+    const stop = await run(extraFields);
+    await publish(PREFIX, 'port=2', 'pool=99', '-m', 'Second', '--canary', 'instance=b');
+    const rejection = { release: 2, why: expect.stringMatching(reason) };
+    await expect
+      .poll(async () => (await readReports())['b/x.toml'])
+      .toEqual({ runs: { [PREFIX]: 1 }, refuses: { [PREFIX]: rejection } });
+    expect(fixture.read('b')).toBe('port 1 pool 1');
     expect((await status()).programs).toEqual([
       { name: 'a', labels: {}, runs: 1, due: 1 },
-      { name: 'b', labels: {}, runs: 1, due: 2, refuses: refused },
+      { name: 'b', labels: {}, runs: 1, due: 2, refuses: rejection },
     ]);
     // The files still track key changes.
-    await shop.put({ [`${P}pool`]: '3' });
-    await expect.poll(() => shop.read('b')).toBe('port 1 pool 3');
-    await shop.put({ [`${P}pool`]: '1' });
-    await publish(`${P}@1`);
-    await settled();
+    await fixture.put({ [`${PREFIX}pool`]: '3' });
+    await expect.poll(() => fixture.read('b')).toBe('port 1 pool 3');
+    await fixture.put({ [`${PREFIX}pool`]: '1' });
+    await publish(`${PREFIX}@1`);
+    await waitUntilSettled();
     await stop();
   });
 
   it('is used from the first render by a renderer that starts during the canary', async () => {
-    await publish(P, 'port=1', 'pool=1', '-m', 'First');
+    await publish(PREFIX, 'port=1', 'pool=1', '-m', 'First');
     const stopFirst = await run('', ['b']);
-    await publish(P, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
-    await expect.poll(() => shop.read('b')).toBe('port 2 pool 2');
+    await publish(PREFIX, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
+    await expect.poll(() => fixture.read('b')).toBe('port 2 pool 2');
     await stopFirst();
     // Remove the file so that it is rewritten and the check sees every version.
-    await rm(shop.out('b'));
-    const seen = shop.out('seen');
+    await rm(fixture.outPath('b'));
+    const seen = fixture.outPath('seen');
     const stop = await run(`check_cmd = "cat {{src}} >> ${seen}"\n`, ['b']);
     await stop();
-    expect(shop.read('seen')).toBe('port 2 pool 2');
+    expect(fixture.read('seen')).toBe('port 2 pool 2');
   });
 });

@@ -8,7 +8,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 const VALUES = 'services: {web: {a: "10.0.0.1:80"}}\napp: {x: 1, y: {z: 2}}\nprod: {app: {x: 3}}\n';
 
 describe('a template that reads keys outside `keys`', () => {
-  let folder: string;
+  let directory: string;
   const warnings: string[] = [];
   const errors: string[] = [];
   const log = {
@@ -18,15 +18,15 @@ describe('a template that reads keys outside `keys`', () => {
   };
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-outside-'));
-    await mkdir(join(folder, 'conf.d'));
-    await mkdir(join(folder, 'templates'));
-    await writeFile(join(folder, 'v.yaml'), VALUES);
-    await writeFile(join(folder, 'out'), 'server 10.0.0.1:80;\n');
+    directory = await mkdtemp(join(tmpdir(), 'roster-outside-'));
+    await mkdir(join(directory, 'conf.d'));
+    await mkdir(join(directory, 'templates'));
+    await writeFile(join(directory, 'v.yaml'), VALUES);
+    await writeFile(join(directory, 'out'), 'server 10.0.0.1:80;\n');
     warnings.length = 0;
     errors.length = 0;
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
   const run = async (...argv: string[]) => {
     let printed = '';
@@ -34,28 +34,28 @@ describe('a template that reads keys outside `keys`', () => {
       printed += text;
     };
     const io = { environment: {}, log, print, printBytes: (bytes: Uint8Array) => print(Buffer.from(bytes).toString()) };
-    const code = await runConfd(['--confdir', folder, ...argv], new AbortController().signal, io);
+    const code = await runConfd(['--confdir', directory, ...argv], new AbortController().signal, io);
     return { code, printed };
   };
-  const render = () => run('--onetime', '--backend', 'file', '--file', join(folder, 'v.yaml'));
-  const resource = async (template: string, fields = '') => {
-    await writeFile(join(folder, 'templates/t'), template);
-    await writeFile(join(folder, 'conf.d/r.toml'), `[template]\nsrc = "t"\ndest = "${folder}/out"\n${fields}`);
+  const render = () => run('--onetime', '--backend', 'file', '--file', join(directory, 'v.yaml'));
+  const defineResource = async (template: string, fields = '') => {
+    await writeFile(join(directory, 'templates/t'), template);
+    await writeFile(join(directory, 'conf.d/r.toml'), `[template]\nsrc = "t"\ndest = "${directory}/out"\n${fields}`);
   };
-  const out = () => readFile(join(folder, 'out'), 'utf8');
+  const readOutput = () => readFile(join(directory, 'out'), 'utf8');
 
   it.each([
     ['no keys', ''],
     ['other keys', 'keys = ["/app"]'],
     ['a sibling', 'keys = ["/services/web-admin"]'],
   ])('does not empty a file: %s', async (_, fields) => {
-    await resource('{{range gets "/services/web/*"}}server {{.Value}};\n{{end}}', fields);
+    await defineResource('{{range gets "/services/web/*"}}server {{.Value}};\n{{end}}', fields);
     expect((await render()).code).toBe(1);
-    expect(await out()).toBe('server 10.0.0.1:80;\n');
+    expect(await readOutput()).toBe('server 10.0.0.1:80;\n');
     expect(errors[0]).toBe(
       'the file would become empty: the template reads /services/web/*, which "keys" does not cover, so the lookup returns nothing; add "/services/web" to "keys"',
     );
-    await resource('{{range gets "/services/web/*"}}server {{.Value}};\n{{end}}', 'keys = ["/services/web"]');
+    await defineResource('{{range gets "/services/web/*"}}server {{.Value}};\n{{end}}', 'keys = ["/services/web"]');
     expect((await render()).code).toBe(0);
   });
 
@@ -68,19 +68,19 @@ describe('a template that reads keys outside `keys`', () => {
     ['{{$x := getv "/port" "80"}}', '/port', 'add "/port" to "keys"'],
     ['{{range gets "app/*"}}{{end}}', 'app/*', 'start the path with "/"'],
   ])('warns once, as --check-config does: %s', async (template, path, remedy) => {
-    await resource(`listen 80;${template}`, 'keys = ["/app"]');
-    const says = `the template reads ${path}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
+    await defineResource(`listen 80;${template}`, 'keys = ["/app"]');
+    const message = `the template reads ${path}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
     expect(await run('--check-config')).toEqual({
       code: 0,
-      printed: `warning: ${folder}/conf.d/r.toml: ${says}\n1 template: no errors found\n`,
+      printed: `warning: ${directory}/conf.d/r.toml: ${message}\n1 template: no errors found\n`,
     });
     expect((await render()).code).toBe(0);
-    expect(await out()).toBe('listen 80;');
-    expect(warnings).toEqual([says]);
+    expect(await readOutput()).toBe('listen 80;');
+    expect(warnings).toEqual([message]);
   });
 
   it('reports a repeated prefix and suggests a fix for the missing key', async () => {
-    await resource('x{{getv "/prod/app/x"}}', 'prefix = "/prod"\nkeys = ["/app"]');
+    await defineResource('x{{getv "/prod/app/x"}}', 'prefix = "/prod"\nkeys = ["/app"]');
     expect((await render()).code).toBe(1);
     expect(errors[0]).toMatch(/key does not exist: \/prod\/app\/x.*; omit the prefix \/prod, which is stripped/);
   });
@@ -90,14 +90,14 @@ describe('a template that reads keys outside `keys`', () => {
     '{{/* gets "/services/*" */}}{{range gets "/*/x"}}{{.Value}}{{end}}{{range gets "/*/*"}}{{end}}',
     '{{! gets "/services/*" }}{{!-- getv "/x" --}}{{#gets "/app/*"}}{{value}}{{/gets}}',
   ])('does not warn about %s', async (template) => {
-    await resource(template, 'keys = ["/app"]');
+    await defineResource(template, 'keys = ["/app"]');
     expect((await run('--check-config')).printed).toBe('1 template: no errors found\n');
     expect((await render()).code).toBe(0);
     expect(warnings).toEqual([]);
   });
 
   it('fails min_keys if `keys` lists no paths', async () => {
-    await resource('{{range gets "/app/*"}}{{end}}x', 'min_keys = 1');
+    await defineResource('{{range gets "/app/*"}}{{end}}x', 'min_keys = 1');
     expect((await render()).code).toBe(1);
     expect(errors).toContain('min_keys requires 1 key, but "keys" lists no paths');
   });

@@ -7,13 +7,13 @@ import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
-import { slowLine } from '../../support/slow-line.ts';
-import { Workshop } from '../workshop.ts';
+import { startFaultProxy } from '../../support/slow-line.ts';
+import { RendererFixture } from '../workshop.ts';
 
-const shop = new Workshop();
+const fixture = new RendererFixture();
 const closers: (() => unknown)[] = [];
 afterEach(async () => {
-  await shop.stop();
+  await fixture.stop();
   for (const close of closers.splice(0).reverse()) await close();
 });
 
@@ -24,8 +24,8 @@ function connect(endpoint: string, user?: string): Client {
 }
 
 async function define(name: string, query: string): Promise<void> {
-  await shop.template(name, `{{range service ${query}}}{{.ID}}={{.Weight}}{{if .Held}}*{{end}} {{end}}`);
-  await shop.resource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"`);
+  await fixture.writeTemplate(name, `{{range service ${query}}}{{.ID}}={{.Weight}}{{if .Held}}*{{end}} {{end}}`);
+  await fixture.writeResource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"`);
 }
 
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
@@ -56,50 +56,54 @@ describe('service', () => {
     for (const [name, query] of Object.entries(queries)) await define(name, query);
     const warnings: string[] = [];
     const log = { ...silentLogger, warn: (_fields: object, message: string) => void warnings.push(message) };
-    const renderer = shop.start({ services: { client: connect(etcd.endpoint, 'lb') }, log });
+    const renderer = fixture.start({ services: { client: connect(etcd.endpoint, 'lb') }, log });
     const errors = () =>
       renderer.status().map(({ error, state }) => /permission on (\S+)/.exec(error?.message ?? '')?.[1] ?? state);
     await eventually(errors).toEqual(['in sync', '/services/other/', '/catalog/api/', '/catalog/web/', 'in sync']);
-    expect([await shop.files(), shop.read('web'), shop.read('db')]).toEqual([['db', 'web'], 'a=1 ', 'a=3 ']);
+    expect([await fixture.listFiles(), fixture.read('web'), fixture.read('db')]).toEqual([
+      ['db', 'web'],
+      'a=1 ',
+      'a=3 ',
+    ]);
     await connect(etcd.endpoint, 'root').delete('/services/web/a');
-    await eventually(() => shop.read('web')).toBe('');
+    await eventually(() => fixture.read('web')).toBe('');
     expect(warnings).toEqual([expect.stringContaining('only healthy instances')]);
     expect(renderer.trouble).toBeUndefined();
   });
 
   it('leaves the file unchanged while the store is unreachable', async () => {
-    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    await fixture.put({ '/services/web/a': '10.0.0.1:80' });
     await define('web', '"web"');
     const once = (endpoint: string) =>
       runConfd(
-        ['--onetime', '--timeout', '200ms', '--confdir', shop.folder, '--node', endpoint],
+        ['--onetime', '--timeout', '200ms', '--confdir', fixture.directory, '--node', endpoint],
         new AbortController().signal,
         {
           environment: {},
           log: silentLogger,
         },
       );
-    expect(await once(shop.endpoint)).toBe(0);
-    const nowhere = `127.0.0.1:${await freePort()}`;
-    const renderer = shop.start({ services: { client: connect(nowhere) } });
-    expect(await once(nowhere)).toBe(1);
+    expect(await once(fixture.endpoint)).toBe(0);
+    const unreachable = `127.0.0.1:${await freePort()}`;
+    const renderer = fixture.start({ services: { client: connect(unreachable) } });
+    expect(await once(unreachable)).toBe(1);
     await eventually(() => renderer.trouble).toMatch(/stale: the store is unreachable/);
-    expect(shop.read('web')).toBe('a=1 ');
+    expect(fixture.read('web')).toBe('a=1 ');
   });
 
   it('keeps instances that have no hold marker when the store is rebuilt', async () => {
     const rebuilt = await startRoster();
     closers.push(() => rebuilt.stop());
-    for (const id of ['a', 'b', 'a']) await shop.put({ [`/services/web/${id}`]: '10.0.0.1:80' });
-    const line = await slowLine(shop.endpoint);
-    closers.push(() => line.close());
+    for (const id of ['a', 'b', 'a']) await fixture.put({ [`/services/web/${id}`]: '10.0.0.1:80' });
+    const proxy = await startFaultProxy(fixture.endpoint);
+    closers.push(() => proxy.close());
     await define('web', '"web"');
-    shop.start({ services: { client: connect(line.endpoint) } });
-    await eventually(() => shop.read('web')).toBe('a=1 b=1 ');
-    Object.assign(line, { target: rebuilt.endpoint }).cut();
-    await eventually(() => shop.read('web')).toBe('a=1* b=1* ');
-    expect(shop.renders.map(({ bytes }) => bytes)).not.toContain(0);
+    fixture.start({ services: { client: connect(proxy.endpoint) } });
+    await eventually(() => fixture.read('web')).toBe('a=1 b=1 ');
+    Object.assign(proxy, { target: rebuilt.endpoint }).cut();
+    await eventually(() => fixture.read('web')).toBe('a=1* b=1* ');
+    expect(fixture.renders.map(({ bytes }) => bytes)).not.toContain(0);
     await connect(rebuilt.endpoint).put('/services/web/c', '10.0.0.2:80');
-    await eventually(() => shop.read('web')).toBe('c=1 ');
+    await eventually(() => fixture.read('web')).toBe('c=1 ');
   });
 });

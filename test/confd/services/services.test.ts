@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { catalogFile } from '../../../client/catalog/catalog-storage.ts';
+import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
 import type { Client } from '../../../client/etcd/client.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import type { RendererOptions } from '../../../confd/render/renderer.ts';
@@ -11,47 +11,47 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PUBLISHED_SERVICES_MAX, type PublishedTemplate, readPublished } from '../../../model/renderer-report.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
 import { readInstance } from '../../../model/services/layout.ts';
-import { Workshop } from '../workshop.ts';
+import { RendererFixture } from '../workshop.ts';
 
-const shop = new Workshop();
-const IDS = '{{range service "web"}}{{.ID}}{{if .Held}}*{{end}} {{end}}';
+const fixture = new RendererFixture();
+const IDS_TEMPLATE = '{{range service "web"}}{{.ID}}{{if .Held}}*{{end}} {{end}}';
 const document = (fields: object = {}) => JSON.stringify({ ip: '10.0.0.1', port: 80, ...fields });
 const eventually = <T>(read: () => T) => expect.poll(read, { interval: 10, timeout: 20_000 });
-const shows = (name: string, text: string) => eventually(() => shop.read(name)).toBe(text);
+const expectOutput = (name: string, text: string) => eventually(() => fixture.read(name)).toBe(text);
 
 async function define(name: string, template: string, fields = ''): Promise<void> {
-  await shop.template(name, template);
-  await shop.resource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"\n${fields}`);
+  await fixture.writeTemplate(name, template);
+  await fixture.writeResource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"\n${fields}`);
 }
 
 const leases: bigint[] = [];
 afterEach(async () => {
-  for (const lease of leases.splice(0)) await shop.client.leaseRevoke(lease).catch(() => {});
+  for (const lease of leases.splice(0)) await fixture.client.leaseRevoke(lease).catch(() => {});
 });
 
 /** Registers instances with hold markers, as an agent does. Returns a function that expires them. */
 async function registerMarked(instances: Record<string, object>): Promise<() => Promise<unknown>> {
-  const { ID: lease } = await shop.client.leaseGrant(600);
+  const { ID: lease } = await fixture.client.leaseGrant(600);
   leases.push(lease);
   for (const [port, [id, fields]] of Object.entries(instances).entries()) {
     const hex = lease.toString(16);
-    await shop.client.put(
+    await fixture.client.put(
       `${MARKERS_PREFIX}web/${id}`,
       writeMarker({ leases: { '/services/': hex, '/catalog/': hex }, writer: 'a', writtenMs: 1 }),
     );
     const address = { ip: `10.0.1.${leases.length}`, port: port + 1 };
-    await shop.client.put(`/catalog/web/${id}`, document({ ...address, ...fields }), { lease });
-    await shop.client.put(`/services/web/${id}`, `${address.ip}:${address.port}`, { lease });
+    await fixture.client.put(`/catalog/web/${id}`, document({ ...address, ...fields }), { lease });
+    await fixture.client.put(`/services/web/${id}`, `${address.ip}:${address.port}`, { lease });
   }
-  return () => shop.client.leaseRevoke(lease);
+  return () => fixture.client.leaseRevoke(lease);
 }
 
-const savedIn = () => join(shop.folder, 'services.json');
-const holding = (): Partial<RendererOptions> => ({
-  services: { client: shop.client, hold: { probe: false, storage: catalogFile(savedIn()) } },
+const catalogPath = () => join(fixture.directory, 'services.json');
+const withHolds = (): Partial<RendererOptions> => ({
+  services: { client: fixture.client, hold: { probe: false, storage: createCatalogFileStorage(catalogPath()) } },
 });
-const untilMarked = (count: number) =>
-  eventually(() => readFileSync(savedIn(), 'utf8').split('"present"').length - 1).toBe(count);
+const waitForMarkers = (count: number) =>
+  eventually(() => readFileSync(catalogPath(), 'utf8').split('"present"').length - 1).toBe(count);
 
 /** Starts a publishing renderer and returns helpers that read a resource's report and check it against the store. */
 function startPublishing(options: Partial<RendererOptions> = {}) {
@@ -62,13 +62,13 @@ function startPublishing(options: Partial<RendererOptions> = {}) {
       read = latest;
     },
   };
-  shop.start({ ...options, publisher });
+  fixture.start({ ...options, publisher });
   const report = (name: string) =>
     readPublished(JSON.stringify(read().find(({ resource }) => resource === `${name}.toml`) ?? {}));
   const verdict = async (name: string, service = 'web') => {
     const lists = await Promise.all(
       ['services', 'catalog'].map((root) =>
-        shop.client.range({ key: `/${root}/${service}/`, range_end: `/${root}/${service}0` }),
+        fixture.client.range({ key: `/${root}/${service}/`, range_end: `/${root}/${service}0` }),
       ),
     );
     const records = lists.flatMap(({ kvs }) =>
@@ -80,7 +80,7 @@ function startPublishing(options: Partial<RendererOptions> = {}) {
       checkRendered(
         found,
         service,
-        records.flatMap((each) => (each instanceof InvalidRecord ? [] : each)),
+        records.flatMap((record) => (record instanceof InvalidRecord ? [] : record)),
       ).state
     );
   };
@@ -89,7 +89,7 @@ function startPublishing(options: Partial<RendererOptions> = {}) {
 
 describe('the service and services functions', () => {
   it('merge layouts, apply filters and skip invalid records in both template engines', async () => {
-    await shop.put({
+    await fixture.put({
       '/services/web/c': '[::1]:82',
       '/services/web/b': '10.0.0.1:80',
       '/services/web/broken': 'nowhere',
@@ -116,9 +116,9 @@ describe('the service and services functions', () => {
     await define('hbs', `${hbs.join('')}{{#services}}{{this}}={{len (service this state="any")}} {{/services}}`);
     const warnings: object[] = [];
     const log = { ...silentLogger, warn: (fields: object) => void warnings.push(fields) };
-    expect(await shop.renderer({ log }).once(new AbortController().signal)).toBe(0);
+    expect(await fixture.createRenderer({ log }).once(new AbortController().signal)).toBe(0);
     const expected = `${queries.map(([, , text]) => `${text}|`).join('')}my.db=1 web=3 `;
-    expect([shop.read('go'), shop.read('hbs')]).toEqual([expected, expected]);
+    expect([fixture.read('go'), fixture.read('hbs')]).toEqual([expected, expected]);
     expect(warnings).toEqual([
       expect.objectContaining({ key: '/services/web/broken' }),
       { service: 'web', instances: ['c'] },
@@ -126,68 +126,68 @@ describe('the service and services functions', () => {
   });
 
   it('re-render only the templates that use a changed service', async () => {
-    await shop.put({ '/services/web/a': '10.0.0.1:80', '/services/db/a': '10.0.0.2:80' });
-    await define('web', IDS);
-    await define('db', IDS.replace('web', 'db'));
+    await fixture.put({ '/services/web/a': '10.0.0.1:80', '/services/db/a': '10.0.0.2:80' });
+    await define('web', IDS_TEMPLATE);
+    await define('db', IDS_TEMPLATE.replace('web', 'db'));
     await define('names', '{{range services}}{{.Name}} {{end}}');
     const runs = new Set<string>();
-    shop.start({ hooks: { onRun: (dest) => void runs.add(dest) } });
-    await Promise.all([shows('web', 'a '), shows('db', 'a '), shows('names', 'db web ')]);
+    fixture.start({ hooks: { onRun: (dest) => void runs.add(dest) } });
+    await Promise.all([expectOutput('web', 'a '), expectOutput('db', 'a '), expectOutput('names', 'db web ')]);
     runs.clear();
-    await shop.put({ '/services/web/b': '10.0.0.3:80' });
-    await shows('web', 'a b ');
-    expect([...runs]).toEqual([shop.out('web')]);
-    await shop.client.delete('/services/db/a');
-    await Promise.all([shows('db', ''), shows('names', 'web ')]);
+    await fixture.put({ '/services/web/b': '10.0.0.3:80' });
+    await expectOutput('web', 'a b ');
+    expect([...runs]).toEqual([fixture.outPath('web')]);
+    await fixture.client.delete('/services/db/a');
+    await Promise.all([expectOutput('db', ''), expectOutput('names', 'web ')]);
   });
 
   it('stop watching a service that no template uses, and reload it on demand', async () => {
-    await shop.put({ '/services/web/a': '10.0.0.1:80' });
-    await define('web', IDS);
-    const renderer = shop.start({}, 20);
-    await shows('web', 'a ');
-    await shop.template('web', 'none');
+    await fixture.put({ '/services/web/a': '10.0.0.1:80' });
+    await define('web', IDS_TEMPLATE);
+    const renderer = fixture.start({}, 20);
+    await expectOutput('web', 'a ');
+    await fixture.writeTemplate('web', 'none');
     await eventually(() => renderer.freshness).toBeUndefined();
-    await shop.put({ '/services/web/b': '10.0.0.2:80' });
-    await shop.template('web', IDS);
-    await shows('web', 'a b ');
+    await fixture.put({ '/services/web/b': '10.0.0.2:80' });
+    await fixture.writeTemplate('web', IDS_TEMPLATE);
+    await expectOutput('web', 'a b ');
   });
 
   it('hold expired instances per filter and across a restart, unless hold = false', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] }, b: { tags: ['green'] } });
-    await define('all', IDS);
-    await define('blue', IDS.replace('web', 'blue.web'));
-    await define('strict', IDS, 'hold = false');
-    shop.start(holding());
-    await untilMarked(2);
-    await shop.stop();
+    await define('all', IDS_TEMPLATE);
+    await define('blue', IDS_TEMPLATE.replace('web', 'blue.web'));
+    await define('strict', IDS_TEMPLATE, 'hold = false');
+    fixture.start(withHolds());
+    await waitForMarkers(2);
+    await fixture.stop();
     await expire();
-    const { verdict } = startPublishing(holding());
-    await Promise.all([shows('all', 'a* b* '), shows('blue', 'a* '), shows('strict', '')]);
+    const { verdict } = startPublishing(withHolds());
+    await Promise.all([expectOutput('all', 'a* b* '), expectOutput('blue', 'a* '), expectOutput('strict', '')]);
     await eventually(() => verdict('strict')).toBe('applied');
     expect(await verdict('all')).toBe('pending');
     await registerMarked({ c: { tags: ['green'] } });
-    await shows('all', 'a* c ');
-    expect(shop.read('blue')).toBe('a* ');
-    await shop.client.delete(`${MARKERS_PREFIX}web/a`);
-    await Promise.all([shows('all', 'c '), shows('blue', '')]);
+    await expectOutput('all', 'a* c ');
+    expect(fixture.read('blue')).toBe('a* ');
+    await fixture.client.delete(`${MARKERS_PREFIX}web/a`);
+    await Promise.all([expectOutput('all', 'c '), expectOutput('blue', '')]);
   });
 
   it('report an instance held for its tag only in the files that list it', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] } });
     await registerMarked({ b: {}, c: {} });
-    await define('all', IDS);
-    await define('blue', IDS.replace('web', 'blue.web'));
-    const { verdict } = startPublishing(holding());
-    await untilMarked(3);
+    await define('all', IDS_TEMPLATE);
+    await define('blue', IDS_TEMPLATE.replace('web', 'blue.web'));
+    const { verdict } = startPublishing(withHolds());
+    await waitForMarkers(3);
     await expire();
-    await Promise.all([shows('all', 'b c '), shows('blue', 'a* ')]);
+    await Promise.all([expectOutput('all', 'b c '), expectOutput('blue', 'a* ')]);
     await eventually(() => verdict('all')).toBe('applied');
     expect(await verdict('blue')).toBe('pending');
   });
 
   it('do not bring back a drained instance while the address watch is lagging', async () => {
-    await shop.put({ '/services/web/a': '10.0.0.1:80', '/catalog/web/a': document(), '/catalog/web/z': document() });
+    await fixture.put({ '/services/web/a': '10.0.0.1:80', '/catalog/web/a': document(), '/catalog/web/z': document() });
     let resume = () => {};
     const resumed = new Promise<void>((resolve) => {
       resume = resolve;
@@ -199,76 +199,76 @@ describe('the service and services functions', () => {
       }
     }
     const client: MirrorClient = {
-      range: (...args) => shop.client.range(...args),
+      range: (...args) => fixture.client.range(...args),
       watch: (key, options) => {
-        const items = shop.client.watch(key, options);
+        const items = fixture.client.watch(key, options);
         return String(key).startsWith('/services/') ? (delayed(items) as unknown as typeof items) : items;
       },
     };
-    await define('web', IDS);
+    await define('web', IDS_TEMPLATE);
     const seen = new Set<string | undefined>();
-    shop.start({ services: { client }, hooks: { onRender: () => void seen.add(shop.read('web')) } });
+    fixture.start({ services: { client }, hooks: { onRender: () => void seen.add(fixture.read('web')) } });
     try {
-      await shows('web', 'a z ');
-      await shop.client.delete('/services/web/a');
-      await shop.put({ '/catalog/web/a': document({ state: 'draining' }) });
-      await shows('web', 'z ');
-      await shop.client.delete('/catalog/web/a');
-      await shop.client.delete('/catalog/web/z');
-      await shows('web', '');
+      await expectOutput('web', 'a z ');
+      await fixture.client.delete('/services/web/a');
+      await fixture.put({ '/catalog/web/a': document({ state: 'draining' }) });
+      await expectOutput('web', 'z ');
+      await fixture.client.delete('/catalog/web/a');
+      await fixture.client.delete('/catalog/web/z');
+      await expectOutput('web', '');
     } finally {
       resume();
     }
-    await shop.put({ '/services/web/b': '10.0.0.2:80', '/catalog/web/b': document({ state: 'failing' }) });
-    await shop.client.delete('/catalog/web/b');
-    await shows('web', 'b ');
+    await fixture.put({ '/services/web/b': '10.0.0.2:80', '/catalog/web/b': document({ state: 'failing' }) });
+    await fixture.client.delete('/catalog/web/b');
+    await expectOutput('web', 'b ');
     expect([...seen].filter((text) => text?.includes('a'))).toEqual(['a z ']);
   });
 });
 
 describe('published services', () => {
   it('are confirmed even if the output is unchanged, regardless of how the template reads them', async () => {
-    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    await fixture.put({ '/services/web/a': '10.0.0.1:80' });
     const keys = 'keys = ["/services"]';
-    await define('filtered', IDS.replace('web', 'blue.web'));
+    await define('filtered', IDS_TEMPLATE.replace('web', 'blue.web'));
     await define('names', '{{range services}}{{.}}{{end}}');
     await define('single', '{{getv "/services/web/a" ""}}', keys);
     await define('directories', '{{range lsdir "/services"}}{{.}}{{end}}', keys);
     await define('other', '{{range gets "/services/db/*"}}{{.Value}}{{end}}', keys);
-    await shop.template('each', '{{range gets (printf "%s/*" .Key)}}{{.Value}}{{end}}');
-    await shop.resource('each', '[template]\nsrc = "each"\ndest = "OUT/each-{{name}}"\nfor_each = "/services"');
+    await fixture.writeTemplate('each', '{{range gets (printf "%s/*" .Key)}}{{.Value}}{{end}}');
+    await fixture.writeResource('each', '[template]\nsrc = "each"\ndest = "OUT/each-{{name}}"\nfor_each = "/services"');
     const { verdict } = startPublishing();
     const verdicts = () =>
       Promise.all(['filtered', 'names', 'single', 'directories', 'each', 'other'].map((name) => verdict(name)));
     const changes = [
       async () => {},
-      () => shop.put({ '/services/web/b': '10.0.0.2:80' }),
-      () => shop.client.delete('/services/web/', { prefix: true }),
+      () => fixture.put({ '/services/web/b': '10.0.0.2:80' }),
+      () => fixture.client.delete('/services/web/', { prefix: true }),
     ];
     for (const change of changes) {
       await change();
       await eventually(verdicts).toEqual(['applied', 'applied', 'applied', 'applied', 'applied', 'unused']);
     }
-    expect(await shop.files()).not.toContain('each-web');
+    expect(await fixture.listFiles()).not.toContain('each-web');
   });
 
   it('are not confirmed until the reload succeeds', async () => {
-    await define('web', IDS, 'reload_cmd = "test ! -e OUT/broken"');
+    await define('web', IDS_TEMPLATE, 'reload_cmd = "test ! -e OUT/broken"');
     const { verdict } = startPublishing();
     await eventually(() => verdict('web')).toBe('applied');
     await define('broken', '');
-    await shows('broken', '');
-    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    await expectOutput('broken', '');
+    await fixture.put({ '/services/web/a': '10.0.0.1:80' });
     expect(await verdict('web')).not.toBe('applied');
     await eventually(() => verdict('web')).toBe('failed');
-    expect(shop.read('web')).toBe('a ');
-    await define('web', IDS, 'reload_cmd = "true"');
+    expect(fixture.read('web')).toBe('a ');
+    await define('web', IDS_TEMPLATE, 'reload_cmd = "true"');
     await eventually(() => verdict('web')).toBe('applied');
   });
 
   it('are not confirmed while a template that calls service has never rendered successfully', async () => {
     await define('invalid', '{{range service "web"}}');
-    await define('early', `{{key "missing"}}${IDS}`);
+    await define('early', `{{key "missing"}}${IDS_TEMPLATE}`);
     await define('unrelated', '{{key "missing"}}');
     const { verdict } = startPublishing();
     const verdicts = () => Promise.all(['invalid', 'early', 'unrelated'].map((name) => verdict(name)));
@@ -277,7 +277,7 @@ describe('published services', () => {
 
   it('are limited to the most recently changed', async () => {
     const names = Array.from({ length: PUBLISHED_SERVICES_MAX + 20 }, (_, i) => `s${i + 100}`);
-    await Promise.all(names.map((name) => shop.client.put(`/services/${name}/a`, '10.0.0.1:80')));
+    await Promise.all(names.map((name) => fixture.client.put(`/services/${name}/a`, '10.0.0.1:80')));
     await define('all', '{{range services}}{{len (service .Name)}}{{end}}');
     const { report, verdict } = startPublishing();
     await eventually(() => report('all')?.servicesTruncated).toBe(true);
@@ -285,7 +285,7 @@ describe('published services', () => {
     expect(Object.keys(services)).toHaveLength(PUBLISHED_SERVICES_MAX);
     const omitted = names.find((name) => !(name in services))!;
     expect(await verdict('all', omitted)).toBe('pending');
-    await shop.client.delete(`/services/${omitted}/a`);
+    await fixture.client.delete(`/services/${omitted}/a`);
     await eventually(() => verdict('all', omitted)).toBe('applied');
   });
 });

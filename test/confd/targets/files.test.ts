@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { readSettings } from '../../../confd/program/settings.ts';
-import { usage } from '../../../confd/program/settings-table.ts';
+import { formatUsage } from '../../../confd/program/settings-table.ts';
 import { Slots } from '../../../confd/render/slots.ts';
 import { loadResources } from '../../../confd/resources/conf-folder.ts';
 import { parseResources, ResourceError } from '../../../confd/resources/template-resource.ts';
@@ -18,24 +18,24 @@ import { TemplateCache } from '../../../confd/templates/template-cache.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { OUTPUT_BYTES_MAX, runCommand } from '../../../lib/process/command.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-confd-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-confd-'));
 });
 afterEach(async () => {
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 const settings = { templateDir: '/etc/confd/templates', prefix: '', prefixMode: 'replace' } as const;
 const minimal = 'src = "a.tmpl"\ndest = "/tmp/a"\n';
-const resourcesOf = (text: string) => parseResources('/x/a.toml', text, settings);
-const parsed = (body: string, more: object = {}) =>
-  parseResources('/x/a.toml', `[template]\n${minimal}${body}`, { ...settings, ...more })[0]!;
-const template = (body: string, more: object = {}) => parsed(body, more).templates[0]!;
+const parseResourceFile = (text: string) => parseResources('/x/a.toml', text, settings);
+const parseResource = (body: string, overrides: object = {}) =>
+  parseResources('/x/a.toml', `[template]\n${minimal}${body}`, { ...settings, ...overrides })[0]!;
+const parseTemplate = (body: string, overrides: object = {}) => parseResource(body, overrides).templates[0]!;
 
 describe('template resources', () => {
   it("use confd's defaults", () => {
-    expect(parsed('')).toEqual({
+    expect(parseResource('')).toEqual({
       id: '/x/a.toml#0',
       file: '/x/a.toml',
       templates: [
@@ -77,18 +77,20 @@ describe('template resources', () => {
   });
 
   it('treat an empty string as an unset field', () => {
-    expect(parsed('check_cmd = ""\nreload_cmd = ""\nmode = ""')).toEqual(parsed(''));
+    expect(parseResource('check_cmd = ""\nreload_cmd = ""\nmode = ""')).toEqual(parseResource(''));
   });
 
   it('parse a mode as octal in any notation', () => {
     const modes = ['"0644"', '"644"', '"0o644"', '0o644', '644', '420', '1777', '0o620'].map(
-      (mode) => template(`mode = ${mode}`).mode,
+      (mode) => parseTemplate(`mode = ${mode}`).mode,
     );
     expect(modes).toEqual([0o644, 0o644, 0o644, 0o644, 0o644, 0o644, 0o1777, 0o620]);
   });
 
   it('warn about unknown fields and ignore them', () => {
-    const resource = parsed('description = "main"\nreload_command = "x"\nmin_reload_interval = "5s"\n[other]\na = 1');
+    const resource = parseResource(
+      'description = "main"\nreload_command = "x"\nmin_reload_interval = "5s"\n[other]\na = 1',
+    );
     expect(resource.reload.minIntervalMs).toBe(5_000);
     expect(resource.warnings).toEqual([
       'other: unknown field ignored',
@@ -98,17 +100,17 @@ describe('template resources', () => {
   });
 
   it('are loaded only once from a mounted ConfigMap', async () => {
-    await mkdir(join(folder, 'conf.d/..2026_01_01'), { recursive: true });
-    await writeFile(join(folder, 'conf.d/..2026_01_01/a.toml'), `[template]\n${minimal}`);
-    await symlink('..2026_01_01', join(folder, 'conf.d/..data'));
-    await symlink('..data/a.toml', join(folder, 'conf.d/a.toml'));
-    const loaded = await loadResources({ confDir: folder, prefix: '', prefixMode: 'replace' });
+    await mkdir(join(directory, 'conf.d/..2026_01_01'), { recursive: true });
+    await writeFile(join(directory, 'conf.d/..2026_01_01/a.toml'), `[template]\n${minimal}`);
+    await symlink('..2026_01_01', join(directory, 'conf.d/..data'));
+    await symlink('..data/a.toml', join(directory, 'conf.d/a.toml'));
+    const loaded = await loadResources({ confDir: directory, prefix: '', prefixMode: 'replace' });
     expect(loaded.errors).toEqual([]);
-    expect(loaded.resources.map((resource) => resource.file)).toEqual([join(folder, 'conf.d/a.toml')]);
+    expect(loaded.resources.map((resource) => resource.file)).toEqual([join(directory, 'conf.d/a.toml')]);
   });
 
   it('accept every field', () => {
-    const resource = parsed(
+    const resource = parseResource(
       'prefix = "/app/"\nkeys = ["/db/", "web", "/db"]\nmode = "0640"\nowner = "root"\ngroup = "0"\n' +
         'check_cmd = "test -s {{.src}}"\nreload_cmd = ["/bin/true", "{{dest}}"]\ncheck_cmd_timeout = "1m30s"\nreload_cmd_timeout = 5\n' +
         'min_keys = 2\nmax_shrink = "12.5%"\nbackup = true\ncreate_dest_dirs = false\nrollback = true\nprobe_cmd = "curl x"\nprobe_cmd_timeout = "3s"',
@@ -135,14 +137,14 @@ describe('template resources', () => {
       probeTimeoutMs: 3_000,
       rollback: true,
     });
-    expect(template('mode = 0o600').mode).toBe(0o600);
-    expect(template('owner = 33\ngroup = "root"')).toMatchObject({ uid: 33, gid: 0 });
-    const upper = resourcesOf('[Template]\nSrc = "a"\nDest = "/b"\nKeys = ["/k"]');
+    expect(parseTemplate('mode = 0o600').mode).toBe(0o600);
+    expect(parseTemplate('owner = 33\ngroup = "root"')).toMatchObject({ uid: 33, gid: 0 });
+    const upper = parseResourceFile('[Template]\nSrc = "a"\nDest = "/b"\nKeys = ["/k"]');
     expect(upper[0]!.templates[0]!.scopes).toEqual(['/k']);
   });
 
   it('can share a file and remain independent', () => {
-    const resources = resourcesOf(
+    const resources = parseResourceFile(
       `[[template]]\n${minimal}reload_cmd = "x"\n[[template]]\nsrc = "b"\ndest = "/tmp/b"\nmode = 644\nnote = 1`,
     );
     expect(resources.map(({ id, together, templates }) => ({ id, together, dest: templates[0]!.dest }))).toEqual([
@@ -154,7 +156,7 @@ describe('template resources', () => {
   });
 
   it('form a group if the file has top-level fields', () => {
-    const [resource, ...others] = resourcesOf(
+    const [resource, ...others] = parseResourceFile(
       `check_cmd = "nginx -t"\nreload_cmd = "nginx -s reload"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/tmp/b"`,
     );
     expect(others).toEqual([]);
@@ -190,20 +192,24 @@ describe('template resources', () => {
       'template.exec_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
   ])('reject %j', (text, message) => {
-    expect(() => resourcesOf(text)).toThrow(message);
+    expect(() => parseResourceFile(text)).toThrow(message);
   });
 
   it('substitute {{dest}} in probe_cmd', () => {
-    expect(parsed('reload_cmd = "x"\nprobe_cmd = "test -s {{dest}}"').reload.probeCommand).toBe('test -s /tmp/a');
-    const [together] = resourcesOf(`reload_cmd = "x"\nprobe_cmd = ["test", "-s", "{{.dest}}"]\n[template]\n${minimal}`);
+    expect(parseResource('reload_cmd = "x"\nprobe_cmd = "test -s {{dest}}"').reload.probeCommand).toBe(
+      'test -s /tmp/a',
+    );
+    const [together] = parseResourceFile(
+      `reload_cmd = "x"\nprobe_cmd = ["test", "-s", "{{.dest}}"]\n[template]\n${minimal}`,
+    );
     expect(together!.reload.probeCommand).toEqual(['test', '-s', '/tmp/a']);
   });
 
   it('replace or join the prefix, depending on the prefix mode', () => {
     const body = 'prefix = "/app"\nkeys = ["/db"]';
-    expect(template(body, { prefix: '/prod' }).scopes).toEqual(['/prod/db']);
-    expect(template(body, { prefix: '/prod', prefixMode: 'join' }).scopes).toEqual(['/prod/app/db']);
-    expect(template(`${body}\nprefix_mode = "join"`, { prefix: '/prod' }).prefix).toBe('/prod/app');
+    expect(parseTemplate(body, { prefix: '/prod' }).scopes).toEqual(['/prod/db']);
+    expect(parseTemplate(body, { prefix: '/prod', prefixMode: 'join' }).scopes).toEqual(['/prod/app/db']);
+    expect(parseTemplate(`${body}\nprefix_mode = "join"`, { prefix: '/prod' }).prefix).toBe('/prod/app');
   });
 
   it.each([
@@ -233,35 +239,35 @@ describe('template resources', () => {
     ['for_each = "/a"', /template\.dest: must contain \{\{name\}\} when for_each is set/],
     ['keys = [', /\/x\/a\.toml: line \d+: /],
   ])('reject %j with an error that names the file and field', (body, message) => {
-    expect(() => parsed(body)).toThrow(ResourceError);
-    expect(() => parsed(body)).toThrow(message);
+    expect(() => parseResource(body)).toThrow(ResourceError);
+    expect(() => parseResource(body)).toThrow(message);
   });
 
   it('require src and dest', () => {
-    expect(() => resourcesOf('[template]\ndest = "/a"')).toThrow(/a\.toml: template\.src/);
-    expect(() => resourcesOf('[template]\nsrc = "a"')).toThrow(/a\.toml: template\.dest/);
-    expect(() => resourcesOf('')).toThrow(/a\.toml: the file has no \[template\] table/);
+    expect(() => parseResourceFile('[template]\ndest = "/a"')).toThrow(/a\.toml: template\.src/);
+    expect(() => parseResourceFile('[template]\nsrc = "a"')).toThrow(/a\.toml: template\.dest/);
+    expect(() => parseResourceFile('')).toThrow(/a\.toml: the file has no \[template\] table/);
   });
 
   it('are loaded from nested directories, even if one file is invalid', async () => {
-    await mkdir(join(folder, 'conf.d/deep/er'), { recursive: true });
-    const write = (name: string, text: string) => writeFile(join(folder, 'conf.d', name), text);
+    await mkdir(join(directory, 'conf.d/deep/er'), { recursive: true });
+    const write = (name: string, text: string) => writeFile(join(directory, 'conf.d', name), text);
     await write('a.toml', `[template]\n${minimal}`);
     await write('bad.toml', 'nonsense');
     await write('deep/er/b.toml', '[template]\nsrc = "b"\ndest = "/tmp/b"');
     await write('same.toml', `[template]\n${minimal}`);
     await write('readme.md', 'not a resource');
-    const loaded = await loadResources({ confDir: folder, prefix: '', prefixMode: 'replace' });
+    const loaded = await loadResources({ confDir: directory, prefix: '', prefixMode: 'replace' });
     expect(loaded.resources.map((resource) => resource.templates[0]!.dest)).toEqual(['/tmp/a', '/tmp/b']);
     expect(loaded.errors.map((error) => error.message)).toEqual([
-      expect.stringContaining(`${folder}/conf.d/bad.toml: `),
-      `${folder}/conf.d/same.toml: template.dest: /tmp/a is already the destination of ${folder}/conf.d/a.toml`,
+      expect.stringContaining(`${directory}/conf.d/bad.toml: `),
+      `${directory}/conf.d/same.toml: template.dest: /tmp/a is already the destination of ${directory}/conf.d/a.toml`,
     ]);
   });
 
   it('recompile a template only if its content has changed', async () => {
-    const cache = new TemplateCache(folder);
-    const path = join(folder, 't');
+    const cache = new TemplateCache(directory);
+    const path = join(directory, 't');
     await writeFile(path, 'one');
     const first = await cache.load(path);
     expect(await cache.load(path)).toBe(first);
@@ -286,15 +292,15 @@ describe('partials', () => {
       .toString();
 
   it('have their byte order mark stripped, like the main template', async () => {
-    await writeFile(join(folder, 'main'), '\ufeffa{{> end}}');
-    await writeFile(join(folder, 'end'), '\ufeffb\ufeff');
-    expect(render(await new TemplateCache(folder).load(join(folder, 'main')))).toBe('ab\ufeff');
+    await writeFile(join(directory, 'main'), '\ufeffa{{> end}}');
+    await writeFile(join(directory, 'end'), '\ufeffb\ufeff');
+    expect(render(await new TemplateCache(directory).load(join(directory, 'main')))).toBe('ab\ufeff');
   });
 
   it('are loaded from the templates directory and recompiled when they change', async () => {
-    const cache = new TemplateCache(folder);
-    const write = (name: string, text: string) => writeFile(join(folder, name), text);
-    await mkdir(join(folder, 'common'));
+    const cache = new TemplateCache(directory);
+    const write = (name: string, text: string) => writeFile(join(directory, name), text);
+    await mkdir(join(directory, 'common'));
     await write(
       'main',
       '{{> common/server port=80}} {{#> frame}}inner{{/frame}}{{#*inline "own"}}!{{/inline}}{{> own}}',
@@ -302,36 +308,36 @@ describe('partials', () => {
     await write('common/server.hbs', 'listen {{port}}{{> end}}');
     await write('end', ';');
     await write('frame.hbs', '[{{> @partial-block}}]');
-    const first = await cache.load(join(folder, 'main'));
+    const first = await cache.load(join(directory, 'main'));
     expect(render(first)).toBe('listen 80; [inner]!');
-    expect(await cache.load(join(folder, 'main'))).toBe(first);
+    expect(await cache.load(join(directory, 'main'))).toBe(first);
     await write('end', ' default;');
-    expect(cache.touch(join(folder, 'end'))).toContain(join(folder, 'main'));
-    expect(render(await cache.load(join(folder, 'main')))).toBe('listen 80 default; [inner]!');
+    expect(cache.touch(join(directory, 'end'))).toContain(join(directory, 'main'));
+    expect(render(await cache.load(join(directory, 'main')))).toBe('listen 80 default; [inner]!');
   });
 
   it.each([
     ['{{> nosuch}}', /partial nosuch not found: neither .*nosuch nor .*nosuch\.hbs exists/],
     ['{{> ../other}}', /partial \.\.\/other is outside/],
   ])('reject %s', async (text, message) => {
-    await writeFile(join(folder, 'main'), text);
-    await expect(new TemplateCache(folder).load(join(folder, 'main'))).rejects.toThrow(message);
+    await writeFile(join(directory, 'main'), text);
+    await expect(new TemplateCache(directory).load(join(directory, 'main'))).rejects.toThrow(message);
   });
 });
 
 describe('Go template includes', () => {
-  const write = (name: string, text: string) => writeFile(join(folder, name), text);
+  const write = (name: string, text: string) => writeFile(join(directory, name), text);
   const render = async (cache: TemplateCache) => {
     const tree = new KeyTree();
     tree.set('/a/b', '1');
     const names = { addresses: () => [], services: () => [] };
-    const template = await cache.load(join(folder, 'main.tmpl'));
+    const template = await cache.load(join(directory, 'main.tmpl'));
     return template.render(new Reader(tree, '', ['']), { names, now: new Date(0) }).toString();
   };
 
   it('receive their argument as dot, can be nested, and are recompiled when they change', async () => {
-    const cache = new TemplateCache(folder);
-    await mkdir(join(folder, 'parts'));
+    const cache = new TemplateCache(directory);
+    await mkdir(join(directory, 'parts'));
     await write(
       'main.tmpl',
       '{{range gets "/a/*"}}{{include "parts/line.tmpl" .}}{{end}}{{include `end`}} include "x"',
@@ -340,7 +346,7 @@ describe('Go template includes', () => {
     await write('end', '{{with .}}{{.}}{{end}};');
     expect(await render(cache)).toBe('/a/b=15;; include "x"');
     await write('end', '!');
-    expect(cache.touch(join(folder, 'end'))).toContain(join(folder, 'main.tmpl'));
+    expect(cache.touch(join(directory, 'end'))).toContain(join(directory, 'main.tmpl'));
     expect(await render(cache)).toBe('/a/b=1!! include "x"');
   });
 
@@ -352,85 +358,85 @@ describe('Go template includes', () => {
   ])('are rejected in %s', async (text, message) => {
     await write('main.tmpl', text);
     await write('bad', '{{nosuch}}');
-    await expect(render(new TemplateCache(folder))).rejects.toThrow(message);
+    await expect(render(new TemplateCache(directory))).rejects.toThrow(message);
   });
 });
 
 describe('a target file', () => {
-  const resourceAt = (dest: string, more = '') =>
-    resourcesOf(`[template]\nsrc = "a"\ndest = "${dest}"\n${more}`)[0]!.templates[0]!;
+  const createResource = (dest: string, extraFields = '') =>
+    parseResourceFile(`[template]\nsrc = "a"\ndest = "${dest}"\n${extraFields}`)[0]!.templates[0]!;
 
   it('is replaced by a file staged in the same directory, and keeps its mode', async () => {
-    const dest = join(folder, 'out');
+    const dest = join(directory, 'out');
     await writeFile(dest, 'old', { mode: 0o640 });
     const content = Buffer.from('new');
-    const current = await inspectTarget(resourceAt(dest), content);
+    const current = await inspectTarget(createResource(dest), content);
     expect(current).toMatchObject({ inSync: false, content: Buffer.from('old'), mode: 0o640, reloadPending: false });
-    const staged = await stageFile(resourceAt(dest), current, content);
+    const staged = await stageFile(createResource(dest), current, content);
     expect(staged).toMatch(/\/\.out\.[0-9a-f]{16}$/);
     expect(await readFile(dest, 'utf8')).toBe('old');
     await swapTarget(staged, dest, content);
     expect(await readFile(dest, 'utf8')).toBe('new');
     expect((await lstat(dest)).mode & 0o7777).toBe(0o640);
-    expect(await readdir(folder)).toEqual(['out']);
-    expect((await inspectTarget(resourceAt(dest), content)).inSync).toBe(true);
-    expect((await inspectTarget(resourceAt(dest, 'mode = "0600"'), content)).inSync).toBe(false);
+    expect(await readdir(directory)).toEqual(['out']);
+    expect((await inspectTarget(createResource(dest), content)).inSync).toBe(true);
+    expect((await inspectTarget(createResource(dest, 'mode = "0600"'), content)).inSync).toBe(false);
   });
 
   it('is created with the configured mode, or 0644 by default', async () => {
-    const dest = join(folder, 'out');
+    const dest = join(directory, 'out');
     const content = Buffer.from('x');
-    for (const [more, mode] of [
+    for (const [extraFields, mode] of [
       ['', 0o644],
       ['mode = "0400"', 0o400],
     ] as const) {
-      const resource = resourceAt(dest, more);
+      const resource = createResource(dest, extraFields);
       await swapTarget(await stageFile(resource, await inspectTarget(resource, content), content), dest, content);
       expect((await lstat(dest)).mode & 0o7777).toBe(mode);
     }
   });
 
   it('is never staged through an existing symbolic link', async () => {
-    const dest = join(folder, 'out');
-    const victim = join(folder, 'victim');
+    const dest = join(directory, 'out');
+    const victim = join(directory, 'victim');
     await writeFile(victim, 'precious');
-    await symlink(victim, join(folder, '.out.0123456789abcdef'));
+    await symlink(victim, join(directory, '.out.0123456789abcdef'));
     const content = Buffer.from('x');
-    const current = await inspectTarget(resourceAt(dest), content);
-    await expect(stageFile(resourceAt(dest), current, content, () => '0123456789abcdef')).rejects.toThrow('EEXIST');
+    const current = await inspectTarget(createResource(dest), content);
+    await expect(stageFile(createResource(dest), current, content, () => '0123456789abcdef')).rejects.toThrow('EEXIST');
     expect(await readFile(victim, 'utf8')).toBe('precious');
-    expect((await lstat(join(folder, '.out.0123456789abcdef'))).isSymbolicLink()).toBe(true);
+    expect((await lstat(join(directory, '.out.0123456789abcdef'))).isSymbolicLink()).toBe(true);
   });
 
   it('is replaced if it is a symbolic link, and rejected if it is any other non-regular file', async () => {
-    const dest = join(folder, 'out');
-    const victim = join(folder, 'victim');
+    const dest = join(directory, 'out');
+    const victim = join(directory, 'victim');
     await writeFile(victim, 'x');
     await symlink(victim, dest);
     const content = Buffer.from('x');
-    const current = await inspectTarget(resourceAt(dest), content);
+    const current = await inspectTarget(createResource(dest), content);
     expect(current.inSync).toBe(false);
-    await swapTarget(await stageFile(resourceAt(dest), current, content), dest, content);
+    await swapTarget(await stageFile(createResource(dest), current, content), dest, content);
     expect((await lstat(dest)).isFile()).toBe(true);
-    await expect(inspectTarget(resourceAt(folder), content)).rejects.toThrow('is not a regular file');
-    await expect(inspectTarget(resourceAt('/dev/null'), content)).rejects.toThrow('is not a regular file');
+    await expect(inspectTarget(createResource(directory), content)).rejects.toThrow('is not a regular file');
+    await expect(inspectTarget(createResource('/dev/null'), content)).rejects.toThrow('is not a regular file');
   });
 
   it('is overwritten in place if a rename cannot replace it', async () => {
-    const dest = join(folder, 'out');
+    const dest = join(directory, 'out');
     await writeFile(dest, 'a much longer old text');
     const content = Buffer.from('new');
-    const current = await inspectTarget(resourceAt(dest), content);
-    const staged = await stageFile(resourceAt(dest), current, content);
+    const current = await inspectTarget(createResource(dest), content);
+    const staged = await stageFile(createResource(dest), current, content);
     const { ino } = await lstat(dest);
     await swapTarget(staged, dest, content, () => Promise.reject(Object.assign(new Error('busy'), { code: 'EBUSY' })));
     expect(await readFile(dest, 'utf8')).toBe('new');
     expect((await lstat(dest)).ino).toBe(ino);
-    expect(await readdir(folder)).toEqual(['out']);
+    expect(await readdir(directory)).toEqual(['out']);
   });
 
   it('is never visible partially written', async () => {
-    const dest = join(folder, 'out');
+    const dest = join(directory, 'out');
     const texts = ['a', 'b'].map((letter) => Buffer.alloc(300_000, letter));
     await writeFile(dest, texts[0]!);
     let reading = true;
@@ -444,7 +450,7 @@ describe('a target file', () => {
     })();
     for (let i = 0; i < 60; i++) {
       const content = texts[i % 2]!;
-      const resource = resourceAt(dest);
+      const resource = createResource(dest);
       await swapTarget(await stageFile(resource, await inspectTarget(resource, content), content), dest, content);
     }
     reading = false;
@@ -453,40 +459,40 @@ describe('a target file', () => {
   });
 
   it('has a marker file while a reload is pending', async () => {
-    const dest = join(folder, 'out');
+    const dest = join(directory, 'out');
     await markPending(dest);
     await markPending(dest);
-    expect((await inspectTarget(resourceAt(dest), Buffer.from(''))).reloadPending).toBe(true);
-    expect(await readdir(folder)).toEqual(['.out.roster-pending']);
+    expect((await inspectTarget(createResource(dest), Buffer.from(''))).reloadPending).toBe(true);
+    expect(await readdir(directory)).toEqual(['.out.roster-pending']);
     await clearPending(dest);
     await clearPending(dest);
-    expect((await inspectTarget(resourceAt(dest), Buffer.from(''))).reloadPending).toBe(false);
+    expect((await inspectTarget(createResource(dest), Buffer.from(''))).reloadPending).toBe(false);
   });
 
   it('has only the stale stage files left by killed processes cleaned up', async () => {
-    const dest = join(folder, 'out');
+    const dest = join(directory, 'out');
     const old = new Date(Date.now() - STALE_STAGE_MS - 60_000);
     for (const name of ['.out.0123456789abcdef', '.out.fedcba9876543210', '.out.notes', 'other']) {
-      await writeFile(join(folder, name), '');
-      if (name !== '.out.fedcba9876543210') await utimes(join(folder, name), old, old);
+      await writeFile(join(directory, name), '');
+      if (name !== '.out.fedcba9876543210') await utimes(join(directory, name), old, old);
     }
     await new StaleStages().remove(dest, Date.now());
-    expect((await readdir(folder)).sort()).toEqual(['.out.fedcba9876543210', '.out.notes', 'other']);
+    expect((await readdir(directory)).sort()).toEqual(['.out.fedcba9876543210', '.out.notes', 'other']);
   });
 
   it('shares a cached directory listing with other targets until an unlisted file could have become stale', async () => {
     const stale = new StaleStages();
     const startMs = Date.now();
-    const stage = (name: string) => writeFile(join(folder, `.${name}.0123456789abcdef`), '');
+    const stage = (name: string) => writeFile(join(directory, `.${name}.0123456789abcdef`), '');
     await stage('gone');
-    await stale.remove(join(folder, 'a'), startMs);
-    await rm(join(folder, '.gone.0123456789abcdef'));
-    await stale.remove(join(folder, 'gone'), startMs);
+    await stale.remove(join(directory, 'a'), startMs);
+    await rm(join(directory, '.gone.0123456789abcdef'));
+    await stale.remove(join(directory, 'gone'), startMs);
     await stage('a.b');
-    await stale.remove(join(folder, 'a'), startMs + 2 * STALE_STAGE_MS);
-    expect(await readdir(folder)).toEqual(['.a.b.0123456789abcdef']);
-    await stale.remove(join(folder, 'a.b'), startMs + 2 * STALE_STAGE_MS);
-    expect(await readdir(folder)).toEqual([]);
+    await stale.remove(join(directory, 'a'), startMs + 2 * STALE_STAGE_MS);
+    expect(await readdir(directory)).toEqual(['.a.b.0123456789abcdef']);
+    await stale.remove(join(directory, 'a.b'), startMs + 2 * STALE_STAGE_MS);
+    expect(await readdir(directory)).toEqual([]);
   });
 });
 
@@ -513,7 +519,7 @@ describe('commands', () => {
   });
 
   it('are killed together with their child processes', async () => {
-    const file = join(folder, 'pid');
+    const file = join(directory, 'pid');
     const stop = new AbortController();
     const script = `trap '' TERM; (trap '' TERM; sleep 300) & echo $! > ${file}.new; mv ${file}.new ${file}; wait; sleep 300`;
     const running = runCommand(script, 60_000, stop.signal);
@@ -556,11 +562,11 @@ describe('unifiedDiff', () => {
       [lines('a', 'b', 'c'), lines('c', 'a', 'b')],
     ];
     for (const [before, after] of pairs) {
-      await writeFile(join(folder, 'a'), before);
-      await writeFile(join(folder, 'b'), after);
+      await writeFile(join(directory, 'a'), before);
+      await writeFile(join(directory, 'b'), after);
       let expected = '';
       try {
-        execFileSync('diff', ['-u', '--label', 'A', '--label', 'B', join(folder, 'a'), join(folder, 'b')], {
+        execFileSync('diff', ['-u', '--label', 'A', '--label', 'B', join(directory, 'a'), join(directory, 'b')], {
           encoding: 'utf8',
         });
       } catch (error) {
@@ -580,11 +586,11 @@ describe('unifiedDiff', () => {
 
 describe('settings', () => {
   const read = (argv: string[], environment: NodeJS.ProcessEnv = {}) =>
-    readSettings(['--confdir', folder, ...argv], environment);
+    readSettings(['--confdir', directory, ...argv], environment);
 
   it('are resolved from flags, the environment, the file and defaults, in that order', async () => {
     await writeFile(
-      join(folder, 'confd.toml'),
+      join(directory, 'confd.toml'),
       'interval = 5\nprefix = "/file"\nnodes = ["http://f:1"]\nwatch = true\nkeepstagefile = true\nlog-level = "debug"\ntable = "x"\n',
     );
     expect(await read([])).toMatchObject({
@@ -597,7 +603,7 @@ describe('settings', () => {
       onetime: false,
     });
     expect((await read([]))!.warnings).toEqual([
-      `${folder}/confd.toml: table has no effect: it only applies to dynamodb`,
+      `${directory}/confd.toml: table has no effect: it only applies to dynamodb`,
     ]);
     const environment = { CONFD_PREFIX: '/env', CONFD_NODE: 'e:1,e:2', CONFD_WATCH: 'false', CONFD_INTERVAL: '' };
     expect(await read([], environment)).toMatchObject({
@@ -669,15 +675,15 @@ describe('settings', () => {
   });
 
   it('reject unknown fields and wrong types in the file', async () => {
-    await writeFile(join(folder, 'confd.toml'), 'intervall = 5');
+    await writeFile(join(directory, 'confd.toml'), 'intervall = 5');
     await expect(read([])).rejects.toThrow('confd.toml: intervall: unknown setting');
-    await writeFile(join(folder, 'confd.toml'), 'watch = "yes"');
+    await writeFile(join(directory, 'confd.toml'), 'watch = "yes"');
     await expect(read([])).rejects.toThrow('confd.toml: watch: expected true or false');
   });
 
   it('provide usage text', async () => {
     expect(await read(['--help'])).toBeUndefined();
-    expect(usage()).toContain('--onetime');
+    expect(formatUsage()).toContain('--onetime');
   });
 });
 
@@ -685,15 +691,15 @@ describe('Slots', () => {
   it('limits concurrent tasks to the number of slots', async () => {
     const slots = new Slots(2);
     let running = 0;
-    let most = 0;
+    let peak = 0;
     const task = async () => {
-      most = Math.max(most, ++running);
+      peak = Math.max(peak, ++running);
       await new Promise((resolve) => setImmediate(resolve));
       running--;
-      if (most === -1) throw new Error();
+      if (peak === -1) throw new Error();
     };
     await Promise.all(Array.from({ length: 7 }, () => slots.run(task)));
-    expect(most).toBe(2);
+    expect(peak).toBe(2);
     await expect(slots.run(() => Promise.reject(new Error('x')))).rejects.toThrow('x');
     await slots.run(task);
   });

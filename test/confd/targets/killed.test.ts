@@ -1,18 +1,26 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
-import { Actor } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
 import { rosterMain } from '../../support/roster.ts';
-import { Workshop } from '../workshop.ts';
+import { RendererFixture } from '../workshop.ts';
 
 describe('a killed renderer', () => {
-  const shop = new Workshop();
+  const fixture = new RendererFixture();
 
   it('completes the change after a restart, whether the file was only staged or already replaced', async () => {
     const start = () =>
-      new Actor(process.execPath, [rosterMain, 'confd', '--watch', '--confdir', shop.folder, '--node', shop.endpoint]);
-    await shop.put({ '/app/a': '1' });
-    await shop.template('x', 'a={{getv "/app/a"}}');
-    await shop.resource(
+      new TestProcess(process.execPath, [
+        rosterMain,
+        'confd',
+        '--watch',
+        '--confdir',
+        fixture.directory,
+        '--node',
+        fixture.endpoint,
+      ]);
+    await fixture.put({ '/app/a': '1' });
+    await fixture.writeTemplate('x', 'a={{getv "/app/a"}}');
+    await fixture.writeResource(
       'x',
       `[template]
 src = "x"
@@ -25,27 +33,27 @@ min_reload_interval = "1h"
     );
     let renderer = start();
     try {
-      await expect.poll(() => shop.lines('log')).toEqual(['a=1']);
-      await writeFile(shop.out('hold'), '');
-      await shop.put({ '/app/a': '2' });
-      await expect.poll(() => shop.lines('checks')).toHaveLength(2);
-      await renderer.end('SIGKILL');
-      expect(shop.read('x')).toBe('a=1');
-      await rm(shop.out('hold'));
+      await expect.poll(() => fixture.readLines('log')).toEqual(['a=1']);
+      await writeFile(fixture.outPath('hold'), '');
+      await fixture.put({ '/app/a': '2' });
+      await expect.poll(() => fixture.readLines('checks')).toHaveLength(2);
+      await renderer.kill('SIGKILL');
+      expect(fixture.read('x')).toBe('a=1');
+      await rm(fixture.outPath('hold'));
 
       renderer = start();
-      await expect.poll(() => shop.lines('log')).toEqual(['a=1', 'a=2']);
+      await expect.poll(() => fixture.readLines('log')).toEqual(['a=1', 'a=2']);
       // The next reload is not due for an hour, so the file is replaced but its reload stays pending.
-      await shop.put({ '/app/a': '3' });
-      await expect.poll(() => shop.read('x')).toBe('a=3');
-      await renderer.end('SIGKILL');
-      expect(shop.lines('log')).toEqual(['a=1', 'a=2']);
+      await fixture.put({ '/app/a': '3' });
+      await expect.poll(() => fixture.read('x')).toBe('a=3');
+      await renderer.kill('SIGKILL');
+      expect(fixture.readLines('log')).toEqual(['a=1', 'a=2']);
 
       renderer = start();
-      await expect.poll(() => shop.lines('log')).toEqual(['a=1', 'a=2', 'a=3']);
-      await expect.poll(() => shop.files()).not.toContain('.x.roster-pending');
+      await expect.poll(() => fixture.readLines('log')).toEqual(['a=1', 'a=2', 'a=3']);
+      await expect.poll(() => fixture.listFiles()).not.toContain('.x.roster-pending');
     } finally {
-      await renderer.end('SIGKILL');
+      await renderer.kill('SIGKILL');
     }
   });
 });

@@ -1,12 +1,12 @@
 /** Tests a bind-mounted destination, as Docker creates for single files. */
 import { chmodSync, chownSync, statSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { Actor } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/stage.ts';
 import { requireNamespaces } from '../../support/namespaces.ts';
 import { rosterMain } from '../../support/roster.ts';
-import { Workshop } from '../workshop.ts';
+import { RendererFixture } from '../workshop.ts';
 
-const shop = new Workshop();
+const fixture = new RendererFixture();
 const WARNING = /cannot change the mode or owner/g;
 
 it.for([
@@ -21,18 +21,18 @@ it.for([
   },
 ])('$name, and reloads only when the content changes', async ({ from, to, wrapper, mode, warnings }, context) => {
   requireNamespaces(context, 'mount');
-  const source = shop.out('source');
-  for (const path of [source, shop.out('file')]) writeFileSync(path, '');
+  const source = fixture.outPath('source');
+  for (const path of [source, fixture.outPath('file')]) writeFileSync(path, '');
   chmodSync(source, 0o666);
   chownSync(source, from, 0);
-  await shop.put({ '/app/a': '1' });
-  await shop.template('file', '{{getv "/app/a"}}');
+  await fixture.put({ '/app/a': '1' });
+  await fixture.writeTemplate('file', '{{getv "/app/a"}}');
   const resource = `[template]\nsrc = "file"\nkeys = ["/app"]\n`;
-  await shop.resource(
+  await fixture.writeResource(
     'file',
     `${resource}dest = "OUT/file"\nmode = "0600"\nuid = ${to}\nreload_cmd = "echo x >> OUT/reloads"`,
   );
-  await shop.resource('witness', `${resource}dest = "OUT/witness"`);
+  await fixture.writeResource('witness', `${resource}dest = "OUT/witness"`);
   const mount = [
     '--mount',
     'sh',
@@ -40,23 +40,25 @@ it.for([
     'mount --bind "$1" "$2" && shift 2 && exec "$@"',
     'sh',
     source,
-    shop.out('file'),
+    fixture.outPath('file'),
   ];
-  const flags = ['--watch', '--interval', '1', '--confdir', shop.folder, '--node', shop.endpoint];
-  const renderer = new Actor('unshare', [...mount, ...wrapper, process.execPath, rosterMain, 'confd', ...flags]);
-  onTestFinished(() => renderer.end('SIGKILL'));
-  const soon = { interval: 20, timeout: 30_000 };
-  await expect.poll(() => [shop.read('witness'), shop.lines('reloads').length], soon).toEqual(['1', 1]);
+  const flags = ['--watch', '--interval', '1', '--confdir', fixture.directory, '--node', fixture.endpoint];
+  const renderer = new TestProcess('unshare', [...mount, ...wrapper, process.execPath, rosterMain, 'confd', ...flags]);
+  onTestFinished(() => renderer.kill('SIGKILL'));
+  const pollOptions = { interval: 20, timeout: 30_000 };
+  await expect
+    .poll(() => [fixture.read('witness'), fixture.readLines('reloads').length], pollOptions)
+    .toEqual(['1', 1]);
   // Only the periodic check restores an edited file. Two rounds guarantee that one check has completed, because the
   // second starts after the first ends.
   for (let round = 0; round < 2; round++) {
-    writeFileSync(shop.out('witness'), 'edited');
-    await expect.poll(() => shop.read('witness'), soon).toBe('1');
+    writeFileSync(fixture.outPath('witness'), 'edited');
+    await expect.poll(() => fixture.read('witness'), pollOptions).toBe('1');
   }
-  expect(shop.lines('reloads')).toHaveLength(1);
-  await shop.put({ '/app/a': '2' });
-  await expect.poll(() => [shop.read('source'), shop.lines('reloads').length], soon).toEqual(['2', 2]);
-  await renderer.end('SIGTERM');
+  expect(fixture.readLines('reloads')).toHaveLength(1);
+  await fixture.put({ '/app/a': '2' });
+  await expect.poll(() => [fixture.read('source'), fixture.readLines('reloads').length], pollOptions).toEqual(['2', 2]);
+  await renderer.kill('SIGTERM');
   expect([statSync(source).mode & 0o777, statSync(source).uid]).toEqual([mode, 1234]);
-  expect(renderer.errors.match(WARNING) ?? []).toHaveLength(warnings);
+  expect(renderer.stderr.match(WARNING) ?? []).toHaveLength(warnings);
 });

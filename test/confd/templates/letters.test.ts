@@ -22,10 +22,10 @@ function render(engine: 'go' | 'handlebars', call: string, value: string): strin
   // A trailing U+00FF represents the raw byte 0xff.
   const bytes = /^(.*?)(\xff)?$/su.exec(value)!;
   tree.set('/a', bytesToText(Buffer.concat([Buffer.from(bytes[1]!), Buffer.from(bytes[2] ?? '', 'latin1')])));
-  const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
+  const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
   const template = `{{${call.replaceAll('VALUE', '(getv "/a")')}}}`;
   return compileTemplate('t', Buffer.from(template), engine)
-    .render(new Reader(tree, '', ['']), moment)
+    .render(new Reader(tree, '', ['']), context)
     .toString();
 }
 

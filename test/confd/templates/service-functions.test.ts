@@ -35,9 +35,9 @@ function render(file: string, text: string, queries: ServiceQuery[] = [], instan
     },
     summaries: () => [{ name: 'web', tags: ['blue'] }],
   };
-  const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(1_700_000_000_000), services };
+  const context = { names: { addresses: () => [], services: () => [] }, now: new Date(1_700_000_000_000), services };
   return compileTemplate(file, Buffer.from(text))
-    .render(new Reader(tree, '', ['']), moment)
+    .render(new Reader(tree, '', ['']), context)
     .toString();
 }
 

@@ -13,15 +13,15 @@ tree.set('/list/b', 'y');
 tree.set('/json', '{"name":"shop","tags":["x","y"]}');
 tree.set('/latin1', Buffer.from('gr\xfc\xdfe', 'latin1'));
 
-const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
+const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
 
-function output(template: CompiledTemplate): string {
-  return template.render(new Reader(tree, '', ['']), moment).toString('latin1');
+function render(template: CompiledTemplate): string {
+  return template.render(new Reader(tree, '', ['']), context).toString('latin1');
 }
 
 function run(text: string, name = 'x.tmpl', engine?: Engine): { engine: Engine; output: string } {
   const template = compileTemplate(`/t/${name}`, Buffer.from(text, 'latin1'), engine);
-  return { engine: template.engine, output: output(template) };
+  return { engine: template.engine, output: render(template) };
 }
 
 describe('engine selection', () => {

@@ -10,44 +10,48 @@ function render(text: string, servers = 0): string {
   const tree = new KeyTree();
   tree.set('/a', 'a');
   for (let i = 0; i < servers; i++) tree.set(`/web/${i}`, '10.0.0.1');
-  const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
-  return new Template('t', text, { again: '{{> again}}{{> again}}' }).render(new Reader(tree, '', ['']), moment);
+  const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
+  return new Template('t', text, { again: '{{> again}}{{> again}}' }).render(new Reader(tree, '', ['']), context);
 }
 
-const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
-const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
-const growsList = `a list of more than ${ITEMS_MAX} items`;
+const STEP_LIMIT_ERROR = `the template exceeded the limit of ${STEPS_MAX} steps`;
+const STRING_LIMIT_ERROR = `a string of more than ${TEXT_BYTES_MAX} bytes`;
+const LIST_LIMIT_ERROR = `a list of more than ${ITEMS_MAX} items`;
 /** Builds a template that doubles the variable `s` 40 times. */
-const doubled = (by: string) => `{{set "s" "xy"}}{{#each (seq 1 40)}}{{set "s" (${by})}}{{/each}}`;
+const buildDoublingTemplate = (expression: string) =>
+  `{{set "s" "xy"}}{{#each (seq 1 40)}}{{set "s" (${expression})}}{{/each}}`;
 
 describe('Handlebars template limits', () => {
   it.each([
-    ['{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{/each}}{{/each}}{{/each}}', loops],
+    ['{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{/each}}{{/each}}{{/each}}', STEP_LIMIT_ERROR],
     ...(TIER === 'quick'
       ? []
-      : [['{{#seq 1 100000}}{{#seq 1 100000}}{{#if (eq this 0)}}x{{/if}}{{/seq}}{{/seq}}', loops]]),
-    ['{{#each (seq 1 100000)}}{{#with (reverse (seq 1 100000))}}{{/with}}{{/each}}', loops],
-    ['{{#each (seq 1 100000)}}{{#each (gets "/*")}}{{#each (seq 1 99)}}{{/each}}{{/each}}{{/each}}', loops],
-    [`{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{var "l"}}`, loops],
+      : [['{{#seq 1 100000}}{{#seq 1 100000}}{{#if (eq this 0)}}x{{/if}}{{/seq}}{{/seq}}', STEP_LIMIT_ERROR]]),
+    ['{{#each (seq 1 100000)}}{{#with (reverse (seq 1 100000))}}{{/with}}{{/each}}', STEP_LIMIT_ERROR],
+    ['{{#each (seq 1 100000)}}{{#each (gets "/*")}}{{#each (seq 1 99)}}{{/each}}{{/each}}{{/each}}', STEP_LIMIT_ERROR],
+    [
+      `{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{var "l"}}`,
+      STEP_LIMIT_ERROR,
+    ],
     [
       `{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{toJson (var "l")}}`,
-      loops,
+      STEP_LIMIT_ERROR,
     ],
     [
       `{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{printf "%v" (var "l")}}`,
-      loops,
+      STEP_LIMIT_ERROR,
     ],
-    [`{{#each (seq 1 100000)}}${'text '.repeat(100)}{{/each}}`, growsText],
-    [`{{set "s" (printf "%1000000d" 1)}}{{#each (seq 1 100)}}{{var "s"}}{{/each}}`, growsText],
-    [doubled('printf "%s%s" (var "s") (var "s")'), growsText],
-    [doubled('join (list (var "s") (var "s")) ""'), growsText],
-    [doubled('replace (var "s") "x" (var "s") -1'), growsText],
-    [doubled('toJson (list (var "s") (var "s"))'), growsText],
-    [`{{set "s" (join (seq 1 100000) "\n")}}{{indent 1000 (var "s")}}`, growsText],
-    [`{{set "s" (printf "%1000000d" 1)}}{{len (split (var "s") "")}}`, growsList],
-  ])('stop %s', (template, words) => {
+    [`{{#each (seq 1 100000)}}${'text '.repeat(100)}{{/each}}`, STRING_LIMIT_ERROR],
+    [`{{set "s" (printf "%1000000d" 1)}}{{#each (seq 1 100)}}{{var "s"}}{{/each}}`, STRING_LIMIT_ERROR],
+    [buildDoublingTemplate('printf "%s%s" (var "s") (var "s")'), STRING_LIMIT_ERROR],
+    [buildDoublingTemplate('join (list (var "s") (var "s")) ""'), STRING_LIMIT_ERROR],
+    [buildDoublingTemplate('replace (var "s") "x" (var "s") -1'), STRING_LIMIT_ERROR],
+    [buildDoublingTemplate('toJson (list (var "s") (var "s"))'), STRING_LIMIT_ERROR],
+    [`{{set "s" (join (seq 1 100000) "\n")}}{{indent 1000 (var "s")}}`, STRING_LIMIT_ERROR],
+    [`{{set "s" (printf "%1000000d" 1)}}{{len (split (var "s") "")}}`, LIST_LIMIT_ERROR],
+  ])('stop %s', (template, message) => {
     expect(() => render(template)).toThrow(
-      expect.objectContaining({ name: TemplateError.name, message: expect.stringContaining(words) }),
+      expect.objectContaining({ name: TemplateError.name, message: expect.stringContaining(message) }),
     );
   });
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { Template, TemplateError } from '../../../confd/templates/handlebars.ts';
-import type { RenderMoment } from '../../../confd/templates/render-inputs.ts';
+import type { RenderInputs } from '../../../confd/templates/render-inputs.ts';
 import { SEQ_MAX } from '../../../confd/templates/text-helpers.ts';
 
 const keys: Readonly<Record<string, string>> = {
@@ -19,7 +19,7 @@ const keys: Readonly<Record<string, string>> = {
   '/leaf': 'x',
 };
 
-const moment: RenderMoment = {
+const context: RenderInputs = {
   names: { addresses: (name) => (name === 'web' ? ['10.0.0.2', '10.0.0.1', '::1'] : []), services: () => [] },
   now: new Date('2026-12-18T16:05:06Z'),
 };
@@ -28,11 +28,11 @@ function render(text: string, prefix = ''): string {
   const tree = new KeyTree();
   for (const [key, value] of Object.entries(keys)) tree.set(key, value);
   tree.set('/config/__proto__', 'proto');
-  return new Template('test.tmpl', text).render(new Reader(tree, prefix, ['']), moment);
+  return new Template('test.tmpl', text).render(new Reader(tree, prefix, ['']), context);
 }
 
 /** Template and expected output. */
-const prints: readonly [string, string][] = [
+const outputCases: readonly [string, string][] = [
   ['{{getv "/leaf"}}', 'x'],
   ['{{getv "/none" "fallback"}}', 'fallback'],
   ['{{getv "/none" ""}}|', '|'],
@@ -96,7 +96,7 @@ const prints: readonly [string, string][] = [
 ];
 
 /** Cases for functions that confd lacks or provides only in Go templates. */
-const additions: readonly [string, string][] = [
+const extensionCases: readonly [string, string][] = [
   [
     '{{set "port" (getv "/none" "80")}}{{#ls "/services"}}{{set "port" (add (var "port") 1)}}{{/ls}}{{var "port"}}',
     '82',
@@ -141,7 +141,7 @@ const additions: readonly [string, string][] = [
 ];
 
 /** Template and expected error. */
-const refuses: readonly [string, RegExp][] = [
+const errorCases: readonly [string, RegExp][] = [
   ['{{getv "/none"}}', /test\.tmpl: getv: key does not exist: \/none/],
   ['{{get "/none"}}', /get: key does not exist: \/none/],
   ['{{getv}}', /getv: wrong number of arguments: expected 1 to 2, got 0/],
@@ -179,11 +179,11 @@ const refuses: readonly [string, RegExp][] = [
 ];
 
 describe('Handlebars templates', () => {
-  it.each([...prints, ...additions])('render %s', (text, expected) => {
+  it.each([...outputCases, ...extensionCases])('render %s', (text, expected) => {
     expect(render(text)).toBe(expected);
   });
 
-  it.each(refuses)('reject %s', (text, expected) => {
+  it.each(errorCases)('reject %s', (text, expected) => {
     expect(() => render(text)).toThrow(TemplateError);
     expect(() => render(text)).toThrow(expected);
   });
@@ -207,10 +207,10 @@ describe('Handlebars templates', () => {
     const template = new Template('t', '{{getv "/a"}}');
     const tree = new KeyTree();
     tree.set('/a', '1');
-    expect(template.render(new Reader(tree, '', ['']), moment)).toBe('1');
+    expect(template.render(new Reader(tree, '', ['']), context)).toBe('1');
     tree.set('/a', '2');
-    expect(template.render(new Reader(tree, '', ['']), moment)).toBe('2');
+    expect(template.render(new Reader(tree, '', ['']), context)).toBe('2');
     tree.delete('/a');
-    expect(() => template.render(new Reader(tree, '', ['']), moment)).toThrow(TemplateError);
+    expect(() => template.render(new Reader(tree, '', ['']), context)).toThrow(TemplateError);
   });
 });

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { codeOf, compare, del, get, Harness, put, txnRequest } from './harness.ts';
+import { compare, del, get, Harness, put, toResultCode, txnRequest } from './harness.ts';
 
 const { GET, ACTIVATE, DEACTIVATE } = m.AlarmAction.values;
 const { NONE, NOSPACE, CORRUPT } = m.AlarmType.values;
 
-function alarm(h: Harness, action: number, memberID: bigint, type: number, automatic = false): m.AlarmMember[] {
+function applyAlarm(h: Harness, action: number, memberID: bigint, type: number, automatic = false): m.AlarmMember[] {
   const response = h.apply({ alarm: { action, memberID, alarm: type, automatic } });
   if (response instanceof RosterError) throw response;
   return (response as m.AlarmResponse).alarms;
@@ -15,12 +15,12 @@ function alarm(h: Harness, action: number, memberID: bigint, type: number, autom
 describe('alarms', () => {
   it('can be raised and cleared idempotently, and are listed in member order', () => {
     const h = new Harness();
-    expect(alarm(h, ACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
-    expect(alarm(h, ACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
-    expect(alarm(h, ACTIVATE, 2n ** 64n - 1n, CORRUPT)).toHaveLength(1);
-    expect(alarm(h, ACTIVATE, 1n, CORRUPT)).toHaveLength(1);
-    expect(alarm(h, ACTIVATE, 1n, NONE)).toEqual([]);
-    expect(alarm(h, GET, 0n, NONE)).toEqual([]);
+    expect(applyAlarm(h, ACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
+    expect(applyAlarm(h, ACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
+    expect(applyAlarm(h, ACTIVATE, 2n ** 64n - 1n, CORRUPT)).toHaveLength(1);
+    expect(applyAlarm(h, ACTIVATE, 1n, CORRUPT)).toHaveLength(1);
+    expect(applyAlarm(h, ACTIVATE, 1n, NONE)).toEqual([]);
+    expect(applyAlarm(h, GET, 0n, NONE)).toEqual([]);
     const { alarms } = h.machine;
     expect(alarms.list().map(({ memberID, alarm: type }) => [memberID, type])).toEqual([
       [1n, CORRUPT],
@@ -28,42 +28,42 @@ describe('alarms', () => {
       [2n ** 64n - 1n, CORRUPT],
     ]);
     expect(alarms.list(NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
-    expect(alarm(h, DEACTIVATE, 9n, CORRUPT)).toEqual([]);
-    expect(alarm(h, DEACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
-    expect(alarm(h, DEACTIVATE, 9n, NOSPACE)).toEqual([]);
+    expect(applyAlarm(h, DEACTIVATE, 9n, CORRUPT)).toEqual([]);
+    expect(applyAlarm(h, DEACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
+    expect(applyAlarm(h, DEACTIVATE, 9n, NOSPACE)).toEqual([]);
     expect(alarms.list(NOSPACE)).toEqual([]);
   });
 
   it('survive a restart and are included in snapshots', () => {
     const h = new Harness();
-    alarm(h, ACTIVATE, 9n, NOSPACE, true);
-    alarm(h, ACTIVATE, 7n, NOSPACE);
+    applyAlarm(h, ACTIVATE, 9n, NOSPACE, true);
+    applyAlarm(h, ACTIVATE, 7n, NOSPACE);
     h.commit();
     const expected = h.machine.alarms.list();
-    const next = h.reopened();
+    const next = h.reopen();
     expect(next.machine.alarms.list()).toEqual(expected);
-    expect([next.machine.alarms.of(9n, NOSPACE), next.machine.alarms.of(7n, NOSPACE)]).toMatchObject([
+    expect([next.machine.alarms.find(9n, NOSPACE), next.machine.alarms.find(7n, NOSPACE)]).toMatchObject([
       { automatic: true },
       { automatic: false },
     ]);
-    expect(codeOf(next.put('k', 'v'))).toBe('NoSpace');
+    expect(toResultCode(next.put('k', 'v'))).toBe('NoSpace');
     const other = new Harness();
     other.installFrom(h);
     expect(other.machine.alarms.list()).toEqual(expected);
-    expect(codeOf(other.put('k', 'v'))).toBe('NoSpace');
+    expect(toResultCode(other.put('k', 'v'))).toBe('NoSpace');
   });
 
   it('are cleared automatically only if they were raised automatically', () => {
     const h = new Harness();
-    alarm(h, ACTIVATE, 9n, NOSPACE, true);
-    expect(alarm(h, DEACTIVATE, 9n, NOSPACE, true)).toHaveLength(1);
-    alarm(h, ACTIVATE, 9n, NOSPACE);
-    alarm(h, ACTIVATE, 9n, NOSPACE, true);
-    expect(alarm(h, DEACTIVATE, 9n, NOSPACE, true)).toEqual([]);
-    expect(alarm(h, DEACTIVATE, 9n, NOSPACE)).toHaveLength(1);
-    alarm(h, ACTIVATE, 9n, NOSPACE, true);
-    alarm(h, ACTIVATE, 9n, NOSPACE);
-    expect(alarm(h, DEACTIVATE, 9n, NOSPACE, true)).toEqual([]);
+    applyAlarm(h, ACTIVATE, 9n, NOSPACE, true);
+    expect(applyAlarm(h, DEACTIVATE, 9n, NOSPACE, true)).toHaveLength(1);
+    applyAlarm(h, ACTIVATE, 9n, NOSPACE);
+    applyAlarm(h, ACTIVATE, 9n, NOSPACE, true);
+    expect(applyAlarm(h, DEACTIVATE, 9n, NOSPACE, true)).toEqual([]);
+    expect(applyAlarm(h, DEACTIVATE, 9n, NOSPACE)).toHaveLength(1);
+    applyAlarm(h, ACTIVATE, 9n, NOSPACE, true);
+    applyAlarm(h, ACTIVATE, 9n, NOSPACE);
+    expect(applyAlarm(h, DEACTIVATE, 9n, NOSPACE, true)).toEqual([]);
   });
 
   it('reject requests that grow the store under NOSPACE, but allow requests that shrink it', () => {
@@ -71,27 +71,29 @@ describe('alarms', () => {
     h.grant(5n);
     h.put('k', 'v', { lease: 5n });
     h.put('l', 'v');
-    alarm(h, ACTIVATE, 1n, NOSPACE);
-    expect(codeOf(h.put('k', 'w'))).toBe('NoSpace');
-    expect(codeOf(h.grant(6n))).toBe('NoSpace');
-    expect(codeOf(h.txn({ success: [del('l')], failure: [put('x')] }))).toBe('NoSpace');
-    expect(codeOf(h.txn({ success: [{ request_txn: txnRequest({ failure: [put('x')] }) }] }))).toBe('NoSpace');
-    expect(codeOf(h.txn({ success: [get('k')], failure: [del('k')], compare: [compare({ key: 'k' })] }))).toBe('ok');
-    expect(codeOf(h.get('l'))).toBe('ok');
+    applyAlarm(h, ACTIVATE, 1n, NOSPACE);
+    expect(toResultCode(h.put('k', 'w'))).toBe('NoSpace');
+    expect(toResultCode(h.grant(6n))).toBe('NoSpace');
+    expect(toResultCode(h.txn({ success: [del('l')], failure: [put('x')] }))).toBe('NoSpace');
+    expect(toResultCode(h.txn({ success: [{ request_txn: txnRequest({ failure: [put('x')] }) }] }))).toBe('NoSpace');
+    expect(toResultCode(h.txn({ success: [get('k')], failure: [del('k')], compare: [compare({ key: 'k' })] }))).toBe(
+      'ok',
+    );
+    expect(toResultCode(h.get('l'))).toBe('ok');
     expect(h.del('l').deleted).toBe(1);
-    expect(codeOf(h.compact(2))).toBe('ok');
-    expect(codeOf(h.revoke(5n))).toBe('ok');
-    alarm(h, DEACTIVATE, 1n, NOSPACE);
-    expect(codeOf(h.put('k', 'w'))).toBe('ok');
+    expect(toResultCode(h.compact(2))).toBe('ok');
+    expect(toResultCode(h.revoke(5n))).toBe('ok');
+    applyAlarm(h, DEACTIVATE, 1n, NOSPACE);
+    expect(toResultCode(h.put('k', 'w'))).toBe('ok');
   });
 
   it('reject all key and lease changes under CORRUPT', () => {
     const h = new Harness();
     h.grant(5n);
     h.put('k', 'v', { lease: 5n });
-    alarm(h, ACTIVATE, 1n, CORRUPT);
-    alarm(h, ACTIVATE, 1n, NOSPACE);
-    const refused = [
+    applyAlarm(h, ACTIVATE, 1n, CORRUPT);
+    applyAlarm(h, ACTIVATE, 1n, NOSPACE);
+    const rejected = [
       h.put('k', 'w'),
       h.del('k'),
       h.txn({ success: [del('k')] }),
@@ -99,17 +101,17 @@ describe('alarms', () => {
       h.grant(6n),
       h.revoke(5n),
     ];
-    expect(refused.map(codeOf)).toEqual(Array(6).fill('Corrupt'));
-    expect(codeOf(h.get('k'))).toBe('ok');
+    expect(rejected.map(toResultCode)).toEqual(Array(6).fill('Corrupt'));
+    expect(toResultCode(h.get('k'))).toBe('ok');
     expect(h.dump()).toEqual({ k: 'v' });
-    alarm(h, DEACTIVATE, 1n, CORRUPT);
-    expect(codeOf(h.put('k', 'w'))).toBe('NoSpace');
+    applyAlarm(h, DEACTIVATE, 1n, CORRUPT);
+    expect(toResultCode(h.put('k', 'w'))).toBe('NoSpace');
   });
 
   it('prevent startup if an alarm record is corrupt', () => {
     const h = new Harness();
     h.backend.put('alarm', 'too short', Buffer.from([8, 1, 16, 1]));
     h.commit();
-    expect(() => h.reopened()).toThrow('corrupt alarm record');
+    expect(() => h.reopen()).toThrow('corrupt alarm record');
   });
 });

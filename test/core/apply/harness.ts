@@ -2,11 +2,11 @@ import { createStateMachine, type StateMachineLimits } from '../../../core/apply
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { StatePoint, StateWriter } from '../../../core/machine/machine.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
-import { MemoryPlace, MemoryStaging } from '../../../server/storage/memory/memory-staging.ts';
+import { MemoryLocation, MemoryStaging } from '../../../server/storage/memory/memory-staging.ts';
 
 /** A clock that the test advances manually. */
 export class ManualClock {
@@ -19,7 +19,7 @@ export class ManualClock {
 /** A state machine on an in-memory disk that can be reopened. Requests are applied one by one. */
 export class Harness {
   readonly clock = new ManualClock();
-  readonly place: MemoryPlace;
+  readonly storage: MemoryLocation;
   readonly machine: StateMachine;
   /** Backend tasks that have not run yet. */
   readonly tasks: (() => void)[] = [];
@@ -27,9 +27,9 @@ export class Harness {
 
   constructor(limits: Partial<StateMachineLimits> = {}, disk = new MemoryDisk()) {
     const defer = (task: () => void) => this.tasks.push(task);
-    this.place = new MemoryPlace(disk);
+    this.storage = new MemoryLocation(disk);
     const backend = new MemoryBackend(defer, disk);
-    const staging = new MemoryStaging(this.place, defer);
+    const staging = new MemoryStaging(this.storage, defer);
     this.machine = createStateMachine({ backend, staging, clock: this.clock, limits });
   }
 
@@ -40,7 +40,7 @@ export class Harness {
   /** Applies one request as the next entry. */
   apply(request: Partial<InternalRequest>): object {
     const index = this.machine.appliedIndex + 1;
-    const result = this.machine.apply(index, 1, { ...defaults(InternalRequest), ...request })!;
+    const result = this.machine.apply(index, 1, { ...createDefaultMessage(InternalRequest), ...request })!;
     if (!this.#inBatch) this.machine.endBatch();
     return result;
   }
@@ -53,16 +53,16 @@ export class Harness {
     this.machine.endBatch();
   }
 
-  put(key: string, value = '', more: Partial<m.PutRequest> = {}): m.PutResponse | RosterError {
-    return this.apply({ put: putRequest(key, value, more) }) as m.PutResponse | RosterError;
+  put(key: string, value = '', overrides: Partial<m.PutRequest> = {}): m.PutResponse | RosterError {
+    return this.apply({ put: putRequest(key, value, overrides) }) as m.PutResponse | RosterError;
   }
 
-  del(key: string, rangeEnd = '', more: Partial<m.DeleteRangeRequest> = {}): m.DeleteRangeResponse {
-    return this.apply({ delete_range: deleteRequest(key, rangeEnd, more) }) as m.DeleteRangeResponse;
+  del(key: string, rangeEnd = '', overrides: Partial<m.DeleteRangeRequest> = {}): m.DeleteRangeResponse {
+    return this.apply({ delete_range: deleteRequest(key, rangeEnd, overrides) }) as m.DeleteRangeResponse;
   }
 
   txn(request: Partial<m.TxnRequest>): m.TxnResponse | RosterError {
-    return this.apply({ txn: { ...defaults(m.TxnRequest), ...request } }) as m.TxnResponse | RosterError;
+    return this.apply({ txn: { ...createDefaultMessage(m.TxnRequest), ...request } }) as m.TxnResponse | RosterError;
   }
 
   compact(revision: number): object {
@@ -77,13 +77,13 @@ export class Harness {
     return this.apply({ lease_revoke: { ID: id } });
   }
 
-  get(key: string, more: Partial<m.RangeRequest> = {}): m.RangeResponse | RosterError {
-    return this.machine.range(rangeRequest(key, more));
+  get(key: string, overrides: Partial<m.RangeRequest> = {}): m.RangeResponse | RosterError {
+    return this.machine.range(rangeRequest(key, overrides));
   }
 
   /** Returns all keys and their values. */
   dump(): Record<string, string> {
-    const { kvs } = success(this.get('\0', { range_end: '\0' }));
+    const { kvs } = unwrap(this.get('\0', { range_end: '\0' }));
     return Object.fromEntries(kvs.map((kv) => [kv.key, text(kv.value)]));
   }
 
@@ -113,8 +113,8 @@ export class Harness {
     const writer = other.machine.receive();
     for (let from: string | undefined = ''; from !== undefined; ) {
       const piece = reader.read(from, pieceBytes);
-      const refusal = writer.write(piece.rows);
-      if (refusal !== undefined) throw refusal;
+      const error = writer.write(piece.rows);
+      if (error !== undefined) throw error;
       from = piece.next;
     }
     reader.close();
@@ -136,41 +136,41 @@ export class Harness {
   }
 
   /** Simulates a restart after a crash: only committed data survives. */
-  reopened(limits: Partial<StateMachineLimits> = {}): Harness {
-    const next = new Harness(limits, this.place.disk);
+  reopen(limits: Partial<StateMachineLimits> = {}): Harness {
+    const next = new Harness(limits, this.storage.disk);
     for (const _ of next.machine.restore());
     return next;
   }
 }
 
-export function putRequest(key: string, value = '', more: Partial<m.PutRequest> = {}): m.PutRequest {
-  return { ...defaults(m.PutRequest), key, value: bytes(value), ...more };
+export function putRequest(key: string, value = '', overrides: Partial<m.PutRequest> = {}): m.PutRequest {
+  return { ...createDefaultMessage(m.PutRequest), key, value: bytes(value), ...overrides };
 }
 
-export function deleteRequest(key: string, rangeEnd = '', more: Partial<m.DeleteRangeRequest> = {}) {
-  return { ...defaults(m.DeleteRangeRequest), key, range_end: rangeEnd, ...more };
+export function deleteRequest(key: string, rangeEnd = '', overrides: Partial<m.DeleteRangeRequest> = {}) {
+  return { ...createDefaultMessage(m.DeleteRangeRequest), key, range_end: rangeEnd, ...overrides };
 }
 
-export function rangeRequest(key: string, more: Partial<m.RangeRequest> = {}): m.RangeRequest {
-  return { ...defaults(m.RangeRequest), key, ...more };
+export function rangeRequest(key: string, overrides: Partial<m.RangeRequest> = {}): m.RangeRequest {
+  return { ...createDefaultMessage(m.RangeRequest), key, ...overrides };
 }
 
-export function txnRequest(more: Partial<m.TxnRequest> = {}): m.TxnRequest {
-  return { ...defaults(m.TxnRequest), ...more };
+export function txnRequest(overrides: Partial<m.TxnRequest> = {}): m.TxnRequest {
+  return { ...createDefaultMessage(m.TxnRequest), ...overrides };
 }
 
-export function compare(more: Partial<m.Compare>): m.Compare {
-  return { ...defaults(m.Compare), ...more };
+export function compare(overrides: Partial<m.Compare>): m.Compare {
+  return { ...createDefaultMessage(m.Compare), ...overrides };
 }
 
-export const put = (key: string, value = '', more: Partial<m.PutRequest> = {}): m.RequestOp => ({
-  request_put: putRequest(key, value, more),
+export const put = (key: string, value = '', overrides: Partial<m.PutRequest> = {}): m.RequestOp => ({
+  request_put: putRequest(key, value, overrides),
 });
 export const del = (key: string, rangeEnd = ''): m.RequestOp => ({
   request_delete_range: deleteRequest(key, rangeEnd),
 });
-export const get = (key: string, more: Partial<m.RangeRequest> = {}): m.RequestOp => ({
-  request_range: rangeRequest(key, more),
+export const get = (key: string, overrides: Partial<m.RangeRequest> = {}): m.RequestOp => ({
+  request_range: rangeRequest(key, overrides),
 });
 export const txn = (success: m.RequestOp[], failure: m.RequestOp[] = [], compares: m.Compare[] = []): m.RequestOp => ({
   request_txn: { compare: compares, success, failure },
@@ -185,12 +185,12 @@ export function text(value: Uint8Array): string {
 }
 
 /** Returns `result`, or throws it if it is an error. */
-export function success<T extends object>(result: T | RosterError): T {
+export function unwrap<T extends object>(result: T | RosterError): T {
   if (result instanceof RosterError) throw result;
   return result;
 }
 
 /** Returns the error code of `result`, or 'ok'. */
-export function codeOf(result: object | undefined): string {
+export function toResultCode(result: object | undefined): string {
   return result instanceof RosterError ? result.code : 'ok';
 }

@@ -3,29 +3,34 @@ import { HASHES_PENDING_MAX } from '../../../core/apply/hashes.ts';
 import type { ClusterView } from '../../../core/machine/machine.ts';
 import { LEAVE_JOINT } from '../../../core/raft/conf-change.ts';
 import { ConfState } from '../../../core/raft/messages.ts';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { MemberChange } from '../../../core/wire/stored.ts';
-import { codeOf, Harness } from './harness.ts';
+import { Harness, toResultCode } from './harness.ts';
 
 const HEADER = { cluster_id: 0n, member_id: 0n, revision: 0, raft_term: 0 };
-const ALL_WELL: ClusterView = { lastIndex: 10, isActive: () => true, match: () => 10 };
+const HEALTHY_CLUSTER: ClusterView = { lastIndex: 10, isActive: () => true, match: () => 10 };
 
 function conf(voters: bigint[], learners: bigint[] = []): ConfState {
-  return { ...defaults(ConfState), voters, learners };
+  return { ...createDefaultMessage(ConfState), voters, learners };
 }
 
-function member(id: bigint, more: Partial<m.Member> = {}): m.Member {
-  return { ...defaults(m.Member), ID: id, peerURLs: [`http://m${id}:1`], ...more };
+function member(id: bigint, overrides: Partial<m.Member> = {}): m.Member {
+  return { ...createDefaultMessage(m.Member), ID: id, peerURLs: [`http://m${id}:1`], ...overrides };
 }
 
-function change(h: Harness, what: Omit<MemberChange, 'id'>, after: ConfState, term = 1): object | undefined {
-  const context = encode(MemberChange, { id: 77n, ...what });
+function applyChange(
+  h: Harness,
+  memberChange: Omit<MemberChange, 'id'>,
+  after: ConfState,
+  term = 1,
+): object | undefined {
+  const context = encode(MemberChange, { id: 77n, ...memberChange });
   const index = h.machine.appliedIndex + 1;
   return h.machine.applyConfChange(index, term, { ...LEAVE_JOINT, context }, after);
 }
 
-function founded(...ids: bigint[]): Harness {
+function bootstrapCluster(...ids: bigint[]): Harness {
   const h = new Harness();
   h.machine.bootstrap(
     ids.map((id) => member(id, { name: `m${id}` })),
@@ -44,7 +49,7 @@ describe("a member's initial state", () => {
     h.commit();
     expect(h.machine.pendingWrites).toBe(0);
     expect(decode(ConfState, h.backend.get('meta', 'confState')!)).toEqual(conf([1n, 2n]));
-    const { machine } = h.reopened();
+    const { machine } = h.reopen();
     expect({ appliedIndex: machine.appliedIndex, appliedTerm: machine.appliedTerm }).toEqual({
       appliedIndex: 0,
       appliedTerm: 0,
@@ -57,23 +62,23 @@ describe("a member's initial state", () => {
     const h = new Harness();
     h.machine.bootstrap([member(1n), member(2n)], conf([]));
     h.commit();
-    const { machine } = h.reopened();
+    const { machine } = h.reopen();
     expect(machine.confState).toEqual(conf([]));
     expect(machine.membership.members).toHaveLength(2);
   });
 
   it('can be set only once', () => {
-    expect(() => founded(1n).machine.bootstrap([], conf([1n]))).toThrow('once');
+    expect(() => bootstrapCluster(1n).machine.bootstrap([], conf([1n]))).toThrow('once');
   });
 
   it('can be added to data written by a version that did not store members', () => {
     const h = new Harness();
     h.put('a', '1');
     h.commit();
-    const again = h.reopened();
-    again.machine.bootstrap([member(1n)], conf([1n]));
-    again.commit();
-    const { machine } = again.reopened();
+    const restarted = h.reopen();
+    restarted.machine.bootstrap([member(1n)], conf([1n]));
+    restarted.commit();
+    const { machine } = restarted.reopen();
     expect({
       appliedIndex: machine.appliedIndex,
       confState: machine.confState,
@@ -84,16 +89,16 @@ describe("a member's initial state", () => {
 
 describe('configuration changes', () => {
   it('return the new member list and are committed atomically with their index', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     const added = member(2n, { isLearner: true });
-    expect(change(h, { add: added }, conf([1n], [2n]))).toEqual({
+    expect(applyChange(h, { add: added }, conf([1n], [2n]))).toEqual({
       header: HEADER,
       member: added,
       members: [member(1n, { name: 'm1' }), added],
     });
     expect(h.machine.confState).toEqual(conf([1n], [2n]));
     h.commit();
-    expect(change(h, { promote: 2n }, conf([1n, 2n]), 3)).toEqual({
+    expect(applyChange(h, { promote: 2n }, conf([1n, 2n]), 3)).toEqual({
       header: HEADER,
       members: [member(1n, { name: 'm1' }), member(2n)],
     });
@@ -101,26 +106,26 @@ describe('configuration changes', () => {
       appliedIndex: 2,
       appliedTerm: 3,
     });
-    const before = h.reopened().machine;
+    const before = h.reopen().machine;
     expect({ appliedIndex: before.appliedIndex, confState: before.confState }).toEqual({
       appliedIndex: 1,
       confState: conf([1n], [2n]),
     });
     expect(before.membership.member(2n)?.isLearner).toBe(true);
     h.commit();
-    const after = h.reopened().machine;
+    const after = h.reopen().machine;
     expect({ appliedIndex: after.appliedIndex, appliedTerm: after.appliedTerm, confState: after.confState }).toEqual({
       appliedIndex: 2,
       appliedTerm: 3,
       confState: conf([1n, 2n]),
     });
     expect(after.membership.member(2n)?.isLearner).toBe(false);
-    expect(change(h, { remove: 1n }, conf([2n]), 3)).toEqual({ header: HEADER, members: [member(2n)] });
+    expect(applyChange(h, { remove: 1n }, conf([2n]), 3)).toEqual({ header: HEADER, members: [member(2n)] });
     expect(h.machine.membership.isRemoved(1n)).toBe(true);
   });
 
   it('only leave the joint configuration if they have no context', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     expect(h.machine.applyConfChange(1, 1, LEAVE_JOINT, conf([1n, 2n]))).toBeUndefined();
     expect(h.machine.membership.members).toHaveLength(1);
     expect({ appliedIndex: h.machine.appliedIndex, confState: h.machine.confState }).toEqual({
@@ -130,7 +135,7 @@ describe('configuration changes', () => {
   });
 
   it('must be applied in order', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     expect(() => h.machine.applyConfChange(2, 1, LEAVE_JOINT, conf([1n]))).toThrow('in order');
   });
 
@@ -139,8 +144,8 @@ describe('configuration changes', () => {
     const check = (h: Harness) => {
       h.machine.bootstrap([member(1n), member(2n, { isLearner: true })], conf([1n], [2n]));
       return [
-        codeOf(h.machine.checkMemberChange(add, ALL_WELL)),
-        codeOf(h.machine.checkMemberChange({ id: 1n, promote: 2n }, ALL_WELL)),
+        toResultCode(h.machine.checkMemberChange(add, HEALTHY_CLUSTER)),
+        toResultCode(h.machine.checkMemberChange({ id: 1n, promote: 2n }, HEALTHY_CLUSTER)),
       ];
     };
     expect(check(new Harness())).toEqual(['TooManyLearners', 'MemberNotEnoughStarted']);
@@ -150,52 +155,57 @@ describe('configuration changes', () => {
 
 describe('member entries', () => {
   it('update peer URLs, and reject an unknown member or a URL already in use', () => {
-    const h = founded(1n, 2n);
+    const h = bootstrapCluster(1n, 2n);
     const update = (ID: bigint, peerURLs: string[]) => h.apply({ member_update: { ID, peerURLs } });
     expect(update(2n, ['http://z:1'])).toEqual({
       header: HEADER,
       members: [member(1n, { name: 'm1' }), member(2n, { name: 'm2', peerURLs: ['http://z:1'] })],
     });
-    expect(codeOf(update(9n, ['http://z:2']))).toBe('MemberNotFound');
-    expect(codeOf(update(2n, ['http://m1:1']))).toBe('PeerURLExist');
+    expect(toResultCode(update(9n, ['http://z:2']))).toBe('MemberNotFound');
+    expect(toResultCode(update(2n, ['http://m1:1']))).toBe('PeerURLExist');
     expect(h.machine.store.revision).toBe(1);
   });
 
   it("set a member's name and client URLs, and reject a removed member", () => {
-    const h = founded(1n, 2n);
-    const name = (ID: bigint) => h.apply({ member_attributes: { ID, name: 'new', clientURLs: ['http://c:1'] } });
-    expect(name(1n)).toEqual({ header: HEADER });
+    const h = bootstrapCluster(1n, 2n);
+    const setAttributes = (ID: bigint) =>
+      h.apply({ member_attributes: { ID, name: 'new', clientURLs: ['http://c:1'] } });
+    expect(setAttributes(1n)).toEqual({ header: HEADER });
     expect(h.machine.membership.member(1n)).toMatchObject({ name: 'new', clientURLs: ['http://c:1'] });
-    change(h, { remove: 2n }, conf([1n]));
-    expect(codeOf(name(2n))).toBe('MemberNotFound');
+    applyChange(h, { remove: 2n }, conf([1n]));
+    expect(toResultCode(setAttributes(2n))).toBe('MemberNotFound');
     expect(h.machine.membership.members).toHaveLength(1);
   });
 
   it('set the cluster version', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     expect(h.apply({ cluster_version: { version: '3.7.0', release: '' } })).toEqual({ header: HEADER });
     h.commit();
-    expect(h.reopened().machine.membership.clusterVersion).toBe('3.7.0');
+    expect(h.reopen().machine.membership.clusterVersion).toBe('3.7.0');
   });
 
   it('set the version that all members support', () => {
-    const h = founded(1n);
-    expect(h.machine.everyMemberHas('0.2.0')).toBe(false);
+    const h = bootstrapCluster(1n);
+    expect(h.machine.allMembersSupport('0.2.0')).toBe(false);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.2.1' } });
     h.commit();
-    const { machine } = h.reopened();
-    expect(['0.2.0', '0.2.1', '0.3.0'].map((release) => machine.everyMemberHas(release))).toEqual([true, true, false]);
+    const { machine } = h.reopen();
+    expect(['0.2.0', '0.2.1', '0.3.0'].map((release) => machine.allMembersSupport(release))).toEqual([
+      true,
+      true,
+      false,
+    ]);
   });
 
   it('disable features newer than the downgrade target', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.3.0' } });
     h.apply({ downgrade: { version: '3.6.0' } });
-    expect(h.machine.everyMemberHas('0.3.0')).toBe(true);
+    expect(h.machine.allMembersSupport('0.3.0')).toBe(true);
     h.apply({ downgrade: { version: '0.2.0' } });
     h.commit();
-    const { machine } = h.reopened();
-    expect(['0.2.0', '0.3.0'].map((release) => machine.everyMemberHas(release))).toEqual([true, false]);
+    const { machine } = h.reopen();
+    expect(['0.2.0', '0.3.0'].map((release) => machine.allMembersSupport(release))).toEqual([true, false]);
     expect(machine.keepsAuthors).toBe(true);
     h.apply({ downgrade: { version: '0.1.0' } });
     expect(h.machine.keepsAuthors).toBe(false);
@@ -224,7 +234,7 @@ describe('leases', () => {
     expect(checkpoints).toEqual([{ ID: 5n, remaining_TTL: 6 }]);
     expect(h.apply({ lease_checkpoint: { checkpoints } })).toEqual({ header: { ...HEADER, revision: 2 } });
     h.commit();
-    const { machine } = h.reopened();
+    const { machine } = h.reopen();
     machine.setLeader(true);
     // The new leader extends the lease by 1 s because it may have missed a renewal, but never reports more than the
     // checkpointed TTL.
@@ -238,31 +248,31 @@ describe('hashes', () => {
     const h = new Harness();
     for (let i = 0; i < 1_000; i++) h.put(`k${i % 10}`, `${i}`);
     h.compact(900);
-    let woken = 0;
-    h.machine.onWork = () => woken++;
+    let wakeups = 0;
+    h.machine.onWork = () => wakeups++;
     const results: object[] = [];
     h.machine.hashKeys(0, (result) => results.push(result));
-    h.machine.hashKeys(899, (result) => results.push({ code: codeOf(result) }));
-    h.machine.hashKeys(2_000, (result) => results.push({ code: codeOf(result) }));
-    expect(woken).toBeGreaterThan(0);
+    h.machine.hashKeys(899, (result) => results.push({ code: toResultCode(result) }));
+    h.machine.hashKeys(2_000, (result) => results.push({ code: toResultCode(result) }));
+    expect(wakeups).toBeGreaterThan(0);
     expect(results).toEqual([]);
     h.settle();
     expect(results).toHaveLength(3);
     expect(results[0]).toMatchObject({ revision: 1_001, compactRevision: 900 });
     expect(results.slice(1)).toEqual([{ code: 'Compacted' }, { code: 'FutureRev' }]);
     h.commit();
-    const again = h.reopened();
-    again.machine.hashKeys(1_001, (result) => results.push(result));
-    again.settle();
+    const restarted = h.reopen();
+    restarted.machine.hashKeys(1_001, (result) => results.push(result));
+    restarted.settle();
     expect(results[3]).toEqual(results[0]);
   });
 
   it('are rejected when too many requests are pending', () => {
     const h = new Harness();
     const codes: string[] = [];
-    for (let i = 0; i <= HASHES_PENDING_MAX; i++) h.machine.hashKeys(0, (result) => codes.push(codeOf(result)));
+    for (let i = 0; i <= HASHES_PENDING_MAX; i++) h.machine.hashKeys(0, (result) => codes.push(toResultCode(result)));
     expect(codes).toEqual(['RequestTooManyRequests']);
-    h.machine.hashBackend((result) => codes.push(codeOf(result as object)));
+    h.machine.hashBackend((result) => codes.push(toResultCode(result as object)));
     h.flush();
     expect(codes).toEqual(['RequestTooManyRequests', 'RequestTooManyRequests']);
     h.settle();
@@ -292,19 +302,19 @@ describe('hashes', () => {
     const h = new Harness();
     for (let i = 0; i < 6_000; i++) h.put(`k${i}`, 'ours');
     h.commit();
-    const ask = ({ machine }: Harness) => {
+    const requestHash = ({ machine }: Harness) => {
       const results: unknown[] = [];
       if (kind === 'keys') machine.hashKeys(0, (result) => results.push(result));
       else machine.hashBackend((result) => results.push(result));
       return results;
     };
-    const results = ask(h);
+    const results = requestHash(h);
     h.flush();
     h.machine.work();
     h.installFrom(source);
     expect(results, 'not finished yet').toEqual([]);
     h.settle();
-    const expected = ask(source);
+    const expected = requestHash(source);
     source.settle();
     expect(results).toEqual(expected);
     expect(h.machine.membership.members).toEqual([member(1n)]);
@@ -314,7 +324,7 @@ describe('hashes', () => {
 
 describe('the agreed cluster version', () => {
   it('raises the token limit only while all members support the higher limit', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     let index = 0;
     const logIn = (count: number, { tokens } = h.machine.auth) => {
       for (let i = 0; i < count; i++) tokens.add(`${++index}`.padStart(32), 'agent', index);
@@ -325,13 +335,13 @@ describe('the agreed cluster version', () => {
     h.apply({ cluster_version: { version: '3.7.0', release: '0.3.0' } });
     expect(logIn(8_000)).toEqual([10_000, false]);
     h.commit();
-    expect(h.reopened().machine.auth.tokens.isFull('agent')).toBe(false);
+    expect(h.reopen().machine.auth.tokens.isFull('agent')).toBe(false);
     h.apply({ downgrade: { version: '0.2.0' } });
     expect(logIn(1)).toEqual([10_000, true]);
   });
 
   it('is reset if the member has since run an older version', () => {
-    const h = founded(1n);
+    const h = bootstrapCluster(1n);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });
     h.commit();
     // Before version 0.2.0, a member drops the `release` field when it re-encodes this record.
@@ -339,7 +349,7 @@ describe('the agreed cluster version', () => {
     h.machine.backend.put('meta', 'confState', encode(ConfState, decode(ConfState, record)));
     h.machine.backend.commit(() => {});
     h.settle();
-    const { machine } = h.reopened();
+    const { machine } = h.reopen();
     expect(machine.confState).toEqual(h.machine.confState);
     expect(machine.agreedRelease).toBe('');
   });

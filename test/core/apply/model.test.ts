@@ -6,9 +6,9 @@ import { checkTxn, TXN_OPS_MAX } from '../../../core/rpc/validate.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { bytes, compare, deleteRequest, Harness, putRequest, rangeRequest } from './harness.ts';
-import { Model, refused } from './model.ts';
+import { errorResult, Model } from './model.ts';
 
 type Step =
   | { put: m.PutRequest }
@@ -25,11 +25,11 @@ const rangeEnd = fc.oneof({ weight: 3, arbitrary: fc.constant('') }, fc.constant
 const value = fc.constantFrom('', 'x', 'y', 'yy').map(bytes);
 const lease = fc.oneof({ weight: 4, arbitrary: fc.constant(0n) }, fc.constantFrom(1n, 2n));
 const revision = fc.integer({ min: -2, max: 40 });
-const mostly = (off: number) => fc.oneof({ weight: 4, arbitrary: fc.constant(off) }, revision);
-const rarely = fc.oneof({ weight: 5, arbitrary: fc.constant(false) }, fc.constant(true));
+const mostlyConstant = (constant: number) => fc.oneof({ weight: 4, arbitrary: fc.constant(constant) }, revision);
+const rarelyTrue = fc.oneof({ weight: 5, arbitrary: fc.constant(false) }, fc.constant(true));
 
 const put = fc
-  .record({ key, value, lease, prev_kv: fc.boolean(), ignore_value: rarely, ignore_lease: rarely })
+  .record({ key, value, lease, prev_kv: fc.boolean(), ignore_value: rarelyTrue, ignore_lease: rarelyTrue })
   .map((r) => ({
     ...putRequest(r.key),
     ...r,
@@ -44,15 +44,15 @@ const range = fc
     key,
     range_end: fc.constantFrom('', '\0', 'c', 'd', 'a'),
     limit: fc.constantFrom(0, 0, -1, 1, 2, 3),
-    revision: mostly(0),
+    revision: mostlyConstant(0),
     sort_order: fc.constantFrom(0, 1, 2),
     sort_target: fc.constantFrom(0, 1, 2, 3, 4),
-    keys_only: rarely,
-    count_only: rarely,
-    min_mod_revision: mostly(0),
-    max_mod_revision: mostly(0),
-    min_create_revision: mostly(0),
-    max_create_revision: mostly(0),
+    keys_only: rarelyTrue,
+    count_only: rarelyTrue,
+    min_mod_revision: mostlyConstant(0),
+    max_mod_revision: mostlyConstant(0),
+    min_create_revision: mostlyConstant(0),
+    max_create_revision: mostlyConstant(0),
   })
   .map((r) => ({ ...rangeRequest(''), ...r }));
 const compares = fc
@@ -99,8 +99,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Makes results comparable by converting byte arrays to strings and errors to their codes. */
-function plain(result: object | undefined): unknown {
-  if (result instanceof RosterError) return refused(result.code);
+function normalize(result: object | undefined): unknown {
+  if (result instanceof RosterError) return errorResult(result.code);
   return JSON.parse(
     JSON.stringify(result, (_name, v: unknown) => {
       if (typeof v === 'bigint') return String(v);
@@ -113,14 +113,14 @@ function plain(result: object | undefined): unknown {
 }
 
 /** Round-trips the request through the wire encoding, like a log entry, and then applies it. */
-function entry(h: Harness, request: Partial<InternalRequest>): object {
+function applyEntry(h: Harness, request: Partial<InternalRequest>): object {
   const { id: _, ...sent } = decode(InternalRequest, encode(InternalRequest, request));
   return h.apply(sent);
 }
 
 function run(h: Harness, model: Model, s: Step): [object, object] {
-  if ('put' in s) return [entry(h, { put: s.put }), model.put(s.put)];
-  if ('remove' in s) return [entry(h, { delete_range: s.remove }), model.deleteRange(s.remove)];
+  if ('put' in s) return [applyEntry(h, { put: s.put }), model.put(s.put)];
+  if ('remove' in s) return [applyEntry(h, { delete_range: s.remove }), model.deleteRange(s.remove)];
   if ('range' in s) return [h.machine.range(s.range), model.range(s.range)];
   if ('compact' in s) return [h.compact(s.compact), model.compact(s.compact)];
   if ('revoke' in s) return [h.revoke(s.revoke), model.revoke(s.revoke)];
@@ -130,7 +130,7 @@ function run(h: Harness, model: Model, s: Step): [object, object] {
     return [{ fresh: !(h.grant(s.grant) instanceof RosterError) }, { fresh }];
   }
   if ('txn' in s) {
-    return [isReadOnly(s.txn) ? h.machine.readTxn(s.txn) : entry(h, { txn: s.txn }), model.txn(s.txn)];
+    return [isReadOnly(s.txn) ? h.machine.readTxn(s.txn) : applyEntry(h, { txn: s.txn }), model.txn(s.txn)];
   }
   return [{}, {}];
 }
@@ -145,7 +145,7 @@ it('the state machine matches the model for random requests, across compactions 
         if ('restart' in s) {
           h.machine.commit(() => {});
           h.flush();
-          h = h.reopened();
+          h = h.reopen();
           seen.restarts++;
           continue;
         }
@@ -157,19 +157,19 @@ it('the state machine matches the model for random requests, across compactions 
           seen.txns++;
         }
         const [actual, expected] = run(h, model, s);
-        expect(plain(actual)).toEqual(plain(expected));
+        expect(normalize(actual)).toEqual(normalize(expected));
         if ('txn' in s && actual instanceof RosterError) seen.refusedTxns++;
         expect(h.machine.store.revision).toBe(model.revision);
         h.machine.work();
       }
       const everything = rangeRequest('\0', { range_end: '\0' });
-      expect(plain(h.machine.range(everything))).toEqual(plain(model.range(everything)));
+      expect(normalize(h.machine.range(everything))).toEqual(normalize(model.range(everything)));
     }),
-    { numRuns: runs(400), seed: 5 },
+    { numRuns: scaleRuns(400), seed: 5 },
   );
   // The generator must reach all these cases often enough.
-  expect(seen.txns).toBeGreaterThan(runs(1_000));
-  expect(seen.refusedTxns).toBeGreaterThan(runs(100));
-  expect(seen.invalid).toBeGreaterThan(runs(50));
-  expect(seen.restarts).toBeGreaterThan(runs(100));
+  expect(seen.txns).toBeGreaterThan(scaleRuns(1_000));
+  expect(seen.refusedTxns).toBeGreaterThan(scaleRuns(100));
+  expect(seen.invalid).toBeGreaterThan(scaleRuns(50));
+  expect(seen.restarts).toBeGreaterThan(scaleRuns(100));
 });

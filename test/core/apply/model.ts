@@ -15,54 +15,59 @@ export class Model {
   }
 
   put(request: m.PutRequest): object {
-    if (request.lease !== 0n && !this.leases.has(request.lease)) return refused('LeaseNotFound');
+    if (request.lease !== 0n && !this.leases.has(request.lease)) return errorResult('LeaseNotFound');
     const draft = new Draft(this);
-    if ((request.ignore_value || request.ignore_lease) && !draft.state.has(request.key)) return refused('KeyNotFound');
+    if ((request.ignore_value || request.ignore_lease) && !draft.state.has(request.key))
+      return errorResult('KeyNotFound');
     const response = draft.put(request);
-    draft.end();
+    draft.commit();
     return response;
   }
 
   deleteRange(request: m.DeleteRangeRequest): object {
     const draft = new Draft(this);
     const response = draft.deleteRange(request);
-    draft.end();
+    draft.commit();
     return response;
   }
 
   txn(request: m.TxnRequest): object {
     const before = this.now;
-    const refusal = this.#check(request, before);
-    if (refusal !== undefined) return refused(refusal);
+    const errorCode = this.#check(request, before);
+    if (errorCode !== undefined) return errorResult(errorCode);
     const draft = new Draft(this);
     const response = draft.txn(request, before);
-    draft.end();
+    draft.commit();
     return { ...response, header: header(this.revision) };
   }
 
   range(request: m.RangeRequest): object {
-    if (request.revision > this.revision) return refused('FutureRev');
-    if (request.revision > 0 && request.revision < this.compacted) return refused('Compacted');
-    return answer(request, this.states.get(request.revision > 0 ? request.revision : this.revision)!, this.revision);
+    if (request.revision > this.revision) return errorResult('FutureRev');
+    if (request.revision > 0 && request.revision < this.compacted) return errorResult('Compacted');
+    return buildRangeResponse(
+      request,
+      this.states.get(request.revision > 0 ? request.revision : this.revision)!,
+      this.revision,
+    );
   }
 
   compact(revision: number): object {
-    if (revision <= this.compacted) return refused('Compacted');
-    if (revision > this.revision) return refused('FutureRev');
+    if (revision <= this.compacted) return errorResult('Compacted');
+    if (revision > this.revision) return errorResult('FutureRev');
     this.compacted = revision;
     return { header: header(this.revision) };
   }
 
   revoke(id: bigint): object {
-    if (!this.leases.delete(id)) return refused('LeaseNotFound');
+    if (!this.leases.delete(id)) return errorResult('LeaseNotFound');
     const draft = new Draft(this);
     for (const [key, kv] of [...draft.state]) if (kv.lease === id) draft.remove(key);
-    draft.end();
+    draft.commit();
     return { header: header(this.revision) };
   }
 
   #check(request: m.TxnRequest, before: Map<string, m.KeyValue>, deleted: string[] = []): string | undefined {
-    for (const op of chosen(request, before)) {
+    for (const op of selectBranch(request, before)) {
       const { request_range: range, request_put: put, request_delete_range: remove, request_txn: inner } = op;
       if (range !== undefined && range.revision !== 0) {
         if (range.revision > this.revision) return 'FutureRev';
@@ -74,8 +79,8 @@ export class Model {
         if ((put.ignore_value || put.ignore_lease) && !exists) return 'KeyNotFound';
         if (put.lease !== 0n && !this.leases.has(put.lease)) return 'LeaseNotFound';
       }
-      const refusal = inner && this.#check(inner, before, deleted);
-      if (refusal !== undefined) return refusal;
+      const errorCode = inner && this.#check(inner, before, deleted);
+      if (errorCode !== undefined) return errorCode;
     }
     return undefined;
   }
@@ -116,31 +121,31 @@ class Draft {
   }
 
   deleteRange(request: m.DeleteRangeRequest): object {
-    const gone = sortedKeys(this.state).filter((key) => inRange(key, request));
-    const prev_kvs = request.prev_kv ? gone.map((key) => this.state.get(key)) : [];
-    for (const key of gone) this.remove(key);
-    return { header: header(this.revision), deleted: gone.length, prev_kvs };
+    const deletedKeys = sortedKeys(this.state).filter((key) => inRange(key, request));
+    const prev_kvs = request.prev_kv ? deletedKeys.map((key) => this.state.get(key)) : [];
+    for (const key of deletedKeys) this.remove(key);
+    return { header: header(this.revision), deleted: deletedKeys.length, prev_kvs };
   }
 
   txn(request: m.TxnRequest, before: Map<string, m.KeyValue>): object {
-    const responses = chosen(request, before).map((op) => {
+    const responses = selectBranch(request, before).map((op) => {
       if (op.request_put) return { response_put: this.put(op.request_put) };
       if (op.request_delete_range) return { response_delete_range: this.deleteRange(op.request_delete_range) };
       if (op.request_txn) return { response_txn: { ...this.txn(op.request_txn, before), header: header(0) } };
       const past = this.#model.states.get(op.request_range!.revision);
-      return { response_range: answer(op.request_range!, past ?? this.state, this.revision) };
+      return { response_range: buildRangeResponse(op.request_range!, past ?? this.state, this.revision) };
     });
-    return { succeeded: holds(request, before), responses };
+    return { succeeded: evaluateCompares(request, before), responses };
   }
 
-  end(): void {
+  commit(): void {
     if (!this.#changed) return;
     this.#model.revision++;
     this.#model.states.set(this.#model.revision, this.state);
   }
 }
 
-export function refused(code: string): object {
+export function errorResult(code: string): object {
   return { refused: code };
 }
 
@@ -157,19 +162,19 @@ function inRange(key: string, { key: from, range_end: end }: { key: string; rang
   return key >= from && (end === '\0' || key < end);
 }
 
-function chosen(request: m.TxnRequest, before: Map<string, m.KeyValue>): m.RequestOp[] {
-  return holds(request, before) ? request.success : request.failure;
+function selectBranch(request: m.TxnRequest, before: Map<string, m.KeyValue>): m.RequestOp[] {
+  return evaluateCompares(request, before) ? request.success : request.failure;
 }
 
-function holds(request: m.TxnRequest, before: Map<string, m.KeyValue>): boolean {
+function evaluateCompares(request: m.TxnRequest, before: Map<string, m.KeyValue>): boolean {
   return request.compare.every((c) => {
     const kvs = sortedKeys(before).filter((key) => inRange(key, c));
-    if (kvs.length === 0) return c.target !== 3 && relation(c, undefined);
-    return kvs.every((key) => relation(c, before.get(key)));
+    if (kvs.length === 0) return c.target !== 3 && evaluateCompare(c, undefined);
+    return kvs.every((key) => evaluateCompare(c, before.get(key)));
   });
 }
 
-function relation(c: m.Compare, kv: m.KeyValue | undefined): boolean {
+function evaluateCompare(c: m.Compare, kv: m.KeyValue | undefined): boolean {
   const pairs: [bigint | number, bigint | number][] = [
     [kv?.version ?? 0, c.version ?? 0],
     [kv?.create_revision ?? 0, c.create_revision ?? 0],
@@ -181,30 +186,30 @@ function relation(c: m.Compare, kv: m.KeyValue | undefined): boolean {
   return [left === right, left > right, left < right, left !== right][c.result] ?? true;
 }
 
-function answer(request: m.RangeRequest, state: Map<string, m.KeyValue>, revision: number): object {
+function buildRangeResponse(request: m.RangeRequest, state: Map<string, m.KeyValue>, revision: number): object {
   const all = sortedKeys(state)
     .filter((key) => inRange(key, request))
     .map((key) => state.get(key)!);
   const result = { header: header(revision), kvs: [] as m.KeyValue[], more: false, count: all.length };
   if (request.count_only) return result;
-  const bounded = (value: number, min: number, max: number) => (!min || value >= min) && (!max || value <= max);
+  const isWithin = (value: number, min: number, max: number) => (!min || value >= min) && (!max || value <= max);
   let kvs = all.filter(
     (kv) =>
-      bounded(kv.mod_revision, request.min_mod_revision, request.max_mod_revision) &&
-      bounded(kv.create_revision, request.min_create_revision, request.max_create_revision),
+      isWithin(kv.mod_revision, request.min_mod_revision, request.max_mod_revision) &&
+      isWithin(kv.create_revision, request.min_create_revision, request.max_create_revision),
   );
   const { limit, sort_order: order, sort_target: target } = request;
   const filtered = kvs.length < all.length || hasFilter(request);
   // With the default order, the store applies the limit before it sorts.
   if (limit > 0 && order === 0 && !filtered) kvs = kvs.slice(0, limit + 1);
-  const by = [
+  const comparator = [
     (a: m.KeyValue, b: m.KeyValue) => Buffer.compare(Buffer.from(a.key, 'latin1'), Buffer.from(b.key, 'latin1')),
     (a: m.KeyValue, b: m.KeyValue) => a.version - b.version,
     (a: m.KeyValue, b: m.KeyValue) => a.create_revision - b.create_revision,
     (a: m.KeyValue, b: m.KeyValue) => a.mod_revision - b.mod_revision,
     (a: m.KeyValue, b: m.KeyValue) => Buffer.compare(a.value, b.value),
   ][target]!;
-  kvs.sort(order === 2 ? (a, b) => by(b, a) : by);
+  kvs.sort(order === 2 ? (a, b) => comparator(b, a) : comparator);
   result.more = limit > 0 && kvs.length > limit;
   if (result.more) kvs = kvs.slice(0, limit);
   result.kvs = request.keys_only ? kvs.map((kv) => ({ ...kv, value: Buffer.alloc(0) })) : kvs;

@@ -1,22 +1,22 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
-import { encodeRows, placeOf, type StateRow } from '../../../core/apply/state-rows.ts';
+import { encodeRowPosition, encodeRows, type StateRow } from '../../../core/apply/state-rows.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { BACKEND_KEY_BYTES_MAX, type Backend, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
 import { ConfChangeType, ConfTransition } from '../../../core/raft/conf-change.ts';
 import { ConfState } from '../../../core/raft/messages.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { toByteString } from '../../../core/util/bytes.ts';
-import { defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { MemberChange } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
-import { runs } from '../../support/tier.ts';
-import { bytes, Harness, ManualClock, success } from './harness.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import { bytes, Harness, ManualClock, unwrap } from './harness.ts';
 
 /** Returns all rows except the snapshot mark. */
-function rowsOf(backend: Pick<Backend, 'scan'>): [Bucket, string, string][] {
+function listRows(backend: Pick<Backend, 'scan'>): [Bucket, string, string][] {
   const rows: [Bucket, string, string][] = [];
   for (const bucket of BUCKETS) {
     backend.scan(bucket, '', undefined, (key, value) => {
@@ -28,7 +28,7 @@ function rowsOf(backend: Pick<Backend, 'scan'>): [Bucket, string, string][] {
 }
 
 /** Returns all state that a client or another member can observe. */
-function seen({ machine }: Harness): object {
+function observeState({ machine }: Harness): object {
   const { store, lessor, membership } = machine;
   const ranges = [];
   for (let revision = Math.max(1, store.compactRevision); revision <= store.revision; revision++) {
@@ -38,8 +38,8 @@ function seen({ machine }: Harness): object {
     .list()
     .sort()
     .map((id) => {
-      const life = lessor.timeToLive(id)!;
-      return [id, life.ttlSeconds, life.remainingSeconds, life.keys().sort()];
+      const ttl = lessor.timeToLive(id)!;
+      return [id, ttl.ttlSeconds, ttl.remainingSeconds, ttl.keys().sort()];
     });
   const from = Math.max(1, store.compactRevision);
   return {
@@ -56,12 +56,12 @@ function seen({ machine }: Harness): object {
 
 function addMember(h: Harness, id: bigint): void {
   const { machine } = h;
-  const member = { ...defaults(m.Member), ID: id, name: `m${id}`, peerURLs: [`http://${id}:1`] };
+  const member = { ...createDefaultMessage(m.Member), ID: id, name: `m${id}`, peerURLs: [`http://${id}:1`] };
   const context = encode(MemberChange, { id: 1n, add: member });
   const { AUTO } = ConfTransition.values;
   const change = { transition: AUTO, changes: [{ type: ConfChangeType.values.ADD_VOTER, node: id }], context };
   const voters = [...machine.confState.voters, id];
-  machine.applyConfChange(machine.appliedIndex + 1, 1, change, { ...defaults(ConfState), voters });
+  machine.applyConfChange(machine.appliedIndex + 1, 1, change, { ...createDefaultMessage(ConfState), voters });
 }
 
 function removeMember(h: Harness, id: bigint): void {
@@ -71,7 +71,7 @@ function removeMember(h: Harness, id: bigint): void {
   const context = encode(MemberChange, { id: 1n, remove: id });
   const { AUTO } = ConfTransition.values;
   const change = { transition: AUTO, changes: [{ type: ConfChangeType.values.REMOVE, node: id }], context };
-  machine.applyConfChange(machine.appliedIndex + 1, 1, change, { ...defaults(ConfState), voters });
+  machine.applyConfChange(machine.appliedIndex + 1, 1, change, { ...createDefaultMessage(ConfState), voters });
 }
 
 const key = fc.constantFrom('a', 'b', 'b\0', 'c', '\xff', 'key/'.repeat(30));
@@ -131,7 +131,7 @@ function apply(h: Harness, step: Operation): void {
 }
 
 /** Creates a state with members, a lease, updated and deleted keys, and a compaction. */
-function full(): Harness {
+function createPopulatedHarness(): Harness {
   const h = new Harness();
   addMember(h, 5n);
   addMember(h, 6n);
@@ -162,10 +162,10 @@ describe('a snapshot', () => {
           source.commit();
           const target = new Harness({ stagedCommitBytes: size.commit });
           target.installFrom(source, size.bytes);
-          expect(seen(target)).toEqual(seen(source));
-          expect(rowsOf(target.backend)).toEqual(rowsOf(source.backend));
-          const marked = target.reopened();
-          expect(seen(marked)).toEqual(seen(source));
+          expect(observeState(target)).toEqual(observeState(source));
+          expect(listRows(target.backend)).toEqual(listRows(source.backend));
+          const marked = target.reopen();
+          expect(observeState(marked)).toEqual(observeState(source));
           const { appliedIndex: index, appliedTerm: term } = source.machine;
           for (const h of [target, marked]) {
             expect(h.machine.snapshotMark).toEqual({ index, term });
@@ -173,35 +173,35 @@ describe('a snapshot', () => {
             expect(h.machine.pendingWrites).toBeGreaterThan(0);
             h.commit();
           }
-          expect(target.reopened().machine.snapshotMark).toBeUndefined();
+          expect(target.reopen().machine.snapshotMark).toBeUndefined();
           for (const step of after) for (const h of [source, target]) apply(h, step);
-          expect(seen(target)).toEqual(seen(source));
+          expect(observeState(target)).toEqual(observeState(source));
           for (const h of [source, target]) h.settle();
           for (const h of [source, target]) h.commit();
-          expect(rowsOf(target.backend)).toEqual(rowsOf(source.backend));
+          expect(listRows(target.backend)).toEqual(listRows(source.backend));
         },
       ),
-      { numRuns: runs(150) },
+      { numRuns: scaleRuns(150) },
     );
   });
 
   it('replaces the existing state completely', () => {
-    const source = full();
+    const source = createPopulatedHarness();
     const target = new Harness();
     target.grant(9n);
     target.put('old', '1', { lease: 9n });
     target.commit();
     target.installFrom(source);
-    expect(seen(target)).toEqual(seen(source));
-    expect(rowsOf(target.reopened().backend)).toEqual(rowsOf(source.backend));
+    expect(observeState(target)).toEqual(observeState(source));
+    expect(listRows(target.reopen().backend)).toEqual(listRows(source.backend));
     target.put('new', '1');
     expect(Object.keys(target.dump())).toEqual(['a', 'b', 'new']);
   });
 
   it('is read as of the last commit, unaffected by later changes', () => {
-    const source = full();
+    const source = createPopulatedHarness();
     const { appliedIndex: index, appliedTerm: term, confState: conf } = source.machine;
-    const expected = rowsOf(source.backend);
+    const expected = listRows(source.backend);
     source.put('later', '1');
     const reader = source.machine.read();
     expect(reader.point).toEqual({ index, term, conf });
@@ -220,7 +220,7 @@ describe('a snapshot', () => {
       source.put('a', String(rows.length), { lease: 1n });
       source.commit();
     }
-    expect(rowsOf(target)).toEqual(expected);
+    expect(listRows(target)).toEqual(expected);
     expect(reader.read('', 1)).toEqual(reader.read('', 1));
     reader.close();
     reader.close();
@@ -229,12 +229,12 @@ describe('a snapshot', () => {
   });
 
   it('can be read from any position', () => {
-    const reader = full().machine.read();
+    const reader = createPopulatedHarness().machine.read();
     const all = reader.read('', Number.POSITIVE_INFINITY);
     expect(all.next).toBeUndefined();
-    expect(reader.read(placeOf(BUCKETS.length, ''), 10).rows.length).toBe(0);
-    expect(reader.read(placeOf(0, '\xff'.repeat(5000)), 1).next).toBeDefined();
-    expect(reader.read(placeOf(0, ''), Number.POSITIVE_INFINITY)).toEqual(all);
+    expect(reader.read(encodeRowPosition(BUCKETS.length, ''), 10).rows.length).toBe(0);
+    expect(reader.read(encodeRowPosition(0, '\xff'.repeat(5000)), 1).next).toBeDefined();
+    expect(reader.read(encodeRowPosition(0, ''), Number.POSITIVE_INFINITY)).toEqual(all);
     reader.close();
   });
 });
@@ -254,15 +254,15 @@ describe('the snapshot writer', () => {
     const h = new Harness();
     const writer = h.machine.receive();
     expect(writer.write(encodeRows([row(0, 'first', ''), row(0, 'g', 'x')]))).toBeUndefined();
-    for (const each of [piece, encodeRows([row(9, 'z')])]) {
-      const refusal = writer.write(each);
-      expect(refusal).toBeInstanceOf(RosterError);
-      expect(refusal!.status).toBe(GrpcStatus.DATA_LOSS);
+    for (const chunk of [piece, encodeRows([row(9, 'z')])]) {
+      const error = writer.write(chunk);
+      expect(error).toBeInstanceOf(RosterError);
+      expect(error!.status).toBe(GrpcStatus.DATA_LOSS);
     }
     writer.discard();
     expect(() => writer.discard()).toThrow(AssertionError);
-    const again = h.machine.receive();
-    expect(again.write(encodeRows([row(0, 'x'.repeat(BACKEND_KEY_BYTES_MAX))]))).toBeUndefined();
+    const nextWriter = h.machine.receive();
+    expect(nextWriter.write(encodeRows([row(0, 'x'.repeat(BACKEND_KEY_BYTES_MAX))]))).toBeUndefined();
     expect(() => h.machine.receive()).toThrow('only one state can be received at a time');
   });
 
@@ -300,9 +300,9 @@ describe('the snapshot writer', () => {
     staging.begin = () => {
       throw new RosterError('NoSpace', GrpcStatus.RESOURCE_EXHAUSTED, 'full');
     };
-    const refusing = machine.receive();
-    expect(refusing.write(encodeRows([row(0, 'a')]))?.message).toBe('full');
-    refusing.discard();
+    const failingWriter = machine.receive();
+    expect(failingWriter.write(encodeRows([row(0, 'a')]))?.message).toBe('full');
+    failingWriter.discard();
   });
 
   it('requires a staging area', () => {
@@ -330,17 +330,17 @@ describe('installing a snapshot', () => {
   ])('rejects a snapshot with a different %s and keeps the current state', (_what, change) => {
     const target = new Harness();
     target.put('old');
-    const results = install(target, full(), change);
+    const results = install(target, createPopulatedHarness(), change);
     target.settle();
     expect(results.length).toBe(1);
     expect((results[0] as RosterError).status).toBe(GrpcStatus.DATA_LOSS);
     expect(Object.keys(target.dump())).toEqual(['old']);
-    target.installFrom(full());
+    target.installFrom(createPopulatedHarness());
     expect(Object.keys(target.dump())).toEqual(['a', 'b']);
   });
 
   it('rejects an incomplete snapshot', () => {
-    const source = full();
+    const source = createPopulatedHarness();
     const target = new Harness();
     const reader = source.machine.read();
     const writer = target.machine.receive();
@@ -358,15 +358,15 @@ describe('installing a snapshot', () => {
     source.put('a');
     source.commit();
     const target = new Harness();
-    const results = install(target, source, () => ({ conf: { ...defaults(ConfState), voters: [1n, 2n] } }));
+    const results = install(target, source, () => ({ conf: { ...createDefaultMessage(ConfState), voters: [1n, 2n] } }));
     target.settle();
     expect(results).toEqual([undefined]);
     expect(target.machine.confState.voters).toEqual([1n, 2n]);
-    expect(target.reopened().machine.confState.voters).toEqual([1n, 2n]);
+    expect(target.reopen().machine.confState.voters).toEqual([1n, 2n]);
   });
 
   it('is atomic if interrupted, and keeps the current state readable until it completes', () => {
-    const source = full();
+    const source = createPopulatedHarness();
     for (let i = 0; i < 1100; i++) source.put(`k${i}`, 'v');
     source.commit();
     let steps = 0;
@@ -381,18 +381,18 @@ describe('installing a snapshot', () => {
         if (task === undefined) target.machine.work();
         else task();
         expect(target.machine.store.keyCount).toBe(results.length === 0 ? 1 : 1102);
-        expect(success(target.get(results.length === 0 ? 'old' : 'k7')).count).toBe(1);
+        expect(unwrap(target.get(results.length === 0 ? 'old' : 'k7')).count).toBe(1);
       }
-      const revived = target.reopened();
+      const restarted = target.reopen();
       const done = results.length > 0;
       if (done) {
         expect(results).toEqual([undefined]);
-        expect(revived.machine.snapshotMark).toEqual({ index: source.machine.appliedIndex, term: 1 });
-        expect(rowsOf(revived.backend)).toEqual(rowsOf(source.backend));
+        expect(restarted.machine.snapshotMark).toEqual({ index: source.machine.appliedIndex, term: 1 });
+        expect(listRows(restarted.backend)).toEqual(listRows(source.backend));
       } else {
         steps++;
-        expect(revived.machine.snapshotMark).toBeUndefined();
-        expect(revived.dump()).toEqual({ old: '1' });
+        expect(restarted.machine.snapshotMark).toBeUndefined();
+        expect(restarted.dump()).toEqual({ old: '1' });
       }
     }
     expect(steps).toBeGreaterThan(5);
@@ -404,12 +404,12 @@ describe('installing a snapshot', () => {
     target.commit();
     const old = target.backend;
     const readers = [target.machine.read(), target.machine.read()];
-    const rows = rowsOf(old);
-    target.installFrom(full());
+    const rows = listRows(old);
+    target.installFrom(createPopulatedHarness());
     for (const reader of readers) {
       expect(reader.point.index).toBe(1);
       expect(reader.read('', 1000).rows.length).toBeGreaterThan(0);
-      expect(rowsOf(old)).toEqual(rows);
+      expect(listRows(old)).toEqual(rows);
       reader.close();
     }
     expect(() => old.get('meta', 'term')).toThrow('the backend is closed');
@@ -420,22 +420,22 @@ describe('installing a snapshot', () => {
   });
 
   it('can be repeated', () => {
-    const source = full();
+    const source = createPopulatedHarness();
     const target = new Harness();
     for (let round = 0; round < 3; round++) {
       source.put('round', String(round));
       source.commit();
       target.installFrom(source);
       target.machine.installed();
-      expect(seen(target)).toEqual(seen(source));
+      expect(observeState(target)).toEqual(observeState(source));
     }
     expect(() => target.machine.installed()).toThrow(AssertionError);
     target.commit();
-    expect(target.reopened().machine.snapshotMark).toBeUndefined();
+    expect(target.reopen().machine.snapshotMark).toBeUndefined();
   });
 
   it("resumes the sender's unfinished compaction and notifies callers waiting on a compaction", () => {
-    const source = full();
+    const source = createPopulatedHarness();
     for (let i = 0; i < 600; i++) source.put('many', String(i));
     source.compact(source.machine.store.revision);
     source.commit();
@@ -443,31 +443,31 @@ describe('installing a snapshot', () => {
     target.put('a');
     target.put('a');
     target.compact(2);
-    let answered = 0;
-    target.machine.whenCompacted(2, () => answered++);
+    let notified = 0;
+    target.machine.whenCompacted(2, () => notified++);
     target.installFrom(source);
     target.settle();
     source.settle();
     source.commit();
     target.commit();
-    expect(answered).toBe(1);
-    expect(rowsOf(target.backend)).toEqual(rowsOf(source.backend));
+    expect(notified).toBe(1);
+    expect(listRows(target.backend)).toEqual(listRows(source.backend));
   });
 
   it('either rejects a snapshot with a corrupt byte as DATA_LOSS or installs it, but never throws', () => {
     const outcomes = { refused: 0, failed: 0, installed: 0 };
     fc.assert(
-      fc.property(fc.nat(), fc.integer({ min: 1, max: 255 }), (place, flip) => {
-        const source = full();
+      fc.property(fc.nat(), fc.integer({ min: 1, max: 255 }), (position, flip) => {
+        const source = createPopulatedHarness();
         const reader = source.machine.read();
         const { rows } = reader.read('', Number.POSITIVE_INFINITY);
         const damaged = Uint8Array.from(rows);
-        damaged[place % rows.length]! ^= flip;
+        damaged[position % rows.length]! ^= flip;
         const target = new Harness();
         const writer = target.machine.receive();
-        const refusal = writer.write(damaged);
-        if (refusal !== undefined) {
-          expect(refusal.status).toBe(GrpcStatus.DATA_LOSS);
+        const writeError = writer.write(damaged);
+        if (writeError !== undefined) {
+          expect(writeError.status).toBe(GrpcStatus.DATA_LOSS);
           outcomes.refused++;
           return;
         }
@@ -481,9 +481,9 @@ describe('installing a snapshot', () => {
           outcomes.failed++;
         }
       }),
-      { numRuns: runs(3000) },
+      { numRuns: scaleRuns(3000) },
     );
-    expect(Math.min(outcomes.refused, outcomes.failed, outcomes.installed)).toBeGreaterThan(runs(100));
+    expect(Math.min(outcomes.refused, outcomes.failed, outcomes.installed)).toBeGreaterThan(scaleRuns(100));
   });
 
   it('does not expire leases until the member becomes leader', () => {
@@ -496,7 +496,7 @@ describe('installing a snapshot', () => {
     target.installFrom(source);
     target.clock.ms += 1_000_000;
     expect(target.machine.expiredLeases(10)).toEqual([]);
-    expect(success(target.get('a')).kvs[0]!.lease).toBe(1n);
+    expect(unwrap(target.get('a')).kvs[0]!.lease).toBe(1n);
     target.machine.setLeader(true);
     target.clock.ms += 62_000;
     expect(target.machine.expiredLeases(10)).toEqual([1n]);

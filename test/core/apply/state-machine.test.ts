@@ -5,9 +5,9 @@ import {
   COMPACTION_SLICE_REVISIONS,
 } from '../../../core/apply/compaction-pace.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { codeOf, del, get, Harness, put, success, text } from './harness.ts';
+import { del, get, Harness, put, text, toResultCode, unwrap } from './harness.ts';
 
 describe('put', () => {
   it('sets only the revision in the response header', () => {
@@ -16,13 +16,13 @@ describe('put', () => {
       header: { cluster_id: 0n, member_id: 0n, revision: 2, raft_term: 0 },
       prev_kv: undefined,
     });
-    expect(success(h.put('a', '1')).header?.revision).toBe(3);
+    expect(unwrap(h.put('a', '1')).header?.revision).toBe(3);
   });
 
   it('returns the previous key-value pair if prev_kv is set', () => {
     const h = new Harness();
-    expect(success(h.put('a', '1', { prev_kv: true })).prev_kv).toBeUndefined();
-    const { prev_kv } = success(h.put('a', '2', { prev_kv: true }));
+    expect(unwrap(h.put('a', '1', { prev_kv: true })).prev_kv).toBeUndefined();
+    const { prev_kv } = unwrap(h.put('a', '2', { prev_kv: true }));
     expect(prev_kv).toMatchObject({ key: 'a', create_revision: 2, mod_revision: 2, version: 1 });
     expect(text(prev_kv!.value)).toBe('1');
   });
@@ -30,20 +30,20 @@ describe('put', () => {
   it('keeps the value or the lease with ignore_value or ignore_lease, and rejects both for a missing key', () => {
     const h = new Harness();
     h.grant(7n);
-    expect(codeOf(h.put('a', '', { ignore_value: true }))).toBe('KeyNotFound');
-    expect(codeOf(h.put('a', 'x', { ignore_lease: true }))).toBe('KeyNotFound');
+    expect(toResultCode(h.put('a', '', { ignore_value: true }))).toBe('KeyNotFound');
+    expect(toResultCode(h.put('a', 'x', { ignore_lease: true }))).toBe('KeyNotFound');
     expect(h.machine.store.revision).toBe(1);
     h.put('a', 'v', { lease: 7n });
     h.put('a', 'w', { ignore_lease: true });
-    expect(success(h.get('a')).kvs[0]).toMatchObject({ lease: 7n, version: 2, mod_revision: 3 });
+    expect(unwrap(h.get('a')).kvs[0]).toMatchObject({ lease: 7n, version: 2, mod_revision: 3 });
     h.put('a', '', { ignore_value: true });
-    const [kv] = success(h.get('a')).kvs;
+    const [kv] = unwrap(h.get('a')).kvs;
     expect({ kv: text(kv!.value), lease: kv!.lease }).toEqual({ kv: 'w', lease: 0n });
   });
 
   it('reports a missing lease before a missing key', () => {
     const h = new Harness();
-    expect(codeOf(h.put('a', '', { lease: 9n, ignore_value: true }))).toBe('LeaseNotFound');
+    expect(toResultCode(h.put('a', '', { lease: 9n, ignore_value: true }))).toBe('LeaseNotFound');
   });
 
   it('attaches a key to the lease of the latest put, or detaches it if that put has no lease', () => {
@@ -84,16 +84,16 @@ describe('lease requests', () => {
   it('grant the requested ID, raise a short TTL to the minimum, and reject a duplicate ID or an excessive TTL', () => {
     const h = new Harness();
     expect(h.grant(5n, 1n)).toMatchObject({ ID: 5n, TTL: 2, error: '', header: { revision: 1 } });
-    expect(codeOf(h.grant(5n, 100n))).toBe('LeaseExist');
-    expect(codeOf(h.grant(6n, 9_000_000_001n))).toBe('LeaseTTLTooLarge');
-    expect(codeOf(h.grant(6n, 9_000_000_000n))).toBe('ok');
+    expect(toResultCode(h.grant(5n, 100n))).toBe('LeaseExist');
+    expect(toResultCode(h.grant(6n, 9_000_000_001n))).toBe('LeaseTTLTooLarge');
+    expect(toResultCode(h.grant(6n, 9_000_000_000n))).toBe('ok');
   });
 
   it('delete the keys of a revoked lease in key order, in one revision', () => {
     const h = new Harness();
     const batches: m.Event[][] = [];
-    const stream = h.machine.hub.stream({ send: (r) => batches.push(r.events) > 0 });
-    stream.create({ ...defaults(m.WatchCreateRequest), key: '\0', range_end: '\0' });
+    const stream = h.machine.hub.openStream({ send: (r) => batches.push(r.events) > 0 });
+    stream.create({ ...createDefaultMessage(m.WatchCreateRequest), key: '\0', range_end: '\0' });
     batches.length = 0;
     h.grant(5n);
     for (const key of ['z', 'a', 'm\xff', 'm']) h.put(key, '', { lease: 5n });
@@ -103,8 +103,8 @@ describe('lease requests', () => {
     expect(batches[0]!.map((event) => [event.type, event.kv!.key, event.kv!.mod_revision])).toEqual(
       ['a', 'm', 'm\xff', 'z'].map((key) => [1, key, 6]),
     );
-    expect(codeOf(h.revoke(5n))).toBe('LeaseNotFound');
-    expect(codeOf(h.put('q', '', { lease: 5n }))).toBe('LeaseNotFound');
+    expect(toResultCode(h.revoke(5n))).toBe('LeaseNotFound');
+    expect(toResultCode(h.put('q', '', { lease: 5n }))).toBe('LeaseNotFound');
   });
 
   it('do not bump the revision when a lease without keys is revoked', () => {
@@ -125,15 +125,15 @@ describe('the applied index', () => {
     h.put('b', 'lost');
     h.machine.apply(4, 2, undefined);
     h.flush();
-    const again = h.reopened();
-    expect({ appliedIndex: again.machine.appliedIndex, appliedTerm: again.machine.appliedTerm }).toEqual({
+    const restarted = h.reopen();
+    expect({ appliedIndex: restarted.machine.appliedIndex, appliedTerm: restarted.machine.appliedTerm }).toEqual({
       appliedIndex: 2,
       appliedTerm: 1,
     });
-    expect(again.dump()).toEqual({ a: '1' });
-    expect(again.machine.lessor.timeToLive(8n)).toMatchObject({ ttlSeconds: 30, remainingSeconds: 30 });
-    expect(again.revoke(8n)).toMatchObject({ header: { revision: 3 } });
-    expect(again.dump()).toEqual({});
+    expect(restarted.dump()).toEqual({ a: '1' });
+    expect(restarted.machine.lessor.timeToLive(8n)).toMatchObject({ ttlSeconds: 30, remainingSeconds: 30 });
+    expect(restarted.revoke(8n)).toMatchObject({ header: { revision: 3 } });
+    expect(restarted.dump()).toEqual({});
   });
 
   it('counts as a pending write if an entry changes nothing else', () => {
@@ -144,7 +144,7 @@ describe('the applied index', () => {
     h.machine.commit(() => {});
     expect(h.machine.pendingWrites).toBe(0);
     h.flush();
-    expect(h.reopened().machine.appliedIndex).toBe(1);
+    expect(h.reopen().machine.appliedIndex).toBe(1);
   });
 
   it('can exceed 32 bits', () => {
@@ -154,15 +154,15 @@ describe('the applied index', () => {
     h.backend.put('meta', 'term', Buffer.from('0000000000000009', 'hex'));
     h.backend.commit(() => {});
     h.flush();
-    const again = h.reopened();
-    expect({ appliedIndex: again.machine.appliedIndex, appliedTerm: again.machine.appliedTerm }).toEqual({
+    const restarted = h.reopen();
+    expect({ appliedIndex: restarted.machine.appliedIndex, appliedTerm: restarted.machine.appliedTerm }).toEqual({
       appliedIndex: index,
       appliedTerm: 9,
     });
-    again.machine.apply(index + 1, 10, undefined);
-    again.machine.commit(() => {});
-    again.flush();
-    expect(again.reopened().machine.appliedIndex).toBe(index + 1);
+    restarted.machine.apply(index + 1, 10, undefined);
+    restarted.machine.commit(() => {});
+    restarted.flush();
+    expect(restarted.reopen().machine.appliedIndex).toBe(index + 1);
   });
 
   it('rejects duplicate, out-of-order and stale-term entries', () => {
@@ -178,12 +178,12 @@ describe('the applied index', () => {
     h.put('a');
     h.backend.commit(() => {});
     h.flush();
-    expect(() => h.reopened()).toThrow(/has revisions/);
+    expect(() => h.reopen()).toThrow(/has revisions/);
     const other = new Harness();
     other.backend.put('meta', 'consistent_index', Buffer.from('no'));
     other.backend.commit(() => {});
     other.flush();
-    expect(() => other.reopened()).toThrow(RosterError);
+    expect(() => other.reopen()).toThrow(RosterError);
   });
 });
 
@@ -191,11 +191,11 @@ describe('compaction', () => {
   it('rejects future and compacted revisions, and responds with the current revision', () => {
     const h = new Harness();
     for (let i = 0; i < 5; i++) h.put('a', String(i));
-    expect(codeOf(h.compact(7))).toBe('FutureRev');
+    expect(toResultCode(h.compact(7))).toBe('FutureRev');
     expect(h.compact(4)).toMatchObject({ header: { revision: 6 } });
-    expect(codeOf(h.compact(4))).toBe('Compacted');
-    expect(codeOf(h.get('a', { revision: 3 }))).toBe('Compacted');
-    expect(success(h.get('a', { revision: 4 })).kvs[0]!.mod_revision).toBe(4);
+    expect(toResultCode(h.compact(4))).toBe('Compacted');
+    expect(toResultCode(h.get('a', { revision: 3 }))).toBe('Compacted');
+    expect(unwrap(h.get('a', { revision: 4 })).kvs[0]!.mod_revision).toBe(4);
   });
 
   it('limits removals per commit, and raises the limit under write load', () => {
@@ -243,8 +243,8 @@ describe('compaction', () => {
     const h = new Harness();
     const revisions = 2 * AWAITED_REMOVALS_PER_COMMIT;
     for (let i = 0; i < revisions; i++) h.put('a', String(i));
-    const underWay: boolean[] = [];
-    h.machine.onCompaction = (is) => underWay.push(is);
+    const inProgress: boolean[] = [];
+    h.machine.onCompaction = (isCompacting) => inProgress.push(isCompacting);
     h.compact(revisions);
     h.machine.commit(() => {});
     h.flush();
@@ -256,14 +256,14 @@ describe('compaction', () => {
     h.machine.whenCompacted(revisions, () => done++);
     expect(wakes).toBe(1);
     while (h.machine.work()) {}
-    expect({ commitWish: h.machine.commitWish, underWay }).toEqual({ commitWish: 'now', underWay: [true] });
+    expect({ commitWish: h.machine.commitWish, underWay: inProgress }).toEqual({ commitWish: 'now', underWay: [true] });
     expect(h.machine.pendingRemovals).toBeGreaterThanOrEqual(AWAITED_REMOVALS_PER_COMMIT);
     h.machine.commit(() => {});
     h.flush();
     while (h.machine.work()) {}
     h.flush();
     // The first put is at revision 2, and compaction keeps the key-value pair at the compacted revision.
-    expect({ done, underWay, compactedRows: h.machine.store.compactedRows }).toEqual({
+    expect({ done, underWay: inProgress, compactedRows: h.machine.store.compactedRows }).toEqual({
       done: 1,
       underWay: [true, false],
       compactedRows: revisions - 2,
@@ -300,11 +300,11 @@ describe('compaction', () => {
     h.compact(50);
     h.machine.commit(() => {});
     h.flush();
-    const again = h.reopened();
-    expect(codeOf(again.get('a', { revision: 49 }))).toBe('Compacted');
-    again.settle();
+    const restarted = h.reopen();
+    expect(toResultCode(restarted.get('a', { revision: 49 }))).toBe('Compacted');
+    restarted.settle();
     let rows = 0;
-    again.backend.scan('key', '', undefined, () => ++rows > 0);
+    restarted.backend.scan('key', '', undefined, () => ++rows > 0);
     expect(rows).toBe(2);
   });
 });
@@ -314,32 +314,34 @@ describe('a key changed twice in one revision', () => {
   it('is absent after a put and a delete', () => {
     const h = new Harness();
     h.put('b', 'old');
-    const result = success(h.txn({ success: [put('b', 'x'), del('a', '\0'), get('b')] }));
+    const result = unwrap(h.txn({ success: [put('b', 'x'), del('a', '\0'), get('b')] }));
     expect(result.responses[1]!.response_delete_range).toMatchObject({ deleted: 1, header: { revision: 3 } });
     expect(result.responses[2]!.response_range).toMatchObject({ kvs: [], count: 0 });
     expect(h.dump()).toEqual({});
-    expect(success(h.put('b', 'new')).header?.revision).toBe(4);
-    expect(success(h.get('b')).kvs[0]).toMatchObject({ create_revision: 4, version: 1 });
-    expect(success(h.get('b', { revision: 3 })).kvs).toEqual([]);
-    expect(text(success(h.get('b', { revision: 2 })).kvs[0]!.value)).toBe('old');
+    expect(unwrap(h.put('b', 'new')).header?.revision).toBe(4);
+    expect(unwrap(h.get('b')).kvs[0]).toMatchObject({ create_revision: 4, version: 1 });
+    expect(unwrap(h.get('b', { revision: 3 })).kvs).toEqual([]);
+    expect(text(unwrap(h.get('b', { revision: 2 })).kvs[0]!.value)).toBe('old');
   });
 
   it('is recreated by a delete followed by a put', () => {
     const h = new Harness();
     h.put('b', 'old');
     h.txn({ success: [del('a', '\0'), put('b', 'x')] });
-    expect(success(h.get('b')).kvs[0]).toMatchObject({ create_revision: 3, mod_revision: 3, version: 1 });
+    expect(unwrap(h.get('b')).kvs[0]).toMatchObject({ create_revision: 3, mod_revision: 3, version: 1 });
     h.compact(3);
     h.machine.commit(() => {});
     h.settle();
-    expect(h.reopened().dump()).toEqual({ b: 'x' });
+    expect(h.reopen().dump()).toEqual({ b: 'x' });
   });
 
   it('is rejected without side effects if ignore_value needs the deleted value (etcd panics here)', () => {
     const h = new Harness();
     h.put('b', 'old');
-    expect(codeOf(h.txn({ success: [del('a', '\0'), put('b', '', { ignore_value: true })] }))).toBe('KeyNotFound');
+    expect(toResultCode(h.txn({ success: [del('a', '\0'), put('b', '', { ignore_value: true })] }))).toBe(
+      'KeyNotFound',
+    );
     expect(h.dump()).toEqual({ b: 'old' });
-    expect(codeOf(h.txn({ success: [del('c', '\0'), put('b', '', { ignore_value: true })] }))).toBe('ok');
+    expect(toResultCode(h.txn({ success: [del('c', '\0'), put('b', '', { ignore_value: true })] }))).toBe('ok');
   });
 });

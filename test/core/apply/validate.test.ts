@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { changesOverlap } from '../../../core/rpc/overlap.ts';
+import { hasOverlappingChanges } from '../../../core/rpc/overlap.ts';
 import {
   checkDeleteRange,
   checkPut,
@@ -10,13 +10,24 @@ import {
   TXN_OPS_MAX,
 } from '../../../core/rpc/validate.ts';
 import type { RequestOp } from '../../../core/wire/messages.ts';
-import { runs } from '../../support/tier.ts';
-import { codeOf, compare, del, deleteRequest, get, put, putRequest, rangeRequest, txn, txnRequest } from './harness.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import {
+  compare,
+  del,
+  deleteRequest,
+  get,
+  put,
+  putRequest,
+  rangeRequest,
+  toResultCode,
+  txn,
+  txnRequest,
+} from './harness.ts';
 
 const limits = { maxTxnOps: TXN_OPS_MAX };
 
 function check(success: RequestOp[], failure: RequestOp[] = []): string {
-  return codeOf(checkTxn(txnRequest({ success, failure }), limits));
+  return toResultCode(checkTxn(txnRequest({ success, failure }), limits));
 }
 
 describe('single requests', () => {
@@ -53,7 +64,7 @@ describe('single requests', () => {
     ],
     ['rejects a delete without a key', checkDeleteRange(deleteRequest('')), 'EmptyKey'],
     ['accepts a delete', checkDeleteRange(deleteRequest('a', '\0')), 'ok'],
-  ])('%s', (_what, result, code) => expect(codeOf(result)).toBe(code));
+  ])('%s', (_what, result, code) => expect(toResultCode(result)).toBe(code));
 });
 
 describe('transaction validation', () => {
@@ -62,7 +73,7 @@ describe('transaction validation', () => {
     expect(check([], [put('a', 'v', { ignore_value: true })])).toBe('ValueProvided');
     expect(check([txn([], [get('a', { sort_order: 9 })])])).toBe('InvalidSortOption');
     expect(check([txn([del('')])])).toBe('EmptyKey');
-    expect(codeOf(checkTxn(txnRequest({ compare: [compare({})] }), limits))).toBe('EmptyKey');
+    expect(toResultCode(checkTxn(txnRequest({ compare: [compare({})] }), limits))).toBe('EmptyKey');
     expect(check([txn([], [], [compare({ key: '' })])])).toBe('EmptyKey');
     expect(check([])).toBe('ok');
   });
@@ -78,8 +89,8 @@ describe('transaction validation', () => {
     expect(check(ops(128), ops(128))).toBe('ok');
     expect(check(ops(129))).toBe('TooManyOps');
     expect(check([], ops(129))).toBe('TooManyOps');
-    expect(codeOf(checkTxn(txnRequest({ compare: compares(128) }), limits))).toBe('ok');
-    expect(codeOf(checkTxn(txnRequest({ compare: compares(129) }), limits))).toBe('TooManyOps');
+    expect(toResultCode(checkTxn(txnRequest({ compare: compares(128) }), limits))).toBe('ok');
+    expect(toResultCode(checkTxn(txnRequest({ compare: compares(129) }), limits))).toBe('TooManyOps');
   });
 
   it('counts the operations of a nested transaction against the limit of its parent', () => {
@@ -95,8 +106,9 @@ describe('transaction validation', () => {
 
   it('limits the nesting depth even if the operation limit is high', () => {
     const nest = (depth: number): RequestOp => (depth === 0 ? get('a') : txn([nest(depth - 1)]));
-    const generous = { maxTxnOps: 1_000_000 };
-    const checkDepth = (depth: number) => codeOf(checkTxn(txnRequest({ success: [nest(depth - 1)] }), generous));
+    const highLimits = { maxTxnOps: 1_000_000 };
+    const checkDepth = (depth: number) =>
+      toResultCode(checkTxn(txnRequest({ success: [nest(depth - 1)] }), highLimits));
     expect(checkDepth(TXN_DEPTH_MAX)).toBe('ok');
     expect(checkDepth(TXN_DEPTH_MAX + 1)).toBe('TooManyOps');
   });
@@ -147,7 +159,7 @@ describe('duplicate key detection in a transaction', () => {
       true,
     ],
   ])('%s', (_what, ops, overlap) => {
-    expect(changesOverlap(ops)).toBe(overlap);
+    expect(hasOverlappingChanges(ops)).toBe(overlap);
     expect(check(ops)).toBe(overlap ? 'DuplicateKey' : 'ok');
     expect(check([], ops)).toBe(overlap ? 'DuplicateKey' : 'ok');
   });
@@ -157,7 +169,9 @@ describe('duplicate key detection in a transaction', () => {
   });
 
   /** Reference implementation of the rule: checks one level at a time, using sets. */
-  function naive(ops: readonly RequestOp[]): { puts: Set<string>; deletes: [string, string][] } | undefined {
+  function collectChangesNaively(
+    ops: readonly RequestOp[],
+  ): { puts: Set<string>; deletes: [string, string][] } | undefined {
     const deletes: [string, string][] = [];
     const puts = new Set<string>();
     const covered = (key: string) => deletes.some(([from, to]) => from <= key && key < to);
@@ -166,8 +180,8 @@ describe('duplicate key detection in a transaction', () => {
     }
     for (const { request_txn: inner } of ops) {
       if (inner === undefined) continue;
-      const success = naive(inner.success);
-      const failure = naive(inner.failure);
+      const success = collectChangesNaively(inner.success);
+      const failure = collectChangesNaively(inner.failure);
       if (success === undefined || failure === undefined) return undefined;
       const both = new Set([...success.puts, ...failure.puts]);
       for (const key of both) {
@@ -204,24 +218,24 @@ describe('duplicate key detection in a transaction', () => {
     const seen = { overlap: 0, fine: 0 };
     fc.assert(
       fc.property(fc.oneof(tree(12, 3), tree(60, 4), tree(500, 6)), (ops) => {
-        const expected = naive(ops) === undefined;
+        const expected = collectChangesNaively(ops) === undefined;
         seen[expected ? 'overlap' : 'fine']++;
-        expect(changesOverlap(ops)).toBe(expected);
+        expect(hasOverlappingChanges(ops)).toBe(expected);
       }),
-      { numRuns: runs(2_000), seed: 11 },
+      { numRuns: scaleRuns(2_000), seed: 11 },
     );
-    expect(Math.min(seen.overlap, seen.fine)).toBeGreaterThan(runs(200));
+    expect(Math.min(seen.overlap, seen.fine)).toBeGreaterThan(scaleRuns(200));
   });
 
   it('runs in O(n log n) time', () => {
     // A quadratic check would take minutes and time out the test.
     const wide = Array.from({ length: 200_000 }, (_, i) => (i % 2 ? put(`p${i}`) : del(`d${i}`, `d${i}~`)));
-    expect(changesOverlap(wide)).toBe(false);
+    expect(hasOverlappingChanges(wide)).toBe(false);
     const nest = (depth: number, at: number): RequestOp =>
       depth === 0 ? put(`${at}`) : txn([nest(depth - 1, 2 * at), del(`x${at}`)], [nest(depth - 1, 2 * at + 1)]);
     let chained = [nest(15, 1)];
     for (let i = 0; i < 100; i++) chained = [txn(chained, [del(`y${i}`)])];
-    expect(changesOverlap(chained)).toBe(false);
-    expect(changesOverlap([...chained, put('y3')])).toBe(true);
+    expect(hasOverlappingChanges(chained)).toBe(false);
+    expect(hasOverlappingChanges([...chained, put('y3')])).toBe(true);
   });
 });

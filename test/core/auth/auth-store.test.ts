@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { AUTH_NAME_BYTES_MAX, AuthStore } from '../../../core/auth/auth-store.ts';
 import type { UserCredentials } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
-import { bytes, codeOf, text } from '../apply/harness.ts';
+import { bytes, text, toResultCode } from '../apply/harness.ts';
 
 const { READ, READWRITE, WRITE } = { READ: 0, WRITE: 1, READWRITE: 2 };
 const credentials = (name: string, password = 'hash', no_password = false): UserCredentials => ({
@@ -11,7 +11,7 @@ const credentials = (name: string, password = 'hash', no_password = false): User
   no_password,
 });
 
-function fresh() {
+function createEmptyStore() {
   const backend = new MemoryBackend((task) => task());
   const auth = new AuthStore(backend);
   auth.restore();
@@ -19,9 +19,9 @@ function fresh() {
 }
 
 /** Creates a store with auth enabled, a root user, and user u with role r, which can read and write `a`..`c`. */
-function ready() {
-  const all = fresh();
-  const { auth } = all;
+function createEnabledStore() {
+  const fixture = createEmptyStore();
+  const { auth } = fixture;
   auth.addUser(credentials('root'));
   auth.addRole('root');
   auth.grantRole('root', 'root');
@@ -30,15 +30,15 @@ function ready() {
   auth.grantPermission('r', { permType: READWRITE, key: 'a', range_end: 'c' });
   auth.grantRole('u', 'r');
   expect(auth.enable()).toBeUndefined();
-  return all;
+  return fixture;
 }
 
 describe('enabling auth', () => {
   it('requires a root user with the root role', () => {
-    const { auth } = fresh();
-    expect(codeOf(auth.enable())).toBe('RootUserNotExist');
+    const { auth } = createEmptyStore();
+    expect(toResultCode(auth.enable())).toBe('RootUserNotExist');
     auth.addUser(credentials('root'));
-    expect(codeOf(auth.enable())).toBe('RootRoleNotExist');
+    expect(toResultCode(auth.enable())).toBe('RootRoleNotExist');
     expect(auth.grantRole('root', 'root'), 'the role root need not exist').toBeUndefined();
     const { revision } = auth;
     expect(auth.enable()).toBeUndefined();
@@ -51,10 +51,10 @@ describe('enabling auth', () => {
   });
 
   it('protects the root user and the root role', () => {
-    const { auth } = ready();
-    expect(codeOf(auth.deleteUser('root'))).toBe('InvalidAuthMgmt');
-    expect(codeOf(auth.deleteRole('root'))).toBe('InvalidAuthMgmt');
-    expect(codeOf(auth.revokeRole('root', 'root'))).toBe('InvalidAuthMgmt');
+    const { auth } = createEnabledStore();
+    expect(toResultCode(auth.deleteUser('root'))).toBe('InvalidAuthMgmt');
+    expect(toResultCode(auth.deleteRole('root'))).toBe('InvalidAuthMgmt');
+    expect(toResultCode(auth.revokeRole('root', 'root'))).toBe('InvalidAuthMgmt');
     auth.disable();
     expect(auth.revokeRole('root', 'root')).toBeUndefined();
     expect(auth.deleteUser('root')).toBeUndefined();
@@ -64,24 +64,24 @@ describe('enabling auth', () => {
 
 describe('users', () => {
   it('reject invalid changes with the same errors as etcd', () => {
-    const { auth } = fresh();
+    const { auth } = createEmptyStore();
     const before = auth.revision;
     expect(before).toBe(1);
-    expect(codeOf(auth.addUser(credentials('')))).toBe('UserEmpty');
-    expect(codeOf(auth.deleteUser('u'))).toBe('UserNotFound');
-    expect(codeOf(auth.changePassword(credentials('u')))).toBe('UserNotFound');
-    expect(codeOf(auth.grantRole('u', 'r'))).toBe('UserNotFound');
-    expect(codeOf(auth.revokeRole('u', 'r'))).toBe('UserNotFound');
+    expect(toResultCode(auth.addUser(credentials('')))).toBe('UserEmpty');
+    expect(toResultCode(auth.deleteUser('u'))).toBe('UserNotFound');
+    expect(toResultCode(auth.changePassword(credentials('u')))).toBe('UserNotFound');
+    expect(toResultCode(auth.grantRole('u', 'r'))).toBe('UserNotFound');
+    expect(toResultCode(auth.revokeRole('u', 'r'))).toBe('UserNotFound');
     expect(auth.revision, 'nothing has changed').toBe(before);
     auth.addUser(credentials('u'));
-    expect(codeOf(auth.addUser(credentials('u')))).toBe('UserAlreadyExist');
-    expect(codeOf(auth.grantRole('u', 'r'))).toBe('RoleNotFound');
-    expect(codeOf(auth.revokeRole('u', 'r'))).toBe('RoleNotGranted');
+    expect(toResultCode(auth.addUser(credentials('u')))).toBe('UserAlreadyExist');
+    expect(toResultCode(auth.grantRole('u', 'r'))).toBe('RoleNotFound');
+    expect(toResultCode(auth.revokeRole('u', 'r'))).toBe('RoleNotGranted');
     expect(auth.revision).toBe(before + 1);
   });
 
   it('hold each role only once, in byte order', () => {
-    const { auth } = fresh();
+    const { auth } = createEmptyStore();
     for (const role of ['b', 'a', '\u{10000}', '\uffff']) auth.addRole(role);
     auth.addUser(credentials('u'));
     for (const role of ['b', '\u{10000}', '\uffff', 'a']) auth.grantRole('u', role);
@@ -95,7 +95,7 @@ describe('users', () => {
   });
 
   it('cannot be given a password if created without one', () => {
-    const { auth } = fresh();
+    const { auth } = createEmptyStore();
     auth.addUser(credentials('u', 'ignored', true));
     auth.changePassword(credentials('u', 'new'));
     expect(auth.user('u')?.password).toHaveLength(0);
@@ -106,37 +106,37 @@ describe('users', () => {
   });
 
   it('must have a name that fits in a backend key, as must roles', () => {
-    const { auth } = fresh();
+    const { auth } = createEmptyStore();
     expect(auth.addUser(credentials('ü'.repeat(AUTH_NAME_BYTES_MAX / 2)))).toBeUndefined();
-    expect(codeOf(auth.addUser(credentials(`${'ü'.repeat(AUTH_NAME_BYTES_MAX / 2)}x`)))).toBe('Other');
+    expect(toResultCode(auth.addUser(credentials(`${'ü'.repeat(AUTH_NAME_BYTES_MAX / 2)}x`)))).toBe('Other');
     expect(auth.addRole('x'.repeat(AUTH_NAME_BYTES_MAX))).toBeUndefined();
-    expect(codeOf(auth.addRole('x'.repeat(AUTH_NAME_BYTES_MAX + 1)))).toBe('Other');
+    expect(toResultCode(auth.addRole('x'.repeat(AUTH_NAME_BYTES_MAX + 1)))).toBe('Other');
   });
 });
 
 describe('roles', () => {
   it('reject invalid changes with the same errors as etcd', () => {
-    const { auth } = fresh();
-    expect(codeOf(auth.addRole(''))).toBe('RoleEmpty');
-    expect(codeOf(auth.deleteRole('r'))).toBe('RoleNotFound');
-    expect(codeOf(auth.grantPermission('r', undefined))).toBe('PermissionNotGiven');
+    const { auth } = createEmptyStore();
+    expect(toResultCode(auth.addRole(''))).toBe('RoleEmpty');
+    expect(toResultCode(auth.deleteRole('r'))).toBe('RoleNotFound');
+    expect(toResultCode(auth.grantPermission('r', undefined))).toBe('PermissionNotGiven');
     const grant = (key: string, range_end = '') =>
-      codeOf(auth.grantPermission('r', { permType: READ, key, range_end }));
+      toResultCode(auth.grantPermission('r', { permType: READ, key, range_end }));
     expect(grant('')).toBe('InvalidAuthMgmt');
     expect(grant('', '\0')).toBe('InvalidAuthMgmt');
     expect(grant('b', 'b')).toBe('InvalidAuthMgmt');
     expect(grant('b', 'a')).toBe('InvalidAuthMgmt');
     expect(grant('a')).toBe('RoleNotFound');
-    expect(codeOf(auth.revokePermission('r', 'a', ''))).toBe('RoleNotFound');
+    expect(toResultCode(auth.revokePermission('r', 'a', ''))).toBe('RoleNotFound');
     auth.addRole('r');
-    expect(codeOf(auth.addRole('r'))).toBe('RoleAlreadyExist');
+    expect(toResultCode(auth.addRole('r'))).toBe('RoleAlreadyExist');
     expect(grant('b', '\0')).toBe('ok');
-    expect(codeOf(auth.revokePermission('r', 'b', ''))).toBe('PermissionNotGranted');
-    expect(codeOf(auth.revokePermission('r', 'b', '\0'))).toBe('ok');
+    expect(toResultCode(auth.revokePermission('r', 'b', ''))).toBe('PermissionNotGranted');
+    expect(toResultCode(auth.revokePermission('r', 'b', '\0'))).toBe('ok');
   });
 
   it('hold one permission per key range, ordered by key', () => {
-    const { auth } = fresh();
+    const { auth } = createEmptyStore();
     auth.addRole('r');
     const grant = (permType: number, key: string, range_end = '') =>
       auth.grantPermission('r', { permType, key, range_end });
@@ -155,41 +155,41 @@ describe('roles', () => {
 
 describe("a user's permissions", () => {
   it('reflect every change to users and roles', () => {
-    const { auth } = ready();
-    const may = () => auth.permit('u')?.mayRead('b', '');
-    expect({ may: may(), nobody: auth.permit('nobody') }).toEqual({ may: true, nobody: undefined });
+    const { auth } = createEnabledStore();
+    const canRead = () => auth.permit('u')?.mayRead('b', '');
+    expect({ may: canRead(), nobody: auth.permit('nobody') }).toEqual({ may: true, nobody: undefined });
     auth.revokePermission('r', 'a', 'c');
-    expect(may()).toBe(false);
+    expect(canRead()).toBe(false);
     auth.grantPermission('r', { permType: READ, key: 'b', range_end: '' });
-    expect({ may: may(), mayWrite: auth.permit('u')?.mayWrite('b', '') }).toEqual({ may: true, mayWrite: false });
+    expect({ may: canRead(), mayWrite: auth.permit('u')?.mayWrite('b', '') }).toEqual({ may: true, mayWrite: false });
     auth.deleteRole('r');
-    expect(may()).toBe(false);
+    expect(canRead()).toBe(false);
     auth.grantRole('u', 'root');
-    expect(may()).toBe(true);
+    expect(canRead()).toBe(true);
     auth.deleteUser('u');
-    expect(may()).toBeUndefined();
+    expect(canRead()).toBeUndefined();
   });
 });
 
 describe('a restart', () => {
   it('restores users, roles, permissions and tokens', () => {
-    const { auth, backend } = ready();
+    const { auth, backend } = createEnabledStore();
     auth.tokens.add('t'.repeat(32), 'u', 7);
-    const again = new AuthStore(backend);
+    const restarted = new AuthStore(backend);
     let changes = 0;
-    again.onChange = () => changes++;
-    again.restore();
-    expect({ enabled: again.enabled, revision: again.revision, changes }).toEqual({
+    restarted.onChange = () => changes++;
+    restarted.restore();
+    expect({ enabled: restarted.enabled, revision: restarted.revision, changes }).toEqual({
       enabled: true,
       revision: auth.revision,
       changes: 1,
     });
-    expect(again.userNames()).toEqual(['root', 'u']);
-    expect(again.roleNames()).toEqual(['r', 'root']);
-    expect(text(again.user('u')!.password)).toBe('hash');
-    expect(again.user('u')?.roles).toEqual(['r']);
-    expect(again.permit('u')?.mayRead('a', 'c')).toBe(true);
-    expect(again.tokens.get('t'.repeat(32))).toMatchObject({ user: 'u', index: 7 });
+    expect(restarted.userNames()).toEqual(['root', 'u']);
+    expect(restarted.roleNames()).toEqual(['r', 'root']);
+    expect(text(restarted.user('u')!.password)).toBe('hash');
+    expect(restarted.user('u')?.roles).toEqual(['r']);
+    expect(restarted.permit('u')?.mayRead('a', 'c')).toBe(true);
+    expect(restarted.tokens.get('t'.repeat(32))).toMatchObject({ user: 'u', index: 7 });
   });
 
   it('fails if a record is corrupt', () => {
@@ -203,7 +203,7 @@ describe('a restart', () => {
       ['authUsers', 'u', ''],
       ['authRoles', 'r', '\xff'],
     ] as const) {
-      const { backend, auth } = fresh();
+      const { backend, auth } = createEmptyStore();
       backend.put(bucket, key, bytes(value));
       expect(() => auth.restore(), `${bucket} ${key}`).toThrow(/damaged/);
     }

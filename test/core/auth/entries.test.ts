@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { entryKind } from '../../../core/auth/needs.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { getEntryKind } from '../../../core/auth/needs.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { InternalRequest, V2Op, V2Request } from '../../../core/wire/stored.ts';
 import {
   bytes,
-  codeOf,
   compare,
   deleteRequest,
   get,
   Harness,
   put,
   putRequest,
+  toResultCode,
   txn,
   txnRequest,
 } from '../apply/harness.ts';
@@ -25,36 +25,40 @@ const WRITE = 1;
 const READWRITE = 2;
 const { COMPARE_AND_SWAP, DELETE, POST } = V2Op.values;
 
-function machine(): Harness {
+function createAuthHarness(): Harness {
   const h = new Harness();
-  const user = (name: string, role: string) => {
+  const addUser = (name: string, role: string) => {
     h.apply({ auth_user_add: { name, password_hash: bytes('hash'), no_password: false } });
     h.apply({ auth_user_grant_role: { user: name, role } });
   };
-  const role = (name: string, permType: number, key: string, range_end: string) => {
+  const addRole = (name: string, permType: number, key: string, range_end: string) => {
     h.apply({ auth_role_add: { name } });
     h.apply({ auth_role_grant_permission: { name, perm: { permType, key, range_end } } });
   };
-  role('reads', READ, 'a', 'c');
-  role('writes', WRITE, 'a', 'c');
-  role('half', READWRITE, 'a', 'b');
-  user('root', 'root');
-  user('all', 'reads');
+  addRole('reads', READ, 'a', 'c');
+  addRole('writes', WRITE, 'a', 'c');
+  addRole('half', READWRITE, 'a', 'b');
+  addUser('root', 'root');
+  addUser('all', 'reads');
   h.apply({ auth_user_grant_role: { user: 'all', role: 'writes' } });
-  user('reader', 'reads');
-  user('writer', 'writes');
-  user('half', 'half');
+  addUser('reader', 'reads');
+  addUser('writer', 'writes');
+  addUser('half', 'half');
   h.put('a', '1');
   h.put('b', '2');
   h.grant(5n);
   h.put('b1', '', { lease: 5n });
   h.grant(6n);
-  expect(codeOf(h.apply({ auth_enable: {} }))).toBe('ok');
+  expect(toResultCode(h.apply({ auth_enable: {} }))).toBe('ok');
   return h;
 }
 
-const as = (h: Harness, user: string, request: Partial<InternalRequest>, auth_revision = h.machine.auth.revision) =>
-  codeOf(h.apply({ requester: { user, auth_revision, internal: false }, ...request }));
+const applyAs = (
+  h: Harness,
+  user: string,
+  request: Partial<InternalRequest>,
+  auth_revision = h.machine.auth.revision,
+) => toResultCode(h.apply({ requester: { user, auth_revision, internal: false }, ...request }));
 
 const range = deleteRequest;
 
@@ -91,7 +95,7 @@ const CASES: [string, Partial<InternalRequest>, string[]][] = [
 ];
 
 function v2(request: Partial<V2Request>): V2Request {
-  return { ...defaults(V2Request), ...request };
+  return { ...createDefaultMessage(V2Request), ...request };
 }
 
 /** Transaction operations and compares, each with the users allowed to run them. */
@@ -108,18 +112,18 @@ const OPS: [string, m.RequestOp[], m.Compare[], string[]][] = [
   ['a compare of an open-ended range', [], [compare({ key: 'a', range_end: '\0' })], []],
   ['several operations', [get('a'), put('a'), get('b')], [], ['all']],
 ];
-for (const [name, ops, compares, who] of OPS) {
+for (const [name, ops, compares, allowedUsers] of OPS) {
   const inner = txn(ops, [], compares);
   const deep = Array.from({ length: 20 }).reduce<m.RequestOp>((op) => txn([], [op]), inner);
-  CASES.push([`${name} in the success branch`, { txn: txnRequest({ success: ops, compare: compares }) }, who]);
-  CASES.push([`${name} in the failure branch`, { txn: txnRequest({ failure: ops, compare: compares }) }, who]);
-  CASES.push([`${name}, nested`, { txn: txnRequest({ success: [inner] }) }, who]);
+  CASES.push([`${name} in the success branch`, { txn: txnRequest({ success: ops, compare: compares }) }, allowedUsers]);
+  CASES.push([`${name} in the failure branch`, { txn: txnRequest({ failure: ops, compare: compares }) }, allowedUsers]);
+  CASES.push([`${name}, nested`, { txn: txnRequest({ success: [inner] }) }, allowedUsers]);
   CASES.push([
     `${name}, nested in a branch that does not run`,
     { txn: txnRequest({ failure: [txn([], [inner])] }) },
-    who,
+    allowedUsers,
   ]);
-  CASES.push([`${name}, twenty levels down`, { txn: txnRequest({ success: [deep] }) }, who]);
+  CASES.push([`${name}, twenty levels down`, { txn: txnRequest({ success: [deep] }) }, allowedUsers]);
 }
 for (const kind of [
   'auth_disable',
@@ -135,40 +139,43 @@ for (const kind of [
 ] as const) {
   const type = InternalRequest.fields[kind]!.type!();
   // An empty name would make the request itself fail with UserEmpty, which these tests use to detect a missing caller.
-  CASES.push([kind, { [kind]: { ...defaults(type), name: 'someone' } }, []]);
+  CASES.push([kind, { [kind]: { ...createDefaultMessage(type), name: 'someone' } }, []]);
 }
 
 describe('an entry', () => {
-  it.each(CASES)('with %s is applied only for authorized users', (_name, request, who) => {
-    const h = machine();
+  it.each(CASES)('with %s is applied only for authorized users', (_name, request, allowedUsers) => {
+    const h = createAuthHarness();
     const before = h.dump();
     const { revision } = h.machine.auth;
     for (const user of ['all', 'reader', 'writer', 'half']) {
-      if (who.includes(user)) continue;
-      expect(as(h, user, request), user).toBe('PermissionDenied');
+      if (allowedUsers.includes(user)) continue;
+      expect(applyAs(h, user, request), user).toBe('PermissionDenied');
     }
-    expect(as(h, 'nobody', request)).toBe('PermissionDenied');
-    expect(as(h, '', request)).toBe('UserEmpty');
-    expect(codeOf(h.apply(request)), 'without a requester').toBe('UserEmpty');
-    expect(as(h, 'root', request, revision - 1), 'even root').toBe('AuthOldRevision');
+    expect(applyAs(h, 'nobody', request)).toBe('PermissionDenied');
+    expect(applyAs(h, '', request)).toBe('UserEmpty');
+    expect(toResultCode(h.apply(request)), 'without a requester').toBe('UserEmpty');
+    expect(applyAs(h, 'root', request, revision - 1), 'even root').toBe('AuthOldRevision');
     expect(
       { dump: h.dump(), revision: h.machine.auth.revision, enabled: h.machine.auth.enabled },
       'nothing has changed',
     ).toEqual({ dump: before, revision, enabled: true });
-    for (const user of [...who, 'root']) {
-      const code = as(machine(), user, request);
+    for (const user of [...allowedUsers, 'root']) {
+      const code = applyAs(createAuthHarness(), user, request);
       expect(['PermissionDenied', 'UserEmpty', 'AuthOldRevision'], `${user}: ${code}`).not.toContain(code);
     }
-    const itself = { user: '', auth_revision: 0, internal: true };
-    expect(codeOf(machine().apply({ requester: itself, ...request })), 'requested by the cluster itself').not.toBe(
-      'UserEmpty',
-    );
+    const internalRequester = { user: '', auth_revision: 0, internal: true };
+    expect(
+      toResultCode(createAuthHarness().apply({ requester: internalRequester, ...request })),
+      'requested by the cluster itself',
+    ).not.toBe('UserEmpty');
   });
 
   it('of every kind is covered by the cases above', () => {
-    const covered = new Set(CASES.map(([, request]) => entryKind({ ...defaults(InternalRequest), ...request })));
-    const more = ['id', 'requester', 'time_ms', 'signature'];
-    const kinds = Object.keys(InternalRequest.fields).filter((name) => !more.includes(name));
+    const covered = new Set(
+      CASES.map(([, request]) => getEntryKind({ ...createDefaultMessage(InternalRequest), ...request })),
+    );
+    const metadataFields = ['id', 'requester', 'time_ms', 'signature'];
+    const kinds = Object.keys(InternalRequest.fields).filter((name) => !metadataFields.includes(name));
     const internal = [
       'lease_checkpoint',
       'member_attributes',
@@ -179,19 +186,19 @@ describe('an entry', () => {
       'alarm',
       'downgrade',
     ];
-    const left = kinds.filter((kind) => !covered.has(kind as never) && !internal.includes(kind));
-    expect(left, 'enabling auth again requires root too').toEqual(['auth_enable']);
-    for (const kind of kinds) expect(entryKind({ [kind]: {} })).toBe(kind);
+    const uncovered = kinds.filter((kind) => !covered.has(kind as never) && !internal.includes(kind));
+    expect(uncovered, 'enabling auth again requires root too').toEqual(['auth_enable']);
+    for (const kind of kinds) expect(getEntryKind({ [kind]: {} })).toBe(kind);
   });
 
   it('is authorized against the auth state at the time it is applied', () => {
-    const h = machine();
+    const h = createAuthHarness();
     const old = h.machine.auth.revision;
-    expect(as(h, 'root', { auth_user_revoke_role: { name: 'writer', role: 'writes' } })).toBe('ok');
-    expect(as(h, 'writer', { put: putRequest('a') }, old)).toBe('AuthOldRevision');
-    expect(as(h, 'writer', { put: putRequest('a') })).toBe('PermissionDenied');
-    expect(as(h, 'root', { auth_disable: {} })).toBe('ok');
-    expect(codeOf(h.put('z'))).toBe('ok');
+    expect(applyAs(h, 'root', { auth_user_revoke_role: { name: 'writer', role: 'writes' } })).toBe('ok');
+    expect(applyAs(h, 'writer', { put: putRequest('a') }, old)).toBe('AuthOldRevision');
+    expect(applyAs(h, 'writer', { put: putRequest('a') })).toBe('PermissionDenied');
+    expect(applyAs(h, 'root', { auth_disable: {} })).toBe('ok');
+    expect(toResultCode(h.put('z'))).toBe('ok');
   });
 });
 
@@ -200,25 +207,29 @@ describe('a login', () => {
     h.apply({ auth_login: { user, token_hash: user.padEnd(32, '.'), auth_revision } });
 
   it('fails if auth has changed since the password was checked', () => {
-    const h = machine();
+    const h = createAuthHarness();
     const { auth } = h.machine;
     const { revision } = auth;
     expect(login(h, 'reader', revision)).toMatchObject({ index: h.machine.appliedIndex });
-    expect(codeOf(login(h, 'nobody', revision))).toBe('AuthFailed');
-    as(h, 'root', { auth_user_change_password: { name: 'writer', password_hash: bytes('new'), no_password: false } });
-    expect(codeOf(login(h, 'writer', revision))).toBe('AuthOldRevision');
+    expect(toResultCode(login(h, 'nobody', revision))).toBe('AuthFailed');
+    applyAs(h, 'root', {
+      auth_user_change_password: { name: 'writer', password_hash: bytes('new'), no_password: false },
+    });
+    expect(toResultCode(login(h, 'writer', revision))).toBe('AuthOldRevision');
     expect(auth.tokens.size).toBe(1);
-    as(h, 'root', { auth_disable: {} });
-    expect(codeOf(login(h, 'reader', auth.revision))).toBe('AuthNotEnabled');
+    applyAs(h, 'root', { auth_disable: {} });
+    expect(toResultCode(login(h, 'reader', auth.revision))).toBe('AuthNotEnabled');
     expect(auth.tokens.size, 'disabling auth removes all tokens').toBe(0);
   });
 
   it("is invalidated when the user's password changes or the user is deleted", () => {
-    const h = machine();
+    const h = createAuthHarness();
     const { auth } = h.machine;
     for (const user of ['reader', 'writer', 'half']) login(h, user, auth.revision);
-    as(h, 'root', { auth_user_change_password: { name: 'writer', password_hash: bytes('new'), no_password: false } });
-    as(h, 'root', { auth_user_delete: { name: 'reader' } });
+    applyAs(h, 'root', {
+      auth_user_change_password: { name: 'writer', password_hash: bytes('new'), no_password: false },
+    });
+    applyAs(h, 'root', { auth_user_delete: { name: 'reader' } });
     expect([...auth.tokens.all()].map(({ user }) => user)).toEqual(['half']);
     h.apply({ auth_tokens_renew: { hashes: ['half'.padEnd(32, '.')] } });
     expect([...auth.tokens.all()][0]).toMatchObject({ renewed: h.machine.appliedIndex });
@@ -229,36 +240,36 @@ describe('a login', () => {
 
 describe('auth', () => {
   it('survives a restart', () => {
-    const h = machine();
+    const h = createAuthHarness();
     h.commit();
-    const again = h.reopened();
-    expect(again.machine.auth.enabled).toBe(true);
-    expect(as(again, 'reader', { put: putRequest('a') })).toBe('PermissionDenied');
-    expect(as(again, 'writer', { put: putRequest('a') })).toBe('ok');
+    const restarted = h.reopen();
+    expect(restarted.machine.auth.enabled).toBe(true);
+    expect(applyAs(restarted, 'reader', { put: putRequest('a') })).toBe('PermissionDenied');
+    expect(applyAs(restarted, 'writer', { put: putRequest('a') })).toBe('ok');
   });
 
   it('is replaced by the auth data of an installed snapshot (etcd #14571)', () => {
-    const from = machine();
-    from.commit();
-    const to = new Harness();
-    to.apply({ auth_role_add: { name: 'old' } });
+    const source = createAuthHarness();
+    source.commit();
+    const target = new Harness();
+    target.apply({ auth_role_add: { name: 'old' } });
     let changes = 0;
-    to.machine.auth.onChange = () => changes++;
-    expect(codeOf(to.put('a'))).toBe('ok');
-    to.installFrom(from);
-    expect({ enabled: to.machine.auth.enabled, old: to.machine.auth.role('old'), changes }).toEqual({
+    target.machine.auth.onChange = () => changes++;
+    expect(toResultCode(target.put('a'))).toBe('ok');
+    target.installFrom(source);
+    expect({ enabled: target.machine.auth.enabled, old: target.machine.auth.role('old'), changes }).toEqual({
       enabled: true,
       old: undefined,
       changes: 1,
     });
-    expect(to.machine.auth.revision).toBe(from.machine.auth.revision);
-    expect(codeOf(to.put('a'))).toBe('UserEmpty');
-    expect(as(to, 'reader', { put: putRequest('a') })).toBe('PermissionDenied');
-    expect(as(to, 'writer', { put: putRequest('a') })).toBe('ok');
-    to.machine.auth.onChange = undefined;
-    to.machine.installed();
-    as(to, 'root', { auth_role_add: { name: 'new' } });
-    to.commit();
-    expect(to.reopened().machine.auth.role('new'), 'later changes are written to the new backend').toBeDefined();
+    expect(target.machine.auth.revision).toBe(source.machine.auth.revision);
+    expect(toResultCode(target.put('a'))).toBe('UserEmpty');
+    expect(applyAs(target, 'reader', { put: putRequest('a') })).toBe('PermissionDenied');
+    expect(applyAs(target, 'writer', { put: putRequest('a') })).toBe('ok');
+    target.machine.auth.onChange = undefined;
+    target.machine.installed();
+    applyAs(target, 'root', { auth_role_add: { name: 'new' } });
+    target.commit();
+    expect(target.reopen().machine.auth.role('new'), 'later changes are written to the new backend').toBeDefined();
   });
 });

@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest';
 import {
   CHECKPOINT_INTERVAL_MS,
   CHECKPOINT_SCAN_MAX,
+  IN_FLIGHT_PROPOSALS_MAX,
   RESET_RETRY_MS,
-  UNSETTLED_MAX,
 } from '../../../core/lease/checkpoints.ts';
 import { Lessor } from '../../../core/lease/lessor.ts';
 import type { LeaseCheckpoint } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 class Clock {
   now = 50_000;
@@ -18,7 +18,7 @@ class Clock {
   }
 }
 
-function lessor(clock: Clock, checkpointIntervalMs?: number): Lessor {
+function createLessor(clock: Clock, checkpointIntervalMs?: number): Lessor {
   return new Lessor({
     backend: new MemoryBackend(() => {}),
     clock,
@@ -33,7 +33,7 @@ class Fixture {
   readonly lessor: Lessor;
 
   constructor(intervalMs?: number) {
-    this.lessor = lessor(this.clock, intervalMs);
+    this.lessor = createLessor(this.clock, intervalMs);
     this.lessor.setPrimary(true);
   }
 
@@ -183,12 +183,12 @@ describe('a renewal', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 1000n);
     f.wait(300).checkpoint();
-    const [underWay] = f.wait(300).lessor.checkpoints(9);
-    expect(underWay).toEqual({ ID: 1n, remaining_TTL: 400 });
+    const [inFlight] = f.wait(300).lessor.checkpoints(9);
+    expect(inFlight).toEqual({ ID: 1n, remaining_TTL: 400 });
     expect(f.lessor.renew(1n)).toBe(400);
     const [reset] = f.lessor.checkpoints(9);
     expect(reset).toEqual({ ID: 1n, remaining_TTL: 0 });
-    f.lessor.checkpoint(underWay!);
+    f.lessor.checkpoint(inFlight!);
     expect(f.lessor.renew(1n)).toBe(400);
     f.lessor.checkpoint(reset!);
     expect(f.lessor.renew(1n)).toBe(1000);
@@ -219,8 +219,8 @@ describe('a renewal', () => {
   it('returns the lowest checkpointed TTL even if more proposals are lost than can be tracked', () => {
     const f = new Fixture(1_000);
     f.lessor.grant(1n, 100n);
-    for (let i = 1; i <= UNSETTLED_MAX + 1; i++) expect(f.wait(1).lessor.checkpoints(9)).toHaveLength(1);
-    expect(f.lessor.renew(1n)).toBe(100 - UNSETTLED_MAX - 1);
+    for (let i = 1; i <= IN_FLIGHT_PROPOSALS_MAX + 1; i++) expect(f.wait(1).lessor.checkpoints(9)).toHaveLength(1);
+    expect(f.lessor.renew(1n)).toBe(100 - IN_FLIGHT_PROPOSALS_MAX - 1);
     expect(f.checkpoint()).toEqual([[1n, 0]]);
     expect(f.lessor.renew(1n)).toBe(100);
   });
@@ -231,7 +231,7 @@ type Entry = { kind: 'grant'; id: bigint; ttl: bigint } | { kind: 'checkpoint'; 
 /** Members that share a clock and a log. Only the leader proposes, and a leader change may lose uncommitted entries. */
 class Cluster {
   readonly clock = new Clock();
-  readonly members = [0, 1, 2].map(() => ({ lessor: lessor(this.clock, 1_000), applied: 0 }));
+  readonly members = [0, 1, 2].map(() => ({ lessor: createLessor(this.clock, 1_000), applied: 0 }));
   log: Entry[] = [];
   committed = 0;
   leader = this.members[0]!;
@@ -284,30 +284,32 @@ it('random leader changes and lost entries never expire a lease before the deadl
       const promised = new Map<bigint, number>();
       for (const id of [1n, 2n, 3n]) cluster.log.push({ kind: 'grant', id, ttl: 4n + id });
       cluster.commit(3);
-      for (const { wait, id, do: what, number } of ops) {
+      for (const { wait, id, do: action, number } of ops) {
         cluster.clock.now += wait;
-        const { lessor: leading } = cluster.leader;
+        const { lessor: leaderLessor } = cluster.leader;
         const now = cluster.clock.now;
-        const promise = (seconds: number | undefined) => {
+        const recordPromise = (seconds: number | undefined) => {
           if (seconds === undefined) return;
           if (seconds < 4 + Number(id)) reduced++;
           promised.set(id, Math.max(promised.get(id) ?? 0, now + seconds * 1000));
         };
-        if (what === 'renew') promise(leading.renew(id));
-        else if (what === 'ask') promise(leading.timeToLive(id)?.remainingSeconds);
-        else if (what === 'commit') cluster.commit(number + 1);
-        else if (what === 'elect') cluster.elect(number % 3, Math.floor(number / 2));
-        else if (what === 'lost') leading.checkpoints(number);
-        else for (const checkpoint of leading.checkpoints(number)) cluster.log.push({ kind: 'checkpoint', checkpoint });
-        for (const ended of cluster.leader.lessor.expired(9)) {
+        if (action === 'renew') recordPromise(leaderLessor.renew(id));
+        else if (action === 'ask') recordPromise(leaderLessor.timeToLive(id)?.remainingSeconds);
+        else if (action === 'commit') cluster.commit(number + 1);
+        else if (action === 'elect') cluster.elect(number % 3, Math.floor(number / 2));
+        else if (action === 'lost') leaderLessor.checkpoints(number);
+        else
+          for (const checkpoint of leaderLessor.checkpoints(number))
+            cluster.log.push({ kind: 'checkpoint', checkpoint });
+        for (const expiredId of cluster.leader.lessor.expired(9)) {
           expiries++;
-          expect(promised.get(ended) ?? 0, `lease ${ended}`).toBeLessThanOrEqual(now);
+          expect(promised.get(expiredId) ?? 0, `lease ${expiredId}`).toBeLessThanOrEqual(now);
         }
       }
     }),
-    { numRuns: runs(500), seed: 11 },
+    { numRuns: scaleRuns(500), seed: 11 },
   );
   // The random runs must include expirations and reduced TTLs.
-  expect(expiries).toBeGreaterThan(runs(100));
-  expect(reduced).toBeGreaterThan(runs(100));
+  expect(expiries).toBeGreaterThan(scaleRuns(100));
+  expect(reduced).toBeGreaterThan(scaleRuns(100));
 });

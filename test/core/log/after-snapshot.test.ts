@@ -1,31 +1,49 @@
 import { describe, expect, it } from 'vitest';
-import { type OpenLog, openForState, recoverForState, type SnapshotPlace } from '../../../core/log/after-snapshot.ts';
+import {
+  type OpenLog,
+  openForState,
+  recoverForState,
+  type SnapshotPosition,
+} from '../../../core/log/after-snapshot.ts';
 import type { DamageReason } from '../../../core/log/verdict.ts';
 import { checkRestored } from '../../../core/raft/config.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
-import { ALL, append, close, entries, finish, fresh, hard, IDENTITY, NONE, plain, recovered, SMALL } from './rig.ts';
+import {
+  ALL_SURVIVE,
+  append,
+  close,
+  createEmptyLog,
+  entries,
+  expectRecovered,
+  formatEntries,
+  IDENTITY,
+  makeHardState,
+  NONE_SURVIVE,
+  runToCompletion,
+  SMALL_SEGMENTS,
+} from './rig.ts';
 
 /** Creates a log with entries 1 to 9 in term 2, committed up to index 4. */
-function shortLog(): MemoryDisk {
-  const { disk, wal } = fresh();
-  append(disk, wal, entries(1, 9, 2), hard(2, 4));
+function createShortLog(): MemoryDisk {
+  const { disk, wal } = createEmptyLog();
+  append(disk, wal, entries(1, 9, 2), makeHardState(2, 4));
   close(disk, wal);
   return disk;
 }
 
-function recover(disk: MemoryDisk, mark: SnapshotPlace | undefined, appliedIndex = mark?.index ?? 0) {
-  return finish(recoverForState(disk, { appliedIndex }, mark));
+function recover(disk: MemoryDisk, mark: SnapshotPosition | undefined, appliedIndex = mark?.index ?? 0) {
+  return runToCompletion(recoverForState(disk, { appliedIndex }, mark));
 }
 
 /**
  * Starts up from `disk` with a state that has the snapshot mark `mark`. Runs only the disk operations that startup
  * waits for.
  */
-function start(disk: MemoryDisk, mark: SnapshotPlace | undefined, appliedIndex?: number): OpenLog {
+function start(disk: MemoryDisk, mark: SnapshotPosition | undefined, appliedIndex?: number): OpenLog {
   const found = recover(disk, mark, appliedIndex);
   if (found.kind !== 'recovered') throw new Error(JSON.stringify(found));
   let open: OpenLog | undefined;
-  openForState(disk, found, SMALL, (error, result) => {
+  openForState(disk, found, SMALL_SEGMENTS, (error, result) => {
     if (error !== undefined) throw error;
     open = result;
   });
@@ -37,41 +55,45 @@ function start(disk: MemoryDisk, mark: SnapshotPlace | undefined, appliedIndex?:
 }
 
 describe('startup with a state installed from a snapshot', () => {
-  it.each<[string, SnapshotPlace]>([
+  it.each<[string, SnapshotPosition]>([
     ['ends before the state', { index: 20, term: 3 }],
     ['has another entry at its index', { index: 9, term: 3 }],
     ['has other entries at its index and after it', { index: 6, term: 3 }],
   ])('discards a log that %s, and continues after the state', (_how, mark) => {
-    const disk = shortLog();
+    const disk = createShortLog();
     const { wal, start: log } = start(disk, mark);
     const expected = { hardState: { term: 3, vote: 0n, commit: mark.index }, prevIndex: mark.index, prevTerm: 3 };
     expect(log).toEqual({ ...expected, entries: [] });
-    append(disk, wal, entries(mark.index + 1, mark.index + 2, 3), hard(3, mark.index + 1));
-    const again = start(disk.afterPowerLoss(NONE), mark).start;
-    expect(plain(again.entries)).toEqual(plain(entries(mark.index + 1, mark.index + 2, 3)));
-    expect({ prevIndex: again.prevIndex, prevTerm: again.prevTerm, commit: again.hardState.commit }).toEqual({
+    append(disk, wal, entries(mark.index + 1, mark.index + 2, 3), makeHardState(3, mark.index + 1));
+    const restarted = start(disk.afterPowerLoss(NONE_SURVIVE), mark).start;
+    expect(formatEntries(restarted.entries)).toEqual(formatEntries(entries(mark.index + 1, mark.index + 2, 3)));
+    expect({
+      prevIndex: restarted.prevIndex,
+      prevTerm: restarted.prevTerm,
+      commit: restarted.hardState.commit,
+    }).toEqual({
       prevIndex: mark.index,
       prevTerm: 3,
       commit: mark.index + 1,
     });
     // The next commit clears the mark from the state, and the log must then open without it.
-    expect(start(disk.afterPowerLoss(NONE), undefined, mark.index + 2).start).toEqual(again);
+    expect(start(disk.afterPowerLoss(NONE_SURVIVE), undefined, mark.index + 2).start).toEqual(restarted);
   });
 
   it("keeps the log's term and vote unless the state has a later term", () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 9, 2), hard(7, 4, 5n));
-    expect(start(disk.afterKill(ALL), { index: 20, term: 3 }).start.hardState).toEqual({
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 9, 2), makeHardState(7, 4, 5n));
+    expect(start(disk.afterKill(ALL_SURVIVE), { index: 20, term: 3 }).start.hardState).toEqual({
       term: 7,
       vote: 5n,
       commit: 20,
     });
-    expect(start(disk.afterKill(ALL), { index: 20, term: 7 }).start.hardState).toEqual({
+    expect(start(disk.afterKill(ALL_SURVIVE), { index: 20, term: 7 }).start.hardState).toEqual({
       term: 7,
       vote: 5n,
       commit: 20,
     });
-    expect(start(disk.afterKill(ALL), { index: 20, term: 8 }).start.hardState).toEqual({
+    expect(start(disk.afterKill(ALL_SURVIVE), { index: 20, term: 8 }).start.hardState).toEqual({
       term: 8,
       vote: 0n,
       commit: 20,
@@ -79,20 +101,20 @@ describe('startup with a state installed from a snapshot', () => {
   });
 
   it.each([9, 6, 5])("keeps a log that contains the state's last entry (index %i)", (index) => {
-    const disk = shortLog();
+    const disk = createShortLog();
     const { start: log } = start(disk, { index, term: 2 });
-    expect({ prevIndex: log.prevIndex, commit: log.hardState.commit, log: plain(log.entries) }).toEqual({
+    expect({ prevIndex: log.prevIndex, commit: log.hardState.commit, log: formatEntries(log.entries) }).toEqual({
       prevIndex: 0,
       commit: 4,
-      log: plain(entries(1, 9, 2)),
+      log: formatEntries(entries(1, 9, 2)),
     });
   });
 
   it('keeps a log that starts right after the state', () => {
-    const { disk, wal } = fresh();
-    wal.reset(20, 3, hard(3, 20), () => {});
+    const { disk, wal } = createEmptyLog();
+    wal.reset(20, 3, makeHardState(3, 20), () => {});
     disk.settle();
-    const { start: log } = start(disk.afterPowerLoss(NONE), { index: 20, term: 3 });
+    const { start: log } = start(disk.afterPowerLoss(NONE_SURVIVE), { index: 20, term: 3 });
     expect({ prevIndex: log.prevIndex, prevTerm: log.prevTerm, log: log.entries }).toEqual({
       prevIndex: 20,
       prevTerm: 3,
@@ -104,15 +126,15 @@ describe('startup with a state installed from a snapshot', () => {
     const mark = { index: 20, term: 3 };
     let cuts = 0;
     for (let steps = 0; ; steps++) {
-      const disk = shortLog();
+      const disk = createShortLog();
       const found = recover(disk, mark);
       if (found.kind !== 'recovered') throw new Error(found.kind);
       let done = false;
-      openForState(disk, found, SMALL, () => {
+      openForState(disk, found, SMALL_SEGMENTS, () => {
         done = true;
       });
       for (let i = 0; i < steps && !done; i++) disk.step();
-      for (const survives of [ALL, NONE]) {
+      for (const survives of [ALL_SURVIVE, NONE_SURVIVE]) {
         for (const crashed of [disk.afterPowerLoss(survives), disk.afterKill(survives)]) {
           const { start: log } = start(crashed, mark);
           expect({
@@ -130,32 +152,34 @@ describe('startup with a state installed from a snapshot', () => {
   });
 
   it('recovers normally if the state has no snapshot mark', () => {
-    const disk = shortLog();
-    expect(recover(disk, undefined, 9)).toEqual({ ...recovered(disk), resetTo: undefined });
+    const disk = createShortLog();
+    expect(recover(disk, undefined, 9)).toEqual({ ...expectRecovered(disk), resetTo: undefined });
     expect(recover(disk, undefined, 10)).toMatchObject({ kind: 'damaged', reason: 'behind-database' });
-    expect(recover(fresh().disk, undefined, 0)).toMatchObject({ kind: 'recovered' });
+    expect(recover(createEmptyLog().disk, undefined, 0)).toMatchObject({ kind: 'recovered' });
   });
 
   it('still rejects a damaged log', () => {
-    const damage = (disk: MemoryDisk, mark: SnapshotPlace): DamageReason | undefined => {
+    const findDamageReason = (disk: MemoryDisk, mark: SnapshotPosition): DamageReason | undefined => {
       const found = recover(disk, mark);
       return found.kind === 'damaged' ? found.reason : undefined;
     };
     // The log has a committed entry whose term differs from the state's.
-    expect(damage(shortLog(), { index: 4, term: 1 })).toBe('inconsistent');
-    expect(damage(shortLog(), { index: 3, term: 3 })).toBe('inconsistent');
+    expect(findDamageReason(createShortLog(), { index: 4, term: 1 })).toBe('inconsistent');
+    expect(findDamageReason(createShortLog(), { index: 3, term: 3 })).toBe('inconsistent');
     // There is a gap between the end of the state and the start of the log.
-    const { disk, wal } = fresh();
-    wal.reset(30, 3, hard(3, 30), () => {});
+    const { disk, wal } = createEmptyLog();
+    wal.reset(30, 3, makeHardState(3, 30), () => {});
     disk.settle();
-    expect(damage(disk, { index: 20, term: 3 })).toBe('gap-after-database');
+    expect(findDamageReason(disk, { index: 20, term: 3 })).toBe('gap-after-database');
     // All segment files are missing.
-    const empty = shortLog();
+    const empty = createShortLog();
     for (const name of empty.list()) empty.remove(name, () => {});
     empty.settle();
-    expect(damage(empty, { index: 20, term: 3 })).toBe('missing-segment');
+    expect(findDamageReason(empty, { index: 20, term: 3 })).toBe('missing-segment');
     // The log belongs to another member.
-    const foreign = finish(recoverForState(shortLog(), { memberId: IDENTITY.memberId + 1n }, { index: 20, term: 3 }));
+    const foreign = runToCompletion(
+      recoverForState(createShortLog(), { memberId: IDENTITY.memberId + 1n }, { index: 20, term: 3 }),
+    );
     expect(foreign).toMatchObject({ kind: 'damaged', reason: 'foreign' });
   });
 });

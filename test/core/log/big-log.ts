@@ -4,13 +4,19 @@
  */
 import { crc32 } from 'node:zlib';
 import type { LogDisk } from '../../../core/log/disk.ts';
-import { FrameKind, frameSeed, SEGMENT_HEADER_BYTES, segmentName, viewOf } from '../../../core/log/format.ts';
+import {
+  computeFrameSeed,
+  FrameKind,
+  formatSegmentName,
+  SEGMENT_HEADER_BYTES,
+  toDataView,
+} from '../../../core/log/format.ts';
 import { type Recovered, recover } from '../../../core/log/recover.ts';
 import { loadSegment, readFrame } from '../../../core/log/scan.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
-import { append, close, entry, finish, open } from './rig.ts';
+import { append, close, entry, open, runToCompletion } from './rig.ts';
 
 export const SEGMENT_BYTES = 32 * 1024;
 const SEGMENTS = 8;
@@ -61,7 +67,7 @@ export class BigLog {
   /** File contents, keyed and sorted by file name. */
   readonly files = new Map<string, Uint8Array>();
   readonly #disk = new PlainDisk(this.files);
-  readonly #whole: Recovered;
+  readonly #intact: Recovered;
   readonly #frames: Frame[] = [];
 
   constructor(closed: boolean) {
@@ -97,37 +103,37 @@ export class BigLog {
       disk.read(name, 0, bytes);
       this.files.set(name, bytes);
     }
-    const found = finish(recover(this.#disk as unknown as LogDisk));
+    const found = runToCompletion(recover(this.#disk as unknown as LogDisk));
     if (found.kind !== 'recovered') throw new Error('the log was damaged before it was touched');
-    this.#whole = found;
+    this.#intact = found;
     for (const { number } of found.segments) this.#listFrames(number);
   }
 
   #listFrames(number: number): void {
     const disk = this.#disk as unknown as LogDisk;
-    const segment = finish(loadSegment(disk, number));
-    const seed = frameSeed(this.#whole.identity, crc32);
+    const segment = runToCompletion(loadSegment(disk, number));
+    const seed = computeFrameSeed(this.#intact.identity, crc32);
     for (let from = SEGMENT_HEADER_BYTES; ; ) {
       const frame = readFrame(disk, segment, from, seed, undefined);
       if (frame === undefined || frame.header.kind === FrameKind.SEAL) return;
-      const view = viewOf(frame.payload);
+      const view = toDataView(frame.payload);
       const commit = view.getUint32(16, true);
       const lastIndex = this.#lastIndexAfter(commit, frame.payload);
-      this.#frames.push({ name: segmentName(number), from, to: frame.end, lastIndex, commit });
+      this.#frames.push({ name: formatSegmentName(number), from, to: frame.end, lastIndex, commit });
       from = frame.end;
     }
   }
 
   #lastIndexAfter(commit: number, payload: Uint8Array): number {
     let count = 0;
-    const view = viewOf(payload);
+    const view = toDataView(payload);
     for (let at = 40; at < payload.length; at += 24 + view.getUint32(at, true)) count++;
     return commit + count;
   }
 
   /** The files that contain log records. */
   get segments(): string[] {
-    return this.#whole.segments.map(({ number }) => segmentName(number));
+    return this.#intact.segments.map(({ number }) => formatSegmentName(number));
   }
 
   get bytes(): number {
@@ -144,26 +150,27 @@ export class BigLog {
   }
 
   /** Runs recovery after `damage` and classifies the outcome. Throws if the recovery result is incorrect. */
-  judge(damage: Damage): Outcome {
-    const found = finish(recover(this.#disk as unknown as LogDisk));
+  checkRecovery(damage: Damage): Outcome {
+    const found = runToCompletion(recover(this.#disk as unknown as LogDisk));
     if (found.kind === 'empty') throw new Error('recovery found no log');
     if (found.kind === 'damaged') {
       if (!found.message.includes(found.file) || found.file === '')
         throw new Error(`the message does not name the damaged file: ${found.message}`);
       return 'damaged';
     }
-    const whole = this.#whole.entries;
-    if (found.firstIndex !== this.#whole.firstIndex) throw new Error('the log has lost its beginning');
+    const intactEntries = this.#intact.entries;
+    if (found.firstIndex !== this.#intact.firstIndex) throw new Error('the log has lost its beginning');
     for (const [i, item] of found.entries.entries()) {
-      const right = whole[i]!;
-      if (item.index !== right.index || item.term !== right.term || item.type !== right.type)
+      const expected = intactEntries[i]!;
+      if (item.index !== expected.index || item.term !== expected.term || item.type !== expected.type)
         throw new Error(`entry ${item.index} was never written`);
-      if (Buffer.compare(item.data, right.data) !== 0) throw new Error(`entry ${item.index} is not what was written`);
+      if (Buffer.compare(item.data, expected.data) !== 0)
+        throw new Error(`entry ${item.index} is not what was written`);
     }
-    return this.#lost(found, damage);
+    return this.#classifyLoss(found, damage);
   }
 
-  #lost({ lastIndex, hardState }: Recovered, { name, from, to }: Damage): Outcome {
+  #classifyLoss({ lastIndex, hardState }: Recovered, { name, from, to }: Damage): Outcome {
     const kept = this.#frames.findLastIndex(
       (frame) => frame.lastIndex === lastIndex && frame.commit <= hardState.commit,
     );
@@ -171,8 +178,9 @@ export class BigLog {
     const lost = this.#frames.slice(kept + 1);
     if (lost.length === 0) return 'whole';
     // Every lost record must overlap the damage. An intact record would have revealed that data is missing.
-    const traces = lost.filter((frame) => frame.name !== name || frame.from >= to || frame.to <= from);
-    if (traces.length > 0) throw new Error(`records were lost that the damage did not hit: ${JSON.stringify(lost)}`);
+    const intactFrames = lost.filter((frame) => frame.name !== name || frame.from >= to || frame.to <= from);
+    if (intactFrames.length > 0)
+      throw new Error(`records were lost that the damage did not hit: ${JSON.stringify(lost)}`);
     return 'lost without a trace';
   }
 }

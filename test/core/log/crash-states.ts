@@ -4,7 +4,7 @@
  */
 
 import { Prng } from '../../../core/util/prng.ts';
-import type { DiskOperation, MemoryDisk, Survives } from '../../support/memory-disk.ts';
+import type { DiskOperation, MemoryDisk, SurvivalPredicate } from '../../support/memory-disk.ts';
 
 /**
  * All subsets are tried for up to this many pending pages and operations. Beyond that, subsets are sampled at random.
@@ -17,7 +17,7 @@ const SECTOR_BYTES = 512;
 type Write = DiskOperation & { readonly kind: 'write' };
 
 /** Returns the bytes that a file held at an offset before it was recycled, or `undefined` for a new file. */
-export type Stale = (offset: number, length: number) => Uint8Array | undefined;
+export type StaleBytesReader = (offset: number, length: number) => Uint8Array | undefined;
 
 /** An atomic part of an operation. `from` and `to` are file offsets. */
 interface Piece {
@@ -26,7 +26,7 @@ interface Piece {
   readonly to: number;
 }
 
-function piecesOf(operation: DiskOperation, pageBytes: number): Piece[] {
+function splitIntoPieces(operation: DiskOperation, pageBytes: number): Piece[] {
   if (operation.kind !== 'write') return [{ operation, from: 0, to: 0 }];
   const end = operation.offset + operation.bytes.length;
   const pieces: Piece[] = [];
@@ -39,7 +39,7 @@ function piecesOf(operation: DiskOperation, pageBytes: number): Piece[] {
 }
 
 /** Yields subsets of pieces, each as one flag per piece that is true if the piece took effect. */
-function* subsets(count: number, draws: number): Generator<boolean[]> {
+function* enumerateSubsets(count: number, draws: number): Generator<boolean[]> {
   const all = Array.from({ length: count }, (_, i) => i);
   if (count <= PIECES_MAX) {
     for (let mask = 0; mask < 1 << count; mask++) yield all.map((i) => ((mask >> i) & 1) === 1);
@@ -55,8 +55,13 @@ function* subsets(count: number, draws: number): Generator<boolean[]> {
 }
 
 /** Returns the disk image after a crash in which only the pieces flagged in `happened` took effect. */
-function after(disk: MemoryDisk, pieces: readonly Piece[], happened: readonly boolean[], kill: boolean): MemoryDisk {
-  const survives: Survives = (operation, sector) => {
+function simulateCrash(
+  disk: MemoryDisk,
+  pieces: readonly Piece[],
+  happened: readonly boolean[],
+  kill: boolean,
+): MemoryDisk {
+  const survives: SurvivalPredicate = (operation, sector) => {
     const sectorFrom = operation.kind === 'write' ? Math.floor(operation.offset / SECTOR_BYTES) + sector : 0;
     return pieces.some(
       (piece, i) =>
@@ -70,11 +75,11 @@ function after(disk: MemoryDisk, pieces: readonly Piece[], happened: readonly bo
 }
 
 /** Whether the write changes these bytes. If it does not, they read the same regardless of whether it completed. */
-function changes(disk: MemoryDisk, { operation, from, to }: Piece): boolean {
+function changesBytes(disk: MemoryDisk, { operation, from, to }: Piece): boolean {
   const { name, offset, bytes } = operation as Write;
-  const now = new Uint8Array(to - from);
-  disk.read(name, from, now);
-  return Buffer.compare(now, bytes.subarray(from - offset, to - offset)) !== 0;
+  const current = new Uint8Array(to - from);
+  disk.read(name, from, current);
+  return Buffer.compare(current, bytes.subarray(from - offset, to - offset)) !== 0;
 }
 
 function fill(image: MemoryDisk, { operation, from, to }: Piece, bytes: Uint8Array): void {
@@ -87,21 +92,21 @@ function fill(image: MemoryDisk, { operation, from, to }: Piece, bytes: Uint8Arr
  * Yields the crash image unchanged, then with zeros and with stale bytes in the pages that an incomplete write would
  * have changed.
  */
-function* torn(
+function* generateTornImages(
   disk: MemoryDisk,
   pieces: readonly Piece[],
   happened: readonly boolean[],
-  stale: Stale,
+  stale: StaleBytesReader,
 ): Generator<MemoryDisk> {
-  yield after(disk, pieces, happened, false);
+  yield simulateCrash(disk, pieces, happened, false);
   const missing = pieces.filter(
-    (piece, i) => happened[i] !== true && piece.operation.kind === 'write' && changes(disk, piece),
+    (piece, i) => happened[i] !== true && piece.operation.kind === 'write' && changesBytes(disk, piece),
   );
   if (missing.length === 0) return;
   for (const content of [zeros, stale]) {
     const found = missing.map(({ from, to }) => content(from, to - from));
     if (found.includes(undefined)) continue;
-    const image = after(disk, pieces, happened, false);
+    const image = simulateCrash(disk, pieces, happened, false);
     for (const [i, piece] of missing.entries()) fill(image, piece, found[i]!);
     yield image;
   }
@@ -115,38 +120,40 @@ function zeros(_offset: number, length: number): Uint8Array {
  * Yields a disk image for every crash that is possible at this point. `pageBytes` is 512 or 4096. Pages are written
  * atomically, except that one 4096-byte page may be torn at a sector boundary.
  */
-export function* crashStates(
+export function* enumerateCrashStates(
   disk: MemoryDisk,
   pageBytes: number,
-  stale: Stale,
+  stale: StaleBytesReader,
   draws: number = DRAWS,
 ): Generator<MemoryDisk> {
-  const pieces = disk.pending.flatMap((operation) => piecesOf(operation, pageBytes));
-  for (const happened of subsets(pieces.length, draws)) {
-    yield* torn(disk, pieces, happened, stale);
-    yield after(disk, pieces, happened, true);
+  const pieces = disk.pending.flatMap((operation) => splitIntoPieces(operation, pageBytes));
+  for (const happened of enumerateSubsets(pieces.length, draws)) {
+    yield* generateTornImages(disk, pieces, happened, stale);
+    yield simulateCrash(disk, pieces, happened, true);
   }
-  if (pageBytes > SECTOR_BYTES) yield* tornPages(disk, pieces, stale);
+  if (pageBytes > SECTOR_BYTES) yield* tearPages(disk, pieces, stale);
 }
 
 /**
  * Tears one page at each sector boundary. Either its first part is written and nothing after it, or its last part and
  * everything after it. All earlier pages are written.
  */
-function* tornPages(disk: MemoryDisk, pieces: readonly Piece[], stale: Stale): Generator<MemoryDisk> {
+function* tearPages(disk: MemoryDisk, pieces: readonly Piece[], stale: StaleBytesReader): Generator<MemoryDisk> {
   for (const [at, page] of pieces.entries()) {
     if (page.operation.kind !== 'write') continue;
-    const sectors = piecesOf(page.operation, SECTOR_BYTES).filter(({ from, to }) => from >= page.from && to <= page.to);
+    const sectors = splitIntoPieces(page.operation, SECTOR_BYTES).filter(
+      ({ from, to }) => from >= page.from && to <= page.to,
+    );
     const split = [...pieces.slice(0, at), ...sectors, ...pieces.slice(at + 1)];
     for (let cut = 1; cut < sectors.length; cut++) {
       const isBefore = (i: number) => i < at + cut;
-      yield* torn(
+      yield* generateTornImages(
         disk,
         split,
         split.map((_, i) => isBefore(i)),
         stale,
       );
-      yield* torn(
+      yield* generateTornImages(
         disk,
         split,
         split.map((_, i) => i < at || !isBefore(i)),

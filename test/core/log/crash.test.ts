@@ -2,8 +2,8 @@ import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../core/util/prng.ts';
-import { type DiskOperation, MemoryDisk, type Survives } from '../../support/memory-disk.ts';
-import { runs } from '../../support/tier.ts';
+import { type DiskOperation, MemoryDisk, type SurvivalPredicate } from '../../support/memory-disk.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { Driver } from './model.ts';
 
 /**
@@ -16,12 +16,12 @@ const PIECES_MAX = 6;
 const DRAWS = 24;
 
 /** Yields every combination (or a large sample) of partially completed pending operations. */
-function* outcomes(disk: MemoryDisk, random: Prng): Generator<Survives> {
+function* enumerateOutcomes(disk: MemoryDisk, random: Prng): Generator<SurvivalPredicate> {
   const first = new Map<DiskOperation, number>();
   let pieces = 0;
   for (const operation of disk.pending) {
     first.set(operation, pieces);
-    pieces += sectorsOf(operation, disk.sectorBytes);
+    pieces += countSectors(operation, disk.sectorBytes);
   }
   const total = pieces <= PIECES_MAX ? 1 << pieces : DRAWS;
   for (let i = 0; i < total; i++) {
@@ -32,7 +32,7 @@ function* outcomes(disk: MemoryDisk, random: Prng): Generator<Survives> {
   }
 }
 
-function sectorsOf(operation: DiskOperation, sectorBytes: number): number {
+function countSectors(operation: DiskOperation, sectorBytes: number): number {
   if (operation.kind !== 'write') return 1;
   const sector = (byte: number) => Math.floor(byte / sectorBytes);
   return sector(operation.offset + operation.bytes.length - 1) - sector(operation.offset) + 1;
@@ -42,13 +42,13 @@ describe('crashes', () => {
   it('never lose acknowledged data or produce unwritten data, regardless of which pending pages were written', () => {
     let images = 0;
     for (const sectorBytes of [512, 4096]) {
-      for (let seed = 1; seed <= runs(20); seed++) {
+      for (let seed = 1; seed <= scaleRuns(20); seed++) {
         const random = new Prng(seed);
         const driver = new Driver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
         for (let step = 0; step < 100; step++) {
           driver.act();
           while (random.int(3) !== 0 && driver.disk.pending.length > 0) {
-            for (const survives of outcomes(driver.disk, random)) {
+            for (const survives of enumerateOutcomes(driver.disk, random)) {
               driver.check(driver.disk.afterPowerLoss(survives));
               images++;
             }
@@ -59,7 +59,7 @@ describe('crashes', () => {
         driver.check(driver.disk.afterPowerLoss(() => false));
       }
     }
-    expect(images).toBeGreaterThan(runs(10_000));
+    expect(images).toBeGreaterThan(scaleRuns(10_000));
   });
 
   it('never lose acknowledged data across a series of kills, power losses, failed syncs and shutdowns', () => {
@@ -67,36 +67,36 @@ describe('crashes', () => {
       fc.property(fc.integer({ min: 1, max: 2 ** 40 }), fc.constantFrom(512, 4096), (seed, sectorBytes) => {
         const random = new Prng(seed);
         const driver = new Driver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
-        const chance: Survives = () => random.int(2) === 0;
+        const survivesRandomly: SurvivalPredicate = () => random.int(2) === 0;
         for (let life = 0; life < 12; life++) {
           for (let step = random.int(40); step > 0; step--) {
             driver.act();
             for (let i = random.int(4); i > 0; i--) driver.disk.step(random.int(driver.disk.pending.length + 1));
           }
-          const end = random.int(5);
-          if (end === 0) {
+          const exitMode = random.int(5);
+          if (exitMode === 0) {
             driver.wal.close((error) => expect(error).toBeUndefined());
             driver.disk.settle();
             driver.restart(driver.disk);
-          } else if (end === 1) driver.restart(driver.disk.afterPowerLoss(chance));
+          } else if (exitMode === 1) driver.restart(driver.disk.afterPowerLoss(survivesRandomly));
           else {
-            if (end === 2) {
+            if (exitMode === 2) {
               driver.failing = true;
               driver.disk.failNext('write', new Error('input/output error'), random.int(4));
               for (let i = 0; i < 5; i++) driver.act();
               driver.disk.settle();
             }
-            if (end === 3) {
+            if (exitMode === 3) {
               driver.wal.close(() => {});
               for (let i = random.int(5); i > 0; i--) driver.disk.step();
             }
-            driver.restart(driver.disk.afterKill(chance));
+            driver.restart(driver.disk.afterKill(survivesRandomly));
           }
           // Recovered data must survive the next crash even if nothing else is written.
-          driver.check(driver.disk.afterPowerLoss(chance));
+          driver.check(driver.disk.afterPowerLoss(survivesRandomly));
         }
       }),
-      { numRuns: runs(100) },
+      { numRuns: scaleRuns(100) },
     );
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
 import { byTier } from '../../support/tier.ts';
-import { append, close, entry, examine, open } from './rig.ts';
+import { append, close, entry, open, runRecovery } from './rig.ts';
 
 /** Corrupts every bit and every sector of a small log, one at a time. */
 
@@ -21,7 +21,7 @@ interface Sample {
   readonly files: string[];
 }
 
-function sample(sealed: boolean): Sample {
+function createSample(sealed: boolean): Sample {
   const disk = new MemoryDisk({ crc32 });
   const wal = open(disk, { segmentBytes: SEGMENT_BYTES });
   disk.settle();
@@ -39,13 +39,13 @@ function sample(sealed: boolean): Sample {
  * Returns the number of records missing from the end of the recovered log, or 'damaged'. Fails if recovery returns an
  * entry that was never written.
  */
-function missing({ disk, log }: Sample): number | 'damaged' {
-  const found = examine(disk);
+function countMissingRecords({ disk, log }: Sample): number | 'damaged' {
+  const found = runRecovery(disk);
   if (found.kind === 'damaged') return 'damaged';
   if (found.kind === 'empty' || found.firstIndex !== 1) return expect.fail('the log has lost its beginning');
   for (const [i, item] of found.entries.entries()) {
-    const right = log[i]!;
-    if (item.term !== right.term || item.type !== right.type || Buffer.compare(item.data, right.data) !== 0) {
+    const expected = log[i]!;
+    if (item.term !== expected.term || item.type !== expected.type || Buffer.compare(item.data, expected.data) !== 0) {
       expect.fail(`entry ${item.index} is not what was written`);
     }
   }
@@ -60,9 +60,9 @@ function flipEach(log: Sample, files: readonly string[]): Map<number | 'damaged'
       for (let i = 0; i < BITS_PER_BYTE; i++) {
         const mask = 1 << ((at + i) % 8);
         log.disk.corrupt(name, at, mask);
-        const seen = missing(log);
+        const result = countMissingRecords(log);
         log.disk.corrupt(name, at, mask);
-        counts.set(seen, (counts.get(seen) ?? 0) + 1);
+        counts.set(result, (counts.get(result) ?? 0) + 1);
       }
     }
   }
@@ -71,7 +71,7 @@ function flipEach(log: Sample, files: readonly string[]): Map<number | 'damaged'
 
 describe('a single flipped bit', () => {
   it('is either reported or harmless in a closed log, and never loses or fabricates an entry', () => {
-    const log = sample(true);
+    const log = createSample(true);
     expect(log.files).toHaveLength(4);
     const counts = flipEach(log, log.files);
     expect([...counts.keys()].sort()).toEqual([0, 'damaged']);
@@ -79,7 +79,7 @@ describe('a single flipped bit', () => {
   });
 
   it('loses at most the last record in a log that was not closed', () => {
-    const log = sample(false);
+    const log = createSample(false);
     const counts = flipEach(log, log.files.slice(-2));
     expect([...counts.keys()].sort()).toEqual([0, 1, 'damaged']);
     expect(counts.get(1)).toBe(FRAME_BYTES * BITS_PER_BYTE);
@@ -89,16 +89,16 @@ describe('a single flipped bit', () => {
 describe('a sector that reads as zeros', () => {
   it('is reported, even if it held the only record in a file', () => {
     for (const sealed of [true, false]) {
-      const log = sample(sealed);
+      const log = createSample(sealed);
       const counts = new Map<number | 'damaged', number>();
       for (const name of log.files) {
         for (let sector = 0; sector < SEGMENT_BYTES; sector += 512) {
           const before = new Uint8Array(512);
           log.disk.read(name, sector, before);
           for (const [i, byte] of before.entries()) log.disk.corrupt(name, sector + i, byte);
-          const seen = missing(log);
+          const result = countMissingRecords(log);
           for (const [i, byte] of before.entries()) log.disk.corrupt(name, sector + i, byte);
-          counts.set(seen, (counts.get(seen) ?? 0) + 1);
+          counts.set(result, (counts.get(result) ?? 0) + 1);
         }
       }
       expect([...counts.keys()].sort()).toEqual([0, 'damaged']);

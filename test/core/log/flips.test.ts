@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../core/util/prng.ts';
-import { runs, TIER } from '../../support/tier.ts';
+import { scaleRuns, TIER } from '../../support/tier.ts';
 import { BigLog, type Outcome, SEGMENT_BYTES } from './big-log.ts';
 
 const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
@@ -12,20 +12,20 @@ const TIMEOUT = FULL ? { timeout: 3_600_000 } : {};
 
 type Counts = Record<Outcome, number>;
 
-function noCounts(): Counts {
+function emptyCounts(): Counts {
   return { damaged: 0, whole: 0, 'lost without a trace': 0 };
 }
 
-function tell(what: string, counts: Counts): void {
+function printCounts(label: string, counts: Counts): void {
   const states = counts.damaged + counts.whole + counts['lost without a trace'];
-  if (FULL) console.log(`${what}: ${states} states, ${JSON.stringify(counts)}`);
+  if (FULL) console.log(`${label}: ${states} states, ${JSON.stringify(counts)}`);
 }
 
 function flip(log: BigLog, name: string, bit: number, counts: Counts): void {
   const bytes = log.files.get(name)!;
   const at = bit >> 3;
   bytes[at]! ^= 1 << (bit & 7);
-  counts[log.judge({ name, from: at, to: at + 1 })]++;
+  counts[log.checkRecovery({ name, from: at, to: at + 1 })]++;
   bytes[at]! ^= 1 << (bit & 7);
 }
 
@@ -33,12 +33,12 @@ function overwrite(log: BigLog, name: string, from: number, content: Uint8Array,
   const bytes = log.files.get(name)!;
   const before = bytes.slice(from, from + content.length);
   bytes.set(content, from);
-  counts[log.judge({ name, from, to: from + content.length })]++;
+  counts[log.checkRecovery({ name, from, to: from + content.length })]++;
   bytes.set(before, from);
 }
 
 for (const closed of [true, false]) {
-  const traceless = closed ? 0 : 1;
+  const undetectedRecords = closed ? 0 : 1;
   describe(closed ? 'a log that was closed in order' : 'a log that was not closed', () => {
     const log = new BigLog(closed);
     const last = log.segments.at(-1)!;
@@ -52,16 +52,16 @@ for (const closed of [true, false]) {
     for (const [i, name] of log.segments.entries()) {
       if (closed && name !== last) continue;
       it(`reports a flipped bit in segment ${i + 1} unless it is harmless or in the last record`, TIMEOUT, () => {
-        const counts = noCounts();
+        const counts = emptyCounts();
         const { from, to } = log.lastFrame;
         if (FULL) for (let bit = 0; bit < SEGMENT_BYTES * 8; bit++) flip(log, name, bit, counts);
         else {
           const random = new Prng(i + 1);
           for (let bit = 0; bit < 64 * 8; bit += 5) flip(log, name, bit, counts);
-          for (let n = 0; n < runs(400); n++) flip(log, name, random.int(SEGMENT_BYTES * 8), counts);
+          for (let n = 0; n < scaleRuns(400); n++) flip(log, name, random.int(SEGMENT_BYTES * 8), counts);
           if (name === last) for (let bit = from * 8; bit < to * 8; bit += 501) flip(log, name, bit, counts);
         }
-        tell(`bits of segment ${i + 1}`, counts);
+        printCounts(`bits of segment ${i + 1}`, counts);
         const lastBits = closed || name !== last ? 0 : (to - from) * 8;
         expect(counts['lost without a trace']).toBeLessThanOrEqual(lastBits);
         // The rest is padding, where corruption is harmless.
@@ -71,9 +71,9 @@ for (const closed of [true, false]) {
     }
 
     it('loses nothing when a bit is flipped in the header of the next, unused segment', TIMEOUT, () => {
-      const counts = noCounts();
+      const counts = emptyCounts();
       for (let bit = 0; bit < 64 * 8; bit += FULL ? 1 : 7) flip(log, [...log.files.keys()].at(-1)!, bit, counts);
-      tell('bits of the next header', counts);
+      printCounts('bits of the next header', counts);
       expect(counts['lost without a trace']).toBe(0);
     });
 
@@ -81,7 +81,7 @@ for (const closed of [true, false]) {
       'loses at most the last record when a sector or page is overwritten with zeros, ones or stale data',
       TIMEOUT,
       () => {
-        const counts = noCounts();
+        const counts = emptyCounts();
         const names = [...log.files.keys()];
         for (const size of [512, 4096]) {
           for (const [i, name] of names.entries()) {
@@ -96,25 +96,27 @@ for (const closed of [true, false]) {
             }
           }
         }
-        tell('sectors and pages', counts);
+        printCounts('sectors and pages', counts);
         const { from, to } = log.lastFrame;
-        const touching = (size: number) => Math.floor((to - 1) / size) - Math.floor(from / size) + 1;
-        expect(counts['lost without a trace']).toBe(traceless * 3 * (touching(512) + touching(4096)));
+        const countOverlapping = (size: number) => Math.floor((to - 1) / size) - Math.floor(from / size) + 1;
+        expect(counts['lost without a trace']).toBe(
+          undetectedRecords * 3 * (countOverlapping(512) + countOverlapping(4096)),
+        );
       },
     );
 
     it('reports a file that was truncated to any length', TIMEOUT, () => {
-      const counts = noCounts();
+      const counts = emptyCounts();
       const random = new Prng(2);
       for (const [name, bytes] of log.files) {
         if (closed && name < last) continue;
         for (let length = 0; length < bytes.length; length += FULL || length < 128 ? 1 : 1 + random.int(600)) {
           log.files.set(name, bytes.slice(0, length));
-          counts[log.judge({ name, from: length, to: bytes.length })]++;
+          counts[log.checkRecovery({ name, from: length, to: bytes.length })]++;
         }
         log.files.set(name, bytes);
       }
-      tell('lengths', counts);
+      printCounts('lengths', counts);
       expect(counts).toMatchObject({ whole: 0, 'lost without a trace': 0 });
     });
   });

@@ -8,7 +8,7 @@ import type { Wal } from '../../../core/log/wal.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import type { Entry, HardState } from '../../../core/wire/stored.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
-import { entry, hard, open, plain, recovered } from './rig.ts';
+import { entry, expectRecovered, formatEntries, makeHardState, open } from './rig.ts';
 
 interface State {
   readonly baseIndex: number;
@@ -18,7 +18,7 @@ interface State {
   readonly hardState: HardState;
 }
 
-function same(a: Entry, b: Entry): boolean {
+function isSameEntry(a: Entry, b: Entry): boolean {
   return a.index === b.index && a.term === b.term && a.type === b.type && Buffer.compare(a.data, b.data) === 0;
 }
 
@@ -31,7 +31,7 @@ export class Driver {
   readonly #random: Prng;
   readonly #segmentBytes: number;
   readonly #entryBytesMax: number;
-  #states: State[] = [{ baseIndex: 0, baseTerm: 0, entries: [], hardState: hard(0, 0, 0n) }];
+  #states: State[] = [{ baseIndex: 0, baseTerm: 0, entries: [], hardState: makeHardState(0, 0, 0n) }];
   /** Position in #states of the last acknowledged state. */
   #acknowledged = 0;
   #released = 0;
@@ -54,12 +54,12 @@ export class Driver {
 
   /** Makes one random call to the log. */
   act(): void {
-    const dice = this.#random.int(20);
-    if (dice < 12) this.#append(this.lastIndex + 1);
-    else if (dice < 14) this.#overwrite();
-    else if (dice < 15) this.#vote();
-    else if (dice < 17) this.#noteCommit();
-    else if (dice < 19) this.#release();
+    const roll = this.#random.int(20);
+    if (roll < 12) this.#append(this.lastIndex + 1);
+    else if (roll < 14) this.#overwrite();
+    else if (roll < 15) this.#vote();
+    else if (roll < 17) this.#noteCommit();
+    else if (roll < 19) this.#release();
     else if (this.#random.int(8) === 0) this.#reset();
   }
 
@@ -67,11 +67,11 @@ export class Driver {
     const { baseIndex, baseTerm, entries, hardState } = this.last;
     const kept = entries.slice(0, from - baseIndex - 1);
     const newTerm = from <= this.lastIndex || this.#random.int(6) === 0;
-    const before = kept.at(-1)?.term ?? baseTerm;
-    const term = newTerm ? Math.max(hardState.term, before, entries.at(-1)?.term ?? 0) + 1 : Math.max(before, 1);
+    const prevTerm = kept.at(-1)?.term ?? baseTerm;
+    const term = newTerm ? Math.max(hardState.term, prevTerm, entries.at(-1)?.term ?? 0) + 1 : Math.max(prevTerm, 1);
     const count = 1 + this.#random.int(4);
     const added = Array.from({ length: count }, (_, i) => entry(from + i, term, this.#random.int(this.#entryBytesMax)));
-    const next = hard(Math.max(term, hardState.term), hardState.commit, hardState.vote);
+    const next = makeHardState(Math.max(term, hardState.term), hardState.commit, hardState.vote);
     this.#call({ baseIndex, baseTerm, entries: [...kept, ...added], hardState: next }, (done) =>
       this.wal.append(added, next.term === hardState.term ? undefined : next, done),
     );
@@ -85,7 +85,7 @@ export class Driver {
 
   #vote(): void {
     const { hardState } = this.last;
-    const next = hard(hardState.term + 1, hardState.commit, BigInt(this.#random.int(5)));
+    const next = makeHardState(hardState.term + 1, hardState.commit, BigInt(this.#random.int(5)));
     this.#call({ ...this.last, hardState: next }, (done) => this.wal.append([], next, done));
   }
 
@@ -109,7 +109,7 @@ export class Driver {
     const { hardState } = this.last;
     const baseIndex = this.lastIndex + this.#random.int(10);
     const baseTerm = Math.max(hardState.term, this.last.entries.at(-1)?.term ?? 0, 1) + this.#random.int(2);
-    const next = hard(Math.max(hardState.term, baseTerm), baseIndex);
+    const next = makeHardState(Math.max(hardState.term, baseTerm), baseIndex);
     this.#call({ baseIndex, baseTerm, entries: [], hardState: next }, (done) =>
       this.wal.reset(baseIndex, baseTerm, next, done),
     );
@@ -127,11 +127,11 @@ export class Driver {
 
   /** Checks that `image` recovers to one of the legal states, and returns that state's position. */
   check(image: MemoryDisk): number {
-    const found = recovered(image);
+    const found = expectRecovered(image);
     for (let i = this.#states.length - 1; i >= this.#acknowledged; i--) if (this.matches(found, i)) return i;
     const { baseIndex, entries, hardState } = this.#states[this.#acknowledged]!;
-    expect({ entries: plain(found.entries), hardState: found.hardState, first: found.firstIndex }).toEqual({
-      entries: plain(entries.slice(Math.max(0, found.prevIndex - baseIndex))),
+    expect({ entries: formatEntries(found.entries), hardState: found.hardState, first: found.firstIndex }).toEqual({
+      entries: formatEntries(entries.slice(Math.max(0, found.prevIndex - baseIndex))),
       hardState,
       first: 'one of the states between acknowledged and asked for',
     });
@@ -147,13 +147,13 @@ export class Driver {
     if (term !== prevTerm || found.lastIndex !== baseIndex + entries.length) return false;
     const { term: raftTerm, vote, commit } = found.hardState;
     if (raftTerm !== hardState.term || vote !== hardState.vote || commit > hardState.commit) return false;
-    return found.entries.every((item, i) => same(item, entries[prevIndex - baseIndex + i]!));
+    return found.entries.every((item, i) => isSameEntry(item, entries[prevIndex - baseIndex + i]!));
   }
 
   /** Simulates a process restart from `image`. */
   restart(image: MemoryDisk): void {
     const position = this.check(image);
-    const found = recovered(image);
+    const found = expectRecovered(image);
     const state = this.#states[position]!;
     this.#states = [{ ...state, hardState: found.hardState }];
     this.#acknowledged = 0;

@@ -9,7 +9,7 @@ import type { Entry, HardState } from '../../../core/wire/stored.ts';
 import { MemoryDisk, type MemoryDiskOptions } from '../../support/memory-disk.ts';
 
 export const IDENTITY: WalIdentity = { clusterId: 0xc1n, memberId: 0x3en, nonce: 0x0123_4567_89ab_cdefn };
-export const SMALL: WalOptions = { segmentBytes: 4096 };
+export const SMALL_SEGMENTS: WalOptions = { segmentBytes: 4096 };
 
 export function entry(index: number, term: number, data: Uint8Array | number = 20): Entry {
   const bytes =
@@ -21,50 +21,50 @@ export function entries(from: number, to: number, term: number, dataBytes = 20):
   return Array.from({ length: to - from + 1 }, (_, i) => entry(from + i, term, dataBytes));
 }
 
-export function hard(term: number, commit: number, vote = 0x3en): HardState {
+export function makeHardState(term: number, commit: number, vote = 0x3en): HardState {
   return { term, vote, commit };
 }
 
-export function finish<T>(steps: Generator<unknown, T>): T {
+export function runToCompletion<T>(steps: Generator<unknown, T>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
   }
 }
 
-export function examine(disk: MemoryDisk, options?: RecoverOptions): EmptyLog | Recovered | LogDamage {
-  return finish(recover(disk, options));
+export function runRecovery(disk: MemoryDisk, options?: RecoverOptions): EmptyLog | Recovered | LogDamage {
+  return runToCompletion(recover(disk, options));
 }
 
-export function recovered(disk: MemoryDisk, options?: RecoverOptions): Recovered {
-  const found = examine(disk, options);
+export function expectRecovered(disk: MemoryDisk, options?: RecoverOptions): Recovered {
+  const found = runRecovery(disk, options);
   if (found.kind !== 'recovered') throw new Error(`expected a log, found ${JSON.stringify(found)}`);
   return found;
 }
 
-export function damaged(disk: MemoryDisk, options?: RecoverOptions): LogDamage {
-  const found = examine(disk, options);
+export function expectDamaged(disk: MemoryDisk, options?: RecoverOptions): LogDamage {
+  const found = runRecovery(disk, options);
   if (found.kind !== 'damaged') throw new Error(`expected damage, found ${found.kind}`);
   return found;
 }
 
 /** Creates or recovers the log on `disk`, running only the disk operations needed to open it. */
-export function open(disk: MemoryDisk, options: WalOptions = SMALL): Wal {
-  const found = examine(disk);
+export function open(disk: MemoryDisk, options: WalOptions = SMALL_SEGMENTS): Wal {
+  const found = runRecovery(disk);
   if (found.kind === 'damaged') throw new Error(found.message);
   let wal: Wal | undefined;
-  const opened = (error: Error | undefined, result: Wal | undefined) => {
+  const onOpen = (error: Error | undefined, result: Wal | undefined) => {
     if (error !== undefined) throw error;
     wal = result;
   };
-  if (found.kind === 'empty') createWal(disk, found, IDENTITY, options, opened);
-  else openWal(disk, found, options, opened);
+  if (found.kind === 'empty') createWal(disk, found, IDENTITY, options, onOpen);
+  else openWal(disk, found, options, onOpen);
   while (wal === undefined) expect(disk.step()).toBe(true);
   return wal;
 }
 
-export function fresh(
-  options: WalOptions = SMALL,
+export function createEmptyLog(
+  options: WalOptions = SMALL_SEGMENTS,
   diskOptions: MemoryDiskOptions = {},
 ): { disk: MemoryDisk; wal: Wal } {
   const disk = new MemoryDisk(diskOptions);
@@ -95,9 +95,9 @@ export function close(disk: MemoryDisk, wal: Wal): void {
 }
 
 /** Formats entries as strings, so that a failure shows a readable diff. */
-export function plain(items: readonly Entry[]): string[] {
+export function formatEntries(items: readonly Entry[]): string[] {
   return items.map(({ index, term, type, data }) => `${index}/${term}/${type}/${Buffer.from(data).toString('hex')}`);
 }
 
-export const ALL = () => true;
-export const NONE = () => false;
+export const ALL_SURVIVE = () => true;
+export const NONE_SURVIVE = () => false;

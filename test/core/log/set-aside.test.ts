@@ -3,7 +3,7 @@
  * until the refill completes.
  */
 import { describe, expect, it } from 'vitest';
-import { FrameKind, SEGMENT_HEADER_BYTES, segmentName } from '../../../core/log/format.ts';
+import { FrameKind, formatSegmentName, SEGMENT_HEADER_BYTES } from '../../../core/log/format.ts';
 import { DAMAGED_LOGS_MAX, type NewLog, readIdentity, setAside } from '../../../core/log/set-aside.ts';
 import { isRefillable } from '../../../core/log/verdict.ts';
 import { MessageType, newMessage } from '../../../core/raft/messages.ts';
@@ -11,39 +11,39 @@ import { Raft } from '../../../core/raft/raft.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
 import { raftConfig } from '../raft/cluster.ts';
-import { crashStates } from './crash-states.ts';
+import { enumerateCrashStates } from './crash-states.ts';
 import {
   append,
   close,
-  damaged,
+  createEmptyLog,
   entry,
-  examine,
-  fresh,
-  hard,
+  expectDamaged,
+  expectRecovered,
+  formatEntries,
   IDENTITY,
-  NONE,
+  makeHardState,
+  NONE_SURVIVE,
   open,
-  plain,
-  recovered,
-  SMALL,
+  runRecovery,
+  SMALL_SEGMENTS,
 } from './rig.ts';
 
-const LIFE = 0x1234n;
-const NEW: NewLog = { identity: { ...IDENTITY, nonce: LIFE }, index: 7, term: 3 };
+const REFILL_ID = 0x1234n;
+const NEW_LOG: NewLog = { identity: { ...IDENTITY, nonce: REFILL_ID }, index: 7, term: 3 };
 
 /** Creates a three-segment log whose first record is corrupt. */
-function broken(): MemoryDisk {
-  const { disk, wal } = fresh();
+function createDamagedLog(): MemoryDisk {
+  const { disk, wal } = createEmptyLog();
   while (wal.segmentCount < 3) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
-  disk.corrupt(segmentName(1), SEGMENT_HEADER_BYTES + 50, 1);
-  expect(damaged(disk).reason).toBe('damaged-record');
+  disk.corrupt(formatSegmentName(1), SEGMENT_HEADER_BYTES + 50, 1);
+  expect(expectDamaged(disk).reason).toBe('damaged-record');
   return disk;
 }
 
 /** Sets aside the log on `disk` and returns the suffix added to the old files. */
-function aside(disk: MemoryDisk, log: NewLog = NEW): string {
+function setLogAside(disk: MemoryDisk, log: NewLog = NEW_LOG): string {
   let suffix: string | undefined;
-  setAside(disk, log, SMALL, (error, result) => {
+  setAside(disk, log, SMALL_SEGMENTS, (error, result) => {
     if (error !== undefined) throw error;
     suffix = result;
   });
@@ -51,55 +51,58 @@ function aside(disk: MemoryDisk, log: NewLog = NEW): string {
   return suffix!;
 }
 
-function damagedNames(disk: MemoryDisk): string[] {
+function listDamagedFiles(disk: MemoryDisk): string[] {
   return disk.list().filter((name) => name.includes('damaged'));
 }
 
 describe('a damaged log', () => {
   it('is renamed, and a new log starts after the state', () => {
-    const disk = broken();
+    const disk = createDamagedLog();
     const bytes = new Uint8Array(4096);
-    disk.read(segmentName(2), 0, bytes);
+    disk.read(formatSegmentName(2), 0, bytes);
     expect(readIdentity(disk)).toEqual(IDENTITY);
-    expect(aside(disk)).toBe('.damaged-1');
-    expect(disk.list()).toEqual([...[1, 2, 3, 4].map((n) => `${segmentName(n)}.damaged-1`), segmentName(6)]);
+    expect(setLogAside(disk)).toBe('.damaged-1');
+    expect(disk.list()).toEqual([
+      ...[1, 2, 3, 4].map((n) => `${formatSegmentName(n)}.damaged-1`),
+      formatSegmentName(6),
+    ]);
     const kept = new Uint8Array(4096);
-    disk.read(`${segmentName(2)}.damaged-1`, 0, kept);
+    disk.read(`${formatSegmentName(2)}.damaged-1`, 0, kept);
     expect(kept).toEqual(bytes);
-    const found = recovered(disk.afterPowerLoss(NONE), { appliedIndex: 7 });
+    const found = expectRecovered(disk.afterPowerLoss(NONE_SURVIVE), { appliedIndex: 7 });
     expect(found).toMatchObject({ prevIndex: 7, prevTerm: 3, lastIndex: 7, entries: [], torn: false });
-    expect(found.hardState).toEqual({ term: 3, vote: 0n, commit: 7, refilling: LIFE });
-    expect(found.identity).toEqual(NEW.identity);
-    expect(readIdentity(disk)).toEqual(NEW.identity);
+    expect(found.hardState).toEqual({ term: 3, vote: 0n, commit: 7, refilling: REFILL_ID });
+    expect(found.identity).toEqual(NEW_LOG.identity);
+    expect(readIdentity(disk)).toEqual(NEW_LOG.identity);
   });
 
   it('is replaced even if all its files are missing', () => {
-    const { disk } = fresh();
+    const { disk } = createEmptyLog();
     for (const name of disk.list()) disk.remove(name, () => {});
     disk.settle();
     expect(readIdentity(disk)).toBeUndefined();
-    expect(damaged(disk, { appliedIndex: 7 }).reason).toBe('missing-segment');
-    aside(disk);
-    expect(disk.list()).toEqual([segmentName(1)]);
-    expect(recovered(disk, { appliedIndex: 7 }).hardState.refilling).toBe(LIFE);
+    expect(expectDamaged(disk, { appliedIndex: 7 }).reason).toBe('missing-segment');
+    setLogAside(disk);
+    expect(disk.list()).toEqual([formatSegmentName(1)]);
+    expect(expectRecovered(disk, { appliedIndex: 7 }).hardState.refilling).toBe(REFILL_ID);
   });
 
   it('is retained, up to the limit on damaged logs', () => {
-    const disk = broken();
-    for (let life = 1n; life <= 4n; life++) {
-      expect(aside(disk, { ...NEW, identity: { ...IDENTITY, nonce: life } })).toBe(`.damaged-${life}`);
-      const sets = new Set(damagedNames(disk).map((name) => name.split('-')[1]));
-      expect(sets.size).toBe(Math.min(Number(life), DAMAGED_LOGS_MAX));
-      expect(recovered(disk).hardState.refilling).toBe(life);
+    const disk = createDamagedLog();
+    for (let nonce = 1n; nonce <= 4n; nonce++) {
+      expect(setLogAside(disk, { ...NEW_LOG, identity: { ...IDENTITY, nonce: nonce } })).toBe(`.damaged-${nonce}`);
+      const sets = new Set(listDamagedFiles(disk).map((name) => name.split('-')[1]));
+      expect(sets.size).toBe(Math.min(Number(nonce), DAMAGED_LOGS_MAX));
+      expect(expectRecovered(disk).hardState.refilling).toBe(nonce);
     }
   });
 
   it('is not renamed if the disk has no space for a new log', () => {
-    const disk = broken();
+    const disk = createDamagedLog();
     const names = disk.list();
     disk.capacityBytes = names.length * 4096;
     let failure: Error | undefined;
-    setAside(disk, NEW, SMALL, (error) => {
+    setAside(disk, NEW_LOG, SMALL_SEGMENTS, (error) => {
       failure = error;
     });
     disk.settle();
@@ -108,24 +111,24 @@ describe('a damaged log', () => {
   });
 
   it('is never mistaken for a usable log after a crash, and is set aside again on the next startup', () => {
-    const disk = broken();
+    const disk = createDamagedLog();
     let states = 0;
     let done = false;
-    setAside(disk, NEW, SMALL, (error) => {
+    setAside(disk, NEW_LOG, SMALL_SEGMENTS, (error) => {
       expect(error).toBeUndefined();
       done = true;
     });
     while (!done) {
-      for (const image of crashStates(disk, 512, () => undefined)) {
+      for (const image of enumerateCrashStates(disk, 512, () => undefined)) {
         states++;
-        const found = examine(image, { appliedIndex: 7 });
-        if (found.kind === 'recovered') expect(found.hardState.refilling).toBe(LIFE);
+        const found = runRecovery(image, { appliedIndex: 7 });
+        if (found.kind === 'recovered') expect(found.hardState.refilling).toBe(REFILL_ID);
         else {
           expect(found.kind).toBe('damaged');
-          aside(image, { ...NEW, identity: { ...IDENTITY, nonce: 9n } });
+          setLogAside(image, { ...NEW_LOG, identity: { ...IDENTITY, nonce: 9n } });
         }
-        const again = recovered(image, { appliedIndex: 7 });
-        expect([again.prevIndex, again.hardState.refilling === undefined]).toEqual([7, false]);
+        const afterRecovery = expectRecovered(image, { appliedIndex: 7 });
+        expect([afterRecovery.prevIndex, afterRecovery.hardState.refilling === undefined]).toEqual([7, false]);
         append(image, open(image), [entry(8, 4)]);
       }
       disk.step();
@@ -134,84 +137,86 @@ describe('a damaged log', () => {
   });
 
   it('is not replaced if it belongs to another member, is unreadable, or has a newer format version', () => {
-    const verdict = (reason: Parameters<typeof isRefillable>[0]['reason']) =>
+    const canRefill = (reason: Parameters<typeof isRefillable>[0]['reason']) =>
       isRefillable({ kind: 'damaged', reason, file: '', offset: 0, message: '' });
-    for (const reason of ['foreign', 'newer-version', 'unreadable'] as const) expect(verdict(reason)).toBe(false);
+    for (const reason of ['foreign', 'newer-version', 'unreadable'] as const) expect(canRefill(reason)).toBe(false);
     for (const reason of ['damaged-record', 'missing-segment', 'behind-database'] as const)
-      expect(verdict(reason)).toBe(true);
+      expect(canRefill(reason)).toBe(true);
   });
 });
 
 describe('the refill mark', () => {
   /** Returns the refill mark that recovery finds after a power loss. */
-  function life(disk: MemoryDisk): bigint | undefined {
-    return recovered(disk.afterPowerLoss(NONE)).hardState.refilling;
+  function readRefillMark(disk: MemoryDisk): bigint | undefined {
+    return expectRecovered(disk.afterPowerLoss(NONE_SURVIVE)).hardState.refilling;
   }
 
   it('is in every record until the refill is complete', () => {
-    const disk = broken();
-    aside(disk);
-    let wal = open(disk, SMALL);
+    const disk = createDamagedLog();
+    setLogAside(disk);
+    let wal = open(disk, SMALL_SEGMENTS);
     const items: Entry[] = [];
     // Append enough entries to release the first segment. Some appends include a hard state, but none sets the mark.
     for (let index = 8; index < 100; index++) {
       items.push(entry(index, 4));
-      append(disk, wal, [entry(index, 4)], index % 3 === 0 ? hard(4, index - 1) : undefined);
+      append(disk, wal, [entry(index, 4)], index % 3 === 0 ? makeHardState(4, index - 1) : undefined);
       if (index === 50) {
         close(disk, wal);
-        expect(life(disk)).toBe(LIFE);
-        wal = open(disk, SMALL);
+        expect(readRefillMark(disk)).toBe(REFILL_ID);
+        wal = open(disk, SMALL_SEGMENTS);
       }
       wal.release(index - 1);
-      expect(life(disk)).toBe(LIFE);
+      expect(readRefillMark(disk)).toBe(REFILL_ID);
     }
-    wal.reset(120, 4, hard(5, 120), () => {});
+    wal.reset(120, 4, makeHardState(5, 120), () => {});
     disk.settle();
-    expect(life(disk)).toBe(LIFE);
-    append(disk, wal, [], { ...hard(5, 120, 2n), refilling: 0n });
-    expect(recovered(disk.afterPowerLoss(NONE)).hardState).toEqual(hard(5, 120, 2n));
-    append(disk, wal, [entry(121, 5)], hard(5, 120, 2n));
+    expect(readRefillMark(disk)).toBe(REFILL_ID);
+    append(disk, wal, [], { ...makeHardState(5, 120, 2n), refilling: 0n });
+    expect(expectRecovered(disk.afterPowerLoss(NONE_SURVIVE)).hardState).toEqual(makeHardState(5, 120, 2n));
+    append(disk, wal, [entry(121, 5)], makeHardState(5, 120, 2n));
     close(disk, wal);
-    expect(life(disk)).toBeUndefined();
-    expect(plain(recovered(disk).entries)).toEqual(plain([entry(121, 5)]));
+    expect(readRefillMark(disk)).toBeUndefined();
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries([entry(121, 5)]));
   });
 
   it('is passed to Raft, which clears it when the refill is complete', () => {
-    const disk = broken();
-    aside(disk);
-    const { hardState, prevIndex, prevTerm, entries } = recovered(disk);
-    const log = { hardState, entries, firstIndex: prevIndex + 1, prevTerm, appliedIndex: NEW.index };
+    const disk = createDamagedLog();
+    setLogAside(disk);
+    const { hardState, prevIndex, prevTerm, entries } = expectRecovered(disk);
+    const log = { hardState, entries, firstIndex: prevIndex + 1, prevTerm, appliedIndex: NEW_LOG.index };
     const raft = new Raft(raftConfig(3n, [1n, 2n, 3n]), log);
     expect({ refilling: raft.refilling, term: raft.term, committed: raft.committed }).toEqual({
       refilling: true,
       term: 3,
       committed: 7,
     });
-    const wal = open(disk, SMALL);
+    const wal = open(disk, SMALL_SEGMENTS);
     // Entry 8 is the fence. The leader first sends it, then reports that it is committed.
     const message = { ...newMessage(MessageType.values.APPEND, 3n, 5), from: 1n, index: 7, log_term: 3 };
     raft.step({ ...message, entries: [entry(8, 5)] });
-    raft.step({ ...message, index: 8, log_term: 5, refill: LIFE });
+    raft.step({ ...message, index: 8, log_term: 5, refill: REFILL_ID });
     const ready = raft.ready();
     expect(ready.hardState).toEqual({ term: 5, vote: 1n, commit: 7, refilling: 0n });
     append(disk, wal, ready.entries, ready.hardState);
-    expect(recovered(disk.afterPowerLoss(NONE)).hardState).toEqual({ term: 5, vote: 1n, commit: 7 });
+    expect(expectRecovered(disk.afterPowerLoss(NONE_SURVIVE)).hardState).toEqual({ term: 5, vote: 1n, commit: 7 });
   });
 
   it('is set only when a damaged log is replaced', () => {
-    const { disk, wal } = fresh();
-    expect(() => wal.append([], { ...hard(1, 0), refilling: 5n }, () => {})).toThrow('new log');
-    const { wal: other } = fresh();
-    other.append([], { ...hard(1, 0), refilling: 0n }, () => {});
-    expect(life(disk)).toBeUndefined();
-    expect(() => aside(broken(), { ...NEW, identity: { ...IDENTITY, nonce: 0n } })).toThrow('number');
+    const { disk, wal } = createEmptyLog();
+    expect(() => wal.append([], { ...makeHardState(1, 0), refilling: 5n }, () => {})).toThrow('new log');
+    const { wal: other } = createEmptyLog();
+    other.append([], { ...makeHardState(1, 0), refilling: 0n }, () => {});
+    expect(readRefillMark(disk)).toBeUndefined();
+    expect(() => setLogAside(createDamagedLog(), { ...NEW_LOG, identity: { ...IDENTITY, nonce: 0n } })).toThrow(
+      'number',
+    );
   });
 
   it('makes records unreadable to versions that do not support it', () => {
-    const disk = broken();
-    aside(disk);
+    const disk = createDamagedLog();
+    setLogAside(disk);
     const bytes = new Uint8Array(SEGMENT_HEADER_BYTES + 72);
-    disk.read(segmentName(6), 0, bytes);
+    disk.read(formatSegmentName(6), 0, bytes);
     const kind = bytes[SEGMENT_HEADER_BYTES + 23]!;
     expect(Object.values(FrameKind) as number[]).not.toContain(kind);
   });

@@ -10,16 +10,16 @@ import { openWal } from '../../../core/log/open.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk } from '../../support/memory-disk.ts';
-import { setting, TIER } from '../../support/tier.ts';
-import { crashStates, DRAWS, type Stale } from './crash-states.ts';
+import { readEnvInteger, TIER } from '../../support/tier.ts';
+import { DRAWS, enumerateCrashStates, type StaleBytesReader } from './crash-states.ts';
 import { Driver } from './model.ts';
-import { append, close, entry, NONE, recovered } from './rig.ts';
+import { append, close, entry, expectRecovered, NONE_SURVIVE } from './rig.ts';
 
 const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
-const SEEDS = setting('LOG_SEEDS', FULL ? 12 : 1);
+const SEEDS = readEnvInteger('LOG_SEEDS', FULL ? 12 : 1);
 /** One in this many crash images is reopened, with additional crashes injected during the open. */
 const OPENED_ONE_IN = FULL ? 3 : 12;
-const AGAIN_DRAWS = FULL ? 8 : 0;
+const REOPEN_DRAWS = FULL ? 8 : 0;
 
 class Run {
   readonly driver: Driver;
@@ -30,7 +30,7 @@ class Run {
   states = 0;
   opened = 0;
   /** The contents of a segment before it was recycled or removed. */
-  #givenUp: Uint8Array | undefined;
+  #recycledBytes: Uint8Array | undefined;
 
   constructor(seed: number, pageBytes: number) {
     this.#pageBytes = pageBytes;
@@ -40,8 +40,8 @@ class Run {
     this.driver = new Driver(disk, this.#segmentBytes, this.#random, pageBytes === 512 ? 300 : 3000);
   }
 
-  get #stale(): Stale {
-    return (offset, length) => this.#givenUp?.slice(offset, offset + length);
+  get #stale(): StaleBytesReader {
+    return (offset, length) => this.#recycledBytes?.slice(offset, offset + length);
   }
 
   /** Checks every crash that is possible at this point. */
@@ -50,10 +50,10 @@ class Run {
     for (const operation of disk.pending) {
       this.seen.add(operation.kind);
       if (operation.kind !== 'rename' && operation.kind !== 'remove') continue;
-      this.#givenUp = new Uint8Array(disk.size(operation.name));
-      disk.read(operation.name, 0, this.#givenUp);
+      this.#recycledBytes = new Uint8Array(disk.size(operation.name));
+      disk.read(operation.name, 0, this.#recycledBytes);
     }
-    for (const image of crashStates(disk, this.#pageBytes, this.#stale, DRAWS)) {
+    for (const image of enumerateCrashStates(disk, this.#pageBytes, this.#stale, DRAWS)) {
       this.states++;
       const position = this.driver.check(image);
       if (this.states % OPENED_ONE_IN === 0) this.#open(image, position);
@@ -64,28 +64,28 @@ class Run {
   #open(image: MemoryDisk, position: number): void {
     this.opened++;
     let wal: Wal | undefined;
-    openWal(image, recovered(image), { segmentBytes: this.#segmentBytes }, (error, result) => {
+    openWal(image, expectRecovered(image), { segmentBytes: this.#segmentBytes }, (error, result) => {
       if (error !== undefined) throw error;
       wal = result;
     });
     while (wal === undefined) {
-      for (const again of crashStates(image, this.#pageBytes, this.#stale, AGAIN_DRAWS)) {
+      for (const nextImage of enumerateCrashStates(image, this.#pageBytes, this.#stale, REOPEN_DRAWS)) {
         this.states++;
-        this.driver.check(again);
+        this.driver.check(nextImage);
       }
       expect(image.step()).toBe(true);
     }
     // The recovered data must be durable, and the log must accept appends.
-    const found = recovered(image.afterPowerLoss(NONE));
+    const found = expectRecovered(image.afterPowerLoss(NONE_SURVIVE));
     expect(this.driver.matches(found, position)).toBe(true);
     const next = entry(
       found.lastIndex + 1,
       Math.max(found.hardState.term, found.entries.at(-1)?.term ?? found.prevTerm),
     );
     append(image, wal, [next]);
-    expect(recovered(image.afterPowerLoss(NONE)).entries.at(-1)).toEqual(next);
+    expect(expectRecovered(image.afterPowerLoss(NONE_SURVIVE)).entries.at(-1)).toEqual(next);
     close(image, wal);
-    expect(recovered(image).tail.trusted).toBe(true);
+    expect(expectRecovered(image).tail.trusted).toBe(true);
   }
 
   #step(): void {

@@ -1,16 +1,29 @@
 import { describe, expect, it } from 'vitest';
-import { segmentName } from '../../../core/log/format.ts';
+import { formatSegmentName } from '../../../core/log/format.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
-import { append, close, entries, entry, examine, fresh, hard, NONE, open, plain, recovered, SMALL } from './rig.ts';
+import {
+  append,
+  close,
+  createEmptyLog,
+  entries,
+  entry,
+  expectRecovered,
+  formatEntries,
+  makeHardState,
+  NONE_SURVIVE,
+  open,
+  runRecovery,
+  SMALL_SEGMENTS,
+} from './rig.ts';
 
 describe('append', () => {
   it('makes entries and hard state available after a restart', () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 3, 1), hard(1, 0));
-    append(disk, wal, [entry(4, 2)], hard(2, 3, 7n));
-    const found = recovered(disk);
-    expect(plain(found.entries)).toEqual(plain([...entries(1, 3, 1), entry(4, 2)]));
-    expect(found.hardState).toEqual(hard(2, 3, 7n));
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 3, 1), makeHardState(1, 0));
+    append(disk, wal, [entry(4, 2)], makeHardState(2, 3, 7n));
+    const found = expectRecovered(disk);
+    expect(formatEntries(found.entries)).toEqual(formatEntries([...entries(1, 3, 1), entry(4, 2)]));
+    expect(found.hardState).toEqual(makeHardState(2, 3, 7n));
     expect({ firstIndex: found.firstIndex, prevTerm: found.prevTerm, lastIndex: found.lastIndex }).toEqual({
       firstIndex: 1,
       prevTerm: 0,
@@ -20,18 +33,18 @@ describe('append', () => {
   });
 
   it('preserves types, empty data and numbers beyond 32 bits', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     const big = 2 ** 40 + 3;
-    wal.reset(big, 2 ** 33, hard(2 ** 33, big, 2n ** 64n - 1n), () => {});
+    wal.reset(big, 2 ** 33, makeHardState(2 ** 33, big, 2n ** 64n - 1n), () => {});
     append(disk, wal, [{ index: big + 1, term: 2 ** 33 + 1, type: 1, data: new Uint8Array(0) }]);
-    const found = recovered(disk);
+    const found = expectRecovered(disk);
     expect(found.entries).toEqual([{ index: big + 1, term: 2 ** 33 + 1, type: 1, data: new Uint8Array(0) }]);
-    expect(found.hardState).toEqual(hard(2 ** 33, big, 2n ** 64n - 1n));
+    expect(found.hardState).toEqual(makeHardState(2 ** 33, big, 2n ** 64n - 1n));
     expect({ prevIndex: found.prevIndex, prevTerm: found.prevTerm }).toEqual({ prevIndex: big, prevTerm: 2 ** 33 });
   });
 
   it('issues one write for the first call, and batches all calls made during that write into one more', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     const order: number[] = [];
     for (let i = 1; i <= 10; i++) wal.append([entry(i, 1)], undefined, () => order.push(i));
     expect(disk.pending.map((operation) => operation.kind)).toEqual(['write']);
@@ -43,16 +56,16 @@ describe('append', () => {
     expect(order).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     expect(wal.counters).toMatchObject({ writes: 2, entries: 10 });
     expect(wal.queuedBytes).toBe(0);
-    expect(recovered(disk).lastIndex).toBe(10);
+    expect(expectRecovered(disk).lastIndex).toBe(10);
   });
 
   it('merges calls up to the frame limit', () => {
-    const bytesOf = (count: number) => 72 + count * (24 + 20);
+    const frameBytes = (count: number) => 72 + count * (24 + 20);
     for (const [limit, writes] of [
-      [bytesOf(2), 2],
-      [bytesOf(2) - 1, 3],
+      [frameBytes(2), 2],
+      [frameBytes(2) - 1, 3],
     ] as const) {
-      const { disk, wal } = fresh({ ...SMALL, frameBytesMax: limit });
+      const { disk, wal } = createEmptyLog({ ...SMALL_SEGMENTS, frameBytesMax: limit });
       for (let i = 1; i <= 3; i++) wal.append([entry(i, 1)], undefined, () => {});
       disk.settle();
       expect(wal.counters.writes).toBe(writes);
@@ -61,13 +74,13 @@ describe('append', () => {
 
   it('hints to the disk when a write contains a single entry', () => {
     const hints: boolean[] = [];
-    class Watched extends MemoryDisk {
+    class RecordingDisk extends MemoryDisk {
       override write(...args: Parameters<MemoryDisk['write']>): void {
         hints.push(args[3].alone);
         super.write(...args);
       }
     }
-    const disk = new Watched();
+    const disk = new RecordingDisk();
     const wal = open(disk);
     disk.settle();
     wal.append([entry(1, 1)], undefined, () => {});
@@ -80,36 +93,36 @@ describe('append', () => {
   });
 
   it('copies entry data before returning', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     const data = new Uint8Array([1, 2, 3]);
     wal.append([entry(1, 1, data)], undefined, () => {});
     wal.append([entry(2, 1, data)], undefined, () => {});
     data.fill(9);
     disk.settle();
-    expect(recovered(disk).entries.map((item) => [...item.data])).toEqual([
+    expect(expectRecovered(disk).entries.map((item) => [...item.data])).toEqual([
       [1, 2, 3],
       [1, 2, 3],
     ]);
   });
 
   it('asserts the Raft invariants for indexes, terms and commits', () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 5, 3), hard(3, 4));
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 5, 3), makeHardState(3, 4));
     expect(() => wal.append([entry(7, 3)], undefined, () => {})).toThrow('entry 7 after 5');
     expect(() => wal.append([entry(4, 3)], undefined, () => {})).toThrow('overwrites a committed');
     expect(() => wal.append([entry(6, 2)], undefined, () => {})).toThrow('lower term');
-    expect(() => wal.append([], hard(2, 4), () => {})).toThrow('term 2 after 3');
-    expect(() => wal.append([], hard(3, 6), () => {})).toThrow('commit 6 is beyond');
+    expect(() => wal.append([], makeHardState(2, 4), () => {})).toThrow('term 2 after 3');
+    expect(() => wal.append([], makeHardState(3, 6), () => {})).toThrow('commit 6 is beyond');
     expect(() => wal.release(6)).toThrow('beyond the last');
   });
 
   it('enforces its byte limits', () => {
     const cost = 24 + 20;
-    const { wal } = fresh({ ...SMALL, appendBytesMax: 2 * cost, queuedBytesMax: 3 * cost });
+    const { wal } = createEmptyLog({ ...SMALL_SEGMENTS, appendBytesMax: 2 * cost, queuedBytesMax: 3 * cost });
     expect(() => wal.append(entries(1, 2, 1), undefined, () => {})).not.toThrow();
     expect(() => wal.append([entry(3, 1, 21)], undefined, () => {})).toThrow('wait for the disk');
     expect(() => wal.append([entry(3, 1)], undefined, () => {})).not.toThrow();
-    const other = fresh({ ...SMALL, appendBytesMax: 2 * cost }).wal;
+    const other = createEmptyLog({ ...SMALL_SEGMENTS, appendBytesMax: 2 * cost }).wal;
     expect(() => other.append([entry(1, 1, 20 + cost - 24), entry(2, 1, 21)], undefined, () => {})).toThrow(
       'an append of',
     );
@@ -118,70 +131,72 @@ describe('append', () => {
 
 describe('overwriting', () => {
   it('keeps the newer entries, both across writes and within one write', () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 5, 1), hard(1, 1));
-    append(disk, wal, entries(3, 4, 2), hard(2, 1));
-    expect(plain(recovered(disk).entries)).toEqual(plain([...entries(1, 2, 1), ...entries(3, 4, 2)]));
-    wal.append([], hard(3, 1), () => {});
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 5, 1), makeHardState(1, 1));
+    append(disk, wal, entries(3, 4, 2), makeHardState(2, 1));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(
+      formatEntries([...entries(1, 2, 1), ...entries(3, 4, 2)]),
+    );
+    wal.append([], makeHardState(3, 1), () => {});
     wal.append(entries(5, 8, 3), undefined, () => {});
-    wal.append(entries(6, 6, 4), hard(4, 1), () => {});
+    wal.append(entries(6, 6, 4), makeHardState(4, 1), () => {});
     disk.settle();
     const expected = [...entries(1, 2, 1), ...entries(3, 4, 2), entry(5, 3), entry(6, 4)];
-    expect(plain(recovered(disk).entries)).toEqual(plain(expected));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries(expected));
     expect(wal.lastIndex).toBe(6);
   });
 
   it('drops superseded entries that have not been written yet', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     append(disk, wal, entries(1, 4, 1));
     const calls: string[] = [];
-    wal.append([], hard(1, 1), () => calls.push('first'));
+    wal.append([], makeHardState(1, 1), () => calls.push('first'));
     wal.append(entries(5, 9, 2, 100), undefined, () => calls.push('superseded'));
-    wal.append(entries(3, 3, 3), hard(3, 1), () => calls.push('last'));
+    wal.append(entries(3, 3, 3), makeHardState(3, 1), () => calls.push('last'));
     expect(wal.queuedBytes).toBe(44);
     disk.settle();
     expect(calls).toEqual(['first', 'superseded', 'last']);
-    expect(plain(recovered(disk).entries)).toEqual(plain([...entries(1, 2, 1), entry(3, 3)]));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries([...entries(1, 2, 1), entry(3, 3)]));
   });
 });
 
 describe('noteCommit', () => {
   it('does not write, and leaves the commit index to the next append or close', () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 3, 1), hard(1, 0));
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 3, 1), makeHardState(1, 0));
     wal.noteCommit(2);
     expect(disk.pending).toEqual([]);
-    expect(recovered(disk).hardState.commit).toBe(0);
+    expect(expectRecovered(disk).hardState.commit).toBe(0);
     append(disk, wal, [entry(4, 1)]);
-    expect(recovered(disk).hardState).toEqual(hard(1, 2));
+    expect(expectRecovered(disk).hardState).toEqual(makeHardState(1, 2));
     wal.noteCommit(4);
     wal.noteCommit(3);
     expect(() => wal.noteCommit(5)).toThrow('beyond');
     close(disk, wal);
-    expect(recovered(disk).hardState).toEqual(hard(1, 4));
+    expect(expectRecovered(disk).hardState).toEqual(makeHardState(1, 4));
   });
 
   it('does not change a write in progress', () => {
-    const { disk, wal } = fresh();
-    wal.append(entries(1, 2, 1), hard(1, 0), () => {});
+    const { disk, wal } = createEmptyLog();
+    wal.append(entries(1, 2, 1), makeHardState(1, 0), () => {});
     wal.append(entries(3, 4, 1), undefined, () => {});
     wal.noteCommit(4);
     disk.step();
-    expect(recovered(disk.afterPowerLoss(NONE)).hardState.commit).toBe(0);
+    expect(expectRecovered(disk.afterPowerLoss(NONE_SURVIVE)).hardState.commit).toBe(0);
     disk.step();
-    expect(recovered(disk).hardState.commit).toBe(4);
+    expect(expectRecovered(disk).hardState.commit).toBe(4);
   });
 });
 
 describe('reset', () => {
   it('replaces the log with a snapshot and frees the files', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     for (let i = 1; i <= 300; i++) append(disk, wal, [entry(i, 1)]);
     expect(wal.segmentCount).toBeGreaterThan(4);
-    wal.reset(200, 5, hard(6, 200), () => {});
+    wal.reset(200, 5, makeHardState(6, 200), () => {});
     wal.append(entries(201, 202, 6), undefined, () => {});
     disk.settle();
-    const found = recovered(disk);
+    const found = expectRecovered(disk);
     expect({ firstIndex: found.firstIndex, prevTerm: found.prevTerm, lastIndex: found.lastIndex }).toEqual({
       firstIndex: 201,
       prevTerm: 5,
@@ -190,66 +205,66 @@ describe('reset', () => {
     wal.release(200);
     disk.settle();
     expect(wal.segmentCount).toBeLessThanOrEqual(2);
-    expect(plain(recovered(disk).entries)).toEqual(plain(entries(201, 202, 6)));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries(entries(201, 202, 6)));
   });
 });
 
 describe('a restart after a reset', () => {
   it('frees the files of the old log, even if its entries had higher indexes', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     for (let i = 1; i <= 300; i++) append(disk, wal, [entry(i, 1)]);
-    wal.reset(200, 5, hard(6, 200), () => {});
+    wal.reset(200, 5, makeHardState(6, 200), () => {});
     disk.step();
-    const image = disk.afterPowerLoss(NONE);
-    expect(recovered(image)).toMatchObject({ prevIndex: 200, lastIndex: 200 });
-    expect(recovered(image).segments.length).toBeGreaterThan(4);
-    const again = open(image);
-    append(image, again, [entry(201, 6)]);
-    expect(again.segmentCount).toBeLessThanOrEqual(3);
-    expect(recovered(image)).toMatchObject({ prevIndex: 200, lastIndex: 201 });
+    const image = disk.afterPowerLoss(NONE_SURVIVE);
+    expect(expectRecovered(image)).toMatchObject({ prevIndex: 200, lastIndex: 200 });
+    expect(expectRecovered(image).segments.length).toBeGreaterThan(4);
+    const reopened = open(image);
+    append(image, reopened, [entry(201, 6)]);
+    expect(reopened.segmentCount).toBeLessThanOrEqual(3);
+    expect(expectRecovered(image)).toMatchObject({ prevIndex: 200, lastIndex: 201 });
   });
 });
 
 describe('segments', () => {
   it('are filled in sequence, and the next segment is preallocated', () => {
-    const { disk, wal } = fresh();
-    expect(disk.list()).toEqual([segmentName(1), segmentName(2)]);
+    const { disk, wal } = createEmptyLog();
+    expect(disk.list()).toEqual([formatSegmentName(1), formatSegmentName(2)]);
     for (let i = 1; i <= 200; i++) append(disk, wal, [entry(i, 1)]);
     expect(wal.segmentCount).toBeGreaterThan(3);
     expect(disk.list()).toHaveLength(wal.segmentCount + 1);
-    expect(plain(recovered(disk).entries)).toEqual(plain(entries(1, 200, 1)));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries(entries(1, 200, 1)));
   });
 
   it('are recycled once released', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     for (let i = 1; i <= 1000; i++) {
       append(disk, wal, [entry(i, 1)]);
       if (i % 10 === 0) wal.release(i - 5);
     }
     disk.settle();
     expect(disk.list().length).toBeLessThanOrEqual(4);
-    const found = recovered(disk);
+    const found = expectRecovered(disk);
     expect(found.firstIndex).toBeLessThanOrEqual(996);
     expect(found.prevTerm).toBe(1);
-    expect(plain(found.entries)).toEqual(plain(entries(found.firstIndex, 1000, 1)));
+    expect(formatEntries(found.entries)).toEqual(formatEntries(entries(found.firstIndex, 1000, 1)));
   });
 
   it('keep the hard state when the segment that held it is released', () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 1, 4), hard(4, 1, 9n));
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 1, 4), makeHardState(4, 1, 9n));
     for (let i = 2; i <= 200; i++) append(disk, wal, [entry(i, 4)]);
     wal.release(199);
     disk.settle();
-    expect(recovered(disk).hardState).toEqual(hard(4, 1, 9n));
+    expect(expectRecovered(disk).hardState).toEqual(makeHardState(4, 1, 9n));
   });
 
   it('grow for an append that is larger than a segment', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     append(disk, wal, [entry(1, 1)]);
     append(disk, wal, [entry(2, 1, 20_000), entry(3, 1, 5000)]);
     append(disk, wal, [entry(4, 1)]);
-    expect(plain(recovered(disk).entries)).toEqual(
-      plain([entry(1, 1), entry(2, 1, 20_000), entry(3, 1, 5000), entry(4, 1)]),
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(
+      formatEntries([entry(1, 1), entry(2, 1, 20_000), entry(3, 1, 5000), entry(4, 1)]),
     );
     wal.release(3);
     append(disk, wal, entries(5, 90, 1));
@@ -260,10 +275,10 @@ describe('segments', () => {
 
   it('always have room for the seal', () => {
     for (let size = 3700; size <= 3900; size++) {
-      const { disk, wal } = fresh();
+      const { disk, wal } = createEmptyLog();
       append(disk, wal, [entry(1, 1, size)]);
       close(disk, wal);
-      expect(plain(recovered(disk).entries)).toEqual(plain([entry(1, 1, size)]));
+      expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries([entry(1, 1, size)]));
     }
   });
 });
@@ -271,7 +286,10 @@ describe('segments', () => {
 describe('a full disk', () => {
   it('is reported early, and appends stay unacknowledged until space is available', () => {
     const space: (string | undefined)[] = [];
-    const { disk, wal } = fresh({ ...SMALL, onSpace: (error) => space.push(error?.code) }, { capacityBytes: 3 * 4096 });
+    const { disk, wal } = createEmptyLog(
+      { ...SMALL_SEGMENTS, onSpace: (error) => space.push(error?.code) },
+      { capacityBytes: 3 * 4096 },
+    );
     let acknowledged = 0;
     for (let i = 1; i <= 300; i++) wal.append([entry(i, 1)], undefined, () => acknowledged++);
     disk.settle();
@@ -281,11 +299,11 @@ describe('a full disk', () => {
       disk.settle();
     }
     expect(space).toEqual(['NoSpace']);
-    expect(wal.lacksSpace).toBe(true);
+    expect(wal.isOutOfSpace).toBe(true);
     expect(wal.roomBytes).toBeLessThan(100);
     expect(acknowledged + waiting.length).toBeLessThan(500);
     expect(disk.list()).toHaveLength(3);
-    expect(recovered(disk).lastIndex).toBe(acknowledged + waiting.length);
+    expect(expectRecovered(disk).lastIndex).toBe(acknowledged + waiting.length);
     wal.retrySpace();
     disk.settle();
     expect(space).toEqual(['NoSpace']);
@@ -293,15 +311,18 @@ describe('a full disk', () => {
     wal.retrySpace();
     disk.settle();
     expect(space).toEqual(['NoSpace', undefined]);
-    expect(wal.lacksSpace).toBe(false);
+    expect(wal.isOutOfSpace).toBe(false);
     expect(wal.roomBytes).toBeGreaterThan(3000);
     expect(acknowledged + waiting.length).toBe(500);
-    expect(recovered(disk).lastIndex).toBe(500);
+    expect(expectRecovered(disk).lastIndex).toBe(500);
   });
 
   it('accepts appends again when entries are released', () => {
     const space: (string | undefined)[] = [];
-    const { disk, wal } = fresh({ ...SMALL, onSpace: (error) => space.push(error?.code) }, { capacityBytes: 3 * 4096 });
+    const { disk, wal } = createEmptyLog(
+      { ...SMALL_SEGMENTS, onSpace: (error) => space.push(error?.code) },
+      { capacityBytes: 3 * 4096 },
+    );
     let last = 0;
     for (let i = 1; i <= 300; i++) {
       wal.append([entry(i, 1)], undefined, () => {
@@ -316,11 +337,11 @@ describe('a full disk', () => {
     }
     expect(space.slice(0, 2)).toEqual(['NoSpace', undefined]);
     expect(last).toBe(300);
-    expect(recovered(disk).lastIndex).toBe(300);
+    expect(expectRecovered(disk).lastIndex).toBe(300);
   });
 
   it('does not block close', () => {
-    const { disk, wal } = fresh(SMALL, { capacityBytes: 2 * 4096 });
+    const { disk, wal } = createEmptyLog(SMALL_SEGMENTS, { capacityBytes: 2 * 4096 });
     const errors: (string | undefined)[] = [];
     for (let i = 1; i <= 300; i++) {
       wal.append([entry(i, 1)], undefined, (error) => errors.push(error?.message));
@@ -335,13 +356,13 @@ describe('a full disk', () => {
     expect(errors).toHaveLength(300);
     const kept = errors.filter((message) => message === undefined).length;
     expect(errors[kept]).toContain('no space');
-    expect(recovered(disk).lastIndex).toBe(kept);
+    expect(expectRecovered(disk).lastIndex).toBe(kept);
   });
 });
 
 describe('a failed disk', () => {
   it('fails all pending and subsequent appends, and receives no more writes', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     append(disk, wal, [entry(1, 1)]);
     disk.failNext('write', new Error('input/output error'));
     const outcomes: string[] = [];
@@ -363,7 +384,7 @@ describe('a failed disk', () => {
 
   it('fails the log permanently if a segment cannot be created, renamed or removed', () => {
     for (const kind of ['create', 'rename', 'remove'] as const) {
-      const { disk, wal } = fresh();
+      const { disk, wal } = createEmptyLog();
       const errors = new Set<string>();
       disk.failNext(kind, new Error(`${kind} failed`));
       for (let i = 1; i <= 400; i++) {
@@ -378,46 +399,46 @@ describe('a failed disk', () => {
 
 describe('close', () => {
   it('completes all pending appends', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     let acknowledged = 0;
     for (let i = 1; i <= 200; i++) wal.append([entry(i, 1)], undefined, () => acknowledged++);
     close(disk, wal);
     expect(acknowledged).toBe(200);
     expect(() => wal.append([], undefined, () => {})).toThrow('after close');
-    expect(recovered(disk).tail.trusted).toBe(true);
+    expect(expectRecovered(disk).tail.trusted).toBe(true);
     expect(disk.pending).toEqual([]);
   });
 
   it('lets the next startup continue in the same file without copying it', () => {
-    const { disk, wal } = fresh();
-    append(disk, wal, entries(1, 3, 1), hard(1, 2));
+    const { disk, wal } = createEmptyLog();
+    append(disk, wal, entries(1, 3, 1), makeHardState(1, 2));
     close(disk, wal);
-    const again = open(disk);
+    const reopened = open(disk);
     expect(disk.pending).toEqual([]);
-    append(disk, again, [entry(4, 1)]);
-    close(disk, again);
+    append(disk, reopened, [entry(4, 1)]);
+    close(disk, reopened);
     expect(disk.list()).toHaveLength(2);
-    expect(plain(recovered(disk).entries)).toEqual(plain(entries(1, 4, 1)));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries(entries(1, 4, 1)));
   });
 
   it('is optional: the next startup copies an unclosed log up to its end and continues in the next file', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     append(disk, wal, entries(1, 3, 1));
-    const again = open(disk);
+    const reopened = open(disk);
     disk.settle();
     // One page with the old records, followed by a copy of the seal.
-    expect(disk.size(segmentName(1))).toBe(4096 + 72);
-    append(disk, again, [entry(4, 1)]);
-    expect(plain(recovered(disk).entries)).toEqual(plain(entries(1, 4, 1)));
+    expect(disk.size(formatSegmentName(1))).toBe(4096 + 72);
+    append(disk, reopened, [entry(4, 1)]);
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries(entries(1, 4, 1)));
     for (let i = 5; i < 10; i++) append(disk, open(disk), [entry(i, 1)]);
-    expect(plain(recovered(disk).entries)).toEqual(plain(entries(1, 9, 1)));
+    expect(formatEntries(expectRecovered(disk).entries)).toEqual(formatEntries(entries(1, 9, 1)));
   });
 
   it('leaves an empty log empty', () => {
-    const { disk, wal } = fresh();
+    const { disk, wal } = createEmptyLog();
     close(disk, wal);
-    expect(recovered(disk)).toMatchObject({ firstIndex: 1, lastIndex: 0, prevTerm: 0 });
+    expect(expectRecovered(disk)).toMatchObject({ firstIndex: 1, lastIndex: 0, prevTerm: 0 });
     append(disk, open(disk), [entry(1, 1)]);
-    expect(examine(disk)).toMatchObject({ lastIndex: 1 });
+    expect(runRecovery(disk)).toMatchObject({ lastIndex: 1 });
   });
 });

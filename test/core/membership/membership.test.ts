@@ -14,28 +14,28 @@ class Fixture {
   }
 
   /** Commits, then returns the membership that a new process would read from the same disk. */
-  reopened(): Membership {
+  reopen(): Membership {
     this.backend.commit(() => {});
-    const again = new Membership(new MemoryBackend((task) => task(), this.backend.disk));
-    again.restore();
-    return again;
+    const restored = new Membership(new MemoryBackend((task) => task(), this.backend.disk));
+    restored.restore();
+    return restored;
   }
 
   /** Returns the members, after checking that memory and disk agree. */
   get members(): Member[] {
-    const again = this.reopened();
-    expect(again.members).toEqual(this.membership.members);
-    expect([...again.removed].sort()).toEqual([...this.membership.removed].sort());
-    expect(again.clusterVersion).toBe(this.membership.clusterVersion);
-    return again.members;
+    const restored = this.reopen();
+    expect(restored.members).toEqual(this.membership.members);
+    expect([...restored.removed].sort()).toEqual([...this.membership.removed].sort());
+    expect(restored.clusterVersion).toBe(this.membership.clusterVersion);
+    return restored.members;
   }
 }
 
-function member(id: bigint, more: Partial<Member> = {}): Member {
-  return { ID: id, name: '', peerURLs: [`http://m${id & 0xffn}:1`], clientURLs: [], isLearner: false, ...more };
+function member(id: bigint, overrides: Partial<Member> = {}): Member {
+  return { ID: id, name: '', peerURLs: [`http://m${id & 0xffn}:1`], clientURLs: [], isLearner: false, ...overrides };
 }
 
-const code = (error: RosterError | undefined) => error?.code ?? 'ok';
+const toResultCode = (error: RosterError | undefined) => error?.code ?? 'ok';
 
 describe('membership', () => {
   it('is initially empty', () => {
@@ -83,14 +83,14 @@ describe('membership', () => {
     const f = new Fixture();
     const learner = member(2n, { isLearner: true, name: 'two', clientURLs: ['http://c:1'] });
     f.membership.bootstrap([member(1n), learner]);
-    expect(code(f.membership.updatePeerUrls(2n, ['http://z:1', ' http://y:1']))).toBe('ok');
+    expect(toResultCode(f.membership.updatePeerUrls(2n, ['http://z:1', ' http://y:1']))).toBe('ok');
     expect(f.members[1]).toEqual({ ...learner, peerURLs: ['http://y:1', 'http://z:1'] });
-    expect(code(f.membership.updatePeerUrls(2n, ['http://z:1'])), 'its own URL').toBe('ok');
+    expect(toResultCode(f.membership.updatePeerUrls(2n, ['http://z:1'])), 'its own URL').toBe('ok');
     const before = f.members;
     const { changes } = f;
-    expect(code(f.membership.updatePeerUrls(3n, ['http://q:1']))).toBe('MemberNotFound');
-    expect(code(f.membership.updatePeerUrls(2n, []))).toBe('MemberBadURLs');
-    expect(code(f.membership.updatePeerUrls(2n, ['http://m1:1']))).toBe('PeerURLExist');
+    expect(toResultCode(f.membership.updatePeerUrls(3n, ['http://q:1']))).toBe('MemberNotFound');
+    expect(toResultCode(f.membership.updatePeerUrls(2n, []))).toBe('MemberBadURLs');
+    expect(toResultCode(f.membership.updatePeerUrls(2n, ['http://m1:1']))).toBe('PeerURLExist');
     expect(f.members).toEqual(before);
     expect(f.changes).toBe(changes);
   });
@@ -111,7 +111,7 @@ describe('membership', () => {
     const f = new Fixture();
     f.membership.setClusterVersion('3.6.0');
     f.membership.setClusterVersion('3.7.0');
-    expect(f.reopened().clusterVersion).toBe('3.7.0');
+    expect(f.reopen().clusterVersion).toBe('3.7.0');
     expect(f.changes).toBe(2);
   });
 
@@ -129,7 +129,7 @@ describe('membership', () => {
     expect(f.membership.clusterVersion).toBe('');
     f.membership.add(member(7n));
     expect(
-      other.reopened().members.map(({ ID }) => ID),
+      other.reopen().members.map(({ ID }) => ID),
       'writes to the new backend',
     ).toEqual([5n, 7n]);
   });

@@ -10,7 +10,7 @@ import {
 } from '../../../core/membership/rules.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 type Change = Omit<MemberChange, 'id'>;
 
@@ -36,12 +36,12 @@ function view(down: bigint[] = [], match: Record<string, number> = {}): LeaderVi
   };
 }
 
-function check(on: Members, change: Change, from = view(), limits: Partial<MembershipLimits> = {}): string {
-  const error = checkMemberChange(on, change, from, { ...MEMBERSHIP_LIMITS, ...limits });
+function check(current: Members, change: Change, leaderView = view(), limits: Partial<MembershipLimits> = {}): string {
+  const error = checkMemberChange(current, change, leaderView, { ...MEMBERSHIP_LIMITS, ...limits });
   return error?.code === 'Other' ? error.message : (error?.code ?? 'ok');
 }
 
-const add = (id: bigint, more: Partial<Member> = {}): Change => ({ add: { ...member(id), ...more } });
+const add = (id: bigint, overrides: Partial<Member> = {}): Change => ({ add: { ...member(id), ...overrides } });
 const LEARNER = { isLearner: true };
 const LAX = { strictReconfigCheck: false };
 
@@ -168,22 +168,22 @@ it('strict checks never allow a change that leaves too few active members for a 
     fc.record({ promote: fc.bigInt(1n, 7n) }),
   );
   fc.assert(
-    fc.property(kinds, fc.uniqueArray(fc.bigInt(2n, 7n)), change, (which, down, what) => {
-      const before = members(which);
+    fc.property(kinds, fc.uniqueArray(fc.bigInt(2n, 7n)), change, (memberKinds, down, request) => {
+      const before = members(memberKinds);
       const voters = before.members.filter(({ isLearner }) => !isLearner).map(({ ID }) => ID);
-      const up = (ids: bigint[]) => ids.filter((id) => !down.includes(id) && id !== 99n).length;
+      const countActive = (ids: bigint[]) => ids.filter((id) => !down.includes(id) && id !== 99n).length;
       // The leader is a voter, and could not be the leader without a quorum.
-      fc.pre(voters.includes(1n) && up(voters) > voters.length / 2);
-      if (check(before, what, view(down)) !== 'ok') return;
+      fc.pre(voters.includes(1n) && countActive(voters) > voters.length / 2);
+      if (check(before, request, view(down)) !== 'ok') return;
       let after = voters;
-      if (what.add !== undefined) after = [...voters, 99n];
-      else if (what.promote !== undefined) after = [...voters, what.promote];
-      else if (what.remove !== undefined) after = voters.filter((id) => id !== what.remove);
+      if (request.add !== undefined) after = [...voters, 99n];
+      else if (request.promote !== undefined) after = [...voters, request.promote];
+      else if (request.remove !== undefined) after = voters.filter((id) => id !== request.remove);
       // A single-member cluster may grow to two, and a caught-up learner may have only just failed.
-      if (voters.length === 1 || (what.promote !== undefined && down.includes(what.promote))) return;
-      expect(up(after)).toBeGreaterThan(after.length / 2);
+      if (voters.length === 1 || (request.promote !== undefined && down.includes(request.promote))) return;
+      expect(countActive(after)).toBeGreaterThan(after.length / 2);
     }),
-    { numRuns: runs(2_000) },
+    { numRuns: scaleRuns(2_000) },
   );
 });
 

@@ -7,7 +7,7 @@ import { MvccStore } from '../../../core/mvcc/store.ts';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
 import { type Author, AuthorKind } from '../../../core/wire/history.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { LeaseMap } from './model.ts';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -55,8 +55,8 @@ class Run {
     else if (step.op === 'slice') store.compactSlice(step.budget);
     else if (step.op === 'commit') this.commit();
     else if (step.op === 'sweep') {
-      store.authors.sweep();
-      while (store.authors.waiting) store.authors.work();
+      store.authors.scheduleSweep();
+      while (store.authors.hasPendingWork) store.authors.work();
     } else {
       this.authors = new Map(this.committed);
       this.backend = new MemoryBackend((task) => task(), this.disk);
@@ -88,7 +88,7 @@ class Run {
       reason: by === 'bob' ? 'why' : '',
       automated: this.timeMs % 3 === 0 && by === 'bob',
     };
-    this.store.sign(author);
+    this.store.recordAuthor(author);
     this.authors.set(revision, author);
   }
 
@@ -103,7 +103,7 @@ class Run {
     });
     for (let revision = 1; revision <= this.store.revision; revision++) {
       const expected = stored.has(revision) ? this.authors.get(revision) : undefined;
-      expect(this.store.authors.of(revision), `revision ${revision}`).toEqual(expected);
+      expect(this.store.authors.find(revision), `revision ${revision}`).toEqual(expected);
     }
     let bytes = 0;
     this.backend.scan('meta', '', undefined, (row, value) => {
@@ -123,7 +123,7 @@ describe('revision authors', () => {
         for (const each of steps) run.take(each);
         run.check();
       }),
-      { numRuns: runs(300) },
+      { numRuns: scaleRuns(300) },
     );
   }, 60_000);
 

@@ -8,10 +8,10 @@ import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { LeaseMap } from './model.ts';
 
-const now = (task: () => void) => task();
+const runImmediately = (task: () => void) => task();
 
 function newStore(): MvccStore {
-  return new MvccStore({ backend: new MemoryBackend(now), leases: new LeaseMap() });
+  return new MvccStore({ backend: new MemoryBackend(runImmediately), leases: new LeaseMap() });
 }
 
 function put(store: MvccStore, ...keys: string[]): void {
@@ -27,7 +27,7 @@ function remove(store: MvccStore, key: string): void {
 }
 
 /** Returns all children, read in batches of at most `batchSize`. */
-function childrenOf(store: MvccStore, request: Partial<ChildrenRequest>, most = 100): Child[] {
+function listChildren(store: MvccStore, request: Partial<ChildrenRequest>, batchSize = 100): Child[] {
   const source = { store: () => store, hold: () => () => {} };
   const reader = ChildrenReader.open(source, {
     prefix: '',
@@ -40,22 +40,22 @@ function childrenOf(store: MvccStore, request: Partial<ChildrenRequest>, most = 
   if (reader instanceof RosterError) throw reader;
   const all: Child[] = [];
   while (!reader.done) {
-    const read = reader.step(most);
+    const read = reader.step(batchSize);
     if (read instanceof RosterError) throw read;
-    expect(read.length).toBeLessThanOrEqual(most);
+    expect(read.length).toBeLessThanOrEqual(batchSize);
     all.push(...read);
   }
-  reader.held.letGo();
+  reader.held.release();
   return all;
 }
 
-const names = (children: Child[]) => children.map(({ name }) => name);
+const toNames = (children: Child[]) => children.map(({ name }) => name);
 
 describe('children', () => {
   it('include keys and groups, in key order and without duplicates', () => {
     const store = newStore();
     put(store, 'app/db', 'app/db-x', 'app/db/1', 'app/db/2/3', 'app/', 'app//x', 'app/port', 'apq', 'a');
-    expect(childrenOf(store, { prefix: 'app/' })).toEqual([
+    expect(listChildren(store, { prefix: 'app/' })).toEqual([
       { name: 'app/', group: false, modRevision: 2, keys: 1 },
       { name: 'app//', group: true, modRevision: undefined, keys: 1 },
       { name: 'app/db', group: false, modRevision: 2, keys: 1 },
@@ -63,22 +63,25 @@ describe('children', () => {
       { name: 'app/db/', group: true, modRevision: undefined, keys: 2 },
       { name: 'app/port', group: false, modRevision: 2, keys: 1 },
     ]);
-    expect(names(childrenOf(store, {}))).toEqual(['a', 'app/', 'apq']);
-    expect(names(childrenOf(store, { prefix: 'app/', delimiter: 'b' }))).toEqual([
+    expect(toNames(listChildren(store, {}))).toEqual(['a', 'app/', 'apq']);
+    expect(toNames(listChildren(store, { prefix: 'app/', delimiter: 'b' }))).toEqual([
       'app/',
       'app//x',
       'app/db',
       'app/port',
     ]);
-    expect(childrenOf(store, { prefix: 'none/' })).toEqual([]);
-    expect(names(childrenOf(store, { prefix: 'app/', from: 'app/db-', limit: 2 }))).toEqual(['app/db-x', 'app/db/']);
+    expect(listChildren(store, { prefix: 'none/' })).toEqual([]);
+    expect(toNames(listChildren(store, { prefix: 'app/', from: 'app/db-', limit: 2 }))).toEqual([
+      'app/db-x',
+      'app/db/',
+    ]);
   });
 
   it('can end with a group that extends to the end of the key space', () => {
     const store = newStore();
     put(store, '\xff\xff\xff1', '\xff\xff\xff2');
-    expect(childrenOf(store, { delimiter: '\xff\xff' })).toMatchObject([{ name: '\xff\xff', keys: 2 }]);
-    expect(names(childrenOf(store, { prefix: '\xff', delimiter: '\xff' }))).toEqual(['\xff\xff']);
+    expect(listChildren(store, { delimiter: '\xff\xff' })).toMatchObject([{ name: '\xff\xff', keys: 2 }]);
+    expect(toNames(listChildren(store, { prefix: '\xff', delimiter: '\xff' }))).toEqual(['\xff\xff']);
   });
 
   it('can be read at an earlier revision', () => {
@@ -87,14 +90,14 @@ describe('children', () => {
     put(store, 'c/1');
     remove(store, 'a/1');
     put(store, 'a');
-    expect(names(childrenOf(store, { revision: 2 }))).toEqual(['a/', 'b/']);
-    expect(childrenOf(store, { revision: 3 })[0]).toMatchObject({ name: 'a/', keys: undefined });
-    expect(names(childrenOf(store, { revision: 4 }))).toEqual(['b/', 'c/']);
-    expect(childrenOf(store, { revision: 5 })[0]).toMatchObject({ name: 'a', modRevision: 5 });
+    expect(toNames(listChildren(store, { revision: 2 }))).toEqual(['a/', 'b/']);
+    expect(listChildren(store, { revision: 3 })[0]).toMatchObject({ name: 'a/', keys: undefined });
+    expect(toNames(listChildren(store, { revision: 4 }))).toEqual(['b/', 'c/']);
+    expect(listChildren(store, { revision: 5 })[0]).toMatchObject({ name: 'a', modRevision: 5 });
     store.compact(4);
     const codeAt = (revision: number) => {
       try {
-        return childrenOf(store, { revision }).length;
+        return listChildren(store, { revision }).length;
       } catch (error) {
         return (error as RosterError).code;
       }
@@ -141,7 +144,7 @@ describe('children', () => {
     const part = fc.constantFrom('a', 'b', '/', '-', '\xff', '//');
     const name = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join(''));
     const change = fc.record({ key: name, put: fc.boolean() });
-    const ask = fc.record({
+    const queryArbitrary = fc.record({
       prefix: fc.constantFrom('', 'a', 'a/', '/', 'b/a', '\xff', '\xff/'),
       delimiter: fc.constantFrom('/', '//', '\xff', 'a'),
       back: fc.nat(6),
@@ -150,8 +153,8 @@ describe('children', () => {
     fc.assert(
       fc.property(
         fc.array(change, { maxLength: 40 }),
-        fc.array(ask, { minLength: 1, maxLength: 6 }),
-        (changes, asks) => {
+        fc.array(queryArbitrary, { minLength: 1, maxLength: 6 }),
+        (changes, queries) => {
           const store = newStore();
           const history: string[][] = [[], []];
           const alive = new Set<string>();
@@ -163,23 +166,23 @@ describe('children', () => {
             else alive.delete(key);
             history.push([...alive].sort());
           }
-          for (const { prefix, delimiter, back, most } of asks) {
+          for (const { prefix, delimiter, back, most } of queries) {
             const revision = Math.max(1, store.revision - back);
-            const wanted = new Map<string, number>();
+            const expected = new Map<string, number>();
             for (const key of history[revision]!) {
               if (!key.startsWith(prefix)) continue;
               const cut = key.indexOf(delimiter, prefix.length);
               const child = cut < 0 ? key : key.slice(0, cut + delimiter.length);
               // A key and a group may have the same name: both are children.
               const id = `${cut < 0 ? 'key' : 'group'} ${child}`;
-              wanted.set(id, (wanted.get(id) ?? 0) + 1);
+              expected.set(id, (expected.get(id) ?? 0) + 1);
             }
-            const asked = back === 0 ? 0 : revision;
-            const children = childrenOf(store, { prefix, delimiter, revision: asked }, most);
+            const requestedRevision = back === 0 ? 0 : revision;
+            const children = listChildren(store, { prefix, delimiter, revision: requestedRevision }, most);
             expect(children.map(({ name: child, group }) => `${group ? 'group' : 'key'} ${child}`)).toEqual([
-              ...wanted.keys(),
+              ...expected.keys(),
             ]);
-            if (asked === 0) expect(children.map(({ keys }) => keys)).toEqual([...wanted.values()]);
+            if (requestedRevision === 0) expect(children.map(({ keys }) => keys)).toEqual([...expected.values()]);
           }
         },
       ),

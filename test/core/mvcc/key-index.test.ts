@@ -25,7 +25,7 @@ describe('revision keys', () => {
 
 describe('KeyIndex', () => {
   /** History: put at 2, put at 4, delete at 6; put at 6 (same transaction), delete at 9; put at 12. */
-  function sample() {
+  function createSample() {
     const space = new KeySpace();
     const entry = space.put('k', 2, 0);
     space.put('k', 4, 1);
@@ -37,22 +37,22 @@ describe('KeyIndex', () => {
   }
 
   it('finds the revision visible to a read', () => {
-    const { entry } = sample();
+    const { entry } = createSample();
     const seen = Array.from({ length: 13 }, (_, main) => entry.find(main)?.main);
     expect(seen).toEqual([undefined, undefined, 2, 2, 4, 4, 6, 6, 6, undefined, undefined, undefined, 12]);
     expect(entry.find(6)).toEqual({ main: 6, sub: 1 });
   });
 
   it('counts the revisions that a compaction removes', () => {
-    const { entry } = sample();
+    const { entry } = createSample();
     const [first, second, third] = [0, 1, 2].map((i) => entry.generation(i));
-    expect([1, 2, 3, 4, 5, 6, 7].map((main) => first!.superseded(main))).toEqual([0, 0, 0, 1, 1, 2, 3]);
-    expect([5, 6, 8, 9, 10].map((main) => second!.superseded(main))).toEqual([0, 0, 0, 1, 2]);
-    expect([11, 12, 99].map((main) => third!.superseded(main))).toEqual([0, 0, 0]);
+    expect([1, 2, 3, 4, 5, 6, 7].map((main) => first!.countSuperseded(main))).toEqual([0, 0, 0, 1, 1, 2, 3]);
+    expect([5, 6, 8, 9, 10].map((main) => second!.countSuperseded(main))).toEqual([0, 0, 0, 1, 2]);
+    expect([11, 12, 99].map((main) => third!.countSuperseded(main))).toEqual([0, 0, 0]);
   });
 
   it('asserts that revisions increase and that a key is not deleted twice', () => {
-    const { space, entry } = sample();
+    const { space, entry } = createSample();
     expect(() => space.put('k', 12, 0)).toThrow(AssertionError);
     space.tombstone(entry, 13, 0);
     expect(() => space.tombstone(entry, 14, 0)).toThrow(AssertionError);
@@ -65,7 +65,7 @@ describe('KeySpace', () => {
     for (const key of ['once', 'twice', 'gone']) space.put(key, 2, 0);
     expect([...space.history]).toEqual([]);
     space.put('twice', 3, 0);
-    space.tombstone(space.live('gone')!, 4, 0);
+    space.tombstone(space.findLive('gone')!, 4, 0);
     expect([...space.history].map((entry) => entry.key)).toEqual(['twice', 'gone']);
     expect(space.liveCount).toBe(2);
     expect(space.countLive('', undefined)).toBe(2);

@@ -48,23 +48,23 @@ describe('KeySpace', () => {
   const step = fc.record({ what: fc.constantFrom('put', 'delete', 'compact', 'ask'), key });
 
   /** Runs the steps and returns, for each step, the results that a faulty lookup would affect. */
-  function answers(space: KeySpace, steps: readonly { what: string; key: string }[]): unknown[] {
+  function runSteps(space: KeySpace, steps: readonly { what: string; key: string }[]): unknown[] {
     let main = 10;
     return steps.map(({ what, key: name }) => {
       main++;
-      const before = space.any(name);
-      if (what === 'put') space.wrote(space.put(name, main, 0), 10);
+      const before = space.find(name);
+      if (what === 'put') space.recordWrite(space.put(name, main, 0), 10);
       if (what === 'delete' && before?.live) {
         space.tombstone(before, main, 0);
-        space.wrote(before, 5);
+        space.recordWrite(before, 5);
       }
       if (what === 'compact' && before?.live === false) space.remove(before, main);
-      const { created, version, lastMain } = space.any(name) ?? {};
-      return { what, created, version, lastMain, live: space.live(name)?.key, count: space.liveCount };
+      const { created, version, lastMain } = space.find(name) ?? {};
+      return { what, created, version, lastMain, live: space.findLive(name)?.key, count: space.liveCount };
     });
   }
 
-  function restored(lookup: KeyLookup): KeySpace {
+  function restoreKeySpace(lookup: KeyLookup): KeySpace {
     const space = new KeySpace(lookup);
     space.restorePut('a', { main: 2, sub: 0 }, 2, 1, 10);
     space.restorePut('d', { main: 3, sub: 0 }, 3, 1, 10);
@@ -72,28 +72,30 @@ describe('KeySpace', () => {
     space.restorePut('a', { main: 4, sub: 0 }, 2, 2, 10);
     space.restoreTombstone('d', { main: 5, sub: 0 }, 5);
     space.restoreTombstone('e', { main: 6, sub: 0 }, 5);
-    space.restored(6);
+    space.finishRestore(6);
     return space;
   }
 
   it('returns the same results when the lookup holds only one key per shard', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        expect(answers(restored(new KeyLookup(1)), steps)).toEqual(answers(restored(new KeyLookup()), steps));
+        expect(runSteps(restoreKeySpace(new KeyLookup(1)), steps)).toEqual(
+          runSteps(restoreKeySpace(new KeyLookup()), steps),
+        );
       }),
     );
   });
 
   it('finds keys restored at startup', () => {
-    const space = restored(new KeyLookup());
-    expect(['a', 'b', 'c', 'd', 'e'].map((name) => space.live(name)?.lastMain)).toEqual([
+    const space = restoreKeySpace(new KeyLookup());
+    expect(['a', 'b', 'c', 'd', 'e'].map((name) => space.findLive(name)?.lastMain)).toEqual([
       4,
       3,
       undefined,
       undefined,
       undefined,
     ]);
-    expect(['a', 'c', 'd', 'e'].map((name) => space.any(name)?.lastMain)).toEqual([4, undefined, 5, 6]);
+    expect(['a', 'c', 'd', 'e'].map((name) => space.find(name)?.lastMain)).toEqual([4, undefined, 5, 6]);
     const { version, created } = space.put('a', 7, 0);
     expect({ version, created, putCreated: space.put('d', 8, 0).created }).toEqual({
       version: 3,

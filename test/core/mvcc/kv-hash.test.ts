@@ -5,7 +5,7 @@ import { HASH_SLICE_BYTES, HASH_SLICE_ROWS, type KvHash, type KvHashResult } fro
 import { MvccStore } from '../../../core/mvcc/store.ts';
 import { crc32c } from '../../../core/util/crc32.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const NO_LEASES = { has: () => false, attach: () => {}, detach: () => {} };
 
@@ -47,7 +47,7 @@ class Fixture {
   }
 
   /** Commits everything, then simulates a restart after a crash. */
-  reopened(): Fixture {
+  reopen(): Fixture {
     this.backend.commit(() => {});
     return new Fixture(this.backend.disk);
   }
@@ -173,28 +173,28 @@ describe('HashKV', () => {
         const fast = new Fixture();
         const idle = new Fixture();
         let slow = new Fixture();
-        let ever = new Fixture();
-        for (const [i, each] of ops.entries()) {
-          for (const f of [fast, idle, slow, ever]) {
-            if ('compact' in each) f.store.compact(f.store.revision - each.compact);
+        let alwaysRestarted = new Fixture();
+        for (const [i, operation] of ops.entries()) {
+          for (const f of [fast, idle, slow, alwaysRestarted]) {
+            if ('compact' in operation) f.store.compact(f.store.revision - operation.compact);
             else {
-              const puts = each.puts.map((name) => [name, `${i}`] as const);
-              f.change(puts, each.deletes);
+              const puts = operation.puts.map((name) => [name, `${i}`] as const);
+              f.change(puts, operation.deletes);
             }
           }
           fast.compactAll();
           if (slices[i]! > 0) slow.store.compactSlice(slices[i]!);
-          if (i === crashAt) slow = slow.reopened();
-          ever = ever.reopened();
+          if (i === crashAt) slow = slow.reopen();
+          alwaysRestarted = alwaysRestarted.reopen();
         }
         const { revision, compactRevision } = fast.store;
         for (let at = Math.max(1, compactRevision); at <= revision; at++) {
           const expected = fast.hash(at);
           expect(expected.compactRevision).toBe(compactRevision);
-          for (const f of [idle, slow, ever]) expect(f.hash(at)).toEqual(expected);
+          for (const f of [idle, slow, alwaysRestarted]) expect(f.hash(at)).toEqual(expected);
         }
       }),
-      { numRuns: runs(120) },
+      { numRuns: scaleRuns(120) },
     );
   });
 
@@ -211,7 +211,7 @@ describe('HashKV', () => {
 });
 
 describe('Hash', () => {
-  const hashOf = (f: Fixture) => {
+  const computeHash = (f: Fixture) => {
     const hash = new BackendHash(f.backend.view());
     for (let steps = 1; ; steps++) {
       const result = hash.step();
@@ -223,29 +223,29 @@ describe('Hash', () => {
 
   it('covers the committed rows of every bucket except meta', () => {
     const f = new Fixture().put(['a', '1']);
-    const empty = hashOf(f).result;
+    const empty = computeHash(f).result;
     f.backend.commit(() => {});
-    const one = hashOf(f).result;
-    expect(one).not.toBe(empty);
+    const oneKeyHash = computeHash(f).result;
+    expect(oneKeyHash).not.toBe(empty);
     f.backend.put('meta', 'x', Buffer.from('y'));
     f.backend.commit(() => {});
-    expect(hashOf(f).result).toBe(one);
+    expect(computeHash(f).result).toBe(oneKeyHash);
     f.backend.put('lease', 'x', Buffer.from('y'));
-    expect(hashOf(f).result, 'not committed').toBe(one);
+    expect(computeHash(f).result, 'not committed').toBe(oneKeyHash);
     f.backend.commit(() => {});
-    const leased = hashOf(f).result;
-    expect(leased).not.toBe(one);
+    const leased = computeHash(f).result;
+    expect(leased).not.toBe(oneKeyHash);
     f.backend.delete('lease', 'x');
     f.backend.put('members', 'x', Buffer.from('y'));
     f.backend.commit(() => {});
-    expect(hashOf(f).result, 'the hash includes the bucket').not.toBe(leased);
+    expect(computeHash(f).result, 'the hash includes the bucket').not.toBe(leased);
   });
 
   it('reads a view in slices, unaffected by later writes', () => {
     const f = new Fixture();
     for (let i = 0; i < 2 * HASH_SLICE_ROWS + 1; i++) f.put([`k${i}`, 'v']);
     f.backend.commit(() => {});
-    const { result, steps } = hashOf(f);
+    const { result, steps } = computeHash(f);
     expect(steps).toBeGreaterThan(3);
     const hash = new BackendHash(f.backend.view());
     hash.step();

@@ -4,10 +4,10 @@ import { Liveness } from '../../../core/mvcc/liveness.ts';
 describe('Liveness', () => {
   it("returns the net change in a range's key count since a revision", () => {
     const liveness = new Liveness();
-    liveness.born(2, 'a');
-    liveness.born(3, 'b');
-    liveness.died(4, 'a');
-    liveness.born(4, 'c');
+    liveness.recordCreate(2, 'a');
+    liveness.recordCreate(3, 'b');
+    liveness.recordDelete(4, 'a');
+    liveness.recordCreate(4, 'c');
     const growth = (main: number) => liveness.growthSince(main, 'a', 'c');
     expect([1, 2, 3, 4, 9].map(growth)).toEqual([1, 0, -1, 0, 0]);
     expect(liveness.growthSince(1, 'b', undefined)).toBe(2);
@@ -15,10 +15,10 @@ describe('Liveness', () => {
 
   it('drops the older half of its changes when over the limit, and returns undefined for those revisions', () => {
     const liveness = new Liveness(4);
-    for (let main = 2; main <= 5; main++) liveness.born(main, 'a');
+    for (let main = 2; main <= 5; main++) liveness.recordCreate(main, 'a');
     expect(liveness.length).toBe(4);
     expect(liveness.growthSince(1, 'a', 'b')).toBe(4);
-    liveness.born(6, 'a');
+    liveness.recordCreate(6, 'a');
     expect(liveness.length).toBe(3);
     expect([1, 2, 3, 4, 5, 6].map((main) => liveness.growthSince(main, 'a', 'b'))).toEqual([
       undefined,
@@ -32,7 +32,7 @@ describe('Liveness', () => {
 
   it('keeps or drops all changes of a transaction together', () => {
     const liveness = new Liveness(4);
-    for (let i = 0; i < 5; i++) liveness.born(7, `a${i}`);
+    for (let i = 0; i < 5; i++) liveness.recordCreate(7, `a${i}`);
     expect(liveness.growthSince(6, 'a', 'b')).toBeUndefined();
     expect(liveness.growthSince(7, 'a', 'b')).toBe(0);
   });

@@ -19,8 +19,8 @@ describe('MemoryBackend', () => {
     }
     tasks[0]!();
     tasks[1]!();
-    const revived = new MemoryBackend((task) => tasks.push(task), backend.disk);
-    expect(revived.get('meta', 'n')).toEqual(fromByteString('2'));
+    const restarted = new MemoryBackend((task) => tasks.push(task), backend.disk);
+    expect(restarted.get('meta', 'n')).toEqual(fromByteString('2'));
     expect(done).toEqual([1, 2]);
     expect(backend.get('meta', 'n')).toEqual(fromByteString('3'));
   });

@@ -1,4 +1,4 @@
-import type { KeyLeases, KeyMeta, RangeOptions, RangeResult, ReadRefusal } from '../../../core/mvcc/kv-store.ts';
+import type { KeyLeases, KeyMeta, RangeOptions, RangeResult, ReadErrorCode } from '../../../core/mvcc/kv-store.ts';
 import { revisionKey, tombstoneKey } from '../../../core/mvcc/revision.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../../core/wire/messages.ts';
@@ -70,12 +70,12 @@ export class Model {
   }
 
   deleteRange(main: number, key: ByteString, rangeEnd: ByteString): number {
-    const doomed = [...this.stateAt(main).keys()].filter((k) => inRange(k, key, rangeEnd));
-    for (const k of doomed) this.#add(main, k, undefined);
-    return doomed.length;
+    const matchingKeys = [...this.stateAt(main).keys()].filter((k) => inRange(k, key, rangeEnd));
+    for (const k of matchingKeys) this.#add(main, k, undefined);
+    return matchingKeys.length;
   }
 
-  range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadRefusal {
+  range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadErrorCode {
     const revision = (options.revision ?? 0) <= 0 ? this.current : options.revision!;
     if (revision > this.current) return 'FutureRev';
     if (revision < this.compacted) return 'Compacted';
@@ -94,7 +94,7 @@ export class Model {
     return revision < this.compacted ? undefined : this.stateAt(revision).get(key);
   }
 
-  compact(revision: number): ReadRefusal | undefined {
+  compact(revision: number): ReadErrorCode | undefined {
     if (revision <= this.compacted) return 'Compacted';
     if (revision > this.current) return 'FutureRev';
     this.compacted = revision;
@@ -102,10 +102,10 @@ export class Model {
   }
 
   /** Returns events starting at revision `from`, which must not be older than the compacted revision. */
-  events(from: number, wanted: (key: ByteString) => boolean): Map<number, Event[]> {
+  events(from: number, matches: (key: ByteString) => boolean): Map<number, Event[]> {
     const events = new Map<number, Event[]>();
     for (const { main, key, pair } of this.changes) {
-      if (main < from || !wanted(key)) continue;
+      if (main < from || !matches(key)) continue;
       const list = events.get(main) ?? [];
       events.set(main, list);
       list.push(
@@ -126,7 +126,7 @@ export class Model {
    * Returns the rows that must remain in the backend after a compaction: rows at or after the compacted revision, plus
    * the key-value pairs that were live at that revision.
    */
-  rowsKept(): ByteString[] {
+  listRetainedRows(): ByteString[] {
     const newest = new Map<ByteString, Change>();
     for (const change of this.changes) if (change.main <= this.compacted) newest.set(change.key, change);
     const kept = this.changes.filter((change) => {
@@ -152,9 +152,9 @@ function tombstone(key: ByteString, main: number): KeyValue {
 }
 
 /** Normalizes a result for comparison: drops cached encodings and converts bytes to strings. */
-export function plain(value: unknown): unknown {
+export function normalize(value: unknown): unknown {
   if (value instanceof Uint8Array) return toByteString(value);
-  if (Array.isArray(value)) return value.map(plain);
+  if (Array.isArray(value)) return value.map(normalize);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, normalize(field)]));
 }

@@ -10,7 +10,7 @@ describe('PairCache', () => {
     const cache = new PairCache(10_000);
     const entries = Array.from({ length: 50 }, (_, i) => new KeyIndex(`k${i}`, 2, 1, false, 2, 0));
     for (const entry of entries) {
-      cache.keep(entry, pair(700));
+      cache.set(entry, pair(700));
       expect(cache.bytes).toBeLessThanOrEqual(10_000);
       expect(cache.get(entries[0]!)).toBeDefined();
     }
@@ -24,10 +24,10 @@ describe('PairCache', () => {
     const other = new KeyIndex('b', 2, 1, false, 2, 0);
     const size = 1 + 100 + 300;
     const cache = new PairCache(2 * size);
-    cache.keep(one, pair(100));
-    cache.keep(other, pair(100));
+    cache.set(one, pair(100));
+    cache.set(other, pair(100));
     expect([one.cached, other.cached]).not.toContain(undefined);
-    cache.keep(other, pair(101));
+    cache.set(other, pair(101));
     expect(one.cached).toBeUndefined();
     expect(other.cached!.length).toBe(101);
   });
@@ -35,9 +35,9 @@ describe('PairCache', () => {
   it('tracks its size correctly when entries are replaced and removed', () => {
     const cache = new PairCache(10_000);
     const entry = new KeyIndex('a', 2, 1, false, 2, 0);
-    for (let i = 0; i < 1000; i++) cache.keep(entry, pair(i % 500));
-    cache.forget(entry);
-    cache.forget(entry);
+    for (let i = 0; i < 1000; i++) cache.set(entry, pair(i % 500));
+    cache.invalidate(entry);
+    cache.invalidate(entry);
     expect(cache.bytes).toBe(0);
     expect(cache.get(entry)).toBeUndefined();
   });
@@ -45,9 +45,9 @@ describe('PairCache', () => {
   it('does not cache a key-value pair that exceeds the per-entry limit', () => {
     const cache = new PairCache(2 * CACHED_PAIR_BYTES_MAX);
     const entry = new KeyIndex('a', 2, 1, false, 2, 0);
-    cache.keep(entry, pair(CACHED_PAIR_BYTES_MAX - 301));
+    cache.set(entry, pair(CACHED_PAIR_BYTES_MAX - 301));
     expect(entry.cached).toBeDefined();
-    cache.keep(entry, pair(CACHED_PAIR_BYTES_MAX - 300));
+    cache.set(entry, pair(CACHED_PAIR_BYTES_MAX - 300));
     expect(entry.cached).toBeUndefined();
     expect(cache.bytes).toBe(0);
   });

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
-import { pairHead } from '../../../core/mvcc/pairs.ts';
+import { decodePairHead } from '../../../core/mvcc/pairs.ts';
 import { toByteString } from '../../../core/util/bytes.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { KeyValue } from '../../../core/wire/messages.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const revision = fc.maxSafeNat();
 const pair = fc.record({
@@ -17,12 +17,12 @@ const pair = fc.record({
   lease: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
 });
 
-function decodedHead(bytes: Uint8Array): ReturnType<typeof pairHead> {
+function decodeHead(bytes: Uint8Array): ReturnType<typeof decodePairHead> {
   const { key, create_revision, mod_revision, version, lease } = decode(KeyValue, bytes);
   return { key, created: create_revision, modified: mod_revision, version, lease };
 }
 
-function outcome<T>(read: () => T): T | 'refused' {
+function tryRead<T>(read: () => T): T | 'refused' {
   try {
     return read();
   } catch (error) {
@@ -36,7 +36,7 @@ describe('the head of a stored key-value pair', () => {
     fc.assert(
       fc.property(pair, (stored) => {
         const bytes = encode(KeyValue, stored);
-        expect(pairHead(bytes)).toEqual(decodedHead(bytes));
+        expect(decodePairHead(bytes)).toEqual(decodeHead(bytes));
       }),
     );
   });
@@ -46,9 +46,9 @@ describe('the head of a stored key-value pair', () => {
       fc.property(pair, fc.nat(700), fc.nat(255), fc.nat(700), (stored, at, byte, length) => {
         const bytes = encode(KeyValue, stored).slice(0, length);
         if (at < bytes.length) bytes[at] = byte;
-        expect(outcome(() => pairHead(bytes))).toEqual(outcome(() => decodedHead(bytes)));
+        expect(tryRead(() => decodePairHead(bytes))).toEqual(tryRead(() => decodeHead(bytes)));
       }),
-      { numRuns: runs(500) },
+      { numRuns: scaleRuns(500) },
     );
   });
 });

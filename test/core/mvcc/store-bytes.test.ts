@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { Harness } from '../apply/harness.ts';
 
 /** Sums the sizes of the live and superseded rows by scanning the backend. */
-function counted(h: Harness): { live: number; history: number } {
+function measureRows(h: Harness): { live: number; history: number } {
   const { store } = h.machine;
   const kvs = store.range('\0', '\0');
   if (typeof kvs === 'string') throw new Error(kvs);
@@ -22,18 +22,20 @@ function counted(h: Harness): { live: number; history: number } {
     // Find the row that holds this key-value pair, by revision and key.
     const at = [...pairs].find(([rowKey, bytes]) => {
       const value = h.backend.get('key', rowKey)!;
-      return bytes > 0 && rowKey.length === 17 && mainOf(rowKey) === kv.mod_revision && keyOf(value) === kv.key;
+      return (
+        bytes > 0 && rowKey.length === 17 && parseMainRevision(rowKey) === kv.mod_revision && parseKey(value) === kv.key
+      );
     })!;
     live += at[1];
   }
   return { live, history: all - live };
 }
 
-function mainOf(rowKey: string): number {
+function parseMainRevision(rowKey: string): number {
   return Buffer.from(rowKey, 'latin1').readUInt32BE(4);
 }
 
-function keyOf(value: Uint8Array): string {
+function parseKey(value: Uint8Array): string {
   return Buffer.from(value.subarray(2, 2 + value[1]!)).toString('latin1');
 }
 
@@ -58,12 +60,12 @@ describe('store byte counts', () => {
           else if (op.kind === 'settle') h.settle();
           else {
             h.commit();
-            h = h.reopened();
+            h = h.reopen();
           }
-          expect(h.machine.store.bytes).toEqual(counted(h));
+          expect(h.machine.store.bytes).toEqual(measureRows(h));
         }
       }),
-      { numRuns: runs(100) },
+      { numRuns: scaleRuns(100) },
     );
   });
 
@@ -76,9 +78,9 @@ describe('store byte counts', () => {
     h.compact(2001);
     expect(h.machine.store.bytes.history).toBe(history);
     h.machine.work();
-    const partly = h.machine.store.bytes.history;
-    expect(partly).toBeLessThan(history);
-    expect(partly).toBeGreaterThan(0);
+    const remainingHistory = h.machine.store.bytes.history;
+    expect(remainingHistory).toBeLessThan(history);
+    expect(remainingHistory).toBeGreaterThan(0);
     h.settle();
     expect(h.machine.store.bytes).toEqual({ live, history: 0 });
     expect(h.machine.usedBytes).toBe(live);

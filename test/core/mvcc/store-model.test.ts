@@ -4,11 +4,11 @@ import type { RevisionEvents } from '../../../core/mvcc/kv-store.ts';
 import { MvccStore } from '../../../core/mvcc/store.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { encode } from '../../../core/wire/binary.ts';
-import { encodedOf } from '../../../core/wire/encoded.ts';
+import { getCachedEncoding } from '../../../core/wire/encoded.ts';
 import { KeyValue } from '../../../core/wire/messages.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
-import { runs } from '../../support/tier.ts';
-import { LeaseMap, Model, plain } from './model.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import { LeaseMap, Model, normalize } from './model.ts';
 
 /** Runs random histories against a real store and the naive model, and compares them after every step. */
 
@@ -45,7 +45,7 @@ class Run {
   readonly disk = new MemoryDisk();
   readonly tasks: (() => void)[] = [];
   /** The model state of each commit that is not yet durable. */
-  readonly underWay: Model[] = [];
+  readonly pendingCommits: Model[] = [];
   committed = new Model();
   model = new Model();
   leases = new LeaseMap();
@@ -72,9 +72,9 @@ class Run {
       expect(this.store.compact(revision)).toBe(this.model.compact(revision));
     } else if (step.op === 'slice') this.store.compactSlice(step.budget);
     else if (step.op === 'commit') {
-      this.underWay.push(this.model.clone());
+      this.pendingCommits.push(this.model.clone());
       this.backend.commit(() => {
-        this.committed = this.underWay.shift()!;
+        this.committed = this.pendingCommits.shift()!;
       });
     } else if (step.op === 'arrive') this.tasks.shift()?.();
     else this.crash();
@@ -82,7 +82,7 @@ class Run {
 
   crash(): void {
     this.tasks.length = 0;
-    this.underWay.length = 0;
+    this.pendingCommits.length = 0;
     this.model = this.committed.clone();
     this.backend = new MemoryBackend((task) => this.tasks.push(task), this.disk);
     this.store = this.#open();
@@ -96,13 +96,17 @@ class Run {
     for (const w of writes) {
       if (w.op === 'put') {
         const value = fromByteString(w.value);
-        expect(plain(writer.put(w.key, value, w.lease))).toEqual(plain(this.model.put(main, w.key, w.value, w.lease)));
+        expect(normalize(writer.put(w.key, value, w.lease))).toEqual(
+          normalize(this.model.put(main, w.key, w.value, w.lease)),
+        );
       } else if (w.op === 'delete') {
         expect(writer.deleteRange(w.key, w.end)).toBe(this.model.deleteRange(main, w.key, w.end));
       } else {
         const revision = this.model.current - w.back;
         for (const options of [{}, { revision }]) {
-          expect(plain(writer.range(w.key, w.end, options))).toEqual(plain(this.model.range(w.key, w.end, options)));
+          expect(normalize(writer.range(w.key, w.end, options))).toEqual(
+            normalize(this.model.range(w.key, w.end, options)),
+          );
         }
         expect(writer.meta(w.key)).toEqual(this.model.meta(w.key));
       }
@@ -111,7 +115,7 @@ class Run {
     expect(writer.changed).toBe(this.model.current === main);
     expect(writer.end()).toBe(this.model.current);
     const events = this.model.events(main, () => true).get(main);
-    expect(plain(this.published)).toEqual(plain(events === undefined ? [] : [{ revision: main, events }]));
+    expect(normalize(this.published)).toEqual(normalize(events === undefined ? [] : [{ revision: main, events }]));
   }
 
   check(): void {
@@ -127,37 +131,37 @@ class Run {
     const { store, model } = this;
     for (const options of [{ revision }, { revision, limit }, { revision, limit, countOnly: true }]) {
       const result = store.range(from, to, options);
-      expect(plain(result)).toEqual(plain(model.range(from, to, options)));
+      expect(normalize(result)).toEqual(normalize(model.range(from, to, options)));
       if (typeof result === 'string') continue;
       for (const pair of result.kvs) {
         const { key, create_revision, mod_revision, version, value, lease } = pair;
         const fresh = { key, create_revision, mod_revision, version, value, lease };
-        expect(Buffer.compare(encodedOf(pair)!, encode(KeyValue, fresh))).toBe(0);
+        expect(Buffer.compare(getCachedEncoding(pair)!, encode(KeyValue, fresh))).toBe(0);
       }
     }
     if (revision > 0 && revision <= model.current) {
-      expect(plain(store.at(from, revision))).toEqual(plain(model.at(from, revision)));
+      expect(normalize(store.at(from, revision))).toEqual(normalize(model.at(from, revision)));
     }
   }
 
-  checkEvents(from: number, revisionsMax: number, wanted: (key: ByteString) => boolean): void {
-    const expected = this.model.events(from, wanted);
+  checkEvents(from: number, revisionsMax: number, matches: (key: ByteString) => boolean): void {
+    const expected = this.model.events(from, matches);
     const seen: RevisionEvents[] = [];
     for (let next = from; next <= this.model.current; ) {
-      const slice = this.store.events(next, revisionsMax, wanted);
+      const slice = this.store.events(next, revisionsMax, matches);
       expect(slice.next).toBeGreaterThan(next);
       expect(slice.batches.length).toBeLessThanOrEqual(revisionsMax);
       seen.push(...slice.batches);
       next = slice.next;
     }
-    expect(plain(seen)).toEqual(plain([...expected].map(([revision, events]) => ({ revision, events }))));
+    expect(normalize(seen)).toEqual(normalize([...expected].map(([revision, events]) => ({ revision, events }))));
     const keys = [...KEYS].sort();
     const [first, to] = [keys[from % 3]!, keys[3 + (revisionsMax % keys.length)]];
     const events = [
       ...this.model.events(from, (key) => key >= first && (to === undefined || key < to)).values(),
     ].flat();
     const query = { from: first, to, since: from, keysMax: Infinity, eventsMax: events.length, bytesMax: Infinity };
-    expect(plain(this.store.sparseEvents(query))).toEqual(plain(events));
+    expect(normalize(this.store.sparseEvents(query))).toEqual(normalize(events));
     for (const limit of events.length > 0 ? [{ eventsMax: events.length - 1 }, { keysMax: 0 }, { bytesMax: 0 }] : []) {
       expect(this.store.sparseEvents({ ...query, ...limit })).toBeUndefined();
     }
@@ -170,7 +174,7 @@ class Run {
       rows.push(rowKey);
       return true;
     });
-    expect(rows).toEqual(this.model.rowsKept());
+    expect(rows).toEqual(this.model.listRetainedRows());
   }
 }
 
@@ -182,8 +186,8 @@ describe('MvccStore against the model', () => {
         fc.array(fc.record({ key, end, back: fc.integer({ min: -1, max: 30 }), limit: fc.nat(4) }), { minLength: 3 }),
         (steps, reads) => {
           const run = new Run();
-          for (const [i, one] of steps.entries()) {
-            run.take(one);
+          for (const [i, nextStep] of steps.entries()) {
+            run.take(nextStep);
             run.check();
             const read = reads[i % reads.length]!;
             run.checkReads(run.model.current - read.back, read.key, read.end, read.limit);
@@ -197,7 +201,7 @@ describe('MvccStore against the model', () => {
           run.checkEvents(Math.max(1, run.model.compacted), 2, () => true);
         },
       ),
-      { numRuns: runs(400) },
+      { numRuns: scaleRuns(400) },
     );
   });
 
@@ -206,7 +210,7 @@ describe('MvccStore against the model', () => {
     fc.assert(
       fc.property(history, fc.integer({ min: 1, max: 4 }), fc.nat(12), (steps, budget, slices) => {
         const run = new Run();
-        for (const one of steps) if (one.op !== 'crash') run.take(one);
+        for (const nextStep of steps) if (nextStep.op !== 'crash') run.take(nextStep);
         run.take({ op: 'compact', back: 2 });
         for (let i = 0; i <= slices; i++) {
           run.take({ op: 'commit' });
@@ -219,7 +223,7 @@ describe('MvccStore against the model', () => {
         run.checkEvents(Math.max(1, run.model.compacted), 5, () => true);
         run.checkRows();
       }),
-      { numRuns: runs(150) },
+      { numRuns: scaleRuns(150) },
     );
   });
 });

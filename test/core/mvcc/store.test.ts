@@ -74,13 +74,13 @@ function compactFully(revision: number): void {
   while (!store.compactSlice(1000));
 }
 
-function keyRows(): ByteString[] {
+function listKeyRows(): ByteString[] {
   const rows: ByteString[] = [];
   backend.scan('key', '', undefined, (key) => rows.push(key) > 0);
   return rows;
 }
 
-const all = () => true;
+const matchAll = () => true;
 
 describe('revisions', () => {
   it('start at 1, with the compact revision at -1', () => {
@@ -105,7 +105,7 @@ describe('revisions', () => {
     writer.put('c', EMPTY_BYTES, 0n);
     writer.deleteRange('a', 'c');
     expect(writer.end()).toBe(4);
-    expect(keyRows().slice(2).map(parseRevision)).toEqual([0, 1, 2, 3].map((sub) => ({ main: 4, sub })));
+    expect(listKeyRows().slice(2).map(parseRevision)).toEqual([0, 1, 2, 3].map((sub) => ({ main: 4, sub })));
     expect(batches.map((batch) => [batch.revision, batch.events.length])).toEqual([
       [2, 1],
       [3, 1],
@@ -257,7 +257,7 @@ describe('the backend layout', () => {
   it('matches etcd: full key-value pairs, key-only tombstones, and compaction marks in meta', () => {
     put('a', 'value', 9n);
     remove('a');
-    expect(keyRows()).toEqual([revisionKey(2, 0), tombstoneKey(3, 0)]);
+    expect(listKeyRows()).toEqual([revisionKey(2, 0), tombstoneKey(3, 0)]);
     expect(toByteString(backend.get('key', revisionKey(2, 0))!)).toBe(
       '\x0a\x01a\x10\x02\x18\x02\x20\x01\x2a\x05value\x30\x09',
     );
@@ -272,12 +272,12 @@ describe('the backend layout', () => {
   it('must be restored before a write, and is rejected if its rows are inconsistent', () => {
     put('a');
     commit();
-    const again = new MemoryBackend((task) => tasks.push(task), backend.disk);
-    const unread = new MvccStore({ backend: again, leases });
-    expect(() => unread.write()).toThrow(AssertionError);
+    const reopenedBackend = new MemoryBackend((task) => tasks.push(task), backend.disk);
+    const unrestored = new MvccStore({ backend: reopenedBackend, leases });
+    expect(() => unrestored.write()).toThrow(AssertionError);
     const stray = { key: 'a', create_revision: 3, mod_revision: 4, version: 2, value: EMPTY_BYTES, lease: 0n };
-    again.put('key', revisionKey(4, 0), encode(KeyValue, stray));
-    expect(() => [...unread.restore()]).toThrow('the store is damaged');
+    reopenedBackend.put('key', revisionKey(4, 0), encode(KeyValue, stray));
+    expect(() => [...unrestored.restore()]).toThrow('the store is damaged');
   });
 
   it('is read in slices', () => {
@@ -286,9 +286,9 @@ describe('the backend layout', () => {
     for (let i = 0; i < rows; i++) writer.put(`k${i}`, EMPTY_BYTES, 0n);
     writer.end();
     commit();
-    const revived = new MvccStore({ backend: new MemoryBackend(() => {}, backend.disk), leases });
-    expect([...revived.restore()]).toEqual([RESTORE_SLICE_ROWS, 2 * RESTORE_SLICE_ROWS, rows]);
-    expect(revived.keyCount).toBe(rows);
+    const restarted = new MvccStore({ backend: new MemoryBackend(() => {}, backend.disk), leases });
+    expect([...restarted.restore()]).toEqual([RESTORE_SLICE_ROWS, 2 * RESTORE_SLICE_ROWS, rows]);
+    expect(restarted.keyCount).toBe(rows);
   });
 });
 
@@ -325,7 +325,7 @@ describe('compaction', () => {
     // Of the 100 puts and 7 tombstones, the latest "hot" and the tombstones at the compacted revision remain.
     expect(backend.deletes - before).toBe(99);
     expect(slices).toBeGreaterThanOrEqual(27);
-    expect(keyRows().length).toBe(8);
+    expect(listKeyRows().length).toBe(8);
   });
 
   it('completes despite concurrent writes, and is superseded by a later compaction', () => {
@@ -341,7 +341,7 @@ describe('compaction', () => {
       expect(slices).toBeLessThan(100);
     }
     expect(store.compactRevision).toBe(30);
-    expect(parseRevision(keyRows()[0]!).main).toBeGreaterThan(26);
+    expect(parseRevision(listKeyRows()[0]!).main).toBeGreaterThan(26);
     commit();
     crash();
     expect(store.compactSlice(1)).toBe(true);
@@ -352,7 +352,7 @@ describe('compaction', () => {
     remove('a');
     put('b');
     compactFully(4);
-    expect(keyRows()).toEqual([revisionKey(4, 0)]);
+    expect(listKeyRows()).toEqual([revisionKey(4, 0)]);
     expect(range('\0', '\0', { revision: 4 }).count).toBe(1);
     put('a');
     expect(store.meta('a')).toEqual({ create_revision: 5, mod_revision: 5, version: 1 });
@@ -390,7 +390,7 @@ describe('bugs found in etcd', () => {
     const deleted = remove('a');
     put('b');
     compactFully(deleted);
-    const { batches: history } = store.events(deleted, 10, all);
+    const { batches: history } = store.events(deleted, 10, matchAll);
     expect(
       history.map((batch) => batch.events.map((event) => [event.type, event.kv!.key, event.kv!.mod_revision])),
     ).toEqual([[[EventType.values.DELETE, 'a', deleted]], [[EventType.values.PUT, 'b', deleted + 1]]]);
@@ -405,20 +405,20 @@ describe('bugs found in etcd', () => {
     compactFully(deleted);
     commit();
     crash();
-    const { batches: history, next } = store.events(deleted, 10, all);
+    const { batches: history, next } = store.events(deleted, 10, matchAll);
     expect(history.map((batch) => [batch.revision, batch.events.length])).toEqual([[deleted, 2]]);
     expect(next).toBe(deleted + 1);
   });
 
   it('etcd #17529: a slow history reader misses no events as long as compaction does not overtake it', () => {
     for (let i = 0; i < 10; i++) put('a', String(i));
-    const first = store.events(2, 4, all);
+    const first = store.events(2, 4, matchAll);
     compactFully(first.next);
-    const rest = store.events(first.next, 100, all);
+    const rest = store.events(first.next, 100, matchAll);
     expect([...first.batches, ...rest.batches].map((batch) => batch.revision)).toEqual([
       2, 3, 4, 5, 6, 7, 8, 9, 10, 11,
     ]);
-    expect(() => store.events(first.next - 1, 1, all)).toThrow(AssertionError);
+    expect(() => store.events(first.next - 1, 1, matchAll)).toThrow(AssertionError);
   });
 
   it('etcd #13766: a commit contains the applied index together with the rows of its entry', () => {

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RUN_ROWS, type SupersededRow, SupersededRows } from '../../../core/mvcc/superseded-rows.ts';
 
-function all(rows: SupersededRows): SupersededRow[] {
+function takeAll(rows: SupersededRows): SupersededRow[] {
   const taken: SupersededRow[] = [];
   for (let row = rows.take(); row !== undefined; row = rows.take()) taken.push(row);
   return taken;
@@ -20,7 +20,7 @@ describe('superseded rows', () => {
       fc.property(unique, (given) => {
         const rows = new SupersededRows();
         for (const { main, sub, isTombstone } of given) rows.add(main, sub, isTombstone);
-        expect(all(rows)).toEqual([...given].sort((a, b) => a.main - b.main || a.sub - b.sub));
+        expect(takeAll(rows)).toEqual([...given].sort((a, b) => a.main - b.main || a.sub - b.sub));
       }),
     );
   });
@@ -30,7 +30,7 @@ describe('superseded rows', () => {
     const count = 5 * RUN_ROWS + 7;
     // Add rows key by key, in the order that a compaction finds them.
     for (let key = 0; key < 10; key++) for (let main = key; main < count; main += 10) rows.add(main, 0, false);
-    expect(all(rows).map(({ main }) => main)).toEqual(Array.from({ length: count }, (_, i) => i));
+    expect(takeAll(rows).map(({ main }) => main)).toEqual(Array.from({ length: count }, (_, i) => i));
     expect(rows.take()).toBeUndefined();
   });
 });

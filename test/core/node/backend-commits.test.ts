@@ -4,7 +4,7 @@ import { Bench, member, put } from './world.ts';
 
 describe('the backend', () => {
   it('commits on a tick if there are changes, one commit at a time', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     bench.tick();
     expect(bench.machine.commits).toEqual([]);
     bench.put('a', []);
@@ -20,7 +20,7 @@ describe('the backend', () => {
   });
 
   it('commits between ticks when many writes are pending', () => {
-    const bench = new Bench({ limits: { commitWritesMax: 3 } }).lead();
+    const bench = new Bench({ limits: { commitWritesMax: 3 } }).startAsLeader();
     for (const key of ['a', 'b', 'c']) {
       expect(bench.machine.commits).toEqual([]);
       bench.put(key, []);
@@ -30,22 +30,22 @@ describe('the backend', () => {
   });
 
   it('commits between ticks when the log has grown past the byte limit', () => {
-    const bench = new Bench({ limits: { commitBytesMax: 2000, commitTicks: 1000 } }).lead();
-    const after: number[] = [];
+    const bench = new Bench({ limits: { commitBytesMax: 2000, commitTicks: 1000 } }).startAsLeader();
+    const commitCounts: number[] = [];
     for (let i = 0; i < 6; i++) {
       bench.put('x'.repeat(900), []);
       bench.settle();
-      after.push(bench.machine.commits.length);
-      if (after.length === 4) bench.machine.finishCommit();
+      commitCounts.push(bench.machine.commits.length);
+      if (commitCounts.length === 4) bench.machine.finishCommit();
     }
-    expect(after[0]).toBe(0);
-    expect(after[3]).toBe(1);
+    expect(commitCounts[0]).toBe(0);
+    expect(commitCounts[3]).toBe(1);
     // The byte count restarts after the commit.
-    expect(after.slice(4)).toEqual([0, 0]);
+    expect(commitCounts.slice(4)).toEqual([0, 0]);
   });
 
   it('does not count removals toward the write limit', () => {
-    const bench = new Bench({ limits: { commitWritesMax: 3 } }).lead();
+    const bench = new Bench({ limits: { commitWritesMax: 3 } }).startAsLeader();
     bench.machine.pendingWrites = bench.machine.pendingRemovals = 5;
     for (const key of ['a', 'b', 'c']) {
       expect(bench.machine.commits).toEqual([]);
@@ -59,7 +59,7 @@ describe('the backend', () => {
     ['writes', { tickCommitWrites: 3 }],
     ['bytes', { tickCommitBytes: 2500 }],
   ])('commits on the next tick, before the interval elapses, when enough %s are pending', (_what, limits) => {
-    const bench = new Bench({ limits: { commitTicks: 1000, ...limits } }).lead();
+    const bench = new Bench({ limits: { commitTicks: 1000, ...limits } }).startAsLeader();
     for (let i = 0; i < 3; i++) {
       bench.put('x'.repeat(900), []);
       bench.settle();
@@ -70,8 +70,8 @@ describe('the backend', () => {
   });
 
   describe('during background work', () => {
-    function working(wish: 'due' | 'now', isBusy: boolean) {
-      const bench = new Bench({ limits: { commitTicks: 1000 } }).lead();
+    function startBackgroundWork(wish: 'due' | 'now', isBusy: boolean) {
+      const bench = new Bench({ limits: { commitTicks: 1000 } }).startAsLeader();
       bench.put('a', []);
       bench.settle();
       if (!isBusy) for (let i = 0; i < 2; i++) bench.tick();
@@ -85,7 +85,7 @@ describe('the backend', () => {
     }
 
     it('commits immediately if there are no writes or a caller is waiting', () => {
-      for (const bench of [working('due', false), working('now', true)]) {
+      for (const bench of [startBackgroundWork('due', false), startBackgroundWork('now', true)]) {
         expect(bench.machine.commits).toHaveLength(1);
         bench.machine.finishCommit();
         // The state machine still requests a commit, so another one follows.
@@ -95,13 +95,13 @@ describe('the backend', () => {
     });
 
     it('pauses between commits under write load, and pauses longer on a slow disk', () => {
-      const bench = working('due', true);
+      const bench = startBackgroundWork('due', true);
       const pauses = [20, 5000, -60_000, 0].map((tookMs) => {
         expect([bench.machine.commits.length, bench.delayed.length]).toEqual([0, 1]);
         const { run, delayMs } = bench.delayed.shift()!;
         bench.machine.pendingRemovals = 5;
         run();
-        bench.passedMs += tookMs;
+        bench.elapsedMs += tookMs;
         bench.machine.finishCommit();
         return delayMs;
       });
@@ -110,7 +110,7 @@ describe('the backend', () => {
   });
 
   it('releases the log up to the durable state', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     for (let i = 0; i < 9; i++) bench.put(`${i}`, []);
     bench.settle();
     bench.tick();
@@ -122,7 +122,7 @@ describe('the backend', () => {
   });
 
   it('keeps the log after the durable state when a member is added during a commit', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     bench.put('a', []);
     bench.settle();
     bench.tick();
@@ -135,7 +135,7 @@ describe('the backend', () => {
   });
 
   it('eventually commits no-op entries too, so that the log can be released', () => {
-    const bench = new Bench({ limits: { commitWritesMax: 5, catchupEntries: 0 } }).lead();
+    const bench = new Bench({ limits: { commitWritesMax: 5, catchupEntries: 0 } }).startAsLeader();
     bench.machine.apply = (index) => {
       bench.machine.appliedIndex = index;
       return {};
@@ -152,7 +152,7 @@ describe('the backend', () => {
   });
 
   it('stops the member when a commit fails', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     bench.put('a', []);
     bench.settle();
     bench.tick();

@@ -5,14 +5,14 @@
 import { type PeerMessage, PeerMessage as PeerMessageFormat } from '../../../core/node/peer-message.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
-import { Bench, type Harness } from './world.ts';
+import { Bench, type BenchOptions } from './world.ts';
 
-export type Matches = (message: PeerMessage) => boolean;
+export type MessageFilter = (message: PeerMessage) => boolean;
 /** Returns the messages to deliver in place of `message`, or `undefined` if the rule does not apply. */
 type Rule = (message: PeerMessage) => readonly PeerMessage[] | undefined;
 
 /** Messages that are being held back, and a function that stops holding new messages. */
-export interface Held {
+export interface HeldMessages {
   readonly messages: PeerMessage[];
   end(): void;
 }
@@ -23,19 +23,19 @@ const TICKS_MAX = 200;
 export class Cluster {
   readonly benches: Bench[] = [];
   /** Members that are partitioned from the rest of the cluster. */
-  readonly cut = new Set<bigint>();
+  readonly isolated = new Set<bigint>();
   /** Whether a member's commits and snapshot installations complete as soon as they start. */
-  disksFinish: (bench: Bench) => boolean = () => true;
-  readonly #harness: Harness;
+  autoCompletesIo: (bench: Bench) => boolean = () => true;
+  readonly #harness: BenchOptions;
   #rules: Rule[] = [];
   #starts = 0;
 
-  constructor(harness: Harness = {}, voters: readonly bigint[] = [1n, 2n, 3n]) {
+  constructor(harness: BenchOptions = {}, voters: readonly bigint[] = [1n, 2n, 3n]) {
     this.#harness = harness;
-    for (const id of voters) this.#begin({ voters, id });
+    for (const id of voters) this.#startMember({ voters, id });
   }
 
-  #begin(harness: Harness & { id: bigint }): Bench {
+  #startMember(harness: BenchOptions & { id: bigint }): Bench {
     const { id } = harness;
     // Each start gets a later timestamp, because request IDs include the start time.
     const nowMs = 1_700_000_000_000 + 1000 * this.#starts++;
@@ -48,8 +48,8 @@ export class Cluster {
   }
 
   /** Starts a member that does not know its cluster yet. */
-  join(id: bigint, harness: Harness = {}): Bench {
-    return this.#begin({ voters: [], ...harness, id });
+  join(id: bigint, harness: BenchOptions = {}): Bench {
+    return this.#startMember({ voters: [], ...harness, id });
   }
 
   bench(id: bigint | number): Bench {
@@ -59,27 +59,27 @@ export class Cluster {
   }
 
   get leader(): Bench {
-    const leader = this.benches.find(({ node, isLeader }) => !this.cut.has(node.id) && isLeader);
+    const leader = this.benches.find(({ node, isLeader }) => !this.isolated.has(node.id) && isLeader);
     assert(leader !== undefined, 'no connected member leads');
     return leader;
   }
 
   /** Connected members other than the leader. */
   get followers(): [Bench, Bench, ...Bench[]] {
-    return this.benches.filter(({ node, isLeader }) => !this.cut.has(node.id) && !isLeader) as [Bench, Bench];
+    return this.benches.filter(({ node, isLeader }) => !this.isolated.has(node.id) && !isLeader) as [Bench, Bench];
   }
 
   /** Crashes and restarts a member. Only the oldest `keep` of its pending writes reach the disk. */
-  restart(id: bigint | number, keep = 0, harness: Harness = {}): Bench {
+  restart(id: bigint | number, keep = 0, harness: BenchOptions = {}): Bench {
     const { wal, machine, node } = this.bench(id);
-    wal.keep(keep);
+    wal.crashAfter(keep);
     wal.closed = false;
-    return this.#begin({ ...harness, wal, machine: machine.crash(), id: node.id });
+    return this.#startMember({ ...harness, wal, machine: machine.crash(), id: node.id });
   }
 
   // ---- the network
 
-  #rule(rule: Rule): () => void {
+  #addRule(rule: Rule): () => void {
     this.#rules.push(rule);
     return () => {
       this.#rules = this.#rules.filter((other) => other !== rule);
@@ -87,14 +87,14 @@ export class Cluster {
   }
 
   /** Drops the next `count` matching messages. */
-  lose(matches: Matches, count = Number.POSITIVE_INFINITY): () => void {
-    return this.#rule((message) => (matches(message) && count-- > 0 ? [] : undefined));
+  drop(matches: MessageFilter, count = Number.POSITIVE_INFINITY): () => void {
+    return this.#addRule((message) => (matches(message) && count-- > 0 ? [] : undefined));
   }
 
   /** Holds back matching messages until `end` is called. */
-  hold(matches: Matches): Held {
+  hold(matches: MessageFilter): HeldMessages {
     const messages: PeerMessage[] = [];
-    const end = this.#rule((message) => {
+    const end = this.#addRule((message) => {
       if (!matches(message)) return undefined;
       messages.push(message);
       return [];
@@ -103,14 +103,14 @@ export class Cluster {
   }
 
   /** Replaces each matching message with the messages that `change` returns. */
-  change(matches: Matches, change: (message: PeerMessage) => readonly PeerMessage[]): () => void {
-    return this.#rule((message) => (matches(message) ? change(message) : undefined));
+  rewrite(matches: MessageFilter, change: (message: PeerMessage) => readonly PeerMessage[]): () => void {
+    return this.#addRule((message) => (matches(message) ? change(message) : undefined));
   }
 
   /** Records all matching messages sent from now on. The messages are still delivered. */
-  watch(matches: Matches): PeerMessage[] {
+  watch(matches: MessageFilter): PeerMessage[] {
     const seen: PeerMessage[] = [];
-    this.#rule((message) => {
+    this.#addRule((message) => {
       if (matches(message)) seen.push(message);
       return undefined;
     });
@@ -118,18 +118,18 @@ export class Cluster {
   }
 
   /** Delivers sent messages, subject to partitions and rules. Returns whether any message was deliverable. */
-  carry(): boolean {
+  deliverPending(): boolean {
     let moved = false;
     for (const bench of this.benches)
       for (const message of bench.sent.splice(0)) {
-        if (this.cut.has(message.from) || this.cut.has(message.to)) continue;
-        for (const each of this.#routed(message)) this.deliver(each);
+        if (this.isolated.has(message.from) || this.isolated.has(message.to)) continue;
+        for (const each of this.#applyRules(message)) this.deliver(each);
         moved = true;
       }
     return moved;
   }
 
-  #routed(message: PeerMessage): readonly PeerMessage[] {
+  #applyRules(message: PeerMessage): readonly PeerMessage[] {
     for (const rule of this.#rules) {
       const arriving = rule(message);
       if (arriving !== undefined) return arriving;
@@ -149,20 +149,21 @@ export class Cluster {
 
   /** Runs all members and the network until they are idle, without advancing time. */
   settle(): void {
-    for (let round = 0; this.#round(); round++) assert(round < ROUNDS_MAX, 'the members do not stop sending messages');
+    for (let round = 0; this.#runRound(); round++)
+      assert(round < ROUNDS_MAX, 'the members do not stop sending messages');
   }
 
-  #round(): boolean {
+  #runRound(): boolean {
     let moved = false;
     for (const bench of this.benches) {
       moved ||= bench.turns.length > 0 || bench.wal.writes.length > 0 || bench.idle.length > 0;
       bench.settle();
       bench.rest();
-      if (!this.disksFinish(bench)) continue;
+      if (!this.autoCompletesIo(bench)) continue;
       while (bench.machine.commits.length > 0) bench.machine.finishCommit();
       while (bench.machine.installs.length > 0) bench.machine.finishInstall();
     }
-    return this.carry() || moved;
+    return this.deliverPending() || moved;
   }
 
   /** Advances time on all members, or only on `benches`. */
@@ -176,7 +177,7 @@ export class Cluster {
   /** Advances time until a connected member is the leader and has applied its first entry. */
   elect(benches: readonly Bench[] = this.benches): Bench {
     for (let tick = 0; tick < TICKS_MAX; tick++) {
-      const leader = this.benches.find(({ node, isLeader }) => !this.cut.has(node.id) && isLeader);
+      const leader = this.benches.find(({ node, isLeader }) => !this.isolated.has(node.id) && isLeader);
       if (leader !== undefined) return leader;
       this.tick(1, benches);
     }
@@ -186,19 +187,19 @@ export class Cluster {
   /** Isolates the leader and elects a new leader before the old one notices. */
   depose(): Bench {
     const old = this.leader;
-    this.cut.add(old.node.id);
+    this.isolated.add(old.node.id);
     return this.elect(this.benches.filter((bench) => bench !== old));
   }
 
   /** Reconnects all members, removes all rules, and gives the old leader time to notice. */
   heal(): void {
-    this.cut.clear();
+    this.isolated.clear();
     this.#rules = [];
     this.tick(3);
   }
 }
 
 /** Matches messages that have the given field, for example `hasField('forward')`. */
-export function part(name: Exclude<keyof PeerMessage, 'from' | 'to' | 'snapshot'>): Matches {
+export function hasField(name: Exclude<keyof PeerMessage, 'from' | 'to' | 'snapshot'>): MessageFilter {
   return (message) => message[name] !== undefined;
 }

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { Bench } from './world.ts';
 
 type Action =
@@ -73,7 +73,7 @@ class Run {
   #crash(keep: number): void {
     const { wal, machine } = this.bench;
     const applied = [...machine.values];
-    wal.keep(keep);
+    wal.crashAfter(keep);
     this.#restart();
     this.bench.settle();
     expect(this.bench.machine.values.slice(0, applied.length), 'the applied prefix').toEqual(applied);
@@ -92,7 +92,7 @@ class Run {
   }
 
   /** Checks that every value was applied once, and that all acknowledged values are present and in order. */
-  end(): void {
+  verify(): void {
     this.bench.settle();
     const { values } = this.bench.machine;
     expect(new Set(values).size, 'applied once').toBe(values.length);
@@ -114,9 +114,9 @@ describe('crashes and restarts of a single member', () => {
       fc.property(limits, fc.array(action, { minLength: 20, maxLength: 150 }), (settings, steps) => {
         const run = new Run(settings);
         for (const step of steps) run.act(step);
-        run.end();
+        run.verify();
       }),
-      { numRuns: runs(400), seed: 20_260_101 },
+      { numRuns: scaleRuns(400), seed: 20_260_101 },
     );
   });
 });

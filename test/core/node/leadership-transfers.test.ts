@@ -2,15 +2,15 @@
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { MessageType } from '../../../core/raft/messages.ts';
-import { Cluster, part } from './cluster.ts';
-import { type Bench, type Harness, member, outcome } from './world.ts';
+import { Cluster, hasField } from './cluster.ts';
+import { type Bench, type BenchOptions, member, toOutcome } from './world.ts';
 
 const { APPEND, HEARTBEAT, TIMEOUT_NOW } = MessageType.values;
 
-const TOO_LONG = 'etcdserver: request timed out, leader transfer took too long';
+const TRANSFER_TIMEOUT_MESSAGE = 'etcdserver: request timed out, leader transfer took too long';
 
-function led(harness: Harness = {}): { cluster: Cluster; leader: Bench; follower: Bench; other: Bench } {
-  const cluster = new Cluster(harness);
+function startCluster(options: BenchOptions = {}): { cluster: Cluster; leader: Bench; follower: Bench; other: Bench } {
+  const cluster = new Cluster(options);
   const leader = cluster.elect();
   cluster.tick();
   const [follower, other] = cluster.followers;
@@ -23,7 +23,7 @@ function transfer(bench: Bench, to: bigint, outcomes: string[]): void {
 
 describe('a leadership transfer', () => {
   it('completes when the target becomes leader', () => {
-    const { cluster, leader, follower } = led();
+    const { cluster, leader, follower } = startCluster();
     const outcomes: string[] = [];
     transfer(leader, follower.node.id, outcomes);
     transfer(leader, follower.node.id, outcomes);
@@ -35,21 +35,21 @@ describe('a leadership transfer', () => {
       leaderIsLeader: false,
     });
     expect(leader.node.status().leader).toBe(follower.node.id);
-    expect({ leaderMachineLeads: leader.machine.leads, followerMachineLeads: follower.machine.leads }).toEqual({
+    expect({ leaderMachineLeads: leader.machine.isLeader, followerMachineLeads: follower.machine.isLeader }).toEqual({
       leaderMachineLeads: false,
       followerMachineLeads: true,
     });
   });
 
   it('completes immediately if the target is already the leader', () => {
-    const { leader } = led();
+    const { leader } = startCluster();
     const outcomes: string[] = [];
     transfer(leader, leader.node.id, outcomes);
     expect({ outcomes, isLeader: leader.isLeader }).toEqual({ outcomes: ['done'], isLeader: true });
   });
 
   it('is rejected by a member that is not the leader', () => {
-    const { follower, other } = led();
+    const { follower, other } = startCluster();
     const outcomes: string[] = [];
     transfer(follower, other.node.id, outcomes);
     const alone = new Cluster().bench(1);
@@ -58,7 +58,7 @@ describe('a leadership transfer', () => {
   });
 
   it('is rejected if the target is unknown or a learner', () => {
-    const { cluster, leader } = led();
+    const { cluster, leader } = startCluster();
     leader.node.changeMembers({ add: member(4n, true) }, () => {});
     cluster.settle();
     const outcomes: string[] = [];
@@ -67,8 +67,8 @@ describe('a leadership transfer', () => {
   });
 
   it('times out without a leader change if the target is unreachable', () => {
-    const { cluster, leader, follower } = led();
-    cluster.cut.add(follower.node.id);
+    const { cluster, leader, follower } = startCluster();
+    cluster.isolated.add(follower.node.id);
     const outcomes: string[] = [];
     leader.node.transferLeadership(follower.node.id, (error) => {
       outcomes.push(error!.message);
@@ -79,13 +79,13 @@ describe('a leadership transfer', () => {
     cluster.tick(9);
     expect(outcomes).toEqual([]);
     cluster.tick(2);
-    expect(outcomes.sort()).toEqual(['a', TOO_LONG]);
+    expect(outcomes.sort()).toEqual(['a', TRANSFER_TIMEOUT_MESSAGE]);
     expect(leader.isLeader).toBe(true);
   });
 
   it('fails when another member becomes leader', () => {
-    const { cluster, leader, follower, other } = led();
-    cluster.lose(({ raft, to }) => raft?.type === TIMEOUT_NOW && to === follower.node.id);
+    const { cluster, leader, follower, other } = startCluster();
+    cluster.drop(({ raft, to }) => raft?.type === TIMEOUT_NOW && to === follower.node.id);
     const outcomes: string[] = [];
     transfer(leader, follower.node.id, outcomes);
     cluster.settle();
@@ -103,22 +103,22 @@ describe('a leadership transfer', () => {
     const message = { ...raft, ...rest, transfer: false, needs_snapshot: false };
     leader.node.step({ from: other.node.id, to: leader.node.id, raft: message, snapshot: 0n });
     leader.turn();
-    expect(outcomes).toEqual([TOO_LONG]);
+    expect(outcomes).toEqual([TRANSFER_TIMEOUT_MESSAGE]);
   });
 
   it('takes no longer than the request timeout', () => {
-    const { cluster, leader, follower } = led({ config: { requestTimeoutMs: 500 } });
+    const { cluster, leader, follower } = startCluster({ config: { requestTimeoutMs: 500 } });
     const outcomes: string[] = [];
-    cluster.cut.add(follower.node.id);
+    cluster.isolated.add(follower.node.id);
     transfer(leader, follower.node.id, outcomes);
     leader.tick(4);
     expect(outcomes).toEqual([]);
     leader.tick();
-    expect(outcomes).toEqual([TOO_LONG]);
+    expect(outcomes).toEqual([TRANSFER_TIMEOUT_MESSAGE]);
   });
 
   it('delays requests and forwards each to the next leader exactly once', () => {
-    const { cluster, leader, follower, other } = led();
+    const { cluster, leader, follower, other } = startCluster();
     const held = cluster.hold(({ raft }) => raft?.type === TIMEOUT_NOW);
     transfer(leader, follower.node.id, []);
     const outcomes: string[] = [];
@@ -135,7 +135,7 @@ describe('a leadership transfer', () => {
   });
 
   it('waits until the target has caught up', () => {
-    const { cluster, leader, follower } = led();
+    const { cluster, leader, follower } = startCluster();
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     leader.put('a', []);
     cluster.settle();
@@ -157,28 +157,28 @@ describe('a leadership transfer', () => {
 describe('a transfer to a successor', () => {
   it('chooses the member with the longest log', () => {
     for (const behind of [0, 1]) {
-      const { cluster, leader } = led();
-      const late = cluster.followers[behind]!;
-      const heir = cluster.followers[1 - behind]!;
-      cluster.lose(({ raft, to }) => raft?.type === APPEND && to === late.node.id);
+      const { cluster, leader } = startCluster();
+      const lagging = cluster.followers[behind]!;
+      const successor = cluster.followers[1 - behind]!;
+      cluster.drop(({ raft, to }) => raft?.type === APPEND && to === lagging.node.id);
       leader.put('a', []);
       cluster.tick(2);
       const outcomes: string[] = [];
       leader.node.transferToSuccessor((error) => outcomes.push(error?.message ?? 'done'));
       cluster.settle();
-      expect({ outcomes, isLeader: heir.isLeader }).toEqual({ outcomes: ['done'], isLeader: true });
+      expect({ outcomes, isLeader: successor.isLeader }).toEqual({ outcomes: ['done'], isLeader: true });
     }
   });
 
   it('never chooses a learner or an inactive member, regardless of log length', () => {
-    const { cluster, leader, follower, other } = led();
+    const { cluster, leader, follower, other } = startCluster();
     leader.node.changeMembers({ add: member(4n, true) }, () => {});
     cluster.join(4n);
     cluster.tick(5);
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === other.node.id);
     leader.put('a', []);
     cluster.settle();
-    cluster.cut.add(follower.node.id);
+    cluster.isolated.add(follower.node.id);
     cluster.tick(12);
     const outcomes: string[] = [];
     leader.node.transferToSuccessor((error) => outcomes.push(error?.message ?? 'done'));
@@ -190,21 +190,21 @@ describe('a transfer to a successor', () => {
 
   it('completes immediately if there is no successor or the member is not the leader', () => {
     const outcomes: string[] = [];
-    const { cluster, leader, follower } = led();
+    const { cluster, leader, follower } = startCluster();
     follower.node.transferToSuccessor(() => outcomes.push('follower'));
-    for (const { node } of cluster.followers) cluster.cut.add(node.id);
+    for (const { node } of cluster.followers) cluster.isolated.add(node.id);
     leader.tick(12);
     leader.node.transferToSuccessor(() => outcomes.push('last'));
     expect({ outcomes, isLeader: leader.isLeader }).toEqual({ outcomes: ['follower', 'last'], isLeader: true });
   });
 
   it('lets all requests succeed if the leader then shuts down', () => {
-    const { cluster, leader, follower } = led();
+    const { cluster, leader, follower } = startCluster();
     const outcomes: string[] = [];
     for (const bench of cluster.benches) bench.put(`${bench.node.id}`, outcomes);
     leader.node.transferToSuccessor(() => leader.node.stop(() => outcomes.push('stopped')));
     cluster.settle();
-    cluster.cut.add(leader.node.id);
+    cluster.isolated.add(leader.node.id);
     cluster.tick(3);
     expect(outcomes.sort()).toEqual(['1', '2', '3', 'stopped']);
     follower.put('on', outcomes);
@@ -215,28 +215,29 @@ describe('a transfer to a successor', () => {
 
 describe('shutdown', () => {
   /** Submits every kind of request that can be left pending, and returns the request count. */
-  function askEverything(bench: Bench, outcomes: string[]): number {
-    const tell = (result: unknown) => outcomes.push(result instanceof Error ? outcome(result as RosterError) : 'ok');
+  function submitAllRequestKinds(bench: Bench, outcomes: string[]): number {
+    const recordOutcome = (result: unknown) =>
+      outcomes.push(result instanceof Error ? toOutcome(result as RosterError) : 'ok');
     bench.put('a', outcomes);
     bench.turn();
     bench.put('b', outcomes);
-    bench.node.changeMembers({ add: member(8n, true) }, tell);
-    bench.node.changeMembers({ add: member(9n, true) }, tell);
+    bench.node.changeMembers({ add: member(8n, true) }, recordOutcome);
+    bench.node.changeMembers({ add: member(9n, true) }, recordOutcome);
     bench.read(outcomes);
-    bench.node.renewLease(1n, tell);
-    bench.node.leaseTimeToLive(1n, false, tell);
+    bench.node.renewLease(1n, recordOutcome);
+    bench.node.leaseTimeToLive(1n, false, recordOutcome);
     return 7;
   }
 
   it.each(['leader', 'follower'] as const)(
     'completes on an isolated %s after every pending request has timed out once',
-    (whom) => {
-      const scene = led({ config: { requestTimeoutMs: 500 } });
-      const { cluster } = scene;
-      const bench = scene[whom];
-      for (const { node } of cluster.benches) if (node.id !== bench.node.id) cluster.cut.add(node.id);
+    (role) => {
+      const fixture = startCluster({ config: { requestTimeoutMs: 500 } });
+      const { cluster } = fixture;
+      const bench = fixture[role];
+      for (const { node } of cluster.benches) if (node.id !== bench.node.id) cluster.isolated.add(node.id);
       const outcomes: string[] = [];
-      const count = askEverything(bench, outcomes);
+      const count = submitAllRequestKinds(bench, outcomes);
       bench.settle();
       let stopped = 0;
       bench.node.stop(() => stopped++);
@@ -255,7 +256,7 @@ describe('shutdown', () => {
     const cluster = new Cluster({ config: { requestTimeoutMs: 500 } });
     const bench = cluster.bench(1);
     const outcomes: string[] = [];
-    const count = askEverything(bench, outcomes);
+    const count = submitAllRequestKinds(bench, outcomes);
     let stopped = 0;
     bench.node.stop(() => stopped++);
     for (let tick = 0; tick < 8; tick++) {
@@ -266,8 +267,8 @@ describe('shutdown', () => {
   });
 
   it('waits for forwarded requests', () => {
-    const { cluster, follower } = led();
-    const held = cluster.hold(part('forward'));
+    const { cluster, follower } = startCluster();
+    const held = cluster.hold(hasField('forward'));
     const outcomes: string[] = [];
     follower.put('a', outcomes);
     cluster.settle();
@@ -281,8 +282,8 @@ describe('shutdown', () => {
   });
 
   it('fails pending and new transfers', () => {
-    const { cluster, leader, follower } = led();
-    cluster.cut.add(follower.node.id);
+    const { cluster, leader, follower } = startCluster();
+    cluster.isolated.add(follower.node.id);
     const outcomes: string[] = [];
     transfer(leader, follower.node.id, outcomes);
     leader.node.stop(() => {});
@@ -292,14 +293,15 @@ describe('shutdown', () => {
   });
 
   it('after a failed write fails every pending request, on both leader and follower', () => {
-    for (const whom of ['leader', 'follower'] as const) {
-      const scene = led();
-      const bench = scene[whom];
-      for (const { node } of scene.cluster.benches) if (node.id !== bench.node.id) scene.cluster.cut.add(node.id);
+    for (const role of ['leader', 'follower'] as const) {
+      const fixture = startCluster();
+      const bench = fixture[role];
+      for (const { node } of fixture.cluster.benches)
+        if (node.id !== bench.node.id) fixture.cluster.isolated.add(node.id);
       const outcomes: string[] = [];
-      const count = askEverything(bench, outcomes);
+      const count = submitAllRequestKinds(bench, outcomes);
       bench.turn();
-      if (whom === 'leader') bench.wal.fail(new Error('EIO: i/o error'));
+      if (role === 'leader') bench.wal.fail(new Error('EIO: i/o error'));
       else {
         bench.machine.pendingWrites = 1;
         bench.tick();

@@ -2,18 +2,18 @@
  * A state machine whose state is a list of keys, so that tests can inspect it easily. The test controls when commits
  * and snapshot installations complete. `crash` returns the state that a restart would recover.
  */
-import { headerAt } from '../../../core/apply/header.ts';
+import { createHeader } from '../../../core/apply/header.ts';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type {
   ApplyResult,
   ClusterView,
-  CommitWish,
+  CommitUrgency,
   Machine,
   StatePoint,
   StateReader,
   StateWriter,
 } from '../../../core/machine/machine.ts';
-import { type ConfChange, confStateOf } from '../../../core/raft/conf-change.ts';
+import { type ConfChange, createConfState } from '../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { byteStringToUtf8, fromByteString, toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
@@ -39,7 +39,7 @@ interface Commit extends ListState {
 export class ListWriter implements StateWriter {
   congested = false;
   /** If set, `write` rejects all rows. */
-  refusesRows = false;
+  rejectsRows = false;
   readonly rows: string[] = [];
   readonly #onDiscard: () => void;
 
@@ -48,7 +48,7 @@ export class ListWriter implements StateWriter {
   }
 
   write(rows: Uint8Array): RosterError | undefined {
-    if (this.refusesRows) return otherError(GrpcStatus.DATA_LOSS, 'invalid rows');
+    if (this.rejectsRows) return otherError(GrpcStatus.DATA_LOSS, 'invalid rows');
     const text = byteStringToUtf8(toByteString(rows));
     if (text !== '') this.rows.push(...text.slice(0, -1).split('\n'));
     return undefined;
@@ -70,7 +70,7 @@ export class ListMachine implements Machine {
   leading: boolean[] = [];
   pendingWrites = 0;
   pendingRemovals = 0;
-  commitWish: CommitWish = 'none';
+  commitWish: CommitUrgency = 'none';
   workLeft = 0;
   /** Disk events, in order. `Bench` also records the log's events here. */
   events: string[] = [];
@@ -91,19 +91,19 @@ export class ListMachine implements Machine {
   renewed: bigint[] = [];
 
   /** Validates membership changes. Tests override this. */
-  judge: (change: MemberChange, view: ClusterView) => RosterError | undefined = () => undefined;
+  validateChange: (change: MemberChange, view: ClusterView) => RosterError | undefined = () => undefined;
 
   constructor(voters: readonly bigint[] = [1n]) {
-    this.confState = confStateOf(voters);
-    this.#durable = this.#state();
+    this.confState = createConfState(voters);
+    this.#durable = this.#captureState();
   }
 
-  #state(): ListState {
+  #captureState(): ListState {
     const { appliedIndex: index, appliedTerm: term, confState: conf, mark } = this;
     return { index, term, conf, mark, values: [...this.values] };
   }
 
-  #take({ index, term, conf, mark, values }: ListState): void {
+  #restoreState({ index, term, conf, mark, values }: ListState): void {
     this.appliedIndex = index;
     this.appliedTerm = term;
     this.confState = conf;
@@ -111,7 +111,7 @@ export class ListMachine implements Machine {
     this.values = [...values];
   }
 
-  get leads(): boolean {
+  get isLeader(): boolean {
     return this.leading.at(-1) === true;
   }
 
@@ -120,40 +120,40 @@ export class ListMachine implements Machine {
   }
 
   apply(index: number, term: number, request: InternalRequest | undefined): ApplyResult | undefined {
-    this.#next(index, term);
+    this.#advance(index, term);
     this.requests.push(request);
     if (request === undefined) return undefined;
     this.pendingWrites++;
     if (request.lease_revoke !== undefined) {
       this.revoked.push(request.lease_revoke.ID);
-      return { header: headerAt(0) };
+      return { header: createHeader(0) };
     }
     if (request.lease_checkpoint !== undefined) {
       this.checkpointed.push(...request.lease_checkpoint.checkpoints.map(({ ID }) => ID));
-      return { header: headerAt(0) };
+      return { header: createHeader(0) };
     }
     this.values.push(request.put!.key);
-    return this.#result(index, request.put!.key);
+    return this.#buildResult(index, request.put!.key);
   }
 
   endBatch(): void {}
 
   applyConfChange(index: number, term: number, { context }: ConfChange, conf: ConfState): ApplyResult | undefined {
-    this.#next(index, term);
+    this.#advance(index, term);
     this.confState = conf;
     this.pendingWrites++;
     if (context.length === 0) return undefined;
-    const key = nameOf(decode(MemberChange, context));
+    const key = describeChange(decode(MemberChange, context));
     this.values.push(key);
-    return this.#result(index, key);
+    return this.#buildResult(index, key);
   }
 
   /** Includes the index and key so that tests can match a result to its entry. */
-  #result(index: number, key: string): ApplyResult & { readonly index: number; readonly key: string } {
-    return { header: headerAt(index), index, key };
+  #buildResult(index: number, key: string): ApplyResult & { readonly index: number; readonly key: string } {
+    return { header: createHeader(index), index, key };
   }
 
-  #next(index: number, term: number): void {
+  #advance(index: number, term: number): void {
     assert(this.installs.length === 0, 'applied during the installation of a snapshot');
     assert(index === this.appliedIndex + 1 && term > 0 && term >= this.appliedTerm, 'out of order');
     this.appliedIndex = index;
@@ -161,7 +161,7 @@ export class ListMachine implements Machine {
   }
 
   checkMemberChange(change: MemberChange, view: ClusterView): RosterError | undefined {
-    return this.judge(change, view);
+    return this.validateChange(change, view);
   }
 
   setLeader(leading: boolean): void {
@@ -184,17 +184,17 @@ export class ListMachine implements Machine {
   }
 
   renewLease(id: bigint): number | undefined {
-    assert(this.leads, 'only the leader renews leases');
+    assert(this.isLeader, 'only the leader renews leases');
     this.renewed.push(id);
     return this.leases.get(id);
   }
 
   leaseTimeToLive(id: bigint, keys: boolean): LeaseTimeToLiveResponse {
-    assert(this.leads, 'only the leader knows the remaining time of leases');
+    assert(this.isLeader, 'only the leader knows the remaining time of leases');
     const grantedTTL = this.leases.get(id);
     const header = { cluster_id: 0n, member_id: 0n, revision: 0, raft_term: 0 };
-    const own = keys && grantedTTL !== undefined ? ['key'] : [];
-    return { header, ID: id, TTL: grantedTTL ?? -1, grantedTTL: grantedTTL ?? 0, keys: own };
+    const attachedKeys = keys && grantedTTL !== undefined ? ['key'] : [];
+    return { header, ID: id, TTL: grantedTTL ?? -1, grantedTTL: grantedTTL ?? 0, keys: attachedKeys };
   }
 
   // ---- the disk
@@ -202,7 +202,7 @@ export class ListMachine implements Machine {
   commit(done: (error?: Error) => void): void {
     assert(this.installs.length === 0, 'committed during the installation of a snapshot');
     this.pendingWrites = 0;
-    this.commits.push({ ...this.#state(), done });
+    this.commits.push({ ...this.#captureState(), done });
   }
 
   finishCommit(error?: Error): void {
@@ -216,7 +216,7 @@ export class ListMachine implements Machine {
 
   crash(): ListMachine {
     const machine = new ListMachine();
-    machine.#take(this.#durable);
+    machine.#restoreState(this.#durable);
     machine.#durable = this.#durable;
     return machine;
   }
@@ -261,7 +261,7 @@ export class ListMachine implements Machine {
     assert(writer === this.writer, 'installed a snapshot that was not received');
     assert(this.commits.length === 0, 'a commit is under way');
     assert(
-      point.index > this.appliedIndex && !this.leads,
+      point.index > this.appliedIndex && !this.isLeader,
       'a snapshot must be newer than the state, and a leader installs none',
     );
     this.events.push(`install ${point.index}`);
@@ -273,7 +273,7 @@ export class ListMachine implements Machine {
     if (error === undefined) {
       const { index, term, conf } = point;
       this.#durable = { index, term, conf, values: writer.rows, mark: { index, term } };
-      this.#take(this.#durable);
+      this.#restoreState(this.#durable);
       this.pendingWrites = 0;
       this.writer = undefined;
       this.events.push(`in force ${index}`);
@@ -290,7 +290,7 @@ export class ListMachine implements Machine {
 }
 
 /** Formats a change as `add 4`, `promote 4` or `remove 4`. */
-function nameOf({ add, promote, remove }: MemberChange): string {
+function describeChange({ add, promote, remove }: MemberChange): string {
   if (add !== undefined) return `add ${add.ID}`;
   return promote === undefined ? `remove ${remove}` : `promote ${promote}`;
 }

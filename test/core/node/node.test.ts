@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { IdGenerator } from '../../../core/node/id-generator.ts';
 import { NODE_LIMITS } from '../../../core/node/world.ts';
-import { entryBytes } from '../../../core/raft/log.ts';
+import { measureEntry } from '../../../core/raft/log.ts';
 import { ListMachine } from './list-machine.ts';
 import { Bench, FakeWal, put } from './world.ts';
 
@@ -57,19 +57,19 @@ describe('startup', () => {
   });
 
   it('decodes and replays entries after the stored state, in slices', () => {
-    const first = new Bench().lead();
+    const first = new Bench().startAsLeader();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c', 'd']) first.put(key, outcomes);
     first.settle();
     const second = new Bench({ wal: first.wal, machine: first.machine.crash(), limits: { applyEntriesMax: 2 } });
     second.node.start();
     const progress = [0];
-    const note = () => progress.push(second.machine.appliedIndex);
+    const recordProgress = () => progress.push(second.machine.appliedIndex);
     while (second.turns.length > 0 || second.wal.writes.length > 0) {
       second.turn();
-      note();
+      recordProgress();
       second.wal.finish(1);
-      note();
+      recordProgress();
     }
     expect(Math.max(...progress.map((index, i) => index - (progress[i - 1] ?? 0)))).toBe(2);
     expect(second.machine.values).toEqual(['a', 'b', 'c', 'd']);
@@ -92,7 +92,7 @@ describe('startup', () => {
 
 describe('proposals', () => {
   it('are batched into one write per event loop turn, and queue for the next write while one is in progress', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.put('b', outcomes);
@@ -113,7 +113,7 @@ describe('proposals', () => {
   });
 
   it("the next write starts before the previous write's results are delivered", () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     let writesSeen = -1;
     bench.node.propose(put('a'), () => {
       writesSeen = bench.wal.writes.length;
@@ -125,7 +125,7 @@ describe('proposals', () => {
   });
 
   it('results are delivered only after the whole batch is applied', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const seen: number[] = [];
     for (const key of ['a', 'b', 'c']) bench.node.propose(put(key), () => void seen.push(bench.machine.values.length));
     bench.settle();
@@ -133,7 +133,7 @@ describe('proposals', () => {
   });
 
   it('the proposing node applies the original request object, with a unique ID', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const request = put('a');
     bench.node.propose(request, () => {});
     bench.node.propose(put('b'), () => {});
@@ -143,7 +143,7 @@ describe('proposals', () => {
   });
 
   it('a proposal made in a result callback is processed in the next event loop turn', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const outcomes: string[] = [];
     bench.node.propose(put('a'), () => bench.put('b', outcomes));
     bench.settle();
@@ -151,10 +151,10 @@ describe('proposals', () => {
   });
 
   it('a request at exactly the size limit is accepted, and a larger request is rejected', () => {
-    const probe = new Bench().lead();
+    const probe = new Bench().startAsLeader();
     probe.put('aaaa', []);
     probe.settle();
-    const bench = new Bench({ limits: { requestBytesMax: probe.wal.entries.at(-1)!.data.length } }).lead();
+    const bench = new Bench({ limits: { requestBytesMax: probe.wal.entries.at(-1)!.data.length } }).startAsLeader();
     const outcomes: string[] = [];
     bench.put('aaaa', outcomes);
     bench.put('aaaaa', outcomes);
@@ -163,7 +163,7 @@ describe('proposals', () => {
   });
 
   it('the number of pending requests is limited', () => {
-    const bench = new Bench({ limits: { proposalsPendingMax: 3 } }).lead();
+    const bench = new Bench({ limits: { proposalsPendingMax: 3 } }).startAsLeader();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c', 'd']) bench.put(key, outcomes);
     expect(outcomes).toEqual(['RequestTooManyRequests']);
@@ -174,24 +174,24 @@ describe('proposals', () => {
   });
 
   it('the total size of pending requests is limited', () => {
-    const probe = new Bench().lead();
+    const probe = new Bench().startAsLeader();
     probe.put('a', []);
     probe.settle();
     const size = probe.wal.entries.at(-1)!.data.length;
-    for (const [bytes, refused] of [
+    for (const [bytes, rejected] of [
       [2 * size, 0],
       [2 * size - 1, 1],
     ] as const) {
-      const bench = new Bench({ limits: { proposalBytesPendingMax: bytes } }).lead();
+      const bench = new Bench({ limits: { proposalBytesPendingMax: bytes } }).startAsLeader();
       const outcomes: string[] = [];
       bench.put('a', outcomes);
       bench.put('b', outcomes);
-      expect(outcomes).toHaveLength(refused);
+      expect(outcomes).toHaveLength(rejected);
     }
   });
 
   it('batch size is limited, and the remainder goes into the next write', () => {
-    const bench = new Bench({ limits: { batchBytesMax: 1 } }).lead();
+    const bench = new Bench({ limits: { batchBytesMax: 1 } }).startAsLeader();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c']) bench.put(key, outcomes);
     bench.turn();
@@ -201,11 +201,11 @@ describe('proposals', () => {
   });
 
   it('new requests are rejected while the in-memory log cannot be trimmed fast enough', () => {
-    const probe = new Bench().lead();
+    const probe = new Bench().startAsLeader();
     for (const key of ['a', 'b']) probe.put(key, []);
     probe.settle();
-    const bytes = probe.wal.entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
-    const bench = new Bench({ limits: { logBytesMax: bytes - 1, catchupEntries: 0 } }).lead();
+    const bytes = probe.wal.entries.reduce((sum, entry) => sum + measureEntry(entry), 0);
+    const bench = new Bench({ limits: { logBytesMax: bytes - 1, catchupEntries: 0 } }).startAsLeader();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c']) {
       bench.put(key, outcomes);
@@ -222,7 +222,7 @@ describe('proposals', () => {
 
 describe('deadlines', () => {
   it('a request times out once, and its late result is dropped', () => {
-    const bench = new Bench({ config: { requestTimeoutMs: 500 } }).lead();
+    const bench = new Bench({ config: { requestTimeoutMs: 500 } }).startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.turn();
@@ -239,7 +239,7 @@ describe('deadlines', () => {
   });
 
   it('a request that timed out counts as pending until its entry is applied', () => {
-    const bench = new Bench({ config: { requestTimeoutMs: 100 }, limits: { proposalsPendingMax: 1 } }).lead();
+    const bench = new Bench({ config: { requestTimeoutMs: 100 }, limits: { proposalsPendingMax: 1 } }).startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.turn();
@@ -266,7 +266,7 @@ describe('deadlines', () => {
 
 describe('linearizable reads', () => {
   it('are served immediately by a sole voter, without waiting for pending writes', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.turn();
@@ -276,7 +276,7 @@ describe('linearizable reads', () => {
   });
 
   it('wait until committed entries are applied', () => {
-    const bench = new Bench({ limits: { applyEntriesMax: 1 } }).lead();
+    const bench = new Bench({ limits: { applyEntriesMax: 1 } }).startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.put('b', outcomes);
@@ -302,7 +302,7 @@ describe('linearizable reads', () => {
 
 describe('expired leases', () => {
   it('are revoked through the log, subject to per-write and per-tick limits', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const perTick = NODE_LIMITS.revokesPerSecondMax / 10;
     const all = Array.from({ length: 2 * perTick + 1 }, (_, i) => BigInt(i + 1));
     bench.machine.expired = [...all];
@@ -330,7 +330,7 @@ describe('expired leases', () => {
 
 describe('background work', () => {
   it('runs in slices while the node is idle, until it is done', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     for (const run of bench.idle.splice(0)) run();
     bench.machine.workLeft = 3;
     bench.node.requestWork();
@@ -343,7 +343,7 @@ describe('background work', () => {
 
 describe('stopping', () => {
   it('rejects new requests, completes accepted requests, persists the state and closes the log', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.turn();
@@ -370,7 +370,7 @@ describe('stopping', () => {
   });
 
   it('waits for a pending commit, and commits later changes', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     bench.put('a', []);
     bench.settle();
     bench.tick();
@@ -388,7 +388,7 @@ describe('stopping', () => {
   });
 
   it('does not wait for a long replay', () => {
-    const first = new Bench().lead();
+    const first = new Bench().startAsLeader();
     for (let i = 0; i < 20; i++) first.put(`${i}`, []);
     first.settle();
     const bench = new Bench({ wal: first.wal, machine: first.machine.crash(), limits: { applyEntriesMax: 1 } });
@@ -428,7 +428,7 @@ describe('stopping', () => {
 
 describe('a failed write', () => {
   it('is reported once, and fails all pending and subsequent requests', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
     bench.turn();
@@ -455,7 +455,7 @@ describe('a failed write', () => {
   });
 
   it('reports a full disk as the cause', () => {
-    const bench = new Bench().lead();
+    const bench = new Bench().startAsLeader();
     bench.put('a', []);
     bench.turn();
     bench.wal.fail(Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' }));

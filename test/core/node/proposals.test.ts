@@ -7,7 +7,7 @@ import { put } from './world.ts';
 const TERM = 1;
 const BYTES = 1024;
 
-function proposals(outcomes: string[], ...names: string[]): Proposal[] {
+function createProposals(outcomes: string[], ...names: string[]): Proposal[] {
   return names.map((name) => ({
     id: 1n,
     request: { id: 1n, ...put(name) },
@@ -23,12 +23,12 @@ describe('Proposals', () => {
   it('requeues requests overwritten by another leader, and keeps the entries of later requests', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [a, b, c, d] = proposals(outcomes, 'a', 'b', 'c', 'd') as [Proposal, Proposal, Proposal, Proposal];
+    const [a, b, c, d] = createProposals(outcomes, 'a', 'b', 'c', 'd') as [Proposal, Proposal, Proposal, Proposal];
     for (const proposal of [a, b, c, d]) pending.add(proposal);
     pending.takeBatch(TERM, BYTES);
-    pending.appended([a, b, c], 5, 1);
+    pending.markAppended([a, b, c], 5, 1);
     // Entry 5 survived, entry 6 came from another leader in term 2, and entry 7 started this node's term 3.
-    pending.appended([d], 8, 3);
+    pending.markAppended([d], 8, 3);
     expect(pending.take(5, 1)).toBe(a);
     expect(pending.take(6, 2)).toBeUndefined();
     expect(pending.take(7, 3)).toBeUndefined();
@@ -41,9 +41,9 @@ describe('Proposals', () => {
   it('counts each request once, regardless of its outcome', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    for (const proposal of proposals(outcomes, 'a', 'b')) pending.add(proposal);
-    pending.appended(pending.takeBatch(TERM, BYTES), 1, 1);
-    for (const proposal of proposals(outcomes, 'c')) pending.add(proposal);
+    for (const proposal of createProposals(outcomes, 'a', 'b')) pending.add(proposal);
+    pending.markAppended(pending.takeBatch(TERM, BYTES), 1, 1);
+    for (const proposal of createProposals(outcomes, 'c')) pending.add(proposal);
     pending.take(1, 1);
     pending.expire(5);
     expect({ pending: pending.count, bytes: pending.bytes }).toEqual({ pending: 1, bytes: 10 });
@@ -55,18 +55,18 @@ describe('Proposals', () => {
 
   it('asserts that none of its entries are skipped', () => {
     const pending = new Proposals(NODE_LIMITS);
-    for (const proposal of proposals([], 'a')) pending.add(proposal);
-    pending.appended(pending.takeBatch(TERM, BYTES), 1, 1);
+    for (const proposal of createProposals([], 'a')) pending.add(proposal);
+    pending.markAppended(pending.takeBatch(TERM, BYTES), 1, 1);
     expect(() => pending.take(2, 1)).toThrow(/left out/);
   });
 
   it('skips requests that were already taken when rejecting all requests', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    for (const proposal of proposals(outcomes, 'a', 'b')) pending.add(proposal);
-    pending.appended(pending.takeBatch(TERM, BYTES), 1, 1);
+    for (const proposal of createProposals(outcomes, 'a', 'b')) pending.add(proposal);
+    pending.markAppended(pending.takeBatch(TERM, BYTES), 1, 1);
     pending.take(1, 1);
-    pending.refuseAll({ code: 'Stopped' } as never);
+    pending.rejectAll({ code: 'Stopped' } as never);
     expect({ outcomes, pending: pending.count, bytes: pending.bytes }).toEqual({
       outcomes: ['b Stopped'],
       pending: 0,
@@ -77,9 +77,9 @@ describe('Proposals', () => {
   it('holds requests overwritten by older-term entries until their own term has passed', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [a, b] = proposals(outcomes, 'a', 'b') as [Proposal, Proposal];
+    const [a, b] = createProposals(outcomes, 'a', 'b') as [Proposal, Proposal];
     for (const proposal of [a, b]) pending.add(proposal);
-    pending.appended(pending.takeBatch(3, BYTES), 5, 3);
+    pending.markAppended(pending.takeBatch(3, BYTES), 5, 3);
     // The term 4 leader had term 2 entries at these indexes.
     expect([pending.take(5, 2), pending.take(6, 2), pending.take(7, 2)]).toEqual([undefined, undefined, undefined]);
     expect(pending.hasWaiting).toBe(false);
@@ -90,7 +90,7 @@ describe('Proposals', () => {
   it('does not repropose an overwritten request that is already complete, bound to a term, or a membership change', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [late, bound, change, plain] = proposals(outcomes, 'late', 'bound', 'change', 'plain') as [
+    const [late, bound, change, plain] = createProposals(outcomes, 'late', 'bound', 'change', 'plain') as [
       Proposal,
       Proposal,
       Proposal,
@@ -103,7 +103,7 @@ describe('Proposals', () => {
       plain,
     ];
     for (const proposal of batch) pending.add(proposal);
-    pending.appended(pending.takeBatch(1, BYTES), 1, 1);
+    pending.markAppended(pending.takeBatch(1, BYTES), 1, 1);
     pending.take(1, 2);
     expect(outcomes).toEqual(['bound LeaderChanged', 'change LeaderChanged']);
     expect(pending.takeBatch(2, BYTES)).toEqual([plain]);
@@ -113,12 +113,12 @@ describe('Proposals', () => {
   it('times out requests that a snapshot may include, and keeps later requests', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [a, b, c] = proposals(outcomes, 'a', 'b', 'c') as [Proposal, Proposal, Proposal];
+    const [a, b, c] = createProposals(outcomes, 'a', 'b', 'c') as [Proposal, Proposal, Proposal];
     for (const proposal of [a, b, c]) pending.add(proposal);
-    pending.appended([a], 5, 2);
-    pending.appended([b], 9, 3);
-    pending.appended([c], 20, 4);
-    pending.unknownUpTo(3);
+    pending.markAppended([a], 5, 2);
+    pending.markAppended([b], 9, 3);
+    pending.markAppended([c], 20, 4);
+    pending.abandonUpToTerm(3);
     expect(outcomes).toEqual(['a Timeout', 'b Timeout']);
     expect(pending.take(20, 4)).toBe(c);
     expect(pending.count).toBe(0);
@@ -127,7 +127,11 @@ describe('Proposals', () => {
   it('fails a queued request that is bound to another term, and proposes the rest', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [here, elsewhere, free] = proposals(outcomes, 'here', 'elsewhere', 'free') as [Proposal, Proposal, Proposal];
+    const [here, elsewhere, free] = createProposals(outcomes, 'here', 'elsewhere', 'free') as [
+      Proposal,
+      Proposal,
+      Proposal,
+    ];
     const own = { ...here, boundTerm: 4 };
     for (const proposal of [own, { ...elsewhere, boundTerm: 3 }, free]) pending.add(proposal);
     expect(pending.takeBatch(4, BYTES)).toEqual([own, free]);
@@ -137,14 +141,14 @@ describe('Proposals', () => {
   it('enforces deadlines regardless of the order in which requests are requeued', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [early, late] = proposals(outcomes, 'early', 'late') as [Proposal, Proposal];
-    pending.reopen([]);
+    const [early, late] = createProposals(outcomes, 'early', 'late') as [Proposal, Proposal];
+    pending.requeue([]);
     pending.admit(early);
     pending.add({ ...late, deadlineTick: 9 });
-    pending.appended(pending.takeBatch(1, BYTES), 1, 1);
+    pending.markAppended(pending.takeBatch(1, BYTES), 1, 1);
     // This request had been forwarded to a previous leader, which lost it.
-    pending.reopen([early]);
-    pending.appended(pending.takeBatch(1, BYTES), 2, 1);
+    pending.requeue([early]);
+    pending.markAppended(pending.takeBatch(1, BYTES), 2, 1);
     pending.expire(5);
     expect(outcomes).toEqual(['early Timeout']);
     pending.expire(9);
@@ -154,11 +158,11 @@ describe('Proposals', () => {
   it('enforces deadlines for requeued requests that are still waiting', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
-    const [early, late] = proposals(outcomes, 'early', 'late') as [Proposal, Proposal];
+    const [early, late] = createProposals(outcomes, 'early', 'late') as [Proposal, Proposal];
     for (const proposal of [early, late]) pending.admit(proposal);
     // Two forwarded batches are requeued, oldest first.
-    pending.reopen([early]);
-    pending.reopen([{ ...late, deadlineTick: 9 }]);
+    pending.requeue([early]);
+    pending.requeue([{ ...late, deadlineTick: 9 }]);
     pending.expire(5);
     expect(outcomes).toEqual(['early Timeout']);
     expect(pending.count).toBe(1);

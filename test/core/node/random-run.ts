@@ -6,15 +6,15 @@ import fc from 'fast-check';
 import { expect } from 'vitest';
 import { SNAPSHOT_IDLE_TICKS } from '../../../core/node/snapshot-sender.ts';
 import type { NodeLimits } from '../../../core/node/world.ts';
-import { Cluster, type Held } from './cluster.ts';
-import { type Bench, outcome, put } from './world.ts';
+import { Cluster, type HeldMessages } from './cluster.ts';
+import { type Bench, put, toOutcome } from './world.ts';
 
 const IDS = [1, 2, 3] as const;
 /** Maximum number of in-flight messages. The oldest are dropped beyond this limit. */
 const POOL_MAX = 60;
 /** Enough ticks for all deadlines and an election, followed by enough for the last abandoned snapshot to time out. */
-const CALM_TICKS = 25;
-const LAST_TICKS_MAX = 3 * SNAPSHOT_IDLE_TICKS;
+const RECOVERY_TICKS = 25;
+const CATCH_UP_TICKS_MAX = 3 * SNAPSHOT_IDLE_TICKS;
 
 export type Step =
   | { do: 'put' | 'read' | 'turn' | 'tick' | 'rest' | 'commit' | 'install'; at: number }
@@ -27,22 +27,22 @@ export type Step =
 const at = fc.constantFrom(...IDS);
 const pick = fc.nat({ max: 10_000 });
 
-function of(weight: number, arbitrary: fc.Arbitrary<Step>): { weight: number; arbitrary: fc.Arbitrary<Step> } {
+function weighted(weight: number, arbitrary: fc.Arbitrary<Step>): { weight: number; arbitrary: fc.Arbitrary<Step> } {
   return { weight, arbitrary };
 }
 
 /** One step of a schedule. */
 export const step: fc.Arbitrary<Step> = fc.oneof(
-  of(10, fc.record({ do: fc.constant('put' as const), at })),
-  of(5, fc.record({ do: fc.constant('read' as const), at })),
-  of(12, fc.record({ do: fc.constantFrom('turn' as const, 'tick' as const), at })),
-  of(6, fc.record({ do: fc.constantFrom('rest' as const, 'commit' as const, 'install' as const), at })),
-  of(10, fc.record({ do: fc.constant('write' as const), at, count: fc.integer({ min: 1, max: 3 }) })),
-  of(1, fc.record({ do: fc.constant('crash' as const), at, keep: fc.integer({ min: 0, max: 3 }) })),
-  of(2, fc.record({ do: fc.constantFrom('transfer' as const, 'cut' as const, 'cut' as const), at })),
-  of(16, fc.record({ do: fc.constant('deliver' as const), pick })),
-  of(4, fc.record({ do: fc.constantFrom('drop' as const, 'double' as const), pick })),
-  of(3, fc.record({ do: fc.constant('flow' as const), rounds: fc.integer({ min: 1, max: 8 }) })),
+  weighted(10, fc.record({ do: fc.constant('put' as const), at })),
+  weighted(5, fc.record({ do: fc.constant('read' as const), at })),
+  weighted(12, fc.record({ do: fc.constantFrom('turn' as const, 'tick' as const), at })),
+  weighted(6, fc.record({ do: fc.constantFrom('rest' as const, 'commit' as const, 'install' as const), at })),
+  weighted(10, fc.record({ do: fc.constant('write' as const), at, count: fc.integer({ min: 1, max: 3 }) })),
+  weighted(1, fc.record({ do: fc.constant('crash' as const), at, keep: fc.integer({ min: 0, max: 3 }) })),
+  weighted(2, fc.record({ do: fc.constantFrom('transfer' as const, 'cut' as const, 'cut' as const), at })),
+  weighted(16, fc.record({ do: fc.constant('deliver' as const), pick })),
+  weighted(4, fc.record({ do: fc.constantFrom('drop' as const, 'double' as const), pick })),
+  weighted(3, fc.record({ do: fc.constant('flow' as const), rounds: fc.integer({ min: 1, max: 8 }) })),
 );
 
 /** Node limits that vary between runs. */
@@ -55,7 +55,7 @@ export const limits: fc.Arbitrary<Partial<NodeLimits>> = fc.record({
   batchBytesMax: fc.constantFrom(1, 1_000_000),
 });
 
-interface Asked {
+interface PutRecord {
   key: string;
   /** The process that received the request. It never responds if it crashes. */
   bench: Bench;
@@ -64,9 +64,9 @@ interface Asked {
 
 export class RandomRun {
   readonly cluster: Cluster;
-  readonly asked: Asked[] = [];
+  readonly puts: PutRecord[] = [];
   readonly #reads: { bench: Bench; told: string[] }[] = [];
-  readonly #held: Held;
+  readonly #held: HeldMessages;
   /** Puts that were reported as successful. */
   readonly #acknowledged = new Set<string>();
   readonly #dead = new Set<Bench>();
@@ -74,19 +74,19 @@ export class RandomRun {
   constructor(limits: Partial<NodeLimits>) {
     this.cluster = new Cluster({ limits, config: { electionMs: 300, requestTimeoutMs: 1500 } });
     this.cluster.elect();
-    this.cluster.disksFinish = () => false;
+    this.cluster.autoCompletesIo = () => false;
     this.#held = this.cluster.hold(() => true);
   }
 
   act(step: Step): void {
-    if ('pick' in step) this.#message(step.do, step.pick);
-    else if ('rounds' in step) for (let i = 0; i < step.rounds; i++) this.#flow();
-    else this.#member(step);
-    this.cluster.carry();
+    if ('pick' in step) this.#applyMessageStep(step.do, step.pick);
+    else if ('rounds' in step) for (let i = 0; i < step.rounds; i++) this.#runHealthyRound();
+    else this.#applyMemberStep(step);
+    this.cluster.deliverPending();
     this.#held.messages.splice(0, this.#held.messages.length - POOL_MAX);
   }
 
-  #member(step: Exclude<Step, { pick: number } | { rounds: number }>): void {
+  #applyMemberStep(step: Exclude<Step, { pick: number } | { rounds: number }>): void {
     const bench = this.cluster.bench(step.at);
     if (step.do === 'put') this.#put(bench);
     else if (step.do === 'read') this.#read(bench);
@@ -97,7 +97,7 @@ export class RandomRun {
     else if (step.do === 'commit' && bench.machine.commits.length > 0) bench.machine.finishCommit();
     else if (step.do === 'install' && bench.machine.installs.length > 0) bench.machine.finishInstall();
     else if (step.do === 'transfer') bench.node.transferLeadership(BigInt((step.at % IDS.length) + 1), () => {});
-    else if (step.do === 'cut') this.#cut(bench.node.id);
+    else if (step.do === 'cut') this.#toggleIsolation(bench.node.id);
     else if (step.do === 'crash') {
       this.#dead.add(bench);
       this.cluster.restart(step.at, step.keep);
@@ -105,22 +105,22 @@ export class RandomRun {
   }
 
   /** Toggles whether the member is isolated. */
-  #cut(id: bigint): void {
-    const { cut } = this.cluster;
+  #toggleIsolation(id: bigint): void {
+    const { isolated: cut } = this.cluster;
     if (!cut.delete(id)) cut.add(id);
   }
 
-  #message(what: 'deliver' | 'drop' | 'double', pick: number): void {
+  #applyMessageStep(action: 'deliver' | 'drop' | 'double', pick: number): void {
     const { messages } = this.#held;
     if (messages.length === 0) return;
     const index = pick % messages.length;
     const message = messages[index]!;
-    if (what !== 'double') messages.splice(index, 1);
-    if (what !== 'drop') this.cluster.deliver(message);
+    if (action !== 'double') messages.splice(index, 1);
+    if (action !== 'drop') this.cluster.deliver(message);
   }
 
   /** Runs one fault-free round: time advances, disk operations complete and messages are delivered. */
-  #flow(): void {
+  #runHealthyRound(): void {
     for (const bench of this.cluster.benches) {
       bench.tick();
       bench.settle();
@@ -128,16 +128,16 @@ export class RandomRun {
       if (bench.machine.commits.length > 0) bench.machine.finishCommit();
       if (bench.machine.installs.length > 0) bench.machine.finishInstall();
     }
-    this.cluster.carry();
+    this.cluster.deliverPending();
     this.cluster.deliver(...this.#held.messages.splice(0));
   }
 
   #put(bench: Bench): void {
-    const asked: Asked = { key: `${this.asked.length}`, bench, told: [] };
-    this.asked.push(asked);
-    bench.node.propose(put(asked.key), (result) => {
-      asked.told.push(outcome(result));
-      if (outcome(result) === asked.key) this.#acknowledged.add(asked.key);
+    const record: PutRecord = { key: `${this.puts.length}`, bench, told: [] };
+    this.puts.push(record);
+    bench.node.propose(put(record.key), (result) => {
+      record.told.push(toOutcome(result));
+      if (toOutcome(result) === record.key) this.#acknowledged.add(record.key);
     });
   }
 
@@ -152,29 +152,29 @@ export class RandomRun {
     });
   }
 
-  get #isLevel(): boolean {
+  get #isConverged(): boolean {
     return new Set(this.cluster.benches.map(({ machine }) => machine.appliedIndex)).size === 1;
   }
 
   /** Clears all faults, then checks that every caller received exactly one result and that it was accurate. */
-  end(): void {
-    this.cluster.cut.clear();
+  verify(): void {
+    this.cluster.isolated.clear();
     this.#held.end();
     this.cluster.deliver(...this.#held.messages);
-    this.cluster.disksFinish = () => true;
-    this.cluster.tick(CALM_TICKS);
-    for (let tick = 0; !this.#isLevel && tick < LAST_TICKS_MAX; tick++) this.cluster.tick();
+    this.cluster.autoCompletesIo = () => true;
+    this.cluster.tick(RECOVERY_TICKS);
+    for (let tick = 0; !this.#isConverged && tick < CATCH_UP_TICKS_MAX; tick++) this.cluster.tick();
     const { values } = this.cluster.leader.machine;
     for (const { machine } of this.cluster.benches) expect(machine.values).toEqual(values);
     const applied = new Set(values);
     expect(applied.size, 'applied at most once').toBe(values.length);
-    for (const { key, bench, told } of this.asked) {
+    for (const { key, bench, told } of this.puts) {
       if (!this.#dead.has(bench)) expect(told, 'answered once').toHaveLength(1);
       expect(told.length).toBeLessThanOrEqual(1);
-      for (const what of told) {
-        expect([key, 'Timeout', 'RequestTooManyRequests']).toContain(what);
-        if (what === key) expect(applied).toContain(key);
-        if (what === 'RequestTooManyRequests') expect(applied).not.toContain(key);
+      for (const result of told) {
+        expect([key, 'Timeout', 'RequestTooManyRequests']).toContain(result);
+        if (result === key) expect(applied).toContain(key);
+        if (result === 'RequestTooManyRequests') expect(applied).not.toContain(key);
       }
     }
     for (const { bench, told } of this.#reads) if (!this.#dead.has(bench)) expect(told).toHaveLength(1);

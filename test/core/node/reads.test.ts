@@ -4,19 +4,19 @@ import { Reads } from '../../../core/node/reads.ts';
 
 it('counts only failed reads', () => {
   const reads = new Reads(10);
-  const answers: (string | undefined)[] = [];
-  const done = (error?: Error) => answers.push(error?.message);
-  reads.ask(done, 5);
-  reads.ask(done, 5);
+  const results: (string | undefined)[] = [];
+  const done = (error?: Error) => results.push(error?.message);
+  reads.enqueue(done, 5);
+  reads.enqueue(done, 5);
   reads.waitApplied(7, done, 9);
   reads.expire(5);
   expect({ failed: reads.failed, reads: reads.count }).toEqual({ failed: 2, reads: 1 });
-  reads.applied(7);
+  reads.onApplied(7);
   expect({ failed: reads.failed, reads: reads.count }).toEqual({ failed: 2, reads: 0 });
-  reads.ask(done, 20);
-  reads.refuseAll(rosterError('Stopped'));
+  reads.enqueue(done, 20);
+  reads.rejectAll(rosterError('Stopped'));
   expect(reads.failed).toBe(3);
-  expect(answers).toEqual([
+  expect(results).toEqual([
     'etcdserver: request timed out',
     'etcdserver: request timed out',
     undefined,
@@ -26,11 +26,11 @@ it('counts only failed reads', () => {
 
 it('counts restarted rounds', () => {
   const reads = new Reads(10);
-  reads.ask(() => {}, 5);
+  reads.enqueue(() => {}, 5);
   expect(reads.beginRound()).toBe(1n);
-  reads.reopenRound(7n);
-  expect(reads.reopened).toBe(0);
-  reads.reopenRound();
-  reads.reopenRound();
-  expect({ reopened: reads.reopened, wantsRound: reads.wantsRound }).toEqual({ reopened: 1, wantsRound: true });
+  reads.retryRound(7n);
+  expect(reads.retriedRounds).toBe(0);
+  reads.retryRound();
+  reads.retryRound();
+  expect({ reopened: reads.retriedRounds, wantsRound: reads.needsRound }).toEqual({ reopened: 1, wantsRound: true });
 });

@@ -10,24 +10,24 @@ import { createWal, openWal } from '../../../core/log/open.ts';
 import { recover } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import { Node } from '../../../core/node/node.ts';
-import { NODE_LIMITS, nodeConfig, type RecoveredLog } from '../../../core/node/world.ts';
-import { confStateOf } from '../../../core/raft/conf-change.ts';
+import { createNodeConfig, NODE_LIMITS, type RecoveredLog } from '../../../core/node/world.ts';
+import { createConfState } from '../../../core/raft/conf-change.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { PutResponse } from '../../../core/wire/messages.ts';
 import { MemoryDisk as BackendDisk, MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { MemoryDisk as LogDisk } from '../../support/memory-disk.ts';
-import { runs, setting } from '../../support/tier.ts';
+import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { member, put } from './world.ts';
 
-const SEEDS = setting('NODE_SEEDS', runs(60));
-const FIRST_SEED = setting('NODE_FROM', 1);
+const SEEDS = readEnvInteger('NODE_SEEDS', scaleRuns(60));
+const FIRST_SEED = readEnvInteger('NODE_FROM', 1);
 const STEPS = 400;
 const TURNS_MAX = 10_000;
 const IDENTITY = { clusterId: 7n, memberId: 1n, nonce: 99n };
 
-function run<R>(steps: Generator<unknown, R>): R {
+function runToCompletion<R>(steps: Generator<unknown, R>): R {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -53,16 +53,16 @@ class Member {
   }
 
   #openLog(appliedIndex: number): { wal: Wal; recovered: RecoveredLog } {
-    const found = run(recover(this.#logDisk, { ...IDENTITY, appliedIndex }));
+    const found = runToCompletion(recover(this.#logDisk, { ...IDENTITY, appliedIndex }));
     if (found.kind === 'damaged') throw new Error(`the log is damaged: ${found.message}`);
     let wal: Wal | undefined;
-    const opened = (error: Error | undefined, made: Wal | undefined) => {
+    const onOpen = (error: Error | undefined, result: Wal | undefined) => {
       if (error !== undefined) throw error;
-      wal = made;
+      wal = result;
     };
     const options = { segmentBytes: 4096 };
-    if (found.kind === 'empty') createWal(this.#logDisk, found, IDENTITY, options, opened);
-    else openWal(this.#logDisk, found, options, opened);
+    if (found.kind === 'empty') createWal(this.#logDisk, found, IDENTITY, options, onOpen);
+    else openWal(this.#logDisk, found, options, onOpen);
     this.#logDisk.settle();
     const fresh = { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] };
     return { wal: wal!, recovered: found.kind === 'empty' ? fresh : found };
@@ -71,11 +71,11 @@ class Member {
   #start(): void {
     const backend = new MemoryBackend((task) => void this.#commits.push(task), this.#backendDisk);
     this.#machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
-    run(this.#machine.restore());
-    if (this.#machine.confState.voters.length === 0) this.#found();
+    runToCompletion(this.#machine.restore());
+    if (this.#machine.confState.voters.length === 0) this.#bootstrap();
     const { wal, recovered } = this.#openLog(this.#machine.appliedIndex);
     const limits = { ...NODE_LIMITS, catchupEntries: this.prng.int(20), applyEntriesMax: 1 + this.prng.int(5) };
-    const world = {
+    const deps = {
       wal,
       machine: this.#machine,
       transport: { send: () => {} },
@@ -88,13 +88,13 @@ class Member {
         throw error;
       },
     };
-    this.#node = new Node(nodeConfig(1n, { limits }), world, recovered);
+    this.#node = new Node(createNodeConfig(1n, { limits }), deps, recovered);
     this.#node.start();
   }
 
   /** Bootstraps the cluster. The membership is persisted before the log is created. */
-  #found(): void {
-    this.#machine.bootstrap([member(1n)], confStateOf([1n]));
+  #bootstrap(): void {
+    this.#machine.bootstrap([member(1n)], createConfState([1n]));
     let durable = false;
     this.#machine.commit(() => {
       durable = true;
@@ -104,12 +104,12 @@ class Member {
   }
 
   step(): void {
-    const dice = this.prng.int(100);
-    if (dice < 25) this.#put();
-    else if (dice < 55) this.#turn();
-    else if (dice < 85) this.#logDisk.step();
-    else if (dice < 92) this.#node.tick();
-    else if (dice < 98) this.#commits.shift()?.();
+    const roll = this.prng.int(100);
+    if (roll < 25) this.#put();
+    else if (roll < 55) this.#turn();
+    else if (roll < 85) this.#logDisk.step();
+    else if (roll < 92) this.#node.tick();
+    else if (roll < 98) this.#commits.shift()?.();
     else this.#crash();
   }
 

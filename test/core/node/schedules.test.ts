@@ -1,10 +1,10 @@
 /** Uses the random runs from random-run.ts to check that results stay accurate under any network or disk behavior. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { runs, setting } from '../../support/tier.ts';
+import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { limits, RandomRun, step } from './random-run.ts';
 
-const RUNS = setting('NODE_SCHEDULES', runs(120));
+const RUNS = readEnvInteger('NODE_SCHEDULES', scaleRuns(120));
 
 describe('three members under a random schedule', () => {
   it('apply every request at most once (exactly once on success), and serve reads that see all acknowledged writes', () => {
@@ -12,9 +12,9 @@ describe('three members under a random schedule', () => {
     fc.assert(
       fc.property(limits, fc.array(step, { minLength: 50, maxLength: 400, size: 'max' }), (settings, steps) => {
         const run = new RandomRun(settings);
-        for (const each of steps) run.act(each);
-        run.end();
-        for (const { key, told } of run.asked) {
+        for (const nextStep of steps) run.act(nextStep);
+        run.verify();
+        for (const { key, told } of run.puts) {
           if (told[0] === key) seen.done++;
           else if (told[0] === 'Timeout') seen.timeout++;
         }

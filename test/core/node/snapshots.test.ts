@@ -2,32 +2,32 @@
 import { describe, expect, it } from 'vitest';
 import type { StateReader } from '../../../core/machine/machine.ts';
 import type { ChunkRequest, PeerMessage } from '../../../core/node/peer-message.ts';
-import { SNAPSHOT_SILENT_TICKS, SnapshotReceiver } from '../../../core/node/snapshot-receiver.ts';
+import { SNAPSHOT_RECEIVE_TIMEOUT_TICKS, SnapshotReceiver } from '../../../core/node/snapshot-receiver.ts';
 import {
   CHUNKS_PER_REQUEST,
+  OUTGOING_SNAPSHOTS_MAX,
   SNAPSHOT_IDLE_TICKS,
-  SNAPSHOTS_OUT_MAX,
   SnapshotSender,
 } from '../../../core/node/snapshot-sender.ts';
 import { NODE_LIMITS } from '../../../core/node/world.ts';
 import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import { Cluster, type Matches, part } from './cluster.ts';
+import { Cluster, hasField, type MessageFilter } from './cluster.ts';
 import { ListMachine, type ListWriter } from './list-machine.ts';
 import type { Bench } from './world.ts';
 
 const { APPEND, APPEND_RESPONSE, HEARTBEAT, SNAPSHOT } = MessageType.values;
 
-const isOffer: Matches = ({ raft }) => raft?.type === SNAPSHOT;
-const isRequest = part('chunk_request');
-const isChunk = part('chunk');
-const isTraffic: Matches = (message) => isOffer(message) || isRequest(message) || isChunk(message);
+const isOffer: MessageFilter = ({ raft }) => raft?.type === SNAPSHOT;
+const isRequest = hasField('chunk_request');
+const isChunk = hasField('chunk');
+const isSnapshotMessage: MessageFilter = (message) => isOffer(message) || isRequest(message) || isChunk(message);
 
 /** Each row becomes one chunk, so these keys need more chunks than a single request returns. */
 const KEYS = Array.from({ length: CHUNKS_PER_REQUEST + 3 }, (_, i) => String.fromCharCode(0x61 + i));
 
-interface Scene {
+interface Fixture {
   cluster: Cluster;
   leader: Bench;
   /** Far behind, and just reconnected. */
@@ -36,7 +36,7 @@ interface Scene {
 }
 
 /** Creates a cluster with a follower that is missing entries the leader has released. Each row becomes one chunk. */
-function behind(limits = {}): Scene {
+function startWithLaggingFollower(limits = {}): Fixture {
   const cluster = new Cluster({
     limits: { catchupEntries: 0, followerBytesMax: 1_000_000, snapshotChunkBytes: 1, ...limits },
   });
@@ -49,34 +49,37 @@ function behind(limits = {}): Scene {
 
 function leaveBehind(cluster: Cluster, benches: readonly Bench[]): void {
   const { leader } = cluster;
-  for (const { node } of benches) cluster.cut.add(node.id);
+  for (const { node } of benches) cluster.isolated.add(node.id);
   for (const key of KEYS.slice(0, -1)) leader.put(key, []);
   // The leader retains the log until it considers the follower dead, then releases it on the next commit.
   cluster.tick(12);
   leader.put(KEYS.at(-1)!, []);
   cluster.tick(2);
   expect(leader.wal.released).toBe(leader.machine.appliedIndex);
-  cluster.cut.clear();
+  cluster.isolated.clear();
 }
 
 /**
  * Like `startWithLaggingFollower`, but after `chunks` snapshot chunks have arrived. The remaining chunks are held back.
  */
-function midway(limits = {}, chunks = 3) {
-  const scene = behind(limits);
+function startMidTransfer(limits = {}, chunks = 3) {
+  const fixture = startWithLaggingFollower(limits);
   let left = chunks;
-  const held = scene.cluster.hold((message) => isChunk(message) && left-- <= 0);
-  scene.cluster.tick(2);
-  const writer = scene.follower.machine.writer!;
+  const held = fixture.cluster.hold((message) => isChunk(message) && left-- <= 0);
+  fixture.cluster.tick(2);
+  const writer = fixture.follower.machine.writer!;
   expect(writer.rows).toEqual(KEYS.slice(0, chunks));
-  return { ...scene, held, writer };
+  return { ...fixture, held, writer };
 }
 
-function installs({ events }: Bench): number {
+function countInstalls({ events }: Bench): number {
   return events.filter((event) => event.startsWith('in force')).length;
 }
 
-function expectLevel({ cluster, leader, follower }: Pick<Scene, 'cluster' | 'leader' | 'follower'>, keys = KEYS): void {
+function expectConverged(
+  { cluster, leader, follower }: Pick<Fixture, 'cluster' | 'leader' | 'follower'>,
+  keys = KEYS,
+): void {
   const { values, appliedIndex } = leader.machine;
   expect(values).toEqual(keys);
   for (const { machine } of cluster.benches)
@@ -90,24 +93,24 @@ function expectLevel({ cluster, leader, follower }: Pick<Scene, 'cluster' | 'lea
 
 describe('a follower that needs entries the leader has released', () => {
   it('receives the state in chunks, and continues with the log', () => {
-    const scene = behind();
-    const { cluster, leader, follower } = scene;
+    const fixture = startWithLaggingFollower();
+    const { cluster, leader, follower } = fixture;
     const chunks = cluster.watch(isChunk);
     cluster.tick(2);
     expect(chunks).toHaveLength(KEYS.length);
-    expectLevel(scene);
+    expectConverged(fixture);
     leader.put('later', []);
     cluster.tick();
-    expectLevel(scene, [...KEYS, 'later']);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture, [...KEYS, 'later']);
+    expect(countInstalls(follower)).toBe(1);
     const none = { succeeded: 0, failed: 0, underWay: 0 };
     expect(leader.node.snapshotCounts).toEqual({ sent: { ...none, succeeded: 1 }, received: none, installing: 0 });
     expect(follower.node.snapshotCounts).toEqual({ sent: none, received: { ...none, succeeded: 1 }, installing: 0 });
   });
 
   it('receives later writes from the log, not from another snapshot', () => {
-    const scene = midway();
-    const { cluster, leader, follower, held } = scene;
+    const fixture = startMidTransfer();
+    const { cluster, leader, follower, held } = fixture;
     for (let i = 0; i < 5; i++) {
       leader.put(`meanwhile ${i}`, []);
       cluster.tick();
@@ -115,8 +118,8 @@ describe('a follower that needs entries the leader has released', () => {
     expect(leader.wal.released).toBeLessThan(leader.machine.appliedIndex);
     held.end();
     cluster.tick(5);
-    expectLevel(scene, [...KEYS, ...Array.from({ length: 5 }, (_, i) => `meanwhile ${i}`)]);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture, [...KEYS, ...Array.from({ length: 5 }, (_, i) => `meanwhile ${i}`)]);
+    expect(countInstalls(follower)).toBe(1);
     leader.put('last', []);
     cluster.tick(2);
     expect(leader.wal.released).toBe(leader.machine.appliedIndex);
@@ -125,9 +128,9 @@ describe('a follower that needs entries the leader has released', () => {
   it('receives a snapshot even if the state is empty', () => {
     const cluster = new Cluster({ limits: { catchupEntries: 0, commitWritesMax: 1 } });
     cluster.elect();
-    cluster.cut.add(cluster.followers[0].node.id);
+    cluster.isolated.add(cluster.followers[0].node.id);
     cluster.tick(15);
-    cluster.cut.clear();
+    cluster.isolated.clear();
     const joined = cluster.join(4n);
     const leader = cluster.leader;
     leader.node.changeMembers({ add: { ID: 4n, name: '', peerURLs: [], clientURLs: [], isLearner: true } }, () => {});
@@ -137,55 +140,55 @@ describe('a follower that needs entries the leader has released', () => {
 });
 
 describe('a transfer succeeds even if', () => {
-  it.each<[string, Matches]>([
+  it.each<[string, MessageFilter]>([
     ['the offer', isOffer],
     ['the first request', isRequest],
     ['a chunk', isChunk],
     ['the notice that all has arrived', ({ chunk_request }) => chunk_request?.complete === true],
     ['the acknowledgement', ({ raft, from }) => raft?.type === APPEND_RESPONSE && from !== 0n && raft.index > 5],
   ])('%s is lost', (_, matches) => {
-    const scene = behind();
-    const { cluster, follower } = scene;
-    cluster.lose(
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
+    cluster.drop(
       (message) => (message.to === follower.node.id) !== (message.from === follower.node.id) && matches(message),
       1,
     );
     cluster.tick(12);
-    expectLevel(scene);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture);
+    expect(countInstalls(follower)).toBe(1);
   });
 
   it.each([2, 3])('only one message in %i arrives', (n) => {
-    const scene = behind();
-    const { cluster, follower } = scene;
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
     const prng = new Prng(n);
-    cluster.lose((message) => isTraffic(message) && prng.int(n) !== 0);
-    for (let tick = 0; installs(follower) === 0; tick++) {
+    cluster.drop((message) => isSnapshotMessage(message) && prng.int(n) !== 0);
+    for (let tick = 0; countInstalls(follower) === 0; tick++) {
       expect(tick).toBeLessThan(2000);
       cluster.tick();
     }
     cluster.tick(5);
-    expectLevel(scene);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture);
+    expect(countInstalls(follower)).toBe(1);
   });
 
   it('every message arrives twice', () => {
-    const scene = behind();
-    const { cluster, follower } = scene;
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
     const requests = cluster.watch(isRequest);
-    cluster.change(isTraffic, (message) => [message, message]);
+    cluster.rewrite(isSnapshotMessage, (message) => [message, message]);
     cluster.tick(4);
-    expectLevel(scene);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture);
+    expect(countInstalls(follower)).toBe(1);
     // Duplicate chunks do not trigger duplicate requests.
-    const asked = requests.filter(({ chunk_request }) => !chunk_request!.complete);
-    expect(asked.map(({ chunk_request }) => chunk_request!.from)).toEqual(['', `${CHUNKS_PER_REQUEST}`]);
+    const chunkRequests = requests.filter(({ chunk_request }) => !chunk_request!.complete);
+    expect(chunkRequests.map(({ chunk_request }) => chunk_request!.from)).toEqual(['', `${CHUNKS_PER_REQUEST}`]);
   });
 
   it('messages are delayed, duplicated and reordered', () => {
-    const scene = behind();
-    const { cluster, follower } = scene;
-    const held = cluster.hold(isTraffic);
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
+    const held = cluster.hold(isSnapshotMessage);
     const old: PeerMessage[] = [];
     for (let tick = 0; tick < 60; tick++) {
       cluster.tick();
@@ -194,42 +197,42 @@ describe('a transfer succeeds even if', () => {
       old.push(...messages);
     }
     cluster.heal();
-    expectLevel(scene);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture);
+    expect(countInstalls(follower)).toBe(1);
   });
 
   it('a chunk is corrupt, because the receiver resumes from that chunk', () => {
-    const scene = behind();
-    const { cluster, follower } = scene;
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
     let count = 0;
-    cluster.change(isChunk, (message) => {
+    cluster.rewrite(isChunk, (message) => {
       if (count++ !== 2) return [message];
       return [{ ...message, chunk: { ...message.chunk!, rows: new TextEncoder().encode('x\n') } }];
     });
     const requests = cluster.watch(isRequest);
     cluster.tick(3);
-    expectLevel(scene);
+    expectConverged(fixture);
     expect(requests.map(({ chunk_request }) => chunk_request!.from).slice(0, 2)).toEqual(['', '2']);
-    expect(installs(follower)).toBe(1);
+    expect(countInstalls(follower)).toBe(1);
   });
 
   it('the content is invalid, because the receiver requests a new snapshot', () => {
-    const scene = midway();
-    const { cluster, follower, held, writer } = scene;
-    writer.refusesRows = true;
+    const fixture = startMidTransfer();
+    const { cluster, follower, held, writer } = fixture;
+    writer.rejectsRows = true;
     held.end();
     cluster.deliver(...held.messages);
     cluster.tick(8);
-    expectLevel(scene);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture);
+    expect(countInstalls(follower)).toBe(1);
     expect(writer.rows).toEqual(['a', 'b', 'c']);
   });
 });
 
 describe('the sender', () => {
   it('reports after a restart that the snapshot is gone, so the receiver discards its partial copy', () => {
-    const scene = midway();
-    const { cluster, leader, follower, held, writer } = scene;
+    const fixture = startMidTransfer();
+    const { cluster, leader, follower, held, writer } = fixture;
     held.end();
     const gone = cluster.watch(({ chunk }) => chunk?.gone === true);
     cluster.restart(leader.node.id);
@@ -238,30 +241,30 @@ describe('the sender', () => {
     expect(follower.machine.writer).not.toBe(writer);
     cluster.elect();
     cluster.tick(5);
-    expectLevel({ ...scene, leader: cluster.leader });
-    expect(installs(follower)).toBe(1);
+    expectConverged({ ...fixture, leader: cluster.leader });
+    expect(countInstalls(follower)).toBe(1);
   });
 
   it("is superseded by the next leader's offer", () => {
-    const scene = midway();
-    const { cluster, leader, follower, other, held, writer } = scene;
+    const fixture = startMidTransfer();
+    const { cluster, leader, follower, other, held, writer } = fixture;
     expect(cluster.depose()).toBe(other);
     held.end();
     cluster.tick(3);
-    expectLevel({ cluster: { benches: [follower] } as Cluster, leader: other, follower });
+    expectConverged({ cluster: { benches: [follower] } as Cluster, leader: other, follower });
     expect(follower.machine.writer).not.toBe(writer);
     // Chunks from the first snapshot are not accepted for the second.
     cluster.deliver(...held.messages);
     cluster.heal();
-    expectLevel({ cluster, leader: other, follower });
-    expect({ follower: installs(follower), openReaders: leader.machine.openReaders }).toEqual({
+    expectConverged({ cluster, leader: other, follower });
+    expect({ follower: countInstalls(follower), openReaders: leader.machine.openReaders }).toEqual({
       follower: 1,
       openReaders: 0,
     });
   });
 
   it('closes its reader when it loses leadership', () => {
-    const { leader, other } = midway();
+    const { leader, other } = startMidTransfer();
     expect(leader.machine.openReaders).toBe(1);
     const raft = { ...newMessage(HEARTBEAT, leader.node.id, leader.node.term + 1), from: other.node.id };
     leader.node.step({ from: other.node.id, to: leader.node.id, raft, snapshot: 0n });
@@ -273,22 +276,22 @@ describe('the sender', () => {
   });
 
   it('abandons an unreachable receiver, and retries when it returns', () => {
-    const scene = midway();
-    const { cluster, leader, follower, held } = scene;
-    cluster.cut.add(follower.node.id);
+    const fixture = startMidTransfer();
+    const { cluster, leader, follower, held } = fixture;
+    cluster.isolated.add(follower.node.id);
     cluster.tick(SNAPSHOT_IDLE_TICKS - 5);
     expect(leader.machine.openReaders).toBe(1);
     cluster.tick(5);
     expect(leader.machine.openReaders).toBe(0);
     held.end();
-    cluster.cut.clear();
+    cluster.isolated.clear();
     cluster.tick(12);
-    expectLevel(scene);
-    expect(installs(follower)).toBe(1);
+    expectConverged(fixture);
+    expect(countInstalls(follower)).toBe(1);
   });
 
   it('repeats its offer until the receiver responds', () => {
-    const { cluster, leader } = behind();
+    const { cluster, leader } = startWithLaggingFollower();
     const offers = cluster.hold(isOffer);
     cluster.tick(30);
     expect(offers.messages.length).toBeGreaterThan(3);
@@ -296,20 +299,20 @@ describe('the sender', () => {
     expect(leader.machine.openReaders).toBe(1);
   });
 
-  it(`serves ${SNAPSHOTS_OUT_MAX} members at a time and queues the rest`, () => {
+  it(`serves ${OUTGOING_SNAPSHOTS_MAX} members at a time and queues the rest`, () => {
     const cluster = new Cluster({ limits: { catchupEntries: 0, snapshotChunkBytes: 1 } }, [1n, 2n, 3n, 4n, 5n, 6n, 7n]);
     const leader = cluster.elect();
     cluster.tick();
-    const late = cluster.followers.slice(0, SNAPSHOTS_OUT_MAX + 1);
-    leaveBehind(cluster, late);
+    const lagging = cluster.followers.slice(0, OUTGOING_SNAPSHOTS_MAX + 1);
+    leaveBehind(cluster, lagging);
     const held = cluster.hold(isChunk);
     cluster.tick(5);
-    expect(leader.machine.openReaders).toBe(SNAPSHOTS_OUT_MAX);
-    expect(late.filter(({ machine }) => machine.writer !== undefined)).toHaveLength(SNAPSHOTS_OUT_MAX);
+    expect(leader.machine.openReaders).toBe(OUTGOING_SNAPSHOTS_MAX);
+    expect(lagging.filter(({ machine }) => machine.writer !== undefined)).toHaveLength(OUTGOING_SNAPSHOTS_MAX);
     held.end();
     cluster.tick(12);
-    for (const bench of late)
-      expect({ machine: bench.machine.values, bench: installs(bench) }).toEqual({ machine: KEYS, bench: 1 });
+    for (const bench of lagging)
+      expect({ machine: bench.machine.values, bench: countInstalls(bench) }).toEqual({ machine: KEYS, bench: 1 });
     expect(leader.machine.openReaders).toBe(0);
   });
 
@@ -317,22 +320,22 @@ describe('the sender', () => {
     const sent: PeerMessage[] = [];
     const opening: ((reader: StateReader) => void)[] = [];
     const sender = new SnapshotSender(1n, NODE_LIMITS, {
-      readerAt: (_, done) => void opening.push(done),
+      openReader: (_, done) => void opening.push(done),
       send: (message) => void sent.push(message),
       scheduleIdle: () => {},
       crc32,
-      newName: () => 77n,
-      failed: () => {},
-      isWanted: () => true,
+      nextSnapshotId: () => 77n,
+      reportFailure: () => {},
+      needsSnapshot: () => true,
     });
-    const wanted = (term: number): Message => ({
+    const snapshotMessage = (term: number): Message => ({
       ...newMessage(SNAPSHOT, 2n, term),
       snapshot: { index: 4, term: 1 },
     });
-    sender.offer(wanted(1));
+    sender.offer(snapshotMessage(1));
     sender.clear();
     // In the meantime, the sender has lost and regained leadership.
-    sender.offer(wanted(3));
+    sender.offer(snapshotMessage(3));
     expect({ openingCount: opening.length, sent }).toEqual({ openingCount: 1, sent: [] });
     const machine = new ListMachine([1n, 2n]);
     opening[0]!(machine.read());
@@ -342,15 +345,15 @@ describe('the sender', () => {
   });
 
   it('offers the index of the state that it reads, which may be newer than the index Raft requested', () => {
-    const { cluster, leader, follower } = behind();
-    cluster.disksFinish = (bench) => bench !== leader;
-    cluster.cut.add(follower.node.id);
+    const { cluster, leader, follower } = startWithLaggingFollower();
+    cluster.autoCompletesIo = (bench) => bench !== leader;
+    cluster.isolated.add(follower.node.id);
     leader.put('one', []);
     cluster.tick(2);
     expect(leader.machine.commits).toHaveLength(1);
     leader.put('two', []);
     cluster.settle();
-    cluster.cut.clear();
+    cluster.isolated.clear();
     const offers = cluster.watch(isOffer);
     cluster.tick(2);
     leader.put('three', []);
@@ -358,7 +361,7 @@ describe('the sender', () => {
     expect(offers).toEqual([]);
     leader.machine.finishCommit();
     const { appliedIndex } = leader.machine;
-    cluster.disksFinish = () => true;
+    cluster.autoCompletesIo = () => true;
     cluster.settle();
     expect(offers.map(({ raft }) => raft!.snapshot!.index)).toEqual([appliedIndex]);
     expect(follower.machine.values.slice(-3)).toEqual(['one', 'two', 'three']);
@@ -367,15 +370,15 @@ describe('the sender', () => {
 
 describe('the receiver', () => {
   it('pauses requests for as long as its disk is congested, then resumes', () => {
-    const scene = midway();
-    const { cluster, leader, follower, held, writer } = scene;
+    const fixture = startMidTransfer();
+    const { cluster, leader, follower, held, writer } = fixture;
     writer.congested = true;
     held.end();
     cluster.deliver(...held.messages);
     const { length } = writer.rows;
     const offers = cluster.watch(isOffer);
     const chunks = cluster.watch(isChunk);
-    cluster.tick(3 * Math.max(SNAPSHOT_IDLE_TICKS, SNAPSHOT_SILENT_TICKS));
+    cluster.tick(3 * Math.max(SNAPSHOT_IDLE_TICKS, SNAPSHOT_RECEIVE_TIMEOUT_TICKS));
     expect({
       rowsCount: writer.rows.length,
       chunksCount: chunks.length,
@@ -383,14 +386,14 @@ describe('the receiver', () => {
     }).toEqual({ rowsCount: length, chunksCount: 0, openReaders: 1 });
     writer.congested = false;
     cluster.tick(5);
-    expectLevel(scene);
-    expect({ offersCount: offers.length, follower: installs(follower) }).toEqual({ offersCount: 0, follower: 1 });
+    expectConverged(fixture);
+    expect({ offersCount: offers.length, follower: countInstalls(follower) }).toEqual({ offersCount: 0, follower: 1 });
   });
 
   it('gives up on an unresponsive sender', () => {
-    const { cluster, follower, writer } = midway();
-    cluster.lose(isTraffic);
-    cluster.tick(SNAPSHOT_SILENT_TICKS - 5);
+    const { cluster, follower, writer } = startMidTransfer();
+    cluster.drop(isSnapshotMessage);
+    cluster.tick(SNAPSHOT_RECEIVE_TIMEOUT_TICKS - 5);
     expect(follower.machine.writer).toBe(writer);
     cluster.tick(5);
     expect(follower.machine.writer).toBeUndefined();
@@ -411,7 +414,7 @@ describe('the receiver', () => {
       complete: () => {},
     });
     const offer = (name: bigint, term: number) =>
-      receiver.offered(name, { ...newMessage(SNAPSHOT, 2n, term), from: 1n });
+      receiver.handleOffer(name, { ...newMessage(SNAPSHOT, 2n, term), from: 1n });
     offer(20n, 3);
     offer(20n, 3);
     offer(10n, 3);
@@ -430,11 +433,11 @@ describe('the receiver', () => {
   });
 
   it('declines a snapshot that it does not need, and reports its position', () => {
-    const scene = behind();
-    const { cluster, follower } = scene;
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
     const offers = cluster.watch(isOffer);
     cluster.tick(3);
-    expectLevel(scene);
+    expectConverged(fixture);
     cluster.deliver(offers[0]!);
     follower.settle();
     expect(follower.machine.writer).toBeUndefined();
@@ -443,7 +446,7 @@ describe('the receiver', () => {
   });
 
   it('declines a snapshot from an old term, and reports the current term', () => {
-    const { cluster, leader, follower } = behind();
+    const { cluster, leader, follower } = startWithLaggingFollower();
     const offers = cluster.hold(isOffer);
     cluster.tick(2);
     cluster.depose();
@@ -463,7 +466,7 @@ describe('the receiver', () => {
     cluster.tick();
     const [follower, other] = cluster.followers;
     // The next leader has not released any entries.
-    cluster.disksFinish = (bench) => bench !== other;
+    cluster.autoCompletesIo = (bench) => bench !== other;
     leaveBehind(cluster, [follower]);
     const held = cluster.hold(isChunk);
     cluster.tick(2);
@@ -478,26 +481,28 @@ describe('the receiver', () => {
     });
     cluster.deliver(...held.messages);
     cluster.settle();
-    expect({ writer: follower.machine.writer, follower: installs(follower), machine: follower.machine.values }).toEqual(
-      { writer: undefined, follower: 0, machine: KEYS },
-    );
+    expect({
+      writer: follower.machine.writer,
+      follower: countInstalls(follower),
+      machine: follower.machine.values,
+    }).toEqual({ writer: undefined, follower: 0, machine: KEYS });
   });
 
   it('discards a partial snapshot on shutdown and notifies the sender', () => {
-    const { cluster, leader, follower } = midway();
+    const { cluster, leader, follower } = startMidTransfer();
     follower.node.stop(() => {});
     expect({ writer: follower.machine.writer, openReaders: leader.machine.openReaders }).toEqual({
       writer: undefined,
       openReaders: 1,
     });
-    cluster.carry();
+    cluster.deliverPending();
     expect(leader.machine.openReaders).toBe(0);
   });
 
   it('does not accept snapshots while shutting down', () => {
-    const { cluster, follower } = behind();
+    const { cluster, follower } = startWithLaggingFollower();
     const outcomes: string[] = [];
-    cluster.lose(part('forward'));
+    cluster.drop(hasField('forward'));
     follower.put('pending', outcomes);
     follower.node.stop(() => outcomes.push('stopped'));
     cluster.tick(3);
@@ -513,32 +518,32 @@ describe('the receiver', () => {
 
 describe('snapshot installation', () => {
   /** Creates a cluster in which all chunks have arrived and the follower's disk operations are pending. */
-  function complete(): Scene {
-    const scene = behind();
-    const { cluster, follower } = scene;
-    cluster.disksFinish = (bench) => bench !== follower;
+  function startAfterTransfer(): Fixture {
+    const fixture = startWithLaggingFollower();
+    const { cluster, follower } = fixture;
+    cluster.autoCompletesIo = (bench) => bench !== follower;
     cluster.tick(2);
     expect(follower.machine.writer!.rows).toEqual(KEYS);
-    return scene;
+    return fixture;
   }
 
-  function acknowledged(bench: Bench): number[] {
+  function listAckedIndexes(bench: Bench): number[] {
     return bench.sentRaft.filter(({ type }) => type === APPEND_RESPONSE).map(({ index }) => index);
   }
 
   it('replaces the state, then the log, and is acknowledged only after both', () => {
-    const { follower, leader } = complete();
+    const { follower, leader } = startAfterTransfer();
     const { index } = follower.machine.installs[0]!.point;
     expect(index).toBe(leader.machine.appliedIndex);
-    expect({ writes: follower.wal.writes, follower: acknowledged(follower) }).toEqual({ writes: [], follower: [] });
+    expect({ writes: follower.wal.writes, follower: listAckedIndexes(follower) }).toEqual({ writes: [], follower: [] });
     follower.machine.finishInstall();
     follower.turn();
     expect(follower.wal.writes.map(({ resetTo }) => resetTo?.index)).toEqual([index]);
-    expect(acknowledged(follower)).toEqual([]);
+    expect(listAckedIndexes(follower)).toEqual([]);
     expect(follower.machine.mark).toBeDefined();
     follower.wal.finish();
     follower.turn();
-    expect(acknowledged(follower)).toEqual([index]);
+    expect(listAckedIndexes(follower)).toEqual([index]);
     expect(follower.node.status()).toMatchObject({ appliedIndex: index, commitIndex: index });
     follower.machine.finishCommit();
     expect(follower.events.slice(-5)).toEqual([
@@ -553,7 +558,7 @@ describe('snapshot installation', () => {
   });
 
   it('delays later writes, and the messages that depend on them', () => {
-    const { follower, leader, other } = complete();
+    const { follower, leader, other } = startAfterTransfer();
     const term = leader.node.term + 1;
     const raft = { ...newMessage(HEARTBEAT, follower.node.id, term), from: other.node.id };
     follower.node.step({ from: other.node.id, to: follower.node.id, raft, snapshot: 0n });
@@ -573,8 +578,8 @@ describe('snapshot installation', () => {
   });
 
   it('is followed by entries that arrive during the installation', () => {
-    const scene = complete();
-    const { cluster, follower, leader } = scene;
+    const fixture = startAfterTransfer();
+    const { cluster, follower, leader } = fixture;
     const { index } = follower.machine.installs[0]!.point;
     const { term } = leader.node;
     const entry = { index: index + 1, term, type: 0, data: new Uint8Array(0) };
@@ -588,18 +593,18 @@ describe('snapshot installation', () => {
       [undefined, 1],
     ]);
     follower.wal.finish();
-    expect({ index: follower.wal.begin.index, walEntriesCount: follower.wal.entries.length }).toEqual({
+    expect({ index: follower.wal.base.index, walEntriesCount: follower.wal.entries.length }).toEqual({
       index,
       walEntriesCount: 1,
     });
     follower.turn();
-    expect(acknowledged(follower)).toEqual([index, index + 1]);
-    cluster.cut.add(follower.node.id);
+    expect(listAckedIndexes(follower)).toEqual([index, index + 1]);
+    cluster.isolated.add(follower.node.id);
   });
 
   it('waits for a pending commit, and delays new commits', () => {
-    const { cluster, follower } = behind();
-    cluster.disksFinish = (bench) => bench !== follower;
+    const { cluster, follower } = startWithLaggingFollower();
+    cluster.autoCompletesIo = (bench) => bench !== follower;
     follower.machine.pendingWrites = 1;
     cluster.tick(3);
     expect(follower.machine.commits).toHaveLength(1);
@@ -620,8 +625,8 @@ describe('snapshot installation', () => {
   });
 
   it('can take a long time, during which the sender keeps its reader open and reads wait', () => {
-    const scene = complete();
-    const { cluster, follower, leader } = scene;
+    const fixture = startAfterTransfer();
+    const { cluster, follower, leader } = fixture;
     const outcomes: string[] = [];
     follower.node.linearizableRead((error) => outcomes.push(error?.code ?? `saw ${follower.machine.values.length}`));
     cluster.tick(SNAPSHOT_IDLE_TICKS + 10);
@@ -630,14 +635,14 @@ describe('snapshot installation', () => {
       installsCount: follower.machine.installs.length,
       outcomes,
     }).toEqual({ openReaders: 1, installsCount: 1, outcomes: [] });
-    cluster.disksFinish = () => true;
+    cluster.autoCompletesIo = () => true;
     cluster.tick(4);
     expect(outcomes).toEqual([`saw ${KEYS.length}`]);
-    expectLevel(scene);
+    expectConverged(fixture);
   });
 
   it('delays shutdown', () => {
-    const { follower } = complete();
+    const { follower } = startAfterTransfer();
     let stopped = false;
     follower.node.stop(() => {
       stopped = true;
@@ -654,22 +659,22 @@ describe('snapshot installation', () => {
   });
 
   it('stops the member on failure, before the log is modified', () => {
-    const { follower } = complete();
+    const { follower } = startAfterTransfer();
     follower.machine.finishInstall(new Error('EIO: i/o error'));
     expect(follower.fatal.map((error) => error.message)).toEqual([
       expect.stringMatching(/database could not be written/),
     ]);
     expect(follower.wal.writes).toEqual([]);
     follower.turn();
-    expect(acknowledged(follower)).toEqual([]);
+    expect(listAckedIndexes(follower)).toEqual([]);
   });
 
   it('stops the member if the log cannot be reset', () => {
-    const { follower } = complete();
+    const { follower } = startAfterTransfer();
     follower.machine.finishInstall();
     follower.wal.fail(new Error('EIO: i/o error'));
     expect(follower.fatal.map((error) => error.message)).toEqual([expect.stringMatching(/log could not be written/)]);
-    expect({ commits: follower.machine.commits, follower: acknowledged(follower) }).toEqual({
+    expect({ commits: follower.machine.commits, follower: listAckedIndexes(follower) }).toEqual({
       commits: [],
       follower: [],
     });
@@ -679,51 +684,51 @@ describe('snapshot installation', () => {
     ['before the state is replaced', 0, 0],
     ['before the log is reset', 1, 0],
     ['after both', 1, 1],
-  ])('survives a crash %s', (_, inForce, kept) => {
-    const scene = complete();
-    const { cluster, follower, leader } = scene;
-    if (inForce === 1) follower.machine.finishInstall();
-    const again = cluster.restart(follower.node.id, kept);
-    expect(again.machine.values).toEqual(inForce === 1 ? KEYS : []);
-    expect(again.wal.begin.index).toBe(inForce === 1 ? leader.machine.appliedIndex : 0);
-    cluster.disksFinish = () => true;
+  ])('survives a crash %s', (_, installed, kept) => {
+    const fixture = startAfterTransfer();
+    const { cluster, follower, leader } = fixture;
+    if (installed === 1) follower.machine.finishInstall();
+    const restarted = cluster.restart(follower.node.id, kept);
+    expect(restarted.machine.values).toEqual(installed === 1 ? KEYS : []);
+    expect(restarted.wal.base.index).toBe(installed === 1 ? leader.machine.appliedIndex : 0);
+    cluster.autoCompletesIo = () => true;
     cluster.tick(SNAPSHOT_IDLE_TICKS + 10);
-    expectLevel({ cluster, leader: cluster.leader, follower: again });
+    expectConverged({ cluster, leader: cluster.leader, follower: restarted });
   });
 });
 
 describe('log retention', () => {
   /** Creates a cluster with a follower that is active but receives no entries. */
-  function slow(limits = {}): Scene {
+  function startWithStalledFollower(limits = {}): Fixture {
     const cluster = new Cluster({ limits: { catchupEntries: 0, ...limits } });
     const leader = cluster.elect();
     cluster.tick();
     const [follower, other] = cluster.followers;
-    cluster.lose(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
+    cluster.drop(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     for (const key of KEYS) leader.put(key, []);
     return { cluster, leader, follower, other };
   }
 
   it('keeps entries that an active follower needs', () => {
-    const { cluster, leader, follower } = slow();
+    const { cluster, leader, follower } = startWithStalledFollower();
     cluster.tick(20);
     expect(leader.wal.released).toBe(follower.machine.appliedIndex);
     expect(leader.machine.appliedIndex).toBeGreaterThan(leader.wal.released);
   });
 
   it('stays within its byte limit', () => {
-    const { cluster, leader, follower } = slow({ followerBytesMax: 150 });
+    const { cluster, leader, follower } = startWithStalledFollower({ followerBytesMax: 150 });
     cluster.tick(20);
-    const bytes = leader.wal.recovered().entries.reduce((sum, { data }) => sum + data.length + 32, 0);
+    const bytes = leader.wal.recover().entries.reduce((sum, { data }) => sum + data.length + 32, 0);
     expect(leader.wal.released).toBeGreaterThan(follower.machine.appliedIndex);
     expect([bytes > 100, bytes <= 150]).toEqual([true, true]);
   });
 
   it('does not keep entries for a dead follower', () => {
-    const { cluster, leader, follower } = slow();
+    const { cluster, leader, follower } = startWithStalledFollower();
     cluster.tick(2);
     expect(leader.wal.released).toBe(follower.machine.appliedIndex);
-    cluster.cut.add(follower.node.id);
+    cluster.isolated.add(follower.node.id);
     cluster.tick(12);
     leader.put('later', []);
     cluster.tick(2);
@@ -731,7 +736,7 @@ describe('log retention', () => {
   });
 
   it('does not hold back log release on followers', () => {
-    const { cluster, other } = slow();
+    const { cluster, other } = startWithStalledFollower();
     cluster.tick(2);
     expect(other.wal.released).toBe(other.machine.appliedIndex);
   });

@@ -7,13 +7,13 @@ import type { ApplyResult, ProposedRequest } from '../../../core/machine/machine
 import { Node } from '../../../core/node/node.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import {
+  createNodeConfig,
   NODE_LIMITS,
   type NodeConfig,
+  type NodeDeps,
   type NodeLimits,
   type NodeWal,
-  nodeConfig,
   type RecoveredLog,
-  type World,
 } from '../../../core/node/world.ts';
 import type { Message } from '../../../core/raft/messages.ts';
 import { assert } from '../../../core/util/assert.ts';
@@ -23,7 +23,7 @@ import type { Member } from '../../../core/wire/messages.ts';
 import type { Entry, HardState } from '../../../core/wire/stored.ts';
 import { ListMachine } from './list-machine.ts';
 
-interface Place {
+interface LogPosition {
   index: number;
   term: number;
 }
@@ -32,7 +32,7 @@ interface Write {
   entries: readonly Entry[];
   hardState: HardState | undefined;
   /** If set, the log is discarded first and continues after this position. */
-  resetTo: Place | undefined;
+  resetTo: LogPosition | undefined;
   done: (error?: Error) => void;
 }
 
@@ -41,17 +41,17 @@ export class FakeWal implements NodeWal {
   hardState: HardState | undefined;
   entries: Entry[] = [];
   /** The log continues after this position. */
-  begin: Place = { index: 0, term: 0 };
+  base: LogPosition = { index: 0, term: 0 };
   /** Writes that are not yet durable, oldest first. */
   writes: Write[] = [];
   closed = false;
   failure: Error | undefined;
-  lacksSpace = false;
+  isOutOfSpace = false;
   /** Writes that became durable, in order. */
   events: string[] = [];
 
   get released(): number {
-    return this.begin.index;
+    return this.base.index;
   }
 
   append(entries: readonly Entry[], hardState: HardState | undefined, done: (error?: Error) => void): void {
@@ -70,21 +70,21 @@ export class FakeWal implements NodeWal {
   /** Makes the oldest `count` writes durable. */
   finish(count = this.writes.length): void {
     for (const write of this.writes.splice(0, count)) {
-      this.#keep(write);
+      this.#persist(write);
       write.done();
     }
   }
 
   /** Simulates a crash in which only the oldest `count` writes reached the disk. */
-  keep(count: number): void {
-    for (const write of this.writes.splice(0, count)) this.#keep(write);
+  crashAfter(count: number): void {
+    for (const write of this.writes.splice(0, count)) this.#persist(write);
     this.writes = [];
   }
 
-  #keep({ entries, hardState, resetTo }: Write): void {
+  #persist({ entries, hardState, resetTo }: Write): void {
     if (resetTo !== undefined) {
       this.entries = [];
-      this.begin = resetTo;
+      this.base = resetTo;
       this.events.push(`reset ${resetTo.index}`);
     }
     const first = entries[0];
@@ -101,13 +101,13 @@ export class FakeWal implements NodeWal {
     for (const write of this.writes.splice(0)) write.done(error);
   }
 
-  #termOf(index: number): number | undefined {
-    return index === this.begin.index ? this.begin.term : this.entries.find((entry) => entry.index === index)?.term;
+  #findTerm(index: number): number | undefined {
+    return index === this.base.index ? this.base.term : this.entries.find((entry) => entry.index === index)?.term;
   }
 
   release(index: number): void {
-    assert(index > this.begin.index, 'released twice');
-    this.begin = { index, term: this.#termOf(index)! };
+    assert(index > this.base.index, 'released twice');
+    this.base = { index, term: this.#findTerm(index)! };
     this.entries = this.entries.filter((entry) => entry.index > index);
   }
 
@@ -118,18 +118,18 @@ export class FakeWal implements NodeWal {
   }
 
   /** Aligns the log with a state installed from a snapshot, as startup does (core/log/after-snapshot.ts). */
-  follow(mark: Place): void {
-    if (this.#termOf(mark.index) === mark.term) return;
-    assert(this.begin.index <= mark.index, 'the log was cut beyond the state');
+  alignWithSnapshot(mark: LogPosition): void {
+    if (this.#findTerm(mark.index) === mark.term) return;
+    assert(this.base.index <= mark.index, 'the log was cut beyond the state');
     const { term = 0, vote = 0n } = this.hardState ?? {};
     const isNewTerm = mark.term > term;
     this.hardState = { term: isNewTerm ? mark.term : term, vote: isNewTerm ? 0n : vote, commit: mark.index };
     this.entries = [];
-    this.begin = mark;
+    this.base = mark;
   }
 
-  recovered(): RecoveredLog {
-    const { hardState, begin, entries } = this;
+  recover(): RecoveredLog {
+    const { hardState, base: begin, entries } = this;
     return { hardState, prevIndex: begin.index, prevTerm: begin.term, entries: [...entries] };
   }
 }
@@ -145,7 +145,7 @@ export function member(id: bigint, isLearner = false): Member {
   return { ID: id, name: '', peerURLs: [`http://m${id}:2380`], clientURLs: [], isLearner };
 }
 
-export interface Harness {
+export interface BenchOptions {
   wal?: FakeWal;
   machine?: ListMachine;
   limits?: Partial<NodeLimits>;
@@ -161,7 +161,7 @@ export interface Harness {
 export class Bench {
   /** Delayed idle tasks, which the test runs manually. */
   readonly delayed: { run: () => void; delayMs: number }[] = [];
-  passedMs = 0;
+  elapsedMs = 0;
   readonly wal: FakeWal;
   readonly machine: ListMachine;
   readonly node: Node;
@@ -175,16 +175,16 @@ export class Bench {
   turns: (() => void)[] = [];
   idle: (() => void)[] = [];
 
-  constructor(harness: Harness = {}) {
-    const { id = 1n, voters = [id], limits, config, seed = 1, nowMs = 1_700_000_000_000 } = harness;
-    this.wal = harness.wal ?? new FakeWal();
-    this.machine = harness.machine ?? new ListMachine(voters);
+  constructor(options: BenchOptions = {}) {
+    const { id = 1n, voters = [id], limits, config, seed = 1, nowMs = 1_700_000_000_000 } = options;
+    this.wal = options.wal ?? new FakeWal();
+    this.machine = options.machine ?? new ListMachine(voters);
     this.wal.events = this.machine.events = this.events;
     if (this.machine.mark !== undefined) {
-      this.wal.follow(this.machine.mark);
+      this.wal.alignWithSnapshot(this.machine.mark);
       this.machine.installed();
     }
-    const world: World = {
+    const deps: NodeDeps = {
       wal: this.wal,
       machine: this.machine,
       transport: { send: (messages) => void this.sent.push(...messages) },
@@ -192,7 +192,7 @@ export class Bench {
       scheduleIdle: (run, delayMs) =>
         void (delayMs === undefined ? this.idle.push(run) : this.delayed.push({ run, delayMs })),
       crc32,
-      clock: { nowMs: () => nowMs + this.passedMs },
+      clock: { nowMs: () => nowMs + this.elapsedMs },
       prng: new Prng(seed),
       onFatal: (error) => void this.fatal.push(error),
       onRemoved: () => {
@@ -201,9 +201,9 @@ export class Bench {
       onLeader: (leader) => void this.leaders.push(leader),
     };
     this.node = new Node(
-      nodeConfig(id, { ...config, limits: { ...NODE_LIMITS, ...limits } }),
-      world,
-      this.wal.recovered(),
+      createNodeConfig(id, { ...config, limits: { ...NODE_LIMITS, ...limits } }),
+      deps,
+      this.wal.recover(),
     );
   }
 
@@ -230,7 +230,7 @@ export class Bench {
   }
 
   /** Starts the node and waits until it is the leader and has applied its first entry. */
-  lead(): this {
+  startAsLeader(): this {
     this.node.start();
     this.settle();
     assert(this.isLeader, 'a sole voter leads');
@@ -248,7 +248,7 @@ export class Bench {
 
   /** Proposes a put and records the outcome: the key on success, or the error code. */
   put(key: string, outcomes: string[]): void {
-    this.node.propose(put(key), (result) => outcomes.push(outcome(result)));
+    this.node.propose(put(key), (result) => outcomes.push(toOutcome(result)));
   }
 
   read(outcomes: string[], name = 'read'): void {
@@ -256,6 +256,6 @@ export class Bench {
   }
 }
 
-export function outcome(result: ApplyResult): string {
+export function toOutcome(result: ApplyResult): string {
   return result instanceof Error ? (result as RosterError).code : (result as { key: string }).key;
 }

@@ -3,8 +3,8 @@
  * arrives. After every step, the safety properties of figure 3 of the Raft paper are checked over the whole history.
  */
 import { expect } from 'vitest';
-import { type ConfChange, confStateOf } from '../../../core/raft/conf-change.ts';
-import type { RaftConfig, RaftPrng, Restored } from '../../../core/raft/config.ts';
+import { type ConfChange, createConfState } from '../../../core/raft/conf-change.ts';
+import type { RaftConfig, RaftPrng, RestoredState } from '../../../core/raft/config.ts';
 import { type ConfState, type Message, MessageType } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import type { ReadState, Ready } from '../../../core/raft/ready.ts';
@@ -38,11 +38,11 @@ export function raftConfig(id: bigint, voters: readonly bigint[], options: Clust
   };
 }
 
-export const FRESH: Restored = { hardState: undefined, entries: [], firstIndex: 1, prevTerm: 0, appliedIndex: 0 };
+export const FRESH: RestoredState = { hardState: undefined, entries: [], firstIndex: 1, prevTerm: 0, appliedIndex: 0 };
 
 /** The state that survives a crash. */
 export class Disk {
-  restored: Restored = FRESH;
+  restored: RestoredState = FRESH;
 
   /** Makes the snapshot, the first `count` entries and optionally the hard state of a write durable. */
   write(
@@ -76,10 +76,10 @@ export class Disk {
    * Replaces a damaged log with an empty log that starts after the saved state and has the refill ID `refillId`
    * (core/log/set-aside.ts).
    */
-  loseLog(life: bigint): void {
+  loseLog(refillId: bigint): void {
     const { entries, firstIndex, prevTerm, appliedIndex, confState } = this.restored;
     const term = entries[appliedIndex - firstIndex]?.term ?? prevTerm;
-    const hardState = { term, vote: 0n, commit: appliedIndex, refilling: life };
+    const hardState = { term, vote: 0n, commit: appliedIndex, refilling: refillId };
     this.restored = { hardState, entries: [], firstIndex: appliedIndex + 1, prevTerm: term, appliedIndex, confState };
   }
 
@@ -104,13 +104,13 @@ export class Member {
   confs: { index: number; conf: ConfState }[];
   reads: ReadState[] = [];
   /** Whether all messages to and from the member are dropped. */
-  cut = false;
+  isIsolated = false;
   readonly #config: RaftConfig;
 
   constructor(config: RaftConfig) {
     this.id = config.id;
     this.#config = config;
-    this.confs = [{ index: 0, conf: confStateOf(config.voters) }];
+    this.confs = [{ index: 0, conf: createConfState(config.voters) }];
     this.raft = new Raft(config, FRESH);
   }
 
@@ -140,8 +140,8 @@ export class Member {
   }
 
   /** Restarts with a damaged log. */
-  loseLog(life: bigint): void {
-    this.disk.loseLog(life);
+  loseLog(refillId: bigint): void {
+    this.disk.loseLog(refillId);
     this.crash();
   }
 
@@ -200,16 +200,17 @@ export class Cluster {
 
   send(messages: readonly Message[]): void {
     this.network.push(...messages);
-    this.#loseUnreachable();
+    this.#dropUnreachable();
   }
 
-  #loseUnreachable(): void {
+  #dropUnreachable(): void {
     for (const message of [...this.network])
-      if (this.member(message.from).cut || this.members.get(message.to)?.cut !== false) this.lose(message);
+      if (this.member(message.from).isIsolated || this.members.get(message.to)?.isIsolated !== false)
+        this.drop(message);
   }
 
   /** Drops an in-flight message. If it is a snapshot, the sender is notified. */
-  lose(message: Message): void {
+  drop(message: Message): void {
     this.network.splice(this.network.indexOf(message), 1);
     if (message.type === MessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, false);
   }
@@ -218,7 +219,7 @@ export class Cluster {
     assert(entry.index === (member.applied.at(-1)?.index ?? 0) + 1, 'applied without gaps');
     const known = this.#committed.get(entry.index);
     if (known === undefined) this.#committed.set(entry.index, entry);
-    else assert(same(known, entry), `State Machine Safety: two nodes apply different entries at ${entry.index}`);
+    else assert(isSameEntry(known, entry), `State Machine Safety: two nodes apply different entries at ${entry.index}`);
     member.applied.push(entry);
     if (entry.type === EntryType.values.CONF_CHANGE) {
       const conf = member.raft.applyConfChange(entry);
@@ -288,19 +289,19 @@ export class Cluster {
     return this.raft(id);
   }
 
-  cut(...ids: number[]): void {
-    for (const id of ids) this.member(id).cut = true;
-    this.#loseUnreachable();
+  isolate(...ids: number[]): void {
+    for (const id of ids) this.member(id).isIsolated = true;
+    this.#dropUnreachable();
   }
 
   /** Proposes a configuration change at `id` and runs until it is applied. */
-  change(id: bigint | number, change: ConfChange): void {
+  changeConf(id: bigint | number, change: ConfChange): void {
     expect(this.raft(id).proposeConfChange(change)).toBeUndefined();
     this.settle();
   }
 
   heal(): void {
-    for (const member of this.members.values()) member.cut = false;
+    for (const member of this.members.values()) member.isIsolated = false;
   }
 
   /**
@@ -335,7 +336,7 @@ function checkOneChange({ log }: Raft): void {
 /** Comparing whole logs is expensive and a mismatch persists, so logs are compared only once per this many steps. */
 const LOG_CHECK_INTERVAL = 16;
 
-function same(a: Entry, b: Entry): boolean {
+function isSameEntry(a: Entry, b: Entry): boolean {
   return a.index === b.index && a.term === b.term && a.type === b.type && bytesEqual(a.data, b.data);
 }
 
@@ -345,19 +346,19 @@ function checkLogMatching(a: Raft, b: Raft): void {
   const first = Math.max(a.log.firstIndex, b.log.firstIndex);
   for (let index = Math.min(a.log.lastIndex, b.log.lastIndex); index >= first; index--) {
     if (a.log.term(index) === b.log.term(index)) agreed = true;
-    if (agreed) assert(same(a.log.entry(index), b.log.entry(index)), `Log Matching at ${index}`);
+    if (agreed) assert(isSameEntry(a.log.entry(index), b.log.entry(index)), `Log Matching at ${index}`);
   }
 }
 
-export function text(value: string): Uint8Array {
+export function toBytes(value: string): Uint8Array {
   return new TextEncoder().encode(value);
 }
 
-export function data(entry: Entry): string {
+export function decodeEntryData(entry: Entry): string {
   return new TextDecoder().decode(entry.data);
 }
 
-export function hardStateText(state: HardState | undefined): string {
+export function formatHardState(state: HardState | undefined): string {
   if (state === undefined) return '-';
   const text = `term ${state.term}, vote ${state.vote}, commit ${state.commit}`;
   if (state.refilling === undefined) return text;

@@ -1,21 +1,21 @@
 import { describe, expect, it } from 'vitest';
-import { ConfChange, changed, confChangeOf, confStateOf } from '../../../core/raft/conf-change.ts';
+import { ConfChange, computeNextConf, createConfState, decodeConfChange } from '../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
-import { confChange, confText } from './conf-text.ts';
+import { formatConf, parseConfChange } from './conf-text.ts';
 
-function outcome(conf: ConfState, ...changes: string[]): string {
-  let now = conf;
+function applyChanges(conf: ConfState, ...changes: string[]): string {
+  let current = conf;
   for (const words of changes) {
-    const next = changed(now, confChange(words));
+    const next = computeNextConf(current, parseConfChange(words));
     if (next instanceof Error) return next.message;
-    now = next;
+    current = next;
   }
-  return confText(now);
+  return formatConf(current);
 }
 
 describe('configuration changes', () => {
-  const three = confStateOf([3n, 1n, 2n]);
+  const three = createConfState([3n, 1n, 2n]);
 
   it.each([
     ['voter 4', 'voters 1 2 3 4'],
@@ -32,26 +32,31 @@ describe('configuration changes', () => {
     ['voter 0', 'a change of the configuration names no member'],
     ['', 'the configuration is not joint'],
   ])('"%s" on voters 1 2 3 gives: %s', (change, text) => {
-    expect(outcome(three, change)).toBe(text);
+    expect(applyChanges(three, change)).toBe(text);
   });
 
   it('a joint configuration accepts only the change that leaves it', () => {
-    expect(outcome(three, 'joint learner 3 voter 4', 'voter 5')).toMatch(/must be left/);
-    expect(outcome(three, 'joint learner 3 voter 4', '')).toBe('voters 1 2 4, learners 3');
-    expect(outcome(three, 'learner 4', 'voter 4')).toBe('voters 1 2 3 4');
+    expect(applyChanges(three, 'joint learner 3 voter 4', 'voter 5')).toMatch(/must be left/);
+    expect(applyChanges(three, 'joint learner 3 voter 4', '')).toBe('voters 1 2 4, learners 3');
+    expect(applyChanges(three, 'learner 4', 'voter 4')).toBe('voters 1 2 3 4');
   });
 
   it('only an explicit joint configuration requires a request to leave it', () => {
-    const left = (words: string) => (changed(three, confChange(words)) as ConfState).auto_leave;
-    expect([left('joint remove 1'), left('remove 1 remove 2'), left('explicit remove 1')]).toEqual([true, true, false]);
+    const leavesAutomatically = (words: string) =>
+      (computeNextConf(three, parseConfChange(words)) as ConfState).auto_leave;
+    expect([
+      leavesAutomatically('joint remove 1'),
+      leavesAutomatically('remove 1 remove 2'),
+      leavesAutomatically('explicit remove 1'),
+    ]).toEqual([true, true, false]);
   });
 
   it('changes round-trip through encoding, and corrupt changes and duplicate voters throw', () => {
-    const change = confChange('explicit voter 4 remove 1');
+    const change = parseConfChange('explicit voter 4 remove 1');
     const data = encode(ConfChange, change);
     expect(decode(ConfChange, data)).toEqual(change);
-    expect(confChangeOf({ term: 1, index: 1, type: 1, data })).toEqual(change);
-    expect(() => confChangeOf({ term: 1, index: 1, type: 1, data: data.subarray(1) })).toThrow();
-    expect(() => confStateOf([1n, 1n])).toThrow(/twice/);
+    expect(decodeConfChange({ term: 1, index: 1, type: 1, data })).toEqual(change);
+    expect(() => decodeConfChange({ term: 1, index: 1, type: 1, data: data.subarray(1) })).toThrow();
+    expect(() => createConfState([1n, 1n])).toThrow(/twice/);
   });
 });

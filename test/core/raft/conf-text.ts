@@ -22,14 +22,14 @@ const TRANSITIONS: Record<string, number> = {
   explicit: ConfTransition.values.JOINT_EXPLICIT,
 };
 
-function nameOf(table: Record<string, number>, value: number): string | undefined {
+function findName(table: Record<string, number>, value: number): string | undefined {
   return Object.keys(table).find((name) => table[name] === value);
 }
 
 /**
  * Parses `[joint | explicit] (voter | learner | remove) N ...`. An empty string means leaving the joint configuration.
  */
-export function confChange(words: string): ConfChange {
+export function parseConfChange(words: string): ConfChange {
   const rest = words.split(/\s+/).filter((word) => word !== '');
   const transition = TRANSITIONS[rest[0] ?? ''];
   if (transition !== undefined) rest.shift();
@@ -38,13 +38,13 @@ export function confChange(words: string): ConfChange {
   return { ...LEAVE_JOINT, transition: transition ?? ConfTransition.values.AUTO, changes };
 }
 
-export function confChangeText({ transition, changes }: ConfChange): string {
+export function formatConfChange({ transition, changes }: ConfChange): string {
   if (changes.length === 0) return 'leave the joint configuration';
-  const parts = changes.map(({ type, node }) => `${nameOf(TYPES, type)} ${node}`);
-  return [nameOf(TRANSITIONS, transition), ...parts].filter((part) => part !== undefined).join(' ');
+  const parts = changes.map(({ type, node }) => `${findName(TYPES, type)} ${node}`);
+  return [findName(TRANSITIONS, transition), ...parts].filter((part) => part !== undefined).join(' ');
 }
 
-export function confText(conf: ConfState): string {
+export function formatConf(conf: ConfState): string {
   let text = `voters ${conf.voters.join(' ')}`;
   if (isJoint(conf)) text += ` and ${conf.voters_outgoing.join(' ')}`;
   if (conf.learners.length > 0) text += `, learners ${conf.learners.join(' ')}`;

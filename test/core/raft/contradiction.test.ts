@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { findContradiction } from '../../../core/raft/contradiction.ts';
+import { findInconsistency } from '../../../core/raft/contradiction.ts';
 import { RaftLog } from '../../../core/raft/log.ts';
 import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { EntryType } from '../../../core/wire/stored.ts';
-import { Cluster, text } from './cluster.ts';
+import { Cluster, toBytes } from './cluster.ts';
 
 const NO_DATA = new Uint8Array(0);
 const entry = (index: number, term: number) => ({ index, term, type: EntryType.values.NORMAL, data: NO_DATA });
@@ -19,11 +19,11 @@ const log = new RaftLog({
 
 const find = (type: keyof typeof MessageType.values, change: Partial<Message>, state = {}) => {
   const message = { ...newMessage(MessageType.values[type], 1n, 5), from: 2n, ...change };
-  const found = findContradiction(message, log, { leads: false, refills: false, ...state });
+  const found = findInconsistency(message, log, { leads: false, refills: false, ...state });
   return found === undefined ? 'none' : `${found.kind} ${found.index}`;
 };
 
-describe('findContradiction()', () => {
+describe('findInconsistency()', () => {
   it('detects that this member is missing entries that it acknowledged', () => {
     expect(find('HEARTBEAT', { commit: 8 })).toBe('none');
     expect(find('HEARTBEAT', { commit: 9 })).toBe('logWentBack 9');
@@ -55,7 +55,7 @@ describe('findContradiction()', () => {
 
 describe('a leader', () => {
   function propose(cluster: Cluster, id: number, value: string): void {
-    expect(cluster.raft(id).propose([text(value)])).toBeUndefined();
+    expect(cluster.raft(id).propose([toBytes(value)])).toBeUndefined();
     cluster.settle();
   }
 
@@ -67,14 +67,14 @@ describe('a leader', () => {
     const old = member.disk.restored;
     propose(cluster, 1, 'b');
     cluster.elect(3);
-    cluster.cut(2);
+    cluster.isolate(2);
     cluster.elect(1);
     member.disk.restored = old;
     member.crash();
     cluster.heal();
     cluster.raft(1).tick();
     cluster.settle();
-    expect(member.raft.contradiction).toMatchObject({ kind: 'logWentBack', leader: 1n, lastIndex: 2 });
+    expect(member.raft.inconsistency).toMatchObject({ kind: 'logWentBack', leader: 1n, lastIndex: 2 });
     // The member ignores all subsequent messages.
     const { term } = member.raft;
     member.raft.step({ ...newMessage(MessageType.values.VOTE, 2n, term + 5), from: 3n, index: 100, log_term: term });
@@ -88,6 +88,6 @@ describe('a leader', () => {
     cluster.raft(1).step(claim);
     expect(cluster.raft(1).progress(2n)!.match).toBe(1);
     cluster.settle();
-    expect(cluster.raft(2).contradiction).toMatchObject({ kind: 'unknownToLeader', leader: 1n, index: 99 });
+    expect(cluster.raft(2).inconsistency).toMatchObject({ kind: 'unknownToLeader', leader: 1n, index: 99 });
   });
 });

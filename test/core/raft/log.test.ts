@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { Inflights } from '../../../core/raft/inflights.ts';
 import { ENTRY_OVERHEAD_BYTES, RaftLog } from '../../../core/raft/log.ts';
 import { Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
-import { majority, reachedByMajority, voteResult } from '../../../core/raft/quorum.ts';
+import { computeQuorumValue, majority, tallyVotes } from '../../../core/raft/quorum.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
-import { FRESH, text } from './cluster.ts';
+import { FRESH, toBytes } from './cluster.ts';
 
 function entries(from: number, ...terms: number[]): Entry[] {
-  return terms.map((term, i) => ({ index: from + i, term, type: 0, data: text(`${from + i}`) }));
+  return terms.map((term, i) => ({ index: from + i, term, type: 0, data: toBytes(`${from + i}`) }));
 }
 
 function log(...terms: number[]): RaftLog {
@@ -18,52 +18,52 @@ function log(...terms: number[]): RaftLog {
 
 describe('RaftLog', () => {
   it('returns each new entry for writing once, and marks it stable when that write completes', () => {
-    const it = log(1);
-    it.tryAppend(1, 1, entries(2, 1, 1));
-    expect(it.accept(1).map((e) => e.index)).toEqual([2, 3]);
-    it.tryAppend(3, 1, entries(4, 1));
-    expect(it.accept(2).map((e) => e.index)).toEqual([4]);
-    expect({ hasUnaccepted: it.hasUnaccepted, accept3: it.accept(3), stable: it.stable }).toEqual({
+    const raftLog = log(1);
+    raftLog.tryAppend(1, 1, entries(2, 1, 1));
+    expect(raftLog.accept(1).map((e) => e.index)).toEqual([2, 3]);
+    raftLog.tryAppend(3, 1, entries(4, 1));
+    expect(raftLog.accept(2).map((e) => e.index)).toEqual([4]);
+    expect({ hasUnaccepted: raftLog.hasUnaccepted, accept3: raftLog.accept(3), stable: raftLog.stable }).toEqual({
       hasUnaccepted: false,
       accept3: [],
       stable: 1,
     });
-    it.persisted(1);
-    expect(it.stable).toBe(3);
-    it.persisted(2);
-    expect(it.stable).toBe(4);
+    raftLog.markPersisted(1);
+    expect(raftLog.stable).toBe(3);
+    raftLog.markPersisted(2);
+    expect(raftLog.stable).toBe(4);
   });
 
   it('does not treat a completed write as covering a later write with the same index and term (ABA)', () => {
-    const it = log(1);
-    it.tryAppend(1, 1, entries(2, 1, 1));
-    it.accept(1);
-    it.tryAppend(1, 1, entries(2, 2));
-    it.accept(2);
-    it.tryAppend(1, 1, entries(2, 1, 1));
-    expect(it.accept(3).map((e) => [e.index, e.term])).toEqual([
+    const raftLog = log(1);
+    raftLog.tryAppend(1, 1, entries(2, 1, 1));
+    raftLog.accept(1);
+    raftLog.tryAppend(1, 1, entries(2, 2));
+    raftLog.accept(2);
+    raftLog.tryAppend(1, 1, entries(2, 1, 1));
+    expect(raftLog.accept(3).map((e) => [e.index, e.term])).toEqual([
       [2, 1],
       [3, 1],
     ]);
-    it.persisted(1);
-    expect(it.stable).toBe(1);
-    it.persisted(2);
-    expect(it.stable).toBe(1);
-    it.persisted(3);
-    expect(it.stable).toBe(3);
+    raftLog.markPersisted(1);
+    expect(raftLog.stable).toBe(1);
+    raftLog.markPersisted(2);
+    expect(raftLog.stable).toBe(1);
+    raftLog.markPersisted(3);
+    expect(raftLog.stable).toBe(3);
   });
 
   it('lowers the stable index to the last retained entry when the tail is overwritten', () => {
-    const it = log(1, 1, 1);
-    expect(it.stable).toBe(3);
-    it.tryAppend(1, 1, entries(2, 2));
-    expect({ stable: it.stable, lastIndex: it.lastIndex }).toEqual({ stable: 1, lastIndex: 2 });
+    const raftLog = log(1, 1, 1);
+    expect(raftLog.stable).toBe(3);
+    raftLog.tryAppend(1, 1, entries(2, 2));
+    expect({ stable: raftLog.stable, lastIndex: raftLog.lastIndex }).toEqual({ stable: 1, lastIndex: 2 });
   });
 
   it('never overwrites a committed entry', () => {
-    const it = log(1, 1);
-    it.commitTo(2);
-    expect(() => it.tryAppend(1, 1, entries(2, 2))).toThrow(/committed entry/);
+    const raftLog = log(1, 1);
+    raftLog.commitTo(2);
+    expect(() => raftLog.tryAppend(1, 1, entries(2, 2))).toThrow(/committed entry/);
   });
 
   it('throws when asked to commit an entry that it does not have', () => {
@@ -71,38 +71,38 @@ describe('RaftLog', () => {
   });
 
   it('applies only entries that are committed and locally durable', () => {
-    const it = log();
-    it.tryAppend(0, 0, entries(1, 1, 1));
-    it.commitTo(2);
-    expect(it.hasNextToApply).toBe(false);
-    it.accept(1);
-    it.persisted(1);
-    expect(it.nextToApply(10, 1000).map((e) => e.index)).toEqual([1, 2]);
-    expect(it.hasNextToApply).toBe(false);
-    it.appliedTo(1);
-    expect(() => it.appliedTo(3)).toThrow(/not handed out/);
+    const raftLog = log();
+    raftLog.tryAppend(0, 0, entries(1, 1, 1));
+    raftLog.commitTo(2);
+    expect(raftLog.hasNextToApply).toBe(false);
+    raftLog.accept(1);
+    raftLog.markPersisted(1);
+    expect(raftLog.nextToApply(10, 1000).map((e) => e.index)).toEqual([1, 2]);
+    expect(raftLog.hasNextToApply).toBe(false);
+    raftLog.appliedTo(1);
+    expect(() => raftLog.appliedTo(3)).toThrow(/not handed out/);
   });
 
   it('compacts up to an applied entry, keeps its term and counts the remaining bytes', () => {
-    const it = log(1, 1, 2);
-    expect(it.bytes).toBe(3 * (ENTRY_OVERHEAD_BYTES + 1));
-    it.commitTo(2);
-    it.nextToApply(10, 1000);
-    it.appliedTo(2);
-    expect(() => it.compactTo(3)).toThrow(/applied/);
-    it.compactTo(2);
-    it.compactTo(1);
+    const raftLog = log(1, 1, 2);
+    expect(raftLog.bytes).toBe(3 * (ENTRY_OVERHEAD_BYTES + 1));
+    raftLog.commitTo(2);
+    raftLog.nextToApply(10, 1000);
+    raftLog.appliedTo(2);
+    expect(() => raftLog.compactTo(3)).toThrow(/applied/);
+    raftLog.compactTo(2);
+    raftLog.compactTo(1);
     expect({
-      firstIndex: it.firstIndex,
-      lastIndex: it.lastIndex,
-      term2: it.term(2),
-      term1: it.term(1),
-      bytes: it.bytes,
+      firstIndex: raftLog.firstIndex,
+      lastIndex: raftLog.lastIndex,
+      term2: raftLog.term(2),
+      term1: raftLog.term(1),
+      bytes: raftLog.bytes,
     }).toEqual({ firstIndex: 3, lastIndex: 3, term2: 1, term1: undefined, bytes: ENTRY_OVERHEAD_BYTES + 1 });
-    expect(it.tryAppend(2, 1, entries(3, 2, 2))).toBe(4);
-    it.compactTo(2);
-    expect(it.conflictByTerm(9, 1)).toEqual({ index: 2, term: 1 });
-    expect(it.conflictByTerm(1, 1)).toEqual({ index: 1, term: 0 });
+    expect(raftLog.tryAppend(2, 1, entries(3, 2, 2))).toBe(4);
+    raftLog.compactTo(2);
+    expect(raftLog.findConflictByTerm(9, 1)).toEqual({ index: 2, term: 1 });
+    expect(raftLog.findConflictByTerm(1, 1)).toEqual({ index: 1, term: 0 });
   });
 
   it.each([
@@ -112,8 +112,8 @@ describe('RaftLog', () => {
     [6, 0, { index: 0, term: 0 }],
   ])(
     'with terms 1 1 1 2 3 3 and a peer entry at index %i, term %i, finds the last possible match at %j',
-    (index, term, place) => {
-      expect(log(1, 1, 1, 2, 3, 3).conflictByTerm(index, term)).toEqual(place);
+    (index, term, expected) => {
+      expect(log(1, 1, 1, 2, 3, 3).findConflictByTerm(index, term)).toEqual(expected);
     },
   );
 });
@@ -129,18 +129,18 @@ describe('majorities', () => {
     expect(majority(voters)).toBe(size);
   });
 
-  it('reachedByMajority() returns the highest value that a majority has reached', () => {
+  it('computeQuorumValue() returns the highest value that a majority has reached', () => {
     for (let code = 0; code < 4 ** 5; code++) {
       for (const size of [1, 2, 3, 4, 5]) {
         const values = Array.from({ length: size }, (_, i) => Math.floor(code / 4 ** i) % 4);
         const counted = Math.max(...values.filter((v) => values.filter((w) => w >= v).length >= majority(size)));
-        expect(reachedByMajority([...values])).toBe(counted);
+        expect(computeQuorumValue([...values])).toBe(counted);
       }
     }
   });
 
   it('an election is pending while it can still be either won or lost', () => {
-    expect([voteResult(5, 2, 2), voteResult(5, 3, 0), voteResult(5, 0, 3), voteResult(4, 2, 2)]).toEqual([
+    expect([tallyVotes(5, 2, 2), tallyVotes(5, 3, 0), tallyVotes(5, 0, 3), tallyVotes(4, 2, 2)]).toEqual([
       'pending',
       'won',
       'lost',

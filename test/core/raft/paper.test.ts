@@ -7,16 +7,16 @@ import { checkRestored } from '../../../core/raft/config.ts';
 import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
-import { Cluster, type ClusterOptions, data, FRESH, raftConfig, text } from './cluster.ts';
+import { Cluster, type ClusterOptions, decodeEntryData, FRESH, raftConfig, toBytes } from './cluster.ts';
 
 const T = MessageType.values;
 const VOTERS = [1n, 2n, 3n];
 
 function entry(index: number, term: number, value = ''): Entry {
-  return { index, term, type: 0, data: text(value) };
+  return { index, term, type: 0, data: toBytes(value) };
 }
 
-function node(options: ClusterOptions = {}, terms: number[] = [], term = terms.at(-1) ?? 0): Raft {
+function createNode(options: ClusterOptions = {}, terms: number[] = [], term = terms.at(-1) ?? 0): Raft {
   return new Raft(raftConfig(1n, VOTERS, options), {
     ...FRESH,
     hardState: { term, vote: 0n, commit: 0 },
@@ -41,7 +41,7 @@ function drain(raft: Raft): Message[] {
   return messages;
 }
 
-function leader(raft: Raft): Raft {
+function electLeader(raft: Raft): Raft {
   raft.campaign();
   drain(raft);
   raft.step(message(T.VOTE_RESPONSE, 2n, raft.term));
@@ -52,9 +52,9 @@ function leader(raft: Raft): Raft {
 describe('5.1 Raft basics', () => {
   for (const role of ['follower', 'candidate', 'leader'] as const) {
     it(`a ${role} that sees a higher term becomes a follower in that term`, () => {
-      const raft = node();
+      const raft = createNode();
       if (role === 'candidate') raft.campaign();
-      if (role === 'leader') leader(raft);
+      if (role === 'leader') electLeader(raft);
       raft.step(message(T.APPEND, 2n, 7));
       expect({ role: raft.role, term: raft.term, leader: raft.leader }).toEqual({
         role: 'follower',
@@ -65,7 +65,7 @@ describe('5.1 Raft basics', () => {
   }
 
   it('a request from an old term changes nothing', () => {
-    const raft = node({}, [1, 1], 3);
+    const raft = createNode({}, [1, 1], 3);
     raft.step(message(T.APPEND, 2n, 2, { index: 2, log_term: 1, entries: [entry(3, 2)] }));
     expect({ term: raft.term, leader: raft.leader, lastIndex: raft.log.lastIndex }).toEqual({
       term: 3,
@@ -78,7 +78,7 @@ describe('5.1 Raft basics', () => {
 
 describe('5.2 Leader election', () => {
   it('servers start as followers and remain followers while a leader sends heartbeats', () => {
-    const raft = node();
+    const raft = createNode();
     for (let i = 0; i < 100; i++) {
       expect(raft.role).toBe('follower');
       raft.step(message(T.HEARTBEAT, 2n, 1));
@@ -87,7 +87,7 @@ describe('5.2 Leader election', () => {
   });
 
   it('a follower that receives nothing for the election timeout increments its term, votes for itself and requests votes', () => {
-    const raft = node();
+    const raft = createNode();
     for (let i = 0; i < 10; i++) raft.tick();
     expect({ role: raft.role, term: raft.term, vote: raft.vote }).toEqual({ role: 'candidate', term: 1, vote: 1n });
     expect(drain(raft).map((m) => [m.type, m.to, m.term])).toEqual([
@@ -97,7 +97,7 @@ describe('5.2 Leader election', () => {
   });
 
   it('a candidate whose election ends without a winner starts another', () => {
-    const raft = node();
+    const raft = createNode();
     for (let i = 0; i < 20; i++) raft.tick();
     expect({ role: raft.role, term: raft.term }).toEqual({ role: 'candidate', term: 2 });
   });
@@ -108,7 +108,7 @@ describe('5.2 Leader election', () => {
       [2, 'follower'],
     ] as const) {
       // Node 1's election timeout is 10 ticks. The other node requests its vote after 6 ticks.
-      const raft = node({}, [1, 1], 1);
+      const raft = createNode({}, [1, 1], 1);
       for (let tick = 1; tick <= 12; tick++) {
         raft.tick();
         if (tick === 6) raft.step(message(T.VOTE, 2n, 2, { index, log_term: 1 }));
@@ -119,8 +119,8 @@ describe('5.2 Leader election', () => {
 
   it('election timeouts are randomized between one and two times the configured value', () => {
     const seen = new Set<number>();
-    for (let chance = 0; chance < 10; chance++) {
-      const raft = node({ prng: () => ({ int: (bound) => chance % bound }) });
+    for (let randomValue = 0; randomValue < 10; randomValue++) {
+      const raft = createNode({ prng: () => ({ int: (bound) => randomValue % bound }) });
       let ticks = 0;
       for (; raft.role === 'follower'; ticks++) raft.tick();
       seen.add(ticks);
@@ -138,18 +138,18 @@ describe('5.2 Leader election', () => {
     [5, [true, true], 'leader'],
     [5, [false, true, false], 'candidate'],
     [5, [false, false, false], 'follower'],
-  ] as const)('in an election among %i servers, the votes %j make the candidate a %s', (size, answers, role) => {
+  ] as const)('in an election among %i servers, the votes %j make the candidate a %s', (size, votes, role) => {
     const ids = Array.from({ length: size }, (_, i) => BigInt(i + 1));
     const raft = new Raft(raftConfig(1n, ids), FRESH);
     raft.campaign();
     drain(raft);
-    for (const [i, granted] of answers.entries())
+    for (const [i, granted] of votes.entries())
       raft.step(message(T.VOTE_RESPONSE, BigInt(i + 2), 1, { reject: !granted }));
     expect(raft.role).toBe(role);
   });
 
   it('a candidate with a stale term is rejected and learns the current term', () => {
-    const raft = node({}, [1, 1], 5);
+    const raft = createNode({}, [1, 1], 5);
     raft.step(message(T.VOTE, 2n, 3, { index: 9, log_term: 3 }));
     expect(drain(raft)).toMatchObject([{ type: T.VOTE_RESPONSE, to: 2n, term: 5, reject: true }]);
     expect({ term: raft.term, role: raft.role }).toEqual({ term: 5, role: 'follower' });
@@ -164,7 +164,7 @@ describe('5.2 Leader election', () => {
   });
 
   it('each server votes for at most one candidate per term, first come first served', () => {
-    const raft = node();
+    const raft = createNode();
     raft.step(message(T.VOTE, 2n, 1));
     raft.step(message(T.VOTE, 3n, 1));
     raft.step(message(T.VOTE, 2n, 1));
@@ -183,14 +183,14 @@ describe('5.2 Leader election', () => {
   });
 
   it('a candidate that hears from a leader in the same term becomes a follower', () => {
-    const raft = node();
+    const raft = createNode();
     raft.campaign();
     raft.step(message(T.APPEND, 2n, 1));
     expect({ role: raft.role, leader: raft.leader }).toEqual({ role: 'follower', leader: 2n });
   });
 
   it('a leader sends heartbeats to all members at every heartbeat interval', () => {
-    const raft = leader(node({ heartbeatTicks: 2 }));
+    const raft = electLeader(createNode({ heartbeatTicks: 2 }));
     drain(raft);
     raft.tick();
     expect(drain(raft)).toEqual([]);
@@ -204,7 +204,7 @@ describe('5.2 Leader election', () => {
 
 describe('figure 2: persistent state is durable before a response is sent', () => {
   it('a vote is sent only once it is on disk', () => {
-    const raft = node();
+    const raft = createNode();
     raft.step(message(T.VOTE, 2n, 1));
     const ready = raft.ready();
     expect(ready.hardState).toEqual({ term: 1, vote: 2n, commit: 0 });
@@ -215,7 +215,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
   });
 
   it('entries are acknowledged only once they are on disk', () => {
-    const raft = node({}, [], 1);
+    const raft = createNode({}, [], 1);
     raft.step(message(T.APPEND, 2n, 1, { entries: [entry(1, 1)] }));
     const first = raft.ready();
     raft.step(message(T.APPEND, 2n, 1, { index: 1, log_term: 1, entries: [entry(2, 1)] }));
@@ -244,7 +244,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
   });
 
   it('a new commit index alone causes no write', () => {
-    const raft = node({}, [1], 1);
+    const raft = createNode({}, [1], 1);
     raft.step(message(T.HEARTBEAT, 2n, 1, { commit: 1 }));
     const ready = raft.ready();
     expect({
@@ -264,13 +264,13 @@ describe('figure 2: persistent state is durable before a response is sent', () =
 
 describe('5.3 Log replication', () => {
   it("a leader appends a proposal to its log and sends it to all followers, with the previous entry's index and term", () => {
-    const raft = leader(node({}, [1, 1]));
+    const raft = electLeader(createNode({}, [1, 1]));
     drain(raft);
     for (const from of [2n, 3n]) raft.step(message(T.APPEND_RESPONSE, from, 2, { index: 3 }));
     drain(raft);
-    raft.propose([text('x')]);
+    raft.propose([toBytes('x')]);
     const sent = drain(raft).filter((m) => m.entries.length > 0);
-    expect(sent.map((m) => [m.to, m.index, m.log_term, m.commit, data(m.entries[0]!)])).toEqual([
+    expect(sent.map((m) => [m.to, m.index, m.log_term, m.commit, decodeEntryData(m.entries[0]!)])).toEqual([
       [2n, 3, 2, 3, 'x'],
       [3n, 3, 2, 3, 'x'],
     ]);
@@ -279,12 +279,12 @@ describe('5.3 Log replication', () => {
   it('an entry is committed once a majority has it, and the followers learn of the commit', () => {
     const cluster = new Cluster(5);
     cluster.elect(1);
-    cluster.cut(4, 5);
-    cluster.raft(1).propose([text('x')]);
+    cluster.isolate(4, 5);
+    cluster.raft(1).propose([toBytes('x')]);
     cluster.settle();
     expect([1, 2, 3, 4].map((id) => cluster.raft(id).committed)).toEqual([2, 2, 2, 1]);
-    cluster.cut(3);
-    cluster.raft(1).propose([text('y')]);
+    cluster.isolate(3);
+    cluster.raft(1).propose([toBytes('y')]);
     cluster.settle();
     expect(cluster.raft(1).committed).toBe(2);
     cluster.heal();
@@ -298,10 +298,10 @@ describe('5.3 Log replication', () => {
     [1, 1, false],
     [2, 1, true],
     [3, 2, true],
-  ])('a follower with log terms 1, 2 checks an append after %i/t%i (rejected: %j)', (index, term, refused) => {
-    const raft = node({}, [1, 2], 2);
+  ])('a follower with log terms 1, 2 checks an append after %i/t%i (rejected: %j)', (index, term, rejected) => {
+    const raft = createNode({}, [1, 2], 2);
     raft.step(message(T.APPEND, 2n, 2, { index, log_term: term }));
-    expect(drain(raft).map((m) => m.reject)).toEqual([refused]);
+    expect(drain(raft).map((m) => m.reject)).toEqual([rejected]);
   });
 
   it.each([
@@ -313,7 +313,7 @@ describe('5.3 Log replication', () => {
   ])(
     'a follower with log terms 1, 2 that appends after %i/t%i entries with terms %j ends up with terms %j',
     (index, logTerm, given, result) => {
-      const raft = node({}, [1, 2], 3);
+      const raft = createNode({}, [1, 2], 3);
       const entries = given.map((term, i) => entry(index + 1 + i, term));
       raft.step(message(T.APPEND, 2n, 3, { index, log_term: logTerm, entries }));
       expect(Array.from({ length: raft.log.lastIndex }, (_, i) => raft.log.term(i + 1))).toEqual(result);
@@ -321,7 +321,7 @@ describe('5.3 Log replication', () => {
   );
 
   it('a follower commits what the leader has committed, but only up to the entries known to match', () => {
-    const raft = node({}, [1, 1, 1], 1);
+    const raft = createNode({}, [1, 1, 1], 1);
     raft.step(message(T.APPEND, 2n, 1, { index: 1, log_term: 1, commit: 3 }));
     expect(raft.committed).toBe(1);
     raft.step(message(T.APPEND, 2n, 1, { index: 3, log_term: 1, commit: 2 }));
@@ -338,20 +338,20 @@ describe('5.3 Log replication', () => {
     ['f', [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3]],
   ])("figure 7 (%s): the leader brings the follower's log in line with its own", (_, terms) => {
     const cluster = new Cluster(3);
-    const own = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
-    for (const [id, log] of [[1, own] as const, [2, terms] as const, [3, []] as const]) {
+    const leaderTerms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
+    for (const [id, log] of [[1, leaderTerms] as const, [2, terms] as const, [3, []] as const]) {
       const member = cluster.member(id);
       const entries = log.map((term, i) => entry(i + 1, term));
       member.disk.restored = { ...FRESH, entries, hardState: { term: 7, vote: 0n, commit: 0 } };
       member.crash();
     }
-    cluster.cut(2);
+    cluster.isolate(2);
     cluster.elect(1);
     cluster.heal();
     cluster.raft(1).tick();
     cluster.settle();
     const log = cluster.raft(2).log;
-    expect(Array.from({ length: log.lastIndex }, (__, i) => log.term(i + 1))).toEqual([...own, 8]);
+    expect(Array.from({ length: log.lastIndex }, (__, i) => log.term(i + 1))).toEqual([...leaderTerms, 8]);
   });
 });
 
@@ -366,14 +366,14 @@ describe('5.4 Safety', () => {
   ])(
     '5.4.1: a voter with log terms %j checks a candidate whose log ends at %i/t%i (granted: %j)',
     (terms, index, term, granted) => {
-      const raft = node({}, terms, 2);
+      const raft = createNode({}, terms, 2);
       raft.step(message(T.VOTE, 2n, 3, { index, log_term: term }));
       expect(drain(raft).map((m) => !m.reject)).toEqual([granted]);
     },
   );
 
   it('5.4.2, figure 8: an entry from an earlier term is committed only together with an entry from the current term', () => {
-    const raft = leader(node({}, [1, 1]));
+    const raft = electLeader(createNode({}, [1, 1]));
     drain(raft);
     raft.step(message(T.APPEND_RESPONSE, 2n, 2, { index: 2 }));
     raft.step(message(T.APPEND_RESPONSE, 3n, 2, { index: 2 }));
@@ -395,25 +395,25 @@ describe('5.4 Safety', () => {
 
 describe('section 8 and dissertation 6.4: clients', () => {
   it('a leader begins its term with an empty entry', () => {
-    const raft = leader(node({}, [1]));
+    const raft = electLeader(createNode({}, [1]));
     expect({ termStart: raft.termStart, entry2: raft.log.entry(2) }).toEqual({ termStart: 2, entry2: entry(2, 2) });
   });
 
   it('a node that is not the leader rejects proposals and reads, and reports why', () => {
-    const raft = node();
-    expect({ proposeCode: raft.propose([text('x')])?.code, readIndex1Code: raft.readIndex(1n)?.code }).toEqual({
+    const raft = createNode();
+    expect({ proposeCode: raft.propose([toBytes('x')])?.code, readIndex1Code: raft.readIndex(1n)?.code }).toEqual({
       proposeCode: 'NoLeader',
       readIndex1Code: 'NoLeader',
     });
     raft.step(message(T.HEARTBEAT, 2n, 1));
-    expect({ proposeCode: raft.propose([text('x')])?.code, readIndex1Code: raft.readIndex(1n)?.code }).toEqual({
+    expect({ proposeCode: raft.propose([toBytes('x')])?.code, readIndex1Code: raft.readIndex(1n)?.code }).toEqual({
       proposeCode: 'NotLeader',
       readIndex1Code: 'NotLeader',
     });
   });
 
   it('a leader does not serve reads before the first commit in its term', () => {
-    const raft = leader(node());
+    const raft = electLeader(createNode());
     expect(raft.readIndex(5n)).toBeUndefined();
     expect(drain(raft).filter((m) => m.context > 0)).toEqual([]);
     raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
@@ -428,18 +428,18 @@ describe('section 8 and dissertation 6.4: clients', () => {
     raft.readIndex(5n);
     raft.readIndex(6n);
     drain(raft);
-    const answer = (from: bigint, context: number) => raft.step(message(T.HEARTBEAT_RESPONSE, from, 1, { context }));
-    answer(2n, 1);
-    answer(2n, 1);
+    const respond = (from: bigint, context: number) => raft.step(message(T.HEARTBEAT_RESPONSE, from, 1, { context }));
+    respond(2n, 1);
+    respond(2n, 1);
     expect(raft.ready().readStates).toEqual([]);
-    answer(3n, 2);
+    respond(3n, 2);
     expect(raft.ready().readStates).toEqual([{ context: 5n, index: 1 }]);
-    answer(4n, 2);
+    respond(4n, 2);
     expect(raft.ready().readStates).toEqual([{ context: 6n, index: 1 }]);
   });
 
   it('a read is never served if the leader is replaced before confirming it', () => {
-    const raft = leader(node());
+    const raft = electLeader(createNode());
     raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
     raft.readIndex(5n);
     raft.step(message(T.APPEND, 3n, 2));
@@ -448,7 +448,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
   });
 
   it('if a heartbeat is lost, the next heartbeat retries the pending read', () => {
-    const raft = leader(node());
+    const raft = electLeader(createNode());
     raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
     raft.readIndex(5n);
     drain(raft);
@@ -464,14 +464,14 @@ describe('section 8 and dissertation 6.4: clients', () => {
     expect(raft.localReadIndex()).toBeUndefined();
     drain(raft);
     expect(raft.localReadIndex()).toBe(1);
-    expect(leader(node()).localReadIndex()).toBeUndefined();
+    expect(electLeader(createNode()).localReadIndex()).toBeUndefined();
   });
 });
 
 describe('limits', () => {
   it('proposals over the uncommitted byte limit are rejected, unless nothing is uncommitted', () => {
     const limit = { uncommittedBytesMax: 200 };
-    const raft = leader(node(limit));
+    const raft = electLeader(createNode(limit));
     drain(raft);
     raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
     expect(raft.uncommittedBytes).toBe(0);
@@ -489,8 +489,8 @@ describe('limits', () => {
   });
 
   it('committed entries are returned one page at a time, limited by count and bytes', () => {
-    const cut = (options: ClusterOptions) => {
-      const raft = node(options, [1, 1, 1, 1, 1], 1);
+    const collectPageSizes = (options: ClusterOptions) => {
+      const raft = createNode(options, [1, 1, 1, 1, 1], 1);
       raft.step(message(T.HEARTBEAT, 2n, 1, { commit: 5 }));
       const pages: number[] = [];
       while (raft.hasReady()) {
@@ -502,14 +502,14 @@ describe('limits', () => {
       }
       return pages;
     };
-    expect(cut({ committedEntriesPerReadyMax: 2 })).toEqual([2, 2, 1]);
-    expect(cut({ committedBytesPerReadyMax: 96 })).toEqual([3, 2]);
-    expect(cut({ committedBytesPerReadyMax: 95 })).toEqual([2, 2, 1]);
-    expect(cut({ committedBytesPerReadyMax: 1 })).toEqual([1, 1, 1, 1, 1]);
+    expect(collectPageSizes({ committedEntriesPerReadyMax: 2 })).toEqual([2, 2, 1]);
+    expect(collectPageSizes({ committedBytesPerReadyMax: 96 })).toEqual([3, 2]);
+    expect(collectPageSizes({ committedBytesPerReadyMax: 95 })).toEqual([2, 2, 1]);
+    expect(collectPageSizes({ committedBytesPerReadyMax: 1 })).toEqual([1, 1, 1, 1, 1]);
   });
 
   it('a read is rejected when too many reads are pending', () => {
-    const raft = leader(node({ readsPendingMax: 2 }));
+    const raft = electLeader(createNode({ readsPendingMax: 2 }));
     expect({ readIndex1: raft.readIndex(1n), readIndex2: raft.readIndex(2n) }).toEqual({
       readIndex1: undefined,
       readIndex2: undefined,
@@ -519,31 +519,31 @@ describe('limits', () => {
 
   it('unacknowledged messages to a follower are limited by count and by bytes', () => {
     for (const options of [{ inflightAppendsMax: 2 }, { inflightBytesMax: 2 * 33 }]) {
-      const raft = leader(node(options));
+      const raft = electLeader(createNode(options));
       drain(raft);
       raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
       drain(raft);
-      for (const value of ['a', 'b', 'c']) raft.propose([text(value)]);
+      for (const value of ['a', 'b', 'c']) raft.propose([toBytes(value)]);
       const sent = drain(raft).filter((m) => m.to === 2n && m.entries.length > 0);
-      expect(sent.map((m) => data(m.entries[0]!))).toEqual(['a', 'b']);
+      expect(sent.map((m) => decodeEntryData(m.entries[0]!))).toEqual(['a', 'b']);
       raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 2 }));
-      expect(drain(raft).map((m) => m.entries.map(data))).toContainEqual(['c']);
+      expect(drain(raft).map((m) => m.entries.map(decodeEntryData))).toContainEqual(['c']);
     }
   });
 
   it('a follower that needs compacted entries gets a snapshot', () => {
     const cluster = new Cluster(3);
     const raft = cluster.elect(1);
-    cluster.cut(3);
-    raft.propose([text('x')]);
+    cluster.isolate(3);
+    raft.propose([toBytes('x')]);
     cluster.settle();
     cluster.member(1).compact(2);
     cluster.heal();
-    raft.propose([text('y')]);
+    raft.propose([toBytes('y')]);
     raft.tick();
     cluster.settle();
     expect([1, 2, 3].map((id) => cluster.raft(id).committed)).toEqual([3, 3, 3]);
     expect(cluster.raft(3).log.firstIndex).toBe(3);
-    expect(cluster.member(3).applied.map(data)).toEqual(['', 'x', 'y']);
+    expect(cluster.member(3).applied.map(decodeEntryData)).toEqual(['', 'x', 'y']);
   });
 });

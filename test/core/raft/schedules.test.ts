@@ -12,12 +12,12 @@ import type { Raft } from '../../../core/raft/raft.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { type Entry, EntryType } from '../../../core/wire/stored.ts';
-import { runs, setting } from '../../support/tier.ts';
-import { Cluster, type Member, text } from './cluster.ts';
-import { confChange } from './conf-text.ts';
+import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
+import { Cluster, type Member, toBytes } from './cluster.ts';
+import { parseConfChange } from './conf-text.ts';
 
-const SEEDS = setting('RAFT_SEEDS', runs(100));
-const FIRST_SEED = setting('RAFT_FROM', 1);
+const SEEDS = readEnvInteger('RAFT_SEEDS', scaleRuns(100));
+const FIRST_SEED = readEnvInteger('RAFT_FROM', 1);
 const STEPS = 2000;
 const MEMBERS_MAX = 9;
 
@@ -34,17 +34,17 @@ class Counts {
 }
 
 /** Whether the node has no configuration yet. */
-function isBlank({ confState }: Raft): boolean {
+function isUnconfigured({ confState }: Raft): boolean {
   return confState.voters.length === 0;
 }
 
-function includes({ voters, voters_outgoing, learners }: ConfState, id: bigint): boolean {
+function isInConf({ voters, voters_outgoing, learners }: ConfState, id: bigint): boolean {
   return [...voters, ...voters_outgoing, ...learners].includes(id);
 }
 
 /** Whether the node has ever been part of a configuration. False for a node that is still waiting to be added. */
 function wasMember({ id, confs }: Member): boolean {
-  return confs.some(({ conf }) => includes(conf, id));
+  return confs.some(({ conf }) => isInConf(conf, id));
 }
 
 class Schedule {
@@ -55,10 +55,10 @@ class Schedule {
   /** The highest index that has been acknowledged to a proposer. */
   #acknowledged = 0;
   #reads = new Map<bigint, number>();
-  #contexts = 0n;
+  #lastReadContext = 0n;
   /** The target of the last leadership transfer, and the term in which it was requested. */
   #requested = { to: 0n, term: 0 };
-  #lives = 0n;
+  #lastRefillId = 0n;
 
   constructor(seed: number, counts: Counts) {
     this.#counts = counts;
@@ -79,11 +79,11 @@ class Schedule {
     return [...this.cluster.members.values()];
   }
 
-  #any<T>(items: readonly T[]): T {
+  #pickRandom<T>(items: readonly T[]): T {
     return items[this.prng.int(items.length)]!;
   }
 
-  #ready(member: Member): void {
+  #processReady(member: Member): void {
     if (!member.raft.hasReady()) return;
     const ready = this.cluster.ready(member.id);
     if (ready.hardState?.refilling === 0n) this.#counts.refills++;
@@ -125,16 +125,20 @@ class Schedule {
    * Without that majority, the log could not be refilled.
    */
   #loseLog(member: Member): void {
-    const whole = (conf: ConfState) =>
+    const hasMajorityWithout = (conf: ConfState) =>
       conf.voters_outgoing.length === 0 &&
       conf.voters.filter((id) => id !== member.id && !this.cluster.raft(id).refilling).length * 2 > conf.voters.length;
-    if (this.#confIsChanging() || !this.#members.every(({ raft }) => whole(raft.confState) || isBlank(raft))) return;
+    if (
+      this.#isConfChangePending() ||
+      !this.#members.every(({ raft }) => hasMajorityWithout(raft.confState) || isUnconfigured(raft))
+    )
+      return;
     this.#counts.lostLogs++;
-    member.loseLog(++this.#lives);
+    member.loseLog(++this.#lastRefillId);
   }
 
   /** Whether any member has yet to apply a configuration change. */
-  #confIsChanging(): boolean {
+  #isConfChangePending(): boolean {
     const isChange = ({ type }: Entry) => type === EntryType.values.CONF_CHANGE;
     return (
       this.#members.some(({ raft, disk, writes, appliedIndex }) => {
@@ -146,34 +150,34 @@ class Schedule {
   }
 
   /** Adds, converts or removes one or more members, or leaves the joint configuration. */
-  #change(leader: Member): void {
+  #proposeRandomChange(leader: Member): void {
     if (this.#members.some(({ raft }) => raft.refilling)) return;
     const { voters, learners, voters_outgoing: outgoing } = leader.raft.confState;
     const { prng, cluster } = this;
     if (outgoing.length > 0) {
-      if (leader.raft.proposeConfChange(confChange('')) === undefined) this.#counts.changes++;
+      if (leader.raft.proposeConfChange(parseConfChange('')) === undefined) this.#counts.changes++;
       return;
     }
     const touched = new Set<bigint>();
     const words: string[] = [];
-    for (let count = this.#any([1, 1, 2, 3]); count > 0; count--) {
+    for (let count = this.#pickRandom([1, 1, 2, 3]); count > 0; count--) {
       const known = [...voters, ...learners];
       const grows = known.length < 5 && prng.int(2) === 0;
-      const id = grows ? this.#newcomer(known, touched) : this.#any(known);
+      const id = grows ? this.#pickNewMember(known, touched) : this.#pickRandom(known);
       if (id === undefined || touched.has(id)) continue;
       touched.add(id);
-      words.push(this.#any(grows ? ['voter', 'learner'] : ['voter', 'voter', 'learner', 'remove']), `${id}`);
+      words.push(this.#pickRandom(grows ? ['voter', 'learner'] : ['voter', 'voter', 'learner', 'remove']), `${id}`);
     }
     if (words.length === 0) return;
-    if (words.length > 2 || prng.int(3) === 0) words.unshift(this.#any(['joint', 'joint', 'explicit']));
+    if (words.length > 2 || prng.int(3) === 0) words.unshift(this.#pickRandom(['joint', 'joint', 'explicit']));
     for (const id of touched) if (!cluster.members.has(id)) cluster.add(id);
-    if (leader.raft.proposeConfChange(confChange(words.join(' '))) !== undefined) return;
+    if (leader.raft.proposeConfChange(parseConfChange(words.join(' '))) !== undefined) return;
     this.#counts.changes++;
     if (words.length % 2 === 1) this.#counts.jointChanges++;
   }
 
   /** Returns the ID of an unconfigured node, or a new ID. Former members are never added again. */
-  #newcomer(known: readonly bigint[], touched: ReadonlySet<bigint>): bigint | undefined {
+  #pickNewMember(known: readonly bigint[], touched: ReadonlySet<bigint>): bigint | undefined {
     const waiting = this.#members.find(
       ({ id, raft }) => raft.confState.voters.length === 0 && !known.includes(id) && !touched.has(id),
     );
@@ -190,70 +194,72 @@ class Schedule {
   }
 
   #transfer(leader: Member): void {
-    const to = this.#any(leader.raft.confState.voters);
+    const to = this.#pickRandom(leader.raft.confState.voters);
     if (leader.raft.transferLeadership(to) === undefined) this.#requested = { to, term: leader.raft.term };
   }
 
   step(number: number): void {
     const { cluster, prng } = this;
-    const member = this.#any(this.#members);
-    const dice = prng.int(100);
-    if (dice < 24) this.#ready(member);
-    else if (dice < 38) cluster.persist(member.id);
-    else if (dice < 64 && cluster.network.length > 0) {
-      const message = prng.int(4) === 0 ? this.#any(cluster.network) : cluster.network[0]!;
+    const member = this.#pickRandom(this.#members);
+    const roll = prng.int(100);
+    if (roll < 24) this.#processReady(member);
+    else if (roll < 38) cluster.persist(member.id);
+    else if (roll < 64 && cluster.network.length > 0) {
+      const message = prng.int(4) === 0 ? this.#pickRandom(cluster.network) : cluster.network[0]!;
       if (prng.int(20) < this.#faults) cluster.network.push(message);
       cluster.deliver(message);
-    } else if (dice < 73) member.raft.tick();
-    else if (dice < 81) member.raft.propose([text(`${number}`)]);
-    else if (dice < 86) {
-      const context = ++this.#contexts;
+    } else if (roll < 73) member.raft.tick();
+    else if (roll < 81) member.raft.propose([toBytes(`${number}`)]);
+    else if (roll < 86) {
+      const context = ++this.#lastReadContext;
       if (member.raft.readIndex(context) === undefined) this.#reads.set(context, this.#acknowledged);
-    } else if (dice < 87) member.raft.campaign();
-    else if (dice < 92) this.#manage(member);
-    else if (prng.int(20) < this.#faults) this.#fault(member);
+    } else if (roll < 87) member.raft.campaign();
+    else if (roll < 92) this.#runAdminAction(member);
+    else if (prng.int(20) < this.#faults) this.#injectFault(member);
   }
 
-  #manage(member: Member): void {
-    const dice = this.prng.int(10);
-    if (dice < 4) this.#compact(member);
-    else if (dice < 7) {
+  #runAdminAction(member: Member): void {
+    const roll = this.prng.int(10);
+    if (roll < 4) this.#compact(member);
+    else if (roll < 7) {
       // The driver's reports about a peer may be inaccurate.
-      member.raft.reportUnreachable(this.#any(this.#members).id);
-      member.raft.reportSnapshot(this.#any(this.#members).id, dice === 4);
+      member.raft.reportUnreachable(this.#pickRandom(this.#members).id);
+      member.raft.reportSnapshot(this.#pickRandom(this.#members).id, roll === 4);
     }
     const leader = this.#members.find(({ raft }) => raft.role === 'leader');
     if (leader === undefined) return;
-    if (dice < 7) this.#change(leader);
+    if (roll < 7) this.#proposeRandomChange(leader);
     else this.#transfer(leader);
   }
 
-  #fault(member: Member): void {
+  #injectFault(member: Member): void {
     const { cluster, prng } = this;
-    const dice = prng.int(10);
-    if (dice < 3) this.#crash(member);
-    else if (dice < 5) cluster.cut(Number(member.id));
-    else if (dice < 7) cluster.heal();
-    else if (dice < 8) this.#loseLog(member);
-    else for (let n = prng.int(4); n > 0 && cluster.network.length > 0; n--) cluster.lose(this.#any(cluster.network));
+    const roll = prng.int(10);
+    if (roll < 3) this.#crash(member);
+    else if (roll < 5) cluster.isolate(Number(member.id));
+    else if (roll < 7) cluster.heal();
+    else if (roll < 8) this.#loseLog(member);
+    else
+      for (let n = prng.int(4); n > 0 && cluster.network.length > 0; n--)
+        cluster.drop(this.#pickRandom(cluster.network));
   }
 
   get #leader(): Member | undefined {
-    const leaders = this.#members.filter(({ raft, cut }) => raft.role === 'leader' && !cut);
+    const leaders = this.#members.filter(({ raft, isIsolated: cut }) => raft.role === 'leader' && !cut);
     return leaders.sort((a, b) => b.raft.term - a.raft.term)[0];
   }
 
   /** Returns the members in the leader's configuration, including learners. */
-  #inCluster(leader: Member): Member[] {
+  #listConfiguredMembers(leader: Member): Member[] {
     const { voters, voters_outgoing, learners } = leader.raft.confState;
     return [...new Set([...voters, ...voters_outgoing, ...learners])].map((id) => this.cluster.member(id));
   }
 
-  #isCalm(): boolean {
+  #isConverged(): boolean {
     const leader = this.#leader;
     if (leader === undefined || leader.raft.transferee !== 0n || leader.raft.confState.auto_leave) return false;
     const { lastIndex, lastTerm } = leader.raft.log;
-    const members = this.#inCluster(leader);
+    const members = this.#listConfiguredMembers(leader);
     return (
       members.includes(leader) &&
       members.every(({ raft, appliedIndex }) => appliedIndex === lastIndex && raft.term === lastTerm)
@@ -261,14 +267,14 @@ class Schedule {
   }
 
   /** Shuts down removed members, as an operator would. */
-  #removeRemoved(): void {
+  #stopRemovedMembers(): void {
     const leader = this.#leader;
     if (leader === undefined) return;
-    const members = this.#inCluster(leader);
+    const members = this.#listConfiguredMembers(leader);
     if (!members.includes(leader) || leader.raft.committed < leader.raft.termStart) return;
     for (const member of this.#members) {
-      if (members.includes(member)) member.cut = false;
-      else if (wasMember(member)) this.cluster.cut(Number(member.id));
+      if (members.includes(member)) member.isIsolated = false;
+      else if (wasMember(member)) this.cluster.isolate(Number(member.id));
     }
   }
 
@@ -277,7 +283,7 @@ class Schedule {
     for (let moved = true; moved; ) {
       moved = false;
       for (const member of this.#members) {
-        while (member.raft.hasReady()) this.#ready(member);
+        while (member.raft.hasReady()) this.#processReady(member);
         while (cluster.persist(member.id)) moved = true;
         if (member.raft.hasReady()) moved = true;
       }
@@ -291,19 +297,19 @@ class Schedule {
     cluster.heal();
     // A member that knows it was removed shuts down. The others must no longer depend on it.
     for (const member of this.#members)
-      if (wasMember(member) && !includes(member.raft.confState, member.id)) cluster.cut(Number(member.id));
-    for (let round = 0; round < 600 && !this.#isCalm(); round++) {
+      if (wasMember(member) && !isInConf(member.raft.confState, member.id)) cluster.isolate(Number(member.id));
+    for (let round = 0; round < 600 && !this.#isConverged(); round++) {
       for (const member of this.#members) member.raft.tick();
       this.#run();
-      this.#removeRemoved();
+      this.#stopRemovedMembers();
     }
-    expect(this.#isCalm(), 'liveness: a leader, and all members up to date').toBe(true);
+    expect(this.#isConverged(), 'liveness: a leader, and all members up to date').toBe(true);
     const leader = this.#leader!;
     const { raft } = leader;
     const acknowledged = this.#acknowledged;
-    expect(raft.propose([text('after')])).toBeUndefined();
+    expect(raft.propose([toBytes('after')])).toBeUndefined();
     this.#run();
-    for (const member of this.#inCluster(leader)) {
+    for (const member of this.#listConfiguredMembers(leader)) {
       expect(member.raft.committed, 'liveness: committed everywhere').toBe(raft.log.lastIndex);
       expect(member.appliedIndex).toBe(raft.log.lastIndex);
       expect(member.raft.refilling, 'liveness: every log is refilled').toBe(false);

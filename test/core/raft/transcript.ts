@@ -2,36 +2,36 @@
  * Interprets the transcripts in testdata/. A block consists of commands, `----`, the output and a blank line; `#`
  * starts a comment. testdata/README.md lists the commands. The format follows etcd's raft interaction tests.
  */
-import { confChangeOf } from '../../../core/raft/conf-change.ts';
+import { decodeConfChange } from '../../../core/raft/conf-change.ts';
 import { type Message, MessageType, type Snapshot } from '../../../core/raft/messages.ts';
 import type { Ready } from '../../../core/raft/ready.ts';
 import { type Entry, EntryType } from '../../../core/wire/stored.ts';
-import { Cluster, type ClusterOptions, data, hardStateText, text } from './cluster.ts';
-import { confChange, confChangeText, confText } from './conf-text.ts';
+import { Cluster, type ClusterOptions, decodeEntryData, formatHardState, toBytes } from './cluster.ts';
+import { formatConf, formatConfChange, parseConfChange } from './conf-text.ts';
 
 const TYPE_NAMES = new Map<number, string>(Object.entries(MessageType.values).map(([name, value]) => [value, name]));
 
-function entryText(entry: Entry): string {
+function formatEntry(entry: Entry): string {
   if (entry.type === EntryType.values.CONF_CHANGE)
-    return `${entry.index}/t${entry.term} {${confChangeText(confChangeOf(entry))}}`;
-  return `${entry.index}/t${entry.term}${entry.data.length === 0 ? '' : ` ${JSON.stringify(data(entry))}`}`;
+    return `${entry.index}/t${entry.term} {${formatConfChange(decodeConfChange(entry))}}`;
+  return `${entry.index}/t${entry.term}${entry.data.length === 0 ? '' : ` ${JSON.stringify(decodeEntryData(entry))}`}`;
 }
 
-function entriesText(entries: readonly Entry[]): string {
-  return `[${entries.map(entryText).join(', ')}]`;
+function formatEntries(entries: readonly Entry[]): string {
+  return `[${entries.map(formatEntry).join(', ')}]`;
 }
 
-function snapshotText({ index, term, conf_state }: Snapshot): string {
-  return `snapshot of ${index}/t${term} with ${confText(conf_state!)}`;
+function formatSnapshot({ index, term, conf_state }: Snapshot): string {
+  return `snapshot of ${index}/t${term} with ${formatConf(conf_state!)}`;
 }
 
-function messageText(message: Message): string {
+function formatMessage(message: Message): string {
   const name = TYPE_NAMES.get(message.type)!;
   const parts = [`${message.from}->${message.to} ${name} term ${message.term}`];
-  const place = `${message.index}/t${message.log_term}`;
-  if (name === 'VOTE' || name === 'PRE_VOTE') parts.push(`log ends at ${place}`);
+  const position = `${message.index}/t${message.log_term}`;
+  if (name === 'VOTE' || name === 'PRE_VOTE') parts.push(`log ends at ${position}`);
   if (name.endsWith('VOTE_RESPONSE')) parts.push(message.reject ? 'refused' : 'granted');
-  if (name === 'APPEND') parts.push(`after ${place}`, `commit ${message.commit}`, entriesText(message.entries));
+  if (name === 'APPEND') parts.push(`after ${position}`, `commit ${message.commit}`, formatEntries(message.entries));
   if (name === 'APPEND_RESPONSE') {
     if (message.needs_snapshot) parts.push('needs a snapshot');
     else if (message.reject)
@@ -39,7 +39,7 @@ function messageText(message: Message): string {
     else parts.push(`holds up to ${message.index}`);
   }
   if (name === 'HEARTBEAT') parts.push(`commit ${message.commit}`);
-  if (message.snapshot !== undefined) parts.push(snapshotText(message.snapshot));
+  if (message.snapshot !== undefined) parts.push(formatSnapshot(message.snapshot));
   if (message.transfer) parts.push('for the leader');
   if (message.refill > 0n) parts.push(`${name === 'APPEND' ? 'refilled' : 'refilling'} ${message.refill}`);
   if (message.context > 0) parts.push(`read round ${message.context}`);
@@ -71,30 +71,31 @@ export class Transcript {
       for (let i = 0; i < Number(count); i++) this.#raft(id).tick();
     },
     propose: ([id, ...values]) => {
-      this.#refusal(id, this.#raft(id).propose(values.map(text)));
+      this.#printRejection(id, this.#raft(id).propose(values.map(toBytes)));
     },
     add: ([id]) => void this.#cluster.add(Number(id)),
-    change: ([id, ...words]) => this.#refusal(id, this.#raft(id).proposeConfChange(confChange(words.join(' ')))),
-    leave: ([id]) => this.#refusal(id, this.#raft(id).proposeConfChange(confChange(''))),
-    transfer: ([id, to]) => this.#refusal(id, this.#raft(id).transferLeadership(BigInt(to!))),
+    change: ([id, ...words]) =>
+      this.#printRejection(id, this.#raft(id).proposeConfChange(parseConfChange(words.join(' ')))),
+    leave: ([id]) => this.#printRejection(id, this.#raft(id).proposeConfChange(parseConfChange(''))),
+    transfer: ([id, to]) => this.#printRejection(id, this.#raft(id).transferLeadership(BigInt(to!))),
     unreachable: ([id, to]) => this.#raft(id).reportUnreachable(BigInt(to!)),
     read: ([id, context]) => {
-      this.#refusal(id, this.#raft(id).readIndex(BigInt(context!)));
+      this.#printRejection(id, this.#raft(id).readIndex(BigInt(context!)));
     },
     ready: ([id]) => {
-      if (this.#raft(id).hasReady()) this.#ready(BigInt(id!));
-      else this.#say(`${id} has nothing to do`);
+      if (this.#raft(id).hasReady()) this.#processReady(BigInt(id!));
+      else this.#print(`${id} has nothing to do`);
     },
     persist: ([id, count = '1']) => {
       for (let i = 0; i < Number(count); i++) this.#persist(BigInt(id!));
     },
     deliver: (words) => {
-      for (const message of this.#matching(words)) this.#deliver(message);
+      for (const message of this.#selectMessages(words)) this.#deliver(message);
     },
     drop: (words) => {
-      for (const message of this.#matching(words)) {
-        this.#cluster.lose(message);
-        this.#say(`lost: ${messageText(message)}`);
+      for (const message of this.#selectMessages(words)) {
+        this.#cluster.drop(message);
+        this.#print(`lost: ${formatMessage(message)}`);
       }
     },
     settle: () => this.#settle(),
@@ -108,41 +109,43 @@ export class Transcript {
       const { writes } = member;
       member.crash();
       const { entries, hardState } = member.disk.restored;
-      this.#say(
-        `${id} loses ${writes.length} writes; its disk has ${entriesText(entries)}, ${hardStateText(hardState)}`,
+      this.#print(
+        `${id} loses ${writes.length} writes; its disk has ${formatEntries(entries)}, ${formatHardState(hardState)}`,
       );
     },
     'lose-log': ([id, life]) => {
       const member = this.#cluster.member(BigInt(id!));
       member.loseLog(BigInt(life!));
-      this.#say(`${id} begins again after ${member.appliedIndex}, ${hardStateText(member.disk.restored.hardState)}`);
+      this.#print(
+        `${id} begins again after ${member.appliedIndex}, ${formatHardState(member.disk.restored.hardState)}`,
+      );
     },
     compact: ([id, index]) => {
       this.#cluster.member(BigInt(id!)).compact(Number(index));
     },
-    cut: (ids) => this.#cluster.cut(...ids.map(Number)),
+    cut: (ids) => this.#cluster.isolate(...ids.map(Number)),
     heal: () => this.#cluster.heal(),
     'slow-disk': ([id]) => void this.#slowDisks.add(BigInt(id!)),
     'fast-disk': ([id]) => void this.#slowDisks.delete(BigInt(id!)),
     status: () => {
       for (const { id, raft } of this.#cluster.members.values())
-        this.#say(`${id} ${raft.role}, term ${raft.term}, leader ${raft.leader}, commit ${raft.committed}`);
+        this.#print(`${id} ${raft.role}, term ${raft.term}, leader ${raft.leader}, commit ${raft.committed}`);
     },
     members: ([id]) => {
       const raft = this.#raft(id);
-      this.#say(`${id} has ${confText(raft.confState)}`);
+      this.#print(`${id} has ${formatConf(raft.confState)}`);
       for (const other of this.#cluster.members.keys()) {
         const progress = other === raft.id ? undefined : raft.progress(other);
         if (progress === undefined) continue;
         const refilling = progress.refilling > 0n ? `, refilling ${progress.refilling}` : '';
-        this.#say(`  ${other} ${progress.state}, match ${progress.match}${refilling}`);
+        this.#print(`  ${other} ${progress.state}, match ${progress.match}${refilling}`);
       }
     },
     log: ([id]) => {
       const { log } = this.#raft(id);
       const entries: Entry[] = [];
       for (let index = log.firstIndex; index <= log.lastIndex; index++) entries.push(log.entry(index));
-      this.#say(`${id} ${entriesText(entries)}, commit ${log.committed}, on disk up to ${log.stable}`);
+      this.#print(`${id} ${formatEntries(entries)}, commit ${log.committed}, on disk up to ${log.stable}`);
     },
   };
 
@@ -159,16 +162,16 @@ export class Transcript {
     return this.#cluster.raft(BigInt(id!));
   }
 
-  #refusal(id: string | undefined, refusal: Error | undefined): void {
-    if (refusal !== undefined) this.#say(`${id} refuses: ${refusal.message}`);
+  #printRejection(id: string | undefined, error: Error | undefined): void {
+    if (error !== undefined) this.#print(`${id} refuses: ${error.message}`);
   }
 
-  #say(line: string): void {
+  #print(line: string): void {
     this.#out.push(line);
   }
 
   /** Selects messages by route: `2` (all messages to node 2), `1->2` or `1->2 VOTE`. */
-  #matching([route, type]: string[]): Message[] {
+  #selectMessages([route, type]: string[]): Message[] {
     const [from, to] = route!.includes('->') ? route!.split('->') : ['', route];
     return this.#cluster.network.filter(
       (message) =>
@@ -178,52 +181,52 @@ export class Transcript {
     );
   }
 
-  #ready(id: bigint): void {
+  #processReady(id: bigint): void {
     const raft = this.#cluster.raft(id);
-    const before = raft.role;
+    const previousRole = raft.role;
     const ready = this.#cluster.ready(id);
-    this.#tellReady(id, ready);
-    if (raft.role !== before) this.#say(`${id} becomes ${raft.role} of term ${raft.term}`);
+    this.#printReady(id, ready);
+    if (raft.role !== previousRole) this.#print(`${id} becomes ${raft.role} of term ${raft.term}`);
   }
 
-  #tellReady(id: bigint, ready: Ready): void {
+  #printReady(id: bigint, ready: Ready): void {
     if (ready.sequence > 0) {
-      const what = [];
-      if (ready.snapshot !== undefined) what.push(snapshotText(ready.snapshot));
-      if (ready.entries.length > 0) what.push(entriesText(ready.entries));
-      if (ready.hardState !== undefined) what.push(hardStateText(ready.hardState));
-      this.#say(`${id} writes #${ready.sequence}: ${what.join('; ')}`);
+      const parts = [];
+      if (ready.snapshot !== undefined) parts.push(formatSnapshot(ready.snapshot));
+      if (ready.entries.length > 0) parts.push(formatEntries(ready.entries));
+      if (ready.hardState !== undefined) parts.push(formatHardState(ready.hardState));
+      this.#print(`${id} writes #${ready.sequence}: ${parts.join('; ')}`);
     }
-    for (const message of ready.messages) this.#say(`  ${messageText(message)}`);
-    if (ready.committedEntries.length > 0) this.#say(`${id} applies ${entriesText(ready.committedEntries)}`);
+    for (const message of ready.messages) this.#print(`  ${formatMessage(message)}`);
+    if (ready.committedEntries.length > 0) this.#print(`${id} applies ${formatEntries(ready.committedEntries)}`);
     for (const { index, type } of ready.committedEntries)
       if (type === EntryType.values.CONF_CHANGE)
-        this.#say(`${id} has ${confText(this.#cluster.member(id).confAt(index))}`);
-    for (const { context, index } of ready.readStates) this.#say(`${id} may serve read ${context} at ${index}`);
+        this.#print(`${id} has ${formatConf(this.#cluster.member(id).confAt(index))}`);
+    for (const { context, index } of ready.readStates) this.#print(`${id} may serve read ${context} at ${index}`);
   }
 
   #persist(id: bigint): void {
     const raft = this.#cluster.raft(id);
-    const before = raft.role;
+    const previousRole = raft.role;
     const write = this.#cluster.member(id).writes[0];
     if (write === undefined) {
-      this.#say(`${id} has no write under way`);
+      this.#print(`${id} has no write under way`);
       return;
     }
     this.#cluster.persist(id);
-    this.#say(`${id} has #${write.sequence} on disk`);
-    this.#tellRole(id, before);
+    this.#print(`${id} has #${write.sequence} on disk`);
+    this.#printRoleChange(id, previousRole);
   }
 
   #deliver(message: Message): void {
-    const before = this.#cluster.raft(message.to).role;
+    const previousRole = this.#cluster.raft(message.to).role;
     this.#cluster.deliver(message);
-    this.#tellRole(message.to, before);
+    this.#printRoleChange(message.to, previousRole);
   }
 
-  #tellRole(id: bigint, before: string): void {
+  #printRoleChange(id: bigint, previousRole: string): void {
     const { role, term } = this.#cluster.raft(id);
-    if (role !== before) this.#say(`${id} becomes ${role} of term ${term}`);
+    if (role !== previousRole) this.#print(`${id} becomes ${role} of term ${term}`);
   }
 
   /** Runs until nothing is left to do, except for writes on slow disks. */
@@ -231,7 +234,7 @@ export class Transcript {
     for (let moved = true; moved; ) {
       moved = false;
       for (const { id, raft, writes } of this.#cluster.members.values()) {
-        for (; raft.hasReady(); moved = true) this.#ready(id);
+        for (; raft.hasReady(); moved = true) this.#processReady(id);
         for (; writes.length > 0 && !this.#slowDisks.has(id); moved = true) this.#persist(id);
       }
       for (const message of [...this.#cluster.network]) {

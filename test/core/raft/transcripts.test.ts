@@ -6,10 +6,10 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { Transcript } from './transcript.ts';
 
-const folder = fileURLToPath(new URL('testdata/', import.meta.url));
+const directory = fileURLToPath(new URL('testdata/', import.meta.url));
 
 /** Returns the transcript with the actual output after each `----`. */
-function played(source: string): string {
+function runTranscript(source: string): string {
   const transcript = new Transcript();
   return `${source
     .trimEnd()
@@ -24,11 +24,11 @@ function played(source: string): string {
 }
 
 describe('raft transcripts', () => {
-  for (const name of readdirSync(folder).filter((file) => file.endsWith('.txt'))) {
+  for (const name of readdirSync(directory).filter((file) => file.endsWith('.txt'))) {
     it(name.replace('.txt', '').replaceAll('-', ' '), () => {
-      const source = readFileSync(folder + name, 'utf8');
-      const result = played(source);
-      if (process.env.REWRITE_TRANSCRIPTS === '1') writeFileSync(folder + name, result);
+      const source = readFileSync(directory + name, 'utf8');
+      const result = runTranscript(source);
+      if (process.env.REWRITE_TRANSCRIPTS === '1') writeFileSync(directory + name, result);
       else expect(result).toBe(source);
     });
   }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BTree } from '../../../core/util/btree.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 /** Keys that collide often and include the lowest and highest byte values. */
 const key = fc.oneof(
@@ -9,23 +9,23 @@ const key = fc.oneof(
   fc.string({ unit: fc.constantFrom('\0', 'a', 'b', '\xff'), maxLength: 4 }),
 );
 
-function sorted(map: Map<string, number>): [string, number][] {
+function toSortedEntries(map: Map<string, number>): [string, number][] {
   return [...map].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-function entries(tree: BTree<number>, from = '', to?: string): [string, number][] {
+function scanEntries(tree: BTree<number>, from = '', to?: string): [string, number][] {
   const found: [string, number][] = [];
   tree.scan(from, to, (k, v) => found.push([k, v]) > 0);
   return found;
 }
 
 function check(tree: BTree<number>, map: Map<string, number>, from: string, to: string): void {
-  const all = sorted(map);
+  const all = toSortedEntries(map);
   expect(tree.size).toBe(map.size);
-  expect(entries(tree)).toEqual(all);
+  expect(scanEntries(tree)).toEqual(all);
   expect(tree.lastKey()).toBe(all.at(-1)?.[0]);
   const within = all.filter(([k]) => k >= from && k < to);
-  expect(entries(tree, from, to)).toEqual(within);
+  expect(scanEntries(tree, from, to)).toEqual(within);
   expect(tree.countRange(from, to)).toBe(within.length);
   expect(tree.countRange(from, undefined)).toBe(all.filter(([k]) => k >= from).length);
   expect(tree.rank(from)).toBe(all.filter(([k]) => k < from).length);
@@ -43,17 +43,17 @@ describe('BTree', () => {
         const tree = new BTree<number>();
         const map = new Map<string, number>();
         for (const { key, value, remove } of changes) {
-          const was = map.has(key);
+          const existed = map.has(key);
           const changed = remove ? tree.delete(key) : tree.set(key, value);
           if (remove) map.delete(key);
           else map.set(key, value);
           // `expect` is slower than the tree, so call it only on a mismatch.
-          if (changed !== (was === remove) || tree.get(key) !== map.get(key) || tree.has(key) === remove)
+          if (changed !== (existed === remove) || tree.get(key) !== map.get(key) || tree.has(key) === remove)
             expect.fail(`${remove ? 'delete' : 'set'} of ${JSON.stringify(key)} went wrong`);
         }
         check(tree, map, from, to);
       }),
-      { numRuns: runs(60) },
+      { numRuns: scaleRuns(60) },
     );
   });
 

@@ -12,7 +12,7 @@ function entry(at: number): Entry {
   return { at, heapIndex: NOT_IN_HEAP };
 }
 
-function heap(): Heap<Entry> {
+function createHeap(): Heap<Entry> {
   return new Heap<Entry>((a, b) => a.at < b.at);
 }
 
@@ -25,41 +25,41 @@ describe('Heap', () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-        const tested = heap();
-        const inside: Entry[] = [];
+        const queue = createHeap();
+        const model: Entry[] = [];
         for (const { op, at, pick } of steps) {
-          const chosen = inside[pick % Math.max(1, inside.length)];
+          const chosen = model[pick % Math.max(1, model.length)];
           if (op === 'push' || chosen === undefined) {
             const added = entry(at);
-            tested.push(added);
-            inside.push(added);
+            queue.push(added);
+            model.push(added);
           } else if (op === 'move') {
             chosen.at = at;
-            tested.update(chosen);
+            queue.update(chosen);
           } else {
-            const gone = op === 'pop' ? tested.pop()! : chosen;
-            if (op === 'pop') expect(gone.at).toBe(Math.min(...inside.map((e) => e.at)));
-            else tested.remove(gone);
-            expect(gone.heapIndex).toBe(NOT_IN_HEAP);
-            inside.splice(inside.indexOf(gone), 1);
+            const removed = op === 'pop' ? queue.pop()! : chosen;
+            if (op === 'pop') expect(removed.at).toBe(Math.min(...model.map((e) => e.at)));
+            else queue.remove(removed);
+            expect(removed.heapIndex).toBe(NOT_IN_HEAP);
+            model.splice(model.indexOf(removed), 1);
           }
-          expect(tested.size).toBe(inside.length);
-          expect(tested.peek()?.at).toBe(inside.length === 0 ? undefined : Math.min(...inside.map((e) => e.at)));
+          expect(queue.size).toBe(model.length);
+          expect(queue.peek()?.at).toBe(model.length === 0 ? undefined : Math.min(...model.map((e) => e.at)));
         }
         const order: number[] = [];
-        for (let e = tested.pop(); e !== undefined; e = tested.pop()) order.push(e.at);
-        expect(order).toEqual(inside.map((e) => e.at).sort((a, b) => a - b));
+        for (let e = queue.pop(); e !== undefined; e = queue.pop()) order.push(e.at);
+        expect(order).toEqual(model.map((e) => e.at).sort((a, b) => a - b));
       }),
     );
   });
 
   it('throws when updating or removing a missing item, or pushing a duplicate', () => {
-    const tested = heap();
-    const one = entry(1);
-    expect(() => tested.update(one)).toThrow(AssertionError);
-    expect(() => tested.remove(one)).toThrow(AssertionError);
-    tested.push(one);
-    expect(() => tested.push(one)).toThrow(AssertionError);
-    expect(() => heap().remove(one)).toThrow(AssertionError);
+    const queue = createHeap();
+    const item = entry(1);
+    expect(() => queue.update(item)).toThrow(AssertionError);
+    expect(() => queue.remove(item)).toThrow(AssertionError);
+    queue.push(item);
+    expect(() => queue.push(item)).toThrow(AssertionError);
+    expect(() => createHeap().remove(item)).toThrow(AssertionError);
   });
 });

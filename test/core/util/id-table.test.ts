@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { IdTable } from '../../../core/util/id-table.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 it('finds the same items as a Map for any set of IDs', () => {
   // A common stride makes many IDs collide on the same slots.
@@ -26,6 +26,6 @@ it('finds the same items as a Map for any set of IDs', () => {
       expect(new Set(table.all())).toEqual(new Set(expected.values()));
       for (const [id, item] of expected) expect(table.get(id)).toBe(item);
     }),
-    { numRuns: runs(200) },
+    { numRuns: scaleRuns(200) },
   );
 });

@@ -5,11 +5,11 @@ import { Prng } from '../../../core/util/prng.ts';
 
 describe('Prng', () => {
   it('produces the same sequence for a given seed on every machine', () => {
-    const one = new Prng(42);
-    const other = new Prng(42);
-    const drawn = Array.from({ length: 1000 }, () => one.nextUint32());
-    expect(drawn).toEqual(Array.from({ length: 1000 }, () => other.nextUint32()));
-    expect(drawn.slice(0, 4)).toEqual(FIRST_OF_42);
+    const first = new Prng(42);
+    const second = new Prng(42);
+    const drawn = Array.from({ length: 1000 }, () => first.nextUint32());
+    expect(drawn).toEqual(Array.from({ length: 1000 }, () => second.nextUint32()));
+    expect(drawn.slice(0, 4)).toEqual(SEED_42_SEQUENCE);
   });
 
   it('produces different sequences for different seeds, including seeds wider than 32 bits', () => {
@@ -43,4 +43,4 @@ describe('Prng', () => {
 });
 
 /** Must not change: a different sequence would invalidate all recorded seeds. */
-const FIRST_OF_42 = [1251167922, 656401615, 478193053, 3278332503];
+const SEED_42_SEQUENCE = [1251167922, 656401615, 478193053, 3278332503];

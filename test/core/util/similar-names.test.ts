@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { similarNames } from '../../../core/util/similar-names.ts';
+import { findSimilarNames } from '../../../core/util/similar-names.ts';
 
-describe('similarNames()', () => {
+describe('findSimilarNames()', () => {
   it.each([
     ['gte', ['put', 'get', 'del'], ['get']],
     ['sevre', ['serve', 'version', 'dev'], ['serve']],
@@ -12,5 +12,5 @@ describe('similarNames()', () => {
     ['', ['get'], []],
     ['quota-backend-byts', ['quota-backend-bytes'], ['quota-backend-bytes']],
     ['something-else', ['something', 'anything'], []],
-  ])('for %j among %j, suggests %j', (word, known, similar) => expect(similarNames(word, known)).toEqual(similar));
+  ])('for %j among %j, suggests %j', (word, known, similar) => expect(findSimilarNames(word, known)).toEqual(similar));
 });

@@ -2,15 +2,15 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { SCANNED_ROWS_MAX } from '../../../core/mvcc/history.ts';
 import { Liveness } from '../../../core/mvcc/liveness.ts';
-import { put, success } from '../apply/harness.ts';
-import { connect, harness, watch } from './fixture.ts';
+import { put, unwrap } from '../apply/harness.ts';
+import { connect, createHarness, watch } from './fixture.ts';
 
 const KEYS_PER_HOST = 20;
 
 afterEach(() => vi.restoreAllMocks());
 
-function afterOutage() {
-  const h = harness();
+function simulateOutage() {
+  const h = createHarness();
   h.put('/db/1', 'a');
   h.del('/db/1');
   for (let host = 0; host < 300; host++) {
@@ -22,7 +22,7 @@ function afterOutage() {
 }
 
 it('resumes watches on small ranges without scanning the history', () => {
-  const h = afterOutage();
+  const h = simulateOutage();
   const scan = vi.spyOn(h.machine.store, 'events');
   const clients = Array.from({ length: 500 }, () => connect(h));
   for (const { stream } of clients)
@@ -37,15 +37,15 @@ it('resumes watches on small ranges without scanning the history', () => {
 });
 
 it('stops a scan at a revision boundary once it reaches the row limit', () => {
-  const { store } = afterOutage().machine;
+  const { store } = simulateOutage().machine;
   expect(store.events(4, 1_000, () => false).next).toBe(4 + SCANNED_ROWS_MAX / KEYS_PER_HOST);
 });
 
 it('counts a range at a past revision using its keys or the later changes, whichever are fewer', () => {
-  const h = afterOutage();
+  const h = simulateOutage();
   const changes = vi.spyOn(Liveness.prototype, 'growthSince');
   const count = (name: string, revision: number) =>
-    success(h.get(`/${name}/`, { range_end: `/${name}0`, revision, count_only: true })).count;
+    unwrap(h.get(`/${name}/`, { range_end: `/${name}0`, revision, count_only: true })).count;
   expect([1, 2, 3].map((revision) => count('db', revision))).toEqual([0, 1, 0]);
   expect(changes).not.toHaveBeenCalled();
   expect(count('other', 300)).toBe(297 * KEYS_PER_HOST);

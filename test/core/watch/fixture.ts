@@ -1,6 +1,6 @@
 import type { WatchLimits } from '../../../core/watch/limits.ts';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { Harness } from '../apply/harness.ts';
 
@@ -8,20 +8,20 @@ export const PROGRESS_MS = 1_000;
 
 /** A sink that records all responses and can be blocked. */
 export class RecordingSink {
-  readonly got: m.WatchResponse[] = [];
+  readonly responses: m.WatchResponse[] = [];
   /** Number of responses the sink accepts before it blocks. Infinity means no limit. */
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   onSend: ((response: m.WatchResponse) => void) | undefined;
 
   send(response: m.WatchResponse): boolean {
-    this.got.push(response);
+    this.responses.push(response);
     this.onSend?.(response);
-    return --this.room > 0;
+    return --this.capacity > 0;
   }
 
   /** Returns the responses received since the last call, in compact form. */
   take(): string[] {
-    return this.got.splice(0).map(brief);
+    return this.responses.splice(0).map(formatResponse);
   }
 }
 
@@ -32,10 +32,10 @@ export class CopyingSink extends RecordingSink {
 
   sendCopies(response: m.WatchResponse, ids: readonly bigint[]): boolean {
     this.copies.push({ response, ids });
-    this.room -= ids.length - 1;
-    for (const watch_id of ids) this.got.push({ ...response, watch_id });
+    this.capacity -= ids.length - 1;
+    for (const watch_id of ids) this.responses.push({ ...response, watch_id });
     this.onSend?.(response);
-    return --this.room > 0;
+    return --this.capacity > 0;
   }
 }
 
@@ -44,39 +44,39 @@ export interface Client {
   stream: WatchStream;
 }
 
-export function harness(watch: Partial<WatchLimits> = {}): Harness {
+export function createHarness(watch: Partial<WatchLimits> = {}): Harness {
   return new Harness({ progressIntervalMs: PROGRESS_MS, watch });
 }
 
 export function connect(h: Harness): Client {
   const sink = new RecordingSink();
-  return { sink, stream: h.machine.hub.stream(sink) };
+  return { sink, stream: h.machine.hub.openStream(sink) };
 }
 
 export function connectCopying(h: Harness): { sink: CopyingSink; stream: WatchStream } {
   const sink = new CopyingSink();
-  return { sink, stream: h.machine.hub.stream(sink) };
+  return { sink, stream: h.machine.hub.openStream(sink) };
 }
 
-export function watch(key: string, more: Partial<m.WatchCreateRequest> = {}): m.WatchCreateRequest {
-  return { ...defaults(m.WatchCreateRequest), key, ...more };
+export function watch(key: string, overrides: Partial<m.WatchCreateRequest> = {}): m.WatchCreateRequest {
+  return { ...createDefaultMessage(m.WatchCreateRequest), key, ...overrides };
 }
 
 /** Formats a response as `id@header-revision details`. */
-export function brief(response: m.WatchResponse): string {
+export function formatResponse(response: m.WatchResponse): string {
   const { watch_id, created, canceled, compact_revision, cancel_reason, fragment, events } = response;
   const words = [`${watch_id}@${response.header!.revision}`];
   if (created) words.push('created');
   if (canceled) words.push('canceled');
   if (compact_revision !== 0) words.push(`compact=${compact_revision}`);
   if (cancel_reason !== '') words.push(`(${cancel_reason})`);
-  for (const event of events) words.push(briefEvent(event));
+  for (const event of events) words.push(formatEvent(event));
   if (fragment) words.push('...');
   return words.join(' ');
 }
 
-export function briefEvent({ type, kv, prev_kv }: m.Event): string {
-  const before = prev_kv === undefined ? '' : `<${Buffer.from(prev_kv.value).toString('latin1')}`;
+export function formatEvent({ type, kv, prev_kv }: m.Event): string {
+  const previous = prev_kv === undefined ? '' : `<${Buffer.from(prev_kv.value).toString('latin1')}`;
   const value = Buffer.from(kv!.value).toString('latin1');
-  return `${type === 0 ? '+' : '-'}${kv!.key}${value === '' ? '' : `=${value}`}:${kv!.mod_revision}${before}`;
+  return `${type === 0 ? '+' : '-'}${kv!.key}${value === '' ? '' : `=${value}`}:${kv!.mod_revision}${previous}`;
 }

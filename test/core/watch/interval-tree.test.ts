@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { IntervalTree, OPEN_END } from '../../../core/watch/interval-tree.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const key = fc.string({ unit: fc.constantFrom('\0', 'a', 'b', '\xff'), minLength: 1, maxLength: 3 });
 
@@ -30,8 +30,8 @@ describe('IntervalTree', () => {
             tree.add(start, end, item);
             all.push({ start, end, item });
           } else if (all.length > 0) {
-            const [gone] = all.splice(pick % all.length, 1);
-            tree.delete(gone!.start, gone!.end, gone!.item);
+            const [removed] = all.splice(pick % all.length, 1);
+            tree.delete(removed!.start, removed!.end, removed!.item);
           }
           largest = Math.max(largest, all.length);
           expect(tree.ranges).toBe(new Set(all.map((i) => `${i.start}|${i.end}`)).size);
@@ -44,19 +44,19 @@ describe('IntervalTree', () => {
           }
         }
       }),
-      { numRuns: runs(60), seed: 1 },
+      { numRuns: scaleRuns(60), seed: 1 },
     );
     expect(largest).toBeGreaterThan(50);
   });
 
   it('stays shallow when ranges are added in order', () => {
     const tree = new IntervalTree<number>();
-    const name = (i: number) => String(i).padStart(6, '0');
+    const toKey = (i: number) => String(i).padStart(6, '0');
     // In an unbalanced tree, the recursive insertion would overflow the stack.
-    for (let i = 0; i < 50_000; i++) tree.add(name(i), name(i + 1), i);
-    for (let i = 0; i < 50_000; i += 2) tree.delete(name(i), name(i + 1), i);
+    for (let i = 0; i < 50_000; i++) tree.add(toKey(i), toKey(i + 1), i);
+    for (let i = 0; i < 50_000; i += 2) tree.delete(toKey(i), toKey(i + 1), i);
     const found: number[] = [];
-    for (let i = 0; i < 50_000; i++) tree.match(name(i), found);
+    for (let i = 0; i < 50_000; i++) tree.match(toKey(i), found);
     expect(found.length).toBe(25_000);
   });
 

@@ -1,25 +1,25 @@
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
-import { connect, harness, PROGRESS_MS, watch } from './fixture.ts';
+import { connect, createHarness, PROGRESS_MS, watch } from './fixture.ts';
 
 describe('a slow client', () => {
   it('has nothing sent or queued while blocked, and catches up afterward', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     const other = connect(h);
     other.stream.create(watch('a'));
     stream.create(watch('a'));
     stream.create(watch('b'));
     sink.take();
-    sink.room = 1;
+    sink.capacity = 1;
     for (let i = 2; i <= 6; i++) h.put('a', String(i));
     h.settle();
     expect(sink.take()).toEqual(['0@2 +a=2:2']);
-    expect(other.sink.got).toHaveLength(6);
+    expect(other.sink.responses).toHaveLength(6);
     // The stream's other watch has not missed any events, so it does not need to catch up.
     expect(h.machine.hub.counts).toEqual({ streams: 2, watchers: 3, unsynced: 1 });
-    expect(h.machine.hub.waiting).toBe(false);
-    sink.room = 100;
+    expect(h.machine.hub.hasPendingWork).toBe(false);
+    sink.capacity = 100;
     stream.drained();
     h.settle();
     h.put('a', '7');
@@ -27,9 +27,9 @@ describe('a slow client', () => {
   });
 
   it('gets responses to its requests while blocked, and is disconnected once it exceeds the limit', () => {
-    const h = harness({ unreadAnswersMax: 3 });
+    const h = createHarness({ unreadAnswersMax: 3 });
     const { sink, stream } = connect(h);
-    sink.room = 1;
+    sink.capacity = 1;
     expect(stream.create(watch('a'))).toBeUndefined();
     expect(stream.create(watch('b'))).toBeUndefined();
     expect(stream.cancel(0n)).toBeUndefined();
@@ -43,10 +43,10 @@ describe('a slow client', () => {
   });
 
   it('has its unread response count reset once the stream drains', () => {
-    const h = harness({ unreadAnswersMax: 2 });
+    const h = createHarness({ unreadAnswersMax: 2 });
     const { sink, stream } = connect(h);
     for (let round = 0; round < 5; round++) {
-      sink.room = 1;
+      sink.capacity = 1;
       for (let i = 0; i < 3; i++) expect(stream.create(watch('a'))).toBeUndefined();
       stream.drained();
     }
@@ -56,7 +56,7 @@ describe('a slow client', () => {
 
 describe('progress responses', () => {
   it('are sent once per request, and only if all watches on the stream are synced', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.requestProgress();
     expect(sink.take()).toEqual([]);
@@ -72,30 +72,30 @@ describe('progress responses', () => {
   });
 
   it("are not sent before a watch's start revision", () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 3, progress_notify: true }));
     sink.take();
-    const ask = () => {
+    const pollProgress = () => {
       stream.requestProgress();
       h.clock.ms += PROGRESS_MS;
       h.machine.hub.tick();
       return sink.take();
     };
-    expect(ask()).toEqual([]);
+    expect(pollProgress()).toEqual([]);
     h.put('b');
-    expect(ask()).toEqual([]);
+    expect(pollProgress()).toEqual([]);
     h.put('b');
-    expect(ask()).toEqual(['-1@3', '0@3']);
+    expect(pollProgress()).toEqual(['-1@3', '0@3']);
   });
 
   it('never precede the events of a blocked stream (etcd #15220)', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { progress_notify: true }));
     stream.create(watch('b', { progress_notify: true }));
     sink.take();
-    sink.room = 1;
+    sink.capacity = 1;
     h.put('a', '1');
     h.put('a', '2');
     for (let i = 0; i < 3; i++) {
@@ -104,7 +104,7 @@ describe('progress responses', () => {
       h.machine.hub.tick();
     }
     expect(sink.take()).toEqual(['0@2 +a=1:2']);
-    sink.room = 100;
+    sink.capacity = 100;
     stream.drained();
     stream.requestProgress();
     expect(sink.take()).toEqual([]);
@@ -114,7 +114,7 @@ describe('progress responses', () => {
   });
 
   it('are sent after an idle interval to watches that requested them', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { progress_notify: true }));
     stream.create(watch('b'));
@@ -139,15 +139,15 @@ describe('progress responses', () => {
   });
 
   it('are spread over several ticks if many streams are due', () => {
-    const h = harness({ progressStreamsPerTick: 2 });
+    const h = createHarness({ progressStreamsPerTick: 2 });
     const clients = Array.from({ length: 5 }, () => connect(h));
     for (const { stream } of clients) stream.create(watch('a', { progress_notify: true }));
     for (const { sink } of clients) sink.take();
     h.clock.ms += PROGRESS_MS;
-    const told = [1, 2, 3, 4].map(() => {
+    const notifiedCounts = [1, 2, 3, 4].map(() => {
       h.machine.hub.tick();
       return clients.filter(({ sink }) => sink.take().length > 0).length;
     });
-    expect(told).toEqual([2, 2, 1, 0]);
+    expect(notifiedCounts).toEqual([2, 2, 1, 0]);
   });
 });

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { byTier, runs } from '../../support/tier.ts';
+import { byTier, scaleRuns } from '../../support/tier.ts';
 import { del, type Harness, put } from '../apply/harness.ts';
-import { briefEvent, harness, PROGRESS_MS, watch } from './fixture.ts';
+import { createHarness, formatEvent, PROGRESS_MS, watch } from './fixture.ts';
 
 /**
  * Runs writes, watches, slow clients, compactions and requests in random order, and checks the documented watch
@@ -14,14 +14,14 @@ import { briefEvent, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 const RESPONSE_BYTES_MAX = 220;
 
-interface Past {
+interface History {
   /** All events, derived from the writes. */
   events: m.Event[];
   live: Map<string, m.KeyValue>;
 }
 
 /** Client-side state of one watch. */
-interface Seen {
+interface WatchState {
   request: m.WatchCreateRequest;
   from: number;
   events: m.Event[];
@@ -43,46 +43,46 @@ const tally = {
 };
 
 /** Number of responses delivered as additional copies of a shared response. */
-let together = 0;
+let extraCopyCount = 0;
 
-class Peer {
+class ModelClient {
   readonly stream: WatchStream;
-  readonly watches = new Map<bigint, Seen>();
-  readonly finished: Seen[] = [];
+  readonly watches = new Map<bigint, WatchState>();
+  readonly finished: WatchState[] = [];
   /** IDs of watches canceled by compaction. They stay reserved until the client also cancels them. */
   readonly #compactedIds = new Set<bigint>();
   readonly #h: Harness;
-  readonly #past: Past;
+  readonly #history: History;
   /** The create request that is awaiting a response. */
-  #asked: m.WatchCreateRequest | undefined;
-  #canceling: bigint | undefined;
+  #pendingCreate: m.WatchCreateRequest | undefined;
+  #pendingCancelId: bigint | undefined;
   blocked = false;
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   closed = false;
 
-  constructor(h: Harness, past: Past, copying: boolean) {
+  constructor(h: Harness, history: History, copying: boolean) {
     this.#h = h;
-    this.#past = past;
+    this.#history = history;
     const send = (response: m.WatchResponse) => this.#receive(response);
-    this.stream = h.machine.hub.stream(copying ? { send, sendCopies: this.#receiveCopies } : { send });
+    this.stream = h.machine.hub.openStream(copying ? { send, sendCopies: this.#receiveCopies } : { send });
   }
 
   create(request: m.WatchCreateRequest): void {
-    this.#asked = request;
+    this.#pendingCreate = request;
     this.stream.create(request);
-    expect(this.closed || this.#asked === undefined).toBe(true);
+    expect(this.closed || this.#pendingCreate === undefined).toBe(true);
   }
 
   cancel(id: bigint): void {
-    this.#canceling = id;
+    this.#pendingCancelId = id;
     const known = this.#isTaken(id);
     this.stream.cancel(id);
-    expect(this.#canceling === undefined).toBe(known && !this.closed);
-    this.#canceling = undefined;
+    expect(this.#pendingCancelId === undefined).toBe(known && !this.closed);
+    this.#pendingCancelId = undefined;
   }
 
-  read(room: number): void {
-    this.room = room;
+  read(capacity: number): void {
+    this.capacity = capacity;
     this.blocked = false;
     this.stream.drained();
   }
@@ -95,12 +95,12 @@ class Peer {
   #receive(response: m.WatchResponse): boolean {
     expect(this.closed).toBe(false);
     const { revision } = this.#h.machine.store;
-    if (response.created) this.#created(response, revision);
-    else if (response.compact_revision !== 0) this.#compacted(response);
-    else if (response.canceled) this.#canceled(response, revision);
-    else if (response.events.length > 0) this.#events(response, revision);
-    else this.#progress(response, revision);
-    if (!this.blocked && --this.room <= 0) {
+    if (response.created) this.#onCreated(response, revision);
+    else if (response.compact_revision !== 0) this.#onCompacted(response);
+    else if (response.canceled) this.#onCanceled(response, revision);
+    else if (response.events.length > 0) this.#onEvents(response, revision);
+    else this.#onProgress(response, revision);
+    if (!this.blocked && --this.capacity <= 0) {
       this.blocked = true;
       tally.stops++;
     }
@@ -111,7 +111,7 @@ class Peer {
   readonly #receiveCopies = (response: m.WatchResponse, ids: readonly bigint[]): boolean => {
     expect(this.blocked).toBe(false);
     tally.copies += ids.length;
-    together += ids.length - 1;
+    extraCopyCount += ids.length - 1;
     let stopped = false;
     for (const watch_id of ids) {
       if (!this.#receive({ ...response, watch_id })) stopped = true;
@@ -121,39 +121,39 @@ class Peer {
     return !stopped;
   };
 
-  #created(response: m.WatchResponse, revision: number): void {
-    const request = this.#asked!;
-    this.#asked = undefined;
+  #onCreated(response: m.WatchResponse, revision: number): void {
+    const request = this.#pendingCreate!;
+    this.#pendingCreate = undefined;
     expect(response.header!.revision).toBe(revision);
-    const refused = request.start_revision < 0 || (request.watch_id !== 0n && this.#isTaken(request.watch_id));
-    expect(response.canceled).toBe(refused);
-    if (refused) return;
+    const rejected = request.start_revision < 0 || (request.watch_id !== 0n && this.#isTaken(request.watch_id));
+    expect(response.canceled).toBe(rejected);
+    if (rejected) return;
     expect(this.#isTaken(response.watch_id)).toBe(false);
     const from = request.start_revision || revision + 1;
     if (from <= revision) tally.caughtUp++;
     this.watches.set(response.watch_id, { request, from, events: [], partial: [], ended: 'no' });
   }
 
-  #compacted(response: m.WatchResponse): void {
-    const seen = this.watches.get(response.watch_id)!;
+  #onCompacted(response: m.WatchResponse): void {
+    const state = this.watches.get(response.watch_id)!;
     const compacted = this.#h.machine.store.compactRevision;
     expect({ revision: response.header!.revision, compact_revision: response.compact_revision }).toEqual({
       revision: 0,
       compact_revision: compacted,
     });
     // The missing events must begin before the compacted revision, or the watch could have continued.
-    expect(Math.max(seen.from, lastRevision(seen) + 1)).toBeLessThan(compacted);
+    expect(Math.max(state.from, getLastRevision(state) + 1)).toBeLessThan(compacted);
     this.#end(response.watch_id, 'compacted');
     this.#compactedIds.add(response.watch_id);
     tally.compacted++;
   }
 
-  #canceled(response: m.WatchResponse, revision: number): void {
+  #onCanceled(response: m.WatchResponse, revision: number): void {
     expect({ watch_id: response.watch_id, revision: response.header!.revision }).toEqual({
-      watch_id: this.#canceling,
+      watch_id: this.#pendingCancelId,
       revision,
     });
-    this.#canceling = undefined;
+    this.#pendingCancelId = undefined;
     if (!this.#compactedIds.delete(response.watch_id)) this.#end(response.watch_id, 'canceled');
   }
 
@@ -161,91 +161,91 @@ class Peer {
     return this.watches.has(id) || this.#compactedIds.has(id);
   }
 
-  #end(id: bigint, how: 'canceled' | 'compacted'): void {
-    const seen = this.watches.get(id)!;
-    seen.ended = how;
-    this.finished.push(seen);
+  #end(id: bigint, reason: 'canceled' | 'compacted'): void {
+    const state = this.watches.get(id)!;
+    state.ended = reason;
+    this.finished.push(state);
     this.watches.delete(id);
   }
 
-  #events(response: m.WatchResponse, revision: number): void {
+  #onEvents(response: m.WatchResponse, revision: number): void {
     expect(this.blocked).toBe(false);
-    const seen = this.watches.get(response.watch_id)!;
-    expect(seen, 'created comes before events').toBeDefined();
+    const state = this.watches.get(response.watch_id)!;
+    expect(state, 'created comes before events').toBeDefined();
     expect(response.header!.revision).toBeLessThanOrEqual(revision);
     expect(response.header!.revision).toBeGreaterThanOrEqual(response.events.at(-1)!.kv!.mod_revision);
     const revisions = new Set(response.events.map((event) => event.kv!.mod_revision));
     const bytes = encode(m.WatchResponse, response).length;
-    if (bytes > RESPONSE_BYTES_MAX) expect(seen.request.fragment ? response.events.length : revisions.size).toBe(1);
-    if (response.fragment) expect(seen.request.fragment).toBe(true);
-    for (const event of response.events) this.#checkPrevious(seen, event);
-    seen.partial.push(...response.events);
+    if (bytes > RESPONSE_BYTES_MAX) expect(state.request.fragment ? response.events.length : revisions.size).toBe(1);
+    if (response.fragment) expect(state.request.fragment).toBe(true);
+    for (const event of response.events) this.#checkPrevious(state, event);
+    state.partial.push(...response.events);
     tally.events += response.events.length;
     if (response.fragment) tally.fragments++;
     else {
-      seen.events.push(...seen.partial);
-      seen.partial = [];
+      state.events.push(...state.partial);
+      state.partial = [];
       // The watch must be resumable after every response: only complete revisions, with no gaps.
-      this.checkSeen(seen, lastRevision(seen));
+      this.assertReceived(state, getLastRevision(state));
     }
   }
 
-  #checkPrevious(seen: Seen, event: m.Event): void {
+  #checkPrevious(state: WatchState, event: m.Event): void {
     const { key, mod_revision } = event.kv!;
-    const older = this.#past.events.filter((e) => e.kv!.key === key && e.kv!.mod_revision < mod_revision).at(-1);
+    const older = this.#history.events.filter((e) => e.kv!.key === key && e.kv!.mod_revision < mod_revision).at(-1);
     const previous = older?.type === 0 ? older.kv : undefined;
     if (event.prev_kv !== undefined) {
-      expect(seen.request.prev_kv).toBe(true);
-      expect(briefEvent({ type: 0, kv: event.prev_kv })).toBe(briefEvent({ type: 0, kv: previous! }));
+      expect(state.request.prev_kv).toBe(true);
+      expect(formatEvent({ type: 0, kv: event.prev_kv })).toBe(formatEvent({ type: 0, kv: previous! }));
       tally.previous++;
-    } else if (seen.request.prev_kv && previous !== undefined) {
+    } else if (state.request.prev_kv && previous !== undefined) {
       expect(mod_revision - 1).toBeLessThan(this.#h.machine.store.compactRevision);
     }
   }
 
-  #progress(response: m.WatchResponse, revision: number): void {
+  #onProgress(response: m.WatchResponse, revision: number): void {
     expect(response.header!.revision).toBe(revision);
-    const about = response.watch_id === -1n ? [...this.watches.values()] : [this.watches.get(response.watch_id)!];
-    expect(about.length).toBeGreaterThan(0);
-    for (const seen of about) this.checkSeen(seen, revision);
+    const covered = response.watch_id === -1n ? [...this.watches.values()] : [this.watches.get(response.watch_id)!];
+    expect(covered.length).toBeGreaterThan(0);
+    for (const state of covered) this.assertReceived(state, revision);
     if (response.watch_id === -1n) tally.progress++;
     else {
-      expect(about[0]!.request.progress_notify).toBe(true);
+      expect(covered[0]!.request.progress_notify).toBe(true);
       tally.notifications++;
     }
   }
 
   /** Asserts that the watch has received exactly the events it requested, up to `revision`. */
-  checkSeen(seen: Seen, revision: number): void {
-    expect(seen.partial).toEqual([]);
-    const expected = this.#past.events.filter((e) => e.kv!.mod_revision <= revision && wants(seen, e));
-    expect(seen.events.map((e) => briefEvent({ ...e, prev_kv: undefined }))).toEqual(expected.map(briefEvent));
+  assertReceived(state: WatchState, revision: number): void {
+    expect(state.partial).toEqual([]);
+    const expected = this.#history.events.filter((e) => e.kv!.mod_revision <= revision && matchesWatch(state, e));
+    expect(state.events.map((e) => formatEvent({ ...e, prev_kv: undefined }))).toEqual(expected.map(formatEvent));
   }
 }
 
 /** Returns the revision of the last fully delivered event, or 0. */
-function lastRevision(seen: Seen): number {
-  return seen.events.at(-1)?.kv?.mod_revision ?? 0;
+function getLastRevision(state: WatchState): number {
+  return state.events.at(-1)?.kv?.mod_revision ?? 0;
 }
 
-function wants({ request, from }: Seen, { type, kv }: m.Event): boolean {
+function matchesWatch({ request, from }: WatchState, { type, kv }: m.Event): boolean {
   const { key, range_end: end, filters } = request;
   const inRange = end === '' ? kv!.key === key : kv!.key >= key && (end === '\0' || kv!.key < end);
   return inRange && kv!.mod_revision >= from && !filters.includes(type);
 }
 
 /** Applies puts and deletes on distinct keys in one transaction and records the expected events. */
-function write(h: Harness, past: Past, changes: readonly { key: string; value: string | undefined }[]): void {
+function write(h: Harness, history: History, changes: readonly { key: string; value: string | undefined }[]): void {
   const revision = h.machine.store.revision + 1;
   const ops: m.RequestOp[] = [];
   for (const { key, value } of changes) {
-    const old = past.live.get(key);
+    const old = history.live.get(key);
     if (value === undefined) {
       ops.push(del(key));
       if (old === undefined) continue;
-      past.live.delete(key);
+      history.live.delete(key);
       const kv = { key, create_revision: 0, mod_revision: revision, version: 0, value: Buffer.alloc(0), lease: 0n };
-      past.events.push({ type: 1, kv });
+      history.events.push({ type: 1, kv });
     } else {
       ops.push(put(key, value));
       const version = (old?.version ?? 0) + 1;
@@ -258,8 +258,8 @@ function write(h: Harness, past: Past, changes: readonly { key: string; value: s
         value: Buffer.from(value),
         lease: 0n,
       };
-      past.live.set(key, kv);
-      past.events.push({ type: 0, kv });
+      history.live.set(key, kv);
+      history.events.push({ type: 0, kv });
     }
   }
   h.txn({ success: ops });
@@ -270,7 +270,7 @@ const change = fc.record({
   key,
   value: fc.option(fc.constantFrom('', 'v', 'w'.repeat(60)), { nil: undefined, freq: 3 }),
 });
-const who = fc.nat({ max: 2 });
+const clientIndex = fc.nat({ max: 2 });
 const request = fc
   .record({
     key,
@@ -282,7 +282,7 @@ const request = fc
     progress_notify: fc.boolean(),
     watch_id: fc.constantFrom(0n, 0n, 0n, 1n, 9n),
   })
-  .map((more) => watch(more.key, more));
+  .map((fields) => watch(fields.key, fields));
 const step = fc.oneof(
   {
     weight: 12,
@@ -293,22 +293,31 @@ const step = fc.oneof(
       })
       .map((transactions) => ({ do: 'write' as const, transactions })),
   },
-  { weight: 4, arbitrary: fc.record({ do: fc.constant('create' as const), who, request }) },
-  { weight: 1, arbitrary: fc.record({ do: fc.constant('cancel' as const), who, id: fc.integer({ min: 0, max: 9 }) }) },
-  { weight: 3, arbitrary: fc.record({ do: fc.constant('limit' as const), who, room: fc.integer({ min: 1, max: 4 }) }) },
-  { weight: 3, arbitrary: fc.record({ do: fc.constant('read' as const), who, room: fc.integer({ min: 1, max: 8 }) }) },
-  { weight: 3, arbitrary: fc.record({ do: fc.constant('ask' as const), who }) },
+  { weight: 4, arbitrary: fc.record({ do: fc.constant('create' as const), who: clientIndex, request }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ do: fc.constant('cancel' as const), who: clientIndex, id: fc.integer({ min: 0, max: 9 }) }),
+  },
+  {
+    weight: 3,
+    arbitrary: fc.record({ do: fc.constant('limit' as const), who: clientIndex, room: fc.integer({ min: 1, max: 4 }) }),
+  },
+  {
+    weight: 3,
+    arbitrary: fc.record({ do: fc.constant('read' as const), who: clientIndex, room: fc.integer({ min: 1, max: 8 }) }),
+  },
+  { weight: 3, arbitrary: fc.record({ do: fc.constant('ask' as const), who: clientIndex }) },
   { weight: 6, arbitrary: fc.constant({ do: 'work' as const }) },
   { weight: 2, arbitrary: fc.constant({ do: 'tick' as const }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('compact' as const), back: fc.nat({ max: 12 }) }) },
-  { weight: 1, arbitrary: fc.record({ do: fc.constant('close' as const), who }) },
+  { weight: 1, arbitrary: fc.record({ do: fc.constant('close' as const), who: clientIndex }) },
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-function run(h: Harness, past: Past, peers: Peer[], s: Step): void {
+function runStep(h: Harness, history: History, clients: ModelClient[], s: Step): void {
   if (s.do === 'write') {
     h.batch(() => {
-      for (const changes of s.transactions) write(h, past, changes);
+      for (const changes of s.transactions) write(h, history, changes);
     });
   } else if (s.do === 'work') h.machine.work();
   else if (s.do === 'compact') h.compact(Math.max(0, h.machine.store.revision - s.back));
@@ -316,58 +325,61 @@ function run(h: Harness, past: Past, peers: Peer[], s: Step): void {
     h.clock.ms += PROGRESS_MS;
     h.machine.hub.tick();
   } else if (s.do === 'close') {
-    peers[s.who]!.close();
-    peers[s.who] = new Peer(h, past, isCopying(s.who));
-  } else ask(peers[s.who]!, s);
+    clients[s.who]!.close();
+    clients[s.who] = new ModelClient(h, history, supportsCopies(s.who));
+  } else runClientStep(clients[s.who]!, s);
 }
 
 /** Whether the client's transport accepts a single response for multiple watches. */
-const isCopying = (who: number): boolean => who > 0;
+const supportsCopies = (index: number): boolean => index > 0;
 
-function ask(peer: Peer, s: Extract<Step, { do: 'create' | 'cancel' | 'read' | 'limit' | 'ask' }>): void {
-  if (s.do === 'create') peer.create(s.request);
-  else if (s.do === 'cancel') peer.cancel(BigInt(s.id));
-  else if (s.do === 'read') peer.read(s.room);
-  else if (s.do === 'ask') peer.stream.requestProgress();
-  else if (!peer.blocked) peer.room = s.room;
+function runClientStep(
+  client: ModelClient,
+  s: Extract<Step, { do: 'create' | 'cancel' | 'read' | 'limit' | 'ask' }>,
+): void {
+  if (s.do === 'create') client.create(s.request);
+  else if (s.do === 'cancel') client.cancel(BigInt(s.id));
+  else if (s.do === 'read') client.read(s.room);
+  else if (s.do === 'ask') client.stream.requestProgress();
+  else if (!client.blocked) client.capacity = s.room;
 }
 
 it('delivers every matching event to each watch exactly once and in order', () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 40, maxLength: 150, size: 'max' }), (steps) => {
-      const h = harness({
+      const h = createHarness({
         responseBytesMax: RESPONSE_BYTES_MAX,
         copiesBytesMax: 2 * RESPONSE_BYTES_MAX,
         sliceRevisionsMax: 5,
         sliceCostMax: 12,
       });
-      const past: Past = { events: [], live: new Map() };
-      const peers = [0, 1, 2].map((who) => new Peer(h, past, isCopying(who)));
-      for (const s of steps) run(h, past, peers, s);
+      const history: History = { events: [], live: new Map() };
+      const clients = [0, 1, 2].map((index) => new ModelClient(h, history, supportsCopies(index)));
+      for (const s of steps) runStep(h, history, clients, s);
       const { revision } = h.machine.store;
-      for (const peer of peers) {
+      for (const client of clients) {
         // Even a slow client must eventually receive everything.
-        for (let i = 0; peer.blocked && i < 1_000; i++) {
-          peer.read(2);
+        for (let i = 0; client.blocked && i < 1_000; i++) {
+          client.read(2);
           h.settle();
         }
-        peer.read(Number.POSITIVE_INFINITY);
+        client.read(Number.POSITIVE_INFINITY);
         h.settle();
-        for (const seen of peer.watches.values()) peer.checkSeen(seen, revision);
-        for (const seen of peer.finished) peer.checkSeen({ ...seen, partial: [] }, lastRevision(seen));
-        const pending = [...peer.watches.values()].filter((seen) => seen.request.start_revision > revision).length;
+        for (const state of client.watches.values()) client.assertReceived(state, revision);
+        for (const state of client.finished) client.assertReceived({ ...state, partial: [] }, getLastRevision(state));
+        const pending = [...client.watches.values()].filter((state) => state.request.start_revision > revision).length;
         const before = tally.progress;
-        peer.stream.requestProgress();
-        expect(tally.progress - before).toBe(peer.watches.size > 0 && pending === 0 ? 1 : 0);
-        peer.close();
+        client.stream.requestProgress();
+        expect(tally.progress - before).toBe(client.watches.size > 0 && pending === 0 ? 1 : 0);
+        client.close();
       }
       expect(h.machine.hub.counts).toEqual({ streams: 0, watchers: 0, unsynced: 0 });
       expect(h.machine.work()).toBe(false);
     }),
-    { numRuns: runs(300), seed: 7 },
+    { numRuns: scaleRuns(300), seed: 7 },
   );
   // Verify that the random steps exercised each case often enough.
   const countMin = byTier({ quick: 0, ci: 100, soak: 1_000 });
-  for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(countMin);
-  expect(together).toBeGreaterThan(countMin / 5);
+  for (const [label, count] of Object.entries(tally)) expect(count, label).toBeGreaterThan(countMin);
+  expect(extraCopyCount).toBeGreaterThan(countMin / 5);
 });

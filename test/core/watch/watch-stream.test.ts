@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { connect, harness, PROGRESS_MS, watch } from './fixture.ts';
+import { connect, createHarness, PROGRESS_MS, watch } from './fixture.ts';
 
 describe('creating a watch', () => {
   it('returns the current revision and then streams later events', () => {
-    const h = harness();
+    const h = createHarness();
     h.put('a', '1');
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
@@ -14,14 +14,14 @@ describe('creating a watch', () => {
   });
 
   it('sets only the revision in the header', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
-    expect(sink.got[0]!.header).toEqual({ cluster_id: 0n, member_id: 0n, revision: 1, raft_term: 0 });
+    expect(sink.responses[0]!.header).toEqual({ cluster_id: 0n, member_id: 0n, revision: 1, raft_term: 0 });
   });
 
   it('assigns IDs from 0, skips client-chosen IDs, and accepts any unused ID', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     for (const watch_id of [0n, 2n, 0n, 0n, -7n, 2n, 0n]) stream.create(watch('a', { watch_id }));
     stream.cancel(2n);
@@ -41,7 +41,7 @@ describe('creating a watch', () => {
   });
 
   it('assigns IDs per stream', () => {
-    const h = harness();
+    const h = createHarness();
     const [one, two] = [connect(h), connect(h)];
     one.stream.create(watch('a'));
     two.stream.create(watch('b'));
@@ -57,22 +57,22 @@ describe('creating a watch', () => {
     ['b', 'b'],
     ['', '\0\0'],
   ])('rejects the range [%j, %j) only if it is empty', (key, range_end) => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch(key, { range_end }));
-    const fine = key === '';
-    expect(sink.take()).toEqual([fine ? '0@1 created' : '-1@1 created canceled (mvcc: watcher range is empty)']);
+    const isValid = key === '';
+    expect(sink.take()).toEqual([isValid ? '0@1 created' : '-1@1 created canceled (mvcc: watcher range is empty)']);
   });
 
   it('rejects a negative start revision with the same error as etcd', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: -1 }));
     expect(sink.take()).toEqual(['-1@1 created canceled (etcdserver: mvcc: required revision has been compacted)']);
   });
 
   it('accepts a key, a range, an open-ended range, and the empty key as the lowest key', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('b'));
     stream.create(watch('b', { range_end: 'd' }));
@@ -81,10 +81,10 @@ describe('creating a watch', () => {
     stream.create(watch(''));
     sink.take();
     for (const key of ['\0', 'a', 'b', 'b\0', 'd', '\xff\xff']) h.put(key);
-    const seenBy = [0n, 1n, 2n, 3n, 4n].map((id) =>
-      sink.got.filter((r) => r.watch_id === id).flatMap((r) => r.events.map((e) => e.kv!.key)),
+    const keysByWatch = [0n, 1n, 2n, 3n, 4n].map((id) =>
+      sink.responses.filter((r) => r.watch_id === id).flatMap((r) => r.events.map((e) => e.kv!.key)),
     );
-    expect(seenBy).toEqual([
+    expect(keysByWatch).toEqual([
       ['b'],
       ['b', 'b\0'],
       ['b', 'b\0', 'd', '\xff\xff'],
@@ -94,7 +94,7 @@ describe('creating a watch', () => {
   });
 
   it('is rejected while watches across all streams are at the memory limit', () => {
-    const h = harness({ watchersBytesMax: 2000 });
+    const h = createHarness({ watchersBytesMax: 2000 });
     const [one, two] = [connect(h), connect(h)];
     for (const { stream } of [one, two, one, two]) stream.create(watch('a'));
     expect([one.sink.take().length, two.sink.take()]).toEqual([
@@ -112,7 +112,7 @@ describe('creating a watch', () => {
   });
 
   it('is rejected above the per-stream watch limit', () => {
-    const h = harness({ watchersPerStreamMax: 2 });
+    const h = createHarness({ watchersPerStreamMax: 2 });
     const { sink, stream } = connect(h);
     for (let i = 0; i < 3; i++) stream.create(watch('a'));
     expect(sink.take()[2]).toBe('-1@1 created canceled (etcdserver: too many watches on one stream (limit 2))');
@@ -124,7 +124,7 @@ describe('creating a watch', () => {
 
 describe('canceling a watch', () => {
   it('confirms a known ID, ignores an unknown ID, and stops further events', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
     stream.create(watch('a'));
@@ -136,7 +136,7 @@ describe('canceling a watch', () => {
   });
 
   it('by closing the stream ends all watches without further responses', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     h.put('a');
     stream.create(watch('a', { progress_notify: true }));
@@ -157,7 +157,7 @@ describe('canceling a watch', () => {
   });
 
   it('works while a response is being sent', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     for (let i = 0; i < 3; i++) stream.create(watch('a'));
     sink.take();
@@ -177,7 +177,7 @@ describe('canceling a watch', () => {
 
 describe('catching up', () => {
   it('sends the events from the start revision, with the current revision in the header', () => {
-    const h = harness();
+    const h = createHarness();
     for (let i = 2; i <= 5; i++) h.put('a', String(i));
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 3 }));
@@ -189,12 +189,12 @@ describe('catching up', () => {
   });
 
   it('reads no history when starting at the next revision, and sends nothing before a future start revision', () => {
-    const h = harness();
+    const h = createHarness();
     h.put('a');
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 3 }));
     stream.create(watch('a', { start_revision: 5 }));
-    expect(h.machine.hub.waiting).toBe(false);
+    expect(h.machine.hub.hasPendingWork).toBe(false);
     for (let i = 3; i <= 6; i++) h.put('a', String(i));
     expect(sink.take()).toEqual([
       '0@2 created',
@@ -209,20 +209,20 @@ describe('catching up', () => {
   });
 
   it('respects a future start revision, even if the stream was blocked before it (etcd #20221)', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 4 }));
-    sink.room = 1;
+    sink.capacity = 1;
     stream.create(watch('x'));
     for (let i = 2; i <= 5; i++) h.put('a', String(i));
-    sink.room = 100;
+    sink.capacity = 100;
     stream.drained();
     h.settle();
     expect(sink.take().slice(2)).toEqual(['0@5 +a=4:4 +a=5:5']);
   });
 
   it('reads at most sliceRevisionsMax revisions at a time and never reads a revision twice', () => {
-    const h = harness({ sliceRevisionsMax: 3 });
+    const h = createHarness({ sliceRevisionsMax: 3 });
     for (let i = 2; i <= 9; i++) h.put(i % 2 ? 'b' : 'a', String(i));
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 1, range_end: '\0' }));
@@ -234,7 +234,7 @@ describe('catching up', () => {
   });
 
   it('reads the history once for all watches that need it', () => {
-    const h = harness();
+    const h = createHarness();
     for (let i = 2; i <= 50; i++) h.put('a', String(i));
     const clients = Array.from({ length: 20 }, () => connect(h));
     for (const [i, { stream }] of clients.entries()) stream.create(watch('a', { start_revision: 2 + i }));
@@ -242,11 +242,11 @@ describe('catching up', () => {
     while (h.machine.hub.work()) slices++;
     // The first slice serves the most up-to-date watch, and the second serves all the others.
     expect(slices).toBe(2);
-    for (const [i, { sink }] of clients.entries()) expect(sink.got[1]!.events).toHaveLength(49 - i);
+    for (const [i, { sink }] of clients.entries()) expect(sink.responses[1]!.events).toHaveLength(49 - i);
   });
 
   it('serves a nearly synced watch alongside one that is far behind', () => {
-    const h = harness({ sliceRevisionsMax: 2 });
+    const h = createHarness({ sliceRevisionsMax: 2 });
     for (let i = 2; i <= 100; i++) h.put('a', String(i));
     const [far, near] = [connect(h), connect(h)];
     far.stream.create(watch('a', { start_revision: 1 }));
@@ -258,18 +258,18 @@ describe('catching up', () => {
   });
 
   it('shrinks the slices when there is a lot of data to send', () => {
-    const h = harness({ sliceCostMax: 10, sliceRevisionsMax: 64 });
+    const h = createHarness({ sliceCostMax: 10, sliceRevisionsMax: 64 });
     for (let i = 2; i <= 400; i++) h.put('a', 'x'.repeat(512));
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 1 }));
     h.settle();
-    const sizes = sink.got.slice(1).map((r) => r.events.length);
+    const sizes = sink.responses.slice(1).map((r) => r.events.length);
     expect(sizes.slice(0, 7)).toEqual([64, 32, 16, 8, 4, 2, 2]);
     expect(sizes.reduce((a, b) => a + b)).toBe(399);
   });
 
   it('schedules work only if none is pending', () => {
-    const h = harness();
+    const h = createHarness();
     let wakes = 0;
     h.machine.onWork = () => wakes++;
     h.put('a');
@@ -280,11 +280,11 @@ describe('catching up', () => {
     stream.create(watch('a', { start_revision: 1 }));
     expect(wakes).toBe(1);
     h.settle();
-    sink.room = 1;
+    sink.capacity = 1;
     h.put('a');
     h.put('a');
     expect(wakes).toBe(1);
-    sink.room = 100;
+    sink.capacity = 100;
     stream.drained();
     expect(wakes).toBe(2);
   });
@@ -292,7 +292,7 @@ describe('catching up', () => {
 
 describe('compaction', () => {
   it('confirms and then cancels a watch that starts at a compacted revision, with no reason or header revision', () => {
-    const h = harness();
+    const h = createHarness();
     for (let i = 2; i <= 6; i++) h.put('a', String(i));
     h.compact(4);
     const { sink, stream } = connect(h);
@@ -305,7 +305,7 @@ describe('compaction', () => {
   });
 
   it("keeps a canceled watch's ID reserved until the client also cancels it", () => {
-    const h = harness({ watchersPerStreamMax: 3 });
+    const h = createHarness({ watchersPerStreamMax: 3 });
     for (let i = 2; i <= 6; i++) h.put('a', String(i));
     h.compact(4);
     const { sink, stream } = connect(h);
@@ -329,7 +329,7 @@ describe('compaction', () => {
   });
 
   it('preserves a delete at the compaction revision (etcd #18089, #19179)', () => {
-    const h = harness();
+    const h = createHarness();
     h.put('a', '1');
     h.del('a');
     h.put('b', '1');
@@ -342,14 +342,14 @@ describe('compaction', () => {
   });
 
   it('cancels a slow watch instead of leaving a gap (etcd #17529)', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
-    sink.room = 1;
+    sink.capacity = 1;
     for (let i = 2; i <= 5; i++) h.put('a', String(i));
     h.compact(5);
     h.settle();
-    sink.room = 100;
+    sink.capacity = 100;
     stream.drained();
     h.settle();
     expect(sink.take()).toEqual(['0@1 created', '0@2 +a=2:2', '0@0 canceled compact=5']);
@@ -357,7 +357,7 @@ describe('compaction', () => {
   });
 
   it('does not affect synced watches', () => {
-    const h = harness();
+    const h = createHarness();
     const { sink, stream } = connect(h);
     stream.create(watch('b'));
     for (let i = 2; i <= 5; i++) h.put('a', String(i));

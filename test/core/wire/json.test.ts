@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import { defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, encode } from '../../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../../core/wire/json.ts';
-import { endOfValue, JSON_DEPTH_MAX } from '../../../core/wire/json-text.ts';
+import { JSON_DEPTH_MAX, scanValue } from '../../../core/wire/json-text.ts';
 import {
   Compare,
   Event,
@@ -21,10 +21,10 @@ import {
 } from '../../../core/wire/messages.ts';
 import { MESSAGE_DEPTH_MAX } from '../../../core/wire/plan.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
-import { runs } from '../../support/tier.ts';
-import { allTypes, messageOf } from './oracle.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import { allTypes, arbitraryMessage } from './oracle.ts';
 
-function failure(action: () => unknown): RosterError {
+function catchRosterError(action: () => unknown): RosterError {
   try {
     action();
   } catch (error) {
@@ -37,13 +37,13 @@ function failure(action: () => unknown): RosterError {
 describe.each(allTypes.map((type) => [type.name, type] as const))('%s', (_, type) => {
   it('round-trips through JSON', () => {
     fc.assert(
-      fc.property(messageOf(type), (message) => {
+      fc.property(arbitraryMessage(type), (message) => {
         const text = toJson(type, message);
         expect(fromJson(type, text)).toEqual(message);
         expect(fromJson(type, JSON.stringify(JSON.parse(text), null, 2))).toEqual(message);
         expect(text).not.toMatch(/\n/);
       }),
-      { numRuns: runs(50) },
+      { numRuns: scaleRuns(50) },
     );
   });
 });
@@ -77,7 +77,7 @@ describe('toJson', () => {
   });
 
   it('omits zero values, writes enums by name, and keeps a oneof member that is zero', () => {
-    expect(toJson(RangeResponse, defaults(RangeResponse))).toBe('{}');
+    expect(toJson(RangeResponse, createDefaultMessage(RangeResponse))).toBe('{}');
     expect(toJson(Event, { type: 0 })).toBe('{}');
     expect(toJson(Event, { type: 1 })).toBe('{"type":"DELETE"}');
     expect(toJson(Event, { type: 7 })).toBe('{"type":7}');
@@ -90,7 +90,7 @@ describe('toJson', () => {
 describe('fromJson', () => {
   it('reads field names in snake_case and in lowerCamelCase', () => {
     expect(fromJson(RangeRequest, '{"range_end":"eg==","sortOrder":"DESCEND","minModRevision":"5"}')).toEqual({
-      ...defaults(RangeRequest),
+      ...createDefaultMessage(RangeRequest),
       range_end: 'z',
       sort_order: 2,
       min_mod_revision: 5,
@@ -131,7 +131,7 @@ describe('fromJson', () => {
 
   it('treats null as the default, and ignores unknown fields', () => {
     expect(fromJson(PutRequest, '{"key":null,"lease":null,"nonsense":{"a":[1]},"prev_kv":true}')).toEqual({
-      ...defaults(PutRequest),
+      ...createDefaultMessage(PutRequest),
       prev_kv: true,
     });
     expect(fromJson(TxnRequest, '{"compare":null,"success":[{"request_put":null}]}')).toEqual({
@@ -144,7 +144,7 @@ describe('fromJson', () => {
   it('treats __proto__ and other Object.prototype properties as unknown fields', () => {
     const text = '{"__proto__":{"key":"aw==","polluted":true},"constructor":1,"toString":2,"hasOwnProperty":3}';
     const message = fromJson(PutRequest, text);
-    expect(message).toEqual(defaults(PutRequest));
+    expect(message).toEqual(createDefaultMessage(PutRequest));
     expect(Object.getPrototypeOf(message)).toBe(Object.prototype);
     expect(({} as { polluted?: boolean }).polluted).toBeUndefined();
     expect(fromJson(Event, '{"type":"toString"}').type).toBe(0);
@@ -195,13 +195,13 @@ describe('fromJson', () => {
     [LeaseGrantRequest, 'null', 'syntax error (line 1:1): unexpected token null'],
     [LeaseGrantRequest, '"x"', 'syntax error (line 1:1): unexpected token "x"'],
   ] as const)('%#: reports the same error as protojson: %s %s', (type, text, message) => {
-    const error = failure(() => fromJson<object>(type, text));
+    const error = catchRosterError(() => fromJson<object>(type, text));
     expect(error.status).toBe(GrpcStatus.INVALID_ARGUMENT);
     expect(error.message).toBe(`proto: ${message}`);
   });
 
   it('truncates a long value in the error message', () => {
-    const error = failure(() => fromJson(PutRequest, `{"lease":${'9'.repeat(400)}}`));
+    const error = catchRosterError(() => fromJson(PutRequest, `{"lease":${'9'.repeat(400)}}`));
     expect(error.message).toMatch(/field lease: 9{256}\.\.\.$/);
   });
 
@@ -231,24 +231,26 @@ describe('fromJson', () => {
     ['{"a":nulx}', "invalid character 'x' in literal null (expecting 'l')"],
     ['é', "invalid character 'Ã' looking for beginning of value"],
   ])('rejects %j with the same error as encoding/json', (text, message) => {
-    const error = failure(() => fromJson(LeaseGrantRequest, text));
+    const error = catchRosterError(() => fromJson(LeaseGrantRequest, text));
     expect({ status: error.status, message: error.message }).toEqual({ status: GrpcStatus.INVALID_ARGUMENT, message });
   });
 
   it('reports a syntax error in preference to a type error', () => {
-    expect(failure(() => fromJson(PutRequest, '{"key":5,"value":x}')).message).toMatch(/^invalid character 'x'/);
+    expect(catchRosterError(() => fromJson(PutRequest, '{"key":5,"value":x}')).message).toMatch(
+      /^invalid character 'x'/,
+    );
   });
 
   it('accepts exactly the values that JSON.parse accepts', () => {
-    const near = fc
+    const mutatedJson = fc
       .json()
       .chain((text) =>
         fc
           .tuple(fc.nat(text.length), fc.constantFrom('', '{', '}', ',', '"', '\\', '1', 'e', '.', '-', ' ', 't'))
-          .map(([at, more]) => text.slice(0, at) + more + text.slice(at + 1)),
+          .map(([index, replacement]) => text.slice(0, index) + replacement + text.slice(index + 1)),
       );
     fc.assert(
-      fc.property(fc.oneof(fc.json(), near), (text) => {
+      fc.property(fc.oneof(fc.json(), mutatedJson), (text) => {
         const object = `{"unknown":${text}}`;
         let valid = true;
         try {
@@ -258,32 +260,32 @@ describe('fromJson', () => {
         }
         const read = () => fromJson(LeaseGrantRequest, object);
         // Data after the first value is ignored, so input that JSON.parse rejects may still start with a valid value.
-        if (valid) expect(read()).toEqual(defaults(LeaseGrantRequest));
+        if (valid) expect(read()).toEqual(createDefaultMessage(LeaseGrantRequest));
         else {
           let end = -1;
           try {
-            end = endOfValue(object, 0);
+            end = scanValue(object, 0);
           } catch (error) {
             expect(error).toBeInstanceOf(RosterError);
           }
           if (end >= 0) expect(() => JSON.parse(object.slice(0, end))).not.toThrow();
         }
       }),
-      { numRuns: runs(2000) },
+      { numRuns: scaleRuns(2000) },
     );
   });
 
   it('parses integers in any notation, and treats unknown enum names as unset', () => {
-    const id = (text: string) => fromJson(LeaseGrantRequest, `{"ID":${text}}`).ID;
-    expect([id('1e3'), id('"1e3"'), id('1.0'), id('15.00e1'), id('100e-2'), id('-0')]).toEqual([
-      1000n,
-      1000n,
-      1n,
-      150n,
-      1n,
-      0n,
-    ]);
-    expect(failure(() => id('1e400')).message).toContain('invalid value');
+    const parseId = (text: string) => fromJson(LeaseGrantRequest, `{"ID":${text}}`).ID;
+    expect([
+      parseId('1e3'),
+      parseId('"1e3"'),
+      parseId('1.0'),
+      parseId('15.00e1'),
+      parseId('100e-2'),
+      parseId('-0'),
+    ]).toEqual([1000n, 1000n, 1n, 150n, 1n, 0n]);
+    expect(catchRosterError(() => parseId('1e400')).message).toContain('invalid value');
     expect(fromJson(Event, '{"type":"UPDATE"}').type).toBe(0);
     expect(fromJson(WatchCreateRequest, '{"filters":["NOPE","NODELETE"]}').filters).toEqual([1]);
   });
@@ -295,19 +297,21 @@ describe('fromJson', () => {
   it('limits the nesting depth of known and unknown fields', () => {
     const txn = (levels: number) => `${'{"success":[{"request_txn":'.repeat(levels)}{}${'}]}'.repeat(levels)}`;
     expect(() => fromJson(TxnRequest, txn(MESSAGE_DEPTH_MAX / 2 - 1))).not.toThrow();
-    expect(failure(() => fromJson(TxnRequest, txn(MESSAGE_DEPTH_MAX / 2))).message).toContain('deeper than 100');
-    expect(failure(() => fromJson(TxnRequest, txn(100_000))).status).toBe(GrpcStatus.INVALID_ARGUMENT);
+    expect(catchRosterError(() => fromJson(TxnRequest, txn(MESSAGE_DEPTH_MAX / 2))).message).toContain(
+      'deeper than 100',
+    );
+    expect(catchRosterError(() => fromJson(TxnRequest, txn(100_000))).status).toBe(GrpcStatus.INVALID_ARGUMENT);
     const arrays = (depth: number) => `{"x":${'['.repeat(depth)}${']'.repeat(depth)},"key":"aw=="}`;
     expect(fromJson(PutRequest, arrays(JSON_DEPTH_MAX - 1)).key).toBe('k');
-    expect(failure(() => fromJson(PutRequest, arrays(JSON_DEPTH_MAX))).message).toBe('exceeded max depth');
-    expect(failure(() => fromJson(PutRequest, arrays(1_000_000))).message).toBe('exceeded max depth');
+    expect(catchRosterError(() => fromJson(PutRequest, arrays(JSON_DEPTH_MAX))).message).toBe('exceeded max depth');
+    expect(catchRosterError(() => fromJson(PutRequest, arrays(1_000_000))).message).toBe('exceeded max depth');
     expect(() => fromJson(InternalRequest, `{"txn":${txn(MESSAGE_DEPTH_MAX / 2 - 1)}}`)).not.toThrow();
   });
 
   it('produces a message with the expected binary encoding', () => {
     const fromText = fromJson(WatchRequest, '{"create_request":{"key":"Zm9v","prevKv":true,"startRevision":"7"}}');
     const inMemory = {
-      create_request: { ...defaults(WatchCreateRequest), key: 'foo', prev_kv: true, start_revision: 7 },
+      create_request: { ...createDefaultMessage(WatchCreateRequest), key: 'foo', prev_kv: true, start_revision: 7 },
     };
     expect(encode(WatchRequest, fromText)).toEqual(encode(WatchRequest, inMemory));
   });

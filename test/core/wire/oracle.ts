@@ -16,7 +16,7 @@ export const allTypes: readonly AnyType[] = Object.values({ ...messages, ...stor
   (item): item is Extract<typeof item, { fields: Fields }> => 'fields' in item,
 );
 
-const protoName: Record<Exclude<Kind, 'enum' | 'message'>, string> = {
+const protoTypeNames: Record<Exclude<Kind, 'enum' | 'message'>, string> = {
   int64: 'int64',
   uint64: 'uint64',
   revision: 'int64',
@@ -33,32 +33,32 @@ const root = new protobuf.Root();
 const oracles = new Map<string, protobuf.Type>();
 
 function makeOracle(type: AnyType): protobuf.Type {
-  const known = oracles.get(type.name);
-  if (known !== undefined) return known;
-  const made = new protobuf.Type(type.name.replaceAll('.', '_'));
-  oracles.set(type.name, made);
+  const cached = oracles.get(type.name);
+  if (cached !== undefined) return cached;
+  const oracle = new protobuf.Type(type.name.replaceAll('.', '_'));
+  oracles.set(type.name, oracle);
   for (const [name, field] of Object.entries(type.fields)) {
     const typeName =
       field.kind === 'message'
         ? makeOracle(field.type!()).name
         : field.kind === 'enum'
           ? 'int32'
-          : protoName[field.kind as keyof typeof protoName];
-    made.add(
+          : protoTypeNames[field.kind as keyof typeof protoTypeNames];
+    oracle.add(
       new protobuf.Field(name, field.number, typeName, field.repeated ? 'repeated' : undefined, undefined, {
         features: { repeated_field_encoding: 'PACKED' },
       }),
     );
   }
-  root.add(made);
-  return made;
+  root.add(oracle);
+  return oracle;
 }
 
 for (const type of allTypes) makeOracle(type);
 root.resolveAll();
 
 /** Returns the protobufjs type that corresponds to `type`. */
-export function oracleOf(type: AnyType): protobuf.Type {
+export function getOracleType(type: AnyType): protobuf.Type {
   return oracles.get(type.name)!;
 }
 
@@ -105,7 +105,7 @@ export function fromOracle(type: AnyType, decoded: AnyMessage): AnyMessage {
     const value = Object.hasOwn(decoded, name) ? decoded[name] : undefined;
     if (field.repeated) result[name] = ((value ?? []) as unknown[]).map((item) => valueFromOracle(field, item));
     else if (value !== undefined && value !== null) result[name] = valueFromOracle(field, value);
-    else if (!field.optional) result[name] = defaultOf(field.kind);
+    else if (!field.optional) result[name] = getDefaultValue(field.kind);
   }
   return result;
 }
@@ -129,7 +129,7 @@ function valueFromOracle(field: Field, value: unknown): unknown {
   }
 }
 
-function defaultOf(kind: Kind): unknown {
+function getDefaultValue(kind: Kind): unknown {
   const defaults: Partial<Record<Kind, unknown>> = {
     int64: 0n,
     uint64: 0n,
@@ -142,13 +142,13 @@ function defaultOf(kind: Kind): unknown {
 }
 
 const byteString = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
-const edgy = (min: number, max: number) =>
+const integerWithEdgeCases = (min: number, max: number) =>
   fc.oneof(fc.constantFrom(0, min, max), fc.integer({ min: Math.max(min, -300), max: 300 }), fc.maxSafeInteger());
 const scalars: Record<Exclude<Kind, 'enum' | 'message'>, fc.Arbitrary<unknown>> = {
   int64: fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), fc.bigInt(-300n, 300n)),
   uint64: fc.oneof(fc.constant(0n), fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.bigInt(0n, 300n)),
-  revision: edgy(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
-  counter: edgy(0, Number.MAX_SAFE_INTEGER).map(Math.abs),
+  revision: integerWithEdgeCases(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+  counter: integerWithEdgeCases(0, Number.MAX_SAFE_INTEGER).map(Math.abs),
   int32: fc.integer(),
   uint32: fc.nat({ max: 0xffffffff }),
   bool: fc.boolean(),
@@ -157,8 +157,8 @@ const scalars: Record<Exclude<Kind, 'enum' | 'message'>, fc.Arbitrary<unknown>> 
   string: fc.string({ unit: 'grapheme', maxLength: 20 }),
 };
 
-function randomValue(field: Field, depth: number): fc.Arbitrary<unknown> {
-  if (field.kind === 'message') return messageOf(field.type!(), depth - 1);
+function arbitraryValue(field: Field, depth: number): fc.Arbitrary<unknown> {
+  if (field.kind === 'message') return arbitraryMessage(field.type!(), depth - 1);
   if (field.kind === 'enum') {
     return fc.oneof(
       fc.constantFrom(...Object.values(field.enumType!.values)),
@@ -172,17 +172,17 @@ function randomValue(field: Field, depth: number): fc.Arbitrary<unknown> {
  * Generates random messages of `type`, fully populated like the output of `decode` and nested at most `depth` levels
  * deep.
  */
-export function messageOf(type: AnyType, depth = 3): fc.Arbitrary<AnyMessage> {
+export function arbitraryMessage(type: AnyType, depth = 3): fc.Arbitrary<AnyMessage> {
   const entries: Record<string, fc.Arbitrary<unknown>> = {};
   const unions = new Map<string, string[]>();
   for (const [name, field] of Object.entries(type.fields)) {
     const reachable = field.kind !== 'message' || depth > 0;
     if (field.oneof !== undefined) unions.set(field.oneof, [...(unions.get(field.oneof) ?? []), name]);
     if (field.repeated)
-      entries[name] = reachable ? fc.array(randomValue(field, depth), { maxLength: 3 }) : fc.constant([]);
+      entries[name] = reachable ? fc.array(arbitraryValue(field, depth), { maxLength: 3 }) : fc.constant([]);
     else if (!reachable) entries[name] = fc.constant(undefined);
-    else if (field.optional) entries[name] = fc.option(randomValue(field, depth), { nil: undefined });
-    else entries[name] = randomValue(field, depth);
+    else if (field.optional) entries[name] = fc.option(arbitraryValue(field, depth), { nil: undefined });
+    else entries[name] = arbitraryValue(field, depth);
   }
   return fc.tuple(fc.record(entries), fc.nat()).map(([message, choice]) => {
     for (const members of unions.values()) {

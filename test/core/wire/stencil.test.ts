@@ -5,7 +5,7 @@ import { encode } from '../../../core/wire/binary.ts';
 import { ResponseHeader, WatchResponse } from '../../../core/wire/messages.ts';
 import { int64, message, sub } from '../../../core/wire/schema.ts';
 import { Stencil } from '../../../core/wire/stencil.ts';
-import { messageOf } from './oracle.ts';
+import { arbitraryMessage } from './oracle.ts';
 
 const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
@@ -17,25 +17,25 @@ const ids = fc.array(
     // Boundary values at which the varint length changes.
     fc
       .tuple(fc.integer({ min: 0, max: 62 }), fc.constantFrom(-1n, 0n))
-      .map(([bits, less]) => 2n ** BigInt(bits) + less),
+      .map(([bits, offset]) => 2n ** BigInt(bits) + offset),
   ),
   { minLength: 1, maxLength: 20 },
 );
 
-function written<T extends object>(stencil: Stencil<T>, values: readonly bigint[]): Buffer {
-  const into = Buffer.alloc(stencil.bytesFor(values), 0xee);
-  stencil.write(values, into);
-  return into;
+function renderStencil<T extends object>(stencil: Stencil<T>, values: readonly bigint[]): Buffer {
+  const buffer = Buffer.alloc(stencil.measure(values), 0xee);
+  stencil.write(values, buffer);
+  return buffer;
 }
 
 it('a stencil writes the same bytes as the encoder, for any message and value', () => {
   fc.assert(
-    fc.property(messageOf(WatchResponse), ids, (random, values) => {
+    fc.property(arbitraryMessage(WatchResponse), ids, (random, values) => {
       const response = random as unknown as WatchResponse;
-      const each = values.map((watch_id) => encode(WatchResponse, { ...response, watch_id }));
+      const encoded = values.map((watch_id) => encode(WatchResponse, { ...response, watch_id }));
       const stencil = new Stencil(WatchResponse, response, 'watch_id');
-      expect(written(stencil, values)).toEqual(Buffer.concat(each));
-      expect(written(stencil, values.slice(0, 1))).toEqual(Buffer.from(each[0]!));
+      expect(renderStencil(stencil, values)).toEqual(Buffer.concat(encoded));
+      expect(renderStencil(stencil, values.slice(0, 1))).toEqual(Buffer.from(encoded[0]!));
     }),
   );
 });
@@ -47,17 +47,17 @@ it('a stencil reserves space before each message for a length prefix', () => {
     bytes[1] = bytes.length;
   });
   const values = [0n, 1n, 300n, 1n];
-  const each = values.map((cluster_id) => encode(ResponseHeader, { ...header, cluster_id }));
-  const framed = each.flatMap((bytes) => [Buffer.of(0xaa, bytes.length + 2), bytes]);
-  expect(written(stencil, values)).toEqual(Buffer.concat(framed));
+  const encoded = values.map((cluster_id) => encode(ResponseHeader, { ...header, cluster_id }));
+  const framed = encoded.flatMap((bytes) => [Buffer.of(0xaa, bytes.length + 2), bytes]);
+  expect(renderStencil(stencil, values)).toEqual(Buffer.concat(framed));
 });
 
 it('a stencil supports fields with long tags', () => {
   const Far = message('test.Far', { near: int64(1), far: int64(5000), further: int64(5001) });
   const stencil = new Stencil(Far, { near: 1n, far: 0n, further: 2n }, 'far');
   const values = [0n, 7n, -1n];
-  const each = values.map((far) => encode(Far, { near: 1n, far, further: 2n }));
-  expect(written(stencil, values)).toEqual(Buffer.concat(each));
+  const encoded = values.map((far) => encode(Far, { near: 1n, far, further: 2n }));
+  expect(renderStencil(stencil, values)).toEqual(Buffer.concat(encoded));
 });
 
 it('a stencil accepts only plain 64-bit fields', () => {

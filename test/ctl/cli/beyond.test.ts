@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { beyond, namesOf, version2, version3 } from '../../../ctl/cli/catalog.ts';
+import { listCommandNames, ROSTER_GROUPS, V2_GROUPS, V3_GROUPS } from '../../../ctl/cli/catalog.ts';
 import { runSnapshotCommand } from '../../../server/programs/snapshot/snapshot.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
@@ -12,15 +12,15 @@ import { type Outcome, type RunOptions, rosterctl } from '../run-ctl.ts';
 
 /** Tests commands that etcdctl lacks, and commands whose output cannot be compared with etcdctl's. */
 
-interface Store {
+interface TestServer {
   readonly endpoint: string;
   stop(): Promise<void>;
 }
 
-type Ctl = (line: string | string[], options?: RunOptions) => Promise<Outcome>;
+type CtlRunner = (line: string | string[], options?: RunOptions) => Promise<Outcome>;
 
-const ctlOf =
-  (endpoint: () => string): Ctl =>
+const createCtl =
+  (endpoint: () => string): CtlRunner =>
   (line, options = {}) =>
     rosterctl(typeof line === 'string' ? line.split(' ') : line, {
       ...options,
@@ -28,18 +28,18 @@ const ctlOf =
     });
 
 const etcd = findPeer('etcd');
-const stores: [string, () => Promise<Store>][] = [['Roster', () => startRoster()]];
+const stores: [string, () => Promise<TestServer>][] = [['Roster', () => startRoster()]];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);
 
 describe.each(stores)('rosterctl on %s', (_name, start) => {
-  let store: Store;
-  const ctl = ctlOf(() => store.endpoint);
-  const said = async (line: string | string[], options?: RunOptions) => {
+  let store: TestServer;
+  const ctl = createCtl(() => store.endpoint);
+  const runOk = async (line: string | string[], options?: RunOptions) => {
     const outcome = await ctl(line, options);
     expect({ code: outcome.code, stderr: outcome.stderr }).toEqual({ code: 0, stderr: '' });
     return outcome.stdout;
   };
-  const revision = async () => Number(/"revision":(\d+)/.exec((await ctl('get x -w json')).stdout)![1]);
+  const currentRevision = async () => Number(/"revision":(\d+)/.exec((await ctl('get x -w json')).stdout)![1]);
 
   beforeAll(async () => {
     store = await start();
@@ -51,114 +51,114 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
       ['/app/web/2/addr', 'y'],
       ['/apple', 'no child of /app'],
     ] as const) {
-      await said(['put', key, value]);
+      await runOk(['put', key, value]);
     }
   });
   afterAll(() => store?.stop());
 
   it('get --children lists one level', async () => {
-    expect(await said('get /app --children')).toBe('/app/db/\n/app/name\n/app/web/\n');
-    expect(await said('get /app/ --children')).toBe('/app/db/\n/app/name\n/app/web/\n');
-    expect(await said(['get', '', '--children'])).toBe('/\n');
-    expect(await said('get /none --children')).toBe('');
-    expect(await said('get /app --children --separator=/1')).toBe('');
-    const { children } = JSON.parse(await said('get /app/web --children -w json'));
+    expect(await runOk('get /app --children')).toBe('/app/db/\n/app/name\n/app/web/\n');
+    expect(await runOk('get /app/ --children')).toBe('/app/db/\n/app/name\n/app/web/\n');
+    expect(await runOk(['get', '', '--children'])).toBe('/\n');
+    expect(await runOk('get /none --children')).toBe('');
+    expect(await runOk('get /app --children --separator=/1')).toBe('');
+    const { children } = JSON.parse(await runOk('get /app/web --children -w json'));
     expect(children).toEqual([
       { key: '/app/web/1/', branch: true },
       { key: '/app/web/2/', branch: true },
     ]);
-    const before = await revision();
-    await said('put /app/zoo 1');
-    expect(await said(`get /app --children --rev ${before}`)).not.toContain('zoo');
-    expect(await said('get /app --children')).toContain('/app/zoo\n');
-    await said('del /app/zoo');
+    const before = await currentRevision();
+    await runOk('put /app/zoo 1');
+    expect(await runOk(`get /app --children --rev ${before}`)).not.toContain('zoo');
+    expect(await runOk('get /app --children')).toContain('/app/zoo\n');
+    await runOk('del /app/zoo');
   });
 
   it('get --children handles keys with arbitrary bytes', async () => {
-    await said(['put', 'bin\u{10ffff}/x', '1']);
-    await said(['put', 'bin\u{10ffff}/y', '1']);
-    await said(['put', 'zz', '1']);
-    expect(await said(['get', '', '--children'])).toBe('/\nbin\u{10ffff}/\nzz\n');
-    await said('del bin --prefix');
-    await said('del zz');
+    await runOk(['put', 'bin\u{10ffff}/x', '1']);
+    await runOk(['put', 'bin\u{10ffff}/y', '1']);
+    await runOk(['put', 'zz', '1']);
+    expect(await runOk(['get', '', '--children'])).toBe('/\nbin\u{10ffff}/\nzz\n');
+    await runOk('del bin --prefix');
+    await runOk('del zz');
   });
 
   it('du counts keys and bytes under each prefix', async () => {
-    expect(await said('du /app')).toBe(
+    expect(await runOk('du /app')).toBe(
       '/app/db/, 2, 24 B, 5 B\n/app/name, 1, 9 B, 4 B\n/app/web/, 2, 30 B, 2 B\ntotal, 5, 63 B, 11 B\n',
     );
-    const rows = JSON.parse(await said('du -w json'));
+    const rows = JSON.parse(await runOk('du -w json'));
     expect(rows.at(-1)).toMatchObject({ name: 'total', keys: 6 });
-    expect(await said('du /app -w table')).toMatch(/\|\s+PREFIX\s+\| KEYS \| KEY SIZE \| VALUE SIZE \|/);
+    expect(await runOk('du /app -w table')).toMatch(/\|\s+PREFIX\s+\| KEYS \| KEY SIZE \| VALUE SIZE \|/);
     expect((await ctl('du a b')).code).toBe(128);
   });
 
   it('put --ttl attaches the key to a new lease', async () => {
-    await said('put /brief 1 --ttl 600');
-    const lease = /"Lease" : (-?\d+)/.exec(await said('get /brief -w fields'))![1]!;
+    await runOk('put /brief 1 --ttl 600');
+    const lease = /"Lease" : (-?\d+)/.exec(await runOk('get /brief -w fields'))![1]!;
     expect(lease).not.toBe('0');
-    const left = await said(`lease timetolive ${BigInt.asUintN(64, BigInt(lease)).toString(16)} --keys`);
-    expect(left).toMatch(/granted with TTL\(600s\), remaining\(5\d\ds\), attached keys\(\[\/brief\]\)/);
+    const ttlOutput = await runOk(`lease timetolive ${BigInt.asUintN(64, BigInt(lease)).toString(16)} --keys`);
+    expect(ttlOutput).toMatch(/granted with TTL\(600s\), remaining\(5\d\ds\), attached keys\(\[\/brief\]\)/);
     // A failed put does not leak its lease.
-    const leases = await said('lease list');
+    const leases = await runOk('lease list');
     expect((await ctl(['put', '', 'x', '--ttl', '600'])).code).toBe(1);
-    expect(await said('lease list')).toBe(leases);
-    await said('del /brief');
+    expect(await runOk('lease list')).toBe(leases);
+    await runOk('del /brief');
   });
 
   it('diff --from lists the keys that changed between two revisions', async () => {
-    const from = await revision();
-    await said('put /d/new 1');
-    await said('put /app/name market');
-    await said('del /app/db/host');
-    await said('put /app/web/1/addr x');
-    const to = await revision();
-    await said('put /d/later 1');
+    const from = await currentRevision();
+    await runOk('put /d/new 1');
+    await runOk('put /app/name market');
+    await runOk('del /app/db/host');
+    await runOk('put /app/web/1/addr x');
+    const to = await currentRevision();
+    await runOk('put /d/later 1');
     const all = `+ /d/new "1"\n~ /app/name "shop" -> "market"\n- /app/db/host "a"\n`;
-    const sorted = (text: string) => text.trim().split('\n').sort();
-    expect(sorted(await said(`diff --from ${from} --to ${to}`))).toEqual(sorted(all));
-    expect(await said(`diff --from ${from} --to ${to} /d/`)).toBe('+ /d/new "1"\n');
-    expect(await said(`diff --from ${from} /d/`)).toBe('+ /d/later "1"\n+ /d/new "1"\n');
-    expect(await said(`diff --from ${to} --to ${to}`)).toBe('');
-    expect(JSON.parse(await said(`diff --from ${from} --to ${to} -w json /d/`))).toEqual([
+    const sortLines = (text: string) => text.trim().split('\n').sort();
+    expect(sortLines(await runOk(`diff --from ${from} --to ${to}`))).toEqual(sortLines(all));
+    expect(await runOk(`diff --from ${from} --to ${to} /d/`)).toBe('+ /d/new "1"\n');
+    expect(await runOk(`diff --from ${from} /d/`)).toBe('+ /d/later "1"\n+ /d/new "1"\n');
+    expect(await runOk(`diff --from ${to} --to ${to}`)).toBe('');
+    expect(JSON.parse(await runOk(`diff --from ${from} --to ${to} -w json /d/`))).toEqual([
       { change: '+', key: '/d/new', from: '', to: '"1"' },
     ]);
     expect((await ctl(`diff --from ${to} --to ${from}`)).code).toBe(2);
   });
 
   it('history lists the changes to a key', async () => {
-    await said('put /h one');
-    await said('put /h two');
-    await said('del /h');
-    await said('put /h three');
-    const text = await said('history /h');
+    await runOk('put /h one');
+    await runOk('put /h two');
+    await runOk('del /h');
+    await runOk('put /h three');
+    const text = await runOk('history /h');
     expect(text.replace(/\d+(?=:| created)/g, 'N')).toBe(
       'revision N: created: "one"\nrevision N: put, version 2: "two"\nrevision N: deleted\nrevision N: created: "three"\n'.replace(
         'version 2:',
         'version N:',
       ),
     );
-    expect((await said('history /h --limit 1')).split('\n').length).toBe(2);
-    await said('del /h');
-    expect((await said('history /h')).trim().split('\n').at(-1)).toContain('deleted');
-    const { changes } = JSON.parse(await said('history /h -w json'));
+    expect((await runOk('history /h --limit 1')).split('\n').length).toBe(2);
+    await runOk('del /h');
+    expect((await runOk('history /h')).trim().split('\n').at(-1)).toContain('deleted');
+    const { changes } = JSON.parse(await runOk('history /h -w json'));
     expect(changes.map(({ type }: { type: string }) => type)).toEqual(['PUT', 'PUT', 'DELETE', 'PUT', 'DELETE']);
-    const never = await ctl('history /never');
-    expect({ code: never.code, stdout: never.stdout }).toEqual({ code: 0, stdout: '' });
-    expect(never.stderr).toContain('no history found for "/never"');
+    const missing = await ctl('history /never');
+    expect({ code: missing.code, stdout: missing.stdout }).toEqual({ code: 0, stdout: '' });
+    expect(missing.stderr).toContain('no history found for "/never"');
   });
 
   it('watch --resume first prints surviving keys that changed in compacted revisions', async () => {
-    const from = await revision();
-    await said('put /w/a 1');
-    await said('put /w/a 2');
-    await said('put /w/b 1');
-    await said('del /w/b');
-    await said('put /w/c 1');
-    await said(`compaction ${from + 4}`);
-    const refused = await ctl(`watch /w/ --prefix --rev ${from + 1}`);
-    expect({ code: refused.code, stdout: refused.stdout }).toEqual({ code: 5, stdout: '' });
-    expect(refused.stderr).toContain('watch was canceled (etcdserver: mvcc: required revision has been compacted)');
+    const from = await currentRevision();
+    await runOk('put /w/a 1');
+    await runOk('put /w/a 2');
+    await runOk('put /w/b 1');
+    await runOk('del /w/b');
+    await runOk('put /w/c 1');
+    await runOk(`compaction ${from + 4}`);
+    const rejected = await ctl(`watch /w/ --prefix --rev ${from + 1}`);
+    expect({ code: rejected.code, stdout: rejected.stdout }).toEqual({ code: 5, stdout: '' });
+    expect(rejected.stderr).toContain('watch was canceled (etcdserver: mvcc: required revision has been compacted)');
     const interrupt = new AbortController();
     const resumed = await ctl(`watch /w/ --prefix --resume --rev ${from + 1}`, {
       signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
@@ -170,15 +170,15 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(resumed.stderr).toMatch(
       new RegExp(`^missed revisions ${from + 1} to ${from + 4}, which were compacted .* in that range \\(1 found\\)`),
     );
-    const before = await ctl('history /w/a');
-    expect(before.stderr).toContain(`revisions before ${from + 4} have been compacted`);
+    const history = await ctl('history /w/a');
+    expect(history.stderr).toContain(`revisions before ${from + 4} have been compacted`);
   });
 
   it('top --count 1 prints endpoint status once', async () => {
-    const text = await said('top --count 1 --interval 200ms');
+    const text = await runOk('top --count 1 --interval 200ms');
     expect(text).toContain('ENDPOINT');
     expect(text).toMatch(new RegExp(`${store.endpoint} \\|\\s+leader \\|\\s+3\\.`));
-    const [row] = JSON.parse(await said('top --count 1 --interval 100ms --cluster -w json'));
+    const [row] = JSON.parse(await runOk('top --count 1 --interval 100ms --cluster -w json'));
     expect(row).toMatchObject({ role: 'leader' });
     expect((await ctl('top --interval 1')).code).toBe(128);
   });
@@ -191,33 +191,33 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
   it('doctor counts a member once when several endpoints point to it', async () => {
     const alias = store.endpoint.replace('127.0.0.1', 'localhost');
     expect(alias).not.toBe(store.endpoint);
-    const { stdout, code } = await ctlOf(() => `${alias},${store.endpoint}`)('doctor');
+    const { stdout, code } = await createCtl(() => `${alias},${store.endpoint}`)('doctor');
     expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
   });
 
   it('make-mirror copies existing keys and replicates later changes', async () => {
-    const copy = await startRoster();
+    const destination = await startRoster();
     try {
       const interrupt = new AbortController();
-      const there = ctlOf(() => copy.endpoint);
-      const done = ctl(`make-mirror ${copy.endpoint} --prefix /app/ --dest-prefix /copy/`, {
+      const destinationCtl = createCtl(() => destination.endpoint);
+      const done = ctl(`make-mirror ${destination.endpoint} --prefix /app/ --dest-prefix /copy/`, {
         signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(60_000)]),
       });
-      const seen = async (key: string, value: string) => {
+      const waitForValue = async (key: string, value: string) => {
         await expect
-          .poll(async () => (await there(`get ${key} --print-value-only`)).stdout, { timeout: 20_000 })
+          .poll(async () => (await destinationCtl(`get ${key} --print-value-only`)).stdout, { timeout: 20_000 })
           .toBe(value);
       };
-      await seen('/copy/db/port', '5432\n');
-      await said('put /app/late 1');
-      await seen('/copy/late', '1\n');
-      await said('del /app/late');
-      await seen('/copy/late', '');
+      await waitForValue('/copy/db/port', '5432\n');
+      await runOk('put /app/late 1');
+      await waitForValue('/copy/late', '1\n');
+      await runOk('del /app/late');
+      await waitForValue('/copy/late', '');
       interrupt.abort();
       expect((await done).code).toBe(5);
-      expect((await there('get /apple')).stdout).toBe('');
+      expect((await destinationCtl('get /apple')).stdout).toBe('');
     } finally {
-      await copy.stop();
+      await destination.stop();
     }
   });
 
@@ -225,7 +225,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     const failed = await ctl(['lock', 'l', '--', 'sh', '-c', 'echo $ETCD_LOCK_KEY; exit 3']);
     expect(failed.code).toBe(3);
     expect(failed.stdout).toMatch(/^l\/[0-9a-f]+\n$/);
-    expect(await said('get l/ --prefix')).toBe('');
+    expect(await runOk('get l/ --prefix')).toBe('');
     const interrupt = new AbortController();
     const held = await ctl('lock l', {
       signal: interrupt.signal,
@@ -234,7 +234,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
       },
     });
     expect(held.code).toBe(0);
-    expect(await said('get l/ --prefix')).toBe('');
+    expect(await runOk('get l/ --prefix')).toBe('');
   });
 
   it('elect -l prints the leader', async () => {
@@ -245,12 +245,12 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
         if (text.includes('me')) listener.abort();
       },
     });
-    let leads = (): void => {};
+    let resolveElected = (): void => {};
     const elected = new Promise<void>((resolve) => {
-      leads = resolve;
+      resolveElected = resolve;
     });
     const onStdout = (text: string) => {
-      if (text.includes('me')) leads();
+      if (text.includes('me')) resolveElected();
     };
     const leading = ctl('elect e me', { signal: leader.signal, onStdout });
     await elected;
@@ -267,8 +267,8 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(stdout).toMatch(
       /Throughput (?:is|too low:) \d+ writes\/s\n.*lowest request took.*\n.*Stddev.*\n(?:PASS|FAIL)\n$/,
     );
-    expect(await said('get /etcdctl-check-perf/ --prefix')).toBe('');
-    await said('put /etcdctl-check-perf/x 1');
+    expect(await runOk('get /etcdctl-check-perf/ --prefix')).toBe('');
+    await runOk('put /etcdctl-check-perf/x 1');
     expect((await ctl('check perf')).code).toBe(3);
   });
 
@@ -276,19 +276,19 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     const { stdout, stderr } = await ctl('auth status');
     if (_name === 'Roster') expect(stdout).toBe('Authentication Status: false\nAuthRevision: 1\n');
     else expect(stderr).toContain('hint: the server version is too old to support this command');
-    const refused = await ctl('downgrade validate 3.1');
-    expect(refused.code).toBe(1);
-    expect(await ctl('downgrade validate v3.1'), 'with the v of a release').toEqual(refused);
+    const rejected = await ctl('downgrade validate 3.1');
+    expect(rejected.code).toBe(1);
+    expect(await ctl('downgrade validate v3.1'), 'with the v of a release').toEqual(rejected);
     expect((await ctl('downgrade enable')).stderr).toBe('Error: TARGET_VERSION not provided\n');
     expect((await ctl('downgrade cancel')).code).toBe(_name === 'Roster' ? 0 : 1);
   });
 
   it('endpoint status shows the Roster version last', async () => {
-    const [, head, , row] = (await said('endpoint status -w table')).split('\n');
+    const [, head, , row] = (await runOk('endpoint status -w table')).split('\n');
     expect(head).toMatch(/\| +RELEASE +\|$/);
     expect(row).toMatch(_name === 'Roster' ? /\| +\d+\.\d+\.\d+( \(\w+\))? \|$/ : /\| +- \|$/);
-    const fields = await said('endpoint status -w fields');
-    const json = JSON.parse(await said('endpoint status -w json'));
+    const fields = await runOk('endpoint status -w fields');
+    const json = JSON.parse(await runOk('endpoint status -w json'));
     if (_name === 'Roster') {
       expect(fields).toMatch(/"Release" : "\d+\.\d+\.\d+"\n"Commit" : ".*"\n\n$/);
       expect(json[0].Status.roster.release).toMatch(/^\d+\.\d+\.\d+$/);
@@ -313,23 +313,23 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
   );
 
   it('member list --hex prints IDs in hexadecimal', async () => {
-    const list = await said('member list -w json --hex');
+    const list = await runOk('member list -w json --hex');
     expect(list).toMatch(
       /^\{"header":\{"cluster_id":"[0-9a-f]+","member_id":"[0-9a-f]+".*"members":\[\{"ID":"[0-9a-f]+"/,
     );
   });
 
   it('snapshot save writes an owner-only file with a trailing checksum', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     try {
-      const file = join(folder, 'snap.db');
-      expect(await said(`snapshot save ${file}`)).toContain(`Snapshot saved at ${file}\n`);
+      const file = join(dir, 'snap.db');
+      expect(await runOk(`snapshot save ${file}`)).toContain(`Snapshot saved at ${file}\n`);
       expect((await stat(file)).mode & 0o777).toBe(0o600);
       expect((await stat(file)).size % 512).toBe(32);
       expect((await ctl('snapshot save x --endpoints a,b')).code).toBe(128);
-      expect((await ctl(`snapshot save ${folder}/no/where`)).stderr).toContain('could not open');
+      expect((await ctl(`snapshot save ${dir}/no/where`)).stderr).toContain('could not open');
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(dir, { recursive: true });
     }
   });
 });
@@ -338,7 +338,7 @@ describe('rosterctl on Roster only', () => {
   it('check datascale measures memory, compacts and defragments', async () => {
     const store = await startRoster();
     try {
-      const { stdout, code } = await ctlOf(() => store.endpoint)('check datascale --auto-compact --auto-defrag');
+      const { stdout, code } = await createCtl(() => store.endpoint)('check datascale --auto-compact --auto-defrag');
       expect(stdout).toMatch(
         /^Start data scale check for work load \[10000 key-value pairs, 1024 bytes per key-value, 50 concurrent clients\]\.\nCompacted with revision \d+\nDefragmented ".*"\nPASS: Approximate system memory used : -?[\d.]+ MB\.\n$/,
       );
@@ -349,9 +349,9 @@ describe('rosterctl on Roster only', () => {
   });
 
   it('streams ranges, and handles snapshot files and data directories', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     const store = await startRoster();
-    const ctl = ctlOf(() => store.endpoint);
+    const ctl = createCtl(() => store.endpoint);
     try {
       for (let i = 0; i < 5; i++) await ctl(`put /k${i} ${i}`);
       expect((await ctl('get /k --prefix --stream')).stdout).toBe((await ctl('get /k --prefix')).stdout);
@@ -360,7 +360,7 @@ describe('rosterctl on Roster only', () => {
       await ctl('del /k0');
       await ctl('compaction 5');
       const hash = /, (\d+), (\d+)\n/.exec((await ctl('endpoint hashkv')).stdout)!;
-      const file = join(folder, 'snap.db');
+      const file = join(dir, 'snap.db');
       expect((await ctl(`snapshot save ${file}`)).code).toBe(0);
       const status = await ctl(`snapshot status ${file}`);
       expect(status.stdout).toMatch(/^[0-9a-f]+, 7, \d+, .*B, \n$/);
@@ -373,59 +373,58 @@ describe('rosterctl on Roster only', () => {
       expect((await ctl(`hashkv ${file}`)).stdout).toBe(`${hash[1]}, ${hash[2]}, 5\n`);
       expect((await ctl(`hashkv ${file} --rev 4`)).stderr).toContain('required revision has been compacted');
       expect((await ctl(`hashkv ${file} --rev 400`)).code).toBe(1);
-      const restored = await ctl(`snapshot restore ${file} --data-dir ${folder}/data --name a`);
+      const restored = await ctl(`snapshot restore ${file} --data-dir ${dir}/data --name a`);
       expect(restored.stdout).toContain('revision 7');
-      expect((await ctl(`snapshot restore ${file} --data-dir ${folder}/data`)).stderr).toContain('not empty');
-      expect((await ctl(`snapshot restore ${file} --data-dir ${folder}/other --bump-revision 5`)).code).toBe(128);
+      expect((await ctl(`snapshot restore ${file} --data-dir ${dir}/data`)).stderr).toContain('not empty');
+      expect((await ctl(`snapshot restore ${file} --data-dir ${dir}/other --bump-revision 5`)).code).toBe(128);
       await writeFile(`${file}.bad`, (await readFile(file)).fill(1, 100, 110));
       expect((await ctl(`snapshot status ${file}.bad`)).stderr).toContain('SHA-256');
-      expect((await ctl(`defrag --data-dir ${folder}/data`)).stdout).toContain('Nothing to do');
+      expect((await ctl(`defrag --data-dir ${dir}/data`)).stdout).toContain('Nothing to do');
       expect((await ctl('migrate --data-dir x')).stdout).toContain('Nothing to migrate');
       // Run `backup` on an idle data directory, then on one that is in use.
-      const copied = await ctl(`backup --data-dir ${folder}/data --backup-dir ${folder}/copy`);
+      const copied = await ctl(`backup --data-dir ${dir}/data --backup-dir ${dir}/copy`);
       expect({ code: copied.code, stdout: copied.stdout }).toEqual({
         code: 0,
-        stdout: `backed up ${folder}/data to ${folder}/copy\n`,
+        stdout: `backed up ${dir}/data to ${dir}/copy\n`,
       });
-      expect(await readFile(join(folder, 'copy', 'roster.json'), 'utf8')).toBe(
-        await readFile(join(folder, 'data', 'roster.json'), 'utf8'),
+      expect(await readFile(join(dir, 'copy', 'roster.json'), 'utf8')).toBe(
+        await readFile(join(dir, 'data', 'roster.json'), 'utf8'),
       );
-      expect((await ctl(`backup --data-dir ${folder}/data --backup-dir ${folder}/copy`)).code).toBe(1);
-      expect((await ctl(`backup --data-dir ${store.dataDir} --backup-dir ${folder}/copy2`)).stderr).toMatch(
-        /process|use/,
-      );
-      expect((await ctl(`backup --data-dir ${folder} --backup-dir ${folder}/copy3`)).stderr).toContain(
+      expect((await ctl(`backup --data-dir ${dir}/data --backup-dir ${dir}/copy`)).code).toBe(1);
+      expect((await ctl(`backup --data-dir ${store.dataDir} --backup-dir ${dir}/copy2`)).stderr).toMatch(/process|use/);
+      expect((await ctl(`backup --data-dir ${dir} --backup-dir ${dir}/copy3`)).stderr).toContain(
         'not a Roster data directory',
       );
     } finally {
       await store.stop();
-      await rm(folder, { recursive: true, force: true });
+      await rm(dir, { recursive: true, force: true });
     }
   });
 });
 
 describe('rosterctl help and completion', () => {
   it('fit in 80 columns', async () => {
-    const wide: string[] = [];
-    const read = async (...path: string[]) => {
+    const overlongLines: string[] = [];
+    const checkHelp = async (...path: string[]) => {
       const { stdout } = await rosterctl([...path, '--help']);
-      wide.push(...stdout.split('\n').filter((line) => line.length > 80));
+      overlongLines.push(...stdout.split('\n').filter((line) => line.length > 80));
       const [, commands = ''] = /^Commands:\n((?: .*\n)*)/m.exec(stdout) ?? [];
-      for (const [, name] of commands.matchAll(/^ {2}([a-z][\w-]*)/gm)) if (name !== 'help') await read(...path, name!);
+      for (const [, name] of commands.matchAll(/^ {2}([a-z][\w-]*)/gm))
+        if (name !== 'help') await checkHelp(...path, name!);
     };
-    await read('--api', '3');
-    await read('--api', '2');
-    expect(wide).toEqual([]);
+    await checkHelp('--api', '3');
+    await checkHelp('--api', '2');
+    expect(overlongLines).toEqual([]);
   });
 
   it('cover every command in both API versions', async () => {
     for (const [api, groups] of [
-      ['3', [...version3, ...beyond]],
-      ['2', version2],
+      ['3', [...V3_GROUPS, ...ROSTER_GROUPS]],
+      ['2', V2_GROUPS],
     ] as const) {
       const all = await rosterctl(['--api', api, '--help']);
       expect(all.code).toBe(0);
-      for (const name of namesOf(groups)) {
+      for (const name of listCommandNames(groups)) {
         expect(all.stdout).toMatch(new RegExp(`^ {2}${name} `, 'm'));
         const help = await rosterctl(['--api', api, name, '--help']);
         expect({ code: help.code, stdout: help.stdout }).toEqual({
@@ -446,9 +445,9 @@ describe('rosterctl help and completion', () => {
 
   it('complete commands and flags in bash', async () => {
     const { stdout } = await rosterctl(['completion', 'bash']);
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     try {
-      const script = join(folder, 'complete.sh');
+      const script = join(dir, 'complete.sh');
       const probe = (words: string, count: number) =>
         `COMP_WORDS=(${words}); COMP_CWORD=${count}; _rosterctl; echo "\${COMPREPLY[*]}"\n`;
       await writeFile(
@@ -463,7 +462,7 @@ describe('rosterctl help and completion', () => {
       expect(lines.slice(0, 3)).toEqual(['lease', 'grant', '--children']);
       expect(lines[3]).toContain('promote');
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(dir, { recursive: true });
     }
   });
 
@@ -471,7 +470,8 @@ describe('rosterctl help and completion', () => {
     for (const shell of ['zsh', 'fish']) {
       const { stdout, code } = await rosterctl(['completion', shell]);
       expect(code).toBe(0);
-      for (const name of namesOf([...version3, ...beyond, ...version2])) expect(stdout).toContain(name);
+      for (const name of listCommandNames([...V3_GROUPS, ...ROSTER_GROUPS, ...V2_GROUPS]))
+        expect(stdout).toContain(name);
     }
     expect((await rosterctl(['completion', 'tcsh'])).code).toBe(128);
     expect((await rosterctl(['completion'])).code).toBe(128);

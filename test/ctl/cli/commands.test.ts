@@ -2,8 +2,8 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { goDuration, parseInteger } from '../../../ctl/input/go-text.ts';
-import { hexId, humanBytes } from '../../../ctl/output/text.ts';
+import { formatGoDuration, parseInteger } from '../../../ctl/input/go-text.ts';
+import { formatHexId, humanizeBytes } from '../../../ctl/output/text.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { rosterctl } from '../run-ctl.ts';
@@ -21,7 +21,7 @@ describe('number formatting', () => {
     [1_550_000, '1.6 MB'],
     [2 ** 31, '2.1 GB'],
     [2 ** 53, '9.0 PB'],
-  ])('prints %d bytes as %s', (bytes, text) => expect(humanBytes(bytes)).toBe(text));
+  ])('prints %d bytes as %s', (bytes, text) => expect(humanizeBytes(bytes)).toBe(text));
 
   it.each([
     [0.0005, '0.5µs'],
@@ -30,7 +30,7 @@ describe('number formatting', () => {
     [2_000, '2s'],
     [61_500, '1m1.5s'],
     [3_600_000, '1h0m0s'],
-  ])('prints %d ms as %s', (ms, text) => expect(goDuration(ms)).toBe(text));
+  ])('prints %d ms as %s', (ms, text) => expect(formatGoDuration(ms)).toBe(text));
 
   it('parses 64-bit integers as Go does', () => {
     expect(parseInteger('-9223372036854775808')).toBe(-(2n ** 63n));
@@ -39,8 +39,8 @@ describe('number formatting', () => {
     });
     expect(parseInteger('7fffffffffffffff', 16)).toBe(2n ** 63n - 1n);
     expect(parseInteger('0x1', 16)).toHaveProperty('complaint');
-    expect(hexId(0xabcn)).toBe('0000000000000abc');
-    expect(hexId(-1n)).toBe('ffffffffffffffff');
+    expect(formatHexId(0xabcn)).toBe('0000000000000abc');
+    expect(formatHexId(-1n)).toBe('ffffffffffffffff');
   });
 });
 
@@ -84,21 +84,22 @@ describe('the command line', () => {
     ['--endpiont 127.0.0.1:1 get a', 'unknown flag: --endpiont', ['--endpoint', '--endpoints'], 'rosterctl'],
     ['get a --prefx', 'unknown flag: --prefx', ['--prefix'], 'rosterctl get'],
     ['quite-unlike-anything', 'unknown command "quite-unlike-anything" for "rosterctl"', [], 'rosterctl'],
-  ])('suggests similar names as etcdctl does: %s', async (line, complaint, names, usage) => {
+  ])('suggests similar names as etcdctl does: %s', async (line, message, names, usage) => {
     const { stderr, stdout } = await rosterctl(line.split(' '));
-    const guess = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((name) => `\t${name}\n`).join('')}`;
+    const suggestions =
+      names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((name) => `\t${name}\n`).join('')}`;
     expect({ stderr, stdout }).toEqual({
-      stderr: `Error: ${complaint}${guess}\nRun '${usage} --help' for usage.\n`,
+      stderr: `Error: ${message}${suggestions}\nRun '${usage} --help' for usage.\n`,
       stdout: '',
     });
   });
 
   it('prints a watch connection error once and keeps retrying', async () => {
-    const over = new AbortController();
+    const interrupt = new AbortController();
     const { code, stderr } = await rosterctl(['watch', 'a', '--endpoints=127.0.0.1:1'], {
-      signal: over.signal,
+      signal: interrupt.signal,
       onStderr: (text) => {
-        if (text.includes('hint')) over.abort();
+        if (text.includes('hint')) interrupt.abort();
       },
     });
     expect({ code, stderr }).toEqual({
@@ -140,13 +141,13 @@ describe('rosterctl against a running server', () => {
     rosterctl(line.split(' '), { ...options, env: { ETCDCTL_ENDPOINTS: store.endpoint, ...options.env } });
 
   /** Runs a watch until its output satisfies `isDone`, then interrupts it. */
-  async function watched(line: string, enough: (text: string) => boolean, env?: Record<string, string>) {
+  async function watchUntil(line: string, isDone: (text: string) => boolean, env?: Record<string, string>) {
     const interrupt = new AbortController();
     return ctl(line, {
       signal: interrupt.signal,
       ...(env && { env }),
       onStdout: (text) => {
-        if (enough(text)) interrupt.abort();
+        if (isDone(text)) interrupt.abort();
       },
     });
   }
@@ -156,26 +157,26 @@ describe('rosterctl against a running server', () => {
     await ctl('put w/a 2');
     await ctl('put w/b 3');
     await ctl('del w/a');
-    const outcome = await watched('watch w/ --prefix --rev=2 --prev-kv', (text) =>
+    const outcome = await watchUntil('watch w/ --prefix --rev=2 --prev-kv', (text) =>
       text.endsWith('DELETE\nw/a\n2\nw/a\n\n'),
     );
     expect(outcome.stdout).toBe('PUT\nw/a\n1\nPUT\nw/a\n1\nw/a\n2\nPUT\nw/b\n3\nDELETE\nw/a\n2\nw/a\n\n');
     expect(outcome.code).toBe(5);
-    const named = await watched('watch --rev=2', (text) => text.endsWith('3\n'), {
+    const fromEnv = await watchUntil('watch --rev=2', (text) => text.endsWith('3\n'), {
       ETCDCTL_WATCH_KEY: 'w/b',
       ETCDCTL_WATCH_RANGE_END: 'w/c',
     });
-    expect(named.stdout).toBe('PUT\nw/b\n3\n');
+    expect(fromEnv.stdout).toBe('PUT\nw/b\n3\n');
   });
 
   it('runs a command for each watch event, in order', async () => {
     await ctl('put x/a one');
     await ctl('del x/a');
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     try {
-      const file = join(folder, 'show.sh');
+      const file = join(dir, 'show.sh');
       await writeFile(file, 'echo "$ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE $1"');
-      const outcome = await watched(`watch x/a --rev=1 -- /bin/sh ${file} arg`, (text) => text.includes('"DELETE"'));
+      const outcome = await watchUntil(`watch x/a --rev=1 -- /bin/sh ${file} arg`, (text) => text.includes('"DELETE"'));
       expect(outcome.stdout).toBe('PUT\nx/a\none\nDELETE\nx/a\n\n"PUT" "x/a" "one" arg\n"DELETE" "x/a" "" arg\n');
       const failing = await ctl('watch x/a --rev=1 -- /bin/false');
       expect({ code: failing.code, stderr: failing.stderr }).toEqual({
@@ -183,7 +184,7 @@ describe('rosterctl against a running server', () => {
         stderr: 'command ["/bin/false"] error (exit status 1)\n',
       });
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(dir, { recursive: true });
     }
   });
 
@@ -206,8 +207,8 @@ describe('rosterctl against a running server', () => {
 
   it('filters keys by revision', async () => {
     await ctl('put f/a 1');
-    const second = await ctl('get f/ --prefix --min-mod-rev=1000000');
-    expect(second).toEqual({ code: 0, stdout: '', stderr: '' });
+    const filtered = await ctl('get f/ --prefix --min-mod-rev=1000000');
+    expect(filtered).toEqual({ code: 0, stdout: '', stderr: '' });
     expect((await ctl('get f/ --prefix --max-create-rev=1000000')).stdout).toBe('f/a\n1\n');
   });
 
@@ -254,8 +255,11 @@ describe('rosterctl against a running server', () => {
       'lease("a") = "zz"',
       'mod "a"',
     ]) {
-      const refused = await ctl('txn', { stdin: `${bad}\n\n\n\n` });
-      expect({ code: refused.code, stderr: refused.stderr }).toEqual({ code: 3, stderr: expect.stringContaining(bad) });
+      const rejected = await ctl('txn', { stdin: `${bad}\n\n\n\n` });
+      expect({ code: rejected.code, stderr: rejected.stderr }).toEqual({
+        code: 3,
+        stderr: expect.stringContaining(bad),
+      });
     }
     for (const bad of ['put a', 'get', 'frob a', 'put a b --nope']) {
       expect((await ctl('txn', { stdin: `\n${bad}\n\n\n` })).code).toBe(3);
@@ -287,8 +291,8 @@ describe('rosterctl against a running server', () => {
       code: 3,
       stderr: 'Error: error reading watch request line: EOF\n',
     });
-    const wrong = await ctl('watch -i', { stdin: 'watch i/z --\n', stdinOpen: true });
-    expect(wrong.code).toBe(128);
+    const invalid = await ctl('watch -i', { stdin: 'watch i/z --\n', stdinOpen: true });
+    expect(invalid.code).toBe(128);
   });
 
   it('prints watch progress on request', async () => {

@@ -16,7 +16,7 @@ describe('rosterctl as a process', () => {
   });
   afterAll(() => Promise.all([store?.stop(), other?.stop()]));
 
-  function start(line: string) {
+  function spawnCtl(line: string) {
     const child = spawn(process.execPath, [rosterctlMain, ...line.split(' ')], {
       stdio: ['pipe', 'pipe', 'pipe'],
       env: { PATH: process.env.PATH, ETCDCTL_ENDPOINTS: `http://${store.endpoint}` },
@@ -28,8 +28,8 @@ describe('rosterctl as a process', () => {
         text += chunk;
       });
     }
-    const ended = new Promise<number | null>((resolve) => child.once('close', resolve));
-    return { child, ended, text: () => text };
+    const exited = new Promise<number | null>((resolve) => child.once('close', resolve));
+    return { child, ended: exited, text: () => text };
   }
 
   it('exits every long-running command on the first SIGTERM or SIGINT', async () => {
@@ -49,10 +49,10 @@ describe('rosterctl as a process', () => {
       '--api 2 exec-watch /a -- true',
       '--endpoints 127.0.0.1:1 watch a',
     ];
-    const running = commands.map(start);
+    const running = commands.map(spawnCtl);
     // Three of the commands write a key on startup: the two locks and the election.
     await expect.poll(async () => (await client.getPrefix('')).kvs.length, { timeout: 30_000 }).toBe(3);
-    const told = await Promise.all(
+    const outputs = await Promise.all(
       running.map(async ({ child, ended, text }, i) => {
         child.kill(i % 2 === 0 ? 'SIGTERM' : 'SIGINT');
         await ended;
@@ -60,19 +60,21 @@ describe('rosterctl as a process', () => {
       }),
     );
     client.close();
-    expect(told.join('')).not.toMatch(/Error|at .*\.js/);
+    expect(outputs.join('')).not.toMatch(/Error|at .*\.js/);
   });
 
   it('mirrors when the first endpoint of each cluster is down, and rejects an invalid destination', async () => {
     const dead = `127.0.0.1:${await freePort()}`;
     const [from, to] = [store, other].map(({ endpoint }) => new Client({ endpoints: [endpoint], timeoutMs: 30_000 }));
     await from!.put('mirror/a', '1');
-    const { child, ended, text } = start(`make-mirror --endpoints ${dead},${store.endpoint} ${dead},${other.endpoint}`);
+    const { child, ended, text } = spawnCtl(
+      `make-mirror --endpoints ${dead},${store.endpoint} ${dead},${other.endpoint}`,
+    );
     await expect.poll(async () => (await to!.get('mirror/a'))?.version, { timeout: 30_000 }).toBe(1);
     child.kill('SIGTERM');
     expect({ code: await ended, text: text() }).toEqual({ code: 5, text: '' });
-    const refused = start('make-mirror ftp://x');
-    expect({ code: await refused.ended, text: refused.text() }).toEqual({
+    const rejected = spawnCtl('make-mirror ftp://x');
+    expect({ code: await rejected.ended, text: rejected.text() }).toEqual({
       code: 1,
       text: expect.stringMatching(/^Error: invalid endpoint "ftp:\/\/x": expected host:port/),
     });

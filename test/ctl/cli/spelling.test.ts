@@ -1,13 +1,13 @@
 import { Writable } from 'node:stream';
 import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
-import { tableLines } from '../../../core/util/text-table.ts';
-import { chosen } from '../../../ctl/cli/api-version.ts';
-import { globalOptions } from '../../../ctl/cli/globals.ts';
+import { formatTableLines } from '../../../core/util/text-table.ts';
+import { selectApi } from '../../../ctl/cli/api-version.ts';
+import { createGlobalOptions } from '../../../ctl/cli/globals.ts';
 import { Context, type Io } from '../../../ctl/context/context.ts';
-import { addGlobals2 } from '../../../ctl/etcdctl/v2/globals.ts';
-import { Pace, Results } from '../../../ctl/etcdctl/v3/load.ts';
-import { named } from '../../../ctl/input/arguments.ts';
+import { addV2GlobalFlags } from '../../../ctl/etcdctl/v2/globals.ts';
+import { LatencyStats, Pacer } from '../../../ctl/etcdctl/v3/load.ts';
+import { resolveAbbreviation } from '../../../ctl/input/arguments.ts';
 import { argify, goQuote, goUnquote, parseUnsigned } from '../../../ctl/input/go-text.ts';
 import { ProgressBar } from '../../../ctl/output/progress-bar.ts';
 
@@ -47,10 +47,10 @@ describe('Go-style strings and numbers', () => {
 
 describe('command names', () => {
   it('can be abbreviated to any unambiguous prefix', () => {
-    expect(named(['lease', 'lock'], 'le')).toBe('lease');
-    expect(named(['lease', 'lock'], 'l')).toBeUndefined();
-    expect(named(['get', 'getter'], 'get')).toBe('get');
-    expect(named(['get'], '')).toBeUndefined();
+    expect(resolveAbbreviation(['lease', 'lock'], 'le')).toBe('lease');
+    expect(resolveAbbreviation(['lease', 'lock'], 'l')).toBeUndefined();
+    expect(resolveAbbreviation(['get', 'getter'], 'get')).toBe('get');
+    expect(resolveAbbreviation(['get'], '')).toBeUndefined();
   });
 
   it.each([
@@ -65,24 +65,24 @@ describe('command names', () => {
     ['setd x', {}, 2, 'setdir'],
     ['lock x -- echo --api 2', {}, 3, 'lock'],
   ])('determine the command and API version: %s with %j', (line, env, generation, name) => {
-    expect(chosen(line.split(' '), env)).toMatchObject({ generation, name });
+    expect(selectApi(line.split(' '), env)).toMatchObject({ generation, name });
   });
 
   it('are recognized after any global flag that takes a value', () => {
-    const older = new Command();
-    addGlobals2(older, new Context({ env: {} } as unknown as Io));
-    for (const { required, long, short } of [...globalOptions(), ...older.options]) {
+    const v2Command = new Command();
+    addV2GlobalFlags(v2Command, new Context({ env: {} } as unknown as Io));
+    for (const { required, long, short } of [...createGlobalOptions(), ...v2Command.options]) {
       if (!required) continue;
       for (const flag of [long, short]) {
         if (flag !== undefined)
-          expect(chosen([flag!, 'some value', 'put', 'a'], {}), flag).toMatchObject({ name: 'put' });
+          expect(selectApi([flag!, 'some value', 'put', 'a'], {}), flag).toMatchObject({ name: 'put' });
       }
     }
   });
 });
 
 it('a table sizes its columns to fit the cells and wraps long cells', () => {
-  expect(tableLines(['a_b', 'c'], [['1', 'two words '.repeat(5).trim()]])).toEqual([
+  expect(formatTableLines(['a_b', 'c'], [['1', 'two words '.repeat(5).trim()]])).toEqual([
     '+-----+-------------------------------+',
     '| A B |               C               |',
     '+-----+-------------------------------+',
@@ -90,11 +90,11 @@ it('a table sizes its columns to fit the cells and wraps long cells', () => {
     '|     |           two words two words |',
     '+-----+-------------------------------+',
   ]);
-  expect(tableLines(['x'], [])).toEqual(['+---+', '| X |', '+---+']);
+  expect(formatTableLines(['x'], [])).toEqual(['+---+', '| X |', '+---+']);
 });
 
 describe('a progress bar', () => {
-  class Terminal extends Writable {
+  class FakeTerminal extends Writable {
     text = '';
     isTTY: boolean;
 
@@ -110,7 +110,7 @@ describe('a progress bar', () => {
   }
 
   it('is drawn on a terminal and cleared when done', () => {
-    const terminal = new Terminal(true);
+    const terminal = new FakeTerminal(true);
     const bar = new ProgressBar(terminal, 'saving');
     bar.show(500, 1_000);
     bar.show(501, 1_000);
@@ -123,7 +123,7 @@ describe('a progress bar', () => {
   });
 
   it('is not drawn when the output is not a terminal', () => {
-    const file = new Terminal(false);
+    const file = new FakeTerminal(false);
     const bar = new ProgressBar(file, 'saving');
     bar.show(1, 1);
     bar.end();
@@ -133,22 +133,22 @@ describe('a progress bar', () => {
 
 describe('load generation', () => {
   it('stops after its duration, or when it is aborted', async () => {
-    const pace = new Pace(1_000, 0.05);
-    let turns = 0;
-    while (await pace.next(new AbortController().signal)) turns++;
-    expect(turns).toBeGreaterThan(0);
-    expect(turns).toBeLessThanOrEqual(50);
-    expect(await new Pace(1, 60).next(AbortSignal.abort())).toBe(false);
+    const pace = new Pacer(1_000, 0.05);
+    let iterations = 0;
+    while (await pace.next(new AbortController().signal)) iterations++;
+    expect(iterations).toBeGreaterThan(0);
+    expect(iterations).toBeLessThanOrEqual(50);
+    expect(await new Pacer(1, 60).next(AbortSignal.abort())).toBe(false);
   });
 
   it('summarizes results and errors', () => {
-    const results = new Results();
+    const results = new LatencyStats();
     for (const seconds of [0.1, 0.2, 0.3]) results.add(seconds, undefined);
     results.add(9, 'failed');
     results.add(9, 'failed');
     expect({ results: results.count, slowest: results.slowest }).toEqual({ results: 3, slowest: 0.3 });
     expect(results.stddev).toBeCloseTo(0.0816, 3);
     expect([...results.errors]).toEqual([['failed', 2]]);
-    expect(new Results().stddev).toBe(0);
+    expect(new LatencyStats().stddev).toBe(0);
   });
 });

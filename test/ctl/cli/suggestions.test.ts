@@ -3,38 +3,38 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { shell, shellWord } from '../../../core/util/shell-words.ts';
+import { quoteShellWord, shell } from '../../../core/util/shell-words.ts';
 import { readEnvDocuments } from '../../../lib/formats/documents/env.ts';
 import { bytesToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { formatAssignment } from '../../../model/config/environment.ts';
 import { formatNodeKey } from '../../../model/fleet/node-record.ts';
 import { formatSubscriberKey } from '../../../model/releases/report.ts';
-import { rejoinText } from '../../../server/member/start/rejoin.ts';
+import { formatRejoinInstructions } from '../../../server/member/start/rejoin.ts';
 import { checkExistingData } from '../../../server/programs/init/existing-data.ts';
-import { unitText } from '../../../server/programs/init/unit.ts';
+import { renderUnit } from '../../../server/programs/init/unit.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { runs } from '../../support/tier.ts';
-import { temporaryFolders } from '../folders.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import { createTempDirFactory } from '../folders.ts';
 import { rosterctl } from '../run-ctl.ts';
 
-const SYNTAX = [...'\'"`\\$!#&;|<>(){}[]*?~=- ', '$(echo x)', '$HOME', 'a', 'é'];
-const INVISIBLE = ['\n', '\r', '\t', '\x1b', '\x7f', '\u0085', '\u00a0', '\u202e', '\u{e0001}'];
-const textOf = (units: readonly string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 8 });
+const SHELL_SYNTAX = [...'\'"`\\$!#&;|<>(){}[]*?~=- ', '$(echo x)', '$HOME', 'a', 'é'];
+const INVISIBLE_CHARS = ['\n', '\r', '\t', '\x1b', '\x7f', '\u0085', '\u00a0', '\u202e', '\u{e0001}'];
+const arbitraryString = (units: readonly string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 8 });
 
 /** Runs `command` in the shell `program` with stubbed commands, and returns the arguments that the stubs receive. */
-function paste(program: string, command: string): string[] {
-  const standIns = ['rosterctl', 'mkdir', 'mv'].map((name) => `${name}() { printf '%s\\0' "$@"; };`).join(' ');
-  const output = execFileSync(program, ['-c', `${standIns} ${command}`], { cwd: directory });
+function runInShell(program: string, command: string): string[] {
+  const stubs = ['rosterctl', 'mkdir', 'mv'].map((name) => `${name}() { printf '%s\\0' "$@"; };`).join(' ');
+  const output = execFileSync(program, ['-c', `${stubs} ${command}`], { cwd: directory });
   return bytesToText(output).split('\0').slice(0, -1);
 }
 
-const folder = temporaryFolders();
+const makeTempDir = createTempDirFactory();
 /** Working directory for the shell. Catches any files created by an unquoted redirection. */
 let directory: string;
 let store: RunningRoster;
 beforeAll(async () => {
-  [store, directory] = await Promise.all([startRoster(), folder()]);
+  [store, directory] = await Promise.all([startRoster(), makeTempDir()]);
 });
 afterAll(() => store?.stop());
 
@@ -43,14 +43,14 @@ const ctl = (...args: string[]) => rosterctl(args, { isTerminal: true, env: { ET
 it.for(['bash', 'zsh', 'sh'])('%s receives every quoted word unchanged', (name, context) => {
   const program = name === 'zsh' ? requirePeers(context, name).zsh : name;
   // dash has no escape syntax for control characters.
-  const word = textOf(name === 'sh' ? SYNTAX : [...SYNTAX, ...INVISIBLE, '\udcff']);
+  const word = arbitraryString(name === 'sh' ? SHELL_SYNTAX : [...SHELL_SYNTAX, ...INVISIBLE_CHARS, '\udcff']);
   fc.assert(
     fc.property(fc.array(word, { minLength: 1, maxLength: 30, size: 'max' }), (words) => {
-      const command = `rosterctl ${words.map(shellWord).join(' ')}`;
+      const command = `rosterctl ${words.map(quoteShellWord).join(' ')}`;
       expect(command).toMatch(/^[ -~é]*$/);
-      expect(paste(program, command)).toEqual(words);
+      expect(runInShell(program, command)).toEqual(words);
     }),
-    { numRuns: runs(40) },
+    { numRuns: scaleRuns(40) },
   );
 });
 
@@ -63,21 +63,25 @@ it('separates operands that look like flags', () => {
 /** Runs a scenario with generated hostile names. Each name is unique, so all scenarios can share one store. */
 async function forHostileNames(scenario: (name: string) => Promise<void>): Promise<void> {
   let count = 0;
-  const text = fc.oneof(textOf(SYNTAX), textOf([...SYNTAX, ...INVISIBLE]));
+  const text = fc.oneof(arbitraryString(SHELL_SYNTAX), arbitraryString([...SHELL_SYNTAX, ...INVISIBLE_CHARS]));
   await fc.assert(
-    fc.asyncProperty(text, (each) => scenario(`n${++count}.${each}`)),
-    { numRuns: runs(8), examples: [[SYNTAX.join('')], [[...SYNTAX, ...INVISIBLE].join('')]], endOnFailure: true },
+    fc.asyncProperty(text, (suffix) => scenario(`n${++count}.${suffix}`)),
+    {
+      numRuns: scaleRuns(8),
+      examples: [[SHELL_SYNTAX.join('')], [[...SHELL_SYNTAX, ...INVISIBLE_CHARS].join('')]],
+      endOnFailure: true,
+    },
   );
 }
 
 /** Runs the first capture group of each match in bash. By default, a suggestion extends to the end of its line. */
-function pasteAll(text: string, pattern = /(rosterctl .*)/g): string[][] {
-  return Array.from(text.matchAll(pattern), ([, command]) => paste('bash', command!));
+function runMatchesInShell(text: string, pattern = /(rosterctl .*)/g): string[][] {
+  return Array.from(text.matchAll(pattern), ([, command]) => runInShell('bash', command!));
 }
 
-async function suggested(args: string[], pattern?: RegExp): Promise<string[][]> {
+async function collectSuggestions(args: string[], pattern?: RegExp): Promise<string[][]> {
   const { stdout, stderr } = await ctl(...args);
-  return pasteAll(stdout + stderr, pattern);
+  return runMatchesInShell(stdout + stderr, pattern);
 }
 
 it('suggests commands with the exact service name and instance ID', () =>
@@ -85,9 +89,9 @@ it('suggests commands with the exact service name and instance ID', () =>
     const id = `--${name}`;
     await ctl('put', `/catalog/${name}/${id}`, JSON.stringify({ ip: '10.0.0.7', port: 80, node: name }));
     await ctl('put', `/_roster/overrides/${name}/${id}`, '{"state":"draining"}');
-    expect(await suggested(['service', 'explain', name])).toEqual([['service', 'resume', '--', name, id]]);
+    expect(await collectSuggestions(['service', 'explain', name])).toEqual([['service', 'resume', '--', name, id]]);
     for (const selector of [['zzz'], ['--node', 'zzz']])
-      expect(await suggested(['service', 'drain', name, ...selector])).toEqual([['service', 'get', name]]);
+      expect(await collectSuggestions(['service', 'drain', name, ...selector])).toEqual([['service', 'get', name]]);
   }));
 
 it('suggests commands with the exact node name', () =>
@@ -95,7 +99,16 @@ it('suggests commands with the exact node name', () =>
     const key = formatNodeKey({ node, process: 'renderer', isLiveness: false });
     await ctl('put', '/services/web/a', '10.0.0.7:80');
     await ctl('put', key, '{"role":"renderer","version":"0.3.0","uses":["web"]}');
-    const found = await suggested(['service', 'wait', 'web', '--healthy', '1', '--rendered', '--timeout', '200ms']);
+    const found = await collectSuggestions([
+      'service',
+      'wait',
+      'web',
+      '--healthy',
+      '1',
+      '--rendered',
+      '--timeout',
+      '200ms',
+    ]);
     await ctl('del', key);
     expect(found).toContainEqual(['node', 'forget', node]);
   }));
@@ -107,60 +120,67 @@ it('suggests commands with the exact prefix', () =>
     const publish = config('publish', '-m', 'MESSAGE');
     const canary = config('publish', 'pool=2', '-m', 'x', '--canary', '1');
     await ctl('put', `${prefix}pool`, '1');
-    expect(await suggested(canary)).toEqual([publish]);
+    expect(await collectSuggestions(canary)).toEqual([publish]);
     await ctl(...publish);
     await ctl('put', `${prefix}db/a`, '1');
     const nested = await ctl('config', 'publish', `${prefix}db/`, '-m', 'x');
     await ctl('del', `${prefix}db/a`);
-    expect(pasteAll(nested.stderr.replace('hint: publish', 'rosterctl'), /(rosterctl .*), or use/g)).toEqual([
+    expect(runMatchesInShell(nested.stderr.replace('hint: publish', 'rosterctl'), /(rosterctl .*), or use/g)).toEqual([
       [prefix],
     ]);
-    expect(await suggested(['history', prefix])).toEqual([['history', prefix, '--changes']]);
+    expect(await collectSuggestions(['history', prefix])).toEqual([['history', prefix, '--changes']]);
     const { stderr } = await ctl('config', 'publish', `/config/${name}@1`);
-    expect(pasteAll(stderr.replace('did you mean', 'rosterctl'), /(rosterctl .*)\?/g)).toEqual([[`${prefix}@1`]]);
+    expect(runMatchesInShell(stderr.replace('did you mean', 'rosterctl'), /(rosterctl .*)\?/g)).toEqual([
+      [`${prefix}@1`],
+    ]);
     await ctl('put', formatSubscriberKey(prefix, 'app'), '{"runs":1,"labels":{},"process":"p","node":"n1"}');
-    expect(await suggested(canary)).toEqual([config('promote'), config('abort')]);
-    expect(await suggested(canary, /(rosterctl .*?)(?: or (?=rosterctl)|$)/gm)).toEqual([
+    expect(await collectSuggestions(canary)).toEqual([config('promote'), config('abort')]);
+    expect(await collectSuggestions(canary, /(rosterctl .*?)(?: or (?=rosterctl)|$)/gm)).toEqual([
       config('promote'),
       config('abort'),
     ]);
     await ctl(...config('abort'));
-    expect(await suggested(config('rollback', '--to', '2'))).toEqual([['config', 'publish', `${prefix}@2`]]);
+    expect(await collectSuggestions(config('rollback', '--to', '2'))).toEqual([['config', 'publish', `${prefix}@2`]]);
     await ctl('put', `${prefix}pool`, 'many');
-    expect(await suggested(config('rollback', '--to', '1'))).toEqual([publish]);
+    expect(await collectSuggestions(config('rollback', '--to', '1'))).toEqual([publish]);
     await ctl('put', `/_roster/schemas/${prefix}`, '{"properties":{"pool":{"minLength":2}}}');
     for (const write of [['put', `${prefix}pool`, '1'], config('publish', 'pool=1', '-m', 'x')])
-      expect(await suggested(write, /(rosterctl .*) to view/g)).toEqual([config('schema')]);
+      expect(await collectSuggestions(write, /(rosterctl .*) to view/g)).toEqual([config('schema')]);
     expect(
-      await suggested(
+      await collectSuggestions(
         config('rollback', '--to', '1', '--force'),
         /\((rosterctl .*?)(?: > schema\.json\)|\), and try)/g,
       ),
     ).toEqual([config('schema'), config('schema', '--delete')]);
     await ctl('put', `/_roster/releases/${prefix}1`, 'damaged');
-    expect(await suggested(config('publish', '--plan'))).toEqual([publish]);
+    expect(await collectSuggestions(config('publish', '--plan'))).toEqual([publish]);
   }));
 
 it('suggests commands with the exact key', () =>
   forHostileNames(async (name) => {
     const key = `/keys/${name}/port`;
     await ctl('put', key, '1');
-    expect(await suggested(['history', key])).toEqual([['restore', key, '--rev', expect.any(String)]]);
-    expect(await suggested(['history', `/keys/${name}`])).toEqual([['history', `/keys/${name}/`]]);
-    expect(await suggested(['check', 'perf', '--prefix', key], /(rosterctl del .*) first/g)).toEqual([
+    expect(await collectSuggestions(['history', key])).toEqual([['restore', key, '--rev', expect.any(String)]]);
+    expect(await collectSuggestions(['history', `/keys/${name}`])).toEqual([['history', `/keys/${name}/`]]);
+    expect(await collectSuggestions(['check', 'perf', '--prefix', key], /(rosterctl del .*) first/g)).toEqual([
       ['del', '--prefix', key],
     ]);
   }));
 
 it('suggests commands with the exact member name and path', () =>
   forHostileNames(async (name) => {
-    expect(pasteAll(rejoinText({ ID: 1n, name, peerURLs: [name] }), /(rosterctl member add .*)`, then/g)).toEqual([
-      ['member', 'add', name, `--peer-urls=${name}`],
-    ]);
+    expect(
+      runMatchesInShell(
+        formatRejoinInstructions({ ID: 1n, name, peerURLs: [name] }),
+        /(rosterctl member add .*)`, then/g,
+      ),
+    ).toEqual([['member', 'add', name, `--peer-urls=${name}`]]);
     const path = `${directory}/${name}`;
     writeFileSync(path, 'not a directory');
     const problem = await checkExistingData(path, 1n, { self: 'a', members: [] }, {}).then(String, String);
-    expect(pasteAll(problem, /^ {2}(mkdir .*)/gm)).toEqual([['-m', '700', `${path}.old`, `${path}/*`, `${path}.old`]]);
+    expect(runMatchesInShell(problem, /^ {2}(mkdir .*)/gm)).toEqual([
+      ['-m', '700', `${path}.old`, `${path}/*`, `${path}.old`],
+    ]);
   }));
 
 it('copies commands from the console with the exact user, role, key, value and reason', async () => {
@@ -171,9 +191,9 @@ it('copies commands from the console with the exact user, role, key, value and r
   const [{ saveCommands }, { callCommands }] = await Promise.all([load('commands'), load('call-commands')]);
   await forHostileNames(async (name) => {
     const grant = callCommands({ path: 'auth/user/grant', request: { user: name, role: `r${name}` } });
-    expect(paste('bash', grant.rosterctl).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
+    expect(runInShell('bash', grant.rosterctl).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
     const save = saveCommands(textToByteString(`/${name}`), textToByteString(`v${name}`), 0, name);
-    expect(paste('bash', save.rosterctl)).toEqual(expect.arrayContaining(['put', `/${name}`, `v${name}`, name]));
+    expect(runInShell('bash', save.rosterctl)).toEqual(expect.arrayContaining(['put', `/${name}`, `v${name}`, name]));
   });
 });
 
@@ -185,12 +205,12 @@ it('escapes terminal control characters in reasons and properties', async () => 
 
 it('writes .env lines that both a shell and the importer parse correctly', () => {
   fc.assert(
-    fc.property(textOf([...SYNTAX, '\n', 'n']), (value) => {
+    fc.property(arbitraryString([...SHELL_SYNTAX, '\n', 'n']), (value) => {
       const line = formatAssignment('A', value);
-      expect(paste('sh', `${line}; rosterctl "$A"`)).toEqual([value]);
+      expect(runInShell('sh', `${line}; rosterctl "$A"`)).toEqual([value]);
       expect(readEnvDocuments(line)[0]!.root).toEqual(new Map([['A', value]]));
     }),
-    { numRuns: runs(100) },
+    { numRuns: scaleRuns(100) },
   );
   // Docker Compose and node --env-file do not concatenate adjacent quoted strings.
   expect(formatAssignment('A', "it's")).toBe(`A="it's"`);
@@ -203,5 +223,5 @@ it.each(['configFile', 'dataDir', 'user'])('rejects a newline in the %s of a sys
     user: 'roster',
     [field]: 'a\nExecStartPre=/bin/id',
   };
-  await expect(unitText(options)).rejects.toThrow(/control characters|not a valid user name/);
+  await expect(renderUnit(options)).rejects.toThrow(/control characters|not a valid user name/);
 });

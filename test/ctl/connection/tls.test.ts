@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Authority, hasOpenssl, type Leaf, TlsFolder } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from '../../server/transport/tls/authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { rosterctl } from '../run-ctl.ts';
 
 describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
-  let ours: Authority;
-  let files: TlsFolder;
+  let trustedCa: TestCa;
+  let files: TlsDirectory;
   let server: Awaited<ReturnType<typeof startTlsServer>>;
   let paths: Record<'ca' | 'cert' | 'key', string>;
   const ctl = (line: string, scheme = 'https://') =>
@@ -15,19 +15,19 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     });
 
   beforeAll(async () => {
-    ours = new Authority('ours');
-    files = new TlsFolder();
-    const [own, user] = [ours.issue('server'), ours.issue('user')];
+    trustedCa = new TestCa('ours');
+    files = new TlsDirectory();
+    const [serverLeaf, user] = [trustedCa.issue('server'), trustedCa.issue('user')];
     paths = {
-      ca: files.write('ca', ours.cert),
+      ca: files.write('ca', trustedCa.cert),
       cert: files.write('user-cert', user.cert),
       key: files.write('user-key', user.key),
     };
     server = await startTlsServer(join(files.path, 'data'), [
       '--cert-file',
-      files.write('cert', own.cert),
+      files.write('cert', serverLeaf.cert),
       '--key-file',
-      files.write('key', own.key),
+      files.write('key', serverLeaf.key),
       '--trusted-ca-file',
       paths.ca,
       '--client-cert-auth',
@@ -35,7 +35,7 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
   });
   afterAll(async () => {
     await server?.stop();
-    ours?.remove();
+    trustedCa?.remove();
     files?.remove();
   });
 
@@ -54,78 +54,78 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
 
   it('explains certificate errors and suggests the relevant flag', async () => {
     const { ca, cert, key } = paths;
-    const leaf = (name: string, { cert: own, key: secret }: Leaf) =>
-      `--cert ${files.write(`${name}-cert`, own)} --key ${files.write(`${name}-key`, secret)}`;
-    const old = ours.issue('old', { start: '20200101000000Z', end: '20210101000000Z' });
-    const others = new Authority('others');
-    const foreign = others.issue('foreign');
-    others.remove();
-    const told = async (line: string, scheme?: string) => {
+    const writeCertFlags = (name: string, { cert: certPem, key: keyPem }: Leaf) =>
+      `--cert ${files.write(`${name}-cert`, certPem)} --key ${files.write(`${name}-key`, keyPem)}`;
+    const old = trustedCa.issue('old', { start: '20200101000000Z', end: '20210101000000Z' });
+    const otherCa = new TestCa('others');
+    const foreign = otherCa.issue('foreign');
+    otherCa.remove();
+    const runForError = async (line: string, scheme?: string) => {
       const { code, stderr } = await ctl(line, scheme);
       const [error, hint] = stderr.replaceAll(/https?:\/\/127\.0\.0\.1:\d+/g, 'SERVER').split('\n');
       return { code, error, hint };
     };
-    expect(await told(`get a --cacert ${ca}`)).toEqual({
+    expect(await runForError(`get a --cacert ${ca}`)).toEqual({
       code: 1,
       error: 'Error: SERVER: the server requires a client certificate',
       hint: 'hint: pass --cert and --key',
     });
-    expect(await told(`get a --cacert ${ca} ${leaf('foreign', foreign)}`)).toEqual({
+    expect(await runForError(`get a --cacert ${ca} ${writeCertFlags('foreign', foreign)}`)).toEqual({
       code: 1,
       error: 'Error: SERVER: the server rejected the client certificate (CN=foreign, issued by CN=others)',
       hint: "hint: pass a --cert signed by a CA in the server's --trusted-ca-file",
     });
-    expect(await told(`get a --cacert ${ca} ${leaf('old', old)}`)).toEqual({
+    expect(await runForError(`get a --cacert ${ca} ${writeCertFlags('old', old)}`)).toEqual({
       code: 1,
       error: 'Error: SERVER: the server rejected the client certificate: it expired on Jan  1 00:00:00 2021 GMT',
       hint: 'hint: pass a currently valid certificate with --cert and --key',
     });
-    const forServers = ours.issue('web', { usage: 'serverAuth' });
-    expect(await told(`get a --cacert ${ca} ${leaf('web', forServers)}`)).toEqual({
+    const serverOnly = trustedCa.issue('web', { usage: 'serverAuth' });
+    expect(await runForError(`get a --cacert ${ca} ${writeCertFlags('web', serverOnly)}`)).toEqual({
       code: 1,
       error:
         'Error: SERVER: the server rejected the client certificate: its extended key usage does not allow client authentication',
       hint: 'hint: pass a --cert that has the clientAuth extended key usage',
     });
     const mixed = `--cert ${cert} --key ${files.write('old-key', old.key)}`;
-    expect(await told(`get a --cacert ${ca} ${mixed}`)).toEqual({
+    expect(await runForError(`get a --cacert ${ca} ${mixed}`)).toEqual({
       code: 1,
       error: 'Error: the private key does not belong to the client certificate',
       hint: 'hint: pass the --key that matches --cert',
     });
-    expect(await told(`get a --cacert ${ca} --cert ${key} --key ${cert}`)).toEqual({
+    expect(await runForError(`get a --cacert ${ca} --cert ${key} --key ${cert}`)).toEqual({
       code: 1,
       error: 'Error: the client certificate is not a valid certificate in PEM format',
       hint: 'hint: check --cacert, --cert and --key',
     });
-    expect(await told(`get a --cacert ${key}`)).toEqual({
+    expect(await runForError(`get a --cacert ${key}`)).toEqual({
       code: 1,
       error: 'Error: the CA file contains no certificate in PEM format',
       hint: 'hint: check --cacert, --cert and --key',
     });
-    expect(await told(`get a --cert ${cert} --key ${key}`)).toEqual({
+    expect(await runForError(`get a --cert ${cert} --key ${key}`)).toEqual({
       code: 1,
       error: expect.stringMatching(/^Error: SERVER: the server certificate is not trusted: /),
       hint: 'hint: pass --cacert with the CA that signed the server certificate',
     });
-    expect(await told('get a', 'http://')).toEqual({
+    expect(await runForError('get a', 'http://')).toEqual({
       code: 1,
       error: 'Error: SERVER: the server expects TLS on this port, but the client connected without TLS',
       hint: 'hint: use an https:// endpoint; for a private CA, also pass --cacert',
     });
-    expect(await told('--api 2 --no-sync ls /')).toEqual({
+    expect(await runForError('--api 2 --no-sync ls /')).toEqual({
       code: 2,
       error:
         'Error:  no cluster member is reachable: SERVER: the server certificate is not trusted: self-signed certificate in certificate chain',
       hint: 'hint: pass --ca-file with the CA that signed the server certificate',
     });
-    expect(await told(`--api 2 --no-sync --ca-file ${ca} ls /`)).toEqual({
+    expect(await runForError(`--api 2 --no-sync --ca-file ${ca} ls /`)).toEqual({
       code: 2,
       error: 'Error:  no cluster member is reachable: SERVER: the server requires a client certificate',
       hint: 'hint: pass --cert-file and --key-file',
     });
     expect(
-      await told(`--api 2 --no-sync --cert-file ${cert} --key-file ${files.write('old-key', old.key)} ls /`),
+      await runForError(`--api 2 --no-sync --cert-file ${cert} --key-file ${files.write('old-key', old.key)} ls /`),
     ).toEqual({
       code: 2,
       error: expect.stringContaining('SERVER: the private key does not belong to the client certificate'),

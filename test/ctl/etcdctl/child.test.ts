@@ -22,7 +22,7 @@ describe('a value that does not fit in an environment variable', () => {
   const script = 'echo "run:${ETCD_WATCH_VALUE-$(wc -c)}"';
 
   /** Runs the command until it has seen the last value, and returns the script's output. */
-  async function runsOf(...args: string[]) {
+  async function collectRuns(...args: string[]) {
     const interrupt = new AbortController();
     const { stdout, stderr } = await rosterctl([...args, '--', 'sh', '-c', script], {
       env: { ETCDCTL_ENDPOINTS: `http://${store.endpoint}` },
@@ -35,13 +35,13 @@ describe('a value that does not fit in an environment variable', () => {
   }
 
   it('is passed to the watch command on stdin, and the watch continues', async () => {
-    const { runs, stderr } = await runsOf('watch', '/a', '--rev', '1');
+    const { runs, stderr } = await collectRuns('watch', '/a', '--rev', '1');
     expect(runs).toEqual(['run:200000', 'run:"a\\x00b"', 'run:"last"']);
     expect(stderr).toContain('ETCD_WATCH_VALUE cannot hold this value (200 kB)');
   });
 
   it('is passed to the exec-watch command on stdin', async () => {
-    const { runs } = await runsOf('exec-watch', '/a', '--after-index', '1');
+    const { runs } = await collectRuns('exec-watch', '/a', '--after-index', '1');
     expect(runs).toEqual(['run:200000', 'run:3', 'run:last']);
   });
 

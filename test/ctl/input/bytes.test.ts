@@ -4,10 +4,10 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { run } from '../../../ctl/cli/run.ts';
-import { exactInput } from '../../../ctl/input/raw-input.ts';
+import { recoverRawInput } from '../../../ctl/input/raw-input.ts';
 import { bytesToText } from '../../../lib/text/byte-text.ts';
 import { type RunningRoster, rosterctlMain, startRoster } from '../../support/roster.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 /** Two keys that would collide if their last byte were replaced with U+FFFD. */
 const [FE, FF] = [Buffer.from('k\xfe', 'latin1'), Buffer.from('k\xff', 'latin1')];
@@ -31,7 +31,7 @@ interface Outcome {
 }
 
 /** Runs a child process and collects its output. */
-function outcomeOf(file: string, args: readonly string[], stdin: Buffer = Buffer.alloc(0)): Promise<Outcome> {
+function runProcess(file: string, args: readonly string[], stdin: Buffer = Buffer.alloc(0)): Promise<Outcome> {
   const child = spawn(file, args, { env: { PATH: process.env.PATH } });
   child.stdin.end(stdin);
   const out: Buffer[] = [];
@@ -47,18 +47,18 @@ function outcomeOf(file: string, args: readonly string[], stdin: Buffer = Buffer
 }
 
 /** Runs rosterctl with raw byte arguments. Node.js cannot pass non-UTF-8 arguments, so this goes through xargs. */
-function withArguments(...args: readonly Uint8Array[]): Promise<Outcome> {
+function runWithRawArgs(...args: readonly Uint8Array[]): Promise<Outcome> {
   const command = ['-0', process.execPath, '--no-warnings', rosterctlMain, '--endpoints', store.endpoint];
-  return outcomeOf('xargs', command, Buffer.concat(args.flatMap((arg) => [arg, Buffer.of(0)])));
+  return runProcess('xargs', command, Buffer.concat(args.flatMap((arg) => [arg, Buffer.of(0)])));
 }
 
 /**
- * Runs rosterctl in-process, with arguments in the form that exactInput returns. Interrupts it once the output contains
+ * Runs rosterctl in-process, with arguments in the form that recoverRawInput returns. Interrupts it once the output contains
  * `until`.
  */
 async function rosterctl(args: readonly string[], stdin: Buffer = Buffer.alloc(0), until?: Buffer): Promise<Outcome> {
   const interrupt = new AbortController();
-  const collected = () => {
+  const createCollector = () => {
     const chunks: Buffer[] = [];
     const write = (chunk: Buffer, _: string, done: () => void) => {
       chunks.push(chunk);
@@ -67,7 +67,7 @@ async function rosterctl(args: readonly string[], stdin: Buffer = Buffer.alloc(0
     };
     return { chunks, stream: new Writable({ write }) };
   };
-  const [out, err] = [collected(), collected()];
+  const [out, err] = [createCollector(), createCollector()];
   const input = new PassThrough();
   input.write(stdin);
   if (until === undefined) input.end();
@@ -88,12 +88,12 @@ describe('non-UTF-8 bytes', () => {
     await fc.assert(
       fc.asyncProperty(word, word, async (key, value) => {
         const dashes = Buffer.from('--');
-        expect(await withArguments(Buffer.from('put'), dashes, key, value)).toMatchObject({ code: 0, stderr: '' });
-        const { stdout } = await withArguments(Buffer.from('get'), dashes, key);
+        expect(await runWithRawArgs(Buffer.from('put'), dashes, key, value)).toMatchObject({ code: 0, stderr: '' });
+        const { stdout } = await runWithRawArgs(Buffer.from('get'), dashes, key);
         expect(stdout).toEqual(Buffer.concat([key, Buffer.from('\n'), value, Buffer.from('\n')]));
       }),
       {
-        numRuns: runs(6),
+        numRuns: scaleRuns(6),
         examples: [
           [FE, FF],
           [Buffer.from('\ufffd'), Buffer.from('\ufffd\xff', 'latin1')],
@@ -103,28 +103,28 @@ describe('non-UTF-8 bytes', () => {
   });
 
   it('are preserved by every command that takes keys, values or prefixes', async () => {
-    const ok = async (args: readonly string[], stdin?: Buffer, until?: Buffer) => {
+    const runOk = async (args: readonly string[], stdin?: Buffer, until?: Buffer) => {
       const outcome = await rosterctl(args, stdin, until);
       expect(outcome.stderr).toBe('');
       return outcome.stdout;
     };
-    await ok(['put', fe, 'one']);
-    await ok(['put', ff, 'two']);
-    expect(await ok(['get', fe, ff])).toEqual(latin1('k\xfe\none\n'));
-    expect(await ok(['get', fe, '--prefix', '--keys-only'])).toEqual(latin1('k\xfe\n\n'));
-    expect(await ok(['get', ff, '--from-key', '--limit', '1'])).toEqual(latin1('k\xff\ntwo\n'));
-    expect((await ok(['history', ff])).toString()).toMatch(/created: "two"/);
-    expect(await ok(['du', ff])).toEqual(latin1('total, 0, 0 B, 0 B\n'));
-    expect((await ok(['du', '-w', 'json'])).toString()).toContain('"name":"base64:a/8="');
-    expect(await ok(['watch', ff, '--rev', '1'], undefined, latin1('two\n'))).toEqual(latin1('PUT\nk\xff\ntwo\n'));
-    const exported = await ok(['export', '--prefix', ff]);
-    await ok(['put', ff, bytesToText(latin1('\xe9t\xe9'))]);
-    expect((await ok(['diff', ff, '--rev1', '1'])).toString()).toContain('+ "k\\xff"  "\\xe9t\\xe9"');
-    await ok(['import', '-', '--yes', '--prune'], exported);
+    await runOk(['put', fe, 'one']);
+    await runOk(['put', ff, 'two']);
+    expect(await runOk(['get', fe, ff])).toEqual(latin1('k\xfe\none\n'));
+    expect(await runOk(['get', fe, '--prefix', '--keys-only'])).toEqual(latin1('k\xfe\n\n'));
+    expect(await runOk(['get', ff, '--from-key', '--limit', '1'])).toEqual(latin1('k\xff\ntwo\n'));
+    expect((await runOk(['history', ff])).toString()).toMatch(/created: "two"/);
+    expect(await runOk(['du', ff])).toEqual(latin1('total, 0, 0 B, 0 B\n'));
+    expect((await runOk(['du', '-w', 'json'])).toString()).toContain('"name":"base64:a/8="');
+    expect(await runOk(['watch', ff, '--rev', '1'], undefined, latin1('two\n'))).toEqual(latin1('PUT\nk\xff\ntwo\n'));
+    const exported = await runOk(['export', '--prefix', ff]);
+    await runOk(['put', ff, bytesToText(latin1('\xe9t\xe9'))]);
+    expect((await runOk(['diff', ff, '--rev1', '1'])).toString()).toContain('+ "k\\xff"  "\\xe9t\\xe9"');
+    await runOk(['import', '-', '--yes', '--prune'], exported);
     expect(Buffer.from((await client.get(FF))!.value).toString()).toBe('two');
-    await ok(['restore', ff, '--rev', String((await client.get(FF))!.mod_revision - 1), '--yes']);
+    await runOk(['restore', ff, '--rev', String((await client.get(FF))!.mod_revision - 1), '--yes']);
     expect(Buffer.from((await client.get(FF))!.value)).toEqual(latin1('\xe9t\xe9'));
-    expect((await ok(['del', ff])).toString()).toBe('1\n');
+    expect((await runOk(['del', ff])).toString()).toBe('1\n');
     expect((await client.getPrefix('k')).kvs).toHaveLength(1);
   });
 
@@ -159,7 +159,7 @@ describe('non-UTF-8 bytes', () => {
     await client.put(FF, 'here');
     const command = `'${process.execPath}' '${rosterctlMain}' --endpoints ${store.endpoint} watch --rev 1`;
     const script = `export ETCDCTL_WATCH_KEY=$(printf 'k\\377'); exec ${command} -- sh -c 'printf %s "$ETCDCTL_WATCH_KEY"; kill $PPID'`;
-    const { stdout } = await outcomeOf('sh', ['-c', script]);
+    const { stdout } = await runProcess('sh', ['-c', script]);
     expect(stdout.subarray(-2)).toEqual(FF);
   });
 
@@ -183,11 +183,13 @@ describe('non-UTF-8 bytes', () => {
 
   it('are rejected on platforms that cannot distinguish them from U+FFFD', () => {
     const env = { ETCDCTL_USER: 'root' };
-    expect(() => exactInput(['get', 'a\ufffd'], env, 'darwin')).toThrow('"a\ufffd" may have contained non-UTF-8 bytes');
-    expect(() => exactInput(['get'], { ETCDCTL_WATCH_KEY: '\ufffd' }, 'darwin')).toThrow(
+    expect(() => recoverRawInput(['get', 'a\ufffd'], env, 'darwin')).toThrow(
+      '"a\ufffd" may have contained non-UTF-8 bytes',
+    );
+    expect(() => recoverRawInput(['get'], { ETCDCTL_WATCH_KEY: '\ufffd' }, 'darwin')).toThrow(
       'may have contained non-UTF-8 bytes',
     );
-    expect(exactInput(['get', 'a\ufffd'], env, 'win32').args).toEqual(['get', 'a\ufffd']);
-    expect(exactInput(['get', 'é'], env, 'darwin')).toEqual({ args: ['get', 'é'], env });
+    expect(recoverRawInput(['get', 'a\ufffd'], env, 'win32').args).toEqual(['get', 'a\ufffd']);
+    expect(recoverRawInput(['get', 'é'], env, 'darwin')).toEqual({ args: ['get', 'é'], env });
   });
 });

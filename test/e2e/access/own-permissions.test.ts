@@ -2,11 +2,11 @@
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { stores } from '../../ctl/stores.ts';
-import { Authority, hasOpenssl, TlsFolder } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
-import { Site } from '../fleet/site.ts';
+import { TestDeployment } from '../fleet/site.ts';
 
-async function addViewer(site: Site, flags: readonly string[] = []): Promise<void> {
+async function addViewer(fixture: TestDeployment, flags: readonly string[] = []): Promise<void> {
   const grants = ['read /services/api/', 'read /services/web', 'readwrite /services/web/', 'write /services/db/'];
   const lines = [
     ...['api', 'db', 'pay', 'web', 'web-admin'].map((service) => `put /services/${service}/a 10.0.0.7:80`),
@@ -17,45 +17,45 @@ async function addViewer(site: Site, flags: readonly string[] = []): Promise<voi
     'user add root:pw',
     'auth enable',
   ];
-  for (const line of lines) expect((await site.ctl([...flags, ...line.split(' ')])).code, line).toBe(0);
+  for (const line of lines) expect((await fixture.ctl([...flags, ...line.split(' ')])).code, line).toBe(0);
 }
 
 describe.each(stores)('on %s', (_name, start) => {
   it('lists each readable service once', async () => {
     const store = await start();
-    const site = new Site(store.endpoint);
+    const fixture = new TestDeployment(store.endpoint);
     onTestFinished(async () => {
-      await site.close();
+      await fixture.close();
       await store.stop();
     });
-    await addViewer(site);
-    const { stdout } = await site.ctl('service list', {}, 'ann:pw');
+    await addViewer(fixture);
+    const { stdout } = await fixture.ctl('service list', {}, 'ann:pw');
     expect(stdout.match(/^\S+ +1\/1/gm)?.map((row) => row.split(' ')[0])).toEqual(['api', 'web', 'web-admin']);
   });
 });
 
 it.skipIf(!hasOpenssl)('takes the username from the client certificate', async () => {
-  const authority = new Authority('ours');
-  const files = new TlsFolder();
-  const [own, ann] = [authority.issue('server'), authority.issue('ann')];
-  const ca = files.write('ca', authority.cert);
+  const testCa = new TestCa('ours');
+  const files = new TlsDirectory();
+  const [serverLeaf, ann] = [testCa.issue('server'), testCa.issue('ann')];
+  const ca = files.write('ca', testCa.cert);
   const server = await startTlsServer(join(files.path, 'data'), [
     '--cert-file',
-    files.write('cert', own.cert),
+    files.write('cert', serverLeaf.cert),
     '--key-file',
-    files.write('key', own.key),
+    files.write('key', serverLeaf.key),
     '--trusted-ca-file',
     ca,
     '--client-cert-auth',
   ]);
-  const site = new Site(`https://127.0.0.1:${server.port}`);
+  const fixture = new TestDeployment(`https://127.0.0.1:${server.port}`);
   onTestFinished(async () => {
-    await site.close();
+    await fixture.close();
     await server.stop();
-    authority.remove();
+    testCa.remove();
     files.remove();
   });
   const flags = ['--cacert', ca, '--cert', files.write('ann-cert', ann.cert), '--key', files.write('ann-key', ann.key)];
-  await addViewer(site, flags);
-  expect((await site.ctl([...flags, 'service', 'list'])).stdout).toMatch(/^api .*\nweb /m);
+  await addViewer(fixture, flags);
+  expect((await fixture.ctl([...flags, 'service', 'list'])).stdout).toMatch(/^api .*\nweb /m);
 });

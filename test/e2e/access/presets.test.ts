@@ -7,9 +7,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { connect } from '../../../client/index.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { Site } from '../fleet/site.ts';
+import { TestDeployment } from '../fleet/site.ts';
 
-const SOON = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 const USERS = {
   agent: 'agent',
   renderer: 'renderer --prefix /config/web',
@@ -24,10 +24,10 @@ const USERS = {
 };
 
 let store: RunningRoster;
-let site: Site;
-const ctl = (line: string, user = 'root') => site.ctl(`--command-timeout=30s ${line}`, {}, `${user}:pw`);
+let fixture: TestDeployment;
+const ctl = (line: string, user = 'root') => fixture.ctl(`--command-timeout=30s ${line}`, {}, `${user}:pw`);
 
-async function succeed(line: string, user?: string): Promise<string> {
+async function runOk(line: string, user?: string): Promise<string> {
   const { code, stdout, stderr } = await ctl(line, user);
   expect({ line, code, stderr }).toEqual({ line, code: 0, stderr: '' });
   return stdout;
@@ -41,12 +41,12 @@ function login(user: string) {
 
 beforeAll(async () => {
   store = await startRoster();
-  site = new Site(store.endpoint);
-  for (const line of ['user add root:pw', 'auth enable']) await site.ctl(line);
-  for (const [name, flags] of Object.entries(USERS)) await succeed(`user add ${name}:pw --preset ${flags}`);
+  fixture = new TestDeployment(store.endpoint);
+  for (const line of ['user add root:pw', 'auth enable']) await fixture.ctl(line);
+  for (const [name, flags] of Object.entries(USERS)) await runOk(`user add ${name}:pw --preset ${flags}`);
 });
 afterAll(async () => {
-  await site?.close();
+  await fixture?.close();
   await store?.stop();
 });
 
@@ -57,24 +57,24 @@ describe('a preset is sufficient', () => {
   ])('to register, render, resolve and inspect %s', async (name, team) => {
     const emitWarning = vi.spyOn(process, 'emitWarning');
     onTestFinished(() => emitWarning.mockRestore());
-    site.users = { agent: `${team}agent:pw`, renderer: `${team}renderer:pw`, operator: `${team}viewer:pw` };
+    fixture.users = { agent: `${team}agent:pw`, renderer: `${team}renderer:pw`, operator: `${team}viewer:pw` };
     const port = await freePort();
     const broken = { name, id: 'broken', port: await freePort(), check: { tcp: true, fall: 1, grace: 0 } };
-    const agent = await site.agent(`${name}-host`, [{ name, id: 'good', port }, broken]);
-    site.write(`${name}-proxy/templates/t`, `{{range service "${name}"}}{{.Port}}{{end}}`);
-    site.write(
+    const agent = await fixture.startAgent(`${name}-host`, [{ name, id: 'good', port }, broken]);
+    fixture.write(`${name}-proxy/templates/t`, `{{range service "${name}"}}{{.Port}}{{end}}`);
+    fixture.write(
       `${name}-proxy/conf.d/t.toml`,
-      `[template]\nsrc = "t"\ndest = "${site.folder}/${name}"\nkeys = ["/services/${name}/"]`,
+      `[template]\nsrc = "t"\ndest = "${fixture.directory}/${name}"\nkeys = ["/services/${name}/"]`,
     );
-    const renderer = await site.renderer(`${name}-proxy`);
-    await expect.poll(() => site.read(name), SOON).toBe(`${port}`);
+    const renderer = await fixture.startRenderer(`${name}-proxy`);
+    await expect.poll(() => fixture.read(name), POLL_OPTIONS).toBe(`${port}`);
     expect((await login(`${team}application`).resolve(name)).pick().port).toBe(port);
-    await site.until(`failing ${name}`, /refused/i);
-    await expect.poll(() => succeed(`get --prefix /_roster/holds/instances/${name}/`), SOON).toContain('good');
+    await fixture.waitForOutput(`failing ${name}`, /refused/i);
+    await expect.poll(() => runOk(`get --prefix /_roster/holds/instances/${name}/`), POLL_OPTIONS).toContain('good');
     expect((await ctl(`service drain ${name} good`)).code).toBe(0);
-    await site.until(`service get ${name}`, /drain/i);
+    await fixture.waitForOutput(`service get ${name}`, /drain/i);
     for (const line of [`service get ${name}`, ...(team === '' ? ['service list', 'node list', 'doctor'] : [])]) {
-      await succeed(line, `${team}viewer`);
+      await runOk(line, `${team}viewer`);
     }
     await renderer.stop();
     await agent.stop();
@@ -83,43 +83,44 @@ describe('a preset is sufficient', () => {
   });
 
   it('for an application that also registers itself', async () => {
-    await succeed('user add shop:pw --preset application --prefix /config/shop --service db');
+    await runOk('user add shop:pw --preset application --prefix /config/shop --service db');
     expect((await ctl('user add shop --preset agent --service shop')).code).toBe(0);
     const client = login('shop');
     await client.config('/config/shop/', { service: 'shop' });
     const instance = await client.register('shop', { port: 80, address: '127.0.0.1', hold: true });
     for (const prefix of ['holds/instances', 'reads']) {
-      await expect.poll(() => succeed(`get --prefix /_roster/${prefix}/shop/`), SOON).not.toBe('');
+      await expect.poll(() => runOk(`get --prefix /_roster/${prefix}/shop/`), POLL_OPTIONS).not.toBe('');
     }
     await instance.close();
   });
 
   it('for an application that reads typed values', async () => {
-    await succeed('user add typed:pw --preset application --prefix /config/typed');
-    await succeed('put /_roster/schemas//config/typed/ {"properties":{"pool":{"type":"integer"}}}');
-    await succeed('put /config/typed/pool 5');
+    await runOk('user add typed:pw --preset application --prefix /config/typed');
+    await runOk('put /_roster/schemas//config/typed/ {"properties":{"pool":{"type":"integer"}}}');
+    await runOk('put /config/typed/pool 5');
     expect((await login('typed').config('/config/typed/', { typed: true })).value).toEqual({ pool: 5 });
   });
 
   it('to view releases', async () => {
-    await succeed('config publish /config/web/ pool=1 -m first', 'publisher');
-    for (const command of ['config status', 'config show', 'history'])
-      await succeed(`${command} /config/web/`, 'viewer');
+    await runOk('config publish /config/web/ pool=1 -m first', 'publisher');
+    for (const command of ['config status', 'config show', 'history']) await runOk(`${command} /config/web/`, 'viewer');
   });
 
   it('to save, archive and report backups', async () => {
     const stop = new AbortController();
     onTestFinished(() => stop.abort());
-    const running = site.ctl(
-      `backup ${site.folder}/b --every 1h --archive --report`,
+    const running = fixture.ctl(
+      `backup ${fixture.directory}/b --every 1h --archive --report`,
       { signal: stop.signal },
       'backup:pw',
     );
-    const checklist = async () => (await ctl('doctor --production', 'viewer')).stdout;
-    await expect.poll(checklist, SOON).toMatch(/pass +Recent backup/);
-    await succeed('put key archived');
-    const archives = () => readdirSync(`${site.folder}/b`).filter((name) => name.startsWith('changes-'));
-    await expect.poll(() => archives().some((name) => site.read(`b/${name}`).includes('archived')), SOON).toBe(true);
+    const readChecklist = async () => (await ctl('doctor --production', 'viewer')).stdout;
+    await expect.poll(readChecklist, POLL_OPTIONS).toMatch(/pass +Recent backup/);
+    await runOk('put key archived');
+    const listArchives = () => readdirSync(`${fixture.directory}/b`).filter((name) => name.startsWith('changes-'));
+    await expect
+      .poll(() => listArchives().some((name) => fixture.read(`b/${name}`).includes('archived')), POLL_OPTIONS)
+      .toBe(true);
     stop.abort();
     expect(await running).toMatchObject({ code: 0, stderr: '' });
   });
@@ -164,11 +165,11 @@ describe('a preset denies', () => {
   });
 
   it('snapshots to any user who lacks either the backup role or read access to all keys', async () => {
-    const save = async (user: string) => (await ctl(`snapshot save ${site.folder}/s.db`, user)).stderr;
-    for (const line of ['user add all:pw', 'role add backup', 'user grant-role all backup']) await succeed(line);
-    await succeed('role grant-permission --prefix backup readwrite ');
+    const save = async (user: string) => (await ctl(`snapshot save ${fixture.directory}/s.db`, user)).stderr;
+    for (const line of ['user add all:pw', 'role add backup', 'user grant-role all backup']) await runOk(line);
+    await runOk('role grant-permission --prefix backup readwrite ');
     for (const user of ['all', 'viewer', 'agent']) expect(await save(user)).toContain('permission denied');
-    await succeed('role revoke-permission --prefix roster:backup ');
+    await runOk('role revoke-permission --prefix roster:backup ');
     expect(await save('backup')).toContain('permission denied');
     await ctl('user add backup --preset backup');
     expect(await save('backup')).toBe('');
@@ -177,7 +178,7 @@ describe('a preset denies', () => {
 
 describe('user add --preset', () => {
   it('is idempotent, and warns about permissions outside the requested scope', async () => {
-    const before = await succeed('auth status');
+    const before = await runOk('auth status');
     expect(await ctl(`user add viewer:other --preset ${USERS.viewer}`)).toMatchObject({
       code: 0,
       stderr: 'User viewer already exists, and keeps its password and roles\n',
@@ -185,26 +186,26 @@ describe('user add --preset', () => {
     expect((await ctl('user add application --preset application')).stderr).toContain(
       'keeps its earlier, additional permissions',
     );
-    expect(await succeed('auth status', 'viewer')).toBe(before);
+    expect(await runOk('auth status', 'viewer')).toBe(before);
   });
 
   it('grants access to all renderer reports if there is no team scope, or on request', async () => {
     for (const [i, flags] of ['viewer', 'renderer', 'viewer --service api --prefix /_roster/renderers/'].entries()) {
-      await succeed(`user add wide${i}:pw --preset ${flags}`);
-      await succeed('get --prefix /_roster/renderers/', `wide${i}`);
+      await runOk(`user add wide${i}:pw --preset ${flags}`);
+      await runOk('get --prefix /_roster/renderers/', `wide${i}`);
     }
     // docs/keys.md recommends these commands to narrow the permissions of users created by version 0.3.0.
-    await succeed('role revoke-permission --prefix roster:viewer:wide0 /_roster/renderers/');
-    await succeed('role grant-permission --prefix roster:renderer:wide1 write /_roster/renderers/');
+    await runOk('role revoke-permission --prefix roster:viewer:wide0 /_roster/renderers/');
+    await runOk('role grant-permission --prefix roster:renderer:wide1 write /_roster/renderers/');
     for (const user of ['wide0', 'wide1']) expect((await ctl('get /_roster/renderers/a/b', user)).code).toBe(1);
   });
 
   it("does not let a new user inherit a deleted user's broader role", async () => {
     const add = (prefix: string) => `user add bob:pw --preset publisher --prefix ${prefix}`;
-    for (const line of [add('/secret'), 'user delete bob', add('/secret'), 'user delete bob']) await succeed(line);
+    for (const line of [add('/secret'), 'user delete bob', add('/secret'), 'user delete bob']) await runOk(line);
     expect(await ctl(add('/other'))).toMatchObject({ code: 1, stderr: expect.stringContaining('delete it first') });
-    expect(await succeed('user list')).not.toContain('bob');
-    for (const line of ['role delete roster:publisher:bob', add('/other')]) await succeed(line);
+    expect(await runOk('user list')).not.toContain('bob');
+    for (const line of ['role delete roster:publisher:bob', add('/other')]) await runOk(line);
   });
 
   it.each([
@@ -218,8 +219,8 @@ describe('user add --preset', () => {
     ['--preset agent --service a,b', 'one name per --service'],
     ['--preset agent', 'failed to ask password'],
   ])('rejects %s, and creates nothing', async (flags, message) => {
-    const before = await succeed('auth status');
+    const before = await runOk('auth status');
     expect((await ctl(`user add new ${flags}`)).stderr).toContain(message);
-    expect(await succeed('auth status')).toBe(before);
+    expect(await runOk('auth status')).toBe(before);
   });
 });

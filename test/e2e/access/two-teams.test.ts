@@ -8,7 +8,7 @@ import { connect } from '../../../client/index.ts';
 import { openTab, startChromium } from '../../console/chromium.ts';
 import { findPeer } from '../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { Site } from '../fleet/site.ts';
+import { TestDeployment } from '../fleet/site.ts';
 import { startTeams, USERS } from './two-teams.ts';
 
 const chromium = findPeer('chromium');
@@ -19,25 +19,25 @@ const FALSE_CLAIM =
   /no (?:healthy )?instances|no (?:failing|services|nodes|renderers?|releases|schemas|keys|user activity)|not found|expired:|no longer reported|services healthy/i;
 
 const VIEWERS = ['viewer', 'any-viewer'];
-const except = (...users: readonly string[]): string[] => USERS.filter((user) => !users.includes(user));
-const READS_RELEASES = except('agent');
-const READS_FAILURES = ['agent', ...VIEWERS];
-const READS_NODES = ['any-renderer', ...VIEWERS];
-const READS_FILES = ['renderer', 'viewer'];
-const READS_SCHEMAS = ['application', 'publisher', ...VIEWERS];
+const usersExcept = (...users: readonly string[]): string[] => USERS.filter((user) => !users.includes(user));
+const RELEASE_READERS = usersExcept('agent');
+const FAILURE_READERS = ['agent', ...VIEWERS];
+const NODE_READERS = ['any-renderer', ...VIEWERS];
+const FILE_READERS = ['renderer', 'viewer'];
+const SCHEMA_READERS = ['application', 'publisher', ...VIEWERS];
 
 /** The output expected for the listed users. All other users must get a permission error. */
 type Expectation = readonly [subject: string, expected: RegExp, users?: readonly string[]];
 
 let store: RunningRoster;
-let site: Site;
+let fixture: TestDeployment;
 beforeAll(async () => {
   store = await startRoster(['--bcrypt-cost', '4']);
-  site = new Site(store.endpoint);
-  await startTeams(site);
+  fixture = new TestDeployment(store.endpoint);
+  await startTeams(fixture);
 });
 afterAll(async () => {
-  await site?.close();
+  await fixture?.close();
   await store?.stop();
 });
 
@@ -60,25 +60,25 @@ describe('rosterctl', () => {
     ['service list', /^SERVICE .*\nweb +1\/2 +1 unhealthy +web-only-tag\n(?:Warning: .*\n)+$/],
     ['service get web', /broken .* unhealthy .*\ngood .* healthy /],
     ['service explain web', /good: in use/],
-    ['service explain web', /web-good.conf on web-proxy: up to date/, READS_FILES],
+    ['service explain web', /web-good.conf on web-proxy: up to date/, FILE_READERS],
     ['service wait web', /web has 1 healthy instance/],
     ['service wait web --rendered --timeout 0s', /web-bad.conf on web-proxy/, ['viewer']],
-    ['node list', /web-host +agent .* 2 +alive/, READS_NODES],
-    ['failing', /web-only-check/, READS_FAILURES],
+    ['node list', /web-host +agent .* 2 +alive/, NODE_READERS],
+    ['failing', /web-only-check/, FAILURE_READERS],
     ['failing', /web-bad.conf/, ['viewer']],
-    ['failing web', /web-only-check/, READS_FAILURES],
+    ['failing web', /web-only-check/, FAILURE_READERS],
     ['doctor', /1\/1 members healthy/],
     ['get --prefix /config/web/', /web-only-value/],
     ['du /config/web/', /password/],
     ['export --prefix /config/web/', /web-only-value/],
     ['history /config/web/', /web-only-reason/],
     ['history /config/web/ --changes', /web-only-old/],
-    ['diff /config/web/@1 /config/web/@2', /web-only-old/, READS_RELEASES],
+    ['diff /config/web/@1 /config/web/@2', /web-only-old/, RELEASE_READERS],
     ['config show /config/web/', /web-only-value/],
-    ['config status', /^\/config\/web\/\n.*\n +web-proxy .* rejected release 2/, READS_RELEASES],
-    ['config status /config/web/', /web-proxy .* rejected release 2/, READS_RELEASES],
-    ['config schema', /^\/config\/web\/\nWarning/, READS_SCHEMAS],
-    ['config schema /config/web/', /web-only-schema/, READS_SCHEMAS],
+    ['config status', /^\/config\/web\/\n.*\n +web-proxy .* rejected release 2/, RELEASE_READERS],
+    ['config status /config/web/', /web-proxy .* rejected release 2/, RELEASE_READERS],
+    ['config schema', /^\/config\/web\/\nWarning/, SCHEMA_READERS],
+    ['config schema /config/web/', /web-only-schema/, SCHEMA_READERS],
     ...[
       ...['get', 'explain', 'wait', 'watch'].map((verb) => `service ${verb} pay`),
       ...['config show', 'config status', 'config schema', 'history', 'du'].map((verb) => `${verb} /config/pay/`),
@@ -91,7 +91,7 @@ describe('rosterctl', () => {
   ];
 
   async function run(line: string, user: string): Promise<string> {
-    const { stdout, stderr } = await site.ctl(`--command-timeout=30s ${line}`, {}, `${user}:pw`);
+    const { stdout, stderr } = await fixture.ctl(`--command-timeout=30s ${line}`, {}, `${user}:pw`);
     return stdout + stderr;
   }
 
@@ -119,18 +119,18 @@ describe('rosterctl', () => {
 describe.skipIf(chromium === undefined)('the console', () => {
   const SCREENS: readonly Expectation[] = [
     ['overview', /web 1 of 2 unhealthy.* Recent activity .*web-only-reason/],
-    ['overview', /web-good.conf/, READS_FILES],
+    ['overview', /web-good.conf/, FILE_READERS],
     ['overview/changes', /password/],
     ['overview/store', /Cluster healthy/],
     ['services/web', /broken .* Unhealthy .* good .* Healthy/],
-    ['services/web', /web-only-check/, READS_FAILURES],
+    ['services/web', /web-only-check/, FAILURE_READERS],
     ['services/pay', OTHER_TEAM, []],
-    ['nodes', /web-host Agent \S+ 2 Alive/, READS_NODES],
-    ['files/web-proxy/good.toml', /web-bad.conf.* web-only-value \d+/, READS_FILES],
+    ['nodes', /web-host Agent \S+ 2 Alive/, NODE_READERS],
+    ['files/web-proxy/good.toml', /web-bad.conf.* web-only-value \d+/, FILE_READERS],
     ['files/pay-proxy/good.toml', OTHER_TEAM, []],
     ['keys//config/web/password', /web-only-value/],
     ['keys//config/pay/password', OTHER_TEAM, []],
-    ['releases', /web-proxy rejected release 2.*web-only-reason/, READS_RELEASES],
+    ['releases', /web-proxy rejected release 2.*web-only-reason/, RELEASE_READERS],
     ['watch//config/web/?from=1', /web-only-value/],
     ['leases', OTHER_TEAM, []],
     ['access', OTHER_TEAM, []],

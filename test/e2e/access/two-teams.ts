@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { PRESETS, type Preset } from '../../../model/access/presets.ts';
 import { freePort } from '../../support/ports.ts';
-import type { Site } from '../fleet/site.ts';
+import type { TestDeployment } from '../fleet/site.ts';
 
 type Team = 'web' | 'pay';
 
@@ -23,16 +23,16 @@ function listUsers(team: Team): Record<string, string> {
 export const USERS = Object.keys(listUsers('web'));
 
 /** Starts both teams. Everything that a team stores or reports contains `<team>-only`. */
-export async function startTeams(site: Site): Promise<void> {
-  for (const line of ['user add root:pw', 'auth enable']) await site.ctl(line);
-  site.users = { operator: 'root:pw' };
-  await startTeam(site, 'web', 'renderer');
-  await startTeam(site, 'pay', 'any-renderer');
+export async function startTeams(fixture: TestDeployment): Promise<void> {
+  for (const line of ['user add root:pw', 'auth enable']) await fixture.ctl(line);
+  fixture.users = { operator: 'root:pw' };
+  await startTeam(fixture, 'web', 'renderer');
+  await startTeam(fixture, 'pay', 'any-renderer');
 }
 
-async function startTeam(site: Site, team: Team, renderer: string): Promise<void> {
+async function startTeam(fixture: TestDeployment, team: Team, renderer: string): Promise<void> {
   const run = async (line: string, user = 'root'): Promise<void> => {
-    const { code, stderr } = await site.ctl(`--command-timeout=30s ${line}`, {}, `${user}:pw`);
+    const { code, stderr } = await fixture.ctl(`--command-timeout=30s ${line}`, {}, `${user}:pw`);
     expect(code, `${line}: ${stderr}`).toBe(0);
   };
   for (const [name, flags] of Object.entries(listUsers(team)))
@@ -49,20 +49,20 @@ async function startTeam(site: Site, team: Team, renderer: string): Promise<void
     { ...common, id: 'good', port: await freePort() },
     { ...common, id: 'broken', port: await freePort(), check },
   ];
-  await site.agent(`${team}-host`, services, [], `${team}-agent:pw`);
+  await fixture.startAgent(`${team}-host`, services, [], `${team}-agent:pw`);
 
   const node = `${team}-proxy`;
   const resource = (name: string): string =>
-    `[template]\nsrc = "t"\ndest = "${site.folder}/${team}-${name}.conf"\nkeys = ["${prefix}"]\n`;
-  site.write(`${node}/templates/t`, `{{getv "${prefix}password"}} {{range service "${team}"}}{{.Port}}{{end}}`);
-  site.write(`${node}/conf.d/good.toml`, resource('good'));
-  site.write(`${node}/conf.d/bad.toml`, `${resource('bad')}check_cmd = "cat {{.src}}; exit 1"\n`);
-  site.users.renderer = `${team}-${renderer}:pw`;
-  await site.renderer(node, 'output');
+    `[template]\nsrc = "t"\ndest = "${fixture.directory}/${team}-${name}.conf"\nkeys = ["${prefix}"]\n`;
+  fixture.write(`${node}/templates/t`, `{{getv "${prefix}password"}} {{range service "${team}"}}{{.Port}}{{end}}`);
+  fixture.write(`${node}/conf.d/good.toml`, resource('good'));
+  fixture.write(`${node}/conf.d/bad.toml`, `${resource('bad')}check_cmd = "cat {{.src}}; exit 1"\n`);
+  fixture.users.renderer = `${team}-${renderer}:pw`;
+  await fixture.startRenderer(node, 'output');
 
-  await site.until(`failing ${team}`, new RegExp(`${team}-only-check[^]*${team}-only-value`));
-  await site.until(`service explain ${team}`, /good.conf on \S+ up to date/);
-  await site.until(`node list -w json`, new RegExp(`"uses":\\["${team}"\\]`));
-  await site.until(`config status ${prefix}`, /rejected/);
-  await site.until(`get --prefix /_roster/holds/instances/${team}/`, /good/);
+  await fixture.waitForOutput(`failing ${team}`, new RegExp(`${team}-only-check[^]*${team}-only-value`));
+  await fixture.waitForOutput(`service explain ${team}`, /good.conf on \S+ up to date/);
+  await fixture.waitForOutput(`node list -w json`, new RegExp(`"uses":\\["${team}"\\]`));
+  await fixture.waitForOutput(`config status ${prefix}`, /rejected/);
+  await fixture.waitForOutput(`get --prefix /_roster/holds/instances/${team}/`, /good/);
 }

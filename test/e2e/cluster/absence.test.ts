@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Ledger } from '../../support/ledger.ts';
-import { byTier, setting } from '../../support/tier.ts';
-import { beAway, type Returned } from './absence.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
+import { type RejoinResult, runAbsenceRound } from './absence.ts';
 import { Cluster } from './cluster.ts';
 
 /**
@@ -9,13 +9,13 @@ import { Cluster } from './cluster.ts';
  * asserts a limit generous enough for slow machines.
  * To benchmark: `ABSENCE_ROUNDS=20 ABSENCE_LIMIT_MS=10000 npx vitest run test/e2e/cluster/absence.test.ts`.
  */
-const rounds = setting('ABSENCE_ROUNDS', byTier({ ci: 2, soak: 20 }));
-const limitMs = setting('ABSENCE_LIMIT_MS', 60_000);
+const rounds = readEnvInteger('ABSENCE_ROUNDS', byTier({ ci: 2, soak: 20 }));
+const limitMs = readEnvInteger('ABSENCE_LIMIT_MS', 60_000);
 const ROUND_MS = 60_000;
 
 describe('a member that restarts after other members were replaced', () => {
   let cluster: Cluster;
-  const returns: Returned[] = [];
+  const results: RejoinResult[] = [];
   const ledger = new Ledger();
   beforeAll(async () => {
     // With one of three members down, the strict reconfiguration check would reject replacing another member.
@@ -23,9 +23,10 @@ describe('a member that restarts after other members were replaced', () => {
   }, ROUND_MS);
   afterAll(async () => {
     await cluster?.stop();
-    const longest = (of: 'backMs' | 'sinceListeningMs') => Math.max(...returns.map((one) => one[of])).toFixed(0);
+    const formatMax = (field: 'backMs' | 'sinceListeningMs') =>
+      Math.max(...results.map((result) => result[field])).toFixed(0);
     console.log(
-      `${returns.length} returns to strangers: longest ${longest('backMs')} ms from the start of the process, ${longest('sinceListeningMs')} ms from when it listens; ${ledger.acknowledged.length} writes acknowledged`,
+      `${results.length} returns to strangers: longest ${formatMax('backMs')} ms from the start of the process, ${formatMax('sinceListeningMs')} ms from when it listens; ${ledger.acknowledged.length} writes acknowledged`,
     );
   });
 
@@ -33,11 +34,11 @@ describe('a member that restarts after other members were replaced', () => {
     for (let round = 0; round < rounds; round++) {
       // Stop the oldest member, and replace one or both of the others.
       const absent = cluster.members[0]!;
-      const returned = await beAway(cluster, absent, 1 + (round % 2), ledger);
-      returns.push(returned);
-      if (rounds > 2) process.stderr.write(`round ${round + 1}: ${JSON.stringify(returned)}\n`);
-      expect(returned.problems).toEqual([]);
-      expect(returned.backMs).toBeLessThan(limitMs);
+      const result = await runAbsenceRound(cluster, absent, 1 + (round % 2), ledger);
+      results.push(result);
+      if (rounds > 2) process.stderr.write(`round ${round + 1}: ${JSON.stringify(result)}\n`);
+      expect(result.problems).toEqual([]);
+      expect(result.backMs).toBeLessThan(limitMs);
       cluster.members.push(cluster.members.shift()!);
     }
     expect(ledger.acknowledged.length).toBeGreaterThan(rounds * 10);

@@ -10,11 +10,11 @@ import type { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';
 
 export const PREFIX = '/absence/';
-const WRITERS_EACH = 4;
+const WRITERS_PER_MEMBER = 4;
 const WRITE_TIMEOUT_MS = 2_000;
 const CHANGE_TIMEOUT_MS = 60_000;
 
-export interface Returned {
+export interface RejoinResult {
   readonly name: string;
   /** Time from process start until the member serves a linearizable read. */
   readonly backMs: number;
@@ -28,33 +28,38 @@ export interface Returned {
  * Runs one round: while `absent` is stopped, `replaced` of its peers are replaced, and one of the new members is the
  * leader by the time it restarts.
  */
-export async function beAway(cluster: Cluster, absent: Member, replaced: number, ledger: Ledger): Promise<Returned> {
-  const known = cluster.members.filter((member) => member !== absent);
+export async function runAbsenceRound(
+  cluster: Cluster,
+  absent: Member,
+  replaced: number,
+  ledger: Ledger,
+): Promise<RejoinResult> {
+  const originalPeers = cluster.members.filter((member) => member !== absent);
   await absent.kill();
   const stop = new AbortController();
   const clients: Client[] = [];
-  const writing = known.flatMap((member) => {
+  const writers = originalPeers.flatMap((member) => {
     const client = new Client({ endpoints: [member.endpoint] });
     clients.push(client);
-    return Array.from({ length: WRITERS_EACH }, (_, i) =>
-      write(client, `${PREFIX}${absent.name}/${member.name}/${i}`, ledger, stop.signal),
+    return Array.from({ length: WRITERS_PER_MEMBER }, (_, i) =>
+      runWriter(client, `${PREFIX}${absent.name}/${member.name}/${i}`, ledger, stop.signal),
     );
   });
   try {
-    let newcomer: Member | undefined;
-    for (const old of known.slice(0, replaced)) {
+    let newMember: Member | undefined;
+    for (const old of originalPeers.slice(0, replaced)) {
       // Add it as a learner, because an additional voter would raise the quorum size while a member is down.
-      newcomer = await cluster.addMember(true);
+      newMember = await cluster.addMember(true);
       await cluster.removeMember(old);
     }
-    await lead(cluster, newcomer!);
+    await transferLeadership(cluster, newMember!);
     const startedMs = performance.now();
     absent.start();
-    const listeningMs = await listening(absent);
-    await absent.healthy();
+    const listeningMs = await waitUntilListening(absent);
+    await absent.waitUntilHealthy();
     const backMs = performance.now();
     stop.abort();
-    await Promise.all(writing);
+    await Promise.all(writers);
     const reader = new Client({ endpoints: [absent.endpoint] });
     clients.push(reader);
     const { kvs, revision } = await reader.getPrefix(PREFIX);
@@ -62,17 +67,17 @@ export async function beAway(cluster: Cluster, absent: Member, replaced: number,
       name: absent.name,
       backMs: backMs - startedMs,
       sinceListeningMs: backMs - listeningMs,
-      problems: ledger.problemsWith(kvs, revision),
+      problems: ledger.findProblems(kvs, revision),
     };
   } finally {
     stop.abort();
-    await Promise.all(writing);
+    await Promise.all(writers);
     for (const client of clients) client.close();
   }
 }
 
 /** Transfers leadership to `member` and waits until it is the leader. */
-async function lead(cluster: Cluster, member: Member): Promise<void> {
+async function transferLeadership(cluster: Cluster, member: Member): Promise<void> {
   const { header } = await cluster
     .admin(member)
     .status()
@@ -83,7 +88,7 @@ async function lead(cluster: Cluster, member: Member): Promise<void> {
   for (;;) {
     const leader = await cluster.leader();
     if (leader === member) return;
-    if (Date.now() > deadline) throw new Error(`${member.name} does not become the leader:\n${cluster.tails()}`);
+    if (Date.now() > deadline) throw new Error(`${member.name} does not become the leader:\n${cluster.tailLogs()}`);
     await cluster
       .admin(leader)
       .moveLeader(header!.member_id)
@@ -91,20 +96,20 @@ async function lead(cluster: Cluster, member: Member): Promise<void> {
   }
 }
 
-async function listening(member: Member): Promise<number> {
+async function waitUntilListening(member: Member): Promise<number> {
   while (member.running) {
     const signal = AbortSignal.timeout(1_000);
-    const answers = await fetch(`${member.peerUrl}/version`, { signal }).then(
+    const isListening = await fetch(`${member.peerUrl}/version`, { signal }).then(
       ({ ok }) => ok,
       () => false,
     );
-    if (answers) return performance.now();
+    if (isListening) return performance.now();
     await sleep(10);
   }
   throw new Error(`${member.name} has ended:\n${member.tail()}`);
 }
 
-async function write(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {
+async function runWriter(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {
   for (let n = 0; !stop.aborted; n++) {
     const value = `${key}#${n}`;
     ledger.attempt(key, value);

@@ -1,7 +1,7 @@
 /** A client for maintenance and membership RPCs to a single member. */
 
 import { Endpoint } from '../../../client/transport/endpoint.ts';
-import type { Callable } from '../../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../../core/rpc/rpc.ts';
 import {
   HashKVRequest,
   HashKVResponse,
@@ -25,28 +25,28 @@ import type { MessageType } from '../../../core/wire/schema.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 
 const CALL_TIMEOUT_MS = 5_000;
-const PAGE_PAIRS = 1_000;
+const PAGE_SIZE = 1_000;
 
-function method<Req extends object, Res extends object>(
+function defineMethod<Req extends object, Res extends object>(
   path: string,
   request: MessageType<Req>,
   response: MessageType<Res>,
-): Callable<Req, Res> {
+): ClientRpc<Req, Res> {
   return { path: `/etcdserverpb.${path}`, request, response, repeatable: false };
 }
 
 const methods = {
-  status: method('Maintenance/Status', StatusRequest, StatusResponse),
-  hashKv: method('Maintenance/HashKV', HashKVRequest, HashKVResponse),
-  moveLeader: method('Maintenance/MoveLeader', MoveLeaderRequest, MoveLeaderResponse),
-  memberList: method('Cluster/MemberList', MemberListRequest, MemberListResponse),
-  memberAdd: method('Cluster/MemberAdd', MemberAddRequest, MemberAddResponse),
-  memberPromote: method('Cluster/MemberPromote', MemberPromoteRequest, MemberPromoteResponse),
-  memberRemove: method('Cluster/MemberRemove', MemberRemoveRequest, MemberRemoveResponse),
-  range: method('KV/Range', RangeRequest, RangeResponse),
+  status: defineMethod('Maintenance/Status', StatusRequest, StatusResponse),
+  hashKv: defineMethod('Maintenance/HashKV', HashKVRequest, HashKVResponse),
+  moveLeader: defineMethod('Maintenance/MoveLeader', MoveLeaderRequest, MoveLeaderResponse),
+  memberList: defineMethod('Cluster/MemberList', MemberListRequest, MemberListResponse),
+  memberAdd: defineMethod('Cluster/MemberAdd', MemberAddRequest, MemberAddResponse),
+  memberPromote: defineMethod('Cluster/MemberPromote', MemberPromoteRequest, MemberPromoteResponse),
+  memberRemove: defineMethod('Cluster/MemberRemove', MemberRemoveRequest, MemberRemoveResponse),
+  range: defineMethod('KV/Range', RangeRequest, RangeResponse),
 } as const;
 
-export class Admin {
+export class AdminClient {
   readonly #endpoint: Endpoint;
 
   /** `token` is the auth token, required if authentication is enabled. */
@@ -84,17 +84,17 @@ export class Admin {
   }
 
   /** Reads all keys at `revision` from this member's local state, without contacting the leader. */
-  async content(revision: number): Promise<RangeResponse['kvs']> {
+  async readAllKeys(revision: number): Promise<RangeResponse['kvs']> {
     const kvs: RangeResponse['kvs'] = [];
     for (let key = '\0'; ; ) {
       const page = await this.#call(methods.range, {
         key,
         range_end: '\0',
         revision,
-        limit: PAGE_PAIRS,
+        limit: PAGE_SIZE,
         serializable: true,
       });
-      for (const pair of page.kvs) kvs.push(pair);
+      for (const kv of page.kvs) kvs.push(kv);
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) return kvs;
       key = `${last.key}\0`;
@@ -106,7 +106,7 @@ export class Admin {
   }
 
   async #call<Req extends object, Res extends object>(
-    called: Callable<Req, Res>,
+    rpc: ClientRpc<Req, Res>,
     request: Partial<Req>,
     timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<Res> {
@@ -116,6 +116,6 @@ export class Admin {
       if (Date.now() > deadline) throw new Error(`${this.#endpoint.name}: no connection`);
       await sleep(50);
     }
-    return this.#endpoint.unary(called, request, deadline);
+    return this.#endpoint.unary(rpc, request, deadline);
   }
 }

@@ -2,7 +2,7 @@
  * Cleans up child processes, mounts and directories if a test process exits before the test has done so. A test that
  * cleans up after itself unregisters its action.
  */
-const undo = new Set<() => void>();
+const cleanupActions = new Set<() => void>();
 let registered = false;
 
 /**
@@ -15,7 +15,7 @@ export function atExit(action: () => void): () => void {
     // The test runner terminates a worker with SIGTERM when a test hangs.
     process.once('SIGTERM', () => process.exit(143));
     process.once('exit', () => {
-      for (const entry of [...undo].reverse()) {
+      for (const entry of [...cleanupActions].reverse()) {
         try {
           entry();
         } catch {
@@ -24,6 +24,6 @@ export function atExit(action: () => void): () => void {
       }
     });
   }
-  undo.add(action);
-  return () => undo.delete(action);
+  cleanupActions.add(action);
+  return () => cleanupActions.delete(action);
 }

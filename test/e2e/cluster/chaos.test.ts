@@ -1,6 +1,6 @@
 import { afterAll, expect, it } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
-import { byTier, setting, TIER } from '../../support/tier.ts';
+import { byTier, readEnvInteger, TIER } from '../../support/tier.ts';
 import { type ChaosOptions, type ChaosReport, runChaos } from './chaos.ts';
 import type { ClusterKind } from './processes.ts';
 
@@ -13,57 +13,58 @@ import type { ClusterKind } from './processes.ts';
  * test/e2e/cluster/chaos.test.ts`. `CHAOS_KIND=etcd` tests etcd, `CHAOS_SEED=n` changes the order of faults, and
  * `CLUSTER_LOGS=DIR` saves the member logs.
  */
-const number = (name: string, otherwise: number): number => setting(`CHAOS_${name}`, otherwise);
-const long =
+const readChaosSetting = (name: string, fallback: number): number => readEnvInteger(`CHAOS_${name}`, fallback);
+const isLongRun =
   TIER === 'soak' || ['KILLS', 'PAUSES', 'PARTITIONS'].some((name) => process.env[`CHAOS_${name}`] !== undefined);
 const kind = (process.env.CHAOS_KIND ?? 'roster') as ClusterKind;
-const seed = number('SEED', 20_261_122);
-const sizes = (process.env.CHAOS_SIZES ?? (long ? '3,5' : '3')).split(',').map(Number);
+const seed = readChaosSetting('SEED', 20_261_122);
+const sizes = (process.env.CHAOS_SIZES ?? (isLongRun ? '3,5' : '3')).split(',').map(Number);
 
 /** Time budget for the faults. A busy machine takes many times longer than an idle one. */
-const secondsMax = long ? 4 * 3600 : 120;
+const secondsMax = isLongRun ? 4 * 3600 : 120;
 /** Time budget for recovering from the last fault, settling, and checking the history. */
-const SETTLE_SECONDS = long ? 240 : 60;
+const SETTLE_SECONDS = isLongRun ? 240 : 60;
 
-const lines: string[] = [];
-afterAll(() => console.log(lines.join('\n')));
+const reportLines: string[] = [];
+afterAll(() => console.log(reportLines.join('\n')));
 
-function optionsFor(size: number): ChaosOptions {
+function buildChaosOptions(size: number): ChaosOptions {
   const share = 1 / sizes.length;
-  const part = (name: string, shortRun: number): number =>
-    long ? Math.ceil(number(name, byTier({ ci: 0, soak: 25 * shortRun })) * share) : shortRun;
-  const some = long ? Math.ceil(number('OTHERS', 10) * share) : 1;
+  const computeFaultCount = (name: string, shortRun: number): number =>
+    isLongRun ? Math.ceil(readChaosSetting(name, byTier({ ci: 0, soak: 25 * shortRun })) * share) : shortRun;
+  const otherFaultCount = isLongRun ? Math.ceil(readChaosSetting('OTHERS', 10) * share) : 1;
   return {
     kind,
     size,
     seed: seed + size,
     secondsMax,
-    kills: part('KILLS', 2),
-    pauses: part('PAUSES', 1),
-    partitions: part('PARTITIONS', 2),
+    kills: computeFaultCount('KILLS', 2),
+    pauses: computeFaultCount('PAUSES', 1),
+    partitions: computeFaultCount('PARTITIONS', 2),
     others: {
-      terminate: some,
-      'replace member': some,
-      'full disk': some,
-      'slow disk': some,
-      'slow links': some,
+      terminate: otherFaultCount,
+      'replace member': otherFaultCount,
+      'full disk': otherFaultCount,
+      'slow disk': otherFaultCount,
+      'slow links': otherFaultCount,
     },
-    ...(long ? { onRound: (line: string) => process.stderr.write(`${size} members, ${line}\n`) } : {}),
+    ...(isLongRun ? { onRound: (line: string) => process.stderr.write(`${size} members, ${line}\n`) } : {}),
   };
 }
 
-function tell(report: ChaosReport, size: number): void {
+function recordReport(report: ChaosReport, size: number): void {
   const { tally } = report;
   const kinds = [...tally.byKind].map(([name, times]) => `${name} ${times}`).join(', ');
   const recovery = [...report.recoveryMs].sort((a, b) => a - b);
-  const at = (p: number) => (recovery[Math.min(recovery.length - 1, Math.floor(recovery.length * p))] ?? 0).toFixed(0);
-  lines.push(
+  const percentile = (p: number) =>
+    (recovery[Math.min(recovery.length - 1, Math.floor(recovery.length * p))] ?? 0).toFixed(0);
+  reportLines.push(
     `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions (${kinds}); the one with a disk of its own gave up ${tally.gaveUp} times`,
     `  ${report.acknowledged} writes acknowledged, ${report.problems.length} problems; ${report.operations} operations, an order searched for on ${report.keysSearched} keys (${report.undecided} given up)`,
     `  ${report.revisions} revisions received by each watcher over ${report.watchStreams} streams in all; ${report.compactions} compactions`,
-    `  writes through every member again after p50 ${at(0.5)} ms, longest ${at(1)} ms`,
+    `  writes through every member again after p50 ${percentile(0.5)} ms, longest ${percentile(1)} ms`,
   );
-  if (report.noDisk !== undefined) lines.push(`  no full and no slow disk: ${report.noDisk}`);
+  if (report.noDisk !== undefined) reportLines.push(`  no full and no slow disk: ${report.noDisk}`);
 }
 
 for (const size of sizes) {
@@ -72,8 +73,8 @@ for (const size of sizes) {
     `a cluster of ${size} members stays consistent under faults`,
     { timeout: (secondsMax + SETTLE_SECONDS) * 1000 },
     async () => {
-      const report = await runChaos(optionsFor(size));
-      tell(report, size);
+      const report = await runChaos(buildChaosOptions(size));
+      recordReport(report, size);
       expect(report.problems.slice(0, 20)).toEqual([]);
       expect(report.undecided).toBe(0);
       expect(report.acknowledged).toBeGreaterThan(100);

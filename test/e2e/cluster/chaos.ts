@@ -12,7 +12,7 @@ import { byTier } from '../../support/tier.ts';
 import { atExit } from './at-exit.ts';
 import { Cluster } from './cluster.ts';
 import { SmallDisk } from './disk.ts';
-import { type FaultKind, Faults, type Tally } from './faults.ts';
+import { FaultInjector, type FaultKind, type Tally } from './faults.ts';
 import type { ClusterKind } from './processes.ts';
 import { Workload } from './workload.ts';
 
@@ -53,75 +53,75 @@ const DISK_MEGABYTES = 600;
 /** Every member must serve writes within this time after a round of faults. */
 const RECOVERY_TIMEOUT_MS = 60_000;
 /** Percentage of rounds that inject two faults concurrently. */
-const TWO_AT_ONCE_PERCENT = 35;
-const NO_REST_PERCENT = 20;
+const CONCURRENT_FAULTS_PERCENT = 35;
+const SKIP_RECOVERY_PERCENT = 20;
 
 /** A short log and short timeouts (below) cause many snapshots and elections. */
 const flags: Readonly<Record<ClusterKind, readonly string[]>> = {
   roster: ['--snapshot-catchup-entries', '500'],
   etcd: ['--snapshot-count', '1000'],
 };
-const timing = ['--heartbeat-interval', '50', '--election-timeout', '500'];
+const timingFlags = ['--heartbeat-interval', '50', '--election-timeout', '500'];
 
 const killKinds: readonly FaultKind[] = ['kill', 'kill leader', 'kill all'];
 const pauseKinds: readonly FaultKind[] = ['pause', 'pause leader'];
 const partitionKinds: readonly FaultKind[] = ['partition', 'one-way partition', 'leader isolated', 'cut links'];
 /** Faults that never run concurrently with another fault. A membership change needs a healthy quorum. */
-const alone: ReadonlySet<FaultKind> = new Set(['replace member', 'kill all']);
+const exclusiveKinds: ReadonlySet<FaultKind> = new Set(['replace member', 'kill all']);
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const prng = new Prng(options.seed);
   const started = performance.now();
-  const diskFolder = await DiskFolder.make();
+  const testDisk = await TempDisk.create();
   let cluster: Cluster | undefined;
   let workload: Workload | undefined;
-  const over = new AbortController();
-  let looking: Promise<void> | undefined;
+  const shutdown = new AbortController();
+  let supervisor: Promise<void> | undefined;
   try {
-    const { disk } = diskFolder;
+    const { disk } = testDisk;
     cluster = await Cluster.start({
       kind: options.kind,
       size: options.size,
       links: true,
-      flags: [...timing, ...flags[options.kind]],
-      ...(disk === undefined ? {} : { firstDataDir: `${disk.folder}/data` }),
+      flags: [...timingFlags, ...flags[options.kind]],
+      ...(disk === undefined ? {} : { firstDataDir: `${disk.mountPoint}/data` }),
     });
     const pauseMsMax = byTier({ ci: 100, soak: 20 });
     const load = new Workload(cluster, { seed: options.seed, writers: 8, sharers: 8, watchers: 3, pauseMsMax });
     workload = load;
     workload.start();
-    const faults = new Faults(cluster, prng, disk, (signal) => load.bulk(signal));
-    if (disk !== undefined) looking = faults.lookAfter(cluster.members[0]!, over.signal);
-    const recoveryMs = await rounds(options, faults, workload, prng, disk !== undefined);
+    const faults = new FaultInjector(cluster, prng, disk, (signal) => load.writeBulk(signal));
+    if (disk !== undefined) supervisor = faults.supervise(cluster.members[0]!, shutdown.signal);
+    const recoveryMs = await runRounds(options, faults, workload, prng, disk !== undefined);
     const revision = await workload.settle();
-    const problems = await atTheEnd(cluster, workload, revision);
-    const judgement = workload.judge();
+    const problems = await verifyFinalState(cluster, workload, revision);
+    const verdict = workload.verify();
     return {
       tally: faults.tally,
-      problems: [...problems, ...judgement.problems],
+      problems: [...problems, ...verdict.problems],
       acknowledged: workload.acknowledged,
       operations: workload.history.operations.length,
-      keysSearched: judgement.keys,
-      undecided: judgement.undecided,
+      keysSearched: verdict.keys,
+      undecided: verdict.undecided,
       revisions: workload.timeline.size,
       watchStreams: workload.streams,
       compactions: workload.compactions,
       recoveryMs,
       seconds: (performance.now() - started) / 1000,
-      noDisk: diskFolder.obstacle,
+      noDisk: testDisk.unavailableReason,
     };
   } finally {
-    over.abort();
-    await looking;
+    shutdown.abort();
+    await supervisor;
     await workload?.stop();
     await cluster?.stop();
-    await diskFolder.remove();
+    await testDisk.remove();
   }
 }
 
-async function rounds(
+async function runRounds(
   options: ChaosOptions,
-  faults: Faults,
+  faults: FaultInjector,
   workload: Workload,
   prng: Prng,
   hasDisk: boolean,
@@ -130,9 +130,9 @@ async function rounds(
   const recoveryMs: number[] = [];
   const { tally } = faults;
   for (let round = 1; ; round++) {
-    const due = dueFaults(options, tally, hasDisk);
+    const due = listDueFaults(options, tally, hasDisk);
     if (due.length === 0) {
-      await workload.progress(RECOVERY_TIMEOUT_MS);
+      await workload.waitForProgress(RECOVERY_TIMEOUT_MS);
       return recoveryMs;
     }
     if (performance.now() > deadlineMs) {
@@ -140,26 +140,30 @@ async function rounds(
     }
     const first = due[prng.int(due.length)]!;
     const second = due[prng.int(due.length)]!;
-    const both = prng.int(100) < TWO_AT_ONCE_PERCENT && !alone.has(first) && !alone.has(second) && first !== second;
-    const kinds = both ? [first, second] : [first];
+    const isConcurrent =
+      prng.int(100) < CONCURRENT_FAULTS_PERCENT &&
+      !exclusiveKinds.has(first) &&
+      !exclusiveKinds.has(second) &&
+      first !== second;
+    const kinds = isConcurrent ? [first, second] : [first];
     await sleep(prng.int(300));
     await Promise.all(kinds.map((kind) => faults.run(kind)));
-    const healed = performance.now();
+    const healedAtMs = performance.now();
     // In some rounds, the next fault starts before the cluster has recovered.
-    const waits = prng.int(100) >= NO_REST_PERCENT;
-    if (waits) {
-      await workload.progress(RECOVERY_TIMEOUT_MS);
-      recoveryMs.push(performance.now() - healed);
+    const shouldWait = prng.int(100) >= SKIP_RECOVERY_PERCENT;
+    if (shouldWait) {
+      await workload.waitForProgress(RECOVERY_TIMEOUT_MS);
+      recoveryMs.push(performance.now() - healedAtMs);
     }
     options.onRound?.(
-      `${round}: ${kinds.join(' + ')}, ${waits ? `recovered after ${recoveryMs.at(-1)!.toFixed(0)} ms` : 'no rest'}; ` +
+      `${round}: ${kinds.join(' + ')}, ${shouldWait ? `recovered after ${recoveryMs.at(-1)!.toFixed(0)} ms` : 'no rest'}; ` +
         `${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions, ${workload.acknowledged} writes`,
     );
   }
 }
 
 /** Returns the fault kinds that have not yet reached their target count. */
-function dueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): FaultKind[] {
+function listDueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): FaultKind[] {
   const due: FaultKind[] = [];
   if (tally.kills < options.kills) due.push(...killKinds);
   if (tally.pauses < options.pauses) due.push(...pauseKinds);
@@ -172,46 +176,46 @@ function dueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): Fault
 }
 
 /** Compares the hashes of all members, and checks that each member has every acknowledged write. */
-export async function atTheEnd(cluster: Cluster, workload: Workload, revision: number): Promise<string[]> {
+export async function verifyFinalState(cluster: Cluster, workload: Workload, revision: number): Promise<string[]> {
   const problems: string[] = [];
   const hashes = new Map<string, string[]>();
   for (const member of cluster.members) {
-    await workload.caughtUp(member, revision);
+    await workload.waitForCatchUp(member, revision);
     const admin = cluster.admin(member);
     const { hash, compact_revision } = await admin.hashKv(revision);
     const text = `${hash} (compacted ${compact_revision})`;
     hashes.set(text, [...(hashes.get(text) ?? []), member.name]);
-    const kvs = await admin.content(revision);
-    for (const problem of workload.ledger.problemsWith(kvs, revision)) problems.push(`${member.name}: ${problem}`);
+    const kvs = await admin.readAllKeys(revision);
+    for (const problem of workload.ledger.findProblems(kvs, revision)) problems.push(`${member.name}: ${problem}`);
   }
   if (hashes.size > 1) problems.push(`hashes differ: ${JSON.stringify([...hashes])}`);
   return problems;
 }
 
 /** A small disk in its own temporary directory, or the reason it could not be mounted. */
-class DiskFolder {
-  readonly #folder: string;
-  readonly #forget: () => void;
+class TempDisk {
+  readonly #directory: string;
+  readonly #unregisterCleanup: () => void;
   readonly disk: SmallDisk | undefined;
-  readonly obstacle: string | undefined;
+  readonly unavailableReason: string | undefined;
 
-  private constructor(folder: string, made: SmallDisk | string, forget: () => void) {
-    this.#folder = folder;
-    this.#forget = forget;
-    this.disk = typeof made === 'string' ? undefined : made;
-    this.obstacle = typeof made === 'string' ? made : undefined;
+  private constructor(directory: string, diskOrReason: SmallDisk | string, unregisterCleanup: () => void) {
+    this.#directory = directory;
+    this.#unregisterCleanup = unregisterCleanup;
+    this.disk = typeof diskOrReason === 'string' ? undefined : diskOrReason;
+    this.unavailableReason = typeof diskOrReason === 'string' ? diskOrReason : undefined;
   }
 
-  static async make(): Promise<DiskFolder> {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-disk-'));
+  static async create(): Promise<TempDisk> {
+    const directory = await mkdtemp(join(tmpdir(), 'roster-disk-'));
     // Register this before the disk's own cleanup, so that it runs after the unmount.
-    const forget = atExit(() => rmSync(folder, { recursive: true, force: true }));
-    return new DiskFolder(folder, await SmallDisk.make(folder, DISK_MEGABYTES), forget);
+    const unregisterCleanup = atExit(() => rmSync(directory, { recursive: true, force: true }));
+    return new TempDisk(directory, await SmallDisk.create(directory, DISK_MEGABYTES), unregisterCleanup);
   }
 
   async remove(): Promise<void> {
     await this.disk?.remove();
-    await rm(this.#folder, { recursive: true, force: true });
-    this.#forget();
+    await rm(this.#directory, { recursive: true, force: true });
+    this.#unregisterCleanup();
   }
 }

@@ -17,37 +17,37 @@ async function run(file: string, ...args: string[]): Promise<void> {
 
 export class SmallDisk {
   readonly #image: string;
-  readonly folder: string;
-  readonly #forget: () => void;
+  readonly mountPoint: string;
+  readonly #unregisterCleanup: () => void;
   #frozen = false;
 
-  private constructor(image: string, folder: string) {
+  private constructor(image: string, dir: string) {
     this.#image = image;
-    this.folder = folder;
+    this.mountPoint = dir;
     // A process blocked on a frozen file system cannot exit, even on SIGKILL.
-    this.#forget = atExit(() => {
+    this.#unregisterCleanup = atExit(() => {
       const env = { ...process.env, PATH };
-      if (this.#frozen) execFileSync('fsfreeze', ['--unfreeze', folder], { env });
-      execFileSync('umount', ['--lazy', folder], { env });
+      if (this.#frozen) execFileSync('fsfreeze', ['--unfreeze', dir], { env });
+      execFileSync('umount', ['--lazy', dir], { env });
     });
   }
 
   /** Creates a disk in `parent`, or returns the reason it cannot be created. */
-  static async make(parent: string, megabytes: number): Promise<SmallDisk | string> {
+  static async create(parent: string, megabytes: number): Promise<SmallDisk | string> {
     if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'a disk of its own needs root on Linux';
     const image = join(parent, 'disk.img');
-    const folder = join(parent, 'disk');
+    const dir = join(parent, 'disk');
     try {
-      await mkdir(folder, { recursive: true });
+      await mkdir(dir, { recursive: true });
       await writeFile(image, '');
       await truncate(image, megabytes * 1024 * 1024);
       await run('mkfs.ext4', '-q', '-m', '0', image);
-      await run('mount', '-o', 'loop', image, folder);
+      await run('mount', '-o', 'loop', image, dir);
     } catch (error) {
       await rm(image, { force: true });
       return `mounts are not permitted here: ${(error as Error).message.split('\n')[0]}`;
     }
-    return new SmallDisk(image, folder);
+    return new SmallDisk(image, dir);
   }
 
   /** Fills the disk completely. */
@@ -64,23 +64,23 @@ export class SmallDisk {
   /** Blocks every write until `thaw` is called. */
   async freeze(): Promise<void> {
     this.#frozen = true;
-    await run('fsfreeze', '--freeze', this.folder);
+    await run('fsfreeze', '--freeze', this.mountPoint);
   }
 
   async thaw(): Promise<void> {
-    await run('fsfreeze', '--unfreeze', this.folder).catch(() => {});
+    await run('fsfreeze', '--unfreeze', this.mountPoint).catch(() => {});
     this.#frozen = false;
   }
 
   /** Unmounts and deletes the disk. All processes that use it must have exited. */
   async remove(): Promise<void> {
     if (this.#frozen) await this.thaw();
-    await run('umount', this.folder).catch(() => run('umount', '--lazy', this.folder));
-    this.#forget();
+    await run('umount', this.mountPoint).catch(() => run('umount', '--lazy', this.mountPoint));
+    this.#unregisterCleanup();
     await rm(this.#image, { force: true });
   }
 
   get #ballast(): string {
-    return join(this.folder, 'ballast');
+    return join(this.mountPoint, 'ballast');
   }
 }

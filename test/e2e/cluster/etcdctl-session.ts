@@ -12,7 +12,7 @@ import { type ClusterKind, Member } from './processes.ts';
 const COMMAND_TIMEOUT_MS = 20_000;
 const RETRY_TIMEOUT_MS = 30_000;
 
-interface Options {
+interface CommandOptions {
   /** Retries the command while its output matches, and records only the final output. */
   while?: RegExp;
   /** The members to connect to. Defaults to the first member. */
@@ -31,36 +31,38 @@ class Session {
   constructor(cluster: Cluster, etcdctl: string) {
     this.cluster = cluster;
     this.#etcdctl = etcdctl;
-    for (const member of cluster.members) this.introduce(member);
+    for (const member of cluster.members) this.registerAddresses(member);
   }
 
-  introduce(member: Member): void {
-    this.#names.set(`127.0.0.1:${member.place.clientPort}`, `<client ${member.name}>`);
+  registerAddresses(member: Member): void {
+    this.#names.set(`127.0.0.1:${member.config.clientPort}`, `<client ${member.name}>`);
     for (const host of ['127.0.0.1', 'localhost']) {
-      this.#names.set(`${host}:${member.place.advertisedPeerPort}`, `<peer ${member.name} at ${host}>`);
+      this.#names.set(`${host}:${member.config.advertisedPeerPort}`, `<peer ${member.name} at ${host}>`);
     }
   }
 
   /** Looks up all member IDs by peer URL, because a member has no name until it first starts. */
-  async learn(): Promise<void> {
+  async refreshMemberIds(): Promise<void> {
     const admin = this.cluster.admin(this.cluster.members[0]!);
     const status = await admin.status();
-    this.#name(status.header!.cluster_id, '<cluster>');
+    this.#registerId(status.header!.cluster_id, '<cluster>');
     for (const { ID, peerURLs } of await admin.memberList()) {
       const port = new URL(peerURLs[0]!).port;
       const name = this.#names.get(`127.0.0.1:${port}`)!.split(' ')[1]!;
       this.#ids.set(name, ID);
-      this.#name(ID, `<id ${name}>`);
+      this.#registerId(ID, `<id ${name}>`);
     }
   }
 
-  idOf(name: string): string {
+  formatMemberId(name: string): string {
     return this.#ids.get(name)!.toString(16);
   }
 
   /** Runs a command, expanding `$name` to that member's ID. Resolves with the unmasked output. */
-  async run(line: string, options: Options = {}): Promise<string> {
-    const args = line.split(' ').map((word) => word.replace(/^\$(\w+)$/, (_, name: string) => this.idOf(name)));
+  async run(line: string, options: CommandOptions = {}): Promise<string> {
+    const args = line
+      .split(' ')
+      .map((word) => word.replace(/^\$(\w+)$/, (_, name: string) => this.formatMemberId(name)));
     const deadline = Date.now() + RETRY_TIMEOUT_MS;
     for (;;) {
       const output = await this.#execute(args, options.endpoints ?? this.cluster.members.slice(0, 1));
@@ -74,11 +76,11 @@ class Session {
   }
 
   /** Makes `name` the leader, so that the output does not depend on elections. */
-  async ledBy(name: string): Promise<void> {
-    const wanted = this.cluster.members.find((member) => member.name === name)!;
+  async ensureLeader(name: string): Promise<void> {
+    const target = this.cluster.members.find((member) => member.name === name)!;
     for (;;) {
       const leader = await this.cluster.leader();
-      if (leader === wanted) return;
+      if (leader === target) return;
       // The transfer fails during an election, so retry.
       await this.cluster
         .admin(leader)
@@ -87,7 +89,7 @@ class Session {
     }
   }
 
-  #name(id: bigint, name: string): void {
+  #registerId(id: bigint, name: string): void {
     this.#names.set(id.toString(16), name);
     this.#names.set(id.toString(), name);
   }
@@ -110,14 +112,14 @@ class Session {
     for (const [value, name] of this.#names) text = text.replaceAll(value, name);
     for (const [pattern, replacement] of masks) text = text.replace(pattern, replacement);
     text = text.replace(/(?<=ETCD_INITIAL_CLUSTER=")[^"]*/g, (members) => members.split(',').sort().join());
-    text = text.replace(/("hash":|"Hash" : |<client \w+>(?:, | \| ))(\d+)/g, (_, before: string, hash: string) => {
-      const known = this.#hashes.get(hash) ?? `<hash ${this.#hashes.size}>`;
-      this.#hashes.set(hash, known);
-      return before + known;
+    text = text.replace(/("hash":|"Hash" : |<client \w+>(?:, | \| ))(\d+)/g, (_, prefix: string, hash: string) => {
+      const placeholder = this.#hashes.get(hash) ?? `<hash ${this.#hashes.size}>`;
+      this.#hashes.set(hash, placeholder);
+      return prefix + placeholder;
     });
     // Sort the lines because members are ordered by ID, which varies between clusters. Deduplicate log lines because
     // the number of retries varies too.
-    const lines = text.split('\n').map((line) => sortedJson(line).trimEnd());
+    const lines = text.split('\n').map((line) => sortJsonArrays(line).trimEnd());
     return lines
       .filter((line, i) => line !== '' && !(line.startsWith('{"level"') && lines.indexOf(line) < i))
       .sort()
@@ -148,48 +150,49 @@ const masks: readonly [RegExp, string][] = [
 ];
 
 /** Sorts every array in a JSON line. Returns non-JSON lines unchanged. */
-function sortedJson(line: string): string {
+function sortJsonArrays(line: string): string {
   if (!/^[[{]/.test(line)) return line;
-  const sorted = (value: unknown): unknown => {
-    if (Array.isArray(value)) return value.map(sorted).sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
+  const sortDeep = (value: unknown): unknown => {
+    if (Array.isArray(value))
+      return value.map(sortDeep).sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
     if (typeof value !== 'object' || value === null) return value;
-    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, sorted(inner)]));
+    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, sortDeep(inner)]));
   };
   try {
     // Quote the placeholders that replaced numbers, so that the line parses as JSON.
-    return JSON.stringify(sorted(JSON.parse(line.replace(/(?<=[:[,])(<[^<>]+>|#)(?=[,\]}])/g, '"$1"'))));
+    return JSON.stringify(sortDeep(JSON.parse(line.replace(/(?<=[:[,])(<[^<>]+>|#)(?=[,\]}])/g, '"$1"'))));
   } catch {
     return line;
   }
 }
 
 /** Parses the environment variables that `member add` prints. */
-function environmentOf(output: string): Record<string, string> {
+function parseEnvironment(output: string): Record<string, string> {
   return Object.fromEntries([...output.matchAll(/^(ETCD_\w+)="(.*)"$/gm)].map((match) => [match[1]!, match[2]!]));
 }
 
 /** Starts a cluster, runs all commands, and returns the transcript. */
-export async function memberSession(kind: ClusterKind, etcdctl: string): Promise<string[]> {
+export async function runMemberSession(kind: ClusterKind, etcdctl: string): Promise<string[]> {
   const cluster = await Cluster.start({ kind, size: 3 });
   try {
     const session = new Session(cluster, etcdctl);
-    await session.learn();
-    await session.ledBy('m0');
-    await lookAround(session);
+    await session.refreshMemberIds();
+    await session.ensureLeader('m0');
+    await inspectCluster(session);
     await moveLeadership(session);
     const voter = await addVoter(session);
     const learner = await addLearner(session);
     await removeVoter(session, voter);
-    await unhealthy(session, learner);
+    await exerciseUnhealthyCluster(session, learner);
     return session.transcript;
   } catch (error) {
-    throw new Error(`${(error as Error).message}\n${cluster.tails()}`, { cause: error });
+    throw new Error(`${(error as Error).message}\n${cluster.tailLogs()}`, { cause: error });
   } finally {
     await cluster.stop();
   }
 }
 
-async function lookAround(session: Session): Promise<void> {
+async function inspectCluster(session: Session): Promise<void> {
   await session.run('put /a 1');
   for (const format of ['simple', 'json', 'fields', 'table']) {
     await session.run(`member list -w ${format}`);
@@ -214,13 +217,13 @@ async function moveLeadership(session: Session): Promise<void> {
   await session.run('move-leader 1234567');
   await session.run('move-leader nonsense');
   await session.run('move-leader');
-  await session.ledBy('m0');
+  await session.ensureLeader('m0');
   const follower = session.cluster.members[1]!;
   await session.run('move-leader $m2', { endpoints: [follower] });
 }
 
-async function start(session: Session, place: Member['place'], output: string): Promise<Member> {
-  const env = environmentOf(output);
+async function startAddedMember(session: Session, place: Member['config'], output: string): Promise<Member> {
+  const env = parseEnvironment(output);
   expect(Object.keys(env).sort()).toEqual([
     'ETCD_INITIAL_ADVERTISE_PEER_URLS',
     'ETCD_INITIAL_CLUSTER',
@@ -235,19 +238,19 @@ async function start(session: Session, place: Member['place'], output: string): 
 
 async function addVoter(session: Session): Promise<Member> {
   const { cluster } = session;
-  const place = await cluster.place();
+  const place = await cluster.allocateMember();
   const peerUrl = `http://127.0.0.1:${place.advertisedPeerPort}`;
-  session.introduce(new Member(place, { flags: [] }));
+  session.registerAddresses(new Member(place, { flags: [] }));
   await session.run('member add');
   await session.run('member add m3');
   await session.run('member add m3 --peer-urls=nonsense');
   await session.run(`member add m3 --peer-urls=${cluster.members[0]!.peerUrl}`, { while: /unhealthy cluster/ });
   const output = await session.run(`member add m3 --peer-urls=${peerUrl}`, { while: /unhealthy cluster/ });
-  await session.learn();
+  await session.refreshMemberIds();
   await session.run('member list');
-  const member = await start(session, place, output);
-  await member.healthy();
-  await session.ledBy('m0');
+  const member = await startAddedMember(session, place, output);
+  await member.waitUntilHealthy();
+  await session.ensureLeader('m0');
   await session.run('endpoint status --cluster', { while: /Failed to get/ });
   await session.run('endpoint health --cluster');
   await session.run('endpoint hashkv --cluster');
@@ -265,23 +268,23 @@ async function addVoter(session: Session): Promise<Member> {
 
 async function addLearner(session: Session): Promise<Member> {
   const { cluster } = session;
-  const place = await cluster.place();
+  const place = await cluster.allocateMember();
   const peerUrl = `http://127.0.0.1:${place.advertisedPeerPort}`;
-  session.introduce(new Member(place, { flags: [] }));
+  session.registerAddresses(new Member(place, { flags: [] }));
   const output = await session.run(`member add m4 --learner --peer-urls=${peerUrl}`, { while: /unhealthy cluster/ });
-  await session.learn();
+  await session.refreshMemberIds();
   await session.run('member promote $m4');
   await session.run('member add m5 --learner --peer-urls=http://127.0.0.1:9', { while: /unhealthy cluster/ });
-  const member = await start(session, place, output);
+  const member = await startAddedMember(session, place, output);
   await session.run('member list', { while: /unstarted/ });
   await session.run('member list -w json');
-  await session.ledBy('m0');
+  await session.ensureLeader('m0');
   await session.run('endpoint status --cluster');
   await session.run('get /b', { endpoints: [member] });
   await session.run('put /b 4', { endpoints: [member] });
   await session.run('move-leader $m4');
   await session.run('member promote $m4', { while: /in sync with leader/ });
-  await member.healthy();
+  await member.waitUntilHealthy();
   await session.run('member promote $m4');
   await session.run('member promote $m0');
   await session.run('member promote 1234567');
@@ -295,7 +298,7 @@ async function addLearner(session: Session): Promise<Member> {
 
 async function removeVoter(session: Session, voter: Member): Promise<void> {
   await session.run('member remove $m3', { while: /unhealthy cluster/ });
-  const code = await voter.gone;
+  const code = await voter.exited;
   session.transcript.push(`${voter.name} ends by itself, ${code === null ? 'by a signal' : 'with an exit code'}`);
   await session.run('member remove $m3');
   await session.run('member remove nonsense');
@@ -308,8 +311,8 @@ async function removeVoter(session: Session, voter: Member): Promise<void> {
  * Kills and removes one of four members, then kills one of the remaining three. Changes that would put quorum at risk
  * must fail.
  */
-async function unhealthy(session: Session, down: Member): Promise<void> {
-  await down.kill();
+async function exerciseUnhealthyCluster(session: Session, victim: Member): Promise<void> {
+  await victim.kill();
   await session.run('endpoint health --cluster');
   await session.run('endpoint status --cluster');
   await session.run('endpoint hashkv --cluster');
@@ -317,8 +320,8 @@ async function unhealthy(session: Session, down: Member): Promise<void> {
   await session.run('member list -w fields');
   await session.cluster.members[2]!.kill();
   // Until the other members detect the failure, they reject this change for a different reason.
-  const taken = session.cluster.members[0]!.peerUrl;
-  await session.run(`member add m6 --peer-urls=${taken}`, { while: /already exists/ });
+  const usedPeerUrl = session.cluster.members[0]!.peerUrl;
+  await session.run(`member add m6 --peer-urls=${usedPeerUrl}`, { while: /already exists/ });
   await session.run('member add m6 --peer-urls=http://127.0.0.1:9');
   await session.run('member remove $m1');
   await session.run('member list');

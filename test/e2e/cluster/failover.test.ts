@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
-import { byTier, setting } from '../../support/tier.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { Cluster } from './cluster.ts';
 import { killLeader, terminateLeader } from './failover.ts';
 import type { ClusterKind } from './processes.ts';
@@ -11,8 +11,8 @@ import type { ClusterKind } from './processes.ts';
  * To benchmark: `FAILOVER_KILLS=50 FAILOVER_TERMS=20 npx vitest run test/e2e/cluster/failover.test.ts`. Add
  * `FAILOVER_KIND=etcd` to measure etcd.
  */
-const kills = setting('FAILOVER_KILLS', byTier({ ci: 2, soak: 50 }));
-const terms = setting('FAILOVER_TERMS', byTier({ ci: 2, soak: 20 }));
+const kills = readEnvInteger('FAILOVER_KILLS', byTier({ ci: 2, soak: 50 }));
+const terminations = readEnvInteger('FAILOVER_TERMS', byTier({ ci: 2, soak: 20 }));
 const kind = (process.env.FAILOVER_KIND ?? 'roster') as ClusterKind;
 const installed = kind === 'roster' || findPeer('etcd') !== undefined;
 
@@ -29,10 +29,12 @@ describe.skipIf(!installed)('failover', () => {
     console.log(lines.join('\n'));
   });
 
-  const tell = (what: string, times: readonly number[]): void => {
+  const recordTimings = (label: string, times: readonly number[]): void => {
     const sorted = [...times].sort((a, b) => a - b);
-    const at = (p: number) => sorted[Math.min(sorted.length - 1, Math.ceil(sorted.length * p) - 1)]!.toFixed(0);
-    lines.push(`${kind}, ${what}: p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(1)} ms of ${times.length}`);
+    const percentile = (p: number) => sorted[Math.min(sorted.length - 1, Math.ceil(sorted.length * p) - 1)]!.toFixed(0);
+    lines.push(
+      `${kind}, ${label}: p50 ${percentile(0.5)} ms, p99 ${percentile(0.99)} ms, longest ${percentile(1)} ms of ${times.length}`,
+    );
   };
 
   it(`accepts writes again after the leader is killed, ${kills} times`, {
@@ -40,27 +42,27 @@ describe.skipIf(!installed)('failover', () => {
   }, async () => {
     const times: number[] = [];
     for (let i = 0; i < kills; i++) times.push(await killLeader(cluster));
-    tell('next acknowledged write after SIGKILL of the leader', times);
+    recordTimings('next acknowledged write after SIGKILL of the leader', times);
     expect(Math.max(...times)).toBeLessThan(BOUND_MS);
   });
 
-  it(`transfers leadership before a stopped leader exits, ${terms} times`, {
-    timeout: 60_000 + terms * BOUND_MS,
+  it(`transfers leadership before a stopped leader exits, ${terminations} times`, {
+    timeout: 60_000 + terminations * BOUND_MS,
   }, async () => {
     const gaps: number[] = [];
-    const silences: number[] = [];
+    const stalls: number[] = [];
     let failed = 0;
-    for (let i = 0; i < terms; i++) {
+    for (let i = 0; i < terminations; i++) {
       const handover = await terminateLeader(cluster);
       gaps.push(handover.longestGapMs);
-      silences.push(handover.silenceMs);
+      stalls.push(handover.silenceMs);
       failed += handover.failed;
       expect(handover.acknowledged).toBeGreaterThan(10);
       // A leader sends heartbeats until it exits, so it only sees a successor if it transferred leadership.
       expect(handover.log).toMatch(kind === 'roster' ? /following leader/ : /finished leadership transfer/);
     }
-    tell(`longest gap of a writer around SIGTERM of the leader (${failed} writes failed)`, gaps);
-    tell('longest silence of all writers together', silences);
+    recordTimings(`longest gap of a writer around SIGTERM of the leader (${failed} writes failed)`, gaps);
+    recordTimings('longest silence of all writers together', stalls);
     expect(Math.max(...gaps)).toBeLessThan(BOUND_MS);
   });
 });

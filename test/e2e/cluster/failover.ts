@@ -9,13 +9,13 @@ import type { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';
 
 /** Interval between write attempts on each surviving member, regardless of whether earlier attempts have finished. */
-const ATTEMPT_EVERY_MS = 5;
+const ATTEMPT_INTERVAL_MS = 5;
 const ATTEMPT_TIMEOUT_MS = 10_000;
 const FAILOVER_TIMEOUT_MS = 60_000;
 /** Duration of steady-state writes before and after a handover. */
 const STEADY_MS = 500;
 /** Number of writers per surviving member. Each makes one call at a time. */
-const WRITERS_EACH = 2;
+const WRITERS_PER_MEMBER = 2;
 
 export interface Handover {
   /** Longest gap between two consecutive acknowledgments for a single writer. */
@@ -40,41 +40,41 @@ export async function killLeader(cluster: Cluster): Promise<number> {
     // Connect before the kill, as a long-running client already would have.
     for (const { endpoint } of others) await client.put('/failover/before', '', { endpoint });
     const killedMs = performance.now();
-    const dead = leader.kill();
-    const acknowledgedMs = await firstAcknowledged(client, others);
-    await dead;
+    const exited = leader.kill();
+    const acknowledgedMs = await waitForFirstAck(client, others);
+    await exited;
     leader.start();
-    await leader.healthy();
+    await leader.waitUntilHealthy();
     return acknowledgedMs - killedMs;
   } finally {
     client.close();
   }
 }
 
-function firstAcknowledged(client: Client, members: readonly Member[]): Promise<number> {
-  const over = new AbortController();
+function waitForFirstAck(client: Client, members: readonly Member[]): Promise<number> {
+  const cancellation = new AbortController();
   return new Promise<number>((resolve, reject) => {
-    const end = (settle: () => void): void => {
+    const finish = (settle: () => void): void => {
       clearInterval(timer);
-      clearTimeout(limit);
-      over.abort();
+      clearTimeout(deadlineTimer);
+      cancellation.abort();
       settle();
     };
     let n = 0;
     const attempt = (): void => {
       for (const { endpoint } of members) {
-        const options = { endpoint, timeoutMs: ATTEMPT_TIMEOUT_MS, signal: over.signal };
+        const options = { endpoint, timeoutMs: ATTEMPT_TIMEOUT_MS, signal: cancellation.signal };
         client.put('/failover/after', `${n++}`, options).then(
-          () => end(() => resolve(performance.now())),
+          () => finish(() => resolve(performance.now())),
           (error: unknown) => {
-            if (!(error instanceof RosterError)) end(() => reject(error));
+            if (!(error instanceof RosterError)) finish(() => reject(error));
           },
         );
       }
     };
-    const timer = setInterval(attempt, ATTEMPT_EVERY_MS);
-    const limit = setTimeout(() => {
-      end(() => reject(new Error(`no write acknowledged within ${FAILOVER_TIMEOUT_MS} ms`)));
+    const timer = setInterval(attempt, ATTEMPT_INTERVAL_MS);
+    const deadlineTimer = setTimeout(() => {
+      finish(() => reject(new Error(`no write acknowledged within ${FAILOVER_TIMEOUT_MS} ms`)));
     }, FAILOVER_TIMEOUT_MS);
     attempt();
   });
@@ -88,23 +88,23 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
   const stop = new AbortController();
   try {
     const writers = others.flatMap((member) =>
-      Array.from({ length: WRITERS_EACH }, (_, i) =>
-        write(client, member, `/handover/${member.name}/${i}`, stop.signal),
+      Array.from({ length: WRITERS_PER_MEMBER }, (_, i) =>
+        runWriter(client, member, `/handover/${member.name}/${i}`, stop.signal),
       ),
     );
     await sleep(STEADY_MS);
-    const logged = leader.tail(Infinity).length;
+    const logOffset = leader.tail(Infinity).length;
     await leader.terminate();
-    const log = leader.tail(Infinity).slice(logged);
+    const log = leader.tail(Infinity).slice(logOffset);
     await sleep(STEADY_MS);
     leader.start();
-    await leader.healthy();
+    await leader.waitUntilHealthy();
     stop.abort();
     const results = await Promise.all(writers);
     const all = results.flatMap(({ acknowledgedMs }) => acknowledgedMs).sort((a, b) => a - b);
     return {
       log,
-      silenceMs: longestGap(all),
+      silenceMs: findLongestGap(all),
       longestGapMs: Math.max(...results.map(({ longestGapMs }) => longestGapMs)),
       acknowledged: all.length,
       failed: results.reduce((sum, { failed }) => sum + failed, 0),
@@ -115,14 +115,14 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
   }
 }
 
-interface Written {
+interface WriterResult {
   readonly longestGapMs: number;
   readonly acknowledgedMs: readonly number[];
   readonly failed: number;
 }
 
 /** Writes values sequentially until `stop` is aborted. Failed writes count toward the gap. */
-async function write(client: Client, member: Member, key: string, stop: AbortSignal): Promise<Written> {
+async function runWriter(client: Client, member: Member, key: string, stop: AbortSignal): Promise<WriterResult> {
   const acknowledgedMs: number[] = [];
   let failed = 0;
   for (let n = 0; !stop.aborted; n++) {
@@ -135,9 +135,9 @@ async function write(client: Client, member: Member, key: string, stop: AbortSig
       await sleep(1);
     }
   }
-  return { longestGapMs: longestGap([...acknowledgedMs, performance.now()]), acknowledgedMs, failed };
+  return { longestGapMs: findLongestGap([...acknowledgedMs, performance.now()]), acknowledgedMs, failed };
 }
 
-function longestGap(times: readonly number[]): number {
+function findLongestGap(times: readonly number[]): number {
   return times.reduce((longest, time, i) => Math.max(longest, time - (times[i - 1] ?? time)), 0);
 }

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { type Event, EventType, KeyValue } from '../../../core/wire/messages.ts';
 import { History, type Reply, type Request } from './history.ts';
-import { Timeline, WatchPlace } from './timeline.ts';
+import { Timeline, WatchCursor } from './timeline.ts';
 
 /** Checks that the chaos test would detect each kind of inconsistency. */
 
 function event(revision: number, key: string, value?: string): Event {
-  const kv = { ...defaults(KeyValue), key, mod_revision: revision, value: Buffer.from(value ?? '') };
+  const kv = { ...createDefaultMessage(KeyValue), key, mod_revision: revision, value: Buffer.from(value ?? '') };
   const type = value === undefined ? EventType.values.DELETE : EventType.values.PUT;
   return { type, kv, prev_kv: undefined } as Event;
 }
@@ -16,28 +16,28 @@ function event(revision: number, key: string, value?: string): Event {
  * Checks a sequence of `[key, request, reply]` calls and returns the problems found. A call without a reply has an
  * unknown outcome.
  */
-function judge(timeline: Timeline, ...told: readonly (readonly [string, Request, Reply?])[]): string[] {
+function checkCalls(timeline: Timeline, ...calls: readonly (readonly [string, Request, Reply?])[]): string[] {
   const history = new History();
-  for (const [key, request, reply] of told) {
+  for (const [key, request, reply] of calls) {
     const operation = history.call(key, request);
     if (reply !== undefined) history.return(operation, reply);
   }
-  return history.judge(timeline, () => true).problems;
+  return history.check(timeline, () => true).problems;
 }
 
 const put = (value: string): Request => ({ kind: 'put', value });
 const cas = (expected: string | undefined, value: string): Request => ({ kind: 'cas', expected, value });
 const read: Request = { kind: 'read', local: false };
 
-function timelineOf(...events: readonly Event[]): Timeline {
+function buildTimeline(...events: readonly Event[]): Timeline {
   const timeline = new Timeline();
-  new WatchPlace('w', timeline).take(events);
+  new WatchCursor('w', timeline).take(events);
   return timeline;
 }
 
 describe('History.check()', () => {
   it('accepts a correct history', () => {
-    const timeline = timelineOf(
+    const timeline = buildTimeline(
       event(2, 'k', 'a'),
       event(3, 'k', 'b'),
       event(4, 'k'),
@@ -45,7 +45,7 @@ describe('History.check()', () => {
       event(5, 'k', 'd'),
     );
     expect(
-      judge(
+      checkCalls(
         timeline,
         ['k', put('a'), { revision: 2 }],
         ['k', read, { revision: 2, seen: 'a' }],
@@ -61,14 +61,14 @@ describe('History.check()', () => {
 
   it('reports a lost acknowledged write in both checks', () => {
     expect(
-      judge(timelineOf(), ['k', put('a'), { revision: 2 }], ['k', read, { revision: 2, seen: undefined }]),
+      checkCalls(buildTimeline(), ['k', put('a'), { revision: 2 }], ['k', read, { revision: 2, seen: undefined }]),
     ).toEqual([expect.stringContaining('acknowledged at 2, and lost'), expect.stringContaining('no order explains')]);
   });
 
   it('reports a stale read', () => {
-    const timeline = timelineOf(event(2, 'k', 'a'), event(3, 'k', 'b'));
+    const timeline = buildTimeline(event(2, 'k', 'a'), event(3, 'k', 'b'));
     expect(
-      judge(
+      checkCalls(
         timeline,
         ['k', put('a'), { revision: 2 }],
         ['k', put('b'), { revision: 3 }],
@@ -78,16 +78,16 @@ describe('History.check()', () => {
   });
 
   it('reports a read of a value that was never committed', () => {
-    const timeline = timelineOf(event(2, 'k', 'a'));
+    const timeline = buildTimeline(event(2, 'k', 'a'));
     expect(
-      judge(timeline, ['k', put('a'), { revision: 2 }], ['k', put('b')], ['k', read, { revision: 3, seen: 'b' }]),
+      checkCalls(timeline, ['k', put('a'), { revision: 2 }], ['k', put('b')], ['k', read, { revision: 3, seen: 'b' }]),
     ).toEqual([expect.stringContaining('saw b, at revision 3 there is a'), expect.stringContaining('no order')]);
   });
 
   it('reports a compare-and-swap that succeeded against the wrong value', () => {
-    const timeline = timelineOf(event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c'));
+    const timeline = buildTimeline(event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c'));
     expect(
-      judge(
+      checkCalls(
         timeline,
         ['k', put('a'), { revision: 2 }],
         ['k', put('b'), { revision: 3 }],
@@ -97,19 +97,22 @@ describe('History.check()', () => {
   });
 
   it('reports a write that was applied twice, and a write that no client issued', () => {
-    const timeline = timelineOf(event(2, 'k', 'a'), event(3, 'k', 'a'), event(4, 'k', 'x'));
-    expect(judge(timeline, ['k', put('a')])).toEqual(['"a" was written at 2 and again at 3', 'no client wrote "x"']);
+    const timeline = buildTimeline(event(2, 'k', 'a'), event(3, 'k', 'a'), event(4, 'k', 'x'));
+    expect(checkCalls(timeline, ['k', put('a')])).toEqual([
+      '"a" was written at 2 and again at 3',
+      'no client wrote "x"',
+    ]);
   });
 });
 
 describe('Timeline', () => {
   it('reports duplicate events, and events at or before an earlier progress notification', () => {
     const timeline = new Timeline();
-    const one = new WatchPlace('one', timeline);
-    one.take([event(2, 'k', 'a')]);
-    one.take([event(2, 'l', 'b')]);
-    one.progress(5);
-    one.take([event(5, 'k', 'c')]);
+    const watcher = new WatchCursor('one', timeline);
+    watcher.take([event(2, 'k', 'a')]);
+    watcher.take([event(2, 'l', 'b')]);
+    watcher.recordProgress(5);
+    watcher.take([event(5, 'k', 'c')]);
     expect(timeline.problems).toEqual([
       'one received revision 2 after 2',
       'revision 2 is "k=a", but one received "l=b"',
@@ -119,15 +122,15 @@ describe('Timeline', () => {
 
   it('reports a revision that one watcher missed', () => {
     const timeline = new Timeline();
-    new WatchPlace('one', timeline).take([event(2, 'k', 'a'), event(4, 'k', 'c')]);
-    new WatchPlace('two', timeline).take([event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c')]);
+    new WatchCursor('one', timeline).take([event(2, 'k', 'a'), event(4, 'k', 'c')]);
+    new WatchCursor('two', timeline).take([event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c')]);
     expect(timeline.problems).toEqual(['the first watcher to report revision 4 has missed 3']);
   });
 
   it('reports a transaction that a watcher received only partially', () => {
     const timeline = new Timeline();
-    new WatchPlace('one', timeline).take([event(2, 'k', 'a'), event(2, 'l', 'b')]);
-    new WatchPlace('two', timeline).take([event(2, 'k', 'a')]);
+    new WatchCursor('one', timeline).take([event(2, 'k', 'a'), event(2, 'l', 'b')]);
+    new WatchCursor('two', timeline).take([event(2, 'k', 'a')]);
     expect(timeline.problems).toEqual(['revision 2 is "k=a l=b", but two received "k=a"']);
   });
 });

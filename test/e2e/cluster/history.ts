@@ -34,7 +34,7 @@ export interface Operation {
   reply: Reply | undefined;
 }
 
-export interface Judgement {
+export interface CheckResult {
   readonly problems: string[];
   /** Number of keys checked for linearizability. */
   readonly keys: number;
@@ -64,11 +64,11 @@ export class History {
   return(operation: Operation, reply: Reply): void {
     operation.returnedAt = ++this.#now;
     operation.reply = reply;
-    this.observed(reply.revision);
+    this.observe(reply.revision);
   }
 
   /** Records that a client has seen `revision`. Later requests must not be served at an older revision. */
-  observed(revision: number): void {
+  observe(revision: number): void {
     this.#floor = Math.max(this.#floor, revision);
   }
 
@@ -76,16 +76,16 @@ export class History {
    * Checks the history against `timeline`, which must be complete. `shouldSearch` selects the keys to check for
    * linearizability.
    */
-  judge(timeline: Timeline, searched: (key: string) => boolean): Judgement {
+  check(timeline: Timeline, shouldSearch: (key: string) => boolean): CheckResult {
     const problems = [...timeline.problems];
     const attempted = new Set<string>();
     const byKey = new Map<string, Step[]>();
     for (const operation of this.operations) {
       if (operation.request.kind !== 'read') attempted.add(operation.request.value);
-      const problem = replay(operation, timeline);
-      if (problem !== undefined) problems.push(`${describe(operation)}: ${problem}`);
-      if (!searched(operation.key)) continue;
-      const step = stepOf(operation, timeline);
+      const problem = findContradiction(operation, timeline);
+      if (problem !== undefined) problems.push(`${formatOperation(operation)}: ${problem}`);
+      if (!shouldSearch(operation.key)) continue;
+      const step = toStep(operation, timeline);
       if (step === undefined) continue;
       const steps = byKey.get(operation.key) ?? [];
       steps.push(step);
@@ -94,21 +94,22 @@ export class History {
     for (const value of timeline.values()) if (!attempted.has(value)) problems.push(`no client wrote "${value}"`);
     let undecided = 0;
     for (const [key, steps] of byKey) {
-      const answer = isLinearizable(steps);
-      if (answer === undefined) undecided++;
-      else if (!answer) problems.push(`no order explains what clients saw of ${key} (${steps.length} operations)`);
+      const linearizable = isLinearizable(steps);
+      if (linearizable === undefined) undecided++;
+      else if (!linearizable)
+        problems.push(`no order explains what clients saw of ${key} (${steps.length} operations)`);
     }
     return { problems, keys: byKey.size, undecided };
   }
 }
 
 /** Compares a response with the recorded events. Returns the contradiction, if any. */
-function replay(operation: Operation, timeline: Timeline): string | undefined {
+function findContradiction(operation: Operation, timeline: Timeline): string | undefined {
   const { key, request, reply, floor } = operation;
   if (request.kind === 'read') {
     if (reply === undefined) return undefined;
     if (!request.local && reply.revision < floor) return `answered at ${reply.revision}, ${floor} was known before`;
-    return mismatch(reply.seen, timeline, key, reply.revision);
+    return describeMismatch(reply.seen, timeline, key, reply.revision);
   }
   const wroteAt = timeline.revisionOf(request.value);
   if (wroteAt !== undefined && wroteAt <= floor) return `took effect at ${wroteAt}, ${floor} was known before`;
@@ -116,18 +117,23 @@ function replay(operation: Operation, timeline: Timeline): string | undefined {
   if (request.kind === 'cas' && reply.done === false) {
     if (wroteAt !== undefined) return `was refused, and took effect at ${wroteAt}`;
     if (reply.revision < floor) return `refused at ${reply.revision}, ${floor} was known before`;
-    return mismatch(reply.seen, timeline, key, reply.revision);
+    return describeMismatch(reply.seen, timeline, key, reply.revision);
   }
   if (wroteAt === undefined) return `acknowledged at ${reply.revision}, and lost`;
   if (wroteAt !== reply.revision) return `acknowledged at ${reply.revision}, took effect at ${wroteAt}`;
-  if (request.kind === 'cas') return mismatch(request.expected, timeline, key, wroteAt - 1);
+  if (request.kind === 'cas') return describeMismatch(request.expected, timeline, key, wroteAt - 1);
   if (request.kind === 'delete' && reply.done !== (timeline.at(key, wroteAt - 1)?.value !== undefined)) {
     return `says ${reply.done ? 'there was something' : 'there was nothing'} to delete`;
   }
   return undefined;
 }
 
-function mismatch(seen: string | undefined, timeline: Timeline, key: string, revision: number): string | undefined {
+function describeMismatch(
+  seen: string | undefined,
+  timeline: Timeline,
+  key: string,
+  revision: number,
+): string | undefined {
   const value = timeline.at(key, revision)?.value;
   return value === seen ? undefined : `saw ${seen}, at revision ${revision} there is ${value}`;
 }
@@ -136,7 +142,7 @@ function mismatch(seen: string | undefined, timeline: Timeline, key: string, rev
  * Converts an operation to a step for the linearizability search. An operation without a response counts only if its
  * value was written.
  */
-function stepOf(operation: Operation, timeline: Timeline): Step | undefined {
+function toStep(operation: Operation, timeline: Timeline): Step | undefined {
   const { key, request, reply, calledAt, returnedAt } = operation;
   const step = (action: Step['action']): Step => ({ calledAt, returnedAt, action });
   if (request.kind === 'read') {
@@ -153,6 +159,6 @@ function stepOf(operation: Operation, timeline: Timeline): Step | undefined {
   return step({ kind: 'delete', found });
 }
 
-function describe({ key, request, reply, calledAt }: Operation): string {
+function formatOperation({ key, request, reply, calledAt }: Operation): string {
   return `${JSON.stringify(request)} of ${key}, called at ${calledAt}, ${reply === undefined ? 'unanswered' : `answered ${JSON.stringify(reply)}`}`;
 }

@@ -3,12 +3,12 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import { type Backend, BUCKETS } from '../../../core/mvcc/backend.ts';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import { PutRequest } from '../../../core/wire/messages.ts';
 import { bytes, counter, key, message, repeated, string, sub } from '../../../core/wire/schema.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
-import { buildRelease, hasRelease, type Release } from './releases.ts';
+import { buildRelease, hasRelease, type VersionBuild } from './releases.ts';
 
 /**
  * Verifies the compatibility rules in CONTRIBUTING.md against the actual 0.1.0 code. The rules define what a newer
@@ -19,7 +19,7 @@ const COMMIT = '80910da';
 const Extra = message('test.Extra', { text: string(1) });
 
 describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
-  let build: Release;
+  let build: VersionBuild;
   // biome-ignore lint/suspicious/noExplicitAny: modules of another release have no types here.
   let old: Record<string, any>;
 
@@ -45,7 +45,9 @@ describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
     const machine = old.createStateMachine({ backend, clock: { nowMs: () => 0 } });
     const apply = (entry: Uint8Array) =>
       machine.apply(machine.appliedIndex + 1, 1, old.decode(old.InternalRequest, entry));
-    apply(encode(InternalRequest, { put: { ...defaults(PutRequest), key: 'a', value: new Uint8Array([1]) } }));
+    apply(
+      encode(InternalRequest, { put: { ...createDefaultMessage(PutRequest), key: 'a', value: new Uint8Array([1]) } }),
+    );
     const hash = () => {
       let result: object | undefined;
       machine.hashKeys(0, (found: object) => (result = found), 'members');
@@ -78,8 +80,8 @@ describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
   });
 
   it('runs on state that contains authors, and preserves them for a later version', () => {
-    const fresh = () => new MemoryBackend((task) => task());
-    const machine = createStateMachine({ backend: fresh(), clock: { nowMs: () => 0 } });
+    const createBackend = () => new MemoryBackend((task) => task());
+    const machine = createStateMachine({ backend: createBackend(), clock: { nowMs: () => 0 } });
     const entries: Uint8Array[] = [];
     const apply = (request: Partial<InternalRequest>) => {
       entries.push(encode(InternalRequest, request));
@@ -87,7 +89,7 @@ describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
     };
     apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });
     for (const [i, name] of ['a', 'a', 'b', 'a'].entries()) {
-      const put = { ...defaults(PutRequest), key: name, value: new Uint8Array([i]) };
+      const put = { ...createDefaultMessage(PutRequest), key: name, value: new Uint8Array([i]) };
       apply({
         time_ms: 1_700_000_000_000 + i,
         put,
@@ -104,9 +106,9 @@ describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
         });
       }
     };
-    const before = new old.MemoryBackend((task: () => void) => task(), new old.MemoryDisk());
-    copy(machine.backend, before);
-    const member = old.createStateMachine({ backend: before, clock: { nowMs: () => 0 } });
+    const oldBackend = new old.MemoryBackend((task: () => void) => task(), new old.MemoryDisk());
+    copy(machine.backend, oldBackend);
+    const member = old.createStateMachine({ backend: oldBackend, clock: { nowMs: () => 0 } });
     for (const _ of member.restore());
     // Replaying the same entries produces the same key-value pairs.
     const replayed = old.createStateMachine({
@@ -116,19 +118,19 @@ describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
     for (const [i, entry] of entries.entries()) replayed.apply(i + 1, 1, old.decode(old.InternalRequest, entry));
     expect(replayed.store.range('\0', '\0')).toEqual(member.store.range('\0', '\0'));
 
-    const next = (request: Partial<InternalRequest>) =>
+    const applyOnOld = (request: Partial<InternalRequest>) =>
       member.apply(member.appliedIndex + 1, 1, old.decode(old.InternalRequest, encode(InternalRequest, request)));
-    next({ put: { ...defaults(PutRequest), key: 'c', value: new Uint8Array([9]) } });
-    next({ compaction: { revision: 6, physical: false } });
+    applyOnOld({ put: { ...createDefaultMessage(PutRequest), key: 'c', value: new Uint8Array([9]) } });
+    applyOnOld({ compaction: { revision: 6, physical: false } });
     while (member.work());
     member.commit(() => {});
 
-    const backend = fresh();
-    copy(before, backend);
-    const again = createStateMachine({ backend, clock: { nowMs: () => 0 } });
-    for (const _ of again.restore());
-    while (again.work());
-    const names = [2, 3, 4, 5, 6].map((revision) => again.store.authors.of(revision)?.name);
+    const backend = createBackend();
+    copy(oldBackend, backend);
+    const upgraded = createStateMachine({ backend, clock: { nowMs: () => 0 } });
+    for (const _ of upgraded.restore());
+    while (upgraded.work());
+    const names = [2, 3, 4, 5, 6].map((revision) => upgraded.store.authors.find(revision)?.name);
     expect(names).toEqual([undefined, undefined, 'writer2', 'writer3', undefined]);
   });
 

@@ -56,7 +56,7 @@ it('stalls one direction without losing bytes or closing the connection', async 
   links.set('you', 'me', { kind: 'stalled' });
   socket.write('meanwhile ');
   // Only the return direction is stalled, so the other end still receives the bytes.
-  const other = sockets.find((one) => one !== socket)!;
+  const other = sockets.find((candidate) => candidate !== socket)!;
   await expect.poll(() => other.bytesRead).toBe('before meanwhile '.length);
   await sleep(50);
   expect(said()).toBe('before ');
@@ -69,7 +69,7 @@ it('delays the end of a stalled stream', async () => {
   const { socket } = await dial();
   socket.write('x');
   await expect.poll(() => sockets.length).toBe(2);
-  const other = sockets.find((one) => one !== socket)!;
+  const other = sockets.find((candidate) => candidate !== socket)!;
   links.set('me', 'you', { kind: 'stalled' });
   socket.destroy();
   await sleep(50);
@@ -83,8 +83,8 @@ it('drops connections and rejects new ones until the link is restored', async ()
   await expect.poll(() => sockets.length).toBe(2);
   links.cut('you', 'me');
   await closed;
-  const refused = await dial();
-  await refused.closed;
+  const rejected = await dial();
+  await rejected.closed;
   links.restore('me', 'you');
   const { socket, said } = await dial();
   socket.write('again');

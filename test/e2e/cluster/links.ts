@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { freePort } from '../../support/ports.ts';
-import { socketOwner } from './socket-owner.ts';
+import { findSocketOwner } from './socket-owner.ts';
 
 /** The behavior of one direction of the link between two members. */
 export type LinkState =
@@ -29,21 +29,21 @@ class Link {
   }
 
   /** Resolves when `bytes` may be delivered. */
-  async carry(bytes: number): Promise<void> {
+  async waitToDeliver(bytes: number): Promise<void> {
     if (this.state.kind === 'slow') {
       const { delayMs, bytesPerSecond } = this.state;
       await new Promise((resolve) => setTimeout(resolve, delayMs + (bytes / bytesPerSecond) * 1000));
     }
-    await this.passable();
+    await this.waitWhileStalled();
   }
 
-  async passable(): Promise<void> {
+  async waitWhileStalled(): Promise<void> {
     while (this.state.kind === 'stalled') await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 }
 
 /** A proxied connection, with its two members and both sockets. */
-interface Carried {
+interface ProxiedConnection {
   readonly from: string;
   readonly to: string;
   readonly near: Socket;
@@ -53,10 +53,10 @@ interface Carried {
 export class Links {
   readonly #links = new Map<string, Link>();
   readonly #servers = new Map<string, Server>();
-  readonly #carried = new Set<Carried>();
+  readonly #connections = new Set<ProxiedConnection>();
   /** Accepted connections whose process has yet to be identified. */
-  readonly #arriving = new Set<Socket>();
-  readonly #refused = new Set<string>();
+  readonly #pendingSockets = new Set<Socket>();
+  readonly #blockedPairs = new Set<string>();
   readonly #pidsByName: () => ReadonlyMap<string, number>;
   #closed = false;
 
@@ -79,51 +79,51 @@ export class Links {
   remove(name: string): void {
     this.#servers.get(name)?.close();
     this.#servers.delete(name);
-    this.#drop((carried) => carried.from === name || carried.to === name);
+    this.#drop((connection) => connection.from === name || connection.to === name);
   }
 
   /** Sets the state for traffic from `from` to `to`, regardless of which member opened the connection. */
   set(from: string, to: string, state: LinkState): void {
-    this.#link(from, to).set(state);
+    this.#getOrCreateLink(from, to).set(state);
   }
 
   /** Resets the connections between two members, and rejects new ones until `restore` is called. */
-  cut(one: string, other: string): void {
-    this.#refused.add(pair(one, other));
-    this.reset(one, other);
+  cut(a: string, b: string): void {
+    this.#blockedPairs.add(toPairKey(a, b));
+    this.reset(a, b);
   }
 
   /** Resets the connections between two members. They may reconnect immediately. */
-  reset(one: string, other: string): void {
-    this.#drop(({ from, to }) => pair(from, to) === pair(one, other));
+  reset(a: string, b: string): void {
+    this.#drop(({ from, to }) => toPairKey(from, to) === toPairKey(a, b));
   }
 
-  restore(one: string, other: string): void {
-    this.#refused.delete(pair(one, other));
-    for (const link of [this.#link(one, other), this.#link(other, one)]) link.set(OPEN);
+  restore(a: string, b: string): void {
+    this.#blockedPairs.delete(toPairKey(a, b));
+    for (const link of [this.#getOrCreateLink(a, b), this.#getOrCreateLink(b, a)]) link.set(OPEN);
   }
 
   close(): void {
     this.#closed = true;
     for (const server of this.#servers.values()) server.close();
     this.#drop(() => true);
-    for (const socket of this.#arriving) socket.destroy();
+    for (const socket of this.#pendingSockets) socket.destroy();
     // Reopen all links so that stalled connections can finish.
     for (const link of this.#links.values()) link.set(OPEN);
   }
 
-  #link(from: string, to: string): Link {
+  #getOrCreateLink(from: string, to: string): Link {
     const key = `${from}>${to}`;
     const link = this.#links.get(key) ?? new Link();
     this.#links.set(key, link);
     return link;
   }
 
-  #drop(which: (carried: Carried) => boolean): void {
-    for (const carried of this.#carried) {
-      if (!which(carried)) continue;
-      this.#carried.delete(carried);
-      for (const socket of [carried.near, carried.far]) {
+  #drop(predicate: (carried: ProxiedConnection) => boolean): void {
+    for (const connection of this.#connections) {
+      if (!predicate(connection)) continue;
+      this.#connections.delete(connection);
+      for (const socket of [connection.near, connection.far]) {
         if (!socket.destroyed) socket.resetAndDestroy();
       }
     }
@@ -131,44 +131,47 @@ export class Links {
 
   async #accept(near: Socket, to: string, port: number, peerPort: number): Promise<void> {
     near.on('error', () => near.destroy());
-    this.#arriving.add(near);
+    this.#pendingSockets.add(near);
     const pids = this.#pidsByName();
-    const pid = await socketOwner(near.remotePort ?? 0, port, [...pids.values()]);
-    this.#arriving.delete(near);
+    const pid = await findSocketOwner(near.remotePort ?? 0, port, [...pids.values()]);
+    this.#pendingSockets.delete(near);
     const from = [...pids].find(([, known]) => known === pid)?.[0];
     // The process has since been killed or is not a member, or the link is cut or closed.
-    if (from === undefined || this.#closed || this.#refused.has(pair(from, to))) {
+    if (from === undefined || this.#closed || this.#blockedPairs.has(toPairKey(from, to))) {
       if (!near.destroyed) near.resetAndDestroy();
       return;
     }
     const far = connect({ port: peerPort, host: '127.0.0.1', noDelay: true });
     near.setNoDelay(true);
-    const carried = { from, to, near, far };
-    this.#carried.add(carried);
+    const connection = { from, to, near, far };
+    this.#connections.add(connection);
     far.on('error', () => far.destroy());
-    await Promise.all([this.#pump(near, far, this.#link(from, to)), this.#pump(far, near, this.#link(to, from))]);
-    this.#carried.delete(carried);
+    await Promise.all([
+      this.#pump(near, far, this.#getOrCreateLink(from, to)),
+      this.#pump(far, near, this.#getOrCreateLink(to, from)),
+    ]);
+    this.#connections.delete(connection);
   }
 
   /** Forwards bytes at the link's pace, then forwards the end of the stream. */
   async #pump(source: Socket, sink: Socket, link: Link): Promise<void> {
     try {
       for await (const chunk of source as AsyncIterable<Buffer>) {
-        if (link.state.kind !== 'open') await link.carry(chunk.length);
+        if (link.state.kind !== 'open') await link.waitToDeliver(chunk.length);
         if (sink.destroyed) break;
-        if (!sink.write(chunk)) await drained(sink);
+        if (!sink.write(chunk)) await waitForDrain(sink);
       }
     } catch {
       // Like an end of stream, a reset is forwarded once the link allows it.
     }
-    await link.passable();
+    await link.waitWhileStalled();
     if (source.errored === null) sink.end();
     else sink.destroy();
   }
 }
 
 /** Resolves when the socket is writable again or closed. */
-function drained(socket: Socket): Promise<void> {
+function waitForDrain(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       socket.off('drain', done);
@@ -180,6 +183,6 @@ function drained(socket: Socket): Promise<void> {
   });
 }
 
-function pair(one: string, other: string): string {
-  return [one, other].sort().join('-');
+function toPairKey(a: string, b: string): string {
+  return [a, b].sort().join('-');
 }

@@ -16,9 +16,9 @@ const HEALTHY_TIMEOUT_MS = 60_000;
 const LOG_TAIL_LINES = 30;
 
 /** Command prefix that kills the child if this process is killed before it can clean up. */
-const ORPHANS_DIE = existsSync('/usr/bin/setpriv') ? ['/usr/bin/setpriv', '--pdeathsig', 'KILL', '--'] : [];
+const KILL_ON_PARENT_EXIT = existsSync('/usr/bin/setpriv') ? ['/usr/bin/setpriv', '--pdeathsig', 'KILL', '--'] : [];
 
-export interface MemberPlace {
+export interface MemberConfig {
   readonly kind: ClusterKind;
   readonly name: string;
   /** The data directory, which may be a mount point. */
@@ -31,7 +31,7 @@ export interface MemberPlace {
   readonly advertisedPeerPort: number;
 }
 
-export interface Launch {
+export interface LaunchOptions {
   /** Additional flags, beyond those for ports and directories. */
   flags: readonly string[];
   /**
@@ -43,41 +43,41 @@ export interface Launch {
 }
 
 /** Allocates ports and a directory for a new member. */
-export async function placeMember(
+export async function allocateMemberConfig(
   kind: ClusterKind,
   name: string,
-  folder: string,
-  dataDir = join(folder, name, 'data'),
-): Promise<Omit<MemberPlace, 'advertisedPeerPort'>> {
-  mkdirSync(join(folder, name), { recursive: true });
+  dir: string,
+  dataDir = join(dir, name, 'data'),
+): Promise<Omit<MemberConfig, 'advertisedPeerPort'>> {
+  mkdirSync(join(dir, name), { recursive: true });
   const [clientPort, peerPort] = [await freePort(), await freePort()];
-  return { kind, name, dataDir, logFile: join(folder, name, 'log'), clientPort, peerPort };
+  return { kind, name, dataDir, logFile: join(dir, name, 'log'), clientPort, peerPort };
 }
 
 export class Member {
-  readonly place: MemberPlace;
-  #launch: Launch;
+  readonly config: MemberConfig;
+  #launch: LaunchOptions;
   #child: ChildProcess | undefined;
-  #gone: Promise<number | null> = Promise.resolve(null);
+  #exited: Promise<number | null> = Promise.resolve(null);
   #paused = false;
 
-  constructor(place: MemberPlace, launch: Launch) {
-    this.place = place;
+  constructor(config: MemberConfig, launch: LaunchOptions) {
+    this.config = config;
     this.#launch = launch;
   }
 
   get name(): string {
-    return this.place.name;
+    return this.config.name;
   }
 
   /** The client address, `127.0.0.1:port`. */
   get endpoint(): string {
-    return `127.0.0.1:${this.place.clientPort}`;
+    return `127.0.0.1:${this.config.clientPort}`;
   }
 
   /** The peer URL that other members use. */
   get peerUrl(): string {
-    return `http://127.0.0.1:${this.place.advertisedPeerPort}`;
+    return `http://127.0.0.1:${this.config.advertisedPeerPort}`;
   }
 
   /** Undefined while the process is not running. */
@@ -100,30 +100,30 @@ export class Member {
   }
 
   /** Resolves with the current process's exit code, or null if it was killed by a signal. */
-  get gone(): Promise<number | null> {
-    return this.#gone;
+  get exited(): Promise<number | null> {
+    return this.#exited;
   }
 
   /** Starts the process without waiting for it to become healthy. `launch` also applies to later starts. */
-  start(launch: Launch = this.#launch): void {
+  start(launch: LaunchOptions = this.#launch): void {
     if (this.#child !== undefined) throw new Error(`${this.name} is running already`);
     this.#launch = launch;
-    const [file, ...args] = [...ORPHANS_DIE, ...this.#command()];
-    const log = openSync(this.place.logFile, 'a');
+    const [file, ...args] = [...KILL_ON_PARENT_EXIT, ...this.#buildCommand()];
+    const log = openSync(this.config.logFile, 'a');
     const env = { ...process.env, ...launch.env };
     const child = spawn(file!, args, { stdio: ['ignore', 'ignore', log], env });
     closeSync(log);
-    const forget = atExit(() => child.kill('SIGKILL'));
+    const unregisterCleanup = atExit(() => child.kill('SIGKILL'));
     this.#child = child;
     this.#paused = false;
-    this.#gone = new Promise((resolve) => {
-      const end = (code: number | null): void => {
-        forget();
+    this.#exited = new Promise((resolve) => {
+      const onExit = (code: number | null): void => {
+        unregisterCleanup();
         if (this.#child === child) this.#child = undefined;
         resolve(code);
       };
-      child.once('exit', end);
-      child.once('error', () => end(null));
+      child.once('exit', onExit);
+      child.once('error', () => onExit(null));
     });
   }
 
@@ -131,7 +131,7 @@ export class Member {
    * Resolves when /health reports success, which requires a leader. Rejects with the tail of the log if the process
    * exits or the timeout elapses.
    */
-  async healthy(timeoutMs = HEALTHY_TIMEOUT_MS): Promise<void> {
+  async waitUntilHealthy(timeoutMs = HEALTHY_TIMEOUT_MS): Promise<void> {
     const deadline = Date.now() + timeoutMs;
     while (this.running) {
       const signal = AbortSignal.timeout(1000);
@@ -148,13 +148,13 @@ export class Member {
 
   async kill(): Promise<void> {
     this.#child?.kill('SIGKILL');
-    await this.#gone;
+    await this.#exited;
   }
 
   /** Sends SIGTERM, and resolves with the exit code. */
   terminate(): Promise<number | null> {
     this.#child?.kill('SIGTERM');
-    return this.#gone;
+    return this.#exited;
   }
 
   pause(): void {
@@ -168,26 +168,30 @@ export class Member {
 
   /** Returns the last lines of the log, which persists across restarts. */
   tail(lines = LOG_TAIL_LINES): string {
-    return readFileSync(this.place.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
+    return readFileSync(this.config.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
   }
 
-  #command(): string[] {
-    const { kind, name, dataDir, clientPort, peerPort } = this.place;
+  #buildCommand(): string[] {
+    const { kind, name, dataDir, clientPort, peerPort } = this.config;
     const client = `http://127.0.0.1:${clientPort}`;
     const { main = rosterMain } = this.#launch;
     const roster = main.endsWith('.js') ? [process.execPath, ...MEMBER_NODE_FLAGS, main, 'serve'] : [main, 'serve'];
     const program = kind === 'etcd' ? ['etcd'] : roster;
-    const places = ['--data-dir', dataDir, '--listen-client-urls', client, '--advertise-client-urls', client].concat([
-      '--listen-peer-urls',
-      `http://127.0.0.1:${peerPort}`,
-    ]);
-    const names = ['--name', name, '--initial-advertise-peer-urls', this.peerUrl];
+    const locationFlags = [
+      '--data-dir',
+      dataDir,
+      '--listen-client-urls',
+      client,
+      '--advertise-client-urls',
+      client,
+    ].concat(['--listen-peer-urls', `http://127.0.0.1:${peerPort}`]);
+    const identityFlags = ['--name', name, '--initial-advertise-peer-urls', this.peerUrl];
     return [
       ...program,
-      ...places,
+      ...locationFlags,
       '--bcrypt-cost',
       '4',
-      ...(this.#launch.env === undefined ? names : []),
+      ...(this.#launch.env === undefined ? identityFlags : []),
       ...this.#launch.flags,
     ];
   }

@@ -10,7 +10,7 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const BUILD_TIMEOUT_MS = 100_000;
 const EMIT_ONLY = ['--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
 
-export interface Release {
+export interface VersionBuild {
   readonly folder: string;
   /** Path to the compiled `roster` entry point. */
   readonly main: string;
@@ -28,27 +28,27 @@ export function hasRelease(commit: string): boolean {
 }
 
 /** Compiles the commit using this checkout's node_modules. */
-export function buildRelease(commit: string): Release {
-  const folder = mkdtempSync(join(tmpdir(), `roster-${commit}-`));
-  const forget = atExit(() => rmSync(folder, { recursive: true, force: true }));
-  const archive = join(folder, 'sources.tar');
+export function buildRelease(commit: string): VersionBuild {
+  const dir = mkdtempSync(join(tmpdir(), `roster-${commit}-`));
+  const unregisterCleanup = atExit(() => rmSync(dir, { recursive: true, force: true }));
+  const archive = join(dir, 'sources.tar');
   execFileSync('git', ['archive', '--output', archive, commit], { cwd: ROOT });
-  execFileSync('tar', ['-xf', archive, '-C', folder]);
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  execFileSync('tar', ['-xf', archive, '-C', dir]);
+  symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
   execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY], {
-    cwd: folder,
+    cwd: dir,
     timeout: BUILD_TIMEOUT_MS,
   });
   // Since 0.2.0, worker threads exist only as bundles.
-  const bundle = join(folder, 'packaging/bundle.mjs');
-  if (existsSync(bundle)) execFileSync(process.execPath, [bundle], { cwd: folder, timeout: BUILD_TIMEOUT_MS });
+  const bundle = join(dir, 'packaging/bundle.mjs');
+  if (existsSync(bundle)) execFileSync(process.execPath, [bundle], { cwd: dir, timeout: BUILD_TIMEOUT_MS });
   return {
-    folder,
-    main: join(folder, 'dist/server/main.js'),
+    folder: dir,
+    main: join(dir, 'dist/server/main.js'),
     remove() {
-      rmSync(folder, { recursive: true, force: true });
-      forget();
+      rmSync(dir, { recursive: true, force: true });
+      unregisterCleanup();
     },
   };
 }

@@ -29,7 +29,7 @@ export class Timeline {
 
   /** Records one watcher's events for a revision, and compares them with what other watchers received. */
   record(watcher: string, revision: number, events: readonly Event[]): void {
-    const text = events.map(textOf).join(' ');
+    const text = events.map(formatEvent).join(' ');
     const known = this.#revisions.get(revision);
     if (known !== undefined) {
       if (known !== text) this.problems.push(`revision ${revision} is "${known}", but ${watcher} received "${text}"`);
@@ -67,23 +67,24 @@ export class Timeline {
 
   #add(event: Event, revision: number): void {
     const { key } = event.kv!;
-    const value = event.type === EventType.values.DELETE ? undefined : textOfValue(event);
+    const value = event.type === EventType.values.DELETE ? undefined : decodeValue(event);
     const changes = this.#byKey.get(key) ?? [];
     changes.push({ revision, value });
     this.#byKey.set(key, changes);
     if (value === undefined) return;
-    const before = this.#byValue.get(value);
-    if (before !== undefined) this.problems.push(`"${value}" was written at ${before} and again at ${revision}`);
+    const earlierRevision = this.#byValue.get(value);
+    if (earlierRevision !== undefined)
+      this.problems.push(`"${value}" was written at ${earlierRevision} and again at ${revision}`);
     this.#byValue.set(value, revision);
   }
 }
 
 /** Tracks one watcher's position, so that its next stream can resume from `next`. */
-export class WatchPlace {
+export class WatchCursor {
   readonly name: string;
   readonly #timeline: Timeline;
   #last = 0;
-  #promised = 0;
+  #progressRevision = 0;
   seen = 0;
 
   constructor(name: string, timeline: Timeline) {
@@ -106,7 +107,7 @@ export class WatchPlace {
       const revision = events[from]!.kv!.mod_revision;
       let to = from;
       while (to < events.length && events[to]!.kv!.mod_revision === revision) to++;
-      const floor = Math.max(this.#last, this.#promised);
+      const floor = Math.max(this.#last, this.#progressRevision);
       if (revision <= floor) this.#timeline.problems.push(`${this.name} received revision ${revision} after ${floor}`);
       this.#last = Math.max(this.#last, revision);
       this.seen++;
@@ -116,15 +117,15 @@ export class WatchPlace {
   }
 
   /** Records a progress notification, which guarantees that the watcher has received all events up to `revision`. */
-  progress(revision: number): void {
-    this.#promised = Math.max(this.#promised, revision);
+  recordProgress(revision: number): void {
+    this.#progressRevision = Math.max(this.#progressRevision, revision);
   }
 }
 
-function textOfValue(event: Event): string {
+function decodeValue(event: Event): string {
   return Buffer.from(event.kv!.value).toString('utf8');
 }
 
-function textOf(event: Event): string {
-  return event.type === EventType.values.DELETE ? `-${event.kv!.key}` : `${event.kv!.key}=${textOfValue(event)}`;
+function formatEvent(event: Event): string {
+  return event.type === EventType.values.DELETE ? `-${event.kv!.key}` : `${event.kv!.key}=${decodeValue(event)}`;
 }

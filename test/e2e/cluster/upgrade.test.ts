@@ -3,10 +3,10 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
-import { atTheEnd } from './chaos.ts';
+import { verifyFinalState } from './chaos.ts';
 import { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';
-import { buildRelease, hasRelease, type Release } from './releases.ts';
+import { buildRelease, hasRelease, type VersionBuild } from './releases.ts';
 import { Workload } from './workload.ts';
 
 /**
@@ -19,8 +19,8 @@ const OLDER = [
   { commit: '80910da', version: '0.1.0', program: 'npm' },
   { commit: 'c66def1', version: '0.1.0', program: 'npm' },
 ];
-const RELEASES = byTier({ ci: [PREVIOUS], soak: [PREVIOUS, ...OLDER, { ...PREVIOUS, program: 'executable' }] });
-const PROGRESS_MS = 60_000;
+const VERSIONS = byTier({ ci: [PREVIOUS], soak: [PREVIOUS, ...OLDER, { ...PREVIOUS, program: 'executable' }] });
+const PROGRESS_TIMEOUT_MS = 60_000;
 const TIMEOUT_MS = 300_000;
 const FLAGS = [
   '--snapshot-catchup-entries',
@@ -30,14 +30,14 @@ const FLAGS = [
   '2s',
 ];
 
-const builds: Release[] = [];
+const builds: VersionBuild[] = [];
 afterAll(() => {
   for (const build of builds) build.remove();
 });
 
 /** A cluster on a busy machine can lose its leader at any time, so retry until a member can serve the call. */
-async function patiently(call: () => Promise<Response>): Promise<Response> {
-  const deadline = Date.now() + PROGRESS_MS;
+async function retryOnServerError(call: () => Promise<Response>): Promise<Response> {
+  const deadline = Date.now() + PROGRESS_TIMEOUT_MS;
   for (;;) {
     const response = await call();
     if (response.status < 500 || Date.now() > deadline) return response;
@@ -46,46 +46,48 @@ async function patiently(call: () => Promise<Response>): Promise<Response> {
 }
 
 /** Calls the JSON gateway, which every version supports. */
-async function ask(member: Member, path: string, body: object, token = ''): Promise<Record<string, unknown>> {
+async function callGateway(member: Member, path: string, body: object, token = ''): Promise<Record<string, unknown>> {
   const init = { method: 'POST', body: JSON.stringify(body), headers: { authorization: token } };
-  const response = await patiently(() => fetch(`http://${member.endpoint}/v3/${path}`, init));
-  const answer = await response.text();
-  if (!response.ok) throw new Error(`${member.name}, ${path}: ${answer}`);
-  return JSON.parse(answer) as Record<string, unknown>;
+  const response = await retryOnServerError(() => fetch(`http://${member.endpoint}/v3/${path}`, init));
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${member.name}, ${path}: ${text}`);
+  return JSON.parse(text) as Record<string, unknown>;
 }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 /** Enables authentication and returns root's token. */
-async function protect(member: Member): Promise<string> {
-  for (const name of ['root', 'reader']) await ask(member, 'auth/user/add', { name, password: 'secret' });
-  await ask(member, 'auth/role/add', { name: 'books' });
+async function enableAuth(member: Member): Promise<string> {
+  for (const name of ['root', 'reader']) await callGateway(member, 'auth/user/add', { name, password: 'secret' });
+  await callGateway(member, 'auth/role/add', { name: 'books' });
   const perm = { permType: 'READ', key: base64('/books/'), range_end: base64('/books0') };
-  await ask(member, 'auth/role/grant', { name: 'books', perm });
-  await ask(member, 'auth/user/grant', { user: 'reader', role: 'books' });
-  await ask(member, 'auth/user/grant', { user: 'root', role: 'root' });
-  await ask(member, 'auth/enable', {});
-  return (await ask(member, 'auth/authenticate', { name: 'root', password: 'secret' })).token as string;
+  await callGateway(member, 'auth/role/grant', { name: 'books', perm });
+  await callGateway(member, 'auth/user/grant', { user: 'reader', role: 'books' });
+  await callGateway(member, 'auth/user/grant', { user: 'root', role: 'root' });
+  await callGateway(member, 'auth/enable', {});
+  return (await callGateway(member, 'auth/authenticate', { name: 'root', password: 'secret' })).token as string;
 }
 
 /** Exercises leases, authentication, permissions and the v2 API, each across two cluster members. */
-async function useAll(cluster: Cluster, round: string): Promise<void> {
+async function exerciseFeatures(cluster: Cluster, round: string): Promise<void> {
   const [first, second] = [cluster.members[0]!, cluster.members.at(-1)!];
   const { token } = cluster;
-  const { ID } = await ask(first, 'lease/grant', { TTL: 600 }, token);
-  await ask(second, 'kv/put', { key: base64(`/books/${round}`), value: base64(round), lease: ID }, token);
-  const { result } = await ask(first, 'lease/keepalive', { ID }, token);
+  const { ID } = await callGateway(first, 'lease/grant', { TTL: 600 }, token);
+  await callGateway(second, 'kv/put', { key: base64(`/books/${round}`), value: base64(round), lease: ID }, token);
+  const { result } = await callGateway(first, 'lease/keepalive', { ID }, token);
   expect(result).toMatchObject({ TTL: '600' });
 
-  const login = await ask(second, 'auth/authenticate', { name: 'reader', password: 'secret' });
+  const login = await callGateway(second, 'auth/authenticate', { name: 'reader', password: 'secret' });
   const books = { key: base64(`/books/${round}`) };
-  expect(await ask(first, 'kv/range', books, login.token as string)).toMatchObject({ kvs: [{ value: base64(round) }] });
-  await expect(ask(second, 'kv/put', books, login.token as string)).rejects.toThrow('permission denied');
+  expect(await callGateway(first, 'kv/range', books, login.token as string)).toMatchObject({
+    kvs: [{ value: base64(round) }],
+  });
+  await expect(callGateway(second, 'kv/put', books, login.token as string)).rejects.toThrow('permission denied');
 
   const authorization = `Basic ${base64('root:secret')}`;
   // Without `quorum`, a member serves the read from its local state, which may be stale.
   const v2 = (member: Member, init: object) =>
-    patiently(() =>
+    retryOnServerError(() =>
       fetch(`http://${member.endpoint}/v2/keys/old/${round}?quorum=true`, { headers: { authorization }, ...init }),
     );
   const put = await v2(first, { method: 'PUT', body: new URLSearchParams({ value: round, ttl: '600' }) });
@@ -93,23 +95,23 @@ async function useAll(cluster: Cluster, round: string): Promise<void> {
   expect(await (await v2(second, {})).json()).toMatchObject({ node: { value: round } });
 }
 
-const SIGNED = '/books/signed';
+const AUTHORED_KEY = '/books/signed';
 
 /** Returns the key's last author, as recorded on `member`. */
-async function authorOf(member: Member, token: string): Promise<object> {
-  const { authors } = await ask(member, 'history/authors', { changes: [{ key: base64(SIGNED) }] }, token);
+async function fetchAuthor(member: Member, token: string): Promise<object> {
+  const { authors } = await callGateway(member, 'history/authors', { changes: [{ key: base64(AUTHORED_KEY) }] }, token);
   return (authors as object[])[0]!;
 }
 
 /** Rewrites the key until the members agree that they all support recording authors, then returns the author. */
-async function signed(cluster: Cluster, token: string): Promise<object> {
+async function writeUntilAuthorRecorded(cluster: Cluster, token: string): Promise<object> {
   const [first, last] = [cluster.members[0]!, cluster.members.at(-1)!];
-  const deadline = Date.now() + PROGRESS_MS;
+  const deadline = Date.now() + PROGRESS_TIMEOUT_MS;
   for (;;) {
     const headers = { authorization: token, 'x-roster-reason': 'upgrade' };
-    const put = () => fetch(`http://${first.endpoint}/kv/${SIGNED}`, { method: 'PUT', headers, body: 'x' });
-    expect((await patiently(put)).status).toBe(200);
-    const author = await authorOf(last, token);
+    const put = () => fetch(`http://${first.endpoint}/kv/${AUTHORED_KEY}`, { method: 'PUT', headers, body: 'x' });
+    expect((await retryOnServerError(put)).status).toBe(200);
+    const author = await fetchAuthor(last, token);
     if ('time_ms' in author || Date.now() > deadline) return author;
     await sleep(200);
   }
@@ -123,12 +125,12 @@ for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
     const cluster = await Cluster.start({ kind: 'roster', size: 1, flags: FLAGS, main: build.main });
     try {
       const member = cluster.members[0]!;
-      cluster.token = await protect(member);
-      await useAll(cluster, 'old');
-      const everything = async () => {
-        const { token } = await ask(member, 'auth/authenticate', { name: 'root', password: 'secret' });
+      cluster.token = await enableAuth(member);
+      await exerciseFeatures(cluster, 'old');
+      const readAllState = async () => {
+        const { token } = await callGateway(member, 'auth/authenticate', { name: 'root', password: 'secret' });
         cluster.token = token as string;
-        const read = (path: string, body = {}) => ask(member, path, body, cluster.token);
+        const read = (path: string, body = {}) => callGateway(member, path, body, cluster.token);
         const headers = { authorization: `Basic ${base64('root:secret')}` };
         const v2 = await fetch(`http://${member.endpoint}/v2/keys/old/old`, { headers });
         const { ttl: _, ...node } = ((await v2.json()) as { node: { ttl: number } }).node;
@@ -140,7 +142,7 @@ for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
           node,
         };
       };
-      const before = await everything();
+      const before = await readAllState();
       expect(before).toMatchObject({ users: ['reader', 'root'], node: { value: 'old' } });
       expect(before.kvs).toContainEqual(
         expect.objectContaining({ key: base64('/books/old'), lease: expect.any(String) }),
@@ -148,16 +150,16 @@ for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
       await member.kill();
       member.main = rosterMain;
       member.start();
-      await member.healthy();
-      expect(await everything()).toEqual(before);
-      await useAll(cluster, 'new');
+      await member.waitUntilHealthy();
+      expect(await readAllState()).toEqual(before);
+      await exerciseFeatures(cluster, 'new');
     } finally {
       await cluster.stop();
     }
   });
 }
 
-for (const { commit, version, program } of RELEASES) {
+for (const { commit, version, program } of VERSIONS) {
   const current = program === 'npm' ? rosterMain : findExecutable();
   it.skipIf(!hasRelease(commit) || current === undefined)(
     `members upgrade from ${commit} to the current version (${program}) and downgrade again`,
@@ -169,7 +171,7 @@ for (const { commit, version, program } of RELEASES) {
       const cluster = await Cluster.start({ kind: 'roster', size: 3, flags: FLAGS, main: old });
       let workload: Workload | undefined;
       try {
-        cluster.token = await protect(cluster.members[0]!);
+        cluster.token = await enableAuth(cluster.members[0]!);
         workload = new Workload(cluster, {
           seed: 1,
           writers: 3,
@@ -178,49 +180,51 @@ for (const { commit, version, program } of RELEASES) {
           pauseMsMax: byTier({ ci: 150, soak: 30 }),
         });
         workload.start();
-        await workload.progress(PROGRESS_MS);
+        await workload.waitForProgress(PROGRESS_TIMEOUT_MS);
 
         const restart = async (member: Member, main: string): Promise<void> => {
           expect(await member.terminate(), member.tail()).toBe(0);
           member.main = main;
           member.start();
-          await member.healthy();
-          await workload!.progress(PROGRESS_MS);
+          await member.waitUntilHealthy();
+          await workload!.waitForProgress(PROGRESS_TIMEOUT_MS);
         };
         /** Adds a member that runs a different version than the leader, then removes it. */
-        const visit = async (main: string): Promise<void> => {
+        const addAndRemoveMember = async (main: string): Promise<void> => {
           const guest = await cluster.addMember(true, main);
-          await workload!.progress(PROGRESS_MS);
+          await workload!.waitForProgress(PROGRESS_TIMEOUT_MS);
           await cluster.removeMember(guest);
         };
 
-        await visit(current!);
+        await addAndRemoveMember(current!);
         for (const member of [...cluster.members]) {
           await restart(member, current!);
-          await useAll(cluster, `up-${member.name}`);
+          await exerciseFeatures(cluster, `up-${member.name}`);
         }
         const token = cluster.token!;
-        const author = await signed(cluster, token);
+        const author = await writeUntilAuthorRecorded(cluster, token);
         expect(author).toMatchObject({ name: 'root', kind: 'USER', reason: 'upgrade' });
-        const back = { action: 'ENABLE', version };
-        expect(await ask(cluster.members[0]!, 'maintenance/downgrade', back, token)).toMatchObject({ version });
-        await visit(old);
+        const downgradeRequest = { action: 'ENABLE', version };
+        expect(await callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token)).toMatchObject({
+          version,
+        });
+        await addAndRemoveMember(old);
         for (const member of [...cluster.members]) {
           await restart(member, old);
-          await useAll(cluster, `back-${member.name}`);
+          await exerciseFeatures(cluster, `back-${member.name}`);
         }
-        await ask(cluster.members[0]!, 'maintenance/downgrade', { action: 'CANCEL' }, token);
+        await callGateway(cluster.members[0]!, 'maintenance/downgrade', { action: 'CANCEL' }, token);
         // Members running the earlier version must have preserved the author records.
         await restart(cluster.members[0]!, current!);
-        expect(await authorOf(cluster.members[0]!, token)).toEqual(author);
+        expect(await fetchAuthor(cluster.members[0]!, token)).toEqual(author);
         // Hashes are only comparable between members that run the same version.
         await restart(cluster.members[0]!, old);
 
         const revision = await workload.settle();
-        expect(await atTheEnd(cluster, workload, revision)).toEqual([]);
-        expect(workload.judge().problems).toEqual([]);
+        expect(await verifyFinalState(cluster, workload, revision)).toEqual([]);
+        expect(workload.verify().problems).toEqual([]);
         expect(
-          await ask(cluster.members[0]!, 'maintenance/alarm', { action: 'GET' }, cluster.token),
+          await callGateway(cluster.members[0]!, 'maintenance/alarm', { action: 'GET' }, cluster.token),
         ).not.toHaveProperty('alarms');
       } finally {
         await workload?.stop();

@@ -8,7 +8,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import type { CallTarget } from '../../../client/kv/api.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import {
   Compare,
   CompareResult,
@@ -23,8 +23,8 @@ import { Ledger } from '../../support/ledger.ts';
 import type { Cluster } from './cluster.ts';
 import { History, type Operation, type Reply } from './history.ts';
 import type { Member } from './processes.ts';
-import { Timeline, WatchPlace } from './timeline.ts';
-import { watchOn } from './watcher.ts';
+import { Timeline, WatchCursor } from './timeline.ts';
+import { runWatcher } from './watcher.ts';
 
 export interface WorkloadOptions {
   seed: number;
@@ -50,10 +50,10 @@ const CLIENTS = 3;
 const SHARED_KEYS = 4;
 const OPERATIONS_PER_KEY = 60;
 /** Number of keys per writer, written round-robin. */
-const OWN_KEYS = 10;
-const COMPACT_EVERY_MS = 4_000;
+const KEYS_PER_WRITER = 10;
+const COMPACT_INTERVAL_MS = 4_000;
 /** Number of revisions that compaction retains for slow watchers. */
-const COMPACT_BEHIND = 2_000;
+const RETAINED_REVISIONS = 2_000;
 const BULK_BYTES = 256 * 1024;
 const BULK_KEYS = 20;
 const SETTLE_TIMEOUT_MS = 60_000;
@@ -62,7 +62,7 @@ export class Workload {
   readonly ledger = new Ledger();
   readonly history = new History();
   readonly timeline = new Timeline();
-  readonly places: WatchPlace[];
+  readonly places: WatchCursor[];
   streams = 0;
   compactions = 0;
   /** Number of acknowledged writes. */
@@ -83,10 +83,10 @@ export class Workload {
     this.#options = options;
     this.#prng = new Prng(options.seed);
     const endpoints = cluster.endpoints;
-    const login = cluster.token === undefined ? {} : { token: cluster.token };
-    const clientOptions = { endpoints, dialTimeoutMs: DIAL_TIMEOUT_MS, ...login };
+    const credentials = cluster.token === undefined ? {} : { token: cluster.token };
+    const clientOptions = { endpoints, dialTimeoutMs: DIAL_TIMEOUT_MS, ...credentials };
     this.#clients = Array.from({ length: CLIENTS }, () => new Client(clientOptions));
-    this.places = Array.from({ length: options.watchers }, (_, i) => new WatchPlace(`watcher ${i}`, this.timeline));
+    this.places = Array.from({ length: options.watchers }, (_, i) => new WatchCursor(`watcher ${i}`, this.timeline));
   }
 
   start(): void {
@@ -99,15 +99,15 @@ export class Workload {
         },
       );
     this.#writers = [
-      ...Array.from({ length: writers }, (_, i) => run(this.#write(i))),
-      ...Array.from({ length: sharers }, (_, i) => run(this.#share(i))),
+      ...Array.from({ length: writers }, (_, i) => run(this.#runWriter(i))),
+      ...Array.from({ length: sharers }, (_, i) => run(this.#runSharedClient(i))),
       run(this.#compact()),
     ];
     this.#watchers = this.places.map((place) => run(this.#watch(place)));
   }
 
   /** Resolves when each running member has acknowledged another write. */
-  async progress(timeoutMs: number): Promise<void> {
+  async waitForProgress(timeoutMs: number): Promise<void> {
     const client = this.#clients[0]!;
     const deadline = Date.now() + timeoutMs;
     const waiting = new Set(this.#cluster.members.filter((member) => member.running && !member.paused));
@@ -119,7 +119,7 @@ export class Workload {
         } catch (error) {
           if (Date.now() < deadline) continue;
           const names = [...waiting].map(({ name }) => name).join();
-          throw new Error(`no write through ${names} for ${timeoutMs} ms: ${error}\n${this.#cluster.tails()}`, {
+          throw new Error(`no write through ${names} for ${timeoutMs} ms: ${error}\n${this.#cluster.tailLogs()}`, {
             cause: error,
           });
         }
@@ -129,10 +129,10 @@ export class Workload {
   }
 
   /** Writes large values through random members until `signal` fires. */
-  async bulk(signal: AbortSignal): Promise<void> {
+  async writeBulk(signal: AbortSignal): Promise<void> {
     const value = Buffer.alloc(BULK_BYTES, 'b');
     for (let n = 0; !signal.aborted; n++) {
-      await this.#clients[n % CLIENTS]!.put(`/bulk/${n % BULK_KEYS}`, value, this.#anywhere()).catch(() => sleep(10));
+      await this.#clients[n % CLIENTS]!.put(`/bulk/${n % BULK_KEYS}`, value, this.#pickTarget()).catch(() => sleep(10));
     }
   }
 
@@ -142,29 +142,31 @@ export class Workload {
     await Promise.all(this.#writers);
     const deadline = Date.now() + SETTLE_TIMEOUT_MS;
     for (;;) {
-      this.#throwFailure();
+      this.#throwIfFailed();
       // Write a sentinel. If an earlier operation takes effect after it, the loop writes another.
-      const { revision } = await this.#sentinel(deadline);
+      const { revision } = await this.#writeSentinel(deadline);
       while (this.places.some(({ last }) => last < revision) && Date.now() < deadline) await sleep(20);
       const { header } = await this.#clients[0]!.range({ key: PREFIX }, { timeoutMs: CALL_TIMEOUT_MS });
       if (header!.revision === revision && this.places.every(({ last }) => last === revision)) return revision;
       if (Date.now() > deadline) {
         const lasts = this.places.map(({ last }) => last).join();
-        throw new Error(`watchers stand at ${lasts}, the store at ${header!.revision}\n${this.#cluster.tails()}`);
+        throw new Error(`watchers stand at ${lasts}, the store at ${header!.revision}\n${this.#cluster.tailLogs()}`);
       }
     }
   }
 
   /** Resolves when `member` has applied `revision`. */
-  async caughtUp(member: Member, revision: number): Promise<void> {
+  async waitForCatchUp(member: Member, revision: number): Promise<void> {
     const deadline = Date.now() + SETTLE_TIMEOUT_MS;
-    const to = { endpoint: member.endpoint, timeoutMs: CALL_TIMEOUT_MS };
+    const target = { endpoint: member.endpoint, timeoutMs: CALL_TIMEOUT_MS };
     for (;;) {
       const request = { key: PREFIX, serializable: true, count_only: true };
-      const found = await this.#clients[0]!.range(request, to).catch(() => undefined);
+      const found = await this.#clients[0]!.range(request, target).catch(() => undefined);
       if (found !== undefined && found.header!.revision >= revision) return;
       if (Date.now() > deadline) {
-        throw new Error(`${member.name} is at ${found?.header?.revision}, not ${revision}\n${this.#cluster.tails()}`);
+        throw new Error(
+          `${member.name} is at ${found?.header?.revision}, not ${revision}\n${this.#cluster.tailLogs()}`,
+        );
       }
       await sleep(50);
     }
@@ -178,31 +180,31 @@ export class Workload {
   }
 
   /** Final check that every watcher received every revision and that the responses are consistent with the history. */
-  judge(): { problems: string[]; keys: number; undecided: number } {
-    const judgement = this.history.judge(this.timeline, (key) => key.startsWith(SHARED_PREFIX));
+  verify(): { problems: string[]; keys: number; undecided: number } {
+    const result = this.history.check(this.timeline, (key) => key.startsWith(SHARED_PREFIX));
     for (const { name, seen } of this.places) {
       if (seen !== this.timeline.size) {
-        judgement.problems.push(`${name} received ${seen} of ${this.timeline.size} revisions`);
+        result.problems.push(`${name} received ${seen} of ${this.timeline.size} revisions`);
       }
     }
-    return judgement;
+    return result;
   }
 
-  #throwFailure(): void {
+  #throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  #anywhere(): CallTarget {
+  #pickTarget(): CallTarget {
     const { members } = this.#cluster;
     return { endpoint: members[this.#prng.int(members.length)]!.endpoint, timeoutMs: CALL_TIMEOUT_MS };
   }
 
-  async #sentinel(deadline: number): Promise<{ revision: number }> {
+  async #writeSentinel(deadline: number): Promise<{ revision: number }> {
     for (let n = 0; ; n++) {
       const value = `sentinel#${n}.${Date.now()}`;
       const operation = this.history.call(`${PREFIX}sentinel`, { kind: 'put', value });
       try {
-        const { header } = await this.#clients[0]!.put(operation.key, value, this.#anywhere());
+        const { header } = await this.#clients[0]!.put(operation.key, value, this.#pickTarget());
         this.history.return(operation, { revision: header!.revision });
         return { revision: header!.revision };
       } catch (error) {
@@ -228,15 +230,15 @@ export class Workload {
     }
   }
 
-  async #write(number: number): Promise<void> {
-    const client = this.#clients[number % CLIENTS]!;
+  async #runWriter(clientIndex: number): Promise<void> {
+    const client = this.#clients[clientIndex % CLIENTS]!;
     for (let n = 0; !this.#writing.signal.aborted; n++) {
-      const key = `${PREFIX}own/${number}/${n % OWN_KEYS}`;
-      const value = `own${number}#${n}`;
+      const key = `${PREFIX}own/${clientIndex}/${n % KEYS_PER_WRITER}`;
+      const value = `own${clientIndex}#${n}`;
       this.ledger.attempt(key, value);
       const operation = this.history.call(key, { kind: 'put', value });
       await this.#attempt(operation, async () => {
-        const { header } = await client.put(key, value, this.#anywhere());
+        const { header } = await client.put(key, value, this.#pickTarget());
         this.ledger.acknowledge(key, value, header!.revision);
         return { revision: header!.revision };
       });
@@ -244,60 +246,63 @@ export class Workload {
     }
   }
 
-  async #share(number: number): Promise<void> {
+  async #runSharedClient(clientIndex: number): Promise<void> {
     /** The last value that this client saw for each key. */
-    const beliefs = new Map<string, string | undefined>();
+    const lastSeen = new Map<string, string | undefined>();
     for (let n = 0; !this.#writing.signal.aborted; n++) {
-      const era = Math.floor(this.#sharedOperations++ / (OPERATIONS_PER_KEY * SHARED_KEYS));
-      const key = `${SHARED_PREFIX}${era}/${this.#prng.int(SHARED_KEYS)}`;
-      if (!beliefs.has(key) && beliefs.size >= SHARED_KEYS) beliefs.clear();
-      await this.#shareOnce(this.#clients[number % CLIENTS]!, key, `shared${number}#${n}`, beliefs);
+      const generation = Math.floor(this.#sharedOperations++ / (OPERATIONS_PER_KEY * SHARED_KEYS));
+      const key = `${SHARED_PREFIX}${generation}/${this.#prng.int(SHARED_KEYS)}`;
+      if (!lastSeen.has(key) && lastSeen.size >= SHARED_KEYS) lastSeen.clear();
+      await this.#runSharedOperation(this.#clients[clientIndex % CLIENTS]!, key, `shared${clientIndex}#${n}`, lastSeen);
       await this.#pause();
     }
   }
 
-  async #shareOnce(
+  async #runSharedOperation(
     client: Client,
     key: string,
     value: string,
-    beliefs: Map<string, string | undefined>,
+    lastSeen: Map<string, string | undefined>,
   ): Promise<void> {
-    const to = this.#anywhere();
-    const dice = this.#prng.int(100);
-    if (dice < 40) {
-      const local = dice < 8;
+    const target = this.#pickTarget();
+    const roll = this.#prng.int(100);
+    if (roll < 40) {
+      const local = roll < 8;
       await this.#attempt(this.history.call(key, { kind: 'read', local }), async () => {
-        const { header, kvs } = await client.range({ key, serializable: local }, to);
-        const seen = textOf(kvs[0]?.value);
-        beliefs.set(key, seen);
+        const { header, kvs } = await client.range({ key, serializable: local }, target);
+        const seen = decodeText(kvs[0]?.value);
+        lastSeen.set(key, seen);
         return { revision: header!.revision, seen };
       });
-    } else if (dice < 60) {
+    } else if (roll < 60) {
       await this.#attempt(this.history.call(key, { kind: 'put', value }), async () => {
-        const { header } = await client.put(key, value, to);
-        beliefs.set(key, value);
+        const { header } = await client.put(key, value, target);
+        lastSeen.set(key, value);
         return { revision: header!.revision };
       });
-    } else if (dice < 92) {
-      const expected = beliefs.get(key);
+    } else if (roll < 92) {
+      const expected = lastSeen.get(key);
       await this.#attempt(this.history.call(key, { kind: 'cas', expected, value }), async () => {
-        const reply = casReply(await compareAndPut(client, key, expected, value, to));
-        beliefs.set(key, reply.done ? value : reply.seen);
+        const reply = toCasReply(await compareAndPut(client, key, expected, value, target));
+        lastSeen.set(key, reply.done ? value : reply.seen);
         return reply;
       });
     } else {
       await this.#attempt(this.history.call(key, { kind: 'delete', value }), async () => {
-        const request_put = putOf(`${PREFIX}mark/${value.split('#')[0]}`, value);
-        const success = [{ request_delete_range: { ...defaults(DeleteRangeRequest), key } }, { request_put }];
-        const { header, responses } = await client.txn({ success }, to);
-        beliefs.set(key, undefined);
+        const request_put = buildPutRequest(`${PREFIX}mark/${value.split('#')[0]}`, value);
+        const success = [
+          { request_delete_range: { ...createDefaultMessage(DeleteRangeRequest), key } },
+          { request_put },
+        ];
+        const { header, responses } = await client.txn({ success }, target);
+        lastSeen.set(key, undefined);
         return { revision: header!.revision, done: responses[0]!.response_delete_range!.deleted > 0 };
       });
     }
   }
 
-  async #watch(place: WatchPlace): Promise<void> {
-    await watchOn({
+  async #watch(place: WatchCursor): Promise<void> {
+    await runWatcher({
       prefix: PREFIX,
       place,
       prng: new Prng(this.#prng.nextUint32()),
@@ -305,7 +310,7 @@ export class Workload {
       onStream: () => {
         this.streams++;
       },
-      onRevision: (revision) => this.history.observed(revision),
+      onRevision: (revision) => this.history.observe(revision),
       // etcd 3.4.23 may send a progress notification before the events it covers (etcd issue 15220).
       progress: this.#cluster.kind === 'roster',
       token: this.#cluster.token,
@@ -316,11 +321,11 @@ export class Workload {
   async #compact(): Promise<void> {
     const { signal } = this.#writing;
     while (!signal.aborted) {
-      await sleep(COMPACT_EVERY_MS, signal);
-      const revision = Math.min(...this.places.map(({ last }) => last)) - COMPACT_BEHIND;
+      await sleep(COMPACT_INTERVAL_MS, signal);
+      const revision = Math.min(...this.places.map(({ last }) => last)) - RETAINED_REVISIONS;
       if (revision <= 0 || signal.aborted) continue;
       try {
-        await this.#clients[0]!.compact(revision, this.#anywhere());
+        await this.#clients[0]!.compact(revision, this.#pickTarget());
         this.compactions++;
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
@@ -329,12 +334,12 @@ export class Workload {
   }
 }
 
-function textOf(value: Uint8Array | undefined): string | undefined {
+function decodeText(value: Uint8Array | undefined): string | undefined {
   return value === undefined ? undefined : Buffer.from(value).toString('utf8');
 }
 
-function putOf(key: string, value: string): PutRequest {
-  return { ...defaults(PutRequest), key, value: Buffer.from(value) };
+function buildPutRequest(key: string, value: string): PutRequest {
+  return { ...createDefaultMessage(PutRequest), key, value: Buffer.from(value) };
 }
 
 function compareAndPut(
@@ -344,18 +349,18 @@ function compareAndPut(
   value: string,
   to: CallTarget,
 ): Promise<TxnResponse> {
-  const compare: Compare = { ...defaults(Compare), key, result: CompareResult.values.EQUAL };
+  const compare: Compare = { ...createDefaultMessage(Compare), key, result: CompareResult.values.EQUAL };
   if (expected === undefined) Object.assign(compare, { target: CompareTarget.values.VERSION, version: 0 });
   else Object.assign(compare, { target: CompareTarget.values.VALUE, value: Buffer.from(expected) });
-  const request_range = { ...defaults(RangeRequest), key };
+  const request_range = { ...createDefaultMessage(RangeRequest), key };
   return client.txn(
-    { compare: [compare], success: [{ request_put: putOf(key, value) }], failure: [{ request_range }] },
+    { compare: [compare], success: [{ request_put: buildPutRequest(key, value) }], failure: [{ request_range }] },
     to,
   );
 }
 
-function casReply({ header, succeeded, responses }: TxnResponse): Reply {
+function toCasReply({ header, succeeded, responses }: TxnResponse): Reply {
   if (succeeded) return { revision: header!.revision, done: true };
-  const seen = textOf(responses[0]!.response_range!.kvs[0]?.value);
+  const seen = decodeText(responses[0]!.response_range!.kvs[0]?.value);
   return { revision: header!.revision, done: false, seen };
 }

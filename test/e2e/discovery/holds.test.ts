@@ -19,18 +19,18 @@ import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
 import { buildRelease, hasRelease } from '../cluster/releases.ts';
-import { Actor } from './stage.ts';
+import { TestProcess } from './stage.ts';
 
 const VERSION_0_2 = '799d9692';
 const VERSION_0_3 = '0057cb10';
 const cleanups: (() => unknown)[] = [];
 let store: RunningRoster;
 let client: Client;
-let folder: string;
+let directory: string;
 let count = 0;
 
 beforeEach(async () => {
-  [store, folder] = await Promise.all([
+  [store, directory] = await Promise.all([
     startRoster(['--quota-manual-disarm']),
     mkdtemp(join(tmpdir(), 'roster-holds-')),
   ]);
@@ -40,7 +40,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
   client.close();
   await store.stop();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 const ctl = (...args: string[]) =>
@@ -53,8 +53,8 @@ async function save(path: string, text: string) {
 }
 
 function run(main: string, program: string, flags: string[]) {
-  const actor = new Actor(process.execPath, [main, program, '--endpoints', store.endpoint, ...flags]);
-  cleanups.push(() => actor.end('SIGKILL'));
+  const actor = new TestProcess(process.execPath, [main, program, '--endpoints', store.endpoint, ...flags]);
+  cleanups.push(() => actor.kill('SIGKILL'));
   return actor;
 }
 
@@ -64,7 +64,7 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
   await once(server, 'listening');
   cleanups.push(() => server.close());
   const number = ++count;
-  const services = join(folder, `services${number}`);
+  const services = join(directory, `services${number}`);
   const { port } = server.address() as AddressInfo;
   await save(join(services, 'a.toml'), `[[service]]\nname = "${name}"\nid = "a"\nport = ${port}\n`);
   const identity = ['--hostname', `host${number}`, '--ip', '127.0.0.1', '--allow-loopback', '--ttl', '3'];
@@ -74,7 +74,7 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
 
 /** Starts a renderer. The returned `list` function reads the names of the services that have an instance. */
 async function startRenderer(flags: string[] = [], setting = '', main = rosterMain) {
-  const confDir = join(folder, `confd${++count}`);
+  const confDir = join(directory, `confd${++count}`);
   const dest = join(confDir, 'list');
   await save(join(confDir, 'templates', 'list.tmpl'), '{{range lsdir "/services"}}{{.}} {{end}}');
   const resource = `[template]\nsrc = "list.tmpl"\ndest = "${dest}"\nkeys = ["/services"]\n${setting}\n`;
@@ -98,30 +98,30 @@ async function startDns(flags: string[] = [], main = rosterMain) {
 }
 
 it('holds by default, but not with `--max-hold 0`, `hold = false` or `--once`', async () => {
-  const [usual, limited, optedOut] = await Promise.all([
+  const [byDefault, limited, optedOut] = await Promise.all([
     startRenderer(),
     startRenderer(['--max-hold', '0']),
     startRenderer([], 'hold = false'),
   ]);
-  const lists = () => Promise.all([usual, limited, optedOut].map(({ list }) => list()));
+  const lists = () => Promise.all([byDefault, limited, optedOut].map(({ list }) => list()));
   const { agent } = await startHost('web');
   await expect.poll(lists).toEqual(['web', 'web', 'web']);
   const job = await startHost('job', ['--once']);
-  await expect.poll(usual.list).toBe('job web');
-  expect([await job.agent.gone, await countKeys(MARKERS_PREFIX)]).toEqual([0, 1]);
-  await agent.end('SIGKILL');
+  await expect.poll(byDefault.list).toBe('job web');
+  expect([await job.agent.exited, await countKeys(MARKERS_PREFIX)]).toEqual([0, 1]);
+  await agent.kill('SIGKILL');
   await expect.poll(lists).toEqual(['web', '', '']);
 });
 
 it('probes before the first DNS answer, unless `--no-hold-probes` is set', async () => {
-  const [probing, unprobing] = await Promise.all([startDns(), startDns(['--no-hold-probes'])]);
+  const [probing, nonProbing] = await Promise.all([startDns(), startDns(['--no-hold-probes'])]);
   const { agent, server } = await startHost('web');
-  await expect.poll(() => Promise.all([probing.has('other'), unprobing.has('web')])).toEqual([false, true]);
+  await expect.poll(() => Promise.all([probing.has('other'), nonProbing.has('web')])).toEqual([false, true]);
   await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
   server.close();
-  await agent.end('SIGKILL');
-  await Promise.all([probing, unprobing].map(({ actor }) => actor.says('expired together')));
-  expect([await probing.has('web'), await unprobing.has('web')]).toEqual([false, true]);
+  await agent.kill('SIGKILL');
+  await Promise.all([probing, nonProbing].map(({ actor }) => actor.waitForLog('expired together')));
+  expect([await probing.has('web'), await nonProbing.has('web')]).toEqual([false, true]);
 });
 
 it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
@@ -137,10 +137,10 @@ it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
       memberID: header!.member_id,
     });
     await expect(client.put('/other', '')).rejects.toMatchObject({ code: 'NoSpace' });
-    if (how !== 'removed') await agent.end('SIGUSR2');
+    if (how !== 'removed') await agent.kill('SIGUSR2');
     const current = how === 'removed' ? agent : start();
-    if (how !== 'removed') await current.says('database space exceeded');
-    await (how.startsWith('stopped') ? current.end('SIGTERM') : rm(file));
+    if (how !== 'removed') await current.waitForLog('database space exceeded');
+    await (how.startsWith('stopped') ? current.kill('SIGTERM') : rm(file));
     await expect.poll(renderer.list).toBe('');
   },
 );
@@ -154,16 +154,16 @@ it('keeps working without holds when users have only the permissions that 0.2.0 
     await ctl('user', 'grant-role', user, user);
   }
   await ctl('auth', 'enable');
-  const login = ['--user', 'old:secret'];
+  const credentials = ['--user', 'old:secret'];
   const [renderer, dns, { agent }] = await Promise.all([
     startRenderer(['--username', 'old', '--password', 'secret']),
-    startDns(login),
-    startHost('web', login),
+    startDns(credentials),
+    startHost('web', credentials),
   ]);
   const outputs = () => Promise.all([renderer.list(), dns.has('web')]);
   await expect.poll(outputs).toEqual(['web', true]);
-  await Promise.all([renderer.actor, dns.actor, agent].map((actor) => actor.says('/_roster/holds/')));
-  await agent.end('SIGKILL');
+  await Promise.all([renderer.actor, dns.actor, agent].map((actor) => actor.waitForLog('/_roster/holds/')));
+  await agent.kill('SIGKILL');
   await expect.poll(outputs).toEqual(['', false]);
 });
 
@@ -185,7 +185,7 @@ async function killMixedAgents(commit: string, markers: number) {
     ['new old', true, true],
   ]);
   await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(markers);
-  await Promise.all(hosts.map(({ agent }) => agent.end('SIGKILL')));
+  await Promise.all(hosts.map(({ agent }) => agent.kill('SIGKILL')));
   await expect.poll(() => countKeys('/services/')).toBe(0);
   return outputs;
 }
@@ -206,14 +206,14 @@ it.skipIf(!hasRelease(VERSION_0_3))(
     await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
     for (const [index, main] of [old.main, rosterMain, old.main].entries()) {
       const [renderer, dns] = await Promise.all([
-        startRenderer(['--state-dir', join(folder, 'renderer')], '', main),
-        startDns(['--state-dir', join(folder, 'agent')], main),
+        startRenderer(['--state-dir', join(directory, 'renderer')], '', main),
+        startDns(['--state-dir', join(directory, 'agent')], main),
       ]);
       await expect.poll(() => Promise.all([renderer.list(), dns.has('web')])).toEqual(['web', true]);
-      if (index === 0) await agent.end('SIGKILL');
+      if (index === 0) await agent.kill('SIGKILL');
       for (const { actor } of [renderer, dns]) {
-        await actor.says('holding those that are reachable');
-        await actor.end('SIGTERM');
+        await actor.waitForLog('holding those that are reachable');
+        await actor.kill('SIGTERM');
       }
     }
   },

@@ -6,22 +6,22 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
-import { runs, setting } from '../../support/tier.ts';
-import { Crowd, visit } from './requests.ts';
-import { Actor, type NginxStage, startNginx, stopNginx } from './stage.ts';
+import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
+import { fetchRoot, LoadGenerator } from './requests.ts';
+import { type NginxFixture, startNginx, stopNginx, TestProcess } from './stage.ts';
 
 /**
  * Each component between the services and nginx fails in turn while clients send requests. With `min_keys`, no request
  * fails.
  */
 const SERVICES = 20;
-const REQUESTS_MIN = setting('ROSTER_OUTAGE_REQUESTS', runs(1_000));
+const REQUESTS_MIN = readEnvInteger('ROSTER_OUTAGE_REQUESTS', scaleRuns(1_000));
 
 describe('nginx behind a renderer with min_keys', () => {
-  const actors: Actor[] = [];
+  const actors: TestProcess[] = [];
   const services: Server[] = [];
   let store: RunningRoster | undefined;
-  let stage: NginxStage | undefined;
+  let fixture: NginxFixture | undefined;
   let client: Client | undefined;
 
   beforeAll(async () => {
@@ -33,39 +33,39 @@ describe('nginx behind a renderer with min_keys', () => {
   });
   afterAll(async () => {
     for (const actor of actors) actor.child.kill('SIGKILL');
-    await Promise.all(actors.map((actor) => actor.gone));
+    await Promise.all(actors.map((actor) => actor.exited));
     client?.close();
-    if (stage !== undefined) await stopNginx(stage);
+    if (fixture !== undefined) await stopNginx(fixture);
     await store?.stop();
     for (const service of services) service.close();
   });
 
-  const act = (...args: string[]): Actor => {
-    const actor = new Actor(process.execPath, [rosterMain, ...args]);
+  const spawnRoster = (...args: string[]): TestProcess => {
+    const actor = new TestProcess(process.execPath, [rosterMain, ...args]);
     actors.push(actor);
     return actor;
   };
 
   it('serves every request through template, store and agent failures', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
-    [store, stage] = await Promise.all([startRoster(), startNginx(nginx)]);
-    const { confDir, folder, upstreams, port } = stage;
+    [store, fixture] = await Promise.all([startRoster(), startNginx(nginx)]);
+    const { confDir, folder, upstreams, port } = fixture;
     const { endpoint } = store;
     client = new Client({ endpoints: [endpoint] });
 
     const definitions = join(folder, 'services.d');
     const define = (i: number, id = `s${i}`): Promise<void> => {
-      const { port: own } = services[i]!.address() as AddressInfo;
+      const { port: servicePort } = services[i]!.address() as AddressInfo;
       const check = 'check = { tcp = true, interval = "100ms" }';
       return writeFile(
         join(definitions, `${i}.toml`),
-        `[[service]]\nname = "web"\nid = "${id}"\nport = ${own}\n${check}\n`,
+        `[[service]]\nname = "web"\nid = "${id}"\nport = ${servicePort}\n${check}\n`,
       );
     };
     await mkdir(definitions);
     for (let i = 0; i < SERVICES; i++) await define(i);
-    const startAgent = (): Actor =>
-      act(
+    const startAgent = (): TestProcess =>
+      spawnRoster(
         'registrator',
         '--no-docker',
         '--files',
@@ -86,52 +86,52 @@ describe('nginx behind a renderer with min_keys', () => {
     const template = join(confDir, 'templates', 'upstreams.hbs');
     const good = `# {{#gets "/services/web/*"}}{{base key}} {{/gets}}\n${await readFile(template, 'utf8')}`;
     await writeFile(template, good);
-    const renderer = act('confd', '--watch', '--node', endpoint, '--confdir', confDir);
+    const renderer = spawnRoster('confd', '--watch', '--node', endpoint, '--confdir', confDir);
 
-    const keys = async (): Promise<number> => (await client!.getPrefix('/services/web/')).kvs.length;
-    const listed = (id: string) => async (): Promise<boolean> =>
+    const countKeys = async (): Promise<number> => (await client!.getPrefix('/services/web/')).kvs.length;
+    const isListed = (id: string) => async (): Promise<boolean> =>
       (await readFile(upstreams, 'utf8')).includes(` ${id} `);
-    const complaints = (): number => renderer.errors.split('"level":"error"').length;
-    const complains = async (text: string): Promise<void> => {
-      const before = complaints();
+    const countErrors = (): number => renderer.stderr.split('"level":"error"').length;
+    const expectTemplateError = async (text: string): Promise<void> => {
+      const before = countErrors();
       await writeFile(template, text);
-      await expect.poll(complaints).toBeGreaterThan(before);
+      await expect.poll(countErrors).toBeGreaterThan(before);
     };
 
     let agent = startAgent();
     // The nginx worker with the initial configuration, which has no servers, may still handle some requests.
     const isSteady = async (): Promise<boolean> => {
-      for (let i = 0; i < SERVICES; i++) if ((await visit(port)) === undefined) return false;
+      for (let i = 0; i < SERVICES; i++) if ((await fetchRoot(port)) === undefined) return false;
       return true;
     };
     await expect.poll(isSteady).toBe(true);
-    const crowd = new Crowd(port, 4);
+    const load = new LoadGenerator(port, 4);
 
-    await complains(`${good}{{#if`);
+    await expectTemplateError(`${good}{{#if`);
     await define(0, 'while-broken');
-    await expect.poll(listed('while-broken')).toBe(true);
-    await complains(`${good}no directive of nginx;\n`);
+    await expect.poll(isListed('while-broken')).toBe(true);
+    await expectTemplateError(`${good}no directive of nginx;\n`);
     await define(1, 'while-refused');
-    await expect.poll(listed('while-refused')).toBe(true);
+    await expect.poll(isListed('while-refused')).toBe(true);
     await writeFile(template, good);
 
     await store.kill();
     await define(2, 'while-away');
     await store.start();
-    await expect.poll(listed('while-away')).toBe(true);
+    await expect.poll(isListed('while-away')).toBe(true);
 
-    await agent.end('SIGKILL');
-    await expect.poll(keys).toBe(0);
+    await agent.kill('SIGKILL');
+    await expect.poll(countKeys).toBe(0);
     await define(3, 'after-expiry');
     agent = startAgent();
-    await expect.poll(listed('after-expiry')).toBe(true);
+    await expect.poll(isListed('after-expiry')).toBe(true);
     // Held instances count toward min_keys, so the file changes before all instances have registered again.
-    await expect.poll(keys).toBe(SERVICES);
+    await expect.poll(countKeys).toBe(SERVICES);
 
-    await expect.poll(() => crowd.visits).toBeGreaterThan(REQUESTS_MIN);
-    await crowd.stop();
-    expect(crowd.failures, `of ${crowd.visits} requests`).toBe(0);
-    expect(renderer.child.exitCode, renderer.errors).toBeNull();
-    await agent.end('SIGTERM');
+    await expect.poll(() => load.requestCount).toBeGreaterThan(REQUESTS_MIN);
+    await load.stop();
+    expect(load.failures, `of ${load.requestCount} requests`).toBe(0);
+    expect(renderer.child.exitCode, renderer.stderr).toBeNull();
+    await agent.kill('SIGTERM');
   });
 });

@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
 
 /** Returns the body of `GET /` on a new connection, or undefined if the request fails. */
-export function visit(port: number): Promise<string | undefined> {
+export function fetchRoot(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const request = get({ host: '127.0.0.1', port, path: '/', agent: false, timeout: 5000 }, (response) => {
       let text = '';
@@ -21,57 +21,58 @@ export function visit(port: number): Promise<string | undefined> {
   });
 }
 
-const VISITS_MIN = 6;
+const REQUESTS_MIN = 6;
 
 /**
  * Returns the names of the services that respond. Round-robin reaches all N services within N requests; this function
  * sends twice as many.
  */
-async function liveUpstreams(port: number, expected: number): Promise<string[]> {
+async function findLiveUpstreams(port: number, expected: number): Promise<string[]> {
   const names = new Set<string>();
-  const visits = Math.max(2 * (expected + 1), VISITS_MIN);
-  for (let i = 0; i < visits; i++) names.add((await visit(port)) ?? '(failed)');
+  const requestCount = Math.max(2 * (expected + 1), REQUESTS_MIN);
+  for (let i = 0; i < requestCount; i++) names.add((await fetchRoot(port)) ?? '(failed)');
   return [...names].sort();
 }
 
-const FOLLOW_TIMEOUT_MS = 15_000;
+const CONVERGE_TIMEOUT_MS = 15_000;
 
 /**
  * Waits until the upstreams file lists the expected number of servers and exactly the expected services respond. Both
  * are checked because nginx silently skips a dead server. Returns the milliseconds elapsed since `sinceMs`, or throws
  * on timeout.
  */
-export async function follows(
+export async function waitForUpstreams(
   balancer: { port: number; upstreams: string },
   expected: readonly string[],
   sinceMs: number,
 ): Promise<number> {
-  const wanted = [...(expected.length === 0 ? ['(failed)'] : expected)].sort().join();
+  const expectedNames = [...(expected.length === 0 ? ['(failed)'] : expected)].sort().join();
   for (;;) {
     // Measure before sending the requests, which take time themselves.
     const ms = performance.now() - sinceMs;
     const listed = (await readFile(balancer.upstreams, 'utf8')).match(/server [^;]*:\d+;/g)?.length ?? 0;
-    const found = listed === expected.length ? (await liveUpstreams(balancer.port, expected.length)).join() : undefined;
-    if (found === wanted) return ms;
-    if (ms > FOLLOW_TIMEOUT_MS) {
-      throw new Error(`${listed} upstreams listed, ${found} answer after ${Math.round(ms)} ms, not ${wanted}`);
+    const found =
+      listed === expected.length ? (await findLiveUpstreams(balancer.port, expected.length)).join() : undefined;
+    if (found === expectedNames) return ms;
+    if (ms > CONVERGE_TIMEOUT_MS) {
+      throw new Error(`${listed} upstreams listed, ${found} answer after ${Math.round(ms)} ms, not ${expectedNames}`);
     }
     if (found === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }
 
 /** Sends requests continuously until `stop` is called, and counts them. */
-export class Crowd {
-  visits = 0;
+export class LoadGenerator {
+  requestCount = 0;
   failures = 0;
   #stopped = false;
   readonly #running: Promise<void>[];
 
-  constructor(port: number, size: number) {
-    this.#running = Array.from({ length: size }, async () => {
+  constructor(port: number, concurrency: number) {
+    this.#running = Array.from({ length: concurrency }, async () => {
       while (!this.#stopped) {
-        if ((await visit(port)) === undefined) this.failures++;
-        this.visits++;
+        if ((await fetchRoot(port)) === undefined) this.failures++;
+        this.requestCount++;
       }
     });
   }

@@ -8,13 +8,13 @@ import { runRecoverCommand } from '../../../server/programs/recover.ts';
 import { readLogHead } from '../../../server/storage/etcd/log.ts';
 import { startEtcd, startEtcdCluster } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { recordedVersion, v3 } from './http-api.ts';
+import { callV3, waitForRecordedVersion } from './http-api.ts';
 
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 
-const ends: (() => Promise<void> | void)[] = [];
+const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
 const convert = (...args: string[]) => runConvertCommand(args, () => {});
@@ -23,15 +23,15 @@ const convert = (...args: string[]) => runConvertCommand(args, () => {});
  * Reads the term from the WAL, because etcd does not respond to clients without a leader. The read fails if it overlaps
  * a write.
  */
-function termOf(dataDir: string): Promise<number> {
+function readTerm(dataDir: string): Promise<number> {
   return readLogHead(join(dataDir, 'member', 'wal')).then(
     ({ highestTerm }) => highestTerm,
     () => 0,
   );
 }
 
-async function keysOn(endpoint: string): Promise<string[]> {
-  const { body } = await v3(endpoint, 'kv/range', { key: btoa('k'), range_end: btoa('l') });
+async function listKeys(endpoint: string): Promise<string[]> {
+  const { body } = await callV3(endpoint, 'kv/range', { key: btoa('k'), range_end: btoa('l') });
   return (body.kvs ?? []).map(({ key }: { key: string }) => atob(key));
 }
 
@@ -42,11 +42,11 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
       '--heartbeat-interval=50',
       '--election-timeout=500',
     ]);
-    ends.push(() => cluster.stop());
+    cleanups.push(() => cluster.stop());
     const [isolated, ...majority] = cluster.members;
     const acknowledged: string[] = [];
     const put = async (key: string) => {
-      await expect.poll(async () => (await v3(majority[0]!.endpoint, 'kv/put', { key: btoa(key) })).ok).toBe(true);
+      await expect.poll(async () => (await callV3(majority[0]!.endpoint, 'kv/put', { key: btoa(key) })).ok).toBe(true);
       acknowledged.push(key);
     };
     await put('k');
@@ -58,17 +58,17 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
       dataDir,
       peerUrl: cluster.peerUrls[i]!,
     }));
-    const lastEntryOf = async (dataDir: string) => {
+    const readLastEntry = async (dataDir: string) => {
       const message = await convert(dataDir).catch(String);
       const [, index, term] = /one of 3 members .* its last entry is (\d+) of term (\d+)/.exec(message) ?? [];
       expect(term, message).toBeDefined();
       return { index: Number(index), term: Number(term) };
     };
-    const majorityTerm = (await lastEntryOf(majority[0]!.dataDir)).term;
+    const majorityTerm = (await readLastEntry(majority[0]!.dataDir)).term;
 
     // Without its peers, the member never becomes healthy, and each failed election increments its term.
-    const alone = isolated!.start().catch(() => {});
-    await expect.poll(() => termOf(isolated!.dataDir), { interval: 500 }).toBeGreaterThan(majorityTerm + 2);
+    const starting = isolated!.start().catch(() => {});
+    await expect.poll(() => readTerm(isolated!.dataDir), { interval: 500 }).toBeGreaterThan(majorityTerm + 2);
     const running = /--force-new-cluster: member m0 at \S+ is still running/;
     await expect(convert(majority[0]!.dataDir, '--force-new-cluster')).rejects.toThrow(running);
     const forced = { dataDir: majority[0]!.dataDir, flags: { 'force-new-cluster': true } };
@@ -76,9 +76,9 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
 
     // Follow the steps in docs/etcd-directory.md.
     await isolated!.kill();
-    await alone;
+    await starting;
     const ranked = [];
-    for (const member of members) ranked.push({ ...member, ...(await lastEntryOf(member.dataDir)) });
+    for (const member of members) ranked.push({ ...member, ...(await readLastEntry(member.dataDir)) });
     ranked.sort((a, b) => b.term - a.term || b.index - a.index);
     await convert(ranked[0]!.dataDir, '--force-new-cluster');
     const joined: string[] = [];
@@ -87,30 +87,32 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
       joined.push(`${name}=${peerUrl}`);
       const [first] = endpoints;
       if (first !== undefined) {
-        await expect.poll(async () => (await v3(first, 'cluster/member/add', { peerURLs: [peerUrl] })).ok).toBe(true);
+        await expect
+          .poll(async () => (await callV3(first, 'cluster/member/add', { peerURLs: [peerUrl] })).ok)
+          .toBe(true);
         renameSync(dataDir, `${dataDir}.before`);
       }
       const peers = { 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl };
       const state = { 'initial-cluster': joined.join(','), 'initial-cluster-state': 'existing' };
       const node = await startNode({ dataDir, flags: { name, ...peers, ...state } });
-      ends.push(() => node.stop());
+      cleanups.push(() => node.stop());
       endpoints.push(node.endpoint);
     }
-    for (const endpoint of endpoints) await expect.poll(() => keysOn(endpoint)).toEqual(acknowledged);
+    for (const endpoint of endpoints) await expect.poll(() => listKeys(endpoint)).toEqual(acknowledged);
   });
 
   it('aborts on a transaction with an invalid read that was sent to another member', async () => {
     const cluster = await startEtcdCluster(2, binary, ['--backend-batch-interval=1h']);
-    ends.push(() => cluster.stop());
+    cleanups.push(() => cluster.stop());
     const [receiver, other] = cluster.members;
-    const put = async (key: string) => (await v3(other!.endpoint, 'kv/put', { key: btoa(key) })).ok;
+    const put = async (key: string) => (await callV3(other!.endpoint, 'kv/put', { key: btoa(key) })).ok;
     await expect.poll(() => put('k1')).toBe(true);
     // Recording the version commits the database. Wait for it now, or that commit would include the transaction.
-    for (const { endpoint } of cluster.members) await recordedVersion(endpoint);
+    for (const { endpoint } of cluster.members) await waitForRecordedVersion(endpoint);
     const success = [{ request_put: { key: btoa('k2') } }, { request_range: { key: btoa('k1'), revision: 999 } }];
-    expect((await v3(receiver!.endpoint, 'kv/txn', { success })).body.message).toContain('future revision');
+    expect((await callV3(receiver!.endpoint, 'kv/txn', { success })).body.message).toContain('future revision');
     await expect.poll(() => put('k3')).toBe(true);
-    await expect.poll(() => keysOn(receiver!.endpoint)).toEqual(['k1', 'k3']);
+    await expect.poll(() => listKeys(receiver!.endpoint)).toEqual(['k1', 'k3']);
     for (const member of cluster.members) await member.kill();
     await expect(convert(other!.dataDir, '--force-new-cluster')).rejects.toThrow('a transaction with an invalid read');
     expect(await convert(receiver!.dataDir, '--force-new-cluster')).toMatch(/^keys +2 v3/m);
@@ -118,7 +120,7 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
 
   it.skipIf(process.geteuid?.() !== 0)("assigns new files to the directory's owner", async () => {
     const etcd = await startEtcd(binary);
-    ends.push(() => etcd.stop());
+    cleanups.push(() => etcd.stop());
     await etcd.kill();
     execFileSync('chown', ['-R', '1234:1235', etcd.dataDir]);
     await convert(etcd.dataDir);
@@ -129,8 +131,11 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
 
   it('aborts if it cannot check another member, unless that member is declared stopped', async () => {
     const etcd = await startEtcd(binary);
-    ends.push(() => etcd.stop());
-    const added = await v3(etcd.endpoint, 'cluster/member/add', { peerURLs: ['unix://other:2380'], isLearner: true });
+    cleanups.push(() => etcd.stop());
+    const added = await callV3(etcd.endpoint, 'cluster/member/add', {
+      peerURLs: ['unix://other:2380'],
+      isLearner: true,
+    });
     const id = BigInt(added.body.member.ID).toString(16);
     await etcd.kill();
     await expect(convert(etcd.dataDir, '--force-new-cluster')).rejects.toThrow(

@@ -7,22 +7,22 @@ import { takeOver } from '../../../server/storage/etcd/take-over.ts';
 import { parseVersion } from '../../../server/storage/etcd/version.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { byTier, setting } from '../../support/tier.ts';
-import { login, recordedVersion, type V2Node, v2, v2Nodes, v3 } from './http-api.ts';
-import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './random-requests.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
+import { callV2, callV3, listV2Nodes, login, type V2Node, waitForRecordedVersion } from './http-api.ts';
+import { HIDDEN_DIR, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './random-requests.ts';
 
 /**
  * Sends random requests to etcd, stops it, converts its directory, and compares what clients see before and after.
  * `ROSTER_ETCD` selects a different etcd binary; see CONTRIBUTING.md for the other environment variables.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
-const FIRST_SEED = setting('ROSTER_CONVERT_SEED', 1);
-const SEEDS = setting('ROSTER_CONVERT_SEEDS', byTier({ ci: 2, soak: 200 }));
-const STEPS = setting('ROSTER_CONVERT_STEPS', 150);
+const FIRST_SEED = readEnvInteger('ROSTER_CONVERT_SEED', 1);
+const SEEDS = readEnvInteger('ROSTER_CONVERT_SEEDS', byTier({ ci: 2, soak: 200 }));
+const STEPS = readEnvInteger('ROSTER_CONVERT_STEPS', 150);
 
-const ends: (() => Promise<void> | void)[] = [];
+const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
 /**
@@ -30,17 +30,17 @@ afterEach(async () => {
  * to `revision`.
  */
 async function observeV3(endpoint: string, token: string, compacted: number, revision: number) {
-  const ask = async (path: string, request: object = {}) => {
-    const { ok, body } = await v3(endpoint, path, request, token);
+  const call = async (path: string, request: object = {}) => {
+    const { ok, body } = await callV3(endpoint, path, request, token);
     const { header: _, ...rest } = body;
     return ok ? rest : String(body.message);
   };
-  const each = async (names: readonly string[] | undefined, read: (name: string) => Promise<unknown>) =>
+  const readEach = async (names: readonly string[] | undefined, read: (name: string) => Promise<unknown>) =>
     Object.fromEntries(await Promise.all((names ?? []).map(async (name) => [name, await read(name)] as const)));
   const keys = { key: btoa('k'), range_end: btoa('l') };
   const leases: Record<string, unknown> = {};
-  for (const { ID } of (await ask('lease/leases')).leases ?? []) {
-    const { grantedTTL, keys: attached = [] } = await ask('lease/timetolive', { ID, keys: true });
+  for (const { ID } of (await call('lease/leases')).leases ?? []) {
+    const { grantedTTL, keys: attached = [] } = await call('lease/timetolive', { ID, keys: true });
     // The remaining leases implement the TTLs of v2 keys.
     if (attached.every((key: string) => atob(key).startsWith('k'))) leases[ID] = [grantedTTL, attached.sort()];
   }
@@ -49,28 +49,28 @@ async function observeV3(endpoint: string, token: string, compacted: number, rev
     for (const password of PASSWORDS) if (await login(endpoint, user, password)) logins.push(`${user}:${password}`);
   }
   return {
-    pairs: await ask('kv/range', keys),
-    oldest: await ask('kv/range', { ...keys, revision: Math.max(1, compacted) }),
-    beforeOldest: await ask('kv/range', { ...keys, revision: Math.max(1, compacted - 1) }),
-    history: await history(endpoint, token, Math.max(1, compacted) + 1, revision),
+    pairs: await call('kv/range', keys),
+    oldest: await call('kv/range', { ...keys, revision: Math.max(1, compacted) }),
+    beforeOldest: await call('kv/range', { ...keys, revision: Math.max(1, compacted - 1) }),
+    history: await readHistory(endpoint, token, Math.max(1, compacted) + 1, revision),
     leases,
-    users: await each((await ask('auth/user/list')).users, (name) => ask('auth/user/get', { name })),
+    users: await readEach((await call('auth/user/list')).users, (name) => call('auth/user/get', { name })),
     // etcd 3.5 and later, like Roster, reports a fixed permission for the root role.
-    roles: await each(
-      (await ask('auth/role/list')).roles,
-      async (role) => role === 'root' || ask('auth/role/get', { role }),
+    roles: await readEach(
+      (await call('auth/role/list')).roles,
+      async (role) => role === 'root' || call('auth/role/get', { role }),
     ),
-    anonymous: (await v3(endpoint, 'kv/range', keys)).ok,
+    anonymous: (await callV3(endpoint, 'kv/range', keys)).ok,
     logins,
   };
 }
 
-async function history(endpoint: string, token: string, from: number, to: number): Promise<string[]> {
+async function readHistory(endpoint: string, token: string, from: number, to: number): Promise<string[]> {
   const events: string[] = [];
   if (from > to) return events;
   const user = token === '' ? {} : { user: 'root', password: ROOT_PASSWORD };
   const client = new Client({ endpoints: [endpoint], timeoutMs: 60_000, ...user });
-  ends.push(() => client.close());
+  cleanups.push(() => client.close());
   for await (const item of client.watch('k', { prefix: true, start_revision: from })) {
     expect(item.kind).not.toBe('compacted');
     if (item.kind !== 'events') continue;
@@ -84,7 +84,7 @@ async function history(endpoint: string, token: string, from: number, to: number
 }
 
 async function observeV2(endpoint: string, token: string): Promise<V2Node[]> {
-  return [...(await v2Nodes(endpoint, '/', token)), ...(await v2Nodes(endpoint, HIDDEN, token))];
+  return [...(await listV2Nodes(endpoint, '/', token)), ...(await listV2Nodes(endpoint, HIDDEN_DIR, token))];
 }
 
 /** Conversion changes indexes, and rounds each remaining TTL up to a whole second. */
@@ -113,21 +113,21 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
       `--snapshot-count=${seed % 2 === 0 ? 20 + random.int(80) : 100_000}`,
       ...(hasV2 ? ['--enable-v2'] : []),
     ]);
-    ends.push(() => etcd.stop());
-    await recordedVersion(etcd.endpoint);
+    cleanups.push(() => etcd.stop());
+    await waitForRecordedVersion(etcd.endpoint);
     const withV2 = hasV2 && seed % 5 !== 0;
     const requests = new RandomRequests(etcd.endpoint, random, withV2);
     await requests.run(STEPS);
 
-    const { root, compacted, usedV2 } = requests;
-    const { header, members } = (await v3(etcd.endpoint, 'cluster/member/list', {}, root)).body;
+    const { rootToken: root, compacted, usedV2 } = requests;
+    const { header, members } = (await callV3(etcd.endpoint, 'cluster/member/list', {}, root)).body;
     const others = (members as { ID: string }[])
       .map(({ ID }) => BigInt(ID))
       .filter((id) => id !== BigInt(header.member_id));
-    const revision = Number((await v3(etcd.endpoint, 'kv/range', { key: btoa('k') }, root)).body.header.revision);
+    const revision = Number((await callV3(etcd.endpoint, 'kv/range', { key: btoa('k') }, root)).body.header.revision);
     const expected = await observeV3(etcd.endpoint, root, compacted, revision);
     const expectedNodes = withV2 ? await observeV2(etcd.endpoint, '') : [{ dir: true }];
-    const v2Index = usedV2 ? (await v2(etcd.endpoint, 'GET', 'keys/')).index : 0;
+    const v2Index = usedV2 ? (await callV2(etcd.endpoint, 'GET', 'keys/')).index : 0;
     await etcd.kill(signal);
 
     const options = {
@@ -138,26 +138,26 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
       warn() {},
       onRead() {},
     };
-    const taken = await takeOver(options).catch((error: Error) => {
+    const converted = await takeOver(options).catch((error: Error) => {
       expect(error.message).toContain('--etcd-version');
       return takeOver({ ...options, etcdVersion });
     });
-    const foundOthers = taken!.member.others.map(({ ID }) => ID);
+    const foundOthers = converted!.member.others.map(({ ID }) => ID);
     // Since 3.6, the directory does not record whether --max-learners rejected a learner.
     expect(hasV2 ? foundOthers : foundOthers.filter((id) => others.includes(id))).toEqual(others);
-    expect(taken!.identity.memberId).toBe(BigInt(header.member_id));
-    if (others.length === 0) expect(taken!.identity.clusterId).toBe(BigInt(header.cluster_id));
-    expect(taken).toMatchObject({
+    expect(converted!.identity.memberId).toBe(BigInt(header.member_id));
+    if (others.length === 0) expect(converted!.identity.clusterId).toBe(BigInt(header.cluster_id));
+    expect(converted).toMatchObject({
       keys: Number(expected.pairs.count ?? 0),
       leases: Object.keys(expected.leases).length,
     });
 
     const roster = await startNode({ dataDir: etcd.dataDir, flags: { 'bcrypt-cost': 4 } });
-    ends.push(() => roster.stop());
+    cleanups.push(() => roster.stop());
     const token = root === '' ? '' : await login(roster.endpoint, 'root', ROOT_PASSWORD);
     expect(await observeV3(roster.endpoint, token, compacted, revision)).toEqual(expected);
     expectSameNodes(await observeV2(roster.endpoint, token), expectedNodes);
-    const next = Number((await v3(roster.endpoint, 'kv/put', { key: btoa('next') }, token)).body.header.revision);
-    expect(next).toBe(Math.max(revision, v2Index) + taken!.v2Keys + 1);
+    const next = Number((await callV3(roster.endpoint, 'kv/put', { key: btoa('next') }, token)).body.header.revision);
+    expect(next).toBe(Math.max(revision, v2Index) + converted!.v2Keys + 1);
   });
 });

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { Ledger, WatchRecord } from '../../support/ledger.ts';
 import { findPeer } from '../../support/peers.ts';
-import { rosterOn } from '../../support/roster.ts';
-import { authCalls, stateOf } from '../../support/store-state.ts';
-import { byTier, setting } from '../../support/tier.ts';
+import { createRosterServer } from '../../support/roster.ts';
+import { createAuthCaller, readStoreState } from '../../support/store-state.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
 
 /**
  * Kills etcd while clients write, then starts Roster on the same data directory and address. A second etcd, started on
@@ -21,33 +21,33 @@ import { byTier, setting } from '../../support/tier.ts';
  * sets the number of keys.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
-const ROUNDS = setting('ROSTER_ETCD_KILLS', byTier({ ci: 1, soak: 10 }));
-const KEYS = setting('ROSTER_ETCD_KEYS', 1000);
+const ROUNDS = readEnvInteger('ROSTER_ETCD_KILLS', byTier({ ci: 1, soak: 10 }));
+const KEYS = readEnvInteger('ROSTER_ETCD_KEYS', 1000);
 const WRITERS = 16;
-const LOGIN = 'root:secret';
+const CREDENTIALS = 'root:secret';
 
-const ends: (() => Promise<void> | void)[] = [];
+const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-function clientOf(endpoint: string): Client {
+function createClient(endpoint: string): Client {
   const client = new Client({ endpoints: [endpoint], user: 'root', password: 'secret', timeoutMs: 30_000 });
-  ends.push(() => client.close());
+  cleanups.push(() => client.close());
   return client;
 }
 
 /** Fills the store and enables auth. */
-async function fill(endpoint: string): Promise<void> {
+async function populateStore(endpoint: string): Promise<void> {
   const client = new Client({ endpoints: [endpoint], timeoutMs: 30_000 });
-  ends.push(() => client.close());
+  cleanups.push(() => client.close());
   for (let n = 0; n < KEYS; n += 100) {
     const puts = Array.from({ length: Math.min(100, KEYS - n) }, (_, i) => ({
-      request_put: { ...defaults(PutRequest), key: `all/${n + i}`, value: Buffer.from(`${n}`) },
+      request_put: { ...createDefaultMessage(PutRequest), key: `all/${n + i}`, value: Buffer.from(`${n}`) },
     }));
     await client.txn({ success: puts });
   }
-  const call = await authCalls(endpoint);
+  const call = await createAuthCaller(endpoint);
   await call('user/add', { name: 'root', password: 'secret' });
   await call('user/grant', { user: 'root', role: 'root' });
   await call('enable', {});
@@ -55,7 +55,7 @@ async function fill(endpoint: string): Promise<void> {
 
 /** Keeps adding users and roles. etcd rejects requests that were authorized before such a change. */
 async function changeUsers(endpoint: string, ledger: Ledger, killed: AbortSignal): Promise<void> {
-  const call = await authCalls(endpoint, LOGIN);
+  const call = await createAuthCaller(endpoint, CREDENTIALS);
   for (let n = 0; !killed.aborted; n++) {
     // Throttle the changes, or almost no writes would succeed between them.
     while (ledger.acknowledged.length < n * 150 && !killed.aborted) await sleep(5);
@@ -83,8 +83,8 @@ async function write(client: Client, ledger: Ledger, writer: number, killed: Abo
       if (kind === 0) await client.delete(`gone/${writer}/`, { prefix: true, ...options });
       else if (kind === 1) {
         const ops = [
-          { request_delete_range: { ...defaults(DeleteRangeRequest), key: `gone/${writer}/1` } },
-          { request_put: { ...defaults(PutRequest), key: `gone/${writer}/2`, value: Buffer.from(value) } },
+          { request_delete_range: { ...createDefaultMessage(DeleteRangeRequest), key: `gone/${writer}/1` } },
+          { request_put: { ...createDefaultMessage(PutRequest), key: `gone/${writer}/2`, value: Buffer.from(value) } },
         ];
         await client.txn({ success: ops }, options);
       } else if (kind === 2) {
@@ -102,13 +102,13 @@ async function write(client: Client, ledger: Ledger, writer: number, killed: Abo
 describe.skipIf(binary === undefined)('Roster on the data directory of a killed etcd', () => {
   it.each(Array.from({ length: ROUNDS }, (_, round) => round))('round %i', async (round) => {
     const etcd = await startEtcd(binary, ['--snapshot-count', '2000']);
-    ends.push(() => etcd.stop());
-    await fill(etcd.endpoint);
-    const client = clientOf(etcd.endpoint);
-    const kept = await client.keepLease(120);
-    await client.put('kept', 'by a client', { lease: kept.id });
+    cleanups.push(() => etcd.stop());
+    await populateStore(etcd.endpoint);
+    const client = createClient(etcd.endpoint);
+    const lease = await client.keepLease(120);
+    await client.put('kept', 'by a client', { lease: lease.id });
     const stop = new AbortController();
-    ends.push(() => stop.abort());
+    cleanups.push(() => stop.abort());
     const watched = new WatchRecord();
     const watching = (async () => {
       for await (const item of client.watch('live/', { prefix: true, signal: stop.signal })) {
@@ -117,27 +117,29 @@ describe.skipIf(binary === undefined)('Roster on the data directory of a killed 
     })().catch((error) => watched.problems.push(String(error)));
     const ledger = new Ledger();
     const killed = new AbortController();
-    const writers = Array.from({ length: WRITERS }, (_, i) => write(clientOf(etcd.endpoint), ledger, i, killed.signal));
+    const writers = Array.from({ length: WRITERS }, (_, i) =>
+      write(createClient(etcd.endpoint), ledger, i, killed.signal),
+    );
     writers.push(changeUsers(etcd.endpoint, ledger, killed.signal).catch(() => {}));
-    const wanted = 500 + new Prng(round + 1).int(byTier({ ci: 1_000, soak: 3_000 }));
-    await expect.poll(() => ledger.acknowledged.length, { interval: 5 }).toBeGreaterThan(wanted);
+    const writesBeforeKill = 500 + new Prng(round + 1).int(byTier({ ci: 1_000, soak: 3_000 }));
+    await expect.poll(() => ledger.acknowledged.length, { interval: 5 }).toBeGreaterThan(writesBeforeKill);
     await etcd.kill();
     killed.abort();
     await Promise.all(writers);
 
     const reference = await startEtcd(binary, [], etcd.dataDir);
-    ends.push(() => reference.stop());
-    const expected = await stateOf(clientOf(reference.endpoint), reference.endpoint, LOGIN);
+    cleanups.push(() => reference.stop());
+    const expected = await readStoreState(createClient(reference.endpoint), reference.endpoint, CREDENTIALS);
     await reference.stop();
-    const roster = rosterOn(etcd.dataDir, etcd.endpoint);
-    ends.push(() => roster.kill());
+    const roster = createRosterServer(etcd.dataDir, etcd.endpoint);
+    cleanups.push(() => roster.kill());
     await roster.start();
-    expect(await stateOf(clientOf(etcd.endpoint), etcd.endpoint, LOGIN)).toEqual(expected);
+    expect(await readStoreState(createClient(etcd.endpoint), etcd.endpoint, CREDENTIALS)).toEqual(expected);
 
     const { kvs, revision } = await client.getPrefix('');
-    expect(ledger.problemsWith(kvs, revision)).toEqual([]);
-    expect(kept.lost.aborted).toBe(false);
-    expect((await client.get('kept'))?.lease).toBe(kept.id);
+    expect(ledger.findProblems(kvs, revision)).toEqual([]);
+    expect(lease.lost.aborted).toBe(false);
+    expect((await client.get('kept'))?.lease).toBe(lease.id);
     const { header } = await client.put('live/last', 'after etcd');
     await expect.poll(() => watched.problems[0] ?? watched.last, { timeout: 30_000 }).toBe(header!.revision);
     expect(watched.problems).toEqual([]);

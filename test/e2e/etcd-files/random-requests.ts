@@ -1,14 +1,14 @@
 /** Sends seeded random requests to etcd. Many are rejected, usually only after etcd has logged them. */
 import { expect } from 'vitest';
 import type { Prng } from '../../../core/util/prng.ts';
-import { membersChangeable } from '../../support/etcd.ts';
+import { waitUntilReconfigurable } from '../../support/etcd.ts';
 import { freePort } from '../../support/ports.ts';
-import { type Answer, login, v2, v3 } from './http-api.ts';
+import { type ApiResponse, callV2, callV3, login } from './http-api.ts';
 
 export const ROOT_PASSWORD = 'secret';
 export const USERS = ['ann', 'bob'];
 export const PASSWORDS = ['one', 'two', ''];
-export const HIDDEN = '/_hidden';
+export const HIDDEN_DIR = '/_hidden';
 const ROLES = ['red', 'green'];
 /** v3 keys do not start with a slash, so they never conflict with v2 keys. */
 const KEYS = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5', 'k\xff'];
@@ -22,7 +22,7 @@ export class RandomRequests {
   compacted = 0;
   usedV2 = false;
   /** The root user's token, or '' while authentication is disabled. */
-  root = '';
+  rootToken = '';
   readonly #endpoint: string;
   readonly #random: Prng;
   readonly #withV2: boolean;
@@ -31,7 +31,7 @@ export class RandomRequests {
   readonly #leases: string[] = [];
   #revision = 1;
   #sent = 0;
-  #alarm = false;
+  #isAlarmActive = false;
 
   constructor(endpoint: string, random: Prng, withV2: boolean) {
     this.#endpoint = endpoint;
@@ -46,14 +46,14 @@ export class RandomRequests {
     for (let step = 0; step < steps; step++) {
       const kind = this.#random.int(100);
       if (step === expiryStep) await this.#expireV2();
-      else if (kind < 40 && this.#withV2) await this.#v2Write();
-      else if (kind < 75) await this.#keyRequest();
-      else if (kind < 83) await this.#leaseRequest();
-      else if (kind < 93) await this.#authRequest();
-      else if (kind < 97) await this.#memberRequest();
+      else if (kind < 40 && this.#withV2) await this.#sendV2Write();
+      else if (kind < 75) await this.#sendKeyRequest();
+      else if (kind < 83) await this.#sendLeaseRequest();
+      else if (kind < 93) await this.#sendAuthRequest();
+      else if (kind < 97) await this.#sendMemberRequest();
       else if (kind < 98) await this.#compact();
-      else if (kind < 99) await this.#duringAlarm();
-      else await this.#switchAuth(this.root === '' ? 'enable' : 'disable');
+      else if (kind < 99) await this.#sendDuringAlarm();
+      else await this.#switchAuth(this.rootToken === '' ? 'enable' : 'disable');
     }
   }
 
@@ -65,23 +65,23 @@ export class RandomRequests {
     return values[this.#random.int(values.length)]!;
   }
 
-  #count<T extends Answer>(answer: T): T {
-    this.counts[answer.ok ? 'accepted' : 'rejected']++;
-    this.#revision = Math.max(this.#revision, Number(answer.body.header?.revision ?? 0));
-    return answer;
+  #recordResponse<T extends ApiResponse>(response: T): T {
+    this.counts[response.ok ? 'accepted' : 'rejected']++;
+    this.#revision = Math.max(this.#revision, Number(response.body.header?.revision ?? 0));
+    return response;
   }
 
-  async #send(path: string, body: object, token = this.root): Promise<Answer> {
-    return this.#count(await v3(this.#endpoint, path, body, token));
+  async #send(path: string, body: object, token = this.rootToken): Promise<ApiResponse> {
+    return this.#recordResponse(await callV3(this.#endpoint, path, body, token));
   }
 
   /**
    * Uses root during an alarm: before 3.6, a request that is denied during an alarm cannot be converted. See
    * replay.test.ts.
    */
-  async #anyToken(): Promise<string> {
+  async #pickToken(): Promise<string> {
     const user = this.#pick(['root', 'root', '', ...USERS, ...USERS]);
-    if (this.root === '' || this.#alarm || user === 'root') return this.root;
+    if (this.rootToken === '' || this.#isAlarmActive || user === 'root') return this.rootToken;
     const password = this.#passwords.get(user);
     if (password !== undefined && !this.#tokens.has(user))
       this.#tokens.set(user, await login(this.#endpoint, user, password));
@@ -90,59 +90,59 @@ export class RandomRequests {
 
   // ---- v3 keys and leases
 
-  #range(): { key: string; range_end: string } {
+  #pickRange(): { key: string; range_end: string } {
     return { key: btoa(this.#pick(KEYS)), range_end: btoa(this.#pick(['', '', '', 'l', '\0', this.#pick(KEYS)])) };
   }
 
-  #lease(): string {
+  #pickLease(): string {
     return this.#pick([...this.#leases, UNKNOWN_ID]);
   }
 
-  #put(): object {
+  #buildPut(): object {
     const ignore_value = this.#chance(0.1);
     const ignore_lease = this.#chance(0.1);
     return {
       key: btoa(this.#pick(KEYS)),
       value: ignore_value ? '' : btoa(`\xfe${this.#sent++}`),
-      lease: !ignore_lease && this.#chance(0.3) ? this.#lease() : '0',
+      lease: !ignore_lease && this.#chance(0.3) ? this.#pickLease() : '0',
       prev_kv: this.#chance(0.2),
       ignore_value,
       ignore_lease,
     };
   }
 
-  #txn(depth: number): object {
+  #buildTxn(depth: number): object {
     const op = (): object => {
       const kind = this.#random.int(10);
-      if (kind < 5) return { request_put: this.#put() };
+      if (kind < 5) return { request_put: this.#buildPut() };
       // etcd panics if an open-ended delete precedes a put with ignore_value.
       if (kind < 7) return { request_delete_range: { key: btoa(this.#pick(KEYS)), prev_kv: this.#chance(0.2) } };
       if (kind < 8 || depth === 0) {
-        return { request_range: { ...this.#range(), revision: this.#pick([0, 0, 1, this.#revision + 5]) } };
+        return { request_range: { ...this.#pickRange(), revision: this.#pick([0, 0, 1, this.#revision + 5]) } };
       }
-      return { request_txn: this.#txn(depth - 1) };
+      return { request_txn: this.#buildTxn(depth - 1) };
     };
     const ops = () => Array.from({ length: this.#random.int(3) }, op);
-    const compare = { ...this.#range(), target: 'VERSION', result: this.#pick(['GREATER', 'LESS']), version: 2 };
+    const compare = { ...this.#pickRange(), target: 'VERSION', result: this.#pick(['GREATER', 'LESS']), version: 2 };
     return { compare: this.#chance(0.5) ? [compare] : [], success: ops(), failure: ops() };
   }
 
-  async #keyRequest(): Promise<void> {
-    const token = await this.#anyToken();
+  async #sendKeyRequest(): Promise<void> {
+    const token = await this.#pickToken();
     const kind = this.#random.int(10);
-    if (kind < 5) await this.#send('kv/put', this.#put(), token);
-    else if (kind < 9) await this.#send('kv/txn', this.#txn(2), token);
-    else await this.#send('kv/deleterange', { ...this.#range(), prev_kv: this.#chance(0.3) }, token);
+    if (kind < 5) await this.#send('kv/put', this.#buildPut(), token);
+    else if (kind < 9) await this.#send('kv/txn', this.#buildTxn(2), token);
+    else await this.#send('kv/deleterange', { ...this.#pickRange(), prev_kv: this.#chance(0.3) }, token);
   }
 
   /**
    * Never uses a lease ID before it is granted, because after a restart etcd 3.4 accepts such a put even though it
    * originally rejected it.
    */
-  async #leaseRequest(): Promise<void> {
-    const token = await this.#anyToken();
+  async #sendLeaseRequest(): Promise<void> {
+    const token = await this.#pickToken();
     if (this.#chance(0.4)) {
-      const ID = this.#lease();
+      const ID = this.#pickLease();
       if ((await this.#send('lease/revoke', { ID }, token)).ok) this.#leases.splice(this.#leases.indexOf(ID), 1);
       return;
     }
@@ -156,13 +156,13 @@ export class RandomRequests {
     if ((await this.#send('kv/compaction', { revision, physical: true })).ok) this.compacted = revision;
   }
 
-  async #duringAlarm(): Promise<void> {
-    const { body } = await v3(this.#endpoint, 'maintenance/status', {}, this.root);
+  async #sendDuringAlarm(): Promise<void> {
+    const { body } = await callV3(this.#endpoint, 'maintenance/status', {}, this.rootToken);
     const alarm = { memberID: body.header.member_id, alarm: this.#pick(['NOSPACE', 'NOSPACE', 'CORRUPT']) };
     await this.#send('maintenance/alarm', { ...alarm, action: 'ACTIVATE' });
-    this.#alarm = true;
-    for (let n = 0; n < 5; n++) await (this.#chance(0.8) ? this.#keyRequest() : this.#leaseRequest());
-    this.#alarm = false;
+    this.#isAlarmActive = true;
+    for (let n = 0; n < 5; n++) await (this.#chance(0.8) ? this.#sendKeyRequest() : this.#sendLeaseRequest());
+    this.#isAlarmActive = false;
     await this.#send('maintenance/alarm', { ...alarm, action: 'DEACTIVATE' });
   }
 
@@ -172,7 +172,7 @@ export class RandomRequests {
     await this.#send('auth/user/add', { name: 'root', password: ROOT_PASSWORD });
     await this.#send('auth/user/grant', { user: 'root', role: 'root' });
     for (const [i, user] of USERS.entries()) {
-      await this.#setPassword('add', user, this.root);
+      await this.#setPassword('add', user, this.rootToken);
       await this.#send('auth/role/add', { name: ROLES[i] });
       const perm = { permType: this.#pick(['WRITE', 'READWRITE']), key: btoa(KEYS[i]!), range_end: btoa('k5') };
       await this.#send('auth/role/grant', { name: ROLES[i], perm });
@@ -181,25 +181,25 @@ export class RandomRequests {
     await this.#switchAuth('enable');
   }
 
-  async #switchAuth(to: 'enable' | 'disable'): Promise<void> {
-    if (!(await this.#send(`auth/${to}`, {})).ok) return;
+  async #switchAuth(action: 'enable' | 'disable'): Promise<void> {
+    if (!(await this.#send(`auth/${action}`, {})).ok) return;
     this.#tokens.clear();
-    this.root = to === 'enable' ? await login(this.#endpoint, 'root', ROOT_PASSWORD) : '';
+    this.rootToken = action === 'enable' ? await login(this.#endpoint, 'root', ROOT_PASSWORD) : '';
   }
 
-  async #setPassword(how: 'add' | 'changepw', name: string, token: string): Promise<void> {
+  async #setPassword(action: 'add' | 'changepw', name: string, token: string): Promise<void> {
     const password = this.#pick(PASSWORDS);
-    const options = how === 'add' ? { options: { no_password: this.#chance(0.1) } } : {};
-    if (!(await this.#send(`auth/user/${how}`, { name, password, ...options }, token)).ok) return;
+    const options = action === 'add' ? { options: { no_password: this.#chance(0.1) } } : {};
+    if (!(await this.#send(`auth/user/${action}`, { name, password, ...options }, token)).ok) return;
     this.#passwords.set(name, password);
     this.#tokens.delete(name);
   }
 
-  async #authRequest(): Promise<void> {
-    const token = this.#chance(0.75) ? this.root : await this.#anyToken();
+  async #sendAuthRequest(): Promise<void> {
+    const token = this.#chance(0.75) ? this.rootToken : await this.#pickToken();
     const name = this.#pick(USERS);
     const role = this.#pick([...ROLES, ...ROLES, 'root']);
-    const range = this.#range();
+    const range = this.#pickRange();
     const perm = { ...range, permType: this.#pick(['READ', 'WRITE', 'READWRITE']) };
     const grant = () => this.#send('auth/role/grant', { name: role, perm }, token);
     await this.#pick<() => Promise<unknown>>([
@@ -220,9 +220,9 @@ export class RandomRequests {
   // ---- membership
 
   /** Adds only learners, because a second voter that never starts would cause a loss of quorum. */
-  async #memberRequest(): Promise<void> {
-    await membersChangeable(this.#endpoint);
-    const { members, header } = (await v3(this.#endpoint, 'cluster/member/list', {}, this.root)).body;
+  async #sendMemberRequest(): Promise<void> {
+    await waitUntilReconfigurable(this.#endpoint);
+    const { members, header } = (await callV3(this.#endpoint, 'cluster/member/list', {}, this.rootToken)).body;
     const all = (members as { ID: string; peerURLs: string[] }[]).toSorted(
       (a, b) => Number(b.ID === header.member_id) - Number(a.ID === header.member_id),
     );
@@ -243,19 +243,19 @@ export class RandomRequests {
 
   // ---- v2
 
-  async #v2(method: string, path: string, parameters: readonly string[]): Promise<void> {
-    const { ok } = this.#count(await v2(this.#endpoint, method, `keys${path}?${parameters.join('&')}`));
+  async #sendV2(method: string, path: string, parameters: readonly string[]): Promise<void> {
+    const { ok } = this.#recordResponse(await callV2(this.#endpoint, method, `keys${path}?${parameters.join('&')}`));
     this.usedV2 ||= ok;
   }
 
-  async #v2Write(): Promise<void> {
+  async #sendV2Write(): Promise<void> {
     const names = Array.from({ length: this.#pick([0, 1, 1, 1, 1, 2, 2, 2, 2, 3]) }, () => this.#pick(V2_NAMES));
-    const path = `${this.#chance(0.1) ? HIDDEN : ''}/${names.join('/')}`;
+    const path = `${this.#chance(0.1) ? HIDDEN_DIR : ''}/${names.join('/')}`;
     const method = this.#pick(['PUT', 'PUT', 'PUT', 'PUT', 'POST', 'DELETE']);
-    const index = Number((await v2(this.#endpoint, 'GET', `keys${path}`)).body.node?.modifiedIndex ?? 1);
+    const index = Number((await callV2(this.#endpoint, 'GET', `keys${path}`)).body.node?.modifiedIndex ?? 1);
     const refresh = this.#chance(0.1);
     const maybe = (probability: number, parameter: string) => (this.#chance(probability) ? [parameter] : []);
-    await this.#v2(method, path, [
+    await this.#sendV2(method, path, [
       ...(refresh ? ['refresh=true'] : maybe(0.8, `value=${this.#pick([...V2_VALUES, LATIN1_VALUE])}`)),
       ...maybe(refresh ? 1 : 0.3, `ttl=${1000 * (1 + this.#random.int(9))}`),
       ...maybe(0.25, 'dir=true'),
@@ -268,10 +268,10 @@ export class RandomRequests {
 
   /** A key that expires before its directory advances the index. A key that would expire later does not. */
   async #expireV2(): Promise<void> {
-    await this.#v2('PUT', '/brief/early', ['ttl=0']);
-    await this.#v2('PUT', '/brief/late', ['ttl=1000']);
-    await this.#v2('PUT', '/brief', ['ttl=0', 'dir=true', 'prevExist=true']);
-    await this.#v2('PUT', '/last', ['ttl=0']);
-    await expect.poll(async () => (await v2(this.#endpoint, 'GET', 'keys/last')).ok).toBe(false);
+    await this.#sendV2('PUT', '/brief/early', ['ttl=0']);
+    await this.#sendV2('PUT', '/brief/late', ['ttl=1000']);
+    await this.#sendV2('PUT', '/brief', ['ttl=0', 'dir=true', 'prevExist=true']);
+    await this.#sendV2('PUT', '/last', ['ttl=0']);
+    await expect.poll(async () => (await callV2(this.#endpoint, 'GET', 'keys/last')).ok).toBe(false);
   }
 }

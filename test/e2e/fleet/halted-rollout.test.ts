@@ -12,10 +12,10 @@ import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/halted-rollouts.t
 import type { Keys } from '../../model/fleet/keys.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
-import { changeAt, haltKeys, memberKeys, turnKeys } from './rollout-records.ts';
-import { Site } from './site.ts';
+import { buildChange, haltKeys, memberKeys, turnKeys } from './rollout-records.ts';
+import { TestDeployment } from './site.ts';
 
-const SOON = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: 30_000 };
 const WEB = { prefix: '/config/web/', group: 'web' };
 const DB = { prefix: '/config/my db/', group: 'db' };
 
@@ -24,9 +24,9 @@ async function readMetric(address: string, name: string): Promise<number> {
   return Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(text)?.[1]);
 }
 
-async function open() {
+async function setUp() {
   const store = await startRoster();
-  const [site, client] = [new Site(store.endpoint), new Client({ endpoints: [store.endpoint] })];
+  const [site, client] = [new TestDeployment(store.endpoint), new Client({ endpoints: [store.endpoint] })];
   onTestFinished(async () => {
     client.close();
     await site.close();
@@ -36,14 +36,14 @@ async function open() {
     const puts = Object.entries(keys).map(([key, value]) => put(key, Buffer.from(value)));
     for (const batch of splitEvery(puts, 4_000)) await client.txn({ success: nestWrites(batch, 0, nested) });
   };
-  const change = async (group: typeof WEB, value: string) =>
-    changeAt(group, (await client.put(`${group.prefix}pool`, value)).header!.revision);
+  const writeChange = async (group: typeof WEB, value: string) =>
+    buildChange(group, (await client.put(`${group.prefix}pool`, value)).header!.revision);
   const countHalted = () => readMetric(store.endpoint, 'roster_rollouts_halted');
-  return { store, site, write, change, countHalted };
+  return { store, site, write, change: writeChange, countHalted };
 }
 
 it('reports halts and abandoned turns until they are resumed or replaced', async () => {
-  const { site, write, change, countHalted } = await open();
+  const { site, write, change, countHalted } = await setUp();
   const [web, db] = [await change(WEB, 'bad'), await change(DB, 'bad')];
   await write(turnKeys(DB, 'db-1', db, true));
   expect(await countHalted()).toBe(0);
@@ -75,18 +75,18 @@ it('reports halts and abandoned turns until they are resumed or replaced', async
 });
 
 it('finds a halt among 10,000 reports, and still counts it when the configuration is too large to compare', async () => {
-  const { write, change, countHalted } = await open();
-  const many = (count: number, name: (index: number) => string): Keys =>
+  const { write, change, countHalted } = await setUp();
+  const generateKeys = (count: number, name: (index: number) => string): Keys =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [name(index), '']));
-  await write(many(10_000, (index) => formatSubscriberKey('/config/api/', `api-${index}`)));
+  await write(generateKeys(10_000, (index) => formatSubscriberKey('/config/api/', `api-${index}`)));
   await write(haltKeys(WEB, 'web-1', await change(WEB, 'bad')));
   expect(await countHalted()).toBe(1);
-  await write(many(RANGE_KEYS_MAX, (index) => `${WEB.prefix}${index}`));
+  await write(generateKeys(RANGE_KEYS_MAX, (index) => `${WEB.prefix}${index}`));
   expect(await countHalted()).toBe(1);
 });
 
 it('lists unhealthy members of the groups that the user can read, and reports what it could not read', async () => {
-  const { site, write, change } = await open();
+  const { site, write, change } = await setUp();
   await write({
     ...memberKeys(WEB, 'web-1', { state: 'unhealthy', reason: 'failed its checks' }),
     ...memberKeys(WEB, 'web-2', { state: 'waiting' }),
@@ -110,31 +110,31 @@ it('lists unhealthy members of the groups that the user can read, and reports wh
 });
 
 it('keeps a renderer ready while it waits for its turn, and shows its halt', async () => {
-  const { store, site, change, countHalted } = await open();
+  const { store, site, change, countHalted } = await setUp();
   const start = async (node: string) => {
     const [address, stop, dest] = [
       `127.0.0.1:${await freePort()}`,
       new AbortController(),
-      `${site.folder}/${node}.conf`,
+      `${site.directory}/${node}.conf`,
     ];
     // Reloading the bad value blocks until the test lets it fail.
-    const reload = `grep -q good ${dest} || { touch ${dest}.bad; until test -e ${site.folder}/fail; do sleep 0.05; done; false; }`;
+    const reload = `grep -q good ${dest} || { touch ${dest}.bad; until test -e ${site.directory}/fail; do sleep 0.05; done; false; }`;
     site.write(`${node}/templates/web.tmpl`, '{{getv "/config/web/pool"}}');
     site.write(
       `${node}/conf.d/web.toml`,
       `[template]\nsrc = "web.tmpl"\ndest = "${dest}"\nkeys = ["/config/web"]\nreload_cmd = "${reload}"\nmax_parallel = 1\nmin_healthy = "1ms"\n`,
     );
-    const args = ['--node', store.endpoint, '--confdir', `${site.folder}/${node}`, '--watch', '--node-name', node];
+    const args = ['--node', store.endpoint, '--confdir', `${site.directory}/${node}`, '--watch', '--node-name', node];
     const onReady = vi.fn();
     const io = { environment: { PATH: process.env.PATH }, log: silentLogger, onReady };
-    const ended = runConfd([...args, '--listen', address], stop.signal, io);
-    const end = async () => {
+    const exited = runConfd([...args, '--listen', address], stop.signal, io);
+    const shutDown = async () => {
       stop.abort();
-      await ended;
+      await exited;
     };
-    onTestFinished(end);
-    await vi.waitFor(() => expect(onReady).toHaveBeenCalled(), SOON);
-    return { node, address, end, hasTurn: () => existsSync(`${dest}.bad`) };
+    onTestFinished(shutDown);
+    await vi.waitFor(() => expect(onReady).toHaveBeenCalled(), POLL_OPTIONS);
+    return { node, address, end: shutDown, hasTurn: () => existsSync(`${dest}.bad`) };
   };
   const readStatus = async ({ address }: { address: string }) => {
     const texts: string[] = [];
@@ -143,18 +143,18 @@ it('keeps a renderer ready while it waits for its turn, and shows its halt', asy
   };
   const probe = ({ address }: { address: string }) =>
     Promise.all(['ready', 'health'].map(async (path) => (await fetch(`http://${address}/${path}`)).json()));
-  const WELL = [{ ready: true, missing: [] }, { health: 'true' }];
+  const HEALTHY = [{ ready: true, missing: [] }, { health: 'true' }];
 
   await change(WEB, 'good');
   const hosts = [await start('a'), await start('b')];
-  await site.until('get --prefix /_roster/subscribers/', /(?:"state":"current".*){2}/s);
+  await site.waitForOutput('get --prefix /_roster/subscribers/', /(?:"state":"current".*){2}/s);
   await change(WEB, 'bad');
-  await expect.poll(() => hosts.some(({ hasTurn }) => hasTurn()), SOON).toBe(true);
+  await expect.poll(() => hosts.some(({ hasTurn }) => hasTurn()), POLL_OPTIONS).toBe(true);
   let waiting = hosts.find(({ hasTurn }) => !hasTurn())!;
   const expectWaiting = async () => {
     const printed = expect.stringMatching(/conf +waiting for turn /);
-    await expect.poll(() => readStatus(waiting), SOON).toEqual({ code: 0, printed });
-    expect(await probe(waiting)).toEqual(WELL);
+    await expect.poll(() => readStatus(waiting), POLL_OPTIONS).toEqual({ code: 0, printed });
+    expect(await probe(waiting)).toEqual(HEALTHY);
   };
   await expectWaiting();
   await waiting.end();
@@ -165,10 +165,10 @@ it('keeps a renderer ready while it waits for its turn, and shows its halt', asy
   site.write('fail', '');
   const printed = expect.stringMatching(/conf +halted .*\n.*the rollout is halted/);
   for (const host of [waiting, hosts.find(({ hasTurn }) => hasTurn())!]) {
-    await expect.poll(() => readStatus(host), SOON).toEqual({ code: 1, printed });
+    await expect.poll(() => readStatus(host), POLL_OPTIONS).toEqual({ code: 1, printed });
     expect(await readMetric(host.address, 'roster_confd_rollouts_halted')).toBe(1);
   }
-  expect(await probe(waiting)).toEqual(WELL);
+  expect(await probe(waiting)).toEqual(HEALTHY);
   expect(await countHalted()).toBe(1);
   expect((await site.ctl('failing web')).stdout).toMatch(/halted: [ab] failed its reload/);
 });

@@ -9,7 +9,7 @@ import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
-import { Site } from './site.ts';
+import { TestDeployment } from './site.ts';
 
 const INSTANCES = 20;
 /** Each node takes two seconds, because a renderer publishes at most once a second. */
@@ -58,9 +58,9 @@ backend web
 {{- end}}
 `;
 
-async function listen(port: number, answer: (path: string) => string | Promise<string>): Promise<Server> {
+async function listen(port: number, handler: (path: string) => string | Promise<string>): Promise<Server> {
   const server = createServer((request, response) => {
-    void Promise.resolve(answer(request.url!)).then((body) => response.end(body));
+    void Promise.resolve(handler(request.url!)).then((body) => response.end(body));
   });
   await once(server.listen(port, '127.0.0.1'), 'listening');
   return server;
@@ -80,20 +80,20 @@ function request(port: number): Promise<string> {
 it('a rolling deploy with drain --wait and wait --rendered drops no requests', async (context) => {
   const { nginx, haproxy } = requirePeers(context, 'nginx', 'haproxy');
   const store = await startRoster();
-  const site = new Site(store.endpoint);
+  const deployment = new TestDeployment(store.endpoint);
   const servers = new Map<number, Server>();
   const proxies: ChildProcess[] = [];
   const traffic = new AbortController();
   try {
     const nodes = new Map<string, number[]>();
-    for (let at = 0; at < INSTANCES; at++) {
-      const [node, port] = [`app-${at % NODES}`, await freePort()];
+    for (let i = 0; i < INSTANCES; i++) {
+      const [node, port] = [`app-${i % NODES}`, await freePort()];
       nodes.set(node, [...(nodes.get(node) ?? []), port]);
       servers.set(port, await listen(port, () => 'old'));
     }
     await Promise.all(
       [...nodes].map(([node, ports]) =>
-        site.agent(
+        deployment.startAgent(
           node,
           ports.map((port) => ({ name: 'web', port })),
         ),
@@ -101,36 +101,36 @@ it('a rolling deploy with drain --wait and wait --rendered drops no requests', a
     );
 
     const [nginxPort, haproxyPort, controlPort] = [await freePort(), await freePort(), await freePort()];
-    const { folder } = site;
-    const define = (name: string, template: string, signal: string, more = '') => {
-      site.write(`${name}/templates/web.tmpl`, template);
+    const { directory: folder } = deployment;
+    const startRenderer = (name: string, template: string, signal: string, extraSettings = '') => {
+      deployment.write(`${name}/templates/web.tmpl`, template);
       const reload = `kill -${signal} $(cat ${folder}/${name}.proxy)`;
-      site.write(
+      deployment.write(
         `${name}/conf.d/web.toml`,
-        `[template]\nsrc = "web.tmpl"\ndest = "${folder}/${name}.conf"\nreload_cmd = "${reload}"\n${more}`,
+        `[template]\nsrc = "web.tmpl"\ndest = "${folder}/${name}.conf"\nreload_cmd = "${reload}"\n${extraSettings}`,
       );
-      return site.renderer(name);
+      return deployment.startRenderer(name);
     };
     await Promise.all([
-      define(
+      startRenderer(
         'nginx',
         nginxTemplate(nginxPort),
         'HUP',
         `confirm_reload = "nginx"\nnginx_pid_file = "${folder}/nginx.pid"`,
       ),
-      define(
+      startRenderer(
         'haproxy',
         haproxyTemplate(haproxyPort, `${folder}/admin.sock`),
         'USR2',
         `haproxy_socket = "${folder}/admin.sock"\nconfirm_reload = "haproxy"`,
       ),
     ]);
-    await site.until('service explain web', /haproxy: reload: .*nginx: reload: /s);
+    await deployment.waitForOutput('service explain web', /haproxy: reload: .*nginx: reload: /s);
     const start = async (name: string, port: number, program: string, args: string[]) => {
       const proxy = spawn(program, args, { stdio: 'ignore' });
       proxies.push(proxy);
       await eventually(name, async () => (await request(port)) === 'old');
-      site.write(`${name}.proxy`, String(proxy.pid));
+      deployment.write(`${name}.proxy`, String(proxy.pid));
     };
     await start('nginx', nginxPort, nginx, [
       '-p',
@@ -143,25 +143,24 @@ it('a rolling deploy with drain --wait and wait --rendered drops no requests', a
       `${folder}/nginx.conf`,
     ]);
     await start('haproxy', haproxyPort, haproxy, ['-W', '-db', '-f', `${folder}/haproxy.conf`]);
-    await site.until('service explain web', /haproxy: up to date\n.*nginx: up to date/);
+    await deployment.waitForOutput('service explain web', /haproxy: up to date\n.*nginx: up to date/);
 
     let requests = 0;
     const failures: string[] = [];
     const clients = [nginxPort, haproxyPort].map(async (port) => {
       while (!traffic.signal.aborted) {
-        const answer = await request(port);
-        if (answer !== 'old' && answer !== 'new')
-          failures.push(`${port === nginxPort ? 'nginx' : 'HAProxy'}: ${answer}`);
+        const body = await request(port);
+        if (body !== 'old' && body !== 'new') failures.push(`${port === nginxPort ? 'nginx' : 'HAProxy'}: ${body}`);
         requests++;
       }
     });
     const restart = async (path: string): Promise<string> => {
       const ports = nodes.get(path.slice(1))!;
-      const files = site.read('nginx.conf') + site.read('haproxy.conf');
+      const files = deployment.read('nginx.conf') + deployment.read('haproxy.conf');
       for (const port of ports) if (files.includes(`127.0.0.1:${port}`)) failures.push(`${port} is still in a file`);
       await Promise.all(ports.map((port) => once(servers.get(port)!.close(), 'close')));
-      const enough = requests + DOWNTIME_REQUESTS;
-      await eventually('requests during the restart', () => requests >= enough);
+      const targetCount = requests + DOWNTIME_REQUESTS;
+      await eventually('requests during the restart', () => requests >= targetCount);
       for (const port of ports) servers.set(port, await listen(port, () => 'new'));
       return '';
     };
@@ -179,7 +178,7 @@ ssh() { "${process.execPath}" -e 'fetch(process.argv[1]).then((response) => resp
   } finally {
     traffic.abort();
     await Promise.all(proxies.flatMap((proxy) => (proxy.kill() ? once(proxy, 'exit') : [])));
-    await site.close();
+    await deployment.close();
     for (const server of servers.values()) server.close();
     await store.stop();
   }

@@ -10,7 +10,7 @@ import {
 import type { Keys } from '../../model/fleet/keys.ts';
 
 /** Builds the state of a prefix whose only key was written at `revision`. */
-export function changeAt({ prefix }: GroupName, revision: number): Change {
+export function buildChange({ prefix }: GroupName, revision: number): Change {
   return { track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
 }
 

@@ -9,16 +9,16 @@ import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { type Outcome, type RunOptions, rosterctl } from '../../ctl/run-ctl.ts';
 import { eventually } from '../../registrator/wait.ts';
 
-export interface Running {
+export interface RunningComponent {
   readonly warnings: readonly string[];
   /** With SIGUSR2, an agent leaves its keys to expire, as it would in a crash. */
   stop(signal?: NodeJS.Signals): Promise<void>;
 }
 
-export class Site {
-  readonly folder = mkdtempSync(join(tmpdir(), 'roster-site-'));
+export class TestDeployment {
+  readonly directory = mkdtempSync(join(tmpdir(), 'roster-site-'));
   readonly #endpoint: string;
-  readonly #running = new Set<Running>();
+  readonly #running = new Set<RunningComponent>();
   /** `name:password` credentials by role, used once authentication is enabled. */
   users: Partial<Record<'agent' | 'renderer' | 'operator', string>> = {};
 
@@ -27,14 +27,14 @@ export class Site {
   }
 
   write(path: string, text: string): string {
-    const file = join(this.folder, path);
+    const file = join(this.directory, path);
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, text);
     return file;
   }
 
   read(path: string): string {
-    return readFileSync(join(this.folder, path), 'utf8');
+    return readFileSync(join(this.directory, path), 'utf8');
   }
 
   ctl(line: string | readonly string[], options: RunOptions = {}, user = this.users.operator): Promise<Outcome> {
@@ -43,7 +43,7 @@ export class Site {
   }
 
   /** Reruns the command until its output matches `pattern`, then returns the output. */
-  async until(line: string, pattern: RegExp): Promise<string> {
+  async waitForOutput(line: string, pattern: RegExp): Promise<string> {
     let stdout = '';
     const matches = async (): Promise<boolean> => {
       ({ stdout } = await this.ctl(line));
@@ -55,17 +55,20 @@ export class Site {
     return stdout;
   }
 
-  agent(
+  startAgent(
     node: string,
     services: readonly object[],
     flags: readonly string[] = [],
     user = this.users.agent,
-  ): Promise<Running> {
+  ): Promise<RunningComponent> {
     const files = dirname(this.write(`${node}/services.json`, JSON.stringify({ services })));
-    return this.registrator(['--no-docker', '--files', files, '--hostname', node, '--ip', '127.0.0.1', ...flags], user);
+    return this.startAgentWithArgs(
+      ['--no-docker', '--files', files, '--hostname', node, '--ip', '127.0.0.1', ...flags],
+      user,
+    );
   }
 
-  registrator(args: readonly string[], user = this.users.agent): Promise<Running> {
+  startAgentWithArgs(args: readonly string[], user = this.users.agent): Promise<RunningComponent> {
     const signals = new EventEmitter();
     const env = { ETCDCTL_ENDPOINTS: this.#endpoint, ...(user && { ETCDCTL_USER: user }) };
     return this.#start(
@@ -75,13 +78,13 @@ export class Site {
   }
 
   /** Starts a renderer for the resources in `<node>/conf.d`. */
-  renderer(node: string, publish: 'state' | 'output' = 'state'): Promise<Running> {
+  startRenderer(node: string, publish: 'state' | 'output' = 'state'): Promise<RunningComponent> {
     const stop = new AbortController();
     const args = [
       '--node',
       this.#endpoint,
       '--confdir',
-      join(this.folder, node),
+      join(this.directory, node),
       '--watch',
       '--publish',
       publish,
@@ -97,26 +100,26 @@ export class Site {
 
   async close(): Promise<void> {
     await Promise.all([...this.#running].map((running) => running.stop()));
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 
   #start(
     run: (log: Logger, onReady: () => void) => Promise<number>,
     stop: (signal: NodeJS.Signals) => void,
-  ): Promise<Running> {
+  ): Promise<RunningComponent> {
     const warnings: string[] = [];
     const warn = (_fields: object, message: string): void => void warnings.push(message);
     return new Promise((resolve, reject) => {
-      const running: Running = {
+      const running: RunningComponent = {
         warnings,
         stop: async (signal = 'SIGTERM') => {
           if (this.#running.delete(running)) stop(signal);
-          await ended;
+          await exited;
         },
       };
       this.#running.add(running);
-      const ended = run({ ...silentLogger, warn, error: warn }, () => resolve(running));
-      ended.then((code) => reject(new Error(`exited with ${code}: ${warnings.join('; ')}`)), reject);
+      const exited = run({ ...silentLogger, warn, error: warn }, () => resolve(running));
+      exited.then((code) => reject(new Error(`exited with ${code}: ${warnings.join('; ')}`)), reject);
     });
   }
 }

@@ -1,7 +1,7 @@
 /** Tests how rosterctl reports on and controls rollouts of real processes. */
 import { describe, expect, it, type TestContext } from 'vitest';
 import { rosterMain } from '../../support/roster.ts';
-import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
 
 const UPDATED = /^Rolled out to \/config\/web\/: 2 of 2 instances updated \(\d+s\)\.$/m;
 
@@ -9,8 +9,8 @@ async function startPair(context: TestContext, options: InstanceOptions = {}): P
   const fleet = await Fleet.start(context);
   await fleet.publish('10');
   await fleet.add('roster exec', 2, options);
-  await fleet.settles();
-  await fleet.reports();
+  await fleet.waitUntilSettled();
+  await fleet.waitForReports();
   return fleet;
 }
 
@@ -20,7 +20,7 @@ describe('rosterctl', CONCURRENT, () => {
   it('waits for publish, abort, promote, rollback and apply', async (context) => {
     const fleet = await startPair(context);
     const waitFor = async (line: string, served: string[]): Promise<string> => {
-      const stdout = await fleet.succeed(`${line} --wait`);
+      const stdout = await fleet.ctlOk(`${line} --wait`);
       expect(await fleet.readServed(), line).toEqual(served);
       return stdout;
     };
@@ -54,29 +54,29 @@ describe('rosterctl', CONCURRENT, () => {
     });
     fleet.setFault('20', 'crashing');
     const { code, stderr } = await fleet.publish('20', '--wait');
-    const [failed] = fleet.namesOf('20');
+    const [failed] = fleet.listInstancesByEvent('20');
     const cause = `${failed} exited with status 3 and returned to its previous values.`;
     expect(code).toBe(1);
     expect(stderr.slice(stderr.indexOf('Error'))).toBe(`Error: the rollout halted after 0 of 2 instances: ${cause}
   To undo:      rosterctl config rollback ${PREFIX}
   To continue:  rosterctl config resume ${PREFIX}
 `);
-    await fleet.serves('10');
+    await fleet.waitUntilServing('10');
     const status = await fleet.ctl(`config status ${PREFIX}`);
     expect(status.code).toBe(2);
     expect(status.stdout).toContain('Release 2: running on 0 of 2 instances.');
     expect(status.stdout).toContain(`Rollout of ${PREFIX}: halted after 0 of 2 instances.\n  ${cause}\n`);
 
-    const again = await fleet.ctl(`config resume ${PREFIX} --wait -w json`);
-    const [, second] = fleet.namesOf('20');
+    const resumed = await fleet.ctl(`config resume ${PREFIX} --wait -w json`);
+    const [, second] = fleet.listInstancesByEvent('20');
     expect(second).not.toBe(failed);
-    expect(again.code).toBe(1);
-    expect(parseLastLine(again.stdout)).toMatchObject({ rollout: 'halted', updated: 0, instance: second });
+    expect(resumed.code).toBe(1);
+    expect(parseLastLine(resumed.stdout)).toMatchObject({ rollout: 'halted', updated: 0, instance: second });
 
     fleet.setFault('20', 'none');
-    expect(await fleet.succeed(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
     expect(await fleet.readServed()).toEqual(['20', '20']);
-    expect(await fleet.succeed(`config status ${PREFIX}`)).toBe('Release 2: running on 2 of 2 instances.\n');
+    expect(await fleet.ctlOk(`config status ${PREFIX}`)).toBe('Release 2: running on 2 of 2 instances.\n');
   });
 
   it('times out, and shows the rollout in progress', async (context) => {
@@ -87,19 +87,19 @@ describe('rosterctl', CONCURRENT, () => {
     expect(timeout.stderr).toContain(
       'Error: timed out with 0 of 2 instances updated; the rollout continues\n  Waiting for web-1 and web-2.\n',
     );
-    await until(async () => {
+    await waitUntil(async () => {
       const status = await fleet.ctl(`config status ${PREFIX}`);
-      const progress = `Rollout of ${PREFIX}: 0 of 2 instances updated.\n  ${fleet.namesOf('20')[0]} is restarting\n`;
+      const progress = `Rollout of ${PREFIX}: 0 of 2 instances updated.\n  ${fleet.listInstancesByEvent('20')[0]} is restarting\n`;
       expect(status).toMatchObject({ code: 2, stdout: expect.stringContaining(progress) });
     });
-    expect(await fleet.succeed(`config rollback ${PREFIX} --wait`)).toMatch(UPDATED);
-    expect(fleet.namesOf('20')).toHaveLength(1);
+    expect(await fleet.ctlOk(`config rollback ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(fleet.listInstancesByEvent('20')).toHaveLength(1);
   });
 
   it('reports a rejection, and counts uncoordinated instances', async (context) => {
     const fleet = await startPair(context);
     await fleet.add('roster exec', 1, { flags: ['--max-parallel', '100%'] });
-    await fleet.reports();
+    await fleet.waitForReports();
     expect((await fleet.ctl(`config status ${PREFIX}`)).stderr).toContain('restart without taking turns:\n  web-3\n');
     const { code, stdout } = await fleet.publish('20', '--wait');
     expect(code).toBe(0);
@@ -111,13 +111,13 @@ describe('rosterctl', CONCURRENT, () => {
 
   it('stays halted when unrelated keys change, and names the prefix to roll back', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.succeed('config publish /config/shared/ pool=10 other=1 -m Test');
-    await fleet.succeed(`config publish ${PREFIX} other=2 -m Test`);
+    await fleet.ctlOk('config publish /config/shared/ pool=10 other=1 -m Test');
+    await fleet.ctlOk(`config publish ${PREFIX} other=2 -m Test`);
     // The processes share a name, as they would on a single host.
     await fleet.add('roster exec', 3, { prefixes: ['/config/shared/', PREFIX], flags: ['--instance', 'host'] });
-    await fleet.serves('10');
-    await until(async () => {
-      const members = await fleet.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
+    await fleet.waitUntilServing('10');
+    await waitUntil(async () => {
+      const members = await fleet.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
       expect(members.match(/"state":"current"/g)).toHaveLength(3);
     });
     fleet.setFault('20', 'crashing');
@@ -125,12 +125,12 @@ describe('rosterctl', CONCURRENT, () => {
     expect(first.stderr).toContain('halted after 0 of');
 
     // The later prefix overrides this key, so the environment stays the same.
-    await fleet.succeed('config publish /config/shared/ other=3 -m Test');
+    await fleet.ctlOk('config publish /config/shared/ other=3 -m Test');
     const second = await fleet.ctl(`config publish ${PREFIX} -m Again --wait`);
     expect(second.stderr).toContain('halted after 0 of 3');
     expect(second.stderr).toContain('To undo:      rosterctl config rollback /config/shared/ --to 1\n');
-    await fleet.succeed('config rollback /config/shared/ --to 1 --wait');
-    expect(fleet.namesOf('20')).toHaveLength(1);
+    await fleet.ctlOk('config rollback /config/shared/ --to 1 --wait');
+    expect(fleet.listInstancesByEvent('20')).toHaveLength(1);
   });
 
   it('does not confirm a release that crashes instances with --max-parallel 100%', async (context) => {
@@ -139,7 +139,7 @@ describe('rosterctl', CONCURRENT, () => {
     const command = ['sh', '-c', 'test $POOL = 10 && exec sleep 3600; sleep 4; exit 3'];
     const flags = `exec --endpoints ${fleet.endpoint} --config ${PREFIX} --max-parallel 100% --`.split(' ');
     fleet.spawn(process.execPath, [rosterMain, ...flags, ...command]);
-    await until(async () => expect(await fleet.status()).toContain('running on 1 of 1'));
+    await waitUntil(async () => expect(await fleet.status()).toContain('running on 1 of 1'));
     expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1 });
   });
 
@@ -147,13 +147,13 @@ describe('rosterctl', CONCURRENT, () => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     await fleet.add('roster exec', 1);
-    await fleet.settles();
+    await fleet.waitUntilSettled();
     const report = JSON.stringify({ runs: 1, labels: {}, process: 'p', node: 'n' });
-    await fleet.succeed(`put /_roster/subscribers/${PREFIX}frozen ${report}`);
+    await fleet.ctlOk(`put /_roster/subscribers/${PREFIX}frozen ${report}`);
     const waiting = fleet.publish('20', '--wait -w json');
-    await fleet.serves('20');
-    await fleet.settles();
-    await fleet.succeed(`del /_roster/subscribers/${PREFIX}frozen`);
+    await fleet.waitUntilServing('20');
+    await fleet.waitUntilSettled();
+    await fleet.ctlOk(`del /_roster/subscribers/${PREFIX}frozen`);
     const { stdout, stderr } = await waiting;
     expect(stderr).toMatch(/stopped reporting.*\n {2}frozen/);
     expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost: ['frozen'] });
@@ -168,20 +168,20 @@ describe('rosterctl', CONCURRENT, () => {
 
   it('shows and resumes a halted rollout on a prefix without releases', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.succeed(`put ${PREFIX}pool 10`);
+    await fleet.ctlOk(`put ${PREFIX}pool 10`);
     await fleet.add('roster exec', 2);
-    await fleet.settles();
+    await fleet.waitUntilSettled();
     fleet.setFault('20', 'crashing');
-    await fleet.succeed(`put ${PREFIX}pool 20`);
-    await until(async () => expect(await fleet.status()).toContain('halted after 0 of 2 instances'));
-    await fleet.serves('10');
+    await fleet.ctlOk(`put ${PREFIX}pool 20`);
+    await waitUntil(async () => expect(await fleet.status()).toContain('halted after 0 of 2 instances'));
+    await fleet.waitUntilServing('10');
     const overview = await fleet.ctl('config status');
     expect(overview).toMatchObject({ code: 2, stdout: expect.stringContaining('halted after 0 of 2 instances') });
     expect(JSON.parse((await fleet.ctl(`config status ${PREFIX} -w json`)).stdout)).toMatchObject({
-      rollouts: [{ state: 'halted', halts: [{ instance: fleet.namesOf('20')[0] }] }],
+      rollouts: [{ state: 'halted', halts: [{ instance: fleet.listInstancesByEvent('20')[0] }] }],
     });
     fleet.setFault('20', 'none');
-    expect(await fleet.succeed(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
     expect(await fleet.readServed()).toEqual(['20', '20']);
   });
 
@@ -190,20 +190,20 @@ describe('rosterctl', CONCURRENT, () => {
     await fleet.publish('10');
     await fleet.add('roster exec', 2, { startMs: 500, flags: ['--label', 'zone=a'] });
     await fleet.add('roster exec', 1);
-    await fleet.settles();
-    await fleet.reports();
+    await fleet.waitUntilSettled();
+    await fleet.waitForReports();
     const first = fleet.events.length;
     const outcome = await fleet.publish('20', '--canary zone=a --promote-after 500ms --wait');
     expect(outcome).toMatchObject({ code: 0, stdout: expect.stringContaining('3 of 3 instances updated') });
-    const order = fleet.namesOf('20');
+    const order = fleet.listInstancesByEvent('20');
     expect(order).toEqual([expect.any(String), expect.any(String), 'web-3']);
     expect(fleet.events.slice(first)).toEqual(order.flatMap((name) => [`${name} 20`, `${name} listening`]));
 
     fleet.setFault('30', 'crashing');
     const aborted = await fleet.publish('30', '--canary zone=a --promote-after 500ms');
     expect(aborted).toMatchObject({ code: 1, stderr: expect.stringContaining('exited with status 3') });
-    await fleet.serves('20');
-    await fleet.settles();
-    expect(fleet.namesOf('30')).toHaveLength(1);
+    await fleet.waitUntilServing('20');
+    await fleet.waitUntilSettled();
+    expect(fleet.listInstancesByEvent('30')).toHaveLength(1);
   });
 });

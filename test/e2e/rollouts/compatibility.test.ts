@@ -6,15 +6,15 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import type { listGrants, Preset } from '../../../model/access/presets.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { buildRelease, hasRelease, type Release } from '../cluster/releases.ts';
-import { CONCURRENT, Fleet, PREFIX, until } from './fleet.ts';
+import { buildRelease, hasRelease, type VersionBuild } from '../cluster/releases.ts';
+import { CONCURRENT, Fleet, PREFIX, waitUntil } from './fleet.ts';
 
 const VERSION_0_3 = '0057cb10';
 const SHARED = '/config/shared/';
 const PAY = '/config/pay/';
 
 describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
-  let old: Release;
+  let old: VersionBuild;
   let listOldGrants: typeof listGrants;
 
   beforeAll(async () => {
@@ -27,13 +27,13 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
   async function addUsers(fleet: Fleet, users: Record<string, [Preset, string[], omit?: string]>): Promise<void> {
     for (const [name, [preset, prefix, omit]] of Object.entries(users)) {
       for (const line of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
-        await fleet.succeed(line);
+        await fleet.ctlOk(line);
       for (const grant of listOldGrants(preset, { prefix })) {
         if (omit === undefined || !grant.prefix.startsWith(omit))
-          await fleet.succeed(`role grant-permission --prefix ${name} ${grant.access} ${grant.prefix}`);
+          await fleet.ctlOk(`role grant-permission --prefix ${name} ${grant.access} ${grant.prefix}`);
       }
     }
-    for (const line of ['user add root:pw', 'auth enable']) await fleet.succeed(line);
+    for (const line of ['user add root:pw', 'auth enable']) await fleet.ctlOk(line);
     fleet.user = 'publisher';
   }
 
@@ -53,15 +53,15 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     await fleet.publish('10');
     await fleet.add('roster exec', 1, { user: 'application', flags: ['--rollout-group', 'web'] });
     await fleet.add('exec_cmd', 1, { user: 'renderer' });
-    await fleet.settles();
+    await fleet.waitUntilSettled();
     fleet.setFault('20', 'crashing');
     expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1, stderr: expect.stringContaining('halted') });
-    await fleet.serves('10');
-    expect(new Set(fleet.namesOf('20')).size).toBe(1);
+    await fleet.waitUntilServing('10');
+    expect(new Set(fleet.listInstancesByEvent('20')).size).toBe(1);
     fleet.setFault('20', 'none');
-    expect(await fleet.succeed(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
+    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
     expect(await fleet.readServed()).toEqual(['20', '20']);
-    for (const { actor } of fleet.instances) expect(actor.errors).not.toMatch(/permission|coordinat/);
+    for (const { actor } of fleet.instances) expect(actor.stderr).not.toMatch(/permission|coordinat/);
   });
 
   it('a team that shares the first prefix neither halts nor delays a rollout', async (context) => {
@@ -72,17 +72,19 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
       pay: ['application', [SHARED, PAY]],
     });
     for (const line of [`${SHARED} region=a`, `${PAY} pool=pay`, `${PREFIX} pool=10`])
-      await fleet.succeed(`config publish ${line} -m Test`, 'root');
+      await fleet.ctlOk(`config publish ${line} -m Test`, 'root');
     const flags = ['--rollout-group', 'same'];
     await fleet.add('roster exec', 2, { user: 'web', prefixes: [SHARED, PREFIX], flags });
     await fleet.add('roster exec', 2, { user: 'pay', prefixes: [SHARED, PAY], flags });
-    await fleet.serves('10', '10', 'pay', 'pay');
-    await fleet.settles(2);
+    await fleet.waitUntilServing('10', '10', 'pay', 'pay');
+    await fleet.waitUntilSettled(2);
 
     // One `pay` instance holds its turn for a shared change until the test ends.
     fleet.setFault('pay', 'hanging');
-    await fleet.succeed(`config publish ${SHARED} region=b -m Test`, 'root');
-    await until(() => expect([fleet.namesOf('pay').length, fleet.namesOf('10').length]).toEqual([3, 4]));
+    await fleet.ctlOk(`config publish ${SHARED} region=b -m Test`, 'root');
+    await waitUntil(() =>
+      expect([fleet.listInstancesByEvent('pay').length, fleet.listInstancesByEvent('10').length]).toEqual([3, 4]),
+    );
     expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 0 });
 
     fleet.setFault('bad', 'crashing');
@@ -104,15 +106,15 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     await fleet.add('roster exec', 2, { user: 'reader', minHealthy: '1h' });
     await fleet.add('exec_cmd', 1, { user: 'reader', fields: 'max_parallel = 1\nmin_healthy = "1h"' });
     for (const pool of ['20', '30', '40']) {
-      await fleet.serves(`${Number(pool) - 10}`);
+      await fleet.waitUntilServing(`${Number(pool) - 10}`);
       await fleet.publish(pool);
     }
-    await fleet.serves('40');
+    await fleet.waitUntilServing('40');
     for (const { actor } of fleet.instances)
-      expect(actor.errors.match(/restarting without coordination/g)).toHaveLength(1);
+      expect(actor.stderr.match(/restarting without coordination/g)).toHaveLength(1);
     fleet.setFault('50', 'crashing');
     await fleet.publish('50');
-    for (const { actor } of fleet.instances.slice(0, 2)) expect(await actor.gone).toBe(3);
+    for (const { actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
   });
 
   it('its rosterctl ignores rollout records, and its instances restart immediately', async (context) => {
@@ -125,15 +127,15 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     await fleet.publish('10');
     await fleet.add('roster exec', 2);
     await fleet.add('roster exec', 1, { main: old.main });
-    await fleet.settles(2);
-    await fleet.reports();
+    await fleet.waitUntilSettled(2);
+    await fleet.waitForReports();
     expect((await fleet.publish('20', '--wait')).stdout).toContain('Not coordinated: 1 instance');
     expect(await runOld(`config status ${PREFIX}`)).toBe('Release 2: running on 3 of 3 instances.\n');
 
-    await fleet.instances.pop()!.actor.end('SIGTERM');
+    await fleet.instances.pop()!.actor.kill('SIGTERM');
     fleet.setFault('30', 'crashing');
     expect((await fleet.publish('30', '--wait')).stderr).toContain('halted');
-    await fleet.serves('20');
+    await fleet.waitUntilServing('20');
     const [status, doctor] = await Promise.all(['config status', 'doctor'].map(runOld));
     expect(status).toContain('Release 3: running on 0 of 2 instances.');
     expect(`${status}${doctor}`).not.toMatch(/damaged|corrupt|unreadable|invalid|rollouts/i);

@@ -11,11 +11,11 @@ import { type Outcome, rosterctl } from '../../ctl/run-ctl.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
-import { Actor } from '../discovery/stage.ts';
+import { TestProcess } from '../discovery/stage.ts';
 
 export const PREFIX = '/config/web/';
-export const KINDS = ['registrator exec', 'roster exec', 'exec_cmd', 'reload_cmd'] as const;
-export type Kind = (typeof KINDS)[number];
+export const SUPERVISOR_KINDS = ['registrator exec', 'roster exec', 'exec_cmd', 'reload_cmd'] as const;
+export type SupervisorKind = (typeof SUPERVISOR_KINDS)[number];
 export type Fault = 'crashing' | 'hanging';
 
 /** Concurrent tests share the CPU, so each one can take as long as its whole file. */
@@ -42,7 +42,7 @@ export interface InstanceOptions {
 export interface Instance {
   readonly name: string;
   readonly port: number;
-  actor: Actor;
+  actor: TestProcess;
 }
 
 interface Store {
@@ -50,7 +50,7 @@ interface Store {
   stop(): Promise<void>;
 }
 
-export const until = (check: () => unknown): Promise<unknown> =>
+export const waitUntil = (check: () => unknown): Promise<unknown> =>
   vi.waitFor(check, { timeout: byTier({ ci: 60_000, soak: 600_000 }), interval: 100 });
 
 export class Fleet {
@@ -59,7 +59,7 @@ export class Fleet {
   readonly endpoint: string;
   /** The default user for {@link ctl}. */
   user: string | undefined;
-  readonly #actors: Actor[] = [];
+  readonly #processes: TestProcess[] = [];
 
   private constructor(endpoint: string) {
     this.endpoint = endpoint;
@@ -71,7 +71,7 @@ export class Fleet {
     const fleet = new Fleet(store.endpoint);
     context.onTestFinished(async ({ task }) => {
       if (task.result?.state === 'fail')
-        for (const { name, actor } of fleet.instances) console.log(`${task.name}: ${name}:\n${actor.errors}`);
+        for (const { name, actor } of fleet.instances) console.log(`${task.name}: ${name}:\n${actor.stderr}`);
       await fleet.#close();
       await store.stop();
     });
@@ -83,7 +83,7 @@ export class Fleet {
     return rosterctl(['--command-timeout=30s', ...line.split(' ')], { env });
   }
 
-  async succeed(line: string, user = this.user): Promise<string> {
+  async ctlOk(line: string, user = this.user): Promise<string> {
     const { code, stdout, stderr } = await this.ctl(line, user);
     expect(code, `${line}\n${stdout}${stderr}`).toBe(0);
     return stdout;
@@ -118,43 +118,43 @@ export class Fleet {
   }
 
   /** Returns the instance name for each occurrence of `event`, in order. */
-  namesOf(event: string): string[] {
+  listInstancesByEvent(event: string): string[] {
     return this.events.filter((line) => line.endsWith(` ${event}`)).map((line) => line.split(' ')[0]!);
   }
 
   /** Queries each instance directly for the `pool` value that it serves. */
   readServed(): Promise<string[]> {
-    const ask = async ({ port }: Instance): Promise<string> =>
+    const fetchPool = async ({ port }: Instance): Promise<string> =>
       (await fetch(`http://127.0.0.1:${port}/pool`, { headers: { connection: 'close' } })).text();
-    return Promise.all(this.instances.map((instance) => ask(instance).catch(() => 'down')));
+    return Promise.all(this.instances.map((instance) => fetchPool(instance).catch(() => 'down')));
   }
 
-  async serves(...pools: string[]): Promise<void> {
+  async waitUntilServing(...pools: string[]): Promise<void> {
     const expected = pools.length === 1 ? this.instances.map(() => pools[0]) : pools;
-    await until(async () => expect(await this.readServed()).toEqual(expected));
+    await waitUntil(async () => expect(await this.readServed()).toEqual(expected));
   }
 
   /** Waits until the rollout group for {@link PREFIX} has `size` healthy members running the latest values. */
-  async settles(size = this.instances.length): Promise<void> {
-    await until(async () => {
-      const members = await this.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
+  async waitUntilSettled(size = this.instances.length): Promise<void> {
+    await waitUntil(async () => {
+      const members = await this.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
       expect(members.match(/"state":"\w+"/g)).toEqual(Array(size).fill('"state":"current"'));
     });
   }
 
   /** Waits until every instance reports that it is running the stable release. */
-  async reports(): Promise<void> {
+  async waitForReports(): Promise<void> {
     const { length } = this.instances;
-    await until(async () => expect(await this.status()).toContain(`running on ${length} of ${length} instances`));
+    await waitUntil(async () => expect(await this.status()).toContain(`running on ${length} of ${length} instances`));
   }
 
-  spawn(file: string, args: readonly string[]): Actor {
-    const actor = new Actor(file, args);
-    this.#actors.push(actor);
-    return actor;
+  spawn(file: string, args: readonly string[]): TestProcess {
+    const child = new TestProcess(file, args);
+    this.#processes.push(child);
+    return child;
   }
 
-  async add(kind: Kind, count: number, options: InstanceOptions = {}): Promise<void> {
+  async add(kind: SupervisorKind, count: number, options: InstanceOptions = {}): Promise<void> {
     for (let i = 0; i < count; i++) {
       const [name, port] = [`web-${this.instances.length + 1}`, await freePort()];
       const program = [process.execPath, PROGRAM, this.directory, name, `${port}`, `${options.startMs ?? 0}`];
@@ -166,11 +166,11 @@ export class Fleet {
   }
 
   async restart(instance: Instance): Promise<void> {
-    await instance.actor.end('SIGTERM');
+    await instance.actor.kill('SIGTERM');
     instance.actor = this.spawn(process.execPath, instance.actor.child.spawnargs.slice(1));
   }
 
-  #listExecArgs(kind: Kind, { name, port, program }: Placement, options: InstanceOptions): string[] {
+  #listExecArgs(kind: SupervisorKind, { name, port, program }: InstanceSpec, options: InstanceOptions): string[] {
     const { minHealthy = '200ms', deadline, prefixes = [PREFIX], user, flags = [], main } = options;
     const service = `--name web --ip 127.0.0.1 --hostname ${name} --tags blue --attr zone=a`;
     return [
@@ -186,7 +186,7 @@ export class Fleet {
     ];
   }
 
-  #prepareRenderer(kind: Kind, { name, port, program }: Placement, options: InstanceOptions): string[] {
+  #prepareRenderer(kind: SupervisorKind, { name, port, program }: InstanceSpec, options: InstanceOptions): string[] {
     const { minHealthy = '200ms', deadline, user, flags = [] } = options;
     const home = join(this.directory, name);
     const pacing = `max_parallel = "25%"\n${minHealthy === null ? '' : `min_healthy = "${minHealthy}"`}`;
@@ -218,14 +218,14 @@ export class Fleet {
   }
 
   async #close(): Promise<void> {
-    await Promise.all(this.#actors.map((actor) => actor.end('SIGTERM')));
+    await Promise.all(this.#processes.map((actor) => actor.kill('SIGTERM')));
     const homes = this.instances.map(({ name }) => join(this.directory, name));
     const stop = 'cd "$0"; flock -n lock true || kill -9 $(cat pid)';
-    for (const home of homes) if (existsSync(join(home, 'pid'))) await new Actor('sh', ['-c', stop, home]).gone;
+    for (const home of homes) if (existsSync(join(home, 'pid'))) await new TestProcess('sh', ['-c', stop, home]).exited;
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
-interface Placement extends Pick<Instance, 'name' | 'port'> {
+interface InstanceSpec extends Pick<Instance, 'name' | 'port'> {
   readonly program: readonly string[];
 }

@@ -1,7 +1,7 @@
 /** Tests how real instances take turns when they are signaled, restarted or added. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
-import { CONCURRENT, Fleet, type Instance, PREFIX, until } from './fleet.ts';
+import { CONCURRENT, Fleet, type Instance, PREFIX, waitUntil } from './fleet.ts';
 
 describe('an instance', CONCURRENT, () => {
   it('is signaled during its turn with --max-parallel, and immediately without it', async (context) => {
@@ -9,13 +9,13 @@ describe('an instance', CONCURRENT, () => {
     await fleet.publish('10');
     await fleet.add('roster exec', 2, { minHealthy: '2s', flags: ['--on-change', 'HUP', '--max-parallel', '1'] });
     await fleet.add('roster exec', 1, { minHealthy: '1h', flags: ['--on-change', 'HUP'] });
-    await fleet.serves('10');
-    await fleet.settles(2);
+    await fleet.waitUntilServing('10');
+    await fleet.waitUntilSettled(2);
     const startMs = performance.now();
     await fleet.publish('20');
-    await until(() => expect(fleet.namesOf('SIGHUP').sort()).toEqual(['web-1', 'web-2', 'web-3']));
+    await waitUntil(() => expect(fleet.listInstancesByEvent('SIGHUP').sort()).toEqual(['web-1', 'web-2', 'web-3']));
     expect(performance.now() - startMs).toBeGreaterThanOrEqual(2_000);
-    await fleet.settles(2);
+    await fleet.waitUntilSettled(2);
     // A signal does not change the environment.
     expect(await fleet.readServed()).toEqual(['10', '10', '10']);
     expect(await fleet.status()).toContain('running on 0 of 3 instances');
@@ -27,24 +27,24 @@ describe('an instance', CONCURRENT, () => {
       requirePeers(context, 'curl');
       const fleet = await Fleet.start(context);
       // The instances see the keys before they learn the release number.
-      await fleet.succeed(`put ${PREFIX}pool 10`);
+      await fleet.ctlOk(`put ${PREFIX}pool 10`);
       // A crash must end the turn without waiting for the deadline.
       await fleet.add(kind, 2, { deadline: '1h' });
-      await fleet.settles();
+      await fleet.waitUntilSettled();
       await fleet.publish('10');
-      await fleet.reports();
+      await fleet.waitForReports();
       fleet.setFault('20', 'crashing');
       expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1 });
       await fleet.add(kind, 1);
-      await fleet.serves('10');
-      const { header } = JSON.parse(await fleet.succeed('put /other 1 -w json'));
-      await fleet.succeed(`compaction ${header.revision}`);
+      await fleet.waitUntilServing('10');
+      const { header } = JSON.parse(await fleet.ctlOk('put /other 1 -w json'));
+      await fleet.ctlOk(`compaction ${header.revision}`);
       await fleet.add(kind, 1);
       await fleet.restart(fleet.instances[0]!);
-      await fleet.serves('10');
-      expect(new Set(fleet.namesOf('20')).size).toBe(1);
-      await until(async () => expect(await fleet.status()).toContain('halted after 0 of 4 instances'));
-      await until(async () => expect((await fleet.status()).match(/is running release 1/g)).toHaveLength(4));
+      await fleet.waitUntilServing('10');
+      expect(new Set(fleet.listInstancesByEvent('20')).size).toBe(1);
+      await waitUntil(async () => expect(await fleet.status()).toContain('halted after 0 of 4 instances'));
+      await waitUntil(async () => expect((await fleet.status()).match(/is running release 1/g)).toHaveLength(4));
     },
   );
 });
@@ -54,14 +54,14 @@ it('restarts an unhealthy instance first, and does not report it as running a re
   await fleet.publish('10');
   await fleet.add('roster exec', 1);
   await fleet.add('roster exec', 1, { deadline: '2s' });
-  await fleet.serves('10');
-  const [, sick] = fleet.instances as [Instance, Instance];
+  await fleet.waitUntilServing('10');
+  const [, unhealthy] = fleet.instances as [Instance, Instance];
   for (const pool of ['10', '20']) fleet.setFault(pool, 'hanging');
-  await fleet.restart(sick);
-  await until(async () => expect(await fleet.status()).toContain('web-2 is unhealthy'));
+  await fleet.restart(unhealthy);
+  await waitUntil(async () => expect(await fleet.status()).toContain('web-2 is unhealthy'));
   await fleet.publish('20');
-  await until(() => expect(fleet.namesOf('20')[0]).toBe('web-2'));
-  await until(async () => expect(await fleet.status()).not.toContain('web-2 is running release'));
+  await waitUntil(() => expect(fleet.listInstancesByEvent('20')[0]).toBe('web-2'));
+  await waitUntil(async () => expect(await fleet.status()).not.toContain('web-2 is running release'));
 });
 
 describe('a renderer', CONCURRENT, () => {
@@ -70,21 +70,21 @@ describe('a renderer', CONCURRENT, () => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     await fleet.add('reload_cmd', 2, { deadline: '1m' });
-    await fleet.settles();
+    await fleet.waitUntilSettled();
     // The first host holds its turn until the test starts its application manually.
     fleet.setFault('20', 'hanging');
     await fleet.publish('20');
-    await until(() => expect(fleet.namesOf('20')).toHaveLength(1));
-    const [first] = fleet.namesOf('20');
+    await waitUntil(() => expect(fleet.listInstancesByEvent('20')).toHaveLength(1));
+    const [first] = fleet.listInstancesByEvent('20');
     const waiting = fleet.instances.find(({ name }) => name !== first)!;
     await fleet.restart(waiting);
-    await waiting.actor.says("the files will be updated in this host's turn");
-    await until(async () => expect(await fleet.status()).toContain(`${waiting.name} has no release loaded`));
+    await waiting.actor.waitForLog("the files will be updated in this host's turn");
+    await waitUntil(async () => expect(await fleet.status()).toContain(`${waiting.name} has no release loaded`));
     expect(fleet.read(`${waiting.name}/pool`)).toBe('10');
 
     fleet.setFault('20', 'none');
-    await fleet.spawn('sh', [`${fleet.directory}/${first}/restart.sh`]).gone;
-    await fleet.serves('20');
+    await fleet.spawn('sh', [`${fleet.directory}/${first}/restart.sh`]).exited;
+    await fleet.waitUntilServing('20');
     const started = ['10', 'listening', '20', 'listening'].map((event) => `${waiting.name} ${event}`);
     expect(fleet.events.filter((line) => line.startsWith(waiting.name))).toEqual(started);
   });
@@ -94,30 +94,30 @@ describe('a renderer', CONCURRENT, () => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     await fleet.add('exec_cmd', 2, { deadline: '1h' });
-    await fleet.settles();
+    await fleet.waitUntilSettled();
     const edit = (name: string, suffix: string) =>
       fleet.write(`${name}/templates/pool.tmpl`, `{{getv "${PREFIX}pool"}}${suffix}`);
     fleet.setFault('10-bad', 'crashing');
     for (const { name } of fleet.instances) edit(name, '-bad');
-    await until(async () => expect(await fleet.status()).toContain('halted'));
-    await fleet.serves('10');
+    await waitUntil(async () => expect(await fleet.status()).toContain('halted'));
+    await fleet.waitUntilServing('10');
     for (const instance of fleet.instances) await fleet.restart(instance);
-    await fleet.serves('10');
+    await fleet.waitUntilServing('10');
 
     // The host that still has the bad template must not apply it when the other host gets the fix.
     const [first, second] = fleet.instances as [Instance, Instance];
     edit(first.name, '-good');
-    await fleet.serves('10-good', '10');
-    await until(async () => expect(await fleet.status()).toContain('halted after 1 of 2'));
+    await fleet.waitUntilServing('10-good', '10');
+    await waitUntil(async () => expect(await fleet.status()).toContain('halted after 1 of 2'));
     edit(second.name, '-good');
-    await fleet.serves('10-good');
-    expect(fleet.namesOf('10-bad')).toHaveLength(1);
+    await fleet.waitUntilServing('10-good');
+    expect(fleet.listInstancesByEvent('10-bad')).toHaveLength(1);
 
-    await fleet.settles();
+    await fleet.waitUntilSettled();
     const { length } = fleet.events;
     const resource = `${first.name}/conf.d/web.toml`;
     fleet.write(resource, fleet.read(resource).replace('exec_cmd = "', 'exec_cmd = "false && '));
-    await first.actor.says('restart the renderers one at a time');
+    await first.actor.waitForLog('restart the renderers one at a time');
     expect([await fleet.readServed(), fleet.events.length]).toEqual([['10-good', '10-good'], length]);
   });
 
@@ -125,10 +125,10 @@ describe('a renderer', CONCURRENT, () => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     await fleet.add('exec_cmd', 1, { fields: 'max_parallel = 1' });
-    await fleet.serves('10');
+    await fleet.waitUntilServing('10');
     fleet.write('web-1/templates/pool.tmpl', `{{range ${call}}}{{end}}11`);
     await fleet.restart(fleet.instances[0]!);
-    await fleet.instances[0]!.actor.says('max_parallel cannot be used with a template that lists services');
+    await fleet.instances[0]!.actor.waitForLog('max_parallel cannot be used with a template that lists services');
     expect(fleet.read('web-1/pool')).toBe('10');
   });
 
@@ -136,15 +136,17 @@ describe('a renderer', CONCURRENT, () => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     for (const zone of ['a', 'b']) await fleet.add('exec_cmd', 1, { fields: '', flags: ['--label', `zone=${zone}`] });
-    await fleet.reports();
+    await fleet.waitForReports();
     expect(await fleet.publish('20', '--canary zone=b --wait')).toMatchObject({ code: 0 });
-    await fleet.serves('10', '20');
-    await fleet.succeed(`config abort ${PREFIX} --wait`);
+    await fleet.waitUntilServing('10', '20');
+    await fleet.ctlOk(`config abort ${PREFIX} --wait`);
 
     fleet.setFault('30', 'crashing');
     await fleet.publish('30');
-    await until(() => expect(fleet.namesOf('30').length).toBeGreaterThanOrEqual(4));
-    await until(async () => expect((await fleet.status()).match(/exec_cmd exited: exit status 3/g)).toHaveLength(2));
+    await waitUntil(() => expect(fleet.listInstancesByEvent('30').length).toBeGreaterThanOrEqual(4));
+    await waitUntil(async () =>
+      expect((await fleet.status()).match(/exec_cmd exited: exit status 3/g)).toHaveLength(2),
+    );
     const status = await fleet.ctl(`config status ${PREFIX}`);
     expect(status).toMatchObject({ code: 2, stdout: expect.stringContaining('running on 0 of 2 instances') });
   });

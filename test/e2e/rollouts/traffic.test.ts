@@ -6,13 +6,21 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
 import { sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
-import { table } from '../../../bench/report/tables.ts';
+import { formatTable } from '../../../bench/report/tables.ts';
 import { connect } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier, TIER } from '../../support/tier.ts';
-import { CONCURRENT, Fleet, type InstanceOptions, KINDS, type Kind, PREFIX, until } from './fleet.ts';
+import {
+  CONCURRENT,
+  Fleet,
+  type InstanceOptions,
+  PREFIX,
+  SUPERVISOR_KINDS,
+  type SupervisorKind,
+  waitUntil,
+} from './fleet.ts';
 
 const METHODS = ['put', 'publish', 'promote', 'rollback'] as const;
 const EFFECTS = ['valid', 'crashing', 'hanging'] as const;
@@ -20,7 +28,7 @@ type Step = readonly [method: (typeof METHODS)[number], effect: (typeof EFFECTS)
 
 const ALL_STEPS = METHODS.flatMap((method) => EFFECTS.map((effect): Step => [method, effect]));
 /** Covers every method with both a valid and a bad change. */
-const CI_STEPS: Record<Kind, readonly Step[]> = {
+const CI_STEPS: Record<SupervisorKind, readonly Step[]> = {
   'registrator exec': [
     ['publish', 'valid'],
     ['put', 'hanging'],
@@ -46,7 +54,7 @@ const OPTIONS = byTier<InstanceOptions>({
 const rows: string[][] = [];
 afterAll(() => {
   const head = ['Kind', 'Instances', 'Method', 'Change', 'Requests', 'Failed', 'Restarted', 'Seconds'];
-  if (TIER === 'soak') console.log(table(head, rows.toSorted(compareFleets), [1, 4, 5, 6, 7]));
+  if (TIER === 'soak') console.log(formatTable(head, rows.toSorted(compareFleets), [1, 4, 5, 6, 7]));
 });
 
 const compareFleets = (a: string[], b: string[]): number => a[0]!.localeCompare(b[0]!);
@@ -73,7 +81,7 @@ async function startProxy(fleet: Fleet, nginx: string): Promise<number> {
     reload_signal = "HUP"`,
   );
   fleet.spawn(process.execPath, [rosterMain, 'confd', '--watch', '--node', fleet.endpoint, '--confdir', home]);
-  await until(async () => {
+  await waitUntil(async () => {
     for (const instance of fleet.instances) expect(fleet.read('proxy/nginx.conf')).toContain(`:${instance.port} `);
     expect((await sendRequest('127.0.0.1', port)).ok).toBe(true);
   });
@@ -92,12 +100,12 @@ async function register(fleet: Fleet, context: TestContext): Promise<void> {
  * Applies a change and waits until the rollout completes or halts. `release` is the number of the release that contains
  * `pool`.
  */
-async function change(fleet: Fleet, [method, effect]: Step, pool: string, release: number): Promise<void> {
+async function applyChange(fleet: Fleet, [method, effect]: Step, pool: string, release: number): Promise<void> {
   if (method === 'put') {
-    await fleet.succeed(`put ${PREFIX}pool ${pool}`);
-    if (effect !== 'valid') return void (await until(async () => expect(await fleet.status()).toContain('halted')));
-    await fleet.serves(pool);
-    return fleet.settles();
+    await fleet.ctlOk(`put ${PREFIX}pool ${pool}`);
+    if (effect !== 'valid') return void (await waitUntil(async () => expect(await fleet.status()).toContain('halted')));
+    await fleet.waitUntilServing(pool);
+    return fleet.waitUntilSettled();
   }
   const args = { publish: ` pool=${pool} -m Test`, promote: '', rollback: ` --to ${release} --force` }[method];
   expect(await fleet.ctl(`config ${method} ${PREFIX}${args} --wait`)).toMatchObject(
@@ -107,39 +115,39 @@ async function change(fleet: Fleet, [method, effect]: Step, pool: string, releas
 }
 
 describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
-  it.for(KINDS)('keep serving through changes under %s', CONCURRENT, async (kind, context) => {
+  it.for(SUPERVISOR_KINDS)('keep serving through changes under %s', CONCURRENT, async (kind, context) => {
     const { nginx } = requirePeers(context, 'nginx', 'curl');
     const steps = byTier({ ci: CI_STEPS[kind], soak: ALL_STEPS });
     const fleet = await Fleet.start(context);
     // Give each step an earlier release to roll back to.
     for (const pool of [...steps.map((step) => step.join('-')), 'first']) await fleet.publish(pool);
     await fleet.add(kind, size, OPTIONS);
-    await fleet.serves('first');
+    await fleet.waitUntilServing('first');
     if (kind !== 'registrator exec') await register(fleet, context);
-    const [port] = await Promise.all([startProxy(fleet, nginx), fleet.settles(), fleet.reports()]);
+    const [port] = await Promise.all([startProxy(fleet, nginx), fleet.waitUntilSettled(), fleet.waitForReports()]);
 
     let good = 'first';
     for (const [index, step] of steps.entries()) {
       const [[method, effect], pool, startMs] = [step, step.join('-'), performance.now()];
       const stopTraffic = startTraffic('127.0.0.1', port);
       context.onTestFinished(async () => void (await stopTraffic()));
-      if (method === 'promote') await fleet.succeed(`config publish ${PREFIX} pool=${pool} -m Test --canary 1 --wait`);
-      const canaries = fleet.namesOf(pool);
+      if (method === 'promote') await fleet.ctlOk(`config publish ${PREFIX} pool=${pool} -m Test --canary 1 --wait`);
+      const canaries = fleet.listInstancesByEvent(pool);
       expect(canaries).toHaveLength(method === 'promote' ? 1 : 0);
       const first = fleet.events.length;
       if (effect !== 'valid') fleet.setFault(pool, effect);
-      await change(fleet, step, pool, index + 1);
+      await applyChange(fleet, step, pool, index + 1);
       if (effect === 'valid') good = pool;
-      else await fleet.serves(...fleet.instances.map(({ name }) => (canaries.includes(name) ? pool : good)));
+      else await fleet.waitUntilServing(...fleet.instances.map(({ name }) => (canaries.includes(name) ? pool : good)));
       const restarted = new Set(fleet.events.slice(first).map((line) => line.split(' ')[0]));
       const seconds = Math.round((performance.now() - startMs) / 1_000);
-      if (effect !== 'valid') await fleet.succeed(`config publish ${PREFIX} pool=${good} -m Undo --wait`);
+      if (effect !== 'valid') await fleet.ctlOk(`config publish ${PREFIX} pool=${good} -m Undo --wait`);
 
       const outcomes = await stopTraffic();
       const failed = outcomes.filter(({ ok }) => !ok).length;
       rows.push([kind, size, method, effect, outcomes.length, failed, restarted.size, seconds].map(String));
       context.expect
-        .soft({ step, failed, restarted: restarted.size, reached: new Set(fleet.namesOf(pool)).size })
+        .soft({ step, failed, restarted: restarted.size, reached: new Set(fleet.listInstancesByEvent(pool)).size })
         .toEqual({
           step,
           failed: 0,

@@ -46,12 +46,12 @@ it('sleeps for longer than the maximum setTimeout delay', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const ms = parseDuration('30d')!;
-  const woke = vi.fn();
-  void sleep(ms).then(woke);
+  const onWake = vi.fn();
+  void sleep(ms).then(onWake);
   vi.advanceTimersByTime(ms - 1);
   await Promise.resolve();
-  expect(woke).not.toHaveBeenCalled();
+  expect(onWake).not.toHaveBeenCalled();
   vi.advanceTimersByTime(1);
   await Promise.resolve();
-  expect(woke).toHaveBeenCalled();
+  expect(onWake).toHaveBeenCalled();
 });

@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
-import { formatOf } from '../../../lib/formats/format-of.ts';
+import { detectFormat } from '../../../lib/formats/format-of.ts';
 import { parseJson } from '../../../lib/formats/json.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
 
-const readers = {
+const parsers = {
   toml: parseToml,
   yaml: (text: string) => [...parseYaml(text)],
   json: parseJson,
 };
 
-function faultOf(format: keyof typeof readers, text: string): FormatError {
+function captureParseError(format: keyof typeof parsers, text: string): FormatError {
   try {
-    readers[format](text);
+    parsers[format](text);
   } catch (error) {
     if (error instanceof FormatError) return error;
   }
@@ -35,7 +35,7 @@ describe('parse errors', () => {
     ['json', '{"a": 1,}', 'JSON does not allow a trailing comma before } or ] at line 1, column 9'],
     ['yaml', 'a: 1\nb: c: d\n', 'at line 2, column 4'],
   ] as const)('report the position in %s %j', (format, text, message) => {
-    expect(faultOf(format, text).message).toContain(message);
+    expect(captureParseError(format, text).message).toContain(message);
   });
 
   it.each([
@@ -47,7 +47,7 @@ describe('parse errors', () => {
     ['yaml', 'db:\n  host: db1\n\u00a0\u00a0port: 5432\n', 'found a no-break space (U+00A0) at line 3, column 1'],
     ['yaml', 'a: 1\n\u00a0b: 2\n', 'found a no-break space (U+00A0) at line 2, column 1'],
   ] as const)('name the invisible character in %s %j', (format, text, message) => {
-    expect(faultOf(format, text).message).toContain(message);
+    expect(captureParseError(format, text).message).toContain(message);
   });
 
   it.each([
@@ -56,21 +56,23 @@ describe('parse errors', () => {
     ['toml', (levels: number) => `${'a.'.repeat(levels - 1)}a = 1\n`],
     ['toml', (levels: number) => `a = ${'['.repeat(levels - 1)}${']'.repeat(levels - 1)}\n`],
   ] as const)('report %s nested more than 100 levels deep (case %#)', (format, text) => {
-    readers[format](text(DEPTH_MAX));
-    expect(faultOf(format, text(DEPTH_MAX + 1)).message).toBe(TOO_DEEP);
-    expect(faultOf(format, text(100_000))).toBeInstanceOf(FormatError);
+    parsers[format](text(DEPTH_MAX));
+    expect(captureParseError(format, text(DEPTH_MAX + 1)).message).toBe(TOO_DEEP);
+    expect(captureParseError(format, text(100_000))).toBeInstanceOf(FormatError);
   });
 
   it.each(['toml', 'yaml', 'json'] as const)('point out Markdown code fences in %s', (format) => {
-    expect(faultOf(format, `\`\`\`${format}\na\n\`\`\`\n`).message).toContain('remove the Markdown code fences (```)');
+    expect(captureParseError(format, `\`\`\`${format}\na\n\`\`\`\n`).message).toContain(
+      'remove the Markdown code fences (```)',
+    );
   });
 
   it('do not mention an invisible character that is far from the error', () => {
-    expect(faultOf('toml', `a = "1\u00a0000"\n${'\n'.repeat(10)}b = \n`).message).not.toContain('U+00A0');
+    expect(captureParseError('toml', `a = "1\u00a0000"\n${'\n'.repeat(10)}b = \n`).message).not.toContain('U+00A0');
   });
 });
 
 it('file extensions are case-insensitive', () => {
   const names = ['a.toml', 'WEB.YAML', 'web.Yml', 'values.JSON', 'a.json.bak', 'yaml'];
-  expect(names.map(formatOf)).toEqual(['toml', 'yaml', 'yaml', 'json', undefined, undefined]);
+  expect(names.map(detectFormat)).toEqual(['toml', 'yaml', 'yaml', 'json', undefined, undefined]);
 });

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { DEPTH_MAX } from '../../../lib/formats/depth.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
-import { ALIASED_MAX, parseYaml, type YamlOptions } from '../../../lib/formats/yaml.ts';
+import { ALIAS_EXPANSION_MAX, parseYaml, type YamlOptions } from '../../../lib/formats/yaml.ts';
 
 const read = (text: string, options?: YamlOptions): unknown[] => [...parseYaml(text, options)].map(({ data }) => data);
 
 /** Generators for documents nested `levels` deep, one for each form of nesting in YAML. */
-const nested: [string, (levels: number) => string][] = [
+const nestingForms: [string, (levels: number) => string][] = [
   ['flow lists', (levels) => '['.repeat(levels) + ']'.repeat(levels)],
   ['flow lists that never end', (levels) => '['.repeat(levels)],
   ['flow maps', (levels) => '{a: '.repeat(levels) + '}'.repeat(levels)],
@@ -24,7 +24,7 @@ const nested: [string, (levels: number) => string][] = [
 ];
 
 describe('YAML', () => {
-  describe.each(nested)('with nested %s', (_name, text) => {
+  describe.each(nestingForms)('with nested %s', (_name, text) => {
     it(`rejects more than ${DEPTH_MAX} levels`, () => {
       const message = `more than ${DEPTH_MAX} levels of nested maps and lists at line `;
       for (const levels of [DEPTH_MAX + 2, 2_000]) {
@@ -51,14 +51,14 @@ describe('YAML', () => {
     ['a: &a [1, *a]\n', 1, '*a must come after the complete definition of the anchor &a'],
     ['a: 1\n---\n- b\n- {<<: 5}\n', 3, 'Merge sources must be maps or map aliases'],
   ])('rejects %j and reports the line number', (text, line, message) => {
-    let found: unknown;
+    let caught: unknown;
     try {
       read(text, { merge: true });
     } catch (error) {
-      found = error;
+      caught = error;
     }
-    expect(found).toBeInstanceOf(FormatError);
-    expect(found).toMatchObject({ line, message: expect.stringContaining(message) });
+    expect(caught).toBeInstanceOf(FormatError);
+    expect(caught).toMatchObject({ line, message: expect.stringContaining(message) });
   });
 
   it('limits the expanded size of aliases, not how often they are used', () => {
@@ -68,7 +68,7 @@ describe('YAML', () => {
     ]);
     const bomb = Array.from({ length: 9 }, (_, i) => `a${i + 1}: &a${i + 1} [${`*a${i}, `.repeat(9)}]\n`).join('');
     expect(() => read(`a0: &a0 [${'x, '.repeat(9)}]\n${bomb}`)).toThrow(
-      `aliases expand to more than ${ALIASED_MAX} values at line 6`,
+      `aliases expand to more than ${ALIAS_EXPANSION_MAX} values at line 6`,
     );
   });
 
@@ -85,7 +85,7 @@ describe('YAML', () => {
 
   it('reports the line number of each key', () => {
     const [document] = parseYaml('a: 1\n\nb:\n  a: 2\n');
-    expect([['a'], ['b'], ['b', 'a'], ['c']].map((path) => document!.lineOf(path))).toEqual([1, 3, 4, 1]);
+    expect([['a'], ['b'], ['b', 'a'], ['c']].map((path) => document!.findKeyLine(path))).toEqual([1, 3, 4, 1]);
   });
 
   it('parses documents lazily', () => {

@@ -4,7 +4,7 @@ import { NESTING_MAX } from '../../../lib/go-template/parser.ts';
 import { render } from './render.ts';
 
 /** Templates paired with the expected error position and message. Positions match Go's; columns are 1-based. */
-const mistakes: readonly (readonly [string, string])[] = [
+const parseErrors: readonly (readonly [string, string])[] = [
   ['a\n{{end}}', ':2:6: {{end}} without an {{if}}'],
   ['{{if 1}}x', ':1:10: unexpected end of file: missing {{end}}'],
   ['{{if 1}}{{else}}{{else}}{{end}}', 'unexpected second {{else}}'],
@@ -31,7 +31,7 @@ const mistakes: readonly (readonly [string, string])[] = [
   [`${'{{if 1}}'.repeat(NESTING_MAX + 1)}`, `more than ${NESTING_MAX} nested blocks`],
 ];
 
-const failures: readonly (readonly [string, string])[] = [
+const executionErrors: readonly (readonly [string, string])[] = [
   ['a\n b {{getv "/none"}}', ':2:6: executing "test.tmpl" at <getv "/none">: getv: key does not exist: /none'],
   ['{{define "t"}}{{get "/none"}}{{end}}{{template "t"}}', 'executing "t" at <get "/none">: get: key does not exist'],
   ['{{split "a"}}', 'at <split>: wrong number of arguments for split: expected 2, got 1'],
@@ -59,9 +59,9 @@ const failures: readonly (readonly [string, string])[] = [
 ];
 
 describe('Go template errors', () => {
-  it.each([...mistakes, ...failures])('report the position and cause: %.60j', (template, words) => {
+  it.each([...parseErrors, ...executionErrors])('report the position and cause: %.60j', (template, message) => {
     expect(() => render(template)).toThrow(GoTemplateError);
-    expect(() => render(template)).toThrow(words);
+    expect(() => render(template)).toThrow(message);
     expect(() => render(template)).toThrow(/^\/etc\/confd\/templates\/test\.tmpl:\d+:\d+: /);
   });
 

@@ -3,27 +3,30 @@ import { describe, expect, it } from 'vitest';
 import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../lib/go-template/budget.ts';
 import { GoTemplateError } from '../../../lib/go-template/errors.ts';
 import { TEMPLATE_DEPTH_MAX } from '../../../lib/go-template/executor.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { render } from './render.ts';
 
-const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
-const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
-const growsList = `a list of more than ${ITEMS_MAX} items`;
+const STEP_LIMIT_MESSAGE = `the template exceeded the limit of ${STEPS_MAX} steps`;
+const STRING_LIMIT_MESSAGE = `a string of more than ${TEXT_BYTES_MAX} bytes`;
+const LIST_LIMIT_MESSAGE = `a list of more than ${ITEMS_MAX} items`;
 
 describe('Go template limits', () => {
   it.each([
-    ['{{range 9223372036854775807}}{{end}}', loops],
-    ['{{range 1000000}}{{range 1000000}}{{$x := .}}{{end}}{{end}}', loops],
+    ['{{range 9223372036854775807}}{{end}}', STEP_LIMIT_MESSAGE],
+    ['{{range 1000000}}{{range 1000000}}{{$x := .}}{{end}}{{end}}', STEP_LIMIT_MESSAGE],
     ['{{define "a"}}{{template "a"}}{{end}}{{template "a"}}', `more than ${TEMPLATE_DEPTH_MAX} nested template calls`],
-    ['{{$s := "x"}}{{range 100}}{{$s = print $s $s}}{{end}}', growsText],
-    ['{{$s := "xy"}}{{range 100}}{{$s = replace $s "x" $s -1}}{{end}}', growsText],
-    ['{{$l := split "a" ","}}{{$s := "x"}}{{range 24}}{{$s = print $s $s}}{{end}}{{join (split $s "") $s}}', growsList],
-    [`{{range 1000}}{{printf "%1000000d" 1}}{{end}}`, growsText],
-    [`{{seq 1 ${ITEMS_MAX + 1}}}`, growsList],
+    ['{{$s := "x"}}{{range 100}}{{$s = print $s $s}}{{end}}', STRING_LIMIT_MESSAGE],
+    ['{{$s := "xy"}}{{range 100}}{{$s = replace $s "x" $s -1}}{{end}}', STRING_LIMIT_MESSAGE],
+    [
+      '{{$l := split "a" ","}}{{$s := "x"}}{{range 24}}{{$s = print $s $s}}{{end}}{{join (split $s "") $s}}',
+      LIST_LIMIT_MESSAGE,
+    ],
+    [`{{range 1000}}{{printf "%1000000d" 1}}{{end}}`, STRING_LIMIT_MESSAGE],
+    [`{{seq 1 ${ITEMS_MAX + 1}}}`, LIST_LIMIT_MESSAGE],
     ['{{$m := map}}{{range 100000}}{{$m = map "m" $m}}{{end}}{{$m}}', 'is nested too deeply'],
-  ])('abort %s', (template, words) => {
+  ])('abort %s', (template, message) => {
     expect(() => render(template)).toThrow(
-      expect.objectContaining({ constructor: GoTemplateError, message: expect.stringContaining(words) }),
+      expect.objectContaining({ constructor: GoTemplateError, message: expect.stringContaining(message) }),
     );
   });
 
@@ -65,13 +68,16 @@ const word = fc.constantFrom(
   ':=',
   '=',
 );
-const inside = fc.array(word, { maxLength: 7 }).map((words) => words.join(' '));
-const piece = fc.oneof(
+const actionBody = fc.array(word, { maxLength: 7 }).map((words) => words.join(' '));
+const fragment = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 5 }).map((text) => Buffer.from(text).toString('latin1')),
-  inside.map((text) => `{{${text}}}`),
-  inside.map((text) => `{{$x := ${text}}}`),
+  actionBody.map((text) => `{{${text}}}`),
+  actionBody.map((text) => `{{$x := ${text}}}`),
   fc
-    .tuple(fc.constantFrom('if', 'with', 'range', 'range $i, $x :=', 'else if', 'block "a"', 'template "a"'), inside)
+    .tuple(
+      fc.constantFrom('if', 'with', 'range', 'range $i, $x :=', 'else if', 'block "a"', 'template "a"'),
+      actionBody,
+    )
     .map(([lead, text]) => `{{${lead} ${text}}}`),
   fc.constantFrom(
     '{{end}}',
@@ -92,7 +98,7 @@ const piece = fc.oneof(
 describe('a random template', () => {
   it('either renders or fails with a line and column number', () => {
     fc.assert(
-      fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
+      fc.property(fc.array(fragment, { maxLength: 12 }), (pieces) => {
         const template = pieces.join('');
         try {
           expect(typeof render(template)).toBe('string');
@@ -101,7 +107,7 @@ describe('a random template', () => {
           expect((error as Error).message).toMatch(/^\/etc\/confd\/templates\/test\.tmpl:\d+:\d+: /);
         }
       }),
-      { numRuns: runs(2_000) },
+      { numRuns: scaleRuns(2_000) },
     );
   });
 });

@@ -69,7 +69,7 @@ const cases: readonly (readonly [string, string])[] = [
   ],
 ];
 
-const mistakes: readonly (readonly [string, string])[] = [
+const errorCases: readonly (readonly [string, string])[] = [
   ['{{ternary "a" "b" "true"}}', 'ternary: the condition must be a boolean'],
   ['{{fromJson "{"}}', 'fromJson: invalid JSON'],
   ['{{regexMatch "(" "x"}}', 'regexMatch: the pattern is not a valid regular expression'],
@@ -81,14 +81,14 @@ const mistakes: readonly (readonly [string, string])[] = [
   ['{{include "header.tmpl"}}', 'include: file "header.tmpl" not found in the templates directory'],
 ];
 
-const bytes = (text: string) => Buffer.from(text).toString('latin1');
+const toByteString = (text: string) => Buffer.from(text).toString('latin1');
 
 describe('functions from the confd fork', () => {
   it.each(cases)('render %j', (template, output) => {
-    expect(render(bytes(template))).toBe(bytes(output));
+    expect(render(toByteString(template))).toBe(toByteString(output));
   });
 
-  it.each(mistakes)('reject %j', (template, message) => {
+  it.each(errorCases)('reject %j', (template, message) => {
     expect(() => render(template)).toThrow(message);
   });
 });

@@ -6,9 +6,9 @@ import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 function render(engine: 'go' | 'handlebars', template: string, value: string): string {
   const tree = new KeyTree();
   tree.set('/a', value);
-  const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
+  const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
   return compileTemplate('t', Buffer.from(template), engine)
-    .render(new Reader(tree, '', ['']), moment)
+    .render(new Reader(tree, '', ['']), context)
     .toString();
 }
 

@@ -2,28 +2,28 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { connect } from 'node:http2';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import { proxyOf, type TestProxy } from '../../server/programs/grpc-proxy/start.ts';
+import { startTestProxy, type TestProxy } from '../../server/programs/grpc-proxy/start.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { prefixed } from './rig.ts';
+import { addLengthPrefix } from './rig.ts';
 
 /** Tests clients that pipeline many requests on one stream before reading the first response. */
 
 const BURST = 50_000;
 const WATCH = '/etcdserverpb.Watch/Watch';
-const create = { create_request: { ...defaults(m.WatchCreateRequest), key: 'k' } };
+const createRequest = { create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'k' } };
 
 let member: RunningRoster;
 let proxy: TestProxy;
-const undo: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
   member = await startRoster();
-  proxy = await proxyOf(member.endpoint);
+  proxy = await startTestProxy(member.endpoint);
 });
 afterEach(async () => {
-  for (const step of undo.splice(0).reverse()) await step();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 afterAll(async () => {
   await proxy.close();
@@ -36,13 +36,13 @@ class Stream<Res extends object> {
   status: string | undefined;
   readonly #stream;
   readonly #response: MessageType<Res>;
-  #rest = Buffer.alloc(0);
+  #buffered = Buffer.alloc(0);
 
   constructor(endpoint: string, path: string, response: MessageType<Res>) {
     this.#response = response;
     const session = connect(`http://${endpoint}`);
     session.on('error', () => {});
-    undo.push(() => session.destroy());
+    cleanups.push(() => session.destroy());
     this.#stream = session.request({
       ':method': 'POST',
       ':path': path,
@@ -59,14 +59,14 @@ class Stream<Res extends object> {
 
   /** Sends all requests in one write. */
   send<Req extends object>(type: MessageType<Req>, requests: readonly Req[]): this {
-    this.#stream.write(Buffer.concat(requests.map((request) => prefixed(encode(type, request)))));
+    this.#stream.write(Buffer.concat(requests.map((request) => addLengthPrefix(encode(type, request)))));
     return this;
   }
 
   /** Starts consuming responses. If `slowly` is set, pauses for a millisecond after each chunk. */
   read(slowly = false): this {
     this.#stream.on('data', (chunk: Buffer) => {
-      this.#take(chunk);
+      this.#parseChunk(chunk);
       if (!slowly) return;
       this.#stream.pause();
       setTimeout(() => this.#stream.resume(), 1);
@@ -74,28 +74,28 @@ class Stream<Res extends object> {
     return this;
   }
 
-  async answered(count: number): Promise<void> {
+  async waitForResponses(count: number): Promise<void> {
     await expect.poll(() => this.status ?? this.responses.length >= count, { timeout: 60_000 }).toBe(true);
   }
 
-  #take(chunk: Buffer): void {
-    const bytes = Buffer.concat([this.#rest, chunk]);
+  #parseChunk(chunk: Buffer): void {
+    const bytes = Buffer.concat([this.#buffered, chunk]);
     let at = 0;
     while (bytes.length - at >= 5 && bytes.length - at - 5 >= bytes.readUInt32BE(at + 1)) {
       const end = at + 5 + bytes.readUInt32BE(at + 1);
       this.responses.push(decode(this.#response, bytes.subarray(at + 5, end)));
       at = end;
     }
-    this.#rest = bytes.subarray(at);
+    this.#buffered = bytes.subarray(at);
   }
 }
 
-async function metric(name: string): Promise<number> {
+async function readMetric(name: string): Promise<number> {
   const text = await (await fetch(`http://${member.endpoint}/metrics`)).text();
   return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
 }
 
-const repeated = <T>(one: T, count = BURST): T[] => new Array<T>(count).fill(one);
+const repeat = <T>(item: T, count = BURST): T[] => new Array<T>(count).fill(item);
 
 describe('a client that sends a burst on one stream and reads the responses', () => {
   it.each([
@@ -104,8 +104,8 @@ describe('a client that sends a burst on one stream and reads the responses', ()
   ])(
     `creates ${BURST} watches on %s in order, and can cancel them`,
     async (_name, endpoint) => {
-      const stream = new Stream(endpoint(), WATCH, m.WatchResponse).read().send(m.WatchRequest, repeated(create));
-      await stream.answered(BURST);
+      const stream = new Stream(endpoint(), WATCH, m.WatchResponse).read().send(m.WatchRequest, repeat(createRequest));
+      await stream.waitForResponses(BURST);
       const created = stream.responses.splice(0);
       expect(
         created.findIndex(({ created, canceled, watch_id }, i) => !created || canceled || watch_id !== BigInt(i)),
@@ -114,16 +114,16 @@ describe('a client that sends a burst on one stream and reads the responses', ()
         m.WatchRequest,
         created.map(({ watch_id }) => ({ cancel_request: { watch_id } })),
       );
-      await stream.answered(BURST);
+      await stream.waitForResponses(BURST);
       expect(stream.responses.findIndex(({ canceled, watch_id }, i) => !canceled || watch_id !== BigInt(i))).toBe(-1);
     },
     120_000,
   );
 
   it('gets a response to every progress request', async () => {
-    const requests = [create, ...repeated({ progress_request: {} })];
+    const requests = [createRequest, ...repeat({ progress_request: {} })];
     const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).read().send(m.WatchRequest, requests);
-    await stream.answered(1 + BURST);
+    await stream.waitForResponses(1 + BURST);
     expect(stream.status).toBeUndefined();
   });
 
@@ -137,7 +137,7 @@ describe('a client that sends a burst on one stream and reads the responses', ()
       const stream = new Stream(endpoint(), '/etcdserverpb.Lease/LeaseKeepAlive', m.LeaseKeepAliveResponse)
         .read()
         .send(m.LeaseKeepAliveRequest, requests);
-      await stream.answered(BURST);
+      await stream.waitForResponses(BURST);
       expect(stream.responses.findIndex(({ ID }, i) => ID !== BigInt(i + 1))).toBe(-1);
     },
     90_000,
@@ -147,8 +147,8 @@ describe('a client that sends a burst on one stream and reads the responses', ()
     const count = 10_000;
     const stream = new Stream(member.endpoint, WATCH, m.WatchResponse)
       .read(true)
-      .send(m.WatchRequest, repeated(create, count));
-    await stream.answered(count);
+      .send(m.WatchRequest, repeat(createRequest, count));
+    await stream.waitForResponses(count);
     expect(stream.status).toBeUndefined();
   });
 
@@ -158,7 +158,7 @@ describe('a client that sends a burst on one stream and reads the responses', ()
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = httpRequest(`http://${member.endpoint}/v3/watch`, { method: 'POST' }, resolve);
       request.on('error', reject);
-      undo.push(() => request.destroy());
+      cleanups.push(() => request.destroy());
       request.write(`${line}\n`.repeat(count));
     });
     let lines = 0;
@@ -167,7 +167,7 @@ describe('a client that sends a burst on one stream and reads the responses', ()
       for (const byte of chunk) if (byte === 0x0a) lines++;
     });
     const socket = new WebSocket(`ws://${member.endpoint}/v3/watch`);
-    undo.push(() => socket.terminate());
+    cleanups.push(() => socket.terminate());
     let messages = 0;
     socket.on('message', () => messages++);
     await new Promise((resolve) => socket.once('open', resolve));
@@ -179,20 +179,20 @@ describe('a client that sends a burst on one stream and reads the responses', ()
 describe('a client that sends a burst on one stream and does not read', () => {
   it('is served until its window and the queue fill up, and resumes once it reads', async () => {
     // Watches from earlier tests are removed shortly after their streams close.
-    await expect.poll(() => metric('etcd_debugging_mvcc_watcher_total')).toBe(0);
-    const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).send(m.WatchRequest, repeated(create));
+    await expect.poll(() => readMetric('etcd_debugging_mvcc_watcher_total')).toBe(0);
+    const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).send(m.WatchRequest, repeat(createRequest));
     let watchers = 0;
     // The metrics endpoint stays responsive. The watcher count is final once two consecutive reads agree.
     await expect
       .poll(async () => {
         const last = watchers;
-        watchers = await metric('etcd_debugging_mvcc_watcher_total');
+        watchers = await readMetric('etcd_debugging_mvcc_watcher_total');
         return watchers > 0 && watchers === last;
       })
       .toBe(true);
     expect(watchers).toBeLessThan(10_000);
     stream.read();
-    await stream.answered(BURST);
+    await stream.waitForResponses(BURST);
     expect(stream.status).toBeUndefined();
   });
 });

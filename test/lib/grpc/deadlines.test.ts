@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { DEADLINE_TICK_MS, Deadlines, parseTimeout, Timed } from '../../../lib/grpc/server/deadlines.ts';
-import { runs } from '../../support/tier.ts';
+import { DEADLINE_TICK_MS, DeadlineEntry, Deadlines, parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
-class Alarm extends Timed {
-  rangAtMs: number | undefined;
-  onRing: () => void = () => {};
+class Alarm extends DeadlineEntry {
+  firedAtMs: number | undefined;
+  onFire: () => void = () => {};
 
   expire(): void {
-    expect(this.rangAtMs).toBeUndefined();
-    this.rangAtMs = performance.now();
-    this.onRing();
+    expect(this.firedAtMs).toBeUndefined();
+    this.firedAtMs = performance.now();
+    this.onFire();
   }
 }
 
@@ -51,18 +51,18 @@ describe('Deadlines', () => {
           vi.advanceTimersByTime(70_000);
           plans.forEach((plan, i) => {
             const due = originMs + plan.startMs + plan.afterMs;
-            const rang = alarms[i]!.rangAtMs;
+            const firedAtMs = alarms[i]!.firedAtMs;
             const clearedMs = plan.clearMs === undefined ? undefined : originMs + plan.startMs + plan.clearMs;
-            if (clearedMs !== undefined && clearedMs < due) expect(rang).toBeUndefined();
+            if (clearedMs !== undefined && clearedMs < due) expect(firedAtMs).toBeUndefined();
             else if (clearedMs === undefined || clearedMs >= due + 2 * DEADLINE_TICK_MS) {
-              expect(rang).toBeGreaterThanOrEqual(due);
-              expect(rang).toBeLessThanOrEqual(due + 2 * DEADLINE_TICK_MS);
+              expect(firedAtMs).toBeGreaterThanOrEqual(due);
+              expect(firedAtMs).toBeLessThanOrEqual(due + 2 * DEADLINE_TICK_MS);
             }
           });
           expect(deadlines.size).toBe(0);
         },
       ),
-      { numRuns: runs(60) },
+      { numRuns: scaleRuns(60) },
     );
   });
 
@@ -71,16 +71,16 @@ describe('Deadlines', () => {
     const [first, second, third] = [new Alarm(), new Alarm(), new Alarm()] as const;
     deadlines.set(first, 100);
     deadlines.set(second, 100);
-    const other = (one: Alarm) => (one === first ? second : first);
-    for (const one of [first, second]) {
-      one.onRing = () => {
-        deadlines.clear(other(one));
+    const other = (alarm: Alarm) => (alarm === first ? second : first);
+    for (const alarm of [first, second]) {
+      alarm.onFire = () => {
+        deadlines.clear(other(alarm));
         deadlines.set(third, 0);
       };
     }
     vi.advanceTimersByTime(1_000);
-    expect([first.rangAtMs, second.rangAtMs].filter((ms) => ms === undefined)).toHaveLength(1);
-    expect(third.rangAtMs).toBeDefined();
+    expect([first.firedAtMs, second.firedAtMs].filter((ms) => ms === undefined)).toHaveLength(1);
+    expect(third.firedAtMs).toBeDefined();
   });
 
   it('stop the timer when no deadlines remain, and restart it on demand', () => {
@@ -93,7 +93,7 @@ describe('Deadlines', () => {
     const alarm = new Alarm();
     deadlines.set(alarm, 10);
     vi.advanceTimersByTime(60);
-    expect(alarm.rangAtMs).toBeDefined();
+    expect(alarm.firedAtMs).toBeDefined();
     vi.advanceTimersByTime(5_000);
   });
 
@@ -107,7 +107,7 @@ describe('Deadlines', () => {
     const real = performance.now.bind(performance);
     vi.spyOn(performance, 'now').mockImplementation(() => real() + 60_000);
     vi.advanceTimersByTime(DEADLINE_TICK_MS);
-    expect(alarms.every((alarm) => alarm.rangAtMs !== undefined)).toBe(true);
+    expect(alarms.every((alarm) => alarm.firedAtMs !== undefined)).toBe(true);
     vi.restoreAllMocks();
   });
 });

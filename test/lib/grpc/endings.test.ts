@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { rosterError } from '../../../core/errors.ts';
 import { ErrorCode, Setting } from '../../../lib/grpc/http2/frames.ts';
 import { data, destroyClients, rst, settings, settle } from './http2/support.ts';
-import { begin, PUT, prefixed, put, putRequest, putResponse, rig, WATCH } from './rig.ts';
+import { addLengthPrefix, beginCall, createHarness, PUT, put, putRequest, putResponse, WATCH } from './rig.ts';
 
 /** Tests calls that end early, either through client cancellation or at their deadline. */
 
@@ -10,19 +10,19 @@ afterEach(destroyClients);
 
 describe('cancellation', () => {
   it('notifies the handler once on a stream reset or a lost connection', async () => {
-    const r = await rig();
-    await r.client.send(put(1), begin(3, WATCH), put(5), begin(7, WATCH));
-    const heard: string[] = [];
+    const r = await createHarness();
+    await r.client.send(put(1), beginCall(3, WATCH), put(5), beginCall(7, WATCH));
+    const notifications: string[] = [];
     for (const [i, { call }] of [...r.unary, ...r.streams].entries()) {
-      call.onCancel(() => heard.push(`first ${i}`));
-      call.onCancel(() => heard.push(`second ${i}`));
+      call.onCancel(() => notifications.push(`first ${i}`));
+      call.onCancel(() => notifications.push(`second ${i}`));
     }
     await r.client.send(rst(1), rst(3));
-    expect(heard).toEqual(['first 0', 'second 0', 'first 2', 'second 2']);
+    expect(notifications).toEqual(['first 0', 'second 0', 'first 2', 'second 2']);
     expect(r.unary.map((seen) => seen.call.cancelled)).toEqual([true, false]);
     r.client.wire.destroy();
     await settle();
-    expect(heard.slice(4)).toEqual(['first 1', 'second 1', 'first 3', 'second 3']);
+    expect(notifications.slice(4)).toEqual(['first 1', 'second 1', 'first 3', 'second 3']);
     expect(r.streams.map((seen) => seen.cancels)).toEqual([1, 1]);
     let late = 0;
     r.unary[0]!.call.onCancel(() => late++);
@@ -34,8 +34,8 @@ describe('cancellation', () => {
   });
 
   it('does not fire after a call has ended', async () => {
-    const r = await rig();
-    await r.client.send(put(1), begin(3, WATCH));
+    const r = await createHarness();
+    await r.client.send(put(1), beginCall(3, WATCH));
     let cancels = 0;
     r.unary[0]!.call.onCancel(() => cancels++);
     r.streams[0]!.call.onCancel(() => cancels++);
@@ -49,7 +49,7 @@ describe('cancellation', () => {
   });
 
   it('does not fire if the stream is reset while the response is blocked by flow control', async () => {
-    const r = await rig();
+    const r = await createHarness();
     await r.client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 0]]), put(1));
     let cancels = 0;
     r.unary[0]!.call.onCancel(() => cancels++);
@@ -69,8 +69,8 @@ describe('deadlines', () => {
   });
 
   it('end the call with DEADLINE_EXCEEDED and cancel the handler', async () => {
-    const r = await rig();
-    await r.client.send(put(1, 'k', [['grpc-timeout', '100m']]), begin(3, WATCH, [['grpc-timeout', '200m']]));
+    const r = await createHarness();
+    await r.client.send(put(1, 'k', [['grpc-timeout', '100m']]), beginCall(3, WATCH, [['grpc-timeout', '200m']]));
     let cancels = 0;
     r.unary[0]!.call.onCancel(() => cancels++);
     vi.advanceTimersByTime(99);
@@ -91,8 +91,11 @@ describe('deadlines', () => {
   });
 
   it('apply while the request is incomplete', async () => {
-    const r = await rig();
-    await r.client.send(begin(1, PUT, [['grpc-timeout', '1S']]), data(1, prefixed(putRequest('k')).subarray(0, 6)));
+    const r = await createHarness();
+    await r.client.send(
+      beginCall(1, PUT, [['grpc-timeout', '1S']]),
+      data(1, addLengthPrefix(putRequest('k')).subarray(0, 6)),
+    );
     vi.advanceTimersByTime(1_100);
     await settle();
     expect(r.status(1)).toBe('4 context deadline exceeded');
@@ -100,7 +103,7 @@ describe('deadlines', () => {
   });
 
   it('are cleared when the call completes in time', async () => {
-    const r = await rig();
+    const r = await createHarness();
     r.onUnary = ({ done }) => done(putResponse(1));
     await r.client.send(put(1, 'k', [['grpc-timeout', '50m']]));
     await r.client.send(put(3, 'k', [['grpc-timeout', '1H']]));
@@ -112,7 +115,7 @@ describe('deadlines', () => {
   });
 
   it('expire immediately at 0, and are rejected when malformed', async () => {
-    const r = await rig();
+    const r = await createHarness();
     const cases: [string, string, string][] = [
       ['0m', '200', '4 context deadline exceeded'],
       ['S', '400', '13 malformed grpc-timeout: transport: timeout string is too short: "S"'],

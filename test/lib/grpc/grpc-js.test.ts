@@ -7,7 +7,7 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
 import type { CallContext, Method, Responder, UnaryDone } from '../../../lib/grpc/call/service.ts';
-import { type GrpcHandler, grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { createGrpcHandler, type GrpcHandler } from '../../../lib/grpc/server/server.ts';
 import { createListener, type Listener } from '../../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../../server/transport/tls/tls.ts';
 import { byTier } from '../../support/tier.ts';
@@ -55,16 +55,16 @@ async function serve(
       ...rpc('/test/Echo', RangeRequest, RangeResponse, { access: ANYONE, streaming: 'both' }),
       kind: 'stream',
       open: (_call: CallContext, responder: Responder<object>) => {
-        let stays = false;
+        let keepOpen = false;
         return {
           message: (request: RangeRequest) => {
-            stays ||= request.key === 'stay';
+            keepOpen ||= request.key === 'stay';
             if (request.key === 'fail') responder.end(rosterError('NoLeader'));
             else if (request.limit === 0) responder.send({ count: 1, kvs: [{ key: request.key }] });
-            else pour(responder, request.limit);
+            else sendLargeResponses(responder, request.limit);
           },
           halfClose: () => {
-            if (!stays) responder.end();
+            if (!keepOpen) responder.end();
           },
           cancel: () => {
             state.cancelled++;
@@ -73,7 +73,7 @@ async function serve(
       },
     },
   ];
-  const handler = grpcHandler(methods, {
+  const handler = createGrpcHandler(methods, {
     maxRequestBytes: MAX_REQUEST_BYTES,
     onBug: (error) => state.bugs.push(error),
   });
@@ -88,20 +88,20 @@ async function serve(
 }
 
 /** Sends `count` large responses, respecting backpressure. */
-function pour(responder: Responder<object>, count: number): void {
+function sendLargeResponses(responder: Responder<object>, count: number): void {
   let sent = 0;
-  const more = (): void => {
+  const sendMore = (): void => {
     while (sent < count) {
       sent++;
       if (!responder.send({ count: sent, kvs: [{ key: 'k', value: Buffer.alloc(100_000, sent) }] })) return;
     }
     responder.end();
   };
-  responder.onDrain = more;
-  more();
+  responder.onDrain = sendMore;
+  sendMore();
 }
 
-class Judge {
+class GrpcJsClient {
   readonly #client: grpc.Client;
 
   constructor(port: number, options: grpc.ClientOptions = {}, credentials = grpc.credentials.createInsecure()) {
@@ -119,8 +119,8 @@ class Judge {
         error ? reject(error) : resolve(response!);
       call = this.#client.makeUnaryRequest(
         '/test/Put',
-        to(PutRequest),
-        from(PutResponse),
+        createSerializer(PutRequest),
+        createDeserializer(PutResponse),
         request,
         metadata,
         options,
@@ -131,12 +131,18 @@ class Judge {
   }
 
   echo() {
-    return this.#client.makeBidiStreamRequest('/test/Echo', to(RangeRequest), from(RangeResponse));
+    return this.#client.makeBidiStreamRequest(
+      '/test/Echo',
+      createSerializer(RangeRequest),
+      createDeserializer(RangeResponse),
+    );
   }
 
-  unknown(path: string): Promise<unknown> {
+  callUnknownMethod(path: string): Promise<unknown> {
     return new Promise((resolve) => {
-      this.#client.makeUnaryRequest(path, to(PutRequest), from(PutResponse), {}, (error) => resolve(error));
+      this.#client.makeUnaryRequest(path, createSerializer(PutRequest), createDeserializer(PutResponse), {}, (error) =>
+        resolve(error),
+      );
     });
   }
 
@@ -145,120 +151,123 @@ class Judge {
   }
 }
 
-const to =
+const createSerializer =
   <T extends object>(type: MessageType<T>) =>
   (message: Partial<T>): Buffer =>
     Buffer.from(encode(type, message));
-const from =
+const createDeserializer =
   <T extends object>(type: MessageType<T>) =>
   (bytes: Buffer): T =>
     decode(type, bytes);
 
-const until = async (done: () => boolean): Promise<void> => {
-  while (!done()) await new Promise((resolve) => setTimeout(resolve, 2));
+const waitUntil = async (condition: () => boolean): Promise<void> => {
+  while (!condition()) await new Promise((resolve) => setTimeout(resolve, 2));
 };
 
 describe('grpc-js', () => {
   let server: Server;
-  let judge: Judge;
+  let client: GrpcJsClient;
 
   beforeAll(async () => {
     server = await serve();
-    judge = new Judge(server.port);
+    client = new GrpcJsClient(server.port);
   });
 
   afterAll(async () => {
-    judge.close();
+    client.close();
     await server.listener.close();
     expect(server.bugs).toEqual([]);
   });
 
   it('makes a unary call', async () => {
-    const response = await judge.put({ key: 'k', value: Buffer.from('v'), lease: 42n }).answer;
+    const response = await client.put({ key: 'k', value: Buffer.from('v'), lease: 42n }).answer;
     expect(response.header?.revision).toBe(42);
     expect(response.prev_kv?.key).toBe('k');
   });
 
   it('receives errors with code and message', async () => {
-    await expect(judge.put({ key: 'fail' }).answer).rejects.toMatchObject({
+    await expect(client.put({ key: 'fail' }).answer).rejects.toMatchObject({
       code: 5,
       details: 'etcdserver: requested lease not found',
     });
-    await expect(judge.put({ key: 'umlaut' }).answer).rejects.toMatchObject({ code: 2, details: 'größe: 100%' });
-    expect(await judge.unknown('/no.Such/Method')).toMatchObject({ code: 12, details: 'unknown service no.Such' });
+    await expect(client.put({ key: 'umlaut' }).answer).rejects.toMatchObject({ code: 2, details: 'größe: 100%' });
+    expect(await client.callUnknownMethod('/no.Such/Method')).toMatchObject({
+      code: 12,
+      details: 'unknown service no.Such',
+    });
   });
 
   it('receives the right response to each of many concurrent calls', async () => {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from(
         { length: byTier({ quick: 2_000, ci: 10_000, soak: 10_000 }) },
-        (_, i) => judge.put({ key: `key ${i}`, lease: BigInt(i) }).answer,
+        (_, i) => client.put({ key: `key ${i}`, lease: BigInt(i) }).answer,
       ),
     );
-    answers.forEach((answer, i) => {
-      expect(answer.header?.revision).toBe(i);
-      expect(answer.prev_kv?.key).toBe(`key ${i}`);
+    responses.forEach((response, i) => {
+      expect(response.header?.revision).toBe(i);
+      expect(response.prev_kv?.key).toBe(`key ${i}`);
     });
   });
 
   it('exchanges large messages', async () => {
     const value = Buffer.alloc(1.5 * MIB, 'large');
-    const answers = await Promise.all([1, 2, 3, 4].map((i) => judge.put({ key: `${i}`, value }).answer));
-    for (const answer of answers) expect(value.equals(answer.prev_kv!.value)).toBe(true);
+    const responses = await Promise.all([1, 2, 3, 4].map((i) => client.put({ key: `${i}`, value }).answer));
+    for (const response of responses) expect(value.equals(response.prev_kv!.value)).toBe(true);
   });
 
   it('receives an error for a message that is too large', async () => {
-    await expect(judge.put({ key: 'k', value: Buffer.alloc(3 * MIB) }).answer).rejects.toMatchObject({ code: 8 });
-    await judge.put({ key: 'still fine' }).answer;
+    await expect(client.put({ key: 'k', value: Buffer.alloc(3 * MIB) }).answer).rejects.toMatchObject({ code: 8 });
+    await client.put({ key: 'still fine' }).answer;
   });
 
   it('sends compressed requests', async () => {
-    const gzip = new Judge(server.port, {
+    const gzip = new GrpcJsClient(server.port, {
       'grpc.default_compression_algorithm': grpc.compressionAlgorithms.gzip,
     });
-    const answer = await gzip.put({ key: 'k', value: Buffer.alloc(100_000, 'z') }).answer;
-    expect(answer.prev_kv!.value.length).toBe(100_000);
+    const response = await gzip.put({ key: 'k', value: Buffer.alloc(100_000, 'z') }).answer;
+    expect(response.prev_kv!.value.length).toBe(100_000);
     gzip.close();
   });
 
   it('cancels the handler when it cancels the call', async () => {
     const before = server.cancelled;
-    const calls = Array.from({ length: 100 }, () => judge.put({ key: 'hold' }));
-    await until(() => server.held.length === 100);
+    const calls = Array.from({ length: 100 }, () => client.put({ key: 'hold' }));
+    await waitUntil(() => server.held.length === 100);
     for (const call of calls) call.cancel();
     for (const call of calls) await expect(call.answer).rejects.toMatchObject({ code: 1 });
-    await until(() => server.cancelled === before + 100);
+    await waitUntil(() => server.cancelled === before + 100);
     server.held.length = 0;
   });
 
   it('cancels the handler when the deadline passes', async () => {
-    const { answer } = judge.put({ key: 'hold' }, { deadline: Date.now() + 60 });
+    const { answer } = client.put({ key: 'hold' }, { deadline: Date.now() + 60 });
     await expect(answer).rejects.toMatchObject({ code: 4 });
-    await until(() => server.held.length === 1 && server.held[0]!.call.cancelled);
+    await waitUntil(() => server.held.length === 1 && server.held[0]!.call.cancelled);
     server.held.length = 0;
-    await judge.put({ key: 'k' }, { deadline: Date.now() + 60_000 }).answer;
+    await client.put({ key: 'k' }, { deadline: Date.now() + 60_000 }).answer;
   });
 
   it('exchanges stream messages in order, half-closes, and receives the status', async () => {
-    const streams = Array.from({ length: 50 }, () => judge.echo());
-    const got = streams.map(() => [] as string[]);
-    const ends = streams.map(
+    const streams = Array.from({ length: 50 }, () => client.echo());
+    const received = streams.map(() => [] as string[]);
+    const statuses = streams.map(
       (stream, i) =>
         new Promise<grpc.StatusObject>((resolve) => {
-          stream.on('data', (response: RangeResponse) => got[i]!.push(response.kvs[0]!.key));
+          stream.on('data', (response: RangeResponse) => received[i]!.push(response.kvs[0]!.key));
           stream.on('status', resolve);
         }),
     );
     for (let n = 0; n < 40; n++) for (const [i, stream] of streams.entries()) stream.write({ key: `${i}/${n}` });
     for (const stream of streams) stream.end();
-    for (const status of await Promise.all(ends)) expect(status.code).toBe(0);
-    got.forEach((keys, i) => {
+    for (const status of await Promise.all(statuses)) expect(status.code).toBe(0);
+    received.forEach((keys, i) => {
       expect(keys).toEqual(Array.from({ length: 40 }, (_, n) => `${i}/${n}`));
     });
   });
 
   it('receives the error that ends a stream', async () => {
-    const stream = judge.echo();
+    const stream = client.echo();
     const error = new Promise((resolve) => stream.on('error', resolve));
     stream.on('data', () => {});
     stream.write({ key: 'a' });
@@ -268,15 +277,15 @@ describe('grpc-js', () => {
 
   it('cancels the handler when it cancels a stream', async () => {
     const before = server.cancelled;
-    const stream = judge.echo();
+    const stream = client.echo();
     stream.on('error', () => {});
     stream.on('data', () => stream.cancel());
     stream.write({ key: 'stay' });
-    await until(() => server.cancelled === before + 1);
+    await waitUntil(() => server.cancelled === before + 1);
   });
 
   it('receives 200 large responses while pausing periodically', async () => {
-    const stream = judge.echo();
+    const stream = client.echo();
     let count = 0;
     const done = new Promise<void>((resolve, reject) => {
       stream.on('error', reject);
@@ -300,11 +309,11 @@ describe('grpc-js', () => {
 describe('grpc-js with small flow-control windows', () => {
   it('exchanges large messages', async () => {
     const server = await serve({ streamWindowBytes: 1_000, connectionWindowBytes: 65_535 });
-    const judge = new Judge(server.port, { 'grpc-node.flow_control_window': 65_535 });
+    const client = new GrpcJsClient(server.port, { 'grpc-node.flow_control_window': 65_535 });
     const value = Buffer.alloc(1.5 * MIB, 'narrow');
-    const answers = await Promise.all([1, 2, 3].map((i) => judge.put({ key: `${i}`, value }).answer));
-    for (const answer of answers) expect(value.equals(answer.prev_kv!.value)).toBe(true);
-    judge.close();
+    const responses = await Promise.all([1, 2, 3].map((i) => client.put({ key: `${i}`, value }).answer));
+    for (const response of responses) expect(value.equals(response.prev_kv!.value)).toBe(true);
+    client.close();
     await server.listener.close();
   });
 });
@@ -312,11 +321,11 @@ describe('grpc-js with small flow-control windows', () => {
 describe('grpc-js over TLS', () => {
   it('exchanges large messages', async () => {
     const server = await serve({}, true);
-    const judge = new Judge(server.port, {}, grpc.credentials.createSsl(Buffer.from(CERTIFICATE)));
+    const client = new GrpcJsClient(server.port, {}, grpc.credentials.createSsl(Buffer.from(CERTIFICATE)));
     const value = Buffer.alloc(MIB, 'secret');
-    const answers = await Promise.all(Array.from({ length: 20 }, () => judge.put({ key: 'k', value }).answer));
-    for (const answer of answers) expect(value.equals(answer.prev_kv!.value)).toBe(true);
-    judge.close();
+    const responses = await Promise.all(Array.from({ length: 20 }, () => client.put({ key: 'k', value }).answer));
+    for (const response of responses) expect(value.equals(response.prev_kv!.value)).toBe(true);
+    client.close();
     await server.listener.close();
   });
 });
@@ -324,32 +333,32 @@ describe('grpc-js over TLS', () => {
 describe('shutdown under load', () => {
   it('completes every pending call', async () => {
     const server = await serve();
-    const judge = new Judge(server.port);
-    const calls = Array.from({ length: 500 }, () => judge.put({ key: 'hold' }).answer);
-    const stream = judge.echo();
+    const client = new GrpcJsClient(server.port);
+    const calls = Array.from({ length: 500 }, () => client.put({ key: 'hold' }).answer);
+    const stream = client.echo();
     const ended = new Promise<grpc.StatusObject>((resolve) => stream.on('status', resolve));
     stream.on('error', () => {});
     stream.on('data', () => {});
     stream.write({ key: 'a' });
-    await until(() => server.held.length === 500);
+    await waitUntil(() => server.held.length === 500);
     const closed = server.listener.close();
     server.handler.endStreams(rosterError('Stopped'));
     expect(await ended).toMatchObject({ code: 14, details: 'etcdserver: server stopped' });
     for (const { done } of server.held) done({ header: { revision: 9 } });
-    for (const answer of await Promise.all(calls)) expect(answer.header?.revision).toBe(9);
+    for (const response of await Promise.all(calls)) expect(response.header?.revision).toBe(9);
     await closed;
-    judge.close();
+    client.close();
     expect(server.listener.connections).toBe(0);
   });
 
   it('fails pending calls with UNAVAILABLE when the server is destroyed', async () => {
     const server = await serve();
-    const judge = new Judge(server.port);
-    const call = judge.put({ key: 'hold' }).answer.catch((error: grpc.ServiceError) => error.code);
-    await until(() => server.held.length === 1);
+    const client = new GrpcJsClient(server.port);
+    const call = client.put({ key: 'hold' }).answer.catch((error: grpc.ServiceError) => error.code);
+    await waitUntil(() => server.held.length === 1);
     server.listener.destroy();
     expect(await call).toBe(grpc.status.UNAVAILABLE);
-    judge.close();
+    client.close();
     await server.listener.close();
   });
 });

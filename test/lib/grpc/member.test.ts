@@ -1,7 +1,7 @@
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { TestMember } from '../../server/api/security/member.ts';
 
@@ -53,7 +53,11 @@ describe('gRPC calls to a member', () => {
 
   it('rejects an oversized message as grpc-go does, and an oversized request as etcd does', async () => {
     const put = (bytes: number) =>
-      member.grpc('/etcdserverpb.KV/Put', { ...defaults(m.PutRequest), key: 'k', value: new Uint8Array(bytes) });
+      member.grpc('/etcdserverpb.KV/Put', {
+        ...createDefaultMessage(m.PutRequest),
+        key: 'k',
+        value: new Uint8Array(bytes),
+      });
     const max = 1_572_864 + 512 * 1024;
     // The key field takes 3 bytes, and the value's tag and length take 4.
     expect(await put(max - 7)).toEqual({ code: 3, text: 'etcdserver: request is too large' });
@@ -73,36 +77,36 @@ describe('keepalive', () => {
     member = undefined;
   });
 
-  async function session(...flags: string[]): Promise<ClientHttp2Session> {
+  async function openSession(...flags: string[]): Promise<ClientHttp2Session> {
     member = await TestMember.start(...flags);
-    const made = connect(member.url);
-    made.on('error', () => {});
-    sessions.push(made);
-    await new Promise((resolve) => made.once('remoteSettings', resolve));
-    return made;
+    const connection = connect(member.url);
+    connection.on('error', () => {});
+    sessions.push(connection);
+    await new Promise((resolve) => connection.once('remoteSettings', resolve));
+    return connection;
   }
-  const pings = (on: ClientHttp2Session, count: number) =>
+  const sendPings = (session: ClientHttp2Session, count: number) =>
     Promise.all(
-      Array.from({ length: count }, () => new Promise<void>((resolve) => void on.ping((_error) => resolve()))),
+      Array.from({ length: count }, () => new Promise<void>((resolve) => void session.ping((_error) => resolve()))),
     );
-  const goaway = (on: ClientHttp2Session) =>
+  const waitForGoaway = (session: ClientHttp2Session) =>
     new Promise<[number, string]>((resolve) =>
-      on.once('goaway', (code, _lastId, data) => resolve([code, Buffer.from(data ?? []).toString()])),
+      session.once('goaway', (code, _lastId, data) => resolve([code, Buffer.from(data ?? []).toString()])),
     );
   const ENHANCE_YOUR_CALM = 11;
 
   it('closes the connection with too_many_pings when a client without streams keeps pinging', async () => {
-    const client = await session();
-    const told = goaway(client);
-    await pings(client, 8);
-    expect(await told).toEqual([ENHANCE_YOUR_CALM, 'too_many_pings']);
+    const client = await openSession();
+    const goawayReceived = waitForGoaway(client);
+    await sendPings(client, 8);
+    expect(await goawayReceived).toEqual([ENHANCE_YOUR_CALM, 'too_many_pings']);
   });
 
   it('--grpc-keepalive-min-time sets how often a client with an open stream may ping', async () => {
-    const client = await session('--grpc-keepalive-min-time', '0s');
-    let gone = false;
+    const client = await openSession('--grpc-keepalive-min-time', '0s');
+    let receivedGoaway = false;
     client.on('goaway', () => {
-      gone = true;
+      receivedGoaway = true;
     });
     const stream = client.request({
       ':method': 'POST',
@@ -111,8 +115,8 @@ describe('keepalive', () => {
       te: 'trailers',
     });
     stream.on('error', () => {});
-    for (let i = 0; i < 20; i++) await pings(client, 1);
-    expect(gone).toBe(false);
+    for (let i = 0; i < 20; i++) await sendPings(client, 1);
+    expect(receivedGoaway).toBe(false);
     stream.close();
   });
 

@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssemblyMemory, MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { chooseDecompressor } from '../../../lib/grpc/server/decompress.ts';
-import { runs } from '../../support/tier.ts';
-import { prefixed } from './rig.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import { addLengthPrefix } from './rig.ts';
 
 const BYTES_MAX = 100_000;
 
 /** Stores views instead of copies, so that a test fails if the reader overwrites their memory. */
-function collect(memory = new AssemblyMemory(1 << 30), encoding?: string) {
+function createCollector(memory = new AssemblyMemory(1 << 30), encoding?: string) {
   const messages: Uint8Array[] = [];
   const sink = {
     message: (bytes: Uint8Array, start: number, end: number) => {
@@ -30,9 +30,11 @@ describe('MessageReader', () => {
         fc.infiniteStream(fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 30_000 }))),
         (plans, sizes) => {
           const bodies = plans.map((plan, i) => Buffer.alloc(plan.size, i + 1));
-          const framed = plans.map((plan, i) => (plan.gzip ? prefixed(gzipSync(bodies[i]!), 1) : prefixed(bodies[i]!)));
+          const framed = plans.map((plan, i) =>
+            plan.gzip ? addLengthPrefix(gzipSync(bodies[i]!), 1) : addLengthPrefix(bodies[i]!),
+          );
           const bytes = Buffer.concat(framed);
-          const { messages, memory, reader } = collect(undefined, 'gzip');
+          const { messages, memory, reader } = createCollector(undefined, 'gzip');
           for (let at = 0; at < bytes.length; ) {
             const end = Math.min(bytes.length, at + sizes.next().value);
             reader.push(bytes, at, end);
@@ -46,13 +48,13 @@ describe('MessageReader', () => {
           expect(memory.bytes).toBe(0);
         },
       ),
-      { numRuns: runs(200) },
+      { numRuns: scaleRuns(200) },
     );
   });
 
   it('allocates memory as bytes arrive, not based on the declared length', () => {
-    const { memory, reader } = collect();
-    const bytes = prefixed(Buffer.alloc(BYTES_MAX));
+    const { memory, reader } = createCollector();
+    const bytes = addLengthPrefix(Buffer.alloc(BYTES_MAX));
     reader.push(bytes, 0, 6);
     expect(memory.bytes).toBe(16_384);
     reader.push(bytes, 6, 20_000);
@@ -64,9 +66,9 @@ describe('MessageReader', () => {
 
   it('can use the entire shared memory budget', () => {
     const memory = new AssemblyMemory(16_384);
-    const first = collect(memory);
-    const second = collect(memory);
-    const bytes = prefixed(Buffer.alloc(16_384));
+    const first = createCollector(memory);
+    const second = createCollector(memory);
+    const bytes = addLengthPrefix(Buffer.alloc(16_384));
     first.reader.push(bytes, 0, 100);
     expect(() => second.reader.push(bytes, 0, 100)).toThrow('too many concurrent incoming requests');
     first.reader.push(bytes, 100, bytes.length);
@@ -78,7 +80,7 @@ describe('MessageReader', () => {
     const messages: number[] = [];
     const sink = { message: (_bytes: Uint8Array, start: number, end: number) => messages.push(end - start) < 2 };
     const reader = new MessageReader(sink, BYTES_MAX, new AssemblyMemory(1 << 20), undefined);
-    const bytes = Buffer.concat([1, 2, 3].map((size) => prefixed(Buffer.alloc(size))));
+    const bytes = Buffer.concat([1, 2, 3].map((size) => addLengthPrefix(Buffer.alloc(size))));
     reader.push(bytes, 0, bytes.length);
     expect(messages).toEqual([1, 2]);
   });

@@ -10,7 +10,7 @@ import {
   UNTIMED_REQUESTS,
 } from '../../../lib/grpc/call/request-queue.ts';
 import { data, destroyClients, rst } from './http2/support.ts';
-import { begin, prefixed, put, rangeRequest, rig, WATCH } from './rig.ts';
+import { addLengthPrefix, beginCall, createHarness, put, rangeRequest, WATCH } from './rig.ts';
 
 afterEach(destroyClients);
 
@@ -18,9 +18,9 @@ const BACKLOG = 200;
 const NEXT_ID = 2 * BACKLOG + 1;
 
 /** Creates a harness with a backlog of puts, each of which consumes a full time slice. */
-async function overloaded(...frames: Buffer[]) {
+async function createOverloadedHarness(...frames: Buffer[]) {
   let nowMs = 0;
-  const r = await rig({ queue: new RequestQueue(() => nowMs) });
+  const r = await createHarness({ queue: new RequestQueue(() => nowMs) });
   r.onUnary = () => {
     nowMs += SLICE_MS;
   };
@@ -30,8 +30,8 @@ async function overloaded(...frames: Buffer[]) {
 
 it('renews leases ahead of the backlog, and handles other streams in arrival order', async () => {
   const request = (id: number, path: string) =>
-    Buffer.concat([begin(id, path), data(id, prefixed(rangeRequest('k')), true)]);
-  const r = await overloaded(request(NEXT_ID, WATCH), request(NEXT_ID + 2, rpcs.leaseKeepAlive.path));
+    Buffer.concat([beginCall(id, path), data(id, addLengthPrefix(rangeRequest('k')), true)]);
+  const r = await createOverloadedHarness(request(NEXT_ID, WATCH), request(NEXT_ID + 2, rpcs.leaseKeepAlive.path));
   expect(r.streams.map(({ requests }) => requests.length)).toEqual([0, 1]);
   expect(r.unary.length).toBeLessThan(BACKLOG);
   await expect.poll(() => r.streams[0]).toMatchObject({ requests: [{ key: 'k' }], halfClosed: true });
@@ -40,7 +40,7 @@ it('renews leases ahead of the backlog, and handles other streams in arrival ord
 
 it('skips a queued call that was canceled or has exceeded its deadline', async () => {
   const late = put(NEXT_ID + 2, 'late', [['grpc-timeout', '1m']]);
-  const r = await overloaded(put(NEXT_ID, 'canceled'), late, put(NEXT_ID + 4, 'wanted'), rst(NEXT_ID));
+  const r = await createOverloadedHarness(put(NEXT_ID, 'canceled'), late, put(NEXT_ID + 4, 'wanted'), rst(NEXT_ID));
   // Block the event loop until the deadline passes.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
   await expect.poll(() => r.unary.slice(BACKLOG).map(({ request }) => request.key)).toEqual(['wanted']);

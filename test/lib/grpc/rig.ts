@@ -7,20 +7,20 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, Method, Responder, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import type { HeaderField } from '../../../lib/grpc/http2/header-list.ts';
-import { type GrpcHandler, type GrpcOptions, grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { createGrpcHandler, type GrpcHandler, type GrpcOptions } from '../../../lib/grpc/server/server.ts';
 import { Client, data, open } from './http2/support.ts';
 
 export const PUT = '/etcdserverpb.KV/Put';
 export const WATCH = '/etcdserverpb.Watch/Watch';
 export const MAX_REQUEST_BYTES = 1000;
 
-export interface UnarySeen {
+export interface RecordedUnaryCall {
   readonly call: CallContext;
   readonly request: PutRequest;
   readonly done: UnaryDone<object>;
 }
 
-export class StreamSeen {
+export class RecordedStreamCall {
   readonly call: CallContext;
   readonly responder: Responder<object>;
   readonly requests: RangeRequest[] = [];
@@ -33,15 +33,15 @@ export class StreamSeen {
   }
 }
 
-export class Rig {
+export class GrpcHarness {
   readonly client: Client;
   readonly handler: GrpcHandler;
-  readonly unary: UnarySeen[] = [];
-  readonly streams: StreamSeen[] = [];
+  readonly unary: RecordedUnaryCall[] = [];
+  readonly streams: RecordedStreamCall[] = [];
   readonly bugs: unknown[] = [];
   /** Called for each unary call after it is recorded. */
-  onUnary: (seen: UnarySeen) => void = () => {};
-  onOpen: (seen: StreamSeen) => void = () => {};
+  onUnary: (seen: RecordedUnaryCall) => void = () => {};
+  onOpen: (seen: RecordedStreamCall) => void = () => {};
 
   constructor(options: Partial<GrpcOptions> = {}) {
     const methods: Method[] = [
@@ -58,7 +58,7 @@ export class Rig {
         ...rpc(WATCH, RangeRequest, RangeResponse, { access: ANYONE, streaming: 'both' }),
         kind: 'stream',
         open: (call: CallContext, responder: Responder<object>) => {
-          const seen = new StreamSeen(call, responder);
+          const seen = new RecordedStreamCall(call, responder);
           this.streams.push(seen);
           this.onOpen(seen);
           return {
@@ -75,7 +75,7 @@ export class Rig {
     ];
     const { path, isUrgent } = rpcs.leaseKeepAlive;
     methods.push({ ...methods[1]!, path, isUrgent: isUrgent === true });
-    this.handler = grpcHandler(methods, {
+    this.handler = createGrpcHandler(methods, {
       maxRequestBytes: MAX_REQUEST_BYTES,
       onBug: (error) => this.bugs.push(error),
       ...options,
@@ -103,13 +103,13 @@ export class Rig {
   }
 }
 
-export async function rig(options: Partial<GrpcOptions> = {}): Promise<Rig> {
-  const made = new Rig(options);
-  await made.client.greet();
-  return made;
+export async function createHarness(options: Partial<GrpcOptions> = {}): Promise<GrpcHarness> {
+  const harness = new GrpcHarness(options);
+  await harness.client.handshake();
+  return harness;
 }
 
-export function callHeaders(path: string, more: readonly HeaderField[] = []): HeaderField[] {
+export function callHeaders(path: string, extraHeaders: readonly HeaderField[] = []): HeaderField[] {
   return [
     [':method', 'POST'],
     [':scheme', 'http'],
@@ -117,15 +117,15 @@ export function callHeaders(path: string, more: readonly HeaderField[] = []): He
     [':authority', 'test'],
     ['content-type', 'application/grpc'],
     ['te', 'trailers'],
-    ...more,
+    ...extraHeaders,
   ];
 }
 
-export const begin = (streamId: number, path: string, more: readonly HeaderField[] = []): Buffer =>
-  open(streamId, callHeaders(path, more));
+export const beginCall = (streamId: number, path: string, extraHeaders: readonly HeaderField[] = []): Buffer =>
+  open(streamId, callHeaders(path, extraHeaders));
 
 /** Adds the gRPC length prefix to a message. */
-export function prefixed(body: Uint8Array, flag = 0): Buffer {
+export function addLengthPrefix(body: Uint8Array, flag = 0): Buffer {
   const prefix = Buffer.alloc(5);
   prefix[0] = flag;
   prefix.writeUInt32BE(body.length, 1);
@@ -137,11 +137,11 @@ export const putRequest = (key: string, value: Uint8Array = Buffer.from('v')): B
 export const rangeRequest = (key: string): Buffer => Buffer.from(encode(RangeRequest, { key }));
 
 /** Builds the frames for a complete unary call. */
-export const put = (streamId: number, key = 'k', more: readonly HeaderField[] = []): Buffer =>
-  Buffer.concat([begin(streamId, PUT, more), data(streamId, prefixed(putRequest(key)), true)]);
+export const put = (streamId: number, key = 'k', extraHeaders: readonly HeaderField[] = []): Buffer =>
+  Buffer.concat([beginCall(streamId, PUT, extraHeaders), data(streamId, addLengthPrefix(putRequest(key)), true)]);
 
 export const putResponse = (revision: number): object => ({ header: { revision } });
 
-export function revisionOf(bytes: Uint8Array): number {
+export function decodeRevision(bytes: Uint8Array): number {
   return decode(PutResponse, bytes).header!.revision;
 }

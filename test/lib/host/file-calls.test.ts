@@ -3,7 +3,7 @@ import { constants, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { fileCallsFor, INLINE, INLINE_BYTES_MAX, POOLED } from '../../../lib/host/file-calls.ts';
+import { INLINE, INLINE_BYTES_MAX, POOLED, selectFileCalls } from '../../../lib/host/file-calls.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'roster-file-calls-'));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -36,7 +36,7 @@ describe.each([
 });
 
 it.runIf(process.platform === 'linux')('runs calls inline only on known local file systems', async () => {
-  expect(await fileCallsFor('/dev/shm/file')).toBe(INLINE);
-  expect(await fileCallsFor('/proc/file')).toBe(POOLED);
-  expect(await fileCallsFor(join(directory, 'missing/file'))).toBe(POOLED);
+  expect(await selectFileCalls('/dev/shm/file')).toBe(INLINE);
+  expect(await selectFileCalls('/proc/file')).toBe(POOLED);
+  expect(await selectFileCalls(join(directory, 'missing/file'))).toBe(POOLED);
 });

@@ -16,7 +16,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 it('creates a private state directory and file', async () => {
   await replaceStateFile(join(path, 'file'), 'new');
-  expect([path, join(path, 'file')].map((each) => statSync(each).mode & 0o777)).toEqual([0o700, 0o600]);
+  expect([path, join(path, 'file')].map((entry) => statSync(entry).mode & 0o777)).toEqual([0o700, 0o600]);
 });
 
 it('reuses a temporary state file left behind by a crash', async () => {

@@ -1,11 +1,11 @@
 import { EventEmitter } from 'node:events';
 import { expect, it } from 'vitest';
 import {
-  exitCodeOf,
+  listStopSignals,
   onStopRequest,
-  SAME_REQUEST_MS,
+  SIGNAL_DEBOUNCE_MS,
   StopRequests,
-  stopSignals,
+  signalToExitCode,
 } from '../../../lib/host/stop-requests.ts';
 
 it('deduplicates a repeated signal, and treats a different or later signal as a new request', () => {
@@ -13,9 +13,9 @@ it('deduplicates a repeated signal, and treats a different or later signal as a 
   const seen = [
     requests.isNew('SIGTERM', 0),
     requests.isNew('SIGTERM', 3),
-    requests.isNew('SIGTERM', SAME_REQUEST_MS - 1),
-    requests.isNew('SIGTERM', SAME_REQUEST_MS),
-    requests.isNew('SIGINT', SAME_REQUEST_MS + 1),
+    requests.isNew('SIGTERM', SIGNAL_DEBOUNCE_MS - 1),
+    requests.isNew('SIGTERM', SIGNAL_DEBOUNCE_MS),
+    requests.isNew('SIGINT', SIGNAL_DEBOUNCE_MS + 1),
   ];
   expect(seen).toEqual([true, false, false, true, true]);
 });
@@ -23,10 +23,15 @@ it('deduplicates a repeated signal, and treats a different or later signal as a 
 it('calls its listener for each request until it is removed', () => {
   const signals = new EventEmitter();
   const seen: string[] = [];
-  const forget = onStopRequest((count, name) => seen.push(`${count} ${name}`), { signals, names: stopSignals(true) });
+  const unsubscribe = onStopRequest((count, name) => seen.push(`${count} ${name}`), {
+    signals,
+    names: listStopSignals(true),
+  });
   for (const name of ['SIGHUP', 'SIGHUP', 'SIGINT']) signals.emit(name);
-  forget();
+  unsubscribe();
   signals.emit('SIGTERM');
   expect(seen).toEqual(['1 SIGHUP', '2 SIGINT']);
-  expect([exitCodeOf('SIGHUP'), exitCodeOf('SIGINT'), exitCodeOf('SIGTERM')]).toEqual([129, 130, 143]);
+  expect([signalToExitCode('SIGHUP'), signalToExitCode('SIGINT'), signalToExitCode('SIGTERM')]).toEqual([
+    129, 130, 143,
+  ]);
 });

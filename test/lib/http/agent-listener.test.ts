@@ -21,7 +21,7 @@ const listeners: [string, (address: string, allowedHosts?: string[]) => Promise<
   ['renderer', (address, allowedHosts) => new Monitor().listen(address, allowedHosts)],
 ];
 
-function statusOf(port: number, headers: Record<string, string>): Promise<number | undefined> {
+function fetchStatus(port: number, headers: Record<string, string>): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     request({ host: '127.0.0.1', port, path: '/health', headers }, (response) => {
       response.resume();
@@ -35,10 +35,10 @@ function statusOf(port: number, headers: Record<string, string>): Promise<number
 describe.each(listeners)('the %s HTTP listener', (_name, open) => {
   it('accepts IP addresses and local or allowed hostnames, and rejects cross-site requests', async () => {
     const { port, close } = await open('127.0.0.1:0', ['Probe.Example.', '.fleet.example']);
-    const own = `127.0.0.1:${port}`;
+    const localAddress = `127.0.0.1:${port}`;
     try {
       const hosts = {
-        [own]: 200,
+        [localAddress]: 200,
         '[::1]:80': 200,
         localhost: 200,
         [hostname()]: 200,
@@ -52,10 +52,10 @@ describe.each(listeners)('the %s HTTP listener', (_name, open) => {
         'otherfleet.example': 403,
         'x.probe.example:80': 403,
       };
-      const found = Object.keys(hosts).map(async (host) => [host, await statusOf(port, { host })]);
-      expect(Object.fromEntries(await Promise.all(found))).toEqual(hosts);
-      expect(await statusOf(port, { host: own, origin: `http://${own}` })).toBe(200);
-      expect(await statusOf(port, { host: own, origin: 'http://page.example' })).toBe(403);
+      const statuses = Object.keys(hosts).map(async (host) => [host, await fetchStatus(port, { host })]);
+      expect(Object.fromEntries(await Promise.all(statuses))).toEqual(hosts);
+      expect(await fetchStatus(port, { host: localAddress, origin: `http://${localAddress}` })).toBe(200);
+      expect(await fetchStatus(port, { host: localAddress, origin: 'http://page.example' })).toBe(403);
     } finally {
       await close();
     }

@@ -11,12 +11,12 @@ const SERVER = fileURLToPath(new URL('server.cjs', import.meta.url));
 export class EventLog {
   readonly path: string;
 
-  constructor(folder: string) {
-    this.path = join(folder, 'events');
+  constructor(directory: string) {
+    this.path = join(directory, 'events');
   }
 
   /** Returns the command line that runs the server. */
-  server(mode = 'plain'): string[] {
+  buildServerCommand(mode = 'plain'): string[] {
     return [process.execPath, SERVER, this.path, mode];
   }
 
@@ -31,7 +31,10 @@ export class EventLog {
   }
 
   waitFor(event: string, count = 1): Promise<unknown> {
-    return eventually(`${count} of ${event}`, () => this.events.filter((each) => each === event).length >= count);
+    return eventually(
+      `${count} of ${event}`,
+      () => this.events.filter((recorded) => recorded === event).length >= count,
+    );
   }
 
   killAll(): void {

@@ -3,7 +3,7 @@ const { spawn } = require('node:child_process');
 const { appendFileSync, readFileSync } = require('node:fs');
 
 const [log, mode] = process.argv.slice(2);
-const note = (event, pid = process.pid) => appendFileSync(log, `${pid} ${event}\n`);
+const logEvent = (event, pid = process.pid) => appendFileSync(log, `${pid} ${event}\n`);
 
 function isRunning(pid) {
   try {
@@ -14,18 +14,18 @@ function isRunning(pid) {
 }
 
 appendFileSync(log, '');
-const earlier = readFileSync(log, 'utf8').match(/^\d+/gm) ?? [];
-if (earlier.some(isRunning)) note('overlap');
+const previousPids = readFileSync(log, 'utf8').match(/^\d+/gm) ?? [];
+if (previousPids.some(isRunning)) logEvent('overlap');
 
 let isStopping = false;
-for (const name of ['SIGHUP', 'SIGUSR2', 'SIGTSTP', 'SIGABRT']) process.on(name, () => note(name));
+for (const name of ['SIGHUP', 'SIGUSR2', 'SIGTSTP', 'SIGABRT']) process.on(name, () => logEvent(name));
 for (const name of ['SIGTERM', 'SIGINT']) {
   process.on(name, () => {
-    note(name);
+    logEvent(name);
     if (mode === 'stubborn' || isStopping) return;
     isStopping = true;
     setTimeout(() => {
-      note('exit');
+      logEvent('exit');
       process.exit();
     }, 100);
   });
@@ -33,8 +33,8 @@ for (const name of ['SIGTERM', 'SIGINT']) {
 
 function fork(script) {
   const child = spawn('sh', ['-c', script], { stdio: ['ignore', 'pipe', 'ignore'] });
-  note('fork', child.pid);
-  child.once('exit', (_status, signal) => signal !== 'SIGTERM' && note(`child died of ${signal}`));
+  logEvent('fork', child.pid);
+  child.once('exit', (_status, signal) => signal !== 'SIGTERM' && logEvent(`child died of ${signal}`));
   return new Promise((resolve) => child.stdout.once('data', resolve));
 }
 
@@ -46,6 +46,6 @@ const setups = {
       spawn('head', ['-c', '50000000', '/dev/zero'], { stdio: 'inherit' }).once('exit', resolve),
     ),
 };
-void Promise.resolve(setups[mode]?.()).then(() => note('start'));
+void Promise.resolve(setups[mode]?.()).then(() => logEvent('start'));
 // Keep the process alive, but only for a limited time so that it exits after a failed test.
 setTimeout(() => {}, 300_000);

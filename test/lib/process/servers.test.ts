@@ -2,29 +2,29 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { listProcesses, readProcess } from '../../../lib/process/process-table.ts';
-import { temporaryFolders, write } from '../../ctl/folders.ts';
-import { Crowd, visit } from '../../e2e/discovery/requests.ts';
+import { createTempDirFactory, writeFiles } from '../../ctl/folders.ts';
+import { fetchRoot, LoadGenerator } from '../../e2e/discovery/requests.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { type Site, startRenderer, startWrapper } from './supervisors.ts';
+import { type SupervisorFixture, startRenderer, startWrapper } from './supervisors.ts';
 
 const RELOADS = 20;
 
 /** Each server responds with its worker's PID, after a delay that keeps requests in flight. */
 const SERVERS = {
-  async gunicorn(program: string, folder: string, port: number) {
+  async gunicorn(program: string, directory: string, port: number) {
     const app = `import os, time
 def app(environ, start_response):
     time.sleep(0.05)
     start_response('200 OK', [])
     return [str(os.getpid()).encode()]
 `;
-    await write(folder, { 'app.py': app });
-    return `${program} --chdir ${folder} --workers 2 --bind 127.0.0.1:${port} app:app`;
+    await writeFiles(directory, { 'app.py': app });
+    return `${program} --chdir ${directory} --workers 2 --bind 127.0.0.1:${port} app:app`;
   },
-  async nginx(program: string, folder: string, port: number) {
+  async nginx(program: string, directory: string, port: number) {
     const modules = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
     const config = `daemon off; worker_processes 2; pid nginx.pid; events {}
 http {
@@ -36,17 +36,19 @@ http {
     location @pid { return 200 $pid; }
   }
 }`;
-    await write(folder, { 'nginx.conf': config });
-    return `${program} -p ${folder} -e stderr -c nginx.conf`;
+    await writeFiles(directory, { 'nginx.conf': config });
+    return `${program} -p ${directory} -e stderr -c nginx.conf`;
   },
 };
 
 const SUPERVISORS = {
-  'roster exec': (site: Site, command: string) => startWrapper(site, ['exec', '--on-change', 'SIGHUP'], command),
-  exec_cmd: (site: Site, command: string) => startRenderer(site, { exec_cmd: command, reload_signal: 'HUP' }),
+  'roster exec': (fixture: SupervisorFixture, command: string) =>
+    startWrapper(fixture, ['exec', '--on-change', 'SIGHUP'], command),
+  exec_cmd: (fixture: SupervisorFixture, command: string) =>
+    startRenderer(fixture, { exec_cmd: command, reload_signal: 'HUP' }),
 };
 
-const newFolder = temporaryFolders();
+const createTempDir = createTempDirFactory();
 let store: RunningRoster;
 let client: Client;
 
@@ -60,32 +62,32 @@ afterAll(async () => {
 });
 
 const listChildren = (pid: number): number[] =>
-  listProcesses().flatMap((each) => (each.parent === pid && !each.isZombie ? each.pid : []));
+  listProcesses().flatMap((entry) => (entry.parent === pid && !entry.isZombie ? entry.pid : []));
 
 describe.each(['gunicorn', 'nginx'] as const)('%s', (name) => {
   it.for(Object.entries(SUPERVISORS))(
     `under %s drops no requests across ${RELOADS} reloads`,
     async ([, start], context) => {
       const program = requirePeers(context, name)[name];
-      const [folder, port] = await Promise.all([newFolder(), freePort()]);
-      const command = await SERVERS[name](program, folder, port);
-      const { actor, change } = await start({ client, endpoint: store.endpoint, folder }, command);
-      context.onTestFinished(() => actor.end('SIGTERM'));
-      await eventually('the first response', async () => (await visit(port)) !== undefined);
-      const master = readProcess(Number(await visit(port)))!.parent;
-      const crowd = new Crowd(port, 4);
-      context.onTestFinished(() => crowd.stop());
+      const [directory, port] = await Promise.all([createTempDir(), freePort()]);
+      const command = await SERVERS[name](program, directory, port);
+      const { actor, change } = await start({ client, endpoint: store.endpoint, folder: directory }, command);
+      context.onTestFinished(() => actor.kill('SIGTERM'));
+      await eventually('the first response', async () => (await fetchRoot(port)) !== undefined);
+      const master = readProcess(Number(await fetchRoot(port)))!.parent;
+      const load = new LoadGenerator(port, 4);
+      context.onTestFinished(() => load.stop());
       for (let reload = 1; reload <= RELOADS; reload++) {
         await eventually('both workers', () => listChildren(master).length === 2);
         const previous = listChildren(master);
         await change(reload);
         await eventually('new workers', () => listChildren(master).every((pid) => !previous.includes(pid)));
-        await eventually('their responses', async () => listChildren(master).includes(Number(await visit(port))));
+        await eventually('their responses', async () => listChildren(master).includes(Number(await fetchRoot(port))));
       }
-      await crowd.stop();
-      expect(crowd.visits).toBeGreaterThan(RELOADS);
-      expect(crowd.failures).toBe(0);
-      await actor.end('SIGTERM');
+      await load.stop();
+      expect(load.requestCount).toBeGreaterThan(RELOADS);
+      expect(load.failures).toBe(0);
+      await actor.kill('SIGTERM');
       expect(readProcess(master)?.isZombie ?? true).toBe(true);
     },
   );

@@ -3,14 +3,14 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { exitCodeOf } from '../../../lib/host/stop-requests.ts';
+import { signalToExitCode } from '../../../lib/host/stop-requests.ts';
 import { listProcesses, readArguments } from '../../../lib/process/process-table.ts';
 import { Program, type ProgramOptions } from '../../../lib/process/program.ts';
-import { temporaryFolders, write } from '../../ctl/folders.ts';
+import { createTempDirFactory, writeFiles } from '../../ctl/folders.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { EventLog } from './event-log.ts';
 
-const newFolder = temporaryFolders();
+const createTempDir = createTempDirFactory();
 let program: Program | undefined;
 
 afterEach(async () => {
@@ -20,13 +20,13 @@ afterEach(async () => {
 
 /** Starts `script` in a shell. In the script, SERVER runs a pre-forking server and `note WORD` records a word. */
 async function start(shell: readonly string[], script: string, options: Partial<ProgramOptions> = {}) {
-  const folder = await newFolder();
-  const log = new EventLog(folder);
-  const notes = join(folder, 'notes');
-  const text = `note() { echo "$1" >> ${notes}; }\n${script.replace('SERVER', log.server('prefork').join(' '))}\n`;
-  await write(folder, { script: text });
+  const directory = await createTempDir();
+  const log = new EventLog(directory);
+  const notes = join(directory, 'notes');
+  const text = `note() { echo "$1" >> ${notes}; }\n${script.replace('SERVER', log.buildServerCommand('prefork').join(' '))}\n`;
+  await writeFiles(directory, { script: text });
   const defaults = { stdio: 'ignore', traps: 'interrupt', fallbackScope: 'group', log: silentLogger } as const;
-  const command = [...shell, shell.at(-1) === '-c' ? text : join(folder, 'script')];
+  const command = [...shell, shell.at(-1) === '-c' ? text : join(directory, 'script')];
   program = new Program(command, { ...defaults, ...options });
   const readNotes = () => (existsSync(notes) ? readFileSync(notes, 'utf8').trim().split('\n') : []);
   return { program, log, readNotes };
@@ -147,7 +147,7 @@ it('can delegate to a trap that translates the signal for a child without a hand
   const { program, readNotes } = await start(['sh'], script, { traps: 'delegate' });
   await expect.poll(readNotes).toEqual(['started']);
   program.signal('SIGHUP', 'program');
-  expect(await program.ended).toEqual({ kind: 'exited', status: exitCodeOf('SIGUSR1') });
+  expect(await program.ended).toEqual({ kind: 'exited', status: signalToExitCode('SIGUSR1') });
 });
 
 it('also signals the workers with scope "group"', async () => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BadPatternError, compileGlob, GLOB_CACHE_MAX } from '../../../lib/text/glob.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 /** Pattern, input, and whether Go's path.Match reports a match. */
 const cases: readonly [string, string, boolean][] = [
@@ -68,7 +68,7 @@ describe('glob', () => {
         const source = pattern.replaceAll('*', '[^/]*').replaceAll('?', '[^/]');
         expect(compileGlob(pattern).match(text)).toBe(new RegExp(`^${source}$`).test(text));
       }),
-      { numRuns: runs(3_000) },
+      { numRuns: scaleRuns(3_000) },
     );
   });
 

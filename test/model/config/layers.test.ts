@@ -23,9 +23,9 @@ describe('configuration layers', () => {
 
   it('can be nested, with each key belonging to the innermost layer', () => {
     const prefixes = ['/common/', '/web/', '/web/prod/'];
-    const layersOf = (key: string) =>
+    const findLayers = (key: string) =>
       prefixes.filter((prefix) => key.startsWith(prefix) && isOption(key, prefix, prefixes));
-    expect(['/web/port', '/web/prod/port', '/web/production'].map(layersOf)).toEqual([
+    expect(['/web/port', '/web/prod/port', '/web/production'].map(findLayers)).toEqual([
       ['/web/'],
       ['/web/prod/'],
       ['/web/'],

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { buildFleet } from '../../../model/fleet/fleet.ts';
 import {
+  computeMinUnreachableSeconds,
   formatNodeKey,
-  minUnreachableSeconds,
   NODE_RECORD_ENTRIES_MAX,
   NODE_RECORD_RENEWAL_SECONDS,
   NODE_RECORD_TTL_SECONDS,
@@ -15,13 +15,15 @@ import { readFleetKey } from '../../../model/fleet/records.ts';
 import { summarizeService } from '../../../model/fleet/service-status.ts';
 import { EMPTY_RECORD, instanceKeys, type Keys, processKeys } from './keys.ts';
 
-function fleetOf(...groups: Keys[]) {
+function buildFleetFromKeys(...groups: Keys[]) {
   const keys = groups.flatMap((group) => Object.entries(group));
   return buildFleet(keys.flatMap(([key, value]) => readFleetKey({ key, value, lease: '7' }) ?? []));
 }
-const summaries = (...groups: Keys[]) =>
-  fleetOf(...groups).services.map((one) => `${one.name} ${one.healthy}/${one.total} ${summarizeService(one)}`);
-const marker = (path: string, leases: object = { '/services/': '1' }): Keys => ({
+const summarizeServices = (...groups: Keys[]) =>
+  buildFleetFromKeys(...groups).services.map(
+    (service) => `${service.name} ${service.healthy}/${service.total} ${summarizeService(service)}`,
+  );
+const holdMarkerKeys = (path: string, leases: object = { '/services/': '1' }): Keys => ({
   [`/_roster/holds/instances/${path}`]: JSON.stringify({ leases, writer: 'a', writtenMs: 1 }),
 });
 
@@ -37,8 +39,8 @@ describe('services', () => {
       instanceKeys('web', 'a', { attrs: { weight: '3', zone: 'z' }, tags: ['blue'] }),
       { '/_roster/failures/db/primary': JSON.stringify(failure) },
     ];
-    expect(summaries(...keys)).toEqual(['db 0/1 1 unhealthy', 'web 1/1 healthy']);
-    expect(fleetOf(...keys).services.map(({ instances }) => instances[0])).toMatchObject([
+    expect(summarizeServices(...keys)).toEqual(['db 0/1 1 unhealthy', 'web 1/1 healthy']);
+    expect(buildFleetFromKeys(...keys).services.map(({ instances }) => instances[0])).toMatchObject([
       { node: 'b', address: '10.0.0.2:80', since: Date.parse(failure.since), detail: '503' },
       { node: 'a', weight: 3, zone: 'z', tags: ['blue'], since: undefined },
     ]);
@@ -46,12 +48,14 @@ describe('services', () => {
 
   it('does not report a parent directory of other services as a service without instances', () => {
     const renderer = processKeys('lb', { role: 'renderer', uses: ['prod', 'web'] });
-    const names = fleetOf(renderer, { '/services/prod/api/a': '10.0.0.1:80' }).services.map(({ name }) => name);
+    const names = buildFleetFromKeys(renderer, { '/services/prod/api/a': '10.0.0.1:80' }).services.map(
+      ({ name }) => name,
+    );
     expect(names).toEqual(['prod/api', 'web']);
   });
 
   it('takes the node from the record, falling back to parsing a default ID', () => {
-    const { services } = fleetOf(instanceKeys('web', 'a', { id: 'custom' }), {
+    const { services } = buildFleetFromKeys(instanceKeys('web', 'a', { id: 'custom' }), {
       '/services/web/old:web:80': '10.0.0.2:80',
       '/services/web/other:thing': '10.0.0.3:80',
     });
@@ -60,39 +64,45 @@ describe('services', () => {
 
   it('shows an instance as in use until its agent has applied the override', () => {
     const override = { '/_roster/overrides/web/a:web:80': '{"state":"draining"}' };
-    expect(fleetOf(instanceKeys('web', 'a'), override).services[0]!.instances).toMatchObject([
+    expect(buildFleetFromKeys(instanceKeys('web', 'a'), override).services[0]!.instances).toMatchObject([
       { state: 'up', isOverridePending: true },
     ]);
-    expect(summaries(override)).toEqual(['web 0/1 1 draining']);
-    expect(summaries({ '/_roster/overrides/web/a:web:80': '{"weight":2}' })).toEqual([]);
+    expect(summarizeServices(override)).toEqual(['web 0/1 1 draining']);
+    expect(summarizeServices({ '/_roster/overrides/web/a:web:80': '{"weight":2}' })).toEqual([]);
   });
 
   it('counts each instance of an unreachable agent once, whether it is held, expired or known only from a count', () => {
     const holds = [{ service: 'web', instances: ['a:web:1'], since: '2026-01-02T03:04:05Z' }];
     const keys = [
       processKeys('a', { instances: 3, services: { web: 3 } }, false),
-      marker('web/a:web:1'),
-      marker('web/a:web:2'),
-      marker('web/a:web:4', {}),
+      holdMarkerKeys('web/a:web:1'),
+      holdMarkerKeys('web/a:web:2'),
+      holdMarkerKeys('web/a:web:4', {}),
     ];
-    expect(summaries(...keys, processKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 2 expired']);
-    expect(summaries(...keys, processKeys('lb', { holds }, false))).toEqual(['web 0/3 3 expired']);
+    expect(summarizeServices(...keys, processKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 2 expired']);
+    expect(summarizeServices(...keys, processKeys('lb', { holds }, false))).toEqual(['web 0/3 3 expired']);
   });
 });
 
 describe('nodes', () => {
-  const had = { instances: 1, services: { web: 1 } };
+  const lastRecord = { instances: 1, services: { web: 1 } };
 
   it('reports a node as unreachable if one of its processes is no longer alive', () => {
-    const keys = [instanceKeys('web', 'a'), processKeys('a', had), processKeys('a', had, false, 'second')];
-    expect(fleetOf(...keys).nodes).toMatchObject([{ state: 'unreachable', instances: 1, hadInstances: 1 }]);
-    expect(summaries(...keys)).toEqual(['web 1/2 1 expired']);
+    const keys = [
+      instanceKeys('web', 'a'),
+      processKeys('a', lastRecord),
+      processKeys('a', lastRecord, false, 'second'),
+    ];
+    expect(buildFleetFromKeys(...keys).nodes).toMatchObject([{ state: 'unreachable', instances: 1, hadInstances: 1 }]);
+    expect(summarizeServices(...keys)).toEqual(['web 1/2 1 expired']);
   });
 
   it('reports an unknown state for an agent without a record, even after a downgrade', () => {
     const old = { '/services/web/a:web:80': '10.0.0.1:80' };
-    expect(fleetOf(old).nodes).toMatchObject([{ name: 'a', state: 'unknown', versions: [], instances: 1 }]);
-    expect(fleetOf(old, processKeys('a', had, false)).nodes).toMatchObject([{ state: 'unknown', versions: [] }]);
+    expect(buildFleetFromKeys(old).nodes).toMatchObject([{ name: 'a', state: 'unknown', versions: [], instances: 1 }]);
+    expect(buildFleetFromKeys(old, processKeys('a', lastRecord, false)).nodes).toMatchObject([
+      { state: 'unknown', versions: [] },
+    ]);
   });
 
   it('round-trips any node key', () => {
@@ -105,7 +115,7 @@ describe('nodes', () => {
   });
 
   it('limits the size of a record', () => {
-    const names = Array.from({ length: NODE_RECORD_ENTRIES_MAX + 1 }, (_, at) => `s${at}`);
+    const names = Array.from({ length: NODE_RECORD_ENTRIES_MAX + 1 }, (_, i) => `s${i}`);
     const services = Object.fromEntries(names.map((name) => [name, 1]));
     const holds = names.map((service) => ({ service, instances: names, since: '' }));
     const record = readNodeRecord(
@@ -119,6 +129,6 @@ describe('nodes', () => {
 
   it('reports only the unreachable time that the lease TTL guarantees', () => {
     const remaining = [NODE_RECORD_TTL_SECONDS + 1, NODE_RECORD_TTL_SECONDS - 600, -1];
-    expect(remaining.map(minUnreachableSeconds)).toEqual([0, 600 - NODE_RECORD_RENEWAL_SECONDS, 0]);
+    expect(remaining.map(computeMinUnreachableSeconds)).toEqual([0, 600 - NODE_RECORD_RENEWAL_SECONDS, 0]);
   });
 });

@@ -35,8 +35,8 @@ describe('checkRendered', () => {
     expect(checkRendered(file, 'web', [a])).toEqual({ state: 'pending', reason: expect.stringMatching(/held.*: b$/) });
     expect(checkRendered(file, 'web', [a], ['b']).state).toBe('pending');
     expect(checkRendered(file, 'web', [a], ['c']).state).toBe('applied');
-    const many = report({ services: { web: { address: digest(a), held: ['b'], heldTruncated: true } } });
-    expect(checkRendered(many, 'web', [a], ['c']).state).toBe('pending');
+    const truncated = report({ services: { web: { address: digest(a), held: ['b'], heldTruncated: true } } });
+    expect(checkRendered(truncated, 'web', [a], ['c']).state).toBe('pending');
   });
 
   it('treats an unlisted service as empty if the file lists all services, unless the report is truncated', () => {

@@ -16,17 +16,17 @@ import type { CatalogInstance, Registration } from '../../../model/holds/tracked
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const LAYOUTS = ['/services/', '/catalog/'];
-const portOf = (id: string) => 1_000 + id.charCodeAt(0);
-const names = (list: CatalogInstance[]) =>
+const derivePort = (id: string) => 1_000 + id.charCodeAt(0);
+const formatIds = (list: CatalogInstance[]) =>
   list
     .map(({ id, held }) => (held ? `${id}*` : id))
     .sort()
     .join(' ');
 
-interface Details {
+interface InstanceOptions {
   name?: string;
   tags?: string[];
   zone?: string;
@@ -54,7 +54,7 @@ class Reader {
   put(
     prefix: string,
     id: string,
-    { name = 'web', tags = [], zone, weight, port = portOf(id), lease = id, state, isReset }: Details = {},
+    { name = 'web', tags = [], zone, weight, port = derivePort(id), lease = id, state, isReset }: InstanceOptions = {},
   ) {
     const value =
       prefix === '/catalog/'
@@ -71,7 +71,7 @@ class Reader {
     return this.wait(0);
   }
 
-  mark(id: string, { lease = id, fixedMs, writtenMs = this.now }: Details = {}) {
+  mark(id: string, { lease = id, fixedMs, writtenMs = this.now }: InstanceOptions = {}) {
     const leases = Object.fromEntries(LAYOUTS.map((prefix) => [prefix, lease]));
     return this.record(id, writeMarker({ leases, fixedMs, writer: id, writtenMs }));
   }
@@ -81,12 +81,12 @@ class Reader {
     return this.wait(0);
   }
 
-  registerUnmarked(id: string, details?: Details) {
+  registerUnmarked(id: string, details?: InstanceOptions) {
     for (const prefix of LAYOUTS) this.put(prefix, id, details);
     return this;
   }
 
-  register(id: string, details?: Details) {
+  register(id: string, details?: InstanceOptions) {
     return this.registerUnmarked(id, details).mark(id, details);
   }
 
@@ -106,8 +106,8 @@ class Reader {
   }
 
   probe(ids: string, result: 'open' | 'refused' | 'timeout') {
-    for (const list of this.state.holding) {
-      for (const held of list.held) if (ids.includes(held.instance.id)) this.state.noteProbe(list, held, result);
+    for (const list of this.state.listsWithHolds) {
+      for (const held of list.held) if (ids.includes(held.instance.id)) this.state.recordProbe(list, held, result);
     }
     return this.wait(0);
   }
@@ -119,15 +119,15 @@ class Reader {
   }
 
   list(tag?: string) {
-    return names(this.state.lists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))));
+    return formatIds(this.state.lists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))));
   }
 
   zone(name: string) {
-    return names(this.state.lists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
+    return formatIds(this.state.lists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
   }
 
   guarded() {
-    return names(this.state.lists('web').flatMap((list) => list.guarded()));
+    return formatIds(this.state.lists('web').flatMap((list) => list.selectGuarded()));
   }
 }
 
@@ -237,7 +237,7 @@ describe('expired instances', () => {
 
   it('are reported only while a list has room for them', () => {
     const report = (reader: Reader) =>
-      names(reader.state.holding.flatMap((list) => list.listedHeld().map(({ view }) => view)));
+      formatIds(reader.state.listsWithHolds.flatMap((list) => list.selectVisibleHeld().map(({ view }) => view)));
     expect(report(new Reader('abc').expire('abc').register('x'))).toBe('a* b*');
     expect(
       report(
@@ -261,29 +261,29 @@ describe('expired instances', () => {
   it('are released when drained, when their marker is deleted, or when their address is reused', () => {
     const reader = new Reader('abcd').expire('abcd').record('a', undefined);
     reader.state.setRecord(OVERRIDES_PREFIX, `${OVERRIDES_PREFIX}web/b`, '{"state":"draining"}');
-    expect(reader.put('/services/', 'x', { name: 'db', port: portOf('c') }).list()).toBe('d*');
+    expect(reader.put('/services/', 'x', { name: 'db', port: derivePort('c') }).list()).toBe('d*');
   });
 
   describe('whose address is also registered under another ID', () => {
-    const port = portOf('a');
-    const both = (a?: Details) => new Reader().register('a', a).register('b', { port }).wait(600_000);
+    const port = derivePort('a');
+    const registerBoth = (a?: InstanceOptions) => new Reader().register('a', a).register('b', { port }).wait(600_000);
     const drain = (reader: Reader) =>
       reader.record('b', undefined).put('/catalog/', 'b', { port, state: 'draining' }).delete('/services/', 'b');
 
     it('do not undo the drain or removal of that instance', () => {
-      expect(drain(both().expire('a')).probe('a', 'open').guarded()).toBe('');
-      expect(drain(both()).expire('a').probe('a', 'open').guarded()).toBe('');
-      expect(both().expire('a').remove('b').probe('a', 'open').guarded()).toBe('');
+      expect(drain(registerBoth().expire('a')).probe('a', 'open').guarded()).toBe('');
+      expect(drain(registerBoth()).expire('a').probe('a', 'open').guarded()).toBe('');
+      expect(registerBoth().expire('a').remove('b').probe('a', 'open').guarded()).toBe('');
     });
 
     it('leave the address listed if both expire', () => {
-      expect(both().expire('a').wait(1_000).expire('b').list()).toBe('b*');
-      expect(both().expire('ab').list()).toBe('a* b*');
+      expect(registerBoth().expire('a').wait(1_000).expire('b').list()).toBe('b*');
+      expect(registerBoth().expire('ab').list()).toBe('a* b*');
     });
 
     it('are held if the other instance lacks their tags, cannot be held, or is a leftover', () => {
       expect(
-        both({ tags: ['blue'] })
+        registerBoth({ tags: ['blue'] })
           .expire('a')
           .list('blue'),
       ).toBe('a*');
@@ -316,10 +316,10 @@ describe('expired instances', () => {
 });
 
 describe('a minority of expired instances', () => {
-  const colored = () => new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'] });
+  const createTaggedReader = () => new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'] });
 
   it('is held only for a tag in which it is the majority', () => {
-    const reader = colored().expire('a');
+    const reader = createTaggedReader().expire('a');
     expect(reader.list('blue')).toBe('b');
     expect(reader.wait(5_000).expire('b').list('blue')).toBe('b*');
     expect([reader.probe('ab', 'open').wait(3_600_000).list('blue'), reader.list()]).toEqual(['a* b*', 'c d']);
@@ -327,7 +327,9 @@ describe('a minority of expired instances', () => {
   });
 
   it('does not count toward a later majority if it is unreachable', () => {
-    expect(colored().register('e').expire('ab').probe('ab', 'timeout').wait(60_000).expire('c').list()).toBe('d e');
+    expect(createTaggedReader().register('e').expire('ab').probe('ab', 'timeout').wait(60_000).expire('c').list()).toBe(
+      'd e',
+    );
   });
 
   it('does not return after its tag has been taken over', () => {
@@ -387,10 +389,11 @@ describe('an instance that did not expire under its marker', () => {
 });
 
 describe('the guard for unmarked instances', () => {
-  const unmarked = (ids: string) => [...ids].reduce((reader, id) => reader.registerUnmarked(id), new Reader());
+  const createUnmarkedReader = (ids: string) =>
+    [...ids].reduce((reader, id) => reader.registerUnmarked(id), new Reader());
 
   it('keeps an expired majority until the guard times out or the instances return', () => {
-    const reader = unmarked('abcd');
+    const reader = createUnmarkedReader('abcd');
     expect(reader.expire('ab').guarded()).toBe('c d');
     expect([reader.wait(30_000).expire('c').guarded(), reader.list()]).toEqual(['a* b* c* d', 'd']);
     expect(reader.registerUnmarked('a').guarded()).toBe('a d');
@@ -399,7 +402,7 @@ describe('the guard for unmarked instances', () => {
   });
 
   it('releases one or two instances when a new instance registers', () => {
-    const reader = unmarked('ab').expire('ab');
+    const reader = createUnmarkedReader('ab').expire('ab');
     expect([reader.guarded(), reader.registerUnmarked('x').guarded()]).toEqual(['a* b*', 'x']);
   });
 });
@@ -481,7 +484,7 @@ it('keeps a tagged instance listed through expiry and re-registration, for any i
       }
       expect([reader.list('blue'), reader.expire('a').list('blue')]).toEqual(['a', 'a*']);
     }),
-    { numRuns: runs(500) },
+    { numRuns: scaleRuns(500) },
   );
 });
 
@@ -543,7 +546,7 @@ describe('a saved catalog', () => {
         if (!(saved instanceof InvalidRecord)) restoreCatalog(next.state, saved, () => true, next.now);
         expect(next.wait(0).list().length).toBeLessThan(1_000);
       }),
-      { numRuns: runs(500) },
+      { numRuns: scaleRuns(500) },
     );
   });
 });

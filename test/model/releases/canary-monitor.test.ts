@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { APPLY_WINDOW_MS, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 /**
  * A state is `-` for a missing report. Otherwise it is a process ID, its release number, and `!` if the process is
@@ -20,7 +20,7 @@ function toSubscribers(name: string, [process = '', release]: string): Subscribe
  * Observes one state per step, alongside a canary that is always healthy. Returns the first failure or the last
  * verdict.
  */
-function judge(states: string, stepMs = 1_000, periodMs = 5_000): string {
+function evaluateStates(states: string, stepMs = 1_000, periodMs = 5_000): string {
   const monitor = new CanaryMonitor(2, [...toSubscribers('x', 'a1'), ...toSubscribers('y', 'a1')], periodMs);
   let result = '';
   for (const [index, state] of states.split(' ').entries()) {
@@ -43,11 +43,11 @@ it.each([
   [`a2${' -'.repeat(12)}`, 'vanished'],
   [`a1${' a1'.repeat(11)}`, 'not-applied'],
 ])('evaluates %s as %s', (states, verdict) => {
-  expect(judge(states)).toBe(verdict);
+  expect(evaluateStates(states)).toBe(verdict);
 });
 
 it('fails on the first fault after the apply window has passed', () => {
-  const verdicts = ['b2', '-', 'a2!'].map((state) => judge(`a2 ${state}`, APPLY_WINDOW_MS + 1, 600_000));
+  const verdicts = ['b2', '-', 'a2!'].map((state) => evaluateStates(`a2 ${state}`, APPLY_WINDOW_MS + 1, 600_000));
   expect(verdicts).toEqual(['restarted', 'vanished', 'unhealthy']);
 });
 
@@ -55,9 +55,9 @@ it('reports a canary as healthy only while a single process has run the release 
   const state = fc.constantFrom('a1', 'a2', 'a2', 'a2!', '-', 'b1', 'b2', 'b2', 'b2!');
   fc.assert(
     fc.property(fc.array(state, { minLength: 1, maxLength: 8 }), (states) => {
-      const [, since] = /^healthy since (\d+)/.exec(judge(states.join(' '))) ?? [];
+      const [, since] = /^healthy since (\d+)/.exec(evaluateStates(states.join(' '))) ?? [];
       if (since !== undefined) expect([...new Set(states.slice(Number(since)))].join()).toMatch(/^.2$/);
     }),
-    { numRuns: runs(2_000) },
+    { numRuns: scaleRuns(2_000) },
   );
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { isCanary, selectCanaries } from '../../../model/releases/canary.ts';
-import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import { findDrift, type Plan, planRollback } from '../../../model/releases/plan.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import {
@@ -87,7 +87,7 @@ describe('planRollback', () => {
 
 function publish(store: Map<string, string>, step: 'release' | 'promote' | 'abort'): void {
   const read = (): Configuration => ({
-    ...parseState(PREFIX, store.get(configurationKey(PREFIX)), store.get(canaryKey(PREFIX))).state,
+    ...parseState(PREFIX, store.get(formatConfigurationKey(PREFIX)), store.get(formatCanaryKey(PREFIX))).state,
     revision: 0,
     recordRevision: 0,
     canaryRevision: 0,
@@ -118,8 +118,8 @@ it('keeps the newest releases and both fallbacks, whether canaries are promoted 
   fc.assert(
     fc.property(steps, (all) => {
       const store = new Map<string, string>();
-      for (const one of all.flatMap(([each, times]) => Array<typeof each>(times).fill(each))) publish(store, one);
-      const { release: stable, previous, last } = JSON.parse(store.get(configurationKey(PREFIX))!);
+      for (const action of all.flatMap(([kind, times]) => Array<typeof kind>(times).fill(kind))) publish(store, action);
+      const { release: stable, previous, last } = JSON.parse(store.get(formatConfigurationKey(PREFIX))!);
       const newest = Array.from({ length: RELEASES_KEPT }, (_, i) => last - i);
       const expected = new Set([...newest, stable, previous].filter((number) => number > 0));
       const kept = [...store.keys()].filter((key) => key.startsWith(RELEASES_PREFIX));

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
 import { parseReport } from '../../../model/releases/subscribers.ts';
-import { Attendance } from '../../../model/rollouts/attendance.ts';
+import { InstanceTracker } from '../../../model/rollouts/attendance.ts';
 import { matchesStamps, type Stamps } from '../../../model/rollouts/change.ts';
 import type { Tally } from '../../../model/rollouts/completion.ts';
 import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
@@ -94,7 +94,7 @@ it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s
 });
 
 it('--wait ignores a rejection that an instance retracts within seconds', () => {
-  const attendance = new Attendance();
+  const attendance = new InstanceTracker();
   const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
   const rejected: Tally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };
   const pending: Tally = { ...base, completion: { kind: 'pending' } };
@@ -105,5 +105,11 @@ it('--wait ignores a rejection that an instance retracts within seconds', () => 
     [rejected, 14_000],
     [rejected, 17_000],
   ] as const;
-  expect(polls.map(([tally, nowMs]) => attendance.isLasting(tally, nowMs))).toEqual([false, false, false, false, true]);
+  expect(polls.map(([tally, nowMs]) => attendance.isRejectionPersistent(tally, nowMs))).toEqual([
+    false,
+    false,
+    false,
+    false,
+    true,
+  ]);
 });

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { brokenFolderRule, brokenRule } from '../../../lib/formats/schema/check.ts';
-import type { WholeFolder } from '../../../lib/formats/schema/evaluate.ts';
+import { findDirectoryViolation, findViolation } from '../../../lib/formats/schema/check.ts';
+import type { DirectoryNode } from '../../../lib/formats/schema/evaluate.ts';
 import { Schema } from '../../../lib/formats/schema/schema.ts';
 import { findSchemaPrefix, KEY_SYNTAX } from '../../../model/schemas/schema.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 
 const name = fc.constantFrom('a', 'b', 'c');
 const { document, rules } = fc.letrec((tie) => ({
@@ -27,9 +27,9 @@ const { document, rules } = fc.letrec((tie) => ({
   ),
 }));
 
-function toFolder(data: object): WholeFolder {
+function toDirectory(data: object): DirectoryNode {
   const children = Object.entries(data).map(([key, value]) => {
-    return [key, typeof value === 'string' ? { name: key, bytes: value } : toFolder(value)] as const;
+    return [key, typeof value === 'string' ? { name: key, bytes: value } : toDirectory(value)] as const;
   });
   return { children: new Map(children), external: new Set() };
 }
@@ -39,25 +39,27 @@ it("validates a release's keys the same way as the equivalent single-value docum
   fc.assert(
     fc.property(rules, document, (own, data) => {
       const schema = new Schema({ properties: { v: own } }, KEY_SYNTAX);
-      const isValid = brokenRule(schema, 'v', JSON.stringify(data)) === undefined;
+      const isValid = findViolation(schema, 'v', JSON.stringify(data)) === undefined;
       verdicts.add(isValid);
-      expect(brokenFolderRule(schema, ['v'], toFolder(data as object)) === undefined).toBe(isValid);
+      expect(findDirectoryViolation(schema, ['v'], toDirectory(data as object)) === undefined).toBe(isValid);
     }),
-    { numRuns: runs(2_000) },
+    { numRuns: scaleRuns(2_000) },
   );
   expect(verdicts.size).toBe(2);
 });
 
 it('finds a gap in a list', () => {
   const schema = new Schema({ properties: { hosts: { type: 'array' } } }, KEY_SYNTAX);
-  expect(brokenFolderRule(schema, [], toFolder({ hosts: { 0: 'a', 2: 'b' } }))).toBe('at hosts: missing item 1');
+  expect(findDirectoryViolation(schema, [], toDirectory({ hosts: { 0: 'a', 2: 'b' } }))).toBe(
+    'at hosts: missing item 1',
+  );
 });
 
 it("applies a property's rules to Spring's alternative spellings of its name", () => {
   const integer = { type: 'integer' };
   const server = { properties: { port: integer, maxPool: integer }, additionalProperties: false };
   const properties = { server, ports: { items: integer }, 'db.port': integer, app: { type: 'string' } };
-  const check = (key: string, value: string) => brokenRule(new Schema({ properties }, KEY_SYNTAX), key, value);
+  const check = (key: string, value: string) => findViolation(new Schema({ properties }, KEY_SYNTAX), key, value);
   for (const key of ['server.port', 'SERVER/Port', 'server.max-pool', 'ports[0]', 'db/port']) {
     expect([key, check(key, 'http'), check(key, '80')]).toEqual([key, 'expected an integer', undefined]);
   }

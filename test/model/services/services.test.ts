@@ -7,7 +7,7 @@ import { mergeRecords } from '../../../model/services/catalog.ts';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
 import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
 import { readOverride, writeOverride } from '../../../model/services/override.ts';
-import { runs } from '../../support/tier.ts';
+import { scaleRuns } from '../../support/tier.ts';
 import { singleMutations } from '../mutations.ts';
 
 it('accepts the addresses that net.isIP accepts, except those with a zone', () => {
@@ -22,7 +22,7 @@ it('accepts the addresses that net.isIP accepts, except those with a zone', () =
       fc.oneof(valid, edited, joined),
       (text) => isInstanceAddress(text) === (isIP(text) !== 0 && !text.includes('%')),
     ),
-    { numRuns: runs(20_000) },
+    { numRuns: scaleRuns(20_000) },
   );
 });
 

@@ -4,16 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
-import { defaultRoutes } from '../../../client/registration/default-routes.ts';
+import { readDefaultRoutes } from '../../../client/registration/default-routes.ts';
 import { requirePeers } from '../../support/peers.ts';
 
 /** Prints the address that the agent selects. Runs in a network namespace that the test configures with `ip`. */
-const PROGRAM = `
+const PRINT_ADDRESS_SCRIPT = `
   const { hostAddresses } = await import('${new URL('../../../dist/registrator/address/host.js', import.meta.url)}');
-  const { hostIp } = await import('${new URL('../../../dist/registrator/address/rules.js', import.meta.url)}');
-  console.log(hostIp([{ kind: 'host' }], { hosts: hostAddresses(), labels: {}, allowLoopback: false }));`;
+  const { selectHostIp } = await import('${new URL('../../../dist/registrator/address/rules.js', import.meta.url)}');
+  console.log(selectHostIp([{ kind: 'host' }], { hosts: hostAddresses(), labels: {}, allowLoopback: false }));`;
 
-function chosen(context: TestContext, commands: string, program = PROGRAM): string {
+function runInNamespace(context: TestContext, commands: string, program = PRINT_ADDRESS_SCRIPT): string {
   const { ip } = requirePeers(context, 'ip');
   if (process.getuid?.() !== 0) context.skip('needs root for a network namespace');
   const lines = commands.trim().split('\n');
@@ -26,26 +26,26 @@ function chosen(context: TestContext, commands: string, program = PROGRAM): stri
   }).trim();
 }
 
-const link = (name: string, address: string): string =>
+const buildLinkCommands = (name: string, address: string): string =>
   `ip link add ${name} type bridge; ip link set ${name} up; ip addr add ${address} dev ${name} ${address.includes(':') ? 'nodad' : ''}`;
 
 describe('host address', () => {
   it('is an IPv6 address if the host is reachable only over IPv6', (context) => {
     const commands = `
-${link('docker0', '172.17.0.1/16')}
-${link('eth0', '2001:db8::7/64')}
+${buildLinkCommands('docker0', '172.17.0.1/16')}
+${buildLinkCommands('eth0', '2001:db8::7/64')}
 ip -6 route add default via 2001:db8::1 dev eth0`;
-    expect(chosen(context, commands)).toBe('2001:db8::7');
+    expect(runInNamespace(context, commands)).toBe('2001:db8::7');
   });
 
   it('comes from the interface with the default route, regardless of its name or order', (context) => {
     const commands = `
-${link('corp-vpn', '10.8.0.2/24')}
-${link('br-lan', '192.0.2.7/24')}
-${link('wlan0', '192.0.3.7/24')}
+${buildLinkCommands('corp-vpn', '10.8.0.2/24')}
+${buildLinkCommands('br-lan', '192.0.2.7/24')}
+${buildLinkCommands('wlan0', '192.0.3.7/24')}
 ip route add default via 192.0.3.1 metric 600
 ip route add default via 192.0.2.1 metric 100`;
-    expect(chosen(context, commands)).toBe('192.0.2.7');
+    expect(runInNamespace(context, commands)).toBe('192.0.2.7');
   });
 
   it('is updated in file and API services when it changes, unless they set their own address', (context) => {
@@ -58,9 +58,9 @@ ip route add default via 192.0.2.1 metric 100`;
     const program = `
       const { execSync } = await import('node:child_process');
       const { gatherServices } = ${load('registrator/agent')};
-      const { apiSources } = ${load('registrator/sources/api/sources')};
+      const { createApiSources } = ${load('registrator/sources/api/sources')};
       const { silentLogger } = ${load('lib/host/log')};
-      const api = apiSources(undefined, false);
+      const api = createApiSources(undefined, false);
       let onChange = () => {};
       const agent = gatherServices({ hostname: 'h1', files: '${files}', api }, silentLogger, () => onChange());
       await agent.ready;
@@ -73,8 +73,8 @@ ip route add default via 192.0.2.1 metric 100`;
       });
       console.log(list().sort().join());
       await agent.close();`;
-    const commands = `${link('eth0', '192.0.2.7/24')}\nip route add default via 192.0.2.1`;
-    expect(chosen(context, commands, program)).toBe(
+    const commands = `${buildLinkCommands('eth0', '192.0.2.7/24')}\nip route add default via 192.0.2.1`;
+    expect(runInNamespace(context, commands, program)).toBe(
       'api 192.0.2.8 up,file 192.0.2.8 up,fixed 192.0.2.7 up,hcl 192.0.2.8 up',
     );
   });
@@ -100,19 +100,19 @@ ip route add default via 192.0.2.1 metric 100`;
       const options = { command, port: 8080, name: 'web', hostname: 'h1', ttlSeconds: 15, layouts: [parseLayout('address')], onChange };
       await runExec(options, { registry: new RedisRegistry(new Redis()), log: silentLogger, signals, stdio: 'ignore' });
       process.exit();`;
-    const commands = `ip link set lo up\n${link('eth0', '192.0.2.7/24')}\nip route add default via 192.0.2.1`;
-    expect(chosen(context, commands, program)).toMatch(/^up 192.0.2.7:8080\nmoved 192.0.2.8:8080/);
+    const commands = `ip link set lo up\n${buildLinkCommands('eth0', '192.0.2.7/24')}\nip route add default via 192.0.2.1`;
+    expect(runInNamespace(context, commands, program)).toMatch(/^up 192.0.2.7:8080\nmoved 192.0.2.8:8080/);
   });
 
   it('comes from a physical interface if there is no default route', (context) => {
     const commands = `
-${link('wg0', '10.8.0.2/24')}
-${link('eth0', '192.0.2.7/24')}
+${buildLinkCommands('wg0', '10.8.0.2/24')}
+${buildLinkCommands('eth0', '192.0.2.7/24')}
 ip route add unreachable default metric 4278198272`;
-    expect(chosen(context, commands)).toBe('192.0.2.7');
+    expect(runInNamespace(context, commands)).toBe('192.0.2.7');
   });
 });
 
 it('finds no default routes on other operating systems', () => {
-  expect(defaultRoutes(() => '')).toEqual([]);
+  expect(readDefaultRoutes(() => '')).toEqual([]);
 });

@@ -5,22 +5,22 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { HostNetwork, type NetworkState } from '../../../registrator/address/host-network.ts';
 import { parseAddressRules } from '../../../registrator/address/rules.ts';
-import { keepAddress } from '../../../registrator/agent/state/saved-address.ts';
+import { persistAddress } from '../../../registrator/agent/state/saved-address.ts';
 
 /** Parses a description such as `eth0=10.0.0.2,fd00::2 tun0=10.8.0.2 via tun0/4 eth0/6`. */
 function parseState(text: string): NetworkState {
   if (text === 'EMFILE') throw new Error(text);
   const [links = '', routes = ''] = text.split(' via ');
-  const words = (part: string, separator: string) =>
+  const splitFields = (part: string, separator: string) =>
     part
       .split(' ')
       .filter(Boolean)
       .map((word) => word.split(separator));
-  const entries = (ips: string) =>
+  const parseAddresses = (ips: string) =>
     ips.split(',').map((address) => ({ address, family: isIPv4(address) ? 'IPv4' : 'IPv6' }));
   return {
-    interfaces: Object.fromEntries(words(links, '=').map(([name, ips]) => [name, entries(ips!)])),
-    routes: words(routes, '/').map(([name, family]) => ({
+    interfaces: Object.fromEntries(splitFields(links, '=').map(([name, ips]) => [name, parseAddresses(ips!)])),
+    routes: splitFields(routes, '/').map(([name, family]) => ({
       interface: name!,
       family: family === '6' ? 6 : 4,
       metric: 0,
@@ -28,13 +28,17 @@ function parseState(text: string): NetworkState {
   };
 }
 
-const HOME = ['eth0=10.0.0.2 via eth0', '10.0.0.2'];
+const INITIAL_STEP = ['eth0=10.0.0.2 via eth0', '10.0.0.2'];
 
 it.each<[string, string[][]]>([
-  ['follows a new address', [HOME, ['eth0=10.0.0.3 via eth0', '10.0.0.3']]],
+  ['follows a new address', [INITIAL_STEP, ['eth0=10.0.0.3 via eth0', '10.0.0.3']]],
   [
     'ignores a VPN',
-    [HOME, ['tun0=10.8.0.2 eth0=10.0.0.2 via tun0', '10.0.0.2'], ['tun0=10.8.0.2 eth0=10.0.0.3 via tun0', '10.0.0.3']],
+    [
+      INITIAL_STEP,
+      ['tun0=10.8.0.2 eth0=10.0.0.2 via tun0', '10.0.0.2'],
+      ['tun0=10.8.0.2 eth0=10.0.0.3 via tun0', '10.0.0.3'],
+    ],
   ],
   [
     'stays while it is on the host',
@@ -43,11 +47,11 @@ it.each<[string, string[][]]>([
       ['eth0=fd00::3,fd00::2 via eth0/6', 'fd00::2'],
     ],
   ],
-  ['survives a failure to list the interfaces', [HOME, ['EMFILE', '10.0.0.2']]],
+  ['survives a failure to list the interfaces', [INITIAL_STEP, ['EMFILE', '10.0.0.2']]],
   [
     'does not fall back to a bridge',
     [
-      HOME,
+      INITIAL_STEP,
       ['docker0=172.17.0.1', '10.0.0.2 departed'],
       ['', '10.0.0.2 departed'],
       ['docker0=172.17.0.1 eth0=10.0.0.3', '10.0.0.3'],
@@ -56,7 +60,7 @@ it.each<[string, string[][]]>([
   [
     'moves to another interface, and back',
     [
-      HOME,
+      INITIAL_STEP,
       ['wlan0=10.1.0.2 via wlan0', '10.1.0.2'],
       ['tun0=10.8.0.2 wlan0=10.1.0.2 via tun0', '10.1.0.2'],
       ['wlan0=10.1.0.2 eth0=10.0.0.2 via wlan0', '10.0.0.2'],
@@ -86,7 +90,7 @@ it('keeps the address across restarts until the host loses it or the rules chang
   onTestFinished(() => rmSync(stateDir, { recursive: true }));
   const restart = (state: string, rules = 'host'): string => {
     const network = new HostNetwork(() => parseState(state));
-    keepAddress(stateDir, parseAddressRules(rules), network);
+    persistAddress(stateDir, parseAddressRules(rules), network);
     return network.addresses()[0]!.ip;
   };
   const both = 'eth0=10.0.0.2 eth1=10.1.0.2';

@@ -10,8 +10,15 @@ import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
-import { slowLine } from '../../support/slow-line.ts';
-import { contents, countingClient, type RunningStore, recordEvents, recordingLog, startStore } from '../store.ts';
+import { startFaultProxy } from '../../support/slow-line.ts';
+import {
+  createCountingClient,
+  createRecordingLog,
+  type RunningStore,
+  readContents,
+  recordEvents,
+  startStore,
+} from '../store.ts';
 import { eventually, pause } from '../wait.ts';
 
 const service = (name: string, port: number): Service => ({
@@ -66,14 +73,14 @@ describe('the agent', () => {
 
   async function start(
     services: readonly Service[],
-    over: Partial<AgentOptions> = {},
-    through = client,
+    overrides: Partial<AgentOptions> = {},
+    agentClient = client,
   ): Promise<RunningAgent> {
     const layouts = [parseLayout(`address:${prefix}/a`), parseLayout(`json:${prefix}/j`)];
     const sources = [new FixedSource(services)];
     const agent = await startAgent(
-      { hostname: 'h1', layouts, sources, ...over },
-      { client: through, log: recordingLog() },
+      { hostname: 'h1', layouts, sources, ...overrides },
+      { client: agentClient, log: createRecordingLog() },
     );
     agents.push(agent);
     await agent.ready;
@@ -81,61 +88,64 @@ describe('the agent', () => {
   }
 
   it('verifies its keys after even a brief disconnect, since the store may have been restored', async () => {
-    const line = await slowLine(store.endpoint);
-    const far = new Client({ endpoints: [line.endpoint] });
-    const agent = await start([service('web', 1)], { ttlSeconds: 600, verifyMs: 600_000 }, far);
-    const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;
+    const proxy = await startFaultProxy(store.endpoint);
+    const proxiedClient = new Client({ endpoints: [proxy.endpoint] });
+    const agent = await start([service('web', 1)], { ttlSeconds: 600, verifyMs: 600_000 }, proxiedClient);
+    const countKeys = async () => Object.keys((await readContents(client, prefix)).pairs).length;
     await client.delete(prefix, { prefix: true });
-    line.cut();
-    await expect.poll(keys).toBe(2);
+    proxy.cut();
+    await expect.poll(countKeys).toBe(2);
     await agent.close();
-    far.close();
-    await line.close();
+    proxiedClient.close();
+    await proxy.close();
   });
 
   describe('on shutdown', () => {
-    const address = () => `${prefix}/a/web/h1:web:80`;
-    const document = () => `${prefix}/j/web/h1:web:80`;
+    const addressKey = () => `${prefix}/a/web/h1:web:80`;
+    const documentKey = () => `${prefix}/j/web/h1:web:80`;
 
     it('removes its keys immediately in release mode', async () => {
       const agent = await start([service('web', 1)]);
-      expect(Object.keys((await contents(client, prefix)).pairs)).toEqual([address(), document()]);
+      expect(Object.keys((await readContents(client, prefix)).pairs)).toEqual([addressKey(), documentKey()]);
       await agent.close({ kind: 'release' });
-      expect((await contents(client, prefix)).pairs).toEqual({});
+      expect((await readContents(client, prefix)).pairs).toEqual({});
     });
 
     it('leaves its keys until their lease expires in keep mode', async () => {
       const agent = await start([service('web', 1)], { ttlSeconds: 1 });
       await agent.close({ kind: 'keep' });
-      expect(Object.keys((await contents(client, prefix)).pairs)).toEqual([address(), document()]);
+      expect(Object.keys((await readContents(client, prefix)).pairs)).toEqual([addressKey(), documentKey()]);
       await eventually(
         'the end of the lease',
-        async () => Object.keys((await contents(client, prefix)).pairs).length === 0,
+        async () => Object.keys((await readContents(client, prefix)).pairs).length === 0,
       );
     });
 
     it('marks services as draining first in drain mode, and stops waiting when signaled', async () => {
       const agent = await start([service('web', 1)]);
       const events = await recordEvents(client, prefix, stop.signal);
-      const hurry = new AbortController();
-      const closed = agent.close({ kind: 'drain', ms: 3_600_000 }, hurry.signal);
+      const skipWait = new AbortController();
+      const closed = agent.close({ kind: 'drain', ms: 3_600_000 }, skipWait.signal);
       await eventually('draining', () => events.length === 2);
       expect(events).toEqual(
-        expect.arrayContaining([`delete ${address()}`, expect.stringMatching(/^put .*"state":"draining","weight":0/)]),
+        expect.arrayContaining([
+          `delete ${addressKey()}`,
+          expect.stringMatching(/^put .*"state":"draining","weight":0/),
+        ]),
       );
-      hurry.abort();
+      skipWait.abort();
       await closed;
-      expect((await contents(client, prefix)).pairs).toEqual({});
+      expect((await readContents(client, prefix)).pairs).toEqual({});
     });
   });
 
   describe('on startup', () => {
     /** Creates services whose checks pass one after another, so that each becomes `up` at a different time. */
-    const inTurn = (count: number): Service[] => {
-      let before = Promise.resolve();
+    const createStaggeredServices = (count: number): Service[] => {
+      let previous = Promise.resolve();
       return Array.from({ length: count }, (_, i) => {
-        const passes = before.then(() => pause(1));
-        before = passes;
+        const passes = previous.then(() => pause(1));
+        previous = passes;
         const probe = { text: `check ${i}`, run: () => passes };
         const check = {
           probe,
@@ -152,21 +162,21 @@ describe('the agent', () => {
     const layouts = () => [parseLayout(`address:${prefix}/a`)];
 
     it('writes all services in one revision after their first check results', async () => {
-      await start(inTurn(50), { layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 });
+      await start(createStaggeredServices(50), { layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 });
       const { kvs } = await client.getPrefix(prefix);
       expect(kvs).toHaveLength(50);
       expect(new Set(kvs.map((kv) => kv.mod_revision)).size).toBe(1);
     });
 
     it('stops waiting for a first check result after the timeout', async () => {
-      const [slow] = inTurn(1);
+      const [slow] = createStaggeredServices(1);
       const probe = { text: 'no answer', run: () => new Promise<void>(() => {}) };
       const stuck = { ...slow!, checks: [{ ...slow!.checks![0]!, probe }] };
       const source = new FixedSource([stuck, service('web', 1)]);
       agents.push(await startAgent({ hostname: 'h1', layouts: layouts(), sources: [source], gatherMs: 1 }, { client }));
       await eventually(
         'web is registered',
-        async () => `${prefix}/a/web/h1:web:80` in (await contents(client, prefix)).pairs,
+        async () => `${prefix}/a/web/h1:web:80` in (await readContents(client, prefix)).pairs,
       );
     });
 
@@ -178,7 +188,7 @@ describe('the agent', () => {
         { client },
       );
       agents.push(agent);
-      agent.override(new Map([['web/h1:web:80', { state: 'maintenance' }]]));
+      agent.setOverrides(new Map([['web/h1:web:80', { state: 'maintenance' }]]));
       await agent.ready;
       await eventually('db is registered', () => events.length > 0);
       expect(events).toEqual([`put ${prefix}/a/db/h1:db:80 10.0.0.1:2`]);
@@ -187,16 +197,19 @@ describe('the agent', () => {
 
   it('writes nothing while 1,000 services remain unchanged', async () => {
     const services = Array.from({ length: 1_000 }, (_, i) => service(`s${i}`, i + 1));
-    const counting = countingClient(client);
+    const counting = createCountingClient(client);
     const agent = await start(services, { verifyMs: 20 }, counting.client);
-    const { revision, pairs } = await contents(client, prefix);
+    const { revision, pairs } = await readContents(client, prefix);
     expect(Object.keys(pairs)).toHaveLength(2_000);
     const { transactions } = agent.writes;
     const before = counting.transactions();
     // Each verification pass reads the 2,000 keys in 20 transactions.
     await eventually('two comparisons', () => counting.transactions() >= before + 40);
     expect(await agent.flush(60_000)).toBe(true);
-    expect({ revision: (await contents(client, prefix)).revision, transactions: agent.writes.transactions }).toEqual({
+    expect({
+      revision: (await readContents(client, prefix)).revision,
+      transactions: agent.writes.transactions,
+    }).toEqual({
       revision,
       transactions,
     });
@@ -204,69 +217,73 @@ describe('the agent', () => {
 
   it('puts a service into maintenance and resumes it', async () => {
     const agent = await start([service('web', 1)]);
-    expect(agent.maintain('web/other', true)).toBe(false);
-    expect(agent.maintain('web/h1:web:80', true)).toBe(true);
+    expect(agent.setMaintenance('web/other', true)).toBe(false);
+    expect(agent.setMaintenance('web/h1:web:80', true)).toBe(true);
     await agent.flush(10_000);
-    const { pairs } = await contents(client, prefix);
+    const { pairs } = await readContents(client, prefix);
     expect(Object.values(pairs)).toEqual([expect.stringContaining('"state":"maintenance"')]);
-    agent.maintain('web/h1:web:80', false);
+    agent.setMaintenance('web/h1:web:80', false);
     await agent.flush(10_000);
-    expect(Object.keys((await contents(client, prefix)).pairs)).toHaveLength(2);
+    expect(Object.keys((await readContents(client, prefix)).pairs)).toHaveLength(2);
   });
 
   it('applies overrides that an operator writes to the store', async () => {
     const agent = await start([service('web', 1)]);
-    const log = recordingLog();
+    const log = createRecordingLog();
     const overrides = new OverrideWatch(client, agent, log);
     const key = `${OVERRIDES_PREFIX}web/h1:web:80`;
-    const document = async () => JSON.parse((await contents(client, prefix)).pairs[`${prefix}/j/web/h1:web:80`]!);
-    const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;
+    const readDocument = async () =>
+      JSON.parse((await readContents(client, prefix)).pairs[`${prefix}/j/web/h1:web:80`]!);
+    const countKeys = async () => Object.keys((await readContents(client, prefix)).pairs).length;
     try {
       await client.put(key, '{"state":"draining"}');
-      await expect.poll(document).toMatchObject({ state: 'draining', weight: 0 });
-      await expect.poll(keys).toBe(1);
+      await expect.poll(readDocument).toMatchObject({ state: 'draining', weight: 0 });
+      await expect.poll(countKeys).toBe(1);
       await client.put(key, '{"weight":5}');
-      await expect.poll(document).toMatchObject({ state: 'up', weight: 5 });
+      await expect.poll(readDocument).toMatchObject({ state: 'up', weight: 5 });
       await client.put(key, '{"state":"gone"}');
-      await expect.poll(document).toMatchObject({ state: 'up', weight: 1 });
+      await expect.poll(readDocument).toMatchObject({ state: 'up', weight: 1 });
       expect(log.lines).toEqual(['warn invalid override ignored']);
       await client.put(key, '{"state":"maintenance"}');
-      await expect.poll(document).toMatchObject({ state: 'maintenance' });
+      await expect.poll(readDocument).toMatchObject({ state: 'maintenance' });
       await client.delete(key);
-      await expect.poll(document).toMatchObject({ state: 'up' });
-      expect(await keys()).toBe(2);
+      await expect.poll(readDocument).toMatchObject({ state: 'up' });
+      expect(await countKeys()).toBe(2);
     } finally {
       await overrides.close();
     }
   });
 
   it("keeps the previous run's keys while a service file is invalid", async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-agent-'));
+    const directory = await mkdtemp(join(tmpdir(), 'roster-agent-'));
     try {
       const file = (cart: string): string =>
         `service:\n  - { name: pay, ip: 10.0.0.1, port: 1 }\n  - { name: cart, ip: 10.0.0.1, port: ${cart} }\n`;
-      await writeFile(join(folder, 'shop.yaml'), file('2'));
-      const options = { sources: [], files: folder, ttlSeconds: 600 };
-      const before = await start([], options);
-      await before.close({ kind: 'keep' });
-      const registered = (await contents(client, prefix)).pairs;
+      await writeFile(join(directory, 'shop.yaml'), file('2'));
+      const options = { sources: [], files: directory, ttlSeconds: 600 };
+      const firstAgent = await start([], options);
+      await firstAgent.close({ kind: 'keep' });
+      const registered = (await readContents(client, prefix)).pairs;
       expect(Object.keys(registered)).toHaveLength(4);
-      await writeFile(join(folder, 'shop.yaml'), file('two'));
-      const after = await start([], options);
-      expect((await contents(client, prefix)).pairs).toEqual(registered);
-      await writeFile(join(folder, 'shop.yaml'), file('2').replace(/.*cart.*\n/, ''));
-      await eventually('cart is removed', async () => Object.keys((await contents(client, prefix)).pairs).length === 2);
-      await after.close();
+      await writeFile(join(directory, 'shop.yaml'), file('two'));
+      const secondAgent = await start([], options);
+      expect((await readContents(client, prefix)).pairs).toEqual(registered);
+      await writeFile(join(directory, 'shop.yaml'), file('2').replace(/.*cart.*\n/, ''));
+      await eventually(
+        'cart is removed',
+        async () => Object.keys((await readContents(client, prefix)).pairs).length === 2,
+      );
+      await secondAgent.close();
     } finally {
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     }
   });
 
   it('takes over the keys that registrator wrote through the v2 API without deleting any', async () => {
     const put = async (key: string, value: string): Promise<void> => {
       const body = new URLSearchParams({ value, ttl: '600' });
-      const answer = await fetch(`http://${store.endpoint}/v2/keys${prefix}/a/${key}`, { method: 'PUT', body });
-      expect(answer.status).toBe(201);
+      const response = await fetch(`http://${store.endpoint}/v2/keys${prefix}/a/${key}`, { method: 'PUT', body });
+      expect(response.status).toBe(201);
     };
     await put('web/h1:web:80', '10.0.0.1:1');
     await put('db/h1:db:80', '10.0.0.1:2');
@@ -278,6 +295,6 @@ describe('the agent', () => {
       `put ${prefix}/a/db/h1:db:80 10.0.0.1:2`,
       `put ${prefix}/a/web/h1:web:80 10.0.0.1:1`,
     ]);
-    expect((await contents(client, prefix)).leases.size).toBe(1);
+    expect((await readContents(client, prefix)).leases.size).toBe(1);
   });
 });

@@ -14,21 +14,21 @@ import {
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { Reports } from '../../../registrator/agent/reports.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
-import { safeText } from '../../../registrator/service/safe-text.ts';
+import { sanitizeText } from '../../../registrator/service/safe-text.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';
+import { createRecordingLog, type RunningStore, readContents, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';
 
 const WARNING = 'warn cannot publish health check failures; service registration is not affected';
 
 let store: RunningStore;
 let client: Client;
-let folder: string;
+let directory: string;
 const agents: RunningAgent[] = [];
 const cleanups: (() => Promise<void>)[] = [];
 
@@ -41,46 +41,51 @@ afterAll(async () => {
   await store?.stop();
 });
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-failures-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-failures-'));
 });
 afterEach(async () => {
   for (const agent of agents.splice(0)) await agent.close();
   for (const clean of cleanups.splice(0)) await clean();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
-async function start(over: Partial<AgentOptions> = {}, through = client) {
-  const log = recordingLog();
-  const options = { hostname: 'h1', files: folder, address: [{ kind: 'ip', ip: '10.0.0.1' }] as const, ...over };
-  const agent = await startAgent(options, { client: through, log });
+async function start(overrides: Partial<AgentOptions> = {}, agentClient = client) {
+  const log = createRecordingLog();
+  const options = {
+    hostname: 'h1',
+    files: directory,
+    address: [{ kind: 'ip', ip: '10.0.0.1' }] as const,
+    ...overrides,
+  };
+  const agent = await startAgent(options, { client: agentClient, log });
   agents.push(agent);
   return { agent, log };
 }
 
-async function failuresIn(from: Client): Promise<Record<string, FailureRecord>> {
-  const { pairs } = await contents(from, FAILURES_PREFIX);
+async function readFailuresFrom(reader: Client): Promise<Record<string, FailureRecord>> {
+  const { pairs } = await readContents(reader, FAILURES_PREFIX);
   return Object.fromEntries(
     Object.entries(pairs).map(([key, value]) => [key.slice(FAILURES_PREFIX.length), JSON.parse(value)]),
   );
 }
 
-const failures = () => failuresIn(client);
+const readFailures = () => readFailuresFrom(client);
 
 /** Defines a service with a local command check that prints the file `says` and passes if the file is empty. */
-async function define(more = ''): Promise<void> {
+async function defineService(extraConfig = ''): Promise<void> {
   const command = JSON.stringify([
     'sh',
     '-c',
-    `said=$(cat ${folder}/says); printf %s "$said"; test -z "$said"`,
+    `said=$(cat ${directory}/says); printf %s "$said"; test -z "$said"`,
     'secret',
   ]);
   const check = `{ command = ${command}, interval = "100ms", timeout = "1m", fall = 1, grace = "0s" }`;
   await writeFile(
-    join(folder, 'geo.toml'),
-    `[[service]]\nname = "geo"\nport = 80\nattrs = { zone = "a" }\ncheck = ${check}\n${more}`,
+    join(directory, 'geo.toml'),
+    `[[service]]\nname = "geo"\nport = 80\nattrs = { zone = "a" }\ncheck = ${check}\n${extraConfig}`,
   );
 }
-const say = (text: string): Promise<void> => writeFile(join(folder, 'says'), text);
+const setCheckOutput = (text: string): Promise<void> => writeFile(join(directory, 'says'), text);
 
 describe('failure records', () => {
   const etcd = findPeer('etcd');
@@ -94,17 +99,17 @@ describe('failure records', () => {
         client.close();
         await other?.stop();
       });
-      const failures = () => failuresIn(client);
-      const tell = (words: string) => rosterctl(['--endpoints', endpoint, 'failing', ...words.split(' ')]);
-      await say('');
-      await define();
+      const readStoreFailures = () => readFailuresFrom(client);
+      const runFailing = (args: string) => rosterctl(['--endpoints', endpoint, 'failing', ...args.split(' ')]);
+      await setCheckOutput('');
+      await defineService();
       const layouts = LAYOUT_NAMES.filter((name) => name !== 'template').map(parseLayout);
       const { agent } = await start({ layouts }, client);
       await agent.ready;
-      expect(await failures()).toEqual({});
-      expect(await tell('geo')).toMatchObject({ code: 0, stdout: 'No failing instances reported.\n' });
-      await say('\u001b[31mdisk full\u001b[0m\n');
-      const record = (await eventually('the record', async () => (await failures())['geo/h1:geo:80']))!;
+      expect(await readStoreFailures()).toEqual({});
+      expect(await runFailing('geo')).toMatchObject({ code: 0, stdout: 'No failing instances reported.\n' });
+      await setCheckOutput('\u001b[31mdisk full\u001b[0m\n');
+      const record = (await eventually('the record', async () => (await readStoreFailures())['geo/h1:geo:80']))!;
       const since = expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/);
       expect(record).toEqual({
         since,
@@ -114,18 +119,20 @@ describe('failure records', () => {
         zone: 'a',
         checks: [{ check: 'command sh', since, output: 'status 1: disk full' }],
       });
-      const [kept] = (await contents(client, FAILURES_PREFIX)).leases;
-      expect((await contents(client, '/catalog')).leases).toEqual(new Set([kept]));
-      expect(await tell('geo')).toEqual({
+      const [lease] = (await readContents(client, FAILURES_PREFIX)).leases;
+      expect((await readContents(client, '/catalog')).leases).toEqual(new Set([lease]));
+      expect(await runFailing('geo')).toEqual({
         code: 1,
         stderr: '',
         stdout: `geo/h1:geo:80 at 10.0.0.1:80 on h1 since ${record.since}\n  command sh: status 1: disk full\n`,
       });
-      expect((await tell('other')).code).toBe(0);
-      expect(JSON.parse((await tell('geo -w json')).stdout)).toMatchObject([{ kind: 'service', since: record.since }]);
-      await say('');
-      await eventually('no record', async () => Object.keys(await failures()).length === 0);
-      expect(Object.keys((await contents(client, '/services')).pairs)).toEqual(['/services/geo/h1:geo:80']);
+      expect((await runFailing('other')).code).toBe(0);
+      expect(JSON.parse((await runFailing('geo -w json')).stdout)).toMatchObject([
+        { kind: 'service', since: record.since },
+      ]);
+      await setCheckOutput('');
+      await eventually('no record', async () => Object.keys(await readStoreFailures()).length === 0);
+      expect(Object.keys((await readContents(client, '/services')).pairs)).toEqual(['/services/geo/h1:geo:80']);
     },
   );
 
@@ -136,7 +143,7 @@ describe('failure records', () => {
     };
     const services = Array.from({ length: 1_000 }, (_, i): Service => {
       const check: Check = { ...CHECK_DEFAULTS, probe: { text: 'x', run }, intervalMs: 100, fall: 1, graceMs: 0 };
-      const place = {
+      const base = {
         id: `h1:s${i}:80`,
         name: `s${i}`,
         ip: '10.0.0.1',
@@ -144,7 +151,7 @@ describe('failure records', () => {
         protocol: 'tcp',
         state: 'up',
       } as const;
-      return { ...place, tags: [], attrs: {}, origin: 'test', checks: [check] };
+      return { ...base, tags: [], attrs: {}, origin: 'test', checks: [check] };
     });
     const source: Source = {
       name: 'test',
@@ -156,35 +163,35 @@ describe('failure records', () => {
     };
     const { agent } = await start({ sources: [source], layouts: [parseLayout('json')], verifyMs: 100 });
     await agent.ready;
-    await eventually('all records', async () => Object.keys(await failures()).length === 1_000);
+    await eventually('all records', async () => Object.keys(await readFailures()).length === 1_000);
     // The last services' documents may be written after their failure records.
     const isQuiet = async () => {
-      const { revision } = await contents(client, '/');
+      const { revision } = await readContents(client, '/');
       const before = probes;
       await eventually('ten rounds', () => probes > before + 10_000);
-      return (await contents(client, '/')).revision === revision;
+      return (await readContents(client, '/')).revision === revision;
     };
     expect((await isQuiet()) || (await isQuiet())).toBe(true);
   });
 
   it('keep their start time across an agent restart and are removed when the agent stops', async () => {
-    await say('disk full');
-    await define();
+    await setCheckOutput('disk full');
+    await defineService();
     const { agent: first } = await start();
-    const before = await eventually('the record', async () => (await failures())['geo/h1:geo:80']);
-    const [lease] = (await contents(client, FAILURES_PREFIX)).leases;
+    const before = await eventually('the record', async () => (await readFailures())['geo/h1:geo:80']);
+    const [lease] = (await readContents(client, FAILURES_PREFIX)).leases;
     await first.close({ kind: 'keep' });
-    await say('disk still full');
+    await setCheckOutput('disk still full');
     const { agent: second } = await start();
-    await eventually('the next lease', async () => !(await contents(client, FAILURES_PREFIX)).leases.has(lease!));
-    expect((await failures())['geo/h1:geo:80']).toEqual(before);
+    await eventually('the next lease', async () => !(await readContents(client, FAILURES_PREFIX)).leases.has(lease!));
+    expect((await readFailures())['geo/h1:geo:80']).toEqual(before);
     await second.close();
-    expect(await failures()).toEqual({});
+    expect(await readFailures()).toEqual({});
   });
 
   it('log one warning and do not block registration if the store rejects them', async () => {
     const secured = await startStore();
-    const own = new Client({ endpoints: [secured.endpoint], user: 'agent', password: 'pw' });
+    const agentClient = new Client({ endpoints: [secured.endpoint], user: 'agent', password: 'pw' });
     const root = new Client({ endpoints: [secured.endpoint], user: 'root', password: 'pw' });
     try {
       for (const command of [
@@ -199,19 +206,22 @@ describe('failure records', () => {
         const { code, stderr } = await rosterctl(['--endpoints', secured.endpoint, ...command.split(' ')]);
         expect({ code, stderr }).toMatchObject({ code: 0 });
       }
-      await say('disk full');
-      await define('[[service]]\nname = "fine"\nport = 81\n');
-      const { agent, log } = await start({ verifyMs: 20 }, own);
+      await setCheckOutput('disk full');
+      await defineService('[[service]]\nname = "fine"\nport = 81\n');
+      const { agent, log } = await start({ verifyMs: 20 }, agentClient);
       await agent.ready;
       await eventually('the warning', () => log.lines.includes(WARNING));
-      await say('');
-      await eventually('the service', async () => Object.keys((await contents(own, '/services/')).pairs).length === 2);
+      await setCheckOutput('');
+      await eventually(
+        'the service',
+        async () => Object.keys((await readContents(agentClient, '/services/')).pairs).length === 2,
+      );
       expect(log.lines.filter((line) => line === WARNING)).toHaveLength(1);
-      expect(await failuresIn(root)).toEqual({});
+      expect(await readFailuresFrom(root)).toEqual({});
       expect(agent.writes.trouble).toBe('');
       await agent.close();
     } finally {
-      own.close();
+      agentClient.close();
       root.close();
       await secured.stop();
     }
@@ -220,68 +230,70 @@ describe('failure records', () => {
 
 describe('Reports', () => {
   const failure = (sinceMs: number, check = 'tcp') => ({ check, sinceMs, output: `at ${sinceMs}` });
-  const place = { name: 'geo', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [], attrs: {} } as const;
-  const geo = (over: Partial<Service> = {}): Service => ({ ...place, id: 'a', origin: 'test', ...over });
-  const records = (reports: Reports) =>
-    [...reports.wanted().values()].map(({ value }) => JSON.parse(value) as FailureRecord);
+  const base = { name: 'geo', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [], attrs: {} } as const;
+  const geo = (overrides: Partial<Service> = {}): Service => ({ ...base, id: 'a', origin: 'test', ...overrides });
+  const parseRecords = (reports: Reports) =>
+    [...reports.listDesired().values()].map(({ value }) => JSON.parse(value) as FailureRecord);
 
   it('resets the start time only if the service was healthy in between', () => {
     let services = [geo({ state: 'failing', failures: [failure(1)] })];
-    const reports = new Reports('h1', () => services, recordingLog());
-    const [first] = records(reports);
+    const reports = new Reports('h1', () => services, createRecordingLog());
+    const [first] = parseRecords(reports);
     expect(first).toMatchObject({ since: '1970-01-01T00:00:00.001Z', checks: [{ output: 'at 1' }] });
-    const lastOf = (...states: Service[]) => {
+    const applyStates = (...states: Service[]) => {
       let last: FailureRecord[] = [];
       for (const state of states) {
         services = [state];
-        last = records(reports);
+        last = parseRecords(reports);
       }
       return last[0];
     };
-    const again = geo({ state: 'failing', failures: [failure(2)] });
-    expect(lastOf(again)).toEqual(first);
+    const failingAgain = geo({ state: 'failing', failures: [failure(2)] });
+    expect(applyStates(failingAgain)).toEqual(first);
     // A restarted agent has no check result yet.
-    expect(lastOf(geo({ state: 'starting' }), again)).toEqual(first);
-    expect(lastOf({ ...again, held: true })).toEqual({ ...first, held: true });
-    const both = lastOf({ ...again, failures: [failure(2), failure(5, 'http')] })!;
+    expect(applyStates(geo({ state: 'starting' }), failingAgain)).toEqual(first);
+    expect(applyStates({ ...failingAgain, held: true })).toEqual({ ...first, held: true });
+    const both = applyStates({ ...failingAgain, failures: [failure(2), failure(5, 'http')] })!;
     expect(both.checks).toMatchObject([{ output: 'at 1' }, { output: 'at 5' }]);
-    expect(lastOf({ ...again, failures: [failure(5, 'http')] })!.since).toBe('1970-01-01T00:00:00.005Z');
-    expect(lastOf(geo(), geo({ failures: [failure(3)] }))!.since).toBe('1970-01-01T00:00:00.003Z');
-    expect(lastOf(geo({ failures: [failure(4, 'http')] }))!.checks).toMatchObject([{ check: 'http', output: 'at 4' }]);
+    expect(applyStates({ ...failingAgain, failures: [failure(5, 'http')] })!.since).toBe('1970-01-01T00:00:00.005Z');
+    expect(applyStates(geo(), geo({ failures: [failure(3)] }))!.since).toBe('1970-01-01T00:00:00.003Z');
+    expect(applyStates(geo({ failures: [failure(4, 'http')] }))!.checks).toMatchObject([
+      { check: 'http', output: 'at 4' },
+    ]);
   });
 
   it('ignores malformed records written by other applications', () => {
-    for (const found of ['', 'null', '{"checks":3}', '{"checks":[{"check":"tcp","since":"soon"}]}', '[]']) {
-      const reports = new Reports('h1', () => [geo({ failures: [failure(1)] })], recordingLog());
-      reports.restore(new Map([[`${FAILURES_PREFIX}geo/a`, found]]));
-      expect(records(reports)[0]!.checks).toMatchObject([{ output: 'at 1' }]);
+    for (const stored of ['', 'null', '{"checks":3}', '{"checks":[{"check":"tcp","since":"soon"}]}', '[]']) {
+      const reports = new Reports('h1', () => [geo({ failures: [failure(1)] })], createRecordingLog());
+      reports.restore(new Map([[`${FAILURES_PREFIX}geo/a`, stored]]));
+      expect(parseRecords(reports)[0]!.checks).toMatchObject([{ output: 'at 1' }]);
     }
   });
 
   it('limits the number of services and checks', () => {
     const failures = Array.from({ length: FAILED_CHECKS_MAX + 1 }, (_, i) => failure(i));
     const services = Array.from({ length: FAILURES_MAX + 1 }, (_, i) => geo({ id: `${i}`, failures }));
-    const log = recordingLog();
+    const log = createRecordingLog();
     const reports = new Reports('h1', () => services, log);
-    for (const round of [1, 2]) expect(records(reports), `round ${round}`).toHaveLength(FAILURES_MAX);
-    expect(records(reports)[0]!.checks).toHaveLength(FAILED_CHECKS_MAX);
+    for (const round of [1, 2]) expect(parseRecords(reports), `round ${round}`).toHaveLength(FAILURES_MAX);
+    expect(parseRecords(reports)[0]!.checks).toHaveLength(FAILED_CHECKS_MAX);
     expect(log.lines).toEqual([
       `warn too many unhealthy instances; publishing check output for only the first ${FAILURES_MAX}`,
     ]);
   });
 });
 
-describe('safeText', () => {
+describe('sanitizeText', () => {
   it.each([
     ['\u001b[31mred\u001b[0m\r\nnext\u0007\u0000\n', 'red\nnext'],
     ['a\u202egnp.exe', 'agnp.exe'],
     ['half \ud83d', 'half \ufffd'],
     ['👩‍🚒 é', '👩‍🚒 é'],
-  ])('sanitizes %j', (text, expected) => expect(safeText(text)).toBe(expected));
+  ])('sanitizes %j', (text, expected) => expect(sanitizeText(text)).toBe(expected));
 
   it('truncates long strings at a character boundary', () => {
-    const cut = safeText('👍'.repeat(FAILURE_TEXT_MAX + 1));
-    expect(cut).toBe(`${'👍'.repeat(FAILURE_TEXT_MAX - 3)}...`);
-    expect(safeText('👍'.repeat(FAILURE_TEXT_MAX))).toHaveLength(2 * FAILURE_TEXT_MAX);
+    const truncated = sanitizeText('👍'.repeat(FAILURE_TEXT_MAX + 1));
+    expect(truncated).toBe(`${'👍'.repeat(FAILURE_TEXT_MAX - 3)}...`);
+    expect(sanitizeText('👍'.repeat(FAILURE_TEXT_MAX))).toHaveLength(2 * FAILURE_TEXT_MAX);
   });
 });

@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { aborted } from '../../../lib/host/wait.ts';
-import { entriesOf } from '../../../registrator/layouts/entries.ts';
+import { waitForAbort } from '../../../lib/host/wait.ts';
+import { buildEntries } from '../../../registrator/layouts/entries.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import { Reconciler, UNVERIFIED_MS_MAX } from '../../../registrator/write/reconcile.ts';
@@ -19,7 +19,7 @@ async function startAndOverwrite(verifyMs: number) {
   const timing = { ttlSeconds: 6_000, coalesceMs: 0, verifyMs, callTimeoutMs: 60_000 };
   const reconciler = new Reconciler(
     { ...timing, layouts: [parseLayout('address')], hostname: 'h1', sweepUnleased: false },
-    { registry, log: silentLogger, desired: (layouts) => entriesOf(services, layouts), complete: () => true },
+    { registry, log: silentLogger, desired: (layouts) => buildEntries(services, layouts), complete: () => true },
   );
   onTestFinished(async () => {
     await reconciler.close();
@@ -50,7 +50,7 @@ it('repairs unwatched keys periodically, but writes a change without waiting for
   await new Promise<void>((onStalled) => {
     registry.read = async (keys, options) => {
       onStalled();
-      await aborted(options.signal!);
+      await waitForAbort(options.signal!);
       return read(keys, options);
     };
   });

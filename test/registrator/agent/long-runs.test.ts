@@ -7,16 +7,16 @@ import { Client } from '../../../client/index.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { rosterMain } from '../../support/roster.ts';
-import { byTier, setting } from '../../support/tier.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { FakeEngine } from '../sources/docker/fake-engine.ts';
-import { contents, type RunningStore, startRelay, startStore } from '../store.ts';
+import { type RunningStore, readContents, startRelay, startStore } from '../store.ts';
 import { eventually, pause } from '../wait.ts';
 
 /**
  * Duration of each run. The default is short; set ROSTER_REGISTRATOR_SECONDS=600 for the full length. Four tests run
  * this long in sequence. Use `-t` to select one, such as `-t 'writes nothing'`.
  */
-const RUN_MS = setting('ROSTER_REGISTRATOR_SECONDS', byTier({ ci: 3, soak: 120 })) * 1_000;
+const RUN_MS = readEnvInteger('ROSTER_REGISTRATOR_SECONDS', byTier({ ci: 3, soak: 120 })) * 1_000;
 const TIMEOUT = { timeout: 3 * RUN_MS + 120_000 };
 
 const report = (line: string): void => void process.stdout.write(`${line}\n`);
@@ -47,39 +47,39 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
     await engine.close();
   });
 
-  async function start(over: Partial<AgentOptions> = {}, through = client): Promise<RunningAgent> {
+  async function start(overrides: Partial<AgentOptions> = {}, agentClient = client): Promise<RunningAgent> {
     const agent = await startAgent(
       {
         hostname: 'h1',
         docker: engine.socketPath,
         layouts: [parseLayout(`address:${prefix}`)],
         address: [{ kind: 'ip', ip: '10.0.0.7' }],
-        ...over,
+        ...overrides,
       },
-      { client: through },
+      { client: agentClient },
     );
     cleanups.push(() => agent.close());
     return agent;
   }
   /** Returns the expected store contents, based on the engine's running containers. */
-  const truth = (): Record<string, string> => {
+  const computeExpectedPairs = (): Record<string, string> => {
     const running = [...engine.containers.values()].filter(({ State }) => State.Running);
     const entries = running.map(({ Id, NetworkSettings }) => {
       return [`${prefix}/web/h1:${Id}:80`, `10.0.0.7:${NetworkSettings!.Ports!['80/tcp']![0]!.HostPort}`];
     });
     return Object.fromEntries(entries.sort());
   };
-  const agrees = async (): Promise<boolean> =>
-    JSON.stringify((await contents(client, prefix)).pairs) === JSON.stringify(truth());
+  const isInSync = async (): Promise<boolean> =>
+    JSON.stringify((await readContents(client, prefix)).pairs) === JSON.stringify(computeExpectedPairs());
 
   it.each([
     ['one container that restarts 20 times a second', 1, 20],
     ['500 containers, of which 50 start or end each second', 500, 50],
   ])('the registry converges after %s', async (name, containers, perSecond) => {
-    for (let at = 0; at < containers; at++) engine.start(`c${at}`);
+    for (let index = 0; index < containers; index++) engine.start(`c${index}`);
     const agent = await start();
     await agent.ready;
-    const { revision } = await contents(client, prefix);
+    const { revision } = await readContents(client, prefix);
     const endMs = Date.now() + RUN_MS;
     let flips = 0;
     for (let nextMs = Date.now(); nextMs < endMs; nextMs += 1_000 / perSecond) {
@@ -89,8 +89,8 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
       await pause(Math.max(0, nextMs - Date.now()));
     }
     const endedMs = Date.now();
-    await eventually('the registry agrees', agrees);
-    const writes = (await contents(client, prefix)).revision - revision;
+    await eventually('the registry agrees', isInSync);
+    const writes = (await readContents(client, prefix)).revision - revision;
     report(`${name}: ${flips} changes, ${writes} revisions, correct ${Date.now() - endedMs} ms after the end`);
   });
 
@@ -100,12 +100,12 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
       front: { IPAddress: '172.18.0.2', GlobalIPv6Address: 'fd00:18::2' },
     });
     // The engine lists networks in arbitrary order.
-    const run = (at: number) =>
+    const run = (attempt: number) =>
       engine.start('a', {
         HostConfig: { NetworkMode: 'front' },
         NetworkSettings: {
           Ports: { '80/tcp': null },
-          Networks: Object.fromEntries(networks.toSorted(() => (at % 2) - 0.5)),
+          Networks: Object.fromEntries(networks.toSorted(() => (attempt % 2) - 0.5)),
         },
       });
     run(0);
@@ -115,10 +115,10 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
       onChange: ({ kind, value }) => void changes.push(`${kind} ${value}`),
     });
     await agent.ready;
-    for (let at = 1; at <= 50; at++) {
-      const asked = engine.inspectionsAnswered;
-      run(at);
-      await eventually('an inspection', () => engine.inspectionsAnswered > asked);
+    for (let attempt = 1; attempt <= 50; attempt++) {
+      const previousInspections = engine.inspectionsCompleted;
+      run(attempt);
+      await eventually('an inspection', () => engine.inspectionsCompleted > previousInspections);
     }
     await agent.flush(10_000);
     expect(changes).toEqual(['up 172.18.0.2:80']);
@@ -127,31 +127,35 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
   it('an agent survives a cluster outage at startup and later', async () => {
     const relay = await startRelay(store.endpoint, false);
     cleanups.push(() => relay.close());
-    const far = new Client({ endpoints: [relay.endpoint] });
-    cleanups.push(() => far.close());
+    const proxiedClient = new Client({ endpoints: [relay.endpoint] });
+    cleanups.push(() => proxiedClient.close());
     engine.start('a');
-    await start({}, far);
+    await start({}, proxiedClient);
     for (const when of ['at the start', 'later']) {
       await pause(RUN_MS / 2);
       engine.die('a');
       engine.start('a');
-      relay.mend();
-      const mendedMs = Date.now();
-      await eventually('the registry agrees', agrees);
-      report(`an outage of ${RUN_MS / 2_000} s ${when}: correct ${Date.now() - mendedMs} ms after its end`);
+      relay.restore();
+      const restoredMs = Date.now();
+      await eventually('the registry agrees', isInSync);
+      report(`an outage of ${RUN_MS / 2_000} s ${when}: correct ${Date.now() - restoredMs} ms after its end`);
       relay.cut();
     }
-    relay.mend();
+    relay.restore();
   });
 
   it('an agent with 1,000 services writes nothing while idle', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-idle-'));
-    const services = Array.from({ length: 1_000 }, (_, at) => ({ name: `s${at}`, ip: '10.0.0.7', port: at + 1 }));
-    await writeFile(join(folder, 'all.json'), JSON.stringify({ services }));
+    const directory = await mkdtemp(join(tmpdir(), 'roster-idle-'));
+    const services = Array.from({ length: 1_000 }, (_, index) => ({
+      name: `s${index}`,
+      ip: '10.0.0.7',
+      port: index + 1,
+    }));
+    await writeFile(join(directory, 'all.json'), JSON.stringify({ services }));
     const flags = [
       '--no-docker',
       '--files',
-      folder,
+      directory,
       '--endpoints',
       store.endpoint,
       '--prefix',
@@ -160,34 +164,34 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
       'idle',
     ];
     const agent = spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' });
-    const gone = new Promise((resolve) => agent.once('exit', resolve));
+    const exited = new Promise((resolve) => agent.once('exit', resolve));
     try {
-      const all = async () => Object.keys((await contents(client, prefix)).pairs).length === 1_000;
-      await eventually('all services', all);
+      const areAllRegistered = async () => Object.keys((await readContents(client, prefix)).pairs).length === 1_000;
+      await eventually('all services', areAllRegistered);
       // The writer record is written after the last hold marker.
       await eventually(
         'all markers',
         async () => (await client.getPrefix('/_roster/holds/writers/idle/')).kvs.length > 0,
       );
-      const { revision } = await contents(client, prefix);
-      const beforeMs = await processorMs(agent.pid!);
+      const { revision } = await readContents(client, prefix);
+      const beforeMs = await readCpuTimeMs(agent.pid!);
       await pause(RUN_MS);
-      const usedMs = (await processorMs(agent.pid!)) - beforeMs;
-      const after = await contents(client, prefix);
+      const usedMs = (await readCpuTimeMs(agent.pid!)) - beforeMs;
+      const after = await readContents(client, prefix);
       expect({ revision: after.revision, keys: Object.keys(after.pairs).length }).toEqual({ revision, keys: 1_000 });
       const status = await readFile(`/proc/${agent.pid}/status`, 'utf8');
       const memory = Math.round(Number(/VmRSS:\s+(\d+)/.exec(status)![1]) / 1024);
       report(`1,000 idle services for ${RUN_MS / 1_000} s: 0 revisions, ${usedMs} ms of processor time, ${memory} MiB`);
     } finally {
       agent.kill('SIGTERM');
-      await gone;
-      await rm(folder, { recursive: true, force: true });
+      await exited;
+      await rm(directory, { recursive: true, force: true });
     }
   });
 });
 
 /** Returns the CPU time that a process has used so far. The kernel reports it in hundredths of a second. */
-async function processorMs(pid: number): Promise<number> {
+async function readCpuTimeMs(pid: number): Promise<number> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) * 10;

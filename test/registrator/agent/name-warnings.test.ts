@@ -3,7 +3,7 @@ import { gatherServices } from '../../../registrator/agent/agent.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
-import { recordingLog } from '../store.ts';
+import { createRecordingLog } from '../store.ts';
 
 const service = (name: string, id: string): Service => ({
   id,
@@ -19,12 +19,12 @@ const service = (name: string, id: string): Service => ({
 
 /** Registers the services twice, as after a resync. */
 async function register(...services: Service[]) {
-  const log = recordingLog();
+  const log = createRecordingLog();
   let sink: Sink | undefined;
   const source: Source = {
     name: 'test',
-    start(given) {
-      sink = given;
+    start(target) {
+      sink = target;
       sink.set('test:1', services);
       sink.ready();
     },

@@ -5,7 +5,7 @@ import { formatEndpoint } from '../../../model/services/instance.ts';
 import { formatInstanceKey, normalizePrefix } from '../../../model/services/layout.ts';
 import { hostAddresses } from '../../../registrator/address/host.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
-import { imageName, isIdOfHost, type Service } from '../../../registrator/service/service.ts';
+import { isGeneratedByHost, parseImageName, type Service } from '../../../registrator/service/service.ts';
 
 const web: Service = {
   id: 'h:web:80',
@@ -35,7 +35,7 @@ describe('keys and values', () => {
     ['registry:5000/team/nginx:1', 'nginx'],
     ['team/nginx@sha256:0123', 'nginx'],
   ])('map image %s to service name %s', (image, name) => {
-    expect(imageName(image)).toBe(name);
+    expect(parseImageName(image)).toBe(name);
   });
 
   it.each([
@@ -48,7 +48,7 @@ describe('keys and values', () => {
     ['h:web:80@[2001:db8::7]:8080', true],
     ['custom', false],
   ])('report whether ID %s belongs to host h: %s', (id, expected) => {
-    expect(isIdOfHost(id, 'h')).toBe(expected);
+    expect(isGeneratedByHost(id, 'h')).toBe(expected);
   });
 });
 

@@ -14,12 +14,12 @@ import {
   WATCHED_SERVICES_MAX,
 } from '../../../registrator/catalog/on-demand.ts';
 import type { ServiceLookup } from '../../../registrator/catalog/service-lookup.ts';
-import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import { Zone } from '../../../registrator/serve/dns/zone.ts';
 import { Assignments } from '../../../registrator/serve/xds/assignments.ts';
 import { readMetric } from '../../support/metrics.ts';
 import { startScopedStore } from '../scoped-store.ts';
-import { type RunningStore, recordingLog, startRelay, startStore } from '../store.ts';
+import { createRecordingLog, type RunningStore, startRelay, startStore } from '../store.ts';
 
 let store: RunningStore;
 let client: Client;
@@ -36,15 +36,15 @@ beforeEach(async () => {
   await client.deleteRange({ key: '/', range_end: '0' });
 });
 
-function open(options: OnDemandOptions = {}, endpoint = store.endpoint) {
-  const own = new Client({ endpoints: [endpoint] });
-  const catalog = new OnDemandCatalog(own, defaultLayouts(), recordingLog(), options);
-  onTestFinished(() => catalog.close().then(() => own.close()));
+function openCatalog(options: OnDemandOptions = {}, endpoint = store.endpoint) {
+  const catalogClient = new Client({ endpoints: [endpoint] });
+  const catalog = new OnDemandCatalog(catalogClient, createDefaultLayouts(), createRecordingLog(), options);
+  onTestFinished(() => catalog.close().then(() => catalogClient.close()));
   return catalog;
 }
 
 /** Resolves with the addresses, or with the response code if there are none. */
-async function ask(catalog: ServiceLookup, label: string, kind = 'service') {
+async function queryDns(catalog: ServiceLookup, label: string, kind = 'service') {
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   const name = `${label}.${kind}.roster`;
   await zone.prepare(name);
@@ -56,10 +56,10 @@ const countWatches = () => readMetric(store.endpoint, 'etcd_debugging_mvcc_watch
 
 it('gives DNS and xDS clients the same answers as the full catalog', async () => {
   const hold = { maxMs: 0 };
-  const full = new Catalog(client, defaultLayouts(), recordingLog(), { hold });
+  const full = new Catalog(client, createDefaultLayouts(), createRecordingLog(), { hold });
   onTestFinished(() => full.close());
   full.start();
-  const sides = [full, open({ hold })].map((catalog) => ({ catalog, assignments: new Assignments(catalog) }));
+  const variants = [full, openCatalog({ hold })].map((catalog) => ({ catalog, assignments: new Assignments(catalog) }));
   const step = fc.record({
     name: fc.constantFrom('web', 'web2', 'we', 'db', 'a_b'),
     id: fc.nat(2),
@@ -73,11 +73,12 @@ it('gives DNS and xDS clients the same answers as the full catalog', async () =>
     const stored = (await client.getPrefix(`/services/${name}/`)).kvs.map(({ value }) =>
       Buffer.from(value).toString().slice(0, -3),
     );
-    for (const { catalog, assignments } of sides) {
+    for (const { catalog, assignments } of variants) {
       assignments.subscribe(name, () => {});
-      await expect.poll(() => ask(catalog, name)).toEqual(stored.length > 0 ? stored : 'NXDOMAIN');
+      await expect.poll(() => queryDns(catalog, name)).toEqual(stored.length > 0 ? stored : 'NXDOMAIN');
     }
-    const encode = () => sides.map(({ assignments }) => Buffer.from(assignments.of(name, '')!.value).toString('hex'));
+    const encode = () =>
+      variants.map(({ assignments }) => Buffer.from(assignments.get(name, '')!.value).toString('hex'));
     await expect.poll(() => new Set(encode()).size).toBe(1);
   }
 });
@@ -87,20 +88,23 @@ it('never returns NXDOMAIN for a name it has not looked up, and keeps known name
   const relay = await startRelay(store.endpoint);
   onTestFinished(() => relay.close().then(() => rm(directory, { recursive: true })));
   for (const name of ['web', 'db']) await client.put(`/services/${name}/a`, '10.0.0.1:80');
-  const first = open({ directory }, relay.endpoint);
-  await expect.poll(() => ask(first, 'web')).toEqual(['10.0.0.1']);
-  await expect.poll(() => ask(first, 'typo')).toBe('NXDOMAIN');
-  expect([await ask(first, 'h1', 'node'), await ask(first, '0a000002', 'addr')]).toEqual(['REFUSED', 'REFUSED']);
+  const first = openCatalog({ directory }, relay.endpoint);
+  await expect.poll(() => queryDns(first, 'web')).toEqual(['10.0.0.1']);
+  await expect.poll(() => queryDns(first, 'typo')).toBe('NXDOMAIN');
+  expect([await queryDns(first, 'h1', 'node'), await queryDns(first, '0a000002', 'addr')]).toEqual([
+    'REFUSED',
+    'REFUSED',
+  ]);
   relay.cut();
-  expect([await ask(first, 'web'), await ask(first, 'db')]).toEqual([['10.0.0.1'], 'SERVFAIL']);
+  expect([await queryDns(first, 'web'), await queryDns(first, 'db')]).toEqual([['10.0.0.1'], 'SERVFAIL']);
   await first.close();
   expect(await readdir(directory)).toHaveLength(1);
 
-  const second = open({ directory }, relay.endpoint);
-  await expect.poll(() => ask(second, 'web')).toEqual(['10.0.0.1']);
+  const second = openCatalog({ directory }, relay.endpoint);
+  await expect.poll(() => queryDns(second, 'web')).toEqual(['10.0.0.1']);
   expect(second.freshness?.state).toBe('stale');
-  relay.mend();
-  await expect.poll(() => ask(second, 'db')).toEqual(['10.0.0.1']);
+  relay.restore();
+  await expect.poll(() => queryDns(second, 'db')).toEqual(['10.0.0.1']);
 });
 
 it('watches saved services before they are queried', async () => {
@@ -108,14 +112,14 @@ it('watches saved services before they are queried', async () => {
   const relay = await startRelay(store.endpoint);
   onTestFinished(() => relay.close().then(() => rm(directory, { recursive: true })));
   await client.put('/services/web/a', '10.0.0.1:80');
-  const first = open({ directory });
-  await expect.poll(() => ask(first, 'web')).toEqual(['10.0.0.1']);
+  const first = openCatalog({ directory });
+  await expect.poll(() => queryDns(first, 'web')).toEqual(['10.0.0.1']);
   await first.close();
-  const second = open({ directory }, relay.endpoint);
+  const second = openCatalog({ directory }, relay.endpoint);
   await client.put('/services/web/a', '10.0.0.2:80');
   await expect.poll(() => [...second.at('0a000002')]).toHaveLength(1);
   relay.cut();
-  expect(await ask(second, 'web')).toEqual(['10.0.0.2']);
+  expect(await queryDns(second, 'web')).toEqual(['10.0.0.2']);
 });
 
 it('fails only for names that its user cannot read', async () => {
@@ -123,22 +127,22 @@ it('fails only for names that its user cannot read', async () => {
   await root.put('/services/web/a', '10.0.0.1:80');
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
-  const [own, log] = [new Client(connection), recordingLog()];
-  const catalog = new OnDemandCatalog(own, defaultLayouts(), log);
-  onTestFinished(() => catalog.close().then(() => own.close()));
+  const [scopedClient, log] = [new Client(connection), createRecordingLog()];
+  const catalog = new OnDemandCatalog(scopedClient, createDefaultLayouts(), log);
+  onTestFinished(() => catalog.close().then(() => scopedClient.close()));
   const denials = () => log.reasons.filter((reason) => reason.includes('permission'));
-  expect(await ask(catalog, 'db')).toBe('SERVFAIL');
+  expect(await queryDns(catalog, 'db')).toBe('SERVFAIL');
   await expect.poll(denials).toEqual(['permission denied: the user needs read permission on /services/db/']);
-  await Promise.all(Array.from({ length: 2 * DENIAL_WARNINGS_MAX }, (_, at) => ask(catalog, `db${at}`)));
+  await Promise.all(Array.from({ length: 2 * DENIAL_WARNINGS_MAX }, (_, index) => queryDns(catalog, `db${index}`)));
   await expect.poll(() => catalog.freshness).toBeUndefined();
   expect(denials()).toHaveLength(DENIAL_WARNINGS_MAX);
-  await expect.poll(() => ask(catalog, 'web')).toEqual(['10.0.0.1']);
+  await expect.poll(() => queryDns(catalog, 'web')).toEqual(['10.0.0.1']);
   expect(catalog.freshness?.state).toBe('current');
   await ctl('user revoke-role web roster:agent:web');
   await expect
     .poll(() => catalog.freshness)
     .toMatchObject({ cause: 'rejected', reason: expect.stringContaining('/web/') });
-  expect(await ask(catalog, 'web')).toEqual(['10.0.0.1']);
+  expect(await queryDns(catalog, 'web')).toEqual(['10.0.0.1']);
 });
 
 it('holds the expired instances of a watched service', async () => {
@@ -149,30 +153,32 @@ it('holds the expired instances of a watched service', async () => {
     writeMarker({ leases: { '/services/': lease.toString(16) }, writer: 'h1', writtenMs: Date.now() }),
   );
   await expect.poll(countWatches).toBe(0);
-  const catalog = open({ hold: { probe: false } });
-  await ask(catalog, 'web');
+  const catalog = openCatalog({ hold: { probe: false } });
+  await queryDns(catalog, 'web');
   await expect.poll(countWatches).toBe(4);
   await client.leaseRevoke(lease);
   await expect.poll(() => catalog.holds).toMatchObject([{ service: 'web' }]);
-  expect(await ask(catalog, 'web')).toEqual(['10.0.0.1']);
+  expect(await queryDns(catalog, 'web')).toEqual(['10.0.0.1']);
 });
 
 it('keeps its services during a flood of unknown names, and evicts those names later', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   for (const name of ['web', 'db']) await client.put(`/services/${name}/a`, '10.0.0.1:80');
-  const catalog = open();
+  const catalog = openCatalog();
   catalog.subscribe('planned', () => {});
-  await expect.poll(() => ask(catalog, 'web')).toEqual(['10.0.0.1']);
-  const flood = await Promise.all(Array.from({ length: WATCHED_SERVICES_MAX }, (_, at) => ask(catalog, `typo${at}`)));
+  await expect.poll(() => queryDns(catalog, 'web')).toEqual(['10.0.0.1']);
+  const flood = await Promise.all(
+    Array.from({ length: WATCHED_SERVICES_MAX }, (_, index) => queryDns(catalog, `typo${index}`)),
+  );
   expect(flood.slice(-2)).toEqual(['SERVFAIL', 'SERVFAIL']);
   expect(catalog.warning).toContain('cannot watch more than 500 services');
-  await expect.poll(() => ask(catalog, 'db')).toEqual(['10.0.0.1']);
-  expect(catalog.knows('web')).toBe(true);
+  await expect.poll(() => queryDns(catalog, 'db')).toEqual(['10.0.0.1']);
+  expect(catalog.isKnown('web')).toBe(true);
 
-  const later = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 2 * UNUSED_EMPTY_MS_MAX);
+  const clockSpy = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 2 * UNUSED_EMPTY_MS_MAX);
   vi.advanceTimersByTime(10_000);
-  later.mockRestore();
+  clockSpy.mockRestore();
   await expect.poll(countWatches).toBe(2 * ['web', 'db', 'planned'].length);
   expect(catalog.warning).toBeUndefined();
 });

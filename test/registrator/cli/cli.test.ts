@@ -6,10 +6,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { freePort } from '../../support/ports.ts';
-import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';
+import { createRecordingLog, type RunningStore, readContents, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';
 
-async function refused(...argv: string[]): Promise<string> {
+async function captureUsageError(...argv: string[]): Promise<string> {
   let text = '';
   const write = (part: string): void => {
     text += part;
@@ -38,7 +38,7 @@ describe('usage errors', () => {
     [['exec', '--port', '1', '--check-timeout', '2s', '--', 'true'], /require --check-http or --check-grpc/],
     [['exec', '--port', '1', '--attr', 'x', '--', 'true'], /Expected key=value/],
   ])('rejects %j with an explanation and exit status 2', async (argv, message) => {
-    expect(await refused(...argv)).toMatch(message);
+    expect(await captureUsageError(...argv)).toMatch(message);
   });
 
   it('rejects DOCKER_TLS_VERIFY without readable certificates', async () => {
@@ -77,43 +77,45 @@ describe('usage errors', () => {
 describe('against a running store', () => {
   let store: RunningStore;
   let client: Client;
-  let folder: string;
+  let directory: string;
 
   beforeAll(async () => {
     store = await startStore();
     client = new Client({ endpoints: [store.endpoint] });
-    folder = await mkdtemp(join(tmpdir(), 'roster-cli-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-cli-'));
   });
   afterAll(async () => {
     client?.close();
     await store?.stop();
-    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
   });
-  const pairs = async (): Promise<Record<string, string>> =>
+  const readPairs = async (): Promise<Record<string, string>> =>
     Object.fromEntries(
-      Object.entries((await contents(client, '/')).pairs).filter(([key]) => !/^\/_roster\/(?:holds|nodes)\//.test(key)),
+      Object.entries((await readContents(client, '/')).pairs).filter(
+        ([key]) => !/^\/_roster\/(?:holds|nodes)\//.test(key),
+      ),
     );
 
   it('the agent registers a service from a file and deregisters it on SIGTERM', async () => {
-    await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
+    await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
     const signals = new EventEmitter();
     const changes: string[] = [];
     const status = runRegistrator(
-      ['--no-docker', '--files', folder, '--prefix', 'site/', '--hostname', 'h1', '--ip', '10.0.0.9', '--ttl', '5'],
+      ['--no-docker', '--files', directory, '--prefix', 'site/', '--hostname', 'h1', '--ip', '10.0.0.9', '--ttl', '5'],
       {
         env: { ETCDCTL_ENDPOINTS: store.endpoint },
         signals,
-        log: recordingLog(),
+        log: createRecordingLog(),
         onChange: ({ kind, key }) => void changes.push(`${kind} ${key}`),
       },
     );
-    await eventually('registered', async () => Object.keys(await pairs()).length === 1);
-    expect(await pairs()).toEqual({ '/site/db/h1:db:5432': '10.0.0.9:5432' });
+    await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
+    expect(await readPairs()).toEqual({ '/site/db/h1:db:5432': '10.0.0.9:5432' });
     // Service managers send SIGHUP to request a reload.
     expect(signals.emit('SIGHUP')).toBe(true);
     signals.emit('SIGTERM');
     expect(await status).toBe(0);
-    expect(await pairs()).toEqual({});
+    expect(await readPairs()).toEqual({});
     expect(changes).toEqual(['up /site/db/h1:db:5432', 'down /site/db/h1:db:5432']);
     expect(signals.eventNames()).toEqual([]);
   });
@@ -134,27 +136,27 @@ describe('against a running store', () => {
         '-e',
         script,
       ]),
-      { env: { PORT: String(port) }, signals, log: recordingLog(), stdio: 'ignore' },
+      { env: { PORT: String(port) }, signals, log: createRecordingLog(), stdio: 'ignore' },
     );
-    await eventually('registered', async () => Object.keys(await pairs()).length === 1);
-    expect(await pairs()).toEqual({ [`/inner/app/h1:app:${port}`]: `127.0.0.1:${port}` });
+    await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
+    expect(await readPairs()).toEqual({ [`/inner/app/h1:app:${port}`]: `127.0.0.1:${port}` });
     signals.emit('SIGTERM');
     expect(await status).toBe(9);
-    expect(await pairs()).toEqual({});
+    expect(await readPairs()).toEqual({});
   });
 
   it('exec --port 0 gives each instance a free port', async () => {
     const signals = new EventEmitter();
     const script = "require('node:net').createServer().listen(Number(process.env.PORT), '127.0.0.1')";
-    const words = ['exec', '--endpoints', store.endpoint, '--hostname', 'h1', '--ip', '127.0.0.1', '--name', 'app'];
-    const context = { env: {}, signals, log: recordingLog(), stdio: 'ignore' } as const;
+    const args = ['exec', '--endpoints', store.endpoint, '--hostname', 'h1', '--ip', '127.0.0.1', '--name', 'app'];
+    const context = { env: {}, signals, log: createRecordingLog(), stdio: 'ignore' } as const;
     const instances = [1, 2].map(() =>
-      runRegistrator([...words, '--port', '0', '--', process.execPath, '-e', script], context),
+      runRegistrator([...args, '--port', '0', '--', process.execPath, '-e', script], context),
     );
-    const addresses = async () => Object.entries((await contents(client, '/services/')).pairs);
+    const addresses = async () => Object.entries((await readContents(client, '/services/')).pairs);
     await eventually('both are registered', async () => (await addresses()).length === 2);
-    for (const [key, place] of await addresses()) {
-      expect(place).toBe(`127.0.0.1:${key.replace('/services/app/h1:app:', '')}`);
+    for (const [key, address] of await addresses()) {
+      expect(address).toBe(`127.0.0.1:${key.replace('/services/app/h1:app:', '')}`);
     }
     signals.emit('SIGTERM');
     await Promise.all(instances);

@@ -8,22 +8,22 @@ import { type RunningStore, startStore } from '../store.ts';
 
 describe('agent log output', () => {
   let store: RunningStore;
-  let folder: string;
+  let directory: string;
 
   beforeAll(async () => {
     store = await startStore();
-    folder = await mkdtemp(join(tmpdir(), 'roster-log-form-'));
-    await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
+    directory = await mkdtemp(join(tmpdir(), 'roster-log-form-'));
+    await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
   });
   afterAll(async () => {
     await store?.stop();
-    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
   });
 
-  async function logOf(...flags: string[]): Promise<string[]> {
-    const source = ['--no-docker', '--files', folder, '--ip', '10.0.0.9', '--once'];
-    const words = [rosterMain, 'registrator', '--endpoints', store.endpoint, ...source, ...flags];
-    const child = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
+  async function captureLog(...flags: string[]): Promise<string[]> {
+    const source = ['--no-docker', '--files', directory, '--ip', '10.0.0.9', '--once'];
+    const args = [rosterMain, 'registrator', '--endpoints', store.endpoint, ...source, ...flags];
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] });
     let text = '';
     child.stderr.setEncoding('utf8').on('data', (part) => {
       text += part;
@@ -34,20 +34,20 @@ describe('agent log output', () => {
   }
 
   it('uses the same format as the server and the renderer', async () => {
-    const lines = (await logOf()).map((line) => JSON.parse(line));
-    const form = { level: 'info', ts: expect.stringMatching(/^\d{4}-.*Z$/), msg: expect.any(String) };
+    const lines = (await captureLog()).map((line) => JSON.parse(line));
+    const expectedFields = { level: 'info', ts: expect.stringMatching(/^\d{4}-.*Z$/), msg: expect.any(String) };
     expect(lines.length).toBeGreaterThan(0);
-    expect(lines).toEqual(lines.map(() => expect.objectContaining(form)));
+    expect(lines).toEqual(lines.map(() => expect.objectContaining(expectedFields)));
     expect(lines.filter((line) => 'time' in line || 'pid' in line)).toEqual([]);
   });
 
   it('is plain text with --log-format console', async () => {
-    expect(await logOf('--log-format', 'console')).toContainEqual(
+    expect(await captureLog('--log-format', 'console')).toContainEqual(
       expect.stringMatching(/^\S+Z info service up name="db"/),
     );
   });
 
   it.each(['error', 'fatal', 'panic', 'silent'])('omits info messages with --log-level %s', async (level) => {
-    expect(await logOf('--log-level', level)).toEqual([]);
+    expect(await captureLog('--log-level', level)).toEqual([]);
   });
 });

@@ -10,10 +10,10 @@ import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { pem } from '../../server/member/peer/certificates.ts';
 import { freePort } from '../../support/ports.ts';
 import { FakeEngine } from '../sources/docker/fake-engine.ts';
-import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';
+import { createRecordingLog, type RunningStore, readContents, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';
 
-const EXPOSED = { Image: 'web:1', ExposedPorts: { '80/tcp': {} } };
+const EXPOSED_PORT_CONFIG = { Image: 'web:1', ExposedPorts: { '80/tcp': {} } };
 
 describe('operating the agent', () => {
   let store: RunningStore;
@@ -49,22 +49,22 @@ describe('operating the agent', () => {
     '--ip',
     '10.0.0.7',
   ];
-  async function run(words: readonly string[], signals = new EventEmitter(), env: Record<string, string> = {}) {
+  async function run(args: readonly string[], signals = new EventEmitter(), env: Record<string, string> = {}) {
     let output = '';
     const write = (text: string): void => {
       output += text;
     };
-    const status = await runRegistrator(words, { env, signals, log: recordingLog(), write, writeError: write });
+    const status = await runRegistrator(args, { env, signals, log: createRecordingLog(), write, writeError: write });
     return { status, output };
   }
-  const pairs = async (): Promise<Record<string, string>> => (await contents(client, prefix)).pairs;
+  const readPairs = async (): Promise<Record<string, string>> => (await readContents(client, prefix)).pairs;
 
   it('--dry-run prints the diff and writes nothing', async () => {
     const a = engine.start('a');
     await client.put(`${prefix}/web/h1:b:80`, '10.0.0.7:1');
     const b = engine.start('b');
     await client.put(`${prefix}/web/h1:gone:80`, '10.0.0.7:2');
-    const before = await contents(client, prefix);
+    const before = await readContents(client, prefix);
     expect(await run([...flags(), '--dry-run'])).toEqual({
       status: 0,
       output: [
@@ -73,29 +73,35 @@ describe('operating the agent', () => {
         `- ${prefix}/web/h1:gone:80\n`,
       ].join('\n'),
     });
-    expect(await contents(client, prefix)).toEqual(before);
+    expect(await readContents(client, prefix)).toEqual(before);
   });
 
   it('--dry-run reports why the store cannot be read', async () => {
-    const words = ['--no-docker', '--endpoints', `127.0.0.1:${await freePort()}`, '--dry-run'];
-    expect(await run(words)).toMatchObject({ status: 1, output: expect.stringMatching(/^error: 127\.0\.0\.1:/) });
+    const args = ['--no-docker', '--endpoints', `127.0.0.1:${await freePort()}`, '--dry-run'];
+    expect(await run(args)).toMatchObject({ status: 1, output: expect.stringMatching(/^error: 127\.0\.0\.1:/) });
   });
 
   it('--once registers running containers and exits, after which a dry run finds no changes', async () => {
     const a = engine.start('a');
     expect(await run([...flags(), '--once', '--ttl', '600'])).toEqual({ status: 0, output: '' });
-    expect(await pairs()).toEqual({ [`${prefix}/web/h1:a:80`]: `10.0.0.7:${a}` });
+    expect(await readPairs()).toEqual({ [`${prefix}/web/h1:a:80`]: `10.0.0.7:${a}` });
     expect(await run([...flags(), '--dry-run'])).toEqual({ status: 0, output: 'no changes\n' });
   });
 
   it('--once fails with an explanation if the address rules match no container', async () => {
-    const ip = (IPAddress: string) => ({ Config: EXPOSED, NetworkSettings: { Networks: { shop_db: { IPAddress } } } });
+    const ip = (IPAddress: string) => ({
+      Config: EXPOSED_PORT_CONFIG,
+      NetworkSettings: { Networks: { shop_db: { IPAddress } } },
+    });
     engine.start('a', ip('172.20.0.5'));
-    const words = flags().slice(0, -2);
-    expect((await run([...words, '--address', 'network:proxy', '--once'])).status).toBe(1);
-    engine.start('b', { Config: EXPOSED, NetworkSettings: { Networks: { proxy: { IPAddress: '172.21.0.5' } } } });
-    expect((await run([...words, '--address', 'network:proxy', '--once'])).status).toBe(0);
-    expect(Object.values(await pairs())).toEqual(['172.21.0.5:80']);
+    const args = flags().slice(0, -2);
+    expect((await run([...args, '--address', 'network:proxy', '--once'])).status).toBe(1);
+    engine.start('b', {
+      Config: EXPOSED_PORT_CONFIG,
+      NetworkSettings: { Networks: { proxy: { IPAddress: '172.21.0.5' } } },
+    });
+    expect((await run([...args, '--address', 'network:proxy', '--once'])).status).toBe(0);
+    expect(Object.values(await readPairs())).toEqual(['172.21.0.5:80']);
   });
 
   it('explain shows the source of each value and why a port is skipped', async () => {
@@ -129,27 +135,27 @@ describe('operating the agent', () => {
   });
 
   it('connects to a Docker engine that requires client certificates', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-docker-certificates-'));
+    const directory = await mkdtemp(join(tmpdir(), 'roster-docker-certificates-'));
     const files = { ca: pem.ca, cert: pem.member.cert, key: pem.member.key };
-    for (const [name, text] of Object.entries(files)) await writeFile(join(folder, `${name}.pem`), text);
-    const proxy = createServer({ ...files, requestCert: true, rejectUnauthorized: true }, (near) => {
-      const far = connect(engine.socketPath);
-      near.on('error', () => {}).on('close', () => far.destroy());
-      far.on('error', () => {}).on('close', () => near.destroy());
-      near.pipe(far).pipe(near);
+    for (const [name, text] of Object.entries(files)) await writeFile(join(directory, `${name}.pem`), text);
+    const proxy = createServer({ ...files, requestCert: true, rejectUnauthorized: true }, (downstream) => {
+      const upstream = connect(engine.socketPath);
+      downstream.on('error', () => {}).on('close', () => upstream.destroy());
+      upstream.on('error', () => {}).on('close', () => downstream.destroy());
+      downstream.pipe(upstream).pipe(downstream);
     });
     await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
     try {
       const a = engine.start('a');
       const docker = `tcp://127.0.0.1:${(proxy.address() as { port: number }).port}`;
-      const env = { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder };
+      const env = { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: directory };
       expect(await run([...flags(), '--docker', docker, '--dry-run'], undefined, env)).toEqual({
         status: 0,
         output: `+ ${prefix}/web/h1:a:80 = 10.0.0.7:${a}\n`,
       });
     } finally {
       proxy.close();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     }
   });
 
@@ -157,34 +163,34 @@ describe('operating the agent', () => {
     const container = engine.start('a', { Config: { Image: 'web:1', Env: ['SERVICE_CHECK_TTL=60s'] } });
     const port = await freePort();
     const signals = new EventEmitter();
-    const ended = run([...flags(), '--listen', String(port)], signals);
-    const ask = async (path: string, method = 'GET') => {
-      const answer = await fetch(`http://127.0.0.1:${port}${path}`, { method });
-      return { status: answer.status, text: await answer.text() };
+    const exited = run([...flags(), '--listen', String(port)], signals);
+    const callApi = async (path: string, method = 'GET') => {
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });
+      return { status: response.status, text: await response.text() };
     };
     await eventually('health', () =>
-      ask('/health').then(
+      callApi('/health').then(
         ({ status }) => status === 200,
         () => false,
       ),
     );
-    await eventually('readiness', async () => (await ask('/ready')).status === 200);
-    expect(await pairs()).toEqual({});
-    expect((await ask('/services/web/h1:a:80/pass', 'PUT')).status).toBe(200);
+    await eventually('readiness', async () => (await callApi('/ready')).status === 200);
+    expect(await readPairs()).toEqual({});
+    expect((await callApi('/services/web/h1:a:80/pass', 'PUT')).status).toBe(200);
     const value = `10.0.0.7:${container}`;
-    await eventually('registered', async () => (await pairs())[`${prefix}/web/h1:a:80`] === value);
-    expect(JSON.parse((await ask('/services')).text)).toMatchObject([{ name: 'web', id: 'h1:a:80', state: 'up' }]);
-    const metrics = (await ask('/metrics')).text;
+    await eventually('registered', async () => (await readPairs())[`${prefix}/web/h1:a:80`] === value);
+    expect(JSON.parse((await callApi('/services')).text)).toMatchObject([{ name: 'web', id: 'h1:a:80', state: 'up' }]);
+    const metrics = (await callApi('/metrics')).text;
     expect(metrics).toContain('roster_registrator_services{state="up"} 1');
     expect(metrics).toContain('roster_registrator_store_up 1');
-    expect((await ask('/services/web/h1:a:80/maintenance', 'PUT')).status).toBe(200);
-    await eventually('out of use', async () => Object.keys(await pairs()).length === 0);
-    expect((await ask('/services/web/h1:a:80/maintenance', 'DELETE')).status).toBe(200);
-    await eventually('back', async () => Object.keys(await pairs()).length === 1);
-    expect((await ask('/services/web/h1:a:80/fail?reason=full', 'PUT')).status).toBe(200);
-    await eventually('failing', async () => Object.keys(await pairs()).length === 0);
-    expect((await ask('/services/web/other/pass', 'PUT')).status).toBe(404);
+    expect((await callApi('/services/web/h1:a:80/maintenance', 'PUT')).status).toBe(200);
+    await eventually('out of use', async () => Object.keys(await readPairs()).length === 0);
+    expect((await callApi('/services/web/h1:a:80/maintenance', 'DELETE')).status).toBe(200);
+    await eventually('back', async () => Object.keys(await readPairs()).length === 1);
+    expect((await callApi('/services/web/h1:a:80/fail?reason=full', 'PUT')).status).toBe(200);
+    await eventually('failing', async () => Object.keys(await readPairs()).length === 0);
+    expect((await callApi('/services/web/other/pass', 'PUT')).status).toBe(404);
     signals.emit('SIGTERM');
-    expect(await ended).toEqual({ status: 0, output: '' });
+    expect(await exited).toEqual({ status: 0, output: '' });
   });
 });

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { Contained, requireNamespaces } from '../../support/namespaces.ts';
+import { NamespacedProcess, requireNamespaces } from '../../support/namespaces.ts';
 import { rosterMain } from '../../support/roster.ts';
 
 /** Counts the processes with this name, zombies included. */
-function processes(name: string): number {
+function countProcesses(name: string): number {
   return readdirSync('/proc').filter((entry) => {
     try {
       return /^\d+$/.test(entry) && readFileSync(`/proc/${entry}/stat`, 'utf8').includes(`(${name})`);
@@ -27,13 +27,16 @@ it("as PID 1, the wrapper reaps orphans, forwards signals, and returns the comma
     echo started
     while :; do sleep 0.1; done`;
   const flags = ['registrator', 'exec', '--port', '1', '--endpoints', '127.0.0.1:1', '--log-level', 'silent'];
-  const wrapper = new Contained(['pid'], [process.execPath, rosterMain, ...flags, '--', '/bin/sh', '-c', script]);
+  const wrapper = new NamespacedProcess(
+    ['pid'],
+    [process.execPath, rosterMain, ...flags, '--', '/bin/sh', '-c', script],
+  );
   let status: number | null = null;
   try {
     await expect.poll(() => wrapper.output).toContain('got-usr1');
     await expect.poll(() => wrapper.output).toContain('got-ttin');
     await expect.poll(() => wrapper.output.split('daemon-done').length - 1).toBe(3);
-    await expect.poll(() => processes(daemon)).toBe(0);
+    await expect.poll(() => countProcesses(daemon)).toBe(0);
   } finally {
     status = await wrapper.end('SIGTERM');
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { parseRegistryUri, withOwnFlags } from '../../../registrator/cli/flags/registry-uri.ts';
+import { parseRegistryUri, translateLegacyFlags } from '../../../registrator/cli/flags/registry-uri.ts';
 
 describe('registrator-style command lines', () => {
   it.each([
@@ -13,8 +13,8 @@ describe('registrator-style command lines', () => {
     ['--no-docker exec --port 1 -- ./run -ip x', '--no-docker exec --port 1 -- ./run -ip x'],
     ['explain web -ip 10.0.0.7', 'explain web --ip 10.0.0.7'],
     ['-h -listen 9090', '-h --listen 9090'],
-  ])('translate %s to %s', (given, own) => {
-    expect(withOwnFlags(given.split(' ')).join(' ')).toBe(own);
+  ])('translate %s to %s', (input, expected) => {
+    expect(translateLegacyFlags(input.split(' ')).join(' ')).toBe(expected);
   });
 
   it('specify the registry as a URI', () => {

@@ -5,28 +5,28 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { certificateFiles } from '../../server/api/security/certificate-files.ts';
+import { writeCertificateFiles } from '../../server/api/security/certificate-files.ts';
 import { pem } from '../../server/member/peer/certificates.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
-import { type RunningStore, recordingLog, startStore } from '../store.ts';
+import { createRecordingLog, type RunningStore, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-secured-'));
-  await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
+  directory = await mkdtemp(join(tmpdir(), 'roster-secured-'));
+  await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
 });
-afterEach(() => rm(folder, { recursive: true, force: true }));
+afterEach(() => rm(directory, { recursive: true, force: true }));
 
 /** Runs an agent with these flags and records its log. */
 function run(flags: readonly string[], env: Record<string, string> = {}) {
   const signals = new EventEmitter();
-  const log = recordingLog();
+  const log = createRecordingLog();
   let ready = false;
   const onReady = (): void => {
     ready = true;
   };
-  const args = ['--no-docker', '--files', folder, ...flags];
+  const args = ['--no-docker', '--files', directory, ...flags];
   const status = runRegistrator(args, { env, signals, log, onReady });
   const stop = async (): Promise<void> => {
     signals.emit('SIGTERM');
@@ -72,13 +72,13 @@ describe('a store with authentication', () => {
 
 describe('a store with TLS', () => {
   it('accepts the agent with its client certificate', async () => {
-    const certificates = await certificateFiles();
-    const server = await startTlsServer(join(folder, 'data'), certificates.flags);
+    const certificates = await writeCertificateFiles();
+    const server = await startTlsServer(join(directory, 'data'), certificates.flags);
     try {
       const files = { cacert: pem.ca, cert: pem.member.cert, key: pem.member.key };
       const flags: string[] = [];
       for (const [name, text] of Object.entries(files)) {
-        const path = join(folder, `${name}.pem`);
+        const path = join(directory, `${name}.pem`);
         await writeFile(path, text);
         flags.push(`--${name}`, path);
       }

@@ -6,26 +6,26 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { freePort } from '../../support/ports.ts';
-import { recordingLog } from '../store.ts';
+import { createRecordingLog } from '../store.ts';
 import { eventually } from '../wait.ts';
 
 describe('when the Docker engine accepts connections but never responds', () => {
-  let folder: string;
+  let directory: string;
   let engine: Server;
-  const open = new Set<Socket>();
+  const openSockets = new Set<Socket>();
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-silent-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-silent-'));
     engine = createServer((socket) => {
-      open.add(socket);
-      socket.resume().on('close', () => open.delete(socket));
+      openSockets.add(socket);
+      socket.resume().on('close', () => openSockets.delete(socket));
     });
-    await new Promise<void>((resolve) => engine.listen(join(folder, 'd.sock'), resolve));
+    await new Promise<void>((resolve) => engine.listen(join(directory, 'd.sock'), resolve));
   });
   afterEach(async () => {
     engine.close();
-    for (const socket of open) socket.destroy();
-    await rm(folder, { recursive: true, force: true });
+    for (const socket of openSockets) socket.destroy();
+    await rm(directory, { recursive: true, force: true });
   });
 
   it.each([
@@ -35,20 +35,20 @@ describe('when the Docker engine accepts connections but never responds', () => 
     ['--once', 'SIGTERM', 0],
   ])('%s exits on %s with status %i and closes its connections', async (mode, signal, status) => {
     const signals = new EventEmitter();
-    const words = [
+    const flags = [
       '--docker',
-      join(folder, 'd.sock'),
+      join(directory, 'd.sock'),
       '--endpoints',
       `127.0.0.1:${await freePort()}`,
       '--ip',
       '10.0.0.7',
     ];
-    const all = mode === 'explain' ? [mode, ...words, 'web'] : [...words, mode];
-    const ended = runRegistrator(all, { env: {}, signals, log: recordingLog(), write() {}, writeError() {} });
-    await eventually('it asks the engine', () => open.size > 0);
+    const args = mode === 'explain' ? [mode, ...flags, 'web'] : [...flags, mode];
+    const exited = runRegistrator(args, { env: {}, signals, log: createRecordingLog(), write() {}, writeError() {} });
+    await eventually('it asks the engine', () => openSockets.size > 0);
     signals.emit(signal);
-    expect(await ended).toBe(status);
-    await eventually('all connections are closed', () => open.size === 0);
+    expect(await exited).toBe(status);
+    await eventually('all connections are closed', () => openSockets.size === 0);
     expect(signals.eventNames()).toEqual([]);
   });
 });

@@ -6,8 +6,8 @@ import { FLAP_DECAY_MS, FLAP_DELAYS_MS, FlapDamper, PEER_POLL_MS } from '../../.
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import { advanceTime } from '../../support/advance-time.ts';
-import { runs } from '../../support/tier.ts';
-import { recordingLog } from '../store.ts';
+import { scaleRuns } from '../../support/tier.ts';
+import { createRecordingLog } from '../store.ts';
 
 const web: Service = {
   name: 'web',
@@ -22,13 +22,13 @@ const web: Service = {
 };
 const DELAY_MS_MAX = 30_000;
 
-function createInstance(own: Partial<Service> = {}, peer = {}) {
-  const log = recordingLog();
+function createInstance(overrides: Partial<Service> = {}, peer = {}) {
+  const log = createRecordingLog();
   const store = { usable: ['a', 'b'], lookups: 0 };
   let reported = web;
-  let shown = web;
+  let published = web;
   const apply = (): void => {
-    shown = damper.apply(new Map([['web/a', reported]])).get('web/a')!;
+    published = damper.apply(new Map([['web/a', reported]])).get('web/a')!;
   };
   const findUsable = async () => {
     store.lookups++;
@@ -36,7 +36,7 @@ function createInstance(own: Partial<Service> = {}, peer = {}) {
   };
   const damper = new FlapDamper(findUsable, apply, log);
   const report = (state: Service['state']): void => {
-    reported = { ...web, ...own, state };
+    reported = { ...web, ...overrides, state };
     apply();
   };
   apply();
@@ -44,14 +44,14 @@ function createInstance(own: Partial<Service> = {}, peer = {}) {
     log,
     store,
     report,
-    shown: () => shown,
+    shown: () => published,
     close: () => damper.close(),
     /** Fails and recovers the instance. Resolves with the time until readmission in ms, rounded up to whole seconds. */
     async flap(): Promise<number> {
       report('failing');
       report('up');
       let ms = 0;
-      for (; shown.state !== 'up' && ms <= DELAY_MS_MAX; ms += 1_000) await advanceTime(1_000);
+      for (; published.state !== 'up' && ms <= DELAY_MS_MAX; ms += 1_000) await advanceTime(1_000);
       return ms;
     },
   };
@@ -92,8 +92,8 @@ describe('flap damping', () => {
     [{ tags: ['blue'] }, { tags: ['green'] }, 'up'],
     [{ attrs: { zone: 'a' } }, { attrs: { zone: 'b' } }, 'up'],
     [{}, { weight: 0 }, 'up'],
-  ])('marks a flapping instance with %j and a peer with %j as %s', async (own, peer, expected) => {
-    const instance = createInstance(own, peer);
+  ])('marks a flapping instance with %j and a peer with %j as %s', async (overrides, peer, expected) => {
+    const instance = createInstance(overrides, peer);
     for (const state of ['failing', 'up', 'failing', 'up'] as const) instance.report(state);
     await advanceTime(0);
     expect(instance.shown().state).toBe(expected);
@@ -122,7 +122,7 @@ describe('flap damping', () => {
       await advanceTime(0);
       expect(vi.getTimerCount()).toBe(0);
     });
-    await fc.assert(property, { numRuns: runs(300) });
+    await fc.assert(property, { numRuns: scaleRuns(300) });
   });
 });
 

@@ -1,12 +1,12 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CHECK_DEFAULTS, type Check } from '../../../health-checks/check.ts';
-import { anyAddress } from '../../../health-checks/forbidden.ts';
+import { resolveAnyAddress } from '../../../health-checks/forbidden.ts';
 import { tcpProbe } from '../../../health-checks/probes.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
 import { HealthMonitor } from '../../../registrator/health/monitor.ts';
 import type { Service } from '../../../registrator/service/service.ts';
-import { recordingLog } from '../store.ts';
+import { createRecordingLog } from '../store.ts';
 import { eventually } from '../wait.ts';
 
 let monitor: HealthMonitor;
@@ -19,16 +19,16 @@ describe('HealthMonitor', () => {
     const { port } = server.address() as AddressInfo;
     let connections = 0;
     server.on('connection', () => connections++);
-    const log = recordingLog();
+    const log = createRecordingLog();
     const reports: (readonly Service[])[] = [];
     monitor = new HealthMonitor((_group, services) => void reports.push(services), log);
-    const probe = tcpProbe({ host: '127.0.0.1', port, tls: false, skipVerify: false }, anyAddress);
+    const probe = tcpProbe({ host: '127.0.0.1', port, tls: false, skipVerify: false }, resolveAnyAddress);
     const checks: Check[] = [{ ...CHECK_DEFAULTS, probe, intervalMs: 20, fall: 1 }];
-    const place = { id: 'a', name: 'db', ip: '127.0.0.1', port, protocol: 'tcp', state: 'up' } as const;
-    const service: Service = { ...place, tags: [], attrs: {}, origin: 'test', checks };
+    const base = { id: 'a', name: 'db', ip: '127.0.0.1', port, protocol: 'tcp', state: 'up' } as const;
+    const service: Service = { ...base, tags: [], attrs: {}, origin: 'test', checks };
     monitor.set('group', [service]);
     expect(reports.at(-1)![0]!.state).toBe('starting');
-    await monitor.decided();
+    await monitor.waitForInitialResults();
     expect(reports.at(-1)![0]!.state).toBe('up');
     monitor.set('group', [{ ...service, tags: ['new'] }]);
     expect(reports.at(-1)![0]).toMatchObject({ tags: ['new'], state: 'up' });
@@ -46,21 +46,21 @@ describe('HealthMonitor', () => {
 
   it('re-evaluates a service only when one of its own checks changes', async () => {
     const count = 300;
-    let looks = 0;
-    const details = { toJSON: () => void looks++ };
+    let serializations = 0;
+    const details = { toJSON: () => void serializations++ };
     const run = async () => {
       throw new Error('no');
     };
     const services = Array.from({ length: count }, (_, i): Service => {
       const check = { ...CHECK_DEFAULTS, probe: { text: `${i}`, details, run }, graceMs: 0, fall: 1 };
-      const place = { id: `${i}`, name: 'db', ip: '127.0.0.1', port: 1, protocol: 'tcp', state: 'up' } as const;
-      return { ...place, tags: [], attrs: {}, origin: 'test', checks: [check] };
+      const base = { id: `${i}`, name: 'db', ip: '127.0.0.1', port: 1, protocol: 'tcp', state: 'up' } as const;
+      return { ...base, tags: [], attrs: {}, origin: 'test', checks: [check] };
     });
-    const state = new DesiredState(recordingLog(), () => {});
-    monitor = new HealthMonitor((...report) => state.set(...report), recordingLog());
+    const state = new DesiredState(createRecordingLog(), () => {});
+    monitor = new HealthMonitor((...report) => state.set(...report), createRecordingLog());
     monitor.set('group', services);
-    await monitor.decided();
+    await monitor.waitForInitialResults();
     expect([...state.services().values()].every((service) => service.state === 'failing')).toBe(true);
-    expect(looks).toBeLessThan(10 * count);
+    expect(serializations).toBeLessThan(10 * count);
   });
 });

@@ -14,17 +14,17 @@ import { type AgentOptions, type StopPolicy, startAgent } from '../../../registr
 import { OVERRIDE_RANGES_MAX, OverrideWatch } from '../../../registrator/agent/overrides.ts';
 import { HANDOVER_FILE } from '../../../registrator/agent/state/lease-handover.ts';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
-import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
-import { serviceRoutes } from '../../../registrator/serve/api/routes.ts';
-import { endpoints } from '../../../registrator/serve/monitoring/routes.ts';
+import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import { createServiceRoutes } from '../../../registrator/serve/api/routes.ts';
+import { monitoringRoutes } from '../../../registrator/serve/monitoring/routes.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
-import { apiSources } from '../../../registrator/sources/api/sources.ts';
-import { batches } from '../../../registrator/write/plan.ts';
+import { createApiSources } from '../../../registrator/sources/api/sources.ts';
+import { toBatches } from '../../../registrator/write/plan.ts';
 import { SCANNED_KEYS_MAX } from '../../../registrator/write/previous-run.ts';
 import { readMetric } from '../../support/metrics.ts';
 import { startScopedStore } from '../scoped-store.ts';
-import { contents, type RunningStore, recordEvents, recordingLog, startRelay, startStore } from '../store.ts';
+import { createRecordingLog, type RunningStore, readContents, recordEvents, startRelay, startStore } from '../store.ts';
 
 const DRAINED = '{"state":"draining"}';
 let store: RunningStore;
@@ -61,26 +61,26 @@ async function start(
   options: Partial<AgentOptions> = {},
   connection: Partial<ClientOptions> = {},
 ) {
-  const own = new Client({ endpoints: [store.endpoint], ...connection });
-  const log = recordingLog();
+  const agentClient = new Client({ endpoints: [store.endpoint], ...connection });
+  const log = createRecordingLog();
   let sink: Sink;
   const source = {
     name: 'test',
-    start(given: Sink) {
-      sink = given;
+    start(target: Sink) {
+      sink = target;
       sink.set('test', services);
       sink.ready();
     },
     async close() {},
   };
-  const defaults = { hostname: 'h1', layouts: defaultLayouts(), ttlSeconds: 600, callTimeoutMs: 30_000 };
-  const agent = await startAgent({ ...defaults, sources: [source], ...options }, { client: own, log });
-  const overrides = new OverrideWatch(own, agent, log);
+  const defaults = { hostname: 'h1', layouts: createDefaultLayouts(), ttlSeconds: 600, callTimeoutMs: 30_000 };
+  const agent = await startAgent({ ...defaults, sources: [source], ...options }, { client: agentClient, log });
+  const overrides = new OverrideWatch(agentClient, agent, log);
   const stop = async (policy?: StopPolicy) => {
-    if (own.closed.aborted) return;
+    if (agentClient.closed.aborted) return;
     await overrides.close();
     await agent.close(policy);
-    own.close();
+    agentClient.close();
   };
   onTestFinished(() => stop());
   await agent.ready;
@@ -88,25 +88,28 @@ async function start(
   return { agent, log, stop, set: (next: Service[]) => sink.set('test', next) };
 }
 
-async function fill(prefix: string, count: number, value: string) {
-  const puts = Array.from({ length: count }, (_, at) => put(`${prefix}other/h${at + 2}:other:80`, Buffer.from(value)));
-  await Promise.all(batches(puts).map((success) => client.txn({ success })));
+async function putForeignKeys(prefix: string, count: number, value: string) {
+  const puts = Array.from({ length: count }, (_, index) =>
+    put(`${prefix}other/h${index + 2}:other:80`, Buffer.from(value)),
+  );
+  await Promise.all(toBatches(puts).map((success) => client.txn({ success })));
 }
 
-const registered = async (prefix = '/services/') => Object.keys((await contents(client, prefix)).pairs);
+const listKeys = async (prefix = '/services/') => Object.keys((await readContents(client, prefix)).pairs);
 
 it("never reads other hosts' keys, at startup or later", async () => {
   const sentBytes = () => readMetric(store.endpoint, 'etcd_network_client_grpc_sent_bytes_total');
   const padded = DRAINED.padEnd(20_000);
-  for (const prefix of ['/services/', '/catalog/', FAILURES_PREFIX, OVERRIDES_PREFIX]) await fill(prefix, 3, padded);
+  for (const prefix of ['/services/', '/catalog/', FAILURES_PREFIX, OVERRIDES_PREFIX])
+    await putForeignKeys(prefix, 3, padded);
   const before = await sentBytes();
   await (await start([service('web'), service('other')])).stop({ kind: 'keep' });
   const { agent } = await start([service('other')]);
-  await fill(OVERRIDES_PREFIX, 3, padded);
+  await putForeignKeys(OVERRIDES_PREFIX, 3, padded);
   await client.put(`${OVERRIDES_PREFIX}other/h1:other:80`, DRAINED);
   await expect.poll(() => agent.services().get('other/h1:other:80')?.state).toBe('draining');
   expect((await sentBytes()) - before).toBeLessThan(padded.length);
-  expect(await registered('/services/web/')).toEqual([]);
+  expect(await listKeys('/services/web/')).toEqual([]);
 });
 
 it.each([
@@ -114,12 +117,12 @@ it.each([
   ['a large store in which a wanted key has no lease', SCANNED_KEYS_MAX, {}, true, []],
   ['a large store with --cleanup', SCANNED_KEYS_MAX, { scansAll: true }, false, []],
   ['no other large store', SCANNED_KEYS_MAX, {}, false, ['/services/stale/h1:stale:80']],
-])('finds stale keys without a lease in %s', async (_, others, options, isMigrating, left) => {
-  await fill('/services/', others, '10.0.0.2:80');
+])('finds stale keys without a lease in %s', async (_, others, options, isMigrating, remaining) => {
+  await putForeignKeys('/services/', others, '10.0.0.2:80');
   await client.put('/services/stale/h1:stale:80', '10.0.0.1:81');
   if (isMigrating) await client.put('/services/web/h1:web:80', '10.0.0.1:80');
   await start([service('web')], { sweepUnleased: true, ...options });
-  expect(await registered('/services/stale/')).toEqual(left);
+  expect(await listKeys('/services/stale/')).toEqual(remaining);
 });
 
 it.each(['this', 'the previous'])(
@@ -132,19 +135,21 @@ it.each(['this', 'the previous'])(
       running = await start([service('web')]);
     }
     await client.leaseRevoke(lease);
-    await expect.poll(() => registered()).toEqual([key]);
+    await expect.poll(() => listKeys()).toEqual([key]);
     running.set([]);
     await running.agent.flush(30_000);
     await client.leaseGrant(600, { id: lease });
     await client.put(key, value, { lease });
     await client.deleteRange(prefixRange(HOLDS_PREFIX));
-    await expect.poll(() => registered()).toEqual([]);
+    await expect.poll(() => listKeys()).toEqual([]);
   },
 );
 
 it('splits large instances across multiple transactions', async () => {
-  await start(Array.from({ length: 12 }, (_, at) => ({ ...service('web', at + 1), tags: ['x'.repeat(200_000)] })));
-  expect(await registered('/catalog/')).toHaveLength(12);
+  await start(
+    Array.from({ length: 12 }, (_, index) => ({ ...service('web', index + 1), tags: ['x'.repeat(200_000)] })),
+  );
+  expect(await listKeys('/catalog/')).toHaveLength(12);
 });
 
 describe('an address shared by two agents', () => {
@@ -184,13 +189,13 @@ describe('an address shared by two agents', () => {
 });
 
 describe('overrides', () => {
-  const many = Array.from({ length: OVERRIDE_RANGES_MAX + 1 }, (_, at) => at + 1_000);
+  const ports = Array.from({ length: OVERRIDE_RANGES_MAX + 1 }, (_, index) => index + 1_000);
 
   it.each([
     ['no instances', []],
     ['few instances', [service('db')]],
-    ['many instances', many.map((port) => service('db', port))],
-    ['many services', many.map((port) => service(`db${port}`, port))],
+    ['many instances', ports.map((port) => service('db', port))],
+    ['many services', ports.map((port) => service(`db${port}`, port))],
   ])('apply before a new instance is registered, on an agent with %s', async (_, others) => {
     const relay = await startRelay(store.endpoint);
     onTestFinished(() => relay.close());
@@ -201,17 +206,17 @@ describe('overrides', () => {
     await client.put(`${OVERRIDES_PREFIX}web/h1:web:80`, DRAINED);
     // An agent that watches the whole prefix learns of the override through that watch.
     await client.put(`${OVERRIDES_PREFIX}db1000/h1:db1000:1000`, DRAINED);
-    await expect.poll(() => registered('/services/db1000/')).toEqual([]);
+    await expect.poll(() => listKeys('/services/db1000/')).toEqual([]);
     set([...others, service('web'), service('web', 81)]);
     await agent.flush(30_000);
     await expect.poll(() => events).toEqual(['put /services/web/h1:web:81 10.0.0.1:81']);
 
     relay.cut();
     await client.delete(`${OVERRIDES_PREFIX}web/h1:web:80`);
-    relay.mend();
-    await expect.poll(() => registered('/services/web/')).toHaveLength(2);
+    relay.restore();
+    await expect.poll(() => listKeys('/services/web/')).toHaveLength(2);
     await client.put(`${OVERRIDES_PREFIX}web/h1:web:81`, DRAINED);
-    await expect.poll(() => registered('/services/web/')).toEqual(['/services/web/h1:web:80']);
+    await expect.poll(() => listKeys('/services/web/')).toEqual(['/services/web/h1:web:80']);
   });
 });
 
@@ -228,14 +233,14 @@ describe('a restart with a state directory', () => {
     async (kind) => {
       await (await start([{ ...service('web'), reads: ['/a'] }, service('db')], { stateDir })).stop({ kind });
       const before = await read();
-      expect(await registered(READS_PREFIX)).toHaveLength(1);
+      expect(await listKeys(READS_PREFIX)).toHaveLength(1);
       const { set, stop } = await start([service('web'), service('db')], { stateDir });
       expect(await read()).toEqual(before);
-      expect(await registered(READS_PREFIX)).toEqual([]);
+      expect(await listKeys(READS_PREFIX)).toEqual([]);
       set([service('web')]);
-      await expect.poll(registered).toHaveLength(1);
+      await expect.poll(listKeys).toHaveLength(1);
       await stop();
-      expect(await registered()).toEqual([]);
+      expect(await listKeys()).toEqual([]);
     },
   );
 
@@ -245,17 +250,17 @@ describe('a restart with a state directory', () => {
     ['keeps an explicit ID on an unknown lease', 'h1', false, [{ ...service('web'), id: 'moved' }], 1],
     ['keeps the keys of the node whose directory was copied', 'h2', true, [], 1],
     ['keeps the keys of a node that used an ID of this host', 'h2', false, [service('web')], 1],
-  ])('%s', async (_, hostname, isHandedOver, kept, left) => {
+  ])('%s', async (_, hostname, isHandedOver, kept, remaining) => {
     await (await start([...kept, { ...service('db'), id: 'main' }], { stateDir, hostname })).stop({ kind: 'restart' });
     await client.put(`${FAILURES_PREFIX}db/main`, '{}', { lease: (await read())[0]!.lease });
     await start(kept, isHandedOver ? { stateDir } : {});
     for (const root of ['/services/', '/catalog/', FAILURES_PREFIX])
-      expect(await registered(`${root}db/`)).toHaveLength(left);
+      expect(await listKeys(`${root}db/`)).toHaveLength(remaining);
   });
 
   it.each<[string, Partial<AgentOptions>, (lease: bigint) => unknown]>([
     ['the TTL has changed', { ttlSeconds: 500 }, () => {}],
-    ['a layout was removed', { layouts: defaultLayouts().slice(0, 1) }, () => {}],
+    ['a layout was removed', { layouts: createDefaultLayouts().slice(0, 1) }, () => {}],
     ['the lease has expired', {}, (lease) => client.leaseRevoke(lease)],
     ['an instance is gone', {}, (lease) => client.put('/services/db/h1:db:80', '10.0.0.1:81', { lease })],
     ['the file is damaged', {}, () => writeFile(join(stateDir, HANDOVER_FILE), '\0\nffffffffffffffff\n0\n')],
@@ -286,8 +291,8 @@ describe('a service without permission', () => {
   it('fails without affecting other services, until its definition is deleted', async () => {
     const { root, connection } = await startScopedStore();
     const { agent, log, set } = await start([service('web')], {}, connection);
-    const http = endpoints(agent);
-    set([service('db'), service('web', 81)].map((each) => ({ ...each, reads: ['/a'] })));
+    const http = monitoringRoutes(agent);
+    set([service('db'), service('web', 81)].map((instance) => ({ ...instance, reads: ['/a'] })));
     expect([await agent.flush(30_000), await agent.flush(30_000, 'web')]).toEqual([false, true]);
     for (const prefix of ['/services/', '/catalog/', MARKERS_PREFIX])
       expect(await list(root, prefix)).toEqual(['web/h1:web:81']);
@@ -348,13 +353,15 @@ describe('a service without permission', () => {
   it('causes an error in the API and with --once', async () => {
     const { connection } = await startScopedStore();
     const definitions = ['db', 'web'].map((name) => ({ name, ip: '10.0.0.1', port: 90 }));
-    const api = apiSources(undefined, false);
+    const api = createApiSources(undefined, false);
     const { agent } = await start([service('web')], { api }, connection);
-    const http = serviceRoutes(agent, api.registrations).onError(({ message }, context) => context.text(message, 500));
-    const post = (at: number) =>
+    const http = createServiceRoutes(agent, api.registrations).onError(({ message }, context) =>
+      context.text(message, 500),
+    );
+    const post = (index: number) =>
       http.request('/services', {
         method: 'POST',
-        body: JSON.stringify(definitions[at]),
+        body: JSON.stringify(definitions[index]),
         headers: { 'content-type': 'application/json' },
       });
     expect(await (await post(0)).text()).toContain(REASON);
@@ -364,7 +371,7 @@ describe('a service without permission', () => {
     onTestFinished(() => rm(files, { recursive: true }));
     for (const { name, ip } of definitions)
       await writeFile(join(files, `${name}.toml`), `[[service]]\nname = "${name}"\nip = "${ip}"\nport = 91\n`);
-    const log = recordingLog();
+    const log = createRecordingLog();
     const args = [
       '--once',
       '--no-docker',

@@ -4,7 +4,7 @@ import type { WatchOptions } from '../../../client/kv/api.ts';
 import { KeptKey } from '../../../client/presence/kept-key.ts';
 import { otherError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
-import { entriesOf } from '../../../registrator/layouts/entries.ts';
+import { buildEntries } from '../../../registrator/layouts/entries.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service, ServiceChange } from '../../../registrator/service/service.ts';
 import { REPAIR_INTERVAL_MS, WATCHED_KEYS_MAX } from '../../../registrator/write/key-watches.ts';
@@ -15,11 +15,11 @@ import { BATCH_KEYS_MAX } from '../../../registrator/write/registries/registry.t
 import { flush } from '../../../registrator/write/writer.ts';
 import { startRoster } from '../../support/roster.ts';
 import {
-  contents,
-  countingClient,
+  createCountingClient,
+  createRecordingLog,
   type RunningStore,
+  readContents,
   recordEvents,
-  recordingLog,
   startRelay,
   startStore,
 } from '../store.ts';
@@ -43,22 +43,25 @@ const service = (name: string, port: number, id = `h1:${name}:80`): Service => (
   origin: 'test',
 });
 
-interface Running {
+interface ReconcilerFixture {
   reconciler: Reconciler;
-  want(...services: Service[]): Promise<boolean>;
+  setDesired(...services: Service[]): Promise<boolean>;
   /** Marks all sources as complete. */
-  known(): void;
+  markComplete(): void;
   changes: string[];
-  log: ReturnType<typeof recordingLog>;
+  log: ReturnType<typeof createRecordingLog>;
 }
 
 /** Starts a reconciler. If it has a dedicated client, closing that client simulates SIGKILL. */
-function run(options: Partial<ReconcilerOptions> = {}, through: StoreClient = client): Running {
+function startReconciler(
+  options: Partial<ReconcilerOptions> = {},
+  storeClient: StoreClient = client,
+): ReconcilerFixture {
   let services: readonly Service[] = [];
   let complete = false;
   const layouts = [parseLayout(`address:${prefix}`)];
   const changes: string[] = [];
-  const log = recordingLog();
+  const log = createRecordingLog();
   const reconciler = new Reconciler(
     {
       layouts,
@@ -71,9 +74,9 @@ function run(options: Partial<ReconcilerOptions> = {}, through: StoreClient = cl
       ...options,
     },
     {
-      registry: new EtcdRegistry(through),
+      registry: new EtcdRegistry(storeClient),
       log,
-      desired: () => entriesOf(services, options.layouts ?? layouts),
+      desired: () => buildEntries(services, options.layouts ?? layouts),
       complete: () => complete,
       onChange: ({ kind, service: { name }, value, previous }: ServiceChange) =>
         void changes.push([kind, name, ...(previous === undefined ? [] : [previous]), value].join(' ')),
@@ -85,21 +88,21 @@ function run(options: Partial<ReconcilerOptions> = {}, through: StoreClient = cl
     reconciler,
     changes,
     log,
-    known() {
+    markComplete() {
       complete = true;
       reconciler.trigger();
     },
-    want(...wanted) {
-      services = wanted;
+    setDesired(...desired) {
+      services = desired;
       return flush(reconciler, 10_000);
     },
   };
 }
 
-function ownClient(endpoint = store.endpoint): Client {
-  const own = new Client({ endpoints: [endpoint] });
-  cleanups.push(() => own.close());
-  return own;
+function createClient(endpoint = store.endpoint): Client {
+  const dedicated = new Client({ endpoints: [endpoint] });
+  cleanups.push(() => dedicated.close());
+  return dedicated;
 }
 
 /** Wraps `watch` so that `active` returns the number of established watches that are still open. */
@@ -134,10 +137,10 @@ describe('Reconciler', () => {
   });
 
   it('writes the desired state in one transaction under one lease, then writes only changes', async () => {
-    const { want, changes } = run();
-    const before = (await contents(client, prefix)).revision;
+    const { setDesired: want, changes } = startReconciler();
+    const before = (await readContents(client, prefix)).revision;
     await want(service('a', 1), service('b', 2), { ...service('c', 3), ip: 'fd00::1' });
-    const first = await contents(client, prefix);
+    const first = await readContents(client, prefix);
     expect(first.pairs).toEqual({
       [`${prefix}/a/h1:a:80`]: '10.0.0.1:1',
       [`${prefix}/b/h1:b:80`]: '10.0.0.1:2',
@@ -147,7 +150,7 @@ describe('Reconciler', () => {
     expect(first.leases.size).toBe(1);
     expect(first.leases.has(0n)).toBe(false);
     await want(service('a', 9), service('b', 2));
-    const second = await contents(client, prefix);
+    const second = await readContents(client, prefix);
     expect(second.pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:9', [`${prefix}/b/h1:b:80`]: '10.0.0.1:2' });
     expect(second.revision).toBe(before + 2);
     expect(changes).toEqual([
@@ -160,47 +163,47 @@ describe('Reconciler', () => {
   });
 
   it('does not write when nothing has changed', async () => {
-    const counting = countingClient(client);
-    const { want, reconciler } = run({ verifyMs: 5 }, counting.client);
+    const counting = createCountingClient(client);
+    const { setDesired: want, reconciler } = startReconciler({ verifyMs: 5 }, counting.client);
     await want(service('a', 1), service('b', 2));
-    const { revision } = await contents(client, prefix);
+    const { revision } = await readContents(client, prefix);
     const before = counting.transactions();
     for (let i = 0; i < 10; i++) await flush(reconciler, 10_000);
     await eventually('ten comparisons', () => counting.transactions() >= before + 10);
-    expect((await contents(client, prefix)).revision).toBe(revision);
+    expect((await readContents(client, prefix)).revision).toBe(revision);
   });
 
   it('coalesces concurrent changes', async () => {
-    const { want, reconciler } = run({ coalesceMs: 40 });
+    const { setDesired: want, reconciler } = startReconciler({ coalesceMs: 40 });
     await want();
-    const { revision } = await contents(client, prefix);
-    const wants = Array.from({ length: 20 }, (_, i) => {
+    const { revision } = await readContents(client, prefix);
+    const updates = Array.from({ length: 20 }, (_, i) => {
       reconciler.trigger();
       return want(...Array.from({ length: i + 1 }, (_unused, n) => service(`s${n}`, n + 1)));
     });
-    await Promise.all(wants);
-    const after = await contents(client, prefix);
+    await Promise.all(updates);
+    const after = await readContents(client, prefix);
     expect(Object.keys(after.pairs)).toHaveLength(20);
     expect(after.revision).toBe(revision + 1);
   });
 
   it('splits large changes into transactions that the store accepts', async () => {
-    const { want, changes } = run();
+    const { setDesired: want, changes } = startReconciler();
     const many = Array.from({ length: BATCH_KEYS_MAX * 2 + 1 }, (_, i) => service(`s${i}`, i + 1));
     await want();
-    const { revision } = await contents(client, prefix);
+    const { revision } = await readContents(client, prefix);
     await want(...many);
-    expect((await contents(client, prefix)).revision).toBe(revision + 3);
+    expect((await readContents(client, prefix)).revision).toBe(revision + 3);
     await want();
-    expect(await contents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 6 });
+    expect(await readContents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 6 });
     expect(changes).toHaveLength(many.length * 2);
   });
 
   it('attaches at most 1,000 keys to a lease and restores the keys of a lost lease', async () => {
-    const { want } = run({ verifyMs: 20 });
+    const { setDesired: want } = startReconciler({ verifyMs: 20 });
     const many = Array.from({ length: KEYS_PER_LEASE_MAX + 1 }, (_, i) => service(`s${i}`, i + 1));
     await want(...many);
-    const first = await contents(client, prefix);
+    const first = await readContents(client, prefix);
     expect({ keys: Object.keys(first.pairs).length, leases: first.leases.size }).toEqual({
       keys: KEYS_PER_LEASE_MAX + 1,
       leases: 2,
@@ -208,22 +211,22 @@ describe('Reconciler', () => {
     const [lease] = first.leases;
     await client.leaseRevoke(lease!);
     await eventually('all keys are back', async () => {
-      const now = await contents(client, prefix);
+      const now = await readContents(client, prefix);
       return Object.keys(now.pairs).length === KEYS_PER_LEASE_MAX + 1 && !now.leases.has(lease!);
     });
   });
 
   it('rewrites all keys after losing the lease, without reporting a change', async () => {
-    const { want, changes } = run({ verifyMs: 20 });
+    const { setDesired: want, changes } = startReconciler({ verifyMs: 20 });
     await want(service('a', 1), service('b', 2));
-    const first = await contents(client, prefix);
+    const first = await readContents(client, prefix);
     const [lease] = first.leases;
     await client.leaseRevoke(lease!);
     await eventually('registered again', async () => {
-      const now = await contents(client, prefix);
+      const now = await readContents(client, prefix);
       return Object.keys(now.pairs).length === 2 && !now.leases.has(lease!);
     });
-    expect((await contents(client, prefix)).pairs).toEqual(first.pairs);
+    expect((await readContents(client, prefix)).pairs).toEqual(first.pairs);
     expect(changes).toEqual(['up a 10.0.0.1:1', 'up b 10.0.0.1:2']);
   });
 
@@ -238,26 +241,26 @@ describe('Reconciler', () => {
   ])('repairs a key that was %s, without waiting for a periodic check', async (_, damage) => {
     const relay = await startRelay(store.endpoint);
     cleanups.push(() => relay.close());
-    const { client: own, active } = trackWatches(ownClient(relay.endpoint));
-    const { want } = run({ verifyMs: 3_600_000 }, own);
+    const { client: own, active } = trackWatches(createClient(relay.endpoint));
+    const { setDesired: want } = startReconciler({ verifyMs: 3_600_000 }, own);
     await want(service('a', 1), service('b', 2));
-    const { pairs, leases } = await contents(client, prefix);
-    const isRepaired = () => expect.poll(() => contents(client, prefix)).toMatchObject({ pairs, leases });
+    const { pairs, leases } = await readContents(client, prefix);
+    const waitForRepair = () => expect.poll(() => readContents(client, prefix)).toMatchObject({ pairs, leases });
     await expect.poll(active).toBe(2);
     await damage(`${prefix}/a/h1:a:80`);
-    await isRepaired();
+    await waitForRepair();
     relay.cut();
     await damage(`${prefix}/a/h1:a:80`);
-    relay.mend();
-    await isRepaired();
+    relay.restore();
+    await waitForRepair();
     await expect.poll(active).toBe(2);
     await damage(`${prefix}/a/h1:a:80`);
-    await isRepaired();
+    await waitForRepair();
   });
 
   it('periodically repairs keys beyond the watch limit', async () => {
-    const { client: own, active } = trackWatches(ownClient());
-    const { want } = run({ verifyMs: 200 }, own);
+    const { client: own, active } = trackWatches(createClient());
+    const { setDesired: want } = startReconciler({ verifyMs: 200 }, own);
     await want(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
     await expect.poll(active).toBe(WATCHED_KEYS_MAX);
     const last = `${prefix}/s${WATCHED_KEYS_MAX}/h1:s${WATCHED_KEYS_MAX}:80`;
@@ -268,8 +271,8 @@ describe('Reconciler', () => {
   });
 
   it('rate-limits repairs while another client keeps deleting a key', async () => {
-    const { client: own, active } = trackWatches(ownClient());
-    const { want } = run({}, own);
+    const { client: own, active } = trackWatches(createClient());
+    const { setDesired: want } = startReconciler({}, own);
     await want(service('a', 1));
     await expect.poll(active).toBe(1);
     const key = `${prefix}/a/h1:a:80`;
@@ -282,23 +285,23 @@ describe('Reconciler', () => {
   });
 
   it('close() removes all keys in one revision', async () => {
-    const { want, reconciler, changes } = run();
+    const { setDesired: want, reconciler, changes } = startReconciler();
     await want(service('a', 1), service('b', 2));
-    const { revision } = await contents(client, prefix);
+    const { revision } = await readContents(client, prefix);
     await reconciler.close();
-    expect(await contents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 1 });
+    expect(await readContents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 1 });
     expect(changes.slice(2)).toEqual(['down a 10.0.0.1:1', 'down b 10.0.0.1:2']);
   });
 
   describe('with other agents', () => {
     it('ignores foreign keys and yields a contested key to the agent that claimed it last', async () => {
-      const counting = countingClient(client);
-      const first = run({ verifyMs: 20 }, counting.client);
-      const second = run({ hostname: 'h2', verifyMs: 20 });
-      await first.want(service('a', 1, 'same'), service('b', 1));
-      await second.want(service('a', 2, 'same'), service('b', 2, 'h2:b:80'));
+      const counting = createCountingClient(client);
+      const first = startReconciler({ verifyMs: 20 }, counting.client);
+      const second = startReconciler({ hostname: 'h2', verifyMs: 20 });
+      await first.setDesired(service('a', 1, 'same'), service('b', 1));
+      await second.setDesired(service('a', 2, 'same'), service('b', 2, 'h2:b:80'));
       await eventually('the first yields', () => first.log.lines.some((line) => line.includes('another agent')));
-      const { pairs, revision } = await contents(client, prefix);
+      const { pairs, revision } = await readContents(client, prefix);
       expect(pairs).toEqual({
         [`${prefix}/a/same`]: '10.0.0.1:2',
         [`${prefix}/b/h1:b:80`]: '10.0.0.1:1',
@@ -306,65 +309,66 @@ describe('Reconciler', () => {
       });
       const before = counting.transactions();
       await eventually('further comparisons', () => counting.transactions() >= before + 3);
-      expect((await contents(client, prefix)).revision).toBe(revision);
+      expect((await readContents(client, prefix)).revision).toBe(revision);
       await second.reconciler.close();
       await eventually('the first has it back', async () => {
-        return (await contents(client, prefix)).pairs[`${prefix}/a/same`] === '10.0.0.1:1';
+        return (await readContents(client, prefix)).pairs[`${prefix}/a/same`] === '10.0.0.1:1';
       });
     });
 
     it('warns on both agents if they share a node ID', async () => {
-      const first = run({ verifyMs: 50, ttlSeconds: 3 });
-      await first.want(service('a', 1));
-      const second = run({ verifyMs: 50, ttlSeconds: 3 });
-      await second.want(service('a', 2));
-      const warned = ({ log }: Running, text: string) => log.lines.some((line) => line.startsWith(`warn ${text}`));
-      await eventually('a warning of the first', () => warned(first, 'key is owned by another agent'));
+      const first = startReconciler({ verifyMs: 50, ttlSeconds: 3 });
+      await first.setDesired(service('a', 1));
+      const second = startReconciler({ verifyMs: 50, ttlSeconds: 3 });
+      await second.setDesired(service('a', 2));
+      const hasWarning = ({ log }: ReconcilerFixture, text: string) =>
+        log.lines.some((line) => line.startsWith(`warn ${text}`));
+      await eventually('a warning of the first', () => hasWarning(first, 'key is owned by another agent'));
       await eventually('a warning of the second', () =>
-        warned(second, 'another running agent is registering the same'),
+        hasWarning(second, 'another running agent is registering the same'),
       );
     });
 
     it('does not delete a key that another agent has claimed', async () => {
-      const first = run();
-      const second = run({ hostname: 'h2' });
-      await first.want(service('a', 1, 'same'));
-      await second.want(service('a', 2, 'same'));
-      await first.want();
-      expect((await contents(client, prefix)).pairs).toEqual({ [`${prefix}/a/same`]: '10.0.0.1:2' });
+      const first = startReconciler();
+      const second = startReconciler({ hostname: 'h2' });
+      await first.setDesired(service('a', 1, 'same'));
+      await second.setDesired(service('a', 2, 'same'));
+      await first.setDesired();
+      expect((await readContents(client, prefix)).pairs).toEqual({ [`${prefix}/a/same`]: '10.0.0.1:2' });
     });
   });
 
   describe('after SIGKILL', () => {
     it('deregisters only stale services on restart, once every source has reported', async () => {
-      const dead = ownClient();
-      const before = run({}, dead);
-      await before.want(service('a', 1), service('b', 2), service('old', 3), service('custom', 4, 'custom'));
-      const other = run();
-      await other.want(service('exec', 5));
+      const dead = createClient();
+      const before = startReconciler({}, dead);
+      await before.setDesired(service('a', 1), service('b', 2), service('old', 3), service('custom', 4, 'custom'));
+      const other = startReconciler();
+      await other.setDesired(service('exec', 5));
       dead.close();
       const stop = new AbortController();
       cleanups.push(() => stop.abort());
       const events = await recordEvents(client, prefix, stop.signal);
 
-      const after = run();
-      await after.want(service('a', 1));
-      expect((await contents(client, prefix)).pairs).toHaveProperty([`${prefix}/old/h1:old:80`]);
-      await after.want(service('a', 1), service('b', 9));
-      after.known();
-      await after.want(service('a', 1), service('b', 9));
+      const after = startReconciler();
+      await after.setDesired(service('a', 1));
+      expect((await readContents(client, prefix)).pairs).toHaveProperty([`${prefix}/old/h1:old:80`]);
+      await after.setDesired(service('a', 1), service('b', 9));
+      after.markComplete();
+      await after.setDesired(service('a', 1), service('b', 9));
       await eventually('the last event', () => events.length === 4);
       expect(events.slice(0, 2)).toEqual([`put ${prefix}/a/h1:a:80 10.0.0.1:1`, `put ${prefix}/b/h1:b:80 10.0.0.1:9`]);
       expect(events.slice(2).sort()).toEqual([`delete ${prefix}/custom/custom`, `delete ${prefix}/old/h1:old:80`]);
-      expect((await contents(client, prefix)).pairs).toHaveProperty([`${prefix}/exec/h1:exec:80`]);
+      expect((await readContents(client, prefix)).pairs).toHaveProperty([`${prefix}/exec/h1:exec:80`]);
     });
 
     it("lets the killed agent's keys expire with their lease", async () => {
-      const dead = ownClient();
-      const before = run({ ttlSeconds: 1 }, dead);
-      await before.want(service('a', 1));
+      const dead = createClient();
+      const before = startReconciler({ ttlSeconds: 1 }, dead);
+      await before.setDesired(service('a', 1));
       dead.close();
-      await eventually('gone', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
+      await eventually('gone', async () => Object.keys((await readContents(client, prefix)).pairs).length === 0);
     });
   });
 
@@ -375,17 +379,17 @@ describe('Reconciler', () => {
       const taken = `${prefix}/a/h1:a:80`;
       const others = [`${prefix}/web/h2:web-1:80`, `${prefix}/web/static`];
       for (const key of [mine, taken, ...others]) await client.put(key, '10.0.0.1:1');
-      const { want, known } = run({ sweepUnleased });
+      const { setDesired: want, markComplete: known } = startReconciler({ sweepUnleased });
       await want(service('a', 1));
       known();
       await want(service('a', 1));
-      const left = sweepUnleased ? [taken, ...others] : [taken, mine, ...others];
-      expect(Object.keys((await contents(client, prefix)).pairs).sort()).toEqual(left.sort());
+      const remaining = sweepUnleased ? [taken, ...others] : [taken, mine, ...others];
+      expect(Object.keys((await readContents(client, prefix)).pairs).sort()).toEqual(remaining.sort());
     },
   );
 
   it('logs the actual service state when the layout includes services that are not up', async () => {
-    const { want, log } = run({ layouts: [parseLayout(`json:${prefix}`)] });
+    const { setDesired: want, log } = startReconciler({ layouts: [parseLayout(`json:${prefix}`)] });
     const shop = service('shop', 1);
     for (const next of [
       { ...shop, state: 'starting' },
@@ -414,63 +418,63 @@ describe('Reconciler', () => {
     it('retries at startup until the store responds', async () => {
       const relay = await startRelay(store.endpoint, false);
       cleanups.push(() => relay.close());
-      const { want, log } = run({}, ownClient(relay.endpoint));
+      const { setDesired: want, log } = startReconciler({}, createClient(relay.endpoint));
       void want(service('a', 1));
       await eventually('a warning', () => log.lines.some((line) => line.startsWith('warn')));
-      relay.mend();
-      await eventually('registered', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
+      relay.restore();
+      await eventually('registered', async () => Object.keys((await readContents(client, prefix)).pairs).length === 1);
     });
 
     it('writes changes made during an outage once the store recovers', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { want, log } = run({}, ownClient(relay.endpoint));
+      const { setDesired: want, log } = startReconciler({}, createClient(relay.endpoint));
       await want(service('a', 1), service('b', 2));
       relay.cut();
       void want(service('b', 3), service('c', 4));
       await eventually('a warning', () => log.lines.some((line) => line.startsWith('warn')));
-      relay.mend();
-      const wanted = { [`${prefix}/b/h1:b:80`]: '10.0.0.1:3', [`${prefix}/c/h1:c:80`]: '10.0.0.1:4' };
+      relay.restore();
+      const expected = { [`${prefix}/b/h1:b:80`]: '10.0.0.1:3', [`${prefix}/c/h1:c:80`]: '10.0.0.1:4' };
       await eventually('caught up', async () => {
-        return JSON.stringify((await contents(client, prefix)).pairs) === JSON.stringify(wanted);
+        return JSON.stringify((await readContents(client, prefix)).pairs) === JSON.stringify(expected);
       });
     });
 
     it('re-registers all services after an outage longer than the TTL', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { want } = run({ ttlSeconds: 1 }, ownClient(relay.endpoint));
+      const { setDesired: want } = startReconciler({ ttlSeconds: 1 }, createClient(relay.endpoint));
       await want(service('a', 1));
       relay.cut();
-      await eventually('expired', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
-      relay.mend();
-      await eventually('back', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
+      await eventually('expired', async () => Object.keys((await readContents(client, prefix)).pairs).length === 0);
+      relay.restore();
+      await eventually('back', async () => Object.keys((await readContents(client, prefix)).pairs).length === 1);
     });
 
     it('rewrites neither services nor a KeptKey when the lease survives the outage', async () => {
-      const own = await startRoster();
-      cleanups.push(() => own.stop());
-      const through = ownClient(own.endpoint);
-      const { want, reconciler } = run({ ttlSeconds: 5 }, through);
+      const server = await startRoster();
+      cleanups.push(() => server.stop());
+      const storeClient = createClient(server.endpoint);
+      const { setDesired: want, reconciler } = startReconciler({ ttlSeconds: 5 }, storeClient);
       await want(service('a', 1));
-      const kept = await new KeptKey(through, `${prefix}/kept`, 'x', { ttlSeconds: 5 }).start();
+      const kept = await new KeptKey(storeClient, `${prefix}/kept`, 'x', { ttlSeconds: 5 }).start();
       kept.on('problem', () => {});
       cleanups.push(() => kept.close());
-      const before = await contents(through, prefix);
+      const before = await readContents(storeClient, prefix);
       // This lease has the same TTL as the others but is newer, so it expires last.
-      const witness = await through.keepLease(5);
-      await own.kill();
+      const witness = await storeClient.keepLease(5);
+      await server.kill();
       await eventually('a whole TTL', () => witness.lost.aborted);
       await eventually('reported', () => reconciler.status.trouble !== '' && kept.problem !== undefined);
-      await own.start();
+      await server.start();
       await eventually('recovered', () => reconciler.status.trouble === '' && kept.problem === undefined);
-      expect(await contents(through, prefix)).toEqual(before);
+      expect(await readContents(storeClient, prefix)).toEqual(before);
     });
 
     it('logs the unreachable cluster first and the lost lease later', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { want, log, reconciler } = run({ ttlSeconds: 10 }, ownClient(relay.endpoint));
+      const { setDesired: want, log, reconciler } = startReconciler({ ttlSeconds: 10 }, createClient(relay.endpoint));
       await want(service('a', 1));
       log.lines.length = 0;
       relay.cut();
@@ -480,9 +484,9 @@ describe('Reconciler', () => {
         reason: expect.stringContaining(relay.endpoint),
       });
       expect(reconciler.status.trouble).toBe(log.reasons[0]);
-      await eventually('expired', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
+      await eventually('expired', async () => Object.keys((await readContents(client, prefix)).pairs).length === 0);
       expect(log.lines.filter((line) => line.includes('lease lost'))).toEqual([]);
-      relay.mend();
+      relay.restore();
       await eventually('the end', () => log.lines.includes('info the cluster is accepting registrations again'));
       expect(log.lines.slice(-3)).toEqual([
         'warn lease lost; rewriting its keys',
@@ -494,7 +498,11 @@ describe('Reconciler', () => {
     it('close() gives up after a timeout', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { want, reconciler, log } = run({ callTimeoutMs: 100 }, ownClient(relay.endpoint));
+      const {
+        setDesired: want,
+        reconciler,
+        log,
+      } = startReconciler({ callTimeoutMs: 100 }, createClient(relay.endpoint));
       await want(service('a', 1));
       relay.cut();
       await reconciler.close();
@@ -503,28 +511,28 @@ describe('Reconciler', () => {
   });
 
   it('tracks a write whose response was lost and removes the key once it is no longer desired', async () => {
-    let lose = 0;
+    let responsesToDrop = 0;
     const lossy = new Proxy<StoreClient>(client, {
       get(target, name: keyof StoreClient) {
         if (name !== 'txn') return target[name].bind(target);
         return async (...args: Parameters<StoreClient['txn']>) => {
           const response = await target.txn(...args);
-          if (lose > 0 && lose--) throw otherError(GrpcStatus.UNAVAILABLE, 'the answer was lost');
+          if (responsesToDrop > 0 && responsesToDrop--) throw otherError(GrpcStatus.UNAVAILABLE, 'the answer was lost');
           return response;
         };
       },
     });
-    const { want, changes } = run({}, lossy);
+    const { setDesired: want, changes } = startReconciler({}, lossy);
     await want();
-    lose = 1;
+    responsesToDrop = 1;
     await want(service('a', 1));
-    expect((await contents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
-    lose = 1;
+    expect((await readContents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
+    responsesToDrop = 1;
     const pending = want(service('a', 1), service('b', 2));
-    await eventually('the loss', () => lose === 0);
+    await eventually('the loss', () => responsesToDrop === 0);
     await want(service('a', 1));
     await pending;
-    expect((await contents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
+    expect((await readContents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
     expect(changes[0]).toBe('up a 10.0.0.1:1');
   });
 });

@@ -6,12 +6,12 @@ import { UsageError } from '../../../core/util/usage-error.ts';
 import { serveFlags } from '../../../server/config/serve-flags.ts';
 import { runConfigCommand } from '../../../server/programs/config.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'roster-check-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), 'roster-check-'));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 describe('roster config check', () => {
   it('prints every flag with its value and source', () => {
-    const path = join(folder, 'etcd.conf');
+    const path = join(directory, 'etcd.conf');
     writeFileSync(path, 'ETCD_NAME="m1"\nETCD_NOBODY_KNOWS_IT=1\n');
     const text = runConfigCommand(['check', '--env-file', path, '--debug', '--max-wals=1'], { ETCD_MAX_TXN_OPS: '9' });
     const rows = new Map(

@@ -2,13 +2,13 @@ import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { parseEnvironmentFile } from '../../../server/config/environment-file.ts';
 
-const values = (content: string) =>
+const parseValues = (content: string) =>
   Object.fromEntries(parseEnvironmentFile(content, 'f').map(({ name, value }) => [name, value]));
 
 describe('parseEnvironmentFile()', () => {
   it('reads a packaged etcd.conf: skips comments, removes quotes, accepts export', () => {
     expect(
-      values(
+      parseValues(
         '#[Member]\n#ETCD_WAL_DIR=""\nETCD_DATA_DIR="/var/lib/etcd/default.etcd"\n; other comment\n\n  ETCD_NAME=\'a b\'\nETCD_X=plain\r\nexport ETCD_Y=1\n',
       ),
     ).toEqual({ ETCD_DATA_DIR: '/var/lib/etcd/default.etcd', ETCD_NAME: 'a b', ETCD_X: 'plain', ETCD_Y: '1' });
@@ -31,8 +31,8 @@ describe('parseEnvironmentFile()', () => {
     ['A=$HOME', '$HOME'],
     ['A=b=c', 'b=c'],
   ])('reads %j as %j', (line, value) => {
-    expect(values(line)).toEqual({ A: value });
-    expect(values(`B=1\n${line}\nC=2`)).toEqual({ A: value, B: '1', C: '2' });
+    expect(parseValues(line)).toEqual({ A: value });
+    expect(parseValues(`B=1\n${line}\nC=2`)).toEqual({ A: value, B: '1', C: '2' });
   });
 
   it('tracks line numbers across multi-line values', () => {
@@ -45,7 +45,7 @@ describe('parseEnvironmentFile()', () => {
     ["A='open\nB=1", 'f:1: unterminated quote in A'],
     ['A =1', 'f:1: "A =1" must have the form NAME=value'],
   ])('rejects %j with file name and line', (content, message) => {
-    expect(() => values(content)).toThrow(UsageError);
-    expect(() => values(content)).toThrow(message);
+    expect(() => parseValues(content)).toThrow(UsageError);
+    expect(() => parseValues(content)).toThrow(message);
   });
 });

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { memberId } from '../../../server/config/identity.ts';
-import { initialMembers, parseInitialCluster } from '../../../server/config/initial-cluster.ts';
+import { computeMemberId } from '../../../server/config/identity.ts';
+import { parseInitialCluster, resolveInitialMembers } from '../../../server/config/initial-cluster.ts';
 import { readServeFlags } from '../../../server/config/serve-flags.ts';
 
-const read = (...args: string[]) => initialMembers(readServeFlags(args, {}));
+const read = (...args: string[]) => resolveInitialMembers(readServeFlags(args, {}));
 
 describe('parseInitialCluster()', () => {
   it('collects the URLs of a repeated name', () => {
@@ -15,7 +15,7 @@ describe('parseInitialCluster()', () => {
   });
 });
 
-describe('initialMembers()', () => {
+describe('resolveInitialMembers()', () => {
   it('returns only this member by default', () => {
     const { members, own } = read();
     expect(members).toEqual([own]);
@@ -28,7 +28,7 @@ describe('initialMembers()', () => {
     const b = read('--name', 'b', '--initial-advertise-peer-urls', 'http://b:1,http://b:2', ...cluster);
     expect(a.members).toEqual(b.members);
     expect({ aOwnName: a.own.name, bOwnName: b.own.name }).toEqual({ aOwnName: 'a', bOwnName: 'b' });
-    expect(b.own.id).toBe(memberId(['http://b:1', 'http://b:2'], 't'));
+    expect(b.own.id).toBe(computeMemberId(['http://b:1', 'http://b:2'], 't'));
   });
 
   it.each([

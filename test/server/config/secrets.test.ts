@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { shownArguments, shownValue } from '../../../server/config/secrets.ts';
+import { redactArguments, redactFlagValue } from '../../../server/config/secrets.ts';
 
 it('redacts passwords in every flag syntax', () => {
-  const given = [
+  const args = [
     'serve',
     '--name',
     'a',
@@ -17,7 +17,7 @@ it('redacts passwords in every flag syntax', () => {
     '--name',
     '--data-dir=d',
   ];
-  expect(shownArguments(given)).toEqual([
+  expect(redactArguments(args)).toEqual([
     'serve',
     '--name',
     'a',
@@ -35,11 +35,11 @@ it('redacts passwords in every flag syntax', () => {
 });
 
 it('redacts the arguments of an embedding application that are not member flags', () => {
-  expect(shownArguments(['run', '--api-key=S1', '--db', 'S2', '-x', '--toString', '__proto__'])).toEqual(
+  expect(redactArguments(['run', '--api-key=S1', '--db', 'S2', '-x', '--toString', '__proto__'])).toEqual(
     Array(7).fill('(hidden)'),
   );
 });
 
 it('shows an empty password as empty', () => {
-  expect(shownValue('discovery-password', '')).toBe('');
+  expect(redactFlagValue('discovery-password', '')).toBe('');
 });

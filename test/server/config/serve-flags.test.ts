@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { environmentName } from '../../../lib/flags/environment.ts';
+import { toEnvVarName } from '../../../lib/flags/environment.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { readServeConfiguration, readServeFlags, serveFlags } from '../../../server/config/serve-flags.ts';
 
@@ -42,7 +42,7 @@ describe('readServeFlags()', () => {
   });
 
   it('gives flags precedence over the environment, and the environment over defaults', () => {
-    expect(environmentName('data-dir')).toBe('ETCD_DATA_DIR');
+    expect(toEnvVarName('data-dir')).toBe('ETCD_DATA_DIR');
     expect(read([], { ETCD_NAME: 'env' }).name).toBe('env');
     expect(read(['--name', 'flag'], { ETCD_NAME: 'env' }).name).toBe('flag');
     expect(read([], { ETCD_NAME: '' }).name).toBe('default');
@@ -167,11 +167,11 @@ describe('readServeFlags()', () => {
   });
 
   it('parses Go durations', () => {
-    const interval = (value: string) => read(['--grpc-keepalive-min-time', value])['grpc-keepalive-min-time'];
-    expect(interval('250ms')).toBe(250);
-    expect(interval('1m30s')).toBe(90_000);
-    expect(interval('1.5s')).toBe(1500);
-    expect(interval('0')).toBe(0);
+    const parseInterval = (value: string) => read(['--grpc-keepalive-min-time', value])['grpc-keepalive-min-time'];
+    expect(parseInterval('250ms')).toBe(250);
+    expect(parseInterval('1m30s')).toBe(90_000);
+    expect(parseInterval('1.5s')).toBe(1500);
+    expect(parseInterval('0')).toBe(0);
   });
 
   it('describes every flag', () => {

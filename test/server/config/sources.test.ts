@@ -3,29 +3,29 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { environmentName } from '../../../lib/flags/environment.ts';
+import { toEnvVarName } from '../../../lib/flags/environment.ts';
 import { ignoredFlags } from '../../../server/config/ignored-flags.ts';
-import { olderFlags, refusedFlags } from '../../../server/config/older-flags.ts';
+import { legacyFlags, unsupportedFlags } from '../../../server/config/older-flags.ts';
 import { readServeConfiguration, serveFlags } from '../../../server/config/serve-flags.ts';
-import { serveHelp } from '../../../server/config/serve-help.ts';
+import { formatServeHelp } from '../../../server/config/serve-help.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'roster-config-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), 'roster-config-'));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-let files = 0;
-function file(content: string): string {
-  const path = join(folder, `file-${++files}`);
+let fileCount = 0;
+function writeTempFile(content: string): string {
+  const path = join(directory, `file-${++fileCount}`);
   writeFileSync(path, content);
   return path;
 }
 
 const read = (args: string[], environment: Record<string, string> = {}) => readServeConfiguration(args, environment);
-const withFile = (content: string, args: string[] = [], environment: Record<string, string> = {}) =>
-  read(['--config-file', file(content), ...args], environment);
+const readWithConfigFile = (content: string, args: string[] = [], environment: Record<string, string> = {}) =>
+  read(['--config-file', writeTempFile(content), ...args], environment);
 
 describe('configuration sources', () => {
   it('prefers flags, then the environment, then the environment file', () => {
-    const path = file('ETCD_NAME="file"\nETCD_MAX_TXN_OPS=7\nETCD_HEARTBEAT_INTERVAL=50\nGOMAXPROCS=4\n');
+    const path = writeTempFile('ETCD_NAME="file"\nETCD_MAX_TXN_OPS=7\nETCD_HEARTBEAT_INTERVAL=50\nGOMAXPROCS=4\n');
     const { flags, origins, warnings } = read(['--name', 'flag', '--env-file', path], {
       ETCD_NAME: 'variable',
       ETCD_MAX_TXN_OPS: '8',
@@ -40,7 +40,7 @@ describe('configuration sources', () => {
   });
 
   it('ignores flags and environment variables with a warning when a config file is given', () => {
-    const path = file('name: a\nmax-txn-ops: 9\n');
+    const path = writeTempFile('name: a\nmax-txn-ops: 9\n');
     const { flags, warnings } = read(['--name', 'flag', `--config-file=${path}`], { ETCD_MAX_LEARNERS: '3' });
     expect(flags).toMatchObject({ name: 'a', 'max-txn-ops': 9, 'max-learners': 1, 'data-dir': 'a.etcd' });
     expect(warnings).toEqual([
@@ -53,7 +53,7 @@ describe('configuration sources', () => {
   });
 
   it('warns about unknown variables in the environment and in the environment file', () => {
-    const path = file('ETCD_NMAE=x\n');
+    const path = writeTempFile('ETCD_NMAE=x\n');
     expect(read(['--env-file', path], { ETCD_QUOTA_BACKEND_BYTE: '1', OTHER: '1' }).warnings).toEqual([
       `unrecognized ${path}:1: ETCD_NMAE: did you mean ETCD_NAME?`,
       'unrecognized environment variable ETCD_QUOTA_BACKEND_BYTE: did you mean ETCD_QUOTA_BACKEND_BYTES?',
@@ -61,14 +61,14 @@ describe('configuration sources', () => {
   });
 
   it.each(['config-file', 'env-file'])('rejects a --%s that cannot be read', (name) => {
-    expect(() => read([`--${name}`, join(folder, 'none')])).toThrow(UsageError);
-    expect(() => read([`--${name}`, join(folder, 'none')])).toThrow(`--${name}: ENOENT`);
+    expect(() => read([`--${name}`, join(directory, 'none')])).toThrow(UsageError);
+    expect(() => read([`--${name}`, join(directory, 'none')])).toThrow(`--${name}: ENOENT`);
   });
 });
 
 describe('--config-file', () => {
   it('accepts UTF-8 and UTF-16 with a byte order mark, but not Latin-1', () => {
-    const path = file('');
+    const path = writeTempFile('');
     for (const encoding of ['utf8', 'utf16le'] as const) {
       writeFileSync(path, '\uFEFFname: a\r\nmax-txn-ops: 9\r\n', encoding);
       expect(read(['--config-file', path]).flags).toMatchObject({ name: 'a', 'max-txn-ops': 9 });
@@ -78,7 +78,7 @@ describe('--config-file', () => {
   });
 
   it("accepts etcd's sample config, including sections and lists", () => {
-    const { flags, ignored, warnings } = withFile(`
+    const { flags, ignored, warnings } = readWithConfigFile(`
 # This is the configuration file for the etcd server.
 name: 'default'
 data-dir:
@@ -144,19 +144,21 @@ socket-options: {reuse-port: true}
   });
 
   it('accepts durations as strings or, like etcd, as nanoseconds', () => {
-    const interval = (value: string) =>
-      withFile(`grpc-keepalive-min-time: ${value}\n`).flags['grpc-keepalive-min-time'];
-    expect(interval('5000000000')).toBe(5000);
-    expect(interval('7s')).toBe(7000);
-    expect(interval('0')).toBe(0);
+    const parseInterval = (value: string) =>
+      readWithConfigFile(`grpc-keepalive-min-time: ${value}\n`).flags['grpc-keepalive-min-time'];
+    expect(parseInterval('5000000000')).toBe(5000);
+    expect(parseInterval('7s')).toBe(7000);
+    expect(parseInterval('0')).toBe(0);
   });
 
   it('accepts JSON and a file with no settings', () => {
-    expect(withFile('{"name": "j", "listen-metrics-urls": ["http://a:1", "http://b:2"]}').flags).toMatchObject({
+    expect(
+      readWithConfigFile('{"name": "j", "listen-metrics-urls": ["http://a:1", "http://b:2"]}').flags,
+    ).toMatchObject({
       name: 'j',
       'listen-metrics-urls': ['http://a:1', 'http://b:2'],
     });
-    expect(withFile('# nothing\n').flags.name).toBe('default');
+    expect(readWithConfigFile('# nothing\n').flags.name).toBe('default');
   });
 
   it.each([
@@ -175,8 +177,8 @@ socket-options: {reuse-port: true}
     ['__proto__: x\n', 'unknown key "__proto__"'],
     ['discovery: http://x\n', 'is not supported: the v2 discovery service has been removed'],
   ])('rejects %j and reports the error location', (content, message) => {
-    expect(() => withFile(content)).toThrow(UsageError);
-    expect(() => withFile(content)).toThrow(message);
+    expect(() => readWithConfigFile(content)).toThrow(UsageError);
+    expect(() => readWithConfigFile(content)).toThrow(message);
   });
 });
 
@@ -262,18 +264,18 @@ describe('flags from other etcd versions', () => {
   });
 
   it('defines each flag and its environment variable only once', () => {
-    const tables = [serveFlags, ignoredFlags, olderFlags, refusedFlags];
+    const tables = [serveFlags, ignoredFlags, legacyFlags, unsupportedFlags];
     const names = tables.flatMap((table) => Object.keys(table));
     expect(names.filter((name, i) => names.indexOf(name) !== i)).toEqual([]);
-    expect(new Set(names.map((name) => environmentName(name))).size).toBe(names.length);
+    expect(new Set(names.map((name) => toEnvVarName(name))).size).toBe(names.length);
   });
 
   it('translates every legacy name to an existing flag', () => {
-    const today: object[] = [serveFlags, ignoredFlags];
-    const unknown = Object.entries(olderFlags).flatMap(([older, { boolean, translate }]) =>
+    const currentTables: object[] = [serveFlags, ignoredFlags];
+    const unknown = Object.entries(legacyFlags).flatMap(([older, { boolean, translate }]) =>
       translate(boolean ? 'true' : 'h:1')
-        .filter(([now]) => !today.some((table) => Object.hasOwn(table, now)))
-        .map(([now]) => `${older} -> ${now}`),
+        .filter(([current]) => !currentTables.some((table) => Object.hasOwn(table, current)))
+        .map(([current]) => `${older} -> ${current}`),
     );
     expect(unknown).toEqual([]);
   });
@@ -281,15 +283,15 @@ describe('flags from other etcd versions', () => {
 
 describe('serve --help', () => {
   it('lists every flag', () => {
-    const words = new Set(serveHelp().split(/\s+/));
-    for (const table of [serveFlags, ignoredFlags, olderFlags]) {
+    const words = new Set(formatServeHelp().split(/\s+/));
+    for (const table of [serveFlags, ignoredFlags, legacyFlags]) {
       for (const name of Object.keys(table)) expect(words, name).toContain(`--${name}`);
     }
   });
 
   it('fits an 80-column terminal', () => {
     expect(
-      serveHelp()
+      formatServeHelp()
         .split('\n')
         .filter((line) => line.length > 80),
     ).toEqual([]);

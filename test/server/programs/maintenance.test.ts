@@ -18,22 +18,22 @@ import { freePort } from '../../support/ports.ts';
 const execute = promisify(execFile);
 const TIMEOUT_MS = 120_000;
 
-let folder: string;
+let directory: string;
 let servers: RunningServer[];
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-maintenance-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-maintenance-'));
   servers = [];
 });
 afterEach(async () => {
   for (const server of servers) await server.stop();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
-async function start(dataDir: string, ...more: string[]): Promise<RunningServer> {
+async function start(dataDir: string, ...extraArgs: string[]): Promise<RunningServer> {
   const url = `http://127.0.0.1:${await freePort()}`;
-  const args = ['--data-dir', join(folder, dataDir), '--listen-client-urls', url, '--advertise-client-urls', url];
+  const args = ['--data-dir', join(directory, dataDir), '--listen-client-urls', url, '--advertise-client-urls', url];
   args.push('--listen-peer-urls', 'http://127.0.0.1:0', '--heartbeat-interval', '20', '--election-timeout', '200');
-  const server = await startServer(readServeFlags([...args, ...more], {}), pino({ level: 'silent' }));
+  const server = await startServer(readServeFlags([...args, ...extraArgs], {}), pino({ level: 'silent' }));
   servers.push(server);
   return server;
 }
@@ -43,13 +43,13 @@ async function stop(server: RunningServer): Promise<void> {
   await server.stop();
 }
 
-const urlOf = (server: RunningServer) => server.clientUrls[0]!;
+const clientUrl = (server: RunningServer) => server.clientUrls[0]!;
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON
-async function json(server: RunningServer, path: string, body: object, signal?: AbortSignal): Promise<any> {
+async function postJson(server: RunningServer, path: string, body: object, signal?: AbortSignal): Promise<any> {
   const options = { method: 'POST', body: JSON.stringify(body), ...(signal === undefined ? {} : { signal }) };
-  return (await fetch(`${urlOf(server)}/v3/${path}`, options)).json();
+  return (await fetch(`${clientUrl(server)}/v3/${path}`, options)).json();
 }
 
 describe('space quota', { timeout: TIMEOUT_MS }, () => {
@@ -57,20 +57,20 @@ describe('space quota', { timeout: TIMEOUT_MS }, () => {
     const server = await start('data', '--quota-backend-bytes', '200000');
     const client = new Client({ endpoints: server.clientUrls });
     const value = 'v'.repeat(1000);
-    let refusal: Error | undefined;
-    for (let i = 0; i < 300 && refusal === undefined; i++) {
+    let quotaError: Error | undefined;
+    for (let i = 0; i < 300 && quotaError === undefined; i++) {
       await client.put('k', value).catch((error: Error) => {
-        refusal = error;
+        quotaError = error;
       });
     }
-    expect(refusal?.message).toBe('etcdserver: mvcc: database space exceeded');
-    const status = await json(server, 'maintenance/status', {});
+    expect(quotaError?.message).toBe('etcdserver: mvcc: database space exceeded');
+    const status = await postJson(server, 'maintenance/status', {});
     expect(status).toMatchObject({
       dbSizeQuota: '200000',
       errors: [expect.stringMatching(/^memberID:\d+ alarm:NOSPACE$/)],
     });
     expect((await client.alarms()).map(({ alarm }) => alarm)).toEqual([1]);
-    const metrics = await (await fetch(`${urlOf(server)}/metrics`)).text();
+    const metrics = await (await fetch(`${clientUrl(server)}/metrics`)).text();
     expect(metrics).toContain('etcd_server_quota_backend_bytes 200000');
     expect(metrics).toMatch(/etcd_debugging_server_alarms\{server_id="[0-9a-f]+",alarm_type="NOSPACE"\} 1/);
     expect(metrics).toMatch(/roster_store_history_bytes 1\d{5}/);
@@ -93,10 +93,10 @@ describe('space quota', { timeout: TIMEOUT_MS }, () => {
     const server = await start('data', ...flags);
     const client = new Client({ endpoints: server.clientUrls });
     const value = 'v'.repeat(1000);
-    const used = async () => (await client.status(server.clientUrls[0]!)).dbSizeInUse;
+    const readBytesInUse = async () => (await client.status(server.clientUrls[0]!)).dbSizeInUse;
     for (let round = 0; round < 8; round++) {
       // Compaction starts at 60% of the quota (180 kB), which leaves room for another 80 kB before the next check.
-      await expect.poll(used, { timeout: 20_000 }).toBeLessThan(180_000);
+      await expect.poll(readBytesInUse, { timeout: 20_000 }).toBeLessThan(180_000);
       for (let i = 0; i < 80; i++) await client.put(`k${i % 3}`, value);
     }
     expect(await client.alarms()).toEqual([]);
@@ -111,8 +111,8 @@ describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
     const server = await start('data');
     const client = new Client({ endpoints: server.clientUrls });
     for (let i = 0; i < 200; i++) await client.put(`k${i % 50}`, `${i} ${'x'.repeat(1000)}`);
-    const file = join(folder, 'saved.db');
-    const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: urlOf(server) };
+    const file = join(directory, 'saved.db');
+    const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: clientUrl(server) };
     const { stdout } = await execute(etcdctl, ['snapshot', 'save', file], { env });
     expect(stdout).toContain(`Snapshot saved at ${file}`);
     expect((await stat(file)).size % 512).toBe(32);
@@ -125,19 +125,19 @@ describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
       'restore',
       file,
       '--data-dir',
-      join(folder, 'restored'),
+      join(directory, 'restored'),
       '--initial-cluster-token',
       'two',
     ]);
     const restored = await start('restored');
-    const again = new Client({ endpoints: restored.clientUrls });
-    const after = await again.getPrefix('k');
+    const restoredClient = new Client({ endpoints: restored.clientUrls });
+    const after = await restoredClient.getPrefix('k');
     expect(after.revision).toBe(before.revision);
     expect(after.kvs.map(({ key, value, mod_revision }) => [key, Buffer.from(value).toString(), mod_revision])).toEqual(
       before.kvs.map(({ key, value, mod_revision }) => [key, Buffer.from(value).toString(), mod_revision]),
     );
-    expect((await again.put('new', 'x')).header?.revision).toBe(202);
-    again.close();
+    expect((await restoredClient.put('new', 'x')).header?.revision).toBe(202);
+    restoredClient.close();
     // Restart again, this time with entries in the log.
     await stop(restored);
     const third = new Client({ endpoints: (await start('restored')).clientUrls });
@@ -147,7 +147,7 @@ describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
 
   it('can be downloaded through the JSON gateway', async () => {
     const server = await start('data');
-    const response = await fetch(`${urlOf(server)}/v3/maintenance/snapshot`, { method: 'POST', body: '{}' });
+    const response = await fetch(`${clientUrl(server)}/v3/maintenance/snapshot`, { method: 'POST', body: '{}' });
     const lines = (await response.text()).trim().split('\n');
     const blobs = lines.map((line) => Buffer.from(JSON.parse(line).result.blob, 'base64'));
     expect(Buffer.concat(blobs).length % 512).toBe(32);
@@ -157,28 +157,30 @@ describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
 
 describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
   /** The number of callers that hold or wait for the lock `l`. */
-  const queueLength = async (server: RunningServer): Promise<string> =>
-    (await json(server, 'kv/range', { key: base64('l/'), range_end: base64('l0'), keys_only: true })).count;
+  const readQueueLength = async (server: RunningServer): Promise<string> =>
+    (await postJson(server, 'kv/range', { key: base64('l/'), range_end: base64('l0'), keys_only: true })).count;
 
   it('block over HTTP and leave the queue when the connection closes', async () => {
     const server = await start('data');
-    await json(server, 'lease/grant', { ID: 1, TTL: 60 });
-    await json(server, 'lease/grant', { ID: 2, TTL: 60 });
-    await json(server, 'lease/grant', { ID: 3, TTL: 60 });
+    await postJson(server, 'lease/grant', { ID: 1, TTL: 60 });
+    await postJson(server, 'lease/grant', { ID: 2, TTL: 60 });
+    await postJson(server, 'lease/grant', { ID: 3, TTL: 60 });
     const name = base64('l');
-    expect(await json(server, 'lock/lock', { name, lease: 1 })).toMatchObject({ key: base64('l/1') });
-    const leaving = new AbortController();
-    const left = json(server, 'lock/lock', { name, lease: 2 }, leaving.signal).catch((error: Error) => error.name);
-    const waiting = json(server, 'lock/lock', { name, lease: 3 });
-    await expect.poll(() => queueLength(server)).toBe('3');
-    leaving.abort();
-    expect(await left).toBe('AbortError');
-    await expect.poll(() => queueLength(server)).toBe('2');
-    await json(server, 'lock/unlock', { key: base64('l/1') });
+    expect(await postJson(server, 'lock/lock', { name, lease: 1 })).toMatchObject({ key: base64('l/1') });
+    const controller = new AbortController();
+    const aborted = postJson(server, 'lock/lock', { name, lease: 2 }, controller.signal).catch(
+      (error: Error) => error.name,
+    );
+    const waiting = postJson(server, 'lock/lock', { name, lease: 3 });
+    await expect.poll(() => readQueueLength(server)).toBe('3');
+    controller.abort();
+    expect(await aborted).toBe('AbortError');
+    await expect.poll(() => readQueueLength(server)).toBe('2');
+    await postJson(server, 'lock/unlock', { key: base64('l/1') });
     expect(await waiting).toMatchObject({ key: base64('l/3') });
-    const leader = await json(server, 'election/campaign', { name: base64('e'), lease: 1, value: base64('one') });
+    const leader = await postJson(server, 'election/campaign', { name: base64('e'), lease: 1, value: base64('one') });
     expect(leader.leader).toMatchObject({ key: base64('e/1'), lease: '1' });
-    expect(await json(server, 'election/leader', { name: base64('none') })).toMatchObject({
+    expect(await postJson(server, 'election/leader', { name: base64('none') })).toMatchObject({
       code: 2,
       message: 'election: no leader',
     });
@@ -186,21 +188,21 @@ describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
 
   it('do not delay shutdown', async () => {
     const server = await start('data');
-    await json(server, 'lease/grant', { ID: 1, TTL: 60 });
-    await json(server, 'lease/grant', { ID: 2, TTL: 60 });
-    await json(server, 'lock/lock', { name: base64('l'), lease: 1 });
-    const waiting = json(server, 'lock/lock', { name: base64('l'), lease: 2 });
-    await expect.poll(() => queueLength(server)).toBe('2');
-    const [answer] = await Promise.all([waiting, stop(server)]);
-    expect(answer).toMatchObject({ message: 'etcdserver: server stopped' });
+    await postJson(server, 'lease/grant', { ID: 1, TTL: 60 });
+    await postJson(server, 'lease/grant', { ID: 2, TTL: 60 });
+    await postJson(server, 'lock/lock', { name: base64('l'), lease: 1 });
+    const waiting = postJson(server, 'lock/lock', { name: base64('l'), lease: 2 });
+    await expect.poll(() => readQueueLength(server)).toBe('2');
+    const [response] = await Promise.all([waiting, stop(server)]);
+    expect(response).toMatchObject({ message: 'etcdserver: server stopped' });
   });
 });
 
 describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
   /** Returns etcdctl's output without addresses, IDs, timestamps and lease IDs, which differ between runs. */
-  async function session(etcdctl: string, url: string): Promise<string[]> {
+  async function runSession(etcdctl: string, url: string): Promise<string[]> {
     const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: url };
-    const file = join(folder, `snapshot-${url.replace(/\W/g, '')}.db`);
+    const file = join(directory, `snapshot-${url.replace(/\W/g, '')}.db`);
     const run = async (...args: string[]) => {
       const { stdout, stderr } = await execute(etcdctl, args, { env }).catch(
         (error: { stdout: string; stderr: string }) => error,
@@ -221,7 +223,7 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
         method: 'POST',
         body: JSON.stringify({ action, memberID: header.member_id, alarm: 'NOSPACE' }),
       });
-    const said = [
+    const outputs = [
       await run('put', 'k', 'v'),
       await run('lock', 'l', 'echo', 'held'),
       await run('lock', 'l', '--ttl', '5', 'sh', '-c', 'echo $ETCD_LOCK_REV'),
@@ -229,7 +231,7 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
       await run('alarm', 'list'),
     ];
     await alarm('ACTIVATE');
-    said.push(
+    outputs.push(
       await run('alarm', 'list'),
       await run('put', 'k', 'w'),
       await run('lease', 'grant', '60'),
@@ -241,15 +243,15 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
       await run('snapshot', 'save', file),
     );
     expect((await readFile(file)).length % 512).toBe(32);
-    return said;
+    return outputs;
   }
 
   it('prints the same output as against etcd for locks, alarms, defrag and snapshots', async (context) => {
     const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
     const reference = await startEtcd(etcd);
     try {
-      const expected = await session(etcdctl, `http://${reference.endpoint}`);
-      const actual = await session(etcdctl, urlOf(await start('data')));
+      const expected = await runSession(etcdctl, `http://${reference.endpoint}`);
+      const actual = await runSession(etcdctl, clientUrl(await start('data')));
       expect(expected.join('\n')).toContain('alarm:NOSPACE');
       expect(expected.join('\n')).toContain('held');
       expect(actual).toEqual(expected);
@@ -261,15 +263,15 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
   it('gets the same lock and election responses as from etcd', async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
     /** Sends the requests and returns the response fields that must match. */
-    const talk = async (url: string) => {
-      const said: unknown[] = [];
+    const collectResponses = async (url: string) => {
+      const responses: unknown[] = [];
       const call = async (path: string, body: object) => {
         const response = await fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
         const { header, key, leader, kv, code, message } = (await response.json()) as Record<
           string,
           { revision?: string }
         >;
-        said.push([path, response.status, header?.revision, key, leader, kv, code, message]);
+        responses.push([path, response.status, header?.revision, key, leader, kv, code, message]);
       };
       const [name, value] = [base64('e'), base64('one')];
       await call('lease/grant', { ID: 5, TTL: 60 });
@@ -294,12 +296,12 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
       await call('election/resign', { leader });
       await call('election/proclaim', { leader: { ...leader, rev: 9 }, value });
       await call('election/leader', { name });
-      return said;
+      return responses;
     };
     const reference = await startEtcd(etcd);
     try {
-      const expected = await talk(`http://${reference.endpoint}`);
-      expect(await talk(urlOf(await start('data')))).toEqual(expected);
+      const expected = await collectResponses(`http://${reference.endpoint}`);
+      expect(await collectResponses(clientUrl(await start('data')))).toEqual(expected);
       expect(expected).toHaveLength(21);
     } finally {
       await reference.stop();
@@ -308,19 +310,19 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
 
   it('can campaign in an election and observe it', async (context) => {
     const { etcdctl } = requirePeers(context, 'etcdctl');
-    const url = urlOf(await start('data'));
+    const url = clientUrl(await start('data'));
     const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: url };
-    const elected = execFile(etcdctl, ['elect', 'e', 'me'], { env });
-    const listening = execFile(etcdctl, ['elect', '-l', 'e'], { env });
-    let heard = '';
-    listening.stdout!.on('data', (chunk: Buffer) => {
-      heard += chunk.toString();
+    const candidate = execFile(etcdctl, ['elect', 'e', 'me'], { env });
+    const observer = execFile(etcdctl, ['elect', '-l', 'e'], { env });
+    let output = '';
+    observer.stdout!.on('data', (chunk: Buffer) => {
+      output += chunk.toString();
     });
     try {
-      await expect.poll(() => heard, { timeout: 20_000 }).toMatch(/^e\/[0-9a-f]+\nme\n$/);
+      await expect.poll(() => output, { timeout: 20_000 }).toMatch(/^e\/[0-9a-f]+\nme\n$/);
     } finally {
-      listening.kill('SIGKILL');
-      elected.kill('SIGKILL');
+      observer.kill('SIGKILL');
+      candidate.kill('SIGKILL');
     }
   });
 });

@@ -41,11 +41,11 @@ export interface Bug {
 const { APPEND, PRE_VOTE, VOTE, VOTE_RESPONSE } = MessageType.values;
 
 /** Returns `inner` with some of its methods replaced. */
-function instead<T extends object>(inner: T, changes: Partial<T>): T {
+function withOverrides<T extends object>(inner: T, overrides: Partial<T>): T {
   return new Proxy(inner, {
     get(target, name) {
-      const value: unknown = Reflect.get(name in changes ? changes : target, name, target);
-      return typeof value === 'function' && !(name in changes) ? value.bind(target) : value;
+      const value: unknown = Reflect.get(name in overrides ? overrides : target, name, target);
+      return typeof value === 'function' && !(name in overrides) ? value.bind(target) : value;
     },
   });
 }
@@ -57,75 +57,75 @@ function everyNth(n: number): () => boolean {
 }
 
 /** A WAL that acknowledges writes before they are durable. */
-const hastyLog: NonNullable<Bug['wal']> = (inner, member) =>
-  instead(inner, {
+const withEarlyAck: NonNullable<Bug['wal']> = (inner, member) =>
+  withOverrides(inner, {
     append: (entries, hardState, done) => {
       inner.append(entries, hardState, () => {});
-      member.later(0, done);
+      member.schedule(0, done);
     },
   });
 
 /** A WAL that persists the term but not the vote. */
-const votelessLog: NonNullable<Bug['wal']> = (inner) =>
-  instead(inner, {
+const withoutPersistedVote: NonNullable<Bug['wal']> = (inner) =>
+  withOverrides(inner, {
     append: (entries, hardState, done) =>
       inner.append(entries, hardState === undefined ? undefined : { ...hardState, vote: 0n }, done),
   });
 
 /** A state machine that treats every 50th request on member 2 as empty. */
-function skippingMachine(): NonNullable<Bug['machine']> {
-  const skips = everyNth(50);
+function createSkippingMachine(): NonNullable<Bug['machine']> {
+  const shouldSkip = everyNth(50);
   return (inner, { id }) =>
-    instead(inner, {
+    withOverrides(inner, {
       apply(index, term, request) {
-        const skip = id === 2n && request !== undefined && skips();
+        const skip = id === 2n && request !== undefined && shouldSkip();
         return inner.apply(index, term, skip ? undefined : request) ?? (skip ? {} : undefined);
       },
     });
 }
 
-function changingRaft(change: (message: Message) => Message[]): NonNullable<Bug['message']> {
+function rewriteRaftMessages(change: (message: Message) => Message[]): NonNullable<Bug['message']> {
   return (message) =>
     message.raft === undefined
       ? [message]
       : change(message.raft).map((raft) => ({ ...message, from: raft.from, raft }));
 }
 
-function everyNthEvents(n: number): NonNullable<Bug['watchResponse']> {
-  const loses = everyNth(n);
-  return ({ events }) => events.length === 0 || !loses();
+function dropEveryNthResponse(n: number): NonNullable<Bug['watchResponse']> {
+  const shouldDrop = everyNth(n);
+  return ({ events }) => events.length === 0 || !shouldDrop();
 }
 
 /** Bug factories. Each run gets a new instance. */
 export const BUGS = {
-  hastyLog: () => ({ wal: hastyLog }),
-  hastyLogUnwatched: () => ({ wal: hastyLog, unwatchedDisk: true }),
+  hastyLog: () => ({ wal: withEarlyAck }),
+  hastyLogUnwatched: () => ({ wal: withEarlyAck, unwatchedDisk: true }),
   lyingDisk: () => ({ lyingDiskMs: 300, unwatchedDisk: true }),
-  votelessLog: () => ({ wal: votelessLog, unwatchedDisk: true }),
+  votelessLog: () => ({ wal: withoutPersistedVote, unwatchedDisk: true }),
   boastfulCandidate: () => ({
-    message: changingRaft((message) => {
+    message: rewriteRaftMessages((message) => {
       const candidate = message.type === VOTE || message.type === PRE_VOTE;
       return [candidate ? { ...message, index: 1_000_000, log_term: message.term } : message];
     }),
   }),
   hastyCommit: () => ({
-    message: changingRaft((message) =>
+    message: rewriteRaftMessages((message) =>
       message.type === APPEND ? [{ ...message, commit: message.index + message.entries.length }] : [message],
     ),
   }),
   twoNames: () => ({
-    message: changingRaft((message) => {
+    message: rewriteRaftMessages((message) => {
       const granted = message.type === VOTE_RESPONSE && !message.reject;
       const other = [1n, 2n, 3n].find((id) => id !== message.from && id !== message.to)!;
       return granted ? [message, { ...message, from: other }] : [message];
     }),
   }),
-  skippingMachine: () => ({ machine: skippingMachine() }),
+  skippingMachine: () => ({ machine: createSkippingMachine() }),
   commitLosesKeys: () => ({ commitLosesKeys: true }),
   localReads: () => ({ read: (done: () => void) => done() }),
   proposedTwice: () => ({ proposals: 2 }),
   fastClock: () => ({ clock: (ms: number) => ms * 2 }),
-  lossyWatch: () => ({ watchResponse: everyNthEvents(40) }),
+  lossyWatch: () => ({ watchResponse: dropEveryNthResponse(40) }),
   resumedLate: () => ({ resumeSkips: 1 }),
 } as const satisfies Record<string, () => Bug>;
 export type BugName = keyof typeof BUGS;

@@ -1,23 +1,28 @@
 /**
  * Planted disk, network, clock and client bugs, at the boundary between members and their environment (see bugs.ts).
  */
-import type { Canary } from './canary.ts';
+import type { PlantedBug } from './canary.ts';
 
 /** The checkers that detect lost or overwritten entries. */
-const LOSS = ['raft', 'replay', 'start', 'assert', 'state'];
+const DATA_LOSS_CHECKERS = ['raft', 'replay', 'start', 'assert', 'state'];
 
-export const BORDER_CANARIES: readonly Canary[] = [
+export const ENVIRONMENT_BUGS: readonly PlantedBug[] = [
   {
     name: 'replies that leave before what they promise is durable (#14370)',
     bug: 'hastyLog',
     checkers: ['raft'],
     schedulesMax: 5,
   },
-  { name: 'the same by its consequences alone', bug: 'hastyLogUnwatched', checkers: LOSS, schedulesMax: 50 },
+  {
+    name: 'the same by its consequences alone',
+    bug: 'hastyLogUnwatched',
+    checkers: DATA_LOSS_CHECKERS,
+    schedulesMax: 50,
+  },
   {
     name: 'a disk that confirms what a loss of power takes back',
     bug: 'lyingDisk',
-    checkers: LOSS,
+    checkers: DATA_LOSS_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -36,7 +41,7 @@ export const BORDER_CANARIES: readonly Canary[] = [
   {
     name: 'a leader that calls committed what it has only sent (paper 5.3)',
     bug: 'hastyCommit',
-    checkers: LOSS,
+    checkers: DATA_LOSS_CHECKERS,
     schedulesMax: 50,
   },
   {

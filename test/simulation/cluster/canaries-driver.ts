@@ -2,11 +2,11 @@
  * Planted bugs in the Raft driver (disk write ordering, snapshots, forwarded requests, reads), applied as patches to
  * core/node and core/log.
  */
-import { type Canary, STALLED } from './canary.ts';
+import { type PlantedBug, STALLED_LEADER_SETTINGS } from './canary.ts';
 
-const ANY = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
+const ANY_CHECKER = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
 /** Members fall behind and crash while catching up. */
-const SNAPSHOTS = {
+const SNAPSHOT_SETTINGS = {
   keepEntries: 0,
   faults: ['crashInInstall', 'cutPair', 'split', 'powerLoss', 'kill'],
   strokeMs: 600,
@@ -15,7 +15,7 @@ const SNAPSHOTS = {
   chunkBytes: 300,
 } as const;
 /** Messages are delayed and duplicated, and leadership changes often. */
-const FORWARDS = {
+const FORWARDING_SETTINGS = {
   faults: ['isolateLeader', 'crashLeader', 'transfer', 'split'],
   strokeMs: 700,
   lastingMs: 2_000,
@@ -26,17 +26,17 @@ const FORWARDS = {
   thinkMs: 20,
 } as const;
 
-export const DRIVER_CANARIES: readonly Canary[] = [
+export const DRIVER_BUGS: readonly PlantedBug[] = [
   {
     name: 'a forwarded batch that is taken every time it arrives',
     patches: [
       {
         file: 'core/node/forward-inbox',
-        find: 'const verdict = sender.known.get(forward.batch);',
-        replace: 'const verdict = undefined;',
+        find: 'const outcome = sender.known.get(forward.batch);',
+        replace: 'const outcome = undefined;',
       },
     ],
-    settings: FORWARDS,
+    settings: FORWARDING_SETTINGS,
     checkers: ['state', 'replay'],
     schedulesMax: 10,
   },
@@ -49,14 +49,14 @@ export const DRIVER_CANARIES: readonly Canary[] = [
         replace: 'batch.term = term; if (batch.accepted ||',
       },
     ],
-    settings: FORWARDS,
+    settings: FORWARDING_SETTINGS,
     checkers: ['state', 'replay'],
     schedulesMax: 50,
   },
   {
     name: 'a forwarded batch given up while its term may go on',
     patches: [{ file: 'core/node/forwards', find: 'if (batch.term < term)', replace: 'if (batch.term <= term)' }],
-    settings: FORWARDS,
+    settings: FORWARDING_SETTINGS,
     checkers: ['state', 'replay', 'assert'],
     schedulesMax: 20,
   },
@@ -65,11 +65,11 @@ export const DRIVER_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/node/forwards',
-        find: "this.#proposals.refuse(this.#end(batch), rosterError('Timeout'));",
-        replace: 'this.#proposals.reopen(this.#end(batch));',
+        find: "this.#proposals.reject(this.#removeBatch(batch), rosterError('Timeout'));",
+        replace: 'this.#proposals.requeue(this.#removeBatch(batch));',
       },
     ],
-    settings: { ...FORWARDS, keepEntries: 0, faults: ['cutPair', 'split', 'pause'], lastingMs: 4_000 },
+    settings: { ...FORWARDING_SETTINGS, keepEntries: 0, faults: ['cutPair', 'split', 'pause'], lastingMs: 4_000 },
     checkers: ['state', 'replay'],
     schedulesMax: 100,
   },
@@ -78,12 +78,12 @@ export const DRIVER_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/node/lease-calls',
-        find: 'this.#world.linearizableRead((error) => {',
+        find: 'this.#deps.linearizableRead((error) => {',
         replace: '((run) => run())((error) => {',
       },
     ],
     settings: {
-      ...STALLED,
+      ...STALLED_LEADER_SETTINGS,
       strokeMs: 7_000,
       keepers: 8,
       leases: 0,
@@ -98,7 +98,11 @@ export const DRIVER_CANARIES: readonly Canary[] = [
   {
     name: 'reads that wait for the index and not for its entries',
     patches: [
-      { file: 'core/node/reads', find: 'this.#confirmed[done].index <= appliedIndex', replace: 'appliedIndex >= 0' },
+      {
+        file: 'core/node/reads',
+        find: 'this.#confirmed[readyCount].index <= appliedIndex',
+        replace: 'appliedIndex >= 0',
+      },
     ],
     settings: { jitterMs: 40, thinkMs: 10 },
     checkers: ['replay', 'linearizability'],
@@ -109,9 +113,9 @@ export const DRIVER_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/node/backend-commits',
-        find: 'const index = this.#world.machine.appliedIndex;\n        this.#world.machine.commit(',
+        find: 'const index = this.#deps.machine.appliedIndex;\n        this.#deps.machine.commit(',
         replace:
-          'const index = this.#world.machine.appliedIndex;\n        this.#durableIndex = index; this.#trim();\n        this.#world.machine.commit(',
+          'const index = this.#deps.machine.appliedIndex;\n        this.#durableIndex = index; this.#trim();\n        this.#deps.machine.commit(',
       },
     ],
     settings: {
@@ -129,12 +133,12 @@ export const DRIVER_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/node/log-writer',
-        find: 'this.#world.machine.install(content, point, (error) => {',
+        find: 'this.#deps.machine.install(content, point, (error) => {',
         replace:
-          'this.#world.wal.reset(point.index, point.term, { ...(ready.hardState ?? this.#hardState), commit: point.index }, () => {});\n            this.#world.machine.install(content, point, (error) => {',
+          'this.#deps.wal.reset(point.index, point.term, { ...(ready.hardState ?? this.#hardState), commit: point.index }, () => {});\n            this.#deps.machine.install(content, point, (error) => {',
       },
     ],
-    settings: SNAPSHOTS,
+    settings: SNAPSHOT_SETTINGS,
     checkers: ['start'],
     schedulesMax: 50,
   },
@@ -147,7 +151,7 @@ export const DRIVER_CANARIES: readonly Canary[] = [
         replace: 'this.#hardState = { ...hardState, vote: 0n, commit: point.index };',
       },
     ],
-    settings: SNAPSHOTS,
+    settings: SNAPSHOT_SETTINGS,
     checkers: ['raft'],
     schedulesMax: 20,
   },
@@ -160,7 +164,7 @@ export const DRIVER_CANARIES: readonly Canary[] = [
         replace: 'else if (resetTo !== null)',
       },
     ],
-    settings: { ...SNAPSHOTS, faults: ['crashInInstall'] },
+    settings: { ...SNAPSHOT_SETTINGS, faults: ['crashInInstall'] },
     checkers: ['start', 'assert', 'raft'],
     schedulesMax: 100,
   },
@@ -178,8 +182,8 @@ export const DRIVER_CANARIES: readonly Canary[] = [
         replace: 'chunk.crc < 0',
       },
     ],
-    settings: { ...SNAPSHOTS, duplication: 0.3, loss: 0.1, jitterMs: 40 },
-    checkers: ANY,
+    settings: { ...SNAPSHOT_SETTINGS, duplication: 0.3, loss: 0.1, jitterMs: 40 },
+    checkers: ANY_CHECKER,
     schedulesMax: 100,
   },
   {

@@ -2,10 +2,10 @@
  * Planted bugs that surface when members are replaced while others are offline, applied as patches to
  * server/member/peer and core/raft.
  */
-import type { Canary } from './canary.ts';
+import type { PlantedBug } from './canary.ts';
 
 /** The only fault: a member stays offline while every peer it knows about is replaced. */
-export const TURNOVER = {
+export const TURNOVER_SETTINGS = {
   turnover: true,
   memberChangeMs: 250,
   faults: [],
@@ -17,7 +17,7 @@ export const TURNOVER = {
   keepers: 0,
 } as const;
 
-export const MEMBER_CANARIES: readonly Canary[] = [
+export const MEMBERSHIP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a member that answers only those whom its own log names',
     patches: [
@@ -27,7 +27,7 @@ export const MEMBER_CANARIES: readonly Canary[] = [
         replace: '',
       },
     ],
-    settings: TURNOVER,
+    settings: TURNOVER_SETTINGS,
     checkers: ['liveness'],
     schedulesMax: 10,
   },

@@ -1,18 +1,24 @@
 /** Planted bugs in Raft itself, applied as patches to core/raft. */
-import { type Canary, STALLED } from './canary.ts';
+import { type PlantedBug, STALLED_LEADER_SETTINGS } from './canary.ts';
 
-const LOG = ['raft', 'assert', 'state', 'replay', 'start', 'error'];
+const LOG_CHECKERS = ['raft', 'assert', 'state', 'replay', 'start', 'error'];
 /** Frequent leader changes. */
-const RESTLESS = {
+const LEADER_CHURN = {
   faults: ['isolateLeader', 'crashLeader', 'split', 'cutOneWay'],
   strokeMs: 400,
   lastingMs: 2_500,
   memberChangeMs: 0,
 } as const;
 /** Frequent membership changes. */
-const MOVING = { memberChangeMs: 500, votersMin: 2, leases: 0, compactions: 0, applyEntriesMax: 1_000 } as const;
+const MEMBERSHIP_CHURN = {
+  memberChangeMs: 500,
+  votersMin: 2,
+  leases: 0,
+  compactions: 0,
+  applyEntriesMax: 1_000,
+} as const;
 
-export const RAFT_CANARIES: readonly Canary[] = [
+export const RAFT_BUGS: readonly PlantedBug[] = [
   {
     name: 'a leader that counts what its own disk does not have yet (#14370)',
     patches: [
@@ -20,11 +26,11 @@ export const RAFT_CANARIES: readonly Canary[] = [
         file: 'core/raft/leadership',
         find: 'this.#replication.broadcast(this.#term);\n        return undefined;',
         replace:
-          'this.#tracker.self.acknowledged(this.#log.lastIndex);\n this.#replication.broadcast(this.#term);\n return undefined;',
+          'this.#tracker.self.recordAck(this.#log.lastIndex);\n this.#replication.broadcast(this.#term);\n return undefined;',
       },
     ],
     settings: { faults: ['crashAll'], strokeMs: 1_500, diskMs: 150, members: 3, memberChangeMs: 0, watchers: 0 },
-    checkers: LOG,
+    checkers: LOG_CHECKERS,
     schedulesMax: 100,
   },
   {
@@ -41,7 +47,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
     // The bug can surface only after the old entry reaches a majority and before the new term's first entry does. Slow
     // messages widen that window, and only leaders are partitioned so that a new leader can be elected.
     settings: {
-      ...RESTLESS,
+      ...LEADER_CHURN,
       faults: ['isolateLeader'],
       members: 3,
       clients: 2,
@@ -58,7 +64,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
       watchers: 0,
       keepers: 0,
     },
-    checkers: LOG,
+    checkers: LOG_CHECKERS,
     schedulesMax: 300,
   },
   {
@@ -66,8 +72,8 @@ export const RAFT_CANARIES: readonly Canary[] = [
     patches: [
       { file: 'core/raft/election', find: ' && this.#log.isUpToDate(message.index, message.log_term)', replace: '' },
     ],
-    settings: RESTLESS,
-    checkers: LOG,
+    settings: LEADER_CHURN,
+    checkers: LOG_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -75,11 +81,11 @@ export const RAFT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/raft/election',
-        find: 'const free = this.#vote === message.from ||',
-        replace: 'const free = message.term === this.#term ||',
+        find: 'const canVote = this.#vote === message.from ||',
+        replace: 'const canVote = message.term === this.#term ||',
       },
     ],
-    settings: { ...RESTLESS, members: 5, preVote: false, jitterMs: 40 },
+    settings: { ...LEADER_CHURN, members: 5, preVote: false, jitterMs: 40 },
     checkers: ['raft', 'assert'],
     schedulesMax: 100,
   },
@@ -106,7 +112,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
       },
     ],
     settings: { jitterMs: 40, spike: 0.05, duplication: 0.2, faults: ['crashLeader', 'isolateLeader'], strokeMs: 500 },
-    checkers: LOG,
+    checkers: LOG_CHECKERS,
     schedulesMax: 200,
   },
   {
@@ -118,8 +124,8 @@ export const RAFT_CANARIES: readonly Canary[] = [
         replace: 'if (this.term(prevIndex) === undefined)\n            return undefined;',
       },
     ],
-    settings: RESTLESS,
-    checkers: LOG,
+    settings: LEADER_CHURN,
+    checkers: LOG_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -127,7 +133,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/raft/replication',
-        find: 'message.commit = Math.max(peer.held, Math.min(peer.match, this.#log.committed));',
+        find: 'message.commit = Math.max(peer.ackedCommit, Math.min(peer.match, this.#log.committed));',
         replace: 'message.commit = this.#log.committed;',
       },
       {
@@ -136,8 +142,8 @@ export const RAFT_CANARIES: readonly Canary[] = [
         replace: 'this.#log.commitTo(Math.min(message.commit, this.#log.lastIndex));',
       },
     ],
-    settings: RESTLESS,
-    checkers: LOG,
+    settings: LEADER_CHURN,
+    checkers: LOG_CHECKERS,
     schedulesMax: 100,
   },
   {
@@ -154,7 +160,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
         replace: 'this.#reads.add(context, this.#log.committed); this.#confirmReads();',
       },
     ],
-    settings: STALLED,
+    settings: STALLED_LEADER_SETTINGS,
     checkers: ['replay', 'linearizability'],
     schedulesMax: 50,
   },
@@ -163,11 +169,11 @@ export const RAFT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/raft/leadership',
-        find: 'if (this.termCommitted)\n            this.#beginRead(context);',
+        find: 'if (this.hasCommittedInTerm)\n            this.#beginRead(context);',
         replace: 'if (this.#term > 0)\n            this.#beginRead(context);',
       },
     ],
-    settings: { ...RESTLESS, diskMs: 100, thinkMs: 10 },
+    settings: { ...LEADER_CHURN, diskMs: 100, thinkMs: 10 },
     checkers: ['replay', 'linearizability'],
     schedulesMax: 200,
   },
@@ -184,11 +190,11 @@ export const RAFT_CANARIES: readonly Canary[] = [
       {
         file: 'core/raft/leadership',
         find: 'this.#appendConfChange(data);',
-        replace: 'this.#appendConfChange(data);\n        this.#tracker.lookAhead(conf, this.#log.lastIndex);',
+        replace: 'this.#appendConfChange(data);\n        this.#tracker.useLatestConf(conf, this.#log.lastIndex);',
       },
     ],
     settings: {
-      ...MOVING,
+      ...MEMBERSHIP_CHURN,
       faults: ['split'],
       strokeMs: 300,
       lastingMs: 900,
@@ -202,7 +208,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
       watchers: 0,
       keepers: 0,
     },
-    checkers: [...LOG, 'liveness', 'linearizability'],
+    checkers: [...LOG_CHECKERS, 'liveness', 'linearizability'],
     schedulesMax: 1_000,
   },
   {
@@ -215,12 +221,12 @@ export const RAFT_CANARIES: readonly Canary[] = [
       },
       {
         file: 'core/raft/leadership',
-        find: 'if (this.#log.applied < this.#pendingConfIndex)\n            return refused',
-        replace: 'if (this.#term < 0)\n            return refused',
+        find: 'if (this.#log.applied < this.#pendingConfIndex)\n            return preconditionError',
+        replace: 'if (this.#term < 0)\n            return preconditionError',
       },
     ],
-    settings: { ...MOVING, memberChangeMs: 150, diskMs: 100 },
-    checkers: [...LOG, 'liveness', 'linearizability'],
+    settings: { ...MEMBERSHIP_CHURN, memberChangeMs: 150, diskMs: 100 },
+    checkers: [...LOG_CHECKERS, 'liveness', 'linearizability'],
     schedulesMax: 300,
   },
   {
@@ -228,18 +234,18 @@ export const RAFT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/raft/tracker',
-        find: 'reached = Math.min(reached, reachedByMajority(values));',
+        find: 'reached = Math.min(reached, computeQuorumValue(values));',
         replace: `for (const id of this.#conf.learners) {
                 const learner = this.peer(id);
                 const low = values.indexOf(Math.min(...values));
                 if (learner !== undefined && value(learner) > values[low]) values[low] = value(learner);
             }
-            reached = Math.min(reached, reachedByMajority(values));`,
+            reached = Math.min(reached, computeQuorumValue(values));`,
       },
     ],
     // Learners must survive long enough on the leader's side of a partition.
     settings: {
-      ...MOVING,
+      ...MEMBERSHIP_CHURN,
       faults: ['split'],
       strokeMs: 1_500,
       lastingMs: 4_000,
@@ -249,7 +255,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
       watchers: 0,
       keepers: 0,
     },
-    checkers: [...LOG, 'linearizability', 'liveness'],
+    checkers: [...LOG_CHECKERS, 'linearizability', 'liveness'],
     schedulesMax: 300,
   },
   {
@@ -261,14 +267,14 @@ export const RAFT_CANARIES: readonly Canary[] = [
         replace: 'if (type !== ConfChangeType.values.REMOVE) voters.delete(node);',
       },
     ],
-    settings: MOVING,
+    settings: MEMBERSHIP_CHURN,
     checkers: ['liveness', 'state', 'assert'],
     schedulesMax: 50,
   },
   {
     name: 'a snapshot whose configuration is not taken over (raft@e515a67)',
     patches: [{ file: 'core/raft/follower', find: 'this.#tracker.switchTo(conf, index);', replace: '' }],
-    settings: MOVING,
+    settings: MEMBERSHIP_CHURN,
     checkers: ['liveness', 'assert', 'state', 'start'],
     schedulesMax: 50,
   },

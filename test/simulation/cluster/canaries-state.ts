@@ -1,17 +1,17 @@
 /** Planted bugs in the replicated state (store, watches, leases, membership) and its snapshots. */
-import type { Canary } from './canary.ts';
+import type { PlantedBug } from './canary.ts';
 
-const ANY = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
-const SNAPSHOTS = {
+const ANY_CHECKER = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
+const SNAPSHOT_SETTINGS = {
   keepEntries: 0,
   faults: ['cutPair', 'split', 'pause', 'crashInInstall'],
   strokeMs: 600,
   lastingMs: 4_000,
   thinkMs: 20,
 } as const;
-const COMPACTING = { compactions: 0.1, keys: 2, watchers: 3 } as const;
+const COMPACTION_SETTINGS = { compactions: 0.1, keys: 2, watchers: 3 } as const;
 
-export const STATE_CANARIES: readonly Canary[] = [
+export const STATE_BUGS: readonly PlantedBug[] = [
   {
     name: 'authors that are not stored with their changes',
     patches: [{ file: 'core/apply/state-machine', find: 'this.store.authors.flush();', replace: '' }],
@@ -21,7 +21,7 @@ export const STATE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'a time that only the leader knows',
-    patches: [{ file: 'core/node/entry-time', find: 'timed[at] = rest;', replace: '' }],
+    patches: [{ file: 'core/node/entry-time', find: 'stamped[at] = rest;', replace: '' }],
     checkers: ['state', 'assert'],
     schedulesMax: 10,
   },
@@ -34,7 +34,7 @@ export const STATE_CANARIES: readonly Canary[] = [
         replace: 'writeApplied(this.backend, { ...this.#applied, index: this.#applied.index + 1 });',
       },
     ],
-    checkers: ANY,
+    checkers: ANY_CHECKER,
     schedulesMax: 10,
   },
   {
@@ -48,7 +48,7 @@ export const STATE_CANARIES: readonly Canary[] = [
       },
     ],
     settings: { leases: 0.4, faults: ['kill', 'crashAll'], strokeMs: 1_500 },
-    checkers: ANY,
+    checkers: ANY_CHECKER,
     schedulesMax: 10,
   },
   {
@@ -61,7 +61,7 @@ export const STATE_CANARIES: readonly Canary[] = [
       },
     ],
     settings: { memberChangeMs: 500, faults: ['kill', 'crashAll', 'powerLoss'], strokeMs: 700 },
-    checkers: ANY,
+    checkers: ANY_CHECKER,
     schedulesMax: 50,
   },
   {
@@ -73,8 +73,8 @@ export const STATE_CANARIES: readonly Canary[] = [
         replace: 'if (this.membership.members.length === 0) this.membership.restore(this.backend);',
       },
     ],
-    settings: { ...SNAPSHOTS, memberChangeMs: 500 },
-    checkers: ANY,
+    settings: { ...SNAPSHOT_SETTINGS, memberChangeMs: 500 },
+    checkers: ANY_CHECKER,
     schedulesMax: 50,
   },
   {
@@ -82,12 +82,12 @@ export const STATE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/apply/state-writer',
-        find: 'this.backend.commit((error) => done(wrong ?? error));',
-        replace: 'done(wrong);',
+        find: 'this.backend.commit((error) => done(failure ?? error));',
+        replace: 'done(failure);',
       },
     ],
-    settings: SNAPSHOTS,
-    checkers: ANY,
+    settings: SNAPSHOT_SETTINGS,
+    checkers: ANY_CHECKER,
     schedulesMax: 50,
   },
   {
@@ -95,18 +95,18 @@ export const STATE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/apply/state-reader',
-        find: 'if (isOwnRow(bucket, key))',
-        replace: "if (isOwnRow(bucket, key) || bucket === 'lease')",
+        find: 'if (isLocalRow(bucket, key))',
+        replace: "if (isLocalRow(bucket, key) || bucket === 'lease')",
       },
     ],
-    settings: { ...SNAPSHOTS, leases: 0.4 },
-    checkers: ANY,
+    settings: { ...SNAPSHOT_SETTINGS, leases: 0.4 },
+    checkers: ANY_CHECKER,
     schedulesMax: 50,
   },
   {
     name: 'watchers that a snapshot leaves where they were (#15271)',
     patches: [{ file: 'core/watch/watch-hub', find: 'if (from <= store.revision)', replace: 'if (from < 0)' }],
-    settings: { ...SNAPSHOTS, watchers: 3 },
+    settings: { ...SNAPSHOT_SETTINGS, watchers: 3 },
     checkers: ['watch'],
     schedulesMax: 100,
   },
@@ -115,11 +115,11 @@ export const STATE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/watch/watch-hub',
-        find: 'const from = Math.max(told + 1, watcher.startRevision);',
+        find: 'const from = Math.max(deliveredRevision + 1, watcher.startRevision);',
         replace: 'const from = watcher.startRevision;',
       },
     ],
-    settings: { ...SNAPSHOTS, watchers: 3 },
+    settings: { ...SNAPSHOT_SETTINGS, watchers: 3 },
     checkers: ['watch'],
     schedulesMax: 100,
   },
@@ -152,7 +152,7 @@ export const STATE_CANARIES: readonly Canary[] = [
         replace: 'if (this.ended && this.lastMain <= main)',
       },
     ],
-    settings: COMPACTING,
+    settings: COMPACTION_SETTINGS,
     checkers: ['watch', 'state', 'replay', 'assert'],
     schedulesMax: 200,
   },
@@ -161,12 +161,12 @@ export const STATE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'core/mvcc/key-index',
-        find: 'return this.newestAt(main) > before ? before + 1 : Math.max(0, before);',
-        replace: 'return this.newestAt(main) > before ? before + 1 : Math.max(0, before + 1);',
+        find: 'return this.findNewestIndex(main) > before ? before + 1 : Math.max(0, before);',
+        replace: 'return this.findNewestIndex(main) > before ? before + 1 : Math.max(0, before + 1);',
       },
     ],
-    settings: COMPACTING,
-    checkers: ANY,
+    settings: COMPACTION_SETTINGS,
+    checkers: ANY_CHECKER,
     schedulesMax: 20,
   },
   {
@@ -175,8 +175,8 @@ export const STATE_CANARIES: readonly Canary[] = [
       { file: 'core/apply/txn', find: 'revision < this.#store.compactRevision', replace: 'revision < 0' },
       { file: 'core/mvcc/reader', find: 'if (revision < view.compacted)', replace: 'if (revision < 0)' },
     ],
-    settings: COMPACTING,
-    checkers: ANY,
+    settings: COMPACTION_SETTINGS,
+    checkers: ANY_CHECKER,
     schedulesMax: 50,
   },
   {
@@ -215,7 +215,7 @@ export const STATE_CANARIES: readonly Canary[] = [
     name: 'keys that a restart takes off their lease',
     patches: [{ file: 'core/mvcc/restore', find: 'leases.attach(lease, key);', replace: ';' }],
     settings: { leases: 0.5, faults: ['kill', 'crashAll'], strokeMs: 1_000 },
-    checkers: ANY,
+    checkers: ANY_CHECKER,
     schedulesMax: 20,
   },
   {

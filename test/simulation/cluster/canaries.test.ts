@@ -6,13 +6,13 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
-import { CANARIES } from './canaries.ts';
-import { type Compiled, compile } from './compiled.ts';
-import { patched } from './patch-loader.ts';
+import { PLANTED_BUGS } from './canaries.ts';
+import { type CompiledSimulator, compile } from './compiled.ts';
+import { applyPatch } from './patch-loader.ts';
 
 const SCHEDULES_MAX = byTier({ ci: 10, soak: Infinity });
 
-let compiled: Compiled;
+let compiled: CompiledSimulator;
 beforeAll(async () => {
   compiled = await compile();
 });
@@ -20,19 +20,19 @@ afterAll(() => compiled.remove());
 
 describe('planted bugs', () => {
   it('have patches that match the compiled code exactly once', async () => {
-    expect(CANARIES.length).toBeGreaterThanOrEqual(50);
-    expect(new Set(CANARIES.map(({ name }) => name)).size).toBe(CANARIES.length);
-    for (const { patches = [] } of CANARIES) {
+    expect(PLANTED_BUGS.length).toBeGreaterThanOrEqual(50);
+    expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length);
+    for (const { patches = [] } of PLANTED_BUGS) {
       for (const patch of patches) {
         const text = await readFile(join(compiled.folder, `${patch.file}.js`), 'utf8');
-        expect(patched(text, patch)).not.toBe(text);
+        expect(applyPatch(text, patch)).not.toBe(text);
       }
     }
-    expect(() => patched('a a', { file: 'x', find: 'a', replace: 'b' })).toThrow('canary: 2 times in x: a');
+    expect(() => applyPatch('a a', { file: 'x', find: 'a', replace: 'b' })).toThrow('canary: 2 times in x: a');
   });
 
-  const chosen = CANARIES.filter(({ schedulesMax }) => schedulesMax <= SCHEDULES_MAX);
-  it.each(chosen)('$name', async ({ name }) => {
+  const selected = PLANTED_BUGS.filter(({ schedulesMax }) => schedulesMax <= SCHEDULES_MAX);
+  it.each(selected)('$name', async ({ name }) => {
     const { code, output } = await compiled.sim('--canaries', '--only', name, '--workers', '1');
     console.log(output.trimEnd());
     expect(output).toMatch(/^([1-9]) of \1 found/m);

@@ -3,7 +3,7 @@ import type { BugName } from './bugs.ts';
 import type { Patch } from './patch-loader.ts';
 import type { Settings } from './settings.ts';
 
-export interface Canary {
+export interface PlantedBug {
   /** Includes the original issue number, if any: #N refers to etcd and raft#N to etcd's Raft library. */
   readonly name: string;
   /** Changes to the code under test. */
@@ -19,7 +19,7 @@ export interface Canary {
 }
 
 /** Leaders pause and are then partitioned from their peers, while clients keep returning to them. */
-export const STALLED = {
+export const STALLED_LEADER_SETTINGS = {
   faults: ['stallLeader'],
   strokeMs: 2_500,
   lastingMs: 8_000,

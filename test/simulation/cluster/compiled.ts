@@ -13,30 +13,30 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
-export interface Ran {
+export interface CommandResult {
   code: number;
   output: string;
 }
 
-export interface Compiled {
+export interface CompiledSimulator {
   readonly folder: string;
   /** Runs `npm run sim -- ARGS`. */
-  sim(...args: string[]): Promise<Ran>;
+  sim(...args: string[]): Promise<CommandResult>;
   remove(): Promise<void>;
 }
 
-export async function compile(): Promise<Compiled> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-sim-'));
+export async function compile(): Promise<CompiledSimulator> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-sim-'));
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
   // Skip type checking, which `npm run check` covers.
-  const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+  const options = ['--noCheck', '--outDir', directory, '--tsBuildInfoFile', join(directory, '.tsbuildinfo')];
   await run(tsc, ['-p', join(ROOT, 'test', 'simulation', 'cluster', 'tsconfig.json'), ...options]);
   // package.json marks the output as ES modules.
-  await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));
+  await copyFile(join(ROOT, 'package.json'), join(directory, 'package.json'));
   return {
-    folder,
+    folder: directory,
     async sim(...args) {
-      const main = join(folder, 'test', 'simulation', 'cluster', 'main.js');
+      const main = join(directory, 'test', 'simulation', 'cluster', 'main.js');
       try {
         const { stdout, stderr } = await run(process.execPath, [main, ...args], { maxBuffer: OUTPUT_BYTES_MAX });
         return { code: 0, output: stdout + stderr };
@@ -45,6 +45,6 @@ export async function compile(): Promise<Compiled> {
         return { code, output: `${stdout}${stderr}` };
       }
     },
-    remove: () => rm(folder, { recursive: true, force: true }),
+    remove: () => rm(directory, { recursive: true, force: true }),
   };
 }

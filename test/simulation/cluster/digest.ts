@@ -36,7 +36,7 @@ export class Digest {
  * Serializes to JSON, with byte arrays as strings and bigints as "123n". Uses a custom serializer because it runs for
  * every entry.
  */
-function jsonOf(value: unknown): string | undefined {
+function toJson(value: unknown): string | undefined {
   switch (typeof value) {
     case 'string':
       return JSON.stringify(value);
@@ -52,54 +52,54 @@ function jsonOf(value: unknown): string | undefined {
   }
   if (value === null) return 'null';
   if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('latin1'));
-  if (Array.isArray(value)) return `[${value.map((each) => jsonOf(each) ?? 'null').join()}]`;
+  if (Array.isArray(value)) return `[${value.map((item) => toJson(item) ?? 'null').join()}]`;
   let text = '';
   for (const name in value) {
-    const inner = jsonOf((value as Record<string, unknown>)[name]);
+    const inner = toJson((value as Record<string, unknown>)[name]);
     if (inner !== undefined) text += `${text === '' ? '' : ','}"${name}":${inner}`;
   }
   return `{${text}}`;
 }
 
 /** Serializes a result from the state machine or its model so that equal results produce equal strings. */
-export function resultText(result: object | undefined): string {
+export function formatResult(result: object | undefined): string {
   if (result === undefined) return '';
   if (result instanceof RosterError) return `{"refused":"${result.code}"}`;
-  return jsonOf(result)!;
+  return toJson(result)!;
 }
 
 /** Hashes the readable state. The hash is identical on all members that have applied the same entries. */
-export function stateDigest({ store, lessor }: StateMachine): string {
+export function computeStateDigest({ store, lessor }: StateMachine): string {
   const digest = new Digest().number(store.revision).number(store.compactRevision);
   const all = store.range('\0', '\0');
   if (typeof all === 'string') throw new Error('the latest revision can always be read');
-  for (const kv of all.kvs) digest.text(`${resultText(kv)} ${authorText(store, kv.mod_revision)}`);
+  for (const kv of all.kvs) digest.text(`${formatResult(kv)} ${formatAuthor(store, kv.mod_revision)}`);
   for (const id of lessor.list().sort((a, b) => (a < b ? -1 : 1))) {
-    const life = lessor.timeToLive(id);
-    digest.text(`${id} ${life?.ttlSeconds} ${life?.keys().sort().join()}`);
+    const lease = lessor.timeToLive(id);
+    digest.text(`${id} ${lease?.ttlSeconds} ${lease?.keys().sort().join()}`);
   }
   return digest.value;
 }
 
 /** Formats the author, time and reason of the change at `revision`. */
-export function authorText({ authors }: StateMachine['store'], revision: number): string {
-  return jsonOf(authors.of(revision)) ?? '';
+export function formatAuthor({ authors }: StateMachine['store'], revision: number): string {
+  return toJson(authors.find(revision)) ?? '';
 }
 
-const ROWS: readonly Bucket[] = ['key', 'lease', 'members', 'members_removed', 'cluster'];
+const HASHED_BUCKETS: readonly Bucket[] = ['key', 'lease', 'members', 'members_removed', 'cluster'];
 
 /**
  * Hashes all rows, including history. The hash is identical on all members that have applied the same entries and
  * finished compacting.
  */
-export function rowsDigest({ backend, store }: StateMachine): string {
+export function computeRowsDigest({ backend, store }: StateMachine): string {
   const digest = new Digest();
   store.authors.flush();
   backend.scan('meta', '', undefined, (key, row) => {
     if (isAuthorsRow(key)) digest.text(key).bytes(row);
     return true;
   });
-  for (const bucket of ROWS) {
+  for (const bucket of HASHED_BUCKETS) {
     backend.scan(bucket, '', undefined, (key, row) => {
       digest.text(key).bytes(row);
       return true;

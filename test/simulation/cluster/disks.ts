@@ -7,13 +7,13 @@ import { type Recovered, recover } from '../../../core/log/recover.ts';
 import { BTree } from '../../../core/util/btree.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { MemoryDisk as BackendDisk } from '../../../server/storage/memory/memory-backend.ts';
-import { MemoryPlace } from '../../../server/storage/memory/memory-staging.ts';
+import { MemoryLocation } from '../../../server/storage/memory/memory-staging.ts';
 import { MemoryDisk as LogDisk } from '../../support/memory-disk.ts';
 import type { Host } from './host.ts';
 import { check } from './violation.ts';
 
 /** Runs a production startup generator to completion synchronously. */
-export function run<R>(steps: Generator<unknown, R>): R {
+export function runToCompletion<R>(steps: Generator<unknown, R>): R {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -21,13 +21,13 @@ export function run<R>(steps: Generator<unknown, R>): R {
 }
 
 export class Disks {
-  readonly place: MemoryPlace;
+  readonly stateStorage: MemoryLocation;
   readonly #host: Host;
   readonly #prng: Prng;
   #log: LogDisk;
   #stalledUntilMs = 0;
   /** Undoes the current corruption, which startup must reject. Undefined if the log is intact. */
-  #rot: (() => void) | undefined;
+  #undoCorruption: (() => void) | undefined;
   /** Snapshots of what a lying disk has actually persisted, oldest first. */
   #copies: LogDisk[] = [];
 
@@ -41,14 +41,14 @@ export class Disks {
       later(stalledMs + prng.float() * diskMs, finish);
     };
     this.#log = new LogDisk({ sectorBytes, defer });
-    this.place = new MemoryPlace(this.#newBackendDisk());
+    this.stateStorage = new MemoryLocation(this.#createBackendDisk());
   }
 
   get log(): LogDisk {
     return this.#log;
   }
 
-  #newBackendDisk(): BackendDisk {
+  #createBackendDisk(): BackendDisk {
     const disk = new BackendDisk();
     if (this.#host.bug.commitLosesKeys !== true) return disk;
     const write = disk.write.bind(disk);
@@ -81,19 +81,19 @@ export class Disks {
   }
 
   /** Whether the log has corruption that startup must reject. */
-  get rotten(): boolean {
-    return this.#rot !== undefined;
+  get isCorrupt(): boolean {
+    return this.#undoCorruption !== undefined;
   }
 
   /** Undoes the corruption, as if restoring from a backup. */
   restore(): void {
-    this.#rot?.();
-    this.#rot = undefined;
+    this.#undoCorruption?.();
+    this.#undoCorruption = undefined;
   }
 
   /** Abandons the corrupt log instead of repairing it. */
-  accept(): void {
-    this.#rot = undefined;
+  abandonCorruptLog(): void {
+    this.#undoCorruption = undefined;
   }
 
   /** Makes the next log write fail. */
@@ -102,7 +102,7 @@ export class Disks {
   }
 
   /** Saves a rollback point. A power loss then discards everything acknowledged since the second most recent call. */
-  keepCopy(): void {
+  saveRollbackPoint(): void {
     this.#copies = [...this.#copies, this.#log.afterPowerLoss(() => false)].slice(-2);
   }
 
@@ -111,31 +111,31 @@ export class Disks {
    * the last record, where corruption is indistinguishable from a torn write, so that flip is undone. If `permanent` is
    * set, corruption that recovery rejects is left in place.
    */
-  rot(forGood: boolean): void {
-    const before = run(recover(this.#log));
+  injectBitRot(permanent: boolean): void {
+    const before = runToCompletion(recover(this.#log));
     const names = this.#log.list();
     if (before.kind !== 'recovered' || names.length === 0) return;
     const name = names[this.#prng.int(names.length)]!;
     const [offset, mask] = [this.#prng.int(this.#log.size(name)), 1 << this.#prng.int(8)];
     this.#log.corrupt(name, offset, mask);
-    const after = run(recover(this.#log));
-    const refused = after.kind === 'damaged';
-    this.#host.tally.count(refused ? 'rotRefused' : 'rotHarmless');
-    if (!refused) {
+    const after = runToCompletion(recover(this.#log));
+    const isRejected = after.kind === 'damaged';
+    this.#host.tally.count(isRejected ? 'rotRefused' : 'rotHarmless');
+    if (!isRejected) {
       const kept = after.kind === 'recovered' && after.tail.sequence >= before.tail.sequence - 1;
       check(kept, 'log', () => `a bit of ${name} at ${offset} takes more than the last record without an error`);
-      if (after.tail.sequence === before.tail.sequence) sameLog(before, after, `${name} at ${offset}`);
+      if (after.tail.sequence === before.tail.sequence) assertSameLog(before, after, `${name} at ${offset}`);
     }
     const undo = () => this.#log.corrupt(name, offset, mask);
-    if (refused && forGood) this.#rot = undo;
+    if (isRejected && permanent) this.#undoCorruption = undo;
     else undo();
   }
 }
 
-function sameLog(before: Recovered, after: Recovered, where: string): void {
-  const textOf = ({ entries, hardState, prevIndex, prevTerm }: Recovered) =>
+function assertSameLog(before: Recovered, after: Recovered, where: string): void {
+  const formatLog = ({ entries, hardState, prevIndex, prevTerm }: Recovered) =>
     `${prevIndex} ${prevTerm} ${hardState.term} ${hardState.vote} ${hardState.commit} ${entries
       .map(({ index, term, type, data }) => `${index} ${term} ${type} ${Buffer.from(data).toString('latin1')}`)
       .join()}`;
-  check(textOf(before) === textOf(after), 'log', () => `a bit of ${where} changes what the log says`);
+  check(formatLog(before) === formatLog(after), 'log', () => `a bit of ${where} changes what the log says`);
 }

@@ -34,6 +34,6 @@ export interface Operation {
   seen: ReadonlyMap<string, string> | undefined;
 }
 
-export function isOpen(operation: Operation): boolean {
+export function isIndeterminate(operation: Operation): boolean {
   return operation.returnedAt === Number.POSITIVE_INFINITY;
 }

@@ -3,7 +3,7 @@ import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import type { Bug } from './bugs.ts';
 import type { Member } from './member.ts';
-import type { Places } from './places.ts';
+import type { PeerDirectory } from './places.ts';
 import type { RaftCheck } from './raft-check.ts';
 import type { Settings } from './settings.ts';
 import type { StateCheck } from './state-check.ts';
@@ -17,22 +17,22 @@ export interface Host {
   readonly bug: Bug;
   readonly raft: RaftCheck;
   readonly state: StateCheck;
-  readonly places: Places;
+  readonly places: PeerDirectory;
   /** The initial members of the cluster. */
   readonly founders: readonly bigint[];
   /** All processes, including removed members that have not yet stopped. Changes during a run. */
   readonly members: readonly Member[];
   /** Returns every configuration that is active on some member or may still take effect. */
-  configurations(): ConfState[];
+  listConfigurations(): ConfState[];
   /** Whether the remaining members form a quorum in each of those configurations. */
-  canDoWithout(dead: ReadonlySet<Member>): boolean;
+  hasQuorumWithout(dead: ReadonlySet<Member>): boolean;
   /** `from` connects to `to` and announces its URLs. */
-  greet(from: Member, to: bigint): void;
+  announce(from: Member, to: bigint): void;
   /** Creates the process for a newly added member. */
-  newMember(id: bigint): Member;
+  createMember(id: bigint): Member;
   /** Permanently removes the member and its disks. */
   discard(member: Member): void;
   send(from: Member, message: PeerMessage): void;
   /** Reports that the member has crashed. */
-  crashed(member: Member): void;
+  onCrash(member: Member): void;
 }

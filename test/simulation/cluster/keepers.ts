@@ -6,95 +6,101 @@
 import { RosterError } from '../../../core/errors.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import type { Host } from './host.ts';
-import type { Leases } from './lease-check.ts';
+import type { LeaseCheck } from './lease-check.ts';
 import type { Member } from './member.ts';
 
-const WIRE_MS = 2;
+const NETWORK_DELAY_MS = 2;
 const TTL_SECONDS = [3, 6, 9];
 /** After each renewal, the lease is abandoned with a probability of one in this many. */
-const LEAVES = 5;
+const ABANDON_ONE_IN = 5;
 const TIMEOUT_MS = 1_000;
 
-export class Keeper {
+export class LeaseHolder {
   readonly #number: number;
   readonly #host: Host;
-  readonly #leases: Leases;
+  readonly #leases: LeaseCheck;
   readonly #prng: Prng;
   #member: Member;
   #lease: { id: bigint; ttlSeconds: number } | undefined;
   /** Identifies the current call so that late responses can be ignored. */
-  #turn = 0;
+  #generation = 0;
   stopped = false;
 
-  constructor(number: number, host: Host, leases: Leases, prng: Prng) {
+  constructor(number: number, host: Host, leases: LeaseCheck, prng: Prng) {
     this.#number = number;
     this.#host = host;
     this.#leases = leases;
     this.#prng = prng;
-    this.#member = this.#pick();
+    this.#member = this.#pickMember();
   }
 
   start(): void {
-    this.#next(this.#prng.float() * 1_000);
+    this.#scheduleNextCall(this.#prng.float() * 1_000);
   }
 
-  #pick(): Member {
+  #pickMember(): Member {
     const { members } = this.#host;
     return members[this.#prng.int(members.length)]!;
   }
 
-  #next(delayMs: number): void {
-    const turn = ++this.#turn;
+  #scheduleNextCall(delayMs: number): void {
+    const generation = ++this.#generation;
     this.#host.time.after(delayMs, () => {
-      if (this.stopped || turn !== this.#turn) return;
-      this.#host.time.after(TIMEOUT_MS, () => turn === this.#turn && this.#failed('keeperTimeout'));
-      if (this.#lease === undefined) this.#grant(turn);
-      else this.#renew(turn, this.#lease);
+      if (this.stopped || generation !== this.#generation) return;
+      this.#host.time.after(TIMEOUT_MS, () => generation === this.#generation && this.#handleFailure('keeperTimeout'));
+      if (this.#lease === undefined) this.#grant(generation);
+      else this.#renew(generation, this.#lease);
     });
   }
 
   /** Runs `invoke` on the member and delivers its response to `onResult`. */
-  #ask<T>(turn: number, ask: (member: Member, done: (result: T) => void) => void, take: (result: T) => void): void {
+  #call<T>(
+    generation: number,
+    invoke: (member: Member, done: (result: T) => void) => void,
+    onResult: (result: T) => void,
+  ): void {
     const member = this.#member;
-    this.#host.time.after(WIRE_MS, () => {
+    this.#host.time.after(NETWORK_DELAY_MS, () => {
       member.enter(() => {
         if (member.node === undefined || member.node.status().isLearner) return;
-        ask(member, (result) => member.later(WIRE_MS, () => turn === this.#turn && take(result)));
+        invoke(member, (result) =>
+          member.schedule(NETWORK_DELAY_MS, () => generation === this.#generation && onResult(result)),
+        );
       });
     });
   }
 
-  #grant(turn: number): void {
+  #grant(generation: number): void {
     const lease = { id: this.#prng.bigint63(), ttlSeconds: TTL_SECONDS[this.#prng.int(TTL_SECONDS.length)]! };
-    this.#ask<object>(
-      turn,
+    this.#call<object>(
+      generation,
       ({ node }, done) => node!.propose({ lease_grant: { ID: lease.id, TTL: BigInt(lease.ttlSeconds) } }, done),
       (result) => {
-        if (result instanceof RosterError) return this.#failed(result.code);
+        if (result instanceof RosterError) return this.#handleFailure(result.code);
         this.#lease = lease;
-        this.#next((lease.ttlSeconds * 1000) / 3);
+        this.#scheduleNextCall((lease.ttlSeconds * 1000) / 3);
       },
     );
   }
 
-  #renew(turn: number, { id, ttlSeconds }: { id: bigint; ttlSeconds: number }): void {
-    const askedMs = this.#host.time.nowMs;
-    this.#ask<number | RosterError>(
-      turn,
+  #renew(generation: number, { id, ttlSeconds }: { id: bigint; ttlSeconds: number }): void {
+    const requestedAtMs = this.#host.time.nowMs;
+    this.#call<number | RosterError>(
+      generation,
       ({ node }, done) => node!.renewLease(id, done),
       (result) => {
-        if (result instanceof RosterError) return this.#failed(result.code);
-        if (result > 0) this.#leases.promised(id, askedMs, result, true);
+        if (result instanceof RosterError) return this.#handleFailure(result.code);
+        if (result > 0) this.#leases.recordPromise(id, requestedAtMs, result, true);
         this.#host.tally.note(this.#host.time.nowMs, 200 + this.#number, `keeps ${id} @${this.#member.id}`);
-        if (result === 0 || this.#prng.int(LEAVES) === 0) this.#lease = undefined;
-        this.#next((ttlSeconds * 1000) / 3);
+        if (result === 0 || this.#prng.int(ABANDON_ONE_IN) === 0) this.#lease = undefined;
+        this.#scheduleNextCall((ttlSeconds * 1000) / 3);
       },
     );
   }
 
-  #failed(why: string): void {
-    this.#host.tally.count(`keeper:${why}`);
-    this.#member = this.#pick();
-    this.#next(this.#prng.float() * 100);
+  #handleFailure(reason: string): void {
+    this.#host.tally.count(`keeper:${reason}`);
+    this.#member = this.#pickMember();
+    this.#scheduleNextCall(this.#prng.float() * 100);
   }
 }

@@ -1,18 +1,18 @@
 /** Splits the history into per-key actions for the linearizability search. */
 import type { Operation } from './history.ts';
-import { isOpen } from './history.ts';
+import { isIndeterminate } from './history.ts';
 import type { Step } from './linearizability.ts';
 import { MISSING, type Replay } from './replay.ts';
-import { actionsOf } from './requests.ts';
+import { deriveKeyActions } from './requests.ts';
 
 /**
  * Leased keys are excluded because their deletion does not correspond to a recorded key operation. An operation with an
  * unknown outcome is included if it appears in the log, and may take effect at any time after its call. If it never
  * reached the log, it had no effect, so any read of its value is a violation.
  */
-export function stepsByKey(
+export function groupStepsByKey(
   operations: readonly Operation[],
-  replay: Pick<Replay, 'entryOf' | 'place'>,
+  replay: Pick<Replay, 'findEntry' | 'findPosition'>,
 ): Map<string, Step[]> {
   const byKey = new Map<string, Step[]>();
   const add = (key: string, step: Step) => {
@@ -25,12 +25,12 @@ export function stepsByKey(
     const { calledAt, returnedAt, request, seen, local } = operation;
     const when = { calledAt, returnedAt };
     if (request !== undefined) {
-      const result = isOpen(operation) ? replay.entryOf(operation)?.result : operation.result;
+      const result = isIndeterminate(operation) ? replay.findEntry(operation)?.result : operation.result;
       if (result === undefined) continue;
-      const hint = replay.place(operation);
-      for (const [key, action] of actionsOf(request, result)) add(key, { ...when, action, hint });
+      const hint = replay.findPosition(operation);
+      for (const [key, action] of deriveKeyActions(request, result)) add(key, { ...when, action, hint });
     } else if (!local && seen !== undefined) {
-      const hint = replay.place(operation);
+      const hint = replay.findPosition(operation);
       for (const [key, value] of seen) {
         add(key, { ...when, action: { kind: 'read', value: value === MISSING ? undefined : value }, hint });
       }

@@ -15,14 +15,14 @@ export interface Step {
 }
 
 /** The search gives up after this many dead ends. */
-export const WRONG_PLACES_MAX = 200_000;
+export const DEAD_ENDS_MAX = 200_000;
 
-interface Moment {
+interface HistoryEvent {
   readonly step: number;
   /** For a call event, the matching return event. */
-  readonly end: Moment | undefined;
-  before: Moment | undefined;
-  after: Moment | undefined;
+  readonly end: HistoryEvent | undefined;
+  before: HistoryEvent | undefined;
+  after: HistoryEvent | undefined;
 }
 
 type Value = string | undefined;
@@ -37,23 +37,23 @@ function apply(action: KeyAction, value: Value): { value: Value } | false {
     case 'delete':
       return action.found === (value !== undefined) ? { value: undefined } : false;
     case 'cas': {
-      const fits = value === action.expected;
-      if (fits !== action.swapped) return false;
-      return { value: fits ? action.value : value };
+      const matches = value === action.expected;
+      if (matches !== action.swapped) return false;
+      return { value: matches ? action.value : value };
     }
   }
 }
 
 /** Builds a chronological linked list of all calls and returns, and returns its head. */
-function moments(steps: readonly Step[]): Moment {
-  const times: { at: number; order: number; moment: Moment }[] = [];
+function buildEventList(steps: readonly Step[]): HistoryEvent {
+  const times: { at: number; order: number; moment: HistoryEvent }[] = [];
   for (const [step, { calledAt, returnedAt }] of steps.entries()) {
-    const end: Moment = { step, end: undefined, before: undefined, after: undefined };
+    const end: HistoryEvent = { step, end: undefined, before: undefined, after: undefined };
     times.push({ at: calledAt, order: 0, moment: { step, end, before: undefined, after: undefined } });
     times.push({ at: returnedAt, order: 1, moment: end });
   }
   times.sort((a, b) => (a.at === b.at ? a.order - b.order : a.at - b.at));
-  const head: Moment = { step: -1, end: undefined, before: undefined, after: undefined };
+  const head: HistoryEvent = { step: -1, end: undefined, before: undefined, after: undefined };
   let last = head;
   for (const { moment } of times) {
     last.after = moment;
@@ -63,51 +63,51 @@ function moments(steps: readonly Step[]): Moment {
   return head;
 }
 
-function take(moment: Moment): void {
-  moment.before!.after = moment.after;
-  if (moment.after !== undefined) moment.after.before = moment.before;
+function unlink(event: HistoryEvent): void {
+  event.before!.after = event.after;
+  if (event.after !== undefined) event.after.before = event.before;
 }
 
-function giveBack(moment: Moment): void {
-  moment.before!.after = moment;
-  if (moment.after !== undefined) moment.after.before = moment;
+function relink(event: HistoryEvent): void {
+  event.before!.after = event;
+  if (event.after !== undefined) event.after.before = event;
 }
 
 /** A decision point in the search: the chosen step and its alternatives. */
 interface Choice {
   /** The value before the step. */
   readonly value: Value;
-  readonly candidates: readonly Moment[];
+  readonly candidates: readonly HistoryEvent[];
   /** The index of the chosen candidate. */
   taken: number;
 }
 
 class Search {
   readonly #steps: readonly Step[];
-  readonly #head: Moment;
+  readonly #head: HistoryEvent;
   /** Known dead ends, keyed by the bitmask of completed steps and the resulting value. */
-  readonly #wrong = new Set<string>();
+  readonly #deadEnds = new Set<string>();
   readonly #path: Choice[] = [];
   #done = 0n;
   #value: Value;
 
   constructor(steps: readonly Step[]) {
     this.#steps = steps;
-    this.#head = moments(steps);
+    this.#head = buildEventList(steps);
   }
 
   run(): boolean | undefined {
-    let candidates: readonly Moment[] = this.#candidates();
+    let candidates: readonly HistoryEvent[] = this.#findCandidates();
     let next = 0;
     while (this.#head.after !== undefined) {
-      next = this.#take(candidates, next);
+      next = this.#takeStep(candidates, next);
       if (next < candidates.length) {
-        candidates = this.#candidates();
+        candidates = this.#findCandidates();
         next = 0;
         continue;
       }
-      if (this.#wrong.size >= WRONG_PLACES_MAX) return undefined;
-      this.#wrong.add(this.#place(this.#done, this.#value));
+      if (this.#deadEnds.size >= DEAD_ENDS_MAX) return undefined;
+      this.#deadEnds.add(this.#toCacheKey(this.#done, this.#value));
       const last = this.#path.pop();
       if (last === undefined) return false;
       this.#undo(last);
@@ -118,10 +118,10 @@ class Search {
   }
 
   /** Returns the pending calls that precede the first return. Any of them may be linearized next. */
-  #candidates(): Moment[] {
-    const candidates: Moment[] = [];
+  #findCandidates(): HistoryEvent[] {
+    const candidates: HistoryEvent[] = [];
     for (let at = this.#head.after; at?.end !== undefined; at = at.after) candidates.push(at);
-    const hint = ({ step }: Moment) => this.#steps[step]!.hint ?? 0;
+    const hint = ({ step }: HistoryEvent) => this.#steps[step]!.hint ?? 0;
     return candidates.sort((a, b) => hint(a) - hint(b));
   }
 
@@ -129,32 +129,32 @@ class Search {
    * Takes the first valid candidate at or after `from`. Returns its index, or the number of candidates if none is
    * valid.
    */
-  #take(candidates: readonly Moment[], from: number): number {
+  #takeStep(candidates: readonly HistoryEvent[], from: number): number {
     for (let at = from; at < candidates.length; at++) {
-      const moment = candidates[at]!;
-      const next = apply(this.#steps[moment.step]!.action, this.#value);
+      const event = candidates[at]!;
+      const next = apply(this.#steps[event.step]!.action, this.#value);
       if (next === false) continue;
-      const done = this.#done | (1n << BigInt(moment.step));
-      if (this.#wrong.size > 0 && this.#wrong.has(this.#place(done, next.value))) continue;
+      const done = this.#done | (1n << BigInt(event.step));
+      if (this.#deadEnds.size > 0 && this.#deadEnds.has(this.#toCacheKey(done, next.value))) continue;
       this.#path.push({ value: this.#value, candidates, taken: at });
       this.#done = done;
       this.#value = next.value;
-      take(moment);
-      take(moment.end!);
+      unlink(event);
+      unlink(event.end!);
       return at;
     }
     return candidates.length;
   }
 
   #undo({ value, candidates, taken }: Choice): void {
-    const moment = candidates[taken]!;
-    giveBack(moment.end!);
-    giveBack(moment);
-    this.#done &= ~(1n << BigInt(moment.step));
+    const event = candidates[taken]!;
+    relink(event.end!);
+    relink(event);
+    this.#done &= ~(1n << BigInt(event.step));
     this.#value = value;
   }
 
-  #place(done: bigint, value: Value): string {
+  #toCacheKey(done: bigint, value: Value): string {
     return `${done.toString(36)} ${value}`;
   }
 }

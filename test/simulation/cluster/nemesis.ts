@@ -14,38 +14,38 @@ export class Nemesis {
   readonly #host: Host;
   readonly #network: Network;
   readonly #prng: Prng;
-  #mends: (() => void)[] = [];
-  #over = false;
+  #healers: (() => void)[] = [];
+  #isStopped = false;
   /** Members that remain down after the fault phase ends. */
   readonly staysDead = new Set<Member>();
   /** Each injector receives a random member and returns whether the fault took effect. */
-  readonly #strokes: Readonly<Record<Fault, (member: Member) => boolean>> = {
+  readonly #injectors: Readonly<Record<Fault, (member: Member) => boolean>> = {
     split: () => this.#split(),
-    cutPair: (member) => this.#cut([member], [this.#pick()], 'both'),
-    cutOneWay: (member) => this.#cut([member], this.#others(member), this.#coin() ? 'there' : 'back'),
+    cutPair: (member) => this.#cut([member], [this.#pickMember()], 'both'),
+    cutOneWay: (member) => this.#cut([member], this.#listOtherMembers(member), this.#flipCoin() ? 'there' : 'back'),
     isolateLeader: () => {
-      const leader = this.#leader();
-      return this.#cut([leader], this.#others(leader), 'both');
+      const leader = this.#pickLeader();
+      return this.#cut([leader], this.#listOtherMembers(leader), 'both');
     },
     powerLoss: (member) => member.crash(true),
     kill: (member) => member.crash(false),
-    crashInTurn: (member) => member.dieAt(CRASH_POINTS[this.#prng.int(CRASH_POINTS.length)]!),
+    crashInTurn: (member) => member.armCrashPoint(CRASH_POINTS[this.#prng.int(CRASH_POINTS.length)]!),
     crashInInstall: (member) => {
       // A member that is partitioned long enough needs a snapshot to catch up.
-      this.#cut([member], this.#others(member), 'both');
-      return member.dieAt(INSTALL_POINTS[this.#prng.int(INSTALL_POINTS.length)]!);
+      this.#cut([member], this.#listOtherMembers(member), 'both');
+      return member.armCrashPoint(INSTALL_POINTS[this.#prng.int(INSTALL_POINTS.length)]!);
     },
-    crashLeader: () => this.#leader().crash(this.#coin()),
+    crashLeader: () => this.#pickLeader().crash(this.#flipCoin()),
     crashAll: () => this.#members.map((member) => member.crash(true)).includes(true),
     pause: (member) => this.#pause(member),
-    pauseLeader: () => this.#pause(this.#leader()),
-    stallLeader: () => this.#stall(this.#leader()),
+    pauseLeader: () => this.#pause(this.#pickLeader()),
+    stallLeader: () => this.#stall(this.#pickLeader()),
     syncError: (member) => member.failSync(),
     commitError: (member) => member.failCommit(),
-    diskFull: (member) => this.#fill(member),
+    diskFull: (member) => this.#fillDisk(member),
     diskStall: (member) => this.#stallDisk(member),
-    bitRot: (member) => this.#rot(member),
-    stop: (member) => this.#stop(this.#coin() ? member : this.#leader()),
+    bitRot: (member) => this.#corruptLog(member),
+    stop: (member) => this.#stop(this.#flipCoin() ? member : this.#pickLeader()),
     transfer: () => this.#transfer(),
   };
 
@@ -63,90 +63,90 @@ export class Nemesis {
     const { faults, strokeMs } = this.#host.settings;
     if (faults.length === 0) return;
     this.#host.time.after(this.#prng.float() * 2 * strokeMs, () => {
-      if (this.#over) return;
-      this.#strike(faults[this.#prng.int(faults.length)]!);
+      if (this.#isStopped) return;
+      this.#inject(faults[this.#prng.int(faults.length)]!);
       this.start();
     });
   }
 
   /** Heals all faults. Some members for which `mayStayDead` returns true remain down. */
   end(mayStayDead: (member: Member, dead: ReadonlySet<Member>) => boolean): void {
-    this.#over = true;
-    for (const mend of this.#mends.splice(0)) mend();
-    this.#network.calm = true;
-    for (const member of this.#members.filter(({ disks, refilling }) => disks.rotten && !refilling)) {
+    this.#isStopped = true;
+    for (const heal of this.#healers.splice(0)) heal();
+    this.#network.reliable = true;
+    for (const member of this.#members.filter(({ disks, refilling }) => disks.isCorrupt && !refilling)) {
       if (mayStayDead(member, this.staysDead)) this.staysDead.add(member);
       else member.disks.restore();
     }
     for (let i = 0; i < this.#host.settings.staysDead; i++) {
-      const member = this.#pick();
+      const member = this.#pickMember();
       if (mayStayDead(member, this.staysDead)) this.staysDead.add(member);
     }
     for (const member of [...this.#members]) {
-      member.mend();
-      if (this.staysDead.has(member)) member.crash(this.#coin());
+      member.clearFaults();
+      if (this.staysDead.has(member)) member.crash(this.#flipCoin());
       else member.start();
     }
   }
 
   /** Restarts a crashed member after a random delay. */
-  crashed(member: Member): void {
+  scheduleRestart(member: Member): void {
     if (this.staysDead.has(member)) return;
     this.#host.time.after(this.#prng.float() * RESTART_MS, () => {
       if (!this.staysDead.has(member)) member.start();
     });
   }
 
-  #coin(): boolean {
+  #flipCoin(): boolean {
     return this.#prng.int(2) === 0;
   }
 
-  #pick(): Member {
+  #pickMember(): Member {
     return this.#members[this.#prng.int(this.#members.length)]!;
   }
 
-  #leader(): Member {
-    return this.#members.find((member) => member.isLeader) ?? this.#pick();
+  #pickLeader(): Member {
+    return this.#members.find((member) => member.isLeader) ?? this.#pickMember();
   }
 
-  #strike(fault: Fault): void {
-    if (!this.#strokes[fault](this.#pick())) return;
+  #inject(fault: Fault): void {
+    if (!this.#injectors[fault](this.#pickMember())) return;
     this.#host.tally.count(`fault:${fault}`);
     this.#host.tally.note(this.#host.time.nowMs, 0, fault);
   }
 
-  #others(member: Member): Member[] {
+  #listOtherMembers(member: Member): Member[] {
     return this.#members.filter((other) => other !== member);
   }
 
   #split(): boolean {
-    const one = this.#members.filter(() => this.#coin());
-    const other = this.#members.filter((member) => !one.includes(member));
-    return this.#cut(one, other, 'both');
+    const sideA = this.#members.filter(() => this.#flipCoin());
+    const sideB = this.#members.filter((member) => !sideA.includes(member));
+    return this.#cut(sideA, sideB, 'both');
   }
 
-  #lasting(): number {
+  #pickDurationMs(): number {
     return this.#prng.float() * this.#host.settings.lastingMs;
   }
 
   /** Heals a fault after a random delay, or when the fault phase ends. */
-  #mendLater(mend: () => void): void {
-    this.#mends.push(mend);
-    this.#host.time.after(this.#lasting(), mend);
+  #healLater(heal: () => void): void {
+    this.#healers.push(heal);
+    this.#host.time.after(this.#pickDurationMs(), heal);
   }
 
-  #cut(from: readonly Member[], to: readonly Member[], ways: 'there' | 'back' | 'both'): boolean {
-    const mends: (() => void)[] = [];
+  #cut(from: readonly Member[], to: readonly Member[], direction: 'there' | 'back' | 'both'): boolean {
+    const healers: (() => void)[] = [];
     for (const a of from) {
       for (const b of to) {
         if (a === b) continue;
-        if (ways !== 'back') mends.push(this.#network.cut(a.id, b.id));
-        if (ways !== 'there') mends.push(this.#network.cut(b.id, a.id));
+        if (direction !== 'back') healers.push(this.#network.cut(a.id, b.id));
+        if (direction !== 'there') healers.push(this.#network.cut(b.id, a.id));
       }
     }
-    if (mends.length === 0) return false;
-    this.#mendLater(() => {
-      for (const each of mends) each();
+    if (healers.length === 0) return false;
+    this.#healLater(() => {
+      for (const heal of healers) heal();
     });
     return true;
   }
@@ -154,32 +154,32 @@ export class Nemesis {
   #pause(member: Member): boolean {
     if (!member.alive || member.paused) return false;
     member.pause();
-    this.#mendLater(() => member.paused && member.resume());
+    this.#healLater(() => member.paused && member.resume());
     return true;
   }
 
   /** Pauses and partitions a member, so that on resuming it cannot tell that the others have moved on without it. */
   #stall(member: Member): boolean {
     if (!this.#pause(member)) return false;
-    return this.#cut([member], this.#others(member), 'both');
+    return this.#cut([member], this.#listOtherMembers(member), 'both');
   }
 
-  #fill(member: Member): boolean {
+  #fillDisk(member: Member): boolean {
     member.disks.fill();
-    this.#mendLater(() => member.disks.free());
+    this.#healLater(() => member.disks.free());
     return true;
   }
 
   #stallDisk(member: Member): boolean {
-    member.disks.stallUntil(this.#host.time.nowMs + this.#lasting());
+    member.disks.stallUntil(this.#host.time.nowMs + this.#pickDurationMs());
     return true;
   }
 
   /** Only a minority of members may lose their logs, because the rest must hold every acknowledged entry. */
-  #rot(member: Member): boolean {
-    const forGood = this.#mayLoseLog(member);
-    member.crash(this.#coin());
-    member.disks.rot(forGood);
+  #corruptLog(member: Member): boolean {
+    const permanent = this.#mayLoseLog(member);
+    member.crash(this.#flipCoin());
+    member.disks.injectBitRot(permanent);
     return true;
   }
 
@@ -193,22 +193,25 @@ export class Nemesis {
     // A member that is being added has no process yet.
     const isLost = (id: bigint) => {
       const found = members.find((other) => other.id === id);
-      return found === undefined || found === member || found.disks.rotten || found.refilling;
+      return found === undefined || found === member || found.disks.isCorrupt || found.refilling;
     };
-    const isFew = (half: readonly bigint[]) => half.length === 0 || half.filter(isLost).length * 2 < half.length;
-    return this.#host.configurations().every((conf) => isFew(conf.voters) && isFew(conf.voters_outgoing));
+    const losesOnlyMinority = (voters: readonly bigint[]) =>
+      voters.length === 0 || voters.filter(isLost).length * 2 < voters.length;
+    return this.#host
+      .listConfigurations()
+      .every((conf) => losesOnlyMinority(conf.voters) && losesOnlyMinority(conf.voters_outgoing));
   }
 
   #stop(member: Member): boolean {
     if (member.node === undefined || member.paused) return false;
     member.stop();
-    const { run } = member;
-    this.#host.time.after(STOP_MS_MAX, () => member.run === run && member.crash(false));
+    const { incarnation: run } = member;
+    this.#host.time.after(STOP_MS_MAX, () => member.incarnation === run && member.crash(false));
     return true;
   }
 
   #transfer(): boolean {
-    const to = this.#pick();
+    const to = this.#pickMember();
     const leader = this.#members.find((member) => member.isLeader);
     if (leader === undefined || leader === to) return false;
     leader.enter(() =>

@@ -10,7 +10,7 @@ import type { Tally } from './tally.ts';
 import type { Timeline } from './timeline.ts';
 
 /** On a cut link, one in this many messages is reported as undeliverable, as it would be on a closed connection. */
-const UNREACHABLE_TOLD = 20;
+const REPORT_UNREACHABLE_ONE_IN = 20;
 
 export class Network {
   /** The number of active cuts on each link, keyed by `from>to`. */
@@ -23,7 +23,7 @@ export class Network {
   /** Called for some of the messages that could not be delivered. */
   onUnreachable: (from: bigint, to: bigint) => void = () => {};
   /** When set, messages are only delayed: no loss, duplication or jitter. */
-  calm = false;
+  reliable = false;
   delivered = 0;
 
   constructor(settings: Settings, time: Timeline, tally: Tally, prng: Prng, deliver: (message: PeerMessage) => void) {
@@ -39,24 +39,24 @@ export class Network {
     const { loss, duplication } = this.#settings;
     if (this.isCut(message.from, message.to)) {
       this.#tally.count('messageCut');
-      if (this.#prng.int(UNREACHABLE_TOLD) === 0) this.onUnreachable(message.from, message.to);
+      if (this.#prng.int(REPORT_UNREACHABLE_ONE_IN) === 0) this.onUnreachable(message.from, message.to);
       return;
     }
-    if (!this.calm && this.#prng.float() < loss) {
+    if (!this.reliable && this.#prng.float() < loss) {
       this.#tally.count('messageLost');
       return;
     }
-    this.#post(bytes);
-    if (!this.calm && this.#prng.float() < duplication) {
+    this.#scheduleDelivery(bytes);
+    if (!this.reliable && this.#prng.float() < duplication) {
       this.#tally.count('messageDoubled');
-      this.#post(bytes);
+      this.#scheduleDelivery(bytes);
     }
   }
 
-  #post(bytes: Uint8Array): void {
+  #scheduleDelivery(bytes: Uint8Array): void {
     const { delayMs, jitterMs, spike, spikeMs } = this.#settings;
-    let delay = delayMs + this.#prng.float() * (this.calm ? 0 : jitterMs);
-    if (!this.calm && this.#prng.float() < spike) {
+    let delay = delayMs + this.#prng.float() * (this.reliable ? 0 : jitterMs);
+    if (!this.reliable && this.#prng.float() < spike) {
       this.#tally.count('messageLate');
       delay += this.#prng.float() * spikeMs;
     }
@@ -77,12 +77,12 @@ export class Network {
 
   /** Cuts the link in one direction. Returns a function that undoes this cut. */
   cut(from: bigint, to: bigint): () => void {
-    const wire = `${from}>${to}`;
-    this.#cuts.set(wire, (this.#cuts.get(wire) ?? 0) + 1);
-    let mended = false;
+    const link = `${from}>${to}`;
+    this.#cuts.set(link, (this.#cuts.get(link) ?? 0) + 1);
+    let healed = false;
     return () => {
-      if (!mended) this.#cuts.set(wire, (this.#cuts.get(wire) ?? 1) - 1);
-      mended = true;
+      if (!healed) this.#cuts.set(link, (this.#cuts.get(link) ?? 1) - 1);
+      healed = true;
     };
   }
 }

@@ -3,7 +3,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type {
   ApplyResult,
   ClusterView,
-  CommitWish,
+  CommitUrgency,
   Machine,
   StatePoint,
   StateReader,
@@ -49,32 +49,32 @@ export class ObservedWal implements NodeWal {
     this.#host = host;
   }
 
-  get lacksSpace(): boolean {
-    return this.#inner.lacksSpace;
+  get isOutOfSpace(): boolean {
+    return this.#inner.isOutOfSpace;
   }
 
   append(entries: readonly Entry[], hardState: HardState | undefined, done: Done): void {
     const { id } = this.#member;
-    this.#host.raft.appended(id, entries, hardState);
+    this.#host.raft.onAppend(id, entries, hardState);
     this.#inner.append(entries, hardState, (error) => {
       if (error === undefined) {
-        this.#host.raft.persisted(id);
-        this.#member.writes(hardState);
+        this.#host.raft.onPersisted(id);
+        this.#member.updateRefillState(hardState);
       }
       done(error);
     });
-    this.#member.mayDie('append');
+    this.#member.crashIfArmed('append');
   }
 
   reset(index: number, term: number, hardState: HardState, done: Done): void {
     const { id } = this.#member;
-    this.#host.raft.reset(id, index, term, hardState);
+    this.#host.raft.onReset(id, index, term, hardState);
     this.#inner.reset(index, term, hardState, (error) => {
-      if (error === undefined) this.#host.raft.persisted(id);
-      this.#member.mayDie('resetDone');
+      if (error === undefined) this.#host.raft.onPersisted(id);
+      this.#member.crashIfArmed('resetDone');
       done(error);
     });
-    this.#member.mayDie('reset');
+    this.#member.crashIfArmed('reset');
   }
 
   release(index: number): void {
@@ -118,7 +118,7 @@ export class ObservedMachine implements Machine {
     return this.#inner.pendingRemovals;
   }
 
-  get commitWish(): CommitWish {
+  get commitWish(): CommitUrgency {
     return this.#inner.commitWish;
   }
 
@@ -128,17 +128,17 @@ export class ObservedMachine implements Machine {
 
   apply(index: number, term: number, request: InternalRequest | undefined): ApplyResult | undefined {
     const result = this.#inner.apply(index, term, request);
-    this.#applied(index, term, { request }, result);
-    this.#member.mayDie('apply');
+    this.#recordApplied(index, term, { request }, result);
+    this.#member.crashIfArmed('apply');
     return result;
   }
 
   applyConfChange(index: number, term: number, change: ConfChange, conf: ConfState): ApplyResult | undefined {
     const result = this.#inner.applyConfChange(index, term, change, conf);
     const memberChange = change.context.length === 0 ? undefined : decode(MemberChange, change.context);
-    this.#applied(index, term, { change: memberChange }, result);
+    this.#recordApplied(index, term, { change: memberChange }, result);
     this.#host.tally.count('confChangeApplied');
-    this.#member.mayDie('confChange');
+    this.#member.crashIfArmed('confChange');
     return result;
   }
 
@@ -146,30 +146,30 @@ export class ObservedMachine implements Machine {
     this.#inner.endBatch();
   }
 
-  #applied(
+  #recordApplied(
     index: number,
     term: number,
-    what: { request?: InternalRequest | undefined; change?: MemberChange | undefined },
+    payload: { request?: InternalRequest | undefined; change?: MemberChange | undefined },
     result: ApplyResult | undefined,
   ): void {
     const { id, node } = this.#member;
-    this.#host.raft.applied(id, index, term, node?.term ?? term);
-    this.#host.state.applied(id, index, term, what, result, this.#inner, this.#host.time.nowMs);
+    this.#host.raft.onApply(id, index, term, node?.term ?? term);
+    this.#host.state.onApply(id, index, term, payload, result, this.#inner, this.#host.time.nowMs);
   }
 
   checkMemberChange(change: MemberChange, view: ClusterView): ReturnType<Machine['checkMemberChange']> {
     return this.#inner.checkMemberChange(change, view);
   }
 
-  setLeader(leading: boolean): void {
-    if (leading) this.#host.tally.count('leadership');
-    this.#inner.setLeader(leading);
+  setLeader(isLeader: boolean): void {
+    if (isLeader) this.#host.tally.count('leadership');
+    this.#inner.setLeader(isLeader);
   }
 
   commit(done: Done): void {
-    if (this.#member.takeCommitFailure()) this.#member.later(1, () => done(new Error('commit: input/output error')));
+    if (this.#member.takeCommitFailure()) this.#member.schedule(1, () => done(new Error('commit: input/output error')));
     else this.#inner.commit(done);
-    this.#member.mayDie('commit');
+    this.#member.crashIfArmed('commit');
   }
 
   expiredLeases(limit: number): bigint[] {
@@ -201,7 +201,7 @@ export class ObservedMachine implements Machine {
     const writer = this.#inner.receive();
     const write = writer.write.bind(writer);
     writer.write = (rows) => {
-      this.#member.mayDie('received');
+      this.#member.crashIfArmed('received');
       return write(rows);
     };
     return writer;
@@ -212,18 +212,18 @@ export class ObservedMachine implements Machine {
     this.#host.tally.count('snapshotInstall');
     this.#inner.install(writer, point, (error) => {
       if (error === undefined) {
-        this.#host.raft.adopted(id, point.index);
-        this.#host.state.installed(id, point, this.#inner);
+        this.#host.raft.onSnapshotAdopted(id, point.index);
+        this.#host.state.onInstall(id, point, this.#inner);
       }
-      this.#member.mayDie('adopted');
+      this.#member.crashIfArmed('adopted');
       done(error);
     });
-    this.#member.mayDie('install');
+    this.#member.crashIfArmed('install');
   }
 
   installed(): void {
     this.#host.tally.count('snapshotInstalled');
     this.#inner.installed();
-    this.#member.mayDie('installed');
+    this.#member.crashIfArmed('installed');
   }
 }

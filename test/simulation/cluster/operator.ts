@@ -6,14 +6,14 @@
 import { RosterError } from '../../../core/errors.ts';
 import type { ApplyResult } from '../../../core/machine/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { changed, confChangeOf } from '../../../core/raft/conf-change.ts';
+import { computeNextConf, decodeConfChange } from '../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import type { Prng } from '../../../core/util/prng.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { Member as MemberRow } from '../../../core/wire/messages.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
 import type { Host } from './host.ts';
-import { type Member, peerUrl } from './member.ts';
+import { buildPeerUrl, type Member } from './member.ts';
 import { Turnover } from './turnover.ts';
 
 /** Maximum number of processes, including those of removed members. */
@@ -23,9 +23,9 @@ const VOTERS_MAX = 5;
 const CHANGES_MAX = 2;
 /** Maximum time before the operator stops a ghost: a removed member that has not noticed its removal. */
 const GHOST_MS_MAX = 8_000;
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 /** How long an unacknowledged change may remain pending on a paused member. */
-const OPEN_MS = 20_000;
+const PENDING_CHANGE_MS = 20_000;
 const FIRST_NEW_ID = 11n;
 /** Maximum time that a moved member keeps listening on its old address. */
 const MOVE_MS_MAX = 8_000;
@@ -34,8 +34,8 @@ export class Operator {
   readonly #host: Host;
   readonly #prng: Prng;
   #nextId = FIRST_NEW_ID;
-  #busy = 0;
-  #over = false;
+  #changesInFlight = 0;
+  #isStopped = false;
   /** Members whose addition was requested but has no known outcome yet. */
   readonly #adding = new Set<bigint>();
   readonly #ghosts = new Set<Member>();
@@ -44,7 +44,7 @@ export class Operator {
   #moves = 0;
   readonly #turnover: Turnover | undefined;
   /** Requested changes whose outcome is not yet known. */
-  readonly open = new Set<Omit<MemberChange, 'id'>>();
+  readonly pendingChanges = new Set<Omit<MemberChange, 'id'>>();
 
   constructor(host: Host, prng: Prng) {
     this.#host = host;
@@ -55,15 +55,15 @@ export class Operator {
   start(): void {
     if (this.#host.settings.memberChangeMs === 0) return;
     this.#turnover?.start();
-    this.#look();
-    this.#plan();
+    this.#scheduleReconcile();
+    this.#scheduleNextChange();
   }
 
   /** Stops requesting changes. Processes continue to track the configuration. */
   end(): void {
-    this.#over = true;
+    this.#isStopped = true;
     this.#turnover?.end();
-    this.#follow();
+    this.#reconcileProcesses();
     for (const ghost of this.#ghosts) if (this.#prng.int(2) === 0) this.#host.discard(ghost);
   }
 
@@ -72,46 +72,46 @@ export class Operator {
     for (const ghost of this.#ghosts) this.#host.discard(ghost);
   }
 
-  #plan(): void {
+  #scheduleNextChange(): void {
     this.#host.time.after(this.#prng.float() * 2 * this.#host.settings.memberChangeMs, () => {
-      if (this.#over) return;
-      if (this.#busy < CHANGES_MAX) this.#act();
-      this.#plan();
+      if (this.#isStopped) return;
+      if (this.#changesInFlight < CHANGES_MAX) this.#requestChange();
+      this.#scheduleNextChange();
     });
   }
 
-  #look(): void {
-    this.#host.time.after(LOOK_MS, () => {
-      this.#follow();
-      this.#look();
+  #scheduleReconcile(): void {
+    this.#host.time.after(POLL_INTERVAL_MS, () => {
+      this.#reconcileProcesses();
+      this.#scheduleReconcile();
     });
   }
 
   /** Starts a process for every member in the configuration and stops all other processes after a delay. */
-  #follow(): void {
+  #reconcileProcesses(): void {
     const { conf, entries } = this.#host.state;
     if (conf === undefined) return;
     const ids = new Set([...conf.voters, ...conf.voters_outgoing, ...conf.learners, ...conf.learners_next]);
-    if (this.#over) for (const id of this.#coming(conf)) ids.add(id);
+    if (this.#isStopped) for (const id of this.#listPendingVoters(conf)) ids.add(id);
     for (const id of this.#adding) {
       if (!ids.has(id)) continue;
       this.#adding.delete(id);
-      this.#host.newMember(id).start();
+      this.#host.createMember(id).start();
     }
     for (const member of this.#host.members) {
-      const gone = !ids.has(member.id) && entries.some(({ change }) => change?.remove === member.id);
-      if (!gone || this.#ghosts.has(member)) continue;
+      const isRemoved = !ids.has(member.id) && entries.some(({ change }) => change?.remove === member.id);
+      if (!isRemoved || this.#ghosts.has(member)) continue;
       this.#ghosts.add(member);
-      if (this.#over) continue;
+      if (this.#isStopped) continue;
       this.#host.time.after(this.#prng.float() * GHOST_MS_MAX, () => this.#host.discard(member));
     }
   }
 
   /** Returns the voters in uncommitted changes, which may be unable to commit without them. */
-  #coming(conf: ConfState): bigint[] {
+  #listPendingVoters(conf: ConfState): bigint[] {
     const { raft, state } = this.#host;
-    return raft.changesAfter(state.confIndex).flatMap((entry) => {
-      const next = changed(conf, confChangeOf(entry));
+    return raft.listChangesAfter(state.confIndex).flatMap((entry) => {
+      const next = computeNextConf(conf, decodeConfChange(entry));
       return next instanceof Error ? [] : next.voters;
     });
   }
@@ -121,38 +121,38 @@ export class Operator {
   }
 
   /** Requests one change, based on a random member's view of the configuration. */
-  #act(): void {
-    const through = this.#pick(this.#host.members.filter(({ node }) => node !== undefined));
-    if (through === undefined) return;
-    through.enter(() => {
-      const { node, machine } = through;
+  #requestChange(): void {
+    const via = this.#pick(this.#host.members.filter(({ node }) => node !== undefined));
+    if (via === undefined) return;
+    via.enter(() => {
+      const { node, machine } = via;
       if (node === undefined || machine === undefined) return;
       const { voters, learners } = machine.confState;
-      const change = this.#choose(voters, learners);
+      const change = this.#chooseChange(voters, learners);
       if (change === undefined) {
         this.#update(node, this.#pick([...voters, ...learners])!);
         return;
       }
-      this.#busy++;
-      this.open.add(change);
-      let waits = true;
-      const over = () => {
-        if (waits) this.#busy--;
-        waits = false;
+      this.#changesInFlight++;
+      this.pendingChanges.add(change);
+      let isWaiting = true;
+      const finish = () => {
+        if (isWaiting) this.#changesInFlight--;
+        isWaiting = false;
       };
-      const { run } = through;
+      const { incarnation: run } = via;
       node.changeMembers(change, (result) => {
-        over();
-        this.#told(change, result);
+        finish();
+        this.#recordResult(change, result);
       });
       // A crashed process sends no response.
-      const look = () => {
-        if (through.run !== run) {
-          if (waits) this.#forgetLater(change);
-          over();
-        } else if (waits) this.#host.time.after(LOOK_MS, look);
+      const poll = () => {
+        if (via.incarnation !== run) {
+          if (isWaiting) this.#forgetLater(change);
+          finish();
+        } else if (isWaiting) this.#host.time.after(POLL_INTERVAL_MS, poll);
       };
-      look();
+      poll();
     });
   }
 
@@ -174,32 +174,32 @@ export class Operator {
   #move(node: Node, id: bigint): void {
     const { places, tally, time } = this.#host;
     const url = `http://m${id}-${++this.#moves}:2380`;
-    const before = places.of(id);
+    const oldUrls = places.listUrls(id);
     places.open(id, url);
     this.#moving.add(id);
     node.propose({ member_update: { ID: id, peerURLs: [url] } }, (result) => {
       tally.count(result instanceof Error ? 'moveFailed' : 'moved');
-      if (isOpen(result)) return;
-      const left = result instanceof Error ? [url] : before;
+      if (mayStillApply(result)) return;
+      const urlsToClose = result instanceof Error ? [url] : oldUrls;
       const delayMs = result instanceof Error ? 0 : this.#prng.float() * MOVE_MS_MAX;
       time.after(delayMs, () => {
-        for (const each of left) places.close(id, each);
+        for (const urlToClose of urlsToClose) places.close(id, urlToClose);
         this.#moving.delete(id);
       });
     });
   }
 
-  #told(change: Omit<MemberChange, 'id'>, result: ApplyResult): void {
-    const what = change.add?.isLearner === true ? 'addLearner' : Object.keys(change)[0]!;
-    const outcome = result instanceof RosterError ? `refused:${result.code}` : what;
+  #recordResult(change: Omit<MemberChange, 'id'>, result: ApplyResult): void {
+    const kind = change.add?.isLearner === true ? 'addLearner' : Object.keys(change)[0]!;
+    const outcome = result instanceof RosterError ? `refused:${result.code}` : kind;
     this.#host.tally.count(`member:${outcome}`);
-    this.#host.tally.note(this.#host.time.nowMs, 0, `member change ${what}: ${outcome}`);
-    if (isOpen(result)) this.#forgetLater(change);
-    else this.open.delete(change);
+    this.#host.tally.note(this.#host.time.nowMs, 0, `member change ${kind}: ${outcome}`);
+    if (mayStillApply(result)) this.#forgetLater(change);
+    else this.pendingChanges.delete(change);
   }
 
   #forgetLater(change: Omit<MemberChange, 'id'>): void {
-    this.#host.time.after(OPEN_MS, () => this.open.delete(change));
+    this.#host.time.after(PENDING_CHANGE_MS, () => this.pendingChanges.delete(change));
   }
 
   /**
@@ -207,27 +207,27 @@ export class Operator {
    * (core/raft/refill.ts). The cluster cannot detect the loss until the member restarts.
    */
   get #isLogLost(): boolean {
-    return this.#host.members.some(({ disks, refilling }) => disks.rotten || refilling);
+    return this.#host.members.some(({ disks, refilling }) => disks.isCorrupt || refilling);
   }
 
-  #choose(voters: readonly bigint[], learners: readonly bigint[]): Omit<MemberChange, 'id'> | undefined {
-    const rotten = this.#host.members.find(({ disks }) => disks.rotten);
-    if (rotten !== undefined && voters.includes(rotten.id)) return { remove: rotten.id };
-    const dice = this.#prng.int(12);
-    if (dice >= 10) return undefined;
-    if (this.#turnover !== undefined) return this.#replace(this.#turnover, voters, learners);
-    const isHurt = this.#isLogLost;
-    const room = this.#host.members.length + this.#adding.size < PROCESSES_MAX && voters.length < VOTERS_MAX;
-    if (dice < 3 && room) return this.#add(true);
-    if (dice < 4 && room) return this.#add(isHurt);
-    if (dice < 7 && learners.length > 0 && !isHurt) return { promote: this.#pick(learners)! };
+  #chooseChange(voters: readonly bigint[], learners: readonly bigint[]): Omit<MemberChange, 'id'> | undefined {
+    const corrupt = this.#host.members.find(({ disks }) => disks.isCorrupt);
+    if (corrupt !== undefined && voters.includes(corrupt.id)) return { remove: corrupt.id };
+    const roll = this.#prng.int(12);
+    if (roll >= 10) return undefined;
+    if (this.#turnover !== undefined) return this.#chooseReplacement(this.#turnover, voters, learners);
+    const isDegraded = this.#isLogLost;
+    const hasCapacity = this.#host.members.length + this.#adding.size < PROCESSES_MAX && voters.length < VOTERS_MAX;
+    if (roll < 3 && hasCapacity) return this.#add(true);
+    if (roll < 4 && hasCapacity) return this.#add(isDegraded);
+    if (roll < 7 && learners.length > 0 && !isDegraded) return { promote: this.#pick(learners)! };
     // The learner may have been promoted in the meantime.
-    if (dice < 8 && learners.length > 0 && !isHurt) return { remove: this.#pick(learners)! };
-    if (voters.length > this.#host.settings.votersMin && !isHurt) return { remove: this.#pick(voters)! };
-    return room ? this.#add(this.#prng.int(2) === 0 || isHurt) : undefined;
+    if (roll < 8 && learners.length > 0 && !isDegraded) return { remove: this.#pick(learners)! };
+    if (voters.length > this.#host.settings.votersMin && !isDegraded) return { remove: this.#pick(voters)! };
+    return hasCapacity ? this.#add(this.#prng.int(2) === 0 || isDegraded) : undefined;
   }
 
-  #replace(
+  #chooseReplacement(
     turnover: Turnover,
     voters: readonly bigint[],
     learners: readonly bigint[],
@@ -236,18 +236,18 @@ export class Operator {
     const step = turnover.next(voters);
     if (step !== 'add') return step;
     if (learners.length > 0) return { promote: this.#pick(learners)! };
-    const room = this.#host.members.length + this.#adding.size < PROCESSES_MAX;
-    return room ? this.#add(this.#prng.int(3) === 0) : undefined;
+    const hasCapacity = this.#host.members.length + this.#adding.size < PROCESSES_MAX;
+    return hasCapacity ? this.#add(this.#prng.int(3) === 0) : undefined;
   }
 
   #add(isLearner: boolean): Omit<MemberChange, 'id'> {
     const ID = this.#nextId++;
     this.#adding.add(ID);
-    return { add: { ...defaults(MemberRow), ID, peerURLs: [peerUrl(ID)], isLearner } };
+    return { add: { ...createDefaultMessage(MemberRow), ID, peerURLs: [buildPeerUrl(ID)], isLearner } };
   }
 }
 
 /** Whether the change may still take effect. */
-function isOpen(result: ApplyResult): boolean {
+function mayStillApply(result: ApplyResult): boolean {
   return result instanceof RosterError && (result.code === 'Timeout' || result.code === 'Stopped');
 }

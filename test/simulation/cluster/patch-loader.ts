@@ -17,7 +17,7 @@ export function initialize(data: readonly Patch[]): void {
   patches = data;
 }
 
-export function patched(text: string, { file, find, replace }: Patch): string {
+export function applyPatch(text: string, { file, find, replace }: Patch): string {
   const pieces = text.split(find);
   if (pieces.length !== 2) throw new Error(`canary: ${pieces.length - 1} times in ${file}: ${find}`);
   return pieces.join(replace);
@@ -25,7 +25,7 @@ export function patched(text: string, { file, find, replace }: Patch): string {
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
-  const here = patches.filter(({ file }) => url.endsWith(`/${file}.js`));
-  if (here.length === 0) return loaded;
-  return { ...loaded, source: here.reduce(patched, Buffer.from(loaded.source as Uint8Array).toString()) };
+  const matching = patches.filter(({ file }) => url.endsWith(`/${file}.js`));
+  if (matching.length === 0) return loaded;
+  return { ...loaded, source: matching.reduce(applyPatch, Buffer.from(loaded.source as Uint8Array).toString()) };
 };

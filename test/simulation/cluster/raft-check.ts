@@ -10,7 +10,7 @@ import { type Entry, EntryType, type HardState } from '../../../core/wire/stored
 import { check } from './violation.ts';
 
 const { APPEND, APPEND_RESPONSE, HEARTBEAT, VOTE_RESPONSE } = MessageType.values;
-const RAFT = 'raft';
+const CHECKER_NAME = 'raft';
 
 /** A member's log as submitted to its disk, and how much of it is durable. */
 class LogView {
@@ -44,7 +44,7 @@ class LogView {
   }
 
   /** Drops the entries from `index` onward. */
-  cut(index: number): void {
+  truncate(index: number): void {
     this.terms.length = index - this.prevIndex - 1;
     while (this.changes.length > 0 && this.changes.at(-1)!.index >= index) this.changes.pop();
   }
@@ -67,100 +67,117 @@ export class RaftCheck {
   readonly #entries: KnownEntry[][] = [];
   /** For each index, the applied entry's term and the current term of the member that first applied it. */
   readonly #applied: { term: number; seenInTerm: number }[] = [];
-  readonly #watchesDisk: boolean;
+  readonly #checksDurability: boolean;
 
   /** `checksDurability` enables the check that votes and acknowledgments are durable before they are sent. */
-  constructor(watchesDisk = true) {
-    this.#watchesDisk = watchesDisk;
+  constructor(checksDurability = true) {
+    this.#checksDurability = checksDurability;
   }
 
   /**
    * Records that the member's log was corrupt and is being refilled (core/raft/refill.ts). Its earlier votes no longer
    * count: no candidate that it could vote for again can win with the old vote.
    */
-  forgets(id: bigint): void {
+  onLogLost(id: bigint): void {
     this.#logs.delete(id);
     for (const key of this.#votes.keys()) if (key.startsWith(`${id}/`)) this.#votes.delete(key);
   }
 
   /** Records that the member started with this log. */
-  started(id: bigint, { entries, prevIndex, prevTerm, hardState }: RecoveredLog): void {
-    const before = this.#logs.get(id);
+  onStart(id: bigint, { entries, prevIndex, prevTerm, hardState }: RecoveredLog): void {
+    const previous = this.#logs.get(id);
     const log = new LogView();
     log.prevIndex = prevIndex;
     log.prevTerm = prevTerm;
     for (const entry of entries) {
-      this.#matches(entry, log.term(entry.index - 1));
+      this.#checkLogMatching(entry, log.term(entry.index - 1));
       log.push(entry);
     }
     log.durableIndex = log.lastIndex;
     if (hardState !== undefined) log.hardState = hardState;
-    if (before !== undefined && this.#watchesDisk) this.#nothingLost(id, before, log);
+    if (previous !== undefined && this.#checksDurability) this.#checkNothingLost(id, previous, log);
     this.#logs.set(id, log);
   }
 
   /** All durable data must survive a restart, unless a snapshot or an in-flight write replaced it. */
-  #nothingLost(id: bigint, before: LogView, now: LogView): void {
-    const { term, vote } = before.hardState;
+  #checkNothingLost(id: bigint, previous: LogView, current: LogView): void {
+    const { term, vote } = previous.hardState;
     const same =
-      now.hardState.term > term || (now.hardState.term === term && (vote === 0n || now.hardState.vote === vote));
+      current.hardState.term > term ||
+      (current.hardState.term === term && (vote === 0n || current.hardState.vote === vote));
     // Entries of a later term may be on disk without the hard state that was written after them.
     check(
-      same || (now.term(now.lastIndex) ?? 0) > term,
-      RAFT,
+      same || (current.term(current.lastIndex) ?? 0) > term,
+      CHECKER_NAME,
       () => `${id} forgot term ${term} and its vote for ${vote}`,
     );
-    if (before.writes.some((write) => write.reset) || now.prevIndex === before.adoptedIndex) return;
-    for (let index = Math.max(before.prevIndex, now.prevIndex) + 1; index <= before.durableIndex; index++) {
-      check(now.term(index) === before.term(index), RAFT, () => `${id} lost entry ${index}, which was durable`);
+    if (previous.writes.some((write) => write.reset) || current.prevIndex === previous.adoptedIndex) return;
+    for (let index = Math.max(previous.prevIndex, current.prevIndex) + 1; index <= previous.durableIndex; index++) {
+      check(
+        current.term(index) === previous.term(index),
+        CHECKER_NAME,
+        () => `${id} lost entry ${index}, which was durable`,
+      );
     }
     check(
-      now.lastIndex >= before.durableIndex,
-      RAFT,
-      () => `${id} lost entry ${before.durableIndex}, which was durable`,
+      current.lastIndex >= previous.durableIndex,
+      CHECKER_NAME,
+      () => `${id} lost entry ${previous.durableIndex}, which was durable`,
     );
   }
 
   /** Records the start of a write. `onPersisted` must follow for each write, in order. */
-  appended(id: bigint, entries: readonly Entry[], hardState: HardState | undefined): void {
-    const log = this.#log(id);
-    if (hardState !== undefined) this.#keepsWord(id, log, hardState);
+  onAppend(id: bigint, entries: readonly Entry[], hardState: HardState | undefined): void {
+    const log = this.#requireLog(id);
+    if (hardState !== undefined) this.#checkHardState(id, log, hardState);
     const first = entries[0];
     if (first !== undefined) {
-      check(first.index <= log.lastIndex + 1, RAFT, () => `${id} leaves a gap before entry ${first.index}`);
-      check(first.index > log.prevIndex, RAFT, () => `${id} writes entry ${first.index} into what it has forgotten`);
-      log.cut(first.index);
+      check(first.index <= log.lastIndex + 1, CHECKER_NAME, () => `${id} leaves a gap before entry ${first.index}`);
+      check(
+        first.index > log.prevIndex,
+        CHECKER_NAME,
+        () => `${id} writes entry ${first.index} into what it has forgotten`,
+      );
+      log.truncate(first.index);
       log.durableIndex = Math.min(log.durableIndex, first.index - 1);
       for (const write of log.writes) write.lastIndex = Math.min(write.lastIndex, first.index - 1);
     }
     for (const entry of entries) {
-      this.#matches(entry, log.term(entry.index - 1));
+      this.#checkLogMatching(entry, log.term(entry.index - 1));
       log.push(entry);
     }
     log.writes.push({ lastIndex: log.lastIndex, hardState, reset: false });
   }
 
   /** The term must never decrease, and the vote must never change within a term. */
-  #keepsWord(id: bigint, log: LogView, { term, vote }: HardState): void {
+  #checkHardState(id: bigint, log: LogView, { term, vote }: HardState): void {
     const last = log.writes.findLast((write) => write.hardState !== undefined)?.hardState ?? log.hardState;
     const kept = term > last.term || (term === last.term && (last.vote === 0n || last.vote === vote));
-    check(kept, RAFT, () => `${id} writes term ${term}, vote ${vote} after term ${last.term}, vote ${last.vote}`);
+    check(
+      kept,
+      CHECKER_NAME,
+      () => `${id} writes term ${term}, vote ${vote} after term ${last.term}, vote ${last.vote}`,
+    );
   }
 
   /** Records that the member installed a snapshot. A log reset follows. */
-  adopted(id: bigint, index: number): void {
-    this.#log(id).adoptedIndex = index;
+  onSnapshotAdopted(id: bigint, index: number): void {
+    this.#requireLog(id).adoptedIndex = index;
   }
 
   /**
    * Records that the member is discarding its log and continuing after `index`. `onPersisted` must follow, in write
    * order.
    */
-  reset(id: bigint, index: number, term: number, hardState: HardState): void {
-    const log = this.#log(id);
-    this.#keepsWord(id, log, hardState);
+  onReset(id: bigint, index: number, term: number, hardState: HardState): void {
+    const log = this.#requireLog(id);
+    this.#checkHardState(id, log, hardState);
     const applied = this.#applied[index];
-    check(applied?.term === term, RAFT, () => `${id} takes a snapshot at ${index}/${term}, applied: ${applied?.term}`);
+    check(
+      applied?.term === term,
+      CHECKER_NAME,
+      () => `${id} takes a snapshot at ${index}/${term}, applied: ${applied?.term}`,
+    );
     log.prevIndex = index;
     log.prevTerm = term;
     log.terms = [];
@@ -169,63 +186,80 @@ export class RaftCheck {
   }
 
   /** Records that the member's oldest pending write is durable. */
-  persisted(id: bigint): void {
-    const log = this.#log(id);
+  onPersisted(id: bigint): void {
+    const log = this.#requireLog(id);
     const write = log.writes.shift();
-    check(write !== undefined, RAFT, () => `${id}: the disk confirmed a write that was never requested`);
+    check(write !== undefined, CHECKER_NAME, () => `${id}: the disk confirmed a write that was never requested`);
     log.durableIndex = Math.max(log.durableIndex, write.lastIndex);
     if (write.hardState !== undefined) log.hardState = write.hardState;
   }
 
-  sent(message: Message): void {
+  onSend(message: Message): void {
     const { type, from, to, term } = message;
-    if (type === APPEND || type === HEARTBEAT) this.#leads(from, term);
+    if (type === APPEND || type === HEARTBEAT) this.#checkElectionSafety(from, term);
     if (message.reject) return;
-    const log = this.#log(from);
+    const log = this.#requireLog(from);
     if (type === VOTE_RESPONSE) {
-      const before = this.#votes.get(`${from}/${term}`);
-      check(before === undefined || before === to, RAFT, () => `${from} voted in term ${term} for ${before} and ${to}`);
+      const previousVote = this.#votes.get(`${from}/${term}`);
+      check(
+        previousVote === undefined || previousVote === to,
+        CHECKER_NAME,
+        () => `${from} voted in term ${term} for ${previousVote} and ${to}`,
+      );
       this.#votes.set(`${from}/${term}`, to);
-      if (!this.#watchesDisk) return;
+      if (!this.#checksDurability) return;
       const durable = log.hardState.term > term || (log.hardState.term === term && log.hardState.vote === to);
-      check(durable, RAFT, () => `${from} gave ${to} its vote of term ${term} before that was durable`);
-    } else if (type === APPEND_RESPONSE && this.#watchesDisk) {
+      check(durable, CHECKER_NAME, () => `${from} gave ${to} its vote of term ${term} before that was durable`);
+    } else if (type === APPEND_RESPONSE && this.#checksDurability) {
       const { index } = message;
-      check(index <= log.durableIndex, RAFT, () => `${from} confirmed entry ${index}, durable: ${log.durableIndex}`);
+      check(
+        index <= log.durableIndex,
+        CHECKER_NAME,
+        () => `${from} confirmed entry ${index}, durable: ${log.durableIndex}`,
+      );
     }
   }
 
   /** Records that the member applied entry `index`. */
-  applied(id: bigint, index: number, term: number, nodeTerm: number): void {
-    const before = this.#applied[index];
-    if (before !== undefined) {
-      check(before.term === term, RAFT, () => `entry ${index}: ${id} applied term ${term}, another ${before.term}`);
+  onApply(id: bigint, index: number, term: number, nodeTerm: number): void {
+    const previous = this.#applied[index];
+    if (previous !== undefined) {
+      check(
+        previous.term === term,
+        CHECKER_NAME,
+        () => `entry ${index}: ${id} applied term ${term}, another ${previous.term}`,
+      );
       return;
     }
     this.#applied[index] = { term, seenInTerm: nodeTerm };
-    for (const [leader, log] of this.#logs) if (log.leaderTerm > nodeTerm) this.#has(leader, log, index);
+    for (const [leader, log] of this.#logs)
+      if (log.leaderTerm > nodeTerm) this.#checkLeaderCompleteness(leader, log, index);
   }
 
   /** Checks the status that a member reports after each task. */
   status(status: NodeStatus): void {
-    const log = this.#log(status.id);
+    const log = this.#requireLog(status.id);
     const { id, term, commitIndex, appliedIndex } = status;
-    check(commitIndex >= log.commitIndex, RAFT, () => `${id}: commit went from ${log.commitIndex} to ${commitIndex}`);
-    check(appliedIndex <= commitIndex, RAFT, () => `${id} applied ${appliedIndex}, committed ${commitIndex}`);
+    check(
+      commitIndex >= log.commitIndex,
+      CHECKER_NAME,
+      () => `${id}: commit went from ${log.commitIndex} to ${commitIndex}`,
+    );
+    check(appliedIndex <= commitIndex, CHECKER_NAME, () => `${id} applied ${appliedIndex}, committed ${commitIndex}`);
     log.commitIndex = commitIndex;
     const leaderTerm = status.isLeader ? term : 0;
     if (leaderTerm === log.leaderTerm) return;
     log.leaderTerm = leaderTerm;
     if (leaderTerm === 0) return;
-    this.#leads(id, term);
+    this.#checkElectionSafety(id, term);
     for (let index = log.prevIndex + 1; index < this.#applied.length; index++) {
-      if (this.#applied[index]!.seenInTerm < term) this.#has(id, log, index);
+      if (this.#applied[index]!.seenInTerm < term) this.#checkLeaderCompleteness(id, log, index);
     }
   }
 
   /** Records that the member crashed. */
-  stopped(id: bigint): void {
-    this.#log(id).leaderTerm = 0;
+  onCrash(id: bigint): void {
+    this.#requireLog(id).leaderTerm = 0;
   }
 
   get terms(): number {
@@ -233,47 +267,47 @@ export class RaftCheck {
   }
 
   /** Returns the configuration changes after `index` from all logs. */
-  changesAfter(index: number): Entry[] {
+  listChangesAfter(index: number): Entry[] {
     const changes = [...this.#logs.values()].flatMap((log) => log.changes.filter((entry) => entry.index > index));
     return changes.sort((a, b) => a.index - b.index);
   }
 
-  #log(id: bigint): LogView {
+  #requireLog(id: bigint): LogView {
     const log = this.#logs.get(id);
-    check(log !== undefined, RAFT, () => `${id} acts before it has started`);
+    check(log !== undefined, CHECKER_NAME, () => `${id} acts before it has started`);
     return log;
   }
 
   /** Election Safety: at most one leader per term. */
-  #leads(id: bigint, term: number): void {
+  #checkElectionSafety(id: bigint, term: number): void {
     const other = this.#leaders.get(term);
-    check(other === undefined || other === id, RAFT, () => `${other} and ${id} both lead in term ${term}`);
+    check(other === undefined || other === id, CHECKER_NAME, () => `${other} and ${id} both lead in term ${term}`);
     this.#leaders.set(term, id);
   }
 
   /** Log Matching: entries with the same index and term are identical, as are all preceding entries. */
-  #matches({ index, term, type, data }: Entry, prevTerm: number | undefined): void {
+  #checkLogMatching({ index, term, type, data }: Entry, prevTerm: number | undefined): void {
     const digest = crc32(data) ^ type;
     this.#entries[index] ??= [];
-    const here = this.#entries[index];
-    const known = here.find((entry) => entry.term === term);
+    const entriesAtIndex = this.#entries[index];
+    const known = entriesAtIndex.find((entry) => entry.term === term);
     if (known === undefined) {
-      here.push({ term, digest, prevTerm });
+      entriesAtIndex.push({ term, digest, prevTerm });
       return;
     }
-    check(known.digest === digest, RAFT, () => `two different entries ${index} of term ${term}`);
+    check(known.digest === digest, CHECKER_NAME, () => `two different entries ${index} of term ${term}`);
     known.prevTerm ??= prevTerm;
     const same = prevTerm === undefined || known.prevTerm === prevTerm;
-    check(same, RAFT, () => {
+    check(same, CHECKER_NAME, () => {
       return `entry ${index}/${term} follows an entry of term ${known.prevTerm} here and of ${prevTerm} there`;
     });
   }
 
   /** Leader Completeness: a leader has every entry committed in an earlier term. */
-  #has(leader: bigint, log: LogView, index: number): void {
+  #checkLeaderCompleteness(leader: bigint, log: LogView, index: number): void {
     if (index <= log.prevIndex) return;
     const { term } = this.#applied[index]!;
-    check(log.term(index) === term, RAFT, () => {
+    check(log.term(index) === term, CHECKER_NAME, () => {
       return `leader ${leader} of term ${log.leaderTerm} lacks entry ${index} of term ${term}, which was applied`;
     });
   }

@@ -1,38 +1,38 @@
 /** Builds client requests and derives their effect on each key. */
 
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import type { InternalRequest } from '../../../core/wire/stored.ts';
 import type { KeyAction } from './history.ts';
 import type { Member } from './member.ts';
 
-const bytes = (text: string) => Uint8Array.from(Buffer.from(text, 'latin1'));
+const toBytes = (text: string) => Uint8Array.from(Buffer.from(text, 'latin1'));
 
-export function putOf(key: string, value: string, lease = 0n): m.PutRequest {
-  return { ...defaults(m.PutRequest), key, value: bytes(value), lease };
+export function buildPut(key: string, value: string, lease = 0n): m.PutRequest {
+  return { ...createDefaultMessage(m.PutRequest), key, value: toBytes(value), lease };
 }
 
-export function deleteOf(key: string): m.DeleteRangeRequest {
-  return { ...defaults(m.DeleteRangeRequest), key };
+export function buildDelete(key: string): m.DeleteRangeRequest {
+  return { ...createDefaultMessage(m.DeleteRangeRequest), key };
 }
 
-function rangeOf(key: string): m.RangeRequest {
-  return { ...defaults(m.RangeRequest), key };
+function buildRange(key: string): m.RangeRequest {
+  return { ...createDefaultMessage(m.RangeRequest), key };
 }
 
 /**
  * Builds a transaction that writes `value` to all keys if the first key equals `expected`, and otherwise reads them.
  */
-export function casOf(keys: readonly string[], expected: string | undefined, value: string): m.TxnRequest {
+export function buildCas(keys: readonly string[], expected: string | undefined, value: string): m.TxnRequest {
   const { CREATE, VALUE } = m.CompareTarget.values;
-  const base = { ...defaults(m.Compare), key: keys[0]!, result: m.CompareResult.values.EQUAL };
+  const base = { ...createDefaultMessage(m.Compare), key: keys[0]!, result: m.CompareResult.values.EQUAL };
   const absent = { ...base, target: CREATE, create_revision: 0 };
-  const compare = expected === undefined ? absent : { ...base, target: VALUE, value: bytes(expected) };
+  const compare = expected === undefined ? absent : { ...base, target: VALUE, value: toBytes(expected) };
   return {
     compare: [compare],
-    success: keys.map((key) => ({ request_put: putOf(key, value) })),
-    failure: keys.map((key) => ({ request_range: rangeOf(key) })),
+    success: keys.map((key) => ({ request_put: buildPut(key, value) })),
+    failure: keys.map((key) => ({ request_range: buildRange(key) })),
   };
 }
 
@@ -40,14 +40,14 @@ export function casOf(keys: readonly string[], expected: string | undefined, val
  * Builds a replicated transaction that reads the key at an earlier revision, which must yield the same result on every
  * member.
  */
-export function pastOf(key: string, revision: number, value: string): m.TxnRequest {
-  const past = { request_range: { ...rangeOf(key), revision } };
-  return { compare: [], success: [past, { request_put: putOf(key, value) }], failure: [] };
+export function buildHistoricalReadTxn(key: string, revision: number, value: string): m.TxnRequest {
+  const past = { request_range: { ...buildRange(key), revision } };
+  return { compare: [], success: [past, { request_put: buildPut(key, value) }], failure: [] };
 }
 
 /** Reads all keys from the member's local state. */
 export function readAll(member: Member): { seen: Map<string, string>; revision: number } {
-  const result = member.machine!.range({ ...rangeOf('\0'), range_end: '\0' });
+  const result = member.machine!.range({ ...buildRange('\0'), range_end: '\0' });
   if (result instanceof Error) throw result;
   const seen = new Map(result.kvs.map((kv) => [kv.key, Buffer.from(kv.value).toString('latin1')]));
   return { seen, revision: result.header!.revision };
@@ -61,27 +61,30 @@ interface ResultShape {
 }
 
 /** Returns a write's effect on each of its keys, given its serialized result. */
-export function actionsOf(request: Omit<InternalRequest, 'id'> | ProposedRequest, text: string): [string, KeyAction][] {
+export function deriveKeyActions(
+  request: Omit<InternalRequest, 'id'> | ProposedRequest,
+  text: string,
+): [string, KeyAction][] {
   const result = JSON.parse(text) as ResultShape;
   if (result.refused !== undefined) return [];
   const { put, delete_range, txn } = request;
-  const textOf = (value: Uint8Array) => Buffer.from(value).toString('latin1');
-  if (put !== undefined) return [[put.key, { kind: 'put', value: textOf(put.value) }]];
+  const decodeValue = (value: Uint8Array) => Buffer.from(value).toString('latin1');
+  if (put !== undefined) return [[put.key, { kind: 'put', value: decodeValue(put.value) }]];
   if (delete_range !== undefined) return [[delete_range.key, { kind: 'delete', found: result.deleted === 1 }]];
   if (txn === undefined) return [];
   const [compare] = txn.compare;
   if (compare === undefined) {
     const { request_put } = txn.success[1]!;
-    return [[request_put!.key, { kind: 'put', value: textOf(request_put!.value) }]];
+    return [[request_put!.key, { kind: 'put', value: decodeValue(request_put!.value) }]];
   }
-  const expected = compare.value === undefined ? undefined : textOf(compare.value);
+  const expected = compare.value === undefined ? undefined : decodeValue(compare.value);
   const swapped = result.succeeded === true;
-  return txn.success.map(({ request_put }, place) => {
+  return txn.success.map(({ request_put }, position) => {
     const { key } = request_put!;
-    const value = textOf(request_put!.value);
-    if (place === 0 && swapped) return [key, { kind: 'cas', expected, value, swapped }];
+    const value = decodeValue(request_put!.value);
+    if (position === 0 && swapped) return [key, { kind: 'cas', expected, value, swapped }];
     if (swapped) return [key, { kind: 'put', value }];
     // The value read is more informative than the failed comparison.
-    return [key, { kind: 'read', value: result.responses?.[place]?.response_range?.kvs[0]?.value }];
+    return [key, { kind: 'read', value: result.responses?.[position]?.response_range?.kvs[0]?.value }];
   });
 }

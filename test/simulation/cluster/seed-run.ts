@@ -12,7 +12,7 @@ export interface Task {
   trace?: boolean;
 }
 
-export interface Passed {
+export interface PassedOutcome {
   seed: number;
   ok: true;
   counts: Record<string, number>;
@@ -21,7 +21,7 @@ export interface Passed {
   operations: number;
 }
 
-export interface Failed {
+export interface FailedOutcome {
   seed: number;
   ok: false;
   /** The checker that failed, or `error` for any other exception. */
@@ -29,13 +29,13 @@ export interface Failed {
   message: string;
 }
 
-export type Outcome = Passed | Failed;
+export type Outcome = PassedOutcome | FailedOutcome;
 
 /** A run creates thousands of errors whose stack traces are never used. */
 const STACK_FRAMES = 0;
 
 export function runSeed({ seed, settings = {}, trace = false }: Task, bug: Bug = {}): Outcome {
-  const before = Error.stackTraceLimit;
+  const previousLimit = Error.stackTraceLimit;
   if (!trace) Error.stackTraceLimit = STACK_FRAMES;
   try {
     const print = trace ? (line: string) => console.log(line) : undefined;
@@ -47,6 +47,6 @@ export function runSeed({ seed, settings = {}, trace = false }: Task, bug: Bug =
     const checker = error instanceof Violation ? error.checker : 'error';
     return { seed, ok: false, checker, message: error instanceof Error ? error.message : String(error) };
   } finally {
-    Error.stackTraceLimit = before;
+    Error.stackTraceLimit = previousLimit;
   }
 }

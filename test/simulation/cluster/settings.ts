@@ -87,10 +87,10 @@ export interface Settings {
 /** Maximum relative drift of a member's clock. */
 export const DRIFT_MAX = 0.05;
 
-export function settingsOf(seed: number): Settings {
+export function deriveSettings(seed: number): Settings {
   const prng = new Prng(seed);
-  const sometimes = (most: number) => (prng.int(2) === 0 ? 0 : prng.float() * most);
-  const between = (low: number, high: number) => low + prng.float() * (high - low);
+  const pickZeroOrUpTo = (max: number) => (prng.int(2) === 0 ? 0 : prng.float() * max);
+  const pickBetween = (low: number, high: number) => low + prng.float() * (high - low);
   const members = prng.int(3) === 0 ? 5 : 3;
   const settings = {
     seed,
@@ -98,36 +98,36 @@ export function settingsOf(seed: number): Settings {
     clients: 2 + prng.int(4),
     keepers: prng.int(3),
     watchers: prng.int(4),
-    faultMs: between(10_000, 25_000),
-    strokeMs: between(300, 3_000),
-    lastingMs: between(500, 6_000),
+    faultMs: pickBetween(10_000, 25_000),
+    strokeMs: pickBetween(300, 3_000),
+    lastingMs: pickBetween(500, 6_000),
     faults: FAULTS.filter(() => prng.int(2) === 0),
-    memberChangeMs: prng.int(2) === 0 ? 0 : between(500, 4_000),
+    memberChangeMs: prng.int(2) === 0 ? 0 : pickBetween(500, 4_000),
     turnover: false,
     votersMin: 1 + prng.int(3),
-    loss: sometimes(0.2),
-    duplication: sometimes(0.2),
-    spike: sometimes(0.05),
-    delayMs: between(0.2, 5),
-    jitterMs: sometimes(40),
+    loss: pickZeroOrUpTo(0.2),
+    duplication: pickZeroOrUpTo(0.2),
+    spike: pickZeroOrUpTo(0.05),
+    delayMs: pickBetween(0.2, 5),
+    jitterMs: pickZeroOrUpTo(40),
     spikeMs: 3_000,
-    diskMs: prng.int(3) === 0 ? between(10, 150) : between(0.2, 5),
-    commitMs: prng.int(2) === 0 ? between(200, 3_000) : 20,
+    diskMs: prng.int(3) === 0 ? pickBetween(10, 150) : pickBetween(0.2, 5),
+    commitMs: prng.int(2) === 0 ? pickBetween(200, 3_000) : 20,
     sectorBytes: prng.int(2) === 0 ? 512 : 4096,
     segmentBytes: [2048, 4096, 16_384][prng.int(3)]!,
-    drift: sometimes(DRIFT_MAX),
+    drift: pickZeroOrUpTo(DRIFT_MAX),
     preVote: prng.int(5) > 0,
-    thinkMs: between(10, 200),
-    clientTimeoutMs: between(500, 4_000),
+    thinkMs: pickBetween(10, 200),
+    clientTimeoutMs: pickBetween(500, 4_000),
     keys: 1 + prng.int(6),
-    leases: sometimes(0.25),
-    compactions: sometimes(0.03),
-    checkpointMs: between(500, 5_000),
-    slowReader: sometimes(0.2),
+    leases: pickZeroOrUpTo(0.25),
+    compactions: pickZeroOrUpTo(0.03),
+    checkpointMs: pickBetween(500, 5_000),
+    slowReader: pickZeroOrUpTo(0.2),
     applyEntriesMax: prng.int(2) === 0 ? 1 + prng.int(4) : 1_000,
     keepEntries: [0, 3, 30, 5_000][prng.int(4)]!,
     chunkBytes: prng.int(2) === 0 ? 300 : 10_000,
     staysDead: prng.int(1 + (members - 1) / 2),
   };
-  return prng.int(4) > 0 ? settings : { ...settings, turnover: true, memberChangeMs: between(150, 600) };
+  return prng.int(4) > 0 ? settings : { ...settings, turnover: true, memberChangeMs: pickBetween(150, 600) };
 }

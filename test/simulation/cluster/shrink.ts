@@ -3,15 +3,15 @@
  * failing.
  */
 import type { Outcome, Task } from './seed-run.ts';
-import { type Settings, settingsOf } from './settings.ts';
+import { deriveSettings, type Settings } from './settings.ts';
 
 /** Maximum number of runs spent shrinking one failure. */
 export const SHRINK_RUNS_MAX = 150;
 
-type Change = Partial<Settings>;
+type SettingsOverride = Partial<Settings>;
 
 /** Settings that can be set to 0, most disruptive first. */
-const TO_NOTHING = [
+const ZEROABLE_SETTINGS = [
   'memberChangeMs',
   'loss',
   'duplication',
@@ -27,7 +27,7 @@ const TO_NOTHING = [
 ] as const satisfies readonly (keyof Settings)[];
 
 /** Yields possible simplifications of `from`, largest first. */
-function* smaller(from: Settings): Generator<Change> {
+function* generateSimplifications(from: Settings): Generator<SettingsOverride> {
   const { faults } = from;
   const half = faults.length >> 1;
   if (half > 0) {
@@ -35,7 +35,7 @@ function* smaller(from: Settings): Generator<Change> {
     yield { faults: faults.slice(half) };
   }
   for (const fault of faults) yield { faults: faults.filter((other) => other !== fault) };
-  for (const name of TO_NOTHING) if (from[name] > 0) yield { [name]: 0 };
+  for (const name of ZEROABLE_SETTINGS) if (from[name] > 0) yield { [name]: 0 };
   if (from.members > 3) yield { members: 3, staysDead: Math.min(1, from.staysDead) };
   if (from.clients > 1) yield { clients: 1 };
   if (from.clients > 2) yield { clients: from.clients - 1 };
@@ -46,9 +46,9 @@ function* smaller(from: Settings): Generator<Change> {
   }
 }
 
-export interface Shrunk {
+export interface ShrinkResult {
   /** The settings that differ from the seed's own. */
-  settings: Change;
+  settings: SettingsOverride;
   outcome: Outcome & { ok: false };
   runs: number;
 }
@@ -58,19 +58,19 @@ export async function shrink(
   task: Task,
   failed: Outcome & { ok: false },
   run: (task: Task) => Promise<Outcome>,
-): Promise<Shrunk> {
-  let settings: Change = task.settings ?? {};
+): Promise<ShrinkResult> {
+  let settings: SettingsOverride = task.settings ?? {};
   let outcome = failed;
   let runs = 0;
   for (let found = true; found; ) {
     found = false;
-    for (const change of smaller({ ...settingsOf(task.seed), ...settings })) {
+    for (const change of generateSimplifications({ ...deriveSettings(task.seed), ...settings })) {
       if (runs >= SHRINK_RUNS_MAX) return { settings, outcome, runs };
       runs++;
-      const tried = await run({ ...task, settings: { ...settings, ...change } });
-      if (tried.ok || tried.checker !== failed.checker) continue;
+      const attempt = await run({ ...task, settings: { ...settings, ...change } });
+      if (attempt.ok || attempt.checker !== failed.checker) continue;
       settings = { ...settings, ...change };
-      outcome = tried;
+      outcome = attempt;
       found = true;
       break;
     }

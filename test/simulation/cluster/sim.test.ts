@@ -2,31 +2,31 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
 import { BUGS } from './bugs.ts';
-import { type Compiled, compile } from './compiled.ts';
+import { type CompiledSimulator, compile } from './compiled.ts';
 import { runSeed, type Task } from './seed-run.ts';
-import { FAULTS, settingsOf } from './settings.ts';
+import { deriveSettings, FAULTS } from './settings.ts';
 import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';
 
-const SEEDS = byTier({ ci: 60, soak: 2_000 });
+const SEED_COUNT = byTier({ ci: 60, soak: 2_000 });
 const SEED_TIMEOUT_MS = 4_000;
 
-let compiled: Compiled;
+let compiled: CompiledSimulator;
 beforeAll(async () => {
   compiled = await compile();
 });
 afterAll(() => compiled.remove());
 
 describe('a simulated cluster running production code', () => {
-  it(`upholds every invariant across ${SEEDS} seeds`, { timeout: SEEDS * SEED_TIMEOUT_MS }, async () => {
-    const { code, output } = await compiled.sim('--seeds', `${SEEDS}`, '--no-shrink');
+  it(`upholds every invariant across ${SEED_COUNT} seeds`, { timeout: SEED_COUNT * SEED_TIMEOUT_MS }, async () => {
+    const { code, output } = await compiled.sim('--seeds', `${SEED_COUNT}`, '--no-shrink');
     console.log(output);
-    expect(output).toMatch(new RegExp(`^${SEEDS} of ${SEEDS} seeds, 0 failed; \\d+ a minute`, 'm'));
+    expect(output).toMatch(new RegExp(`^${SEED_COUNT} of ${SEED_COUNT} seeds, 0 failed; \\d+ a minute`, 'm'));
     expect(code).toBe(0);
     // Every fault must fire at least once; otherwise the run proves nothing about it.
     const fired = /^faults that fired: (.*)$/m.exec(output)![1];
     for (const fault of FAULTS) expect(fired).toContain(`${fault} `);
-    for (const what of ['snapshotInstalled', 'member:promote', 'refillDone', 'leasesExpired'])
-      expect(output).toContain(what);
+    for (const counter of ['snapshotInstalled', 'member:promote', 'refillDone', 'leasesExpired'])
+      expect(output).toContain(counter);
   });
 
   it('is deterministic for a given seed across processes', async () => {
@@ -43,12 +43,12 @@ describe('a failing run', () => {
     const run = (task: Task) => Promise.resolve(runSeed(task, BUGS.hastyLog()));
     const failed = await run({ seed: 22 });
     if (failed.ok) return expect.fail('the bug was not found');
-    const small = await shrink({ seed: 22 }, failed, run);
-    expect(small.settings).toMatchObject({ faults: [], clients: 1, keys: 1, members: 3 });
-    expect(small.settings.faultMs).toBeLessThan(settingsOf(22).faultMs / 4);
-    expect(small.outcome.checker).toBe('raft');
-    expect(small.runs).toBeLessThanOrEqual(SHRINK_RUNS_MAX);
-    expect(runSeed({ seed: 22, settings: small.settings }, BUGS.hastyLog())).toEqual(small.outcome);
+    const shrunk = await shrink({ seed: 22 }, failed, run);
+    expect(shrunk.settings).toMatchObject({ faults: [], clients: 1, keys: 1, members: 3 });
+    expect(shrunk.settings.faultMs).toBeLessThan(deriveSettings(22).faultMs / 4);
+    expect(shrunk.outcome.checker).toBe('raft');
+    expect(shrunk.runs).toBeLessThanOrEqual(SHRINK_RUNS_MAX);
+    expect(runSeed({ seed: 22, settings: shrunk.settings }, BUGS.hastyLog())).toEqual(shrunk.outcome);
   });
 
   it('can be replayed with --seed and --settings', async () => {

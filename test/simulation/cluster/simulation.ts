@@ -4,33 +4,33 @@
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
-import { changed, confChangeOf } from '../../../core/raft/conf-change.ts';
+import { computeNextConf, decodeConfChange } from '../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
 import type { Bug } from './bugs.ts';
-import { Client, type Ledger } from './clients.ts';
-import { isOpen } from './history.ts';
+import { Client, type OperationHistory } from './clients.ts';
+import { isIndeterminate } from './history.ts';
 import type { Host } from './host.ts';
-import { Keeper } from './keepers.ts';
-import { stepsByKey } from './key-history.ts';
-import { Leases } from './lease-check.ts';
+import { LeaseHolder } from './keepers.ts';
+import { groupStepsByKey } from './key-history.ts';
+import { LeaseCheck } from './lease-check.ts';
 import { isLinearizable } from './linearizability.ts';
-import { Member, peerUrl } from './member.ts';
+import { buildPeerUrl, Member } from './member.ts';
 import { Nemesis } from './nemesis.ts';
 import { Network } from './network.ts';
 import { Operator } from './operator.ts';
-import { Places } from './places.ts';
+import { PeerDirectory } from './places.ts';
 import { RaftCheck } from './raft-check.ts';
 import { Replay } from './replay.ts';
-import { putOf } from './requests.ts';
-import { type Settings, settingsOf } from './settings.ts';
+import { buildPut } from './requests.ts';
+import { deriveSettings, type Settings } from './settings.ts';
 import { StateCheck } from './state-check.ts';
 import { Tally } from './tally.ts';
 import { Timeline } from './timeline.ts';
 import { check, Violation } from './violation.ts';
-import { Watching } from './watchers.ts';
+import { WatchClient } from './watchers.ts';
 
 /**
  * Once the faults end, a quorum must acknowledge a write within this many ticks, which allows for three failed
@@ -44,12 +44,12 @@ const LIVENESS_TICKS = 150;
 const LIVENESS_COMMITS = 6;
 const TICK_MS = 100;
 /** After the liveness check, clients keep running for this long with all members up. */
-const CALM_MS = 4_000;
+const FAULT_FREE_MS = 4_000;
 /**
  * Time limit for the final phase, in which leases must expire (including any extension by a new leader) and all members
  * must catch up.
  */
-const REST_MS = 45_000;
+const QUIESCE_TIMEOUT_MS = 45_000;
 const PROBE_MS = 100;
 const READ_MS = 1_000;
 const HASH_MS = 500;
@@ -78,48 +78,53 @@ export class Simulation implements Host {
   readonly tally: Tally;
   readonly raft: RaftCheck;
   readonly state = new StateCheck();
-  readonly places = new Places();
+  readonly places = new PeerDirectory();
   readonly founders: readonly bigint[];
   readonly members: Member[];
   readonly #network: Network;
   readonly #nemesis: Nemesis;
   readonly #operator: Operator;
-  readonly #ledger: Ledger = { operations: [], moment: 0 };
-  readonly #leases: Leases;
+  readonly #history: OperationHistory = { operations: [], moment: 0 };
+  readonly #leases: LeaseCheck;
   readonly #clients: Client[];
-  readonly #keepers: Keeper[];
-  readonly #watchings: Watching[];
+  readonly #leaseHolders: LeaseHolder[];
+  readonly #watchers: WatchClient[];
 
   constructor(seed: number, { bug = {}, settings = {}, print }: SimulationOptions = {}) {
-    this.settings = { ...settingsOf(seed), ...settings };
+    this.settings = { ...deriveSettings(seed), ...settings };
     this.bug = bug;
     this.raft = new RaftCheck(bug.unwatchedDisk !== true);
     this.tally = new Tally(print);
     const { members, clients, keepers, watchers, drift } = this.settings;
-    const prng = (stream: number) => new Prng(seed * 64 + 32 + stream);
+    const createPrng = (stream: number) => new Prng(seed * 64 + 32 + stream);
     this.founders = Array.from({ length: members }, (_, i) => BigInt(i + 1));
-    for (const id of this.founders) this.places.open(id, peerUrl(id));
+    for (const id of this.founders) this.places.open(id, buildPeerUrl(id));
     this.members = this.founders.map((id) => new Member(id, this, this.founders));
-    this.#network = new Network(this.settings, this.time, this.tally, prng(0), (message) => this.#deliver(message));
+    this.#network = new Network(this.settings, this.time, this.tally, createPrng(0), (message) =>
+      this.#deliver(message),
+    );
     this.#network.onUnreachable = (from, to) => {
       const member = this.members.find(({ id }) => id === from);
-      member?.later(1, () => member.node?.unreachable(to));
+      member?.schedule(1, () => member.node?.reportUnreachable(to));
     };
-    this.#operator = new Operator(this, prng(7));
-    this.#nemesis = new Nemesis(this, this.#network, prng(1));
-    this.#leases = new Leases(drift);
+    this.#operator = new Operator(this, createPrng(7));
+    this.#nemesis = new Nemesis(this, this.#network, createPrng(1));
+    this.#leases = new LeaseCheck(drift);
     this.#clients = Array.from(
       { length: clients },
-      (_, i) => new Client(i, this, this.#ledger, this.#leases, prng(2 + i)),
+      (_, i) => new Client(i, this, this.#history, this.#leases, createPrng(2 + i)),
     );
-    this.#keepers = Array.from({ length: keepers }, (_, i) => new Keeper(i, this, this.#leases, prng(10 + i)));
-    this.#watchings = Array.from({ length: watchers }, (_, i) => new Watching(i, this, prng(20 + i)));
+    this.#leaseHolders = Array.from(
+      { length: keepers },
+      (_, i) => new LeaseHolder(i, this, this.#leases, createPrng(10 + i)),
+    );
+    this.#watchers = Array.from({ length: watchers }, (_, i) => new WatchClient(i, this, createPrng(20 + i)));
   }
 
   // ---- Host
 
-  newMember(id: bigint): Member {
-    this.places.open(id, peerUrl(id));
+  createMember(id: bigint): Member {
+    this.places.open(id, buildPeerUrl(id));
     const member = new Member(id, this, []);
     this.members.push(member);
     this.tally.count('memberMade');
@@ -129,35 +134,35 @@ export class Simulation implements Host {
   discard(member: Member): void {
     member.removed = true;
     member.crash(false);
-    const place = this.members.indexOf(member);
-    if (place >= 0) this.members.splice(place, 1);
+    const index = this.members.indexOf(member);
+    if (index >= 0) this.members.splice(index, 1);
   }
 
   send(from: Member, message: PeerMessage): void {
-    from.mayDie('send');
-    if (message.raft !== undefined) this.raft.sent(message.raft);
-    for (const leaving of this.bug.message?.(message) ?? [message]) {
-      if (this.places.leadsTo(from.urlsOf(leaving.to), leaving.to)) this.#network.send(leaving);
+    from.crashIfArmed('send');
+    if (message.raft !== undefined) this.raft.onSend(message.raft);
+    for (const outgoing of this.bug.message?.(message) ?? [message]) {
+      if (this.places.routesTo(from.findPeerUrls(outgoing.to), outgoing.to)) this.#network.send(outgoing);
       else this.tally.count('messageWithoutAddress');
     }
   }
 
-  greet(from: Member, to: bigint): void {
-    if (!this.places.leadsTo(from.urlsOf(to), to) || this.#network.isCut(from.id, to)) return;
+  announce(from: Member, to: bigint): void {
+    if (!this.places.routesTo(from.findPeerUrls(to), to) || this.#network.isCut(from.id, to)) return;
     const member = this.members.find(({ id }) => id === to);
-    if (member?.alive === true && !member.paused) member.greeted(from.id, this.places.of(from.id));
+    if (member?.alive === true && !member.paused) member.onPeerAnnounced(from.id, this.places.listUrls(from.id));
   }
 
-  crashed(member: Member): void {
-    this.#nemesis.crashed(member);
+  onCrash(member: Member): void {
+    this.#nemesis.scheduleRestart(member);
   }
 
   #deliver(message: PeerMessage): void {
     const { from, to, raft } = message;
-    const what = raft === undefined ? partOf(message) : `${raft.type} ${raft.term} ${raft.index}`;
-    this.tally.note(this.time.nowMs, Number(to), `<${from} ${what}`);
+    const summary = raft === undefined ? describeMessage(message) : `${raft.type} ${raft.term} ${raft.index}`;
+    this.tally.note(this.time.nowMs, Number(to), `<${from} ${summary}`);
     const member = this.members.find(({ id }) => id === to);
-    member?.enter(() => member.hear(message));
+    member?.enter(() => member.receive(message));
   }
 
   // ---- Run phases
@@ -167,13 +172,13 @@ export class Simulation implements Host {
     try {
       for (const member of this.members) member.start();
       for (const client of this.#clients) client.start();
-      for (const keeper of this.#keepers) keeper.start();
-      for (const watching of this.#watchings) watching.start();
+      for (const holder of this.#leaseHolders) holder.start();
+      for (const watcher of this.#watchers) watcher.start();
       this.#operator.start();
       this.#nemesis.start();
       this.time.runUntil(this.settings.faultMs);
       this.#heal();
-      this.#rest();
+      this.#quiesce();
       this.#checkAll();
     } catch (error) {
       if (error instanceof AssertionError) throw new Violation('assert', error.message, { cause: error });
@@ -184,7 +189,7 @@ export class Simulation implements Host {
       counts: this.tally.counts,
       traceHash: this.tally.traceHash,
       simulatedMs: this.time.nowMs,
-      operations: this.#ledger.operations.length,
+      operations: this.#history.operations.length,
       entries: this.state.entries.length,
     };
   }
@@ -192,13 +197,13 @@ export class Simulation implements Host {
   /** Heals all faults and checks liveness: a quorum must acknowledge a write in time. */
   #heal(): void {
     this.#operator.end();
-    this.#nemesis.end((member, dead) => this.canDoWithout(new Set([...dead, member])));
-    for (const watching of this.#watchings) watching.calm = true;
+    this.#nemesis.end((member, dead) => this.hasQuorumWithout(new Set([...dead, member])));
+    for (const watcher of this.#watchers) watcher.faultsDisabled = true;
     let [written, read] = [false, false];
     const probe = () => {
       if (written && read) return;
       for (const { node } of this.members.filter((member) => member.alive && !member.paused)) {
-        node?.propose({ put: putOf('probe', 'x') }, (result) => {
+        node?.propose({ put: buildPut('probe', 'x') }, (result) => {
           written ||= !(result instanceof Error);
         });
         node?.linearizableRead((error) => {
@@ -216,13 +221,13 @@ export class Simulation implements Host {
     this.tally.note(this.time.nowMs, 0, 'alive');
   }
 
-  canDoWithout(dead: ReadonlySet<Member>): boolean {
+  hasQuorumWithout(dead: ReadonlySet<Member>): boolean {
     const ids = new Set([...dead].map(({ id }) => id));
-    return this.configurations().every((conf) =>
-      [conf.voters, conf.voters_outgoing].every((half) => {
-        const counts = (id: bigint) => this.members.some((member) => member.id === id && !member.refilling);
-        const alive = half.filter((id) => !ids.has(id) && counts(id));
-        return half.length === 0 || alive.length * 2 > half.length;
+    return this.listConfigurations().every((conf) =>
+      [conf.voters, conf.voters_outgoing].every((voters) => {
+        const countsTowardQuorum = (id: bigint) => this.members.some((member) => member.id === id && !member.refilling);
+        const alive = voters.filter((id) => !ids.has(id) && countsTowardQuorum(id));
+        return voters.length === 0 || alive.length * 2 > voters.length;
       }),
     );
   }
@@ -231,67 +236,67 @@ export class Simulation implements Host {
    * Returns the most recently applied configuration, plus any that could result from uncommitted changes or pending
    * operator requests.
    */
-  configurations(): ConfState[] {
-    const now = this.#configuration();
-    const all: ConfState[] = [now];
-    for (const entry of this.raft.changesAfter(this.state.confIndex)) {
-      const next = changed(now, confChangeOf(entry));
+  listConfigurations(): ConfState[] {
+    const current = this.#readCurrentConfiguration();
+    const all: ConfState[] = [current];
+    for (const entry of this.raft.listChangesAfter(this.state.confIndex)) {
+      const next = computeNextConf(current, decodeConfChange(entry));
       if (!(next instanceof Error)) all.push(next);
     }
     // Each requested change may or may not take effect, in any order. Many combinations have the same voters.
-    const byVoters = new Map(all.map((conf) => [votersOf(conf), conf]));
-    for (const change of this.#operator.open) {
-      for (const conf of [...byVoters.values()].map((each) => votersAfter(each, change))) {
-        byVoters.set(votersOf(conf), conf);
+    const byVoters = new Map(all.map((conf) => [toVotersKey(conf), conf]));
+    for (const change of this.#operator.pendingChanges) {
+      for (const conf of [...byVoters.values()].map((candidate) => applyVoterChange(candidate, change))) {
+        byVoters.set(toVotersKey(conf), conf);
       }
     }
     return [...byVoters.values()];
   }
 
-  #configuration(): ConfState {
-    const founded = { voters: [...this.founders], learners: [], voters_outgoing: [], learners_next: [] };
-    return this.state.conf ?? { ...founded, auto_leave: false };
+  #readCurrentConfiguration(): ConfState {
+    const initial = { voters: [...this.founders], learners: [], voters_outgoing: [], learners_next: [] };
+    return this.state.conf ?? { ...initial, auto_leave: false };
   }
 
   /** Restarts all members, stops all clients, and waits until leases have expired and all members have caught up. */
-  #rest(): void {
+  #quiesce(): void {
     this.#nemesis.staysDead.clear();
     for (const member of this.members) member.start();
-    this.time.runUntil(this.time.nowMs + CALM_MS);
-    for (const one of [...this.#clients, ...this.#keepers]) one.stopped = true;
+    this.time.runUntil(this.time.nowMs + FAULT_FREE_MS);
+    for (const client of [...this.#clients, ...this.#leaseHolders]) client.stopped = true;
     this.#operator.rest();
-    const limitMs = this.time.nowMs + REST_MS;
-    let calm = 0;
-    while (this.time.nowMs < limitMs && calm < 10) {
-      const inForce = this.#inForce();
-      for (const watching of this.#watchings) watching.settle(inForce);
+    const limitMs = this.time.nowMs + QUIESCE_TIMEOUT_MS;
+    let quiescentTicks = 0;
+    while (this.time.nowMs < limitMs && quiescentTicks < 10) {
+      const activeMembers = this.#listActiveMembers();
+      for (const watcher of this.#watchers) watcher.restrictTo(activeMembers);
       this.time.runUntil(this.time.nowMs + TICK_MS);
-      calm = this.#isAtRest() ? calm + 1 : 0;
+      quiescentTicks = this.#isQuiescent() ? quiescentTicks + 1 : 0;
     }
   }
 
   /** Returns the processes of the members in the current configuration. */
-  #inForce(): Member[] {
-    const { voters, learners } = this.#configuration();
+  #listActiveMembers(): Member[] {
+    const { voters, learners } = this.#readCurrentConfiguration();
     const ids = [...voters, ...learners];
-    return this.members.filter(({ id, disks }) => ids.includes(id) && !disks.rotten);
+    return this.members.filter(({ id, disks }) => ids.includes(id) && !disks.isCorrupt);
   }
 
-  #isAtRest(): boolean {
+  #isQuiescent(): boolean {
     const last = this.state.entries.length - 1;
-    const members = this.#inForce();
+    const members = this.#listActiveMembers();
     const settled = members.every(({ node, machine }) => {
       return node !== undefined && machine?.appliedIndex === last && machine.lessor.size === 0;
     });
     const { revision } = members[0]?.machine?.store ?? { revision: 0 };
     // Applied indexes can also match during an election, when reads would time out.
     const hasLeader = members.some(({ isLeader }) => isLeader);
-    return settled && hasLeader && this.#watchings.every(({ log }) => log.next > revision);
+    return settled && hasLeader && this.#watchers.every(({ log }) => log.next > revision);
   }
 
   #checkAll(): void {
     const machines = new Map<bigint, StateMachine>();
-    for (const { id, node, machine } of this.#inForce()) {
+    for (const { id, node, machine } of this.#listActiveMembers()) {
       check(node !== undefined && machine !== undefined, 'liveness', () => `${id} does not come back`);
       machines.set(id, machine);
       const { appliedIndex } = node.status();
@@ -300,14 +305,14 @@ export class Simulation implements Host {
       check(machine.lessor.size === 0, 'leases', () => `${machine.lessor.size} leases of ${id} do not end`);
     }
     this.#checkReads();
-    this.state.equal(machines);
+    this.state.checkConverged(machines);
     this.#checkHashes(machines);
     const { entries, byRequest, installs } = this.state;
     const replay = new Replay(entries, byRequest, installs);
-    replay.check(this.#ledger.operations);
+    replay.check(this.#history.operations);
     this.#checkLinearizable(replay);
     const { tally } = this;
-    for (const { log } of this.#watchings) {
+    for (const { log } of this.#watchers) {
       log.check(replay.model);
       tally.add('watchedEvents', log.events);
     }
@@ -315,12 +320,12 @@ export class Simulation implements Host {
     tally.add('leasesRenewed', this.#leases.renewals);
     tally.add('terms', this.raft.terms);
     tally.add('entries', entries.length);
-    tally.add('outcomeOpen', this.#ledger.operations.filter(isOpen).length);
+    tally.add('outcomeOpen', this.#history.operations.filter(isIndeterminate).length);
   }
 
   /** Every member, including learners, must serve a linearizable read. */
   #checkReads(): void {
-    const waiting = new Set(this.#inForce());
+    const waiting = new Set(this.#listActiveMembers());
     for (const member of waiting) {
       member.enter(() => member.node?.linearizableRead((error) => error === undefined && waiting.delete(member)));
     }
@@ -331,21 +336,25 @@ export class Simulation implements Host {
   /** All members must return the same HashKV. */
   #checkHashes(machines: ReadonlyMap<bigint, StateMachine>): void {
     const hashes = new Map<string, bigint>();
-    let told = 0;
+    let responseCount = 0;
     for (const [id, machine] of machines) {
       machine.hashKeys(0, (result) => {
         check(!(result instanceof Error), 'state', () => `${id} cannot hash its keys`);
         hashes.set(JSON.stringify(result), id);
-        told++;
+        responseCount++;
       });
     }
     this.time.runUntil(this.time.nowMs + HASH_MS);
-    check(told === machines.size, 'liveness', () => `${told} of ${machines.size} members told their hash`);
+    check(
+      responseCount === machines.size,
+      'liveness',
+      () => `${responseCount} of ${machines.size} members told their hash`,
+    );
     check(hashes.size === 1, 'state', () => `hashes of the key space differ: ${[...hashes].join(' and ')}`);
   }
 
   #checkLinearizable(replay: Replay): void {
-    for (const [key, steps] of stepsByKey(this.#ledger.operations, replay)) {
+    for (const [key, steps] of groupStepsByKey(this.#history.operations, replay)) {
       const verdict = isLinearizable(steps);
       check(verdict !== false, 'linearizability', () => `the history of ${key} has no order that explains it`);
       this.tally.count(verdict === undefined ? 'searchGivenUp' : 'searchDone');
@@ -354,7 +363,7 @@ export class Simulation implements Host {
 }
 
 /** Summarizes a non-Raft peer message for the trace. */
-function partOf(message: PeerMessage): string {
+function describeMessage(message: PeerMessage): string {
   const { forward, forward_reply: forwardReply, ask, answer, chunk_request: chunkRequest } = message;
   if (forward !== undefined) return `forward ${forward.term} ${forward.batch}`;
   if (forwardReply !== undefined) return `forwardReply ${forwardReply.term} ${forwardReply.batch}`;
@@ -364,12 +373,12 @@ function partOf(message: PeerMessage): string {
 }
 
 /** Returns a key that identifies the configuration's voter sets. */
-function votersOf({ voters, voters_outgoing }: ConfState): string {
+function toVotersKey({ voters, voters_outgoing }: ConfState): string {
   return `${[...voters].sort()}/${[...voters_outgoing].sort()}`;
 }
 
 /** Applies a membership change to `conf`. Only the voters in the result are accurate. */
-function votersAfter(conf: ConfState, { add, promote, remove }: Omit<MemberChange, 'id'>): ConfState {
+function applyVoterChange(conf: ConfState, { add, promote, remove }: Omit<MemberChange, 'id'>): ConfState {
   const others = conf.voters.filter((id) => id !== remove);
   const voter = add?.isLearner === false ? add.ID : promote;
   return { ...conf, voters: voter === undefined || others.includes(voter) ? others : [...others, voter] };

@@ -1,8 +1,8 @@
 /** Runs many seeds in parallel and reports totals and failures. */
 import type { Outcome, Task } from './seed-run.ts';
 import type { Settings } from './settings.ts';
-import { type Shrunk, shrink } from './shrink.ts';
-import { Workers } from './workers.ts';
+import { type ShrinkResult, shrink } from './shrink.ts';
+import { WorkerPool } from './workers.ts';
 
 const PROGRESS_MS = 10_000;
 /** Only this many failures are shrunk, because the rest probably share the same cause. */
@@ -20,9 +20,9 @@ export interface SweepOptions {
 
 export type Failure = Outcome & { ok: false };
 
-export function replayCommand(seed: number, settings: object = {}): string {
-  const changes = Object.keys(settings).length === 0 ? '' : ` --settings '${JSON.stringify(settings)}'`;
-  return `npm run sim -- --seed ${seed}${changes}`;
+export function formatReplayCommand(seed: number, settings: object = {}): string {
+  const settingsFlag = Object.keys(settings).length === 0 ? '' : ` --settings '${JSON.stringify(settings)}'`;
+  return `npm run sim -- --seed ${seed}${settingsFlag}`;
 }
 
 export class Sweep {
@@ -40,19 +40,19 @@ export class Sweep {
   /** Returns true if every seed passed. */
   async run(): Promise<boolean> {
     const { seeds, from, workers: count, print } = this.#options;
-    const workers = new Workers(count);
-    const beganMs = performance.now();
-    const progress = setInterval(() => print(this.#summary(beganMs)), PROGRESS_MS);
+    const workers = new WorkerPool(count);
+    const startMs = performance.now();
+    const progress = setInterval(() => print(this.#formatSummary(startMs)), PROGRESS_MS);
     try {
       let next = from;
-      const lane = async () => {
-        while (next < from + seeds) await this.#one(workers, next++);
+      const runWorker = async () => {
+        while (next < from + seeds) await this.#runSeed(workers, next++);
       };
-      await Promise.all(Array.from({ length: count }, lane));
+      await Promise.all(Array.from({ length: count }, runWorker));
       clearInterval(progress);
-      print(this.#summary(beganMs));
-      print(this.#counts());
-      await this.#explain(workers);
+      print(this.#formatSummary(startMs));
+      print(this.#formatCounts());
+      await this.#shrinkFailures(workers);
     } finally {
       clearInterval(progress);
       workers.close();
@@ -60,48 +60,50 @@ export class Sweep {
     return this.failures.length === 0;
   }
 
-  async #one(workers: Workers, seed: number): Promise<void> {
+  async #runSeed(workers: WorkerPool, seed: number): Promise<void> {
     const { settings } = this.#options;
     const outcome = await workers.run({ seed, settings });
     this.#done++;
     if (outcome.ok) {
       this.#simulatedMs += outcome.simulatedMs;
       this.#operations += outcome.operations;
-      for (const [what, count] of Object.entries(outcome.counts)) {
-        this.totals.set(what, (this.totals.get(what) ?? 0) + count);
+      for (const [event, count] of Object.entries(outcome.counts)) {
+        this.totals.set(event, (this.totals.get(event) ?? 0) + count);
       }
       return;
     }
     this.failures.push(outcome);
-    this.#options.print(`seed ${seed} fails: ${outcome.message}\n  ${replayCommand(seed, settings)} --trace`);
+    this.#options.print(`seed ${seed} fails: ${outcome.message}\n  ${formatReplayCommand(seed, settings)} --trace`);
   }
 
-  #summary(beganMs: number): string {
-    const minutes = (performance.now() - beganMs) / 60_000;
+  #formatSummary(startMs: number): string {
+    const minutes = (performance.now() - startMs) / 60_000;
     const seedsPerMinute = Math.round(this.#done / minutes);
     const hours = this.#simulatedMs / 3_600_000;
     const rate = Math.round((hours / minutes) * 60);
-    const what = `${this.#done} of ${this.#options.seeds} seeds, ${this.failures.length} failed`;
-    return `${what}; ${seedsPerMinute} a minute, ${hours.toFixed(1)} simulated hours at ${rate} an hour, ${this.#operations} operations`;
+    const progress = `${this.#done} of ${this.#options.seeds} seeds, ${this.failures.length} failed`;
+    return `${progress}; ${seedsPerMinute} a minute, ${hours.toFixed(1)} simulated hours at ${rate} an hour, ${this.#operations} operations`;
   }
 
   /** Formats the count of each event, faults first. */
-  #counts(): string {
+  #formatCounts(): string {
     const named = [...this.totals].sort(([a], [b]) => (a < b ? -1 : 1));
-    const list = (wanted: boolean) =>
-      named.flatMap(([what, count]) => (what.startsWith('fault:') === wanted ? `${what} ${count}` : [])).join(', ');
+    const list = (isFault: boolean) =>
+      named.flatMap(([event, count]) => (event.startsWith('fault:') === isFault ? `${event} ${count}` : [])).join(', ');
     return `faults that fired: ${list(true).replaceAll('fault:', '')}\nand: ${list(false)}`;
   }
 
-  async #explain(workers: Workers): Promise<void> {
+  async #shrinkFailures(workers: WorkerPool): Promise<void> {
     const { print, shrinks } = this.#options;
     for (const failure of this.failures.slice(0, shrinks ? SHRINKS_MAX : 0)) {
       const { seed } = failure;
       print(`seed ${seed}: looking for a smaller run that fails in the same way`);
-      const small: Shrunk = await shrink({ seed, settings: this.#options.settings }, failure, (task: Task) =>
+      const shrunk: ShrinkResult = await shrink({ seed, settings: this.#options.settings }, failure, (task: Task) =>
         workers.run(task),
       );
-      print(`  after ${small.runs} runs: ${small.outcome.message}\n  ${replayCommand(seed, small.settings)} --trace`);
+      print(
+        `  after ${shrunk.runs} runs: ${shrunk.outcome.message}\n  ${formatReplayCommand(seed, shrunk.settings)} --trace`,
+      );
     }
   }
 }

@@ -10,23 +10,23 @@ export class Tally {
     this.#print = print;
   }
 
-  count(what: string): void {
-    this.add(what, 1);
+  count(event: string): void {
+    this.add(event, 1);
   }
 
-  add(what: string, times: number): void {
-    const count = (this.counts.get(what) ?? 0) + times;
-    this.counts.set(what, count);
+  add(event: string, times: number): void {
+    const count = (this.counts.get(event) ?? 0) + times;
+    this.counts.set(event, count);
     this.#trace.number(count);
   }
 
   /** Records an event with its time and the member or client involved. */
-  note(atMs: number, who: number, what: string): void {
+  note(atMs: number, actorId: number, event: string): void {
     this.#trace
       .number(Math.round(atMs * 1000))
-      .number(who)
-      .text(what);
-    this.#print?.(`${atMs.toFixed(3)} ${who} ${what}`);
+      .number(actorId)
+      .text(event);
+    this.#print?.(`${atMs.toFixed(3)} ${actorId} ${event}`);
   }
 
   /** A hash of all events so far. Runs with the same seed produce the same hash. */

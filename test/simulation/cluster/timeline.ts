@@ -1,7 +1,7 @@
 /** Virtual time: runs tasks in an order that depends only on how they were scheduled. */
 import { Heap, type HeapItem, NOT_IN_HEAP } from '../../../core/util/heap.ts';
 
-interface Happening extends HeapItem {
+interface ScheduledTask extends HeapItem {
   readonly atMs: number;
   readonly order: number;
   readonly run: () => void;
@@ -12,7 +12,7 @@ export class Timeline {
   nowMs = 0;
   /** The number of tasks that have run. */
   steps = 0;
-  readonly #queue = new Heap<Happening>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order));
+  readonly #queue = new Heap<ScheduledTask>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order));
   #order = 0;
 
   /** Schedules `run` after `delayMs`. Tasks due at the same time run in FIFO order. */
@@ -21,13 +21,13 @@ export class Timeline {
   }
 
   /** Runs tasks until `untilMs`, or until `isDone` returns true after a task. */
-  runUntil(untilMs: number, enough: () => boolean = () => false): boolean {
+  runUntil(untilMs: number, isDone: () => boolean = () => false): boolean {
     for (let next = this.#queue.peek(); next !== undefined && next.atMs <= untilMs; next = this.#queue.peek()) {
       this.#queue.pop();
       this.nowMs = next.atMs;
       this.steps++;
       next.run();
-      if (enough()) return true;
+      if (isDone()) return true;
     }
     this.nowMs = untilMs;
     return false;

@@ -8,20 +8,20 @@ import type { Host } from './host.ts';
 import type { Member } from './member.ts';
 
 /** Maximum time that members stay offline, whether or not the others have been replaced. */
-const AWAY_MS_MAX = 12_000;
-const LOOK_MS = 200;
+const OFFLINE_MS_MAX = 12_000;
+const POLL_INTERVAL_MS = 200;
 
-export type Step = 'add' | { remove: bigint } | undefined;
+export type TurnoverStep = 'add' | { remove: bigint } | undefined;
 
 export class Turnover {
   readonly #host: Host;
   readonly #prng: Prng;
-  #away: Member[] = [];
+  #offline: Member[] = [];
   /** The voters at the time the members went offline. */
-  #known: readonly bigint[] = [];
+  #knownVoters: readonly bigint[] = [];
   #votersMax = 0;
   #returnMs = 0;
-  #over = false;
+  #isStopped = false;
 
   constructor(host: Host, prng: Prng) {
     this.#host = host;
@@ -29,65 +29,67 @@ export class Turnover {
   }
 
   start(): void {
-    this.#host.time.after(LOOK_MS, () => {
-      if (this.#over) return;
-      if (this.#away.length === 0) this.#leave();
-      else if (this.#host.time.nowMs >= this.#returnMs || this.#strangersLead) this.#return();
+    this.#host.time.after(POLL_INTERVAL_MS, () => {
+      if (this.#isStopped) return;
+      if (this.#offline.length === 0) this.#takeOffline();
+      else if (this.#host.time.nowMs >= this.#returnMs || this.#hasUnknownLeader) this.#bringOnline();
       this.start();
     });
   }
 
   /** Brings all offline members back. */
   end(): void {
-    this.#over = true;
-    this.#return();
+    this.#isStopped = true;
+    this.#bringOnline();
   }
 
   /**
    * Returns the next change toward replacing the voters known to the offline members, while preserving quorum among the
    * rest.
    */
-  next(voters: readonly bigint[]): Step {
-    const away = this.#away.map(({ id }) => id);
-    const old = voters.filter((id) => this.#known.includes(id) && !away.includes(id));
-    if (away.length === 0 || old.length === 0) return undefined;
+  next(voters: readonly bigint[]): TurnoverStep {
+    const offlineIds = this.#offline.map(({ id }) => id);
+    const old = voters.filter((id) => this.#knownVoters.includes(id) && !offlineIds.includes(id));
+    if (offlineIds.length === 0 || old.length === 0) return undefined;
     if (voters.length <= this.#votersMax) return 'add';
     return { remove: old[this.#prng.int(old.length)]! };
   }
 
-  #leave(): void {
+  #takeOffline(): void {
     const { members, state } = this.#host;
     const voters = state.conf?.voters ?? this.#host.founders;
     const leaving: Member[] = [];
-    const wanted = 1 + this.#prng.int(Math.max(1, Math.floor((voters.length - 1) / 2)));
-    for (let tries = 0; leaving.length < wanted && tries < members.length; tries++) {
+    const targetCount = 1 + this.#prng.int(Math.max(1, Math.floor((voters.length - 1) / 2)));
+    for (let tries = 0; leaving.length < targetCount && tries < members.length; tries++) {
       const member = members[this.#prng.int(members.length)]!;
-      const isFree = member.alive && !leaving.includes(member) && !member.disks.rotten && !member.refilling;
-      if (isFree && this.#host.canDoWithout(new Set([...leaving, member]))) leaving.push(member);
+      const isEligible = member.alive && !leaving.includes(member) && !member.disks.isCorrupt && !member.refilling;
+      if (isEligible && this.#host.hasQuorumWithout(new Set([...leaving, member]))) leaving.push(member);
     }
     if (leaving.length === 0) return;
-    this.#known = voters;
+    this.#knownVoters = voters;
     this.#votersMax = voters.length;
-    this.#returnMs = this.#host.time.nowMs + (0.3 + 0.7 * this.#prng.float()) * AWAY_MS_MAX;
-    this.#away = leaving;
+    this.#returnMs = this.#host.time.nowMs + (0.3 + 0.7 * this.#prng.float()) * OFFLINE_MS_MAX;
+    this.#offline = leaving;
     for (const member of leaving) {
-      member.away = true;
+      member.offline = true;
       member.crash(this.#prng.int(2) === 0);
     }
     this.#host.tally.add('left', leaving.length);
   }
 
-  get #strangersLead(): boolean {
+  get #hasUnknownLeader(): boolean {
     const leader = this.#host.members.find((member) => member.isLeader);
     const voters = this.#host.state.conf?.voters ?? [];
-    const isLeft = voters.some((id) => this.#known.includes(id) && !this.#away.some((member) => member.id === id));
-    return leader !== undefined && !this.#known.includes(leader.id) && !isLeft;
+    const hasKnownVoter = voters.some(
+      (id) => this.#knownVoters.includes(id) && !this.#offline.some((member) => member.id === id),
+    );
+    return leader !== undefined && !this.#knownVoters.includes(leader.id) && !hasKnownVoter;
   }
 
-  #return(): void {
-    if (this.#strangersLead) this.#host.tally.add('returnedToStrangers', this.#away.length);
-    for (const member of this.#away.splice(0)) {
-      member.away = false;
+  #bringOnline(): void {
+    if (this.#hasUnknownLeader) this.#host.tally.add('returnedToStrangers', this.#offline.length);
+    for (const member of this.#offline.splice(0)) {
+      member.offline = false;
       member.start();
     }
   }

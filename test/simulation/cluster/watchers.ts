@@ -4,17 +4,17 @@
  */
 import type { Prng } from '../../../core/util/prng.ts';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
-import { defaults } from '../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
 import type { Host } from './host.ts';
 import type { Member } from './member.ts';
 import { WatchLog } from './watch-check.ts';
 
-const WIRE_MS = 2;
-const LOOK_MS = 150;
-const SLOW_MS = 200;
+const NETWORK_DELAY_MS = 2;
+const POLL_INTERVAL_MS = 150;
+const SLOW_READ_MS = 200;
 
-export class Watching {
+export class WatchClient {
   readonly log: WatchLog;
   readonly #host: Host;
   readonly #prng: Prng;
@@ -23,9 +23,9 @@ export class Watching {
   #stream: WatchStream | undefined;
   /** Identifies the current stream so that responses from earlier streams can be ignored. */
   #session = 0;
-  calm = false;
+  faultsDisabled = false;
   /** Members that can deliver every event, or undefined to allow any member. */
-  #settledOn: readonly Member[] | undefined;
+  #allowedMembers: readonly Member[] | undefined;
 
   constructor(number: number, host: Host, prng: Prng) {
     this.#host = host;
@@ -35,8 +35,8 @@ export class Watching {
   }
 
   start(): void {
-    this.#host.time.after(this.#prng.float() * LOOK_MS, () => {
-      this.#look();
+    this.#host.time.after(this.#prng.float() * POLL_INTERVAL_MS, () => {
+      this.#poll();
       this.start();
     });
   }
@@ -45,60 +45,65 @@ export class Watching {
    * Restricts the watcher to these cluster members. A member that was removed while down, or that never learned of its
    * addition, has no new events, and real clients would get an error from it.
    */
-  settle(members: readonly Member[]): void {
-    this.#settledOn = members;
+  restrictTo(members: readonly Member[]): void {
+    this.#allowedMembers = members;
   }
 
   /** Reconnects if the member is down or at random. Otherwise, occasionally requests progress. */
-  #look(): void {
-    const outside = this.#member !== undefined && this.#settledOn?.includes(this.#member) === false;
-    const gone = outside || this.#node === undefined || this.#member?.node !== this.#node;
-    if (gone || (!this.calm && this.#prng.int(30) === 0)) {
+  #poll(): void {
+    const isDisallowed = this.#member !== undefined && this.#allowedMembers?.includes(this.#member) === false;
+    const isDisconnected = isDisallowed || this.#node === undefined || this.#member?.node !== this.#node;
+    if (isDisconnected || (!this.faultsDisabled && this.#prng.int(30) === 0)) {
       this.#host.tally.count('watchResumed');
-      this.#follow();
+      this.#reconnect();
     } else if (this.#prng.int(4) === 0) this.#member?.enter(() => this.#stream?.requestProgress());
   }
 
-  #follow(): void {
+  #reconnect(): void {
     const session = ++this.#session;
     const { log } = this;
     const [stream, old] = [this.#stream, this.#member];
     if (stream !== undefined) old?.enter(() => stream.close());
     this.#stream = undefined;
-    const members = this.#settledOn ?? this.#host.members;
+    const members = this.#allowedMembers ?? this.#host.members;
     const member = members[this.#prng.int(members.length)]!;
     this.#member = member;
     this.#node = member.node;
     member.enter(() => {
       if (member.machine === undefined || session !== this.#session) return;
-      let told = false;
-      const opened = member.machine.hub.stream({
+      let isCreated = false;
+      const opened = member.machine.hub.openStream({
         send: (response) => {
-          told ||= response.created;
-          member.later(WIRE_MS, () => session === this.#session && this.#took(response, opened));
-          if (!told || this.calm || this.#prng.float() >= this.#host.settings.slowReader) return true;
+          isCreated ||= response.created;
+          member.schedule(NETWORK_DELAY_MS, () => session === this.#session && this.#handleResponse(response, opened));
+          if (!isCreated || this.faultsDisabled || this.#prng.float() >= this.#host.settings.slowReader) return true;
           this.#host.tally.count('watcherSlow');
-          member.later(SLOW_MS, () => opened.drained());
+          member.schedule(SLOW_READ_MS, () => opened.drained());
           return false;
         },
       });
       this.#stream = opened;
       const start_revision = log.next + (this.#host.bug.resumeSkips ?? 0);
-      opened.create({ ...defaults(WatchCreateRequest), key: log.key, range_end: log.rangeEnd, start_revision });
+      opened.create({
+        ...createDefaultMessage(WatchCreateRequest),
+        key: log.key,
+        range_end: log.rangeEnd,
+        start_revision,
+      });
     });
   }
 
-  #took(response: WatchResponse, stream: WatchStream): void {
+  #handleResponse(response: WatchResponse, stream: WatchStream): void {
     if (this.#host.bug.watchResponse?.(response) === false) return;
     if (response.created) return;
     if (response.canceled) {
       stream.close();
       this.#member = undefined;
-      if (response.compact_revision > 0) this.log.compacted(response.compact_revision);
+      if (response.compact_revision > 0) this.log.recordCompaction(response.compact_revision);
       this.#host.tally.count('watchCompacted');
       return;
     }
     this.#host.tally.count(response.events.length > 0 ? 'watchEvents' : 'watchProgress');
-    this.log.took(response);
+    this.log.recordResponse(response);
   }
 }

@@ -3,15 +3,15 @@
  * before loading the code.
  */
 import { register } from 'node:module';
-import { findCanary } from './canaries.ts';
+import { findPlantedBug } from './canaries.ts';
 import type { Task } from './seed-run.ts';
 
 const name = process.argv[2];
-const canary = name === undefined ? undefined : findCanary(name);
-if (canary?.patches !== undefined) register('./patch-loader.js', import.meta.url, { data: canary.patches });
+const plantedBug = name === undefined ? undefined : findPlantedBug(name);
+if (plantedBug?.patches !== undefined) register('./patch-loader.js', import.meta.url, { data: plantedBug.patches });
 
 const { runSeed } = await import('./seed-run.ts');
-const bug = canary?.bug === undefined ? undefined : (await import('./bugs.ts')).BUGS[canary.bug];
+const bug = plantedBug?.bug === undefined ? undefined : (await import('./bugs.ts')).BUGS[plantedBug.bug];
 
 process.on('message', (task: Task) => {
   process.send!(runSeed(task, bug?.()));

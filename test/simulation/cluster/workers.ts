@@ -1,37 +1,39 @@
 /** Starts and stops the processes that run seeds in parallel. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { cpuSecondsOf } from '../../../bench/support/proc.ts';
+import { readCpuSeconds } from '../../../bench/support/proc.ts';
 import type { Outcome, Task } from './seed-run.ts';
 
-const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
+const WORKER_PATH = fileURLToPath(new URL('./worker.js', import.meta.url));
 /**
  * A run that exceeds this much CPU time is considered hung. Wall time is unsuitable because a run can be starved for
  * minutes on a busy host.
  */
 const RUN_SECONDS_MAX = 120;
-const LOOK_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 
-interface Waiting {
+interface QueuedTask {
   task: Task;
   done: (outcome: Outcome) => void;
   isAgain?: boolean;
 }
 
-export class Workers {
-  readonly #canary: string | undefined;
+export class WorkerPool {
+  readonly #bugName: string | undefined;
   readonly #idle: ChildProcess[] = [];
   readonly #all = new Set<ChildProcess>();
-  readonly #waiting: Waiting[] = [];
+  readonly #queue: QueuedTask[] = [];
 
   /** If `bugName` is given, the workers run with that bug planted. */
-  constructor(count: number, canary?: string) {
-    this.#canary = canary;
+  constructor(count: number, bugName?: string) {
+    this.#bugName = bugName;
     for (let i = 0; i < count; i++) this.#spawn();
   }
 
   #spawn(): void {
-    const child = fork(WORKER, this.#canary === undefined ? [] : [this.#canary], { stdio: ['ignore', 1, 2, 'ipc'] });
+    const child = fork(WORKER_PATH, this.#bugName === undefined ? [] : [this.#bugName], {
+      stdio: ['ignore', 1, 2, 'ipc'],
+    });
     this.#all.add(child);
     this.#idle.push(child);
   }
@@ -39,39 +41,40 @@ export class Workers {
   /** Resolves with the outcome even if the worker crashes. */
   run(task: Task): Promise<Outcome> {
     return new Promise((resolve) => {
-      this.#waiting.push({ task, done: resolve });
-      this.#next();
+      this.#queue.push({ task, done: resolve });
+      this.#dispatchNext();
     });
   }
 
-  #next(): void {
-    const child = this.#waiting.length > 0 ? this.#idle.pop() : undefined;
+  #dispatchNext(): void {
+    const child = this.#queue.length > 0 ? this.#idle.pop() : undefined;
     if (child === undefined) return;
-    const waiting = this.#waiting.shift()!;
-    const { task, done } = waiting;
-    const over = () => {
+    const queued = this.#queue.shift()!;
+    const { task, done } = queued;
+    const removeListeners = () => {
       stopWatching();
       child.off('exit', onExit);
       child.off('message', onMessage);
     };
     const onMessage = (outcome: Outcome) => {
-      over();
+      removeListeners();
       this.#idle.push(child);
       done(outcome);
-      this.#next();
+      this.#dispatchNext();
     };
     /** The worker may have failed for an unrelated reason, so retry the run once in a new worker. */
-    const lost = (message: string) => {
-      over();
+    const onWorkerLost = (message: string) => {
+      removeListeners();
       child.kill('SIGKILL');
       this.#all.delete(child);
       this.#spawn();
-      if (waiting.isAgain === true) done({ seed: task.seed, ok: false, checker: 'error', message });
-      else this.#waiting.unshift({ ...waiting, isAgain: true });
-      this.#next();
+      if (queued.isAgain === true) done({ seed: task.seed, ok: false, checker: 'error', message });
+      else this.#queue.unshift({ ...queued, isAgain: true });
+      this.#dispatchNext();
     };
-    const onExit = (code: number | null, signal: string | null) => lost(`the process ended with ${code ?? signal}`);
-    const stopWatching = whenEndless(child, () => lost('the run does not end'));
+    const onExit = (code: number | null, signal: string | null) =>
+      onWorkerLost(`the process ended with ${code ?? signal}`);
+    const stopWatching = watchForHang(child, () => onWorkerLost('the run does not end'));
     child.on('exit', onExit);
     child.on('message', onMessage);
     child.send(task);
@@ -84,18 +87,18 @@ export class Workers {
 }
 
 /** Calls `onHang` once the process has used too much additional CPU time. Returns a function that stops monitoring. */
-function whenEndless({ pid }: ChildProcess, then: () => void): () => void {
+function watchForHang({ pid }: ChildProcess, onHang: () => void): () => void {
   // Fall back to wall time if /proc is unavailable.
-  const worked = () => cpuSecondsOf(pid!).catch(() => performance.now() / 1000);
-  const before = worked();
-  let isOver = false;
-  const look = async () => {
-    const seconds = (await worked()) - (await before);
-    if (!isOver && seconds > RUN_SECONDS_MAX) then();
+  const sampleCpuSeconds = () => readCpuSeconds(pid!).catch(() => performance.now() / 1000);
+  const baseline = sampleCpuSeconds();
+  let isStopped = false;
+  const poll = async () => {
+    const seconds = (await sampleCpuSeconds()) - (await baseline);
+    if (!isStopped && seconds > RUN_SECONDS_MAX) onHang();
   };
-  const timer = setInterval(() => void look(), LOOK_MS);
+  const timer = setInterval(() => void poll(), POLL_INTERVAL_MS);
   return () => {
-    isOver = true;
+    isStopped = true;
     clearInterval(timer);
   };
 }

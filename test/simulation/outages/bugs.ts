@@ -315,7 +315,8 @@ const OUTAGE_BUGS: readonly Bug[] = [
 export const BUGS: readonly Bug[] = [...OUTAGE_BUGS, ...ROLLOUT_BUGS];
 
 export function findBug(name: string): Bug {
-  const bug = BUGS.find((each) => each.name === name);
-  if (bug === undefined) throw new Error(`unknown bug ${name}; use ${BUGS.map((each) => each.name).join(', ')}`);
+  const bug = BUGS.find((candidate) => candidate.name === name);
+  if (bug === undefined)
+    throw new Error(`unknown bug ${name}; use ${BUGS.map((candidate) => candidate.name).join(', ')}`);
   return bug;
 }

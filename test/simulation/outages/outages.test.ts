@@ -9,26 +9,26 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
-import { patched } from '../cluster/patch-loader.ts';
+import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
-let folder: string;
+let buildDir: string;
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-outages-'));
+  buildDir = await mkdtemp(join(tmpdir(), 'roster-outages-'));
   // Skip type checking, which `npm run check` covers.
-  const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+  const options = ['--noCheck', '--outDir', buildDir, '--tsBuildInfoFile', join(buildDir, '.tsbuildinfo')];
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
   await promisify(execFile)(tsc, ['-p', join(ROOT, 'test', 'simulation', 'outages', 'tsconfig.json'), ...options]);
-  await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));
-  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  await copyFile(join(ROOT, 'package.json'), join(buildDir, 'package.json'));
+  await symlink(join(ROOT, 'node_modules'), join(buildDir, 'node_modules'));
 });
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(buildDir, { recursive: true, force: true }));
 
 function simulate(...args: string[]): Promise<{ code: unknown; output: string }> {
-  const main = join(folder, 'test', 'simulation', 'outages', 'main.js');
+  const main = join(buildDir, 'test', 'simulation', 'outages', 'main.js');
   return new Promise((resolve) => {
     execFile(process.execPath, [main, '--workers', '1', ...args], (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
@@ -49,19 +49,19 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
   });
 
   it('needs at most 12 times as many requests to roll out to 10 times as many instances', async () => {
-    const count = async (instances: number) => {
+    const countRequests = async (instances: number) => {
       const { code, output } = await simulate('--scenario', 'rollouts', '--instances', String(instances));
       expect(code, output).toBe(0);
       return Number(/(\d+) requests/.exec(output)![1]);
     };
     const size = byTier({ quick: 12, ci: 12, soak: 100 });
-    expect((await count(10 * size)) / (await count(size))).toBeLessThanOrEqual(12);
+    expect((await countRequests(10 * size)) / (await countRequests(size))).toBeLessThanOrEqual(12);
   });
 
   it('can plant every bug', async () => {
     for (const patch of BUGS.flatMap(({ patches }) => patches)) {
-      const text = await readFile(join(folder, `${patch.file}.js`), 'utf8');
-      expect(patched(text, patch)).not.toBe(text);
+      const text = await readFile(join(buildDir, `${patch.file}.js`), 'utf8');
+      expect(applyPatch(text, patch)).not.toBe(text);
     }
   });
 

@@ -3,14 +3,14 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { Outcome, Scenario, Task } from './task.ts';
 
-const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
+const WORKER_PATH = fileURLToPath(new URL('./worker.js', import.meta.url));
 /** A seed takes about a second. This timeout kills a worker stuck in a synchronous loop. */
 const SEED_MS_MAX = 120_000;
 const INSTANCE_MS_MAX = 1_000;
 
 /** Runs tasks in a single worker until none remain. Multiple calls can share one iterator. */
 export async function* runTasks(tasks: Iterable<Task>, scenario: Scenario, bug?: string): AsyncGenerator<Outcome> {
-  const worker = fork(WORKER, bug === undefined ? [scenario] : [scenario, bug]);
+  const worker = fork(WORKER_PATH, bug === undefined ? [scenario] : [scenario, bug]);
   try {
     for (const task of tasks) {
       const timer = setTimeout(() => worker.kill('SIGKILL'), SEED_MS_MAX + INSTANCE_MS_MAX * (task.instances ?? 0));

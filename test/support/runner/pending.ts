@@ -1,5 +1,5 @@
 /** Tracks unfinished `await` expressions in test code. track-awaits.ts instruments them to report here. */
-const PLACES_MAX = 12;
+const LOCATIONS_MAX = 12;
 
 const pending = new Set<{ readonly place: string; readonly sinceMs: number }>();
 // Capture the real clock, because fake timers replace `performance`.
@@ -8,26 +8,26 @@ const now = performance.now.bind(performance);
 function trackAwait(value: unknown, place: string): unknown {
   if (typeof (value as PromiseLike<unknown> | undefined)?.then !== 'function') return value;
   const entry = { place, sinceMs: now() };
-  const settled = () => pending.delete(entry);
+  const onSettled = () => pending.delete(entry);
   const promise = Promise.resolve(value);
   pending.add(entry);
-  promise.then(settled, settled);
+  promise.then(onSettled, onSettled);
   return promise;
 }
 Object.assign(globalThis, { trackAwait });
 
-export function forgetPending(): void {
+export function clearPending(): void {
   pending.clear();
 }
 
 /** Returns one line for each location where test code is waiting, longest wait first. */
 export function describePending(): string {
-  const sinceByPlace = new Map<string, number>();
-  for (const { place, sinceMs } of pending) if (!sinceByPlace.has(place)) sinceByPlace.set(place, sinceMs);
-  const lines = [...sinceByPlace].map(
+  const sinceByLocation = new Map<string, number>();
+  for (const { place, sinceMs } of pending) if (!sinceByLocation.has(place)) sinceByLocation.set(place, sinceMs);
+  const lines = [...sinceByLocation].map(
     ([place, sinceMs]) => `  ${((now() - sinceMs) / 1_000).toFixed(1)} s at ${place}`,
   );
   if (lines.length === 0) return 'No test code was waiting.';
-  const rest = lines.length > PLACES_MAX ? [`  and at ${lines.length - PLACES_MAX} more places`] : [];
-  return ['It was waiting:', ...lines.slice(0, PLACES_MAX), ...rest].join('\n');
+  const rest = lines.length > LOCATIONS_MAX ? [`  and at ${lines.length - LOCATIONS_MAX} more places`] : [];
+  return ['It was waiting:', ...lines.slice(0, LOCATIONS_MAX), ...rest].join('\n');
 }

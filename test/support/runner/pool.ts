@@ -5,7 +5,7 @@ import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'v
 const NAME = 'loopback';
 const LOOPBACK_UP = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up';
 /** Arguments for `unshare`. Non-root users need a user namespace and then drop its capabilities. */
-const UNSHARE =
+const UNSHARE_ARGS =
   process.getuid?.() === 0
     ? ['--net', 'sh', '-c', `${LOOPBACK_UP} && exec "$@"`, 'sh']
     : [
@@ -26,7 +26,7 @@ class LoopbackWorker extends ForksPoolWorker {
     Object.assign(this, {
       _fork: fork(this.entrypoint, [], {
         execPath: 'unshare',
-        execArgv: [...UNSHARE, process.execPath, ...this.execArgv],
+        execArgv: [...UNSHARE_ARGS, process.execPath, ...this.execArgv],
         env: this.env,
         stdio: 'pipe',
         serialization: 'advanced',
@@ -36,7 +36,7 @@ class LoopbackWorker extends ForksPoolWorker {
   }
 }
 
-class RefusedWorker extends ForksPoolWorker {
+class UnavailableWorker extends ForksPoolWorker {
   override start(): Promise<void> {
     return Promise.reject(
       new Error(
@@ -48,16 +48,16 @@ class RefusedWorker extends ForksPoolWorker {
   }
 }
 
-const poolOf = (Worker: new (options: PoolOptions) => ForksPoolWorker): PoolRunnerInitializer => ({
+const createPool = (Worker: new (options: PoolOptions) => ForksPoolWorker): PoolRunnerInitializer => ({
   name: NAME,
   createPoolWorker: (options) => new Worker(options),
 });
 
 const isHostAllowed = process.env.ROSTER_TEST_NETWORK === 'host';
-const hasNamespaces = !isHostAllowed && spawnSync('unshare', [...UNSHARE, 'true']).status === 0;
+const hasNamespaces = !isHostAllowed && spawnSync('unshare', [...UNSHARE_ARGS, 'true']).status === 0;
 
 /** Pool for in-process tests. Where namespaces are unavailable, the socket guard confines them. */
-export const fastPool = hasNamespaces ? poolOf(LoopbackWorker) : 'forks';
+export const fastPool = hasNamespaces ? createPool(LoopbackWorker) : 'forks';
 
 /** Pool for tests that spawn other processes, which only a namespace can confine. */
-export const slowPool = hasNamespaces || isHostAllowed ? fastPool : poolOf(RefusedWorker);
+export const slowPool = hasNamespaces || isHostAllowed ? fastPool : createPool(UnavailableWorker);

@@ -1,11 +1,11 @@
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
-import { setting } from '../tier.ts';
+import { readEnvInteger } from '../tier.ts';
 
 /**
  * Directories whose tests use no real clock, subprocess or peer. A failure there indicates a real bug, even if the test
  * passes on retry.
  */
-const EXACT =
+const DETERMINISTIC_TESTS =
   /\/test\/(?:core\/(?:apply|lease|log|membership|mvcc|node|raft|util|watch|wire)|conformance|simulation\/cluster)\//;
 
 /**
@@ -15,7 +15,7 @@ const EXACT =
  */
 export default class SummaryReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {
-    printSlowest(modules, setting('ROSTER_TEST_SLOWEST', 0));
+    printSlowest(modules, readEnvInteger('ROSTER_TEST_SLOWEST', 0));
     let passed = 0;
     let failed = unhandled.length;
     let skipped = 0;
@@ -24,8 +24,9 @@ export default class SummaryReporter implements Reporter {
       for (const test of module.children.allTests()) {
         const { state } = test.result();
         const isFlaky = state === 'passed' && test.diagnostic()?.flaky === true;
-        if (isFlaky) process.stdout.write(`\nflaky: ${module.moduleId} > ${test.fullName}: ${firstError(test)}\n`);
-        if (state === 'failed' || (isFlaky && EXACT.test(module.moduleId))) failed++;
+        if (isFlaky)
+          process.stdout.write(`\nflaky: ${module.moduleId} > ${test.fullName}: ${describeFirstError(test)}\n`);
+        if (state === 'failed' || (isFlaky && DETERMINISTIC_TESTS.test(module.moduleId))) failed++;
         else if (state === 'passed') passed++;
         else skipped++;
       }
@@ -35,13 +36,13 @@ export default class SummaryReporter implements Reporter {
   }
 }
 
-function firstError(test: TestCase): string {
+function describeFirstError(test: TestCase): string {
   return test.result().errors?.[0]?.message ?? 'no reason given';
 }
 
 function printSlowest(modules: readonly TestModule[], count: number): void {
   if (count === 0) return;
-  const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`.padStart(9);
+  const formatSeconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`.padStart(9);
   const files = modules.map((module) => {
     const { collectDuration, duration } = module.diagnostic();
     return { name: module.relativeModuleId, wallMs: collectDuration + duration, cpuMs: module.meta().cpuMs ?? 0 };
@@ -49,6 +50,6 @@ function printSlowest(modules: readonly TestModule[], count: number): void {
   const lines = files
     .sort((a, b) => b.wallMs - a.wallMs)
     .slice(0, count)
-    .map(({ name, wallMs, cpuMs }) => `${seconds(wallMs)}${seconds(cpuMs)}  ${name}\n`);
+    .map(({ name, wallMs, cpuMs }) => `${formatSeconds(wallMs)}${formatSeconds(cpuMs)}  ${name}\n`);
   process.stdout.write(`\n  elapsed      CPU  slowest files\n${lines.join('')}`);
 }

@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { type RunnerTestCase, type RunnerTestFile, type RunnerTestSuite, TestRunner } from 'vitest';
-import { describePending, forgetPending } from './pending.ts';
+import { clearPending, describePending } from './pending.ts';
 import './socket-guard.ts';
-import { watch } from './watchdog.ts';
+import { setWatchdogActivity } from './watchdog.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -10,15 +10,15 @@ declare module 'vitest' {
   }
 }
 
-const TIMED_OUT = /^((?:Test|Hook) timed out in \d+ms\.)\nIf this is .*/;
+const TIMEOUT_MESSAGE = /^((?:Test|Hook) timed out in \d+ms\.)\nIf this is .*/;
 const MS_PER_CLOCK_TICK = 10;
 
 function explainTimeout(error: { message: string }): void {
-  error.message = error.message.replace(TIMED_OUT, (_, first) => `${first} ${describePending()}`);
+  error.message = error.message.replace(TIMEOUT_MESSAGE, (_, first) => `${first} ${describePending()}`);
 }
 
 /** Returns the CPU time of this process, plus that of its exited children on Linux. */
-function cpuMs(): number {
+function readCpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   const stat = existsSync('/proc/self/stat') ? readFileSync('/proc/self/stat', 'latin1') : '';
   const [childUser = 0, childSystem = 0] = stat.split(') ').at(-1)!.split(' ').slice(13, 15).map(Number);
@@ -30,9 +30,9 @@ export default class Runner extends TestRunner {
   #cpuAtStartMs = 0;
 
   override onCollectStart(file: RunnerTestFile): void {
-    this.#cpuAtStartMs = cpuMs();
-    forgetPending();
-    watch(file.name, this.config.hookTimeout);
+    this.#cpuAtStartMs = readCpuTimeMs();
+    clearPending();
+    setWatchdogActivity(file.name, this.config.hookTimeout);
     super.onCollectStart(file);
   }
 
@@ -40,17 +40,17 @@ export default class Runner extends TestRunner {
     const { signal } = test.context;
     signal.addEventListener('abort', () => signal.reason instanceof Error && explainTimeout(signal.reason));
     await super.onBeforeRunTask(test);
-    watch(test.fullName, test.timeout);
+    setWatchdogActivity(test.fullName, test.timeout);
   }
 
   override onAfterRunTask(test: RunnerTestCase): void {
-    watch(test.file.name, this.config.hookTimeout);
+    setWatchdogActivity(test.file.name, this.config.hookTimeout);
     super.onAfterRunTask(test);
   }
 
   override async onAfterRunSuite(suite: RunnerTestSuite): Promise<void> {
     for (const error of suite.result?.errors ?? []) explainTimeout(error);
-    if (suite === suite.file) suite.meta.cpuMs = cpuMs() - this.#cpuAtStartMs;
+    if (suite === suite.file) suite.meta.cpuMs = readCpuTimeMs() - this.#cpuAtStartMs;
     await super.onAfterRunSuite(suite);
   }
 }

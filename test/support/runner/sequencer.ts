@@ -1,7 +1,7 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Files that take a minute or more in CI, or account for much of `npm test`. */
-const LONG =
+const LONG_RUNNING_FILES =
   /\/(?:upgrade|install|chaos|sim|canaries|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|broken-lines|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|logins|process\/users|template-limits)\.test\.ts$/;
 /** Number of other files scheduled between long ones, so that the long files do not all compete for CPU at once. */
 const GAP = 4;
@@ -14,10 +14,10 @@ export class LongFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const sorted = await super.sort(files);
     return [...new Set(sorted.map(({ project }) => project))].flatMap((project) => {
-      const own = sorted.filter((file) => file.project === project);
-      const others = own.filter(({ moduleId }) => !LONG.test(moduleId));
-      const spread = own
-        .filter(({ moduleId }) => LONG.test(moduleId))
+      const projectFiles = sorted.filter((file) => file.project === project);
+      const others = projectFiles.filter(({ moduleId }) => !LONG_RUNNING_FILES.test(moduleId));
+      const spread = projectFiles
+        .filter(({ moduleId }) => LONG_RUNNING_FILES.test(moduleId))
         .flatMap((file) => [file, ...others.splice(0, GAP)]);
       return [...spread, ...others];
     });

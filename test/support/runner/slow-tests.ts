@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /** Tests that use real clusters or compare against etcd. */
-const SLOW_FOLDERS = /^test\/(?:e2e|compatibility\/(?!consumers)[^/]+)\//;
+const SLOW_DIRECTORIES = /^test\/(?:e2e|compatibility\/(?!consumers)[^/]+)\//;
 
 /** Whether `file`, or any test helper it imports, spawns other processes. */
 function startsProcesses(file: string, seen = new Set<string>()): boolean {
@@ -15,9 +15,9 @@ function startsProcesses(file: string, seen = new Set<string>()): boolean {
 }
 
 /** Lists the test files that `npm run test:slow` runs and `npm test` excludes: those that spawn other processes. */
-export function slowTests(): string[] {
+export function listSlowTests(): string[] {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.test.ts'))
     .map((file) => `test/${file}`)
-    .filter((file) => SLOW_FOLDERS.test(file) || startsProcesses(file));
+    .filter((file) => SLOW_DIRECTORIES.test(file) || startsProcesses(file));
 }

@@ -21,14 +21,14 @@ const isRemote = (host: unknown): host is string =>
 const needsNameServer = (name: string): boolean =>
   Boolean(name) && net.isIP(name) === 0 && name !== 'localhost' && name !== hostname();
 
-const unreachable = (syscall: string, address: string): Error =>
+const createUnreachableError = (syscall: string, address: string): Error =>
   Object.assign(new Error(`${syscall} ENETUNREACH ${address} (tests may only reach loopback)`), {
     code: 'ENETUNREACH',
     syscall,
     address,
   });
 
-const notFound = (name: string): Error =>
+const createNotFoundError = (name: string): Error =>
   Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), {
     code: 'ENOTFOUND',
     syscall: 'getaddrinfo',
@@ -45,11 +45,14 @@ function guardTcp(): void {
     const host = typeof first === 'object' ? (first as { host?: string }).host : second;
     if (isRemote(host)) {
       Object.assign(this, { connecting: true });
-      setImmediate(() => this.destroy(unreachable('connect', host)));
+      setImmediate(() => this.destroy(createUnreachableError('connect', host)));
       return this;
     }
     // Node.js emits this event before connecting and aborts if the socket has been destroyed by then.
-    this.on('lookup', (_error, address) => isRemote(address) && this.destroy(unreachable('connect', address)));
+    this.on(
+      'lookup',
+      (_error, address) => isRemote(address) && this.destroy(createUnreachableError('connect', address)),
+    );
     return connect.apply(this, args);
   };
   Object.assign(net.Socket.prototype, { connect: guarded });
@@ -61,7 +64,7 @@ function guardUdp(syscall: 'send' | 'connect'): void {
     const address = args.slice(1).find(isRemote);
     if (address === undefined) return original.apply(this, args);
     const callback = args.find((arg) => typeof arg === 'function');
-    const error = unreachable(syscall, address);
+    const error = createUnreachableError(syscall, address);
     return process.nextTick(() => (callback === undefined ? this.emit('error', error) : callback(error)));
   };
   Object.assign(dgram.Socket.prototype, { [syscall]: guarded });
@@ -71,11 +74,13 @@ function guardLookups(): void {
   const lookup = dns.lookup as Method<void>;
   const { lookup: promised } = dns.promises;
   const guarded = (name: string, ...rest: unknown[]): unknown =>
-    needsNameServer(name) ? setImmediate(rest.at(-1) as (error: Error) => void, notFound(name)) : lookup(name, ...rest);
+    needsNameServer(name)
+      ? setImmediate(rest.at(-1) as (error: Error) => void, createNotFoundError(name))
+      : lookup(name, ...rest);
   Object.assign(dns, { lookup: guarded });
   Object.assign(dns.promises, {
     lookup: (name: string, options: dns.LookupOptions) =>
-      needsNameServer(name) ? Promise.reject(notFound(name)) : promised(name, options),
+      needsNameServer(name) ? Promise.reject(createNotFoundError(name)) : promised(name, options),
   });
   dns.setServers(NO_NAME_SERVER);
   for (const module of [dns, dns.promises]) {

@@ -20,8 +20,8 @@ export function trackAwaits(): Plugin {
           // Vitest recognizes dynamic imports by their syntax when hoisting, so leave them unchanged.
           if (argument.type === 'ImportExpression') return;
           const excerpt = code.slice(start, end).replace(/\s+/g, ' ').slice(0, EXCERPT_MAX);
-          const place = `${path}:${code.slice(0, start).split('\n').length}: ${excerpt}`;
-          text.appendRight(argument.start, `${TRACK}(`).prependLeft(argument.end, `, ${JSON.stringify(place)})`);
+          const location = `${path}:${code.slice(0, start).split('\n').length}: ${excerpt}`;
+          text.appendRight(argument.start, `${TRACK}(`).prependLeft(argument.end, `, ${JSON.stringify(location)})`);
         },
       }).visit(parseSync(id, code).program);
       return { code: text.toString(), map: text.generateMap({ hires: 'boundary' }) };

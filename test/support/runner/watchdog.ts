@@ -5,7 +5,7 @@ import { Worker } from 'node:worker_threads';
 
 const HEARTBEAT_MS = 1_000;
 
-const THREAD = `
+const WATCHDOG_SCRIPT = `
 const { writeSync } = require('node:fs');
 const { Session } = require('node:inspector');
 const { parentPort } = require('node:worker_threads');
@@ -30,14 +30,14 @@ parentPort.on('message', (activity) => {
 });
 `;
 
-const thread = new Worker(THREAD, { eval: true, execArgv: [] });
+const thread = new Worker(WATCHDOG_SCRIPT, { eval: true, execArgv: [] });
 thread.unref();
 
 let activity: { name: string; limitMs: number } | undefined;
 setInterval(() => activity && thread.postMessage(activity), HEARTBEAT_MS).unref();
 
 /** Sets the name of the current activity and how long it may block. As in Vitest, 0 means no limit. */
-export function watch(name: string, limitMs: number): void {
+export function setWatchdogActivity(name: string, limitMs: number): void {
   activity = { name, limitMs: limitMs || 2 ** 30 };
   thread.postMessage(activity);
 }

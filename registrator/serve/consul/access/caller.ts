@@ -6,8 +6,8 @@ import { ignoreDenial } from '../../../../client/kv/denial.ts';
 import { absent, del, get, present } from '../../../../client/kv/txn.ts';
 import { isPermanent, RosterError } from '../../../../core/errors.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
-import { Refusal } from '../../../request-error.ts';
-import { packed, type Span, toTarget } from './transactions.ts';
+import { RequestError } from '../../../request-error.ts';
+import { packOps, type Span, toTarget } from './transactions.ts';
 
 export interface Access {
   readonly span: Span;
@@ -19,7 +19,7 @@ export class Caller {
   readonly id: string;
   readonly #client: Client;
   /** The error from the store's most recent rejection of the token. Cleared once the token is accepted. */
-  #rejection: Refusal | undefined;
+  #rejection: RequestError | undefined;
 
   /** `client` must use the caller's credentials. */
   constructor(id: string, client: Client) {
@@ -43,9 +43,9 @@ export class Caller {
    * Tests permissions with a no-op transaction: the store checks permissions even when the comparison fails. If
    * `accesses` is empty, only verifies the token. Rejects with a {@link RequestError} if the token is invalid.
    */
-  async may(accesses: readonly Access[], options?: CallOptions): Promise<boolean> {
-    const success = packed(accesses.map(operationOf), 2);
-    if (success === undefined) throw new Refusal(413, 'Transaction contains too many operations for the store');
+  async isAllowed(accesses: readonly Access[], options?: CallOptions): Promise<boolean> {
+    const success = packOps(accesses.map(toRequestOp), 2);
+    if (success === undefined) throw new RequestError(413, 'Transaction contains too many operations for the store');
     const compare = accesses.slice(0, 1).flatMap(({ span: { key } }) => [absent(key), present(key)]);
     try {
       const response = await this.#client.txn({ compare, success }, options).catch(ignoreDenial);
@@ -55,14 +55,14 @@ export class Caller {
       if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
       // "Too many requests" does not imply an invalid token, but the store also returns it after repeated wrong
       // passwords.
-      if (isPermanent(error)) this.#rejection = new Refusal(403, `ACL not found: ${error.message}`);
+      if (isPermanent(error)) this.#rejection = new RequestError(403, `ACL not found: ${error.message}`);
       throw this.#rejection ?? error;
     }
   }
 
   /** @throws RequestError if the token is invalid or permission is denied */
   async check(accesses: readonly Access[], options?: CallOptions): Promise<void> {
-    if (!(await this.may(accesses, options))) throw new Refusal(403, 'Permission denied');
+    if (!(await this.isAllowed(accesses, options))) throw new RequestError(403, 'Permission denied');
   }
 }
 
@@ -75,6 +75,6 @@ export function prefixAccess(key: string, writes: boolean): Access {
 }
 
 /** Uses a delete to test write permission because, unlike puts, deletes may overlap within a transaction. */
-function operationOf({ span, writes }: Access): RequestOp {
+function toRequestOp({ span, writes }: Access): RequestOp {
   return writes ? del(toTarget(span)) : get(toTarget(span), { count_only: true });
 }

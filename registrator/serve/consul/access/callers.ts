@@ -5,12 +5,12 @@
 import type { Context } from 'hono';
 import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
-import { untilAnswered } from '../../../../client/kv/until-answered.ts';
+import { retryTransient } from '../../../../client/kv/until-answered.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { type Access, Caller } from './caller.ts';
-import { credentialsOf, identityOf, tokenOf } from './token.ts';
+import { deriveIdentity, extractToken, parseCredentials } from './token.ts';
 
 /** Maximum number of callers with open store connections. */
 export const CALLERS_MAX = 100;
@@ -27,39 +27,39 @@ export interface CallersOptions {
   readonly requireToken: boolean;
 }
 
-interface Known {
+interface CachedCaller {
   readonly caller: Caller;
   /** When the store last granted each access list, keyed by the list's JSON. */
   readonly grants: Map<string, number>;
 }
 
 export class Callers {
-  readonly #own: Client | undefined;
+  readonly #agentClient: Client | undefined;
   readonly #options: CallersOptions;
   readonly #stop = new AbortController();
   /** Keyed by token, in LRU order (most recently used last). */
-  readonly #known = new Map<string, Known>();
+  readonly #cache = new Map<string, CachedCaller>();
   /** The last known authentication status, or undefined before the first response. */
   #hasAuth: boolean | undefined;
   #refreshing: Promise<void> | undefined;
 
   /** `agentClient` is undefined for Redis. */
-  constructor(own: Client | undefined, options: CallersOptions) {
-    this.#own = own;
+  constructor(agentClient: Client | undefined, options: CallersOptions) {
+    this.#agentClient = agentClient;
     this.#options = options;
   }
 
   /** Fetches the authentication status up front, so that it is available during a later outage. */
   start(): void {
     const { signal } = this.#stop;
-    untilAnswered(signal, () => this.#readAuthStatus()).catch((error: unknown) => {
+    retryTransient(signal, () => this.#readAuthStatus()).catch((error: unknown) => {
       if (!signal.aborted && !(error instanceof RosterError)) throw error;
     });
   }
 
   close(): void {
     this.#stop.abort();
-    this.#forgetCallers();
+    this.#clearCallers();
   }
 
   /**
@@ -67,12 +67,12 @@ export class Callers {
    * @throws RequestError if the request is not authorized
    */
   async check(context: Context, accesses: readonly Access[]): Promise<Caller | undefined> {
-    const token = tokenOf(context);
+    const token = extractToken(context);
     if (token === undefined || !(await this.#readAuthStatus())) {
       this.#checkAnonymous(token);
       return undefined;
     }
-    const { caller } = this.#find(token);
+    const { caller } = this.#getOrConnect(token);
     await caller.check(accesses);
     return caller;
   }
@@ -84,19 +84,22 @@ export class Callers {
    */
   async checkLocal(
     context: Context,
-    needs: () => Promise<readonly Access[]> | readonly Access[],
+    listAccesses: () => Promise<readonly Access[]> | readonly Access[],
     maxAgeMs = 0,
   ): Promise<void> {
-    const token = tokenOf(context);
+    const token = extractToken(context);
     if (token !== undefined) await this.#refreshAuthStatus();
     // A leftover Consul token cannot identify a store user, so it does not need to wait for verification.
     const isUnverified = token !== undefined && this.#hasAuth === undefined;
     if (isUnverified && (this.#options.requireToken || !CONSUL_TOKEN.test(token))) {
-      throw new Refusal(500, 'No cluster leader: cannot verify the token until the agent has connected to the cluster');
+      throw new RequestError(
+        500,
+        'No cluster leader: cannot verify the token until the agent has connected to the cluster',
+      );
     }
     if (token === undefined || !this.#hasAuth) return this.#checkAnonymous(token);
-    const accesses = await needs();
-    const { caller, grants } = this.#find(token);
+    const accesses = await listAccesses();
+    const { caller, grants } = this.#getOrConnect(token);
     const name = JSON.stringify(accesses);
     const grantedMs = grants.get(name);
     if (grantedMs !== undefined && performance.now() - grantedMs < maxAgeMs) return;
@@ -104,7 +107,7 @@ export class Callers {
       await caller.check(accesses, grantedMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
     } catch (error) {
       if (grantedMs !== undefined && isTransient(error)) return;
-      if (error instanceof Refusal) grants.delete(name);
+      if (error instanceof RequestError) grants.delete(name);
       throw error;
     }
     grants.delete(name);
@@ -115,20 +118,21 @@ export class Callers {
   #checkAnonymous(token: string | undefined): void {
     if (!this.#options.requireToken) return;
     const reason = token === undefined ? 'the request has no token' : 'authentication is disabled on the cluster';
-    throw new Refusal(403, `Permission denied: the agent is running with --api-require-token, but ${reason}`);
+    throw new RequestError(403, `Permission denied: the agent is running with --api-require-token, but ${reason}`);
   }
 
   async #readAuthStatus(timeoutMs?: number): Promise<boolean> {
     this.#hasAuth =
-      this.#own !== undefined && (await isAuthEnabled(this.#own, timeoutMs === undefined ? {} : { timeoutMs }));
+      this.#agentClient !== undefined &&
+      (await isAuthEnabled(this.#agentClient, timeoutMs === undefined ? {} : { timeoutMs }));
     // A client that authenticates now would get no token, and would later be identified by the agent's certificate.
-    if (!this.#hasAuth) this.#forgetCallers();
+    if (!this.#hasAuth) this.#clearCallers();
     return this.#hasAuth;
   }
 
-  #forgetCallers(): void {
-    for (const { caller } of this.#known.values()) caller.close();
-    this.#known.clear();
+  #clearCallers(): void {
+    for (const { caller } of this.#cache.values()) caller.close();
+    this.#cache.clear();
   }
 
   /** Concurrent requests share one call. On failure, the last known status is kept. */
@@ -146,18 +150,18 @@ export class Callers {
     return this.#refreshing;
   }
 
-  #find(token: string): Known {
-    const known = this.#known.get(token) ?? {
-      caller: new Caller(identityOf(token), this.#options.connect(credentialsOf(token))),
+  #getOrConnect(token: string): CachedCaller {
+    const cached = this.#cache.get(token) ?? {
+      caller: new Caller(deriveIdentity(token), this.#options.connect(parseCredentials(token))),
       grants: new Map<string, number>(),
     };
-    this.#known.delete(token);
-    this.#known.set(token, known);
-    const [oldest] = this.#known;
-    if (this.#known.size > CALLERS_MAX && oldest !== undefined) {
-      this.#known.delete(oldest[0]);
+    this.#cache.delete(token);
+    this.#cache.set(token, cached);
+    const [oldest] = this.#cache;
+    if (this.#cache.size > CALLERS_MAX && oldest !== undefined) {
+      this.#cache.delete(oldest[0]);
       oldest[1].caller.close();
     }
-    return known;
+    return cached;
   }
 }

@@ -1,20 +1,24 @@
 /** Maps access to a service to permissions on the keys that the agent writes for it. */
 
-import { entriesOf } from '../../../layouts/entries.ts';
+import { buildEntries } from '../../../layouts/entries.ts';
 import type { Layout } from '../../../layouts/layout.ts';
 import type { Service } from '../../../service/service.ts';
 import { withoutImplicit } from '../../../write/permissions/permitted-layouts.ts';
 import { type Access, keyAccess, prefixAccess } from './caller.ts';
 
-export function serviceAccesses(services: readonly Service[], layouts: readonly Layout[], writes: boolean): Access[] {
+export function listServiceAccesses(
+  services: readonly Service[],
+  layouts: readonly Layout[],
+  writes: boolean,
+): Access[] {
   return services.flatMap((service) => {
-    const keys = [...entriesOf([{ ...service, state: 'up' }], withoutImplicit(layouts)).keys()];
+    const keys = [...buildEntries([{ ...service, state: 'up' }], withoutImplicit(layouts)).keys()];
     // If no layout writes the service, require access to every layout instead of allowing all users.
-    return keys.length === 0 ? layoutAccesses(layouts, writes) : keys.map((key) => keyAccess(key, writes));
+    return keys.length === 0 ? listLayoutAccesses(layouts, writes) : keys.map((key) => keyAccess(key, writes));
   });
 }
 
 /** Lists the permissions required by requests that affect all services. */
-export function layoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
+export function listLayoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
   return withoutImplicit(layouts).map(({ root }) => prefixAccess(root, writes));
 }

@@ -3,29 +3,29 @@ import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
 import { readJwtUser } from '../../../../client/transport/jwt.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 
 /** Reads the token from any of the headers or parameters that Consul clients use. */
-export function tokenOf({ req }: Context): string | undefined {
-  const own = req.header('x-consul-token');
+export function extractToken({ req }: Context): string | undefined {
+  const consulToken = req.header('x-consul-token');
   const authorization = req.header('authorization') ?? '';
-  const [, scheme, given = ''] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? [];
-  const sent = scheme?.toLowerCase() === 'basic' ? Buffer.from(given, 'base64').toString('utf8') : given;
+  const [, scheme, encoded = ''] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? [];
+  const authToken = scheme?.toLowerCase() === 'basic' ? Buffer.from(encoded, 'base64').toString('utf8') : encoded;
   // A malformed Authorization header must not be treated as an anonymous request.
-  return own || sent || req.query('token') || authorization || undefined;
+  return consulToken || authToken || req.query('token') || authorization || undefined;
 }
 
 /** @throws RequestError if the token contains invalid characters */
-export function credentialsOf(token: string): Credentials {
+export function parseCredentials(token: string): Credentials {
   const colon = token.indexOf(':');
   if (colon >= 0) return { user: token.slice(0, colon), password: token.slice(colon + 1) };
   // HTTP/2 drops an invalid header, and the store would then identify the request by the agent's certificate.
-  if (!/^[!-~]+$/.test(token)) throw new Refusal(403, 'ACL not found: the token contains invalid characters');
+  if (!/^[!-~]+$/.test(token)) throw new RequestError(403, 'ACL not found: the token contains invalid characters');
   return { token };
 }
 
 /** Returns a stable identity for the holder of an accepted token, without revealing the token. */
-export function identityOf(token: string): string {
-  const user = credentialsOf(token).user ?? readJwtUser(token);
+export function deriveIdentity(token: string): string {
+  const user = parseCredentials(token).user ?? readJwtUser(token);
   return user === undefined ? `token:${createHash('sha256').update(token).digest('hex')}` : `user:${user}`;
 }

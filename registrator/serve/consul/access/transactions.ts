@@ -35,7 +35,7 @@ export function deleteTree(prefix: string, except: Iterable<string>): RequestOp[
  * Packs operations into as few nested transactions as possible, to exceed the store's per-transaction limit. Returns
  * undefined if they do not fit alongside the comparisons.
  */
-export function packed(ops: readonly RequestOp[], compares = 0): RequestOp[] | undefined {
+export function packOps(ops: readonly RequestOp[], compares = 0): RequestOp[] | undefined {
   if (Math.max(ops.length, compares) <= OPS_MAX) return [...ops];
   for (let groups = 2; Math.max(groups, compares) < OPS_MAX; groups++) {
     const size = Math.ceil(ops.length / groups);
@@ -49,6 +49,6 @@ export function packed(ops: readonly RequestOp[], compares = 0): RequestOp[] | u
 }
 
 /** Flattens the responses to operations from {@link packOps}, preserving their order. */
-export function unpacked(responses: readonly ResponseOp[]): ResponseOp[] {
-  return responses.flatMap((one) => one.response_txn?.responses ?? [one]);
+export function unpackResponses(responses: readonly ResponseOp[]): ResponseOp[] {
+  return responses.flatMap((response) => response.response_txn?.responses ?? [response]);
 }

@@ -6,20 +6,20 @@ export interface LocalChecks {
   /** Resolves once saved registrations and definition files have loaded and their checks have reported. */
   readonly ready: Promise<void>;
   /** Returns undefined if the check does not exist. */
-  statusOf(id: string): CheckStatus | undefined;
+  findStatus(id: string): CheckStatus | undefined;
   /** Calls `listener` after a check changes status or is removed. */
   onChange(listener: () => void): void;
 }
 
-export function localChecks({ registrations, hostChecks, files }: ApiSources): LocalChecks {
+export function createLocalChecks({ registrations, hostChecks, files }: ApiSources): LocalChecks {
   const sources = [registrations, hostChecks.registrations];
-  const decided = async (): Promise<void> => {
+  const waitUntilReady = async (): Promise<void> => {
     await files.loaded;
-    await Promise.all([registrations.decided(), hostChecks.decided()]);
+    await Promise.all([registrations.waitForResults(), hostChecks.waitForResults()]);
   };
   return {
-    ready: decided(),
-    statusOf: (id) => (registrations.findCheck(id) ?? hostChecks.registrations.findCheck(id))?.status,
+    ready: waitUntilReady(),
+    findStatus: (id) => (registrations.findCheck(id) ?? hostChecks.registrations.findCheck(id))?.status,
     onChange(listener) {
       for (const source of sources) source.onChange(listener);
     },

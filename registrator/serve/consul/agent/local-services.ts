@@ -1,13 +1,13 @@
 /** Looks up this agent's services by their Consul IDs. */
 import type { RunningAgent } from '../../../agent/agent.ts';
-import { type Defined, toRequest } from '../../../definitions/consul/form.ts';
-import { Refusal } from '../../../request-error.ts';
+import { type SourcedDefinition, toRequest } from '../../../definitions/consul/form.ts';
+import { RequestError } from '../../../request-error.ts';
 import { fullName } from '../../../service/service.ts';
 import type { HostChecks } from '../../../sources/api/host-checks.ts';
 import type { Registrations } from '../../../sources/api/registrations.ts';
 import type { ApiSources } from '../../../sources/api/sources.ts';
-import { refuseTaken } from '../../api/routes.ts';
-import type { Known } from './views.ts';
+import { createConflictCheck } from '../../api/routes.ts';
+import type { LocalService } from './views.ts';
 
 export class LocalServices {
   readonly #agent: RunningAgent;
@@ -20,7 +20,7 @@ export class LocalServices {
     this.#registrations = registrations;
   }
 
-  all(): Known[] {
+  listAll(): LocalService[] {
     return [...this.#agent.services().values()].map((service) => ({
       service,
       registered: this.#registrations.get(fullName(service)),
@@ -31,26 +31,27 @@ export class LocalServices {
    * Also accepts the store ID, which version 0.2.0 agents expose in their catalog.
    * @throws RequestError if the service does not exist
    */
-  find(id: string): Known {
-    const alias = this.#registrations.byAlias(id);
+  find(id: string): LocalService {
+    const alias = this.#registrations.findByAlias(id);
     const service = alias === undefined ? undefined : this.#agent.services().get(fullName(alias.service));
     const found =
-      service === undefined ? this.all().find((one) => one.service.id === id) : { service, registered: alias };
+      service === undefined ? this.listAll().find((entry) => entry.service.id === id) : { service, registered: alias };
     if (found !== undefined) return found;
-    throw new Refusal(
+    throw new RequestError(
       404,
       `Unknown service ID ${JSON.stringify(id)}. Ensure that the service ID is passed, not the service name.`,
     );
   }
 
   /** Registers the service that `change` derives from the current state. */
-  async register(change: () => Defined): Promise<void> {
+  async register(change: () => SourcedDefinition): Promise<void> {
     await this.#registrations.update(
       () => toRequest(change()),
       (registration) => {
-        refuseTaken(this.#agent, this.#registrations)(registration);
+        createConflictCheck(this.#agent, this.#registrations)(registration);
         const taken = registration.checks.find(({ id }) => this.#hostChecks.get(id) !== undefined);
-        if (taken) throw new Refusal(409, `the check ID ${JSON.stringify(taken.id)} is already used by a node check`);
+        if (taken)
+          throw new RequestError(409, `the check ID ${JSON.stringify(taken.id)} is already used by a node check`);
       },
     );
   }

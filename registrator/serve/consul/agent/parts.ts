@@ -2,14 +2,14 @@
 import type { Context } from 'hono';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
 import type { RunningAgent } from '../../../agent/agent.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { HostChecks } from '../../../sources/api/host-checks.ts';
 import type { Registrations } from '../../../sources/api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import type { ListMembers } from '../catalog/access.ts';
 import type { Fields } from '../filter/filter.ts';
 import { readFilter } from '../protocol/query.ts';
-import type { Waits } from '../protocol/waits.ts';
+import type { BlockingQueryLimiter } from '../protocol/waits.ts';
 import type { LocalServices } from './local-services.ts';
 
 export interface DnsAddress {
@@ -17,19 +17,19 @@ export interface DnsAddress {
   readonly port: number;
 }
 
-export interface AgentParts {
+export interface AgentRouteDeps {
   readonly agent: RunningAgent;
   readonly registrations: Registrations;
   readonly services: LocalServices;
   readonly hostChecks: HostChecks;
-  readonly waits: Waits;
+  readonly waits: BlockingQueryLimiter;
   readonly hasLeader: () => Promise<boolean>;
   readonly listMembers?: ListMembers | undefined;
   readonly dnsAddress?: DnsAddress | undefined;
 }
 
 /** Returns the entries that match `?filter=`, as an object keyed by name. */
-export function selected(context: Context, fields: Fields, entries: readonly [string, object][]): object {
+export function filterEntries(context: Context, fields: Fields, entries: readonly [string, object][]): object {
   const kept = new Set(readFilter(context, fields)(entries.map(([, value]) => value)));
   return Object.fromEntries(entries.filter(([, value]) => kept.has(value)));
 }
@@ -43,10 +43,10 @@ export function readReason({ req }: Context): string {
  * Reads `?enable=`.
  * @throws RequestError if it is missing or invalid
  */
-export function readSwitch({ req }: Context): boolean {
+export function readEnableParam({ req }: Context): boolean {
   const text = req.query('enable');
-  if (text === undefined) throw new Refusal(400, 'Missing value for enable');
+  if (text === undefined) throw new RequestError(400, 'Missing value for enable');
   const value = parseGoBoolean(text);
-  if (value === undefined) throw new Refusal(400, `Invalid value for enable: ${JSON.stringify(text)}`);
+  if (value === undefined) throw new RequestError(400, `Invalid value for enable: ${JSON.stringify(text)}`);
   return value;
 }

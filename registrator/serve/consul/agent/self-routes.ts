@@ -1,16 +1,16 @@
 /** Routes that describe the agent's own node, the other members and the leader. */
 import { Hono } from 'hono';
 import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
-import { defaultReason } from '../../../../model/services/consul-view.ts';
+import { formatDefaultMaintenanceReason } from '../../../../model/services/consul-view.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import type { RunningAgent } from '../../../agent/agent.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
 import { SERVER_PORT, sortBy } from '../../../catalog/consul-entries.ts';
 import type { CatalogNode } from '../../../catalog/node.ts';
-import { datacenterOf } from '../protocol/datacenter.ts';
-import { refuseOtherDatacenter } from '../protocol/query.ts';
-import { consulJson, nodeId } from '../protocol/views.ts';
-import { type AgentParts, type DnsAddress, readReason, readSwitch } from './parts.ts';
+import { getDatacenter } from '../protocol/datacenter.ts';
+import { rejectOtherDatacenter } from '../protocol/query.ts';
+import { consulJson, deriveNodeId } from '../protocol/views.ts';
+import { type AgentRouteDeps, type DnsAddress, readEnableParam, readReason } from './parts.ts';
 
 /** Clients use this version for feature detection. */
 const CONSUL_VERSION = '1.20.0';
@@ -18,47 +18,50 @@ const SERF_STATUS = { alive: 1, failed: 4 } as const;
 
 type Member = Pick<CatalogNode, 'name' | 'address' | 'isServer' | 'isAlive'>;
 
-export function selfRoutes({ agent, hasLeader, listMembers, hostChecks, dnsAddress }: AgentParts): Hono {
+export function createSelfRoutes({ agent, hasLeader, listMembers, hostChecks, dnsAddress }: AgentRouteDeps): Hono {
   const app = new Hono();
   app.use('/status/*', (context, next) => {
-    refuseOtherDatacenter(context);
+    rejectOtherDatacenter(context);
     return next();
   });
   app.get('/status/leader', async (context) =>
     consulJson(context, (await hasLeader()) ? `127.0.0.1:${SERVER_PORT}` : ''),
   );
   app.get('/status/peers', (context) => consulJson(context, [`127.0.0.1:${SERVER_PORT}`]));
-  app.get('/agent/self', (context) => consulJson(context, selfView(agent, datacenterOf(context), dnsAddress)));
+  app.get('/agent/self', (context) => consulJson(context, toSelfView(agent, getDatacenter(context), dnsAddress)));
   app.get('/agent/members', async (context) => {
-    const members: readonly Member[] = (await listMembers?.(context)) ?? [ownMember(agent)];
-    const views = sortBy(members, ({ name }) => name).map((member) => memberView(member, datacenterOf(context)));
+    const members: readonly Member[] = (await listMembers?.(context)) ?? [toLocalMember(agent)];
+    const views = sortBy(members, ({ name }) => name).map((member) => toMemberView(member, getDatacenter(context)));
     return consulJson(context, views);
   });
   app.put('/agent/maintenance', async (context) => {
-    await hostChecks.maintain(readSwitch(context), readReason(context) || defaultReason('node'));
+    await hostChecks.setMaintenance(
+      readEnableParam(context),
+      readReason(context) || formatDefaultMaintenanceReason('node'),
+    );
     await waitForStore(agent);
     return context.body(null);
   });
   return app;
 }
 
-function ownMember({ node: { name, details } }: RunningAgent): Member {
+function toLocalMember({ node: { name, details } }: RunningAgent): Member {
   return { name, address: details.address ?? '127.0.0.1', isServer: details.isServer ?? false, isAlive: true };
 }
 
-function selfView(agent: RunningAgent, datacenter: string, dns: DnsAddress | undefined): object {
-  const member = ownMember(agent);
+function toSelfView(agent: RunningAgent, datacenter: string, dns: DnsAddress | undefined): object {
+  const member = toLocalMember(agent);
   return {
     Config: {
       Datacenter: datacenter,
       PrimaryDatacenter: datacenter,
       NodeName: member.name,
-      NodeID: nodeId(member.name),
+      NodeID: deriveNodeId(member.name),
       Revision: '',
       Server: member.isServer,
       Version: CONSUL_VERSION,
     },
-    Member: memberView(member, datacenter),
+    Member: toMemberView(member, datacenter),
     Meta: agent.node.details.meta,
     Coord: null,
     // Nomad uses these fields for feature detection. As in Consul, -1 means that a port is disabled.
@@ -82,7 +85,7 @@ function selfView(agent: RunningAgent, datacenter: string, dns: DnsAddress | und
   };
 }
 
-function memberView({ name, address, isServer, isAlive }: Member, datacenter: string): object {
+function toMemberView({ name, address, isServer, isAlive }: Member, datacenter: string): object {
   return {
     Name: name,
     Addr: address,
@@ -91,7 +94,7 @@ function memberView({ name, address, isServer, isAlive }: Member, datacenter: st
       acls: '0',
       build: `${CONSUL_VERSION}:`,
       dc: datacenter,
-      id: nodeId(name),
+      id: deriveNodeId(name),
       ...(isServer ? { port: String(SERVER_PORT), role: 'consul' } : { role: 'node' }),
       segment: '',
       vsn: '2',

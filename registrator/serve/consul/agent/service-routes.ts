@@ -2,52 +2,59 @@
 import { createHash } from 'node:crypto';
 import { type Context, Hono } from 'hono';
 import { sleep } from '../../../../lib/host/wait.ts';
-import { consulIdOf } from '../../../../model/services/consul-view.ts';
+import { resolveConsulId } from '../../../../model/services/consul-view.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
 import { fromRequest } from '../../../definitions/consul/form.ts';
 import { readConsulService, withChecks } from '../../../definitions/consul/schema.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { fullName } from '../../../service/service.ts';
-import { deregister, refuseDenied } from '../../api/routes.ts';
+import { assertNotDenied, deregister } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
 import { SERVICE_FIELDS } from '../filter/fields.ts';
-import { datacenterOf } from '../protocol/datacenter.ts';
-import { readBlocking, readFlag } from '../protocol/query.ts';
-import { consulJson, hostCheckView } from '../protocol/views.ts';
-import { clientGone } from '../protocol/waits.ts';
-import { type AgentParts, readReason, readSwitch, selected } from './parts.ts';
-import { aggregatedStatus, checkViews, type Known, serviceView } from './views.ts';
+import { getDatacenter } from '../protocol/datacenter.ts';
+import { readBlockingParams, readFlag } from '../protocol/query.ts';
+import { consulJson, toHostCheckView } from '../protocol/views.ts';
+import { createDisconnectSignal } from '../protocol/waits.ts';
+import { type AgentRouteDeps, filterEntries, readEnableParam, readReason } from './parts.ts';
+import { aggregateStatus, type LocalService, toAgentServiceView, toCheckViews } from './views.ts';
 
 /** How often a blocking query rechecks a service's content hash. */
-const HASH_MS = 250;
+const HASH_POLL_INTERVAL_MS = 250;
 const ERRORS_SHOWN_MAX = 20;
-type Status = ReturnType<typeof aggregatedStatus>;
+type Status = ReturnType<typeof aggregateStatus>;
 const WORST_FIRST = ['maintenance', 'critical', 'warning', 'passing'] as const satisfies readonly Status[];
 const HEALTH_CODES = { passing: 200, warning: 429, critical: 503, maintenance: 503 } as const;
 
-export function serviceRoutes(parts: AgentParts): Hono {
-  return new Hono().route('/', readRoutes(parts)).route('/', healthRoutes(parts)).route('/', changeRoutes(parts));
+export function createAgentServiceRoutes(deps: AgentRouteDeps): Hono {
+  return new Hono()
+    .route('/', createReadRoutes(deps))
+    .route('/', createHealthRoutes(deps))
+    .route('/', createWriteRoutes(deps));
 }
 
-function readRoutes({ services, waits }: AgentParts): Hono {
+function createReadRoutes({ services, waits }: AgentRouteDeps): Hono {
   const app = new Hono();
   app.get('/agent/services', (context) => {
     const views = services
-      .all()
-      .map((one): [string, object] => [consulIdOf(one.service), serviceView(one, datacenterOf(context))]);
-    return consulJson(context, selected(context, SERVICE_FIELDS, views));
+      .listAll()
+      .map((entry): [string, object] => [
+        resolveConsulId(entry.service),
+        toAgentServiceView(entry, getDatacenter(context)),
+      ]);
+    return consulJson(context, filterEntries(context, SERVICE_FIELDS, views));
   });
   app.get('/agent/service/:id{.+}', async (context) => {
-    const view = () => withHash(serviceView(services.find(context.req.param('id')), datacenterOf(context)));
+    const view = () =>
+      withContentHash(toAgentServiceView(services.find(context.req.param('id')), getDatacenter(context)));
     const { hash } = context.req.query();
     // Hash-based blocking: wait until the content hash differs from the client's.
     if (hash !== undefined && hash === view().ContentHash) {
-      const signal = clientGone(context);
-      const endMs = performance.now() + readBlocking(context).waitMs;
-      await waits.during(async () => {
+      const signal = createDisconnectSignal(context);
+      const endMs = performance.now() + readBlockingParams(context).waitMs;
+      await waits.run(async () => {
         while (!signal.aborted && performance.now() < endMs && view().ContentHash === hash) {
-          await sleep(HASH_MS, signal);
-          await waits.pacer.turn();
+          await sleep(HASH_POLL_INTERVAL_MS, signal);
+          await waits.pacer.waitForTurn();
         }
       });
     }
@@ -58,17 +65,20 @@ function readRoutes({ services, waits }: AgentParts): Hono {
   return app;
 }
 
-function healthRoutes({ services, registrations, hostChecks }: AgentParts): Hono {
+function createHealthRoutes({ services, registrations, hostChecks }: AgentRouteDeps): Hono {
   const app = new Hono();
-  const health = (one: Known, context: Context): { AggregatedStatus: Status; Service: object; Checks: object[] } => ({
-    AggregatedStatus: aggregatedStatus(one),
-    Service: serviceView(one, datacenterOf(context)),
+  const toHealthView = (
+    entry: LocalService,
+    context: Context,
+  ): { AggregatedStatus: Status; Service: object; Checks: object[] } => ({
+    AggregatedStatus: aggregateStatus(entry),
+    Service: toAgentServiceView(entry, getDatacenter(context)),
     Checks: [
-      ...hostChecks.all('result').map((check) => hostCheckView(registrations.hostname, check)),
-      ...checkViews(one, registrations.hostname),
+      ...hostChecks.all('result').map((check) => toHostCheckView(registrations.hostname, check)),
+      ...toCheckViews(entry, registrations.hostname),
     ],
   });
-  const answer = (context: Context, status: Status, body: object): Response => {
+  const respond = (context: Context, status: Status, body: object): Response => {
     context.header('x-consul-reason', status);
     const { accept = '' } = context.req.header();
     return accept.startsWith('text/plain') || context.req.query('format') === 'text'
@@ -76,34 +86,34 @@ function healthRoutes({ services, registrations, hostChecks }: AgentParts): Hono
       : consulJson(context, body, HEALTH_CODES[status]);
   };
   app.get('/agent/health/service/id/:id{.+}', (context) => {
-    const one = health(services.find(context.req.param('id')), context);
-    return answer(context, one.AggregatedStatus, one);
+    const view = toHealthView(services.find(context.req.param('id')), context);
+    return respond(context, view.AggregatedStatus, view);
   });
   app.get('/agent/health/service/name/:name', (context) => {
-    const named = services.all().filter(({ service }) => service.name === context.req.param('name'));
+    const named = services.listAll().filter(({ service }) => service.name === context.req.param('name'));
     if (named.length === 0) return consulJson(context, [], 404);
-    const all = named.map((one) => health(one, context));
-    const worst = WORST_FIRST.find((status) => all.some((one) => one.AggregatedStatus === status))!;
-    return answer(context, worst, all);
+    const all = named.map((entry) => toHealthView(entry, context));
+    const worst = WORST_FIRST.find((status) => all.some((view) => view.AggregatedStatus === status))!;
+    return respond(context, worst, all);
   });
   return app;
 }
 
-function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
+function createWriteRoutes({ agent, services, registrations }: AgentRouteDeps): Hono {
   const app = new Hono();
   app.put('/agent/service/register', async (context) => {
     const definition = readConsulService(await readJson(context));
     const replaces = readFlag(context, 'replace-existing-checks');
     await services.register(() => {
-      const before = replaces ? undefined : registrations.byAlias(definition.id);
-      const checks = before === undefined ? [] : fromRequest(before.request).definition.checks;
+      const previous = replaces ? undefined : registrations.findByAlias(definition.id);
+      const checks = previous === undefined ? [] : fromRequest(previous.request).definition.checks;
       return { definition: withChecks({ ...definition, checks }, definition.checks) };
     });
     // Consul models maintenance mode as a check, so replacing the checks also ends maintenance.
-    const replaced = replaces && registrations.byAlias(definition.id);
-    if (replaced) agent.maintain(fullName(replaced.service), false);
+    const replaced = replaces && registrations.findByAlias(definition.id);
+    if (replaced) agent.setMaintenance(fullName(replaced.service), false);
     await waitForStore(agent);
-    refuseDenied(agent, definition.name);
+    assertNotDenied(agent, definition.name);
     return context.body(null);
   });
   app.put('/agent/service/deregister/:id{.+}', async (context) => {
@@ -113,7 +123,7 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
   });
   app.put('/agent/service/maintenance/:id{.+}', async (context) => {
     const { service } = services.find(context.req.param('id'));
-    agent.maintain(fullName(service), readSwitch(context), readReason(context));
+    agent.setMaintenance(fullName(service), readEnableParam(context), readReason(context));
     await waitForStore(agent);
     return context.body(null);
   });
@@ -122,12 +132,12 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
     await waitForStore(agent);
     const errors = [...agent.definitionErrors(), ...agent.writes.denials.values()];
     if (errors.length > 0)
-      throw new Refusal(500, `some definitions were not loaded:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}`);
+      throw new RequestError(500, `some definitions were not loaded:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}`);
     return context.body(null);
   });
   return app;
 }
 
-function withHash(view: object): { ContentHash: string } {
+function withContentHash(view: object): { ContentHash: string } {
   return { ...view, ContentHash: createHash('sha256').update(JSON.stringify(view)).digest('hex').slice(0, 16) };
 }

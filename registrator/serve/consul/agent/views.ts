@@ -1,32 +1,32 @@
 /** Converts this agent's services and checks to the JSON format of Consul's agent API. */
-import { type CheckResult, type CheckStatus, worstStatus } from '../../../../model/services/check-result.ts';
+import { type CheckResult, type CheckStatus, findWorstStatus } from '../../../../model/services/check-result.ts';
 import {
-  consulAddressOf,
-  consulIdOf,
-  consulMetaOf,
-  consulStatusOf,
+  computeConsulStatus,
   listStateChecks,
+  resolveConsulAddress,
+  resolveConsulId,
+  resolveConsulMeta,
 } from '../../../../model/services/consul-view.ts';
 import { readWeightAttribute } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../service/service.ts';
-import type { Registered } from '../../../sources/api/registrations.ts';
-import { hostCheckView, taggedView } from '../protocol/views.ts';
+import type { RegisteredService } from '../../../sources/api/registrations.ts';
+import { toHostCheckView, toTaggedAddressesView } from '../protocol/views.ts';
 
 /** A service on this agent. `registered` is undefined for containers and services from native files. */
-export interface Known {
+export interface LocalService {
   readonly service: Service;
-  readonly registered: Registered | undefined;
+  readonly registered: RegisteredService | undefined;
 }
 
-export function serviceView({ service }: Known, datacenter: string): object {
+export function toAgentServiceView({ service }: LocalService, datacenter: string): object {
   return {
-    ID: consulIdOf(service),
+    ID: resolveConsulId(service),
     Service: service.name,
     Tags: service.tags,
-    Meta: consulMetaOf(service),
+    Meta: resolveConsulMeta(service),
     Port: service.port,
-    Address: consulAddressOf(service),
-    TaggedAddresses: taggedView(service.addresses),
+    Address: resolveConsulAddress(service),
+    TaggedAddresses: toTaggedAddressesView(service.addresses),
     Weights: { Passing: readWeightAttribute(service.attrs), Warning: service.consul?.warningWeight ?? 1 },
     EnableTagOverride: service.consul?.enableTagOverride ?? false,
     Datacenter: datacenter,
@@ -34,19 +34,19 @@ export function serviceView({ service }: Known, datacenter: string): object {
 }
 
 /** Unlike the catalog's checks, these include the latest output. */
-export function checkViews({ service, registered }: Known, node: string): { readonly CheckID: string }[] {
-  const owner = { ServiceID: consulIdOf(service), ServiceName: service.name, ServiceTags: service.tags };
-  const checks = [...(registered?.checks ?? []).map(({ result }) => result), ...stateChecks(service)];
-  return checks.map((check) => ({ ...hostCheckView(node, check), ...owner }));
+export function toCheckViews({ service, registered }: LocalService, node: string): { readonly CheckID: string }[] {
+  const owner = { ServiceID: resolveConsulId(service), ServiceName: service.name, ServiceTags: service.tags };
+  const checks = [...(registered?.checks ?? []).map(({ result }) => result), ...buildStateChecks(service)];
+  return checks.map((check) => ({ ...toHostCheckView(node, check), ...owner }));
 }
 
-export function aggregatedStatus({ service, registered }: Known): CheckStatus | 'maintenance' {
+export function aggregateStatus({ service, registered }: LocalService): CheckStatus | 'maintenance' {
   if (service.state === 'maintenance') return 'maintenance';
   const warning = (registered?.checks ?? []).filter(({ status }) => status === 'warning');
-  return worstStatus([{ status: consulStatusOf(service) }, ...warning]);
+  return findWorstStatus([{ status: computeConsulStatus(service) }, ...warning]);
 }
 
-function stateChecks(service: Service): CheckResult[] {
+function buildStateChecks(service: Service): CheckResult[] {
   const checks = listStateChecks(service, service.reason);
   if (service.delayedUntil !== undefined && service.state === 'failing') {
     return checks.map((check) => ({ ...check, output: service.failures?.[0]?.output ?? '' }));

@@ -5,14 +5,14 @@ import type { Catalog } from '../../../catalog/catalog.ts';
 import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
 import type { CatalogNode } from '../../../catalog/node.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { prefixAccess } from '../access/caller.ts';
 import type { Callers } from '../access/callers.ts';
 
 /** `consul members` is a common liveness probe, so it must not wait long for the store. */
 const MEMBERS_WAIT_MS = 1_000;
 
-export interface AccessParts {
+export interface AccessDeps {
   readonly catalog: Catalog;
   readonly nodes: NodeDirectory;
   readonly callers: Pick<Callers, 'checkLocal'>;
@@ -21,34 +21,34 @@ export interface AccessParts {
 /** Resolves to undefined if the caller cannot read the catalog or the agent has not loaded it yet. */
 export type ListMembers = (context: Context) => Promise<CatalogNode[] | undefined>;
 
-export function memberLister(parts: AccessParts): ListMembers {
-  const { catalog, nodes } = parts;
+export function createMemberLister(deps: AccessDeps): ListMembers {
+  const { catalog, nodes } = deps;
   return async (context) => {
-    if (!(await mayRead(parts, context, catalog.root))) return undefined;
-    await nodes.ready(MEMBERS_WAIT_MS);
-    return nodes.isReady ? nodes.all().filter(({ isExternal }) => !isExternal) : undefined;
+    if (!(await canRead(deps, context, catalog.root))) return undefined;
+    await nodes.waitUntilReady(MEMBERS_WAIT_MS);
+    return nodes.isReady ? nodes.listAll().filter(({ isExternal }) => !isExternal) : undefined;
   };
 }
 
 /**
  * Service names are case-insensitive, but permissions are not. The guard checks only the spelling used in the request.
  */
-export async function listReadableSpellings(parts: AccessParts, context: Context, name: string): Promise<string[]> {
-  const { catalog } = parts;
+export async function listReadableSpellings(deps: AccessDeps, context: Context, name: string): Promise<string[]> {
+  const { catalog } = deps;
   const readable = [name];
   const builtIn = name.toLowerCase() === SERVER_SERVICE ? [SERVER_SERVICE] : [];
-  for (const other of [...catalog.spellingsOf(name), ...builtIn]) {
-    if (!readable.includes(other) && (await mayRead(parts, context, `${catalog.root}${other}/`))) readable.push(other);
+  for (const other of [...catalog.findSpellings(name), ...builtIn]) {
+    if (!readable.includes(other) && (await canRead(deps, context, `${catalog.root}${other}/`))) readable.push(other);
   }
   return readable;
 }
 
-async function mayRead({ callers }: AccessParts, context: Context, prefix: string): Promise<boolean> {
+async function canRead({ callers }: AccessDeps, context: Context, prefix: string): Promise<boolean> {
   try {
     await callers.checkLocal(context, () => [prefixAccess(prefix, false)]);
     return true;
   } catch (error) {
-    if (error instanceof Refusal || error instanceof RosterError) return false;
+    if (error instanceof RequestError || error instanceof RosterError) return false;
     throw error;
   }
 }

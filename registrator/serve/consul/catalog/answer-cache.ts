@@ -1,9 +1,9 @@
 /** Lets identical queries share one serialized response until their index changes. */
 
-export const CACHED_ANSWERS_MAX = 2_000;
+export const CACHED_RESPONSES_MAX = 2_000;
 export const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 
-interface Answer {
+interface CachedResponse {
   readonly index: number;
   readonly body: Promise<Buffer>;
   /** One disconnect check per client waiting for the body. Undefined once the body is built. */
@@ -11,13 +11,13 @@ interface Answer {
   bytes: number;
 }
 
-export class AnswerCache {
+export class ResponseCache {
   /** Oldest first. */
-  readonly #answers = new Map<string, Answer>();
+  readonly #responses = new Map<string, CachedResponse>();
   #bytes = 0;
 
   has(key: string): boolean {
-    return this.#answers.has(key);
+    return this.#responses.has(key);
   }
 
   /**
@@ -29,10 +29,10 @@ export class AnswerCache {
     isGone: () => boolean,
     build: (isAbandoned: () => boolean) => Promise<Buffer>,
   ): Promise<Buffer> {
-    const known = this.#answers.get(key);
-    if (known?.index === index) {
-      known.clients?.push(isGone);
-      return known.body;
+    const cached = this.#responses.get(key);
+    if (cached?.index === index) {
+      cached.clients?.push(isGone);
+      return cached.body;
     }
     const clients = [isGone];
     const body = build(() => clients.every((hasLeft) => hasLeft()));
@@ -40,29 +40,29 @@ export class AnswerCache {
     return body;
   }
 
-  #add(key: string, answer: Answer): void {
+  #add(key: string, response: CachedResponse): void {
     this.#delete(key);
-    this.#answers.set(key, answer);
+    this.#responses.set(key, response);
     this.#evict();
-    const isCached = (): boolean => this.#answers.get(key) === answer;
+    const isCached = (): boolean => this.#responses.get(key) === response;
     const onBuilt = ({ length }: Buffer): void => {
-      answer.clients = undefined;
+      response.clients = undefined;
       if (!isCached()) return;
-      answer.bytes = key.length + length;
-      this.#bytes += answer.bytes;
+      response.bytes = key.length + length;
+      this.#bytes += response.bytes;
       this.#evict();
     };
-    answer.body.then(onBuilt, () => isCached() && this.#delete(key));
+    response.body.then(onBuilt, () => isCached() && this.#delete(key));
   }
 
   #evict(): void {
-    while (this.#answers.size > CACHED_ANSWERS_MAX || this.#bytes > CACHED_BYTES_MAX) {
-      this.#delete(this.#answers.keys().next().value!);
+    while (this.#responses.size > CACHED_RESPONSES_MAX || this.#bytes > CACHED_BYTES_MAX) {
+      this.#delete(this.#responses.keys().next().value!);
     }
   }
 
   #delete(key: string): void {
-    this.#bytes -= this.#answers.get(key)?.bytes ?? 0;
-    this.#answers.delete(key);
+    this.#bytes -= this.#responses.get(key)?.bytes ?? 0;
+    this.#responses.delete(key);
   }
 }

@@ -14,19 +14,19 @@ export class Indexes {
   readonly #changed = new Map<Topic, number>();
   readonly #waiting = new SetIndex<{ readonly index: number; wake(): void }>();
   /** The index at which a service or node was last removed. Shared by all nonexistent topics. */
-  #lastGone: number;
+  #lastRemoval: number;
   #latest: number;
 
   /** `revision` must be positive, because clients treat index 0 as an error. */
   constructor(revision: number, exists: (topic: Topic) => boolean) {
     this.#first = revision;
-    this.#lastGone = revision;
+    this.#lastRemoval = revision;
     this.#latest = revision;
     this.#exists = exists;
   }
 
-  of(topic: Topic): number {
-    return this.#changed.get(topic) ?? (this.#exists(topic) ? this.#first : this.#lastGone);
+  get(topic: Topic): number {
+    return this.#changed.get(topic) ?? (this.#exists(topic) ? this.#first : this.#lastRemoval);
   }
 
   advance(topics: Iterable<Topic>, revision: number): void {
@@ -37,7 +37,7 @@ export class Indexes {
       if (this.#exists(topic)) this.#changed.set(topic, this.#latest);
       else {
         this.#changed.delete(topic);
-        this.#lastGone = this.#latest;
+        this.#lastRemoval = this.#latest;
       }
       for (const { index, wake } of this.#waiting.get(topic)) if (this.#latest > index) wake();
     }
@@ -50,7 +50,7 @@ export class Indexes {
 
   /** Resolves when the topic's index exceeds `index`, after `timeoutMs`, or when the wait is canceled. */
   wait(topic: Topic, index: number, timeoutMs: number, onCancel: (cancel: () => void) => void): Promise<void> {
-    if (this.of(topic) > index) return Promise.resolve();
+    if (this.get(topic) > index) return Promise.resolve();
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);

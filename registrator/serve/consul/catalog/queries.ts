@@ -9,7 +9,7 @@ import {
   sortBy,
   sortEntries,
 } from '../../../catalog/consul-entries.ts';
-import { type CatalogNode, nodeNameOf } from '../../../catalog/node.ts';
+import { type CatalogNode, resolveNodeName } from '../../../catalog/node.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
 import type { Fields } from '../filter/filter.ts';
@@ -17,13 +17,13 @@ import type { Result } from './serialize.ts';
 import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
 import {
   type CheckView,
-  catalogView,
-  healthView,
-  nodeCheckViews,
-  nodeView,
-  serviceCheckViews,
-  serviceView,
   sortChecks,
+  toCatalogView,
+  toHealthView,
+  toNodeCheckViews,
+  toNodeView,
+  toServiceCheckViews,
+  toServiceView,
 } from './views.ts';
 
 export interface Query {
@@ -70,10 +70,10 @@ export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   '/health/connect': CONNECT,
 };
 
-function readServices(query: Query): Result<ReturnType<typeof catalogView>> {
+function readServices(query: Query): Result<ReturnType<typeof toCatalogView>> {
   const groups = selectNodes(query).map((node) => listEntries(query, node));
   return {
-    rows: expand(expand(groups, sortEntries), (entry) => [catalogView(entry, query.datacenter)]),
+    rows: expand(expand(groups, sortEntries), (entry) => [toCatalogView(entry, query.datacenter)]),
     assemble(rows) {
       const tags = new Map<string, Set<string>>();
       for (const { ServiceName, ServiceTags } of rows) {
@@ -87,29 +87,29 @@ function readServices(query: Query): Result<ReturnType<typeof catalogView>> {
 }
 
 function readService(query: Query): Result {
-  return { rows: expand(selectEntries(query), (entry) => [catalogView(entry, query.datacenter)]) };
+  return { rows: expand(selectEntries(query), (entry) => [toCatalogView(entry, query.datacenter)]) };
 }
 
 function readServiceHealth(query: Query): Result {
   const { onlyPassing, datacenter } = query;
-  const view = (entry: Entry) => (onlyPassing && !isPassing(entry) ? [] : [healthView(entry, datacenter)]);
+  const view = (entry: Entry) => (onlyPassing && !isPassing(entry) ? [] : [toHealthView(entry, datacenter)]);
   return { rows: expand(selectEntries(query), view) };
 }
 
 function readServiceChecks(query: Query): Result {
-  return { rows: sortChecks(selectEntries(query).flatMap(serviceCheckViews)) };
+  return { rows: sortChecks(selectEntries(query).flatMap(toServiceCheckViews)) };
 }
 
 function readNodes(query: Query): Result {
-  return { rows: expand(selectNodes(query), (node) => [nodeView(node, query.datacenter)]) };
+  return { rows: expand(selectNodes(query), (node) => [toNodeView(node, query.datacenter)]) };
 }
 
 function readNodeServices(query: Query) {
   const node = query.nodes.get(query.subject);
   return {
-    rows: expand(node ? sortEntries(listEntries(query, node)) : [], ({ instance }) => [serviceView(instance)]),
+    rows: expand(node ? sortEntries(listEntries(query, node)) : [], ({ instance }) => [toServiceView(instance)]),
     assemble: (Services: object) =>
-      node ? { Node: nodeView(node, query.datacenter), Services } : { Node: null, Services: null },
+      node ? { Node: toNodeView(node, query.datacenter), Services } : { Node: null, Services: null },
   };
 }
 
@@ -126,34 +126,38 @@ function readNodeChecks(query: Query): Result {
 
 function readChecksInState(query: Query): Result {
   const groups = selectNodes(query).map((node) => ({ node, entries: listEntries(query, node) }));
-  const isWanted = ({ Status }: CheckView): boolean => query.subject === 'any' || query.subject === Status;
+  const matchesState = ({ Status }: CheckView): boolean => query.subject === 'any' || query.subject === Status;
   // Consul's Go watch package, which Traefik uses, ignores unchanged bodies. Instances without checks have no rows, so
   // stamp the index to change the body.
   const stamp = (check: CheckView): CheckView =>
     query.subject === 'any' && check.CheckID === 'serfHealth' ? { ...check, ModifyIndex: query.index } : check;
-  return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, isWanted).map(stamp)) };
+  return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, matchesState).map(stamp)) };
 }
 
-function listChecks(node: CatalogNode, entries: Entry[], isWanted = (_check: CheckView) => true): readonly CheckView[] {
-  return sortChecks([...nodeCheckViews(node), ...entries.flatMap(serviceCheckViews)].filter(isWanted));
+function listChecks(
+  node: CatalogNode,
+  entries: Entry[],
+  predicate = (_check: CheckView) => true,
+): readonly CheckView[] {
+  return sortChecks([...toNodeCheckViews(node), ...entries.flatMap(toServiceCheckViews)].filter(predicate));
 }
 
 function listEntries({ nodes }: Query, node: CatalogNode): Entry[] {
-  return [...nodes.instancesOn(node), ...listServerInstances(node)].map((instance) => ({ node, instance }));
+  return [...nodes.listInstances(node), ...listServerInstances(node)].map((instance) => ({ node, instance }));
 }
 
 function selectNodes({ nodes, nodeMeta }: Query): readonly CatalogNode[] {
-  const found = nodes.all().filter(({ meta }) => nodeMeta.every(([key, value]) => meta[key] === value));
+  const found = nodes.listAll().filter(({ meta }) => nodeMeta.every(([key, value]) => meta[key] === value));
   return sortBy(found, ({ name }) => name);
 }
 
 function selectEntries({ catalog, nodes, services, tags, nodeMeta }: Query): readonly Entry[] {
   const matches = (instance: Instance): boolean =>
     tags.every((tag) => instance.tags.some((own) => own.toLowerCase() === tag.toLowerCase())) &&
-    nodeMeta.every(([key, value]) => nodes.get(nodeNameOf(instance))?.meta[key] === value);
-  const servers = services.includes(SERVER_SERVICE) ? nodes.all().flatMap(listServerInstances).filter(matches) : [];
+    nodeMeta.every(([key, value]) => nodes.get(resolveNodeName(instance))?.meta[key] === value);
+  const servers = services.includes(SERVER_SERVICE) ? nodes.listAll().flatMap(listServerInstances).filter(matches) : [];
   const instances = servers.concat(...services.map((name) => catalog.instancesOf(name, matches)));
-  return sortEntries(instances.map((instance) => ({ node: nodes.nodeOf(instance), instance })));
+  return sortEntries(instances.map((instance) => ({ node: nodes.resolveNode(instance), instance })));
 }
 
 /** A lazy `flatMap`. */

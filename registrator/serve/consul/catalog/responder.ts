@@ -3,21 +3,21 @@
 import type { Context } from 'hono';
 import { DETAILS_DENIED } from '../../../catalog/catalog.ts';
 import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { SerialQueue } from '../../http/pacer.ts';
-import { datacenterOf } from '../protocol/datacenter.ts';
+import { getDatacenter } from '../protocol/datacenter.ts';
 import {
-  type Blocking,
-  readBlocking,
+  type BlockingParams,
+  readBlockingParams,
   readFilter,
   readFlag,
   readNodeMeta,
-  refuseConflicts,
-  refuseOtherDatacenter,
+  rejectConflictingModes,
+  rejectOtherDatacenter,
 } from '../protocol/query.ts';
-import { isClientGone, onClientGone, type Waits } from '../protocol/waits.ts';
-import { type AccessParts, listReadableSpellings } from './access.ts';
-import { AnswerCache } from './answer-cache.ts';
+import { type BlockingQueryLimiter, isClientGone, onClientGone } from '../protocol/waits.ts';
+import { type AccessDeps, listReadableSpellings } from './access.ts';
+import { ResponseCache } from './answer-cache.ts';
 import { Indexes } from './indexes.ts';
 import type { Endpoint, Query } from './queries.ts';
 import { SendBudget } from './send-budget.ts';
@@ -27,15 +27,15 @@ import { findTopics, isWide, type Topic } from './topics.ts';
 /** Maximum time to wait for the initial sync. */
 const LIST_WAIT_MS = 5_000;
 /** Parameters that have no effect on the body. */
-const UNKEYED = /&(?:index|wait|token)=[^&]*/g;
+const CACHE_NEUTRAL_PARAMS = /&(?:index|wait|token)=[^&]*/g;
 
-export interface CatalogParts extends AccessParts {
-  readonly waits: Waits;
+export interface CatalogRouteDeps extends AccessDeps {
+  readonly waits: BlockingQueryLimiter;
 }
 
 export class Responder {
-  readonly #parts: CatalogParts;
-  readonly #cache = new AnswerCache();
+  readonly #deps: CatalogRouteDeps;
+  readonly #cache = new ResponseCache();
   readonly #unsent = new SendBudget();
   /**
    * Responses are built one at a time to bound memory use. Separate queues keep small responses from waiting behind
@@ -44,53 +44,53 @@ export class Responder {
   readonly #builds = { wide: new SerialQueue(), narrow: new SerialQueue() };
   #indexes: Indexes | undefined;
 
-  constructor(parts: CatalogParts) {
-    this.#parts = parts;
+  constructor(deps: CatalogRouteDeps) {
+    this.#deps = deps;
   }
 
   /** @throws RequestError if the query is invalid or cannot be served */
   async respond(context: Context, endpoint: Endpoint, subject: string): Promise<Response> {
-    const { catalog, nodes, waits } = this.#parts;
+    const { catalog, nodes, waits } = this.#deps;
     const { req } = context;
     const onlyPassing = endpoint.supportsPassing === true && readFlag(context, 'passing');
-    refuseConflicts(context);
-    const blocking = readBlocking(context);
-    refuseOtherDatacenter(context);
+    rejectConflictingModes(context);
+    const blocking = readBlockingParams(context);
+    rejectOtherDatacenter(context);
     // Reject an invalid filter before blocking.
     if (blocking.index > 0 && req.query('filter'))
-      await waits.pacer.turn().then(() => readFilter(context, endpoint.fields));
+      await waits.pacer.waitForTurn().then(() => readFilter(context, endpoint.fields));
 
     const indexes = this.#indexes ?? (await this.#start());
     const service = endpoint.subject === 'service name' ? subject : undefined;
     const topic = endpoint.topic(subject);
     await catalog.demand(service);
-    if (blocking.index >= indexes.of(topic)) await waits.during(() => this.#block(context, indexes, topic, blocking));
+    if (blocking.index >= indexes.get(topic)) await waits.run(() => this.#block(context, indexes, topic, blocking));
 
     const hidesDetails = catalog.hidesDetails(service);
-    if (hidesDetails && filtersByDetails(context, service)) throw new Refusal(500, DETAILS_DENIED);
+    if (hidesDetails && filtersByDetails(context, service)) throw new RequestError(500, DETAILS_DENIED);
 
     // The body may be newer than this index, which at worst causes an extra client request.
-    const index = indexes.of(topic);
-    const services = service === undefined ? [] : await listReadableSpellings(this.#parts, context, service);
+    const index = indexes.get(topic);
+    const services = service === undefined ? [] : await listReadableSpellings(this.#deps, context, service);
     const key = formatCacheKey(req.url, services);
     // Never go back from an index issued by another agent, unless it came from a different store.
-    const shownIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
-    const headers = buildHeaders(context, shownIndex, this.#cache.has(key));
+    const responseIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
+    const headers = buildHeaders(context, responseIndex, this.#cache.has(key));
     // Return partial results, because an error would block updates for clients that only need addresses.
     if (hidesDetails) headers['x-consul-results-filtered-by-acls'] = 'true';
     const build = (isAbandoned: () => boolean): Promise<Buffer> =>
       this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
     const body = await this.#cache.get(key, index, () => isClientGone(context), build);
     this.#unsent.reserve(body, (release) => onClientGone(context, release));
-    await waits.pacer.turn();
+    await waits.pacer.waitForTurn();
     return new Response(body, { headers });
   }
 
   /** Starts mirroring the catalog on the first request. */
   async #start(): Promise<Indexes> {
-    const { nodes } = this.#parts;
-    await nodes.ready(LIST_WAIT_MS);
-    if (!nodes.isReady) throw new Refusal(500, 'No cluster leader');
+    const { nodes } = this.#deps;
+    await nodes.waitUntilReady(LIST_WAIT_MS);
+    if (!nodes.isReady) throw new RequestError(500, 'No cluster leader');
     if (this.#indexes !== undefined) return this.#indexes;
     const indexes = new Indexes(nodes.revision, (topic) => this.#exists(topic));
     nodes.onChange((change) => indexes.advance(findTopics(change, nodes), nodes.revision));
@@ -100,14 +100,14 @@ export class Responder {
 
   #exists(topic: Topic): boolean {
     const name = topic.slice(topic.indexOf('/') + 1);
-    if (topic.startsWith('node/')) return this.#parts.nodes.get(name) !== undefined;
-    return isWide(topic) || name === SERVER_SERVICE || this.#parts.catalog.spellingsOf(name).size > 0;
+    if (topic.startsWith('node/')) return this.#deps.nodes.get(name) !== undefined;
+    return isWide(topic) || name === SERVER_SERVICE || this.#deps.catalog.findSpellings(name).size > 0;
   }
 
-  #block(context: Context, indexes: Indexes, topic: Topic, { index, waitMs }: Blocking): Promise<void> {
-    const { catalog, nodes } = this.#parts;
+  #block(context: Context, indexes: Indexes, topic: Topic, { index, waitMs }: BlockingParams): Promise<void> {
+    const { catalog, nodes } = this.#deps;
     // The client's revision may not have changed any service, in which case the catalog would never observe it.
-    if (index > Math.max(indexes.of(topic), nodes.revision)) catalog.requestProgress();
+    if (index > Math.max(indexes.get(topic), nodes.revision)) catalog.requestProgress();
     indexes.witness(index, nodes.revision);
     return indexes.wait(topic, index, waitMs, (cancel) => onClientGone(context, cancel));
   }
@@ -118,13 +118,13 @@ export class Responder {
     selection: Pick<Query, 'index' | 'subject' | 'services' | 'onlyPassing'>,
     isAbandoned: () => boolean,
   ): Promise<Buffer> {
-    const { catalog, nodes, waits } = this.#parts;
+    const { catalog, nodes, waits } = this.#deps;
     const { req } = context;
     return this.#builds[isWide(endpoint.topic(selection.subject)) ? 'wide' : 'narrow'].run(async () => {
-      if (waits.pacer.isSpent) await waits.pacer.turn();
-      if (isAbandoned()) throw new Refusal(503, 'the request was canceled');
+      if (waits.pacer.isSpent) await waits.pacer.waitForTurn();
+      if (isAbandoned()) throw new RequestError(503, 'the request was canceled');
       const select = readFilter(context, endpoint.fields);
-      const [datacenter, tags, nodeMeta] = [datacenterOf(context), req.queries('tag') ?? [], readNodeMeta(context)];
+      const [datacenter, tags, nodeMeta] = [getDatacenter(context), req.queries('tag') ?? [], readNodeMeta(context)];
       const result = endpoint.read({ catalog, nodes, datacenter, tags, nodeMeta, ...selection });
       return serialize(result, select, req.query('pretty') !== undefined, waits.pacer);
     });
@@ -141,7 +141,7 @@ function filtersByDetails({ req }: Context, service: string | undefined): boolea
 function formatCacheKey(url: string, services: readonly string[]): string {
   const mark = url.indexOf('?');
   const [path, parameters] = mark < 0 ? [url, ''] : [url.slice(0, mark), `&${url.slice(mark + 1)}`];
-  return `${path} ${parameters.replace(UNKEYED, '')} ${services.join('/')}`;
+  return `${path} ${parameters.replace(CACHE_NEUTRAL_PARAMS, '')} ${services.join('/')}`;
 }
 
 /** Returns a plain object, because constructing `Headers` costs more than serving a cached response. */

@@ -1,5 +1,5 @@
 /** Bounds the memory used by responses that slow clients have not read yet. A shared response counts once. */
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 
 export const UNSENT_BYTES_MAX = 256 * 1024 * 1024;
 /** Smaller responses fit in the socket buffer. */
@@ -20,7 +20,7 @@ export class SendBudget {
     const readers = this.#readers.get(body) ?? 0;
     if (readers === 0) {
       if (this.#bytes >= UNSENT_BYTES_MAX) {
-        throw new Refusal(
+        throw new RequestError(
           429,
           `this agent has reached the limit of ${UNSENT_BYTES_MAX / 2 ** 20} MiB of unread responses`,
         );

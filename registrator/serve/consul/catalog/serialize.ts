@@ -16,7 +16,7 @@ export async function serialize(result: Result, select: Select, isPretty: boolea
   const selected: object[] = [];
   const chunks: Buffer[] = [];
   for (const batch of inBatches(result.rows)) {
-    if (pacer.isSpent) await pacer.turn();
+    if (pacer.isSpent) await pacer.waitForTurn();
     const rows = select(batch);
     if (result.assemble) selected.push(...rows);
     else if (rows.length > 0) {

@@ -1,10 +1,10 @@
 /** Maps catalog changes to the queries that they affect. Each query depends on one topic. */
 import { listServiceChecks } from '../../../../model/services/consul-view.ts';
-import type { Listed } from '../../../catalog/catalog.ts';
+import type { ListedInstance } from '../../../catalog/catalog.ts';
 import { listSerfChecks, listServerInstances } from '../../../catalog/consul-entries.ts';
-import { nodeNameOf } from '../../../catalog/node.ts';
+import { resolveNodeName } from '../../../catalog/node.ts';
 import type { DirectoryChange, NodeChange, NodeDirectory } from '../../../catalog/nodes.ts';
-import { serviceView } from './views.ts';
+import { toServiceView } from './views.ts';
 
 /** Health changes do not affect `nodes` or `registrations`. */
 export type Topic = `service/${string}` | `node/${string}` | `state/${string}` | 'nodes' | 'registrations';
@@ -29,9 +29,9 @@ export function findTopics({ instances, nodes, holding }: DirectoryChange, direc
 }
 
 /** Clients such as APISIX watch `state/any` to detect any change, even to instances without checks. */
-function addInstance(topics: Set<Topic>, instance: Listed): void {
+function addInstance(topics: Set<Topic>, instance: ListedInstance): void {
   topics.add(serviceTopic(instance.name)).add('state/any');
-  topics.add(nodeTopic(nodeNameOf(instance)));
+  topics.add(nodeTopic(resolveNodeName(instance)));
   for (const { status } of listServiceChecks(instance)) topics.add(stateTopic(status));
 }
 
@@ -41,13 +41,13 @@ function addNode(topics: Set<Topic>, { before, after, isHealthOnly }: NodeChange
     if (node === undefined) continue;
     topics.add(nodeTopic(node.name)).add('state/any');
     for (const { status } of [...node.checks, ...listSerfChecks(node)]) topics.add(stateTopic(status));
-    for (const instance of [...directory.instancesOn(node), ...listServerInstances(node)]) {
+    for (const instance of [...directory.listInstances(node), ...listServerInstances(node)]) {
       if (isHealthOnly) topics.add(serviceTopic(instance.name));
       else addInstance(topics.add('registrations'), instance);
     }
   }
 }
 
-function describeRegistration(instance: Listed): string {
-  return JSON.stringify([nodeNameOf(instance), { ...serviceView(instance), CreateIndex: 0, ModifyIndex: 0 }]);
+function describeRegistration(instance: ListedInstance): string {
+  return JSON.stringify([resolveNodeName(instance), { ...toServiceView(instance), CreateIndex: 0, ModifyIndex: 0 }]);
 }

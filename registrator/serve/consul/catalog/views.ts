@@ -1,60 +1,60 @@
 /** JSON representations for Consul's catalog and health endpoints. */
 import type { CheckResult } from '../../../../model/services/check-result.ts';
 import {
-  consulAddressOf,
-  consulIdOf,
-  consulMetaOf,
   listNodeChecks,
   listServiceChecks,
+  resolveConsulAddress,
+  resolveConsulId,
+  resolveConsulMeta,
 } from '../../../../model/services/consul-view.ts';
 import { readWeightAttribute } from '../../../../model/services/instance.ts';
-import type { Listed } from '../../../catalog/catalog.ts';
+import type { ListedInstance } from '../../../catalog/catalog.ts';
 import { type Entry, listSerfChecks, sortBy } from '../../../catalog/consul-entries.ts';
 import type { CatalogNode } from '../../../catalog/node.ts';
-import { nodeId, taggedView } from '../protocol/views.ts';
+import { deriveNodeId, toTaggedAddressesView } from '../protocol/views.ts';
 
-export type CheckView = ReturnType<typeof checkView>;
+export type CheckView = ReturnType<typeof toCheckView>;
 
 const hashedIds = new WeakMap<CatalogNode, string>();
 
 /**
  * Unlike in Consul, an external node always has an ID, because Traefik identifies instances by node ID and service ID.
  */
-function idOf(node: CatalogNode): string {
-  if (!hashedIds.has(node)) hashedIds.set(node, node.id ?? nodeId(node.name));
+function getNodeId(node: CatalogNode): string {
+  if (!hashedIds.has(node)) hashedIds.set(node, node.id ?? deriveNodeId(node.name));
   return hashedIds.get(node)!;
 }
 
-function taggedAddressesOf({ address, taggedAddresses, isExternal }: CatalogNode): object {
+function buildTaggedAddresses({ address, taggedAddresses, isExternal }: CatalogNode): object {
   if (taggedAddresses !== undefined || isExternal) return taggedAddresses ?? {};
   return address.includes(':')
     ? { lan: address, lan_ipv6: address, wan: address, wan_ipv6: address }
     : { lan: address, lan_ipv4: address, wan: address, wan_ipv4: address };
 }
 
-export function nodeView(node: CatalogNode, datacenter: string): object {
+export function toNodeView(node: CatalogNode, datacenter: string): object {
   return {
-    ID: idOf(node),
+    ID: getNodeId(node),
     Node: node.name,
     Address: node.address,
     Datacenter: datacenter,
-    TaggedAddresses: taggedAddressesOf(node),
+    TaggedAddresses: buildTaggedAddresses(node),
     Meta: node.meta,
     CreateIndex: node.created,
     ModifyIndex: node.modified,
   };
 }
 
-export function serviceView(instance: Listed) {
+export function toServiceView(instance: ListedInstance) {
   const { state, weight, attrs, consul } = instance;
   return {
-    ID: consulIdOf(instance),
+    ID: resolveConsulId(instance),
     Service: instance.name,
     Tags: instance.tags,
-    Address: consulAddressOf(instance),
+    Address: resolveConsulAddress(instance),
     Port: instance.port,
-    Meta: consulMetaOf(instance),
-    TaggedAddresses: taggedView(instance.addresses),
+    Meta: resolveConsulMeta(instance),
+    TaggedAddresses: toTaggedAddressesView(instance.addresses),
     // The stored weight is 0 unless the instance is up, but Consul reports the registered weight.
     Weights: { Passing: state === 'up' ? weight : readWeightAttribute(attrs), Warning: consul?.warningWeight ?? 1 },
     EnableTagOverride: consul?.enableTagOverride ?? false,
@@ -66,14 +66,14 @@ export function serviceView(instance: Listed) {
 }
 
 /** Builds an entry for `catalog/service/NAME`. */
-export function catalogView({ node, instance }: Entry, datacenter: string) {
-  const service = serviceView(instance);
+export function toCatalogView({ node, instance }: Entry, datacenter: string) {
+  const service = toServiceView(instance);
   return {
-    ID: idOf(node),
+    ID: getNodeId(node),
     Node: node.name,
     Address: node.address,
     Datacenter: datacenter,
-    TaggedAddresses: taggedAddressesOf(node),
+    TaggedAddresses: buildTaggedAddresses(node),
     NodeMeta: node.meta,
     ServiceKind: '',
     ServiceID: service.ID,
@@ -96,28 +96,31 @@ export function catalogView({ node, instance }: Entry, datacenter: string) {
  * Builds an entry for `health/service/NAME`. Uses the node checks stored with the instance, since those explain its
  * state.
  */
-export function healthView(entry: Entry, datacenter: string): object {
+export function toHealthView(entry: Entry, datacenter: string): object {
   const { node, instance } = entry;
   const nodeChecks = [...listNodeChecks(instance), ...listSerfChecks(node, instance)];
   return {
-    Node: nodeView(node, datacenter),
-    Service: serviceView(instance),
-    Checks: [...sortChecks(nodeChecks.map((check) => checkView(check, node))), ...sortChecks(serviceCheckViews(entry))],
+    Node: toNodeView(node, datacenter),
+    Service: toServiceView(instance),
+    Checks: [
+      ...sortChecks(nodeChecks.map((check) => toCheckView(check, node))),
+      ...sortChecks(toServiceCheckViews(entry)),
+    ],
   };
 }
 
-export function nodeCheckViews(node: CatalogNode): CheckView[] {
-  return [...node.checks, ...listSerfChecks(node)].map((check) => checkView(check, node));
+export function toNodeCheckViews(node: CatalogNode): CheckView[] {
+  return [...node.checks, ...listSerfChecks(node)].map((check) => toCheckView(check, node));
 }
 
-export function serviceCheckViews({ node, instance }: Entry): CheckView[] {
-  return listServiceChecks(instance).map((check) => checkView(check, node, instance));
+export function toServiceCheckViews({ node, instance }: Entry): CheckView[] {
+  return listServiceChecks(instance).map((check) => toCheckView(check, node, instance));
 }
 
 export const sortChecks = (checks: readonly CheckView[]): readonly CheckView[] =>
   sortBy(checks, ({ Node, CheckID, ServiceName }) => `${Node}\0${CheckID}\0${ServiceName}`);
 
-function checkView(check: CheckResult, node: CatalogNode, instance?: Listed) {
+function toCheckView(check: CheckResult, node: CatalogNode, instance?: ListedInstance) {
   return {
     Node: node.name,
     CheckID: check.id,
@@ -125,7 +128,7 @@ function checkView(check: CheckResult, node: CatalogNode, instance?: Listed) {
     Status: check.status,
     Notes: check.notes,
     Output: check.output,
-    ServiceID: instance === undefined ? '' : consulIdOf(instance),
+    ServiceID: instance === undefined ? '' : resolveConsulId(instance),
     ServiceName: instance?.name ?? '',
     ServiceTags: instance?.tags ?? [],
     Type: check.type,

@@ -1,27 +1,27 @@
 /** Applies a request to a working copy of a node and its external instances, following Consul's semantics. */
 import type { NodeDetails } from '../../../../model/fleet/node-details.ts';
-import { type CheckResult, worstStatus } from '../../../../model/services/check-result.ts';
+import { type CheckResult, findWorstStatus } from '../../../../model/services/check-result.ts';
 import type { ConsulDetails } from '../../../../model/services/consul-details.ts';
-import { consulAddressOf } from '../../../../model/services/consul-view.ts';
+import { resolveConsulAddress } from '../../../../model/services/consul-view.ts';
 import { isInstanceAddress } from '../../../../model/services/ip-address.ts';
 import { resolveHostname } from '../../../address/resolve-hostname.ts';
-import type { Listed } from '../../../catalog/catalog.ts';
+import type { ListedInstance } from '../../../catalog/catalog.ts';
 import { sortBy } from '../../../catalog/consul-entries.ts';
 import type { NodeFacts } from '../../../catalog/node.ts';
 import { consulForm } from '../../../definitions/consul/form.ts';
 import { toStoreId } from '../../../definitions/consul/store-id.ts';
 import { HostState } from '../../../health/host-state.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { Service } from '../../../service/service.ts';
 import type { ExternalCheck, Registration, Removal } from './request.ts';
 
 /** Maximum number of checks per external node or instance. Checks accumulate across requests. */
 export const EXTERNAL_CHECKS_MAX = 100;
 /** Read-only fields, which clients echo when they re-register a service that they have fetched. */
-const READ_ONLY = new Set(['createindex', 'modifyindex', 'contenthash', 'datacenter']);
+const READ_ONLY_FIELDS = new Set(['createindex', 'modifyindex', 'contenthash', 'datacenter']);
 
 export interface InstanceEdit {
-  readonly before: Listed | undefined;
+  readonly before: ListedInstance | undefined;
   readonly after: Service | undefined;
 }
 
@@ -30,12 +30,12 @@ export class NodeDraft {
   /** Undefined if the node should have no record. */
   details: NodeDetails | undefined;
   readonly #facts: NodeFacts;
-  readonly #stored: readonly Listed[];
+  readonly #stored: readonly ListedInstance[];
   /**
    * The new state of each instance that the request modifies, excluding node checks. A new instance is stored under the
    * key `undefined`.
    */
-  readonly #edits = new Map<Listed | undefined, Service | undefined>();
+  readonly #edits = new Map<ListedInstance | undefined, Service | undefined>();
   #checks: readonly CheckResult[];
 
   constructor(name: string, facts: NodeFacts) {
@@ -57,8 +57,8 @@ export class NodeDraft {
     const { service, checks, skipnodeupdate: keepsNode } = request;
     const isManaged = agent !== undefined || instances.length > this.#stored.length;
     if (isManaged && !service && !checks.some(({ serviceId }) => serviceId)) throw managedError(`node ${this.name}`);
-    const known = (agent?.details ?? this.details)?.address;
-    const address = (keepsNode && known) || request.address || undefined;
+    const currentAddress = (agent?.details ?? this.details)?.address;
+    const address = (keepsNode && currentAddress) || request.address || undefined;
     if (service) await this.#putService(service, address);
     if (!isManaged && !(keepsNode && this.details) && address !== undefined) {
       const { id, nodemeta, taggedaddresses } = request;
@@ -66,7 +66,7 @@ export class NodeDraft {
       this.details = { ...identity, meta: nodemeta ?? {}, checks: this.#checks };
       if (!keepsNode) await this.#moveInstances(address);
     }
-    if (!this.details && !service && instances.length === 0) throw new Refusal(500, 'Must provide address');
+    if (!this.details && !service && instances.length === 0) throw new RequestError(500, 'Must provide address');
     for (const check of checks) this.#putCheck(check);
   }
 
@@ -74,32 +74,36 @@ export class NodeDraft {
   deregister({ serviceid, checkid }: Removal): void {
     if (checkid && !serviceid) this.#removeCheck(checkid);
     else {
-      for (const each of this.#stored) if (!serviceid || this.#hasId(each, serviceid)) this.#edits.set(each, undefined);
+      for (const instance of this.#stored)
+        if (!serviceid || this.#hasId(instance, serviceid)) this.#edits.set(instance, undefined);
       if (!serviceid) this.details = undefined;
     }
   }
 
-  async #putService(given: NonNullable<Registration['service']>, nodeAddress: string | undefined): Promise<void> {
-    const { service: name, ...rest } = given;
-    const address = given.address || nodeAddress;
-    if (address === undefined) throw new Refusal(500, 'Must provide address');
-    const fields = Object.fromEntries(Object.entries(rest).filter(([field]) => !READ_ONLY.has(field)));
+  async #putService(input: NonNullable<Registration['service']>, nodeAddress: string | undefined): Promise<void> {
+    const { service: name, ...rest } = input;
+    const address = input.address || nodeAddress;
+    if (address === undefined) throw new RequestError(500, 'Must provide address');
+    const fields = Object.fromEntries(Object.entries(rest).filter(([field]) => !READ_ONLY_FIELDS.has(field)));
     const context = { hostname: this.name, tags: [], ownAddress: () => undefined };
     const { service, checks } = consulForm({ ...fields, name, address }, context, false);
     if (checks.length > 0) {
-      throw new Refusal(400, 'no agent runs the checks of an external service; report their status in Checks instead');
+      throw new RequestError(
+        400,
+        'no agent runs the checks of an external service; report their status in Checks instead',
+      );
     }
-    const before = this.#find(service.consul!.id);
-    const kept = { checks: before?.consul?.checks ?? [], usesNodeAddress: !given.address || undefined };
-    this.#edits.set(before, await withAddress(withDetails({ ...service, ...this.#ownership }, kept), address));
+    const existing = this.#find(service.consul!.id);
+    const kept = { checks: existing?.consul?.checks ?? [], usesNodeAddress: !input.address || undefined };
+    this.#edits.set(existing, await withAddress(withDetails({ ...service, ...this.#ownership }, kept), address));
   }
 
   async #moveInstances(address: string): Promise<void> {
     const moved = this.#stored.filter(
-      (each) => each.consul?.usesNodeAddress && consulAddressOf(each) !== address && !this.#edits.has(each),
+      (each) => each.consul?.usesNodeAddress && resolveConsulAddress(each) !== address && !this.#edits.has(each),
     );
     const services = await Promise.all(moved.map((each) => withAddress(this.#read(each), address)));
-    for (const [at, each] of moved.entries()) this.#edits.set(each, services[at]);
+    for (const [at, instance] of moved.entries()) this.#edits.set(instance, services[at]);
   }
 
   #putCheck({ serviceId, result }: ExternalCheck): void {
@@ -108,13 +112,13 @@ export class NodeDraft {
       this.#setNodeChecks(addCheck(this.#checks, result));
       return;
     }
-    const before = this.#find(serviceId);
-    const service = before ? this.#read(before) : this.#edits.get(undefined);
+    const existing = this.#find(serviceId);
+    const service = existing ? this.#read(existing) : this.#edits.get(undefined);
     if (service === undefined || !this.#hasId(service, serviceId)) {
-      throw new Refusal(500, `failed inserting check: Missing service registration on node "${this.name}"`);
+      throw new RequestError(500, `failed inserting check: Missing service registration on node "${this.name}"`);
     }
     const { consul = { id: serviceId, meta: service.attrs, warningWeight: 1, checks: [] } } = service;
-    this.#edits.set(before, withDetails({ ...service, consul }, { checks: addCheck(consul.checks, result) }));
+    this.#edits.set(existing, withDetails({ ...service, consul }, { checks: addCheck(consul.checks, result) }));
   }
 
   /** Check IDs are unique on a node. */
@@ -132,10 +136,10 @@ export class NodeDraft {
   #setNodeChecks(checks: readonly CheckResult[]): void {
     this.#checks = checks;
     this.details &&= { ...this.details, checks };
-    for (const each of this.#stored) this.#edits.set(each, this.#read(each));
+    for (const instance of this.#stored) this.#edits.set(instance, this.#read(instance));
   }
 
-  #read(stored: Listed): Service {
+  #read(stored: ListedInstance): Service {
     const { host, ...instance } = stored;
     return this.#edits.get(stored) ?? { ...instance, state: (host ?? instance).state, ...this.#ownership };
   }
@@ -144,31 +148,31 @@ export class NodeDraft {
     return { node: this.name, origin: formatOrigin(this.name) };
   }
 
-  #find(id: string): Listed | undefined {
+  #find(id: string): ListedInstance | undefined {
     const found = this.#facts.instances.filter((instance) => this.#hasId(instance, id));
     if (found.some(this.#facts.isLeased)) throw managedError(`service ${id} on node ${this.name}`);
     return found[0];
   }
 
   /** Records written before version 0.3.0, and records in the `address` layout, have only a store ID. */
-  #hasId(instance: Listed | Service, id: string): boolean {
+  #hasId(instance: ListedInstance | Service, id: string): boolean {
     return instance.consul?.id === id || instance.id === id || instance.id === toStoreId(this.name, id, instance.port);
   }
 }
 
 export const formatOrigin = (node: string): string => `catalog:${node}`;
 
-const managedError = (subject: string): Refusal =>
-  new Refusal(409, `${subject} is managed by an agent; change it through that agent`);
+const managedError = (subject: string): RequestError =>
+  new RequestError(409, `${subject} is managed by an agent; change it through that agent`);
 
 function addCheck(checks: readonly CheckResult[], check: CheckResult): readonly CheckResult[] {
   if (checks.length < EXTERNAL_CHECKS_MAX) return sortBy([...checks, check], ({ id }) => id);
-  throw new Refusal(400, `an external node or service is limited to ${EXTERNAL_CHECKS_MAX} checks`);
+  throw new RequestError(400, `an external node or service is limited to ${EXTERNAL_CHECKS_MAX} checks`);
 }
 
 function withDetails(service: Service, change: Partial<ConsulDetails>): Service {
   const consul = { ...service.consul!, ...change };
-  const state = worstStatus(consul.checks) === 'critical' ? 'failing' : 'up';
+  const state = findWorstStatus(consul.checks) === 'critical' ? 'failing' : 'up';
   return { ...service, consul, state: consul.isUnresolved ? 'starting' : state };
 }
 

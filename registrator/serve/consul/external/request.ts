@@ -3,19 +3,19 @@ import type { Context } from 'hono';
 import { z } from 'zod';
 import { isNodeAddress } from '../../../../model/fleet/node-details.ts';
 import { CHECK_STATUSES, type CheckResult } from '../../../../model/services/check-result.ts';
-import { plainFields } from '../../../definitions/consul/schema.ts';
-import { Refusal } from '../../../request-error.ts';
+import { normalizeFieldNames } from '../../../definitions/consul/schema.ts';
+import { RequestError } from '../../../request-error.ts';
 import { readJson } from '../../http/body.ts';
-import { refuseOtherDatacenter } from '../protocol/query.ts';
+import { rejectOtherDatacenter } from '../protocol/query.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 
 const text = z.string().nullish();
 const strings = z.record(z.string(), z.string()).nullish();
 const ignored = z.unknown().optional();
-const NO_NODE = { error: 'Must provide node' };
+const MISSING_NODE_ERROR = { error: 'Must provide node' };
 
 const check = z.preprocess(
-  plainFields,
+  normalizeFieldNames,
   z.looseObject({
     node: text,
     checkid: text,
@@ -29,21 +29,21 @@ const check = z.preprocess(
   }),
 );
 const registration = z.strictObject({
-  node: z.string(NO_NODE).regex(/^[^\s/:\p{Surrogate}]+$/u, NO_NODE),
+  node: z.string(MISSING_NODE_ERROR).regex(/^[^\s/:\p{Surrogate}]+$/u, MISSING_NODE_ERROR),
   id: text,
   address: text,
   datacenter: text,
   nodemeta: strings,
   taggedaddresses: strings,
   skipnodeupdate: z.boolean().nullish(),
-  service: z.preprocess(plainFields, z.looseObject({ id: text, service: text, address: text })).nullish(),
+  service: z.preprocess(normalizeFieldNames, z.looseObject({ id: text, service: text, address: text })).nullish(),
   check: check.nullish(),
   checks: z.array(check).nullish(),
   partition: ignored,
   locality: ignored,
 });
 const removal = z.looseObject({
-  node: z.string(NO_NODE).regex(/^\P{Surrogate}+$/u, NO_NODE),
+  node: z.string(MISSING_NODE_ERROR).regex(/^\P{Surrogate}+$/u, MISSING_NODE_ERROR),
   datacenter: text,
   serviceid: text,
   checkid: text,
@@ -62,12 +62,13 @@ export type Removal = z.infer<typeof removal>;
 export async function readRegistration(context: Context): Promise<Registration> {
   const { check: single, checks, ...rest } = await read(context, registration);
   const { node, address, service } = rest;
-  if (!address && !rest.skipnodeupdate) throw new Refusal(500, 'Must provide address if SkipNodeUpdate is not set');
+  if (!address && !rest.skipnodeupdate)
+    throw new RequestError(500, 'Must provide address if SkipNodeUpdate is not set');
   if (address && !isNodeAddress(address)) {
     const expected = 'a host name, or an IP address without a zone (%)';
-    throw new Refusal(400, `Invalid node address ${JSON.stringify(address)}: expected ${expected}`);
+    throw new RequestError(400, `Invalid node address ${JSON.stringify(address)}: expected ${expected}`);
   }
-  if (service && !service.service) throw new Refusal(500, 'Must provide service name with ID');
+  if (service && !service.service) throw new RequestError(500, 'Must provide service name with ID');
   const serviceId = service?.id || service?.service || '';
   return {
     ...rest,
@@ -79,37 +80,37 @@ export async function readRegistration(context: Context): Promise<Registration> 
 export const readRemoval = (context: Context): Promise<Removal> => read(context, removal);
 
 /** Unlike Consul, accepts a check with no ID or name and treats it as the service's status. */
-function toCheck(given: z.infer<typeof check>, node: string, registeredId: string): ExternalCheck {
-  if (given.node && given.node.toLowerCase() !== node.toLowerCase()) {
-    throw new Refusal(500, `check node "${given.node}" does not match node "${node}"`);
+function toCheck(input: z.infer<typeof check>, node: string, registeredId: string): ExternalCheck {
+  if (input.node && input.node.toLowerCase() !== node.toLowerCase()) {
+    throw new RequestError(500, `check node "${input.node}" does not match node "${node}"`);
   }
-  const id = given.checkid || given.name;
-  const serviceId = given.serviceid || (id ? '' : registeredId);
-  if (!id && !serviceId) throw new Refusal(500, 'Must provide a CheckID or Name for a node check');
+  const id = input.checkid || input.name;
+  const serviceId = input.serviceid || (id ? '' : registeredId);
+  if (!id && !serviceId) throw new RequestError(500, 'Must provide a CheckID or Name for a node check');
   // Go clients send every field.
-  const fields = Object.entries(given.definition ?? {}).filter(([, value]) => value && value !== '0s');
+  const fields = Object.entries(input.definition ?? {}).filter(([, value]) => value && value !== '0s');
   const kind = fields.map(([name]) => name.toLowerCase()).find((name) => ['http', 'tcp', 'grpc'].includes(name));
   const result: CheckResult = {
     id: id || `service:${serviceId}`,
-    name: given.name ?? '',
-    status: CHECK_STATUSES.find((status) => status === given.status) ?? 'critical',
-    notes: given.notes ?? '',
-    output: given.output ?? '',
-    type: given.type || kind || '',
+    name: input.name ?? '',
+    status: CHECK_STATUSES.find((status) => status === input.status) ?? 'critical',
+    notes: input.notes ?? '',
+    output: input.output ?? '',
+    type: input.type || kind || '',
     ...(fields.length > 0 && { definition: Object.fromEntries(fields) }),
   };
   return { serviceId, result };
 }
 
 async function read<T extends Pick<Removal, 'datacenter'>>(context: Context, schema: z.ZodType<T>): Promise<T> {
-  const body = Object(plainFields(await readJson(context))) as Record<string, unknown>;
+  const body = Object(normalizeFieldNames(await readJson(context))) as Record<string, unknown>;
   rejectOtherTenantFields(body, body.service, body.check, body.checks);
   const result = schema.safeParse(body);
   if (result.success) {
-    refuseOtherDatacenter(context, result.data.datacenter || undefined);
+    rejectOtherDatacenter(context, result.data.datacenter || undefined);
     return result.data;
   }
   const { path, message } = result.error.issues[0]!;
-  if (message === NO_NODE.error) throw new Refusal(500, message);
-  throw new Refusal(400, `Request decode failed: ${[path.join('.'), message].filter(Boolean).join(': ')}`);
+  if (message === MISSING_NODE_ERROR.error) throw new RequestError(500, message);
+  throw new RequestError(400, `Request decode failed: ${[path.join('.'), message].filter(Boolean).join(': ')}`);
 }

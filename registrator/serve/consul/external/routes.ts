@@ -1,16 +1,16 @@
 /** `/v1/catalog/register` and `/v1/catalog/deregister`: nodes and services without an agent, such as a hosted database. */
 import { Hono } from 'hono';
 import { RosterError } from '../../../../core/errors.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { consulJson } from '../protocol/views.ts';
 import { readRegistration, readRemoval } from './request.ts';
-import { type ExternalParts, ExternalWriter } from './writer.ts';
+import { ExternalWriter, type ExternalWriterDeps } from './writer.ts';
 
-export function externalRoutes(parts: ExternalParts): Hono {
+export function createExternalRoutes(deps: ExternalWriterDeps): Hono {
   const app = new Hono().basePath('/v1');
-  const writer = new ExternalWriter(parts);
+  const writer = new ExternalWriter(deps);
   app.onError((error, context) => {
-    if (error instanceof Refusal) return context.text(error.message, error.status);
+    if (error instanceof RequestError) return context.text(error.message, error.status);
     if (error instanceof RosterError) return context.text(error.message, 500);
     throw error;
   });
@@ -22,8 +22,11 @@ export function externalRoutes(parts: ExternalParts): Hono {
   app.put('/catalog/deregister', async (context) => {
     const request = await readRemoval(context);
     await writer.update(context, request.node, (draft) => {
-      if (!request.serviceid && !request.checkid && parts.nodes.get(request.node)?.isAlive === false) {
-        throw new Refusal(409, `node ${draft.name} belongs to a failed agent; remove it with "rosterctl node forget"`);
+      if (!request.serviceid && !request.checkid && deps.nodes.get(request.node)?.isAlive === false) {
+        throw new RequestError(
+          409,
+          `node ${draft.name} belongs to a failed agent; remove it with "rosterctl node forget"`,
+        );
       }
       draft.deregister(request);
     });

@@ -12,16 +12,16 @@ import type { Logger } from '../../../../lib/host/log.ts';
 import { writeExternalNode } from '../../../../model/fleet/node-details.ts';
 import { formatExternalNodeKey, formatNodePrefix } from '../../../../model/fleet/node-record.ts';
 import type { Catalog } from '../../../catalog/catalog.ts';
-import { nodeNameOf } from '../../../catalog/node.ts';
+import { resolveNodeName } from '../../../catalog/node.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import type { Layout } from '../../../layouts/layout.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { Service } from '../../../service/service.ts';
 import { withPermittedLayouts } from '../../../write/permissions/permitted-layouts.ts';
 import { SerialQueue } from '../../http/pacer.ts';
 import type { Caller } from '../access/caller.ts';
 import type { Callers } from '../access/callers.ts';
-import { layoutAccesses, serviceAccesses } from '../access/service-keys.ts';
+import { listLayoutAccesses, listServiceAccesses } from '../access/service-keys.ts';
 import { formatOrigin, type InstanceEdit, NodeDraft } from './draft.ts';
 
 /** How long to wait for a write to appear in this agent's catalog. */
@@ -31,7 +31,7 @@ const CATCH_UP_MS = 500;
 /** Maximum number of attempts when other agents modify the same instance concurrently. */
 const ATTEMPTS_MAX = 10;
 
-export interface ExternalParts {
+export interface ExternalWriterDeps {
   readonly client: KeyCalls;
   readonly catalog: Catalog;
   readonly nodes: NodeDirectory;
@@ -43,11 +43,11 @@ export interface ExternalParts {
 type Change = (draft: NodeDraft) => Promise<void> | void;
 
 export class ExternalWriter {
-  readonly #parts: ExternalParts;
+  readonly #deps: ExternalWriterDeps;
   readonly #queue = new SerialQueue();
 
-  constructor(parts: ExternalParts) {
-    this.#parts = parts;
+  constructor(deps: ExternalWriterDeps) {
+    this.#deps = deps;
   }
 
   /** Rejects with a {@link RequestError} or a RosterError. */
@@ -56,34 +56,34 @@ export class ExternalWriter {
       await this.#catchUp();
       if (await this.#queue.run(() => this.#attempt(context, node, change))) return;
     }
-    throw new Refusal(409, `cannot update node ${node}: an agent or another client is using the same keys`);
+    throw new RequestError(409, `cannot update node ${node}: an agent or another client is using the same keys`);
   }
 
   async #catchUp(): Promise<void> {
-    const { client, catalog, nodes } = this.#parts;
-    await nodes.ready(CATALOG_WAIT_MS);
-    if (!nodes.isReady) throw new Refusal(500, 'No cluster leader');
+    const { client, catalog, nodes } = this.#deps;
+    await nodes.waitUntilReady(CATALOG_WAIT_MS);
+    if (!nodes.isReady) throw new RequestError(500, 'No cluster leader');
     const { header } = await client.range({ key: keyBytes(catalog.root), count_only: true });
-    await catalog.reach(header!.revision, CATCH_UP_MS);
+    await catalog.waitForRevision(header!.revision, CATCH_UP_MS);
   }
 
   async #attempt(context: Context, node: string, change: Change): Promise<boolean> {
-    const { nodes, callers, layouts, log } = this.#parts;
+    const { nodes, callers, layouts, log } = this.#deps;
     const name = nodes.get(node)?.name ?? node;
     const facts = nodes.gatherFacts(name);
     const draft = new NodeDraft(name, facts);
     await change(draft);
     const { edits, details } = draft;
     const [before, after] = [facts.external, details].map((each) => each && writeExternalNode(each));
-    if (details?.id !== undefined && details.id !== facts.external?.id) this.#rejectKnownId(name, details.id);
+    if (details?.id !== undefined && details.id !== facts.external?.id) this.#assertIdUnused(name, details.id);
     // A node is shared by all its instances, so changing it requires permission on each of them.
-    const shown = before ?? writeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
-    const isNodeChanged = before !== after && shown !== after;
-    const residents = isNodeChanged ? facts.instances.map((each) => ({ before: each, after: undefined })) : [];
-    const affected = serviceAccesses([...edits, ...residents].flatMap(listVersions), layouts, true);
+    const effective = before ?? writeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
+    const isNodeChanged = before !== after && effective !== after;
+    const nodeInstances = isNodeChanged ? facts.instances.map((each) => ({ before: each, after: undefined })) : [];
+    const affected = listServiceAccesses([...edits, ...nodeInstances].flatMap(listVersions), layouts, true);
     const caller = await callers.check(
       context,
-      isNodeChanged && affected.length === 0 ? layoutAccesses(layouts, true) : affected,
+      isNodeChanged && affected.length === 0 ? listLayoutAccesses(layouts, true) : affected,
     );
     for (const edit of edits) {
       if (!(await withPermittedLayouts(layouts, (permitted) => this.#writeInstance(edit, permitted, caller))))
@@ -92,48 +92,48 @@ export class ExternalWriter {
     if (before === after || (await this.#writeNode(name, after, caller))) return true;
     // For compatibility, permission on an instance's keys remains sufficient to register it.
     const reason = `the agent's user needs readwrite permission on ${formatNodePrefix(name)}`;
-    if (edits.length === 0) throw new Refusal(403, `Permission denied: ${reason}`);
+    if (edits.length === 0) throw new RequestError(403, `Permission denied: ${reason}`);
     log.warn({ node: name, reason }, 'cannot update an external node; only its instances were updated');
     return true;
   }
 
   /** Consul would rename the node, which cannot be done atomically here. */
-  #rejectKnownId(name: string, id: string): void {
-    const { nodes } = this.#parts;
-    const holder = [...nodes.all()].find((node) => node.id === id && node.name !== name);
+  #assertIdUnused(name: string, id: string): void {
+    const { nodes } = this.#deps;
+    const holder = [...nodes.listAll()].find((node) => node.id === id && node.name !== name);
     if (holder === undefined) return;
-    throw new Refusal(409, `node ${holder.name} already has the ID ${id}; to rename a node, deregister it first`);
+    throw new RequestError(409, `node ${holder.name} already has the ID ${id}; to rename a node, deregister it first`);
   }
 
   /** Resolves to false if a key is attached to a lease or has changed since the catalog read it. */
   async #writeInstance(edit: InstanceEdit, layouts: readonly Layout[], caller: Caller | undefined): Promise<boolean> {
-    const { client, catalog } = this.#parts;
+    const { client, catalog } = this.#deps;
     const operations = new Map<string, RequestOp>();
     const compare = [];
     for (const layout of layouts) {
       for (const version of listVersions(edit)) {
-        const key = layout.pair({ ...version, state: 'up' })?.key;
+        const key = layout.toKeyValue({ ...version, state: 'up' })?.key;
         if (key === undefined) continue;
         operations.set(key, del(key));
         compare.push(hasLease(key, 0n));
         if (layout.kind === 'json') compare.push(unchangedSince(key, edit.before?.modified ?? 0));
       }
-      const pair = edit.after && layout.pair(edit.after);
+      const pair = edit.after && layout.toKeyValue(edit.after);
       if (pair !== undefined) operations.set(pair.key, put(pair.key, Buffer.from(pair.value)));
     }
     const { succeeded, header } = await client.txn({ compare, success: [...operations.values()] }, caller?.attribution);
-    if (succeeded) await catalog.reach(header!.revision, CATALOG_WAIT_MS);
+    if (succeeded) await catalog.waitForRevision(header!.revision, CATALOG_WAIT_MS);
     return succeeded;
   }
 
   /** Resolves to false if the agent lacks permission. */
   async #writeNode(name: string, value: string | undefined, caller: Caller | undefined): Promise<boolean> {
-    const { client, nodes } = this.#parts;
+    const { client, nodes } = this.#deps;
     const key = formatExternalNodeKey(name);
     try {
       const success = [value === undefined ? del(key) : put(key, Buffer.from(value))];
       const { header } = await client.txn({ success }, caller?.attribution);
-      await nodes.reach(header!.revision, CATALOG_WAIT_MS);
+      await nodes.waitForRevision(header!.revision, CATALOG_WAIT_MS);
       return true;
     } catch (error) {
       if (isDenial(error)) return false;
@@ -143,5 +143,5 @@ export class ExternalWriter {
 }
 
 function listVersions({ before, after }: InstanceEdit): Service[] {
-  return [...(before ? [{ ...before, origin: formatOrigin(nodeNameOf(before)) }] : []), ...(after ? [after] : [])];
+  return [...(before ? [{ ...before, origin: formatOrigin(resolveNodeName(before)) }] : []), ...(after ? [after] : [])];
 }

@@ -1,7 +1,7 @@
 /** The filterable fields for each entry type in Consul's API. */
 import type { Fields } from './filter.ts';
 
-const texts = { values: 'text' } as const;
+const stringMap = { values: 'text' } as const;
 const address = { Address: 'text', Port: 'int' } as const;
 const weights = { Passing: 'int', Warning: 'int' } as const;
 /** Roster has no service mesh, so these are always empty. */
@@ -33,8 +33,8 @@ export const NODE_FIELDS: Fields = {
   Node: 'text',
   Address: 'text',
   Datacenter: 'text',
-  TaggedAddresses: texts,
-  Meta: texts,
+  TaggedAddresses: stringMap,
+  Meta: stringMap,
 };
 
 /** A service on a single node. Used for agent services, `catalog/node/NAME` and {@link HEALTH_FIELDS}. */
@@ -45,7 +45,7 @@ export const SERVICE_FIELDS: Fields = {
   Tags: 'texts',
   Address: 'text',
   Port: 'int',
-  Meta: texts,
+  Meta: stringMap,
   TaggedAddresses: { values: address },
   Weights: weights,
   EnableTagOverride: 'bool',
@@ -65,15 +65,15 @@ export const CATALOG_FIELDS: Fields = {
   Node: 'text',
   Address: 'text',
   Datacenter: 'text',
-  TaggedAddresses: texts,
-  NodeMeta: texts,
+  TaggedAddresses: stringMap,
+  NodeMeta: stringMap,
   ServiceKind: 'text',
   ServiceID: 'text',
   ServiceName: 'text',
   ServiceTags: 'texts',
   ServiceAddress: 'text',
   ServiceTaggedAddresses: { values: address },
-  ServiceMeta: texts,
+  ServiceMeta: stringMap,
   ServicePort: 'int',
   ServiceWeights: weights,
   ServiceEnableTagOverride: 'bool',

@@ -16,7 +16,7 @@ export interface Fields {
 
 export type Select = <T extends object>(entries: readonly T[]) => T[];
 
-type Test = (value: unknown) => boolean;
+type Predicate = (value: unknown) => boolean;
 
 /**
  * Total time budget across all calls to one compiled filter. Within each call, the patterns share a shorter timeout.
@@ -52,7 +52,7 @@ export function compileFilter(text: string, fields: Fields): Select {
   };
 }
 
-function compileExpression(expression: Expression, fields: Fields, patterns: Pattern[]): Test {
+function compileExpression(expression: Expression, fields: Fields, patterns: Pattern[]): Predicate {
   if (expression.kind === 'comparison') return compileComparison(expression, fields, patterns);
   if (expression.kind === 'not') {
     const inner = compileExpression(expression.inner, fields, patterns);
@@ -63,17 +63,17 @@ function compileExpression(expression: Expression, fields: Fields, patterns: Pat
   return expression.kind === 'and' ? (entry) => left(entry) && right(entry) : (entry) => left(entry) || right(entry);
 }
 
-function compileComparison(comparison: Comparison, fields: Fields, patterns: Pattern[]): Test {
+function compileComparison(comparison: Comparison, fields: Fields, patterns: Pattern[]): Predicate {
   const { selector, operator, negated } = comparison;
-  const steps = stepsTo(selector, fields);
+  const steps = resolveSelector(selector, fields);
   const test = compileOperator(comparison, steps, patterns);
   if (test === undefined) {
-    const shown = !negated ? operator : operator === 'Is Empty' ? 'Is Not Empty' : `Not ${operator}`;
-    throw new FilterError(`Invalid match operator "${shown}" for selector "${selector.join('.')}"`);
+    const operatorName = !negated ? operator : operator === 'Is Empty' ? 'Is Not Empty' : `Not ${operator}`;
+    throw new FilterError(`Invalid match operator "${operatorName}" for selector "${selector.join('.')}"`);
   }
   // A missing key never matches, so only negated operators succeed.
-  const holds: Test = (value) => (value === MISSING ? negated : test(value) !== negated);
-  return (entry) => someValue(entry, steps, 0, holds);
+  const matches: Predicate = (value) => (value === MISSING ? negated : test(value) !== negated);
+  return (entry) => anyValueMatches(entry, steps, 0, matches);
 }
 
 interface Step {
@@ -84,18 +84,18 @@ interface Step {
 }
 
 /** Throws if the selector is not a valid Consul field. */
-function stepsTo(selector: readonly string[], fields: Fields): Step[] {
+function resolveSelector(selector: readonly string[], fields: Fields): Step[] {
   let parent: Field = fields;
   return selector.map((name, at) => {
-    const field = innerField(parent, name);
+    const field = findChildField(parent, name);
     if (field === undefined) throw new FilterError(`Selector "${selector.slice(0, at + 1).join('.')}" is not valid`);
-    const absent = isMap(parent) ? MISSING : emptyOf(field);
+    const absent = isMap(parent) ? MISSING : createZeroValue(field);
     parent = field;
     return { name, field, absent };
   });
 }
 
-function innerField(field: Field, name: string): Field | undefined {
+function findChildField(field: Field, name: string): Field | undefined {
   if (typeof field === 'string') return undefined;
   if (isMap(field)) return field.values;
   const fields = isList(field) ? field.each : (field as Fields);
@@ -110,22 +110,22 @@ function isList(field: Field): field is { each: Fields } {
   return typeof field === 'object' && 'each' in field;
 }
 
-function emptyOf(field: Field): unknown {
+function createZeroValue(field: Field): unknown {
   if (typeof field !== 'string') return isList(field) ? [] : {};
   return { text: '', int: 0, bool: false, texts: [] }[field];
 }
 
 /** Whether `test` passes for any value at the end of the path. A path through a list yields several values. */
-function someValue(value: unknown, steps: readonly Step[], depth: number, test: Test): boolean {
+function anyValueMatches(value: unknown, steps: readonly Step[], depth: number, test: Predicate): boolean {
   if (depth === steps.length || value === MISSING) return test(value);
-  if (Array.isArray(value)) return value.some((item) => someValue(item, steps, depth, test));
+  if (Array.isArray(value)) return value.some((item) => anyValueMatches(item, steps, depth, test));
   const { name, absent } = steps[depth]!;
   const fields = value as Record<string, unknown>;
-  return someValue(Object.hasOwn(fields, name) ? (fields[name] ?? absent) : absent, steps, depth + 1, test);
+  return anyValueMatches(Object.hasOwn(fields, name) ? (fields[name] ?? absent) : absent, steps, depth + 1, test);
 }
 
 /** Returns undefined if the operator does not apply to the field's type. */
-function compileOperator(comparison: Comparison, steps: readonly Step[], patterns: Pattern[]): Test | undefined {
+function compileOperator(comparison: Comparison, steps: readonly Step[], patterns: Pattern[]): Predicate | undefined {
   const { selector, operator, value } = comparison;
   const { field } = steps.at(-1)!;
   const isContainer = field === 'texts' || isMap(field);
@@ -145,19 +145,19 @@ function compileOperator(comparison: Comparison, steps: readonly Step[], pattern
       return field === 'text' || isContainer ? (found) => (found as string | string[]).includes(value) : undefined;
     case 'Equal': {
       if (field !== 'text' && field !== 'int' && field !== 'bool') return undefined;
-      const wanted = field === 'text' ? value : coerced(value, field, selector.join('.'));
-      return (found) => found === wanted;
+      const expected = field === 'text' ? value : coerceValue(value, field, selector.join('.'));
+      return (found) => found === expected;
     }
   }
 }
 
 function runPattern({ source, steps, results }: Pattern, entries: readonly object[], deadlineMs: number): void {
   const unseen = new Set<string>();
-  const collect: Test = (value) => {
+  const collect: Predicate = (value) => {
     if (typeof value === 'string' && !results.has(value)) unseen.add(value);
     return false;
   };
-  for (const entry of entries) someValue(entry, steps, 0, collect);
+  for (const entry of entries) anyValueMatches(entry, steps, 0, collect);
   const texts = [...unseen];
   const matches = matchAll(source, texts, Math.max(1, Math.ceil(deadlineMs - performance.now())));
   for (const [at, text] of texts.entries()) results.set(text, matches[at]!);
@@ -173,17 +173,17 @@ function matchAll(pattern: string, texts: readonly string[], timeoutMs: number):
   }
 }
 
-function coerced(value: string, type: 'int' | 'bool', selector: string): number | boolean {
-  const refuse = (parser: string, reason: string): never => {
+function coerceValue(value: string, type: 'int' | 'bool', selector: string): number | boolean {
+  const fail = (parser: string, reason: string): never => {
     const quoted = JSON.stringify(value);
     throw new FilterError(
       `Failed to coerce value ${quoted} for selector "${selector}": strconv.${parser}: parsing ${quoted}: ${reason}`,
     );
   };
-  if (type === 'bool') return parseGoBoolean(value) ?? refuse('ParseBool', 'invalid syntax');
+  if (type === 'bool') return parseGoBoolean(value) ?? fail('ParseBool', 'invalid syntax');
   const [, sign, digits] = /^([+-]?)(0[xX][\da-fA-F]+|\d+)$/.exec(value) ?? [];
-  if (digits === undefined) return refuse('ParseInt', 'invalid syntax');
+  if (digits === undefined) return fail('ParseInt', 'invalid syntax');
   const number = BigInt(digits);
-  if (number >= INT_LIMIT) return refuse('ParseInt', 'value out of range');
+  if (number >= INT_LIMIT) return fail('ParseInt', 'value out of range');
   return sign === '-' ? -Number(number) : Number(number);
 }

@@ -34,7 +34,7 @@ export const COMPARISONS_MAX = 100;
 export const DEPTH_MAX = 50;
 
 /** Operators that appear between a selector and a value. Surrounding spaces are optional only for `==` and `!=`. */
-const INFIX: readonly (readonly [words: readonly string[], Operator, negated: boolean])[] = [
+const INFIX_OPERATORS: readonly (readonly [words: readonly string[], Operator, negated: boolean])[] = [
   [['=='], 'Equal', false],
   [['!='], 'Equal', true],
   [['contains'], 'In', false],
@@ -56,7 +56,7 @@ export function parseFilter(text: string): Expression {
  */
 class Parser {
   readonly #text: string;
-  #at = 0;
+  #position = 0;
   #furthest = 0;
   readonly #expected = new Set<string>();
   #depth = 0;
@@ -67,29 +67,30 @@ class Parser {
   }
 
   parse(): Expression {
-    this.#space();
-    const whole = this.#either();
-    this.#space();
-    if (whole !== undefined && this.#at === this.#text.length) return whole;
-    if (whole !== undefined) this.#miss('EOF');
-    const wanted = [...this.#expected].filter((one) => one !== 'EOF').sort();
-    if (this.#expected.has('EOF')) wanted.push('EOF');
-    const last = wanted.pop();
-    const list = wanted.length === 0 ? last : `${wanted.join(', ')} or ${last}`;
-    throw new FilterError(`${this.#place(this.#furthest)}: no match found, expected: ${list}`);
+    this.#skipWhitespace();
+    const expression = this.#parseOr();
+    this.#skipWhitespace();
+    if (expression !== undefined && this.#position === this.#text.length) return expression;
+    if (expression !== undefined) this.#recordExpected('EOF');
+    const expected = [...this.#expected].filter((token) => token !== 'EOF').sort();
+    if (this.#expected.has('EOF')) expected.push('EOF');
+    const last = expected.pop();
+    const list = expected.length === 0 ? last : `${expected.join(', ')} or ${last}`;
+    throw new FilterError(`${this.#formatPosition(this.#furthest)}: no match found, expected: ${list}`);
   }
 
-  #either(): Expression | undefined {
-    return this.#chain('or', () => this.#chain('and', () => this.#negation()));
+  #parseOr(): Expression | undefined {
+    return this.#parseChain('or', () => this.#parseChain('and', () => this.#parseNot()));
   }
 
-  #chain(kind: 'and' | 'or', part: () => Expression | undefined): Expression | undefined {
-    let left = part();
+  #parseChain(kind: 'and' | 'or', parseOperand: () => Expression | undefined): Expression | undefined {
+    let left = parseOperand();
     while (left !== undefined) {
-      const back = this.#at;
-      const right = this.#space() && this.#literal(kind) && this.#space() ? part() : undefined;
+      const start = this.#position;
+      const right =
+        this.#skipWhitespace() && this.#acceptLiteral(kind) && this.#skipWhitespace() ? parseOperand() : undefined;
       if (right === undefined) {
-        this.#at = back;
+        this.#position = start;
         break;
       }
       left = { kind, left, right };
@@ -97,165 +98,169 @@ class Parser {
     return left;
   }
 
-  #negation(): Expression | undefined {
-    const back = this.#at;
+  #parseNot(): Expression | undefined {
+    const start = this.#position;
     if (++this.#depth > DEPTH_MAX)
       throw new FilterError(`filters are limited to ${DEPTH_MAX} levels of parentheses and "not"`);
-    const inner = this.#literal('not') && this.#space() ? this.#negation() : undefined;
-    if (inner === undefined) this.#at = back;
-    const found: Expression | undefined = inner === undefined ? this.#group() : { kind: 'not', inner };
+    const inner = this.#acceptLiteral('not') && this.#skipWhitespace() ? this.#parseNot() : undefined;
+    if (inner === undefined) this.#position = start;
+    const found: Expression | undefined = inner === undefined ? this.#parseGroup() : { kind: 'not', inner };
     this.#depth--;
     return found;
   }
 
-  #group(): Expression | undefined {
-    const back = this.#at;
-    if (this.#literal('(')) {
-      this.#space();
-      const inner = this.#either();
+  #parseGroup(): Expression | undefined {
+    const start = this.#position;
+    if (this.#acceptLiteral('(')) {
+      this.#skipWhitespace();
+      const inner = this.#parseOr();
       if (inner !== undefined) {
-        this.#space();
-        return this.#literal(')') ? inner : this.#fail('grouping', 'Unmatched parentheses');
+        this.#skipWhitespace();
+        return this.#acceptLiteral(')') ? inner : this.#fail('grouping', 'Unmatched parentheses');
       }
     }
-    this.#at = back;
-    return this.#comparison();
+    this.#position = start;
+    return this.#parseComparison();
   }
 
-  #comparison(): Expression | undefined {
-    const back = this.#at;
-    const selector = this.#selector();
+  #parseComparison(): Expression | undefined {
+    const start = this.#position;
+    const selector = this.#parseSelector();
     if (selector !== undefined) {
-      const after = this.#at;
-      for (const [words, operator, negated] of INFIX) {
-        this.#at = after;
-        const value = this.#words(words, operator === 'Equal') ? this.#value() : undefined;
-        if (value !== undefined) return this.#counted({ selector, operator, negated, value });
+      const after = this.#position;
+      for (const [words, operator, negated] of INFIX_OPERATORS) {
+        this.#position = after;
+        const value = this.#acceptWords(words, operator === 'Equal') ? this.#parseValue() : undefined;
+        if (value !== undefined) return this.#createComparison({ selector, operator, negated, value });
       }
       for (const words of [['is'], ['is', 'not']]) {
-        this.#at = after;
-        if (!this.#words(words) || !this.#literal('empty')) continue;
-        return this.#counted({ selector, operator: 'Is Empty', negated: words.length > 1, value: '' });
+        this.#position = after;
+        if (!this.#acceptWords(words) || !this.#acceptLiteral('empty')) continue;
+        return this.#createComparison({ selector, operator: 'Is Empty', negated: words.length > 1, value: '' });
       }
     }
-    this.#at = back;
-    const value = this.#value();
+    this.#position = start;
+    const value = this.#parseValue();
     if (value !== undefined) {
-      const after = this.#at;
+      const after = this.#position;
       for (const words of [['in'], ['not', 'in']]) {
-        this.#at = after;
-        if (!this.#words(words)) continue;
-        const container = this.#selector() ?? this.#fail('match', 'Invalid selector');
-        return this.#counted({ selector: container, operator: 'In', negated: words.length > 1, value });
+        this.#position = after;
+        if (!this.#acceptWords(words)) continue;
+        const container = this.#parseSelector() ?? this.#fail('match', 'Invalid selector');
+        return this.#createComparison({ selector: container, operator: 'In', negated: words.length > 1, value });
       }
     }
-    this.#at = back;
+    this.#position = start;
     return undefined;
   }
 
-  #counted(fields: Omit<Comparison, 'kind'>): Comparison {
+  #createComparison(fields: Omit<Comparison, 'kind'>): Comparison {
     if (++this.#comparisons > COMPARISONS_MAX)
       throw new FilterError(`filters are limited to ${COMPARISONS_MAX} comparisons`);
     return { kind: 'comparison', ...fields };
   }
 
   /** Consumes keywords surrounded by whitespace, which is optional if `tight` is set. */
-  #words(words: readonly string[], tight = false): boolean {
-    const space = (): boolean => this.#space() || tight;
-    return space() && words.every((word) => this.#literal(word) && space());
+  #acceptWords(words: readonly string[], tight = false): boolean {
+    const space = (): boolean => this.#skipWhitespace() || tight;
+    return space() && words.every((word) => this.#acceptLiteral(word) && space());
   }
 
   /** Parses a selector such as `Service.Meta["any key"]`. */
-  #selector(): string[] | undefined {
-    const first = this.#identifier();
+  #parseSelector(): string[] | undefined {
+    const first = this.#parseIdentifier();
     if (first === undefined) return undefined;
     const path = [first];
     for (;;) {
-      const back = this.#at;
-      const next = this.#literal('.') ? this.#identifier() : this.#literal('[') ? this.#index() : undefined;
+      const start = this.#position;
+      const next = this.#acceptLiteral('.')
+        ? this.#parseIdentifier()
+        : this.#acceptLiteral('[')
+          ? this.#parseIndex()
+          : undefined;
       if (next === undefined) {
-        this.#at = back;
+        this.#position = start;
         return path;
       }
       path.push(next);
     }
   }
 
-  #index(): string {
-    this.#space();
-    const key = this.#string() ?? this.#fail('index', 'Invalid index');
-    this.#space();
-    return this.#literal(']') ? key : this.#fail('index', 'Unclosed index expression');
+  #parseIndex(): string {
+    this.#skipWhitespace();
+    const key = this.#parseString() ?? this.#fail('index', 'Invalid index');
+    this.#skipWhitespace();
+    return this.#acceptLiteral(']') ? key : this.#fail('index', 'Unclosed index expression');
   }
 
-  #identifier(): string | undefined {
+  #parseIdentifier(): string | undefined {
     const [name] = this.#match(/[a-zA-Z][a-zA-Z0-9_]*/y) ?? [];
-    this.#miss(name === undefined ? '[a-zA-Z]' : '[a-zA-Z0-9_]');
+    this.#recordExpected(name === undefined ? '[a-zA-Z]' : '[a-zA-Z0-9_]');
     return name;
   }
 
   /** Parses a bare word, number or string. */
-  #value(): string | undefined {
-    return this.#selector()?.join('.') ?? this.#number() ?? this.#string();
+  #parseValue(): string | undefined {
+    return this.#parseSelector()?.join('.') ?? this.#parseNumber() ?? this.#parseString();
   }
 
-  #number(): string | undefined {
+  #parseNumber(): string | undefined {
     const [number] = this.#match(/-?(?:0|[1-9]\d*)(?:\.\d+)?/y) ?? [];
     if (number === undefined) {
-      for (const start of ['"-"', '"0"', '[1-9]']) this.#miss(start);
+      for (const start of ['"-"', '"0"', '[1-9]']) this.#recordExpected(start);
       return undefined;
     }
-    const next = this.#text[this.#at] ?? ')';
+    const next = this.#text[this.#position] ?? ')';
     return next === ')' || SPACE.includes(next) ? number : this.#fail('number', 'Invalid number literal');
   }
 
-  #string(): string | undefined {
-    const start = this.#at;
-    const quote = ['"', '`'].find((one) => this.#literal(one));
+  #parseString(): string | undefined {
+    const start = this.#position;
+    const quote = ['"', '`'].find((candidate) => this.#acceptLiteral(candidate));
     if (quote === undefined) return undefined;
-    const end = this.#text.indexOf(quote, this.#at);
-    this.#at = end < 0 ? this.#text.length : end + 1;
+    const end = this.#text.indexOf(quote, this.#position);
+    this.#position = end < 0 ? this.#text.length : end + 1;
     if (end < 0) this.#fail('string', 'Unterminated string literal');
-    const value = unquoteString(utf8ToByteString(this.#text.slice(start, this.#at)));
+    const value = unquoteString(utf8ToByteString(this.#text.slice(start, this.#position)));
     if (value !== undefined) return byteStringToUtf8(value);
-    this.#at = start;
+    this.#position = start;
     return this.#fail('string', 'invalid syntax');
   }
 
-  #space(): boolean {
+  #skipWhitespace(): boolean {
     const found = this.#match(/[ \t\r\n]+/y) !== undefined;
-    this.#miss('[ \\t\\r\\n]');
+    this.#recordExpected('[ \\t\\r\\n]');
     return found;
   }
 
-  #literal(word: string): boolean {
-    const found = this.#text.startsWith(word, this.#at);
-    if (found) this.#at += word.length;
-    else this.#miss(JSON.stringify(word));
+  #acceptLiteral(word: string): boolean {
+    const found = this.#text.startsWith(word, this.#position);
+    if (found) this.#position += word.length;
+    else this.#recordExpected(JSON.stringify(word));
     return found;
   }
 
   #match(pattern: RegExp): RegExpExecArray | undefined {
-    pattern.lastIndex = this.#at;
+    pattern.lastIndex = this.#position;
     const found = pattern.exec(this.#text) ?? undefined;
-    this.#at += found?.[0].length ?? 0;
+    this.#position += found?.[0].length ?? 0;
     return found;
   }
 
   /** Records a token that was expected at the current position. */
-  #miss(expected: string): void {
-    if (this.#at < this.#furthest) return;
-    if (this.#at > this.#furthest) this.#expected.clear();
-    this.#furthest = this.#at;
+  #recordExpected(expected: string): void {
+    if (this.#position < this.#furthest) return;
+    if (this.#position > this.#furthest) this.#expected.clear();
+    this.#furthest = this.#position;
     this.#expected.add(expected);
   }
 
   #fail(rule: string, message: string): never {
-    throw new FilterError(`${this.#place(this.#at)}: rule "${rule}": ${message}`);
+    throw new FilterError(`${this.#formatPosition(this.#position)}: rule "${rule}": ${message}`);
   }
 
   /** Formats a position as its 1-based line and column, followed by its byte offset. */
-  #place(at: number): string {
+  #formatPosition(at: number): string {
     const before = this.#text.slice(0, at);
     const lines = before.split('\n');
     return `${lines.length}:${[...lines.at(-1)!].length + 1} (${Buffer.byteLength(before)})`;

@@ -10,7 +10,7 @@ import { trackFreshness } from '../../../../client/mirror/report.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 import { onAbort, sleep } from '../../../../lib/host/wait.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { Span } from '../access/transactions.ts';
 import { confirmRevision } from '../protocol/quorum.ts';
 import { CONFIRM_INTERVAL_MS, Watchdog } from './watchdog.ts';
@@ -24,14 +24,14 @@ interface Change {
   readonly isKnown: boolean;
 }
 
-interface Waiting extends Span {
+interface Waiter extends Span {
   readonly index: number;
   /** Called with no argument when the agent stops. */
   readonly wake: (change?: Change) => void;
   readonly fail: () => void;
 }
 
-export class Changes {
+export class ChangeTracker {
   readonly #client: KeyCalls;
   readonly #root: string;
   readonly #log: Logger;
@@ -46,7 +46,7 @@ export class Changes {
   #isChecking = false;
   #hasSeenReset = false;
   #changes: { key: string; revision: number }[] = [];
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiters = new Set<Waiter>();
 
   /** `reader` is the name used in logs and metrics. */
   constructor(client: KeyCalls, root: string, reader: string, log: Logger) {
@@ -54,7 +54,7 @@ export class Changes {
     this.#root = root;
     this.#log = log;
     this.#tracker = trackFreshness(reader, log);
-    this.#watchdog = new Watchdog({ hasWaiters: () => this.#waiting.size > 0, failWaiters: () => this.#failWaiters() });
+    this.#watchdog = new Watchdog({ hasWaiters: () => this.#waiters.size > 0, failWaiters: () => this.#failWaiters() });
   }
 
   /** Undefined before the first blocking query. */
@@ -74,11 +74,11 @@ export class Changes {
    * after `timeoutMs` or when `signal` aborts. Rejects with a {@link RequestError} if the agent cannot confirm that its
    * watch is current.
    */
-  async after(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
+  async waitForChange(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
     this.#running ??= this.#run();
     const endMs = performance.now() + timeoutMs;
     for (let from = index; ; ) {
-      const change = await this.#next(span, from, endMs - performance.now(), signal);
+      const change = await this.#waitForNext(span, from, endMs - performance.now(), signal);
       if (change === undefined || change.isKnown || span.isPrefix) return change?.revision;
       // A key's index can be much older than the retained history, so check the key itself.
       const { kvs, header } = await this.#client.range({ key: keyBytes(span.key), keys_only: true }, { signal });
@@ -87,13 +87,13 @@ export class Changes {
     }
   }
 
-  async #next(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<Change | undefined> {
-    const known = this.#lastChange(span, index);
+  async #waitForNext(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<Change | undefined> {
+    const known = this.#findLastChange(span, index);
     if (known !== undefined) return known;
     const limit = new AbortController();
     let found: Change | undefined;
     let hasFailed = false;
-    const waiting = {
+    const waiter = {
       ...span,
       index,
       wake: (change?: Change): void => {
@@ -105,14 +105,14 @@ export class Changes {
         limit.abort();
       },
     };
-    this.#waiting.add(waiting);
+    this.#waiters.add(waiter);
     this.#watchdog.arm();
-    if (index > this.#reached) void this.#wakeFromOtherHistory();
-    const forget = onAbort(signal, () => limit.abort());
+    if (index > this.#reached) void this.#wakePreRestoreWaiters();
+    const unsubscribe = onAbort(signal, () => limit.abort());
     await sleep(timeoutMs, limit.signal);
-    forget();
-    this.#waiting.delete(waiting);
-    if (hasFailed) throw new Refusal(500, 'No cluster leader');
+    unsubscribe();
+    this.#waiters.delete(waiter);
+    if (hasFailed) throw new RequestError(500, 'No cluster leader');
     return found;
   }
 
@@ -120,39 +120,39 @@ export class Changes {
    * After a restore, an index beyond the store's revision belongs to the old history, and no change would ever wake its
    * query. Without a restore, such a query keeps waiting, as in Consul.
    */
-  async #wakeFromOtherHistory(): Promise<void> {
+  async #wakePreRestoreWaiters(): Promise<void> {
     if (this.#isChecking || !this.#hasSeenReset) return;
     this.#isChecking = true;
     const { signal } = this.#stop;
     for (;;) {
-      const ahead = [...this.#waiting].filter(({ index }) => index > this.#reached);
+      const ahead = [...this.#waiters].filter(({ index }) => index > this.#reached);
       const revision = ahead.length === 0 ? undefined : await confirmRevision(this.#client, this.#root, { signal });
       // If the store is unavailable, the watchdog fails the queries.
       if (typeof revision !== 'number') break;
       this.#reached = Math.max(this.#reached, revision);
-      for (const waiting of ahead.filter(({ index }) => index > revision)) {
-        this.#waiting.delete(waiting);
-        waiting.wake({ revision, isKnown: true });
+      for (const waiter of ahead.filter(({ index }) => index > revision)) {
+        this.#waiters.delete(waiter);
+        waiter.wake({ revision, isKnown: true });
       }
     }
     this.#isChecking = false;
   }
 
   #failWaiters(): void {
-    const fields = { prefix: this.#root, queries: this.#waiting.size };
+    const fields = { prefix: this.#root, queries: this.#waiters.size };
     this.#log.warn(fields, 'cannot confirm that the watch is up to date; blocking queries will return an error');
-    for (const { fail } of this.#waiting) fail();
+    for (const { fail } of this.#waiters) fail();
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
     this.#watchdog.stop();
     this.#tracker.close();
-    for (const { wake } of this.#waiting) wake();
+    for (const { wake } of this.#waiters) wake();
     await this.#running;
   }
 
-  #lastChange(span: Span, index: number): Change | undefined {
+  #findLastChange(span: Span, index: number): Change | undefined {
     if (this.#since === undefined) return undefined;
     if (index < this.#since) return { revision: this.#changes.at(-1)?.revision ?? this.#since, isKnown: false };
     for (let at = this.#changes.length - 1; at >= 0; at--) {
@@ -169,12 +169,12 @@ export class Changes {
       tracker: this.#tracker,
       keysOnly: 'all',
       onConfirmed: () => this.#watchdog.confirm(),
-      heartbeatIntervalMs: () => (this.#waiting.size > 0 || this.#watchdog.isOverdue ? CONFIRM_INTERVAL_MS : undefined),
+      heartbeatIntervalMs: () => (this.#waiters.size > 0 || this.#watchdog.isOverdue ? CONFIRM_INTERVAL_MS : undefined),
     });
     for await (const update of updates) {
       if (update.kind === 'list') this.#restart(update.revision, update.cause === 'reset');
       if (update.kind !== 'events') continue;
-      this.#note(
+      this.#recordChanges(
         update.events.map(({ kv }) => byteStringToUtf8(kv.key)),
         update.revision,
       );
@@ -187,10 +187,10 @@ export class Changes {
     this.#since = revision;
     this.#reached = revision;
     this.#hasSeenReset ||= isReset;
-    for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: isReset });
+    for (const { index, wake } of this.#waiters) if (isReset || index < revision) wake({ revision, isKnown: isReset });
   }
 
-  #note(keys: string[], revision: number): void {
+  #recordChanges(keys: string[], revision: number): void {
     this.#reached = Math.max(this.#reached, revision);
     for (const key of keys) this.#changes.push({ key, revision });
     if (this.#changes.length > 2 * CHANGES_MAX) {
@@ -198,8 +198,8 @@ export class Changes {
       this.#since = dropped.at(-1)!.revision;
     }
     keys.sort();
-    for (const waiting of this.#waiting) {
-      if (revision > waiting.index && coversAny(waiting, keys)) waiting.wake({ revision, isKnown: true });
+    for (const waiter of this.#waiters) {
+      if (revision > waiter.index && coversAny(waiter, keys)) waiter.wake({ revision, isKnown: true });
     }
   }
 }

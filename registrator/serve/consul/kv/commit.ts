@@ -3,7 +3,16 @@ import { prefixRange } from '../../../../client/kv/key.ts';
 import { absent, created, del, put, unchanged, unchangedSince } from '../../../../client/kv/txn.ts';
 import type { Compare, RequestOp } from '../../../../core/wire/messages.ts';
 import { deleteTree } from '../access/transactions.ts';
-import { delayKey, type Entry, lockKey, readState, STATES_ROOT, sessionKey, stateKey, stateText } from './entry.ts';
+import {
+  delayKey,
+  type Entry,
+  encodeKeyState,
+  lockKey,
+  readState,
+  STATES_ROOT,
+  sessionKey,
+  stateKey,
+} from './entry.ts';
 import type { Draft } from './operations.ts';
 import type { Snapshot } from './snapshot.ts';
 
@@ -11,14 +20,14 @@ import type { Snapshot } from './snapshot.ts';
  * Above this many keys, a single range comparison covers all their states, because etcd limits the number of
  * comparisons.
  */
-const SINGLE_MAX = 20;
+const PER_KEY_COMPARES_MAX = 20;
 
 export interface Commit {
   readonly compare: readonly Compare[];
   readonly writes: readonly RequestOp[];
 }
 
-export function commitOf(draft: Draft, snapshot: Snapshot): Commit {
+export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
   const { changed, cleared } = draft;
   const writes: RequestOp[] = [];
   const written = { values: new Set<string>(), others: new Set<string>() };
@@ -27,16 +36,16 @@ export function commitOf(draft: Draft, snapshot: Snapshot): Commit {
     written.others.add(key);
   };
   const remove = (key: string): void => {
-    if (!cleared.some((prefix) => [prefix, stateKey(prefix), lockKey(prefix)].some((one) => key.startsWith(one)))) {
+    if (!cleared.some((prefix) => [prefix, stateKey(prefix), lockKey(prefix)].some((root) => key.startsWith(root)))) {
       writes.push(del(key));
     }
   };
   for (const [key, entry] of changed) {
-    const { value, state, isLocked } = snapshot.cell(key);
+    const { value, state, isLocked } = snapshot.getRecords(key);
     const held = entry?.state.held;
     if (entry !== undefined) write(key, entry.value, held?.deletes ? held.lease : undefined);
     else if (value !== undefined) remove(key);
-    const text = entry === undefined ? undefined : stateText(entry.state);
+    const text = entry === undefined ? undefined : encodeKeyState(entry.state);
     if (text !== undefined) write(stateKey(key), text, undefined);
     else if (state !== undefined) remove(stateKey(key));
     if (held !== undefined) write(lockKey(key), held.session, held.lease);
@@ -53,25 +62,25 @@ export function commitOf(draft: Draft, snapshot: Snapshot): Commit {
       );
     }
   }
-  return { compare: conditions(draft, snapshot), writes };
+  return { compare: buildConditions(draft, snapshot), writes };
 }
 
-function conditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
+function buildConditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
   const compare: Compare[] = [];
   const keys = new Set([...changed.keys(), ...seen.keys]);
   /** A range comparison does not detect deletions, which matter if the state holds a lock or a result depends on it. */
-  const isSingle = (key: string): boolean => {
-    const { state } = snapshot.cell(key);
+  const needsOwnCompare = (key: string): boolean => {
+    const { state } = snapshot.getRecords(key);
     return state !== undefined && (seen.keys.has(key) || readState(state).held !== undefined);
   };
-  const isMany = [...keys].filter((key) => !isSingle(key)).length > SINGLE_MAX;
-  if (isMany) compare.push(unchangedSince(prefixRange(STATES_ROOT), snapshot.revision));
+  const usesRangeCompare = [...keys].filter((key) => !needsOwnCompare(key)).length > PER_KEY_COMPARES_MAX;
+  if (usesRangeCompare) compare.push(unchangedSince(prefixRange(STATES_ROOT), snapshot.revision));
   for (const key of keys) {
-    const { value, state } = snapshot.cell(key);
-    if (isSingle(key) || !isMany) compare.push(unchanged(stateKey(key), state?.mod_revision ?? 0));
+    const { value, state } = snapshot.getRecords(key);
+    if (needsOwnCompare(key) || !usesRangeCompare) compare.push(unchanged(stateKey(key), state?.mod_revision ?? 0));
     if (seen.keys.has(key)) compare.push(unchanged(key, value?.mod_revision ?? 0));
     const { held } = changed.get(key)?.state ?? {};
-    if (held !== undefined && !snapshot.cell(key).isLocked) compare.push(absent(delayKey(key)));
+    if (held !== undefined && !snapshot.getRecords(key).isLocked) compare.push(absent(delayKey(key)));
   }
   for (const id of seen.sessions) compare.push(created(sessionKey(id), snapshot.session(id)!.created));
   for (const prefix of seen.trees) {
@@ -79,9 +88,9 @@ function conditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
       unchangedSince(prefixRange(prefix), snapshot.revision),
       unchangedSince(prefixRange(stateKey(prefix)), snapshot.revision),
     );
-    for (const [key, entry] of snapshot.tree(prefix)) compare.push(created(key, createdOf(entry)));
+    for (const [key, entry] of snapshot.listTree(prefix)) compare.push(created(key, getCreateRevision(entry)));
   }
   return compare;
 }
 
-const createdOf = ({ created: revision }: Entry): number => revision!;
+const getCreateRevision = ({ created: revision }: Entry): number => revision!;

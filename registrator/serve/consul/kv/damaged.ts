@@ -10,7 +10,7 @@ export const REPORTS_MAX = 1_000;
 
 export type OnDamaged = (record: Pick<KeyValue, 'key'>, reason: string) => void;
 
-export function damageReporter(log: Logger): OnDamaged {
+export function createDamageReporter(log: Logger): OnDamaged {
   const skipped = new SkippedKeys(
     ({ key, reason }) => log.warn({ key, reason }, 'invalid Consul record skipped'),
     REPORTS_MAX,

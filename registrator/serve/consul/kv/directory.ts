@@ -11,7 +11,7 @@ import { type ByteString, byteStringToUtf8, prefixEnd, utf8ToByteString } from '
 const KEYS_PER_CHILD = 32;
 const PAGE_KEYS_MAX = 2_000;
 
-export interface Names {
+export interface KeyListing {
   readonly names: string[];
   readonly revision: number;
 }
@@ -24,7 +24,7 @@ export async function listDirectory(
   client: Pick<KeyCalls, 'range'>,
   prefix: string,
   separator: string,
-): Promise<Names> {
+): Promise<KeyListing> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await readChildren(client, prefix, utf8ToByteString(separator));
@@ -35,7 +35,11 @@ export async function listDirectory(
   }
 }
 
-async function readChildren(client: Pick<KeyCalls, 'range'>, prefix: string, separator: ByteString): Promise<Names> {
+async function readChildren(
+  client: Pick<KeyCalls, 'range'>,
+  prefix: string,
+  separator: ByteString,
+): Promise<KeyListing> {
   const range = prefixRange(prefix);
   const names: string[] = [];
   let from = range.key;

@@ -44,7 +44,7 @@ const held = z.object({
   deletes: z.boolean(),
 });
 /** A lock held on a key. */
-export type Held = z.infer<typeof held>;
+export type HeldLock = z.infer<typeof held>;
 
 const state = z.object({
   /** An unsigned 64-bit integer, in decimal. */
@@ -73,13 +73,13 @@ export function readState(pair: KeyValue | undefined, onDamaged?: OnDamaged): Ke
 }
 
 /** Returns undefined for the default state (no flags, never locked), which is not stored. */
-export function stateText({ flags, lockIndex, held: lock }: KeyState): string | undefined {
+export function encodeKeyState({ flags, lockIndex, held: lock }: KeyState): string | undefined {
   if (flags === '0' && lockIndex === 0 && lock === undefined) return undefined;
   return JSON.stringify({ flags, lockIndex, held: lock });
 }
 
 /** Ignores a state older than its key. Such a state belongs to a previous key that an etcd client deleted. */
-export function entryOf(
+export function decodeEntry(
   value: KeyValue | undefined,
   state: KeyValue | undefined,
   onDamaged?: OnDamaged,

@@ -5,7 +5,7 @@ import type { Entry } from './entry.ts';
 export const JSON_HEADERS = { 'content-type': 'application/json' };
 
 /** An integer too large to represent exactly as a JavaScript number. */
-export class WholeNumber {
+export class LargeInteger {
   readonly digits: string;
 
   constructor(digits: string) {
@@ -19,18 +19,18 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])\d{16,}(?![\d.eE])/g;
 const FLAGS = /"Flags":( ?)"(\d+)"/g;
 
 /** Like JSON.parse, but returns large integers as {@link LargeInteger}. */
-export function parseWhole(text: string): unknown {
+export function parseLosslessJson(text: string): unknown {
   const rounded: unknown = JSON.parse(text);
   if (!/\d{16}/.test(text)) return rounded;
   const mark = `whole ${crypto.randomUUID()} `;
   const marked = text.replace(TOKEN, (token) => (token.startsWith('"') ? token : `"${mark}${token}"`));
   return JSON.parse(marked, (_name, value: unknown) =>
-    typeof value === 'string' && value.startsWith(mark) ? new WholeNumber(value.slice(mark.length)) : value,
+    typeof value === 'string' && value.startsWith(mark) ? new LargeInteger(value.slice(mark.length)) : value,
   );
 }
 
 /** Converts an entry to Consul's format. {@link stringifyKv} serializes its flags as a number. */
-export function entryView(name: string, { value, state, created, modified }: Entry, revision: number): object {
+export function toEntryView(name: string, { value, state, created, modified }: Entry, revision: number): object {
   return {
     LockIndex: state.lockIndex,
     Key: name,
@@ -42,10 +42,10 @@ export function entryView(name: string, { value, state, created, modified }: Ent
   };
 }
 
-export function kvText(value: unknown, isPretty: boolean): string {
+export function stringifyKv(value: unknown, isPretty: boolean): string {
   return `${JSON.stringify(value, null, isPretty ? 4 : 0).replace(FLAGS, '"Flags":$1$2')}\n`;
 }
 
-export function kvJson(context: Context, value: unknown, status: 200 | 409 = 200): Response {
-  return context.body(kvText(value, context.req.query('pretty') !== undefined), status, JSON_HEADERS);
+export function sendKvJson(context: Context, value: unknown, status: 200 | 409 = 200): Response {
+  return context.body(stringifyKv(value, context.req.query('pretty') !== undefined), status, JSON_HEADERS);
 }

@@ -1,16 +1,16 @@
 /** Authorizes KV and session requests. Anonymous requests can write only if the agent allows it. */
 import type { Context } from 'hono';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { Access, Caller } from '../access/caller.ts';
 import type { Callers } from '../access/callers.ts';
 
 export class KvAccess {
   readonly #callers: Callers;
-  readonly #anyoneWrites: boolean;
+  readonly #allowsAnonymousWrites: boolean;
 
-  constructor(callers: Callers, anyoneWrites: boolean) {
+  constructor(callers: Callers, allowsAnonymousWrites: boolean) {
     this.#callers = callers;
-    this.#anyoneWrites = anyoneWrites;
+    this.#allowsAnonymousWrites = allowsAnonymousWrites;
   }
 
   /**
@@ -31,8 +31,8 @@ export class KvAccess {
   }
 
   #checkAnonymousWrite(): void {
-    if (this.#anyoneWrites) return;
-    throw new Refusal(
+    if (this.#allowsAnonymousWrites) return;
+    throw new RequestError(
       403,
       'Permission denied: the Consul KV API is read-only without credentials; to allow unauthenticated writes, ' +
         'start the agent with --consul-kv-writes',

@@ -4,12 +4,12 @@
  */
 import type { Client } from '../../../../client/etcd/client.ts';
 import { isPermanent, RosterError } from '../../../../core/errors.ts';
-import { aborted, Backoff, sleep } from '../../../../lib/host/wait.ts';
-import { Refusal } from '../../../request-error.ts';
+import { Backoff, sleep, waitForAbort } from '../../../../lib/host/wait.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
 import type { OnDamaged } from './damaged.ts';
 import { sessionKey } from './entry.ts';
-import { localCheckIds, type NewSession, type Session, ttlMs } from './session.ts';
+import { listLocalCheckIds, type NewSession, readTtlMs, type Session } from './session.ts';
 
 /** Maximum number of sessions per node. */
 export const SESSIONS_MAX = 10_000;
@@ -46,11 +46,14 @@ export class LocalSessions {
 
   /** @throws RequestError if a check is missing or critical, or the session limit has been reached */
   async admit(session: NewSession): Promise<void> {
-    if (localCheckIds(session).length > 0) await this.#options.checks?.ready;
-    const failure = this.#failureOf(session);
-    if (failure !== undefined) throw new Refusal(500, failure);
+    if (listLocalCheckIds(session).length > 0) await this.#options.checks?.ready;
+    const failure = this.#findCheckFailure(session);
+    if (failure !== undefined) throw new RequestError(500, failure);
     if (this.#sessions.size < SESSIONS_MAX) return;
-    throw new Refusal(429, `this agent has reached the limit of ${SESSIONS_MAX} sessions; destroy unused sessions`);
+    throw new RequestError(
+      429,
+      `this agent has reached the limit of ${SESSIONS_MAX} sessions; destroy unused sessions`,
+    );
   }
 
   add(session: LeasedSession): void {
@@ -67,9 +70,9 @@ export class LocalSessions {
     return this.#invalid.has(id);
   }
 
-  #failureOf(session: NewSession): string | undefined {
-    for (const id of localCheckIds(session)) {
-      const status = this.#options.checks?.statusOf(id);
+  #findCheckFailure(session: NewSession): string | undefined {
+    for (const id of listLocalCheckIds(session)) {
+      const status = this.#options.checks?.findStatus(id);
       if (status === undefined) return `Missing check '${id}' registration`;
       if (status === 'critical') return `Check '${id}' is in critical state`;
     }
@@ -78,7 +81,7 @@ export class LocalSessions {
 
   async #watchChecks(): Promise<void> {
     const { checks, signal } = this.#options;
-    await Promise.race([checks?.ready, aborted(signal)]);
+    await Promise.race([checks?.ready, waitForAbort(signal)]);
     this.#areChecksReady = true;
     checks?.onChange(() => this.#verify(this.#sessions.values()));
     this.#verify(this.#sessions.values());
@@ -88,7 +91,7 @@ export class LocalSessions {
     // Checks are absent during agent startup and shutdown, which must not invalidate sessions.
     if (!this.#areChecksReady || this.#options.signal.aborted) return;
     for (const session of sessions) {
-      const failure = this.#failureOf(session);
+      const failure = this.#findCheckFailure(session);
       if (failure !== undefined) this.#invalid.set(session.id, failure);
     }
     if (!this.#isDestroying) void this.#destroyInvalid();
@@ -144,7 +147,7 @@ export class LocalSessions {
     const { id, lease } = session;
     return this.#attempt(id, `renew lease ${lease.toString(16)}`, async () => {
       const isGone =
-        ttlMs(session) === undefined && !this.isInvalid(id)
+        readTtlMs(session) === undefined && !this.isInvalid(id)
           ? (await client.leaseKeepAliveOnce(lease, { signal })).TTL <= 0n
           : (await client.leaseTimeToLive(lease, { signal })).TTL < 0n;
       if (isGone) this.delete(id);

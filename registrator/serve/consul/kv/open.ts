@@ -6,13 +6,13 @@ import type { Logger } from '../../../../lib/host/log.ts';
 import { normalizePrefix } from '../../../../model/services/layout.ts';
 import type { Callers } from '../access/callers.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
-import type { Waits } from '../protocol/waits.ts';
-import { Changes } from './changes.ts';
-import { damageReporter } from './damaged.ts';
+import type { BlockingQueryLimiter } from '../protocol/waits.ts';
+import { ChangeTracker } from './changes.ts';
+import { createDamageReporter } from './damaged.ts';
 import { SESSIONS_ROOT } from './entry.ts';
 import { KvAccess } from './kv-access.ts';
-import { kvRoutes } from './kv-routes.ts';
-import { sessionRoutes } from './session-routes.ts';
+import { createKvRoutes } from './kv-routes.ts';
+import { createSessionRoutes } from './session-routes.ts';
 import { Sessions } from './sessions.ts';
 import { KvStore } from './store.ts';
 import { txnRoute } from './txn-route.ts';
@@ -23,7 +23,7 @@ export interface KvOptions {
   /** This agent's node name, which identifies its sessions to other agents. */
   readonly node: string;
   readonly log: Logger;
-  readonly waits: Waits;
+  readonly waits: BlockingQueryLimiter;
   readonly callers: Callers;
   /** Whether requests without a token can write. */
   readonly anyoneWrites: boolean;
@@ -40,22 +40,22 @@ export interface OpenedKv {
 export function openKv(client: Client, options: KvOptions): OpenedKv {
   const { prefix, node, log, waits, callers, anyoneWrites, checks } = options;
   const root = `${normalizePrefix(prefix)}/`;
-  const onDamaged = damageReporter(log);
+  const onDamaged = createDamageReporter(log);
   const store = new KvStore(client, onDamaged);
   const access = new KvAccess(callers, anyoneWrites);
   const sessions = new Sessions(client, store, { node, log, onDamaged, checks });
-  const changes = new Changes(client, root, 'consul-kv', log);
-  const sessionChanges = new Changes(client, SESSIONS_ROOT, 'consul-sessions', log);
-  const parts = { root, store, sessions, access, waits, changes, sessionChanges };
+  const changes = new ChangeTracker(client, root, 'consul-kv', log);
+  const sessionChanges = new ChangeTracker(client, SESSIONS_ROOT, 'consul-sessions', log);
+  const deps = { root, store, sessions, access, waits, changes, sessionChanges };
   const routes = new Hono();
   // Fail fast: a lock holder retries a failed query before giving up, and its session could expire if each retry
   // blocked.
   routes.on('GET', ['/v1/kv/*', '/v1/session/*'], async (context, next) =>
-    parts.changes.isCutOff || parts.sessionChanges.isCutOff ? context.text('No cluster leader', 500) : next(),
+    deps.changes.isCutOff || deps.sessionChanges.isCutOff ? context.text('No cluster leader', 500) : next(),
   );
-  routes.route('/', kvRoutes(parts)).route('/', txnRoute(parts)).route('/', sessionRoutes(parts));
+  routes.route('/', createKvRoutes(deps)).route('/', txnRoute(deps)).route('/', createSessionRoutes(deps));
   const close = async (): Promise<void> => {
-    await Promise.all([sessions.close(), parts.changes.close(), parts.sessionChanges.close()]);
+    await Promise.all([sessions.close(), deps.changes.close(), deps.sessionChanges.close()]);
   };
   const readers = (): Readers => ({
     'consul-kv': changes.freshness,

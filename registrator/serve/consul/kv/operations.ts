@@ -2,13 +2,13 @@
  * Evaluates a transaction's operations against a snapshot, without modifying the store. Error messages match Consul's.
  */
 import { bytesEqual, EMPTY_BYTES } from '../../../../core/util/bytes.ts';
-import { type Entry, type Held, NO_STATE } from './entry.ts';
+import { type Entry, type HeldLock, NO_STATE } from './entry.ts';
 import type { Session } from './session.ts';
 
-const WRITES = ['set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'] as const;
-const READS = ['get', 'get-or-empty', 'get-tree', 'check-index', 'check-session', 'check-not-exists'] as const;
-type Write = (typeof WRITES)[number];
-type Read = (typeof READS)[number];
+const WRITE_VERBS = ['set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'] as const;
+const READ_VERBS = ['get', 'get-or-empty', 'get-tree', 'check-index', 'check-session', 'check-not-exists'] as const;
+type WriteVerb = (typeof WRITE_VERBS)[number];
+type ReadVerb = (typeof READ_VERBS)[number];
 
 const NO_ENTRY: Entry = { value: EMPTY_BYTES, state: NO_STATE, created: 0, modified: 0 };
 
@@ -26,11 +26,11 @@ export interface Operation {
 }
 
 /** A view of the store at one revision. */
-export interface Base {
+export interface StoreView {
   readonly revision: number;
   entry(key: string): Entry | undefined;
   /** Returns the entries under the prefix, in key order. */
-  tree(prefix: string): readonly (readonly [key: string, Entry])[];
+  listTree(prefix: string): readonly (readonly [key: string, Entry])[];
   /** Whether a lock delay is in effect for the key. */
   isDelayed(key: string): boolean;
   session(id: string): Session | undefined;
@@ -66,9 +66,9 @@ export class Draft {
   readonly cleared: string[] = [];
   /** Keys, prefixes and sessions on which the results depend. */
   readonly seen = { keys: new Set<string>(), trees: new Set<string>(), sessions: new Set<string>() };
-  readonly #base: Base;
+  readonly #base: StoreView;
 
-  constructor(base: Base) {
+  constructor(base: StoreView) {
     this.#base = base;
   }
 
@@ -88,22 +88,22 @@ export class Draft {
     return this.peek(key);
   }
 
-  tree(prefix: string): [string, Entry][] {
+  listTree(prefix: string): [string, Entry][] {
     this.seen.trees.add(prefix);
-    const found = new Set(this.#base.tree(prefix).map(([key]) => key));
+    const found = new Set(this.#base.listTree(prefix).map(([key]) => key));
     for (const key of this.changed.keys()) if (key.startsWith(prefix)) found.add(key);
     const entries = [...found].map((key): [string, Entry | undefined] => [key, this.peek(key)]);
     return entries
-      .filter((one): one is [string, Entry] => one[1] !== undefined)
+      .filter((pair): pair is [string, Entry] => pair[1] !== undefined)
       .sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
   }
 
   /** Skips the write if the key is unchanged, to avoid waking its readers. */
-  put(key: string, wanted: Pick<Entry, 'value' | 'state'>): Entry {
-    const before = this.peek(key);
-    if (before !== undefined && isEqual(before, wanted)) return before;
+  put(key: string, update: Pick<Entry, 'value' | 'state'>): Entry {
+    const current = this.peek(key);
+    if (current !== undefined && isEqual(current, update)) return current;
     // Keep the create revision: the store never sees a deletion that the same transaction overwrites.
-    const entry = { ...wanted, created: this.#base.entry(key)?.created, modified: undefined };
+    const entry = { ...update, created: this.#base.entry(key)?.created, modified: undefined };
     this.changed.set(key, entry);
     return entry;
   }
@@ -118,7 +118,7 @@ export class Draft {
   }
 
   /** Returns the lock that the session would hold. Throws if the session cannot acquire it. */
-  lock(key: string, name: string, id: string): Held {
+  lock(key: string, name: string, id: string): HeldLock {
     const session = this.session(id);
     const held = this.get(key)?.state.held;
     if (held !== undefined && held.session !== id) {
@@ -145,7 +145,7 @@ export class Draft {
 }
 
 /** Evaluates every operation, even after a failure. The draft is valid only if none failed. */
-export function evaluate(operations: readonly Operation[], base: Base) {
+export function evaluate(operations: readonly Operation[], base: StoreView) {
   const draft = new Draft(base);
   const results: Result[] = [];
   const failures: Failure[] = [];
@@ -162,24 +162,28 @@ export function evaluate(operations: readonly Operation[], base: Base) {
 
 function run(operation: Operation, draft: Draft): Result[] {
   const { verb } = operation;
-  if (isWrite(verb)) return change(verb, operation, draft);
-  if (isRead(verb)) return read(verb, operation, draft);
+  if (isWrite(verb)) return evaluateWrite(verb, operation, draft);
+  if (isRead(verb)) return evaluateRead(verb, operation, draft);
   throw new OperationError(`unknown KV verb ${JSON.stringify(verb)}`);
 }
 
-export function isWrite(verb: string): verb is Write {
-  return (WRITES as readonly string[]).includes(verb);
+export function isWrite(verb: string): verb is WriteVerb {
+  return (WRITE_VERBS as readonly string[]).includes(verb);
 }
 
-function isRead(verb: string): verb is Read {
-  return (READS as readonly string[]).includes(verb);
+function isRead(verb: string): verb is ReadVerb {
+  return (READ_VERBS as readonly string[]).includes(verb);
 }
 
-function change(verb: Write, { key, name, value, flags, index, session }: Operation, draft: Draft): Result[] {
+function evaluateWrite(
+  verb: WriteVerb,
+  { key, name, value, flags, index, session }: Operation,
+  draft: Draft,
+): Result[] {
   const quoted = JSON.stringify(name);
   const put = (state: Partial<Entry['state']>): Result[] => {
-    const known = draft.peek(key)?.state ?? NO_STATE;
-    return [{ key, entry: draft.put(key, { value, state: { ...known, flags, ...state } }), withValue: false }];
+    const current = draft.peek(key)?.state ?? NO_STATE;
+    return [{ key, entry: draft.put(key, { value, state: { ...current, flags, ...state } }), withValue: false }];
   };
   switch (verb) {
     case 'set':
@@ -211,9 +215,10 @@ function change(verb: Write, { key, name, value, flags, index, session }: Operat
   }
 }
 
-function read(verb: Read, { key, name, index, session }: Operation, draft: Draft): Result[] {
+function evaluateRead(verb: ReadVerb, { key, name, index, session }: Operation, draft: Draft): Result[] {
   const quoted = JSON.stringify(name);
-  if (verb === 'get-tree') return draft.tree(key).map(([one, entry]) => ({ key: one, entry, withValue: true }));
+  if (verb === 'get-tree')
+    return draft.listTree(key).map(([childKey, entry]) => ({ key: childKey, entry, withValue: true }));
   const entry = draft.get(key);
   if (verb === 'check-not-exists') {
     if (entry === undefined) return [];
@@ -221,8 +226,12 @@ function read(verb: Read, { key, name, index, session }: Operation, draft: Draft
   }
   if (entry === undefined) {
     if (verb === 'get-or-empty') return [{ key, entry: NO_ENTRY, withValue: true }];
-    const aim = { get: '', 'check-index': 'failed to check index, ', 'check-session': 'failed to check session, ' };
-    throw new OperationError(`${aim[verb]}key ${quoted} doesn't exist`);
+    const errorPrefixes = {
+      get: '',
+      'check-index': 'failed to check index, ',
+      'check-session': 'failed to check session, ',
+    };
+    throw new OperationError(`${errorPrefixes[verb]}key ${quoted} doesn't exist`);
   }
   const holder = entry.state.held?.session ?? '';
   if (verb === 'check-index' && entry.modified !== index) {
@@ -231,8 +240,8 @@ function read(verb: Read, { key, name, index, session }: Operation, draft: Draft
     );
   }
   if (verb === 'check-session' && holder !== session) {
-    const [own, wanted] = [JSON.stringify(holder), JSON.stringify(session)];
-    throw new OperationError(`failed session check for key ${quoted}, current session ${own} != ${wanted}`);
+    const [actual, expected] = [JSON.stringify(holder), JSON.stringify(session)];
+    throw new OperationError(`failed session check for key ${quoted}, current session ${actual} != ${expected}`);
   }
   return [{ key, entry, withValue: verb === 'get' || verb === 'get-or-empty' }];
 }

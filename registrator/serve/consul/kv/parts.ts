@@ -2,11 +2,11 @@
 import type { Context, ErrorHandler, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { GrpcStatus, RosterError } from '../../../../core/errors.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import type { Span } from '../access/transactions.ts';
-import { readBlocking, refuseConflicts, refuseOtherDatacenter } from '../protocol/query.ts';
-import { clientGone, type Waits } from '../protocol/waits.ts';
-import type { Changes } from './changes.ts';
+import { readBlockingParams, rejectConflictingModes, rejectOtherDatacenter } from '../protocol/query.ts';
+import { type BlockingQueryLimiter, createDisconnectSignal } from '../protocol/waits.ts';
+import type { ChangeTracker } from './changes.ts';
 import { ROOT } from './entry.ts';
 import type { KvAccess } from './kv-access.ts';
 import type { Sessions } from './sessions.ts';
@@ -15,15 +15,15 @@ import type { KvStore } from './store.ts';
 /** Consul's size limit for a value or a transaction body. */
 export const VALUE_BYTES_MAX = 512 * 1024;
 
-export interface KvParts {
+export interface KvRouteDeps {
   /** The store prefix that maps to `kv/`. Starts and ends with a slash. */
   readonly root: string;
   readonly store: KvStore;
   readonly sessions: Sessions;
-  readonly changes: Changes;
-  readonly sessionChanges: Changes;
+  readonly changes: ChangeTracker;
+  readonly sessionChanges: ChangeTracker;
   readonly access: KvAccess;
-  readonly waits: Waits;
+  readonly waits: BlockingQueryLimiter;
 }
 
 /** Clients look for `too large`, `is too large` or `Value exceeds` in the message, and then retry in smaller chunks. */
@@ -36,7 +36,7 @@ export const limitValues: MiddlewareHandler = bodyLimit({
   },
 });
 
-export interface Waited {
+export interface WaitResult {
   /** The request's index if nothing has changed since, and 0 otherwise. */
   readonly index: number;
   /** The revision of the change that ended the wait. */
@@ -44,11 +44,16 @@ export interface Waited {
 }
 
 /** For a blocking query, waits until the span changes. */
-export async function waited(context: Context, span: Span, changes: Changes, waits: Waits): Promise<Waited> {
-  const { index, waitMs } = readBlocking(context);
+export async function waitIfBlocking(
+  context: Context,
+  span: Span,
+  changes: ChangeTracker,
+  waits: BlockingQueryLimiter,
+): Promise<WaitResult> {
+  const { index, waitMs } = readBlockingParams(context);
   if (index === 0) return { index, changed: undefined };
-  const signal = clientGone(context);
-  const changed = await waits.during(() => changes.after(span, index, waitMs, signal));
+  const signal = createDisconnectSignal(context);
+  const changed = await waits.run(() => changes.waitForChange(span, index, waitMs, signal));
   return { index: changed === undefined ? index : 0, changed };
 }
 
@@ -56,7 +61,7 @@ export async function waited(context: Context, span: Span, changes: Changes, wai
 export class SharedReads {
   readonly #running = new Map<string, Promise<unknown>>();
 
-  read<T>(query: string, { changed }: Waited, read: () => Promise<T>): Promise<T> {
+  read<T>(query: string, { changed }: WaitResult, read: () => Promise<T>): Promise<T> {
     if (changed === undefined) return read();
     const name = `${changed} ${query}`;
     const running = this.#running.get(name) ?? read().finally(() => this.#running.delete(name));
@@ -65,10 +70,10 @@ export class SharedReads {
   }
 }
 
-export function checkRead(context: Context): void {
-  refuseConflicts(context);
-  readBlocking(context);
-  refuseOtherDatacenter(context);
+export function validateReadParams(context: Context): void {
+  rejectConflictingModes(context);
+  readBlockingParams(context);
+  rejectOtherDatacenter(context);
 }
 
 /**
@@ -83,12 +88,12 @@ export function setIndex(context: Context, revision: number, unchanged = 0): voi
 }
 
 /** The store does not report which key was denied, so the response names both prefixes. */
-export function answerKvError(root: string): ErrorHandler {
-  return (error, context) => answerError(error, context, `needs readwrite permission on ${root} and ${ROOT}/`);
+export function createKvErrorHandler(root: string): ErrorHandler {
+  return (error, context) => toErrorResponse(error, context, `needs readwrite permission on ${root} and ${ROOT}/`);
 }
 
-export function answerError(error: Error, context: Context, denial = 'lacks a required permission'): Response {
-  if (error instanceof Refusal) return context.text(error.message, error.status);
+export function toErrorResponse(error: Error, context: Context, denial = 'lacks a required permission'): Response {
+  if (error instanceof RequestError) return context.text(error.message, error.status);
   if (!(error instanceof RosterError)) throw error;
   if (error.kind === 'unreachable') return context.text('No cluster leader', 500);
   if (error.status === GrpcStatus.PERMISSION_DENIED) {

@@ -2,7 +2,7 @@
  * Determines which sessions an authenticated caller may read, renew and destroy. `caller` is undefined for anonymous
  * requests.
  */
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { type Caller, keyAccess, prefixAccess } from '../access/caller.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
 import type { Operation } from './operations.ts';
@@ -26,9 +26,9 @@ export async function checkSession(
   // Sessions from version 0.2.0 agents have no owner, and their creators must be able to renew them while waiting for a
   // lock.
   const isDecidedByLocks = locked.length > 0 || session.owner === undefined;
-  if (isDecidedByLocks && (await caller.may(locked.map((key) => keyAccess(key, writes))))) return;
-  if (await caller.may([keyAccess(sessionKey(session.id), writes)])) return;
-  throw new Refusal(403, 'Permission denied: the session belongs to another user');
+  if (isDecidedByLocks && (await caller.isAllowed(locked.map((key) => keyAccess(key, writes))))) return;
+  if (await caller.isAllowed([keyAccess(sessionKey(session.id), writes)])) return;
+  throw new RequestError(403, 'Permission denied: the session belongs to another user');
 }
 
 /**
@@ -50,10 +50,10 @@ export async function checkLockSessions(
 }
 
 /** Like Consul, filters the list instead of rejecting the request. */
-export async function visibleSessions(
+export async function filterVisibleSessions(
   caller: Caller | undefined,
   all: readonly Session[],
 ): Promise<readonly Session[]> {
-  if (caller === undefined || (await caller.may([prefixAccess(SESSIONS_ROOT, false)]))) return all;
+  if (caller === undefined || (await caller.isAllowed([prefixAccess(SESSIONS_ROOT, false)]))) return all;
   return all.filter(({ owner }) => owner === caller.id);
 }

@@ -3,8 +3,8 @@ import { z } from 'zod';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../../core/wire/messages.ts';
 import { parseGoDuration } from '../../../../lib/flags/duration.ts';
-import { plainFields } from '../../../definitions/consul/schema.ts';
-import { Refusal } from '../../../request-error.ts';
+import { normalizeFieldNames } from '../../../definitions/consul/schema.ts';
+import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 import { type OnDamaged, parseRecord } from './damaged.ts';
 import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
@@ -22,14 +22,14 @@ const NODE_CHECK = 'serfHealth';
 const CHECKS_MAX = 64;
 
 const checkIds = z.array(z.string()).max(CHECKS_MAX).nullish();
-const serviceCheck = z.preprocess(plainFields, z.object({ id: z.string() }));
+const serviceCheck = z.preprocess(normalizeFieldNames, z.object({ id: z.string() }));
 const requestedChecks = z.object({
   checks: checkIds,
   nodechecks: checkIds,
   servicechecks: z.array(serviceCheck).max(CHECKS_MAX).nullish(),
 });
 
-const stored = z.object({
+const storedSession = z.object({
   id: z.string(),
   name: z.string(),
   node: z.string(),
@@ -50,7 +50,7 @@ const stored = z.object({
   /** The caller that created the session, or empty if anonymous. Version 0.2.0 agents do not record it. */
   owner: z.string().optional(),
 });
-export type NewSession = z.infer<typeof stored>;
+export type NewSession = z.infer<typeof storedSession>;
 
 export interface Session extends NewSession {
   readonly lease: bigint;
@@ -59,7 +59,7 @@ export interface Session extends NewSession {
 
 /** Returns undefined if the key is missing or does not contain a valid session. */
 export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): Session | undefined {
-  const session = pair && parseRecord(pair, stored, onDamaged);
+  const session = pair && parseRecord(pair, storedSession, onDamaged);
   if (pair === undefined || session === undefined) return undefined;
   if (pair.lease === 0n) onDamaged(pair, 'the session has no lease');
   else if (sessionKey(session.id) !== byteStringToUtf8(pair.key))
@@ -72,46 +72,46 @@ export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): S
  * Parses a request to create a session on this node. Ignores unknown fields, as Consul does.
  * @throws RequestError if the request is invalid
  */
-export function sessionOf(body: unknown, id: string, node: string): NewSession {
+export function parseSessionRequest(body: unknown, id: string, node: string): NewSession {
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
-    throw new Refusal(400, 'Request decode failed: expected a JSON object');
+    throw new RequestError(400, 'Request decode failed: expected a JSON object');
   }
-  const fields = plainFields(body) as Record<string, unknown>;
+  const fields = normalizeFieldNames(body) as Record<string, unknown>;
   rejectOtherTenantFields(fields, fields.servicechecks);
   const text = (name: string): string => {
     const value = fields[name] ?? '';
     if (typeof value === 'string') return value;
-    throw new Refusal(400, `Request decode failed: ${name}: expected a string`);
+    throw new RequestError(400, `Request decode failed: ${name}: expected a string`);
   };
   const behavior = text('behavior') || 'release';
   if (behavior !== 'release' && behavior !== 'delete') {
-    throw new Refusal(500, `Invalid Behavior setting '${behavior}'`);
+    throw new RequestError(500, `Invalid Behavior setting '${behavior}'`);
   }
   if (![node.toLowerCase(), ''].includes(text('node').toLowerCase())) {
-    throw new Refusal(500, 'Missing node registration');
+    throw new RequestError(500, 'Missing node registration');
   }
   return {
     id,
     name: text('name'),
     node,
-    lockDelayNs: capLockDelay(lockDelayNs(fields.lockdelay)),
+    lockDelayNs: capLockDelay(parseLockDelayNs(fields.lockdelay)),
     behavior,
-    ...ttlOf(text('ttl')),
-    ...checksOf(fields),
+    ...parseTtl(text('ttl')),
+    ...parseChecks(fields),
   };
 }
 
 /** Returns the session's TTL in milliseconds, or undefined if it has none. */
-export function ttlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
+export function readTtlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
   return ttl === '' ? undefined : parseGoDuration(ttl);
 }
 
 /** Lists the checks that the session's agent must watch. */
-export function localCheckIds({ checks, serviceChecks = [], legacyChecks = [] }: NewSession): string[] {
+export function listLocalCheckIds({ checks, serviceChecks = [], legacyChecks = [] }: NewSession): string[] {
   return [...legacyChecks, ...checks, ...serviceChecks].filter((id) => id !== NODE_CHECK);
 }
 
-export function sessionView(session: Session): object {
+export function toSessionView(session: Session): object {
   const { id, name, node, lockDelayNs, behavior, ttl, zeroTtl, checks, serviceChecks, legacyChecks, created } = session;
   return {
     ID: id,
@@ -128,33 +128,33 @@ export function sessionView(session: Session): object {
   };
 }
 
-function ttlOf(ttl: string): Pick<NewSession, 'ttl' | 'zeroTtl'> {
+function parseTtl(ttl: string): Pick<NewSession, 'ttl' | 'zeroTtl'> {
   if (ttl === '') return { ttl };
   const ms = parseGoDuration(ttl);
-  if (ms === undefined) throw new Refusal(500, `Session TTL '${ttl}' invalid: time: invalid duration ${ttl}`);
+  if (ms === undefined) throw new RequestError(500, `Session TTL '${ttl}' invalid: time: invalid duration ${ttl}`);
   if (ms === 0) return { ttl: '', zeroTtl: ttl };
   if (ms >= TTL_MS_MIN && ms <= TTL_MS_MAX) return { ttl };
-  throw new Refusal(500, `Invalid Session TTL '${ms * NS_PER_MS}', must be between [10s=24h0m0s]`);
+  throw new RequestError(500, `Invalid Session TTL '${ms * NS_PER_MS}', must be between [10s=24h0m0s]`);
 }
 
 function capLockDelay(ns: number): number {
   return Math.min(Math.round(ns), LOCK_DELAY_NS_MAX);
 }
 
-function lockDelayNs(given: unknown): number {
-  if (given === undefined || given === null) return LOCK_DELAY_NS;
-  if (typeof given === 'number' && given >= 0) return given < NANOSECONDS_MIN ? given * 1e9 : given;
-  const text = typeof given === 'string' ? given : JSON.stringify(given);
+function parseLockDelayNs(value: unknown): number {
+  if (value === undefined || value === null) return LOCK_DELAY_NS;
+  if (typeof value === 'number' && value >= 0) return value < NANOSECONDS_MIN ? value * 1e9 : value;
+  const text = typeof value === 'string' ? value : JSON.stringify(value);
   const ms = parseGoDuration(text);
-  if (ms === undefined) throw new Refusal(400, `Request decode failed: time: invalid duration ${text}`);
+  if (ms === undefined) throw new RequestError(400, `Request decode failed: time: invalid duration ${text}`);
   return ms * NS_PER_MS;
 }
 
-function checksOf(fields: object): Pick<NewSession, 'checks' | 'serviceChecks' | 'legacyChecks'> {
+function parseChecks(fields: object): Pick<NewSession, 'checks' | 'serviceChecks' | 'legacyChecks'> {
   const { data, error } = requestedChecks.safeParse(fields);
   if (error !== undefined) {
     const { path, message } = error.issues[0]!;
-    throw new Refusal(400, `Request decode failed: ${path.join('.')}: ${message}`);
+    throw new RequestError(400, `Request decode failed: ${path.join('.')}: ${message}`);
   }
   const { checks, nodechecks, servicechecks } = data;
   return {

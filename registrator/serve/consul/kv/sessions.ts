@@ -21,15 +21,15 @@ import type { LocalChecks } from '../agent/local-checks.ts';
 import type { OnDamaged } from './damaged.ts';
 import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
 import { type LeasedSession, LocalSessions } from './local-sessions.ts';
-import { readSession, type Session, sessionOf, ttlMs } from './session.ts';
+import { parseSessionRequest, readSession, readTtlMs, type Session } from './session.ts';
 import type { KvStore } from './store.ts';
 
 /** Lease TTL for a session that has no TTL. A restarted agent has this long to renew the lease. */
-const OWN_TTL_SECONDS = 60;
+const DEFAULT_LEASE_TTL_SECONDS = 60;
 /**
  * How long other agents wait for the agent that created a session to release its locks. Jitter can double the delay.
  */
-const OTHERS_MS = 500;
+const TAKEOVER_DELAY_MS = 500;
 
 interface SessionsOptions {
   readonly node: string;
@@ -82,10 +82,10 @@ export class Sessions {
   }
 
   async create(body: unknown, caller: Caller | undefined): Promise<string> {
-    const session = { ...sessionOf(body, randomUUID(), this.#node), owner: caller?.id ?? '' };
+    const session = { ...parseSessionRequest(body, randomUUID(), this.#node), owner: caller?.id ?? '' };
     await this.#local.admit(session);
-    const ms = ttlMs(session);
-    const seconds = ms === undefined ? OWN_TTL_SECONDS : Math.ceil((2 * ms) / 1_000);
+    const ms = readTtlMs(session);
+    const seconds = ms === undefined ? DEFAULT_LEASE_TTL_SECONDS : Math.ceil((2 * ms) / 1_000);
     const { ID: lease } = await this.#client.leaseGrant(seconds, caller?.attribution);
     const key = sessionKey(session.id);
     const success = [put(key, Buffer.from(JSON.stringify(session)), lease)];
@@ -107,14 +107,14 @@ export class Sessions {
   /** Returns the keys whose locks the session holds. */
   async lockedKeys({ lease }: LeasedSession): Promise<string[]> {
     const { keys } = await this.#client.leaseTimeToLive(lease, { keys: true });
-    return keysOfLocks(keys);
+    return toLockedKeys(keys);
   }
 
   /** Returns false if the session has expired or been invalidated. */
   async renew(session: Session): Promise<boolean> {
     if (this.#local.isInvalid(session.id)) return false;
-    const { TTL: left } = await this.#client.leaseKeepAliveOnce(session.lease);
-    return left > 0n;
+    const { TTL: remainingTtl } = await this.#client.leaseKeepAliveOnce(session.lease);
+    return remainingTtl > 0n;
   }
 
   async destroy(session: LeasedSession, options?: DelegatedCall): Promise<void> {
@@ -126,13 +126,13 @@ export class Sessions {
     }
     this.#local.delete(session.id);
     // Release the locks before responding, because the client may read them right afterward.
-    await this.#endLocks(keys);
+    await this.#releaseLocks(keys);
   }
 
-  async #endLocks(keys: readonly string[], node?: string): Promise<void> {
+  async #releaseLocks(keys: readonly string[], node?: string): Promise<void> {
     for (const key of keys) {
       try {
-        await this.#store.endLock(key, node);
+        await this.#store.releaseLock(key, node);
       } catch (error) {
         // For example, a record may refer to a key that the agent cannot access. The remaining locks must still be
         // released.
@@ -146,12 +146,12 @@ export class Sessions {
    * Releases the locks of this agent's sessions immediately, and the rest after a delay so that agents do not all race
    * to release them.
    */
-  async #endSoon(keys: readonly string[]): Promise<void> {
+  async #releaseStaggered(keys: readonly string[]): Promise<void> {
     const { signal } = this.#stop;
     try {
-      await this.#endLocks(keys, this.#node);
-      await sleep(OTHERS_MS * (1 + Math.random()), signal);
-      if (!signal.aborted) await this.#endLocks(keys);
+      await this.#releaseLocks(keys, this.#node);
+      await sleep(TAKEOVER_DELAY_MS * (1 + Math.random()), signal);
+      if (!signal.aborted) await this.#releaseLocks(keys);
     } catch (error) {
       // The next client that tries to acquire the lock releases it.
       if (!(error instanceof RosterError)) throw error;
@@ -159,12 +159,12 @@ export class Sessions {
   }
 
   /** Releases locks whose sessions expired while no agent was watching. */
-  async #endOldLocks(live: readonly KeyValue[]): Promise<void> {
-    const locked = new Set(keysOfLocks(live.map(({ key }) => key)));
+  async #releaseOrphanedLocks(live: readonly KeyValue[]): Promise<void> {
+    const locked = new Set(toLockedKeys(live.map(({ key }) => key)));
     const { kvs } = await this.#client.getPrefix(`${STATES_ROOT}/`);
     const held = kvs.filter((pair) => readState(pair, this.#onDamaged).held !== undefined);
     const keys = held.map(({ key }) => byteStringToUtf8(key).slice(STATES_ROOT.length));
-    await this.#endLocks(keys.filter((key) => !locked.has(key)));
+    await this.#releaseLocks(keys.filter((key) => !locked.has(key)));
   }
 
   /** Releases the locks of invalidated sessions, which wakes the clients waiting for them. */
@@ -178,10 +178,10 @@ export class Sessions {
     while (!signal.aborted) {
       try {
         for await (const update of mirror(this.#client, prefixRange(`${LOCKS_ROOT}/`), options)) {
-          if (update.kind === 'list') await this.#endOldLocks(update.kvs);
+          if (update.kind === 'list') await this.#releaseOrphanedLocks(update.kvs);
           if (update.kind !== 'events') continue;
-          const gone = update.events.filter(({ type }) => type === EventType.values.DELETE);
-          if (gone.length > 0) void this.#endSoon(keysOfLocks(gone.map(({ kv }) => kv.key)));
+          const deletions = update.events.filter(({ type }) => type === EventType.values.DELETE);
+          if (deletions.length > 0) void this.#releaseStaggered(toLockedKeys(deletions.map(({ kv }) => kv.key)));
         }
       } catch (error) {
         // Releasing the orphaned locks failed.
@@ -193,7 +193,7 @@ export class Sessions {
 }
 
 /** Maps the lock records in `records` to the keys that they lock. */
-function keysOfLocks(records: readonly ByteString[]): string[] {
+function toLockedKeys(records: readonly ByteString[]): string[] {
   const locks = records.filter((key) => key.startsWith(`${LOCKS_ROOT}/`));
   return locks.map((key) => byteStringToUtf8(key).slice(LOCKS_ROOT.length));
 }

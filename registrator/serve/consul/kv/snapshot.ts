@@ -5,13 +5,13 @@ import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
 import { get } from '../../../../client/kv/txn.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
-import { packed, unpacked } from '../access/transactions.ts';
+import { packOps, unpackResponses } from '../access/transactions.ts';
 import type { OnDamaged } from './damaged.ts';
-import { delayKey, type Entry, entryOf, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
-import type { Base, Operation } from './operations.ts';
+import { decodeEntry, delayKey, type Entry, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
+import type { Operation, StoreView } from './operations.ts';
 import { readSession, type Session } from './session.ts';
 
-interface Cell {
+interface KeyRecords {
   readonly value: KeyValue | undefined;
   readonly state: KeyValue | undefined;
   readonly isLocked: boolean;
@@ -20,46 +20,46 @@ interface Cell {
   readonly delay: KeyValue | undefined;
 }
 
-const EMPTY: Cell = { value: undefined, state: undefined, isLocked: false, isDamaged: false, delay: undefined };
+const EMPTY: KeyRecords = { value: undefined, state: undefined, isLocked: false, isDamaged: false, delay: undefined };
 
-export class Snapshot implements Base {
+export class Snapshot implements StoreView {
   readonly revision: number;
-  readonly #cells: ReadonlyMap<string, Cell>;
+  readonly #records: ReadonlyMap<string, KeyRecords>;
   readonly #trees: ReadonlyMap<string, readonly (readonly [string, Entry])[]>;
   readonly #sessions: ReadonlyMap<string, Session | undefined>;
 
   constructor(
     revision: number,
-    cells: ReadonlyMap<string, Cell>,
+    records: ReadonlyMap<string, KeyRecords>,
     trees: ReadonlyMap<string, readonly (readonly [string, Entry])[]>,
     sessions: ReadonlyMap<string, Session | undefined>,
   ) {
     this.revision = revision;
-    this.#cells = cells;
+    this.#records = records;
     this.#trees = trees;
     this.#sessions = sessions;
   }
 
-  cell(key: string): Cell {
-    return this.#cells.get(key) ?? EMPTY;
+  getRecords(key: string): KeyRecords {
+    return this.#records.get(key) ?? EMPTY;
   }
 
   entry(key: string): Entry | undefined {
-    const { value, state } = this.cell(key);
-    if (value !== undefined) return entryOf(value, state);
+    const { value, state } = this.getRecords(key);
+    if (value !== undefined) return decodeEntry(value, state);
     for (const entries of this.#trees.values()) {
-      const found = entries.find(([one]) => one === key);
+      const found = entries.find(([entryKey]) => entryKey === key);
       if (found !== undefined) return found[1];
     }
     return undefined;
   }
 
-  tree(prefix: string): readonly (readonly [string, Entry])[] {
+  listTree(prefix: string): readonly (readonly [string, Entry])[] {
     return this.#trees.get(prefix) ?? [];
   }
 
   isDelayed(key: string): boolean {
-    const { delay, isLocked, isDamaged } = this.cell(key);
+    const { delay, isLocked, isDamaged } = this.getRecords(key);
     // If the state is corrupt, the lock holder is unknown, so the lock cannot be acquired until the holder's session is
     // invalidated.
     return delay !== undefined || (isLocked && isDamaged);
@@ -70,9 +70,9 @@ export class Snapshot implements Base {
   }
 
   /** Returns the keys that are still marked as locked although their session is gone. */
-  abandoned(): string[] {
-    return [...this.#cells].flatMap(([key, { state, isLocked, value }]) => {
-      const held = entryOf(value ?? state, state)?.state.held;
+  findAbandonedLocks(): string[] {
+    return [...this.#records].flatMap(([key, { state, isLocked, value }]) => {
+      const held = decodeEntry(value ?? state, state)?.state.held;
       return held !== undefined && !isLocked ? [key] : [];
     });
   }
@@ -93,12 +93,12 @@ export async function readSnapshot(
     ...ids.map((id) => get(sessionKey(id))),
     ...trees.flatMap((prefix) => [get(prefixRange(prefix)), get(prefixRange(stateKey(prefix)))]),
   ];
-  const success = packed(reads);
+  const success = packOps(reads);
   if (success === undefined) return undefined;
   const { header, responses } = await client.txn({ success });
-  const found = unpacked(responses).map(pairsOf).values();
+  const found = unpackResponses(responses).map(extractKeyValues).values();
   const next = (): readonly KeyValue[] => found.next().value ?? [];
-  const cells = new Map(
+  const records = new Map(
     keys.map((key) => {
       const [[value], [state], locked, [delay]] = [next(), next(), next(), next()];
       // Reported here, because evaluating the snapshot has no side effects.
@@ -107,12 +107,12 @@ export async function readSnapshot(
     }),
   );
   const sessions = new Map(ids.map((id) => [id, readSession(next()[0], onDamaged)]));
-  const listed = new Map(trees.map((prefix) => [prefix, entriesOf(next(), next(), onDamaged)]));
-  return new Snapshot(header!.revision, cells, listed, sessions);
+  const listed = new Map(trees.map((prefix) => [prefix, joinEntries(next(), next(), onDamaged)]));
+  return new Snapshot(header!.revision, records, listed, sessions);
 }
 
 /** Joins the values with their states. */
-export function entriesOf(
+export function joinEntries(
   values: readonly KeyValue[],
   states: readonly KeyValue[],
   onDamaged: OnDamaged,
@@ -120,10 +120,10 @@ export function entriesOf(
   const byKey = new Map(states.map((pair) => [byteStringToUtf8(pair.key), pair]));
   return values.map((pair) => {
     const key = byteStringToUtf8(pair.key);
-    return [key, entryOf(pair, byKey.get(stateKey(key)), onDamaged)!];
+    return [key, decodeEntry(pair, byKey.get(stateKey(key)), onDamaged)!];
   });
 }
 
-function pairsOf(response: ResponseOp): readonly KeyValue[] {
+function extractKeyValues(response: ResponseOp): readonly KeyValue[] {
   return response.response_range?.kvs ?? [];
 }

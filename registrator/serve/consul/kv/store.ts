@@ -2,24 +2,24 @@
 
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { DelegatedCall } from '../../../../client/kv/api.ts';
-import { absent, del, get, pairAt, put, unchanged } from '../../../../client/kv/txn.ts';
+import { absent, del, get, keyValueAt, put, unchanged } from '../../../../client/kv/txn.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
 import { Backoff, sleep } from '../../../../lib/host/wait.ts';
-import { Refusal } from '../../../request-error.ts';
-import { packed } from '../access/transactions.ts';
-import { commitOf } from './commit.ts';
+import { RequestError } from '../../../request-error.ts';
+import { packOps } from '../access/transactions.ts';
+import { buildCommit } from './commit.ts';
 import type { OnDamaged } from './damaged.ts';
-import { listDirectory, type Names } from './directory.ts';
-import { delayKey, type Entry, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey, stateText } from './entry.ts';
+import { type KeyListing, listDirectory } from './directory.ts';
+import { delayKey, type Entry, encodeKeyState, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey } from './entry.ts';
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
-import { entriesOf, readSnapshot, type Snapshot } from './snapshot.ts';
+import { joinEntries, readSnapshot, type Snapshot } from './snapshot.ts';
 
 /** Maximum attempts for a transaction that conflicts with concurrent writes. */
 const ATTEMPTS_MAX = 50;
 
-export interface Outcome {
+export interface TxnOutcome {
   readonly results: readonly Result[];
   /** If non-empty, nothing was written. */
   readonly failures: readonly Failure[];
@@ -37,23 +37,23 @@ export class KvStore {
   }
 
   /** Runs the operations atomically. `options` apply to the write. */
-  async run(operations: readonly Operation[], options?: DelegatedCall): Promise<Outcome> {
+  async run(operations: readonly Operation[], options?: DelegatedCall): Promise<TxnOutcome> {
     const backoff = new Backoff(1, 100);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await sleep(backoff.next());
       const snapshot = await readSnapshot(this.#client, operations, this.#onDamaged);
-      if (snapshot === undefined) throw tooMany();
-      const abandoned = snapshot.abandoned();
+      if (snapshot === undefined) throw tooManyOperationsError();
+      const abandoned = snapshot.findAbandonedLocks();
       if (abandoned.length > 0) {
-        for (const key of abandoned) await this.endLock(key);
+        for (const key of abandoned) await this.releaseLock(key);
         continue;
       }
-      if (await this.#endOverdueDelays(operations, snapshot)) continue;
+      if (await this.#clearOverdueDelays(operations, snapshot)) continue;
       const { draft, results, failures } = evaluate(operations, snapshot);
-      const { compare, writes } = commitOf(draft, snapshot);
+      const { compare, writes } = buildCommit(draft, snapshot);
       if (failures.length > 0 || writes.length === 0) return { results, failures, revision: snapshot.revision };
-      const success = packed(writes, compare.length);
-      if (success === undefined) throw tooMany();
+      const success = packOps(writes, compare.length);
+      if (success === undefined) throw tooManyOperationsError();
       try {
         const { succeeded, header } = await this.#client.txn({ compare: [...compare], success }, options);
         if (succeeded) return { results, failures, revision: header!.revision };
@@ -62,24 +62,24 @@ export class KvStore {
         if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
       }
     }
-    throw new Refusal(500, 'too many concurrent changes to the same keys; try again');
+    throw new RequestError(500, 'too many concurrent changes to the same keys; try again');
   }
 
   async read(key: string): Promise<{ entry: Entry | undefined; revision: number }> {
     const { header, responses } = await this.#client.txn({ success: [get(key), get(stateKey(key))] });
     const [values, states] = responses.map(({ response_range: range }) => range?.kvs ?? []);
-    return { entry: entriesOf(values!, states!, this.#onDamaged)[0]?.[1], revision: header!.revision };
+    return { entry: joinEntries(values!, states!, this.#onDamaged)[0]?.[1], revision: header!.revision };
   }
 
   /** Returns all entries under the prefix, sorted by key. */
   async list(prefix: string): Promise<{ entries: [key: string, Entry][]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(prefix);
     const states = kvs.length === 0 ? [] : (await this.#client.getPrefix(stateKey(prefix), { revision })).kvs;
-    return { entries: entriesOf(kvs, states, this.#onDamaged), revision };
+    return { entries: joinEntries(kvs, states, this.#onDamaged), revision };
   }
 
   /** Returns the key names under the prefix. With a separator, returns only one level. */
-  async names(prefix: string, separator: string): Promise<Names> {
+  async listNames(prefix: string, separator: string): Promise<KeyListing> {
     if (separator !== '') return listDirectory(this.#client, prefix, separator);
     const { kvs, revision } = await this.#client.getPrefix(prefix, { keysOnly: true });
     return { names: kvs.map(({ key }) => byteStringToUtf8(key)), revision };
@@ -90,13 +90,13 @@ export class KvStore {
    * nothing if the lock is still held or another agent has already released it. With `node`, releases only locks whose
    * session belongs to that node.
    */
-  async endLock(key: string, node?: string): Promise<void> {
+  async releaseLock(key: string, node?: string): Promise<void> {
     const found = await this.#client.txn({ success: [get(key), get(stateKey(key)), get(lockKey(key))] });
-    const [value, state, lock] = [0, 1, 2].map((at) => pairAt(found, at));
+    const [value, state, lock] = [0, 1, 2].map((at) => keyValueAt(found, at));
     const { held, ...rest } = readState(state, this.#onDamaged);
     if (held === undefined || lock !== undefined || (node !== undefined && node !== held.node)) return;
     const isKept = value !== undefined && !held.deletes;
-    const text = isKept ? stateText(rest) : undefined;
+    const text = isKept ? encodeKeyState(rest) : undefined;
     const lease = held.delaySeconds > 0 ? (await this.#client.leaseGrant(held.delaySeconds)).ID : undefined;
     const { succeeded } = await this.#client.txn({
       compare: [
@@ -117,10 +117,10 @@ export class KvStore {
    * Clears lock delays that have outlasted the limit, which version 0.2.0 agents do not enforce. Returns whether any
    * were cleared.
    */
-  async #endOverdueDelays(operations: readonly Operation[], snapshot: Snapshot): Promise<boolean> {
-    let hasEnded = false;
+  async #clearOverdueDelays(operations: readonly Operation[], snapshot: Snapshot): Promise<boolean> {
+    let hasCleared = false;
     for (const { verb, key } of operations) {
-      const { delay } = snapshot.cell(key);
+      const { delay } = snapshot.getRecords(key);
       if (verb !== 'lock' || delay === undefined) continue;
       if (delay.lease === 0n) this.#onDamaged(delay, 'the lock-delay key is not attached to a lease');
       else {
@@ -131,14 +131,14 @@ export class KvStore {
         compare: [unchanged(delayKey(key), delay.mod_revision)],
         success: [del(delayKey(key))],
       });
-      hasEnded = true;
+      hasCleared = true;
     }
-    return hasEnded;
+    return hasCleared;
   }
 }
 
-function tooMany(): Refusal {
-  return new Refusal(413, 'Transaction contains too many operations for the store');
+function tooManyOperationsError(): RequestError {
+  return new RequestError(413, 'Transaction contains too many operations for the store');
 }
 
 /** Bumps a key's revision without changing its value. */

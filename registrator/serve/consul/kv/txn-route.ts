@@ -1,11 +1,11 @@
 /** `/v1/txn`: applies multiple KV operations atomically. */
 import { type Context, Hono } from 'hono';
-import { messageOf } from '../../../../lib/host/log.ts';
-import { Refusal } from '../../../request-error.ts';
+import { toErrorMessage } from '../../../../lib/host/log.ts';
+import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
-import { entryView, kvJson, parseWhole, WholeNumber } from './json.ts';
+import { LargeInteger, parseLosslessJson, sendKvJson, toEntryView } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';
-import { answerKvError, type KvParts, limitValues } from './parts.ts';
+import { createKvErrorHandler, type KvRouteDeps, limitValues } from './parts.ts';
 import { checkLockSessions } from './session-access.ts';
 
 /** Consul's limit since version 1.15 (previously 64). */
@@ -15,9 +15,9 @@ const FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session', 'namespace'
 /** Fields that Consul adds to the response of a read-only transaction. */
 const READ_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLevel: '' };
 
-export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
+export function txnRoute({ root, store, access, sessions }: KvRouteDeps): Hono {
   const app = new Hono().basePath('/v1');
-  app.onError(answerKvError(root));
+  app.onError(createKvErrorHandler(root));
   app.use('/txn', limitValues);
   app.put('/txn', async (context) => {
     const operations = await readOperations(context, root);
@@ -28,19 +28,19 @@ export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
     const caller = await access.check(context, accesses);
     await checkLockSessions(caller, operations, sessions);
     const { results, failures, revision } = await store.run(operations, caller?.attribution);
-    const onlyReads = accesses.every(({ writes }) => !writes);
+    const isReadOnly = accesses.every(({ writes }) => !writes);
     const views = results.map(({ key, entry, withValue }) => {
-      const view = entryView(key.slice(root.length), entry, revision);
+      const view = toEntryView(key.slice(root.length), entry, revision);
       return { KV: withValue ? view : { ...view, Value: null } };
     });
     const errors = failures.map(({ at, text }) => ({ OpIndex: at, What: text }));
     const hasFailed = errors.length > 0;
     const body = { Results: hasFailed ? null : views, Errors: hasFailed ? errors : null };
-    if (onlyReads) {
+    if (isReadOnly) {
       context.header('x-consul-knownleader', 'true');
       context.header('x-consul-lastcontact', '0');
     }
-    return kvJson(context, onlyReads ? { ...body, ...READ_FIELDS } : body, hasFailed ? 409 : 200);
+    return sendKvJson(context, isReadOnly ? { ...body, ...READ_FIELDS } : body, hasFailed ? 409 : 200);
   });
   app.all('/txn', (context) => context.text(`method ${context.req.method} not allowed`, 405, { allow: 'PUT' }));
   return app;
@@ -48,53 +48,53 @@ export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
 
 async function readOperations({ req }: Context, root: string): Promise<Operation[]> {
   const text = await req.text();
-  const refuse = (reason: string) => new Refusal(400, `Failed to parse body: ${reason}`);
+  const parseError = (reason: string) => new RequestError(400, `Failed to parse body: ${reason}`);
   let body: unknown;
   try {
-    body = parseWhole(text);
+    body = parseLosslessJson(text);
   } catch (error) {
-    throw refuse(messageOf(error));
+    throw parseError(toErrorMessage(error));
   }
-  if (!Array.isArray(body)) throw refuse('expected a list of operations');
+  if (!Array.isArray(body)) throw parseError('expected a list of operations');
   if (body.length > OPERATIONS_MAX) {
-    throw new Refusal(413, `Transaction contains too many operations (${body.length} > ${OPERATIONS_MAX})`);
+    throw new RequestError(413, `Transaction contains too many operations (${body.length} > ${OPERATIONS_MAX})`);
   }
-  return body.map((one: unknown) => {
+  return body.map((item: unknown) => {
     // The Go client sends the other operation types as null.
-    const [kind, fields] = Object.entries(Object(one) as object).find(([, value]) => value !== null) ?? [];
+    const [kind, fields] = Object.entries(Object(item) as object).find(([, value]) => value !== null) ?? [];
     if (kind?.toLowerCase() !== 'kv') {
-      throw refuse(`${kind ?? 'an empty operation'} is not supported; only KV operations are supported`);
+      throw parseError(`${kind ?? 'an empty operation'} is not supported; only KV operations are supported`);
     }
-    return operationOf(fields, root, refuse);
+    return parseOperation(fields, root, parseError);
   });
 }
 
-function operationOf(given: unknown, root: string, refuse: (reason: string) => Refusal): Operation {
+function parseOperation(input: unknown, root: string, parseError: (reason: string) => RequestError): Operation {
   const fields = Object.fromEntries(
-    Object.entries(Object(given) as object).map(([name, value]) => {
-      if (!FIELDS.includes(name.toLowerCase())) throw refuse(`json: unknown field "${name}"`);
+    Object.entries(Object(input) as object).map(([name, value]) => {
+      if (!FIELDS.includes(name.toLowerCase())) throw parseError(`json: unknown field "${name}"`);
       return [name.toLowerCase(), value as unknown];
     }),
   );
   rejectOtherTenantFields(fields);
-  const text = (name: string): string => {
+  const readString = (name: string): string => {
     const value = fields[name] ?? '';
     if (typeof value === 'string') return value;
-    throw refuse(`${name} is not a string`);
+    throw parseError(`${name} is not a string`);
   };
-  const whole = (name: string): string => {
+  const readUint64 = (name: string): string => {
     const value = fields[name] ?? 0;
-    if (value instanceof WholeNumber && BigInt(value.digits) < 2n ** 64n) return value.digits;
+    if (value instanceof LargeInteger && BigInt(value.digits) < 2n ** 64n) return value.digits;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return String(value);
-    throw refuse(`${name} is not an unsigned 64-bit integer`);
+    throw parseError(`${name} is not an unsigned 64-bit integer`);
   };
-  const base64 = text('value');
+  const base64 = readString('value');
   if (!/^(?:[\w+/]{4})*(?:[\w+/]{2}==|[\w+/]{3}=)?$/.test(base64) || base64.includes('_')) {
-    throw refuse('illegal base64 data');
+    throw parseError('illegal base64 data');
   }
-  const name = text('key');
-  const verb = text('verb');
+  const name = readString('key');
+  const verb = readString('verb');
   const value = Buffer.from(base64, 'base64');
-  const [flags, index] = [whole('flags'), Number(whole('index'))];
-  return { verb, key: root + name, name, value, flags, index, session: text('session') };
+  const [flags, index] = [readUint64('flags'), Number(readUint64('index'))];
+  return { verb, key: root + name, name, value, flags, index, session: readString('session') };
 }

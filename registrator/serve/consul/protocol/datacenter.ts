@@ -9,4 +9,4 @@ export function provideDatacenter(name: string): MiddlewareHandler {
   };
 }
 
-export const datacenterOf = (context: Context): string => context.get('datacenter') ?? DEFAULT_DATACENTER;
+export const getDatacenter = (context: Context): string => context.get('datacenter') ?? DEFAULT_DATACENTER;

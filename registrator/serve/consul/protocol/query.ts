@@ -2,10 +2,10 @@
 import type { Context } from 'hono';
 import { parseGoDuration } from '../../../../lib/flags/duration.ts';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { compileFilter, type Fields, type Select } from '../filter/filter.ts';
 import { FilterError } from '../filter/syntax.ts';
-import { datacenterOf } from './datacenter.ts';
+import { getDatacenter } from './datacenter.ts';
 
 /** Default and maximum wait time of a blocking query. */
 const WAIT_DEFAULT_MS = 5 * 60_000;
@@ -14,37 +14,37 @@ const WAIT_MAX_MS = 10 * 60_000;
 const WAIT_JITTER = 1 / 16;
 const INDEX_LIMIT = 2n ** 64n;
 
-export interface Blocking {
+export interface BlockingParams {
   /** Block until the index exceeds this value. 0 for a non-blocking query. */
   readonly index: number;
   readonly waitMs: number;
 }
 
 /** @throws Refusal */
-export function readBlocking({ req }: Context): Blocking {
+export function readBlockingParams({ req }: Context): BlockingParams {
   const index = req.query('index') ?? '';
   const wait = req.query('wait') ?? '';
   const waitMs = wait === '' ? WAIT_DEFAULT_MS : parseGoDuration(wait.replace(/^[+-]/, ''));
-  if (waitMs === undefined) throw new Refusal(400, 'Invalid wait time');
-  if (!/^\d*$/.test(index) || BigInt(index) >= INDEX_LIMIT) throw new Refusal(400, 'Invalid index');
+  if (waitMs === undefined) throw new RequestError(400, 'Invalid wait time');
+  if (!/^\d*$/.test(index) || BigInt(index) >= INDEX_LIMIT) throw new RequestError(400, 'Invalid index');
   const limitMs = wait.startsWith('-') || waitMs === 0 ? WAIT_DEFAULT_MS : Math.min(waitMs, WAIT_MAX_MS);
   return { index: Number(index), waitMs: limitMs * (1 + Math.random() * WAIT_JITTER) };
 }
 
 /** Rejects requests for another datacenter, whose services are not in this store. */
-export function refuseOtherDatacenter(context: Context, name = context.req.query('dc')): void {
-  if (name && name !== datacenterOf(context)) throw new Refusal(500, 'No path to datacenter');
+export function rejectOtherDatacenter(context: Context, name = context.req.query('dc')): void {
+  if (name && name !== getDatacenter(context)) throw new RequestError(500, 'No path to datacenter');
 }
 
 /** Rejects mutually exclusive consistency modes. */
-export function refuseConflicts({ req }: Context): void {
-  if (!isGiven(req.query('consistent'))) return;
-  const other = ['stale', 'cached'].find((name) => isGiven(req.query(name)));
+export function rejectConflictingModes({ req }: Context): void {
+  if (!isPresent(req.query('consistent'))) return;
+  const other = ['stale', 'cached'].find((name) => isPresent(req.query(name)));
   if (other === undefined) return;
-  throw new Refusal(400, `Cannot specify ?${other} with ?consistent, conflicting semantics.`);
+  throw new RequestError(400, `Cannot specify ?${other} with ?consistent, conflicting semantics.`);
 }
 
-function isGiven(value: string | undefined): boolean {
+function isPresent(value: string | undefined): boolean {
   return value !== undefined;
 }
 
@@ -53,7 +53,7 @@ export function readFlag({ req }: Context, name: string): boolean {
   const value = req.query(name);
   if (value === undefined) return false;
   const flag = value === '' ? true : parseGoBoolean(value);
-  if (flag === undefined) throw new Refusal(400, `Invalid value for ?${name}`);
+  if (flag === undefined) throw new RequestError(400, `Invalid value for ?${name}`);
   return flag;
 }
 
@@ -67,15 +67,15 @@ export function readNodeMeta({ req }: Context): [key: string, value: string][] {
 
 /** Returns a function that selects the entries for which `?filter=` is true. */
 export function readFilter({ req }: Context, fields: Fields): Select {
-  const select = withRefusal(() => compileFilter(req.query('filter') ?? '', fields));
-  return (entries) => withRefusal(() => select(entries));
+  const select = translateFilterErrors(() => compileFilter(req.query('filter') ?? '', fields));
+  return (entries) => translateFilterErrors(() => select(entries));
 }
 
-function withRefusal<T>(work: () => T): T {
+function translateFilterErrors<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
     if (!(error instanceof FilterError)) throw error;
-    throw new Refusal(500, `Failed to create boolean expression evaluator: ${error.message}`);
+    throw new RequestError(500, `Failed to create boolean expression evaluator: ${error.message}`);
   }
 }

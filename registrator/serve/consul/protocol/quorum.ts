@@ -30,7 +30,7 @@ export async function confirmRevision(
  * Creates the check behind `/v1/status/leader`. With Redis, `client` is undefined and the check passes as long as
  * registry writes succeed.
  */
-export function leaderCheck(
+export function createLeaderCheck(
   agent: RunningAgent,
   client: KeyCalls | undefined,
   [layout]: readonly Layout[],

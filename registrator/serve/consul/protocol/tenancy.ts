@@ -3,7 +3,7 @@
  * because it would otherwise read, overwrite or delete local data.
  */
 import type { MiddlewareHandler } from 'hono';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 
 const LOCAL = { namespace: ['', 'default'], partition: ['', 'default'], peer: [''], 'sameness group': [''] };
 type Selector = keyof typeof LOCAL;
@@ -24,7 +24,7 @@ const FIELDS = new Map<string, Selector>([
 export const rejectOtherTenants: MiddlewareHandler = ({ req }, next) => {
   const check = (selector: Selector, value: string | undefined): void => {
     // A read of all namespaces includes the default one.
-    if (!(selector === 'namespace' && value === '*' && req.method === 'GET')) expectLocal(selector, value);
+    if (!(selector === 'namespace' && value === '*' && req.method === 'GET')) assertLocal(selector, value);
   };
   for (const [name, selector] of Object.entries(PARAMETERS)) {
     for (const value of req.queries(name) ?? []) check(selector, value);
@@ -38,12 +38,12 @@ export function rejectOtherTenantFields(...objects: readonly unknown[]): void {
   for (const object of objects.flat()) {
     for (const [name, value] of Object.entries(Object(object) as object)) {
       const selector = FIELDS.get(name.toLowerCase());
-      if (selector !== undefined) expectLocal(selector, value);
+      if (selector !== undefined) assertLocal(selector, value);
     }
   }
 }
 
-function expectLocal(selector: Selector, value: unknown): void {
+function assertLocal(selector: Selector, value: unknown): void {
   if (LOCAL[selector].some((local) => local === (value ?? ''))) return;
-  throw new Refusal(400, `${selector} ${JSON.stringify(value)} does not exist: ${selector}s are not supported`);
+  throw new RequestError(400, `${selector} ${JSON.stringify(value)} does not exist: ${selector}s are not supported`);
 }

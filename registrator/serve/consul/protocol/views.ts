@@ -5,12 +5,12 @@ import type { HostCheck } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../service/service.ts';
 
 /** Consul identifies nodes by UUID. Deriving it from the name gives a node the same ID on every agent. */
-export function nodeId(node: string): string {
+export function deriveNodeId(node: string): string {
   const hex = createHash('sha256').update(node).digest('hex');
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20, 32)].join('-');
 }
 
-export function taggedView(addresses: Service['addresses'] = {}): Record<string, object> {
+export function toTaggedAddressesView(addresses: Service['addresses'] = {}): Record<string, object> {
   return Object.fromEntries(
     Object.entries(addresses).map(([tag, address]) => {
       const colon = address.lastIndexOf(':');
@@ -21,7 +21,7 @@ export function taggedView(addresses: Service['addresses'] = {}): Record<string,
 }
 
 /** Formats a node-level check, which belongs to no service. */
-export function hostCheckView(node: string, { id, name, status, notes, output, type }: HostCheck) {
+export function toHostCheckView(node: string, { id, name, status, notes, output, type }: HostCheck) {
   return {
     Node: node,
     CheckID: id,

@@ -3,27 +3,27 @@ import type { ServerResponse } from 'node:http';
 import type { Context } from 'hono';
 import { readConnectionBudget } from '../../../../lib/host/descriptors.ts';
 import { onAbort } from '../../../../lib/host/wait.ts';
-import { Refusal } from '../../../request-error.ts';
+import { RequestError } from '../../../request-error.ts';
 import { Pacer } from '../../http/pacer.ts';
 
 /** Maximum number of concurrent blocking queries. This is more than the applications on one host need. */
-export const WAITING_MAX = 5_000;
+export const BLOCKING_QUERIES_MAX = 5_000;
 /**
  * Fraction of the connection budget available to blocking queries. The rest is reserved for registrations and
  * heartbeats, which matters when the file descriptor limit is low.
  */
-const WAITING_SHARE = 0.8;
+const BLOCKING_QUERY_SHARE = 0.8;
 
-export class Waits {
+export class BlockingQueryLimiter {
   /** Shared by all reads that the agent serves. */
   readonly pacer = new Pacer();
-  readonly max = Math.min(WAITING_MAX, Math.floor(readConnectionBudget() * WAITING_SHARE));
+  readonly max = Math.min(BLOCKING_QUERIES_MAX, Math.floor(readConnectionBudget() * BLOCKING_QUERY_SHARE));
   #count = 0;
 
-  /** Runs `wait`. Rejects with a {@link Refusal} if too many queries are already blocked. */
-  async during<T>(wait: () => Promise<T>): Promise<T> {
+  /** Runs `wait`. Rejects with a {@link RequestError} if too many queries are already blocked. */
+  async run<T>(wait: () => Promise<T>): Promise<T> {
     if (this.#count >= this.max) {
-      throw new Refusal(
+      throw new RequestError(
         429,
         `this agent has reached the limit of ${this.max} concurrent blocking queries; try again without ?index`,
       );
@@ -38,15 +38,15 @@ export class Waits {
 }
 
 /** Undefined for a request that did not come from a socket. */
-const outgoingOf = ({ env }: Context): ServerResponse | undefined => env?.outgoing;
+const getServerResponse = ({ env }: Context): ServerResponse | undefined => env?.outgoing;
 
 export function isClientGone(context: Context): boolean {
-  return outgoingOf(context)?.destroyed ?? context.req.raw.signal.aborted;
+  return getServerResponse(context)?.destroyed ?? context.req.raw.signal.aborted;
 }
 
 /** Calls `listener` when the client disconnects or the response has been sent. */
 export function onClientGone(context: Context, listener: () => void): void {
-  const outgoing = outgoingOf(context);
+  const outgoing = getServerResponse(context);
   if (outgoing === undefined) onAbort(context.req.raw.signal, listener);
   else if (outgoing.destroyed) listener();
   else outgoing.on('close', listener);
@@ -56,8 +56,8 @@ export function onClientGone(context: Context, listener: () => void): void {
  * Returns a signal that aborts when the client disconnects. `context.req.raw` also has one, but accessing it costs more
  * than serving most requests.
  */
-export function clientGone(context: Context): AbortSignal {
-  const gone = new AbortController();
-  onClientGone(context, () => gone.abort());
-  return gone.signal;
+export function createDisconnectSignal(context: Context): AbortSignal {
+  const controller = new AbortController();
+  onClientGone(context, () => controller.abort());
+  return controller.signal;
 }

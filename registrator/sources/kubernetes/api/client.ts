@@ -3,9 +3,9 @@ import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import type { Status } from 'kubernetes-types/meta/v1.js';
 import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
-import { messageOf } from '../../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../../lib/host/log.ts';
 import { onAbort, sleep } from '../../../../lib/host/wait.ts';
-import { objectOf, scalarText } from '../../../../model/json.ts';
+import { parseObjectOrEmpty, stringifyScalar } from '../../../../model/json.ts';
 import type { Credentials } from './credentials.ts';
 
 export const API_LIMITS = {
@@ -71,7 +71,7 @@ export class ApiClient implements KubernetesApi {
       try {
         return JSON.parse(await this.#readBody(await this.#open(path, query, requestSilenceMs, signal)));
       } catch (error) {
-        const failure = this.#describe(error, path);
+        const failure = this.#wrapError(error, path);
         if (failure.retryAfterMs === undefined || retries === throttledRetries) throw failure;
         await sleep(failure.retryAfterMs, signal);
       }
@@ -95,7 +95,7 @@ export class ApiClient implements KubernetesApi {
       }
       if (line !== '') throw new Error('the response ended within an event');
     } catch (error) {
-      throw this.#describe(error, path);
+      throw this.#wrapError(error, path);
     }
   }
 
@@ -121,8 +121,8 @@ export class ApiClient implements KubernetesApi {
       });
       const fail = (reason: string): void => void (body ?? request).destroy(new Error(reason));
       // Node's `signal` option would also destroy the pooled socket after the request has ended.
-      const forget = onAbort(signal, () => fail('canceled'));
-      request.on('error', reject).on('close', forget);
+      const removeAbortListener = onAbort(signal, () => fail('canceled'));
+      request.on('error', reject).on('close', removeAbortListener);
       request.on('timeout', () => fail('timed out'));
       // `finish` fires only after the TLS handshake, so the shorter connect timeout applies until then.
       request.on('finish', () => request.setTimeout(silenceMs));
@@ -131,9 +131,9 @@ export class ApiClient implements KubernetesApi {
     if (status === 200) return response;
     // The credentials may have been rotated. Reload them for the next request.
     if (status === 401) this.#credentials.renew();
-    const { message } = objectOf(await this.#readBody(response));
+    const { message } = parseObjectOrEmpty(await this.#readBody(response));
     throw new ApiError(
-      `${status} ${scalarText(message) || statusMessage}`,
+      `${status} ${stringifyScalar(message) || statusMessage}`,
       status,
       toRetryDelay(status, response.headers['retry-after']),
     );
@@ -149,9 +149,13 @@ export class ApiClient implements KubernetesApi {
     return body;
   }
 
-  #describe(error: unknown, path: string): ApiError {
+  #wrapError(error: unknown, path: string): ApiError {
     const { status, retryAfterMs }: Partial<ApiError> = error instanceof ApiError ? error : {};
-    return new ApiError(`cannot read ${this.#credentials.server}${path}: ${messageOf(error)}`, status, retryAfterMs);
+    return new ApiError(
+      `cannot read ${this.#credentials.server}${path}: ${toErrorMessage(error)}`,
+      status,
+      retryAfterMs,
+    );
   }
 }
 

@@ -4,9 +4,15 @@ import { readFile } from 'node:fs/promises';
 import type { RequestOptions } from 'node:https';
 import { z } from 'zod';
 import { UsageError } from '../../../../core/util/usage-error.ts';
-import { trustOptions } from '../../../../lib/host/trust-anchors.ts';
-import { objectOf } from '../../../../model/json.ts';
-import { type AccessOptions, type ApiAccess, type ExecPlugin, findAccess, type Material } from './kubeconfig.ts';
+import { buildTrustOptions } from '../../../../lib/host/trust-anchors.ts';
+import { parseObjectOrEmpty } from '../../../../model/json.ts';
+import {
+  type AccessOptions,
+  type ApiAccess,
+  type CredentialSource,
+  type ExecPlugin,
+  findAccess,
+} from './kubeconfig.ts';
 
 const PLUGIN_TIMEOUT_MS = 30_000;
 const PLUGIN_OUTPUT_BYTES_MAX = 1 << 20;
@@ -19,9 +25,14 @@ const PLUGIN_RETRY_MS = 5_000;
 /** Credentials are refreshed this long before they expire. */
 const EXPIRY_MARGIN_MS = 10_000;
 
-const text = z.string().nullish();
+const optionalString = z.string().nullish();
 const statusSchema = z
-  .object({ token: text, clientCertificateData: text, clientKeyData: text, expirationTimestamp: text })
+  .object({
+    token: optionalString,
+    clientCertificateData: optionalString,
+    clientKeyData: optionalString,
+    expirationTimestamp: optionalString,
+  })
   .refine((status) => status.token || (status.clientCertificateData && status.clientKeyData));
 type PluginStatus = z.infer<typeof statusSchema>;
 
@@ -51,7 +62,7 @@ export class Credentials {
     // A static token or client certificate takes precedence over the exec plugin.
     const issued = access.exec && !token && !cert ? await this.#issue(access.exec, ca) : undefined;
     return {
-      ...(ca && trustOptions(ca)),
+      ...(ca && buildTrustOptions(ca)),
       cert: issued?.clientCertificateData || cert,
       key: issued?.clientKeyData || key,
       token: (issued?.token ?? token)?.trim(),
@@ -94,7 +105,7 @@ export class Credentials {
   }
 }
 
-async function load(material: Material | undefined): Promise<string | undefined> {
+async function load(material: CredentialSource | undefined): Promise<string | undefined> {
   return material && ('text' in material ? material.text : readFile(material.path, 'utf8'));
 }
 
@@ -106,7 +117,7 @@ function runPlugin(plugin: ExecPlugin, cluster: object, signal: AbortSignal): Pr
   const limits = { timeout: PLUGIN_TIMEOUT_MS, maxBuffer: PLUGIN_OUTPUT_BYTES_MAX, killSignal: 'SIGKILL' } as const;
   return new Promise((resolve, reject) => {
     const child = execFile(command, args, { env, signal, ...limits }, (error, stdout, stderr) => {
-      const { data } = statusSchema.safeParse(objectOf(stdout).status);
+      const { data } = statusSchema.safeParse(parseObjectOrEmpty(stdout).status);
       if (error === null && data !== undefined) return resolve(data);
       const outcome = error === null ? 'returned no credentials' : `failed (${error.code ?? error.signal})`;
       const output = (error?.code === 'ENOENT' ? plugin.installHint : stderr).trim().slice(-PLUGIN_ERROR_CHARS_MAX);

@@ -6,18 +6,18 @@ import { decodeText } from '../../../../core/util/decode-text.ts';
 import { UsageError } from '../../../../core/util/usage-error.ts';
 import type { Environment } from '../../../../lib/flags/environment.ts';
 import { parseYaml } from '../../../../lib/formats/yaml.ts';
-import { messageOf } from '../../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../../lib/host/log.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 
 const SERVICE_ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';
 /** These fields are rejected, because ignoring them would connect through a different route or as a different user. */
-const UNSUPPORTED = ['proxy-url', 'auth-provider', 'username', 'as'];
+const UNSUPPORTED_FIELDS = ['proxy-url', 'auth-provider', 'username', 'as'];
 
 /**
  * A token, key or certificate, either inline or in a file. Files are reread for every request because credentials
  * rotate.
  */
-export type Material = { readonly text: string } | { readonly path: string };
+export type CredentialSource = { readonly text: string } | { readonly path: string };
 
 export interface ExecPlugin {
   readonly apiVersion: string;
@@ -35,10 +35,10 @@ export interface ApiAccess {
   readonly context?: string;
   readonly serverName?: string | undefined;
   readonly isInsecure?: boolean;
-  readonly ca?: Material | undefined;
-  readonly cert?: Material | undefined;
-  readonly key?: Material | undefined;
-  readonly token?: Material | undefined;
+  readonly ca?: CredentialSource | undefined;
+  readonly cert?: CredentialSource | undefined;
+  readonly key?: CredentialSource | undefined;
+  readonly token?: CredentialSource | undefined;
   readonly exec?: ExecPlugin | undefined;
 }
 
@@ -48,40 +48,47 @@ export interface AccessOptions {
   readonly env: Environment;
 }
 
-const text = z.string().nullish();
+const optionalString = z.string().nullish();
 const clusterSchema = z.looseObject({
-  server: text,
-  'tls-server-name': text,
+  server: optionalString,
+  'tls-server-name': optionalString,
   'insecure-skip-tls-verify': z.boolean().nullish(),
-  'certificate-authority': text,
-  'certificate-authority-data': text,
+  'certificate-authority': optionalString,
+  'certificate-authority-data': optionalString,
 });
 const execSchema = z.object({
   apiVersion: z.string(),
   command: z.string(),
   args: z.array(z.coerce.string()).nullish(),
   env: z.array(z.object({ name: z.string(), value: z.coerce.string() })).nullish(),
-  installHint: text,
+  installHint: optionalString,
   provideClusterInfo: z.boolean().nullish(),
 });
 const userSchema = z.looseObject({
-  token: text,
-  tokenFile: text,
-  'client-certificate': text,
-  'client-certificate-data': text,
-  'client-key': text,
-  'client-key-data': text,
+  token: optionalString,
+  tokenFile: optionalString,
+  'client-certificate': optionalString,
+  'client-certificate-data': optionalString,
+  'client-key': optionalString,
+  'client-key-data': optionalString,
   exec: execSchema.nullish(),
 });
 const fileSchema = z.object({
-  'current-context': text,
-  contexts: z.array(z.object({ name: text, context: z.object({ cluster: text, user: text }).nullish() })).nullish(),
-  clusters: z.array(z.object({ name: text, cluster: clusterSchema.nullish() })).nullish(),
-  users: z.array(z.object({ name: text, user: userSchema.nullish() })).nullish(),
+  'current-context': optionalString,
+  contexts: z
+    .array(
+      z.object({
+        name: optionalString,
+        context: z.object({ cluster: optionalString, user: optionalString }).nullish(),
+      }),
+    )
+    .nullish(),
+  clusters: z.array(z.object({ name: optionalString, cluster: clusterSchema.nullish() })).nullish(),
+  users: z.array(z.object({ name: optionalString, user: userSchema.nullish() })).nullish(),
 });
 
 type ConfigFile = z.infer<typeof fileSchema> & { readonly path: string };
-type Text = z.infer<typeof text>;
+type OptionalString = z.infer<typeof optionalString>;
 
 /**
  * In order of precedence: `--kubeconfig`, `$KUBECONFIG`, the pod's service account (unless a context is specified),
@@ -110,22 +117,26 @@ function readConfig(path: string): ConfigFile {
     return { ...fileSchema.parse(document?.data ?? {}), path };
   } catch (error) {
     const issue = error instanceof z.ZodError ? error.issues[0] : undefined;
-    const reason = issue ? [issue.path.join('.'), issue.message].filter(Boolean).join(': ') : messageOf(error);
+    const reason = issue ? [issue.path.join('.'), issue.message].filter(Boolean).join(': ') : toErrorMessage(error);
     throw new UsageError(`cannot read kubeconfig ${path}: ${reason}`);
   }
 }
 
 /** As in kubectl, the first file that defines a name wins, and paths are relative to that file. */
-function selectContext(files: readonly ConfigFile[], chosen: string | undefined, env: Environment): ApiAccess {
+function selectContext(files: readonly ConfigFile[], contextName: string | undefined, env: Environment): ApiAccess {
   const invalid = (reason: string) =>
     new UsageError(`kubeconfig ${files.map(({ path }) => path).join(delimiter)}: ${reason}`);
-  const find = <T extends { name?: Text }>(kind: string, name: Text, list: (file: ConfigFile) => T[]) => {
+  const find = <T extends { name?: OptionalString }>(
+    kind: string,
+    name: OptionalString,
+    list: (file: ConfigFile) => T[],
+  ) => {
     const entries = files.flatMap((file) => list(file).map((entry) => ({ ...entry, directory: dirname(file.path) })));
     const found = entries.find((entry) => entry.name === name);
     if (found === undefined) throw invalid(`${kind} "${name ?? ''}" not found`);
     return found;
   };
-  const name = chosen ?? files.map((file) => file['current-context']).find(Boolean);
+  const name = contextName ?? files.map((file) => file['current-context']).find(Boolean);
   if (!name) throw invalid('no current context; set --kubernetes-context');
   const { context } = find('context', name, (file) => file.contexts ?? []);
   const { cluster, directory } = find('cluster', context?.cluster, (file) => file.clusters ?? []);
@@ -133,7 +144,7 @@ function selectContext(files: readonly ConfigFile[], chosen: string | undefined,
   if (!cluster?.server || !/^https?:\/\//.test(cluster.server) || !URL.canParse(cluster.server)) {
     throw invalid(`the server of context "${name}" must be a URL, such as https://10.0.0.1:6443`);
   }
-  const unsupported = UNSUPPORTED.find((field) => cluster[field] || account?.user?.[field]);
+  const unsupported = UNSUPPORTED_FIELDS.find((field) => cluster[field] || account?.user?.[field]);
   if (unsupported !== undefined) {
     throw invalid(`"${unsupported}" is not supported; connect directly with a token, certificate or exec plugin`);
   }
@@ -164,8 +175,8 @@ function readUser(user: z.infer<typeof userSchema>, directory: string, env: Envi
   };
 }
 
-const fromBase64 = (data: Text): Material | undefined =>
+const fromBase64 = (data: OptionalString): CredentialSource | undefined =>
   data ? { text: Buffer.from(data, 'base64').toString() } : undefined;
 
-const fromFile = (directory: string, path: Text): Material | undefined =>
+const fromFile = (directory: string, path: OptionalString): CredentialSource | undefined =>
   path ? { path: resolve(directory, path) } : undefined;

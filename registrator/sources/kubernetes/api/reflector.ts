@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Backoff, onAbort, sleep } from '../../../../lib/host/wait.ts';
 import { ApiError, type KubernetesApi } from './client.ts';
-import { type ApiObject, checkCount, keyOf, listAll, type Resource } from './resources.ts';
+import { type ApiObject, checkCount, formatObjectKey, listAll, type Resource } from './resources.ts';
 
 export const RETRY_MS = { first: 100, longest: 5_000 } as const;
 /** A watch that ends sooner than this was cut short and does not prove that the cache is current. */
@@ -27,7 +27,7 @@ export class Reflector<T> {
   readonly #objects = new Map<string, T>();
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
   /** Aborts the current list-and-watch cycle. */
-  #round = new AbortController();
+  #cycle = new AbortController();
   #isListed = false;
   /** The resource version that the cache reflects. The next watch resumes from it. */
   #version = '';
@@ -55,7 +55,7 @@ export class Reflector<T> {
 
   relist(): void {
     this.#isListed = false;
-    this.#round.abort();
+    this.#cycle.abort();
   }
 
   /**
@@ -63,10 +63,10 @@ export class Reflector<T> {
    * restored from a backup may accept a resource version that it never issued.
    */
   async run(stop: AbortSignal): Promise<void> {
-    onAbort(stop, () => this.#round.abort());
+    onAbort(stop, () => this.#cycle.abort());
     while (!stop.aborted) {
-      this.#round = new AbortController();
-      const { signal } = this.#round;
+      this.#cycle = new AbortController();
+      const { signal } = this.#cycle;
       try {
         await this.#list(signal);
         while (!signal.aborted)
@@ -99,8 +99,8 @@ export class Reflector<T> {
       const object = event.object as ApiObject;
       if (!object.metadata?.resourceVersion) throw new ApiError(`${this.#resource.path} sent an invalid event`);
       this.#version = object.metadata.resourceVersion;
-      if (event.type === 'DELETED') this.#set(keyOf(object), undefined);
-      else if (event.type !== 'BOOKMARK') this.#set(keyOf(object), this.#resource.reduce(object));
+      if (event.type === 'DELETED') this.#set(formatObjectKey(object), undefined);
+      else if (event.type !== 'BOOKMARK') this.#set(formatObjectKey(object), this.#resource.reduce(object));
       checkCount(this.#resource, this.#objects.size);
     }
     // Back off after a short watch so that a server that keeps closing the stream does not cause a busy loop.

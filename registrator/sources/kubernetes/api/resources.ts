@@ -10,7 +10,7 @@ import { LABEL_PREFIX } from '../../../definitions/labels/settings.ts';
 import { ApiError, type KubernetesApi, type Query } from './client.ts';
 
 export const SERVICE_LABEL = 'kubernetes.io/service-name';
-const PAGE_ITEMS = 250;
+const PAGE_SIZE = 250;
 /** Maximum number of objects per kind. Kubernetes itself is tested with 10,000 Services. */
 export const OBJECTS_MAX = 200_000;
 
@@ -102,8 +102,8 @@ export const SLICES: Resource<KubeSlice> = {
 export const NODES: Resource<KubeNode> = {
   path: '/api/v1/nodes',
   reduce: ({ status }: Node) => ({
-    addresses: ['InternalIP', 'ExternalIP'].flatMap((wanted) =>
-      (status?.addresses ?? []).filter(({ type }) => type === wanted).map(({ address }) => address),
+    addresses: ['InternalIP', 'ExternalIP'].flatMap((addressType) =>
+      (status?.addresses ?? []).filter(({ type }) => type === addressType).map(({ address }) => address),
     ),
   }),
 };
@@ -119,7 +119,7 @@ function reduceEndpoint({ addresses, conditions, targetRef, nodeName, zone }: En
 }
 
 /** Returns `<namespace>/<name>`, or just the name for a cluster-scoped object. */
-export const keyOf = ({ metadata }: ApiObject): string =>
+export const formatObjectKey = ({ metadata }: ApiObject): string =>
   [metadata?.namespace, metadata?.name].filter(Boolean).join('/');
 
 /** Reads all pages at one resource version. */
@@ -130,13 +130,13 @@ export async function listAll<T>(
   { selectors, onPage }: { selectors?: Query; onPage?: () => void } = {},
 ): Promise<{ objects: Map<string, T>; version: string }> {
   const objects = new Map<string, T>();
-  let query: Query = { ...selectors, limit: String(PAGE_ITEMS) };
+  let query: Query = { ...selectors, limit: String(PAGE_SIZE) };
   for (;;) {
     const page = (await api.get(resource.path, query, signal)) as { metadata?: ListMeta; items?: ApiObject[] | null };
     const { resourceVersion: version, continue: next } = page.metadata ?? {};
     // Never mistake a proxy's response for an empty list, which would deregister every instance.
     if (!version || page.items === undefined) throw new ApiError(`${resource.path} did not return a list`);
-    for (const item of page.items ?? []) objects.set(keyOf(item), resource.reduce(item));
+    for (const item of page.items ?? []) objects.set(formatObjectKey(item), resource.reduce(item));
     checkCount(resource, objects.size);
     onPage?.();
     if (!next) return { objects, version };

@@ -25,43 +25,43 @@ const NODE_DIFFERENCES: Differences = {
   NodeMeta: "Consul's own network segment",
 };
 
-function comparable(value: unknown, further: Differences): unknown {
+function normalize(value: unknown, extraDifferences: Differences): unknown {
   // Consul returns instance tags and a local service's checks in random order.
   if (Array.isArray(value)) {
-    if (value.every((one) => typeof one === 'string')) return value.toSorted();
+    if (value.every((item) => typeof item === 'string')) return value.toSorted();
     return value
-      .map((one) => comparable(one, further))
+      .map((item) => normalize(item, extraDifferences))
       .toSorted((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
   }
   if (typeof value !== 'object' || value === null) return value;
   const differences = {
     ...DIFFERENCES,
     ...('Node' in value && typeof value.Node === 'string' ? NODE_DIFFERENCES : {}),
-    ...further,
+    ...extraDifferences,
   };
   const kept = Object.entries(value).filter(([name]) => !Object.hasOwn(differences, name));
   // In some responses, Consul returns null for a service with no metadata or tags.
   return Object.fromEntries(
-    kept.map(([name, one]) => {
-      if (one === null && name === 'Meta') return [name, {}];
-      return [name, one === null && name === 'ServiceTags' ? [] : comparable(one, further)];
+    kept.map(([name, field]) => {
+      if (field === null && name === 'Meta') return [name, {}];
+      return [name, field === null && name === 'ServiceTags' ? [] : normalize(field, extraDifferences)];
     }),
   );
 }
 
-export interface Answer {
+export interface NormalizedResponse {
   readonly status: number;
   readonly body: unknown;
 }
 
-export async function answer(
+export async function fetchNormalized(
   url: string,
   path: string,
   request: RequestInit = {},
-  further: Differences = {},
-): Promise<Answer> {
+  extraDifferences: Differences = {},
+): Promise<NormalizedResponse> {
   const response = await fetch(`${url}/v1/${path}`, request);
   const text = (await response.text()).trim();
   const isJson = response.headers.get('content-type')?.startsWith('application/json');
-  return { status: response.status, body: isJson ? comparable(JSON.parse(text), further) : text };
+  return { status: response.status, body: isJson ? normalize(JSON.parse(text), extraDifferences) : text };
 }

@@ -1,6 +1,6 @@
 /** The requests that api.test.ts sends, in order. */
 import { expect } from 'vitest';
-import type { Answer, Differences } from './answers.ts';
+import type { Differences, NormalizedResponse } from './answers.ts';
 
 export interface Step {
   readonly method: string;
@@ -9,25 +9,29 @@ export interface Step {
   /** Response fields to exclude from the comparison, each with a reason. */
   readonly without?: Differences;
   /** The agent's expected response when it differs from Consul's, and the reason. */
-  readonly differs?: Partial<Answer> & { readonly why: string };
+  readonly differs?: Partial<NormalizedResponse> & { readonly why: string };
 }
 
 const get = (path: string, without: Differences = {}): Step => ({ method: 'GET', path, without });
 const put = (path: string, body?: string | object): Step => ({ method: 'PUT', path, body });
 const register = (fields: object): Step => put('agent/service/register', fields);
-const differing = (step: Step, why: string, own: Partial<Answer>): Step => ({ ...step, differs: { ...own, why } });
+const withDifference = (step: Step, why: string, expected: Partial<NormalizedResponse>): Step => ({
+  ...step,
+  differs: { ...expected, why },
+});
 /** The status matches Consul's, but the error message differs. */
-const inOwnWords = (step: Step, text: string): Step =>
-  differing(step, 'names the mistake in its own words', { body: expect.stringContaining(text) });
-const newer = (step: Step, own: Partial<Answer>): Step => differing(step, 'as newer releases of Consul', own);
+const withDifferentMessage = (step: Step, text: string): Step =>
+  withDifference(step, 'names the mistake in its own words', { body: expect.stringContaining(text) });
+const matchNewerConsul = (step: Step, expected: Partial<NormalizedResponse>): Step =>
+  withDifference(step, 'as newer releases of Consul', expected);
 
-const MEMBER: Differences = {
+const MEMBER_DIFFERENCES: Differences = {
   Addr: 'the address that others can reach',
   Port: 'a fixed one: nobody connects to it',
   Tags: 'an agent is no server',
 };
-const SELF: Differences = {
-  ...MEMBER,
+const SELF_DIFFERENCES: Differences = {
+  ...MEMBER_DIFFERENCES,
   NodeID: 'random in Consul',
   Server: 'an agent is no server',
   Version: 'the release whose API this is',
@@ -37,40 +41,43 @@ const SELF: Differences = {
   Coord: 'no network coordinates',
   Meta: "Consul's own network segment",
 };
-const missing = (step: Step, what: string): Step =>
-  newer(step, { status: 404, body: expect.stringContaining(`Unknown ${what}`) });
+const expectNotFound = (step: Step, resource: string): Step =>
+  matchNewerConsul(step, { status: 404, body: expect.stringContaining(`Unknown ${resource}`) });
 const ID = 'h1:web1:80';
 const CHECK = `service:${ID}`;
 
 export const STEPS: readonly Step[] = [
   // Agent identity.
-  differing(get('status/leader'), 'a fixed port: nobody connects to it', { body: '127.0.0.1:8300' }),
-  differing(get('status/peers'), 'a fixed port: nobody connects to it', { body: ['127.0.0.1:8300'] }),
-  get('agent/self', SELF),
-  get('agent/members', MEMBER),
+  withDifference(get('status/leader'), 'a fixed port: nobody connects to it', { body: '127.0.0.1:8300' }),
+  withDifference(get('status/peers'), 'a fixed port: nobody connects to it', { body: ['127.0.0.1:8300'] }),
+  get('agent/self', SELF_DIFFERENCES),
+  get('agent/members', MEMBER_DIFFERENCES),
 
   // Invalid registrations.
-  inOwnWords(register({}), 'name: Missing service name'),
-  inOwnWords(register({ Name: 'a', Prot: 1 }), '"prot"'),
-  inOwnWords(register({ Name: 'a', Port: 'x' }), 'port: '),
-  inOwnWords(register({ Name: 'a', Tags: 'x' }), 'tags: '),
-  inOwnWords(put('agent/service/register', '{'), 'not valid JSON'),
-  inOwnWords(put('agent/service/register', ''), 'no body'),
-  inOwnWords(put('agent/service/register', '[]'), 'expected an object'),
-  inOwnWords(register({ Name: 'a', Check: { Name: 'x' } }), 'expected exactly one of'),
-  inOwnWords(register({ Name: 'a', Check: { TTL: 'x' } }), 'ttl: invalid duration'),
-  inOwnWords(register({ Name: 'a', Check: { TTL: '1m', Status: 'good' } }), "'passing', 'warning' or 'critical'"),
-  inOwnWords(register({ Name: 'a', Kind: 'connect-proxy' }), 'does not provide a service mesh'),
-  differing(register({ Name: 'a', Port: 70_000 }), 'no program could connect', {
+  withDifferentMessage(register({}), 'name: Missing service name'),
+  withDifferentMessage(register({ Name: 'a', Prot: 1 }), '"prot"'),
+  withDifferentMessage(register({ Name: 'a', Port: 'x' }), 'port: '),
+  withDifferentMessage(register({ Name: 'a', Tags: 'x' }), 'tags: '),
+  withDifferentMessage(put('agent/service/register', '{'), 'not valid JSON'),
+  withDifferentMessage(put('agent/service/register', ''), 'no body'),
+  withDifferentMessage(put('agent/service/register', '[]'), 'expected an object'),
+  withDifferentMessage(register({ Name: 'a', Check: { Name: 'x' } }), 'expected exactly one of'),
+  withDifferentMessage(register({ Name: 'a', Check: { TTL: 'x' } }), 'ttl: invalid duration'),
+  withDifferentMessage(
+    register({ Name: 'a', Check: { TTL: '1m', Status: 'good' } }),
+    "'passing', 'warning' or 'critical'",
+  ),
+  withDifferentMessage(register({ Name: 'a', Kind: 'connect-proxy' }), 'does not provide a service mesh'),
+  withDifference(register({ Name: 'a', Port: 70_000 }), 'no program could connect', {
     status: 400,
     body: expect.stringContaining('an integer from 0 to 65535'),
   }),
-  differing(
+  withDifference(
     register({ Name: 'c', Check: { Args: ['true'], Interval: '1s' } }),
     'the caller may not do this; nothing is broken',
     { status: 403, body: expect.stringContaining('--api-commands') },
   ),
-  missing(put('agent/service/deregister/a'), 'service ID "a"'),
+  expectNotFound(put('agent/service/deregister/a'), 'service ID "a"'),
 
   // Fields that newer clients send.
   ...[
@@ -79,8 +86,8 @@ export const STEPS: readonly Step[] = [
     { Locality: null },
     { Check: { TTL: '1m', ExposedPort: 0 } },
     { Check: { TTL: '1m', FailuresBeforeWarning: 1 } },
-  ].map((fields) => newer(register({ Name: 'newer', ...fields }), { status: 200, body: '' })),
-  newer(register({ Name: 'newer', Port: 9, Check: { TTL: '1m', H2PING: '' } }), { status: 200, body: '' }),
+  ].map((fields) => matchNewerConsul(register({ Name: 'newer', ...fields }), { status: 200, body: '' })),
+  matchNewerConsul(register({ Name: 'newer', Port: 9, Check: { TTL: '1m', H2PING: '' } }), { status: 200, body: '' }),
   put('agent/service/deregister/newer'),
 
   // A single service and its check. Field names are case-insensitive.
@@ -106,7 +113,7 @@ export const STEPS: readonly Step[] = [
   get(`agent/health/service/id/${ID}?format=text`),
   put(`agent/check/pass/${CHECK}`),
   get(`agent/check/pass/${CHECK}`),
-  inOwnWords(put(`agent/check/update/${CHECK}`, '{'), 'not valid JSON'),
+  withDifferentMessage(put(`agent/check/update/${CHECK}`, '{'), 'not valid JSON'),
 
   // Unknown services and checks.
   ...[
@@ -114,13 +121,13 @@ export const STEPS: readonly Step[] = [
     get('agent/health/service/id/none'),
     put('agent/service/deregister/none'),
     put('agent/service/maintenance/none?enable=true'),
-  ].map((step) => missing(step, 'service ID "none"')),
-  ...['pass', 'deregister'].map((word) => missing(put(`agent/check/${word}/none`), 'check ID "none"')),
+  ].map((step) => expectNotFound(step, 'service ID "none"')),
+  ...['pass', 'deregister'].map((action) => expectNotFound(put(`agent/check/${action}/none`), 'check ID "none"')),
 
   // Additional service checks and node checks.
   put('agent/check/register', {}),
-  inOwnWords(put('agent/check/register', { Name: 'x' }), 'expected exactly one of'),
-  differing(put('agent/check/register', { Name: 'x', ServiceID: 'none', TTL: '1m' }), 'a mistake of the caller', {
+  withDifferentMessage(put('agent/check/register', { Name: 'x' }), 'expected exactly one of'),
+  withDifference(put('agent/check/register', { Name: 'x', ServiceID: 'none', TTL: '1m' }), 'a mistake of the caller', {
     status: 400,
   }),
   put('agent/check/register', { ID: 'port', Name: 'Port of the host', TCP: '127.0.0.1:1', Interval: '1h' }),

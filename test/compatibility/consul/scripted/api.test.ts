@@ -3,17 +3,17 @@
  */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { findPeer } from '../../../support/peers.ts';
-import { answer } from './answers.ts';
+import { fetchNormalized } from './answers.ts';
 import { STEPS } from './api-steps.ts';
 import { type ConsulPair, startConsulPair } from './pair.ts';
 
-const program = findPeer('consul');
+const consulBinary = findPeer('consul');
 
-describe.skipIf(program === undefined)("Consul's API", () => {
+describe.skipIf(consulBinary === undefined)("Consul's API", () => {
   let pair: ConsulPair;
 
   beforeAll(async () => {
-    pair = await startConsulPair(program!);
+    pair = await startConsulPair(consulBinary!);
   }, 120_000);
   afterAll(() => pair?.stop());
 
@@ -23,11 +23,11 @@ describe.skipIf(program === undefined)("Consul's API", () => {
       ...(body !== undefined && { body: typeof body === 'string' ? body : JSON.stringify(body) }),
     };
     const compare = async (): Promise<void> => {
-      const theirs = await answer(pair.consul, path, request, without);
-      const expected = { ...theirs, ...own };
-      expect(await answer(pair.agent, path, request, without)).toEqual(expected);
+      const consulResponse = await fetchNormalized(pair.consul, path, request, without);
+      const expected = { ...consulResponse, ...own };
+      expect(await fetchNormalized(pair.agent, path, request, without)).toEqual(expected);
       // Fail if a documented difference no longer exists.
-      if (why !== undefined) expect(theirs).not.toEqual(expected);
+      if (why !== undefined) expect(consulResponse).not.toEqual(expected);
     };
     // On both sides, a change takes a moment to become visible to other agents.
     if (method === 'GET') await vi.waitFor(compare, { timeout: 30_000 });
@@ -35,16 +35,16 @@ describe.skipIf(program === undefined)("Consul's API", () => {
   });
 
   it('blocks a service query until the content hash changes', async () => {
-    const ask = (url: string, path: string, request: RequestInit = {}) =>
+    const send = (url: string, path: string, request: RequestInit = {}) =>
       fetch(`${url}/v1/agent/service/${path}`, request);
     const register = async (url: string, fields: object): Promise<void> => {
       const body = JSON.stringify({ Name: 'hashed', Port: 80, ...fields });
-      expect((await ask(url, 'register', { method: 'PUT', body })).status).toBe(200);
+      expect((await send(url, 'register', { method: 'PUT', body })).status).toBe(200);
     };
     for (const url of [pair.consul, pair.agent]) {
       await register(url, {});
       const read = async (query = '') => {
-        const response = await ask(url, `hashed${query}`);
+        const response = await send(url, `hashed${query}`);
         const { ContentHash: hash, Tags: tags } = (await response.json()) as { ContentHash: string; Tags: string[] };
         expect(response.headers.get('x-consul-contenthash')).toBe(hash);
         return { hash, tags };
@@ -71,19 +71,19 @@ describe.skipIf(program === undefined)("Consul's API", () => {
       const put = (path: string, body = ''): Promise<Response> =>
         fetch(`${url}/v1/agent/service/${path}`, { method: 'PUT', body });
       /** Waits for `size` instances. Loops because Consul can wake a blocking query spuriously. */
-      const changed = async (path: string, { index }: { index: number }, size: number): ReturnType<typeof read> => {
+      const waitForSize = async (path: string, { index }: { index: number }, size: number): ReturnType<typeof read> => {
         const next = await read(`${path}?index=${index}&wait=1m`);
-        return next.size === size ? next : changed(path, next, size);
+        return next.size === size ? next : waitForSize(path, next, size);
       };
       const [web, before] = [await read('web'), await read('new')];
-      const appears = changed('new', before, 1);
+      const pendingAdd = waitForSize('new', before, 1);
       await put('register', JSON.stringify({ ID: 'h1:new:90', Name: 'new', Port: 90, Address: '10.0.0.7' }));
-      const there = await appears;
-      expect(there.index).toBeGreaterThan(before.index);
-      const leaves = changed('new', there, 0);
+      const afterAdd = await pendingAdd;
+      expect(afterAdd.index).toBeGreaterThan(before.index);
+      const pendingRemove = waitForSize('new', afterAdd, 0);
       await put('deregister/h1:new:90');
-      const gone = await leaves;
-      expect(gone.index).toBeGreaterThan(there.index);
+      const afterRemove = await pendingRemove;
+      expect(afterRemove.index).toBeGreaterThan(afterAdd.index);
       expect(await read('web')).toEqual(web);
     }
   });

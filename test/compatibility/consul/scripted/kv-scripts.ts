@@ -19,11 +19,11 @@ const session = (name: string, fields: object = {}): Step => ({
   session: name,
 });
 const txn = (...operations: object[]): Step => put('txn', JSON.stringify(operations.map((KV) => ({ KV }))));
-const differing = (step: Step, body: unknown, status?: number): Step => ({
+const withDifference = (step: Step, body: unknown, status?: number): Step => ({
   ...step,
   differs: { body, ...(status && { status }) },
 });
-const UNKNOWN = '11111111-1111-1111-1111-111111111111';
+const UNKNOWN_SESSION = '11111111-1111-1111-1111-111111111111';
 const VALUE = 'MQ==';
 
 export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
@@ -105,8 +105,8 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     get('kv/a?dc=dc2'),
     get('kv/a?stale&consistent'),
     // Consul redirects, which makes many clients turn the PUT into a GET.
-    differing(put('kv/b//c', 'x'), true, 200),
-    differing(get('kv/b//c?raw'), 'x', 200),
+    withDifference(put('kv/b//c', 'x'), true, 200),
+    withDifference(get('kv/b//c?raw'), 'x', 200),
     del('kv/b/c'),
   ],
   'makes, shows, renews and ends sessions': [
@@ -155,7 +155,7 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     get('kv/l'),
     put('kv/l', '6'),
     // Consul 1.7 resets LockIndex on a write without `acquire`.
-    differing(get('kv/l'), [
+    withDifference(get('kv/l'), [
       {
         LockIndex: 3,
         Key: 'l',
@@ -172,7 +172,7 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     get('kv/l'),
     put('session/destroy/{A}'),
     del('kv/l'),
-    ...[`acquire=${UNKNOWN}`, 'acquire=x', 'acquire=', 'release=x', 'release='].map((query) =>
+    ...[`acquire=${UNKNOWN_SESSION}`, 'acquire=x', 'acquire=', 'release=x', 'release='].map((query) =>
       put(`kv/l?${query}`, 'x'),
     ),
   ],
@@ -242,7 +242,7 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     txn({ Verb: 'check-session', Key: 'none', Session: '{B}' }),
     txn({ Verb: 'unlock', Key: 'l', Value: VALUE, Session: '{B}' }),
     txn({ Verb: 'unlock', Key: 'l', Value: VALUE, Session: '{A}' }),
-    txn({ Verb: 'lock', Key: 'l', Session: UNKNOWN }),
+    txn({ Verb: 'lock', Key: 'l', Session: UNKNOWN_SESSION }),
     txn({ Verb: 'lock', Key: 'l', Session: 'x' }),
     txn({ Verb: 'lock', Key: 'l' }),
     get('kv/l'),

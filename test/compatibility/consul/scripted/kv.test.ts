@@ -8,11 +8,11 @@ import { findPeer } from '../../../support/peers.ts';
 import { SCRIPTS, type Step } from './kv-scripts.ts';
 import { type ConsulPair, startConsulPair } from './pair.ts';
 
-const program = findPeer('consul');
+const consulBinary = findPeer('consul');
 const etcd = findPeer('etcd');
 
 /** Runs script steps against one implementation, tracking its session IDs and the last indexes of each key. */
-class Side {
+class ScriptClient {
   readonly #url: string;
   readonly #sessions = new Map<string, string>();
   readonly #indexes = new Map<string, unknown>();
@@ -23,9 +23,9 @@ class Side {
 
   async answer({ method, path, body, session, until }: Step): Promise<object> {
     for (;;) {
-      const response = await fetch(`${this.#url}/v1/${this.#filled(path)}`, {
+      const response = await fetch(`${this.#url}/v1/${this.#expandSessionIds(path)}`, {
         method,
-        ...(body === undefined ? {} : { body: this.#filled(body) }),
+        ...(body === undefined ? {} : { body: this.#expandSessionIds(body) }),
         redirect: 'manual',
       });
       const text = (await response.text()).trim();
@@ -36,17 +36,17 @@ class Side {
         this.#sessions.set(session, (value as { ID: string }).ID);
         return { status: response.status };
       }
-      return { status: response.status, body: this.#comparable(value, '') };
+      return { status: response.status, body: this.#normalize(value, '') };
     }
   }
 
-  #filled(text: string): string {
+  #expandSessionIds(text: string): string {
     return text.replace(/\{(\w)\}/g, (_all, name: string) => this.#sessions.get(name)!);
   }
 
   /** Replaces session IDs with their names, and indexes with whether they changed. */
-  #comparable(value: unknown, path: string): unknown {
-    if (Array.isArray(value)) return value.map((one) => this.#comparable(one, path));
+  #normalize(value: unknown, path: string): unknown {
+    if (Array.isArray(value)) return value.map((item) => this.#normalize(item, path));
     if (typeof value === 'string') {
       return [...this.#sessions].reduce((text, [name, id]) => text.replaceAll(id, `{${name}}`), value);
     }
@@ -54,34 +54,34 @@ class Side {
     const fields = value as Record<string, string | undefined>;
     const owner = fields.Key ?? fields.ID ?? path;
     return Object.fromEntries(
-      Object.entries(fields).map(([name, one]) => {
-        if (name !== 'CreateIndex' && name !== 'ModifyIndex') return [name, this.#comparable(one, owner)];
-        const place = `${owner} ${name}`;
-        const isNew = this.#indexes.get(place) !== one;
-        this.#indexes.set(place, one);
+      Object.entries(fields).map(([name, field]) => {
+        if (name !== 'CreateIndex' && name !== 'ModifyIndex') return [name, this.#normalize(field, owner)];
+        const indexKey = `${owner} ${name}`;
+        const isNew = this.#indexes.get(indexKey) !== field;
+        this.#indexes.set(indexKey, field);
         return [name, isNew ? 'new' : 'as before'];
       }),
     );
   }
 }
 
-describe.skipIf(program === undefined).each([
+describe.skipIf(consulBinary === undefined).each([
   ['Roster', startStore],
   ['etcd', startEtcd],
 ])("Consul's KV store on %s", (name, openStore) => {
   let pair: ConsulPair;
   beforeAll(async () => {
-    if (name !== 'etcd' || etcd !== undefined) pair = await startConsulPair(program!, openStore);
+    if (name !== 'etcd' || etcd !== undefined) pair = await startConsulPair(consulBinary!, openStore);
   });
   afterAll(() => pair?.stop());
 
   it.for(Object.keys(SCRIPTS))('%s', async (title, context) => {
     if (pair === undefined) return context.skip();
-    const [ours, theirs] = [new Side(pair.agent), new Side(pair.consul)];
+    const [ours, theirs] = [new ScriptClient(pair.agent), new ScriptClient(pair.consul)];
     for (const step of SCRIPTS[title]!) {
-      const about = `${step.method} ${step.path} ${step.body ?? ''}`;
-      const [own, other] = [await ours.answer(step), await theirs.answer(step)];
-      expect({ about, ...own }).toEqual({ about, ...other, ...step.differs });
+      const description = `${step.method} ${step.path} ${step.body ?? ''}`;
+      const [actual, expected] = [await ours.answer(step), await theirs.answer(step)];
+      expect({ about: description, ...actual }).toEqual({ about: description, ...expected, ...step.differs });
     }
   });
 });

@@ -17,8 +17,8 @@ export interface ConsulPair {
 }
 
 /** Starts both as node `h1`. The agent serves the `/kv` prefix of a fresh store at `kv/`. */
-export async function startConsulPair(program: string, openStore = startStore): Promise<ConsulPair> {
-  const [consul, store] = await Promise.all([startConsul(program), openStore()]);
+export async function startConsulPair(consulBinary: string, openStore = startStore): Promise<ConsulPair> {
+  const [consul, store] = await Promise.all([startConsul(consulBinary), openStore()]);
   const agent = await startAgent(store);
   const stop = async (): Promise<void> => {
     await agent.stop();
@@ -33,15 +33,17 @@ async function startAgent({ endpoint }: RunningStore) {
   return agent;
 }
 
-async function startConsul(program: string): Promise<{ url: string; stop(): Promise<void> }> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-consul-'));
+async function startConsul(consulBinary: string): Promise<{ url: string; stop(): Promise<void> }> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-consul-'));
   const [http, lan, wan, server] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
-  const own = '127.0.0.1';
+  const loopback = '127.0.0.1';
   const ports = { http, serf_lan: lan, serf_wan: wan, server, dns: -1, grpc: -1 };
-  const settings = { disable_update_check: true, bind_addr: own, client_addr: own, node_name: 'h1', ports };
-  await writeFile(join(folder, 'consul.json'), JSON.stringify(settings));
-  const child = spawn(program, ['agent', '-dev', '-config-file', join(folder, 'consul.json')], { stdio: 'ignore' });
-  const url = `http://${own}:${http}`;
+  const settings = { disable_update_check: true, bind_addr: loopback, client_addr: loopback, node_name: 'h1', ports };
+  await writeFile(join(directory, 'consul.json'), JSON.stringify(settings));
+  const child = spawn(consulBinary, ['agent', '-dev', '-config-file', join(directory, 'consul.json')], {
+    stdio: 'ignore',
+  });
+  const url = `http://${loopback}:${http}`;
   await eventually('Consul knows its node', async () => {
     const found = await fetch(`${url}/v1/catalog/node/h1`).catch(() => undefined);
     return found?.ok === true && (await found.json()) !== null;
@@ -52,7 +54,7 @@ async function startConsul(program: string): Promise<{ url: string; stop(): Prom
       child.kill('SIGKILL');
       await exited;
     }
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   };
   return { url, stop };
 }

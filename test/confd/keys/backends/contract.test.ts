@@ -6,9 +6,9 @@ import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
 import { MergedKeys } from '../../../../confd/keys/backends/merged-keys.ts';
 import { keySourceConformance } from '../../../conformance/key-source.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { filePlace, redisPlace, storePlace } from './places.ts';
+import { createFileFixture, createRedisFixture, createStoreFixture } from './places.ts';
 
-const environmentPlace = async () => {
+const createEnvironmentFixture = async () => {
   const environment: NodeJS.ProcessEnv = {};
   return {
     open: (log, options) => new ListedKeys(new EnvironmentBackend(environment), log, options),
@@ -18,13 +18,13 @@ const environmentPlace = async () => {
       }
     },
     async close() {},
-  } satisfies Awaited<ReturnType<typeof filePlace>>;
+  } satisfies Awaited<ReturnType<typeof createFileFixture>>;
 };
 
-let mocks = 0;
-const mockPlace = async () => {
-  const host = `mock-${mocks++}`;
-  const make = () => {
+let mockCount = 0;
+const createRedisMockFixture = async () => {
+  const host = `mock-${mockCount++}`;
+  const createClient = () => {
     const client = new RedisMock({ host, lazyConnect: true });
     const [type, set] = [client.type.bind(client), client.set.bind(client)];
     // Adds what the mock lacks: CONFIG, TYPE for binary values, and keyspace notifications.
@@ -41,7 +41,7 @@ const mockPlace = async () => {
       },
     }) as unknown as Redis;
   };
-  return redisPlace(make(), { nodes: [{ label: host, host }], separator: '/', connect: make });
+  return createRedisFixture(createClient(), { nodes: [{ label: host, host }], separator: '/', connect: createClient });
 };
 
 describe('a running store', () => {
@@ -50,23 +50,23 @@ describe('a running store', () => {
     store = await startRoster();
   }, 60_000);
   afterAll(() => store?.stop());
-  keySourceConformance('Roster', () => storePlace(store.endpoint));
+  keySourceConformance('Roster', () => createStoreFixture(store.endpoint));
   keySourceConformance('a store merged with a file', async () => {
-    const [below, above] = [await storePlace(store.endpoint), await filePlace()];
+    const [base, overlay] = [await createStoreFixture(store.endpoint), await createFileFixture()];
     return {
-      open: (log, options) => new MergedKeys([below.open(log, options), above.open(log, options)]),
+      open: (log, options) => new MergedKeys([base.open(log, options), overlay.open(log, options)]),
       async fill(pairs) {
         const entries = Object.entries(pairs);
-        await below.fill(Object.fromEntries(entries.filter((_, i) => i % 2 === 0)));
-        await above.fill(Object.fromEntries(entries.filter((_, i) => i % 2 === 1)));
+        await base.fill(Object.fromEntries(entries.filter((_, i) => i % 2 === 0)));
+        await overlay.fill(Object.fromEntries(entries.filter((_, i) => i % 2 === 1)));
       },
       async close() {
-        await below.close();
-        await above.close();
+        await base.close();
+        await overlay.close();
       },
     };
   });
 });
-keySourceConformance('files', filePlace);
-keySourceConformance('the environment', environmentPlace, true);
-keySourceConformance('Redis (a mock)', mockPlace);
+keySourceConformance('files', createFileFixture);
+keySourceConformance('the environment', createEnvironmentFixture, true);
+keySourceConformance('Redis (a mock)', createRedisMockFixture);

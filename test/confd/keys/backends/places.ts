@@ -7,10 +7,10 @@ import { FilesBackend } from '../../../../confd/keys/backends/files.ts';
 import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../../confd/keys/backends/redis.ts';
 import { Mirror } from '../../../../confd/keys/mirror.ts';
-import type { KeyPlace } from '../../../conformance/key-source.ts';
+import type { KeySourceFixture } from '../../../conformance/key-source.ts';
 
 /** Creates a key source fixture backed by a running etcd-compatible store. */
-export async function storePlace(endpoint: string): Promise<KeyPlace> {
+export async function createStoreFixture(endpoint: string): Promise<KeySourceFixture> {
   const client = new Client({ endpoints: [endpoint] });
   return {
     open: (log, options) => new Mirror(client, log, options),
@@ -26,9 +26,9 @@ export async function storePlace(endpoint: string): Promise<KeyPlace> {
 }
 
 /** Creates a key source fixture backed by a single YAML file. */
-export async function filePlace(): Promise<KeyPlace> {
-  const folder = await mkdtemp(join(tmpdir(), 'roster-values-'));
-  const path = join(folder, 'values.yaml');
+export async function createFileFixture(): Promise<KeySourceFixture> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-values-'));
+  const path = join(directory, 'values.yaml');
   await writeFile(path, '');
   return {
     open: (log, options) => new ListedKeys(new FilesBackend({ paths: [path], filter: '*' }, log), log, options),
@@ -40,12 +40,12 @@ export async function filePlace(): Promise<KeyPlace> {
       });
       await writeFile(path, lines.join('') || '{}\n');
     },
-    close: () => rm(folder, { recursive: true, force: true }),
+    close: () => rm(directory, { recursive: true, force: true }),
   };
 }
 
 /** Creates a key source fixture backed by a Redis server. Keys are written through `admin`. */
-export function redisPlace(admin: Redis, options: RedisBackendOptions): KeyPlace {
+export function createRedisFixture(admin: Redis, options: RedisBackendOptions): KeySourceFixture {
   return {
     open: (log, watch) => new ListedKeys(new RedisBackend(options, log), log, watch),
     async fill(pairs) {

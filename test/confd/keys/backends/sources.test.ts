@@ -7,18 +7,18 @@ import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { KEYS_MAX, PairList, VALUE_BYTES_MAX } from '../../../../confd/keys/backends/backend.ts';
-import { keyOfVariable } from '../../../../confd/keys/backends/environment.ts';
+import { variableNameToKey } from '../../../../confd/keys/backends/environment.ts';
 import { FILE_BYTES_MAX, FILES_MAX, FilesBackend } from '../../../../confd/keys/backends/files.ts';
 import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend } from '../../../../confd/keys/backends/redis.ts';
-import { redisNode } from '../../../../confd/program/open-keys.ts';
+import { parseRedisNode } from '../../../../confd/program/open-keys.ts';
 import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
 import { parseValues } from '../../../../lib/formats/value-file.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
-import { SETTLE_MS, settled } from '../../../../lib/host/settled.ts';
+import { SETTLE_MS, waitUntilSettled } from '../../../../lib/host/settled.ts';
 import { flattenTree } from '../../../../model/config/tree.ts';
 
-const values = (text: string | Buffer, name = 'values.yaml') =>
+const parseToKeys = (text: string | Buffer, name = 'values.yaml') =>
   Object.fromEntries(flattenTree(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text)));
 
 describe('a values file', () => {
@@ -38,9 +38,9 @@ a/b/: joined
 7: number
 on: {<<: {x: merged}, y: 1}
 `;
-    const { '/bytes': bytes, ...texts } = values(text);
+    const { '/bytes': bytes, ...strings } = parseToKeys(text);
     expect(Buffer.from(bytes as Uint8Array)).toEqual(Buffer.of(0xff));
-    expect(texts).toEqual({
+    expect(strings).toEqual({
       '/key': 'foobar',
       '/database/host': '127.0.0.1',
       '/database/port': '3306',
@@ -63,7 +63,7 @@ on: {<<: {x: merged}, y: 1}
 
   it('can be JSON or TOML', () => {
     const json = '{"a": {"b": [1, 2.50, true, null, "x"]}, "id": 12345678901234567890, "a/c": "\\u00e9"}';
-    expect(values(json, 'v.json')).toEqual({
+    expect(parseToKeys(json, 'v.json')).toEqual({
       '/a/b/0': '1',
       '/a/b/1': '2.5',
       '/a/b/2': 'true',
@@ -72,7 +72,7 @@ on: {<<: {x: merged}, y: 1}
       '/a/c': 'é',
     });
     const toml = 'id = 9007199254740993\nday = 2020-01-02\n[a]\nb = ["x", 1.5]\n';
-    expect(values(toml, 'v.toml')).toEqual({
+    expect(parseToKeys(toml, 'v.toml')).toEqual({
       '/id': '9007199254740993',
       '/day': '2020-01-02',
       '/a/b/0': 'x',
@@ -83,10 +83,10 @@ on: {<<: {x: merged}, y: 1}
   it('can be empty, or use a byte order mark, CRLF line endings or UTF-16', () => {
     const text = 'a: é\r\nb: |\r\n  one\r\n  two\r\n';
     const expected = { '/a': 'é', '/b': 'one\ntwo\n' };
-    expect(values(`\ufeff${text}`)).toEqual(expected);
-    expect(values(Buffer.from(`\ufeff${text}`, 'utf16le'))).toEqual(expected);
-    expect(values('')).toEqual({});
-    expect(values('# nothing yet\n')).toEqual({});
+    expect(parseToKeys(`\ufeff${text}`)).toEqual(expected);
+    expect(parseToKeys(Buffer.from(`\ufeff${text}`, 'utf16le'))).toEqual(expected);
+    expect(parseToKeys('')).toEqual({});
+    expect(parseToKeys('# nothing yet\n')).toEqual({});
   });
 
   it.each([
@@ -98,40 +98,40 @@ on: {<<: {x: merged}, y: 1}
     ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: the value of /a is not valid UTF-8'],
     ['v.json', `${'{"a":'.repeat(DEPTH_MAX + 1)}1${'}'.repeat(DEPTH_MAX + 1)}`, 'levels of nested maps'],
   ])('%s containing %j is rejected', (name, text, message) => {
-    expect(() => values(text, name)).toThrow(message);
+    expect(() => parseToKeys(text, name)).toThrow(message);
   });
 });
 
 describe('the file backend', () => {
-  let folder: string;
+  let directory: string;
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-values-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-values-'));
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
   const read = async (paths: string[], filter = '*') => {
     const { pairs } = await new FilesBackend({ paths, filter }, silentLogger).read();
     return Object.fromEntries(pairs);
   };
 
   it('reads paths in order, recurses into directories, and lets the last value win', async () => {
-    await mkdir(join(folder, 'sub'));
-    await writeFile(join(folder, 'b.yaml'), 'x: b\ny: b\n');
-    await writeFile(join(folder, 'a.json'), '{"x": "a"}');
-    await writeFile(join(folder, 'sub/c.toml'), 'z = "c"');
-    for (const name of ['.b.yaml.swp', 'b.yaml~']) await writeFile(join(folder, name), 'x: [');
-    await writeFile(join(folder, 'sub/last.yaml'), 'y: last\n');
-    expect(await read([folder])).toEqual({ '/x': 'b', '/y': 'last', '/z': 'c' });
-    expect(await read([folder, join(folder, 'a.json')], '*.yaml')).toEqual({ '/x': 'a', '/y': 'last' });
+    await mkdir(join(directory, 'sub'));
+    await writeFile(join(directory, 'b.yaml'), 'x: b\ny: b\n');
+    await writeFile(join(directory, 'a.json'), '{"x": "a"}');
+    await writeFile(join(directory, 'sub/c.toml'), 'z = "c"');
+    for (const name of ['.b.yaml.swp', 'b.yaml~']) await writeFile(join(directory, name), 'x: [');
+    await writeFile(join(directory, 'sub/last.yaml'), 'y: last\n');
+    expect(await read([directory])).toEqual({ '/x': 'b', '/y': 'last', '/z': 'c' });
+    expect(await read([directory, join(directory, 'a.json')], '*.yaml')).toEqual({ '/x': 'a', '/y': 'last' });
   });
 
   it('rejects missing files, oversized files and too many files', async () => {
-    const large = join(folder, 'large.yaml');
+    const large = join(directory, 'large.yaml');
     await writeFile(large, 'a'.repeat(FILE_BYTES_MAX + 1));
     await expect(read([large])).rejects.toThrow(
       `${large} is too large: ${FILE_BYTES_MAX + 1} bytes (the limit is ${FILE_BYTES_MAX})`,
     );
-    await expect(read([join(folder, 'none.yaml')])).rejects.toThrow(`cannot read ${folder}/none.yaml: ENOENT`);
-    const many = join(folder, 'many');
+    await expect(read([join(directory, 'none.yaml')])).rejects.toThrow(`cannot read ${directory}/none.yaml: ENOENT`);
+    const many = join(directory, 'many');
     await mkdir(many);
     for (let i = 0; i <= FILES_MAX; i++) await writeFile(join(many, `${i}.yaml`), '');
     await expect(read([many])).rejects.toThrow(`more than ${FILES_MAX} files`);
@@ -145,30 +145,30 @@ describe('the file backend', () => {
 
   it('watches a mounted ConfigMap and keeps the last valid values if a file becomes invalid', async () => {
     const put = async (version: string, text: string) => {
-      await mkdir(join(folder, version));
-      await writeFile(join(folder, version, 'values.yaml'), text);
-      await symlink(version, join(folder, '..next'));
-      await rename(join(folder, '..next'), join(folder, '..data'));
+      await mkdir(join(directory, version));
+      await writeFile(join(directory, version, 'values.yaml'), text);
+      await symlink(version, join(directory, '..next'));
+      await rename(join(directory, '..next'), join(directory, '..data'));
     };
     await put('..1', 'a: one\n');
-    await symlink('..data/values.yaml', join(folder, 'values.yaml'));
-    for (const path of [`${folder}/`, `./${relative(process.cwd(), join(folder, 'values.yaml'))}`]) {
+    await symlink('..data/values.yaml', join(directory, 'values.yaml'));
+    for (const path of [`${directory}/`, `./${relative(process.cwd(), join(directory, 'values.yaml'))}`]) {
       const errors: object[] = [];
       const log = { ...silentLogger, warn: (fields: object) => void errors.push(fields) };
       const source = new ListedKeys(new FilesBackend({ paths: [path], filter: '*' }, log), log, { watch: true });
-      const content = () =>
+      const readContent = () =>
         Object.fromEntries([...source.tree.keysUnder('')].map((key) => [key, source.tree.node(key)?.value]));
       source.setScopes(['']);
       const round = path.endsWith('/') ? 'folder' : 'file';
-      const soon = { timeout: 30_000 };
-      await expect.poll(content, soon).toHaveProperty('/a');
+      const pollOptions = { timeout: 30_000 };
+      await expect.poll(readContent, pollOptions).toHaveProperty('/a');
       await put(`..2${round}`, `a: two ${round}\n`);
-      await expect.poll(content, soon).toEqual({ '/a': `two ${round}` });
+      await expect.poll(readContent, pollOptions).toEqual({ '/a': `two ${round}` });
       await put(`..3${round}`, 'a: [\n');
-      await expect.poll(() => errors.length, soon).toBeGreaterThan(0);
-      expect(content()).toEqual({ '/a': `two ${round}` });
+      await expect.poll(() => errors.length, pollOptions).toBeGreaterThan(0);
+      expect(readContent()).toEqual({ '/a': `two ${round}` });
       await put(`..4${round}`, 'b: three\n');
-      await expect.poll(content, soon).toEqual({ '/b': 'three' });
+      await expect.poll(readContent, pollOptions).toEqual({ '/b': 'three' });
       await put(`..5${round}`, 'a: one\n');
       await source.close();
     }
@@ -176,14 +176,14 @@ describe('the file backend', () => {
 });
 
 describe('a file that is being written', () => {
-  let folder: string;
+  let directory: string;
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-settled-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-settled-'));
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
   it('keeps its last values while it is empty', async () => {
-    const path = join(folder, 'values.yaml');
+    const path = join(directory, 'values.yaml');
     const backend = new FilesBackend({ paths: [path], filter: '*' }, silentLogger);
     const read = async () => Object.fromEntries((await backend.read()).pairs);
     await writeFile(path, '');
@@ -197,20 +197,20 @@ describe('a file that is being written', () => {
   });
 
   it('is read once it has stopped changing', async () => {
-    const path = join(folder, 'values.yaml');
+    const path = join(directory, 'values.yaml');
     await writeFile(path, 'a: 1\n');
-    const { mtimeMs } = await settled(path);
+    const { mtimeMs } = await waitUntilSettled(path);
     expect(Date.now() - mtimeMs).toBeGreaterThanOrEqual(SETTLE_MS);
     // A file server's clock may be ahead of ours.
     await utimes(path, new Date(), new Date(Date.now() + 3_600_000));
-    expect((await settled(path)).size).toBe(5);
-    await expect(settled(join(folder, 'none'))).rejects.toThrow('ENOENT');
+    expect((await waitUntilSettled(path)).size).toBe(5);
+    await expect(waitUntilSettled(join(directory, 'none'))).rejects.toThrow('ENOENT');
   });
 });
 
 describe('the environment backend', () => {
   it('names keys like confd, and maps a double underscore to an underscore', () => {
-    expect(['KEY', 'DATABASE_HOST', 'Max__Conns_A'].map(keyOfVariable)).toEqual([
+    expect(['KEY', 'DATABASE_HOST', 'Max__Conns_A'].map(variableNameToKey)).toEqual([
       '/key',
       '/database/host',
       '/max_conns/a',
@@ -238,11 +238,11 @@ describe('a Redis address', () => {
     ['redis://u:p%40@r:1/2', { username: 'u', password: 'p@', label: 'r:1/2' }],
     ['rediss://r', { host: 'r', tls: {} }],
   ])('is parsed: %s', (node, expected) => {
-    expect(redisNode(node, {})).toMatchObject(expected);
+    expect(parseRedisNode(node, {})).toMatchObject(expected);
   });
 
   it('is rejected if it is invalid', () => {
-    expect(() => redisNode('r:1/x', {})).toThrow('--node: r:1/x is not a valid Redis address');
+    expect(() => parseRedisNode('r:1/x', {})).toThrow('--node: r:1/x is not a valid Redis address');
   });
 });
 
@@ -253,15 +253,15 @@ it('the Redis backend abandons an unresponsive server when the read is aborted',
   const label = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const connect = (node: object) =>
     new Redis({ ...node, lazyConnect: true, enableReadyCheck: false, retryStrategy: () => null });
-  const nodes = [redisNode(label, {}), redisNode(label, {})];
+  const nodes = [parseRedisNode(label, {}), parseRedisNode(label, {})];
   const backend = new RedisBackend({ nodes, separator: '/', connect }, silentLogger);
   const stop = new AbortController();
   try {
     const reading = backend.read(['/a'], stop.signal);
-    const refused = expect(reading).rejects.toThrow('cannot reach any Redis server');
+    const rejection = expect(reading).rejects.toThrow('cannot reach any Redis server');
     await expect.poll(() => sockets.size).toBe(1);
     stop.abort();
-    await refused;
+    await rejection;
     expect(sockets.size).toBe(1);
   } finally {
     await backend.close();

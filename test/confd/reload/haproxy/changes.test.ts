@@ -15,7 +15,7 @@ function plan(head: string, before: string, after: string): string[] | string {
 }
 
 /** Returns the arguments used to add a server, excluding the defaults that every server gets. */
-function added(head: string, options = ''): string {
+function formatAddedServer(head: string, options = ''): string {
   const changes = planChanges(head, `${head}\n${A} ${options}`);
   if (typeof changes === 'string') throw new Error(changes);
   return formatServer(changes[0]!.server).replace(/^.*pool-purge-delay 5s /, '');
@@ -50,7 +50,7 @@ describe('an HAProxy configuration change', () => {
     ['a fixed connection limit', WEB, 'maxconn 9', 'maxconn 9 weight 1 minconn 9'],
     ['no resolver', `${WEB}default-server resolvers dns init-addr none`, '', 'weight 1'],
   ])('derives the options of an added server: %s', (_what, head, options, expected) => {
-    expect(added(head, options)).toBe(expected);
+    expect(formatAddedServer(head, options)).toBe(expected);
   });
 
   it("falls back to the inherited weight when a server's own weight is removed", () => {

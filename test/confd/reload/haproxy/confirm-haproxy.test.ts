@@ -4,39 +4,39 @@ import { open, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { observe } from '../../../../confd/reload/confirmation.ts';
+import { observeReload } from '../../../../confd/reload/confirmation.ts';
 import { waitForWorker } from '../../../../confd/reload/haproxy/worker.ts';
-import { REFUSED_MIN_MS } from '../../../../confd/reload/refusals.ts';
+import { REJECTION_BACKOFF_MS_MIN } from '../../../../confd/reload/refusals.ts';
 import type { Renderer } from '../../../../confd/render/renderer.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { Workshop } from '../../workshop.ts';
-import { ask, haproxyTemplate, Proxies } from '../proxies.ts';
+import { RendererFixture } from '../../workshop.ts';
+import { fetchBody, haproxyTemplate, Proxies } from '../proxies.ts';
 
-const SOON = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: 30_000 };
 const SENT = { ok: true, outcome: 'sent', output: '' };
 const SOCKET = 'haproxy_socket = "OUT/admin.sock"';
 const CONFIRM = 'confirm_reload = "haproxy"';
 
 const proxies = new Proxies();
-const shop = new Workshop();
+const fixture = new RendererFixture();
 let commandLine: string[];
 let port: number;
 let master: ChildProcess;
 
 const define = (...fields: string[]): Promise<void> =>
-  shop.resource('lb', `[template]\nsrc = "lb"\ndest = "OUT/lb.cfg"\nkeys = ["/app"]\n${fields.join('\n')}`);
+  fixture.writeResource('lb', `[template]\nsrc = "lb"\ndest = "OUT/lb.cfg"\nkeys = ["/app"]\n${fields.join('\n')}`);
 
 const change = (answer: string, extra = ''): Promise<void> =>
-  shop.put({ '/app/state': JSON.stringify({ answer, extra }) });
+  fixture.put({ '/app/state': JSON.stringify({ answer, extra }) });
 
 const expectApplied = (renderer: Renderer, part: string, reloadConfirmed: boolean): Promise<void> =>
   expect
-    .poll(() => shop.read('lb.cfg')?.includes(part) && renderer.status()[0], SOON)
+    .poll(() => fixture.read('lb.cfg')?.includes(part) && renderer.status()[0], POLL_OPTIONS)
     .toMatchObject({ state: 'in sync', reloadConfirmed });
 
-function askWeight(): Promise<string> {
-  const socket = connect(shop.out('admin.sock'));
+function queryWeight(): Promise<string> {
+  const socket = connect(fixture.outPath('admin.sock'));
   socket.write('get weight web/a\n');
   return text(socket);
 }
@@ -46,7 +46,7 @@ function askWeight(): Promise<string> {
  * returned function is called.
  */
 async function stallLoading(begin: () => void): Promise<() => Promise<void>> {
-  const path = shop.out('last.cfg');
+  const path = fixture.outPath('last.cfg');
   await rm(path);
   execFileSync('mkfifo', [path]);
   begin();
@@ -61,33 +61,35 @@ beforeEach(async (context) => {
   const { haproxy } = requirePeers(context, 'haproxy');
   port = await freePort();
   await change('one');
-  await shop.template('lb', haproxyTemplate(port, shop.out('admin.sock')));
+  await fixture.writeTemplate('lb', haproxyTemplate(port, fixture.outPath('admin.sock')));
   await define();
-  expect(await shop.renderer().once(context.signal)).toBe(0);
-  await writeFile(shop.out('last.cfg'), '');
-  commandLine = [haproxy, '-db', '-f', shop.out('lb.cfg'), '-f', shop.out('last.cfg')];
-  master = proxies.start([...commandLine, '-W'], shop.out('haproxy.log'));
-  await expect.poll(() => ask(port), SOON).toBe('one');
+  expect(await fixture.createRenderer().once(context.signal)).toBe(0);
+  await writeFile(fixture.outPath('last.cfg'), '');
+  commandLine = [haproxy, '-db', '-f', fixture.outPath('lb.cfg'), '-f', fixture.outPath('last.cfg')];
+  master = proxies.start([...commandLine, '-W'], fixture.outPath('haproxy.log'));
+  await expect.poll(() => fetchBody(port), POLL_OPTIONS).toBe('one');
 });
 
 describe('confirm_reload = "haproxy"', () => {
   it("confirms reloads and runtime updates, and quotes HAProxy's reason for rejecting a reload", async () => {
     await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM, 'reload_cmd_timeout = "10s"');
-    const renderer = shop.start();
+    const renderer = fixture.start();
     await expectApplied(renderer, 'string one', true);
     await change('two');
     await expectApplied(renderer, 'string two', true);
-    expect(await ask(port)).toBe('two');
-    const reloads = shop.reloads.length;
-    await shop.put({ '/app/weight': '7' });
+    expect(await fetchBody(port)).toBe('two');
+    const reloads = fixture.reloads.length;
+    await fixture.put({ '/app/weight': '7' });
     await expectApplied(renderer, 'weight 7', true);
-    expect(shop.reloads).toHaveLength(reloads);
+    expect(fixture.reloads).toHaveLength(reloads);
 
     await change('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
-    await expect.poll(() => renderer.status()[0]?.error?.message, SOON).toMatch(/rejected.*\[ALERT\].*cannot bind/s);
+    await expect
+      .poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS)
+      .toMatch(/rejected.*\[ALERT\].*cannot bind/s);
     await change('four');
     await expectApplied(renderer, 'string four', true);
-    expect(await ask(port)).toBe('four');
+    expect(await fetchBody(port)).toBe('four');
   });
 
   it.each([
@@ -96,13 +98,15 @@ describe('confirm_reload = "haproxy"', () => {
   ])('backs off before resending an unchanged file if HAProxy %s', async (_name, guard) => {
     await change('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
     await define(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
-    const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0]?.nextRetryMs, SOON).toBeGreaterThan(Date.now() + REFUSED_MIN_MS / 2);
+    const renderer = fixture.start();
+    await expect
+      .poll(() => renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)
+      .toBeGreaterThan(Date.now() + REJECTION_BACKOFF_MS_MIN / 2);
     // This write triggers a render with identical output.
-    const failures = shop.failures.length;
-    await shop.put({ '/app/weight': '1' });
-    await expect.poll(() => shop.failures.length, SOON).toBeGreaterThan(failures);
-    expect(shop.reloads).toHaveLength(1);
+    const failures = fixture.failures.length;
+    await fixture.put({ '/app/weight': '1' });
+    await expect.poll(() => fixture.failures.length, POLL_OPTIONS).toBeGreaterThan(failures);
+    expect(fixture.reloads).toHaveLength(1);
     await change('four');
     await expectApplied(renderer, 'string four', true);
   });
@@ -111,36 +115,36 @@ describe('confirm_reload = "haproxy"', () => {
     const busy = await proxies.occupyPort();
     await change('three', `bind 127.0.0.1:${busy.port}`);
     await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
-    const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0]?.error?.message, SOON).toContain('rejected');
+    const renderer = fixture.start();
+    await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('rejected');
     busy.release();
-    await waitForWorker(shop.out('admin.sock'), SOON.timeout);
+    await waitForWorker(fixture.outPath('admin.sock'), POLL_OPTIONS.timeout);
     master.kill('SIGUSR2');
     await expectApplied(renderer, 'string three', true);
   });
 
   it('keeps the long backoff if the failed reload removed the socket, as a reload with -sf does', async () => {
     await define('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET, CONFIRM);
-    const renderer = shop.start();
-    await expect.poll(() => shop.reloads, SOON).toHaveLength(1);
-    const slowMs = Date.now() + REFUSED_MIN_MS;
+    const renderer = fixture.start();
+    await expect.poll(() => fixture.reloads, POLL_OPTIONS).toHaveLength(1);
+    const slowMs = Date.now() + REJECTION_BACKOFF_MS_MIN;
     await change('two');
     await expect
-      .poll(() => shop.reloads.length > 1 && renderer.status()[0]?.nextRetryMs, SOON)
+      .poll(() => fixture.reloads.length > 1 && renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)
       .toSatisfy((atMs) => atMs >= slowMs);
-    expect(shop.reloads).toHaveLength(2);
+    expect(fixture.reloads).toHaveLength(2);
   });
 
   it('retries quickly if HAProxy is not running', async () => {
     await define('reload_cmd = "false"', 'haproxy_socket = "OUT/absent.sock"', CONFIRM);
-    shop.start();
-    await expect.poll(() => shop.reloads.length, SOON).toBeGreaterThan(1);
+    fixture.start();
+    await expect.poll(() => fixture.reloads.length, POLL_OPTIONS).toBeGreaterThan(1);
   });
 
   it('does not lose signals during back-to-back reloads', async () => {
-    const confirmation = { kind: 'haproxy', socket: shop.out('admin.sock') } as const;
+    const confirmation = { kind: 'haproxy', socket: fixture.outPath('admin.sock') } as const;
     for (let count = 0; count < 10; count++) {
-      const observation = await observe(confirmation, {}, SOON.timeout);
+      const observation = await observeReload(confirmation, {}, POLL_OPTIONS.timeout);
       master.kill('SIGUSR2');
       expect(await observation(SENT)).toMatchObject({ ok: true });
     }
@@ -148,33 +152,33 @@ describe('confirm_reload = "haproxy"', () => {
 
   it('fails if the old worker keeps responding', async () => {
     await define('reload_cmd = "true"', SOCKET, CONFIRM, 'reload_cmd_timeout = "1s"');
-    const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0]?.error?.message, SOON).toContain('did not start a new worker');
+    const renderer = fixture.start();
+    await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('did not start a new worker');
   });
 
   it('fails as soon as exec_cmd exits', async () => {
     await define('exec_cmd = "exit 1"', SOCKET, CONFIRM);
-    const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0]?.error?.message, SOON).toContain('HAProxy exited');
+    const renderer = fixture.start();
+    await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('HAProxy exited');
   });
 
   it('is opt-in, and a runtime update does not confirm an earlier reload', async () => {
     await define('reload_cmd = "true"', SOCKET);
-    const renderer = shop.start();
+    const renderer = fixture.start();
     await change('two');
     await expectApplied(renderer, 'string two', false);
-    await shop.put({ '/app/weight': '7' });
+    await fixture.put({ '/app/weight': '7' });
     await expectApplied(renderer, 'weight 7', false);
-    expect(shop.reloads).toHaveLength(1);
+    expect(fixture.reloads).toHaveLength(1);
   });
 });
 
 describe('during an external HAProxy reload', () => {
   async function startRenderer(): Promise<Renderer> {
     await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
-    const renderer = shop.start();
+    const renderer = fixture.start();
     await expectApplied(renderer, 'string one', true);
-    await waitForWorker(shop.out('admin.sock'), SOON.timeout);
+    await waitForWorker(fixture.outPath('admin.sock'), POLL_OPTIONS.timeout);
     return renderer;
   }
 
@@ -187,38 +191,42 @@ describe('during an external HAProxy reload', () => {
     const renderer = await startRenderer();
     const resume = await stallLoading(() => master.kill('SIGUSR2'));
     await change('two');
-    await expect.poll(() => shop.read('lb.cfg'), SOON).toContain('string two');
-    await expect(waitForWorker(shop.out('admin.sock'), 200)).rejects.toThrow('still busy');
+    await expect.poll(() => fixture.read('lb.cfg'), POLL_OPTIONS).toContain('string two');
+    await expect(waitForWorker(fixture.outPath('admin.sock'), 200)).rejects.toThrow('still busy');
     await resume();
     await expectApplied(renderer, 'string two', true);
-    expect(await ask(port)).toBe('two');
-    expect(shop.failures).toEqual([]);
+    expect(await fetchBody(port)).toBe('two');
+    expect(fixture.failures).toEqual([]);
   });
 
   it('a runtime update is reapplied with a reload', async () => {
     const renderer = await startRenderer();
     const resume = await stallLoading(() => master.kill('SIGUSR2'));
-    await shop.put({ '/app/weight': '7' });
-    await expect.poll(askWeight, SOON).toMatch(/^7 /);
+    await fixture.put({ '/app/weight': '7' });
+    await expect.poll(queryWeight, POLL_OPTIONS).toMatch(/^7 /);
     await resume();
     await expectApplied(renderer, 'weight 7', true);
-    expect(await askWeight()).toMatch(/^7 \(initial 7\)/);
+    expect(await queryWeight()).toMatch(/^7 \(initial 7\)/);
   });
 
   it('a new process started with -sf counts as a reload in progress', async () => {
     await stopMaster();
     const { pid } = proxies.start(commandLine);
-    await expect.poll(() => ask(port), SOON).toBe('one');
+    await expect.poll(() => fetchBody(port), POLL_OPTIONS).toBe('one');
     const resume = await stallLoading(() => proxies.start([...commandLine, '-sf', String(pid)]));
-    await expect(waitForWorker(shop.out('admin.sock'), 200)).rejects.toThrow('still busy');
+    await expect(waitForWorker(fixture.outPath('admin.sock'), 200)).rejects.toThrow('still busy');
     await resume();
-    expect((await waitForWorker(shop.out('admin.sock'), SOON.timeout))?.pid).not.toBe(pid);
+    expect((await waitForWorker(fixture.outPath('admin.sock'), POLL_OPTIONS.timeout))?.pid).not.toBe(pid);
   });
 
   it('a worker that was already starting does not confirm the reload', async () => {
     await stopMaster();
     const resume = await stallLoading(() => proxies.start([...commandLine, '-W']));
-    const observation = await observe({ kind: 'haproxy', socket: shop.out('admin.sock') }, {}, SOON.timeout);
+    const observation = await observeReload(
+      { kind: 'haproxy', socket: fixture.outPath('admin.sock') },
+      {},
+      POLL_OPTIONS.timeout,
+    );
     await resume();
     expect(await observation(SENT)).toMatchObject({ ok: false, outcome: expect.stringContaining('previous files') });
   });

@@ -10,29 +10,29 @@ import { readByPidFile } from '../../../../confd/reload/nginx/processes.ts';
 import type { Renderer } from '../../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
-import { dockerObstacle, startDocker } from '../../../support/docker.ts';
+import { findDockerSkipReason, startDocker } from '../../../support/docker.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { Workshop } from '../../workshop.ts';
-import { ask, nginxTemplate, Proxies } from '../proxies.ts';
+import { RendererFixture } from '../../workshop.ts';
+import { fetchBody, nginxTemplate, Proxies } from '../proxies.ts';
 
-const SOON = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: 30_000 };
 const PID_FILE = 'reload_pid_file = "OUT/nginx.pid"';
 const CONFIRM = 'confirm_reload = "nginx"';
 
 const proxies = new Proxies();
-const shop = new Workshop();
+const fixture = new RendererFixture();
 let nginx: string;
 let port: number;
 
-const commandLine = (log = shop.out('error.log')): string[] => [
+const commandLine = (log = fixture.outPath('error.log')): string[] => [
   nginx,
   '-p',
-  shop.out(''),
+  fixture.outPath(''),
   '-e',
   log,
   '-c',
-  shop.out('nginx.conf'),
+  fixture.outPath('nginx.conf'),
   '-g',
   `daemon off; pid nginx.pid; error_log ${log};`,
 ];
@@ -42,28 +42,31 @@ const shellLine = (): string =>
     .join(' ');
 
 const define = (...fields: string[]): Promise<void> =>
-  shop.resource('nginx', `[template]\nsrc = "nginx"\ndest = "OUT/nginx.conf"\nkeys = ["/app"]\n${fields.join('\n')}`);
+  fixture.writeResource(
+    'nginx',
+    `[template]\nsrc = "nginx"\ndest = "OUT/nginx.conf"\nkeys = ["/app"]\n${fields.join('\n')}`,
+  );
 
 async function startNginx(log?: string): Promise<ChildProcess> {
   const master = proxies.start(commandLine(log));
-  await expect.poll(() => ask(port), SOON).toBe('one');
+  await expect.poll(() => fetchBody(port), POLL_OPTIONS).toBe('one');
   return master;
 }
 
 async function change(answer: string, extra = ''): Promise<void> {
-  await shop.put({ '/app/state': JSON.stringify({ answer, extra }) });
+  await fixture.put({ '/app/state': JSON.stringify({ answer, extra }) });
 }
 
 /** Once the renderer reports success, nginx must serve the new response on the first request. */
 async function expectLive(renderer: Renderer, answer: string): Promise<void> {
   await expect
-    .poll(() => shop.read('nginx.conf')?.includes(`"${answer}"`) && renderer.status()[0], SOON)
+    .poll(() => fixture.read('nginx.conf')?.includes(`"${answer}"`) && renderer.status()[0], POLL_OPTIONS)
     .toMatchObject({ state: 'in sync', reloadConfirmed: true });
-  expect(await ask(port)).toBe(answer);
+  expect(await fetchBody(port)).toBe(answer);
 }
 
 const expectFailure = (renderer: Renderer, pattern: RegExp): Promise<void> =>
-  expect.poll(() => renderer.status()[0]?.error?.message, SOON).toMatch(pattern);
+  expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toMatch(pattern);
 
 async function expectAcceptsAndRejects(renderer: Renderer, error = /\[emerg\] unknown directive "bad"/): Promise<void> {
   await expectLive(renderer, 'one');
@@ -79,56 +82,56 @@ beforeEach(async (context) => {
   ({ nginx } = requirePeers(context, 'nginx'));
   port = await freePort();
   await change('one');
-  await shop.template('nginx', nginxTemplate(port));
+  await fixture.writeTemplate('nginx', nginxTemplate(port));
   await define();
-  expect(await shop.renderer().once(context.signal)).toBe(0);
+  expect(await fixture.createRenderer().once(context.signal)).toBe(0);
 });
 
 describe('confirm_reload = "nginx" distinguishes accepted from rejected reloads', () => {
   it('with reload_pid_file', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM);
-    await expectAcceptsAndRejects(shop.start());
+    await expectAcceptsAndRejects(fixture.start());
   });
 
   it('with reload_cmd', async () => {
     const { pid } = await startNginx();
     await define(`reload_cmd = "kill -HUP ${pid}"`, 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
-    await expectAcceptsAndRejects(shop.start());
+    await expectAcceptsAndRejects(fixture.start());
   });
 
   it('with exec_cmd and a signal', async () => {
     await define(`exec_cmd = ${JSON.stringify(commandLine())}`, 'reload_signal = "HUP"', CONFIRM);
-    await expectAcceptsAndRejects(shop.start());
+    await expectAcceptsAndRejects(fixture.start());
   });
 
   it('with a shell-wrapped exec_cmd that is restarted', async () => {
     await define(`exec_cmd = "${shellLine()} 2> /dev/null; exit"`, CONFIRM);
-    await expectAcceptsAndRejects(shop.start(), /nginx exited/);
+    await expectAcceptsAndRejects(fixture.start(), /nginx exited/);
   });
 
-  it.skipIf(dockerObstacle() !== undefined)('with reload_container', async (context) => {
+  it.skipIf(findDockerSkipReason() !== undefined)('with reload_container', async (context) => {
     const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox');
     const docker = await startDocker(dockerd, busybox);
-    const before = process.env.DOCKER_HOST;
+    const originalHost = process.env.DOCKER_HOST;
     process.env.DOCKER_HOST = docker.host;
     onTestFinished(async () => {
-      if (before === undefined) delete process.env.DOCKER_HOST;
-      else process.env.DOCKER_HOST = before;
+      if (originalHost === undefined) delete process.env.DOCKER_HOST;
+      else process.env.DOCKER_HOST = originalHost;
       await docker.stop();
     });
     // The container runs this host's nginx.
     const system = ['/usr', '/lib', '/lib64', '/etc/passwd', '/etc/group', '/var/lib/nginx'].filter(existsSync);
-    const mounts = [...new Set([...system, dirname(nginx), shop.out('')])];
+    const mounts = [...new Set([...system, dirname(nginx), fixture.outPath('')])];
     await docker.start('proxy', { command: commandLine('stderr'), network: 'host', mounts });
     await define('reload_container = "proxy"', CONFIRM);
-    await expectAcceptsAndRejects(shop.start());
+    await expectAcceptsAndRejects(fixture.start());
   });
 
   it('without a readable log, and without consuming a piped log', async () => {
     const master = await startNginx('stderr');
     await define(PID_FILE, CONFIRM);
-    await expectAcceptsAndRejects(shop.start(), /rejected or did not receive the reload; see its error log$/);
+    await expectAcceptsAndRejects(fixture.start(), /rejected or did not receive the reload; see its error log$/);
     expect(String(master.stderr!.read())).toContain('unknown directive "bad"');
   });
 });
@@ -137,27 +140,27 @@ describe('confirm_reload = "nginx"', () => {
   it('waits while nginx retries bind() and confirms the reload if it succeeds', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM);
-    const renderer = shop.start();
+    const renderer = fixture.start();
     await expectLive(renderer, 'one');
     const occupied = await proxies.occupyPort();
     await change('two', `listen 127.0.0.1:${occupied.port};`);
-    await expect.poll(() => shop.read('error.log'), SOON).toContain('Address already in use');
+    await expect.poll(() => fixture.read('error.log'), POLL_OPTIONS).toContain('Address already in use');
     occupied.release();
     await expectLive(renderer, 'two');
     // On a very slow machine, nginx gives up first.
-    if (!shop.read('error.log')!.includes('still could not bind')) expect(shop.failures).toEqual([]);
+    if (!fixture.read('error.log')!.includes('still could not bind')) expect(fixture.failures).toEqual([]);
   });
 
   it('waits for a reload that reaches nginx late', async () => {
     const master = await startNginx();
     await define('reload_cmd = "touch OUT/sent"', 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
-    const renderer = shop.start();
-    await expect.poll(() => shop.read('sent'), SOON).toBe('');
+    const renderer = fixture.start();
+    await expect.poll(() => fixture.read('sent'), POLL_OPTIONS).toBe('');
     // This delay is the test input. A longer delay on a slow machine does not affect the result.
     await sleep(IDLE_MS_MAX + 500);
     master.kill('SIGHUP');
     await expectLive(renderer, 'one');
-    expect(shop.failures).toEqual([]);
+    expect(fixture.failures).toEqual([]);
   });
 
   it('detects a fast rejection after reload_cmd, even if the log is unreadable', async () => {
@@ -169,96 +172,101 @@ describe('confirm_reload = "nginx"', () => {
       'reload_cmd_timeout = "90s"',
       CONFIRM,
     );
-    await expectFailure(shop.start(), /nginx rejected/);
+    await expectFailure(fixture.start(), /nginx rejected/);
   });
 
   it('rolls back a rejected file and confirms the reload of the previous file', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM, 'rollback = true');
-    const renderer = shop.start();
+    const renderer = fixture.start();
     await expectLive(renderer, 'one');
     await change('two', 'bad;');
     await expectFailure(renderer, /unknown directive "bad".*; rolled back/);
-    expect(shop.reloads.map(({ ok }) => ok)).toEqual([true, false, true]);
+    expect(fixture.reloads.map(({ ok }) => ok)).toEqual([true, false, true]);
   });
 
   it('does not attribute a slow reload to the next file', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM, 'reload_cmd_timeout = "1s"');
-    const renderer = shop.start();
+    const renderer = fixture.start();
     await expectLive(renderer, 'one');
-    shop.reloads.length = 0;
+    fixture.reloads.length = 0;
     // nginx blocks until the pipe has a writer.
-    execFileSync('mkfifo', [shop.out('slow')]);
+    execFileSync('mkfifo', [fixture.outPath('slow')]);
     await change('two', 'include slow;');
     await expectFailure(renderer, /did not complete the reload|still busy/);
     await change('three', 'bad;');
-    await expect.poll(() => shop.read('nginx.conf'), SOON).toContain('three');
-    await writeFile(shop.out('slow'), '');
+    await expect.poll(() => fixture.read('nginx.conf'), POLL_OPTIONS).toContain('three');
+    await writeFile(fixture.outPath('slow'), '');
     await expectFailure(renderer, /unknown directive "bad"/);
-    expect(shop.reloads.filter(({ ok }) => ok)).toEqual([]);
+    expect(fixture.reloads.filter(({ ok }) => ok)).toEqual([]);
   });
 
   it('hides the log if the renderer has secrets', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM);
     await change('two', 'bad;');
-    await writeFile(shop.out('key'), SecretKeys.newLine('k1'), { mode: 0o600 });
-    const renderer = shop.start({ keyFile: await SecretKeyFile.read(shop.out('key'), silentLogger) });
+    await writeFile(fixture.outPath('key'), SecretKeys.generateKeyLine('k1'), { mode: 0o600 });
+    const renderer = fixture.start({ keyFile: await SecretKeyFile.read(fixture.outPath('key'), silentLogger) });
     await expectFailure(renderer, /nginx rejected the reload: \(output hidden because it may contain a secret\)$/);
   });
 
   it('does not mistake a respawned worker for a reload', async () => {
     await startNginx();
-    const { master } = await readByPidFile(shop.out('nginx.pid'));
+    const { master } = await readByPidFile(fixture.outPath('nginx.pid'));
     await define(`reload_cmd = "kill -KILL ${master!.workers[0]}"`, 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
-    shop.start();
-    await expect.poll(() => shop.failures[0]?.message, SOON).toMatch(/did not receive.*exited on signal 9/);
-    expect(shop.reloads[0]!.ok).toBe(false);
+    fixture.start();
+    await expect.poll(() => fixture.failures[0]?.message, POLL_OPTIONS).toMatch(/did not receive.*exited on signal 9/);
+    expect(fixture.reloads[0]!.ok).toBe(false);
   });
 
   it('reloads an unchanged file until it is confirmed, but not again after a restart', async () => {
     await startNginx();
     await define(PID_FILE);
     await change('two', 'bad;');
-    const renderer = shop.start();
-    await expect.poll(() => renderer.status()[0], SOON).toMatchObject({ state: 'in sync', reloadConfirmed: false });
+    const renderer = fixture.start();
+    await expect
+      .poll(() => renderer.status()[0], POLL_OPTIONS)
+      .toMatchObject({ state: 'in sync', reloadConfirmed: false });
     await define(PID_FILE, CONFIRM);
     await expectFailure(renderer, /unknown directive "bad"/);
     await change('three');
     await expectLive(renderer, 'three');
-    await shop.stop();
-    shop.reloads.length = 0;
-    await expectLive(shop.start(), 'three');
-    expect(shop.reloads).toEqual([]);
+    await fixture.stop();
+    fixture.reloads.length = 0;
+    await expectLive(fixture.start(), 'three');
+    expect(fixture.reloads).toEqual([]);
   });
 
   it('confirms the start of exec_cmd even if an earlier run confirmed the file', async () => {
     await define(`exec_cmd = ${JSON.stringify(commandLine())}`, CONFIRM);
-    await expectLive(shop.start(), 'one');
-    await shop.stop();
+    await expectLive(fixture.start(), 'one');
+    await fixture.stop();
     await define('exec_cmd = "true"', CONFIRM);
-    await expectFailure(shop.start(), /nginx exited/);
+    await expectFailure(fixture.start(), /nginx exited/);
   });
 
   it('finds a master that a launcher has moved to another process group', async () => {
     // Like tini, a shell with job control starts a new group.
     const launcher = `exec 2> /dev/null; set -m; ${shellLine()} & trap 'kill $!; wait' TERM; wait`;
     await define(`exec_cmd = ${JSON.stringify(['bash', '-c', launcher])}`, CONFIRM);
-    await expectLive(shop.start(), 'one');
+    await expectLive(fixture.start(), 'one');
   });
 
   it('applies to other resources that share the reload', async () => {
     await startNginx();
-    await shop.put({ '/other': '' });
-    await shop.template('other', '{{getv "/other"}}');
-    await shop.resource('other', `[template]\nsrc = "other"\ndest = "OUT/other.conf"\nkeys = ["/other"]\n${PID_FILE}`);
+    await fixture.put({ '/other': '' });
+    await fixture.writeTemplate('other', '{{getv "/other"}}');
+    await fixture.writeResource(
+      'other',
+      `[template]\nsrc = "other"\ndest = "OUT/other.conf"\nkeys = ["/other"]\n${PID_FILE}`,
+    );
     await change('two', 'include other*.conf;');
     await define(PID_FILE, CONFIRM);
-    const renderer = shop.start();
+    const renderer = fixture.start();
     const confirmed = { state: 'in sync', reloadConfirmed: true };
-    await expect.poll(() => renderer.status(), SOON).toMatchObject([confirmed, confirmed]);
-    await shop.put({ '/other': 'bad;' });
-    await expect.poll(() => renderer.status(), SOON).toMatchObject([confirmed, { state: 'failed' }]);
+    await expect.poll(() => renderer.status(), POLL_OPTIONS).toMatchObject([confirmed, confirmed]);
+    await fixture.put({ '/other': 'bad;' });
+    await expect.poll(() => renderer.status(), POLL_OPTIONS).toMatchObject([confirmed, { state: 'failed' }]);
   });
 });

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { fill } from '../../fill.ts';
-import { temporaryFolders } from '../../folders.ts';
+import { putMany } from '../../fill.ts';
+import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
@@ -9,17 +9,18 @@ import { type Store, stores } from '../../stores.ts';
 describe.each(stores)('comparing configurations on %s', (_name, start) => {
   let store: Store;
   let client: Client;
-  const folder = temporaryFolders();
+  const makeTempDir = createTempDirFactory();
   const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
-  const revision = async () => (await client.range({ key: 'x' })).header!.revision;
-  const pairs = (values: Record<string, string>) => Object.entries(values).map(([key, value]) => ({ key, value }));
+  const currentRevision = async () => (await client.range({ key: 'x' })).header!.revision;
+  const toKeyValues = (values: Record<string, string>) =>
+    Object.entries(values).map(([key, value]) => ({ key, value }));
 
   beforeAll(async () => {
     store = await start();
     client = new Client({ endpoints: [store.endpoint], timeoutMs: 30_000 });
-    await fill(
+    await putMany(
       client,
-      pairs({
+      toKeyValues({
         '/config/common/level': 'info',
         '/config/common/region': 'eu',
         '/config/prod/debug': '1',
@@ -85,9 +86,9 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
   });
 
   it('compares a prefix at two revisions', async () => {
-    const first = await revision();
+    const first = await currentRevision();
     await client.put('/r/a', '1');
-    const second = await revision();
+    const second = await currentRevision();
     await client.put('/r/a', '2');
     const header = (from: string, to: string) => `--- /r/${from}\n+++ /r/${to}\n\n`;
     expect((await ctl('diff', '/r/', '--rev1', `${first}`)).stdout).toBe(
@@ -103,7 +104,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
   });
 
   it('compares a prefix with a directory', async () => {
-    const path = await folder({ host: 'db1', port: '81', debug: '1' });
+    const path = await makeTempDir({ host: 'db1', port: '81', debug: '1' });
     expect(await ctl('diff', '--dir', path, '/config/prod/')).toEqual({
       code: 1,
       stdout: `--- /config/prod/\n+++ ${path}\n\n~ port\n    "80" -> "81"\n\n0 added, 1 changed, 0 removed, 2 unchanged\n`,
@@ -112,11 +113,14 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
   });
 
   it('exits with 2 on any error, because 1 means that differences were found', async () => {
-    const codes = async (...lines: string[][]) => Promise.all(lines.map(async (line) => (await ctl(...line)).code));
-    expect(await codes(['diff'], ['diff', '/a'], ['diff', '/a', '/b', '/c'], ['diff', '/a', '/b', '--wrong'])).toEqual([
-      2, 2, 2, 2,
+    const collectExitCodes = async (...lines: string[][]) =>
+      Promise.all(lines.map(async (line) => (await ctl(...line)).code));
+    expect(
+      await collectExitCodes(['diff'], ['diff', '/a'], ['diff', '/a', '/b', '/c'], ['diff', '/a', '/b', '--wrong']),
+    ).toEqual([2, 2, 2, 2]);
+    expect(await collectExitCodes(['diff', '--dir', '/none', '/a'], ['diff', '/a', '/b', '-w', 'table'])).toEqual([
+      2, 2,
     ]);
-    expect(await codes(['diff', '--dir', '/none', '/a'], ['diff', '/a', '/b', '-w', 'table'])).toEqual([2, 2]);
   });
 
   it('config show merges layers and shows the origin of each value', async () => {

@@ -3,28 +3,28 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { backupFiles } from '../../../../server/storage/snapshot/backup-folder.ts';
+import { listBackupFiles } from '../../../../server/storage/snapshot/backup-folder.ts';
 import { readArchiveFile } from '../../../../server/storage/snapshot/change-archive.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { temporaryFolders } from '../../folders.ts';
+import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-const folder = temporaryFolders();
+const makeTempDir = createTempDirFactory();
 
 /** Returns the time at which `key` was written at `revision`, or 0 if unknown. */
-async function timeOf(client: Client, key: string, revision: number): Promise<number> {
-  const answer = await client.authors({ changes: [{ key, revision }] }).catch(() => undefined);
-  return answer?.authors[0]?.time_ms ?? 0;
+async function fetchWriteTime(client: Client, key: string, revision: number): Promise<number> {
+  const response = await client.authors({ changes: [{ key, revision }] }).catch(() => undefined);
+  return response?.authors[0]?.time_ms ?? 0;
 }
 
 /** Restores a store from `source`, and returns its key-value pairs and their write times. */
-async function restored(
+async function restoreAndRead(
   source: string,
   ...flags: string[]
 ): Promise<{ stdout: string; pairs: Record<string, string>; times: Record<string, number> }> {
-  const place = await mkdtemp(join(tmpdir(), 'roster-restored-'));
-  const dataDir = join(place, 'data');
+  const tempDir = await mkdtemp(join(tmpdir(), 'roster-restored-'));
+  const dataDir = join(tempDir, 'data');
   try {
     const { code, stdout, stderr } = await rosterctl(['snapshot', 'restore', source, '--data-dir', dataDir, ...flags]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
@@ -34,14 +34,14 @@ async function restored(
       const { kvs } = await client.getPrefix('');
       const pairs = Object.fromEntries(kvs.map(({ key, value }) => [key, Buffer.from(value).toString()]));
       const times: Record<string, number> = {};
-      for (const { key, mod_revision } of kvs) times[key] = await timeOf(client, key, mod_revision);
+      for (const { key, mod_revision } of kvs) times[key] = await fetchWriteTime(client, key, mod_revision);
       return { stdout, pairs, times };
     } finally {
       client.close();
       await store.stop();
     }
   } finally {
-    await rm(place, { recursive: true, force: true });
+    await rm(tempDir, { recursive: true, force: true });
   }
 }
 
@@ -61,24 +61,24 @@ describe.each(stores)('backup of %s', (name, start) => {
   });
 
   it('saves verified snapshots and retains the requested number', async () => {
-    const path = await folder({ 'notes.txt': 'not of backup' });
+    const path = await makeTempDir({ 'notes.txt': 'not of backup' });
     for (const value of ['1', '2', '3']) {
       await client.put('/b', value);
       const { code, stdout, stderr } = await backup([path, '--keep', '2']);
       expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
       expect(stdout).toMatch(/^saved snapshot-\d{8}T\d{6}Z-\d+\.db: revision \d+, /);
     }
-    const files = await backupFiles(path, 'snapshot');
+    const files = await listBackupFiles(path, 'snapshot');
     expect(files.map(({ revision }) => revision)).toHaveLength(2);
     expect(await readdir(path)).toHaveLength(3);
-    expect((await restored(path)).pairs).toEqual({ '/b': '3' });
+    expect((await restoreAndRead(path)).pairs).toEqual({ '/b': '3' });
 
     // If the newest snapshot is corrupt, the previous one is restored.
     const newest = files.at(-1)!.path;
     const content = await readFile(newest);
     content[content.length >> 1]! ^= 1;
     await writeFile(newest, content);
-    const { stdout, pairs } = await restored(path);
+    const { stdout, pairs } = await restoreAndRead(path);
     expect(stdout).toContain(`skipped ${newest}: `);
     expect(pairs).toEqual({ '/b': '2' });
     const checked = await rosterctl(['snapshot', 'status', path]);
@@ -91,22 +91,22 @@ describe.each(stores)('backup of %s', (name, start) => {
   });
 
   it('reports when the next snapshot is due, and locks the directory while waiting', async () => {
-    const path = await folder();
+    const path = await makeTempDir();
     expect(await backup([path])).toMatchObject({ code: 0, stderr: '' });
-    const [first] = await backupFiles(path, 'snapshot');
-    const end = new AbortController();
-    let said = '';
+    const [first] = await listBackupFiles(path, 'snapshot');
+    const interrupt = new AbortController();
+    let output = '';
     const running = rosterctl(['backup', path, '--every', '1h'], {
       env: { ETCDCTL_ENDPOINTS: store.endpoint },
-      signal: end.signal,
+      signal: interrupt.signal,
       onStdout: (text) => {
-        said = text;
+        output = text;
       },
     });
     try {
       const due = new Date(first!.timeMs + 3_600_000).toISOString().replace('.000', '');
       await expect
-        .poll(() => said)
+        .poll(() => output)
         .toBe(`the newest snapshot is ${basename(first!.path)}; the next one is due at ${due}\n`);
       expect(await backup([path])).toEqual({
         code: 1,
@@ -114,30 +114,30 @@ describe.each(stores)('backup of %s', (name, start) => {
         stderr: `Error: the backup directory ${path} is in use by this process\n`,
       });
     } finally {
-      end.abort();
+      interrupt.abort();
     }
     expect(await running).toMatchObject({ code: 0, stderr: '' });
     expect(await readdir(path)).toEqual([basename(first!.path)]);
   });
 
   it('restores to any point in time from snapshots and archived changes', async () => {
-    const path = await folder();
-    const end = new AbortController();
-    const archivedRevision = async () => {
+    const path = await makeTempDir();
+    const interrupt = new AbortController();
+    const readLastArchivedRevision = async () => {
       let last = 0;
-      for (const file of await backupFiles(path, 'changes')) {
+      for (const file of await listBackupFiles(path, 'changes')) {
         for await (const { revision } of readArchiveFile(file.path)) last = revision;
       }
       return last;
     };
     const put = async (key: string, value: string) => (await client.put(key, value)).header!.revision;
     const oldest = await put('/before', '1');
-    const running = backup([path, '--every', '1h', '--archive'], end.signal);
+    const running = backup([path, '--every', '1h', '--archive'], interrupt.signal);
     // The timestamp in a snapshot's name is its completion time, rounded up to the second.
-    const isComplete = async () => ((await backupFiles(path, 'snapshot'))[0]?.timeMs ?? Date.now()) < Date.now();
+    const isComplete = async () => ((await listBackupFiles(path, 'snapshot'))[0]?.timeMs ?? Date.now()) < Date.now();
     await expect.poll(isComplete).toBe(true);
 
-    await expect.poll(archivedRevision).toBe(await put('/port', '80'));
+    await expect.poll(readLastArchivedRevision).toBe(await put('/port', '80'));
     const firstAt = Date.now() + 1;
     await expect.poll(() => Date.now()).toBeGreaterThan(firstAt);
     await client.txn({
@@ -155,49 +155,49 @@ describe.each(stores)('backup of %s', (name, start) => {
       }),
     });
     const good = await put('/port', '81');
-    await expect.poll(archivedRevision).toBe(good);
-    const mistakeAt = Date.now() + 1;
-    await expect.poll(() => Date.now()).toBeGreaterThan(mistakeAt);
+    await expect.poll(readLastArchivedRevision).toBe(good);
+    const deleteAt = Date.now() + 1;
+    await expect.poll(() => Date.now()).toBeGreaterThan(deleteAt);
     await client.delete('/', { prefix: true });
     const last = await put('/after', '1');
-    await expect.poll(archivedRevision).toBe(last);
-    end.abort();
+    await expect.poll(readLastArchivedRevision).toBe(last);
+    interrupt.abort();
     expect(await running).toMatchObject({ code: 0, stderr: '' });
 
-    const before = await restored(path, '--until', new Date(mistakeAt).toISOString());
+    const before = await restoreAndRead(path, '--until', new Date(deleteAt).toISOString());
     expect(before.pairs).toEqual({ '/before': '1', '/port': '81', '/x': '1', '/y': '1' });
     // Write times are restored from both the snapshot and the archive.
     expect(before.times['/port']! > 0).toBe(name === 'Roster');
-    expect(before.times['/before']).toBe(await timeOf(client, '/before', oldest));
-    expect(before.times['/port']).toBe(await timeOf(client, '/port', good));
+    expect(before.times['/before']).toBe(await fetchWriteTime(client, '/before', oldest));
+    expect(before.times['/port']).toBe(await fetchWriteTime(client, '/port', good));
     expect(before.stdout).toMatch(/^replayed 3 archived revisions, up to .*\nrestored /);
-    const first = await restored(path, '--until', new Date(firstAt).toISOString());
+    const first = await restoreAndRead(path, '--until', new Date(firstAt).toISOString());
     expect(first.stdout).toMatch(/^replayed 1 archived revision, up to /);
-    expect((await restored(path)).pairs).toEqual({ '/after': '1' });
+    expect((await restoreAndRead(path)).pairs).toEqual({ '/after': '1' });
     await client.delete('/', { prefix: true });
   });
 
   it('resumes an archive, and saves a snapshot if changes were compacted in the meantime', async () => {
-    const path = await folder();
+    const path = await makeTempDir();
     const run = async (until: () => Promise<boolean>) => {
-      const end = new AbortController();
-      const running = backup([path, '--every', '1h', '--archive'], end.signal);
+      const interrupt = new AbortController();
+      const running = backup([path, '--every', '1h', '--archive'], interrupt.signal);
       await expect.poll(until).toBe(true);
-      end.abort();
+      interrupt.abort();
       return running;
     };
-    const snapshots = async () => (await backupFiles(path, 'snapshot')).length;
+    const countSnapshots = async () => (await listBackupFiles(path, 'snapshot')).length;
     await client.put('/c', '1');
-    await run(async () => (await snapshots()) === 1);
+    await run(async () => (await countSnapshots()) === 1);
     await client.put('/c', '2');
     const { header } = await client.put('/c', '3');
     await client.compact(header!.revision, { physical: true });
     // The timestamp in a snapshot's name has one-second resolution, so wait until it has passed.
-    const saved = (await backupFiles(path, 'snapshot'))[0]!.timeMs;
+    const saved = (await listBackupFiles(path, 'snapshot'))[0]!.timeMs;
     await expect.poll(() => Date.now()).toBeGreaterThan(saved);
-    const second = await run(async () => (await snapshots()) === 2);
+    const second = await run(async () => (await countSnapshots()) === 2);
     expect(second.stderr).toMatch(/^revisions \d+ to \d+ were compacted before they could be archived/);
-    expect((await restored(path)).pairs).toEqual({ '/c': '3' });
+    expect((await restoreAndRead(path)).pairs).toEqual({ '/c': '3' });
     const { stderr } = await rosterctl([
       'snapshot',
       'restore',
@@ -212,12 +212,12 @@ describe.each(stores)('backup of %s', (name, start) => {
   });
 
   it('rejects invalid arguments and unusable paths', async () => {
-    const error = async (...args: string[]) => (await backup(args)).stderr;
-    expect(await error()).toContain('backup requires exactly one directory');
-    expect(await error('/tmp', '--archive')).toContain('--archive requires --every');
-    expect(await error('/tmp', '--every', 'often')).toContain('invalid argument "often" for "--every" flag');
-    expect(await error('/dev/null/x')).toContain('cannot use /dev/null/x: ');
-    const empty = await folder();
+    const runForStderr = async (...args: string[]) => (await backup(args)).stderr;
+    expect(await runForStderr()).toContain('backup requires exactly one directory');
+    expect(await runForStderr('/tmp', '--archive')).toContain('--archive requires --every');
+    expect(await runForStderr('/tmp', '--every', 'often')).toContain('invalid argument "often" for "--every" flag');
+    expect(await runForStderr('/dev/null/x')).toContain('cannot use /dev/null/x: ');
+    const empty = await makeTempDir();
     const restore = await rosterctl(['snapshot', 'restore', empty, '--data-dir', join(empty, 'data')]);
     expect(restore).toMatchObject({ code: 1, stderr: expect.stringContaining('contains no valid snapshot') });
     expect((await rosterctl(['snapshot', 'restore', empty, '--until', 'noon'])).stderr).toContain(

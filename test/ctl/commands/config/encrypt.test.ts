@@ -2,14 +2,14 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { SPRING } from '../../../support/spring-values.ts';
-import { temporaryFolders } from '../../folders.ts';
+import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
-const folder = temporaryFolders();
+const makeTempDir = createTempDirFactory();
 
 /** Creates a key file with the key k1, and returns a function that runs a config subcommand with that file. */
-async function withKeyFile() {
-  const file = join(await folder(), 'team.key');
+async function setUpKeyFile() {
+  const file = join(await makeTempDir(), 'team.key');
   const config = (line: string, stdin = '') =>
     rosterctl(['config', ...line.split(' '), '--secret-key-file', file], { stdin });
   const created = await config('encrypt --new-key k1');
@@ -18,7 +18,7 @@ async function withKeyFile() {
 
 describe('rosterctl config encrypt and config decrypt', () => {
   it('create a key file that only its owner can read', async () => {
-    const { file, created } = await withKeyFile();
+    const { file, created } = await setUpKeyFile();
     expect(created).toEqual({
       code: 0,
       stdout: `Wrote ${file}. Copy it to each host that needs to decrypt secrets.\nNever put it in the store.\n`,
@@ -28,14 +28,14 @@ describe('rosterctl config encrypt and config decrypt', () => {
   });
 
   it('encrypt a secret and decrypt it inside other text', async () => {
-    const { config } = await withKeyFile();
+    const { config } = await setUpKeyFile();
     const { stdout } = await config('encrypt', 'p4ss\n');
     expect(stdout).toMatch(/^sealed\(k1\.[\w-]+\)\n$/);
     expect(await config('decrypt', `password=${stdout}`)).toEqual({ code: 0, stdout: 'password=p4ss\n', stderr: '' });
   });
 
   it('print JSON', async () => {
-    const { config, file } = await withKeyFile();
+    const { config, file } = await setUpKeyFile();
     const json = async (line: string, stdin = '') => JSON.parse((await config(`${line} -w json`, stdin)).stdout);
     expect(await json('encrypt --new-key k2')).toEqual({ file, key: 'k2' });
     for (const secret of ['p"4ss', 'two\nlines\n']) {
@@ -45,7 +45,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
   });
 
   it('print raw values regardless of ETCDCTL_WRITE_OUT', async () => {
-    const { file } = await withKeyFile();
+    const { file } = await setUpKeyFile();
     const run = async (stdin: string, ...args: string[]) =>
       (await rosterctl(['config', ...args, '--secret-key-file', file], { stdin, env: { ETCDCTL_WRITE_OUT: 'json' } }))
         .stdout;
@@ -56,7 +56,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
   });
 
   it('re-encrypt values with the newest key', async () => {
-    const { config } = await withKeyFile();
+    const { config } = await setUpKeyFile();
     const old = (await config('encrypt', 'p4ss')).stdout;
     await config('encrypt --new-key k2');
     const renewed = (await config('encrypt --renew', old)).stdout;
@@ -75,7 +75,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
     ['decrypt --new-key k2', '', 1, 'unknown flag: --new-key'],
     ['seal --open --renew', '', 128, '--open and --renew cannot be used together'],
   ])('reject config %s with the input %j', async (line, stdin, code, text) => {
-    const { config } = await withKeyFile();
+    const { config } = await setUpKeyFile();
     expect(await config(line, stdin)).toEqual({ code, stdout: '', stderr: expect.stringContaining(text) });
   });
 
@@ -87,7 +87,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
   });
 
   it.each(['encrypt', 'seal'])('are suggested when config %s receives an encrypted value', async (name) => {
-    const { config } = await withKeyFile();
+    const { config } = await setUpKeyFile();
     expect(await config(name, (await config('encrypt', 'p4ss')).stdout)).toMatchObject({
       code: 1,
       stderr: 'Error: the input is already encrypted; use config encrypt --renew or config decrypt\n',
@@ -97,7 +97,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
 
 describe('the config seal alias', () => {
   it('is interchangeable with config encrypt and config decrypt, even when abbreviated', async () => {
-    const { config } = await withKeyFile();
+    const { config } = await setUpKeyFile();
     expect((await config('decrypt', (await config('seal', 'one')).stdout)).stdout).toBe('one\n');
     const encrypted = (await config('encrypt', 'two')).stdout;
     expect((await config('seal --open', encrypted)).stdout).toBe('two\n');

@@ -4,18 +4,19 @@ import { connect, type RosterClient } from '../../../../client/index.ts';
 import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { addSecretKey, readSecretKeys } from '../../../../client/secrets/key-file.ts';
 import { SecretKeys } from '../../../../client/secrets/secret-keys.ts';
-import { temporaryFolders } from '../../folders.ts';
+import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-const sealForeign = (name: string) => SecretKeys.parse(SecretKeys.newLine(name), 'other.key').seal('theirs');
+const encryptWithForeignKey = (name: string) =>
+  SecretKeys.parse(SecretKeys.generateKeyLine(name), 'other.key').encrypt('theirs');
 
 describe.each(stores)('config reencrypt on %s', (_, start) => {
-  const folder = temporaryFolders();
+  const makeTempDir = createTempDirFactory();
   let store: Store;
   let client: RosterClient;
   let file: string;
-  let old: string;
+  let oldCiphertext: string;
   const run = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
   const reencrypt = (...args: string[]) => run('config', 'reencrypt', '--secret-key-file', file, ...args);
   const read = async (key: string) => (await run('get', key, '--print-value-only')).stdout.trim();
@@ -23,9 +24,9 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
   beforeAll(async () => {
     store = await start();
     client = connect({ endpoints: [store.endpoint], timeoutMs: 30_000 });
-    file = join(await folder(), 'team.key');
+    file = join(await makeTempDir(), 'team.key');
     await addSecretKey(file, 'k1');
-    old = (await readSecretKeys(file)).seal('sécret');
+    oldCiphertext = (await readSecretKeys(file)).encrypt('sécret');
     await addSecretKey(file, 'k2');
   });
   afterEach(() => void vi.restoreAllMocks());
@@ -35,21 +36,21 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
   });
 
   it("keeps leases, surrounding text and other teams' secrets, and is idempotent", async () => {
-    const foreign = sealForeign('pay');
+    const foreign = encryptWithForeignKey('pay');
     const lease = (await run('lease', 'grant', '600')).stdout.split(' ')[1]!;
-    await run('put', '/a/url', `ü:${old}@${foreign}`, '--lease', lease);
+    await run('put', '/a/url', `ü:${oldCiphertext}@${foreign}`, '--lease', lease);
     expect((await reencrypt('/a', '--plan')).code).toBe(2);
-    expect(await read('/a/url')).toContain(old);
+    expect(await read('/a/url')).toContain(oldCiphertext);
     expect(await reencrypt('/a')).toMatchObject({ code: 0, stderr: expect.stringContaining('key pay is not in') });
     const [ours = '', theirs] = (await read('/a/url')).split('@');
     expect(ours).toContain('sealed(k2.');
-    expect([(await readSecretKeys(file)).open(ours), theirs]).toEqual(['ü:sécret', foreign]);
+    expect([(await readSecretKeys(file)).decrypt(ours), theirs]).toEqual(['ü:sécret', foreign]);
     expect((await client.etcd.getPrefix('/a/')).kvs[0]!.lease).toBe(BigInt(`0x${lease}`));
     expect((await reencrypt('/a')).stdout).toBe('Nothing to change.\n');
   });
 
   it('publishes releases of any size, but not during a canary', async () => {
-    await Promise.all(Array.from({ length: 130 }, (_, i) => client.etcd.put(`/b/web/db/${i}`, old)));
+    await Promise.all(Array.from({ length: 130 }, (_, i) => client.etcd.put(`/b/web/db/${i}`, oldCiphertext)));
     await run('config', 'publish', '/b/web/', '-m', 'First');
     const config = await client.config('/b/web/', { instance: 'one' });
     const canary = () => run('config', 'publish', '/b/web/', 'x=1', '-m', 'Try', '--canary', '1');
@@ -62,7 +63,7 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
   });
 
   it('prints JSON, and rejects an oversized release during --plan', async () => {
-    await run('config', 'publish', '/json/', `password=${old}`, '-m', 'First');
+    await run('config', 'publish', '/json/', `password=${oldCiphertext}`, '-m', 'First');
     const result = { prefix: '/json/', keys: ['/json/password'], failed: [], releases: [] };
     expect(JSON.parse((await reencrypt('/json/', '--plan', '-w', 'json')).stdout)).toEqual(result);
     await run('put', '/json/large', 'x'.repeat(600_000));
@@ -76,17 +77,17 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
   });
 
   it('fails on apply-managed or undecryptable values after re-encrypting the rest', async () => {
-    const repository = await folder({ managed: old });
+    const repository = await makeTempDir({ managed: oldCiphertext });
     await run('apply', repository, '--prefix', '/c/');
-    await run('put', '/c/copy', old);
-    await run('put', '/c/namesake', sealForeign('k1'));
+    await run('put', '/c/copy', oldCiphertext);
+    await run('put', '/c/namesake', encryptWithForeignKey('k1'));
     expect(await reencrypt('/c/')).toMatchObject({ code: 1, stderr: expect.stringContaining('re-encrypt 2 values') });
     expect(await read('/c/copy')).toContain('sealed(k2.');
     expect((await run('apply', repository, '--prefix', '/c/', '--plan')).code).toBe(0);
   });
 
   it('skips apply-managed values when the user has only team-scoped permissions', async () => {
-    await run('apply', await folder({ managed: old }), '--prefix', '/team/');
+    await run('apply', await makeTempDir({ managed: oldCiphertext }), '--prefix', '/team/');
     const grants = ['/team/', '/roster/apply/default//team/'].map(
       (prefix) => `role grant-permission t readwrite ${prefix} --prefix`,
     );
@@ -110,7 +111,7 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
   });
 
   it.each(['plain', 'released'])('does not overwrite a concurrent change to a %s key', async (kind) => {
-    await run('put', `/${kind}/key`, old);
+    await run('put', `/${kind}/key`, oldCiphertext);
     if (kind === 'released') await run('config', 'publish', '/released/', '-m', 'First');
     vi.spyOn(ClientStore.prototype, 'commit').mockImplementationOnce(async function (this: ClientStore, transaction) {
       await client.etcd.put(`/${kind}/key`, 'newer');

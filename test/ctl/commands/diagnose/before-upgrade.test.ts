@@ -1,24 +1,24 @@
 import { describe, expect, it } from 'vitest';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { Member, StatusResponse } from '../../../../core/wire/messages.ts';
-import { beforeUpgrade } from '../../../../ctl/commands/diagnose/before-upgrade.ts';
-import type { Examined } from '../../../../ctl/commands/diagnose/findings.ts';
-import { readReserves } from '../../../../ctl/commands/diagnose/problems.ts';
+import { checkUpgradeReadiness } from '../../../../ctl/commands/diagnose/before-upgrade.ts';
+import type { EndpointReport } from '../../../../ctl/commands/diagnose/findings.ts';
+import { parseMemberReadiness } from '../../../../ctl/commands/diagnose/problems.ts';
 
 const HOUR_MS = 60 * 60 * 1000;
 const NOW_MS = 1000 * HOUR_MS;
 
-const members = (size: number): Member[] =>
-  Array.from({ length: size }, (_, i) => ({ ...defaults(Member), ID: BigInt(i + 1), name: `m${i + 1}` }));
+const buildMembers = (size: number): Member[] =>
+  Array.from({ length: size }, (_, i) => ({ ...createDefaultMessage(Member), ID: BigInt(i + 1), name: `m${i + 1}` }));
 
-const status = (id: number, more: Partial<StatusResponse> = {}): StatusResponse => ({
-  ...defaults(StatusResponse),
+const buildStatus = (id: number, overrides: Partial<StatusResponse> = {}): StatusResponse => ({
+  ...createDefaultMessage(StatusResponse),
   header: { cluster_id: 7n, member_id: BigInt(id), revision: 1, raft_term: 2 },
   leader: 1n,
   raftIndex: 5_000,
   raftAppliedIndex: 5_000,
   roster: { release: '0.2.0', commit: 'abc', clusterRelease: '0.2.0' },
-  ...more,
+  ...overrides,
 });
 
 const reserves = {
@@ -28,33 +28,35 @@ const reserves = {
   snapshotAtMs: NOW_MS - 2 * HOUR_MS,
 };
 
-const examined = (id: number, more: Partial<Examined> = {}): Examined => ({
+const buildExamined = (id: number, overrides: Partial<EndpointReport> = {}): EndpointReport => ({
   endpoint: `m${id}:1`,
   alarms: [],
-  status: status(id),
+  status: buildStatus(id),
   release: 'Roster 0.2.0',
   reserves,
-  ...more,
+  ...overrides,
 });
 
-function judged(size: number, changed: Partial<Examined> = {}) {
-  const all = members(size).map((_, i) => (i === size - 1 ? examined(size, changed) : examined(i + 1)));
-  const notes = beforeUpgrade({ members: members(size), examined: all, given: [] }, NOW_MS);
+function runUpgradeCheck(size: number, lastMemberOverrides: Partial<EndpointReport> = {}) {
+  const all = buildMembers(size).map((_, i) =>
+    i === size - 1 ? buildExamined(size, lastMemberOverrides) : buildExamined(i + 1),
+  );
+  const notes = checkUpgradeReadiness({ members: buildMembers(size), examined: all, given: [] }, NOW_MS);
   return notes.map(({ severity, text }) => `${severity}: ${text}`);
 }
 
-const serious = (lines: readonly string[]) => lines.filter((line) => !line.startsWith('note'));
+const withoutNotes = (lines: readonly string[]) => lines.filter((line) => !line.startsWith('note'));
 
 describe('doctor --before-upgrade', () => {
   it('reports the version, last snapshot and downgrade path of a healthy cluster', () => {
-    expect(judged(3)).toEqual([
+    expect(runUpgradeCheck(3)).toEqual([
       'note: the last snapshot was saved 2 h ago',
       'note: the cluster is running Roster 0.2.0 with the 0.2.0 feature set',
       'note: after the upgrade, you can downgrade to 0.2.0 one member at a time and keep your data',
     ]);
   });
 
-  it.each<[string, number, Partial<Examined>, string[]]>([
+  it.each<[string, number, Partial<EndpointReport>, string[]]>([
     [
       'a member that is down',
       3,
@@ -64,7 +66,7 @@ describe('doctor --before-upgrade', () => {
     [
       'a member that has not caught up',
       3,
-      { status: status(3, { raftAppliedIndex: 3_999 }) },
+      { status: buildStatus(3, { raftAppliedIndex: 3_999 }) },
       ['wrong: restarting another member would lose quorum (unavailable: m3)'],
     ],
     ['one of five that is down, which leaves a majority', 5, { status: undefined as never }, []],
@@ -82,7 +84,7 @@ describe('doctor --before-upgrade', () => {
       ['wrong: m3:1 has 500 kB of free disk space, less than its database size (1.0 MB)'],
     ],
   ])('evaluates %s', (_, size, changed, expected) => {
-    expect(serious(judged(size, changed))).toEqual(expected);
+    expect(withoutNotes(runUpgradeCheck(size, changed))).toEqual(expected);
   });
 
   it.each([
@@ -90,20 +92,22 @@ describe('doctor --before-upgrade', () => {
     [0, 'no snapshot has been saved since the members started'],
     [NOW_MS - 25 * HOUR_MS, 'the last snapshot was saved 25 h ago'],
   ])('recommends a snapshot when the last snapshot time is %s', (snapshotAtMs, text) => {
-    const one = examined(1, { reserves: { ...reserves, snapshotAtMs } });
-    const notes = beforeUpgrade({ members: members(1), examined: [one], given: [] }, NOW_MS);
+    const member = buildExamined(1, { reserves: { ...reserves, snapshotAtMs } });
+    const notes = checkUpgradeReadiness({ members: buildMembers(1), examined: [member], given: [] }, NOW_MS);
     const remedy = 'Run rosterctl snapshot save FILE.';
     expect(notes).toContainEqual({ severity: 'warning', text, remedy });
   });
 
   it('reports the oldest version as the downgrade target, and defers to etcd for etcd members', () => {
-    const old = status(3, { roster: undefined as never });
-    const mixed = judged(3, { release: 'Roster 0.1.0', status: old });
+    const old = buildStatus(3, { roster: undefined as never });
+    const mixed = runUpgradeCheck(3, { release: 'Roster 0.1.0', status: old });
     expect(mixed).toContain(
       'note: after the upgrade, you can downgrade to 0.1.0 one member at a time and keep your data',
     );
-    const etcd = examined(1, { release: undefined, status: old });
-    expect(beforeUpgrade({ members: members(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text).toContain('etcd');
+    const etcd = buildExamined(1, { release: undefined, status: old });
+    expect(
+      checkUpgradeReadiness({ members: buildMembers(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text,
+    ).toContain('etcd');
   });
 
   it('parses member metrics', () => {
@@ -114,7 +118,7 @@ describe('doctor --before-upgrade', () => {
       'roster_disk_free_bytes +Inf',
       'roster_snapshot_sent_seconds 12.5',
     ].join('\n');
-    expect(readReserves(metrics)).toEqual({
+    expect(parseMemberReadiness(metrics)).toEqual({
       connected: new Set(['2b']),
       databaseBytes: 4096,
       diskFreeBytes: Number.POSITIVE_INFINITY,

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { AlarmType, Member, StatusResponse } from '../../../../core/wire/messages.ts';
-import { type Examined, findings } from '../../../../ctl/commands/diagnose/findings.ts';
+import { collectFindings, type EndpointReport } from '../../../../ctl/commands/diagnose/findings.ts';
 import { readProblems } from '../../../../ctl/commands/diagnose/problems.ts';
-import { remedy } from '../../../../ctl/context/hints.ts';
+import { findErrorHint } from '../../../../ctl/context/hints.ts';
 
 /** Tests doctor findings for states that are hard to reproduce on a real cluster. */
 
-const status = (more: Partial<StatusResponse> = {}, id = 1n): StatusResponse => ({
-  ...defaults(StatusResponse),
+const buildStatus = (overrides: Partial<StatusResponse> = {}, id = 1n): StatusResponse => ({
+  ...createDefaultMessage(StatusResponse),
   header: { cluster_id: 7n, member_id: id, revision: 1, raft_term: 2 },
   version: '3.7.1',
   leader: 1n,
@@ -18,40 +18,40 @@ const status = (more: Partial<StatusResponse> = {}, id = 1n): StatusResponse => 
   dbSizeQuota: 1_000_000,
   raftIndex: 100,
   raftAppliedIndex: 100,
-  ...more,
+  ...overrides,
 });
-const examined = (more: Partial<Examined> = {}): Examined => ({
+const buildExamined = (overrides: Partial<EndpointReport> = {}): EndpointReport => ({
   endpoint: 'a:1',
   alarms: [],
-  status: status(),
+  status: buildStatus(),
   readMs: 1,
-  ...more,
+  ...overrides,
 });
-const member = (more: Partial<Member> = {}): Member => ({
-  ...defaults(Member),
+const buildMember = (overrides: Partial<Member> = {}): Member => ({
+  ...createDefaultMessage(Member),
   ID: 1n,
   name: 'm1',
   clientURLs: ['http://a:1'],
-  ...more,
+  ...overrides,
 });
-const find = (list: Examined[], members: Member[] = [member()]) =>
-  findings({ members, examined: list, given: ['a:1'] });
+const diagnose = (list: EndpointReport[], members: Member[] = [buildMember()]) =>
+  collectFindings({ members, examined: list, given: ['a:1'] });
 
 describe('doctor', () => {
   it('reports no problems for a healthy member', () => {
-    expect(find([examined()])).toEqual([]);
-    expect(find([examined({ clockSkewMs: 900, readMs: 100 })])).toEqual([]);
+    expect(diagnose([buildExamined()])).toEqual([]);
+    expect(diagnose([buildExamined({ clockSkewMs: 900, readMs: 100 })])).toEqual([]);
   });
 
   it('reports that it cannot check the TLS peer port of an older member', () => {
-    const secured = [member({ peerURLs: ['https://a:2'] })];
-    const texts = (release: string, members = secured) =>
-      find([examined({ release })], members).map(({ text }) => text);
-    expect(texts('Roster 0.2.0')).toEqual([expect.stringContaining('cannot report whether its peer port')]);
-    expect([texts('Roster 0.3.0'), texts('Roster 0.2.0', [member()])]).toEqual([[], []]);
+    const secured = [buildMember({ peerURLs: ['https://a:2'] })];
+    const listMessages = (release: string, members = secured) =>
+      diagnose([buildExamined({ release })], members).map(({ text }) => text);
+    expect(listMessages('Roster 0.2.0')).toEqual([expect.stringContaining('cannot report whether its peer port')]);
+    expect([listMessages('Roster 0.3.0'), listMessages('Roster 0.2.0', [buildMember()])]).toEqual([[], []]);
   });
 
-  const cases: [string, Examined[], string, RegExp][] = [
+  const cases: [string, EndpointReport[], string, RegExp][] = [
     [
       'an endpoint that does not answer',
       [{ endpoint: 'a:1', alarms: [], problem: otherError(GrpcStatus.UNAVAILABLE, 'a:1: connect ECONNREFUSED') }],
@@ -64,20 +64,20 @@ describe('doctor', () => {
       'wrong',
       /self-signed certificate Check --cacert, --cert and --key/,
     ],
-    ['no leader', [examined({ status: status({ leader: 0n }) })], 'wrong', /^a:1 has no leader.*majority/],
+    ['no leader', [buildExamined({ status: buildStatus({ leader: 0n }) })], 'wrong', /^a:1 has no leader.*majority/],
     [
       'members with different leaders',
-      [examined(), examined({ endpoint: 'b:1', status: status({ leader: 2n }, 2n) })],
+      [buildExamined(), buildExamined({ endpoint: 'b:1', status: buildStatus({ leader: 2n }, 2n) })],
       'warning',
       /^members disagree on the leader: m1 \(1\) and 2 An election/,
     ],
     [
       'members of different clusters',
       [
-        examined(),
-        examined({
+        buildExamined(),
+        buildExamined({
           endpoint: 'b:1',
-          status: { ...status(), header: { cluster_id: 8n, member_id: 2n, revision: 1, raft_term: 1 } },
+          status: { ...buildStatus(), header: { cluster_id: 8n, member_id: 2n, revision: 1, raft_term: 1 } },
         }),
       ],
       'wrong',
@@ -85,105 +85,108 @@ describe('doctor', () => {
     ],
     [
       'the alarm NOSPACE',
-      [examined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.NOSPACE }] })],
+      [buildExamined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.NOSPACE }] })],
       'wrong',
       /^member m1 \(1\) is out of space.*rosterctl compaction/,
     ],
     [
       'the alarm CORRUPT',
-      [examined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.CORRUPT }] })],
+      [buildExamined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.CORRUPT }] })],
       'wrong',
       /has inconsistent data/,
     ],
-    ['a slow read', [examined({ readMs: 101 })], 'warning', /^reads from a:1 take 101 ms/],
+    ['a slow read', [buildExamined({ readMs: 101 })], 'warning', /^reads from a:1 take 101 ms/],
     [
       'a read that fails',
-      [examined({ readProblem: rosterError('Timeout') })],
+      [buildExamined({ readProblem: rosterError('Timeout') })],
       'wrong',
       /^a:1 cannot serve reads: etcdserver: request timed out The cluster did not reach consensus/,
     ],
     [
       'a quota that is nearly used up',
-      [examined({ status: status({ dbSizeInUse: 800_001 }) })],
+      [buildExamined({ status: buildStatus({ dbSizeInUse: 800_001 }) })],
       'warning',
       /^a:1 is using 80% of its 1\.0 MB quota/,
     ],
     [
       'much unused space in the database',
-      [examined({ status: status({ dbSize: 400_000_000, dbSizeQuota: 0 }) })],
+      [buildExamined({ status: buildStatus({ dbSize: 400_000_000, dbSizeQuota: 0 }) })],
       'warning',
       /^the database at a:1 is using only 900 B of its allocated 400 MB.*defrag/,
     ],
     [
       'members of different versions',
-      [examined(), examined({ endpoint: 'b:1', status: status({ version: '3.6.0' }, 2n) })],
+      [buildExamined(), buildExamined({ endpoint: 'b:1', status: buildStatus({ version: '3.6.0' }, 2n) })],
       'warning',
       /3\.7\.1 \(a:1\), 3\.6\.0 \(b:1\)/,
     ],
     [
       'members of different releases, which have one version of the API',
       [
-        examined({ release: 'Roster 0.2.0' }),
-        examined({ endpoint: 'b:1', release: 'Roster 0.1.0', status: status({}, 2n) }),
+        buildExamined({ release: 'Roster 0.2.0' }),
+        buildExamined({ endpoint: 'b:1', release: 'Roster 0.1.0', status: buildStatus({}, 2n) }),
       ],
       'warning',
       /Roster 0\.2\.0 \(a:1\), Roster 0\.1\.0 \(b:1\)/,
     ],
     [
       'a downgrade',
-      [examined({ status: status({ downgradeInfo: { enabled: true, targetVersion: '3.6' } }) })],
+      [buildExamined({ status: buildStatus({ downgradeInfo: { enabled: true, targetVersion: '3.6' } }) })],
       'warning',
       /^a downgrade to 3\.6 is in progress/,
     ],
     [
       'a learner that lags behind',
       [
-        examined({ status: status({ raftIndex: 5_000, raftAppliedIndex: 5_000 }) }),
-        examined({ endpoint: 'b:1', status: status({ isLearner: true }, 2n) }),
+        buildExamined({ status: buildStatus({ raftIndex: 5_000, raftAppliedIndex: 5_000 }) }),
+        buildExamined({ endpoint: 'b:1', status: buildStatus({ isLearner: true }, 2n) }),
       ],
       'warning',
       /^b:1 is a learner and is 4900 entries behind/,
     ],
     [
       'a learner that is ready',
-      [examined({ status: status({ isLearner: true }, 0xabn) })],
+      [buildExamined({ status: buildStatus({ isLearner: true }, 0xabn) })],
       'warning',
       /Promote it to a voter: rosterctl member promote ab$/,
     ],
     [
       'a clock that differs',
-      [examined({ clockSkewMs: -61_000 })],
+      [buildExamined({ clockSkewMs: -61_000 })],
       'warning',
       /^the clock on a:1 is 61 s behind the local clock/,
     ],
     [
       'entries that wait to be applied',
-      [examined({ status: status({ raftIndex: 2_101 }) })],
+      [buildExamined({ status: buildStatus({ raftIndex: 2_101 }) })],
       'warning',
       /^a:1 has a backlog of 2001 unapplied entries/,
     ],
     [
       'an error that a member reports itself',
-      [examined({ status: status({ errors: ['disk on fire'] }) })],
+      [buildExamined({ status: buildStatus({ errors: ['disk on fire'] }) })],
       'warning',
       /^a:1 reports: disk on fire/,
     ],
   ];
   it.each(cases)('reports %s', (_what, list, severity, pattern) => {
-    const found = find(list);
-    expect(found.map((one) => [one.severity, `${one.text} ${one.remedy}`])).toEqual([
+    const found = diagnose(list);
+    expect(found.map((finding) => [finding.severity, `${finding.text} ${finding.remedy}`])).toEqual([
       [severity, expect.stringMatching(pattern)],
     ]);
   });
 
   it('reports members that were never started, and an even number of voters', () => {
-    const [unstarted, even] = find([examined()], [member(), member({ ID: 2n, name: '' })]);
+    const [unstarted, even] = diagnose([buildExamined()], [buildMember(), buildMember({ ID: 2n, name: '' })]);
     expect(unstarted!.text).toBe('member 2 was added but never started');
     expect(even!.text).toMatch(/^2 voting members/);
   });
 
   it('does not count learners toward quorum', () => {
-    const [unstarted] = find([examined()], [member(), member({ ID: 2n, name: '', isLearner: true })]);
+    const [unstarted] = diagnose(
+      [buildExamined()],
+      [buildMember(), buildMember({ ID: 2n, name: '', isLearner: true })],
+    );
     expect(unstarted!.remedy).toBe('Start it with --initial-cluster-state existing, or remove it.');
   });
 
@@ -194,7 +197,7 @@ describe('doctor', () => {
       'roster_member_problem{name="settings",severity="warning",text="b\\\\c",remedy=""} 1',
     ].join('\n');
     const problems = readProblems(metrics);
-    expect(find([examined({ problems }), examined({ endpoint: 'b:1', problems })])).toEqual([
+    expect(diagnose([buildExamined({ problems }), buildExamined({ endpoint: 'b:1', problems })])).toEqual([
       { severity: 'wrong', text: 'a:1, b:1: its "disk" is full', remedy: 'Free it.' },
       { severity: 'warning', text: 'a:1, b:1: b\\c', remedy: '' },
     ]);
@@ -203,48 +206,54 @@ describe('doctor', () => {
   it('produces no findings for members that do not report problems', () => {
     const others = ['', 'etcd_server_has_leader 1\n', 'roster_store_live_bytes 1\n'].map(readProblems);
     expect(others).toEqual([undefined, undefined, 'older']);
-    expect(others.flatMap((problems) => find([examined({ problems })]))).toEqual([]);
+    expect(others.flatMap((problems) => diagnose([buildExamined({ problems })]))).toEqual([]);
   });
 
   it('reports a client certificate that expires soon', () => {
     const day = 24 * 60 * 60 * 1000;
-    const at = (days: number) =>
-      findings({
-        members: [member()],
-        examined: [examined()],
+    const diagnoseOnDay = (days: number) =>
+      collectFindings({
+        members: [buildMember()],
+        examined: [buildExamined()],
         given: ['a:1'],
         certificate: { fromMs: 0, toMs: 90 * day, nowMs: days * day },
       });
-    expect(at(60)).toEqual([]);
-    expect(at(80)).toMatchObject([{ severity: 'warning', text: expect.stringContaining('expires on 1970-04-01') }]);
+    expect(diagnoseOnDay(60)).toEqual([]);
+    expect(diagnoseOnDay(80)).toMatchObject([
+      { severity: 'warning', text: expect.stringContaining('expires on 1970-04-01') },
+    ]);
   });
 
   it('reports a member of the initial cluster that has never joined', () => {
-    const members = [member(), member({ ID: 2n, name: 'b' }), member({ ID: 3n, name: 'c', clientURLs: [] })];
-    expect(find([examined()], members)).toMatchObject([
+    const members = [
+      buildMember(),
+      buildMember({ ID: 2n, name: 'b' }),
+      buildMember({ ID: 3n, name: 'c', clientURLs: [] }),
+    ];
+    expect(diagnose([buildExamined()], members)).toMatchObject([
       { severity: 'wrong', text: 'member c has never joined the cluster' },
     ]);
   });
 });
 
-function untrusted(reason: string): RosterError {
+function createUntrustedCertError(reason: string): RosterError {
   return otherError(GrpcStatus.UNAVAILABLE, `a:1: the server certificate is not trusted: ${reason}`);
 }
 
 it.each([
   [rosterError('NoSpace'), /compact/],
   [rosterError('NotLeader'), /--endpoints to the leader/],
-  [untrusted('certificate has expired'), /^renew .* without a restart/],
-  [untrusted('certificate is not yet valid'), /clocks/],
-  [untrusted('certificate signature failure'), /different key/],
-  [untrusted('unable to verify the first certificate'), /--cacert/],
-  [untrusted('self-signed certificate in certificate chain'), /--cacert/],
+  [createUntrustedCertError('certificate has expired'), /^renew .* without a restart/],
+  [createUntrustedCertError('certificate is not yet valid'), /clocks/],
+  [createUntrustedCertError('certificate signature failure'), /different key/],
+  [createUntrustedCertError('unable to verify the first certificate'), /--cacert/],
+  [createUntrustedCertError('self-signed certificate in certificate chain'), /--cacert/],
   [otherError(GrpcStatus.UNAVAILABLE, 'x: getaddrinfo ENOTFOUND x'), /hostname/],
   [otherError(GrpcStatus.UNIMPLEMENTED, 'unknown method'), /too old to support this command/],
   [otherError(GrpcStatus.DEADLINE_EXCEEDED, 'x: Deadline exceeded'), /--command-timeout/],
   [otherError(GrpcStatus.UNAVAILABLE, 'x: no answer'), /--endpoints/],
-])('suggests a remedy for %s', (error, pattern) => expect(remedy(error)).toMatch(pattern));
+])('suggests a remedy for %s', (error, pattern) => expect(findErrorHint(error)).toMatch(pattern));
 
 it('suggests no remedy for a self-explanatory error', () => {
-  expect(remedy(rosterError('LeaseNotFound'))).toBeUndefined();
+  expect(findErrorHint(rosterError('LeaseNotFound'))).toBeUndefined();
 });

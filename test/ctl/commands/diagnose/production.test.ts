@@ -28,8 +28,8 @@ it('fails a member with default settings only under --production, and counts onl
   expect([code, checklist.match(/FAIL/g)?.length]).toEqual([1, 7]);
   expect(checklist).not.toMatch(/.{81}/);
 
-  const dated = [-2, 2].map((days) => writeBackupReport({ savedMs: Date.now() + days * DAY_MS }));
-  for (const report of [...dated, 'damaged']) {
+  const outOfRangeReports = [-2, 2].map((days) => writeBackupReport({ savedMs: Date.now() + days * DAY_MS }));
+  for (const report of [...outOfRangeReports, 'damaged']) {
     await ctl(endpoint, 'put', BACKUP_REPORT_KEY, report);
     expect(await readChecklist(endpoint)).toMatchObject({ backup: 'fail' });
   }

@@ -4,30 +4,34 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, type KeyValue } from '../../../../client/index.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { KeyValue as KeyValueType } from '../../../../core/wire/messages.ts';
-import { checkedFile } from '../../../../ctl/commands/import-export/checked-file.ts';
+import { validateExportFile } from '../../../../ctl/commands/import-export/checked-file.ts';
 import type { Entry } from '../../../../ctl/commands/import-export/export-file.ts';
-import { entryText, headText, TAIL_TEXT } from '../../../../ctl/commands/import-export/export-text.ts';
+import {
+  EXPORT_FOOTER,
+  formatExportEntry,
+  formatExportHeader,
+} from '../../../../ctl/commands/import-export/export-text.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { runs } from '../../../support/tier.ts';
-import { fill } from '../../fill.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { putMany } from '../../fill.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
-let folder: string;
+let dir: string;
 let path: string;
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'rosterctl-export-'));
-  path = join(folder, 'keys.json');
+  dir = await mkdtemp(join(tmpdir(), 'rosterctl-export-'));
+  path = join(dir, 'keys.json');
 });
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(dir, { recursive: true, force: true }));
 
-const entriesOf = async (text: string | Uint8Array): Promise<Entry[]> => {
+const parseEntries = async (text: string | Uint8Array): Promise<Entry[]> => {
   await writeFile(path, text);
   const all: Entry[] = [];
-  for await (const entries of (await checkedFile(path, 'keys.json')).entries()) all.push(...entries);
+  for await (const entries of (await validateExportFile(path, 'keys.json')).entries()) all.push(...entries);
   return all;
 };
 
@@ -40,15 +44,15 @@ describe('the export format', () => {
     await fc.assert(
       fc.asyncProperty(pairs, async (list) => {
         const kvs: KeyValue[] = list
-          .map((one) => ({ ...defaults(KeyValueType), ...one, key: one.key.toString('latin1') }))
+          .map((item) => ({ ...createDefaultMessage(KeyValueType), ...item, key: item.key.toString('latin1') }))
           .sort((a, b) => (a.key < b.key ? -1 : 1));
-        const text = kvs.map((kv, i) => entryText(kv, i === 0, kv.lease === 0n ? undefined : 60)).join('');
-        const read = await entriesOf(headText('') + text + TAIL_TEXT);
+        const text = kvs.map((kv, i) => formatExportEntry(kv, i === 0, kv.lease === 0n ? undefined : 60)).join('');
+        const read = await parseEntries(formatExportHeader('') + text + EXPORT_FOOTER);
         expect(read.map(({ key, value, lease: id }) => ({ key, value: Buffer.from(value), lease: id ?? 0n }))).toEqual(
           kvs.map(({ key, value, lease: id }) => ({ key, value: Buffer.from(value), lease: id })),
         );
       }),
-      { numRuns: runs(50) },
+      { numRuns: scaleRuns(50) },
     );
   });
 
@@ -67,7 +71,7 @@ describe('the export format', () => {
       'UTF-16, big-endian': Buffer.from(utf16).swap16(),
     };
     for (const [form, bytes] of Object.entries(forms)) {
-      const read = (await entriesOf(bytes)).map(({ key, value }) => [
+      const read = (await parseEntries(bytes)).map(({ key, value }) => [
         Buffer.from(key, 'latin1').toString(),
         Buffer.from(value).toString(),
       ]);
@@ -82,34 +86,37 @@ describe('the export format', () => {
   });
 
   it('reports the line and column of an error', async () => {
-    const keys = (lines: string) => `{ "keys": {\n${lines}\n} }`;
-    const wrong: [string | Uint8Array, string][] = [
+    const wrapInKeys = (lines: string) => `{ "keys": {\n${lines}\n} }`;
+    const invalidInputs: [string | Uint8Array, string][] = [
       ['', 'line 1, column 1: expected { at the start of the file; found the end of the file'],
       ['{}', 'line 1, column 1: missing field "keys"'],
       ['{ "/a": "1" }', 'line 1, column 3: unknown field "/a"; keys belong inside "keys": { }'],
-      [keys('"/a": "1", // port'), 'line 2, column 12: comments are not allowed in JSON'],
-      [keys('# port\n"/a": "1"'), 'line 2, column 1: comments are not allowed in JSON'],
-      [keys('"/a": "1",'), 'line 3, column 1: trailing comma before } is not allowed'],
-      [keys('"/a": "1"\n"/b": "2"'), 'line 3, column 1: expected , or }, found "/b"'],
-      [keys('"/a": 8080'), 'line 2, column 7: values must be strings; use "8080"'],
-      [keys('"/a": \'1\''), 'line 2, column 7: strings must use double quotes (")'],
-      [keys('“/a”: "1"'), 'line 2, column 1: replace this curly quote with a straight quote (")'],
-      [keys('"/a": "1,\n"/b": "2"'), 'line 2, column 7: unterminated string'],
-      [keys('"/a": "C:\\dir"'), 'line 2, column 10: backslashes in strings must be escaped as \\\\'],
-      [keys('"/a": "x\ty"'), 'line 2, column 9: control characters in strings must be escaped as \\u00XX'],
-      [keys('"/a": "1",\n"/b": "2",\n"/a": "3"'), 'line 4, column 1: duplicate key (first defined on line 2)'],
-      [keys('"/a": { "base64": "x" }'), 'line 2, column 19: invalid base64'],
-      [keys('"/a": { "value": "x", "lease": "1f" }'), 'line 2, column 7: "lease" and "ttl" must be set together'],
-      [`{ "prefix": "/a/", ${keys('"/b": "1"').slice(1)}`, 'line 2, column 1: key does not start with the "prefix"'],
+      [wrapInKeys('"/a": "1", // port'), 'line 2, column 12: comments are not allowed in JSON'],
+      [wrapInKeys('# port\n"/a": "1"'), 'line 2, column 1: comments are not allowed in JSON'],
+      [wrapInKeys('"/a": "1",'), 'line 3, column 1: trailing comma before } is not allowed'],
+      [wrapInKeys('"/a": "1"\n"/b": "2"'), 'line 3, column 1: expected , or }, found "/b"'],
+      [wrapInKeys('"/a": 8080'), 'line 2, column 7: values must be strings; use "8080"'],
+      [wrapInKeys('"/a": \'1\''), 'line 2, column 7: strings must use double quotes (")'],
+      [wrapInKeys('“/a”: "1"'), 'line 2, column 1: replace this curly quote with a straight quote (")'],
+      [wrapInKeys('"/a": "1,\n"/b": "2"'), 'line 2, column 7: unterminated string'],
+      [wrapInKeys('"/a": "C:\\dir"'), 'line 2, column 10: backslashes in strings must be escaped as \\\\'],
+      [wrapInKeys('"/a": "x\ty"'), 'line 2, column 9: control characters in strings must be escaped as \\u00XX'],
+      [wrapInKeys('"/a": "1",\n"/b": "2",\n"/a": "3"'), 'line 4, column 1: duplicate key (first defined on line 2)'],
+      [wrapInKeys('"/a": { "base64": "x" }'), 'line 2, column 19: invalid base64'],
+      [wrapInKeys('"/a": { "value": "x", "lease": "1f" }'), 'line 2, column 7: "lease" and "ttl" must be set together'],
       [
-        Buffer.from(keys('"/a": "1",\n"/b": "M\xfcller"'), 'latin1'),
+        `{ "prefix": "/a/", ${wrapInKeys('"/b": "1"').slice(1)}`,
+        'line 2, column 1: key does not start with the "prefix"',
+      ],
+      [
+        Buffer.from(wrapInKeys('"/a": "1",\n"/b": "M\xfcller"'), 'latin1'),
         'line 3, column 9: byte 0xfc is not valid UTF-8: save the',
       ],
-      [`${keys('"/a": "1"')}\n}`, 'line 4, column 1: expected the file to end after the closing }; found }'],
+      [`${wrapInKeys('"/a": "1"')}\n}`, 'line 4, column 1: expected the file to end after the closing }; found }'],
       ['{ "rosterExport": 2, "keys": {} }', 'line 1, column 19: unsupported format version 2; expected 1'],
     ];
-    for (const [text, message] of wrong) {
-      await expect(entriesOf(text), message).rejects.toThrow(`keys.json, ${message}`);
+    for (const [text, message] of invalidInputs) {
+      await expect(parseEntries(text), message).rejects.toThrow(`keys.json, ${message}`);
     }
   });
 });
@@ -125,7 +132,7 @@ describe.each(stores)('export and import on %s', (_name, start) => {
   let client: Client;
   const ctl = (line: string, options: RunOptions = {}) =>
     rosterctl(line.split(' '), { env: { ETCDCTL_ENDPOINTS: store.endpoint }, ...options });
-  const state = async (prefix = '/') => {
+  const readValues = async (prefix = '/') => {
     const { kvs } = await client.getPrefix(prefix);
     return Object.fromEntries(kvs.map(({ key, value }) => [key, Buffer.from(value).toString('latin1')]));
   };
@@ -166,7 +173,7 @@ describe.each(stores)('export and import on %s', (_name, start) => {
 `;
     expect(exported).toEqual({ code: 0, stdout: text, stderr: '' });
     await writeFile(path, text);
-    const before = await state();
+    const before = await readValues();
     expect((await ctl(`import ${path}`)).stdout).toContain('3 unchanged\nNothing to change.');
 
     await client.delete('/a/', { prefix: true });
@@ -178,23 +185,23 @@ describe.each(stores)('export and import on %s', (_name, start) => {
       `${plan}2 to create, 1 to change, 1 to delete, 0 unchanged\nDry run: nothing was changed.\n`,
     );
     expect((await ctl(`import ${path} --yes`)).stdout).toContain('Changed 3 keys in 1 transaction.');
-    expect(await state()).toEqual({ ...before, '/a/extra': '1' });
+    expect(await readValues()).toEqual({ ...before, '/a/extra': '1' });
     expect((await ctl('import - --yes --prune', { stdin: text })).stdout).toContain('Changed 1 key in 1 transaction.');
-    expect(await state()).toEqual(before);
+    expect(await readValues()).toEqual(before);
   });
 
   it('handle data larger than one page or one transaction', async () => {
     const rows = Array.from({ length: 900 }, (_, i) => ({ key: `/many/${i}`, value: `${i} `.repeat(100) }));
-    await fill(client, rows);
+    await putMany(client, rows);
     // Two of these values do not fit in one request.
     for (const i of [1, 2, 3]) await client.put(`/many/large${i}`, 'x'.repeat(900_000));
-    const before = await state();
+    const before = await readValues();
     const { stdout } = await ctl('export --prefix /many/');
     expect(Object.keys(JSON.parse(stdout).keys)).toHaveLength(903);
     await client.delete('/', { prefix: true });
     await writeFile(path, stdout);
     expect((await ctl(`import ${path} --yes`)).stdout).toMatch(/\nChanged 903 keys in \d+ transactions\.\n$/);
-    expect(await state()).toEqual(before);
+    expect(await readValues()).toEqual(before);
   });
 
   it('include leases with --leases, and warn without it', async () => {
@@ -220,7 +227,7 @@ describe.each(stores)('export and import on %s', (_name, start) => {
       code: 128,
       stderr: expect.stringContaining('--prune requires a "prefix" field in the file\nhint: add "prefix"'),
     });
-    expect((await ctl(`import ${folder}/none`)).stderr).toContain(`cannot read ${folder}/none: ENOENT`);
+    expect((await ctl(`import ${dir}/none`)).stderr).toContain(`cannot read ${dir}/none: ENOENT`);
     expect((await ctl('import')).stderr).toContain('import requires exactly one file, or - for standard input');
     expect((await ctl('export /a')).code).toBe(128);
   });

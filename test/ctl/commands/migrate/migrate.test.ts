@@ -2,17 +2,17 @@ import { Writable } from 'node:stream';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { PutRequest } from '../../../../core/wire/messages.ts';
 import { LeaseMirror } from '../../../../ctl/commands/migrate/leases.ts';
 import type { Migration } from '../../../../ctl/commands/migrate/migration.ts';
-import type { Side } from '../../../../ctl/commands/migrate/side.ts';
-import { verdict } from '../../../../ctl/commands/migrate/verdict.ts';
+import type { MigrationSide } from '../../../../ctl/commands/migrate/side.ts';
+import { verifyMigration } from '../../../../ctl/commands/migrate/verdict.ts';
 import type { Context } from '../../../../ctl/context/context.ts';
 import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { fill } from '../../fill.ts';
+import { putMany } from '../../fill.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 /** Tests rosterctl migrate between real servers. */
@@ -32,7 +32,7 @@ afterEach(async () => {
   }
 });
 
-async function store(starting: Promise<RunningRoster | RunningEtcd>): Promise<Store> {
+async function connectStore(starting: Promise<RunningRoster | RunningEtcd>): Promise<Store> {
   const server = await starting;
   const { endpoint } = server;
   const client = new Client({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 30_000 });
@@ -48,13 +48,13 @@ const migrate = (from: Store, to: Store, line = '', options: RunOptions = {}) =>
   );
 
 /** Returns the value and lease of each key. */
-async function state({ client }: Store, prefix = ''): Promise<Record<string, string>> {
+async function readState({ client }: Store, prefix = ''): Promise<Record<string, string>> {
   const { kvs } = await client.getPrefix(prefix);
   return Object.fromEntries(kvs.map(({ key, value, lease }) => [key, `${Buffer.from(value)} ${lease}`]));
 }
 
 /** Issues a continuous stream of puts, deletes and transactions until `done` is called. */
-function writing({ client }: Store): { done(): Promise<number> } {
+function startWriter({ client }: Store): { done(): Promise<number> } {
   let stopped = false;
   const run = async (): Promise<number> => {
     const lease = (await client.leaseGrant(600)).ID;
@@ -65,7 +65,9 @@ function writing({ client }: Store): { done(): Promise<number> } {
       else if (n % 5 === 1) await client.put(key, `leased ${n}`, { lease });
       else if (n % 5 === 2) {
         const pairs = ['a', 'b', 'c'].map((name) => ({ key: `${key}/${name}`, value: Buffer.from(`${n}`) }));
-        await client.txn({ success: pairs.map((pair) => ({ request_put: { ...defaults(PutRequest), ...pair } })) });
+        await client.txn({
+          success: pairs.map((pair) => ({ request_put: { ...createDefaultMessage(PutRequest), ...pair } })),
+        });
       } else await client.put(key, `${n}`);
     }
     return n;
@@ -79,16 +81,16 @@ function writing({ client }: Store): { done(): Promise<number> } {
   };
 }
 
-const many = Array.from({ length: 1_500 }, (_, i) => ({ key: `/old/${i}`, value: `value ${i}` }));
+const seedKeys = Array.from({ length: 1_500 }, (_, i) => ({ key: `/old/${i}`, value: `value ${i}` }));
 
 describe('rosterctl migrate', () => {
   it.skipIf(etcd === undefined).each(['etcd to Roster', 'Roster to etcd'])(
     'copies a store under concurrent writes: %s',
-    async (way) => {
-      const servers = [await store(startEtcd(etcd)), await store(startRoster())];
-      const [from, to] = way === 'etcd to Roster' ? [servers[0]!, servers[1]!] : [servers[1]!, servers[0]!];
-      await fill(from.client, many);
-      const writer = writing(from);
+    async (direction) => {
+      const servers = [await connectStore(startEtcd(etcd)), await connectStore(startRoster())];
+      const [from, to] = direction === 'etcd to Roster' ? [servers[0]!, servers[1]!] : [servers[1]!, servers[0]!];
+      await putMany(from.client, seedKeys);
+      const writer = startWriter(from);
       const live = await migrate(from, to);
       const equal = expect.stringMatching(/\nEQUAL: revision \d+ of .* and revision \d+ of /);
       expect(live).toMatchObject({ code: 0, stderr: '', stdout: equal });
@@ -99,8 +101,8 @@ describe('rosterctl migrate', () => {
       const last = await migrate(from, to, live.stdout.includes('\nMigration complete.') ? '--overwrite' : '');
       expect(last).toMatchObject({ code: 0, stderr: '', stdout: equal });
       expect(last.stdout).toMatch(/\nMigration complete\. .* has no new changes, so you can switch clients to .*\.\n/);
-      const moved = await state(to);
-      expect(moved).toEqual(await state(from));
+      const moved = await readState(to);
+      expect(moved).toEqual(await readState(from));
       expect(Object.keys(moved).length).toBeGreaterThan(1_500);
       const [lease] = (await from.client.leases()).leases;
       expect((await to.client.leaseTimeToLive(lease!.ID)).grantedTTL).toBe(600);
@@ -113,7 +115,11 @@ describe('rosterctl migrate', () => {
   );
 
   it("records the original author in each copied key's reason, even across a second migration", async () => {
-    const [from, to, last] = [await store(startRoster()), await store(startRoster()), await store(startRoster())];
+    const [from, to, last] = [
+      await connectStore(startRoster()),
+      await connectStore(startRoster()),
+      await connectStore(startRoster()),
+    ];
     const put = (key: string, author: string, reason?: string) =>
       rosterctl(
         ['--endpoints', from.endpoint, 'put', key, '1', '--author', author, ...(reason ? ['-m', reason] : [])],
@@ -123,47 +129,47 @@ describe('rosterctl migrate', () => {
       );
     await put('/a', 'ann@laptop', 'more load');
     await put('/b', 'bob@desk');
-    const reasonOf = async ({ endpoint }: Store, key: string) => {
+    const readReason = async ({ endpoint }: Store, key: string) => {
       const { stdout } = await rosterctl(['--endpoints', endpoint, 'history', key, '-w', 'json'], { env });
       return JSON.parse(stdout).changes.at(-1).author.reason;
     };
     const interrupt = new AbortController();
-    let followed = () => {};
+    let resolveFollowing = () => {};
     const following = new Promise<void>((resolve) => {
-      followed = resolve;
+      resolveFollowing = resolve;
     });
     const onStdout = (text: string) => {
-      if (text.includes('until interrupted.\n')) followed();
+      if (text.includes('until interrupted.\n')) resolveFollowing();
     };
     const running = migrate(from, to, '--follow', { signal: interrupt.signal, onStdout });
     await following;
     await put('/c', 'cleo@phone', 'a late change');
-    await expect.poll(async () => (await state(to, '/c'))['/c'], { timeout: 60_000 }).toBe('1 0');
+    await expect.poll(async () => (await readState(to, '/c'))['/c'], { timeout: 60_000 }).toBe('1 0');
     interrupt.abort();
     await running;
 
     const copied = `copied from ${from.endpoint}; written there by`;
-    const at = 'on \\d{4}-\\d\\d-\\d\\d \\d\\d:\\d\\d:\\d\\d UTC';
+    const timestampPattern = 'on \\d{4}-\\d\\d-\\d\\d \\d\\d:\\d\\d:\\d\\d UTC';
     const expected = {
-      '/a': new RegExp(`^${copied} ann@laptop\\? ${at}: more load$`),
-      '/b': new RegExp(`^${copied} bob@desk\\? ${at}$`),
-      '/c': new RegExp(`^${copied} cleo@phone\\? ${at}: a late change$`),
+      '/a': new RegExp(`^${copied} ann@laptop\\? ${timestampPattern}: more load$`),
+      '/b': new RegExp(`^${copied} bob@desk\\? ${timestampPattern}$`),
+      '/c': new RegExp(`^${copied} cleo@phone\\? ${timestampPattern}: a late change$`),
     };
-    for (const [key, text] of Object.entries(expected)) expect(await reasonOf(to, key)).toMatch(text);
+    for (const [key, text] of Object.entries(expected)) expect(await readReason(to, key)).toMatch(text);
     expect(await migrate(to, last)).toMatchObject({ code: 0 });
-    for (const [key, text] of Object.entries(expected)) expect(await reasonOf(last, key)).toMatch(text);
+    for (const [key, text] of Object.entries(expected)) expect(await readReason(last, key)).toMatch(text);
   });
 
   it('keeps replicating across a target restart, and resumes after an interruption and a compaction', async () => {
-    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
     await from.client.put('/a', '1');
     const interrupt = new AbortController();
-    let followed = () => {};
+    let resolveFollowing = () => {};
     const following = new Promise<void>((resolve) => {
-      followed = resolve;
+      resolveFollowing = resolve;
     });
     const onStdout = (text: string) => {
-      if (text.includes('until interrupted.\n')) followed();
+      if (text.includes('until interrupted.\n')) resolveFollowing();
     };
     const running = migrate(from, to, '--follow', { signal: interrupt.signal, onStdout });
     await following;
@@ -171,7 +177,7 @@ describe('rosterctl migrate', () => {
     await from.client.put('/b', '2');
     await from.client.delete('/a');
     await to.server.start();
-    await expect.poll(() => state(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
+    await expect.poll(() => readState(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
     interrupt.abort();
     // If the restart is slow, the migration is briefly reported as stale.
     const stderr = /^(?:migration is (?:stale: .*|current)\n)*Interrupted\. Run the same command again to resume\.\n$/;
@@ -183,11 +189,11 @@ describe('rosterctl migrate', () => {
     const { code, stdout } = await migrate(from, to);
     expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Resuming from revision 4.\n') });
     expect(stdout).toContain('compacted revisions that had not been copied yet. Comparing all keys again.\n');
-    expect(await state(to)).toEqual({ '/b': '2 0', '/c': '3 0' });
+    expect(await readState(to)).toEqual({ '/b': '2 0', '/c': '3 0' });
   });
 
   it('writes each revision as one transaction, and splits a large revision into several', async () => {
-    const [from, to] = [await store(startRoster(['--max-txn-ops', '1000'])), await store(startRoster())];
+    const [from, to] = [await connectStore(startRoster(['--max-txn-ops', '1000'])), await connectStore(startRoster())];
     const interrupt = new AbortController();
     const text = { stdout: '' };
     const onStdout = (stdout: string) => {
@@ -198,47 +204,47 @@ describe('rosterctl migrate', () => {
     await expect.poll(() => text.stdout, { timeout: 60_000 }).toContain('until interrupted.');
     const before = (await to.client.range({ key: 'x' })).header!.revision;
     for (const i of [1, 2, 3]) await from.client.put('/small', `${i}`);
-    await expect.poll(() => state(to, '/small')).toEqual({ '/small': '3 0' });
+    await expect.poll(() => readState(to, '/small')).toEqual({ '/small': '3 0' });
     expect((await to.client.range({ key: 'x' })).header!.revision).toBe(before + 3);
     const puts = Array.from({ length: 300 }, (_, i) => ({
-      request_put: { ...defaults(PutRequest), key: `/large/${i}`, value: Buffer.from('x') },
+      request_put: { ...createDefaultMessage(PutRequest), key: `/large/${i}`, value: Buffer.from('x') },
     }));
     const { header } = await from.client.txn({ success: puts });
-    const said = `Revision ${header!.revision} is too large for one transaction and was split into 3.\n`;
-    await expect.poll(() => text.stdout, { timeout: 30_000 }).toContain(said);
+    const splitNotice = `Revision ${header!.revision} is too large for one transaction and was split into 3.\n`;
+    await expect.poll(() => text.stdout, { timeout: 30_000 }).toContain(splitNotice);
     interrupt.abort();
     await running;
-    expect(Object.keys(await state(to, '/large/'))).toHaveLength(300);
+    expect(Object.keys(await readState(to, '/large/'))).toHaveLength(300);
   });
 
   it('copies one prefix to another, and rejects migrating a store onto itself', async () => {
-    const [from, to] = [await store(startRoster()), await store(startRoster())];
-    await fill(
+    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
+    await putMany(
       from.client,
       ['/a/1', '/a/2', '/b'].map((key) => ({ key, value: key })),
     );
     expect((await migrate(from, to, '--prefix /a/ --dest-prefix /copy/')).code).toBe(0);
-    expect(await state(to)).toEqual({ '/copy/1': '/a/1 0', '/copy/2': '/a/2 0' });
+    expect(await readState(to)).toEqual({ '/copy/1': '/a/1 0', '/copy/2': '/a/2 0' });
     expect(await migrate(from, from, '--overwrite')).toMatchObject({
       code: 128,
       stderr: expect.stringContaining('are the same store'),
     });
-    expect(Object.keys(await state(from))).toEqual(['/a/1', '/a/2', '/b']);
+    expect(Object.keys(await readState(from))).toEqual(['/a/1', '/a/2', '/b']);
   });
 
   it('requires --overwrite for a non-empty target', async () => {
-    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
     await from.client.put('/same', '1');
     await to.client.put('/same', '2');
     await to.client.put('/other', '1');
     expect((await migrate(from, to)).code).toBe(1);
-    expect(await state(to)).toEqual({ '/same': '2 0', '/other': '1 0' });
+    expect(await readState(to)).toEqual({ '/same': '2 0', '/other': '1 0' });
     expect((await migrate(from, to, '--overwrite')).code).toBe(0);
-    expect(await state(to)).toEqual({ '/same': '1 0' });
+    expect(await readState(to)).toEqual({ '/same': '1 0' });
   });
 
   it('copies users, passwords, roles and the authentication status', async () => {
-    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
     const { client } = from;
     await client.put('/a', '1');
     for (const name of ['root', 'reader']) await client.call(rpcs.roleAdd, { name });
@@ -251,8 +257,10 @@ describe('rosterctl migrate', () => {
       await client.call(rpcs.userAdd, { name, password: `${name}'s` });
       await client.call(rpcs.userGrantRole, { user: name, role });
     }
-    const noHash = { name: 'ann', password: '', hashedPassword: Buffer.from('x').toString('base64') };
-    await expect(client.call(rpcs.userChangePassword, noHash)).rejects.toThrow('must be a base64-encoded bcrypt hash');
+    const invalidHashRequest = { name: 'ann', password: '', hashedPassword: Buffer.from('x').toString('base64') };
+    await expect(client.call(rpcs.userChangePassword, invalidHashRequest)).rejects.toThrow(
+      'must be a base64-encoded bcrypt hash',
+    );
     await client.call(rpcs.authEnable, {});
     const moved = await migrate(from, to, "--from-user root:root's");
     expect(moved).toMatchObject({ code: 0, stderr: '' });
@@ -265,8 +273,8 @@ describe('rosterctl migrate', () => {
   });
 
   it('lists the differences between the stores', async () => {
-    const sides = [await store(startRoster()), await store(startRoster())].map(
-      ({ endpoint, client }): Side => ({
+    const sides = [await connectStore(startRoster()), await connectStore(startRoster())].map(
+      ({ endpoint, client }): MigrationSide => ({
         name: endpoint,
         client,
         call: { signal: new AbortController().signal },
@@ -287,7 +295,7 @@ describe('rosterctl migrate', () => {
     await leases.adoptAll();
     for (const { ID } of (await to.client.leases()).leases) await to.client.leaseRevoke(ID);
     const migration = { context, from, to, leases } as unknown as Migration;
-    expect(await verdict(migration, header!.revision)).toBe(false);
+    expect(await verifyMigration(migration, header!.revision)).toBe(false);
     expect(lines.map((line) => line.replace(/[0-9a-f]{32}/g, 'HASH'))).toEqual([
       `DIFFERENT: revision 3 of ${from.name} and revision 3 of ${to.name}`,
       '  hashes HASH and HASH',

@@ -2,27 +2,27 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { z } from 'zod';
 import { Client, connect } from '../../../../client/index.ts';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
-import { Site } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/site.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
 let store: RunningRoster;
 let client: Client;
-let site: Site;
+let fixture: TestDeployment;
 
 beforeAll(async () => {
   store = await startRoster();
   client = new Client({ endpoints: [store.endpoint] });
-  site = new Site(store.endpoint);
+  fixture = new TestDeployment(store.endpoint);
 });
 afterAll(async () => {
   client.close();
-  await site.close();
+  await fixture.close();
   await store.stop();
 });
 
 const config = (command: string, name: string, ...args: string[]) =>
-  site.ctl(['config', command, `/config/${name}/`, ...args]);
-const report = (name: string, fields: object, lease = 0n, instance = 'app') =>
+  fixture.ctl(['config', command, `/config/${name}/`, ...args]);
+const putReport = (name: string, fields: object, lease = 0n, instance = 'app') =>
   client.put(
     formatSubscriberKey(`/config/${name}/`, instance),
     JSON.stringify({ runs: 1, labels: {}, process: 'p', node: 'n1', ...fields }),
@@ -33,7 +33,7 @@ describe.concurrent('--promote-after', () => {
   /** Runs a canary whose instance reports up front that it is running release 2. */
   async function rollOut(name: string, flags: string[], fields = {}, lease = 0n) {
     await config('publish', name, 'pool=1', '-m', 'first');
-    await report(name, { runs: 2, ...fields }, lease);
+    await putReport(name, { runs: 2, ...fields }, lease);
     const { code, stderr } = await config(
       'publish',
       name,
@@ -49,32 +49,39 @@ describe.concurrent('--promote-after', () => {
     const { release, canary } = JSON.parse((await config('status', name, '-w', 'json')).stdout);
     return { code, stderr, release, canary };
   }
-  const aborted = (text: string) => ({ code: 1, stderr: expect.stringContaining(text), release: 1, canary: undefined });
+  const abortedOutcome = (text: string) => ({
+    code: 1,
+    stderr: expect.stringContaining(text),
+    release: 1,
+    canary: undefined,
+  });
 
   it('does not trust the report of a process that has stopped renewing its lease', async () => {
     const { ID } = await client.leaseGrant(4);
-    expect(await rollOut('killed', [], {}, ID)).toEqual(aborted('app exited or became unreachable'));
+    expect(await rollOut('killed', [], {}, ID)).toEqual(abortedOutcome('app exited or became unreachable'));
   });
 
   it('runs --check at the start and end of the canary period', async () => {
-    const once = `test ! -e ${site.folder}/ran && touch ${site.folder}/ran || { echo 5xx rate is high; false; }`;
-    expect(await rollOut('checked', ['--check', once])).toEqual(aborted('exit status 1: 5xx rate is high'));
+    const passOnceCheck = `test ! -e ${fixture.directory}/ran && touch ${fixture.directory}/ran || { echo 5xx rate is high; false; }`;
+    expect(await rollOut('checked', ['--check', passOnceCheck])).toEqual(
+      abortedOutcome('exit status 1: 5xx rate is high'),
+    );
     expect(await rollOut('passed', ['--check', 'true'])).toMatchObject({ code: 0, release: 2 });
   });
 
   it('requires known health for the service that the canary instance reports, unless --no-service is set', async () => {
     await client.put('/catalog/far/n2', JSON.stringify({ ip: '10.0.0.1', port: 80, node: 'n2' }));
-    expect(await rollOut('far', [], { service: 'far' })).toEqual(aborted('its health is unknown'));
+    expect(await rollOut('far', [], { service: 'far' })).toEqual(abortedOutcome('its health is unknown'));
     expect(await rollOut('blind', ['--no-service'], { service: 'far' })).toMatchObject({ code: 0, release: 2 });
   });
 
   it('aborts if a hotfix overrides the value under test', async () => {
-    const check = `touch ${site.folder}/began; until test -e ${site.folder}/fixed; do sleep 0.05; done`;
+    const check = `touch ${fixture.directory}/began; until test -e ${fixture.directory}/fixed; do sleep 0.05; done`;
     const outcome = rollOut('hidden', ['--check', check]);
-    await vi.waitFor(() => site.read('began'), { timeout: 30_000 });
+    await vi.waitFor(() => fixture.read('began'), { timeout: 30_000 });
     await client.put('/config/hidden/pool', '7');
-    site.write('fixed', '');
-    expect(await outcome).toEqual(aborted('/config/hidden/pool was changed during the canary'));
+    fixture.write('fixed', '');
+    expect(await outcome).toEqual(abortedOutcome('/config/hidden/pool was changed during the canary'));
   });
 
   it("tracks service health only on the canary's node", async () => {
@@ -88,23 +95,31 @@ describe.concurrent('--promote-after', () => {
     ];
     expect(await Promise.all(outcomes)).toEqual([
       { code: 0, stderr: '', release: 2, canary: undefined },
-      aborted('instance n1 of bad failed its health check while app ran release 2'),
-      aborted('has no registered instance of the service typo'),
+      abortedOutcome('instance n1 of bad failed its health check while app ran release 2'),
+      abortedOutcome('has no registered instance of the service typo'),
     ]);
   });
 });
 
 it('promote, abort and rollback fail when they do not apply to the current state', async () => {
-  const codes = async (...lines: string[]) => {
-    const found: number[] = [];
+  const collectExitCodes = async (...lines: string[]) => {
+    const exitCodes: number[] = [];
     for (const [command, ...args] of lines.map((line) => line.split(' ')))
-      found.push((await config(command!, 'strict', ...args)).code);
-    return found;
+      exitCodes.push((await config(command!, 'strict', ...args)).code);
+    return exitCodes;
   };
-  expect(await codes('rollback', 'publish pool=1 -m x', 'rollback', 'promote', 'abort')).toEqual([3, 0, 3, 1, 1]);
-  await report('strict', {});
+  expect(await collectExitCodes('rollback', 'publish pool=1 -m x', 'rollback', 'promote', 'abort')).toEqual([
+    3, 0, 3, 1, 1,
+  ]);
+  await putReport('strict', {});
   expect(
-    await codes('publish pool=2 -m x --canary 1', 'rollback --to 1', 'promote --plan', 'abort', 'rollback --to 2'),
+    await collectExitCodes(
+      'publish pool=2 -m x --canary 1',
+      'rollback --to 1',
+      'promote --plan',
+      'abort',
+      'rollback --to 2',
+    ),
   ).toEqual([0, 1, 2, 0, 3]);
   await client.put('/config/strict/pool', 'broken');
   const { code, stdout } = await config('rollback', 'strict', '--to', '1', '-w', 'json');
@@ -126,10 +141,10 @@ it('an application rejects only the layer whose canary is invalid', async () => 
   const schema = z.object({ low: z.string(), high: z.literal('1') });
   const live = await app.config(['/config/low/', '/config/high/'], { instance: 'app', schema });
   for (const name of ['high', 'low']) {
-    await site.until(`config status /config/${name}/`, /running on 1 of 1/);
+    await fixture.waitForOutput(`config status /config/${name}/`, /running on 1 of 1/);
     await config('publish', name, `${name}=2`, '-m', 'x', '--canary', '1');
   }
-  await site.until('config status /config/low/', /canary\): running on 1 of 1/);
+  await fixture.waitForOutput('config status /config/low/', /canary\): running on 1 of 1/);
   expect([live.value, (await config('status', 'high')).stdout]).toEqual([
     { low: '2', high: '1' },
     expect.stringContaining('rejected release 2'),
@@ -143,7 +158,7 @@ it('an application writes a separate report if another instance with the same na
   await app.config('/config/twins/', { instance: 'app' });
   const count = async () => (await client.getPrefix(formatSubscriberKey('/config/twins/', 'app'))).kvs.length;
   await expect.poll(count).toBe(1);
-  await report('twins', {}, (await client.leaseGrant(600)).ID);
+  await putReport('twins', {}, (await client.leaseGrant(600)).ID);
   await expect.poll(count).toBe(2);
 });
 
@@ -152,7 +167,7 @@ it('validates a profile together with its application, regardless of key naming 
     required: ['maxPool'],
     dependentSchemas: { tls: { required: ['cert'], properties: { maxPool: { maximum: 5 } } } },
   };
-  await config('schema', 'base', site.write('base.json', JSON.stringify(schema)));
+  await config('schema', 'base', fixture.write('base.json', JSON.stringify(schema)));
   expect(await config('publish', 'base', 'max-pool=9', '-m', 'x')).toMatchObject({ code: 0 });
   expect((await config('publish', 'base,prod', 'tls=on', 'cert=a', '-m', 'x')).stderr).toContain(
     'at max-pool: expected at most 5',
@@ -170,7 +185,7 @@ it('validates a release as a whole, including its layers, but only warns on roll
     required: ['url', 'zone'],
     'x-layers': ['/config/common'],
   };
-  const set = await config('schema', 'whole', site.write('schema.json', JSON.stringify(schema)), '-w', 'json');
+  const set = await config('schema', 'whole', fixture.write('schema.json', JSON.stringify(schema)), '-w', 'json');
   expect(JSON.parse(set.stdout)).toEqual({ prefix: '/config/whole/', result: 'set' });
   expect((await config('publish', 'whole', 'pool=2', '-m', 'x')).stderr).toContain('missing required property "zone"');
   await client.put('/config/common/zone', 'a');
@@ -191,24 +206,24 @@ it('lists every user who has modified a release record, even after a compaction'
   await config('publish', 'forged', 'pool=1', '-m', 'x', '--author', 'ann');
   const key = '/_roster/releases//config/forged/1';
   const record = Buffer.from((await client.get(key))!.value).toString();
-  for (const author of ['bob', 'ann']) await site.ctl(['put', key, record, '--author', author]);
-  const read = async () => JSON.parse((await site.ctl('history /config/forged/ -w json')).stdout).releases[0];
+  for (const author of ['bob', 'ann']) await fixture.ctl(['put', key, record, '--author', author]);
+  const read = async () => JSON.parse((await fixture.ctl('history /config/forged/ -w json')).stdout).releases[0];
   expect(await read()).toMatchObject({ by: 'ann', verified: false, editors: ['bob'] });
-  await site.ctl(`compaction ${(await client.put('/other', '')).header!.revision}`);
+  await fixture.ctl(`compaction ${(await client.put('/other', '')).header!.revision}`);
   expect(await read()).toMatchObject({ editors: ['ann', 'unknown users'] });
 });
 
 it('never prints control characters from a record', async () => {
   const text = 'a\x1b[2J\nRelease 9: b\u202e';
   await config('publish', 'text', 'pool=1', '-m', 'x');
-  await report('text', { rejection: { release: 2, why: text } }, 0n, text);
+  await putReport('text', { rejection: { release: 2, why: text } }, 0n, text);
   const key = '/_roster/releases//config/text/1';
   const record = JSON.parse(Buffer.from((await client.get(key))!.value).toString());
   await client.put(key, JSON.stringify({ ...record, message: text, by: text, canary: text }));
   const canary = ['pool=2', '-m', 'x', '--canary', '1', '--promote-after', '1s'];
   for (const { stdout, stderr } of [
     await config('status', 'text'),
-    await site.ctl('history /config/text/'),
+    await fixture.ctl('history /config/text/'),
     await config('publish', 'text', ...canary),
   ]) {
     expect(stdout + stderr).toContain('[2J');
@@ -227,17 +242,17 @@ it("keeps a team's values out of reports on a shared prefix", async () => {
     if (mode !== 'safe') context.addIssue({ code: 'custom', message: `${token} needs the safe mode` });
   });
   await application.config(['/config/common/', '/config/pay/'], { instance: 'pay-app', schema });
-  site.write('pay-host/templates/pay', '{{getv "/config/common/mode"}} {{getv "/config/pay/token"}}');
-  site.write(
+  fixture.write('pay-host/templates/pay', '{{getv "/config/common/mode"}} {{getv "/config/pay/token"}}');
+  fixture.write(
     'pay-host/conf.d/pay.toml',
-    `[template]\nsrc = "pay"\ndest = "${site.folder}/pay"\nkeys = ["/config/common", "/config/pay"]\ncheck_cmd = "cat {{src}}; grep -q safe {{src}}"`,
+    `[template]\nsrc = "pay"\ndest = "${fixture.directory}/pay"\nkeys = ["/config/common", "/config/pay"]\ncheck_cmd = "cat {{src}}; grep -q safe {{src}}"`,
   );
-  await site.renderer('pay-host');
-  await site.until('config status /config/common/', /running on 2 of 2/);
+  await fixture.startRenderer('pay-host');
+  await fixture.waitForOutput('config status /config/common/', /running on 2 of 2/);
 
   await config('publish', 'common', 'mode=fast', '-m', 'x', '--canary', '2');
-  await site.until('config status /config/common/', /rejected release 2.*rejected release 2/s);
-  const { stdout } = await site.ctl('get --prefix /_roster/subscribers//config/common/');
+  await fixture.waitForOutput('config status /config/common/', /rejected release 2.*rejected release 2/s);
+  const { stdout } = await fixture.ctl('get --prefix /_roster/subscribers//config/common/');
   expect(stdout).not.toContain('hunter2');
   expect(emitWarning.mock.calls.map(([warning]) => String(warning)).join()).toContain('hunter2 needs the safe mode');
 });
@@ -253,7 +268,7 @@ it('rejects an invalid --promote-after even with --plan', async () => {
 it('status reads the reports once, regardless of the number of configurations', async () => {
   for (const name of ['one', 'two']) await config('publish', name, 'pool=1', '-m', 'x');
   const range = vi.spyOn(Client.prototype, 'range');
-  const { stdout } = await site.ctl('config status -w json');
+  const { stdout } = await fixture.ctl('config status -w json');
   const reads = range.mock.calls.filter(([{ key }]) =>
     /^\/_roster\/(?:programs|renderers|subscribers)\//.test(key ?? ''),
   );
@@ -263,15 +278,15 @@ it('status reads the reports once, regardless of the number of configurations', 
 
 it('--promote-after survives a member restart', async () => {
   await config('publish', 'restart', 'pool=1', '-m', 'first');
-  await report('restart', { runs: 2 });
-  const check = `touch ${site.folder}/running; until test -e ${site.folder}/down; do sleep 0.05; done`;
+  await putReport('restart', { runs: 2 });
+  const check = `touch ${fixture.directory}/running; until test -e ${fixture.directory}/down; do sleep 0.05; done`;
   const args =
     'config publish /config/restart/ pool=2 -m x --canary 1 --promote-after 1s --dial-timeout 500ms --command-timeout 2s --check';
   const onStderr = vi.fn();
-  const outcome = site.ctl([...args.split(' '), check], { onStderr });
-  await vi.waitFor(() => site.read('running'), { timeout: 30_000 });
+  const outcome = fixture.ctl([...args.split(' '), check], { onStderr });
+  await vi.waitFor(() => fixture.read('running'), { timeout: 30_000 });
   await store.terminate();
-  site.write('down', '');
+  fixture.write('down', '');
   await expect.poll(() => String(onStderr.mock.lastCall)).toContain('the period starts over');
   await store.start();
   expect(await outcome).toMatchObject({ code: 0, stdout: expect.stringContaining('Published release 2') });

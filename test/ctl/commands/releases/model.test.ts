@@ -5,20 +5,20 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
-import { Site } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/site.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { runs } from '../../../support/tier.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 
 type Values = Record<string, string | undefined>;
 
 const INSTANCES = ['app-1', 'app-2', 'renderer'];
-const BULK = Array.from({ length: 130 }, (_, index) => `bulk${index}`);
-const compact = (values: Values): Values =>
+const BULK_KEYS = Array.from({ length: 130 }, (_, index) => `bulk${index}`);
+const dropUndefined = (values: Values): Values =>
   Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
-const differing = (a: Values, b: Values) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
+const findChangedKeys = (a: Values, b: Values) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
 
 /** Reference model of releases. Each command method returns whether the real command should succeed. */
-class Reference {
+class ReferenceModel {
   keys: Values = {};
   /** Releases that have been stable at some point, by number. */
   readonly releases = new Map<number, Values>();
@@ -27,17 +27,17 @@ class Reference {
   last = 0;
   canary: { instance: string; before: Values; values: Values } | undefined;
 
-  valuesOf(instance: string): Values {
+  predictValues(instance: string): Values {
     if (this.canary?.instance !== instance) return this.keys;
     const { before, values } = this.canary;
-    const applied = differing(before, values).filter((key) => this.keys[key] === before[key]);
-    return compact({ ...this.keys, ...Object.fromEntries(applied.map((key) => [key, values[key]])) });
+    const applied = findChangedKeys(before, values).filter((key) => this.keys[key] === before[key]);
+    return dropUndefined({ ...this.keys, ...Object.fromEntries(applied.map((key) => [key, values[key]])) });
   }
 
   publish(edits: Values, instance?: string): boolean {
     if (this.canary !== undefined || Object.keys(edits).some((key) => (edits[key] ?? this.keys[key]) === undefined))
       return false;
-    const values = compact({ ...this.keys, ...edits });
+    const values = dropUndefined({ ...this.keys, ...edits });
     if (this.#isStable(values)) return true;
     this.last++;
     if (instance === undefined) this.#makeStable(values, values);
@@ -48,8 +48,8 @@ class Reference {
   promote(): boolean {
     if (this.canary === undefined) return false;
     const { instance, before, values } = this.canary;
-    const keys = this.valuesOf(instance);
-    if (differing(before, values).some((key) => keys[key] !== values[key])) return false;
+    const keys = this.predictValues(instance);
+    if (findChangedKeys(before, values).some((key) => keys[key] !== values[key])) return false;
     this.canary = undefined;
     this.#makeStable(values, keys);
     return true;
@@ -64,7 +64,7 @@ class Reference {
   canRollBack(to: number, force: boolean): boolean {
     const [target, stable] = [this.releases.get(to), this.releases.get(this.stable)!];
     if (this.canary !== undefined || target === undefined) return false;
-    return force || differing(this.keys, target).every((key) => this.keys[key] === stable[key]);
+    return force || findChangedKeys(this.keys, target).every((key) => this.keys[key] === stable[key]);
   }
 
   rollBack(to: number, force: boolean): boolean {
@@ -78,7 +78,9 @@ class Reference {
 
   #isStable(values: Values): boolean {
     const stable = this.releases.get(this.stable);
-    return stable !== undefined && differing(this.keys, values).length + differing(stable, values).length === 0;
+    return (
+      stable !== undefined && findChangedKeys(this.keys, values).length + findChangedKeys(stable, values).length === 0
+    );
   }
 
   #makeStable(values: Values, keys: Values): void {
@@ -119,10 +121,10 @@ it('every instance runs the values that the model predicts, and commands succeed
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
       const prefix = `/config/run${++count}/`;
-      const site = new Site(store.endpoint);
-      const reference = new Reference();
+      const fixture = new TestDeployment(store.endpoint);
+      const model = new ReferenceModel();
       const config = (command: string, ...args: string[]) =>
-        site.ctl(['config', command, prefix, '-m', 'why', ...args]);
+        fixture.ctl(['config', command, prefix, '-m', 'why', ...args]);
       const toArgs = (values: Values) =>
         Object.entries(values).flatMap(([key, value]) =>
           value === undefined ? ['--delete', key] : [`${key}=${value}`],
@@ -139,16 +141,16 @@ it('every instance runs the values that the model predicts, and commands succeed
             value === undefined ? client.etcd.delete(prefix + key) : client.put(prefix + key, value),
           ),
         );
-        reference.keys = compact({ ...reference.keys, ...values });
+        model.keys = dropUndefined({ ...model.keys, ...values });
       };
       const expectExit = async (outcome: Promise<{ code: number; stderr: string }>, succeeds: boolean) => {
         const { code, stderr } = await outcome;
         expect(code === 0, stderr).toBe(succeeds);
       };
-      site.write('renderer/templates/all', `{{range gets "${prefix}*"}}{{base .Key}}={{.Value}} {{end}}`);
-      site.write(
+      fixture.write('renderer/templates/all', `{{range gets "${prefix}*"}}{{base .Key}}={{.Value}} {{end}}`);
+      fixture.write(
         'renderer/conf.d/all.toml',
-        `[template]\nsrc = "all"\ndest = "${site.folder}/out"\nkeys = ["${prefix}"]`,
+        `[template]\nsrc = "all"\ndest = "${fixture.directory}/out"\nkeys = ["${prefix}"]`,
       );
       const start = async (name: string): Promise<{ read(): unknown; stop(): unknown }> => {
         if (name !== 'renderer') {
@@ -157,53 +159,53 @@ it('every instance runs the values that the model predicts, and commands succeed
         }
         const read = () =>
           Object.fromEntries(
-            site
+            fixture
               .read('out')
               .split(' ')
               .filter(Boolean)
               .map((pair) => pair.split('=')),
           );
-        return { read, stop: (await site.renderer(name)).stop };
+        return { read, stop: (await fixture.startRenderer(name)).stop };
       };
 
-      await expectExit(config('publish', 'a=1', 'fixed=1'), reference.publish({ a: '1', fixed: '1' }));
+      await expectExit(config('publish', 'a=1', 'fixed=1'), model.publish({ a: '1', fixed: '1' }));
       const running = await Promise.all(INSTANCES.map(start));
       try {
-        for (const each of steps) {
-          if (each.kind === 'publish')
-            await expectExit(config('publish', ...toArgs(each.edits)), reference.publish(each.edits));
-          else if (each.kind === 'canary') {
-            await site.until(`config status ${prefix} -w json`, new RegExp(`"${each.instance}"`));
-            const args = [...toArgs(each.edits), '--canary', `instance=${each.instance}`];
-            await expectExit(config('publish', ...args), reference.publish(each.edits, each.instance));
-          } else if (each.kind === 'write') await write(each.edits);
-          else if (each.kind === 'bulk') {
-            await write(Object.fromEntries(BULK.map((key) => [key, each.value])));
-            await expectExit(config('publish'), reference.publish({}));
-          } else if (each.kind === 'restart') {
-            const index = INSTANCES.indexOf(each.instance);
+        for (const action of steps) {
+          if (action.kind === 'publish')
+            await expectExit(config('publish', ...toArgs(action.edits)), model.publish(action.edits));
+          else if (action.kind === 'canary') {
+            await fixture.waitForOutput(`config status ${prefix} -w json`, new RegExp(`"${action.instance}"`));
+            const args = [...toArgs(action.edits), '--canary', `instance=${action.instance}`];
+            await expectExit(config('publish', ...args), model.publish(action.edits, action.instance));
+          } else if (action.kind === 'write') await write(action.edits);
+          else if (action.kind === 'bulk') {
+            await write(Object.fromEntries(BULK_KEYS.map((key) => [key, action.value])));
+            await expectExit(config('publish'), model.publish({}));
+          } else if (action.kind === 'restart') {
+            const index = INSTANCES.indexOf(action.instance);
             await running[index]!.stop();
-            running[index] = await start(each.instance);
-          } else if (each.kind === 'rollback') {
-            const to = each.to || reference.previous;
-            const flags = [...(each.to ? ['--to', `${to}`] : []), ...(each.force ? ['--force'] : [])];
-            await expectExit(config('rollback', ...flags), reference.rollBack(to, each.force));
-          } else if (each.kind === 'compact')
-            await site.ctl(`compaction ${(await client.etcd.put('/other', '')).header!.revision}`);
-          else await expectExit(config(each.kind), reference[each.kind]());
+            running[index] = await start(action.instance);
+          } else if (action.kind === 'rollback') {
+            const to = action.to || model.previous;
+            const flags = [...(action.to ? ['--to', `${to}`] : []), ...(action.force ? ['--force'] : [])];
+            await expectExit(config('rollback', ...flags), model.rollBack(to, action.force));
+          } else if (action.kind === 'compact')
+            await fixture.ctl(`compaction ${(await client.etcd.put('/other', '')).header!.revision}`);
+          else await expectExit(config(action.kind), model[action.kind]());
 
-          expect(await readKeys()).toEqual(reference.keys);
-          const status = JSON.parse((await site.ctl(`config status ${prefix} -w json`)).stdout);
-          expect([status.release, status.canary]).toEqual([reference.stable, reference.canary && reference.last]);
+          expect(await readKeys()).toEqual(model.keys);
+          const status = JSON.parse((await fixture.ctl(`config status ${prefix} -w json`)).stdout);
+          expect([status.release, status.canary]).toEqual([model.stable, model.canary && model.last]);
           await expect
             .poll(() => running.map(({ read }) => read()), { interval: 20, timeout: 20_000 })
-            .toEqual(INSTANCES.map((name) => reference.valuesOf(name)));
+            .toEqual(INSTANCES.map((name) => model.predictValues(name)));
         }
       } finally {
         await Promise.all(running.map(({ stop }) => stop()));
-        await site.close();
+        await fixture.close();
       }
     }),
-    { numRuns: runs(4), endOnFailure: true },
+    { numRuns: scaleRuns(4), endOnFailure: true },
   );
 });

@@ -3,24 +3,24 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
-import { Site } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/site.ts';
 import { type Store, stores } from '../../stores.ts';
 
 const ROOT = 'root:pw';
 const ROLES = ['application', 'renderer', 'publisher'] as const;
 /** One team name is deliberately a prefix of the other. */
 const TEAMS = ['web', 'web-admin'] as const;
-const prefixesOf = (team: string) =>
+const listTeamPrefixes = (team: string) =>
   ROLES.flatMap((role) => listGrants(role, { prefix: [`/config/${team}/`], service: [], node: [`${team}-host`] }))
     .map(({ prefix }) => prefix)
     .filter((prefix, i, all) => prefix.includes(team) && all.indexOf(prefix) === i);
 
 describe.each(stores)('two teams on %s', (kind, start) => {
   let store: Store;
-  let site: Site;
+  let fixture: TestDeployment;
   const clients: RosterClient[] = [];
-  const succeed = async (line: string, user?: string) => {
-    const { code, stdout, stderr } = await site.ctl(line, {}, user);
+  const runOk = async (line: string, user?: string) => {
+    const { code, stdout, stderr } = await fixture.ctl(line, {}, user);
     expect({ line, code, stderr }).toEqual({ line, code: 0, stderr: '' });
     return stdout;
   };
@@ -31,16 +31,16 @@ describe.each(stores)('two teams on %s', (kind, start) => {
 
   beforeAll(async () => {
     store = await start();
-    site = new Site(store.endpoint);
+    fixture = new TestDeployment(store.endpoint);
     const addUser = async (name: string, grants: string[]) => {
       for (const line of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
-        await succeed(line);
-      for (const grant of grants) await succeed(`role grant-permission --prefix ${name} ${grant}`);
+        await runOk(line);
+      for (const grant of grants) await runOk(`role grant-permission --prefix ${name} ${grant}`);
     };
     for (const team of TEAMS) {
       for (const role of ROLES) {
         const node = role === 'renderer' ? ` --node ${team}-host` : '';
-        await succeed(`user add ${team}-${role}:pw --preset ${role} --prefix /config/${team}${node}`);
+        await runOk(`user add ${team}-${role}:pw --preset ${role} --prefix /config/${team}${node}`);
       }
     }
     const broad = [
@@ -55,11 +55,11 @@ describe.each(stores)('two teams on %s', (kind, start) => {
       broad.map((prefix) => `readwrite ${prefix}`),
     );
     await addUser('root', []);
-    await succeed('auth enable');
+    await runOk('auth enable');
   });
   afterAll(async () => {
     for (const client of clients) client.close();
-    await site?.close();
+    await fixture?.close();
     await store?.stop();
   });
 
@@ -67,35 +67,36 @@ describe.each(stores)('two teams on %s', (kind, start) => {
     const [prefix, host] = [`/config/${team}/`, `${team}-host`];
     const publisher = `${team}-publisher:pw`;
     const emitWarning = vi.spyOn(process, 'emitWarning');
-    site.users = { operator: publisher, renderer: `${team}-renderer:pw` };
-    await succeed(`config publish ${prefix} pool=1 -m first`);
-    await succeed(`config schema ${prefix} ${site.write('schema.json', '{"required": ["pool"]}')}`);
-    expect((await site.ctl(`config publish ${prefix} other=1 --delete pool -m bad`)).stderr).toContain(
+    fixture.users = { operator: publisher, renderer: `${team}-renderer:pw` };
+    await runOk(`config publish ${prefix} pool=1 -m first`);
+    await runOk(`config schema ${prefix} ${fixture.write('schema.json', '{"required": ["pool"]}')}`);
+    expect((await fixture.ctl(`config publish ${prefix} other=1 --delete pool -m bad`)).stderr).toContain(
       'missing required',
     );
-    site.write(`${host}/templates/pool`, `{{getv "${prefix}pool"}}`);
-    site.write(
+    fixture.write(`${host}/templates/pool`, `{{getv "${prefix}pool"}}`);
+    fixture.write(
       `${host}/conf.d/pool.toml`,
-      `[template]\nsrc = "pool"\ndest = "${site.folder}/${team}"\nkeys = ["${prefix}"]`,
+      `[template]\nsrc = "pool"\ndest = "${fixture.directory}/${team}"\nkeys = ["${prefix}"]`,
     );
-    const renderer = await site.renderer(host);
+    const renderer = await fixture.startRenderer(host);
     const config = await login(`${team}-application`).config(prefix, { instance: 'app' });
-    const reach = (...pools: string[]) => expect.poll(() => [config.value.pool, site.read(team)]).toEqual(pools);
-    await site.until(`config status ${prefix}`, /running on 2 of 2/);
+    const waitForPools = (...pools: string[]) =>
+      expect.poll(() => [config.value.pool, fixture.read(team)]).toEqual(pools);
+    await fixture.waitForOutput(`config status ${prefix}`, /running on 2 of 2/);
 
-    await succeed(`config publish ${prefix} pool=2 -m second --canary instance=app`);
-    await reach('2', '1');
-    await succeed(`config abort ${prefix}`);
-    site.write(`git-${team}/pool`, '3');
-    await succeed(`apply ${site.folder}/git-${team} --prefix ${prefix} --force -m third --canary instance=${host}`);
-    await reach('1', '3');
-    await site.until(`config status ${prefix}`, /canary\): running on 1 of 1/);
-    await succeed(`config promote ${prefix}`);
-    await reach('3', '3');
-    await succeed(`config rollback ${prefix}`);
-    await reach('1', '1');
+    await runOk(`config publish ${prefix} pool=2 -m second --canary instance=app`);
+    await waitForPools('2', '1');
+    await runOk(`config abort ${prefix}`);
+    fixture.write(`git-${team}/pool`, '3');
+    await runOk(`apply ${fixture.directory}/git-${team} --prefix ${prefix} --force -m third --canary instance=${host}`);
+    await waitForPools('1', '3');
+    await fixture.waitForOutput(`config status ${prefix}`, /canary\): running on 1 of 1/);
+    await runOk(`config promote ${prefix}`);
+    await waitForPools('3', '3');
+    await runOk(`config rollback ${prefix}`);
+    await waitForPools('1', '1');
     const author = kind === 'Roster' ? `${team}-publisher ` : '(unverified)';
-    expect(await succeed(`history ${prefix}`)).toContain(author.slice(0, 14));
+    expect(await runOk(`history ${prefix}`)).toContain(author.slice(0, 14));
     expect([renderer.warnings, emitWarning.mock.calls.filter(([text]) => String(text).includes('release'))]).toEqual([
       [],
       [],
@@ -104,12 +105,12 @@ describe.each(stores)('two teams on %s', (kind, start) => {
   });
 
   it('denies all cross-team reads and writes through every interface', async () => {
-    const { stdout } = await site.ctl('get --prefix / --keys-only', {}, ROOT);
+    const { stdout } = await fixture.ctl('get --prefix / --keys-only', {}, ROOT);
     const keys = stdout.split('\n').filter(Boolean);
     // The presets cover every key that the teams have written.
-    expect(keys.filter((key) => !TEAMS.flatMap(prefixesOf).some((prefix) => key.startsWith(prefix)))).toEqual([]);
+    expect(keys.filter((key) => !TEAMS.flatMap(listTeamPrefixes).some((prefix) => key.startsWith(prefix)))).toEqual([]);
     for (const [team, other] of [TEAMS, TEAMS.toReversed()]) {
-      const foreign = prefixesOf(other!).map((prefix) => keys.find((key) => key.startsWith(prefix))!);
+      const foreign = listTeamPrefixes(other!).map((prefix) => keys.find((key) => key.startsWith(prefix))!);
       for (const role of ROLES) {
         const { etcd } = login(`${team}-${role}`);
         const headers = { authorization: `Basic ${btoa(`${team}-${role}:pw`)}` };
@@ -140,7 +141,11 @@ describe.each(stores)('two teams on %s', (kind, start) => {
         }
         if (kind === 'Roster') expect(await request(`/config/${other}-default.json`)).toBe(403);
         for (const line of ['show @@1', 'status @', 'publish @ pool=9 -m x', 'rollback @', 'abort @']) {
-          const outcome = await site.ctl(`config ${line.replace('@', `/config/${other}/`)}`, {}, `${team}-${role}:pw`);
+          const outcome = await fixture.ctl(
+            `config ${line.replace('@', `/config/${other}/`)}`,
+            {},
+            `${team}-${role}:pw`,
+          );
           expect(outcome).toMatchObject({
             stdout: '',
             stderr: expect.stringMatching(`cannot read the .*/config/${other}/`),
@@ -151,16 +156,16 @@ describe.each(stores)('two teams on %s', (kind, start) => {
   });
 
   it('names the key that a user is not allowed to write', async () => {
-    const { stderr } = await site.ctl('config publish /config/web/ pool=9 -m x', {}, 'web-application:pw');
+    const { stderr } = await fixture.ctl('config publish /config/web/ pool=9 -m x', {}, 'web-application:pw');
     expect(stderr).toContain('permission denied: cannot write the key "/config/web/pool"');
   });
 
   it('works with the broad grants used in version 0.2.0', async () => {
-    site.users = { operator: 'old:pw' };
-    await succeed('config publish /config/old/ pool=1 -m first');
+    fixture.users = { operator: 'old:pw' };
+    await runOk('config publish /config/old/ pool=1 -m first');
     const config = await login('old').config('/config/old/', { instance: 'app' });
-    await site.until('config status /config/old/', /running on 1 of 1/);
-    await succeed('config publish /config/old/ pool=2 -m second --canary 1');
+    await fixture.waitForOutput('config status /config/old/', /running on 1 of 1/);
+    await runOk('config publish /config/old/ pool=2 -m second --canary 1');
     await expect.poll(() => config.value.pool).toBe('2');
   });
 });

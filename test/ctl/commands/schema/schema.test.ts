@@ -1,40 +1,48 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../../client/app/roster-client.ts';
-import { temporaryFolders } from '../../folders.ts';
+import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-const PORT = '{"properties": {"port": {"type": "integer", "maximum": 65535}}}';
-const folder = temporaryFolders();
+const PORT_SCHEMA = '{"properties": {"port": {"type": "integer", "maximum": 65535}}}';
+const makeTempDir = createTempDirFactory();
 
 describe.each(stores)('config schema on %s', (name, start) => {
   let store: Store;
   const ctl = (line: string, stdin = '') => rosterctl(['--endpoints', store.endpoint, ...line.split(' ')], { stdin });
-  const set = (prefix: string, schema = PORT, flags = '') => ctl(`config schema ${prefix} -${flags}`, schema);
-  const value = async (key: string) => (await ctl(`get ${key} --print-value-only`)).stdout.trimEnd();
+  const setSchema = (prefix: string, schema = PORT_SCHEMA, flags = '') =>
+    ctl(`config schema ${prefix} -${flags}`, schema);
+  const readValue = async (key: string) => (await ctl(`get ${key} --print-value-only`)).stdout.trimEnd();
 
   beforeAll(async () => {
     store = await start();
-    await vi.waitUntil(async () => (await set('/first/')).code === 0, { timeout: 60_000 });
+    await vi.waitUntil(async () => (await setSchema('/first/')).code === 0, { timeout: 60_000 });
   });
   afterAll(() => store?.stop());
 
   it('sets a schema only if all existing values match, then shows and deletes it', async () => {
     await ctl('put /a/port http');
-    expect(await set('/a')).toMatchObject({
+    expect(await setSchema('/a')).toMatchObject({
       code: 1,
       stderr: expect.stringMatching(
         /^! \/a\/port: expected an integer\nError: cannot set the schema: 1 value does not match/,
       ),
     });
     await ctl('put /a/port 80');
-    expect(await set('/a', PORT, ' --plan')).toMatchObject({ code: 2, stdout: expect.stringContaining('Plan only') });
+    expect(await setSchema('/a', PORT_SCHEMA, ' --plan')).toMatchObject({
+      code: 2,
+      stdout: expect.stringContaining('Plan only'),
+    });
     expect(await ctl('config schema /a/')).toMatchObject({ code: 1, stderr: 'Error: /a/ has no schema\n' });
-    const who = name === 'Roster' ? 'validates every write under /a/.' : 'only config publish and\napply enforce';
-    expect(await set('/a')).toMatchObject({ code: 0, stdout: expect.stringContaining(who) });
-    expect(await set('/a', PORT, ' --plan')).toMatchObject({ code: 0, stdout: expect.stringContaining('already') });
-    expect(JSON.parse((await ctl('config schema /a/')).stdout)).toEqual(JSON.parse(PORT));
+    const enforcementNote =
+      name === 'Roster' ? 'validates every write under /a/.' : 'only config publish and\napply enforce';
+    expect(await setSchema('/a')).toMatchObject({ code: 0, stdout: expect.stringContaining(enforcementNote) });
+    expect(await setSchema('/a', PORT_SCHEMA, ' --plan')).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('already'),
+    });
+    expect(JSON.parse((await ctl('config schema /a/')).stdout)).toEqual(JSON.parse(PORT_SCHEMA));
     expect((await ctl('config schema')).stdout).toBe('/a/\n/first/\n');
     expect((await ctl('config schema /a/db/')).stderr).toContain('inherits the schema for /a/');
     expect((await ctl('config schema /a/ --delete')).code).toBe(0);
@@ -42,21 +50,21 @@ describe.each(stores)('config schema on %s', (name, start) => {
   });
 
   it('skips values that are covered by a more specific schema', async () => {
-    await set('/b/inner/');
+    await setSchema('/b/inner/');
     await ctl('put /b/inner/port 80');
-    expect((await set('/b/', '{"additionalProperties": false}')).code).toBe(0);
+    expect((await setSchema('/b/', '{"additionalProperties": false}')).code).toBe(0);
   });
 
   it('accepts files with a BOM, UTF-16 encoding or YAML syntax', async () => {
     const files = {
-      'bom.json': `\ufeff${PORT}\r\n`,
-      'wide.json': Buffer.from(`\ufeff${PORT}`, 'utf16le'),
+      'bom.json': `\ufeff${PORT_SCHEMA}\r\n`,
+      'wide.json': Buffer.from(`\ufeff${PORT_SCHEMA}`, 'utf16le'),
       'port.YML': '# Ports\r\nproperties:\r\n  port: { type: integer, maximum: 65535 }\r\n',
     };
-    const path = await folder(files);
+    const path = await makeTempDir(files);
     for (const file of Object.keys(files)) {
       expect((await ctl(`config schema /c/${file}/ ${join(path, file)}`)).code).toBe(0);
-      expect(JSON.parse((await ctl(`config schema /c/${file}/`)).stdout)).toEqual(JSON.parse(PORT));
+      expect(JSON.parse((await ctl(`config schema /c/${file}/`)).stdout)).toEqual(JSON.parse(PORT_SCHEMA));
     }
   });
 
@@ -67,7 +75,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
     ['{"listen": 8080}', 'the schema defines no keys'],
     [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'schemas are limited to 64 KiB'],
   ])('explains why a schema file is invalid: %#', async (text, cause) => {
-    expect(await set('/d/', text)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
+    expect(await setSchema('/d/', text)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
   });
 
   it('hints at the argument order if the file does not exist', async () => {
@@ -79,15 +87,19 @@ describe.each(stores)('config schema on %s', (name, start) => {
   it("requires --force on service registration prefixes, and never applies to Roster's internal records", async () => {
     await ctl('put /own/web/1 10.0.0.1:80 --ttl 600');
     for (const prefix of ['/services/', '/catalog/web/', '/own/']) {
-      expect(await set(prefix)).toMatchObject({ code: 1, stderr: expect.stringContaining('blocks all registrations') });
-      expect((await set(prefix, PORT, ' --force')).code).toBe(0);
+      expect(await setSchema(prefix)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('blocks all registrations'),
+      });
+      expect((await setSchema(prefix, PORT_SCHEMA, ' --force')).code).toBe(0);
     }
-    for (const prefix of ['/', '/_roster/failures/']) expect((await set(prefix, PORT, ' --force')).code).toBe(128);
+    for (const prefix of ['/', '/_roster/failures/'])
+      expect((await setSchema(prefix, PORT_SCHEMA, ' --force')).code).toBe(128);
   });
 
   it('times out on a pattern with catastrophic backtracking', async () => {
     await ctl(`put /e/name ${'a'.repeat(100)}!`);
-    expect(await set('/e/', '{"properties": {"name": {"pattern": "^(a+)+$"}}}')).toMatchObject({
+    expect(await setSchema('/e/', '{"properties": {"name": {"pattern": "^(a+)+$"}}}')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('/e/name: validation timed out'),
     });
@@ -95,11 +107,11 @@ describe.each(stores)('config schema on %s', (name, start) => {
 
   it('blocks publish and apply before they write, including plans and canaries', async () => {
     await ctl('config publish /f/ port=80 -m first');
-    await set('/f/');
+    await setSchema('/f/');
     const client = connect(store.endpoint);
     try {
       await client.config(['/f/'], { instance: 'web-1' });
-      const path = await folder({ port: '70000', other: 'x' });
+      const path = await makeTempDir({ port: '70000', other: 'x' });
       for (const line of ['config publish /f/ port=70000 other=x', `apply ${path} --prefix /f/ --force`]) {
         for (const flags of ['-m why', '--plan', '-m why --canary 1']) {
           expect(await ctl(`${line} ${flags}`), `${line} ${flags}`).toMatchObject({
@@ -108,7 +120,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
           });
         }
       }
-      expect([await value('/f/port'), await value('/f/other')]).toEqual(['80', '']);
+      expect([await readValue('/f/port'), await readValue('/f/other')]).toEqual(['80', '']);
     } finally {
       client.close();
     }
@@ -121,7 +133,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
     try {
       await client.config(['/g/'], { instance: 'web-1' });
       await expect.poll(async () => (await ctl('config publish /g/ port=any -m try --canary 1')).code).toBe(0);
-      await set('/g/');
+      await setSchema('/g/');
       expect((await ctl('config publish /g/@3')).code).toBe(1);
       expect((await ctl('config publish /g/@2')).stdout).toContain('Aborted the canary for release 3');
     } finally {
@@ -130,6 +142,6 @@ describe.each(stores)('config schema on %s', (name, start) => {
     expect((await ctl('config publish /g/@1')).stderr).toContain('rosterctl config schema /g/ --delete');
     await ctl('config schema /g/ --delete');
     expect((await ctl('config publish /g/@1')).code).toBe(0);
-    expect(await value('/g/port')).toBe('http');
+    expect(await readValue('/g/port')).toBe('http');
   });
 });

@@ -6,7 +6,7 @@
 import { createServer } from 'node:net';
 import { describe, type ExpectStatic, it } from 'vitest';
 import { listGrants, type Preset } from '../../../../model/access/presets.ts';
-import { Site } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/site.ts';
 import { processKeys } from '../../../model/fleet/keys.ts';
 import { eventually } from '../../../registrator/wait.ts';
 import { freePort } from '../../../support/ports.ts';
@@ -14,20 +14,20 @@ import { type Store, stores } from '../../stores.ts';
 
 const ROOT = 'root:pw';
 
-const grantsOf = (preset: Preset) => listGrants(preset).map(({ access, prefix }) => `${access} ${prefix}`);
+const formatPresetGrants = (preset: Preset) => listGrants(preset).map(({ access, prefix }) => `${access} ${prefix}`);
 const GRANTS = {
-  agent: grantsOf('agent'),
-  renderer: grantsOf('renderer'),
+  agent: formatPresetGrants('agent'),
+  renderer: formatPresetGrants('renderer'),
   operator: [
-    ...grantsOf('viewer'),
+    ...formatPresetGrants('viewer'),
     ...['overrides', 'drains', 'holds', 'nodes'].map((name) => `readwrite /_roster/${name}/`),
   ],
 };
 
-async function addUser(site: Site, name: string, grants: readonly string[]): Promise<string> {
+async function addUser(fixture: TestDeployment, name: string, grants: readonly string[]): Promise<string> {
   const lines = [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`];
   for (const line of [...lines, ...grants.map((grant) => `role grant-permission --prefix ${name} ${grant}`)]) {
-    const { code, stderr } = await site.ctl(line);
+    const { code, stderr } = await fixture.ctl(line);
     if (code !== 0) throw new Error(`${line}: ${stderr}`);
   }
   return `${name}:pw`;
@@ -37,76 +37,79 @@ async function addUser(site: Site, name: string, grants: readonly string[]): Pro
  * Runs a test with authentication enabled. The user `old` has the permissions of a 0.2.0 agent, plus those needed for
  * holds.
  */
-async function withSite(start: () => Promise<Store>, run: (site: Site) => Promise<void>): Promise<void> {
+async function withAuthFixture(
+  start: () => Promise<Store>,
+  run: (site: TestDeployment) => Promise<void>,
+): Promise<void> {
   const store = await start();
-  const site = new Site(store.endpoint);
+  const fixture = new TestDeployment(store.endpoint);
   try {
-    const users: Site['users'] = {};
+    const users: TestDeployment['users'] = {};
     for (const role of ['agent', 'renderer', 'operator'] as const) {
-      users[role] = await addUser(site, role, GRANTS[role]);
+      users[role] = await addUser(fixture, role, GRANTS[role]);
     }
     await addUser(
-      site,
+      fixture,
       'old',
       GRANTS.agent.filter((grant) => !grant.includes('nodes')),
     );
-    await addUser(site, 'root', []);
-    await site.ctl('auth enable');
-    site.users = users;
-    await run(site);
+    await addUser(fixture, 'root', []);
+    await fixture.ctl('auth enable');
+    fixture.users = users;
+    await run(fixture);
   } finally {
-    await site.close();
+    await fixture.close();
     await store.stop();
   }
 }
 
 const TEMPLATE = `{{range getvs "/services/web/*"}}server {{.}};\n{{end}}`;
 
-function startRenderer(site: Site, node: string) {
-  site.write(`${node}/templates/web.tmpl`, TEMPLATE);
-  const check = `if test -e ${site.folder}/reject; then echo bad upstream; exit 1; fi`;
-  site.write(
+function startRenderer(fixture: TestDeployment, node: string) {
+  fixture.write(`${node}/templates/web.tmpl`, TEMPLATE);
+  const check = `if test -e ${fixture.directory}/reject; then echo bad upstream; exit 1; fi`;
+  fixture.write(
     `${node}/conf.d/web.toml`,
-    `[template]\nsrc = "web.tmpl"\ndest = "${site.folder}/${node}/nginx.conf"\nkeys = ["/services/web"]\ncheck_cmd = "${check}"\n`,
+    `[template]\nsrc = "web.tmpl"\ndest = "${fixture.directory}/${node}/nginx.conf"\nkeys = ["/services/web"]\ncheck_cmd = "${check}"\n`,
   );
-  return site.renderer(node);
+  return fixture.startRenderer(node);
 }
 
-function expectations(site: Site, expect: ExpectStatic) {
+function createAssertions(fixture: TestDeployment, expect: ExpectStatic) {
   return {
     async ok(line: string | readonly string[]): Promise<string> {
-      const { code, stdout, stderr } = await site.ctl(line);
+      const { code, stdout, stderr } = await fixture.ctl(line);
       expect({ line, code, stderr }).toEqual({ line, code: 0, stderr: '' });
       return stdout;
     },
     async fails(line: string, pattern: RegExp, code = 1): Promise<void> {
-      expect(await site.ctl(line)).toMatchObject({ code, stderr: expect.stringMatching(pattern) });
+      expect(await fixture.ctl(line)).toMatchObject({ code, stderr: expect.stringMatching(pattern) });
     },
   };
 }
 
-const put = async (site: Site, keys: Record<string, string>): Promise<void> => {
-  for (const [key, value] of Object.entries(keys)) await site.ctl(['put', key, value], {}, ROOT);
+const putAsRoot = async (fixture: TestDeployment, keys: Record<string, string>): Promise<void> => {
+  for (const [key, value] of Object.entries(keys)) await fixture.ctl(['put', key, value], {}, ROOT);
 };
 
 describe.concurrent.each(stores)('on %s', (kind, start) => {
   it('lists, drains, reweights, explains and waits for instances', ({ expect }) =>
-    withSite(start, async (site) => {
-      const { ok, fails } = expectations(site, expect);
-      const closed = await freePort();
-      const db = { name: 'db', id: 'primary', port: closed, check: { tcp: true, fall: 1, grace: 0 } };
+    withAuthFixture(start, async (fixture) => {
+      const { ok, fails } = createAssertions(fixture, expect);
+      const closedPort = await freePort();
+      const db = { name: 'db', id: 'primary', port: closedPort, check: { tcp: true, fall: 1, grace: 0 } };
       const agents = await Promise.all([
-        site.agent('app-1', [{ name: 'web', port: 81, weight: 2, tags: ['blue'], attrs: { zone: 'a' } }, db]),
-        site.agent('app-2', [{ name: 'web', port: 82 }]),
+        fixture.startAgent('app-1', [{ name: 'web', port: 81, weight: 2, tags: ['blue'], attrs: { zone: 'a' } }, db]),
+        fixture.startAgent('app-2', [{ name: 'web', port: 82 }]),
       ]);
-      await site.until('service get db', /primary +app-1 .* unhealthy +\d+s +.*(?:refused|REFUSED)/);
+      await fixture.waitForOutput('service get db', /primary +app-1 .* unhealthy +\d+s +.*(?:refused|REFUSED)/);
       expect(await ok('service list')).toBe(
         'SERVICE  HEALTHY  STATUS       TAGS\ndb       0/1      1 unhealthy\nweb      2/2      healthy      blue\n',
       );
       expect(await ok('service get web')).toMatch(
         /^app-1:web:81 +app-1 +127.0.0.1:81 +a +2 +healthy +(?:\d+s +)?blue$/m,
       );
-      expect((await site.ctl('failing db')).stdout).toContain(' on app-1 since ');
+      expect((await fixture.ctl('failing db')).stdout).toContain(' on app-1 since ');
 
       await fails('service get wbe', /service "wbe" not found\nhint: did you mean "web"\?/);
       await fails('service get WEB', /hint: did you mean "web"\?/);
@@ -118,13 +121,13 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       await fails('service wait web --healthy 3 --timeout 100ms', /timed out after 100ms: web has 2 healthy instances/);
       expect(await ok('get --prefix /_roster/overrides/')).toBe('');
 
-      const renderers = await Promise.all([startRenderer(site, 'lb-1'), startRenderer(site, 'lb-2')]);
-      await site.until('service explain web', /lb-1: up to date\n.*lb-2: up to date/);
+      const renderers = await Promise.all([startRenderer(fixture, 'lb-1'), startRenderer(fixture, 'lb-2')]);
+      await fixture.waitForOutput('service explain web', /lb-1: up to date\n.*lb-2: up to date/);
       await ok('service weight web app-2:web:82 5');
       expect(await ok(['service', 'drain', 'web', '--node', 'app-2', '-m', 'kernel upgrade', '--wait'])).toBe(
         'Draining app-2:web:82. Removed from nginx.conf on lb-1 and lb-2.\n',
       );
-      expect([site.read('lb-1/nginx.conf'), site.read('lb-2/nginx.conf')]).toEqual(
+      expect([fixture.read('lb-1/nginx.conf'), fixture.read('lb-2/nginx.conf')]).toEqual(
         Array(2).fill('server 127.0.0.1:81;\n'),
       );
       expect(await ok('get --print-value-only /_roster/overrides/web/app-2:web:82')).toBe(
@@ -138,15 +141,15 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       });
       await ok('service resume web --all');
       await ok('service wait web --healthy 2 --rendered');
-      expect(site.read('lb-2/nginx.conf')).toContain(':82');
+      expect(fixture.read('lb-2/nginx.conf')).toContain(':82');
       expect(await ok('service get web')).toMatch(/:82 +- +5 +healthy/);
       await ok('service weight web --all default');
       expect(await ok('get --prefix /_roster/overrides/')).toBe('');
 
-      site.write('reject', '');
+      fixture.write('reject', '');
       await ok('service maintenance db primary');
       await ok('node drain app-1');
-      await site.until(
+      await fixture.waitForOutput(
         'service explain web',
         /:81: not in use \(draining\)[\s\S]*override[\s\S]*nginx.conf on lb-1: check: .*/,
       );
@@ -159,42 +162,45 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       expect(await ok('service list')).toMatch(/db +0\/1 +1 in maintenance.*\nweb +2\/2/);
 
       // A renderer whose reports have expired must not be overlooked.
-      await put(site, processKeys('lb-3', { role: 'renderer', uses: ['web'] }, false));
+      await putAsRoot(fixture, processKeys('lb-3', { role: 'renderer', uses: ['web'] }, false));
       await fails('service wait web --rendered', /renderer on lb-3: unreachable/);
       const stale = [{ reader: 'renderer', cause: 'rejected' }];
-      await put(site, processKeys('lb-3', { role: 'renderer', uses: ['web'], stale }));
+      await putAsRoot(fixture, processKeys('lb-3', { role: 'renderer', uses: ['web'], stale }));
       await fails('service wait web --rendered', /renderer on lb-3: stale \(rejected\)/);
-      expect((await site.ctl('failing')).stdout).toContain('renderer on lb-3\n  stale (rejected)');
+      expect((await fixture.ctl('failing')).stdout).toContain('renderer on lb-3\n  stale (rejected)');
       expect(await ok('doctor')).toContain('Warning: nodes with stale readers: lb-3.');
 
-      await put(site, { '/services/web/by-hand': '127.0.0.1:83' });
+      await putAsRoot(fixture, { '/services/web/by-hand': '127.0.0.1:83' });
       await fails('--command-timeout 1s service drain web by-hand', /no agent has applied the change to by-hand/);
       const warnings = [...agents, ...renderers].flatMap((running) => running.warnings);
       expect(warnings.filter((warning) => /permission|cannot (?:report|publish)/.test(warning))).toEqual([]);
     }));
 
   it('reports a lost node and its held instances, but not a restart or a clean shutdown', ({ expect }) =>
-    withSite(start, async (site) => {
-      const { ok, fails } = expectations(site, expect);
+    withAuthFixture(start, async (fixture) => {
+      const { ok, fails } = createAssertions(fixture, expect);
       const port = await freePort();
       const listener = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1');
-      const watching = new AbortController();
+      const watchController = new AbortController();
       try {
-        const startWeb = () => site.agent('app-1', [{ name: 'web', port }], ['--ttl', '4']);
+        const startWeb = () => fixture.startAgent('app-1', [{ name: 'web', port }], ['--ttl', '4']);
         const [first, clean, old] = await Promise.all([
           startWeb(),
-          site.agent('app-2', [{ name: 'api', port: 82 }]),
-          site.agent('app-3', [{ name: 'api', port: 83 }], [], 'old:pw'),
-          startRenderer(site, 'lb-1'),
+          fixture.startAgent('app-2', [{ name: 'api', port: 82 }]),
+          fixture.startAgent('app-3', [{ name: 'api', port: 83 }], [], 'old:pw'),
+          startRenderer(fixture, 'lb-1'),
         ]);
-        await site.until('service explain web', /up to date/);
-        await site.until(
+        await fixture.waitForOutput('service explain web', /up to date/);
+        await fixture.waitForOutput(
           'node list',
           /app-1 +agent +[\d.]+ +1 +alive\napp-2 .* alive\napp-3 +- +- +1 +unknown.*\nlb-1 +renderer +[\d.]+ +- +alive/,
         );
         const events = { web: '', api: '' };
         const watches = (['web', 'api'] as const).map((name) =>
-          site.ctl(`service watch ${name}`, { signal: watching.signal, onStdout: (text) => (events[name] = text) }),
+          fixture.ctl(`service watch ${name}`, {
+            signal: watchController.signal,
+            onStdout: (text) => (events[name] = text),
+          }),
         );
         await eventually('the first lines', () => events.web.includes('healthy') && events.api.includes('healthy'));
 
@@ -208,22 +214,22 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
         });
         expect(after).toEqual([before[0], expect.objectContaining({ key: before[1].key })]);
 
-        await site.until('get --prefix /_roster/holds/instances/api/app-2', /leases/);
+        await fixture.waitForOutput('get --prefix /_roster/holds/instances/api/app-2', /leases/);
         await clean.stop();
         await eventually('the removal', () => /app-2:api:82 {2}removed: deregistered/.test(events.api));
         await fails('node forget app-2', /node "app-2" not found/);
         await fails('node forget app-1', /is alive/);
-        await site.until('get --prefix /_roster/holds/instances/web/', /leases/);
+        await fixture.waitForOutput('get --prefix /_roster/holds/instances/web/', /leases/);
         await fails(`service forget web app-1:web:${port}`, /still registered/);
 
         await second.stop('SIGUSR2');
-        await site.until(
+        await fixture.waitForOutput(
           'node list',
           /app-1 .* 0 +unreachable \(had 1 instance\)[\s\S]*alive, holding 1 instance of web/,
         );
         expect(await ok('service list')).toMatch(/web +0\/1 +1 held/);
         expect(await ok('service explain web')).toContain('in use on lb-1 (held)');
-        const failing = await site.ctl('failing web -w json');
+        const failing = await fixture.ctl('failing web -w json');
         expect([failing.code, JSON.parse(failing.stdout)]).toMatchObject([
           1,
           [
@@ -237,17 +243,17 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
         await eventually('the expiry', () => events.web.includes('held: expired; held by lb-1'));
 
         expect(await ok('service forget web')).toBe(`Forgot "app-1:web:${port}".\n`);
-        await eventually('the release', () => site.read('lb-1/nginx.conf') === '');
-        await site.until('service list', /web +0\/1 +1 expired/);
+        await eventually('the release', () => fixture.read('lb-1/nginx.conf') === '');
+        await fixture.waitForOutput('service list', /web +0\/1 +1 expired/);
         await ok('node forget app-1');
-        expect((await site.ctl('failing')).stdout).toBe(
+        expect((await fixture.ctl('failing')).stdout).toBe(
           'web on lb-1\n  no instances, but a template uses the service\n',
         );
         expect(old.warnings).toEqual([expect.stringContaining('cannot report this node')]);
-        watching.abort();
+        watchController.abort();
         expect((await Promise.all(watches)).map(({ code }) => code)).toEqual([5, 5]);
       } finally {
-        watching.abort();
+        watchController.abort();
         listener.close();
       }
     }));
@@ -255,7 +261,7 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
 
 it("drains a command running under exec, and lists each of the node's agents", async ({ expect }) => {
   const store = await stores[0]![1]();
-  const site = new Site(store.endpoint);
+  const fixture = new TestDeployment(store.endpoint);
   try {
     const server = `require('node:net').createServer((socket) => socket.destroy()).listen(process.env.PORT, '127.0.0.1')`;
     const args = [
@@ -273,17 +279,17 @@ it("drains a command running under exec, and lists each of the node's agents", a
       '-e',
       server,
     ];
-    const [first] = await Promise.all([site.registrator(args), site.registrator(args)]);
-    const listProcesses = async () => JSON.parse((await site.ctl('node list -w json')).stdout)[0].processes;
+    const [first] = await Promise.all([fixture.startAgentWithArgs(args), fixture.startAgentWithArgs(args)]);
+    const listProcesses = async () => JSON.parse((await fixture.ctl('node list -w json')).stdout)[0].processes;
     await expect
       .poll(listProcesses, { timeout: 30_000 })
       .toMatchObject(Array(2).fill({ state: 'alive', services: { web: 1 } }));
-    expect(await site.ctl('node drain app')).toMatchObject({ code: 0 });
-    expect((await site.ctl('service list')).stdout).toContain('2 draining');
+    expect(await fixture.ctl('node drain app')).toMatchObject({ code: 0 });
+    expect((await fixture.ctl('service list')).stdout).toContain('2 draining');
     await first.stop();
     expect(await listProcesses()).toMatchObject([{ state: 'alive' }]);
   } finally {
-    await site.close();
+    await fixture.close();
     await store.stop();
   }
 });

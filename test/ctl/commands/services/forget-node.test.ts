@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { instanceKeys, processKeys } from '../../../model/fleet/keys.ts';
-import { contents, startStore } from '../../../registrator/store.ts';
+import { readContents, startStore } from '../../../registrator/store.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
 it('clears only the overrides of the stopped node', async () => {
@@ -11,19 +11,19 @@ it('clears only the overrides of the stopped node', async () => {
     client.close();
     return store.stop();
   });
-  const drained = (instance: string, node: string) => ({
+  const buildDrainKeys = (instance: string, node: string) => ({
     [`/_roster/overrides/${instance}`]: '{"state":"draining"}',
     [`/_roster/drains/${instance}`]: JSON.stringify({ state: 'draining', node }),
   });
   const others = {
-    ...drained('web/running:web:80', 'running'),
-    ...drained('web/old:web:80', 'old'),
-    ...drained('web/moved', 'gone'),
+    ...buildDrainKeys('web/running:web:80', 'running'),
+    ...buildDrainKeys('web/old:web:80', 'old'),
+    ...buildDrainKeys('web/moved', 'gone'),
   };
   const keys = {
     ...others,
-    ...drained('web/gone:web:80', 'gone'),
-    ...drained('web/custom', 'gone'),
+    ...buildDrainKeys('web/gone:web:80', 'gone'),
+    ...buildDrainKeys('web/custom', 'gone'),
     '/_roster/overrides/db/gone:db:80': '{"weight":3}',
     ...processKeys('running', { services: { web: 1 } }),
     ...instanceKeys('web', 'old', { state: 'draining' }),
@@ -36,6 +36,6 @@ it('clears only the overrides of the stopped node', async () => {
   for (const node of ['running', 'old']) {
     expect(await forget(node)).toMatchObject({ code: 1, stderr: expect.stringContaining('is alive') });
   }
-  const left = await Promise.all(['overrides', 'drains'].map((kind) => contents(client, `/_roster/${kind}/`)));
-  expect({ ...left[0]!.pairs, ...left[1]!.pairs }).toEqual(others);
+  const remaining = await Promise.all(['overrides', 'drains'].map((kind) => readContents(client, `/_roster/${kind}/`)));
+  expect({ ...remaining[0]!.pairs, ...remaining[1]!.pairs }).toEqual(others);
 });

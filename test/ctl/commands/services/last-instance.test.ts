@@ -1,7 +1,7 @@
 /** Removing the last healthy instance from rotation prints a warning, and `--min-remaining` prevents it. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
-import { Site } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/site.ts';
 import { instanceKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type Store, stores } from '../../stores.ts';
 
@@ -10,13 +10,13 @@ const WARNING = 'Warning: no healthy instance of "web" will remain in use; --min
 describe.each(stores)('on %s', (_kind, start) => {
   let store: Store;
   let client: Client;
-  let site: Site;
+  let fixture: TestDeployment;
   const put = (keys: Keys) => Promise.all(Object.entries(keys).map(([key, value]) => client.put(key, value)));
   const listOverrides = async () =>
-    (await site.ctl('get --prefix --keys-only /_roster/overrides/')).stdout.match(/\S+/g) ?? [];
+    (await fixture.ctl('get --prefix --keys-only /_roster/overrides/')).stdout.match(/\S+/g) ?? [];
   const startAgents = async (...nodes: string[]) => {
-    await Promise.all(nodes.map((node, index) => site.agent(node, [{ name: 'web', port: 81 + index }])));
-    await site.until('service list', new RegExp(`web +${nodes.length}/`));
+    await Promise.all(nodes.map((node, index) => fixture.startAgent(node, [{ name: 'web', port: 81 + index }])));
+    await fixture.waitForOutput('service list', new RegExp(`web +${nodes.length}/`));
   };
 
   beforeAll(async () => {
@@ -24,9 +24,9 @@ describe.each(stores)('on %s', (_kind, start) => {
     client = new Client({ endpoints: [store.endpoint] });
   });
   beforeEach(() => {
-    site = new Site(store.endpoint);
+    fixture = new TestDeployment(store.endpoint);
     return async () => {
-      await site.close();
+      await fixture.close();
       await client.delete('/', { prefix: true });
     };
   });
@@ -42,17 +42,17 @@ describe.each(stores)('on %s', (_kind, start) => {
     ['service weight web --node b 0', '"weight":0'],
   ])('%s warns about the last instance, or fails with --min-remaining', async (line, override) => {
     await startAgents('a', 'b');
-    expect(await site.ctl('service drain web --node a --min-remaining 2')).toMatchObject({ code: 1 });
-    expect(await site.ctl('service drain web --node a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
-    expect(await site.ctl(`${line} --min-remaining 1`)).toMatchObject({
+    expect(await fixture.ctl('service drain web --node a --min-remaining 2')).toMatchObject({ code: 1 });
+    expect(await fixture.ctl('service drain web --node a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
+    expect(await fixture.ctl(`${line} --min-remaining 1`)).toMatchObject({
       code: 1,
       stderr: 'Error: service "web" would keep 0 healthy instances, but --min-remaining is 1; nothing was changed\n',
     });
     expect(await listOverrides()).toHaveLength(1);
-    const { code, stderr } = await site.ctl(line);
+    const { code, stderr } = await fixture.ctl(line);
     expect(code).toBe(0);
     expect(stderr).toMatch(line.includes('weight') ? /^Warning: all weights .*\n$/ : WARNING);
-    expect((await site.ctl('get /_roster/overrides/web/b:web:82')).stdout).toContain(override);
+    expect((await fixture.ctl('get /_roster/overrides/web/b:web:82')).stdout).toContain(override);
   });
 
   it('counts only healthy instances that receive traffic', async () => {
@@ -67,20 +67,20 @@ describe.each(stores)('on %s', (_kind, start) => {
       '/_roster/failures/web/e:web:80': JSON.stringify(failure),
       '/catalog/web/f:web:80': 'junk',
     });
-    const crashed = await site.agent('g', [{ name: 'web', port: 87 }], ['--ttl', '60']);
-    await site.until('get --prefix --keys-only /_roster/holds/', /g:web:87/);
+    const crashed = await fixture.startAgent('g', [{ name: 'web', port: 87 }], ['--ttl', '60']);
+    await fixture.waitForOutput('get --prefix --keys-only /_roster/holds/', /g:web:87/);
     await crashed.stop('SIGUSR2');
     for (const root of ['services', 'catalog']) await client.delete(`/${root}/web/g:web:87`);
-    await site.until('service get web', /g:web:87 .* expired/);
-    expect((await site.ctl('node drain a --min-remaining 1')).stderr).toContain('would keep 0 healthy instances');
-    expect(await site.ctl('node drain a')).toMatchObject({ code: 0, stderr: WARNING });
+    await fixture.waitForOutput('service get web', /g:web:87 .* expired/);
+    expect((await fixture.ctl('node drain a --min-remaining 1')).stderr).toContain('would keep 0 healthy instances');
+    expect(await fixture.ctl('node drain a')).toMatchObject({ code: 0, stderr: WARNING });
   });
 
   it('enforces --min-remaining across concurrent commands', async () => {
     const nodes = ['a', 'b', 'c', 'd', 'e'];
     await startAgents(...nodes);
     const outcomes = await Promise.all(
-      nodes.map((node) => site.ctl(`service drain web --node ${node} --min-remaining 3`)),
+      nodes.map((node) => fixture.ctl(`service drain web --node ${node} --min-remaining 3`)),
     );
     expect(outcomes.filter(({ code }) => code === 0)).toHaveLength(2);
     expect(outcomes.filter(({ stderr }) => stderr.includes('would keep 2 healthy instances'))).toHaveLength(3);
@@ -89,13 +89,13 @@ describe.each(stores)('on %s', (_kind, start) => {
 
   it('drains either all or none of the services on a large node', async () => {
     const services = Array.from({ length: 70 }, (_, index) => ({ name: `s${index}`, port: 100 + index }));
-    await site.agent('a', services);
+    await fixture.startAgent('a', services);
     for (const { name } of services.slice(0, -1)) await put(instanceKeys(name, 'b'));
-    await site.until('node list', /^a .* 70 /m);
-    expect((await site.ctl('node drain a --min-remaining 1')).stderr).toContain('service "s69" would keep 0');
+    await fixture.waitForOutput('node list', /^a .* 70 /m);
+    expect((await fixture.ctl('node drain a --min-remaining 1')).stderr).toContain('service "s69" would keep 0');
     expect(await listOverrides()).toEqual([]);
     await put(instanceKeys('s69', 'b'));
-    expect(await site.ctl('node drain a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
+    expect(await fixture.ctl('node drain a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
     expect(await listOverrides()).toHaveLength(70);
   });
 });

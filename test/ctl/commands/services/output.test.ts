@@ -6,10 +6,10 @@ import { buildFleet } from '../../../../model/fleet/fleet.ts';
 import { readFleetKey } from '../../../../model/fleet/records.ts';
 import { processKeys } from '../../../model/fleet/keys.ts';
 
-const COLUMNS: Column<string[]>[] = ['ID', 'NODE', 'ADDRESS', 'TAGS', 'DETAIL'].map((title, at) => ({
+const COLUMNS: Column<string[]>[] = ['ID', 'NODE', 'ADDRESS', 'TAGS', 'DETAIL'].map((title, index) => ({
   title,
-  cell: (row) => row[at],
-  isOptional: at > 0,
+  cell: (row) => row[index],
+  isOptional: index > 0,
 }));
 
 it('fits a table in 80 columns without truncating an ID or emitting a control character', () => {

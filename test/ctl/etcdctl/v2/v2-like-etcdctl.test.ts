@@ -4,8 +4,8 @@ import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
 import { etcdctl2Run, rosterctl2Run } from '../../run-ctl.ts';
-import { type Difference, told } from '../v3/etcdctl-differences.ts';
-import { keys, users } from './v2-script.ts';
+import { type Difference, stripToolSpecificLines } from '../v3/etcdctl-differences.ts';
+import { keySteps, userSteps } from './v2-script.ts';
 
 /** Runs the same v2 commands with rosterctl and with `ETCDCTL_API=2 etcdctl`, and compares output and exit codes. */
 
@@ -42,17 +42,17 @@ const differences: readonly Difference[] = [
 ];
 
 /** Roster grants no permissions to unauthenticated clients (docs/etcd-differences.md). */
-const noGuest: readonly Difference[] = [
+const guestRoleDifferences: readonly Difference[] = [
   { command: /^\$ etcdctl set \/app\/x 1$/, why: 'Roster has no guest', equal: () => '' },
   { command: /role (?:revoke|get) guest/, why: 'Roster has no role guest', equal: () => '' },
 ];
 
 /** Masks values that differ between servers: times and, optionally, indexes. */
-function masked(block: string, indexes: boolean): string {
-  const text = told(block)
+function maskVariableOutput(block: string, maskIndexes: boolean): string {
+  const text = stripToolSpecificLines(block)
     .replace(/"expiration":"[^"]+"/g, '"expiration":"#"')
     .replace(/("ttl":|TTL: )(?:100|9\d)\b/g, '$1#');
-  if (!indexes) return text;
+  if (!maskIndexes) return text;
   return text
     .replace(/(Index: |Index":)\d+/g, '$1#')
     .replace(/ \[\d+\]$/gm, ' [#]')
@@ -62,28 +62,28 @@ function masked(block: string, indexes: boolean): string {
 
 describe.skipIf(etcd === undefined || etcdctl === undefined)('v2 command output matches etcdctl', () => {
   const scripts: readonly [string, readonly Step[]][] = [
-    ['for keys, directories, watches and members', keys],
-    ['for users and roles', users],
+    ['for keys, directories, watches and members', keySteps],
+    ['for users and roles', userSteps],
   ];
   describe.each(servers)('rosterctl on %s', (name, start) => {
     it.each(scripts)('%s', async (_title, steps) => {
-      const ours = await start();
+      const server = await start();
       try {
-        const theirs = await startEtcd(etcd, ['--enable-v2']);
-        const mask = (block: string) => masked(block, name !== 'etcd');
-        const expected = (await runScript(etcdctl2Run(etcdctl!), theirs.endpoint, steps)).map(mask);
-        await theirs.stop();
-        const actual = (await runScript(rosterctl2Run, ours.endpoint, steps)).map(mask);
+        const reference = await startEtcd(etcd, ['--enable-v2']);
+        const mask = (block: string) => maskVariableOutput(block, name !== 'etcd');
+        const expected = (await runScript(etcdctl2Run(etcdctl!), reference.endpoint, steps)).map(mask);
+        await reference.stop();
+        const actual = (await runScript(rosterctl2Run, server.endpoint, steps)).map(mask);
         expect(actual.length).toBe(expected.length);
         for (const [i, block] of expected.entries()) {
           const line = block.split('\n')[0]!;
-          const known = name === 'etcd' ? differences : [...differences, ...noGuest];
-          const same = known.find(({ command }) => command.test(line))?.equal ?? ((text: string) => text);
-          expect(same(actual[i]!)).toBe(same(block));
+          const known = name === 'etcd' ? differences : [...differences, ...guestRoleDifferences];
+          const normalize = known.find(({ command }) => command.test(line))?.equal ?? ((text: string) => text);
+          expect(normalize(actual[i]!)).toBe(normalize(block));
         }
         console.log(`${expected.length} v2 commands on ${name}`);
       } finally {
-        await ours.stop();
+        await server.stop();
       }
     });
   });

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { entriesOf } from '../../../../ctl/etcdctl/v2/snapshot-04.ts';
+import { parseSnapshotEntries } from '../../../../ctl/etcdctl/v2/snapshot-04.ts';
 import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
@@ -24,13 +24,14 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     store = await startEtcd(etcd, ['--enable-v2']);
   });
   afterAll(() => store?.stop());
-  const indexOf = async (line: string) => Number(/Modified-Index: (\d+)/.exec((await ctl(line)).stdout)![1]);
-  const until = (enough: (text: string) => boolean) => {
+  const runForModifiedIndex = async (line: string) =>
+    Number(/Modified-Index: (\d+)/.exec((await ctl(line)).stdout)![1]);
+  const interruptWhen = (isDone: (text: string) => boolean) => {
     const interrupt = new AbortController();
     return {
       signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
       onStdout: (text: string) => {
-        if (enough(text)) interrupt.abort();
+        if (isDone(text)) interrupt.abort();
       },
     };
   };
@@ -46,7 +47,7 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
   });
 
   it('watch one change or all changes after a given index', async () => {
-    const index = await indexOf('-o extended set /w/a 1');
+    const index = await runForModifiedIndex('-o extended set /w/a 1');
     await ctl('set /w/a 2');
     await ctl('mkdir /w/dir');
     await ctl('rm /w/a');
@@ -54,20 +55,20 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     expect((await ctl(`watch /w/a --after-index ${index - 1}`, { env })).stdout).toBe('1\n');
     const all = await ctl(`watch /w -r -f --after-index ${index}`, {
       env,
-      ...until((text) => text.includes('delete')),
+      ...interruptWhen((text) => text.includes('delete')),
     });
     expect(all.stdout).toBe('[set] /w/a\n2\n[delete] /w/a\nPrevNode.Value: 2\n');
     expect(all.code).toBe(0);
   });
 
   it('run a command for each change', async () => {
-    const index = await indexOf('-o extended set /x/a one');
+    const index = await runForModifiedIndex('-o extended set /x/a one');
     await ctl('set /x/b two');
     const script = 'echo $ETCD_WATCH_ACTION $ETCD_WATCH_KEY $ETCD_WATCH_VALUE $((ETCD_WATCH_MODIFIED_INDEX))';
     const line = ['exec-watch', '/x', '-r', '--after-index', String(index - 1), '--', 'sh', '-c', script];
     const outcome = await ctl(
       line,
-      until((text) => text.includes('two')),
+      interruptWhen((text) => text.includes('two')),
     );
     expect(outcome.stdout).toBe(`set /x/a one ${index}\nset /x/b two ${index + 1}\n`);
     expect((await ctl('exec-watch /x')).stderr).toBe('Error:  key and command to exec required\n');
@@ -76,8 +77,8 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
   it('suggest the next index to watch when the requested index is outdated', async () => {
     const writes = Array.from({ length: 1_010 }, (_, i) => i);
     while (writes.length > 0) {
-      const some = writes.splice(0, 50);
-      await Promise.all(some.map((i) => fetch(`http://${store.endpoint}/v2/keys/many?value=${i}`, { method: 'PUT' })));
+      const batch = writes.splice(0, 50);
+      await Promise.all(batch.map((i) => fetch(`http://${store.endpoint}/v2/keys/many?value=${i}`, { method: 'PUT' })));
     }
     const outcome = await ctl('watch /many --after-index 1', { env: { ETCDCTL_API: '2' } });
     expect(outcome.code).toBe(4);
@@ -104,10 +105,10 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
   });
 
   it('import an etcd 0.4 snapshot', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     try {
-      const file = join(folder, 'snap.json');
-      await writeFile(file, JSON.stringify(tree));
+      const file = join(dir, 'snap.json');
+      await writeFile(file, JSON.stringify(snapshotTree));
       const { stdout, code } = await ctl(`import --snap ${file} -c 3 --hidden /_etcd`);
       expect({ code, stdout }).toEqual({
         code: 0,
@@ -118,24 +119,24 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
       expect((await ctl('ls /_etcd')).stdout).toBe('/_etcd/config\n');
       await writeFile(file, 'nonsense');
       expect((await ctl(`import --snap ${file}`)).stderr).toContain('is not an etcd 0.4 snapshot');
-      expect((await ctl(`import --snap ${folder}/none`)).stderr).toBe(`cannot read snapshot file ${folder}/none\n`);
+      expect((await ctl(`import --snap ${dir}/none`)).stderr).toBe(`cannot read snapshot file ${dir}/none\n`);
       expect((await ctl(`import --snap ${file} -c 101`)).code).toBe(1);
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(dir, { recursive: true });
     }
   });
 
   it('report an unreachable member in cluster-health', async () => {
-    const lonely = await startEtcd(etcd, ['--enable-v2']);
+    const standalone = await startEtcd(etcd, ['--enable-v2']);
     try {
-      const env = { ETCDCTL_ENDPOINTS: `http://${lonely.endpoint}` };
+      const env = { ETCDCTL_ENDPOINTS: `http://${standalone.endpoint}` };
       await rosterctl('member add gone http://127.0.0.1:1'.split(' '), { env: { ...env, ETCDCTL_API: '2' } });
       const health = await rosterctl(['cluster-health'], { env });
       expect(health.code).toBe(5);
       expect(health.stdout).toMatch(/^member [0-9a-f]+ is unreachable: no available published client urls$/m);
       expect(health.stdout).toMatch(/^cluster is (?:degraded|unavailable)$/m);
     } finally {
-      await lonely.stop();
+      await standalone.stop();
     }
   });
 });
@@ -159,11 +160,11 @@ describe('a server without the v2 API', () => {
 });
 
 it('rosterctl does not retry a write on another endpoint if the first may have applied it', async () => {
-  const seen: string[] = [];
-  const listen = async (answer: (response: ServerResponse) => void) => {
+  const requests: string[] = [];
+  const listen = async (respond: (response: ServerResponse) => void) => {
     const server = createServer((request, response) => {
-      seen.push(`${request.method} ${request.url}`);
-      answer(response);
+      requests.push(`${request.method} ${request.url}`);
+      respond(response);
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
@@ -180,50 +181,50 @@ it('rosterctl does not retry a write on another endpoint if the first may have a
         /^Error: {2}no response received: .*\nhint: the change may still have been applied/,
       ),
     });
-    expect(seen).toEqual(['POST /v2/keys/q']);
+    expect(requests).toEqual(['POST /v2/keys/q']);
     expect((await run('get /q/1')).stdout).toBe('x\n');
-    expect(seen).toHaveLength(3);
+    expect(requests).toHaveLength(3);
   } finally {
     first.server.close();
     second.server.close();
   }
 });
 
-const never = '0001-01-01T00:00:00Z';
-const leaf = (path: string, value: string, expires = never) => ({
+const NO_EXPIRY = '0001-01-01T00:00:00Z';
+const fileNode = (path: string, value: string, expires = NO_EXPIRY) => ({
   Path: path,
   Value: value,
   ExpireTime: expires,
   Children: null,
 });
-const folderOf = (path: string, ...children: { Path: string }[]) => ({
+const directoryNode = (path: string, ...children: { Path: string }[]) => ({
   Path: path,
-  ExpireTime: never,
+  ExpireTime: NO_EXPIRY,
   Children: Object.fromEntries(children.map((child) => [child.Path.split('/').at(-1)!, child])),
 });
-const tree = {
-  Root: folderOf(
+const snapshotTree = {
+  Root: directoryNode(
     '/',
-    folderOf(
+    directoryNode(
       '/old',
-      leaf('/old/a', '1'),
-      leaf('/old/gone', 'x', '2013-01-01T00:00:00Z'),
-      leaf('/old/leased', 'y', new Date(Date.now() + 250_000).toISOString()),
-      folderOf('/old/sub', leaf('/old/sub/b', '2')),
-      folderOf('/old/empty'),
+      fileNode('/old/a', '1'),
+      fileNode('/old/gone', 'x', '2013-01-01T00:00:00Z'),
+      fileNode('/old/leased', 'y', new Date(Date.now() + 250_000).toISOString()),
+      directoryNode('/old/sub', fileNode('/old/sub/b', '2')),
+      directoryNode('/old/empty'),
     ),
-    folderOf('/_etcd', leaf('/_etcd/config', 'c')),
+    directoryNode('/_etcd', fileNode('/_etcd/config', 'c')),
   ),
 };
 
 describe('etcd 0.4 snapshots', () => {
   it('are parsed from both snapshot files and bare JSON trees', () => {
-    const inner = JSON.stringify(tree);
-    const keys = (text: string) => entriesOf(text, [], Date.now())?.map(({ key }) => key);
-    expect(keys(inner)).toEqual(['/old/a', '/old/leased', '/old/sub/b']);
+    const inner = JSON.stringify(snapshotTree);
+    const parseKeys = (text: string) => parseSnapshotEntries(text, [], Date.now())?.map(({ key }) => key);
+    expect(parseKeys(inner)).toEqual(['/old/a', '/old/leased', '/old/sub/b']);
     const file = `0000abcd\n${JSON.stringify({ lastIndex: 7, state: Buffer.from(inner).toString('base64') })}`;
-    expect(keys(file)).toEqual(keys(inner));
+    expect(parseKeys(file)).toEqual(parseKeys(inner));
     for (const text of ['', '{}', '{"state":"e30="}', '{"Root":{"Value":"x"}}', '{"state":[1,2]}'])
-      expect(keys(text)).toBeUndefined();
+      expect(parseKeys(text)).toBeUndefined();
   });
 });

@@ -8,7 +8,7 @@ import { type RunningCluster, startCluster, startRoster } from '../../../support
 import { type Outcome, type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 /** A TCP proxy in front of a server. `disconnect` drops all connections, and `listen` reopens the same port. */
-class CuttableProxy {
+class InterruptibleProxy {
   readonly #target: { host: string; port: number };
   readonly #sockets = new Set<Socket>();
   #server: Server | undefined;
@@ -21,9 +21,9 @@ class CuttableProxy {
     this.#target = { host, port: Number(port) };
   }
 
-  static async to(endpoint: string): Promise<CuttableProxy> {
-    const proxy = new CuttableProxy(endpoint);
-    await proxy.mend();
+  static async start(endpoint: string): Promise<InterruptibleProxy> {
+    const proxy = new InterruptibleProxy(endpoint);
+    await proxy.listen();
     return proxy;
   }
 
@@ -31,18 +31,18 @@ class CuttableProxy {
     return `127.0.0.1:${this.#port}`;
   }
 
-  async mend(): Promise<void> {
-    const server = createServer((near) => {
-      const far = connect(this.#target);
-      for (const [one, other] of [
-        [near, far],
-        [far, near],
+  async listen(): Promise<void> {
+    const server = createServer((downstream) => {
+      const upstream = connect(this.#target);
+      for (const [source, destination] of [
+        [downstream, upstream],
+        [upstream, downstream],
       ] as const) {
-        this.#sockets.add(one);
-        one.on('error', () => other.destroy()).on('close', () => other.destroy());
-        one.pipe(other);
+        this.#sockets.add(source);
+        source.on('error', () => destination.destroy()).on('close', () => destination.destroy());
+        source.pipe(destination);
       }
-      near.on('data', (chunk: Buffer) => {
+      downstream.on('data', (chunk: Buffer) => {
         this.bytes += chunk.length;
       });
     });
@@ -51,7 +51,7 @@ class CuttableProxy {
     this.#port = (server.address() as AddressInfo).port;
   }
 
-  cut(): void {
+  disconnect(): void {
     this.#server?.close();
     for (const socket of this.#sockets) socket.destroy();
     this.#sockets.clear();
@@ -59,14 +59,14 @@ class CuttableProxy {
 }
 
 /** Creates a command runner that resolves the endpoints on each call. */
-const ctlAt =
+const createCtl =
   (endpoints: () => string) =>
   (line: string, options: RunOptions = {}): Promise<Outcome> =>
     rosterctl(line.split(' '), { ...options, env: { ETCDCTL_ENDPOINTS: endpoints(), ...options.env } });
 
 describe('rosterctl on a three-member cluster', () => {
   let cluster: RunningCluster;
-  const ctl = ctlAt(() => cluster.endpoints.join(','));
+  const ctl = createCtl(() => cluster.endpoints.join(','));
   beforeAll(async () => {
     cluster = await startCluster(3);
   });
@@ -76,18 +76,19 @@ describe('rosterctl on a three-member cluster', () => {
     const statuses = JSON.parse((await ctl('endpoint status -w json')).stdout.replace(/:(\d{16,})/g, ':"$1"'));
     const leader = statuses[0].Status.leader as string;
     const follower = statuses
-      .map((one: { Status: { header: { member_id: string } } }) => one.Status.header.member_id)
+      .map((entry: { Status: { header: { member_id: string } } }) => entry.Status.header.member_id)
       .find((id: string) => id !== leader);
     const hex = (id: string) => BigInt(id).toString(16);
-    const one = cluster.members[0]!.endpoint;
-    const wrong =
-      statuses.find((status: { Endpoint: string }) => status.Endpoint === one).Status.header.member_id !== leader;
-    if (wrong) {
-      const refused = await ctl(`move-leader ${hex(leader)} --endpoints ${one}`);
-      expect(refused).toMatchObject({
+    const firstEndpoint = cluster.members[0]!.endpoint;
+    const isFollower =
+      statuses.find((status: { Endpoint: string }) => status.Endpoint === firstEndpoint).Status.header.member_id !==
+      leader;
+    if (isFollower) {
+      const rejected = await ctl(`move-leader ${hex(leader)} --endpoints ${firstEndpoint}`);
+      expect(rejected).toMatchObject({
         code: 128,
         stderr: expect.stringMatching(
-          `^Error: no leader endpoint given at \\[${one}\\]\nhint: send the request to the leader: --endpoints=http://127.0.0.1:\\d+\n$`,
+          `^Error: no leader endpoint given at \\[${firstEndpoint}\\]\nhint: send the request to the leader: --endpoints=http://127.0.0.1:\\d+\n$`,
         ),
       });
     }
@@ -100,33 +101,33 @@ describe('rosterctl on a three-member cluster', () => {
   });
 
   it('endpoint status, health, hashkv and defrag query every member with --cluster', async () => {
-    const only = `--endpoints ${cluster.members[0]!.endpoint} --cluster`;
-    expect((await ctl(`endpoint status ${only}`)).stdout.trim().split('\n')).toHaveLength(3);
-    const health = await ctl(`endpoint health ${only} -w table`);
+    const flags = `--endpoints ${cluster.members[0]!.endpoint} --cluster`;
+    expect((await ctl(`endpoint status ${flags}`)).stdout.trim().split('\n')).toHaveLength(3);
+    const health = await ctl(`endpoint health ${flags} -w table`);
     expect(health.stdout.match(/\|\s+true \|/g)).toHaveLength(3);
     const hashes = new Set(
-      (await ctl(`endpoint hashkv ${only}`)).stdout
+      (await ctl(`endpoint hashkv ${flags}`)).stdout
         .trim()
         .split('\n')
         .map((line) => line.split(', ')[1]),
     );
     expect(hashes.size).toBe(1);
     expect(
-      (await ctl(`defrag ${only}`)).stdout.match(/^Finished defragmenting etcd member\[http:.*\]\. took /gm),
+      (await ctl(`defrag ${flags}`)).stdout.match(/^Finished defragmenting etcd member\[http:.*\]\. took /gm),
     ).toHaveLength(3);
   });
 
   it('doctor --before-upgrade reports that the cluster is ready, and when the last snapshot was saved', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'rosterctl-fin-'));
+    const dir = await mkdtemp(join(tmpdir(), 'rosterctl-fin-'));
     try {
-      const saved = await ctl(`snapshot save ${folder}/snap.db --endpoints ${cluster.members[0]!.endpoint}`);
+      const saved = await ctl(`snapshot save ${dir}/snap.db --endpoints ${cluster.members[0]!.endpoint}`);
       expect(saved.code, saved.stderr).toBe(0);
       const { code, stdout } = await ctl('doctor --before-upgrade');
       expect(stdout).toMatch(/^Note: the last snapshot was saved within the last hour\.$/m);
       expect(stdout).toMatch(/^Ready to upgrade. .*\n$/m);
       expect(code).toBe(0);
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(dir, { recursive: true });
     }
   });
 
@@ -159,27 +160,29 @@ describe('rosterctl on a three-member cluster', () => {
   it('doctor reports stopped members and loss of quorum', async () => {
     const [a, b, c] = cluster.members;
     await b!.kill();
-    const one = await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s`);
-    expect(one.code).toBe(1);
-    expect(one.stdout).toMatch(
+    const oneDown = await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s`);
+    expect(oneDown.code).toBe(1);
+    expect(oneDown.stdout).toMatch(
       new RegExp(
         `^Error: http://${b!.endpoint} is unreachable: .*ECONNREFUSED.*\\. Nothing is listening at that address; check that the server is running`,
         'm',
       ),
     );
     await c!.kill();
-    const two = await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s`);
-    expect(two.code).toBe(1);
-    expect(two.stdout).toMatch(/^Error: .* (?:cannot serve reads|has no leader)/m);
+    const twoDown = await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s`);
+    expect(twoDown.code).toBe(1);
+    expect(twoDown.stdout).toMatch(/^Error: .* (?:cannot serve reads|has no leader)/m);
     const upgrade = await ctl(
       `doctor --before-upgrade --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s`,
     );
     expect(upgrade.stdout).toMatch(/\nNot ready to upgrade. .*\n$/);
     expect(upgrade.code).toBe(1);
-    const found = JSON.parse(
+    const findings = JSON.parse(
       (await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s --command-timeout 2s -w json`)).stdout,
     );
-    expect(found.filter(({ severity }: { severity: string }) => severity === 'wrong').length).toBeGreaterThanOrEqual(3);
+    expect(findings.filter(({ severity }: { severity: string }) => severity === 'wrong').length).toBeGreaterThanOrEqual(
+      3,
+    );
     await b!.start();
     await c!.start();
     await expect.poll(async () => (await ctl('doctor')).code, { timeout: 40_000 }).toBe(0);
@@ -193,7 +196,7 @@ it('doctor reports a member of the initial cluster that was never started', asyn
     [...members.map(({ name, peerUrl }) => `${name}=${peerUrl}`), `c=${absent}`].join(','),
   ]);
   try {
-    const { code, stdout } = await ctlAt(() => cluster.endpoints.join(','))('doctor');
+    const { code, stdout } = await createCtl(() => cluster.endpoints.join(','))('doctor');
     expect({ code, stdout }).toEqual({
       code: 1,
       stdout: expect.stringMatching(/^Error: member c has never joined the cluster\. Start it with /),
@@ -208,19 +211,19 @@ describe('rosterctl on connection failures', () => {
     timeout: 120_000,
   }, async () => {
     const store = await startRoster();
-    const ctl = ctlAt(() => store.endpoint);
-    const root = (line: string, options: RunOptions = {}) => ctl(`--user root:secret ${line}`, options);
+    const ctl = createCtl(() => store.endpoint);
+    const asRoot = (line: string, options: RunOptions = {}) => ctl(`--user root:secret ${line}`, options);
     try {
       for (const line of ['user add root:secret', 'user grant-role root root', 'auth enable']) {
         expect((await ctl(line)).code).toBe(0);
       }
-      const refused = await ctl('get a');
-      expect(refused.stderr).toBe(
+      const rejected = await ctl('get a');
+      expect(rejected.stderr).toBe(
         'Error: etcdserver: user name is empty\nhint: authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER\n',
       );
       const interrupt = new AbortController();
       let text = '';
-      const watching = root('watch /r/ --prefix', {
+      const watching = asRoot('watch /r/ --prefix', {
         signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(100_000)]),
         onStdout: (all) => {
           text = all;
@@ -230,7 +233,7 @@ describe('rosterctl on connection failures', () => {
       await expect
         .poll(
           async () => {
-            await root('put /r/a before');
+            await asRoot('put /r/a before');
             return text;
           },
           { timeout: 20_000 },
@@ -238,7 +241,7 @@ describe('rosterctl on connection failures', () => {
         .toContain('before');
       await store.kill();
       await store.start();
-      expect((await root('put /r/a after')).code).toBe(0);
+      expect((await asRoot('put /r/a after')).code).toBe(0);
       const outcome = await watching;
       expect(outcome.stdout).toContain('PUT\n/r/a\nafter\n');
       // On a busy machine, the restart can take long enough for the watch to report the outage.
@@ -261,59 +264,59 @@ describe('rosterctl on connection failures', () => {
     ['nothing, with --rev', '--rev 1', false],
   ])(
     'reports the compacted revisions that a disconnected watch missed (previously received: %s)',
-    async (_what, flags, before) => {
+    async (_what, flags, hasPriorEvent) => {
       const store = await startRoster();
-      const proxy = await CuttableProxy.to(store.endpoint);
-      const ctl = ctlAt(() => store.endpoint);
+      const proxy = await InterruptibleProxy.start(store.endpoint);
+      const ctl = createCtl(() => store.endpoint);
       try {
         const interrupt = new AbortController();
-        let seen = '';
+        let output = '';
         const watching = rosterctl(`watch /c/ --prefix ${flags}`.trim().split(' '), {
           env: { ETCDCTL_ENDPOINTS: proxy.endpoint },
           signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(40_000)]),
           onStdout: (text) => {
-            seen = text;
+            output = text;
             if (text.includes('/c/end')) interrupt.abort();
           },
         });
         await expect.poll(() => proxy.bytes, { timeout: 20_000 }).toBeGreaterThan(0);
-        const watchers = async () =>
+        const countWatchers = async () =>
           /^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(
             await (await fetch(`http://${store.endpoint}/metrics`)).text(),
           )![1];
-        await expect.poll(watchers, { timeout: 20_000 }).toBe('1');
-        if (before) {
+        await expect.poll(countWatchers, { timeout: 20_000 }).toBe('1');
+        if (hasPriorEvent) {
           await ctl('put /c/a 1');
-          await expect.poll(() => seen, { timeout: 20_000 }).toContain('/c/a');
+          await expect.poll(() => output, { timeout: 20_000 }).toContain('/c/a');
         }
         const since = Number(/"revision":(\d+)/.exec((await ctl('get x -w json')).stdout)![1]);
-        proxy.cut();
+        proxy.disconnect();
         for (const line of ['put /c/b 1', 'put /c/b 2', 'put /c/gone 1', 'del /c/gone']) await ctl(line);
         expect((await ctl(`compaction ${since + 4}`)).code).toBe(0);
         await ctl('put /c/end 1');
-        await proxy.mend();
+        await proxy.listen();
         const outcome = await watching;
-        expect(outcome.stdout).toBe(`${before ? 'PUT\n/c/a\n1\n' : ''}PUT\n/c/b\n2\nPUT\n/c/end\n1\n`);
+        expect(outcome.stdout).toBe(`${hasPriorEvent ? 'PUT\n/c/a\n1\n' : ''}PUT\n/c/b\n2\nPUT\n/c/end\n1\n`);
         const from = flags === '' ? since + 1 : 1;
         expect(outcome.stderr).toContain(
           `missed revisions ${from} to ${since + 4}, which were compacted before they could be read`,
         );
       } finally {
-        proxy.cut();
+        proxy.disconnect();
         await store.stop();
       }
     },
   );
 
   it('reports the endpoint and a remedy when no server is reachable', async () => {
-    const gone = await rosterctl('get a --endpoints 127.0.0.1:1 --dial-timeout 100ms'.split(' '));
-    expect(gone.code).toBe(1);
-    expect(gone.stderr).toMatch(
+    const v3Outcome = await rosterctl('get a --endpoints 127.0.0.1:1 --dial-timeout 100ms'.split(' '));
+    expect(v3Outcome.code).toBe(1);
+    expect(v3Outcome.stderr).toMatch(
       /^Error: 127\.0\.0\.1:1: connect ECONNREFUSED .*\nhint: nothing is listening at that address; check that the server/,
     );
-    const gone2 = await rosterctl('--endpoints http://127.0.0.1:1 ls'.split(' '));
-    expect(gone2.code).toBe(2);
-    expect(gone2.stderr).toMatch(
+    const v2Outcome = await rosterctl('--endpoints http://127.0.0.1:1 ls'.split(' '));
+    expect(v2Outcome.code).toBe(2);
+    expect(v2Outcome.stderr).toMatch(
       /^Error: {2}no cluster member is reachable: http:\/\/127\.0\.0\.1:1: connect ECONNREFUSED.*\nhint: /,
     );
     const health = await rosterctl('--endpoints http://127.0.0.1:1 cluster-health'.split(' '));

@@ -11,15 +11,15 @@ export interface Difference {
 }
 
 /** Strips etcdctl's client log lines and rosterctl's hints and author fields from a block. */
-export function told(block: string): string {
+export function stripToolSpecificLines(block: string): string {
   return block
     .split('\n')
     .filter((line) => !line.startsWith('{"level":') && !/^hint: |^"Mod(?:Time|Author|AuthorKind|Reason)" : /.test(line))
     .join('\n');
 }
 
-const code = (block: string) => block.split('\n').at(-1)!;
-const codeOnly = { equal: code };
+const extractExitLine = (block: string) => block.split('\n').at(-1)!;
+const exitCodeOnly = { equal: extractExitLine };
 
 export const differences: readonly Difference[] = [
   {
@@ -28,8 +28,8 @@ export const differences: readonly Difference[] = [
     equal: (block) =>
       block.replaceAll('ResponsePut', 'response_put').replaceAll('ResponseDeleteRange', 'response_delete_range'),
   },
-  { command: /endpoint status$/, why: '3.7 has six more columns', ...codeOnly },
-  { command: /endpoint status -w table$/, why: '3.7 has six more columns', ...codeOnly },
+  { command: /endpoint status$/, why: '3.7 has six more columns', ...exitCodeOnly },
+  { command: /endpoint status -w table$/, why: '3.7 has six more columns', ...exitCodeOnly },
   {
     command: /endpoint status -w fields$/,
     why: '3.7 has five more lines',

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { HashKVResponse } from '../../../../core/wire/messages.ts';
-import { incomparable } from '../../../../ctl/etcdctl/v3/hash-notes.ts';
+import { explainHashMismatch } from '../../../../ctl/etcdctl/v3/hash-notes.ts';
 
-const hashed = (endpoint: string, answer: Partial<HashKVResponse>) => ({
+const buildHashResult = (endpoint: string, answer: Partial<HashKVResponse>) => ({
   endpoint,
-  answer: { ...defaults(HashKVResponse), hash: 1, hash_revision: 9, compact_revision: 5, ...answer },
+  answer: { ...createDefaultMessage(HashKVResponse), hash: 1, hash_revision: 9, compact_revision: 5, ...answer },
 });
-const releases: Record<string, string> = { old: '3.7.1', new: 'Roster 0.2.0', newer: 'Roster 0.2.0' };
-const releaseOf = async (endpoint: string) => releases[endpoint]!;
+const versionsByEndpoint: Record<string, string> = { old: '3.7.1', new: 'Roster 0.2.0', newer: 'Roster 0.2.0' };
+const lookUpVersion = async (endpoint: string) => versionsByEndpoint[endpoint]!;
 
 it.each([
   ['are equal', 'old', {}, undefined],
@@ -22,14 +22,21 @@ it.each([
     'compare hashes only within each group: new (Roster 0.2.0); old (3.7.1)',
   ],
 ])('reports whether hashes are comparable when they %s', async (_what, endpoint, answer, text) => {
-  const why = await incomparable([hashed('new', {}), hashed(endpoint, answer)], releaseOf);
-  if (text === undefined) expect(why).toBeUndefined();
-  else expect(why).toContain(text);
+  const reason = await explainHashMismatch(
+    [buildHashResult('new', {}), buildHashResult(endpoint, answer)],
+    lookUpVersion,
+  );
+  if (text === undefined) expect(reason).toBeUndefined();
+  else expect(reason).toContain(text);
 });
 
 it('does not attribute a data mismatch to version differences', async () => {
-  const hashes = [hashed('new', {}), hashed('old', { hash: 3 }), hashed('newer', { hash: 2 })];
-  expect(await incomparable(hashes, releaseOf)).toContain(
+  const hashes = [
+    buildHashResult('new', {}),
+    buildHashResult('old', { hash: 3 }),
+    buildHashResult('newer', { hash: 2 }),
+  ];
+  expect(await explainHashMismatch(hashes, lookUpVersion)).toContain(
     'the data differs between new, newer, which run the same version',
   );
 });

@@ -6,40 +6,41 @@ import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
 import { expectSameCommands } from '../../../support/transcripts.ts';
 import { rosterctlRun } from '../../run-ctl.ts';
-import { differences, told } from './etcdctl-differences.ts';
-import { mistakes } from './mistakes-script.ts';
+import { differences, stripToolSpecificLines } from './etcdctl-differences.ts';
+import { invalidCommandsScript } from './mistakes-script.ts';
 
 /**
  * Runs the same commands with rosterctl and Debian's etcdctl, each against its own server, and compares output and exit
  * codes.
  */
 
-const found = { etcd: findPeer('etcd'), etcdctl: findPeer('etcdctl') };
-const peers = found.etcd && found.etcdctl ? { etcd: found.etcd, etcdctl: found.etcdctl } : undefined;
+const binaries = { etcd: findPeer('etcd'), etcdctl: findPeer('etcdctl') };
+const peers = binaries.etcd && binaries.etcdctl ? { etcd: binaries.etcd, etcdctl: binaries.etcdctl } : undefined;
 
 describe.skipIf(peers === undefined)('rosterctl output matches etcdctl', () => {
   const scripts: readonly [string, readonly Step[]][] = [
     ['for keys, leases, watches and members in every format', script],
     ['for users, roles and maintenance', adminScript],
-    ['for invalid commands', mistakes],
+    ['for invalid commands', invalidCommandsScript],
   ];
   it.each(scripts)('%s', async (_name, steps) => {
     const { etcd, etcdctl } = peers!;
-    const [theirs, ours] = await Promise.all([startEtcd(etcd), startEtcd(etcd)]);
+    const [etcdctlServer, rosterctlServer] = await Promise.all([startEtcd(etcd), startEtcd(etcd)]);
     try {
-      const expected = (await runScript(etcdctl, theirs.endpoint, steps)).map(told);
-      const actual = (await runScript(rosterctlRun, ours.endpoint, steps)).map(told);
+      const expected = (await runScript(etcdctl, etcdctlServer.endpoint, steps)).map(stripToolSpecificLines);
+      const actual = (await runScript(rosterctlRun, rosterctlServer.endpoint, steps)).map(stripToolSpecificLines);
       const different = new Set<string>();
       for (const [i, block] of expected.entries()) {
-        const same = differences.find(({ command }) => command.test(block.split('\n')[0]!))?.equal ?? ((text) => text);
-        expect(same(actual[i]!)).toBe(same(block));
+        const normalize =
+          differences.find(({ command }) => command.test(block.split('\n')[0]!))?.equal ?? ((text) => text);
+        expect(normalize(actual[i]!)).toBe(normalize(block));
         if (actual[i] !== block) different.add(block.split('\n')[0]!);
       }
       console.log(`${expected.length} commands, ${different.size} with a known difference`);
       expect(actual.length).toBe(expected.length);
     } finally {
-      await theirs.stop();
-      await ours.stop();
+      await etcdctlServer.stop();
+      await rosterctlServer.stop();
     }
   });
 });
@@ -47,20 +48,20 @@ describe.skipIf(peers === undefined)('rosterctl output matches etcdctl', () => {
 describe.skipIf(peers === undefined)('rosterctl output is the same on Roster and etcd', () => {
   it.each([
     ['for keys, leases, watches and members in every format', script],
-    ['for invalid commands', mistakes],
+    ['for invalid commands', invalidCommandsScript],
   ] as const)('%s', async (_name, steps) => {
     const { etcd } = peers!;
-    const [theirs, ours] = [await startEtcd(etcd), await startRoster()];
+    const [etcdServer, rosterServer] = [await startEtcd(etcd), await startRoster()];
     try {
-      const expected = await runScript(rosterctlRun, theirs.endpoint, steps);
-      const actual = await runScript(rosterctlRun, ours.endpoint, steps);
+      const expected = await runScript(rosterctlRun, etcdServer.endpoint, steps);
+      const actual = await runScript(rosterctlRun, rosterServer.endpoint, steps);
       // Endpoint status is expected to differ between servers.
-      const comparable = (blocks: string[]) =>
-        blocks.map(told).filter((block) => !/^\$ etcdctl endpoint status/.test(block));
-      expectSameCommands(comparable(actual), comparable(expected));
+      const filterComparable = (blocks: string[]) =>
+        blocks.map(stripToolSpecificLines).filter((block) => !/^\$ etcdctl endpoint status/.test(block));
+      expectSameCommands(filterComparable(actual), filterComparable(expected));
     } finally {
-      await theirs.stop();
-      await ours.stop();
+      await etcdServer.stop();
+      await rosterServer.stop();
     }
   });
 });

@@ -11,12 +11,12 @@ it('doctor reports a member whose peer URL has changed until the membership is u
     const url = `http://127.0.0.1:${await freePort()}`;
     await moved.terminate();
     await moved.start(['--listen-peer-urls', url, '--initial-advertise-peer-urls', url]);
-    const found =
+    const findingPattern =
       /member m2 is reachable at (\S+) but .*\. Run rosterctl (member update [0-9a-f]+ --peer-urls=\S+)\.$/m;
-    await expect.poll(async () => (await ctl('doctor')).stdout, { timeout: 60_000 }).toMatch(found);
+    await expect.poll(async () => (await ctl('doctor')).stdout, { timeout: 60_000 }).toMatch(findingPattern);
     const { stdout, code } = await ctl('doctor');
-    const [, at, update] = found.exec(stdout)!;
-    expect([code, at]).toEqual([1, url]);
+    const [, reportedUrl, update] = findingPattern.exec(stdout)!;
+    expect([code, reportedUrl]).toEqual([1, url]);
     expect((await ctl(...update!.split(' '))).code).toBe(0);
     await expect.poll(async () => (await ctl('doctor')).code, { timeout: 60_000 }).toBe(0);
   } finally {

@@ -28,12 +28,12 @@ it('the console rejects a password change for a passwordless user, while the RPC
   const session = await fetch(`${origin}/console/api/session`);
   const { token } = (await session.json()) as { token: string };
   const headers = { origin, cookie: session.headers.get('set-cookie')!.split(';')[0]!, 'x-roster-token': token };
-  const change = async (root: string, name: string) => {
+  const changePassword = async (basePath: string, name: string) => {
     const body = JSON.stringify({ name, password: 'new' });
-    const response = await fetch(`${origin}${root}/v3/auth/user/changepw`, { method: 'POST', headers, body });
+    const response = await fetch(`${origin}${basePath}/v3/auth/user/changepw`, { method: 'POST', headers, body });
     return [response.status, await response.text()];
   };
-  expect(await change('/console/api', 'ann')).toEqual([400, expect.stringContaining('--no-password')]);
-  expect((await change('/console/api', 'bob'))[0]).toBe(200);
-  expect((await change('', 'ann'))[0]).toBe(200);
+  expect(await changePassword('/console/api', 'ann')).toEqual([400, expect.stringContaining('--no-password')]);
+  expect((await changePassword('/console/api', 'bob'))[0]).toBe(200);
+  expect((await changePassword('', 'ann'))[0]).toBe(200);
 });

@@ -14,7 +14,7 @@ import {
   toStep,
 } from '../../../../model/config/key-path.ts';
 
-const keysOf = (file: string, text: string | Buffer) =>
+const flattenToKeys = (file: string, text: string | Buffer) =>
   Object.fromEntries(flattenLossless(file, Buffer.from(text as string), () => {}));
 const names = fc.string({ unit: fc.constantFrom(...'a0/.[]{}()"%\né', '[null]', '%2F', '("', '")') });
 
@@ -35,9 +35,9 @@ describe('keys', () => {
   });
 
   it('round-trip any Spring property name', () => {
-    const stored = (name: string) => parseKey(formatKey({ steps: parsePropertyName(name) }), true).steps;
+    const roundTrip = (name: string) => parseKey(formatKey({ steps: parsePropertyName(name) }), true).steps;
     fc.assert(
-      fc.property(names, (name) => formatPropertyName(stored(name)) === name),
+      fc.property(names, (name) => formatPropertyName(roundTrip(name)) === name),
       { numRuns: 2_000 },
     );
   });
@@ -65,9 +65,9 @@ describe('a lossless import', () => {
     }));
     fc.assert(
       fc.property(map, (data) => {
-        const keys = keysOf('a.json', JSON.stringify(data));
-        expect(keysOf('a.yaml', toYaml(data, { blockQuote: false }))).toEqual(keys);
-        expect(keysOf('a.toml', toToml(data))).toEqual(keys);
+        const keys = flattenToKeys('a.json', JSON.stringify(data));
+        expect(flattenToKeys('a.yaml', toYaml(data, { blockQuote: false }))).toEqual(keys);
+        expect(flattenToKeys('a.toml', toToml(data))).toEqual(keys);
       }),
     );
   });
@@ -105,7 +105,7 @@ describe('a lossless import', () => {
     ],
     ['.env', `A='Let\\'s go'\nB: x\nC='dir\\' # the users'`, { A: "Let's go", B: 'x', C: 'dir\\' }],
   ])('reads %s: %s', (file, text, keys) => {
-    expect(keysOf(file, text)).toEqual(keys);
+    expect(flattenToKeys(file, text)).toEqual(keys);
   });
 
   it.each([
@@ -121,7 +121,7 @@ describe('a lossless import', () => {
     ['a.env', 'A=1\nB'],
     ['a.env', 'A=1\nB="x'],
   ])('rejects %s and reports the line number: %j', (file, text) => {
-    expect(() => keysOf(file, text)).toThrow(new RegExp(`^${file}.*line 2`));
+    expect(() => flattenToKeys(file, text)).toThrow(new RegExp(`^${file}.*line 2`));
   });
 });
 
@@ -140,7 +140,7 @@ it('--flatten produces the same keys as confd, never stores NaN, and warns about
 });
 
 describe('a Spring repository', () => {
-  const on = (profiles: string) => `\n---\nspring.config.activate.on-profile: "${profiles}"\n`;
+  const profileDocument = (profiles: string) => `\n---\nspring.config.activate.on-profile: "${profiles}"\n`;
   const importFiles = (files: Record<string, string>, profiles?: string[]) =>
     Object.fromEntries(
       importSpringRepository(
@@ -152,7 +152,7 @@ describe('a Spring repository', () => {
 
   it("preserves Spring's precedence and values", () => {
     const files = {
-      'application.yml': `port: 1\non: off${on('eu | us')}port: 2`,
+      'application.yml': `port: 1\non: off${profileDocument('eu | us')}port: 2`,
       'my-shop.yml': 'port: 3\nl: [a, b]\nm: {"[/api/**]": 1.10}',
       'my-shop.properties': 'l[0]=c',
       'my-shop-eu.yml': 'port: 010',
@@ -178,6 +178,8 @@ describe('a Spring repository', () => {
   });
 
   it.each(['!dev', 'a & b'])('rejects the profile expression %s', (expression) => {
-    expect(() => importFiles({ 'a.yml': `a: 1${on(expression)}` })).toThrow('a.yml, line 3: the profile expression');
+    expect(() => importFiles({ 'a.yml': `a: 1${profileDocument(expression)}` })).toThrow(
+      'a.yml, line 3: the profile expression',
+    );
   });
 });

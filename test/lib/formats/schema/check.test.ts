@@ -2,17 +2,18 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
-import { brokenRule } from '../../../../lib/formats/schema/check.ts';
-import { refusalText, refusingPrefix } from '../../../../lib/formats/schema/refusal.ts';
+import { findViolation } from '../../../../lib/formats/schema/check.ts';
+import { extractSchemaPrefix, formatSchemaRejection } from '../../../../lib/formats/schema/refusal.ts';
 import { Schema } from '../../../../lib/formats/schema/schema.ts';
 import { findSchemaPrefix, KEY_SYNTAX } from '../../../../model/schemas/schema.ts';
-import { runs } from '../../../support/tier.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 
 const SECRET = 'sealed(k1.wiulkiYPWtzf6J4GLWMlOqf2TlifTwTt9pARhLQl_-vyCw)';
 
-const check = (schema: object, key: string, value: string) =>
-  brokenRule(new Schema(schema, KEY_SYNTAX), utf8ToByteString(key), utf8ToByteString(value));
-const ofValue = (rules: unknown, value: string, name = 'v') => check({ properties: { [name]: rules } }, name, value);
+const validateKey = (schema: object, key: string, value: string) =>
+  findViolation(new Schema(schema, KEY_SYNTAX), utf8ToByteString(key), utf8ToByteString(value));
+const validateValue = (rules: unknown, value: string, name = 'v') =>
+  validateKey({ properties: { [name]: rules } }, name, value);
 
 describe('value validation', () => {
   it.each([
@@ -48,12 +49,12 @@ describe('value validation', () => {
     [{ oneOf: [{ multipleOf: 2 }, { multipleOf: 3 }] }, '6', 'matches more than one "oneOf" schema'],
     [{ type: 'integer', not: { const: 22 } }, '22', 'must not match the "not" schema'],
     [false, '1', 'the schema does not allow a value here'],
-  ])('checks the rules %j against %j', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
+  ])('checks the rules %j against %j', (rules, value, rule) => expect(validateValue(rules, value)).toBe(rule));
 
   it('accepts arbitrary bytes unless the schema specifies a type', () => {
     const schema = new Schema({ properties: { logo: { title: 'Logo' }, name: { type: 'string' } } }, KEY_SYNTAX);
-    expect(brokenRule(schema, 'logo', '\xff\x00')).toBeUndefined();
-    expect(brokenRule(schema, 'name', '\xff\x00')).toBe('expected a UTF-8 string');
+    expect(findViolation(schema, 'logo', '\xff\x00')).toBeUndefined();
+    expect(findViolation(schema, 'name', '\xff\x00')).toBe('expected a UTF-8 string');
   });
 });
 
@@ -88,7 +89,7 @@ describe('key validation', () => {
     ['hosts/first', 'db1', 'expected a list instead of nested keys'],
     ['', 'the prefix itself', undefined],
     ['db/'.repeat(101), '', 'the key has more than 100 levels of nesting'],
-  ])('checks %s = %j', (key, value, rule) => expect(check(schema, key, value)).toBe(rule));
+  ])('checks %s = %j', (key, value, rule) => expect(validateKey(schema, key, value)).toBe(rule));
 
   it('does not reject a key because of a rule that depends on other keys', () => {
     const rules = JSON.parse(`{
@@ -97,7 +98,7 @@ describe('key validation', () => {
       "else": { "properties": { "port": { "const": 80 } } },
       "not": { "required": ["port", "socket"] }
     }`);
-    expect(['443', '80', '22'].map((port) => check(rules, 'port', port))).toEqual([
+    expect(['443', '80', '22'].map((port) => validateKey(rules, 'port', port))).toEqual([
       undefined,
       undefined,
       'expected 443',
@@ -134,7 +135,7 @@ describe('document validation', () => {
     ['a.yaml', 'servers: *hunter2', 'expected an object in YAML (syntax error on line 1)'],
     ['a.json', '{"hunter2": 1}', 'at *: unknown property'],
     ['a.json', '{"tokens": {"hunter2": "x"}}', 'at tokens.*: expected an integer'],
-  ])('checks %s = %j', (name, value, rule) => expect(ofValue(rules, value, name)).toBe(rule));
+  ])('checks %s = %j', (name, value, rule) => expect(validateValue(rules, value, name)).toBe(rule));
 
   it('agrees with zod on a zod-generated schema', () => {
     const member = z.strictObject({
@@ -152,9 +153,9 @@ describe('document validation', () => {
       const value = JSON.stringify({ a, [name]: other });
       const { success } = member.safeParse(JSON.parse(value));
       outcomes.add(success);
-      expect(brokenRule(schema, 'v', value) === undefined).toBe(success);
+      expect(findViolation(schema, 'v', value) === undefined).toBe(success);
     });
-    fc.assert(agrees, { numRuns: runs(2_000) });
+    fc.assert(agrees, { numRuns: scaleRuns(2_000) });
     expect(outcomes.size).toBe(2);
   });
 });
@@ -172,7 +173,7 @@ describe('encrypted value validation', () => {
     [url, `mysql://web:${SECRET}@db1`, `expected a value matching ${url.pattern}`],
     [{ anyOf: [login, { type: 'null' }] }, `{"pin": "${SECRET}"}`, undefined],
     [login, `{"pin": ${SECRET}, "user": "anna"}`, 'at user: expected at most 3 characters'],
-  ])('checks the rules %j against %s', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
+  ])('checks the rules %j against %s', (rules, value, rule) => expect(validateValue(rules, value)).toBe(rule));
 });
 
 describe('schema parsing', () => {
@@ -196,12 +197,12 @@ describe('schema parsing', () => {
 
   it('allows annotations, third-party keywords, and arbitrarily nested keys', () => {
     const tree = { title: 'A', markdownDescription: 'B', 'x-max': 1, additionalProperties: { $ref: '#' } };
-    expect(check({ ...tree, properties: { n: { type: 'integer' } } }, 'a/b/n', 'x')).toBe('expected an integer');
+    expect(validateKey({ ...tree, properties: { n: { type: 'integer' } } }, 'a/b/n', 'x')).toBe('expected an integer');
   });
 });
 
 it('formats a rejection as one short line that names the schema', () => {
-  const text = refusalText(`/a/\n${'k'.repeat(1_000)}`, 'expected an integer', '/a/');
+  const text = formatSchemaRejection(`/a/\n${'k'.repeat(1_000)}`, 'expected an integer', '/a/');
   expect(text).toMatch(/^\/a\/\\u000ak{296}\.\.\.: expected an integer \(schema of \/a\/\)$/);
-  expect(refusingPrefix(text)).toBe('/a/');
+  expect(extractSchemaPrefix(text)).toBe('/a/');
 });

@@ -3,7 +3,7 @@
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { expect, it } from 'vitest';
-import { brokenRule } from '../../../../lib/formats/schema/check.ts';
+import { findViolation } from '../../../../lib/formats/schema/check.ts';
 import { Schema } from '../../../../lib/formats/schema/schema.ts';
 import { KEY_SYNTAX } from '../../../../model/schemas/schema.ts';
 
@@ -41,11 +41,11 @@ it.each([
   ['ipv6', isIPv6],
 ])('accepts the same %s addresses as Node.js', (format, isValid) => {
   const schema = new Schema({ properties: { a: { type: 'string', format } } }, KEY_SYNTAX);
-  expect(ADDRESSES.filter((text) => brokenRule(schema, 'a', text) === undefined)).toEqual(ADDRESSES.filter(isValid));
+  expect(ADDRESSES.filter((text) => findViolation(schema, 'a', text) === undefined)).toEqual(ADDRESSES.filter(isValid));
 });
 
 it('decodes escapes in a $ref, and keeps a stray percent sign', () => {
   const $defs = { 'é 5%': { type: 'integer' } };
   const schema = new Schema({ $defs, properties: { a: { $ref: '#/$defs/%C3%A9%205%' } } }, KEY_SYNTAX);
-  expect(brokenRule(schema, 'a', 'x')).toBe('expected an integer');
+  expect(findViolation(schema, 'a', 'x')).toBe('expected an integer');
 });

@@ -11,23 +11,23 @@ afterEach(destroyClients);
 
 const BODY_BYTES_MAX = 1000;
 
-async function serving(fetch: FetchHandler, settings: readonly (readonly [number, number])[] = []) {
+async function connectToHandler(fetch: FetchHandler, settings: readonly (readonly [number, number])[] = []) {
   const errors: unknown[] = [];
   const client = new Client({
     onStream: (stream) => serveFetch(stream, fetch, { bodyBytesMax: BODY_BYTES_MAX }, (error) => errors.push(error)),
   });
-  await client.greet(settings);
+  await client.handshake(settings);
   return { client, errors };
 }
 
 /** Waits for promises that need several turns of the event loop. */
-async function rest(): Promise<void> {
+async function flushAsync(): Promise<void> {
   for (let i = 0; i < 10; i++) await settle();
 }
 
 describe('serveFetch', () => {
   it('forwards the method, URL, headers and body, and sends the response', async () => {
-    const { client } = await serving(async (request) => {
+    const { client } = await connectToHandler(async (request) => {
       expect(request.method).toBe('PUT');
       expect(request.url).toBe('https://test/a%20b?c=d');
       expect(request.headers.get('x-one')).toBe('1, 2');
@@ -56,7 +56,7 @@ describe('serveFetch', () => {
       ['__proto__', 'p'],
     ];
     await client.send(open(1, fields), data(1, 'hel'), data(1, 'lo', true));
-    await rest();
+    await flushAsync();
     const [list] = client.headers(1);
     expect(list!.get(':status')).toBe('201');
     expect(list!.get('connection')).toBeUndefined();
@@ -66,27 +66,27 @@ describe('serveFetch', () => {
   });
 
   it('sends no DATA frame for HEAD requests or empty bodies', async () => {
-    const { client } = await serving((request) => new Response(request.method === 'HEAD' ? 'unsent' : null));
+    const { client } = await connectToHandler((request) => new Response(request.method === 'HEAD' ? 'unsent' : null));
     await client.send(headers(1, [[':method', 'HEAD'], ...REQUEST.slice(1)]), headers(3));
-    await rest();
-    expect(client.of(FrameType.DATA)).toHaveLength(0);
-    expect(client.of(FrameType.HEADERS).map((one) => one.flags)).toEqual([5, 5]);
+    await flushAsync();
+    expect(client.filterFrames(FrameType.DATA)).toHaveLength(0);
+    expect(client.filterFrames(FrameType.HEADERS).map((received) => received.flags)).toEqual([5, 5]);
   });
 
   it('accepts a body at the size limit, and returns 413 for a larger one', async () => {
     let sizes: number[] = [];
-    const { client, errors } = await serving(async (request) => {
+    const { client, errors } = await connectToHandler(async (request) => {
       sizes.push((await request.arrayBuffer()).byteLength);
       return new Response('ok');
     });
     await client.send(open(1), data(1, Buffer.alloc(BODY_BYTES_MAX), true));
-    await rest();
+    await flushAsync();
     expect(client.status(1)).toBe('200');
     expect(sizes).toEqual([BODY_BYTES_MAX]);
     sizes = [];
     await client.send(open(3), data(3, Buffer.alloc(BODY_BYTES_MAX)), data(3, 'x'), data(3, 'x', true));
     await client.send(open(5, [...POST, ['content-length', `${BODY_BYTES_MAX + 1}`]]));
-    await rest();
+    await flushAsync();
     expect({ status3: client.status(3), status5: client.status(5) }).toEqual({ status3: '413', status5: '413' });
     expect(client.resets).toEqual(['3 NO_ERROR', '5 NO_ERROR']);
     expect(sizes).toEqual([]);
@@ -95,7 +95,7 @@ describe('serveFetch', () => {
 
   it('applies backpressure while the request body is unread', async () => {
     let read: (() => Promise<string>) | undefined;
-    const { client } = await serving(
+    const { client } = await connectToHandler(
       (request) =>
         new Promise((resolve) => {
           read = async () => {
@@ -106,18 +106,18 @@ describe('serveFetch', () => {
         }),
     );
     await client.send(open(1), data(1, Buffer.alloc(900)));
-    await rest();
+    await flushAsync();
     const stream = client.streams[0]!;
     expect(() => stream.consumed(901)).toThrow();
     await client.send(data(1, '', true));
     expect((await read!()).length).toBe(900);
-    await rest();
+    await flushAsync();
     expect(client.body(1).toString()).toBe('900');
   });
 
   it('reads the response body no faster than the client consumes it', async () => {
     let pulled = 0;
-    const { client } = await serving(
+    const { client } = await connectToHandler(
       () =>
         new Response(
           new ReadableStream({
@@ -131,7 +131,7 @@ describe('serveFetch', () => {
       [[Setting.INITIAL_WINDOW_SIZE, 1_000]],
     );
     await client.send(headers(1));
-    await rest();
+    await flushAsync();
     expect(pulled).toBeLessThan(12); // 64 KiB of queue, and one ahead
     for (let i = 0; i < 200 && !client.streams[0]!.closed; i++) {
       await client.send(windowUpdate(1, 100_000), windowUpdate(0, 100_000));
@@ -142,7 +142,7 @@ describe('serveFetch', () => {
   it('aborts the request and cancels the response when the client resets the stream', async () => {
     let aborted = false;
     let cancelled = false;
-    const { client, errors } = await serving((request) => {
+    const { client, errors } = await connectToHandler((request) => {
       request.signal.addEventListener('abort', () => {
         aborted = true;
       });
@@ -156,14 +156,14 @@ describe('serveFetch', () => {
       );
     });
     await client.send(headers(1));
-    await rest();
+    await flushAsync();
     await client.send(rst(1));
-    await rest();
+    await flushAsync();
     expect({ aborted, cancelled, errors }).toEqual({ aborted: true, cancelled: true, errors: [] });
   });
 
   it('returns 500 when the handler fails, or resets the stream if the response has started', async () => {
-    const { client, errors } = await serving((request) => {
+    const { client, errors } = await connectToHandler((request) => {
       if (request.url.endsWith('/early')) throw new Error('early');
       return new Response(
         new ReadableStream({
@@ -173,14 +173,14 @@ describe('serveFetch', () => {
       );
     });
     await client.send(headers(1, [...REQUEST.slice(0, 2), [':path', '/early'], [':authority', 'test']]), headers(3));
-    await rest();
+    await flushAsync();
     expect(client.status(1)).toBe('500');
     expect(client.resets).toEqual(['3 INTERNAL_ERROR']);
     expect(errors.map((error) => (error as Error).message).sort()).toEqual(['early', 'late']);
   });
 
   it('rejects invalid URLs and methods', async () => {
-    const { client } = await serving(() => new Response('ok'));
+    const { client } = await connectToHandler(() => new Response('ok'));
     const cases: [HeaderField[], string][] = [
       [
         [
@@ -273,7 +273,7 @@ describe('serveFetch', () => {
     let id = 1;
     for (const [fields, status] of cases) {
       await client.send(headers(id, fields));
-      await rest();
+      await flushAsync();
       expect(client.status(id), JSON.stringify(fields)).toBe(status);
       id += 2;
     }
@@ -323,10 +323,10 @@ describe('node:http2 as the client', () => {
 
   it('receives bodies of every size unchanged', async () => {
     const sizes = [0, 1, 16_383, 16_384, 16_385, 65_535, 65_536, 1_572_864, 4 * 1024 * 1024];
-    const answers = await Promise.all(sizes.map((size, i) => exchange({ 'x-i': `${i}` }, Buffer.alloc(size, i + 1))));
-    answers.forEach((answer, i) => {
-      expect(answer.status).toBe(200);
-      expect(answer.body.equals(Buffer.alloc(sizes[i]!, i + 1)), `${sizes[i]}`).toBe(true);
+    const responses = await Promise.all(sizes.map((size, i) => exchange({ 'x-i': `${i}` }, Buffer.alloc(size, i + 1))));
+    responses.forEach((response, i) => {
+      expect(response.status).toBe(200);
+      expect(response.body.equals(Buffer.alloc(sizes[i]!, i + 1)), `${sizes[i]}`).toBe(true);
     });
   });
 

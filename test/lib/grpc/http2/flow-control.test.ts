@@ -1,34 +1,34 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ErrorCode, Flag, FrameType, frame, readUint32, Setting } from '../../../../lib/grpc/http2/frames.ts';
+import { ErrorCode, encodeFrame, Flag, FrameType, readUint32, Setting } from '../../../../lib/grpc/http2/frames.ts';
 import { HTTP2_DEFAULTS } from '../../../../lib/grpc/http2/limits.ts';
 import type { Http2Stream } from '../../../../lib/grpc/http2/stream.ts';
-import { runs } from '../../../support/tier.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 import { Client, data, destroyClients, headers, open, record, rst, settings, settle, windowUpdate } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
 
 /** Connects a client to a server that records streams but never responds. */
-async function quiet(
+async function connectToSilentServer(
   options: ConstructorParameters<typeof Client>[0] = {},
   peerSettings: readonly (readonly [number, number])[] = [],
 ) {
   const client = new Client({ ...options, onStream: options.onStream ?? ((stream) => void record(stream)) });
-  await client.greet(peerSettings);
+  await client.handshake(peerSettings);
   return client;
 }
 
-function updates(client: Client, streamId: number): number[] {
+function listWindowUpdates(client: Client, streamId: number): number[] {
   return client
-    .of(FrameType.WINDOW_UPDATE)
-    .flatMap((one) => (one.streamId === streamId ? [readUint32(one.payload, 0)] : []));
+    .filterFrames(FrameType.WINDOW_UPDATE)
+    .flatMap((received) => (received.streamId === streamId ? [readUint32(received.payload, 0)] : []));
 }
 
 afterEach(destroyClients);
 
 describe('sending', () => {
   it('blocks on the stream window and resumes with each update', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 5]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 5]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
@@ -40,13 +40,13 @@ describe('sending', () => {
     expect(stream.closed).toBe(false);
     await client.send(windowUpdate(1, 100));
     expect(client.body(1).toString()).toBe('hello world!');
-    expect(client.of(FrameType.DATA).at(-1)!.flags).toBe(Flag.END_STREAM);
+    expect(client.filterFrames(FrameType.DATA).at(-1)!.flags).toBe(Flag.END_STREAM);
     expect(stream.closed).toBe(true);
     client.destroy();
   });
 
   it('blocks on the connection window, which all streams share', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 1_000_000]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 1_000_000]]);
     await client.send(headers(1), headers(3));
     for (const stream of client.streams) {
       stream.sendHeaders(OK);
@@ -63,49 +63,49 @@ describe('sending', () => {
   });
 
   it('writes once at the end of a turn, or earlier if enough output is buffered', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 1_000_000]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 1_000_000]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
     await settle();
     const parts = Array.from({ length: 60 }, (_, i) => Buffer.alloc(991, i)); // 1,000 with the frame's header
-    const writesOf = async (some: readonly Buffer[]) => {
+    const countWrites = async (chunks: readonly Buffer[]) => {
       client.writes = 0;
-      for (const part of some) stream.sendData(part);
+      for (const part of chunks) stream.sendData(part);
       const before = client.writes;
       await settle();
       return [before, client.writes];
     };
-    expect(await writesOf(parts.slice(0, 16))).toEqual([0, 1]);
-    expect(await writesOf(parts.slice(16, 33))).toEqual([1, 2]);
-    expect(await writesOf(parts.slice(33))).toEqual([1, 2]);
+    expect(await countWrites(parts.slice(0, 16))).toEqual([0, 1]);
+    expect(await countWrites(parts.slice(16, 33))).toEqual([1, 2]);
+    expect(await countWrites(parts.slice(33))).toEqual([1, 2]);
     expect(client.body(1)).toEqual(Buffer.concat(parts));
     client.destroy();
   });
 
   it('offers an in-place write buffer only while no data is queued', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 30_000]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 30_000]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
-    expect(stream.room(16_385)).toBeUndefined();
-    stream.room(16_384)!.fill(0x61);
-    stream.room(10_000)!.fill(0x62);
-    expect(stream.room(3_617)).toBeUndefined();
+    expect(stream.reserveBody(16_385)).toBeUndefined();
+    stream.reserveBody(16_384)!.fill(0x61);
+    stream.reserveBody(10_000)!.fill(0x62);
+    expect(stream.reserveBody(3_617)).toBeUndefined();
     stream.sendData(Buffer.alloc(3_617, 'c'));
-    expect(stream.room(1)).toBeUndefined();
+    expect(stream.reserveBody(1)).toBeUndefined();
     await client.send(windowUpdate(1, 2));
-    stream.room(1)!.fill(0x64);
-    expect(stream.room(1)).toBeUndefined();
+    stream.reserveBody(1)!.fill(0x64);
+    expect(stream.reserveBody(1)).toBeUndefined();
     await settle();
     expect(client.body(1).toString()).toBe(`${'a'.repeat(16_384)}${'b'.repeat(10_000)}${'c'.repeat(3_617)}d`);
     stream.reset(ErrorCode.CANCEL);
-    expect(stream.room(1)).toBeUndefined();
+    expect(stream.reserveBody(1)).toBeUndefined();
     client.destroy();
   });
 
   it('round-robins between streams blocked on the connection window', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 10_000_000]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 10_000_000]]);
     await client.send(headers(1), headers(3), headers(5));
     client.streams[0]!.sendHeaders(OK);
     client.streams[0]!.sendData(Buffer.alloc(65_535));
@@ -116,12 +116,12 @@ describe('sending', () => {
     await settle();
     client.frames.length = 0;
     await client.send(windowUpdate(0, 6 * 16_384));
-    expect(client.of(FrameType.DATA).map((one) => one.streamId)).toEqual([1, 3, 5, 1, 3, 5]);
+    expect(client.filterFrames(FrameType.DATA).map((received) => received.streamId)).toEqual([1, 3, 5, 1, 3, 5]);
     client.destroy();
   });
 
   it('waits until window updates offset a reduced initial window', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 100]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 100]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
@@ -138,7 +138,7 @@ describe('sending', () => {
   });
 
   it('resumes when the initial window grows, and applies it to new streams', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1));
     client.streams[0]!.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
     await settle();
@@ -153,7 +153,7 @@ describe('sending', () => {
   });
 
   it('needs no window for empty bodies and trailers', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1), headers(3));
     client.streams[0]!.sendHeaders(OK);
     client.streams[0]!.sendData(new Uint8Array(0), true);
@@ -165,7 +165,7 @@ describe('sending', () => {
   });
 
   it('sends trailers after queued data', async () => {
-    const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 1]]);
+    const client = await connectToSilentServer({}, [[Setting.INITIAL_WINDOW_SIZE, 1]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
@@ -180,14 +180,14 @@ describe('sending', () => {
   });
 
   it('returns false above the high-water mark, and drains below half of it', async () => {
-    const client = await quiet({ streamHighWaterBytes: 1000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
+    const client = await connectToSilentServer({ streamHighWaterBytes: 1000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     const seen: ReturnType<typeof record>[] = [];
     await client.send(headers(1));
     const stream = client.streams[0]!;
     seen.push(record(stream));
     stream.sendHeaders(OK);
     expect(stream.sendData(Buffer.alloc(1000))).toBe(true);
-    expect(stream.sendLent(Buffer.alloc(1))).toBe(false);
+    expect(stream.sendBorrowed(Buffer.alloc(1))).toBe(false);
     expect(client.connection.queuedBytes).toBeGreaterThanOrEqual(1001);
     await client.send(windowUpdate(1, 500));
     expect(seen[0]!.drains).toBe(0);
@@ -199,7 +199,7 @@ describe('sending', () => {
   });
 
   it('resets a stream whose sender ignores backpressure, but only at the queue limit', async () => {
-    const client = await quiet({ streamQueueBytesMax: 2000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
+    const client = await connectToSilentServer({ streamQueueBytesMax: 2000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1), headers(3));
     const [stream, other] = client.streams as [Http2Stream, Http2Stream];
     const seen = record(stream);
@@ -217,7 +217,7 @@ describe('sending', () => {
   });
 
   it("counts all streams toward the connection's queue limit", async () => {
-    const client = await quiet({ connectionQueueBytesMax: 3000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
+    const client = await connectToSilentServer({ connectionQueueBytesMax: 3000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1), headers(3));
     for (const stream of client.streams) {
       stream.sendHeaders(OK);
@@ -232,7 +232,7 @@ describe('sending', () => {
 
   it('enforces a queue limit across connections, but resets only those with large queues', async () => {
     const totals = { streams: 0, streamsMax: 10, queuedBytes: 0, queuedBytesMax: 5 * 2 ** 20 };
-    const open = () => quiet({ totals }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
+    const open = () => connectToSilentServer({ totals }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     const [greedy, modest] = [await open(), await open()];
     for (const client of [greedy, modest]) {
       await client.send(headers(1));
@@ -261,20 +261,22 @@ describe('sending', () => {
           const total = chunks.reduce((sum, [size]) => sum + size, 0);
           const streamStep = Math.max(streamUpdate, Math.ceil(total / 100)); // not too many rounds
           const connectionStep = Math.max(connectionUpdate, Math.ceil(total / 100));
-          const client = await quiet({ controlFrameBurst: 1e9 }, [[Setting.INITIAL_WINDOW_SIZE, streamStep]]);
+          const client = await connectToSilentServer({ controlFrameBurst: 1e9 }, [
+            [Setting.INITIAL_WINDOW_SIZE, streamStep],
+          ]);
           await client.send(headers(1));
           const stream = client.streams[0]!;
           const sent: Buffer[] = [];
           stream.sendHeaders(OK);
-          const lent = Buffer.alloc(40_000);
-          chunks.forEach(([size, isLent], i) => {
+          const borrowed = Buffer.alloc(40_000);
+          chunks.forEach(([size, isBorrowed], i) => {
             const chunk = Buffer.alloc(size, i + 1);
             sent.push(chunk);
             const isLast = !withTrailers && i === chunks.length - 1;
-            if (isLent && !isLast) stream.sendLent(lent.fill(i + 1).subarray(0, size));
+            if (isBorrowed && !isLast) stream.sendBorrowed(borrowed.fill(i + 1).subarray(0, size));
             else stream.sendData(chunk, isLast);
           });
-          lent.fill(0);
+          borrowed.fill(0);
           if (withTrailers) stream.sendTrailers(Buffer.from([0x89]));
           await settle();
           for (let rounds = 0; !stream.closed; rounds++) {
@@ -289,14 +291,14 @@ describe('sending', () => {
           client.destroy();
         },
       ),
-      { numRuns: runs(50) },
+      { numRuns: scaleRuns(50) },
     );
   });
 });
 
 describe('receiving', () => {
   it('resets a stream that exceeds its window', async () => {
-    const client = await quiet({
+    const client = await connectToSilentServer({
       streamWindowBytes: 70_000,
       onStream: (stream) => void record(stream, { data: () => {} }),
     });
@@ -309,7 +311,7 @@ describe('receiving', () => {
   });
 
   it('closes a connection that exceeds its window', async () => {
-    const client = await quiet({
+    const client = await connectToSilentServer({
       connectionWindowBytes: 65_535,
       streamWindowBytes: 1_000_000,
       onStream: (stream) => void record(stream, { data: () => {} }),
@@ -322,20 +324,23 @@ describe('receiving', () => {
   });
 
   it('counts padding, and returns its credit without a call to consumed()', async () => {
-    const client = await quiet({
+    const client = await connectToSilentServer({
       connectionWindowBytes: 65_535,
       onStream: (stream) => void record(stream, { data: () => {} }),
     });
     const padded = Buffer.concat([Buffer.from([255]), Buffer.alloc(255)]);
-    await client.send(open(1), ...Array.from({ length: 127 }, () => frame(FrameType.DATA, Flag.PADDED, 1, padded)));
-    expect(updates(client, 0)).toEqual([]);
-    await client.send(frame(FrameType.DATA, Flag.PADDED, 1, padded));
-    expect(updates(client, 0)).toEqual([128 * 256]);
+    await client.send(
+      open(1),
+      ...Array.from({ length: 127 }, () => encodeFrame(FrameType.DATA, Flag.PADDED, 1, padded)),
+    );
+    expect(listWindowUpdates(client, 0)).toEqual([]);
+    await client.send(encodeFrame(FrameType.DATA, Flag.PADDED, 1, padded));
+    expect(listWindowUpdates(client, 0)).toEqual([128 * 256]);
     client.destroy();
   });
 
   it('sends a window update once half of the window is consumed', async () => {
-    const client = await quiet({
+    const client = await connectToSilentServer({
       streamWindowBytes: 80_000,
       connectionWindowBytes: 100_000,
       onStream: (stream) => void record(stream, { data: () => {} }),
@@ -344,37 +349,37 @@ describe('receiving', () => {
     const stream = client.streams[0]!;
     stream.consumed(39_999);
     await settle();
-    expect(updates(client, 1)).toEqual([]);
+    expect(listWindowUpdates(client, 1)).toEqual([]);
     stream.consumed(1);
     await settle();
-    expect(updates(client, 1)).toEqual([40_000]);
-    expect(updates(client, 0)).toEqual([]);
+    expect(listWindowUpdates(client, 1)).toEqual([40_000]);
+    expect(listWindowUpdates(client, 0)).toEqual([]);
     stream.consumed(10_000);
     await settle();
-    expect(updates(client, 0)).toEqual([50_000]);
+    expect(listWindowUpdates(client, 0)).toEqual([50_000]);
     expect(() => stream.consumed(65_536 - 50_000 + 1)).toThrow('more bytes than were delivered');
     client.destroy();
   });
 
   it('returns the credit for unconsumed data when a stream ends', async () => {
-    const client = await quiet({
+    const client = await connectToSilentServer({
       connectionWindowBytes: 65_535,
       onStream: (stream) => void record(stream, { data: () => {} }),
     });
     await client.send(open(1), ...[1, 2, 3].map(() => data(1, Buffer.alloc(16_384))));
-    expect(updates(client, 0)).toEqual([]);
+    expect(listWindowUpdates(client, 0)).toEqual([]);
     await client.send(rst(1));
-    expect(updates(client, 0)).toEqual([3 * 16_384]);
+    expect(listWindowUpdates(client, 0)).toEqual([3 * 16_384]);
     client.streams[0]!.consumed(100); // too late, and harmless
     client.destroy();
   });
 
   it('immediately returns the credit for data sent to a reset stream', async () => {
-    const client = await quiet({ connectionWindowBytes: 65_535 });
+    const client = await connectToSilentServer({ connectionWindowBytes: 65_535 });
     await client.send(open(1));
     client.streams[0]!.reset(ErrorCode.CANCEL);
     await client.send(...[1, 2, 3].map(() => data(1, Buffer.alloc(16_384))));
-    expect(updates(client, 0)).toEqual([2 * 16_384]); // sent when half of the window is free
+    expect(listWindowUpdates(client, 0)).toEqual([2 * 16_384]); // sent when half of the window is free
     expect(client.goaway).toBeUndefined();
     client.destroy();
   });
@@ -391,7 +396,11 @@ describe('receiving', () => {
       data(1, Buffer.alloc(150)),
     );
     expect(client.resets).toEqual([]); // the client cannot know the window yet
-    await client.send(frame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)), open(3), data(3, Buffer.alloc(100)));
+    await client.send(
+      encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)),
+      open(3),
+      data(3, Buffer.alloc(100)),
+    );
     expect(client.resets).toEqual([]);
     await client.send(data(3, 'x'));
     expect(client.resets).toEqual(['3 FLOW_CONTROL_ERROR']);
@@ -402,7 +411,7 @@ describe('receiving', () => {
 
   it('accepts uploads much larger than the windows without stalling', async () => {
     const bodies: ReturnType<typeof record>[] = [];
-    const client = await quiet({
+    const client = await connectToSilentServer({
       streamWindowBytes: 65_535,
       connectionWindowBytes: 65_535,
       onStream: (stream) => bodies.push(record(stream)),
@@ -417,8 +426,8 @@ describe('receiving', () => {
       client.frames.length = 0;
       await client.send(data(1, Buffer.alloc(size, i)));
       sent += size;
-      stream += updates(client, 1).reduce((a, b) => a + b, 0) - size;
-      connection += updates(client, 0).reduce((a, b) => a + b, 0) - size;
+      stream += listWindowUpdates(client, 1).reduce((a, b) => a + b, 0) - size;
+      connection += listWindowUpdates(client, 0).reduce((a, b) => a + b, 0) - size;
     }
     expect(Buffer.concat(bodies[0]!.body).length).toBe(sent);
     client.destroy();
@@ -427,19 +436,19 @@ describe('receiving', () => {
 
 describe('output', () => {
   it('batches the responses from one turn into a single write', async () => {
-    const client = await quiet();
+    const client = await connectToSilentServer();
     await client.send(headers(1), headers(3), headers(5));
     client.writes = 0;
     for (const stream of client.streams) stream.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
     expect(client.writes).toBe(0);
     await settle();
     expect(client.writes).toBe(1);
-    expect(client.of(FrameType.HEADERS)).toHaveLength(6);
+    expect(client.filterFrames(FrameType.HEADERS)).toHaveLength(6);
     client.destroy();
   });
 
   it('is written immediately by flush()', async () => {
-    const client = await quiet();
+    const client = await connectToSilentServer();
     await client.send(headers(1));
     client.writes = 0;
     client.streams[0]!.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
@@ -451,7 +460,9 @@ describe('output', () => {
   });
 
   it('is queued in the stream rather than the socket when a response is large', async () => {
-    const client = await quiet({ outputHighWaterBytes: 100_000 }, [[Setting.INITIAL_WINDOW_SIZE, 2 ** 31 - 1]]);
+    const client = await connectToSilentServer({ outputHighWaterBytes: 100_000 }, [
+      [Setting.INITIAL_WINDOW_SIZE, 2 ** 31 - 1],
+    ]);
     await client.send(windowUpdate(0, 2 ** 30), headers(1));
     client.reading = false;
     const stream = client.streams[0]!;
@@ -468,11 +479,11 @@ describe('output', () => {
   });
 
   it('splits large header blocks into several frames', async () => {
-    const client = await quiet();
+    const client = await connectToSilentServer();
     await client.send(headers(1));
     client.streams[0]!.sendHeaders([...OK, ['x-large', '~'.repeat(40_000)]], true);
     await settle();
-    expect(client.of(FrameType.CONTINUATION).length).toBeGreaterThan(0);
+    expect(client.filterFrames(FrameType.CONTINUATION).length).toBeGreaterThan(0);
     expect(client.headers(1)[0]!.get('x-large')).toHaveLength(40_000);
     client.destroy();
   });

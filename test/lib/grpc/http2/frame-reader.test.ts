@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FrameReader } from '../../../../lib/grpc/http2/frame-reader.ts';
-import { frame } from '../../../../lib/grpc/http2/frames.ts';
+import { encodeFrame } from '../../../../lib/grpc/http2/frames.ts';
 import { hex } from './support.ts';
 
-function collect(payloadBytesMax = 16_384, stopAfter = Number.POSITIVE_INFINITY) {
+function createCollector(payloadBytesMax = 16_384, stopAfter = Number.POSITIVE_INFINITY) {
   const frames: string[] = [];
   const reader = new FrameReader(
     {
@@ -35,15 +35,19 @@ describe('FrameReader', () => {
         fc.array(anyFrame, { maxLength: 12 }),
         fc.infiniteStream(fc.integer({ min: 1, max: 30 })),
         (list, sizes) => {
-          const bytes = Buffer.concat(list.map((one) => frame(one.type, one.flags, one.streamId, one.payload)));
-          const { frames, reader } = collect();
+          const bytes = Buffer.concat(
+            list.map((input) => encodeFrame(input.type, input.flags, input.streamId, input.payload)),
+          );
+          const { frames, reader } = createCollector();
           for (let at = 0; at < bytes.length; ) {
             const size = sizes.next().value;
             reader.push(bytes.subarray(at, at + size));
             at += size;
           }
           expect(frames).toEqual(
-            list.map((one) => `${one.type} ${one.flags} ${one.streamId} ${Buffer.from(one.payload).toString('hex')}`),
+            list.map(
+              (input) => `${input.type} ${input.flags} ${input.streamId} ${Buffer.from(input.payload).toString('hex')}`,
+            ),
           );
           expect(reader.midFrame).toBe(false);
           expect(reader.frames).toBe(list.length);
@@ -53,8 +57,8 @@ describe('FrameReader', () => {
   });
 
   it('reports whether a frame is incomplete', () => {
-    const { reader } = collect();
-    const bytes = frame(0, 0, 1, Buffer.from('abc'));
+    const { reader } = createCollector();
+    const bytes = encodeFrame(0, 0, 1, Buffer.from('abc'));
     for (let at = 0; at < bytes.length; at++) {
       expect(reader.midFrame).toBe(at > 0);
       reader.push(bytes.subarray(at, at + 1));
@@ -64,8 +68,12 @@ describe('FrameReader', () => {
 
   it('reports an oversized frame before its payload arrives, and reads nothing after it', () => {
     for (const cutAt of [9, 4, 1]) {
-      const { frames, reader } = collect(100);
-      const bytes = Buffer.concat([frame(0, 0, 1, Buffer.alloc(100)), hex('000065 00 01 00000003'), Buffer.alloc(200)]);
+      const { frames, reader } = createCollector(100);
+      const bytes = Buffer.concat([
+        encodeFrame(0, 0, 1, Buffer.alloc(100)),
+        hex('000065 00 01 00000003'),
+        Buffer.alloc(200),
+      ]);
       reader.push(bytes.subarray(0, 109 + cutAt));
       reader.push(bytes.subarray(109 + cutAt));
       expect(frames).toEqual([`0 0 1 ${'00'.repeat(100)}`, 'oversized 0 3 101']);
@@ -73,9 +81,9 @@ describe('FrameReader', () => {
   });
 
   it('stops when the handler returns false', () => {
-    const { frames, reader } = collect(16_384, 1);
-    reader.push(Buffer.concat([frame(6, 0, 0, hex('01')), frame(6, 0, 0, hex('02'))]));
-    reader.push(frame(6, 0, 0, hex('03')));
+    const { frames, reader } = createCollector(16_384, 1);
+    reader.push(Buffer.concat([encodeFrame(6, 0, 0, hex('01')), encodeFrame(6, 0, 0, hex('02'))]));
+    reader.push(encodeFrame(6, 0, 0, hex('03')));
     expect(frames).toEqual(['6 0 0 01']);
   });
 
@@ -89,7 +97,7 @@ describe('FrameReader', () => {
       100,
     );
     for (const text of ['first', 'other']) {
-      const bytes = frame(0, 0, 1, Buffer.from(text));
+      const bytes = encodeFrame(0, 0, 1, Buffer.from(text));
       reader.push(bytes.subarray(0, 11));
       reader.push(bytes.subarray(11));
     }

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CLIENT_PREFACE, Flag, FrameType, frame } from '../../../../lib/grpc/http2/frames.ts';
+import { CLIENT_PREFACE, encodeFrame, Flag, FrameType } from '../../../../lib/grpc/http2/frames.ts';
 import { HpackEncoder } from '../../../../lib/grpc/http2/hpack.ts';
-import { runs } from '../../../support/tier.ts';
-import { Client, destroyClients, POST, REQUEST, type Recorded, record, settings, settle } from './support.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { Client, destroyClients, POST, REQUEST, type RecordedStream, record, settings, settle } from './support.ts';
 
 afterEach(destroyClients);
 
@@ -29,7 +29,7 @@ const setting = fc.tuple(fc.integer({ min: 1, max: 7 }), fc.constantFrom(0, 1, 1
 const junk = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 
 type Step = (encoder: HpackEncoder) => Buffer;
-const plain = (bytes: fc.Arbitrary<Buffer>): fc.Arbitrary<Step> => bytes.map((made) => () => made);
+const toStep = (bytes: fc.Arbitrary<Buffer>): fc.Arbitrary<Step> => bytes.map((buffer) => () => buffer);
 
 const step: fc.Arbitrary<Step> = fc.oneof(
   {
@@ -39,29 +39,35 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       .map(
         ([id, flag, fields]) =>
           (encoder: HpackEncoder) =>
-            frame(FrameType.HEADERS, flag, id, encoder.encode(fields)),
+            encodeFrame(FrameType.HEADERS, flag, id, encoder.encode(fields)),
       ),
   },
   {
     weight: 5,
-    arbitrary: plain(fc.tuple(streamId, flags, junk).map(([id, flag, body]) => frame(FrameType.DATA, flag, id, body))),
+    arbitrary: toStep(
+      fc.tuple(streamId, flags, junk).map(([id, flag, body]) => encodeFrame(FrameType.DATA, flag, id, body)),
+    ),
   },
   {
     weight: 3,
-    arbitrary: plain(fc.tuple(streamId, uint32).map(([id, body]) => frame(FrameType.WINDOW_UPDATE, 0, id, body))),
+    arbitrary: toStep(
+      fc.tuple(streamId, uint32).map(([id, body]) => encodeFrame(FrameType.WINDOW_UPDATE, 0, id, body)),
+    ),
   },
   {
     weight: 2,
-    arbitrary: plain(fc.tuple(streamId, uint32).map(([id, body]) => frame(FrameType.RST_STREAM, 0, id, body))),
+    arbitrary: toStep(fc.tuple(streamId, uint32).map(([id, body]) => encodeFrame(FrameType.RST_STREAM, 0, id, body))),
   },
-  { weight: 2, arbitrary: plain(fc.array(setting, { maxLength: 4 }).map(settings)) },
+  { weight: 2, arbitrary: toStep(fc.array(setting, { maxLength: 4 }).map(settings)) },
   {
     weight: 1,
-    arbitrary: plain(
-      fc.tuple(fc.nat({ max: 10 }), flags, streamId, junk).map(([type, flag, id, body]) => frame(type, flag, id, body)),
+    arbitrary: toStep(
+      fc
+        .tuple(fc.nat({ max: 10 }), flags, streamId, junk)
+        .map(([type, flag, id, body]) => encodeFrame(type, flag, id, body)),
     ),
   },
-  { weight: 1, arbitrary: plain(junk) },
+  { weight: 1, arbitrary: toStep(junk) },
 );
 
 describe('random HTTP/2 frames', () => {
@@ -72,25 +78,29 @@ describe('random HTTP/2 frames', () => {
         fc.array(step, { minLength: 1, maxLength: 40 }),
         fc.infiniteStream(fc.integer({ min: 1, max: 60 })),
         fc.infiniteStream(fc.constantFrom('now', 'end', 'never', 'reset', 'large')),
-        async (steps, sizes, answers) => {
-          const seen: Recorded[] = [];
+        async (steps, sizes, behaviors) => {
+          const seen: RecordedStream[] = [];
           const client = new Client({
             maxConcurrentStreams: 3,
             streamWindowBytes: 100,
             onStream: (stream) => {
-              const answer = answers.next().value;
+              const behavior = behaviors.next().value;
               const respond = () => stream.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
-              seen.push(record(stream, answer === 'end' ? { end: respond } : {}));
-              if (answer === 'now') respond();
-              else if (answer === 'reset') stream.reset(2);
-              else if (answer === 'large') {
+              seen.push(record(stream, behavior === 'end' ? { end: respond } : {}));
+              if (behavior === 'now') respond();
+              else if (behavior === 'reset') stream.reset(2);
+              else if (behavior === 'large') {
                 stream.sendHeaders([[':status', '200']]);
                 stream.sendData(Buffer.alloc(100_000), true);
               }
             },
           });
           const encoder = new HpackEncoder();
-          const bytes = Buffer.concat([CLIENT_PREFACE, settings([]), ...steps.map((one) => one(encoder))]);
+          const bytes = Buffer.concat([
+            CLIENT_PREFACE,
+            settings([]),
+            ...steps.map((encodeStep) => encodeStep(encoder)),
+          ]);
           for (let at = 0; at < bytes.length; ) {
             const size = sizes.next().value;
             client.wire.push(Buffer.from(bytes.subarray(at, at + size)));
@@ -99,15 +109,15 @@ describe('random HTTP/2 frames', () => {
           }
           await settle();
           if (client.goaway === undefined) survived++;
-          expect(seen.filter((one) => one.closes === 0)).toHaveLength(client.connection.streamCount);
+          expect(seen.filter((recorded) => recorded.closes === 0)).toHaveLength(client.connection.streamCount);
           client.destroy();
-          expect(seen.every((one) => one.closes === 1)).toBe(true);
+          expect(seen.every((recorded) => recorded.closes === 1)).toBe(true);
           expect(client.connection.streamCount).toBe(0);
           expect(client.connection.queuedBytes).toBe(0);
         },
       ),
-      { numRuns: runs(600) },
+      { numRuns: scaleRuns(600) },
     );
-    expect(survived).toBeGreaterThan(runs(5)); // otherwise the frames are too random to get past the first errors
+    expect(survived).toBeGreaterThan(scaleRuns(5)); // otherwise the frames are too random to get past the first errors
   });
 });

@@ -3,12 +3,12 @@ import { describe, expect, it } from 'vitest';
 import type { HeaderField, HeaderList } from '../../../../lib/grpc/http2/header-list.ts';
 import { encodeHeaderBlock, HpackDecoder, HpackEncoder, HpackError } from '../../../../lib/grpc/http2/hpack.ts';
 import { huffmanDecode, huffmanEncode, huffmanLength } from '../../../../lib/grpc/http2/huffman.ts';
-import { runs } from '../../../support/tier.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 import { hex } from './support.ts';
 
 const LIST_BYTES_MAX = 16 * 1024;
 
-function pairs(list: HeaderList): HeaderField[] {
+function toPairs(list: HeaderList): HeaderField[] {
   const result: HeaderField[] = [];
   for (let i = 0; i < list.fields.length; i += 2) result.push([list.fields[i]!, list.fields[i + 1]!]);
   return result;
@@ -17,7 +17,7 @@ function pairs(list: HeaderList): HeaderField[] {
 /** Decodes the blocks with a single decoder. Returns the header lists and the final table size. */
 function decodeAll(blocks: string[], tableBytesMax?: number): { lists: HeaderField[][]; tableBytes: number } {
   const decoder = new HpackDecoder(LIST_BYTES_MAX, tableBytesMax);
-  const lists = blocks.map((block) => pairs(decoder.decode(hex(block))));
+  const lists = blocks.map((block) => toPairs(decoder.decode(hex(block))));
   return { lists, tableBytes: decoder.tableBytes };
 }
 
@@ -149,15 +149,15 @@ describe('Huffman code', () => {
   });
 
   it('encodes the rarest octets as in RFC 7541 appendix B', () => {
-    const coded = (text: string): string => {
+    const encodeToHex = (text: string): string => {
       const out = Buffer.alloc(huffmanLength(text));
       huffmanEncode(text, out, 0);
       return out.toString('hex');
     };
-    expect(coded('\x00')).toBe('ffc7'); // 1111111111000 and three bits of padding
-    expect(coded('\x16')).toBe('fffffffb'); // thirty bits
-    expect(coded('\xf9')).toBe('ffffffef'); // twenty-eight bits and four of padding
-    expect(coded('0')).toBe('07');
+    expect(encodeToHex('\x00')).toBe('ffc7'); // 1111111111000 and three bits of padding
+    expect(encodeToHex('\x16')).toBe('fffffffb'); // thirty bits
+    expect(encodeToHex('\xf9')).toBe('ffffffef'); // twenty-eight bits and four of padding
+    expect(encodeToHex('0')).toBe('07');
   });
 
   it('round-trips any string', () => {
@@ -197,8 +197,8 @@ describe('encoder and decoder', () => {
             if (resize !== undefined) encoder.resize(resize);
             // The second encoding often matches an earlier block byte for byte, which exercises the decoded-block
             // cache.
-            expect(pairs(decoder.decode(encoder.encode(fields)))).toEqual(fields);
-            expect(pairs(decoder.decode(encoder.encode(fields)))).toEqual(fields);
+            expect(toPairs(decoder.decode(encoder.encode(fields)))).toEqual(fields);
+            expect(toPairs(decoder.decode(encoder.encode(fields)))).toEqual(fields);
           });
         },
       ),
@@ -210,7 +210,7 @@ describe('encoder and decoder', () => {
       fc.property(fieldLists, (lists) => {
         const decoder = new HpackDecoder(LIST_BYTES_MAX);
         for (const fields of lists) {
-          expect(pairs(decoder.decode(encodeHeaderBlock(fields)))).toEqual(fields);
+          expect(toPairs(decoder.decode(encodeHeaderBlock(fields)))).toEqual(fields);
           expect(decoder.tableBytes).toBe(0);
         }
       }),
@@ -230,7 +230,7 @@ describe('encoder and decoder', () => {
           expect(error).toBeInstanceOf(HpackError);
         }
       }),
-      { numRuns: runs(2000) },
+      { numRuns: scaleRuns(2000) },
     );
   });
 });
@@ -244,24 +244,24 @@ describe('identical header blocks', () => {
     decoder.decode(encoder.encode([field]));
     const first = decoder.decode(encoder.encode([field]));
     expect(decoder.decode(encoder.encode([field]))).toBe(first);
-    expect(pairs(first)).toEqual([field]);
+    expect(toPairs(first)).toEqual([field]);
   });
 
   it('are decoded again after an insertion, which shifts the indexes', () => {
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
     const newest = hex('be');
     decoder.decode(hex('40 0178 0131')); // x: 1
-    expect(pairs(decoder.decode(newest))).toEqual([['x', '1']]);
-    expect(pairs(decoder.decode(newest))).toEqual([['x', '1']]);
+    expect(toPairs(decoder.decode(newest))).toEqual([['x', '1']]);
+    expect(toPairs(decoder.decode(newest))).toEqual([['x', '1']]);
     decoder.decode(hex('40 0178 0132')); // x: 2
-    expect(pairs(decoder.decode(newest))).toEqual([['x', '2']]);
+    expect(toPairs(decoder.decode(newest))).toEqual([['x', '2']]);
   });
 
   it('are decoded again after the table is cleared', () => {
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
     decoder.decode(hex('40 0178 0131'));
-    expect(pairs(decoder.decode(hex('be')))).toEqual([['x', '1']]);
-    expect(pairs(decoder.decode(hex('be')))).toEqual([['x', '1']]);
+    expect(toPairs(decoder.decode(hex('be')))).toEqual([['x', '1']]);
+    expect(toPairs(decoder.decode(hex('be')))).toEqual([['x', '1']]);
     decoder.decode(hex('20')); // size 0
     expect(() => decoder.decode(hex('be'))).toThrow(HpackError);
   });
@@ -282,14 +282,14 @@ describe('HpackDecoder limits', () => {
 
   it('stop the expansion of thousands of references to one large entry (HPACK bomb)', () => {
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
-    const entry = encoderWithEntry();
+    const entry = encodeLargeEntry();
     decoder.decode(entry);
     const list = decoder.decode(Buffer.alloc(30_000, 0xbe));
     expect(list.tooLarge).toBe(true);
     expect(list.fields.length).toBeLessThanOrEqual(2 * 4);
   });
 
-  function encoderWithEntry(): Buffer {
+  function encodeLargeEntry(): Buffer {
     return new HpackEncoder().encode([['x', 'y'.repeat(3900)]]);
   }
 
@@ -298,7 +298,7 @@ describe('HpackDecoder limits', () => {
     decoder.decode(hex('40 0178 0131'));
     expect(decoder.tableBytes).toBe(34);
     const list = decoder.decode(new HpackEncoder().encode([['big', 'z'.repeat(64)]]));
-    expect(pairs(list)).toEqual([['big', 'z'.repeat(64)]]);
+    expect(toPairs(list)).toEqual([['big', 'z'.repeat(64)]]);
     expect(decoder.tableBytes).toBe(0);
   });
 });

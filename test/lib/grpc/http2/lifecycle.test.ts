@@ -1,25 +1,27 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ErrorCode, Flag, FrameType, frame, STREAM_ID_MAX } from '../../../../lib/grpc/http2/frames.ts';
+import { ErrorCode, encodeFrame, Flag, FrameType, STREAM_ID_MAX } from '../../../../lib/grpc/http2/frames.ts';
 import { Client, data, destroyClients, headers, open, ping, record, rst, settle } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
-const hold = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
+const neverRespond = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
 
-async function greeted(options: ConstructorParameters<typeof Client>[0] = {}): Promise<Client> {
+async function connectClient(options: ConstructorParameters<typeof Client>[0] = {}): Promise<Client> {
   const client = new Client(options);
-  await client.greet();
+  await client.handshake();
   return client;
 }
 
-const goaways = (client: Client) =>
-  client.of(FrameType.GOAWAY).map((one) => [one.payload.readUInt32BE(0), one.payload.readUInt32BE(4)]);
+const listGoaways = (client: Client) =>
+  client
+    .filterFrames(FrameType.GOAWAY)
+    .map((received) => [received.payload.readUInt32BE(0), received.payload.readUInt32BE(4)]);
 
 afterEach(destroyClients);
 
 describe('a stream', () => {
   it('delivers data, end and close events to its handler once and in order', async () => {
     const events: string[] = [];
-    const client = await greeted({
+    const client = await connectClient({
       onStream: (stream) => {
         events.push(`open ${stream.headers.method} ${stream.headers.path}`);
         record(stream, {
@@ -40,7 +42,7 @@ describe('a stream', () => {
   });
 
   it('reports the error code when the peer resets it', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(open(1));
     const seen = record(client.streams[0]!);
     await client.send(rst(1, ErrorCode.CANCEL));
@@ -50,12 +52,12 @@ describe('a stream', () => {
   });
 
   it('closes with its connection, and ignores later calls', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(open(1), open(3));
     const seen = client.streams.map((stream) => record(stream));
     client.wire.destroy();
     await settle();
-    expect(seen.map((one) => one.reason?.by)).toEqual(['connection', 'connection']);
+    expect(seen.map((recorded) => recorded.reason?.by)).toEqual(['connection', 'connection']);
     expect(client.ended).toEqual({ code: 0, text: 'closed by the peer' });
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
@@ -66,11 +68,11 @@ describe('a stream', () => {
     client.connection.shutdown();
     client.connection.flush();
     client.destroy();
-    expect(seen.map((one) => one.closes)).toEqual([1, 1]);
+    expect(seen.map((recorded) => recorded.closes)).toEqual([1, 1]);
   });
 
   it('is reset if the response ends before the request, and ignores the remaining body', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(open(1), data(1, 'a'));
     client.streams[0]!.sendHeaders(OK, true);
     await settle();
@@ -83,7 +85,7 @@ describe('a stream', () => {
 
   it('emits only close after the handler responds inside data()', async () => {
     const events: string[] = [];
-    const client = await greeted({
+    const client = await connectClient({
       onStream: (stream) =>
         record(stream, {
           data: () => {
@@ -101,7 +103,7 @@ describe('a stream', () => {
   });
 
   it('does not catch exceptions thrown by its handler', async () => {
-    const client = await greeted({
+    const client = await connectClient({
       onStream: () => {
         throw new Error('a bug');
       },
@@ -111,7 +113,7 @@ describe('a stream', () => {
   });
 
   it('asserts that its methods are called in a valid order', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(headers(1));
     const stream = client.streams[0]!;
     expect(() => stream.sendData(Buffer.from('x'))).toThrow('no headers sent, or response ended');
@@ -134,18 +136,18 @@ describe('shutdown', () => {
   });
 
   it('sends GOAWAY, serves open streams, ignores new ones, and closes after the last stream', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(headers(1));
     client.connection.shutdown();
     client.connection.shutdown();
     await settle();
-    expect(goaways(client)).toEqual([[STREAM_ID_MAX, ErrorCode.NO_ERROR]]);
-    const notice = client.of(FrameType.PING)[0]!;
+    expect(listGoaways(client)).toEqual([[STREAM_ID_MAX, ErrorCode.NO_ERROR]]);
+    const notice = client.filterFrames(FrameType.PING)[0]!;
     // The peer sent this request before it received the GOAWAY.
     await client.send(headers(3));
     expect(client.streams.map((stream) => stream.id)).toEqual([1, 3]);
-    await client.send(frame(FrameType.PING, Flag.ACK, 0, notice.payload));
-    expect(goaways(client)[1]).toEqual([3, ErrorCode.NO_ERROR]);
+    await client.send(encodeFrame(FrameType.PING, Flag.ACK, 0, notice.payload));
+    expect(listGoaways(client)[1]).toEqual([3, ErrorCode.NO_ERROR]);
     await client.send(headers(5), open(7), data(7, 'ignored'), data(7, '', true));
     expect(client.streams).toHaveLength(2);
     expect(client.resets).toEqual([]);
@@ -163,38 +165,38 @@ describe('shutdown', () => {
   });
 
   it('closes an idle connection as soon as the peer acknowledges the shutdown notice', async () => {
-    const client = await greeted();
+    const client = await connectClient();
     client.connection.shutdown();
     await settle();
-    await client.send(frame(FrameType.PING, Flag.ACK, 0, client.of(FrameType.PING)[0]!.payload));
+    await client.send(encodeFrame(FrameType.PING, Flag.ACK, 0, client.filterFrames(FrameType.PING)[0]!.payload));
     expect(client.finished).toBe(true);
     client.destroy();
   });
 
   it('proceeds after a timeout if the peer does not acknowledge the shutdown notice', async () => {
-    const client = await greeted({ shutdownNoticeMs: 1_000 });
+    const client = await connectClient({ shutdownNoticeMs: 1_000 });
     client.connection.shutdown();
     await settle();
     vi.advanceTimersByTime(500);
-    expect(goaways(client)).toHaveLength(1);
+    expect(listGoaways(client)).toHaveLength(1);
     vi.advanceTimersByTime(1_000);
     await settle();
-    expect(goaways(client)).toHaveLength(2);
+    expect(listGoaways(client)).toHaveLength(2);
     expect(client.finished).toBe(true);
     client.destroy();
   });
 
   it('ignores the acknowledgment of an unrelated PING', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     client.connection.shutdown();
     await client.send(ping('another!', Flag.ACK));
-    expect(goaways(client)).toHaveLength(1);
+    expect(listGoaways(client)).toHaveLength(1);
     client.destroy();
   });
 
   it('closes the connection after the last stream when the client has sent GOAWAY', async () => {
-    const client = await greeted(hold);
-    await client.send(headers(1), frame(FrameType.GOAWAY, 0, 0, Buffer.alloc(8)));
+    const client = await connectClient(neverRespond);
+    await client.send(headers(1), encodeFrame(FrameType.GOAWAY, 0, 0, Buffer.alloc(8)));
     expect(client.finished).toBe(false);
     client.streams[0]!.sendHeaders(OK, true);
     await settle();
@@ -214,7 +216,7 @@ describe('keepalive', () => {
   const TOO_MANY = 'too_many_pings';
 
   it('allows a ping every 5 s with an open stream, and closes on the third violation', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(open(1));
     for (let i = 0; i < 10; i++) {
       await client.send(ping());
@@ -232,7 +234,7 @@ describe('keepalive', () => {
   });
 
   it('allows a ping every two hours with no open streams', async () => {
-    const client = await greeted();
+    const client = await connectClient();
     for (let i = 0; i < 3; i++) {
       await client.send(ping());
       vi.advanceTimersByTime(7_100_000); // less than two hours: too soon
@@ -244,7 +246,7 @@ describe('keepalive', () => {
   });
 
   it('resets the ping strikes when the server sends HEADERS or DATA', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(open(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
@@ -259,15 +261,15 @@ describe('keepalive', () => {
   });
 
   it('pings the client after two idle hours, and closes 20 s later without a response', async () => {
-    const client = await greeted(hold);
+    const client = await connectClient(neverRespond);
     await client.send(open(1));
     const seen = record(client.streams[0]!);
     vi.advanceTimersByTime(7_199_000);
     await settle();
-    expect(client.of(FrameType.PING)).toHaveLength(0);
+    expect(client.filterFrames(FrameType.PING)).toHaveLength(0);
     vi.advanceTimersByTime(2_000);
     await settle();
-    expect(client.of(FrameType.PING)).toHaveLength(1);
+    expect(client.filterFrames(FrameType.PING)).toHaveLength(1);
     vi.advanceTimersByTime(18_000);
     expect(client.ended).toBeUndefined();
     vi.advanceTimersByTime(3_000);
@@ -276,13 +278,13 @@ describe('keepalive', () => {
   });
 
   it('keeps the connection open while the client acknowledges pings', async () => {
-    const client = await greeted({ ...hold, keepaliveTimeMs: 10_000, keepaliveTimeoutMs: 5_000 });
+    const client = await connectClient({ ...neverRespond, keepaliveTimeMs: 10_000, keepaliveTimeoutMs: 5_000 });
     for (let i = 0; i < 5; i++) {
       vi.advanceTimersByTime(11_000);
       await settle();
-      const asked = client.of(FrameType.PING);
-      expect(asked).toHaveLength(i + 1);
-      await client.send(frame(FrameType.PING, Flag.ACK, 0, asked.at(-1)!.payload));
+      const pings = client.filterFrames(FrameType.PING);
+      expect(pings).toHaveLength(i + 1);
+      await client.send(encodeFrame(FrameType.PING, Flag.ACK, 0, pings.at(-1)!.payload));
     }
     expect(client.ended).toBeUndefined();
     client.destroy();

@@ -1,6 +1,6 @@
 import { getDefaultHighWaterMark } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ErrorCode, Flag, FrameType, frame, Setting } from '../../../../lib/grpc/http2/frames.ts';
+import { ErrorCode, encodeFrame, Flag, FrameType, Setting } from '../../../../lib/grpc/http2/frames.ts';
 import { encodeHeaderBlock, HpackEncoder } from '../../../../lib/grpc/http2/hpack.ts';
 import { HTTP2_DEFAULTS, resolveLimits } from '../../../../lib/grpc/http2/limits.ts';
 import {
@@ -20,20 +20,20 @@ import {
 } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
-const id = (i: number): number => 2 * i + 1;
+const nthStreamId = (i: number): number => 2 * i + 1;
 
-async function greeted(options: ConstructorParameters<typeof Client>[0] = {}): Promise<Client> {
+async function connectClient(options: ConstructorParameters<typeof Client>[0] = {}): Promise<Client> {
   const client = new Client(options);
-  await client.greet();
+  await client.handshake();
   return client;
 }
 
 /** Records streams but never responds. */
-const hold = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
+const neverRespond = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
 /** Disables the ping limits and time-based budget refills. */
 const noRates = { resetsPerSecond: 0, controlFramesPerSecond: 0, keepaliveMinTimeMs: 0, keepaliveIdleMinTimeMs: 0 };
 
-async function expectCalm(client: Client, debug: string): Promise<void> {
+async function expectEnhanceYourCalm(client: Client, debug: string): Promise<void> {
   expect(client.goaway).toBe('ENHANCE_YOUR_CALM');
   expect(client.goawayDebug).toBe(debug);
   expect(client.finished).toBe(true);
@@ -45,32 +45,33 @@ afterEach(destroyClients);
 
 describe('the reset budget', () => {
   it('closes the connection after rapid resets (CVE-2023-44487)', async () => {
-    const client = await greeted({ ...noRates, ...hold, resetBurst: 10 });
-    for (let i = 0; i < 10; i++) await client.send(headers(id(i)), rst(id(i)));
+    const client = await connectClient({ ...noRates, ...neverRespond, resetBurst: 10 });
+    for (let i = 0; i < 10; i++) await client.send(headers(nthStreamId(i)), rst(nthStreamId(i)));
     expect(client.goaway).toBeUndefined();
-    await client.send(headers(id(10)), rst(id(10)), headers(id(11)));
+    await client.send(headers(nthStreamId(10)), rst(nthStreamId(10)), headers(nthStreamId(11)));
     expect(client.streams).toHaveLength(11); // the last request is ignored
-    await expectCalm(client, 'too many stream resets');
+    await expectEnhanceYourCalm(client, 'too many stream resets');
   });
 
   it('refills as requests are served, up to the burst size', async () => {
-    const client = await greeted({ ...noRates, resetBurst: 3 });
-    for (let i = 0; i < 30; i++) await client.send(open(id(2 * i)), rst(id(2 * i)), headers(id(2 * i + 1)));
+    const client = await connectClient({ ...noRates, resetBurst: 3 });
+    for (let i = 0; i < 30; i++)
+      await client.send(open(nthStreamId(2 * i)), rst(nthStreamId(2 * i)), headers(nthStreamId(2 * i + 1)));
     expect(client.goaway).toBeUndefined();
-    await client.send(...[0, 1, 2, 3].flatMap((i) => [open(id(100 + i)), rst(id(100 + i))]));
-    await expectCalm(client, 'too many stream resets');
+    await client.send(...[0, 1, 2, 3].flatMap((i) => [open(nthStreamId(100 + i)), rst(nthStreamId(100 + i))]));
+    await expectEnhanceYourCalm(client, 'too many stream resets');
   });
 
   it('refills over time', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
     try {
-      const client = await greeted({ ...noRates, ...hold, resetBurst: 2, resetsPerSecond: 10 });
+      const client = await connectClient({ ...noRates, ...neverRespond, resetBurst: 2, resetsPerSecond: 10 });
       await client.send(open(1), rst(1), open(3), rst(3));
       vi.advanceTimersByTime(100);
       await client.send(open(5), rst(5));
       expect(client.goaway).toBeUndefined();
       await client.send(open(7), rst(7));
-      await expectCalm(client, 'too many stream resets');
+      await expectEnhanceYourCalm(client, 'too many stream resets');
     } finally {
       vi.useRealTimers();
     }
@@ -85,7 +86,7 @@ describe('the reset budget', () => {
       ['window beyond 2^31-1', (streamId) => Buffer.concat([headers(streamId), windowUpdate(streamId, 0x7fffffff)])],
       ['DATA after the end', (streamId) => Buffer.concat([headers(streamId), data(streamId, 'x')])],
       ['HEADERS after the end', (streamId) => Buffer.concat([headers(streamId), headers(streamId)])],
-      ['self-dependency', (s) => Buffer.concat([headers(s), frame(2, 0, s, Buffer.from([0, 0, 0, s, 0]))])],
+      ['self-dependency', (s) => Buffer.concat([headers(s), encodeFrame(2, 0, s, Buffer.from([0, 0, 0, s, 0]))])],
       ['malformed request', (streamId) => headers(streamId, [...REQUEST, ['te', 'gzip']])],
       [
         'wrong content-length',
@@ -93,28 +94,28 @@ describe('the reset budget', () => {
       ],
     ];
     for (const [name, attack] of errors) {
-      const client = await greeted({ ...noRates, ...hold, resetBurst: 5 });
-      for (let i = 0; i < 5; i++) await client.send(attack(id(i)));
+      const client = await connectClient({ ...noRates, ...neverRespond, resetBurst: 5 });
+      for (let i = 0; i < 5; i++) await client.send(attack(nthStreamId(i)));
       expect(client.goaway, name).toBeUndefined();
       expect(client.resets, name).toHaveLength(5);
-      await client.send(attack(id(5)));
-      await expectCalm(client, 'too many stream resets');
+      await client.send(attack(nthStreamId(5)));
+      await expectEnhanceYourCalm(client, 'too many stream resets');
     }
   });
 
   it('counts refused streams', async () => {
-    const client = await greeted({ ...noRates, ...hold, resetBurst: 5, maxConcurrentStreams: 2 });
+    const client = await connectClient({ ...noRates, ...neverRespond, resetBurst: 5, maxConcurrentStreams: 2 });
     await client.send(open(1), open(3));
-    for (let i = 2; i < 7; i++) await client.send(open(id(i)));
+    for (let i = 2; i < 7; i++) await client.send(open(nthStreamId(i)));
     expect(client.resets).toEqual([5, 7, 9, 11, 13].map((streamId) => `${streamId} REFUSED_STREAM`));
     await client.send(open(15));
-    await expectCalm(client, 'too many stream resets');
+    await expectEnhanceYourCalm(client, 'too many stream resets');
   });
 });
 
 describe('the concurrent stream limit', () => {
   it('rejects additional streams until an open stream closes', async () => {
-    const client = await greeted({ ...hold, maxConcurrentStreams: 3 });
+    const client = await connectClient({ ...neverRespond, maxConcurrentStreams: 3 });
     await client.send(open(1), open(3), open(5), open(7));
     expect(client.streams.map((stream) => stream.id)).toEqual([1, 3, 5]);
     expect(client.connection.streamCount).toBe(3);
@@ -128,60 +129,63 @@ describe('the concurrent stream limit', () => {
 
 it('connections can share a stream limit, and release their streams on close', async () => {
   const totals = { streams: 0, streamsMax: 3, queuedBytes: 0, queuedBytesMax: 0 };
-  const [one, two] = [await greeted({ ...hold, totals }), await greeted({ ...hold, totals })];
-  await one.send(open(1), open(3));
-  await two.send(open(1), open(3));
-  expect([one.resets, two.resets]).toEqual([[], ['3 REFUSED_STREAM']]);
-  await one.send(rst(1));
-  await two.send(open(5));
-  expect([totals.streams, two.connection.streamCount]).toEqual([3, 2]);
-  one.destroy();
-  two.destroy();
+  const [first, second] = [
+    await connectClient({ ...neverRespond, totals }),
+    await connectClient({ ...neverRespond, totals }),
+  ];
+  await first.send(open(1), open(3));
+  await second.send(open(1), open(3));
+  expect([first.resets, second.resets]).toEqual([[], ['3 REFUSED_STREAM']]);
+  await first.send(rst(1));
+  await second.send(open(5));
+  expect([totals.streams, second.connection.streamCount]).toEqual([3, 2]);
+  first.destroy();
+  second.destroy();
   await expect.poll(() => totals.streams).toBe(0);
 });
 
 describe('header blocks', () => {
-  const half = (count: number): Buffer[] =>
-    Array.from({ length: count }, () => frame(FrameType.CONTINUATION, 0, 1, encodeHeaderBlock([['x', 'y']])));
-  const first = frame(FrameType.HEADERS, Flag.END_STREAM, 1, encodeHeaderBlock(REQUEST));
-  const last = frame(FrameType.CONTINUATION, Flag.END_HEADERS, 1, hex(''));
+  const continuations = (count: number): Buffer[] =>
+    Array.from({ length: count }, () => encodeFrame(FrameType.CONTINUATION, 0, 1, encodeHeaderBlock([['x', 'y']])));
+  const first = encodeFrame(FrameType.HEADERS, Flag.END_STREAM, 1, encodeHeaderBlock(REQUEST));
+  const last = encodeFrame(FrameType.CONTINUATION, Flag.END_HEADERS, 1, hex(''));
 
   it('close the connection after too many CONTINUATION frames (CVE-2024-27316)', async () => {
-    const client = await greeted({ continuationsMax: 4 });
-    await client.send(first, ...half(3), last);
+    const client = await connectClient({ continuationsMax: 4 });
+    await client.send(first, ...continuations(3), last);
     expect(client.status(1)).toBe('200');
     client.destroy();
-    const flood = await greeted({ continuationsMax: 4 });
-    await flood.send(first, ...half(5));
-    await expectCalm(flood, 'header block too large');
+    const flood = await connectClient({ continuationsMax: 4 });
+    await flood.send(first, ...continuations(5));
+    await expectEnhanceYourCalm(flood, 'header block too large');
   });
 
   it('close the connection after too many bytes in CONTINUATION frames', async () => {
     const limits = { headerBlockBytesMax: 16_384, continuationsMax: 1000 };
     const used = first.length - 9;
-    const fragment = (bytes: number): Buffer => frame(FrameType.CONTINUATION, 0, 1, Buffer.alloc(bytes, 0x82));
-    const client = await greeted(limits);
+    const fragment = (bytes: number): Buffer => encodeFrame(FrameType.CONTINUATION, 0, 1, Buffer.alloc(bytes, 0x82));
+    const client = await connectClient(limits);
     await client.send(first, fragment(16_384 - used));
     expect(client.goaway).toBeUndefined();
-    await client.send(frame(FrameType.CONTINUATION, 0, 1, hex('82')));
-    await expectCalm(client, 'header block too large');
+    await client.send(encodeFrame(FrameType.CONTINUATION, 0, 1, hex('82')));
+    await expectEnhanceYourCalm(client, 'header block too large');
   });
 
   it('get a 431 response when the header list is too large, without closing the connection', async () => {
     const encoder = new HpackEncoder();
-    const client = await greeted({ headerListBytesMax: 500 });
+    const client = await connectClient({ headerListBytesMax: 500 });
     const big = encoder.encode([...REQUEST, ['x-big', 'v'.repeat(400)]]);
-    await client.send(frame(FrameType.HEADERS, 5, 1, big));
+    await client.send(encodeFrame(FrameType.HEADERS, 5, 1, big));
     expect(client.status(1)).toBe('431');
     expect(client.streams).toHaveLength(0);
-    await client.send(frame(FrameType.HEADERS, 5, 3, encoder.encode([...REQUEST])));
+    await client.send(encodeFrame(FrameType.HEADERS, 5, 3, encoder.encode([...REQUEST])));
     expect(client.status(3)).toBe('200');
     expect(client.resets).toEqual([]);
     client.destroy();
   });
 
   it('reset the request stream when the header list is too large', async () => {
-    const client = await greeted({ headerListBytesMax: 100 });
+    const client = await connectClient({ headerListBytesMax: 100 });
     await client.send(open(1), data(1, 'body'), data(1, 'body', true));
     expect(client.status(1)).toBe('431');
     expect(client.resets).toEqual(['1 NO_ERROR']);
@@ -191,9 +195,9 @@ describe('header blocks', () => {
 
   it('get a 431 response when a small block expands to a huge list (HPACK bomb)', async () => {
     const encoder = new HpackEncoder();
-    const client = await greeted();
-    await client.send(frame(FrameType.HEADERS, 5, 1, encoder.encode([...REQUEST, ['x', 'y'.repeat(3000)]])));
-    await client.send(frame(FrameType.HEADERS, 5, 3, Buffer.alloc(16_000, 0xbe)));
+    const client = await connectClient();
+    await client.send(encodeFrame(FrameType.HEADERS, 5, 1, encoder.encode([...REQUEST, ['x', 'y'.repeat(3000)]])));
+    await client.send(encodeFrame(FrameType.HEADERS, 5, 3, Buffer.alloc(16_000, 0xbe)));
     expect(client.status(3)).toBe('431');
     expect(client.goaway).toBeUndefined();
     client.destroy();
@@ -203,49 +207,50 @@ describe('header blocks', () => {
 describe('the control frame budget', () => {
   const floods: [string, Buffer][] = [
     ['SETTINGS', settings([])],
-    ['SETTINGS acknowledgements', frame(FrameType.SETTINGS, Flag.ACK, 0, hex(''))],
+    ['SETTINGS acknowledgements', encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, hex(''))],
     ['PING', ping()],
     ['PING acknowledgements', ping('abcdefgh', Flag.ACK)],
-    ['PRIORITY', frame(FrameType.PRIORITY, 0, 9, hex('0000000000'))],
+    ['PRIORITY', encodeFrame(FrameType.PRIORITY, 0, 9, hex('0000000000'))],
     ['WINDOW_UPDATE', windowUpdate(0, 1)],
     ['WINDOW_UPDATE on a stream', windowUpdate(1, 1)],
     ['empty DATA', data(1, '')],
     ['RST_STREAM of a stream that is over', rst(3)],
-    ['unknown frames', frame(0x42, 0, 0, hex('00'))],
-    ['GOAWAY', frame(FrameType.GOAWAY, 0, 0, Buffer.alloc(8))],
+    ['unknown frames', encodeFrame(0x42, 0, 0, hex('00'))],
+    ['GOAWAY', encodeFrame(FrameType.GOAWAY, 0, 0, Buffer.alloc(8))],
   ];
 
-  it.each(floods)('closes the connection after too many frames: %s', async (_name, one) => {
+  it.each(floods)('closes the connection after too many frames: %s', async (_name, floodFrame) => {
     // The requests refund the budget that the handshake used, so the full budget is available.
-    const client = await greeted({ ...noRates, ...hold, controlFrameBurst: 20 });
+    const client = await connectClient({ ...noRates, ...neverRespond, controlFrameBurst: 20 });
     await client.send(open(1), headers(3));
     client.streams[1]!.sendHeaders(OK, true);
-    await client.send(...Array.from({ length: 20 }, () => one));
+    await client.send(...Array.from({ length: 20 }, () => floodFrame));
     expect(client.goaway).toBeUndefined();
-    await client.send(one);
-    await expectCalm(client, 'too many control frames');
+    await client.send(floodFrame);
+    await expectEnhanceYourCalm(client, 'too many control frames');
   });
 
   it('counts each setting in a SETTINGS frame', async () => {
-    const client = await greeted({ ...noRates, ...hold, controlFrameBurst: 20 });
+    const client = await connectClient({ ...noRates, ...neverRespond, controlFrameBurst: 20 });
     await client.send(open(1), settings(Array.from({ length: 19 }, () => [Setting.ENABLE_PUSH, 0] as const)));
     expect(client.goaway).toBeUndefined();
     await client.send(settings([]));
-    await expectCalm(client, 'too many control frames');
+    await expectEnhanceYourCalm(client, 'too many control frames');
   });
 
   it('closes the connection after too many settings in one frame', async () => {
-    const many = (count: number) => settings(Array.from({ length: count }, () => [Setting.ENABLE_PUSH, 0] as const));
-    const client = await greeted({ settingsEntriesMax: 32 });
-    await client.send(many(32));
+    const buildSettings = (count: number) =>
+      settings(Array.from({ length: count }, () => [Setting.ENABLE_PUSH, 0] as const));
+    const client = await connectClient({ settingsEntriesMax: 32 });
+    await client.send(buildSettings(32));
     expect(client.goaway).toBeUndefined();
-    await client.send(many(33));
-    await expectCalm(client, 'too many settings in one frame');
+    await client.send(buildSettings(33));
+    await expectEnhanceYourCalm(client, 'too many settings in one frame');
   });
 
   it('refills on frames that carry a request', async () => {
-    const client = await greeted({ ...noRates, controlFrameBurst: 10 });
-    for (let i = 0; i < 100; i++) await client.send(headers(id(i)), windowUpdate(0, 1), windowUpdate(0, 1));
+    const client = await connectClient({ ...noRates, controlFrameBurst: 10 });
+    for (let i = 0; i < 100; i++) await client.send(headers(nthStreamId(i)), windowUpdate(0, 1), windowUpdate(0, 1));
     expect(client.goaway).toBeUndefined();
     expect(client.streams).toHaveLength(100);
     client.destroy();
@@ -254,7 +259,7 @@ describe('the control frame budget', () => {
 
 describe('a peer that does not read', () => {
   it('is disconnected after a limited number of unread replies', async () => {
-    const client = await greeted({ ...noRates, controlFrameBurst: 1e6, repliesOwedMax: 50, ...hold });
+    const client = await connectClient({ ...noRates, controlFrameBurst: 1e6, repliesOwedMax: 50, ...neverRespond });
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 1e6]]), windowUpdate(0, 1e6), headers(1));
     client.reading = false;
     client.streams[0]!.sendHeaders(OK);
@@ -266,7 +271,7 @@ describe('a peer that does not read', () => {
     expect(client.connection.streamCount).toBe(0);
     client.resumeReading();
     await settle();
-    await expectCalm(client, 'too many unread acknowledgements and resets');
+    await expectEnhanceYourCalm(client, 'too many unread acknowledgements and resets');
   });
 
   it('is paused once queued output exceeds the limit, until it resumes reading', async () => {
@@ -274,10 +279,13 @@ describe('a peer that does not read', () => {
     const pauseBytes = 100_000;
     expect(getDefaultHighWaterMark(false)).toBeLessThan(pauseBytes);
     const limits = { outputPauseBytes: pauseBytes, maxConcurrentStreams: 1e6, resetBurst: 1e6 };
-    const client = await greeted({ ...limits, onStream: (stream) => stream.sendHeaders([[':status', '404']], true) });
+    const client = await connectClient({
+      ...limits,
+      onStream: (stream) => stream.sendHeaders([[':status', '404']], true),
+    });
     client.reading = false;
     // Responses without a body need no flow-control window, so only this limit applies.
-    for (let i = 0; i < 20_000; i++) client.wire.push(headers(id(i)));
+    for (let i = 0; i < 20_000; i++) client.wire.push(headers(nthStreamId(i)));
     await settle();
     expect(client.wire.isPaused()).toBe(true);
     // The server stops after the frame that exceeds the limit, so one extra response is queued.
@@ -288,7 +296,7 @@ describe('a peer that does not read', () => {
     for (let i = 0; i < 200 && client.streams.length < 20_000; i++) await settle();
     await settle();
     expect(client.streams).toHaveLength(20_000);
-    expect(client.status(id(19_999))).toBe('404');
+    expect(client.status(nthStreamId(19_999))).toBe('404');
     client.destroy();
   });
 });
@@ -301,7 +309,7 @@ describe('timeouts', () => {
     vi.useRealTimers();
   });
 
-  async function passes(ms: number): Promise<void> {
+  async function advanceTime(ms: number): Promise<void> {
     vi.advanceTimersByTime(ms);
     await settle();
   }
@@ -310,59 +318,59 @@ describe('timeouts', () => {
     for (const bytes of ['', 'PRI * HTTP/2.0', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n']) {
       const client = new Client({ prefaceTimeoutMs: 10_000 });
       await client.send(Buffer.from(bytes));
-      await passes(9_500);
+      await advanceTime(9_500);
       expect(client.goaway).toBeUndefined();
-      await passes(1_000);
-      await expectCalm(client, 'timeout waiting for the client preface');
+      await advanceTime(1_000);
+      await expectEnhanceYourCalm(client, 'timeout waiting for the client preface');
     }
   });
 
   it('close a connection that never completes a header block', async () => {
-    const client = await greeted({ headerTimeoutMs: 10_000 });
-    await client.send(frame(FrameType.HEADERS, 0, 1, hex('82')));
+    const client = await connectClient({ headerTimeoutMs: 10_000 });
+    await client.send(encodeFrame(FrameType.HEADERS, 0, 1, hex('82')));
     for (let i = 0; i < 5; i++) {
-      await passes(1_900);
-      await client.send(frame(FrameType.CONTINUATION, 0, 1, hex('84'))); // more fragments do not extend the time
+      await advanceTime(1_900);
+      await client.send(encodeFrame(FrameType.CONTINUATION, 0, 1, hex('84'))); // more fragments do not extend the time
     }
     expect(client.goaway).toBeUndefined();
-    await passes(1_000);
-    await expectCalm(client, 'timeout waiting for the end of a header block');
+    await advanceTime(1_000);
+    await expectEnhanceYourCalm(client, 'timeout waiting for the end of a header block');
   });
 
   it('close a connection that never completes a frame', async () => {
-    const client = await greeted({ frameTimeoutMs: 30_000, ...hold });
-    const one = data(1, Buffer.alloc(100), true);
-    await client.send(open(1), one.subarray(0, 50));
+    const client = await connectClient({ frameTimeoutMs: 30_000, ...neverRespond });
+    const dataFrame = data(1, Buffer.alloc(100), true);
+    await client.send(open(1), dataFrame.subarray(0, 50));
     for (let i = 0; i < 29; i++) {
-      await passes(1_000);
-      await client.send(one.subarray(50 + i, 51 + i));
+      await advanceTime(1_000);
+      await client.send(dataFrame.subarray(50 + i, 51 + i));
     }
     expect(client.goaway).toBeUndefined();
-    await passes(2_000);
-    await expectCalm(client, 'timeout waiting for the end of a frame');
+    await advanceTime(2_000);
+    await expectEnhanceYourCalm(client, 'timeout waiting for the end of a frame');
   });
 
   it('allow slow frames that complete in time', async () => {
-    const client = await greeted({ frameTimeoutMs: 2_000, ...hold });
+    const client = await connectClient({ frameTimeoutMs: 2_000, ...neverRespond });
     await client.send(open(1));
     for (let i = 0; i < 10; i++) {
-      const one = data(1, 'abc');
-      await client.send(one.subarray(0, 5));
-      await passes(1_500);
-      await client.send(one.subarray(5));
-      await passes(1_500);
+      const dataFrame = data(1, 'abc');
+      await client.send(dataFrame.subarray(0, 5));
+      await advanceTime(1_500);
+      await client.send(dataFrame.subarray(5));
+      await advanceTime(1_500);
     }
     expect(client.goaway).toBeUndefined();
     client.destroy();
   });
 
   it('reset only the stream whose output is stalled (zero window)', async () => {
-    const client = await greeted({ streamStallTimeoutMs: 60_000 });
+    const client = await connectClient({ streamStallTimeoutMs: 60_000 });
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 0]]), headers(1));
     await client.send(open(3));
-    await passes(59_000);
+    await advanceTime(59_000);
     expect(client.resets).toEqual([]);
-    await passes(2_000);
+    await advanceTime(2_000);
     expect(client.resets).toEqual(['1 INTERNAL_ERROR']);
     expect(client.connection.streamCount).toBe(1);
     expect(client.connection.queuedBytes).toBe(0);
@@ -372,7 +380,7 @@ describe('timeouts', () => {
   });
 
   it('reset a stream whose output drains too slowly (slow drip)', async () => {
-    const client = await greeted({ ...hold, streamStallTimeoutMs: 60_000, streamStallBytesMin: 16_384 });
+    const client = await connectClient({ ...neverRespond, streamStallTimeoutMs: 60_000, streamStallBytesMin: 16_384 });
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 0]]), headers(1), headers(3));
     for (const stream of client.streams) {
       stream.sendHeaders(OK);
@@ -380,18 +388,18 @@ describe('timeouts', () => {
     }
     for (let i = 0; i < 13; i++) {
       await client.send(windowUpdate(1, 1), windowUpdate(3, 3_500));
-      await passes(5_000);
+      await advanceTime(5_000);
     }
     expect(client.resets).toEqual(['1 INTERNAL_ERROR']);
     client.destroy();
   });
 
   it('ignore an idle stream with no queued output', async () => {
-    const client = await greeted({ ...hold });
+    const client = await connectClient({ ...neverRespond });
     await client.send(headers(1));
     client.streams[0]!.sendHeaders(OK);
     for (let i = 0; i < 20; i++) {
-      await passes(600_000);
+      await advanceTime(600_000);
       await client.send(windowUpdate(0, 1));
     }
     expect(client.connection.streamCount).toBe(1);
@@ -399,30 +407,30 @@ describe('timeouts', () => {
   });
 
   it('close a socket that accepts no output', async () => {
-    const client = await greeted({ ...hold, writeStallTimeoutMs: 30_000 });
+    const client = await connectClient({ ...neverRespond, writeStallTimeoutMs: 30_000 });
     const seen: ReturnType<typeof record>[] = [];
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 1e6]]), headers(1));
     seen.push(record(client.streams[0]!));
     client.reading = false;
     client.streams[0]!.sendHeaders(OK);
     await settle();
-    await passes(29_000);
+    await advanceTime(29_000);
     expect(client.ended).toBeUndefined();
-    await passes(2_000);
+    await advanceTime(2_000);
     expect(client.ended).toEqual({ code: 0, text: 'write timeout: the peer is not reading' });
     expect(client.wire.destroyed).toBe(true);
     expect(seen[0]).toMatchObject({ closes: 1, reason: { by: 'connection' } });
   });
 
   it('keep a socket open if it occasionally accepts output', async () => {
-    const client = await greeted({ ...hold, writeStallTimeoutMs: 30_000 });
+    const client = await connectClient({ ...neverRespond, writeStallTimeoutMs: 30_000 });
     await client.send(headers(1));
     const stream = client.streams[0]!;
     stream.sendHeaders(OK);
     client.reading = false;
     for (let i = 0; i < 10; i++) {
       stream.sendData(Buffer.from('x'));
-      await passes(20_000);
+      await advanceTime(20_000);
       client.resumeReading();
       client.reading = false;
     }
@@ -431,11 +439,11 @@ describe('timeouts', () => {
   });
 
   it('give the peer time to read a connection error before closing the socket', async () => {
-    const client = await greeted({ lingerMs: 1_000 });
+    const client = await connectClient({ lingerMs: 1_000 });
     await client.send(windowUpdate(0, 0));
     expect(client.goaway).toBe('PROTOCOL_ERROR');
     expect(client.wire.destroyed).toBe(false);
-    await passes(2_000);
+    await advanceTime(2_000);
     expect(client.wire.destroyed).toBe(true);
     expect(client.ended?.code).toBe(ErrorCode.PROTOCOL_ERROR);
   });

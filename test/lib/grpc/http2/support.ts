@@ -8,12 +8,12 @@ import { FrameReader } from '../../../../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
   ErrorCode,
+  encodeFrame,
+  encodeSettings,
   Flag,
   FrameType,
-  frame,
   putUint32,
   readUint32,
-  settingsPayload,
 } from '../../../../lib/grpc/http2/frames.ts';
 import type { HeaderField, HeaderList } from '../../../../lib/grpc/http2/header-list.ts';
 import { encodeHeaderBlock, HpackDecoder } from '../../../../lib/grpc/http2/hpack.ts';
@@ -32,7 +32,7 @@ export async function settle(): Promise<void> {
 }
 
 /** The server's side of the socket. */
-class Wire extends Duplex {
+class MemorySocket extends Duplex {
   readonly onWrite: (chunk: Buffer, done: () => void) => void;
   readonly onFinal: () => void;
 
@@ -63,7 +63,7 @@ export function destroyClients(): void {
 }
 
 export class Client {
-  readonly wire: Wire;
+  readonly wire: MemorySocket;
   readonly connection: Http2Connection;
   readonly frames: ReceivedFrame[] = [];
   readonly streams: Http2Stream[] = [];
@@ -74,7 +74,7 @@ export class Client {
   ended: ConnectionEnd | undefined;
   /** While false, the server's writes stay pending. */
   reading = true;
-  #held: (() => void)[] = [];
+  #pendingWrites: (() => void)[] = [];
   readonly #decoder = new HpackDecoder(1 << 20);
 
   constructor(options: Partial<Http2Options> = {}) {
@@ -91,18 +91,18 @@ export class Client {
       },
       16_384,
     );
-    this.wire = new Wire(
+    this.wire = new MemorySocket(
       (chunk, done) => {
         this.writes++;
         reader.push(Buffer.from(chunk));
         if (this.reading) done();
-        else this.#held.push(done);
+        else this.#pendingWrites.push(done);
       },
       () => {
         this.finished = true;
       },
     );
-    const onStream = options.onStream ?? answerOk;
+    const onStream = options.onStream ?? respondOk;
     this.connection = new Http2Connection(this.wire, {
       ...options,
       onStream: (stream) => {
@@ -118,7 +118,7 @@ export class Client {
   /** Completes the pending writes and resumes reading. */
   resumeReading(): void {
     this.reading = true;
-    for (const done of this.#held.splice(0)) done();
+    for (const done of this.#pendingWrites.splice(0)) done();
   }
 
   /** Delivers the bytes as a single chunk and waits until the server has processed them. */
@@ -128,34 +128,40 @@ export class Client {
   }
 
   /** Sends the connection preface and settings, and acknowledges the server's settings. */
-  async greet(settings: readonly (readonly [number, number])[] = []): Promise<void> {
-    await this.send(CLIENT_PREFACE, frame(FrameType.SETTINGS, 0, 0, settingsPayload(settings)));
-    await this.send(frame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
+  async handshake(settings: readonly (readonly [number, number])[] = []): Promise<void> {
+    await this.send(CLIENT_PREFACE, encodeFrame(FrameType.SETTINGS, 0, 0, encodeSettings(settings)));
+    await this.send(encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
     this.frames.length = 0;
   }
 
-  of(type: number): ReceivedFrame[] {
-    return this.frames.filter((one) => one.type === type);
+  filterFrames(type: number): ReceivedFrame[] {
+    return this.frames.filter((received) => received.type === type);
   }
 
   /** The error code name of the last GOAWAY frame. */
   get goaway(): string | undefined {
-    const last = this.of(FrameType.GOAWAY).at(-1);
-    return last && nameOf(readUint32(last.payload, 4));
+    const last = this.filterFrames(FrameType.GOAWAY).at(-1);
+    return last && formatErrorCode(readUint32(last.payload, 4));
   }
 
   get goawayDebug(): string | undefined {
-    return this.of(FrameType.GOAWAY).at(-1)?.payload.toString('latin1', 8);
+    return this.filterFrames(FrameType.GOAWAY).at(-1)?.payload.toString('latin1', 8);
   }
 
   /** RST_STREAM frames as `id CODE`. */
   get resets(): string[] {
-    return this.of(FrameType.RST_STREAM).map((one) => `${one.streamId} ${nameOf(readUint32(one.payload, 0))}`);
+    return this.filterFrames(FrameType.RST_STREAM).map(
+      (received) => `${received.streamId} ${formatErrorCode(readUint32(received.payload, 0))}`,
+    );
   }
 
   /** Returns the response body received on a stream. */
   body(streamId: number): Buffer {
-    return Buffer.concat(this.of(FrameType.DATA).flatMap((one) => (one.streamId === streamId ? [one.payload] : [])));
+    return Buffer.concat(
+      this.filterFrames(FrameType.DATA).flatMap((received) =>
+        received.streamId === streamId ? [received.payload] : [],
+      ),
+    );
   }
 
   /**
@@ -165,11 +171,11 @@ export class Client {
   headers(streamId: number): HeaderList[] {
     const lists: HeaderList[] = [];
     let block: Buffer[] = [];
-    for (const one of this.frames) {
-      if (one.streamId !== streamId) continue;
-      if (one.type !== FrameType.HEADERS && one.type !== FrameType.CONTINUATION) continue;
-      block.push(one.payload);
-      if ((one.flags & Flag.END_HEADERS) === 0) continue;
+    for (const received of this.frames) {
+      if (received.streamId !== streamId) continue;
+      if (received.type !== FrameType.HEADERS && received.type !== FrameType.CONTINUATION) continue;
+      block.push(received.payload);
+      if ((received.flags & Flag.END_HEADERS) === 0) continue;
       lists.push(this.#decoder.decode(Buffer.concat(block)));
       block = [];
     }
@@ -185,12 +191,12 @@ export class Client {
   }
 }
 
-export function nameOf(code: number): string {
+export function formatErrorCode(code: number): string {
   return Object.keys(ErrorCode).find((name) => ErrorCode[name as keyof typeof ErrorCode] === code) ?? `${code}`;
 }
 
 /** Responds with 200 `ok` once the request is complete. */
-export function answerOk(stream: Http2Stream): void {
+export function respondOk(stream: Http2Stream): void {
   record(stream, {
     end: () => {
       stream.sendHeaders([[':status', '200']]);
@@ -199,7 +205,7 @@ export function answerOk(stream: Http2Stream): void {
   });
 }
 
-export interface Recorded {
+export interface RecordedStream {
   body: Buffer[];
   ended: boolean;
   drains: number;
@@ -208,26 +214,26 @@ export interface Recorded {
 }
 
 /** Installs a handler that consumes the body and records all events. */
-export function record(stream: Http2Stream, more: Partial<StreamEvents> = {}): Recorded {
-  const seen: Recorded = { body: [], ended: false, drains: 0, reason: undefined, closes: 0 };
+export function record(stream: Http2Stream, overrides: Partial<StreamEvents> = {}): RecordedStream {
+  const seen: RecordedStream = { body: [], ended: false, drains: 0, reason: undefined, closes: 0 };
   stream.events = {
     data: (bytes, start, end) => {
       seen.body.push(Buffer.from(bytes.subarray(start, end)));
-      if (more.data === undefined) stream.consumed(end - start);
-      else more.data(bytes, start, end);
+      if (overrides.data === undefined) stream.consumed(end - start);
+      else overrides.data(bytes, start, end);
     },
     end: () => {
       seen.ended = true;
-      more.end?.();
+      overrides.end?.();
     },
     drain: () => {
       seen.drains++;
-      more.drain?.();
+      overrides.drain?.();
     },
     close: (reason) => {
       seen.reason = reason;
       seen.closes++;
-      more.close?.(reason);
+      overrides.close?.(reason);
     },
   };
   return seen;
@@ -251,7 +257,7 @@ export function headers(
   fields: readonly HeaderField[] = REQUEST,
   flags: number = Flag.END_STREAM | Flag.END_HEADERS,
 ): Buffer {
-  return frame(FrameType.HEADERS, flags, streamId, encodeHeaderBlock(fields));
+  return encodeFrame(FrameType.HEADERS, flags, streamId, encodeHeaderBlock(fields));
 }
 
 /** Builds a HEADERS frame that leaves the request stream open. */
@@ -259,17 +265,19 @@ export const open = (streamId: number, fields: readonly HeaderField[] = POST): B
   headers(streamId, fields, Flag.END_HEADERS);
 
 export const data = (streamId: number, payload: string | Uint8Array, endStream = false): Buffer =>
-  frame(FrameType.DATA, endStream ? Flag.END_STREAM : 0, streamId, Buffer.from(payload));
+  encodeFrame(FrameType.DATA, endStream ? Flag.END_STREAM : 0, streamId, Buffer.from(payload));
 
-export function word(type: number, streamId: number, value: number): Buffer {
+export function uint32Frame(type: number, streamId: number, value: number): Buffer {
   const payload = Buffer.alloc(4);
   putUint32(payload, 0, value);
-  return frame(type, 0, streamId, payload);
+  return encodeFrame(type, 0, streamId, payload);
 }
 
-export const windowUpdate = (streamId: number, bytes: number): Buffer => word(FrameType.WINDOW_UPDATE, streamId, bytes);
+export const windowUpdate = (streamId: number, bytes: number): Buffer =>
+  uint32Frame(FrameType.WINDOW_UPDATE, streamId, bytes);
 export const rst = (streamId: number, code: number = ErrorCode.CANCEL): Buffer =>
-  word(FrameType.RST_STREAM, streamId, code);
-export const ping = (payload = 'abcdefgh', flags = 0): Buffer => frame(FrameType.PING, flags, 0, Buffer.from(payload));
+  uint32Frame(FrameType.RST_STREAM, streamId, code);
+export const ping = (payload = 'abcdefgh', flags = 0): Buffer =>
+  encodeFrame(FrameType.PING, flags, 0, Buffer.from(payload));
 export const settings = (entries: readonly (readonly [number, number])[]): Buffer =>
-  frame(FrameType.SETTINGS, 0, 0, settingsPayload(entries));
+  encodeFrame(FrameType.SETTINGS, 0, 0, encodeSettings(entries));

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../../../client/index.ts';
 import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { freePort } from '../../../support/ports.ts';
-import { contents, type RunningStore, recordingLog, startStore } from '../../store.ts';
+import { createRecordingLog, type RunningStore, readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
 describe('an agent with a state directory', () => {
@@ -39,14 +39,14 @@ describe('an agent with a state directory', () => {
     const args = ['--no-docker', '--endpoints', store.endpoint, '--hostname', 'h1', '--ip', '10.0.0.7', '--ttl', '120'];
     args.push('--api', `${port}`, '--files', join(directory, 'services'), '--state-dir', join(directory, 'state'));
     await new Promise<void>((onReady) => {
-      const ended = runRegistrator(args, { env: {}, signals, log: recordingLog(), onReady });
+      const exited = runRegistrator(args, { env: {}, signals, log: createRecordingLog(), onReady });
       stopAgent = (signal) => {
         signals.emit(signal);
-        return ended;
+        return exited;
       };
     });
   }
-  async function ask(method: string, path: string, body?: object): Promise<string> {
+  async function callApi(method: string, path: string, body?: object): Promise<string> {
     const request = {
       method,
       headers: { connection: 'close' },
@@ -56,43 +56,48 @@ describe('an agent with a state directory', () => {
     expect(response.status).toBe(200);
     return response.text();
   }
-  const define = (service: object) =>
+  const defineService = (service: object) =>
     writeFile(join(directory, 'services/a.json'), JSON.stringify({ service: [service] }));
-  const registered = async (): Promise<string[]> => Object.keys((await contents(client, '/services/')).pairs);
+  const listRegisteredKeys = async (): Promise<string[]> =>
+    Object.keys((await readContents(client, '/services/')).pairs);
 
   it('restarts seamlessly on SIGUSR2, and keeps only maintenance state after SIGTERM', async () => {
-    await define({ name: 'file', id: 'a', port: 1, check: { ttl: '10m', rise: 3, interval: '100ms' } });
+    await defineService({ name: 'file', id: 'a', port: 1, check: { ttl: '10m', rise: 3, interval: '100ms' } });
     await start();
-    await ask('POST', '/services', { name: 'api', id: 'a', port: 2, keep: true, check: { ttl: '10m' } });
-    await ask('PUT', '/v1/agent/service/register', { Name: 'consul', Port: 3, Check: { CheckID: 'c', TTL: '10m' } });
-    await ask('PUT', '/v1/agent/service/register', { Name: 'parked', Port: 4 });
-    await ask('PUT', '/v1/agent/check/register', { Name: 'disk', TTL: '10m', Status: 'passing' });
-    await ask('PUT', '/v1/agent/service/maintenance/parked?enable=true&reason=disk-swap');
+    await callApi('POST', '/services', { name: 'api', id: 'a', port: 2, keep: true, check: { ttl: '10m' } });
+    await callApi('PUT', '/v1/agent/service/register', {
+      Name: 'consul',
+      Port: 3,
+      Check: { CheckID: 'c', TTL: '10m' },
+    });
+    await callApi('PUT', '/v1/agent/service/register', { Name: 'parked', Port: 4 });
+    await callApi('PUT', '/v1/agent/check/register', { Name: 'disk', TTL: '10m', Status: 'passing' });
+    await callApi('PUT', '/v1/agent/service/maintenance/parked?enable=true&reason=disk-swap');
     for (const path of ['/services/file/a/pass', '/services/api/a/pass', '/v1/agent/check/warn/c?note=slow']) {
-      await ask('PUT', path);
+      await callApi('PUT', path);
     }
-    await eventually('all are up', async () => (await registered()).length === 3);
-    const checks = await ask('GET', '/v1/agent/checks');
+    await eventually('all are up', async () => (await listRegisteredKeys()).length === 3);
+    const checks = await callApi('GET', '/v1/agent/checks');
     const readRecords = async () => (await client.getPrefix('/catalog/')).kvs;
     const records = await readRecords();
-    const keys = await registered();
+    const keys = await listRegisteredKeys();
 
     expect(await stopAgent!('SIGUSR2')).toBe(0);
     await start();
-    expect(await registered()).toEqual(keys);
-    expect(JSON.parse(await ask('GET', '/v1/agent/checks'))).toEqual(JSON.parse(checks));
+    expect(await listRegisteredKeys()).toEqual(keys);
+    expect(JSON.parse(await callApi('GET', '/v1/agent/checks'))).toEqual(JSON.parse(checks));
     expect(await readRecords()).toEqual(records);
 
     await stopAgent!('SIGTERM');
     await start();
-    expect(await registered()).toEqual([]);
-    expect(await ask('GET', '/v1/agent/checks')).toContain('disk-swap');
+    expect(await listRegisteredKeys()).toEqual([]);
+    expect(await callApi('GET', '/v1/agent/checks')).toContain('disk-swap');
   });
 
   it('kills a running check command when it stops', async () => {
     const pidFile = join(directory, 'pid');
     const command = ['sh', '-c', '[ -e "$0" ] || exec touch "$0"; echo $$ > "$0"; exec sleep 100', pidFile];
-    await define({ name: 'file', port: 1, check: { command, timeout: '100s' } });
+    await defineService({ name: 'file', port: 1, check: { command, timeout: '100s' } });
     await start();
     const pid = await eventually('the command runs', async () => Number(await readFile(pidFile, 'utf8')) || undefined);
     await stopAgent!('SIGTERM');

@@ -7,7 +7,7 @@ import { CHECK_DEFAULTS, type Check, type Probe } from '../../../../health-check
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { monotonicMs } from '../../../../lib/host/boot.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
-import { DesiredState, MAINTAINED_MAX } from '../../../../registrator/agent/desired/desired.ts';
+import { DesiredState, MAINTENANCE_ENTRIES_MAX } from '../../../../registrator/agent/desired/desired.ts';
 import { AgentMemory } from '../../../../registrator/agent/state/agent-memory.ts';
 import {
   type AgentState,
@@ -20,8 +20,8 @@ import { HealthMonitor } from '../../../../registrator/health/monitor.ts';
 import { WithdrawalGuard } from '../../../../registrator/health/withdrawal-guard.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import { advanceTime } from '../../../support/advance-time.ts';
-import { runs } from '../../../support/tier.ts';
-import { recordingLog } from '../../store.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { createRecordingLog } from '../../store.ts';
 
 const TTL_MS = 15_000;
 const web: Service = {
@@ -46,8 +46,8 @@ class Host {
     const file = {
       load: (): LoadedState => structuredClone(this.#disk),
       save: async (next: AgentState, force = false): Promise<boolean> => {
-        const { savedAtMs: _, ...before } = this.#disk;
-        if (!isAlive || (!force && JSON.stringify(before) === JSON.stringify(next))) return true;
+        const { savedAtMs: _, ...previous } = this.#disk;
+        if (!isAlive || (!force && JSON.stringify(previous) === JSON.stringify(next))) return true;
         this.writes++;
         this.#disk = { ...next, savedAtMs: monotonicMs() };
         return true;
@@ -63,9 +63,9 @@ class Host {
       monitor,
       heartbeats: new Heartbeats(),
       web: (): Service => state.services().get('web/a')!,
-      async end(how: 'restart' | 'stop' | 'kill'): Promise<void> {
-        isAlive = how !== 'kill';
-        await memory.close(how === 'restart');
+      async exit(exitMode: 'restart' | 'stop' | 'kill'): Promise<void> {
+        isAlive = exitMode !== 'kill';
+        await memory.close(exitMode === 'restart');
         monitor.close();
       },
     };
@@ -76,102 +76,103 @@ function withCheck(probe: Probe, settings: Partial<Check> = {}): Service {
   return { ...web, checks: [{ ...CHECK_DEFAULTS, graceMs: 0, probe, ...settings }] };
 }
 
-const passing: Probe = { text: 'probe', run: async () => {} };
-const hanging: Probe = { text: 'probe', run: () => new Promise(() => {}) };
-const failing: Probe = { text: 'probe', run: () => Promise.reject(new Error('HTTP 503')) };
+const passingProbe: Probe = { text: 'probe', run: async () => {} };
+const hangingProbe: Probe = { text: 'probe', run: () => new Promise(() => {}) };
+const failingProbe: Probe = { text: 'probe', run: () => Promise.reject(new Error('HTTP 503')) };
 
 describe('saved check state', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
   /** Resolves with a host whose agent ran the check for a minute and then exited. */
-  async function runOnce(probe: Probe, how: 'restart' | 'stop' | 'kill'): Promise<Host> {
+  async function runOnce(probe: Probe, exitMode: 'restart' | 'stop' | 'kill'): Promise<Host> {
     const host = new Host();
     const agent = host.start();
     agent.monitor.set('group', [withCheck(probe, { rise: 3 })]);
     await advanceTime(60_000);
-    await agent.end(how);
+    await agent.exit(exitMode);
     return host;
   }
 
   it.each([
-    ['restart', 1_000, passing, { state: 'up' }],
-    ['restart', 1_000, failing, { state: 'failing', failures: [{ output: 'HTTP 503' }] }],
-    ['restart', TTL_MS + 1, passing, { state: 'starting' }],
-    ['kill', 1_000, passing, { state: 'starting' }],
-    ['kill', 1_000, failing, { state: 'failing' }],
-    ['stop', 0, passing, { state: 'starting' }],
-  ] as const)('applies before the first result: %s, down for %i ms (%#)', async (how, downMs, probe, expected) => {
-    const host = await runOnce(probe, how);
+    ['restart', 1_000, passingProbe, { state: 'up' }],
+    ['restart', 1_000, failingProbe, { state: 'failing', failures: [{ output: 'HTTP 503' }] }],
+    ['restart', TTL_MS + 1, passingProbe, { state: 'starting' }],
+    ['kill', 1_000, passingProbe, { state: 'starting' }],
+    ['kill', 1_000, failingProbe, { state: 'failing' }],
+    ['stop', 0, passingProbe, { state: 'starting' }],
+  ] as const)('applies before the first result: %s, down for %i ms (%#)', async (exitMode, downMs, probe, expected) => {
+    const host = await runOnce(probe, exitMode);
     await advanceTime(downMs);
     const agent = host.start();
-    agent.monitor.set('group', [withCheck(hanging, { rise: 3 })]);
+    agent.monitor.set('group', [withCheck(hangingProbe, { rise: 3 })]);
     expect(agent.web()).toMatchObject(expected);
-    await agent.end('stop');
+    await agent.exit('stop');
   });
 
   it.each([
-    ['up', 'kill', passing],
-    ['failing', 'kill', failing],
-    ['starting', 'stop', passing],
-  ] as const)('is %s on the first result after a %s', async (state, how, probe) => {
-    const agent = (await runOnce(passing, how)).start();
+    ['up', 'kill', passingProbe],
+    ['failing', 'kill', failingProbe],
+    ['starting', 'stop', passingProbe],
+  ] as const)('is %s on the first result after a %s', async (state, exitMode, probe) => {
+    const agent = (await runOnce(passingProbe, exitMode)).start();
     agent.monitor.set('group', [withCheck(probe, { rise: 3 })]);
     await advanceTime(0);
     expect(agent.web().state).toBe(state);
-    await agent.end('stop');
+    await agent.exit('stop');
   });
 
   it.each([
-    ['container', 'other', withCheck(hanging, { rise: 3 })],
-    ['address', 'group', { ...withCheck(hanging, { rise: 3 }), ip: '10.0.0.2' }],
-    ['check', 'group', withCheck({ ...hanging, details: 'other' }, { rise: 3 })],
+    ['container', 'other', withCheck(hangingProbe, { rise: 3 })],
+    ['address', 'group', { ...withCheck(hangingProbe, { rise: 3 }), ip: '10.0.0.2' }],
+    ['check', 'group', withCheck({ ...hangingProbe, details: 'other' }, { rise: 3 })],
   ])('does not apply to a different %s', async (_, group, service) => {
-    const agent = (await runOnce(passing, 'restart')).start();
+    const agent = (await runOnce(passingProbe, 'restart')).start();
     agent.monitor.set(group, [service]);
     expect(agent.web()).toEqual({ ...service, state: 'starting' });
-    await agent.end('stop');
+    await agent.exit('stop');
   });
 
   it('is not renewed by processes that never get a result', async () => {
-    const host = await runOnce(passing, 'restart');
-    await host.start().end('restart');
+    const host = await runOnce(passingProbe, 'restart');
+    await host.start().exit('restart');
     for (let round = 0; round < 2; round++) {
       const agent = host.start();
-      agent.monitor.set('group', [withCheck(hanging, { rise: 3 })]);
+      agent.monitor.set('group', [withCheck(hangingProbe, { rise: 3 })]);
       expect(agent.web().state).toBe('starting');
-      await agent.end('restart');
+      await agent.exit('restart');
     }
   });
 
   it('is not written while nothing changes', async () => {
     const host = new Host();
     const agent = host.start();
-    agent.monitor.set('group', [withCheck(passing), { ...withCheck(failing), id: 'b' }]);
+    agent.monitor.set('group', [withCheck(passingProbe), { ...withCheck(failingProbe), id: 'b' }]);
     await advanceTime(5_000);
     const { writes } = host;
     await advanceTime(600_000);
     expect(host.writes).toBe(writes);
-    await agent.end('stop');
+    await agent.exit('stop');
   });
 
   it('preserves the instances held by --max-withdrawn', async () => {
     const host = new Host();
-    let probe = passing;
-    const services = ['a', 'b'].map((id) => ({ ...withCheck({ ...passing, run: () => probe.run(0) }), id }));
-    const states = ({ state }: { state: DesiredState }) => [...state.services().values()].map((one) => one.state);
+    let probe = passingProbe;
+    const services = ['a', 'b'].map((id) => ({ ...withCheck({ ...passingProbe, run: () => probe.run(0) }), id }));
+    const states = ({ state }: { state: DesiredState }) =>
+      [...state.services().values()].map((service) => service.state);
     const before = host.start(50);
     before.monitor.set('group', services);
     await advanceTime(1_000);
     expect(states(before)).toEqual(['up', 'up']);
-    probe = failing;
+    probe = failingProbe;
     await advanceTime(2_000);
     expect(states(before)).toEqual(['failing', 'up']);
-    await before.end('restart');
+    await before.exit('restart');
     const after = host.start(50);
     after.monitor.set('group', services.toReversed());
     expect(states(after)).toEqual(['up', 'failing']);
-    await after.end('stop');
+    await after.exit('stop');
   });
 
   it('keeps heartbeat deadlines and maintenance through any sequence of restarts, crashes and stops', async () => {
@@ -193,31 +194,31 @@ describe('saved check state', () => {
       let deadlineMs = -1;
       let reason: string | undefined;
       for (const { action, ms } of steps) {
-        const isEnd = action === 'restart' || action === 'kill' || action === 'stop';
+        const isExit = action === 'restart' || action === 'kill' || action === 'stop';
         if (action === 'pass') deadlineMs = monotonicMs() + heartbeatTtlMs;
         else if (action === 'fail' || action === 'stop') deadlineMs = -1;
-        if (isEnd) await agent.end(action);
+        if (isExit) await agent.exit(action);
         else if (action === 'maintain') {
           reason = reason === undefined ? 'disk swap' : undefined;
-          agent.state.maintain('web/a', reason !== undefined, reason);
+          agent.state.setMaintenance('web/a', reason !== undefined, reason);
         } else agent.heartbeats.beat('web/a', action === 'fail' ? 'broken' : '');
         await advanceTime(ms);
-        if (isEnd) agent = start();
+        if (isExit) agent = start();
         await advanceTime(0);
         const health = monotonicMs() <= deadlineMs ? 'up' : 'failing';
         expect([agent.web().state, agent.web().reason]).toEqual([reason ? 'maintenance' : health, reason]);
       }
-      await agent.end('stop');
+      await agent.exit('stop');
     });
-    await fc.assert(property, { numRuns: runs(200) });
+    await fc.assert(property, { numRuns: scaleRuns(200) });
   });
 
   it('limits the number of services in maintenance', () => {
     const state = new DesiredState(silentLogger, () => {});
-    state.restoreMaintenance(Array.from({ length: MAINTAINED_MAX }, (_, i) => [`gone/${i}`, ''] as const));
+    state.restoreMaintenance(Array.from({ length: MAINTENANCE_ENTRIES_MAX }, (_, i) => [`gone/${i}`, ''] as const));
     state.set('group', [web]);
-    state.maintain('web/a', true);
-    expect([state.maintenance.size, state.maintenance.has('gone/0')]).toEqual([MAINTAINED_MAX, false]);
+    state.setMaintenance('web/a', true);
+    expect([state.maintenance.size, state.maintenance.has('gone/0')]).toEqual([MAINTENANCE_ENTRIES_MAX, false]);
   });
 });
 
@@ -255,7 +256,7 @@ describe('the state file', () => {
     'logs one warning and is replaced if it contains %j',
     async (text) => {
       writeFileSync(path, text);
-      const log = recordingLog();
+      const log = createRecordingLog();
       for (let starts = 0; starts < 2; starts++) {
         const file = new StateFile(directory, log);
         expect(file.load()).toMatchObject(EMPTY_STATE);
@@ -266,7 +267,7 @@ describe('the state file', () => {
   );
 
   it('logs one warning while it is unwritable', async () => {
-    const log = recordingLog();
+    const log = createRecordingLog();
     const file = new StateFile(directory, log);
     mkdirSync(`${path}.part`);
     expect([await file.save(state), await file.save(state)]).toEqual([false, false]);

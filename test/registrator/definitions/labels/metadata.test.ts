@@ -2,17 +2,17 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Protocol } from '../../../../model/services/instance.ts';
 import {
+  findSkipReason,
   nameService,
   SettingError,
   type SuffixPolicy,
-  unwantedReason,
 } from '../../../../registrator/definitions/labels/naming.ts';
-import { isOn, portSettings, splitList } from '../../../../registrator/definitions/labels/settings.ts';
+import { isOn, readPortSettings, splitList } from '../../../../registrator/definitions/labels/settings.ts';
 
-function named(
+function resolveService(
   env: string[],
   labels: Record<string, string> = {},
-  over: {
+  options: {
     port?: number;
     protocol?: Protocol;
     severalPorts?: boolean;
@@ -21,9 +21,16 @@ function named(
     extraTags?: string[];
   } = {},
 ) {
-  const { port = 80, protocol = 'tcp', severalPorts = false, suffix = 'auto', explicit = false, extraTags = [] } = over;
-  const settings = portSettings(env, labels, port, protocol);
-  if (unwantedReason(settings, explicit) !== undefined) return undefined;
+  const {
+    port = 80,
+    protocol = 'tcp',
+    severalPorts = false,
+    suffix = 'auto',
+    explicit = false,
+    extraTags = [],
+  } = options;
+  const settings = readPortSettings(env, labels, port, protocol);
+  if (findSkipReason(settings, explicit) !== undefined) return undefined;
   const context = { hostname: 'h1', unit: 'web-1', defaultName: 'nginx', suffix, severalPorts, extraTags };
   const data = { Name: '/web-1', Config: { Hostname: 'box', Labels: { tier: 'front' } } };
   return nameService(settings, port, protocol, { ...context, data });
@@ -58,16 +65,16 @@ describe('names', () => {
     ['quotes, spaces and line ends around a value are removed', ['SERVICE_NAME= "web" \r'], {}, false, 'web'],
     ['values keep their equal signs', ['SERVICE_NAME=a=b'], {}, false, 'a=b'],
   ])('%s', (_what, env, labels, severalPorts, name) => {
-    expect(named(env, labels as Record<string, string>, { severalPorts })?.names).toEqual([name]);
+    expect(resolveService(env, labels as Record<string, string>, { severalPorts })?.names).toEqual([name]);
   });
 
   it('allows several names for one port', () => {
-    expect(named(['SERVICE_NAME=web, api'])?.names).toEqual(['web', 'api']);
+    expect(resolveService(['SERVICE_NAME=web, api'])?.names).toEqual(['web', 'api']);
   });
 
   it('can always or never add the port suffix', () => {
-    expect(named([], {}, { suffix: 'always' })?.names).toEqual(['nginx-80']);
-    expect(named([], {}, { suffix: 'never', severalPorts: true })?.names).toEqual(['nginx']);
+    expect(resolveService([], {}, { suffix: 'always' })?.names).toEqual(['nginx-80']);
+    expect(resolveService([], {}, { suffix: 'never', severalPorts: true })?.names).toEqual(['nginx']);
   });
 
   it.each([
@@ -77,12 +84,12 @@ describe('names', () => {
     [['SERVICE_TAGS={{.Config'], /SERVICE_TAGS:1:/],
     [['SERVICE_TAGS={{getenv "HOME"}}'], /getenv/],
   ])('rejects %j with an explanation', (env, message) => {
-    expect(() => named(env)).toThrow(SettingError);
-    expect(() => named(env)).toThrow(message);
+    expect(() => resolveService(env)).toThrow(SettingError);
+    expect(() => resolveService(env)).toThrow(message);
   });
 
   it('exposes container data to templates', () => {
-    const found = named(
+    const found = resolveService(
       ['SERVICE_NAME={{.Config.Hostname}}', 'SERVICE_TAGS=a,{{index .Config.Labels "tier"}}'],
       {},
       { extraTags: ['{{toUpper .Config.Hostname}}'] },
@@ -91,40 +98,50 @@ describe('names', () => {
   });
 
   it('registers only named ports in explicit mode', () => {
-    expect(named([], {}, { explicit: true })).toBeUndefined();
-    expect(named(['SERVICE_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
-    expect(named(['SERVICE_80_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
+    expect(resolveService([], {}, { explicit: true })).toBeUndefined();
+    expect(resolveService(['SERVICE_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
+    expect(resolveService(['SERVICE_80_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
   });
 });
 
 describe('protocols', () => {
   it('allows different settings for tcp/53 and udp/53', () => {
     const env = ['SERVICE_53_NAME=dns', 'SERVICE_53_UDP_NAME=dns-udp', 'SERVICE_53_tcp_TAGS=t'];
-    expect(named(env, {}, { port: 53, protocol: 'udp' })).toEqual({
+    expect(resolveService(env, {}, { port: 53, protocol: 'udp' })).toEqual({
       names: ['dns-udp'],
       id: 'h1:web-1:53:udp',
       tags: ['udp'],
       attrs: {},
     });
-    expect(named(env, {}, { port: 53 })).toEqual({ names: ['dns'], id: 'h1:web-1:53', tags: ['t'], attrs: {} });
+    expect(resolveService(env, {}, { port: 53 })).toEqual({
+      names: ['dns'],
+      id: 'h1:web-1:53',
+      tags: ['t'],
+      attrs: {},
+    });
   });
 
   it('a protocol key in the environment overrides a port label', () => {
-    expect(named(['SERVICE_80_TCP_NAME=a'], { SERVICE_80_NAME: 'b' })?.names).toEqual(['a']);
+    expect(resolveService(['SERVICE_80_TCP_NAME=a'], { SERVICE_80_NAME: 'b' })?.names).toEqual(['a']);
   });
 });
 
 describe('IDs, tags and attributes', () => {
   it('uses SERVICE_ID verbatim', () => {
-    expect(named(['SERVICE_ID=x:y'])?.id).toBe('x:y');
-    expect(named(['SERVICE_ID=x', 'SERVICE_80_ID=z'])?.id).toBe('z');
-    expect(named(['SERVICE_ID='])?.id).toBe('h1:web-1:80');
+    expect(resolveService(['SERVICE_ID=x:y'])?.id).toBe('x:y');
+    expect(resolveService(['SERVICE_ID=x', 'SERVICE_80_ID=z'])?.id).toBe('z');
+    expect(resolveService(['SERVICE_ID='])?.id).toBe('h1:web-1:80');
   });
 
   it('replaces general tags with port tags, then adds the agent\'s tags and "udp" for UDP ports', () => {
     const env = ['SERVICE_TAGS=a,b', 'SERVICE_80_TAGS=c'];
-    expect(named(env, {}, { extraTags: ['x'] })?.tags).toEqual(['c', 'x']);
-    expect(named(env, {}, { port: 81, protocol: 'udp', extraTags: ['x'] })?.tags).toEqual(['a', 'b', 'x', 'udp']);
+    expect(resolveService(env, {}, { extraTags: ['x'] })?.tags).toEqual(['c', 'x']);
+    expect(resolveService(env, {}, { port: 81, protocol: 'udp', extraTags: ['x'] })?.tags).toEqual([
+      'a',
+      'b',
+      'x',
+      'udp',
+    ]);
   });
 
   it('turns every other setting into a lowercase attribute', () => {
@@ -136,7 +153,7 @@ describe('IDs, tags and attributes', () => {
       'SERVICE_=x',
       'PATH=/bin',
     ];
-    expect(named(env)?.attrs).toEqual({ region: 'eu', path: '/up' });
+    expect(resolveService(env)?.attrs).toEqual({ region: 'eu', path: '/up' });
   });
 
   it.each([
@@ -164,18 +181,18 @@ describe('IDs, tags and attributes', () => {
 
 describe('SERVICE_IGNORE', () => {
   it.each(['1', 'true', 'yes', 'TRUE', 'ignore me', '2'])('%j skips the port', (value) => {
-    expect(named([`SERVICE_IGNORE=${value}`])).toBeUndefined();
-    expect(named([`SERVICE_80_IGNORE=${value}`])).toBeUndefined();
-    expect(named([`SERVICE_81_IGNORE=${value}`])).toBeDefined();
+    expect(resolveService([`SERVICE_IGNORE=${value}`])).toBeUndefined();
+    expect(resolveService([`SERVICE_80_IGNORE=${value}`])).toBeUndefined();
+    expect(resolveService([`SERVICE_81_IGNORE=${value}`])).toBeDefined();
   });
 
   it.each(['', 'false', '0', 'no', 'OFF', ' False ', 'n', 'f'])('%j keeps the port', (value) => {
     expect(isOn(value)).toBe(false);
-    expect(named([`SERVICE_IGNORE=${value}`])).toBeDefined();
+    expect(resolveService([`SERVICE_IGNORE=${value}`])).toBeDefined();
   });
 
   it('allows keeping one port of an ignored container', () => {
-    expect(named(['SERVICE_IGNORE=true', 'SERVICE_80_IGNORE=false'])).toBeDefined();
+    expect(resolveService(['SERVICE_IGNORE=true', 'SERVICE_80_IGNORE=false'])).toBeDefined();
   });
 });
 
@@ -183,21 +200,23 @@ describe('setting precedence', () => {
   const levels = ['SERVICE_X', 'SERVICE_80_X', 'SERVICE_80_TCP_X'];
 
   it('prefers the most specific level, and a label over an environment variable at the same level', () => {
-    const offer = fc.record({
+    const candidate = fc.record({
       level: fc.integer({ min: 0, max: 2 }),
       label: fc.boolean(),
       value: fc.stringMatching(/^[a-z]+$/),
     });
     fc.assert(
       fc.property(
-        fc.uniqueArray(offer, { minLength: 1, selector: ({ level, label }) => `${level}${label}` }),
-        (offers) => {
-          const env = offers.filter(({ label }) => !label).map(({ level, value }) => `${levels[level]}=${value}`);
+        fc.uniqueArray(candidate, { minLength: 1, selector: ({ level, label }) => `${level}${label}` }),
+        (candidates) => {
+          const env = candidates.filter(({ label }) => !label).map(({ level, value }) => `${levels[level]}=${value}`);
           const labels = Object.fromEntries(
-            offers.filter(({ label }) => label).map(({ level, value }) => [levels[level], value]),
+            candidates.filter(({ label }) => label).map(({ level, value }) => [levels[level], value]),
           );
-          const best = offers.reduce((a, b) => (b.level * 2 + Number(b.label) > a.level * 2 + Number(a.label) ? b : a));
-          const setting = portSettings(env, labels, 80, 'tcp').get('x');
+          const best = candidates.reduce((a, b) =>
+            b.level * 2 + Number(b.label) > a.level * 2 + Number(a.label) ? b : a,
+          );
+          const setting = readPortSettings(env, labels, 80, 'tcp').get('x');
           expect({ value: setting?.value, ofPort: setting?.ofPort }).toEqual({
             value: best.value,
             ofPort: best.level > 0,

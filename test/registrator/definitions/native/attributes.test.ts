@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import { defaultLayouts } from '../../../../registrator/layouts/layouts.ts';
+import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
 import { parseDefinitions } from '../../../../registrator/sources/files/format.ts';
 
-const toml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
-const hcl = (meta: string): string => `service {\n name = "web"\n port = 80\n meta { ${meta} }\n}\n`;
+const buildToml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
+const buildHcl = (meta: string): string => `service {\n name = "web"\n port = 80\n meta { ${meta} }\n}\n`;
 
 it.each([
-  ['a.toml', toml],
-  ['a.hcl', hcl],
+  ['a.toml', buildToml],
+  ['a.hcl', buildHcl],
 ])('warns about an invalid hold attribute in %s', (file, define) => {
   const warn = (attribute: string) => parseDefinitions(file, define(attribute)).warnings;
   expect(['hold = "1d"', 'hold = "1h30m"', 'hold = false', 'hold = true', 'a = 1'].flatMap(warn)).toEqual([]);
@@ -16,8 +16,8 @@ it.each([
 
 const NUMBERS = 'version = 1.10, major = 2.0, commit = 1234e56, count = 3, note = "x = 1.10 y"';
 it.each([
-  ['a.toml', toml(NUMBERS)],
-  ['a.hcl', hcl(NUMBERS)],
+  ['a.toml', buildToml(NUMBERS)],
+  ['a.hcl', buildHcl(NUMBERS)],
   ['a.json', `{"name":"web","port":80.0,"attrs":{${NUMBERS.replace(/(\w\w+) =/g, '"$1":')}}}`],
 ])('preserves unquoted numbers in attributes verbatim in %s', (file, text) => {
   const { services, consul } = parseDefinitions(file, text);
@@ -27,7 +27,11 @@ it.each([
 
 it('by default, publishes only the container attributes that Roster itself uses', () => {
   const known = { weight: '2', priority: '7', zone: 'a', hold: 'false' };
-  const place = { name: 'web', id: 'a', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [] } as const;
-  const pair = defaultLayouts()[1]!.pair({ ...place, origin: 'docker:web', attrs: { ...known, db_password: 'x' } });
+  const base = { name: 'web', id: 'a', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [] } as const;
+  const pair = createDefaultLayouts()[1]!.toKeyValue({
+    ...base,
+    origin: 'docker:web',
+    attrs: { ...known, db_password: 'x' },
+  });
   expect(JSON.parse(pair!.value).attrs).toEqual(known);
 });

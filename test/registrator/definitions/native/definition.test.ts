@@ -57,37 +57,57 @@ service:
     expect(service!.check!.map(({ consul = false }) => consul)).toEqual([true, true, false, false]);
   });
 
-  const one = (fields: object): string => JSON.stringify({ service: [{ name: 'a', port: 1, ...fields }] });
+  const buildDefinition = (fields: object): string => JSON.stringify({ service: [{ name: 'a', port: 1, ...fields }] });
   it.each([
     ['a missing port', JSON.stringify({ service: [{ name: 'a' }] }), /^service\[0\]\.port: /],
-    ['a port out of range', one({ port: 65536 }), /^service\[0\]\.port: /],
-    ['a name with a slash', one({ name: 'a/b' }), /^service\[0\]\.name: "a\/b" is not allowed: it contains "\/"/],
-    ['an empty name', one({ name: '' }), /^service\[0\]\.name: /],
-    ['a host name as the address', one({ ip: 'db.local' }), /^service\[0\]\.ip: expected an IPv4 or IPv6 address/],
+    ['a port out of range', buildDefinition({ port: 65536 }), /^service\[0\]\.port: /],
+    [
+      'a name with a slash',
+      buildDefinition({ name: 'a/b' }),
+      /^service\[0\]\.name: "a\/b" is not allowed: it contains "\/"/,
+    ],
+    ['an empty name', buildDefinition({ name: '' }), /^service\[0\]\.name: /],
+    [
+      'a host name as the address',
+      buildDefinition({ ip: 'db.local' }),
+      /^service\[0\]\.ip: expected an IPv4 or IPv6 address/,
+    ],
     [
       'both ip and address',
-      one({ ip: '::1', address: '::1' }),
+      buildDefinition({ ip: '::1', address: '::1' }),
       /^service\[0\]: "address" and another field both set "ip"/,
     ],
-    ['a misspelt field', one({ chekc: {} }), /^service\[0\]: .*chekc/],
-    ['a check without a kind', one({ check: { interval: '1s' } }), /^service\[0\]\.check: expected exactly one/],
-    ['a check with two kinds', one({ check: { tcp: true, http: '/' } }), /^service\[0\]\.check: expected exactly one/],
+    ['a misspelt field', buildDefinition({ chekc: {} }), /^service\[0\]: .*chekc/],
+    [
+      'a check without a kind',
+      buildDefinition({ check: { interval: '1s' } }),
+      /^service\[0\]\.check: expected exactly one/,
+    ],
+    [
+      'a check with two kinds',
+      buildDefinition({ check: { tcp: true, http: '/' } }),
+      /^service\[0\]\.check: expected exactly one/,
+    ],
     [
       'an interval that is too short',
-      one({ check: { tcp: true, interval: 99 } }),
+      buildDefinition({ check: { tcp: true, interval: 99 } }),
       /^service\[0\]\.check\.interval: expected a duration between 100 /,
     ],
     [
       'an invalid duration',
-      one({ check: { tcp: true, timeout: '1 hour' } }),
+      buildDefinition({ check: { tcp: true, timeout: '1 hour' } }),
       /^service\[0\]\.check\.timeout: expected a duration between 10 /,
     ],
     [
       'an invalid status',
-      one({ check: { http: '/', accept_status: '200-' } }),
+      buildDefinition({ check: { http: '/', accept_status: '200-' } }),
       /^service\[0\]\.check\.accept_status: expected HTTP status codes/,
     ],
-    ['a relative health path', one({ check: { http: 'health' } }), /^service\[0\]\.check\.http: expected a path/],
+    [
+      'a relative health path',
+      buildDefinition({ check: { http: 'health' } }),
+      /^service\[0\]\.check\.http: expected a path/,
+    ],
     ['an object without "service"', '{"a":1}', /^\(file\): expected "service", not "a"/],
     ['a file that is not an object', '3', /^\(file\): /],
     ['invalid JSON', '{', /^cannot parse the file: /],
@@ -99,35 +119,36 @@ service:
     const lan = { Address: '10.0.0.8', Port: 81 };
     const [service] = parseDefinitions(
       'a.json',
-      one({ protocol: 'tcp', TaggedAddresses: { lan, wan: 'web.example', v6: '::1' } }),
+      buildDefinition({ protocol: 'tcp', TaggedAddresses: { lan, wan: 'web.example', v6: '::1' } }),
     );
     expect(service!.addresses).toEqual({ lan: '10.0.0.8:81', wan: 'web.example:1', v6: '[::1]:1' });
   });
 
   it("accept Consul's capitalized field names", () => {
     const check = { HTTP: '/', TLSSkipVerify: true, TLSServerName: 'web', Interval: '10s', accept_status: 204 };
-    expect(parseDefinitions('a.json', one({ check }))[0]!.check).toEqual([
+    expect(parseDefinitions('a.json', buildDefinition({ check }))[0]!.check).toEqual([
       { http: '/', tls_skip_verify: true, tls_server_name: 'web', interval: 10_000, accept_status: [[204, 204]] },
     ]);
-    expect(parseDefinitions('a.json', one({ check: { GRPC: true, GRPCUseTLS: true } }))[0]!.check).toEqual([
+    expect(parseDefinitions('a.json', buildDefinition({ check: { GRPC: true, GRPCUseTLS: true } }))[0]!.check).toEqual([
       { grpc: true, tls: true },
     ]);
   });
 
   it('report all errors together, and malformed TOML as a parse error', () => {
-    expect(() => parseDefinitions('a.json', one({ port: 0, ip: 'x' }))).toThrow(
+    expect(() => parseDefinitions('a.json', buildDefinition({ port: 0, ip: 'x' }))).toThrow(
       /service\[0\]\.ip: .*\n.*service\[0\]\.port: |service\[0\]\.port: .*\n.*service\[0\]\.ip: /s,
     );
     expect(() => parseDefinitions('a.toml', '[[service]\nname=1')).toThrow(/cannot parse the file: .*TOML/s);
   });
 
   it('accept the minimum interval and the maximum number of services', () => {
-    expect(parseDefinitions('a.json', one({ check: { tcp: '[::1]:80', interval: 100 } }))[0]!.check![0]!.interval).toBe(
-      100,
-    );
-    const many = (count: number): string =>
+    expect(
+      parseDefinitions('a.json', buildDefinition({ check: { tcp: '[::1]:80', interval: 100 } }))[0]!.check![0]!
+        .interval,
+    ).toBe(100);
+    const buildDefinitions = (count: number): string =>
       JSON.stringify({ service: Array.from({ length: count }, (_, i) => ({ name: 'a', port: i + 1 })) });
-    expect(parseDefinitions('a.json', many(FILE_SERVICES_MAX))).toHaveLength(FILE_SERVICES_MAX);
-    expect(() => parseDefinitions('a.json', many(FILE_SERVICES_MAX + 1))).toThrow(/^service: /);
+    expect(parseDefinitions('a.json', buildDefinitions(FILE_SERVICES_MAX))).toHaveLength(FILE_SERVICES_MAX);
+    expect(() => parseDefinitions('a.json', buildDefinitions(FILE_SERVICES_MAX + 1))).toThrow(/^service: /);
   });
 });

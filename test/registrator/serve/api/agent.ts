@@ -9,16 +9,16 @@ import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { serveApi } from '../../../../registrator/serve/api-server.ts';
 import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
-import { localChecks } from '../../../../registrator/serve/consul/agent/local-checks.ts';
-import { memberLister } from '../../../../registrator/serve/consul/catalog/access.ts';
-import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { externalRoutes } from '../../../../registrator/serve/consul/external/routes.ts';
-import { guardRoutes } from '../../../../registrator/serve/consul/guard.ts';
+import { createLocalChecks } from '../../../../registrator/serve/consul/agent/local-checks.ts';
+import { createMemberLister } from '../../../../registrator/serve/consul/catalog/access.ts';
+import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
+import { createExternalRoutes } from '../../../../registrator/serve/consul/external/routes.ts';
+import { createRouteGuard } from '../../../../registrator/serve/consul/guard.ts';
 import { openKv } from '../../../../registrator/serve/consul/kv/open.ts';
-import { leaderCheck } from '../../../../registrator/serve/consul/protocol/quorum.ts';
-import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
-import { apiSources } from '../../../../registrator/sources/api/sources.ts';
-import { recordingLog } from '../../store.ts';
+import { createLeaderCheck } from '../../../../registrator/serve/consul/protocol/quorum.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { createApiSources } from '../../../../registrator/sources/api/sources.ts';
+import { createRecordingLog } from '../../store.ts';
 
 export interface ApiAgentOptions extends Partial<Omit<AgentOptions, 'api'>> {
   /** One or more endpoints, comma-separated. */
@@ -53,8 +53,8 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const [user, password] = login.split(':');
   const endpoints = endpoint.split(',');
   const client = new Client({ endpoints, ...(user && { user, password: password! }) });
-  const log = recordingLog();
-  const sources = apiSources(stateDir, allowCommands);
+  const log = createRecordingLog();
+  const sources = createApiSources(stateDir, allowCommands);
   const node = rest.hostname ?? 'h1';
   const reporter = discovery ? new NodeReporter(client, { node, role: 'agent', identity: '', log }) : undefined;
   const agent = await startAgent(
@@ -75,20 +75,20 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const callers = new Callers(client, { connect, requireToken: false });
   callers.start();
   const { layouts = [] } = rest;
-  const waits = new Waits();
+  const waits = new BlockingQueryLimiter();
   const kv =
     prefix === undefined
       ? undefined
-      : openKv(client, { prefix, node, anyoneWrites, callers, log, waits, checks: localChecks(sources) });
-  const more = new Hono();
+      : openKv(client, { prefix, node, anyoneWrites, callers, log, waits, checks: createLocalChecks(sources) });
+  const extraRoutes = new Hono();
   const parts = catalog && nodes && { catalog, nodes, waits, callers };
-  const listMembers = parts && memberLister(parts);
-  if (parts !== undefined) more.route('/', catalogRoutes(parts));
-  if (parts !== undefined) more.route('/', externalRoutes({ ...parts, client, layouts, log }));
-  if (kv !== undefined) more.route('/', kv.routes);
-  const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
-  const hasLeader = leaderCheck(agent, client, layouts);
-  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader, listMembers, dnsAddress });
+  const listMembers = parts && createMemberLister(parts);
+  if (parts !== undefined) extraRoutes.route('/', createCatalogRoutes(parts));
+  if (parts !== undefined) extraRoutes.route('/', createExternalRoutes({ ...parts, client, layouts, log }));
+  if (kv !== undefined) extraRoutes.route('/', kv.routes);
+  const guard = createRouteGuard({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  const hasLeader = createLeaderCheck(agent, client, layouts);
+  const http = await serveApi(agent, sources, api, extraRoutes, { waits, guard, hasLeader, listMembers, dnsAddress });
   const url = `http://127.0.0.1:${http.port}`;
   return {
     agent,
@@ -96,9 +96,9 @@ export async function startApiAgent(options: ApiAgentOptions) {
     url,
     /** Sends a request. A non-string body is encoded as JSON. */
     async ask(method: string, path: string, body?: unknown, headers: Record<string, string> = {}) {
-      const sent = body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) };
-      const answer = await fetch(`${url}${path}`, { method, headers, ...sent });
-      return { status: answer.status, text: await answer.text() };
+      const bodyInit = body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) };
+      const response = await fetch(`${url}${path}`, { method, headers, ...bodyInit });
+      return { status: response.status, text: await response.text() };
     },
     async stop(policy: Parameters<typeof agent.close>[0] = { kind: 'release' }) {
       await http.close();

@@ -7,14 +7,14 @@ import { Client } from '../../../../client/index.ts';
 import { CHECKS_MAX } from '../../../../registrator/definitions/native/registration.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { BODY_BYTES_MAX } from '../../../../registrator/serve/http/body.ts';
-import { contents, type RunningStore, startStore } from '../../store.ts';
+import { type RunningStore, readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 import { type ApiAgentOptions, startApiAgent } from './agent.ts';
 
 describe('self-registration API', () => {
   let store: RunningStore;
   let client: Client;
-  let folder: string;
+  let directory: string;
   let prefix: string;
   let round = 0;
   let running: Awaited<ReturnType<typeof startApiAgent>>[] = [];
@@ -29,11 +29,11 @@ describe('self-registration API', () => {
   });
   beforeEach(async () => {
     prefix = `/test-${round++}`;
-    folder = await mkdtemp(join(tmpdir(), 'roster-api-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-api-'));
   });
   afterEach(async () => {
     for (const agent of running.splice(0)) await agent.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   async function start(options: Partial<ApiAgentOptions> = {}) {
@@ -45,13 +45,13 @@ describe('self-registration API', () => {
     running.push(agent);
     return agent;
   }
-  const pairs = async () => (await contents(client, prefix)).pairs;
+  const readPairs = async () => (await readContents(client, prefix)).pairs;
 
   it('registers and deregisters a service, responding once the change is stored', async () => {
     const { ask } = await start();
-    const answer = await ask('POST', '/services', { name: 'shop', port: 8080, tags: ['blue'], attrs: { Zone: 'a' } });
-    expect(answer.status).toBe(200);
-    expect(JSON.parse(answer.text)).toEqual({
+    const response = await ask('POST', '/services', { name: 'shop', port: 8080, tags: ['blue'], attrs: { Zone: 'a' } });
+    expect(response.status).toBe(200);
+    expect(JSON.parse(response.text)).toEqual({
       name: 'shop',
       ip: '10.0.0.7',
       port: 8080,
@@ -64,13 +64,13 @@ describe('self-registration API', () => {
       attrs: { zone: 'a' },
       checks: [],
     });
-    expect(await pairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8080' });
+    expect(await readPairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8080' });
     expect(JSON.parse((await ask('GET', '/services')).text)).toMatchObject([{ id: 'h1:shop:8080' }]);
     // Registering the same name and ID again replaces the registration.
     await ask('POST', '/services', { name: 'shop', id: 'h1:shop:8080', port: 8081 });
-    expect(await pairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8081' });
+    expect(await readPairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8081' });
     expect(await ask('DELETE', '/services/shop/h1:shop:8080')).toEqual({ status: 200, text: 'ok\n' });
-    expect(await pairs()).toEqual({});
+    expect(await readPairs()).toEqual({});
     expect((await ask('DELETE', '/services/shop/h1:shop:8080')).status).toBe(404);
     expect((await ask('PUT', '/services', { name: 'shop', port: 8080 })).status).toBe(200);
     expect(await ask('PUT', '/services/shop/h1:shop:8080/pass')).toEqual({
@@ -84,8 +84,8 @@ describe('self-registration API', () => {
   it('accepts a single-service definition file as the body, with any content type', async () => {
     const { ask } = await start();
     const file = { service: { Name: 'red', ID: 'red0', Address: '10.1.2.3', Port: 6000, Meta: { v: 1 } } };
-    const answer = await ask('POST', '/services', file, { 'content-type': 'application/x-www-form-urlencoded' });
-    expect(JSON.parse(answer.text)).toMatchObject({ name: 'red', id: 'red0', ip: '10.1.2.3', attrs: { v: '1' } });
+    const response = await ask('POST', '/services', file, { 'content-type': 'application/x-www-form-urlencoded' });
+    expect(JSON.parse(response.text)).toMatchObject({ name: 'red', id: 'red0', ip: '10.1.2.3', attrs: { v: '1' } });
   });
 
   it('rejects invalid requests with the reason', async () => {
@@ -118,18 +118,18 @@ describe('self-registration API', () => {
       ],
     ];
     for (const [body, status, message] of cases) {
-      const answer = await ask('POST', '/services', body);
-      expect(answer.text).toContain(message);
-      expect(answer.status).toBe(status);
+      const response = await ask('POST', '/services', body);
+      expect(response.text).toContain(message);
+      expect(response.status).toBe(status);
     }
-    expect(await pairs()).toEqual({});
+    expect(await readPairs()).toEqual({});
   });
 
   it('does not modify services defined in files', async () => {
-    await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
-    const { ask, agent } = await start({ files: folder });
+    await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
+    const { ask, agent } = await start({ files: directory });
     await agent.ready;
-    const file = join(folder, 'db.toml');
+    const file = join(directory, 'db.toml');
     expect(await ask('POST', '/services', { name: 'db', port: 5432 })).toEqual({
       status: 409,
       text: `db/h1:db:5432 is already defined by file:${file}; choose a different ID\n`,
@@ -145,24 +145,27 @@ describe('self-registration API', () => {
   it('tracks the status that a service reports, and shows why it is unhealthy', async () => {
     const { ask } = await start();
     await ask('POST', '/services', { name: 'job', id: 'a', port: 9, check: { ttl: '60s' } });
-    const state = async () => JSON.parse((await ask('GET', '/services/job/a')).text);
-    expect(await state()).toMatchObject({ state: 'starting', checks: [{ status: 'critical' }] });
+    const readState = async () => JSON.parse((await ask('GET', '/services/job/a')).text);
+    expect(await readState()).toMatchObject({ state: 'starting', checks: [{ status: 'critical' }] });
     expect((await ask('PUT', '/services/job/a/pass')).status).toBe(200);
-    await eventually('registered', async () => Object.keys(await pairs()).length === 1);
+    await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
     await ask('PUT', '/services/job/a/warn?reason=slow');
-    expect((await state()).checks).toMatchObject([{ status: 'warning', output: 'slow' }]);
-    expect(await pairs()).toEqual({ [`${prefix}/job/a`]: '10.0.0.7:9' });
+    expect((await readState()).checks).toMatchObject([{ status: 'warning', output: 'slow' }]);
+    expect(await readPairs()).toEqual({ [`${prefix}/job/a`]: '10.0.0.7:9' });
     await ask('PUT', '/services/job/a/fail?reason=disk%20full');
-    await eventually('withdrawn', async () => Object.keys(await pairs()).length === 0);
-    expect(await state()).toMatchObject({ state: 'failing', checks: [{ status: 'critical', output: 'disk full' }] });
+    await eventually('withdrawn', async () => Object.keys(await readPairs()).length === 0);
+    expect(await readState()).toMatchObject({
+      state: 'failing',
+      checks: [{ status: 'critical', output: 'disk full' }],
+    });
     await ask('PUT', '/services/job/a/pass');
-    await eventually('back', async () => Object.keys(await pairs()).length === 1);
+    await eventually('back', async () => Object.keys(await readPairs()).length === 1);
     await ask('PUT', '/services/job/a/maintenance');
-    await eventually('in maintenance', async () => Object.keys(await pairs()).length === 0);
+    await eventually('in maintenance', async () => Object.keys(await readPairs()).length === 0);
     // Re-registering a deregistered service clears its maintenance mode.
     await ask('DELETE', '/services/job/a');
     await ask('POST', '/services', { name: 'job', id: 'a', port: 9 });
-    expect(await pairs()).toEqual({ [`${prefix}/job/a`]: '10.0.0.7:9' });
+    expect(await readPairs()).toEqual({ [`${prefix}/job/a`]: '10.0.0.7:9' });
   });
 
   it('deregisters a service whose check keeps failing', async () => {
@@ -174,14 +177,14 @@ describe('self-registration API', () => {
   });
 
   it('restores only registrations with keep after a restart', async () => {
-    const stateDir = join(folder, 'state');
+    const stateDir = join(directory, 'state');
     const before = await start({ stateDir });
-    const watched = { name: 'b', id: 'b', port: 2, keep: true, check: { ttl: '60s' } };
-    for (const body of [{ name: 'a', port: 1 }, watched, { name: 'c', port: 3, keep: true }]) {
+    const withCheck = { name: 'b', id: 'b', port: 2, keep: true, check: { ttl: '60s' } };
+    for (const body of [{ name: 'a', port: 1 }, withCheck, { name: 'c', port: 3, keep: true }]) {
       expect((await before.ask('POST', '/services', body)).status).toBe(200);
     }
     await before.ask('PUT', '/services/b/b/pass');
-    await eventually('all are up', async () => Object.keys(await pairs()).length === 3);
+    await eventually('all are up', async () => Object.keys(await readPairs()).length === 3);
     await before.ask('DELETE', '/services/c/h1:c:3');
     await eventually('the status is saved', async () => {
       const [name] = await readdir(stateDir);
@@ -205,7 +208,7 @@ describe('self-registration API', () => {
       text: 'cross-origin requests are not allowed (Origin: https://evil.example)\n',
     });
     expect((await ask('POST', '/services', body, { origin: url })).status).toBe(200);
-    const status = (host: string) =>
+    const fetchStatus = (host: string) =>
       new Promise((resolve, reject) => {
         request(`${url}/services`, { headers: { host } }, (response) => {
           response.resume();
@@ -214,12 +217,13 @@ describe('self-registration API', () => {
           .on('error', reject)
           .end();
       });
-    expect(await status('rebound.example:80')).toBe(403);
-    for (const host of ['localhost:1', '[::1]:1', 'agent', 'agent.internal:80']) expect(await status(host)).toBe(200);
+    expect(await fetchStatus('rebound.example:80')).toBe(403);
+    for (const host of ['localhost:1', '[::1]:1', 'agent', 'agent.internal:80'])
+      expect(await fetchStatus(host)).toBe(200);
   });
 
   it('serves a Unix socket regardless of the Host header', async () => {
-    const path = join(folder, 'api.sock');
+    const path = join(directory, 'api.sock');
     await start({ api: { path } });
     const status = await new Promise((resolve, reject) => {
       request({ socketPath: path, path: '/services', headers: { host: path } }, (response) => {

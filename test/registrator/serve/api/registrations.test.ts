@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { anyAddress } from '../../../../health-checks/forbidden.ts';
+import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { consulForm } from '../../../../registrator/definitions/consul/form.ts';
-import { ownForm } from '../../../../registrator/definitions/native/registration.ts';
+import { nativeForm } from '../../../../registrator/definitions/native/registration.ts';
 import type { SourceContext } from '../../../../registrator/definitions/source-context.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import { REGISTRATIONS_MAX, Registrations } from '../../../../registrator/sources/api/registrations.ts';
@@ -12,7 +12,7 @@ const context: SourceContext = {
   hostname: 'h1',
   tags: ['all'],
   ownAddress: () => '10.0.0.7',
-  checks: { heartbeats: new Heartbeats(), resolve: anyAddress },
+  checks: { heartbeats: new Heartbeats(), resolve: resolveAnyAddress },
   log: silentLogger,
 };
 
@@ -22,8 +22,11 @@ describe('registrations', () => {
 
   beforeEach(() => {
     groups = new Map();
-    source = new Registrations({ forms: { api: ownForm, consul: consulForm }, allowCommands: true });
-    source.start({ set: (group, services) => void groups.set(group, services), checkHost() {}, ready() {} }, context);
+    source = new Registrations({ forms: { api: nativeForm, consul: consulForm }, allowCommands: true });
+    source.start(
+      { set: (group, services) => void groups.set(group, services), setHostChecks() {}, ready() {} },
+      context,
+    );
   });
   afterEach(() => source.close());
 
@@ -47,7 +50,7 @@ describe('registrations', () => {
     await source.register('consul', { Name: 'a', Port: 2, Check: { CheckID: 'c', TTL: '1m' } });
     expect(groups.get('api:a/h1:a:1')).toEqual([]);
     expect(groups.get('api:a/h1:a:2')).toHaveLength(1);
-    expect(source.byCheck('c')!.checks).toMatchObject([{ status: 'passing', output: 'fine' }]);
+    expect(source.findByCheck('c')!.checks).toMatchObject([{ status: 'passing', output: 'fine' }]);
   });
 });
 

@@ -20,7 +20,7 @@ async function start(options: Partial<ApiAgentOptions>) {
   return agent;
 }
 
-const sourceOf = (start: (sink: Sink) => void): Source => ({ name: 'slow', start, close: async () => {} });
+const createSource = (start: (sink: Sink) => void): Source => ({ name: 'slow', start, close: async () => {} });
 
 it('applies requests to the saved registrations, however long the restore takes', async () => {
   const stateDir = await mkdtemp(join(tmpdir(), 'roster-startup-'));
@@ -48,7 +48,11 @@ it('applies requests to the saved registrations, however long the restore takes'
 
 it('waits for the other sources, but responds to probes in the meantime', async () => {
   let sink: Sink | undefined;
-  const { ask } = await start({ sources: [sourceOf((given) => (sink = given))], gatherMs: 60_000, ttlSeconds: 180 });
+  const { ask } = await start({
+    sources: [createSource((target) => (sink = target))],
+    gatherMs: 60_000,
+    ttlSeconds: 180,
+  });
   const maintenance = ask('PUT', '/services/web/a/maintenance');
   expect((await ask('GET', '/health')).status).toBe(200);
   sink!.set('web', [
@@ -59,6 +63,6 @@ it('waits for the other sources, but responds to probes in the meantime', async 
 });
 
 it('accepts registrations even if a source never reports', async () => {
-  const { ask } = await start({ sources: [sourceOf(() => {})], gatherMs: 10 });
+  const { ask } = await start({ sources: [createSource(() => {})], gatherMs: 10 });
   expect((await ask('PUT', '/v1/agent/service/register', { Name: 'db', Port: 80 })).status).toBe(200);
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { contents } from '../../store.ts';
+import { readContents } from '../../store.ts';
 import { startApiAgent } from './agent.ts';
 
 let store: RunningRoster;
@@ -30,7 +30,7 @@ it.for([
   // Batching delays the write, so a response that did not wait for the write would always arrive first.
   const agent = await startApiAgent({ endpoint: store.endpoint, coalesceMs: 300 });
   onTestFinished(() => agent.stop());
-  const listKeys = async () => Object.keys((await contents(client, '/services/db/')).pairs);
+  const listKeys = async () => Object.keys((await readContents(client, '/services/db/')).pairs);
   await agent.ask('PUT', '/v1/agent/service/register', {
     Name: 'db',
     Port: 5432,
@@ -50,7 +50,7 @@ async function startNative(name: string, source: 'api' | 'file', onFinished: (en
   const agent = await startApiAgent({ endpoint: store.endpoint, hostname: name, files });
   onFinished(() => agent.stop());
   if (source === 'api') await agent.ask('POST', '/services', definition);
-  const listKeys = async () => Object.keys((await contents(client, `/services/${name}/`)).pairs);
+  const listKeys = async () => Object.keys((await readContents(client, `/services/${name}/`)).pairs);
   await expect.poll(listKeys, { timeout: 30_000 }).toHaveLength(1);
   return { ...agent, listKeys };
 }
@@ -65,7 +65,7 @@ it.for(['api', 'file'] as const)(
 );
 
 it('returns 202 while the store is frozen, even for a repeated DELETE', async ({ onTestFinished }) => {
-  const [own, filed, removed] = await Promise.all([
+  const [apiAgent, fileAgent, removed] = await Promise.all([
     startNative('own', 'api', onTestFinished),
     startNative('filed', 'file', onTestFinished),
     startNative('removed', 'api', onTestFinished),
@@ -73,8 +73,8 @@ it('returns 202 while the store is frozen, even for a repeated DELETE', async ({
   const remove = async () => (await removed.ask('DELETE', '/services/removed/a')).status;
   process.kill(store.pid, 'SIGSTOP');
   try {
-    const fails = [own.ask('PUT', '/services/own/a/fail'), filed.ask('PUT', '/services/filed/a/fail')];
-    const statuses = [...fails.map(async (each) => (await each).status), remove()];
+    const fails = [apiAgent.ask('PUT', '/services/own/a/fail'), fileAgent.ask('PUT', '/services/filed/a/fail')];
+    const statuses = [...fails.map(async (request) => (await request).status), remove()];
     await expect.poll(() => removed.agent.services().size).toBe(0);
     expect(await Promise.all([...statuses, remove()])).toEqual([202, 202, 202, 202]);
   } finally {

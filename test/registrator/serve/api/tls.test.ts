@@ -7,45 +7,45 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { pem } from '../../../server/member/peer/certificates.ts';
 import { freePort } from '../../../support/ports.ts';
-import { recordingLog } from '../../store.ts';
+import { createRecordingLog } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
-let folder: string;
-const file = (name: string): string => join(folder, name);
+let directory: string;
+const resolvePath = (name: string): string => join(directory, name);
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-api-tls-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-api-tls-'));
   const files = { 'own.pem': pem.member.cert, 'own-key.pem': pem.member.key, 'ca.pem': pem.ca };
-  for (const [name, text] of Object.entries(files)) await writeFile(file(name), text);
-  await copyFile(file('ca.pem'), file('other.pem'));
+  for (const [name, text] of Object.entries(files)) await writeFile(resolvePath(name), text);
+  await copyFile(resolvePath('ca.pem'), resolvePath('other.pem'));
 });
-afterAll(() => rm(folder, { recursive: true }));
+afterAll(() => rm(directory, { recursive: true }));
 
 /** Resolves with the HTTP status, or with the connection error. */
-function ask(port: number, options: object): Promise<number | string> {
+function fetchStatus(port: number, options: object): Promise<number | string> {
   return new Promise((resolve) => {
-    const sent = request({ host: '127.0.0.1', port, path: '/v1/status/leader', ...options }, (response) => {
+    const outgoing = request({ host: '127.0.0.1', port, path: '/v1/status/leader', ...options }, (response) => {
       response.resume();
       resolve(response.statusCode!);
     });
-    sent.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
-    sent.end();
+    outgoing.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
+    outgoing.end();
   });
 }
 
-it.each([false, true])('serves the API over HTTPS (client certificates required: %s)', async (withClients) => {
+it.each([false, true])('serves the API over HTTPS (client certificates required: %s)', async (requiresClientCert) => {
   const port = await freePort();
-  const flags = ['--no-docker', '--api', String(port), '--api-cert-file', file('own.pem')];
-  flags.push('--api-key-file', file('own-key.pem'), '--endpoints', `127.0.0.1:${await freePort()}`);
-  if (withClients) flags.push('--api-trusted-ca-file', file('ca.pem'));
+  const flags = ['--no-docker', '--api', String(port), '--api-cert-file', resolvePath('own.pem')];
+  flags.push('--api-key-file', resolvePath('own-key.pem'), '--endpoints', `127.0.0.1:${await freePort()}`);
+  if (requiresClientCert) flags.push('--api-trusted-ca-file', resolvePath('ca.pem'));
   const signals = new EventEmitter();
-  const log = recordingLog();
+  const log = createRecordingLog();
   const status = runRegistrator(flags, { env: {}, signals, log });
   await eventually('listening', () => log.lines.includes('info listening'));
   const { cert, key } = pem.guest;
-  expect(await ask(port, { ca: pem.ca, cert, key })).toBe(200);
-  if (withClients) expect(await ask(port, { ca: pem.ca })).toEqual(expect.any(String));
-  else expect(await ask(port, { ca: pem.ca })).toBe(200);
-  expect(await ask(port, {})).toEqual(expect.any(String));
+  expect(await fetchStatus(port, { ca: pem.ca, cert, key })).toBe(200);
+  if (requiresClientCert) expect(await fetchStatus(port, { ca: pem.ca })).toEqual(expect.any(String));
+  else expect(await fetchStatus(port, { ca: pem.ca })).toBe(200);
+  expect(await fetchStatus(port, {})).toEqual(expect.any(String));
   signals.emit('SIGTERM');
   expect(await status).toBe(0);
 });
@@ -59,7 +59,7 @@ it.each([
   const writeError = (line: string): void => {
     written += line;
   };
-  const args = flags.map((one) => (one.startsWith('--') ? one : file(one)));
+  const args = flags.map((flag) => (flag.startsWith('--') ? flag : resolvePath(flag)));
   const code = await runRegistrator(['--no-docker', '--api', '0', ...args], { env: {}, writeError });
   expect(code).not.toBe(0);
   expect(written).toContain(text);

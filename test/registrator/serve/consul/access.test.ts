@@ -3,14 +3,14 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { authorsOf } from '../../../../client/history/authors.ts';
+import { fetchAuthors } from '../../../../client/history/authors.ts';
 import { Client } from '../../../../client/index.ts';
 import { put } from '../../../../client/kv/txn.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
-import { identityOf } from '../../../../registrator/serve/consul/access/token.ts';
+import { deriveIdentity } from '../../../../registrator/serve/consul/access/token.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
-import { Actor } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/stage.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
 import { startRelay } from '../../store.ts';
@@ -19,7 +19,7 @@ import { startApiAgent } from '../api/agent.ts';
 type Agent = Awaited<ReturnType<typeof startApiAgent>>;
 type Request = readonly [method: string, path: string, body?: unknown];
 
-let folder: string;
+let directory: string;
 let store: RunningRoster;
 let root: Client;
 let agent: Agent;
@@ -33,13 +33,14 @@ const start = (endpoint: string, hostname: string) =>
     discovery: true,
     kv: '/config',
   });
-const ask = (token: string, [method, path, body]: Request, at = agent) =>
-  at.ask(method, path, body, { 'x-consul-token': token });
-const status = async (token: string, request: Request, at = agent) => (await ask(token, request, at)).status;
+const sendRequest = (token: string, [method, path, body]: Request, target = agent) =>
+  target.ask(method, path, body, { 'x-consul-token': token });
+const fetchStatus = async (token: string, request: Request, target = agent) =>
+  (await sendRequest(token, request, target)).status;
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-access-'));
-  store = await startRoster(['--audit-log', join(folder, 'audit.log')]);
+  directory = await mkdtemp(join(tmpdir(), 'roster-access-'));
+  store = await startRoster(['--audit-log', join(directory, 'audit.log')]);
   const commands = ['user add root:pw', 'user grant-role root root', 'user add guest:pw', 'role add web'];
   for (const user of ['ann', 'bob', 'eve']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
   for (const prefix of ['/config/web/', '/catalog/web/'])
@@ -57,7 +58,7 @@ afterAll(async () => {
   await agent?.stop();
   root?.close();
   await store?.stop();
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
 it("names the prefixes on which the agent's own user needs permission for keys and sessions", async () => {
@@ -65,7 +66,7 @@ it("names the prefixes on which the agent's own user needs permission for keys a
   const limited = await startApiAgent({ endpoint: store.endpoint, user: 'ann:pw', layouts, kv: '/config/web' });
   onTestFinished(() => limited.stop());
   for (const path of ['/v1/kv/key', '/v1/session/create']) {
-    expect(await ask('root:pw', ['PUT', path], limited)).toMatchObject({
+    expect(await sendRequest('root:pw', ['PUT', path], limited)).toMatchObject({
       status: 403,
       text: expect.stringContaining('needs readwrite permission on /config/web/ and /_roster/consul/'),
     });
@@ -73,29 +74,29 @@ it("names the prefixes on which the agent's own user needs permission for keys a
 });
 
 describe('the author of a write', () => {
-  const authorAt = async (prefix: string) => (await authorsOf(root, (await root.getPrefix(prefix)).kvs, {}))[0];
-  const audited = async () =>
-    (await readFile(join(folder, 'audit.log'), 'utf8'))
+  const readAuthor = async (prefix: string) => (await fetchAuthors(root, (await root.getPrefix(prefix)).kvs, {}))[0];
+  const readAuditLog = async () =>
+    (await readFile(join(directory, 'audit.log'), 'utf8'))
       .split('\n')
       .slice(0, -1)
       .map((line) => JSON.parse(line));
 
   it("is recorded as the token's user in the history and the audit log", async () => {
-    const { ID: id } = JSON.parse((await ask('bob:pw', ['PUT', '/v1/session/create'])).text);
-    expect(await authorAt(`/_roster/consul/sessions/${id}`)).toMatchObject({ name: 'bob', kind: 'user' });
+    const { ID: id } = JSON.parse((await sendRequest('bob:pw', ['PUT', '/v1/session/create'])).text);
+    expect(await readAuthor(`/_roster/consul/sessions/${id}`)).toMatchObject({ name: 'bob', kind: 'user' });
     const writes: Record<string, Request> = {
       '/config/web/by/flags': ['PUT', '/v1/kv/web/by/flags?flags=7', 'x'],
       '/config/web/by/lock': ['PUT', `/v1/kv/web/by/lock?acquire=${id}`, 'x'],
       '/config/web/by/txn': ['PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'web/by/txn' } }]],
     };
     const expectAudited = (fields: object) =>
-      expect.poll(audited).toContainEqual(expect.objectContaining({ user: 'bob', via: 'root', ...fields }));
+      expect.poll(readAuditLog).toContainEqual(expect.objectContaining({ user: 'bob', via: 'root', ...fields }));
     for (const [key, request] of Object.entries(writes)) {
-      expect(await status('bob:pw', request)).toBe(200);
-      expect(await authorAt(key)).toMatchObject({ name: 'bob', kind: 'user' });
+      expect(await fetchStatus('bob:pw', request)).toBe(200);
+      expect(await readAuthor(key)).toMatchObject({ name: 'bob', kind: 'user' });
       await expectAudited({ keys: expect.arrayContaining([expect.stringContaining(key)]) });
     }
-    await ask('bob:pw', ['PUT', `/v1/session/destroy/${id}`]);
+    await sendRequest('bob:pw', ['PUT', `/v1/session/destroy/${id}`]);
     await expectAudited({ rpc: 'etcdserverpb.Lease/LeaseRevoke' });
   });
 
@@ -140,8 +141,8 @@ describe('services', () => {
     ];
     for (const request of requests) {
       // Failed logins throttle the user, so no other test authenticates as eve.
-      for (const token of ['guest:pw', 'eve:wrong']) expect(await status(token, request), request[1]).toBe(403);
-      await expect.poll(async () => [request, await status('ann:pw', request)]).toEqual([request, 200]);
+      for (const token of ['guest:pw', 'eve:wrong']) expect(await fetchStatus(token, request), request[1]).toBe(403);
+      await expect.poll(async () => [request, await fetchStatus('ann:pw', request)]).toEqual([request, 200]);
     }
   });
 
@@ -156,17 +157,19 @@ describe('services', () => {
       ['PUT', '/v1/agent/check/deregister/host'],
     ];
     for (const request of requests) {
-      expect([await status('ann:pw', request), await status('root:pw', request)], request[1]).toEqual([403, 200]);
+      expect([await fetchStatus('ann:pw', request), await fetchStatus('root:pw', request)], request[1]).toEqual([
+        403, 200,
+      ]);
     }
   });
 
   it("cannot replace another team's service by reusing its ID", async () => {
     const db = { Node: 'ext2', Address: '10.0.0.51', Service: { ID: 'db', Service: 'db', Port: 1 } };
-    expect(await status('root:pw', ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }])).toBe(200);
-    expect(await status('root:pw', ['PUT', '/v1/catalog/register', db])).toBe(200);
-    expect(await status('ann:pw', ['PUT', '/v1/agent/service/register', { ...web, ID: 'db' }])).toBe(403);
+    expect(await fetchStatus('root:pw', ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }])).toBe(200);
+    expect(await fetchStatus('root:pw', ['PUT', '/v1/catalog/register', db])).toBe(200);
+    expect(await fetchStatus('ann:pw', ['PUT', '/v1/agent/service/register', { ...web, ID: 'db' }])).toBe(403);
     const replacement = { ...db, Service: { ...db.Service, Service: 'web' } };
-    expect(await status('ann:pw', ['PUT', '/v1/catalog/register', replacement])).toBe(403);
+    expect(await fetchStatus('ann:pw', ['PUT', '/v1/catalog/register', replacement])).toBe(403);
   });
 
   it('can change an external node only with permission for all its instances', async () => {
@@ -177,13 +180,13 @@ describe('services', () => {
       NodeMeta: { a: '1' },
     };
     const register = (token: string, Service: string, change = {}) =>
-      status(token, [
+      fetchStatus(token, [
         'PUT',
         '/v1/catalog/register',
         { ...node, Service: { Service, Address: '10.0.0.54' }, ...change },
       ]);
     expect(await register('ann:pw', 'web')).toBe(200);
-    expect(JSON.parse((await ask('root:pw', ['GET', '/v1/catalog/node/ext4'])).text).Node).toMatchObject({
+    expect(JSON.parse((await sendRequest('root:pw', ['GET', '/v1/catalog/node/ext4'])).text).Node).toMatchObject({
       Address: '10.0.0.53',
       Meta: { a: '1' },
     });
@@ -191,23 +194,23 @@ describe('services', () => {
     expect(await register('ann:pw', 'web')).toBe(200);
     expect(await register('ann:pw', 'web', { Address: '10.0.0.99' })).toBe(403);
     expect(await register('root:pw', 'web', { Node: 'renamed' })).toBe(409);
-    expect(await status('root:pw', ['PUT', '/v1/catalog/deregister', { Node: 'ext4' }])).toBe(200);
+    expect(await fetchStatus('root:pw', ['PUT', '/v1/catalog/deregister', { Node: 'ext4' }])).toBe(200);
   });
 
   it('cannot be read through a different spelling of their name', async () => {
     const secret = { Node: 'ext3', Address: '10.0.0.52', Service: { ID: 'secret', Service: 'WEB' } };
-    expect(await status('root:pw', ['PUT', '/v1/catalog/register', secret])).toBe(200);
-    expect((await ask('root:pw', ['GET', '/v1/health/service/web'])).text).toContain('secret');
-    const { status: code, text } = await ask('ann:pw', ['GET', '/v1/health/service/web']);
+    expect(await fetchStatus('root:pw', ['PUT', '/v1/catalog/register', secret])).toBe(200);
+    expect((await sendRequest('root:pw', ['GET', '/v1/health/service/web'])).text).toContain('secret');
+    const { status: code, text } = await sendRequest('ann:pw', ['GET', '/v1/health/service/web']);
     expect([code, text.includes('secret')]).toEqual([200, false]);
   });
 
   it('keep the last authorization decision while the store is unreachable', async () => {
     const relay = await startRelay(store.endpoint);
-    const cutOff = await start(relay.endpoint, 'h2');
-    await cutOff.agent.ready;
+    const isolatedAgent = await start(relay.endpoint, 'h2');
+    await isolatedAgent.agent.ready;
     onTestFinished(async () => {
-      await cutOff.stop({ kind: 'keep' });
+      await isolatedAgent.stop({ kind: 'keep' });
       await relay.close();
     });
     const requests: Request[] = [
@@ -215,9 +218,11 @@ describe('services', () => {
       ['GET', '/v1/health/service/web'],
       ['PUT', '/v1/agent/check/pass/service:web1'],
     ];
-    for (const request of [requests[0]!, ...requests]) expect(await status('ann:pw', request, cutOff)).toBe(200);
+    for (const request of [requests[0]!, ...requests])
+      expect(await fetchStatus('ann:pw', request, isolatedAgent)).toBe(200);
     relay.cut();
-    const statuses = (token: string) => Promise.all(requests.map((request) => status(token, request, cutOff)));
+    const statuses = (token: string) =>
+      Promise.all(requests.map((request) => fetchStatus(token, request, isolatedAgent)));
     expect(await Promise.all([statuses('ann:pw'), statuses('guest:pw')])).toEqual([
       [200, 200, 200],
       [500, 500, 500],
@@ -227,14 +232,14 @@ describe('services', () => {
 
 describe('sessions', () => {
   const create = async (token: string): Promise<string> =>
-    JSON.parse((await ask(token, ['PUT', '/v1/session/create', { LockDelay: '0s' }])).text).ID;
+    JSON.parse((await sendRequest(token, ['PUT', '/v1/session/create', { LockDelay: '0s' }])).text).ID;
   const manage = async (token: string, id: string) => [
-    await status(token, ['GET', `/v1/session/info/${id}`]),
-    await status(token, ['PUT', `/v1/session/renew/${id}`]),
-    await status(token, ['PUT', `/v1/session/destroy/${id}`]),
+    await fetchStatus(token, ['GET', `/v1/session/info/${id}`]),
+    await fetchStatus(token, ['PUT', `/v1/session/renew/${id}`]),
+    await fetchStatus(token, ['PUT', `/v1/session/destroy/${id}`]),
   ];
   const lock = async (id: string) =>
-    expect((await ask('ann:pw', ['PUT', `/v1/kv/web/${id}?acquire=${id}`])).text).toBe('true\n');
+    expect((await sendRequest('ann:pw', ['PUT', `/v1/kv/web/${id}?acquire=${id}`])).text).toBe('true\n');
   const [ALLOWED, DENIED] = [
     [200, 200, 200],
     [403, 403, 403],
@@ -251,8 +256,8 @@ describe('sessions', () => {
       const id = await create(creator);
       for (const other of ['guest:pw', 'bob:pw']) expect(await manage(other, id)).toEqual(DENIED);
       for (const path of ['/v1/session/list', '/v1/session/node/h1']) {
-        expect((await ask('guest:pw', ['GET', path])).text).not.toContain(id);
-        expect((await ask(manager, ['GET', path])).text).toContain(id);
+        expect((await sendRequest('guest:pw', ['GET', path])).text).not.toContain(id);
+        expect((await sendRequest(manager, ['GET', path])).text).toContain(id);
       }
       expect(await manage(manager, id)).toEqual(ALLOWED);
     }
@@ -261,8 +266,8 @@ describe('sessions', () => {
   it("cannot be taken over by locking a key with another user's session", async () => {
     const id = await create('ann:pw');
     const txn = [{ KV: { Verb: 'lock', Key: 'web/taken', Session: id } }];
-    expect(await status('bob:pw', ['PUT', `/v1/kv/web/taken?acquire=${id}`])).toBe(403);
-    expect(await status('bob:pw', ['PUT', '/v1/txn', txn])).toBe(403);
+    expect(await fetchStatus('bob:pw', ['PUT', `/v1/kv/web/taken?acquire=${id}`])).toBe(403);
+    expect(await fetchStatus('bob:pw', ['PUT', '/v1/txn', txn])).toBe(403);
     expect(await manage('bob:pw', id)).toEqual(DENIED);
   });
 
@@ -278,7 +283,7 @@ describe('sessions', () => {
     const { value, lease } = (await root.get(`/_roster/consul/sessions/${id}`))!;
     const { owner: _owner, ...old } = JSON.parse(Buffer.from(value).toString());
     await root.put(`/_roster/consul/sessions/${id}`, JSON.stringify(old), { lease });
-    expect(await status('ann:pw', ['PUT', `/v1/session/renew/${id}`])).toBe(200);
+    expect(await fetchStatus('ann:pw', ['PUT', `/v1/session/renew/${id}`])).toBe(200);
     await lock(id);
     expect(await manage('guest:pw', id)).toEqual(DENIED);
     expect(await manage('ann:pw', id)).toEqual(ALLOWED);
@@ -288,21 +293,21 @@ describe('sessions', () => {
     const [holder, other] = [await create('ann:pw'), await create('ann:pw')];
     await lock(holder);
     await root.put(`/_roster/consul/keys/config/web/${holder}`, 'junk');
-    const acquire = async () => (await ask('ann:pw', ['PUT', `/v1/kv/web/${holder}?acquire=${other}`])).text;
+    const acquire = async () => (await sendRequest('ann:pw', ['PUT', `/v1/kv/web/${holder}?acquire=${other}`])).text;
     expect(await acquire()).toBe('false\n');
-    await ask('ann:pw', ['PUT', `/v1/session/destroy/${holder}`]);
+    await sendRequest('ann:pw', ['PUT', `/v1/session/destroy/${holder}`]);
     await expect.poll(acquire).toBe('true\n');
   });
 
   it('keep their owner when a JWT is renewed', () => {
     const jwt = `e30.${Buffer.from('{"username":"ann"}').toString('base64url')}.signature`;
-    expect(identityOf(jwt)).toBe(identityOf('ann:pw'));
+    expect(deriveIdentity(jwt)).toBe(deriveIdentity('ann:pw'));
   });
 });
 
 it('authorizes a transaction that writes one key twice', async () => {
   const set = { KV: { Verb: 'set', Key: 'web/twice' } };
-  expect(await status('ann:pw', ['PUT', '/v1/txn', [set, set]])).toBe(200);
+  expect(await fetchStatus('ann:pw', ['PUT', '/v1/txn', [set, set]])).toBe(200);
 });
 
 it('rejects a token that cannot be sent to the store', async () => {
@@ -324,13 +329,13 @@ it("fails a request with a user's token until the agent has connected to the sto
   });
   const register: Request = ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }];
   const consulToken = '5f423562-aca1-53c3-e121-cb0eb2ea1cd3';
-  expect(await Promise.all([status('ann:pw', register, cold), status(consulToken, register, cold)])).toEqual([
+  expect(await Promise.all([fetchStatus('ann:pw', register, cold), fetchStatus(consulToken, register, cold)])).toEqual([
     500, 200,
   ]);
 });
 
 describe('--api-require-token', () => {
-  const command = (endpoint: string, ...flags: string[]) => [
+  const buildArgs = (endpoint: string, ...flags: string[]) => [
     rosterMain,
     'registrator',
     '--no-docker',
@@ -351,8 +356,8 @@ describe('--api-require-token', () => {
   ];
   async function launch(endpoint: string) {
     const [api, listen] = [await freePort(), await freePort()];
-    const actor = new Actor(process.execPath, command(endpoint, '--api', `${api}`, '--listen', `${listen}`));
-    onTestFinished(() => actor.end('SIGKILL'));
+    const actor = new TestProcess(process.execPath, buildArgs(endpoint, '--api', `${api}`, '--listen', `${listen}`));
+    onTestFinished(() => actor.kill('SIGKILL'));
     const get = async (port: number, path: string, token = '') =>
       (await fetch(`http://127.0.0.1:${port}${path}`, { headers: { 'x-consul-token': token } })).status;
     await expect.poll(() => get(api, '/ready')).toBe(200);
@@ -380,14 +385,14 @@ describe('--api-require-token', () => {
   });
 
   it('denies tokens that a store without authentication cannot verify', async () => {
-    const open = await startRoster();
-    onTestFinished(() => open.stop());
-    const { api, get } = await launch(open.endpoint);
+    const unsecuredStore = await startRoster();
+    onTestFinished(() => unsecuredStore.stop());
+    const { api, get } = await launch(unsecuredStore.endpoint);
     for (const path of ['/v1/kv/?keys', '/services']) expect(await get(api, path, 'anything')).toBe(403);
   });
 
   it('conflicts with --consul-kv-writes', async () => {
-    const flags = command(store.endpoint, '--api', `${await freePort()}`, '--consul-kv-writes');
+    const flags = buildArgs(store.endpoint, '--api', `${await freePort()}`, '--consul-kv-writes');
     const { stderr } = spawnSync(process.execPath, flags, { encoding: 'utf8', timeout: 120_000 });
     expect(stderr).toContain('--consul-kv-writes allows writes without a token');
   });

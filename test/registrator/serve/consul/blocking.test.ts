@@ -4,14 +4,14 @@ import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { formatExternalNodeKey } from '../../../../model/fleet/node-record.ts';
 import {
-  AnswerCache,
-  CACHED_ANSWERS_MAX,
   CACHED_BYTES_MAX,
+  CACHED_RESPONSES_MAX,
+  ResponseCache,
 } from '../../../../registrator/serve/consul/catalog/answer-cache.ts';
 import { BATCH_ROWS } from '../../../../registrator/serve/consul/catalog/serialize.ts';
 import { compileFilter, FILTER_BUDGET_MS } from '../../../../registrator/serve/consul/filter/filter.ts';
 import { Pacer, QUEUED_MAX, SerialQueue } from '../../../../registrator/serve/http/pacer.ts';
-import { runs } from '../../../support/tier.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 import { agentRecord, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
 
 const node = fc.constantFrom('h1', 'H1', 'h2');
@@ -45,49 +45,49 @@ const write = fc.oneof(
   put.map(([key]): Write => [key]),
 );
 
-const AFFECTED = [
+const AFFECTED_PATHS = [
   ...['services?', 'services?node-meta=rack:a', 'nodes?', 'node/h1?', 'node-services/h2?', 'service/db?'].map(
     (path) => `catalog/${path}`,
   ),
   ...['web?', 'web?passing&tag=v1', 'consul?'].map((path) => `health/service/${path}`),
   ...['checks/web?', 'node/h1?', 'state/any?', 'state/critical?', 'state/passing?'].map((path) => `health/${path}`),
 ];
-const UNRELATED = ['health/service/other?', 'health/node/h9?', 'catalog/node/self?'];
+const UNRELATED_PATHS = ['health/service/other?', 'health/node/h9?', 'catalog/node/self?'];
 
 it('wakes every query whose response changed, and no query for another service or node', async () => {
   const property = fc.asyncProperty(fc.array(write, { minLength: 12, maxLength: 20 }), async (writes) => {
     const fleet = await startFakeFleet();
-    const gone = new AbortController();
-    setMaxListeners(0, gone.signal);
+    const disconnect = new AbortController();
+    setMaxListeners(0, disconnect.signal);
     let nonce = 0;
     const watch = async (path: string) => {
       const before = await fleet.get(path);
-      return { path, before, woken: fleet.get(`${path}&index=${before.index}`, gone.signal) };
+      return { path, before, woken: fleet.get(`${path}&index=${before.index}`, disconnect.signal) };
     };
     try {
       await fleet.write(['/catalog/other/h9:other:80', { ip: '10.0.0.9', port: 80 }]);
-      const unrelated = await Promise.all(UNRELATED.map(watch));
-      const watches = await Promise.all(AFFECTED.map(watch));
-      for (const each of writes) {
+      const unrelated = await Promise.all(UNRELATED_PATHS.map(watch));
+      const watches = await Promise.all(AFFECTED_PATHS.map(watch));
+      for (const operation of writes) {
         await setImmediate();
-        await fleet.write(each);
-        for (const [at, { path, before, woken }] of watches.entries()) {
+        await fleet.write(operation);
+        for (const [position, { path, before, woken }] of watches.entries()) {
           const uncached = await fleet.get(`${path}&nonce=${nonce++}`);
           expect(uncached.index, path).toBeGreaterThanOrEqual(before.index);
           if (uncached.text === before.text) continue;
           expect(uncached.index, path).toBeGreaterThan(before.index);
           expect((await woken).index, path).toBeGreaterThan(before.index);
-          watches[at] = await watch(path);
-          expect(watches[at].before.text, path).toBe(uncached.text);
+          watches[position] = await watch(path);
+          expect(watches[position].before.text, path).toBe(uncached.text);
         }
       }
       expect(await Promise.race([...unrelated.map(({ woken }) => woken), setImmediate('waiting')])).toBe('waiting');
     } finally {
-      gone.abort();
+      disconnect.abort();
       await fleet.close();
     }
   });
-  await fc.assert(property, { numRuns: runs(20) });
+  await fc.assert(property, { numRuns: scaleRuns(20) });
 });
 
 it('builds a single response for identical queries, in multiple batches', async () => {
@@ -100,15 +100,15 @@ it('builds a single response for identical queries, in multiple batches', async 
   const waiting = [1, 2, 3].map((minutes) => fleet.get(`${path}&index=${index}&wait=${minutes}m`));
   const length = BATCH_ROWS + 1;
   await fleet.write(...Array.from({ length }, (_, port): Write => [`/catalog/web/${port}`, { ip: '10.0.0.2', port }]));
-  for (const answer of await Promise.all(waiting)) {
-    expect([answer.body.length, answer.headers.get('x-cache')]).toEqual([length, 'HIT']);
-    expect(answer.text).toBe(`${JSON.stringify(answer.body, null, 4)}\n`);
+  for (const response of await Promise.all(waiting)) {
+    expect([response.body.length, response.headers.get('x-cache')]).toEqual([length, 'HIT']);
+    expect(response.text).toBe(`${JSON.stringify(response.body, null, 4)}\n`);
   }
   expect(reads).toHaveBeenCalledTimes(1);
 });
 
 it('limits the number and size of cached responses', async () => {
-  const cache = new AnswerCache();
+  const cache = new ResponseCache();
   const add = (key: string, bytes: number) =>
     cache.get(
       key,
@@ -116,7 +116,7 @@ it('limits the number and size of cached responses', async () => {
       () => false,
       async () => Buffer.allocUnsafe(bytes),
     );
-  for (let i = 0; i <= CACHED_ANSWERS_MAX; i++) await add(String(i), 1);
+  for (let i = 0; i <= CACHED_RESPONSES_MAX; i++) await add(String(i), 1);
   expect([cache.has('0'), cache.has('1')]).toEqual([false, true]);
   for (const key of ['a', 'b']) await add(key, CACHED_BYTES_MAX / 2);
   expect([cache.has('a'), cache.has('b')]).toEqual([false, true]);
@@ -133,7 +133,7 @@ it('yields to the event loop between slices of work', async () => {
   const pacer = new Pacer();
   const firstPauseMs = setImmediate().then(() => nowMs);
   const work = async (): Promise<void> => {
-    await pacer.turn();
+    await pacer.waitForTurn();
     for (let step = 0; step < 10; step++) await Promise.resolve();
     nowMs++;
   };
@@ -143,7 +143,7 @@ it('yields to the event loop between slices of work', async () => {
 
 it('limits queued requests', async () => {
   const [pacer, queue] = [new Pacer(), new SerialQueue()];
-  for (const enter of [() => pacer.turn(), () => queue.run(async () => {})]) {
+  for (const enter of [() => pacer.waitForTurn(), () => queue.run(async () => {})]) {
     const results = await Promise.allSettled(Array.from({ length: QUEUED_MAX + 2 }, enter));
     expect(results.at(-1)).toMatchObject({ reason: { status: 429 } });
     await enter();

@@ -7,10 +7,10 @@ import { HEARTBEAT_INTERVAL_MS } from '../../../../client/watch/watch.ts';
 import { rosterError } from '../../../../core/errors.ts';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
-import { aborted, sleep } from '../../../../lib/host/wait.ts';
-import { CHANGES_MAX, Changes } from '../../../../registrator/serve/consul/kv/changes.ts';
+import { sleep, waitForAbort } from '../../../../lib/host/wait.ts';
+import { CHANGES_MAX, ChangeTracker } from '../../../../registrator/serve/consul/kv/changes.ts';
 import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../../registrator/serve/consul/kv/watchdog.ts';
-import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
 import { advanceTime } from '../../../support/advance-time.ts';
 
 it('returns immediately for an index older than the retained history', async () => {
@@ -29,13 +29,14 @@ it('returns immediately for an index older than the retained history', async () 
       await new Promise((resolve) => signal.addEventListener('abort', resolve));
     },
   } as unknown as KeyCalls;
-  const changes = new Changes(client, '/kv/', 'consul-kv', silentLogger);
+  const changes = new ChangeTracker(client, '/kv/', 'consul-kv', silentLogger);
   const { signal } = new AbortController();
-  const after = (key: string, index: number, ms: number) => changes.after({ key, isPrefix: false }, index, ms, signal);
-  expect(await after('/kv/new', revisions, 60_000)).toBe(revisions + 1);
+  const waitForChange = (key: string, index: number, ms: number) =>
+    changes.waitForChange({ key, isPrefix: false }, index, ms, signal);
+  expect(await waitForChange('/kv/new', revisions, 60_000)).toBe(revisions + 1);
   // The key last changed at or before this index, but that history has been evicted.
-  expect(await after('/kv/old', 2, 60_000)).toBe(revisions + 1);
-  expect(await after('/kv/old', revisions, 1)).toBeUndefined();
+  expect(await waitForChange('/kv/old', 2, 60_000)).toBe(revisions + 1);
+  expect(await waitForChange('/kv/old', revisions, 1)).toBeUndefined();
   await changes.close();
 });
 
@@ -48,16 +49,16 @@ it('wakes exactly the queries that a revision affects', async () => {
       range: async () => ({ header: { revision: 1 }, kvs: [] }),
       async *watch(_root: string, { signal }: { signal: AbortSignal }) {
         yield { kind: 'events', revision: 2, events };
-        await aborted(signal);
+        await waitForAbort(signal);
       },
     } as unknown as KeyCalls;
-    const changes = new Changes(client, '', 'consul-kv', silentLogger);
+    const changes = new ChangeTracker(client, '', 'consul-kv', silentLogger);
     const { signal } = new AbortController();
-    const queries = spans.map((one) => changes.after(one, 1, 60_000, signal));
-    await changes.after({ key: '', isPrefix: true }, 1, 60_000, signal);
+    const queries = spans.map((query) => changes.waitForChange(query, 1, 60_000, signal));
+    await changes.waitForChange({ key: '', isPrefix: true }, 1, 60_000, signal);
     await changes.close();
-    const affected = spans.map((one) =>
-      keys.some((name) => (one.isPrefix ? name.startsWith(one.key) : name === one.key)),
+    const affected = spans.map((query) =>
+      keys.some((name) => (query.isPrefix ? name.startsWith(query.key) : name === query.key)),
     );
     expect((await Promise.all(queries)).map(Boolean)).toEqual(affected);
   });
@@ -84,7 +85,7 @@ describe('a blocking query', () => {
       }),
     } as unknown as KeyCalls;
     vi.useFakeTimers();
-    const changes = new Changes(client, '/kv/', 'consul-kv', silentLogger);
+    const changes = new ChangeTracker(client, '/kv/', 'consul-kv', silentLogger);
     onTestFinished(async () => {
       await changes.close();
       vi.useRealTimers();
@@ -92,7 +93,7 @@ describe('a blocking query', () => {
     const query: { outcome: unknown } = { outcome: 'waiting' };
     const settle = (outcome: unknown) => Object.assign(query, { outcome });
     void changes
-      .after({ key: '/kv/lock', isPrefix: false }, 5, 60_000, new AbortController().signal)
+      .waitForChange({ key: '/kv/lock', isPrefix: false }, 5, 60_000, new AbortController().signal)
       .then(settle, settle);
     return { store, query, changes };
   }
@@ -138,14 +139,14 @@ describe('a blocking query', () => {
 });
 
 it('immediately rejects a blocking query over the limit, and accepts it once another finishes', async () => {
-  const waits = new Waits();
+  const waits = new BlockingQueryLimiter();
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
-  const waiting = Array.from({ length: waits.max }, () => waits.during(() => ended));
-  await expect(waits.during(async () => 1)).rejects.toMatchObject({ status: 429 });
+  const waiting = Array.from({ length: waits.max }, () => waits.run(() => ended));
+  await expect(waits.run(async () => 1)).rejects.toMatchObject({ status: 429 });
   end();
   await Promise.all(waiting);
-  expect(await waits.during(async () => 1)).toBe(1);
+  expect(await waits.run(async () => 1)).toBe(1);
 });

@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
-import { contents, type RunningStore, startStore } from '../../store.ts';
+import { type RunningStore, readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 import { startApiAgent } from '../api/agent.ts';
 
@@ -10,7 +10,7 @@ import { startApiAgent } from '../api/agent.ts';
  * Requests recorded from gliderlabs/registrator 7.4.0 for a container with an HTTP check and a UDP port. Only the ports
  * have been changed.
  */
-const recorded = (port: number) => ({
+const buildRecordedRequests = (port: number) => ({
   web: `{"ID":"h1:web-1:80","Name":"shop-80","Tags":["blue","v1"],"Port":${port},"Address":"127.0.0.1","Meta":{"check_http":"/up","check_interval":"1s","zone":"a"},"Check":{"Interval":"1s","HTTP":"http://127.0.0.1:${port}/up"},"Checks":null}`,
   dns: `{"ID":"h1:web-1:53:udp","Name":"dns","Tags":["blue","v1","udp"],"Port":${port},"Address":"127.0.0.1","Check":null,"Checks":null}`,
 });
@@ -37,7 +37,7 @@ describe("Consul's agent API", () => {
   });
   afterEach(() => agent.stop());
 
-  const pairs = async () => (await contents(client, prefix)).pairs;
+  const readPairs = async () => (await readContents(client, prefix)).pairs;
   const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
   const get = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/agent/${path}`)).text);
 
@@ -47,16 +47,16 @@ describe("Consul's agent API", () => {
     const server = createServer((request, response) => response.writeHead(request.url === '/up' ? status : 404).end());
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as { port: number };
-    const { web, dns } = recorded(port);
+    const { web, dns } = buildRecordedRequests(port);
     expect(await put('service/register', web)).toEqual({ status: 200, text: '' });
     expect(await put('service/register', dns)).toEqual({ status: 200, text: '' });
-    await eventually('one is registered', async () => Object.keys(await pairs()).length === 1);
-    expect(await pairs()).toEqual({ [`${prefix}/dns/h1:web-1:53:udp`]: `127.0.0.1:${port}` });
+    await eventually('one is registered', async () => Object.keys(await readPairs()).length === 1);
+    expect(await readPairs()).toEqual({ [`${prefix}/dns/h1:web-1:53:udp`]: `127.0.0.1:${port}` });
     expect(await get('checks')).toMatchObject({
       'service:h1:web-1:80': { Status: 'critical', ServiceID: 'h1:web-1:80', ServiceName: 'shop-80', Type: 'http' },
     });
     status = 200;
-    await eventually('both are registered', async () => Object.keys(await pairs()).length === 2);
+    await eventually('both are registered', async () => Object.keys(await readPairs()).length === 2);
     server.close();
     expect(await get('services')).toMatchObject({
       'h1:web-1:80': { Service: 'shop-80', Tags: ['blue', 'v1'], Meta: { zone: 'a' }, Port: port },
@@ -64,16 +64,16 @@ describe("Consul's agent API", () => {
     });
     for (const id of Object.keys(await get('services')))
       expect((await put(`service/deregister/${id}`)).status).toBe(200);
-    await eventually('deregistered', async () => Object.keys(await pairs()).length === 0);
+    await eventually('deregistered', async () => Object.keys(await readPairs()).length === 0);
     expect(await get('services')).toEqual({});
   });
 
   it('gives a service a key that is unique across agents, and replaces the key when the port changes', async () => {
     await put('service/register', { Name: 'web', Port: 80 });
-    await eventually('registered', async () => (await pairs())[`${prefix}/web/h1:web:80`] === '10.0.0.7:80');
+    await eventually('registered', async () => (await readPairs())[`${prefix}/web/h1:web:80`] === '10.0.0.7:80');
     await put('service/register', { name: 'web', port: 81, weights: { passing: 5 }, enable_tag_override: true });
-    await eventually('replaced', async () => (await pairs())[`${prefix}/web/h1:web:81`] === '10.0.0.7:81');
-    expect(Object.keys(await pairs())).toHaveLength(1);
+    await eventually('replaced', async () => (await readPairs())[`${prefix}/web/h1:web:81`] === '10.0.0.7:81');
+    expect(Object.keys(await readPairs())).toHaveLength(1);
     expect(await get('service/web')).toMatchObject({
       ID: 'web',
       Port: 81,
@@ -99,7 +99,7 @@ describe("Consul's agent API", () => {
       'service:job': { Status: 'passing' },
       disk: { Status: 'warning', Output: 'nearly full', Type: 'ttl' },
     });
-    await expect.poll(pairs).toEqual({ [`${prefix}/job/h1:job:9`]: '10.0.0.7:9' });
+    await expect.poll(readPairs).toEqual({ [`${prefix}/job/h1:job:9`]: '10.0.0.7:9' });
     await put('check/fail/disk');
     await eventually('critical', async () => (await health()).status === 503);
     await put('check/deregister/disk');
@@ -113,21 +113,21 @@ describe("Consul's agent API", () => {
 
   it('keeps individually added checks when the service re-registers', async () => {
     const job = { ID: 'job', Name: 'job', Port: 9, Check: { TTL: '1m', Status: 'passing' } };
-    const added = (name: string) => ({ Name: name, ServiceID: 'job', TTL: '1m', Status: 'passing' });
+    const buildCheck = (name: string) => ({ Name: name, ServiceID: 'job', TTL: '1m', Status: 'passing' });
     await put('service/register', job);
     // Concurrent requests must not overwrite each other's checks.
-    await Promise.all(['disk', 'load', 'net'].map((name) => put('check/register', added(name))));
+    await Promise.all(['disk', 'load', 'net'].map((name) => put('check/register', buildCheck(name))));
     await put('check/warn/disk');
     await put('service/register', { ...job, Port: 10, Check: { TTL: '2m', Status: 'passing' } });
-    const checks = async () => {
+    const readCheckStatuses = async () => {
       const found = Object.entries((await get('checks')) as Record<string, { Status: string }>);
       return Object.fromEntries(found.map(([id, { Status }]) => [id, Status]));
     };
     const rest = { load: 'passing', net: 'passing' };
-    expect(await checks()).toEqual({ 'service:job': 'passing', disk: 'warning', ...rest });
+    expect(await readCheckStatuses()).toEqual({ 'service:job': 'passing', disk: 'warning', ...rest });
     await put('check/deregister/net');
     await put('service/register?replace-existing-checks', job);
-    expect(await checks()).toEqual({ 'service:job': 'passing' });
+    expect(await readCheckStatuses()).toEqual({ 'service:job': 'passing' });
   });
 
   it('keeps a service registered while a check is in the warning state', async () => {
@@ -136,7 +136,7 @@ describe("Consul's agent API", () => {
     const { port } = server.address() as { port: number };
     const check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s' };
     await put('service/register', { Name: 'busy', Port: port, Address: '127.0.0.1', Check: check });
-    await expect.poll(pairs).toEqual({ [`${prefix}/busy/h1:busy:${port}`]: `127.0.0.1:${port}` });
+    await expect.poll(readPairs).toEqual({ [`${prefix}/busy/h1:busy:${port}`]: `127.0.0.1:${port}` });
     expect(await get('checks')).toMatchObject({ 'service:busy': { Status: 'warning', Output: 'status 429' } });
     server.close();
   });
@@ -169,9 +169,9 @@ describe("Consul's agent API", () => {
       ['service/maintenance/gone?enable=1', undefined, 404, 'Unknown service ID'],
     ];
     for (const [path, body, status, message] of cases) {
-      const answer = await put(path, body);
-      expect(answer.text).toContain(message);
-      expect(answer.status).toBe(status);
+      const response = await put(path, body);
+      expect(response.text).toContain(message);
+      expect(response.status).toBe(status);
     }
   });
 
@@ -182,7 +182,7 @@ describe("Consul's agent API", () => {
       await put('service/register', { ID: status, Name: 'job', Port: 9, Check: check });
       expect(await health(status)).toBe(status);
     }
-    await eventually('the others are registered', async () => Object.keys(await pairs()).length === 2);
+    await eventually('the others are registered', async () => Object.keys(await readPairs()).length === 2);
     await eventually('the TTL has passed', async () => (await health('passing')) === 'critical');
   });
 
@@ -200,8 +200,8 @@ describe("Consul's agent API", () => {
     expect(await get('service/cron')).toMatchObject({ ID: 'cron', Port: 0 });
     const check = { TCP: '127.0.0.1:9', Interval: '1s' };
     expect((await put('service/register', { Name: 'cron', Check: check })).status).toBe(200);
-    const own = await agent.ask('POST', '/services', { name: 'job', port: 'none', check: { http: '/up' } });
-    expect(own).toMatchObject({ status: 400, text: expect.stringContaining('the service has no port') });
+    const nativeResponse = await agent.ask('POST', '/services', { name: 'job', port: 'none', check: { http: '/up' } });
+    expect(nativeResponse).toMatchObject({ status: 400, text: expect.stringContaining('the service has no port') });
   });
 
   it('filters services and checks', async () => {

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../../lib/host/log.ts';
-import { consulIdOf, consulMetaOf, consulStatusOf } from '../../../../model/services/consul-view.ts';
+import { computeConsulStatus, resolveConsulId, resolveConsulMeta } from '../../../../model/services/consul-view.ts';
 import { type InstanceRecord, readInstance, writeInstance } from '../../../../model/services/layout.ts';
-import { Hostnames, REFRESH_MS, RETRY_MS } from '../../../../registrator/address/hostnames.ts';
+import { HostnameResolver, REFRESH_MS, RETRY_MS } from '../../../../registrator/address/hostnames.ts';
 import { chooseAddress, LOOKUP_WAIT_MS } from '../../../../registrator/address/resolve-hostname.ts';
 import { runValidate } from '../../../../registrator/cli/run-validate.ts';
 import { consulForm } from '../../../../registrator/definitions/consul/form.ts';
@@ -30,7 +30,7 @@ describe('IDs', () => {
       fc.property(anyId, meta, (ID, Meta) => {
         const { service } = register({ ID, Meta });
         const { instance } = readInstance(`web/${service.id}`, writeInstance('json', service)!) as InstanceRecord;
-        expect([consulIdOf(instance), consulMetaOf(instance), instance.weight]).toEqual([ID, Meta, 1]);
+        expect([resolveConsulId(instance), resolveConsulMeta(instance), instance.weight]).toEqual([ID, Meta, 1]);
         expect(instance.id).toMatch(/^h1:/);
       }),
     );
@@ -122,13 +122,13 @@ describe('hostnames', () => {
     let answer = new Promise<string[]>((resolve) => (fail = resolve));
     const { service } = register({ Address: 'db.example' });
     const seen: string[] = [];
-    const hostnames: Hostnames = new Hostnames({
+    const hostnames: HostnameResolver = new HostnameResolver({
       ...context,
       log: silentLogger,
       lookup: () => answer,
       onChange() {
         const applied = hostnames.apply(service);
-        seen.push(`${applied.state === 'up' ? applied.ip : applied.state} ${consulStatusOf(applied)}`);
+        seen.push(`${applied.state === 'up' ? applied.ip : applied.state} ${computeConsulStatus(applied)}`);
       },
     });
     hostnames.add(service);

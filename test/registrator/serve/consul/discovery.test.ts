@@ -2,9 +2,9 @@ import type { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
-import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
-import { changingCatalog, json } from '../dns/names.ts';
+import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { json, startMutableCatalog } from '../dns/names.ts';
 
 describe('Consul discovery API', () => {
   let catalog: Catalog;
@@ -12,13 +12,18 @@ describe('Consul discovery API', () => {
   let app: Hono;
 
   beforeEach(async () => {
-    ({ catalog, change } = await changingCatalog([
+    ({ catalog, change } = await startMutableCatalog([
       json('shop', 'h1:shop:8080', { port: 8080, tags: ['v1', 'blue'], attrs: { zone: 'eu' }, weight: 3 }),
       json('shop', 'b', { ip: '10.0.0.8', tags: ['v1'], state: 'failing', addresses: { lan: '[fd00::1]:81' } }),
       json('db', 'a'),
     ]));
     const callers = { checkLocal: async () => {} };
-    app = catalogRoutes({ catalog, nodes: new NodeDirectory(catalog), waits: new Waits(), callers });
+    app = createCatalogRoutes({
+      catalog,
+      nodes: new NodeDirectory(catalog),
+      waits: new BlockingQueryLimiter(),
+      callers,
+    });
   });
   afterEach(() => catalog.close());
 
@@ -82,7 +87,7 @@ describe('Consul discovery API', () => {
 
   it('wakes only the queries affected by a change', async () => {
     const paths = ['health/service/db', 'health/service/shop', 'health/service/new', 'catalog/services'];
-    const answered: string[] = [];
+    const completed: string[] = [];
     const index = async (path: string) => Number((await get(path)).index);
     const waiting = [];
     for (const path of [...paths, 'health/state/any']) {
@@ -90,14 +95,14 @@ describe('Consul discovery API', () => {
       waiting.push(
         get(`${path}?index=${before}&wait=1m`).then(({ index }) => {
           expect(Number(index)).toBeGreaterThan(before);
-          answered.push(path);
+          completed.push(path);
         }),
       );
     }
     change(json('db', 'a', { state: 'failing' }));
-    await expect.poll(() => answered.toSorted()).toEqual(['health/service/db', 'health/state/any']);
+    await expect.poll(() => completed.toSorted()).toEqual(['health/service/db', 'health/state/any']);
     change(json('new', 'a'));
-    await expect.poll(() => answered.slice(2).toSorted()).toEqual(['catalog/services', 'health/service/new']);
+    await expect.poll(() => completed.slice(2).toSorted()).toEqual(['catalog/services', 'health/service/new']);
     change(json('shop', 'b', { port: 81 }));
     await Promise.all(waiting);
   });
@@ -144,17 +149,17 @@ describe('Consul discovery API', () => {
   });
 
   it('filters every list', async () => {
-    const found = async (path: string, filter: string) => {
+    const countMatches = async (path: string, filter: string) => {
       const { body } = await get(`${path}?filter=${encodeURIComponent(filter)}`);
       return Object.keys(body as object).length;
     };
-    expect(await found('catalog/services', 'ServiceTags contains blue')).toBe(1);
-    expect(await found('catalog/service/shop', 'ServiceMeta.zone == eu')).toBe(1);
-    expect(await found('catalog/nodes', 'Node == h1')).toBe(1);
-    expect(await found('health/service/shop', 'Checks.Status == critical')).toBe(1);
-    expect(await found('health/checks/shop', 'Status == passing')).toBe(1);
-    expect(await found('health/node/h1', 'CheckID != serfHealth')).toBe(1);
-    expect(await found('health/state/any', 'ServiceName == db')).toBe(1);
+    expect(await countMatches('catalog/services', 'ServiceTags contains blue')).toBe(1);
+    expect(await countMatches('catalog/service/shop', 'ServiceMeta.zone == eu')).toBe(1);
+    expect(await countMatches('catalog/nodes', 'Node == h1')).toBe(1);
+    expect(await countMatches('health/service/shop', 'Checks.Status == critical')).toBe(1);
+    expect(await countMatches('health/checks/shop', 'Status == passing')).toBe(1);
+    expect(await countMatches('health/node/h1', 'CheckID != serfHealth')).toBe(1);
+    expect(await countMatches('health/state/any', 'ServiceName == db')).toBe(1);
     const { body } = await get('catalog/node/h1?filter=Service+==+db');
     expect(body).toMatchObject({ Services: {} });
   });

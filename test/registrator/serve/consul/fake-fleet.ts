@@ -5,15 +5,15 @@ import type { WatchItem } from '../../../../client/kv/api.ts';
 import type { MirrorClient } from '../../../../client/mirror/mirror.ts';
 import { rosterError } from '../../../../core/errors.ts';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { EventType, ResponseHeader } from '../../../../core/wire/messages.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { NODES_PREFIX } from '../../../../model/fleet/node-record.ts';
 import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { LocalNode } from '../../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
-import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
 
 export const LEASE = 7n;
 /** Omitting the value deletes the key. */
@@ -40,7 +40,7 @@ export async function startFakeFleet({ mayReadNodes = true, isReachable = true, 
   const client: MirrorClient = {
     async range() {
       if (!isReachable) throw rosterError('NoLeader');
-      return { header: { ...defaults(ResponseHeader), revision }, kvs: [], more: false, count: 0 };
+      return { header: { ...createDefaultMessage(ResponseHeader), revision }, kvs: [], more: false, count: 0 };
     },
     async *watch(key, { signal } = {}) {
       const prefix = Buffer.from(key as Uint8Array).toString();
@@ -51,12 +51,17 @@ export async function startFakeFleet({ mayReadNodes = true, isReachable = true, 
       }
     },
   };
-  const denying = { ...client, range: () => Promise.reject(rosterError('PermissionDenied')) };
+  const denyingClient = { ...client, range: () => Promise.reject(rosterError('PermissionDenied')) };
   const catalog = new Catalog(client, '/catalog/', silentLogger, { hold: { probe: false, storage } });
   const local = new LocalNode('self', { meta: { rack: 'a' }, isServer: true }, () => '10.0.0.1');
-  const nodes = new NodeDirectory(catalog, { client: mayReadNodes ? client : denying, local });
-  const app = catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { checkLocal: async () => {} } });
-  await nodes.ready(60_000);
+  const nodes = new NodeDirectory(catalog, { client: mayReadNodes ? client : denyingClient, local });
+  const app = createCatalogRoutes({
+    catalog,
+    nodes,
+    waits: new BlockingQueryLimiter(),
+    callers: { checkLocal: async () => {} },
+  });
+  await nodes.waitUntilReady(60_000);
   await setImmediate();
   return {
     catalog,
@@ -64,7 +69,7 @@ export async function startFakeFleet({ mayReadNodes = true, isReachable = true, 
     async write(...writes: Write[]) {
       revision++;
       const stored = { lease: LEASE, create_revision: 1, mod_revision: revision, version: 1 };
-      const all = writes.map(([key, value]) => ({
+      const allEvents = writes.map(([key, value]) => ({
         type: value === undefined ? EventType.values.DELETE : EventType.values.PUT,
         kv: {
           key: utf8ToByteString(key),
@@ -73,7 +78,7 @@ export async function startFakeFleet({ mayReadNodes = true, isReachable = true, 
         },
       }));
       for (const [prefix, deliver] of watches) {
-        const events = all.filter(({ kv }) => kv.key.startsWith(prefix));
+        const events = allEvents.filter(({ kv }) => kv.key.startsWith(prefix));
         if (events.length > 0) deliver({ kind: 'events', revision, events });
       }
       await setImmediate();

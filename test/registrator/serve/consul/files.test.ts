@@ -9,8 +9,8 @@ import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
-import { StateFolder } from '../../../../registrator/sources/api/state-directory.ts';
-import { contents, type RunningStore, startStore } from '../../store.ts';
+import { StateDirectory } from '../../../../registrator/sources/api/state-directory.ts';
+import { type RunningStore, readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 import { startApiAgent } from '../api/agent.ts';
 
@@ -55,22 +55,22 @@ async function restart(agent: Agent) {
   await agent.stop({ kind: 'restart' });
   return start();
 }
-const define = (name: string, content: string) => writeFile(join(root, 'consul.d', name), content);
-const upstreams = async () => (await contents(client, '/services')).pairs;
+const writeDefinition = (name: string, content: string) => writeFile(join(root, 'consul.d', name), content);
+const readUpstreams = async () => (await readContents(client, '/services')).pairs;
 async function put(agent: Agent, path: string, body?: unknown) {
   expect(await agent.ask('PUT', `/v1/agent/${path}`, body)).toEqual({ status: 200, text: '' });
 }
-async function statuses(agent: Agent) {
+async function readCheckStatuses(agent: Agent) {
   const checks: Record<string, { Status: string }> = JSON.parse((await agent.ask('GET', '/v1/agent/checks')).text);
   return Object.fromEntries(Object.entries(checks).map(([id, { Status }]) => [id, Status]));
 }
 
 it('registers a copied file once per host, and applies an override set under its former ID', async () => {
-  await define('web.json', '{"service": {"id": "web1", "name": "web", "port": 80}}');
+  await writeDefinition('web.json', '{"service": {"id": "web1", "name": "web", "port": 80}}');
   const [first] = await Promise.all([start(), start('h2')]);
-  expect(Object.keys(await upstreams())).toEqual(['/services/web/h1:web1:80', '/services/web/h2:web1:80']);
-  first.agent.override(new Map([['web/web1', { state: 'draining' }]]));
-  await expect.poll(async () => Object.keys(await upstreams())).toEqual(['/services/web/h2:web1:80']);
+  expect(Object.keys(await readUpstreams())).toEqual(['/services/web/h1:web1:80', '/services/web/h2:web1:80']);
+  first.agent.setOverrides(new Map([['web/web1', { state: 'draining' }]]));
+  await expect.poll(async () => Object.keys(await readUpstreams())).toEqual(['/services/web/h2:web1:80']);
 });
 
 it("never overwrites another node's instance through either API", async () => {
@@ -79,18 +79,18 @@ it("never overwrites another node's instance through either API", async () => {
   await put(first, 'service/register', { Name: 'pay', ID: 'h2:pay:80', Port: 80 });
   await first.ask('POST', '/services', { name: 'pay', id: 'h2:pay:80', port: 80 });
   await expect
-    .poll(upstreams)
+    .poll(readUpstreams)
     .toEqual({ '/services/pay/h2:pay:80': '10.0.0.2:80', '/services/pay/h1:h2:pay:80:80': '10.0.0.7:80' });
   expect(first.log.lines.join()).toContain('key is owned by another agent');
   await first.ask('DELETE', '/services/pay/h2:pay:80');
-  expect(await upstreams()).toHaveProperty(['/services/pay/h2:pay:80'], '10.0.0.2:80');
+  expect(await readUpstreams()).toHaveProperty(['/services/pay/h2:pay:80'], '10.0.0.2:80');
 });
 
 it('keeps statuses, added checks and maintenance mode across an edit and a restart', async () => {
   const service = (port: number) =>
     `service { name = "web"\n port = ${port}\n check { ttl = "1h"\n status = "passing" } }`;
-  await define('web.hcl', service(80));
-  await define(
+  await writeDefinition('web.hcl', service(80));
+  await writeDefinition(
     'checks.hcl',
     'check { name = "disk"\n ttl = "1h" }\ncheck { name = "run"\n service_id = "web"\n args = ["true"] }',
   );
@@ -112,26 +112,26 @@ it('keeps statuses, added checks and maintenance mode across an edit and a resta
     run: 'passing',
     '_service_maintenance:web': 'critical',
   };
-  await define('web.hcl', service(81));
+  await writeDefinition('web.hcl', service(81));
   await put(agent, 'reload');
   expect([...agent.agent.services().keys()]).toEqual(['web/h1:web:81']);
-  expect(await statuses(agent)).toEqual(expected);
+  expect(await readCheckStatuses(agent)).toEqual(expected);
   agent = await restart(agent);
-  expect(await statuses(agent)).toEqual(expected);
+  expect(await readCheckStatuses(agent)).toEqual(expected);
   await Promise.all(['web.hcl', 'checks.hcl'].map((name) => rm(join(root, 'consul.d', name))));
   agent = await restart(agent);
-  expect(await statuses(agent)).toEqual({});
+  expect(await readCheckStatuses(agent)).toEqual({});
 });
 
 it('restores a deregistered definition on reload, and reports an invalid one without removing it', async () => {
-  await define('web.hcl', 'service { name = "web"\n port = 80 }');
+  await writeDefinition('web.hcl', 'service { name = "web"\n port = 80 }');
   const agent = await start();
   expect((await agent.ask('DELETE', '/services/web/h1:web:80')).status).toBe(409);
   await put(agent, 'service/deregister/web');
   expect(agent.agent.services().size).toBe(0);
   await put(agent, 'reload');
   for (const broken of ['service {', 'service { name = "web"\n prot = 80 }']) {
-    await define('web.hcl', broken);
+    await writeDefinition('web.hcl', broken);
     expect(await agent.ask('PUT', '/v1/agent/reload')).toEqual({
       status: 500,
       text: expect.stringContaining('web.hcl'),
@@ -139,26 +139,26 @@ it('restores a deregistered definition on reload, and reports an invalid one wit
     expect((await agent.ask('GET', '/ready')).text).toContain('warning: invalid service definitions: 1');
     expect(agent.agent.services().size).toBe(1);
   }
-  await define('web.hcl', 'service { name = "web"\n port = 81\n address = "localhost" }');
-  await expect.poll(upstreams).toEqual({ '/services/web/h1:web:81': '10.0.0.7:81' });
+  await writeDefinition('web.hcl', 'service { name = "web"\n port = 81\n address = "localhost" }');
+  await expect.poll(readUpstreams).toEqual({ '/services/web/h1:web:81': '10.0.0.7:81' });
 });
 
 it('keeps an instance draining when its port changes', async () => {
   const agent = await start();
-  agent.agent.override(new Map([['web/h1:web:80', { state: 'draining' }]]));
+  agent.agent.setOverrides(new Map([['web/h1:web:80', { state: 'draining' }]]));
   for (const Port of [80, 81]) await put(agent, 'service/register', { Name: 'web', Port });
   await put(agent, 'service/register', { Name: 'web', ID: 'other', Port: 80 });
-  expect(await statuses(agent)).toEqual({ '_service_draining:web': 'critical' });
+  expect(await readCheckStatuses(agent)).toEqual({ '_service_draining:web': 'critical' });
 });
 
 it('never marks a service healthy because its check file is invalid', async () => {
   const checks = 'check { name = "node"\n ttl = "1h" }\ncheck { name = "own"\n service_id = "web"\n ttl = "1h" }';
-  await define('web.hcl', 'service { name = "web"\n port = 80 }');
-  await define('checks.hcl', checks);
+  await writeDefinition('web.hcl', 'service { name = "web"\n port = 80 }');
+  await writeDefinition('checks.hcl', checks);
   const agent = await start();
-  await define('checks.hcl', checks.slice(0, -1));
+  await writeDefinition('checks.hcl', checks.slice(0, -1));
   const [restarted, fresh] = await Promise.all([restart(agent), start('h2')]);
-  expect(await statuses(restarted)).toEqual({ node: 'critical', own: 'critical' });
+  expect(await readCheckStatuses(restarted)).toEqual({ node: 'critical', own: 'critical' });
   expect(fresh.agent.services().size).toBe(0);
 });
 
@@ -169,7 +169,7 @@ it("does not carry a deregistered service's heartbeat over to its replacement", 
   await put(agent, 'check/pass/service:job');
   await put(agent, 'service/deregister/job');
   await put(agent, 'service/register', service);
-  expect(await statuses(agent)).toEqual({ 'service:job': 'critical' });
+  expect(await readCheckStatuses(agent)).toEqual({ 'service:job': 'critical' });
 });
 
 it('sends the HTTP check body, and reports warning before critical', async () => {
@@ -193,7 +193,7 @@ it('sends the HTTP check body, and reports warning before critical', async () =>
   const seen = [];
   for (const code of [200, 500, 500, 500, 200]) {
     const { body, response } = await eventually('a probe', () => probes.shift());
-    seen.push((await statuses(agent))['service:web']);
+    seen.push((await readCheckStatuses(agent))['service:web']);
     expect(body).toBe('ping');
     response.writeHead(code).end();
   }
@@ -201,7 +201,7 @@ it('sends the HTTP check body, and reports warning before critical', async () =>
 });
 
 it('removes a registration that version 0.2.0 saved under a different ID', async () => {
-  const state = new StateFolder(join(root, 'h1'));
+  const state = new StateDirectory(join(root, 'h1'));
   await state.load();
   await state.save('web/box:c:80', { form: 'consul', body: { ID: 'box:c:80', Name: 'web', Port: 80 }, passing: [] });
   await put(await start(), 'service/deregister/box:c:80');

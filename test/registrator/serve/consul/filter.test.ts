@@ -49,9 +49,9 @@ const entries = [
   },
 ];
 
-function answer(filter: string, among: { Service: { ID: string } }[] = entries): string | string[] {
+function applyFilter(filter: string, candidates: { Service: { ID: string } }[] = entries): string | string[] {
   try {
-    return compileFilter(filter, HEALTH_FIELDS)(among).map(({ Service }) => Service.ID);
+    return compileFilter(filter, HEALTH_FIELDS)(candidates).map(({ Service }) => Service.ID);
   } catch (error) {
     return (error as Error).message;
   }
@@ -60,7 +60,7 @@ function answer(filter: string, among: { Service: { ID: string } }[] = entries):
 describe('Consul API filters', () => {
   it("match Consul's results and error messages", () => {
     const filters = Object.keys(recorded);
-    expect(Object.fromEntries(filters.map((filter) => [filter, answer(filter)]))).toEqual({
+    expect(Object.fromEntries(filters.map((filter) => [filter, applyFilter(filter)]))).toEqual({
       ...recorded,
       ...differences,
     });
@@ -69,17 +69,17 @@ describe('Consul API filters', () => {
   it('are limited in comparisons, depth and length', () => {
     const chained = (count: number) => Array.from({ length: count }, () => 'Node.Node == h1').join(' and ');
     const nested = (depth: number) => `${'('.repeat(depth)}Node.Node == h1${')'.repeat(depth)}`;
-    expect(answer(chained(COMPARISONS_MAX))).toHaveLength(2);
-    expect(answer(chained(COMPARISONS_MAX + 1))).toBe(`filters are limited to ${COMPARISONS_MAX} comparisons`);
-    expect(answer(nested(DEPTH_MAX - 1))).toHaveLength(2);
-    expect(answer(nested(DEPTH_MAX))).toContain(`limited to ${DEPTH_MAX} levels`);
-    expect(answer('('.repeat(FILTER_CHARS_MAX))).toContain('levels');
-    expect(answer(' '.repeat(FILTER_CHARS_MAX + 1))).toContain(`limited to ${FILTER_CHARS_MAX} characters`);
+    expect(applyFilter(chained(COMPARISONS_MAX))).toHaveLength(2);
+    expect(applyFilter(chained(COMPARISONS_MAX + 1))).toBe(`filters are limited to ${COMPARISONS_MAX} comparisons`);
+    expect(applyFilter(nested(DEPTH_MAX - 1))).toHaveLength(2);
+    expect(applyFilter(nested(DEPTH_MAX))).toContain(`limited to ${DEPTH_MAX} levels`);
+    expect(applyFilter('('.repeat(FILTER_CHARS_MAX))).toContain('levels');
+    expect(applyFilter(' '.repeat(FILTER_CHARS_MAX + 1))).toContain(`limited to ${FILTER_CHARS_MAX} characters`);
   });
 
   it('share one timeout across all patterns in an expression', () => {
     const slow = [{ Service: { ID: `${'a'.repeat(50)}!` } }];
     const patterns = Array.from({ length: 50 }, () => 'Service.ID matches "^(a+)+$"').join(' or ');
-    expect(answer(patterns, slow)).toContain('timed out after');
+    expect(applyFilter(patterns, slow)).toContain('timed out after');
   });
 });

@@ -6,21 +6,21 @@ const WEB = 'service/web';
 it('wakes readers after the store is restored from a backup with lower revisions', async () => {
   const indexes = new Indexes(5, () => true);
   indexes.advance([WEB], 3);
-  expect(indexes.of(WEB)).toBe(6);
+  expect(indexes.get(WEB)).toBe(6);
   indexes.advance([WEB], 900);
   const waiting = indexes.wait(WEB, 900, 600_000, () => {});
   indexes.advance([WEB], 20);
   await waiting;
-  expect(indexes.of(WEB)).toBe(901);
+  expect(indexes.get(WEB)).toBe(901);
 });
 
 it("advances past another agent's index on the next change, unless that index is implausible", () => {
   const indexes = new Indexes(5, () => true);
   indexes.witness(9, 5);
   indexes.witness(6 + DRIFT_MAX, 5);
-  expect(indexes.of(WEB)).toBe(5);
+  expect(indexes.get(WEB)).toBe(5);
   indexes.advance([WEB], 6);
-  expect(indexes.of(WEB)).toBe(10);
+  expect(indexes.get(WEB)).toBe(10);
 });
 
 it('resolves a canceled wait', () => new Indexes(5, () => true).wait(WEB, 5, 600_000, setImmediate));

@@ -3,7 +3,7 @@ import { Client } from '../../../../client/index.ts';
 import { put } from '../../../../client/kv/txn.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { listDirectory } from '../../../../registrator/serve/consul/kv/directory.ts';
-import { batches } from '../../../../registrator/write/plan.ts';
+import { toBatches } from '../../../../registrator/write/plan.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
 import { type RunningStore, startStore } from '../../store.ts';
 import { startApiAgent } from '../api/agent.ts';
@@ -37,7 +37,7 @@ async function start(options: Partial<Parameters<typeof startApiAgent>[0]> = {})
   return agent;
 }
 
-interface Found {
+interface KvEntry {
   Key: string;
   Value: string | null;
   Session?: string;
@@ -46,22 +46,22 @@ interface Found {
 async function read({ url }: Agent, path: string) {
   const response = await fetch(`${url}/v1/${path}`);
   const text = await response.text();
-  const found = text === '' ? [] : (JSON.parse(text) as Found[]);
+  const found = text === '' ? [] : (JSON.parse(text) as KvEntry[]);
   return { status: response.status, index: Number(response.headers.get('x-consul-index')), found };
 }
 
 /** Waits for a change after the index of `before`. */
-const next = (agent: Agent, path: string, before: { index: number }) =>
+const waitForChange = (agent: Agent, path: string, before: { index: number }) =>
   read(agent, `${path}${path.includes('?') ? '&' : '?'}index=${before.index}&wait=2m`);
 
 /** The first blocking query starts the watch. It returns immediately because its index is old. */
-const watching = (agent: Agent) => next(agent, 'kv/?recurse', { index: 1 });
+const startWatch = (agent: Agent) => waitForChange(agent, 'kv/?recurse', { index: 1 });
 
 it('lists a directory without reading the keys of its subdirectories', async () => {
-  const nested = ['größe/', 'last/'].flatMap((name) => Array.from({ length: 1_000 }, (_, at) => `${name}${at}`));
-  const flat = Array.from({ length: 100 }, (_, at) => `key${100 + at}`);
+  const nested = ['größe/', 'last/'].flatMap((name) => Array.from({ length: 1_000 }, (_, index) => `${name}${index}`));
+  const flat = Array.from({ length: 100 }, (_, index) => `key${100 + index}`);
   const puts = ['', 'größe', 'größe0', ...nested, ...flat].map((key) => put(`/config/dir/${key}`, undefined));
-  await Promise.all(batches(puts).map((success) => client.txn({ success })));
+  await Promise.all(toBatches(puts).map((success) => client.txn({ success })));
   const expected = ['', 'größe', 'größe/', 'größe0', ...flat, 'last/'].map((name) => `dir/${name}`);
   const agent = await start();
   expect((await read(agent, 'kv/dir/?keys&separator=/')).found).toEqual(expected);
@@ -82,14 +82,14 @@ describe('Consul KV blocking queries', () => {
   it('wake only when an etcd client writes or deletes a key that they read', async () => {
     const agent = await start();
     await client.put('/config/app/a', '1');
-    await watching(agent);
+    await startWatch(agent);
     const paths = ['kv/app/a', 'kv/app/new', 'kv/app?recurse', 'kv/app?keys', 'kv/other?recurse'];
     const before = await Promise.all(paths.map((path) => read(agent, path)));
     expect(before.map(({ status }) => status)).toEqual([200, 404, 200, 200, 404]);
     const woken: string[] = [];
-    const waits = paths.map(async (path, at) => {
-      const after = await next(agent, path, before[at]!);
-      expect(after.index).toBeGreaterThan(before[at]!.index);
+    const waits = paths.map(async (path, position) => {
+      const after = await waitForChange(agent, path, before[position]!);
+      expect(after.index).toBeGreaterThan(before[position]!.index);
       woken.push(path);
       return after;
     });
@@ -107,8 +107,8 @@ describe('Consul KV blocking queries', () => {
     await client.put('/config/other', '1');
     const agent = await start();
     const before = await read(agent, 'kv/old');
-    const changed = next(agent, 'kv/old', before);
-    await watching(agent);
+    const changed = waitForChange(agent, 'kv/old', before);
+    await startWatch(agent);
     await client.put('/config/other', '2');
     await client.put('/config/old', '2');
     const after = await changed;
@@ -121,7 +121,7 @@ describe('Consul KV blocking queries', () => {
     const before = await read(await start(), 'kv/?recurse');
     await client.delete('/config/a');
     for (const agent of [agents[0]!, await start({ hostname: 'h2' })]) {
-      const after = await next(agent, 'kv/?recurse', before);
+      const after = await waitForChange(agent, 'kv/?recurse', before);
       expect(after.status).toBe(404);
       expect(after.index).toBeGreaterThan(before.index);
     }
@@ -130,7 +130,7 @@ describe('Consul KV blocking queries', () => {
   it('keep their index on timeout, even if other keys have changed', async () => {
     const agent = await start();
     await client.put('/config/a', '');
-    await watching(agent);
+    await startWatch(agent);
     for (const path of ['kv/none?', 'kv/none?recurse&', 'kv/none?keys&']) {
       const { index } = await read(agent, path);
       await client.put('/elsewhere', path);
@@ -140,22 +140,22 @@ describe('Consul KV blocking queries', () => {
 
   it('share a single store watch', async () => {
     const agent = await start();
-    const watchers = async (): Promise<number> => {
+    const countWatchers = async (): Promise<number> => {
       const text = await (await fetch(`http://${store.endpoint}/metrics`)).text();
       return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(text)![1]);
     };
     await client.put('/config/a', '0');
     // The agent has its own watch on the locks.
-    await expect.poll(watchers).toBeGreaterThan(0);
+    await expect.poll(countWatchers).toBeGreaterThan(0);
     const { index } = await read(agent, 'kv/a');
-    const count = await watchers();
-    const readers: ReturnType<typeof next>[] = [];
+    const count = await countWatchers();
+    const readers: ReturnType<typeof waitForChange>[] = [];
     while (readers.length < 1_000) {
-      for (let i = 0; i < 100; i++) readers.push(next(agent, 'kv/a', { index }));
+      for (let i = 0; i < 100; i++) readers.push(waitForChange(agent, 'kv/a', { index }));
       // This request completes only after the earlier requests have reached the agent.
       await read(agent, 'kv/none');
     }
-    await expect.poll(watchers).toBe(count + 1);
+    await expect.poll(countWatchers).toBe(count + 1);
     await client.put('/config/a', '1');
     for (const { found } of await Promise.all(readers)) expect(found[0]!.Value).toBe('MQ==');
   });
@@ -164,14 +164,14 @@ describe('Consul KV blocking queries', () => {
 describe('Consul KV locks', () => {
   const put = async (agent: Agent, path: string, body?: unknown) =>
     JSON.parse((await agent.ask('PUT', path, body)).text);
-  const session = async (agent: Agent, fields: object): Promise<string> =>
+  const createSession = async (agent: Agent, fields: object): Promise<string> =>
     (await put(agent, '/v1/session/create', fields)).ID;
 
   it('are released with their session even if its agent is gone, and every agent enforces the lock delay', async () => {
     const [first, second] = [await start(), await start({ hostname: 'h2' })];
     const [holder, other] = [
-      await session(first, { TTL: '10s', LockDelay: '3s' }),
-      await session(second, { TTL: '10s' }),
+      await createSession(first, { TTL: '10s', LockDelay: '3s' }),
+      await createSession(second, { TTL: '10s' }),
     ];
     expect(await put(first, `/v1/kv/lock?acquire=${holder}`, 'one')).toBe(true);
     expect(await put(second, `/v1/kv/lock?acquire=${other}`, 'two')).toBe(false);
@@ -179,7 +179,7 @@ describe('Consul KV locks', () => {
     expect(held.found[0]!.Session).toBe(holder);
     agents.splice(agents.indexOf(first), 1);
     await first.stop();
-    const released = next(second, 'kv/lock', held);
+    const released = waitForChange(second, 'kv/lock', held);
     // Simulate TTL expiry.
     const { kvs } = await client.getPrefix(`/_roster/consul/sessions/${holder}`);
     await client.leaseRevoke(kvs[0]!.lease);
@@ -193,24 +193,24 @@ describe('Consul KV locks', () => {
   });
 
   it('have exactly one owner under concurrent acquisition', async () => {
-    const two = [await start(), await start({ hostname: 'h2' })];
+    const pair = [await start(), await start({ hostname: 'h2' })];
     const sessions = await Promise.all(
-      Array.from({ length: 10 }, (_, at) => session(two[at % 2]!, { LockDelay: '0s' })),
+      Array.from({ length: 10 }, (_, index) => createSession(pair[index % 2]!, { LockDelay: '0s' })),
     );
     for (let round = 0; round < 5; round++) {
       const taken = await Promise.all(
-        sessions.map((id, at) => put(two[at % 2]!, `/v1/kv/race?acquire=${id}`, String(at))),
+        sessions.map((id, index) => put(pair[index % 2]!, `/v1/kv/race?acquire=${id}`, String(index))),
       );
       expect(taken.filter(Boolean)).toHaveLength(1);
       const owner = taken.indexOf(true);
-      expect((await read(two[0]!, 'kv/race')).found[0]!.Session).toBe(sessions[owner]);
-      expect(await put(two[0]!, `/v1/kv/race?release=${sessions[owner]}`)).toBe(true);
+      expect((await read(pair[0]!, 'kv/race')).found[0]!.Session).toBe(sessions[owner]);
+      expect(await put(pair[0]!, `/v1/kv/race?release=${sessions[owner]}`)).toBe(true);
     }
   });
 
   it('leave values readable by etcd clients, and are cleared when an etcd client deletes the key', async () => {
     const agent = await start();
-    const id = await session(agent, {});
+    const id = await createSession(agent, {});
     await put(agent, `/v1/kv/plain?acquire=${id}&flags=7`, 'value');
     expect(Buffer.from((await client.get('/config/plain'))!.value).toString()).toBe('value');
     await client.delete('/config/plain');
@@ -225,7 +225,7 @@ describe('Consul KV transactions', () => {
   it("enforce Consul's limit on the number of operations", async () => {
     const agent = await start();
     const txn = (count: number, fields: object) => {
-      const operations = Array.from({ length: count }, (_, at) => ({ KV: { Key: `many/${at}`, ...fields } }));
+      const operations = Array.from({ length: count }, (_, index) => ({ KV: { Key: `many/${index}`, ...fields } }));
       return agent.ask('PUT', '/v1/txn', operations);
     };
     const set = { Verb: 'set', Value: 'MQ==', Flags: 7 };
@@ -290,9 +290,9 @@ describe('Consul KV permissions', () => {
       expect(await status('GET', 'kv/app/?recurse', ann)).toBe(200);
       expect(await status('PUT', 'kv/other', ann)).toBe(403);
       expect(await status('DELETE', 'kv/?recurse', ann)).toBe(403);
-      for (const wrong of ['ann:wrong', 'no-token']) {
-        expect(await status('GET', 'kv/app/a', { 'x-consul-token': wrong })).toBe(403);
-        expect(await status('PUT', 'session/create', { 'x-consul-token': wrong })).toBe(403);
+      for (const invalidToken of ['ann:wrong', 'no-token']) {
+        expect(await status('GET', 'kv/app/a', { 'x-consul-token': invalidToken })).toBe(403);
+        expect(await status('PUT', 'session/create', { 'x-consul-token': invalidToken })).toBe(403);
       }
       expect(await status('PUT', 'kv/app/a', {})).toBe(403);
     } finally {
@@ -303,6 +303,6 @@ describe('Consul KV permissions', () => {
 });
 
 it('names an unsupported transaction operation from the Go client', async () => {
-  const answer = await (await start()).ask('PUT', '/v1/txn', [{ KV: null, Node: { Verb: 'get' } }]);
-  expect(answer).toEqual({ status: 400, text: expect.stringContaining('Node is not supported') });
+  const response = await (await start()).ask('PUT', '/v1/txn', [{ KV: null, Node: { Verb: 'get' } }]);
+  expect(response).toEqual({ status: 400, text: expect.stringContaining('Node is not supported') });
 });

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { catalogFile } from '../../../../client/catalog/catalog-storage.ts';
+import { createCatalogFileStorage } from '../../../../client/catalog/catalog-storage.ts';
 import { MARKERS_PREFIX } from '../../../../model/services/hold-marker.ts';
 import { agentRecord, type FleetOptions, LEASE, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
 
@@ -52,7 +52,7 @@ it("lists its own node and its instances' nodes without permission to read node 
 it('serves the saved catalog while the store is unreachable', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'roster-nodes-'));
   onTestFinished(() => rm(directory, { recursive: true }));
-  const storage = catalogFile(join(directory, 'catalog.json'));
+  const storage = createCatalogFileStorage(join(directory, 'catalog.json'));
   const first = await startFakeFleet({ storage });
   await first.write(...H2, WEB);
   await first.close();

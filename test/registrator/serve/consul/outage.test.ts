@@ -1,7 +1,7 @@
 import { it, type TestContext } from 'vitest';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { startCluster, startRoster } from '../../../support/roster.ts';
-import { slowLine } from '../../../support/slow-line.ts';
+import { startFaultProxy } from '../../../support/slow-line.ts';
 import { startApiAgent } from '../api/agent.ts';
 
 /**
@@ -22,7 +22,8 @@ async function expectFailure({ expect, onTestFinished }: TestContext, endpoint: 
   const queries = paths.map((path) => agent.ask('GET', `/v1/${path}index=1000000&wait=10m`));
   await agent.ask('GET', '/v1/kv/job/lock');
   await interrupt();
-  for (const answer of await Promise.all(queries)) expect(answer).toEqual({ status: 500, text: 'No cluster leader' });
+  for (const response of await Promise.all(queries))
+    expect(response).toEqual({ status: 500, text: 'No cluster leader' });
   expect(await leader()).toBe('');
   // A retry must fail without waiting for the store. It never reaches its route, which would have rejected the missing
   // key name.
@@ -45,13 +46,13 @@ it.concurrent('fails blocking queries when connections are refused, and recovers
 
 it.concurrent('fails blocking queries when the connection hangs', async (context) => {
   const store = await startRoster();
-  const line = await slowLine(store.endpoint);
+  const proxy = await startFaultProxy(store.endpoint);
   context.onTestFinished(async () => {
-    await line.close();
+    await proxy.close();
     await store.stop();
   });
-  await expectFailure(context, line.endpoint, () => {
-    line.silent = true;
+  await expectFailure(context, proxy.endpoint, () => {
+    proxy.silent = true;
   });
 });
 

@@ -5,10 +5,10 @@ import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
-import { answerError } from '../../../../registrator/serve/consul/kv/parts.ts';
+import { toErrorResponse } from '../../../../registrator/serve/consul/kv/parts.ts';
 
 /** Returns a function that sends a request with a token while the store responds with `code`. */
-function serve(): (code?: ErrorCode) => Promise<number> {
+function createSender(): (code?: ErrorCode) => Promise<number> {
   let failure: ErrorCode | undefined;
   const store = {
     call: async () => ({ enabled: true }),
@@ -17,7 +17,7 @@ function serve(): (code?: ErrorCode) => Promise<number> {
   } as unknown as Client;
   const callers = new Callers(store, { connect: () => store, requireToken: true });
   onTestFinished(() => callers.close());
-  const app = new Hono().onError(answerError).get('/', async (context) => {
+  const app = new Hono().onError(toErrorResponse).get('/', async (context) => {
     await callers.checkLocal(context, () => []);
     return context.text('ok');
   });
@@ -33,7 +33,7 @@ it.each<[string, (ErrorCode | undefined)[], number]>([
   ['keeps rejecting a wrong password', ['AuthFailed'], 403],
   ['forgets a rejection once the store has accepted the token', ['AuthFailed', 'PermissionDenied'], 500],
 ])('%s', async (_name, earlier, status) => {
-  const send = serve();
+  const send = createSender();
   for (const code of earlier) await send(code);
   expect(await send('RequestTooManyRequests')).toBe(status);
 });

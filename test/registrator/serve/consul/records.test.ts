@@ -3,15 +3,15 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { rosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { KeyValue } from '../../../../core/wire/messages.ts';
-import { damageReporter, REPORTS_MAX } from '../../../../registrator/serve/consul/kv/damaged.ts';
+import { createDamageReporter, REPORTS_MAX } from '../../../../registrator/serve/consul/kv/damaged.ts';
 import { delayKey, lockKey, readState, sessionKey, stateKey } from '../../../../registrator/serve/consul/kv/entry.ts';
 import { readSession } from '../../../../registrator/serve/consul/kv/session.ts';
 import { Sessions } from '../../../../registrator/serve/consul/kv/sessions.ts';
 import { KvStore } from '../../../../registrator/serve/consul/kv/store.ts';
-import { runs } from '../../../support/tier.ts';
-import { type RunningStore, recordingLog, startStore } from '../../store.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { createRecordingLog, type RunningStore, startStore } from '../../store.ts';
 import { startApiAgent } from '../api/agent.ts';
 
 const ID = '00000000-0000-4000-8000-000000000000';
@@ -31,59 +31,61 @@ afterAll(async () => {
   client?.close();
   await store?.stop();
 });
-const clear = () => client.delete('/', { prefix: true });
-beforeEach(clear);
+const clearStore = () => client.delete('/', { prefix: true });
+beforeEach(clearStore);
 
 async function start() {
   const agent = await startApiAgent({ endpoint: store.endpoint, kv: '/config' });
-  const json = async (method: string, path: string, body?: unknown) => {
+  const requestJson = async (method: string, path: string, body?: unknown) => {
     const { status, text } = await agent.ask(method, `/v1/${path}`, body);
     expect(status, `${path}: ${text}`).toBe(200);
     return JSON.parse(text);
   };
-  return { ...agent, json };
+  return { ...agent, json: requestJson };
 }
 
 /** Leaves behind a lock whose session expired while no agent was running. */
-async function abandon(key: string, held: object = HELD): Promise<void> {
+async function abandonLock(key: string, held: object = HELD): Promise<void> {
   await client.put(key, '');
   await client.put(stateKey(key), JSON.stringify({ ...STATE, held }));
 }
 
-const odd = fc.oneof(
+const malformedValue = fc.oneof(
   fc.constantFrom<unknown>(undefined, null, -1, 1.5, 1e300, '', 'x', '-1', '007', '9'.repeat(20), '9'.repeat(30)),
   fc.jsonValue({ maxDepth: 2 }),
 );
-const withOddField = (record: object) =>
-  fc.tuple(fc.constantFrom(...Object.keys(record)), odd).map(([name, value]) => ({ ...record, [name]: value }));
-const stored = (records: fc.Arbitrary<unknown>) =>
+const withMalformedField = (record: object) =>
+  fc
+    .tuple(fc.constantFrom(...Object.keys(record)), malformedValue)
+    .map(([name, value]) => ({ ...record, [name]: value }));
+const toStoredValues = (records: fc.Arbitrary<unknown>) =>
   fc.oneof({ weight: 5, arbitrary: records.map((record) => JSON.stringify(record)) }, fc.json(), fc.uint8Array());
 
-const sessionValues = stored(withOddField(SESSION));
-const stateValues = stored(
+const sessionValues = toStoredValues(withMalformedField(SESSION));
+const stateValues = toStoredValues(
   fc.oneof(
-    withOddField(STATE),
-    withOddField(HELD).map((held) => ({ ...STATE, held })),
+    withMalformedField(STATE),
+    withMalformedField(HELD).map((held) => ({ ...STATE, held })),
   ),
 );
 
 it('parses records only into values that the store and clients accept', () => {
-  const pairOf = (value: string | Uint8Array) => ({
-    ...defaults(KeyValue),
+  const toKeyValue = (value: string | Uint8Array) => ({
+    ...createDefaultMessage(KeyValue),
     key: sessionKey(ID),
     value: Buffer.from(value),
     lease: 1n,
   });
   const property = fc.property(sessionValues, stateValues, (session, state) => {
-    const { id, lockDelayNs } = readSession(pairOf(session), () => {}) ?? SESSION;
-    const { flags, held = HELD } = readState(pairOf(state));
+    const { id, lockDelayNs } = readSession(toKeyValue(session), () => {}) ?? SESSION;
+    const { flags, held = HELD } = readState(toKeyValue(state));
     expect(id).toBe(ID);
     expect(String(BigInt.asUintN(64, BigInt(flags)))).toBe(flags);
     expect(String(BigInt.asIntN(64, BigInt(held.lease)))).toBe(held.lease);
     expect([lockDelayNs, held.delaySeconds].every(Number.isInteger)).toBe(true);
     expect([lockDelayNs / 1e9, held.delaySeconds].every((seconds) => seconds >= 0 && seconds <= 60)).toBe(true);
   });
-  fc.assert(property, { numRuns: runs(500) });
+  fc.assert(property, { numRuns: scaleRuns(500) });
 });
 
 it('serves all other keys and sessions regardless of what a corrupt record contains', async () => {
@@ -95,39 +97,39 @@ it('serves all other keys and sessions regardless of what a corrupt record conta
     isLeased: fc.boolean(),
   });
   const property = fc.asyncProperty(damage, async ({ session, state, marker, suffix, isLeased }) => {
-    await clear();
+    await clearStore();
     const { ID: lease } = isLeased ? await client.leaseGrant(600) : { ID: 0n };
     await client.put('/config/bad', '');
     for (const end of [Buffer.alloc(0), suffix]) {
-      const named = (key: string) => Buffer.concat([Buffer.from(key), end]);
-      await client.put(named(sessionKey(ID)), session, { lease });
-      await client.put(named(stateKey('/config/bad')), state);
-      if (marker !== undefined) await client.put(named(marker('/config/bad')), state, { lease });
+      const withSuffix = (key: string) => Buffer.concat([Buffer.from(key), end]);
+      await client.put(withSuffix(sessionKey(ID)), session, { lease });
+      await client.put(withSuffix(stateKey('/config/bad')), state);
+      if (marker !== undefined) await client.put(withSuffix(marker('/config/bad')), state, { lease });
     }
-    await abandon('/config/good');
+    await abandonLock('/config/good');
     const { json, ask, stop } = await start();
     try {
       await expect.poll(async () => (await json('GET', 'kv/good'))[0].Session, { interval: 5 }).toBeUndefined();
-      const { ID: own } = await json('PUT', 'session/create', { LockDelay: '0s' });
-      expect(await json('PUT', `kv/good?acquire=${own}`)).toBe(true);
-      expect(await json('GET', 'kv/?recurse&index=1')).toContainEqual(expect.objectContaining({ Session: own }));
-      expect(await json('GET', 'session/list?index=1')).toContainEqual(expect.objectContaining({ ID: own }));
+      const { ID: sessionId } = await json('PUT', 'session/create', { LockDelay: '0s' });
+      expect(await json('PUT', `kv/good?acquire=${sessionId}`)).toBe(true);
+      expect(await json('GET', 'kv/?recurse&index=1')).toContainEqual(expect.objectContaining({ Session: sessionId }));
+      expect(await json('GET', 'session/list?index=1')).toContainEqual(expect.objectContaining({ ID: sessionId }));
       await json('GET', `session/info/${ID}`);
       await json('PUT', 'txn', [{ KV: { Verb: 'get-tree', Key: '' } }]);
-      for (const path of [`kv/bad?acquire=${own}`, `kv/other?acquire=${ID}`, `session/renew/${ID}`]) {
+      for (const path of [`kv/bad?acquire=${sessionId}`, `kv/other?acquire=${ID}`, `session/renew/${ID}`]) {
         expect((await ask('PUT', `/v1/${path}`)).text).not.toBe('Internal Server Error');
       }
       expect(await json('DELETE', 'kv/bad')).toBe(true);
-      for (const id of [ID, own]) expect(await json('PUT', `session/destroy/${id}`)).toBe(true);
+      for (const id of [ID, sessionId]) expect(await json('PUT', `session/destroy/${id}`)).toBe(true);
     } finally {
       await stop();
     }
   });
-  await fc.assert(property, { numRuns: runs(12) });
+  await fc.assert(property, { numRuns: scaleRuns(12) });
 });
 
 it('logs a corrupt record once', async () => {
-  await abandon('/config/bad', { ...HELD, lease: 'x' });
+  await abandonLock('/config/bad', { ...HELD, lease: 'x' });
   await client.put(sessionKey(ID), '{');
   const { json, log, stop } = await start();
   onTestFinished(() => stop());
@@ -136,22 +138,22 @@ it('logs a corrupt record once', async () => {
 });
 
 it('limits the number of corrupt-record reports', () => {
-  const log = recordingLog();
-  const report = damageReporter(log);
-  for (let at = 0; at <= REPORTS_MAX; at++) report({ key: String(at) }, 'damaged');
+  const log = createRecordingLog();
+  const report = createDamageReporter(log);
+  for (let index = 0; index <= REPORTS_MAX; index++) report({ key: String(index) }, 'damaged');
   expect(log.lines).toHaveLength(REPORTS_MAX);
 });
 
 it('releases the remaining locks if the store rejects one release', async () => {
-  for (const key of ['/config/a', '/config/b']) await abandon(key);
-  const log = recordingLog();
-  const onDamaged = damageReporter(log);
-  class Rejecting extends KvStore {
-    override endLock(key: string): Promise<void> {
-      return key === '/config/a' ? Promise.reject(rosterError('PermissionDenied')) : super.endLock(key);
+  for (const key of ['/config/a', '/config/b']) await abandonLock(key);
+  const log = createRecordingLog();
+  const onDamaged = createDamageReporter(log);
+  class RejectingKvStore extends KvStore {
+    override releaseLock(key: string): Promise<void> {
+      return key === '/config/a' ? Promise.reject(rosterError('PermissionDenied')) : super.releaseLock(key);
     }
   }
-  const kv = new Rejecting(client, onDamaged);
+  const kv = new RejectingKvStore(client, onDamaged);
   const sessions = new Sessions(client, kv, { node: 'h1', log, onDamaged });
   onTestFinished(() => sessions.close());
   await expect.poll(async () => (await kv.read('/config/b')).entry!.state.held).toBeUndefined();
@@ -159,7 +161,7 @@ it('releases the remaining locks if the store rejects one release', async () => 
 });
 
 it('caps the lock delay of new sessions, stored sessions and stored locks at 60 s', async () => {
-  await abandon('/config/old', { ...HELD, delaySeconds: YEAR_SECONDS });
+  await abandonLock('/config/old', { ...HELD, delaySeconds: YEAR_SECONDS });
   const { ID: lease } = await client.leaseGrant(600);
   await client.put(sessionKey(ID), JSON.stringify({ ...SESSION, lockDelayNs: YEAR_SECONDS * 1e9 }), { lease });
   const { json, stop } = await start();
@@ -170,11 +172,11 @@ it('caps the lock delay of new sessions, stored sessions and stored locks at 60 
     await json('PUT', `kv/${id}?acquire=${id}`);
     await json('PUT', `session/destroy/${id}`);
   }
-  const delayOf = async (name: string) => {
+  const readLockDelay = async (name: string) => {
     const delay = await client.get(delayKey(`/config/${name}`));
     return delay && (await client.leaseTimeToLive(delay.lease)).grantedTTL;
   };
-  for (const name of ['old', ID, created]) await expect.poll(() => delayOf(name)).toBe(60);
+  for (const name of ['old', ID, created]) await expect.poll(() => readLockDelay(name)).toBe(60);
 });
 
 it.each([
@@ -185,9 +187,9 @@ it.each([
   const session = randomUUID();
   await client.put(sessionKey(session), JSON.stringify({ ...SESSION, id: session }), { lease });
   await client.put(delayKey('/config/lock'), '', { lease });
-  const later = new Client({ endpoints: [store.endpoint] });
-  onTestFinished(() => later.close());
-  later.leaseTimeToLive = async (id) => ({
+  const timeShiftedClient = new Client({ endpoints: [store.endpoint] });
+  onTestFinished(() => timeShiftedClient.close());
+  timeShiftedClient.leaseTimeToLive = async (id) => ({
     ...(await client.leaseTimeToLive(id)),
     TTL: YEAR_SECONDS - seconds,
   });
@@ -200,6 +202,6 @@ it.each([
     index: 0,
     session,
   };
-  const { failures } = await new KvStore(later, () => {}).run([lock]);
+  const { failures } = await new KvStore(timeShiftedClient, () => {}).run([lock]);
   expect(failures.length > 0).toBe(isBlocked);
 });

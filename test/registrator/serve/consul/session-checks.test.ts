@@ -4,17 +4,17 @@ import { Client } from '../../../../client/index.ts';
 import type { CheckStatus } from '../../../../model/services/check-result.ts';
 import type { LocalChecks } from '../../../../registrator/serve/consul/agent/local-checks.ts';
 import { LocalSessions, SESSIONS_MAX } from '../../../../registrator/serve/consul/kv/local-sessions.ts';
-import { sessionOf, sessionView } from '../../../../registrator/serve/consul/kv/session.ts';
+import { parseSessionRequest, toSessionView } from '../../../../registrator/serve/consul/kv/session.ts';
 import { Sessions } from '../../../../registrator/serve/consul/kv/sessions.ts';
 import { KvStore } from '../../../../registrator/serve/consul/kv/store.ts';
-import { type RunningStore, recordingLog, startRelay, startStore } from '../../store.ts';
+import { createRecordingLog, type RunningStore, startRelay, startStore } from '../../store.ts';
 
-class Checks implements LocalChecks {
+class FakeChecks implements LocalChecks {
   ready = Promise.resolve();
   readonly #statuses = new Map<string, CheckStatus | undefined>();
   #listener = () => {};
 
-  statusOf(id: string) {
+  findStatus(id: string) {
     return this.#statuses.get(id);
   }
 
@@ -37,13 +37,13 @@ afterAll(() => store?.stop());
 
 const onDamaged = () => {};
 
-function open(checks: Checks, { node = randomUUID() as string, endpoint = store.endpoint } = {}) {
+function openSessions(checks: FakeChecks, { node = randomUUID() as string, endpoint = store.endpoint } = {}) {
   const client = new Client({ endpoints: [endpoint] });
   const sessions = new Sessions(client, new KvStore(client, onDamaged), {
     node,
     checks,
     onDamaged,
-    log: recordingLog(),
+    log: createRecordingLog(),
   });
   onTestFinished(async () => {
     await sessions.close();
@@ -56,8 +56,8 @@ function open(checks: Checks, { node = randomUUID() as string, endpoint = store.
 it.for([{ Checks: ['db'] }, { NodeChecks: ['db'], TTL: '1h' }, { ServiceChecks: [{ ID: 'db' }] }])(
   'honors %j',
   async (body) => {
-    const checks = new Checks();
-    const { create, find } = open(checks);
+    const checks = new FakeChecks();
+    const { create, find } = openSessions(checks);
     await expect(create(body)).rejects.toThrow("Missing check 'db' registration");
     checks.set('db', 'critical');
     await expect(create(body)).rejects.toThrow("Check 'db' is in critical state");
@@ -76,27 +76,27 @@ it.for([{ Checks: ['db'] }, { NodeChecks: ['db'], TTL: '1h' }, { ServiceChecks: 
 it('invalidates a session whose check was critical during an outage', async () => {
   const relay = await startRelay(store.endpoint);
   onTestFinished(() => relay.close());
-  const checks = new Checks().set('db', 'passing');
-  const { sessions, create, find } = open(checks, { endpoint: relay.endpoint });
+  const checks = new FakeChecks().set('db', 'passing');
+  const { sessions, create, find } = openSessions(checks, { endpoint: relay.endpoint });
   const session = (await find(await create({ Checks: ['db'], TTL: '1h' })))!;
   relay.cut();
   checks.set('db', 'critical').set('db', 'passing');
   expect(await sessions.renew(session)).toBe(false);
   await expect(find(session.id)).rejects.toThrow();
-  relay.mend();
+  relay.restore();
   await expect.poll(() => find(session.id)).toBeUndefined();
 });
 
 it('revalidates sessions after a restart, once the checks are loaded', async () => {
-  const before = open(new Checks().set('kept', 'passing').set('lost', 'passing'), { node: 'restarted' });
+  const before = openSessions(new FakeChecks().set('kept', 'passing').set('lost', 'passing'), { node: 'restarted' });
   const [kept, lost] = [await before.create({ Checks: ['kept'] }), await before.create({ Checks: ['lost'] })];
   await before.sessions.close();
-  const checks = new Checks();
+  const checks = new FakeChecks();
   let load = () => {};
   checks.ready = new Promise((resolve) => {
     load = resolve;
   });
-  const { create, find } = open(checks, { node: 'restarted' });
+  const { create, find } = openSessions(checks, { node: 'restarted' });
   await create({});
   checks.set('kept', 'passing');
   load();
@@ -107,16 +107,16 @@ it('revalidates sessions after a restart, once the checks are loaded', async () 
 });
 
 it('treats a zero TTL as no TTL', async () => {
-  const { create, find } = open(new Checks());
+  const { create, find } = openSessions(new FakeChecks());
   const session = (await find(await create({ TTL: '0s' })))!;
   expect(session.ttl).toBe('');
-  expect(sessionView(session)).toMatchObject({ TTL: '0s' });
+  expect(toSessionView(session)).toMatchObject({ TTL: '0s' });
 });
 
 it.for([{ Checks: 'db' }, { ServiceChecks: ['db'] }, { NodeChecks: Array(65).fill('db') }])(
   'rejects malformed checks (%#)',
   (body) => {
-    expect(() => sessionOf(body, 'id', 'h1')).toThrow('Request decode failed');
+    expect(() => parseSessionRequest(body, 'id', 'h1')).toThrow('Request decode failed');
   },
 );
 
@@ -129,8 +129,8 @@ it('limits the number of sessions per node', async () => {
     load: async () => [],
     destroy: async () => {},
   });
-  const session = sessionOf({}, 'new', 'h1');
-  for (let at = 0; at < SESSIONS_MAX; at++) local.add({ ...session, id: String(at), lease: 1n });
+  const session = parseSessionRequest({}, 'new', 'h1');
+  for (let index = 0; index < SESSIONS_MAX; index++) local.add({ ...session, id: String(index), lease: 1n });
   await expect(local.admit(session)).rejects.toMatchObject({ status: 429 });
   local.delete('0');
   await local.admit(session);

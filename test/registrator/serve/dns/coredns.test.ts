@@ -5,9 +5,9 @@ import { type RunningStore, startStore } from '../../store.ts';
 import { startApiAgent } from '../api/agent.ts';
 
 /** The CoreDNS default for records without a priority. */
-const PRIORITY = 10;
+const DEFAULT_PRIORITY = 10;
 
-interface Found {
+interface LookupResult {
   host: string;
   port: number;
   priority: number;
@@ -18,15 +18,15 @@ interface Found {
  * Looks up a name in the same order as the CoreDNS etcd plugin: first every key under the name, then the name itself.
  * The TTL is the minimum of the record's TTL and the low 32 bits of the lease ID.
  */
-async function lookUp(client: Client, name: string): Promise<Found[]> {
+async function lookUp(client: Client, name: string): Promise<LookupResult[]> {
   const path = `/skydns/${name.split('.').reverse().join('/')}`;
-  const below = await client.getPrefix(`${path}/`);
-  const exact = below.kvs.length === 0 ? await client.get(path) : undefined;
-  return [...below.kvs, ...(exact === undefined ? [] : [exact])].map(({ value, lease }) => {
+  const children = await client.getPrefix(`${path}/`);
+  const exact = children.kvs.length === 0 ? await client.get(path) : undefined;
+  return [...children.kvs, ...(exact === undefined ? [] : [exact])].map(({ value, lease }) => {
     const record = JSON.parse(Buffer.from(value).toString());
-    const ofLease = Number(BigInt.asUintN(32, lease)) || Number.POSITIVE_INFINITY;
-    const ttl = Math.min(ofLease, record.ttl || Number.POSITIVE_INFINITY);
-    return { host: record.host, port: record.port, priority: record.priority || PRIORITY, ttl };
+    const leaseTtl = Number(BigInt.asUintN(32, lease)) || Number.POSITIVE_INFINITY;
+    const ttl = Math.min(leaseTtl, record.ttl || Number.POSITIVE_INFINITY);
+    return { host: record.host, port: record.port, priority: record.priority || DEFAULT_PRIORITY, ttl };
   });
 }
 
@@ -52,7 +52,7 @@ describe('CoreDNS lookups in the skydns layout', () => {
     await agent.ask('POST', '/services', { name: 'shop', port: 1, check: { ttl: '1m' } });
     const all = await lookUp(client, 'shop.example.org');
     expect(all.map(({ host, port }) => `${host}:${port}`).sort()).toEqual(['10.0.0.7:8080', '10.0.0.7:8081']);
-    for (const { priority, ttl } of all) expect([priority, ttl <= 5]).toEqual([PRIORITY, true]);
+    for (const { priority, ttl } of all) expect([priority, ttl <= 5]).toEqual([DEFAULT_PRIORITY, true]);
     // An SRV record's target is a subdomain of the service name.
     expect(await lookUp(client, 'h1-shop-8081.shop.example.org')).toMatchObject([{ port: 8081 }]);
     expect(await lookUp(client, 'example.org')).toHaveLength(3);

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { readQuery } from '../../../../registrator/serve/dns/message.ts';
-import { CLIENT_RATE, CLIENTS_MAX, RateLimit } from '../../../../registrator/serve/dns/rate-limit.ts';
+import { CLIENT_RATE, CLIENTS_MAX, RateLimiter } from '../../../../registrator/serve/dns/rate-limit.ts';
 import {
   type DnsServer,
   QUERY_BYTES_MAX,
@@ -14,16 +14,16 @@ import {
   TCP_CONNECTIONS_MAX,
 } from '../../../../registrator/serve/dns/server.ts';
 import {
+  computeUdpLimit,
   LOOPBACK_BYTES_MAX,
   PRIVATE_BYTES_MAX,
   PUBLIC_BYTES_MAX,
-  udpBytesFor,
 } from '../../../../registrator/serve/dns/udp-size.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { fixedCatalog, json, ROOT } from './names.ts';
+import { json, ROOT, startFixedCatalog } from './names.ts';
 
 /** More instances than fit in one UDP response. */
-const MANY = 200;
+const LARGE_INSTANCE_COUNT = 200;
 
 describe('the DNS server', () => {
   let catalog: Catalog;
@@ -31,14 +31,16 @@ describe('the DNS server', () => {
   let resolver: Resolver;
 
   beforeEach(async () => {
-    catalog = await fixedCatalog([
+    catalog = await startFixedCatalog([
       json('shop', 'a', { port: 8080, tags: ['blue', 'v1.2'], weight: 5, attrs: { zone: 'eu', priority: '2' } }),
       json('shop', 'b', { ip: '10.0.0.8', port: 8081, tags: ['green'] }),
       json('shop', 'c', { ip: 'fd00::1', port: 8082 }),
       json('shop', 'd', { ip: '10.0.0.9', state: 'failing' }),
       json('Cache_1', 'a', { ip: '10.0.1.1', protocol: 'udp' }),
       json('down', 'a', { ip: '10.0.1.2', state: 'maintenance' }),
-      ...Array.from({ length: MANY }, (_, i) => json('many', `m${i}`, { ip: `10.9.0.${i}`, port: 1_000 + i })),
+      ...Array.from({ length: LARGE_INSTANCE_COUNT }, (_, i) =>
+        json('many', `m${i}`, { ip: `10.9.0.${i}`, port: 1_000 + i }),
+      ),
       [`${ROOT}plain/h1:plain:53:udp`, '[fd00::2]:53'],
       [`${ROOT}garbage/a`, '{"ip":1}'],
       [`${ROOT}too/many/parts`, '10.0.0.1:1'],
@@ -106,16 +108,16 @@ describe('the DNS server', () => {
   });
 
   it('sends a long answer over TCP', async () => {
-    expect(await resolver.resolve4('many.service.roster')).toHaveLength(MANY);
-    expect(await resolver.resolveSrv('many.service.roster')).toHaveLength(MANY);
+    expect(await resolver.resolve4('many.service.roster')).toHaveLength(LARGE_INSTANCE_COUNT);
+    expect(await resolver.resolveSrv('many.service.roster')).toHaveLength(LARGE_INSTANCE_COUNT);
   });
 
-  function query(name: string, fields: Partial<Packet> = {}, type: string = 'A'): Buffer {
+  function buildQuery(name: string, fields: Partial<Packet> = {}, type: string = 'A'): Buffer {
     const questions = [{ type: type as RecordType, name, class: 'IN' as const }];
     return encode({ type: 'query', id: 9, flags: 1 << 8, questions, ...fields });
   }
   /** Sends one datagram and resolves with the response. */
-  async function datagram(bytes: Buffer): Promise<Buffer> {
+  async function sendDatagram(bytes: Buffer): Promise<Buffer> {
     const socket = createSocket('udp4');
     try {
       return await new Promise<Buffer>((resolve, reject) => {
@@ -140,7 +142,7 @@ describe('the DNS server', () => {
       },
     ],
   });
-  const rcode = (bytes: Buffer): number => bytes[3]! & 15;
+  const readRcode = (bytes: Buffer): number => bytes[3]! & 15;
 
   it('truncates a response to the size that the client accepts', async () => {
     for (const [fields, bytesMax] of [
@@ -148,7 +150,7 @@ describe('the DNS server', () => {
       [opt(900), 900],
       [opt(3_000), 3_000],
     ] as const) {
-      const response = await datagram(query('many.service.roster', fields));
+      const response = await sendDatagram(buildQuery('many.service.roster', fields));
       const { flag_tc: truncated, answers } = decode(response);
       expect(truncated).toBe(true);
       expect(response.length).toBeLessThanOrEqual(bytesMax);
@@ -170,27 +172,27 @@ describe('the DNS server', () => {
       ['plain.service.roster', 0],
       ['00000000.addr.roster', 3],
     ] as const) {
-      const response = await datagram(query(name));
+      const response = await sendDatagram(buildQuery(name));
       const { answers, authorities, flag_aa: authoritative } = decode(response);
-      expect([name, rcode(response), answers, authorities![0]!.type]).toEqual([name, code, [], 'SOA']);
+      expect([name, readRcode(response), answers, authorities![0]!.type]).toEqual([name, code, [], 'SOA']);
       expect(authoritative).toBe(true);
     }
   });
 
   it('returns REFUSED for names outside its zone, without amplification', async () => {
     for (const name of ['example.org', 'notroster', '1.1.1.1.in-addr.arpa', '']) {
-      const question = query(name, {}, 'TXT');
-      const response = await datagram(question);
-      expect([name, rcode(response), response.length]).toEqual([name, 5, question.length]);
+      const question = buildQuery(name, {}, 'TXT');
+      const response = await sendDatagram(question);
+      expect([name, readRcode(response), response.length]).toEqual([name, 5, question.length]);
       expect(decode(response).flag_ra).toBe(false);
     }
-    expect(rcode(await datagram(query('roster', {}, 'AXFR')))).toBe(5);
-    expect(decode(await datagram(query('many.service.roster', {}, 'ANY'))).answers).toHaveLength(1);
+    expect(readRcode(await sendDatagram(buildQuery('roster', {}, 'AXFR')))).toBe(5);
+    expect(decode(await sendDatagram(buildQuery('many.service.roster', {}, 'ANY'))).answers).toHaveLength(1);
   });
 
   it('preserves the case of the query name in the question and the answers', async () => {
     const name = 'SHoP.service.rOSTER';
-    const { questions, answers } = decode(await datagram(query(name)));
+    const { questions, answers } = decode(await sendDatagram(buildQuery(name)));
     expect([questions![0]!.name, ...answers!.map((answer) => answer.name)]).toEqual([name, name, name]);
   });
 
@@ -206,20 +208,20 @@ describe('the DNS server', () => {
   });
 
   it('reports malformed and unsupported queries', async () => {
-    const good = query('shop.service.roster');
-    expect(rcode(await datagram(good.subarray(0, 20)))).toBe(1);
-    const twice = { questions: [decode(good).questions![0]!, decode(good).questions![0]!] };
-    expect(rcode(await datagram(query('a', twice)))).toBe(1);
-    expect(rcode(await datagram(encode({ type: 'query', id: 9, questions: [] })))).toBe(1);
+    const good = buildQuery('shop.service.roster');
+    expect(readRcode(await sendDatagram(good.subarray(0, 20)))).toBe(1);
+    const twoQuestions = { questions: [decode(good).questions![0]!, decode(good).questions![0]!] };
+    expect(readRcode(await sendDatagram(buildQuery('a', twoQuestions)))).toBe(1);
+    expect(readRcode(await sendDatagram(encode({ type: 'query', id: 9, questions: [] })))).toBe(1);
     const notify = Buffer.from(good);
     notify[2] = 4 << 3;
-    expect(rcode(await datagram(notify))).toBe(4);
-    const later = decode(await datagram(query('shop.service.roster', opt(1_232, 1))));
-    expect(later.additionals![0]).toMatchObject({ type: 'OPT', extendedRcode: 1 });
+    expect(readRcode(await sendDatagram(notify))).toBe(4);
+    const unsupportedVersion = decode(await sendDatagram(buildQuery('shop.service.roster', opt(1_232, 1))));
+    expect(unsupportedVersion.additionals![0]).toMatchObject({ type: 'OPT', extendedRcode: 1 });
     // Responses and short packets are ignored, so the first reply belongs to the query that follows them.
     const socket = createSocket('udp4');
     const first = new Promise<Buffer>((resolve) => socket.once('message', resolve));
-    for (const bytes of [encode({ type: 'response', id: 1 }), Buffer.alloc(5), query('shop.service.roster')]) {
+    for (const bytes of [encode({ type: 'response', id: 1 }), Buffer.alloc(5), buildQuery('shop.service.roster')]) {
       socket.send(bytes, server.port, '127.0.0.1');
     }
     expect(decode(await first).id).toBe(9);
@@ -228,7 +230,7 @@ describe('the DNS server', () => {
 
   it('answers multiple queries on one TCP connection, and closes it after an oversized query', async () => {
     const socket = connect(server.port, '127.0.0.1');
-    const framed = (bytes: Buffer): Buffer =>
+    const addLengthPrefix = (bytes: Buffer): Buffer =>
       Buffer.concat([Buffer.from([bytes.length >> 8, bytes.length & 255]), bytes]);
     let received = Buffer.alloc(0);
     const closed = new Promise((resolve) => socket.once('close', resolve));
@@ -236,14 +238,17 @@ describe('the DNS server', () => {
     socket.on('data', (chunk) => {
       received = Buffer.concat([received, chunk]);
     });
-    const both = Buffer.concat([framed(query('shop.service.roster')), framed(query('nothing.service.roster'))]);
+    const both = Buffer.concat([
+      addLengthPrefix(buildQuery('shop.service.roster')),
+      addLengthPrefix(buildQuery('nothing.service.roster')),
+    ]);
     socket.write(both.subarray(0, 30));
     socket.write(both.subarray(30));
     const second = () => received.subarray(2 + received.readUInt16BE(0) + 2);
     await expect.poll(() => received.length > 2 && second().length > 12).toBe(true);
-    expect(rcode(received.subarray(2))).toBe(0);
-    expect(rcode(second())).toBe(3);
-    socket.write(framed(Buffer.alloc(QUERY_BYTES_MAX + 1)));
+    expect(readRcode(received.subarray(2))).toBe(0);
+    expect(readRcode(second())).toBe(3);
+    socket.write(addLengthPrefix(Buffer.alloc(QUERY_BYTES_MAX + 1)));
     await closed;
   });
 
@@ -270,28 +275,28 @@ it.each([
   ['2001:db8::1', PUBLIC_BYTES_MAX],
   ['fe80::1%eth0', PUBLIC_BYTES_MAX],
 ])('limits UDP responses for client %s to %i bytes', (client, bytesMax) => {
-  expect([udpBytesFor(client, 512), udpBytesFor(client, 65_535)]).toEqual([512, bytesMax]);
+  expect([computeUdpLimit(client, 512), computeUdpLimit(client, 65_535)]).toEqual([512, bytesMax]);
 });
 
 describe('the rate limit', () => {
   it('counts a large response once per packet', () => {
-    const limit = new RateLimit(() => 0);
+    const limit = new RateLimiter(() => 0);
     let sent = 0;
-    for (; limit.allows('10.0.0.1'); sent++) limit.charge('10.0.0.1', 4 * PUBLIC_BYTES_MAX);
+    for (; limit.allow('10.0.0.1'); sent++) limit.charge('10.0.0.1', 4 * PUBLIC_BYTES_MAX);
     expect(sent).toBe(CLIENT_RATE / 4);
   });
 
   it('applies per client and exempts loopback clients', () => {
     let nowMs = 0;
-    const limit = new RateLimit(() => nowMs);
+    const limit = new RateLimiter(() => nowMs);
     const allowed = (address: string) =>
-      Array.from({ length: 2 * CLIENT_RATE }, () => limit.allows(address)).filter(Boolean);
+      Array.from({ length: 2 * CLIENT_RATE }, () => limit.allow(address)).filter(Boolean);
     expect(allowed('10.0.0.1')).toHaveLength(CLIENT_RATE);
     expect(allowed('10.0.0.2')).toHaveLength(CLIENT_RATE);
     expect(allowed('127.0.0.1')).toHaveLength(2 * CLIENT_RATE);
     nowMs = 500;
     expect(allowed('10.0.0.1')).toHaveLength(CLIENT_RATE / 2);
-    for (let i = 0; i < CLIENTS_MAX; i++) limit.allows(`client ${i}`);
-    expect(limit.allows('10.0.0.1')).toBe(true);
+    for (let i = 0; i < CLIENTS_MAX; i++) limit.allow(`client ${i}`);
+    expect(limit.allow('10.0.0.1')).toBe(true);
   });
 });

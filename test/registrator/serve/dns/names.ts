@@ -1,7 +1,7 @@
 /** Test fixture: a service catalog that needs no store. */
 import type { WatchItem } from '../../../../client/kv/api.ts';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { EventType, type KeyValue, ResponseHeader } from '../../../../core/wire/messages.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { Catalog } from '../../../../registrator/catalog/catalog.ts';
@@ -16,13 +16,13 @@ export function json(name: string, id: string, fields: object = {}): Pair {
 }
 
 /** Starts a catalog with the given key-value pairs. `change` puts a key, and `remove` deletes a key. */
-export async function changingCatalog(pairs: readonly Pair[]) {
+export async function startMutableCatalog(pairs: readonly Pair[]) {
   const changes: { type: number; pair: Pair }[] = [];
   let wake = (): void => {};
   const client = {
     range: async () => ({
-      header: { ...defaults(ResponseHeader), revision: FIRST_REVISION },
-      kvs: pairs.map((pair) => keyValue(pair, FIRST_REVISION)),
+      header: { ...createDefaultMessage(ResponseHeader), revision: FIRST_REVISION },
+      kvs: pairs.map((pair) => toKeyValue(pair, FIRST_REVISION)),
       more: false,
       count: pairs.length,
     }),
@@ -36,14 +36,14 @@ export async function changingCatalog(pairs: readonly Pair[]) {
           });
           continue;
         }
-        yield { kind: 'events', revision, events: [{ type: next.type, kv: keyValue(next.pair, revision) }] };
+        yield { kind: 'events', revision, events: [{ type: next.type, kv: toKeyValue(next.pair, revision) }] };
         revision++;
       }
     },
   };
   const catalog = new Catalog(client, ROOT, silentLogger);
   catalog.start();
-  await catalog.after(0, 10_000);
+  await catalog.waitPastRevision(0, 10_000);
   const add = (type: number, pair: Pair): void => {
     changes.push({ type, pair });
     wake();
@@ -53,11 +53,11 @@ export async function changingCatalog(pairs: readonly Pair[]) {
   return { catalog, change, remove };
 }
 
-export async function fixedCatalog(pairs: readonly Pair[]): Promise<Catalog> {
-  return (await changingCatalog(pairs)).catalog;
+export async function startFixedCatalog(pairs: readonly Pair[]): Promise<Catalog> {
+  return (await startMutableCatalog(pairs)).catalog;
 }
 
-function keyValue([key, value]: Pair, revision: number): KeyValue {
+function toKeyValue([key, value]: Pair, revision: number): KeyValue {
   return {
     key: utf8ToByteString(key),
     value: Buffer.from(value),

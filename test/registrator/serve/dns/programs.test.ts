@@ -10,11 +10,11 @@ import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { Prometheus } from '../../../server/api/monitoring/prometheus.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { type RunningStore, recordingLog, startStore } from '../../store.ts';
+import { createRecordingLog, type RunningStore, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
 /** More instances than fit in one UDP response. */
-const MANY = 100;
+const LARGE_INSTANCE_COUNT = 100;
 
 describe('an agent that serves the API and DNS', () => {
   const signals = new EventEmitter();
@@ -50,7 +50,7 @@ describe('an agent that serves the API and DNS', () => {
         '--listen',
         String(metricsPort),
       ],
-      { env: {}, signals, log: recordingLog() },
+      { env: {}, signals, log: createRecordingLog() },
     );
     await eventually('the API answers', () =>
       fetch(`${api}/ready`).then(
@@ -61,7 +61,9 @@ describe('an agent that serves the API and DNS', () => {
     await register({ name: 'web', id: 'a', port: apiPort, tags: ['metrics'], attrs: { zone: 'eu' } });
     await register({ name: 'web', id: 'b', ip: 'fd00::1', port: 81 });
     await Promise.all(
-      Array.from({ length: MANY }, (_, i) => register({ name: 'many', ip: `10.0.0.${i}`, port: 1 + i })),
+      Array.from({ length: LARGE_INSTANCE_COUNT }, (_, i) =>
+        register({ name: 'many', ip: `10.0.0.${i}`, port: 1 + i }),
+      ),
     );
   });
   afterAll(async () => {
@@ -71,9 +73,9 @@ describe('an agent that serves the API and DNS', () => {
   });
 
   async function register(service: object): Promise<void> {
-    const answer = await fetch(`${api}/services`, { method: 'POST', body: JSON.stringify(service) });
+    const response = await fetch(`${api}/services`, { method: 'POST', body: JSON.stringify(service) });
     // A slow machine may return 202, in which case the write reaches the store later.
-    expect(answer.ok).toBe(true);
+    expect(response.ok).toBe(true);
   }
 
   it('counts queries in its metrics', async () => {
@@ -81,7 +83,7 @@ describe('an agent that serves the API and DNS', () => {
     resolver.setServers([`127.0.0.1:${dnsPort}`]);
     await eventually('an address', () => resolver.resolve4('web.service.example.org').catch(() => undefined));
     await expect(resolver.resolveTxt('none.service.example.org')).rejects.toThrow('ENOTFOUND');
-    const metrics = await fetch(`http://127.0.0.1:${metricsPort}/metrics`).then((answer) => answer.text());
+    const metrics = await fetch(`http://127.0.0.1:${metricsPort}/metrics`).then((response) => response.text());
     const name = 'roster_registrator_dns_queries_total';
     expect(metrics).toMatch(new RegExp(`^${name}{transport="udp",type="A",outcome="NOERROR"} [1-9]`, 'm'));
     expect(metrics).toMatch(new RegExp(`^${name}{transport="udp",type="TXT",outcome="NXDOMAIN"} [1-9]`, 'm'));
@@ -89,44 +91,45 @@ describe('an agent that serves the API and DNS', () => {
 
   it('answers dig queries for every record type over UDP and TCP', async (context) => {
     const { dig } = requirePeers(context, 'dig');
-    const ask = async (...words: string[]): Promise<string> => {
-      const { stdout } = await promisify(execFile)(dig, ['@127.0.0.1', '-p', String(dnsPort), '+nocookie', ...words]);
+    const runDig = async (...args: string[]): Promise<string> => {
+      const { stdout } = await promisify(execFile)(dig, ['@127.0.0.1', '-p', String(dnsPort), '+nocookie', ...args]);
       return stdout;
     };
-    const short = async (...words: string[]) => (await ask('+short', ...words)).trim().split('\n').sort();
+    const runDigShort = async (...args: string[]) => (await runDig('+short', ...args)).trim().split('\n').sort();
     await eventually(
       'all services',
-      async () => (await short('many.example.org', '+tcp', 'many.service.example.org')).length >= MANY,
+      async () =>
+        (await runDigShort('many.example.org', '+tcp', 'many.service.example.org')).length >= LARGE_INSTANCE_COUNT,
     );
     const web = 'web.service.example.org';
-    expect(await short(web, 'A')).toEqual(['127.0.0.1']);
-    expect(await short(web, 'AAAA')).toEqual(['fd00::1']);
-    expect(await short(`metrics.${web}`, 'TXT')).toEqual(['"id=a" "tag=metrics" "zone=eu"']);
-    expect(await short('_web._tcp.service.example.org', 'SRV')).toEqual(
+    expect(await runDigShort(web, 'A')).toEqual(['127.0.0.1']);
+    expect(await runDigShort(web, 'AAAA')).toEqual(['fd00::1']);
+    expect(await runDigShort(`metrics.${web}`, 'TXT')).toEqual(['"id=a" "tag=metrics" "zone=eu"']);
+    expect(await runDigShort('_web._tcp.service.example.org', 'SRV')).toEqual(
       [
         `1 1 ${new URL(api).port} 7f000001.addr.example.org.`,
         '1 1 81 fd000000000000000000000000000001.addr.example.org.',
       ].sort(),
     );
-    expect(await short('-x', 'fd00::1')).toEqual(['web.service.example.org.']);
-    expect(await ask('example.org', 'SOA')).toMatch(
+    expect(await runDigShort('-x', 'fd00::1')).toEqual(['web.service.example.org.']);
+    expect(await runDig('example.org', 'SOA')).toMatch(
       /status: NOERROR.*flags: qr aa.*ns\.example\.org\. hostmaster\.example\.org\./s,
     );
     // dig retries a truncated query over TCP unless +ignore is set.
-    const cut = await ask('+ignore', 'many.service.example.org');
-    expect(cut).toMatch(/flags: qr aa tc.*udp: 1232/s);
-    expect(cut).not.toContain('malformed');
-    expect(await ask('many.service.example.org')).toMatch(
-      new RegExp(`Truncated, retrying in TCP.*ANSWER: ${MANY},`, 's'),
+    const truncated = await runDig('+ignore', 'many.service.example.org');
+    expect(truncated).toMatch(/flags: qr aa tc.*udp: 1232/s);
+    expect(truncated).not.toContain('malformed');
+    expect(await runDig('many.service.example.org')).toMatch(
+      new RegExp(`Truncated, retrying in TCP.*ANSWER: ${LARGE_INSTANCE_COUNT},`, 's'),
     );
-    expect(await ask('nothing.service.example.org')).toMatch(/status: NXDOMAIN.*SOA/s);
-    expect(await ask('example.com')).toMatch(/status: REFUSED/);
+    expect(await runDig('nothing.service.example.org')).toMatch(/status: NXDOMAIN.*SOA/s);
+    expect(await runDig('example.com')).toMatch(/status: REFUSED/);
   });
 
   it("fills HAProxy's server-template with all instances, and keeps them active", async (context) => {
     const { haproxy } = requirePeers(context, 'haproxy');
-    const folder = await mkdtemp(join(tmpdir(), 'roster-haproxy-'));
-    const [config, statsPort] = [join(folder, 'haproxy.cfg'), await freePort()];
+    const directory = await mkdtemp(join(tmpdir(), 'roster-haproxy-'));
+    const [config, statsPort] = [join(directory, 'haproxy.cfg'), await freePort()];
     await writeFile(
       config,
       `resolvers agent
@@ -136,23 +139,24 @@ describe('an agent that serves the API and DNS', () => {
         mode http
         bind 127.0.0.1:${statsPort}
         stats uri /stats
-        server-template s ${MANY} _many._tcp.service.example.org resolvers agent resolve-prefer ipv4 init-addr none\n`,
+        server-template s ${LARGE_INSTANCE_COUNT} _many._tcp.service.example.org resolvers agent resolve-prefer ipv4 init-addr none\n`,
     );
     const child = spawn(haproxy, ['-db', '-f', config], { stdio: 'ignore' });
     const exited = once(child, 'exit');
     const read = async (port: number, path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
-    const serversInUse = async () => (await read(statsPort, '/stats;csv')).match(/^many,s\d+,.*,no check,/gm)?.length;
-    const srvQueries = async () =>
+    const countActiveServers = async () =>
+      (await read(statsPort, '/stats;csv')).match(/^many,s\d+,.*,no check,/gm)?.length;
+    const countSrvQueries = async () =>
       Number(/"udp",type="SRV",outcome="NOERROR"} (\d+)/.exec(await read(metricsPort, '/metrics'))?.[1]);
     try {
-      await expect.poll(serversInUse).toBe(MANY);
-      const before = await srvQueries();
-      await expect.poll(srvQueries).toBeGreaterThan(before + 1);
-      expect(await serversInUse()).toBe(MANY);
+      await expect.poll(countActiveServers).toBe(LARGE_INSTANCE_COUNT);
+      const before = await countSrvQueries();
+      await expect.poll(countSrvQueries).toBeGreaterThan(before + 1);
+      expect(await countActiveServers()).toBe(LARGE_INSTANCE_COUNT);
     } finally {
       child.kill('SIGKILL');
       await exited;
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 

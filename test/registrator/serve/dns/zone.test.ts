@@ -4,18 +4,18 @@ import { LocalNode } from '../../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { type Query, readQuery, TCP_BYTES_MAX, writeReply } from '../../../../registrator/serve/dns/message.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { fixedCatalog, json } from './names.ts';
+import { json, startFixedCatalog } from './names.ts';
 
 const check = <Status>(status: Status) => ({ id: 'c', name: 'c', status, notes: '', output: '', type: 'ttl' });
 
-function show(record: Answer): string {
+function formatRecord(record: Answer): string {
   if (record.type === 'SRV') return `${record.data.weight} ${record.data.target}:${record.data.port}`;
   if (record.type === 'TXT') return [record.data].flat().join('');
   return (record as { data: string }).data;
 }
 
 async function openZone(...pairs: ReturnType<typeof json>[]) {
-  const catalog = await fixedCatalog(pairs);
+  const catalog = await startFixedCatalog(pairs);
   const meta = { Rack: 'r'.repeat(300), 'rfc1035-note': 'plain' };
   const local = new LocalNode('H1.lan', { meta, isServer: true }, () => '10.0.9.1');
   const nodes = new NodeDirectory(catalog, { local });
@@ -29,10 +29,10 @@ async function openZone(...pairs: ReturnType<typeof json>[]) {
   };
   const ask = (name: string, type: RecordType = 'A') => {
     const { rcode } = zone.answer({ name, type });
-    return rcode === 'NOERROR' ? respond(name, type).answers!.map(show).sort() : rcode;
+    return rcode === 'NOERROR' ? respond(name, type).answers!.map(formatRecord).sort() : rcode;
   };
   expect(ask('h1.lan.node.consul')).toBe('SERVFAIL');
-  await nodes.ready(60_000);
+  await nodes.waitUntilReady(60_000);
   return { ask, respond, local };
 }
 
@@ -158,14 +158,14 @@ describe('a hostname used as an address', () => {
 
 describe.each(['A', 'SRV'] as const)('a truncated %s answer', (type) => {
   const many = Array.from({ length: 100 }, (_, i) => json('web', `i${i}`, { ip: `10.0.0.${i}` }));
-  async function subsetsOf(pairs: typeof many) {
+  async function createSubsetResolver(pairs: typeof many) {
     const { respond } = await openZone(...pairs);
-    return (client: string) => respond('web.service.consul', type, 512, client).answers!.map(show).sort();
+    return (client: string) => respond('web.service.consul', type, 512, client).answers!.map(formatRecord).sort();
   }
   const clients = Array.from({ length: 100 }, (_, i) => `10.1.0.${i}`);
 
   it('changes by at most one record when an instance is removed, and spreads clients across all instances', async () => {
-    const [before, after] = [await subsetsOf(many), await subsetsOf(many.slice(1).reverse())];
+    const [before, after] = [await createSubsetResolver(many), await createSubsetResolver(many.slice(1).reverse())];
     for (const client of clients) {
       expect(after(client)).toEqual(
         expect.arrayContaining(before(client).filter((text) => !/0\.0\.0$|0a000000/.test(text))),
@@ -175,7 +175,10 @@ describe.each(['A', 'SRV'] as const)('a truncated %s answer', (type) => {
   });
 
   it('keeps the records with the preferred priority', async () => {
-    const subset = await subsetsOf([...many, json('web', 'first', { ip: '10.9.9.9', attrs: { priority: '0' } })]);
+    const subset = await createSubsetResolver([
+      ...many,
+      json('web', 'first', { ip: '10.9.9.9', attrs: { priority: '0' } }),
+    ]);
     for (const client of clients) expect(subset(client).join()).toMatch(/10\.9\.9\.9|0a090909/);
   });
 });

@@ -8,15 +8,15 @@ import {
   DiscoveryResponse,
   type LocalityLbEndpoints,
 } from '../../../../registrator/serve/xds/messages.ts';
-import { typeUrl } from '../../../../registrator/serve/xds/resources.ts';
+import { toTypeUrl } from '../../../../registrator/serve/xds/resources.ts';
 import { eventually } from '../../wait.ts';
 
-export const ENDPOINTS = typeUrl(ClusterLoadAssignment);
+export const ENDPOINTS = toTypeUrl(ClusterLoadAssignment);
 
 export class AdsClient {
-  readonly answers: DiscoveryResponse[] = [];
+  readonly responses: DiscoveryResponse[] = [];
   /** The status with which the server closed the stream. */
-  end: { code: number; details: string } | undefined;
+  finalStatus: { code: number; details: string } | undefined;
   readonly #client: Client;
   readonly #call: ClientDuplexStream<Partial<DiscoveryRequest>, DiscoveryResponse>;
 
@@ -27,10 +27,10 @@ export class AdsClient {
       (request: Partial<DiscoveryRequest>) => Buffer.from(encode(DiscoveryRequest, request)),
       (bytes) => decode(DiscoveryResponse, bytes),
     );
-    this.#call.on('data', (answer: DiscoveryResponse) => this.answers.push(answer));
+    this.#call.on('data', (response: DiscoveryResponse) => this.responses.push(response));
     this.#call.on('error', () => {});
     this.#call.on('status', ({ code, details }) => {
-      this.end = { code, details };
+      this.finalStatus = { code, details };
     });
   }
 
@@ -40,13 +40,13 @@ export class AdsClient {
 
   /** Acknowledges the last response and subscribes to `names`. */
   acknowledge(...names: string[]): void {
-    const { type_url, nonce, version_info } = this.answers.at(-1)!;
+    const { type_url, nonce, version_info } = this.responses.at(-1)!;
     this.send({ type_url, resource_names: names, response_nonce: nonce, version_info });
   }
 
   /** Resolves with the response at the given 1-based position. */
-  answer(place: number): Promise<DiscoveryResponse> {
-    return eventually(`answer ${place}`, () => this.answers[place - 1]);
+  answer(position: number): Promise<DiscoveryResponse> {
+    return eventually(`answer ${position}`, () => this.responses[position - 1]);
   }
 
   close(): void {
@@ -55,20 +55,20 @@ export class AdsClient {
   }
 }
 
-export function resourcesOf<T extends object>(type: MessageType<T>, { resources }: DiscoveryResponse): T[] {
+export function decodeResources<T extends object>(type: MessageType<T>, { resources }: DiscoveryResponse): T[] {
   return resources.map(({ value }) => decode(type, value));
 }
 
 /** Formats the endpoints in a response, keyed by service, as `PRIORITY ZONE WEIGHT: ADDRESS ...`. */
-export function endpointsIn(answer: DiscoveryResponse): Record<string, string[]> {
-  const services = resourcesOf(ClusterLoadAssignment, answer);
-  return Object.fromEntries(services.map((one) => [one.cluster_name, one.endpoints.map(describeLocality)]));
+export function formatEndpointsByService(response: DiscoveryResponse): Record<string, string[]> {
+  const services = decodeResources(ClusterLoadAssignment, response);
+  return Object.fromEntries(services.map((service) => [service.cluster_name, service.endpoints.map(describeLocality)]));
 }
 
 export function describeLocality({ priority, locality, load_balancing_weight, lb_endpoints }: LocalityLbEndpoints) {
-  const places = lb_endpoints.map(({ endpoint }) => {
+  const addresses = lb_endpoints.map(({ endpoint }) => {
     const { address, port_value } = endpoint!.address!.socket_address!;
     return `${address}:${port_value}`;
   });
-  return `${priority} ${locality!.zone || '-'} ${load_balancing_weight!.value}: ${places.join(' ')}`;
+  return `${priority} ${locality!.zone || '-'} ${load_balancing_weight!.value}: ${addresses.join(' ')}`;
 }

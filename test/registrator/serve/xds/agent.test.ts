@@ -9,10 +9,10 @@ import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { pem } from '../../../server/member/peer/certificates.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { recordingLog } from '../../store.ts';
+import { createRecordingLog } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 import { json } from '../dns/names.ts';
-import { AdsClient, ENDPOINTS, endpointsIn } from './ads.ts';
+import { AdsClient, ENDPOINTS, formatEndpointsByService } from './ads.ts';
 import { type Greeter, startCaller, startGreeter } from './greeters.ts';
 
 describe('an agent with --xds-listen', () => {
@@ -34,7 +34,7 @@ describe('an agent with --xds-listen', () => {
 
   async function startAgent(...flags: string[]): Promise<void> {
     const signals = new EventEmitter();
-    const log = recordingLog();
+    const log = createRecordingLog();
     const args = ['--no-docker', '--endpoints', store.endpoint, '--layout', 'json', '--xds-listen', String(port)];
     const status = runRegistrator([...args, ...flags], { env: {}, signals, log });
     await eventually('listening', () => log.lines.includes('info listening'));
@@ -56,16 +56,17 @@ describe('an agent with --xds-listen', () => {
     await add('b');
     await startAgent();
     const caller = startCaller('greeter', { server: `127.0.0.1:${port}` });
-    const callsEach = () => eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
+    const waitForCallsToBoth = () =>
+      eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
     try {
-      await callsEach();
+      await waitForCallsToBoth();
       await store.kill();
-      await callsEach();
+      await waitForCallsToBoth();
       await stopAgent();
-      await callsEach();
+      await waitForCallsToBoth();
       // The restarted agent has no services to offer until the store is back.
       await startAgent();
-      await callsEach();
+      await waitForCallsToBoth();
       await store.start();
       await add('c');
       await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
@@ -76,8 +77,8 @@ describe('an agent with --xds-listen', () => {
   });
 
   it('serves over TLS only to clients with a certificate', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-xds-tls-'));
-    const file = (name: string): string => join(folder, name);
+    const directory = await mkdtemp(join(tmpdir(), 'roster-xds-tls-'));
+    const file = (name: string): string => join(directory, name);
     try {
       await writeFile(file('own.pem'), pem.member.cert);
       await writeFile(file('own-key.pem'), pem.member.key);
@@ -85,22 +86,22 @@ describe('an agent with --xds-listen', () => {
       const files = ['--xds-cert-file', file('own.pem'), '--xds-key-file', file('own-key.pem')];
       await startAgent(...files, '--xds-trusted-ca-file', file('ca.pem'));
       const ca = Buffer.from(pem.ca);
-      const known = new AdsClient(
+      const trustedClient = new AdsClient(
         port,
         credentials.createSsl(ca, Buffer.from(pem.guest.key), Buffer.from(pem.guest.cert)),
       );
-      known.send({ type_url: ENDPOINTS, resource_names: ['web'] });
-      expect(endpointsIn(await known.answer(1))).toEqual({ web: [] });
-      known.close();
+      trustedClient.send({ type_url: ENDPOINTS, resource_names: ['web'] });
+      expect(formatEndpointsByService(await trustedClient.answer(1))).toEqual({ web: [] });
+      trustedClient.close();
       for (const security of [credentials.createSsl(ca), credentials.createInsecure()]) {
-        const stranger = new AdsClient(port, security);
-        stranger.send({ type_url: ENDPOINTS, resource_names: ['web'] });
-        await eventually('a refusal', () => stranger.end);
-        expect(stranger.answers).toEqual([]);
-        stranger.close();
+        const untrustedClient = new AdsClient(port, security);
+        untrustedClient.send({ type_url: ENDPOINTS, resource_names: ['web'] });
+        await eventually('a refusal', () => untrustedClient.finalStatus);
+        expect(untrustedClient.responses).toEqual([]);
+        untrustedClient.close();
       }
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 });
@@ -115,6 +116,6 @@ it.each([
     written += line;
   };
   const args = ['--no-docker', '--xds-listen', '0', '--endpoints', '127.0.0.1:1', ...flags];
-  expect(await runRegistrator(args, { env: {}, writeError, log: recordingLog() })).toBe(2);
+  expect(await runRegistrator(args, { env: {}, writeError, log: createRecordingLog() })).toBe(2);
   expect(written).toContain(text);
 });

@@ -8,8 +8,8 @@ import {
 } from '@grpc/grpc-js';
 import { register } from '@grpc/grpc-js-xds';
 
-const asBytes = (text: string): Buffer => Buffer.from(text);
-const asText = (bytes: Buffer): string => bytes.toString();
+const toBytes = (text: string): Buffer => Buffer.from(text);
+const toText = (bytes: Buffer): string => bytes.toString();
 
 /** Uses plain strings instead of protobuf messages, so no schema is needed. */
 const GREETER = {
@@ -17,10 +17,10 @@ const GREETER = {
     path: '/test.Greeter/Greet',
     requestStream: false,
     responseStream: false,
-    requestSerialize: asBytes,
-    requestDeserialize: asText,
-    responseSerialize: asBytes,
-    responseDeserialize: asText,
+    requestSerialize: toBytes,
+    requestDeserialize: toText,
+    responseSerialize: toBytes,
+    responseDeserialize: toText,
   },
 } satisfies ServiceDefinition;
 
@@ -69,7 +69,7 @@ export interface CallerOptions {
 }
 
 /** Builds the contents of an xDS bootstrap file. */
-export function bootstrap({ server, zone }: CallerOptions): object {
+export function buildBootstrapConfig({ server, zone }: CallerOptions): object {
   return {
     xds_servers: [{ server_uri: server, channel_creds: [{ type: 'insecure' }], server_features: ['xds_v3'] }],
     node: { id: 'test', locality: zone === undefined ? {} : { zone } },
@@ -82,7 +82,7 @@ export function startCaller(name: string, options: CallerOptions): Caller {
   const GreeterClient = makeGenericClientConstructor(GREETER, 'Greeter');
   const client = new GreeterClient(`xds:///${name}`, credentials.createInsecure(), {
     // An environment variable would be read only once and shared by all tests in this process.
-    'grpc.TEST_ONLY_DO_NOT_USE_IN_PROD.xds_bootstrap_config': JSON.stringify(bootstrap(options)),
+    'grpc.TEST_ONLY_DO_NOT_USE_IN_PROD.xds_bootstrap_config': JSON.stringify(buildBootstrapConfig(options)),
   });
   const greet = (): Promise<string> =>
     new Promise((resolve, reject) => {

@@ -2,14 +2,14 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
 import { eventually } from '../../wait.ts';
-import { changingCatalog, json } from '../dns/names.ts';
+import { json, startMutableCatalog } from '../dns/names.ts';
 import { type Caller, type Greeter, startCaller, startGreeter } from './greeters.ts';
 
 describe('an @grpc/grpc-js-xds client', () => {
   const reasons: string[] = [];
   const log = { ...silentLogger, warn: ({ reason }: { reason: string }) => void reasons.push(reason) };
   let greeters: Record<string, Greeter>;
-  let store: Awaited<ReturnType<typeof changingCatalog>>;
+  let store: Awaited<ReturnType<typeof startMutableCatalog>>;
   let server: XdsServer;
   let caller: Caller;
 
@@ -19,7 +19,7 @@ describe('an @grpc/grpc-js-xds client', () => {
   beforeEach(async () => {
     greeters = {};
     for (const name of ['a', 'b', 'c', 'far']) greeters[name] = await startGreeter(name);
-    store = await changingCatalog([entry('a', 'eu', { weight: 3 }), entry('b', 'eu'), entry('far', 'us')]);
+    store = await startMutableCatalog([entry('a', 'eu', { weight: 3 }), entry('b', 'eu'), entry('far', 'us')]);
     server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog: store.catalog, log });
     caller = startCaller('greeter', { server: `127.0.0.1:${server.port}`, zone: 'eu' });
   });
@@ -70,14 +70,14 @@ describe('an @grpc/grpc-js-xds client', () => {
       for (let i = 0; i < 150; i++) calls.push(caller.greet().catch((error: Error) => errors.push(error)));
       await eventually('the calls to arrive', () => paused.flat().length + errors.length === calls.length);
     }
-    for (const answer of paused.flat()) answer();
+    for (const respond of paused.flat()) respond();
     await Promise.all(calls);
     expect(errors).toEqual([]);
   });
 
   it('returns UNAVAILABLE for a service with no instances', async () => {
-    const lost = startCaller('gretter', { server: `127.0.0.1:${server.port}` });
-    await expect(lost.greet()).rejects.toThrow(/UNAVAILABLE/);
-    lost.close();
+    const misspelledCaller = startCaller('gretter', { server: `127.0.0.1:${server.port}` });
+    await expect(misspelledCaller.greet()).rejects.toThrow(/UNAVAILABLE/);
+    misspelledCaller.close();
   });
 });

@@ -5,23 +5,23 @@ import { GrpcStatus } from '../../../../core/errors.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { NAMES_MAX } from '../../../../registrator/serve/xds/client-stream.ts';
 import { Cluster, Listener } from '../../../../registrator/serve/xds/messages.ts';
-import { typeUrl } from '../../../../registrator/serve/xds/resources.ts';
+import { toTypeUrl } from '../../../../registrator/serve/xds/resources.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
-import { Usage } from '../../../../registrator/serve/xds/usage.ts';
+import { XdsUsage } from '../../../../registrator/serve/xds/usage.ts';
 import { eventually } from '../../wait.ts';
-import { changingCatalog, json } from '../dns/names.ts';
-import { AdsClient, ENDPOINTS, endpointsIn, resourcesOf } from './ads.ts';
+import { json, startMutableCatalog } from '../dns/names.ts';
+import { AdsClient, decodeResources, ENDPOINTS, formatEndpointsByService } from './ads.ts';
 
 describe('the xDS server', () => {
   const reasons: string[] = [];
   const log = { ...silentLogger, warn: ({ reason }: { reason: string }) => void reasons.push(reason) };
-  let store: Awaited<ReturnType<typeof changingCatalog>>;
+  let store: Awaited<ReturnType<typeof startMutableCatalog>>;
   let server: XdsServer;
-  let usage: Usage;
+  let usage: XdsUsage;
   let client: AdsClient;
 
   beforeEach(async () => {
-    store = await changingCatalog([
+    store = await startMutableCatalog([
       json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' } }),
       json('web', 'b', { ip: '10.0.0.2', attrs: { zone: 'us' } }),
       json('web', 'c', { ip: '10.0.0.3', state: 'draining' }),
@@ -31,7 +31,7 @@ describe('the xDS server', () => {
       json('Web', 'a', { ip: '10.0.0.7' }),
       json('api', 'a', { ip: '10.0.1.1' }),
     ]);
-    usage = new Usage();
+    usage = new XdsUsage();
     server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog: store.catalog, log, usage });
     client = new AdsClient(server.port);
   });
@@ -48,24 +48,32 @@ describe('the xDS server', () => {
       node: { id: 'n', locality: { region: '', zone: 'us', sub_zone: '' }, user_agent_name: 'gRPC Java' },
     });
   /** Resolves once the server has processed every earlier request. */
-  const handled = async (): Promise<void> => {
-    const before = client.answers.length;
-    client.send({ type_url: typeUrl(Cluster), resource_names: [`probe-${before}`], response_nonce: lastCluster() });
+  const flushRequests = async (): Promise<void> => {
+    const before = client.responses.length;
+    client.send({
+      type_url: toTypeUrl(Cluster),
+      resource_names: [`probe-${before}`],
+      response_nonce: findLastClusterNonce(),
+    });
     await client.answer(before + 1);
   };
-  const lastCluster = () => client.answers.findLast(({ type_url }) => type_url === typeUrl(Cluster))?.nonce ?? '';
+  const findLastClusterNonce = () =>
+    client.responses.findLast(({ type_url }) => type_url === toTypeUrl(Cluster))?.nonce ?? '';
 
   it('serves a listener, a cluster and the usable endpoints for each name', async () => {
-    client.send({ type_url: typeUrl(Listener), resource_names: ['web'] });
-    const [listener] = resourcesOf(Listener, await client.answer(1));
+    client.send({ type_url: toTypeUrl(Listener), resource_names: ['web'] });
+    const [listener] = decodeResources(Listener, await client.answer(1));
     expect(listener!.name).toBe('web');
-    client.send({ type_url: typeUrl(Cluster), resource_names: ['web'] });
-    const [cluster] = resourcesOf(Cluster, await client.answer(2));
+    client.send({ type_url: toTypeUrl(Cluster), resource_names: ['web'] });
+    const [cluster] = decodeResources(Cluster, await client.answer(2));
     expect(cluster).toMatchObject({ name: 'web', type: 3, eds_cluster_config: { eds_config: { ads: {} } } });
     subscribe('web', 'none');
-    const answer = await client.answer(3);
-    expect(answer).toMatchObject({ type_url: ENDPOINTS, version_info: '7' });
-    expect(endpointsIn(answer)).toEqual({ web: ['0 us 1: 10.0.0.2:80', '1 eu 1: 10.0.0.1:80'], none: [] });
+    const response = await client.answer(3);
+    expect(response).toMatchObject({ type_url: ENDPOINTS, version_info: '7' });
+    expect(formatEndpointsByService(response)).toEqual({
+      web: ['0 us 1: 10.0.0.2:80', '1 eu 1: 10.0.0.1:80'],
+      none: [],
+    });
   });
 
   it('responds again only when the names or endpoints change', async () => {
@@ -76,31 +84,31 @@ describe('the xDS server', () => {
     store.change(json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' }, tags: ['new'] }));
     store.change(json('api', 'b', { ip: '10.0.1.2' }));
     await eventually('both changes', () => store.catalog.revision === 9);
-    await handled();
-    expect(client.answers).toHaveLength(2);
+    await flushRequests();
+    expect(client.responses).toHaveLength(2);
     subscribe('web', 'api');
-    await handled();
+    await flushRequests();
     // The nonce is stale, which means that the client has not seen the last response yet.
-    expect(client.answers).toHaveLength(3);
-    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.answers[0]!.nonce });
-    expect(endpointsIn(await client.answer(4))).toEqual({ api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'] });
+    expect(client.responses).toHaveLength(3);
+    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.responses[0]!.nonce });
+    expect(formatEndpointsByService(await client.answer(4))).toEqual({ api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'] });
   });
 
   it('sends a change immediately, and batches later changes until the client acknowledges it', async () => {
     subscribe('web', 'api');
     await client.answer(1);
     client.acknowledge('web', 'api');
-    await handled();
+    await flushRequests();
     store.change(json('api', 'a', { ip: '10.0.1.1', state: 'draining' }));
-    expect(endpointsIn(await client.answer(3))).toEqual({ api: [] });
+    expect(formatEndpointsByService(await client.answer(3))).toEqual({ api: [] });
     store.change(json('api', 'b', { ip: '10.0.1.2' }));
     store.change(json('api', 'c', { ip: '10.0.1.3' }));
     store.change(json('web', 'a', { ip: '10.0.0.1', state: 'failing' }));
     await eventually('all changes', () => store.catalog.revision === 11);
-    await handled();
-    expect(client.answers).toHaveLength(4);
-    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.answers[2]!.nonce });
-    expect(endpointsIn(await client.answer(5))).toEqual({
+    await flushRequests();
+    expect(client.responses).toHaveLength(4);
+    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.responses[2]!.nonce });
+    expect(formatEndpointsByService(await client.answer(5))).toEqual({
       api: ['0 - 2: 10.0.1.2:80 10.0.1.3:80'],
       web: ['0 us 1: 10.0.0.2:80'],
     });
@@ -109,14 +117,14 @@ describe('the xDS server', () => {
   it('logs each distinct reason for which a client rejects a response once', async () => {
     subscribe('web');
     const { nonce } = await client.answer(1);
-    const refusal = { type_url: ENDPOINTS, response_nonce: nonce, error_detail: { code: 3, message: 'bad endpoint' } };
-    client.send({ ...refusal, resource_names: ['web'] });
-    client.send({ ...refusal, resource_names: ['web'] });
-    await eventually('two refusals', () => usage.refusals === 2);
+    const nack = { type_url: ENDPOINTS, response_nonce: nonce, error_detail: { code: 3, message: 'bad endpoint' } };
+    client.send({ ...nack, resource_names: ['web'] });
+    client.send({ ...nack, resource_names: ['web'] });
+    await eventually('two refusals', () => usage.rejections === 2);
     expect(reasons.filter((reason) => reason === 'bad endpoint')).toHaveLength(1);
-    expect(client.answers).toHaveLength(1);
+    expect(client.responses).toHaveLength(1);
     store.change(json('web', 'b', { ip: '10.0.0.9', attrs: { zone: 'us' } }));
-    expect(endpointsIn(await client.answer(2)).web).toContain('0 us 1: 10.0.0.9:80');
+    expect(formatEndpointsByService(await client.answer(2)).web).toContain('0 us 1: 10.0.0.9:80');
   });
 
   it('temporarily keeps instances that all disappear at once, as when their agents lose their store connection', async () => {
@@ -127,16 +135,16 @@ describe('the xDS server', () => {
     client.acknowledge('api');
     for (const id of ['a', 'b']) store.remove(json('api', id));
     await eventually('both changes', () => store.catalog.revision === 10);
-    await handled();
-    expect(client.answers).toHaveLength(2);
+    await flushRequests();
+    expect(client.responses).toHaveLength(2);
   });
 
   it("keeps the stream open if a gRPC client's first request for a type has no names", async () => {
-    client.send({ type_url: typeUrl(Listener) });
+    client.send({ type_url: toTypeUrl(Listener) });
     subscribe('api');
-    expect(endpointsIn(await client.answer(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
-    client.send({ type_url: typeUrl(Listener), resource_names: ['web'] });
-    expect(resourcesOf(Listener, await client.answer(2))).toMatchObject([{ name: 'web' }]);
+    expect(formatEndpointsByService(await client.answer(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
+    client.send({ type_url: toTypeUrl(Listener), resource_names: ['web'] });
+    expect(decodeResources(Listener, await client.answer(2))).toMatchObject([{ name: 'web' }]);
   });
 
   it('accepts more than 1,000 connections, because grpc-go opens one per service', async () => {
@@ -150,7 +158,7 @@ describe('the xDS server', () => {
       client.close();
       client = new AdsClient(server.port);
       subscribe('api');
-      expect(endpointsIn(await client.answer(1))).toHaveProperty('api');
+      expect(formatEndpointsByService(await client.answer(1))).toHaveProperty('api');
     } finally {
       for (const socket of sockets) socket.destroy();
     }
@@ -160,15 +168,15 @@ describe('the xDS server', () => {
     subscribe(...Array.from({ length: NAMES_MAX }, (_, i) => `s${i}`));
     await client.answer(1);
     client.acknowledge(...Array.from({ length: NAMES_MAX + 1 }, (_, i) => `s${i}`));
-    const end = await eventually('the end', () => client.end);
+    const end = await eventually('the end', () => client.finalStatus);
     expect(end).toEqual({
       code: GrpcStatus.RESOURCE_EXHAUSTED,
       details: 'each client is limited to 1000 services, but this client requested 1001',
     });
     expect(usage.clients).toBe(0);
     const envoy = new AdsClient(server.port);
-    envoy.send({ type_url: typeUrl(Cluster), node: { id: 'e', locality: undefined, user_agent_name: 'envoy' } });
-    expect(await eventually('the end', () => envoy.end)).toMatchObject({ code: GrpcStatus.UNIMPLEMENTED });
+    envoy.send({ type_url: toTypeUrl(Cluster), node: { id: 'e', locality: undefined, user_agent_name: 'envoy' } });
+    expect(await eventually('the end', () => envoy.finalStatus)).toMatchObject({ code: GrpcStatus.UNIMPLEMENTED });
     envoy.close();
   });
 });

@@ -14,22 +14,22 @@ export class FakeEngine {
   /** Whether to behave like Podman, whose container list omits health status and stopping containers. */
   isPodman = false;
   /** Whether to drop events. */
-  deaf = false;
+  dropsEvents = false;
   /** If nonzero, the HTTP status of every response except pings. */
   failStatus = 0;
   /** Returns the delay for an inspection, in milliseconds. Called once per inspection. */
   inspectDelayMs: (id: string) => number = () => 0;
   /** Whether a delayed inspection returns the state from before the delay, like a slow daemon. */
   staleInspections = false;
-  inspectionsAtOnceMax = 0;
-  inspectionsAnswered = 0;
-  #inspections = 0;
+  concurrentInspectionsMax = 0;
+  inspectionsCompleted = 0;
+  #activeInspections = 0;
   readonly #server = createServer((request, response) => void this.#serve(request.url ?? '', response));
   readonly #streams = new Set<ServerResponse>();
   readonly #sockets = new Set<Socket>();
-  #folder = '';
+  #directory = '';
   #clockNano = BigInt(Date.now()) * 1_000_000n;
-  #ports = 32_768;
+  #nextPort = 32_768;
 
   constructor() {
     this.#server.on('connection', (socket) => {
@@ -39,7 +39,7 @@ export class FakeEngine {
   }
 
   get socketPath(): string {
-    return join(this.#folder, 'docker.sock');
+    return join(this.#directory, 'docker.sock');
   }
 
   get streams(): number {
@@ -47,20 +47,20 @@ export class FakeEngine {
   }
 
   async open(): Promise<void> {
-    this.#folder ||= await mkdtemp(join(tmpdir(), 'roster-engine-'));
+    this.#directory ||= await mkdtemp(join(tmpdir(), 'roster-engine-'));
     await new Promise<void>((resolve) => this.#server.listen(this.socketPath, resolve));
   }
 
   /** Closes all connections and stops listening. */
-  async hide(): Promise<void> {
+  async stopListening(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const socket of this.#sockets) socket.destroy();
     await closed;
   }
 
   async close(): Promise<void> {
-    if (this.#server.listening) await this.hide();
-    await rm(this.#folder, { recursive: true, force: true });
+    if (this.#server.listening) await this.stopListening();
+    await rm(this.#directory, { recursive: true, force: true });
   }
 
   endStreams(): void {
@@ -78,8 +78,8 @@ export class FakeEngine {
   }
 
   /** Starts or restarts a container with a single, newly allocated published port. Returns the host port. */
-  start(id: string, over: Partial<ContainerInspect> = {}): number {
-    const port = this.#ports++;
+  start(id: string, overrides: Partial<ContainerInspect> = {}): number {
+    const port = this.#nextPort++;
     const [seconds, nanos] = [this.#tick() / 1_000_000_000n, this.#clockNano % 1_000_000_000n];
     const startedAt = `${new Date(Number(seconds) * 1000).toISOString().slice(0, 19)}.${String(nanos).padStart(9, '0')}Z`;
     this.containers.set(id, {
@@ -88,8 +88,8 @@ export class FakeEngine {
       Config: { Image: 'web:1' },
       HostConfig: { NetworkMode: 'default' },
       NetworkSettings: { Ports: { '80/tcp': [{ HostIp: '0.0.0.0', HostPort: String(port) }] }, Networks: {} },
-      ...over,
-      State: { Running: true, StartedAt: startedAt, ...over.State },
+      ...overrides,
+      State: { Running: true, StartedAt: startedAt, ...overrides.State },
     });
     this.emit(id, 'start');
     return port;
@@ -123,7 +123,7 @@ export class FakeEngine {
   }
 
   send(event: EngineEvent): void {
-    if (this.deaf) return;
+    if (this.dropsEvents) return;
     // Send the line in two parts, because real lines may arrive in several chunks.
     const line = `${JSON.stringify(event)}\n`;
     for (const stream of this.#streams) {
@@ -141,8 +141,8 @@ export class FakeEngine {
   async #serve(url: string, response: ServerResponse): Promise<void> {
     this.requests.push(url);
     if (url === '/_ping') {
-      const own = this.isPodman ? { 'libpod-api-version': '4.3.1' } : {};
-      response.writeHead(200, { 'api-version': '1.41', ...own }).end('OK');
+      const podmanHeaders = this.isPodman ? { 'libpod-api-version': '4.3.1' } : {};
+      response.writeHead(200, { 'api-version': '1.41', ...podmanHeaders }).end('OK');
       return;
     }
     if (this.failStatus !== 0) {
@@ -154,8 +154,8 @@ export class FakeEngine {
       response.writeHead(200, { 'content-type': 'application/json' }).flushHeaders();
       this.#streams.add(response);
       response.on('close', () => this.#streams.delete(response));
-    } else if (path === '/containers/json') json(response, this.#list());
-    else if (this.swarm !== undefined && path in this.swarm) json(response, this.swarm[path as '/services']);
+    } else if (path === '/containers/json') sendJson(response, this.#list());
+    else if (this.swarm !== undefined && path in this.swarm) sendJson(response, this.swarm[path as '/services']);
     else if (path === '/services') response.writeHead(503).end('{"message":"This node is not a swarm manager."}');
     else await this.#inspect(path.split('/')[2] ?? '', response);
   }
@@ -179,18 +179,18 @@ export class FakeEngine {
   }
 
   async #inspect(id: string, response: ServerResponse): Promise<void> {
-    const early = structuredClone(this.containers.get(id));
+    const snapshot = structuredClone(this.containers.get(id));
     const delayMs = this.inspectDelayMs(id);
-    this.inspectionsAtOnceMax = Math.max(this.inspectionsAtOnceMax, ++this.#inspections);
+    this.concurrentInspectionsMax = Math.max(this.concurrentInspectionsMax, ++this.#activeInspections);
     if (delayMs > 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
-    this.#inspections--;
-    this.inspectionsAnswered++;
-    const container = this.staleInspections ? early : this.containers.get(id);
+    this.#activeInspections--;
+    this.inspectionsCompleted++;
+    const container = this.staleInspections ? snapshot : this.containers.get(id);
     if (container === undefined) response.writeHead(404).end('{"message":"No such container"}');
-    else json(response, container);
+    else sendJson(response, container);
   }
 }
 
-function json(response: ServerResponse, body: object): void {
+function sendJson(response: ServerResponse, body: object): void {
   response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(body));
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Contained, requireNamespaces } from '../../../support/namespaces.ts';
+import { NamespacedProcess, requireNamespaces } from '../../../support/namespaces.ts';
 import { rosterMain } from '../../../support/roster.ts';
 
 it('reports a socket that the agent cannot access, and how to fix it', async (context) => {
@@ -9,7 +9,7 @@ it('reports a socket that the agent cannot access, and how to fix it', async (co
   const script = `${prepare} && exec setpriv --bounding-set -all --inh-caps -all "$0" "$@"`;
   const agent = ['registrator', '--endpoints', '127.0.0.1:1', '--hostname', 'h1', '--ip', '10.0.0.7'];
   const clean = ['env', '-u', 'DOCKER_HOST', '-u', 'DOCKER_CONTEXT', '-u', 'XDG_RUNTIME_DIR'];
-  const contained = new Contained(
+  const contained = new NamespacedProcess(
     ['mount', 'net'],
     [...clean, 'sh', '-c', script, process.execPath, rosterMain, ...agent],
   );

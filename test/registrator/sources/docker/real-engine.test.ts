@@ -6,25 +6,30 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { FAILURES_PREFIX } from '../../../../model/services/failure.ts';
 import { type RunningAgent, startAgent } from '../../../../registrator/agent/agent.ts';
-import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../../../support/docker.ts';
+import {
+  buildHttpServerCommand,
+  findDockerSkipReason,
+  type RunningDocker,
+  startDocker,
+} from '../../../support/docker.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { contents, type RunningStore, recordingLog, startStore } from '../../store.ts';
+import { createRecordingLog, type RunningStore, readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
 const dockerd = findPeer('dockerd');
 const busybox = findPeer('busybox');
-const impossible = dockerd === undefined || busybox === undefined || dockerObstacle() !== undefined;
+const shouldSkip = dockerd === undefined || busybox === undefined || findDockerSkipReason() !== undefined;
 
 /** Starts a relay in front of the engine's socket, so that tests can drop its connections. */
 async function startSocketRelay(target: string) {
   const path = join(tmpdir(), `roster-relay-${process.pid}.sock`);
   await rm(path, { force: true });
   const sockets = new Set<Socket>();
-  const server = createServer((near) => {
-    const far = connect(target);
+  const server = createServer((downstream) => {
+    const upstream = connect(target);
     for (const [socket, other] of [
-      [near, far],
-      [far, near],
+      [downstream, upstream],
+      [upstream, downstream],
     ] as const) {
       sockets.add(socket);
       socket
@@ -50,13 +55,13 @@ async function startSocketRelay(target: string) {
   };
 }
 
-describe.skipIf(impossible)('the agent with a real Docker engine', () => {
+describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
   let docker: RunningDocker;
   let store: RunningStore;
   let client: Client;
   let agent: RunningAgent;
   let relay: Awaited<ReturnType<typeof startSocketRelay>>;
-  const log = recordingLog();
+  const log = createRecordingLog();
 
   beforeAll(async () => {
     [docker, store] = await Promise.all([startDocker(dockerd, busybox), startStore()]);
@@ -78,52 +83,56 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
   afterEach(async () => {
     const containers = (await docker.api('GET', '/containers/json?all=1')) as { Id: string }[];
     for (const { Id } of containers) await docker.api('DELETE', `/containers/${Id}?force=1`);
-    await sees({});
+    await waitForPairs({});
   });
 
-  const keys = async (): Promise<Record<string, string>> => (await contents(client, '/services/')).pairs;
-  const sees = (expected: Record<string, string>) =>
+  const readPairs = async (): Promise<Record<string, string>> => (await readContents(client, '/services/')).pairs;
+  const waitForPairs = (expected: Record<string, string>) =>
     eventually(`${JSON.stringify(expected)} in the store`, async () => {
-      const found = await keys();
+      const found = await readPairs();
       return JSON.stringify(found) === JSON.stringify(Object.fromEntries(Object.entries(expected).sort()));
     });
 
   it('registers a published port with its labels, tracks stops and starts, and deregisters it when the container is removed', async () => {
     await docker.start('web-1', {
-      command: httpCommand(8080, 'one'),
+      command: buildHttpServerCommand(8080, 'one'),
       publish: ['8080/tcp'],
       env: ['SERVICE_NAME=env', 'SERVICE_ZONE=a'],
       labels: { SERVICE_NAME: 'web', SERVICE_TAGS: 'x,y' },
     });
-    const port = await docker.hostPort('web-1', '8080/tcp');
-    await sees({ '/services/web/h1:web-1:8080': `127.0.0.1:${port}` });
+    const port = await docker.findHostPort('web-1', '8080/tcp');
+    await waitForPairs({ '/services/web/h1:web-1:8080': `127.0.0.1:${port}` });
     expect(agent.services().get('web/h1:web-1:8080')).toMatchObject({
       tags: ['x', 'y', 'site'],
       attrs: { zone: 'a' },
       origin: 'docker:web-1',
     });
     await eventually('an answer', async () => {
-      const answer = await fetch(`http://127.0.0.1:${port}/`).catch(() => undefined);
-      return (await answer?.text())?.trim() === 'one';
+      const response = await fetch(`http://127.0.0.1:${port}/`).catch(() => undefined);
+      return (await response?.text())?.trim() === 'one';
     });
     await docker.api('POST', '/containers/web-1/stop');
-    await sees({});
+    await waitForPairs({});
     await docker.api('POST', '/containers/web-1/start');
-    await sees({ '/services/web/h1:web-1:8080': `127.0.0.1:${await docker.hostPort('web-1', '8080/tcp')}` });
+    await waitForPairs({
+      '/services/web/h1:web-1:8080': `127.0.0.1:${await docker.findHostPort('web-1', '8080/tcp')}`,
+    });
     await docker.api('POST', '/containers/web-1/kill');
-    await sees({});
+    await waitForPairs({});
     await docker.api('POST', '/containers/web-1/start');
-    await sees({ '/services/web/h1:web-1:8080': `127.0.0.1:${await docker.hostPort('web-1', '8080/tcp')}` });
+    await waitForPairs({
+      '/services/web/h1:web-1:8080': `127.0.0.1:${await docker.findHostPort('web-1', '8080/tcp')}`,
+    });
     await docker.api('DELETE', '/containers/web-1?force=1');
-    await sees({});
+    await waitForPairs({});
   });
 
   it('deregisters a container while it is still handling its stop signal', async () => {
     const script = `trap 'stopping=1' TERM; while [ ! -e /done ]; do /bin/busybox sleep 0.05; done`;
     await docker.start('slow', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
-    await eventually('registered', async () => Object.keys(await keys()).length === 1);
+    await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
     const stopped = docker.api('POST', '/containers/slow/stop?t=30');
-    await sees({});
+    await waitForPairs({});
     const inspect = (await docker.api('GET', '/containers/slow/json')) as { State: { Running: boolean } };
     expect(inspect.State.Running).toBe(true);
     await docker.api('POST', '/containers/slow/kill');
@@ -136,26 +145,26 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
       publish: ['80/tcp'],
       health: 'test -e /tmp/ok || { echo file is missing; exit 1; }',
     });
-    const value = `127.0.0.1:${await docker.hostPort('sick', '80/tcp')}`;
+    const value = `127.0.0.1:${await docker.findHostPort('sick', '80/tcp')}`;
     const exec = async (command: string, name = 'sick'): Promise<void> => {
       const { Id } = (await docker.api('POST', `/containers/${name}/exec`, { Cmd: ['/bin/sh', '-c', command] })) as {
         Id: string;
       };
       await docker.api('POST', `/exec/${Id}/start`, { Detach: true });
     };
-    expect(await keys()).toEqual({});
+    expect(await readPairs()).toEqual({});
     await exec('echo > /tmp/ok');
-    await sees({ '/services/busybox/h1:sick:80': value });
+    await waitForPairs({ '/services/busybox/h1:sick:80': value });
     await docker.api('POST', '/containers/sick/pause');
-    await sees({});
+    await waitForPairs({});
     await docker.api('POST', '/containers/sick/unpause');
-    await sees({ '/services/busybox/h1:sick:80': value });
+    await waitForPairs({ '/services/busybox/h1:sick:80': value });
     await docker.api('POST', '/containers/sick/rename?name=sane');
-    await sees({ '/services/busybox/h1:sane:80': value });
+    await waitForPairs({ '/services/busybox/h1:sane:80': value });
     await exec('/bin/busybox rm /tmp/ok', 'sane');
-    await sees({});
+    await waitForPairs({});
     const reasons = await eventually('the reason', async () => {
-      const { pairs } = await contents(client, FAILURES_PREFIX);
+      const { pairs } = await readContents(client, FAILURES_PREFIX);
       return pairs[`${FAILURES_PREFIX}busybox/h1:sane:80`];
     });
     expect(JSON.parse(reasons)).toMatchObject({ checks: [{ check: 'HEALTHCHECK', output: 'file is missing' }] });
@@ -174,7 +183,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
       network: `container:${main}`,
     });
     const found = await eventually('the host service', async () => {
-      const now = await keys();
+      const now = await readPairs();
       return Object.keys(now).length === 2 && now;
     });
     expect(Object.keys(found)).toEqual(['/services/h-9001/h1:host:9001', '/services/hu/h1:host:9001:udp']);
@@ -183,7 +192,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
   it('registers the published port after ten quick restarts', { timeout: 60_000 }, async () => {
     await docker.start('fast', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
     for (let i = 0; i < 10; i++) await docker.api('POST', '/containers/fast/restart?t=0');
-    await sees({ '/services/busybox/h1:fast:80': `127.0.0.1:${await docker.hostPort('fast', '80/tcp')}` });
+    await waitForPairs({ '/services/busybox/h1:fast:80': `127.0.0.1:${await docker.findHostPort('fast', '80/tcp')}` });
   });
 
   it('misses no containers when the engine connection drops ten times', async () => {
@@ -192,24 +201,24 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
       relay.cut();
       const name = `c${i}`;
       await docker.start(name, { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
-      expected[`/services/busybox/h1:${name}:80`] = `127.0.0.1:${await docker.hostPort(name, '80/tcp')}`;
+      expected[`/services/busybox/h1:${name}:80`] = `127.0.0.1:${await docker.findHostPort(name, '80/tcp')}`;
     }
-    await sees(expected);
+    await waitForPairs(expected);
   });
 
   it('registers the new port of a container that crashed and restarted', async () => {
     const script = `trap 'exit 3' USR1; while true; do /bin/busybox sleep 0.1; done`;
     await docker.start('crash', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
-    const first = `127.0.0.1:${await docker.hostPort('crash', '80/tcp')}`;
-    await sees({ '/services/busybox/h1:crash:80': first });
+    const first = `127.0.0.1:${await docker.findHostPort('crash', '80/tcp')}`;
+    await waitForPairs({ '/services/busybox/h1:crash:80': first });
     await docker.api('POST', '/containers/crash/kill?signal=USR1');
     await docker.api('POST', '/containers/crash/wait');
     // Occupy the old port, so that the engine has to choose a different one.
     await docker.start('thief', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
     await docker.api('POST', '/containers/crash/start');
-    await sees({
-      '/services/busybox/h1:crash:80': `127.0.0.1:${await docker.hostPort('crash', '80/tcp')}`,
-      '/services/busybox/h1:thief:80': `127.0.0.1:${await docker.hostPort('thief', '80/tcp')}`,
+    await waitForPairs({
+      '/services/busybox/h1:crash:80': `127.0.0.1:${await docker.findHostPort('crash', '80/tcp')}`,
+      '/services/busybox/h1:thief:80': `127.0.0.1:${await docker.findHostPort('thief', '80/tcp')}`,
     });
   });
 
@@ -223,21 +232,23 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
       },
     });
     await eventually('the check is known', () => agent.services().get('busybox/h1:checked:80')?.state === 'starting');
-    expect(await keys()).toEqual({});
+    expect(await readPairs()).toEqual({});
     const { Id } = (await docker.api('POST', '/containers/checked/exec', {
       Cmd: ['/bin/sh', '-c', 'echo > /tmp/ok'],
     })) as {
       Id: string;
     };
     await docker.api('POST', `/exec/${Id}/start`, { Detach: true });
-    await sees({ '/services/busybox/h1:checked:80': `127.0.0.1:${await docker.hostPort('checked', '80/tcp')}` });
+    await waitForPairs({
+      '/services/busybox/h1:checked:80': `127.0.0.1:${await docker.findHostPort('checked', '80/tcp')}`,
+    });
   });
 
   it('removes its keys when it stops', async () => {
     await docker.start('last', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
-    await eventually('registered', async () => Object.keys(await keys()).length === 1);
+    await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
     await agent.close();
-    expect(await keys()).toEqual({});
+    expect(await readPairs()).toEqual({});
     expect(log.lines.filter((line) => line.startsWith('error'))).toEqual([]);
   });
 });

@@ -1,17 +1,17 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { type RunningAgent, startAgent } from '../../../../registrator/agent/agent.ts';
-import { dockerObstacle } from '../../../support/docker.ts';
+import { findDockerSkipReason } from '../../../support/docker.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunningPodman, startPodman } from '../../../support/podman.ts';
-import { contents, type RunningStore, recordingLog, startStore } from '../../store.ts';
+import { createRecordingLog, type RunningStore, readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
 const binary = findPeer('podman');
 const busybox = findPeer('busybox');
-const impossible = binary === undefined || busybox === undefined || dockerObstacle() !== undefined;
+const shouldSkip = binary === undefined || busybox === undefined || findDockerSkipReason() !== undefined;
 
-describe.skipIf(impossible)('the agent with a real Podman engine', () => {
+describe.skipIf(shouldSkip)('the agent with a real Podman engine', () => {
   let podman: RunningPodman;
   let store: RunningStore;
   let client: Client;
@@ -21,7 +21,7 @@ describe.skipIf(impossible)('the agent with a real Podman engine', () => {
     [podman, store] = await Promise.all([startPodman(binary!, busybox!), startStore()]);
     client = new Client({ endpoints: [store.endpoint] });
     const options = { hostname: 'h1', docker: podman.host, allowLoopback: true, resyncMs: 1_000 };
-    agent = await startAgent(options, { client, log: recordingLog() });
+    agent = await startAgent(options, { client, log: createRecordingLog() });
     await agent.ready;
   });
   afterAll(async () => {
@@ -31,36 +31,36 @@ describe.skipIf(impossible)('the agent with a real Podman engine', () => {
   });
   afterEach(async () => {
     const containers = (await podman.api('GET', '/containers/json?all=1')) as { Id: string; Names: string[] }[];
-    const infra = ({ Names }: { Names: string[] }): boolean => Names[0]!.endsWith('-infra');
-    for (const { Id } of containers.filter((one) => !infra(one))) {
+    const isInfra = ({ Names }: { Names: string[] }): boolean => Names[0]!.endsWith('-infra');
+    for (const { Id } of containers.filter((container) => !isInfra(container))) {
       await podman.api('DELETE', `/containers/${Id}?force=1`);
     }
-    if (containers.some(infra)) {
+    if (containers.some(isInfra)) {
       await podman.api('POST', '/v4.0.0/libpod/pods/shop/kill');
       await podman.api('DELETE', '/v4.0.0/libpod/pods/shop?force=true');
     }
-    await sees({});
+    await waitForPairs({});
   });
 
-  const sees = (expected: Record<string, string>) =>
+  const waitForPairs = (expected: Record<string, string>) =>
     eventually(`${JSON.stringify(expected)} in the store`, async () => {
-      const { pairs } = await contents(client, '/services/');
+      const { pairs } = await readContents(client, '/services/');
       return JSON.stringify(pairs) === JSON.stringify(expected);
     });
 
   it('registers a published port and deregisters it when the container is removed', async () => {
     await podman.start('web', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
-    await sees({ '/services/busybox/h1:web:80': `127.0.0.1:${await podman.hostPort('web', '80/tcp')}` });
+    await waitForPairs({ '/services/busybox/h1:web:80': `127.0.0.1:${await podman.findHostPort('web', '80/tcp')}` });
     await podman.api('DELETE', '/containers/web?force=1');
-    await sees({});
+    await waitForPairs({});
   });
 
   it('deregisters a container while it is still handling its stop signal', async () => {
     const script = `trap 'stopping=1' TERM; while [ ! -e /done ]; do /bin/busybox sleep 0.05; done`;
     await podman.start('slow', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
-    await sees({ '/services/busybox/h1:slow:80': `127.0.0.1:${await podman.hostPort('slow', '80/tcp')}` });
+    await waitForPairs({ '/services/busybox/h1:slow:80': `127.0.0.1:${await podman.findHostPort('slow', '80/tcp')}` });
     const stopped = podman.api('POST', '/containers/slow/stop?t=600');
-    await sees({});
+    await waitForPairs({});
     expect(agent.services().get('busybox/h1:slow:80')?.state).toBe('draining');
     await podman.api('POST', '/containers/slow/kill');
     await stopped;
@@ -79,6 +79,6 @@ describe.skipIf(impossible)('the agent with a real Podman engine', () => {
     });
     await podman.api('POST', '/v4.0.0/libpod/containers/create', { name: 'web', pod: 'shop', image, command });
     await podman.api('POST', '/v4.0.0/libpod/pods/shop/start');
-    await sees({ '/services/shop/h1:web:80': '127.0.0.1:8080' });
+    await waitForPairs({ '/services/shop/h1:web:80': '127.0.0.1:8080' });
   });
 });

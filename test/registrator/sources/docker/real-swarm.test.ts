@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { startAgent } from '../../../../registrator/agent/agent.ts';
-import { dockerObstacle, startDocker } from '../../../support/docker.ts';
+import { findDockerSkipReason, startDocker } from '../../../support/docker.ts';
 import { requireNamespaces } from '../../../support/namespaces.ts';
 import { requirePeers } from '../../../support/peers.ts';
-import { contents, startStore } from '../../store.ts';
+import { readContents, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
 const ADDRESS = '10.77.0.1';
 
 it('registers and deregisters a service in a real swarm', async (context) => {
   const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox');
-  const obstacle = dockerObstacle();
-  if (obstacle !== undefined) context.skip(obstacle);
+  const skipReason = findDockerSkipReason();
+  if (skipReason !== undefined) context.skip(skipReason);
   requireNamespaces(context, 'net');
   const cleanups: (() => unknown)[] = [];
   try {
@@ -34,15 +34,15 @@ it('registers and deregisters a service in a real swarm', async (context) => {
       TaskTemplate: { ContainerSpec: { Image: docker.image, Command: ['/bin/busybox', 'sleep', '1000'] } },
       EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 }] },
     })) as { ID: string };
-    const pairs = async () => (await contents(client, '/services/')).pairs;
+    const readPairs = async () => (await readContents(client, '/services/')).pairs;
     await eventually('a running task', async () => {
       const tasks = (await docker.api('GET', '/tasks')) as { Status: { State: string } }[];
       return tasks.some(({ Status }) => Status.State === 'running');
     });
-    await eventually('registered', async () => Object.keys(await pairs()).length > 0);
-    expect(await pairs()).toEqual({ '/services/shop/h1:shop:80': `${ADDRESS}:8080` });
+    await eventually('registered', async () => Object.keys(await readPairs()).length > 0);
+    expect(await readPairs()).toEqual({ '/services/shop/h1:shop:80': `${ADDRESS}:8080` });
     await docker.api('DELETE', `/services/${ID}`);
-    await eventually('removed', async () => Object.keys(await pairs()).length === 0);
+    await eventually('removed', async () => Object.keys(await readPairs()).length === 0);
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();
   }

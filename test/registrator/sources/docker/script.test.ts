@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DockerEngine, EngineError } from '../../../../lib/host/docker/engine.ts';
-import { containerScript } from '../../../../registrator/sources/docker/script.ts';
-import { dockerObstacle, type Engine, startDocker } from '../../../support/docker.ts';
+import { createScriptProbe } from '../../../../registrator/sources/docker/script.ts';
+import { type Engine, findDockerSkipReason, startDocker } from '../../../support/docker.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startPodman } from '../../../support/podman.ts';
 import { eventually } from '../../wait.ts';
@@ -13,7 +13,8 @@ describe.each([
   { name: 'Docker', binary: findPeer('dockerd'), start: startDocker },
   { name: 'Podman', binary: findPeer('podman'), start: startPodman },
 ])('a script check with $name', ({ binary, start }) => {
-  if (binary === undefined || busybox === undefined || dockerObstacle() !== undefined) return it.skip('needs peers');
+  if (binary === undefined || busybox === undefined || findDockerSkipReason() !== undefined)
+    return it.skip('needs peers');
   let engine: Engine & { stop(): Promise<void> };
   let client: DockerEngine;
   let id: string;
@@ -31,7 +32,7 @@ describe.each([
   });
 
   /** Counts the processes that the script has started in the container. */
-  const sleepers = async (): Promise<number> => {
+  const countSleepers = async (): Promise<number> => {
     const output: Buffer[] = [];
     const list = await client.createExec(id, ['/bin/busybox', 'ps'], [], signal);
     await client.startExec(list, (chunk) => output.push(chunk), signal);
@@ -39,11 +40,11 @@ describe.each([
   };
 
   it('returns the result of a script that outlasts the engine call timeout', async () => {
-    const script = containerScript(client, id);
-    const ending = (status: string) => script(`/bin/busybox sleep 3; exit ${status}`, {}).run(50_000);
+    const script = createScriptProbe(client, id);
+    const runAndExit = (status: string) => script(`/bin/busybox sleep 3; exit ${status}`, {}).run(50_000);
     const results = await Promise.allSettled([
-      ending('0'),
-      ending('$CODE'),
+      runAndExit('0'),
+      runAndExit('$CODE'),
       script('exit $CODE', { CODE: '7' }).run(50_000),
     ]);
     expect(results.map((result) => (result.status === 'rejected' ? result.reason.message : 'passes'))).toEqual([
@@ -54,9 +55,9 @@ describe.each([
   });
 
   it('kills a script and its children when it times out', async () => {
-    const probe = containerScript(client, id)('/bin/busybox sleep 5000 & /bin/busybox sleep 5000; true', {});
+    const probe = createScriptProbe(client, id)('/bin/busybox sleep 5000 & /bin/busybox sleep 5000; true', {});
     await expect(probe.run(1_500)).rejects.toThrow('the script timed out after 1500 ms');
-    await eventually('the script is gone', async () => (await sleepers()) === 0);
+    await eventually('the script is gone', async () => (await countSleepers()) === 0);
   });
 
   it('recovers after a script fails to start', async () => {
@@ -67,7 +68,7 @@ describe.each([
         isBroken ? Promise.reject(new EngineError('the connection broke')) : client.startExec(...args),
       execStatus: client.execStatus.bind(client),
     };
-    const probe = containerScript(commands, id)('true', {});
+    const probe = createScriptProbe(commands, id)('true', {});
     await expect(probe.run(30_000)).rejects.toThrow('the connection broke');
     isBroken = false;
     await probe.run(30_000);
@@ -82,9 +83,9 @@ describe.each([
       startExec: client.startExec.bind(client),
       execStatus: client.execStatus.bind(client),
     };
-    const probe = containerScript(commands, id)('exec /bin/busybox sleep 5000', {});
+    const probe = createScriptProbe(commands, id)('exec /bin/busybox sleep 5000', {});
     await expect(probe.run(3_000)).rejects.toThrow('the script timed out after 3000 ms');
     for (let i = 0; i < 3; i++) await expect(probe.run(30_000)).rejects.toThrow('a previous check is still running');
-    expect(await sleepers()).toBe(1);
+    expect(await countSleepers()).toBe(1);
   });
 });

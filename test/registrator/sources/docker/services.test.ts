@@ -1,17 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { anyAddress } from '../../../../health-checks/forbidden.ts';
+import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
-import { type ContainerInspect, engineAddress, negotiate } from '../../../../lib/host/docker/engine.ts';
+import { type ContainerInspect, negotiateApiVersion, parseEngineAddress } from '../../../../lib/host/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import { parseAddressRules } from '../../../../registrator/address/rules.ts';
 import { parseTaggedRules } from '../../../../registrator/address/tagged.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
-import { nanoseconds, signalNumber } from '../../../../registrator/sources/docker/container.ts';
+import { parseSignal, parseUnixNanos } from '../../../../registrator/sources/docker/container.ts';
 import { parseFilter } from '../../../../registrator/sources/docker/filter.ts';
 import {
   type ContainerOptions,
-  containerState,
+  deriveContainerState,
   describeContainer,
 } from '../../../../registrator/sources/docker/services.ts';
 
@@ -32,23 +32,29 @@ const options: ContainerOptions = {
   include: [],
   exclude: [],
 };
-const address = (rules: string): Partial<ContainerOptions> => ({ address: parseAddressRules(rules) });
-const internal = address('container,host');
+const withAddressRules = (rules: string): Partial<ContainerOptions> => ({ address: parseAddressRules(rules) });
+const internal = withAddressRules('container,host');
 
-function accountOf(found: ContainerInspect, over: Partial<ContainerOptions> = {}, peer?: ContainerInspect) {
-  const checks = { resolve: anyAddress, heartbeats: new Heartbeats() };
+function describeWithOptions(
+  inspected: ContainerInspect,
+  overrides: Partial<ContainerOptions> = {},
+  peer?: ContainerInspect,
+) {
+  const checks = { resolve: resolveAnyAddress, heartbeats: new Heartbeats() };
   const script = (text: string) => ({ text: `script ${text}`, run: async () => {} });
-  return describeContainer({ container: found, state: 'up', peer, checks, script }, { ...options, ...over });
+  return describeContainer({ container: inspected, state: 'up', peer, checks, script }, { ...options, ...overrides });
 }
-const containerServices = (found: ContainerInspect, over = {}, peer?: ContainerInspect): Service[] =>
-  accountOf(found, over, peer).ports.flatMap(({ services }) => services);
+const listServices = (inspected: ContainerInspect, overrides = {}, peer?: ContainerInspect): Service[] =>
+  describeWithOptions(inspected, overrides, peer).ports.flatMap(({ services }) => services);
 /** Returns the reason why each skipped port was not registered, keyed by port. */
-const reasons = (found: ContainerInspect, over = {}): Record<string, string> =>
+const listSkipReasons = (inspected: ContainerInspect, overrides = {}): Record<string, string> =>
   Object.fromEntries(
-    accountOf(found, over).ports.flatMap(({ port, reason }) => (reason === undefined ? [] : [[port, reason]])),
+    describeWithOptions(inspected, overrides).ports.flatMap(({ port, reason }) =>
+      reason === undefined ? [] : [[port, reason]],
+    ),
   );
 
-function container(over: Partial<ContainerInspect> = {}): ContainerInspect {
+function container(overrides: Partial<ContainerInspect> = {}): ContainerInspect {
   return {
     Id: 'c1',
     Name: '/web-1',
@@ -66,12 +72,16 @@ function container(over: Partial<ContainerInspect> = {}): ContainerInspect {
       },
       Networks: { bridge: { IPAddress: '172.17.0.5' } },
     },
-    ...over,
+    ...overrides,
   };
 }
 
-const places = (found: ContainerInspect, over: Partial<ContainerOptions> = {}, peer?: ContainerInspect): string[] =>
-  containerServices(found, over, peer).map((service) => `${service.name} ${service.id} ${formatEndpoint(service)}`);
+const listEndpoints = (
+  inspected: ContainerInspect,
+  overrides: Partial<ContainerOptions> = {},
+  peer?: ContainerInspect,
+): string[] =>
+  listServices(inspected, overrides, peer).map((service) => `${service.name} ${service.id} ${formatEndpoint(service)}`);
 
 describe("an agent's container", () => {
   it.each([
@@ -82,12 +92,12 @@ describe("an agent's container", () => {
     [['roster', 'registrator', 'exec', '--', 'app'], true],
     [['sh', '-c', 'app & roster registrator'], true],
   ])('with the command %j is registered: %s', ([Path = '', ...Args], isRegistered) => {
-    expect(containerServices(container({ Path, Args }), internal)).toHaveLength(isRegistered ? 2 : 0);
+    expect(listServices(container({ Path, Args }), internal)).toHaveLength(isRegistered ? 2 : 0);
   });
 
   it('is registered on ports that it names explicitly', () => {
     const agent = container({ Path: 'roster', Args: ['registrator'], Config: { Env: ['SERVICE_9000_NAME=metrics'] } });
-    expect(containerServices(agent, internal)).toMatchObject([{ name: 'metrics', port: 9000 }]);
+    expect(listServices(agent, internal)).toMatchObject([{ name: 'metrics', port: 9000 }]);
   });
 });
 
@@ -102,8 +112,10 @@ describe('an address rule that matches no address', () => {
 
   it('matches Compose and stack networks by their short names', () => {
     for (const label of ['com.docker.compose.project', 'com.docker.stack.namespace']) {
-      expect(places(exposed({ [label]: 'shop' }), address('network:proxy'))).toEqual(['web h1:web-1:80 172.21.0.5:80']);
-      expect(places(exposed({ [label]: 'other' }), address('network:proxy'))).toEqual([]);
+      expect(listEndpoints(exposed({ [label]: 'shop' }), withAddressRules('network:proxy'))).toEqual([
+        'web h1:web-1:80 172.21.0.5:80',
+      ]);
+      expect(listEndpoints(exposed({ [label]: 'other' }), withAddressRules('network:proxy'))).toEqual([]);
     }
   });
 
@@ -119,7 +131,7 @@ describe('an address rule that matches no address', () => {
     ['cidr:192.0.2.0/24', [], 'shop_db (172.20.0.5)'],
     ['label:site.ip', ['81'], 'a container label whose value is an IP address'],
   ])('explains the mismatch for %s with published ports %j', (rules, ports, reason) => {
-    const [port] = accountOf(exposed({}, ports), address(rules)).ports;
+    const [port] = describeWithOptions(exposed({}, ports), withAddressRules(rules)).ports;
     expect(port?.reason).toContain(reason);
     expect({ mistake: port?.mistake, unplaced: port?.unplaced }).toEqual({
       mistake: ports.length > 0,
@@ -130,7 +142,7 @@ describe('an address rule that matches no address', () => {
 
 describe('published ports', () => {
   it('are registered, unlike ports that are only exposed', () => {
-    expect(containerServices(container())).toEqual([
+    expect(listServices(container())).toEqual([
       {
         id: 'h1:web-1:8080',
         name: 'web',
@@ -143,30 +155,32 @@ describe('published ports', () => {
         origin: 'docker:web-1',
       },
     ]);
-    expect(reasons(container())).toEqual({ '9000/tcp': expect.stringContaining('not published') });
+    expect(listSkipReasons(container())).toEqual({ '9000/tcp': expect.stringContaining('not published') });
   });
 
   it('--ip overrides every host address', () => {
     const bound = container({ NetworkSettings: { Ports: { '80/tcp': [{ HostIp: '10.0.0.9', HostPort: '81' }] } } });
-    expect(places(bound)).toEqual(['web h1:web-1:80 10.0.0.9:81']);
-    expect(places(bound, address('1.2.3.4'))).toEqual(['web h1:web-1:80 1.2.3.4:81']);
-    expect(places(container(), address('fd00::7'))).toEqual(['web h1:web-1:8080 [fd00::7]:32768']);
+    expect(listEndpoints(bound)).toEqual(['web h1:web-1:80 10.0.0.9:81']);
+    expect(listEndpoints(bound, withAddressRules('1.2.3.4'))).toEqual(['web h1:web-1:80 1.2.3.4:81']);
+    expect(listEndpoints(container(), withAddressRules('fd00::7'))).toEqual(['web h1:web-1:8080 [fd00::7]:32768']);
   });
 
   it('a port bound to loopback is skipped unless loopback is allowed', () => {
     const bound = container({ NetworkSettings: { Ports: { '80/tcp': [{ HostIp: '127.0.0.1', HostPort: '81' }] } } });
-    expect(reasons(bound)).toMatchObject({ '80/tcp': expect.stringMatching(/only on 127\.0\.0\.1.*--allow-loopback/) });
-    expect(places(bound, address('1.2.3.4'))).toEqual([]);
-    expect(places(bound, address('127.0.0.1'))).toEqual(['web h1:web-1:80 127.0.0.1:81']);
-    expect(places(bound, { allowLoopback: true })).toEqual(['web h1:web-1:80 127.0.0.1:81']);
+    expect(listSkipReasons(bound)).toMatchObject({
+      '80/tcp': expect.stringMatching(/only on 127\.0\.0\.1.*--allow-loopback/),
+    });
+    expect(listEndpoints(bound, withAddressRules('1.2.3.4'))).toEqual([]);
+    expect(listEndpoints(bound, withAddressRules('127.0.0.1'))).toEqual(['web h1:web-1:80 127.0.0.1:81']);
+    expect(listEndpoints(bound, { allowLoopback: true })).toEqual(['web h1:web-1:80 127.0.0.1:81']);
   });
 
   it('a port published on IPv6, or on a host without IPv4, gets an IPv6 address', () => {
     const six = container({ NetworkSettings: { Ports: { '80/tcp': [{ HostIp: '::', HostPort: '81' }] } } });
-    expect(places(six)).toEqual(['web h1:web-1:80 [2001:db8::7]:81']);
+    expect(listEndpoints(six)).toEqual(['web h1:web-1:80 [2001:db8::7]:81']);
     const hostAddresses = () => [{ ip: '2001:db8::9', interface: 'eth0' }];
-    expect(places(container(), { hostAddresses })).toEqual(['web h1:web-1:8080 [2001:db8::9]:32768']);
-    expect(places(container(), { hostAddresses: () => [] })).toEqual([]);
+    expect(listEndpoints(container(), { hostAddresses })).toEqual(['web h1:web-1:8080 [2001:db8::9]:32768']);
+    expect(listEndpoints(container(), { hostAddresses: () => [] })).toEqual([]);
   });
 
   it("prefer the host's IPv6 address if the host is reached over IPv6", () => {
@@ -174,7 +188,7 @@ describe('published ports', () => {
       { ip: '2001:db8::9', interface: 'eth0' },
       { ip: '172.17.0.1', interface: 'docker0' },
     ];
-    expect(places(container(), { hostAddresses })).toEqual(['web h1:web-1:8080 [2001:db8::9]:32768']);
+    expect(listEndpoints(container(), { hostAddresses })).toEqual(['web h1:web-1:8080 [2001:db8::9]:32768']);
   });
 
   it("a skipped port does not add a suffix to the other ports' names", () => {
@@ -182,16 +196,14 @@ describe('published ports', () => {
       Config: { Image: 'web', Env: ['SERVICE_443_IGNORE=true'] },
       NetworkSettings: { Ports: { '80/tcp': [{ HostPort: '81' }], '443/tcp': [{ HostPort: '444' }] } },
     });
-    expect(places(two)).toEqual(['web h1:web-1:80 10.0.0.7:81']);
-    expect(reasons(two)).toEqual({ '443/tcp': 'environment variable SERVICE_443_IGNORE is set' });
+    expect(listEndpoints(two)).toEqual(['web h1:web-1:80 10.0.0.7:81']);
+    expect(listSkipReasons(two)).toEqual({ '443/tcp': 'environment variable SERVICE_443_IGNORE is set' });
   });
 
   it('a container started by image ID uses its own name as the service name', () => {
     const Image = `sha256:${'0123456789ab'.repeat(5)}0123`;
     for (const given of [Image, '0123456789ab']) {
-      expect(containerServices(container({ Image, Config: { Image: given } })).map(({ name }) => name)).toEqual([
-        'web-1',
-      ]);
+      expect(listServices(container({ Image, Config: { Image: given } })).map(({ name }) => name)).toEqual(['web-1']);
     }
   });
 
@@ -200,8 +212,11 @@ describe('published ports', () => {
       Config: { Image: 'web', Env: ['SERVICE_443_ID=a/b'] },
       NetworkSettings: { Ports: { '80/tcp': [{ HostPort: '81' }], '443/tcp': [{ HostPort: '444' }] } },
     });
-    expect(places(two)).toEqual(['web-80 h1:web-1:80 10.0.0.7:81']);
-    expect(accountOf(two).ports[1]).toMatchObject({ mistake: true, reason: expect.stringContaining('SERVICE_443_ID') });
+    expect(listEndpoints(two)).toEqual(['web-80 h1:web-1:80 10.0.0.7:81']);
+    expect(describeWithOptions(two).ports[1]).toMatchObject({
+      mistake: true,
+      reason: expect.stringContaining('SERVICE_443_ID'),
+    });
   });
 
   it('the agent runs the checks that the settings define', () => {
@@ -212,16 +227,18 @@ describe('published ports', () => {
       'SERVICE_CHECK_TTL=30s',
       'SERVICE_CHECK_ACCEPT_STATUS=200-204',
     ];
-    const [service] = containerServices(container({ Config: { Image: 'web', Env } }));
+    const [service] = listServices(container({ Config: { Image: 'web', Env } }));
     expect(service!.checks!.map(({ probe, intervalMs }) => ({ text: probe.text, intervalMs }))).toEqual([
       { text: 'GET http://10.0.0.7:32768/up for status 200-204', intervalMs: 3_000 },
       { text: 'heartbeat from web/h1:web-1:8080 within 30000 ms', intervalMs: 100 },
       { text: 'script test -e /ok', intervalMs: 3_000 },
     ]);
-    const wrong = container({ Config: { Image: 'web', Env: ['SERVICE_CHECK_TCP=1', 'SERVICE_CHECK_INTERVAL=soon'] } });
-    expect(reasons(wrong)['8080/tcp']).toMatch(/SERVICE_CHECK_INTERVAL: expected .* not "soon"/);
+    const invalid = container({
+      Config: { Image: 'web', Env: ['SERVICE_CHECK_TCP=1', 'SERVICE_CHECK_INTERVAL=soon'] },
+    });
+    expect(listSkipReasons(invalid)['8080/tcp']).toMatch(/SERVICE_CHECK_INTERVAL: expected .* not "soon"/);
     const status = container({ Config: { Image: 'web', Env: ['SERVICE_CHECK_ACCEPT_STATUS=ok'] } });
-    expect(reasons(status)['8080/tcp']).toMatch(/SERVICE_CHECK_ACCEPT_STATUS: expected HTTP status codes/);
+    expect(listSkipReasons(status)['8080/tcp']).toMatch(/SERVICE_CHECK_ACCEPT_STATUS: expected HTTP status codes/);
   });
 
   it('names get a suffix if several ports are published, even TCP and UDP on the same port number', () => {
@@ -230,29 +247,32 @@ describe('published ports', () => {
         Ports: { '53/udp': [{ HostIp: '', HostPort: '53' }], '53/tcp': [{ HostIp: '', HostPort: '53' }] },
       },
     });
-    expect(places(dns)).toEqual(['web-53 h1:web-1:53 10.0.0.7:53', 'web-53 h1:web-1:53:udp 10.0.0.7:53']);
+    expect(listEndpoints(dns)).toEqual(['web-53 h1:web-1:53 10.0.0.7:53', 'web-53 h1:web-1:53:udp 10.0.0.7:53']);
   });
 
   it('host networking publishes the exposed ports on the host', () => {
     const host = container({ HostConfig: { NetworkMode: 'host' }, NetworkSettings: { Ports: {}, Networks: {} } });
-    expect(places(host)).toEqual(['web-8080 h1:web-1:8080 10.0.0.7:8080', 'web-9000 h1:web-1:9000 10.0.0.7:9000']);
-    expect(places(host, internal)).toEqual(places(host));
+    expect(listEndpoints(host)).toEqual([
+      'web-8080 h1:web-1:8080 10.0.0.7:8080',
+      'web-9000 h1:web-1:9000 10.0.0.7:9000',
+    ]);
+    expect(listEndpoints(host, internal)).toEqual(listEndpoints(host));
   });
 
   it('a container without a network has no services', () => {
     const none = container({ HostConfig: { NetworkMode: 'none' }, NetworkSettings: { Ports: {}, Networks: {} } });
-    expect(places(none)).toEqual([]);
-    expect(places(none, internal)).toEqual([]);
+    expect(listEndpoints(none)).toEqual([]);
+    expect(listEndpoints(none, internal)).toEqual([]);
   });
 
   it("a container that shares another container's network uses that container's published ports", () => {
     const sidecar = container({ HostConfig: { NetworkMode: 'container:c2' }, NetworkSettings: { Ports: {} } });
-    expect(places(sidecar, {}, container())).toEqual(['web h1:web-1:8080 10.0.0.7:32768']);
-    expect(places(sidecar, internal, container())).toEqual([
+    expect(listEndpoints(sidecar, {}, container())).toEqual(['web h1:web-1:8080 10.0.0.7:32768']);
+    expect(listEndpoints(sidecar, internal, container())).toEqual([
       'web-8080 h1:web-1:8080 172.17.0.5:8080',
       'web-9000 h1:web-1:9000 172.17.0.5:9000',
     ]);
-    expect(places(sidecar)).toEqual([]);
+    expect(listEndpoints(sidecar)).toEqual([]);
   });
 });
 
@@ -262,8 +282,8 @@ it('registers ports that are named only in settings when using host networking',
     Env: ['PATH=/bin', 'SERVICE_443_NAME=torrent', 'SERVICE_53_UDP_TAGS=x', 'SERVICE_1-9_TAGS=y'],
   };
   const host = container({ Config, HostConfig: { NetworkMode: 'host' }, NetworkSettings: { Ports: {} } });
-  expect(places(host)).toEqual(['web-53 h1:web-1:53:udp 10.0.0.7:53', 'torrent h1:web-1:443 10.0.0.7:443']);
-  expect(places(container({ Config, NetworkSettings: { Ports: {} } }))).toEqual([]);
+  expect(listEndpoints(host)).toEqual(['web-53 h1:web-1:53:udp 10.0.0.7:53', 'torrent h1:web-1:443 10.0.0.7:443']);
+  expect(listEndpoints(container({ Config, NetworkSettings: { Ports: {} } }))).toEqual([]);
 });
 
 describe('port binding selection', () => {
@@ -280,14 +300,14 @@ describe('port binding selection', () => {
   it('does not depend on the order in which the engine lists the bindings', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray(bindings, { minLength: bindings.length }), (order) => {
-        expect(places(bound(order))).toEqual(['web h1:web-1:8080 10.0.0.8:82']);
+        expect(listEndpoints(bound(order))).toEqual(['web h1:web-1:8080 10.0.0.8:82']);
       }),
     );
-    expect(places(bound([]))).toEqual([]);
+    expect(listEndpoints(bound([]))).toEqual([]);
   });
 
   it('registers every binding under its own ID with allAddresses', () => {
-    expect(places(bound(bindings), { allAddresses: true })).toEqual([
+    expect(listEndpoints(bound(bindings), { allAddresses: true })).toEqual([
       'web h1:web-1:8080 10.0.0.8:82',
       'web h1:web-1:8080@10.0.0.9:82 10.0.0.9:82',
       'web h1:web-1:8080@[2001:db8::7]:80 [2001:db8::7]:80',
@@ -296,7 +316,7 @@ describe('port binding selection', () => {
 });
 
 describe('address rules', () => {
-  const found = (labels: Record<string, string> = {}): ContainerInspect => {
+  const createContainer = (labels: Record<string, string> = {}): ContainerInspect => {
     const Ports = { '8080/tcp': [{ HostIp: '0.0.0.0', HostPort: '32768' }] };
     const Networks = {
       bridge: { IPAddress: '172.17.0.5' },
@@ -318,52 +338,54 @@ describe('address rules', () => {
     ['label:site.ip', '192.0.2.44:32768'],
     ['network:other,interface:eth9,container', '172.17.0.5:8080'],
     ['network:other', undefined],
-  ])('rule %s registers %s', (rules, place) => {
+  ])('rule %s registers %s', (rules, endpoint) => {
     const labels = { 'site.ip': '192.0.2.44/24' };
-    expect(containerServices(found(labels), address(rules)).map(formatEndpoint)).toEqual(
-      place === undefined ? [] : [place],
+    expect(listServices(createContainer(labels), withAddressRules(rules)).map(formatEndpoint)).toEqual(
+      endpoint === undefined ? [] : [endpoint],
     );
-    expect(containerServices(found({ ...labels, 'roster.address': rules })).map(formatEndpoint)).toEqual(
-      place === undefined ? [] : [place],
+    expect(listServices(createContainer({ ...labels, 'roster.address': rules })).map(formatEndpoint)).toEqual(
+      endpoint === undefined ? [] : [endpoint],
     );
   });
 
   it('an invalid rule is quoted in the error', () => {
     expect(() => parseAddressRules('eth0')).toThrow(/"eth0" is not a valid address rule: expected host, container/);
     expect(() => parseAddressRules('cidr:10.0.0.0/33')).toThrow(/cidr:10.0.0.0\/33/);
-    expect(reasons(found({ 'roster.address': 'eth0' }))['8080/tcp']).toMatch(
+    expect(listSkipReasons(createContainer({ 'roster.address': 'eth0' }))['8080/tcp']).toMatch(
       /^label roster.address: "eth0" is not a valid address rule/,
     );
   });
 });
 
 describe('tagged addresses', () => {
-  const found = (setting: string) => container({ Config: { Image: 'web', Env: [`SERVICE_ADDRESSES=${setting}`] } });
+  const createContainer = (setting: string) =>
+    container({ Config: { Image: 'web', Env: [`SERVICE_ADDRESSES=${setting}`] } });
   const taggedAddresses = Object.fromEntries(['lan=host', 'own=container'].map(parseTaggedRules));
 
   it('come from the agent and the container, with the container taking precedence', () => {
-    const of = (setting: string) => containerServices(found(setting), { taggedAddresses })[0]!.addresses;
-    expect(of('')).toEqual({ lan: '10.0.0.7:32768', own: '172.17.0.5:8080' });
-    expect(of('lan=interface:eth1,host; WAN=203.0.113.7; none=network:none')).toEqual({
+    const resolveAddresses = (setting: string) =>
+      listServices(createContainer(setting), { taggedAddresses })[0]!.addresses;
+    expect(resolveAddresses('')).toEqual({ lan: '10.0.0.7:32768', own: '172.17.0.5:8080' });
+    expect(resolveAddresses('lan=interface:eth1,host; WAN=203.0.113.7; none=network:none')).toEqual({
       lan: '10.1.0.7:32768',
       own: '172.17.0.5:8080',
       wan: '203.0.113.7:32768',
     });
-    expect(containerServices(found(''))[0]).not.toHaveProperty('addresses');
+    expect(listServices(createContainer(''))[0]).not.toHaveProperty('addresses');
   });
 
   it('skip the port and name the setting if they are invalid', () => {
-    expect(reasons(found('lan'))['8080/tcp']).toMatch(
+    expect(listSkipReasons(createContainer('lan'))['8080/tcp']).toMatch(
       /^environment variable SERVICE_ADDRESSES: "lan" is not a valid tagged address/,
     );
-    expect(reasons(found('lan=eth0'))['8080/tcp']).toMatch(
+    expect(listSkipReasons(createContainer('lan=eth0'))['8080/tcp']).toMatch(
       /^environment variable SERVICE_ADDRESSES: "eth0" is not a valid address rule/,
     );
   });
 });
 
 describe('filters', () => {
-  const labelled = container({ Config: { Image: 'acme/web:2', Labels: { tier: 'front' } } });
+  const labeled = container({ Config: { Image: 'acme/web:2', Labels: { tier: 'front' } } });
   it.each([
     [['name:web-*'], [], true],
     [['label:tier=front'], [], true],
@@ -374,23 +396,29 @@ describe('filters', () => {
     [['name:web-*'], ['image:acme/*'], false],
   ])('with include %j and exclude %j, the container is registered: %s', (include, exclude, registered) => {
     const filters = { include: include.map(parseFilter), exclude: exclude.map(parseFilter) };
-    expect(places(labelled, filters)).toHaveLength(registered ? 1 : 0);
+    expect(listEndpoints(labeled, filters)).toHaveLength(registered ? 1 : 0);
   });
 });
 
 describe('pod infra containers', () => {
-  const ofKubernetes = { Image: 'registry.k8s.io/pause:3.9', Labels: { 'io.kubernetes.docker.type': 'podsandbox' } };
+  const kubernetesConfig = {
+    Image: 'registry.k8s.io/pause:3.9',
+    Labels: { 'io.kubernetes.docker.type': 'podsandbox' },
+  };
   it.each([
     ['Podman', { Name: '/0a1b2c3d4e5f-infra' }],
     ['Podman, with a name', { Config: { Image: 'localhost/podman-pause:4.3.1-0' } }],
-    ['Kubernetes', { Config: ofKubernetes }],
-  ])('are not registered for %s', (_, over) => {
-    expect(accountOf(container(over))).toEqual({ reason: expect.stringContaining("pod's infra container"), ports: [] });
+    ['Kubernetes', { Config: kubernetesConfig }],
+  ])('are not registered for %s', (_, overrides) => {
+    expect(describeWithOptions(container(overrides))).toEqual({
+      reason: expect.stringContaining("pod's infra container"),
+      ports: [],
+    });
   });
 
   it('are not confused with ordinary containers', () => {
     const others = [{ Name: '/shop-infra' }, { Config: { Image: 'acme/pause:1' } }];
-    for (const other of others) expect(accountOf(container(other)).reason).toBeUndefined();
+    for (const other of others) expect(describeWithOptions(container(other)).reason).toBeUndefined();
   });
 });
 
@@ -400,11 +428,11 @@ describe('internal addresses', () => {
     const settings = { HostConfig: { NetworkMode: 'bridge' }, NetworkSettings: { Networks: networks } };
     const Config = { Image: 'web', ExposedPorts: { '80/tcp': {} } };
     const Labels = { 'com.docker.swarm.task.id': 'x' };
-    expect(places(container({ ...settings, Config: { ...Config, Labels } }), internal)).toEqual([
+    expect(listEndpoints(container({ ...settings, Config: { ...Config, Labels } }), internal)).toEqual([
       'web h1:web-1:80 10.0.1.5:80',
     ]);
     // Outside Swarm, `ingress` is an ordinary network.
-    expect(places(container({ ...settings, Config }), internal)).toEqual(['web h1:web-1:80 10.0.0.12:80']);
+    expect(listEndpoints(container({ ...settings, Config }), internal)).toEqual(['web h1:web-1:80 10.0.0.12:80']);
   });
 
   const networks = {
@@ -416,14 +444,12 @@ describe('internal addresses', () => {
   it('do not depend on the order of the networks', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray(Object.entries(networks), { minLength: 3 }), (order) => {
-        const own = (mode: string): string | undefined => {
+        const resolveIp = (mode: string): string | undefined => {
           const settings = { Networks: Object.fromEntries(order) };
-          return containerServices(
-            container({ HostConfig: { NetworkMode: mode }, NetworkSettings: settings }),
-            internal,
-          )[0]?.ip;
+          return listServices(container({ HostConfig: { NetworkMode: mode }, NetworkSettings: settings }), internal)[0]
+            ?.ip;
         };
-        expect({ zeta: own('zeta'), default: own('default'), mid: own('mid') }).toEqual({
+        expect({ zeta: resolveIp('zeta'), default: resolveIp('default'), mid: resolveIp('mid') }).toEqual({
           zeta: '10.9.0.2',
           default: '10.1.0.2',
           mid: '10.1.0.2',
@@ -434,7 +460,7 @@ describe('internal addresses', () => {
 
   it('fall back to IPv6', () => {
     const six = container({ NetworkSettings: { Networks: { mid: networks.mid } } });
-    expect(places(six, internal)).toEqual([
+    expect(listEndpoints(six, internal)).toEqual([
       'web-8080 h1:web-1:8080 [fd00::3]:8080',
       'web-9000 h1:web-1:9000 [fd00::3]:9000',
     ]);
@@ -443,25 +469,25 @@ describe('internal addresses', () => {
 
 it('SERVICE_READS lists the keys that a service reads, and is kept as an attribute', () => {
   const Env = ['SERVICE_READS=/config/shop/, /config/tax', 'SERVICE_9000_IGNORE=1'];
-  const [service] = containerServices(container({ Config: { Env } }));
+  const [service] = listServices(container({ Config: { Env } }));
   expect(service).toMatchObject({
     reads: ['/config/shop/', '/config/tax'],
     attrs: { reads: '/config/shop/, /config/tax' },
   });
-  expect(containerServices(container())[0]).not.toHaveProperty('reads');
+  expect(listServices(container())[0]).not.toHaveProperty('reads');
 });
 
 it('a failing HEALTHCHECK reports its output', () => {
   const results = [{ Output: 'first' }, { End: '2026-01-02T03:04:05.123456789+01:00', Output: 'disk full' }];
   const found = container({ State: { Running: true, Health: { Status: 'unhealthy', Log: results } } });
-  const checks = { resolve: anyAddress, heartbeats: new Heartbeats() };
+  const checks = { resolve: resolveAnyAddress, heartbeats: new Heartbeats() };
   const script = (text: string) => ({ text, run: async () => {} });
   const { ports } = describeContainer({ container: found, state: 'failing', peer: undefined, checks, script }, options);
   const sinceMs = Date.UTC(2026, 0, 2, 2, 4, 5, 123);
   expect(ports[0]!.services[0]!.failures).toEqual([{ check: 'HEALTHCHECK', sinceMs, output: 'disk full' }]);
 });
 
-describe('containerState()', () => {
+describe('deriveContainerState()', () => {
   it.each([
     [{ Running: true }, 'up'],
     [{ Running: false }, undefined],
@@ -473,38 +499,38 @@ describe('containerState()', () => {
     [{ Running: true, Health: { Status: 'none' } }, 'up'],
     [{ Running: true, Health: null }, 'up'],
   ])('maps %j to %s', (State, state) => {
-    expect(containerState(container({ State }))).toBe(state);
+    expect(deriveContainerState(container({ State }))).toBe(state);
   });
 });
 
 describe('values from the engine', () => {
   it('engineAddress() accepts Unix sockets and TCP addresses', () => {
-    expect(engineAddress('unix:///run/d.sock')).toEqual({ socketPath: '/run/d.sock' });
-    expect(engineAddress('/run/d.sock')).toEqual({ socketPath: '/run/d.sock' });
-    expect(engineAddress('tcp://10.0.0.1:2375')).toEqual({ host: '10.0.0.1', port: 2375 });
-    expect(engineAddress('tcp://[fd00::1]')).toEqual({ host: 'fd00::1', port: 2375 });
-    expect(engineAddress('tcp://:2375')).toEqual({ host: 'localhost', port: 2375 });
-    expect(engineAddress('tcp://h:80/engine/')).toEqual({ host: 'h', port: 80, basePath: '/engine' });
-    expect(() => engineAddress('npipe:////./pipe/docker_engine')).toThrow(/invalid Docker address/);
-    expect(() => engineAddress('ssh://user@host')).toThrow(/forward the Docker socket with ssh -L/);
+    expect(parseEngineAddress('unix:///run/d.sock')).toEqual({ socketPath: '/run/d.sock' });
+    expect(parseEngineAddress('/run/d.sock')).toEqual({ socketPath: '/run/d.sock' });
+    expect(parseEngineAddress('tcp://10.0.0.1:2375')).toEqual({ host: '10.0.0.1', port: 2375 });
+    expect(parseEngineAddress('tcp://[fd00::1]')).toEqual({ host: 'fd00::1', port: 2375 });
+    expect(parseEngineAddress('tcp://:2375')).toEqual({ host: 'localhost', port: 2375 });
+    expect(parseEngineAddress('tcp://h:80/engine/')).toEqual({ host: 'h', port: 80, basePath: '/engine' });
+    expect(() => parseEngineAddress('npipe:////./pipe/docker_engine')).toThrow(/invalid Docker address/);
+    expect(() => parseEngineAddress('ssh://user@host')).toThrow(/forward the Docker socket with ssh -L/);
   });
 
   it('negotiate() picks an API version that both sides support', () => {
-    expect(negotiate('1.41')).toBe('1.41');
-    expect(negotiate('1.9')).toBe('1.9');
-    expect(negotiate('9.99')).toBe('1.51');
-    expect(negotiate(undefined)).toBeUndefined();
-    expect(negotiate('../x')).toBeUndefined();
+    expect(negotiateApiVersion('1.41')).toBe('1.41');
+    expect(negotiateApiVersion('1.9')).toBe('1.9');
+    expect(negotiateApiVersion('9.99')).toBe('1.51');
+    expect(negotiateApiVersion(undefined)).toBeUndefined();
+    expect(negotiateApiVersion('../x')).toBeUndefined();
   });
 
   it('signal names and timestamps are parsed', () => {
     const names = ['15', 'SIGTERM', 'quit', 'PWR', 'SIGRTMIN', 'SIGRTMIN+3', 'RTMAX-1', 'SIGNONE', ''];
-    expect(names.map(signalNumber)).toEqual([15, 15, 3, 30, 34, 37, 63, 0, 0]);
+    expect(names.map(parseSignal)).toEqual([15, 15, 3, 30, 34, 37, 63, 0, 0]);
     const base = BigInt(Date.parse('2026-01-02T03:04:05Z')) * 1_000_000n;
-    expect(nanoseconds('2026-01-02T03:04:05.000000001Z')).toBe(base + 1n);
-    expect(nanoseconds('2026-01-02T03:04:05.5Z')).toBe(base + 500_000_000n);
-    expect(nanoseconds('2026-01-02T05:04:05+02:00')).toBe(base);
-    expect(nanoseconds('0001-01-01T00:00:00Z')).toBeLessThan(0n);
-    expect(nanoseconds(undefined)).toBe(0n);
+    expect(parseUnixNanos('2026-01-02T03:04:05.000000001Z')).toBe(base + 1n);
+    expect(parseUnixNanos('2026-01-02T03:04:05.5Z')).toBe(base + 500_000_000n);
+    expect(parseUnixNanos('2026-01-02T05:04:05+02:00')).toBe(base);
+    expect(parseUnixNanos('0001-01-01T00:00:00Z')).toBeLessThan(0n);
+    expect(parseUnixNanos(undefined)).toBe(0n);
   });
 });

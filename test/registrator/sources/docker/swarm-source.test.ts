@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { anyAddress } from '../../../../health-checks/forbidden.ts';
+import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import type { SwarmService } from '../../../../lib/host/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
@@ -25,9 +25,9 @@ describe('SwarmSource', () => {
     await engine.close();
   });
 
-  function follow(over: Partial<SwarmSourceOptions> = {}): Promise<unknown> {
+  function startSource(overrides: Partial<SwarmSourceOptions> = {}): Promise<unknown> {
     const log = { debug() {}, info() {}, warn() {}, error() {} };
-    const choices = {
+    const defaults = {
       allowLoopback: false,
       allAddresses: false,
       taggedAddresses: {},
@@ -36,7 +36,7 @@ describe('SwarmSource', () => {
     } as const;
     source = new SwarmSource(
       {
-        ...choices,
+        ...defaults,
         engine: { socketPath: engine.socketPath },
         hostname: 'h1',
         address: [{ kind: 'host' }],
@@ -45,23 +45,23 @@ describe('SwarmSource', () => {
         include: [],
         exclude: [],
         pollMs: 20,
-        checks: { resolve: anyAddress, heartbeats: new Heartbeats() },
-        ...over,
+        checks: { resolve: resolveAnyAddress, heartbeats: new Heartbeats() },
+        ...overrides,
       },
       log,
     );
     source.start({
       set: (group, services) => void groups.set(group, services),
-      checkHost() {},
+      setHostChecks() {},
       ready: () => {
         ready = true;
       },
     });
     return eventually('ready', () => ready);
   }
-  const shop = (over: Partial<SwarmService['Spec']> = {}): SwarmService => ({
+  const shop = (overrides: Partial<SwarmService['Spec']> = {}): SwarmService => ({
     ID: 's1',
-    Spec: { Name: 'shop', TaskTemplate: { ContainerSpec: { Env: ['SERVICE_TAGS=blue'] } }, ...over },
+    Spec: { Name: 'shop', TaskTemplate: { ContainerSpec: { Env: ['SERVICE_TAGS=blue'] } }, ...overrides },
     Endpoint: {
       Ports: [
         { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'ingress' },
@@ -72,44 +72,46 @@ describe('SwarmSource', () => {
   });
   const running = [{ ServiceID: 's1', Status: { State: 'running' } }];
   const networks = [{ Id: 'n1', Name: 'front' }];
-  const found = (): string[] =>
-    [...groups.values()].flat().map((one) => `${one.name} ${one.id} ${formatEndpoint(one)} ${one.state} ${one.tags}`);
+  const listServices = (): string[] =>
+    [...groups.values()]
+      .flat()
+      .map((service) => `${service.name} ${service.id} ${formatEndpoint(service)} ${service.state} ${service.tags}`);
 
   it('registers the ingress port, and marks it healthy while a task is running', async () => {
     engine.swarm = { '/services': [shop()], '/tasks': [], '/networks': networks };
-    await follow();
-    expect(found()).toEqual(['shop h1:shop:80 10.0.0.7:8080 starting blue']);
+    await startSource();
+    expect(listServices()).toEqual(['shop h1:shop:80 10.0.0.7:8080 starting blue']);
     engine.swarm['/tasks'] = running;
-    await eventually('up', () => found()[0] === 'shop h1:shop:80 10.0.0.7:8080 up blue');
+    await eventually('up', () => listServices()[0] === 'shop h1:shop:80 10.0.0.7:8080 up blue');
     engine.swarm['/services'] = [shop({ Labels: { SERVICE_NAME: 'store' } })];
-    await eventually('renamed', () => found()[0] === 'store h1:shop:80 10.0.0.7:8080 up blue');
+    await eventually('renamed', () => listServices()[0] === 'store h1:shop:80 10.0.0.7:8080 up blue');
     engine.swarm['/services'] = [];
-    await eventually('removed', () => found().length === 0);
+    await eventually('removed', () => listServices().length === 0);
   });
 
   it('registers the virtual IP with an address rule for its network', async () => {
     engine.swarm = { '/services': [shop()], '/tasks': running, '/networks': networks };
-    await follow({ address: [{ kind: 'network', name: 'front' }] });
-    expect(found()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
+    await startSource({ address: [{ kind: 'network', name: 'front' }] });
+    expect(listServices()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
   });
 
   it('never registers the virtual IP on the ingress network', async () => {
     const Endpoint = { ...shop().Endpoint, VirtualIPs: [{ NetworkID: 'n0', Addr: '10.0.0.3/24' }] };
     Endpoint.VirtualIPs.push({ NetworkID: 'n1', Addr: '10.0.9.5/24' });
-    const own = [{ Id: 'n0', Name: 'a-mesh', Ingress: true }, ...networks];
-    engine.swarm = { '/services': [{ ...shop(), Endpoint }], '/tasks': running, '/networks': own };
-    await follow({ address: [{ kind: 'container' }] });
-    expect(found()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
+    const allNetworks = [{ Id: 'n0', Name: 'a-mesh', Ingress: true }, ...networks];
+    engine.swarm = { '/services': [{ ...shop(), Endpoint }], '/tasks': running, '/networks': allNetworks };
+    await startSource({ address: [{ kind: 'container' }] });
+    expect(listServices()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
   });
 
   it('keeps its services during engine errors, and is ready immediately on a non-manager node', async () => {
-    await follow();
-    expect(found()).toEqual([]);
+    await startSource();
+    expect(listServices()).toEqual([]);
     engine.swarm = { '/services': [shop()], '/tasks': running, '/networks': networks };
-    await eventually('registered', () => found().length === 1);
+    await eventually('registered', () => listServices().length === 1);
     engine.failStatus = 500;
-    const asked = engine.requests.length;
-    await eventually('further questions', () => engine.requests.length > asked + 3);
-    expect(found()).toHaveLength(1);
+    const previousRequests = engine.requests.length;
+    await eventually('further questions', () => engine.requests.length > previousRequests + 3);
+    expect(listServices()).toHaveLength(1);
   });
 });

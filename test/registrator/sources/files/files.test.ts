@@ -2,16 +2,16 @@ import { mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { anyAddress } from '../../../../health-checks/forbidden.ts';
+import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
-import { apiSources } from '../../../../registrator/sources/api/sources.ts';
+import { createApiSources } from '../../../../registrator/sources/api/sources.ts';
 import { FILE_BYTES_MAX, FILES_MAX } from '../../../../registrator/sources/files/read.ts';
 import { FileSource } from '../../../../registrator/sources/files/source.ts';
 import { eventually, pause } from '../../wait.ts';
 
-let folder: string;
+let directory: string;
 let source: FileSource;
 let ready: boolean;
 /** Every report from the source, in order. */
@@ -19,56 +19,56 @@ let reports: { file: string; services: readonly Service[]; complete: boolean }[]
 let errors: { file?: string; reason?: string }[];
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-files-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-files-'));
   ready = false;
   reports = [];
   errors = [];
 });
 afterEach(async () => {
   await source.close();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
-function start(at = folder): void {
-  const keep = (fields: object): void => void errors.push(fields);
-  const log: Logger = { debug() {}, info() {}, warn: keep, error: keep };
-  const checks = { resolve: anyAddress, heartbeats: new Heartbeats() };
+function start(path = directory): void {
+  const record = (fields: object): void => void errors.push(fields);
+  const log: Logger = { debug() {}, info() {}, warn: record, error: record };
+  const checks = { resolve: resolveAnyAddress, heartbeats: new Heartbeats() };
   source = new FileSource(
     {
-      folder: at,
+      folder: path,
       hostname: 'h1',
       ip: () => '10.0.0.7',
       tags: ['site'],
       checks,
-      consul: apiSources(undefined, false).files,
+      consul: createApiSources(undefined, false).files,
     },
     log,
   );
   source.start({
     set: (group, services, complete = true) =>
       void reports.push({ file: group.slice(group.lastIndexOf('/') + 1), services, complete }),
-    checkHost() {},
+    setHostChecks() {},
     ready: () => {
       ready = true;
     },
   });
 }
 
-const service = (port: number, more = ''): string => `[[service]]\nname = "db"\nport = ${port}\n${more}\n`;
-const now = (file: string): number[] | undefined =>
+const service = (port: number, extra = ''): string => `[[service]]\nname = "db"\nport = ${port}\n${extra}\n`;
+const findLatestPorts = (file: string): number[] | undefined =>
   reports.findLast((report) => report.file === file)?.services.map(({ port }) => port);
-const see = (file: string, ...ports: number[]) =>
-  eventually(`${file} publishes ${ports}`, () => JSON.stringify(now(file)) === JSON.stringify(ports));
+const waitForPorts = (file: string, ...ports: number[]) =>
+  eventually(`${file} publishes ${ports}`, () => JSON.stringify(findLatestPorts(file)) === JSON.stringify(ports));
 
 describe('FileSource', () => {
   it('reads all files on startup, then reports ready', async () => {
-    await writeFile(join(folder, 'a.toml'), service(1, 'attrs = { Zone = "a" }\ntags = ["x"]'));
+    await writeFile(join(directory, 'a.toml'), service(1, 'attrs = { Zone = "a" }\ntags = ["x"]'));
     await writeFile(
-      join(folder, 'b.json'),
+      join(directory, 'b.json'),
       JSON.stringify({ service: [{ name: 'dns', ip: '::1', port: 53, protocol: 'udp' }] }),
     );
-    await writeFile(join(folder, '.hidden.toml'), service(3));
-    await writeFile(join(folder, 'notes.txt'), 'no service');
+    await writeFile(join(directory, '.hidden.toml'), service(3));
+    await writeFile(join(directory, 'notes.txt'), 'no service');
     start();
     await eventually('ready', () => ready);
     // New files are read once they have settled, which can happen in any order.
@@ -84,7 +84,7 @@ describe('FileSource', () => {
           state: 'up',
           tags: ['x', 'site'],
           attrs: { zone: 'a' },
-          origin: `file:${join(folder, 'a.toml')}`,
+          origin: `file:${join(directory, 'a.toml')}`,
         },
       ],
       [
@@ -97,7 +97,7 @@ describe('FileSource', () => {
           state: 'up',
           tags: ['site', 'udp'],
           attrs: {},
-          origin: `file:${join(folder, 'b.json')}`,
+          origin: `file:${join(directory, 'b.json')}`,
         },
       ],
     ]);
@@ -106,46 +106,46 @@ describe('FileSource', () => {
   it('tracks writes, atomic replacement and removal', async () => {
     start();
     await eventually('ready', () => ready);
-    const path = join(folder, 'a.toml');
+    const path = join(directory, 'a.toml');
     await writeFile(path, service(1));
-    await see('a.toml', 1);
+    await waitForPorts('a.toml', 1);
     await writeFile(path, service(2));
-    await see('a.toml', 2);
-    await writeFile(join(folder, '.a.toml.tmp'), service(3));
-    await rename(join(folder, '.a.toml.tmp'), path);
-    await see('a.toml', 3);
+    await waitForPorts('a.toml', 2);
+    await writeFile(join(directory, '.a.toml.tmp'), service(3));
+    await rename(join(directory, '.a.toml.tmp'), path);
+    await waitForPorts('a.toml', 3);
     expect(reports.map(({ services }) => services.length)).toEqual([1, 1, 1]);
     await rm(path);
-    await see('a.toml');
+    await waitForPorts('a.toml');
   });
 
   it('keeps a service registered if its file is removed and immediately rewritten', async () => {
-    const path = join(folder, 'a.toml');
+    const path = join(directory, 'a.toml');
     await writeFile(path, service(1));
     start();
-    await see('a.toml', 1);
+    await waitForPorts('a.toml', 1);
     await rm(path);
     await writeFile(path, service(2));
-    await see('a.toml', 2);
+    await waitForPorts('a.toml', 2);
     expect(reports.every(({ services }) => services.length === 1)).toBe(true);
   });
 
   it('reports an incrementally written file only once it is complete', async () => {
     start();
     await eventually('ready', () => ready);
-    const path = join(folder, 'a.json');
+    const path = join(directory, 'a.json');
     const text = JSON.stringify({ service: [{ name: 'a', port: 1 }] });
     for (let end = 1; end <= text.length; end += 9) {
       await writeFile(path, text.slice(0, end));
       await pause(end === 1 ? 200 : 5); // The source reads the file after the first part, but does not report it yet.
     }
     await writeFile(path, text);
-    await see('a.json', 1);
+    await waitForPorts('a.json', 1);
     expect(errors).toEqual([]);
   });
 
   it('waits for a half-written file to be completed, even if it was modified in the current millisecond', async () => {
-    const path = join(folder, 'a.json');
+    const path = join(directory, 'a.json');
     await writeFile(path, '{"service": [{"na');
     const { mtimeMs } = await stat(path);
     const clock = vi.spyOn(Date, 'now').mockReturnValue(Math.floor(mtimeMs));
@@ -160,23 +160,23 @@ describe('FileSource', () => {
   });
 
   it('keeps the last valid version of an invalid file, and reports the error location', async () => {
-    const path = join(folder, 'a.toml');
+    const path = join(directory, 'a.toml');
     await writeFile(path, service(1));
     start();
-    await see('a.toml', 1);
+    await waitForPorts('a.toml', 1);
     await writeFile(path, service(99_999));
     await eventually('an error', () => errors.length > 0);
     expect(errors[0]!.file).toBe(path);
     expect(errors[0]!.reason).toMatch(/^service\[0\]\.port: /);
-    expect(now('a.toml')).toEqual([1]);
+    expect(findLatestPorts('a.toml')).toEqual([1]);
     await writeFile(path, service(2));
-    await see('a.toml', 2);
+    await waitForPorts('a.toml', 2);
   });
 
   it('rejects a duplicate ID and an oversized file', async () => {
-    await writeFile(join(folder, 'a.toml'), service(1) + service(1));
-    await writeFile(join(folder, 'b.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX, '.'));
-    await writeFile(join(folder, 'c.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX + 1, '.'));
+    await writeFile(join(directory, 'a.toml'), service(1) + service(1));
+    await writeFile(join(directory, 'b.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX, '.'));
+    await writeFile(join(directory, 'c.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX + 1, '.'));
     start();
     await eventually('ready', () => ready);
     // The files are read concurrently, so the errors can arrive in any order.
@@ -184,8 +184,8 @@ describe('FileSource', () => {
       'service[1].id: duplicate ID "h1:db:1" for service "db"; give each instance a unique ID',
       `the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`,
     ]);
-    expect(now('b.toml')).toEqual([1]);
-    expect(now('c.toml')).toEqual([]);
+    expect(findLatestPorts('b.toml')).toEqual([1]);
+    expect(findLatestPorts('c.toml')).toEqual([]);
     expect(
       reports
         .filter(({ complete }) => !complete)
@@ -196,50 +196,50 @@ describe('FileSource', () => {
 
   it('reads at most FILES_MAX files', async () => {
     const name = (i: number): string => `f${String(i).padStart(4, '0')}.toml`;
-    for (let i = 0; i <= FILES_MAX; i++) await writeFile(join(folder, name(i)), service(i + 1));
+    for (let i = 0; i <= FILES_MAX; i++) await writeFile(join(directory, name(i)), service(i + 1));
     start();
     await eventually('ready', () => ready);
     expect(reports).toHaveLength(FILES_MAX);
-    expect(now(name(FILES_MAX))).toBeUndefined();
+    expect(findLatestPorts(name(FILES_MAX))).toBeUndefined();
     expect(errors.map(({ reason }) => reason)).toEqual([`more than ${FILES_MAX} files`]);
   });
 
   it('waits for a directory that does not exist yet', async () => {
-    const later = join(folder, 'later');
-    start(later);
+    const missingDirectory = join(directory, 'later');
+    start(missingDirectory);
     await eventually('a warning', () => errors.length > 0);
     expect(errors[0]!.reason).toMatch(/ENOENT/);
     expect(ready).toBe(false);
-    await mkdir(later);
-    await writeFile(join(later, 'a.toml'), service(1));
-    await see('a.toml', 1);
+    await mkdir(missingDirectory);
+    await writeFile(join(missingDirectory, 'a.toml'), service(1));
+    await waitForPorts('a.toml', 1);
     await eventually('ready', () => ready);
   });
 
   it('removes the services of a file that no longer defines any', async () => {
-    const path = join(folder, 'billing.toml');
+    const path = join(directory, 'billing.toml');
     await writeFile(path, service(1));
     start();
-    await see('billing.toml', 1);
+    await waitForPorts('billing.toml', 1);
     await writeFile(path, service(1).replace(/^(?=.)/gm, '#'));
-    await see('billing.toml');
+    await waitForPorts('billing.toml');
     expect(errors).toEqual([]);
   });
 
   it('registers the valid services in a partly invalid file, and reports the file as incomplete', async () => {
-    const path = join(folder, 'shop.yaml');
+    const path = join(directory, 'shop.yaml');
     const shop = (port: string): string =>
       `service:\n  - { name: pay, port: 8080 }\n  - { name: cart, port: ${port} }\n`;
     await writeFile(path, shop('eighty'));
     start();
-    await see('shop.yaml', 8080);
+    await waitForPorts('shop.yaml', 8080);
     expect(errors.map(({ reason }) => reason)).toEqual([expect.stringMatching(/^service\[1\]\.port: /)]);
     expect(reports.at(-1)!.complete).toBe(false);
     await writeFile(path, shop('8081'));
-    await see('shop.yaml', 8080, 8081);
+    await waitForPorts('shop.yaml', 8080, 8081);
     expect(reports.at(-1)!.complete).toBe(true);
     await writeFile(path, shop('eighty'));
     await eventually('the mistake is seen', () => !reports.at(-1)!.complete);
-    expect(now('shop.yaml')).toEqual([8080, 8081]);
+    expect(findLatestPorts('shop.yaml')).toEqual([8080, 8081]);
   });
 });

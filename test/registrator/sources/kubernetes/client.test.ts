@@ -10,24 +10,24 @@ import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { API_LIMITS, ApiClient } from '../../../../registrator/sources/kubernetes/api/client.ts';
 import { Credentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
 import { findAccess } from '../../../../registrator/sources/kubernetes/api/kubeconfig.ts';
-import { Authority, hasOpenssl, TlsFolder } from '../../../server/transport/tls/authority.ts';
-import { slowLine } from '../../../support/slow-line.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../../server/transport/tls/authority.ts';
+import { startFaultProxy } from '../../../support/slow-line.ts';
 
 const { signal } = new AbortController();
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
-  let authority: Authority;
-  let folder: TlsFolder;
+  let ca: TestCa;
+  let directory: TlsDirectory;
   let server: Server;
   let endpoint: string;
   let respond: RequestListener;
 
   beforeAll(async () => {
-    authority = new Authority('kubernetes');
-    folder = new TlsFolder();
-    folder.write('ca.crt', authority.cert);
-    const tls = { ...authority.issue('api', { names: 'IP:127.0.0.1' }), ca: authority.cert };
+    ca = new TestCa('kubernetes');
+    directory = new TlsDirectory();
+    directory.write('ca.crt', ca.cert);
+    const tls = { ...ca.issue('api', { names: 'IP:127.0.0.1' }), ca: ca.cert };
     server = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (...call) => respond(...call));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -40,8 +40,8 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
   });
   afterAll(() => {
     server.close().closeAllConnections();
-    authority.remove();
-    folder.remove();
+    ca.remove();
+    directory.remove();
   });
 
   /** Writes a kubeconfig with a BOM and CRLF line endings, as a Windows editor would. */
@@ -54,7 +54,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
       ],
       users: [{ name: 'u', user }],
     });
-    return folder.write('config', `\ufeff${text.replaceAll('\n', '\r\n')}`);
+    return directory.write('config', `\ufeff${text.replaceAll('\n', '\r\n')}`);
   }
 
   function connect(user: object = {}, cluster: object = {}, limits: Partial<typeof API_LIMITS> = {}) {
@@ -75,16 +75,16 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     const byToken = connect({ tokenFile: 'token' });
     const byCertificate = connect({ 'client-certificate': 'crt', 'client-key': 'key' });
     for (const name of ['first', 'second']) {
-      const { cert, key } = authority.issue(name);
-      for (const [file, text] of Object.entries({ crt: cert, key, token: `${name}\r\n` })) folder.write(file, text);
+      const { cert, key } = ca.issue(name);
+      for (const [file, text] of Object.entries({ crt: cert, key, token: `${name}\r\n` })) directory.write(file, text);
       expect([await byToken.get(), await byCertificate.get()]).toEqual([`Bearer ${name}`, name]);
     }
   });
 
   it('reloads inline credentials after they are rejected', async () => {
     const client = connect({ token: 'expired' });
-    const { cert, key } = authority.issue('inline');
-    const cluster = { 'certificate-authority': '', 'certificate-authority-data': base64(authority.cert) };
+    const { cert, key } = ca.issue('inline');
+    const cluster = { 'certificate-authority': '', 'certificate-authority-data': base64(ca.cert) };
     writeConfig({ 'client-certificate-data': base64(cert), 'client-key-data': base64(key) }, cluster);
     await expect(client.get()).rejects.toMatchObject({ status: 401 });
     expect(await client.get()).toBe('inline');
@@ -92,12 +92,12 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
 
   it('reruns an exec plugin only when its token has expired, and reports plugin errors', async () => {
     const script = `#!/bin/sh\n[ "$1" ] || { echo log in first >&2; exit 3; }\nprintf '{"status":{"token":"%s","expirationTimestamp":"%s"}}' "$WHO$$" "$1"`;
-    chmodSync(folder.write('plugin', script), 0o700);
+    chmodSync(directory.write('plugin', script), 0o700);
     const plugin = (args: string[] | null) =>
       connect({ exec: { apiVersion: 'v1', command: './plugin', args, env: [{ name: 'WHO', value: 'me' }] } });
-    const [lasting, expiring] = [plugin(['2999-01-01T00:00:00Z']), plugin(['2000-01-01T00:00:00Z'])];
-    expect(await lasting.get()).toMatch(/^Bearer me\d+$/);
-    expect(await lasting.get()).toBe(await lasting.get());
+    const [longLived, expiring] = [plugin(['2999-01-01T00:00:00Z']), plugin(['2000-01-01T00:00:00Z'])];
+    expect(await longLived.get()).toMatch(/^Bearer me\d+$/);
+    expect(await longLived.get()).toBe(await longLived.get());
     expect(await expiring.get()).not.toBe(await expiring.get());
     const missing = connect({ exec: { apiVersion: 'v1', command: './missing', installHint: 'Install it first.' } });
     await expect(missing.get()).rejects.toThrow('failed (ENOENT): Install it first.');
@@ -117,11 +117,11 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
   });
 
   it('merges the KUBECONFIG files, and rejects unsupported or invalid settings', () => {
-    const first = folder.write(
+    const first = directory.write(
       'first',
       'current-context: d\ncontexts: [{name: d, context: {cluster: k}}]\nusers: null',
     );
-    const env = { KUBECONFIG: `${first}:${folder.path}/missing:${writeConfig({ token: 't' })}` };
+    const env = { KUBECONFIG: `${first}:${directory.path}/missing:${writeConfig({ token: 't' })}` };
     expect(findAccess({ env }).token).toBeUndefined();
     expect(findAccess({ env, context: 'c' }).token).toEqual({ text: 't' });
     expect(() => findAccess({ env, context: 'x' })).toThrow('context "x" not found');
@@ -140,9 +140,9 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     await expect(connect().watch()).rejects.toThrow('ended within an event');
     respond = (_request, response) => response.flushHeaders();
     await expect(connect({}, {}, { watchSilenceMs: 50 }).watch()).rejects.toThrow('timed out');
-    const line = Object.assign(await slowLine(endpoint), { silent: true });
-    onTestFinished(() => line.close());
-    const cluster = { server: `https://${line.endpoint}` };
+    const proxy = Object.assign(await startFaultProxy(endpoint), { silent: true });
+    onTestFinished(() => proxy.close());
+    const cluster = { server: `https://${proxy.endpoint}` };
     await expect(connect({}, cluster, { connectMs: 50, requestSilenceMs: 600_000 }).get()).rejects.toThrow('timed out');
   });
 
@@ -155,7 +155,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     ['--kubernetes --no-docker', 'no kubeconfig found'],
   ])('rejects the flags %s', async (flags, message) => {
     const errors: string[] = [];
-    const context = { env: { HOME: folder.path }, writeError: (text: string) => void errors.push(text) };
+    const context = { env: { HOME: directory.path }, writeError: (text: string) => void errors.push(text) };
     expect(await runRegistrator(flags.split(' '), context)).toBe(2);
     expect(errors.join('')).toContain(message);
   });

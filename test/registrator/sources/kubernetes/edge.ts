@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import type { PodList } from 'kubernetes-types/core/v1.js';
 import { expect, type TestContext } from 'vitest';
 import { readPage } from '../../../docs/pages.ts';
-import { Actor } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/stage.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { CORE, type Site } from './site.ts';
+import { CORE_API_PATH, type KubernetesFixture } from './site.ts';
 
 export function readGuideBlock(language: string): string {
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(readPage('docs/kubernetes.md'))![1]!;
@@ -28,21 +28,21 @@ export function addPodNetwork(context: TestContext): void {
   context.onTestFinished(() => void change('del'));
 }
 
-export class Edge {
-  readonly #site: Site;
+export class EdgeProxy {
+  readonly #fixture: KubernetesFixture;
   readonly #config: string;
   readonly #pods = new Map<string, { ip: string; server: Server }>();
-  #nginx: Actor | undefined;
-  #started = 0;
+  #nginx: TestProcess | undefined;
+  #podsStarted = 0;
   port = 0;
 
-  constructor(site: Site) {
-    this.#site = site;
-    this.#config = join(site.directory, 'nginx.conf');
+  constructor(fixture: KubernetesFixture) {
+    this.#fixture = fixture;
+    this.#config = join(fixture.directory, 'nginx.conf');
   }
 
   async start(nginx: string, service: string): Promise<void> {
-    const { directory } = this.#site;
+    const { directory } = this.#fixture;
     this.port = await freePort();
     // Disable retries, which would hide dead pods. /upstreams lists the upstreams that the running workers use.
     const template = readGuideBlock('go')
@@ -53,7 +53,7 @@ export class Edge {
       )
       .replaceAll('"web"', `"${service}"`);
     writeFileSync(this.#config, 'events {}');
-    this.#nginx = new Actor(nginx, [
+    this.#nginx = new TestProcess(nginx, [
       '-p',
       directory,
       '-e',
@@ -63,34 +63,34 @@ export class Edge {
       '-g',
       'daemon off; pid nginx.pid;',
     ]);
-    await expect.poll(() => this.#workers()).toHaveLength(1);
+    await expect.poll(() => this.#listWorkers()).toHaveLength(1);
     for (const name of ['conf.d', 'templates']) mkdirSync(join(directory, name), { recursive: true });
     writeFileSync(join(directory, 'templates/nginx.tmpl'), template);
     writeFileSync(
       join(directory, 'conf.d/nginx.toml'),
       `[template]\nsrc = "nginx.tmpl"\ndest = "${this.#config}"\nreload_cmd = "kill -HUP ${this.#nginx.child.pid}"\n`,
     );
-    this.#site.run('renderer', ['confd', '--watch', '--confdir', directory]);
+    this.#fixture.run('renderer', ['confd', '--watch', '--confdir', directory]);
   }
 
   async stop(): Promise<void> {
-    await this.#nginx?.end('SIGTERM');
+    await this.#nginx?.kill('SIGTERM');
     for (const { server } of this.#pods.values()) server.close();
   }
 
   /** Changes with every reload. */
   get generation(): string {
-    return this.#workers().join();
+    return this.#listWorkers().join();
   }
 
   /** Lists the active upstreams. Resolves with undefined during a reload. */
-  async upstreams(): Promise<string[] | undefined> {
+  async listUpstreams(): Promise<string[] | undefined> {
     const request = fetch(`http://127.0.0.1:${this.port}/upstreams`, { headers: { connection: 'close' } });
     const text = await request.then(
       (response) => response.text(),
       () => undefined,
     );
-    return this.#workers().length === 1 ? text?.split(' ').filter(Boolean) : undefined;
+    return this.#listWorkers().length === 1 ? text?.split(' ').filter(Boolean) : undefined;
   }
 
   /**
@@ -99,31 +99,31 @@ export class Edge {
    */
   async syncPods(app: string): Promise<string[]> {
     const { items }: PodList = JSON.parse(
-      await this.#site.plane.request('GET', `${CORE}/pods?labelSelector=app=${app}`),
+      await this.#fixture.plane.request('GET', `${CORE_API_PATH}/pods?labelSelector=app=${app}`),
     );
-    const upstreams = await this.upstreams();
+    const upstreams = await this.listUpstreams();
     for (const { metadata } of items) {
       const name = metadata!.name!;
       const pod = this.#pods.get(name);
       if (pod === undefined) await this.#startPod(name);
       else if (metadata!.deletionTimestamp && upstreams?.includes(`${pod.ip}:8080`) === false) {
         pod.server.close().closeAllConnections();
-        await this.#site.removePod(name);
+        await this.#fixture.removePod(name);
       }
     }
     return items.map(({ spec }) => spec!.containers[0]!.image!);
   }
 
   async #startPod(name: string): Promise<void> {
-    const ip = `10.245.0.${++this.#started}`;
+    const ip = `10.245.0.${++this.#podsStarted}`;
     const server = createServer((_request, response) => void response.end('ok'));
     this.#pods.set(name, { ip, server });
-    await this.#site.setPodStatus(name, ip, false);
+    await this.#fixture.setPodStatus(name, ip, false);
     await once(server.listen(8080, ip), 'listening');
-    await this.#site.setPodStatus(name, ip, true);
+    await this.#fixture.setPodStatus(name, ip, true);
   }
 
-  #workers(): string[] {
+  #listWorkers(): string[] {
     const { pid } = this.#nginx!.child;
     return readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ').filter(Boolean);
   }

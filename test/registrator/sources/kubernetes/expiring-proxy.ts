@@ -6,9 +6,9 @@ import { get } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream';
 import { onTestFinished } from 'vitest';
-import type { Site } from './site.ts';
+import type { KubernetesFixture } from './site.ts';
 
-export async function startExpiringProxy({ plane, token }: Site) {
+export async function startExpiringProxy({ plane, token }: KubernetesFixture) {
   const options = { ca: readFileSync(plane.caFile), headers: { authorization: `Bearer ${token}` }, agent: false };
   let isExpiring = false;
   let areListsBlocked = false;

@@ -16,11 +16,13 @@ function summarize(annotations: object, spec: object = {}, slices: object[] = [s
     status: { loadBalancer: { ingress: [{ hostname: 'lb.example.org' }] } },
   };
   const { omission, ports, warnings } = describeService(
-    { service: SERVICES.reduce(object), slices: slices.map((each) => SLICES.reduce(each)), nodes: new Map() },
+    { service: SERVICES.reduce(object), slices: slices.map((raw) => SLICES.reduce(raw)), nodes: new Map() },
     { cluster: 'east', address: 'pod', suffix: 'auto', tags: [] },
   );
   const lines = ports.flatMap(
-    (each) => each.omission?.reason ?? each.instances.map(({ name, id, ip, port }) => `${name}/${id} ${ip} ${port}`),
+    (portResult) =>
+      portResult.omission?.reason ??
+      portResult.instances.map(({ name, id, ip, port }) => `${name}/${id} ${ip} ${port}`),
   );
   return omission?.reason ?? [...lines, ...warnings].join('\n');
 }
@@ -110,7 +112,7 @@ it('registers a dual-stack pod once', () => {
 });
 
 it('skips hostnames and slices without ports or endpoints', () => {
-  for (const each of [slice('FQDN', 'example.org'), slice('IPv4', '10.1.0.1', null), { endpoints: null }]) {
-    expect(summarize({}, {}, [each])).toContain('it has no endpoints');
+  for (const invalidSlice of [slice('FQDN', 'example.org'), slice('IPv4', '10.1.0.1', null), { endpoints: null }]) {
+    expect(summarize({}, {}, [invalidSlice])).toContain('it has no endpoints');
   }
 });

@@ -10,23 +10,23 @@ import { promisify } from 'node:util';
 import { expect } from 'vitest';
 import { ControlPlane } from '../../../../bench/kubernetes/control-plane.ts';
 import { Client } from '../../../../client/etcd/client.ts';
-import { textOf } from '../../../../client/kv/key.ts';
+import { decodeText } from '../../../../client/kv/key.ts';
 import type { Instance } from '../../../../model/services/instance.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
-import type { Actor } from '../../../e2e/discovery/stage.ts';
-import { KUBERNETES } from '../../../packaging/manifests.ts';
+import type { TestProcess } from '../../../e2e/discovery/stage.ts';
+import { KUBERNETES_DIRECTORY } from '../../../packaging/manifests.ts';
 import { startRosterCommand } from '../../../packaging/program.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
-export const CORE = '/api/v1/namespaces/default';
+export const CORE_API_PATH = '/api/v1/namespaces/default';
 export const TTL_SECONDS = 10;
 
 export class AgentProcess {
-  readonly actor: Actor;
+  readonly actor: TestProcess;
   readonly url: string;
 
-  constructor(actor: Actor, url: string) {
+  constructor(actor: TestProcess, url: string) {
     this.actor = actor;
     this.url = url;
   }
@@ -40,20 +40,20 @@ export class AgentProcess {
   }
 
   async ready(): Promise<this> {
-    await expect.poll(async () => `${await this.get('/ready')}${this.actor.errors}`).toMatch(/^ready/);
+    await expect.poll(async () => `${await this.get('/ready')}${this.actor.stderr}`).toMatch(/^ready/);
     return this;
   }
 
-  async leads(isLeader = true): Promise<void> {
+  async waitForLeadership(isLeader = true): Promise<void> {
     await expect
       .poll(() => this.get('/metrics'), { interval: 200 })
       .toContain(`_kubernetes_leader ${Number(isLeader)}\n`);
   }
 }
 
-export class Site {
+export class KubernetesFixture {
   readonly directory = mkdtempSync(join(tmpdir(), 'roster-kubernetes-'));
-  readonly actors: Actor[] = [];
+  readonly actors: TestProcess[] = [];
   backend!: RunningRoster;
   store!: RunningRoster;
   plane!: ControlPlane;
@@ -66,7 +66,7 @@ export class Site {
     this.plane = await ControlPlane.create(this.directory, this.backend.endpoint);
     await Promise.all([this.startPlane(), this.#startStore()]);
     await this.kubectl('create', 'namespace', 'roster');
-    await this.kubectl('apply', '--filename', `${KUBERNETES}agent/rbac.yaml`);
+    await this.kubectl('apply', '--filename', `${KUBERNETES_DIRECTORY}agent/rbac.yaml`);
     this.token = await this.kubectl('create', 'token', 'roster-agent', '--namespace', 'roster');
     this.kubeconfig = this.plane.writeKubeconfig({ token: this.token });
     for (const n of [1, 2]) {
@@ -99,8 +99,8 @@ export class Site {
 
   /** Stops all processes that a test started, and clears the store. */
   async reset(): Promise<void> {
-    await Promise.all(this.actors.splice(0).map((actor) => actor.end('SIGKILL')));
-    await this.plane.request('DELETE', `${CORE}/services?labelSelector=app`);
+    await Promise.all(this.actors.splice(0).map((actor) => actor.kill('SIGKILL')));
+    await this.plane.request('DELETE', `${CORE_API_PATH}/services?labelSelector=app`);
     await this.ctl('del', '--prefix', '/');
   }
 
@@ -119,7 +119,7 @@ export class Site {
     return rosterctl(['--endpoints', this.store.endpoint, '--user', 'root:secret', ...args]);
   }
 
-  run(user: 'agent' | 'renderer', args: readonly string[]): Actor {
+  run(user: 'agent' | 'renderer', args: readonly string[]): TestProcess {
     const actor = startRosterCommand(args, { ETCDCTL_ENDPOINTS: this.store.endpoint, ETCDCTL_USER: `${user}:secret` });
     this.actors.push(actor);
     return actor;
@@ -138,7 +138,7 @@ export class Site {
   }
 
   async addService(name: string, annotations: object = {}, spec: object = {}): Promise<void> {
-    await this.plane.request('POST', `${CORE}/services`, {
+    await this.plane.request('POST', `${CORE_API_PATH}/services`, {
       metadata: { name, labels: { app: name }, annotations: { 'roster.register': 'true', ...annotations } },
       spec: { selector: { app: name }, ports: [{ port: 80, targetPort: 8080 }], ...spec },
     });
@@ -146,7 +146,7 @@ export class Site {
 
   /** Adds the pod `<app>-<n>` at `10.244.0.<n>`. */
   async addPod(app: string, n: number, nodeName = 'n1'): Promise<void> {
-    await this.plane.request('POST', `${CORE}/pods`, {
+    await this.plane.request('POST', `${CORE_API_PATH}/pods`, {
       metadata: { name: `${app}-${n}`, labels: { app } },
       spec: { nodeName, containers: [{ name: 'app', image: 'none' }] },
     });
@@ -156,15 +156,15 @@ export class Site {
   async setPodStatus(name: string, ip: string, isReady: boolean): Promise<void> {
     const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
     const status = { phase: 'Running', podIP: ip, podIPs: [{ ip }], conditions };
-    await this.plane.request('PATCH', `${CORE}/pods/${name}/status`, { status });
+    await this.plane.request('PATCH', `${CORE_API_PATH}/pods/${name}/status`, { status });
   }
 
   async removePod(name: string): Promise<void> {
-    await this.plane.request('DELETE', `${CORE}/pods/${name}?gracePeriodSeconds=0`);
+    await this.plane.request('DELETE', `${CORE_API_PATH}/pods/${name}?gracePeriodSeconds=0`);
   }
 
   async instances(service: string): Promise<Instance[]> {
-    return (await this.client.getPrefix(`/catalog/${service}/`)).kvs.map(({ value }) => JSON.parse(textOf(value)));
+    return (await this.client.getPrefix(`/catalog/${service}/`)).kvs.map(({ value }) => JSON.parse(decodeText(value)));
   }
 
   /** Waits until the service has exactly the expected instances, each formatted as `ip:port state`. */
@@ -174,7 +174,7 @@ export class Site {
   }
 
   /** Lists every instance key with its revision. The result changes whenever an instance is written or deleted. */
-  async revisions(): Promise<string[]> {
+  async listRevisions(): Promise<string[]> {
     const lists = await Promise.all(['/catalog/', '/services/'].map((prefix) => this.client.getPrefix(prefix)));
     return lists.flatMap(({ kvs }) => kvs.map((kv) => `${kv.key}@${kv.mod_revision}`));
   }
@@ -186,13 +186,13 @@ export class Site {
     return async () => {
       await this.store.kill();
       rmSync(this.store.dataDir, { recursive: true });
-      expect(await startRosterCommand(['snapshot', 'restore', file, '--data-dir', this.store.dataDir]).gone).toBe(0);
+      expect(await startRosterCommand(['snapshot', 'restore', file, '--data-dir', this.store.dataDir]).exited).toBe(0);
       await this.store.start();
     };
   }
 
   /** Waits long enough for any lease that is no longer being renewed to expire. */
-  async outlastTtl(): Promise<void> {
+  async waitForLeaseExpiry(): Promise<void> {
     const { ID } = await this.client.leaseGrant(TTL_SECONDS + 1);
     await expect.poll(async () => (await this.client.leaseTimeToLive(ID)).TTL, { interval: 250 }).toBe(-1);
   }

@@ -12,7 +12,7 @@ import {
 } from '../../../../registrator/sources/kubernetes/api/client.ts';
 import {
   type ApiObject,
-  keyOf,
+  formatObjectKey,
   listAll,
   NODES,
   OBJECTS_MAX,
@@ -21,7 +21,7 @@ import {
   SLICES,
 } from '../../../../registrator/sources/kubernetes/api/resources.ts';
 import { KubernetesSource } from '../../../../registrator/sources/kubernetes/source.ts';
-import { runs } from '../../../support/tier.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 
 /** Serves one object per page. */
 class ModelApi implements KubernetesApi {
@@ -44,7 +44,7 @@ class ModelApi implements KubernetesApi {
     await sleep(this.pageMs, signal);
     this.#check(path, version, signal);
     const events = this.#history.slice(0, version).filter((event) => event.path === path);
-    const latest = new Map(events.map((event) => [keyOf(event.object), event]));
+    const latest = new Map(events.map((event) => [formatObjectKey(event.object), event]));
     const items = [...latest.values()].flatMap(({ type, object }) => (type === 'DELETED' ? [] : object));
     const next = index + 1 < items.length ? `${version}:${index + 1}` : '';
     return {
@@ -73,14 +73,19 @@ class ModelApi implements KubernetesApi {
 
 const STATES = ['up', 'draining', 'failing'] as const;
 const CONDITIONS = { up: {}, draining: { ready: true, terminating: true }, failing: { ready: false } };
-const place = { namespace: fc.constantFrom('a', 'b'), service: fc.constantFrom('x', 'y') };
+const serviceRef = { namespace: fc.constantFrom('a', 'b'), service: fc.constantFrom('x', 'y') };
 const common = { isDeleted: fc.constantFrom(false, false, false, true) };
 const change = fc.oneof(
-  fc.record({ kind: fc.constant('service'), ...common, ...place, mode: fc.constantFrom('pod', 'node-port', 'off') }),
+  fc.record({
+    kind: fc.constant('service'),
+    ...common,
+    ...serviceRef,
+    mode: fc.constantFrom('pod', 'node-port', 'off'),
+  }),
   fc.record({
     kind: fc.constant('slice'),
     ...common,
-    ...place,
+    ...serviceRef,
     slice: fc.nat(2),
     pods: fc.array(fc.record({ pod: fc.nat(3), state: fc.constantFrom(...STATES) }), { maxLength: 4 }),
   }),
@@ -89,23 +94,23 @@ const change = fc.oneof(
 type Change = typeof change extends fc.Arbitrary<infer T> ? T : never;
 const fault = fc.constantFrom('compact', 'resync', SERVICES.path, SLICES.path, NODES.path);
 
-function toObject(each: Change): [string, ApiObject & Record<string, unknown>] {
-  if (each.kind === 'node') {
+function toObject(step: Change): [string, ApiObject & Record<string, unknown>] {
+  if (step.kind === 'node') {
     return [
       NODES.path,
-      { metadata: { name: `n${each.node}` }, status: { addresses: [{ type: 'InternalIP', address: each.ip }] } },
+      { metadata: { name: `n${step.node}` }, status: { addresses: [{ type: 'InternalIP', address: step.ip }] } },
     ];
   }
-  const { namespace, service } = each;
-  if (each.kind === 'service') {
-    const annotations = { 'roster.register': String(each.mode !== 'off'), 'roster.address': each.mode };
+  const { namespace, service } = step;
+  if (step.kind === 'service') {
+    const annotations = { 'roster.register': String(step.mode !== 'off'), 'roster.address': step.mode };
     return [
       SERVICES.path,
       { metadata: { namespace, name: service, annotations }, spec: { ports: [{ port: 80, nodePort: 30080 }] } },
     ];
   }
-  const metadata = { namespace, name: `s${each.slice}`, labels: { [SERVICE_LABEL]: service } };
-  const endpoints = each.pods.map(({ pod, state }) => ({
+  const metadata = { namespace, name: `s${step.slice}`, labels: { [SERVICE_LABEL]: service } };
+  const endpoints = step.pods.map(({ pod, state }) => ({
     addresses: [`10.1.0.${pod}`],
     nodeName: `n${pod % 2}`,
     conditions: CONDITIONS[state],
@@ -113,16 +118,16 @@ function toObject(each: Change): [string, ApiObject & Record<string, unknown>] {
   return [SLICES.path, { metadata, addressType: 'IPv4', ports: [{ port: 8080 }], endpoints }];
 }
 
-function join(objects: readonly Change[]): string[] {
+function computeExpectedInstances(objects: readonly Change[]): string[] {
   const lines = new Map<string, string>();
-  const nodes = objects.filter((each) => each.kind === 'node');
-  const slices = objects.filter((each) => each.kind === 'slice');
-  for (const { namespace, service, mode } of objects.filter((each) => each.kind === 'service')) {
+  const nodes = objects.filter((object) => object.kind === 'node');
+  const slices = objects.filter((object) => object.kind === 'slice');
+  for (const { namespace, service, mode } of objects.filter((object) => object.kind === 'service')) {
     const pods = slices
-      .filter((each) => each.namespace === namespace && each.service === service)
-      .flatMap((each) => each.pods);
+      .filter((slice) => slice.namespace === namespace && slice.service === service)
+      .flatMap((slice) => slice.pods);
     for (const { pod, state } of pods.toSorted((a, b) => STATES.indexOf(b.state) - STATES.indexOf(a.state))) {
-      const node = nodes.find((each) => each.node === pod % 2);
+      const node = nodes.find((candidate) => candidate.node === pod % 2);
       const stem = `east:${namespace}.${service}`;
       if (mode === 'pod') lines.set(`${stem}.10.1.0.${pod}:80`, `10.1.0.${pod}:8080 ${state}`);
       if (mode === 'node-port' && node) lines.set(`${stem}.n${node.node}:80`, `${node.ip}:30080 ${state}`);
@@ -131,7 +136,7 @@ function join(objects: readonly Change[]): string[] {
   return [...lines].map((line) => line.join(' ')).sort();
 }
 
-class World {
+class SourceHarness {
   readonly api = new ModelApi();
   readonly source = new KubernetesSource(
     this.api,
@@ -141,19 +146,19 @@ class World {
   readonly #objects = new Map<string, Change>();
   readonly #groups = new Map<string, readonly Service[]>();
   reports = 0;
-  whenReady: string[] | undefined;
+  instancesAtReady: string[] | undefined;
 
   constructor(initial: readonly Change[]) {
-    for (const each of initial) this.apply(each);
+    for (const step of initial) this.apply(step);
     this.source.start({
       set: (group, services) => {
         this.reports++;
         this.#groups.set(group, services);
       },
       ready: () => {
-        this.whenReady = this.actual;
+        this.instancesAtReady = this.actual;
       },
-      checkHost() {},
+      setHostChecks() {},
     });
   }
 
@@ -165,7 +170,7 @@ class World {
   }
 
   get expected(): string[] {
-    return join([...this.#objects.values()].filter(({ isDeleted }) => !isDeleted));
+    return computeExpectedInstances([...this.#objects.values()].filter(({ isDeleted }) => !isDeleted));
   }
 
   get objects(): Change[] {
@@ -177,7 +182,7 @@ class World {
     else if (step === 'resync') void this.source.resync();
     else if (typeof step !== 'string') {
       const [path, object] = toObject(step);
-      this.#objects.set(path + keyOf(object), step);
+      this.#objects.set(path + formatObjectKey(object), step);
       this.api.write(path, object, step.isDeleted);
     } else if (!this.api.failing.delete(step)) this.api.failing.add(step);
   }
@@ -203,51 +208,51 @@ it('is complete when ready, converges after any changes and faults, and reports 
     timed(fault),
     timed(fc.oneof(change, fault)),
     async (initial, faults, steps) => {
-      const world = new World(initial);
+      const harness = new SourceHarness(initial);
       try {
-        await world.play(faults);
-        expect(world.whenReady).toEqual(world.expected);
-        const before = { digest: world.source.digest, lines: world.actual.join() };
-        await world.play(steps);
-        if (world.actual.join() !== before.lines) expect(world.source.digest).not.toBe(before.digest);
-        expect(world.actual).toEqual(world.expected);
-        const { reports } = world;
-        await world.play(faults);
-        expect([world.reports, world.source.freshness.state]).toEqual([reports, 'current']);
+        await harness.play(faults);
+        expect(harness.instancesAtReady).toEqual(harness.expected);
+        const before = { digest: harness.source.digest, lines: harness.actual.join() };
+        await harness.play(steps);
+        if (harness.actual.join() !== before.lines) expect(harness.source.digest).not.toBe(before.digest);
+        expect(harness.actual).toEqual(harness.expected);
+        const { reports } = harness;
+        await harness.play(faults);
+        expect([harness.reports, harness.source.freshness.state]).toEqual([reports, 'current']);
       } finally {
-        await world.source.close();
+        await harness.source.close();
       }
     },
   );
-  await fc.assert(property, { numRuns: runs(150) });
+  await fc.assert(property, { numRuns: scaleRuns(150) });
 });
 
 it('has the same digest as a replica that started later', async () => {
   const changes = fc.array(change, { minLength: 10 });
   const property = fc.asyncProperty(changes, changes, async (initial, later) => {
-    const first = new World(initial);
-    await first.play(later.map((each) => [each, 700]));
-    const second = new World(first.objects.toReversed());
+    const first = new SourceHarness(initial);
+    await first.play(later.map((step) => [step, 700]));
+    const second = new SourceHarness(first.objects.toReversed());
     expect(second.source.digest).toBeUndefined();
     await second.play([]);
     await Promise.all([first.source.close(), second.source.close()]);
     expect(second.source.digest).toBe(first.source.digest);
   });
-  await fc.assert(property, { numRuns: runs(50) });
+  await fc.assert(property, { numRuns: scaleRuns(50) });
 });
 
 it('distinguishes a slow resync from a stalled resync', async () => {
-  const world = new World(
+  const harness = new SourceHarness(
     Array.from({ length: 9 }, (_, node) => ({ kind: 'node', node, ip: '10.0.0.1', isDeleted: false })),
   );
-  await world.play([]);
-  world.api.pageMs = 4_000;
-  await world.play([['resync', 10_000]]);
-  expect(world.source).toMatchObject({ freshness: { state: 'stale' }, isResyncing: true });
-  world.api.pageMs = 60_000;
+  await harness.play([]);
+  harness.api.pageMs = 4_000;
+  await harness.play([['resync', 10_000]]);
+  expect(harness.source).toMatchObject({ freshness: { state: 'stale' }, isResyncing: true });
+  harness.api.pageMs = 60_000;
   await vi.advanceTimersByTimeAsync(15_000);
-  expect(world.source.isResyncing).toBe(false);
-  await world.source.close();
+  expect(harness.source.isResyncing).toBe(false);
+  await harness.source.close();
 });
 
 it('rejects a response that is not a list or has too many objects', async () => {
@@ -259,22 +264,22 @@ it('rejects a response that is not a list or has too many objects', async () => 
 });
 
 it('reports a misconfigured Service while it is the leader, until the Service is fixed or deleted', async () => {
-  const world = new World([]);
+  const harness = new SourceHarness([]);
   const write = async (register: string, isDeleted = false): Promise<void> => {
     const metadata = { namespace: 'a', name: 'x', annotations: { 'roster.register': register } };
-    world.api.write(SERVICES.path, { metadata, spec: { ports: [{ port: 80 }] } }, isDeleted);
+    harness.api.write(SERVICES.path, { metadata, spec: { ports: [{ port: 80 }] } }, isDeleted);
     await vi.advanceTimersByTimeAsync(5_000);
   };
   for (const isDeleted of [false, true]) {
     await write('ture');
-    expect(world.source.problems).toEqual([
+    expect(harness.source.problems).toEqual([
       { subject: 'Kubernetes Service a/x', reason: expect.stringContaining('"true" or "false"'), services: ['x'] },
     ]);
     await write(isDeleted ? 'ture' : 'true', isDeleted);
-    expect(world.source.problems).toEqual([]);
+    expect(harness.source.problems).toEqual([]);
   }
   await write('ture');
-  world.source.isLeader = () => false;
-  expect(world.source.problems).toEqual([]);
-  await world.source.close();
+  harness.source.isLeader = () => false;
+  expect(harness.source.problems).toEqual([]);
+  await harness.source.close();
 });

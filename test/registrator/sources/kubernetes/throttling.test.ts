@@ -6,28 +6,28 @@ import { API_LIMITS, ApiClient } from '../../../../registrator/sources/kubernete
 import { Credentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
 import { Reflector } from '../../../../registrator/sources/kubernetes/api/reflector.ts';
 import { NODES } from '../../../../registrator/sources/kubernetes/api/resources.ts';
-import { temporaryFolders } from '../../../ctl/folders.ts';
+import { createTempDirFactory } from '../../../ctl/folders.ts';
 
-type Answer = (response: ServerResponse) => void;
+type Responder = (response: ServerResponse) => void;
 
-const newFolder = temporaryFolders();
+const createDirectory = createTempDirFactory();
 const node = (name: string, resourceVersion = '1') => ({ metadata: { name, resourceVersion } });
 const send =
-  (...objects: object[]): Answer =>
+  (...objects: object[]): Responder =>
   (response) =>
     response.end(objects.map((object) => `${JSON.stringify(object)}\n`).join(''));
 const page = (name: string, next?: string) =>
   send({ metadata: { resourceVersion: '1', continue: next }, items: [node(name)] });
-const throttle: Answer = (response) => response.writeHead(429, { 'retry-after': '1' }).end('Too many requests');
+const throttle: Responder = (response) => response.writeHead(429, { 'retry-after': '1' }).end('Too many requests');
 
 /** Starts an API server that uses the responders in order and leaves later requests pending. */
-async function startApi(answers: Answer[], limits = API_LIMITS) {
+async function startApi(responders: Responder[], limits = API_LIMITS) {
   const requests: { what: string; atMs: number }[] = [];
   const server = createServer(({ url }, response) => {
     const query = new URL(url!, 'http://api').searchParams;
     const what = query.has('watch') ? `watch ${query.get('resourceVersion')}` : `page ${query.get('continue') ?? 1}`;
     requests.push({ what, atMs: performance.now() });
-    answers.shift()?.(response);
+    responders.shift()?.(response);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
@@ -36,8 +36,8 @@ async function startApi(answers: Answer[], limits = API_LIMITS) {
     contexts: [{ name: 'c', context: { cluster: 'c' } }],
     clusters: [{ name: 'c', cluster }],
   };
-  const folder = await newFolder({ config: JSON.stringify(config) });
-  const api = new ApiClient(new Credentials({ kubeconfig: `${folder}/config`, env: {} }), {
+  const directory = await createDirectory({ config: JSON.stringify(config) });
+  const api = new ApiClient(new Credentials({ kubeconfig: `${directory}/config`, env: {} }), {
     ...limits,
     connectMs: 60_000,
   });

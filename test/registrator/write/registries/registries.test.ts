@@ -10,7 +10,7 @@ import { silentLogger } from '../../../../lib/host/log.ts';
 import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { EtcdRegistry } from '../../../../registrator/write/registries/etcd-registry.ts';
 import { RedisRegistry } from '../../../../registrator/write/registries/redis-registry.ts';
-import { type RegistryPlace, registryConformance } from '../../../conformance/registry.ts';
+import { type RegistryFixture, registryConformance } from '../../../conformance/registry.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunningRedis, startRedis } from '../../../support/redis.ts';
 import { startSecuredEtcd } from '../../secured-etcd.ts';
@@ -18,16 +18,16 @@ import { startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
 /** Creates a conformance fixture for a registry that speaks the etcd protocol. */
-function etcdPlace(connect: () => Client, stop: () => Promise<void>): RegistryPlace {
-  const own = connect();
+function createEtcdFixture(connect: () => Client, stop: () => Promise<void>): RegistryFixture {
+  const direct = connect();
   return {
     async connect() {
       const client = connect();
       return { registry: new EtcdRegistry(client), close: () => client.close() };
     },
-    put: async (key, value) => void (await own.put(key, value)),
+    put: async (key, value) => void (await direct.put(key, value)),
     async close() {
-      own.close();
+      direct.close();
       await stop();
     },
   };
@@ -35,7 +35,7 @@ function etcdPlace(connect: () => Client, stop: () => Promise<void>): RegistryPl
 
 registryConformance('Roster', async () => {
   const store = await startStore();
-  return etcdPlace(
+  return createEtcdFixture(
     () => new Client({ endpoints: [store.endpoint] }),
     () => store.stop(),
   );
@@ -45,7 +45,7 @@ const etcd = findPeer('etcd');
 describe.skipIf(etcd === undefined)('with etcd', () => {
   registryConformance('etcd with TLS and a login', async () => {
     const server = await startSecuredEtcd(etcd!);
-    return etcdPlace(server.connect, server.stop);
+    return createEtcdFixture(server.connect, server.stop);
   });
 });
 
@@ -56,15 +56,15 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
 
   registryConformance('redis-server with a password', async () => {
     const server = await startRedis(redisServer!, ['--requirepass', 'pw']);
-    const own = connect(server.port);
+    const direct = connect(server.port);
     return {
       async connect() {
         const redis = connect(server.port);
         return { registry: new RedisRegistry(redis), close: () => redis.disconnect() };
       },
-      put: async (key, value) => void (await own.set(key, value)),
+      put: async (key, value) => void (await direct.set(key, value)),
       async close() {
-        own.disconnect();
+        direct.disconnect();
         await server.stop();
       },
     };
@@ -93,13 +93,13 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
     });
 
     it('the agent registers services as plain strings with a TTL when given a Redis URI', async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'roster-redis-agent-'));
+      const directory = await mkdtemp(join(tmpdir(), 'roster-redis-agent-'));
       const redis = connect(server.port);
       const signals = new EventEmitter();
       try {
-        await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
-        const words = ['--no-docker', '--files', folder, '--hostname', 'h1', `redis://:pw@${server.endpoint}`];
-        const status = runRegistrator(words, { env: {}, signals, log: silentLogger });
+        await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
+        const args = ['--no-docker', '--files', directory, '--hostname', 'h1', `redis://:pw@${server.endpoint}`];
+        const status = runRegistrator(args, { env: {}, signals, log: silentLogger });
         await eventually('registered', () => redis.get('/services/db/h1:db:5432'));
         expect(await redis.get('/services/db/h1:db:5432')).toBe('10.0.0.9:5432');
         expect(await redis.pttl('/services/db/h1:db:5432')).toBeGreaterThan(0);
@@ -109,27 +109,27 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
       } finally {
         signals.emit('SIGTERM');
         redis.disconnect();
-        await rm(folder, { recursive: true, force: true });
+        await rm(directory, { recursive: true, force: true });
       }
     });
 
     it('the agent reconnects to the new primary after a failover', async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'roster-redis-failover-'));
+      const directory = await mkdtemp(join(tmpdir(), 'roster-redis-failover-'));
       const [old, next] = await Promise.all([startRedis(redisServer!), startRedis(redisServer!)]);
       let primary = old;
-      const address = createServer((near) => {
-        const far = connectTo(primary.port, '127.0.0.1');
-        for (const socket of [near, far]) socket.on('error', () => {});
-        near.pipe(far).pipe(near);
+      const proxy = createServer((downstream) => {
+        const upstream = connectTo(primary.port, '127.0.0.1');
+        for (const socket of [downstream, upstream]) socket.on('error', () => {});
+        downstream.pipe(upstream).pipe(downstream);
       });
-      await new Promise<void>((resolve) => address.listen(0, '127.0.0.1', resolve));
+      await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
       const [before, after] = [old, next].map(({ port }) => new Redis({ port }));
       const signals = new EventEmitter();
       try {
-        await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
-        const uri = `redis://127.0.0.1:${(address.address() as AddressInfo).port}`;
-        const words = ['--no-docker', '--files', folder, '--hostname', 'h1', '--ttl', '3', uri];
-        const status = runRegistrator(words, { env: {}, signals, log: silentLogger });
+        await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
+        const uri = `redis://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+        const args = ['--no-docker', '--files', directory, '--hostname', 'h1', '--ttl', '3', uri];
+        const status = runRegistrator(args, { env: {}, signals, log: silentLogger });
         await eventually('registered', () => before!.get('/services/db/h1:db:5432'));
         primary = next;
         await before!.replicaof('127.0.0.1', next.port);
@@ -140,16 +140,16 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
         signals.emit('SIGTERM');
         for (const redis of [before, after]) redis!.disconnect();
         await Promise.all([old.stop(), next.stop()]);
-        address.close();
-        await rm(folder, { recursive: true, force: true });
+        proxy.close();
+        await rm(directory, { recursive: true, force: true });
       }
     });
 
     it('reports an authentication failure clearly', async () => {
       const redis = connect(server.port, 'wrong');
       try {
-        const refused = new RedisRegistry(redis).read(['/a'], {});
-        await expect(refused).rejects.toThrow('Redis authentication failed; check the username and password');
+        const rejected = new RedisRegistry(redis).read(['/a'], {});
+        await expect(rejected).rejects.toThrow('Redis authentication failed; check the username and password');
       } finally {
         redis.disconnect();
       }

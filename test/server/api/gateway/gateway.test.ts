@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { currentPath } from '../../../../server/api/gateway/old-prefix.ts';
+import { normalizeGatewayPath } from '../../../../server/api/gateway/old-prefix.ts';
 import { byTier } from '../../../support/tier.ts';
 import { METHODS, TestMember } from '../security/member.ts';
 
@@ -29,21 +29,25 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-interface Answer {
+interface HttpResult {
   status: number;
   type: string | null;
   text: string;
 }
 
-async function post(path: string, body: string | Uint8Array, headers: Record<string, string> = {}): Promise<Answer> {
+async function post(
+  path: string,
+  body: string | Uint8Array,
+  headers: Record<string, string> = {},
+): Promise<HttpResult> {
   const response = await fetch(`${member.url}${path}`, { method: 'POST', body: body as string, headers });
   return { status: response.status, type: response.headers.get('content-type'), text: await response.text() };
 }
 
 describe('RPC table', () => {
   it("contains exactly the etcd paths plus Roster's extensions", () => {
-    const own = ['authors', 'changes', 'revisionat'].map((name) => `history/${name}`);
-    const paths = [...PATHS, ...own].map((path) => `/v3/${path}`);
+    const extensions = ['authors', 'changes', 'revisionat'].map((name) => `history/${name}`);
+    const paths = [...PATHS, ...extensions].map((path) => `/v3/${path}`);
     expect([...METHODS.values()].flatMap(({ http }) => http).sort()).toEqual(paths.sort());
   });
 
@@ -67,18 +71,20 @@ describe.each(['/v3/', '/v3beta/', '/v3alpha/'])('paths under %s', (prefix) => {
     '%s rejects a message of the wrong type like etcd, and rejects methods other than POST',
     async (name) => {
       const path = `${prefix}${name}`;
-      const old = prefix !== '/v3/';
-      const wrong = await post(path, '[]');
+      const isLegacy = prefix !== '/v3/';
+      const invalid = await post(path, '[]');
       const message = 'proto: syntax error (line 1:1): unexpected token [';
-      const rpc = [...METHODS.values()].find(({ http }) => http.includes(currentPath(path)))!;
+      const rpc = [...METHODS.values()].find(({ http }) => http.includes(normalizeGatewayPath(path)))!;
       const duplex = rpc.streaming === 'both';
-      expect({ status: wrong.status, type: wrong.type }).toEqual({ status: 400, type: 'application/json' });
+      expect({ status: invalid.status, type: invalid.type }).toEqual({ status: 400, type: 'application/json' });
       if (duplex) {
         const http = { http_code: 400, http_status: 'Bad Request' };
         const text = `Failed to decode request: ${message}`;
-        expect(JSON.parse(wrong.text)).toEqual({ error: { code: 3, message: text, grpc_code: 3, ...http } });
+        expect(JSON.parse(invalid.text)).toEqual({ error: { code: 3, message: text, grpc_code: 3, ...http } });
       } else {
-        expect(JSON.parse(wrong.text)).toEqual(old ? { error: message, message, code: 3 } : { code: 3, message });
+        expect(JSON.parse(invalid.text)).toEqual(
+          isLegacy ? { error: message, message, code: 3 } : { code: 3, message },
+        );
       }
       const get = await fetch(`${member.url}${path}`);
       expect({ status: get.status, code: ((await get.json()) as { code: number }).code }).toEqual({
@@ -91,9 +97,9 @@ describe.each(['/v3/', '/v3beta/', '/v3alpha/'])('paths under %s', (prefix) => {
   it("return results, and errors with etcd's status codes", async () => {
     const put = await post(`${prefix}kv/put`, JSON.stringify({ key: base64('a'), value: base64('1') }));
     expect(put.status).toBe(200);
-    const refused = await post(`${prefix}lease/revoke`, '{"ID":"77"}');
+    const rejected = await post(`${prefix}lease/revoke`, '{"ID":"77"}');
     const message = 'etcdserver: requested lease not found';
-    expect({ status: refused.status, parse: JSON.parse(refused.text) }).toEqual({
+    expect({ status: rejected.status, parse: JSON.parse(rejected.text) }).toEqual({
       status: 404,
       parse: prefix === '/v3/' ? { code: 5, message } : { error: message, message, code: 5 },
     });
@@ -129,8 +135,8 @@ describe('a request', () => {
     ['{"key":5}', 'proto: (line 1:8): invalid value for bytes field key: 5'],
     ['{"key":"YQ==","key":"Yg=="}', 'proto: (line 1:15): duplicate field "key"'],
   ])('is rejected with the body %j', async (body, message) => {
-    const answer = await post('/v3/kv/put', body);
-    expect({ status: answer.status, parse: JSON.parse(answer.text) }).toEqual({
+    const response = await post('/v3/kv/put', body);
+    expect({ status: response.status, parse: JSON.parse(response.text) }).toEqual({
       status: 400,
       parse: { code: 3, message },
     });
@@ -160,8 +166,8 @@ describe('a request', () => {
     const lease = JSON.parse((await post('/v3/lease/grant', '{"TTL":600}')).text) as { ID: string };
     const held = await post('/v3/lock/lock', JSON.stringify({ name: base64('l'), lease: lease.ID }));
     expect(held.status).toBe(200);
-    const waits = await post('/v3/lock/lock', JSON.stringify({ name: base64('l') }), { 'Grpc-Timeout': '50m' });
-    expect({ status: waits.status, parse: JSON.parse(waits.text) }).toEqual({
+    const blocked = await post('/v3/lock/lock', JSON.stringify({ name: base64('l') }), { 'Grpc-Timeout': '50m' });
+    expect({ status: blocked.status, parse: JSON.parse(blocked.text) }).toEqual({
       status: 504,
       parse: { code: 4, message: 'context deadline exceeded' },
     });
@@ -171,8 +177,8 @@ describe('a request', () => {
     const last = watch.text.trim().split('\n').at(-1)!;
     expect(JSON.parse(last)).toMatchObject({ error: { code: 4, message: 'context deadline exceeded' } });
     for (const path of ['/v3/kv/range', '/v3/watch']) {
-      const wrong = await post(path, '{}', { 'Grpc-Timeout': 'soon' });
-      expect({ status: wrong.status, wrong: wrong.text }).toEqual({
+      const invalid = await post(path, '{}', { 'Grpc-Timeout': 'soon' });
+      expect({ status: invalid.status, wrong: invalid.text }).toEqual({
         status: 400,
         wrong: expect.stringContaining('invalid grpc-timeout: soon'),
       });
@@ -185,14 +191,14 @@ class RawPost {
   /** The payload of each response chunk. */
   readonly chunks: string[] = [];
   head = '';
-  over = false;
+  ended = false;
   readonly #socket: Socket;
-  #rest = Buffer.alloc(0);
+  #buffered = Buffer.alloc(0);
 
   constructor(path: string) {
     const { hostname, port } = new URL(member.url);
     this.#socket = connect(Number(port), hostname);
-    this.#socket.on('data', (bytes) => this.#take(bytes));
+    this.#socket.on('data', (bytes) => this.#parse(bytes));
     this.#socket.on('error', () => {});
     this.#socket.write(`POST ${path} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n`);
   }
@@ -223,27 +229,27 @@ class RawPost {
     return lines.map((line) => JSON.parse(line) as object);
   }
 
-  #take(bytes: Buffer): void {
-    this.#rest = Buffer.concat([this.#rest, bytes]);
+  #parse(bytes: Buffer): void {
+    this.#buffered = Buffer.concat([this.#buffered, bytes]);
     if (this.head === '') {
-      const end = this.#rest.indexOf('\r\n\r\n');
+      const end = this.#buffered.indexOf('\r\n\r\n');
       if (end < 0) return;
-      this.head = this.#rest.toString('latin1', 0, end);
-      this.#rest = this.#rest.subarray(end + 4);
+      this.head = this.#buffered.toString('latin1', 0, end);
+      this.#buffered = this.#buffered.subarray(end + 4);
     }
     for (;;) {
-      const line = this.#rest.indexOf('\r\n');
+      const line = this.#buffered.indexOf('\r\n');
       if (line < 0) return;
-      const size = Number.parseInt(this.#rest.toString('latin1', 0, line), 16);
-      if (this.#rest.length < line + 4 + size) return;
-      if (size === 0) this.over = true;
-      else this.chunks.push(this.#rest.toString('utf8', line + 2, line + 2 + size));
-      this.#rest = this.#rest.subarray(line + 4 + size);
+      const size = Number.parseInt(this.#buffered.toString('latin1', 0, line), 16);
+      if (this.#buffered.length < line + 4 + size) return;
+      if (size === 0) this.ended = true;
+      else this.chunks.push(this.#buffered.toString('utf8', line + 2, line + 2 + size));
+      this.#buffered = this.#buffered.subarray(line + 4 + size);
     }
   }
 }
 
-const watchers = async () => {
+const countWatchers = async () => {
   const text = await (await fetch(`${member.url}/metrics`)).text();
   return Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(text)?.[1]);
 };
@@ -281,23 +287,23 @@ describe('a stream', () => {
     await post('/v3/kv/put', JSON.stringify({ key: base64('w2'), value: base64('z') }));
     await expect.poll(() => watch.lines.length).toBe(7);
     watch.destroy();
-    await expect.poll(watchers).toBe(0);
+    await expect.poll(countWatchers).toBe(0);
   });
 
   it('responds to each keep-alive request and ends after the last one', async () => {
-    const keep = new RawPost('/v3/lease/keepalive');
-    keep.write('{"ID":"5"}');
-    await expect.poll(() => keep.lines.length).toBe(1);
-    keep.write('{"ID":6}{"ID":"7"}');
-    await expect.poll(() => keep.lines.length).toBe(3);
-    keep.finish();
-    await expect.poll(() => keep.over).toBe(true);
-    expect(keep.lines).toMatchObject([{ result: { ID: '5' } }, { result: { ID: '6' } }, { result: { ID: '7' } }]);
+    const keepAlive = new RawPost('/v3/lease/keepalive');
+    keepAlive.write('{"ID":"5"}');
+    await expect.poll(() => keepAlive.lines.length).toBe(1);
+    keepAlive.write('{"ID":6}{"ID":"7"}');
+    await expect.poll(() => keepAlive.lines.length).toBe(3);
+    keepAlive.finish();
+    await expect.poll(() => keepAlive.ended).toBe(true);
+    expect(keepAlive.lines).toMatchObject([{ result: { ID: '5' } }, { result: { ID: '6' } }, { result: { ID: '7' } }]);
     expect(
-      keep.chunks.some((chunk) => chunk.includes('TTL')),
+      keepAlive.chunks.some((chunk) => chunk.includes('TTL')),
       'no lease, no TTL',
     ).toBe(false);
-    keep.destroy();
+    keepAlive.destroy();
     expect(await post('/v3/lease/keepalive', '')).toMatchObject({ status: 200, text: '' });
   });
 
@@ -318,7 +324,7 @@ describe('a stream', () => {
     );
     expect(events.map(({ kv }) => Number(kv.version))).toEqual(Array.from({ length: count }, (_, i) => i + 1));
     watch.destroy();
-    await expect.poll(watchers).toBe(0);
+    await expect.poll(countWatchers).toBe(0);
   });
 
   it('delivers snapshots and election leaders', async () => {
@@ -345,7 +351,7 @@ describe('a stream', () => {
     await expect.poll(() => watch.lines.length).toBe(1);
     const key = base64('k'.repeat(10_000 + 512 * 1024));
     watch.write(JSON.stringify({ create_request: { key } }));
-    await expect.poll(() => watch.over).toBe(true);
+    await expect.poll(() => watch.ended).toBe(true);
     expect(watch.lines[1]).toMatchObject({
       error: { code: 8, message: expect.stringMatching(/^grpc: received message larger than max \(\d+ vs. 534288\)$/) },
     });

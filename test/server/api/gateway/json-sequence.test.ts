@@ -38,12 +38,12 @@ describe('JsonSequence', () => {
     const broken = new JsonSequence(99).push(bytes('{} [1]'));
     expect(broken.next().value, 'what came before is there').toBe('{}');
     expect(() => broken.next()).toThrow('proto: syntax error (line 1:1): unexpected token [');
-    const refusal = (text: string) => () => [...new JsonSequence(99).push(bytes(text))];
-    expect(refusal('"a" {}')).toThrow('proto: syntax error (line 1:1): unexpected token "a"');
-    expect(refusal('x')).toThrow("invalid character 'x' looking for beginning of value");
+    const parseLazily = (text: string) => () => [...new JsonSequence(99).push(bytes(text))];
+    expect(parseLazily('"a" {}')).toThrow('proto: syntax error (line 1:1): unexpected token "a"');
+    expect(parseLazily('x')).toThrow("invalid character 'x' looking for beginning of value");
     expect(() => [...new JsonSequence(99).push(Uint8Array.of(0x7b, 0xff, 0x7d))]).toThrow('invalid UTF-8');
-    const cut = new JsonSequence(99);
-    expect([...cut.push(bytes('{"a":{'))]).toEqual([]);
-    expect(() => cut.end()).toThrow('unexpected EOF');
+    const truncated = new JsonSequence(99);
+    expect([...truncated.push(bytes('{"a":{'))]).toEqual([]);
+    expect(() => truncated.end()).toThrow('unexpected EOF');
   });
 });

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { toJson } from '../../../../core/wire/json.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import { open, send } from '../kv/http-requests.ts';
@@ -15,7 +15,11 @@ beforeAll(async () => {
   member = await TestMember.start();
   for (let i = 0; i < KEYS; i += 100) {
     const success = Array.from({ length: 100 }, (_, j) => ({
-      request_put: { ...defaults(m.PutRequest), key: `k${((i + j) * 7919) % KEYS}`, value: Buffer.alloc(2000, i + j) },
+      request_put: {
+        ...createDefaultMessage(m.PutRequest),
+        key: `k${((i + j) * 7919) % KEYS}`,
+        value: Buffer.alloc(2000, i + j),
+      },
     }));
     await member.ok('/etcdserverpb.KV/Txn', { success });
   }
@@ -31,8 +35,8 @@ it.each([
   ['of keys only', { keys_only: true }],
   ['that is empty', { min_mod_revision: 1_000_000 }],
   ['that only counts, at an earlier revision', { count_only: true, revision: 3 }],
-])('returns the same JSON as the unstreamed message for a range %s', async (_, more) => {
-  const request = { ...defaults(m.RangeRequest), ...ALL, ...more };
+])('returns the same JSON as the unstreamed message for a range %s', async (_, overrides) => {
+  const request = { ...createDefaultMessage(m.RangeRequest), ...ALL, ...overrides };
   const whole = await member.ok<m.RangeResponse>(RANGE, request);
   const { text } = await send(member.url, '/v3/kv/range', { method: 'POST', body: toJson(m.RangeRequest, request) });
   expect(text === toJson(m.RangeResponse, whole), text.slice(0, 200)).toBe(true);
@@ -46,7 +50,7 @@ it('lists sorted keys as plain JSON', async () => {
 });
 
 it('streams the complete result of a large transaction in chunks', async () => {
-  const request_range = { ...defaults(m.RangeRequest), ...ALL };
+  const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
   const body = toJson(m.TxnRequest, { success: [{ request_range }] });
   const { text } = await send(member.url, '/v3/kv/txn', { method: 'POST', body });
   const whole = await member.ok<m.TxnResponse>('/etcdserverpb.KV/Txn', { success: [{ request_range }] });

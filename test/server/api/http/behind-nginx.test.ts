@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { Actor } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/stage.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
@@ -12,52 +12,61 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 
 /** nginx buffers responses by default, so streaming responses must disable buffering. */
 describe.skipIf(nginx === undefined)('behind nginx with proxy_pass and no other settings', () => {
-  let folder: string;
+  let directory: string;
   let server: RunningRoster;
-  let proxy: Actor;
+  let proxy: TestProcess;
   let url: string;
   /** Aborts the streams at the end of each test. */
-  let end: AbortController;
+  let controller: AbortController;
 
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-nginx-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-nginx-'));
     server = await startRoster();
     const port = await freePort();
     url = `http://127.0.0.1:${port}`;
-    const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((n) => `${n}_temp_path ${folder}/${n};`);
+    const tempPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+      (n) => `${n}_temp_path ${directory}/${n};`,
+    );
     await writeFile(
-      join(folder, 'nginx.conf'),
-      `daemon off; worker_processes 1; pid ${folder}/nginx.pid;
+      join(directory, 'nginx.conf'),
+      `daemon off; worker_processes 1; pid ${directory}/nginx.pid;
 events { worker_connections 64; }
 http {
-  access_log off; ${temporary.join(' ')}
+  access_log off; ${tempPaths.join(' ')}
   server { listen 127.0.0.1:${port}; location / { proxy_pass http://${server.endpoint}; } }
 }
 `,
     );
-    proxy = new Actor(nginx!, ['-p', folder, '-e', `${folder}/error.log`, '-c', join(folder, 'nginx.conf')]);
+    proxy = new TestProcess(nginx!, [
+      '-p',
+      directory,
+      '-e',
+      `${directory}/error.log`,
+      '-c',
+      join(directory, 'nginx.conf'),
+    ]);
     await vi.waitFor(async () => expect((await fetch(`${url}/health`)).status).toBe(200), { timeout: 10_000 });
   });
   afterAll(async () => {
-    await proxy?.end('SIGTERM');
+    await proxy?.kill('SIGTERM');
     await server?.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
   beforeEach(() => {
-    end = new AbortController();
-    return () => end.abort();
+    controller = new AbortController();
+    return () => controller.abort();
   });
 
   /** Sends a request and accumulates the response as it arrives. */
-  async function follow(path: string, init: RequestInit = {}): Promise<{ text: string }> {
-    const answer = await fetch(url + path, { ...init, signal: end.signal });
-    const seen = { text: '' };
+  async function openStream(path: string, init: RequestInit = {}): Promise<{ text: string }> {
+    const response = await fetch(url + path, { ...init, signal: controller.signal });
+    const received = { text: '' };
     void (async () => {
-      for await (const piece of answer.body!.pipeThrough(new TextDecoderStream())) seen.text += piece;
+      for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) received.text += chunk;
     })().catch(() => {});
-    return seen;
+    return received;
   }
-  const post = (path: string, body: object) => follow(path, { method: 'POST', body: JSON.stringify(body) });
+  const post = (path: string, body: object) => openStream(path, { method: 'POST', body: JSON.stringify(body) });
   const put = (key: string, value: string) =>
     fetch(`http://${server.endpoint}/v3/kv/put`, {
       method: 'POST',
@@ -81,7 +90,7 @@ http {
   });
 
   it('a v2 watch delivers each event immediately', async () => {
-    const stream = await follow('/v2/keys/b?wait=true&stream=true&recursive=true');
+    const stream = await openStream('/v2/keys/b?wait=true&stream=true&recursive=true');
     for (const value of ['one', 'two']) {
       await fetch(`http://${server.endpoint}/v2/keys/b/c`, { method: 'PUT', body: new URLSearchParams({ value }) });
       await expect.poll(() => stream.text).toContain(`"value":"${value}"`);
@@ -89,7 +98,7 @@ http {
   });
 
   it('a /kv watch delivers each event immediately', async () => {
-    const watch = await follow('/kv/c?watch');
+    const watch = await openStream('/kv/c?watch');
     await expect.poll(() => watch.text).toContain('watching');
     await put('c', 'one');
     await expect.poll(() => watch.text).toContain('one');

@@ -7,12 +7,12 @@ import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 /** The HTTP endpoints of a running server, and the flags that affect them. */
 let server: RunningRoster;
 let url: string;
-let monitoring: string;
+let metricsUrl: string;
 beforeAll(async () => {
-  monitoring = `http://127.0.0.1:${await freePort()}`;
+  metricsUrl = `http://127.0.0.1:${await freePort()}`;
   server = await startRoster([
     '--listen-metrics-urls',
-    monitoring,
+    metricsUrl,
     '--metrics',
     'extensive',
     '--enable-pprof',
@@ -30,10 +30,11 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 const post = (path: string, body: unknown) => fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body) });
-const alarm = (action: string, type: string) => post('/v3/maintenance/alarm', { action, memberID: '1', alarm: type });
+const postAlarm = (action: string, type: string) =>
+  post('/v3/maintenance/alarm', { action, memberID: '1', alarm: type });
 
 /** `fetch` cannot set the Host header. */
-function getAs(host: string, path: string): Promise<{ status: number; body: string }> {
+function getWithHost(host: string, path: string): Promise<{ status: number; body: string }> {
   return new Promise((resolve, reject) => {
     const get = request(`${url}${path}`, { headers: { host } }, (response) => {
       let body = '';
@@ -62,16 +63,16 @@ describe('/livez and /readyz', () => {
     ],
     ['/readyz/linearizable_read?verbose', '[+]linearizable_read ok\nok\n'],
   ])('%s reports a healthy member', async (path, body) => {
-    const answer = await fetch(url + path);
-    expect({ status: answer.status, answer: await answer.text() }).toEqual({ status: 200, answer: body });
-    expect(answer.headers.get('content-type')).toMatch(/^text\/plain/);
-    expect(answer.headers.get('x-content-type-options')).toBe('nosniff');
+    const response = await fetch(url + path);
+    expect({ status: response.status, answer: await response.text() }).toEqual({ status: 200, answer: body });
+    expect(response.headers.get('content-type')).toMatch(/^text\/plain/);
+    expect(response.headers.get('x-content-type-options')).toBe('nosniff');
   });
 
   it('accept only GET, and return 404 for unknown checks', async () => {
     for (const path of ['/livez', '/readyz', '/readyz/non_learner']) {
-      const answer = await fetch(url + path, { method: 'POST' });
-      expect({ status: answer.status, allow: answer.headers.get('allow') }).toEqual({ status: 405, allow: 'GET' });
+      const response = await fetch(url + path, { method: 'POST' });
+      expect({ status: response.status, allow: response.headers.get('allow') }).toEqual({ status: 405, allow: 'GET' });
     }
     expect((await fetch(`${url}/livez/non_learner`)).status).toBe(404);
   });
@@ -79,7 +80,7 @@ describe('/livez and /readyz', () => {
 
 describe('alarms', () => {
   it.each(['NOSPACE', 'CORRUPT'])('%s fails /health until the alarm is excluded or disarmed', async (type) => {
-    expect((await alarm('ACTIVATE', type)).status).toBe(200);
+    expect((await postAlarm('ACTIVATE', type)).status).toBe(200);
     try {
       const health = await fetch(`${url}/health`);
       expect({ status: health.status, health: await health.text() }).toEqual({
@@ -99,7 +100,7 @@ describe('alarms', () => {
         expect((await fetch(`${url}/livez`)).status).toBe(200);
       }
     } finally {
-      await alarm('DEACTIVATE', type);
+      await postAlarm('DEACTIVATE', type);
     }
     expect((await fetch(`${url}/health`)).status).toBe(200);
   });
@@ -108,37 +109,37 @@ describe('alarms', () => {
 describe('--listen-metrics-urls', () => {
   it('serves metrics and health checks, and nothing else', async () => {
     for (const path of ['/metrics', '/health', '/livez', '/readyz']) {
-      expect((await fetch(monitoring + path)).status, path).toBe(200);
+      expect((await fetch(metricsUrl + path)).status, path).toBe(200);
     }
     for (const path of ['/version', '/debug/vars', '/v3/kv/range']) {
-      expect((await fetch(monitoring + path, { method: 'POST' })).status, path).toBe(404);
+      expect((await fetch(metricsUrl + path, { method: 'POST' })).status, path).toBe(404);
     }
   });
 });
 
 describe('--cors and --host-whitelist', () => {
   it('allow the listed origins', async () => {
-    const allowed = async (origin: string, method: string) => {
-      const answer = await fetch(`${url}/version`, { method, headers: { origin } });
-      return [answer.status, answer.headers.get('access-control-allow-origin')];
+    const checkOrigin = async (origin: string, method: string) => {
+      const response = await fetch(`${url}/version`, { method, headers: { origin } });
+      return [response.status, response.headers.get('access-control-allow-origin')];
     };
     for (const method of ['GET', 'OPTIONS']) {
       for (const origin of ['http://a.example', 'http://a.example:80', 'https://b.example']) {
-        expect(await allowed(origin, method)).toEqual([200, origin]);
+        expect(await checkOrigin(origin, method)).toEqual([200, origin]);
       }
       for (const origin of ['http://evil.example', 'https://a.example', 'http://a.example:81', 'null']) {
-        expect(await allowed(origin, method)).toEqual([200, null]);
+        expect(await checkOrigin(origin, method)).toEqual([200, null]);
       }
     }
   });
 
   it('reject other host names with 421 and an explanation', async () => {
     for (const path of ['/health', '/v3/kv/range', '/metrics']) {
-      const { status, body } = await getAs('evil.example:2379', path);
+      const { status, body } = await getWithHost('evil.example:2379', path);
       expect({ path, status }).toEqual({ path, status: 421 });
       expect(body).toContain('etcd --host-whitelist "evil.example"');
     }
-    expect((await getAs('good.example:2379', '/health')).status).toBe(200);
+    expect((await getWithHost('good.example:2379', '/health')).status).toBe(200);
     expect(server.log).toContain('"host":"evil.example"');
   });
 });
@@ -151,8 +152,8 @@ describe('/debug', () => {
   });
 
   it('/debug/pprof suggests an alternative', async () => {
-    const answer = await fetch(`${url}/debug/pprof/heap`);
-    expect({ status: answer.status, answer: await answer.text() }).toEqual({
+    const response = await fetch(`${url}/debug/pprof/heap`);
+    expect({ status: response.status, answer: await response.text() }).toEqual({
       status: 404,
       answer: expect.stringContaining('kill -USR1'),
     });
@@ -160,7 +161,7 @@ describe('/debug', () => {
 });
 
 describe('/metrics', () => {
-  const values = async () => {
+  const scrapeMetrics = async () => {
     const text = await (await fetch(`${url}/metrics`)).text();
     return new Map(
       text
@@ -173,43 +174,45 @@ describe('/metrics', () => {
   it('records requests, writes and per-stage durations', async () => {
     const client = new Client({ endpoints: [server.endpoint] });
     try {
-      const before = await values();
-      const rise = async (name: string) => ((await values()).get(name) ?? 0) - (before.get(name) ?? 0);
+      const before = await scrapeMetrics();
+      const readDelta = async (name: string) => ((await scrapeMetrics()).get(name) ?? 0) - (before.get(name) ?? 0);
       await client.put('/m/a', '1');
       await client.put('/m/b', '2');
       await client.delete('/m/a');
       await client.leaseGrant(60);
       await client.get('/m/b');
-      expect(await rise('etcd_server_range_duration_seconds_count{success="true"}')).toBe(1);
-      expect(await rise('etcd_server_read_indexes_failed_total')).toBe(0);
-      expect(await rise('etcd_mvcc_put_total')).toBe(2);
-      expect(await rise('etcd_mvcc_delete_total')).toBe(1);
-      expect(await rise('etcd_debugging_lease_granted_total')).toBe(1);
+      expect(await readDelta('etcd_server_range_duration_seconds_count{success="true"}')).toBe(1);
+      expect(await readDelta('etcd_server_read_indexes_failed_total')).toBe(0);
+      expect(await readDelta('etcd_mvcc_put_total')).toBe(2);
+      expect(await readDelta('etcd_mvcc_delete_total')).toBe(1);
+      expect(await readDelta('etcd_debugging_lease_granted_total')).toBe(1);
       const labels = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"';
-      expect(await rise(`grpc_server_started_total{${labels}}`)).toBe(2);
-      expect(await rise(`grpc_server_handled_total{grpc_code="OK",${labels}}`)).toBe(2);
-      expect(await rise(`grpc_server_msg_received_total{${labels}}`)).toBe(2);
-      expect(await rise(`grpc_server_handling_seconds_count{${labels}}`)).toBe(2);
-      expect(await rise('etcd_server_request_duration_seconds_count{type="Put",success="true"}')).toBe(2);
-      expect(await rise('etcd_disk_wal_fsync_duration_seconds_count')).toBeGreaterThanOrEqual(1);
-      expect(await rise('etcd_disk_wal_write_bytes_total')).toBeGreaterThan(0);
-      expect(await rise('etcd_network_client_grpc_received_bytes_total')).toBeGreaterThan(0);
-      expect(await rise('etcd_network_client_grpc_sent_bytes_total')).toBeGreaterThan(0);
+      expect(await readDelta(`grpc_server_started_total{${labels}}`)).toBe(2);
+      expect(await readDelta(`grpc_server_handled_total{grpc_code="OK",${labels}}`)).toBe(2);
+      expect(await readDelta(`grpc_server_msg_received_total{${labels}}`)).toBe(2);
+      expect(await readDelta(`grpc_server_handling_seconds_count{${labels}}`)).toBe(2);
+      expect(await readDelta('etcd_server_request_duration_seconds_count{type="Put",success="true"}')).toBe(2);
+      expect(await readDelta('etcd_disk_wal_fsync_duration_seconds_count')).toBeGreaterThanOrEqual(1);
+      expect(await readDelta('etcd_disk_wal_write_bytes_total')).toBeGreaterThan(0);
+      expect(await readDelta('etcd_network_client_grpc_received_bytes_total')).toBeGreaterThan(0);
+      expect(await readDelta('etcd_network_client_grpc_sent_bytes_total')).toBeGreaterThan(0);
       for (const stage of ['turn', 'log', 'commit', 'apply', 'answer']) {
-        expect(await rise(`roster_stage_duration_seconds_count{stage="${stage}"}`), stage).toBeGreaterThanOrEqual(1);
+        expect(await readDelta(`roster_stage_duration_seconds_count{stage="${stage}"}`), stage).toBeGreaterThanOrEqual(
+          1,
+        );
       }
       await expect
-        .poll(() => rise('etcd_disk_backend_commit_duration_seconds_count'), { timeout: 20_000 })
+        .poll(() => readDelta('etcd_disk_backend_commit_duration_seconds_count'), { timeout: 20_000 })
         .toBeGreaterThan(0);
-      await expect.poll(() => rise('roster_event_loop_lag_seconds_count'), { timeout: 20_000 }).toBeGreaterThan(0);
+      await expect.poll(() => readDelta('roster_event_loop_lag_seconds_count'), { timeout: 20_000 }).toBeGreaterThan(0);
     } finally {
       client.close();
     }
   });
 
   it('counts v2 operations by action', async () => {
-    const before = await values();
-    const rise = async (name: string) => ((await values()).get(name) ?? 0) - (before.get(name) ?? 0);
+    const before = await scrapeMetrics();
+    const readDelta = async (name: string) => ((await scrapeMetrics()).get(name) ?? 0) - (before.get(name) ?? 0);
     for (const [method, query] of [
       ['PUT', 'value=1'],
       ['PUT', 'value=2&prevValue=1'],
@@ -220,24 +223,24 @@ describe('/metrics', () => {
     ]) {
       await (await fetch(`${url}/v2/keys/counted?${query}`, { method: method! })).arrayBuffer();
     }
-    expect(await rise('etcd_debugging_store_writes_total{action="set"}')).toBe(1);
-    expect(await rise('etcd_debugging_store_writes_total{action="compareAndSwap"}')).toBe(1);
-    expect(await rise('etcd_debugging_store_writes_failed_total{action="compareAndSwap"}')).toBe(1);
-    expect(await rise('etcd_debugging_store_writes_total{action="delete"}')).toBe(1);
-    expect(await rise('etcd_debugging_store_reads_total{action="get"}')).toBe(1);
-    expect(await rise('etcd_debugging_store_reads_failed_total{action="get"}')).toBe(1);
+    expect(await readDelta('etcd_debugging_store_writes_total{action="set"}')).toBe(1);
+    expect(await readDelta('etcd_debugging_store_writes_total{action="compareAndSwap"}')).toBe(1);
+    expect(await readDelta('etcd_debugging_store_writes_failed_total{action="compareAndSwap"}')).toBe(1);
+    expect(await readDelta('etcd_debugging_store_writes_total{action="delete"}')).toBe(1);
+    expect(await readDelta('etcd_debugging_store_reads_total{action="get"}')).toBe(1);
+    expect(await readDelta('etcd_debugging_store_reads_failed_total{action="get"}')).toBe(1);
   });
 
   it('counts compactions and the keys they removed', async () => {
     const name = 'etcd_debugging_mvcc_db_compaction_total_duration_milliseconds';
-    const before = await values();
+    const before = await scrapeMetrics();
     let revision = '';
     for (let i = 0; i < 4; i++) {
       const put = await post('/v3/kv/put', { key: Buffer.from('compacted').toString('base64') });
       revision = ((await put.json()) as { header: { revision: string } }).header.revision;
     }
     await post('/v3/kv/compaction', { revision, physical: true });
-    const after = await values();
+    const after = await scrapeMetrics();
     expect(after.get(`${name}_count`)! - before.get(`${name}_count`)!).toBe(1);
     const keys = 'etcd_debugging_mvcc_db_compaction_keys_total';
     expect(after.get(keys)! - before.get(keys)!).toBeGreaterThanOrEqual(3);
@@ -253,13 +256,13 @@ describe('/metrics', () => {
       'etcd_server_learner_promote_successes',
       'grpc_server_handled_total{grpc_code="OK",grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"}',
     ]) {
-      expect((await values()).get(name), name).toBe(0);
+      expect((await scrapeMetrics()).get(name), name).toBe(0);
     }
-    expect((await values()).get('etcd_server_heartbeat_send_failures_total')).toBeGreaterThanOrEqual(0);
+    expect((await scrapeMetrics()).get('etcd_server_heartbeat_send_failures_total')).toBeGreaterThanOrEqual(0);
   });
 
   it('has consistent histogram buckets', async () => {
-    const all = await values();
+    const all = await scrapeMetrics();
     const name = 'etcd_disk_wal_fsync_duration_seconds';
     const buckets = [...all].filter(([key]) => key.startsWith(`${name}_bucket`)).map(([, value]) => value);
     expect(buckets.length).toBeGreaterThan(10);
@@ -269,7 +272,7 @@ describe('/metrics', () => {
 
   it('counts health check results', async () => {
     await fetch(`${url}/readyz`);
-    const all = await values();
+    const all = await scrapeMetrics();
     expect(all.get('etcd_server_healthcheck{type="readyz",name="non_learner"}')).toBe(1);
     expect(
       all.get('etcd_server_healthchecks_total{type="readyz",name="non_learner",status="success"}'),
@@ -292,7 +295,7 @@ describe('/metrics', () => {
     'roster_store_history_bytes',
     'roster_event_loop_busy_seconds_total',
   ])('includes %s', async (name) => {
-    expect((await values()).get(name)).toEqual(expect.any(Number));
+    expect((await scrapeMetrics()).get(name)).toEqual(expect.any(Number));
   });
 });
 

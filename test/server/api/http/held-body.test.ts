@@ -1,23 +1,23 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { heldBody, STALL_MS_MAX } from '../../../../server/api/http/held-body.ts';
+import { createBufferedBody, STALL_MS_MAX } from '../../../../server/api/http/held-body.ts';
 
 it('releases its memory when the body is fully read or the reader cancels', async () => {
   const bytes = Buffer.alloc(200_000, 'abc');
-  let free = 0;
-  const read = await new Response(heldBody(bytes, () => free++)).arrayBuffer();
-  expect([Buffer.from(read).equals(bytes), free]).toEqual([true, 1]);
-  const reader = heldBody(bytes, () => free++).getReader();
+  let releaseCount = 0;
+  const read = await new Response(createBufferedBody(bytes, () => releaseCount++)).arrayBuffer();
+  expect([Buffer.from(read).equals(bytes), releaseCount]).toEqual([true, 1]);
+  const reader = createBufferedBody(bytes, () => releaseCount++).getReader();
   await reader.read();
-  expect(free).toBe(1);
+  expect(releaseCount).toBe(1);
   await reader.cancel();
-  expect(free).toBe(2);
+  expect(releaseCount).toBe(2);
 });
 
 it('frees its memory when the reader has stalled for a minute', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const free = vi.fn();
-  const reader = heldBody(Buffer.alloc(200_000), free).getReader();
+  const reader = createBufferedBody(Buffer.alloc(200_000), free).getReader();
   await reader.read();
   vi.advanceTimersByTime(STALL_MS_MAX - 1);
   await reader.read();

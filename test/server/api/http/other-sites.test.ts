@@ -11,17 +11,22 @@ beforeAll(async () => {
 afterAll(() => member.stop());
 
 const body = JSON.stringify({ key: btoa('k'), value: btoa('v') });
-const put = async (headers: Record<string, string>, on = member) =>
-  (await send(on.url, '/v3/kv/put', { method: 'POST', headers: { 'content-type': 'text/plain', ...headers }, body }))
-    .status;
-const foreign = { origin: 'https://other.example' };
+const put = async (headers: Record<string, string>, target = member) =>
+  (
+    await send(target.url, '/v3/kv/put', {
+      method: 'POST',
+      headers: { 'content-type': 'text/plain', ...headers },
+      body,
+    })
+  ).status;
+const crossOrigin = { origin: 'https://other.example' };
 
 describe('a local store without users', () => {
   it('rejects cross-origin requests on every API and explains how to allow them', async () => {
-    expect(await put(foreign)).toBe(403);
+    expect(await put(crossOrigin)).toBe(403);
     expect(await put({ origin: 'null' })).toBe(403);
     for (const path of ['/kv/k', '/v2/keys/k', '/metrics', '/config/web/default', '/config/web-default.json']) {
-      const { status, headers, text } = await send(member.url, path, { headers: foreign });
+      const { status, headers, text } = await send(member.url, path, { headers: crossOrigin });
       expect([status, headers['access-control-allow-origin']]).toEqual([403, undefined]);
       expect(text).toContain('--cors https://other.example');
     }
@@ -36,7 +41,7 @@ describe('a local store without users', () => {
     for (const origin of ['http://localhost:5173', 'http://127.0.0.1:8080', 'http://app.localhost']) {
       expect(await put({ origin, 'sec-fetch-site': 'cross-site' })).toBe(200);
     }
-    expect(await put({ ...foreign, 'sec-fetch-site': 'same-origin' })).toBe(200);
+    expect(await put({ ...crossOrigin, 'sec-fetch-site': 'same-origin' })).toBe(200);
     const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' };
     expect((await send(member.url, '/kv/k', { headers: link })).status).toBe(200);
   });
@@ -44,7 +49,7 @@ describe('a local store without users', () => {
 
 it('skips the default origin check when --cors is set or authentication is enabled', async () => {
   const open = await TestMember.start('--cors', '*');
-  expect(await put(foreign, open)).toBe(200);
+  expect(await put(crossOrigin, open)).toBe(200);
   await open.stop();
   for (const [path, request] of [
     ['UserAdd', { name: 'root', password: 'p' }],
@@ -55,7 +60,7 @@ it('skips the default origin check when --cors is set or authentication is enabl
     await member.ok(`/etcdserverpb.Auth/${path}`, request);
   }
   const authorization = await member.login('root', 'p');
-  expect(await put({ ...foreign, authorization })).toBe(200);
+  expect(await put({ ...crossOrigin, authorization })).toBe(200);
 });
 
 it('accepts a 40 KB token', async () => {

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { TestMember } from '../security/member.ts';
-import { type Asked, Lines, send } from './http-requests.ts';
+import { LineStream, type SendOptions, send } from './http-requests.ts';
 
 /** `reader` reads `r/`; `writer` writes `w/` but cannot read it; `both` reads `r/`, and reads and writes `w/`. */
 
@@ -34,14 +34,18 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-const basic = (user: string, password = user === 'root' ? 'root' : `${user}:pass`) => ({
+const basicAuth = (user: string, password = user === 'root' ? 'root' : `${user}:pass`) => ({
   Authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`,
 });
-async function outcome(path: string, headers: Record<string, string>, asked: Asked = {}): Promise<[number, unknown]> {
-  const { status, json } = await send(member.url, path, { ...asked, headers: { ...headers, ...asked.headers } });
+async function fetchOutcome(
+  path: string,
+  headers: Record<string, string>,
+  options: SendOptions = {},
+): Promise<[number, unknown]> {
+  const { status, json } = await send(member.url, path, { ...options, headers: { ...headers, ...options.headers } });
   return [status, json.code];
 }
-const authenticated = async () => {
+const countAuthenticateCalls = async () => {
   const { text } = await send(member.url, '/metrics');
   const match = /grpc_server_started_total\{[^}]*grpc_method="Authenticate"[^}]*\} (\d+)/.exec(text);
   return Number(match?.[1] ?? 0);
@@ -52,17 +56,17 @@ describe('/kv with authentication enabled', () => {
     'requires read permission on the entire range for r/%s',
     async (query) => {
       const path = `/kv/r/${query === '' ? 'a' : ''}${query}`;
-      expect(await outcome(path, {})).toEqual([401, 'UserEmpty']);
-      expect(await outcome(path, basic('reader', 'wrong'))).toEqual([401, 'AuthFailed']);
-      expect(await outcome(path, { Authorization: 'Bearer nonsense' })).toEqual([401, 'InvalidAuthToken']);
-      expect(await outcome(path, basic('writer'))).toEqual([403, 'PermissionDenied']);
-      const lines = new Lines(member.url, path, basic('reader'));
+      expect(await fetchOutcome(path, {})).toEqual([401, 'UserEmpty']);
+      expect(await fetchOutcome(path, basicAuth('reader', 'wrong'))).toEqual([401, 'AuthFailed']);
+      expect(await fetchOutcome(path, { Authorization: 'Bearer nonsense' })).toEqual([401, 'InvalidAuthToken']);
+      expect(await fetchOutcome(path, basicAuth('writer'))).toEqual([403, 'PermissionDenied']);
+      const lines = new LineStream(member.url, path, basicAuth('reader'));
       await lines.response;
       expect(lines.status).toBe(200);
-      lines.leave();
+      lines.disconnect();
       // This range exceeds the user's read permission.
       if (query !== '')
-        expect(await outcome(`/kv/${query}${query === '?watch' ? '&prefix' : ''}`, basic('reader'))).toEqual([
+        expect(await fetchOutcome(`/kv/${query}${query === '?watch' ? '&prefix' : ''}`, basicAuth('reader'))).toEqual([
           403,
           'PermissionDenied',
         ]);
@@ -72,24 +76,24 @@ describe('/kv with authentication enabled', () => {
   it('requires write permission for writes, plus read permission for ?prev and conditions', async () => {
     const put = { method: 'PUT', body: '2' };
     const remove = { method: 'DELETE' };
-    for (const asked of [put, remove]) {
-      expect(await outcome('/kv/w/a', {}, asked)).toEqual([401, 'UserEmpty']);
-      expect(await outcome('/kv/w/a', basic('reader'), asked)).toEqual([403, 'PermissionDenied']);
-      expect(await outcome('/kv/w/a?prev', basic('writer'), asked)).toEqual([403, 'PermissionDenied']);
-      const conditional = { ...asked, headers: { 'If-Match': '*' } };
-      expect(await outcome('/kv/w/a', basic('writer'), conditional)).toEqual([403, 'PermissionDenied']);
-      expect(await outcome('/kv/r/a', basic('both'), asked)).toEqual([403, 'PermissionDenied']);
+    for (const options of [put, remove]) {
+      expect(await fetchOutcome('/kv/w/a', {}, options)).toEqual([401, 'UserEmpty']);
+      expect(await fetchOutcome('/kv/w/a', basicAuth('reader'), options)).toEqual([403, 'PermissionDenied']);
+      expect(await fetchOutcome('/kv/w/a?prev', basicAuth('writer'), options)).toEqual([403, 'PermissionDenied']);
+      const conditional = { ...options, headers: { 'If-Match': '*' } };
+      expect(await fetchOutcome('/kv/w/a', basicAuth('writer'), conditional)).toEqual([403, 'PermissionDenied']);
+      expect(await fetchOutcome('/kv/r/a', basicAuth('both'), options)).toEqual([403, 'PermissionDenied']);
     }
-    expect(await outcome('/kv/?prefix&all', basic('both'), remove)).toEqual([403, 'PermissionDenied']);
-    expect(await outcome('/kv/w/a', basic('writer'), put)).toEqual([200, undefined]);
-    expect(await outcome('/kv/w/a?ttl=500', basic('writer'), put)).toEqual([200, undefined]);
-    expect(await outcome('/kv/w/a?prev', basic('both'), { ...put, headers: { 'If-Match': '*' } })).toEqual([
+    expect(await fetchOutcome('/kv/?prefix&all', basicAuth('both'), remove)).toEqual([403, 'PermissionDenied']);
+    expect(await fetchOutcome('/kv/w/a', basicAuth('writer'), put)).toEqual([200, undefined]);
+    expect(await fetchOutcome('/kv/w/a?ttl=500', basicAuth('writer'), put)).toEqual([200, undefined]);
+    expect(await fetchOutcome('/kv/w/a?prev', basicAuth('both'), { ...put, headers: { 'If-Match': '*' } })).toEqual([
       200,
       undefined,
     ]);
-    expect(await outcome('/kv/w/?prefix', basic('writer'), remove)).toEqual([200, undefined]);
+    expect(await fetchOutcome('/kv/w/?prefix', basicAuth('writer'), remove)).toEqual([200, undefined]);
     // A rejected put does not leak a lease.
-    expect(await outcome('/kv/r/a?ttl=500', basic('writer'), put)).toEqual([403, 'PermissionDenied']);
+    expect(await fetchOutcome('/kv/r/a?ttl=500', basicAuth('writer'), put)).toEqual([403, 'PermissionDenied']);
     const leases = await member.ok(
       '/etcdserverpb.Lease/LeaseLeases',
       {},
@@ -101,23 +105,23 @@ describe('/kv with authentication enabled', () => {
   it('accepts a token with or without the Bearer scheme', async () => {
     const token = await member.login('reader', 'reader:pass');
     for (const value of [token, `Bearer ${token}`, `bearer ${token}`]) {
-      expect(await outcome('/kv/r/a', { Authorization: value })).toEqual([200, undefined]);
+      expect(await fetchOutcome('/kv/r/a', { Authorization: value })).toEqual([200, undefined]);
     }
   });
 
   it('verifies a password only once until it changes', async () => {
-    const before = await authenticated();
+    const before = await countAuthenticateCalls();
     expect(before).toBeGreaterThan(0);
-    for (let i = 0; i < 5; i++) expect((await outcome('/kv/r/a', basic('both')))[0]).toBe(200);
-    expect((await authenticated()) - before).toBeLessThanOrEqual(1);
+    for (let i = 0; i < 5; i++) expect((await fetchOutcome('/kv/r/a', basicAuth('both')))[0]).toBe(200);
+    expect((await countAuthenticateCalls()) - before).toBeLessThanOrEqual(1);
     const root = { token: await member.login('root', 'root') };
     await member.ok(`${AUTH}UserChangePassword`, { name: 'both', password: 'new' }, root);
-    expect(await outcome('/kv/r/a', basic('both'))).toEqual([401, 'AuthFailed']);
-    expect((await outcome('/kv/r/a', basic('both', 'new')))[0]).toBe(200);
+    expect(await fetchOutcome('/kv/r/a', basicAuth('both'))).toEqual([401, 'AuthFailed']);
+    expect((await fetchOutcome('/kv/r/a', basicAuth('both', 'new')))[0]).toBe(200);
     // Setting a password revokes the user's tokens, even if the password is unchanged. The next request
     // reauthenticates.
     await member.ok(`${AUTH}UserChangePassword`, { name: 'both', password: 'new' }, root);
-    expect((await outcome('/kv/r/a', basic('both', 'new')))[0]).toBe(200);
+    expect((await fetchOutcome('/kv/r/a', basicAuth('both', 'new')))[0]).toBe(200);
   });
 
   it('sends WWW-Authenticate so that browsers prompt for a password', async () => {
@@ -129,15 +133,15 @@ describe('/kv with authentication enabled', () => {
     const root = { token: await member.login('root', 'root') };
     await member.ok(`${AUTH}UserAdd`, { name: 'brief', password: 'p' }, root);
     await member.ok(`${AUTH}UserGrantRole`, { user: 'brief', role: 'reader' }, root);
-    const lines = new Lines(member.url, '/kv/r/?watch&prefix', basic('brief', 'p'));
+    const lines = new LineStream(member.url, '/kv/r/?watch&prefix', basicAuth('brief', 'p'));
     await expect.poll(() => lines.messages).toHaveLength(1);
     await member.ok(`${AUTH}UserRevokeRole`, { name: 'brief', role: 'reader' }, root);
-    await expect.poll(() => lines.over).toBe(true);
+    await expect.poll(() => lines.ended).toBe(true);
     expect(lines.messages[1]).toMatchObject({ type: 'failed', code: 'PermissionDenied' });
   });
 
   it('ignores Basic credentials on a cross-origin WebSocket', async () => {
-    const first = (headers: Record<string, string>, protocols: string[] = []) =>
+    const readFirstMessage = (headers: Record<string, string>, protocols: string[] = []) =>
       new Promise((resolve) => {
         const socket = new WebSocket(`${member.url.replace('http', 'ws')}/kv/r/a?watch`, protocols, { headers });
         socket.once('message', (data: Buffer) => {
@@ -148,9 +152,9 @@ describe('/kv with authentication enabled', () => {
         socket.on('error', resolve);
       });
     const token = await member.login('reader', 'reader:pass');
-    expect(await first(basic('reader'))).toBe('watching');
-    expect(await first({ ...basic('reader'), Origin: member.url })).toBe('watching');
-    expect(await first({ ...basic('reader'), Origin: 'http://page.test' })).toBe('UserEmpty');
-    expect(await first({ Origin: 'http://page.test' }, ['Bearer', token])).toBe('watching');
+    expect(await readFirstMessage(basicAuth('reader'))).toBe('watching');
+    expect(await readFirstMessage({ ...basicAuth('reader'), Origin: member.url })).toBe('watching');
+    expect(await readFirstMessage({ ...basicAuth('reader'), Origin: 'http://page.test' })).toBe('UserEmpty');
+    expect(await readFirstMessage({ Origin: 'http://page.test' }, ['Bearer', token])).toBe('watching');
   });
 });

@@ -31,11 +31,11 @@ afterAll(() => member.stop());
  * Runs an example and returns its output. Watches never exit on their own, so they are interrupted once the expected
  * output arrives.
  */
-function run({ command, output }: Example): Promise<string> {
-  const real = command.replaceAll('localhost:2379', member.endpoint);
+function runExample({ command, output }: Example): Promise<string> {
+  const resolvedCommand = command.replaceAll('localhost:2379', member.endpoint);
   return new Promise((resolve) => {
     // Use a separate process group so that SIGINT reaches curl as it would in a terminal.
-    const child = spawn('bash', ['-c', real], { detached: true, stdio: ['ignore', 'pipe', 'ignore'] });
+    const child = spawn('bash', ['-c', resolvedCommand], { detached: true, stdio: ['ignore', 'pipe', 'ignore'] });
     let printed = '';
     let timer: NodeJS.Timeout | undefined;
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -46,8 +46,8 @@ function run({ command, output }: Example): Promise<string> {
     });
     child.once('close', () => {
       clearTimeout(timer);
-      const settled = printed.replace(/"4b56[0-9a-f]{12}"/g, '"4b56xxxxxxxxxxxx"');
-      resolve(settled.replace(/"time":"[^"]*"/g, '"time":"2026-01-31T12:00:00.000Z"'));
+      const normalized = printed.replace(/"4b56[0-9a-f]{12}"/g, '"4b56xxxxxxxxxxxx"');
+      resolve(normalized.replace(/"time":"[^"]*"/g, '"time":"2026-01-31T12:00:00.000Z"'));
     });
   });
 }
@@ -59,6 +59,6 @@ describe('docs/http.md', () => {
   });
 
   it('shows the actual output of each example', async () => {
-    for (const example of examples) expect(await run(example), example.command).toBe(example.output);
+    for (const example of examples) expect(await runExample(example), example.command).toBe(example.output);
   });
 });

@@ -4,7 +4,7 @@
  */
 import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 
-export interface Answer {
+export interface HttpResult {
   status: number;
   headers: IncomingHttpHeaders;
   text: string;
@@ -12,15 +12,15 @@ export interface Answer {
   json: Record<string, unknown>;
 }
 
-export interface Asked {
+export interface SendOptions {
   method?: string;
   headers?: Record<string, string>;
   body?: string | Uint8Array;
 }
 
-export function send(url: string, path: string, asked: Asked = {}): Promise<Answer> {
+export function send(url: string, path: string, options: SendOptions = {}): Promise<HttpResult> {
   return new Promise((resolve, reject) => {
-    const sent = open(url, path, asked, (response) => {
+    const outgoing = open(url, path, options, (response) => {
       const chunks: Buffer[] = [];
       response.on('data', (chunk: Buffer) => chunks.push(chunk));
       response.on('error', reject);
@@ -31,7 +31,7 @@ export function send(url: string, path: string, asked: Asked = {}): Promise<Answ
         resolve({ status: response.statusCode!, headers: response.headers, text, json });
       });
     });
-    sent.on('error', reject);
+    outgoing.on('error', reject);
   });
 }
 
@@ -39,35 +39,35 @@ export function send(url: string, path: string, asked: Asked = {}): Promise<Answ
 export function open(
   url: string,
   path: string,
-  { method = 'GET', headers = {}, body }: Asked,
-  take: (response: IncomingMessage) => void,
+  { method = 'GET', headers = {}, body }: SendOptions,
+  onResponse: (response: IncomingMessage) => void,
 ): ClientRequest {
   const { hostname, port } = new URL(url);
-  const sent = request({ hostname, port, path, method, headers, agent: false }, take);
+  const outgoing = request({ hostname, port, path, method, headers, agent: false }, onResponse);
   // Node would encode the headers as UTF-8 if the body were a string.
-  sent.end(typeof body === 'string' ? Buffer.from(body) : body);
-  return sent;
+  outgoing.end(typeof body === 'string' ? Buffer.from(body) : body);
+  return outgoing;
 }
 
 /** Collects the lines of a response body as they arrive. */
-export class Lines {
+export class LineStream {
   readonly lines: string[] = [];
   status: number | undefined;
   type: string | undefined;
-  over = false;
+  ended = false;
   readonly response: Promise<IncomingMessage>;
   readonly #request: ClientRequest;
 
   constructor(url: string, path: string, headers: Record<string, string> = {}) {
-    let opened!: (response: IncomingMessage) => void;
+    let resolveResponse!: (response: IncomingMessage) => void;
     this.response = new Promise((resolve) => {
-      opened = resolve;
+      resolveResponse = resolve;
     });
     let rest = '';
     this.#request = open(url, path, { headers }, (response) => {
       this.status = response.statusCode!;
       this.type = response.headers['content-type'];
-      opened(response);
+      resolveResponse(response);
       response.setEncoding('utf8');
       response.on('data', (text: string) => {
         const lines = (rest + text).split('\n');
@@ -75,12 +75,12 @@ export class Lines {
         this.lines.push(...lines);
       });
       response.on('close', () => {
-        this.over = true;
+        this.ended = true;
       });
       response.on('error', () => {});
     });
     this.#request.on('error', () => {
-      this.over = true;
+      this.ended = true;
     });
   }
 
@@ -89,7 +89,7 @@ export class Lines {
     return this.lines.filter((line) => line !== '').map((line) => JSON.parse(line) as Record<string, unknown>);
   }
 
-  leave(): void {
+  disconnect(): void {
     this.#request.destroy();
   }
 }

@@ -3,9 +3,9 @@ import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type * as m from '../../../../core/wire/messages.ts';
 import { DISCARDED_BYTES_MAX } from '../../../../server/api/http/request-body.ts';
-import { pathOf } from '../../../../server/api/kv/target.ts';
+import { encodeKeyPath } from '../../../../server/api/kv/target.ts';
 import { TestMember } from '../security/member.ts';
-import { type Asked, send } from './http-requests.ts';
+import { type SendOptions, send } from './http-requests.ts';
 
 const VALUE_BYTES_MAX = 10_000;
 
@@ -15,12 +15,12 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-const ask = (path: string, asked?: Asked) => send(member.url, path, asked);
+const callApi = (path: string, options?: SendOptions) => send(member.url, path, options);
 const put = (path: string, body: string | Uint8Array = '', headers: Record<string, string> = {}) =>
-  ask(path, { method: 'PUT', body, headers });
-const remove = (path: string, headers: Record<string, string> = {}) => ask(path, { method: 'DELETE', headers });
+  callApi(path, { method: 'PUT', body, headers });
+const remove = (path: string, headers: Record<string, string> = {}) => callApi(path, { method: 'DELETE', headers });
 const range = (key: string) => member.ok<m.RangeResponse>('/etcdserverpb.KV/Range', { key });
-const leases = async () =>
+const listLeaseIds = async () =>
   (await member.ok<m.LeaseLeasesResponse>('/etcdserverpb.Lease/LeaseLeases')).leases.map(({ ID }) => ID);
 
 describe('/kv/KEY', () => {
@@ -40,24 +40,24 @@ describe('/kv/KEY', () => {
   ])('maps the path %s to the key %j', async (path, key) => {
     expect((await put(path, 'v')).status).toBe(200);
     expect((await range(key)).kvs).toMatchObject([{ key, value: new Uint8Array([118]) }]);
-    expect((await ask(path)).text).toBe('v');
-    expect((await ask(pathOf(key))).text).toBe('v');
+    expect((await callApi(path)).text).toBe('v');
+    expect((await callApi(encodeKeyPath(key))).text).toBe('v');
     expect((await remove(path)).json).toMatchObject({ deleted: 1 });
     expect((await range(key)).kvs).toEqual([]);
   });
 
   it('accepts a PUT sent with fetch', async () => {
-    const answer = await fetch(`${member.url}/kv/by/fetch%20%C3%A4`, { method: 'PUT', body: 'x' });
-    expect(answer.status).toBe(200);
+    const response = await fetch(`${member.url}/kv/by/fetch%20%C3%A4`, { method: 'PUT', body: 'x' });
+    expect(response.status).toBe(200);
     expect((await range('by/fetch \xc3\xa4')).kvs).toHaveLength(1);
   });
 
   it('returns the value byte for byte, with metadata in headers', async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
     const { revision } = (await put('/kv/bytes', bytes)).json;
-    const answer = await ask('/kv/bytes');
-    expect(Buffer.from(answer.text, 'latin1')).toEqual(Buffer.from(bytes));
-    expect(answer.headers).toMatchObject({
+    const response = await callApi('/kv/bytes');
+    expect(Buffer.from(response.text, 'latin1')).toEqual(Buffer.from(bytes));
+    expect(response.headers).toMatchObject({
       'content-type': 'application/octet-stream',
       'content-length': '256',
       etag: `"${String(revision)}"`,
@@ -65,44 +65,44 @@ describe('/kv/KEY', () => {
       'x-roster-create-revision': String(revision),
       'x-content-type-options': 'nosniff',
     });
-    const head = await ask('/kv/bytes', { method: 'HEAD' });
+    const head = await callApi('/kv/bytes', { method: 'HEAD' });
     expect([head.status, head.text, head.headers['content-length'], head.headers.etag]).toEqual([
       200,
       '',
       '256',
-      answer.headers.etag,
+      response.headers.etag,
     ]);
-    expect((await ask('/kv/none', { method: 'HEAD' })).status).toBe(404);
+    expect((await callApi('/kv/none', { method: 'HEAD' })).status).toBe(404);
     await put('/kv/html', '<script>alert(1)</script>');
-    expect((await ask('/kv/html')).headers['content-type']).toBe('text/plain; charset=utf-8');
+    expect((await callApi('/kv/html')).headers['content-type']).toBe('text/plain; charset=utf-8');
   });
 
   it('reads earlier revisions, and allows serializable reads', async () => {
     const first = (await put('/kv/old', '1')).json.revision as number;
     await put('/kv/old', '2');
-    expect((await ask(`/kv/old?rev=${first}`)).text).toBe('1');
-    expect((await ask('/kv/old?serializable')).text).toBe('2');
-    expect((await ask(`/kv/old?rev=${first - 1}`)).status).toBe(404);
-    expect((await ask(`/kv/old?rev=${first + 1000}`)).json).toMatchObject({ code: 'FutureRev' });
+    expect((await callApi(`/kv/old?rev=${first}`)).text).toBe('1');
+    expect((await callApi('/kv/old?serializable')).text).toBe('2');
+    expect((await callApi(`/kv/old?rev=${first - 1}`)).status).toBe(404);
+    expect((await callApi(`/kv/old?rev=${first + 1000}`)).json).toMatchObject({ code: 'FutureRev' });
     await member.ok('/etcdserverpb.KV/Compact', { revision: first + 1 });
-    const gone = await ask(`/kv/old?rev=${first}`);
+    const gone = await callApi(`/kv/old?rev=${first}`);
     expect([gone.status, gone.json]).toMatchObject([410, { code: 'Compacted', compactRevision: first + 1 }]);
   });
 
   it('accepts a value up to the request limit, and returns 413 beyond it', async () => {
-    const over = await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX + 1));
-    expect({ status: over.status, code: over.json.code }).toEqual({ status: 413, code: 'RequestTooLarge' });
+    const oversized = await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX + 1));
+    expect({ status: oversized.status, code: oversized.json.code }).toEqual({ status: 413, code: 'RequestTooLarge' });
     // The limit covers the whole request: key, value and encoding.
-    const whole = await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX));
-    expect({ status: whole.status, code: whole.json.code }).toEqual({ status: 413, code: 'RequestTooLarge' });
+    const atLimit = await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX));
+    expect({ status: atLimit.status, code: atLimit.json.code }).toEqual({ status: 413, code: 'RequestTooLarge' });
     expect((await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX - 200))).status).toBe(200);
     // Without a Content-Length, the server responds once a size limit is reached instead of waiting for the end of the
     // body.
     const unfinished = request(`${member.url}/kv/endless`, { method: 'PUT' }).on('error', () => {});
     unfinished.write(Buffer.alloc(VALUE_BYTES_MAX + DISCARDED_BYTES_MAX + 1));
-    const [answer] = await once(unfinished, 'response');
+    const [response] = await once(unfinished, 'response');
     unfinished.destroy();
-    expect(answer.statusCode).toBe(413);
+    expect(response.statusCode).toBe(413);
     expect((await range('endless')).kvs).toEqual([]);
   });
 });
@@ -110,80 +110,82 @@ describe('/kv/KEY', () => {
 describe('conditional requests', () => {
   it('let exactly one of several concurrent writes succeed', async () => {
     const { revision } = (await put('/kv/cas', '0')).json;
-    const tries = Array.from({ length: 10 }, (_, i) => put('/kv/cas', `${i}`, { 'If-Match': `"${String(revision)}"` }));
-    const statuses = (await Promise.all(tries)).map(({ status }) => status).sort();
+    const attempts = Array.from({ length: 10 }, (_, i) =>
+      put('/kv/cas', `${i}`, { 'If-Match': `"${String(revision)}"` }),
+    );
+    const statuses = (await Promise.all(attempts)).map(({ status }) => status).sort();
     expect(statuses).toEqual([200, ...Array.from({ length: 9 }, () => 412)]);
-    const made = Array.from({ length: 10 }, () => put('/kv/made', 'x', { 'If-None-Match': '*' }));
-    expect((await Promise.all(made)).filter(({ status }) => status === 200)).toHaveLength(1);
+    const creates = Array.from({ length: 10 }, () => put('/kv/made', 'x', { 'If-None-Match': '*' }));
+    expect((await Promise.all(creates)).filter(({ status }) => status === 200)).toHaveLength(1);
   });
 
   it('accept ETags, lists and *, and return 400 for anything else', async () => {
     const revision = (await put('/kv/c', 'x')).json.revision as number;
-    const statusOf = async (method: string, headers: Record<string, string>, path = '/kv/c') =>
-      (await ask(path, { method, headers })).status;
+    const fetchStatus = async (method: string, headers: Record<string, string>, path = '/kv/c') =>
+      (await callApi(path, { method, headers })).status;
     const tag = `"${revision}"`;
-    expect(await statusOf('GET', { 'If-None-Match': tag })).toBe(304);
-    expect(await statusOf('GET', { 'If-None-Match': `"1", W/${tag}` })).toBe(304);
-    expect(await statusOf('GET', { 'If-None-Match': '*' })).toBe(304);
-    expect(await statusOf('GET', { 'If-None-Match': '"1"' })).toBe(200);
-    expect(await statusOf('GET', { 'If-Match': tag })).toBe(200);
-    expect(await statusOf('GET', { 'If-Match': '"1"' })).toBe(412);
-    expect(await statusOf('GET', { 'If-Match': '*' }, '/kv/nothing')).toBe(412);
-    expect(await statusOf('DELETE', { 'If-Match': '"1"' })).toBe(412);
-    expect(await statusOf('DELETE', { 'If-None-Match': tag })).toBe(412);
-    expect(await statusOf('DELETE', { 'If-Match': '*' }, '/kv/nothing')).toBe(412);
-    expect(await statusOf('DELETE', { 'If-Match': '"0"' }, '/kv/nothing')).toBe(412);
+    expect(await fetchStatus('GET', { 'If-None-Match': tag })).toBe(304);
+    expect(await fetchStatus('GET', { 'If-None-Match': `"1", W/${tag}` })).toBe(304);
+    expect(await fetchStatus('GET', { 'If-None-Match': '*' })).toBe(304);
+    expect(await fetchStatus('GET', { 'If-None-Match': '"1"' })).toBe(200);
+    expect(await fetchStatus('GET', { 'If-Match': tag })).toBe(200);
+    expect(await fetchStatus('GET', { 'If-Match': '"1"' })).toBe(412);
+    expect(await fetchStatus('GET', { 'If-Match': '*' }, '/kv/nothing')).toBe(412);
+    expect(await fetchStatus('DELETE', { 'If-Match': '"1"' })).toBe(412);
+    expect(await fetchStatus('DELETE', { 'If-None-Match': tag })).toBe(412);
+    expect(await fetchStatus('DELETE', { 'If-Match': '*' }, '/kv/nothing')).toBe(412);
+    expect(await fetchStatus('DELETE', { 'If-Match': '"0"' }, '/kv/nothing')).toBe(412);
     for (const bad of ['"abc"', '"1', 'x', '"99999999999999999"', '']) {
-      expect(await statusOf('PUT', { 'If-Match': bad }), bad).toBe(400);
+      expect(await fetchStatus('PUT', { 'If-Match': bad }), bad).toBe(400);
     }
-    expect(await statusOf('PUT', { 'If-Match': '"1", "2"' })).toBe(400);
-    expect(await statusOf('DELETE', { 'If-Match': tag }, '/kv/c?prefix')).toBe(400);
-    expect(await statusOf('DELETE', { 'If-Match': String(revision) })).toBe(200);
-    const failed = await ask('/kv/c', { method: 'PUT', headers: { 'If-Match': tag } });
+    expect(await fetchStatus('PUT', { 'If-Match': '"1", "2"' })).toBe(400);
+    expect(await fetchStatus('DELETE', { 'If-Match': tag }, '/kv/c?prefix')).toBe(400);
+    expect(await fetchStatus('DELETE', { 'If-Match': String(revision) })).toBe(200);
+    const failed = await callApi('/kv/c', { method: 'PUT', headers: { 'If-Match': tag } });
     expect([failed.status, failed.json]).toMatchObject([412, { code: 'ConditionFailed', modRevision: null }]);
   });
 });
 
 describe('?ttl', () => {
   it('grants a lease and revokes it when the key is overwritten or deleted', async () => {
-    const before = await leases();
-    const added = async () => (await leases()).filter((id) => !before.includes(id));
+    const before = await listLeaseIds();
+    const listNewLeases = async () => (await listLeaseIds()).filter((id) => !before.includes(id));
     const first = (await put('/kv/ttl/a?ttl=500', '1')).json;
     expect(first).toMatchObject({ ttl: 500, lease: expect.stringMatching(/^4b56[0-9a-f]{12}$/) });
-    expect((await ask('/kv/ttl/a')).headers['x-roster-lease']).toBe(first.lease);
+    expect((await callApi('/kv/ttl/a')).headers['x-roster-lease']).toBe(first.lease);
     const second = (await put('/kv/ttl/a?ttl=500', '2')).json;
-    expect(await added()).toEqual([BigInt(`0x${String(second.lease)}`)]);
+    expect(await listNewLeases()).toEqual([BigInt(`0x${String(second.lease)}`)]);
     await put('/kv/ttl/a', '3');
-    expect(await added()).toEqual([]);
-    expect((await ask('/kv/ttl/a')).text).toBe('3');
+    expect(await listNewLeases()).toEqual([]);
+    expect((await callApi('/kv/ttl/a')).text).toBe('3');
     await put('/kv/ttl/a?ttl=500', '4');
     await remove('/kv/ttl/a');
-    expect(await added()).toEqual([]);
+    expect(await listNewLeases()).toEqual([]);
   });
 
   it('does not revoke a lease that has another key attached or that it did not grant', async () => {
     const { lease } = (await put('/kv/ttl/b?ttl=500', '1')).json;
     expect((await put(`/kv/ttl/other?lease=${String(lease)}`, '1')).status).toBe(200);
     await put('/kv/ttl/b?ttl=500', '2');
-    expect((await ask('/kv/ttl/other')).text).toBe('1');
-    const own = await member.ok<m.LeaseGrantResponse>('/etcdserverpb.Lease/LeaseGrant', { TTL: 500n });
-    await put(`/kv/ttl/c?lease=${own.ID.toString(16)}`, '1');
+    expect((await callApi('/kv/ttl/other')).text).toBe('1');
+    const external = await member.ok<m.LeaseGrantResponse>('/etcdserverpb.Lease/LeaseGrant', { TTL: 500n });
+    await put(`/kv/ttl/c?lease=${external.ID.toString(16)}`, '1');
     await put('/kv/ttl/c?ttl=500', '2');
-    expect(await leases()).toContain(own.ID);
+    expect(await listLeaseIds()).toContain(external.ID);
   });
 
   it('does not leak a lease when the put is rejected', async () => {
     await put('/kv/ttl/d', '1');
-    const before = (await leases()).sort();
+    const before = (await listLeaseIds()).sort();
     expect((await put('/kv/ttl/d?ttl=500', '2', { 'If-None-Match': '*' })).status).toBe(412);
     expect((await put('/kv/ttl/d?ttl=500', 'x'.repeat(VALUE_BYTES_MAX))).status).toBe(413);
-    expect((await leases()).sort()).toEqual(before);
+    expect((await listLeaseIds()).sort()).toEqual(before);
   });
 
   it('deletes the key when the TTL expires', async () => {
     const { ttl } = (await put('/kv/ttl/short?ttl=1', 'x')).json;
     expect(ttl).toBeGreaterThanOrEqual(1);
-    await expect.poll(async () => (await ask('/kv/ttl/short')).status).toBe(404);
+    await expect.poll(async () => (await callApi('/kv/ttl/short')).status).toBe(404);
   });
 });
 
@@ -219,23 +221,24 @@ describe('an invalid request', () => {
     ['PATCH', '/kv/a', 405, 'BadMethod'],
   ])('%s %s is rejected with %d %s', async (method, path, status, code) => {
     await put('/kv/a', 'here');
-    const answer = await ask(path, { method });
-    expect({ status: answer.status, code: answer.json.code }).toEqual({ status, code });
-    if (code !== undefined) expect(answer.json).toMatchObject({ error: expect.any(String), hint: expect.any(String) });
-    expect((await ask('/kv/a')).text).toBe('here');
+    const response = await callApi(path, { method });
+    expect({ status: response.status, code: response.json.code }).toEqual({ status, code });
+    if (code !== undefined)
+      expect(response.json).toMatchObject({ error: expect.any(String), hint: expect.any(String) });
+    expect((await callApi('/kv/a')).text).toBe('here');
   });
 
   it('returns 404 for a path that merely starts with /kv, and resolves dot segments before /kv/', async () => {
-    expect((await ask('/kvx/a')).status).toBe(404);
-    expect((await ask('/v3/../kv/a?count')).status).toBe(200);
+    expect((await callApi('/kvx/a')).status).toBe(404);
+    expect((await callApi('/v3/../kv/a?count')).status).toBe(200);
   });
 });
 
 it('a CORS preflight lists the headers that the route accepts', async () => {
   const preflight = { method: 'OPTIONS', headers: { Origin: 'http://localhost:5173' } };
-  const answer = await ask('/kv/a', preflight);
-  expect(answer.headers['access-control-allow-headers']).toContain('if-match');
-  expect((await ask('/v3/kv/range', preflight)).headers['access-control-allow-headers']).toBe(
+  const response = await callApi('/kv/a', preflight);
+  expect(response.headers['access-control-allow-headers']).toContain('if-match');
+  expect((await callApi('/v3/kv/range', preflight)).headers['access-control-allow-headers']).toBe(
     'accept, content-type, authorization',
   );
 });

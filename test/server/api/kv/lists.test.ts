@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { CHILDREN_PIECE_MAX } from '../../../../server/api/kv/children-call.ts';
+import { CHILDREN_PER_CHUNK_MAX } from '../../../../server/api/kv/children-call.ts';
 import { readMetric } from '../../../support/metrics.ts';
 import { TestMember } from '../security/member.ts';
-import { Lines, send } from './http-requests.ts';
+import { LineStream, send } from './http-requests.ts';
 
 let member: TestMember;
 beforeAll(async () => {
@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-interface Body {
+interface ListBody {
   kvs: { key: string; value?: string }[];
   children: { name: string; key?: string; prefix?: string; path: string; keys?: number }[];
   count: number;
@@ -20,8 +20,8 @@ interface Body {
   code?: string;
 }
 
-async function get(path: string, headers: Record<string, string> = {}): Promise<Body> {
-  return (await send(member.url, path, { headers })).json as unknown as Body;
+async function get(path: string, headers: Record<string, string> = {}): Promise<ListBody> {
+  return (await send(member.url, path, { headers })).json as unknown as ListBody;
 }
 
 async function putAll(keys: Iterable<string>, value = ''): Promise<void> {
@@ -54,8 +54,8 @@ describe('GET ?prefix', () => {
 
   it('rejects a cursor from another query and reports a cursor whose revision was compacted', async () => {
     const { next, revision } = await get('/kv/page/?prefix&limit=1');
-    for (const wrong of [`other/?prefix&cursor=${next}`, 'page/?prefix&cursor=x', 'page/?prefix&cursor=0.YQ']) {
-      expect((await get(`/kv/${wrong}`)).code, wrong).toBe('BadParameter');
+    for (const invalid of [`other/?prefix&cursor=${next}`, 'page/?prefix&cursor=x', 'page/?prefix&cursor=0.YQ']) {
+      expect((await get(`/kv/${invalid}`)).code, invalid).toBe('BadParameter');
     }
     expect((await get(`/kv/page/?prefix&rev=5&cursor=${next}`)).code).toBe('BadParameter');
     expect((await get(`/kv/page/?prefix&sort=mod&cursor=${next}`)).code).toBe('BadParameter');
@@ -69,15 +69,15 @@ describe('GET ?prefix', () => {
     await putAll(['s/b'], '1');
     await putAll(['s/c'], '2');
     await putAll(['s/a'], '3');
-    const order = async (query: string) =>
+    const fetchOrder = async (query: string) =>
       (await get(`/kv/s/?prefix&${query}`)).kvs.map(({ key }) => key.slice(2)).join('');
-    expect(await order('sort=value')).toBe('bca');
-    expect(await order('sort=value&order=desc&limit=2')).toBe('ac');
-    expect(await order('sort=mod')).toBe('bca');
-    expect(await order('sort=create')).toBe('abc');
-    expect(await order('sort=version&order=desc')).toBe('abc');
-    expect(await order('order=desc')).toBe('cba');
-    expect(await order('sort=key&order=asc&limit=2')).toBe('ab');
+    expect(await fetchOrder('sort=value')).toBe('bca');
+    expect(await fetchOrder('sort=value&order=desc&limit=2')).toBe('ac');
+    expect(await fetchOrder('sort=mod')).toBe('bca');
+    expect(await fetchOrder('sort=create')).toBe('abc');
+    expect(await fetchOrder('sort=version&order=desc')).toBe('abc');
+    expect(await fetchOrder('order=desc')).toBe('cba');
+    expect(await fetchOrder('sort=key&order=asc&limit=2')).toBe('ab');
     expect(await get('/kv/s/?prefix&count')).toMatchObject({ count: 3 });
     expect((await get('/kv/s/?prefix&keys-only')).kvs.map((kv) => 'value' in kv)).toEqual([false, false, false]);
     const lines = await send(member.url, '/kv/s/?prefix', { headers: { Accept: 'application/x-ndjson' } });
@@ -85,7 +85,7 @@ describe('GET ?prefix', () => {
     const parsed = lines.text
       .split('\n')
       .slice(0, -1)
-      .map((line) => JSON.parse(line) as Body);
+      .map((line) => JSON.parse(line) as ListBody);
     expect(parsed).toMatchObject([{ key: 's/a' }, { key: 's/b' }, { key: 's/c' }, { count: 3, more: false }]);
     expect(await get('/kv/none/?prefix')).toMatchObject({ kvs: [], count: 0, more: false });
   });
@@ -95,7 +95,7 @@ describe('GET ?prefix', () => {
     await putAll(keys, 'x'.repeat(10_000));
     const count = (name: string) => readMetric(member.endpoint, name, 'grpc_method="RangeStream"');
     const completed = await count('grpc_server_handled_total');
-    const reader = new Lines(member.url, '/kv/large/?prefix', { Accept: 'application/x-ndjson' });
+    const reader = new LineStream(member.url, '/kv/large/?prefix', { Accept: 'application/x-ndjson' });
     const response = await reader.response;
     response.pause();
     // Other requests are still served.
@@ -106,7 +106,7 @@ describe('GET ?prefix', () => {
     // The server has not yet read the remaining keys from the store, so they are not buffered.
     expect(await count('grpc_server_handled_total')).toBe(completed);
     response.resume();
-    await expect.poll(() => reader.over).toBe(true);
+    await expect.poll(() => reader.ended).toBe(true);
     expect(await count('grpc_server_handled_total')).toBe(completed + 1);
     const kvs = reader.messages.slice(0, -1).map(({ key }) => key);
     expect(kvs).toEqual([...keys].sort());
@@ -155,7 +155,7 @@ describe('?children', () => {
   });
 
   it('returns more children than fit in one internal batch', async () => {
-    const keys = Array.from({ length: 2 * CHILDREN_PIECE_MAX + 1 }, (_, i) => `many/${String(i).padStart(5, '0')}`);
+    const keys = Array.from({ length: 2 * CHILDREN_PER_CHUNK_MAX + 1 }, (_, i) => `many/${String(i).padStart(5, '0')}`);
     await putAll(keys);
     const lines = await send(member.url, '/kv/many?children', { headers: { Accept: 'application/x-ndjson' } });
     const parsed = lines.text

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { rpcs } from '../../../../core/rpc/table.ts';
-import { openApiDocument } from '../../../../server/api/kv/openapi.ts';
-import { PARAMETERS, type Use } from '../../../../server/api/kv/parameters.ts';
+import { buildOpenApiDocument } from '../../../../server/api/kv/openapi.ts';
+import { PARAMETERS, type RequestKind } from '../../../../server/api/kv/parameters.ts';
 import { TestMember } from '../security/member.ts';
 import { send } from './http-requests.ts';
 
@@ -22,13 +22,13 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-function* within(value: unknown): Generator<Record<string, unknown>> {
+function* walkObjects(value: unknown): Generator<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null) return;
   if (!Array.isArray(value)) yield value as Record<string, unknown>;
-  for (const each of Object.values(value)) yield* within(each);
+  for (const child of Object.values(value)) yield* walkObjects(child);
 }
 
-const operations = () =>
+const listOperations = () =>
   Object.entries(document.paths).flatMap(([path, item]) =>
     ['get', 'head', 'put', 'post', 'delete']
       .filter((method) => method in item)
@@ -40,7 +40,7 @@ describe('/openapi.json', () => {
     expect(document.openapi).toMatch(/^3\.1\.\d$/);
     expect(document.info).toMatchObject({ title: expect.any(String), version: expect.any(String) });
     let references = 0;
-    for (const { $ref } of within(document)) {
+    for (const { $ref } of walkObjects(document)) {
       if (typeof $ref !== 'string') continue;
       references++;
       expect($ref).toMatch(/^#\/components\/schemas\//);
@@ -48,9 +48,9 @@ describe('/openapi.json', () => {
       expect(Object.keys(schemas)).toContain($ref.slice('#/components/schemas/'.length));
     }
     expect(references).toBeGreaterThan(10);
-    const ids = operations().flatMap(({ operationId }) => operationId ?? []);
+    const ids = listOperations().flatMap(({ operationId }) => operationId ?? []);
     expect(new Set(ids).size).toBe(ids.length);
-    for (const { path, method, parameters = [], responses } of operations()) {
+    for (const { path, method, parameters = [], responses } of listOperations()) {
       const where = `${method} ${path}`;
       expect(Object.keys(responses).length, where).toBeGreaterThan(0);
       for (const [status, { description }] of Object.entries(responses)) {
@@ -71,16 +71,16 @@ describe('/openapi.json', () => {
   });
 
   it('lists exactly the query parameters that each method accepts', () => {
-    const uses: Record<string, Use[]> = {
+    const uses: Record<string, RequestKind[]> = {
       get: ['read', 'list', 'children', 'history', 'watch'],
       head: ['read'],
       put: ['put'],
       delete: ['delete', 'delete-prefix'],
     };
-    for (const [method, of] of Object.entries(uses)) {
-      const said = document.paths['/kv/{key}']![method]!.parameters!.filter((each) => each.in === 'query');
-      const meant = PARAMETERS.filter((each) => each.uses.some((use) => of.includes(use)));
-      expect(said.map(({ name }) => name)).toEqual(meant.map(({ name }) => name));
+    for (const [method, methodUses] of Object.entries(uses)) {
+      const documented = document.paths['/kv/{key}']![method]!.parameters!.filter((each) => each.in === 'query');
+      const expected = PARAMETERS.filter((each) => each.uses.some((use) => methodUses.includes(use)));
+      expect(documented.map(({ name }) => name)).toEqual(expected.map(({ name }) => name));
     }
   });
 
@@ -88,41 +88,41 @@ describe('/openapi.json', () => {
     for (const path of ['/health', '/livez', '/readyz', '/kv/']) expect(document.paths).toHaveProperty([path, 'get']);
     for (const path of Object.values(rpcs).flatMap(({ http }) => http))
       expect(document.paths).toHaveProperty([path, 'post']);
-    for (const { path, method } of operations()) {
+    for (const { path, method } of listOperations()) {
       const { status } = await send(member.url, path.replace('{format}', 'json').replace(/\{\w+\}/g, 'k'), {
         method: method === 'get' ? 'GET' : 'OPTIONS',
       });
       expect([404, 405].includes(status) && path !== '/kv/{key}', `${method} ${path}`).toBe(false);
     }
-    const without = openApiDocument({ gateway: false }) as unknown as typeof document;
-    expect(Object.keys(without.paths).filter((path) => path.startsWith('/v3/'))).toEqual([]);
+    const withoutGateway = buildOpenApiDocument({ gateway: false }) as unknown as typeof document;
+    expect(Object.keys(withoutGateway.paths).filter((path) => path.startsWith('/v3/'))).toEqual([]);
   });
 
   it('has schemas that match the responses', async () => {
     const { schemas } = document.components as unknown as {
       schemas: Record<string, { properties: object; required: string[] }>;
     };
-    const fits = (name: string, answer: object) => {
+    const expectMatchesSchema = (name: string, response: object) => {
       const { properties, required } = schemas[name]!;
-      expect(Object.keys(properties), name).toEqual(expect.arrayContaining(Object.keys(answer)));
-      expect(Object.keys(answer), name).toEqual(expect.arrayContaining(required));
+      expect(Object.keys(properties), name).toEqual(expect.arrayContaining(Object.keys(response)));
+      expect(Object.keys(response), name).toEqual(expect.arrayContaining(required));
     };
-    const ask = async (path: string, method = 'GET', headers = {}) =>
+    const fetchJson = async (path: string, method = 'GET', headers = {}) =>
       (await send(member.url, path, { method, headers })).json;
-    fits('Put', await ask('/kv/d/k%ff?prev&ttl=500', 'PUT'));
-    fits('Put', await ask('/kv/d/k', 'PUT'));
-    const list = (await ask('/kv/d?prefix&limit=1')) as { kvs: object[] };
-    fits('List', list);
-    fits('Pair', list.kvs[0]!);
-    const children = (await ask('/kv/?children')) as { children: object[] };
-    fits('Children', children);
-    fits('Child', children.children[0]!);
-    fits('Child', ((await ask('/kv/d?children')) as { children: object[] }).children[1]!);
-    const history = (await ask('/kv/d/k?history')) as { changes: { author: object }[] };
-    fits('Changes', history);
-    fits('Author', history.changes[0]!.author);
-    fits('Error', await ask('/kv/d/k', 'PUT', { 'If-None-Match': '*' }));
-    fits('Error', await ask('/kv/none'));
-    fits('Deleted', await ask('/kv/d/k?prev', 'DELETE'));
+    expectMatchesSchema('Put', await fetchJson('/kv/d/k%ff?prev&ttl=500', 'PUT'));
+    expectMatchesSchema('Put', await fetchJson('/kv/d/k', 'PUT'));
+    const list = (await fetchJson('/kv/d?prefix&limit=1')) as { kvs: object[] };
+    expectMatchesSchema('List', list);
+    expectMatchesSchema('Pair', list.kvs[0]!);
+    const children = (await fetchJson('/kv/?children')) as { children: object[] };
+    expectMatchesSchema('Children', children);
+    expectMatchesSchema('Child', children.children[0]!);
+    expectMatchesSchema('Child', ((await fetchJson('/kv/d?children')) as { children: object[] }).children[1]!);
+    const history = (await fetchJson('/kv/d/k?history')) as { changes: { author: object }[] };
+    expectMatchesSchema('Changes', history);
+    expectMatchesSchema('Author', history.changes[0]!.author);
+    expectMatchesSchema('Error', await fetchJson('/kv/d/k', 'PUT', { 'If-None-Match': '*' }));
+    expectMatchesSchema('Error', await fetchJson('/kv/none'));
+    expectMatchesSchema('Deleted', await fetchJson('/kv/d/k?prev', 'DELETE'));
   });
 });

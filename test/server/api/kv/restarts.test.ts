@@ -2,7 +2,7 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { byTier, runs, setting } from '../../../support/tier.ts';
+import { byTier, readEnvInteger, scaleRuns } from '../../../support/tier.ts';
 import { send } from './http-requests.ts';
 
 /**
@@ -11,7 +11,7 @@ import { send } from './http-requests.ts';
  * ROSTER_KV_WATCHES=1000 for a full-size run.
  */
 
-const WATCHES = setting('ROSTER_KV_WATCHES', runs(30));
+const WATCHES = readEnvInteger('ROSTER_KV_WATCHES', scaleRuns(30));
 const RETRY_MS = 50;
 /** Number of writes in each phase: before, between and after the two restarts. */
 const WRITES_PER_PHASE = 15;
@@ -55,7 +55,7 @@ abstract class Watcher {
       this.last = message.revision;
   }
 
-  protected again(): void {
+  protected reconnect(): void {
     if (!this.closed) setTimeout(() => this.connect(), RETRY_MS);
   }
 
@@ -69,30 +69,30 @@ abstract class Watcher {
 }
 
 /** Base class for the two plain HTTP formats. */
-abstract class Reader extends Watcher {
+abstract class HttpWatcher extends Watcher {
   #request: ClientRequest | undefined;
 
-  protected open(path: string, headers: Record<string, string>, line: (text: string) => void): void {
+  protected open(path: string, headers: Record<string, string>, onLine: (text: string) => void): void {
     if (this.closed) return;
     const [host, port] = server.endpoint.split(':');
-    let answered = false;
-    const asked = request({ host, port, path, headers, agent: false }, (response: IncomingMessage) => {
-      answered = true;
+    let responded = false;
+    const outgoing = request({ host, port, path, headers, agent: false }, (response: IncomingMessage) => {
+      responded = true;
       let rest = '';
       response.setEncoding('utf8');
       response.on('data', (text: string) => {
         const lines = (rest + text).split('\n');
         rest = lines.pop()!;
-        if (response.statusCode === 200) for (const each of lines) line(each);
+        if (response.statusCode === 200) for (const each of lines) onLine(each);
       });
       response.on('error', () => {});
-      response.on('close', () => this.again());
+      response.on('close', () => this.reconnect());
     });
-    asked.on('error', () => {
-      if (!answered) this.again();
+    outgoing.on('error', () => {
+      if (!responded) this.reconnect();
     });
-    asked.end();
-    this.#request = asked;
+    outgoing.end();
+    this.#request = outgoing;
   }
 
   override close(): void {
@@ -101,7 +101,7 @@ abstract class Reader extends Watcher {
   }
 }
 
-class NdjsonWatcher extends Reader {
+class NdjsonWatcher extends HttpWatcher {
   connect(): void {
     this.open(this.path, {}, (line) => this.take(JSON.parse(line) as Message));
   }
@@ -111,7 +111,7 @@ class NdjsonWatcher extends Reader {
  * Mimics a browser's EventSource: the URL never changes, a header carries the last event ID, and an empty line
  * terminates an event.
  */
-class SseWatcher extends Reader {
+class SseWatcher extends HttpWatcher {
   #lastEventId = '';
 
   connect(): void {
@@ -141,7 +141,7 @@ class SocketWatcher extends Watcher {
     const socket = new WebSocket(`ws://${server.endpoint}${this.path}`);
     socket.on('message', (data: Buffer) => this.take(JSON.parse(data.toString()) as Message));
     socket.on('error', () => {});
-    socket.on('close', () => this.again());
+    socket.on('close', () => this.reconnect());
     this.#socket = socket;
   }
 
@@ -157,13 +157,13 @@ const url = () => `http://${server.endpoint}`;
  * Writes until `shouldStop` returns true, whether or not the server is running. Every fifth write deletes several keys
  * in one revision.
  */
-async function write(until: () => boolean, onWritten: () => void): Promise<void> {
-  for (let i = 0; !until(); i++) {
-    const asked =
+async function write(shouldStop: () => boolean, onWritten: () => void): Promise<void> {
+  for (let i = 0; !shouldStop(); i++) {
+    const operation =
       i % 5 === 4 ? { path: '/kv/w/g/?prefix', method: 'DELETE' } : { path: `/kv/w/g/${i % 5}`, method: 'PUT' };
-    const asking = { method: asked.method, body: `value ${i}` };
-    const answer = await send(url(), asked.path, asking).catch(() => undefined);
-    if (answer?.status === 200) onWritten();
+    const options = { method: operation.method, body: `value ${i}` };
+    const response = await send(url(), operation.path, options).catch(() => undefined);
+    if (response?.status === 200) onWritten();
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }
@@ -175,47 +175,47 @@ it(
       if (i % 3 === 0) return new NdjsonWatcher();
       return i % 3 === 1 ? new SseWatcher() : new SocketWatcher();
     });
-    let over = false;
-    const everyone = (connections: number) => () =>
+    let stopped = false;
+    const countUnconnected = (connections: number) => () =>
       watchers.filter((watcher) => watcher.connections < connections).length;
-    const patience = { timeout: TIMEOUT_MS / 2, interval: 200 };
+    const pollOptions = { timeout: TIMEOUT_MS / 2, interval: 200 };
     try {
       for (const watcher of watchers) watcher.connect();
-      await expect.poll(everyone(1), patience).toBe(0);
+      await expect.poll(countUnconnected(1), pollOptions).toBe(0);
       let written = 0;
       const writing = write(
-        () => over,
+        () => stopped,
         () => written++,
       );
-      const someMore = async () => {
-        const enough = written + WRITES_PER_PHASE;
-        await expect.poll(() => written, patience).toBeGreaterThan(enough);
+      const waitForMoreWrites = async () => {
+        const target = written + WRITES_PER_PHASE;
+        await expect.poll(() => written, pollOptions).toBeGreaterThan(target);
       };
-      await someMore();
+      await waitForMoreWrites();
       expect(await server.terminate()).toBe(0);
       await server.start();
-      await expect.poll(everyone(2), patience).toBe(0);
-      await someMore();
+      await expect.poll(countUnconnected(2), pollOptions).toBe(0);
+      await waitForMoreWrites();
       await server.kill();
       await server.start();
-      await expect.poll(everyone(3), patience).toBe(0);
-      await someMore();
-      over = true;
+      await expect.poll(countUnconnected(3), pollOptions).toBe(0);
+      await waitForMoreWrites();
+      stopped = true;
       await writing;
       const end = (await send(url(), '/kv/w/end', { method: 'PUT', body: 'end' })).json.revision as number;
-      await expect.poll(() => watchers.filter(({ seen }) => seen.at(-1)?.[0] !== end).length, patience).toBe(0);
+      await expect.poll(() => watchers.filter(({ seen }) => seen.at(-1)?.[0] !== end).length, pollOptions).toBe(0);
 
       const all = new NdjsonWatcher();
       watchers.push(all);
       all.from = 1;
       Object.assign(all, { last: 0 });
       all.connect();
-      await expect.poll(() => all.seen.at(-1)?.[0], patience).toBe(end);
+      await expect.poll(() => all.seen.at(-1)?.[0], pollOptions).toBe(end);
       expect(all.seen.length).toBeGreaterThan(3 * WRITES_PER_PHASE);
       expect(all.seen.filter(([, events]) => (JSON.parse(events) as object[]).length > 1).length).toBeGreaterThan(2);
       for (const { seen, from } of watchers) expect(seen).toEqual(all.seen.filter(([revision]) => revision >= from!));
     } finally {
-      over = true;
+      stopped = true;
       for (const watcher of watchers) watcher.close();
     }
   },

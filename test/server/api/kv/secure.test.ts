@@ -3,7 +3,7 @@ import { request } from 'node:https';
 import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { pem } from '../../member/peer/certificates.ts';
-import { certificateFiles } from '../security/certificate-files.ts';
+import { writeCertificateFiles } from '../security/certificate-files.ts';
 import { TestMember } from '../security/member.ts';
 import { send } from './http-requests.ts';
 
@@ -11,33 +11,33 @@ import { send } from './http-requests.ts';
 
 const AUTH = '/etcdserverpb.Auth/';
 
-interface Answer {
+interface HttpResult {
   status: number;
   text: string;
 }
 
-function overHttp1(url: string, path: string, tls: object): Promise<Answer> {
+function requestHttp1(url: string, path: string, tls: object): Promise<HttpResult> {
   return new Promise((resolve, reject) => {
     const { hostname, port } = new URL(url);
-    const asked = request({ hostname, port, path, agent: false, ...tls }, (response) => {
+    const outgoing = request({ hostname, port, path, agent: false, ...tls }, (response) => {
       let text = '';
       response.setEncoding('utf8').on('data', (part: string) => {
         text += part;
       });
       response.on('end', () => resolve({ status: response.statusCode!, text }));
     });
-    asked.on('error', reject).end();
+    outgoing.on('error', reject).end();
   });
 }
 
 /** If `linesMax` is given, closes the stream as soon as more than that many lines have arrived. */
-function overHttp2(
+function requestHttp2(
   url: string,
   path: string,
   tls: object,
-  until = Number.POSITIVE_INFINITY,
+  linesMax = Number.POSITIVE_INFINITY,
   body?: string,
-): Promise<Answer> {
+): Promise<HttpResult> {
   return new Promise((resolve, reject) => {
     const session = connect(url, tls);
     session.on('error', reject);
@@ -52,7 +52,7 @@ function overHttp2(
     });
     stream.setEncoding('utf8').on('data', (part: string) => {
       text += part;
-      if (text.split('\n').length > until) end();
+      if (text.split('\n').length > linesMax) end();
     });
     stream.on('end', end).on('error', reject);
     stream.end(body);
@@ -60,7 +60,7 @@ function overHttp2(
 }
 
 it('authenticates by client certificate over every protocol except for cross-origin pages, and prefers explicit credentials', async () => {
-  const files = await certificateFiles();
+  const files = await writeCertificateFiles();
   const plain = await TestMember.start();
   let member = plain;
   try {
@@ -74,24 +74,24 @@ it('authenticates by client certificate over every protocol except for cross-ori
     await plain.ok(`${AUTH}UserGrantRole`, { user: 'guest', role: 'root' });
     await plain.ok(`${AUTH}AuthEnable`);
     await plain.pause();
-    member = new TestMember(plain.folder, [...files.flags]);
+    member = new TestMember(plain.directory, [...files.flags]);
     await member.start('https');
     const { url } = member;
     const guest = { ca: pem.ca, ...pem.guest };
     const stranger = { ca: pem.ca, ...pem.member };
-    for (const over of [overHttp1, overHttp2]) {
-      expect(await over(url, '/kv/secret', guest)).toEqual({ status: 200, text: 'secret' });
-      expect((await over(url, '/kv/secret', stranger)).status).toBe(403);
-      expect(await over(url, '/kv/?count', guest)).toMatchObject({ text: '{"count":2,"revision":3}\n' });
+    for (const sendRequest of [requestHttp1, requestHttp2]) {
+      expect(await sendRequest(url, '/kv/secret', guest)).toEqual({ status: 200, text: 'secret' });
+      expect((await sendRequest(url, '/kv/secret', stranger)).status).toBe(403);
+      expect(await sendRequest(url, '/kv/?count', guest)).toMatchObject({ text: '{"count":2,"revision":3}\n' });
       // The server uses the path as sent and does not resolve `..`.
-      expect((await over(url, '/kv/a/../b', guest)).text).toBe('a/../b');
+      expect((await sendRequest(url, '/kv/a/../b', guest)).text).toBe('a/../b');
     }
-    expect((await overHttp2(url, '/kv/put', guest, undefined, 'x'.repeat(100_000))).status).toBe(200);
-    expect((await overHttp2(url, '/kv/put', guest)).text).toHaveLength(100_000);
-    const watch = await overHttp2(url, '/kv/secret?watch&rev=1', guest, 2);
+    expect((await requestHttp2(url, '/kv/put', guest, undefined, 'x'.repeat(100_000))).status).toBe(200);
+    expect((await requestHttp2(url, '/kv/put', guest)).text).toHaveLength(100_000);
+    const watch = await requestHttp2(url, '/kv/secret?watch&rev=1', guest, 2);
     expect(watch.text.split('\n')[1]).toContain('"value":"secret"');
 
-    const first = (tls: object, headers: Record<string, string> = {}) =>
+    const readFirstMessage = (tls: object, headers: Record<string, string> = {}) =>
       new Promise((resolve, reject) => {
         const socket = new WebSocket(`${url.replace('https', 'wss')}/kv/secret?watch`, { ...tls, headers });
         socket.once('message', (data: Buffer) => {
@@ -101,11 +101,11 @@ it('authenticates by client certificate over every protocol except for cross-ori
         });
         socket.on('error', reject);
       });
-    expect(await first(guest)).toBe('watching');
-    expect(await first(guest, { Origin: url })).toBe('watching');
-    expect(await first(guest, { Origin: 'https://page.test' })).toBe('UserEmpty');
+    expect(await readFirstMessage(guest)).toBe('watching');
+    expect(await readFirstMessage(guest, { Origin: url })).toBe('watching');
+    expect(await readFirstMessage(guest, { Origin: 'https://page.test' })).toBe('UserEmpty');
     const basic = { Authorization: `Basic ${Buffer.from('root:p').toString('base64')}` };
-    expect(await first(stranger, basic)).toBe('watching');
+    expect(await readFirstMessage(stranger, basic)).toBe('watching');
   } finally {
     await member.stop();
     await files.remove();

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
-import { OwnRpcs } from '../../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../../lib/grpc/call/own-rpcs.ts';
 import { unary } from '../../../../lib/grpc/call/service.ts';
 import { BasicLogins } from '../../../../server/api/kv/basic-logins.ts';
 import type { KvCall } from '../../../../server/api/kv/kv-call.ts';
-import { keyTarget, parseTarget, pathOf } from '../../../../server/api/kv/target.ts';
+import { encodeKeyPath, parseTarget, readKeyTarget } from '../../../../server/api/kv/target.ts';
 import { isTtlLease, TtlLeases } from '../../../../server/api/kv/ttl-leases.ts';
 
 describe('BasicLogins', () => {
@@ -47,19 +47,19 @@ describe('BasicLogins', () => {
 describe('request targets', () => {
   it('are used as sent, falling back to the parsed URL', () => {
     const request = new Request('http://host/kv/a/../b?x');
-    expect(keyTarget(request, { incoming: { url: '/kv/a/../b?x' } })).toBe('/kv/a/../b?x');
-    expect(keyTarget(request, { target: '/kv/c' })).toBe('/kv/c');
-    expect(keyTarget(request, {})).toBe('/kv/b?x');
-    expect(keyTarget(request, { incoming: { url: 'http://host/kv/a' } })).toBe('/kv/b?x');
-    expect(keyTarget(request, { incoming: { url: '/v3/../kv/b?x' } })).toBe('/kv/b?x');
-    expect(keyTarget(new Request('http://host/kvx'), { incoming: { url: '/kvx' } })).toBeUndefined();
+    expect(readKeyTarget(request, { incoming: { url: '/kv/a/../b?x' } })).toBe('/kv/a/../b?x');
+    expect(readKeyTarget(request, { target: '/kv/c' })).toBe('/kv/c');
+    expect(readKeyTarget(request, {})).toBe('/kv/b?x');
+    expect(readKeyTarget(request, { incoming: { url: 'http://host/kv/a' } })).toBe('/kv/b?x');
+    expect(readKeyTarget(request, { incoming: { url: '/v3/../kv/b?x' } })).toBe('/kv/b?x');
+    expect(readKeyTarget(new Request('http://host/kvx'), { incoming: { url: '/kvx' } })).toBeUndefined();
   });
 
   it('preserve every byte of a key', () => {
     for (const key of ['a', '/a', 'a b', '..', './.', '\0\xff', 'a%2F', '/', 'a/b..c/d', '\xc3\xa4']) {
-      expect(parseTarget(pathOf(key)).key, key).toBe(key);
+      expect(parseTarget(encodeKeyPath(key)).key, key).toBe(key);
       // `..` is the only one of these keys whose path a URL parser changes.
-      if (key !== '..') expect(new URL(pathOf(key), 'http://host').pathname, key).toBe(pathOf(key));
+      if (key !== '..') expect(new URL(encodeKeyPath(key), 'http://host').pathname, key).toBe(encodeKeyPath(key));
     }
     expect(parseTarget('/kv/a?b=c+d&&e&f=%26=').query).toEqual([
       ['b', 'c d'],
@@ -70,42 +70,47 @@ describe('request targets', () => {
 });
 
 describe('TtlLeases', () => {
-  function leases(taken = 0) {
-    const told: string[] = [];
+  function createFixture(collisions = 0) {
+    const calls: string[] = [];
     let grants = 0;
     const grant = unary(rpcs.leaseGrant, (_call, { ID, TTL }, done) => {
-      if (grants++ < taken) return done(rosterError('LeaseExist'));
-      told.push('grant');
+      if (grants++ < collisions) return done(rosterError('LeaseExist'));
+      calls.push('grant');
       done({ ID, TTL: Number(TTL), error: '' });
     });
     const revoke = unary(rpcs.leaseRevoke, (_call, _request, done) => {
-      told.push('revoke');
+      calls.push('revoke');
       done(rosterError('LeaseNotFound'));
     });
-    const own = new OwnRpcs([grant, revoke]);
-    return { told, ttl: new TtlLeases(own, () => ({ leaseOf: () => 0n, keysOf: () => [] })) };
+    const own = new LocalRpcClient([grant, revoke]);
+    return { told: calls, ttl: new TtlLeases(own, () => ({ getLeaseId: () => 0n, getKeys: () => [] })) };
   }
   const call = {} as KvCall;
-  const failing = (code: ErrorCode) => async () => Promise.reject(rosterError(code));
+  const failWith = (code: ErrorCode) => async () => Promise.reject(rosterError(code));
 
   it('revokes the lease of a rejected put and rethrows the error', async () => {
-    const { told, ttl } = leases();
-    await expect(ttl.granted(call, 5, failing('PermissionDenied'))).rejects.toMatchObject({ code: 'PermissionDenied' });
+    const { told, ttl } = createFixture();
+    await expect(ttl.withLease(call, 5, failWith('PermissionDenied'))).rejects.toMatchObject({
+      code: 'PermissionDenied',
+    });
     expect(told).toEqual(['grant', 'revoke']);
   });
 
   it.each(['Timeout', 'TimeoutDueToLeaderFail', 'Stopped', 'LeaderChanged'] as const)(
     'keeps the lease of a put that may have been applied: %s',
     async (code) => {
-      const { told, ttl } = leases();
-      await expect(ttl.granted(call, 5, failing(code))).rejects.toMatchObject({ code });
+      const { told, ttl } = createFixture();
+      await expect(ttl.withLease(call, 5, failWith(code))).rejects.toMatchObject({ code });
       expect(told).toEqual(['grant']);
     },
   );
 
   it('retries with another ID on a collision, up to a limit', async () => {
-    expect(await leases(7).ttl.granted(call, 5, async (id, seconds) => [isTtlLease(id), seconds])).toEqual([true, 5]);
-    await expect(leases(8).ttl.granted(call, 5, async () => 0)).rejects.toMatchObject({ code: 'LeaseExist' });
+    expect(await createFixture(7).ttl.withLease(call, 5, async (id, seconds) => [isTtlLease(id), seconds])).toEqual([
+      true,
+      5,
+    ]);
+    await expect(createFixture(8).ttl.withLease(call, 5, async () => 0)).rejects.toMatchObject({ code: 'LeaseExist' });
   });
 });
 

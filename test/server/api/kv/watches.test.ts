@@ -2,32 +2,32 @@ import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { rosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import type { StreamMethod } from '../../../../lib/grpc/call/service.ts';
 import type { KvCall } from '../../../../server/api/kv/kv-call.ts';
-import { WatchAnswer, type WatchTimes } from '../../../../server/api/kv/watch-answer.ts';
-import { asLine, asServerSentEvent } from '../../../../server/api/kv/watch-lines.ts';
+import { WatchResponder, type WatchTimings } from '../../../../server/api/kv/watch-answer.ts';
+import { formatJsonLine, formatServerSentEvent } from '../../../../server/api/kv/watch-lines.ts';
 import { TestMember } from '../security/member.ts';
-import { Lines, send } from './http-requests.ts';
+import { LineStream, send } from './http-requests.ts';
 
 let member: TestMember;
-const readers: { leave(): void }[] = [];
+const readers: { disconnect(): void }[] = [];
 beforeAll(async () => {
   member = await TestMember.start();
 });
 afterEach(() => {
-  for (const reader of readers.splice(0)) reader.leave();
+  for (const reader of readers.splice(0)) reader.disconnect();
 });
 afterAll(() => member.stop());
 
-function watch(path: string, headers: Record<string, string> = {}): Lines {
-  const lines = new Lines(member.url, path, headers);
+function watch(path: string, headers: Record<string, string> = {}): LineStream {
+  const lines = new LineStream(member.url, path, headers);
   readers.push(lines);
   return lines;
 }
 
-class SocketLines {
+class SocketStream {
   readonly messages: Record<string, unknown>[] = [];
   closed: number | undefined;
   readonly #socket: WebSocket;
@@ -44,14 +44,14 @@ class SocketLines {
     readers.push(this);
   }
 
-  leave(): void {
+  disconnect(): void {
     this.#socket.terminate();
   }
 }
 
 const put = async (key: string, value = 'x') =>
   (await send(member.url, `/kv/${key}`, { method: 'PUT', body: value })).json.revision as number;
-const openWatches = async () =>
+const countOpenWatches = async () =>
   /^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec((await send(member.url, '/metrics')).text)?.[1];
 
 describe('GET ?watch', () => {
@@ -84,9 +84,9 @@ describe('GET ?watch', () => {
     const past = watch(`/kv/n/b?watch&rev=${first + 3}`);
     await expect.poll(() => past.messages).toHaveLength(2);
     expect(past.messages[1]).toMatchObject({ revision: first + 3, events: [{ type: 'delete', key: 'n/b' }] });
-    live.leave();
-    past.leave();
-    await expect.poll(openWatches).toBe('0');
+    live.disconnect();
+    past.disconnect();
+    await expect.poll(countOpenWatches).toBe('0');
   });
 
   it('uses revisions as Server-Sent Event IDs and resumes after Last-Event-ID', async () => {
@@ -113,16 +113,16 @@ describe('GET ?watch', () => {
 
   it('sends each revision as one WebSocket message and rejects a WebSocket without ?watch', async () => {
     const first = await put('w/a', '1');
-    const socket = new SocketLines(`/kv/w/?watch&prefix&rev=${first}`);
+    const socket = new SocketStream(`/kv/w/?watch&prefix&rev=${first}`);
     await expect.poll(() => socket.messages).toHaveLength(2);
     await put('w/b', '2');
     await expect.poll(() => socket.messages).toHaveLength(3);
     expect(socket.messages).toMatchObject([{ type: 'watching' }, { revision: first }, { revision: first + 1 }]);
-    const other = new SocketLines('/kv/w/a');
+    const other = new SocketStream('/kv/w/a');
     await expect.poll(() => other.closed).toBe(1000);
     expect(other.messages).toMatchObject([{ code: 'BadParameter' }]);
-    socket.leave();
-    await expect.poll(openWatches).toBe('0');
+    socket.disconnect();
+    await expect.poll(countOpenWatches).toBe('0');
   });
 
   it('reports the compact revision when the start revision is compacted, in each format', async () => {
@@ -131,9 +131,9 @@ describe('GET ?watch', () => {
     const compactRevision = await put('z/a', '3');
     await member.ok('/etcdserverpb.KV/Compact', { revision: compactRevision });
     const lines = watch(`/kv/z/a?watch&rev=${first}`);
-    const socket = new SocketLines(`/kv/z/a?watch&rev=${first}`);
+    const socket = new SocketStream(`/kv/z/a?watch&rev=${first}`);
     const sse = watch(`/kv/z/a?watch&rev=${first}`, { Accept: 'text/event-stream' });
-    await expect.poll(() => lines.over && sse.over && socket.closed).toBe(1000);
+    await expect.poll(() => lines.ended && sse.ended && socket.closed).toBe(1000);
     for (const messages of [lines.messages, socket.messages]) {
       expect(messages).toMatchObject([
         { type: 'watching', from: first },
@@ -156,69 +156,74 @@ describe('GET ?watch', () => {
     const value = 'x'.repeat(100_000);
     const revisions: number[] = [];
     for (let i = 0; i < 150; i++) revisions.push(await put(`slow/${i % 3}`, value));
-    const seen = (lines: Lines) => lines.messages.slice(1).map(({ revision }) => revision);
-    await expect.poll(() => seen(fast)).toEqual(revisions);
-    expect(seen(slow).length).toBeLessThan(150);
+    const listRevisions = (lines: LineStream) => lines.messages.slice(1).map(({ revision }) => revision);
+    await expect.poll(() => listRevisions(fast)).toEqual(revisions);
+    expect(listRevisions(slow).length).toBeLessThan(150);
     response.resume();
-    await expect.poll(() => seen(slow).length).toBe(150);
-    expect(seen(slow)).toEqual(revisions);
+    await expect.poll(() => listRevisions(slow).length).toBe(150);
+    expect(listRevisions(slow)).toEqual(revisions);
   });
 
   it('notifies clients that the member is stopping', async () => {
-    const own = await TestMember.start();
-    const lines = new Lines(own.url, '/kv/a?watch');
+    const stopping = await TestMember.start();
+    const lines = new LineStream(stopping.url, '/kv/a?watch');
     await expect.poll(() => lines.messages).toHaveLength(1);
-    await own.stop();
-    await expect.poll(() => lines.over).toBe(true);
+    await stopping.stop();
+    await expect.poll(() => lines.ended).toBe(true);
     expect(lines.messages[1]).toMatchObject({ type: 'failed', code: 'Stopped', hint: expect.any(String) });
   });
 });
 
 /** Wraps the watch response under test with a fake call and a fake Watch RPC that record its behavior. */
-class Rig {
-  readonly asked: m.WatchRequest[] = [];
+class WatchHarness {
+  readonly requests: m.WatchRequest[] = [];
   cancelled = 0;
-  cuts = 0;
-  over = 0;
+  disconnects = 0;
+  endCount = 0;
   response: Response | undefined;
-  refused: Error | undefined;
-  readonly answer: WatchAnswer;
+  rejection: Error | undefined;
+  readonly answer: WatchResponder;
 
-  constructor(times: Partial<WatchTimes>, { start = 0, sse = false } = {}) {
-    this.answer = new WatchAnswer({
+  constructor(times: Partial<WatchTimings>, { start = 0, sse = false } = {}) {
+    this.answer = new WatchResponder({
       call: { onCancel: () => {}, over: () => {} } as unknown as KvCall,
-      create: { ...defaults(m.WatchCreateRequest), key: 'k', start_revision: start },
+      create: { ...createDefaultMessage(m.WatchCreateRequest), key: 'k', start_revision: start },
       authors: () => ({}),
-      format: sse ? asServerSentEvent : asLine,
+      format: sse ? formatServerSentEvent : formatJsonLine,
       contentType: 'x',
       times: { keepAliveMs: 1e6, stallMs: 1e6, cutMs: 1e6, ...times },
       compactRevision: () => -1,
-      cut: () => this.cuts++,
+      cut: () => this.disconnects++,
       settle: {
         resolve: (response) => {
           this.response = response;
         },
         reject: (error) => {
-          this.refused = error;
+          this.rejection = error;
         },
       },
-      onOver: () => this.over++,
+      onOver: () => this.endCount++,
     });
     const handler = {
       halfClose: () => {},
       cancel: () => this.cancelled++,
-      message: (r: m.WatchRequest) => this.asked.push(r),
+      message: (r: m.WatchRequest) => this.requests.push(r),
     };
     this.answer.begin({ open: () => handler } as unknown as StreamMethod<m.WatchRequest, m.WatchResponse>);
   }
 
   send(parts: Partial<m.WatchResponse>, revision = 5): boolean {
-    const header = { ...defaults(m.ResponseHeader), revision };
-    return this.answer.send({ ...defaults(m.WatchResponse), header, ...parts });
+    const header = { ...createDefaultMessage(m.ResponseHeader), revision };
+    return this.answer.send({ ...createDefaultMessage(m.WatchResponse), header, ...parts });
   }
 
   event(revision: number, key: string, bytes = 0): m.Event {
-    const kv = { ...defaults(m.KeyValue), key, mod_revision: revision, value: new Uint8Array(bytes).fill(120) };
+    const kv = {
+      ...createDefaultMessage(m.KeyValue),
+      key,
+      mod_revision: revision,
+      value: new Uint8Array(bytes).fill(120),
+    };
     return { type: 0, kv, prev_kv: undefined };
   }
 }
@@ -228,13 +233,13 @@ function useFakeTimeouts(): void {
   onTestFinished(() => void vi.useRealTimers());
 }
 
-describe('WatchAnswer', () => {
+describe('WatchResponder', () => {
   it('splits a response into one message per revision', async () => {
-    const rig = new Rig({});
-    rig.send({ created: true });
-    rig.send({ events: [rig.event(6, 'a'), rig.event(6, 'b'), rig.event(7, 'a')] });
-    rig.answer.stop(rosterError('Stopped'));
-    const lines = (await rig.response!.text()).trim().split('\n');
+    const harness = new WatchHarness({});
+    harness.send({ created: true });
+    harness.send({ events: [harness.event(6, 'a'), harness.event(6, 'b'), harness.event(7, 'a')] });
+    harness.answer.stop(rosterError('Stopped'));
+    const lines = (await harness.response!.text()).trim().split('\n');
     const messages = lines.map((line) => JSON.parse(line) as { revision: number; events?: unknown[] });
     expect(messages.map(({ revision, events }) => [revision, events?.length])).toEqual([
       [5, undefined],
@@ -242,78 +247,78 @@ describe('WatchAnswer', () => {
       [7, 1],
       [undefined, undefined],
     ]);
-    expect({ cancelled: rig.cancelled, over: rig.over }).toEqual({ cancelled: 1, over: 1 });
+    expect({ cancelled: harness.cancelled, over: harness.endCount }).toEqual({ cancelled: 1, over: 1 });
   });
 
   it('rejects with the error named in the cancel reason', () => {
-    const rig = new Rig({});
+    const harness = new WatchHarness({});
     const cancel_reason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
-    rig.send({ created: true, canceled: true, cancel_reason });
-    expect([rig.response, rig.refused]).toMatchObject([undefined, { code: 'PermissionDenied' }]);
-    expect({ cancelled: rig.cancelled, over: rig.over }).toEqual({ cancelled: 1, over: 1 });
+    harness.send({ created: true, canceled: true, cancel_reason });
+    expect([harness.response, harness.rejection]).toMatchObject([undefined, { code: 'PermissionDenied' }]);
+    expect({ cancelled: harness.cancelled, over: harness.endCount }).toEqual({ cancelled: 1, over: 1 });
   });
 
   it('requests progress and sends keep-alive comments while there are no events', async () => {
-    const rig = new Rig({ keepAliveMs: 20 }, { start: 9, sse: true });
-    rig.send({ created: true });
-    await expect.poll(() => rig.asked.length).toBeGreaterThan(2);
-    expect(rig.asked[1]).toMatchObject({ progress_request: {} });
-    rig.send({}, 8);
-    rig.answer.end();
-    const text = await rig.response!.text();
+    const harness = new WatchHarness({ keepAliveMs: 20 }, { start: 9, sse: true });
+    harness.send({ created: true });
+    await expect.poll(() => harness.requests.length).toBeGreaterThan(2);
+    expect(harness.requests[1]).toMatchObject({ progress_request: {} });
+    harness.send({}, 8);
+    harness.answer.end();
+    const text = await harness.response!.text();
     // A watch that starts at a future revision counts as caught up to the revision before its start.
     expect(text).toContain('event: watching\nid: 8\n');
     expect(text).toContain(': keep-alive\n\n');
     expect(text).toContain('event: progress\nid: 8\n');
     expect(text).toContain('event: failed\n');
     // The RPC ended the watch, so there is nothing to cancel.
-    expect(rig.cancelled).toBe(0);
+    expect(harness.cancelled).toBe(0);
   });
 
   it('bounds its buffer and disconnects a stalled client after sending the reason', async () => {
-    const rig = new Rig({ stallMs: 30, cutMs: 30 });
-    expect(rig.send({ created: true })).toBe(true);
-    let taken = 0;
-    while (rig.send({ events: [rig.event(6 + taken, 'k', 100_000)] })) taken++;
-    expect(taken).toBeGreaterThan(5);
-    expect(taken).toBeLessThan(12);
-    await expect.poll(() => rig.cuts).toBe(1);
-    expect(rig.cancelled).toBe(1);
-    const lines = (await rig.response!.text()).trim().split('\n');
+    const harness = new WatchHarness({ stallMs: 30, cutMs: 30 });
+    expect(harness.send({ created: true })).toBe(true);
+    let accepted = 0;
+    while (harness.send({ events: [harness.event(6 + accepted, 'k', 100_000)] })) accepted++;
+    expect(accepted).toBeGreaterThan(5);
+    expect(accepted).toBeLessThan(12);
+    await expect.poll(() => harness.disconnects).toBe(1);
+    expect(harness.cancelled).toBe(1);
+    const lines = (await harness.response!.text()).trim().split('\n');
     expect(JSON.parse(lines.at(-1)!)).toMatchObject({
       type: 'failed',
       error: expect.stringContaining('has not read any data'),
     });
-    expect(lines.length).toBe(taken + 3);
+    expect(lines.length).toBe(accepted + 3);
   });
 
   it('keeps the connection open if the client reads the reason in time', async () => {
     useFakeTimeouts();
-    const rig = new Rig({ stallMs: 30, cutMs: 300 });
-    rig.send({ created: true });
-    while (rig.send({ events: [rig.event(6, 'k', 300_000)] }));
+    const harness = new WatchHarness({ stallMs: 30, cutMs: 300 });
+    harness.send({ created: true });
+    while (harness.send({ events: [harness.event(6, 'k', 300_000)] }));
     vi.advanceTimersByTime(30 + 299);
-    expect(rig.over).toBe(1);
-    expect((await rig.response!.text()).trim().split('\n').at(-1)).toContain('has not read any data');
+    expect(harness.endCount).toBe(1);
+    expect((await harness.response!.text()).trim().split('\n').at(-1)).toContain('has not read any data');
     vi.runAllTimers();
-    expect(rig.cuts).toBe(0);
+    expect(harness.disconnects).toBe(0);
   });
 
   it('keeps the watch when the client resumes reading in time', async () => {
     useFakeTimeouts();
-    const rig = new Rig({ stallMs: 200 });
-    rig.send({ created: true });
-    while (rig.send({ events: [rig.event(6, 'k', 300_000)] }));
+    const harness = new WatchHarness({ stallMs: 200 });
+    harness.send({ created: true });
+    while (harness.send({ events: [harness.event(6, 'k', 300_000)] }));
     let drained = 0;
-    rig.answer.onDrain = () => drained++;
+    harness.answer.onDrain = () => drained++;
     vi.advanceTimersByTime(199);
-    const reader = rig.response!.body!.getReader();
+    const reader = harness.response!.body!.getReader();
     for (let i = 0; i < 4; i++) await reader.read();
     await setImmediate();
     expect(drained).toBe(1);
     vi.runAllTimers();
-    expect({ cuts: rig.cuts, over: rig.over }).toEqual({ cuts: 0, over: 0 });
+    expect({ cuts: harness.disconnects, over: harness.endCount }).toEqual({ cuts: 0, over: 0 });
     await reader.cancel();
-    expect({ cancelled: rig.cancelled, over: rig.over }).toEqual({ cancelled: 1, over: 1 });
+    expect({ cancelled: harness.cancelled, over: harness.endCount }).toEqual({ cancelled: 1, over: 1 });
   });
 });

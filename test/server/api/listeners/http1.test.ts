@@ -28,8 +28,8 @@ describe('probes', () => {
     const health = await fetch(`${url}/health`);
     expect(await health.text()).toBe('{"health":"true","reason":""}');
     expect((await fetch(`${url}/health?serializable=true`)).status).toBe(200);
-    const wrong = await fetch(`${url}/health`, { method: 'POST' });
-    expect({ status: wrong.status, allow: wrong.headers.get('allow') }).toEqual({ status: 405, allow: 'GET' });
+    const rejected = await fetch(`${url}/health`, { method: 'POST' });
+    expect({ status: rejected.status, allow: rejected.headers.get('allow') }).toEqual({ status: 405, allow: 'GET' });
     const version = (await (await fetch(`${url}/version`)).json()) as Record<string, string>;
     // Clients split these version strings on dots and parse each part as a number.
     const { commit, ...numbers } = version;
@@ -50,9 +50,9 @@ describe('probes', () => {
   });
 
   it('other origins are allowed by default, as in etcd', async () => {
-    const answer = await fetch(`${url}/v3/kv/range`, { method: 'OPTIONS' });
-    expect(answer.status).toBe(200);
-    expect(answer.headers.get('access-control-allow-origin')).toBe('*');
+    const response = await fetch(`${url}/v3/kv/range`, { method: 'OPTIONS' });
+    expect(response.status).toBe(200);
+    expect(response.headers.get('access-control-allow-origin')).toBe('*');
   });
 
   it('the Keep-Alive header advertises the idle timeout', async () => {
@@ -112,8 +112,8 @@ describe('the JSON gateway', () => {
     ['/v3/lease/revoke', { ID: '12345' }, 404, { code: 5, message: 'etcdserver: requested lease not found' }],
     ['/v3/nothing', {}, 404, { code: 5, message: 'Not Found' }],
   ])('rejects %s %j with status %i', async (path, body, status, expected) => {
-    const answer = await post(path, body);
-    expect({ status: answer.status, answer: answer.body }).toEqual({ status, answer: expected });
+    const response = await post(path, body);
+    expect({ status: response.status, answer: response.body }).toEqual({ status, answer: expected });
   });
 
   it('rejects a malformed body with 400 and GET with 501', async () => {
@@ -135,12 +135,12 @@ describe('the JSON gateway', () => {
     const body = 'A'.repeat(8 * 1024 * 1024);
     const options = { method: 'PUT', headers: { 'Content-Length': body.length } };
     const connection = await new Promise((resolve, reject) => {
-      const sent = request(`${url}/v2/keys/big`, options, (response) => {
+      const outgoing = request(`${url}/v2/keys/big`, options, (response) => {
         resolve(response.headers.connection);
-        sent.destroy();
+        outgoing.destroy();
       });
-      sent.once('error', reject);
-      sent.write(body.slice(0, 64 * 1024));
+      outgoing.once('error', reject);
+      outgoing.write(body.slice(0, 64 * 1024));
     });
     expect(connection).toBe('close');
   });
@@ -148,8 +148,8 @@ describe('the JSON gateway', () => {
   it('rejects a message over the gRPC size limit with the same error as gRPC', async () => {
     const value = Buffer.alloc(2_097_152 - 6, 'x');
     const message = 'grpc: received message larger than max (2097153 vs. 2097152)';
-    const refusal = await post('/v3/kv/put', { key: base64('k'), value: value.subarray(0, -1).toString('base64') });
-    expect(refusal.body).toEqual({ code: 3, message: 'etcdserver: request is too large' });
+    const rejection = await post('/v3/kv/put', { key: base64('k'), value: value.subarray(0, -1).toString('base64') });
+    expect(rejection.body).toEqual({ code: 3, message: 'etcdserver: request is too large' });
     expect(await post('/v3/kv/put', { key: base64('k'), value: value.toString('base64') })).toMatchObject({
       status: 429,
       body: { code: 8, message },
@@ -166,13 +166,13 @@ describe('the JSON gateway', () => {
   });
 
   it('sends watch events line by line until the client disconnects', async () => {
-    const leave = new AbortController();
+    const controller = new AbortController();
     const response = await fetch(`${url}/v3/watch`, {
       method: 'POST',
       body: JSON.stringify({ create_request: { key: base64('/w/'), range_end: base64('/w0'), filters: [] } }),
-      signal: leave.signal,
+      signal: controller.signal,
     });
-    const lines = linesOf(response);
+    const lines = readJsonLines(response);
     expect((await lines.next()).value).toMatchObject({ result: { created: true } });
     for (let i = 0; i < 3; i++) {
       await post('/v3/kv/put', { key: base64('/w/k'), value: base64(String(i)) });
@@ -180,7 +180,7 @@ describe('the JSON gateway', () => {
       const [event] = (value as { result: { events: { kv: { value: string } }[] } }).result.events;
       expect(Buffer.from(fromBase64(event!.kv.value)!).toString()).toBe(String(i));
     }
-    leave.abort();
+    controller.abort();
     await expect
       .poll(
         async () =>
@@ -190,7 +190,7 @@ describe('the JSON gateway', () => {
   });
 });
 
-async function* linesOf(response: Response): AsyncGenerator<unknown> {
+async function* readJsonLines(response: Response): AsyncGenerator<unknown> {
   let text = '';
   for await (const chunk of response.body as unknown as AsyncIterable<Uint8Array>) {
     text += Buffer.from(chunk).toString('utf8');
@@ -207,15 +207,15 @@ describe('a stream with an invalid request', () => {
       method: 'POST',
       body: `{"create_request":{"key":"${base64('/x')}"}} [1]`,
     });
-    const lines = linesOf(response);
+    const lines = readJsonLines(response);
     expect((await lines.next()).value).toMatchObject({ result: { created: true } });
     expect((await lines.next()).value).toMatchObject({ error: { code: 3 } });
     expect((await lines.next()).done).toBe(true);
   });
 
   it('returns an HTTP error status if nothing has been sent yet', async () => {
-    const answer = await post('/v3/watch', '[]');
-    expect([answer.status, answer.body]).toMatchObject([400, { error: { code: 3 } }]);
+    const response = await post('/v3/watch', '[]');
+    expect([response.status, response.body]).toMatchObject([400, { error: { code: 3 } }]);
   });
 });
 
@@ -226,13 +226,13 @@ describe('misbehaving clients', () => {
       const socket = connect(Number(port), host, () => resolve(socket));
       socket.on('error', () => {});
     });
-  const closed = (socket: Socket) => new Promise<void>((resolve) => socket.once('close', () => resolve()));
+  const waitForClose = (socket: Socket) => new Promise<void>((resolve) => socket.once('close', () => resolve()));
 
   it('a connection that never finishes its headers is closed', async () => {
     const socket = await open();
     socket.resume();
     socket.write('GET /health HTTP/1.1\r\nHost: a\r\nX-Slow: ');
-    await closed(socket);
+    await waitForClose(socket);
   });
 
   it('a truncated body does not affect the server', async () => {
@@ -245,7 +245,7 @@ describe('misbehaving clients', () => {
       await new Promise((resolve) => setTimeout(resolve, i));
       if (i % 2 === 0) socket.resetAndDestroy();
       else socket.end('zz');
-      await closed(socket);
+      await waitForClose(socket);
     }
     expect((await fetch(`${url}/health`)).status).toBe(200);
   });
@@ -255,7 +255,7 @@ describe('misbehaving clients', () => {
       const socket = await open();
       socket.resume();
       socket.end(Buffer.from(bytes, 'latin1'));
-      await closed(socket);
+      await waitForClose(socket);
     }
     expect((await fetch(`${url}/health`)).status).toBe(200);
   });

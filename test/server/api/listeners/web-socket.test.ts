@@ -10,7 +10,7 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 class Client {
   readonly messages: { result?: Record<string, unknown>; error?: object; code?: number; message?: string }[] = [];
   closed: { code: number; reason: string } | undefined;
-  refused: number | undefined;
+  rejectedStatus: number | undefined;
   readonly socket: WebSocket;
   readonly opened: Promise<void>;
 
@@ -19,7 +19,7 @@ class Client {
     this.opened = new Promise((resolve) => {
       this.socket.once('open', resolve);
       this.socket.once('unexpected-response', (_request, response) => {
-        this.refused = response.statusCode;
+        this.rejectedStatus = response.statusCode;
         this.socket.terminate();
         resolve();
       });
@@ -81,13 +81,15 @@ describe('a WebSocket connection to a member', () => {
       { result: { canceled: true } },
     ]);
     client.socket.close();
-    const text = async () => (await fetch(`${member.url}/metrics`)).text();
-    await expect.poll(async () => /^etcd_debugging_mvcc_watch_stream_total (\d+)$/m.exec(await text())?.[1]).toBe('0');
+    const fetchMetrics = async () => (await fetch(`${member.url}/metrics`)).text();
+    await expect
+      .poll(async () => /^etcd_debugging_mvcc_watch_stream_total (\d+)$/m.exec(await fetchMetrics())?.[1])
+      .toBe('0');
   });
 
   it('carries keep-alives and unary calls, and closes after a unary call', async () => {
-    const keep = await open('/v3beta/lease/keepalive').send({ ID: '5' }, { ID: '6' });
-    await expect.poll(() => keep.messages).toMatchObject([{ result: { ID: '5' } }, { result: { ID: '6' } }]);
+    const keepAlive = await open('/v3beta/lease/keepalive').send({ ID: '5' }, { ID: '6' });
+    await expect.poll(() => keepAlive.messages).toMatchObject([{ result: { ID: '5' } }, { result: { ID: '6' } }]);
     const range = await open('/v3/kv/range').send({ key: base64('zz') }, { key: base64('ignored') });
     await expect.poll(() => range.closed).toEqual({ code: 1000, reason: '' });
     expect(range.messages).toMatchObject([{ header: {} }]);
@@ -108,7 +110,7 @@ describe('a WebSocket connection to a member', () => {
     for (const path of ['/health', '/v3x/watch', '/nothing']) {
       const client = open(path);
       await client.opened;
-      expect(client.refused, path).toBe(path === '/health' ? 200 : 404);
+      expect(client.rejectedStatus, path).toBe(path === '/health' ? 200 : 404);
     }
     const headers = { Connection: 'Upgrade, HTTP2-Settings', Upgrade: 'h2c', 'HTTP2-Settings': 'AAMAAABk' };
     const status = await new Promise((resolve, reject) => {
@@ -120,15 +122,15 @@ describe('a WebSocket connection to a member', () => {
   it('accepts a token in the subprotocol list but not in a cookie', async () => {
     const root = { name: 'root', password: 'secret' };
     const auth = '/etcdserverpb.Auth/';
-    const own = await TestMember.start();
+    const secured = await TestMember.start();
     try {
-      await own.ok(`${auth}UserAdd`, root);
-      await own.ok(`${auth}RoleAdd`, { name: 'root' });
-      await own.ok(`${auth}UserGrantRole`, { user: 'root', role: 'root' });
-      await own.ok(`${auth}AuthEnable`);
-      const token = await own.login('root', 'secret');
-      const answer = async (protocols: string[], headers: Record<string, string> = {}) => {
-        const socket = new WebSocket(`${own.url.replace('http', 'ws')}/v3/kv/range`, protocols, { headers });
+      await secured.ok(`${auth}UserAdd`, root);
+      await secured.ok(`${auth}RoleAdd`, { name: 'root' });
+      await secured.ok(`${auth}UserGrantRole`, { user: 'root', role: 'root' });
+      await secured.ok(`${auth}AuthEnable`);
+      const token = await secured.login('root', 'secret');
+      const sendRange = async (protocols: string[], headers: Record<string, string> = {}) => {
+        const socket = new WebSocket(`${secured.url.replace('http', 'ws')}/v3/kv/range`, protocols, { headers });
         const message = new Promise<string>((resolve) => socket.once('message', (data: Buffer) => resolve(`${data}`)));
         await new Promise((resolve) => socket.once('open', resolve));
         socket.send(JSON.stringify({ key: base64('a') }));
@@ -136,22 +138,22 @@ describe('a WebSocket connection to a member', () => {
         return [protocol, JSON.parse(await message) as object];
       };
       const granted = ['Bearer', { header: expect.anything() }];
-      expect(await answer(['Bearer', token])).toEqual(granted);
+      expect(await sendRange(['Bearer', token])).toEqual(granted);
       const noUser = { code: 3, message: 'etcdserver: user name is empty' };
-      expect(await answer([])).toEqual(['', noUser]);
-      expect(await answer([], { Cookie: `token=${token}` })).toEqual(['', noUser]);
-      expect(await answer(['Bearer', 'nonsense'])).toMatchObject(['Bearer', { code: 16 }]);
+      expect(await sendRange([])).toEqual(['', noUser]);
+      expect(await sendRange([], { Cookie: `token=${token}` })).toEqual(['', noUser]);
+      expect(await sendRange(['Bearer', 'nonsense'])).toMatchObject(['Bearer', { code: 16 }]);
     } finally {
-      await own.stop();
+      await secured.stop();
     }
   });
 
   it('closes with a code when the member stops', async () => {
-    const own = await TestMember.start();
-    const client = new Client(`${own.url}/v3/watch`);
+    const stopping = await TestMember.start();
+    const client = new Client(`${stopping.url}/v3/watch`);
     await client.send({ create_request: { key: base64('a') } });
     await expect.poll(() => client.messages.length).toBe(1);
-    await own.stop();
+    await stopping.stop();
     await expect.poll(() => client.closed).toBeDefined();
     expect([1000, 1001]).toContain(client.closed!.code);
   });
@@ -183,22 +185,22 @@ describe('WebSockets', () => {
     };
   }
   /** Responds only when the caller disconnects. */
-  const silent: Fetch = ({ signal }) =>
+  const hangUntilAborted: Fetch = ({ signal }) =>
     new Promise((resolve) => signal.addEventListener('abort', () => resolve(new Response(null))));
 
   it('rejects sockets over the limit until one closes', async () => {
-    const open = await serve(silent, { socketsMax: 2 });
+    const open = await serve(hangUntilAborted, { socketsMax: 2 });
     const [first, second] = [open(), open()];
     await Promise.all([first.opened, second.opened]);
     await expect.poll(() => sockets.size).toBe(2);
     const third = open();
     await third.opened;
-    expect(third.refused).toBe(503);
+    expect(third.rejectedStatus).toBe(503);
     first.socket.close();
     await expect.poll(() => sockets.size).toBe(1);
     const fourth = open();
     await fourth.opened;
-    expect(fourth.refused).toBeUndefined();
+    expect(fourth.rejectedStatus).toBeUndefined();
   });
 
   it('accepts a message at the size limit, and closes the socket after a larger one', async () => {
@@ -209,10 +211,10 @@ describe('WebSockets', () => {
       },
       { messageBytesMax: 100 },
     );
-    const fits = await open().send('x'.repeat(100));
-    await expect.poll(() => fits.messages).toEqual([{ result: { bytes: 101 } }]);
-    const more = await open().send('x'.repeat(101));
-    await expect.poll(() => more.closed?.code).toBe(1009);
+    const atLimit = await open().send('x'.repeat(100));
+    await expect.poll(() => atLimit.messages).toEqual([{ result: { bytes: 101 } }]);
+    const oversized = await open().send('x'.repeat(101));
+    await expect.poll(() => oversized.closed?.code).toBe(1009);
   });
 
   it('applies backpressure while the gateway is busy and preserves request order', async () => {
@@ -239,7 +241,7 @@ describe('WebSockets', () => {
   });
 
   it('stops reading the response while the client is not reading', async () => {
-    let made = 0;
+    let produced = 0;
     const line = Buffer.from(`${JSON.stringify({ result: { text: 'x'.repeat(10_000) } })}\n`);
     const TOTAL = 5000;
     const open = await serve(
@@ -247,7 +249,7 @@ describe('WebSockets', () => {
         new Response(
           new ReadableStream<Uint8Array>({
             pull(controller) {
-              if (made++ < TOTAL) controller.enqueue(line);
+              if (produced++ < TOTAL) controller.enqueue(line);
               else controller.close();
             },
           }),
@@ -258,44 +260,44 @@ describe('WebSockets', () => {
     await client.opened;
     client.socket.pause();
     // Writes continue until the OS socket buffers fill up, then stall.
-    let before = -1;
+    let previous = -1;
     await expect
       .poll(
         () => {
-          const stands = made === before;
-          before = made;
-          return stands;
+          const hasStalled = produced === previous;
+          previous = produced;
+          return hasStalled;
         },
         { interval: 500, timeout: 30_000 },
       )
       .toBe(true);
-    expect(made).toBeLessThan(TOTAL);
+    expect(produced).toBeLessThan(TOTAL);
     client.socket.resume();
     await expect.poll(() => client.messages.length, { timeout: 30_000 }).toBe(TOTAL);
   });
 
   it('closes a socket that does not respond to pings', async () => {
-    const open = await serve(silent, { pingIntervalMs: 50 });
-    const lives = open();
+    const open = await serve(hangUntilAborted, { pingIntervalMs: 50 });
+    const alive = open();
     const dead = open();
-    await Promise.all([lives.opened, dead.opened]);
+    await Promise.all([alive.opened, dead.opened]);
     dead.socket.pause();
     await expect.poll(() => sockets.size).toBe(1);
-    expect(lives.closed).toBeUndefined();
+    expect(alive.closed).toBeUndefined();
   });
 
   it('sends a close reason on shutdown and terminates unresponsive clients', async () => {
-    const open = await serve(silent, { closeGraceMs: 100 });
-    const polite = open();
-    const rude = open();
-    await Promise.all([polite.opened, rude.opened]);
-    rude.socket.pause();
+    const open = await serve(hangUntilAborted, { closeGraceMs: 100 });
+    const responsive = open();
+    const unresponsive = open();
+    await Promise.all([responsive.opened, unresponsive.opened]);
+    unresponsive.socket.pause();
     await sockets.close();
     await expect.poll(() => sockets.size).toBe(0);
-    await expect.poll(() => polite.closed).toEqual({ code: 1001, reason: 'server is shutting down' });
+    await expect.poll(() => responsive.closed).toEqual({ code: 1001, reason: 'server is shutting down' });
     const late = open();
     await late.opened;
-    expect(late.refused).toBe(503);
+    expect(late.rejectedStatus).toBe(503);
   });
 
   it('closes the socket with 1011 when the gateway fails', async () => {

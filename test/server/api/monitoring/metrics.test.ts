@@ -5,17 +5,17 @@ import { ETCD_METRICS } from './etcd-metrics.ts';
 
 /** Checks that a member's metrics, probes and alarms agree in the states that page an operator. */
 
-const WAIT = { timeout: 60_000, interval: 200 };
+const POLL_OPTIONS = { timeout: 60_000, interval: 200 };
 
 let cluster: RunningCluster;
 let first: RunningMember;
 let second: RunningMember;
-let monitoring: string;
+let metricsEndpoint: string;
 beforeAll(async () => {
-  monitoring = `127.0.0.1:${await freePort()}`;
+  metricsEndpoint = `127.0.0.1:${await freePort()}`;
   cluster = await startCluster(1, ['--metrics', 'extensive', '--quota-backend-bytes', '200000']);
   first = cluster.members[0]!;
-  second = await cluster.place('second');
+  second = await cluster.prepareMember('second');
   await call('cluster/member/add', { peerURLs: [second.peerUrl], isLearner: true });
   await second.start();
 });
@@ -37,8 +37,8 @@ async function scrape(endpoint: string): Promise<Scrape> {
   const types = new Map<string, string>();
   const series: { name: string; labels: Record<string, string>; value: number }[] = [];
   for (const line of (await (await fetch(`http://${endpoint}/metrics`)).text()).split('\n')) {
-    const [, typed, type] = /^# TYPE (\S+) (\S+)$/.exec(line) ?? [];
-    if (typed !== undefined) types.set(typed, type!);
+    const [, typeName, type] = /^# TYPE (\S+) (\S+)$/.exec(line) ?? [];
+    if (typeName !== undefined) types.set(typeName, type!);
     const [, name, inner = '', value] = /^(\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
     if (name === undefined) continue;
     const labels = Object.fromEntries([...inner.matchAll(/(\w+)="([^"]*)"/g)].map(([, label, text]) => [label, text]));
@@ -47,9 +47,10 @@ async function scrape(endpoint: string): Promise<Scrape> {
   return {
     types,
     series,
-    value: (wanted, labels = {}) =>
+    value: (metricName, labels = {}) =>
       series.find(
-        (one) => one.name === wanted && Object.entries(labels).every(([label, value]) => one.labels[label] === value),
+        (entry) =>
+          entry.name === metricName && Object.entries(labels).every(([label, value]) => entry.labels[label] === value),
       )?.value,
   };
 }
@@ -62,21 +63,21 @@ async function probe(endpoint: string, path: string): Promise<{ status: number; 
 describe('metrics', () => {
   it("have etcd's names, types, labels and buckets", async () => {
     const scrapes = await Promise.all([first, second].map(({ endpoint }) => scrape(endpoint)));
-    const series = scrapes.flatMap((one) => one.series);
-    const wrong: object[] = [];
+    const series = scrapes.flatMap((result) => result.series);
+    const mismatches: object[] = [];
     for (const { name, type, labels, buckets } of ETCD_METRICS) {
       const found = scrapes[0]!.types.get(name);
-      if (found !== type) wrong.push({ name, type: found });
-      const own = series.filter((one) => one.name.replace(/_(bucket|sum|count)$/, '') === name);
-      const others = own.map((one) => Object.keys(one.labels).filter((label) => label !== 'le'));
-      const other = others.find((names) => names.sort().join() !== [...labels].sort().join());
-      if (other !== undefined) wrong.push({ name, labels: other });
-      if (buckets === undefined || own.length === 0) continue;
-      const bounds = new Set(own.map((one) => one.labels.le));
-      const both = bounds.has(String(buckets.first)) && bounds.has(String(buckets.last));
-      if (!both || bounds.size <= buckets.count) wrong.push({ name, bounds: [...bounds] });
+      if (found !== type) mismatches.push({ name, type: found });
+      const matching = series.filter((entry) => entry.name.replace(/_(bucket|sum|count)$/, '') === name);
+      const labelSets = matching.map((entry) => Object.keys(entry.labels).filter((label) => label !== 'le'));
+      const mismatched = labelSets.find((names) => names.sort().join() !== [...labels].sort().join());
+      if (mismatched !== undefined) mismatches.push({ name, labels: mismatched });
+      if (buckets === undefined || matching.length === 0) continue;
+      const bounds = new Set(matching.map((entry) => entry.labels.le));
+      const hasBothBounds = bounds.has(String(buckets.first)) && bounds.has(String(buckets.last));
+      if (!hasBothBounds || bounds.size <= buckets.count) mismatches.push({ name, bounds: [...bounds] });
     }
-    expect(wrong).toEqual([]);
+    expect(mismatches).toEqual([]);
   });
 
   it('count a snapshot sent to a new member on both sender and receiver', async () => {
@@ -103,21 +104,21 @@ describe('metrics and probes agree', () => {
 
   it('for a full store and for a store that is only large on disk', async () => {
     const value = Buffer.alloc(10_000).toString('base64');
-    const used = (metrics: Scrape) =>
+    const computeQuotaUsage = (metrics: Scrape) =>
       metrics.value('etcd_mvcc_db_total_size_in_bytes')! / metrics.value('etcd_server_quota_backend_bytes')!;
     // The quota is checked periodically, so the number of puts before the first rejection varies.
     while (!('code' in (await call('kv/put', { key: 'aw==', value }))));
     await expect
-      .poll(async () => (await probe(first.endpoint, '/health')).text, WAIT)
+      .poll(async () => (await probe(first.endpoint, '/health')).text, POLL_OPTIONS)
       .toBe('{"health":"false","reason":"ALARM NOSPACE"}');
     const full = await scrape(first.endpoint);
     expect(full.value('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' })).toBe(1);
-    expect(used(full)).toBeGreaterThan(0.9);
+    expect(computeQuotaUsage(full)).toBeGreaterThan(0.9);
     const { header } = (await call('kv/range', { key: 'aw==' })) as { header: { revision: string } };
     await call('kv/compaction', { revision: header.revision, physical: true });
-    await expect.poll(async () => (await probe(first.endpoint, '/health')).status, WAIT).toBe(200);
+    await expect.poll(async () => (await probe(first.endpoint, '/health')).status, POLL_OPTIONS).toBe(200);
     const compacted = await scrape(first.endpoint);
-    expect(used(compacted)).toBeLessThan(0.2);
+    expect(computeQuotaUsage(compacted)).toBeLessThan(0.2);
     expect(compacted.value('etcd_debugging_server_alarms')).toBeUndefined();
     const status = await call('maintenance/status', {});
     expect(Number(status.dbSize)).toBe(compacted.value('etcd_mvcc_db_total_size_in_bytes'));
@@ -128,18 +129,20 @@ describe('metrics and probes agree', () => {
   it('for a member that has lost its peers or is waiting for them at startup', async () => {
     const { members } = (await call('cluster/member/list', {})) as { members: { ID: string; isLearner?: boolean }[] };
     const ID = members.find(({ isLearner }) => isLearner === true)!.ID;
-    await expect.poll(async () => 'code' in (await call('cluster/member/promote', { ID })), WAIT).toBe(false);
+    await expect.poll(async () => 'code' in (await call('cluster/member/promote', { ID })), POLL_OPTIONS).toBe(false);
     expect((await scrape(first.endpoint)).value('etcd_server_learner_promote_successes')).toBe(1);
     await first.kill();
     await expect
-      .poll(async () => (await probe(second.endpoint, '/health')).text, WAIT)
+      .poll(async () => (await probe(second.endpoint, '/health')).text, POLL_OPTIONS)
       .toBe('{"health":"false","reason":"RAFT NO LEADER"}');
     expect((await scrape(second.endpoint)).value('etcd_server_has_leader')).toBe(0);
     expect(await probe(second.endpoint, '/livez')).toMatchObject({ status: 200 });
     await second.kill();
-    second.launch(['--listen-metrics-urls', `http://${monitoring}`]);
-    const answers = () => probe(monitoring, '/health').catch(() => undefined);
-    await expect.poll(answers, WAIT).toMatchObject({ status: 503, text: expect.stringContaining('RAFT NO LEADER') });
-    expect((await scrape(monitoring)).value('etcd_server_has_leader')).toBe(0);
+    second.launch(['--listen-metrics-urls', `http://${metricsEndpoint}`]);
+    const probeHealth = () => probe(metricsEndpoint, '/health').catch(() => undefined);
+    await expect
+      .poll(probeHealth, POLL_OPTIONS)
+      .toMatchObject({ status: 503, text: expect.stringContaining('RAFT NO LEADER') });
+    expect((await scrape(metricsEndpoint)).value('etcd_server_has_leader')).toBe(0);
   });
 });

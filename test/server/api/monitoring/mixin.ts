@@ -6,33 +6,33 @@
 
 const ETCD = 'job=~".*etcd.*"';
 const CLUSTER = `${ETCD}, job="etcd"`;
-const FAILED =
+const FAILED_CODES =
   'grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"';
 /** Grafana derives `$__rate_interval` from the scrape interval, which is one second in tests. */
 const RATE = '[30s]';
 
-const streams = (service: string) =>
+const buildStreamsQuery = (service: string) =>
   `sum(grpc_server_started_total{${CLUSTER},grpc_service="etcdserverpb.${service}",grpc_type="bidi_stream"}) - ` +
   `sum(grpc_server_handled_total{job="etcd",grpc_service="etcdserverpb.${service}",grpc_type="bidi_stream"})`;
 const p99 = (histogram: string) =>
   `histogram_quantile(0.99, sum(rate(${histogram}{${CLUSTER}}${RATE})) by (instance, le))`;
-const perInstance = (counter: string) => `sum(rate(${counter}{${CLUSTER}}${RATE})) by (instance)`;
+const buildInstanceRateQuery = (counter: string) => `sum(rate(${counter}{${CLUSTER}}${RATE})) by (instance)`;
 
 /** Dashboard queries, keyed by panel or series name. */
 export const PANELS = {
   up: `sum(etcd_server_has_leader{${CLUSTER}})`,
   rpcRate: `sum(rate(grpc_server_started_total{${CLUSTER},grpc_type="unary"}${RATE}))`,
-  rpcFailedRate: `sum(rate(grpc_server_handled_total{${CLUSTER},grpc_type="unary",${FAILED}}${RATE}))`,
-  watchStreams: streams('Watch'),
-  leaseStreams: streams('Lease'),
+  rpcFailedRate: `sum(rate(grpc_server_handled_total{${CLUSTER},grpc_type="unary",${FAILED_CODES}}${RATE}))`,
+  watchStreams: buildStreamsQuery('Watch'),
+  leaseStreams: buildStreamsQuery('Lease'),
   dbSize: `etcd_mvcc_db_total_size_in_bytes{${CLUSTER}}`,
   walFsync: p99('etcd_disk_wal_fsync_duration_seconds_bucket'),
   dbFsync: p99('etcd_disk_backend_commit_duration_seconds_bucket'),
   memory: `process_resident_memory_bytes{${CLUSTER}}`,
   clientTrafficIn: `rate(etcd_network_client_grpc_received_bytes_total{${CLUSTER}}${RATE})`,
   clientTrafficOut: `rate(etcd_network_client_grpc_sent_bytes_total{${CLUSTER}}${RATE})`,
-  peerTrafficIn: perInstance('etcd_network_peer_received_bytes_total'),
-  peerTrafficOut: perInstance('etcd_network_peer_sent_bytes_total'),
+  peerTrafficIn: buildInstanceRateQuery('etcd_network_peer_received_bytes_total'),
+  peerTrafficOut: buildInstanceRateQuery('etcd_network_peer_sent_bytes_total'),
   proposalFailures: `sum(rate(etcd_server_proposals_failed_total{${CLUSTER}}${RATE}))`,
   proposalsPending: `sum(etcd_server_proposals_pending{${CLUSTER}})`,
   proposalsCommitted: `sum(rate(etcd_server_proposals_committed_total{${CLUSTER}}${RATE}))`,
@@ -42,8 +42,8 @@ export const PANELS = {
 } as const;
 export type Panel = keyof typeof PANELS;
 
-const failedCalls = (percent: number) =>
-  `100 * sum(rate(grpc_server_handled_total{${ETCD}, ${FAILED}}[5m])) without (grpc_type, grpc_code) / ` +
+const buildFailedCallsQuery = (percent: number) =>
+  `100 * sum(rate(grpc_server_handled_total{${ETCD}, ${FAILED_CODES}}[5m])) without (grpc_type, grpc_code) / ` +
   `sum(rate(grpc_server_handled_total{${ETCD}}[5m])) without (grpc_type, grpc_code) > ${percent}`;
 
 /** Alerts on cluster and store state. */
@@ -56,8 +56,8 @@ export const ALERTS = {
   etcdHighNumberOfLeaderChanges:
     `increase((max without (instance) (etcd_server_leader_changes_seen_total{${ETCD}}) or ` +
     `0*absent(etcd_server_leader_changes_seen_total{${ETCD}}))[15m:1m]) >= 4`,
-  etcdHighNumberOfFailedGRPCRequests: failedCalls(1),
-  etcdHighNumberOfFailedGRPCRequestsCritical: failedCalls(5),
+  etcdHighNumberOfFailedGRPCRequests: buildFailedCallsQuery(1),
+  etcdHighNumberOfFailedGRPCRequestsCritical: buildFailedCallsQuery(5),
   etcdHighNumberOfFailedProposals: `rate(etcd_server_proposals_failed_total{${ETCD}}[15m]) > 5`,
   etcdDatabaseQuotaLowSpace:
     `(last_over_time(etcd_mvcc_db_total_size_in_bytes{${ETCD}}[5m]) / ` +
@@ -71,7 +71,7 @@ export const ALERTS = {
 export type Alert = keyof typeof ALERTS;
 
 /** Latency alerts. These can legitimately fire on a busy machine, so tests only check that they have a value. */
-export const SLOWNESS = {
+export const LATENCY_ALERTS = {
   etcdGRPCRequestsSlow: {
     value:
       `histogram_quantile(0.99, sum(rate(grpc_server_handling_seconds_bucket{${ETCD}, ` +

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { SLOW_REPORTS_PER_SECOND_MAX, SlowReports } from '../../../../server/api/monitoring/slow-reports.ts';
+import { SLOW_REPORTS_PER_SECOND_MAX, SlowCallReporter } from '../../../../server/api/monitoring/slow-reports.ts';
 
-describe('SlowReports', () => {
+describe('SlowCallReporter', () => {
   it('limits reports per second and includes the dropped count in the next report', () => {
     let nowMs = 0;
     const reports: object[] = [];
-    const slow = new SlowReports<{ i: number }>(
-      (one) => reports.push(one),
+    const slow = new SlowCallReporter<{ i: number }>(
+      (report) => reports.push(report),
       () => nowMs,
     );
     for (let i = 0; i < SLOW_REPORTS_PER_SECOND_MAX + 2; i++) slow.add({ i });

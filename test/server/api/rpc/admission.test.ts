@@ -1,19 +1,19 @@
 import { describe, expect, it, vi } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { type CallContext, unary } from '../../../../lib/grpc/call/service.ts';
-import { guarded } from '../../../../server/api/rpc/guard.ts';
+import { withGuards } from '../../../../server/api/rpc/guard.ts';
 import type { Tokens } from '../../../../server/api/security/tokens.ts';
-import { bytes, codeOf, putRequest, rangeRequest } from '../../../core/apply/harness.ts';
-import { Rig } from './rig.ts';
+import { bytes, putRequest, rangeRequest, toResultCode } from '../../../core/apply/harness.ts';
+import { RpcHarness } from './rig.ts';
 
 /** Tests calls that are in flight during an auth change. The token `u` identifies user u. */
 const KV = '/etcdserverpb.KV/';
-const ITSELF = { user: '', auth_revision: 0, internal: true };
+const INTERNAL_REQUESTER = { user: '', auth_revision: 0, internal: true };
 
 /** Each token is its user's name. If `revision` is given, tokens are valid only at that auth revision. */
-function tokens(revision?: number): Tokens {
+function createFakeTokens(revision?: number): Tokens {
   return {
     identify: (token, done) => done({ user: token, revision }),
     issue: (_user, _revision, done) => done('none'),
@@ -23,10 +23,10 @@ function tokens(revision?: number): Tokens {
   };
 }
 
-function rig(revision?: number) {
-  const r = new Rig();
-  Object.assign(r.context.security, { tokens: tokens(revision) });
-  const change = (request: object) => r.node.propose({ requester: ITSELF, ...request }, () => {});
+function createFixture(revision?: number) {
+  const r = new RpcHarness();
+  Object.assign(r.context.security, { tokens: createFakeTokens(revision) });
+  const change = (request: object) => r.node.propose({ requester: INTERNAL_REQUESTER, ...request }, () => {});
   for (const name of ['root', 'u']) change({ auth_user_add: { name, password_hash: bytes('x'), no_password: false } });
   change({ auth_user_grant_role: { user: 'root', role: 'root' } });
   change({ auth_role_add: { name: 'r' } });
@@ -45,18 +45,20 @@ function rig(revision?: number) {
       onCancel: () => {},
     };
     const results: object[] = [];
-    method.handle(call, { ...defaults(method.request), ...request }, (result: object) => results.push(result));
+    method.handle(call, { ...createDefaultMessage(method.request), ...request }, (result: object) =>
+      results.push(result),
+    );
     return () => {
       r.settle();
       expect(results).toHaveLength(1);
-      return codeOf(results[0]);
+      return toResultCode(results[0]);
     };
   };
   return { r, change, enable, begin };
 }
 
 /** Calls `run` on a lagging member, which applies pending changes only just before its next linearizable read. */
-function behind<T>(r: Rig, run: () => T): T {
+function withLaggingMember<T>(r: RpcHarness, run: () => T): T {
   const reads = vi.spyOn(r.node, 'linearizableRead').mockImplementationOnce((done) => {
     reads.mockRestore();
     r.settle();
@@ -69,7 +71,7 @@ const put = (key = 'a') => putRequest(key);
 
 describe('a write', () => {
   it('succeeds if concurrent auth changes do not affect its user', () => {
-    const { r, change, enable, begin } = rig();
+    const { r, change, enable, begin } = createFixture();
     enable();
     r.settle();
     change({ auth_role_add: { name: 'another' } });
@@ -79,19 +81,19 @@ describe('a write', () => {
   });
 
   it('is authorized against the permissions at its log position', () => {
-    const { r, change, enable, begin } = rig();
+    const { r, change, enable, begin } = createFixture();
     enable();
     r.settle();
     change({ auth_user_revoke_role: { name: 'u', role: 'r' } });
     const late = begin(`${KV}Put`, put());
     expect(late()).toBe('PermissionDenied');
     change({ auth_user_grant_role: { user: 'u', role: 'r' } });
-    const early = behind(r, () => begin(`${KV}Put`, put()));
+    const early = withLaggingMember(r, () => begin(`${KV}Put`, put()));
     expect(early(), 'a rejection is checked again after a read index').toBe('ok');
   });
 
   it('is rejected if auth has changed since the revision in its token', () => {
-    const { r, change, enable, begin } = rig(7);
+    const { r, change, enable, begin } = createFixture(7);
     enable();
     r.settle();
     expect(r.context.machine.auth.revision).toBe(7);
@@ -103,24 +105,24 @@ describe('a write', () => {
   });
 
   it('started with auth disabled is rejected if auth is enabled at apply time', () => {
-    const { enable, begin, r } = rig();
+    const { enable, begin, r } = createFixture();
     enable();
     expect(begin(`${KV}Put`, put())()).toBe('UserEmpty');
     expect(r.context.machine.store.revision).toBe(1);
   });
 
   it('started with auth enabled succeeds if auth is disabled at apply time', () => {
-    const { r, change, enable, begin } = rig();
+    const { r, change, enable, begin } = createFixture();
     enable();
     r.settle();
     change({ auth_disable: {} });
-    expect(behind(r, () => begin(`${KV}Put`, put('z')))()).toBe('ok');
+    expect(withLaggingMember(r, () => begin(`${KV}Put`, put('z')))()).toBe('ok');
   });
 });
 
 describe('a read', () => {
   it('is authorized at execution time', () => {
-    const { r, change, enable, begin } = rig();
+    const { r, change, enable, begin } = createFixture();
     const before = begin(`${KV}Range`, rangeRequest('z'));
     expect(before(), 'auth is off').toBe('ok');
     enable();
@@ -133,22 +135,22 @@ describe('a read', () => {
 
 describe('the guard', () => {
   it('throws if a handler responds without an authorization check', () => {
-    const { r, enable } = rig();
+    const { r, enable } = createFixture();
     enable();
     r.settle();
-    const forgetful = unary(rpcs.range, (_call, _request, done) => done({ kvs: [], more: false, count: 0 }));
-    const [method] = guarded(r.context, [forgetful]);
+    const unchecked = unary(rpcs.range, (_call, _request, done) => done({ kvs: [], more: false, count: 0 }));
+    const [method] = withGuards(r.context, [unchecked]);
     const call: CallContext = { metadata: () => 'u', remote: '', cancelled: false, onCancel: () => {} };
     if (method!.kind !== 'unary') throw new Error('a stream');
     const { handle } = method!;
     expect(() => handle(call, rangeRequest('z'), () => {})).toThrow(/without an authorization check/);
-    const refusing = unary(rpcs.range, (_call, _request, done) => done(new RosterError('Other', 2, 'no')));
-    const [other] = guarded(r.context, [refusing]);
+    const rejecting = unary(rpcs.range, (_call, _request, done) => done(new RosterError('Other', 2, 'no')));
+    const [other] = withGuards(r.context, [rejecting]);
     if (other!.kind !== 'unary') throw new Error('a stream');
     let result: object | undefined;
-    other!.handle(call, rangeRequest('z'), (answer: object) => {
-      result = answer;
+    other!.handle(call, rangeRequest('z'), (response: object) => {
+      result = response;
     });
-    expect(codeOf(result)).toBe('Other');
+    expect(toResultCode(result)).toBe('Other');
   });
 });

@@ -11,14 +11,14 @@ import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 const SECRET = 'hush';
 
 describe('the audit log', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'roster-audit-'));
-  const path = join(folder, 'audit.log');
+  const directory = mkdtempSync(join(tmpdir(), 'roster-audit-'));
+  const path = join(directory, 'audit.log');
   let store: RunningRoster;
   let url: string;
   let client: Client;
   let seen = 0;
 
-  const lines = (): Record<string, unknown>[] =>
+  const readLines = (): Record<string, unknown>[] =>
     readFileSync(path, 'utf8')
       .split('\n')
       .slice(0, -1)
@@ -27,9 +27,9 @@ describe('the audit log', () => {
    * Waits for a line that contains `last`, then returns the lines added since the previous call, without timestamp and
    * address.
    */
-  const newLines = async (last: string) => {
-    await expect.poll(() => JSON.stringify(lines().slice(seen))).toContain(last);
-    const all = lines().slice(seen);
+  const readNewLines = async (last: string) => {
+    await expect.poll(() => JSON.stringify(readLines().slice(seen))).toContain(last);
+    const all = readLines().slice(seen);
     seen += all.length;
     return all.map(({ ts, remote, ...line }) => {
       expect(ts).toMatch(/^\d{4}-\d\d-\d\dT/);
@@ -62,11 +62,11 @@ describe('the audit log', () => {
   afterAll(async () => {
     client?.close();
     await store?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   it('records user and role changes without passwords', async () => {
-    const setUp = (await newLines('AuthEnable')).map((line): typeof line => ({ ...line, revision: undefined }));
+    const setUp = (await readNewLines('AuthEnable')).map((line): typeof line => ({ ...line, revision: undefined }));
     const auth = (method: string, request?: object) => ({
       rpc: `etcdserverpb.Auth/${method}`,
       ...(request && { request }),
@@ -103,7 +103,7 @@ describe('the audit log', () => {
     await browser.login('web', `${SECRET}-web`);
     await browser.post('/v3/kv/put', { ...put, key: btoa('/web/console') });
 
-    const found = await newLines('/web/console');
+    const found = await readNewLines('/web/console');
     expect(found.map(({ user, keys, revision: at }) => ({ user, keys, at }))).toEqual(
       ['grpc', 'json', 'http', 'v2', 'console'].map((name, i) => {
         return { user: 'web', keys: [`/web/${name}`], at: revision + i };
@@ -121,7 +121,7 @@ describe('the audit log', () => {
     const lease = (await client.leaseGrant(60)).ID;
     await client.leaseRevoke(lease);
     const request = { ID: lease.toString(16) };
-    expect((await newLines('LeaseRevoke')).map((line): typeof line => ({ ...line, revision: undefined }))).toEqual([
+    expect((await readNewLines('LeaseRevoke')).map((line): typeof line => ({ ...line, revision: undefined }))).toEqual([
       { user: 'web', rpc: 'etcdserverpb.KV/Txn', keys: ['/web/taken'] },
       { user: 'root', rpc: 'etcdserverpb.KV/DeleteRange', keys: [{ prefix: '/web/' }] },
       { user: 'web', rpc: 'etcdserverpb.Lease/LeaseGrant', request: { ...request, TTL: 60 } },
@@ -136,7 +136,7 @@ describe('the audit log', () => {
     await ctl('watch /other', 'web');
     await rosterctl(['get', '/x', '--user', 'web:wrong'], { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
     const error = 'etcdserver: permission denied';
-    expect(await newLines('login')).toEqual([
+    expect(await readNewLines('login')).toEqual([
       { user: 'web', rpc: 'etcdserverpb.KV/Put', keys: ['/other'], error },
       { user: 'web', rpc: 'etcdserverpb.KV/Range', keys: ['/other'], error },
       { user: 'web', rpc: 'etcdserverpb.Auth/UserList', error },
@@ -152,7 +152,7 @@ describe('the audit log', () => {
     await client.put('/web/later', SECRET);
     // The member flushes the remaining lines before it exits.
     expect(await store.terminate()).toBe(0);
-    expect(lines()).toMatchObject([{ keys: ['/web/later'] }]);
+    expect(readLines()).toMatchObject([{ keys: ['/web/later'] }]);
     expect(readFileSync(path, 'utf8') + readFileSync(`${path}.1`, 'utf8')).not.toContain(SECRET);
   });
 });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../../../core/errors.ts';
-import { REQUESTS_WAITING_PAUSE, RequestGate } from '../../../../lib/grpc/call/request-gate.ts';
+import { PENDING_REQUESTS_HIGH_WATER_MARK, RequestGate } from '../../../../lib/grpc/call/request-gate.ts';
 import type { CheckDone } from '../../../../lib/grpc/call/service.ts';
-import { CHECKS_WAITING_MAX, CheckedStream } from '../../../../server/api/rpc/checked-stream.ts';
+import { CheckedStream, PENDING_CHECKS_MAX } from '../../../../server/api/rpc/checked-stream.ts';
 import { Stream } from './rig.ts';
 
 function open(requests?: RequestGate) {
@@ -61,11 +61,11 @@ describe('a checked stream', () => {
     requests.onOpen = () => opened++;
     const { checks, stream } = open(requests);
     // The first message is being checked, and the rest are queued behind it.
-    for (let i = 0; i < REQUESTS_WAITING_PAUSE; i++) stream.message({ i });
+    for (let i = 0; i < PENDING_REQUESTS_HIGH_WATER_MARK; i++) stream.message({ i });
     expect(requests.open).toBe(true);
     stream.message({});
     expect(requests.open).toBe(false);
-    for (let i = 0; i < REQUESTS_WAITING_PAUSE / 2; i++) checks[i]!(undefined);
+    for (let i = 0; i < PENDING_REQUESTS_HIGH_WATER_MARK / 2; i++) checks[i]!(undefined);
     expect({ open: requests.open, opened }).toEqual({ open: false, opened: 0 });
     checks.at(-1)!(undefined);
     expect({ open: requests.open, opened }).toEqual({ open: true, opened: 1 });
@@ -73,7 +73,7 @@ describe('a checked stream', () => {
 
   it('fails when too many messages are queued', () => {
     const { responder, stream } = open();
-    for (let i = 0; i <= CHECKS_WAITING_MAX; i++) stream.message({ i });
+    for (let i = 0; i <= PENDING_CHECKS_MAX; i++) stream.message({ i });
     expect(responder.ended).toBeUndefined();
     stream.message({ i: -1 });
     expect(responder.ended).toBe('Other');

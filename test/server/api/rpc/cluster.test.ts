@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type * as m from '../../../../core/wire/messages.ts';
-import { Rig } from './rig.ts';
+import { RpcHarness } from './rig.ts';
 
 const path = (method: string) => `/etcdserverpb.Cluster/${method}`;
 const NOW_MS = 1_700_000_123_456;
@@ -15,7 +15,7 @@ afterEach(() => {
 
 describe('MemberAdd', () => {
   it('returns the member with an ID derived from its URLs and the time, as in etcd', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     const added = r.ok<m.MemberAddResponse>(path('MemberAdd'), {
       peerURLs: ['http://z:1', ' HTTP://a:2'],
       isLearner: true,
@@ -29,7 +29,7 @@ describe('MemberAdd', () => {
   });
 
   it('rejects invalid URLs, URLs in use and a second learner', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     const add = (peerURLs: string[], isLearner = true) => r.code(path('MemberAdd'), { peerURLs, isLearner });
     expect(add([])).toBe('MemberBadURLs');
     expect(add(['http://a:1/'])).toBe('MemberBadURLs');
@@ -42,7 +42,7 @@ describe('MemberAdd', () => {
 
 describe('MemberPromote and MemberRemove', () => {
   it('reject ineligible members and return the remaining members', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     const { member } = r.ok<m.MemberAddResponse>(path('MemberAdd'), { peerURLs: ['http://a:1'], isLearner: true });
     const { ID } = member!;
     expect(r.code(path('MemberPromote'), { ID: 5n })).toBe('MemberNotFound');
@@ -61,7 +61,7 @@ describe('MemberPromote and MemberRemove', () => {
 
 describe('MemberUpdate and MemberList', () => {
   it('MemberList returns the peer URLs set by MemberUpdate', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     const update = (ID: bigint, peerURLs: string[]) => r.code(path('MemberUpdate'), { ID, peerURLs });
     expect(update(1n, [])).toBe('MemberBadURLs');
     expect(update(4n, ['http://x:1'])).toBe('MemberNotFound');
@@ -75,7 +75,7 @@ describe('MemberUpdate and MemberList', () => {
   });
 
   it('MemberList responds without a leader unless the request is linearizable', () => {
-    const r = new Rig({ voters: [1n, 2n, 3n] });
+    const r = new RpcHarness({ voters: [1n, 2n, 3n] });
     expect(r.ok<m.MemberListResponse>(path('MemberList')).members.map(({ ID }) => ID)).toEqual([1n, 2n, 3n]);
     expect(r.code(path('MemberList'), { linearizable: true })).toBe('waits');
   });

@@ -11,68 +11,68 @@ import {
   type RevisionAtResponse,
 } from '../../../../core/wire/history.ts';
 import type { Admission, CallContext } from '../../../../lib/grpc/call/service.ts';
-import { signatureOf } from '../../../../server/api/rpc/author.ts';
+import { parseSignature } from '../../../../server/api/rpc/author.ts';
 import { deleteRequest, put, putRequest, txnRequest } from '../../../core/apply/harness.ts';
-import { Rig } from './rig.ts';
+import { RpcHarness } from './rig.ts';
 
 const { UNKNOWN, CLAIMED, LEASE } = AuthorKind.values;
 const KV = '/etcdserverpb.KV';
 const HISTORY = '/roster.History';
 
-let rig: Rig;
+let harness: RpcHarness;
 beforeEach(() => {
-  rig = new Rig();
-  rig.node.propose({ cluster_version: { version: '3.7.0', release: '0.2.0' } }, () => {});
-  rig.settle();
+  harness = new RpcHarness();
+  harness.node.propose({ cluster_version: { version: '3.7.0', release: '0.2.0' } }, () => {});
+  harness.settle();
 });
 
 /** Builds the author metadata that a client would send. */
-const as = (name: string, reason = '') => ({
+const authorMetadata = (name: string, reason = '') => ({
   [AUTHOR_HEADER]: encodeURIComponent(name),
   ...(reason !== '' && { [REASON_HEADER]: encodeURIComponent(reason) }),
 });
-const changes = (request: object) => rig.ok<ChangesResponse>(`${HISTORY}/Changes`, request);
+const fetchChanges = (request: object) => harness.ok<ChangesResponse>(`${HISTORY}/Changes`, request);
 /** Formats each change as its key, revision and author name. */
-const listed = (request: object) =>
-  changes(request).changes.map(({ key, revision, author }) => `${key}@${revision} ${author!.name}`);
+const listChanges = (request: object) =>
+  fetchChanges(request).changes.map(({ key, revision, author }) => `${key}@${revision} ${author!.name}`);
 
 describe('the author of a change', () => {
   it("includes the leader's timestamp, the client's claimed name and the reason", () => {
-    rig.call(`${KV}/Put`, putRequest('a'), as('Zoë@büro', 'höhere Grenze 😀'));
-    const [change] = changes({ key: 'a' }).changes;
+    harness.call(`${KV}/Put`, putRequest('a'), authorMetadata('Zoë@büro', 'höhere Grenze 😀'));
+    const [change] = fetchChanges({ key: 'a' }).changes;
     expect(change).toEqual({
       type: 0,
       key: 'a',
       revision: 2,
       create_revision: 2,
-      author: { time_ms: rig.ms, name: 'Zoë@büro', kind: CLAIMED, reason: 'höhere Grenze 😀', automated: false },
+      author: { time_ms: harness.ms, name: 'Zoë@büro', kind: CLAIMED, reason: 'höhere Grenze 😀', automated: false },
     });
   });
 
   it('is unknown without a name, but still has a timestamp', () => {
-    rig.call(`${KV}/Put`, putRequest('a'));
-    const { authors } = rig.ok<AuthorsResponse>(`${HISTORY}/Authors`, { changes: [{ key: 'a', revision: 0 }] });
-    expect(authors).toEqual([{ time_ms: rig.ms, name: '', kind: UNKNOWN, reason: '', automated: false }]);
+    harness.call(`${KV}/Put`, putRequest('a'));
+    const { authors } = harness.ok<AuthorsResponse>(`${HISTORY}/Authors`, { changes: [{ key: 'a', revision: 0 }] });
+    expect(authors).toEqual([{ time_ms: harness.ms, name: '', kind: UNKNOWN, reason: '', automated: false }]);
   });
 
   it('is the same for all keys in a transaction', () => {
-    rig.call(`${KV}/Txn`, txnRequest({ success: [put('a'), put('b'), put('c')] }), as('ann'));
-    expect(listed({ key: 'a', range_end: 'z' })).toEqual(['c@2 ann', 'b@2 ann', 'a@2 ann']);
+    harness.call(`${KV}/Txn`, txnRequest({ success: [put('a'), put('b'), put('c')] }), authorMetadata('ann'));
+    expect(listChanges({ key: 'a', range_end: 'z' })).toEqual(['c@2 ann', 'b@2 ann', 'a@2 ann']);
   });
 
   it('is the lease when a lease expiry deletes the key', () => {
-    rig.call('/etcdserverpb.Lease/LeaseGrant', { ID: 5n, TTL: 2n }, as('ann'));
-    rig.call(`${KV}/Put`, putRequest('a', 'v', { lease: 5n }), as('ann'));
-    rig.tick(100);
-    const [deletion, creation] = changes({ key: 'a' }).changes;
+    harness.call('/etcdserverpb.Lease/LeaseGrant', { ID: 5n, TTL: 2n }, authorMetadata('ann'));
+    harness.call(`${KV}/Put`, putRequest('a', 'v', { lease: 5n }), authorMetadata('ann'));
+    harness.tick(100);
+    const [deletion, creation] = fetchChanges({ key: 'a' }).changes;
     expect(deletion).toMatchObject({ type: 1, create_revision: 0, author: { kind: LEASE, name: '' } });
     expect(creation).toMatchObject({ type: 0, author: { kind: CLAIMED, name: 'ann' } });
   });
 
   it('is unknown for a mismatched key and revision', () => {
-    rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
-    rig.call(`${KV}/Put`, putRequest('b'), as('bob'));
-    const asked = {
+    harness.call(`${KV}/Put`, putRequest('a'), authorMetadata('ann'));
+    harness.call(`${KV}/Put`, putRequest('b'), authorMetadata('bob'));
+    const request = {
       changes: [
         { key: 'a', revision: 2 },
         { key: 'a', revision: 3 },
@@ -80,15 +80,15 @@ describe('the author of a change', () => {
         { key: 'c', revision: 0 },
       ],
     };
-    const { authors } = rig.ok<AuthorsResponse>(`${HISTORY}/Authors`, asked);
+    const { authors } = harness.ok<AuthorsResponse>(`${HISTORY}/Authors`, request);
     expect(authors.map(({ name }) => name)).toEqual(['ann', '', 'bob', '']);
   });
 
   it('is not recorded while any member runs an older version', () => {
-    rig.node.propose({ cluster_version: { version: '3.7.0', release: '' } }, () => {});
-    rig.settle();
-    rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
-    expect(changes({ key: 'a' }).changes[0]!.author).toEqual({
+    harness.node.propose({ cluster_version: { version: '3.7.0', release: '' } }, () => {});
+    harness.settle();
+    harness.call(`${KV}/Put`, putRequest('a'), authorMetadata('ann'));
+    expect(fetchChanges({ key: 'a' }).changes[0]!.author).toEqual({
       time_ms: 0,
       name: '',
       kind: UNKNOWN,
@@ -102,128 +102,142 @@ describe('the author of a change', () => {
     [REASON_HEADER, 'é'.repeat(REASON_BYTES_MAX / 2 + 1), /is too long: 514 bytes \(limit 512\)/],
     [REASON_HEADER, 'two\nlines', /line break/],
   ])('is rejected with an invalid %s', (header, text, message) => {
-    const result = rig.call(`${KV}/Put`, putRequest('a'), { [header]: encodeURIComponent(text) });
+    const result = harness.call(`${KV}/Put`, putRequest('a'), { [header]: encodeURIComponent(text) });
     expect(result).toBeInstanceOf(RosterError);
     expect((result as RosterError).message).toMatch(message);
-    expect(changes({ key: 'a' }).changes).toEqual([]);
+    expect(fetchChanges({ key: 'a' }).changes).toEqual([]);
   });
 
   it('must be valid UTF-8, but may contain a literal percent sign', () => {
-    expect(rig.code(`${KV}/Put`, putRequest('a'), { [AUTHOR_HEADER]: '%ff' })).toBe('Other');
-    expect(rig.code(`${KV}/Put`, putRequest('a'), { [REASON_HEADER]: '50% more' })).toBe('ok');
-    expect(changes({ key: 'a' }).changes[0]!.author!.reason).toBe('50% more');
+    expect(harness.code(`${KV}/Put`, putRequest('a'), { [AUTHOR_HEADER]: '%ff' })).toBe('Other');
+    expect(harness.code(`${KV}/Put`, putRequest('a'), { [REASON_HEADER]: '50% more' })).toBe('ok');
+    expect(fetchChanges({ key: 'a' }).changes[0]!.author!.reason).toBe('50% more');
   });
 });
 
 describe('client-supplied author metadata', () => {
-  const said = (metadata: Record<string, string>, more: Partial<CallContext> = {}) =>
-    signatureOf({ metadata: (name) => metadata[name], remote: '', cancelled: false, onCancel: () => {}, ...more });
+  const readSignature = (metadata: Record<string, string>, overrides: Partial<CallContext> = {}) =>
+    parseSignature({
+      metadata: (name) => metadata[name],
+      remote: '',
+      cancelled: false,
+      onCancel: () => {},
+      ...overrides,
+    });
 
   it('is overridden by the certificate name', () => {
     const commonName = 'deploy';
-    expect(said(as('ann', 'why'), { commonName })).toEqual({
+    expect(readSignature(authorMetadata('ann', 'why'), { commonName })).toEqual({
       name: 'deploy',
       verified: true,
       reason: 'why',
       automated: false,
     });
-    expect(said({}, { commonName })).toEqual({ name: 'deploy', verified: true, reason: '', automated: false });
+    expect(readSignature({}, { commonName })).toEqual({ name: 'deploy', verified: true, reason: '', automated: false });
   });
 
   it('contributes only the reason once the client is authenticated', () => {
     const admission = {} as Admission;
-    expect(said(as('ann', 'why'), { admission })).toEqual({
+    expect(readSignature(authorMetadata('ann', 'why'), { admission })).toEqual({
       name: '',
       verified: false,
       reason: 'why',
       automated: false,
     });
-    expect(said(as('ann'), { admission })).toBeUndefined();
+    expect(readSignature(authorMetadata('ann'), { admission })).toBeUndefined();
   });
 
   it('still marks an agent as automated after a login or with a certificate', () => {
-    expect(said(as('registrator@app-1'), { admission: {} as Admission })).toMatchObject({ name: '', automated: true });
-    expect(said(as('confd@lb-1'), { commonName: 'fleet' })).toMatchObject({ name: 'fleet', automated: true });
-    expect(said(as('ann'), { commonName: 'registrator@corp' })).toMatchObject({ automated: false });
+    expect(readSignature(authorMetadata('registrator@app-1'), { admission: {} as Admission })).toMatchObject({
+      name: '',
+      automated: true,
+    });
+    expect(readSignature(authorMetadata('confd@lb-1'), { commonName: 'fleet' })).toMatchObject({
+      name: 'fleet',
+      automated: true,
+    });
+    expect(readSignature(authorMetadata('ann'), { commonName: 'registrator@corp' })).toMatchObject({
+      automated: false,
+    });
   });
 
   it('may be empty', () => {
-    expect(said({})).toBeUndefined();
-    expect(said({ [AUTHOR_HEADER]: ' ', [REASON_HEADER]: '' })).toBeUndefined();
+    expect(readSignature({})).toBeUndefined();
+    expect(readSignature({ [AUTHOR_HEADER]: ' ', [REASON_HEADER]: '' })).toBeUndefined();
   });
 });
 
 describe('the change list', () => {
   beforeEach(() => {
-    rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
-    rig.call(`${KV}/Put`, putRequest('b'), as('bob'));
-    rig.call(`${KV}/Put`, putRequest('a'), as('cid'));
-    rig.call(`${KV}/DeleteRange`, deleteRequest('b'), as('dan'));
-    rig.call(`${KV}/Put`, putRequest('b'), as('eve'));
+    harness.call(`${KV}/Put`, putRequest('a'), authorMetadata('ann'));
+    harness.call(`${KV}/Put`, putRequest('b'), authorMetadata('bob'));
+    harness.call(`${KV}/Put`, putRequest('a'), authorMetadata('cid'));
+    harness.call(`${KV}/DeleteRange`, deleteRequest('b'), authorMetadata('dan'));
+    harness.call(`${KV}/Put`, putRequest('b'), authorMetadata('eve'));
   });
 
   it('is ordered newest first', () => {
-    expect(listed({ key: 'a', range_end: 'z' })).toEqual(['b@6 eve', 'b@5 dan', 'a@4 cid', 'b@3 bob', 'a@2 ann']);
-    expect(listed({ key: 'b' })).toEqual(['b@6 eve', 'b@5 dan', 'b@3 bob']);
-    expect(listed({ key: '\0', range_end: '\0', min_revision: 4 })).toEqual(['b@6 eve', 'b@5 dan', 'a@4 cid']);
+    expect(listChanges({ key: 'a', range_end: 'z' })).toEqual(['b@6 eve', 'b@5 dan', 'a@4 cid', 'b@3 bob', 'a@2 ann']);
+    expect(listChanges({ key: 'b' })).toEqual(['b@6 eve', 'b@5 dan', 'b@3 bob']);
+    expect(listChanges({ key: '\0', range_end: '\0', min_revision: 4 })).toEqual(['b@6 eve', 'b@5 dan', 'a@4 cid']);
   });
 
   it('is paginated, even within a revision', () => {
-    rig.call(`${KV}/Txn`, txnRequest({ success: [put('x'), put('y')] }), as('fay'));
+    harness.call(`${KV}/Txn`, txnRequest({ success: [put('x'), put('y')] }), authorMetadata('fay'));
     const pages: string[][] = [];
     let cursor = '';
     do {
       const request = { key: 'a', range_end: 'z', limit: 3, cursor };
-      pages.push(listed(request));
-      cursor = changes(request).next;
+      pages.push(listChanges(request));
+      cursor = fetchChanges(request).next;
     } while (cursor !== '');
     expect(pages).toEqual([['y@7 fay', 'x@7 fay', 'b@6 eve'], ['b@5 dan', 'a@4 cid', 'b@3 bob'], ['a@2 ann']]);
   });
 
   it('keeps the last change to each live key after a compaction', () => {
-    rig.call(`${KV}/Compact`, { revision: 6, physical: true });
-    rig.tick(10);
-    expect(listed({ key: 'a', range_end: 'z' })).toEqual(['b@6 eve', 'a@4 cid']);
-    expect(rig.context.machine.store.authors.of(3)).toBeUndefined();
+    harness.call(`${KV}/Compact`, { revision: 6, physical: true });
+    harness.tick(10);
+    expect(listChanges({ key: 'a', range_end: 'z' })).toEqual(['b@6 eve', 'a@4 cid']);
+    expect(harness.context.machine.store.authors.find(3)).toBeUndefined();
   });
 });
 
 describe('the revision at a given time', () => {
-  const at = (time_ms: number) => rig.ok<RevisionAtResponse>(`${HISTORY}/RevisionAt`, { time_ms });
+  const findRevisionAt = (time_ms: number) => harness.ok<RevisionAtResponse>(`${HISTORY}/RevisionAt`, { time_ms });
 
   it('is the last revision written at or before that time', () => {
     const times: number[] = [];
     for (let i = 0; i < 500; i++) {
-      rig.tick();
-      rig.call(`${KV}/Put`, putRequest('a'));
-      times.push(rig.ms);
+      harness.tick();
+      harness.call(`${KV}/Put`, putRequest('a'));
+      times.push(harness.ms);
     }
     for (const i of [0, 1, 126, 127, 128, 300, 499]) {
-      expect(at(times[i]!)).toMatchObject({ revision: i + 2, time_ms: times[i] });
-      expect(at(times[i]! + 99).revision).toBe(i + 2);
+      expect(findRevisionAt(times[i]!)).toMatchObject({ revision: i + 2, time_ms: times[i] });
+      expect(findRevisionAt(times[i]! + 99).revision).toBe(i + 2);
     }
-    expect(at(times[0]! - 1)).toMatchObject({ revision: 0, time_ms: 0, first_time_ms: times[0] });
-    rig.call(`${KV}/Compact`, { revision: 300, physical: true });
-    rig.tick(10);
-    expect(at(times[297]!)).toMatchObject({ revision: 0, first_time_ms: times[298] });
-    expect(at(times[298]!).revision).toBe(300);
+    expect(findRevisionAt(times[0]! - 1)).toMatchObject({ revision: 0, time_ms: 0, first_time_ms: times[0] });
+    harness.call(`${KV}/Compact`, { revision: 300, physical: true });
+    harness.tick(10);
+    expect(findRevisionAt(times[297]!)).toMatchObject({ revision: 0, first_time_ms: times[298] });
+    expect(findRevisionAt(times[298]!).revision).toBe(300);
   });
 
   it('is unknown within a gap that has no timestamps', () => {
-    const agree = (release: string) => {
-      rig.node.propose({ cluster_version: { version: '3.7.0', release } }, () => {});
-      rig.settle();
+    const setClusterVersion = (release: string) => {
+      harness.node.propose({ cluster_version: { version: '3.7.0', release } }, () => {});
+      harness.settle();
     };
-    rig.call(`${KV}/Put`, putRequest('a'));
-    const before = rig.ms;
-    rig.tick();
-    agree('');
-    rig.call(`${KV}/Put`, putRequest('a'));
-    rig.tick();
-    expect(at(rig.ms).revision).toBe(0);
-    agree('0.2.0');
-    rig.call(`${KV}/Put`, putRequest('a'));
-    expect(at(rig.ms)).toMatchObject({ revision: 4, time_ms: rig.ms, first_time_ms: before });
-    expect(at(before).revision).toBe(0);
+    harness.call(`${KV}/Put`, putRequest('a'));
+    const before = harness.ms;
+    harness.tick();
+    setClusterVersion('');
+    harness.call(`${KV}/Put`, putRequest('a'));
+    harness.tick();
+    expect(findRevisionAt(harness.ms).revision).toBe(0);
+    setClusterVersion('0.2.0');
+    harness.call(`${KV}/Put`, putRequest('a'));
+    expect(findRevisionAt(harness.ms)).toMatchObject({ revision: 4, time_ms: harness.ms, first_time_ms: before });
+    expect(findRevisionAt(before).revision).toBe(0);
   });
 });

@@ -39,7 +39,7 @@ describe('a large range over gRPC', () => {
     }
     return revision;
   };
-  const paged = async (revision: number): Promise<KeyValue[]> => {
+  const readInPages = async (revision: number): Promise<KeyValue[]> => {
     const kvs: KeyValue[] = [];
     for (let key = 'big/'; ; ) {
       const page = await client.range({ key, range_end: 'big0', revision, limit: 500 });
@@ -48,15 +48,15 @@ describe('a large range over gRPC', () => {
       key = `${page.kvs.at(-1)!.key}\0`;
     }
   };
-  const all = (request: Partial<RangeRequest> = {}) => client.range({ key: 'big/', range_end: 'big0', ...request });
+  const readAll = (request: Partial<RangeRequest> = {}) => client.range({ key: 'big/', range_end: 'big0', ...request });
 
   it('returns every key-value pair at the current and an earlier revision', async () => {
     const before = await fill((i) => (i % 50 === 0 ? 20_000 : i % 300));
     await fill((i) => (i % 7 === 0 ? 130 : 0));
     await client.delete('big/000', { prefix: true });
     for (const revision of [before, 0]) {
-      const whole = await all({ revision });
-      expect(whole.kvs).toEqual(await paged(revision));
+      const whole = await readAll({ revision });
+      expect(whole.kvs).toEqual(await readInPages(revision));
       expect({ more: whole.more, whole: whole.count }).toEqual({
         more: false,
         whole: revision === 0 ? KEYS - 100 : KEYS,
@@ -66,30 +66,30 @@ describe('a large range over gRPC', () => {
   });
 
   it('respects the limit and counts all keys', async () => {
-    const { kvs } = await all();
+    const { kvs } = await readAll();
     for (const limit of [kvs.length - 1, kvs.length, kvs.length + 1]) {
-      const cut = await all({ limit });
-      expect(cut.kvs).toEqual(kvs.slice(0, limit));
-      expect({ more: cut.more, cut: cut.count }).toEqual({ more: limit < kvs.length, cut: kvs.length });
+      const limited = await readAll({ limit });
+      expect(limited.kvs).toEqual(kvs.slice(0, limit));
+      expect({ more: limited.more, cut: limited.count }).toEqual({ more: limit < kvs.length, cut: kvs.length });
     }
-    expect((await all({ keys_only: true })).kvs.every(({ value }) => value.length === 0)).toBe(true);
-    expect((await all({ sort_order: 2, sort_target: 2 })).count).toBe(kvs.length);
+    expect((await readAll({ keys_only: true })).kvs.every(({ value }) => value.length === 0)).toBe(true);
+    expect((await readAll({ sort_order: 2, sort_target: 2 })).count).toBe(kvs.length);
   });
 
   it('reads a consistent revision during concurrent writes and compactions', async () => {
-    let over = false;
+    let stopped = false;
     const writing = (async () => {
-      for (let i = 0; !over; i++) {
+      for (let i = 0; !stopped; i++) {
         const { header } = await client.put(name(1000 + (i % 4000)), 'x'.repeat(i % 400));
         if (i % 50 === 49) await client.compact(header!.revision);
       }
     })();
     for (let round = 0; round < 10; round++) {
-      const whole = await all();
+      const whole = await readAll();
       expect(whole.kvs).toHaveLength(whole.count);
       expect(whole.kvs.every(({ mod_revision }) => mod_revision <= whole.header!.revision)).toBe(true);
     }
-    over = true;
+    stopped = true;
     await writing;
   });
 
@@ -97,10 +97,10 @@ describe('a large range over gRPC', () => {
     // 24 MB is hundreds of times the flow control window, so the response is still incomplete when it is canceled.
     await fill(() => 4000);
     for (let i = 0; i < 5; i++) {
-      const given = all({ revision: 0 });
+      const completed = readAll({ revision: 0 });
       const aborted = client.range({ key: 'big/', range_end: 'big0' }, { signal: AbortSignal.timeout(5) });
       await expect(aborted).rejects.toBeDefined();
-      await given;
+      await completed;
     }
     const { header } = await client.put('other', '1');
     await client.compact(header!.revision, { physical: true });

@@ -1,32 +1,33 @@
 import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import type { UnaryMethod } from '../../../../lib/grpc/call/service.ts';
-import { allMethods } from '../../../../server/api/rpc/methods.ts';
-import { Pending, Rig } from './rig.ts';
+import { createAllMethods } from '../../../../server/api/rpc/methods.ts';
+import { PendingCall, RpcHarness } from './rig.ts';
 
 const LOCK = '/v3lockpb.Lock/Lock';
 const UNLOCK = '/v3lockpb.Lock/Unlock';
 const KV = '/etcdserverpb.KV';
 
-function rig(...leases: bigint[]): Rig {
-  const r = new Rig();
+function createHarness(...leases: bigint[]): RpcHarness {
+  const r = new RpcHarness();
   for (const ID of leases) r.ok('/etcdserverpb.Lease/LeaseGrant', { ID, TTL: 60n });
   return r;
 }
 
-async function lock(r: Rig, lease: bigint, name = 'l'): Promise<Pending> {
+async function lock(r: RpcHarness, lease: bigint, name = 'l'): Promise<PendingCall> {
   const pending = r.begin(LOCK, { name, lease });
   await r.rest();
   return pending;
 }
 
-const keys = (r: Rig) => r.ok<m.RangeResponse>(`${KV}/Range`, { key: '\0', range_end: '\0' }).kvs.map(({ key }) => key);
-const revoke = (r: Rig, ID: bigint) => r.ok('/etcdserverpb.Lease/LeaseRevoke', { ID });
-const watchers = (r: Rig) => r.context.machine.hub.counts;
+const listKeys = (r: RpcHarness) =>
+  r.ok<m.RangeResponse>(`${KV}/Range`, { key: '\0', range_end: '\0' }).kvs.map(({ key }) => key);
+const revoke = (r: RpcHarness, ID: bigint) => r.ok('/etcdserverpb.Lease/LeaseRevoke', { ID });
+const readWatchCounts = (r: RpcHarness) => r.context.machine.hub.counts;
 
-async function unlock(r: Rig, key: string): Promise<Pending> {
+async function unlock(r: RpcHarness, key: string): Promise<PendingCall> {
   const pending = r.begin(UNLOCK, { key });
   await r.rest();
   return pending;
@@ -34,7 +35,7 @@ async function unlock(r: Rig, key: string): Promise<Pending> {
 
 describe('Lock', () => {
   it('is held by one caller at a time, in call order', async () => {
-    const r = rig(1n, 2n, 0xabcn);
+    const r = createHarness(1n, 2n, 0xabcn);
     const first = await lock(r, 1n);
     expect(first.result).toMatchObject({ key: 'l/1', header: { revision: 2, member_id: 1n } });
     const second = await lock(r, 2n);
@@ -43,7 +44,7 @@ describe('Lock', () => {
       secondOutcome: 'waits',
       thirdOutcome: 'waits',
     });
-    expect(keys(r)).toEqual(['l/1', 'l/2', 'l/abc']);
+    expect(listKeys(r)).toEqual(['l/1', 'l/2', 'l/abc']);
     expect((await unlock(r, 'l/1')).result).toMatchObject({ header: { revision: 5 } });
     expect({ secondOutcome: second.outcome, thirdOutcome: third.outcome }).toEqual({
       secondOutcome: 'ok',
@@ -52,11 +53,11 @@ describe('Lock', () => {
     expect(second.result).toMatchObject({ key: 'l/2', header: { revision: 5 } });
     await unlock(r, 'l/2');
     expect(third.result).toMatchObject({ key: 'l/abc', header: { revision: 6 } });
-    expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
+    expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
   it('is reentrant for the same lease and independent of locks with other names', async () => {
-    const r = rig(1n, 2n, -255n);
+    const r = createHarness(1n, 2n, -255n);
     await lock(r, 1n);
     expect((await lock(r, 1n)).result).toMatchObject({ key: 'l/1' });
     expect((await lock(r, 2n, 'another')).outcome).toBe('ok');
@@ -65,7 +66,7 @@ describe('Lock', () => {
   });
 
   it('grants a lease to a caller without one, and revokes it when the caller cancels', async () => {
-    const r = rig();
+    const r = createHarness();
     const first = await lock(r, 0n);
     const { key } = first.result as m.LockResponse;
     expect(key).toMatch(/^l\/[0-9a-f]+$/);
@@ -76,29 +77,29 @@ describe('Lock', () => {
     second.cancel();
     await r.rest();
     expect(r.context.machine.lessor.size).toBe(1);
-    expect(keys(r)).toEqual([key]);
+    expect(listKeys(r)).toEqual([key]);
   });
 
   it('dequeues a caller that cancels, no matter how early', async () => {
-    const r = rig(1n, 2n, 3n);
+    const r = createHarness(1n, 2n, 3n);
     await lock(r, 1n);
     const second = await lock(r, 2n);
     const third = await lock(r, 3n);
     second.cancel();
     await r.rest();
-    expect(keys(r)).toEqual(['l/1', 'l/3']);
+    expect(listKeys(r)).toEqual(['l/1', 'l/3']);
     expect(third.outcome).toBe('waits');
-    const hasty = r.begin(LOCK, { name: 'l', lease: 2n });
-    hasty.cancel();
+    const earlyCanceled = r.begin(LOCK, { name: 'l', lease: 2n });
+    earlyCanceled.cancel();
     await r.rest();
-    expect(keys(r)).toEqual(['l/1', 'l/3']);
+    expect(listKeys(r)).toEqual(['l/1', 'l/3']);
     await unlock(r, 'l/1');
     expect(third.outcome).toBe('ok');
-    expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
+    expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
   it('fails for a waiting caller whose lease is revoked', async () => {
-    const r = rig(1n, 2n, 3n);
+    const r = createHarness(1n, 2n, 3n);
     await lock(r, 1n);
     const second = await lock(r, 2n);
     const third = await lock(r, 3n);
@@ -113,11 +114,11 @@ describe('Lock', () => {
     revoke(r, 1n);
     await r.rest();
     expect(third.outcome).toBe('mutex: session is expired');
-    expect(keys(r)).toEqual([]);
+    expect(listKeys(r)).toEqual([]);
   });
 
   it('is not granted to a key that was deleted and recreated under the same lease', async () => {
-    const r = rig(1n, 2n);
+    const r = createHarness(1n, 2n);
     await lock(r, 1n);
     const second = await lock(r, 2n);
     r.ok(`${KV}/DeleteRange`, { key: 'l/2' });
@@ -126,11 +127,11 @@ describe('Lock', () => {
     await r.rest();
     expect(second.outcome).toBe('mutex: session is expired');
     // The key now belongs to another client.
-    expect(keys(r)).toEqual(['l/2']);
+    expect(listKeys(r)).toEqual(['l/2']);
   });
 
   it('keeps waiting when history is compacted', async () => {
-    const r = rig(1n, 2n);
+    const r = createHarness(1n, 2n);
     await lock(r, 1n);
     const second = await lock(r, 2n);
     for (let i = 0; i < 10; i++) r.ok(`${KV}/Put`, { key: 'x' });
@@ -142,7 +143,7 @@ describe('Lock', () => {
   });
 
   it('propagates errors with status UNKNOWN, as etcd does', async () => {
-    const r = rig(1n);
+    const r = createHarness(1n);
     const unknownLease = await lock(r, 99n);
     expect({ outcome: unknownLease.outcome, status: (unknownLease.result as RosterError).status }).toEqual({
       outcome: 'etcdserver: requested lease not found',
@@ -156,58 +157,58 @@ describe('Lock', () => {
 
   it('serves 40 concurrent waiters one at a time', async () => {
     const leases = Array.from({ length: 40 }, (_, i) => BigInt(i + 1));
-    const r = rig(...leases);
-    const all: Pending[] = [];
+    const r = createHarness(...leases);
+    const all: PendingCall[] = [];
     for (const lease of leases) all.push(r.begin(LOCK, { name: 'l', lease }));
     await r.rest();
     for (const [i, pending] of all.entries()) {
       expect(all.filter(({ outcome }) => outcome === 'ok')).toHaveLength(i + 1);
       await unlock(r, (pending.result as m.LockResponse).key);
     }
-    expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
+    expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
   it('fails waiting calls and removes their keys from the queue when the server stops', async () => {
-    const r = rig(1n, 2n);
+    const r = createHarness(1n, 2n);
     await lock(r, 1n);
     const stopping = new AbortController();
     const context = { ...r.context, stopping: stopping.signal };
-    const method = allMethods(context).find(({ path }) => path === LOCK) as UnaryMethod;
-    const waiting = Array.from({ length: 12 }, () => new Pending({}));
+    const method = createAllMethods(context).find(({ path }) => path === LOCK) as UnaryMethod;
+    const waiting = Array.from({ length: 12 }, () => new PendingCall({}));
     for (const pending of waiting) {
-      method.handle(pending, { name: 'l', lease: 2n }, (result) => pending.answered(result));
+      method.handle(pending, { name: 'l', lease: 2n }, (result) => pending.recordResult(result));
     }
     await r.rest();
     expect(new Set(waiting.map(({ outcome }) => outcome))).toEqual(new Set(['waits']));
     stopping.abort();
     await r.rest();
     expect(new Set(waiting.map(({ outcome }) => outcome))).toEqual(new Set(['etcdserver: server stopped']));
-    expect(keys(r)).toEqual(['l/1']);
-    expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
+    expect(listKeys(r)).toEqual(['l/1']);
+    expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 });
 
 describe('Election', () => {
-  const E = (name: string) => `/v3electionpb.Election/${name}`;
-  const campaign = async (r: Rig, lease: bigint, value: string, name = 'e') => {
-    const pending = r.begin(E('Campaign'), { name, lease, value: Buffer.from(value) });
+  const electionPath = (name: string) => `/v3electionpb.Election/${name}`;
+  const campaign = async (r: RpcHarness, lease: bigint, value: string, name = 'e') => {
+    const pending = r.begin(electionPath('Campaign'), { name, lease, value: Buffer.from(value) });
     await r.rest();
     return pending;
   };
-  const call = async (r: Rig, name: string, request: object) => {
-    const pending = r.begin(E(name), request);
+  const call = async (r: RpcHarness, name: string, request: object) => {
+    const pending = r.begin(electionPath(name), request);
     await r.rest();
     return pending;
   };
-  const leaderOf = async (r: Rig) => {
+  const describeLeader = async (r: RpcHarness) => {
     const { result } = await call(r, 'Leader', { name: 'e' });
     const kv = (result as m.LeaderResponse).kv;
     return kv === undefined ? (result as RosterError).message : `${kv.key}=${Buffer.from(kv.value).toString()}`;
   };
 
   it('elects one leader, which can proclaim a value and resign in favor of the next candidate', async () => {
-    const r = rig(1n, 2n);
-    expect(await leaderOf(r)).toBe('election: no leader');
+    const r = createHarness(1n, 2n);
+    expect(await describeLeader(r)).toBe('election: no leader');
     const first = await campaign(r, 1n, 'one');
     expect(first.result).toMatchObject({
       header: { revision: 2 },
@@ -215,15 +216,15 @@ describe('Election', () => {
     });
     const second = await campaign(r, 2n, 'two');
     expect(second.outcome).toBe('waits');
-    expect(await leaderOf(r)).toBe('e/1=one');
+    expect(await describeLeader(r)).toBe('e/1=one');
     const { leader } = first.result as m.CampaignResponse;
     expect((await call(r, 'Proclaim', { leader, value: Buffer.from('uno') })).result).toMatchObject({
       header: { revision: 4 },
     });
-    expect(await leaderOf(r)).toBe('e/1=uno');
+    expect(await describeLeader(r)).toBe('e/1=uno');
     expect((await call(r, 'Resign', { leader })).outcome).toBe('ok');
     expect(second.outcome).toBe('ok');
-    expect(await leaderOf(r)).toBe('e/2=two');
+    expect(await describeLeader(r)).toBe('e/2=two');
     expect((await call(r, 'Proclaim', { leader, value: Buffer.from('x') })).outcome).toBe('election: not leader');
     expect((await call(r, 'Resign', { leader })).outcome).toBe('ok');
     for (const name of ['Proclaim', 'Resign']) {
@@ -233,17 +234,17 @@ describe('Election', () => {
   });
 
   it('proclaims the new value on a second campaign with the same lease', async () => {
-    const r = rig(1n);
+    const r = createHarness(1n);
     await campaign(r, 1n, 'one');
     const again = await campaign(r, 1n, 'uno');
     expect(again.result).toMatchObject({ header: { revision: 2 }, leader: { rev: 2 } });
-    expect(await leaderOf(r)).toBe('e/1=uno');
+    expect(await describeLeader(r)).toBe('e/1=uno');
     const unknown = await campaign(r, 99n, 'x');
     expect(unknown.outcome).toBe('etcdserver: requested lease not found');
   });
 
   it('does not elect a candidate whose lease is revoked, and removes one that cancels', async () => {
-    const r = rig(1n, 2n, 3n);
+    const r = createHarness(1n, 2n, 3n);
     await campaign(r, 1n, 'one');
     const second = await campaign(r, 2n, 'two');
     const third = await campaign(r, 3n, 'three');
@@ -252,13 +253,13 @@ describe('Election', () => {
     expect(second.outcome).toBe('election: not leader');
     third.cancel();
     await r.rest();
-    expect(keys(r)).toEqual(['e/1']);
+    expect(listKeys(r)).toEqual(['e/1']);
   });
 
   it('Observe sends each leader and each value that it proclaims', async () => {
-    const r = rig(1n, 2n);
-    const stream = r.open(E('Observe'));
-    stream.handler.message({ ...defaults(m.LeaderRequest), name: 'e' });
+    const r = createHarness(1n, 2n);
+    const stream = r.open(electionPath('Observe'));
+    stream.handler.message({ ...createDefaultMessage(m.LeaderRequest), name: 'e' });
     await r.rest();
     expect(stream.sent).toEqual([]);
     const first = await campaign(r, 1n, 'one');
@@ -280,17 +281,17 @@ describe('Election', () => {
     ]);
     stream.handler.cancel();
     await r.rest();
-    expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
+    expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
   it('Observe applies backpressure for a slow client', async () => {
-    const r = rig(1n);
-    const stream = r.open(E('Observe'));
+    const r = createHarness(1n);
+    const stream = r.open(electionPath('Observe'));
     stream.send = (response) => {
       stream.sent.push(response);
       return false;
     };
-    stream.handler.message({ ...defaults(m.LeaderRequest), name: 'e' });
+    stream.handler.message({ ...createDefaultMessage(m.LeaderRequest), name: 'e' });
     const { result } = await campaign(r, 1n, '0');
     const { leader } = result as m.CampaignResponse;
     for (let i = 1; i <= 20; i++) await call(r, 'Proclaim', { leader, value: Buffer.from(String(i)) });
@@ -304,6 +305,6 @@ describe('Election', () => {
     );
     stream.handler.cancel();
     await r.rest();
-    expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
+    expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 });

@@ -1,22 +1,22 @@
 import { describe, expect, it } from 'vitest';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import { ROSTER_VERSION } from '../../../../server/config/version.ts';
-import { Rig } from './rig.ts';
+import { RpcHarness } from './rig.ts';
 
 const path = (method: string) => `/etcdserverpb.Maintenance/${method}`;
-const put = (r: Rig, key: string) => r.ok('/etcdserverpb.KV/Put', { key, value: Buffer.from('v') });
+const put = (r: RpcHarness, key: string) => r.ok('/etcdserverpb.KV/Put', { key, value: Buffer.from('v') });
 
 describe('MoveLeader', () => {
   it('is rejected by a member that is not the leader', () => {
-    const r = new Rig({ voters: [1n, 2n] });
+    const r = new RpcHarness({ voters: [1n, 2n] });
     expect(r.code(path('MoveLeader'), { targetID: 2n })).toBe('NotLeader');
     r.heartbeatFrom(2n);
     expect(r.code(path('MoveLeader'), { targetID: 1n })).toBe('NotLeader');
   });
 
   it('requires a voter as the target and accepts the current leader', () => {
-    const r = new Rig({ learners: [3n] });
+    const r = new RpcHarness({ learners: [3n] });
     expect(r.code(path('MoveLeader'), { targetID: 9n })).toBe('BadLeaderTransferee');
     expect(r.code(path('MoveLeader'), { targetID: 3n })).toBe('BadLeaderTransferee');
     expect(r.ok(path('MoveLeader'), { targetID: 1n })).toEqual({});
@@ -25,7 +25,7 @@ describe('MoveLeader', () => {
 
 describe('Hash and HashKV', () => {
   it('hash the state of this member, at any revision that is not compacted', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     const empty = r.ok<m.HashResponse>(path('Hash')).hash;
     for (let i = 0; i < 300; i++) put(r, `k${i % 7}`);
     const hash = r.ok<m.HashResponse>(path('Hash'));
@@ -43,7 +43,7 @@ describe('Hash and HashKV', () => {
 
 describe('Status', () => {
   it('reports the leader, and that this member is not a learner', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     expect(r.ok<m.StatusResponse>(path('Status'))).toMatchObject({ leader: 1n, errors: [], isLearner: false });
   });
 });
@@ -52,10 +52,10 @@ describe('Lease', () => {
   const lease = (method: string) => `/etcdserverpb.Lease/${method}`;
 
   it('LeaseKeepAlive responds in order, with TTL 0 for an unknown lease', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     r.ok(lease('LeaseGrant'), { ID: 5n, TTL: 10n });
     const stream = r.open(lease('LeaseKeepAlive'));
-    for (const ID of [5n, 6n, 5n]) stream.handler.message({ ...defaults(m.LeaseKeepAliveRequest), ID });
+    for (const ID of [5n, 6n, 5n]) stream.handler.message({ ...createDefaultMessage(m.LeaseKeepAliveRequest), ID });
     stream.handler.halfClose();
     r.settle();
     const seen = (stream.sent as m.LeaseKeepAliveResponse[]).map(({ ID, TTL, header }) => [ID, TTL, header?.revision]);
@@ -68,7 +68,7 @@ describe('Lease', () => {
   });
 
   it('LeaseTimeToLive returns the remaining time, and -1 for an unknown lease', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     r.ok(lease('LeaseGrant'), { ID: 5n, TTL: 10n });
     r.ok('/etcdserverpb.KV/Put', { key: 'k', lease: 5n });
     r.ms += 3_500;
@@ -85,7 +85,7 @@ describe('Lease', () => {
 
 describe('Defragment', () => {
   it('responds immediately without a header, as etcd does', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     put(r, 'k');
     expect(r.ok(path('Defragment'))).toEqual({});
   });
@@ -93,16 +93,16 @@ describe('Defragment', () => {
 
 describe('Downgrade', () => {
   const { VALIDATE, ENABLE, CANCEL } = m.DowngradeAction.values;
-  const downgrade = (r: Rig, action: number, version = '') => r.code(path('Downgrade'), { action, version });
-  const decided = () => {
-    const r = new Rig();
+  const downgrade = (r: RpcHarness, action: number, version = '') => r.code(path('Downgrade'), { action, version });
+  const createVersionedHarness = () => {
+    const r = new RpcHarness();
     r.node.propose({ cluster_version: { version: '3.7.0', release: '' } }, () => {});
     r.settle();
     return r;
   };
 
   it('accepts only the previous minor version', () => {
-    const r = decided();
+    const r = createVersionedHarness();
     for (const version of ['3.6', '3.6.0', '3.6.17']) expect(downgrade(r, VALIDATE, version)).toBe('ok');
     for (const version of ['3.5', '3.7', '3.8', '2.6']) {
       expect(downgrade(r, VALIDATE, version)).toBe('InvalidDowngradeTargetVersion');
@@ -115,12 +115,12 @@ describe('Downgrade', () => {
       version: '3.7',
       header: { cluster_id: 77n, revision: 1 },
     });
-    expect(downgrade(new Rig(), VALIDATE, '3.6')).toBe('ClusterVersionUnavailable');
+    expect(downgrade(new RpcHarness(), VALIDATE, '3.6')).toBe('ClusterVersionUnavailable');
     expect(downgrade(r, 9, '3.6')).toBe('Other');
   });
 
   it('stays in progress until canceled and is reported by Status', () => {
-    const r = decided();
+    const r = createVersionedHarness();
     const info = () => r.ok<m.StatusResponse>(path('Status')).downgradeInfo;
     expect(info()).toEqual({ enabled: false, targetVersion: '' });
     expect(r.ok(path('Downgrade'), { action: ENABLE, version: '3.6' })).toMatchObject({ version: '3.7' });
@@ -133,10 +133,10 @@ describe('Downgrade', () => {
   });
 
   it('accepts any earlier Roster version and disables newer features', () => {
-    const r = decided();
+    const r = createVersionedHarness();
     r.node.propose({ cluster_version: { version: '3.7.0', release: ROSTER_VERSION } }, () => {});
     r.settle();
-    const everyMemberHas = () => r.context.machine.everyMemberHas(ROSTER_VERSION);
+    const everyMemberHas = () => r.context.machine.allMembersSupport(ROSTER_VERSION);
     for (const version of ['0.0.9', ROSTER_VERSION, '2.9.0']) {
       expect(downgrade(r, ENABLE, version)).toBe('InvalidDowngradeTargetVersion');
     }

@@ -1,18 +1,18 @@
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import type { CallContext } from '../../../../lib/grpc/call/service.ts';
-import { kvMethods } from '../../../../server/api/rpc/kv.ts';
-import { withinQuota } from '../../../../server/api/rpc/quota.ts';
+import { createKvMethods } from '../../../../server/api/rpc/kv.ts';
+import { withQuota } from '../../../../server/api/rpc/quota.ts';
 import { DEFAULT_QUOTA_BYTES, Quota, type QuotaOptions } from '../../../../server/member/upkeep/quota.ts';
-import { Rig } from './rig.ts';
+import { RpcHarness } from './rig.ts';
 
 const { NOSPACE } = m.AlarmType.values;
 const KV = '/etcdserverpb.KV';
 
-function limited(r: Rig, bytesMax: number, manualDisarm = false, disk?: QuotaOptions['disk']) {
+function createQuota(r: RpcHarness, bytesMax: number, manualDisarm = false, disk?: QuotaOptions['disk']) {
   const lines: string[] = [];
   const log = pino({}, { write: (line: string) => void lines.push(line) });
   const { machine, node } = r.context;
@@ -25,25 +25,25 @@ function limited(r: Rig, bytesMax: number, manualDisarm = false, disk?: QuotaOpt
     log,
     ...(disk === undefined ? {} : { disk }),
   });
-  const look = () => {
-    quota.look();
+  const check = () => {
+    quota.tick();
     r.settle();
   };
-  return { quota, look, lines, alarms: () => machine.alarms.list() };
+  return { quota, look: check, lines, alarms: () => machine.alarms.list() };
 }
 
-const fill = (r: Rig, pairs: number) => {
+const fill = (r: RpcHarness, pairs: number) => {
   for (let i = 0; i < pairs; i++) r.ok(`${KV}/Put`, { key: `k${i}`, value: Buffer.alloc(1000) });
 };
-const empty = (r: Rig) => {
+const clear = (r: RpcHarness) => {
   r.ok(`${KV}/DeleteRange`, { key: 'k', range_end: 'l' });
   r.ok(`${KV}/Compact`, { revision: r.context.machine.store.revision });
 };
 
 describe('Quota', () => {
   it('raises NOSPACE when exhausted and clears the alarm once space is freed', () => {
-    const r = new Rig();
-    const { look, alarms, lines } = limited(r, 20_000);
+    const r = new RpcHarness();
+    const { look, alarms, lines } = createQuota(r, 20_000);
     look();
     fill(r, 15);
     look();
@@ -54,18 +54,18 @@ describe('Quota', () => {
     expect(r.code(`${KV}/Put`, { key: 'x' })).toBe('NoSpace');
     look();
     expect(r.ok<m.StatusResponse>('/etcdserverpb.Maintenance/Status').errors).toEqual(['memberID:1 alarm:NOSPACE']);
-    empty(r);
+    clear(r);
     look();
     expect(alarms()).toEqual([]);
     expect(r.code(`${KV}/Put`, { key: 'x' })).toBe('ok');
     const text = lines.join('');
-    for (const said of ['NOSPACE: the storage quota is exhausted', 'cleared the NOSPACE alarm'])
-      expect(text).toContain(said);
+    for (const message of ['NOSPACE: the storage quota is exhausted', 'cleared the NOSPACE alarm'])
+      expect(text).toContain(message);
   });
 
   it('keeps the alarm until usage is well below the limit', () => {
-    const r = new Rig();
-    const { look, alarms } = limited(r, 20_000);
+    const r = new RpcHarness();
+    const { look, alarms } = createQuota(r, 20_000);
     fill(r, 20);
     look();
     expect(alarms()).toHaveLength(1);
@@ -77,12 +77,12 @@ describe('Quota', () => {
   });
 
   it('keeps an alarm raised by a rejected write just below the limit', () => {
-    const r = new Rig();
-    const { quota, look, alarms } = limited(r, 20_000);
+    const r = new RpcHarness();
+    const { quota, look, alarms } = createQuota(r, 20_000);
     fill(r, 18);
-    const left = 20_000 - r.context.machine.usedBytes;
+    const remainingBytes = 20_000 - r.context.machine.usedBytes;
     expect(quota.usedPart).toBeGreaterThan(0.9);
-    expect(quota.fits(left)).toBe(false);
+    expect(quota.fits(remainingBytes)).toBe(false);
     quota.raise(() => {});
     r.settle();
     expect(alarms()).toHaveLength(1);
@@ -91,11 +91,11 @@ describe('Quota', () => {
   });
 
   it('requires a manual disarm when configured to, as etcd does', () => {
-    const r = new Rig();
-    const { look, alarms } = limited(r, 20_000, true);
+    const r = new RpcHarness();
+    const { look, alarms } = createQuota(r, 20_000, true);
     fill(r, 25);
     look();
-    empty(r);
+    clear(r);
     look();
     expect(alarms()).toHaveLength(1);
     const disarm = { action: m.AlarmAction.values.DEACTIVATE, memberID: 1n, alarm: NOSPACE };
@@ -105,8 +105,8 @@ describe('Quota', () => {
   });
 
   it('never clears a manually raised alarm', () => {
-    const r = new Rig();
-    const { look, alarms } = limited(r, 20_000);
+    const r = new RpcHarness();
+    const { look, alarms } = createQuota(r, 20_000);
     const activate = { action: m.AlarmAction.values.ACTIVATE, memberID: 1n, alarm: NOSPACE };
     r.ok('/etcdserverpb.Maintenance/Alarm', activate);
     look();
@@ -120,17 +120,17 @@ describe('Quota', () => {
   });
 
   it('defaults to 2 GiB and is unlimited when negative', () => {
-    const r = new Rig();
-    expect(limited(r, 0).quota.bytesMax).toBe(DEFAULT_QUOTA_BYTES);
-    const none = limited(r, -1);
-    expect(none.quota.fits(Number.MAX_SAFE_INTEGER)).toBe(true);
-    expect(none.quota.usedPart).toBe(0);
+    const r = new RpcHarness();
+    expect(createQuota(r, 0).quota.bytesMax).toBe(DEFAULT_QUOTA_BYTES);
+    const unlimited = createQuota(r, -1);
+    expect(unlimited.quota.fits(Number.MAX_SAFE_INTEGER)).toBe(true);
+    expect(unlimited.quota.usedPart).toBe(0);
   });
 
   it("raises NOSPACE while the only member's disk is full, regardless of quota usage", () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     const disk = { isFull: false, fits: () => !disk.isFull };
-    const { quota, look, alarms } = limited(r, 20_000, false, disk);
+    const { quota, look, alarms } = createQuota(r, 20_000, false, disk);
     fill(r, 18);
     expect(quota.usedPart).toBeGreaterThan(0.9);
     expect(quota.fits(1)).toBe(true);
@@ -147,31 +147,33 @@ describe('Quota', () => {
   });
 
   it('warns once at 80 percent and once at 90 percent', () => {
-    const r = new Rig();
-    const { look, lines } = limited(r, 20_000);
+    const r = new RpcHarness();
+    const { look, lines } = createQuota(r, 20_000);
     for (let i = 0; i < 18; i++) {
       r.ok(`${KV}/Put`, { key: `k${i}`, value: Buffer.alloc(1000) });
       look();
     }
-    const said = lines.map((line) => JSON.parse(line).msg as string).filter((msg) => msg.includes('quota is in use'));
-    expect(said).toHaveLength(2);
+    const warnings = lines
+      .map((line) => JSON.parse(line).msg as string)
+      .filter((msg) => msg.includes('quota is in use'));
+    expect(warnings).toHaveLength(2);
   });
 });
 
-describe('withinQuota()', () => {
+describe('withQuota()', () => {
   const call: CallContext = { metadata: () => undefined, remote: '', cancelled: false, onCancel: () => {} };
 
   it('rejects writes that exceed the quota and raises the alarm, but allows reads and deletes', () => {
-    const r = new Rig();
-    const { quota, alarms } = limited(r, 20_000);
+    const r = new RpcHarness();
+    const { quota, alarms } = createQuota(r, 20_000);
     const context = { ...r.context, quota };
-    const methods = new Map(withinQuota(context, kvMethods(context)).map((method) => [method.path, method]));
+    const methods = new Map(withQuota(context, createKvMethods(context)).map((method) => [method.path, method]));
     const run = (name: string, request: object): string => {
       const method = methods.get(`${KV}/${name}`)!;
       if (method.kind !== 'unary') throw new Error('a stream');
       let result: object | undefined;
-      method.handle(call, { ...defaults(method.request), ...request }, (answer: object) => {
-        result = answer;
+      method.handle(call, { ...createDefaultMessage(method.request), ...request }, (response: object) => {
+        result = response;
       });
       r.settle();
       return result instanceof RosterError ? result.code : result === undefined ? 'waits' : 'ok';
@@ -181,15 +183,17 @@ describe('withinQuota()', () => {
     const room = 20_000 - usedBytes - 256 - 1;
     expect(run('Put', { key: 'x', value: Buffer.alloc(room) })).toBe('NoSpace');
     expect(alarms()).toEqual([{ memberID: 1n, alarm: NOSPACE }]);
-    const puts = { success: [{ request_put: { ...defaults(m.PutRequest), key: 'x', value: Buffer.alloc(3000) } }] };
+    const puts = {
+      success: [{ request_put: { ...createDefaultMessage(m.PutRequest), key: 'x', value: Buffer.alloc(3000) } }],
+    };
     expect(run('Txn', puts)).toBe('NoSpace');
-    expect(run('Txn', { success: [{ request_delete_range: { ...defaults(m.DeleteRangeRequest), key: 'k1' } }] })).toBe(
-      'ok',
-    );
+    expect(
+      run('Txn', { success: [{ request_delete_range: { ...createDefaultMessage(m.DeleteRangeRequest), key: 'k1' } }] }),
+    ).toBe('ok');
     expect(run('DeleteRange', { key: 'k2' })).toBe('ok');
     expect(run('Range', { key: 'k2' })).toBe('ok');
-    empty(r);
-    quota.look();
+    clear(r);
+    quota.tick();
     r.settle();
     expect(run('Put', { key: 'x', value: Buffer.alloc(room) })).toBe('ok');
   });

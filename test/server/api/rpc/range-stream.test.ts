@@ -1,18 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
-import { decode, defaults, encode } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
-import { PIECE } from '../../../../server/api/rpc/paced-reading.ts';
+import { CHUNK_LIMITS } from '../../../../server/api/rpc/paced-reading.ts';
 import { RANGE_TURN_PAIRS_MAX } from '../../../../server/api/rpc/range.ts';
-import { runs } from '../../../support/tier.ts';
-import { Rig, type Stream } from './rig.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { RpcHarness, type Stream } from './rig.ts';
 
 const KV = '/etcdserverpb.KV';
 const ALL = { key: '\0', range_end: '\0' };
 
-function filled(pairs: number, bytes = 10): Rig {
-  const r = new Rig();
+function createFilledHarness(pairs: number, bytes = 10): RpcHarness {
+  const r = new RpcHarness();
   for (let i = 0; i < pairs; i++) r.ok(`${KV}/Put`, { key: key(i), value: Buffer.alloc(bytes, i) });
   return r;
 }
@@ -20,36 +20,37 @@ function filled(pairs: number, bytes = 10): Rig {
 const key = (i: number) => `k${String(i).padStart(6, '0')}`;
 
 /** Reads the full range in a single call, for comparison. */
-const unlimited = (r: Rig) => r.context.machine.range({ ...defaults(m.RangeRequest), ...ALL }) as m.RangeResponse;
+const readAll = (r: RpcHarness) =>
+  r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL }) as m.RangeResponse;
 
-async function ended(r: Rig, stream: Stream): Promise<void> {
+async function waitForEnd(r: RpcHarness, stream: Stream): Promise<void> {
   while (stream.ended === undefined) {
     r.settle();
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
-async function streamed(r: Rig, request: Partial<m.RangeRequest>, asBytes = false) {
+async function streamRange(r: RpcHarness, request: Partial<m.RangeRequest>, asBytes = false) {
   const opened = r.open(`${KV}/RangeStream`, {}, asBytes);
-  opened.handler.message({ ...defaults(m.RangeRequest), ...request });
-  await ended(r, opened);
-  const pieces = received(opened);
-  return { outcome: opened.ended, pieces, whole: merged(pieces) };
+  opened.handler.message({ ...createDefaultMessage(m.RangeRequest), ...request });
+  await waitForEnd(r, opened);
+  const pieces = decodeResponses(opened);
+  return { outcome: opened.ended, pieces, whole: mergeResponses(pieces) };
 }
 
 /** Returns the responses as a client would decode them. */
-function received(stream: Stream): m.RangeResponse[] {
+function decodeResponses(stream: Stream): m.RangeResponse[] {
   const sent = stream.sent as m.RangeStreamResponse[];
-  return sent.map((each) => decode(m.RangeStreamResponse, encode(m.RangeStreamResponse, each)).range_response!);
+  return sent.map((response) => decode(m.RangeStreamResponse, encode(m.RangeStreamResponse, response)).range_response!);
 }
 
 /** Returns the response as a client would decode it. */
-const asSeen = (response: object) => decode(m.RangeResponse, encode(m.RangeResponse, response));
+const roundTrip = (response: object) => decode(m.RangeResponse, encode(m.RangeResponse, response));
 
 /** Merges the responses as a client would. */
-function merged(pieces: readonly m.RangeResponse[]): m.RangeResponse | undefined {
-  const last = pieces.at(-1);
-  return last === undefined ? undefined : { ...last, kvs: pieces.flatMap(({ kvs }) => kvs) };
+function mergeResponses(chunks: readonly m.RangeResponse[]): m.RangeResponse | undefined {
+  const last = chunks.at(-1);
+  return last === undefined ? undefined : { ...last, kvs: chunks.flatMap(({ kvs }) => kvs) };
 }
 
 describe.each([
@@ -57,25 +58,25 @@ describe.each([
   ['as bytes', true],
 ])('RangeStream with key-value pairs %s', (_, asBytes) => {
   it('sends chunks of increasing size, with the count and header in the last chunk', async () => {
-    const r = filled(2000);
-    const { pieces, whole } = await streamed(r, ALL, asBytes);
+    const r = createFilledHarness(2000);
+    const { pieces, whole } = await streamRange(r, ALL, asBytes);
     expect(pieces.slice(0, 4).map(({ kvs }) => kvs.length)).toEqual([10, 20, 40, 80]);
-    expect(Math.max(...pieces.map(({ kvs }) => kvs.length))).toBe(PIECE.pairs);
+    expect(Math.max(...pieces.map(({ kvs }) => kvs.length))).toBe(CHUNK_LIMITS.pairs);
     for (const piece of pieces.slice(0, -1)) expect(piece).toEqual({ kvs: piece.kvs, more: false, count: 0 });
-    const { kvs, count } = unlimited(r);
+    const { kvs, count } = readAll(r);
     expect(whole).toMatchObject({ kvs, count, more: false });
     expect(whole!.header).toMatchObject({ cluster_id: 77n, member_id: 1n, revision: 2001 });
   });
 
   it('returns the same result as Range for any request', async () => {
-    const r = filled(60);
+    const r = createFilledHarness(60);
     for (let i = 0; i < 60; i += 3) r.ok(`${KV}/DeleteRange`, { key: key(i) });
     for (let i = 1; i < 60; i += 4) r.ok(`${KV}/Put`, { key: key(i), value: Buffer.from('new') });
     r.ok(`${KV}/Compact`, { revision: 20 });
-    const some = fc.nat(62).map(key);
+    const anyKey = fc.nat(62).map(key);
     const request = fc.record({
-      key: some,
-      range_end: fc.oneof(some, fc.constantFrom('', '\0')),
+      key: anyKey,
+      range_end: fc.oneof(anyKey, fc.constantFrom('', '\0')),
       limit: fc.constantFrom(0, 0, 1, 5, 39, 40, 41, -1),
       revision: fc.constantFrom(0, -3, 19, 20, 21, 61, 70, 85, 96, 97, 200),
       keys_only: fc.boolean(),
@@ -83,25 +84,25 @@ describe.each([
       serializable: fc.boolean(),
     });
     await fc.assert(
-      fc.asyncProperty(request, async (asked) => {
-        const expected = r.call(`${KV}/Range`, asked);
-        const { outcome, whole, pieces } = await streamed(r, asked, asBytes);
+      fc.asyncProperty(request, async (rangeRequest) => {
+        const expected = r.call(`${KV}/Range`, rangeRequest);
+        const { outcome, whole, pieces } = await streamRange(r, rangeRequest, asBytes);
         if (expected instanceof RosterError) expect(outcome).toBe(expected.code);
         else {
           expect(outcome).toBe('ok');
           expect(whole).toEqual(decode(m.RangeResponse, encode(m.RangeResponse, expected as m.RangeResponse)));
-          if (asked.count_only) expect(pieces).toHaveLength(1);
+          if (rangeRequest.count_only) expect(pieces).toHaveLength(1);
         }
       }),
-      { numRuns: runs(300) },
+      { numRuns: scaleRuns(300) },
     );
   });
 
   it('reads a consistent revision despite concurrent writes and compactions', async () => {
-    const r = filled(3000);
-    const { kvs, count } = unlimited(r);
+    const r = createFilledHarness(3000);
+    const { kvs, count } = readAll(r);
     const stream = r.open(`${KV}/RangeStream`, {}, asBytes);
-    stream.handler.message({ ...defaults(m.RangeRequest), ...ALL });
+    stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL });
     for (let i = 0; stream.ended === undefined; i++) {
       r.ok(`${KV}/Put`, { key: key(2999 - i), value: Buffer.from('later') });
       r.ok(`${KV}/DeleteRange`, { key: key(1500 + i) });
@@ -109,20 +110,20 @@ describe.each([
       r.ok(`${KV}/Compact`, { revision: r.context.machine.store.revision });
       await new Promise((resolve) => setImmediate(resolve));
     }
-    const whole = merged(received(stream));
+    const whole = mergeResponses(decodeResponses(stream));
     expect(whole).toMatchObject({ kvs, count, more: false, header: { revision: 3001 } });
     r.settle();
     expect(r.context.machine.compacting).toBe(false);
   });
 
   it('pauses for a slow client and stops blocking compaction once the client cancels', async () => {
-    const r = filled(300);
+    const r = createFilledHarness(300);
     const stream = r.open(`${KV}/RangeStream`, {}, asBytes);
     stream.send = (response) => {
       stream.sent.push(response);
       return false;
     };
-    stream.handler.message({ ...defaults(m.RangeRequest), ...ALL });
+    stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL });
     await r.rest();
     expect(stream.sent).toHaveLength(1);
     r.ok(`${KV}/Put`, { key: key(299) });
@@ -136,16 +137,21 @@ describe.each([
   });
 
   it('rejects sort orders and filters that require reading the entire range first', async () => {
-    const r = filled(3);
+    const r = createFilledHarness(3);
     const outcomes = [];
-    for (const more of [{ sort_order: 2 }, { sort_target: 3 }, { min_mod_revision: 2 }, { max_create_revision: 3 }]) {
-      outcomes.push((await streamed(r, { ...ALL, ...more }, asBytes)).outcome);
+    for (const overrides of [
+      { sort_order: 2 },
+      { sort_target: 3 },
+      { min_mod_revision: 2 },
+      { max_create_revision: 3 },
+    ]) {
+      outcomes.push((await streamRange(r, { ...ALL, ...overrides }, asBytes)).outcome);
     }
     expect(outcomes).toEqual(Array(4).fill('Other'));
-    expect((await streamed(r, { key: '' }, asBytes)).outcome).toBe('EmptyKey');
-    expect((await streamed(r, { ...ALL, sort_order: 7 }, asBytes)).outcome).toBe('InvalidSortOption');
-    expect((await streamed(r, { ...ALL, sort_order: 1 }, asBytes)).whole).toMatchObject({ count: 3 });
-    expect((await streamed(r, { key: 'none' }, asBytes)).pieces).toEqual([
+    expect((await streamRange(r, { key: '' }, asBytes)).outcome).toBe('EmptyKey');
+    expect((await streamRange(r, { ...ALL, sort_order: 7 }, asBytes)).outcome).toBe('InvalidSortOption');
+    expect((await streamRange(r, { ...ALL, sort_order: 1 }, asBytes)).whole).toMatchObject({ count: 3 });
+    expect((await streamRange(r, { key: 'none' }, asBytes)).pieces).toEqual([
       { header: expect.objectContaining({ revision: 4 }), kvs: [], more: false, count: 0 },
     ]);
   });
@@ -153,7 +159,7 @@ describe.each([
 
 describe('a large Range', () => {
   it('is read in slices at a single revision, and other requests are served in between', async () => {
-    const r = filled(RANGE_TURN_PAIRS_MAX + 500);
+    const r = createFilledHarness(RANGE_TURN_PAIRS_MAX + 500);
     const large = r.begin(`${KV}/Range`, ALL);
     r.settle();
     expect(large.outcome).toBe('waits');
@@ -173,8 +179,8 @@ describe('a large Range', () => {
   });
 
   it('applies the requested order, filters and limit', async () => {
-    const r = filled(1500);
-    const asked: Partial<m.RangeRequest>[] = [
+    const r = createFilledHarness(1500);
+    const variants: Partial<m.RangeRequest>[] = [
       { limit: 1200 },
       { limit: 3, sort_order: 2 },
       { sort_order: 2, sort_target: 3, limit: 7 },
@@ -183,11 +189,13 @@ describe('a large Range', () => {
       { revision: 700, count_only: true },
       { count_only: true },
     ];
-    for (const more of asked) {
-      const expected = asSeen(r.context.machine.range({ ...defaults(m.RangeRequest), ...ALL, ...more }));
-      const pending = r.begin(`${KV}/Range`, { ...ALL, ...more });
+    for (const overrides of variants) {
+      const expected = roundTrip(
+        r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL, ...overrides }),
+      );
+      const pending = r.begin(`${KV}/Range`, { ...ALL, ...overrides });
       await r.rest();
-      const { kvs, count, more: left } = asSeen(pending.result!);
+      const { kvs, count, more: left } = roundTrip(pending.result!);
       expect({ kvs, count, left }).toEqual({ kvs: expected.kvs, count: expected.count, left: expected.more });
     }
   });

@@ -1,73 +1,77 @@
 import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
-import type { PiecedReply } from '../../../../lib/grpc/call/pieced-reply.ts';
-import { PACED_READ_BYTES, ReadBudget, Share, SMALL_READ_BYTES } from '../../../../server/api/rpc/read-budget.ts';
-import { Pending, Rig } from './rig.ts';
+import type { ChunkedReply } from '../../../../lib/grpc/call/pieced-reply.ts';
+import { PACED_READ_BYTES, ReadBudget, Reservation, SMALL_READ_BYTES } from '../../../../server/api/rpc/read-budget.ts';
+import { PendingCall, RpcHarness } from './rig.ts';
 
 const MiB = 2 ** 20;
-const staying = { cancelled: false, onCancel: () => {} };
+const uncanceledCaller = { cancelled: false, onCancel: () => {} };
 
 describe('ReadBudget', () => {
-  const made = (waitMs = 60_000) => new ReadBudget({ bytesMax: 100, waitMs, waitingMax: 2 });
-  const reserve = (budget: ReadBudget, bytes: number, caller: Pick<Pending, 'onCancel' | 'cancelled'> = staying) => {
-    const answers: (Share | string)[] = [];
-    budget.reserve(bytes, caller, (result) => answers.push(result instanceof Share ? result : result.message));
-    return answers;
+  const createBudget = (waitMs = 60_000) => new ReadBudget({ bytesMax: 100, waitMs, waitingMax: 2 });
+  const reserve = (
+    budget: ReadBudget,
+    bytes: number,
+    caller: Pick<PendingCall, 'onCancel' | 'cancelled'> = uncanceledCaller,
+  ) => {
+    const results: (Reservation | string)[] = [];
+    budget.reserve(bytes, caller, (result) => results.push(result instanceof Reservation ? result : result.message));
+    return results;
   };
 
   it('queues reads until others finish and admits smaller reads first if they fit', () => {
-    const budget = made();
+    const budget = createBudget();
     const [first, second, large, small] = [60, 40, 80, 30].map((bytes) => reserve(budget, bytes));
     expect([first!.length, second!.length, large!.length, small!.length, budget.taken]).toEqual([1, 1, 0, 0, 100]);
-    (second![0] as Share).release();
+    (second![0] as Reservation).release();
     expect([large!.length, small!.length, budget.taken]).toEqual([0, 1, 90]);
-    (first![0] as Share).release();
-    (first![0] as Share).release();
-    (small![0] as Share).release();
+    (first![0] as Reservation).release();
+    (first![0] as Reservation).release();
+    (small![0] as Reservation).release();
     expect([large!.length, budget.taken, budget.waiting]).toEqual([1, 80, 0]);
   });
 
   it('grants the entire budget to an oversized read once no other read is active', () => {
-    const budget = made();
+    const budget = createBudget();
     const [small] = reserve(budget, 1);
     const large = reserve(budget, 1000);
     expect(large).toEqual([]);
-    (small as Share).release();
-    expect((large[0] as Share).bytes).toBe(100);
-    expect((large[0] as Share).grow(101)).toBe(false);
+    (small as Reservation).release();
+    expect((large[0] as Reservation).bytes).toBe(100);
+    expect((large[0] as Reservation).grow(101)).toBe(false);
   });
 
   it('rejects reads when the queue is full or the wait times out, and drops canceled reads', async () => {
-    const budget = made(20);
+    const budget = createBudget(20);
     const [first] = reserve(budget, 100);
-    const [leaving, patient] = [new Pending({}), new Pending({})];
-    const [gone, waited] = [reserve(budget, 10, leaving), reserve(budget, 10, patient)];
+    const [canceling, waiting] = [new PendingCall({}), new PendingCall({})];
+    const [canceledResults, timedOutResults] = [reserve(budget, 10, canceling), reserve(budget, 10, waiting)];
     expect(reserve(budget, 10)).toEqual([expect.stringContaining('too many large reads')]);
-    leaving.cancel();
-    expect(gone).toEqual(['etcdserver: request canceled']);
-    await expect.poll(() => waited).toEqual([expect.stringContaining('wait a moment and try again')]);
-    patient.cancel();
-    (first as Share).release();
-    expect([budget.taken, budget.waiting, waited.length, gone.length]).toEqual([0, 0, 1, 1]);
+    canceling.cancel();
+    expect(canceledResults).toEqual(['etcdserver: request canceled']);
+    await expect.poll(() => timedOutResults).toEqual([expect.stringContaining('wait a moment and try again')]);
+    waiting.cancel();
+    (first as Reservation).release();
+    expect([budget.taken, budget.waiting, timedOutResults.length, canceledResults.length]).toEqual([0, 0, 1, 1]);
   });
 });
 
 /** Creates a member with 30 MiB of data in 3,000 keys and a read budget of 20 MiB. */
-function filled(): Rig {
-  const r = new Rig({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
+function createFilledHarness(): RpcHarness {
+  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
   for (let i = 0; i < 300; i++) {
     const value = Buffer.alloc(10 * 1024, i);
     const success = Array.from({ length: 10 }, (_, j) => ({
-      request_put: { ...defaults(m.PutRequest), key: `k${i}/${j}`, value },
+      request_put: { ...createDefaultMessage(m.PutRequest), key: `k${i}/${j}`, value },
     }));
     r.ok('/etcdserverpb.KV/Txn', { success });
   }
   return r;
 }
 
-class PiecesCall extends Pending {
+class ChunkedCall extends PendingCall {
   readonly takesPieces = true;
 }
 
@@ -75,27 +79,27 @@ const ALL = { key: '\0', range_end: '\0' };
 const RANGE = '/etcdserverpb.KV/Range';
 
 describe('large reads', () => {
-  const r = filled();
+  const r = createFilledHarness();
   const { reads } = r.context;
-  const begin = (request: object, path = RANGE) => r.begin(path, { ...ALL, ...request }, {}, new PiecesCall({}));
+  const begin = (request: object, path = RANGE) => r.begin(path, { ...ALL, ...request }, {}, new ChunkedCall({}));
 
   it('never exceed the combined budget and queue when it is exhausted', async () => {
     const half = { key: 'k0', range_end: 'k2', sort_target: m.SortTarget.values.MOD };
     const calls = Array.from({ length: 6 }, () => begin(half));
-    let most = 0;
-    let answered = 0;
-    while (answered < calls.length) {
+    let peakBytes = 0;
+    let completed = 0;
+    while (completed < calls.length) {
       await r.rest();
-      most = Math.max(most, reads.taken);
+      peakBytes = Math.max(peakBytes, reads.taken);
       const open = calls.filter(({ result }) => result !== undefined);
-      expect(open.length - answered, 'each needs more than half of the budget').toBeLessThanOrEqual(1);
-      if (open.length > answered) {
-        answered = open.length;
-        (open.at(-1)!.result as PiecedReply).cancel();
+      expect(open.length - completed, 'each needs more than half of the budget').toBeLessThanOrEqual(1);
+      if (open.length > completed) {
+        completed = open.length;
+        (open.at(-1)!.result as ChunkedReply).cancel();
       }
     }
-    expect(most).toBeGreaterThan(10 * MiB);
-    expect(most).toBeLessThanOrEqual(20 * MiB);
+    expect(peakBytes).toBeGreaterThan(10 * MiB);
+    expect(peakBytes).toBeLessThanOrEqual(20 * MiB);
     expect([reads.taken, reads.waiting]).toEqual([0, 0]);
   });
 
@@ -107,26 +111,26 @@ describe('large reads', () => {
     const paced = begin({});
     await expect.poll(() => paced.outcome).toBe('ok');
     expect(reads.taken).toBe(PACED_READ_BYTES);
-    (paced.result as PiecedReply).cancel();
+    (paced.result as ChunkedReply).cancel();
     expect(reads.taken).toBe(0);
   });
 
   it('use little memory for a sorted result with a limit or a keys-only result', async () => {
     for (const request of [{ sort_target: m.SortTarget.values.MOD, sort_order: 2, limit: 3 }, { keys_only: true }]) {
       const call = begin(request);
-      let most = 0;
+      let peakBytes = 0;
       while (call.result === undefined) {
         await r.rest();
-        most = Math.max(most, reads.taken);
+        peakBytes = Math.max(peakBytes, reads.taken);
       }
       expect(call.outcome).toBe('ok');
-      expect(most).toBeLessThan(6 * MiB);
+      expect(peakBytes).toBeLessThan(6 * MiB);
       expect(reads.taken).toBe(0);
     }
   });
 
   it('count against the budget in transactions and in deletes that return previous values', () => {
-    const request_range = { ...defaults(m.RangeRequest), ...ALL };
+    const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
     const txn = r.call('/etcdserverpb.KV/Txn', { success: [{ request_range }] });
     expect((txn as RosterError).message).toContain('the result needs more than 20 MiB');
     const deletion = r.call('/etcdserverpb.KV/DeleteRange', { ...ALL, prev_kv: true });
@@ -136,8 +140,8 @@ describe('large reads', () => {
 
   it('do not block small reads, which reserve nothing', () => {
     const { bytesMax } = reads.limits;
-    const all: Share[] = [];
-    reads.reserve(bytesMax, staying, (share) => all.push(share as Share));
+    const all: Reservation[] = [];
+    reads.reserve(bytesMax, uncanceledCaller, (share) => all.push(share as Reservation));
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/1' }).kvs).toHaveLength(1);
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/', range_end: 'k10' }).kvs).toHaveLength(10);
     // A read of a few large values does not count as small.
@@ -150,11 +154,11 @@ describe('large reads', () => {
 });
 
 it("keeps a transaction's memory reserved until its response has been sent", async () => {
-  const r = new Rig({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
+  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
   for (let i = 0; i < 10; i++) r.ok('/etcdserverpb.KV/Put', { key: `k${i}`, value: Buffer.alloc(500_000) });
   const sent: (() => void)[] = [];
-  const call = Object.assign(new Pending({}), { whenSent: (free: () => void) => void sent.push(free) });
-  const request_range = { ...defaults(m.RangeRequest), ...ALL };
+  const call = Object.assign(new PendingCall({}), { whenSent: (free: () => void) => void sent.push(free) });
+  const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
   r.begin('/etcdserverpb.KV/Txn', { success: [{ request_range }] }, {}, call);
   await r.rest();
   expect([call.outcome, sent.length, r.context.reads.taken > 5_000_000]).toEqual(['ok', 1, true]);

@@ -7,28 +7,28 @@ import { createStateMachine } from '../../../../core/apply/create.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { Node } from '../../../../core/node/node.ts';
 import type { PeerMessage } from '../../../../core/node/peer-message.ts';
-import { nodeConfig } from '../../../../core/node/world.ts';
+import { createNodeConfig } from '../../../../core/node/world.ts';
 import { ConfState, type Message, MessageType, newMessage } from '../../../../core/raft/messages.ts';
 import { crc32 } from '../../../../core/util/crc32.ts';
 import { Prng } from '../../../../core/util/prng.ts';
-import { decode, defaults, encode } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
 import type * as m from '../../../../core/wire/messages.ts';
 import type { MessageType as WireType } from '../../../../core/wire/schema.ts';
 import { RequestQueue } from '../../../../lib/grpc/call/request-queue.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../../lib/grpc/call/service.ts';
-import { type RpcContext, rpcContext } from '../../../../server/api/rpc/context.ts';
-import { allMethods } from '../../../../server/api/rpc/methods.ts';
+import { createRpcContext, type RpcContext } from '../../../../server/api/rpc/context.ts';
+import { createAllMethods } from '../../../../server/api/rpc/methods.ts';
 import type { ReadBudget } from '../../../../server/api/rpc/read-budget.ts';
 import { MemoryBackend } from '../../../../server/storage/memory/memory-backend.ts';
 
-export interface RigOptions {
+export interface RpcHarnessOptions {
   id?: bigint;
   voters?: bigint[];
   learners?: bigint[];
   reads?: ReadBudget;
 }
 
-export class Rig {
+export class RpcHarness {
   readonly node: Node;
   readonly context: RpcContext;
   readonly sent: PeerMessage[] = [];
@@ -38,15 +38,15 @@ export class Rig {
   readonly #methods: Map<string, Method>;
   readonly #tasks: (() => void)[] = [];
 
-  constructor({ id = 1n, voters = [id], learners = [], reads }: RigOptions = {}) {
+  constructor({ id = 1n, voters = [id], learners = [], reads }: RpcHarnessOptions = {}) {
     const defer = (task: () => void) => void this.#tasks.push(task);
     const clock = { nowMs: () => this.ms };
     const machine = createStateMachine({ backend: new MemoryBackend(defer), clock });
-    const members = [...voters, ...learners].map((ID) => memberOf(ID, learners.includes(ID)));
-    machine.bootstrap(members, { ...defaults(ConfState), voters, learners });
-    const world = {
+    const members = [...voters, ...learners].map((ID) => createMember(ID, learners.includes(ID)));
+    machine.bootstrap(members, { ...createDefaultMessage(ConfState), voters, learners });
+    const deps = {
       wal: {
-        lacksSpace: false,
+        isOutOfSpace: false,
         append: (_entries: unknown, _hardState: unknown, done: () => void) => defer(() => done()),
         reset: (_index: unknown, _term: unknown, _hardState: unknown, done: () => void) => defer(() => done()),
         release: () => {},
@@ -64,11 +64,11 @@ export class Rig {
       },
     };
     const start = { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] };
-    this.node = new Node(nodeConfig(id), world, start);
+    this.node = new Node(createNodeConfig(id), deps, start);
     machine.onWork = () => this.node.requestWork();
     const limits = { maxTxnOps: 128, maxRequestBytes: 1_000_000 };
     const identity = { clusterId: 77n, memberId: id };
-    this.context = rpcContext({
+    this.context = createRpcContext({
       identity,
       node: this.node,
       machine,
@@ -76,7 +76,7 @@ export class Rig {
       confirmedReads: new RequestQueue(() => this.busyMs),
       ...(reads === undefined ? {} : { reads }),
     });
-    this.#methods = new Map(allMethods(this.context).map((method) => [method.path, method]));
+    this.#methods = new Map(createAllMethods(this.context).map((method) => [method.path, method]));
     this.node.start();
     this.settle();
   }
@@ -113,13 +113,13 @@ export class Rig {
    * Makes a unary call and runs all resulting tasks. Returns the response, or `undefined` if the call is still pending.
    */
   call(path: string, request: object = {}, metadata: Record<string, string> = {}): object | undefined {
-    const method = this.#method(path);
+    const method = this.#findMethod(path);
     if (method.kind !== 'unary') throw new Error(`${path} is a stream`);
     let result: object | undefined;
-    const full = { ...defaults(method.request), ...request };
-    method.handle(callContext(metadata), full, (answer: object) => {
+    const full = { ...createDefaultMessage(method.request), ...request };
+    method.handle(createCallContext(metadata), full, (response: object) => {
       if (result !== undefined) throw new Error('answered twice');
-      result = answer;
+      result = response;
     });
     this.settle();
     return result;
@@ -144,11 +144,13 @@ export class Rig {
     path: string,
     request: object = {},
     metadata: Record<string, string> = {},
-    pending: Pending = new Pending(metadata),
-  ): Pending {
-    const method = this.#method(path);
+    pending: PendingCall = new PendingCall(metadata),
+  ): PendingCall {
+    const method = this.#findMethod(path);
     if (method.kind !== 'unary') throw new Error(`${path} is a stream`);
-    method.handle(pending, { ...defaults(method.request), ...request }, (answer: object) => pending.answered(answer));
+    method.handle(pending, { ...createDefaultMessage(method.request), ...request }, (response: object) =>
+      pending.recordResult(response),
+    );
     return pending;
   }
 
@@ -162,15 +164,15 @@ export class Rig {
 
   /** Opens a stream. If `onlyEncodes` is set, the transport encodes each response immediately. */
   open(path: string, metadata: Record<string, string> = {}, onlyEncodes = false): Stream {
-    const method = this.#method(path);
+    const method = this.#findMethod(path);
     if (method.kind !== 'stream') throw new Error(`${path} is no stream`);
     const stream = new Stream(onlyEncodes ? method.response : undefined);
-    stream.handler = method.open({ ...callContext(metadata), onlyEncodes }, stream);
+    stream.handler = method.open({ ...createCallContext(metadata), onlyEncodes }, stream);
     this.settle();
     return stream;
   }
 
-  #method(path: string): Method {
+  #findMethod(path: string): Method {
     const method = this.#methods.get(path);
     if (method === undefined) throw new Error(`no method ${path}`);
     return method;
@@ -178,7 +180,7 @@ export class Rig {
 }
 
 /** A unary call in progress. */
-export class Pending implements CallContext {
+export class PendingCall implements CallContext {
   readonly remote = '';
   cancelled = false;
   result: object | undefined;
@@ -209,7 +211,7 @@ export class Pending implements CallContext {
     for (const listener of this.#listeners.splice(0)) listener();
   }
 
-  answered(result: object): void {
+  recordResult(result: object): void {
     if (this.result !== undefined) throw new Error('answered twice');
     this.result = result;
   }
@@ -241,10 +243,10 @@ export class Stream implements Responder<object> {
   }
 }
 
-function callContext(metadata: Record<string, string>): CallContext {
+function createCallContext(metadata: Record<string, string>): CallContext {
   return { metadata: (name) => metadata[name], remote: '', cancelled: false, onCancel: () => {} };
 }
 
-function memberOf(ID: bigint, isLearner: boolean): m.Member {
+function createMember(ID: bigint, isLearner: boolean): m.Member {
   return { ID, name: `m${ID}`, peerURLs: [`http://m${ID}:2380`], clientURLs: [`http://m${ID}:2379`], isLearner };
 }

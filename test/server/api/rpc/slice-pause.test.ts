@@ -9,14 +9,14 @@ describe('the pause between slices of a long response', () => {
     vi.useRealTimers();
   });
 
-  function begun() {
+  function createFixture() {
     const machine = { appliedIndex: 7 };
     const answers = { count: 40 };
     const pause = new SlicePause({ machine, answers } as never);
-    const waits = (sliceMs = RUN_MS) => {
+    const pauses = (sliceMs = RUN_MS) => {
       vi.advanceTimersByTime(sliceMs);
       let ran = false;
-      pause.before(() => {
+      pause.schedule(() => {
         ran = true;
       });
       vi.advanceTimersByTime(0);
@@ -25,16 +25,16 @@ describe('the pause between slices of a long response', () => {
       expect(ran).toBe(true);
       return true;
     };
-    return { machine, answers, waits };
+    return { machine, answers, waits: pauses };
   }
 
   it('is skipped if there are no other requests', () => {
-    const { waits } = begun();
+    const { waits } = createFixture();
     expect([waits(), waits(), waits()]).toEqual([false, false, false]);
   });
 
   it('occurs after another request was served or after a write through another member', () => {
-    const { machine, answers, waits } = begun();
+    const { machine, answers, waits } = createFixture();
     answers.count++;
     expect(waits()).toBe(true);
     vi.advanceTimersByTime(50);
@@ -44,13 +44,13 @@ describe('the pause between slices of a long response', () => {
   });
 
   it('occurs only once the slices since the previous pause have run long enough', () => {
-    const { answers, waits } = begun();
+    const { answers, waits } = createFixture();
     answers.count++;
     expect([1, 2, 3, 4].map(() => waits(RUN_MS / 2))).toEqual([false, true, false, true]);
   });
 
   it('continues while requests arrive every few milliseconds, and ends after the last one', () => {
-    const { answers, waits } = begun();
+    const { answers, waits } = createFixture();
     for (let request = 0; request < 10; request++) {
       answers.count++;
       expect([waits(), waits(), waits(), waits()]).toEqual([true, true, true, true]);

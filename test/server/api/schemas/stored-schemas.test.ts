@@ -7,22 +7,22 @@ const SCHEMAS = '/_roster/schemas/';
 it("tracks a store's schemas across writes, lease revocation and a snapshot", () => {
   const [member, leader] = [new Harness(), new Harness()];
   const stored = new StoredSchemas(member.machine);
-  const texts = () => Object.fromEntries(stored.texts);
-  expect(texts()).toEqual({});
+  const readSchemas = () => Object.fromEntries(stored.texts);
+  expect(readSchemas()).toEqual({});
   member.grant(1n);
   member.put(`${SCHEMAS}/a/`, 'a');
   member.put(`${SCHEMAS}/b/`, 'b', { lease: 1n });
   // An older member would have accepted this invalid prefix.
   member.put(`${SCHEMAS}/`, 'all');
-  expect(texts()).toEqual({ '/a/': 'a', '/b/': 'b' });
+  expect(readSchemas()).toEqual({ '/a/': 'a', '/b/': 'b' });
   member.revoke(1n);
-  expect(texts()).toEqual({ '/a/': 'a' });
+  expect(readSchemas()).toEqual({ '/a/': 'a' });
 
   for (let i = 0; i < 10; i++) leader.put(`${SCHEMAS}/c/`, `c${i}`);
   leader.commit();
   member.commit();
   member.installFrom(leader);
-  expect(texts()).toEqual({ '/c/': 'c9' });
+  expect(readSchemas()).toEqual({ '/c/': 'c9' });
   member.del(`${SCHEMAS}/c/`);
-  expect(texts()).toEqual({});
+  expect(readSchemas()).toEqual({});
 });

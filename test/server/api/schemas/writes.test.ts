@@ -8,21 +8,21 @@ const PUT = '/etcdserverpb.KV/Put';
 const TXN = '/etcdserverpb.KV/Txn';
 const SCHEMAS = '/_roster/schemas/';
 const PORTS = '{"additionalProperties": {"type": "integer"}}';
-const ENDLESS = '{"additionalProperties": {"pattern": "^(a+)+$"}}';
-const NEVER_ENDS = `${'a'.repeat(100)}!`;
+const BACKTRACKING_SCHEMA = '{"additionalProperties": {"pattern": "^(a+)+$"}}';
+const BACKTRACKING_INPUT = `${'a'.repeat(100)}!`;
 
 const pair = (key: string, value: string) => ({ key, value: Buffer.from(value) });
 const putOp = (key: string, value: string) => ({
   request_put: { ...pair(key, value), lease: 0n, prev_kv: false, ignore_value: false, ignore_lease: false },
 });
-const refusal = (key: string, rule = 'expected an integer', prefix = '/ports/') => ({
+const schemaError = (key: string, rule = 'expected an integer', prefix = '/ports/') => ({
   code: 3,
   text: `etcdserver: ${key}: ${rule} (schema of ${prefix})`,
 });
 
 let member: TestMember;
 const put = (key: string, value: string, headers = {}) => member.grpc(PUT, pair(key, value), headers);
-const form = async (method: string, path: string, body: string) => {
+const sendForm = async (method: string, path: string, body: string) => {
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
   const response = await fetch(`${member.url}/v2/keys${path}`, { method, headers, body });
   return { status: response.status, ...((await response.json()) as { errorCode?: number; cause?: string }) };
@@ -37,13 +37,13 @@ afterAll(() => member.stop());
 
 describe('a value that violates its schema', () => {
   it('is rejected over gRPC, the JSON gateway and plain HTTP', async () => {
-    expect(await put('/ports/a', 'hunter2')).toEqual(refusal('/ports/a'));
-    expect(await member.json(PUT, pair('/ports/a', 'hunter2'))).toEqual(refusal('/ports/a'));
+    expect(await put('/ports/a', 'hunter2')).toEqual(schemaError('/ports/a'));
+    expect(await member.json(PUT, pair('/ports/a', 'hunter2'))).toEqual(schemaError('/ports/a'));
     const response = await fetch(`${member.url}/kv//ports/a`, { method: 'PUT', body: 'hunter2' });
     expect(response.status).toBe(400);
-    expect(await response.json()).toMatchObject({ error: refusal('/ports/a').text, code: 'SchemaRefused' });
+    expect(await response.json()).toMatchObject({ error: schemaError('/ports/a').text, code: 'SchemaRefused' });
     expect((await send(member.url, '/kv//ports/a')).status).toBe(404);
-    expect(await member.holds('hunter2')).toBe(false);
+    expect(await member.containsText('hunter2')).toBe(false);
     expect(await put('/ports/a', '1')).toHaveProperty('message');
     expect(await put('/portsa', 'x')).toHaveProperty('message');
   });
@@ -51,7 +51,7 @@ describe('a value that violates its schema', () => {
   it('is rejected in any branch of a transaction, which then writes nothing', async () => {
     const inner = { request_txn: { compare: [], success: [], failure: [putOp('/ports/c', 'x')] } };
     const success = [putOp('/free', 'x'), putOp('/ports/b', '1')];
-    expect(await member.grpc(TXN, { success, failure: [inner] })).toEqual(refusal('/ports/c'));
+    expect(await member.grpc(TXN, { success, failure: [inner] })).toEqual(schemaError('/ports/c'));
     expect((await send(member.url, '/kv//free')).status).toBe(404);
     expect(await member.grpc(TXN, { success })).toHaveProperty('message.succeeded', true);
   });
@@ -66,7 +66,7 @@ describe('a value that violates its schema', () => {
       ['POST', '/ports', 'value=x'],
     ] as const) {
       const cause = expect.stringContaining('expected an integer (schema of /ports/)');
-      expect(await form(method, path, body), body).toMatchObject({ status: 400, errorCode: 209, cause });
+      expect(await sendForm(method, path, body), body).toMatchObject({ status: 400, errorCode: 209, cause });
     }
   });
 
@@ -74,28 +74,31 @@ describe('a value that violates its schema', () => {
     await member.ok('/etcdserverpb.Lease/LeaseGrant', { ID: 10n, TTL: 600n });
     const campaign = { name: '/ports', lease: 10n, value: Buffer.from('x') };
     // As in etcd, election errors have status UNKNOWN.
-    expect(await member.grpc('/v3electionpb.Election/Campaign', campaign)).toEqual({ ...refusal('/ports/a'), code: 2 });
+    expect(await member.grpc('/v3electionpb.Election/Campaign', campaign)).toEqual({
+      ...schemaError('/ports/a'),
+      code: 2,
+    });
   });
 
   it('is rejected after a restart', async () => {
     await member.pause();
     await member.start();
-    expect(await put('/ports/a', 'x')).toEqual(refusal('/ports/a'));
+    expect(await put('/ports/a', 'x')).toEqual(schemaError('/ports/a'));
   });
 });
 
 it('skips validation for writes without a value', async () => {
   await put('/ports/kept', '1');
   expect(await member.grpc(PUT, { key: '/ports/kept', ignore_value: true })).toHaveProperty('message');
-  expect(await form('PUT', '/ports/kept', 'ttl=600&refresh=true&prevExist=true')).toMatchObject({ status: 200 });
-  expect(await form('PUT', '/ports/folder', 'dir=true')).toMatchObject({ status: 201 });
-  expect(await form('PUT', '/ports/folder', 'dir=true&ttl=600&prevExist=true')).toMatchObject({ status: 200 });
+  expect(await sendForm('PUT', '/ports/kept', 'ttl=600&refresh=true&prevExist=true')).toMatchObject({ status: 200 });
+  expect(await sendForm('PUT', '/ports/folder', 'dir=true')).toMatchObject({ status: 201 });
+  expect(await sendForm('PUT', '/ports/folder', 'dir=true&ttl=600&prevExist=true')).toMatchObject({ status: 200 });
 });
 
 it('applies the most specific schema and falls back to the outer schema when it is deleted', async () => {
   await put(`${SCHEMAS}/ports/named/`, '{"additionalProperties": {"enum": ["http"]}}');
   expect(await put('/ports/named/a', 'http')).toHaveProperty('message');
-  expect(await put('/ports/named/a', '1')).toEqual(refusal('/ports/named/a', 'expected "http"', '/ports/named/'));
+  expect(await put('/ports/named/a', '1')).toEqual(schemaError('/ports/named/a', 'expected "http"', '/ports/named/'));
   await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/ports/named/` });
   expect(await put('/ports/named/a', 'http')).toHaveProperty('text', expect.stringMatching(/schema of \/ports\/\)$/));
 });
@@ -126,31 +129,33 @@ describe('a new schema', () => {
   });
 
   it('is rejected while a member may run an older version', async () => {
-    const own = await TestMember.start();
+    const downgraded = await TestMember.start();
     try {
       const schema = pair(`${SCHEMAS}/a/`, PORTS);
-      await expect.poll(() => own.grpc(PUT, schema)).toHaveProperty('message');
-      await own.ok('/etcdserverpb.Maintenance/Downgrade', { action: 1, version: '0.1' });
-      expect(await own.grpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
+      await expect.poll(() => downgraded.grpc(PUT, schema)).toHaveProperty('message');
+      await downgraded.ok('/etcdserverpb.Maintenance/Downgrade', { action: 1, version: '0.1' });
+      expect(await downgraded.grpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
     } finally {
-      await own.stop();
+      await downgraded.stop();
     }
   });
 });
 
 describe('a pattern with catastrophic backtracking', () => {
   it('rejects the write without blocking other writes', async () => {
-    await put(`${SCHEMAS}/names/`, ENDLESS);
+    await put(`${SCHEMAS}/names/`, BACKTRACKING_SCHEMA);
     const rule = expect.stringMatching(/^etcdserver: \/names\/a: validation timed out; .*\(schema of \/names\/\)$/);
-    expect(await put('/names/a', NEVER_ENDS)).toEqual({ code: 3, text: rule });
-    let refused = 0;
-    const endless = Array.from({ length: SLOW_CHECKS_MAX }, () => put('/names/a', NEVER_ENDS).then(() => refused++));
+    expect(await put('/names/a', BACKTRACKING_INPUT)).toEqual({ code: 3, text: rule });
+    let rejected = 0;
+    const slowWrites = Array.from({ length: SLOW_CHECKS_MAX }, () =>
+      put('/names/a', BACKTRACKING_INPUT).then(() => rejected++),
+    );
     for (const key of ['/free', '/ports/a']) expect(await put(key, '1')).toHaveProperty('message');
     expect(await put('/names/b', 'aaa')).toHaveProperty('message');
     // With a single queue, all slow writes would have been rejected by now.
-    expect(refused).toBeLessThan(SLOW_CHECKS_MAX);
+    expect(rejected).toBeLessThan(SLOW_CHECKS_MAX);
     await member.pause();
-    await Promise.all(endless);
+    await Promise.all(slowWrites);
     await member.start();
   });
 });
@@ -174,11 +179,13 @@ describe('queued checks', () => {
 
   it('all move off the fast thread when several keys under their schema are slow', async () => {
     const checker = new Checker();
-    const endless = Array.from({ length: 200 }, (_, i) => add(checker, ENDLESS, `k${i}`, NEVER_ENDS));
+    const slowChecks = Array.from({ length: 200 }, (_, i) =>
+      add(checker, BACKTRACKING_SCHEMA, `k${i}`, BACKTRACKING_INPUT),
+    );
     expect(await add(checker, PORTS, 'a', '1')).toBeNull();
     await checker.close();
-    const refused = (await Promise.all(endless)).filter((result) => result === 'RequestTooManyRequests');
-    expect(refused.length).toBeGreaterThan(180);
+    const rejected = (await Promise.all(slowChecks)).filter((result) => result === 'RequestTooManyRequests');
+    expect(rejected.length).toBeGreaterThan(180);
   });
 });
 
@@ -187,8 +194,8 @@ it('reveals schema rules only to users with write permission on the key', async 
   for (const name of ['root', 'ann']) await auth('UserAdd', { name, password: 'p' });
   await auth('UserGrantRole', { user: 'root', role: 'root' });
   await auth('AuthEnable', {});
-  const as = async (name: string) => put('/ports/a', 'x', { token: await member.login(name, 'p') });
-  expect(await as('ann')).toEqual({ code: 7, text: 'etcdserver: permission denied' });
-  expect(await as('root')).toEqual(refusal('/ports/a'));
+  const putAs = async (name: string) => put('/ports/a', 'x', { token: await member.login(name, 'p') });
+  expect(await putAs('ann')).toEqual({ code: 7, text: 'etcdserver: permission denied' });
+  expect(await putAs('root')).toEqual(schemaError('/ports/a'));
   expect(await put('/ports/a', '2', { token: await member.login('root', 'p') })).toHaveProperty('message');
 });

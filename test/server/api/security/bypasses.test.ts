@@ -1,7 +1,7 @@
 import { request as httpsRequest } from 'node:https';
 import * as grpc from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import {
   deleteRequest,
@@ -14,7 +14,7 @@ import {
   txnRequest,
 } from '../../../core/apply/harness.ts';
 import { pem } from '../../member/peer/certificates.ts';
-import { certificateFiles } from './certificate-files.ts';
+import { writeCertificateFiles } from './certificate-files.ts';
 import { type Outcome, TestMember } from './member.ts';
 
 /** Regression tests for every published etcd auth bypass. User `u` can read and write `a`..`c`. */
@@ -29,34 +29,35 @@ afterEach(async () => {
   member = undefined;
 });
 
-async function ready(...flags: string[]) {
+async function startWithAuth(...flags: string[]) {
   const started = await TestMember.start(...flags);
   member = started;
-  await prepare(started);
+  await setUpAuth(started);
   const root = { token: await started.login('root', 'the root password') };
   const u = { token: await started.login('u', 'the password of u') };
   return { member: started, root, u };
 }
 
-async function prepare(on: TestMember): Promise<void> {
-  const change = (method: string, request: object) => on.ok(`${AUTH}${method}`, request);
+async function setUpAuth(target: TestMember): Promise<void> {
+  const change = (method: string, request: object) => target.ok(`${AUTH}${method}`, request);
   await change('UserAdd', { name: 'root', password: 'the root password' });
   await change('UserGrantRole', { user: 'root', role: 'root' });
   await change('UserAdd', { name: 'u', password: 'the password of u' });
   await change('RoleAdd', { name: 'r' });
   await change('RoleGrantPermission', { name: 'r', perm: { permType: 2, key: 'a', range_end: 'c' } });
   await change('UserGrantRole', { user: 'u', role: 'r' });
-  await on.ok(`${KV}Put`, putRequest('secret', 'hidden'));
-  await on.ok(`${LEASE}LeaseGrant`, { ID: 7n, TTL: 3600n });
-  await on.ok(`${KV}Put`, putRequest('secret/leased', 'hidden', { lease: 7n }));
+  await target.ok(`${KV}Put`, putRequest('secret', 'hidden'));
+  await target.ok(`${LEASE}LeaseGrant`, { ID: 7n, TTL: 3600n });
+  await target.ok(`${KV}Put`, putRequest('secret/leased', 'hidden', { lease: 7n }));
   await change('AuthEnable', {});
 }
 
-const refused = (outcome: Outcome) => ('message' in outcome ? 'answered' : outcome.text.replace('etcdserver: ', ''));
+const describeOutcome = (outcome: Outcome) =>
+  'message' in outcome ? 'answered' : outcome.text.replace('etcdserver: ', '');
 
 describe('known etcd auth vulnerabilities', () => {
   it('CVE-2026-33413: the member list, alarms, compactions and leases require a user', async () => {
-    const { member: on } = await ready();
+    const { member: server } = await startWithAuth();
     for (const [path, request] of [
       ['/etcdserverpb.Cluster/MemberList', {}],
       ['/etcdserverpb.Maintenance/Alarm', { action: 0 }],
@@ -66,39 +67,49 @@ describe('known etcd auth vulnerabilities', () => {
       [`${LEASE}LeaseTimeToLive`, { ID: 7n }],
       [`${LEASE}LeaseLeases`, {}],
     ] as const) {
-      expect(refused(await on.grpc(path, request)), path).toBe('user name is empty');
+      expect(describeOutcome(await server.grpc(path, request)), path).toBe('user name is empty');
     }
-    expect(refused(await on.grpcStream(`${LEASE}LeaseKeepAlive`, { ID: 7n }))).toBe('user name is empty');
+    expect(describeOutcome(await server.grpcStream(`${LEASE}LeaseKeepAlive`, { ID: 7n }))).toBe('user name is empty');
   });
 
   it('CVE-2026-33343: operations in nested transactions are checked', async () => {
-    const { member: on, u, root } = await ready();
+    const { member: server, u, root } = await startWithAuth();
     for (const op of [get('secret'), put('secret', 'changed'), { request_delete_range: deleteRequest('secret') }]) {
       for (const nested of [txn([op]), txn([], [op]), txn([txn([op])]), txn([get('a'), txn([], [txn([op])])])]) {
-        expect(refused(await on.grpc(`${KV}Txn`, txnRequest({ success: [nested] }), u))).toBe('permission denied');
-        expect(refused(await on.grpc(`${KV}Txn`, txnRequest({ failure: [nested] }), u))).toBe('permission denied');
+        expect(describeOutcome(await server.grpc(`${KV}Txn`, txnRequest({ success: [nested] }), u))).toBe(
+          'permission denied',
+        );
+        expect(describeOutcome(await server.grpc(`${KV}Txn`, txnRequest({ failure: [nested] }), u))).toBe(
+          'permission denied',
+        );
       }
     }
-    const { kvs } = await on.ok<m.RangeResponse>(`${KV}Range`, rangeRequest('secret'), root);
+    const { kvs } = await server.ok<m.RangeResponse>(`${KV}Range`, rangeRequest('secret'), root);
     expect(text(kvs[0]!.value)).toBe('hidden');
   });
 
   it('CVE-2026-44283: prev_kv and leases of puts in transactions are checked', async () => {
-    const { member: on, u, root } = await ready();
-    await on.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 1, key: 'secret', range_end: '' } }, root);
-    const inTxn = (op: m.RequestOp) => on.grpc(`${KV}Txn`, txnRequest({ success: [op] }), u);
-    expect(refused(await inTxn(put('secret', 'x', { prev_kv: true })))).toBe('permission denied');
-    expect(refused(await inTxn(put('a', 'x', { lease: 7n })))).toBe('permission denied');
-    expect(refused(await inTxn(put('secret', 'x')))).toBe('answered');
-    expect(refused(await on.grpc(`${KV}Put`, putRequest('a', 'x', { lease: 7n }), u))).toBe('permission denied');
+    const { member: server, u, root } = await startWithAuth();
+    await server.ok(
+      `${AUTH}RoleGrantPermission`,
+      { name: 'r', perm: { permType: 1, key: 'secret', range_end: '' } },
+      root,
+    );
+    const inTxn = (op: m.RequestOp) => server.grpc(`${KV}Txn`, txnRequest({ success: [op] }), u);
+    expect(describeOutcome(await inTxn(put('secret', 'x', { prev_kv: true })))).toBe('permission denied');
+    expect(describeOutcome(await inTxn(put('a', 'x', { lease: 7n })))).toBe('permission denied');
+    expect(describeOutcome(await inTxn(put('secret', 'x')))).toBe('answered');
+    expect(describeOutcome(await server.grpc(`${KV}Put`, putRequest('a', 'x', { lease: 7n }), u))).toBe(
+      'permission denied',
+    );
   });
 
   it('GHSA-xg4h: permission for one key does not permit an open-ended watch from that key', async () => {
-    const { member: on, u, root } = await ready();
-    await on.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 0, key: 'k', range_end: '' } }, root);
-    const stream = on.duplex(WATCH, u);
+    const { member: server, u, root } = await startWithAuth();
+    await server.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 0, key: 'k', range_end: '' } }, root);
+    const stream = server.duplex(WATCH, u);
     const create = (key: string, range_end: string) =>
-      stream.send({ create_request: { ...defaults(m.WatchCreateRequest), key, range_end } });
+      stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end } });
     create('k', '\0');
     create('', '\0');
     create('k', '');
@@ -115,18 +126,20 @@ describe('known etcd auth vulnerabilities', () => {
   });
 
   it("CVE-2023-32082: a lease's keys are hidden from users without read permission", async () => {
-    const { member: on, u } = await ready();
-    expect(refused(await on.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n, keys: true }, u))).toBe('permission denied');
-    expect(refused(await on.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n }, u))).toBe('answered');
-    expect(refused(await on.grpc(`${LEASE}LeaseLeases`, {}, u))).toBe('permission denied');
+    const { member: server, u } = await startWithAuth();
+    expect(describeOutcome(await server.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n, keys: true }, u))).toBe(
+      'permission denied',
+    );
+    expect(describeOutcome(await server.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n }, u))).toBe('answered');
+    expect(describeOutcome(await server.grpc(`${LEASE}LeaseLeases`, {}, u))).toBe('permission denied');
   });
 
   it('CVE-2021-28235: logs and files contain no passwords or tokens', async () => {
-    const { member: on, u } = await ready();
-    await on.grpc(`${AUTH}Authenticate`, { name: 'u', password: 'a wrong password' });
-    await on.json(`${AUTH}Authenticate`, { name: 'u', password: 'another wrong one' });
-    await on.json(`${AUTH}UserAdd`, { name: 'v', password: 'refused' }, { authorization: u.token });
-    await on.pause();
+    const { member: server, u } = await startWithAuth();
+    await server.grpc(`${AUTH}Authenticate`, { name: 'u', password: 'a wrong password' });
+    await server.json(`${AUTH}Authenticate`, { name: 'u', password: 'another wrong one' });
+    await server.json(`${AUTH}UserAdd`, { name: 'v', password: 'refused' }, { authorization: u.token });
+    await server.pause();
     const secret = u.token.split('.')[0]!;
     for (const word of [
       'the root password',
@@ -136,43 +149,45 @@ describe('known etcd auth vulnerabilities', () => {
       'refused',
       secret,
     ]) {
-      expect(await on.holds(word), word).toBe(false);
+      expect(await server.containsText(word), word).toBe(false);
     }
-    expect(on.lines.join(''), 'the failure is logged').toContain('authentication failed');
-    expect(await on.holds('$2a$04$'), 'the search finds stored text').toBe(true);
+    expect(server.lines.join(''), 'the failure is logged').toContain('authentication failed');
+    expect(await server.containsText('$2a$04$'), 'the search finds stored text').toBe(true);
   });
 
   it("CVE-2018-16886: a certificate's common name identifies the user over gRPC, but never through the gateway", async () => {
-    const files = await certificateFiles();
+    const files = await writeCertificateFiles();
     try {
-      const on = await TestMember.start();
-      member = on;
-      await prepare(on);
-      const root = { token: await on.login('root', 'the root password') };
-      await on.ok(`${AUTH}UserAdd`, { name: 'guest', options: { no_password: true } }, root);
-      await on.ok(`${AUTH}UserGrantRole`, { user: 'guest', role: 'root' }, root);
+      const server = await TestMember.start();
+      member = server;
+      await setUpAuth(server);
+      const root = { token: await server.login('root', 'the root password') };
+      await server.ok(`${AUTH}UserAdd`, { name: 'guest', options: { no_password: true } }, root);
+      await server.ok(`${AUTH}UserGrantRole`, { user: 'guest', role: 'root' }, root);
       expect(
-        refused(await on.grpc(`${AUTH}Authenticate`, { name: 'guest', password: '' })),
+        describeOutcome(await server.grpc(`${AUTH}Authenticate`, { name: 'guest', password: '' })),
         'a user without a password cannot log in',
       ).toBe('authentication failed, invalid user ID or password');
-      await on.pause();
-      const secure = new TestMember(on.folder, [...files.flags]);
+      await server.pause();
+      const secure = new TestMember(server.directory, [...files.flags]);
       await secure.start('https');
       member = secure;
-      const as = ({ cert, key }: { cert: string; key: string }) => {
+      const connectAs = ({ cert, key }: { cert: string; key: string }) => {
         const [ca, ownKey, ownCert] = [pem.ca, key, cert].map((text) => Buffer.from(text));
         const credentials = grpc.credentials.createSsl(ca, ownKey, ownCert, { checkServerIdentity: () => undefined });
         // Node does not accept an IP address as the TLS server name.
         return new grpc.Client(secure.endpoint, credentials, { 'grpc.ssl_target_name_override': 'localhost' });
       };
-      const guest = as(pem.guest);
-      const other = as(pem.member);
+      const guest = connectAs(pem.guest);
+      const other = connectAs(pem.member);
       const read = (client: grpc.Client, headers = {}) =>
         secure.grpc(`${KV}Range`, rangeRequest('secret'), headers, client);
-      expect(refused(await read(guest)), 'the common name is a user').toBe('answered');
-      expect(refused(await read(other)), 'the common name is no user').toBe('permission denied');
-      expect(refused(await read(guest, { token: 'bad' })), 'a token takes precedence').toBe('invalid auth token');
-      expect(refused(await read(other, root)), 'the token is valid after a restart').toBe('answered');
+      expect(describeOutcome(await read(guest)), 'the common name is a user').toBe('answered');
+      expect(describeOutcome(await read(other)), 'the common name is no user').toBe('permission denied');
+      expect(describeOutcome(await read(guest, { token: 'bad' })), 'a token takes precedence').toBe(
+        'invalid auth token',
+      );
+      expect(describeOutcome(await read(other, root)), 'the token is valid after a restart').toBe('answered');
       guest.close();
       other.close();
       const viaGateway = await new Promise<{ status: number; body: string }>((resolve, reject) => {
@@ -198,17 +213,17 @@ describe('known etcd auth vulnerabilities', () => {
   });
 
   it('not fixed in etcd: a watch is canceled when its user loses permission', async () => {
-    const { member: on, u, root } = await ready();
-    const stream = on.duplex(WATCH, u);
+    const { member: server, u, root } = await startWithAuth();
+    const stream = server.duplex(WATCH, u);
     const create = (key: string) =>
-      stream.send({ create_request: { ...defaults(m.WatchCreateRequest), key, range_end: '' } });
-    await on.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 0, key: 'x', range_end: '' } }, root);
+      stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end: '' } });
+    await server.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 0, key: 'x', range_end: '' } }, root);
     create('a');
     create('x');
     expect([await stream.message(), await stream.message()]).toMatchObject([{ created: true }, { created: true }]);
-    await on.ok(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'x' }, root);
-    await on.ok(`${KV}Put`, putRequest('x', 'not for u'), root);
-    await on.ok(`${KV}Put`, putRequest('a', 'for u'), root);
+    await server.ok(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'x' }, root);
+    await server.ok(`${KV}Put`, putRequest('x', 'not for u'), root);
+    await server.ok(`${KV}Put`, putRequest('a', 'for u'), root);
     expect(await stream.message()).toMatchObject({
       watch_id: 1n,
       canceled: true,
@@ -218,7 +233,7 @@ describe('known etcd auth vulnerabilities', () => {
     });
     const { events } = await stream.message<m.WatchResponse>();
     expect(events.map(({ kv }) => kv!.key)).toEqual(['a']);
-    await on.ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'new' }, root);
+    await server.ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'new' }, root);
     expect(await stream.message()).toMatchObject({
       watch_id: 0n,
       canceled: true,
@@ -228,87 +243,87 @@ describe('known etcd auth vulnerabilities', () => {
   });
 
   it('not fixed in etcd: anonymous watches and keep-alive streams are closed when auth is enabled', async () => {
-    const on = await TestMember.start();
-    member = on;
-    const stream = on.duplex(WATCH);
-    const alive = on.duplex(`${LEASE}LeaseKeepAlive`);
-    stream.send({ create_request: { ...defaults(m.WatchCreateRequest), key: 'secret' } });
+    const server = await TestMember.start();
+    member = server;
+    const stream = server.duplex(WATCH);
+    const keepAlive = server.duplex(`${LEASE}LeaseKeepAlive`);
+    stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'secret' } });
     expect(await stream.message()).toMatchObject({ created: true });
-    alive.send({ ID: 7n });
-    expect(await alive.message()).toMatchObject({ TTL: 0 });
-    await prepare(on);
+    keepAlive.send({ ID: 7n });
+    expect(await keepAlive.message()).toMatchObject({ TTL: 0 });
+    await setUpAuth(server);
     expect(await stream.message()).toMatchObject({ events: [{ kv: { key: 'secret' } }] });
     expect(await stream.message()).toMatchObject({
       canceled: true,
       cancel_reason: 'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
     });
-    alive.send({ ID: 7n });
-    expect(refused(await alive.next())).toBe('user name is empty');
+    keepAlive.send({ ID: 7n });
+    expect(describeOutcome(await keepAlive.next())).toBe('user name is empty');
     stream.cancel();
   });
 });
 
 describe('a restart', () => {
   it('keeps valid tokens valid and invalid tokens invalid', async () => {
-    const { member: on, root, u } = await ready();
-    await on.ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'new' }, root);
-    await on.pause();
-    await on.start();
-    expect(refused(await on.grpc(`${KV}Range`, rangeRequest('secret'), root))).toBe('answered');
-    expect(refused(await on.grpc(`${KV}Range`, rangeRequest('a'), u))).toBe('invalid auth token');
-    const again = { token: await on.login('u', 'new') };
-    expect(refused(await on.grpc(`${KV}Range`, rangeRequest('a'), again))).toBe('answered');
-    expect(refused(await on.grpc(`${KV}Range`, rangeRequest('secret'), again))).toBe('permission denied');
+    const { member: server, root, u } = await startWithAuth();
+    await server.ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'new' }, root);
+    await server.pause();
+    await server.start();
+    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('secret'), root))).toBe('answered');
+    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('a'), u))).toBe('invalid auth token');
+    const renewed = { token: await server.login('u', 'new') };
+    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('a'), renewed))).toBe('answered');
+    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('secret'), renewed))).toBe('permission denied');
   });
 });
 
 describe('Authenticate', () => {
   it("returns etcd's errors, with the same error for a wrong password and an unknown user", async () => {
-    const { member: on, root } = await ready();
-    const login = (name: string, password: string) => on.grpc(`${AUTH}Authenticate`, { name, password });
+    const { member: server, root } = await startWithAuth();
+    const login = (name: string, password: string) => server.grpc(`${AUTH}Authenticate`, { name, password });
     const failed = { code: 3, text: 'etcdserver: authentication failed, invalid user ID or password' };
     expect(await login('u', 'wrong')).toEqual(failed);
     expect(await login('u', '')).toEqual(failed);
     expect(await login('nobody', 'wrong')).toEqual(failed);
     expect(await login('', '')).toEqual(failed);
-    await on.ok(`${AUTH}AuthDisable`, {}, root);
+    await server.ok(`${AUTH}AuthDisable`, {}, root);
     expect(await login('u', 'wrong')).toEqual({ code: 9, text: 'etcdserver: authentication is not enabled' });
   });
 
   it('accepts passwords of at most 72 bytes', async () => {
-    const { member: on, root } = await ready();
-    const add = (name: string, password: string) => on.grpc(`${AUTH}UserAdd`, { name, password }, root);
-    expect(refused(await add('long', 'ü'.repeat(36)))).toBe('answered');
-    expect(refused(await add('longer', `${'ü'.repeat(36)}x`))).toBe('bcrypt: password length exceeds 72 bytes');
-    expect(await on.login('long', 'ü'.repeat(36))).toBeDefined();
-    expect(refused(await add('', 'x'))).toBe('user name is empty');
+    const { member: server, root } = await startWithAuth();
+    const add = (name: string, password: string) => server.grpc(`${AUTH}UserAdd`, { name, password }, root);
+    expect(describeOutcome(await add('long', 'ü'.repeat(36)))).toBe('answered');
+    expect(describeOutcome(await add('longer', `${'ü'.repeat(36)}x`))).toBe('bcrypt: password length exceeds 72 bytes');
+    expect(await server.login('long', 'ü'.repeat(36))).toBeDefined();
+    expect(describeOutcome(await add('', 'x'))).toBe('user name is empty');
   });
 });
 
 describe('LeaseKeepAlive', () => {
   it("requires write permission on the lease's keys and survives unrelated auth changes", async () => {
-    const { member: on, root, u } = await ready();
-    await on.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 60n }, u);
-    const stream = on.duplex(`${LEASE}LeaseKeepAlive`, u);
+    const { member: server, root, u } = await startWithAuth();
+    await server.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 60n }, u);
+    const stream = server.duplex(`${LEASE}LeaseKeepAlive`, u);
     stream.send({ ID: 9n });
     expect(await stream.message()).toMatchObject({ ID: 9n, TTL: 60 });
-    await on.ok(`${KV}Put`, putRequest('a', '', { lease: 9n }), u);
-    await on.ok(`${AUTH}RoleAdd`, { name: 'something else' }, root);
+    await server.ok(`${KV}Put`, putRequest('a', '', { lease: 9n }), u);
+    await server.ok(`${AUTH}RoleAdd`, { name: 'something else' }, root);
     stream.send({ ID: 9n });
     expect(await stream.message(), 'auth has changed, but not for u').toMatchObject({ TTL: 60 });
-    await on.ok(`${KV}Put`, putRequest('secret', '', { lease: 9n }), root);
+    await server.ok(`${KV}Put`, putRequest('secret', '', { lease: 9n }), root);
     stream.send({ ID: 9n });
-    expect(refused(await stream.next())).toBe('permission denied');
+    expect(describeOutcome(await stream.next())).toBe('permission denied');
   });
 });
 
 describe('lease expiry', () => {
   it('deletes the keys without a permission check', async () => {
-    const { member: on, root, u } = await ready();
-    await on.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 1n }, u);
-    await on.ok(`${KV}Put`, putRequest('a', '', { lease: 9n }), u);
-    const stream = on.duplex(WATCH, root);
-    stream.send({ create_request: { ...defaults(m.WatchCreateRequest), key: 'a' } });
+    const { member: server, root, u } = await startWithAuth();
+    await server.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 1n }, u);
+    await server.ok(`${KV}Put`, putRequest('a', '', { lease: 9n }), u);
+    const stream = server.duplex(WATCH, root);
+    stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'a' } });
     await stream.message();
     expect(await stream.message()).toMatchObject({ events: [{ type: 1, kv: { key: 'a' } }] });
     stream.cancel();

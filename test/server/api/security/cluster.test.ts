@@ -10,25 +10,25 @@ import { type Outcome, TestMember } from './member.ts';
 const AUTH = '/etcdserverpb.Auth/';
 const KV = '/etcdserverpb.KV/';
 
-let folder: string;
+let directory: string;
 const members: TestMember[] = [];
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-auth-cluster-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-auth-cluster-'));
   const urls = await Promise.all([1, 2, 3].map(async () => `http://127.0.0.1:${await freePort()}`));
   const initial = urls.map((url, i) => `m${i}=${url}`).join(',');
   for (const [i, url] of urls.entries()) {
     const flags = ['--name', `m${i}`, '--listen-peer-urls', url, '--initial-advertise-peer-urls', url];
-    members.push(new TestMember(join(folder, `m${i}`), [...flags, '--initial-cluster', initial]));
+    members.push(new TestMember(join(directory, `m${i}`), [...flags, '--initial-cluster', initial]));
   }
   await Promise.all(members.map((member) => member.start()));
 });
 afterAll(async () => {
   await Promise.all(members.map((member) => member.pause()));
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
-const said = (outcome: Outcome) => ('message' in outcome ? 'ok' : outcome.text);
+const describeOutcome = (outcome: Outcome) => ('message' in outcome ? 'ok' : outcome.text);
 
 it('tokens and auth changes take effect on every member immediately', async () => {
   const [a, b, c] = members as [TestMember, TestMember, TestMember];
@@ -39,23 +39,31 @@ it('tokens and auth changes take effect on every member immediately', async () =
   await b.ok(`${AUTH}UserGrantRole`, { user: 'u', role: 'r' });
   await c.ok(`${AUTH}AuthEnable`);
   for (let round = 0; round < 12; round++) {
-    const at = (i: number) => members[(round + i) % 3]!;
-    const root = { token: await at(0).login('root', 'secret') };
-    const u = { token: await at(1).login('u', 'u') };
-    expect(said(await at(1).grpc(`${KV}Put`, putRequest('k', String(round)), root))).toBe('ok');
-    expect(said(await at(2).grpc(`${KV}Range`, rangeRequest('k'), u))).toBe('etcdserver: permission denied');
-    const perm = { permType: 0, key: 'k', range_end: '' };
-    await at(0).ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm }, root);
-    expect(said(await at(2).grpc(`${KV}Range`, rangeRequest('k'), u)), 'at once after the grant').toBe('ok');
-    await at(1).ok(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'k' }, root);
-    expect(said(await at(0).grpc(`${KV}Range`, rangeRequest('k'), u)), 'at once after the revocation').toBe(
+    const memberAt = (i: number) => members[(round + i) % 3]!;
+    const root = { token: await memberAt(0).login('root', 'secret') };
+    const u = { token: await memberAt(1).login('u', 'u') };
+    expect(describeOutcome(await memberAt(1).grpc(`${KV}Put`, putRequest('k', String(round)), root))).toBe('ok');
+    expect(describeOutcome(await memberAt(2).grpc(`${KV}Range`, rangeRequest('k'), u))).toBe(
       'etcdserver: permission denied',
     );
-    await at(2).ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'u' }, root);
-    expect(said(await at(0).grpc(`${KV}Range`, rangeRequest('k'), u))).toBe('etcdserver: invalid auth token');
+    const perm = { permType: 0, key: 'k', range_end: '' };
+    await memberAt(0).ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm }, root);
+    expect(describeOutcome(await memberAt(2).grpc(`${KV}Range`, rangeRequest('k'), u)), 'at once after the grant').toBe(
+      'ok',
+    );
+    await memberAt(1).ok(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'k' }, root);
+    expect(
+      describeOutcome(await memberAt(0).grpc(`${KV}Range`, rangeRequest('k'), u)),
+      'at once after the revocation',
+    ).toBe('etcdserver: permission denied');
+    await memberAt(2).ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'u' }, root);
+    expect(describeOutcome(await memberAt(0).grpc(`${KV}Range`, rangeRequest('k'), u))).toBe(
+      'etcdserver: invalid auth token',
+    );
   }
   const old = { token: await a.login('root', 'secret') };
   await Promise.all(members.map((member) => member.pause()));
   await Promise.all(members.map((member) => member.start()));
-  for (const member of members) expect(said(await member.grpc(`${KV}Range`, rangeRequest('k'), old))).toBe('ok');
+  for (const member of members)
+    expect(describeOutcome(await member.grpc(`${KV}Range`, rangeRequest('k'), old))).toBe('ok');
 });

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { GrpcStatus, rosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import {
   compare,
@@ -17,12 +17,12 @@ import { type Headers, JSON_PATHS, METHODS, type Outcome, TestMember } from './m
 
 /**
  * Tests every RPC across requests, transports, users and tokens. The expected permissions are listed here independently
- * of the server's RPC table. `reader` can read `a`..`c`, `writer` can write that range, `both` can do both, and `none`
+ * of the server's RPC table. `reader` can read `a`..`rpcCase`, `writer` can write that range, `both` can do both, and `none`
  * has no permissions.
  */
 const USERS = ['none', 'reader', 'writer', 'both', 'root'] as const;
 type User = (typeof USERS)[number];
-type Who = 'anybody' | readonly User[];
+type AllowedUsers = 'anybody' | readonly User[];
 
 const ALL = USERS;
 const ROOT = ['root'] as const;
@@ -34,49 +34,54 @@ interface Case {
   readonly path: string;
   readonly name: string;
   readonly request: object;
-  readonly who: Who;
+  readonly who: AllowedUsers;
   /** Skipped for authorized users, because a successful call would break the other tests. */
   readonly harmful?: true;
 }
 
-const c = (path: string, name: string, who: Who, request: object = {}): Case => ({ path, name, who, request });
-const kv = (method: string, name: string, who: Who, request: object) =>
-  c(`/etcdserverpb.KV/${method}`, name, who, request);
-const history = (method: string, name: string, who: Who, request: object) =>
-  c(`/roster.History/${method}`, name, who, request);
-const lease = (method: string, name: string, who: Who, request: object = {}) =>
-  c(`/etcdserverpb.Lease/${method}`, name, who, request);
-const auth = (method: string, who: Who, request: object = {}, name = '') =>
-  c(`/etcdserverpb.Auth/${method}`, name, who, request);
-const maintenance = (method: string, who: Who, request: object = {}, name = '') =>
-  c(`/etcdserverpb.Maintenance/${method}`, name, who, request);
-const watch = (name: string, who: Who, key: string, range_end = '') =>
-  c('/etcdserverpb.Watch/Watch', name, who, {
-    create_request: { ...defaults(m.WatchCreateRequest), key, range_end },
+const rpcCase = (path: string, name: string, who: AllowedUsers, request: object = {}): Case => ({
+  path,
+  name,
+  who,
+  request,
+});
+const kv = (method: string, name: string, who: AllowedUsers, request: object) =>
+  rpcCase(`/etcdserverpb.KV/${method}`, name, who, request);
+const history = (method: string, name: string, who: AllowedUsers, request: object) =>
+  rpcCase(`/roster.History/${method}`, name, who, request);
+const lease = (method: string, name: string, who: AllowedUsers, request: object = {}) =>
+  rpcCase(`/etcdserverpb.Lease/${method}`, name, who, request);
+const auth = (method: string, who: AllowedUsers, request: object = {}, name = '') =>
+  rpcCase(`/etcdserverpb.Auth/${method}`, name, who, request);
+const maintenance = (method: string, who: AllowedUsers, request: object = {}, name = '') =>
+  rpcCase(`/etcdserverpb.Maintenance/${method}`, name, who, request);
+const watch = (name: string, who: AllowedUsers, key: string, range_end = '') =>
+  rpcCase('/etcdserverpb.Watch/Watch', name, who, {
+    create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end },
   });
 
-/** Lease IDs, in order: with a key in `a`..`c`, with a key outside that range, with no keys, and for locks. */
-const HELD = 5n;
-const FOREIGN = 6n;
-const BARE = 7n;
-const LOCKING = 8n;
+/** Lease IDs, in order: with a key in `a`..`rpcCase`, with a key outside that range, with no keys, and for locks. */
+const PERMITTED_LEASE = 5n;
+const FORBIDDEN_LEASE = 6n;
+const EMPTY_LEASE = 7n;
+const LOCK_LEASE = 8n;
 
-const lock = (method: string, name: string, who: Who, request: object) =>
-  c(`/v3lockpb.Lock/${method}`, name, who, request);
-const election = (method: string, name: string, who: Who, request: object) =>
-  c(`/v3electionpb.Election/${method}`, name, who, request);
-const leader = { name: 'bb', key: 'bb/8', rev: 1, lease: LOCKING };
-const foreignLeader = { name: 'z', key: 'z/6', rev: 1, lease: FOREIGN };
+const lock = (method: string, name: string, who: AllowedUsers, request: object) =>
+  rpcCase(`/v3lockpb.Lock/${method}`, name, who, request);
+const election = (method: string, name: string, who: AllowedUsers, request: object) =>
+  rpcCase(`/v3electionpb.Election/${method}`, name, who, request);
+const leader = { name: 'bb', key: 'bb/8', rev: 1, lease: LOCK_LEASE };
+const forbiddenLeader = { name: 'z', key: 'z/6', rev: 1, lease: FORBIDDEN_LEASE };
 const value = new Uint8Array([1]);
 
-const OPS: [string, Who, m.RequestOp[], m.Compare[]][] = [
+const OPS: [string, AllowedUsers, m.RequestOp[], m.Compare[]][] = [
   ['a range', READ, [get('a')], []],
   ['a range beyond the permission', ROOT, [get('a', { range_end: '\0' })], []],
   ['a put', WRITE, [put('a')], []],
   ['a put of a forbidden key', ROOT, [put('z')], []],
   ['a put with prev_kv', BOTH, [put('a', '', { prev_kv: true })], []],
-  ['a put with a lease', WRITE, [put('a', '', { lease: HELD })], []],
-  ['a put with a lease that has a forbidden key', ROOT, [put('a', '', { lease: FOREIGN })], []],
+  ['a put with a lease', WRITE, [put('a', '', { lease: PERMITTED_LEASE })], []],
+  ['a put with a lease that has a forbidden key', ROOT, [put('a', '', { lease: FORBIDDEN_LEASE })], []],
   ['a delete', WRITE, [{ request_delete_range: deleteRequest('a') }], []],
   ['a delete with prev_kv', BOTH, [{ request_delete_range: deleteRequest('a', '', { prev_kv: true }) }], []],
   ['an open-ended delete', ROOT, [{ request_delete_range: deleteRequest('y', '\0') }], []],
@@ -115,8 +120,8 @@ const CASES: Case[] = [
   ),
   kv('Put', 'a key', WRITE, putRequest('a')),
   kv('Put', 'with prev_kv', BOTH, putRequest('a', '', { prev_kv: true })),
-  kv('Put', 'with a lease', WRITE, putRequest('a', '', { lease: HELD })),
-  kv('Put', 'with a lease that has a forbidden key', ROOT, putRequest('a', '', { lease: FOREIGN })),
+  kv('Put', 'with a lease', WRITE, putRequest('a', '', { lease: PERMITTED_LEASE })),
+  kv('Put', 'with a lease that has a forbidden key', ROOT, putRequest('a', '', { lease: FORBIDDEN_LEASE })),
   kv('Put', 'a forbidden key', ROOT, putRequest('z')),
   kv('DeleteRange', 'a key', WRITE, deleteRequest('a1')),
   kv('DeleteRange', 'with prev_kv', BOTH, deleteRequest('a1', '', { prev_kv: true })),
@@ -137,21 +142,21 @@ const CASES: Case[] = [
   history('RevisionAt', '', ALL, { time_ms: 1 }),
   lease('LeaseGrant', '', ALL, { TTL: 60n }),
   lease('LeaseRevoke', 'a missing lease', ALL, { ID: 99n }),
-  { ...lease('LeaseRevoke', 'with a forbidden key', ROOT, { ID: FOREIGN }), harmful: true },
-  lease('LeaseKeepAlive', 'without keys', ALL, { ID: BARE }),
-  lease('LeaseKeepAlive', 'with a key', WRITE, { ID: HELD }),
-  lease('LeaseKeepAlive', 'with a forbidden key', ROOT, { ID: FOREIGN }),
-  lease('LeaseTimeToLive', 'without its keys', ALL, { ID: FOREIGN }),
-  lease('LeaseTimeToLive', 'with permitted keys', READ, { ID: HELD, keys: true }),
-  lease('LeaseTimeToLive', 'with forbidden keys', ROOT, { ID: FOREIGN, keys: true }),
-  lease('LeaseTimeToLive', 'with keys, of a lease that has none', ALL, { ID: BARE, keys: true }),
+  { ...lease('LeaseRevoke', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }), harmful: true },
+  lease('LeaseKeepAlive', 'without keys', ALL, { ID: EMPTY_LEASE }),
+  lease('LeaseKeepAlive', 'with a key', WRITE, { ID: PERMITTED_LEASE }),
+  lease('LeaseKeepAlive', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }),
+  lease('LeaseTimeToLive', 'without its keys', ALL, { ID: FORBIDDEN_LEASE }),
+  lease('LeaseTimeToLive', 'with permitted keys', READ, { ID: PERMITTED_LEASE, keys: true }),
+  lease('LeaseTimeToLive', 'with forbidden keys', ROOT, { ID: FORBIDDEN_LEASE, keys: true }),
+  lease('LeaseTimeToLive', 'with keys, of a lease that has none', ALL, { ID: EMPTY_LEASE, keys: true }),
   lease('LeaseLeases', '', ROOT),
-  c('/etcdserverpb.Cluster/MemberAdd', '', ROOT, { peerURLs: [] }),
-  c('/etcdserverpb.Cluster/MemberRemove', '', ROOT, { ID: 1n }),
-  c('/etcdserverpb.Cluster/MemberUpdate', '', ROOT, { ID: 1n, peerURLs: ['http://a:1'] }),
-  c('/etcdserverpb.Cluster/MemberPromote', '', ROOT, { ID: 1n }),
-  c('/etcdserverpb.Cluster/MemberList', '', ALL),
-  c('/etcdserverpb.Cluster/MemberList', 'linearizable', ALL, { linearizable: true }),
+  rpcCase('/etcdserverpb.Cluster/MemberAdd', '', ROOT, { peerURLs: [] }),
+  rpcCase('/etcdserverpb.Cluster/MemberRemove', '', ROOT, { ID: 1n }),
+  rpcCase('/etcdserverpb.Cluster/MemberUpdate', '', ROOT, { ID: 1n, peerURLs: ['http://a:1'] }),
+  rpcCase('/etcdserverpb.Cluster/MemberPromote', '', ROOT, { ID: 1n }),
+  rpcCase('/etcdserverpb.Cluster/MemberList', '', ALL),
+  rpcCase('/etcdserverpb.Cluster/MemberList', 'linearizable', ALL, { linearizable: true }),
   maintenance('Alarm', ALL, { action: 0 }, 'list'),
   maintenance('Alarm', ROOT, { action: 1, alarm: 1, memberID: 1n }, 'raise'),
   maintenance('Alarm', ROOT, { action: 2, alarm: 1, memberID: 1n }, 'clear'),
@@ -182,38 +187,39 @@ const CASES: Case[] = [
   auth('RoleDelete', ROOT, { role: 'nothing' }),
   auth('RoleGrantPermission', ROOT, { name: 'nothing', perm: { permType: 0, key: 'a', range_end: '' } }),
   auth('RoleRevokePermission', ROOT, { role: 'nothing', key: 'a' }),
-  lock('Lock', 'with a permitted name', BOTH, { name: 'b', lease: LOCKING }),
-  lock('Lock', 'with a forbidden name', ROOT, { name: 'y', lease: FOREIGN }),
+  lock('Lock', 'with a permitted name', BOTH, { name: 'b', lease: LOCK_LEASE }),
+  lock('Lock', 'with a forbidden name', ROOT, { name: 'y', lease: FORBIDDEN_LEASE }),
   lock('Unlock', 'with a permitted key', WRITE, { key: 'b/8' }),
   lock('Unlock', 'with a forbidden key', ROOT, { key: 'y/6' }),
-  election('Campaign', 'with a permitted name', BOTH, { name: 'bb', lease: LOCKING, value }),
-  election('Campaign', 'with a forbidden name', ROOT, { name: 'z', lease: FOREIGN, value }),
+  election('Campaign', 'with a permitted name', BOTH, { name: 'bb', lease: LOCK_LEASE, value }),
+  election('Campaign', 'with a forbidden name', ROOT, { name: 'z', lease: FORBIDDEN_LEASE, value }),
   election('Proclaim', 'with a permitted key', BOTH, { leader, value }),
-  election('Proclaim', 'with a forbidden key', ROOT, { leader: foreignLeader, value }),
+  election('Proclaim', 'with a forbidden key', ROOT, { leader: forbiddenLeader, value }),
   election('Proclaim', 'without a leader', ROOT, { value }),
   election('Leader', 'with a permitted name', READ, { name: 'bb' }),
   election('Leader', 'with a forbidden name', ROOT, { name: 'z' }),
   election('Observe', 'with a permitted name', READ, { name: 'bb' }),
   election('Observe', 'with a forbidden name', ROOT, { name: 'z' }),
   election('Resign', 'with a permitted key', BOTH, { leader }),
-  election('Resign', 'with a forbidden key', ROOT, { leader: foreignLeader }),
-  c('/grpc.health.v1.Health/Check', '', 'anybody'),
-  c('/grpc.health.v1.Health/List', '', 'anybody'),
-  c('/grpc.health.v1.Health/Watch', '', 'anybody'),
+  election('Resign', 'with a forbidden key', ROOT, { leader: forbiddenLeader }),
+  rpcCase('/grpc.health.v1.Health/Check', '', 'anybody'),
+  rpcCase('/grpc.health.v1.Health/List', '', 'anybody'),
+  rpcCase('/grpc.health.v1.Health/Watch', '', 'anybody'),
 ];
 
-const text = (code: Parameters<typeof rosterError>[0]) => rosterError(code).message;
-const REFUSALS = ['UserEmpty', 'InvalidAuthToken', 'PermissionDenied', 'AuthOldRevision'] as const;
+const formatErrorMessage = (code: Parameters<typeof rosterError>[0]) => rosterError(code).message;
+const AUTH_ERRORS = ['UserEmpty', 'InvalidAuthToken', 'PermissionDenied', 'AuthOldRevision'] as const;
 
 /**
  * Returns a call's authorization error, or 'may' if the call was authorized. Watches report the error in a response
  * message.
  */
-function verdict(outcome: Outcome): string {
+function classifyOutcome(outcome: Outcome): string {
   const reason =
     'message' in outcome ? ((outcome.message as Partial<m.WatchResponse>).cancel_reason ?? '') : outcome.text;
-  for (const code of REFUSALS) {
-    if ('message' in outcome ? reason.endsWith(text(code)) : reason === text(code)) return code;
+  for (const code of AUTH_ERRORS) {
+    if ('message' in outcome ? reason.endsWith(formatErrorMessage(code)) : reason === formatErrorMessage(code))
+      return code;
   }
   return 'may';
 }
@@ -248,10 +254,10 @@ beforeAll(async () => {
     await change('UserAdd', { name, password: `${name}'s` });
     for (const role of roles[name as User] ?? ['root']) await change('UserGrantRole', { user: name, role });
   }
-  for (const ID of [HELD, FOREIGN, BARE, LOCKING])
+  for (const ID of [PERMITTED_LEASE, FORBIDDEN_LEASE, EMPTY_LEASE, LOCK_LEASE])
     await member.ok('/etcdserverpb.Lease/LeaseGrant', { ID, TTL: 3600n });
-  await member.ok('/etcdserverpb.KV/Put', putRequest('b', 'v', { lease: HELD }));
-  await member.ok('/etcdserverpb.KV/Put', putRequest('x', 'v', { lease: FOREIGN }));
+  await member.ok('/etcdserverpb.KV/Put', putRequest('b', 'v', { lease: PERMITTED_LEASE }));
+  await member.ok('/etcdserverpb.KV/Put', putRequest('x', 'v', { lease: FORBIDDEN_LEASE }));
   await member.ok('/etcdserverpb.KV/Put', putRequest('x2', 'v'));
   await change('AuthEnable', {});
   for (const name of [...USERS, 'gone', 'changed']) tokens.set(name, await member.login(name, `${name}'s`));
@@ -264,7 +270,7 @@ afterAll(async () => {
 });
 
 /** Returns headers that lack a valid token, each with the expected error. */
-function badTokens(): [string, Headers, string][] {
+function listBadTokens(): [string, Headers, string][] {
   const good = tokens.get('root')!;
   const [secret, index] = good.split('.') as [string, string];
   return [
@@ -279,7 +285,7 @@ function badTokens(): [string, Headers, string][] {
     ['a token in lower case', { authorization: good.toLowerCase() }, 'InvalidAuthToken'],
     ['the token of a deleted user', { authorization: tokens.get('gone')! }, 'InvalidAuthToken'],
     ['a token from before a password change', { authorization: tokens.get('changed')! }, 'InvalidAuthToken'],
-    ['an unsigned JWT', { authorization: unsignedJwt() }, 'InvalidAuthToken'],
+    ['an unsigned JWT', { authorization: createUnsignedJwt() }, 'InvalidAuthToken'],
     [
       'an invalid `token` header beside a valid `authorization` header',
       { token: 'bad', authorization: good },
@@ -289,14 +295,14 @@ function badTokens(): [string, Headers, string][] {
 }
 
 /** The quick tier tests only a missing token and one invalid token, which varies by case. */
-function badTokensFor(each: Case): [string, Headers, string][] {
-  const [none, ...invalid] = badTokens();
-  return [none!, ...(TIER === 'quick' ? [invalid[CASES.indexOf(each) % invalid.length]!] : invalid)];
+function selectBadTokens(testCase: Case): [string, Headers, string][] {
+  const [none, ...invalid] = listBadTokens();
+  return [none!, ...(TIER === 'quick' ? [invalid[CASES.indexOf(testCase) % invalid.length]!] : invalid)];
 }
 
-function unsignedJwt(): string {
-  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
-  return `${part({ alg: 'none' })}.${part({ username: 'root', revision: 999 })}.`;
+function createUnsignedJwt(): string {
+  const encodePart = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  return `${encodePart({ alg: 'none' })}.${encodePart({ username: 'root', revision: 999 })}.`;
 }
 
 type Transport = (path: string, request: object, headers: Headers) => Promise<Outcome>;
@@ -313,22 +319,24 @@ const transports: [string, Transport, (path: string) => boolean][] = [
   ['JSON', (path, request, headers) => member.json(path, request, headers), (path) => JSON_PATHS.has(path)],
 ];
 
-describe.each(transports)('over %s', (_transport, call, serves) => {
-  const mine = CASES.filter(({ path }) => serves(path)).map(
-    (each) => [`${each.path.split('.').at(-1)} ${each.name}`.trim(), each] as const,
+describe.each(transports)('over %s', (_transport, call, supportsPath) => {
+  const supportedCases = CASES.filter(({ path }) => supportsPath(path)).map(
+    (testCase) => [`${testCase.path.split('.').at(-1)} ${testCase.name}`.trim(), testCase] as const,
   );
 
-  it.each(mine)('enforces permissions for %s', async (_name, each) => {
-    const { path, request, who, harmful } = each;
+  it.each(supportedCases)('enforces permissions for %s', async (_name, testCase) => {
+    const { path, request, who, harmful } = testCase;
     for (const user of USERS) {
-      const may = who === 'anybody' || who.includes(user);
-      if (may && harmful) continue;
+      const isAllowed = who === 'anybody' || who.includes(user);
+      if (isAllowed && harmful) continue;
       const headers = { authorization: user === 'writer' ? `Bearer ${tokens.get(user)!}` : tokens.get(user)! };
-      expect(verdict(await call(path, request, headers)), user).toBe(may ? 'may' : 'PermissionDenied');
+      expect(classifyOutcome(await call(path, request, headers)), user).toBe(isAllowed ? 'may' : 'PermissionDenied');
       cells++;
     }
-    for (const [state, headers, refusal] of badTokensFor(each)) {
-      expect(verdict(await call(path, request, headers)), state).toBe(who === 'anybody' ? 'may' : refusal);
+    for (const [state, headers, expectedError] of selectBadTokens(testCase)) {
+      expect(classifyOutcome(await call(path, request, headers)), state).toBe(
+        who === 'anybody' ? 'may' : expectedError,
+      );
       cells++;
     }
   });
@@ -336,20 +344,20 @@ describe.each(transports)('over %s', (_transport, call, serves) => {
 
 describe('the access table', () => {
   it('is covered here for every served RPC, with all users and tokens', () => {
-    const tried = new Set(CASES.map(({ path }) => path));
+    const covered = new Set(CASES.map(({ path }) => path));
     expect(
-      [...METHODS.keys()].filter((path) => !tried.has(path)),
+      [...METHODS.keys()].filter((path) => !covered.has(path)),
       'RPCs without a test case',
     ).toEqual([]);
-    const perCase = USERS.length + badTokensFor(CASES[0]!).length;
-    const harmful = 2 * CASES.filter((each) => each.harmful === true).length;
+    const perCase = USERS.length + selectBadTokens(CASES[0]!).length;
+    const harmful = 2 * CASES.filter((testCase) => testCase.harmful === true).length;
     const json = CASES.filter(({ path }) => JSON_PATHS.has(path)).length;
     expect(cells).toBe((CASES.length + json) * perCase - harmful);
     process.stdout.write(`auth matrix: ${cells} cells\n`);
   });
 
   it('rejects calls with the gRPC status that clients expect', () => {
-    expect(REFUSALS.map((code) => rosterError(code).status)).toEqual([
+    expect(AUTH_ERRORS.map((code) => rosterError(code).status)).toEqual([
       GrpcStatus.INVALID_ARGUMENT,
       GrpcStatus.UNAUTHENTICATED,
       GrpcStatus.PERMISSION_DENIED,
@@ -358,10 +366,11 @@ describe('the access table', () => {
   });
 
   it('is not enforced while auth is disabled', async () => {
-    expect(verdict(await member.grpc(`${AUTH}AuthDisable`, {}, { token: tokens.get('root')! }))).toBe('may');
+    expect(classifyOutcome(await member.grpc(`${AUTH}AuthDisable`, {}, { token: tokens.get('root')! }))).toBe('may');
     for (const { path, request, harmful } of CASES) {
       if (harmful || path === `${AUTH}AuthEnable`) continue;
-      if (METHODS.get(path)!.kind === 'unary') expect(verdict(await member.grpc(path, request)), path).toBe('may');
+      if (METHODS.get(path)!.kind === 'unary')
+        expect(classifyOutcome(await member.grpc(path, request)), path).toBe('may');
     }
   });
 });

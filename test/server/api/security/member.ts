@@ -4,16 +4,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import pino from 'pino';
-import { decode, defaults, encode } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../../../core/wire/json.ts';
 import type * as m from '../../../../core/wire/messages.ts';
 import type { Method } from '../../../../lib/grpc/call/service.ts';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { type RunningServer, startServer } from '../../../../server/programs/serve/serve.ts';
 import { freePort } from '../../../support/ports.ts';
-import { Rig } from '../rpc/rig.ts';
+import { RpcHarness } from '../rpc/rig.ts';
 
-export const METHODS: ReadonlyMap<string, Method> = new Map(new Rig().methods.map((method) => [method.path, method]));
+export const METHODS: ReadonlyMap<string, Method> = new Map(
+  new RpcHarness().methods.map((method) => [method.path, method]),
+);
 
 /** Maps each RPC path to its JSON gateway path. */
 export const JSON_PATHS: ReadonlyMap<string, string> = new Map(
@@ -24,18 +26,18 @@ export const JSON_PATHS: ReadonlyMap<string, string> = new Map(
 export type Outcome = { message: object } | { code: number; text: string };
 export type Headers = Readonly<Record<string, string>>;
 
-const CALL_LIMIT_MS = 20_000;
+const CALL_TIMEOUT_MS = 20_000;
 
 export class TestMember {
   /** The member's log lines. */
   readonly lines: string[] = [];
-  readonly folder: string;
+  readonly directory: string;
   readonly #flags: readonly string[];
   #server: RunningServer | undefined;
   #client: grpc.Client | undefined;
 
-  constructor(folder: string, flags: readonly string[]) {
-    this.folder = folder;
+  constructor(directory: string, flags: readonly string[]) {
+    this.directory = directory;
     this.#flags = flags;
   }
 
@@ -48,7 +50,14 @@ export class TestMember {
 
   async start(scheme: 'http' | 'https' = 'http'): Promise<void> {
     const url = `${scheme}://127.0.0.1:${await freePort()}`;
-    const args = ['--data-dir', join(this.folder, 'data'), '--listen-client-urls', url, '--advertise-client-urls', url];
+    const args = [
+      '--data-dir',
+      join(this.directory, 'data'),
+      '--listen-client-urls',
+      url,
+      '--advertise-client-urls',
+      url,
+    ];
     args.push('--listen-peer-urls', 'http://127.0.0.1:0', '--bcrypt-cost', '4', ...this.#flags);
     const log = pino({ level: 'debug' }, { write: (line: string) => void this.lines.push(line) });
     this.#server = await startServer(readServeFlags(args, {}), log);
@@ -72,13 +81,13 @@ export class TestMember {
 
   async stop(): Promise<void> {
     await this.pause();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 
   /** Whether the log or a stored file contains `text`. */
-  async holds(text: string): Promise<boolean> {
+  async containsText(text: string): Promise<boolean> {
     if (this.lines.some((line) => line.includes(text))) return true;
-    const files = await readdir(this.folder, { recursive: true, withFileTypes: true });
+    const files = await readdir(this.directory, { recursive: true, withFileTypes: true });
     for (const file of files) {
       if (file.isFile() && (await readFile(join(file.parentPath, file.name))).includes(text)) return true;
     }
@@ -87,10 +96,10 @@ export class TestMember {
 
   grpc(path: string, request: object = {}, headers: Headers = {}, client = this.#client!): Promise<Outcome> {
     const method = METHODS.get(path)!;
-    const body = Buffer.from(encode(method.request, { ...defaults(method.request), ...request }));
+    const body = Buffer.from(encode(method.request, { ...createDefaultMessage(method.request), ...request }));
     return new Promise((resolve) => {
-      const options = { deadline: Date.now() + CALL_LIMIT_MS };
-      client.makeUnaryRequest(path, same, same, body, metadata(headers), options, (error, bytes) => {
+      const options = { deadline: Date.now() + CALL_TIMEOUT_MS };
+      client.makeUnaryRequest(path, identity, identity, body, toMetadata(headers), options, (error, bytes) => {
         if (error === null) resolve({ message: decode(method.response, bytes!) });
         else resolve({ code: error.code, text: error.details });
       });
@@ -105,8 +114,8 @@ export class TestMember {
   }
 
   duplex(path: string, headers: Headers = {}, client = this.#client!): Duplex {
-    const call = client.makeBidiStreamRequest(path, same, same, metadata(headers), {
-      deadline: Date.now() + CALL_LIMIT_MS,
+    const call = client.makeBidiStreamRequest(path, identity, identity, toMetadata(headers), {
+      deadline: Date.now() + CALL_TIMEOUT_MS,
     });
     return new Duplex(METHODS.get(path)!, call);
   }
@@ -114,13 +123,13 @@ export class TestMember {
   /** Calls an RPC through the JSON gateway. For a stream, returns only the first line. */
   async json(path: string, request: object = {}, headers: Headers = {}): Promise<Outcome> {
     const method = METHODS.get(path)!;
-    const leave = new AbortController();
-    const timer = setTimeout(() => leave.abort(), CALL_LIMIT_MS);
+    const controller = new AbortController();
+    const timer = setTimeout(() => controller.abort(), CALL_TIMEOUT_MS);
     const response = await fetch(`${this.url}${JSON_PATHS.get(path)!}`, {
       method: 'POST',
-      body: toJson(method.request, { ...defaults(method.request), ...request }),
-      headers: asGatewayHeaders(headers),
-      signal: leave.signal,
+      body: toJson(method.request, { ...createDefaultMessage(method.request), ...request }),
+      headers: toGatewayHeaders(headers),
+      signal: controller.signal,
     });
     let text = '';
     if (method.kind === 'unary') text = await response.text();
@@ -129,14 +138,14 @@ export class TestMember {
         text += Buffer.from(chunk).toString('utf8');
         if (text.includes('\n')) break;
       }
-      leave.abort();
+      controller.abort();
     }
     clearTimeout(timer);
     const [first] = text.split('\n', 1) as [string];
-    const answer = JSON.parse(first) as { code?: number; message?: string; result?: object; error?: object };
-    const failure = (answer.error ?? answer) as { code?: number; message?: string };
-    if (!response.ok || answer.error !== undefined) return { code: failure.code!, text: failure.message! };
-    return { message: fromJson(method.response, JSON.stringify(method.kind === 'unary' ? answer : answer.result!)) };
+    const parsed = JSON.parse(first) as { code?: number; message?: string; result?: object; error?: object };
+    const failure = (parsed.error ?? parsed) as { code?: number; message?: string };
+    if (!response.ok || parsed.error !== undefined) return { code: failure.code!, text: failure.message! };
+    return { message: fromJson(method.response, JSON.stringify(method.kind === 'unary' ? parsed : parsed.result!)) };
   }
 
   /** Makes a call that must succeed and returns its response. */
@@ -167,7 +176,9 @@ export class Duplex {
   }
 
   send(request: object): void {
-    this.#call.write(Buffer.from(encode(this.#method.request, { ...defaults(this.#method.request), ...request })));
+    this.#call.write(
+      Buffer.from(encode(this.#method.request, { ...createDefaultMessage(this.#method.request), ...request })),
+    );
   }
 
   halfClose(): void {
@@ -201,7 +212,7 @@ export class Duplex {
 }
 
 /** The gateway forwards `Authorization` as metadata unchanged. Other headers need a prefix. */
-function asGatewayHeaders(headers: Headers): Headers {
+function toGatewayHeaders(headers: Headers): Headers {
   const named = Object.entries(headers).map(([name, value]) => [
     name === 'authorization' ? name : `grpc-metadata-${name}`,
     value,
@@ -209,10 +220,10 @@ function asGatewayHeaders(headers: Headers): Headers {
   return Object.fromEntries(named) as Headers;
 }
 
-function metadata(headers: Headers): grpc.Metadata {
+function toMetadata(headers: Headers): grpc.Metadata {
   const all = new grpc.Metadata();
   for (const [name, value] of Object.entries(headers)) all.set(name, value);
   return all;
 }
 
-const same = (bytes: Buffer): Buffer => bytes;
+const identity = (bytes: Buffer): Buffer => bytes;

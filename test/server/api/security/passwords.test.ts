@@ -2,16 +2,16 @@ import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import type { UnaryMethod } from '../../../../lib/grpc/call/service.ts';
-import { authenticate } from '../../../../server/api/rpc/login.ts';
+import { createAuthenticateMethod } from '../../../../server/api/rpc/login.ts';
 import {
+  FAILURE_BURST_MAX,
   FAILURE_INTERVAL_MS,
-  FAILURES_AT_ONCE_MAX,
-  FAILURES_REMEMBERED_MAX,
   LOGINS_PER_ADDRESS_MAX,
   LoginGate,
+  TRACKED_FAILURES_MAX,
 } from '../../../../server/api/security/login-gate.ts';
 import {
-  isSame,
+  constantTimeEqual,
   PASSWORD_CALLERS_MAX,
   type PasswordCaller,
   WorkerPasswords,
@@ -21,23 +21,23 @@ import { bytes, text } from '../../../core/apply/harness.ts';
 let passwords: WorkerPasswords | undefined;
 afterEach(() => passwords?.close());
 
-function made(jobsMax?: number): WorkerPasswords {
+function createPool(jobsMax?: number): WorkerPasswords {
   passwords = new WorkerPasswords(4, jobsMax);
   return passwords;
 }
-const hash = (on: WorkerPasswords, password: string) =>
+const hash = (pool: WorkerPasswords, password: string) =>
   new Promise<Uint8Array | RosterError>((resolve) => {
-    on.hash(password, resolve);
+    pool.hash(password, resolve);
   });
-const compare = (on: WorkerPasswords, password: string, stored?: Uint8Array) =>
+const compare = (pool: WorkerPasswords, password: string, stored?: Uint8Array) =>
   new Promise<boolean | RosterError>((resolve) => {
-    on.compare(password, stored, resolve);
+    pool.compare(password, stored, resolve);
   });
 
 describe('concurrent logins', () => {
-  const logIn = (on: WorkerPasswords, user: string, password: string, stored?: Uint8Array, caller?: PasswordCaller) =>
+  const logIn = (pool: WorkerPasswords, user: string, password: string, stored?: Uint8Array, caller?: PasswordCaller) =>
     new Promise((resolve) => {
-      on.compare(
+      pool.compare(
         password,
         stored,
         (result) => resolve(result instanceof RosterError ? result.code : result),
@@ -47,52 +47,58 @@ describe('concurrent logins', () => {
     });
 
   it('share a hash computation only for the same user and password, whether or not the user exists', async () => {
-    const on = made(4);
-    const stored = (await hash(on, 'right')) as Uint8Array;
+    const pool = createPool(4);
+    const stored = (await hash(pool, 'right')) as Uint8Array;
     const attempts = [
       ['a', 'right', stored],
       ['a', 'wrong', stored],
       ['unknown', 'right', undefined],
     ] as const;
-    const round = () => Promise.all(attempts.map(([user, password, of]) => logIn(on, user, password, of)));
+    const round = () =>
+      Promise.all(attempts.map(([user, password, storedHash]) => logIn(pool, user, password, storedHash)));
     const rounds = Array.from({ length: 100 }, round);
-    const [fourth, rejected] = [logIn(on, 'also-unknown', 'right'), round()];
+    const [fourth, rejected] = [logIn(pool, 'also-unknown', 'right'), round()];
     expect(await Promise.all(rounds)).toEqual(Array(100).fill([true, false, false]));
     expect(await fourth).toBe(false);
     expect(await rejected, 'a full queue reveals nothing').toEqual(Array(3).fill('RequestTooManyRequests'));
   });
 
   it('are limited in number and unaffected when the first is canceled', async () => {
-    const on = made();
-    const stored = (await hash(on, 'right')) as Uint8Array;
+    const pool = createPool();
+    const stored = (await hash(pool, 'right')) as Uint8Array;
     let cancel = () => {};
-    const first = logIn(on, 'a', 'right', stored, {
+    const first = logIn(pool, 'a', 'right', stored, {
       onCancel: (listener) => {
         cancel = listener;
       },
     });
-    const others = Array.from({ length: PASSWORD_CALLERS_MAX }, () => logIn(on, 'a', 'right', stored));
+    const others = Array.from({ length: PASSWORD_CALLERS_MAX }, () => logIn(pool, 'a', 'right', stored));
     cancel();
     expect([await first, await others.pop()]).toEqual(['Other', 'RequestTooManyRequests']);
     expect(new Set(await Promise.all(others))).toEqual(new Set([true]));
   });
 
   it('are rejected immediately if the queue wait would exceed their deadline', async () => {
-    const on = new WorkerPasswords();
-    passwords = on;
-    await hash(on, 'sets the estimate');
-    const within = (remainingMs: number, user: number) =>
-      logIn(on, `${user}`, '', undefined, { remainingMs, onCancel() {} });
-    expect(await Promise.all([1, 1, 1, 600_000].map(within))).toEqual([false, false, 'RequestTooManyRequests', false]);
+    const pool = new WorkerPasswords();
+    passwords = pool;
+    await hash(pool, 'sets the estimate');
+    const logInWithDeadline = (remainingMs: number, user: number) =>
+      logIn(pool, `${user}`, '', undefined, { remainingMs, onCancel() {} });
+    expect(await Promise.all([1, 1, 1, 600_000].map(logInWithDeadline))).toEqual([
+      false,
+      false,
+      'RequestTooManyRequests',
+      false,
+    ]);
   });
 
   it('skip the round trip to the leader while the queue is full', async () => {
-    const on = made(1);
+    const pool = createPool(1);
     const [linearizableRead, done] = [vi.fn(), vi.fn()];
-    const context = { node: { linearizableRead }, machine: { auth: { enabled: true } }, security: { passwords: on } };
-    const method = authenticate(context as never) as UnaryMethod;
+    const context = { node: { linearizableRead }, machine: { auth: { enabled: true } }, security: { passwords: pool } };
+    const method = createAuthenticateMethod(context as never) as UnaryMethod;
     const attempt = () => method.handle({} as never, { name: 'b', password: '' }, done);
-    const queued = logIn(on, 'a', '');
+    const queued = logIn(pool, 'a', '');
     attempt();
     expect(done.mock.calls).toMatchObject([[{ code: 'RequestTooManyRequests' }]]);
     expect(linearizableRead).not.toHaveBeenCalled();
@@ -104,32 +110,34 @@ describe('concurrent logins', () => {
 
 describe('passwords', () => {
   it("are hashed in etcd's format, each with its own salt", async () => {
-    const on = made();
-    const [one, two] = [(await hash(on, 'pässword')) as Uint8Array, (await hash(on, 'pässword')) as Uint8Array];
+    const pool = createPool();
+    const [one, two] = [(await hash(pool, 'pässword')) as Uint8Array, (await hash(pool, 'pässword')) as Uint8Array];
     expect(text(one)).toMatch(/^\$2a\$04\$[./A-Za-z0-9]{53}$/);
     expect(text(two)).not.toBe(text(one));
-    expect([await compare(on, 'pässword', one), await compare(on, 'password', one)]).toEqual([true, false]);
-    expect(await compare(on, '', (await hash(on, '')) as Uint8Array)).toBe(true);
-    expect(await compare(on, '', one)).toBe(false);
-    expect(await compare(on, 'a\0b', (await hash(on, 'a\0c')) as Uint8Array), 'text after a zero byte counts').toBe(
+    expect([await compare(pool, 'pässword', one), await compare(pool, 'password', one)]).toEqual([true, false]);
+    expect(await compare(pool, '', (await hash(pool, '')) as Uint8Array)).toBe(true);
+    expect(await compare(pool, '', one)).toBe(false);
+    expect(await compare(pool, 'a\0b', (await hash(pool, 'a\0c')) as Uint8Array), 'text after a zero byte counts').toBe(
       false,
     );
   });
 
   it('match hashes from other implementations', async () => {
-    const on = made();
+    const pool = createPool();
     // Test vectors from OpenBSD and from golang.org/x/crypto/bcrypt, which etcd uses.
-    expect(await compare(on, 'allmine', bytes('$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga'))).toBe(
+    expect(await compare(pool, 'allmine', bytes('$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga'))).toBe(
       true,
     );
-    expect(await compare(on, 'U*U', bytes('$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'))).toBe(true);
-    expect(await compare(on, 'U*U*', bytes('$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'))).toBe(
+    expect(await compare(pool, 'U*U', bytes('$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'))).toBe(
+      true,
+    );
+    expect(await compare(pool, 'U*U*', bytes('$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'))).toBe(
       false,
     );
   });
 
   it('do not match an invalid hash', async () => {
-    const on = made();
+    const pool = createPool();
     for (const stored of [
       undefined,
       bytes(''),
@@ -137,55 +145,55 @@ describe('passwords', () => {
       bytes('$2a$04$'),
       bytes('$9a$04$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'),
     ]) {
-      expect(await compare(on, '', stored)).toBe(false);
+      expect(await compare(pool, '', stored)).toBe(false);
     }
-    expect([isSame('', ''), isSame('a', 'b'), isSame('a', 'a'), isSame('ab', 'a')]).toEqual([
-      false,
-      false,
-      true,
-      false,
-    ]);
+    expect([
+      constantTimeEqual('', ''),
+      constantTimeEqual('a', 'b'),
+      constantTimeEqual('a', 'a'),
+      constantTimeEqual('ab', 'a'),
+    ]).toEqual([false, false, true, false]);
   });
 
   it('wait in a bounded queue', async () => {
-    const on = made(3);
-    const answers = await Promise.all(Array.from({ length: 4 }, () => compare(on, 'x')));
-    expect(answers.map((answer) => (answer instanceof RosterError ? answer.code : answer))).toEqual([
+    const pool = createPool(3);
+    const results = await Promise.all(Array.from({ length: 4 }, () => compare(pool, 'x')));
+    expect(results.map((result) => (result instanceof RosterError ? result.code : result))).toEqual([
       false,
       false,
       false,
       'RequestTooManyRequests',
     ]);
-    expect(await compare(on, 'x'), 'there is room again').toBe(false);
+    expect(await compare(pool, 'x'), 'there is room again').toBe(false);
   });
 
   it('are no longer checked after the caller cancels', async () => {
-    const on = made(3);
-    const leave: (() => void)[] = [];
-    const caller = { onCancel: (listener: () => void) => leave.push(listener) };
+    const pool = createPool(3);
+    const cancelers: (() => void)[] = [];
+    const caller = { onCancel: (listener: () => void) => cancelers.push(listener) };
     // The first check would take weeks, so the others stay queued behind it.
     const settings = bytes(`$2a$31$${'C'.repeat(22)}`);
-    const answers = [settings, undefined, undefined].map(
+    const results = [settings, undefined, undefined].map(
       (stored) =>
         new Promise((resolve) => {
-          on.compare('x', stored, resolve, caller);
+          pool.compare('x', stored, resolve, caller);
         }),
     );
-    expect(await compare(on, 'x')).toMatchObject({ code: 'RequestTooManyRequests' });
-    leave[1]!();
-    expect(await answers[1]).toMatchObject({ message: 'the client canceled the request' });
-    leave[0]!();
-    expect(await answers[0]).toMatchObject({ message: 'the client canceled the request' });
-    expect(await answers[2]).toBe(false);
-    for (const again of leave) again();
-    expect(await compare(on, 'x'), 'later passwords are checked').toBe(false);
+    expect(await compare(pool, 'x')).toMatchObject({ code: 'RequestTooManyRequests' });
+    cancelers[1]!();
+    expect(await results[1]).toMatchObject({ message: 'the client canceled the request' });
+    cancelers[0]!();
+    expect(await results[0]).toMatchObject({ message: 'the client canceled the request' });
+    expect(await results[2]).toBe(false);
+    for (const cancel of cancelers) cancel();
+    expect(await compare(pool, 'x'), 'later passwords are checked').toBe(false);
   });
 
   it('are no longer checked once the server stops', async () => {
-    const on = made();
-    const waiting = compare(on, 'x');
-    await on.close();
-    expect([await waiting, await compare(on, 'x')]).toMatchObject([{ code: 'Stopped' }, { code: 'Stopped' }]);
+    const pool = createPool();
+    const waiting = compare(pool, 'x');
+    await pool.close();
+    expect([await waiting, await compare(pool, 'x')]).toMatchObject([{ code: 'Stopped' }, { code: 'Stopped' }]);
   });
 
   it('are never hashed on the main thread', () => {
@@ -204,7 +212,7 @@ describe('login rate limits', () => {
       gate.leave(remote, user, failed);
       return true;
     };
-    for (let i = 0; i < FAILURES_AT_ONCE_MAX; i++) expect(attempt(`1.2.3.4:${i}`, 'u')).toBe(true);
+    for (let i = 0; i < FAILURE_BURST_MAX; i++) expect(attempt(`1.2.3.4:${i}`, 'u')).toBe(true);
     expect(attempt('1.2.3.4:99', 'u')).toBe(false);
     expect(attempt('1.2.3.4:99', 'v')).toBe(true);
     expect(attempt('[::1]:99', 'u')).toBe(true);
@@ -229,9 +237,9 @@ describe('login rate limits', () => {
       gate.leave('a', user, true);
       return true;
     };
-    for (let i = 0; i < FAILURES_AT_ONCE_MAX; i++) fail('first');
+    for (let i = 0; i < FAILURE_BURST_MAX; i++) fail('first');
     expect(fail('first')).toBe(false);
-    for (let i = 0; i < FAILURES_REMEMBERED_MAX; i++) fail(`u${i}`);
+    for (let i = 0; i < TRACKED_FAILURES_MAX; i++) fail(`u${i}`);
     expect(fail('first')).toBe(true);
   });
 });

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { SignJWT } from 'jose';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
-import { readAuthToken, weakSecret } from '../../../../server/api/security/auth-token.ts';
+import { checkSecretStrength, readAuthToken } from '../../../../server/api/security/auth-token.ts';
 import { type JwtOptions, JwtTokens, VERIFIED_MAX } from '../../../../server/api/security/jwt-tokens.ts';
 import { SimpleTokens, TOKENS_PER_ENTRY_MAX } from '../../../../server/api/security/simple-tokens.ts';
 import type { KnownUser, Tokens } from '../../../../server/api/security/tokens.ts';
 import { bytes } from '../../../core/apply/harness.ts';
-import { Rig } from '../rpc/rig.ts';
+import { RpcHarness } from '../rpc/rig.ts';
 
 const TTL_SECONDS = 300;
 
@@ -18,14 +18,14 @@ const TTL_SECONDS = 300;
  * Creates one node with two members' token services. Each service learns about tokens used on the other only through
  * the log.
  */
-function rig() {
-  const r = new Rig();
+function createFixture() {
+  const r = new RpcHarness();
   const { machine, node } = r.context;
   const clock = { nowMs: () => r.ms };
   const propose = (request: object) => {
     let result: object | undefined;
-    node.propose(request, (answer) => {
-      result = answer;
+    node.propose(request, (response) => {
+      result = response;
     });
     r.settle();
     return result!;
@@ -41,30 +41,30 @@ function rig() {
     a,
     b,
     make,
-    issue(on: Tokens, revision = machine.auth.revision): string | RosterError {
+    issue(service: Tokens, revision = machine.auth.revision): string | RosterError {
       let token: string | RosterError | undefined;
-      on.issue('u', revision, (result) => {
+      service.issue('u', revision, (result) => {
         token = result;
       });
       r.settle();
       return token!;
     },
-    use(on: Tokens, token: string): string | undefined {
+    use(service: Tokens, token: string): string | undefined {
       let found: KnownUser | undefined;
-      on.identify(token, (identity) => {
+      service.identify(token, (identity) => {
         found = identity;
       });
       r.settle();
       return found?.user;
     },
     /** Advances the clock and runs both members' periodic work once per second. */
-    pass(seconds: number, each: () => void = () => {}) {
+    pass(seconds: number, onSecond: () => void = () => {}) {
       for (let i = 0; i < seconds; i++) {
         r.ms += 1000;
         a.tick();
         b.tick();
         r.settle();
-        each();
+        onSecond();
       }
     },
   };
@@ -72,7 +72,7 @@ function rig() {
 
 describe('simple tokens', () => {
   it("use etcd's format and are valid on every member", () => {
-    const { a, b, issue, use } = rig();
+    const { a, b, issue, use } = createFixture();
     const token = issue(a) as string;
     expect(token).toMatch(/^[A-Za-z]{16}\.\d+$/);
     expect(issue(a)).not.toBe(token);
@@ -80,15 +80,15 @@ describe('simple tokens', () => {
   });
 
   it('can be revoked on every member', () => {
-    const { r, a, b, issue, use } = rig();
-    const [ended, other] = [issue(a) as string, issue(a) as string];
-    b.end(ended, () => {});
+    const { r, a, b, issue, use } = createFixture();
+    const [revoked, other] = [issue(a) as string, issue(a) as string];
+    b.end(revoked, () => {});
     r.settle();
-    expect([use(a, ended), use(b, ended), use(a, other)]).toEqual([undefined, undefined, 'u']);
+    expect([use(a, revoked), use(b, revoked), use(a, other)]).toEqual([undefined, undefined, 'u']);
   });
 
   it('expire when no member has used them for their TTL', () => {
-    const { a, b, auth, issue, use, pass } = rig();
+    const { a, b, auth, issue, use, pass } = createFixture();
     const token = issue(a) as string;
     pass(TTL_SECONDS - 1);
     expect(use(b, token)).toBe('u');
@@ -100,14 +100,14 @@ describe('simple tokens', () => {
   });
 
   it('stay valid after a restart', () => {
-    const { a, make, issue, use, pass } = rig();
+    const { a, make, issue, use, pass } = createFixture();
     const token = issue(a) as string;
     pass(TTL_SECONDS - 1);
     expect(use(make(), token)).toBe('u');
   });
 
   it('are renewed in batches to limit log entries', () => {
-    const { r, a, auth, issue, use, pass } = rig();
+    const { r, a, auth, issue, use, pass } = createFixture();
     const tokens = Array.from({ length: 5 }, () => issue(a) as string);
     const before = r.context.machine.appliedIndex;
     pass(TTL_SECONDS, () => {
@@ -119,13 +119,13 @@ describe('simple tokens', () => {
   });
 
   it('are not issued if auth has changed since the password check', () => {
-    const { a, auth, issue } = rig();
+    const { a, auth, issue } = createFixture();
     expect(issue(a, auth.revision - 1)).toMatchObject({ code: 'AuthOldRevision' });
     expect(auth.tokens.size).toBe(0);
   });
 
   it('are invalid if altered', () => {
-    const { a, issue, use } = rig();
+    const { a, issue, use } = createFixture();
     const token = issue(a) as string;
     const [secret, index] = token.split('.') as [string, string];
     for (const other of [
@@ -143,7 +143,7 @@ describe('simple tokens', () => {
   });
 
   it('are checked after a read index if the member has not yet applied their index', () => {
-    const { r, a, use } = rig();
+    const { r, a, use } = createFixture();
     const reads = vi.spyOn(r.node, 'linearizableRead');
     expect(use(a, 'abcdefghijklmnop.1')).toBeUndefined();
     expect(reads).not.toHaveBeenCalled();
@@ -152,36 +152,36 @@ describe('simple tokens', () => {
   });
 });
 
-let folder: string;
+let directory: string;
 const files: Record<string, string> = {};
 let rsa: { publicKey: KeyObject; privateKey: KeyObject };
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'roster-jwt-'));
+  directory = mkdtempSync(join(tmpdir(), 'roster-jwt-'));
   const save = (name: string, content: string | Buffer) => {
-    files[name] = join(folder, name);
+    files[name] = join(directory, name);
     writeFileSync(files[name], content);
   };
-  const pair = (name: string, keys: { publicKey: KeyObject; privateKey: KeyObject }) => {
+  const saveKeyPair = (name: string, keys: { publicKey: KeyObject; privateKey: KeyObject }) => {
     save(`${name}.pub`, keys.publicKey.export({ type: 'spki', format: 'pem' }));
     save(name, keys.privateKey.export({ type: 'pkcs8', format: 'pem' }));
     return keys;
   };
-  rsa = pair('rsa', generateKeyPairSync('rsa', { modulusLength: 2048 }));
-  pair('p256', generateKeyPairSync('ec', { namedCurve: 'prime256v1' }));
-  pair('p384', generateKeyPairSync('ec', { namedCurve: 'secp384r1' }));
-  pair('p521', generateKeyPairSync('ec', { namedCurve: 'secp521r1' }));
-  pair('ed', generateKeyPairSync('ed25519'));
+  rsa = saveKeyPair('rsa', generateKeyPairSync('rsa', { modulusLength: 2048 }));
+  saveKeyPair('p256', generateKeyPairSync('ec', { namedCurve: 'prime256v1' }));
+  saveKeyPair('p384', generateKeyPairSync('ec', { namedCurve: 'secp384r1' }));
+  saveKeyPair('p521', generateKeyPairSync('ec', { namedCurve: 'secp521r1' }));
+  saveKeyPair('ed', generateKeyPairSync('ed25519'));
   save('secret', Buffer.alloc(64, 's'));
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-const jwt = (options: string) => readAuthToken(`jwt,${options}`) as JwtOptions;
-const issued = (tokens: Tokens, revision = 3) =>
+const parseJwtOptions = (options: string) => readAuthToken(`jwt,${options}`) as JwtOptions;
+const issueToken = (tokens: Tokens, revision = 3) =>
   new Promise<string | RosterError>((resolve) => {
     tokens.issue('u', revision, resolve);
   });
-const found = (tokens: Tokens, token: string) =>
+const identifyUser = (tokens: Tokens, token: string) =>
   new Promise<KnownUser | undefined>((resolve) => {
     tokens.identify(token, resolve);
   });
@@ -200,33 +200,35 @@ describe('JSON Web Tokens', () => {
         ['HS512', 'secret'],
       ]),
   )('are signed and verified with method %s and key %s', async (method, key) => {
-    const options = jwt(`sign-method=${method},priv-key=${files[key!]!}`);
+    const options = parseJwtOptions(`sign-method=${method},priv-key=${files[key!]!}`);
     expect(options.ttlSeconds).toBe(300);
     const tokens = new JwtTokens(options);
-    const token = (await issued(tokens)) as string;
-    expect(await found(tokens, token)).toEqual({ user: 'u', revision: 3 });
-    expect(await found(new JwtTokens(options), token), 'on another member').toEqual({ user: 'u', revision: 3 });
+    const token = (await issueToken(tokens)) as string;
+    expect(await identifyUser(tokens, token)).toEqual({ user: 'u', revision: 3 });
+    expect(await identifyUser(new JwtTokens(options), token), 'on another member').toEqual({ user: 'u', revision: 3 });
     const claims = JSON.parse(Buffer.from(token.split('.')[1]!, 'base64url').toString()) as Record<string, unknown>;
     expect(Object.keys(claims).sort()).toEqual(['exp', 'revision', 'username']);
-    expect(await found(tokens, `${token.slice(0, -4)}AAAA`)).toBeUndefined();
+    expect(await identifyUser(tokens, `${token.slice(0, -4)}AAAA`)).toBeUndefined();
   });
 
   it('can be verified but not issued without a private key', async () => {
-    const signing = new JwtTokens(jwt(`sign-method=RS256,priv-key=${files.rsa!},pub-key=${files['rsa.pub']!}`));
-    const checking = new JwtTokens(jwt(`sign-method=RS256,pub-key=${files['rsa.pub']!}`));
-    expect(await found(checking, (await issued(signing)) as string)).toEqual({ user: 'u', revision: 3 });
-    const refusal = (await issued(checking)) as RosterError;
-    expect({ status: refusal.status, message: refusal.message }).toEqual({
+    const signer = new JwtTokens(
+      parseJwtOptions(`sign-method=RS256,priv-key=${files.rsa!},pub-key=${files['rsa.pub']!}`),
+    );
+    const verifier = new JwtTokens(parseJwtOptions(`sign-method=RS256,pub-key=${files['rsa.pub']!}`));
+    expect(await identifyUser(verifier, (await issueToken(signer)) as string)).toEqual({ user: 'u', revision: 3 });
+    const error = (await issueToken(verifier)) as RosterError;
+    expect({ status: error.status, message: error.message }).toEqual({
       status: 2,
       message: 'auth: token signing attempted with verify-only key',
     });
   });
 
   it('expire on time, even if their verification is cached', async () => {
-    const tokens = new JwtTokens(jwt(`sign-method=HS256,priv-key=${files.secret!},ttl=10m`));
+    const tokens = new JwtTokens(parseJwtOptions(`sign-method=HS256,priv-key=${files.secret!},ttl=10m`));
     const now = vi.spyOn(Date, 'now').mockReturnValue(1_700_000_000_000);
     try {
-      const token = (await issued(tokens)) as string;
+      const token = (await issueToken(tokens)) as string;
       const exp = 1_700_000_600;
       expect(JSON.parse(Buffer.from(token.split('.')[1]!, 'base64url').toString())).toMatchObject({ exp });
     } finally {
@@ -235,23 +237,23 @@ describe('JSON Web Tokens', () => {
     const secret = createSecretKey(Buffer.alloc(64, 's'));
     const sign = (claims: object) => new SignJWT({ ...claims }).setProtectedHeader({ alg: 'HS256' }).sign(secret);
     const seconds = Math.floor(Date.now() / 1000);
-    expect(await found(tokens, await sign({ username: 'u', revision: 1, exp: seconds - 1 }))).toBeUndefined();
+    expect(await identifyUser(tokens, await sign({ username: 'u', revision: 1, exp: seconds - 1 }))).toBeUndefined();
     const short = await sign({ username: 'u', revision: 1, exp: seconds + 100 });
-    expect(await found(tokens, short)).toBeDefined();
+    expect(await identifyUser(tokens, short)).toBeDefined();
     const later = vi.spyOn(Date, 'now').mockReturnValue((seconds + 101) * 1000);
     try {
-      expect(await found(tokens, short), 'its verification is cached').toBeUndefined();
+      expect(await identifyUser(tokens, short), 'its verification is cached').toBeUndefined();
     } finally {
       later.mockRestore();
     }
   });
 
   it('must contain a user name and a revision, and use the configured method (etcd PR 15676)', async () => {
-    const options = jwt(`sign-method=RS256,priv-key=${files.rsa!}`);
+    const options = parseJwtOptions(`sign-method=RS256,priv-key=${files.rsa!}`);
     const tokens = new JwtTokens(options);
     const sign = (claims: object, alg = 'RS256', key: KeyObject = rsa.privateKey) =>
       new SignJWT({ ...claims }).setProtectedHeader({ alg }).sign(key);
-    expect(await found(tokens, await sign({ username: 'u', revision: 1 }))).toBeDefined();
+    expect(await identifyUser(tokens, await sign({ username: 'u', revision: 1 }))).toBeDefined();
     for (const claims of [
       {},
       { username: 'u' },
@@ -263,29 +265,34 @@ describe('JSON Web Tokens', () => {
       { username: 'u', revision: 1.5 },
       { username: ['u'], revision: 1 },
     ]) {
-      expect(await found(tokens, await sign(claims)), JSON.stringify(claims)).toBeUndefined();
+      expect(await identifyUser(tokens, await sign(claims)), JSON.stringify(claims)).toBeUndefined();
     }
-    expect(await found(tokens, await sign({ username: 'u', revision: 1 }, 'RS512')), 'another method').toBeUndefined();
+    expect(
+      await identifyUser(tokens, await sign({ username: 'u', revision: 1 }, 'RS512')),
+      'another method',
+    ).toBeUndefined();
     const publicAsSecret = createSecretKey(rsa.publicKey.export({ type: 'spki', format: 'der' }));
-    expect(await found(tokens, await sign({ username: 'u', revision: 1 }, 'HS256', publicAsSecret))).toBeUndefined();
-    for (const nonsense of ['', 'a.b.c', '..', 'x'.repeat(10_000)])
-      expect(await found(tokens, nonsense)).toBeUndefined();
+    expect(
+      await identifyUser(tokens, await sign({ username: 'u', revision: 1 }, 'HS256', publicAsSecret)),
+    ).toBeUndefined();
+    for (const garbage of ['', 'a.b.c', '..', 'x'.repeat(10_000)])
+      expect(await identifyUser(tokens, garbage)).toBeUndefined();
   });
 
   it('are cached up to a limit', async () => {
-    const tokens = new JwtTokens(jwt(`sign-method=HS256,priv-key=${files.secret!}`));
-    const first = (await issued(tokens, 0)) as string;
-    await found(tokens, first);
-    for (let i = 1; i <= VERIFIED_MAX; i++) await found(tokens, (await issued(tokens, i)) as string);
-    let answered = false;
-    const asked = new Promise<void>((resolve) => {
+    const tokens = new JwtTokens(parseJwtOptions(`sign-method=HS256,priv-key=${files.secret!}`));
+    const first = (await issueToken(tokens, 0)) as string;
+    await identifyUser(tokens, first);
+    for (let i = 1; i <= VERIFIED_MAX; i++) await identifyUser(tokens, (await issueToken(tokens, i)) as string);
+    let completed = false;
+    const pending = new Promise<void>((resolve) => {
       tokens.identify(first, () => {
-        answered = true;
+        completed = true;
         resolve();
       });
     });
-    expect(answered, 'the first token is no longer cached and must be verified').toBe(false);
-    await asked;
+    expect(completed, 'the first token is no longer cached and must be verified').toBe(false);
+    await pending;
   });
 });
 
@@ -307,40 +314,44 @@ describe('--auth-token', () => {
     ['jwt,sign-method=ES256,priv-key=P384', /cannot use a key of type ec/],
     ['jwt,sign-method=RS256,priv-key=RSA,pub-key=P384PUB', /cannot use/],
     ['jwt,sign-method=ES256,priv-key=P256,pub-key=P384PUB', /cannot use/],
-  ])('rejects "%s"', (value, why) => {
+  ])('rejects "%s"', (value, expectedError) => {
     const names: Record<string, string> = { RSA: 'rsa', P384PUB: 'p384.pub', P384: 'p384', P256: 'p256' };
     const named = value.replace(/\b(?:RSA|P384PUB|P384|P256)\b/g, (name) => files[names[name]!]!);
-    expect(() => readAuthToken(named)).toThrow(why);
+    expect(() => readAuthToken(named)).toThrow(expectedError);
   });
 
   it.each(['RS256', 'PS512'])('rejects an RSA key that is too short for %s', (method) => {
     const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 1024 });
     const save = (name: string, key: KeyObject, type: 'pkcs8' | 'spki') => {
-      writeFileSync(join(folder, name), key.export({ type, format: 'pem' } as never));
-      return join(folder, name);
+      writeFileSync(join(directory, name), key.export({ type, format: 'pem' } as never));
+      return join(directory, name);
     };
-    const [own, shared] = [save('rsa1024', privateKey, 'pkcs8'), save('rsa1024.pub', publicKey, 'spki')];
-    const why = `is a 1024-bit RSA key, but ${method} requires at least 2048 bits: generate a new key`;
-    expect(() => readAuthToken(`jwt,sign-method=${method},priv-key=${own}`)).toThrow(`priv-key=${own} ${why}`);
-    expect(() => readAuthToken(`jwt,sign-method=${method},pub-key=${shared}`)).toThrow(`pub-key=${shared} ${why}`);
+    const [privatePath, publicPath] = [save('rsa1024', privateKey, 'pkcs8'), save('rsa1024.pub', publicKey, 'spki')];
+    const reason = `is a 1024-bit RSA key, but ${method} requires at least 2048 bits: generate a new key`;
+    expect(() => readAuthToken(`jwt,sign-method=${method},priv-key=${privatePath}`)).toThrow(
+      `priv-key=${privatePath} ${reason}`,
+    );
+    expect(() => readAuthToken(`jwt,sign-method=${method},pub-key=${publicPath}`)).toThrow(
+      `pub-key=${publicPath} ${reason}`,
+    );
   });
 
   it('rejects an empty secret and warns about a short secret', () => {
-    const secret = join(folder, 'some-secret');
+    const secret = join(directory, 'some-secret');
     const read = (bytes: number, method: string) => {
       writeFileSync(secret, 's'.repeat(bytes));
       return readAuthToken(`jwt,sign-method=${method},priv-key=${secret}`) as JwtOptions;
     };
     expect(() => read(0, 'HS256')).toThrow('the file is empty; it must contain the shared secret');
-    expect(weakSecret(read(8, 'HS256'))).toContain('8 bytes; use at least 32 random bytes for HS256');
-    expect(weakSecret(read(32, 'HS512'))).toContain('32 bytes; use at least 64 random bytes for HS512');
-    expect(weakSecret(read(32, 'HS256'))).toBeUndefined();
-    expect(weakSecret(jwt(`sign-method=RS256,priv-key=${files.rsa!}`))).toBeUndefined();
+    expect(checkSecretStrength(read(8, 'HS256'))).toContain('8 bytes; use at least 32 random bytes for HS256');
+    expect(checkSecretStrength(read(32, 'HS512'))).toContain('32 bytes; use at least 64 random bytes for HS512');
+    expect(checkSecretStrength(read(32, 'HS256'))).toBeUndefined();
+    expect(checkSecretStrength(parseJwtOptions(`sign-method=RS256,priv-key=${files.rsa!}`))).toBeUndefined();
   });
 
   it('rejects a mismatched key pair', () => {
     const other = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    const path = join(folder, 'other.pub');
+    const path = join(directory, 'other.pub');
     writeFileSync(path, other.publicKey.export({ type: 'spki', format: 'pem' }));
     expect(() => readAuthToken(`jwt,sign-method=RS256,priv-key=${files.rsa!},pub-key=${path}`)).toThrow(/do not match/);
     expect(readAuthToken('simple')).toBe('simple');

@@ -23,16 +23,16 @@ interface Case {
   readonly type?: string;
 }
 
-const c = (method: string, path: string, who: readonly User[], body?: string): Case => ({
+const httpCase = (method: string, path: string, who: readonly User[], body?: string): Case => ({
   method,
   path,
   who,
   ...(body === undefined ? {} : { body }),
 });
-const keys = (method: string, path: string, who: readonly User[], body?: string) =>
-  c(method, `/v2/keys${path}`, who, body);
-const json = (method: string, path: string, body: object): Case => ({
-  ...c(method, path, ROOT, JSON.stringify(body)),
+const keysCase = (method: string, path: string, who: readonly User[], body?: string) =>
+  httpCase(method, `/v2/keys${path}`, who, body);
+const jsonCase = (method: string, path: string, body: object): Case => ({
+  ...httpCase(method, path, ROOT, JSON.stringify(body)),
   type: 'application/json',
 });
 
@@ -43,67 +43,67 @@ const WRITE_FILE = ['writer', 'both', 'exact', 'inside', 'root'] as const;
 const BOTH_FILE = ['both', 'exact', 'inside', 'root'] as const;
 
 const CASES: readonly Case[] = [
-  keys('GET', '/p/f', READ_FILE),
-  keys('HEAD', '/p/f', READ_FILE),
-  keys('GET', '/p/f?quorum=true', READ_FILE),
-  keys('GET', '/p/none', ['reader', 'both', 'inside', 'root']),
-  keys('GET', '/p', READ),
-  keys('GET', '/p?recursive=true', READ),
-  keys('GET', '/p/', ['reader', 'both', 'inside', 'root']),
-  keys('GET', '/p/?recursive=true', ['reader', 'both', 'inside', 'root']),
-  keys(
+  keysCase('GET', '/p/f', READ_FILE),
+  keysCase('HEAD', '/p/f', READ_FILE),
+  keysCase('GET', '/p/f?quorum=true', READ_FILE),
+  keysCase('GET', '/p/none', ['reader', 'both', 'inside', 'root']),
+  keysCase('GET', '/p', READ),
+  keysCase('GET', '/p?recursive=true', READ),
+  keysCase('GET', '/p/', ['reader', 'both', 'inside', 'root']),
+  keysCase('GET', '/p/?recursive=true', ['reader', 'both', 'inside', 'root']),
+  keysCase(
     'GET',
     '/p/f/',
     READ_FILE.filter((user) => user !== 'exact'),
   ),
-  keys('GET', '/', ROOT),
-  keys('GET', '/?recursive=true', ROOT),
-  keys('GET', '/q/f', ROOT),
-  keys('GET', '/q', ROOT),
-  keys('GET', '/', ROOT),
-  keys('GET', '/p/f?wait=true&waitIndex=1', READ_FILE),
-  keys('GET', '/p?wait=true&recursive=true&waitIndex=1', READ),
-  keys('GET', '/?wait=true&recursive=true&waitIndex=1', ROOT),
-  keys('GET', '/q/f?wait=true&waitIndex=1', ROOT),
-  keys('PUT', '/p/f', WRITE_FILE, 'value=1'),
-  keys('PUT', '/p/f?prevExist=true', WRITE_FILE, 'value=1'),
-  keys('PUT', '/p/f', WRITE_FILE, 'value=1&ttl=1000'),
-  keys('PUT', '/p/f', WRITE_FILE, 'refresh=true&ttl=1000'),
-  keys('PUT', '/p/f?prevValue=no', BOTH_FILE, 'value=1'),
-  keys('PUT', '/p/f?prevIndex=1', BOTH_FILE, 'value=1'),
-  keys('PUT', '/p/d?dir=true&prevExist=true', ['writer', 'both', 'inside', 'root']),
-  keys('PUT', '/p?dir=true&prevExist=true&ttl=1000', WRITE),
-  keys('PUT', '/p?prevExist=true', WRITE, 'ttl=1000'),
-  keys('PUT', '/q/f', ROOT, 'value=1'),
-  keys('PUT', '/pq', ['writer', 'both', 'root'], 'value=1'),
-  keys('POST', '/p/d', ['writer', 'both', 'inside', 'root'], 'value=1'),
-  keys('POST', '/p', ['writer', 'both', 'inside', 'root'], 'value=1'),
-  keys('POST', '/q', ROOT, 'value=1'),
-  keys('POST', '/', ROOT, 'value=1'),
-  keys('DELETE', '/p/none', ['writer', 'both', 'inside', 'root']),
-  keys('DELETE', '/p/f?prevValue=no', BOTH_FILE),
-  keys('DELETE', '/p/none?recursive=true', ['writer', 'both', 'inside', 'root']),
-  keys('DELETE', '/p/f/x?recursive=true', ['writer', 'both', 'inside', 'root']),
-  keys('DELETE', '/?recursive=true', ROOT),
-  keys('DELETE', '/q/f', ROOT),
-  c('GET', '/v2/machines', ALL),
-  c('GET', '/v2/members', ALL),
-  c('GET', '/v2/members/leader', ALL),
-  json('POST', '/v2/members', { peerURLs: ['nonsense'] }),
-  json('PUT', '/v2/members/12', { peerURLs: ['http://127.0.0.1:1'] }),
-  c('DELETE', '/v2/members/12', ROOT),
-  c('GET', '/v2/stats/self', ALL),
-  c('GET', '/v2/stats/leader', ALL),
-  c('GET', '/v2/stats/store', ALL),
-  c('PUT', '/v2/auth/enable', ROOT),
-  c('GET', '/v2/auth/users', ROOT),
-  c('GET', '/v2/auth/users/reader', ROOT),
-  c('PUT', '/v2/auth/users/reader', ROOT, '{}'),
-  c('DELETE', '/v2/auth/users/nobody', ROOT),
-  c('GET', '/v2/auth/roles', ROOT),
-  c('GET', '/v2/auth/roles/reader', ROOT),
-  c('PUT', '/v2/auth/roles/reader', ROOT, '{}'),
-  c('DELETE', '/v2/auth/roles/nothing', ROOT),
+  keysCase('GET', '/', ROOT),
+  keysCase('GET', '/?recursive=true', ROOT),
+  keysCase('GET', '/q/f', ROOT),
+  keysCase('GET', '/q', ROOT),
+  keysCase('GET', '/', ROOT),
+  keysCase('GET', '/p/f?wait=true&waitIndex=1', READ_FILE),
+  keysCase('GET', '/p?wait=true&recursive=true&waitIndex=1', READ),
+  keysCase('GET', '/?wait=true&recursive=true&waitIndex=1', ROOT),
+  keysCase('GET', '/q/f?wait=true&waitIndex=1', ROOT),
+  keysCase('PUT', '/p/f', WRITE_FILE, 'value=1'),
+  keysCase('PUT', '/p/f?prevExist=true', WRITE_FILE, 'value=1'),
+  keysCase('PUT', '/p/f', WRITE_FILE, 'value=1&ttl=1000'),
+  keysCase('PUT', '/p/f', WRITE_FILE, 'refresh=true&ttl=1000'),
+  keysCase('PUT', '/p/f?prevValue=no', BOTH_FILE, 'value=1'),
+  keysCase('PUT', '/p/f?prevIndex=1', BOTH_FILE, 'value=1'),
+  keysCase('PUT', '/p/d?dir=true&prevExist=true', ['writer', 'both', 'inside', 'root']),
+  keysCase('PUT', '/p?dir=true&prevExist=true&ttl=1000', WRITE),
+  keysCase('PUT', '/p?prevExist=true', WRITE, 'ttl=1000'),
+  keysCase('PUT', '/q/f', ROOT, 'value=1'),
+  keysCase('PUT', '/pq', ['writer', 'both', 'root'], 'value=1'),
+  keysCase('POST', '/p/d', ['writer', 'both', 'inside', 'root'], 'value=1'),
+  keysCase('POST', '/p', ['writer', 'both', 'inside', 'root'], 'value=1'),
+  keysCase('POST', '/q', ROOT, 'value=1'),
+  keysCase('POST', '/', ROOT, 'value=1'),
+  keysCase('DELETE', '/p/none', ['writer', 'both', 'inside', 'root']),
+  keysCase('DELETE', '/p/f?prevValue=no', BOTH_FILE),
+  keysCase('DELETE', '/p/none?recursive=true', ['writer', 'both', 'inside', 'root']),
+  keysCase('DELETE', '/p/f/x?recursive=true', ['writer', 'both', 'inside', 'root']),
+  keysCase('DELETE', '/?recursive=true', ROOT),
+  keysCase('DELETE', '/q/f', ROOT),
+  httpCase('GET', '/v2/machines', ALL),
+  httpCase('GET', '/v2/members', ALL),
+  httpCase('GET', '/v2/members/leader', ALL),
+  jsonCase('POST', '/v2/members', { peerURLs: ['nonsense'] }),
+  jsonCase('PUT', '/v2/members/12', { peerURLs: ['http://127.0.0.1:1'] }),
+  httpCase('DELETE', '/v2/members/12', ROOT),
+  httpCase('GET', '/v2/stats/self', ALL),
+  httpCase('GET', '/v2/stats/leader', ALL),
+  httpCase('GET', '/v2/stats/store', ALL),
+  httpCase('PUT', '/v2/auth/enable', ROOT),
+  httpCase('GET', '/v2/auth/users', ROOT),
+  httpCase('GET', '/v2/auth/users/reader', ROOT),
+  httpCase('PUT', '/v2/auth/users/reader', ROOT, '{}'),
+  httpCase('DELETE', '/v2/auth/users/nobody', ROOT),
+  httpCase('GET', '/v2/auth/roles', ROOT),
+  httpCase('GET', '/v2/auth/roles/reader', ROOT),
+  httpCase('PUT', '/v2/auth/roles/reader', ROOT, '{}'),
+  httpCase('DELETE', '/v2/auth/roles/nothing', ROOT),
 ];
 
 let member: TestMember;
@@ -116,7 +116,7 @@ interface Reply {
 }
 
 /** Sends a request. For an accepted watch, resolves with the status and an empty body. */
-function ask({ method, path, body, type }: Case, headers: Record<string, string>): Promise<Reply> {
+function sendRequest({ method, path, body, type }: Case, headers: Record<string, string>): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const form = body === undefined ? {} : { 'Content-Type': type ?? 'application/x-www-form-urlencoded' };
     const request = httpRequest(
@@ -140,7 +140,7 @@ function ask({ method, path, body, type }: Case, headers: Record<string, string>
   });
 }
 
-const basic = (user: string, password: string) => ({ Authorization: `Basic ${btoa(`${user}:${password}`)}` });
+const basicAuth = (user: string, password: string) => ({ Authorization: `Basic ${btoa(`${user}:${password}`)}` });
 
 beforeAll(async () => {
   member = await TestMember.start();
@@ -168,20 +168,20 @@ beforeAll(async () => {
   await change('AuthEnable', {});
   for (const name of USERS) tokens.set(name, await member.login(name, `${name}'s`));
   // This successful request makes the server cache the old password.
-  expect((await ask(keys('GET', '/p/f', ALL), basic('changed', "changed's"))).status).toBe(200);
+  expect((await sendRequest(keysCase('GET', '/p/f', ALL), basicAuth('changed', "changed's"))).status).toBe(200);
   await change('UserChangePassword', { name: 'changed', password: 'new' }, { token: tokens.get('root')! });
 });
 afterAll(async () => {
   await member.stop();
 });
 
-const BAD: readonly (readonly [string, () => Record<string, string>])[] = [
+const BAD_CREDENTIALS: readonly (readonly [string, () => Record<string, string>])[] = [
   ['no credentials', () => ({})],
-  ['a wrong password', () => basic('root', 'wrong')],
-  ['an empty password', () => basic('root', '')],
-  ['an unknown user', () => basic('stranger', 'x')],
-  ['an empty user', () => basic('', '')],
-  ['the previous password', () => basic('changed', "changed's")],
+  ['a wrong password', () => basicAuth('root', 'wrong')],
+  ['an empty password', () => basicAuth('root', '')],
+  ['an unknown user', () => basicAuth('stranger', 'x')],
+  ['an empty user', () => basicAuth('', '')],
+  ['the previous password', () => basicAuth('changed', "changed's")],
   ['credentials without a colon', () => ({ Authorization: `Basic ${btoa('root')}` })],
   ['an unsupported scheme', () => ({ Authorization: 'Digest x' })],
   ['an invalid token', () => ({ Authorization: 'aaaa.1' })],
@@ -189,40 +189,42 @@ const BAD: readonly (readonly [string, () => Record<string, string>])[] = [
 ];
 
 describe('the v2 API with auth enabled', () => {
-  it.each(CASES.map((each) => [`${each.method} ${each.path} ${each.body ?? ''}`.trim(), each] as const))(
-    'enforces permissions for %s',
-    async (_name, each) => {
-      for (const user of USERS) {
-        const credentials = [basic(user, `${user}'s`), { Authorization: tokens.get(user)! }];
-        for (const headers of credentials) {
-          const { status } = await ask(each, headers);
-          expect(status === 401 ? 'refused' : 'may', user).toBe(each.who.includes(user) ? 'may' : 'refused');
-          cells++;
-        }
-      }
-      for (const [what, headers] of BAD) {
-        const { status, text } = await ask(each, headers());
-        // After too many failures, the server rejects credentials without checking them.
-        const refused = status === 401 || (status === 500 && text.includes('too many requests'));
-        expect(refused, `${what}: ${status} ${text}`).toBe(true);
+  it.each(
+    CASES.map((testCase) => [`${testCase.method} ${testCase.path} ${testCase.body ?? ''}`.trim(), testCase] as const),
+  )('enforces permissions for %s', async (_name, testCase) => {
+    for (const user of USERS) {
+      const credentials = [basicAuth(user, `${user}'s`), { Authorization: tokens.get(user)! }];
+      for (const headers of credentials) {
+        const { status } = await sendRequest(testCase, headers);
+        expect(status === 401 ? 'refused' : 'may', user).toBe(testCase.who.includes(user) ? 'may' : 'refused');
         cells++;
       }
-    },
-  );
+    }
+    for (const [description, headers] of BAD_CREDENTIALS) {
+      const { status, text } = await sendRequest(testCase, headers());
+      // After too many failures, the server rejects credentials without checking them.
+      const isRejected = status === 401 || (status === 500 && text.includes('too many requests'));
+      expect(isRejected, `${description}: ${status} ${text}`).toBe(true);
+      cells++;
+    }
+  });
 
   it('reports whether auth is enabled to unauthenticated clients', async () => {
-    expect(await ask(c('GET', '/v2/auth/enable', ALL), {})).toMatchObject({ status: 200, text: '{"enabled":true}\n' });
+    expect(await sendRequest(httpCase('GET', '/v2/auth/enable', ALL), {})).toMatchObject({
+      status: 200,
+      text: '{"enabled":true}\n',
+    });
   });
 
   it('hides previous values from write-only users', async () => {
-    const asWriter = basic('writer', "writer's");
-    const put = (body: string, query = '') => ask(keys('PUT', `/p/secret${query}`, ALL, body), asWriter);
-    await ask(keys('PUT', '/p/secret', ALL, 'value=hush'), basic('root', "root's"));
+    const asWriter = basicAuth('writer', "writer's");
+    const put = (body: string, query = '') => sendRequest(keysCase('PUT', `/p/secret${query}`, ALL, body), asWriter);
+    await sendRequest(keysCase('PUT', '/p/secret', ALL, 'value=hush'), basicAuth('root', "root's"));
     for (const { status, text } of [
       await put('refresh=true&ttl=1000'),
       await put('refresh=true&ttl=1000', '?prevExist=true'),
       await put('ttl=1000&value=mine', '?prevExist=true'),
-      await ask(keys('DELETE', '/p/secret', ALL), asWriter),
+      await sendRequest(keysCase('DELETE', '/p/secret', ALL), asWriter),
     ]) {
       expect(status).toBeLessThan(300);
       expect(text).not.toContain('hush');
@@ -234,7 +236,7 @@ describe('the v2 API with auth enabled', () => {
     const ended = new Promise<void>((resolve, reject) => {
       const request = httpRequest(
         `http://${member.endpoint}/v2/keys/p?wait=true&recursive=true&stream=true`,
-        { headers: basic('both', "both's"), agent: false },
+        { headers: basicAuth('both', "both's"), agent: false },
         (response) => {
           response.resume().on('end', resolve);
           const token = tokens.get('root')!;
@@ -250,7 +252,7 @@ describe('the v2 API with auth enabled', () => {
   });
 
   it('covers each request with every user and token', () => {
-    expect(cells).toBe(CASES.length * (2 * USERS.length + BAD.length));
+    expect(cells).toBe(CASES.length * (2 * USERS.length + BAD_CREDENTIALS.length));
     process.stdout.write(`v2 auth matrix: ${cells} cells\n`);
   });
 });

@@ -6,83 +6,83 @@ import { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { rosterError } from '../../../../core/errors.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { PutRequest } from '../../../../core/wire/messages.ts';
 import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
 import { writeJson, writeYaml } from '../../../../model/config/writers.ts';
 import { mountGateway } from '../../../../server/api/gateway/gateway.ts';
-import { kvApp } from '../../../../server/api/kv/app.ts';
+import { createKvApp } from '../../../../server/api/kv/app.ts';
 import { ReadBudget } from '../../../../server/api/rpc/read-budget.ts';
-import { configApp } from '../../../../server/api/spring/app.ts';
+import { createConfigApp } from '../../../../server/api/spring/app.ts';
 import { PLACEHOLDERS_MAX } from '../../../../server/api/spring/placeholders.ts';
 import { buildTree, CONTAINERS_MAX } from '../../../../server/api/spring/properties.ts';
 import { KEYS_MAX } from '../../../../server/api/spring/sources.ts';
 import { type Work, WorkQueue } from '../../../../server/api/spring/work-queue.ts';
 import { mountV2, type V2Options } from '../../../../server/api/v2/mount.ts';
-import { Rig } from '../rpc/rig.ts';
+import { RpcHarness } from '../rpc/rig.ts';
 
 const MIB = 2 ** 20;
 
-let rig: Rig;
+let harness: RpcHarness;
 let app: Hono;
 let budget: ReadBudget;
 let pump: NodeJS.Timeout;
-let leave: AbortController;
-let reads: () => number;
+let controller: AbortController;
+let countReads: () => number;
 
 beforeEach(() => {
   budget = new ReadBudget({ bytesMax: 256 * MIB, waitMs: 600_000, waitingMax: 1000 });
-  rig = new Rig({ reads: budget });
-  const options = { context: rig.context, methods: rig.methods };
-  app = new Hono().route('/', configApp(options));
-  app.route('/', kvApp({ ...options, maxRequestBytes: MIB, gateway: true }));
-  mountGateway(app, rig.methods, MIB, undefined);
+  harness = new RpcHarness({ reads: budget });
+  const options = { context: harness.context, methods: harness.methods };
+  app = new Hono().route('/', createConfigApp(options));
+  app.route('/', createKvApp({ ...options, maxRequestBytes: MIB, gateway: true }));
+  mountGateway(app, harness.methods, MIB, undefined);
   mountV2(app, { ...options, stats: {} as V2Options['stats'] });
-  leave = new AbortController();
-  setMaxListeners(0, leave.signal);
-  pump = setInterval(() => rig.settle(), 1);
-  const spy = vi.spyOn(rig.context.machine, 'rangeReader');
-  reads = () => spy.mock.calls.filter(([{ key }]) => key === '/config/web/').length;
+  controller = new AbortController();
+  setMaxListeners(0, controller.signal);
+  pump = setInterval(() => harness.settle(), 1);
+  const spy = vi.spyOn(harness.context.machine, 'rangeReader');
+  countReads = () => spy.mock.calls.filter(([{ key }]) => key === '/config/web/').length;
 });
 afterEach(() => {
-  leave.abort();
+  controller.abort();
   clearInterval(pump);
   vi.restoreAllMocks();
 });
 
 function put(values: Record<string, string>): void {
   const puts = Object.entries(values).map(([name, value]) => ({
-    request_put: { ...defaults(PutRequest), key: `/config/web/${name}`, value: Buffer.from(value) },
+    request_put: { ...createDefaultMessage(PutRequest), key: `/config/web/${name}`, value: Buffer.from(value) },
   }));
-  for (let i = 0; i < puts.length; i += 100) rig.ok('/etcdserverpb.KV/Txn', { success: puts.slice(i, i + 100) });
+  for (let i = 0; i < puts.length; i += 100) harness.ok('/etcdserverpb.KV/Txn', { success: puts.slice(i, i + 100) });
 }
-const numbered = (count: number, entry: (i: number) => [string, string]) =>
+const generateEntries = (count: number, entry: (i: number) => [string, string]) =>
   Object.fromEntries(Array.from({ length: count }, (_, i) => entry(i)));
 const putLarge = () => {
   for (const name of ['a', 'b', 'c']) put({ [name]: 'x'.repeat(MIB / 2) });
 };
 
 const send = async (path: string, init: RequestInit = {}) =>
-  app.fetch(new Request(`http://localhost${path}`, { signal: leave.signal, ...init }), {});
+  app.fetch(new Request(`http://localhost${path}`, { signal: controller.signal, ...init }), {});
 const get = (path = 'web-default.json', init?: RequestInit) => send(`/config/${path}`, init);
 const getEtag = async () => (await get(undefined, { method: 'HEAD' })).headers.get('etag')!;
 const poll = (etag: string) => get(`web-default.json?wait=300`, { headers: { 'If-None-Match': etag } });
-const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 60_000, interval: 5 });
-const isWatching = () => rig.context.machine.hub.watchersBytes > 0;
+const waitUntil = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 60_000, interval: 5 });
+const isWatching = () => harness.context.machine.hub.watchersBytes > 0;
 
 describe('/config long polls', () => {
   it('share one read and one response, and hold no memory while waiting', async () => {
     putLarge();
     const etag = await getEtag();
     const polls = [poll(etag)];
-    await until(() => reads() === 2 && budget.taken === 0);
+    await waitUntil(() => countReads() === 2 && budget.taken === 0);
     polls.push(...Array.from({ length: 30 }, () => poll(etag)));
-    await rig.rest();
-    expect([reads(), budget.taken]).toEqual([2, 0]);
+    await harness.rest();
+    expect([countReads(), budget.taken]).toEqual([2, 0]);
 
     put({ port: '80' });
     const [last, ...others] = await Promise.all(polls);
-    expect(reads()).toBe(3);
+    expect(countReads()).toBe(3);
     for (const response of others) await response.body!.cancel();
     expect(budget.taken).toBeGreaterThan(1.5 * MIB);
     expect(budget.taken).toBeLessThan(4 * MIB);
@@ -94,7 +94,7 @@ describe('/config long polls', () => {
     put({ port: '1' });
     const init = { headers: { 'If-None-Match': await getEtag() } };
     expect((await get('web-default.json?wait=1', init)).status).toBe(304);
-    const { node } = rig.context;
+    const { node } = harness.context;
     const read = node.linearizableRead.bind(node);
     vi.spyOn(node, 'linearizableRead')
       .mockImplementation((done) => done(rosterError('NoLeader')))
@@ -106,7 +106,7 @@ describe('/config long polls', () => {
     put({ port: '1' });
     const etag = await getEtag();
     const waiting = poll(etag);
-    await until(() => reads() === 2);
+    await waitUntil(() => countReads() === 2);
     put({ port: '2' });
     expect(await (await get(undefined, { headers: { 'If-None-Match': etag } })).json()).toEqual({ port: '2' });
     expect(await (await waiting).json()).toEqual({ port: '2' });
@@ -119,20 +119,20 @@ describe('/config long polls', () => {
     const unread = get();
     const abandoned = new AbortController();
     const cancelled = get('web-other.json', { signal: abandoned.signal });
-    await until(() => budget.waiting === 2);
+    await waitUntil(() => budget.waiting === 2);
     abandoned.abort();
     await cancelled;
-    expect([budget.waiting, reads()]).toEqual([1, 0]);
+    expect([budget.waiting, countReads()]).toEqual([1, 0]);
     taken.release();
     const response = await unread;
     expect(budget.taken).toBeGreaterThan(0);
-    leave.abort();
+    controller.abort();
     expect([budget.taken, isWatching()]).toEqual([0, false]);
     await response.body!.cancel();
   });
 
   it('are not shared between users, and send nothing after a permission is revoked', async () => {
-    const auth = (method: string, request: object = {}) => rig.ok(`/etcdserverpb.Auth/${method}`, request);
+    const auth = (method: string, request: object = {}) => harness.ok(`/etcdserverpb.Auth/${method}`, request);
     put({ port: '1' });
     const etag = await getEtag();
     for (const name of ['root', 'web']) {
@@ -142,14 +142,14 @@ describe('/config long polls', () => {
     }
     auth('RoleGrantPermission', { name: 'web', perm: { permType: 0, key: '/config/', range_end: '/config0' } });
     auth('AuthEnable');
-    vi.spyOn(rig.context.security.tokens, 'identify').mockImplementation((user, done) =>
+    vi.spyOn(harness.context.security.tokens, 'identify').mockImplementation((user, done) =>
       done({ user, revision: undefined }),
     );
     const [root, web] = ['root', 'web'].map((user) =>
       get('web-default.json?wait=300', { headers: { 'If-None-Match': etag, 'X-Config-Token': user } }),
     );
-    await until(() => reads() === 3);
-    const asRoot = (path: string, request: object) => expect(rig.code(path, request, { token: 'root' })).toBe('ok');
+    await waitUntil(() => countReads() === 3);
+    const asRoot = (path: string, request: object) => expect(harness.code(path, request, { token: 'root' })).toBe('ok');
     asRoot('/etcdserverpb.Auth/UserRevokeRole', { name: 'web', role: 'web' });
     asRoot('/etcdserverpb.KV/Put', { key: '/config/web/port', value: Buffer.from('2') });
     expect([(await root!).status, (await web!).status]).toEqual([200, 403]);
@@ -172,14 +172,14 @@ it('yields to the event loop during a long job and between short jobs', async ()
       yield;
     }
   }
-  const queue = new WorkQueue(rig.context);
+  const queue = new WorkQueue(harness.context);
   await Promise.all(
     [100, ...Array<number>(100).fill(1)].map((length) => queue.run(work(length), { cancelled: false })),
   );
   expect([nowMs, longest]).toEqual([200, 5]);
 });
 
-function finish<T>(work: Work<T>): T {
+function runToCompletion<T>(work: Work<T>): T {
   for (;;) {
     const step = work.next();
     if (step.done) return step.value;
@@ -202,12 +202,12 @@ describe('a request to /config', () => {
   });
 
   it('limits the number of maps and lists in a document', async () => {
-    put(numbered(CONTAINERS_MAX / 50 + 1, (i) => [`k${i}${'/a'.repeat(50)}`, '']));
+    put(generateEntries(CONTAINERS_MAX / 50 + 1, (i) => [`k${i}${'/a'.repeat(50)}`, '']));
     await expectError('web-default.json', 413, '200000 maps and lists');
   });
 
   it('limits the number of keys', async () => {
-    vi.spyOn(rig.context.machine.store, 'knownCount').mockImplementation((key) =>
+    vi.spyOn(harness.context.machine.store, 'knownCount').mockImplementation((key) =>
       key === '/config/web/' ? KEYS_MAX + 1 : 0,
     );
     await expectError('web/default', 413, '100000 keys');
@@ -255,7 +255,7 @@ describe('a request to /config', () => {
     const name = fc.array(text, { minLength: 1, maxLength: 3 }).map((parts) => parts.join('.'));
     fc.assert(
       fc.property(fc.array(fc.tuple(name, text), { maxLength: 6 }), (properties) => {
-        const tree = finish(
+        const tree = runToCompletion(
           buildTree(
             properties.map(([key, value]) => ({ key, name: key, value })),
             new Map(properties),

@@ -145,16 +145,16 @@ describe('/config', () => {
 
   it('waits until a value changes', async () => {
     const first = await get('web-prod.json');
-    const known = { 'If-None-Match': first.headers.etag! };
+    const conditional = { 'If-None-Match': first.headers.etag! };
     await put('other/port', '1');
-    expect((await get('web-prod.json', known)).status).toBe(304);
-    const waiting = get('web-prod.json?wait=60', known);
+    expect((await get('web-prod.json', conditional)).status).toBe(304);
+    const waiting = get('web-prod.json?wait=60', conditional);
     // This key is not part of the document, so it must not end the wait.
     await put('other/port', '2');
     await put('web,prod/port', '81');
     const second = await waiting;
     expect(second).toMatchObject({ status: 200, json: { port: '81' } });
-    expect(second.headers.etag).not.toBe(known['If-None-Match']);
+    expect(second.headers.etag).not.toBe(conditional['If-None-Match']);
     expect((await get('web-prod.json?wait=1', { 'If-None-Match': second.headers.etag! })).status).toBe(304);
     await put('web,prod/port', '80');
   });
@@ -168,9 +168,9 @@ describe('/config', () => {
     ['web-prod.json?wait=x', 400],
     [`web/${Array.from({ length: 21 }, (_, i) => i)}`, 400],
   ])('rejects /config/%s', async (path, status) => {
-    const answer = await get(path);
-    expect(answer.status).toBe(status);
-    expect(answer.json).toHaveProperty('hint');
+    const response = await get(path);
+    expect(response.status).toBe(status);
+    expect(response.json).toHaveProperty('hint');
   });
 
   it('rejects more than 8 MiB of values', async () => {
@@ -181,8 +181,8 @@ describe('/config', () => {
   });
 
   it('is read-only', async () => {
-    const answer = await send(member.url, '/config/web-prod.json', { method: 'PUT', body: '{}' });
-    expect([answer.status, answer.headers.allow]).toEqual([405, 'GET, HEAD']);
+    const response = await send(member.url, '/config/web-prod.json', { method: 'PUT', body: '{}' });
+    expect([response.status, response.headers.allow]).toEqual([405, 'GET, HEAD']);
   });
 });
 
@@ -208,16 +208,16 @@ describe('/config with authentication enabled', () => {
     'web/prod?wait=300',
   ])('rejects %s without the required permissions', async (path) => {
     const callers = [{}, { 'X-Config-Token': 'wrong' }, { Authorization: `Basic ${btoa('web:pass')}` }];
-    const answers = await Promise.all(callers.map((headers) => get(path, headers)));
-    expect(answers.map(({ status }) => status)).toEqual([401, 401, 403]);
+    const responses = await Promise.all(callers.map((headers) => get(path, headers)));
+    expect(responses.map(({ status }) => status)).toEqual([401, 401, 403]);
   });
 
   it("uses the caller's permissions and names the prefix that was denied", async () => {
     const headers = { Authorization: `Basic ${Buffer.from('web:pass').toString('base64')}` };
     expect(await get('web-prod.json')).toMatchObject({ status: 401, json: { code: 'UserEmpty' } });
-    const refused = await get('web-prod.json', headers);
-    expect(refused.status).toBe(403);
-    expect(refused.json.error).toContain('/config/application,prod/');
+    const denied = await get('web-prod.json', headers);
+    expect(denied.status).toBe(403);
+    expect(denied.json.error).toContain('/config/application,prod/');
     const { token } = (await member.ok(`${AUTH}Authenticate`, { name: 'root', password: 'root' })) as { token: string };
     expect((await get('web-prod.json', { 'X-Config-Token': token })).json).toEqual(PROD);
   });

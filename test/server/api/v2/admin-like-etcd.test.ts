@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { membersChangeable, startEtcd } from '../../../support/etcd.ts';
+import { startEtcd, waitUntilReconfigurable } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { type Answer, Side } from './side.ts';
+import { V2TestClient, type V2TestResponse } from './side.ts';
 
 /**
  * Sends the same sequence of /v2/members, /v2/machines, /v2/stats and /v2/auth requests to Debian's `etcd --enable-v2`
@@ -21,19 +21,20 @@ interface AdminStep {
   readonly differs?: { readonly why: string; readonly theirs: number; readonly ours: number };
 }
 
-const step = (method: string, path: string, body?: unknown, more: Partial<AdminStep> = {}): AdminStep => ({
+const step = (method: string, path: string, body?: unknown, overrides: Partial<AdminStep> = {}): AdminStep => ({
   method,
   path,
   ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
-  ...more,
+  ...overrides,
 });
-const users = (method: string, name: string, body?: object | string, more?: Partial<AdminStep>) =>
-  step(method, `/v2/auth/users${name}`, body, more);
-const roles = (method: string, name: string, body?: object | string, more?: Partial<AdminStep>) =>
-  step(method, `/v2/auth/roles${name}`, body, more);
-const enable = (method: string, more?: Partial<AdminStep>) => step(method, '/v2/auth/enable', undefined, more);
-const members = (method: string, name: string, body?: object | string, more?: Partial<AdminStep>) =>
-  step(method, `/v2/members${name}`, body, { user: 'root:secret', type: 'application/json', ...more });
+const users = (method: string, name: string, body?: object | string, overrides?: Partial<AdminStep>) =>
+  step(method, `/v2/auth/users${name}`, body, overrides);
+const roles = (method: string, name: string, body?: object | string, overrides?: Partial<AdminStep>) =>
+  step(method, `/v2/auth/roles${name}`, body, overrides);
+const enable = (method: string, overrides?: Partial<AdminStep>) =>
+  step(method, '/v2/auth/enable', undefined, overrides);
+const members = (method: string, name: string, body?: object | string, overrides?: Partial<AdminStep>) =>
+  step(method, `/v2/members${name}`, body, { user: 'root:secret', type: 'application/json', ...overrides });
 const kv = (read: readonly string[], write: readonly string[]) => ({ kv: { read, write } });
 const ROOT = { user: 'root:secret' };
 const ALICE = { user: 'alice:y' };
@@ -161,24 +162,26 @@ const STEPS: readonly AdminStep[] = [
 ];
 
 /** Parses a JSON body and masks the names and counters that differ between servers. */
-function plain({ status, headers, text }: Answer): object {
+function normalizeResponse({ status, headers, text }: V2TestResponse): object {
   // Clients use this ID to recognize a response from the cluster.
-  const ofCluster = headers['x-etcd-cluster-id'] !== undefined;
-  const base = { status, type: headers['content-type'], allow: headers.allow, ofCluster };
+  const hasClusterId = headers['x-etcd-cluster-id'] !== undefined;
+  const base = { status, type: headers['content-type'], allow: headers.allow, ofCluster: hasClusterId };
   if (!text.startsWith('{')) return { ...base, text: text.replace(/127\.0\.0\.1:\d+/g, 'a server') };
   return { ...base, body: JSON.parse(text, maskField) as unknown };
 }
 
 function maskField(this: unknown, name: string, value: unknown): unknown {
-  const named = ['id', 'leader', 'startTime', 'uptime', 'modifiedIndex', 'createdIndex', 'index'].includes(name);
-  if (named) return typeof value;
+  const isServerSpecific = ['id', 'leader', 'startTime', 'uptime', 'modifiedIndex', 'createdIndex', 'index'].includes(
+    name,
+  );
+  if (isServerSpecific) return typeof value;
   // The two servers' counters differ. Other tests cover them.
   if (/(?:Success|Fail|Count)$/.test(name)) return typeof value;
   return typeof value === 'string' ? value.replace(/(?:127\.0\.0\.1|localhost):\d+/g, 'a server') : value;
 }
 
 describe.skipIf(etcd === undefined)('v2 members, machines, stats and auth, compared with etcd', () => {
-  const sides: Side[] = [];
+  const clients: V2TestClient[] = [];
   const stops: (() => Promise<void>)[] = [];
 
   beforeAll(async () => {
@@ -189,30 +192,32 @@ describe.skipIf(etcd === undefined)('v2 members, machines, stats and auth, compa
     ]);
     for (const [i, server] of servers.entries()) {
       stops.push(() => server.stop());
-      sides.push(new Side(i === 0 ? 'etcd' : 'roster', server.endpoint));
+      clients.push(new V2TestClient(i === 0 ? 'etcd' : 'roster', server.endpoint));
     }
   });
 
   afterAll(async () => {
-    for (const side of sides) side.close();
+    for (const client of clients) client.close();
     await Promise.all(stops.map((stop) => stop()));
   });
 
-  it.each(STEPS.map((each) => [`${each.method} ${each.path} ${each.body ?? ''} ${each.user ?? ''}`, each] as const))(
-    '%s',
-    async (_name, { method, path, body, type, user, differs }) => {
-      const headers: Record<string, string> = {
-        ...(type === undefined ? {} : { 'Content-Type': type }),
-        ...(user === undefined ? {} : { Authorization: `Basic ${Buffer.from(user).toString('base64')}` }),
-      };
-      if (path.startsWith('/v2/members')) await membersChangeable(new URL(sides[0]!.base).host);
-      const [theirs, ours] = await Promise.all(sides.map((side) => side.ask(method, path, body, headers)));
-      if (differs === undefined) expect(plain(ours!)).toEqual(plain(theirs!));
-      else
-        expect({ theirsStatus: theirs!.status, oursStatus: ours!.status }, differs.why).toEqual({
-          theirsStatus: differs.theirs,
-          oursStatus: differs.ours,
-        });
-    },
-  );
+  it.each(
+    STEPS.map(
+      (testStep) =>
+        [`${testStep.method} ${testStep.path} ${testStep.body ?? ''} ${testStep.user ?? ''}`, testStep] as const,
+    ),
+  )('%s', async (_name, { method, path, body, type, user, differs }) => {
+    const headers: Record<string, string> = {
+      ...(type === undefined ? {} : { 'Content-Type': type }),
+      ...(user === undefined ? {} : { Authorization: `Basic ${Buffer.from(user).toString('base64')}` }),
+    };
+    if (path.startsWith('/v2/members')) await waitUntilReconfigurable(new URL(clients[0]!.base).host);
+    const [theirs, ours] = await Promise.all(clients.map((client) => client.sendRequest(method, path, body, headers)));
+    if (differs === undefined) expect(normalizeResponse(ours!)).toEqual(normalizeResponse(theirs!));
+    else
+      expect({ theirsStatus: theirs!.status, oursStatus: ours!.status }, differs.why).toEqual({
+        theirsStatus: differs.theirs,
+        oursStatus: differs.ours,
+      });
+  });
 });

@@ -80,86 +80,86 @@ const OPERATIONS: readonly (readonly [string, readonly Step[]])[] = [
 ];
 
 /** Reads back the resulting state after each operation. */
-const AFTER: readonly Step[] = [get('@?recursive=true&sorted=true')];
+const READ_BACK: readonly Step[] = [get('@?recursive=true&sorted=true')];
 
-const onNodes: readonly Case[] = STATES.flatMap(([state, before]) =>
-  OPERATIONS.map(([operation, steps]) => ({ name: `${operation}: ${state}`, before, steps: [...steps, ...AFTER] })),
+const nodeCases: readonly Case[] = STATES.flatMap(([state, before]) =>
+  OPERATIONS.map(([operation, steps]) => ({ name: `${operation}: ${state}`, before, steps: [...steps, ...READ_BACK] })),
 );
 
-const file = [put('@/f', 'value=old')];
-const one = (name: string, ...steps: Step[]): Case => ({ name, before: file, steps });
+const fileSetup = [put('@/f', 'value=old')];
+const fileCase = (name: string, ...steps: Step[]): Case => ({ name, before: fileSetup, steps });
 
 /** Invalid requests must produce the same errors as in etcd, with the same precedence. */
-const wrong: readonly Case[] = [
+const invalidCases: readonly Case[] = [
   ...['recursive', 'sorted', 'wait', 'dir', 'quorum', 'stream', 'noValueOnSuccess', 'prevExist', 'refresh'].flatMap(
     (name) => [
-      one(`${name} that is not a boolean`, get(`@/f?${name}=maybe`)),
-      one(`${name} that is empty`, get(`@/f?${name}=`)),
-      one(`${name} in a put that is not a boolean`, put(`@/f?${name}=2`, 'value=x')),
+      fileCase(`${name} that is not a boolean`, get(`@/f?${name}=maybe`)),
+      fileCase(`${name} that is empty`, get(`@/f?${name}=`)),
+      fileCase(`${name} in a put that is not a boolean`, put(`@/f?${name}=2`, 'value=x')),
     ],
   ),
   ...['1', 't', 'T', 'TRUE', 'true', 'True', '0', 'f', 'F', 'FALSE', 'false', 'False', 'tRUE', 'yes'].map((text) =>
-    one(`recursive=${text}`, get(`@?recursive=${text}`)),
+    fileCase(`recursive=${text}`, get(`@?recursive=${text}`)),
   ),
   ...['prevIndex', 'waitIndex', 'ttl'].flatMap((name) =>
     ['x', '', '-1', '+1', '1.5', '0x1', ' 1', '18446744073709551616'].map((text) =>
-      one(`${name}=${text}`, put('@/f', `value=x&${name}=${encodeURIComponent(text)}`)),
+      fileCase(`${name}=${text}`, put('@/f', `value=x&${name}=${encodeURIComponent(text)}`)),
     ),
   ),
-  one('an empty prevValue', put('@/f?prevValue=', 'value=x')),
-  one('prevIndex 0', put('@/f?prevIndex=0', 'value=x')),
-  one('the largest prevIndex', put('@/f?prevIndex=18446744073709551615', 'value=x')),
-  one('wait in a put', put('@/f?wait=true', 'value=x')),
-  one('wait in a head', head('@/f?wait=true')),
-  one('wait with quorum is a read', get('@/f?wait=true&quorum=true')),
-  one('refresh with a value', put('@/f', 'value=x&refresh=true&ttl=5')),
-  one('refresh with an empty value', put('@/f', 'value=&refresh=true&ttl=500')),
-  one('refresh without a TTL', put('@/f', 'refresh=true')),
-  one('refresh with an empty TTL', put('@/f', 'refresh=true&ttl=')),
-  one('an invalid escape', put('@/f?x=%zz', 'value=x')),
-  one('half an escape', put('@/f?x=%4', 'value=x')),
-  one('a semicolon', put('@/f?x=1;y=2', 'value=x')),
-  one('an invalid escape in the body', put('@/f', 'value=%q')),
-  one('two mistakes', put('@/f?recursive=x&prevIndex=x', 'value=x')),
-  one('two mistakes in the opposite order', put('@/f?prevIndex=x&recursive=x&prevValue=', 'value=x')),
-  one('the body overrides the query', put('@/f?value=query', 'value=body')),
-  one('the first value wins', put('@/f?value=one&value=two')),
-  one('the query alone', put('@/f?value=query')),
-  one('a body of another type', { ...put('@/f', 'value=x'), headers: { 'Content-Type': 'text/plain' } }),
-  one('a body with a charset', {
+  fileCase('an empty prevValue', put('@/f?prevValue=', 'value=x')),
+  fileCase('prevIndex 0', put('@/f?prevIndex=0', 'value=x')),
+  fileCase('the largest prevIndex', put('@/f?prevIndex=18446744073709551615', 'value=x')),
+  fileCase('wait in a put', put('@/f?wait=true', 'value=x')),
+  fileCase('wait in a head', head('@/f?wait=true')),
+  fileCase('wait with quorum is a read', get('@/f?wait=true&quorum=true')),
+  fileCase('refresh with a value', put('@/f', 'value=x&refresh=true&ttl=5')),
+  fileCase('refresh with an empty value', put('@/f', 'value=&refresh=true&ttl=500')),
+  fileCase('refresh without a TTL', put('@/f', 'refresh=true')),
+  fileCase('refresh with an empty TTL', put('@/f', 'refresh=true&ttl=')),
+  fileCase('an invalid escape', put('@/f?x=%zz', 'value=x')),
+  fileCase('half an escape', put('@/f?x=%4', 'value=x')),
+  fileCase('a semicolon', put('@/f?x=1;y=2', 'value=x')),
+  fileCase('an invalid escape in the body', put('@/f', 'value=%q')),
+  fileCase('two mistakes', put('@/f?recursive=x&prevIndex=x', 'value=x')),
+  fileCase('two mistakes in the opposite order', put('@/f?prevIndex=x&recursive=x&prevValue=', 'value=x')),
+  fileCase('the body overrides the query', put('@/f?value=query', 'value=body')),
+  fileCase('the first value wins', put('@/f?value=one&value=two')),
+  fileCase('the query alone', put('@/f?value=query')),
+  fileCase('a body of another type', { ...put('@/f', 'value=x'), headers: { 'Content-Type': 'text/plain' } }),
+  fileCase('a body with a charset', {
     ...put('@/f', 'value=x'),
     headers: { 'Content-Type': 'application/x-www-form-urlencoded; charset=utf-8' },
   }),
-  one('a form in a delete is ignored', { ...del('@/f'), body: 'prevValue=other' }),
-  one('PATCH', { method: 'PATCH', path: '@/f' }),
-  one('an unknown parameter', put('@/f?nonsense=1', 'value=x&more=2')),
+  fileCase('a form in a delete is ignored', { ...del('@/f'), body: 'prevValue=other' }),
+  fileCase('PATCH', { method: 'PATCH', path: '@/f' }),
+  fileCase('an unknown parameter', put('@/f?nonsense=1', 'value=x&more=2')),
 ];
 
-const texts = ['plain', 'a b', 'ä€😀', '<a href="x">&</a>', '\\ " \n \t', '\u2028', '100%', 'x=y&z', '+'];
+const sampleValues = ['plain', 'a b', 'ä€😀', '<a href="x">&</a>', '\\ " \n \t', '\u2028', '100%', 'x=y&z', '+'];
 
-const shapes: readonly Case[] = [
-  ...texts.map((text) =>
-    one(`a value ${JSON.stringify(text)}`, put('@/f', `value=${encodeURIComponent(text)}`), get('@/f')),
+const edgeCases: readonly Case[] = [
+  ...sampleValues.map((text) =>
+    fileCase(`a value ${JSON.stringify(text)}`, put('@/f', `value=${encodeURIComponent(text)}`), get('@/f')),
   ),
   ...['a b', 'ä€', 'a+b', 'a&b', 'a.b', 'a-b', 'a=b', "a'b", 'a%b', '..a', '...'].map((text) =>
-    one(
+    fileCase(
       `a key ${text}`,
       put(`@/${encodeURIComponent(text)}`, 'value=x'),
       get(`@/${encodeURIComponent(text)}`),
       get('@'),
     ),
   ),
-  one('a key with an escaped slash', put('@/a%2Fb', 'value=x'), get('@/a/b')),
-  one('a trailing slash', put('@/f/', 'value=x'), get('@/f/'), get('@/')),
-  one('an empty component', put('@//f', 'value=x'), get('@//f?recursive=true'), get('@/x//y//')),
-  one('the root', put('/', 'value=x'), put('/?dir=true'), put('/?prevExist=true', 'value=x')),
-  one('deleting the root', del('/'), del('/?recursive=true'), del('/?dir=true')),
-  one('the root and comparisons', put('/?prevValue=x', 'value=y'), put('/?prevExist=false', 'value=y')),
-  one('hidden files', put('@/_h', 'value=x'), put('@/d/_h', 'value=x'), get('@?recursive=true'), get('@/_h')),
-  one('hidden directories', put('@/_d/x', 'value=x'), get('@'), get('@/_d'), get('@/_d?recursive=true')),
-  one('hidden in hidden', put('@/_d/_e/x', 'value=x'), get('@/_d'), get('@/_d/_e')),
-  one('only hidden things', put('@/d/_x', 'value=x'), get('@/d'), get('@?recursive=true'), del('@/d?dir=true')),
-  one(
+  fileCase('a key with an escaped slash', put('@/a%2Fb', 'value=x'), get('@/a/b')),
+  fileCase('a trailing slash', put('@/f/', 'value=x'), get('@/f/'), get('@/')),
+  fileCase('an empty component', put('@//f', 'value=x'), get('@//f?recursive=true'), get('@/x//y//')),
+  fileCase('the root', put('/', 'value=x'), put('/?dir=true'), put('/?prevExist=true', 'value=x')),
+  fileCase('deleting the root', del('/'), del('/?recursive=true'), del('/?dir=true')),
+  fileCase('the root and comparisons', put('/?prevValue=x', 'value=y'), put('/?prevExist=false', 'value=y')),
+  fileCase('hidden files', put('@/_h', 'value=x'), put('@/d/_h', 'value=x'), get('@?recursive=true'), get('@/_h')),
+  fileCase('hidden directories', put('@/_d/x', 'value=x'), get('@'), get('@/_d'), get('@/_d?recursive=true')),
+  fileCase('hidden in hidden', put('@/_d/_e/x', 'value=x'), get('@/_d'), get('@/_d/_e')),
+  fileCase('only hidden things', put('@/d/_x', 'value=x'), get('@/d'), get('@?recursive=true'), del('@/d?dir=true')),
+  fileCase(
     'a deep tree',
     put('@/a/b/c/d/e', 'value=1'),
     put('@/a/b/x', 'value=2'),
@@ -171,18 +171,24 @@ const shapes: readonly Case[] = [
     del('@/a?recursive=true'),
     get('@?recursive=true&sorted=true'),
   ),
-  one('sorted', ...['z', 'a', 'm', 'B', '0'].map((name) => put(`@/${name}`, 'value=x')), get('@?sorted=true')),
-  one('in order', post('@/q', 'value=1'), post('@/q', 'value=2'), post('@/q', 'value=3'), get('@/q?sorted=true')),
-  one('in order without values', post('@/q?noValueOnSuccess=true', 'value=1'), get('@/q')),
-  one(
+  fileCase('sorted', ...['z', 'a', 'm', 'B', '0'].map((name) => put(`@/${name}`, 'value=x')), get('@?sorted=true')),
+  fileCase('in order', post('@/q', 'value=1'), post('@/q', 'value=2'), post('@/q', 'value=3'), get('@/q?sorted=true')),
+  fileCase('in order without values', post('@/q?noValueOnSuccess=true', 'value=1'), get('@/q')),
+  fileCase(
     'a file in place of its directory',
     put('@/d/x', 'value=1'),
     del('@/d?recursive=true'),
     put('@/d', 'value=2'),
     get('@/d'),
   ),
-  one('a directory in place of a file', put('@/f?dir=true'), put('@/f/x', 'value=1'), get('@/f'), del('@/f?dir=true')),
-  one(
+  fileCase(
+    'a directory in place of a file',
+    put('@/f?dir=true'),
+    put('@/f/x', 'value=1'),
+    get('@/f'),
+    del('@/f?dir=true'),
+  ),
+  fileCase(
     'a TTL that is removed and set again',
     put('@/f', 'value=1&ttl=500'),
     put('@/f?prevExist=true', 'value=1&ttl='),
@@ -192,7 +198,7 @@ const shapes: readonly Case[] = [
     put('@/f', 'value=2'),
     get('@/f'),
   ),
-  one(
+  fileCase(
     'a TTL that is removed from a directory',
     put('@/d?dir=true&ttl=500'),
     put('@/d/x', 'value=1'),
@@ -200,7 +206,7 @@ const shapes: readonly Case[] = [
     put('@/d?dir=true&prevExist=true'),
     get('@?recursive=true&sorted=true'),
   ),
-  one(
+  fileCase(
     'createdIndex',
     put('@/c', 'value=1'),
     put('@/c?prevExist=true', 'value=2'),
@@ -213,7 +219,7 @@ const shapes: readonly Case[] = [
   ),
 ];
 
-export const CASES: readonly Case[] = [...onNodes, ...wrong, ...shapes];
+export const CASES: readonly Case[] = [...nodeCases, ...invalidCases, ...edgeCases];
 
 /** A watch (`?wait=true`), with the steps to run before it starts and while it is open. */
 export interface WaitCase {
@@ -227,7 +233,7 @@ export interface WaitCase {
   readonly events: number;
 }
 
-const live = (
+const liveWait = (
   name: string,
   wait: string,
   during: readonly Step[],
@@ -240,7 +246,7 @@ const live = (
   during: [...during, put('@/end', 'value=end')],
   events,
 });
-const past = (name: string, wait: string, before: readonly Step[]): WaitCase => ({
+const pastWait = (name: string, wait: string, before: readonly Step[]): WaitCase => ({
   name,
   before,
   wait,
@@ -248,131 +254,144 @@ const past = (name: string, wait: string, before: readonly Step[]): WaitCase => 
   events: 1,
 });
 
-const tree = [put('@/d/x', 'value=1'), put('@/d/e/y', 'value=2')];
+const treeSetup = [put('@/d/x', 'value=1'), put('@/d/e/y', 'value=2')];
 
 export const WAITS: readonly WaitCase[] = [
-  live('a set', '@/f?wait=true', [put('@/f', 'value=1')]),
-  live('a set of an existing file', '@/f?wait=true', [put('@/f', 'value=2')], [put('@/f', 'value=1')]),
-  live('a create', '@/f?wait=true', [put('@/f?prevExist=false', 'value=1')]),
-  live('an update', '@/f?wait=true', [put('@/f?prevExist=true', 'value=2')], [put('@/f', 'value=1')]),
-  live('a swap', '@/f?wait=true', [put('@/f?prevValue=1', 'value=2')], [put('@/f', 'value=1')]),
-  live('a delete', '@/f?wait=true', [del('@/f')], [put('@/f', 'value=1')]),
-  live('a delete on a comparison', '@/f?wait=true', [del('@/f?prevValue=1')], [put('@/f', 'value=1')]),
-  live('a set with a TTL', '@/f?wait=true', [put('@/f', 'value=1&ttl=500')]),
-  live('a set that removes the TTL', '@/f?wait=true', [put('@/f', 'value=1')], [put('@/f', 'value=1&ttl=500')]),
-  live('a TTL that ends', '@/f?wait=true', [], [put('@/f', 'value=1&ttl=1')]),
-  live('an in-order key', '@/q?wait=true&recursive=true', [post('@/q', 'value=1')]),
-  live('a directory', '@/d?wait=true', [put('@/d?dir=true')]),
-  live('a directory of a directory', '@/d?wait=true&recursive=true', [put('@/d/e?dir=true')]),
-  live('a directory in place of a file', '@/f?wait=true', [put('@/f?dir=true')], [put('@/f', 'value=1')]),
-  live('a new TTL of a directory', '@/d?wait=true', [put('@/d?dir=true&prevExist=true&ttl=500')], tree),
-  live('a deleted directory', '@/d?wait=true', [del('@/d?recursive=true')], tree),
-  live('a deleted empty directory', '@/d?wait=true', [del('@/d?dir=true')], [put('@/d?dir=true')]),
-  live('a file in a deleted directory', '@/d/x?wait=true', [del('@/d?recursive=true')], tree),
-  live('a directory in a deleted directory', '@/d/e?wait=true', [del('@/d?recursive=true')], tree),
-  live('the subtree of a deleted directory', '@/d/e?wait=true&recursive=true', [del('@/d?recursive=true')], tree),
-  live('a directory whose TTL ends', '@/d?wait=true', [], [put('@/d?dir=true&ttl=1'), put('@/d/x', 'value=1')]),
-  live(
+  liveWait('a set', '@/f?wait=true', [put('@/f', 'value=1')]),
+  liveWait('a set of an existing file', '@/f?wait=true', [put('@/f', 'value=2')], [put('@/f', 'value=1')]),
+  liveWait('a create', '@/f?wait=true', [put('@/f?prevExist=false', 'value=1')]),
+  liveWait('an update', '@/f?wait=true', [put('@/f?prevExist=true', 'value=2')], [put('@/f', 'value=1')]),
+  liveWait('a swap', '@/f?wait=true', [put('@/f?prevValue=1', 'value=2')], [put('@/f', 'value=1')]),
+  liveWait('a delete', '@/f?wait=true', [del('@/f')], [put('@/f', 'value=1')]),
+  liveWait('a delete on a comparison', '@/f?wait=true', [del('@/f?prevValue=1')], [put('@/f', 'value=1')]),
+  liveWait('a set with a TTL', '@/f?wait=true', [put('@/f', 'value=1&ttl=500')]),
+  liveWait('a set that removes the TTL', '@/f?wait=true', [put('@/f', 'value=1')], [put('@/f', 'value=1&ttl=500')]),
+  liveWait('a TTL that ends', '@/f?wait=true', [], [put('@/f', 'value=1&ttl=1')]),
+  liveWait('an in-order key', '@/q?wait=true&recursive=true', [post('@/q', 'value=1')]),
+  liveWait('a directory', '@/d?wait=true', [put('@/d?dir=true')]),
+  liveWait('a directory of a directory', '@/d?wait=true&recursive=true', [put('@/d/e?dir=true')]),
+  liveWait('a directory in place of a file', '@/f?wait=true', [put('@/f?dir=true')], [put('@/f', 'value=1')]),
+  liveWait('a new TTL of a directory', '@/d?wait=true', [put('@/d?dir=true&prevExist=true&ttl=500')], treeSetup),
+  liveWait('a deleted directory', '@/d?wait=true', [del('@/d?recursive=true')], treeSetup),
+  liveWait('a deleted empty directory', '@/d?wait=true', [del('@/d?dir=true')], [put('@/d?dir=true')]),
+  liveWait('a file in a deleted directory', '@/d/x?wait=true', [del('@/d?recursive=true')], treeSetup),
+  liveWait('a directory in a deleted directory', '@/d/e?wait=true', [del('@/d?recursive=true')], treeSetup),
+  liveWait(
+    'the subtree of a deleted directory',
+    '@/d/e?wait=true&recursive=true',
+    [del('@/d?recursive=true')],
+    treeSetup,
+  ),
+  liveWait('a directory whose TTL ends', '@/d?wait=true', [], [put('@/d?dir=true&ttl=1'), put('@/d/x', 'value=1')]),
+  liveWait(
     'a file in a directory whose TTL ends',
     '@/d/x?wait=true',
     [],
     [put('@/d?dir=true&ttl=1'), put('@/d/x', 'value=1')],
   ),
-  live('a change in the subtree', '@?wait=true&recursive=true', [put('@/a/b/c', 'value=1')]),
-  live(
+  liveWait('a change in the subtree', '@?wait=true&recursive=true', [put('@/a/b/c', 'value=1')]),
+  liveWait(
     'a directory, but not the files in it',
     '@/d?wait=true',
     [put('@/d/x', 'value=2'), put('@/d?dir=true&prevExist=true')],
-    tree,
+    treeSetup,
   ),
-  live(
+  liveWait(
     'a subtree, but not its neighbours',
     '@/d?wait=true&recursive=true',
     [put('@/d-e', 'value=1'), put('@/dd', 'value=1'), put('@/d/z', 'value=1')],
-    tree,
+    treeSetup,
   ),
-  live('a subtree, but not its hidden files', '@?wait=true&recursive=true', [
+  liveWait('a subtree, but not its hidden files', '@?wait=true&recursive=true', [
     put('@/_h', 'value=1'),
     put('@/d/_h/x', 'value=1'),
     put('@/v', 'value=2'),
   ]),
-  live('a hidden file by its name', '@/_h?wait=true', [put('@/_h', 'value=1')]),
-  live('a file in a hidden directory', '@/_h?wait=true&recursive=true', [put('@/_h/x', 'value=1')]),
-  live(
+  liveWait('a hidden file by its name', '@/_h?wait=true', [put('@/_h', 'value=1')]),
+  liveWait('a file in a hidden directory', '@/_h?wait=true&recursive=true', [put('@/_h/x', 'value=1')]),
+  liveWait(
     'the next set, but not a refresh',
     '@/f?wait=true',
     [put('@/f', 'ttl=500&refresh=true'), put('@/f', 'value=2')],
     [put('@/f', 'value=1')],
   ),
-  live(
+  liveWait(
     'the next set, but not a failed swap',
     '@/f?wait=true',
     [put('@/f?prevValue=9', 'value=2'), put('@/f', 'value=3')],
     [put('@/f', 'value=1')],
   ),
-  live('the next set, but not a read', '@/f?wait=true', [get('@/f'), put('@/f', 'value=3')], [put('@/f', 'value=1')]),
-  live(
+  liveWait(
+    'the next set, but not a read',
+    '@/f?wait=true',
+    [get('@/f'), put('@/f', 'value=3')],
+    [put('@/f', 'value=1')],
+  ),
+  liveWait(
     'a stream',
     '@?wait=true&recursive=true&stream=true',
     [put('@/a', 'value=1'), put('@/b', 'value=2'), del('@/a')],
     [],
     4,
   ),
-  live(
+  liveWait(
     'a stream of one file',
     '@/f?wait=true&stream=true',
     [put('@/f', 'value=1'), put('@/g', 'value=2'), del('@/f')],
     [],
     2,
   ),
-  live('a future index', '@/f?wait=true&waitIndex=#3', [
+  liveWait('a future index', '@/f?wait=true&waitIndex=#3', [
     put('@/f', 'value=1'),
     put('@/f', 'value=2'),
     put('@/f', 'value=3'),
   ]),
-  past('a past set', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1')]),
-  past('the first of two past sets', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1'), put('@/f', 'value=2')]),
-  past('the second of two past sets', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), put('@/f', 'value=2')]),
-  past('a past delete', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), del('@/f')]),
-  past('a past update', '@/f?wait=true&waitIndex=#2', [
+  pastWait('a past set', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1')]),
+  pastWait('the first of two past sets', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1'), put('@/f', 'value=2')]),
+  pastWait('the second of two past sets', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), put('@/f', 'value=2')]),
+  pastWait('a past delete', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), del('@/f')]),
+  pastWait('a past update', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f?prevExist=true', 'value=2'),
     put('@/f', 'value=3'),
   ]),
-  past('a past swap', '@/f?wait=true&waitIndex=#2', [
+  pastWait('a past swap', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f?prevValue=1', 'value=2'),
     put('@/f', 'value=3'),
   ]),
-  past('a past delete with a comparison', '@/f?wait=true&waitIndex=#2', [
+  pastWait('a past delete with a comparison', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     del('@/f?prevValue=1'),
     put('@/f', 'value=3'),
   ]),
-  past('the set after a past refresh', '@/f?wait=true&waitIndex=#2', [
+  pastWait('the set after a past refresh', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f', 'ttl=500&refresh=true'),
     put('@/f', 'value=3'),
   ]),
-  past('a past set with a TTL', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1&ttl=500'), put('@/f', 'value=3')]),
-  past('a past directory', '@/d?wait=true&waitIndex=#1', [put('@/d?dir=true'), put('@/d/x', 'value=1')]),
-  past('a past change in a subtree', '@/d?wait=true&recursive=true&waitIndex=#1', [
+  pastWait('a past set with a TTL', '@/f?wait=true&waitIndex=#1', [
+    put('@/f', 'value=1&ttl=500'),
+    put('@/f', 'value=3'),
+  ]),
+  pastWait('a past directory', '@/d?wait=true&waitIndex=#1', [put('@/d?dir=true'), put('@/d/x', 'value=1')]),
+  pastWait('a past change in a subtree', '@/d?wait=true&recursive=true&waitIndex=#1', [
     put('@/f', 'value=1'),
     put('@/d/x', 'value=1'),
   ]),
-  past('a file in a directory deleted in the past', '@/d/x?wait=true&waitIndex=#2', [
+  pastWait('a file in a directory deleted in the past', '@/d/x?wait=true&waitIndex=#2', [
     put('@/d/x', 'value=1'),
     del('@/d?recursive=true'),
   ]),
-  past('a directory deleted in the past', '@/d?wait=true&waitIndex=#2', [
+  pastWait('a directory deleted in the past', '@/d?wait=true&waitIndex=#2', [
     put('@/d/x', 'value=1'),
     del('@/d?recursive=true'),
   ]),
-  past('a past in-order key', '@/q?wait=true&recursive=true&waitIndex=#1', [
+  pastWait('a past in-order key', '@/q?wait=true&recursive=true&waitIndex=#1', [
     post('@/q', 'value=1'),
     post('@/q', 'value=2'),
   ]),
-  past('a directory that has replaced a file', '@/f?wait=true&waitIndex=#2', [
+  pastWait('a directory that has replaced a file', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f?dir=true'),
   ]),

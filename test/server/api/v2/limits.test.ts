@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
-import type { V2Answer } from '../../../../core/v2/node.ts';
+import type { V2Result } from '../../../../core/v2/node.ts';
 import { V2Action } from '../../../../core/wire/stored.ts';
-import { BODY_BYTES_MAX, BODY_PIECES_MAX } from '../../../../server/api/http/text-body.ts';
-import { CREDENTIALS_REMEMBERED_MAX, CredentialCheck, readBasic } from '../../../../server/api/v2/credentials.ts';
+import { BODY_BYTES_MAX, BODY_CHUNKS_MAX } from '../../../../server/api/http/text-body.ts';
+import { CACHED_CREDENTIALS_MAX, CredentialVerifier, parseBasicAuth } from '../../../../server/api/v2/credentials.ts';
 import { FormError, readForm } from '../../../../server/api/v2/form.ts';
-import { JSON_PIECE_CHARS, quoted, readTexts } from '../../../../server/api/v2/json.ts';
-import { readKeyRequest } from '../../../../server/api/v2/key-request.ts';
-import { patternsOf, rangeOf } from '../../../../server/api/v2/patterns.ts';
-import { goDuration } from '../../../../server/api/v2/stats.ts';
+import { formatReadChunks, JSON_CHUNK_CHARS, quoteJson } from '../../../../server/api/v2/json.ts';
+import { parseKeyRequest } from '../../../../server/api/v2/key-request.ts';
+import { parsePattern, toPatterns } from '../../../../server/api/v2/patterns.ts';
+import { formatGoDuration } from '../../../../server/api/v2/stats.ts';
 import { V2WatchResponder } from '../../../../server/api/v2/watch-responder.ts';
 
 const clock = { nowMs: 1_000_000, leaseSeconds: () => undefined };
 
 describe('a watch with a slow client', () => {
-  const event = (value: string): V2Answer => ({
+  const event = (value: string): V2Result => ({
     action: V2Action.values.SET,
     node: { path: '/a', value: Buffer.from(value), dir: false, expiresMs: 0, lease: 0n, modified: 2, created: 2 },
     prevNode: undefined,
@@ -23,14 +23,14 @@ describe('a watch with a slow client', () => {
     timeMs: 0,
   });
 
-  function opened(): { responder: V2WatchResponder; response: Response } {
+  function openWatch(): { responder: V2WatchResponder; response: Response } {
     let response: Response | undefined;
     const responder = new V2WatchResponder(true, {
       headers: () => ({}),
       clock: () => clock,
-      refused: () => new Response(),
-      resolve: (given) => {
-        response = given;
+      renderError: () => new Response(),
+      resolve: (resolved) => {
+        response = resolved;
       },
     });
     responder.send({ began: 1 });
@@ -38,17 +38,17 @@ describe('a watch with a slow client', () => {
   }
 
   it.each([
-    ['events', BODY_PIECES_MAX, 'x'],
+    ['events', BODY_CHUNKS_MAX, 'x'],
     ['bytes', 8, 'x'.repeat(BODY_BYTES_MAX / 8)],
-  ])('pauses at its limit on buffered %s and resumes once they are read', async (_what, most, value) => {
-    const { responder, response } = opened();
+  ])('pauses at its limit on buffered %s and resumes once they are read', async (_what, limit, value) => {
+    const { responder, response } = openWatch();
     const drained = new Promise<void>((resolve) => {
       responder.onDrain = resolve;
     });
     let sent = 1;
     while (responder.send({ events: [event(value)] })) sent++;
-    expect(sent).toBeLessThanOrEqual(most);
-    expect(sent).toBeGreaterThan(most - 2);
+    expect(sent).toBeLessThanOrEqual(limit);
+    expect(sent).toBeGreaterThan(limit - 2);
     const reader = response.body!.getReader();
     for (let i = 0; i < sent; i++) await reader.read();
     await drained;
@@ -57,12 +57,12 @@ describe('a watch with a slow client', () => {
   });
 
   it('cancels the watch once when the client disconnects', async () => {
-    const { responder, response } = opened();
+    const { responder, response } = openWatch();
     let [cancelled, over] = [0, 0];
     responder.onCancel = () => cancelled++;
-    responder.onOver = () => over++;
+    responder.onClose = () => over++;
     await response.body!.cancel();
-    responder.leave();
+    responder.onDisconnect();
     responder.end();
     expect({ cancelled, over }).toEqual({ cancelled: 1, over: 1 });
     expect(responder.send({ events: [event('x')] })).toBe(true);
@@ -72,7 +72,7 @@ describe('a watch with a slow client', () => {
 describe('credentials', () => {
   const hash = new Uint8Array([1]);
 
-  function checked(): { check: CredentialCheck; compared: () => number; users: Map<string, Uint8Array> } {
+  function createFixture(): { check: CredentialVerifier; compared: () => number; users: Map<string, Uint8Array> } {
     let count = 0;
     const users = new Map<string, Uint8Array>();
     const context = {
@@ -89,10 +89,10 @@ describe('credentials', () => {
         onLoginFailed: () => {},
       },
     };
-    return { check: new CredentialCheck(context as never), compared: () => count, users };
+    return { check: new CredentialVerifier(context as never), compared: () => count, users };
   }
 
-  const ask = (check: CredentialCheck, user: string, password = 'right') => {
+  const verify = (check: CredentialVerifier, user: string, password = 'right') => {
     let result: RosterError | 'fine' | undefined;
     check.check({ user, password }, { remote: 'here', onCancel: () => {} }, (error) => {
       result = error ?? 'fine';
@@ -101,37 +101,38 @@ describe('credentials', () => {
   };
 
   it('are verified against the hash only once until the password changes', () => {
-    const { check, compared, users } = checked();
-    for (let i = 0; i < 5; i++) expect(ask(check, 'a')).toBe('fine');
+    const { check, compared, users } = createFixture();
+    for (let i = 0; i < 5; i++) expect(verify(check, 'a')).toBe('fine');
     expect(compared()).toBe(1);
     users.set('a', new Uint8Array([2]));
-    expect(ask(check, 'a')).toBe('fine');
+    expect(verify(check, 'a')).toBe('fine');
     expect(compared()).toBe(2);
-    expect(ask(check, 'a', 'wrong')).toMatchObject({ code: 'AuthFailed' });
-    expect(ask(check, 'a', 'wrong')).toMatchObject({ code: 'AuthFailed' });
+    expect(verify(check, 'a', 'wrong')).toMatchObject({ code: 'AuthFailed' });
+    expect(verify(check, 'a', 'wrong')).toMatchObject({ code: 'AuthFailed' });
     expect(compared()).toBe(4);
     users.set('a', new Uint8Array(0));
-    expect(ask(check, 'a')).toMatchObject({ code: 'AuthFailed' });
+    expect(verify(check, 'a')).toMatchObject({ code: 'AuthFailed' });
   });
 
   it('are cached up to a limit, with LRU eviction', () => {
-    const { check, compared } = checked();
-    for (let i = 0; i < CREDENTIALS_REMEMBERED_MAX; i++) ask(check, `u${i}`);
-    ask(check, 'u0');
-    expect(compared()).toBe(CREDENTIALS_REMEMBERED_MAX);
-    ask(check, 'one more');
-    ask(check, 'u0');
-    expect(compared()).toBe(CREDENTIALS_REMEMBERED_MAX + 1);
-    ask(check, 'u1');
-    expect(compared()).toBe(CREDENTIALS_REMEMBERED_MAX + 2);
+    const { check, compared } = createFixture();
+    for (let i = 0; i < CACHED_CREDENTIALS_MAX; i++) verify(check, `u${i}`);
+    verify(check, 'u0');
+    expect(compared()).toBe(CACHED_CREDENTIALS_MAX);
+    verify(check, 'one more');
+    verify(check, 'u0');
+    expect(compared()).toBe(CACHED_CREDENTIALS_MAX + 1);
+    verify(check, 'u1');
+    expect(compared()).toBe(CACHED_CREDENTIALS_MAX + 2);
   });
 
   it('are parsed according to RFC 7617', () => {
-    const basic = (text: string) => readBasic(`Basic ${Buffer.from(text).toString('base64')}`);
+    const basic = (text: string) => parseBasicAuth(`Basic ${Buffer.from(text).toString('base64')}`);
     expect(basic('user:pass:word')).toEqual({ user: 'user', password: 'pass:word' });
     expect(basic('ä:€')).toEqual({ user: 'ä', password: '€' });
     expect(basic('nocolon')).toBeUndefined();
-    for (const header of [undefined, '', 'Basic', 'Bearer x', 'Basic !']) expect(readBasic(header)).toBeUndefined();
+    for (const header of [undefined, '', 'Basic', 'Bearer x', 'Basic !'])
+      expect(parseBasicAuth(header)).toBeUndefined();
   });
 });
 
@@ -152,22 +153,22 @@ describe('form fields', () => {
   });
 
   it('have a maximum TTL', () => {
-    const request = (ttl: string) => readKeyRequest('PUT', '/a', new Map([['ttl', ttl]]), 0);
+    const request = (ttl: string) => parseKeyRequest('PUT', '/a', new Map([['ttl', ttl]]), 0);
     expect(request('9000000000')).toMatchObject({ kind: 'write', request: { ttl: 9_000_000_000 } });
     expect(request('9000000001')).toMatchObject({ code: 202 });
   });
 
   it('are rejected if the path is too deep or not valid UTF-8', () => {
     const none = new Map<string, string>();
-    expect(readKeyRequest('GET', '/a'.repeat(500), none, 0)).toMatchObject({ kind: 'read' });
-    expect(readKeyRequest('GET', '/a'.repeat(501), none, 0)).toMatchObject({ code: 209 });
-    expect(readKeyRequest('GET', '/\xff', none, 0)).toMatchObject({ code: 209, cause: 'the key is not valid UTF-8' });
+    expect(parseKeyRequest('GET', '/a'.repeat(500), none, 0)).toMatchObject({ kind: 'read' });
+    expect(parseKeyRequest('GET', '/a'.repeat(501), none, 0)).toMatchObject({ code: 209 });
+    expect(parseKeyRequest('GET', '/\xff', none, 0)).toMatchObject({ code: 209, cause: 'the key is not valid UTF-8' });
   });
 });
 
 describe('response bodies', () => {
   it('are quoted as in Go', () => {
-    expect(quoted('<a href="x">&\u2028</a>')).toBe('"\\u003ca href=\\"x\\"\\u003e\\u0026\\u2028\\u003c/a\\u003e"');
+    expect(quoteJson('<a href="x">&\u2028</a>')).toBe('"\\u003ca href=\\"x\\"\\u003e\\u0026\\u2028\\u003c/a\\u003e"');
   });
 
   it('are produced in chunks for a large tree', () => {
@@ -190,9 +191,9 @@ describe('response bodies', () => {
       created: 3,
       nodes,
     };
-    const pieces = [...readTexts(dir, clock)];
+    const pieces = [...formatReadChunks(dir, clock)];
     expect(pieces.length).toBeGreaterThan(3);
-    for (const piece of pieces) expect(piece.length).toBeLessThan(JSON_PIECE_CHARS + 1000);
+    for (const piece of pieces) expect(piece.length).toBeLessThan(JSON_CHUNK_CHARS + 1000);
     const { node } = JSON.parse(pieces.join('')) as { node: { ttl: number; expiration: string; nodes: object[] } };
     expect(node).toMatchObject({ key: '/d', dir: true, ttl: 61, modifiedIndex: 3, createdIndex: 3 });
     expect(Date.parse(node.expiration)).toBe(1_060_500);
@@ -200,21 +201,21 @@ describe('response bodies', () => {
   });
 
   it('format durations as in Go', () => {
-    expect([0, 1500, 61_000, 3_723_004].map(goDuration)).toEqual(['0s', '1.5s', '1m1s', '1h2m3.004s']);
+    expect([0, 1500, 61_000, 3_723_004].map(formatGoDuration)).toEqual(['0s', '1.5s', '1m1s', '1h2m3.004s']);
   });
 });
 
 describe('permission patterns', () => {
   it('cover keys and prefixes and omit other ranges', () => {
-    expect(rangeOf('/a')).toEqual({ key: '/a', range_end: '' });
-    expect(rangeOf('/a*')).toEqual({ key: '/a', range_end: '/b' });
-    expect(rangeOf('*')).toEqual({ key: '/', range_end: '0' });
-    expect(rangeOf('a*')).toBeUndefined();
+    expect(parsePattern('/a')).toEqual({ key: '/a', range_end: '' });
+    expect(parsePattern('/a*')).toEqual({ key: '/a', range_end: '/b' });
+    expect(parsePattern('*')).toEqual({ key: '/', range_end: '0' });
+    expect(parsePattern('a*')).toBeUndefined();
     const all = [
       { permType: 2, key: '/b', range_end: '' },
       { permType: 0, key: '/a/', range_end: '/a0' },
       { permType: 1, key: '/c', range_end: '/x' },
     ];
-    expect(patternsOf(all)).toEqual({ read: ['/a/*', '/b'], write: ['/b'] });
+    expect(toPatterns(all)).toEqual({ read: ['/a/*', '/b'], write: ['/b'] });
   });
 });

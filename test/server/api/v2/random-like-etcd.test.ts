@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Prng } from '../../../../core/util/prng.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { byTier, setting } from '../../../support/tier.ts';
-import { type Json, masked, maskedEvent, type Side, type Step } from './side.ts';
-import { type Sides, startSides } from './sides.ts';
+import { byTier, readEnvInteger } from '../../../support/tier.ts';
+import { type Json, maskEvent, maskResponse, type Step, type V2TestClient } from './side.ts';
+import { type ServerPair, startServerPair } from './sides.ts';
 
 /**
  * Sends the same random v2 operations to Debian's etcd and to Roster. All responses and the resulting events must
@@ -11,7 +11,7 @@ import { type Sides, startSides } from './sides.ts';
  */
 
 const etcd = findPeer('etcd');
-const seed = setting('FC_SEED', 2026);
+const seed = readEnvInteger('FC_SEED', 2026);
 /** Must stay below the 1,000 events that etcd retains. */
 const OPERATIONS = 400;
 const ROUNDS = byTier({ ci: 1, soak: 20 });
@@ -21,45 +21,45 @@ const ROUNDS = byTier({ ci: 1, soak: 20 });
  */
 const NAMES = ['a', 'b', 'c-d', 'e'];
 
-class Chooser {
+class StepGenerator {
   readonly #prng: Prng;
 
-  constructor(of: number) {
-    this.#prng = new Prng(of);
+  constructor(prngSeed: number) {
+    this.#prng = new Prng(prngSeed);
   }
 
-  below(n: number): number {
+  nextInt(n: number): number {
     return this.#prng.int(n);
   }
 
-  of<T>(list: readonly T[]): T {
-    return list[this.below(list.length)]!;
+  pick<T>(list: readonly T[]): T {
+    return list[this.nextInt(list.length)]!;
   }
 
   path(): string {
-    return Array.from({ length: 1 + this.below(3) }, () => this.of(NAMES)).join('/');
+    return Array.from({ length: 1 + this.nextInt(3) }, () => this.pick(NAMES)).join('/');
   }
 
   /** `recent` contains earlier indexes, so that some comparisons succeed. */
   step(directory: string, recent: readonly number[]): Step {
     const path = `${directory}/${this.path()}`;
-    const value = `value=${this.below(3)}`;
+    const value = `value=${this.nextInt(3)}`;
     const query: string[] = [];
-    const maybe = (chance: number, text: string) => {
-      if (this.below(100) < chance) query.push(text);
+    const maybeAdd = (chance: number, text: string) => {
+      if (this.nextInt(100) < chance) query.push(text);
     };
-    const method = this.of(['PUT', 'PUT', 'PUT', 'PUT', 'DELETE', 'DELETE', 'POST', 'GET']);
-    maybe(15, `prevValue=${this.below(3)}`);
-    if (recent.length > 0) maybe(10, `prevIndex=${this.of(recent)}`);
-    maybe(20, `prevExist=${this.of(['true', 'false'])}`);
-    maybe(25, 'dir=true');
-    maybe(25, 'recursive=true');
-    maybe(10, 'noValueOnSuccess=true');
-    const ttl = this.below(100) < 20;
+    const method = this.pick(['PUT', 'PUT', 'PUT', 'PUT', 'DELETE', 'DELETE', 'POST', 'GET']);
+    maybeAdd(15, `prevValue=${this.nextInt(3)}`);
+    if (recent.length > 0) maybeAdd(10, `prevIndex=${this.pick(recent)}`);
+    maybeAdd(20, `prevExist=${this.pick(['true', 'false'])}`);
+    maybeAdd(25, 'dir=true');
+    maybeAdd(25, 'recursive=true');
+    maybeAdd(10, 'noValueOnSuccess=true');
+    const ttl = this.nextInt(100) < 20;
     if (ttl) query.push('ttl=1000');
-    const refresh = ttl && this.below(100) < 40;
+    const refresh = ttl && this.nextInt(100) < 40;
     if (refresh) query.push('refresh=true');
-    if (ttl && this.below(100) < 5) query.push('ttl=');
+    if (ttl && this.nextInt(100) < 5) query.push('ttl=');
     const target = `${path}?${query.join('&')}`;
     return method === 'GET' || method === 'DELETE'
       ? { method, path: target }
@@ -68,34 +68,34 @@ class Chooser {
 }
 
 describe.skipIf(etcd === undefined)('random v2 operations, compared with etcd', () => {
-  let both: Sides;
-  let sides: readonly Side[] = [];
+  let pair: ServerPair;
+  let sides: readonly V2TestClient[] = [];
 
   beforeAll(async () => {
-    both = await startSides(etcd);
-    sides = both.sides;
+    pair = await startServerPair(etcd);
+    sides = pair.sides;
   });
 
   afterAll(async () => {
-    await both?.stop();
+    await pair?.stop();
   });
 
   /** Indexes in a step are relative to the start of the round. Adds the server's base index. */
-  const placed = (step: Step, base: number): Step => ({
+  const withBaseIndex = (step: Step, base: number): Step => ({
     ...step,
     path: step.path.replace(/prevIndex=(\d+)/, (_, index: string) => `prevIndex=${base + Number(index)}`),
   });
 
   it.each(Array.from({ length: ROUNDS }, (_, round) => round))('round %d', async (round) => {
-    const chooser = new Chooser(seed + round);
+    const generator = new StepGenerator(seed + round);
     const directory = `/r${round}`;
-    const bases = await Promise.all(sides.map((side) => side.index()));
+    const bases = await Promise.all(sides.map((side) => side.fetchIndex()));
     const recent: number[] = [];
     let last = 0;
     for (let i = 0; i < OPERATIONS; i++) {
-      const step = chooser.step(directory, recent);
+      const step = generator.step(directory, recent);
       const [theirs, ours] = await Promise.all(
-        sides.map(async (side, at) => masked(await side.keys(placed(step, bases[at]!)), bases[at]!)),
+        sides.map(async (side, at) => maskResponse(await side.keys(withBaseIndex(step, bases[at]!)), bases[at]!)),
       );
       expect(ours, `${i}: ${step.method} ${step.path} ${step.body ?? ''}`).toEqual(theirs);
       const index = ours!.index as number;
@@ -105,28 +105,28 @@ describe.skipIf(etcd === undefined)('random v2 operations, compared with etcd', 
     }
     const [theirs, ours] = await Promise.all(
       sides.map(async (side, at) =>
-        masked(await side.keys({ method: 'GET', path: `${directory}?recursive=true` }), bases[at]!),
+        maskResponse(await side.keys({ method: 'GET', path: `${directory}?recursive=true` }), bases[at]!),
       ),
     );
     expect(ours).toEqual(theirs);
-    const told = await Promise.all(sides.map((side, at) => history(side, directory, bases[at]!, last)));
-    expect(told[1]).toEqual(told[0]);
-    expect(told[1]!.length).toBeGreaterThan(OPERATIONS / 5);
+    const histories = await Promise.all(sides.map((side, at) => readHistory(side, directory, bases[at]!, last)));
+    expect(histories[1]).toEqual(histories[0]);
+    expect(histories[1]!.length).toBeGreaterThan(OPERATIONS / 5);
   });
 });
 
 /** Reads events one at a time, like a long-polling client. */
-async function history(side: Side, directory: string, base: number, last: number): Promise<unknown[]> {
+async function readHistory(client: V2TestClient, directory: string, base: number, last: number): Promise<unknown[]> {
   // Write a sentinel event so that the final wait returns.
-  await side.keys({ method: 'PUT', path: `${directory}/end`, body: 'value=end' });
+  await client.keys({ method: 'PUT', path: `${directory}/end`, body: 'value=end' });
   const events: unknown[] = [];
   for (let from = base + 1; from <= base + last + 1; ) {
-    const { text } = await side.keys({
+    const { text } = await client.keys({
       method: 'GET',
       path: `${directory}?wait=true&recursive=true&waitIndex=${from}`,
     });
     const event = JSON.parse(text) as { node: { modifiedIndex: number } };
-    events.push(maskedEvent(event as unknown as Json, base));
+    events.push(maskEvent(event as unknown as Json, base));
     from = event.node.modifiedIndex + 1;
   }
   return events;

@@ -3,17 +3,17 @@ import { Client } from '../../../../client/index.ts';
 import { type Event, EventType } from '../../../../core/wire/messages.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { byTier } from '../../../support/tier.ts';
-import { type Json, Side } from './side.ts';
+import { type Json, V2TestClient } from './side.ts';
 
 /** Tests the v2 and v3 APIs against the same keys. */
 
 let server: RunningRoster;
-let v2: Side;
+let v2: V2TestClient;
 let v3: Client;
 
 beforeAll(async () => {
   server = await startRoster();
-  v2 = new Side('roster', server.endpoint);
+  v2 = new V2TestClient('roster', server.endpoint);
   v3 = new Client({ endpoints: [server.endpoint] });
 });
 afterAll(async () => {
@@ -22,29 +22,34 @@ afterAll(async () => {
   await server?.stop();
 });
 
-const form = async (method: string, path: string, body?: string): Promise<Json> =>
+const sendForm = async (method: string, path: string, body?: string): Promise<Json> =>
   JSON.parse((await v2.keys({ method, path, ...(body === undefined ? {} : { body }) })).text) as Json;
 
 /** Waits for a key's TTL to expire, calling `onPoll` repeatedly in the meantime. */
-async function expired(path: string, meanwhile = async (): Promise<void> => {}): Promise<void> {
-  while (!('errorCode' in (await form('GET', path)))) {
-    await meanwhile();
+async function waitForExpiry(path: string, onPoll = async (): Promise<void> => {}): Promise<void> {
+  while (!('errorCode' in (await sendForm('GET', path)))) {
+    await onPoll();
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
 
 /** Watches a prefix with the v3 API and returns events one revision at a time. */
-async function watching(
+async function startWatch(
   prefix: string,
 ): Promise<{ next(): Promise<{ revision: number; events: Event[] }>; stop(): void }> {
-  const over = new AbortController();
+  const controller = new AbortController();
   let created!: () => void;
-  const begun = new Promise<void>((resolve) => {
+  const started = new Promise<void>((resolve) => {
     created = resolve;
   });
-  const watch = v3.watch(prefix, { prefix: true, prev_kv: true, signal: over.signal, onCreated: () => created() });
+  const watch = v3.watch(prefix, {
+    prefix: true,
+    prev_kv: true,
+    signal: controller.signal,
+    onCreated: () => created(),
+  });
   const first = watch.next();
-  await begun;
+  await started;
   let pending: Promise<IteratorResult<unknown>> | undefined = first;
   return {
     async next() {
@@ -54,18 +59,18 @@ async function watching(
         if (value.events !== undefined) return { revision: value.revision, events: value.events };
       }
     },
-    stop: () => over.abort(),
+    stop: () => controller.abort(),
   };
 }
 
-const text = (event: Event) => Buffer.from(event.kv!.value).toString();
+const decodeValue = (event: Event) => Buffer.from(event.kv!.value).toString();
 
 describe('v3 clients', () => {
   it('see a v2 write as an event with the same key and value', async () => {
-    const events = await watching('/one/');
-    await form('PUT', '/one/a', 'value=1');
+    const events = await startWatch('/one/');
+    await sendForm('PUT', '/one/a', 'value=1');
     const { revision, events: seen } = await events.next();
-    expect(seen.map((event) => [event.type, event.kv!.key, text(event)])).toEqual([
+    expect(seen.map((event) => [event.type, event.kv!.key, decodeValue(event)])).toEqual([
       [EventType.values.PUT, '/one/a', '1'],
     ]);
     expect((await v2.keys({ method: 'GET', path: '/one/a' })).headers['x-etcd-index']).toBe(String(revision));
@@ -73,16 +78,16 @@ describe('v3 clients', () => {
   });
 
   it('see no directory markers under their prefixes', async () => {
-    await form('PUT', '/two/d?dir=true');
-    await form('PUT', '/two/f', 'value=1&ttl=1000');
-    await form('PUT', '/two/f?prevExist=true', 'value=2');
+    await sendForm('PUT', '/two/d?dir=true');
+    await sendForm('PUT', '/two/f', 'value=1&ttl=1000');
+    await sendForm('PUT', '/two/f?prevExist=true', 'value=2');
     const { kvs } = await v3.range({ key: '/two/', range_end: '/two0' });
     expect(kvs.map(({ key }) => key)).toEqual(['/two/f']);
   });
 
   it('see a TTL expiry as a delete', async () => {
-    const events = await watching('/three/');
-    await form('PUT', '/three/a', 'value=1&ttl=1');
+    const events = await startWatch('/three/');
+    await sendForm('PUT', '/three/a', 'value=1&ttl=1');
     await events.next();
     const { events: seen } = await events.next();
     expect(seen.map((event) => [event.type, event.kv!.key])).toEqual([[EventType.values.DELETE, '/three/a']]);
@@ -90,9 +95,9 @@ describe('v3 clients', () => {
   });
 
   it('see a directory expiry as deletes in one revision', async () => {
-    const events = await watching('/four/');
-    await form('PUT', '/four?dir=true&ttl=2');
-    for (const name of ['a', 'b/c', 'b/_hidden', 'd/e/f']) await form('PUT', `/four/${name}`, 'value=1');
+    const events = await startWatch('/four/');
+    await sendForm('PUT', '/four?dir=true&ttl=2');
+    for (const name of ['a', 'b/c', 'b/_hidden', 'd/e/f']) await sendForm('PUT', `/four/${name}`, 'value=1');
     await v3.put('/four/by-v3', '1');
     await v3.put('/four//unseen', '1');
     for (let i = 0; i < 6; i++) await events.next();
@@ -101,7 +106,7 @@ describe('v3 clients', () => {
     expect(seen.map((event) => event.kv!.key).sort()).toEqual(
       ['/four/a', '/four/b/_hidden', '/four/b/c', '/four/by-v3', '/four/d/e/f', '/four//unseen'].sort(),
     );
-    expect(await form('GET', '/four')).toMatchObject({ errorCode: 100 });
+    expect(await sendForm('GET', '/four')).toMatchObject({ errorCode: 100 });
     // None of the directory's markers remain in the reserved range.
     const { kvs } = await v3.range({ key: '\0roster/v2/', range_end: '\0roster/v20' });
     expect(kvs.filter(({ key }) => key.includes('/four/'))).toEqual([]);
@@ -146,24 +151,24 @@ describe('v2 clients', () => {
 
   it('see parent directories, with or without markers', async () => {
     await v3.put('/seven/x/y', '1');
-    expect(await form('GET', '/seven?recursive=true')).toMatchObject({
+    expect(await sendForm('GET', '/seven?recursive=true')).toMatchObject({
       node: {
         key: '/seven',
         dir: true,
         nodes: [{ key: '/seven/x', dir: true, nodes: [{ key: '/seven/x/y', value: '1' }] }],
       },
     });
-    expect(await form('PUT', '/seven/x', 'value=1')).toMatchObject({ errorCode: 102 });
-    expect(await form('PUT', '/seven/x/y/z', 'value=1')).toMatchObject({ errorCode: 104, cause: '/seven/x/y' });
-    await form('DELETE', '/seven/x/y');
-    expect(await form('GET', '/seven')).toMatchObject({ errorCode: 100 });
+    expect(await sendForm('PUT', '/seven/x', 'value=1')).toMatchObject({ errorCode: 102 });
+    expect(await sendForm('PUT', '/seven/x/y/z', 'value=1')).toMatchObject({ errorCode: 104, cause: '/seven/x/y' });
+    await sendForm('DELETE', '/seven/x/y');
+    expect(await sendForm('GET', '/seven')).toMatchObject({ errorCode: 100 });
   });
 
   it('do not see keys that are not valid paths', async () => {
     for (const key of ['eight', '/eight//a', '/eight/b/', '/eight/./c', '/eight/d/\xff']) {
       await v3.put(Buffer.from(key, 'latin1'), '1');
     }
-    const { node } = (await form('GET', '/eight?recursive=true&sorted=true')) as { node: { nodes: Json[] } };
+    const { node } = (await sendForm('GET', '/eight?recursive=true&sorted=true')) as { node: { nodes: Json[] } };
     expect(node.nodes.map(({ key, dir }) => [key, dir])).toEqual([
       ['/eight/b', true],
       ['/eight/d', true],
@@ -173,47 +178,47 @@ describe('v2 clients', () => {
   it('see a file if v3 has written both a file and keys under it', async () => {
     await v3.put('/nine/a', 'file');
     await v3.put('/nine/a/b', 'below');
-    const { node } = (await form('GET', '/nine?recursive=true')) as { node: { nodes: Json[] } };
+    const { node } = (await sendForm('GET', '/nine?recursive=true')) as { node: { nodes: Json[] } };
     expect(node.nodes).toMatchObject([{ key: '/nine/a', value: 'file' }]);
-    expect(await form('GET', '/nine/a/b')).toMatchObject({ node: { value: 'below' } });
+    expect(await sendForm('GET', '/nine/a/b')).toMatchObject({ node: { value: 'below' } });
   });
 
   it('see a lease as a TTL, and revoking it removes only the attached keys', async () => {
     const { ID } = await v3.leaseGrant(600);
     await v3.put('/ten/a', '1', { lease: ID });
-    const { node } = (await form('GET', '/ten/a')) as { node: Json };
+    const { node } = (await sendForm('GET', '/ten/a')) as { node: Json };
     expect(node.ttl).toBeGreaterThan(500);
     expect(node.expiration).toMatch(/^\d{4}-/);
-    await form('PUT', '/ten/d?dir=true&ttl=600');
-    await form('PUT', '/ten/d/x', 'value=1');
+    await sendForm('PUT', '/ten/d?dir=true&ttl=600');
+    await sendForm('PUT', '/ten/d/x', 'value=1');
     // Revoking a lease attached to a directory marker removes only the marker.
     await v3.putRequest({ key: '\0roster/v2/dir/ten/d/', ignore_value: true, lease: ID });
     await v3.leaseRevoke(ID);
-    expect(await form('GET', '/ten/a')).toMatchObject({ errorCode: 100 });
-    expect(await form('GET', '/ten/d/x')).toMatchObject({ node: { value: '1' } });
+    expect(await sendForm('GET', '/ten/a')).toMatchObject({ errorCode: 100 });
+    expect(await sendForm('GET', '/ten/d/x')).toMatchObject({ node: { value: '1' } });
   });
 
   it('see the TTL cleared and the value kept after a v3 put', async () => {
-    await form('PUT', '/eleven', 'value=1&ttl=1');
+    await sendForm('PUT', '/eleven', 'value=1&ttl=1');
     await v3.put('/eleven', '2');
     const { kvs } = await v3.range({ key: '/eleven' });
     expect(kvs[0]!.lease).toBe(0n);
-    expect((await form('GET', '/eleven')).node).not.toHaveProperty('ttl');
+    expect((await sendForm('GET', '/eleven')).node).not.toHaveProperty('ttl');
     // Wait for a newer key with the same TTL to expire, which shows that the original TTL has elapsed.
-    await form('PUT', '/eleven-later', 'value=1&ttl=1');
-    await expired('/eleven-later');
-    expect(await form('GET', '/eleven')).toMatchObject({ node: { value: '2' } });
+    await sendForm('PUT', '/eleven-later', 'value=1&ttl=1');
+    await waitForExpiry('/eleven-later');
+    expect(await sendForm('GET', '/eleven')).toMatchObject({ node: { value: '2' } });
   });
 
   it('see no event for a refresh, which extends the TTL', async () => {
-    await form('PUT', '/twelve', 'value=1&ttl=5');
+    await sendForm('PUT', '/twelve', 'value=1&ttl=5');
     const wait = await v2.wait('/twelve?wait=true');
-    await form('PUT', '/twelve-alone', 'value=1&ttl=5');
-    await expired('/twelve-alone', async () => {
-      expect(await form('PUT', '/twelve?prevExist=true', 'refresh=true&ttl=5')).toMatchObject({ action: 'update' });
+    await sendForm('PUT', '/twelve-alone', 'value=1&ttl=5');
+    await waitForExpiry('/twelve-alone', async () => {
+      expect(await sendForm('PUT', '/twelve?prevExist=true', 'refresh=true&ttl=5')).toMatchObject({ action: 'update' });
     });
     expect(wait.lines).toEqual([]);
-    await form('PUT', '/twelve?prevExist=true', 'refresh=true&ttl=1');
+    await sendForm('PUT', '/twelve?prevExist=true', 'refresh=true&ttl=1');
     expect(await wait.until(() => wait.ended)).toBe(true);
     expect(wait.lines).toMatchObject([{ action: 'expire', prevNode: { value: '1' } }]);
     // Each refresh replaces the lease without leaking the old one.
@@ -226,32 +231,32 @@ describe('many concurrent clients', () => {
   const CLIENTS = 50;
 
   it('compare-and-swap neither loses nor duplicates an increment', async () => {
-    const each = byTier({ ci: 1, soak: 5 });
-    await form('PUT', '/counter', 'value=0');
+    const perClient = byTier({ ci: 1, soak: 5 });
+    await sendForm('PUT', '/counter', 'value=0');
     const increment = async (): Promise<void> => {
       for (;;) {
-        const { node } = (await form('GET', '/counter?quorum=true')) as { node: Json };
+        const { node } = (await sendForm('GET', '/counter?quorum=true')) as { node: Json };
         const next = Number(node.value) + 1;
-        const by = next % 2 === 0 ? `prevIndex=${node.modifiedIndex}` : `prevValue=${node.value}`;
-        const { status } = await v2.keys({ method: 'PUT', path: `/counter?${by}`, body: `value=${next}` });
+        const condition = next % 2 === 0 ? `prevIndex=${node.modifiedIndex}` : `prevValue=${node.value}`;
+        const { status } = await v2.keys({ method: 'PUT', path: `/counter?${condition}`, body: `value=${next}` });
         if (status === 200) return;
         expect(status).toBe(412);
         await new Promise((resolve) => setTimeout(resolve, 100 * Math.random()));
       }
     };
     const client = async () => {
-      for (let i = 0; i < each; i++) await increment();
+      for (let i = 0; i < perClient; i++) await increment();
     };
     await Promise.all(Array.from({ length: CLIENTS }, client));
-    expect(await form('GET', '/counter')).toMatchObject({ node: { value: String(CLIENTS * each) } });
+    expect(await sendForm('GET', '/counter')).toMatchObject({ node: { value: String(CLIENTS * perClient) } });
   });
 
   it("POST stores every value once and preserves each client's order", async () => {
-    const each = 10;
+    const perClient = 10;
     const acknowledged = new Map<string, string>();
-    const client = async (_: unknown, who: number) => {
-      for (let i = 0; i < each; i++) {
-        const { node } = (await form('POST', '/queue', `value=${who}.${i}`)) as {
+    const client = async (_: unknown, clientId: number) => {
+      for (let i = 0; i < perClient; i++) {
+        const { node } = (await sendForm('POST', '/queue', `value=${clientId}.${i}`)) as {
           node: { key: string; value: string };
         };
         expect(acknowledged.has(node.key)).toBe(false);
@@ -259,24 +264,26 @@ describe('many concurrent clients', () => {
       }
     };
     await Promise.all(Array.from({ length: CLIENTS }, client));
-    const { node } = (await form('GET', '/queue?sorted=true')) as { node: { nodes: { key: string; value: string }[] } };
+    const { node } = (await sendForm('GET', '/queue?sorted=true')) as {
+      node: { nodes: { key: string; value: string }[] };
+    };
     expect(new Map(node.nodes.map(({ key, value }) => [key, value]))).toEqual(acknowledged);
-    expect(node.nodes).toHaveLength(CLIENTS * each);
+    expect(node.nodes).toHaveLength(CLIENTS * perClient);
     // Each client's values must appear in the order it sent them.
-    for (let who = 0; who < CLIENTS; who++) {
-      const mine = node.nodes.filter(({ value }) => value.startsWith(`${who}.`)).map(({ value }) => value);
-      expect(mine).toEqual(Array.from({ length: each }, (_, i) => `${who}.${i}`));
+    for (let clientId = 0; clientId < CLIENTS; clientId++) {
+      const clientValues = node.nodes.filter(({ value }) => value.startsWith(`${clientId}.`)).map(({ value }) => value);
+      expect(clientValues).toEqual(Array.from({ length: perClient }, (_, i) => `${clientId}.${i}`));
     }
   });
 });
 
 describe('history', () => {
   it('is available back to the last compaction, and the error names the first available index', async () => {
-    const written = (await form('PUT', '/history/a', 'value=1')) as { node: { modifiedIndex: number } };
+    const written = (await sendForm('PUT', '/history/a', 'value=1')) as { node: { modifiedIndex: number } };
     const first = written.node.modifiedIndex;
-    for (let i = 2; i <= 5; i++) await form('PUT', '/history/a', `value=${i}`);
+    for (let i = 2; i <= 5; i++) await sendForm('PUT', '/history/a', `value=${i}`);
     await v3.compact(first + 2);
-    const cleared = await form('GET', `/history/a?wait=true&waitIndex=${first}`);
+    const cleared = await sendForm('GET', `/history/a?wait=true&waitIndex=${first}`);
     expect(cleared).toMatchObject({
       errorCode: 401,
       message: 'The event in requested index is outdated and cleared',
@@ -290,10 +297,10 @@ describe('history', () => {
   });
 
   it('is fully replayed to a stream that starts in the past and continues live', async () => {
-    const { node } = (await form('PUT', '/long/0', 'value=0')) as { node: { modifiedIndex: number } };
+    const { node } = (await sendForm('PUT', '/long/0', 'value=0')) as { node: { modifiedIndex: number } };
     for (let i = 1; i < 300; i++) await v3.put(`/long/${i}`, `${i}`);
     const stream = await v2.wait(`/long?wait=true&recursive=true&stream=true&waitIndex=${node.modifiedIndex}`);
-    for (let i = 300; i < 320; i++) await form('PUT', `/long/${i}`, `value=${i}`);
+    for (let i = 300; i < 320; i++) await sendForm('PUT', `/long/${i}`, `value=${i}`);
     expect(await stream.until(() => stream.lines.length >= 320)).toBe(true);
     expect(stream.lines.map((line) => (line.node as Json).value)).toEqual(
       Array.from({ length: 320 }, (_, i) => `${i}`),
@@ -316,40 +323,43 @@ describe('history', () => {
 });
 
 describe('open watches', () => {
-  const watchers = async () =>
-    (JSON.parse((await v2.ask('GET', '/v2/stats/store')).text) as { watchers: number }).watchers;
+  const countWatchers = async () =>
+    (JSON.parse((await v2.sendRequest('GET', '/v2/stats/store')).text) as { watchers: number }).watchers;
 
   it('are removed when their client disconnects', async () => {
     // Watchers from earlier tests are removed once the server notices that their clients have disconnected.
-    await expect.poll(watchers, { timeout: 20_000 }).toBe(0);
+    await expect.poll(countWatchers, { timeout: 20_000 }).toBe(0);
     const waits = await Promise.all(Array.from({ length: 5 }, () => v2.wait('/gone?wait=true&stream=true')));
-    expect(await watchers()).toBe(5);
+    expect(await countWatchers()).toBe(5);
     for (const wait of waits) wait.close();
-    await expect.poll(watchers, { timeout: 20_000 }).toBe(0);
+    await expect.poll(countWatchers, { timeout: 20_000 }).toBe(0);
   });
 
   it('do not delay a shutdown', async () => {
-    const own = await startRoster();
-    const side = new Side('stopping', own.endpoint);
-    const wait = await side.wait('/x?wait=true');
-    expect(await own.terminate()).toBe(0);
+    const stopping = await startRoster();
+    const client = new V2TestClient('stopping', stopping.endpoint);
+    const wait = await client.wait('/x?wait=true');
+    expect(await stopping.terminate()).toBe(0);
     expect(await wait.until(() => wait.ended)).toBe(true);
     expect(wait.lines).toEqual([]);
-    side.close();
-    await own.stop();
+    client.close();
+    await stopping.stop();
   });
 });
 
 describe('an oversized request', () => {
   // Each byte of --max-request-bytes may be escaped as three characters. The extra 64 KiB allows for other fields.
-  const most = 1_572_864 * 3 + 64 * 1024;
-  const ofBytes = (bytes: number) => form('PUT', '/too/large', `value=${'x'.repeat(bytes - 'value='.length)}`);
+  const formBytesMax = 1_572_864 * 3 + 64 * 1024;
+  const putWithSize = (bytes: number) => sendForm('PUT', '/too/large', `value=${'x'.repeat(bytes - 'value='.length)}`);
 
   it('is rejected by the form size limit or the request size limit', async () => {
-    expect(await ofBytes(1_500_000)).toMatchObject({ action: 'set' });
-    expect(await ofBytes(1_572_864)).toMatchObject({ errorCode: 300, cause: 'etcdserver: request is too large' });
-    expect(await ofBytes(most)).toMatchObject({ errorCode: 300, cause: 'etcdserver: request is too large' });
-    expect(await ofBytes(most + 1)).toMatchObject({ errorCode: 210, cause: 'http: POST too large' });
+    expect(await putWithSize(1_500_000)).toMatchObject({ action: 'set' });
+    expect(await putWithSize(1_572_864)).toMatchObject({ errorCode: 300, cause: 'etcdserver: request is too large' });
+    expect(await putWithSize(formBytesMax)).toMatchObject({
+      errorCode: 300,
+      cause: 'etcdserver: request is too large',
+    });
+    expect(await putWithSize(formBytesMax + 1)).toMatchObject({ errorCode: 210, cause: 'http: POST too large' });
   });
 });
 
@@ -373,14 +383,14 @@ describe('large directories', () => {
     for (let from = 0; from < 1500; from += 100) {
       await v3.txn({ success: Array.from({ length: 100 }, (_, i) => put(`/large/flat/${from + i}`)) });
     }
-    const level = (await form('GET', '/large')) as { node: { nodes: Json[] } };
+    const level = (await sendForm('GET', '/large')) as { node: { nodes: Json[] } };
     expect(level.node.nodes).toHaveLength(21);
-    const flat = (await form('GET', '/large/flat?sorted=true')) as { node: { nodes: { key: string }[] } };
+    const flat = (await sendForm('GET', '/large/flat?sorted=true')) as { node: { nodes: { key: string }[] } };
     const names = Array.from({ length: 1500 }, (_, i) => `/large/flat/${i}`).sort();
     expect(flat.node.nodes.map(({ key }) => key)).toEqual(names);
-    const tree = (await form('GET', '/large?recursive=true')) as { node: { nodes: { nodes: Json[] }[] } };
+    const tree = (await sendForm('GET', '/large?recursive=true')) as { node: { nodes: { nodes: Json[] }[] } };
     expect(tree.node.nodes.reduce((sum, { nodes }) => sum + nodes.length, 0)).toBe(20 * 500 + 1500);
-    expect(await form('DELETE', '/large?recursive=true')).toMatchObject({ action: 'delete', node: { dir: true } });
-    expect(await form('GET', '/large')).toMatchObject({ errorCode: 100 });
+    expect(await sendForm('DELETE', '/large?recursive=true')).toMatchObject({ action: 'delete', node: { dir: true } });
+    expect(await sendForm('GET', '/large')).toMatchObject({ errorCode: 100 });
   });
 });

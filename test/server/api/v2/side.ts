@@ -4,9 +4,9 @@
  */
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http';
 
-export const ANSWER_LIMIT_MS = 20_000;
+export const RESPONSE_TIMEOUT_MS = 20_000;
 
-export interface Answer {
+export interface V2TestResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly text: string;
@@ -23,7 +23,7 @@ export interface Step {
   readonly headers?: Record<string, string>;
 }
 
-export class Side {
+export class V2TestClient {
   readonly name: string;
   readonly base: string;
   readonly #agent = new Agent({ keepAlive: true, timeout: 3_000 });
@@ -33,11 +33,16 @@ export class Side {
     this.base = `http://${endpoint}`;
   }
 
-  keys(step: Step): Promise<Answer> {
-    return this.ask(step.method, `/v2/keys${step.path}`, step.body, step.headers);
+  keys(step: Step): Promise<V2TestResponse> {
+    return this.sendRequest(step.method, `/v2/keys${step.path}`, step.body, step.headers);
   }
 
-  ask(method: string, path: string, body?: string, headers: Record<string, string> = {}): Promise<Answer> {
+  sendRequest(
+    method: string,
+    path: string,
+    body?: string,
+    headers: Record<string, string> = {},
+  ): Promise<V2TestResponse> {
     return new Promise((resolve, reject) => {
       const form = {
         'Content-Type': 'application/x-www-form-urlencoded',
@@ -46,7 +51,7 @@ export class Side {
       const all = body === undefined ? headers : { ...form, ...headers };
       const request = httpRequest(
         `${this.base}${path}`,
-        { method, headers: all, timeout: ANSWER_LIMIT_MS, agent: this.#agent },
+        { method, headers: all, timeout: RESPONSE_TIMEOUT_MS, agent: this.#agent },
         (response) => {
           let text = '';
           response.setEncoding('utf8').on('data', (chunk: string) => {
@@ -62,7 +67,7 @@ export class Side {
     });
   }
 
-  async index(): Promise<number> {
+  async fetchIndex(): Promise<number> {
     const { headers } = await this.keys({ method: 'GET', path: '/' });
     return Number(headers['x-etcd-index']);
   }
@@ -72,10 +77,10 @@ export class Side {
   }
 
   /** Starts a watch. Resolves once the response headers arrive. */
-  wait(path: string): Promise<Waiting> {
+  wait(path: string): Promise<V2WatchStream> {
     return new Promise((resolve, reject) => {
       const request = httpRequest(`${this.base}/v2/keys${path}`, { agent: false }, (response) => {
-        resolve(new Waiting(response));
+        resolve(new V2WatchStream(response));
       });
       request.on('error', reject);
       request.end();
@@ -84,13 +89,13 @@ export class Side {
 }
 
 /** An open long poll or event stream. */
-export class Waiting {
+export class V2WatchStream {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly lines: Json[] = [];
   ended = false;
   readonly #response: IncomingMessage;
-  #rest = '';
+  #partialLine = '';
   #check: (() => void) | undefined;
 
   constructor(response: IncomingMessage) {
@@ -98,8 +103,8 @@ export class Waiting {
     this.status = response.statusCode!;
     this.headers = response.headers;
     response.setEncoding('utf8').on('data', (chunk: string) => {
-      const lines = (this.#rest + chunk).split('\n');
-      this.#rest = lines.pop()!;
+      const lines = (this.#partialLine + chunk).split('\n');
+      this.#partialLine = lines.pop()!;
       for (const line of lines) if (line !== '') this.lines.push(JSON.parse(line) as Json);
       this.#check?.();
     });
@@ -111,7 +116,7 @@ export class Waiting {
   }
 
   /** Resolves with false if the condition does not become true in time. */
-  until(condition: () => boolean, limitMs = ANSWER_LIMIT_MS): Promise<boolean> {
+  until(condition: () => boolean, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {
       const settle = (result: boolean) => {
@@ -119,7 +124,7 @@ export class Waiting {
         this.#check = undefined;
         resolve(result);
       };
-      const timer = setTimeout(() => settle(false), limitMs);
+      const timer = setTimeout(() => settle(false), timeoutMs);
       this.#check = () => {
         if (condition()) settle(true);
       };
@@ -141,8 +146,8 @@ export class Waiting {
 }
 
 /** Normalizes a response so that all indexes are relative to `base`, the index at the start of the case. */
-export function masked({ status, headers, text }: Answer, base: number): Json {
-  const body = maskedText(text, base);
+export function maskResponse({ status, headers, text }: V2TestResponse, base: number): Json {
+  const body = maskBody(text, base);
   const index = headers['x-etcd-index'];
   return {
     status,
@@ -157,15 +162,15 @@ export function masked({ status, headers, text }: Answer, base: number): Json {
   };
 }
 
-function maskedText(text: string, base: number): unknown {
+function maskBody(text: string, base: number): unknown {
   if (!text.startsWith('{')) return text;
-  return maskedEvent(JSON.parse(text) as Json, base);
+  return maskEvent(JSON.parse(text) as Json, base);
 }
 
 /** Masks a parsed response body. See {@link maskResponse}. */
-export function maskedEvent(value: unknown, base: number): unknown {
-  if (Array.isArray(value)) return value.map((each) => maskedEvent(each, base)).sort(byKey);
-  if (typeof value === 'string') return maskedNumbers(value, base);
+export function maskEvent(value: unknown, base: number): unknown {
+  if (Array.isArray(value)) return value.map((item) => maskEvent(item, base)).sort(byKey);
+  if (typeof value === 'string') return maskNumbers(value, base);
   if (typeof value !== 'object' || value === null) return value;
   const fields = Object.entries(value).map(([name, field]) => {
     if (name === 'modifiedIndex' || name === 'createdIndex') return [name, (field as number) - base];
@@ -173,14 +178,14 @@ export function maskedEvent(value: unknown, base: number): unknown {
     if (name === 'expiration') return [name, Number.isNaN(Date.parse(field as string)) ? field : 'a time'];
     // The two requests may run a second or more apart.
     if (name === 'ttl') return [name, `about ${Math.round((field as number) / 10) * 10}`];
-    return [name, maskedEvent(field, base)];
+    return [name, maskEvent(field, base)];
   });
   return Object.fromEntries(fields);
 }
 
 /** Rewrites in-order key names and the indexes in error causes relative to `base`. */
-function maskedNumbers(text: string, base: number): string {
-  const relative = (number: string) => {
+function maskNumbers(text: string, base: number): string {
+  const toRelative = (number: string) => {
     const n = Number(number);
     return n < base || !Number.isSafeInteger(n) ? number : `base + ${n - base}`;
   };
@@ -188,7 +193,7 @@ function maskedNumbers(text: string, base: number): string {
     .replace(/\b0\d{19}\b/g, (number) => `in order ${Number(number) - base}`)
     .replace(
       /\[(\d+) != (\d+)\]/g,
-      (_, given: string, actual: string) => `[${relative(given)} != ${relative(actual)}]`,
+      (_, given: string, actual: string) => `[${toRelative(given)} != ${toRelative(actual)}]`,
     );
 }
 

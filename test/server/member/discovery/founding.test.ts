@@ -14,7 +14,7 @@ import {
 /** Bootstraps clusters of real members through discovery, without --initial-cluster. */
 
 const TIMEOUT_MS = 120_000;
-const QUICK = ['--heartbeat-interval', '50', '--election-timeout', '500'];
+const FAST_ELECTION_FLAGS = ['--heartbeat-interval', '50', '--election-timeout', '500'];
 
 let cluster: RunningCluster | undefined;
 afterEach(async () => {
@@ -22,7 +22,7 @@ afterEach(async () => {
   cluster = undefined;
 });
 
-async function membersAt(member: RunningMember) {
+async function listMembers(member: RunningMember) {
   const client = new Client({ endpoints: [member.endpoint] });
   try {
     return (await client.memberList()).members;
@@ -49,7 +49,7 @@ describe('three members using DNS discovery', () => {
           members.map((member) => ({ host: '127.0.0.1', port: port(member) })),
         );
         return [
-          ...QUICK,
+          ...FAST_ELECTION_FLAGS,
           '--initial-cluster=',
           '--discovery-srv',
           'example.org',
@@ -58,7 +58,7 @@ describe('three members using DNS discovery', () => {
         ].concat(['--discovery-dns-servers', dns.address]);
       });
       const { members } = cluster;
-      const listed = await membersAt(members[0]!);
+      const listed = await listMembers(members[0]!);
       expect(listed.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
       expect(listed.flatMap(({ peerURLs }) => peerURLs).sort()).toEqual(members.map(({ peerUrl }) => peerUrl).sort());
       // On restart, a member reads the membership from its data directory and does not query DNS.
@@ -67,14 +67,14 @@ describe('three members using DNS discovery', () => {
       await members[2]!.start();
       expect(dns.asked.length).toBe(before);
       // A member added later also discovers its peers through DNS.
-      const fourth = await cluster.place('m4');
+      const fourth = await cluster.prepareMember('m4');
       const added = await fetch(`http://${members[0]!.endpoint}/v3/cluster/member/add`, {
         method: 'POST',
         body: JSON.stringify({ peerURLs: [fourth.peerUrl] }),
       });
       expect(added.status).toBe(200);
       await fourth.start();
-      expect((await membersAt(fourth)).map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3', 'm4']);
+      expect((await listMembers(fourth)).map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3', 'm4']);
     },
     TIMEOUT_MS,
   );
@@ -108,8 +108,8 @@ describe.each([
       await service.stop();
     });
 
-    const flags = (token: string) =>
-      [...QUICK, '--initial-cluster=', '--discovery-token', token].concat([
+    const discoveryFlags = (token: string) =>
+      [...FAST_ELECTION_FLAGS, '--initial-cluster=', '--discovery-token', token].concat([
         '--discovery-endpoints',
         `http://${service.endpoint}`,
       ]);
@@ -118,8 +118,8 @@ describe.each([
       'form one cluster, which a fourth member cannot join',
       async () => {
         await client.put('/_etcd/registry/blue/_config/size', '3');
-        cluster = await startCluster(3, () => flags('blue'));
-        const listed = await membersAt(cluster.members[1]!);
+        cluster = await startCluster(3, () => discoveryFlags('blue'));
+        const listed = await listMembers(cluster.members[1]!);
         expect(listed.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
         const { kvs } = await client.getPrefix('/_etcd/registry/blue/members/');
         expect(kvs.map(({ value }) => Buffer.from(value).toString()).sort()).toEqual(
@@ -128,7 +128,7 @@ describe.each([
         expect(kvs.map(({ key }) => key.split('/').at(-1)).sort()).toEqual(
           listed.map(({ ID }) => ID.toString(16)).sort(),
         );
-        const late = await cluster.place('late');
+        const late = await cluster.prepareMember('late');
         late.launch(['--initial-cluster-state', 'new']);
         expect(await late.gone).toBe(1);
         expect(late.log).toContain('discovery: cluster is full');
@@ -137,14 +137,14 @@ describe.each([
     );
 
     it('report a missing or invalid cluster size', async () => {
-      const failed = (token: string) =>
-        startRoster(flags(token)).then(
+      const captureStartError = (token: string) =>
+        startRoster(discoveryFlags(token)).then(
           () => 'it has started',
           (error: Error) => error.message,
         );
-      expect(await failed('green')).toContain('discovery: size key not found: set /_etcd');
+      expect(await captureStartError('green')).toContain('discovery: size key not found: set /_etcd');
       await client.put('/_etcd/registry/red/_config/size', 'three');
-      expect(await failed('red')).toContain('discovery: size key is bad');
+      expect(await captureStartError('red')).toContain('discovery: size key is bad');
     });
   },
 );
@@ -159,7 +159,7 @@ describe('a member during discovery', () => {
         await client.put('/_etcd/registry/slow/_config/size', '2');
         await service.kill();
         cluster = await startCluster(0);
-        const waiting = await cluster.place('one');
+        const waiting = await cluster.prepareMember('one');
         const flags = ['--initial-cluster-state', 'new', '--initial-cluster=', '--discovery-token', 'slow'];
         waiting.launch([...flags, '--discovery-endpoints', service.endpoint]);
         await expect.poll(() => waiting.log, { timeout: 30_000 }).toContain('the discovery service is unavailable');
@@ -202,17 +202,17 @@ describe('a discovery service with auth', () => {
           '--discovery-endpoints',
           `http://${service.endpoint}`,
         ]);
-        const nobody = await cluster.place('nobody');
-        nobody.launch(flags);
-        expect(await nobody.gone).toBe(1);
-        expect(nobody.log).toContain('etcdserver: user name is empty');
-        const wrong = await cluster.place('wrong');
-        wrong.launch([...flags, '--discovery-user', 'root:word']);
-        expect(await wrong.gone).toBe(1);
-        expect(wrong.log).toContain('authentication failed, invalid user ID or password');
-        const right = await cluster.place('right');
-        await right.start([...flags, '--discovery-user', 'root:pass:word']);
-        expect((await membersAt(right)).map(({ name }) => name)).toEqual(['right']);
+        const anonymous = await cluster.prepareMember('nobody');
+        anonymous.launch(flags);
+        expect(await anonymous.gone).toBe(1);
+        expect(anonymous.log).toContain('etcdserver: user name is empty');
+        const wrongPassword = await cluster.prepareMember('wrong');
+        wrongPassword.launch([...flags, '--discovery-user', 'root:word']);
+        expect(await wrongPassword.gone).toBe(1);
+        expect(wrongPassword.log).toContain('authentication failed, invalid user ID or password');
+        const authorized = await cluster.prepareMember('right');
+        await authorized.start([...flags, '--discovery-user', 'root:pass:word']);
+        expect((await listMembers(authorized)).map(({ name }) => name)).toEqual(['right']);
       } finally {
         await service.stop();
       }

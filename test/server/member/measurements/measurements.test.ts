@@ -1,29 +1,31 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { World } from '../../../../core/node/world.ts';
+import type { NodeDeps } from '../../../../core/node/world.ts';
 import type { Entry } from '../../../../core/wire/stored.ts';
 import { DurationHistogram } from '../../../../server/member/measurements/duration-histogram.ts';
 import {
-  FOLLOWED_MAX,
   Measurements,
   type SlowApply,
   Stages,
+  TRACKED_WRITES_MAX,
 } from '../../../../server/member/measurements/measurements.ts';
 
 const entry = (index: number) => ({ index, term: 1 }) as Entry;
 
-function rig(slowApplyMs = 0) {
+function createFixture(slowApplyMs = 0) {
   const slow: SlowApply[] = [];
-  const stages = new Stages({ slowApplyMs, onSlowApply: (one) => slow.push(one) });
-  const dones: ((error?: Error) => void)[] = [];
-  const runs: (() => void)[] = [];
-  const wal = { append: (_entries: readonly Entry[], _state: unknown, done: () => void) => void dones.push(done) };
+  const stages = new Stages({ slowApplyMs, onSlowApply: (report) => slow.push(report) });
+  const walCallbacks: ((error?: Error) => void)[] = [];
+  const scheduled: (() => void)[] = [];
+  const wal = {
+    append: (_entries: readonly Entry[], _state: unknown, done: () => void) => void walCallbacks.push(done),
+  };
   const reset = () => {};
-  const world = stages.observe({
+  const deps = stages.observe({
     wal: { ...wal, reset },
-    schedule: (run: () => void) => void runs.push(run),
-  } as unknown as World);
-  const append = (...indexes: number[]) => world.wal.append(indexes.map(entry), undefined, () => {});
-  return { stages, world, append, dones, runs, slow };
+    schedule: (run: () => void) => void scheduled.push(run),
+  } as unknown as NodeDeps);
+  const append = (...indexes: number[]) => deps.wal.append(indexes.map(entry), undefined, () => {});
+  return { stages, world: deps, append, dones: walCallbacks, runs: scheduled, slow };
 }
 
 describe('Measurements', () => {
@@ -35,7 +37,7 @@ describe('Measurements', () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     const measurements = new Measurements({ slowApplyMs: 0, onSlowApply: () => {} });
     const late: number[] = [];
-    for (const [afterMs, leads] of [
+    for (const [afterMs, isLeader] of [
       [0, true],
       [200, true],
       [201, true],
@@ -44,7 +46,7 @@ describe('Measurements', () => {
       [900, true],
     ] as const) {
       vi.advanceTimersByTime(afterMs);
-      measurements.ticked(100, leads);
+      measurements.recordTick(100, isLeader);
       late.push(measurements.lateHeartbeats);
     }
     expect(late).toEqual([0, 0, 1, 1, 1, 2]);
@@ -53,7 +55,7 @@ describe('Measurements', () => {
 
 describe('Stages', () => {
   it('records each stage when it completes', () => {
-    const { stages, world, append, dones, runs } = rig();
+    const { stages, world, append, dones, runs } = createFixture();
     let ran = 0;
     world.schedule(() => ran++);
     expect({ ran, turn: stages.turn.count }).toEqual({ ran: 0, turn: 0 });
@@ -68,14 +70,14 @@ describe('Stages', () => {
     stages.applying(2);
     expect({ commit: stages.commit.count, stages: stages.apply.count }).toEqual({ commit: 1, stages: 0 });
     stages.applied();
-    stages.answered();
+    stages.responded();
     expect({ stages: stages.apply.count, answer: stages.answer.count }).toEqual({ stages: 1, answer: 1 });
     stages.applying(3);
     expect(stages.commit.count).toBe(2);
   });
 
   it('discards entries overwritten by another leader', () => {
-    const { stages, append } = rig();
+    const { stages, append } = createFixture();
     append(1);
     append(2, 3);
     append(4);
@@ -85,7 +87,7 @@ describe('Stages', () => {
   });
 
   it('discards entries replaced by a snapshot', () => {
-    const { stages, world, append } = rig();
+    const { stages, world, append } = createFixture();
     append(1);
     const hardState = { term: 1, vote: 0n, commit: 9 };
     world.wal.reset(9, 1, hardState, () => {});
@@ -95,13 +97,13 @@ describe('Stages', () => {
   });
 
   it('caps the number of writes tracked at a time', () => {
-    const { stages, append } = rig();
-    for (let index = 1; index <= FOLLOWED_MAX + 1; index++) append(index);
-    stages.applying(FOLLOWED_MAX + 1);
-    expect(stages.commit.count).toBe(FOLLOWED_MAX);
-    append(FOLLOWED_MAX + 2);
-    stages.applying(FOLLOWED_MAX + 2);
-    expect(stages.commit.count).toBe(FOLLOWED_MAX + 1);
+    const { stages, append } = createFixture();
+    for (let index = 1; index <= TRACKED_WRITES_MAX + 1; index++) append(index);
+    stages.applying(TRACKED_WRITES_MAX + 1);
+    expect(stages.commit.count).toBe(TRACKED_WRITES_MAX);
+    append(TRACKED_WRITES_MAX + 2);
+    stages.applying(TRACKED_WRITES_MAX + 2);
+    expect(stages.commit.count).toBe(TRACKED_WRITES_MAX + 1);
   });
 
   it('reports batches that exceed the threshold, unless the threshold is 0', () => {
@@ -110,7 +112,7 @@ describe('Stages', () => {
       [0, 0],
       [3_600_000, 0],
     ] as const) {
-      const { stages, slow } = rig(limit);
+      const { stages, slow } = createFixture(limit);
       stages.applying(7);
       for (const until = performance.now() + 1; performance.now() < until; );
       stages.applied();
@@ -125,7 +127,7 @@ describe('Stages', () => {
 
 describe('DurationHistogram', () => {
   it('includes the upper bound in each bucket', () => {
-    const histogram = DurationHistogram.doubling(1, 3);
+    const histogram = DurationHistogram.exponential(1, 3);
     expect(histogram.boundsMs).toEqual([1, 2, 4]);
     for (const ms of [0, 1, 1.5, 2, 4, 4.1, 100]) histogram.observe(ms);
     expect(histogram.counts).toEqual([2, 2, 1, 2]);

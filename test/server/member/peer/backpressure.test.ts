@@ -1,9 +1,19 @@
 import pino from 'pino';
 import { afterEach, describe, expect, it } from 'vitest';
-import { peerLimits } from '../../../../server/member/peer/limits.ts';
+import { resolvePeerLimits } from '../../../../server/member/peer/limits.ts';
 import { encodeFrame } from '../../../../server/member/peer/peer-frame.ts';
 import { PeerLink } from '../../../../server/member/peer/peer-link.ts';
-import { append, chunk, closeAll, connected, heartbeat, pause, startMember, startRawMember, until } from './rig.ts';
+import {
+  append,
+  chunk,
+  closeAll,
+  heartbeat,
+  pause,
+  pollUntil,
+  startMember,
+  startRawMember,
+  waitForConnection,
+} from './rig.ts';
 
 afterEach(closeAll);
 
@@ -11,13 +21,13 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 /** Sends APPEND messages from `sender` to member 2 until the OS and socket buffers are full. Returns the next index. */
-async function fill(one: Awaited<ReturnType<typeof startMember>>, bytes: number, first = 0): Promise<number> {
-  const waiting = () => one.transport.counters().get(2n)!.waitingMessages;
+async function fillBuffers(sender: Awaited<ReturnType<typeof startMember>>, bytes: number, first = 0): Promise<number> {
+  const waiting = () => sender.transport.counters().get(2n)!.waitingMessages;
   let index = first;
-  for (let still = 0; still < 5; ) {
-    one.transport.send([append(1n, 2n, index++, bytes)]);
+  for (let stalledRounds = 0; stalledRounds < 5; ) {
+    sender.transport.send([append(1n, 2n, index++, bytes)]);
     await pause(1);
-    still = waiting() > 0 ? still + 1 : 0;
+    stalledRounds = waiting() > 0 ? stalledRounds + 1 : 0;
   }
   return index;
 }
@@ -25,106 +35,106 @@ async function fill(one: Awaited<ReturnType<typeof startMember>>, bytes: number,
 describe('a member that stops reading', () => {
   it('builds a backlog up to the limit, after which messages are dropped and reported', async () => {
     const size = encodeFrame(append(1n, 2n, 1_000_000, 64 * KIB)).length;
-    const one = await startMember(1n, { limits: { backlogBytesMax: 20 * size } });
+    const sender = await startMember(1n, { limits: { backlogBytesMax: 20 * size } });
     const raw = await startRawMember(2n, { paused: true });
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
-    const index = await fill(one, 64 * KIB, 1_000_000);
-    const counters = () => one.transport.counters().get(2n)!;
-    while (counters().waitingMessages < 20) one.transport.send([append(1n, 2n, index, 64 * KIB)]);
+    sender.transport.setMembers([raw.address()]);
+    await waitForConnection(sender, raw);
+    const index = await fillBuffers(sender, 64 * KIB, 1_000_000);
+    const counters = () => sender.transport.counters().get(2n)!;
+    while (counters().waitingMessages < 20) sender.transport.send([append(1n, 2n, index, 64 * KIB)]);
     await pause(5);
-    expect(one.unreachable).toEqual([]);
+    expect(sender.unreachable).toEqual([]);
     expect(counters()).toMatchObject({ waitingMessages: 20, waitingBytes: 20 * size, sendFailures: 0 });
     // A single report covers all messages dropped in one event loop iteration.
-    one.transport.send([append(1n, 2n, index, 64 * KIB), append(1n, 2n, index, 64 * KIB)]);
-    expect(one.unreachable).toEqual([]);
+    sender.transport.send([append(1n, 2n, index, 64 * KIB), append(1n, 2n, index, 64 * KIB)]);
+    expect(sender.unreachable).toEqual([]);
     await pause(0);
-    expect(one.unreachable).toEqual([2n]);
+    expect(sender.unreachable).toEqual([2n]);
     expect(counters()).toMatchObject({ waitingMessages: 20, sendFailures: 2 });
   });
 
   it('receives urgent messages ahead of queued data, and the data in order', async () => {
-    const one = await startMember(1n, { limits: { writeHighWaterBytes: 128 * KIB, frameBytesTarget: 64 * KIB } });
+    const sender = await startMember(1n, { limits: { writeHighWaterBytes: 128 * KIB, frameBytesTarget: 64 * KIB } });
     const raw = await startRawMember(2n, { paused: true });
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
-    const stalled = await fill(one, 64 * KIB);
-    for (let i = 0; i < 200; i++) one.transport.send([append(1n, 2n, stalled + i, 64 * KIB)]);
-    const waited = one.transport.counters().get(2n)!.waitingMessages;
-    expect(waited).toBeGreaterThanOrEqual(200);
-    one.transport.send([heartbeat(1n, 2n, 7)]);
-    expect(one.transport.counters().get(2n)!.waitingMessages).toBe(waited + 1);
+    sender.transport.setMembers([raw.address()]);
+    await waitForConnection(sender, raw);
+    const stalled = await fillBuffers(sender, 64 * KIB);
+    for (let i = 0; i < 200; i++) sender.transport.send([append(1n, 2n, stalled + i, 64 * KIB)]);
+    const queued = sender.transport.counters().get(2n)!.waitingMessages;
+    expect(queued).toBeGreaterThanOrEqual(200);
+    sender.transport.send([heartbeat(1n, 2n, 7)]);
+    expect(sender.transport.counters().get(2n)!.waitingMessages).toBe(queued + 1);
     const { socket, frames } = raw.of('stream');
     socket.resume();
-    await until(() => frames.flat().length === stalled + 201);
+    await pollUntil(() => frames.flat().length === stalled + 201);
     const contexts = frames.flat().map(({ raft }) => raft!.context);
     const behind = frames.flat().length - 1 - contexts.indexOf(7);
     // The heartbeat overtakes all queued messages, but not those already handed to the socket.
-    expect(behind).toBeGreaterThanOrEqual(waited);
+    expect(behind).toBeGreaterThanOrEqual(queued);
     const indexes = frames.flat().flatMap(({ raft }) => (raft!.context === 7 ? [] : [raft!.index]));
     expect(indexes).toEqual(Array.from({ length: stalled + 200 }, (_, i) => i));
-    expect(one.unreachable).toEqual([]);
+    expect(sender.unreachable).toEqual([]);
   });
 
   it('is sent the newest urgent messages, up to the limit', async () => {
-    const one = await startMember(1n, { limits: { urgentMessagesMax: 10 } });
+    const sender = await startMember(1n, { limits: { urgentMessagesMax: 10 } });
     const raw = await startRawMember(2n, { paused: true });
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
-    await fill(one, 256 * KIB);
-    for (let i = 1; i <= 10; i++) one.transport.send([heartbeat(1n, 2n, i)]);
-    expect(one.transport.counters().get(2n)!.sendFailures).toBe(0);
-    one.transport.send([heartbeat(1n, 2n, 11)]);
-    expect(one.transport.counters().get(2n)!.sendFailures).toBe(1);
+    sender.transport.setMembers([raw.address()]);
+    await waitForConnection(sender, raw);
+    await fillBuffers(sender, 256 * KIB);
+    for (let i = 1; i <= 10; i++) sender.transport.send([heartbeat(1n, 2n, i)]);
+    expect(sender.transport.counters().get(2n)!.sendFailures).toBe(0);
+    sender.transport.send([heartbeat(1n, 2n, 11)]);
+    expect(sender.transport.counters().get(2n)!.sendFailures).toBe(1);
     const { socket, frames } = raw.of('stream');
     socket.resume();
-    await until(() => one.transport.counters().get(2n)!.waitingMessages === 0);
+    await pollUntil(() => sender.transport.counters().get(2n)!.waitingMessages === 0);
     const contexts = () => frames.flat().flatMap(({ raft }) => (raft!.context > 0 ? [raft!.context] : []));
-    await until(() => contexts().length === 10);
+    await pollUntil(() => contexts().length === 10);
     expect(contexts()).toEqual([2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   });
 
   it('does not delay the other lane or other members', async () => {
-    const [one, three] = [await startMember(1n), await startMember(3n)];
+    const [sender, third] = [await startMember(1n), await startMember(3n)];
     const raw = await startRawMember(2n);
-    one.transport.setMembers([raw.address(), three.address()]);
-    await connected(one, raw);
-    await connected(one, three);
+    sender.transport.setMembers([raw.address(), third.address()]);
+    await waitForConnection(sender, raw);
+    await waitForConnection(sender, third);
     raw.of('bulk').socket.pause();
-    for (let i = 0; i < 30; i++) one.transport.send([chunk(1n, 2n, 1n, MIB)]);
-    await until(() => one.transport.counters().get(2n)!.waitingMessages > 0);
-    one.transport.send([append(1n, 2n, 5), append(1n, 3n, 6)]);
-    await until(() => raw.of('stream').frames.length === 1 && three.received.length === 1);
+    for (let i = 0; i < 30; i++) sender.transport.send([chunk(1n, 2n, 1n, MIB)]);
+    await pollUntil(() => sender.transport.counters().get(2n)!.waitingMessages > 0);
+    sender.transport.send([append(1n, 2n, 5), append(1n, 3n, 6)]);
+    await pollUntil(() => raw.of('stream').frames.length === 1 && third.received.length === 1);
     raw.of('bulk').socket.resume();
-    await until(() => raw.of('bulk').frames.flat().length === 30);
-    expect(one.unreachable).toEqual([]);
+    await pollUntil(() => raw.of('bulk').frames.flat().length === 30);
+    expect(sender.unreachable).toEqual([]);
   });
 
   it('misses snapshot chunks without a report, because the receiver requests them again', async () => {
-    const one = await startMember(1n, { limits: { backlogMessagesMax: 5 } });
+    const sender = await startMember(1n, { limits: { backlogMessagesMax: 5 } });
     const raw = await startRawMember(2n);
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
+    sender.transport.setMembers([raw.address()]);
+    await waitForConnection(sender, raw);
     raw.of('bulk').socket.pause();
-    for (let i = 0; i < 30; i++) one.transport.send([chunk(1n, 2n, 1n, MIB)]);
-    await until(() => one.transport.counters().get(2n)!.sendFailures > 0);
+    for (let i = 0; i < 30; i++) sender.transport.send([chunk(1n, 2n, 1n, MIB)]);
+    await pollUntil(() => sender.transport.counters().get(2n)!.sendFailures > 0);
     raw.of('bulk').socket.terminate();
-    await until(() => one.transport.counters().get(2n)!.disconnects === 1);
-    await connected(one, raw);
-    expect(one.unreachable).toEqual([]);
+    await pollUntil(() => sender.transport.counters().get(2n)!.disconnects === 1);
+    await waitForConnection(sender, raw);
+    expect(sender.unreachable).toEqual([]);
   });
 
   it('is disconnected after stalling for too long', async () => {
-    const one = await startMember(1n, { limits: { pingIntervalMs: 20 } });
+    const sender = await startMember(1n, { limits: { pingIntervalMs: 20 } });
     const raw = await startRawMember(2n, { paused: true });
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
-    for (let i = 0; i < 20; i++) one.transport.send([append(1n, 2n, i, MIB)]);
-    await until(() => one.unreachable.length > 0);
-    expect(one.log).toContainEqual(
+    sender.transport.setMembers([raw.address()]);
+    await waitForConnection(sender, raw);
+    for (let i = 0; i < 20; i++) sender.transport.send([append(1n, 2n, i, MIB)]);
+    await pollUntil(() => sender.unreachable.length > 0);
+    expect(sender.log).toContainEqual(
       expect.objectContaining({ msg: 'peer is not responding to pings; closing the connection', lane: 'stream' }),
     );
-    expect(one.transport.counters().get(2n)!.sendFailures).toBeGreaterThan(0);
+    expect(sender.transport.counters().get(2n)!.sendFailures).toBeGreaterThan(0);
   });
 
   it.each([
@@ -138,7 +148,7 @@ describe('a member that stops reading', () => {
         {
           identity: { clusterId: 1n, memberId: 1n },
           tls: undefined,
-          limits: peerLimits({ writeHighWaterBytes: 64 * KIB, frameBytesTarget: 64 * KIB, ...pings }),
+          limits: resolvePeerLimits({ writeHighWaterBytes: 64 * KIB, frameBytesTarget: 64 * KIB, ...pings }),
           log: pino({ enabled: false }),
           to: 2n,
           lane,
@@ -148,7 +158,7 @@ describe('a member that stops reading', () => {
         },
         raw.address().peerUrls,
       );
-      await until(() => link.openSinceMs !== undefined);
+      await pollUntil(() => link.openSinceMs !== undefined);
       const { socket } = raw.of(lane);
       const item = encodeFrame(append(1n, 2n, 1, 64 * KIB));
       const refill = async () => {
@@ -159,7 +169,7 @@ describe('a member that stops reading', () => {
         await refill();
         const { messages } = link.waiting;
         socket.resume();
-        await until(() => link.waiting.messages < messages);
+        await pollUntil(() => link.waiting.messages < messages);
         socket.pause();
         link.tick(0);
         expect(link.disconnects).toBe(0);
@@ -167,7 +177,7 @@ describe('a member that stops reading', () => {
       await refill();
       link.tick(0);
       link.tick(0);
-      await until(() => link.disconnects === 1);
+      await pollUntil(() => link.disconnects === 1);
       await link.close();
     },
   );

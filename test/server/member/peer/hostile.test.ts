@@ -3,92 +3,110 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import type { PeerMessage } from '../../../../core/node/peer-message.ts';
 import {
-  type Accepted,
+  type AcceptedHandshake,
+  buildHandshakeHeaders,
   checkHandshake,
-  handshakeHeaders,
   LANE_PATHS,
-  type Refused,
+  type RejectedHandshake,
 } from '../../../../server/member/peer/handshake.ts';
 import { encodeFrame } from '../../../../server/member/peer/peer-frame.ts';
-import { runs } from '../../../support/tier.ts';
-import { append, CLUSTER, closeAll, dialRaw, heartbeat, raft, sendFrame, startMember, tcp, until } from './rig.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import {
+  append,
+  CLUSTER,
+  closeAll,
+  connectTcp,
+  dialRaw,
+  heartbeat,
+  pollUntil,
+  raftMessage,
+  sendFrame,
+  startMember,
+} from './rig.ts';
 
 afterEach(closeAll);
 
 const self = { clusterId: CLUSTER, memberId: 1n };
-const nobody = { isRemoved: () => false };
+const noRemovals = { isRemoved: () => false };
 
 describe('a handshake', () => {
-  const proper = handshakeHeaders({ clusterId: CLUSTER, memberId: 2n }, 1n);
+  const validHeaders = buildHandshakeHeaders({ clusterId: CLUSTER, memberId: 2n }, 1n);
 
   it('must name the sender, the receiver, the cluster and the protocol version', () => {
-    const judged = (change: Record<string, string>, path = LANE_PATHS.stream) => {
-      const verdict: Accepted | Refused = checkHandshake(path, { ...proper, ...change }, self, {
-        isRemoved: (id) => id === 0xdeadn,
-      });
+    const checkWith = (change: Record<string, string>, path = LANE_PATHS.stream) => {
+      const verdict: AcceptedHandshake | RejectedHandshake = checkHandshake(
+        path,
+        { ...validHeaders, ...change },
+        self,
+        {
+          isRemoved: (id) => id === 0xdeadn,
+        },
+      );
       return 'from' in verdict ? verdict : verdict.status;
     };
-    expect(judged({})).toEqual({ from: 2n, lane: 'stream', peerUrls: [] });
-    expect(judged({}, LANE_PATHS.bulk)).toEqual({ from: 2n, lane: 'bulk', peerUrls: [] });
-    expect(judged({ 'x-server-from': 'ffffffffffffffff' })).toEqual({
+    expect(checkWith({})).toEqual({ from: 2n, lane: 'stream', peerUrls: [] });
+    expect(checkWith({}, LANE_PATHS.bulk)).toEqual({ from: 2n, lane: 'bulk', peerUrls: [] });
+    expect(checkWith({ 'x-server-from': 'ffffffffffffffff' })).toEqual({
       from: 2n ** 64n - 1n,
       lane: 'stream',
       peerUrls: [],
     });
-    expect(judged({}, `${LANE_PATHS.bulk}/`)).toBe(404);
-    expect(judged({}, '/raft/stream/message/2')).toBe(404);
-    expect(judged({ 'x-roster-peer-protocol': '2' })).toBe(400);
-    expect(judged({ 'x-etcd-cluster-id': 'c1a6' })).toBe(412);
-    expect(judged({ 'x-server-from': 'dead' })).toBe(410);
+    expect(checkWith({}, `${LANE_PATHS.bulk}/`)).toBe(404);
+    expect(checkWith({}, '/raft/stream/message/2')).toBe(404);
+    expect(checkWith({ 'x-roster-peer-protocol': '2' })).toBe(400);
+    expect(checkWith({ 'x-etcd-cluster-id': 'c1a6' })).toBe(412);
+    expect(checkWith({ 'x-server-from': 'dead' })).toBe(410);
     // The cluster ID is checked first, because a removal applies only within its own cluster.
-    expect(judged({ 'x-server-from': 'dead', 'x-etcd-cluster-id': '1' })).toBe(412);
-    expect(judged({ 'x-raft-to': '3' })).toBe(421);
-    expect(judged({ 'x-server-from': '1' })).toBe(400);
+    expect(checkWith({ 'x-server-from': 'dead', 'x-etcd-cluster-id': '1' })).toBe(412);
+    expect(checkWith({ 'x-raft-to': '3' })).toBe(421);
+    expect(checkWith({ 'x-server-from': '1' })).toBe(400);
     for (const bad of ['', '0x1', 'G', '10000000000000000', '1, 1', ' 1', '-1']) {
-      for (const name of Object.keys(proper))
-        expect({ name, bad, judged: judged({ [name]: bad }) }).toEqual({ name, bad, judged: 400 });
+      for (const name of Object.keys(validHeaders))
+        expect({ name, bad, judged: checkWith({ [name]: bad }) }).toEqual({ name, bad, judged: 400 });
     }
-    for (const name of Object.keys(proper)) {
-      const { [name]: _, ...rest } = proper;
-      expect(checkHandshake(LANE_PATHS.stream, rest, self, nobody)).toMatchObject({ status: 400 });
+    for (const name of Object.keys(validHeaders)) {
+      const { [name]: _, ...rest } = validHeaders;
+      expect(checkHandshake(LANE_PATHS.stream, rest, self, noRemovals)).toMatchObject({ status: 400 });
     }
   });
 
   it('announces peer URLs, which are ignored if they are invalid or too many', () => {
-    const announced = (value: string | undefined) => {
-      const headers = { ...proper, ...(value === undefined ? {} : { 'x-peerurls': value }) };
-      const verdict = checkHandshake(LANE_PATHS.stream, headers, self, nobody);
+    const parseAnnounced = (value: string | undefined) => {
+      const headers = { ...validHeaders, ...(value === undefined ? {} : { 'x-peerurls': value }) };
+      const verdict = checkHandshake(LANE_PATHS.stream, headers, self, noRemovals);
       return 'from' in verdict ? verdict.peerUrls : verdict.status;
     };
     const urls = ['http://10.0.0.1:2380', 'https://[::1]:2381'];
-    expect(announced(handshakeHeaders(self, 2n, { peerUrls: urls, origin: undefined })['x-peerurls'])).toEqual(urls);
-    expect(announced(undefined)).toEqual([]);
+    expect(
+      parseAnnounced(buildHandshakeHeaders(self, 2n, { peerUrls: urls, origin: undefined })['x-peerurls']),
+    ).toEqual(urls);
+    expect(parseAnnounced(undefined)).toEqual([]);
     const sixteen = Array.from({ length: 16 }, (_, i) => `http://m:${1000 + i}`);
-    expect(announced(sixteen.join())).toEqual(sixteen);
-    expect(announced([...sixteen, 'http://m:1'].join())).toEqual([]);
+    expect(parseAnnounced(sixteen.join())).toEqual(sixteen);
+    expect(parseAnnounced([...sixteen, 'http://m:1'].join())).toEqual([]);
     for (const bad of ['', 'ftp://m:1', 'http://m', 'http://m:99999', 'http://m:1/path', 'http://m:1,,', 'm:1']) {
-      expect([bad, announced(bad)]).toEqual([bad, []]);
+      expect([bad, parseAnnounced(bad)]).toEqual([bad, []]);
     }
   });
 
   it('is rejected with an explanation', async () => {
-    const one = await startMember(1n);
-    expect(await dialRaw(one.url, { headers: { 'x-etcd-cluster-id': '7' } }).ended).toEqual({
+    const member = await startMember(1n);
+    expect(await dialRaw(member.url, { headers: { 'x-etcd-cluster-id': '7' } }).ended).toEqual({
       code: 412,
       text: 'cluster id mismatch: this member belongs to cluster c1a5, but member 2 belongs to cluster 7',
     });
-    one.server.setMembers([1n], [2n]);
-    expect(await dialRaw(one.url).ended).toEqual({ code: 410, text: 'member 2 has been removed from the cluster' });
-    const { socket, text, closed } = tcp(one.url);
+    member.server.setMembers([1n], [2n]);
+    expect(await dialRaw(member.url).ended).toEqual({ code: 410, text: 'member 2 has been removed from the cluster' });
+    const { socket, text, closed } = connectTcp(member.url);
     socket.write('GET /nothing HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n');
     await closed;
     expect(text()).toMatch(/^HTTP\/1\.1 404 Not Found\r\n/);
   });
 
   it('is rejected if it is not a valid WebSocket handshake', async () => {
-    const one = await startMember(1n);
-    const { socket, text, closed } = tcp(one.url);
-    const headers = Object.entries(proper).map(([name, value]) => `${name}: ${value}\r\n`);
+    const member = await startMember(1n);
+    const { socket, text, closed } = connectTcp(member.url);
+    const headers = Object.entries(validHeaders).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(
       `GET ${LANE_PATHS.stream} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${headers.join('')}\r\n`,
     );
@@ -97,19 +115,19 @@ describe('a handshake', () => {
   });
 
   it('may be reset by the client before the rejection is sent', async () => {
-    const one = await startMember(1n);
+    const member = await startMember(1n);
     for (let i = 0; i < 20; i++) {
-      const { socket } = tcp(one.url);
+      const { socket } = connectTcp(member.url);
       socket.write('GET /nothing HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n', () =>
         socket.resetAndDestroy(),
       );
     }
-    await until(() => one.server.sockets === 0);
+    await pollUntil(() => member.server.sockets === 0);
   });
 });
 
 describe('invalid data from a member', () => {
-  const wrong: [string, (socket: WebSocket) => void, number][] = [
+  const invalidInputs: [string, (socket: WebSocket) => void, number][] = [
     ['a text frame', (socket) => socket.send('hello'), 1003],
     ['bytes that are no frame', (socket) => socket.send(Buffer.from([0x0a, 0x05, 0x01])), 1007],
     ['a frame of messages that are none', (socket) => socket.send(Buffer.from([0x0a, 0x02, 0x08, 0x80])), 1007],
@@ -122,64 +140,64 @@ describe('invalid data from a member', () => {
     ],
     [
       'Raft messages for another member',
-      (socket) => sendFrame(socket, { ...heartbeat(2n, 1n), raft: raft('VOTE', 2n, 3n).raft }),
+      (socket) => sendFrame(socket, { ...heartbeat(2n, 1n), raft: raftMessage('VOTE', 2n, 3n).raft }),
       1008,
     ],
   ];
 
-  it.each(wrong)('%s closes only that connection', async (_what, send, code) => {
-    const one = await startMember(1n);
-    const [bad, good] = [dialRaw(one.url), dialRaw(one.url, { from: 3n })];
+  it.each(invalidInputs)('%s closes only that connection', async (_what, send, code) => {
+    const member = await startMember(1n);
+    const [bad, good] = [dialRaw(member.url), dialRaw(member.url, { from: 3n })];
     await Promise.all([bad.ready, good.ready]);
     send(bad.socket);
     // Nothing after the invalid data is accepted.
     for (let i = 0; i < 5; i++) sendFrame(bad.socket, heartbeat(2n, 1n));
     expect((await bad.ended).code).toBe(code);
     sendFrame(good.socket, heartbeat(3n, 1n, 4));
-    await until(() => one.received.length > 0);
-    expect(one.received.map(({ from }) => from)).toEqual([3n]);
-    expect(one.log.filter(({ msg }) => msg === 'received invalid data from peer; closing the connection')).toHaveLength(
-      1,
-    );
-    const again = dialRaw(one.url);
-    await again.ready;
-    sendFrame(again.socket, heartbeat(2n, 1n, 5));
-    await until(() => one.received.length === 2);
+    await pollUntil(() => member.received.length > 0);
+    expect(member.received.map(({ from }) => from)).toEqual([3n]);
+    expect(
+      member.log.filter(({ msg }) => msg === 'received invalid data from peer; closing the connection'),
+    ).toHaveLength(1);
+    const reconnected = dialRaw(member.url);
+    await reconnected.ready;
+    sendFrame(reconnected.socket, heartbeat(2n, 1n, 5));
+    await pollUntil(() => member.received.length === 2);
   });
 
   it('does not discard earlier messages in the same frame', async () => {
-    const one = await startMember(1n);
-    const { socket, ready, ended } = dialRaw(one.url);
+    const member = await startMember(1n);
+    const { socket, ready, ended } = dialRaw(member.url);
     await ready;
     sendFrame(socket, heartbeat(2n, 1n, 1), heartbeat(2n, 3n, 2), heartbeat(2n, 1n, 3));
     await ended;
-    expect(one.received.map((message) => message.raft!.context)).toEqual([1]);
+    expect(member.received.map((message) => message.raft!.context)).toEqual([1]);
   });
 
   it('a frame at the size limit is accepted and a larger one closes the connection', async () => {
-    const fits = encodeFrame(append(2n, 1n, 1, 3000));
-    const one = await startMember(1n, { limits: { messageBytesMax: fits.length, frameBytesTarget: 1000 } });
-    const { socket, ready, ended } = dialRaw(one.url);
+    const atLimit = encodeFrame(append(2n, 1n, 1, 3000));
+    const member = await startMember(1n, { limits: { messageBytesMax: atLimit.length, frameBytesTarget: 1000 } });
+    const { socket, ready, ended } = dialRaw(member.url);
     await ready;
-    socket.send(fits);
-    socket.send(Buffer.concat([fits, Buffer.from([0x10])]));
+    socket.send(atLimit);
+    socket.send(Buffer.concat([atLimit, Buffer.from([0x10])]));
     expect((await ended).code).toBe(1009);
-    expect(one.received).toHaveLength(1);
+    expect(member.received).toHaveLength(1);
   });
 
   it('a frame at the message limit is accepted and one over it closes the connection', async () => {
-    const one = await startMember(1n, { limits: { frameMessagesMax: 3 } });
-    const { socket, ready, ended } = dialRaw(one.url);
+    const member = await startMember(1n, { limits: { frameMessagesMax: 3 } });
+    const { socket, ready, ended } = dialRaw(member.url);
     await ready;
-    const some = (count: number): PeerMessage[] => Array.from({ length: count }, () => heartbeat(2n, 1n));
-    sendFrame(socket, ...some(3));
-    sendFrame(socket, ...some(4));
+    const heartbeats = (count: number): PeerMessage[] => Array.from({ length: count }, () => heartbeat(2n, 1n));
+    sendFrame(socket, ...heartbeats(3));
+    sendFrame(socket, ...heartbeats(4));
     expect((await ended).code).toBe(1007);
-    expect(one.received).toHaveLength(3);
+    expect(member.received).toHaveLength(3);
   });
 
   it('random frames and bytes do not affect other connections', async () => {
-    const one = await startMember(1n);
+    const member = await startMember(1n);
     const frame = Buffer.concat([heartbeat(2n, 1n, 3), append(2n, 1n, 4, 20)].map(encodeFrame));
     const garbage = fc.oneof(
       fc.uint8Array({ maxLength: 100 }),
@@ -187,7 +205,7 @@ describe('invalid data from a member', () => {
     );
     await fc.assert(
       fc.asyncProperty(fc.array(garbage, { minLength: 1, maxLength: 5 }), fc.boolean(), async (pieces, raw) => {
-        const { socket, ready, ended } = dialRaw(one.url, { from: 5n });
+        const { socket, ready, ended } = dialRaw(member.url, { from: 5n });
         await ready;
         for (const piece of pieces) {
           // Write to the underlying TCP socket or send as a WebSocket frame payload.
@@ -199,37 +217,37 @@ describe('invalid data from a member', () => {
         await ended;
         clearTimeout(timer);
       }),
-      { numRuns: runs(150) },
+      { numRuns: scaleRuns(150) },
     );
-    const last = dialRaw(one.url);
+    const last = dialRaw(member.url);
     await last.ready;
     sendFrame(last.socket, heartbeat(2n, 1n, 99));
-    await until(() => one.received.some((message) => message.raft?.context === 99));
+    await pollUntil(() => member.received.some((message) => message.raft?.context === 99));
   });
 
   it('random bytes instead of a handshake leave no socket open', async () => {
-    const one = await startMember(1n);
+    const member = await startMember(1n);
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
-        const { socket, closed } = tcp(one.url);
+        const { socket, closed } = connectTcp(member.url);
         socket.end(bytes);
         await closed;
       }),
-      { numRuns: runs(50) },
+      { numRuns: scaleRuns(50) },
     );
-    await until(() => one.server.sockets === 0);
+    await pollUntil(() => member.server.sockets === 0);
   });
 
   it('a ping flood that never reads the pongs closes the connection', async () => {
-    const one = await startMember(1n);
-    const { socket, ready, ended } = dialRaw(one.url);
+    const member = await startMember(1n);
+    const { socket, ready, ended } = dialRaw(member.url);
     await ready;
     socket.pause();
     // Without a limit, the queued pongs would exhaust memory.
     const flood = setInterval(() => {
       for (let i = 0; i < 5000 && socket.readyState === WebSocket.OPEN; i++) socket.ping(Buffer.alloc(125));
     }, 0);
-    await until(() => one.server.sockets === 0);
+    await pollUntil(() => member.server.sockets === 0);
     clearInterval(flood);
     socket.resume();
     await ended;
@@ -238,71 +256,71 @@ describe('invalid data from a member', () => {
 
 describe('limits', () => {
   it('a member has one connection per lane, and a new connection replaces the old one', async () => {
-    const one = await startMember(1n);
-    const first = dialRaw(one.url);
+    const member = await startMember(1n);
+    const first = dialRaw(member.url);
     await first.ready;
-    const [second, bulk] = [dialRaw(one.url), dialRaw(one.url, { lane: 'bulk' })];
+    const [second, bulk] = [dialRaw(member.url), dialRaw(member.url, { lane: 'bulk' })];
     await Promise.all([second.ready, bulk.ready]);
     expect(await first.ended).toEqual({ code: 4009, text: 'replaced by a newer connection' });
     sendFrame(second.socket, heartbeat(2n, 1n, 2));
     sendFrame(bulk.socket, heartbeat(2n, 1n, 3));
-    await until(() => one.received.length === 2);
-    expect(one.server.sockets).toBe(2);
-    const third = dialRaw(one.url);
+    await pollUntil(() => member.received.length === 2);
+    expect(member.server.sockets).toBe(2);
+    const third = dialRaw(member.url);
     expect((await second.ended).code).toBe(4009);
     await third.ready;
   });
 
   it('the connection limit applies only to unknown members', async () => {
-    const one = await startMember(1n, { limits: { strangersMax: 2 } });
-    one.server.setMembers([1n, 2n], []);
-    const strangers = [dialRaw(one.url, { from: 10n }), dialRaw(one.url, { from: 11n })];
-    await Promise.all(strangers.map(({ ready }) => ready));
-    expect(await dialRaw(one.url, { from: 12n }).ended).toEqual({
+    const member = await startMember(1n, { limits: { strangersMax: 2 } });
+    member.server.setMembers([1n, 2n], []);
+    const unknown = [dialRaw(member.url, { from: 10n }), dialRaw(member.url, { from: 11n })];
+    await Promise.all(unknown.map(({ ready }) => ready));
+    expect(await dialRaw(member.url, { from: 12n }).ended).toEqual({
       code: 503,
       text: 'too many connections from unknown members',
     });
-    const known = dialRaw(one.url, { from: 2n });
+    const known = dialRaw(member.url, { from: 2n });
     await known.ready;
     sendFrame(known.socket, heartbeat(2n, 1n));
-    const again = dialRaw(one.url, { from: 11n });
-    await again.ready;
-    sendFrame(again.socket, heartbeat(11n, 1n));
-    await until(() => one.received.length === 2);
+    const reconnected = dialRaw(member.url, { from: 11n });
+    await reconnected.ready;
+    sendFrame(reconnected.socket, heartbeat(11n, 1n));
+    await pollUntil(() => member.received.length === 2);
     // No state is retained for unknown members after they disconnect.
-    for (const { socket } of [...strangers, again]) socket.terminate();
-    await until(() => one.server.counters().size === 1);
-    const next = dialRaw(one.url, { from: 12n });
+    for (const { socket } of [...unknown, reconnected]) socket.terminate();
+    await pollUntil(() => member.server.counters().size === 1);
+    const next = dialRaw(member.url, { from: 12n });
     await next.ready;
     sendFrame(next.socket, heartbeat(12n, 1n));
-    await until(() => one.received.length === 3);
+    await pollUntil(() => member.received.length === 3);
   });
 
   it('the number of sockets is limited', async () => {
-    const one = await startMember(1n, { limits: { connectionsMax: 3 } });
-    const held = [tcp(one.url), tcp(one.url), tcp(one.url)];
-    await until(() => one.server.sockets === 3);
-    await tcp(one.url).closed;
-    expect(one.server.sockets).toBe(3);
+    const member = await startMember(1n, { limits: { connectionsMax: 3 } });
+    const held = [connectTcp(member.url), connectTcp(member.url), connectTcp(member.url)];
+    await pollUntil(() => member.server.sockets === 3);
+    await connectTcp(member.url).closed;
+    expect(member.server.sockets).toBe(3);
     held[0]!.socket.destroy();
-    await until(() => one.server.sockets === 2);
-    const { ready, socket } = dialRaw(one.url);
+    await pollUntil(() => member.server.sockets === 2);
+    const { ready, socket } = dialRaw(member.url);
     await ready;
     expect(socket.readyState).toBe(WebSocket.OPEN);
   });
 
   it('headers have a size limit and a timeout', async () => {
     const limits = { requestTimeoutMs: 50, requestCheckIntervalMs: 10, headerBytesMax: 1024 };
-    const one = await startMember(1n, { limits });
-    const long = tcp(one.url);
+    const member = await startMember(1n, { limits });
+    const long = connectTcp(member.url);
     long.socket.write(`GET /version HTTP/1.1\r\nHost: x\r\nX: ${'y'.repeat(1100)}\r\n\r\n`);
     await long.closed;
     expect(long.text()).toMatch(/^HTTP\/1\.1 431 /);
-    const slow = tcp(one.url);
+    const slow = connectTcp(member.url);
     slow.socket.write('GET /version HTTP/1.1\r\n');
     await slow.closed;
     expect(slow.text()).toMatch(/^HTTP\/1\.1 408 /);
     // A client that sends nothing is also disconnected.
-    await tcp(one.url).closed;
+    await connectTcp(member.url).closed;
   });
 });

@@ -2,19 +2,19 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import {
-  Answer,
-  Ask,
   Chunk,
   ChunkRequest,
   Forward,
   ForwardReply,
+  LeaderQuery,
+  LeaderResponse,
   PeerMessage,
 } from '../../../../core/node/peer-message.ts';
 import { MessageType } from '../../../../core/raft/messages.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../../../server/member/peer/peer-frame.ts';
-import { runs } from '../../../support/tier.ts';
-import { append, chunk, heartbeat, raft } from './rig.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { append, chunk, heartbeat, raftMessage } from './rig.ts';
 
 describe('frames', () => {
   it('can be concatenated into one frame that contains all their messages', () => {
@@ -51,36 +51,37 @@ describe('frames', () => {
         for (const [at, value] of changes) frame[at % frame.length] = value;
         return frame.subarray(0, frame.length - (cut % 4));
       });
-    let refused = 0;
+    let rejected = 0;
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged), (frame) => {
         try {
           decodeFrame(frame, 10);
         } catch (error) {
           expect(error).toBeInstanceOf(RosterError);
-          refused++;
+          rejected++;
         }
       }),
-      { numRuns: runs(2000) },
+      { numRuns: scaleRuns(2000) },
     );
-    expect(refused).toBeGreaterThan(runs(400));
+    expect(rejected).toBeGreaterThan(scaleRuns(400));
   });
 });
 
 describe('urgent messages', () => {
   it('include queries, replies and all Raft messages except APPEND, but never messages that carry data', () => {
     const urgent = Object.keys(MessageType.values).filter((type) =>
-      isUrgent(raft(type as keyof typeof MessageType.values, 1n, 2n)),
+      isUrgent(raftMessage(type as keyof typeof MessageType.values, 1n, 2n)),
     );
     expect(urgent).toEqual(Object.keys(MessageType.values).filter((type) => type !== 'APPEND'));
     const parts: [Partial<PeerMessage>, boolean][] = [
-      [{ forward: defaults(Forward) }, false],
-      [{ chunk: defaults(Chunk) }, false],
-      [{ forward_reply: defaults(ForwardReply) }, true],
-      [{ ask: defaults(Ask) }, true],
-      [{ answer: defaults(Answer) }, true],
-      [{ chunk_request: defaults(ChunkRequest) }, true],
+      [{ forward: createDefaultMessage(Forward) }, false],
+      [{ chunk: createDefaultMessage(Chunk) }, false],
+      [{ forward_reply: createDefaultMessage(ForwardReply) }, true],
+      [{ ask: createDefaultMessage(LeaderQuery) }, true],
+      [{ answer: createDefaultMessage(LeaderResponse) }, true],
+      [{ chunk_request: createDefaultMessage(ChunkRequest) }, true],
     ];
-    for (const [part, expected] of parts) expect(isUrgent({ ...defaults(PeerMessage), ...part })).toBe(expected);
+    for (const [part, expected] of parts)
+      expect(isUrgent({ ...createDefaultMessage(PeerMessage), ...part })).toBe(expected);
   });
 });

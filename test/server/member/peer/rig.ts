@@ -9,12 +9,12 @@ import pino from 'pino';
 import { WebSocket, WebSocketServer } from 'ws';
 import { Chunk, PeerMessage } from '../../../../core/node/peer-message.ts';
 import { Message, MessageType } from '../../../../core/raft/messages.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import type { Member } from '../../../../core/wire/messages.ts';
-import { versions } from '../../../../server/config/version.ts';
-import { handshakeHeaders, LANE_PATHS, type Lane } from '../../../../server/member/peer/handshake.ts';
+import { buildVersions } from '../../../../server/config/version.ts';
+import { buildHandshakeHeaders, LANE_PATHS, type Lane } from '../../../../server/member/peer/handshake.ts';
 import type { PeerLimits } from '../../../../server/member/peer/limits.ts';
-import type { PeerAnswers } from '../../../../server/member/peer/peer-app.ts';
+import type { PeerHandlers } from '../../../../server/member/peer/peer-app.ts';
 import { decodeFrame, encodeFrame } from '../../../../server/member/peer/peer-frame.ts';
 import { PeerServer } from '../../../../server/member/peer/server.ts';
 import { PeerTransport } from '../../../../server/member/peer/transport.ts';
@@ -26,20 +26,20 @@ const HOST = '127.0.0.1';
 /**
  * Short enough for tests that wait for these timeouts, and long enough for the other tests to pass on a busy machine.
  */
-const QUICK: Partial<PeerLimits> = { redialMinMs: 5, redialMaxMs: 20, stableMs: 0, closeGraceMs: 200 };
+const FAST_LIMITS: Partial<PeerLimits> = { redialMinMs: 5, redialMaxMs: 20, stableMs: 0, closeGraceMs: 200 };
 
-const open: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
 export async function closeAll(): Promise<void> {
   await Promise.all(
-    open
+    cleanups
       .splice(0)
       .reverse()
       .map((close) => close()),
   );
 }
 
-export async function until(condition: () => boolean): Promise<void> {
+export async function pollUntil(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setTimeout(resolve, 2));
 }
 
@@ -57,7 +57,7 @@ export interface MemberOptions {
   origin?: string;
   hasLeader?: boolean;
   members?: () => readonly Member[];
-  hashKv?: NonNullable<PeerAnswers['hashKv']>;
+  hashKv?: NonNullable<PeerHandlers['hashKv']>;
   health?: () => Promise<string>;
 }
 
@@ -96,7 +96,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     identity,
     tls: options.tls,
     log: pino({ base: null, level: 'debug' }, lines),
-    limits: { ...QUICK, ...options.limits },
+    limits: { ...FAST_LIMITS, ...options.limits },
   };
   const transport: PeerTransport = new PeerTransport({
     ...shared,
@@ -106,7 +106,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     onUnreachable: (member) => unreachable.push(member),
     onRemoved: (text) => removed.push(text),
   });
-  open.push(() => transport.close());
+  cleanups.push(() => transport.close());
   const server: PeerServer = new PeerServer({
     ...shared,
     onMessages: (messages) => received.push(...messages),
@@ -114,11 +114,11 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     followsLiveLeader: () => options.hasLeader === true,
     onAddress: (member, peerUrls) => announced.set(member, peerUrls),
     members: options.members ?? (() => []),
-    version: () => versions('3.7.0', ''),
+    version: () => buildVersions('3.7.0', ''),
     health: options.health ?? (() => Promise.resolve('')),
     ...(options.hashKv === undefined ? {} : { hashKv: options.hashKv }),
   });
-  open.push(() => server.close());
+  cleanups.push(() => server.close());
   await server.listen([options.url ?? `http://${HOST}:0`]);
   const url = server.urls[0]!;
   return {
@@ -137,28 +137,38 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
 }
 
 /** Waits until both of `from`'s connections to `to` are open. */
-export async function connected(from: TestMember, to: { id: bigint }): Promise<void> {
-  await until(() => from.transport.counters().get(to.id)?.connections === 2);
+export async function waitForConnection(from: TestMember, to: { id: bigint }): Promise<void> {
+  await pollUntil(() => from.transport.counters().get(to.id)?.connections === 2);
 }
 
-export function raft(type: keyof typeof MessageType.values, from: bigint, to: bigint, change: Partial<Message> = {}) {
-  const message = { ...defaults(Message), type: MessageType.values[type], from, to, ...change };
-  return { ...defaults(PeerMessage), from, to, raft: message } satisfies PeerMessage;
+export function raftMessage(
+  type: keyof typeof MessageType.values,
+  from: bigint,
+  to: bigint,
+  overrides: Partial<Message> = {},
+) {
+  const message = { ...createDefaultMessage(Message), type: MessageType.values[type], from, to, ...overrides };
+  return { ...createDefaultMessage(PeerMessage), from, to, raft: message } satisfies PeerMessage;
 }
 
 export function heartbeat(from: bigint, to: bigint, context = 0): PeerMessage {
-  return raft('HEARTBEAT', from, to, { context });
+  return raftMessage('HEARTBEAT', from, to, { context });
 }
 
 export function append(from: bigint, to: bigint, index: number, bytes = 10): PeerMessage {
-  return raft('APPEND', from, to, {
+  return raftMessage('APPEND', from, to, {
     index,
     entries: [{ type: 0, term: 1, index: index + 1, data: Buffer.alloc(bytes) }],
   });
 }
 
 export function chunk(from: bigint, to: bigint, snapshot: bigint, bytes = 10): PeerMessage {
-  return { ...defaults(PeerMessage), from, to, chunk: { ...defaults(Chunk), snapshot, rows: Buffer.alloc(bytes) } };
+  return {
+    ...createDefaultMessage(PeerMessage),
+    from,
+    to,
+    chunk: { ...createDefaultMessage(Chunk), snapshot, rows: Buffer.alloc(bytes) },
+  };
 }
 
 export interface RawConnection {
@@ -172,7 +182,7 @@ export interface RawConnection {
 export async function startRawMember(id: bigint, options: { paused?: boolean } = {}) {
   const connections: RawConnection[] = [];
   const server = new WebSocketServer({ host: HOST, port: 0, perMessageDeflate: false });
-  open.push(() => {
+  cleanups.push(() => {
     for (const socket of server.clients) socket.terminate();
     return new Promise((resolve) => server.close(resolve));
   });
@@ -186,15 +196,15 @@ export async function startRawMember(id: bigint, options: { paused?: boolean } =
   });
   await new Promise((resolve) => server.once('listening', resolve));
   const { port } = server.address() as { port: number };
-  const of = (lane: Lane): RawConnection => {
-    const found = connections.findLast((one) => one.lane === lane);
+  const findConnection = (lane: Lane): RawConnection => {
+    const found = connections.findLast((connection) => connection.lane === lane);
     if (found === undefined) throw new Error(`there is no ${lane} connection`);
     return found;
   };
-  return { id, connections, of, address: () => ({ id, peerUrls: [`http://${HOST}:${port}`] }) };
+  return { id, connections, of: findConnection, address: () => ({ id, peerUrls: [`http://${HOST}:${port}`] }) };
 }
 
-export interface Dialed {
+export interface DialedConnection {
   readonly socket: WebSocket;
   /** Resolves when the connection closes. For a rejected handshake, the result is the HTTP status and body. */
   readonly ended: Promise<{ code: number; text: string }>;
@@ -206,11 +216,11 @@ export interface Dialed {
 export function dialRaw(
   url: string,
   options: { from?: bigint; to?: bigint; lane?: Lane; headers?: Record<string, string> } = {},
-): Dialed {
+): DialedConnection {
   const identity = { clusterId: CLUSTER, memberId: options.from ?? 2n };
-  const headers = { ...handshakeHeaders(identity, options.to ?? 1n), ...options.headers };
+  const headers = { ...buildHandshakeHeaders(identity, options.to ?? 1n), ...options.headers };
   const socket = new WebSocket(`${url}${LANE_PATHS[options.lane ?? 'stream']}`, { headers, perMessageDeflate: false });
-  open.push(() => socket.terminate());
+  cleanups.push(() => socket.terminate());
   const ended = new Promise<{ code: number; text: string }>((resolve) => {
     socket.on('unexpected-response', (_request, response) => {
       let text = '';
@@ -234,9 +244,9 @@ export function sendFrame(socket: WebSocket, ...messages: PeerMessage[]): void {
 }
 
 /** Opens a raw TCP connection and records the data it receives. */
-export function tcp(url: string): { socket: Socket; text: () => string; closed: Promise<void> } {
+export function connectTcp(url: string): { socket: Socket; text: () => string; closed: Promise<void> } {
   const socket = connect(Number(new URL(url).port), HOST);
-  open.push(() => socket.destroy());
+  cleanups.push(() => socket.destroy());
   let text = '';
   socket.on('data', (data) => {
     text += data.toString('latin1');
@@ -255,7 +265,7 @@ export async function startTcp(onConnection: (socket: Socket) => void): Promise<
     onConnection(socket);
   });
   await new Promise<void>((resolve) => server.listen(0, HOST, resolve));
-  open.push(() => {
+  cleanups.push(() => {
     for (const socket of sockets) socket.destroy();
     return new Promise((resolve) => server.close(resolve));
   });
@@ -268,20 +278,20 @@ export async function startTcp(onConnection: (socket: Socket) => void): Promise<
 export async function startProxy(target: string) {
   const pairs = new Set<[Socket, Socket]>();
   let frozen = false;
-  const { url } = await startTcp((near) => {
-    const far = connect(Number(new URL(target).port), HOST);
-    const pair: [Socket, Socket] = [near, far];
+  const { url } = await startTcp((downstream) => {
+    const upstream = connect(Number(new URL(target).port), HOST);
+    const pair: [Socket, Socket] = [downstream, upstream];
     pairs.add(pair);
-    for (const [one, other] of [pair, [far, near] as const]) {
-      one.on('data', (data) => {
-        if (!frozen) other.write(data);
+    for (const [source, destination] of [pair, [upstream, downstream] as const]) {
+      source.on('data', (data) => {
+        if (!frozen) destination.write(data);
       });
-      one.on('error', () => {});
-      one.on('close', () => {
-        if (!frozen) other.destroy();
+      source.on('error', () => {});
+      source.on('close', () => {
+        if (!frozen) destination.destroy();
       });
     }
-    open.push(() => far.destroy());
+    cleanups.push(() => upstream.destroy());
   });
   return {
     url,

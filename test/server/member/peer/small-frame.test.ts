@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { expect, it } from 'vitest';
-import { SMALL_FRAME_BYTES_MAX, smallFrame } from '../../../../server/member/peer/small-frame.ts';
+import { encodeSmallFrame, SMALL_FRAME_BYTES_MAX } from '../../../../server/member/peer/small-frame.ts';
 
 const { Receiver } = createRequire(import.meta.url)('ws');
 
@@ -9,6 +9,6 @@ it.each([1, 125, 126, 127, 256, SMALL_FRAME_BYTES_MAX])('a ws server parses a fr
   const payload = Buffer.alloc(length, 'abc');
   const receiver = new Receiver({ isServer: true });
   const received = once(receiver, 'message');
-  receiver.write(smallFrame(payload));
+  receiver.write(encodeSmallFrame(payload));
   expect(await received).toEqual([payload, true]);
 });

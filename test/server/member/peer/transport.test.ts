@@ -2,30 +2,30 @@ import { createServer } from 'node:http';
 import pino from 'pino';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerMessage } from '../../../../core/node/peer-message.ts';
-import { versions } from '../../../../server/config/version.ts';
+import { buildVersions } from '../../../../server/config/version.ts';
 import { encodeFrame } from '../../../../server/member/peer/peer-frame.ts';
 import { PeerServer } from '../../../../server/member/peer/server.ts';
 import {
   append,
   chunk,
   closeAll,
-  connected,
+  connectTcp,
   heartbeat,
   pause,
+  pollUntil,
   startMember,
   startProxy,
   startRawMember,
   startTcp,
-  tcp,
-  until,
+  waitForConnection,
 } from './rig.ts';
 
 afterEach(closeAll);
 
-const bytesOf = (messages: readonly PeerMessage[]) =>
-  messages.map((one) => Buffer.from(encodeFrame(one)).toString('hex'));
+const encodeAsHex = (messages: readonly PeerMessage[]) =>
+  messages.map((message) => Buffer.from(encodeFrame(message)).toString('hex'));
 /** Returns a URL that nothing listens on, by binding a port and releasing it. */
-async function deadUrl(): Promise<string> {
+async function findUnusedUrl(): Promise<string> {
   const { url, server } = await startTcp(() => {});
   await new Promise((resolve) => server.close(resolve));
   return url;
@@ -33,343 +33,347 @@ async function deadUrl(): Promise<string> {
 
 describe('messages between members', () => {
   it('arrive unchanged in both directions, with snapshot chunks on their own connection', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    one.transport.setMembers([one.address(), two.address()]);
-    two.transport.setMembers([one.address(), two.address()]);
-    await connected(one, two);
-    await connected(two, one);
-    const there = [append(1n, 2n, 5, 100_000), append(1n, 2n, 6), chunk(1n, 2n, 3n, 300_000)];
-    const back = [heartbeat(2n, 1n, 77), chunk(2n, 1n, 2n)];
-    one.transport.send(there);
-    two.transport.send(back);
-    await until(() => two.received.length === 3 && one.received.length === 2);
-    expect(bytesOf(two.received).sort()).toEqual(bytesOf(there).sort());
-    expect(bytesOf(one.received).sort()).toEqual(bytesOf(back).sort());
-    const sizes = there.map((message) => encodeFrame(message).length).reduce((sum, size) => sum + size);
-    expect(one.transport.counters().get(2n)).toMatchObject({
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    member1.transport.setMembers([member1.address(), member2.address()]);
+    member2.transport.setMembers([member1.address(), member2.address()]);
+    await waitForConnection(member1, member2);
+    await waitForConnection(member2, member1);
+    const outbound = [append(1n, 2n, 5, 100_000), append(1n, 2n, 6), chunk(1n, 2n, 3n, 300_000)];
+    const inbound = [heartbeat(2n, 1n, 77), chunk(2n, 1n, 2n)];
+    member1.transport.send(outbound);
+    member2.transport.send(inbound);
+    await pollUntil(() => member2.received.length === 3 && member1.received.length === 2);
+    expect(encodeAsHex(member2.received).sort()).toEqual(encodeAsHex(outbound).sort());
+    expect(encodeAsHex(member1.received).sort()).toEqual(encodeAsHex(inbound).sort());
+    const sizes = outbound.map((message) => encodeFrame(message).length).reduce((sum, size) => sum + size);
+    expect(member1.transport.counters().get(2n)).toMatchObject({
       sentMessages: 3,
       sentBytes: sizes,
       sendFailures: 0,
       waitingMessages: 0,
       connections: 2,
     });
-    expect(two.server.counters().size).toBe(1);
-    expect(two.server.counters().get(1n)).toEqual({ receivedMessages: 3, receivedBytes: sizes, receiveFailures: 0 });
-    expect({ oneUnreachable: one.unreachable, twoUnreachable: two.unreachable }).toEqual({
+    expect(member2.server.counters().size).toBe(1);
+    expect(member2.server.counters().get(1n)).toEqual({
+      receivedMessages: 3,
+      receivedBytes: sizes,
+      receiveFailures: 0,
+    });
+    expect({ oneUnreachable: member1.unreachable, twoUnreachable: member2.unreachable }).toEqual({
       oneUnreachable: [],
       twoUnreachable: [],
     });
   });
 
   it('reach an unknown member after it has connected and announced its URL', async () => {
-    const [returned, stranger] = [await startMember(1n), await startMember(2n)];
-    stranger.transport.setMembers([returned.address()]);
-    await until(() => returned.announced.has(2n));
-    expect(returned.announced.get(2n)).toEqual([stranger.url]);
-    returned.transport.setMembers([{ id: 2n, peerUrls: returned.announced.get(2n)! }]);
-    returned.transport.send([heartbeat(1n, 2n, 5)]);
-    await until(() => stranger.received.length === 1);
+    const [rejoined, unknown] = [await startMember(1n), await startMember(2n)];
+    unknown.transport.setMembers([rejoined.address()]);
+    await pollUntil(() => rejoined.announced.has(2n));
+    expect(rejoined.announced.get(2n)).toEqual([unknown.url]);
+    rejoined.transport.setMembers([{ id: 2n, peerUrls: rejoined.announced.get(2n)! }]);
+    rejoined.transport.send([heartbeat(1n, 2n, 5)]);
+    await pollUntil(() => unknown.received.length === 1);
   });
 
   it('share a frame when sent in the same task, with urgent messages first and separate frames per lane', async () => {
-    const one = await startMember(1n);
+    const member1 = await startMember(1n);
     const raw = await startRawMember(2n);
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
-    one.transport.send([append(1n, 2n, 1), append(1n, 2n, 2), chunk(1n, 2n, 3n)]);
-    one.transport.send([append(1n, 2n, 3), heartbeat(1n, 2n)]);
-    await until(() => raw.of('stream').frames.length > 0 && raw.of('bulk').frames.length > 0);
-    one.transport.send([append(1n, 2n, 4)]);
-    await until(() => raw.of('stream').frames.length > 1);
+    member1.transport.setMembers([raw.address()]);
+    await waitForConnection(member1, raw);
+    member1.transport.send([append(1n, 2n, 1), append(1n, 2n, 2), chunk(1n, 2n, 3n)]);
+    member1.transport.send([append(1n, 2n, 3), heartbeat(1n, 2n)]);
+    await pollUntil(() => raw.of('stream').frames.length > 0 && raw.of('bulk').frames.length > 0);
+    member1.transport.send([append(1n, 2n, 4)]);
+    await pollUntil(() => raw.of('stream').frames.length > 1);
     expect(raw.of('stream').frames.map((frame) => frame.map(({ raft }) => raft!.index))).toEqual([[0, 1, 2, 3], [4]]);
     expect(raw.of('bulk').frames.map((frame) => frame.map((message) => message.chunk!.snapshot))).toEqual([[3n]]);
   });
 
   it('may linger until the next send or a short timeout, and keep their order', async () => {
-    const one = await startMember(1n, { limits: { lingerMs: 100 } });
+    const member1 = await startMember(1n, { limits: { lingerMs: 100 } });
     const raw = await startRawMember(2n);
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
+    member1.transport.setMembers([raw.address()]);
+    await waitForConnection(member1, raw);
     const indexes = () => raw.of('stream').frames.map((frame) => frame.map(({ raft }) => raft!.index));
-    one.transport.send([append(1n, 2n, 1)], 'linger');
+    member1.transport.send([append(1n, 2n, 1)], 'linger');
     await Promise.resolve();
-    one.transport.send([append(1n, 2n, 2)]);
-    await until(() => indexes().length === 1);
-    one.transport.send([append(1n, 2n, 3)], 'linger');
-    one.transport.send([append(1n, 2n, 4)], 'linger');
-    await until(() => indexes().length === 2);
-    one.transport.send([append(1n, 2n, 5)], 'linger');
-    one.transport.send([append(1n, 2n, 6)], 'now');
-    one.transport.send([append(1n, 2n, 7)]);
-    await until(() => indexes().length === 4);
+    member1.transport.send([append(1n, 2n, 2)]);
+    await pollUntil(() => indexes().length === 1);
+    member1.transport.send([append(1n, 2n, 3)], 'linger');
+    member1.transport.send([append(1n, 2n, 4)], 'linger');
+    await pollUntil(() => indexes().length === 2);
+    member1.transport.send([append(1n, 2n, 5)], 'linger');
+    member1.transport.send([append(1n, 2n, 6)], 'now');
+    member1.transport.send([append(1n, 2n, 7)]);
+    await pollUntil(() => indexes().length === 4);
     expect(indexes()).toEqual([[1, 2], [3, 4], [5, 6], [7]]);
   });
 
   it('are dropped if addressed to an unknown member or to the sender itself', async () => {
-    const one = await startMember(1n);
-    one.transport.setMembers([one.address()]);
-    one.transport.send([heartbeat(1n, 1n), heartbeat(1n, 5n)]);
-    expect(one.transport.counters().size).toBe(0);
-    expect(one.transport.activeSince(1n)).toBeUndefined();
+    const member1 = await startMember(1n);
+    member1.transport.setMembers([member1.address()]);
+    member1.transport.send([heartbeat(1n, 1n), heartbeat(1n, 5n)]);
+    expect(member1.transport.counters().size).toBe(0);
+    expect(member1.transport.activeSince(1n)).toBeUndefined();
   });
 
   it('must name this member as the sender', async () => {
-    const one = await startMember(1n);
-    expect(() => one.transport.send([heartbeat(2n, 3n)])).toThrow(/the sender of a message must be this member/);
+    const member1 = await startMember(1n);
+    expect(() => member1.transport.send([heartbeat(2n, 3n)])).toThrow(/the sender of a message must be this member/);
   });
 
   it('wait for a pending dial if urgent, and are otherwise dropped and reported after send() returns', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    one.transport.setMembers([two.address()]);
-    one.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n, 4)]);
-    expect(one.unreachable).toEqual([]);
-    await until(() => two.received.length === 1);
-    expect(two.received[0]!.raft!.context).toBe(4);
-    expect(one.unreachable).toEqual([2n]);
-    expect(one.transport.counters().get(2n)!.sendFailures).toBe(1);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    member1.transport.setMembers([member2.address()]);
+    member1.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n, 4)]);
+    expect(member1.unreachable).toEqual([]);
+    await pollUntil(() => member2.received.length === 1);
+    expect(member2.received[0]!.raft!.context).toBe(4);
+    expect(member1.unreachable).toEqual([2n]);
+    expect(member1.transport.counters().get(2n)!.sendFailures).toBe(1);
   });
 
   it('wait for at most one dial attempt', async () => {
-    const one = await startMember(1n);
-    one.transport.setMembers([{ id: 2n, peerUrls: [await deadUrl()] }]);
-    one.transport.send([heartbeat(1n, 2n), heartbeat(1n, 2n)]);
-    await until(() => one.unreachable.length > 0);
-    expect(one.transport.counters().get(2n)).toMatchObject({ sendFailures: 2, waitingMessages: 0, connections: 0 });
-    expect(one.transport.activeSince(2n)).toBeUndefined();
+    const member1 = await startMember(1n);
+    member1.transport.setMembers([{ id: 2n, peerUrls: [await findUnusedUrl()] }]);
+    member1.transport.send([heartbeat(1n, 2n), heartbeat(1n, 2n)]);
+    await pollUntil(() => member1.unreachable.length > 0);
+    expect(member1.transport.counters().get(2n)).toMatchObject({ sendFailures: 2, waitingMessages: 0, connections: 0 });
+    expect(member1.transport.activeSince(2n)).toBeUndefined();
   });
 
   it('are sent up to the size limit and dropped above it', async () => {
-    const fits = encodeFrame(append(1n, 2n, 1, 5000)).length;
-    const [one, two] = [
-      await startMember(1n, { limits: { messageBytesMax: fits, frameBytesTarget: 1000 } }),
-      await startMember(2n, { limits: { messageBytesMax: fits, frameBytesTarget: 1000 } }),
+    const bytesMax = encodeFrame(append(1n, 2n, 1, 5000)).length;
+    const [member1, member2] = [
+      await startMember(1n, { limits: { messageBytesMax: bytesMax, frameBytesTarget: 1000 } }),
+      await startMember(2n, { limits: { messageBytesMax: bytesMax, frameBytesTarget: 1000 } }),
     ];
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
-    one.transport.send([append(1n, 2n, 1, 5001), append(1n, 2n, 1, 5000)]);
-    await until(() => two.received.length === 1);
-    expect(two.received[0]!.raft!.entries[0]!.data.length).toBe(5000);
-    expect(one.unreachable).toEqual([2n]);
-    expect(one.log).toContainEqual(
-      expect.objectContaining({ msg: 'dropped a message that exceeds the size limit', bytes: fits + 1 }),
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
+    member1.transport.send([append(1n, 2n, 1, 5001), append(1n, 2n, 1, 5000)]);
+    await pollUntil(() => member2.received.length === 1);
+    expect(member2.received[0]!.raft!.entries[0]!.data.length).toBe(5000);
+    expect(member1.unreachable).toEqual([2n]);
+    expect(member1.log).toContainEqual(
+      expect.objectContaining({ msg: 'dropped a message that exceeds the size limit', bytes: bytesMax + 1 }),
     );
   });
 });
 
 describe('a connection', () => {
   it('is reported when lost and restored when the member returns', async () => {
-    const one = await startMember(1n);
+    const member1 = await startMember(1n);
     const first = await startMember(2n);
-    one.transport.setMembers([first.address()]);
-    await connected(one, first);
-    expect(one.transport.activeSince(2n)).toBeLessThanOrEqual(performance.now());
+    member1.transport.setMembers([first.address()]);
+    await waitForConnection(member1, first);
+    expect(member1.transport.activeSince(2n)).toBeLessThanOrEqual(performance.now());
     await first.server.close();
-    await until(() => one.unreachable.length > 0);
-    expect(one.transport.counters().get(2n)!.disconnects).toBeGreaterThan(0);
-    const again = await startMember(2n, { url: first.url });
-    await connected(one, again);
-    one.transport.send([append(1n, 2n, 9)]);
-    await until(() => again.received.length === 1);
+    await pollUntil(() => member1.unreachable.length > 0);
+    expect(member1.transport.counters().get(2n)!.disconnects).toBeGreaterThan(0);
+    const restarted = await startMember(2n, { url: first.url });
+    await waitForConnection(member1, restarted);
+    member1.transport.send([append(1n, 2n, 9)]);
+    await pollUntil(() => restarted.received.length === 1);
   });
 
   it('is restored after being cut at any point in the stream', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    const proxy = await startProxy(two.url);
-    one.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    const proxy = await startProxy(member2.url);
+    member1.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
     for (let round = 0; round < 20; round++) {
-      await connected(one, two);
-      for (let i = 0; i < 20; i++) one.transport.send([append(1n, 2n, i, 20_000), chunk(1n, 2n, 1n, 20_000)]);
+      await waitForConnection(member1, member2);
+      for (let i = 0; i < 20; i++) member1.transport.send([append(1n, 2n, i, 20_000), chunk(1n, 2n, 1n, 20_000)]);
       if (round % 2 === 0) await pause(round % 5);
       proxy.cut();
-      await until(() => one.transport.activeSince(2n) === undefined);
+      await pollUntil(() => member1.transport.activeSince(2n) === undefined);
     }
-    await connected(one, two);
-    two.received.length = 0;
-    one.transport.send([heartbeat(1n, 2n, 99)]);
-    await until(() => two.received.some(({ raft }) => raft?.context === 99));
-    expect(two.server.counters().get(1n)!.receiveFailures).toBe(0);
+    await waitForConnection(member1, member2);
+    member2.received.length = 0;
+    member1.transport.send([heartbeat(1n, 2n, 99)]);
+    await pollUntil(() => member2.received.some(({ raft }) => raft?.context === 99));
+    expect(member2.server.counters().get(1n)!.receiveFailures).toBe(0);
   });
 
   it('is closed when the peer stops responding', async () => {
-    const [one, two] = [await startMember(1n, { limits: { pingIntervalMs: 20 } }), await startMember(2n)];
-    const proxy = await startProxy(two.url);
-    one.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
-    await connected(one, two);
-    await until(() => one.transport.counters().get(2n)!.roundTripMs > 0);
+    const [member1, member2] = [await startMember(1n, { limits: { pingIntervalMs: 20 } }), await startMember(2n)];
+    const proxy = await startProxy(member2.url);
+    member1.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
+    await waitForConnection(member1, member2);
+    await pollUntil(() => member1.transport.counters().get(2n)!.roundTripMs > 0);
     proxy.freeze();
-    await until(() => one.unreachable.length > 0);
-    expect(one.log).toContainEqual(
+    await pollUntil(() => member1.unreachable.length > 0);
+    expect(member1.log).toContainEqual(
       expect.objectContaining({ msg: 'peer is not responding to pings; closing the connection', lane: 'stream' }),
     );
     proxy.thaw();
-    await connected(one, two);
+    await waitForConnection(member1, member2);
   });
 
   it('is also closed by the dialed member when it stops receiving data', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n, { limits: { pingIntervalMs: 20 } })];
-    const proxy = await startProxy(two.url);
-    one.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
-    await connected(one, two);
-    await until(() => two.server.sockets === 2);
+    const [member1, member2] = [await startMember(1n), await startMember(2n, { limits: { pingIntervalMs: 20 } })];
+    const proxy = await startProxy(member2.url);
+    member1.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
+    await waitForConnection(member1, member2);
+    await pollUntil(() => member2.server.sockets === 2);
     proxy.freeze();
-    await until(() => two.server.sockets === 0);
-    expect(two.log).toContainEqual(
+    await pollUntil(() => member2.server.sockets === 0);
+    expect(member2.log).toContainEqual(
       expect.objectContaining({ msg: 'peer is unresponsive; closing its incoming connection' }),
     );
   });
 
   it('stays open while both sides are alive, even when idle', async () => {
     const limits = { pingIntervalMs: 10, pingsUnansweredMax: 50, silentIntervalsMax: 50 };
-    const [one, two] = [await startMember(1n, { limits }), await startMember(2n, { limits })];
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
-    const since = one.transport.activeSince(2n);
+    const [member1, member2] = [await startMember(1n, { limits }), await startMember(2n, { limits })];
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
+    const since = member1.transport.activeSince(2n);
     await pause(700);
-    expect(one.transport.activeSince(2n)).toBe(since);
-    expect(two.server.sockets).toBe(2);
+    expect(member1.transport.activeSince(2n)).toBe(since);
+    expect(member2.server.sockets).toBe(2);
   });
 
   it('is closed when the dialed member sends data on it', async () => {
-    const one = await startMember(1n);
+    const member1 = await startMember(1n);
     const raw = await startRawMember(2n);
-    one.transport.setMembers([raw.address()]);
-    await connected(one, raw);
+    member1.transport.setMembers([raw.address()]);
+    await waitForConnection(member1, raw);
     raw.of('stream').socket.send(Buffer.from('hello'));
-    await until(() => one.unreachable.length > 0);
-    await until(() => raw.connections.length === 3);
+    await pollUntil(() => member1.unreachable.length > 0);
+    await pollUntil(() => raw.connections.length === 3);
   });
 });
 
 describe('the transport', () => {
   it('dials each URL of a member in turn', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    const peerUrls = [await deadUrl(), 'http://127.0.0.1:0', 'no url', two.url];
-    one.transport.setMembers([{ id: 2n, peerUrls }]);
-    await connected(one, two);
-    expect(one.transport.counters().get(2n)!.dialsFailed).toBe(6);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    const peerUrls = [await findUnusedUrl(), 'http://127.0.0.1:0', 'no url', member2.url];
+    member1.transport.setMembers([{ id: 2n, peerUrls }]);
+    await waitForConnection(member1, member2);
+    expect(member1.transport.counters().get(2n)!.dialsFailed).toBe(6);
   });
 
   it('tracks members that are added, moved and removed', async () => {
-    const [one, two, three] = [await startMember(1n), await startMember(2n), await startMember(3n)];
-    one.transport.setMembers([one.address(), two.address()]);
-    await connected(one, two);
-    const since = one.transport.activeSince(2n);
+    const [member1, member2, member3] = [await startMember(1n), await startMember(2n), await startMember(3n)];
+    member1.transport.setMembers([member1.address(), member2.address()]);
+    await waitForConnection(member1, member2);
+    const since = member1.transport.activeSince(2n);
 
-    one.transport.setMembers([one.address(), two.address(), three.address()]);
-    await connected(one, three);
-    expect(one.transport.activeSince(2n)).toBe(since);
+    member1.transport.setMembers([member1.address(), member2.address(), member3.address()]);
+    await waitForConnection(member1, member3);
+    expect(member1.transport.activeSince(2n)).toBe(since);
 
     // Adding a URL does not affect the connection to an existing URL.
-    one.transport.setMembers([{ id: 2n, peerUrls: ['http://127.0.0.1:1', two.url] }, three.address()]);
+    member1.transport.setMembers([{ id: 2n, peerUrls: ['http://127.0.0.1:1', member2.url] }, member3.address()]);
     await pause(20);
-    expect(one.transport.activeSince(2n)).toBe(since);
+    expect(member1.transport.activeSince(2n)).toBe(since);
 
     // Member 2 has moved.
     const moved = await startMember(2n);
-    one.transport.setMembers([moved.address(), three.address()]);
-    await until(() => one.transport.activeSince(2n) !== since);
-    await connected(one, moved);
-    one.transport.send([heartbeat(1n, 2n, 8)]);
-    await until(() => moved.received.length === 1);
-    await until(() => two.server.sockets === 0);
+    member1.transport.setMembers([moved.address(), member3.address()]);
+    await pollUntil(() => member1.transport.activeSince(2n) !== since);
+    await waitForConnection(member1, moved);
+    member1.transport.send([heartbeat(1n, 2n, 8)]);
+    await pollUntil(() => moved.received.length === 1);
+    await pollUntil(() => member2.server.sockets === 0);
 
-    one.transport.setMembers([moved.address()]);
-    await until(() => three.server.sockets === 0);
-    expect([...one.transport.counters().keys()]).toEqual([2n]);
-    expect(one.unreachable).not.toContain(3n);
+    member1.transport.setMembers([moved.address()]);
+    await pollUntil(() => member3.server.sockets === 0);
+    expect([...member1.transport.counters().keys()]).toEqual([2n]);
+    expect(member1.unreachable).not.toContain(3n);
   });
 
   it('dials the new URL of a member that moves during a dial', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
     let isDialed = false;
     const { url: silent } = await startTcp(() => {
       isDialed = true;
     });
-    one.transport.setMembers([{ id: 2n, peerUrls: [silent] }]);
-    await until(() => isDialed);
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
+    member1.transport.setMembers([{ id: 2n, peerUrls: [silent] }]);
+    await pollUntil(() => isDialed);
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
   });
 
   it('times out on a member that accepts the connection but does not respond', async () => {
-    const one = await startMember(1n, { limits: { dialTimeoutMs: 30 } });
+    const member1 = await startMember(1n, { limits: { dialTimeoutMs: 30 } });
     const { url } = await startTcp((socket) => {
       // The handshake never completes.
       socket.write('HTTP/1.1 101 Switching Protocols\r\n');
     });
-    one.transport.setMembers([{ id: 2n, peerUrls: [url] }]);
-    await until(() => one.log.some(({ reason }) => reason === 'no response within 30 ms'));
+    member1.transport.setMembers([{ id: 2n, peerUrls: [url] }]);
+    await pollUntil(() => member1.log.some(({ reason }) => reason === 'no response within 30 ms'));
   });
 
   it('is rejected by a member of another cluster and logs the remedy once', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n, { clusterId: 0xbadn })];
-    one.transport.setMembers([two.address()]);
-    await until(() => one.transport.counters().get(2n)!.dialsFailed >= 10);
-    const warnings = one.log.filter(({ level }) => level === 40);
+    const [member1, member2] = [await startMember(1n), await startMember(2n, { clusterId: 0xbadn })];
+    member1.transport.setMembers([member2.address()]);
+    await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed >= 10);
+    const warnings = member1.log.filter(({ level }) => level === 40);
     expect(warnings.map(({ reason }) => reason)).toEqual([
       "rejected with status 412: cluster id mismatch: this member belongs to cluster bad, but member 1 belongs to cluster c1a5. If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)",
     ]);
-    expect(one.removed).toEqual([]);
+    expect(member1.removed).toEqual([]);
   });
 
   it('is rejected by a member with an unexpected ID', async () => {
-    const [one, three] = [await startMember(1n), await startMember(3n)];
-    one.transport.setMembers([{ id: 2n, peerUrls: [three.url] }]);
-    await until(() =>
-      one.log.some(({ reason }) => reason === 'rejected with status 421: this is member 3, not member 2'),
+    const [member1, member3] = [await startMember(1n), await startMember(3n)];
+    member1.transport.setMembers([{ id: 2n, peerUrls: [member3.url] }]);
+    await pollUntil(() =>
+      member1.log.some(({ reason }) => reason === 'rejected with status 421: this is member 3, not member 2'),
     );
-    expect(three.received).toEqual([]);
+    expect(member3.received).toEqual([]);
   });
 });
 
 describe('a removed member', () => {
   it('is disconnected, rejected from then on, and notified once', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
-    two.server.setMembers([2n], [1n]);
-    await until(() => one.removed.length > 0);
-    await until(() => one.transport.counters().get(2n)!.dialsFailed >= 6);
-    expect(one.removed).toEqual(['member 1 has been removed from the cluster']);
-    expect(one.transport.counters().get(2n)!.connections).toBe(0);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
+    member2.server.setMembers([2n], [1n]);
+    await pollUntil(() => member1.removed.length > 0);
+    await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed >= 6);
+    expect(member1.removed).toEqual(['member 1 has been removed from the cluster']);
+    expect(member1.transport.counters().get(2n)!.connections).toBe(0);
     // The removal is permanent, regardless of later membership changes.
-    two.server.setMembers([2n, 1n], []);
-    const { dialsFailed } = one.transport.counters().get(2n)!;
-    await until(() => one.transport.counters().get(2n)!.dialsFailed > dialsFailed + 2);
+    member2.server.setMembers([2n, 1n], []);
+    const { dialsFailed } = member1.transport.counters().get(2n)!;
+    await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed > dialsFailed + 2);
   });
 
   it('is not inferred from an unrelated web server that returns 410', async () => {
-    const one = await startMember(1n);
+    const member1 = await startMember(1n);
     const web = createServer((_request, response) => response.writeHead(410).end('gone'));
     await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
     const { port } = web.address() as { port: number };
-    one.transport.setMembers([{ id: 2n, peerUrls: [`http://127.0.0.1:${port}`] }]);
-    await until(() => one.transport.counters().get(2n)!.dialsFailed >= 4);
-    expect(one.removed).toEqual([]);
-    expect(one.log).toContainEqual(expect.objectContaining({ reason: 'rejected with status 410: gone' }));
-    await one.transport.close();
+    member1.transport.setMembers([{ id: 2n, peerUrls: [`http://127.0.0.1:${port}`] }]);
+    await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed >= 4);
+    expect(member1.removed).toEqual([]);
+    expect(member1.log).toContainEqual(expect.objectContaining({ reason: 'rejected with status 410: gone' }));
+    await member1.transport.close();
     await new Promise((resolve) => web.close(resolve));
   });
 
   it('ignores the notice while it has a live leader', async () => {
-    const hasLeader = { hasLeader: true };
-    const [one, two] = [await startMember(1n, hasLeader), await startMember(2n)];
-    two.server.setMembers([2n], [1n]);
-    one.transport.setMembers([two.address()]);
-    await until(() => one.transport.counters().get(2n)!.dialsFailed >= 4);
-    expect(one.removed).toEqual([]);
-    hasLeader.hasLeader = false;
-    await until(() => one.removed.length > 0);
+    const options = { hasLeader: true };
+    const [member1, member2] = [await startMember(1n, options), await startMember(2n)];
+    member2.server.setMembers([2n], [1n]);
+    member1.transport.setMembers([member2.address()]);
+    await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed >= 4);
+    expect(member1.removed).toEqual([]);
+    options.hasLeader = false;
+    await pollUntil(() => member1.removed.length > 0);
   });
 
   it('differs from an unknown member, which may connect', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    two.server.setMembers([2n], []);
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
-    one.transport.send([heartbeat(1n, 2n)]);
-    await until(() => two.received.length === 1);
-    expect(one.removed).toEqual([]);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    member2.server.setMembers([2n], []);
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
+    member1.transport.send([heartbeat(1n, 2n)]);
+    await pollUntil(() => member2.received.length === 1);
+    expect(member1.removed).toEqual([]);
   });
 });
 
@@ -377,76 +381,79 @@ describe('a member restored from a snapshot on its own', () => {
   it('is rejected by the other members and notified by those that have a leader', async () => {
     const restored = await startMember(1n, { origin: '7-1-30-0' });
     const running = { origin: '', hasLeader: false };
-    const two = await startMember(2n, running);
-    restored.transport.setMembers([two.address()]);
-    two.transport.setMembers([restored.address()]);
-    const failed = () => restored.transport.counters().get(2n)!.dialsFailed;
-    await until(() => failed() >= 4 && two.transport.counters().get(1n)!.dialsFailed >= 4);
-    expect([restored.foreign, two.foreign]).toEqual([[], []]);
+    const member2 = await startMember(2n, running);
+    restored.transport.setMembers([member2.address()]);
+    member2.transport.setMembers([restored.address()]);
+    const countFailedDials = () => restored.transport.counters().get(2n)!.dialsFailed;
+    await pollUntil(() => countFailedDials() >= 4 && member2.transport.counters().get(1n)!.dialsFailed >= 4);
+    expect([restored.foreign, member2.foreign]).toEqual([[], []]);
     running.hasLeader = true;
-    await until(() => restored.foreign.length > 0);
-    expect(two.foreign).toEqual([]);
+    await pollUntil(() => restored.foreign.length > 0);
+    expect(member2.foreign).toEqual([]);
   });
 
   it('can connect to members restored from the same snapshot and to a member with no state', async () => {
-    const [one, two] = [await startMember(1n, { origin: '7-1-30-0' }), await startMember(2n, { origin: '7-1-30-0' })];
+    const [member1, member2] = [
+      await startMember(1n, { origin: '7-1-30-0' }),
+      await startMember(2n, { origin: '7-1-30-0' }),
+    ];
     const joining = await startMember(3n);
-    one.transport.setMembers([two.address(), joining.address()]);
-    joining.transport.setMembers([one.address()]);
-    await connected(one, two);
-    await connected(one, joining);
-    await connected(joining, one);
+    member1.transport.setMembers([member2.address(), joining.address()]);
+    joining.transport.setMembers([member1.address()]);
+    await waitForConnection(member1, member2);
+    await waitForConnection(member1, joining);
+    await waitForConnection(joining, member1);
   });
 });
 
 describe('closing', () => {
   it('sends pending messages first', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
-    one.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n)]);
-    await one.transport.close();
-    await until(() => two.received.length === 2);
-    await until(() => two.server.sockets === 0);
-    one.transport.send([heartbeat(1n, 2n)]);
-    one.transport.setMembers([two.address()]);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
+    member1.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n)]);
+    await member1.transport.close();
+    await pollUntil(() => member2.received.length === 2);
+    await pollUntil(() => member2.server.sockets === 0);
+    member1.transport.send([heartbeat(1n, 2n)]);
+    member1.transport.setMembers([member2.address()]);
     await pause(20);
-    expect(two.server.sockets).toBe(0);
-    expect(one.unreachable).toEqual([]);
+    expect(member2.server.sockets).toBe(0);
+    expect(member1.unreachable).toEqual([]);
   });
 
   it('does not wait for stalled members, before or after the handshake', async () => {
-    const one = await startMember(1n, { limits: { closeGraceMs: 30 } });
+    const member1 = await startMember(1n, { limits: { closeGraceMs: 30 } });
     const raw = await startRawMember(2n, { paused: true });
     const { url: silent } = await startTcp(() => {});
-    one.transport.setMembers([raw.address(), { id: 3n, peerUrls: [silent] }]);
-    await connected(one, raw);
-    for (let i = 0; i < 50; i++) one.transport.send([append(1n, 2n, i, 1_000_000)]);
+    member1.transport.setMembers([raw.address(), { id: 3n, peerUrls: [silent] }]);
+    await waitForConnection(member1, raw);
+    for (let i = 0; i < 50; i++) member1.transport.send([append(1n, 2n, i, 1_000_000)]);
     await pause(10);
-    await one.transport.close();
-    expect(one.transport.counters().size).toBe(0);
+    await member1.transport.close();
+    expect(member1.transport.counters().size).toBe(0);
   });
 
   it('closes incoming peer connections and idle sockets', async () => {
-    const [one, two] = [await startMember(1n), await startMember(2n)];
-    one.transport.setMembers([two.address()]);
-    await connected(one, two);
-    const idle = tcp(two.url);
-    await until(() => two.server.sockets === 3);
-    await two.server.close();
-    expect(two.server.sockets).toBe(0);
+    const [member1, member2] = [await startMember(1n), await startMember(2n)];
+    member1.transport.setMembers([member2.address()]);
+    await waitForConnection(member1, member2);
+    const idle = connectTcp(member2.url);
+    await pollUntil(() => member2.server.sockets === 3);
+    await member2.server.close();
+    expect(member2.server.sockets).toBe(0);
     await idle.closed;
-    await until(() => one.log.some(({ code }) => code === 1001));
+    await pollUntil(() => member1.log.some(({ code }) => code === 1001));
   });
 
   it('has no effect on a server that never listened or is already closed', async () => {
-    const one = await startMember(1n);
-    await Promise.all([one.server.close(), one.server.close()]);
-    await tcp(one.url).closed;
+    const member1 = await startMember(1n);
+    await Promise.all([member1.server.close(), member1.server.close()]);
+    await connectTcp(member1.url).closed;
     const identity = { clusterId: 1n, memberId: 1n };
-    const nothing = { members: () => [], version: () => versions('', '') };
+    const stubs = { members: () => [], version: () => buildVersions('', '') };
     await new PeerServer({
-      ...nothing,
+      ...stubs,
       identity,
       log: pino({ enabled: false }),
       onMessages: () => {},

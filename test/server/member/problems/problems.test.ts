@@ -1,19 +1,19 @@
 import { afterAll, describe, expect, it } from 'vitest';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { Member } from '../../../../core/wire/messages.ts';
 import {
-  type CertificateLife,
-  certificateLives,
-  lifeProblem,
+  type CertificateValidity,
+  findValidityProblem,
+  listCertificateValidities,
 } from '../../../../server/member/problems/certificates.ts';
-import { keepLogging, type ProblemSources, problemsOf } from '../../../../server/member/problems/sources.ts';
+import { collectProblems, logNewProblems, type ProblemSources } from '../../../../server/member/problems/sources.ts';
 import type { TlsPolicy } from '../../../../server/transport/tls/policy.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
-import { Authority, hasOpenssl } from '../../transport/tls/authority.ts';
-import { recordingLog } from '../../transport/tls/server.ts';
+import { hasOpenssl, TestCa } from '../../transport/tls/authority.ts';
+import { createRecordingLog } from '../../transport/tls/server.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-const well: ProblemSources = {
+const healthySources: ProblemSources = {
   tls: [],
   isDiskFull: () => false,
   members: () => [],
@@ -21,17 +21,17 @@ const well: ProblemSources = {
   isAuditFailing: () => false,
   settings: () => [],
 };
-const named = (sources: Partial<ProblemSources>) => problemsOf({ ...well, ...sources });
+const detectProblems = (sources: Partial<ProblemSources>) => collectProblems({ ...healthySources, ...sources });
 
 describe('a member reports', () => {
   it('nothing when healthy', () => {
-    const members = [{ ...defaults(Member), ID: 2n, name: 'b', peerURLs: ['http://b:2380'] }];
-    expect(named({ members: () => members, urlOf: () => 'http://b:2380' })).toEqual([]);
-    expect(named({ members: () => members, urlOf: () => undefined })).toEqual([]);
+    const members = [{ ...createDefaultMessage(Member), ID: 2n, name: 'b', peerURLs: ['http://b:2380'] }];
+    expect(detectProblems({ members: () => members, urlOf: () => 'http://b:2380' })).toEqual([]);
+    expect(detectProblems({ members: () => members, urlOf: () => undefined })).toEqual([]);
   });
 
   it('a full disk, an unwritable audit log and problematic settings', () => {
-    const found = named({ isDiskFull: () => true, isAuditFailing: () => true, settings: () => ['--x: do y'] });
+    const found = detectProblems({ isDiskFull: () => true, isAuditFailing: () => true, settings: () => ['--x: do y'] });
     expect(found.map(({ name, severity }) => [name, severity])).toEqual([
       ['disk_full', 'wrong'],
       ['audit_log_not_written', 'wrong'],
@@ -40,8 +40,8 @@ describe('a member reports', () => {
   });
 
   it('a peer that is reachable at an unregistered address', () => {
-    const members = [{ ...defaults(Member), ID: 0xbn, name: 'b', peerURLs: ['http://old:2380'] }];
-    expect(named({ members: () => members, urlOf: () => 'http://new:2380' })).toMatchObject([
+    const members = [{ ...createDefaultMessage(Member), ID: 0xbn, name: 'b', peerURLs: ['http://old:2380'] }];
+    expect(detectProblems({ members: () => members, urlOf: () => 'http://new:2380' })).toMatchObject([
       {
         name: 'member_moved',
         severity: 'wrong',
@@ -51,67 +51,67 @@ describe('a member reports', () => {
     ]);
   });
 
-  const life = (fromDays: number, toDays: number): CertificateLife => ({
+  const lifetime = (fromDays: number, toDays: number): CertificateValidity => ({
     flag: 'cert-file',
     fromMs: fromDays * DAY_MS,
     toMs: toDays * DAY_MS,
   });
   it.each([
-    ['a certificate that has ended', life(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
-    ['one that ends soon', life(-77, 13), 'certificate_ends', /expires on 1970-01-14 00:00 UTC$/],
-    ['one that is not valid yet', life(1, 90), 'certificate_not_valid_yet', /not valid before 1970-01-02/],
-    ['nothing of one that is renewed in time', life(-60, 30), undefined, undefined],
-    ['nothing of a short one in the middle of its life', life(-0.5, 0.5), undefined, undefined],
-    ['a short one that should have been renewed', life(-0.9, 0.1), 'certificate_ends', /1970-01-01 02:24/],
-  ])('%s', (_, one, name, text) => {
-    const problem = lifeProblem(one, 0);
+    ['a certificate that has ended', lifetime(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
+    ['one that ends soon', lifetime(-77, 13), 'certificate_ends', /expires on 1970-01-14 00:00 UTC$/],
+    ['one that is not valid yet', lifetime(1, 90), 'certificate_not_valid_yet', /not valid before 1970-01-02/],
+    ['nothing of one that is renewed in time', lifetime(-60, 30), undefined, undefined],
+    ['nothing of a short one in the middle of its life', lifetime(-0.5, 0.5), undefined, undefined],
+    ['a short one that should have been renewed', lifetime(-0.9, 0.1), 'certificate_ends', /1970-01-01 02:24/],
+  ])('%s', (_, certificate, name, text) => {
+    const problem = findValidityProblem(certificate, 0);
     expect(problem?.name).toBe(name);
     if (text !== undefined) expect(problem?.text).toMatch(text);
   });
 
   it.skipIf(!hasOpenssl)('the validity of each certificate in use, and changed TLS files that are unusable', () => {
-    const authority = new Authority('ours');
+    const authority = new TestCa('ours');
     afterAll(() => authority.remove());
     const past = { start: '20200101000000Z', end: '20210101000000Z' };
     const tls = new Tls({}, { own: authority.issue('a', past), dial: authority.issue('b'), ca: [authority.cert] });
     const side = { side: 'peer', tls } as const;
-    expect(certificateLives(side).map(({ flag }) => flag)).toEqual([
+    expect(listCertificateValidities(side).map(({ flag }) => flag)).toEqual([
       'peer-cert-file',
       'peer-client-cert-file',
       'peer-trusted-ca-file',
     ]);
-    expect(named({ tls: [side] }).map(({ name }) => name)).toEqual(['certificate_ended']);
+    expect(detectProblems({ tls: [side] }).map(({ name }) => name)).toEqual(['certificate_ended']);
     tls.replace({ own: authority.issue('a') });
-    tls.unusable = 'no key';
-    expect(named({ tls: [side] }).map(({ name }) => name)).toEqual(['tls_files_unusable']);
+    tls.reloadError = 'no key';
+    expect(detectProblems({ tls: [side] }).map(({ name }) => name)).toEqual(['tls_files_unusable']);
   });
 
   it.skipIf(!hasOpenssl)('a peer port that accepts client certificates', ({ onTestFinished }) => {
-    const [users, members] = [new Authority('ours'), new Authority('ours')];
+    const [users, members] = [new TestCa('ours'), new TestCa('ours')];
     for (const authority of [users, members]) onTestFinished(() => authority.remove());
-    const found = (clientCa: string[], peerCa: string[], policy: Partial<TlsPolicy> = {}) => {
+    const detectProblemNames = (clientCa: string[], peerCa: string[], policy: Partial<TlsPolicy> = {}) => {
       const client = { side: 'client', tls: new Tls({}, { ca: clientCa }) } as const;
       const peer = { side: 'peer', tls: new Tls(policy, { ca: peerCa }) } as const;
-      return named({ tls: [client, peer] }).map(({ name }) => name);
+      return detectProblems({ tls: [client, peer] }).map(({ name }) => name);
     };
     const problem = ['peer_port_accepts_clients'];
-    expect(found([users.cert], [users.cert])).toEqual(problem);
-    expect(found([users.cert], [members.cert, users.cert])).toEqual(problem);
-    expect(found([members.issue('intermediate').cert], [members.cert])).toEqual(problem);
-    expect(found([users.cert], [])).toEqual(problem);
-    expect(found([users.cert], [members.cert])).toEqual([]);
-    expect(found([], [members.cert])).toEqual([]);
-    expect(found([users.cert], [users.cert], { allowedCn: ['a'] })).toEqual([]);
-    expect(found([users.cert], [users.cert], { allowedHostname: ['a.example'] })).toEqual([]);
+    expect(detectProblemNames([users.cert], [users.cert])).toEqual(problem);
+    expect(detectProblemNames([users.cert], [members.cert, users.cert])).toEqual(problem);
+    expect(detectProblemNames([members.issue('intermediate').cert], [members.cert])).toEqual(problem);
+    expect(detectProblemNames([users.cert], [])).toEqual(problem);
+    expect(detectProblemNames([users.cert], [members.cert])).toEqual([]);
+    expect(detectProblemNames([], [members.cert])).toEqual([]);
+    expect(detectProblemNames([users.cert], [users.cert], { allowedCn: ['a'] })).toEqual([]);
+    expect(detectProblemNames([users.cert], [users.cert], { allowedHostname: ['a.example'] })).toEqual([]);
   });
 });
 
 it('logs an expiring certificate at startup and skips problems that are logged elsewhere', () => {
-  const { log, lines } = recordingLog();
-  const end = new AbortController();
-  const ends = lifeProblem({ flag: 'cert-file', fromMs: 0, toMs: 90 * DAY_MS }, 80 * DAY_MS)!;
-  const full = { ...ends, name: 'disk_full', text: 'its disk is full' };
-  keepLogging(() => [ends, full], log, end.signal);
-  end.abort();
-  expect(lines.map(({ msg }) => msg)).toEqual([`${ends.text}. ${ends.remedy}`]);
+  const { log, lines } = createRecordingLog();
+  const controller = new AbortController();
+  const expiring = findValidityProblem({ flag: 'cert-file', fromMs: 0, toMs: 90 * DAY_MS }, 80 * DAY_MS)!;
+  const full = { ...expiring, name: 'disk_full', text: 'its disk is full' };
+  logNewProblems(() => [expiring, full], log, controller.signal);
+  controller.abort();
+  expect(lines.map(({ msg }) => msg)).toEqual([`${expiring.text}. ${expiring.remedy}`]);
 });

@@ -3,32 +3,36 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
-import { Actor } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/stage.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
 
 const VARIABLE = 'ETCD_INITIAL_AUTO_COMPACTION_RETENTION';
-const PACKAGED = { [VARIABLE]: '24h' };
+const PACKAGED_ENV = { [VARIABLE]: '24h' };
 const WARNING = 'history is never compacted automatically';
 
 async function prepareMember() {
   const directory = mkdtempSync(join(tmpdir(), 'roster-retention-'));
   const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
   const client = new Client({ endpoints: [url] });
-  let server: Actor | undefined;
+  let server: TestProcess | undefined;
   onTestFinished(async () => {
     client.close();
-    await server?.end('SIGKILL');
+    await server?.kill('SIGKILL');
     rmSync(directory, { recursive: true, force: true });
   });
-  async function restart(env: Record<string, string>, ...flags: string[]): Promise<Actor> {
-    await server?.end('SIGTERM');
+  async function restart(env: Record<string, string>, ...flags: string[]): Promise<TestProcess> {
+    await server?.kill('SIGTERM');
     const urls = [
       ...['listen-client', 'advertise-client'].map((name) => `--${name}-urls=${url}`),
       ...['listen-peer', 'initial-advertise-peer'].map((name) => `--${name}-urls=${peerUrl}`),
     ];
-    server = new Actor(process.execPath, [rosterMain, 'serve', `--data-dir=${directory}`, ...urls, ...flags], env);
-    await server.says('"msg":"serving clients"');
+    server = new TestProcess(
+      process.execPath,
+      [rosterMain, 'serve', `--data-dir=${directory}`, ...urls, ...flags],
+      env,
+    );
+    await server.waitForLog('"msg":"serving clients"');
     return server;
   }
   return { url, peerUrl, client, restart };
@@ -44,22 +48,22 @@ it.each(['systemd/default/roster', 'docker/Dockerfile', 'docker/executable.Docke
 
 it('compacts a new cluster before history fills the quota, even after a restart, unless overridden', async () => {
   const { client, restart } = await prepareMember();
-  await restart(PACKAGED);
-  const server = await restart(PACKAGED, '--quota-backend-bytes=1000000', '--quota-compaction-floor=1');
+  await restart(PACKAGED_ENV);
+  const server = await restart(PACKAGED_ENV, '--quota-backend-bytes=1000000', '--quota-compaction-floor=1');
   for (let n = 0; n < 7; n++) await client.put('key', 'x'.repeat(100_000));
-  await server.says('early auto-compaction');
-  expect(server.errors).not.toContain(WARNING);
-  expect((await restart(PACKAGED, '--auto-compaction-mode=revision')).errors).toContain(WARNING);
+  await server.waitForLog('early auto-compaction');
+  expect(server.stderr).not.toContain(WARNING);
+  expect((await restart(PACKAGED_ENV, '--auto-compaction-mode=revision')).stderr).toContain(WARNING);
 });
 
 it("keeps an existing cluster's history and warns, even on a newly joined member", async () => {
   const [first, second] = [await prepareMember(), await prepareMember()];
-  expect((await first.restart({})).errors).toContain(WARNING);
-  expect((await first.restart(PACKAGED)).errors).toContain(WARNING);
+  expect((await first.restart({})).stderr).toContain(WARNING);
+  expect((await first.restart(PACKAGED_ENV)).stderr).toContain(WARNING);
   const body = JSON.stringify({ peerURLs: [second.peerUrl], isLearner: true });
   expect((await fetch(`${first.url}/v3/cluster/member/add`, { method: 'POST', body })).status).toBe(200);
   const cluster = `--initial-cluster=default=${first.peerUrl},b=${second.peerUrl}`;
-  const joined = await second.restart(PACKAGED, '--name=b', cluster, '--initial-cluster-state=existing');
-  expect(joined.errors).toContain(WARNING);
-  expect((await first.restart({}, '--auto-compaction-retention=0')).errors).not.toContain(WARNING);
+  const joined = await second.restart(PACKAGED_ENV, '--name=b', cluster, '--initial-cluster-state=existing');
+  expect(joined.stderr).toContain(WARNING);
+  expect((await first.restart({}, '--auto-compaction-retention=0')).stderr).not.toContain(WARNING);
 });

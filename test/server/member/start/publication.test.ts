@@ -6,10 +6,10 @@ import type { MemberAttributes } from '../../../../core/wire/stored.ts';
 import { publish } from '../../../../server/member/start/publication.ts';
 import { MemoryBackend } from '../../../../server/storage/memory/memory-backend.ts';
 
-const NEVER = new AbortController().signal;
+const NEVER_ABORTED = new AbortController().signal;
 const attributes: MemberAttributes = { ID: 1n, name: 'a', clientURLs: ['http://b:1', 'http://a:1'] };
 
-function rig(answers: (object | 'apply')[]) {
+function createFixture(results: (object | 'apply')[]) {
   const membership = new Membership(new MemoryBackend(setImmediate));
   membership.add({ ID: 1n, name: '', peerURLs: ['http://p:1'], clientURLs: [], isLearner: false });
   const retries: string[] = [];
@@ -18,14 +18,14 @@ function rig(answers: (object | 'apply')[]) {
     node: {
       propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void) {
         attempts++;
-        const answer = answers.shift() ?? 'apply';
-        if (answer === 'apply')
+        const nextResult = results.shift() ?? 'apply';
+        if (nextResult === 'apply')
           done(
             membership.setAttributes(request.member_attributes!)
               ? ({} as never)
               : (rosterError('MemberNotFound') as never),
           );
-        else done(answer as never);
+        else done(nextResult as never);
       },
     },
     membership: () => membership,
@@ -36,29 +36,29 @@ function rig(answers: (object | 'apply')[]) {
 
 describe('publish()', () => {
   it('retries until the cluster has the attributes', async () => {
-    const { membership, world, retries, attempts } = rig([rosterError('Timeout')]);
-    await publish(attributes, world, NEVER);
+    const { membership, world, retries, attempts } = createFixture([rosterError('Timeout')]);
+    await publish(attributes, world, NEVER_ABORTED);
     expect(membership.member(1n)).toMatchObject({ name: 'a', clientURLs: attributes.clientURLs });
     expect({ attempts: attempts(), retries }).toEqual({ attempts: 2, retries: ['etcdserver: request timed out'] });
   });
 
   it('writes only if something has changed', async () => {
-    const { membership, world, attempts } = rig([]);
+    const { membership, world, attempts } = createFixture([]);
     membership.setAttributes({ ...attributes, clientURLs: [...attributes.clientURLs].reverse() });
-    await publish(attributes, world, NEVER);
+    await publish(attributes, world, NEVER_ABORTED);
     expect(attempts()).toBe(0);
-    await publish({ ...attributes, name: 'renamed' }, world, NEVER);
+    await publish({ ...attributes, name: 'renamed' }, world, NEVER_ABORTED);
     expect({ attempts: attempts(), name: membership.member(1n)?.name }).toEqual({ attempts: 1, name: 'renamed' });
   });
 
   it.each(['MemberNotFound', 'Stopped'] as const)('gives up after %s', async (code) => {
-    const { world, attempts } = rig([rosterError(code)]);
-    await publish(attributes, world, NEVER);
+    const { world, attempts } = createFixture([rosterError(code)]);
+    await publish(attributes, world, NEVER_ABORTED);
     expect(attempts()).toBe(1);
   });
 
   it('stops when its signal is aborted', async () => {
-    const { world, attempts } = rig([rosterError('Timeout'), rosterError('Timeout')]);
+    const { world, attempts } = createFixture([rosterError('Timeout'), rosterError('Timeout')]);
     const stop = new AbortController();
     await publish(attributes, { ...world, onRetry: () => stop.abort() }, stop.signal);
     expect(attempts()).toBe(1);

@@ -16,17 +16,17 @@ import { Harness } from '../../../core/apply/harness.ts';
 const identity = { clusterId: 7n, memberId: 2n };
 const joining: Bootstrap = { identity, members: [], voters: [] };
 
-let folder: string;
+let directory: string;
 let lines: string[];
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'roster-snapshot-'));
+  directory = mkdtempSync(join(tmpdir(), 'roster-snapshot-'));
   lines = [];
 });
-afterEach(() => rmSync(folder, { recursive: true }));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 function open(): Promise<Storage> {
   return openStorage({
-    dataDir: folder,
+    dataDir: directory,
     bootstrap: () => Promise.resolve(joining),
     founders: () => joining,
     forceNewCluster: false,
@@ -36,14 +36,14 @@ function open(): Promise<Storage> {
   });
 }
 
-function called(begin: (done: (error?: Error) => void) => void): Promise<void> {
+function fromCallback(begin: (done: (error?: Error) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     begin((error) => (error === undefined ? resolve() : reject(error)));
   });
 }
 
 /** Builds the state of the member that sends the snapshot. */
-function leader(): Harness {
+function createLeader(): Harness {
   const h = new Harness();
   const member = { ID: 2n, name: 'two', peerURLs: ['http://two:2380'], clientURLs: [], isLearner: false };
   const conf = { voters: [2n], learners: [], voters_outgoing: [], learners_next: [], auto_leave: false };
@@ -59,17 +59,17 @@ async function install(storage: Storage, from: Harness): Promise<void> {
   const { machine } = storage;
   const reader = from.machine.read();
   const writer = machine.receive();
-  for (let at: string | undefined = ''; at !== undefined; ) {
+  for (let cursor: string | undefined = ''; cursor !== undefined; ) {
     while (writer.congested) await new Promise((resolve) => setImmediate(resolve));
-    const piece = reader.read(at, 10_000);
+    const piece = reader.read(cursor, 10_000);
     expect(writer.write(piece.rows)).toBeUndefined();
-    at = piece.next;
+    cursor = piece.next;
   }
-  let inForce = false;
-  const done = called((finished) => machine.install(writer, reader.point, finished)).then(() => {
-    inForce = true;
+  let isInstalled = false;
+  const done = fromCallback((finished) => machine.install(writer, reader.point, finished)).then(() => {
+    isInstalled = true;
   });
-  while (!inForce) {
+  while (!isInstalled) {
     machine.work();
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -78,13 +78,13 @@ async function install(storage: Storage, from: Harness): Promise<void> {
 }
 
 /** Returns every key-value pair as hex, because the byte arrays may have different types. */
-function pairs({ store }: Storage['machine']): string[] {
+function dumpKeyValues({ store }: Storage['machine']): string[] {
   const all = store.range('\0', '\0');
   if (typeof all === 'string') throw new Error(all);
   return all.kvs.map((kv) => Buffer.from(encode(KeyValue, kv)).toString('hex'));
 }
 
-function same(storage: Storage, other: Harness): void {
+function expectSameState(storage: Storage, other: Harness): void {
   const { machine } = storage;
   expect({ appliedIndex: machine.appliedIndex, appliedTerm: machine.appliedTerm }).toEqual({
     appliedIndex: other.machine.appliedIndex,
@@ -92,7 +92,7 @@ function same(storage: Storage, other: Harness): void {
   });
   expect(machine.confState).toEqual(other.machine.confState);
   expect(machine.membership.members).toEqual(other.machine.membership.members);
-  expect(pairs(machine)).toEqual(pairs(other.machine));
+  expect(dumpKeyValues(machine)).toEqual(dumpKeyValues(other.machine));
   expect({ revision: machine.store.revision, compactRevision: machine.store.compactRevision }).toEqual({
     revision: other.machine.store.revision,
     compactRevision: other.machine.store.compactRevision,
@@ -101,28 +101,28 @@ function same(storage: Storage, other: Harness): void {
 }
 
 const entry = (index: number, term: number): Entry => ({ index, term, type: 0, data: Buffer.from('x') });
-const hard: HardState = { term: 1, vote: 9n, commit: 1 };
+const initialHardState: HardState = { term: 1, vote: 9n, commit: 1 };
 
 describe('installing a snapshot', () => {
   it('survives a shutdown before the log is reset', async () => {
-    const from = leader();
+    const from = createLeader();
     const first = await open();
-    await called((done) => first.wal.append([entry(1, 1), entry(2, 1)], hard, done));
+    await fromCallback((done) => first.wal.append([entry(1, 1), entry(2, 1)], initialHardState, done));
     await install(first, from);
-    same(first, from);
-    await called((done) => first.wal.close(done));
+    expectSameState(first, from);
+    await fromCallback((done) => first.wal.close(done));
     await first.close();
-    expect(readdirSync(join(folder, 'member')).sort()).toEqual(['db.1', 'db.current', 'wal']);
+    expect(readdirSync(join(directory, 'member')).sort()).toEqual(['db.1', 'db.current', 'wal']);
 
     const second = await open();
-    same(second, from);
+    expectSameState(second, from);
     const { appliedIndex: index } = from.machine;
     expect(lines.join('')).toContain('resuming the log from the last installed snapshot');
     const recovered = { hardState: { term: 1, vote: 9n, commit: index }, prevIndex: index, prevTerm: 1, entries: [] };
     expect(second.recovered).toEqual(recovered);
     expect(second.machine.snapshotMark).toBeUndefined();
-    await called((done) => second.wal.append([entry(index + 1, 1)], undefined, done));
-    await called((done) => second.wal.close(done));
+    await fromCallback((done) => second.wal.append([entry(index + 1, 1)], undefined, done));
+    await fromCallback((done) => second.wal.close(done));
     await second.close();
 
     // The snapshot mark is still in the state, but the log has already been reset and must not be reset again.
@@ -130,53 +130,53 @@ describe('installing a snapshot', () => {
     const third = await open();
     expect(third.recovered.entries.map((item) => item.index)).toEqual([index + 1]);
     expect(lines.join('')).not.toContain('resuming the log from');
-    await called((done) => third.machine.commit(done));
-    await called((done) => third.wal.close(done));
+    await fromCallback((done) => third.machine.commit(done));
+    await fromCallback((done) => third.wal.close(done));
     await third.close();
     const fourth = await open();
     expect(fourth.machine.snapshotMark).toBeUndefined();
-    same(fourth, from);
-    await called((done) => fourth.wal.close(done));
+    expectSameState(fourth, from);
+    await fromCallback((done) => fourth.wal.close(done));
     await fourth.close();
   });
 
   it('survives a shutdown after the log is reset, even if a second snapshot follows', async () => {
-    const from = leader();
+    const from = createLeader();
     const first = await open();
     for (let round = 0; round < 2; round++) {
       await install(first, from);
       const { index, term } = first.machine.snapshotMark!;
-      await called((done) => first.wal.reset(index, term, { term: 1, vote: 0n, commit: index }, done));
+      await fromCallback((done) => first.wal.reset(index, term, { term: 1, vote: 0n, commit: index }, done));
       first.machine.installed();
-      await called((done) => first.machine.commit(done));
+      await fromCallback((done) => first.machine.commit(done));
       from.put('again', String(round));
       from.commit();
     }
-    await called((done) => first.wal.close(done));
+    await fromCallback((done) => first.wal.close(done));
     await first.close();
-    expect(readdirSync(join(folder, 'member')).sort()).toEqual(['db.2', 'db.current', 'wal']);
+    expect(readdirSync(join(directory, 'member')).sort()).toEqual(['db.2', 'db.current', 'wal']);
     const second = await open();
     expect(second.recovered.prevIndex).toBe(from.machine.appliedIndex - 1);
     expect(second.machine.appliedIndex).toBe(from.machine.appliedIndex - 1);
-    await called((done) => second.wal.close(done));
+    await fromCallback((done) => second.wal.close(done));
     await second.close();
   });
 
   it('leaves the old state in place if the member stops before the snapshot is complete', async () => {
     const first = await open();
-    await called((done) => first.wal.append([entry(1, 1)], hard, done));
+    await fromCallback((done) => first.wal.append([entry(1, 1)], initialHardState, done));
     const writer = first.machine.receive();
-    const reader = leader().machine.read();
+    const reader = createLeader().machine.read();
     expect(writer.write(reader.read('', 30_000).rows)).toBeUndefined();
-    await called((done) => first.wal.close(done));
+    await fromCallback((done) => first.wal.close(done));
     await first.close();
     const second = await open();
     expect({
       appliedIndex: second.machine.appliedIndex,
       recoveredEntriesCount: second.recovered.entries.length,
     }).toEqual({ appliedIndex: 0, recoveredEntriesCount: 1 });
-    expect(readdirSync(join(folder, 'member')).sort()).toEqual(['db', 'wal']);
-    await called((done) => second.wal.close(done));
+    expect(readdirSync(join(directory, 'member')).sort()).toEqual(['db', 'wal']);
+    await fromCallback((done) => second.wal.close(done));
     await second.close();
   });
 });

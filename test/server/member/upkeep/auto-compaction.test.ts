@@ -10,16 +10,20 @@ import {
   RevisionSchedule,
 } from '../../../../server/member/upkeep/auto-compaction.ts';
 import { Quota } from '../../../../server/member/upkeep/quota.ts';
-import { Rig } from '../../api/rpc/rig.ts';
+import { RpcHarness } from '../../api/rpc/rig.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
 /** Simulates one revision per minute and returns `[minute, revision]` for each compaction. */
-function run(schedule: PeriodicSchedule | RevisionSchedule, minutes: number, leads = (_minute: number) => true) {
+function simulate(
+  schedule: PeriodicSchedule | RevisionSchedule,
+  minutes: number,
+  isLeader = (_minute: number) => true,
+) {
   const seen: [number, number][] = [];
   for (let minute = 0; minute <= minutes; minute++) {
-    const due = schedule.due(minute * MINUTE, minute + 1, leads(minute));
+    const due = schedule.due(minute * MINUTE, minute + 1, isLeader(minute));
     if (due === undefined) continue;
     seen.push([minute, due]);
     schedule.done(minute * MINUTE, due);
@@ -30,14 +34,14 @@ function run(schedule: PeriodicSchedule | RevisionSchedule, minutes: number, lea
 describe('periodic retention', () => {
   it('compacts to the revision from one period ago, first after one period and then at least hourly', () => {
     // As in etcd, the oldest sample is one interval older than the period, except for the first compaction.
-    expect(run(new PeriodicSchedule(10 * MINUTE, 0), 40)).toEqual([
+    expect(simulate(new PeriodicSchedule(10 * MINUTE, 0), 40)).toEqual([
       [10, 1],
       [20, 10],
       [30, 20],
       [40, 30],
     ]);
     // Samples are taken every six minutes.
-    expect(run(new PeriodicSchedule(5 * HOUR, 0), 8 * 60)).toEqual([
+    expect(simulate(new PeriodicSchedule(5 * HOUR, 0), 8 * 60)).toEqual([
       [300, 1],
       [360, 55],
       [420, 115],
@@ -46,7 +50,7 @@ describe('periodic retention', () => {
   });
 
   it('collects samples but does not compact while another member is the leader', () => {
-    expect(run(new PeriodicSchedule(10 * MINUTE, 0), 27, (minute) => minute >= 25)).toEqual([[25, 15]]);
+    expect(simulate(new PeriodicSchedule(10 * MINUTE, 0), 27, (minute) => minute >= 25)).toEqual([[25, 15]]);
   });
 
   it('does nothing while there are no writes', () => {
@@ -60,14 +64,14 @@ describe('periodic retention', () => {
 
 describe('revision-based retention', () => {
   it('compacts every five minutes if there are enough revisions', () => {
-    expect(run(new RevisionSchedule(4, 0), 21)).toEqual([
+    expect(simulate(new RevisionSchedule(4, 0), 21)).toEqual([
       [5, 2],
       [10, 7],
       [15, 12],
       [20, 17],
     ]);
-    expect(run(new RevisionSchedule(100, 0), 50)).toEqual([]);
-    expect(run(new RevisionSchedule(4, 0), 12, (minute) => minute > 6)).toEqual([[10, 7]]);
+    expect(simulate(new RevisionSchedule(100, 0), 50)).toEqual([]);
+    expect(simulate(new RevisionSchedule(4, 0), 12, (minute) => minute > 6)).toEqual([[10, 7]]);
   });
 });
 
@@ -91,55 +95,56 @@ describe('flags', () => {
 
 describe('a leader approaching its quota', () => {
   const log = pino({ level: 'silent' });
-  const put = (r: Rig, i: number) => r.call('/etcdserverpb.KV/Put', { key: `k${i % 3}`, value: Buffer.alloc(1000) });
+  const put = (r: RpcHarness, i: number) =>
+    r.call('/etcdserverpb.KV/Put', { key: `k${i % 3}`, value: Buffer.alloc(1000) });
 
-  function compacting(r: Rig, retention: Retention, bytesMax: number, floorRevisions = 10): AutoCompaction {
+  function createCompactor(r: RpcHarness, retention: Retention, bytesMax: number, floorRevisions = 10): AutoCompaction {
     const { machine, node } = r.context;
     const quota = new Quota({ bytesMax, manualDisarm: false, memberId: 1n, machine, node, log });
     return new AutoCompaction({ retention, floorRevisions, machine, node, quota, clock: { nowMs: () => r.ms }, log });
   }
 
   it('compacts early so that overwriting keys never exhausts the quota', () => {
-    const r = new Rig();
-    const auto = compacting(r, { mode: 'periodic', periodMs: HOUR }, 200_000);
-    let most = 0;
+    const r = new RpcHarness();
+    const compactor = createCompactor(r, { mode: 'periodic', periodMs: HOUR }, 200_000);
+    let peakBytes = 0;
     for (let i = 0; i < 2000; i++) {
       put(r, i);
-      most = Math.max(most, r.context.machine.usedBytes);
-      if (i % 10 === 0) auto.look();
+      peakBytes = Math.max(peakBytes, r.context.machine.usedBytes);
+      if (i % 10 === 0) compactor.tick();
       r.settle();
     }
-    expect(most).toBeLessThan(150_000);
-    expect(most).toBeGreaterThan(100_000);
+    expect(peakBytes).toBeLessThan(150_000);
+    expect(peakBytes).toBeGreaterThan(100_000);
     const { compactRevision, revision } = r.context.machine.store;
     expect(compactRevision).toBeLessThanOrEqual(revision - 10);
     expect(r.ok<m.RangeResponse>('/etcdserverpb.KV/Range', { key: 'k', range_end: 'l' }).count).toBe(3);
   });
 
   it('keeps the minimum number of revisions, or the number set by revision-based retention', () => {
-    const r = new Rig();
-    const auto = compacting(r, { mode: 'periodic', periodMs: HOUR }, 50_000, 40);
+    const r = new RpcHarness();
+    const compactor = createCompactor(r, { mode: 'periodic', periodMs: HOUR }, 50_000, 40);
     for (let i = 0; i < 100; i++) put(r, i);
     for (let i = 0; i < 20; i++) {
-      auto.look();
+      compactor.tick();
       r.settle();
     }
     expect(r.context.machine.store.compactRevision).toBe(101 - 40);
-    const byRevision = compacting(r, { mode: 'revision', revisions: 7 }, 30_000);
-    byRevision.look();
+    const byRevision = createCompactor(r, { mode: 'revision', revisions: 7 }, 30_000);
+    byRevision.tick();
     r.settle();
     expect(r.context.machine.store.compactRevision).toBe(101 - 7);
   });
 
   it('does not compact early if disabled or if live keys fill the quota', () => {
-    const r = new Rig();
+    const r = new RpcHarness();
     for (let i = 0; i < 100; i++) put(r, i);
-    compacting(r, { mode: 'periodic', periodMs: HOUR }, 50_000, -1).look();
+    createCompactor(r, { mode: 'periodic', periodMs: HOUR }, 50_000, -1).tick();
     r.settle();
     expect(r.context.machine.store.compactRevision).toBe(-1);
-    const live = new Rig();
+    const live = new RpcHarness();
     for (let i = 0; i < 50; i++) live.ok('/etcdserverpb.KV/Put', { key: `live${i}`, value: Buffer.alloc(1000) });
-    compacting(live, { mode: 'periodic', periodMs: HOUR }, 60_000).look();
+    createCompactor(live, { mode: 'periodic', periodMs: HOUR }, 60_000).tick();
     live.settle();
     expect(live.context.machine.store.compactRevision).toBe(-1);
   });

@@ -4,7 +4,7 @@ import type { Member } from '../../../../core/wire/messages.ts';
 import {
   decideClusterVersion,
   decideRelease,
-  keepClusterVersion,
+  monitorClusterVersion,
 } from '../../../../server/member/upkeep/cluster-version.ts';
 
 describe('decideClusterVersion()', () => {
@@ -49,7 +49,7 @@ describe('decideRelease()', () => {
   });
 });
 
-describe('keepClusterVersion()', () => {
+describe('monitorClusterVersion()', () => {
   const member = (ID: bigint, url: string): Member => ({
     ID,
     name: '',
@@ -65,7 +65,7 @@ describe('keepClusterVersion()', () => {
     const stop = new AbortController();
     const proposed: object[] = [];
     const status = { isLeader: true, id: 1n, leader: 1n, isLearner: false, term: 1, commitIndex: 0, appliedIndex: 0 };
-    const world = {
+    const deps = {
       node: {
         propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void) {
           proposed.push(request);
@@ -87,7 +87,7 @@ describe('keepClusterVersion()', () => {
         return { etcdserver: '3.7.1', release: '0.2.0', clusterRelease: downgradeTarget };
       },
     };
-    await keepClusterVersion(world, stop.signal);
+    await monitorClusterVersion(deps, stop.signal);
     expect(proposed).toEqual(expected);
   });
 
@@ -101,7 +101,7 @@ describe('keepClusterVersion()', () => {
     const proposed: object[] = [];
     let isLeader = false;
     let rounds = 0;
-    const world = {
+    const deps = {
       node: {
         propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void) {
           proposed.push(request.cluster_version!);
@@ -123,11 +123,11 @@ describe('keepClusterVersion()', () => {
         throw new Error('no answer');
       },
     };
-    const kept = keepClusterVersion(world, stop.signal);
+    const running = monitorClusterVersion(deps, stop.signal);
     await expect.poll(() => rounds).toBeGreaterThan(1);
     expect(proposed).toEqual([]);
     isLeader = true;
-    await kept;
+    await running;
     expect(proposed).toEqual([{ version: '3.6.0', release: '0.2.0' }]);
   });
 });

@@ -2,73 +2,74 @@ import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import * as m from '../../../../core/wire/messages.ts';
 import {
-  type CorruptionWorld,
+  type CorruptionCheckDeps,
   checkBeforeStart,
   compareMembers,
-  judge,
+  findCorruptMembers,
   type MemberHash,
 } from '../../../../server/member/upkeep/corruption-check.ts';
-import { Rig } from '../../api/rpc/rig.ts';
+import { RpcHarness } from '../../api/rpc/rig.ts';
 
-const hash = (value: number, more: Partial<MemberHash> = {}): MemberHash => ({
+const hash = (value: number, overrides: Partial<MemberHash> = {}): MemberHash => ({
   hash: value,
   revision: 9,
   compactRevision: -1,
   currentRevision: 9,
-  ...more,
+  ...overrides,
 });
-const judged = (...hashes: MemberHash[]) => judge(new Map(hashes.map((one, i) => [BigInt(i + 1), one])), 10);
+const findOutliers = (...hashes: MemberHash[]) =>
+  findCorruptMembers(new Map(hashes.map((memberHash, i) => [BigInt(i + 1), memberHash])), 10);
 
-describe('judge()', () => {
+describe('findCorruptMembers()', () => {
   it('returns the members that differ from the majority', () => {
-    expect(judged(hash(1), hash(1), hash(1))).toEqual([]);
-    expect(judged(hash(1), hash(2), hash(1))).toEqual([2n]);
-    expect(judged(hash(2), hash(1), hash(1))).toEqual([1n]);
-    expect(judged(hash(1), hash(1), hash(1), hash(2), hash(3)).sort()).toEqual([4n, 5n]);
+    expect(findOutliers(hash(1), hash(1), hash(1))).toEqual([]);
+    expect(findOutliers(hash(1), hash(2), hash(1))).toEqual([2n]);
+    expect(findOutliers(hash(2), hash(1), hash(1))).toEqual([1n]);
+    expect(findOutliers(hash(1), hash(1), hash(1), hash(2), hash(3)).sort()).toEqual([4n, 5n]);
   });
 
   it('returns 0 instead of a member if no hash has a majority', () => {
-    expect(judged(hash(1), hash(2))).toEqual([0n]);
-    expect(judged(hash(1), hash(2), hash(3))).toEqual([0n]);
-    expect(judged(hash(1), hash(1), hash(2), hash(2))).toEqual([0n]);
+    expect(findOutliers(hash(1), hash(2))).toEqual([0n]);
+    expect(findOutliers(hash(1), hash(2), hash(3))).toEqual([0n]);
+    expect(findOutliers(hash(1), hash(1), hash(2), hash(2))).toEqual([0n]);
   });
 
   it('compares hashes only at the same revision and compaction, and reports a member that is ahead', () => {
-    expect(judged(hash(1), hash(2, { compactRevision: 3 }))).toEqual([]);
-    expect(judged(hash(1), hash(2, { revision: 8 }))).toEqual([]);
-    expect(judged(hash(1), hash(1), hash(1, { currentRevision: 11 }))).toEqual([3n]);
+    expect(findOutliers(hash(1), hash(2, { compactRevision: 3 }))).toEqual([]);
+    expect(findOutliers(hash(1), hash(2, { revision: 8 }))).toEqual([]);
+    expect(findOutliers(hash(1), hash(1), hash(1, { currentRevision: 11 }))).toEqual([3n]);
   });
 });
 
 /** Creates a member with some keys. Its peers respond with the hashes returned by `peerHashes`. */
-function world(others: (own: number) => number[]) {
+function createFixture(peerHashes: (own: number) => number[]) {
   const ids = [1n];
-  const r = new Rig({ voters: [1n], learners: [2n, 3n, 4n] });
+  const r = new RpcHarness({ voters: [1n], learners: [2n, 3n, 4n] });
   for (let i = 0; i < 20; i++) r.ok('/etcdserverpb.KV/Put', { key: `k${i}` });
   const { hash: own } = r.ok<m.HashKVResponse>('/etcdserverpb.Maintenance/HashKV');
-  const answers = others(own);
+  const hashes = peerHashes(own);
   const asked: number[] = [];
-  const corruption: CorruptionWorld = {
+  const corruption: CorruptionCheckDeps = {
     selfId: ids[0]!,
     node: r.node,
     machine: r.context.machine,
     askHash: (url, revision) => {
       asked.push(revision);
-      const answer = answers[Number(/m(\d)/.exec(url)![1]) - 2];
-      return answer === undefined
+      const peerHash = hashes[Number(/m(\d)/.exec(url)![1]) - 2];
+      return peerHash === undefined
         ? Promise.reject(new Error('silent'))
-        : Promise.resolve(hash(answer, { revision, currentRevision: revision }));
+        : Promise.resolve(hash(peerHash, { revision, currentRevision: revision }));
     },
     log: pino({ level: 'silent' }),
   };
   /** Drives the member until `work` settles. */
   const run = async <T>(work: Promise<T>): Promise<T> => {
-    let over = false;
+    let settled = false;
     const watched = work.finally(() => {
-      over = true;
+      settled = true;
     });
     watched.catch(() => {});
-    while (!over) await r.rest();
+    while (!settled) await r.rest();
     return watched;
   };
   return { r, corruption, asked, run };
@@ -76,7 +77,7 @@ function world(others: (own: number) => number[]) {
 
 describe('compareMembers()', () => {
   it('raises CORRUPT once for a member whose hash differs', async () => {
-    const { r, corruption, asked, run } = world((own) => [own, own ^ 1, own]);
+    const { r, corruption, asked, run } = createFixture((own) => [own, own ^ 1, own]);
     expect(await run(compareMembers(corruption))).toEqual([3n]);
     expect(asked).toEqual([21, 21, 21]);
     expect(r.context.machine.alarms.list()).toEqual([{ memberID: 3n, alarm: m.AlarmType.values.CORRUPT }]);
@@ -86,7 +87,7 @@ describe('compareMembers()', () => {
   });
 
   it('ignores members that do not respond', async () => {
-    const { r, corruption, run } = world(() => []);
+    const { r, corruption, run } = createFixture(() => []);
     expect(await run(compareMembers(corruption))).toEqual([]);
     expect(r.context.machine.alarms.list()).toEqual([]);
   });
@@ -94,8 +95,8 @@ describe('compareMembers()', () => {
 
 describe('checkBeforeStart()', () => {
   it('fails if this member differs from most of the others', async () => {
-    const start = (others: (own: number) => number[]) => {
-      const { corruption, run } = world(others);
+    const start = (peerHashes: (own: number) => number[]) => {
+      const { corruption, run } = createFixture(peerHashes);
       return run(checkBeforeStart(corruption));
     };
     await expect(start((own) => [own, own])).resolves.toBeUndefined();

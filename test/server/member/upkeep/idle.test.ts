@@ -1,16 +1,16 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { IdleTurns, QUIET_TURN_MS } from '../../../../server/member/upkeep/idle.ts';
+import { IdleScheduler, QUIET_TURN_MS } from '../../../../server/member/upkeep/idle.ts';
 
 let nowMs: number;
 let immediates: (() => void)[];
 let timers: { task: () => void; ms: number }[];
-let turns: IdleTurns;
+let turns: IdleScheduler;
 
 beforeEach(() => {
   nowMs = 0;
   immediates = [];
   timers = [];
-  turns = new IdleTurns({
+  turns = new IdleScheduler({
     nowMs: () => nowMs,
     immediate: (task) => void immediates.push(task),
     later: (task, ms) => void timers.push({ task, ms }),
@@ -20,7 +20,7 @@ beforeEach(() => {
 /**
  * Schedules work that takes `workMs` while other tasks take `othersMs`. Returns whether the work ran without a pause.
  */
-function piece(workMs: number, othersMs: number): boolean {
+function runSlice(workMs: number, othersMs: number): boolean {
   let ran = false;
   turns.schedule(() => {
     ran = true;
@@ -31,31 +31,31 @@ function piece(workMs: number, othersMs: number): boolean {
   return ran;
 }
 
-describe('IdleTurns', () => {
+describe('IdleScheduler', () => {
   it('continues immediately while the event loop is otherwise idle', () => {
-    for (let i = 0; i < 10; i++) expect(piece(5, QUIET_TURN_MS / 2)).toBe(true);
+    for (let i = 0; i < 10; i++) expect(runSlice(5, QUIET_TURN_MS / 2)).toBe(true);
     expect(timers).toEqual([]);
   });
 
   it('pauses for as long as the work took if other tasks ran in the meantime', () => {
-    expect(piece(5, 1)).toBe(true);
-    expect(piece(5, 1)).toBe(false);
+    expect(runSlice(5, 1)).toBe(true);
+    expect(runSlice(5, 1)).toBe(false);
     expect(timers.map(({ ms }) => ms)).toEqual([5]);
     timers[0]!.task();
     expect(nowMs).toBe(12);
-    expect(piece(5, 1)).toBe(false);
+    expect(runSlice(5, 1)).toBe(false);
   });
 
   it('accumulates pauses that are too short for a timer', () => {
-    expect([0, 0, 0].map(() => piece(0.4, 1))).toEqual([true, true, true]);
-    expect(piece(0.4, 1)).toBe(false);
+    expect([0, 0, 0].map(() => runSlice(0.4, 1))).toEqual([true, true, true]);
+    expect(runSlice(0.4, 1)).toBe(false);
     expect(timers[0]!.ms).toBeCloseTo(1.2);
   });
 
   it('does not pause after an iteration with no other tasks', () => {
-    piece(0.9, 1);
-    expect(piece(0.9, 0)).toBe(true);
-    expect(piece(0.9, 1)).toBe(true);
+    runSlice(0.9, 1);
+    expect(runSlice(0.9, 0)).toBe(true);
+    expect(runSlice(0.9, 1)).toBe(true);
   });
 
   it('starts delayed work only after the delay', () => {

@@ -4,12 +4,12 @@ import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
 import { TIER } from '../../../support/tier.ts';
-import { proxyOf } from './start.ts';
+import { startTestProxy } from './start.ts';
 
 /** Puts a store behind the proxy for the client test suite. `kill` and `start` act on the store, not on the proxy. */
-async function behindProxy(start: () => Promise<Store>, ...args: string[]): Promise<Store> {
+async function startBehindProxy(start: () => Promise<Store>, ...args: string[]): Promise<Store> {
   const store = await start();
-  const proxy = await proxyOf(store.endpoint, '--advertise-client-url', '', ...args);
+  const proxy = await startTestProxy(store.endpoint, '--advertise-client-url', '', ...args);
   return {
     endpoint: proxy.endpoint,
     kill: () => store.kill(),
@@ -24,12 +24,12 @@ async function behindProxy(start: () => Promise<Store>, ...args: string[]): Prom
 const etcd = findPeer('etcd');
 
 describe('the client against Roster behind a namespaced proxy', () => {
-  clientSuite(() => behindProxy(startRoster, '--namespace', 'tenants/a/'));
+  clientSuite(() => startBehindProxy(startRoster, '--namespace', 'tenants/a/'));
 });
 
 // In CI, etcdctl.test.ts covers the proxy in front of etcd.
 if (TIER === 'soak') {
   describe.skipIf(etcd === undefined)('the client against etcd behind the proxy', () => {
-    clientSuite(() => behindProxy(() => startEtcd(etcd)));
+    clientSuite(() => startBehindProxy(() => startEtcd(etcd)));
   });
 }

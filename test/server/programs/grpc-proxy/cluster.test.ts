@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { type RunningCluster, startCluster } from '../../../support/roster.ts';
-import { proxyOf } from './start.ts';
+import { startTestProxy } from './start.ts';
 
 const TIMEOUT_MS = 120_000;
-const WAIT = { timeout: 90_000, interval: 100 };
+const POLL_OPTIONS = { timeout: 90_000, interval: 100 };
 
 let cluster: RunningCluster;
 beforeAll(async () => {
@@ -15,7 +15,7 @@ afterAll(() => cluster.stop());
 it(
   'proxy clients lose no events or leases when the upstream member is killed',
   async () => {
-    const proxy = await proxyOf(cluster.endpoints.join(','));
+    const proxy = await startTestProxy(cluster.endpoints.join(','));
     const clients = Array.from({ length: 5 }, () => new Client({ endpoints: [proxy.endpoint] }));
     try {
       const seen = clients.map((client) => {
@@ -39,13 +39,13 @@ it(
           const value = `${round}/${i}`;
           // The client does not retry a put whose response was lost, so the test does. The watches show how many times
           // the put took effect.
-          await expect.poll(() => writer.put(`k/${i}`, value).then(Boolean, () => false), WAIT).toBe(true);
+          await expect.poll(() => writer.put(`k/${i}`, value).then(Boolean, () => false), POLL_OPTIONS).toBe(true);
           written.push(value);
         }
         await member.start();
       }
       for (const values of seen) {
-        await expect.poll(() => values.at(-1), WAIT).toBe(written.at(-1));
+        await expect.poll(() => values.at(-1), POLL_OPTIONS).toBe(written.at(-1));
         expect([...new Set(values)]).toEqual(written);
         expect(values).toEqual(seen[0]);
       }

@@ -5,25 +5,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { snapshotStatus } from '../../../../server/storage/snapshot/status.ts';
+import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
 import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
-import { proxyOf, type TestProxy } from './start.ts';
+import { startTestProxy, type TestProxy } from './start.ts';
 
 const run = promisify(execFile);
 const etcd = findPeer('etcd');
 const etcdctl = findPeer('etcdctl');
 const TIMEOUT_MS = 120_000;
 /** On a busy machine, checking a password may take longer than the default of five seconds. */
-const PATIENT = ['--command-timeout', '40s', '--dial-timeout', '20s'];
+const LONG_TIMEOUT_FLAGS = ['--command-timeout', '40s', '--dial-timeout', '20s'];
 
 async function ctl(endpoint: string, ...args: string[]): Promise<string> {
   const env = { PATH: process.env.PATH, ETCDCTL_API: '3' };
-  const { stdout, stderr } = await run(etcdctl!, ['--endpoints', endpoint, ...PATIENT, ...args], { env }).catch(
-    (error: { stdout: string; stderr: string }) => error,
-  );
+  const { stdout, stderr } = await run(etcdctl!, ['--endpoints', endpoint, ...LONG_TIMEOUT_FLAGS, ...args], {
+    env,
+  }).catch((error: { stdout: string; stderr: string }) => error);
   return `${stdout}${stderr}`;
 }
 
@@ -35,24 +35,24 @@ describe
   ] as const)('etcdctl through a proxy in front of %s', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
   let store: RunningRoster | RunningEtcd;
   let proxy: TestProxy;
-  const folder = mkdtempSync(join(tmpdir(), 'roster-proxy-'));
+  const directory = mkdtempSync(join(tmpdir(), 'roster-proxy-'));
   beforeAll(async () => {
     store = await start();
     // Use a long max age so that only changes evict responses from the cache during the test.
-    proxy = await proxyOf(store.endpoint, '--advertise-client-url', '', '--cache-max-age', '10m');
+    proxy = await startTestProxy(store.endpoint, '--advertise-client-url', '', '--cache-max-age', '10m');
   }, TIMEOUT_MS);
   afterAll(async () => {
     await proxy?.close();
     await store?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   it(
     'prints the same output as without the proxy',
     async () => {
-      const through = (...args: string[]) => ctl(proxy.endpoint, ...args);
-      expect(await through('put', 'a/1', 'one')).toBe('OK\n');
-      expect(await through('put', 'a/2', 'two', '--prev-kv')).toBe('OK\n');
+      const viaProxy = (...args: string[]) => ctl(proxy.endpoint, ...args);
+      expect(await viaProxy('put', 'a/1', 'one')).toBe('OK\n');
+      expect(await viaProxy('put', 'a/2', 'two', '--prev-kv')).toBe('OK\n');
       for (const args of [
         ['get', 'a/', '--prefix'],
         ['get', 'a/', '--prefix', '--consistency=s'],
@@ -70,28 +70,28 @@ describe
         ['move-leader', '1'],
       ]) {
         const direct = await ctl(store.endpoint, ...args);
-        const masked = (text: string) =>
+        const mask = (text: string) =>
           text
             .replaceAll(store.endpoint, 'EP')
             .replaceAll(proxy.endpoint, 'EP')
             .replace(/"ts":"[^"]*"|client-[0-9a-f-]+/g, '');
-        expect({ args, through: masked(await through(...args)) }).toEqual({ args, through: masked(direct) });
+        expect({ args, through: mask(await viaProxy(...args)) }).toEqual({ args, through: mask(direct) });
       }
-      expect(await through('endpoint', 'status', '-w', 'fields')).toContain('"Revision"');
-      expect(await through('endpoint', 'health')).toContain('is healthy');
-      expect(await through('del', 'a/1', '--prev-kv')).toBe('1\na/1\none\n');
-      const granted = await through('lease', 'grant', '60');
+      expect(await viaProxy('endpoint', 'status', '-w', 'fields')).toContain('"Revision"');
+      expect(await viaProxy('endpoint', 'health')).toContain('is healthy');
+      expect(await viaProxy('del', 'a/1', '--prev-kv')).toBe('1\na/1\none\n');
+      const granted = await viaProxy('lease', 'grant', '60');
       const id = /lease (\S+) granted/.exec(granted)![1]!;
-      expect(await through('put', 'leased', 'x', '--lease', id)).toBe('OK\n');
-      expect(await through('lease', 'timetolive', id, '--keys')).toContain('attached keys([leased])');
-      expect(await through('lease', 'keep-alive', id, '--once')).toBe(`lease ${id} keepalived with TTL(60)\n`);
-      expect(await through('get', 'leased', '--consistency=s')).toBe('leased\nx\n');
-      expect(await through('lease', 'revoke', id)).toBe(`lease ${id} revoked\n`);
-      expect(await through('get', 'leased', '--consistency=s')).toBe('');
-      expect(await through('snapshot', 'save', join(folder, 'db'))).toContain('Snapshot saved at');
+      expect(await viaProxy('put', 'leased', 'x', '--lease', id)).toBe('OK\n');
+      expect(await viaProxy('lease', 'timetolive', id, '--keys')).toContain('attached keys([leased])');
+      expect(await viaProxy('lease', 'keep-alive', id, '--once')).toBe(`lease ${id} keepalived with TTL(60)\n`);
+      expect(await viaProxy('get', 'leased', '--consistency=s')).toBe('leased\nx\n');
+      expect(await viaProxy('lease', 'revoke', id)).toBe(`lease ${id} revoked\n`);
+      expect(await viaProxy('get', 'leased', '--consistency=s')).toBe('');
+      expect(await viaProxy('snapshot', 'save', join(directory, 'db'))).toContain('Snapshot saved at');
       // Roster snapshot files and etcd databases need different tools.
-      if ('dataDir' in store) expect((await snapshotStatus(join(folder, 'db'))).totalKeys).toBeGreaterThan(0);
-      else expect(await through('snapshot', 'status', join(folder, 'db'))).toMatch(/^[0-9a-f]+, \d+, \d+, /);
+      if ('dataDir' in store) expect((await readSnapshotStatus(join(directory, 'db'))).totalKeys).toBeGreaterThan(0);
+      else expect(await viaProxy('snapshot', 'status', join(directory, 'db'))).toMatch(/^[0-9a-f]+, \d+, \d+, /);
     },
     TIMEOUT_MS,
   );
@@ -129,7 +129,7 @@ describe
   it(
     'enforces user permissions, including on cached reads',
     async () => {
-      const through = (...args: string[]) => ctl(proxy.endpoint, ...args);
+      const viaProxy = (...args: string[]) => ctl(proxy.endpoint, ...args);
       for (const args of [
         ['user', 'add', 'root:r'],
         ['user', 'grant-role', 'root', 'root'],
@@ -142,25 +142,25 @@ describe
         ['get', 'yours/1', '--consistency=s'],
         ['auth', 'enable'],
       ]) {
-        await through(...args);
+        await viaProxy(...args);
       }
       try {
-        const asUser = (...args: string[]) => through('--user', 'u:p', ...args);
+        const asUser = (...args: string[]) => viaProxy('--user', 'u:p', ...args);
         expect(await asUser('get', 'mine/1')).toBe('mine/1\nx\n');
         expect(await asUser('get', 'mine/1', '--consistency=s')).toBe('mine/1\nx\n');
         expect(await asUser('get', 'yours/1')).toContain('etcdserver: permission denied');
         expect(await asUser('put', 'mine/1', 'y')).toContain('etcdserver: permission denied');
         expect(await asUser('watch', 'yours/', '--prefix')).toContain('permission denied');
         // A cached response is not returned to a user without permission.
-        expect(await through('--user', 'root:r', 'get', 'yours/1', '--consistency=s')).toBe('yours/1\nsecret\n');
+        expect(await viaProxy('--user', 'root:r', 'get', 'yours/1', '--consistency=s')).toBe('yours/1\nsecret\n');
         expect(await asUser('get', 'yours/1', '--consistency=s')).toContain('etcdserver: permission denied');
-        expect(await through('get', 'yours/1', '--consistency=s')).toContain('etcdserver: user name is empty');
-        expect(await through('--user', 'u:wrong', 'get', 'mine/1')).toContain('authentication failed');
+        expect(await viaProxy('get', 'yours/1', '--consistency=s')).toContain('etcdserver: user name is empty');
+        expect(await viaProxy('--user', 'u:wrong', 'get', 'mine/1')).toContain('authentication failed');
         // Revoking a permission takes effect immediately, even for cached responses.
-        await through('--user', 'root:r', 'role', 'revoke-permission', 'reader', 'mine/', '--prefix=true');
+        await viaProxy('--user', 'root:r', 'role', 'revoke-permission', 'reader', 'mine/', '--prefix=true');
         expect(await asUser('get', 'mine/1', '--consistency=s')).toContain('etcdserver: permission denied');
       } finally {
-        await through('--user', 'root:r', 'auth', 'disable');
+        await viaProxy('--user', 'root:r', 'auth', 'disable');
       }
     },
     TIMEOUT_MS,
@@ -184,14 +184,16 @@ describe.skipIf(etcdctl === undefined)('roster grpc-proxy start', () => {
         '5s',
       ];
       const child = spawn(process.execPath, [rosterMain, ...args], { stdio: ['ignore', 'ignore', 'pipe'] });
-      const gone = once(child, 'exit');
-      let said = '';
+      const exited = once(child, 'exit');
+      let stderr = '';
       child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
-        said += chunk;
+        stderr += chunk;
       });
       try {
-        await expect.poll(() => said, { timeout: 60_000 }).toContain('grpc-proxy: serving clients');
-        expect(said).toContain('"flags":["--dial-keepalive-time"],"msg":"ignoring flags that have no effect in Roster');
+        await expect.poll(() => stderr, { timeout: 60_000 }).toContain('grpc-proxy: serving clients');
+        expect(stderr).toContain(
+          '"flags":["--dial-keepalive-time"],"msg":"ignoring flags that have no effect in Roster',
+        );
         expect(await ctl(address, 'put', 'a', 'b')).toBe('OK\n');
         for (let i = 0; i < 2; i++) expect(await ctl(address, 'get', 'a', '--consistency=s')).toBe('a\nb\n');
         expect(await ctl(address, 'member', 'list')).toContain(', 127.0.0.1:23790, ');
@@ -200,13 +202,13 @@ describe.skipIf(etcdctl === undefined)('roster grpc-proxy start', () => {
         expect(metrics).toMatch(/^etcd_grpc_proxy_cache_misses_total [12]$/m);
         expect(metrics).toContain('etcd_grpc_proxy_watchers_coalescing_total 0');
         await store.kill();
-        const sick = await fetch(`http://${address}/proxy/health`);
-        expect([sick.status, await sick.json()]).toMatchObject([503, { health: 'false' }]);
+        const unhealthy = await fetch(`http://${address}/proxy/health`);
+        expect([unhealthy.status, await unhealthy.json()]).toMatchObject([503, { health: 'false' }]);
         child.kill('SIGTERM');
-        expect(await gone).toEqual([0, null]);
+        expect(await exited).toEqual([0, null]);
       } finally {
         child.kill('SIGKILL');
-        await gone;
+        await exited;
         await store.stop();
       }
     },

@@ -2,78 +2,79 @@ import * as grpc from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { RosterError } from '../../../../core/errors.ts';
-import type { Callable } from '../../../../core/rpc/rpc.ts';
+import type { ClientRpc } from '../../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { UsageError } from '../../../../core/util/usage-error.ts';
-import { decode, defaults, encode } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
 import { AUTHOR_HEADER, ChangesRequest, REASON_HEADER } from '../../../../core/wire/history.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import { SCHEMAS_PREFIX } from '../../../../model/schemas/schema.ts';
 import { readProxyFlags } from '../../../../server/programs/grpc-proxy/flags.ts';
 import { Registration } from '../../../../server/programs/grpc-proxy/registration.ts';
 import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
-import { recordingLog } from '../../../registrator/store.ts';
+import { createRecordingLog } from '../../../registrator/store.ts';
 import { startDns } from '../../../support/dns.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { Authority, hasOpenssl, TlsFolder } from '../../transport/tls/authority.ts';
-import { proxyOf, type TestProxy } from './start.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/authority.ts';
+import { startTestProxy, type TestProxy } from './start.ts';
 
 const TIMEOUT_MS = 120_000;
-const WAIT = { timeout: 60_000, interval: 50 };
+const POLL_OPTIONS = { timeout: 60_000, interval: 50 };
 
 let store: RunningRoster;
 let direct: Client;
-const undo: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
   store = await startRoster();
   direct = new Client({ endpoints: [store.endpoint] });
 }, TIMEOUT_MS);
 afterEach(async () => {
-  for (const step of undo.splice(0).reverse()) await step();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 afterAll(async () => {
   direct.close();
   await store.stop();
 });
 
-async function proxy(...args: string[]): Promise<{ proxy: TestProxy; client: Client }> {
-  const started = await proxyOf(store.endpoint, ...args);
-  undo.push(() => started.close());
-  return { proxy: started, client: clientOf(started.endpoint) };
+async function startProxyWithClient(...args: string[]): Promise<{ proxy: TestProxy; client: Client }> {
+  const started = await startTestProxy(store.endpoint, ...args);
+  cleanups.push(() => started.close());
+  return { proxy: started, client: createClient(started.endpoint) };
 }
 
-function clientOf(endpoint: string): Client {
+function createClient(endpoint: string): Client {
   const client = new Client({ endpoints: [endpoint] });
-  undo.push(() => client.close());
+  cleanups.push(() => client.close());
   return client;
 }
 
-function callsTo(endpoint: string): Upstream {
+function createUpstream(endpoint: string): Upstream {
   const calls = new Upstream({ endpoints: [endpoint], dialTimeoutMs: 10_000 });
-  undo.push(() => calls.close());
+  cleanups.push(() => calls.close());
   return calls;
 }
 
-const text = (kv: m.KeyValue | undefined) => Buffer.from(kv?.value ?? []).toString();
+const decodeValue = (kv: m.KeyValue | undefined) => Buffer.from(kv?.value ?? []).toString();
 
 describe('serializable reads', () => {
-  const read = async (client: Client, key: string) => text((await client.range({ key, serializable: true })).kvs[0]);
+  const read = async (client: Client, key: string) =>
+    decodeValue((await client.range({ key, serializable: true })).kvs[0]);
 
   it('are served from the cache until a write through the proxy invalidates them', async () => {
-    const { proxy: one, client } = await proxy('--cache-max-age', '10m');
+    const { proxy: testProxy, client } = await startProxyWithClient('--cache-max-age', '10m');
     await direct.put('cache/a', '1');
     expect([await read(client, 'cache/a'), await read(client, 'cache/a')]).toEqual(['1', '1']);
-    expect({ hits: one.cache.hits, misses: one.cache.misses }).toEqual({ hits: 1, misses: 1 });
+    expect({ hits: testProxy.cache.hits, misses: testProxy.cache.misses }).toEqual({ hits: 1, misses: 1 });
     // A write that bypasses the proxy does not invalidate the cache.
     await direct.put('cache/a', '2');
     expect(await read(client, 'cache/a')).toBe('1');
     // A linearizable read always goes to the store and updates the cache.
-    expect(text(await client.get('cache/a'))).toBe('2');
+    expect(decodeValue(await client.get('cache/a'))).toBe('2');
     expect(await read(client, 'cache/a')).toBe('2');
     await client.put('cache/a', '3');
     expect(await read(client, 'cache/a')).toBe('3');
     await client.txn({
-      success: [{ request_put: { ...defaults(m.PutRequest), key: 'cache/a', value: Buffer.from('4') } }],
+      success: [{ request_put: { ...createDefaultMessage(m.PutRequest), key: 'cache/a', value: Buffer.from('4') } }],
     });
     expect(await read(client, 'cache/a')).toBe('4');
     await client.delete('cache/', { prefix: true });
@@ -81,7 +82,7 @@ describe('serializable reads', () => {
   });
 
   it('are evicted from the cache when a watch through the proxy reports a change', async () => {
-    const { client } = await proxy('--cache-max-age', '10m');
+    const { client } = await startProxyWithClient('--cache-max-age', '10m');
     await direct.put('cached/a', '1');
     let onCreated = () => {};
     const created = new Promise<void>((resolve) => {
@@ -97,66 +98,66 @@ describe('serializable reads', () => {
   });
 
   it('are cached for at most --cache-max-age', async () => {
-    const { client } = await proxy('--cache-max-age', '100ms');
+    const { client } = await startProxyWithClient('--cache-max-age', '100ms');
     await direct.put('aged/a', '1');
     expect(await read(client, 'aged/a')).toBe('1');
     await direct.put('aged/a', '2');
-    await expect.poll(() => read(client, 'aged/a'), WAIT).toBe('2');
+    await expect.poll(() => read(client, 'aged/a'), POLL_OPTIONS).toBe('2');
   });
 
   it('always go to the store with --experimental-serializable-ordering', async () => {
-    const { proxy: one, client } = await proxy('--experimental-serializable-ordering');
+    const { proxy: testProxy, client } = await startProxyWithClient('--experimental-serializable-ordering');
     await client.put('ordered', '1');
     for (let i = 0; i < 3; i++) expect(await read(client, 'ordered')).toBe('1');
-    expect(one.cache.hits).toBe(0);
+    expect(testProxy.cache.hits).toBe(0);
   });
 });
 
 describe('--namespace', () => {
   it('translates keys in all requests and responses', async () => {
-    const { client } = await proxy('--namespace', 'ns/');
+    const { client } = await startProxyWithClient('--namespace', 'ns/');
     await client.put('a', '1');
     await client.put('b', '2');
     await direct.put('ns0', 'not in it');
     await direct.put('a', 'outside');
-    const keys = async (from: Client, request: Partial<m.RangeRequest>) =>
+    const listKeys = async (from: Client, request: Partial<m.RangeRequest>) =>
       (await from.range(request)).kvs.map(({ key }) => key);
-    expect(await keys(direct, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/b']);
-    expect(await keys(client, { key: '\0', range_end: '\0' })).toEqual(['a', 'b']);
-    expect(await keys(client, { key: 'b', range_end: '\0' })).toEqual(['b']);
-    expect(await keys(client, { key: 'a', range_end: 'b' })).toEqual(['a']);
+    expect(await listKeys(direct, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/b']);
+    expect(await listKeys(client, { key: '\0', range_end: '\0' })).toEqual(['a', 'b']);
+    expect(await listKeys(client, { key: 'b', range_end: '\0' })).toEqual(['b']);
+    expect(await listKeys(client, { key: 'a', range_end: 'b' })).toEqual(['a']);
     const txn = await client.txn({
-      compare: [{ ...defaults(m.Compare), key: 'a', target: 1, result: 1, create_revision: 0 }],
+      compare: [{ ...createDefaultMessage(m.Compare), key: 'a', target: 1, result: 1, create_revision: 0 }],
       success: [
-        { request_put: { ...defaults(m.PutRequest), key: 'c', value: Buffer.from('3'), prev_kv: true } },
+        { request_put: { ...createDefaultMessage(m.PutRequest), key: 'c', value: Buffer.from('3'), prev_kv: true } },
         {
           request_txn: {
             compare: [],
-            success: [{ request_range: { ...defaults(m.RangeRequest), key: 'a' } }],
+            success: [{ request_range: { ...createDefaultMessage(m.RangeRequest), key: 'a' } }],
             failure: [],
           },
         },
-        { request_delete_range: { ...defaults(m.DeleteRangeRequest), key: 'b', prev_kv: true } },
+        { request_delete_range: { ...createDefaultMessage(m.DeleteRangeRequest), key: 'b', prev_kv: true } },
       ],
     });
     expect(txn.succeeded).toBe(true);
     expect(txn.responses[1]!.response_txn!.responses[0]!.response_range!.kvs[0]!.key).toBe('a');
     expect(txn.responses[2]!.response_delete_range!.prev_kvs[0]!.key).toBe('b');
-    expect(await keys(direct, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/c']);
-    const refused = (work: Promise<unknown>) =>
+    expect(await listKeys(direct, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/c']);
+    const captureErrorCode = (work: Promise<unknown>) =>
       work.then(
         () => 'done',
         (error: RosterError) => error.code,
       );
-    expect(await refused(client.range({ key: '' }))).toBe('EmptyKey');
-    expect(await refused(client.put('', 'x'))).toBe('EmptyKey');
-    expect(await refused(client.deleteRange({ key: '', range_end: '\0' }))).toBe('EmptyKey');
+    expect(await captureErrorCode(client.range({ key: '' }))).toBe('EmptyKey');
+    expect(await captureErrorCode(client.put('', 'x'))).toBe('EmptyKey');
+    expect(await captureErrorCode(client.deleteRange({ key: '', range_end: '\0' }))).toBe('EmptyKey');
     expect((await client.delete('', { prefix: true })).deleted).toBe(2);
-    expect(text(await direct.get('a'))).toBe('outside');
+    expect(decodeValue(await direct.get('a'))).toBe('outside');
   });
 
   it('applies to watches, leases, locks and range streams', async () => {
-    const { proxy: one, client } = await proxy('--namespace', 'tenant/');
+    const { proxy: testProxy, client } = await startProxyWithClient('--namespace', 'tenant/');
     const { header, ID } = await client.leaseGrant(60);
     await client.put('leased', '1', { lease: ID });
     await direct.put('elsewhere', '2', { lease: ID });
@@ -172,18 +173,18 @@ describe('--namespace', () => {
       ['leased', undefined],
       ['leased', 'leased'],
     ]);
-    const lock: Callable<m.LockRequest, m.LockResponse> = {
+    const lock: ClientRpc<m.LockRequest, m.LockResponse> = {
       path: '/v3lockpb.Lock/Lock',
       request: m.LockRequest,
       response: m.LockResponse,
       repeatable: false,
     };
-    const calls = callsTo(one.endpoint);
+    const calls = createUpstream(testProxy.endpoint);
     const held = await calls.call(lock, { name: 'l', lease: ID });
     expect(held.key).toBe(`l/${ID.toString(16)}`);
     expect(await direct.get(`tenant/l/${ID.toString(16)}`)).toBeDefined();
     const { stream } = await calls.stream({ ...rangeStream }, {});
-    stream.write({ ...defaults(m.RangeRequest), key: '\0', range_end: '\0' });
+    stream.write({ ...createDefaultMessage(m.RangeRequest), key: '\0', range_end: '\0' });
     const seen: string[] = [];
     for await (const part of stream) {
       for (const { key } of (part as m.RangeStreamResponse).range_response?.kvs ?? []) seen.push(key);
@@ -201,37 +202,37 @@ const rangeStream = {
 
 describe('lease renewals', () => {
   it('for the same lease are coalesced while a request to the store is in flight', async () => {
-    const { proxy: one } = await proxy();
+    const { proxy: testProxy } = await startProxyWithClient();
     const { ID } = await direct.leaseGrant(60);
-    const calls = callsTo(one.endpoint);
-    const keepAlive: Callable<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse> = {
+    const calls = createUpstream(testProxy.endpoint);
+    const keepAlive: ClientRpc<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse> = {
       path: '/etcdserverpb.Lease/LeaseKeepAlive',
       request: m.LeaseKeepAliveRequest,
       response: m.LeaseKeepAliveResponse,
       repeatable: true,
     };
-    const answers: m.LeaseKeepAliveResponse[] = [];
+    const responses: m.LeaseKeepAliveResponse[] = [];
     const streams = await Promise.all(Array.from({ length: 20 }, () => calls.stream(keepAlive)));
     for (const { stream } of streams) {
-      stream.on('data', (answer: m.LeaseKeepAliveResponse) => answers.push(answer));
+      stream.on('data', (response: m.LeaseKeepAliveResponse) => responses.push(response));
       stream.on('error', () => {});
       for (let i = 0; i < 20; i++) stream.write({ ID });
     }
-    await expect.poll(() => answers.length, WAIT).toBe(400);
-    expect(answers.every((answer) => answer.ID === ID && answer.TTL === 60)).toBe(true);
-    expect(one.leases.asked).toBe(400);
-    expect(one.leases.sent).toBeLessThan(200);
+    await expect.poll(() => responses.length, POLL_OPTIONS).toBe(400);
+    expect(responses.every((response) => response.ID === ID && response.TTL === 60)).toBe(true);
+    expect(testProxy.leases.asked).toBe(400);
+    expect(testProxy.leases.sent).toBeLessThan(200);
     await direct.leaseRevoke(ID);
     streams[0]!.stream.write({ ID });
-    await expect.poll(() => answers.at(-1)?.TTL, WAIT).toBe(0);
+    await expect.poll(() => responses.at(-1)?.TTL, POLL_OPTIONS).toBe(0);
     for (const { stream } of streams) stream.cancel();
   });
 });
 
 describe('a watch stream through the proxy', () => {
   it('responds to requests in order and reports progress only after all earlier events', async () => {
-    const { proxy: one } = await proxy();
-    const channel = new grpc.Client(one.endpoint, grpc.credentials.createInsecure());
+    const { proxy: testProxy } = await startProxyWithClient();
+    const channel = new grpc.Client(testProxy.endpoint, grpc.credentials.createInsecure());
     const stream = channel.makeBidiStreamRequest(
       '/etcdserverpb.Watch/Watch',
       (request: Partial<m.WatchRequest>) => Buffer.from(encode(m.WatchRequest, request)),
@@ -241,8 +242,10 @@ describe('a watch stream through the proxy', () => {
     stream.on('error', () => {});
     const responses: m.WatchResponse[] = [];
     stream.on('data', (response: m.WatchResponse) => responses.push(response));
-    const create = (more: Partial<m.WatchCreateRequest>) =>
-      stream.write({ create_request: { ...defaults(m.WatchCreateRequest), key: 'p/', range_end: 'p0', ...more } });
+    const create = (overrides: Partial<m.WatchCreateRequest>) =>
+      stream.write({
+        create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'p/', range_end: 'p0', ...overrides },
+      });
     try {
       create({});
       // Responses arrive in request order, regardless of how long each request takes. Client-supplied IDs are
@@ -252,7 +255,7 @@ describe('a watch stream through the proxy', () => {
       create({ watch_id: 7n });
       create({ range_end: 'a' });
       create({ start_revision: -1 });
-      await expect.poll(() => responses.length, WAIT).toBe(6);
+      await expect.poll(() => responses.length, POLL_OPTIONS).toBe(6);
       expect(
         responses.map(({ watch_id: id, created, canceled, cancel_reason: reason }) => [id, created, canceled, reason]),
       ).toEqual([
@@ -265,16 +268,16 @@ describe('a watch stream through the proxy', () => {
       ]);
       responses.length = 0;
       const { header } = await direct.put('p/1', 'x');
-      const progress = () => {
+      const requestProgress = () => {
         stream.write({ progress_request: {} });
         return responses.find(({ watch_id: id }) => id === -1n)?.header?.revision;
       };
-      await expect.poll(progress, WAIT).toBeGreaterThanOrEqual(header!.revision);
-      const told = responses.findIndex(({ watch_id: id }) => id === -1n);
-      expect(responses.slice(0, told).filter(({ events }) => events.length > 0)).toHaveLength(3);
+      await expect.poll(requestProgress, POLL_OPTIONS).toBeGreaterThanOrEqual(header!.revision);
+      const progressIndex = responses.findIndex(({ watch_id: id }) => id === -1n);
+      expect(responses.slice(0, progressIndex).filter(({ events }) => events.length > 0)).toHaveLength(3);
       responses.length = 0;
       stream.write({ cancel_request: { watch_id: 7n } });
-      await expect.poll(() => responses.find(({ watch_id: id }) => id === 7n)?.canceled, WAIT).toBe(true);
+      await expect.poll(() => responses.find(({ watch_id: id }) => id === 7n)?.canceled, POLL_OPTIONS).toBe(true);
     } finally {
       stream.cancel();
       channel.close();
@@ -285,17 +288,18 @@ describe('a watch stream through the proxy', () => {
 describe('the member list', () => {
   it('shows registered proxies until they stop', async () => {
     const flags = ['--resolver-prefix', '/proxies', '--resolver-ttl', '5', '--advertise-client-url'];
-    const { client } = await proxy(...flags, 'one:23790');
-    const second = await proxyOf(store.endpoint, ...flags, 'two:23790');
-    const urls = async () => (await client.memberList()).members.flatMap(({ clientURLs }) => clientURLs).sort();
-    await expect.poll(urls, WAIT).toEqual(['one:23790', 'two:23790']);
+    const { client } = await startProxyWithClient(...flags, 'one:23790');
+    const second = await startTestProxy(store.endpoint, ...flags, 'two:23790');
+    const listClientUrls = async () =>
+      (await client.memberList()).members.flatMap(({ clientURLs }) => clientURLs).sort();
+    await expect.poll(listClientUrls, POLL_OPTIONS).toEqual(['one:23790', 'two:23790']);
     const { kvs } = await direct.getPrefix('/proxies/');
     expect(kvs[0]!.key).toBe('/proxies/one:23790');
-    expect(JSON.parse(text(kvs[0]))).toMatchObject({ Op: 0, Addr: 'one:23790' });
+    expect(JSON.parse(decodeValue(kvs[0]))).toMatchObject({ Op: 0, Addr: 'one:23790' });
     await second.close();
-    await expect.poll(urls, WAIT).toEqual(['one:23790']);
+    await expect.poll(listClientUrls, POLL_OPTIONS).toEqual(['one:23790']);
     await direct.delete('/proxies/one:23790');
-    await expect.poll(urls, WAIT).toEqual(['one:23790']);
+    await expect.poll(listClientUrls, POLL_OPTIONS).toEqual(['one:23790']);
   });
 
   it('reuses one lease while the store rejects the registration', async () => {
@@ -304,13 +308,15 @@ describe('the member list', () => {
     const before = await countLeases();
     const schemaKey = `${SCHEMAS_PREFIX}/rejected/`;
     await direct.put(schemaKey, '{"additionalProperties": false}');
-    const log = recordingLog();
+    const log = createRecordingLog();
     const options = { prefix: '/rejected', address: 'one:23790', name: 'one', ttlSeconds: 60 };
     const registration = new Registration({ ...options, client, log });
-    undo.push(() => registration.close());
-    await expect.poll(() => log.lines, WAIT).toContain('warn cannot register under the resolver prefix; retrying');
+    cleanups.push(() => registration.close());
+    await expect
+      .poll(() => log.lines, POLL_OPTIONS)
+      .toContain('warn cannot register under the resolver prefix; retrying');
     await direct.delete(schemaKey);
-    await expect.poll(() => registration.members(), WAIT).toHaveLength(1);
+    await expect.poll(() => registration.members(), POLL_OPTIONS).toHaveLength(1);
     expect(await countLeases()).toBe(before + 1);
   });
 });
@@ -351,65 +357,74 @@ describe('the proxy command line', () => {
 
   it('discovers endpoints through SRV records', async () => {
     const dns = await startDns();
-    undo.push(() => dns.stop());
+    cleanups.push(() => dns.stop());
     const port = Number(store.endpoint.split(':')[1]);
     dns.srv.set('_etcd-client._tcp.example.org', [{ host: '127.0.0.1', port }]);
     const flags = ['--discovery-srv', 'example.org', '--discovery-dns-servers', dns.address];
-    await expect(proxy(...flags)).rejects.toThrow('which cannot be verified');
-    const { client } = await proxy(...flags, '--insecure-discovery');
+    await expect(startProxyWithClient(...flags)).rejects.toThrow('which cannot be verified');
+    const { client } = await startProxyWithClient(...flags, '--insecure-discovery');
     await client.put('srv', 'x');
-    expect(text(await direct.get('srv'))).toBe('x');
+    expect(decodeValue(await direct.get('srv'))).toBe('x');
   });
 });
 
 describe.skipIf(!hasOpenssl)('TLS', () => {
   it('secures client and store connections, and rejects a --cert with a common name', async () => {
-    const folder = new TlsFolder();
-    const authority = new Authority('proxy');
-    undo.push(() => {
-      folder.remove();
+    const directory = new TlsDirectory();
+    const authority = new TestCa('proxy');
+    cleanups.push(() => {
+      directory.remove();
       authority.remove();
     });
     const leaf = authority.issue('somebody');
     const [cert, key, ca] = [
-      folder.write('c.pem', leaf.cert),
-      folder.write('c.key', leaf.key),
-      folder.write('ca.pem', authority.cert),
+      directory.write('c.pem', leaf.cert),
+      directory.write('c.key', leaf.key),
+      directory.write('ca.pem', authority.cert),
     ];
-    await expect(proxy('--cert', cert, '--key', key)).rejects.toThrow('cert has non empty Common Name (somebody)');
-    const { proxy: demanding } = await proxy('--cert-file', cert, '--key-file', key, '--trusted-ca-file', ca);
-    expect(demanding.url).toMatch(/^https:/);
-    const shown = new Client({
-      endpoints: [demanding.url],
+    await expect(startProxyWithClient('--cert', cert, '--key', key)).rejects.toThrow(
+      'cert has non empty Common Name (somebody)',
+    );
+    const { proxy: mtlsProxy } = await startProxyWithClient(
+      '--cert-file',
+      cert,
+      '--key-file',
+      key,
+      '--trusted-ca-file',
+      ca,
+    );
+    expect(mtlsProxy.url).toMatch(/^https:/);
+    const withCert = new Client({
+      endpoints: [mtlsProxy.url],
       tls: { ca: authority.cert, cert: leaf.cert, key: leaf.key },
     });
-    undo.push(() => shown.close());
-    await shown.put('tls', 'x');
-    const hidden = new Client({ endpoints: [demanding.url], tls: { ca: authority.cert }, dialTimeoutMs: 1000 });
-    undo.push(() => hidden.close());
-    await expect(hidden.get('tls')).rejects.toThrow(RosterError);
+    cleanups.push(() => withCert.close());
+    await withCert.put('tls', 'x');
+    const withoutCert = new Client({ endpoints: [mtlsProxy.url], tls: { ca: authority.cert }, dialTimeoutMs: 1000 });
+    cleanups.push(() => withoutCert.close());
+    await expect(withoutCert.get('tls')).rejects.toThrow(RosterError);
     // Put a second proxy in front of a TLS proxy to test TLS on the upstream connection.
-    const { proxy: open } = await proxy('--cert-file', cert, '--key-file', key);
-    const before = async (...args: string[]) => {
-      const started = await proxyOf(open.url, '--dial-timeout', '1s', ...args);
-      undo.push(() => started.close());
-      return clientOf(started.endpoint).get('tls').then(text);
+    const { proxy: tlsProxy } = await startProxyWithClient('--cert-file', cert, '--key-file', key);
+    const getViaFrontProxy = async (...args: string[]) => {
+      const started = await startTestProxy(tlsProxy.url, '--dial-timeout', '1s', ...args);
+      cleanups.push(() => started.close());
+      return createClient(started.endpoint).get('tls').then(decodeValue);
     };
-    expect(await before('--cacert', ca)).toBe('x');
-    expect(await before('--insecure-skip-tls-verify')).toBe('x');
-    await expect(before()).rejects.toThrow(RosterError);
+    expect(await getViaFrontProxy('--cacert', ca)).toBe('x');
+    expect(await getViaFrontProxy('--insecure-skip-tls-verify')).toBe('x');
+    await expect(getViaFrontProxy()).rejects.toThrow(RosterError);
   });
 });
 
 describe('change authors', () => {
   it('pass through the proxy and are scoped to its namespace', async () => {
-    const { proxy: one } = await proxy('--namespace', 'team/');
-    const calls = callsTo(one.endpoint);
+    const { proxy: testProxy } = await startProxyWithClient('--namespace', 'team/');
+    const calls = createUpstream(testProxy.endpoint);
     const metadata = { [AUTHOR_HEADER]: 'ann', [REASON_HEADER]: 'first' };
-    await calls.call(rpcs.put, { ...defaults(m.PutRequest), key: 'a' }, { metadata });
+    await calls.call(rpcs.put, { ...createDefaultMessage(m.PutRequest), key: 'a' }, { metadata });
     await direct.put('other', 'x');
     const { changes } = await calls.call(rpcs.changes, {
-      ...defaults(ChangesRequest),
+      ...createDefaultMessage(ChangesRequest),
       key: '\0',
       range_end: '\0',
     });
@@ -418,7 +433,7 @@ describe('change authors', () => {
     expect(authors).toEqual([changes[0]!.author]);
     const { revision } = await calls.call(rpcs.revisionAt, { time_ms: authors[0]!.time_ms });
     expect(revision).toBeGreaterThanOrEqual(changes[0]!.revision);
-    const empty = calls.call(rpcs.changes, defaults(ChangesRequest));
+    const empty = calls.call(rpcs.changes, createDefaultMessage(ChangesRequest));
     await expect(empty).rejects.toMatchObject({ code: 'EmptyKey' });
   });
 });

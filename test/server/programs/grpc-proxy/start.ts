@@ -8,7 +8,7 @@ export interface TestProxy extends RunningProxy {
   readonly endpoint: string;
 }
 
-export async function proxyOf(endpoints: string, ...args: string[]): Promise<TestProxy> {
+export async function startTestProxy(endpoints: string, ...args: string[]): Promise<TestProxy> {
   const { flags } = readProxyFlags(['--listen-addr', '127.0.0.1:0', '--endpoints', endpoints, ...args]);
   const proxy = await startProxy(flags, createLogger({ level: 'fatal', format: 'json' }));
   return Object.assign(proxy, { endpoint: proxy.url.replace(/^https?:\/\//, '') });

@@ -2,26 +2,26 @@ import * as grpc from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import type { WatchItem, WatchOptions } from '../../../../client/kv/api.ts';
-import { decode, defaults, encode } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
 import { FilterType, WatchCreateRequest, WatchRequest, WatchResponse } from '../../../../core/wire/messages.ts';
 import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { proxyOf, type TestProxy } from './start.ts';
+import { startTestProxy, type TestProxy } from './start.ts';
 
 /** Tests watch coalescing, using the store's own metrics to confirm that watches share one upstream watch. */
 
 const etcd = findPeer('etcd');
 const TIMEOUT_MS = 120_000;
-const WAIT = { timeout: 60_000, interval: 50 };
+const POLL_OPTIONS = { timeout: 60_000, interval: 50 };
 
-async function watchersAt(endpoint: string): Promise<number> {
+async function countWatchers(endpoint: string): Promise<number> {
   const text = await (await fetch(`http://${endpoint}/metrics`)).text();
   return Number(/^etcd_debugging_mvcc_watcher_total (\S+)$/m.exec(text)?.[1]);
 }
 
 /** Records watch events as `type key=value (previous)@revision`. */
-class Record {
+class WatchRecorder {
   readonly lines: string[] = [];
   readonly ended: Promise<void>;
   last: WatchItem | undefined;
@@ -56,7 +56,7 @@ describe.each([
     direct = new Client({ endpoints: [store.endpoint] });
   }, TIMEOUT_MS);
   beforeEach(async () => {
-    proxy = await proxyOf(store.endpoint);
+    proxy = await startTestProxy(store.endpoint);
   });
   afterEach(async () => {
     for (const client of clients.splice(0)) client.close();
@@ -74,55 +74,55 @@ describe.each([
   };
 
   /** Starts `count` watches, each with its own client, and waits until all are created. */
-  async function watching(count: number, key: string, options: WatchOptions): Promise<Record[]> {
+  async function startWatches(count: number, key: string, options: WatchOptions): Promise<WatchRecorder[]> {
     const created: Promise<number>[] = [];
-    const records = Array.from({ length: count }, () => {
+    const recorders = Array.from({ length: count }, () => {
       let onCreated = (_revision: number) => {};
       created.push(
         new Promise((resolve) => {
           onCreated = resolve;
         }),
       );
-      return new Record(connect(), key, { ...options, onCreated: (revision) => onCreated(revision) });
+      return new WatchRecorder(connect(), key, { ...options, onCreated: (revision) => onCreated(revision) });
     });
     await Promise.all(created);
-    return records;
+    return recorders;
   }
 
   it(
     'share one upstream watch when identical, and each receives its events once',
     async () => {
       const { NOPUT, NODELETE } = FilterType.values;
-      const plain = await watching(20, 'equal/', { prefix: true });
-      const previous = await watching(20, 'equal/', { prefix: true, prev_kv: true });
-      const puts = await watching(5, 'equal/', { prefix: true, filters: [NODELETE] });
-      const deletions = await watching(5, 'equal/', { prefix: true, filters: [NOPUT], prev_kv: true });
+      const plain = await startWatches(20, 'equal/', { prefix: true });
+      const previous = await startWatches(20, 'equal/', { prefix: true, prev_kv: true });
+      const puts = await startWatches(5, 'equal/', { prefix: true, filters: [NODELETE] });
+      const deletions = await startWatches(5, 'equal/', { prefix: true, filters: [NOPUT], prev_kv: true });
       expect({
         receivers: proxy.watches.receivers,
         broadcasts: proxy.watches.broadcasts,
         created: proxy.watches.created,
       }).toEqual({ receivers: 50, broadcasts: 1, created: 1 });
-      expect(await watchersAt(store.endpoint)).toBe(1);
+      expect(await countWatchers(store.endpoint)).toBe(1);
       const { header } = await direct.put('equal/a', '1');
       const first = header!.revision;
       await direct.put('equal/a', '2');
       await direct.put('elsewhere', 'x');
       await direct.delete('equal/a');
-      const all = (before: boolean) => [
+      const expectedLines = (withPrevious: boolean) => [
         `PUT equal/a=1@${first}`,
-        `PUT equal/a=2${before ? ' (1)' : ''}@${first + 1}`,
-        `DELETE equal/a=${before ? ' (2)' : ''}@${first + 3}`,
+        `PUT equal/a=2${withPrevious ? ' (1)' : ''}@${first + 1}`,
+        `DELETE equal/a=${withPrevious ? ' (2)' : ''}@${first + 3}`,
       ];
       await expect
-        .poll(() => [...plain, ...previous, ...deletions].every(({ lines }) => lines.length > 0), WAIT)
+        .poll(() => [...plain, ...previous, ...deletions].every(({ lines }) => lines.length > 0), POLL_OPTIONS)
         .toBe(true);
-      await expect.poll(() => deletions.every(({ lines }) => lines.length === 1), WAIT).toBe(true);
-      for (const { lines } of plain) expect(lines).toEqual(all(false));
-      for (const { lines } of previous) expect(lines).toEqual(all(true));
-      for (const { lines } of puts) expect(lines).toEqual(all(false).slice(0, 2));
+      await expect.poll(() => deletions.every(({ lines }) => lines.length === 1), POLL_OPTIONS).toBe(true);
+      for (const { lines } of plain) expect(lines).toEqual(expectedLines(false));
+      for (const { lines } of previous) expect(lines).toEqual(expectedLines(true));
+      for (const { lines } of puts) expect(lines).toEqual(expectedLines(false).slice(0, 2));
       for (const { lines } of deletions) expect(lines).toEqual([`DELETE equal/a= (2)@${first + 3}`]);
       for (const client of clients.splice(0)) client.close();
-      await expect.poll(() => watchersAt(store.endpoint), WAIT).toBe(0);
+      await expect.poll(() => countWatchers(store.endpoint), POLL_OPTIONS).toBe(0);
       expect(proxy.watches).toMatchObject({ receivers: 0, broadcasts: 0 });
     },
     TIMEOUT_MS,
@@ -134,23 +134,23 @@ describe.each([
       const { header } = await direct.put('past/a', '0');
       const from = header!.revision;
       for (let i = 1; i <= 5; i++) await direct.put('past/a', String(i));
-      const now = await watching(3, 'past/', { prefix: true });
-      const behind = await watching(3, 'past/', { prefix: true, start_revision: from });
-      const further = await watching(1, 'past/', { prefix: true, start_revision: from + 2 });
-      const lines = (first: number, last: number) =>
+      const live = await startWatches(3, 'past/', { prefix: true });
+      const behind = await startWatches(3, 'past/', { prefix: true, start_revision: from });
+      const lessBehind = await startWatches(1, 'past/', { prefix: true, start_revision: from + 2 });
+      const expectedLines = (first: number, last: number) =>
         Array.from({ length: last - first + 1 }, (__, i) => `PUT past/a=${first + i}@${from + first + i}`);
-      for (const { lines: seen } of behind) await expect.poll(() => seen, WAIT).toEqual(lines(0, 5));
-      await expect.poll(() => further[0]!.lines, WAIT).toEqual(lines(2, 5));
+      for (const { lines: seen } of behind) await expect.poll(() => seen, POLL_OPTIONS).toEqual(expectedLines(0, 5));
+      await expect.poll(() => lessBehind[0]!.lines, POLL_OPTIONS).toEqual(expectedLines(2, 5));
       expect(proxy.watches.created).toBeLessThanOrEqual(5);
       await direct.put('past/a', '6');
-      for (const { lines: seen } of now) await expect.poll(() => seen, WAIT).toEqual(lines(6, 6));
-      for (const { lines: seen } of behind) await expect.poll(() => seen, WAIT).toEqual(lines(0, 6));
-      await expect.poll(() => further[0]!.lines, WAIT).toEqual(lines(2, 6));
+      for (const { lines: seen } of live) await expect.poll(() => seen, POLL_OPTIONS).toEqual(expectedLines(6, 6));
+      for (const { lines: seen } of behind) await expect.poll(() => seen, POLL_OPTIONS).toEqual(expectedLines(0, 6));
+      await expect.poll(() => lessBehind[0]!.lines, POLL_OPTIONS).toEqual(expectedLines(2, 6));
       expect(proxy.watches).toMatchObject({ receivers: 7, broadcasts: 1 });
-      expect(await watchersAt(store.endpoint)).toBe(1);
+      expect(await countWatchers(store.endpoint)).toBe(1);
       await direct.put('past/a', '7');
-      await expect.poll(() => further[0]!.lines, WAIT).toEqual(lines(2, 7));
-      for (const { lines: seen } of behind) expect(seen).toEqual(lines(0, 7));
+      await expect.poll(() => lessBehind[0]!.lines, POLL_OPTIONS).toEqual(expectedLines(2, 7));
+      for (const { lines: seen } of behind) expect(seen).toEqual(expectedLines(0, 7));
     },
     TIMEOUT_MS,
   );
@@ -160,12 +160,12 @@ describe.each([
     async () => {
       const { header } = await direct.put('future/a', '0');
       const base = header!.revision;
-      const now = await watching(1, 'future/', { prefix: true });
-      const later = await watching(1, 'future/', { prefix: true, start_revision: base + 3 });
+      const live = await startWatches(1, 'future/', { prefix: true });
+      const later = await startWatches(1, 'future/', { prefix: true, start_revision: base + 3 });
       for (let i = 1; i <= 4; i++) await direct.put('future/a', String(i));
-      await expect.poll(() => now[0]!.lines.length, WAIT).toBe(4);
+      await expect.poll(() => live[0]!.lines.length, POLL_OPTIONS).toBe(4);
       await expect
-        .poll(() => later[0]!.lines, WAIT)
+        .poll(() => later[0]!.lines, POLL_OPTIONS)
         .toEqual([`PUT future/a=3@${base + 3}`, `PUT future/a=4@${base + 4}`]);
       expect(proxy.watches.created).toBe(1);
     },
@@ -177,25 +177,27 @@ describe.each([
     async () => {
       const { header } = await direct.put('restart/a', '0');
       const from = header!.revision;
-      const behind = await watching(5, 'restart/', { prefix: true, start_revision: from });
-      const now = await watching(5, 'restart/', { prefix: true });
+      const behind = await startWatches(5, 'restart/', { prefix: true, start_revision: from });
+      const live = await startWatches(5, 'restart/', { prefix: true });
       for (let round = 0; round < 2; round++) {
         await store.kill();
         await store.start();
-        await expect.poll(async () => direct.put('restart/a', `r${round}`).then(Boolean, () => false), WAIT).toBe(true);
+        await expect
+          .poll(async () => direct.put('restart/a', `r${round}`).then(Boolean, () => false), POLL_OPTIONS)
+          .toBe(true);
       }
       const kvs = (await direct.range({ key: 'restart/a' })).kvs;
       const last = kvs[0]!.mod_revision;
-      for (const { lines } of [...behind, ...now]) {
-        await expect.poll(() => lines.at(-1), WAIT).toBe(`PUT restart/a=r1@${last}`);
+      for (const { lines } of [...behind, ...live]) {
+        await expect.poll(() => lines.at(-1), POLL_OPTIONS).toBe(`PUT restart/a=r1@${last}`);
       }
-      for (const { lines } of [...behind, ...now]) {
+      for (const { lines } of [...behind, ...live]) {
         const revisions = lines.map((line) => Number(line.split('@')[1]));
         expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
       }
       // Puts with an unknown outcome may or may not have taken effect, but all watches must agree.
-      for (const { lines } of now) expect(lines).toEqual(now[0]!.lines);
-      for (const { lines } of behind) expect(lines).toEqual([`PUT restart/a=0@${from}`, ...now[0]!.lines]);
+      for (const { lines } of live) expect(lines).toEqual(live[0]!.lines);
+      for (const { lines } of behind) expect(lines).toEqual([`PUT restart/a=0@${from}`, ...live[0]!.lines]);
     },
     TIMEOUT_MS,
   );
@@ -206,14 +208,14 @@ describe.each([
       for (let i = 0; i < 5; i++) await direct.put('compact/a', String(i));
       const { header } = await direct.put('compact/a', 'x');
       await direct.compact(header!.revision);
-      const live = await watching(1, 'compact/', { prefix: true });
-      const records = await watching(2, 'compact/', { prefix: true, start_revision: header!.revision - 3 });
-      for (const record of records) {
-        await record.ended;
-        expect(record.last).toEqual({ kind: 'compacted', compactRevision: header!.revision });
+      const live = await startWatches(1, 'compact/', { prefix: true });
+      const recorders = await startWatches(2, 'compact/', { prefix: true, start_revision: header!.revision - 3 });
+      for (const recorder of recorders) {
+        await recorder.ended;
+        expect(recorder.last).toEqual({ kind: 'compacted', compactRevision: header!.revision });
       }
       await direct.put('compact/a', 'y');
-      await expect.poll(() => live[0]!.lines.length, WAIT).toBe(1);
+      await expect.poll(() => live[0]!.lines.length, POLL_OPTIONS).toBe(1);
     },
     TIMEOUT_MS,
   );
@@ -232,35 +234,37 @@ describe.each([
       );
       slow.on('error', () => {});
       try {
-        slow.write({ create_request: { ...defaults(WatchCreateRequest), key: 'slow/', range_end: 'slow0' } });
+        slow.write({
+          create_request: { ...createDefaultMessage(WatchCreateRequest), key: 'slow/', range_end: 'slow0' },
+        });
         await new Promise((resolve) => void slow.once('data', resolve));
         slow.pause();
-        const quick = await watching(1, 'slow/', { prefix: true });
+        const fast = await startWatches(1, 'slow/', { prefix: true });
         expect(proxy.watches.broadcasts).toBe(1);
         const value = Buffer.alloc(256 * 1024, 'x');
         let puts = 60;
         const { header } = await direct.put('slow/a', value);
         for (let i = 1; i < puts; i++) await direct.put('slow/a', value);
-        await expect.poll(() => quick[0]!.lines.length, WAIT).toBe(puts);
+        await expect.poll(() => fast[0]!.lines.length, POLL_OPTIONS).toBe(puts);
         // The slow watch detaches from the shared watch at the first event that overflows its queue. The proxy does not
         // buffer events for it.
-        const receivers = async () => {
+        const putAndCountReceivers = async () => {
           if (proxy.watches.receivers === 1) return 1;
           await direct.put('slow/a', value);
           puts++;
           return proxy.watches.receivers;
         };
-        await expect.poll(receivers, WAIT).toBe(1);
+        await expect.poll(putAndCountReceivers, POLL_OPTIONS).toBe(1);
         const revisions: number[] = [];
         slow.on('data', (response: WatchResponse) => {
           for (const { kv } of response.events) revisions.push(kv!.mod_revision);
         });
         slow.resume();
-        await expect.poll(() => revisions.length, WAIT).toBe(puts);
+        await expect.poll(() => revisions.length, POLL_OPTIONS).toBe(puts);
         expect(revisions).toEqual(Array.from({ length: puts }, (__, i) => header!.revision + i));
         await direct.put('slow/a', 'end');
-        await expect.poll(() => revisions.length, WAIT).toBe(puts + 1);
-        await expect.poll(() => watchersAt(store.endpoint), WAIT).toBe(1);
+        await expect.poll(() => revisions.length, POLL_OPTIONS).toBe(puts + 1);
+        await expect.poll(() => countWatchers(store.endpoint), POLL_OPTIONS).toBe(1);
       } finally {
         slow.cancel();
         channel.close();

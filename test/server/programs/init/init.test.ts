@@ -7,7 +7,7 @@ import { runInit } from '../../../../server/programs/init/command.ts';
 import { writeMarker } from '../../../../server/storage/disk/marker.ts';
 import { createPki } from '../setup/directory.ts';
 
-async function prepare() {
+async function createFixture() {
   const { path } = await createPki();
   const file = path('settings');
   const init = (line: string) => {
@@ -19,7 +19,7 @@ async function prepare() {
 
 describe('roster init with a subcommand', () => {
   it('derives a secure member configuration from its certificate and is idempotent', async () => {
-    const { file, init, read } = await prepare();
+    const { file, init, read } = await createFixture();
     await init('member --tls @a');
     const { flags, access, warnings } = readServeConfiguration(['--env-file', file], {});
     expect(flags).toMatchObject({
@@ -38,7 +38,7 @@ describe('roster init with a subcommand', () => {
     ['member --name a', '@a'],
     ['agent --endpoints h', '@root'],
   ])('"%s --force" does not remove TLS', async (line, bundle) => {
-    const { init, read } = await prepare();
+    const { init, read } = await createFixture();
     await init(`${line} --tls ${bundle}`);
     const before = read();
     await expect(init(`${line} --force`)).rejects.toThrow('uses TLS; set --tls');
@@ -46,14 +46,14 @@ describe('roster init with a subcommand', () => {
   });
 
   it('neither enables compaction nor claims to protect existing data', async () => {
-    const { path, init, read } = await prepare();
+    const { path, init, read } = await createFixture();
     writeMarker(path('roster.json'), { format: 1, identity: { clusterId: 1n, memberId: 2n } });
     expect(await init('member --tls @a')).toContain('do not enable authentication');
     expect(read()).not.toMatch(/COMPACTION|PASSWORD/);
   });
 
   it("keeps the operator's settings, even with --force", async () => {
-    const { file, init, read } = await prepare();
+    const { file, init, read } = await createFixture();
     writeFileSync(file, '# mine\nETCDCTL_ENDPOINTS=old\nREGISTRATOR_FLAGS=--ttl 5\nOTHER=1');
     await init('agent --endpoints a,b:1,::1 --no-docker --force');
     expect(read()).toBe(`# mine
@@ -75,7 +75,7 @@ REGISTRATOR_FLAGS="--no-docker --ttl 5"
     ['renderer', 'requires --endpoints'],
     ['--tls @a', 'expected member, agent'],
   ])('rejects "%s" and writes nothing', async (line, reason) => {
-    const { path, file, init } = await prepare();
+    const { path, file, init } = await createFixture();
     cpSync(path('a/key.pem'), path('root/key.pem'));
     await expect(init(line)).rejects.toThrow(reason);
     expect(existsSync(file)).toBe(false);

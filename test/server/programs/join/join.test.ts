@@ -11,7 +11,7 @@ import { freePort } from '../../../support/ports.ts';
 import { startCluster } from '../../../support/roster.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';
 
-const SOON = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: 60_000 };
 
 async function createHost(name: string) {
   const directory = createDirectory();
@@ -33,7 +33,7 @@ async function createHost(name: string) {
     join: (...args: string[]) => runJoin([...flags, ...args], {}, (line) => lines.push(line)),
     start(env = {}) {
       const member = startRosterCommand(['serve', '--env-file', file], env);
-      onTestFinished(() => member.end('SIGKILL'));
+      onTestFinished(() => member.kill('SIGKILL'));
       return member;
     },
   };
@@ -49,8 +49,8 @@ async function createCluster(size: number) {
     const rows = (await ctl('member list')).stdout.trim().split('\n');
     return rows.map((row) => (row.endsWith('true') ? 'learner' : row.split(', ')[2])).sort();
   };
-  const expectMembers = (...names: string[]) => expect.poll(listMembers, SOON).toEqual(names);
-  const expectQuorum = () => expect.poll(() => ctl('put a 1'), SOON).toMatchObject({ code: 0 });
+  const expectMembers = (...names: string[]) => expect.poll(listMembers, POLL_OPTIONS).toEqual(names);
+  const expectQuorum = () => expect.poll(() => ctl('put a 1'), POLL_OPTIONS).toMatchObject({ code: 0 });
   return { members: cluster.members, endpoint, ctl, expectMembers, expectQuorum };
 }
 
@@ -61,13 +61,13 @@ async function createCluster(size: number) {
 async function interrupt(count: number, action: () => Promise<void>): Promise<boolean> {
   const interruption = new Error('interrupted');
   let changes = 0;
-  const counted = <This, Args extends unknown[], Result>(method: (this: This, ...args: Args) => Promise<Result>) =>
+  const withCounter = <This, Args extends unknown[], Result>(method: (this: This, ...args: Args) => Promise<Result>) =>
     async function (this: This, ...args: Args) {
       const result = await method.apply(this, args);
       if (++changes === count) throw interruption;
       return result;
     };
-  const [save, call] = [counted(SettingsFile.prototype.save), counted(Client.prototype.call)];
+  const [save, call] = [withCounter(SettingsFile.prototype.save), withCounter(Client.prototype.call)];
   const spies = [
     vi.spyOn(SettingsFile.prototype, 'save').mockImplementation(save),
     vi.spyOn(Client.prototype, 'call').mockImplementation(call),
@@ -123,7 +123,7 @@ describe('roster join', () => {
       const before = (await ctl('member list')).stdout;
       await join();
       expect((await ctl('member list')).stdout).toBe(before);
-      await member.end('SIGKILL');
+      await member.kill('SIGKILL');
     }
     expect(step).toBeGreaterThanOrEqual(5);
   }, 300_000);
@@ -135,11 +135,11 @@ describe('roster join', () => {
     await host.join(endpoint);
     for (const wasReplaced of [false, true]) {
       const member = host.start();
-      await member.says('promoted to voter');
-      await member.says('serving clients');
+      await member.waitForLog('promoted to voter');
+      await member.waitForLog('serving clients');
       if (wasReplaced) await replace();
       else await expect(replace()).rejects.toThrow('this host still has its data');
-      await member.end('SIGTERM');
+      await member.kill('SIGTERM');
       await expect(replace()).rejects.toThrow('this host still has its data');
       rmSync(host.dataDir, { recursive: true });
       await replace();
@@ -151,7 +151,7 @@ describe('roster join', () => {
     const { endpoint, expectMembers, expectQuorum } = await createCluster(1);
     const [host, next] = [await createHost('m2'), await createHost('m3')];
     await host.join(endpoint);
-    expect(await host.start({ ETCD_LISTEN_CLIENT_URLS: `http://${endpoint}` }).gone).toBe(1);
+    expect(await host.start({ ETCD_LISTEN_CLIENT_URLS: `http://${endpoint}` }).exited).toBe(1);
     await expectQuorum();
     await expect(next.join(endpoint, '--timeout=0s')).rejects.toThrow('another learner must be promoted or removed');
     await host.join(endpoint);
@@ -183,7 +183,7 @@ describe('roster join', () => {
     const host = await createHost('new');
     const join = () => host.join(endpoint, '--timeout=0s').catch(String);
     await members[1]!.kill();
-    await expect.poll(join, SOON).toMatch(/no quorum.*recovery\.md\.$/s);
+    await expect.poll(join, POLL_OPTIONS).toMatch(/no quorum.*recovery\.md\.$/s);
     await members[0]!.kill();
     expect(await join()).toContain('Repeat the command');
   });
@@ -193,7 +193,7 @@ describe('roster join', () => {
     for (const line of ['member b=127.0.0.1', 'client guest']) await tls(line);
     const [first, second] = [await createHost('a'), await createHost('b')];
     await first.init('--tls', path('a'));
-    await first.start().says('serving clients');
+    await first.start().waitForLog('serving clients');
     const join = (user: string, ...args: string[]) =>
       second.join(
         `127.0.0.1:${first.port}`,
@@ -207,8 +207,8 @@ describe('roster join', () => {
     await expect(join('guest', '--tls', path('b'))).rejects.toThrow('requires the root role');
     await join('root', '--tls', path('b'));
     const member = second.start({ ETCD_ROOT_PASSWORD: 'unused' });
-    await member.says('promoted to voter');
-    expect(member.errors).not.toMatch(/authentication is disabled/i);
+    await member.waitForLog('promoted to voter');
+    expect(member.stderr).not.toMatch(/authentication is disabled/i);
   });
 });
 
@@ -218,15 +218,15 @@ it('roster init accepts new addresses for existing data but rejects a different 
   const grown = '--members=a=127.0.0.1,b=127.0.0.2';
   await init();
   const member = host.start();
-  await member.says('serving clients');
+  await member.waitForLog('serving clients');
   await expect(init(grown)).rejects.toThrow(/in use.*move its data aside/s);
   await init('--members=a=127.0.0.3');
-  await member.end('SIGTERM');
+  await member.kill('SIGTERM');
   rmSync(host.file);
   for (const flag of [grown, '--name=b']) await expect(init(flag)).rejects.toThrow(/member "a".*move its data aside/s);
   expect(existsSync(host.file)).toBe(false);
   await init('--members=a=127.0.0.1');
-  await host.start().says('serving clients');
+  await host.start().waitForLog('serving clients');
 });
 
 it('a founding member that was removed and re-added rejoins with unchanged settings', async () => {
@@ -246,8 +246,8 @@ it('member commands accept names, including those that look like IDs', async () 
   const { endpoint, ctl, expectMembers } = await createCluster(1);
   const host = await createHost('b');
   await host.join(endpoint);
-  await host.start({ ETCD_AUTO_PROMOTE: 'false' }).says('serving clients');
-  await expect.poll(() => ctl('member promote b'), SOON).toMatchObject({ code: 0 });
+  await host.start({ ETCD_AUTO_PROMOTE: 'false' }).waitForLog('serving clients');
+  await expect.poll(() => ctl('member promote b'), POLL_OPTIONS).toMatchObject({ code: 0 });
   expect((await ctl('member remove typo')).stderr).toMatch(/the members are (?:b, m1|m1, b)/);
   const peerUrl = new SettingsFile(host.file).variables.ETCD_LISTEN_PEER_URLS;
   expect(await ctl(`member update b --peer-urls ${peerUrl}`)).toMatchObject({ code: 0 });

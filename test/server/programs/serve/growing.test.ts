@@ -12,7 +12,7 @@ describe('growing a cluster from one member to two', () => {
 
   it('recovers if the first member is killed right after adding the second', async () => {
     const first = cluster.members[0]!;
-    const second = await cluster.place('m2');
+    const second = await cluster.prepareMember('m2');
     const added = await fetch(`http://${first.endpoint}/v3/cluster/member/add`, {
       method: 'POST',
       body: JSON.stringify({ peerURLs: [second.peerUrl] }),

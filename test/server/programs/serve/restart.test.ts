@@ -11,22 +11,22 @@ import { freePort } from '../../../support/ports.ts';
 
 /** Starts and stops an in-process member repeatedly on the same data directory. */
 describe('a restarted member', () => {
-  let folder: string;
+  let directory: string;
   let lines: string[];
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-restart-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-restart-'));
     lines = [];
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
-  const start = async (...more: string[]): Promise<RunningServer> => {
+  const start = async (...extraArgs: string[]): Promise<RunningServer> => {
     const url = `http://127.0.0.1:${await freePort()}`;
-    const args = ['--data-dir', join(folder, 'data'), '--listen-client-urls', url, '--advertise-client-urls', url];
+    const args = ['--data-dir', join(directory, 'data'), '--listen-client-urls', url, '--advertise-client-urls', url];
     args.push('--listen-peer-urls', 'http://127.0.0.1:0');
     const log = pino({}, { write: (line: string) => void lines.push(line) });
-    return startServer(readServeFlags([...args, ...more], {}), log);
+    return startServer(readServeFlags([...args, ...extraArgs], {}), log);
   };
-  const member = async (server: RunningServer) => {
+  const readIdentity = async (server: RunningServer) => {
     const client = new Client({ endpoints: server.clientUrls });
     try {
       const { header, members } = await client.memberList();
@@ -38,11 +38,11 @@ describe('a restarted member', () => {
 
   it('keeps its identity regardless of the bootstrap flags', async () => {
     const first = await start();
-    const before = await member(first);
+    const before = await readIdentity(first);
     await first.stop();
     const peer = 'http://127.0.0.1:12380';
     const second = await start('--initial-advertise-peer-urls', peer, '--initial-cluster-token', 'another');
-    expect(await member(second)).toEqual(before);
+    expect(await readIdentity(second)).toEqual(before);
     await second.stop();
     expect(lines.join('')).toContain('created with different --initial-* flags');
   });
@@ -62,9 +62,9 @@ describe('a restarted member', () => {
 
   it('accepts a legacy data directory without stored membership', async () => {
     const first = await start();
-    const before = await member(first);
+    const before = await readIdentity(first);
     await first.stop();
-    const backend = new LmdbBackend({ directory: join(folder, 'data', 'member', 'db') });
+    const backend = new LmdbBackend({ directory: join(directory, 'data', 'member', 'db') });
     for (const bucket of ['members', 'cluster'] as const) {
       const keys: string[] = [];
       backend.scan(bucket, '', undefined, (key) => keys.push(key) > 0);
@@ -75,22 +75,22 @@ describe('a restarted member', () => {
     await new Promise((resolve) => backend.commit(resolve));
     await new Promise((resolve) => backend.close(resolve));
     const second = await start();
-    expect(await member(second)).toEqual(before);
+    expect(await readIdentity(second)).toEqual(before);
     await second.stop();
   });
 
   it('waits until the previous server has released the data directory', async () => {
     const server = await start();
-    const happened: string[] = [];
+    const events: string[] = [];
     const next = start().then((second) => {
-      happened.push('second serves');
+      events.push('second serves');
       return second;
     });
     await expect.poll(() => lines.join('')).toContain('waiting for it to exit');
-    happened.push('first stops');
+    events.push('first stops');
     await server.stop();
     await server.stop();
     await (await next).stop();
-    expect(happened).toEqual(['first stops', 'second serves']);
+    expect(events).toEqual(['first stops', 'second serves']);
   });
 });

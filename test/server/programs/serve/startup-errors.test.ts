@@ -37,7 +37,7 @@ async function countKeys(member: RunningMember): Promise<number> {
 }
 
 /** Starts a member that is expected to exit, and returns its last error message. */
-async function lastWords(member: RunningMember, ...flags: string[]): Promise<string> {
+async function expectStartupError(member: RunningMember, ...flags: string[]): Promise<string> {
   member.launch(flags);
   expect(await member.gone, member.log).toBe(1);
   expect(member.log).not.toContain('AssertionError');
@@ -45,7 +45,7 @@ async function lastWords(member: RunningMember, ...flags: string[]): Promise<str
 }
 
 /** Waits for a leader and returns it. */
-async function leader(): Promise<RunningMember> {
+async function waitForLeader(): Promise<RunningMember> {
   let found: RunningMember | undefined;
   await expect
     .poll(
@@ -66,10 +66,10 @@ async function leader(): Promise<RunningMember> {
  * Follows the advice in a startup error: runs the commands in backticks, then starts the member with an empty
  * directory.
  */
-async function followAdvice(sentence: string, member: RunningMember, through: RunningMember): Promise<void> {
-  const commands = [...sentence.matchAll(/`rosterctl ([^`]+)`/g)].map((match) => match[1]!);
+async function followAdvice(message: string, member: RunningMember, via: RunningMember): Promise<void> {
+  const commands = [...message.matchAll(/`rosterctl ([^`]+)`/g)].map((match) => match[1]!);
   expect(commands).toHaveLength(2);
-  for (const command of commands) await ctl(through, ...command.split(' '));
+  for (const command of commands) await ctl(via, ...command.split(' '));
   await rm(member.dataDir, { recursive: true });
   await member.start(['--initial-cluster-state', 'existing']);
 }
@@ -77,8 +77,8 @@ async function followAdvice(sentence: string, member: RunningMember, through: Ru
 describe('data directory errors', () => {
   it('rejects a member with a stale copy of its directory on every start until it is re-added', async () => {
     cluster = await startCluster(3);
-    const lead = await leader();
-    const member = cluster.members.find((one) => one !== lead)!;
+    const leaderMember = await waitForLeader();
+    const member = cluster.members.find((one) => one !== leaderMember)!;
     await member.terminate();
     await cp(member.dataDir, `${member.dataDir}.old`, { recursive: true });
     await member.start();
@@ -86,10 +86,10 @@ describe('data directory errors', () => {
     await member.kill();
     await rm(member.dataDir, { recursive: true });
     await cp(`${member.dataDir}.old`, member.dataDir, { recursive: true });
-    const sentence = await lastWords(member);
-    expect(sentence).toMatch(/previously acknowledged entries up to \d+ .*the data directory is an old copy/);
-    expect(await lastWords(member)).toBe(sentence);
-    await followAdvice(sentence, member, lead);
+    const message = await expectStartupError(member);
+    expect(message).toMatch(/previously acknowledged entries up to \d+ .*the data directory is an old copy/);
+    expect(await expectStartupError(member)).toBe(message);
+    await followAdvice(message, member, leaderMember);
     expect(await countKeys(member)).toBe(20);
   });
 
@@ -104,11 +104,11 @@ describe('data directory errors', () => {
     await rm(member.dataDir, { recursive: true });
     const initial = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
     const restore = ['snapshot', 'restore', file, '--data-dir', member.dataDir, '--name', member.name];
-    const place = ['--initial-cluster', initial, '--initial-advertise-peer-urls', member.peerUrl];
-    await run(process.execPath, [rosterMain, ...restore, ...place]);
-    const sentence = await lastWords(member);
-    expect(sentence).toContain('you cannot restore an individual member from a snapshot');
-    await followAdvice(sentence, member, first);
+    const clusterFlags = ['--initial-cluster', initial, '--initial-advertise-peer-urls', member.peerUrl];
+    await run(process.execPath, [rosterMain, ...restore, ...clusterFlags]);
+    const message = await expectStartupError(member);
+    expect(message).toContain('you cannot restore an individual member from a snapshot');
+    await followAdvice(message, member, first);
     expect(await countKeys(member)).toBe(10);
   });
 
@@ -117,40 +117,42 @@ describe('data directory errors', () => {
     const [first, second] = cluster.members as [RunningMember, RunningMember];
     await put(first, 0, 5);
     await second.terminate();
-    expect(await lastWords(second, '--force-new-cluster')).toMatch(/is healthy, so the cluster still has quorum/);
-    const own = `${second.dataDir}.own`;
-    await cp(second.dataDir, own, { recursive: true });
+    expect(await expectStartupError(second, '--force-new-cluster')).toMatch(
+      /is healthy, so the cluster still has quorum/,
+    );
+    const backupDir = `${second.dataDir}.own`;
+    await cp(second.dataDir, backupDir, { recursive: true });
     const third = cluster.members[2]!;
     await third.terminate();
     await rm(second.dataDir, { recursive: true });
     await cp(third.dataDir, second.dataDir, { recursive: true });
-    expect(await lastWords(second)).toMatch(/belongs to member m3 \([0-9a-f]+\), but --name .* member m2/);
+    expect(await expectStartupError(second)).toMatch(/belongs to member m3 \([0-9a-f]+\), but --name .* member m2/);
     await rm(second.dataDir, { recursive: true });
-    await cp(own, second.dataDir, { recursive: true });
+    await cp(backupDir, second.dataDir, { recursive: true });
     await Promise.all([second.start(), third.start()]);
     expect(await countKeys(second)).toBe(5);
   });
 
   it('stops a member and keeps its data when the other members have lost committed writes', async () => {
     cluster = await startCluster(3);
-    const [keeper, forgetful, absent] = cluster.members as [RunningMember, RunningMember, RunningMember];
-    await put(keeper, 0, 5);
-    await forgetful.terminate();
-    await cp(forgetful.dataDir, `${forgetful.dataDir}.old`, { recursive: true });
-    await forgetful.start();
-    await absent.kill();
-    await put(keeper, 5, 20);
-    await Promise.all([keeper.kill(), forgetful.kill()]);
-    await rm(forgetful.dataDir, { recursive: true });
-    await cp(`${forgetful.dataDir}.old`, forgetful.dataDir, { recursive: true });
+    const [intact, rolledBack, lagging] = cluster.members as [RunningMember, RunningMember, RunningMember];
+    await put(intact, 0, 5);
+    await rolledBack.terminate();
+    await cp(rolledBack.dataDir, `${rolledBack.dataDir}.old`, { recursive: true });
+    await rolledBack.start();
+    await lagging.kill();
+    await put(intact, 5, 20);
+    await Promise.all([intact.kill(), rolledBack.kill()]);
+    await rm(rolledBack.dataDir, { recursive: true });
+    await cp(`${rolledBack.dataDir}.old`, rolledBack.dataDir, { recursive: true });
     // Neither of these members has the twenty writes.
-    await Promise.all([forgetful.start(), absent.start()]);
-    expect(await countKeys(absent)).toBe(5);
-    expect(await lastWords(keeper)).toMatch(
+    await Promise.all([rolledBack.start(), lagging.start()]);
+    expect(await countKeys(lagging)).toBe(5);
+    expect(await expectStartupError(intact)).toMatch(
       /has committed entry \d+, but .* has not: .* Keep .* until you have confirmed/,
     );
-    await Promise.all([forgetful.kill(), absent.kill()]);
-    await keeper.start(['--force-new-cluster']);
-    expect(await countKeys(keeper)).toBe(25);
+    await Promise.all([rolledBack.kill(), lagging.kill()]);
+    await intact.start(['--force-new-cluster']);
+    expect(await countKeys(intact)).toBe(25);
   });
 });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
  * A Python receiver, because Node.js does not support Unix datagram sockets. It also records the sender's PID, which
  * systemd checks.
  */
-const RECEIVER = `
+const RECEIVER_SCRIPT = `
 import json, os, socket, struct, sys
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
@@ -25,24 +25,24 @@ export interface Notification {
 }
 
 /** A fake systemd notification socket that records every message. */
-export class NotifiedSocket {
+export class FakeNotifySocket {
   readonly received: Notification[] = [];
   readonly address: string;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #receiver: ChildProcess;
 
-  private constructor(folder: string, address: string, receiver: ChildProcess) {
-    this.#folder = folder;
+  private constructor(directory: string, address: string, receiver: ChildProcess) {
+    this.#directory = directory;
     this.address = address;
     this.#receiver = receiver;
   }
 
-  static async open(python: string, abstract = false): Promise<NotifiedSocket> {
-    const folder = await mkdtemp(join(tmpdir(), 'roster-notify-'));
-    const path = join(folder, 'notify');
+  static async open(python: string, abstract = false): Promise<FakeNotifySocket> {
+    const directory = await mkdtemp(join(tmpdir(), 'roster-notify-'));
+    const path = join(directory, 'notify');
     const address = abstract ? `@${path}` : path;
-    const receiver = spawn(python, ['-c', RECEIVER, address], { stdio: ['ignore', 'pipe', 'inherit'] });
-    const socket = new NotifiedSocket(folder, address, receiver);
+    const receiver = spawn(python, ['-c', RECEIVER_SCRIPT, address], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const socket = new FakeNotifySocket(directory, address, receiver);
     await new Promise<void>((resolve, reject) => {
       receiver.once('exit', () => reject(new Error('the receiver has ended')));
       let rest = '';
@@ -64,9 +64,9 @@ export class NotifiedSocket {
   }
 
   async close(): Promise<void> {
-    const gone = new Promise((resolve) => this.#receiver.once('exit', resolve));
+    const exited = new Promise((resolve) => this.#receiver.once('exit', resolve));
     this.#receiver.kill('SIGKILL');
-    await gone;
-    await rm(this.#folder, { recursive: true, force: true });
+    await exited;
+    await rm(this.#directory, { recursive: true, force: true });
   }
 }

@@ -1,28 +1,28 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ServiceManager } from '../../../../server/programs/service-manager/service-manager.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { NotifiedSocket } from './notified.ts';
+import { FakeNotifySocket } from './notified.ts';
 
 const python = findPeer('python3');
 
 describe.skipIf(python === undefined)('ServiceManager', () => {
-  let socket: NotifiedSocket;
+  let socket: FakeNotifySocket;
   const warnings: string[] = [];
-  const connect = (more: NodeJS.ProcessEnv = {}) =>
-    ServiceManager.connect({ NOTIFY_SOCKET: socket.address, ...more }, (message) => warnings.push(message));
+  const connect = (env: NodeJS.ProcessEnv = {}) =>
+    ServiceManager.connect({ NOTIFY_SOCKET: socket.address, ...env }, (message) => warnings.push(message));
   beforeEach(async () => {
     warnings.length = 0;
-    socket = await NotifiedSocket.open(python!);
+    socket = await FakeNotifySocket.open(python!);
   });
   afterEach(() => socket.close());
 
   it('extends the startup timeout only until the service is ready', async () => {
     const manager = await connect();
-    manager.working('reading the store: 1000 rows');
-    manager.ready();
-    manager.working('late');
+    manager.notifyProgress('reading the store: 1000 rows');
+    manager.notifyReady();
+    manager.notifyProgress('late');
     manager.status('leads\nthe cluster');
-    manager.stopping();
+    manager.notifyStopping();
     manager.status('late');
     await expect.poll(() => socket.lines).toContain('STATUS=stopping');
     expect(socket.received.map(({ lines }) => lines)).toEqual([
@@ -37,7 +37,7 @@ describe.skipIf(python === undefined)('ServiceManager', () => {
     const manager = await connect();
     let settle = () => {};
     const early = manager.reload(() => {});
-    manager.ready();
+    manager.notifyReady();
     await early;
     const before = process.hrtime.bigint() / 1000n;
     const done = manager.reload(() => new Promise<void>((resolve) => (settle = resolve)));
@@ -54,28 +54,28 @@ describe.skipIf(python === undefined)('ServiceManager', () => {
 
   it('pings the watchdog only while the service is alive', async () => {
     const manager = await connect({ WATCHDOG_USEC: '20000', WATCHDOG_PID: String(process.pid) });
-    let asked = 0;
-    manager.ready(() => ++asked <= 2);
-    await expect.poll(() => asked).toBeGreaterThan(4);
-    manager.stopping();
+    let checkCount = 0;
+    manager.notifyReady(() => ++checkCount <= 2);
+    await expect.poll(() => checkCount).toBeGreaterThan(4);
+    manager.notifyStopping();
     await expect.poll(() => socket.lines).toContain('STOPPING=1');
     expect(socket.lines.filter((line) => line === 'WATCHDOG=1')).toHaveLength(2);
   });
 
   it('does not ping a watchdog intended for another process', async () => {
     const manager = await connect({ WATCHDOG_USEC: '20000', WATCHDOG_PID: '1' });
-    let asked = false;
-    manager.ready(() => {
-      asked = true;
+    let wasChecked = false;
+    manager.notifyReady(() => {
+      wasChecked = true;
       return true;
     });
     await new Promise((resolve) => setTimeout(resolve, 100));
-    expect(asked).toBe(false);
+    expect(wasChecked).toBe(false);
   });
 
   it('warns once if nothing is listening on the socket', async () => {
     const manager = await connect({ NOTIFY_SOCKET: `${socket.address}-gone` });
-    manager.ready();
+    manager.notifyReady();
     manager.status('leads the cluster');
     expect(warnings).toEqual([`cannot notify the service manager at ${socket.address}-gone: ENOENT`]);
   });

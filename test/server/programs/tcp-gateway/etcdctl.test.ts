@@ -15,28 +15,28 @@ afterAll(() => store.stop());
 
 it('etcdctl works through roster gateway start, which exits with status 0 on SIGTERM', async (context) => {
   const { etcdctl } = requirePeers(context, 'etcdctl');
-  const dead = await freePort();
+  const deadPort = await freePort();
   const address = `127.0.0.1:${await freePort()}`;
-  const flags = ['--listen-addr', address, '--endpoints', `127.0.0.1:${dead},http://${store.endpoint}`];
+  const flags = ['--listen-addr', address, '--endpoints', `127.0.0.1:${deadPort},http://${store.endpoint}`];
   const child = spawn(process.execPath, [rosterMain, 'gateway', 'start', ...flags], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
-  const gone = new Promise((resolve) => void child.once('exit', resolve));
-  let said = '';
+  const exited = new Promise((resolve) => void child.once('exit', resolve));
+  let stderr = '';
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
-    said += chunk;
+    stderr += chunk;
   });
   try {
-    await expect.poll(() => said, { timeout: 60_000 }).toContain('gateway: accepting connections');
+    await expect.poll(() => stderr, { timeout: 60_000 }).toContain('gateway: accepting connections');
     const ctl = (...args: string[]) =>
       run(etcdctl, ['--endpoints', address, ...args], { env: { ...process.env, ETCDCTL_API: '3' } });
     expect((await ctl('put', 'a', 'b')).stdout).toBe('OK\n');
     expect((await ctl('get', 'a')).stdout).toBe('a\nb\n');
-    expect(said).toContain(`"endpoint":"127.0.0.1:${dead}","reason":"connect ECONNREFUSED`);
+    expect(stderr).toContain(`"endpoint":"127.0.0.1:${deadPort}","reason":"connect ECONNREFUSED`);
     child.kill('SIGTERM');
-    expect(await gone).toBe(0);
+    expect(await exited).toBe(0);
   } finally {
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   }
 });

@@ -5,7 +5,7 @@ import { readCertificate, readCertificates, readHolder } from '../../../../serve
 import { hasOpenssl } from '../../transport/tls/authority.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';
 
-const verifies = (ca: string, cert: string, purpose: string) =>
+const isValidFor = (ca: string, cert: string, purpose: string) =>
   spawnSync('openssl', ['verify', '-x509_strict', '-purpose', `ssl${purpose}`, '-CAfile', ca, cert]).status === 0;
 
 const readTree = (directory: string) =>
@@ -16,15 +16,15 @@ const readTree = (directory: string) =>
 describe('roster tls', () => {
   it.skipIf(!hasOpenssl)('issues certificates that are valid only for their purpose', async () => {
     const { path } = await createPki();
-    const usesOf = (cert: string) =>
+    const listUses = (cert: string) =>
       ['ca', 'peer-ca'].flatMap((ca) =>
         ['server', 'client']
-          .filter((use) => verifies(path(`a/${ca}.pem`), path(cert), use))
+          .filter((use) => isValidFor(path(`a/${ca}.pem`), path(cert), use))
           .map((use) => `${ca} ${use}`),
       );
-    expect(usesOf('root/cert.pem')).toEqual(['ca client']);
-    expect(usesOf('a/cert.pem')).toEqual(['ca server']);
-    expect(usesOf('a/peer-cert.pem')).toEqual(['peer-ca server', 'peer-ca client']);
+    expect(listUses('root/cert.pem')).toEqual(['ca client']);
+    expect(listUses('a/cert.pem')).toEqual(['ca server']);
+    expect(listUses('a/peer-cert.pem')).toEqual(['peer-ca server', 'peer-ca client']);
     for (const key of ['ca.key', 'a/peer-key.pem', 'root/key.pem']) expect(statSync(path(key)).mode & 0o77).toBe(0);
   });
 
@@ -48,7 +48,7 @@ describe('roster tls', () => {
       return directory;
     };
     const trusts = (one: string, other: string) =>
-      ['', 'peer-'].map((side) => verifies(`${one}/${side}ca.pem`, `${other}/${side}cert.pem`, 'server'));
+      ['', 'peer-'].map((side) => isValidFor(`${one}/${side}ca.pem`, `${other}/${side}cert.pem`, 'server'));
     const first = copy();
     for (const step of ['rotate start', 'rotate start', 'renew', 'rotate start', 'rotate finish', 'rotate finish']) {
       const previous = copy();

@@ -1,14 +1,14 @@
 /** Writes and reads etcd database files in memory. */
 import { BboltReader } from '../../../../server/storage/bbolt/reader.ts';
-import { BboltWriter, type Emit, type Layout, metaPages } from '../../../../server/storage/bbolt/writer.ts';
+import { BboltWriter, type Emit, encodeMetaPages, type Layout } from '../../../../server/storage/bbolt/writer.ts';
 
-export interface Rows {
+export interface Row {
   readonly key: string;
   readonly value: Uint8Array;
 }
 
 /** Builds a bbolt file. Buckets and rows may be passed in any order. */
-export function databaseFile(buckets: readonly { name: string; rows: readonly Rows[] }[]): Buffer {
+export function buildDatabaseFile(buckets: readonly { name: string; rows: readonly Row[] }[]): Buffer {
   const byName = [...buckets].sort((a, b) => (a.name < b.name ? -1 : 1));
   const write = (emit?: Emit): Layout => {
     const writer = new BboltWriter(emit);
@@ -22,12 +22,12 @@ export function databaseFile(buckets: readonly { name: string; rows: readonly Ro
     }
     return writer.finish();
   };
-  const pages: Buffer[] = [metaPages(write())];
+  const pages: Buffer[] = [encodeMetaPages(write())];
   write((page) => pages.push(Buffer.from(page)));
   return Buffer.concat(pages);
 }
 
-export function readerOf(file: Buffer): BboltReader {
+export function createBufferReader(file: Buffer): BboltReader {
   const read = (offset: number, length: number) => {
     if (offset + length > file.length) throw new Error('read beyond the end of the file');
     return Buffer.from(file.subarray(offset, offset + length));

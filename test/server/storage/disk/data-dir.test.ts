@@ -14,10 +14,10 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(root, { recursive: true, force: true }));
 
-const locks = () => fs.readdirSync(path).filter((name) => name.startsWith('lock.'));
-const ownLock = async () => {
+const listLocks = () => fs.readdirSync(path).filter((name) => name.startsWith('lock.'));
+const findOwnLockName = async () => {
   const dir = await openDataDir(path);
-  const [name] = locks();
+  const [name] = listLocks();
   dir.close();
   return name!;
 };
@@ -26,7 +26,7 @@ describe('openDataDir', () => {
   it('creates a private directory with its layout and marker', async () => {
     const dir = await openDataDir(path);
     expect(dir).toMatchObject({ path, walPath: join(path, 'member', 'wal'), dbPath: join(path, 'member', 'db') });
-    for (const folder of [path, dir.walPath, dir.dbPath]) expect(fs.statSync(folder).mode & 0o777).toBe(0o700);
+    for (const directory of [path, dir.walPath, dir.dbPath]) expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
     expect(JSON.parse(fs.readFileSync(join(path, 'roster.json'), 'utf8'))).toEqual({ format: DATA_FORMAT });
     dir.close();
     expect(fs.readdirSync(path).sort()).toEqual(['member', 'roster.json']);
@@ -66,7 +66,7 @@ describe('openDataDir', () => {
   });
 
   it('rejects invalid data directories without modifying them', async () => {
-    const refused = async (prepare: () => void, message: string) => {
+    const expectRejected = async (prepare: () => void, message: string) => {
       fs.rmSync(path, { recursive: true, force: true });
       fs.mkdirSync(path, { recursive: true });
       prepare();
@@ -74,18 +74,21 @@ describe('openDataDir', () => {
       await expect(openDataDir(path)).rejects.toThrow(message);
       expect(fs.readdirSync(path, { recursive: true })).toEqual(before);
     };
-    await refused(() => fs.writeFileSync(join(path, 'notes.txt'), ''), 'is not empty (found notes.txt)');
-    await refused(() => fs.mkdirSync(join(path, 'member', 'snap'), { recursive: true }), 'is an etcd data directory');
-    await refused(() => {
+    await expectRejected(() => fs.writeFileSync(join(path, 'notes.txt'), ''), 'is not empty (found notes.txt)');
+    await expectRejected(
+      () => fs.mkdirSync(join(path, 'member', 'snap'), { recursive: true }),
+      'is an etcd data directory',
+    );
+    await expectRejected(() => {
       fs.mkdirSync(join(path, 'member', 'wal'), { recursive: true });
       fs.writeFileSync(join(path, 'member', 'wal', '0.wal'), '');
     }, 'roster.json is missing');
-    await refused(
+    await expectRejected(
       () => fs.writeFileSync(join(path, 'roster.json'), '{"format":2}'),
       'written by a newer version of Roster',
     );
     for (const text of ['', '{', '{"format":"1"}', '{"format":0}', 'null', '{}']) {
-      await refused(() => fs.writeFileSync(join(path, 'roster.json'), text), 'is damaged');
+      await expectRejected(() => fs.writeFileSync(join(path, 'roster.json'), text), 'is damaged');
     }
   });
 
@@ -102,11 +105,11 @@ describe('data directory lock', () => {
     await expect(openDataDir(path)).rejects.toThrow(`the data directory ${path} is in use by this process`);
     dir.close();
     (await openDataDir(path)).close();
-    expect(locks()).toEqual([]);
+    expect(listLocks()).toEqual([]);
   });
 
   it('excludes other processes until the owner exits', async () => {
-    const own = await ownLock();
+    const own = await findOwnLockName();
     const child = spawn('sleep', ['60'], { stdio: 'ignore' });
     try {
       const stat = fs.readFileSync(`/proc/${child.pid}/stat`, 'latin1');
@@ -115,19 +118,19 @@ describe('data directory lock', () => {
       const theirs = `lock.${child.pid}.${started}.${boot}`;
       fs.writeFileSync(join(path, theirs), '');
       await expect(openDataDir(path)).rejects.toThrow(`in use by process ${child.pid}`);
-      expect(locks()).toEqual([theirs]);
-      const gone = new Promise((resolve) => child.once('exit', resolve));
+      expect(listLocks()).toEqual([theirs]);
+      const exited = new Promise((resolve) => child.once('exit', resolve));
       child.kill('SIGKILL');
-      await gone;
+      await exited;
       (await openDataDir(path)).close();
-      expect(locks()).toEqual([]);
+      expect(listLocks()).toEqual([]);
     } finally {
       child.kill('SIGKILL');
     }
   });
 
   it('ignores stale locks from a previous boot, a reused PID or a missing process', async () => {
-    const [, pid, started, boot] = (await ownLock()).split('.');
+    const [, pid, started, boot] = (await findOwnLockName()).split('.');
     const dead = [
       `lock.${pid}.${Number(started) + 1}.${boot}`,
       `lock.${pid}.${started}.00000000-0000-0000-0000-000000000000`,
@@ -136,7 +139,7 @@ describe('data directory lock', () => {
     ];
     for (const name of dead) fs.writeFileSync(join(path, name), '');
     const dir = await openDataDir(path);
-    expect(locks()).toEqual([`lock.${pid}.${started}.${boot}`]);
+    expect(listLocks()).toEqual([`lock.${pid}.${started}.${boot}`]);
     dir.close();
   });
 
@@ -144,7 +147,7 @@ describe('data directory lock', () => {
     const script = join(root, ') S 1 (x');
     fs.copyFileSync('/bin/sleep', script);
     fs.chmodSync(script, 0o700);
-    const boot = (await ownLock()).split('.')[3];
+    const boot = (await findOwnLockName()).split('.')[3];
     const child = spawn(script, ['60'], { stdio: 'ignore' });
     try {
       const started = spawnSync('sh', ['-c', `sed 's/.*) //' /proc/${child.pid}/stat | cut -d' ' -f20`]);

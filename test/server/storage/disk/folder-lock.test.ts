@@ -4,27 +4,27 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openDataDir } from '../../../../server/storage/disk/data-dir.ts';
-import { type FolderLock, lockFolder } from '../../../../server/storage/disk/folder-lock.ts';
-import { claimFolder } from '../../../../server/storage/disk/owner-socket.ts';
+import { type DirectoryLock, lockDirectory } from '../../../../server/storage/disk/folder-lock.ts';
+import { claimDirectory } from '../../../../server/storage/disk/owner-socket.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = fs.mkdtempSync(join(tmpdir(), 'roster-lock-'));
+  directory = fs.mkdtempSync(join(tmpdir(), 'roster-lock-'));
 });
-afterEach(() => fs.rmSync(folder, { recursive: true, force: true }));
+afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
 
 const warnings: string[] = [];
-const lock = (wait?: AbortSignal, path = folder): Promise<FolderLock> =>
-  lockFolder(path, { what: 'data directory', warn: (message) => warnings.push(message), wait });
+const lock = (wait?: AbortSignal, path = directory): Promise<DirectoryLock> =>
+  lockDirectory(path, { what: 'data directory', warn: (message) => warnings.push(message), wait });
 
 describe('directory lock', () => {
   it('has a single owner when several callers claim it concurrently', async () => {
     for (let round = 0; round < 20; round++) {
-      const claims = await Promise.all(Array.from({ length: 8 }, () => claimFolder(folder)));
+      const claims = await Promise.all(Array.from({ length: 8 }, () => claimDirectory(directory)));
       const owners = claims.filter((claim) => claim !== undefined && 'release' in claim);
       expect(owners).toHaveLength(1);
       for (const owner of owners) owner.release();
-      expect(fs.readdirSync(folder)).toEqual([]);
+      expect(fs.readdirSync(directory)).toEqual([]);
     }
   });
 
@@ -32,13 +32,13 @@ describe('directory lock', () => {
     const owner = await lock();
     warnings.length = 0;
     const order: string[] = [];
-    const next = lock(new AbortController().signal).then((taken) => {
+    const next = lock(new AbortController().signal).then((acquired) => {
       order.push('taken');
-      return taken;
+      return acquired;
     });
     await expect
       .poll(() => warnings)
-      .toEqual([`the data directory ${folder} is in use by this process; waiting for it to exit`]);
+      .toEqual([`the data directory ${directory} is in use by this process; waiting for it to exit`]);
     order.push('released');
     owner.release();
     (await next).release();
@@ -57,32 +57,32 @@ describe('directory lock', () => {
   it('is held until the owning process is killed, even if the path is too long for a socket', {
     timeout: 60_000,
   }, async () => {
-    const long = join(folder, 'x'.repeat(120));
-    fs.mkdirSync(long);
+    const longPath = join(directory, 'x'.repeat(120));
+    fs.mkdirSync(longPath);
     const module = new URL('../../../../dist/server/storage/disk/owner-socket.js', import.meta.url).href;
-    const script = `import('${module}').then((m) => m.claimFolder(process.argv[1])).then(() => {
+    const script = `import('${module}').then((m) => m.claimDirectory(process.argv[1])).then(() => {
       console.log('owner');
       setInterval(() => {}, 1000);
     });`;
-    const child = spawn(process.execPath, ['-e', script, long], { stdio: ['ignore', 'pipe', 'inherit'] });
-    const gone = new Promise((resolve) => child.once('exit', resolve));
+    const child = spawn(process.execPath, ['-e', script, longPath], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     try {
       await new Promise((resolve) => child.stdout.once('data', resolve));
-      await expect(lock(undefined, long)).rejects.toThrow(`in use by process ${child.pid}`);
+      await expect(lock(undefined, longPath)).rejects.toThrow(`in use by process ${child.pid}`);
       // A stopped process cannot respond but still holds the lock.
       child.kill('SIGSTOP');
-      await expect(lock(undefined, long)).rejects.toThrow('in use by an unresponsive process');
+      await expect(lock(undefined, longPath)).rejects.toThrow('in use by an unresponsive process');
       child.kill('SIGKILL');
-      await gone;
-      (await lock(undefined, long)).release();
-      expect(fs.readdirSync(long)).toEqual([]);
+      await exited;
+      (await lock(undefined, longPath)).release();
+      expect(fs.readdirSync(longPath)).toEqual([]);
     } finally {
       child.kill('SIGKILL');
     }
   });
 
   it('protects an external WAL from being opened by a copy of the data directory', async () => {
-    const [data, copy, walDir] = [join(folder, 'data'), join(folder, 'copy'), join(folder, 'wal')];
+    const [data, copy, walDir] = [join(directory, 'data'), join(directory, 'copy'), join(directory, 'wal')];
     (await openDataDir(data, { walDir })).close();
     fs.cpSync(data, copy, { recursive: true, verbatimSymlinks: true });
     const owner = await openDataDir(data);

@@ -3,25 +3,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Backend } from '../../../../core/mvcc/backend.ts';
-import { DbFolder } from '../../../../server/storage/disk/db-folder.ts';
+import { DbDirectory } from '../../../../server/storage/disk/db-folder.ts';
 import { LmdbBackend } from '../../../../server/storage/disk/lmdb-backend.ts';
 import { LmdbStaging } from '../../../../server/storage/disk/lmdb-staging.ts';
 import { requireNamespaces, SmallDisk } from '../../../support/namespaces.ts';
 
 const MIB = 1024 * 1024;
-let folder: string;
+let mountPoint: string;
 let disk: SmallDisk;
 beforeEach(async (context) => {
   requireNamespaces(context, 'mount');
-  folder = fs.mkdtempSync(join(tmpdir(), 'roster-full-'));
-  disk = await SmallDisk.mount(folder, 16);
+  mountPoint = fs.mkdtempSync(join(tmpdir(), 'roster-full-'));
+  disk = await SmallDisk.mount(mountPoint, 16);
 });
 afterEach(async () => {
   await disk?.close();
-  fs.rmSync(folder, { recursive: true, force: true });
+  fs.rmSync(mountPoint, { recursive: true, force: true });
 });
 
-const committed = (backend: Backend) =>
+const tryCommit = (backend: Backend) =>
   new Promise<string>((resolve) => backend.commit((error) => resolve(error?.message ?? 'ok')));
 
 describe('the database on a full disk', () => {
@@ -34,27 +34,27 @@ describe('the database on a full disk', () => {
     const directory = join(disk.path, 'db');
     const backend = new LmdbBackend({ directory });
     backend.put('key', 'a', Buffer.alloc(MIB, 'a'));
-    expect(await committed(backend)).toBe('ok');
+    expect(await tryCommit(backend)).toBe('ok');
     backend.put('key', 'b', Buffer.alloc(20 * MIB));
-    expect(await committed(backend)).toMatch(/^cannot write .*data.mdb: no space left on the disk/);
+    expect(await tryCommit(backend)).toMatch(/^cannot write .*data.mdb: no space left on the disk/);
     await new Promise((resolve) => backend.close(resolve));
-    const again = new LmdbBackend({ directory });
-    expect(again.get('key', 'a')?.length).toBe(MIB);
-    expect(again.get('key', 'b')).toBeUndefined();
-    await new Promise((resolve) => again.close(resolve));
+    const reopened = new LmdbBackend({ directory });
+    expect(reopened.get('key', 'a')?.length).toBe(MIB);
+    expect(reopened.get('key', 'b')).toBeUndefined();
+    await new Promise((resolve) => reopened.close(resolve));
   });
 
   it('waits for free space, including while receiving a snapshot', async () => {
     fs.mkdirSync(join(disk.path, 'member'));
     const staging = new LmdbStaging({
-      folder: new DbFolder(join(disk.path, 'member')),
+      folder: new DbDirectory(join(disk.path, 'member')),
       warn: (error) => expect.fail(error.message),
     });
     const received = staging.begin();
     for (const backend of [staging.first, received]) {
       disk.fill('ballast');
       backend.put('key', 'a', Buffer.alloc(MIB));
-      const result = committed(backend);
+      const result = tryCommit(backend);
       await expect.poll(() => staging.lacksRoom).toBe(true);
       expect(backend.get('key', 'a')?.length).toBe(MIB);
       fs.rmSync(join(disk.path, 'ballast'));
@@ -63,7 +63,7 @@ describe('the database on a full disk', () => {
     }
     disk.fill('ballast');
     received.put('key', 'b', Buffer.alloc(MIB));
-    const result = committed(received);
+    const result = tryCommit(received);
     await expect.poll(() => staging.lacksRoom).toBe(true);
     // Discarding the transfer must not wait for free space.
     staging.discard(received);

@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import {
   CREDIT_MILLISECONDS_MAX,
-  FORGIVEN_WRITES,
   INLINE_BYTES_MAX,
   INLINE_MILLISECONDS_MAX,
   InlineGuard,
   PAUSE_WRITES_MAX,
   PAUSE_WRITES_MIN,
+  RECOVERY_WRITES,
 } from '../../../../server/storage/disk/inline-guard.ts';
 
-const FAST = INLINE_MILLISECONDS_MAX;
-const SLOW = INLINE_MILLISECONDS_MAX + 0.001;
+const FAST_MS = INLINE_MILLISECONDS_MAX;
+const SLOW_MS = INLINE_MILLISECONDS_MAX + 0.001;
 
 /** Counts the writes that the guard rejects before it allows one. */
-function pause(guard: InlineGuard): number {
+function countRejectedWrites(guard: InlineGuard): number {
   let writes = 0;
   while (!guard.allows(100)) writes++;
   return writes;
@@ -24,20 +24,20 @@ describe('InlineGuard', () => {
     const guard = new InlineGuard();
     for (let i = 0; i < 1000; i++) {
       expect(guard.allows(INLINE_BYTES_MAX)).toBe(true);
-      guard.took(FAST);
+      guard.recordDuration(FAST_MS);
     }
     expect(guard.allows(INLINE_BYTES_MAX + 1)).toBe(false);
   });
 
   it('tolerates a slow write after fast ones, up to a limit', () => {
     const guard = new InlineGuard();
-    const pauseAfter = (milliseconds: number) => {
-      for (let i = 0; i < 100; i++) guard.took(FAST / 2);
-      guard.took(milliseconds);
-      return pause(guard);
+    const measurePauseAfter = (milliseconds: number) => {
+      for (let i = 0; i < 100; i++) guard.recordDuration(FAST_MS / 2);
+      guard.recordDuration(milliseconds);
+      return countRejectedWrites(guard);
     };
-    expect(pauseAfter(FAST + CREDIT_MILLISECONDS_MAX)).toBe(0);
-    expect(pauseAfter(SLOW + CREDIT_MILLISECONDS_MAX)).toBe(PAUSE_WRITES_MIN);
+    expect(measurePauseAfter(FAST_MS + CREDIT_MILLISECONDS_MAX)).toBe(0);
+    expect(measurePauseAfter(SLOW_MS + CREDIT_MILLISECONDS_MAX)).toBe(PAUSE_WRITES_MIN);
   });
 
   it('backs off exponentially after each slow write, up to a limit, and then retries', () => {
@@ -45,8 +45,8 @@ describe('InlineGuard', () => {
     const pauses: number[] = [];
     for (let i = 0; i < 12; i++) {
       expect(guard.allows(100) || i > 0).toBe(true);
-      guard.took(SLOW);
-      pauses.push(pause(guard));
+      guard.recordDuration(SLOW_MS);
+      pauses.push(countRejectedWrites(guard));
     }
     expect(pauses.slice(0, 4)).toEqual([
       PAUSE_WRITES_MIN,
@@ -60,14 +60,14 @@ describe('InlineGuard', () => {
   it('gradually shortens the backoff once the disk is fast again', () => {
     const guard = new InlineGuard();
     for (let i = 0; i < 3; i++) {
-      guard.took(SLOW);
-      pause(guard);
+      guard.recordDuration(SLOW_MS);
+      countRejectedWrites(guard);
     }
-    for (let i = 0; i < FORGIVEN_WRITES; i++) guard.took(FAST);
-    guard.took(SLOW);
-    expect(pause(guard)).toBe(PAUSE_WRITES_MIN * 4);
-    for (let i = 0; i < FORGIVEN_WRITES * 20; i++) guard.took(FAST);
-    guard.took(SLOW);
-    expect(pause(guard)).toBe(PAUSE_WRITES_MIN);
+    for (let i = 0; i < RECOVERY_WRITES; i++) guard.recordDuration(FAST_MS);
+    guard.recordDuration(SLOW_MS);
+    expect(countRejectedWrites(guard)).toBe(PAUSE_WRITES_MIN * 4);
+    for (let i = 0; i < RECOVERY_WRITES * 20; i++) guard.recordDuration(FAST_MS);
+    guard.recordDuration(SLOW_MS);
+    expect(countRejectedWrites(guard)).toBe(PAUSE_WRITES_MIN);
   });
 });

@@ -6,16 +6,16 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { recover } from '../../../../core/log/recover.ts';
 import { LogFiles } from '../../../../server/storage/disk/log-files.ts';
-import { entry, finish, plain } from '../../../core/log/rig.ts';
-import { runs } from '../../../support/tier.ts';
+import { entry, formatEntries, runToCompletion } from '../../../core/log/rig.ts';
+import { scaleRuns } from '../../../support/tier.ts';
 
 /** Repeatedly kills a process while it is appending. `npm run test:slow` builds the code that the process runs. */
 
 const dist = fileURLToPath(new URL('../../../../dist', import.meta.url));
-const KILLS = runs(6);
+const KILLS = scaleRuns(6);
 
 /** Keeps four appends in flight and prints each acknowledged index. */
-const PROGRAM = `
+const CHILD_SCRIPT = `
 import { writeSync } from 'node:fs';
 import { createWal, openWal } from '${dist}/core/log/open.js';
 import { recover } from '${dist}/core/log/recover.js';
@@ -47,23 +47,23 @@ else openWal(disk, found, options, opened);
 `;
 
 /** Runs the script and kills it after it has acknowledged `count` appends. Returns the last acknowledged index. */
-function runAndKill(folder: string, count: number): Promise<number> {
+function runAndKill(directory: string, count: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, ['--input-type=module', '-e', PROGRAM, folder]);
-    let printed = '';
-    let complaints = '';
+    const child = spawn(process.execPath, ['--input-type=module', '-e', CHILD_SCRIPT, directory]);
+    let stdout = '';
+    let stderr = '';
     child.stdout.on('data', (chunk: Buffer) => {
-      printed += chunk.toString();
-      if (printed.split('\n').length > count) child.kill('SIGKILL');
+      stdout += chunk.toString();
+      if (stdout.split('\n').length > count) child.kill('SIGKILL');
     });
     child.stderr.on('data', (chunk: Buffer) => {
-      complaints += chunk.toString();
+      stderr += chunk.toString();
     });
     child.on('error', reject);
     child.on('close', (_code, signal) => {
-      if (signal !== 'SIGKILL') reject(new Error(`the program ended by itself: ${complaints}`));
+      if (signal !== 'SIGKILL') reject(new Error(`the program ended by itself: ${stderr}`));
       // The kill may have truncated the last line.
-      else resolve(Number(printed.split('\n').at(-2)));
+      else resolve(Number(stdout.split('\n').at(-2)));
     });
   });
 }
@@ -71,23 +71,23 @@ function runAndKill(folder: string, count: number): Promise<number> {
 describe.runIf(fs.existsSync(join(dist, 'server/storage/disk/log-files.js')))(
   'the log of a process killed while appending',
   () => {
-    let folder: string;
+    let directory: string;
     beforeAll(() => {
-      folder = fs.mkdtempSync(join(tmpdir(), 'roster-kill-'));
+      directory = fs.mkdtempSync(join(tmpdir(), 'roster-kill-'));
     });
-    afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+    afterAll(() => fs.rmSync(directory, { recursive: true, force: true }));
 
     it('keeps every acknowledged entry', async () => {
-      let before = 0;
+      let previousLastIndex = 0;
       for (let i = 0; i < KILLS; i++) {
-        const acknowledged = await runAndKill(folder, 1 + i * 40);
-        expect(acknowledged).toBeGreaterThan(before);
-        const found = finish(recover(new LogFiles(folder)));
+        const acknowledged = await runAndKill(directory, 1 + i * 40);
+        expect(acknowledged).toBeGreaterThan(previousLastIndex);
+        const found = runToCompletion(recover(new LogFiles(directory)));
         if (found.kind !== 'recovered') throw new Error(`found ${JSON.stringify(found)}`);
         expect(found.lastIndex).toBeGreaterThanOrEqual(acknowledged);
-        expect(plain(found.entries)).toEqual(plain(found.entries.map(({ index }) => entry(index, 1))));
+        expect(formatEntries(found.entries)).toEqual(formatEntries(found.entries.map(({ index }) => entry(index, 1))));
         expect(found.firstIndex).toBeLessThanOrEqual(Math.max(1, acknowledged - 499));
-        before = found.lastIndex;
+        previousLastIndex = found.lastIndex;
       }
     });
   },

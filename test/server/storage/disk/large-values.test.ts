@@ -1,25 +1,25 @@
 import { describe, expect, it } from 'vitest';
 import { CACHED_WRITE_BYTES_MAX } from '../../../../core/mvcc/pairs.ts';
-import { BLOCK_BYTES, BLOCKS_MAX, LargeValues } from '../../../../server/storage/disk/large-values.ts';
+import { BLOCK_BYTES, BLOCKS_MAX, LargeValuePool } from '../../../../server/storage/disk/large-values.ts';
 
 describe('large value memory', () => {
   const value = Buffer.alloc(CACHED_WRITE_BYTES_MAX + 1, 'v');
 
   it('is reused only after its values are freed', () => {
-    const large = new LargeValues();
-    const first = large.hold(value);
+    const large = new LargeValuePool();
+    const first = large.store(value);
     const free = large.seal();
-    expect(large.hold(value).buffer === first.buffer).toBe(false);
+    expect(large.store(value).buffer === first.buffer).toBe(false);
     large.seal();
-    const kept = large.lasting(first);
+    const kept = large.detach(first);
     free();
-    expect(large.hold(Buffer.alloc(value.length)).buffer === first.buffer).toBe(true);
+    expect(large.store(Buffer.alloc(value.length)).buffer === first.buffer).toBe(true);
     expect(value.equals(kept)).toBe(true);
   });
 
   it('does not hold small values, values larger than a block, or values beyond its limit', () => {
-    const large = new LargeValues();
-    const isHeld = (bytes: Uint8Array) => large.hold(bytes) !== bytes;
+    const large = new LargeValuePool();
+    const isHeld = (bytes: Uint8Array) => large.store(bytes) !== bytes;
     const huge = Buffer.alloc(BLOCK_BYTES + 1);
     expect([isHeld(value.subarray(1)), isHeld(huge)]).toEqual([false, false]);
     for (let i = 0; i < BLOCKS_MAX; i++) expect(isHeld(huge.subarray(1))).toBe(true);

@@ -43,9 +43,9 @@ describe('LmdbBackend', () => {
     }
     expect(backend.size().inUse).toBeGreaterThan(8_000_000);
     await close(backend);
-    const again = new LmdbBackend({ directory, mapBytesInitial: 2 ** 20 });
-    expect(again.get('key', '7-999')).toEqual(Buffer.alloc(1000, 7));
-    await close(again);
+    const reopened = new LmdbBackend({ directory, mapBytesInitial: 2 ** 20 });
+    expect(reopened.get('key', '7-999')).toEqual(Buffer.alloc(1000, 7));
+    await close(reopened);
   });
 
   it('reuses the space of deleted rows', async () => {
@@ -67,7 +67,7 @@ describe('LmdbBackend', () => {
     await close(backend);
   });
 
-  function errorOfOpening(path: string): RosterError {
+  function captureOpenError(path: string): RosterError {
     try {
       new LmdbBackend({ directory: path });
     } catch (error) {
@@ -80,17 +80,17 @@ describe('LmdbBackend', () => {
   it('rejects a path that is a file or is under a file', () => {
     const file = join(directory, 'file');
     writeFileSync(file, 'text');
-    expect(errorOfOpening(file).message).toBe(`cannot open the store in ${file}: it is not a directory`);
-    expect(errorOfOpening(join(file, 'below')).message).toContain('it is not a directory');
+    expect(captureOpenError(file).message).toBe(`cannot open the store in ${file}: it is not a directory`);
+    expect(captureOpenError(join(file, 'below')).message).toContain('it is not a directory');
   });
 
   it.each([
     ['text', Buffer.alloc(16384, 'not a store'), 'damaged or is not a Roster database'],
     ['a few bytes', Buffer.from('abc'), 'damaged or is not a Roster database'],
     ['zeros', Buffer.alloc(16384), 'damaged or is not a Roster database'],
-  ])('rejects a file that contains %s', (_what, content, complaint) => {
+  ])('rejects a file that contains %s', (_what, content, message) => {
     writeFileSync(join(directory, 'data.mdb'), content);
-    expect(errorOfOpening(directory).message).toContain(complaint);
+    expect(captureOpenError(directory).message).toContain(message);
   });
 
   it('rejects a truncated file and a file in another format', async () => {
@@ -98,10 +98,10 @@ describe('LmdbBackend', () => {
     const file = join(directory, 'data.mdb');
     const whole = readFileSync(file);
     writeFileSync(file, whole.subarray(0, 8191));
-    expect(errorOfOpening(directory).message).toContain('is truncated');
+    expect(captureOpenError(directory).message).toContain('is truncated');
     whole.writeUInt16LE(1, 28);
     writeFileSync(file, whole);
-    expect(errorOfOpening(directory).message).toContain('has format 1, but this version of Roster reads format 2');
+    expect(captureOpenError(directory).message).toContain('has format 1, but this version of Roster reads format 2');
   });
 
   it('reinitializes a file whose creation was interrupted', async () => {
@@ -112,10 +112,10 @@ describe('LmdbBackend', () => {
   });
 
   it('translates system errors into readable messages', () => {
-    const refused = (code: string) => openError('/data', Object.assign(new Error(code), { code })).message;
-    expect(refused('EACCES')).toMatch(/^cannot open the store in \/data: permission denied/);
-    expect(refused('EROFS')).toContain('read-only');
-    expect(refused('ENOSPC')).toContain('no space left');
-    expect(refused('EIO')).toContain('EIO');
+    const formatError = (code: string) => openError('/data', Object.assign(new Error(code), { code })).message;
+    expect(formatError('EACCES')).toMatch(/^cannot open the store in \/data: permission denied/);
+    expect(formatError('EROFS')).toContain('read-only');
+    expect(formatError('ENOSPC')).toContain('no space left');
+    expect(formatError('EIO')).toContain('EIO');
   });
 });

@@ -21,7 +21,7 @@ const SLOTS = 300;
  * Arguments: the directory and the number of additional rows to write in every other generation. Prints the generation
  * of each completed commit.
  */
-const CHILD = `
+const CHILD_SCRIPT = `
 import { LmdbBackend } from './out/server/storage/disk/lmdb-backend.js';
 const backend = new LmdbBackend({ directory: process.argv[2] });
 const extra = Number(process.argv[3]);
@@ -48,46 +48,46 @@ next();
 next();
 `;
 
-let workshop: string;
+let buildDir: string;
 let directory: string;
 
 beforeAll(() => {
-  workshop = mkdtempSync(join(tmpdir(), 'roster-lmdb-kill-'));
+  buildDir = mkdtempSync(join(tmpdir(), 'roster-lmdb-kill-'));
   const config = {
     extends: join(root, 'tsconfig.build.json'),
     compilerOptions: {
       rootDir: root,
-      outDir: join(workshop, 'out'),
+      outDir: join(buildDir, 'out'),
       incremental: false,
       tsBuildInfoFile: null,
       typeRoots: [join(root, 'node_modules/@types')],
     },
     include: [join(root, 'server/storage/disk/lmdb-backend.ts')],
   };
-  writeFileSync(join(workshop, 'tsconfig.json'), JSON.stringify(config));
-  writeFileSync(join(workshop, 'package.json'), '{"type":"module"}');
-  writeFileSync(join(workshop, 'child.js'), CHILD);
-  symlinkSync(join(root, 'node_modules'), join(workshop, 'node_modules'));
-  execFileSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', workshop], { stdio: 'inherit' });
+  writeFileSync(join(buildDir, 'tsconfig.json'), JSON.stringify(config));
+  writeFileSync(join(buildDir, 'package.json'), '{"type":"module"}');
+  writeFileSync(join(buildDir, 'child.js'), CHILD_SCRIPT);
+  symlinkSync(join(root, 'node_modules'), join(buildDir, 'node_modules'));
+  execFileSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', buildDir], { stdio: 'inherit' });
 });
-afterAll(() => rmSync(workshop, { recursive: true }));
+afterAll(() => rmSync(buildDir, { recursive: true }));
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'roster-lmdb-'));
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-function lines(child: ChildProcess): string[] {
+function collectLines(child: ChildProcess): string[] {
   const seen: string[] = [];
   createInterface({ input: child.stdout! }).on('line', (line) => seen.push(line));
   return seen;
 }
 
-function exit(child: ChildProcess): Promise<number | null> {
+function waitForExit(child: ChildProcess): Promise<number | null> {
   return new Promise((resolve) => child.on('close', (code) => resolve(code)));
 }
 
 /** Verifies that all rows belong to the same generation and returns that generation. */
-async function generationLeft(extra: number): Promise<number> {
+async function verifyGeneration(extra: number): Promise<number> {
   const backend = new LmdbBackend({ directory });
   const generation = Number(Buffer.from(backend.get('meta', 'generation') ?? '0').toString());
   let slots = 0;
@@ -103,10 +103,10 @@ async function generationLeft(extra: number): Promise<number> {
   });
   expect(slots).toBe(generation === 0 ? 0 : (SLOTS * 4) / 5);
   let rows = 0;
-  const wide = generation % 2 === 1 ? generation : generation - 1;
+  const lastOddGeneration = generation % 2 === 1 ? generation : generation - 1;
   backend.scan('lease', '', undefined, (_key, value) => {
     rows++;
-    if (Buffer.from(value).readUInt32BE(0) !== wide) expect.fail('a row of another generation');
+    if (Buffer.from(value).readUInt32BE(0) !== lastOddGeneration) expect.fail('a row of another generation');
     return true;
   });
   expect(rows).toBe(generation === 0 ? 0 : extra);
@@ -120,21 +120,21 @@ describe('LmdbBackend after SIGKILL or a full disk', () => {
     'keeps one complete generation, no older than the last acknowledged one (%i additional rows)',
     async (extra) => {
       const prng = new Prng(extra + 1);
-      let before = 0;
+      let previous = 0;
       for (let round = 0; round < byTier({ ci: 4, soak: 50 }); round++) {
-        const child = spawn(process.execPath, ['child.js', directory, String(extra)], { cwd: workshop });
-        const seen = lines(child);
-        const gone = exit(child);
+        const child = spawn(process.execPath, ['child.js', directory, String(extra)], { cwd: buildDir });
+        const seen = collectLines(child);
+        const exited = waitForExit(child);
         const commitsBeforeKill = prng.int(6);
         while (seen.length < commitsBeforeKill) await new Promise((resolve) => setTimeout(resolve, 1));
         await new Promise((resolve) => setTimeout(resolve, 20 + prng.int(40)));
         child.kill('SIGKILL');
-        await gone;
-        const left = await generationLeft(extra);
-        expect(left).toBeGreaterThanOrEqual(Number(seen.at(-1) ?? before));
-        before = left;
+        await exited;
+        const recovered = await verifyGeneration(extra);
+        expect(recovered).toBeGreaterThanOrEqual(Number(seen.at(-1) ?? previous));
+        previous = recovered;
       }
-      expect(before).toBeGreaterThan(0);
+      expect(previous).toBeGreaterThan(0);
     },
   );
 
@@ -144,17 +144,17 @@ describe('LmdbBackend after SIGKILL or a full disk', () => {
       // Simulate a full disk with a file size limit, in 1,024-byte blocks.
       const limited = `ulimit -f ${extra === 0 ? 700 : 4500}; exec "$@"`;
       const child = spawn('bash', ['-c', limited, 'bash', process.execPath, 'child.js', directory, String(extra)], {
-        cwd: workshop,
+        cwd: buildDir,
         stdio: ['ignore', 'pipe', 'ignore'],
       });
-      const seen = lines(child);
-      expect(await exit(child)).toBe(3);
+      const seen = collectLines(child);
+      expect(await waitForExit(child)).toBe(3);
       const acknowledged = seen.filter((line) => /^\d+$/.test(line));
-      const refused = seen.slice(acknowledged.length);
-      expect(refused[0]).toMatch(/^error: cannot write to the store: ./);
-      expect(refused.at(-1)).toMatch(/^again: /);
-      expect(new Set(refused.map((line) => line.replace(/^\w+: /, ''))).size).toBe(1);
-      expect(await generationLeft(extra)).toBe(Number(acknowledged.at(-1) ?? 0));
+      const errorLines = seen.slice(acknowledged.length);
+      expect(errorLines[0]).toMatch(/^error: cannot write to the store: ./);
+      expect(errorLines.at(-1)).toMatch(/^again: /);
+      expect(new Set(errorLines.map((line) => line.replace(/^\w+: /, ''))).size).toBe(1);
+      expect(await verifyGeneration(extra)).toBe(Number(acknowledged.at(-1) ?? 0));
     },
   );
 });

@@ -3,22 +3,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Done } from '../../../../core/log/disk.ts';
-import { segmentName } from '../../../../core/log/format.ts';
+import { formatSegmentName } from '../../../../core/log/format.ts';
 import { createWal, openWal } from '../../../../core/log/open.ts';
 import { type Recovered, recover } from '../../../../core/log/recover.ts';
 import type { Wal, WalOptions } from '../../../../core/log/wal.ts';
 import { crc32 } from '../../../../core/util/crc32.ts';
 import { diskError } from '../../../../server/storage/disk/disk-error.ts';
 import { LogFiles } from '../../../../server/storage/disk/log-files.ts';
-import { entries, entry, finish, hard, IDENTITY, plain } from '../../../core/log/rig.ts';
+import { entries, entry, formatEntries, IDENTITY, makeHardState, runToCompletion } from '../../../core/log/rig.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = fs.mkdtempSync(join(tmpdir(), 'roster-wal-'));
+  directory = fs.mkdtempSync(join(tmpdir(), 'roster-wal-'));
 });
-afterEach(() => fs.rmSync(folder, { recursive: true, force: true }));
+afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
 
-function call(operation: (done: Done) => void): Promise<void> {
+function fromAsyncCallback(operation: (done: Done) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     let returned = false;
     operation((error) => {
@@ -31,18 +31,18 @@ function call(operation: (done: Done) => void): Promise<void> {
 }
 
 function openLog(disk: LogFiles, options: WalOptions = { segmentBytes: 65536 }): Promise<Wal> {
-  const found = finish(recover(disk));
+  const found = runToCompletion(recover(disk));
   return new Promise((resolve, reject) => {
-    const opened = (error: Error | undefined, wal: Wal | undefined) =>
+    const onOpened = (error: Error | undefined, wal: Wal | undefined) =>
       wal === undefined ? reject(error ?? new Error('no log')) : resolve(wal);
     if (found.kind === 'damaged') reject(new Error(found.message));
-    else if (found.kind === 'empty') createWal(disk, found, IDENTITY, options, opened);
-    else openWal(disk, found, options, opened);
+    else if (found.kind === 'empty') createWal(disk, found, IDENTITY, options, onOpened);
+    else openWal(disk, found, options, onOpened);
   });
 }
 
-function read(): Recovered {
-  const found = finish(recover(new LogFiles(folder)));
+function recoverLog(): Recovered {
+  const found = runToCompletion(recover(new LogFiles(directory)));
   if (found.kind !== 'recovered') throw new Error(`expected a log, found ${found.kind}`);
   return found;
 }
@@ -50,23 +50,23 @@ function read(): Recovered {
 describe('LogFiles', () => {
   it('computes the same checksum as core', () => {
     const bytes = new Uint8Array(1000).map((_, i) => (i * i) & 0xff);
-    expect(new LogFiles(folder).crc32(bytes, 7)).toBe(crc32(bytes, 7));
+    expect(new LogFiles(directory).crc32(bytes, 7)).toBe(crc32(bytes, 7));
   });
 
   it('fails writes after the file, its directory or its companion file is removed', async () => {
-    const companion = `${folder}-companion`;
+    const companion = `${directory}-companion`;
     const cases: Record<string, () => void> = {
-      'a.wal': () => fs.rmSync(join(folder, 'a.wal')),
-      wal: () => fs.renameSync(folder, `${folder}-moved`),
+      'a.wal': () => fs.rmSync(join(directory, 'a.wal')),
+      wal: () => fs.renameSync(directory, `${directory}-moved`),
       companion: () => fs.rmSync(companion),
     };
     for (const [name, remove] of Object.entries(cases)) {
       for (const alone of [true, false]) {
-        fs.mkdirSync(folder, { recursive: true });
+        fs.mkdirSync(directory, { recursive: true });
         fs.writeFileSync(companion, '');
-        const disk = new LogFiles(folder, { companion: () => companion });
-        await call((done) => disk.create('a.wal', 4096, [], done));
-        const write = () => call((done) => disk.write('a.wal', 0, new Uint8Array(8), { alone }, done));
+        const disk = new LogFiles(directory, { companion: () => companion });
+        await fromAsyncCallback((done) => disk.create('a.wal', 4096, [], done));
+        const write = () => fromAsyncCallback((done) => disk.write('a.wal', 0, new Uint8Array(8), { alone }, done));
         await write();
         expect(disk.lostFile).toBeUndefined();
         remove();
@@ -75,96 +75,102 @@ describe('LogFiles', () => {
           .poll(() => write().then(String, String), { interval: 20 })
           .toContain('removed, moved, or unmounted');
         expect(disk.lostFile).toContain(name);
-        await call((done) => disk.close(done));
-        fs.rmSync(`${folder}-moved`, { recursive: true, force: true });
+        await fromAsyncCallback((done) => disk.close(done));
+        fs.rmSync(`${directory}-moved`, { recursive: true, force: true });
       }
     }
     fs.rmSync(companion, { force: true });
   });
 
   it('creates complete, private, zero-padded files', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     const content = [new Uint8Array([1, 2]), new Uint8Array([3])];
-    await call((done) => disk.create('a.wal', 600_000, content, done));
-    const bytes = fs.readFileSync(join(folder, 'a.wal'));
+    await fromAsyncCallback((done) => disk.create('a.wal', 600_000, content, done));
+    const bytes = fs.readFileSync(join(directory, 'a.wal'));
     expect(bytes.length).toBe(600_000);
     expect([...bytes.subarray(0, 3)]).toEqual([1, 2, 3]);
     expect(bytes.subarray(3).every((byte) => byte === 0)).toBe(true);
-    const stat = fs.statSync(join(folder, 'a.wal'));
+    const stat = fs.statSync(join(directory, 'a.wal'));
     expect(stat.mode & 0o777).toBe(0o600);
     expect(stat.blocks * 512).toBeGreaterThanOrEqual(600_000);
     expect(disk.list()).toEqual(['a.wal']);
-    await call((done) => disk.close(done));
+    await fromAsyncCallback((done) => disk.close(done));
   });
 
   it('replaces a file only when the new one is complete', async () => {
-    const disk = new LogFiles(folder);
-    await call((done) => disk.create('a.wal', 16, [new Uint8Array([1])], done));
-    function* broken() {
+    const disk = new LogFiles(directory);
+    await fromAsyncCallback((done) => disk.create('a.wal', 16, [new Uint8Array([1])], done));
+    function* generateThenFail() {
       yield new Uint8Array([2]);
       throw new Error('the source is gone');
     }
-    await expect(call((done) => disk.create('a.wal', 16, broken(), done))).rejects.toThrow('the source is gone');
+    await expect(fromAsyncCallback((done) => disk.create('a.wal', 16, generateThenFail(), done))).rejects.toThrow(
+      'the source is gone',
+    );
     expect(disk.list()).toEqual(['a.wal']);
-    expect(fs.readFileSync(join(folder, 'a.wal'))[0]).toBe(1);
-    await call((done) => disk.write('a.wal', 1, new Uint8Array([9]), { alone: true }, done));
-    await call((done) => disk.create('a.wal', 32, [new Uint8Array([3])], done));
+    expect(fs.readFileSync(join(directory, 'a.wal'))[0]).toBe(1);
+    await fromAsyncCallback((done) => disk.write('a.wal', 1, new Uint8Array([9]), { alone: true }, done));
+    await fromAsyncCallback((done) => disk.create('a.wal', 32, [new Uint8Array([3])], done));
     // The write must not use the descriptor of the replaced file.
-    await call((done) => disk.write('a.wal', 20, new Uint8Array([4]), { alone: true }, done));
-    const bytes = fs.readFileSync(join(folder, 'a.wal'));
+    await fromAsyncCallback((done) => disk.write('a.wal', 20, new Uint8Array([4]), { alone: true }, done));
+    const bytes = fs.readFileSync(join(directory, 'a.wal'));
     expect({ bytesCount: bytes.length, bytes0: bytes[0], bytes1: bytes[1], bytes20: bytes[20] }).toEqual({
       bytesCount: 32,
       bytes0: 3,
       bytes1: 0,
       bytes20: 4,
     });
-    await call((done) => disk.close(done));
+    await fromAsyncCallback((done) => disk.close(done));
   });
 
   it('writes, reads, renames and removes files', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     for (const alone of [true, false]) {
-      await call((done) => disk.create('a.wal', 4096, [], done));
-      await call((done) => disk.write('a.wal', 100, new Uint8Array([5, 6, 7]), { alone }, done));
-      await call((done) => disk.rename('a.wal', 'b.wal', done));
-      await call((done) => disk.write('b.wal', 103, new Uint8Array([8]), { alone }, done));
+      await fromAsyncCallback((done) => disk.create('a.wal', 4096, [], done));
+      await fromAsyncCallback((done) => disk.write('a.wal', 100, new Uint8Array([5, 6, 7]), { alone }, done));
+      await fromAsyncCallback((done) => disk.rename('a.wal', 'b.wal', done));
+      await fromAsyncCallback((done) => disk.write('b.wal', 103, new Uint8Array([8]), { alone }, done));
       const into = new Uint8Array(6);
       expect(disk.read('b.wal', 99, into)).toBe(6);
       expect([...into]).toEqual([0, 5, 6, 7, 8, 0]);
       expect(disk.read('b.wal', 4094, into)).toBe(2);
       expect(disk.size('b.wal')).toBe(4096);
-      await call((done) => disk.remove('b.wal', done));
+      await fromAsyncCallback((done) => disk.remove('b.wal', done));
       expect(disk.list()).toEqual([]);
     }
-    await call((done) => disk.syncNames(done));
-    await call((done) => disk.close(done));
+    await fromAsyncCallback((done) => disk.syncNames(done));
+    await fromAsyncCallback((done) => disk.close(done));
   });
 
   it('includes the failed operation and the path in errors', async () => {
-    const disk = new LogFiles(folder);
-    const path = join(folder, 'a.wal');
+    const disk = new LogFiles(directory);
+    const path = join(directory, 'a.wal');
     await expect(
-      call((done) => disk.write('a.wal', 0, new Uint8Array(1), { alone: true }, done)),
+      fromAsyncCallback((done) => disk.write('a.wal', 0, new Uint8Array(1), { alone: true }, done)),
     ).rejects.toMatchObject({
       name: 'RosterError',
       message: expect.stringContaining(`cannot write ${path}: ${path} was removed`),
     });
-    await expect(call((done) => disk.remove('a.wal', done))).rejects.toThrow(`cannot remove ${path}`);
-    await expect(call((done) => disk.rename('a.wal', 'b.wal', done))).rejects.toThrow(`cannot rename ${path}`);
-    const gone = new LogFiles(join(folder, 'none'));
-    await expect(call((done) => gone.create('a.wal', 1, [], done))).rejects.toThrow('cannot create');
-    await expect(call((done) => gone.syncNames(done))).rejects.toThrow('cannot sync');
-    await call((done) => disk.close(done));
+    await expect(fromAsyncCallback((done) => disk.remove('a.wal', done))).rejects.toThrow(`cannot remove ${path}`);
+    await expect(fromAsyncCallback((done) => disk.rename('a.wal', 'b.wal', done))).rejects.toThrow(
+      `cannot rename ${path}`,
+    );
+    const missing = new LogFiles(join(directory, 'none'));
+    await expect(fromAsyncCallback((done) => missing.create('a.wal', 1, [], done))).rejects.toThrow('cannot create');
+    await expect(fromAsyncCallback((done) => missing.syncNames(done))).rejects.toThrow('cannot sync');
+    await fromAsyncCallback((done) => disk.close(done));
   });
 
   it.runIf(fs.existsSync('/dev/full'))('fails writes to a full disk with NoSpace', async () => {
     for (const alone of [true, false]) {
       const disk = new LogFiles('/dev');
-      await expect(call((done) => disk.write('full', 0, new Uint8Array(8), { alone }, done))).rejects.toMatchObject({
+      await expect(
+        fromAsyncCallback((done) => disk.write('full', 0, new Uint8Array(8), { alone }, done)),
+      ).rejects.toMatchObject({
         code: 'NoSpace',
         message: 'cannot write /dev/full: no space left on the disk',
       });
-      await call((done) => disk.close(done));
+      await fromAsyncCallback((done) => disk.close(done));
     }
   });
 
@@ -182,116 +188,118 @@ describe('LogFiles', () => {
   });
 
   it('throttles preallocation until the file is needed or abandoned', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     const sizeBytes = 64 * 1024 * 1024;
     let room: number | undefined = sizeBytes;
-    let asked = 0;
-    const created = call((done) =>
+    let callCount = 0;
+    const created = fromAsyncCallback((done) =>
       disk.create('a.wal', sizeBytes, [new Uint8Array([1])], done, () => {
-        if (++asked === 3) room = 0;
+        if (++callCount === 3) room = 0;
         return room;
       }),
     );
     await created;
     expect(disk.size('a.wal')).toBe(sizeBytes);
-    expect(asked).toBeLessThan(sizeBytes / (64 * 1024));
+    expect(callCount).toBeLessThan(sizeBytes / (64 * 1024));
 
-    const abandoned = call((done) => disk.create('b.wal', sizeBytes, [], done, () => undefined));
+    const abandoned = fromAsyncCallback((done) => disk.create('b.wal', sizeBytes, [], done, () => undefined));
     await abandoned;
     expect(disk.list()).toEqual(['a.wal']);
   });
 
   it('waits for pending operations in close()', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     const order: string[] = [];
     disk.create('a.wal', 1_000_000, [], () => order.push('created'));
-    await call((done) => disk.close(done));
+    await fromAsyncCallback((done) => disk.close(done));
     order.push('closed');
     expect(order).toEqual(['created', 'closed']);
   });
 
   it('does not wait for throttled preallocation in close()', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     const sizeBytes = 512 * 2 ** 20;
-    const created = call((done) => disk.create('a.wal', sizeBytes, [], done, () => sizeBytes));
-    await call((done) => disk.close(done));
+    const created = fromAsyncCallback((done) => disk.create('a.wal', sizeBytes, [], done, () => sizeBytes));
+    await fromAsyncCallback((done) => disk.close(done));
     await created;
-    expect(fs.readdirSync(folder)).toEqual([]);
+    expect(fs.readdirSync(directory)).toEqual([]);
   });
 
   it('keeps at most two files open', async () => {
     if (!fs.existsSync('/proc/self/fd')) return;
-    const disk = new LogFiles(folder);
-    const opened = () =>
+    const disk = new LogFiles(directory);
+    const countOpenFiles = () =>
       fs.readdirSync('/proc/self/fd').filter((fd) => {
         try {
-          return fs.readlinkSync(`/proc/self/fd/${fd}`).startsWith(folder);
+          return fs.readlinkSync(`/proc/self/fd/${fd}`).startsWith(directory);
         } catch {
           return false;
         }
       }).length;
     for (let i = 0; i < 10; i++) {
-      await call((done) => disk.create(`${i}.wal`, 8, [], done));
-      await call((done) => disk.write(`${i}.wal`, 0, new Uint8Array(8), { alone: true }, done));
+      await fromAsyncCallback((done) => disk.create(`${i}.wal`, 8, [], done));
+      await fromAsyncCallback((done) => disk.write(`${i}.wal`, 0, new Uint8Array(8), { alone: true }, done));
     }
-    await expect.poll(opened).toBe(2);
-    await call((done) => disk.close(done));
-    await expect.poll(opened).toBe(0);
+    await expect.poll(countOpenFiles).toBe(2);
+    await fromAsyncCallback((done) => disk.close(done));
+    await expect.poll(countOpenFiles).toBe(0);
   });
 });
 
 describe('a Wal on LogFiles', () => {
   it('keeps its entries across clean and abrupt restarts', async () => {
     const log = entries(1, 60, 1, 1000);
-    for (let life = 0; life < 6; life++) {
-      const disk = new LogFiles(folder, { inline: life % 2 === 0 });
+    for (let round = 0; round < 6; round++) {
+      const disk = new LogFiles(directory, { inline: round % 2 === 0 });
       const wal = await openLog(disk);
-      expect(wal.lastIndex).toBe(life * 10);
-      const next = log.slice(life * 10, life * 10 + 10);
+      expect(wal.lastIndex).toBe(round * 10);
+      const next = log.slice(round * 10, round * 10 + 10);
       await Promise.all(
-        next.map((item) => call((done) => wal.append([item], item.index === 1 ? hard(1, 0) : undefined, done))),
+        next.map((item) =>
+          fromAsyncCallback((done) => wal.append([item], item.index === 1 ? makeHardState(1, 0) : undefined, done)),
+        ),
       );
       wal.noteCommit(wal.lastIndex);
       // Every other round ends without closing the Wal, as if the process had been killed.
-      if (life % 2 === 0) await call((done) => wal.close(done));
-      await call((done) => disk.close(done));
-      expect(plain(read().entries)).toEqual(plain(log.slice(0, life * 10 + 10)));
-      expect(read().tail.trusted).toBe(life % 2 === 0);
+      if (round % 2 === 0) await fromAsyncCallback((done) => wal.close(done));
+      await fromAsyncCallback((done) => disk.close(done));
+      expect(formatEntries(recoverLog().entries)).toEqual(formatEntries(log.slice(0, round * 10 + 10)));
+      expect(recoverLog().tail.trusted).toBe(round % 2 === 0);
     }
-    expect(read().hardState.commit).toBe(50);
+    expect(recoverLog().hardState.commit).toBe(50);
   });
 
   it('creates new segments and recycles released ones', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     const wal = await openLog(disk);
     const inodes = new Set<number>();
     for (let i = 1; i <= 400; i++) {
-      await call((done) => wal.append([entry(i, 1, 2000)], undefined, done));
+      await fromAsyncCallback((done) => wal.append([entry(i, 1, 2000)], undefined, done));
       if (i % 20 === 0) wal.release(i - 3);
       for (const name of disk.list()) {
         // Files are renamed and removed in the background, so one may be missing here.
-        const stat = fs.statSync(join(folder, name), { throwIfNoEntry: false });
+        const stat = fs.statSync(join(directory, name), { throwIfNoEntry: false });
         if (stat !== undefined && !name.endsWith('.tmp')) inodes.add(stat.ino);
       }
     }
-    await call((done) => wal.close(done));
-    await call((done) => disk.close(done));
-    const found = read();
+    await fromAsyncCallback((done) => wal.close(done));
+    await fromAsyncCallback((done) => disk.close(done));
+    const found = recoverLog();
     expect(found.lastIndex).toBe(400);
     expect(found.firstIndex).toBeGreaterThan(300);
-    const made = Number.parseInt(disk.list().at(-1)!, 16);
-    expect(made).toBeGreaterThan(12);
-    expect(inodes.size).toBeLessThan(made - 2);
+    const segmentCount = Number.parseInt(disk.list().at(-1)!, 16);
+    expect(segmentCount).toBeGreaterThan(12);
+    expect(inodes.size).toBeLessThan(segmentCount - 2);
   });
 
   it('reports a truncated file as damaged', async () => {
-    const disk = new LogFiles(folder);
+    const disk = new LogFiles(directory);
     const wal = await openLog(disk);
-    await call((done) => wal.append(entries(1, 5, 1), undefined, done));
-    await call((done) => wal.close(done));
-    await call((done) => disk.close(done));
-    fs.truncateSync(join(folder, segmentName(1)), 5000);
-    const found = finish(recover(new LogFiles(folder)));
-    expect(found).toMatchObject({ kind: 'damaged', reason: 'wrong-size', file: segmentName(1) });
+    await fromAsyncCallback((done) => wal.append(entries(1, 5, 1), undefined, done));
+    await fromAsyncCallback((done) => wal.close(done));
+    await fromAsyncCallback((done) => disk.close(done));
+    fs.truncateSync(join(directory, formatSegmentName(1)), 5000);
+    const found = runToCompletion(recover(new LogFiles(directory)));
+    expect(found).toMatchObject({ kind: 'damaged', reason: 'wrong-size', file: formatSegmentName(1) });
   });
 });

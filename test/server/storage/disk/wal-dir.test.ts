@@ -19,15 +19,15 @@ import { startServer } from '../../../../server/programs/serve/serve.ts';
 import { openDataDir } from '../../../../server/storage/disk/data-dir.ts';
 import { freePort } from '../../../support/ports.ts';
 
-let folder: string;
+let root: string;
 let data: string;
 let walDir: string;
 beforeEach(() => {
-  folder = realpathSync(mkdtempSync(join(tmpdir(), 'roster-wal-dir-')));
-  data = join(folder, 'data');
-  walDir = join(folder, 'disk', 'wal');
+  root = realpathSync(mkdtempSync(join(tmpdir(), 'roster-wal-dir-')));
+  data = join(root, 'data');
+  walDir = join(root, 'disk', 'wal');
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(root, { recursive: true, force: true }));
 
 const open = (dir?: string) => openDataDir(data, dir === undefined ? {} : { walDir: dir });
 
@@ -35,8 +35,8 @@ describe('--wal-dir', () => {
   it('creates the directory and reopens it with or without the flag', async () => {
     (await open(walDir)).close();
     expect(lstatSync(join(data, 'member', 'wal')).isSymbolicLink()).toBe(true);
-    for (const again of [walDir, undefined]) {
-      const dir = await open(again);
+    for (const flagValue of [walDir, undefined]) {
+      const dir = await open(flagValue);
       writeFileSync(join(dir.walPath, 'x'), '');
       dir.close();
     }
@@ -52,7 +52,7 @@ describe('--wal-dir', () => {
 
   it('rejects a directory other than the one in use', async () => {
     (await open(walDir)).close();
-    const other = join(folder, 'other');
+    const other = join(root, 'other');
     await expect(open(other)).rejects.toThrow(`--wal-dir is ${other}, but the log is in ${walDir}`);
     expect(existsSync(other)).toBe(false);
     rmSync(data, { recursive: true });
@@ -84,11 +84,11 @@ describe('--wal-dir', () => {
     client.close();
     await server.stop();
     expect(readdirSync(walDir).some((name) => name.endsWith('.wal'))).toBe(true);
-    const again = await start();
-    const reader = new Client({ endpoints: again.clientUrls });
+    const restarted = await start();
+    const reader = new Client({ endpoints: restarted.clientUrls });
     expect((await reader.get('a'))?.version).toBe(1);
     reader.close();
-    await again.stop();
+    await restarted.stop();
     for (const name of readdirSync(walDir)) rmSync(join(walDir, name));
     await expect(start()).rejects.toThrow();
   });

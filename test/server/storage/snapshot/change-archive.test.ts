@@ -2,41 +2,44 @@ import { appendFile, mkdtemp, rm, stat, truncate, writeFile } from 'node:fs/prom
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { backupFiles, backupPath } from '../../../../server/storage/snapshot/backup-folder.ts';
-import { archivedChanges, archiveRecord } from '../../../../server/storage/snapshot/change-archive.ts';
+import { formatBackupPath, listBackupFiles } from '../../../../server/storage/snapshot/backup-folder.ts';
+import { encodeArchiveRecord, readArchivedChanges } from '../../../../server/storage/snapshot/change-archive.ts';
 
 describe('archived changes', () => {
   const START = Date.parse('2026-01-31T12:00:00Z');
-  let folder: string;
+  let directory: string;
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'roster-archive-'));
+    directory = await mkdtemp(join(tmpdir(), 'roster-archive-'));
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
   /**
    * Writes an archive file that starts after revision `after`, with one change per revision from `first` to `last`, one
    * second apart.
    */
-  const file = async (after: number, first: number, last: number) => {
-    const path = backupPath(folder, 'changes', START + after * 1000, after);
-    await writeFile(path, archiveRecord({ time_ms: START + after * 1000, revision: after, events: [] }));
+  const writeArchive = async (after: number, first: number, last: number) => {
+    const path = formatBackupPath(directory, 'changes', START + after * 1000, after);
+    await writeFile(path, encodeArchiveRecord({ time_ms: START + after * 1000, revision: after, events: [] }));
     for (let revision = first; revision <= last; revision++) {
       const kv = { key: `k${revision}`, create_revision: revision, mod_revision: revision, version: 1, lease: 0n };
       const events = [{ type: 0, kv: { ...kv, value: Buffer.from('v') } }];
-      await appendFile(path, archiveRecord({ time_ms: START + revision * 1000, revision, events }));
+      await appendFile(path, encodeArchiveRecord({ time_ms: START + revision * 1000, revision, events }));
     }
     return path;
   };
   const read = async (after: number, untilMs = Number.POSITIVE_INFINITY) => {
     const revisions: number[] = [];
-    for await (const { revision } of archivedChanges(folder, after, untilMs)) revisions.push(revision);
+    for await (const { revision } of readArchivedChanges(directory, after, untilMs)) revisions.push(revision);
     return revisions;
   };
 
   it('are read from all required files, up to the given time', async () => {
-    await file(1, 2, 5);
-    await file(5, 6, 9);
-    expect((await backupFiles(folder, 'changes')).map(({ timeMs }) => timeMs)).toEqual([START + 1000, START + 5000]);
+    await writeArchive(1, 2, 5);
+    await writeArchive(5, 6, 9);
+    expect((await listBackupFiles(directory, 'changes')).map(({ timeMs }) => timeMs)).toEqual([
+      START + 1000,
+      START + 5000,
+    ]);
     expect(await read(3)).toEqual([4, 5, 6, 7, 8, 9]);
     expect(await read(7)).toEqual([8, 9]);
     expect(await read(20)).toEqual([]);
@@ -45,19 +48,19 @@ describe('archived changes', () => {
   });
 
   it('continue in the next file after a truncated record', async () => {
-    const path = await file(1, 2, 5);
+    const path = await writeArchive(1, 2, 5);
     const { size } = await stat(path);
     await truncate(path, size - 3);
     expect(await read(1)).toEqual([2, 3, 4]);
-    await file(4, 5, 6);
+    await writeArchive(4, 5, 6);
     expect(await read(1)).toEqual([2, 3, 4, 5, 6]);
   });
 
   it('are rejected if required revisions are missing', async () => {
-    await file(1, 2, 3);
-    await file(5, 6, 7);
+    await writeArchive(1, 2, 3);
+    await writeArchive(5, 6, 7);
     await expect(read(1)).rejects.toThrow(
-      `${folder} is missing revisions 4 to 5; use --until 2026-01-31T12:00:03.000Z to restore to the last point before the gap`,
+      `${directory} is missing revisions 4 to 5; use --until 2026-01-31T12:00:03.000Z to restore to the last point before the gap`,
     );
     expect(await read(1, START + 3000)).toEqual([2, 3]);
     expect(await read(5)).toEqual([6, 7]);

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { snapshotStatus } from '../../../../server/storage/snapshot/status.ts';
+import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { rosterMain, startRoster } from '../../../support/roster.ts';
-import { runs } from '../../../support/tier.ts';
-import { Rig } from '../../api/rpc/rig.ts';
-import { savedSnapshot } from './saved.ts';
+import { scaleRuns } from '../../../support/tier.ts';
+import { RpcHarness } from '../../api/rpc/rig.ts';
+import { downloadSnapshot } from './saved.ts';
 
 /** Exchanges snapshots between Debian's etcd and Roster, in both directions. */
 const etcd = findPeer('etcd') ?? '';
@@ -23,17 +23,17 @@ interface Server {
   stop(): Promise<void>;
 }
 
-let folder: string;
+let directory: string;
 const servers: Server[] = [];
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'roster-etcd-files-'));
+  directory = mkdtempSync(join(tmpdir(), 'roster-etcd-files-'));
 });
 afterEach(async () => {
   for (const server of servers.splice(0)) await server.stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
-function started<S extends Server>(server: S): S {
+function trackServer<S extends Server>(server: S): S {
   servers.push(server);
   return server;
 }
@@ -55,35 +55,35 @@ async function post<T>({ endpoint }: Server, path: string, body: object): Promis
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
 /** Returns the HashKV result for every revision starting at `from`. */
-async function hashes({ endpoint }: Server, from: number): Promise<Record<number, string>> {
+async function collectHashes({ endpoint }: Server, from: number): Promise<Record<number, string>> {
   const found: Record<number, string> = {};
   const status = JSON.parse(await ctl([...ROOT, 'endpoint', 'status', '-w', 'json'], endpoint));
   for (let revision = from; revision <= status[0].Status.header.revision; revision++) {
-    const said = await ctl([...ROOT, 'endpoint', 'hashkv', '--rev', String(revision)], endpoint);
-    found[revision] = said.trim().split(', ')[1]!;
+    const output = await ctl([...ROOT, 'endpoint', 'hashkv', '--rev', String(revision)], endpoint);
+    found[revision] = output.trim().split(', ')[1]!;
   }
   return found;
 }
 
 /** Returns etcdctl's output for users, roles, leases and the keys attached to a lease. */
-async function administration(server: Server, lease: string): Promise<string[]> {
+async function readAuthAndLeases(server: Server, lease: string): Promise<string[]> {
   const commands = ['user list', 'user get bob', 'role get reader', 'lease list', `lease timetolive ${lease} --keys`];
-  const said: string[] = [];
+  const outputs: string[] = [];
   for (const command of commands) {
     const text = await ctl([...ROOT, ...command.split(' ')], server.endpoint);
     // etcd lists a lease's keys in random order.
     const sorted = text.replace(/(?<=keys\(\[)[^\]]*/, (keys) => keys.split(' ').sort().join(' '));
-    said.push(sorted.replace(/remaining\(\d+s\)/, 'remaining'));
+    outputs.push(sorted.replace(/remaining\(\d+s\)/, 'remaining'));
   }
-  said.push(await ctl(['--user', 'bob:bobpw', 'get', '/app/1'], server.endpoint));
-  return said;
+  outputs.push(await ctl(['--user', 'bob:bobpw', 'get', '/app/1'], server.endpoint));
+  return outputs;
 }
 
 /**
  * Writes keys with history, transactions, a compaction at the revision of a delete, leases, users and roles, and
  * enables authentication. `readable` is the first revision that etcd 3.4 can hash.
  */
-async function fill(server: Server): Promise<{ readable: number; lease: string }> {
+async function populate(server: Server): Promise<{ readable: number; lease: string }> {
   const put = (key: string, value: string, lease = '0') => ({ key: base64(key), value: base64(value), lease });
   const range = (key: string) => ({ key: base64(`${key}/`), range_end: base64(`${key}0`) });
   const { ID: lease } = await post<{ ID: string }>(server, 'lease/grant', { TTL: 5000 });
@@ -115,117 +115,122 @@ async function fill(server: Server): Promise<{ readable: number; lease: string }
 
 describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
   it('round-trips through Roster and back to etcd with the same users, roles, leases and HashKV at every revision', async () => {
-    const first = started(await startEtcd(etcd));
-    const { readable, lease } = await fill(first);
-    const expected = { hashes: await hashes(first, readable), administration: await administration(first, lease) };
+    const first = trackServer(await startEtcd(etcd));
+    const { readable, lease } = await populate(first);
+    const expected = {
+      hashes: await collectHashes(first, readable),
+      administration: await readAuthAndLeases(first, lease),
+    };
     expect(Object.keys(expected.hashes).length).toBeGreaterThan(2);
-    const [fromEtcd, fromRoster] = [join(folder, 'etcd.snap'), join(folder, 'roster.snap')];
+    const [fromEtcd, fromRoster] = [join(directory, 'etcd.snap'), join(directory, 'roster.snap')];
     await ctl([...ROOT, 'snapshot', 'save', fromEtcd], first.endpoint);
     await first.stop();
 
-    const dataDir = join(folder, 'roster');
+    const dataDir = join(directory, 'roster');
     await execute(process.execPath, [rosterMain, 'snapshot', 'restore', fromEtcd, '--data-dir', dataDir]);
-    const roster = started(await startRoster(['--data-dir', dataDir]));
-    const state = async (server: Server) => ({
-      hashes: await hashes(server, readable),
-      administration: await administration(server, lease),
+    const roster = trackServer(await startRoster(['--data-dir', dataDir]));
+    const readState = async (server: Server) => ({
+      hashes: await collectHashes(server, readable),
+      administration: await readAuthAndLeases(server, lease),
     });
-    expect(await state(roster)).toEqual(expected);
+    expect(await readState(roster)).toEqual(expected);
     await ctl([...ROOT, 'snapshot', 'save', fromRoster], roster.endpoint);
 
-    const again = join(folder, 'etcd');
-    await ctl(['snapshot', 'restore', fromRoster, '--data-dir', again]);
-    const second = started(await startEtcd(etcd, ['--data-dir', again]));
-    expect(await state(second)).toEqual(expected);
+    const etcdDataDir = join(directory, 'etcd');
+    await ctl(['snapshot', 'restore', fromRoster, '--data-dir', etcdDataDir]);
+    const second = trackServer(await startEtcd(etcd, ['--data-dir', etcdDataDir]));
+    expect(await readState(second)).toEqual(expected);
     // The server resumes after the last revision and can compact the pages that Roster wrote.
     await ctl([...ROOT, 'put', '/app/1', 'new'], second.endpoint);
     const next = Math.max(...Object.keys(expected.hashes).map(Number)) + 1;
-    expect(Object.keys(await hashes(second, next))).toEqual([String(next)]);
+    expect(Object.keys(await collectHashes(second, next))).toEqual([String(next)]);
     await ctl([...ROOT, 'compaction', String(next), '--physical'], second.endpoint);
     await ctl([...ROOT, 'defrag'], second.endpoint);
     expect(await ctl([...ROOT, 'get', '/app/1'], second.endpoint)).toBe('/app/1\nnew\n');
   });
 
   it("can be restored from a copy of the data directory's database file", async () => {
-    const server = started(await startEtcd(etcd, ['--data-dir', join(folder, 'live')]));
-    const { readable, lease } = await fill(server);
-    const expected = await hashes(server, readable);
-    const users = await administration(server, lease);
+    const server = trackServer(await startEtcd(etcd, ['--data-dir', join(directory, 'live')]));
+    const { readable, lease } = await populate(server);
+    const expected = await collectHashes(server, readable);
+    const users = await readAuthAndLeases(server, lease);
     await server.kill();
-    const db = join(folder, 'db');
-    copyFileSync(join(folder, 'live', 'member', 'snap', 'db'), db);
-    const { hash, revision, totalKeys } = await snapshotStatus(db);
+    const db = join(directory, 'db');
+    copyFileSync(join(directory, 'live', 'member', 'snap', 'db'), db);
+    const { hash, revision, totalKeys } = await readSnapshotStatus(db);
     expect(JSON.parse(await ctl(['snapshot', 'status', db, '-w', 'json']))).toMatchObject({
       hash,
       revision,
       totalKey: totalKeys,
     });
-    const dataDir = join(folder, 'roster');
+    const dataDir = join(directory, 'roster');
     const restore = [rosterMain, 'snapshot', 'restore', db, '--data-dir', dataDir];
     await expect(execute(process.execPath, restore)).rejects.toThrow('--skip-hash-check');
     await execute(process.execPath, [...restore, '--skip-hash-check']);
-    const roster = started(await startRoster(['--data-dir', dataDir]));
+    const roster = trackServer(await startRoster(['--data-dir', dataDir]));
     // The last changes exist only in etcd's log, which is not part of the copy.
-    const actual = await hashes(roster, readable);
-    for (const [at, each] of Object.entries(actual))
-      expect({ at, hash: each }).toEqual({ at, hash: expected[Number(at)] });
-    expect(await administration(roster, lease)).toEqual(users);
+    const actual = await collectHashes(roster, readable);
+    for (const [revision, actualHash] of Object.entries(actual))
+      expect({ at: revision, hash: actualHash }).toEqual({ at: revision, hash: expected[Number(revision)] });
+    expect(await readAuthAndLeases(roster, lease)).toEqual(users);
   });
 });
 
-type Change = (rig: Rig) => void;
+type Change = (rig: RpcHarness) => void;
 
 const KV = '/etcdserverpb.KV';
 const key = fc.integer({ min: 0, max: 30 }).map((i) => `/k/${i}`);
 /** Keys in the reserved range, where the v2 API stores its directories. */
 const reserved = fc.integer({ min: 0, max: 9 }).map((i) => `\0roster/v2/dir/${i}/`);
 const value = fc.integer({ min: 0, max: 9000 }).map((length) => Buffer.alloc(length, 'v'));
-const ignored: Change = () => {};
+const noop: Change = () => {};
 const changes: fc.Arbitrary<Change> = fc.oneof(
   {
     weight: 8,
     arbitrary: fc.tuple(fc.oneof(key, key, reserved), value).map(
       ([k, v]) =>
-        (rig: Rig) =>
+        (rig: RpcHarness) =>
           void rig.call(`${KV}/Put`, { key: k, value: v }),
     ),
   },
   {
     weight: 3,
-    arbitrary: fc.oneof(key, reserved).map((k) => (rig: Rig) => void rig.call(`${KV}/DeleteRange`, { key: k })),
+    arbitrary: fc.oneof(key, reserved).map((k) => (rig: RpcHarness) => void rig.call(`${KV}/DeleteRange`, { key: k })),
   },
-  fc.nat(9).map((ID) => (rig: Rig) => void rig.call('/etcdserverpb.Lease/LeaseGrant', { ID: BigInt(ID), TTL: 100n })),
+  fc
+    .nat(9)
+    .map((ID) => (rig: RpcHarness) => void rig.call('/etcdserverpb.Lease/LeaseGrant', { ID: BigInt(ID), TTL: 100n })),
   fc.tuple(key, fc.nat(9)).map(
     ([k, id]) =>
-      (rig: Rig) =>
+      (rig: RpcHarness) =>
         void rig.call(`${KV}/Put`, { key: k, lease: BigInt(id) }),
   ),
-  fc.nat(9).map((back) => (rig: Rig) => {
+  fc.nat(9).map((back) => (rig: RpcHarness) => {
     rig.call(`${KV}/Compact`, { revision: rig.context.machine.store.revision - back });
   }),
-  fc.string({ minLength: 1 }).map((name) => (rig: Rig) => void rig.call('/etcdserverpb.Auth/RoleAdd', { name })),
-  fc.string({ minLength: 1 }).map((name) => (rig: Rig) => {
+  fc.string({ minLength: 1 }).map((name) => (rig: RpcHarness) => void rig.call('/etcdserverpb.Auth/RoleAdd', { name })),
+  fc.string({ minLength: 1 }).map((name) => (rig: RpcHarness) => {
     rig.call('/etcdserverpb.Auth/UserAdd', { name, options: { no_password: true } });
   }),
-  fc.nat(3).map((id) => (rig: Rig) => {
+  fc.nat(3).map((id) => (rig: RpcHarness) => {
     rig.call('/etcdserverpb.Maintenance/Alarm', { action: 1, memberID: BigInt(id) * 99n, alarm: 2 });
   }),
-  fc.constant(ignored),
+  fc.constant(noop),
 );
 
 describe.skipIf(etcdctl === '')('a Roster snapshot of arbitrary state', () => {
   it('has the same status according to etcdctl', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(changes, { maxLength: 150, size: 'max' }), async (steps) => {
-        const rig = new Rig();
+        const rig = new RpcHarness();
         for (const step of steps) step(rig);
-        const path = join(folder, 'any.snap');
-        writeFileSync(path, await savedSnapshot(rig));
-        const { hash, revision, totalKeys, totalBytes } = await snapshotStatus(path);
-        const said = JSON.parse(await ctl(['snapshot', 'status', path, '-w', 'json']));
-        expect(said).toEqual({ hash, revision, totalKey: totalKeys, totalSize: totalBytes });
+        const path = join(directory, 'any.snap');
+        writeFileSync(path, await downloadSnapshot(rig));
+        const { hash, revision, totalKeys, totalBytes } = await readSnapshotStatus(path);
+        const status = JSON.parse(await ctl(['snapshot', 'status', path, '-w', 'json']));
+        expect(status).toEqual({ hash, revision, totalKey: totalKeys, totalSize: totalBytes });
       }),
-      { numRuns: runs(30) },
+      { numRuns: scaleRuns(30) },
     );
   });
 });

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
-import { snapshotStatus } from '../../../../server/storage/snapshot/status.ts';
-import { contentOf, openRestored, restoreInto } from './restored.ts';
+import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
+import { openRestored, readKeyValues, restoreInto } from './restored.ts';
 
 /**
  * Snapshots in the Roster 0.1 format must always remain restorable. The fixture was saved by that version. It contains
@@ -14,17 +14,17 @@ import { contentOf, openRestored, restoreInto } from './restored.ts';
  */
 const FIXTURE = fileURLToPath(new URL('fixtures/format-1.snap', import.meta.url));
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'roster-format-1-'));
+  directory = mkdtempSync(join(tmpdir(), 'roster-format-1-'));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-const restore = (file: string, skipHashCheck = false) => restoreInto(join(folder, 'data'), file, { skipHashCheck });
+const restore = (file: string, skipHashCheck = false) => restoreInto(join(directory, 'data'), file, { skipHashCheck });
 
 describe('a Roster 0.1 snapshot', () => {
   it('has the status that version 0.1 reported', async () => {
-    expect(await snapshotStatus(FIXTURE)).toMatchObject({
+    expect(await readSnapshotStatus(FIXTURE)).toMatchObject({
       hash: 0x2f4d68e8,
       revision: 12,
       totalKeys: 30,
@@ -36,8 +36,8 @@ describe('a Roster 0.1 snapshot', () => {
 
   it('restores with all its data', async () => {
     expect(await restore(FIXTURE)).toMatchObject({ revision: 12 });
-    const { machine, close } = await openRestored(join(folder, 'data'));
-    expect(contentOf(machine)).toMatchObject({
+    const { machine, close } = await openRestored(join(directory, 'data'));
+    expect(readKeyValues(machine)).toMatchObject({
       '/app/k0': 'value4',
       '/app/k1': 'value5',
       '/app/k2': 'value6',
@@ -61,38 +61,38 @@ describe('a Roster 0.1 snapshot', () => {
 describe('a corrupt Roster 0.1 snapshot', () => {
   const whole = readFileSync(FIXTURE);
   const file = whole.subarray(0, -32);
-  const sealed = (bytes: Buffer) => Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]);
-  const flipped = (at: number) => {
+  const withHash = (bytes: Buffer) => Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]);
+  const flipBit = (at: number) => {
     const copy = Buffer.from(file);
     copy[at]! ^= 1;
     return copy;
   };
   const cases: [string, Buffer, RegExp][] = [
-    ['a flipped bit', Buffer.concat([flipped(700), whole.subarray(-32)]), /SHA-256 mismatch/],
+    ['a flipped bit', Buffer.concat([flipBit(700), whole.subarray(-32)]), /SHA-256 mismatch/],
     ['truncated', whole.subarray(0, 1000), /has no integrity hash/],
     ['an empty file', Buffer.alloc(0), /has no integrity hash|no valid meta page/],
-    ['truncated, with a new hash', sealed(file.subarray(0, 1024)), /the file is truncated in the chunk/],
-    ['a flipped bit, with a new hash', sealed(flipped(700)), /checksum mismatch in/],
-    ['a damaged header', sealed(flipped(20)), /header/],
+    ['truncated, with a new hash', withHash(file.subarray(0, 1024)), /the file is truncated in the chunk/],
+    ['a flipped bit, with a new hash', withHash(flipBit(700)), /checksum mismatch in/],
+    ['a damaged header', withHash(flipBit(20)), /header/],
     [
       'a newer format',
-      sealed(Buffer.concat([file.subarray(0, 8), Buffer.from([0, 0, 0, 2]), file.subarray(12)])),
+      withHash(Buffer.concat([file.subarray(0, 8), Buffer.from([0, 0, 0, 2]), file.subarray(12)])),
       /format 2/,
     ],
-    ['extra bytes at the end', sealed(Buffer.concat([file, Buffer.alloc(512)])), /extra bytes after the trailer/],
+    ['extra bytes at the end', withHash(Buffer.concat([file, Buffer.alloc(512)])), /extra bytes after the trailer/],
   ];
 
   it.each(cases)('is rejected with a reason and leaves no files behind: %s', async (_name, bytes, reason) => {
-    const path = join(folder, 'damaged');
+    const path = join(directory, 'damaged');
     writeFileSync(path, bytes);
     await expect(restore(path)).rejects.toThrow(reason);
-    await expect(snapshotStatus(path)).rejects.toThrow(reason);
-    expect(existsSync(join(folder, 'data'))).toBe(false);
+    await expect(readSnapshotStatus(path)).rejects.toThrow(reason);
+    expect(existsSync(join(directory, 'data'))).toBe(false);
   });
 
   it('requires --skip-hash-check if its hash is missing, and still has its checksums verified', async () => {
-    const path = join(folder, 'bare');
-    writeFileSync(path, flipped(700));
+    const path = join(directory, 'bare');
+    writeFileSync(path, flipBit(700));
     await expect(restore(path)).rejects.toThrow('--skip-hash-check');
     await expect(restore(path, true)).rejects.toThrow(/checksum mismatch in/);
     writeFileSync(path, file);
@@ -100,13 +100,13 @@ describe('a corrupt Roster 0.1 snapshot', () => {
   });
 
   it('is detected regardless of which bit is flipped', async () => {
-    const path = join(folder, 'flipped');
+    const path = join(directory, 'flipped');
     // The first eight bytes identify the format.
     for (let at = 8; at < file.length; at += 7) {
       const bytes = Buffer.from(file);
       bytes[at]! ^= 1 << (at % 8);
-      writeFileSync(path, sealed(bytes));
-      const error = await snapshotStatus(path).then(
+      writeFileSync(path, withHash(bytes));
+      const error = await readSnapshotStatus(path).then(
         () => undefined,
         (reason: unknown) => reason,
       );

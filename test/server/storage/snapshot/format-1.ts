@@ -6,22 +6,27 @@ import { SnapshotFacts } from '../../../../server/storage/snapshot/format.ts';
 const BLOCK_BYTES = 512;
 
 /** Returns the file contents without the trailing hash. */
-export function format1File(facts: SnapshotFacts, pieces: readonly Uint8Array[]): Buffer {
+export function buildFormat1File(facts: SnapshotFacts, chunks: readonly Uint8Array[]): Buffer {
   const body = encode(SnapshotFacts, facts);
-  const start = Buffer.concat([Buffer.from('\x89ROSTER\n', 'latin1'), uint32(1), uint32(body.length), body]);
+  const start = Buffer.concat([
+    Buffer.from('\x89ROSTER\n', 'latin1'),
+    encodeUint32(1),
+    encodeUint32(body.length),
+    body,
+  ]);
   let crc = crc32(start);
-  const parts: Uint8Array[] = [start, uint32(crc)];
-  for (const piece of pieces) {
-    crc = crc32(piece, crc);
-    parts.push(uint32(piece.length), uint32(crc), piece);
+  const parts: Uint8Array[] = [start, encodeUint32(crc)];
+  for (const chunk of chunks) {
+    crc = crc32(chunk, crc);
+    parts.push(encodeUint32(chunk.length), encodeUint32(crc), chunk);
   }
-  const count = uint32(pieces.length);
-  parts.push(uint32(0), uint32(crc32(count, crc)), count);
+  const count = encodeUint32(chunks.length);
+  parts.push(encodeUint32(0), encodeUint32(crc32(count, crc)), count);
   const bytes = Buffer.concat(parts);
   return Buffer.concat([bytes, Buffer.alloc(-bytes.length & (BLOCK_BYTES - 1))]);
 }
 
-function uint32(value: number): Buffer {
+function encodeUint32(value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);
   return bytes;

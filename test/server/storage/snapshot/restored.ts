@@ -5,12 +5,20 @@ import { RosterError } from '../../../../core/errors.ts';
 import type { KvHashResult } from '../../../../core/mvcc/kv-hash.ts';
 import { openStorage } from '../../../../server/member/start/open-storage.ts';
 import type { Storage } from '../../../../server/member/start/storage.ts';
-import { type Restored, type RestoreOptions, restoreSnapshot } from '../../../../server/storage/snapshot/restore.ts';
+import {
+  type RestoreOptions,
+  type RestoreResult,
+  restoreSnapshot,
+} from '../../../../server/storage/snapshot/restore.ts';
 
 const PEER_URL = 'http://127.0.0.1:2390';
 
 /** Restores the snapshot as a new single-member cluster. */
-export function restoreInto(dataDir: string, file: string, more: Partial<RestoreOptions> = {}): Promise<Restored> {
+export function restoreInto(
+  dataDir: string,
+  file: string,
+  overrides: Partial<RestoreOptions> = {},
+): Promise<RestoreResult> {
   return restoreSnapshot({
     file,
     dataDir,
@@ -20,18 +28,18 @@ export function restoreInto(dataDir: string, file: string, more: Partial<Restore
     'initial-advertise-peer-urls': [PEER_URL],
     skipHashCheck: false,
     bumpRevision: 0,
-    ...more,
+    ...overrides,
   });
 }
 
 export function openRestored(dataDir: string): Promise<Storage> {
-  const never = () => {
+  const failIfCalled = () => {
     throw new Error('the directory says who this is');
   };
   return openStorage({
     dataDir,
-    bootstrap: never,
-    founders: never,
+    bootstrap: failIfCalled,
+    founders: failIfCalled,
     forceNewCluster: false,
     limits: {},
     clock: { nowMs: () => 0 },
@@ -40,14 +48,14 @@ export function openRestored(dataDir: string): Promise<Storage> {
 }
 
 /** Returns the current keys and values. */
-export function contentOf({ store }: StateMachine): Record<string, string> {
+export function readKeyValues({ store }: StateMachine): Record<string, string> {
   const read = store.range('\0', '\0', {});
   if (typeof read === 'string') throw new Error(read);
   return Object.fromEntries(read.kvs.map(({ key, value }) => [key, Buffer.from(value).toString()]));
 }
 
 /** Computes HashKV at the current revision. */
-export async function hashOf(machine: StateMachine): Promise<KvHashResult> {
+export async function computeKvHash(machine: StateMachine): Promise<KvHashResult> {
   let hash: KvHashResult | RosterError | undefined;
   machine.hashKeys(0, (result) => {
     hash = result;

@@ -1,8 +1,8 @@
 import type { SnapshotResponse } from '../../../../core/wire/messages.ts';
-import type { Rig, Stream } from '../../api/rpc/rig.ts';
+import type { RpcHarness, Stream } from '../../api/rpc/rig.ts';
 
 /** Collects the messages from a Snapshot stream until it ends. */
-export async function received(rig: Rig, stream: Stream): Promise<SnapshotResponse[]> {
+export async function receiveSnapshot(rig: RpcHarness, stream: Stream): Promise<SnapshotResponse[]> {
   stream.handler.message({});
   while (stream.ended === undefined) {
     rig.settle();
@@ -13,7 +13,7 @@ export async function received(rig: Rig, stream: Stream): Promise<SnapshotRespon
 }
 
 /** Returns the bytes that a Snapshot RPC client would write to a file. */
-export async function savedSnapshot(rig: Rig): Promise<Buffer> {
-  const parts = await received(rig, rig.open('/etcdserverpb.Maintenance/Snapshot'));
+export async function downloadSnapshot(rig: RpcHarness): Promise<Buffer> {
+  const parts = await receiveSnapshot(rig, rig.open('/etcdserverpb.Maintenance/Snapshot'));
   return Buffer.concat(parts.map(({ blob }) => blob));
 }

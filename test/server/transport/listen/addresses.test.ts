@@ -6,25 +6,33 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Actor } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/stage.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
 
-let folder: string;
+let directory: string;
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'roster-listen-'));
+  directory = await mkdtemp(join(tmpdir(), 'roster-listen-'));
 });
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(directory, { recursive: true, force: true }));
 
 const serve = (name: string, args: readonly string[]) =>
-  new Actor(process.execPath, [rosterMain, 'serve', '--name', name, '--data-dir', join(folder, name), ...args]);
+  new TestProcess(process.execPath, [
+    rosterMain,
+    'serve',
+    '--name',
+    name,
+    '--data-dir',
+    join(directory, name),
+    ...args,
+  ]);
 
-type Place = { path: string } | { host: string; port: number };
+type SocketAddress = { path: string } | { host: string; port: number };
 
 /** Returns the `grpc-status` of a Range request over HTTP/2, with or without TLS. */
-function grpcStatus(place: Place, secure: boolean): Promise<string> {
+function fetchGrpcStatus(address: SocketAddress, secure: boolean): Promise<string> {
   const createConnection = () =>
-    secure ? connectTls({ ...place, rejectUnauthorized: false, ALPNProtocols: ['h2'] }) : connect(place);
+    secure ? connectTls({ ...address, rejectUnauthorized: false, ALPNProtocols: ['h2'] }) : connect(address);
   return new Promise((resolve, reject) => {
     const session = http2.connect('http://localhost', { createConnection });
     session.once('error', reject);
@@ -47,7 +55,7 @@ function grpcStatus(place: Place, secure: boolean): Promise<string> {
 describe('client URLs', () => {
   it('can be Unix sockets, and http:// and https:// can share an address', async () => {
     const port = await freePort();
-    const socket = join(folder, 'client.sock');
+    const socket = join(directory, 'client.sock');
     const urls = [
       `http://127.0.0.1:${port}`,
       `https://127.0.0.1:${port}`,
@@ -64,42 +72,42 @@ describe('client URLs', () => {
     ];
     const server = serve('shared', [...args, '--auto-tls']);
     try {
-      await server.says('"msg":"serving clients"');
-      for (const place of [{ host: '127.0.0.1', port }, { path: socket }]) {
+      await server.waitForLog('"msg":"serving clients"');
+      for (const address of [{ host: '127.0.0.1', port }, { path: socket }]) {
         for (const secure of [false, true]) {
-          expect(await grpcStatus(place, secure), JSON.stringify({ place, secure })).toBe('0');
+          expect(await fetchGrpcStatus(address, secure), JSON.stringify({ place: address, secure })).toBe('0');
         }
       }
       expect((await fetch(`http://127.0.0.1:${port}/health`)).status).toBe(200);
       const members = await fetch(`http://127.0.0.1:${port}/v3/cluster/member/list`, { method: 'POST', body: '{}' });
       expect(await members.text()).toContain(`"unixs://${socket}"`);
-      await server.end('SIGTERM');
+      await server.kill('SIGTERM');
       expect(server.child.exitCode).toBe(0);
       expect(existsSync(socket), 'the socket file remains').toBe(false);
     } finally {
-      await server.end('SIGKILL');
+      await server.kill('SIGKILL');
     }
   });
 
   it('can reuse a stale socket file, but not a socket in use or a regular file', async () => {
-    const socket = join(folder, 'left.sock');
+    const socket = join(directory, 'left.sock');
     const args = ['--listen-client-urls', `unix://${socket}`, '--advertise-client-urls', `unix://${socket}`];
     const start = (name: string) => serve(name, [...args, '--listen-peer-urls', 'http://127.0.0.1:0']);
     const first = start('first');
-    await first.says('"msg":"serving clients"');
+    await first.waitForLog('"msg":"serving clients"');
     const second = start('second');
-    expect(await second.gone).toBe(1);
-    expect(second.errors).toContain(`cannot listen on unix://${socket}: address already in use`);
-    await first.end('SIGKILL');
+    expect(await second.exited).toBe(1);
+    expect(second.stderr).toContain(`cannot listen on unix://${socket}: address already in use`);
+    await first.kill('SIGKILL');
     expect(existsSync(socket)).toBe(true);
     const third = start('first');
-    await third.says('"msg":"serving clients"');
-    await third.end('SIGTERM');
+    await third.waitForLog('"msg":"serving clients"');
+    await third.kill('SIGTERM');
 
     await writeFile(socket, 'notes');
     const fourth = start('first');
-    expect(await fourth.gone).toBe(1);
-    expect(fourth.errors).toContain('the file exists and is not a socket');
+    expect(await fourth.exited).toBe(1);
+    expect(fourth.stderr).toContain('the file exists and is not a socket');
     await rm(socket);
   });
 });
@@ -108,10 +116,10 @@ it.each(['unix', 'unixs'])(
   'members connect to each other over %s:// URLs',
   async (scheme) => {
     const names = [`${scheme}-a`, `${scheme}-b`];
-    const urlOf = (name: string) => `${scheme}://${join(folder, `${name}.peer`)}`;
-    const cluster = names.map((name) => `${name}=${urlOf(name)}`).join();
+    const buildPeerUrl = (name: string) => `${scheme}://${join(directory, `${name}.peer`)}`;
+    const cluster = names.map((name) => `${name}=${buildPeerUrl(name)}`).join();
     const members = names.map((name) => {
-      const client = `unix://${join(folder, `${name}.client`)}`;
+      const client = `unix://${join(directory, `${name}.client`)}`;
       return serve(name, [
         '--listen-client-urls',
         client,
@@ -120,19 +128,20 @@ it.each(['unix', 'unixs'])(
         '--initial-cluster',
         cluster,
         '--listen-peer-urls',
-        urlOf(name),
+        buildPeerUrl(name),
         '--initial-advertise-peer-urls',
-        urlOf(name),
+        buildPeerUrl(name),
         '--peer-auto-tls',
       ]);
     });
     try {
-      for (const member of members) await member.says('"msg":"serving clients"');
-      for (const name of names) expect(await grpcStatus({ path: join(folder, `${name}.client`) }, false)).toBe('0');
+      for (const member of members) await member.waitForLog('"msg":"serving clients"');
+      for (const name of names)
+        expect(await fetchGrpcStatus({ path: join(directory, `${name}.client`) }, false)).toBe('0');
     } finally {
-      for (const member of members) await member.end('SIGTERM');
+      for (const member of members) await member.kill('SIGTERM');
     }
-    expect((await readdir(folder)).filter((name) => /\.(?:peer|client)$/.test(name))).toEqual([]);
+    expect((await readdir(directory)).filter((name) => /\.(?:peer|client)$/.test(name))).toEqual([]);
   },
   60_000,
 );

@@ -41,19 +41,19 @@ distinguished_name = d
 [d]
 `;
 
-export class Authority {
+export class TestCa {
   readonly cert: string;
-  readonly #folder: string;
+  readonly #directory: string;
 
   constructor(name: string) {
-    this.#folder = mkdtempSync(join(tmpdir(), 'roster-authority-'));
+    this.#directory = mkdtempSync(join(tmpdir(), 'roster-authority-'));
     for (const [file, text] of [
       ['openssl.cnf', CONFIG],
       ['index.txt', ''],
       ['serial', '1000\n'],
       ['crlnumber', '01\n'],
     ] as const) {
-      writeFileSync(join(this.#folder, file), text);
+      writeFileSync(join(this.#directory, file), text);
     }
     const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', 'ca.key'];
     const extensions = [
@@ -71,7 +71,7 @@ export class Authority {
     const { names = 'IP:127.0.0.1,DNS:localhost', usage = 'serverAuth,clientAuth', start, end } = options;
     const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', 'leaf.key'];
     this.#run(['req', '-config', 'openssl.cnf', '-subj', `/CN=${commonName}`, '-out', 'leaf.csr', ...key]);
-    writeFileSync(join(this.#folder, 'leaf.ext'), `subjectAltName=${names}\nextendedKeyUsage=${usage}\n`);
+    writeFileSync(join(this.#directory, 'leaf.ext'), `subjectAltName=${names}\nextendedKeyUsage=${usage}\n`);
     const dates = [
       ...(start === undefined ? [] : ['-startdate', start]),
       ...(end === undefined ? [] : ['-enddate', end]),
@@ -84,7 +84,7 @@ export class Authority {
   /** Revokes the certificate and returns the revocation list as PEM. */
   revoke(leaf?: Leaf): string {
     if (leaf !== undefined) {
-      writeFileSync(join(this.#folder, 'revoked.pem'), leaf.cert);
+      writeFileSync(join(this.#directory, 'revoked.pem'), leaf.cert);
       this.#run(['ca', '-config', 'openssl.cnf', '-revoke', 'revoked.pem']);
     }
     this.#run(['ca', '-config', 'openssl.cnf', '-gencrl', '-out', 'crl.pem']);
@@ -92,20 +92,20 @@ export class Authority {
   }
 
   remove(): void {
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   #run(args: string[]): void {
-    execFileSync('openssl', args, { cwd: this.#folder, stdio: 'pipe' });
+    execFileSync('openssl', args, { cwd: this.#directory, stdio: 'pipe' });
   }
 
   #read(file: string): string {
-    return readFileSync(join(this.#folder, file), 'utf8');
+    return readFileSync(join(this.#directory, file), 'utf8');
   }
 }
 
 /** A temporary directory for one test's TLS files. */
-export class TlsFolder {
+export class TlsDirectory {
   readonly path = mkdtempSync(join(tmpdir(), 'roster-tls-'));
 
   /** Writes a file and returns its path. */

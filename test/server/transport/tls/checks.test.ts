@@ -4,34 +4,34 @@ import { Duplex } from 'node:stream';
 import { connect as connectTls, type PeerCertificate } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { UsageError } from '../../../../core/util/usage-error.ts';
-import { openSslCiphers } from '../../../../server/config/cipher-suites.ts';
+import { toOpenSslCiphers } from '../../../../server/config/cipher-suites.ts';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import {
-  addressRejection,
+  checkPeerAddress,
+  HOST_LOOKUPS_MAX,
   LOOKUP_TIMEOUT_MS,
-  NAMES_LOOKED_UP_MAX,
 } from '../../../../server/transport/tls/address-check.ts';
-import { elements, readElement, readTime, Tag } from '../../../../server/transport/tls/der.ts';
-import { addressBytes } from '../../../../server/transport/tls/ip-address.ts';
+import { readElement, readElements, readTime, Tag } from '../../../../server/transport/tls/der.ts';
+import { toAddressBytes } from '../../../../server/transport/tls/ip-address.ts';
 import {
+  type ConnectionRejection,
   LINES_MAX,
   PAIRS_MAX,
   REPEAT_INTERVAL_MS,
-  type Refusal,
-  RefusalLog,
+  RejectionLog,
 } from '../../../../server/transport/tls/refusals.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { createTlsServer, type HandshakeLimits } from '../../../../server/transport/tls/tls-server.ts';
 import { CERTIFICATE, PRIVATE_KEY } from '../../../lib/grpc/http2/certificate.ts';
-import { get, recordingLog, until } from './server.ts';
+import { createRecordingLog, get, waitUntil } from './server.ts';
 
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of closing.splice(0)) await close();
+  for (const close of cleanups.splice(0)) await close();
 });
 
 async function openServer(policy: object, limits: Partial<HandshakeLimits> = {}) {
-  const refused: Refusal[] = [];
+  const rejections: ConnectionRejection[] = [];
   const server = createTlsServer({
     tls: new Tls(policy, { own: { cert: CERTIFICATE, key: PRIVATE_KEY } }),
     limits: { handshakeTimeoutMs: 60_000, handshakesMax: 100, handshakePatienceMs: 0, ...limits },
@@ -39,23 +39,23 @@ async function openServer(policy: object, limits: Partial<HandshakeLimits> = {})
       socket.resume();
       socket.end('HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
     },
-    onRefused: (refusal) => refused.push(refusal),
+    onRefused: (rejection) => rejections.push(rejection),
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
   const raw: Socket[] = [];
-  closing.push(() => {
+  cleanups.push(() => {
     for (const socket of raw) socket.destroy();
     return new Promise((resolve) => server.close(resolve));
   });
-  const idle = async () => {
+  const openIdleSocket = async () => {
     const socket = connect(port, '127.0.0.1');
     raw.push(socket);
     socket.on('error', () => {});
     await new Promise((resolve) => socket.once('connect', resolve));
     return socket;
   };
-  return { port, refused, idle };
+  return { port, refused: rejections, idle: openIdleSocket };
 }
 
 describe('handshakes', () => {
@@ -67,7 +67,7 @@ describe('handshakes', () => {
     const firstFlight = new Duplex({ read() {}, write: (hello: Buffer) => void socket.write(hello) });
     const client = connectTls({ socket: firstFlight, maxVersion: 'TLSv1.2' }).on('error', () => {});
     socket.once('data', () => socket.write(alert));
-    await until(() => refused.length > 0);
+    await waitUntil(() => refused.length > 0);
     socket.destroy();
     client.destroy();
     expect(refused[0]!.reason).toMatch(/^the client rejected this member's certificate/);
@@ -105,23 +105,23 @@ describe('handshakes', () => {
   });
 
   it('succeed only with allowed versions and cipher suites', async () => {
-    const suites = openSslCiphers(['TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384']);
+    const suites = toOpenSslCiphers(['TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384']);
     const { port, refused } = await openServer({ maxVersion: 'TLSv1.2', ciphers: suites });
     const ca = CERTIFICATE;
     expect(await get(port, { ca, ciphers: 'ECDHE-ECDSA-AES256-GCM-SHA384' })).toBe(200);
     await expect(get(port, { ca, ciphers: 'ECDHE-ECDSA-AES128-GCM-SHA256' })).rejects.toThrow();
-    await until(() => refused.some(({ reason }) => reason.includes('--cipher-suites')));
+    await waitUntil(() => refused.some(({ reason }) => reason.includes('--cipher-suites')));
     await expect(get(port, { ca, minVersion: 'TLSv1.3' })).rejects.toThrow();
-    await until(() => refused.some(({ reason }) => reason.includes('--tls-min-version')));
+    await waitUntil(() => refused.some(({ reason }) => reason.includes('--tls-min-version')));
   });
 });
 
-describe('RefusalLog', () => {
+describe('RejectionLog', () => {
   const start = () => {
-    const { lines, log } = recordingLog();
+    const { lines, log } = createRecordingLog();
     let now = 0;
-    const refusals = new RefusalLog(log, 'client', () => now);
-    return { lines, refusals, pass: (ms: number) => (now += ms) };
+    const rejections = new RejectionLog(log, 'client', () => now);
+    return { lines, refusals: rejections, pass: (ms: number) => (now += ms) };
   };
 
   it('logs each rejection once, then once per interval with a repeat count', () => {
@@ -150,7 +150,7 @@ describe('RefusalLog', () => {
 
   it('tracks a limited number of rejections and evicts the oldest', () => {
     const { lines, refusals, pass } = start();
-    const logged = (remote: string) => {
+    const addAndCheckLogged = (remote: string) => {
       const before = lines.length;
       refusals.add({ remote, reason: 'x' });
       return lines.length > before;
@@ -158,12 +158,12 @@ describe('RefusalLog', () => {
     // Entries are evicted only by count, so advancing the clock is safe.
     for (let i = 0; i < PAIRS_MAX; i++) {
       if (i % LINES_MAX === 0) pass(REPEAT_INTERVAL_MS);
-      expect(logged(`a${i}`)).toBe(true);
+      expect(addAndCheckLogged(`a${i}`)).toBe(true);
       if (i === 0) refusals.add({ remote: 'a0', reason: 'x' });
     }
     pass(REPEAT_INTERVAL_MS);
-    expect(logged('one more')).toBe(true);
-    expect(logged('a0')).toBe(true);
+    expect(addAndCheckLogged('one more')).toBe(true);
+    expect(addAndCheckLogged('a0')).toBe(true);
     // The repeat count was evicted along with the entry.
     expect(lines.at(-1)).not.toHaveProperty('times-before');
   });
@@ -172,12 +172,12 @@ describe('RefusalLog', () => {
 describe("a member's address", () => {
   const certificate = (subjectaltname: string | undefined) =>
     ({ subject: { CN: 'x' }, ...(subjectaltname && { subjectaltname }) }) as unknown as PeerCertificate;
-  const nowhere = {
-    addressesOf: () => Promise.reject(new Error('none')),
-    namesOf: () => Promise.reject(new Error('none')),
+  const failingResolver = {
+    lookupHost: () => Promise.reject(new Error('none')),
+    lookupAddress: () => Promise.reject(new Error('none')),
   };
-  const check = (remote: string, names: string | undefined, resolver = nowhere as never) =>
-    addressRejection(remote, certificate(names), resolver);
+  const check = (remote: string, names: string | undefined, resolver = failingResolver as never) =>
+    checkPeerAddress(remote, certificate(names), resolver);
 
   it('is accepted if the certificate lists it', async () => {
     expect(await check('10.0.0.1', 'IP Address:10.0.0.2, IP Address:10.0.0.1')).toBeUndefined();
@@ -190,8 +190,9 @@ describe("a member's address", () => {
 
   it('is accepted if a DNS name in the certificate resolves to it or a wildcard matches its reverse lookup', async () => {
     const resolver = {
-      addressesOf: async (name: string) => (name === 'm.example' ? ['fe80::1', '10.0.0.3'] : []),
-      namesOf: async (address: string) => (address === '10.0.0.4' ? ['a.wild.example.', 'b.a.other.example'] : []),
+      lookupHost: async (name: string) => (name === 'm.example' ? ['fe80::1', '10.0.0.3'] : []),
+      lookupAddress: async (address: string) =>
+        address === '10.0.0.4' ? ['a.wild.example.', 'b.a.other.example'] : [],
     } as never;
     expect(await check('10.0.0.3', 'DNS:x.example, DNS:m.example', resolver)).toBeUndefined();
     expect(await check('10.0.0.5', 'DNS:x.example, DNS:m.example', resolver)).toBeDefined();
@@ -202,18 +203,21 @@ describe("a member's address", () => {
   it('is checked with a bounded number of lookups and a timeout', {
     timeout: LOOKUP_TIMEOUT_MS + 60_000,
   }, async () => {
-    let asked = 0;
-    const slow = { addressesOf: () => new Promise(() => asked++), namesOf: () => new Promise(() => {}) } as never;
-    const names = Array.from({ length: NAMES_LOOKED_UP_MAX + 1 }, (_, i) => `DNS:n${i}.example`);
+    let lookups = 0;
+    const slow = {
+      lookupHost: () => new Promise(() => lookups++),
+      lookupAddress: () => new Promise(() => {}),
+    } as never;
+    const names = Array.from({ length: HOST_LOOKUPS_MAX + 1 }, (_, i) => `DNS:n${i}.example`);
     expect(await check('10.0.0.3', names.join(', '), slow)).toBeDefined();
-    expect(asked).toBe(NAMES_LOOKED_UP_MAX);
+    expect(lookups).toBe(HOST_LOOKUPS_MAX);
   });
 
   it('is compared byte by byte', () => {
-    expect(addressBytes('1.2.3.4').toString('hex')).toBe('01020304');
-    expect(addressBytes('::1').toString('hex')).toBe(`${'00'.repeat(15)}01`);
-    expect(addressBytes('2001:DB8::ff00:42:8329').toString('hex')).toBe('20010db8000000000000ff0000428329');
-    expect(addressBytes('1:2:3:4:5:6:7:8').toString('hex')).toBe('00010002000300040005000600070008');
+    expect(toAddressBytes('1.2.3.4').toString('hex')).toBe('01020304');
+    expect(toAddressBytes('::1').toString('hex')).toBe(`${'00'.repeat(15)}01`);
+    expect(toAddressBytes('2001:DB8::ff00:42:8329').toString('hex')).toBe('20010db8000000000000ff0000428329');
+    expect(toAddressBytes('1:2:3:4:5:6:7:8').toString('hex')).toBe('00010002000300040005000600070008');
   });
 });
 
@@ -237,8 +241,8 @@ describe('TLS flags', () => {
   });
 
   it('map Go cipher suite names to OpenSSL names and leave TLS 1.3 suites enabled', () => {
-    expect(openSslCiphers([])).toBeUndefined();
-    const all = openSslCiphers(['TLS_AES_128_GCM_SHA256', 'TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256'])!;
+    expect(toOpenSslCiphers([])).toBeUndefined();
+    const all = toOpenSslCiphers(['TLS_AES_128_GCM_SHA256', 'TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256'])!;
     expect(all.split(':')).toEqual([
       'TLS_AES_256_GCM_SHA384',
       'TLS_CHACHA20_POLY1305_SHA256',
@@ -265,7 +269,7 @@ describe('DER', () => {
   it('rejects truncated data', () => {
     const whole = sequence('82012c', Buffer.alloc(300, 1));
     for (let cut = 1; cut < whole.length; cut++)
-      expect(() => elements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
+      expect(() => readElements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
     expect(() => readElement(Buffer.from([0x30, 0x80, 0, 0]))).toThrow('invalid DER length');
     expect(() => readElement(Buffer.from([0x30, 0x85, 0, 0, 0, 0, 0]))).toThrow('invalid DER length');
   });

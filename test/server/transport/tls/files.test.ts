@@ -1,113 +1,114 @@
 import { rmSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { openTlsFiles, type TlsFiles } from '../../../../server/transport/tls/files.ts';
-import { closeAll, until as settled, startMember } from '../../member/peer/rig.ts';
-import { Authority, hasOpenssl, type Leaf, TlsFolder } from './authority.ts';
-import { recordingLog, until } from './server.ts';
+import { closeAll, pollUntil as settled, startMember } from '../../member/peer/rig.ts';
+import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from './authority.ts';
+import { createRecordingLog, waitUntil } from './server.ts';
 
 /** Tests changing TLS files while they are in use. */
 describe.skipIf(!hasOpenssl)('TLS files', () => {
-  let ours: Authority;
-  let theirs: Authority;
-  const folders: TlsFolder[] = [];
-  const open: TlsFiles[] = [];
+  let ourCa: TestCa;
+  let otherCa: TestCa;
+  const directories: TlsDirectory[] = [];
+  const openFiles: TlsFiles[] = [];
   beforeAll(() => {
-    ours = new Authority('ours');
-    theirs = new Authority('theirs');
+    ourCa = new TestCa('ours');
+    otherCa = new TestCa('theirs');
   });
   afterEach(async () => {
-    for (const files of open.splice(0)) files.close();
+    for (const files of openFiles.splice(0)) files.close();
     await closeAll();
   });
   afterAll(() => {
-    ours.remove();
-    theirs.remove();
-    for (const folder of folders) folder.remove();
+    ourCa.remove();
+    otherCa.remove();
+    for (const directory of directories) directory.remove();
   });
 
   async function start(leaf: Leaf, ca: string, policy = {}) {
-    const folder = new TlsFolder();
-    folders.push(folder);
+    const directory = new TlsDirectory();
+    directories.push(directory);
     const paths = {
-      certFile: folder.write('cert', leaf.cert),
-      keyFile: folder.write('key', leaf.key),
+      certFile: directory.write('cert', leaf.cert),
+      keyFile: directory.write('key', leaf.key),
       dialCertFile: '',
       dialKeyFile: '',
-      caFile: folder.write('ca', ca),
-      crlFile: folder.write('crl', ours.revoke()),
+      caFile: directory.write('ca', ca),
+      crlFile: directory.write('crl', ourCa.revoke()),
     };
-    const { lines, log } = recordingLog();
+    const { lines, log } = createRecordingLog();
     const files = await openTlsFiles(paths, policy, log, 20);
-    open.push(files);
-    const said = (text: string) => lines.filter(({ msg, reason }) => `${msg}: ${String(reason)}`.includes(text));
-    return { folder, files, tls: files.tls, said, lines, paths };
+    openFiles.push(files);
+    const findLogLines = (text: string) =>
+      lines.filter(({ msg, reason }) => `${msg}: ${String(reason)}`.includes(text));
+    return { folder: directory, files, tls: files.tls, said: findLogLines, lines, paths };
   }
 
   it('are ignored if invalid, and the reason is logged once', async () => {
-    const { folder, tls, said, paths } = await start(ours.issue('a'), ours.cert);
+    const { folder, tls, said, paths } = await start(ourCa.issue('a'), ourCa.cert);
     const before = tls.credentials;
-    const next = ours.issue('b');
-    const bad = async (change: () => void, text: string) => {
-      const known = said(text).length;
+    const next = ourCa.issue('b');
+    const expectIgnored = async (change: () => void, text: string) => {
+      const previousCount = said(text).length;
       change();
-      await until(() => said(text).length > known);
+      await waitUntil(() => said(text).length > previousCount);
       // The files are rechecked several times without logging again.
       await new Promise((resolve) => setTimeout(resolve, 100));
-      expect(said(text)).toHaveLength(known + 1);
-      expect(said(text)[known]).toMatchObject({ level: 40 });
+      expect(said(text)).toHaveLength(previousCount + 1);
+      expect(said(text)[previousCount]).toMatchObject({ level: 40 });
       expect(tls.credentials).toBe(before);
     };
-    await bad(
+    await expectIgnored(
       () => folder.write('cert', next.cert),
       `${paths.keyFile}: the private key does not match the certificate in ${paths.certFile}`,
     );
-    await bad(
+    await expectIgnored(
       () => folder.write('cert', next.cert.slice(0, 200)),
       `${paths.certFile}: PEM block 1 (CERTIFICATE) is incomplete`,
     );
-    await bad(() => folder.write('cert', ''), `${paths.certFile}: no certificate found`);
+    await expectIgnored(() => folder.write('cert', ''), `${paths.certFile}: no certificate found`);
     folder.write('cert', next.cert);
-    await bad(() => folder.write('key', ''), `cannot use the TLS file ${paths.keyFile}`);
+    await expectIgnored(() => folder.write('key', ''), `cannot use the TLS file ${paths.keyFile}`);
     folder.write('key', next.key);
     // A truncated bundle would lock out clients of the other CA. An empty bundle would make OpenSSL trust every public
     // CA.
-    const bundle = ours.cert + theirs.cert;
-    await bad(
+    const bundle = ourCa.cert + otherCa.cert;
+    await expectIgnored(
       () => folder.write('ca', bundle.slice(0, bundle.length - 100)),
       `${paths.caFile}: PEM block 2 (CERTIFICATE) is`,
     );
-    await bad(() => folder.write('ca', ''), `${paths.caFile}: no certificate found`);
+    await expectIgnored(() => folder.write('ca', ''), `${paths.caFile}: no certificate found`);
     folder.write('ca', bundle);
-    await bad(() => folder.write('crl', 'x'), `cannot use the TLS file ${paths.crlFile}`);
-    await bad(() => rmSync(paths.crlFile), `${paths.crlFile}: ENOENT`);
-    folder.write('crl', ours.revoke());
-    await until(() => said('TLS files reloaded').length > 0);
+    await expectIgnored(() => folder.write('crl', 'x'), `cannot use the TLS file ${paths.crlFile}`);
+    await expectIgnored(() => rmSync(paths.crlFile), `${paths.crlFile}: ENOENT`);
+    folder.write('crl', ourCa.revoke());
+    await waitUntil(() => said('TLS files reloaded').length > 0);
     expect(tls.credentials.own).toEqual(next);
     expect(tls.credentials.ca).toHaveLength(2);
   });
 
   it('are named in the error if invalid at startup', async () => {
-    const { paths, folder } = await start(ours.issue('a'), ours.cert);
-    const { log } = recordingLog();
-    const opened = (change: object) => openTlsFiles({ ...paths, ...change }, {}, log);
-    await expect(opened({ certFile: '/none' })).rejects.toThrow(/^cannot use the TLS file \/none: ENOENT/);
-    const other = folder.write('other', ours.issue('x').key);
-    await expect(opened({ keyFile: other })).rejects.toThrow(/other: the private key does not match the certificate/);
-    await expect(opened({ crlFile: paths.caFile })).rejects.toThrow(/no X509 CRL block found/);
+    const { paths, folder } = await start(ourCa.issue('a'), ourCa.cert);
+    const { log } = createRecordingLog();
+    const openWith = (change: object) => openTlsFiles({ ...paths, ...change }, {}, log);
+    await expect(openWith({ certFile: '/none' })).rejects.toThrow(/^cannot use the TLS file \/none: ENOENT/);
+    const other = folder.write('other', ourCa.issue('x').key);
+    await expect(openWith({ keyFile: other })).rejects.toThrow(/other: the private key does not match the certificate/);
+    await expect(openWith({ crlFile: paths.caFile })).rejects.toThrow(/no X509 CRL block found/);
   });
 
   it('trigger a warning if the certificate is expired or not yet valid', async () => {
-    const past = ours.issue('past', { start: '20200101000000Z', end: '20210101000000Z' });
-    expect((await start(past, ours.cert)).said('the TLS certificate has expired')).toHaveLength(1);
-    const early = ours.issue('early', { start: '20900101000000Z', end: '20910101000000Z' });
-    expect((await start(early, ours.cert)).said('the TLS certificate is not valid yet')).toHaveLength(1);
+    const past = ourCa.issue('past', { start: '20200101000000Z', end: '20210101000000Z' });
+    expect((await start(past, ourCa.cert)).said('the TLS certificate has expired')).toHaveLength(1);
+    const early = ourCa.issue('early', { start: '20900101000000Z', end: '20910101000000Z' });
+    expect((await start(early, ourCa.cert)).said('the TLS certificate is not valid yet')).toHaveLength(1);
   });
 
   it('take effect on the next peer connection after a change, in both directions', async () => {
-    const demand = { demandCertificate: true, checkAddress: true };
+    const policy = { demandCertificate: true, checkAddress: true };
     const [one, two] = [
-      await start(ours.issue('one'), ours.cert, demand),
-      await start(ours.issue('two'), ours.cert, demand),
+      await start(ourCa.issue('one'), ourCa.cert, policy),
+      await start(ourCa.issue('two'), ourCa.cert, policy),
     ];
     const url = 'https://127.0.0.1:0';
     const members = [
@@ -115,49 +116,49 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
       await startMember(2n, { tls: two.tls, url }),
     ] as const;
     const [first, second] = members;
-    const reach = async () => {
+    const tryConnect = async () => {
       first.transport.setMembers([]);
       first.transport.setMembers([second.address()]);
       const counters = () => first.transport.counters().get(2n)!;
       await settled(() => counters().connections === 2 || counters().dialsFailed > 1);
       return counters().connections === 2;
     };
-    expect(await reach()).toBe(true);
+    expect(await tryConnect()).toBe(true);
     // The accepting side rotates first. The dialing side must then trust the new CA and present a certificate issued by
     // it.
     const replace = async (side: typeof one, change: () => void) => {
       const before = side.said('TLS files reloaded').length;
       change();
-      await until(() => side.said('TLS files reloaded').length > before);
+      await waitUntil(() => side.said('TLS files reloaded').length > before);
     };
-    const [newOne, newTwo] = [theirs.issue('one'), theirs.issue('two')];
+    const [newOne, newTwo] = [otherCa.issue('one'), otherCa.issue('two')];
     await replace(two, () => {
       for (const [name, text] of [
         ['cert', newTwo.cert],
         ['key', newTwo.key],
-        ['ca', theirs.cert],
+        ['ca', otherCa.cert],
       ] as const) {
         two.folder.write(name, text);
       }
     });
-    expect(await reach()).toBe(false);
+    expect(await tryConnect()).toBe(false);
     await replace(one, () => {
       for (const [name, text] of [
         ['cert', newOne.cert],
         ['key', newOne.key],
-        ['ca', theirs.cert],
+        ['ca', otherCa.cert],
       ] as const) {
         one.folder.write(name, text);
       }
     });
-    expect(await reach()).toBe(true);
+    expect(await tryConnect()).toBe(true);
     // Connections to and from a member with a revoked certificate are rejected.
-    await replace(two, () => two.folder.write('crl', theirs.revoke(newOne)));
-    expect(await reach()).toBe(false);
+    await replace(two, () => two.folder.write('crl', otherCa.revoke(newOne)));
+    expect(await tryConnect()).toBe(false);
     expect(second.log.some(({ reason }) => /is revoked$/.test(String(reason)))).toBe(true);
-    await replace(two, () => two.folder.write('crl', ours.revoke()));
-    await replace(one, () => one.folder.write('crl', theirs.revoke(newTwo)));
-    expect(await reach()).toBe(false);
+    await replace(two, () => two.folder.write('crl', ourCa.revoke()));
+    await replace(one, () => one.folder.write('crl', otherCa.revoke(newTwo)));
+    expect(await tryConnect()).toBe(false);
     expect(first.log.some(({ reason }) => /is revoked$/.test(String(reason)))).toBe(true);
   });
 });

@@ -5,23 +5,23 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { openMemberTls } from '../../../../server/transport/tls/member-tls.ts';
-import { makeSelfSigned, selfSignedFiles } from '../../../../server/transport/tls/self-signed.ts';
-import { closeAll, connected, startMember } from '../../member/peer/rig.ts';
-import { hasOpenssl, TlsFolder } from './authority.ts';
-import { get, handshake, recordingLog, startTlsServer } from './server.ts';
+import { createSelfSigned, ensureSelfSignedFiles } from '../../../../server/transport/tls/self-signed.ts';
+import { closeAll, startMember, waitForConnection } from '../../member/peer/rig.ts';
+import { hasOpenssl, TlsDirectory } from './authority.ts';
+import { createRecordingLog, get, handshake, startTlsServer } from './server.ts';
 
 const DAY_MS = 86_400_000;
 const NOW_MS = Math.floor(Date.now() / 1000) * 1000;
-const folders: TlsFolder[] = [];
-const folder = () => folders[folders.push(new TlsFolder()) - 1]!;
+const directories: TlsDirectory[] = [];
+const createTlsDirectory = () => directories[directories.push(new TlsDirectory()) - 1]!;
 afterEach(async () => {
   await closeAll();
-  for (const one of folders.splice(0)) one.remove();
+  for (const directory of directories.splice(0)) directory.remove();
 });
 
 describe('a self-signed certificate', () => {
   it('is valid for the given hosts and years', async () => {
-    const { cert } = await makeSelfSigned(['10.0.0.1', '::1', 'm.example'], 30, NOW_MS);
+    const { cert } = await createSelfSigned(['10.0.0.1', '::1', 'm.example'], 30, NOW_MS);
     const certificate = new X509Certificate(cert);
     expect(certificate.subjectAltName).toBe('IP Address:10.0.0.1, IP Address:0:0:0:0:0:0:0:1, DNS:m.example');
     expect(certificate.checkIP('::1')).toBe('::1');
@@ -29,13 +29,13 @@ describe('a self-signed certificate', () => {
     expect(certificate.checkHost('n.example')).toBeUndefined();
     expect(Date.parse(certificate.validTo)).toBe(NOW_MS + 30 * 365 * DAY_MS);
     expect(certificate.verify(certificate.publicKey)).toBe(true);
-    expect(new X509Certificate((await makeSelfSigned([], 1, NOW_MS)).cert).serialNumber).not.toBe(
+    expect(new X509Certificate((await createSelfSigned([], 1, NOW_MS)).cert).serialNumber).not.toBe(
       certificate.serialNumber,
     );
   });
 
   it.skipIf(!hasOpenssl)('passes strict openssl verification for server and client use', async () => {
-    const path = folder().write('cert', (await makeSelfSigned(['127.0.0.1'], 1, NOW_MS)).cert);
+    const path = createTlsDirectory().write('cert', (await createSelfSigned(['127.0.0.1'], 1, NOW_MS)).cert);
     for (const purpose of ['sslserver', 'sslclient']) {
       const args = ['verify', '-x509_strict', '-purpose', purpose, '-verify_ip', '127.0.0.1', '-CAfile', path, path];
       expect(execFileSync('openssl', args).toString()).toContain(': OK');
@@ -43,25 +43,25 @@ describe('a self-signed certificate', () => {
   });
 
   it('is reused as long as it is valid', async () => {
-    const path = join(folder().path, 'fixtures', 'client');
-    const made = await selfSignedFiles(path, ['127.0.0.1'], 1, NOW_MS);
-    const text = () => readFileSync(made.certFile, 'utf8');
-    const first = text();
-    expect(statSync(made.keyFile).mode & 0o777).toBe(0o600);
-    expect(made.madeUntil?.getTime()).toBe(NOW_MS + 365 * DAY_MS);
-    const again = async (hosts: string[], nowMs: number) =>
-      (await selfSignedFiles(path, hosts, 1, nowMs)).madeUntil !== undefined;
-    expect(await again(['127.0.0.1'], NOW_MS + 363 * DAY_MS)).toBe(false);
-    expect(text()).toBe(first);
-    expect(await again(['127.0.0.1', 'm.example'], NOW_MS)).toBe(true);
-    expect(text()).not.toBe(first);
-    expect(await again(['127.0.0.1'], NOW_MS + 364 * DAY_MS + 1)).toBe(true);
+    const path = join(createTlsDirectory().path, 'fixtures', 'client');
+    const generated = await ensureSelfSignedFiles(path, ['127.0.0.1'], 1, NOW_MS);
+    const readCert = () => readFileSync(generated.certFile, 'utf8');
+    const first = readCert();
+    expect(statSync(generated.keyFile).mode & 0o777).toBe(0o600);
+    expect(generated.madeUntil?.getTime()).toBe(NOW_MS + 365 * DAY_MS);
+    const isRegenerated = async (hosts: string[], nowMs: number) =>
+      (await ensureSelfSignedFiles(path, hosts, 1, nowMs)).madeUntil !== undefined;
+    expect(await isRegenerated(['127.0.0.1'], NOW_MS + 363 * DAY_MS)).toBe(false);
+    expect(readCert()).toBe(first);
+    expect(await isRegenerated(['127.0.0.1', 'm.example'], NOW_MS)).toBe(true);
+    expect(readCert()).not.toBe(first);
+    expect(await isRegenerated(['127.0.0.1'], NOW_MS + 364 * DAY_MS + 1)).toBe(true);
   });
 });
 
 describe('auto-tls', () => {
   it('serves clients with a certificate that persists across restarts', async () => {
-    const dataDir = join(folder().path, 'data');
+    const dataDir = join(createTlsDirectory().path, 'data');
     const seen: string[] = [];
     for (let i = 0; i < 2; i++) {
       const server = await startTlsServer(dataDir, ['--auto-tls']);
@@ -78,18 +78,21 @@ describe('auto-tls', () => {
   });
 
   it('connects members with self-signed certificates', async () => {
-    const { log } = recordingLog();
+    const { log } = createRecordingLog();
     const open = (dataDir: string) => {
       const urls = ['--listen-peer-urls', 'https://127.0.0.1:0', '--data-dir', dataDir];
       return openMemberTls(readServeFlags([...urls, '--peer-auto-tls'], {}), log);
     };
-    const [first, second] = [await open(join(folder().path, 'a')), await open(join(folder().path, 'b'))];
+    const [first, second] = [
+      await open(join(createTlsDirectory().path, 'a')),
+      await open(join(createTlsDirectory().path, 'b')),
+    ];
     try {
       const url = 'https://127.0.0.1:0';
       const one = await startMember(1n, { tls: first.peer!, url });
       const two = await startMember(2n, { tls: second.peer!, url });
       one.transport.setMembers([two.address()]);
-      await connected(one, two);
+      await waitForConnection(one, two);
       expect({ firstClient: first.client, secondClient: second.client }).toEqual({
         firstClient: undefined,
         secondClient: undefined,
@@ -101,7 +104,7 @@ describe('auto-tls', () => {
   });
 
   it('is ignored for http:// URLs and logs a message', async () => {
-    const { lines, log } = recordingLog();
+    const { lines, log } = createRecordingLog();
     const tls = await openMemberTls(
       readServeFlags(['--auto-tls', '--client-cert-auth', '--trusted-ca-file', 'x'], {}),
       log,

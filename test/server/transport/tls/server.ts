@@ -6,10 +6,10 @@ import pino from 'pino';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { startServer } from '../../../../server/programs/serve/serve.ts';
 
-export type Line = Record<string, unknown> & { msg: string };
+export type LogLine = Record<string, unknown> & { msg: string };
 
-export function recordingLog() {
-  const lines: Line[] = [];
+export function createRecordingLog() {
+  const lines: LogLine[] = [];
   const stream = new Writable({
     write: (line: Buffer, _encoding, done) => {
       lines.push(JSON.parse(line.toString()));
@@ -19,12 +19,12 @@ export function recordingLog() {
   return { lines, log: pino({ base: null, level: 'debug' }, stream) };
 }
 
-export async function until(condition: () => boolean): Promise<void> {
+export async function waitUntil(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 export async function startTlsServer(dataDir: string, args: readonly string[]) {
-  const { lines, log } = recordingLog();
+  const { lines, log } = createRecordingLog();
   const urls = ['--listen-client-urls', 'https://127.0.0.1:0', '--advertise-client-urls', 'https://127.0.0.1:0'];
   const flags = readServeFlags(
     ['--data-dir', dataDir, '--listen-peer-urls', 'http://127.0.0.1:0', ...urls, ...args],
@@ -38,12 +38,15 @@ export async function startTlsServer(dataDir: string, args: readonly string[]) {
 /** Sends one request on a new connection. Resolves with the status, or rejects if there is no response. */
 export function get(port: number, options: ConnectionOptions): Promise<number> {
   return new Promise((resolve, reject) => {
-    const wanted = request({ host: '127.0.0.1', port, path: '/version', agent: false, ...options }, (response) => {
-      response.resume();
-      response.on('end', () => resolve(response.statusCode!));
-    });
-    wanted.on('error', reject);
-    wanted.end();
+    const clientRequest = request(
+      { host: '127.0.0.1', port, path: '/version', agent: false, ...options },
+      (response) => {
+        response.resume();
+        response.on('end', () => resolve(response.statusCode!));
+      },
+    );
+    clientRequest.on('error', reject);
+    clientRequest.end();
   });
 }
 

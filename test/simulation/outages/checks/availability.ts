@@ -2,23 +2,23 @@
 import { check } from '../../cluster/violation.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
-import { AGENT_MS, MOMENT_MS, READER_MS, RECONNECT_MS, START_MS, SUPERSEDED_MS, WINDOW_MS } from './bounds.ts';
+import { AGENT_MS, MAJORITY_LOSS_MS, READER_MS, RECONNECT_MS, START_MS, SUPERSEDED_MS, WINDOW_MS } from './bounds.ts';
 import { SingleOutage } from './single-outage.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
 import type { View } from './view.ts';
 
 /** An instance that the reader saw registered and that has been usable and reachable ever since. */
-interface Protected {
+interface ProtectedInstance {
   /** When the instance was last known to be registered. */
   seenMs: number;
   /** When the instance went missing from the list. Undefined while it is listed. */
   lostMs: number | undefined;
 }
 
-export class Availability {
+export class AvailabilityCheck {
   readonly #view: View;
-  readonly #protected = new Map<InstanceTruth, Protected>();
+  readonly #protected = new Map<InstanceTruth, ProtectedInstance>();
   readonly #listed: readonly Stopwatch[];
   readonly #mostLost = new Stopwatch();
   /** Measures how long the reader has had full permissions. */
@@ -91,7 +91,7 @@ export class Availability {
         if (nowMs() - entry.lostMs <= WINDOW_MS) lost.push(truth.instance.port);
       }
     }
-    const text = () => `${view}, although ${lost.join(', ')} are running and reachable`;
+    const formatMessage = () => `${view}, although ${lost.join(', ')} are running and reachable`;
     // Exception: an unmarked instance's expiry is indistinguishable from a removal.
     if (hasNewLoss && view.service.some(({ mayBeUnmarked }) => mayBeUnmarked)) hasNewLoss = false;
     // Exception: a renamed host's two registrations count separately, and one can disappear just before the other
@@ -105,12 +105,12 @@ export class Availability {
     check(
       !hasNewLoss || isCatchingUp || hasTwin || view.service.some(isNewStandby) || ports.length > 0,
       'availability',
-      text,
+      formatMessage,
     );
     // Exception: an expired minority stays removed when the remaining instances are later removed legitimately.
     const isMostLost = lost.length > ports.length && (!hasTwin || ports.length === 0);
     this.#mostLost.update(isMostLost && (hasNewLoss || this.#mostLost.ms >= 0));
-    check(this.#mostLost.ms <= MOMENT_MS, 'availability', text);
+    check(this.#mostLost.ms <= MAJORITY_LOSS_MS, 'availability', formatMessage);
   }
 
   #track(truth: InstanceTruth, listed: Stopwatch): void {

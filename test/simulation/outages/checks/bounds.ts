@@ -14,11 +14,11 @@ export const EXPIRY_MS = TTL_MS + 3_000;
 /** Time for a reader to detect that a held instance is dead: the probe interval with jitter, plus one probe timeout. */
 export const PROBE_MS = 10_000;
 /** How long a majority of a service's instances may be missing. This is long enough for the first probes. */
-export const MOMENT_MS = 3_000;
+export const MAJORITY_LOSS_MS = 3_000;
 /** Expiries within this window count as one event. The design specifies one minute. */
 export const WINDOW_MS = 58_000;
 /** Window within which the leases of simultaneously partitioned agents expire. */
-export const TOGETHER_MS = TTL_MS / 3 + 1_000;
+export const EXPIRY_SPREAD_MS = TTL_MS / 3 + 1_000;
 /** Time for a usable instance to be listed. Flap damping accounts for up to 30 s of this. */
 export const READMISSION_MS = 35_000;
 /** Time for a reader that cannot use the store to report itself as stale. */

@@ -1,48 +1,48 @@
 /** Runs all checks on every list, periodically and whenever the list or the ground truth changes. */
 import type { Fleet } from '../system/fleet.ts';
 import type { Instance } from '../system/instance.ts';
-import { Availability } from './availability.ts';
+import { AvailabilityCheck } from './availability.ts';
 import { checkExact, checkListed } from './convergence.ts';
 import { checkFreshness } from './freshness.ts';
-import { LeasedKeys } from './leased-keys.ts';
+import { LeasedKeyCheck } from './leased-keys.ts';
 import { checkRemovals } from './removal.ts';
 import { Stopwatch } from './stopwatch.ts';
-import { Surplus } from './surplus.ts';
+import { SurplusCheck } from './surplus.ts';
 import { InstanceTruth } from './truth.ts';
 import { listViews, type View } from './view.ts';
 
 const INTERVAL_MS = 250;
 
-interface List {
+interface CheckedList {
   readonly view: View;
   readonly cutOff: Stopwatch;
-  readonly availability: Availability;
-  readonly surplus: Surplus;
+  readonly availability: AvailabilityCheck;
+  readonly surplus: SurplusCheck;
 }
 
 export class Checker {
   readonly truths: readonly InstanceTruth[];
   readonly #fleet: Fleet;
-  readonly #lists: List[] = [];
-  readonly #leasedKeys = new LeasedKeys();
+  readonly #lists: CheckedList[] = [];
+  readonly #leasedKeys = new LeasedKeyCheck();
   /** Measures the time since the last accidental key deletion. */
-  readonly #calm = new Stopwatch();
+  readonly #sinceDeletion = new Stopwatch();
 
   constructor(fleet: Fleet) {
     this.#fleet = fleet;
-    this.truths = fleet.registrars.flatMap((each) =>
-      each.instances.map((instance) => new InstanceTruth(instance, each)),
+    this.truths = fleet.registrars.flatMap((registrar) =>
+      registrar.instances.map((instance) => new InstanceTruth(instance, registrar)),
     );
   }
 
   start(): void {
     for (const reader of this.#fleet.readers) {
-      for (const answer of reader.answers) {
+      for (const answer of reader.results) {
         const lists = listViews(reader, answer, this.truths).map((view) => ({
           view,
           cutOff: new Stopwatch(),
-          availability: new Availability(view),
-          surplus: new Surplus(view),
+          availability: new AvailabilityCheck(view),
+          surplus: new SurplusCheck(view),
         }));
         this.#lists.push(...lists);
         // Run outside the product's call stack, which could swallow a violation.
@@ -80,27 +80,27 @@ export class Checker {
   }
 
   noteDeletion({ includesMarkers }: { includesMarkers: boolean }): void {
-    this.#calm.update(false);
+    this.#sinceDeletion.update(false);
     this.#leasedKeys.noteGap();
     for (const truth of this.truths) truth.noteDeletion(includesMarkers);
     if (includesMarkers) for (const { availability } of this.#lists) availability.forgetAll();
   }
 
-  #check(lists: readonly List[]): void {
+  #check(lists: readonly CheckedList[]): void {
     const { store } = this.#fleet;
     for (const truth of this.truths) truth.update(store);
     this.#leasedKeys.update(store);
-    this.#calm.update(true);
+    this.#sinceDeletion.update(true);
     for (const { view, cutOff, availability, surplus } of lists) {
       const { reader } = view;
       const isReachable = store.isReachableFrom(reader.ip);
-      const isBlind = reader.denial === 'everything' || (reader.denial === 'details' && view.isFiltered);
-      view.connected.update(isReachable && reader.startedMs !== undefined && !isBlind);
+      const isDenied = reader.denial === 'everything' || (reader.denial === 'details' && view.isFiltered);
+      view.connected.update(isReachable && reader.startedMs !== undefined && !isDenied);
       view.refresh();
       availability.check();
       checkRemovals(view);
       surplus.check();
-      checkListed(view, this.#calm.ms);
+      checkListed(view, this.#sinceDeletion.ms);
       checkFreshness(view, cutOff.update(!isReachable).ms);
       this.#leasedKeys.check(view);
     }

@@ -10,13 +10,21 @@ const TOLERANCE_MS = 500;
 /** `cutOffMs` is how long the reader has been cut off from the store, or negative if it is connected. */
 export function checkFreshness({ reader, query, connectedMs }: View, cutOffMs: number): void {
   const name = query.service;
-  const freshness = reader.startedMs === undefined ? undefined : reader.freshnessOf(name);
+  const freshness = reader.startedMs === undefined ? undefined : reader.readFreshness(name);
   if (freshness === undefined) return;
   const { state, confirmedAt } = freshness;
   const ageMs = Date.now() - (confirmedAt?.getTime() ?? 0);
-  const cutOff = () => `${reader.name} has been cut off for ${formatTime(cutOffMs)}`;
-  check(state === 'stale' || cutOffMs < STALE_MS, 'freshness', () => `${cutOff()}, but reports ${name} as current`);
-  check(ageMs >= cutOffMs - TOLERANCE_MS, 'freshness', () => `${cutOff()}, but reports an age of ${formatTime(ageMs)}`);
+  const describeCutOff = () => `${reader.name} has been cut off for ${formatTime(cutOffMs)}`;
+  check(
+    state === 'stale' || cutOffMs < STALE_MS,
+    'freshness',
+    () => `${describeCutOff()}, but reports ${name} as current`,
+  );
+  check(
+    ageMs >= cutOffMs - TOLERANCE_MS,
+    'freshness',
+    () => `${describeCutOff()}, but reports an age of ${formatTime(ageMs)}`,
+  );
   check(
     state === 'current' || reader.denial !== undefined || connectedMs < RECONNECT_MS,
     'convergence',

@@ -8,7 +8,7 @@ import type { Store } from '../system/store.ts';
 import { GUARD_MS, READER_MS, RECONNECT_MS, RETENTION_MS, UNPROVEN_MS } from './bounds.ts';
 import type { View } from './view.ts';
 
-export class LeasedKeys {
+export class LeasedKeyCheck {
   /** When each value was last present in the store, keyed by `<list>:<port>`. */
   readonly #storedMs = new Map<string, number>();
   /** When each `legacy` list last showed the stored key. */

@@ -2,7 +2,7 @@
  * Detects the simplest case, where no exception applies: a single outage of an intact service, followed by recovery.
  */
 import { nowMs } from '../platform/scheduler.ts';
-import { GUARD_MS, READER_MS, RECONNECT_MS, TOGETHER_MS, UNPROVEN_MS } from './bounds.ts';
+import { EXPIRY_SPREAD_MS, GUARD_MS, READER_MS, RECONNECT_MS, UNPROVEN_MS } from './bounds.ts';
 import type { InstanceTruth } from './truth.ts';
 import type { View } from './view.ts';
 
@@ -23,7 +23,7 @@ export class SingleOutage {
     const expiries = members.map(({ leftMs }) => leftMs).filter((ms) => ms >= atMs);
     return (
       this.#view.connectedMs > elapsedMs &&
-      Math.max(...expiries) - Math.min(...expiries) <= TOGETHER_MS &&
+      Math.max(...expiries) - Math.min(...expiries) <= EXPIRY_SPREAD_MS &&
       members.every(({ instance }) => instance.traits.weight !== 0) &&
       members.every(({ usable, instance }) => usable.ms > elapsedMs || instance.traits.holdMs === 0) &&
       this.#view.service.every((truth) => truth.registeredMs < atMs || members.includes(truth))

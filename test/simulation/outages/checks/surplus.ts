@@ -6,7 +6,7 @@ import { READER_MS, RECONNECT_MS } from './bounds.ts';
 import type { InstanceTruth } from './truth.ts';
 import type { View } from './view.ts';
 
-export class Surplus {
+export class SurplusCheck {
   readonly #view: View;
   /**
    * A superset of the instances that existed before the current expiries: every instance registered as of the latest
@@ -57,14 +57,14 @@ export class Surplus {
     if (!view.isWeighted && view.output.weights !== 'hidden') return;
     // Reserves are listed as a group for as long as they form the majority.
     check(
-      held.length === 0 || size <= sizeMax + this.#strangers || 2 * held.length > size,
+      held.length === 0 || size <= sizeMax + this.#extraKeyCount || 2 * held.length > size,
       'surplus',
       () => `${view}, but had only ${sizeMax} instances before`,
     );
 
     const isFull = (isMember: (traits: Traits) => boolean) =>
       registered.filter(({ instance: { traits } }) => traits.weight !== 0 && isMember(traits)).length >=
-      this.#earlier.filter(({ instance }) => isMember(instance.traits)).length + this.#strangers;
+      this.#earlier.filter(({ instance }) => isMember(instance.traits)).length + this.#extraKeyCount;
     for (const truth of this.#held) {
       const { tag, zone } = truth.instance.traits;
       if (!this.#earlier.includes(truth) || !isFull(() => true)) continue;
@@ -72,7 +72,7 @@ export class Surplus {
     }
   }
 
-  get #strangers(): number {
+  get #extraKeyCount(): number {
     return this.#view.query.service === 'db' ? 1 : 0;
   }
 }

@@ -102,7 +102,7 @@ export class InstanceTruth {
   #markerDueMs = Number.NEGATIVE_INFINITY;
   #lacksMarker = false;
   /** Runs while the agent is running or stopping and can use the store. */
-  readonly #audible = new Stopwatch();
+  readonly #canReport = new Stopwatch();
   readonly #storeUp = new Stopwatch();
   /** Whether the agent has yet to write since the store lost its history. */
   #isRewriteDue = false;
@@ -133,9 +133,9 @@ export class InstanceTruth {
 
   update(store: Store): void {
     const { instance, registrar } = this;
-    const link = registrar.linkTo(store);
+    const link = registrar.readLinkState(store);
     const isActive = registrar.agent === 'running' || registrar.agent === 'stopping';
-    const couldTell = link === 'up' && this.#audible.ms >= RECONNECT_MS;
+    const couldReport = link === 'up' && this.#canReport.ms >= RECONNECT_MS;
     if (store.isFull) this.#fullMs = nowMs();
     const hasRoom = nowMs() - this.#fullMs > VERIFY_MS;
     this.connected.update(link === 'up' && registrar.agent === 'running');
@@ -145,7 +145,7 @@ export class InstanceTruth {
     this.hasMarker ||= this.writable.ms >= RECONNECT_MS;
     if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
     this.silent.update(store.isServing && (link === 'down' || !isActive));
-    this.#audible.update(link === 'up' && isActive);
+    this.#canReport.update(link === 'up' && isActive);
     if (this.#storeUp.update(store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
     if (link !== 'down' && isActive && this.removals.has('forgotten')) instance.isForgotten = false;
     this.isMarkerDelayed = store.lag?.prefix === '/_roster/holds/';
@@ -157,7 +157,7 @@ export class InstanceTruth {
         continue;
       }
       const removal = this.removals.get(cause) ?? this.#addRemoval(cause);
-      removal.dueMs ??= this.#findDue(removal, couldTell);
+      removal.dueMs ??= this.#computeDeadline(removal, couldReport);
     }
     this.usable.update(this.removals.size === 0);
   }
@@ -243,7 +243,7 @@ export class InstanceTruth {
     }
     if (twin?.isAlive && (this.removals.size > 0 || this.silent.ms > RECONNECT_MS)) twin.isAmbiguous = true;
     const { host } = successor ?? {};
-    successor?.registered.update(host?.agent === 'running' && host.linkTo(store) === 'up' && !store.isFull);
+    successor?.registered.update(host?.agent === 'running' && host.readLinkState(store) === 'up' && !store.isFull);
     if (!store.isServing) return void this.expired.update(false);
     const isServing = store.get(`/services/${instance.fullName}`) !== undefined;
     if (!isServing && this.serving.ms >= 0) this.leftMs = nowMs();
@@ -263,7 +263,7 @@ export class InstanceTruth {
     if (this.writable.ms < RECONNECT_MS && this.registrar.agent === 'running' && this.silent.ms < 0)
       this.#markerDueMs = nowMs();
     if (this.#lacksMarker || nowMs() - Math.max(this.#markerDueMs, this.registeredMs) <= READER_MS) {
-      const lease = store.leaseOf(`/services/${fullName}`);
+      const lease = store.findLeaseId(`/services/${fullName}`);
       const isUncovered = lease !== undefined && !store.get(`/_roster/holds/instances/${fullName}`)?.includes(lease);
       this.#lacksMarker = isUncovered && this.writable.ms < 0;
     }
@@ -285,22 +285,22 @@ export class InstanceTruth {
     return removal;
   }
 
-  #findDue({ cause, sinceMs, isErased }: Removal, couldTell: boolean): number | undefined {
+  #computeDeadline({ cause, sinceMs, isErased }: Removal, couldReport: boolean): number | undefined {
     const { registrar, successor } = this;
     const dueMs = nowMs() + READER_MS;
     if (cause === 'overdue') return dueMs;
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
     // Exception: an agent that stops while partitioned cannot report its shutdown.
     if (cause === 'stopped')
-      return couldTell && registrar.agent === 'stopped' && !isErased && !this.#isRewriteDue ? dueMs : undefined;
+      return couldReport && registrar.agent === 'stopped' && !isErased && !this.#isRewriteDue ? dueMs : undefined;
     // Exception: a restore brings back keys from the agent's previous run, which remain until their lease expires.
     if (registrar.startedMs > this.#backupMs) return undefined;
     // Exception: a store restart also keeps those keys alive, because it renews all leases.
-    const isOfPreviousRun = [...this.removals.values()].some((each) => each.sinceMs < registrar.startedMs);
+    const isFromPreviousRun = [...this.removals.values()].some((removal) => removal.sinceMs < registrar.startedMs);
     // Exception: when the store is full, an agent cannot get a lease and lets the keys on its previous lease expire.
     const isRenewed = Math.min(this.#storeUp.ms, nowMs() - registrar.startedMs) < EXPIRY_MS;
     if (isRenewed && this.connected.ms > this.writable.ms) return undefined;
-    if (isOfPreviousRun && this.#storeUp.ms < EXPIRY_MS) return undefined;
+    if (isFromPreviousRun && this.#storeUp.ms < EXPIRY_MS) return undefined;
     // Exception: only a new write reveals that a lost marker would have been deleted, and a full store rejects that
     // write.
     if (this.#isRewriteDue && this.connected.ms >= 0) return undefined;

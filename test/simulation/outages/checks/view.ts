@@ -1,7 +1,7 @@
 import { formatQuery, type Output, type Query } from '../outputs/output.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Instance } from '../system/instance.ts';
-import type { Answer, Reader } from '../system/reader.ts';
+import type { QueryResult, Reader } from '../system/reader.ts';
 import { RECONNECT_MS } from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
@@ -28,17 +28,17 @@ export class View {
   /** When the reader last lacked permission to read the markers. */
   uninformedMs = Number.NEGATIVE_INFINITY;
   #currentMs = 0;
-  readonly #answer: Answer;
-  #shown: Answer['ports'];
+  readonly #result: QueryResult;
+  #shown: QueryResult['ports'];
 
-  constructor(reader: Reader, answer: Answer, isWeighted: boolean, truths: readonly InstanceTruth[]) {
+  constructor(reader: Reader, result: QueryResult, isWeighted: boolean, truths: readonly InstanceTruth[]) {
     this.reader = reader;
-    this.output = answer.output;
-    this.query = answer.query;
+    this.output = result.output;
+    this.query = result.query;
     this.isWeighted = isWeighted;
-    this.service = truths.filter(({ instance }) => instance.name === answer.query.service);
-    this.instances = this.service.filter(({ instance }) => this.matches(instance) && !this.#ignores(instance));
-    this.#answer = answer;
+    this.service = truths.filter(({ instance }) => instance.name === result.query.service);
+    this.instances = this.service.filter(({ instance }) => this.matches(instance) && !this.#isIgnored(instance));
+    this.#result = result;
   }
 
   /** Negative if the reader is not connected. */
@@ -63,11 +63,11 @@ export class View {
     if (this.reader.denial === 'holds' || this.reader.denial === 'everything') this.uninformedMs = nowMs();
     if (this.connectedMs >= RECONNECT_MS) this.#currentMs = nowMs();
     else if (this.connectedMs < 0) this.interruptedMs = this.#currentMs;
-    if (this.#shown === this.#answer.ports) return;
-    this.#shown = this.#answer.ports;
+    if (this.#shown === this.#result.ports) return;
+    this.#shown = this.#result.ports;
     this.changedMs = nowMs();
     this.ports = this.#shown?.filter(
-      (port) => !this.service.some(({ instance }) => instance.port === port && this.#ignores(instance)),
+      (port) => !this.service.some(({ instance }) => instance.port === port && this.#isIgnored(instance)),
     );
   }
 
@@ -76,18 +76,18 @@ export class View {
     return `${this.output.name} lists ${formatQuery(this.query)} = [${this.ports?.join(' ') ?? ''}]${weights}`;
   }
 
-  #ignores({ traits }: Instance): boolean {
+  #isIgnored({ traits }: Instance): boolean {
     return this.isWeighted && traits.weight === 0;
   }
 }
 
 /** A weighted result is checked twice: once in full, and once for only the instances that receive traffic. */
-export function listViews(reader: Reader, answer: Answer, truths: readonly InstanceTruth[]): View[] {
-  const [plain, weighted] = [false, true].map((isWeighted) => new View(reader, answer, isWeighted, truths)) as [
+export function listViews(reader: Reader, result: QueryResult, truths: readonly InstanceTruth[]): View[] {
+  const [plain, weighted] = [false, true].map((isWeighted) => new View(reader, result, isWeighted, truths)) as [
     View,
     View,
   ];
-  const { weights } = answer.output;
+  const { weights } = result.output;
   if (weights === 'hidden') return [plain];
   return weights === 'applied' || plain.isFiltered || plain.instances.length === weighted.instances.length
     ? [weighted]

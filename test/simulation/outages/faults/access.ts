@@ -8,7 +8,7 @@ import { grant, revoke } from '../system/users.ts';
 import type { Fault, FaultContext } from './context.ts';
 
 /** Denied clients retry once a minute, with jitter. */
-const NOTICE_MS = 65_000;
+const PERMISSION_RETRY_MS = 65_000;
 
 const READER_DENIALS: readonly (readonly [Denial, prefix: string])[] = [
   ['everything', '/'],
@@ -37,15 +37,15 @@ async function deny(
     context.note(`grant ${user} the permission for ${prefixes}`);
     return grant(client, user, grants);
   });
-  await sleep(NOTICE_MS);
+  await sleep(PERMISSION_RETRY_MS);
 }
 
 export const ACCESS_FAULTS = {
   async denyReaders(context) {
     const [denial, prefix] = context.pick(READER_DENIALS);
-    const grants = READER_GRANTS.filter((each) => each.prefix.startsWith(prefix));
+    const grants = READER_GRANTS.filter((readerGrant) => readerGrant.prefix.startsWith(prefix));
     const denials = context.pickSome(context.fleet.readers).map((reader) =>
-      context.ifFree(reader.answers, async () => {
+      context.runIfUnlocked(reader.results, async () => {
         await deny(context, reader.name, grants, () => {
           reader.denial = denial;
         });
@@ -57,7 +57,7 @@ export const ACCESS_FAULTS = {
 
   async denyAgents(context) {
     const denials = context.pickSome(context.fleet.hosts).map((host) =>
-      context.ifFree(host.instances, async () => {
+      context.runIfUnlocked(host.instances, async () => {
         await deny(context, host.user, AGENT_GRANTS, () => {
           host.isDenied = true;
         });

@@ -11,7 +11,7 @@ import type { Backup } from '../system/store.ts';
 /** Injects a fault and resolves when it has ended. */
 export type Fault = (context: FaultContext) => Promise<void>;
 
-export interface TakenBackup extends Backup {
+export interface RecordedBackup extends Backup {
   readonly takenMs: number;
   /** Drained instances, as `<name>/<id>`. */
   readonly drained: readonly string[];
@@ -31,18 +31,18 @@ export class FaultContext {
   readonly fleet: Fleet;
   readonly checker: Checker;
   readonly prng: Prng;
-  readonly backups: TakenBackup[] = [];
+  readonly backups: RecordedBackup[] = [];
   readonly journal: Journal;
-  readonly #ending: AbortSignal;
+  readonly #endSignal: AbortSignal;
   readonly #locked = new Set<object>();
 
   /** Aborting `endSignal` ends all faults early. */
-  constructor(fleet: Fleet, checker: Checker, prng: Prng, journal: Journal, ending: AbortSignal) {
+  constructor(fleet: Fleet, checker: Checker, prng: Prng, journal: Journal, endSignal: AbortSignal) {
     this.fleet = fleet;
     this.checker = checker;
     this.prng = prng;
     this.journal = journal;
-    this.#ending = ending;
+    this.#endSignal = endSignal;
   }
 
   /** Must be called after every change to the ground truth. */
@@ -56,7 +56,7 @@ export class FaultContext {
    * certain.
    */
   operate(command: (client: Client) => Promise<unknown>): Promise<void> {
-    return this.whenFree(this.fleet.store, () => this.fleet.operate(command));
+    return this.withLock(this.fleet.store, () => this.fleet.operate(command));
   }
 
   pick<T>(items: readonly T[]): T {
@@ -80,15 +80,15 @@ export class FaultContext {
 
   /** Waits for a random duration. */
   wait([minMs, maxMs]: readonly [number, number] = this.pick(DURATIONS_MS)): Promise<void> {
-    return sleep(minMs + this.prng.int(maxMs - minMs), this.#ending);
+    return sleep(minMs + this.prng.int(maxMs - minMs), this.#endSignal);
   }
 
   /** Runs `work` unless another fault is using `target`. */
-  async ifFree(target: object, work: () => Promise<void>): Promise<void> {
-    if (!this.#locked.has(target)) await this.whenFree(target, work);
+  async runIfUnlocked(target: object, work: () => Promise<void>): Promise<void> {
+    if (!this.#locked.has(target)) await this.withLock(target, work);
   }
 
-  async whenFree(target: object, work: () => Promise<void>): Promise<void> {
+  async withLock(target: object, work: () => Promise<void>): Promise<void> {
     while (this.#locked.has(target)) await sleep(LOCK_RETRY_MS);
     this.#locked.add(target);
     await work();

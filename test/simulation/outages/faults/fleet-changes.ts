@@ -11,14 +11,14 @@ import { backUp, restore, STORE_FAULTS } from './store.ts';
 
 const AFTER_EXPIRY_MS = [18_000, 40_000] as const;
 const LONG_MS = [40_000, 150_000] as const;
-const RESTORE = {};
+const RESTORE_LOCK = {};
 
 /** Registers spare instances of a service and later deregisters them. */
 async function scaleUp(context: FaultContext, durationMs?: readonly [number, number]): Promise<void> {
   const { instances } = context.fleet.spareHost;
   const { name } = context.pick(instances);
   const additions = context.pickSome(instances.filter((instance) => instance.name === name)).map((instance) =>
-    context.ifFree(instance, async () => {
+    context.runIfUnlocked(instance, async () => {
       setRegistered(context, instance, true);
       await context.wait(durationMs);
       setRegistered(context, instance, false);
@@ -27,7 +27,7 @@ async function scaleUp(context: FaultContext, durationMs?: readonly [number, num
   await Promise.all(additions);
 }
 
-async function lendAddress(context: FaultContext, host: Host): Promise<void> {
+async function runTenantAtAddress(context: FaultContext, host: Host): Promise<void> {
   const name = `tenant-${host.name}`;
   const tenant = new Host(name, host.ip, context.journal.logger(name), TENANT_USER);
   tenant.writesMarkers = context.prng.int(3) > 0;
@@ -55,7 +55,7 @@ export const FLEET_FAULTS = {
 
   /** Readers first see some instances after a rebuild, and those instances expire soon afterward. */
   scaleUpInRebuild: (context) =>
-    context.ifFree(RESTORE, async () => {
+    context.runIfUnlocked(RESTORE_LOCK, async () => {
       const { hosts, spareHost } = context.fleet;
       const rebuild = STORE_FAULTS.rebuildStore(context);
       const additions = [scaleUp(context, LONG_MS), scaleUp(context, LONG_MS)];
@@ -91,7 +91,7 @@ export const FLEET_FAULTS = {
     await context.wait([500, 40_000]);
     heal();
     for (const instance of host.instances) instance.kill();
-    await lendAddress(context, host);
+    await runTenantAtAddress(context, host);
     for (const instance of host.instances) instance.start();
     context.note(`power on ${host.name}`);
   }),
@@ -102,7 +102,7 @@ export const FLEET_FAULTS = {
    */
   async renameHosts(context) {
     const renames = context.pickSome(context.fleet.hosts).map((host) =>
-      context.ifFree(host, async () => {
+      context.runIfUnlocked(host, async () => {
         if (host.name !== host.user) return;
         const killPrevious = host.rename(`${host.name}b`);
         const onKilled = host.instances.map((instance) => context.checker.findTruth(instance).noteRename());
@@ -119,9 +119,9 @@ export const FLEET_FAULTS = {
 
   /** Restores a backup taken just before or during a removal, possibly while agents are unable to correct it. */
   restoreRemoval: (context) =>
-    context.ifFree(RESTORE, async () => {
+    context.runIfUnlocked(RESTORE_LOCK, async () => {
       const { stopAgents, failChecks, deregisterInstances } = PROCESS_FAULTS;
-      const before = context.backups.at(-1);
+      const backupBefore = context.backups.at(-1);
       const faults = [
         stopAgents,
         retireHosts,
@@ -134,12 +134,12 @@ export const FLEET_FAULTS = {
       const removal = fault(context);
       await context.wait([4_000, 8_000]);
       await backUp(context);
-      const during = context.backups.at(-1);
-      const isOver = fault !== retireHosts && context.prng.int(3) > 0;
-      if (isOver) await removal.then(() => context.wait(AFTER_EXPIRY_MS));
+      const backupDuring = context.backups.at(-1);
+      const waitsForRemoval = fault !== retireHosts && context.prng.int(3) > 0;
+      if (waitsForRemoval) await removal.then(() => context.wait(AFTER_EXPIRY_MS));
       const isolation =
         context.prng.int(2) === 0 ? cutOff(context, context.pickSome(context.fleet.hosts), 'the store') : undefined;
-      await Promise.all([removal, isolation, restore(context, isOver ? during : before)]);
+      await Promise.all([removal, isolation, restore(context, waitsForRemoval ? backupDuring : backupBefore)]);
       await context.wait(AFTER_EXPIRY_MS);
     }),
 } satisfies Record<string, Fault>;

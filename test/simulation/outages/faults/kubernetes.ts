@@ -9,7 +9,7 @@ export const KUBERNETES_FAULTS = {
 
   async restartReplicas(context) {
     const restarts = pickReplicas(context).map((replica) =>
-      context.ifFree(replica, async () => {
+      context.runIfUnlocked(replica, async () => {
         const isGraceful = context.prng.int(2) === 0;
         const stopped = isGraceful ? replica.stop() : replica.kill();
         context.note(`${isGraceful ? 'stop' : 'kill'} ${replica.name}`);

@@ -15,7 +15,9 @@ export function onHosts(fault: (context: FaultContext, host: Host) => Promise<vo
       await host.startAgent();
       context.note(`start the agent of ${host.name}`);
     };
-    await Promise.all(context.pickSome(context.fleet.hosts).map((host) => context.ifFree(host, () => run(host))));
+    await Promise.all(
+      context.pickSome(context.fleet.hosts).map((host) => context.runIfUnlocked(host, () => run(host))),
+    );
   };
 }
 
@@ -23,7 +25,7 @@ export function onHosts(fault: (context: FaultContext, host: Host) => Promise<vo
 export function onInstances(fault: (context: FaultContext, instance: Instance) => Promise<void>): Fault {
   return async (context) => {
     await Promise.all(
-      context.pickInstances().map((instance) => context.ifFree(instance, () => fault(context, instance))),
+      context.pickInstances().map((instance) => context.runIfUnlocked(instance, () => fault(context, instance))),
     );
   };
 }
@@ -102,7 +104,7 @@ export const PROCESS_FAULTS = {
 
   async restartReaders(context) {
     const restarts = context.pickSome(context.fleet.readers).map((reader) =>
-      context.ifFree(reader, async () => {
+      context.runIfUnlocked(reader, async () => {
         reader.kill();
         context.note(`kill ${reader.name}`);
         await context.wait(context.pick([RESTART_MS, RESTART_MS, undefined]));

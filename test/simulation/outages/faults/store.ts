@@ -1,16 +1,16 @@
 /** Store failures, including loss of history. */
 import { nowMs } from '../platform/scheduler.ts';
-import type { Fault, FaultContext, TakenBackup } from './context.ts';
+import type { Fault, FaultContext, RecordedBackup } from './context.ts';
 
 /** Readers recognize the large revision bump as a restore but mistake the small one for a compaction. */
 const [SMALL_BUMP, LARGE_BUMP] = [1_000, 1_000_000_000];
 const LAGGING_PREFIXES = ['/services/', '/catalog/', '/_roster/holds/', '/_roster/overrides/', '/_roster/nodes/'];
 const LAG_MS_MAX = 400;
-const [QUOTA, WATCHES] = [{}, {}];
+const [QUOTA_LOCK, WATCHES_LOCK] = [{}, {}];
 
 function withStoreDown(context: FaultContext, replaceData: () => void): Promise<void> {
   const { store } = context.fleet;
-  return context.ifFree(store, async () => {
+  return context.runIfUnlocked(store, async () => {
     store.kill();
     context.note('kill the store');
     await context.wait();
@@ -23,17 +23,17 @@ function withStoreDown(context: FaultContext, replaceData: () => void): Promise<
 /** Takes a backup. Skipped while any permission is revoked, because a restore would revoke it again. */
 export function backUp(context: FaultContext): Promise<void> {
   const { store, instances, readers, hosts } = context.fleet;
-  return context.ifFree(store, async () => {
+  return context.runIfUnlocked(store, async () => {
     if (readers.some(({ denial }) => denial) || hosts.some(({ isDenied }) => isDenied)) return;
     const drained = instances.filter(({ isDrained }) => isDrained).map(({ fullName }) => fullName);
     context.backups.push({ ...(await store.backUp()), takenMs: nowMs(), drained });
   });
 }
 
-export function restore(context: FaultContext, wanted?: TakenBackup): Promise<void> {
+export function restore(context: FaultContext, preferred?: RecordedBackup): Promise<void> {
   return withStoreDown(context, () => {
     const { fleet, backups, checker } = context;
-    const backup = backups.find((each) => each === wanted) ?? context.pick(backups);
+    const backup = backups.find((candidate) => candidate === preferred) ?? context.pick(backups);
     const bump = context.pick([0, 0, SMALL_BUMP, LARGE_BUMP]);
     fleet.store.restore(backup, bump);
     // Later backups belong to the abandoned history.
@@ -47,7 +47,7 @@ export function restore(context: FaultContext, wanted?: TakenBackup): Promise<vo
 
 export const STORE_FAULTS = {
   freezeStore: (context) =>
-    context.ifFree(context.fleet.store, async () => {
+    context.runIfUnlocked(context.fleet.store, async () => {
       context.fleet.store.freeze();
       context.note('freeze the store');
       await context.wait();
@@ -68,9 +68,9 @@ export const STORE_FAULTS = {
     }),
 
   fillStore: (context) =>
-    context.ifFree(QUOTA, async () => {
+    context.runIfUnlocked(QUOTA_LOCK, async () => {
       const setFull = (isFull: boolean) =>
-        context.whenFree(context.fleet.store, async () => {
+        context.withLock(context.fleet.store, async () => {
           context.fleet.store.isFull = isFull;
           context.note(isFull ? 'fill the store' : 'free space in the store');
         });
@@ -80,7 +80,7 @@ export const STORE_FAULTS = {
     }),
 
   lagWatches: (context) =>
-    context.ifFree(WATCHES, async () => {
+    context.runIfUnlocked(WATCHES_LOCK, async () => {
       const lag = { prefix: context.pick(LAGGING_PREFIXES), ms: 1 + context.prng.int(LAG_MS_MAX) };
       context.fleet.store.lag = lag;
       context.note(`delay the events of ${lag.prefix} by ${lag.ms} ms`);

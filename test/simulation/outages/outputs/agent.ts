@@ -6,11 +6,11 @@ import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { OnDemandCatalog } from '../../../../registrator/catalog/on-demand.ts';
 import type { ServiceLookup } from '../../../../registrator/catalog/service-lookup.ts';
-import { defaultLayouts } from '../../../../registrator/layouts/layouts.ts';
-import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
+import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { prometheusTargets } from '../../../../registrator/serve/prometheus/targets.ts';
+import { prometheusRoutes } from '../../../../registrator/serve/prometheus/targets.ts';
 import { Assignments } from '../../../../registrator/serve/xds/assignments.ts';
 import { ClusterLoadAssignment } from '../../../../registrator/serve/xds/messages.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
@@ -42,16 +42,21 @@ export const AGENT: Program = {
   seesAllServices: true,
   start(context) {
     const { client, log, storage, show } = context;
-    const catalog = new Catalog(client, defaultLayouts(), log, { hold: { storage } });
+    const catalog = new Catalog(client, createDefaultLayouts(), log, { hold: { storage } });
     const nodes = new NodeDirectory(catalog, { client, log });
     nodes.start();
-    askDns(DNS, catalog, context);
-    followXds(catalog, context);
-    const consul = catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { async checkLocal() {} } });
-    const prometheus = prometheusTargets(catalog);
+    watchDns(DNS, catalog, context);
+    watchXds(catalog, context);
+    const consul = createCatalogRoutes({
+      catalog,
+      nodes,
+      waits: new BlockingQueryLimiter(),
+      callers: { async checkLocal() {} },
+    });
+    const prometheus = prometheusRoutes(catalog);
     for (const query of queries) {
-      void blockOnConsul(consul, query, (ports) => show(CONSUL, query, ports));
-      askOnChange(catalog, query, () => scrape(prometheus, query, (ports) => show(PROMETHEUS, query, ports)));
+      void watchConsul(consul, query, (ports) => show(CONSUL, query, ports));
+      queryOnChange(catalog, query, () => scrape(prometheus, query, (ports) => show(PROMETHEUS, query, ports)));
     }
     return () => catalog.freshness;
   },
@@ -63,23 +68,23 @@ export const ON_DEMAND_AGENT: Program = {
   seesAllServices: false,
   start(context) {
     const directory = `${SIMULATED_DIRECTORY}/catalog.d`;
-    const catalog = new OnDemandCatalog(context.client, defaultLayouts(), context.log, { directory });
-    askDns(ON_DEMAND_DNS, catalog, context);
+    const catalog = new OnDemandCatalog(context.client, createDefaultLayouts(), context.log, { directory });
+    watchDns(ON_DEMAND_DNS, catalog, context);
     return () => catalog.freshness;
   },
 };
 
 /** Simulates a client that polls continuously by querying after every change. */
-function askOnChange(catalog: ServiceLookup, { service }: Query, ask: () => Promise<void>): void {
-  const askSoon = coalesce(() => void ask());
-  catalog.subscribe(service, askSoon);
-  askSoon();
+function queryOnChange(catalog: ServiceLookup, { service }: Query, runQuery: () => Promise<void>): void {
+  const scheduleQuery = coalesce(() => void runQuery());
+  catalog.subscribe(service, scheduleQuery);
+  scheduleQuery();
 }
 
-function askDns(output: Output, catalog: ServiceLookup, { show }: ProgramContext): void {
+function watchDns(output: Output, catalog: ServiceLookup, { show }: ProgramContext): void {
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   for (const query of output.queries) {
-    askOnChange(catalog, query, async () => {
+    queryOnChange(catalog, query, async () => {
       const question = { name: `${formatQuery(query)}.service.roster`, type: 'SRV' };
       await zone.prepare(question.name);
       const { rcode, answers } = zone.answer(question);
@@ -89,11 +94,11 @@ function askDns(output: Output, catalog: ServiceLookup, { show }: ProgramContext
   }
 }
 
-function followXds(catalog: ServiceLookup, { show }: ProgramContext): void {
+function watchXds(catalog: ServiceLookup, { show }: ProgramContext): void {
   const assignments = new Assignments(catalog);
   for (const query of XDS.queries) {
     assignments.subscribe(query.service, (name) => {
-      const { endpoints } = decode(ClusterLoadAssignment, assignments.of(name, '')!.value);
+      const { endpoints } = decode(ClusterLoadAssignment, assignments.get(name, '')!.value);
       const ports = endpoints
         .flatMap(({ lb_endpoints }) => lb_endpoints)
         .map(({ endpoint }) => endpoint!.address!.socket_address!.port_value!);
@@ -103,7 +108,7 @@ function followXds(catalog: ServiceLookup, { show }: ProgramContext): void {
 }
 
 /** Uses only blocking queries, so a change that fails to wake a query is never seen. */
-async function blockOnConsul(app: Hono, { service, tag }: Query, show: (ports: number[]) => void): Promise<void> {
+async function watchConsul(app: Hono, { service, tag }: Query, show: (ports: number[]) => void): Promise<void> {
   const path = `/v1/health/service/${service}?passing${tag === undefined ? '' : `&tag=${tag}`}`;
   for (let index = 0; ; ) {
     const response = await app.request(`${path}&index=${index}`);

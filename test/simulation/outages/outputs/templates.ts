@@ -20,7 +20,7 @@ import {
 } from './output.ts';
 
 const NAMES = { addresses: () => [], services: () => [] };
-const NEVER = new AbortController().signal;
+const NEVER_ABORTED = new AbortController().signal;
 
 const compile = (text: string) => compileTemplate('upstream.tmpl', Buffer.from(text), 'go');
 const readPorts = (file: Buffer): number[] =>
@@ -46,7 +46,7 @@ export const KEY_RENDERER: Program = {
     const mirror = new Mirror(client, log, { watch: true, hold: { storage } });
     const render = () => {
       for (const { query, scope, template } of KEY_RESOURCES) {
-        void mirror.snapshot([scope], NEVER, (tree) => {
+        void mirror.snapshot([scope], NEVER_ABORTED, (tree) => {
           show(
             GETS,
             query,
@@ -96,7 +96,7 @@ export const SERVICE_RENDERER: Program = {
       }
       if (!isIncomplete || isLoading) return;
       isLoading = true;
-      void catalog.load(NEVER).then(renderLoaded);
+      void catalog.load(NEVER_ABORTED).then(renderLoaded);
     });
     let isLoading = false;
     const renderLoaded = () => {

@@ -74,8 +74,8 @@ export class Session extends EventEmitter {
     return stream;
   }
 
-  ping(onAnswer: () => void): boolean {
-    this.#pings.push(onAnswer);
+  ping(onAck: () => void): boolean {
+    this.#pings.push(onAck);
     this.#send({ type: 'ping' });
     return true;
   }

@@ -18,7 +18,7 @@ let runSeed = 0;
 const generators = new Map<string, Prng>();
 
 /** Each host has its own generator, so changing one application does not affect the timing of the others. */
-function hostPrng(): Prng {
+function getHostPrng(): Prng {
   const host = currentProcess()?.host ?? '';
   const prng = generators.get(host) ?? new Prng(-(runSeed * 2 ** 16 + (crc32(Buffer.from(host)) % 2 ** 16)));
   generators.set(host, prng);
@@ -32,10 +32,10 @@ export function installPlatform(): void {
   process.hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6));
   // The client library has no logger and emits a process warning for each hold.
   process.emitWarning = () => {};
-  Math.random = () => hostPrng().float();
+  Math.random = () => getHostPrng().float();
   Object.assign(os, { hostname: () => currentProcess().host, networkInterfaces: () => ({}) });
   Object.assign(crypto, {
-    randomBytes: (size: number) => Buffer.from(Array.from({ length: size }, () => hostPrng().int(256))),
+    randomBytes: (size: number) => Buffer.from(Array.from({ length: size }, () => getHostPrng().int(256))),
     randomUUID: () => crypto.randomBytes(16).toString('hex'),
   });
   const connect = (target: ConstructorParameters<typeof Socket>[0]) => new Socket(target);

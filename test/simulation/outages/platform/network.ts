@@ -1,5 +1,5 @@
 /** The simulated network: hosts, listening ports, and partitions that silently drop packets. */
-import { after, nowMs, type Process } from './scheduler.ts';
+import { nowMs, type Process, scheduleKernelTask } from './scheduler.ts';
 
 const LATENCY_MS_MAX = 5;
 /** Interval at which TCP retransmits during a partition. */
@@ -13,7 +13,7 @@ export interface Peer {
   readonly process: Process;
   receive(frame: unknown): void;
   /** Called when the other end closes the connection. */
-  closed(): void;
+  onPeerClosed(): void;
 }
 
 /** Accepts a connection. Returns the server's end if the server reads from it. */
@@ -23,13 +23,13 @@ const partitions = new Set<Partition>();
 const listeners = new Map<string, Listener>();
 
 /** Depends only on the time and the two hosts, so traffic between one pair of hosts does not affect any other. */
-export function latencyMs(from: string, to: string): number {
+export function computeLatencyMs(from: string, to: string): number {
   let hash = nowMs();
   for (const character of from + to) hash = Math.imul(hash ^ character.charCodeAt(0), 0x9e3779b1) >>> 1;
   return 1 + ((hash >>> 8) % LATENCY_MS_MAX);
 }
 
-export const listenerAt = (host: string, port: number): Listener | undefined => listeners.get(`${host}:${port}`);
+export const findListener = (host: string, port: number): Listener | undefined => listeners.get(`${host}:${port}`);
 
 export function resetNetwork(): void {
   partitions.clear();
@@ -70,7 +70,7 @@ export class Pipe {
   send(frame: unknown): void {
     if (this.#isClosed) return;
     this.#queue.push(frame);
-    if (!this.#isFlushDue) this.#flushAfter(latencyMs(...this.#hosts));
+    if (!this.#isFlushDue) this.#flushAfter(computeLatencyMs(...this.#hosts));
   }
 
   /** Discards any frames still waiting for a partition to heal. */
@@ -83,7 +83,7 @@ export class Pipe {
 
   #flushAfter(delayMs: number): void {
     this.#isFlushDue = true;
-    after(delayMs, () => this.#flush());
+    scheduleKernelTask(delayMs, () => this.#flush());
   }
 
   #flush(): void {
@@ -95,7 +95,7 @@ export class Pipe {
       return;
     }
     for (const frame of this.#queue.splice(0)) {
-      to.process.schedule(0, () => (frame === FIN ? to.closed() : to.receive(frame)));
+      to.process.schedule(0, () => (frame === FIN ? to.onPeerClosed() : to.receive(frame)));
     }
   }
 }

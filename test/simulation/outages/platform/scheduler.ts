@@ -17,7 +17,7 @@ export const nowMs = (): number => timeline.nowMs;
 export const currentProcess = (): Process => cpu.running!;
 
 /** Schedules `task` outside any process, like kernel work. */
-export function after(delayMs: number, task: () => void): void {
+export function scheduleKernelTask(delayMs: number, task: () => void): void {
   timeline.after(delayMs, task);
 }
 
@@ -76,25 +76,25 @@ export class Process {
 export function simulate(host: string, main: () => Promise<void>): Promise<void> {
   timeline = new Timeline();
   return new Promise((resolve, reject) => {
-    let isOver = false;
+    let isFinished = false;
     const end = (error?: unknown) => {
-      isOver = true;
+      isFinished = true;
       if (error === undefined) resolve();
       else reject(error);
     };
     const step = () => {
-      if (isOver) return;
+      if (isFinished) return;
       if (timeline.steps > TASKS_MAX) end(new Error(`the run has not ended after ${TASKS_MAX} tasks`));
       else if (!timeline.runUntil(Number.POSITIVE_INFINITY, () => true)) end(new Error('all processes are waiting'));
     };
-    const turn = () => {
-      if (isOver) return;
+    const runTurn = () => {
+      if (isFinished) return;
       for (let i = 0; i < TASKS_PER_TURN; i++) realImmediate(step);
-      realImmediate(turn);
+      realImmediate(runTurn);
     };
     // The handler stays installed until the next run, because already queued callbacks can throw after the first error.
     process.removeAllListeners('uncaughtException').on('uncaughtException', end);
     new Process(host).schedule(0, () => void main().then(() => end()));
-    turn();
+    runTurn();
   });
 }

@@ -1,6 +1,6 @@
 /** The subset of `net.Socket` that clients, health checks and probes use. */
 import { EventEmitter } from 'node:events';
-import { canReach, latencyMs, listenerAt, type Peer, Pipe, RETRANSMIT_MS } from './network.ts';
+import { canReach, computeLatencyMs, findListener, type Peer, Pipe, RETRANSMIT_MS } from './network.ts';
 import { currentProcess } from './scheduler.ts';
 
 interface Target {
@@ -19,9 +19,9 @@ export class Socket extends EventEmitter implements Peer {
 
   constructor(target: Target) {
     super();
-    this.process.schedule(latencyMs(this.process.host, target.host), () => this.#connect(target));
+    this.process.schedule(computeLatencyMs(this.process.host, target.host), () => this.#connect(target));
     if (target.timeout !== undefined) this.setTimeout(target.timeout);
-    target.signal?.addEventListener('abort', () => this.destroy(socketError('ABORT_ERR', target)));
+    target.signal?.addEventListener('abort', () => this.destroy(createSocketError('ABORT_ERR', target)));
   }
 
   send(frame: unknown): void {
@@ -32,7 +32,7 @@ export class Socket extends EventEmitter implements Peer {
     if (!this.destroyed) this.emit('frame', frame);
   }
 
-  closed(): void {
+  onPeerClosed(): void {
     this.destroy();
   }
 
@@ -73,20 +73,20 @@ export class Socket extends EventEmitter implements Peer {
       this.process.schedule(RETRANSMIT_MS, () => this.#connect(target));
       return;
     }
-    const accept = listenerAt(target.host, target.port);
+    const accept = findListener(target.host, target.port);
     if (accept === undefined) {
-      this.destroy(socketError('ECONNREFUSED', target));
+      this.destroy(createSocketError('ECONNREFUSED', target));
       return;
     }
-    const back = new Pipe(target.host, host);
-    back.to = this;
+    const toClient = new Pipe(target.host, host);
+    toClient.to = this;
     this.#out = new Pipe(host, target.host);
-    this.#out.to = accept(back);
+    this.#out.to = accept(toClient);
     this.process.onExit.add(this.#onExit);
     this.emit('connect');
   }
 }
 
-function socketError(code: string, { host, port }: Target): Error {
+function createSocketError(code: string, { host, port }: Target): Error {
   return Object.assign(new Error(`connect ${code} ${host}:${port}`), { code });
 }

@@ -63,7 +63,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   {
     name: 'rewrite-clears-halt',
     patches: [
-      { file: 'model/rollouts/ended-halts', find: 'now?.length !== before.length', replace: 'true' },
+      { file: 'model/rollouts/ended-halts', find: 'current?.length !== previous.length', replace: 'true' },
       { file: DECISIONS, find: 'resumed === undefined ||', replace: 'true ||' },
     ],
     faults: ['put', 'rewrite'],
@@ -106,8 +106,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     patches: [
       {
         file: 'model/rollouts/completion',
-        find: "each.state === 'current' && hasRead(each)",
-        replace: "each.state === 'current'",
+        find: "record.state === 'current' && hasRead(record)",
+        replace: "record.state === 'current'",
       },
     ],
     faults: ['publish', 'put', 'freeze'],

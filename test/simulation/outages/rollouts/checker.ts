@@ -11,9 +11,9 @@ import { STORE_HOST, type Store } from '../system/store.ts';
 import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.ts';
 import type { Operator } from './operator.ts';
 
-const ROOT = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
+const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
 /** Fault-free time after which an instance must have reconnected and repaired its records. */
-const CALM_MS = 25_000;
+const RECOVERY_MS = 25_000;
 const CURE_MS = 5_000;
 
 /** Throws from a separate microtask, because the product would catch an error thrown inside its own callback. */
@@ -35,12 +35,12 @@ export class Checker implements Observer {
   readonly #turns = new Map<Instance, { readonly value: string; isProtected: boolean }>();
   /** For each bad value, how many more serving instances may be restarted with it. */
   readonly #budgets = new Map<string, number>();
-  readonly #troubledMs = new Map<Instance, number>();
+  readonly #lastFaultMs = new Map<Instance, number>();
   readonly #cutOffMs = new Map<Instance, number>();
   /** Per instance: the values it has been started with since boot, and how long it has been waiting for a fix. */
   readonly #tried = new Map<Instance, Set<string>>();
   readonly #uncuredSinceMs = new Map<Instance, number>();
-  #storeTroubledMs = 0;
+  #lastStoreFaultMs = 0;
   #changedMs = 0;
   #hasBaseline = false;
   #wasCompacted = false;
@@ -56,11 +56,14 @@ export class Checker implements Observer {
   onRestart(instance: Instance, value: string): void {
     this.observe();
     if (instance.servingSinceMs === undefined) return;
-    const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -CALM_MS) >= CALM_MS;
+    const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -RECOVERY_MS) >= RECOVERY_MS;
     this.#turns.set(instance, { value, isProtected });
     const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
     // A restore brings back records from earlier processes, which count until their leases expire.
-    const size = Math.max(this.instances.length, this.#wasRestored ? this.#store.count(ROOT + SECTIONS.members) : 0);
+    const size = Math.max(
+      this.instances.length,
+      this.#wasRestored ? this.#store.count(GROUP_PREFIX + SECTIONS.members) : 0,
+    );
     const allowed = countAllowedTurns(this.#policy.maxParallel, size);
     check(
       names.length <= allowed,
@@ -78,7 +81,7 @@ export class Checker implements Observer {
     const value = instance.value!;
     if (isFirst) this.#tried.set(instance, new Set());
     this.#tried.get(instance)!.add(value);
-    if (!isFirst || !this.#hasBaseline || !this.#isCalm(instance)) return;
+    if (!isFirst || !this.#hasBaseline || !this.#isFaultFree(instance)) return;
     check(isGood(value), 'start', () => `${instance.name} boots with ${value} although its group runs good values`);
   }
 
@@ -123,12 +126,12 @@ export class Checker implements Observer {
   /** Must be called periodically, and before and after each fault. */
   observe(): void {
     const now = nowMs();
-    if (!this.#store.isServing || this.isFull) this.#storeTroubledMs = now;
+    if (!this.#store.isServing || this.isFull) this.#lastStoreFaultMs = now;
     for (const instance of this.instances) {
       const { servingSinceMs = now, isFrozen, isBroken, bootedMs } = instance;
       const isCutOff = isFrozen || !canReach(instance.ip, STORE_HOST);
       if (isCutOff) this.#cutOffMs.set(instance, now);
-      if (isCutOff || isBroken) this.#troubledMs.set(instance, now);
+      if (isCutOff || isBroken) this.#lastFaultMs.set(instance, now);
       const turn = this.#turns.get(instance);
       // An unreachable instance's turn expires, and a broken instance's turn ends at its deadline.
       if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
@@ -137,23 +140,23 @@ export class Checker implements Observer {
         this.#turns.delete(instance);
     }
     const anchors = this.instances.filter(
-      (each) => this.#isCalm(each) && now - (each.servingSinceMs ?? now) >= CALM_MS,
+      (instance) => this.#isFaultFree(instance) && now - (instance.servingSinceMs ?? now) >= RECOVERY_MS,
     );
     if (anchors.some(({ value }) => value === this.#operator.values[0])) this.#hasBaseline = true;
-    if (!this.instances.some((instance) => this.#reports(instance))) this.#hasBaseline = false;
+    if (!this.instances.some((instance) => this.#isReporting(instance))) this.#hasBaseline = false;
   }
 
   /** An unhealthy instance restarts without waiting for a turn, because the change may fix it. */
   checkCures(): void {
-    const isHalted = this.#store.count(ROOT + SECTIONS.halts) > 0;
+    const isHalted = this.#store.count(GROUP_PREFIX + SECTIONS.halts) > 0;
     for (const instance of this.instances) {
       const { name, value, isBroken, bootedMs = nowMs() } = instance;
-      const due = this.#operator.findDue(name);
+      const due = this.#operator.findExpectedValue(name);
       const isWaiting =
         isBroken && value !== undefined && !this.#tried.get(instance)!.has(due) && due === this.#operator.values[0];
       const isExcused =
         isHalted ||
-        nowMs() - Math.max(this.#storeTroubledMs, this.#cutOffMs.get(instance) ?? 0) < CALM_MS ||
+        nowMs() - Math.max(this.#lastStoreFaultMs, this.#cutOffMs.get(instance) ?? 0) < RECOVERY_MS ||
         // Before its deadline, an instance may simply be slow to start.
         nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||
         !isGood(due);
@@ -167,12 +170,12 @@ export class Checker implements Observer {
   /** Called after `--wait` succeeds. */
   checkWait(startMs: number, isForCanary: boolean): void {
     // The last poll may have preceded another change.
-    const changedMs = Math.max(this.#changedMs, this.#storeTroubledMs);
+    const changedMs = Math.max(this.#changedMs, this.#lastStoreFaultMs);
     if (changedMs > startMs && nowMs() - changedMs < 1_000) return;
     for (const instance of this.instances) {
       const { name, value, bootedMs = nowMs() } = instance;
-      if (nowMs() - bootedMs < 1_000 || !this.#reports(instance) || !this.#isCalm(instance, 0)) continue;
-      const due = this.#operator.findDue(name);
+      if (nowMs() - bootedMs < 1_000 || !this.#isReporting(instance) || !this.#isFaultFree(instance, 0)) continue;
+      const due = this.#operator.findExpectedValue(name);
       const isAwaited = !isForCanary || this.#operator.isCanary(name);
       check(
         !isAwaited || value === undefined || value === due,
@@ -183,10 +186,10 @@ export class Checker implements Observer {
   }
 
   /** Returns the running, unbroken instances that are not yet in their expected state. */
-  listBehind(): Instance[] {
+  listLagging(): Instance[] {
     return this.instances.filter(({ name, value, isEnabled, isBroken, servingSinceMs }) => {
       if (!isEnabled || isBroken) return false;
-      const due = this.#operator.findDue(name);
+      const due = this.#operator.findExpectedValue(name);
       return isGood(due)
         ? value !== due || servingSinceMs === undefined
         : servingSinceMs !== undefined && value !== due;
@@ -197,11 +200,11 @@ export class Checker implements Observer {
     this.#budgets.set(value, (this.#budgets.get(value) ?? 0) + count);
   }
 
-  #reports({ name }: Instance): boolean {
-    return this.#store.get(ROOT + SECTIONS.members + name) !== undefined;
+  #isReporting({ name }: Instance): boolean {
+    return this.#store.get(GROUP_PREFIX + SECTIONS.members + name) !== undefined;
   }
 
-  #isCalm(instance: Instance, forMs = CALM_MS): boolean {
-    return nowMs() - Math.max(this.#storeTroubledMs, this.#troubledMs.get(instance) ?? 0) >= forMs;
+  #isFaultFree(instance: Instance, forMs = RECOVERY_MS): boolean {
+    return nowMs() - Math.max(this.#lastStoreFaultMs, this.#lastFaultMs.get(instance) ?? 0) >= forMs;
   }
 }

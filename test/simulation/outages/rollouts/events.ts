@@ -15,7 +15,7 @@ import { KEY, type Operator } from './operator.ts';
 const DURATIONS_MS = [5_000, 20_000, 60_000];
 const WAIT_MS = 120_000;
 
-export interface WorldParts {
+export interface RolloutDeps {
   readonly store: Store;
   readonly operator: Operator;
   readonly checker: Checker;
@@ -26,36 +26,36 @@ export interface WorldParts {
   readonly ending: AbortSignal;
 }
 
-export class World {
-  readonly parts: WorldParts;
+export class RolloutContext {
+  readonly deps: RolloutDeps;
   readonly backups: Backup[] = [];
   readonly #busy = new Set<object>();
-  #values = 0;
+  #valueCount = 0;
 
-  constructor(parts: WorldParts) {
-    this.parts = parts;
+  constructor(deps: RolloutDeps) {
+    this.deps = deps;
   }
 
   /** Returns undefined for an empty list. */
   pick<T>(items: readonly T[]): T {
-    return items[this.parts.prng.int(items.length || 1)]!;
+    return items[this.deps.prng.int(items.length || 1)]!;
   }
 
-  newValue(behavior = this.pick(['good', 'good', ...BEHAVIORS])): string {
-    return `${behavior}-${++this.#values}`;
+  createValue(behavior = this.pick(['good', 'good', ...BEHAVIORS])): string {
+    return `${behavior}-${++this.#valueCount}`;
   }
 
   note(text: string): void {
-    this.parts.journal.note('EVENT', text);
-    this.parts.checker.observe();
+    this.deps.journal.note('EVENT', text);
+    this.deps.checker.observe();
   }
 
   pause(): Promise<void> {
-    return sleep(1 + this.parts.prng.int(this.pick(DURATIONS_MS)), this.parts.ending);
+    return sleep(1 + this.deps.prng.int(this.pick(DURATIONS_MS)), this.deps.ending);
   }
 
   /** Runs `work` unless another event is using `target`. */
-  async use(target: object | undefined, work: () => Promise<void>): Promise<void> {
+  async runIfUnlocked(target: object | undefined, work: () => Promise<void>): Promise<void> {
     if (target === undefined || this.#busy.has(target)) return;
     this.#busy.add(target);
     await work();
@@ -64,39 +64,39 @@ export class World {
 
   /** Prefers a restarting instance, because most rules concern restarts. */
   withInstance(work: (instance: Instance) => Promise<void>): Promise<void> {
-    const running = this.parts.instances.filter(({ isEnabled }) => isEnabled);
+    const running = this.deps.instances.filter(({ isEnabled }) => isEnabled);
     const down = running.filter(({ servingSinceMs }) => servingSinceMs === undefined);
-    const instance = this.pick(down.length > 0 && this.parts.prng.int(2) === 0 ? down : running);
-    return this.use(instance, () => work(instance));
+    const instance = this.pick(down.length > 0 && this.deps.prng.int(2) === 0 ? down : running);
+    return this.runIfUnlocked(instance, () => work(instance));
   }
 
   /** `write` resolves to false if it changed nothing. */
   async change(text: string, write: () => Promise<boolean>, isCanary = false): Promise<void> {
-    const { store, operator, checker } = this.parts;
+    const { store, operator, checker } = this.deps;
     let isChanged = false;
-    await this.use(store, async () => {
+    await this.runIfUnlocked(store, async () => {
       isChanged = await write();
       if (!isChanged) return;
       checker.noteChange();
       this.note(text);
     });
-    await this.use(isChanged ? operator : undefined, async () => {
+    await this.runIfUnlocked(isChanged ? operator : undefined, async () => {
       const startMs = nowMs();
       if ((await operator.wait(WAIT_MS, isCanary)) === undefined) checker.checkWait(startMs, isCanary);
     });
   }
 }
 
-export type WorldEvent = (world: World) => Promise<void>;
+export type RolloutEvent = (context: RolloutContext) => Promise<void>;
 
 function withValue(
   name: string,
   write: (operator: Operator, value: string) => Promise<boolean>,
   isCanary = false,
-): WorldEvent {
-  return (world) => {
-    const value = world.newValue();
-    return world.change(`${name} ${value}`, () => write(world.parts.operator, value), isCanary);
+): RolloutEvent {
+  return (context) => {
+    const value = context.createValue();
+    return context.change(`${name} ${value}`, () => write(context.deps.operator, value), isCanary);
   };
 }
 
@@ -104,152 +104,152 @@ export const CHANGES = {
   put: withValue('put', ({ client }, value) => client.put(KEY, value).then(() => true)),
   publish: withValue('publish', (operator, value) => operator.publish(value)),
   canary: withValue('start a canary with', (operator, value) => operator.publish(value, '7fffffff'), true),
-  promote: (world) => world.change('promote', () => world.parts.operator.endCanary(true)),
-  abort: (world) => world.change('abort', () => world.parts.operator.endCanary(false)),
-  rollback: (world) => world.change('roll back', () => world.parts.operator.rollBack()),
-  resume: (world) =>
-    world.change('resume', async () => {
-      const { operator } = world.parts;
+  promote: (context) => context.change('promote', () => context.deps.operator.endCanary(true)),
+  abort: (context) => context.change('abort', () => context.deps.operator.endCanary(false)),
+  rollback: (context) => context.change('roll back', () => context.deps.operator.rollBack()),
+  resume: (context) =>
+    context.change('resume', async () => {
+      const { operator } = context.deps;
       const isHalted = (await operator.readHalts()).length > 0;
       if (isHalted) await operator.resume();
       return isHalted;
     }),
-  rewrite: (world) =>
-    world.use(world.parts.store, async () => {
-      const { operator, checker, store } = world.parts;
+  rewrite: (context) =>
+    context.runIfUnlocked(context.deps.store, async () => {
+      const { operator, checker, store } = context.deps;
       checker.noteRewrite();
       await operator.client.put(KEY, store.get(KEY)!);
-      world.note('write the same value again');
+      context.note('write the same value again');
     }),
-} satisfies Record<string, WorldEvent>;
+} satisfies Record<string, RolloutEvent>;
 
-function withStoreDown(world: World, replaceData: () => void): Promise<void> {
-  const { store } = world.parts;
-  return world.use(store, async () => {
+function withStoreDown(context: RolloutContext, replaceData: () => void): Promise<void> {
+  const { store } = context.deps;
+  return context.runIfUnlocked(store, async () => {
     store.kill();
-    world.note('kill the store');
-    await world.pause();
+    context.note('kill the store');
+    await context.pause();
     replaceData();
-    world.parts.checker.observe();
+    context.deps.checker.observe();
     await store.start();
-    world.note('start the store');
+    context.note('start the store');
   });
 }
 
-async function cutOff(world: World, instances: readonly Instance[]): Promise<void> {
+async function cutOff(context: RolloutContext, instances: readonly Instance[]): Promise<void> {
   const ips = new Set(instances.map(({ ip }) => ip));
   const names = instances.map(({ name }) => name).join(', ');
   const heal = partition((a, b) => ips.has(a) && b === STORE_HOST);
-  world.note(`partition ${names}`);
-  await world.pause();
-  world.note(`heal the partition of ${names}`);
+  context.note(`partition ${names}`);
+  await context.pause();
+  context.note(`heal the partition of ${names}`);
   heal();
 }
 
 export const FAULTS = {
-  kill: (world) =>
-    world.withInstance(async (instance) => {
+  kill: (context) =>
+    context.withInstance(async (instance) => {
       instance.kill();
-      world.note(`kill ${instance.name}`);
-      await world.pause();
+      context.note(`kill ${instance.name}`);
+      await context.pause();
       instance.boot();
     }),
 
-  freeze: (world) =>
-    world.withInstance(async (instance) => {
+  freeze: (context) =>
+    context.withInstance(async (instance) => {
       instance.setFrozen(true);
-      world.note(`freeze ${instance.name}`);
-      await world.pause();
-      world.note(`resume ${instance.name}`);
+      context.note(`freeze ${instance.name}`);
+      await context.pause();
+      context.note(`resume ${instance.name}`);
       instance.setFrozen(false);
     }),
 
-  breakHost: (world) =>
-    world.withInstance(async (instance) => {
+  breakHost: (context) =>
+    context.withInstance(async (instance) => {
       instance.setBroken(true);
-      world.note(`break ${instance.name}`);
-      await sleep(world.pick([10_000, 240_000]), world.parts.ending);
-      world.note(`repair ${instance.name}`);
+      context.note(`break ${instance.name}`);
+      await sleep(context.pick([10_000, 240_000]), context.deps.ending);
+      context.note(`repair ${instance.name}`);
       instance.setBroken(false);
     }),
 
-  partitionOne: (world) => world.withInstance((instance) => cutOff(world, [instance])),
-  partitionMany: (world) =>
+  partitionOne: (context) => context.withInstance((instance) => cutOff(context, [instance])),
+  partitionMany: (context) =>
     cutOff(
-      world,
-      world.parts.instances.filter(() => world.parts.prng.int(4) > 0),
+      context,
+      context.deps.instances.filter(() => context.deps.prng.int(4) > 0),
     ),
 
-  scaleUp: async (world) => {
-    const instance = world.parts.instances.find(({ isEnabled }) => !isEnabled);
-    await world.use(instance, async () => {
+  scaleUp: async (context) => {
+    const instance = context.deps.instances.find(({ isEnabled }) => !isEnabled);
+    await context.runIfUnlocked(instance, async () => {
       instance!.boot();
-      world.note(`add ${instance!.name}`);
+      context.note(`add ${instance!.name}`);
     });
   },
 
-  scaleDown: (world) =>
-    world.withInstance(async (instance) => {
-      if (world.parts.instances.filter(({ isEnabled }) => isEnabled).length < 2) return;
-      world.note(`remove ${instance.name}`);
-      world.parts.checker.noteStop(instance);
+  scaleDown: (context) =>
+    context.withInstance(async (instance) => {
+      if (context.deps.instances.filter(({ isEnabled }) => isEnabled).length < 2) return;
+      context.note(`remove ${instance.name}`);
+      context.deps.checker.noteStop(instance);
       instance.stop();
       await sleep(10_000);
     }),
 
-  restartStore: (world) => withStoreDown(world, () => {}),
+  restartStore: (context) => withStoreDown(context, () => {}),
 
-  freezeStore: (world) =>
-    world.use(world.parts.store, async () => {
-      world.parts.store.freeze();
-      world.note('freeze the store');
-      await world.pause();
-      world.note('resume the store');
-      world.parts.store.resume();
+  freezeStore: (context) =>
+    context.runIfUnlocked(context.deps.store, async () => {
+      context.deps.store.freeze();
+      context.note('freeze the store');
+      await context.pause();
+      context.note('resume the store');
+      context.deps.store.resume();
     }),
 
-  restoreStore: async (world) => {
-    const { store, checker } = world.parts;
-    await world.use(store, async () => void world.backups.push(await store.backUp()));
-    await world.pause();
-    await withStoreDown(world, () => {
-      const backup = world.pick(world.backups);
+  restoreStore: async (context) => {
+    const { store, checker } = context.deps;
+    await context.runIfUnlocked(store, async () => void context.backups.push(await store.backUp()));
+    await context.pause();
+    await withStoreDown(context, () => {
+      const backup = context.pick(context.backups);
       if (backup === undefined) return;
       // Later backups belong to the abandoned history.
-      world.backups.length = world.backups.indexOf(backup) + 1;
-      const bump = world.pick([0, 1_000]);
+      context.backups.length = context.backups.indexOf(backup) + 1;
+      const bump = context.pick([0, 1_000]);
       store.restore(backup, bump);
       checker.noteRestore(bump > 0);
-      world.note(`restore revision ${backup.revision}, and bump it by ${bump}`);
+      context.note(`restore revision ${backup.revision}, and bump it by ${bump}`);
     });
   },
 
-  compact: (world) =>
-    world.use(world.parts.store, async () => {
-      const { store, operator, checker } = world.parts;
+  compact: (context) =>
+    context.runIfUnlocked(context.deps.store, async () => {
+      const { store, operator, checker } = context.deps;
       checker.noteCompaction();
       await operator.client.compact(store.revision).catch(() => {});
-      world.note('compact');
+      context.note('compact');
     }),
 
   /** A full store still accepts a deletion, which changes the environment. */
-  fillStore: (world) =>
-    world.use(world.parts.store, async () => {
-      const { operator, checker } = world.parts;
+  fillStore: (context) =>
+    context.runIfUnlocked(context.deps.store, async () => {
+      const { operator, checker } = context.deps;
       const { client } = operator;
       const setAlarm = (action: number) =>
         client.call(rpcs.alarm, { action, memberID: 1n, alarm: AlarmType.values.NOSPACE });
-      await client.put(`${PREFIX}extra`, world.newValue('good'));
+      await client.put(`${PREFIX}extra`, context.createValue('good'));
       await setAlarm(AlarmAction.values.ACTIVATE);
       checker.noteChange();
       checker.isFull = true;
-      world.note('fill the store');
-      await world.pause();
+      context.note('fill the store');
+      await context.pause();
       await client.delete(`${PREFIX}extra`);
       checker.noteChange();
-      await world.pause();
-      world.note('free space in the store');
+      await context.pause();
+      context.note('free space in the store');
       await setAlarm(AlarmAction.values.DEACTIVATE);
       checker.isFull = false;
     }),
-} satisfies Record<string, WorldEvent>;
+} satisfies Record<string, RolloutEvent>;

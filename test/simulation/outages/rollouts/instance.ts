@@ -109,7 +109,7 @@ export class Instance {
       run.abort();
     };
     const restart = () => {
-      if (this.value === undefined || run.signal.aborted || updater.dueAction === undefined) return;
+      if (this.value === undefined || run.signal.aborted || updater.pendingAction === undefined) return;
       this.#observer.onRestart(this, updater.environment.VALUE!);
       run.abort();
     };
@@ -119,7 +119,7 @@ export class Instance {
     );
     for (let isFirst = true; isLoaded && !isStopping; isFirst = false) {
       run = new AbortController();
-      await this.#runProgram(updater, isFirst, run.signal);
+      await this.#runApplication(updater, isFirst, run.signal);
       if (!run.signal.aborted && !(await updater.recover(1, isFirst))) break;
     }
     await updater.close();
@@ -131,7 +131,7 @@ export class Instance {
   }
 
   /** Resolves when the application crashes or is stopped by `signal`. */
-  async #runProgram(updater: PacedUpdater, isFirst: boolean, signal: AbortSignal): Promise<void> {
+  async #runApplication(updater: PacedUpdater, isFirst: boolean, signal: AbortSignal): Promise<void> {
     const value = updater.environment.VALUE!;
     this.value = value;
     this.#journal.note(this.name, `starts with ${value}`);

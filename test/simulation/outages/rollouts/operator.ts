@@ -5,7 +5,7 @@ import { ProgressReader } from '../../../../client/rollout/progress-reader.ts';
 import { waitForRollout } from '../../../../ctl/commands/releases/wait.ts';
 import { CommandError, type Context } from '../../../../ctl/context/context.ts';
 import { isCanary } from '../../../../model/releases/canary.ts';
-import { canaryKey, configurationKey, releaseKey } from '../../../../model/releases/key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey, formatReleaseKey } from '../../../../model/releases/key-layout.ts';
 import { planEdits, planPromotion, planRollback } from '../../../../model/releases/plan.ts';
 import {
   commit,
@@ -45,19 +45,19 @@ export class Operator {
     return this.#findCanary()?.selects(name) === true;
   }
 
-  findDue(name: string): string {
+  findExpectedValue(name: string): string {
     const canary = this.#findCanary();
     return canary?.selects(name) ? canary.value : this.#server.get(KEY)!;
   }
 
   /** This and the following change methods resolve to false if the configuration's state does not allow the change. */
   publish(value: string, canaryShare?: string): Promise<boolean> {
-    return this.#change(async (now) => {
-      if (now.kind === 'canary' || (canaryShare !== undefined && now.kind === 'unreleased')) return undefined;
-      const draft = { ...AUTHOR, changes: planEdits(now, new Map([[KEY, value]])).changes };
-      if (canaryShare === undefined) return prepareRelease(now, draft);
-      return prepareCanary(now, draft, {
-        canary: { release: getNextRelease(now), upTo: canaryShare },
+    return this.#change(async (current) => {
+      if (current.kind === 'canary' || (canaryShare !== undefined && current.kind === 'unreleased')) return undefined;
+      const draft = { ...AUTHOR, changes: planEdits(current, new Map([[KEY, value]])).changes };
+      if (canaryShare === undefined) return prepareRelease(current, draft);
+      return prepareCanary(current, draft, {
+        canary: { release: getNextRelease(current), upTo: canaryShare },
         names: [],
         size: '',
       });
@@ -65,19 +65,23 @@ export class Operator {
   }
 
   rollBack(): Promise<boolean> {
-    return this.#change(async (now) => {
-      const record = now.kind === 'stable' ? await this.#reader.readRelease(PREFIX, now.record.previous) : undefined;
-      return record && prepareRelease(now, { ...AUTHOR, changes: planRollback(now, record, { force: true }).changes });
+    return this.#change(async (current) => {
+      const record =
+        current.kind === 'stable' ? await this.#reader.readRelease(PREFIX, current.record.previous) : undefined;
+      return (
+        record &&
+        prepareRelease(current, { ...AUTHOR, changes: planRollback(current, record, { force: true }).changes })
+      );
     });
   }
 
   endCanary(isPromoted: boolean): Promise<boolean> {
-    return this.#change(async (now) => {
-      if (now.kind !== 'canary') return undefined;
-      const record = (await this.#reader.readRelease(PREFIX, now.canary.release))!;
+    return this.#change(async (current) => {
+      if (current.kind !== 'canary') return undefined;
+      const record = (await this.#reader.readRelease(PREFIX, current.canary.release))!;
       return isPromoted
-        ? preparePromotion(now, record, planPromotion(now, record, { force: true }).changes)
-        : prepareAbort(now, record);
+        ? preparePromotion(current, record, planPromotion(current, record, { force: true }).changes)
+        : prepareAbort(current, record);
     });
   }
 
@@ -125,16 +129,16 @@ export class Operator {
     }
   }
 
-  async #change(prepare: (now: Configuration) => Promise<Publication | undefined>): Promise<boolean> {
+  async #change(prepare: (current: Configuration) => Promise<Publication | undefined>): Promise<boolean> {
     const publication = await prepare(await this.#reader.readConfiguration(PREFIX));
     return publication !== undefined && commit(this.#store, publication);
   }
 
   #findCanary(): { value: string; selects(name: string): boolean } | undefined {
     const get = (key: string) => this.#server.get(key);
-    const { state } = parseState(PREFIX, get(configurationKey(PREFIX)), get(canaryKey(PREFIX)));
+    const { state } = parseState(PREFIX, get(formatConfigurationKey(PREFIX)), get(formatCanaryKey(PREFIX)));
     if (state.kind !== 'canary') return undefined;
-    const { values, replaces } = parseRelease(get(releaseKey(PREFIX, state.canary.release))!)!;
+    const { values, replaces } = parseRelease(get(formatReleaseKey(PREFIX, state.canary.release))!)!;
     // A hotfix overrides the canary's value.
     if (replaces?.value !== get(KEY)) return undefined;
     return { value: values.value as string, selects: (name) => isCanary(state.canary, PREFIX, { name, labels: {} }) };

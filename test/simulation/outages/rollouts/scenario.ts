@@ -10,11 +10,11 @@ import { nowMs } from '../platform/scheduler.ts';
 import { Store } from '../system/store.ts';
 import type { Task } from '../task.ts';
 import { Checker } from './checker.ts';
-import { CHANGES, FAULTS, World, type WorldEvent } from './events.ts';
+import { CHANGES, FAULTS, RolloutContext, type RolloutEvent } from './events.ts';
 import { Instance } from './instance.ts';
 import { Operator } from './operator.ts';
 
-const EVENTS: Record<string, WorldEvent> = { ...CHANGES, ...FAULTS };
+const EVENTS: Record<string, RolloutEvent> = { ...CHANGES, ...FAULTS };
 
 const WARM_UP_MS = 30_000;
 const EVENTS_MS = 420_000;
@@ -49,9 +49,9 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
     (_, index) => new Instance(index + 1, policy, 500 + prng.int(4_000), checker, journal),
   );
   const ending = new AbortController();
-  const world = new World({ store, operator, checker, instances, prng, journal, ending: ending.signal });
+  const context = new RolloutContext({ store, operator, checker, instances, prng, journal, ending: ending.signal });
   checker.instances = instances;
-  await operator.publish(world.newValue('good'));
+  await operator.publish(context.createValue('good'));
   for (const instance of instances.slice(0, size)) instance.boot(prng.int(2_000));
   setInterval(() => {
     checker.observe();
@@ -59,48 +59,48 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   }, 500);
   await sleep(WARM_UP_MS);
 
-  const pauseMsMax = world.pick(PAUSES_MS_MAX);
+  const pauseMsMax = context.pick(PAUSES_MS_MAX);
   const running: Promise<void>[] = [];
   setTimeout(() => ending.abort(), EVENTS_MS);
   while (!ending.signal.aborted) {
-    running.push(EVENTS[world.pick(names)]!(world));
+    running.push(EVENTS[context.pick(names)]!(context));
     // Events must occur in quick succession to trigger races.
     await sleep(1 + prng.int(prng.int(4) === 0 ? 2_000 : pauseMsMax), ending.signal);
   }
   await Promise.all(running);
-  world.note('all faults have ended');
-  await checkEnd(world);
+  context.note('all faults have ended');
+  await checkEnd(context);
 }
 
-async function checkEnd(world: World): Promise<void> {
-  const { store, operator, checker, instances } = world.parts;
+async function checkEnd(context: RolloutContext): Promise<void> {
+  const { store, operator, checker, instances } = context.deps;
   // Concurrent scale-downs can remove every instance.
   if (!instances.some(({ isEnabled }) => isEnabled)) instances[0]!.boot();
   const converge = async (isDone: () => Promise<boolean>, state: string): Promise<void> => {
     await sleep(QUIET_MS);
     for (const endMs = nowMs() + SETTLE_MS; !(await isDone()); await sleep(5_000)) {
-      const names = checker.listBehind().map(({ name, value }) => `${name} (${value})`);
+      const names = checker.listLagging().map(({ name, value }) => `${name} (${value})`);
       check(nowMs() < endMs, 'convergence', () => `${state}; these instances are behind: ${names.join(', ')}`);
     }
   };
   const isHalted = async () => (await operator.readHalts()).length > 0;
   // An instance does not retry a canary that it failed on; it reports a rejection instead.
   await converge(
-    async () => checker.listBehind().length === 0 || (await isHalted()) || (await operator.isRejected()),
+    async () => checker.listLagging().length === 0 || (await isHalted()) || (await operator.isRejected()),
     'no halt is reported',
   );
 
   // One broken host must not block the others, and a newer change must clear any halt.
-  const broken = instances.filter(({ isEnabled }) => isEnabled).length > 1 && world.pick([true, false]);
+  const broken = instances.filter(({ isEnabled }) => isEnabled).length > 1 && context.pick([true, false]);
   await operator.endCanary(false);
   checker.noteChange();
   await sleep(2 * DEADLINE_MS + QUIET_MS);
   if (broken) instances.find(({ isEnabled }) => isEnabled)!.setBroken(true);
   await sleep(1_000);
-  await operator.publish(world.newValue('good'));
+  await operator.publish(context.createValue('good'));
   checker.noteChange();
-  world.note('publish the final value');
-  await converge(async () => checker.listBehind().length === 0, 'a good change has not arrived');
+  context.note('publish the final value');
+  await converge(async () => checker.listLagging().length === 0, 'a good change has not arrived');
   for (const instance of instances) instance.setBroken(false);
   await sleep(QUIET_MS);
   const error = await operator.wait(SETTLE_MS);

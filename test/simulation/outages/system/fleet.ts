@@ -42,7 +42,7 @@ export class Fleet {
 
   /** `web` runs on three to six hosts, `api` on two, and `cache` and `db` on one. */
   constructor(prng: Prng, journal: Journal, { hasAuth, hasKubernetes }: Features) {
-    const placeWeb = (): Traits => ({
+    const pickWebTraits = (): Traits => ({
       tag: prng.int(3) === 0 ? 'green' : 'blue',
       zone: prng.int(2) === 0 ? 'a' : 'b',
       weight: [0, 1, 1, 1, 5, 5][prng.int(6)]!,
@@ -51,14 +51,14 @@ export class Fleet {
     this.hosts = Array.from({ length: 3 + prng.int(4) }, (_, index) => {
       const number = index + 1;
       const host = addHost(`app-${number}`, number);
-      host.add('web', 8000 + number, { ...placeWeb(), holdMs: number === 3 && prng.int(4) === 0 ? 0 : undefined });
+      host.add('web', 8000 + number, { ...pickWebTraits(), holdMs: number === 3 && prng.int(4) === 0 ? 0 : undefined });
       if (number <= 2) host.add('api', 9000 + number);
       if (number === 2) host.add('cache', 6002, { holdMs: prng.int(3) === 0 ? FIXED_HOLD_MS : undefined });
       if (number === 3) host.add('db', 5003, { tag: 'primary' });
       return host;
     });
     this.spareHost = addHost('spare', 100);
-    for (const port of [8101, 8102, 8103, 8104]) this.spareHost.add('web', port, placeWeb());
+    for (const port of [8101, 8102, 8103, 8104]) this.spareHost.add('web', port, pickWebTraits());
     for (const port of [9101, 9102]) this.spareHost.add('api', port);
     this.spareHost.add('db', 5101, { tag: 'primary' });
     for (const instance of this.spareHost.instances) instance.isDeregistered = true;

@@ -1,10 +1,10 @@
 /** A simulated host that runs instances and the real agent. */
 import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
-import { timedCheck } from '../../../../health-checks/definition.ts';
+import { buildCheck } from '../../../../health-checks/definition.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 import { type StopPolicy, startAgent } from '../../../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../../../registrator/agent/overrides.ts';
-import { defaultLayouts } from '../../../../registrator/layouts/layouts.ts';
+import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import type { Sink } from '../../../../registrator/service/sink.ts';
 import type { Source } from '../../../../registrator/sources/source.ts';
@@ -12,7 +12,7 @@ import { EtcdRegistry } from '../../../../registrator/write/registries/etcd-regi
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
 import { Instance, type Traits } from './instance.ts';
-import type { Link, Registrar } from './registrar.ts';
+import type { LinkState, Registrar } from './registrar.ts';
 import type { Store } from './store.ts';
 import { connect } from './users.ts';
 
@@ -48,7 +48,7 @@ export class Host implements Registrar {
     return instance;
   }
 
-  linkTo(store: Store): Link {
+  readLinkState(store: Store): LinkState {
     if (!store.isReachableFrom(this.ip)) return 'down';
     return this.isDenied ? 'uncertain' : 'up';
   }
@@ -111,7 +111,7 @@ export class Host implements Registrar {
     const stateDir = `${SIMULATED_DIRECTORY}/${hostname}`;
     const reporter = new NodeReporter(client, { node: hostname, role: 'agent', identity: stateDir, ttlSeconds, log });
     const agent = await startAgent(
-      { hostname, layouts: defaultLayouts(), stateDir, ttlSeconds, sources: [source] },
+      { hostname, layouts: createDefaultLayouts(), stateDir, ttlSeconds, sources: [source] },
       {
         registry: new EtcdRegistry(client),
         records: true,
@@ -138,5 +138,5 @@ function toCheckedService(instance: Instance): Service {
       if (!instance.isHealthy) throw new Error('HTTP 503');
     },
   };
-  return { ...instance.toService(), checks: [timedCheck(probe, { interval: CHECK_INTERVAL_MS })] };
+  return { ...instance.toService(), checks: [buildCheck(probe, { interval: CHECK_INTERVAL_MS })] };
 }

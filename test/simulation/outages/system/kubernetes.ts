@@ -3,9 +3,9 @@ import type { Freshness } from '../../../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 import { formatKubernetesWriter } from '../../../../model/fleet/kubernetes-record.ts';
-import { AGENT_DEFAULTS, type AgentParts, startAgent } from '../../../../registrator/agent/agent.ts';
+import { AGENT_DEFAULTS, type AgentDeps, startAgent } from '../../../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../../../registrator/agent/overrides.ts';
-import { defaultLayouts } from '../../../../registrator/layouts/layouts.ts';
+import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
 import { Replica } from '../../../../registrator/replication/replica.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import type { Sink } from '../../../../registrator/service/sink.ts';
@@ -17,7 +17,7 @@ import { canReach } from '../platform/network.ts';
 import { currentProcess, nowMs, Process } from '../platform/scheduler.ts';
 import { CHECK_INTERVAL_MS, TTL_MS } from './host.ts';
 import { Instance } from './instance.ts';
-import type { Link, Registrar } from './registrar.ts';
+import type { LinkState, Registrar } from './registrar.ts';
 import type { Store } from './store.ts';
 import { connect } from './users.ts';
 
@@ -46,7 +46,7 @@ export class Kubernetes implements Registrar {
     return this.replicas.some(({ isRunning }) => isRunning) ? 'running' : 'killed';
   }
 
-  linkTo(store: Store): Link {
+  readLinkState(store: Store): LinkState {
     const renewing = this.replicas.filter(({ isRunning, ip }) => isRunning && store.isReachableFrom(ip));
     const current = renewing.filter(({ ip }) => canReach(ip, API_SERVER_HOST));
     const conditions = `${renewing.map(({ name }) => name)} ${current.map(({ name }) => name)} ${store.isFull}`;
@@ -104,11 +104,18 @@ export class ReplicaPod {
       log,
     });
     const { callTimeoutMs } = AGENT_DEFAULTS;
-    const replicate: AgentParts['replicate'] = (createReconciler) =>
+    const replicate: AgentDeps['replicate'] = (createReconciler) =>
       new Replica({ client, source, createReconciler, reporter, cluster: CLUSTER, ttlSeconds, callTimeoutMs, log });
     const markerWriter = formatKubernetesWriter(CLUSTER);
     const agent = await startAgent(
-      { hostname: CLUSTER, markerWriter, layouts: defaultLayouts(), ttlSeconds, coalesceMs: 0, sources: [source] },
+      {
+        hostname: CLUSTER,
+        markerWriter,
+        layouts: createDefaultLayouts(),
+        ttlSeconds,
+        coalesceMs: 0,
+        sources: [source],
+      },
       { client, log, reporter, replicate },
     );
     const overrides = new OverrideWatch(client, agent, log);

@@ -4,7 +4,7 @@
  */
 import { put } from '../../../../client/kv/txn.ts';
 import { RosterError } from '../../../../core/errors.ts';
-import { aborted, sleep } from '../../../../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../../../../lib/host/wait.ts';
 import { listen } from '../platform/network.ts';
 import { Process } from '../platform/scheduler.ts';
 import { connect } from './users.ts';
@@ -34,7 +34,7 @@ async function lead(): Promise<void> {
       const success = Object.values(LEASED_KEYS).map((key) => put(key, value, lease.id));
       await client
         .txn({ success })
-        .then(() => aborted(lease.lost))
+        .then(() => waitForAbort(lease.lost))
         .finally(() => lease.close());
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;

@@ -11,7 +11,7 @@ import { connect } from './users.ts';
 export type Denial = 'everything' | 'details' | 'holds';
 
 /** The latest result of one query on one output. */
-export interface Answer {
+export interface QueryResult {
   readonly output: Output;
   readonly query: Query;
   /** Undefined until the first result after the most recent start. */
@@ -23,12 +23,12 @@ export class Reader {
   readonly name: string;
   readonly ip: string;
   readonly program: Program;
-  readonly answers: readonly Answer[];
+  readonly results: readonly QueryResult[];
   /** Undefined while the reader is not running. */
   startedMs: number | undefined;
   /** Remains set until the reader must have noticed that the permission was restored. */
   denial: Denial | undefined;
-  freshnessOf: ReadFreshness = () => undefined;
+  readFreshness: ReadFreshness = () => undefined;
   readonly #journal: Journal;
   #process: Process | undefined;
   #saved: string | undefined;
@@ -37,7 +37,7 @@ export class Reader {
     this.name = program.name;
     this.ip = ip;
     this.program = program;
-    this.answers = program.outputs.flatMap((output) =>
+    this.results = program.outputs.flatMap((output) =>
       output.queries.map((query) => ({ output, query, ports: undefined, onChange() {} })),
     );
     this.#journal = journal;
@@ -45,7 +45,7 @@ export class Reader {
 
   async start(): Promise<void> {
     this.#process = new Process(this.ip);
-    this.freshnessOf = await this.#process.call(() =>
+    this.readFreshness = await this.#process.call(() =>
       this.program.start({
         client: connect(this.name),
         log: this.#journal.logger(this.name),
@@ -55,7 +55,7 @@ export class Reader {
             this.#saved = JSON.stringify(state);
           },
         },
-        show: (output, query, ports) => this.#show(output, query, ports),
+        show: (output, query, ports) => this.#recordResult(output, query, ports),
       }),
     );
     this.startedMs = nowMs();
@@ -64,16 +64,16 @@ export class Reader {
   kill(): void {
     this.#process?.kill();
     this.startedMs = undefined;
-    for (const answer of this.answers) answer.ports = undefined;
+    for (const result of this.results) result.ports = undefined;
   }
 
-  #show(output: Output, query: Query, unsorted: readonly number[]): void {
-    const answer = this.answers.find((each) => each.output === output && each.query === query);
+  #recordResult(output: Output, query: Query, unsorted: readonly number[]): void {
+    const result = this.results.find((candidate) => candidate.output === output && candidate.query === query);
     // A renamed host registers each address twice.
     const ports = [...new Set(unsorted)].sort((a, b) => a - b);
-    if (answer === undefined || answer.ports?.join() === ports.join()) return;
-    answer.ports = ports;
+    if (result === undefined || result.ports?.join() === ports.join()) return;
+    result.ports = ports;
     this.#journal.note(output.name, `${formatQuery(query)} = [${ports.join(' ')}]`);
-    answer.onChange();
+    result.onChange();
   }
 }

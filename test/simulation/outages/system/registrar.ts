@@ -2,7 +2,7 @@ import type { Instance } from './instance.ts';
 import type { Store } from './store.ts';
 
 /** `uncertain` means that some requests may succeed and others fail, so the checks assume neither. */
-export type Link = 'up' | 'down' | 'uncertain';
+export type LinkState = 'up' | 'down' | 'uncertain';
 
 /** A component that registers instances: either a host's agent or a Kubernetes cluster's replicas. */
 export interface Registrar {
@@ -11,7 +11,7 @@ export interface Registrar {
   readonly agent: 'running' | 'killed' | 'restarting' | 'stopping' | 'stopped';
   /** When the current process started. */
   readonly startedMs: number;
-  linkTo(store: Store): Link;
+  readLinkState(store: Store): LinkState;
   /** Must be called after an instance is registered or deregistered. */
   reportInstances(): void;
 }

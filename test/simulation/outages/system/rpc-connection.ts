@@ -43,7 +43,7 @@ export class RpcConnection implements Peer {
     else call?.cancel();
   }
 
-  closed(): void {
+  onPeerClosed(): void {
     for (const call of this.#calls.values()) call.cancel();
     this.#out.close();
   }
@@ -62,10 +62,10 @@ export class RpcConnection implements Peer {
       onCancel: (listener) => (context.cancelled ? listener() : void onCancel.push(listener)),
     };
     let hasResponded = false;
-    let isOver = false;
+    let isEnded = false;
     const watches = method.path === rpcs.watch.path ? new LaggingWatches() : undefined;
     const send = (response: object): boolean => {
-      if (isOver) return true;
+      if (isEnded) return true;
       if (!hasResponded) this.#send({ type: 'headers', id, headers: RESPONSE_HEADERS });
       hasResponded = true;
       const bytes = encode(method.response, response);
@@ -75,8 +75,8 @@ export class RpcConnection implements Peer {
       return true;
     };
     const end = (error?: RosterError): void => {
-      if (isOver) return;
-      isOver = true;
+      if (isEnded) return;
+      isEnded = true;
       this.#calls.delete(id);
       const status = { 'grpc-status': String(error?.status ?? 0), 'grpc-message': error?.message ?? '' };
       this.#send({ type: 'trailers', id, headers: status });
@@ -93,12 +93,12 @@ export class RpcConnection implements Peer {
       method.kind === 'stream'
         ? method.open(context, { send, end, onDrain: undefined })
         : { message: (request) => method.handle(context, request, respond) };
-    if (isOver) return;
+    if (isEnded) return;
     this.#calls.set(id, {
       message: (bytes) => handler.message?.(decode(method.request, bytes)),
       halfClose: () => handler.halfClose?.(),
       cancel: () => {
-        isOver = context.cancelled = true;
+        isEnded = context.cancelled = true;
         this.#calls.delete(id);
         handler.cancel?.();
         for (const listener of onCancel) listener();

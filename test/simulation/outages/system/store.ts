@@ -5,19 +5,19 @@ import type { StateMachine } from '../../../../core/apply/state-machine.ts';
 import { BUCKETS } from '../../../../core/mvcc/backend.ts';
 import { scheduleCompaction } from '../../../../core/mvcc/compaction.ts';
 import { Node } from '../../../../core/node/node.ts';
-import { nodeConfig, type RecoveredLog, type World } from '../../../../core/node/world.ts';
-import { confStateOf } from '../../../../core/raft/conf-change.ts';
+import { createNodeConfig, type NodeDeps, type RecoveredLog } from '../../../../core/node/world.ts';
+import { createConfState } from '../../../../core/raft/conf-change.ts';
 import { prefixEnd } from '../../../../core/util/bytes.ts';
 import { crc32 } from '../../../../core/util/crc32.ts';
 import { Prng } from '../../../../core/util/prng.ts';
-import { defaults } from '../../../../core/wire/binary.ts';
+import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { Member } from '../../../../core/wire/messages.ts';
-import { rpcContext } from '../../../../server/api/rpc/context.ts';
-import { allMethods } from '../../../../server/api/rpc/methods.ts';
+import { createRpcContext } from '../../../../server/api/rpc/context.ts';
+import { createAllMethods } from '../../../../server/api/rpc/methods.ts';
 import type { Passwords } from '../../../../server/api/security/passwords.ts';
 import { Security } from '../../../../server/api/security/security.ts';
 import { RunningClock } from '../../../../server/programs/serve/running-clock.ts';
-import { calledBack } from '../../../../server/storage/disk/called-back.ts';
+import { fromCallback } from '../../../../server/storage/disk/called-back.ts';
 import { MemoryBackend, MemoryDisk } from '../../../../server/storage/memory/memory-backend.ts';
 import { canReach, listen } from '../platform/network.ts';
 import { Process } from '../platform/scheduler.ts';
@@ -29,7 +29,7 @@ const PORT = 2379;
 export const ENDPOINTS = [`${STORE_HOST}:${PORT}`];
 
 const IDENTITY = { clusterId: 7n, memberId: 1n };
-const VOTERS = confStateOf([IDENTITY.memberId]);
+const VOTERS = createConfState([IDENTITY.memberId]);
 const TICK_MS = 100;
 const ELECTION_MS = 1_000;
 
@@ -80,7 +80,7 @@ export class Store {
   }
 
   /** Returns the key's lease ID in hexadecimal, as it appears in a marker. */
-  leaseOf(key: string): string | undefined {
+  findLeaseId(key: string): string | undefined {
     return this.#machine.store.at(key, this.revision)?.lease.toString(16);
   }
 
@@ -121,14 +121,14 @@ export class Store {
   backUp(): Promise<Backup> {
     return this.#process.call(async () => {
       const { revision } = this;
-      await calledBack((done) => this.#machine.commit(done));
-      return { disk: copy(this.#disk), revision };
+      await fromCallback((done) => this.#machine.commit(done));
+      return { disk: copyDisk(this.#disk), revision };
     });
   }
 
   /** Replaces the stopped member's data, mirroring server/storage/snapshot/restore.ts. */
   restore(backup: Backup, bumpRevision: number): void {
-    this.#disk = copy(backup.disk);
+    this.#disk = copyDisk(backup.disk);
     this.#log = emptyLog(1);
     const backend = new MemoryBackend((task) => task(), this.#disk);
     writeApplied(backend, { index: 1, term: 1, release: '', conf: VOTERS });
@@ -149,12 +149,12 @@ export class Store {
     const machine = createStateMachine({ backend, clock: new RunningClock(ELECTION_MS / 2) });
     Array.from(machine.restore());
     if (this.#disk.commits === 0) {
-      machine.bootstrap([{ ...defaults(Member), ID: IDENTITY.memberId }], VOTERS);
-      await calledBack((done) => machine.commit(done));
+      machine.bootstrap([{ ...createDefaultMessage(Member), ID: IDENTITY.memberId }], VOTERS);
+      await fromCallback((done) => machine.commit(done));
     }
-    const world: World = {
+    const deps: NodeDeps = {
       wal: {
-        lacksSpace: false,
+        isOutOfSpace: false,
         append: (entries, hardState, done) => {
           const log = this.#log;
           this.#log = { ...log, hardState: hardState ?? log.hardState, entries: [...log.entries, ...entries] };
@@ -175,25 +175,25 @@ export class Store {
         throw error;
       },
     };
-    const node = new Node(nodeConfig(IDENTITY.memberId), world, { ...this.#log, entries: [...this.#log.entries] });
+    const node = new Node(createNodeConfig(IDENTITY.memberId), deps, { ...this.#log, entries: [...this.#log.entries] });
     machine.onWork = () => node.requestWork();
     const limits = { maxTxnOps: 128, maxRequestBytes: 1_500_000 };
     const security = new Security({ node, machine, passwords: PLAIN_PASSWORDS });
     const quota = { bytesMax: 0, fits: () => !this.isFull, raise: (done: () => void) => done() };
-    const methods = allMethods(rpcContext({ identity: IDENTITY, node, machine, limits, security, quota }));
+    const methods = createAllMethods(createRpcContext({ identity: IDENTITY, node, machine, limits, security, quota }));
     node.start();
     security.start();
     setInterval(() => {
       node.tick();
       machine.hub.tick();
     }, TICK_MS);
-    await calledBack((done) => node.linearizableRead(done));
+    await fromCallback((done) => node.linearizableRead(done));
     this.#machine = machine;
     process.onExit.add(listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, this)));
   }
 }
 
-function copy(disk: MemoryDisk): MemoryDisk {
+function copyDisk(disk: MemoryDisk): MemoryDisk {
   const result = new MemoryDisk();
   const backend = new MemoryBackend((task) => task(), result);
   for (const bucket of BUCKETS) {
